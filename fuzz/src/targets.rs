@@ -103,11 +103,6 @@ pub const ALL: &[Target] = &[
         samples: || samples::golden("diskimage", "files/"),
     },
     Target {
-        name: "libvirt",
-        run: Quiet(libvirt_core::fuzz::fuzz_daemon),
-        samples: libvirt_core::fuzz::samples,
-    },
-    Target {
         name: "cloud_tokens",
         run: Quiet(cloud_core::fuzz::fuzz_token),
         samples: cloud_core::fuzz::token_samples,
@@ -121,6 +116,21 @@ pub const ALL: &[Target] = &[
         name: "cloud_peers",
         run: Quiet(cloud_core::fuzz::fuzz_wire),
         samples: cloud_core::fuzz::wire_samples,
+    },
+    Target {
+        name: "libvirt",
+        run: Quiet(libvirt_core::fuzz::fuzz_daemon),
+        samples: libvirt_core::fuzz::samples,
+    },
+    Target {
+        name: "guest_dhcp",
+        run: Quiet(hostnet_core::dhcp::fuzz),
+        samples: hostnet_core::dhcp::samples,
+    },
+    Target {
+        name: "guest_dhcp6",
+        run: Quiet(hostnet_core::dhcp6::fuzz),
+        samples: hostnet_core::dhcp6::samples,
     },
     Target { name: "classes", run: Quiet(classes), samples: samples::class_calls },
     Target { name: "transactions", run: Quiet(transactions), samples: samples::transactions },

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 /// Crates by ring; a crate may depend on its own ring and the rings inside it.
 const RINGS: &[(u8, &[&str])] = &[
-    (1, &["dice", "denc", "crush", "types", "command", "messages", "objstore"]),
+    (1, &["dice", "denc", "crush", "types", "command", "messages", "objstore", "host-state"]),
     (
         2,
         &[
@@ -28,9 +28,22 @@ const RINGS: &[(u8, &[&str])] = &[
             "store-core",
         ],
     ),
-    (2, &["mgr-core", "mon-core", "quorum", "replica", "counters", "http-core", "cloud-core"]),
-    (3, &["net", "disk", "runtime", "monc", "ensemble", "rados", "rbd", "mgr", "libvirt", "http"]),
-    (4, &["mon", "osd", "cloud", "cli", "capi", "sim", "crowd", "testkit", "fuzz", "xtask"]),
+    (
+        2,
+        &[
+            "mgr-core",
+            "mon-core",
+            "quorum",
+            "replica",
+            "counters",
+            "http-core",
+            "hostnet-core",
+            "cloud-core",
+            "agent-core",
+        ],
+    ),
+    (3, &["net", "disk", "runtime", "monc", "ensemble", "rados", "rbd", "mgr", "libvirt", "http", "hostnet"]),
+    (4, &["mon", "osd", "cloud", "agent", "cli", "capi", "sim", "crowd", "testkit", "fuzz", "xtask"]),
 ];
 
 /// What rings 1 and 2 may not mention, and why.

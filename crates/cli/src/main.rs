@@ -53,6 +53,20 @@ enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         args: Vec<String>,
     },
+    /// Run the cloud's servers on this host: --dir DIR --cloud URL --host NAME
+    #[command(disable_help_flag = true)]
+    Agent {
+        /// Flags
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        args: Vec<String>,
+    },
+    /// Make this host's networks equal to a plan: --plan FILE
+    #[command(disable_help_flag = true)]
+    Hostnet {
+        /// Flags
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        args: Vec<String>,
+    },
     /// Administer a cluster (command line of ceph)
     #[command(disable_help_flag = true)]
     Ceph {
@@ -113,6 +127,8 @@ fn run() -> anyhow::Result<()> {
         Command::Mon { args } => mon_main(args),
         Command::Osd { args } => osd::main(args),
         Command::Cloud { args } => cloud::main(args),
+        Command::Agent { args } => agent::main(args),
+        Command::Hostnet { args } => hostnet::run(&args).map_err(anyhow::Error::from_boxed),
         Command::Ceph { args } => std::process::exit(ceph::run(args)),
         Command::Rados { args } => std::process::exit(rados::run(args)),
         Command::Rbd { args } => std::process::exit(rbd::run(args)),

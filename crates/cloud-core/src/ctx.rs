@@ -4,7 +4,7 @@ use crate::here::Here;
 use crate::identity::{Caller, Scope};
 use crate::vault::mac;
 use crate::work::{Done, Work};
-use http_core::{Answer, Fault, Params, Request};
+use http_core::{Answer, Fault, Microversion, Params, Request};
 use serde_json::{Value, json};
 use std::cell::Cell;
 use types::Utime;
@@ -19,6 +19,9 @@ pub enum Halt {
     Fault(Fault),
     /// It needs this first, and runs again then.
     Work(Work),
+    /// It has nothing new to tell, and runs again after each change until it has. The client gives up when it
+    /// likes; after some time the answer is 304.
+    Wait,
 }
 impl From<Fault> for Halt {
     fn from(fault: Fault) -> Halt {
@@ -39,6 +42,8 @@ pub struct Ctx<'a> {
     pub params: Params,
     /// The service's root as the client sees it, without a slash at the end.
     pub root: String,
+    /// The microversion whose rules the client wants; nothing where a service has none.
+    pub version: Option<Microversion>,
     /// This member's own memory and options.
     pub here: &'a Here,
     /// The caller; nobody on paths that need no token.
@@ -62,6 +67,15 @@ impl Ctx<'_> {
         id.replace_range(12..13, "4");
         id.replace_range(16..17, "8");
         id
+    }
+    /// A new id with dashes, as all other services have them.
+    pub fn new_uuid(&self) -> String {
+        let id = self.new_id();
+        [&id[..8], &id[8..12], &id[12..16], &id[16..20], &id[20..]].join("-")
+    }
+    /// True when the client wants the rules of this minor version, or later ones.
+    pub fn is_from(&self, minor: u16) -> bool {
+        self.version.is_some_and(|v| v.1 >= minor)
     }
     /// The caller.
     ///

@@ -1,9 +1,11 @@
 //! [`Service`]: the parts of a service. [`Entry`]: the end of a route, with the callers that may take it.
 
 use crate::ctx::{Ctx, Reply};
+use crate::jobs::{Job, Outcome};
 use crate::rights::{Rule, Target};
 use crate::state::State;
 use http_core::{Form, Method, Microversions, Route};
+use types::Utime;
 
 /// See the module's documentation.
 #[derive(Debug)]
@@ -26,7 +28,19 @@ pub struct Service {
     pub routes: &'static [Route<Entry>],
     /// Its rights, by the names that the routes give.
     pub rules: &'static [Rule],
+    /// Work that its records want, found by an index: this is asked after each change.
+    pub jobs: fn(&State, Utime) -> Vec<Job>,
+    /// Takes the result of one of them into the tables; those of other services are not its business. The
+    /// record may have changed meanwhile, or be gone.
+    pub finished: fn(&mut State, Utime, &Job, &Outcome),
 }
+
+/// A service without work outside of the state.
+pub fn no_jobs(_: &State, _: Utime) -> Vec<Job> {
+    Vec::new()
+}
+/// The same.
+pub fn none_finished(_: &mut State, _: Utime, _: &Job, _: &Outcome) {}
 
 /// The end of a route.
 #[derive(Clone, Copy, Debug)]

@@ -1,6 +1,6 @@
 //! For the fuzzer: whatever a client sends, there is an answer, and no panic.
 
-use crate::here::Options;
+use crate::here::{Ceph, Options};
 use crate::identity::{First, Scope, Token};
 use crate::machine::{Cloud, CloudEffect, CloudEvent};
 use crate::wire::{Asked, Edge, Told};
@@ -22,6 +22,7 @@ fn cloud() -> Cloud {
     let mut c = Cloud::load(keys(), ["a".to_owned()].into(), &[1; 32], Options::default(), [2; 32]);
     c.handle(NOW, Event::Quorum(QuorumInfo::alone("a", 1, NOW)));
     c.handle(NOW, Event::Readable(true));
+    c.handle(NOW, Event::Own(CloudEvent::Ceph(Ceph::default())));
     c
 }
 
@@ -75,13 +76,16 @@ pub fn token_samples() -> Vec<Vec<u8>> {
 }
 
 /// A request of the administrator: the first line is method and path, the rest is the body. `$admin` in it is
-/// the id of the user `admin`.
+/// the id of the user `admin`, `$project` that of his project, `$type` that of a volume type.
 pub fn fuzz_request(data: &[u8]) {
     let mut c = cloud();
     let users = &c.state().identity.users;
     let admin = users.iter().next().map(|u| u.id.clone()).unwrap_or_default();
     let projects = c.state().identity.projects.iter().find(|p| p.name == "admin").map(|p| p.id.clone());
-    let text = String::from_utf8_lossy(data).replace("$admin", &admin);
+    let project = projects.clone().unwrap_or_default();
+    let kind = c.state().volume.types.iter().next().map(|t| t.id.clone()).unwrap_or_default();
+    let text = String::from_utf8_lossy(data).replace("$admin", &admin).replace("$project", &project);
+    let text = text.replace("$type", &kind);
     let (line, body) = text.split_once('\n').unwrap_or((&text, ""));
     let (method, target) = line.split_once(' ').unwrap_or(("GET", line));
     let micros = u64::from(NOW.sec) * 1_000_000;
@@ -117,6 +121,28 @@ pub fn request_samples() -> Vec<Vec<u8>> {
         "GET /v3/auth/catalog\n",
         "PUT /v3/regions/a%20b\n{\"region\":{\"parent_region_id\":\"RegionOne\"}}",
         "DELETE /v3/domains/default\n",
+        "POST /compute/v2.1/flavors\n{\"flavor\":{\"id\":\"1\",\"name\":\"f\",\"ram\":\"64\",\"vcpus\":1,\"disk\":1,\"swap\":8}}",
+        "POST /compute/v2.1/servers\n{\"server\":{\"name\":\"s\",\"flavorRef\":1,\"imageRef\":\"\",\"min_count\":\"2\",\"block_device_mapping_v2\":[{\"source_type\":\"blank\",\"destination_type\":\"local\",\"boot_index\":\"0\",\"volume_size\":1}],\"metadata\":{\"a\":\"b\"},\"user_data\":\"eA==\"},\"os:scheduler_hints\":{\"group\":\"x\"}}",
+        "POST /compute/v2.1/os-keypairs\n{\"keypair\":{\"name\":\"k\",\"public_key\":\"ssh-rsa AAAA\"}}",
+        "PUT /compute/v2.1/os-quota-sets/p?user_id=u\n{\"quota_set\":{\"ram\":\"5\",\"force\":true}}",
+        "POST /compute/v2.1/os-aggregates\n{\"aggregate\":{\"name\":\"a\",\"availability_zone\":\"z\"}}",
+        "POST /compute/agents\n{\"agent\":{\"host\":\"node-1\"}}",
+        "GET /compute/v2.1/servers/detail?all_tenants=1&name=%5Ea&ip=1&status=ERROR&sort_key=uuid&limit=1&changes-since=2026-01-01T00:00:00Z\n",
+        "GET /placement/allocation_candidates?resources=VCPU:1&required=A,!B&member_of=in:a,b&limit=1\n",
+        "POST /image/v2/images\n{\"name\":\"i\",\"disk_format\":\"raw\",\"container_format\":\"bare\",\"tags\":[\"a\"],\"os_distro\":\"x\",\"min_disk\":1}",
+        "GET /image/v2/images?sort=name:asc&limit=2&created_at=gt:2026-01-02T03:04:05Z&size_min=1&tag=a\n",
+        "PUT /image/v2/uploads\n{\"ticket\":\"t\",\"content\":{\"size\":1,\"checksum\":\"\",\"sha512\":\"\"}}",
+        "POST /volume/v3/$project/volumes\n{\"volume\":{\"size\":\"1\",\"name\":\"v\",\"volume_type\":\"$type\",\"metadata\":{\"k\":\"v\"},\"availability_zone\":null}}",
+        "GET /volume/v3/$project/volumes/detail?all_tenants=1&metadata={'k':'v'}&offset=1&sort_key=size\n",
+        "POST /volume/v3/$project/types/$type/extra_specs\n{\"extra_specs\":{\"multiattach\":\"<is> True\"}}",
+        "PUT /volume/v3/$project/os-quota-sets/$project\n{\"quota_set\":{\"volumes\":-1,\"gigabytes\":\"5\"}}",
+        "POST /volume/v3/$project/qos-specs\n{\"qos_specs\":{\"name\":\"q\",\"consumer\":\"both\",\"a\":\"b\"}}",
+        "POST /network/v2.0/networks\n{\"network\":{\"name\":\"n\",\"shared\":true,\"mtu\":1400,\"provider:network_type\":\"vxlan\",\"provider:segmentation_id\":7}}",
+        "POST /network/v2.0/subnetpools\n{\"subnetpool\":{\"name\":\"p\",\"prefixes\":[\"10.0.0.0/8\",\"10.1.0.0/16\"],\"default_prefixlen\":\"26\",\"is_default\":true,\"default_quota\":9}}",
+        "POST /network/v2.0/security-groups\n{\"security_groups\":[{\"name\":\"g\"},{\"name\":\"h\"}]}",
+        "POST /network/v2.0/routers\n{\"router\":{\"external_gateway_info\":{\"network_id\":\"x\",\"external_fixed_ips\":[{\"ip_address\":\"10.0.0.1\"}]},\"routes\":[]}}",
+        "GET /network/v2.0/ports?fields=id&fixed_ips=ip_address=10.0.0.1&limit=2&marker=x&page_reverse=True&sort_key=id\n",
+        "PUT /network/v2.0/quotas/x\n{\"quota\":{\"network\":-1}}",
     ];
     samples.iter().map(|s| s.as_bytes().to_vec()).collect()
 }

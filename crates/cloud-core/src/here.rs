@@ -1,6 +1,7 @@
 //! [`Here`]: what one member knows for itself: its options, and its memory of logins. Nothing of it is
 //! replicated, and a restart forgets the memory.
 
+use crate::compute::Hosts;
 use crate::identity::Logins;
 
 /// Options, with the names that they have in stock's `keystone.conf`.
@@ -31,6 +32,22 @@ impl Default for Options {
     }
 }
 
+/// The Ceph cluster below, as this member sees it now. Whoever attaches a disk is told this, never a record:
+/// monitors move.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Ceph {
+    /// Its id. Hosts keep the key of `user` in libvirt under the same id.
+    pub fsid: String,
+    /// Host and port of each monitor, as QEMU wants them: those of the older protocol.
+    pub monitors: Vec<(String, String)>,
+    /// The user that hosts open disks as, without `client.`.
+    pub user: String,
+    /// Bytes that the pool `volumes` could hold if it were empty.
+    pub total_bytes: u64,
+    /// Bytes that still go into it.
+    pub free_bytes: u64,
+}
+
 /// See the module's documentation.
 #[derive(Debug)]
 pub struct Here {
@@ -38,11 +55,15 @@ pub struct Here {
     pub options: Options,
     /// Passwords that were right, and users who give wrong ones.
     pub logins: Logins,
+    /// When hosts were heard, and what they are asked.
+    pub hosts: Hosts,
+    /// Nothing before it was reached.
+    pub ceph: Option<Ceph>,
 }
 
 impl Here {
     /// `key` is random for each start of the member.
     pub fn new(options: Options, key: [u8; 32]) -> Here {
-        Here { options, logins: Logins::new(key) }
+        Here { options, logins: Logins::new(key), hosts: Hosts::default(), ceph: None }
     }
 }

@@ -7,13 +7,16 @@
 //!   that loses the leader asks the next one the same again; whoever leads then finds the answer, or makes
 //!   the change for the first time.
 
+use crate::compute;
 use crate::ctx::{Ctx, Halt};
-use crate::here::{Here, Options};
+use crate::here::{Ceph, Here, Options};
 use crate::identity;
+use crate::jobs::{self, Jobs, Turn};
 use crate::rights;
 use crate::service::{self, May, Run, Service};
 use crate::state::State;
 use crate::vault::{Vault, mac};
+use crate::volume;
 use crate::waiting::{Ask, Checks, Origin};
 use crate::wire::{Asked, Edge, Told, packed};
 use crate::work::{Done, Work};
@@ -37,6 +40,8 @@ const SHARE_MAX: usize = 500;
 const SHARE_BYTES_MAX: usize = 8 << 20;
 /// A request that waits for a majority or the leader is given up after so long.
 const PATIENCE: Duration = Duration::from_secs(30);
+/// Requests that wait for news: agents of hosts, above all.
+const PATIENT_MAX: usize = 20_000;
 /// The place that remembered answers are sealed for.
 const ANSWER: &str = "answer";
 
@@ -47,6 +52,10 @@ pub enum CloudEvent {
     Request(u64, Request),
     /// Work that was ordered by [`CloudEffect::Work`] is done.
     Done(u64, Done),
+    /// An order of [`CloudEffect::Job`] was carried out, or failed.
+    JobDone(u64, jobs::Outcome),
+    /// News of the Ceph cluster below.
+    Ceph(Ceph),
     /// Time passes; with random bytes. Wanted every few seconds.
     Tick([u8; 32]),
 }
@@ -58,6 +67,8 @@ pub enum CloudEffect {
     Answer(u64, Answer),
     /// Do this elsewhere; [`CloudEvent::Done`] brings the result.
     Work(u64, Work),
+    /// Begin or end work outside of the state; [`CloudEvent::JobDone`] brings the result.
+    Job(Turn),
 }
 
 type Out = Vec<Effect<Edge, CloudEffect>>;
@@ -86,6 +97,11 @@ pub struct Cloud {
     handed_last: u64,
     checks: Checks,
     deferred: Deferred<Ask>,
+    /// Requests that have nothing new to hear yet.
+    patient: Vec<Ask>,
+    jobs: Jobs,
+    /// Records may want other work than before.
+    are_jobs_due: bool,
     quorum: QuorumInfo,
     readable: bool,
 }
@@ -97,6 +113,7 @@ enum Outcome {
     Changed(replica::Asked, Answer),
     Forward,
     Work(Work),
+    Wait,
     /// The same request waits already; its answer goes to who asked last.
     Waits,
 }
@@ -140,6 +157,9 @@ impl Cloud {
             handed_last: 0,
             checks: Checks::default(),
             deferred: Deferred::default(),
+            patient: Vec::new(),
+            jobs: Jobs::default(),
+            are_jobs_due: true,
             quorum: QuorumInfo::default(),
             readable: false,
         }
@@ -149,6 +169,7 @@ impl Cloud {
     pub fn first(secret: &[u8; 32], first: &identity::First) -> Stored {
         let mut state = State::default();
         identity::begin(&mut state.identity, first);
+        volume::begin(&mut state.volume, first.now.into(), &first.dice);
         let mut batch = Batch::default();
         state.stage(&Vault::new(secret), &mut batch);
         batch.changes.into_iter().filter_map(|(k, v)| Some((k, v?))).collect()
@@ -200,6 +221,11 @@ impl Cloud {
             Outcome::Answer(answer) => self.tell(ask.origin, answer, out),
             Outcome::Changed(asked, answer) => self.proposals.wait(Waiting { ask, asked, answer }),
             Outcome::Waits => {}
+            Outcome::Wait if now.since(ask.since) > PATIENCE / 2 => {
+                self.tell(ask.origin, Answer::empty(304), out);
+            }
+            Outcome::Wait if self.patient.len() >= PATIENT_MAX => self.busy(&ask, out),
+            Outcome::Wait => self.patient.push(ask),
             Outcome::Forward => {
                 self.handed_last += 1;
                 let msg = message(&Asked(ask.request.clone())).with_tid(self.handed_last);
@@ -224,6 +250,7 @@ impl Cloud {
         match self.handle(now, ask, service, path, root) {
             Ok(outcome) => outcome,
             Err(Halt::Work(work)) => Outcome::Work(work),
+            Err(Halt::Wait) => Outcome::Wait,
             Err(Halt::Fault(fault)) => refuse(&fault),
         }
     }
@@ -238,8 +265,22 @@ impl Cloud {
     ) -> Result<Outcome, Halt> {
         let request = &ask.request;
         let version = service.microversions.map(|m| m.of(request)).transpose()?;
+        // (Only Keystone and Neutron answer HEAD where there is a GET.)
+        let has_head = !matches!(service.form, Form::Keyed | Form::Image);
+        // (To them, a path that ends in a slash names a thing without an id.)
+        if !has_head && path.ends_with('/') && path.trim_matches('/').contains('/') {
+            return Err(Fault::not_found("The resource could not be found.").into());
+        }
         let (route, params) = match find(service.routes, request.method, path) {
+            Found::Route(..) if request.method == Method::Head && !has_head => {
+                let status = if service.form == Form::Image { 405 } else { 404 };
+                return Err(Fault::new(status, "The resource has no such method.").into());
+            }
             Found::Route(route, params) => (route, params),
+            // (Cinder and Nova know a path only together with its method.)
+            Found::OtherMethod(_) if service.form == Form::Keyed => {
+                return Err(Fault::not_found("The resource could not be found.").into());
+            }
             Found::OtherMethod(methods) => {
                 let allow: Vec<&str> = methods.into_iter().map(Method::name).collect();
                 let says = Fault::new(405, "The method is not allowed for the requested URL.");
@@ -248,7 +289,8 @@ impl Cloud {
             Found::Nothing => return Err(Fault::not_found("The resource could not be found.").into()),
         };
         let (here, done) = (&self.here, &ask.done[..]);
-        let mut ctx = Ctx { now, request, params, root, here, caller: None, done, draws: Cell::new(0) };
+        let mut ctx =
+            Ctx { now, request, params, root, version, here, caller: None, done, draws: Cell::new(0) };
         let is_change = matches!(route.entry.run, Run::Change(_));
         if is_change
             && self.quorum.leads
@@ -330,7 +372,9 @@ impl Cloud {
         if self.proposals.is_in_flight() || !self.quorum.leads {
             return;
         }
+        self.jobs.proposed();
         if !self.next.is_changed() {
+            self.jobs.committed();
             for w in self.proposals.take_next() {
                 self.tell(w.ask.origin, w.answer, out);
             }
@@ -349,6 +393,9 @@ impl Cloud {
 
     fn committed(&mut self, now: Utime, p: &Proposal, out: &mut Out) {
         self.state.commit(&self.vault, &p.batch);
+        if p.batch.changes.keys().any(|k| k.starts_with("network/")) {
+            self.here.hosts.forget_words();
+        }
         self.answers.commit(&p.batch);
         for w in self.proposals.committed(p) {
             self.tell(w.ask.origin, w.answer, out);
@@ -356,13 +403,39 @@ impl Cloud {
         if !self.quorum.leads {
             self.next = self.state.clone();
         }
+        self.jobs.committed();
+        self.are_jobs_due = true;
         self.run_deferred(now, out);
+        self.run_patient(now, out);
+    }
+    fn run_patient(&mut self, now: Utime, out: &mut Out) {
+        for ask in std::mem::take(&mut self.patient) {
+            self.run(now, ask, out);
+        }
+    }
+
+    /// The leader has the work done that the committed records want.
+    fn order_jobs(&mut self, now: Utime, out: &mut Out) {
+        if self.are_jobs_due && self.quorum.leads && self.can_serve() {
+            self.are_jobs_due = false;
+            let wanted = service::SERVICES.iter().flat_map(|s| (s.jobs)(&self.state, now));
+            out.extend(self.jobs.update(now, wanted).into_iter().map(job));
+        }
+    }
+    fn job_done(&mut self, now: Utime, number: u64, outcome: &jobs::Outcome) {
+        if let Some(job) = self.jobs.done(now, number, outcome) {
+            // (Each knows its own orders.)
+            service::SERVICES.iter().for_each(|s| (s.finished)(&mut self.next, now, &job, outcome));
+        }
+        // (The next order of the record may have waited for the end of this one.)
+        self.are_jobs_due = true;
     }
 
     /// The next state is void. Its requests begin anew, here or at the next leader; those of other members
     /// are asked again by these.
     fn begin_anew(&mut self, out: &mut Out) {
         self.next = self.state.clone();
+        out.extend(self.jobs.begin_anew().into_iter().map(job));
         for w in self.proposals.give_up() {
             if matches!(w.ask.origin, Origin::Here(_)) {
                 self.park(w.ask, out);
@@ -375,6 +448,7 @@ impl Cloud {
             Unproposed::NotNow(_) => self.begin_anew(out),
             Unproposed::TooLarge { .. } => {
                 self.next = self.state.clone();
+                out.extend(self.jobs.begin_anew().into_iter().map(job));
                 for w in self.proposals.give_up() {
                     self.refuse(&w.ask, &Fault::new(413, "The change is too large."), out);
                 }
@@ -402,10 +476,17 @@ impl Cloud {
     fn tick(&mut self, now: Utime, dice: [u8; 32], out: &mut Out) {
         if self.quorum.leads && self.can_serve() {
             identity::keep_house(&mut self.next.identity, &self.here.options, now, dice);
+            compute::keep_house(&mut self.next, &self.here.hosts, now);
         }
+        self.are_jobs_due = true;
         self.handed.retain(|_, ask| now.since(ask.since) <= 2 * PATIENCE);
         self.run_deferred(now, out);
+        self.run_patient(now, out);
     }
+}
+
+fn job(turn: Turn) -> Effect<Edge, CloudEffect> {
+    Effect::Own(CloudEffect::Job(turn))
 }
 
 /// Where a client logs in.
@@ -426,6 +507,11 @@ impl Machine for Cloud {
                 self.run(now, ask, &mut out);
             }
             Event::Own(CloudEvent::Done(number, done)) => self.work_done(now, number, done, &mut out),
+            Event::Own(CloudEvent::JobDone(number, outcome)) => self.job_done(now, number, &outcome),
+            Event::Own(CloudEvent::Ceph(ceph)) => {
+                self.here.ceph = Some(ceph);
+                self.here.hosts.forget_words();
+            }
             Event::Own(CloudEvent::Tick(dice)) => self.tick(now, dice, &mut out),
             Event::Message(session, msg) => match msg.decode::<Asked>() {
                 Ok(Asked(request)) => {
@@ -444,6 +530,7 @@ impl Machine for Cloud {
             Event::Installed(mut keys) => {
                 self.state = State::take(&self.vault, &mut keys);
                 self.next = self.state.clone();
+                self.here.hosts.forget_words();
                 self.answers = Answers::take(&mut keys);
                 self.proposals = Proposals::load(&keys);
             }
@@ -475,7 +562,11 @@ impl Machine for Cloud {
             | Event::MemberRefused { .. }
             | Event::Expelled => {}
         }
+        if self.here.hosts.has_news() {
+            self.run_patient(now, &mut out);
+        }
         self.flush(&mut out);
+        self.order_jobs(now, &mut out);
         out
     }
 }

@@ -1,12 +1,19 @@
 //! [`SERVICES`]: the services of this cloud. Their parts are in `entry`.
 
-pub use crate::entry::{Entry, May, Run, Service, change, read};
+pub use crate::entry::{Entry, May, Run, Service, change, no_jobs, none_finished, read};
 
-use crate::identity;
+use crate::{compute, identity, image, network, placement, volume};
 use http_core::Request;
 
 /// All services of this cloud.
-pub const SERVICES: &[&Service] = &[&identity::SERVICE];
+pub const SERVICES: &[&Service] = &[
+    &identity::SERVICE,
+    &image::SERVICE,
+    &volume::SERVICE,
+    &network::SERVICE,
+    &compute::SERVICE,
+    &placement::SERVICE,
+];
 
 /// The service that a request is for, with the rest of its path, and the service's root as the client sees
 /// it.

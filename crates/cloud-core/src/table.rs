@@ -1,6 +1,6 @@
 //! [`Table`]: the records of one kind, with an index, as a value that is cheap to copy.
 //!
-//! A change works on a copy of the whole state ([`tables!`]). The copy costs nothing, because both share
+//! A change works on a copy of the whole state (`tables!`). The copy costs nothing, because both share
 //! their nodes; a change that is refused half way is dropped with its copy; a reader never sees one that is
 //! not committed. The changes of a copy go into the log by [`Table::stage`], record by record, and come back
 //! at every member by [`Table::commit`].

@@ -2,9 +2,14 @@
 //! server beside it.
 //!
 //! Ring 4. `cloud-core` has the logic; this is its shell: the folder and its first start (`first`), threads
-//! for passwords (`passwords`), and the loop that holds it together (`run`).
+//! for passwords (`passwords`), the Ceph cluster below (`ceph`) with the disks in it (`disks`), the records'
+//! orders for it (`orders`), files on their way there (`flows`), and the loop that holds it together (`run`).
 
+mod ceph;
+mod disks;
 mod first;
+mod flows;
+mod orders;
 mod passwords;
 mod run;
 mod shell;
@@ -20,6 +25,7 @@ const PROGRAM: Program = Program {
   --dir DIR          folder of the cloud. The first start makes a new cloud in it, and writes
                      DIR/openrc and DIR/clouds.yaml, with which clients log in as its administrator
   --listen ADDR      where its services are reached (127.0.0.1:5000)
+  --ceph-conf FILE   the Ceph cluster that keeps images, volumes and disks; loligo's or stock's
   -f                 stay in the foreground, -d also log to stderr
   DIR/cloud.conf     may have options of identity, with the names of stock's keystone.conf",
 };
@@ -29,11 +35,13 @@ const PROGRAM: Program = Program {
 struct Own {
     dir: PathBuf,
     listen: SocketAddr,
+    ceph_conf: Option<PathBuf>,
 }
 
 /// Takes the cloud's own flags out of all.
 fn split(args: Vec<String>) -> anyhow::Result<(Own, Vec<String>)> {
     let (mut dir, mut listen, mut rest) = (None, "127.0.0.1:5000".to_owned(), Vec::new());
+    let mut ceph_conf = None;
     let mut args = args.into_iter();
     while let Some(arg) = args.next() {
         let (name, glued) = match arg.split_once('=') {
@@ -45,12 +53,13 @@ fn split(args: Vec<String>) -> anyhow::Result<(Own, Vec<String>)> {
         match name.as_str() {
             "--dir" => dir = Some(PathBuf::from(value()?)),
             "--listen" => listen = value()?,
+            "--ceph-conf" => ceph_conf = Some(PathBuf::from(value()?)),
             _ => rest.push(arg),
         }
     }
     let Some(dir) = dir else { bail!("--dir is missing\n{}", PROGRAM.usage) };
     let listen = listen.parse().with_context(|| format!("--listen {listen}: not an address with a port"))?;
-    Ok((Own { dir, listen }, rest))
+    Ok((Own { dir, listen, ceph_conf }, rest))
 }
 
 /// Runs `loligo cloud` with the arguments behind its name.

@@ -1,9 +1,12 @@
 //! The daemon's life: start order, the loop, the end.
 
+use crate::ceph::Ceph;
+use crate::orders::Orders;
 use crate::passwords::Workers;
 use crate::shell::{Shell, stopping};
-use crate::{Own, first};
+use crate::{Own, first, flows};
 use anyhow::Context;
+use cloud_core::image::takes_bytes;
 use cloud_core::{Cloud, CloudEvent};
 use ensemble::{Ensemble, quorum_config, store};
 use http::{Handler, Limits, Server};
@@ -21,6 +24,11 @@ use types::{AddrVec, Fsid};
 /// How often the machine looks at the time.
 const TICK: Duration = Duration::from_secs(5);
 
+/// Between two looks at the Ceph cluster: where its monitors are, and how much room there is.
+const LOOK: Duration = Duration::from_secs(60);
+/// The same while it was not reached.
+const LOOK_AGAIN: Duration = Duration::from_secs(5);
+
 /// Serves until it is told to stop. An error is a failed start or a failed store.
 pub async fn serve(own: Own, mut daemon: Daemon) -> anyhow::Result<()> {
     let options = first::options(&own.dir)?;
@@ -29,17 +37,17 @@ pub async fn serve(own: Own, mut daemon: Daemon) -> anyhow::Result<()> {
     let shell: Rc<OnceCell<Weak<Shell>>> = Rc::default();
     let handler: Handler = {
         let shell = shell.clone();
-        Rc::new(move |request| {
+        Rc::new(move |request, file| {
             let shell = shell.get().and_then(Weak::upgrade);
             Box::pin(async move {
                 match shell {
-                    Some(shell) => shell.ask(request).await,
-                    None => stopping(),
+                    Some(shell) => flows::serve(shell, request, file).await,
+                    None => stopping().into(),
                 }
             })
         })
     };
-    let server = Server::listen(own.listen, "identity", Limits::default(), handler).await;
+    let server = Server::listen(own.listen, "identity", Limits::default(), takes_bytes, handler).await;
     let server = server.with_context(|| format!("cannot listen at {}", own.listen))?;
     let url = first::url(server.addr());
     first::begin(&own.dir, &secret, &options, &url)?;
@@ -58,7 +66,10 @@ pub async fn serve(own: Own, mut daemon: Daemon) -> anyhow::Result<()> {
     };
     let ensemble = Rc::new(Ensemble::new(member, machine, db, &opened.loaded)?);
     let (done, mut results) = mpsc::unbounded_channel();
-    let this = Rc::new(Shell::new(ensemble.clone(), Workers::start(&done)?));
+    let (finished, mut outcomes) = mpsc::unbounded_channel();
+    let ceph = Rc::new(Ceph::new(own.ceph_conf));
+    let orders = Orders::new(ceph.clone(), finished);
+    let this = Rc::new(Shell::new(ensemble.clone(), Workers::start(&done)?, orders, ceph.clone()));
     let host: Weak<Shell> = Rc::downgrade(&this);
     let _ = shell.set(host.clone());
     ensemble.set_host(host);
@@ -72,11 +83,14 @@ pub async fn serve(own: Own, mut daemon: Daemon) -> anyhow::Result<()> {
     let mut tick = tokio::time::interval(TICK);
     tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut quorum = std::pin::pin!(ensemble.run());
+    let mut look = std::pin::pin!(look(&ceph, &this));
     let result = loop {
         tokio::select! {
             why = &mut quorum => break Err(why),
             _ = tick.tick() => this.tick(),
+            () = &mut look => {}
             Some((number, done)) = results.recv() => this.event(CloudEvent::Done(number, done)),
+            Some((number, outcome)) = outcomes.recv() => this.event(CloudEvent::JobDone(number, outcome)),
             ask = open.signals.next() => match ask {
                 Ask::Stop => break Ok(()),
                 Ask::Reopen => process.log.reopen(),
@@ -87,4 +101,21 @@ pub async fn serve(own: Own, mut daemon: Daemon) -> anyhow::Result<()> {
     ensemble.close();
     tracing::info!("the cloud stops");
     result
+}
+
+/// Tells the machine of the Ceph cluster, for ever.
+async fn look(ceph: &Ceph, shell: &Shell) {
+    loop {
+        let pause = match ceph.facts().await {
+            Ok(facts) => {
+                shell.event(CloudEvent::Ceph(facts));
+                LOOK
+            }
+            Err(fail) => {
+                tracing::debug!("{}", fail.why);
+                LOOK_AGAIN
+            }
+        };
+        tokio::time::sleep(pause).await;
+    }
 }

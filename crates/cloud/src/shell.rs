@@ -1,5 +1,7 @@
 //! [`Shell`]: carries out what the machine wants, and brings each answer to who asked.
 
+use crate::ceph::Ceph;
+use crate::orders::Orders;
 use crate::passwords::Workers;
 use cloud_core::{Cloud, CloudEffect, CloudEvent};
 use ensemble::{Ensemble, Host};
@@ -17,6 +19,8 @@ use types::Utime;
 pub struct Shell {
     pub ensemble: Rc<Ensemble<Cloud>>,
     workers: Workers,
+    orders: Rc<Orders>,
+    ceph: Rc<Ceph>,
     asked: RefCell<BTreeMap<u64, oneshot::Sender<Answer>>>,
     last: Cell<u64>,
 }
@@ -31,8 +35,12 @@ impl Drop for Place<'_> {
 }
 
 impl Shell {
-    pub fn new(ensemble: Rc<Ensemble<Cloud>>, workers: Workers) -> Shell {
-        Shell { ensemble, workers, asked: RefCell::default(), last: Cell::new(0) }
+    pub fn new(ensemble: Rc<Ensemble<Cloud>>, workers: Workers, orders: Rc<Orders>, ceph: Rc<Ceph>) -> Shell {
+        Shell { ensemble, workers, orders, ceph, asked: RefCell::default(), last: Cell::new(0) }
+    }
+    /// The cluster below.
+    pub fn ceph(&self) -> Rc<Ceph> {
+        self.ceph.clone()
     }
     pub fn event(&self, event: CloudEvent) {
         self.ensemble.event(Event::Own(event));
@@ -76,6 +84,7 @@ impl Host<Cloud> for Shell {
                 }
             }
             CloudEffect::Work(number, work) => self.workers.order(number, work),
+            CloudEffect::Job(turn) => self.orders.turn(turn),
         }
     }
     fn quorum_changed(&self, info: &QuorumInfo) {

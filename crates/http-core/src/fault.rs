@@ -140,7 +140,13 @@ impl Form {
                 Answer::json(status, &Value::Object(body))
             }
             Form::Network => {
-                let kind = if fault.kind.is_empty() { "HTTPError" } else { fault.kind };
+                let kind = match (fault.kind, status) {
+                    ("", 400) => "HTTPBadRequest",
+                    ("", 403) => "PolicyNotAuthorized",
+                    ("", 404) => "HTTPNotFound",
+                    ("", _) => "HTTPError",
+                    (kind, _) => kind,
+                };
                 let error = json!({"type": kind, "message": fault.message, "detail": ""});
                 Answer::json(status, &json!({"NeutronError": error}))
             }

@@ -1,12 +1,17 @@
 //! An HTTP server for APIs: it makes values ([`Request`]) of bytes, and bytes of an [`Answer`].
 //!
+//! Files have too many bytes to be values; their requests and answers are streams ([`Body`], [`Source`]).
+//!
 //! Ring 3, on hyper. Everything that a client can make it hold has a bound: connections, heads, bodies, and
 //! the time that each of them takes. Not here, on purpose: paths, rights, and the form of a service's errors
 //! (`http-core`). Encryption is for a proxy in front.
 
-use bytes::Bytes;
-use http_body_util::{BodyExt, Full, Limited};
-use http_core::{Answer, Fault, Form, KEPT_HEADERS, Method, Request};
+mod stream;
+
+pub use stream::{Body, Reply, Source};
+
+use http_body_util::{BodyExt, Limited};
+use http_core::{Fault, Form, KEPT_HEADERS, Method, Request};
 use hyper::body::Incoming;
 use hyper::header::{HOST, HeaderName, HeaderValue};
 use hyper::service::service_fn;
@@ -20,6 +25,7 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use stream::Out;
 use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 use tokio::task::{AbortHandle, JoinSet};
@@ -40,9 +46,9 @@ pub struct Limits {
     /// From the end of one request to the end of the next one's head. Clients keep connections open between
     /// requests, so it is long.
     pub head_time: Duration,
-    /// For a body.
+    /// For a body; for each piece of a file.
     pub body_time: Duration,
-    /// For an answer.
+    /// For an answer. One to a file comes when it comes.
     pub answer_time: Duration,
 }
 
@@ -60,7 +66,11 @@ impl Default for Limits {
 }
 
 /// Answers requests; on the thread that the server runs on.
-pub type Handler = Rc<dyn Fn(Request) -> Pin<Box<dyn Future<Output = Answer>>>>;
+pub type Handler = Rc<dyn Fn(Request, Option<Body>) -> Pin<Box<dyn Future<Output = Reply>>>>;
+
+/// True for requests whose body is a file: the handler gets it piece by piece, and [`Request::body`] is
+/// empty.
+pub type IsFile = fn(&Request) -> bool;
 
 /// A listener and its connections. They end with it.
 #[derive(Debug)]
@@ -81,6 +91,7 @@ struct Place {
     limits: Limits,
     port_of: &'static str,
     addr: SocketAddr,
+    is_file: IsFile,
     handler: Handler,
 }
 
@@ -90,11 +101,12 @@ impl Server {
         at: SocketAddr,
         port_of: &'static str,
         limits: Limits,
+        is_file: IsFile,
         handler: Handler,
     ) -> std::io::Result<Server> {
         let listener = TcpListener::bind(at).await?;
         let addr = listener.local_addr()?;
-        let place = Place { limits, port_of, addr, handler };
+        let place = Place { limits, port_of, addr, is_file, handler };
         let task = tokio::task::spawn_local(accept(listener, place)).abort_handle();
         Ok(Server { addr, task })
     }
@@ -139,34 +151,39 @@ async fn accept(listener: TcpListener, place: Place) {
     }
 }
 
-async fn serve(place: &Place, r: hyper::Request<Incoming>) -> Response<Full<Bytes>> {
+async fn serve(place: &Place, r: hyper::Request<Incoming>) -> Response<Out> {
     let began = Instant::now();
     let (method, path) = (r.method().clone(), r.uri().path().to_owned());
     let mut id = String::new();
-    let answer = match request(place, r).await {
-        Ok(request) => {
+    let reply = match request(place, r).await {
+        Ok((request, file)) => {
             id.clone_from(&request.id);
             let global = request.header("x-openstack-request-id").unwrap_or("-").to_owned();
-            let answer = match timeout(place.limits.answer_time, (place.handler)(request)).await {
-                Ok(answer) => answer,
-                Err(_) => refuse(&Fault::busy("The cloud is busy, or has no majority. Ask again later.")),
+            let has_file = file.is_some();
+            let reply = (place.handler)(request, file);
+            let reply = match has_file {
+                true => reply.await,
+                false => timeout(place.limits.answer_time, reply).await.unwrap_or_else(|_| {
+                    refuse(&Fault::busy("The cloud is busy, or has no majority. Ask again later."))
+                }),
             };
             let us = began.elapsed().as_micros();
-            tracing::debug!("{id} ({global}) {method} {path}: {} after {us} us", answer.status);
-            answer
+            tracing::debug!("{id} ({global}) {method} {path}: {} after {us} us", reply.answer.status);
+            reply
         }
         Err(fault) => refuse(&fault),
     };
-    response(answer, &id)
+    response(reply, &id)
 }
 
 /// An answer that no service gave.
-fn refuse(fault: &Fault) -> Answer {
-    Form::Identity.answer(fault, &Request::new(Method::Get, "/"), "")
+fn refuse(fault: &Fault) -> Reply {
+    Form::Identity.answer(fault, &Request::new(Method::Get, "/"), "").into()
 }
 
-fn response(answer: Answer, id: &str) -> Response<Full<Bytes>> {
-    let mut response = Response::new(Full::new(answer.body));
+fn response(Reply { answer, file }: Reply, id: &str) -> Response<Out> {
+    let value = Some(answer.body).filter(|b| !b.is_empty());
+    let mut response = Response::new(file.map_or(Out::Value(value), Out::File));
     *response.status_mut() = StatusCode::from_u16(answer.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     let id = (!id.is_empty()).then(|| ("x-openstack-request-id".to_owned(), id.to_owned()));
     for (name, value) in answer.headers.into_iter().chain(id) {
@@ -198,7 +215,7 @@ fn host(place: &Place, r: &hyper::Request<Incoming>) -> String {
     }
 }
 
-async fn request(place: &Place, r: hyper::Request<Incoming>) -> Result<Request, Fault> {
+async fn request(place: &Place, r: hyper::Request<Incoming>) -> Result<(Request, Option<Body>), Fault> {
     let Some(method) = Method::parse(r.method().as_str()) else {
         return Err(Fault::new(405, "The method is not allowed for the requested URL."));
     };
@@ -210,10 +227,21 @@ async fn request(place: &Place, r: hyper::Request<Incoming>) -> Result<Request, 
     let mut random = [0; 48];
     System::random(&mut random);
     let (id, dice) = random.split_at(16);
-    let (path, query) = (r.uri().path().to_owned(), r.uri().query().unwrap_or_default().to_owned());
-    let host = host(place, &r);
+    let mut request = Request {
+        id: format!("req-{}", uuid(id)),
+        dice: dice.try_into().unwrap_or_default(),
+        headers,
+        host: host(place, &r),
+        port_of: place.port_of.to_owned(),
+        query: r.uri().query().unwrap_or_default().to_owned(),
+        ..Request::new(method, r.uri().path())
+    };
+    if (place.is_file)(&request) {
+        let body = Body::new(r.into_body(), place.limits.body_time);
+        return Ok((request, Some(body)));
+    }
     let body = Limited::new(r.into_body(), place.limits.body_bytes).collect();
-    let body = match timeout(place.limits.body_time, body).await {
+    request.body = match timeout(place.limits.body_time, body).await {
         Ok(Ok(body)) => body.to_bytes(),
         Ok(Err(e)) if e.is::<http_body_util::LengthLimitError>() => {
             return Err(Fault::new(413, "Request is too large."));
@@ -221,17 +249,7 @@ async fn request(place: &Place, r: hyper::Request<Incoming>) -> Result<Request, 
         Ok(Err(_)) => return Err(Fault::bad_request("The request's body is not whole.")),
         Err(_) => return Err(Fault::new(408, "The request's body did not come in time.")),
     };
-    Ok(Request {
-        id: format!("req-{}", uuid(id)),
-        dice: dice.try_into().unwrap_or_default(),
-        method,
-        path,
-        query,
-        headers,
-        body,
-        host,
-        port_of: place.port_of.to_owned(),
-    })
+    Ok((request, None))
 }
 
 /// A random UUID of these 16 bytes.

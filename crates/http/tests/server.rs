@@ -1,6 +1,7 @@
 //! The server against raw sockets: what a client can do wrong, and what it is told.
 
-use http::{Handler, Limits, Server};
+use bytes::Bytes;
+use http::{Handler, Limits, Reply, Server, Source};
 use http_core::Answer;
 use serde_json::json;
 use std::rc::Rc;
@@ -10,10 +11,19 @@ use tokio::net::TcpStream;
 
 /// Tells what it was asked.
 fn mirror() -> Handler {
-    Rc::new(|r| {
+    Rc::new(|r, file| {
         Box::pin(async move {
             if r.path == "/hangs" {
                 std::future::pending::<()>().await;
+            }
+            if let Some(mut file) = file {
+                return match r.path.as_str() {
+                    "/file/refused" => {
+                        file.refuse().await;
+                        Answer::empty(403).into()
+                    }
+                    _ => echo(&mut file).await,
+                };
             }
             let headers: Vec<&String> = r.headers.iter().map(|(k, _)| k).collect();
             Answer::json(
@@ -23,8 +33,29 @@ fn mirror() -> Handler {
                     "id": r.id, "dice": r.dice != [0; 32],
                 }),
             )
+            .into()
         })
     })
+}
+
+/// Sends a file back as it comes.
+async fn echo(file: &mut http::Body) -> Reply {
+    let length = file.length().unwrap_or(1 << 40);
+    let (to, pieces) = tokio::sync::mpsc::channel(1);
+    let mut all = Vec::new();
+    loop {
+        match file.next().await {
+            Ok(Some(piece)) => all.push(piece),
+            Ok(None) => break,
+            Err(fault) => return Answer::empty(fault.status).into(),
+        }
+    }
+    tokio::task::spawn_local(async move {
+        for piece in all {
+            let _ = to.send(piece).await;
+        }
+    });
+    Reply { answer: Answer::empty(200), file: Some(Source { length, pieces }) }
 }
 
 fn limits() -> Limits {
@@ -44,7 +75,8 @@ fn run(test: impl AsyncFnOnce(Server)) {
     let rt = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     tokio::task::LocalSet::new().block_on(&rt, async {
         let any = ([127, 0, 0, 1], 0).into();
-        test(Server::listen(any, "identity", limits(), mirror()).await.unwrap()).await;
+        let is_file = |r: &http_core::Request| r.path.starts_with("/file");
+        test(Server::listen(any, "identity", limits(), is_file, mirror()).await.unwrap()).await;
     });
 }
 
@@ -102,5 +134,36 @@ fn nobody_can_make_it_wait_or_hold_much() {
                 .starts_with("HTTP/1.1 201 ")
         );
         drop(idle);
+    });
+}
+
+#[test]
+fn a_file_has_no_bound_and_is_never_held_whole() {
+    run(async |server| {
+        let file = Bytes::from("0123456789abcdef".repeat(10_000));
+        let head = format!(
+            "PUT /file HTTP/1.1\r\nhost: h\r\nconnection: close\r\ncontent-length: {}\r\n\r\n",
+            file.len()
+        );
+        let said = say(&server, &format!("{head}{}", String::from_utf8_lossy(&file))).await;
+        let (head, body) = said.split_once("\r\n\r\n").unwrap();
+        assert!(head.starts_with("HTTP/1.1 200 ") && head.contains("content-length: 160000"), "{head}");
+        assert_eq!(body.as_bytes(), file);
+        // The client is told that it sent for nothing, though it sent all.
+        let refused = format!(
+            "PUT /file/refused HTTP/1.1\r\nhost: h\r\nconnection: close\r\ncontent-length: {}\r\n\r\n{}",
+            300_000,
+            "x".repeat(300_000)
+        );
+        assert!(say(&server, &refused).await.starts_with("HTTP/1.1 403 "));
+        // A piece that does not come, and a file that is shorter than it should be.
+        let cut = "PUT /file HTTP/1.1\r\nhost: h\r\nconnection: close\r\ncontent-length: 9\r\n\r\n1";
+        assert!(say(&server, cut).await.starts_with("HTTP/1.1 408 "));
+        let chunked = "PUT /file HTTP/1.1\r\nhost: h\r\nconnection: close\r\ntransfer-encoding: chunked\r\n\r\n3\r\nabc\r\n0\r\n\r\n";
+        let said = say(&server, chunked).await;
+        assert!(
+            said.contains("content-length: 1099511627776"),
+            "the client sees that it is not whole: {said}"
+        );
     });
 }

@@ -33,7 +33,7 @@ pub(crate) use passwords::nobodys;
 pub(crate) use rows::Tables;
 pub use token::{Scope, Token};
 
-use crate::service::Service;
+use crate::service::{Service, no_jobs, none_finished};
 use http_core::Form;
 
 /// Identity, as the catalogue and the paths know it.
@@ -47,4 +47,6 @@ pub const SERVICE: Service = Service {
     microversions: None,
     routes: routes::ROUTES,
     rules: policy::RULES,
+    jobs: no_jobs,
+    finished: none_finished,
 };

@@ -24,7 +24,7 @@ fn kind(v: &Value) -> &'static str {
 }
 
 /// Where two bodies differ in their form. Null stands for anything, an empty list for any list.
-fn differences(stock: &Value, ours: &Value, at: &str, out: &mut Vec<String>) {
+pub fn differences(stock: &Value, ours: &Value, at: &str, out: &mut Vec<String>) {
     match (stock, ours) {
         (Value::Null, _) | (_, Value::Null) => {}
         // (Which options there are depends on the thing.)
@@ -56,7 +56,7 @@ fn differences(stock: &Value, ours: &Value, at: &str, out: &mut Vec<String>) {
 }
 
 /// `$name` in a line becomes the id that an earlier answer had.
-fn filled(text: &str, ids: &BTreeMap<String, String>) -> String {
+pub fn filled(text: &str, ids: &BTreeMap<String, String>) -> String {
     let mut text = text.to_owned();
     for (name, id) in ids.iter().rev() {
         text = text.replace(&format!("${name}"), id);

@@ -1,7 +1,12 @@
 //! The cloud's machine with clients round it, without a network, a disk or a clock.
 
 mod attacks;
+mod blocks;
 mod ensemble;
 mod golden;
+mod images;
 mod logins;
+mod network;
+mod store;
+mod volumes;
 mod world;

@@ -3,6 +3,7 @@
 
 use bytes::Bytes;
 use cloud_core::identity::First;
+use cloud_core::jobs::Turn;
 use cloud_core::{Cloud, CloudEffect, CloudEvent, Done, Edge, Options, Work};
 use http_core::{Answer, Method, Request};
 use replica::{Effect, Event, Machine, QuorumInfo};
@@ -22,6 +23,8 @@ pub struct World {
     pub hashed: u32,
     /// The leader's answers to other members are lost.
     pub mute: bool,
+    /// Orders of the records, each with the member that gave it (`store`).
+    pub turns: Vec<(usize, Turn)>,
     answers: BTreeMap<u64, Answer>,
     queue: VecDeque<(usize, Event<Edge, CloudEvent>)>,
     last: u64,
@@ -57,6 +60,7 @@ impl World {
             now: start() + std::time::Duration::from_secs(100),
             hashed: 0,
             mute: false,
+            turns: Vec::new(),
             answers: BTreeMap::new(),
             queue: VecDeque::new(),
             last: 0,
@@ -87,6 +91,11 @@ impl World {
         self.settle();
     }
 
+    /// Time is looked at, by all members.
+    pub fn tick(&mut self) {
+        (0..self.members.len()).for_each(|m| self.event(m, Event::Own(CloudEvent::Tick([9; 32]))));
+    }
+
     fn settle(&mut self) {
         while let Some((n, event)) = self.queue.pop_front() {
             for effect in self.members[n].handle(self.now, event) {
@@ -107,6 +116,7 @@ impl World {
                 self.hashed += 1;
                 self.queue.push_back((n, Event::Own(CloudEvent::Done(number, worked(&work)))));
             }
+            Effect::Own(CloudEffect::Job(turn)) => self.turns.push((n, turn)),
             Effect::Forward(_, edge, msg) => {
                 let session = PROXY + n as u64;
                 self.queue.push_back((self.leader, Event::Opened(session, edge)));

@@ -1,0 +1,84 @@
+//! Descriptions: a server of the cloud as a domain of libvirt, with stock's names.
+
+use host_state::{Disk, Port, Server};
+use libvirt_core::xml::{self, About, Cpu, Domain, Flavor, Interface, Rbd, Source};
+use uuid::Uuid;
+
+/// The way to the disks of all servers: the cluster, as the host sees it now.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Storage {
+    /// The user that opens them, without `client.`.
+    pub user: String,
+    /// The libvirt secret with the user's key.
+    pub secret: Uuid,
+    /// Host and port of each monitor.
+    pub monitors: Vec<(String, u16)>,
+    /// Processors by their own means (KVM), or emulated.
+    pub accelerated: bool,
+    /// The folder for the texts of consoles.
+    pub consoles: String,
+}
+
+/// An id that the cloud gave. One that is none belongs to no domain.
+pub fn id(text: &str) -> Uuid {
+    Uuid::parse_str(text).unwrap_or_default()
+}
+
+/// A disk.
+pub fn disk(storage: &Storage, d: &Disk) -> xml::Disk {
+    let source = Source::Rbd(Rbd {
+        image: d.image.clone(),
+        user: storage.user.clone(),
+        secret: storage.secret,
+        monitors: storage.monitors.clone(),
+    });
+    xml::Disk {
+        target: d.target.clone(),
+        bus: d.bus.clone(),
+        cdrom: d.cdrom,
+        source,
+        serial: d.serial.clone(),
+    }
+}
+/// A network card. Its tap is there already: the host's networks make it.
+pub fn interface(p: &Port) -> Interface {
+    Interface { mac: p.mac.clone(), tap: p.tap.clone(), bridge: None, mtu: p.mtu }
+}
+
+/// A server as its host defines it.
+pub fn domain(storage: &Storage, s: &Server) -> Domain {
+    let g = &s.guest;
+    let gib = |name: &str| s.disks.iter().filter(|d| d.id.ends_with(name)).count() as u64;
+    let addresses = |p: &Port| -> Vec<core::net::IpAddr> {
+        p.addresses.iter().filter_map(|a| a.ip.parse().ok()).collect()
+    };
+    Domain {
+        name: format!("instance-{:08x}", s.number),
+        uuid: id(&s.id),
+        accelerated: storage.accelerated,
+        memory_mib: s.memory_mib,
+        vcpus: s.vcpus,
+        cpu: Cpu::Default,
+        about: Some(About {
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            name: g.name.clone(),
+            created: g.created.clone(),
+            flavor: Flavor {
+                name: g.flavor.clone(),
+                memory_mib: s.memory_mib,
+                disk_gib: 0,
+                swap_mib: 0,
+                ephemeral_gib: gib(".eph0"),
+                vcpus: s.vcpus,
+            },
+            user: g.user.clone(),
+            project: g.project.clone(),
+            image: g.image.as_deref().and_then(|i| Uuid::parse_str(i).ok()),
+            ports: s.ports.iter().map(|p| xml::Port { uuid: id(&p.id), addresses: addresses(p) }).collect(),
+        }),
+        disks: s.disks.iter().filter(|d| !d.leaves).map(|d| disk(storage, d)).collect(),
+        interfaces: s.ports.iter().filter(|p| !p.leaves).map(interface).collect(),
+        console_log: Some(format!("{}/{}.log", storage.consoles, s.id)),
+        vnc: Some("127.0.0.1".to_owned()),
+    }
+}

@@ -1,0 +1,18 @@
+//! The agent of a host of the cloud: what the host should have, beside what its hypervisor says, gives the
+//! next orders.
+//!
+//! Ring 2. [`Agent`] takes the cloud's wishes ([`host_state::Wanted`]) and the hypervisor's reports, and
+//! gives orders to the hypervisor and news to the cloud. Crate `agent` is the shell, with the sockets and the
+//! clock. Not here: networks (the plan in `Wanted::network` goes to their own machine).
+//!
+//! - `next` compares one server with its domain, and says what comes next. It is a pure function, and
+//!   everything it orders can be ordered again.
+//! - `describe` turns a server into libvirt's description of it.
+
+mod agent;
+mod describe;
+mod next;
+
+pub use agent::Agent;
+pub use describe::{Storage, domain};
+pub use next::{Known, Next, next};

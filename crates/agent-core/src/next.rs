@@ -1,0 +1,115 @@
+//! [`next`]: one server as it should be, beside its domain as it is, gives the next order.
+
+use crate::describe::{Storage, disk, domain, id, interface};
+use host_state::{Power, Server};
+use libvirt_core::xml::{Device, DeviceName};
+use libvirt_core::{Order, State, Stop};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// A guest that is asked to shut down has so long. (Nova's `shutdown_timeout`.)
+const SHUTDOWN: Duration = Duration::from_secs(60);
+
+/// The agent's knowledge of a domain. It may be nothing: the agent has just begun.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Known {
+    /// Its state; `None` when there is no domain.
+    pub state: Option<State>,
+    /// The last [`Server::start`] that the running guest began with.
+    pub started: u64,
+    /// The wish that its definition was made of.
+    pub defined: u64,
+    /// Devices that are plugged in, by their ids.
+    pub devices: BTreeMap<String, DeviceName>,
+    /// The guest ended by itself, when this wish counted.
+    pub ended_at: Option<u64>,
+}
+
+/// The next order for a server.
+#[derive(Clone, Debug)]
+pub enum Next {
+    /// All is as it should be.
+    Nothing,
+    /// This, which makes the server itself right.
+    Power(Order),
+    /// This, which plugs a device in or out: its id, and its name if it will be there.
+    Device(String, Option<DeviceName>, Order),
+}
+
+fn power(storage: &Storage, s: &Server, k: &Known) -> Option<Order> {
+    let uuid = id(&s.id);
+    let is_active = k.state.is_some_and(State::is_active);
+    let off = || Order::Stop(uuid, if s.hard { Stop::Now } else { Stop::Guest(SHUTDOWN) });
+    match s.power {
+        Power::Gone => k.state.map(|_| Order::Remove(uuid)),
+        Power::Off => is_active.then(off),
+        Power::Running | Power::Paused => {
+            if is_active && k.started < s.start {
+                return Some(off());
+            }
+            // (A guest that ended by itself stays off until somebody wishes something else.)
+            if !is_active && k.ended_at == Some(s.wish) {
+                return None;
+            }
+            if !is_active {
+                // (Defined anew before each start: monitors, cards and disks may be others.)
+                return Some(match k.state.is_none() || k.defined != s.wish {
+                    true => Order::Define(Box::new(domain(storage, s))),
+                    false => Order::Start(uuid),
+                });
+            }
+            match (s.power, k.state) {
+                (Power::Running, Some(State::Paused)) => Some(Order::Resume(uuid)),
+                (Power::Paused, Some(State::Running)) => Some(Order::Pause(uuid)),
+                _ => None,
+            }
+        }
+    }
+}
+
+/// Devices of a guest that is there; the definition has those of others. `skip`: ids that have to wait.
+fn device(storage: &Storage, s: &Server, k: &Known, skip: &dyn Fn(&str) -> bool) -> Option<Next> {
+    if !k.state.is_some_and(State::is_active) {
+        return None;
+    }
+    let uuid = id(&s.id);
+    let disks = s.disks.iter().map(|d| (&d.id, d.leaves, Device::Disk(disk(storage, d))));
+    let ports = s.ports.iter().map(|p| (&p.id, p.leaves, Device::Interface(interface(p))));
+    let mut wrong =
+        disks.chain(ports).filter(|(id, leaves, _)| k.devices.contains_key(*id) == *leaves && !skip(id));
+    let (id, leaves, device) = wrong.next()?;
+    let name = device.name();
+    Some(match leaves {
+        true => Next::Device(id.clone(), None, Order::Detach(uuid, name)),
+        false => Next::Device(id.clone(), Some(name), Order::Attach(uuid, device)),
+    })
+}
+
+/// See the module's documentation.
+pub fn next(storage: &Storage, s: &Server, k: &Known, skip: &dyn Fn(&str) -> bool) -> Next {
+    match power(storage, s, k) {
+        Some(order) => Next::Power(order),
+        None => device(storage, s, k, skip).unwrap_or(Next::Nothing),
+    }
+}
+
+/// True when the server itself is as it was wished. Its devices may still be on their way.
+pub fn is_done(s: &Server, k: &Known) -> bool {
+    match (s.power, k.state) {
+        (Power::Gone, state) => state.is_none(),
+        (Power::Off, state) => !state.is_some_and(State::is_active),
+        (Power::Running, Some(State::Running | State::Asleep)) => k.started >= s.start,
+        (Power::Paused, Some(State::Paused)) => k.started >= s.start,
+        _ => false,
+    }
+}
+
+/// A state in the words of the cloud.
+pub fn told(state: Option<State>) -> Power {
+    match state {
+        None => Power::Gone,
+        Some(State::Paused) => Power::Paused,
+        Some(s) if s.is_active() => Power::Running,
+        Some(_) => Power::Off,
+    }
+}

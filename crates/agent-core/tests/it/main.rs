@@ -1,0 +1,5 @@
+//! Whole hosts: the cloud's machine, agents and hypervisors that exist only in memory, driven by one seed.
+
+mod golden;
+mod sim;
+mod world;

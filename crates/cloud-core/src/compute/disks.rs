@@ -1,0 +1,54 @@
+//! [`DiskOrder`]: work on the disks that go with a server: images of the pool `vms`, with stock's names.
+//!
+//! Each order can be carried out twice. The program `cloud` does it; `tasks.rs` decides when.
+
+use serde::{Deserialize, Serialize};
+
+/// The snapshot that a resize can go back to, as Nova calls it.
+pub const BEFORE_RESIZE: &str = "nova-resize";
+
+/// An image of the pool `vms` that shall be there.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct NewDisk {
+    /// `<server>_disk`, `<server>_disk.swap`.
+    pub name: String,
+    /// The image of the pool `images` whose snapshot `snap` it is a clone of. Without one it is empty.
+    pub from: Option<String>,
+    /// Its size.
+    pub bytes: u64,
+    /// An image that is there under this name goes first. (No host has it open.)
+    pub anew: bool,
+}
+
+/// See the module's documentation.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub enum DiskOrder {
+    /// These are there.
+    Make(Vec<NewDisk>),
+    /// This one is a disk with the files that the guest reads about itself.
+    Config {
+        /// Its name.
+        name: String,
+        /// Its bytes. Records have none: they are made when the order is given.
+        bytes: Vec<u8>,
+    },
+    /// It has at least so many bytes. Before that, the snapshot [`BEFORE_RESIZE`] keeps it as it is.
+    Grow {
+        /// Its name.
+        name: String,
+        /// Its size.
+        bytes: u64,
+    },
+    /// It is as it was at [`BEFORE_RESIZE`], if there is such a snapshot.
+    GoBack {
+        /// Its name.
+        name: String,
+    },
+    /// The snapshot [`BEFORE_RESIZE`] is gone.
+    Forget {
+        /// Its name.
+        name: String,
+    },
+    /// These are gone, with their snapshots.
+    Remove(Vec<String>),
+}

@@ -1,0 +1,145 @@
+//! [`Hosts`]: what the leader remembers of hosts and writes nowhere: when each was heard, and what it is
+//! asked.
+//!
+//! That a host is down or up again is in its record. When it was heard last is not: thousands of hosts say
+//! every few seconds that they live.
+
+use host_state::{About, Question, Reply};
+use serde_json::Value;
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::time::Duration;
+use types::Utime;
+
+/// A host that has not been heard for so long is down.
+pub const SILENCE: Duration = Duration::from_secs(60);
+/// A leader whose clock stood still for longer than this was none.
+const GAP: Duration = Duration::from_secs(20);
+/// A host has so long to answer a question.
+const ANSWER: Duration = Duration::from_secs(12);
+/// Questions that wait.
+const ASKED_MAX: usize = 1000;
+
+#[derive(Debug)]
+struct Asked {
+    host: String,
+    question: Question,
+    since: Utime,
+    is_given: bool,
+    said: Option<Result<Value, String>>,
+}
+
+/// The fate of a question.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Heard {
+    /// The host's answer, or its reason why there is none.
+    Said(Result<Value, String>),
+    /// It has time to answer.
+    NotYet,
+    /// It does not answer.
+    Nothing,
+}
+
+/// See the module's documentation.
+#[derive(Debug, Default)]
+pub struct Hosts {
+    heard: RefCell<BTreeMap<String, Utime>>,
+    ticked: Cell<Utime>,
+    asked: RefCell<BTreeMap<u64, Asked>>,
+    news: Cell<bool>,
+    /// For each host a short word for all that it should have besides servers, until that may have changed.
+    words: RefCell<BTreeMap<String, String>>,
+}
+
+impl Hosts {
+    /// True once, when somebody who waits can go on.
+    pub fn has_news(&self) -> bool {
+        self.news.replace(false)
+    }
+    /// A host has spoken.
+    pub fn hear(&self, now: Utime, host: &str) {
+        self.heard.borrow_mut().insert(host.to_owned(), now);
+    }
+    /// Time passes, for the leader.
+    pub fn tick(&self, now: Utime) {
+        if now.since(self.ticked.replace(now)) > GAP {
+            self.heard.borrow_mut().clear();
+        }
+        self.asked.borrow_mut().retain(|_, a| now.since(a.since) < 4 * ANSWER);
+    }
+    /// True for a host that should have spoken. The first look begins the time.
+    pub fn is_silent(&self, now: Utime, host: &str) -> bool {
+        now.since(*self.heard.borrow_mut().entry(host.to_owned()).or_insert(now)) > SILENCE
+    }
+
+    /// The word for a host's networks and storage. To make it takes a while, and every change of anything
+    /// asks for it.
+    pub fn word(&self, host: &str, make: impl FnOnce() -> String) -> String {
+        self.words.borrow_mut().entry(host.to_owned()).or_insert_with(make).clone()
+    }
+    /// Networks or the way to the disks have changed.
+    pub fn forget_words(&self) {
+        self.words.borrow_mut().clear();
+    }
+
+    /// Asks a host something. Asked again under the same number, this gives the answer.
+    pub fn ask(&self, now: Utime, id: u64, host: &str, server: &str, about: About) -> Heard {
+        let mut asked = self.asked.borrow_mut();
+        let Some(a) = asked.get_mut(&id) else {
+            if asked.len() >= ASKED_MAX {
+                return Heard::Nothing;
+            }
+            let question = Question { id, server: server.to_owned(), about };
+            let new = Asked { host: host.to_owned(), question, since: now, is_given: false, said: None };
+            asked.insert(id, new);
+            self.news.set(true);
+            return Heard::NotYet;
+        };
+        let heard = match a.said.take() {
+            Some(said) => Heard::Said(said),
+            None if now.since(a.since) > ANSWER => Heard::Nothing,
+            None => return Heard::NotYet,
+        };
+        asked.remove(&id);
+        heard
+    }
+    /// Questions for a host. It gets each one once.
+    pub fn questions(&self, host: &str) -> Vec<Question> {
+        let mut asked = self.asked.borrow_mut();
+        let new = asked.values_mut().filter(|a| a.host == host && !a.is_given);
+        new.map(|a| {
+            a.is_given = true;
+            a.question.clone()
+        })
+        .collect()
+    }
+    /// A host answers.
+    pub fn answered(&self, host: &str, reply: Reply) {
+        if let Some(a) = self.asked.borrow_mut().get_mut(&reply.id).filter(|a| a.host == host) {
+            a.said = Some(reply.said);
+            self.news.set(true);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_host_is_silent_after_a_minute_of_this_leaders_time() {
+        let (h, at) = (Hosts::default(), Utime::from_secs);
+        h.tick(at(100));
+        assert!(!h.is_silent(at(100), "a"));
+        for s in (105..=160).step_by(5) {
+            h.tick(at(s));
+            assert!(!h.is_silent(at(s), "a"), "{s}");
+        }
+        assert!(h.is_silent(at(161), "a"));
+        h.hear(at(161), "a");
+        assert!(!h.is_silent(at(161), "a"));
+        // Another member led for a while, and heard the hosts.
+        h.tick(at(400));
+        assert!(!h.is_silent(at(400), "a"));
+    }
+}

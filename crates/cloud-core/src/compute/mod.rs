@@ -1,0 +1,69 @@
+//! Compute: virtual machines, and the hosts that run them (Nova's API v2.1, microversions to 2.96).
+//!
+//! - `server`, `host`, `rows`: the tables. `routes`: paths with their rules. `policy`: the rules.
+//! - `create`, `mapping`: from a request to servers. `place`: their hosts. `view`, `lists`: how clients see
+//!   them.
+//! - `actions`: all that can be done to a server. `tasks`: how it is done, step by step. `disks`: work in
+//!   Ceph.
+//! - `agents`: what a host should have, and what it tells. `hosts`: what the leader remembers of that.
+//! - `others`: all that compute wants of other services.
+//! - `flavors`, `keys`, `quotas`, `aggregates`, `hypervisors`, `groups`: a file for each kind of thing.
+//!
+//! A wish is what the API owns, a state is what the host says. See `server`.
+
+mod actions;
+mod agents;
+mod aggregates;
+mod attach;
+mod common;
+mod consoles;
+mod create;
+mod disks;
+mod flavors;
+mod groups;
+mod history;
+mod host;
+mod hosts;
+mod house;
+mod hypervisors;
+mod input;
+mod keys;
+mod lists;
+mod mapping;
+mod others;
+mod place;
+mod policy;
+mod quotas;
+mod routes;
+mod rows;
+mod server;
+mod servers;
+mod tasks;
+mod versions;
+mod view;
+
+pub use disks::{BEFORE_RESIZE, DiskOrder, NewDisk};
+pub(crate) use host::Host;
+pub use hosts::{Heard, Hosts};
+pub(crate) use house::keep_house;
+pub(crate) use place::{RESERVED_MIB, Used, VCPU_RATIO, taken, used};
+pub(crate) use rows::Tables;
+pub(crate) use server::Server;
+
+use crate::service::Service;
+use http_core::Form;
+
+/// Compute, as the catalogue and the paths know it.
+pub const SERVICE: Service = Service {
+    kind: "compute",
+    name: "nova",
+    endpoint: "/v2.1",
+    prefix: "/compute",
+    port: 8774,
+    form: Form::Keyed,
+    microversions: Some(versions::VERSIONS),
+    routes: routes::ROUTES,
+    rules: policy::RULES,
+    jobs: tasks::jobs,
+    finished: tasks::finished,
+};

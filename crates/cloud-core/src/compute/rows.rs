@@ -1,0 +1,231 @@
+//! The tables of compute, and the records that are too small for a file of their own.
+
+use super::host::{Host, Leftover, Stamp};
+use super::server::Server;
+use crate::When;
+use crate::table::Row;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+crate::table::tables! {
+    /// The tables of compute.
+    Tables {
+        /// Sizes of servers.
+        flavors: Flavor,
+        /// Public keys of users.
+        keys: KeyPair,
+        /// Limits that somebody has set.
+        quotas: Quota,
+        /// Hosts that belong together.
+        aggregates: Aggregate,
+        /// Servers that want to be together, or apart.
+        groups: Group,
+        /// Hosts.
+        hosts: Host,
+        /// How often something changed for a host.
+        stamps: Stamp,
+        /// Domains that hosts still have to remove.
+        leftovers: Leftover,
+        /// Servers, also some that are deleted.
+        servers: Server,
+        /// Their history.
+        actions: Action,
+        /// Screens that somebody may look at.
+        screens: Screen,
+        /// The last of each kind of number.
+        numbers: Number,
+    }
+}
+
+impl Tables {
+    /// Stores a server, and lets its hosts know if it is their business.
+    pub fn save(&mut self, server: Server) {
+        let old = self.servers.get(&server.id);
+        if old == Some(&server) {
+            return;
+        }
+        let mut hosts: Vec<String> = server.hosts().cloned().collect();
+        match old {
+            Some(old) if server.differs_for_host(old) => hosts.extend(old.hosts().cloned()),
+            Some(_) => hosts.clear(),
+            None => {}
+        }
+        hosts.sort();
+        hosts.dedup();
+        hosts.iter().for_each(|h| self.touch(h));
+        self.servers.put(server);
+    }
+    /// Something has changed for a host.
+    pub fn touch(&mut self, host: &str) {
+        let count = self.stamps.get(host).map_or(0, |s| s.count) + 1;
+        self.stamps.put(Stamp { host: host.to_owned(), count });
+    }
+    /// The next number of a kind. The first is 1.
+    pub fn number(&mut self, of: &str) -> u32 {
+        let last = self.numbers.get(of).map_or(0, |n| n.last) + 1;
+        self.numbers.put(Number { of: of.to_owned(), last });
+        last
+    }
+}
+
+/// A size that servers can have.
+#[derive(Serialize, Deserialize, Clone, Debug)]
+pub struct Flavor {
+    pub id: String,
+    pub name: String,
+    pub description: Option<String>,
+    pub vcpus: u32,
+    pub ram_mib: u64,
+    pub disk_gib: u64,
+    pub ephemeral_gib: u64,
+    pub swap_mib: u64,
+    pub rxtx_factor: f64,
+    pub is_public: bool,
+    pub specs: BTreeMap<String, String>,
+    /// Projects that may take it although it is not public.
+    pub projects: Vec<String>,
+    pub created: When,
+}
+impl Row for Flavor {
+    const PREFIX: &'static str = "compute/flavor/";
+    fn key(&self) -> String {
+        self.id.clone()
+    }
+    fn words(&self) -> Vec<String> {
+        vec![format!("name/{}", self.name)]
+    }
+}
+
+/// A user's public key.
+#[derive(Serialize, Deserialize, Clone, Debug)]
+pub struct KeyPair {
+    pub user: String,
+    pub name: String,
+    pub kind: String,
+    pub public: String,
+    pub fingerprint: String,
+    pub number: u32,
+    pub created: When,
+}
+impl KeyPair {
+    pub fn key_of(user: &str, name: &str) -> String {
+        format!("{user}/{name}")
+    }
+}
+impl Row for KeyPair {
+    const PREFIX: &'static str = "compute/key/";
+    fn key(&self) -> String {
+        KeyPair::key_of(&self.user, &self.name)
+    }
+}
+
+/// Limits for a project, for one of its users, or for all (`default`).
+#[derive(Serialize, Deserialize, Clone, Debug)]
+pub struct Quota {
+    pub of: String,
+    pub limits: BTreeMap<String, i64>,
+}
+impl Row for Quota {
+    const PREFIX: &'static str = "compute/quota/";
+    fn key(&self) -> String {
+        self.of.clone()
+    }
+}
+
+/// Hosts that belong together. One with `availability_zone` in its metadata is a zone.
+#[derive(Serialize, Deserialize, Clone, Debug)]
+pub struct Aggregate {
+    pub number: u32,
+    pub uuid: String,
+    pub name: String,
+    pub hosts: Vec<String>,
+    pub metadata: BTreeMap<String, String>,
+    pub created: When,
+    pub updated: Option<When>,
+}
+impl Aggregate {
+    pub fn zone(&self) -> Option<&str> {
+        self.metadata.get("availability_zone").map(String::as_str)
+    }
+}
+impl Row for Aggregate {
+    const PREFIX: &'static str = "compute/aggregate/";
+    fn key(&self) -> String {
+        format!("{:010}", self.number)
+    }
+}
+
+/// Servers that want to be together, or apart.
+#[derive(Serialize, Deserialize, Clone, Debug)]
+pub struct Group {
+    pub id: String,
+    pub name: String,
+    pub policy: String,
+    /// `max_server_per_host`.
+    pub most: Option<u32>,
+    pub project: String,
+    pub user: String,
+    pub created: When,
+}
+impl Row for Group {
+    const PREFIX: &'static str = "compute/group/";
+    fn key(&self) -> String {
+        self.id.clone()
+    }
+    fn words(&self) -> Vec<String> {
+        vec![format!("project/{}", self.project)]
+    }
+}
+
+/// Something that was done to a server.
+#[derive(Serialize, Deserialize, Clone, Debug)]
+pub struct Action {
+    pub server: String,
+    pub request: String,
+    pub action: String,
+    pub user: String,
+    pub project: String,
+    pub begun: When,
+    pub ended: Option<When>,
+    /// The reason why it failed.
+    pub failed: Option<String>,
+    pub host: Option<String>,
+}
+impl Row for Action {
+    const PREFIX: &'static str = "compute/action/";
+    fn key(&self) -> String {
+        format!("{}/{:020}/{}", self.server, self.begun.as_micros(), self.request)
+    }
+}
+
+/// Somebody may look at a server's screen.
+#[derive(Serialize, Deserialize, Clone, Debug)]
+pub struct Screen {
+    pub token: String,
+    pub server: String,
+    pub host: String,
+    pub kind: String,
+    pub until: When,
+}
+impl Row for Screen {
+    const PREFIX: &'static str = "compute/screen/";
+    fn key(&self) -> String {
+        self.token.clone()
+    }
+    fn words(&self) -> Vec<String> {
+        vec![format!("host/{}", self.host)]
+    }
+}
+
+/// The last number that was given out.
+#[derive(Serialize, Deserialize, Clone, Debug)]
+pub struct Number {
+    pub of: String,
+    pub last: u32,
+}
+impl Row for Number {
+    const PREFIX: &'static str = "compute/number/";
+    fn key(&self) -> String {
+        self.of.clone()
+    }
+}

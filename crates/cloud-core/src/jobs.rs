@@ -1,0 +1,251 @@
+//! [`Job`]: work outside of the state that a record wants: in RBD, say. [`Jobs`]: the leader's list of it.
+//!
+//! A record that is not as it should be says so by its state. Its service gives the order that leads on
+//! ([`crate::Service::jobs`]), and takes the result into the tables ([`crate::Service::finished`]). Nothing
+//! of the list is replicated: the next leader finds the same records, and orders the same. So each order can
+//! be carried out twice.
+//!
+//! Invariant: a record has one order at a time. When it wants another one, the first is told to end, and the
+//! next begins when it has ended: a volume that is deleted while it is made would else be made behind its
+//! deletion.
+
+use crate::{compute, image, volume};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+use types::Utime;
+
+/// Orders that are carried out at a time.
+const AT_ONCE: usize = 64;
+/// Behind a failure an order waits so long, and twice as long behind the next one.
+const WAIT: Duration = Duration::from_secs(1);
+const WAIT_MAX: Duration = Duration::from_secs(60);
+
+/// An order. Each service has a kind of its own.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Order {
+    /// Of compute: disks that go with servers.
+    Disks(compute::DiskOrder),
+    /// Of the image service.
+    Image(image::Order),
+    /// Of the volume service.
+    Volume(volume::Order),
+    /// Nothing; tests of the list need no service.
+    #[cfg(test)]
+    Test(u32),
+}
+
+/// The result of an order that was carried out.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Outcome {
+    /// There is nothing to say of it.
+    Done,
+    /// A file was stored; this is in it.
+    Stored(image::Content),
+    /// Nothing is wrong, and there is nothing to tell yet. The same is wanted again after this time.
+    Later(Duration),
+    /// It did not work. The reason is for the record, where users see it; `again` when it can come right by
+    /// itself.
+    Failed {
+        /// The reason, as a sentence.
+        why: String,
+        /// The same order may work later.
+        again: bool,
+    },
+}
+
+/// See the module's documentation.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Job {
+    /// The record that wants it: `volume/<id>`. It has one order at a time.
+    pub key: String,
+    /// The order.
+    pub order: Order,
+}
+
+/// A change of what is carried out.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Turn {
+    /// Begin with this, under a number that no other order had.
+    Begin(u64, Order),
+    /// Nobody wants this any more. It ends as soon as it can, and tells when it has; its result is not heard.
+    End(u64),
+}
+
+#[derive(Debug)]
+struct Running {
+    number: u64,
+    order: Order,
+    /// It was told to end.
+    is_ending: bool,
+}
+
+/// An order that does not begin again before its time.
+#[derive(Debug)]
+struct Pause {
+    order: Order,
+    until: Utime,
+    wait: Duration,
+}
+
+/// See the module's documentation.
+#[derive(Debug, Default)]
+pub struct Jobs {
+    last: u64,
+    running: BTreeMap<String, Running>,
+    paused: BTreeMap<String, Pause>,
+    /// Their results are not committed yet: the records still want what was done.
+    told: BTreeSet<String>,
+    proposed: BTreeSet<String>,
+}
+
+impl Jobs {
+    /// Compares what is wanted with what is carried out.
+    pub fn update(&mut self, now: Utime, wanted: impl IntoIterator<Item = Job>) -> Vec<Turn> {
+        let mut turns = Vec::new();
+        let mut seen = BTreeSet::new();
+        let mut waiting = Vec::new();
+        for Job { key, order } in wanted {
+            match self.running.get_mut(&key) {
+                Some(r) if r.order != order => end(r, &mut turns),
+                Some(_) => {}
+                None => waiting.push((key.clone(), order)),
+            }
+            seen.insert(key);
+        }
+        self.paused.retain(|key, _| seen.contains(key));
+        self.running.iter_mut().filter(|(k, _)| !seen.contains(*k)).for_each(|(_, r)| end(r, &mut turns));
+        for (key, order) in waiting {
+            let is_told = self.told.contains(&key) || self.proposed.contains(&key);
+            let is_early = self.paused.get(&key).is_some_and(|p| p.order == order && now < p.until);
+            if !is_told && !is_early && self.running.len() < AT_ONCE {
+                let number = self.last + 1;
+                self.last = number;
+                turns.push(Turn::Begin(number, order.clone()));
+                self.running.insert(key, Running { number, order, is_ending: false });
+            }
+        }
+        turns
+    }
+
+    /// An order was carried out, or has ended. Gives its job, if somebody still wants to know.
+    pub fn done(&mut self, now: Utime, number: u64, outcome: &Outcome) -> Option<Job> {
+        let key = self.running.iter().find(|(_, r)| r.number == number).map(|(key, _)| key.clone())?;
+        let Running { order, is_ending, .. } = self.running.remove(&key)?;
+        if is_ending {
+            return None;
+        }
+        match outcome {
+            Outcome::Later(wait) => {
+                self.paused.insert(key, Pause { order, until: now + *wait, wait: WAIT });
+                return None;
+            }
+            Outcome::Failed { again: true, .. } => {
+                let before = self.paused.get(&key).filter(|p| p.order == order);
+                let wait = before.map_or(WAIT, |p| (p.wait * 2).min(WAIT_MAX));
+                self.paused.insert(key.clone(), Pause { order: order.clone(), until: now + wait, wait });
+            }
+            _ => drop(self.paused.remove(&key)),
+        }
+        self.told.insert(key.clone());
+        Some(Job { key, order })
+    }
+
+    /// The results that were told are proposed.
+    pub fn proposed(&mut self) {
+        self.proposed.append(&mut self.told);
+    }
+    /// They are committed, or changed nothing.
+    pub fn committed(&mut self) {
+        self.proposed.clear();
+    }
+    /// This member leads no more, or begins to, or its proposal was refused.
+    pub fn begin_anew(&mut self) -> Vec<Turn> {
+        let mut turns = Vec::new();
+        self.running.values_mut().for_each(|r| end(r, &mut turns));
+        (self.paused, self.told, self.proposed) = Default::default();
+        turns
+    }
+}
+
+fn end(r: &mut Running, turns: &mut Vec<Turn>) {
+    if !r.is_ending {
+        r.is_ending = true;
+        turns.push(Turn::End(r.number));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn job(key: &str, n: u32) -> Job {
+        Job { key: key.into(), order: Order::Test(n) }
+    }
+    fn at(seconds: u32) -> Utime {
+        Utime::from_secs(seconds)
+    }
+
+    #[test]
+    fn an_order_runs_once_until_its_result_is_committed() {
+        let mut jobs = Jobs::default();
+        assert_eq!(jobs.update(at(1), [job("a", 1)]), [Turn::Begin(1, Order::Test(1))]);
+        assert_eq!(jobs.update(at(2), [job("a", 1)]), []);
+        assert_eq!(jobs.done(at(3), 1, &Outcome::Done), Some(job("a", 1)));
+        assert_eq!(jobs.done(at(3), 1, &Outcome::Done), None);
+        assert_eq!(jobs.update(at(3), [job("a", 1)]), [], "the committed record does not know yet");
+        jobs.proposed();
+        assert_eq!(jobs.update(at(3), [job("a", 1)]), []);
+        jobs.committed();
+        assert_eq!(jobs.update(at(4), [job("a", 2)]), [Turn::Begin(2, Order::Test(2))]);
+        assert_eq!(jobs.update(at(4), [job("a", 3)]), [Turn::End(2)]);
+        assert_eq!(jobs.update(at(4), [job("a", 3)]), [], "the first has not ended yet");
+        assert_eq!(jobs.done(at(5), 2, &Outcome::Done), None, "nobody wants to know");
+        assert_eq!(jobs.update(at(5), [job("a", 3)]), [Turn::Begin(3, Order::Test(3))]);
+        assert_eq!(jobs.update(at(5), []), [Turn::End(3)]);
+        assert_eq!(jobs.done(at(5), 3, &Outcome::Done), None);
+    }
+
+    #[test]
+    fn what_fails_is_tried_again_more_and_more_seldom() {
+        let (mut jobs, mut now, mut waits) = (Jobs::default(), 100, Vec::new());
+        let failed = Outcome::Failed { why: "no".into(), again: true };
+        for _ in 0..9 {
+            let began = now;
+            let number = loop {
+                if let [Turn::Begin(number, _)] = jobs.update(at(now), [job("a", 1)])[..] {
+                    break number;
+                }
+                now += 1;
+            };
+            waits.push(now - began);
+            jobs.done(at(now), number, &failed).unwrap();
+            jobs.proposed();
+            jobs.committed();
+        }
+        assert_eq!(waits, [0, 1, 2, 4, 8, 16, 32, 60, 60]);
+        // Another order of the same record does not wait for it.
+        assert_eq!(jobs.update(at(now), [job("a", 2)]).len(), 1);
+    }
+
+    #[test]
+    fn what_has_nothing_to_tell_is_asked_again_after_its_time() {
+        let mut jobs = Jobs::default();
+        jobs.update(at(1), [job("a", 1)]);
+        assert_eq!(jobs.done(at(1), 1, &Outcome::Later(Duration::from_secs(9))), None);
+        assert_eq!(jobs.update(at(9), [job("a", 1)]), []);
+        assert_eq!(jobs.update(at(10), [job("a", 1)]).len(), 1);
+    }
+
+    #[test]
+    fn only_so_many_run_at_a_time() {
+        let mut jobs = Jobs::default();
+        let all = || (0..200).map(|n| job(&n.to_string(), n));
+        assert_eq!(jobs.update(at(1), all()).len(), AT_ONCE);
+        jobs.done(at(1), 1, &Outcome::Done).unwrap();
+        assert_eq!(jobs.update(at(1), all()).len(), 1);
+        assert_eq!(jobs.begin_anew().len(), AT_ONCE);
+        assert_eq!(jobs.update(at(1), all()).len(), 0, "they have not ended yet");
+        (2..=AT_ONCE as u64 + 1).for_each(|n| assert!(jobs.done(at(1), n, &Outcome::Done).is_none()));
+        assert_eq!(jobs.update(at(1), all()).len(), AT_ONCE);
+    }
+}

@@ -1,0 +1,72 @@
+//! Volumes: disks that outlive servers, with their snapshots and backups (Cinder's API v3).
+//!
+//! - `rows`: the tables. `usage`: counters of what projects use. `routes`: paths with their rules. `policy`:
+//!   the rules.
+//! - `volumes`, `actions`, `snapshots`, `backups`, `attachments`, `transfers`, `kinds` (types), `qos`,
+//!   `quotas`: a file for each kind of thing. `metadata` is common to volumes and snapshots; `cloud` tells of
+//!   the service itself.
+//! - `find`: things by their ids. `status`: statuses that follow from other records.
+//! - `work`: the orders of the records (`orders`), and their ends ([`crate::jobs`]).
+//! - `servers`: what the compute service does with volumes, in its own changes.
+//!
+//! In Ceph everything has the names and shapes that Cinder gives: `volumes/volume-<id>`, its snapshots
+//! `snapshot-<id>`, `backups/volume-<id>.backup.<id>`.
+//!
+//! Not here yet: groups, encrypted types, volumes that were made elsewhere (`os-volume-manage`), migration.
+
+mod actions;
+mod attachments;
+mod backups;
+mod cloud;
+mod common;
+mod find;
+mod kinds;
+mod listed;
+mod metadata;
+mod orders;
+mod policy;
+mod qos;
+mod quotas;
+mod routes;
+mod rows;
+mod servers;
+mod snapshots;
+mod status;
+mod transfers;
+mod usage;
+mod volumes;
+mod work;
+
+pub(crate) use kinds::begin;
+pub use orders::{Order, Saved};
+pub use rows::Origin;
+pub(crate) use rows::Tables;
+pub use servers::{
+    Disk, Readiness, attached, begin_detaching, connect, connection_of, create_for, detach, of_server,
+    readiness, reserve,
+};
+pub(crate) use status::{copied, is_wanted};
+pub use volumes::Wanted;
+
+use crate::service::Service;
+use http_core::{Form, Microversion, Microversions};
+
+/// The names in the catalogue and in the paths, with all parts.
+pub const SERVICE: Service = Service {
+    kind: "volumev3",
+    name: "cinderv3",
+    endpoint: "/v3/$(project_id)s",
+    prefix: "/volume",
+    port: 8776,
+    form: Form::Keyed,
+    microversions: Some(Microversions {
+        service: "volume",
+        old_header: None,
+        min: Microversion(3, 0),
+        max: Microversion(3, 70),
+    }),
+    routes: routes::ROUTES,
+    rules: policy::RULES,
+    jobs: work::jobs,
+    finished: work::finished,
+};

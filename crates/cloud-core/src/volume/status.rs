@@ -1,0 +1,52 @@
+//! Statuses that follow from other records.
+
+use super::rows::{Backup, Bond, CopyStatus, Status, Tables, Volume, of_volume, wants};
+use crate::when::When;
+
+/// The status that a volume has by its attachments. Others, like `extending`, are not touched.
+pub fn settle(all: &mut Tables, now: When, volume: &str) {
+    let Some(v) = all.volumes.get(volume) else { return };
+    let has = |bond: Bond| all.attachments.by(&of_volume(volume)).any(|a| a.status == bond);
+    let is_bound = matches!(
+        v.status,
+        Status::Available | Status::Reserved | Status::Attaching | Status::InUse | Status::Detaching
+    );
+    // (The first that fits: one server is enough to have it in use.)
+    let states = [
+        (Bond::Attached, Status::InUse),
+        (Bond::Detaching, Status::Detaching),
+        (Bond::Attaching, Status::Attaching),
+        (Bond::Reserved, Status::Reserved),
+    ];
+    let status = states.into_iter().find(|(bond, _)| has(*bond)).map_or(Status::Available, |(_, s)| s);
+    if is_bound && status != v.status {
+        let v = Volume { status, updated: Some(now), ..v.clone() };
+        all.save(v);
+    }
+}
+
+/// True while something is being made of this image, snapshot, volume or backup.
+pub fn is_wanted(all: &Tables, id: &str) -> bool {
+    let word = wants(id);
+    all.volumes.by(&word).next().is_some() || all.backups.by(&word).next().is_some()
+}
+
+/// A volume is not read any more.
+pub fn free(all: &mut Tables, now: When, volume: &str, from: Status, why: Option<&String>) {
+    let Some(v) = all.volumes.get(volume).filter(|v| v.status == from).cloned() else { return };
+    let why = why.cloned().or(v.why.clone());
+    all.save(Volume { status: Status::Available, updated: Some(now), why, ..v });
+    settle(all, now, volume);
+}
+
+/// An image was made of a volume, or was not, for this reason.
+pub fn copied(all: &mut Tables, now: When, volume: &str, why: Option<&String>) {
+    free(all, now, volume, Status::Uploading, why);
+}
+
+/// The backup is read from now on.
+pub fn hold(all: &mut Tables, id: &str) {
+    if let Some(b) = all.backups.get(id).cloned() {
+        all.save(Backup { status: CopyStatus::Restoring, ..b });
+    }
+}

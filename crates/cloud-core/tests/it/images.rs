@@ -1,0 +1,150 @@
+//! The way of an image's file, and who sees an image.
+
+use crate::store::Store;
+use crate::world::World;
+use cloud_core::image::{Content, Flow};
+use http_core::Answer;
+use http_core::Method::{Delete, Get, Patch, Post, Put};
+use serde_json::{Value, json};
+use std::time::Duration;
+
+fn content() -> Content {
+    Content { size: 3 << 30, checksum: "c".repeat(32), sha512: "5".repeat(128) }
+}
+fn id(v: &Value) -> String {
+    v["id"].as_str().unwrap().to_owned()
+}
+fn put_file(w: &mut World, token: &str, path: &str) -> (Answer, Option<Flow>) {
+    let headers = [("x-auth-token", token), ("content-type", "application/octet-stream")];
+    let request = w.request(Put, path, &headers, &Value::Null);
+    let mut answer = w.ask(0, request).unwrap();
+    let flow = Flow::take(&mut answer);
+    (answer, flow)
+}
+/// Tells how an upload ended, as the program does.
+fn end(w: &mut World, flow: &Flow, end: Result<Content, String>) -> u16 {
+    let Flow::Store { ticket, .. } = flow else { panic!("{flow:?}") };
+    let mut request = Flow::ended(ticket, &end);
+    request.dice = w.request(Get, "/", &[], &Value::Null).dice;
+    w.ask(0, request).unwrap().status
+}
+
+/// An active image; its id.
+pub fn image(w: &mut World, token: &str, more: Value) -> String {
+    let mut body = json!({"name": "i", "disk_format": "raw", "container_format": "bare"});
+    body.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+    let id = id(&w.ok(token, Post, "/image/v2/images", body));
+    let (answer, flow) = put_file(w, token, &format!("/image/v2/images/{id}/file"));
+    assert_eq!(answer.status, 204);
+    assert_eq!(end(w, &flow.unwrap(), Ok(content())), 204);
+    id
+}
+
+#[test]
+fn an_upload_counts_when_its_ticket_says_so_and_once() {
+    let mut w = World::new(3);
+    let admin = w.admin.clone();
+    let body = json!({"disk_format": "raw", "container_format": "bare", "os_distro": "debian"});
+    let id = id(&w.ok(&admin, Post, "/image/v2/images", body));
+    let path = format!("/image/v2/images/{id}");
+    assert_eq!(w.call(&admin, Put, &format!("{path}/file"), Value::Null).status, 415);
+    let (_, flow) = put_file(&mut w, &admin, &format!("{path}/file"));
+    assert_eq!(w.ok(&admin, Get, &path, Value::Null)["status"], "saving");
+    assert_eq!(
+        put_file(&mut w, &admin, &format!("{path}/file")).0.status,
+        409,
+        "somebody else sends already"
+    );
+    let flow = flow.unwrap();
+    let stolen = Flow::Store { image: id.clone(), ticket: "x".into() };
+    assert_eq!(end(&mut w, &stolen, Ok(content())), 410);
+    // The first attempt breaks off, the next one succeeds.
+    assert_eq!(end(&mut w, &flow, Err("the client went away".into())), 204);
+    assert_eq!(w.ok(&admin, Get, &path, Value::Null)["status"], "queued");
+    let (_, second) = put_file(&mut w, &admin, &format!("{path}/file"));
+    assert_eq!(end(&mut w, &flow, Ok(content())), 410, "the first ticket is void");
+    assert_eq!(end(&mut w, &second.unwrap(), Ok(content())), 204);
+    let shown = w.ok(&admin, Get, &path, Value::Null);
+    assert_eq!((&shown["status"], &shown["size"]), (&json!("active"), &json!(3_u64 << 30)));
+    assert_eq!(shown["os_distro"], "debian");
+    let mut answer = w.call(&admin, Get, &format!("{path}/file"), Value::Null);
+    assert_eq!(Flow::take(&mut answer), Some(Flow::Send { image: id, size: 3 << 30 }));
+}
+
+#[test]
+fn an_upload_whose_member_died_leaves_an_image_that_can_be_filled_again() {
+    let (mut w, mut s) = (World::new(1), Store::new(1));
+    let admin = w.admin.clone();
+    let id = id(&w.ok(
+        &admin,
+        Post,
+        "/image/v2/images",
+        json!({"disk_format": "raw", "container_format": "bare"}),
+    ));
+    let path = format!("/image/v2/images/{id}");
+    put_file(&mut w, &admin, &format!("{path}/file"));
+    s.settle(&mut w);
+    assert_eq!(w.ok(&admin, Get, &path, Value::Null)["status"], "saving");
+    w.now = w.now + Duration::from_secs(61);
+    w.tick();
+    s.settle(&mut w);
+    assert_eq!(w.ok(&admin, Get, &path, Value::Null)["status"], "queued");
+}
+
+#[test]
+fn a_staged_file_counts_when_it_is_imported() {
+    let mut w = World::new(1);
+    let admin = w.admin.clone();
+    let id = id(&w.ok(
+        &admin,
+        Post,
+        "/image/v2/images",
+        json!({"disk_format": "raw", "container_format": "bare"}),
+    ));
+    let path = format!("/image/v2/images/{id}");
+    let import = json!({"method": {"name": "glance-direct"}});
+    assert_eq!(w.call(&admin, Post, &format!("{path}/import"), import.clone()).status, 409);
+    let (_, flow) = put_file(&mut w, &admin, &format!("{path}/stage"));
+    assert_eq!(
+        w.call(&admin, Post, &format!("{path}/import"), import.clone()).status,
+        409,
+        "it is not whole"
+    );
+    assert_eq!(end(&mut w, &flow.unwrap(), Ok(content())), 204);
+    assert_eq!(w.ok(&admin, Get, &path, Value::Null)["checksum"], Value::Null);
+    assert_eq!(w.call(&admin, Post, &format!("{path}/import"), import).status, 202);
+    assert_eq!(w.ok(&admin, Get, &path, Value::Null)["status"], "active");
+}
+
+#[test]
+fn an_image_is_seen_by_those_that_it_is_for() {
+    let mut w = World::new(1);
+    w.user("u", "member");
+    let (_, other) = w.user("v", "member");
+    let (u, v, admin) = (w.token("u", "pw", Some("u")), w.token("v", "pw", Some("v")), w.admin.clone());
+    let id = image(&mut w, &u, json!({}));
+    let path = format!("/image/v2/images/{id}");
+    let listed = |w: &mut World, query: &str| {
+        w.ok(&v, Get, &format!("/image/v2/images?{query}"), Value::Null)["images"].as_array().unwrap().len()
+    };
+    assert_eq!(w.call(&v, Get, &path, Value::Null).status, 404);
+    w.ok(&u, Post, &format!("{path}/members"), json!({"member": other}));
+    assert_eq!((w.call(&v, Get, &path, Value::Null).status, listed(&mut w, "")), (200, 0));
+    assert_eq!(listed(&mut w, "member_status=all"), 1);
+    // Only he himself says that he wants it, and it stays somebody else's.
+    let member = format!("{path}/members/{other}");
+    assert_eq!(w.call(&u, Put, &member, json!({"status": "accepted"})).status, 403);
+    w.ok(&v, Put, &member, json!({"status": "accepted"}));
+    assert_eq!(listed(&mut w, ""), 1);
+    assert_eq!(w.call(&v, Delete, &path, Value::Null).status, 403);
+    let headers =
+        [("x-auth-token", u.as_str()), ("content-type", "application/openstack-images-v2.1-json-patch")];
+    let patch = json!([{"op": "replace", "path": "/visibility", "value": "public"}]);
+    let request = w.request(Patch, &path, &headers, &patch);
+    assert_eq!(w.ask(0, request).unwrap().status, 403, "only an administrator gives to all");
+    // A deactivated image can be seen, and not read.
+    w.ok(&admin, Post, &format!("{path}/actions/deactivate"), Value::Null);
+    assert_eq!(w.call(&u, Get, &format!("{path}/file"), Value::Null).status, 403);
+    w.ok(&u, Delete, &path, Value::Null);
+    assert_eq!(w.call(&u, Get, &path, Value::Null).status, 404);
+}

@@ -1,0 +1,163 @@
+//! The network service: answers beside those of stock's Neutron (`golden/network.jsonl`), and what a host is
+//! told.
+
+use crate::golden::{differences, filled};
+use crate::world::World;
+use cloud_core::network;
+use http_core::{Answer, Method};
+use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
+
+const RECORDED: &str = include_str!("../golden/network.jsonl");
+const SCENARIO: &str = include_str!("../golden/network.txt");
+const NOTHING: &str = "00000000-0000-4000-8000-00000000000f";
+
+fn ask(w: &mut World, token: &str, method: &str, target: &str, body: &Value) -> Answer {
+    let headers = [("x-auth-token", token)];
+    let headers = if token == "nobody" { &headers[..0] } else { &headers[..] };
+    w.now = w.now + std::time::Duration::from_micros(10);
+    let mut request = w.request(Method::parse(method).unwrap(), target, headers, body);
+    request.port_of = "network".into();
+    w.ask(0, request).unwrap_or_else(|| panic!("no answer to {target}"))
+}
+fn ok(w: &mut World, token: &str, method: &str, target: &str, body: Value) -> Value {
+    let answer = ask(w, token, method, target, &body);
+    assert!(answer.status < 300, "{method} {target}: {}", answer.value());
+    answer.value()
+}
+
+/// Fields that ours has and stock leaves out when they are null, in this one answer.
+const MORE: &[&str] =
+    &[".subnetpool.address_scope_id is one too many", ".subnetpool.default_quota is one too many"];
+
+/// The path as the recording calls it.
+fn template(target: &str) -> String {
+    let path = target.split('?').next().unwrap_or_default();
+    path.split('/').map(|p| if p.starts_with('$') { "{id}" } else { p }).collect::<Vec<_>>().join("/")
+}
+
+#[test]
+fn answers_have_the_form_of_stocks() {
+    let mut recorded: BTreeMap<(String, u64), Vec<Value>> = BTreeMap::new();
+    for line in RECORDED.lines() {
+        let v: Value = serde_json::from_str(line).unwrap();
+        let key = (v["call"].as_str().unwrap().to_owned(), v["status"].as_u64().unwrap());
+        recorded.entry(key).or_default().push(v["body"].clone());
+    }
+    let mut unseen: BTreeSet<_> = recorded.keys().cloned().collect();
+    let mut w = World::new(1);
+    let (_, project) = w.user("u", "member");
+    let user = w.token("u", "pw", Some("u"));
+    let mut ids: BTreeMap<String, String> = BTreeMap::new();
+    for (name, id) in [
+        ("admin", w.admin.clone()),
+        ("user", user),
+        ("project", project),
+        ("nothing", NOTHING.into()),
+        ("alias", "router".into()),
+        ("host", "node-1".into()),
+    ] {
+        ids.insert(name.into(), id);
+    }
+    let mut wrong = Vec::new();
+    for line in SCENARIO.lines().filter(|l| !l.is_empty() && !l.starts_with('#')) {
+        let (asks, name) = line.rsplit_once(" => ").unwrap_or((line, ""));
+        let words: Vec<&str> = asks.splitn(5, ' ').collect();
+        let [who, method, target, status, ref rest @ ..] = words[..] else { panic!("{line}") };
+        let (status, kind) = status.split_once(':').unwrap_or((status, ""));
+        let body = rest.first().map_or(Value::Null, |b| serde_json::from_str(&filled(b, &ids)).unwrap());
+        let answer = ask(&mut w, filled(who, &ids).as_str(), method, &filled(target, &ids), &body);
+        let (ours, status) = (answer.value(), status.parse::<u64>().unwrap());
+        let is_kind = kind.is_empty() || ours["NeutronError"]["type"] == kind;
+        if u64::from(answer.status) != status || !is_kind {
+            wrong.push(format!("{line}\n    answers {}: {ours}", answer.status));
+            continue;
+        }
+        if !name.is_empty() {
+            let thing = ours.as_object().and_then(|o| o.values().next()).unwrap_or(&Value::Null);
+            ids.insert(name.to_owned(), thing["id"].as_str().unwrap_or_default().to_owned());
+        }
+        let key = (format!("{method} {}", template(target)), status);
+        unseen.remove(&key);
+        let all = recorded.get(&key).into_iter().flatten().map(|stock| {
+            let mut out = Vec::new();
+            differences(stock, &ours, "", &mut out);
+            out.retain(|d| !MORE.contains(&d.as_str()));
+            out
+        });
+        if let Some(least) = all.min_by_key(Vec::len).filter(|l| !l.is_empty()) {
+            wrong.push(format!("{line}\n    {}\n    {ours}", least.join(", ")));
+        }
+    }
+    wrong.extend(unseen.into_iter().map(|(call, status)| format!("nobody asks for {call} {status}")));
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+#[test]
+fn lists_are_filtered_sorted_and_paged_both_ways() {
+    let mut w = World::new(1);
+    let admin = w.admin.clone();
+    for name in ["d", "b", "a", "c", "e"] {
+        ok(&mut w, &admin, "POST", "/v2.0/networks", json!({"network": {"name": name}}));
+    }
+    let page = |w: &mut World, target: &str| {
+        let v = ok(w, &admin, "GET", target, Value::Null);
+        let names = v["networks"].as_array().unwrap().iter().map(|n| n["name"].as_str().unwrap());
+        let link = |rel: &str| {
+            let links = v["networks_links"].as_array().into_iter().flatten();
+            let href = links.filter(|l| l["rel"] == rel).find_map(|l| l["href"].as_str());
+            href.map(|h| h.trim_start_matches("http://cloud:5000").to_owned())
+        };
+        (names.collect::<String>(), link("next"), link("previous"))
+    };
+    let first = "/v2.0/networks?limit=2&sort_key=name&sort_dir=asc";
+    let (one, next, _) = page(&mut w, first);
+    let (two, next, _) = page(&mut w, &next.unwrap());
+    let (three, next, back) = page(&mut w, &next.unwrap());
+    assert_eq!((one.as_str(), two.as_str(), three.as_str(), next), ("ab", "cd", "e", None));
+    let (two, _, back) = page(&mut w, &back.unwrap());
+    let (one, ..) = page(&mut w, &back.unwrap());
+    assert_eq!((one.as_str(), two.as_str()), ("ab", "cd"));
+    assert_eq!(page(&mut w, "/v2.0/networks?name=b&name=d&sort_key=name&sort_dir=desc").0, "db");
+    assert_eq!(
+        page(&mut w, &format!("{first}&marker={NOTHING}")).0,
+        "ab",
+        "a marker of nothing counts for nothing"
+    );
+}
+
+/// A project with a network, a subnet and a server in it; the ids of network and port.
+fn project(w: &mut World, name: &str, host: &str) -> (String, String, String) {
+    w.user(name, "member");
+    let token = w.token(name, "pw", Some(name));
+    let id = |v: &Value, what: &str| v[what]["id"].as_str().unwrap().to_owned();
+    let net = id(&ok(w, &token, "POST", "/v2.0/networks", json!({"network": {"name": name}})), "network");
+    let subnet = json!({"subnet": {"network_id": net, "cidr": "10.0.0.0/24", "ip_version": 4}});
+    ok(w, &token, "POST", "/v2.0/subnets", subnet);
+    let port = json!({"port": {"network_id": net}});
+    let port = id(&ok(w, &token, "POST", "/v2.0/ports", port), "port");
+    let admin = w.admin.clone();
+    let bind = json!({"port": {"binding:host_id": host, "device_id": name, "device_owner": "compute:nova"}});
+    ok(w, &admin, "PUT", &format!("/v2.0/ports/{port}"), bind);
+    (token, net, port)
+}
+
+#[test]
+fn a_host_learns_of_nothing_that_it_does_not_carry() {
+    let mut w = World::new(1);
+    let (_, own, port) = project(&mut w, "a", "h1");
+    let (_, other, other_port) = project(&mut w, "b", "h2");
+    let mut state = w.members[0].state().clone();
+    for (n, host) in ["h1", "h2"].into_iter().enumerate() {
+        let address = format!("192.0.2.{n}").parse().unwrap();
+        network::host_is(&mut state, w.now, host, address, BTreeMap::new());
+    }
+    for (host, has, has_not) in
+        [("h1", [&own, &port], [&other, &other_port]), ("h2", [&other, &other_port], [&own, &port])]
+    {
+        let text = serde_json::to_string(&network::plan(&state, host)).unwrap();
+        assert!(has.iter().all(|id| text.contains(*id)), "{text}");
+        assert!(has_not.iter().all(|id| !text.contains(*id)), "{text}");
+    }
+    assert_eq!(network::plan(&state, "h3"), hostnet_core::Plan::default());
+}

@@ -1,0 +1,187 @@
+//! [`Store`]: Ceph, as far as the records of images and volumes know of it. It carries out their orders:
+//! late, and badly if it shall. An order that fails may have been carried out all the same.
+
+use crate::world::World;
+use cloud_core::CloudEvent;
+use cloud_core::image::{self, Content};
+use cloud_core::jobs::{Order, Outcome, Turn};
+use cloud_core::volume::{self, Origin};
+use dice::Dice;
+use replica::Event;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+struct Running {
+    member: usize,
+    number: u64,
+    order: Order,
+    is_ending: bool,
+}
+
+/// A volume: its GiB and its snapshots.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Disk {
+    pub size: u64,
+    pub snaps: BTreeSet<String>,
+}
+
+pub struct Store {
+    pub dice: Dice,
+    /// Of a hundred orders so many fail.
+    pub trouble: u64,
+    pub volumes: BTreeMap<String, Disk>,
+    pub images: BTreeSet<String>,
+    /// Marks, each with the image that it is in.
+    pub backups: BTreeMap<String, String>,
+    running: Vec<Running>,
+}
+
+impl Store {
+    pub fn new(seed: u64) -> Store {
+        Store {
+            dice: Dice::new(seed),
+            trouble: 0,
+            volumes: BTreeMap::new(),
+            images: BTreeSet::new(),
+            backups: BTreeMap::new(),
+            running: Vec::new(),
+        }
+    }
+
+    fn take_turns(&mut self, w: &mut World) {
+        for (member, turn) in std::mem::take(&mut w.turns) {
+            match turn {
+                Turn::Begin(number, order) => {
+                    let same = |r: &Running| r.member == member && target(&r.order) == target(&order);
+                    assert!(!self.running.iter().any(same), "a record has one order at a time: {order:?}");
+                    self.running.push(Running { member, number, order, is_ending: false });
+                }
+                Turn::End(number) => {
+                    let of = |r: &&mut Running| r.member == member && r.number == number;
+                    self.running.iter_mut().filter(of).for_each(|r| r.is_ending = true);
+                }
+            }
+        }
+    }
+
+    /// Ends one order, whichever. False when there is none.
+    pub fn step(&mut self, w: &mut World) -> bool {
+        self.take_turns(w);
+        if self.running.is_empty() {
+            return false;
+        }
+        let Running { member, number, order, is_ending } =
+            self.running.swap_remove(self.dice.index(self.running.len()));
+        let (fails, does) = (self.dice.percent(self.trouble), self.dice.percent(50));
+        let mut outcome = Outcome::Failed { why: "the store is ill".into(), again: true };
+        if !fails && !is_ending || does {
+            let done = self.carry_out(&order, is_ending);
+            if !fails {
+                outcome = done;
+            }
+        }
+        w.event(member, Event::Own(CloudEvent::JobDone(number, outcome)));
+        let faults = w.members[w.leader].state().faults();
+        assert!(faults.is_empty(), "behind {order:?}: {faults:?}");
+        true
+    }
+    /// Ends all that can end now.
+    pub fn settle(&mut self, w: &mut World) {
+        while self.step(w) {}
+    }
+
+    /// `late`: nobody wants it any more, and what it needs may be gone.
+    fn carry_out(&mut self, order: &Order, late: bool) -> Outcome {
+        match order {
+            Order::Image(image::Order::Watch { .. }) => {}
+            Order::Image(image::Order::Copy { image, volume }) => {
+                assert!(late || self.volumes.contains_key(volume), "no volume for {order:?}");
+                self.images.insert(image.clone());
+                return Outcome::Stored(Content { size: 1, checksum: "c".into(), sha512: "s".into() });
+            }
+            Order::Image(image::Order::Disk { .. }) => panic!("there is no server here: {order:?}"),
+            Order::Image(image::Order::Delete { image }) => {
+                self.images.remove(image);
+            }
+            Order::Volume(order) => return self.for_volume(order, late),
+            Order::Disks(order) => panic!("there is no server here: {order:?}"),
+        }
+        Outcome::Done
+    }
+
+    fn for_volume(&mut self, order: &volume::Order, late: bool) -> Outcome {
+        use volume::Order as O;
+        let has_snap =
+            |s: &Store, v: &str, snap: &str| s.volumes.get(v).is_some_and(|v| v.snaps.contains(snap));
+        match order {
+            O::Sweep => return Outcome::Later(Duration::from_secs(300)),
+            O::Create { volume, size, origin } => {
+                let is_there = match origin {
+                    Origin::Nothing => true,
+                    Origin::Image(id) => self.images.contains(id),
+                    Origin::Volume(id) => self.volumes.contains_key(id),
+                    Origin::Snapshot { snapshot, volume } => has_snap(self, volume, snapshot),
+                };
+                assert!(
+                    late || is_there || self.volumes.contains_key(volume),
+                    "nothing to make {order:?} of"
+                );
+                if is_there {
+                    self.volumes.entry(volume.clone()).or_default().size = *size;
+                }
+            }
+            O::Extend { volume, size } => match self.volumes.get_mut(volume) {
+                Some(v) => v.size = v.size.max(*size),
+                None => assert!(late, "no volume for {order:?}"),
+            },
+            O::Revert { volume, snapshot } => assert!(late || has_snap(self, volume, snapshot), "{order:?}"),
+            O::Restore { volume, size, from } => {
+                assert!(late || self.backups.contains_key(&from.mark), "no backup for {order:?}");
+                self.volumes.entry(volume.clone()).or_default().size = *size;
+            }
+            O::Delete { volume } => drop(self.volumes.remove(volume)),
+            O::Snapshot { volume, snapshot } => match self.volumes.get_mut(volume) {
+                Some(v) => {
+                    v.snaps.insert(snapshot.clone());
+                }
+                None => assert!(late, "no volume for {order:?}"),
+            },
+            O::Unsnapshot { volume, snapshot } => {
+                if let Some(v) = self.volumes.get_mut(volume) {
+                    v.snaps.remove(snapshot);
+                }
+            }
+            O::Backup(b) => {
+                let has_parent = b.parent.as_ref().is_none_or(|p| self.backups.get(p) == Some(&b.base));
+                assert!(late || has_parent && self.volumes.contains_key(&b.volume), "nothing for {order:?}");
+                self.backups.insert(b.mark.clone(), b.base.clone());
+            }
+            O::Unbackup(b) => drop(self.backups.remove(&b.mark)),
+        }
+        Outcome::Done
+    }
+}
+
+/// The record that an order is of.
+fn target(order: &Order) -> String {
+    use volume::Order as O;
+    match order {
+        Order::Image(
+            image::Order::Watch { image, .. }
+            | image::Order::Copy { image, .. }
+            | image::Order::Disk { image, .. }
+            | image::Order::Delete { image },
+        ) => image.clone(),
+        Order::Disks(order) => panic!("there is no server here: {order:?}"),
+        Order::Volume(order) => match order {
+            O::Sweep => "sweep".into(),
+            O::Snapshot { snapshot, .. } | O::Unsnapshot { snapshot, .. } => snapshot.clone(),
+            O::Backup(b) | O::Unbackup(b) => b.backup.clone(),
+            O::Create { volume, .. }
+            | O::Extend { volume, .. }
+            | O::Revert { volume, .. }
+            | O::Restore { volume, .. }
+            | O::Delete { volume } => volume.clone(),
+        },
+    }
+}

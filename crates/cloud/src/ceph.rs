@@ -1,0 +1,137 @@
+//! [`Ceph`]: the cluster below the cloud, loligo's or stock's. It is reached at the first need, and again
+//! when that failed.
+//!
+//! Pools and users are those that deployments of OpenStack have: `client.glance` writes the pool `images`,
+//! `client.cinder` all others, and neither needs more rights than that.
+
+use crate::disks::Fail;
+use bytes::Bytes;
+use cloud_core::Ceph as Facts;
+use rados::{Cluster, Conf, Local};
+use rados_core::{Rados, monitors};
+use serde_json::Value;
+use std::future::Future;
+use std::path::PathBuf;
+use tokio::sync::OnceCell;
+
+/// The user that hosts, too, open disks as.
+const VOLUMES: &str = "client.cinder";
+const IMAGES: &str = "client.glance";
+
+/// Whose rights some work needs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum User {
+    /// The user that may write volumes and backups, and read images.
+    Volumes,
+    /// The user that may write images.
+    Images,
+}
+
+/// See the module's documentation.
+pub struct Ceph {
+    conf: Option<PathBuf>,
+    volumes: OnceCell<Cluster>,
+    images: OnceCell<Cluster>,
+}
+
+impl Ceph {
+    /// The cluster of a ceph.conf. Without a file there is none, and every order that needs one fails with
+    /// the reason.
+    pub fn new(conf: Option<PathBuf>) -> Ceph {
+        Ceph { conf, volumes: OnceCell::new(), images: OnceCell::new() }
+    }
+
+    async fn connect(&self, user: &str) -> Result<Cluster, Fail> {
+        let Some(path) = &self.conf else {
+            return Err(Fail::later("no Ceph cluster is configured (--ceph-conf)"));
+        };
+        let said = |e: &dyn std::fmt::Display| {
+            Fail::later(format!("the Ceph cluster of {} as {user}: {e}", path.display()))
+        };
+        let mut conf = Conf::new(user, "ceph").map_err(|e| said(&e))?;
+        conf.read_file(Some(&path.display().to_string())).map_err(|e| said(&e))?;
+        Cluster::connect(conf).await.map_err(|e| said(&e))
+    }
+    async fn cluster(&self, user: User) -> Result<&Cluster, Fail> {
+        match user {
+            User::Volumes => self.volumes.get_or_try_init(async || self.connect(VOLUMES).await).await,
+            User::Images => {
+                let either = async || match self.connect(IMAGES).await {
+                    // (Where there is no such user, the other one may have its rights.)
+                    Err(e) => self.connect(VOLUMES).await.map_err(|_| e),
+                    done => done,
+                };
+                self.images.get_or_try_init(either).await
+            }
+        }
+    }
+
+    /// Does some work on the client's thread.
+    pub async fn run<T, F>(
+        &self,
+        user: User,
+        work: impl FnOnce(Local) -> F + Send + 'static,
+    ) -> Result<T, Fail>
+    where
+        T: Send + 'static,
+        F: Future<Output = Result<T, Fail>> + 'static,
+    {
+        let done = self.cluster(user).await?.run(work).await;
+        done.unwrap_or_else(|| Err(Fail::later("the connection to the Ceph cluster ended")))
+    }
+
+    /// Facts of it for hosts and administrators, as they are now.
+    pub async fn facts(&self) -> Result<Facts, Fail> {
+        self.run(User::Volumes, |local| async move {
+            let monitors = ask(&local, "mon dump").await?;
+            // (Where the user may not see it, only the room is unknown.)
+            let room = ask(&local, "df").await.unwrap_or_default();
+            Ok(facts(&local.map().fsid.to_string(), &monitors, &room))
+        })
+        .await
+    }
+}
+
+async fn ask(local: &Local, prefix: &str) -> Result<Value, Fail> {
+    let command = serde_json::json!({"prefix": prefix, "format": "json"}).to_string();
+    let answer = monitors::command(local, &command, Bytes::new()).await;
+    let value = serde_json::from_slice(&answer.output).ok().filter(|_| answer.code == 0);
+    value.ok_or_else(|| Fail::later(format!("ceph {prefix}: {} ({})", answer.text, answer.code)))
+}
+
+fn facts(fsid: &str, monitors: &Value, room: &Value) -> Facts {
+    let address = |m: &Value| {
+        let all = m["public_addrs"]["addrvec"].as_array()?;
+        // (QEMU's librbd of the older releases knows the first protocol only, and newer ones still speak it.)
+        let old = all.iter().find(|a| a["type"] == "v1").or(all.first())?;
+        let (host, port) = old["addr"].as_str()?.rsplit_once(':')?;
+        Some((host.to_owned(), port.to_owned()))
+    };
+    let monitors = monitors["mons"].as_array().into_iter().flatten().filter_map(address).collect();
+    let mut pools = room["pools"].as_array().into_iter().flatten();
+    let volumes = pools.find(|p| p["name"] == "volumes").map_or(&Value::Null, |p| &p["stats"]);
+    let free_bytes = volumes["max_avail"].as_u64().unwrap_or(0);
+    let used = volumes["stored"].as_u64().unwrap_or(0);
+    let user = VOLUMES.trim_start_matches("client.").to_owned();
+    Facts { fsid: fsid.to_owned(), monitors, user, total_bytes: free_bytes + used, free_bytes }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn monitors_are_told_as_qemu_wants_them() {
+        let mon = |port: u16| {
+            json!({"public_addrs": {"addrvec": [
+                {"type": "v2", "addr": "[::1]:3300", "nonce": 0}, {"type": "v1", "addr": format!("[::1]:{port}"), "nonce": 0},
+            ]}})
+        };
+        let room = json!({"pools": [{"name": "volumes", "stats": {"max_avail": 70, "stored": 30}}]});
+        let f = facts("f", &json!({"mons": [mon(6789), {}, mon(6790)]}), &room);
+        assert_eq!(f.monitors, [("[::1]".into(), "6789".into()), ("[::1]".into(), "6790".into())]);
+        assert_eq!((f.total_bytes, f.free_bytes, f.user.as_str()), (100, 70, "cinder"));
+        assert_eq!(facts("f", &Value::Null, &Value::Null).free_bytes, 0);
+    }
+}

@@ -1,0 +1,273 @@
+//! Backups, as Cinder's backup service keeps them in pool `backups`: a full backup and those that follow it
+//! are snapshots of one image, `volume-<id>.backup.<id of the first>@backup.<id>.snap.<time>`. Beside them
+//! lies `backup.<id>.meta`, which stock's service reads.
+//!
+//! Ours adds `backup.<id>.sums`: 16 bytes of SHA-256 for each piece of 4 MiB, zeros for a piece of zeros. A
+//! restore compares them, so nobody gets a disk back that is not the one that he saved. They also find the
+//! differences when the volume has lost the snapshot of the backup before.
+
+use super::{At, Fail, GIB, Stop, build, is_there, open, open_at, pool, remove, remove_snap, volumes, with};
+use bytes::Bytes;
+use cloud_core::volume::Saved;
+use rados_core::{Host, Pool};
+use rbd_core::{Create, Image, directory, stream, sync};
+use sha2::{Digest, Sha256};
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
+use types::Errno;
+use types::rbd::{feature, snap_ns};
+
+/// Bytes of a piece, and pieces that are on their way at a time.
+const PIECE: u64 = 4 << 20;
+const AT_ONCE: usize = 8;
+/// Zeros are looked for in parts of a piece.
+const RUN: usize = 64 << 10;
+
+type Sum = [u8; 16];
+const ZEROS: Sum = [0; 16];
+/// Of a piece that stock's service wrote.
+const UNKNOWN: Sum = [0xff; 16];
+
+fn sum(bytes: &[u8]) -> Sum {
+    if stream::is_zero(bytes) {
+        return ZEROS;
+    }
+    let mut sum = ZEROS;
+    sum.copy_from_slice(&Sha256::digest(bytes)[..16]);
+    sum
+}
+
+/// The object beside a backup, by its mark: `backup.<id>` and this word.
+fn beside(mark: &str, word: &str) -> String {
+    format!("{}.{word}", mark.split(".snap.").next().unwrap_or(mark))
+}
+
+/// The checksums of a backup for so many pieces.
+async fn sums<R: Host>(backups: &Pool<R>, mark: &str, pieces: usize) -> Result<Vec<Sum>, Fail> {
+    let found = match backups.read(beside(mark, "sums"), 0, 0).await {
+        Err(Errno::ENOENT) => Bytes::new(),
+        found => found.at("checksums of a backup")?,
+    };
+    let mut sums: Vec<Sum> = found.chunks_exact(16).map(|c| c.try_into().unwrap_or(UNKNOWN)).collect();
+    // (A volume that has grown since was zeros there.)
+    let rest = if sums.is_empty() { UNKNOWN } else { ZEROS };
+    sums.resize(pieces, rest);
+    Ok(sums)
+}
+
+/// The pieces of an image that differ between a snapshot, or nothing, and the state that is read.
+async fn changed<R: Host>(image: &Image<R>, from: Option<&str>) -> Result<BTreeSet<u64>, Errno> {
+    let mut pieces = BTreeSet::new();
+    let tell = |c: rbd_core::diff::Changed| {
+        pieces.extend(c.offset / PIECE..(c.offset + c.length).div_ceil(PIECE));
+        Ok(())
+    };
+    image.diff(from, 0, image.size(), true, true, tell).await?;
+    Ok(pieces)
+}
+
+/// Writes a piece: zeros take no room.
+async fn write<R: Host>(to: &Image<R>, offset: u64, bytes: &Bytes) -> Result<(), Errno> {
+    for (start, end, is_zero) in stream::runs(bytes, RUN) {
+        let at = offset + start as u64;
+        match is_zero {
+            true => to.write_zeroes(at, (end - start) as u64).await?,
+            false => to.write(at, bytes.slice(start..end)).await?,
+        }
+    }
+    Ok(())
+}
+
+/// The image that has a backup, ready for the next one: as the one before left it, and as large as the
+/// volume.
+async fn prepare<R: Host>(base: &Image<R>, c: &Saved) -> Result<(), Fail> {
+    if let Some(parent) = &c.parent {
+        // (A backup that failed, or was deleted, may have left bytes.)
+        if !changed(base, Some(parent)).await.at("the backup before")?.is_empty() {
+            base.snap_rollback(parent, |_, _| ()).await.at("the backup before")?;
+        }
+    }
+    if base.size() < c.size * GIB {
+        base.resize(c.size * GIB, false, |_, _| ()).await.at("the backup's image")?;
+    }
+    Ok(())
+}
+
+/// Makes a backup.
+pub async fn backup<R: Host>(rados: &R, c: &Saved, stop: &Stop) -> Result<(), Fail> {
+    let (of_volumes, backups) = (pool(rados, "volumes").await?, pool(rados, "backups").await?);
+    if c.parent.is_none() {
+        let features = directory::DEFAULT_FEATURES & !feature::DEEP_FLATTEN;
+        let make = async |new: &str| {
+            let how = Create { features, ..Create::default() };
+            directory::create(&backups, new, c.size * GIB, &how).await.map(drop).at(new)
+        };
+        build(&backups, &c.base, make).await?;
+    }
+    let volume = volumes::name(&c.volume);
+    with(open(&backups, &c.base).await?, async |base: &Image<R>| {
+        if base.header().user_snap(&c.mark).is_ok() {
+            return Ok(());
+        }
+        prepare(base, c).await?;
+        let snap = match &c.snapshot {
+            Some(id) => volumes::snap_name(id),
+            None => {
+                let mark = async |v: &Image<R>| match v.snap_create(&c.mark).await {
+                    Ok(()) | Err(Errno::EEXIST) => Ok(()),
+                    Err(e) => Err(e).at("a snapshot for the backup"),
+                };
+                with(open(&of_volumes, &volume).await?, mark).await?;
+                c.mark.clone()
+            }
+        };
+        let source = open_at(&of_volumes, &volume, &snap).await?;
+        let sums =
+            with(source, async |source: &Image<R>| copy(source, base, &backups, c, stop).await).await?;
+        let sums: Vec<u8> = sums.concat();
+        backups.write_full(beside(&c.mark, "sums"), sums.into()).await.at("checksums of the backup")?;
+        backups.write_full(beside(&c.mark, "meta"), c.meta.clone().into()).await.at("facts of the backup")?;
+        // From here on it is whole.
+        base.snap_create(&c.mark).await.at("the backup")
+    })
+    .await?;
+    if c.snapshot.is_some() {
+        return Ok(());
+    }
+    // The next backup needs this one's snapshot alone.
+    with(open(&of_volumes, &volume).await?, async |v: &Image<R>| {
+        for s in v.snaps().await.at(&volume)? {
+            let name = &s.info.name;
+            let is_old = name.starts_with("backup.") && name.contains(".snap.") && *name != c.mark;
+            if is_old && s.info.namespace.kind == snap_ns::USER {
+                remove_snap(v, name).await?;
+            }
+        }
+        Ok(())
+    })
+    .await
+}
+
+/// Copies the pieces that differ from the backup before, and gives the checksums of all.
+async fn copy<R: Host>(
+    source: &Image<R>,
+    base: &Image<R>,
+    backups: &Pool<R>,
+    c: &Saved,
+    stop: &Stop,
+) -> Result<Vec<Sum>, Fail> {
+    const WHAT: &str = "copying to the backup";
+    let size = source.size();
+    let pieces = size.div_ceil(PIECE);
+    let known = match &c.parent {
+        None => vec![ZEROS; pieces as usize],
+        Some(parent) => sums(backups, parent, pieces as usize).await?,
+    };
+    let has_parent = c.parent.as_ref().is_some_and(|p| source.header().user_snap(p).is_ok());
+    let wanted: BTreeSet<u64> = match &c.parent {
+        // (The volume was restored or has lost the snapshot: all is read, and compared.)
+        Some(_) if !has_parent => (0..pieces).collect(),
+        parent => changed(source, parent.as_deref()).await.at(WHAT)?,
+    };
+    let sums = RefCell::new(known);
+    let one = async |piece: u64| {
+        stop.check()?;
+        let offset = piece * PIECE;
+        let bytes = source.read(offset, PIECE.min(size - offset)).await?;
+        let (new, old) = (sum(&bytes), sums.borrow()[piece as usize]);
+        if new != old {
+            write(base, offset, &bytes).await?;
+            sums.borrow_mut()[piece as usize] = new;
+        }
+        Ok(())
+    };
+    let wanted = wanted.into_iter().filter(|p| *p < pieces);
+    sync::each(AT_ONCE, wanted, &one).await.at(WHAT)?;
+    Ok(sums.into_inner())
+}
+
+/// Makes a volume what a backup has; makes it first if it is not there.
+pub async fn restore<R: Host>(
+    rados: &R,
+    volume: &str,
+    size: u64,
+    from: &Saved,
+    stop: &Stop,
+) -> Result<(), Fail> {
+    const WHAT: &str = "copying from the backup";
+    volumes::create(rados, volume, size, &cloud_core::volume::Origin::Nothing).await?;
+    let (of_volumes, backups) = (pool(rados, "volumes").await?, pool(rados, "backups").await?);
+    let base = open_at(&backups, &from.base, &from.mark).await?;
+    let volume = open(&of_volumes, &volumes::name(volume)).await?;
+    with(base, async |base: &Image<R>| {
+        with(volume, async |volume: &Image<R>| {
+            let (length, all) = (base.size(), volume.size());
+            let sums = sums(&backups, &from.mark, length.div_ceil(PIECE) as usize).await?;
+            let there = changed(base, None).await.at(WHAT)?;
+            let broken = Cell::new(None);
+            let one = async |piece: u64| {
+                stop.check()?;
+                let offset = piece * PIECE;
+                let room = PIECE.min(all - offset);
+                let saved = sums.get(piece as usize).copied().unwrap_or(ZEROS);
+                if !there.contains(&piece) || offset >= length {
+                    let is_right = saved == ZEROS || saved == UNKNOWN;
+                    if !is_right {
+                        broken.set(Some(piece));
+                        return Err(Errno::EIO);
+                    }
+                    return volume.write_zeroes(offset, room).await;
+                }
+                let bytes = base.read(offset, PIECE.min(length - offset)).await?;
+                if saved != UNKNOWN && sum(&bytes) != saved {
+                    broken.set(Some(piece));
+                    return Err(Errno::EIO);
+                }
+                write(volume, offset, &bytes).await
+            };
+            let done = sync::each(AT_ONCE, 0..all.div_ceil(PIECE), &one).await;
+            match broken.get() {
+                Some(piece) => Err(Fail::never(format!(
+                    "the backup is damaged: 4 MiB at {} MiB have another checksum than they had",
+                    piece * 4
+                ))),
+                None => done.at(WHAT),
+            }
+        })
+        .await
+    })
+    .await
+}
+
+/// Removes a backup. Others of the same image stay.
+pub async fn unbackup<R: Host>(rados: &R, c: &Saved) -> Result<(), Fail> {
+    let backups = pool(rados, "backups").await?;
+    if is_there(&backups, &c.base).await.at(&c.base)? {
+        let is_last = with(open(&backups, &c.base).await?, async |base: &Image<R>| {
+            remove_snap(base, &c.mark).await?;
+            Ok(base.snaps().await.at(&c.base)?.is_empty())
+        })
+        .await?;
+        if is_last {
+            remove(&backups, &c.base).await?;
+        }
+    }
+    for word in ["sums", "meta"] {
+        match backups.remove(beside(&c.mark, word)).await {
+            Ok(()) | Err(Errno::ENOENT) => {}
+            Err(e) => return Err(e).at("facts of the backup"),
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_lies_beside_a_backup_is_named_after_it() {
+        assert_eq!(beside("backup.1-2.snap.17.05", "meta"), "backup.1-2.meta");
+        assert_eq!((sum(&[0; 5000]), sum(b"a") == sum(b"b")), (ZEROS, false));
+    }
+}

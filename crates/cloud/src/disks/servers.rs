@@ -1,0 +1,86 @@
+//! Disks that go with servers: images of the pool `vms`, with the names that Nova gives them.
+
+use super::volumes::{IMAGE_SNAP, clone};
+use super::{At, Fail, build, open, open_at, pool, remove, remove_snap, with};
+use cloud_core::compute::{BEFORE_RESIZE, DiskOrder, NewDisk};
+use rados_core::{Host, Pool};
+use rbd_core::{Create, Image, directory};
+use types::Errno;
+
+/// Where they are.
+pub const POOL: &str = "vms";
+
+/// Does what a server waits for.
+pub async fn carry_out<R: Host>(rados: R, order: DiskOrder) -> Result<(), Fail> {
+    let vms = pool(&rados, POOL).await?;
+    match order {
+        DiskOrder::Make(disks) => {
+            for disk in &disks {
+                make(&rados, &vms, disk).await?;
+            }
+            Ok(())
+        }
+        DiskOrder::Config { name, bytes } => config(&vms, &name, bytes).await,
+        DiskOrder::Grow { name, bytes } => {
+            with(open(&vms, &name).await?, async |disk: &Image<R>| grow(disk, bytes).await).await
+        }
+        DiskOrder::GoBack { name } => with(open(&vms, &name).await?, go_back).await,
+        DiskOrder::Forget { name } => {
+            with(open(&vms, &name).await?, async |disk: &Image<R>| remove_snap(disk, BEFORE_RESIZE).await)
+                .await
+        }
+        DiskOrder::Remove(names) => {
+            for name in &names {
+                remove(&vms, &format!("{name}.new")).await?;
+                remove(&vms, name).await?;
+            }
+            Ok(())
+        }
+    }
+}
+
+async fn make<R: Host>(rados: &R, vms: &Pool<R>, disk: &NewDisk) -> Result<(), Fail> {
+    if disk.anew {
+        remove(vms, &disk.name).await?;
+    }
+    build(vms, &disk.name, async |new: &str| {
+        let Some(id) = &disk.from else {
+            directory::create(vms, new, disk.bytes, &Create::default()).await.at(new)?;
+            return Ok(());
+        };
+        let image = open_at(&pool(rados, "images").await?, id, IMAGE_SNAP).await?;
+        with(image, async |image: &Image<R>| clone(image, IMAGE_SNAP, vms, new, disk.bytes).await).await
+    })
+    .await
+}
+
+/// The files in it may have changed since it was made, so it is always made anew.
+async fn config<R: Host>(vms: &Pool<R>, name: &str, bytes: Vec<u8>) -> Result<(), Fail> {
+    remove(vms, name).await?;
+    build(vms, name, async |new: &str| {
+        directory::create(vms, new, bytes.len() as u64, &Create::default()).await.at(new)?;
+        let write = async |disk: &Image<R>| disk.write(0, bytes.into()).await.at(new);
+        with(open(vms, new).await?, write).await
+    })
+    .await
+}
+
+async fn grow<R: Host>(disk: &Image<R>, bytes: u64) -> Result<(), Fail> {
+    match disk.snap_create(BEFORE_RESIZE).await {
+        Ok(()) | Err(Errno::EEXIST) => {}
+        Err(e) => return Err(e).at(BEFORE_RESIZE),
+    }
+    if disk.size() >= bytes {
+        return Ok(());
+    }
+    disk.resize(bytes, false, |_, _| ()).await.at("the server's disk grows")
+}
+
+async fn go_back<R: Host>(disk: &Image<R>) -> Result<(), Fail> {
+    match disk.snap_rollback(BEFORE_RESIZE, |_, _| ()).await {
+        // (It was done before.)
+        Err(Errno::ENOENT) => return Ok(()),
+        done => done.at("the server's disk goes back")?,
+    }
+    remove_snap(disk, BEFORE_RESIZE).await
+}

@@ -1,0 +1,314 @@
+//! The words between the cloud and its hosts: all that a host should have ([`Wanted`]), and what it says that
+//! it has ([`Told`]).
+//!
+//! Ring 1. They travel as JSON. A field of a later release gets a default, so a cloud and a host of
+//! neighbouring releases understand each other.
+//!
+//! [`metadata`] makes the files that a guest reads about itself. The config drive and the address
+//! 169.254.169.254 give the same ones. [`drive`] makes a disk of them.
+
+pub mod drive;
+pub mod metadata;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// All that a host should have.
+#[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
+pub struct Wanted {
+    /// Names this state. The host sends it back, and gets an answer when there is another one.
+    pub version: String,
+    /// Servers, also those that should go.
+    pub servers: Vec<Server>,
+    /// Screens that somebody may look at now.
+    #[serde(default)]
+    pub screens: Vec<Screen>,
+    /// The cluster that has the disks; nothing before the cloud has reached it.
+    #[serde(default)]
+    pub storage: Option<Storage>,
+    /// Bridges, rules, leases and routers: a plan of `hostnet-core`.
+    #[serde(default)]
+    pub network: Value,
+}
+
+/// The cluster that has the disks.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Storage {
+    /// Its id. The host keeps the user's key in libvirt under the same one.
+    pub fsid: String,
+    /// Host and port of each monitor, as QEMU wants them.
+    pub monitors: Vec<(String, u16)>,
+    /// The user that opens disks, without `client.`.
+    pub user: String,
+}
+
+/// A server as it should be on its host.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Server {
+    /// Its id: a UUID.
+    pub id: String,
+    /// Its domain's name is made of this: `instance-0000000f`.
+    pub number: u32,
+    /// Rises with everything that the cloud wants else. The host repeats it in [`Seen`].
+    pub wish: u64,
+    /// The state that it should have.
+    pub power: Power,
+    /// Rises when the guest must begin anew.
+    pub start: u64,
+    /// The last [`Server::start`] that the host has told of. A host that forgot it starts nothing twice.
+    pub started: u64,
+    /// The guest is not asked first when it has to stop.
+    pub hard: bool,
+    /// Processors.
+    pub vcpus: u32,
+    /// Memory in MiB.
+    pub memory_mib: u64,
+    /// Its disks; it starts from the first.
+    pub disks: Vec<Disk>,
+    /// Its network cards.
+    pub ports: Vec<Port>,
+    /// Facts for the guest, and for tools that read its description.
+    pub guest: Guest,
+}
+
+/// A state that a server has, or should have.
+#[derive(Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[serde(rename_all = "snake_case")]
+pub enum Power {
+    /// It runs.
+    Running,
+    /// Its processors stand still.
+    Paused,
+    /// It does not run.
+    Off,
+    /// The host has no domain of it.
+    Gone,
+}
+
+/// A disk of a server.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Disk {
+    /// Its id for [`Seen::devices`]: a volume's, or the image's name.
+    pub id: String,
+    /// Pool and image: `volumes/volume-...`.
+    pub image: String,
+    /// `vda`, `hda`.
+    pub target: String,
+    /// `virtio`, `ide`.
+    pub bus: String,
+    /// It can only be read.
+    #[serde(default)]
+    pub cdrom: bool,
+    /// A volume's id, which the guest can read.
+    #[serde(default)]
+    pub serial: Option<String>,
+    /// The guest shall let go of it.
+    #[serde(default)]
+    pub leaves: bool,
+    /// Its size, if it can grow while the guest runs.
+    #[serde(default)]
+    pub bytes: Option<u64>,
+    /// The user's word for it.
+    #[serde(default)]
+    pub tag: Option<String>,
+}
+
+/// A network card of a server.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Port {
+    /// The port's id.
+    pub id: String,
+    /// Its address.
+    pub mac: String,
+    /// The device of the host that it is plugged into. The host's network makes it.
+    pub tap: String,
+    /// Largest packet.
+    pub mtu: u16,
+    /// Its addresses.
+    pub addresses: Vec<Address>,
+    /// Its network's id.
+    pub network: String,
+    /// The guest shall let go of it.
+    #[serde(default)]
+    pub leaves: bool,
+    /// The user's word for it.
+    #[serde(default)]
+    pub tag: Option<String>,
+}
+
+/// An address that a port has, with what a guest needs to use it.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Address {
+    /// The address.
+    pub ip: String,
+    /// Length of the subnet's prefix.
+    pub prefix: u8,
+    /// The way out.
+    pub gateway: Option<String>,
+    /// The guest learns it by DHCP.
+    pub dhcp: bool,
+    /// Name servers.
+    #[serde(default)]
+    pub dns: Vec<String>,
+}
+
+/// Facts that a guest may know about itself.
+#[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
+pub struct Guest {
+    /// The server's name, as its user gave it.
+    pub name: String,
+    /// The guest's own name.
+    pub hostname: String,
+    /// The project's id and name.
+    pub project: (String, String),
+    /// The user's id and name.
+    pub user: (String, String),
+    /// The name of its size.
+    pub flavor: String,
+    /// The image that its root disk began as.
+    pub image: Option<String>,
+    /// When it was made: `2026-01-02 00:00:00`.
+    pub created: String,
+    /// Its zone.
+    pub zone: String,
+    /// Its number among those that were made together.
+    pub launch_index: u32,
+    /// The public key that lets its user in.
+    #[serde(default)]
+    pub key: Option<Key>,
+    /// User data, in base64, as its user sent it.
+    #[serde(default)]
+    pub user_data: Option<String>,
+    /// Metadata.
+    #[serde(default)]
+    pub metadata: BTreeMap<String, String>,
+    /// The password that its user chose, or was told.
+    #[serde(default)]
+    pub admin_pass: Option<String>,
+    /// Random bytes, in base64, which are the same at each start.
+    #[serde(default)]
+    pub seed: String,
+}
+
+/// A public key.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Key {
+    /// Its name.
+    pub name: String,
+    /// `ssh` or `x509`.
+    pub kind: String,
+    /// The key.
+    pub public: String,
+}
+
+/// A screen that somebody may look at.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Screen {
+    /// The server.
+    pub server: String,
+    /// The word that lets somebody look.
+    pub token: String,
+    /// Until then (microseconds since 1970).
+    pub until: u64,
+}
+
+/// News from a host.
+#[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
+pub struct Told {
+    /// The host itself: at first, and when it has changed.
+    #[serde(default)]
+    pub host: Option<Facts>,
+    /// Servers about which there is news.
+    #[serde(default)]
+    pub servers: Vec<Seen>,
+    /// All ports that the host's network has connected: at first, and when that has changed.
+    #[serde(default)]
+    pub wired: Option<BTreeSet<String>>,
+}
+
+/// A host.
+#[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
+pub struct Facts {
+    /// The address that other hosts reach it by.
+    pub address: String,
+    /// Processors.
+    pub vcpus: u32,
+    /// Memory in MiB.
+    pub memory_mib: u64,
+    /// Room for disks in GiB: the cluster's.
+    pub disk_gib: u64,
+    /// `QEMU`.
+    pub hypervisor: String,
+    /// By libvirt's number: 7002022 is 7.2.22.
+    pub version: u64,
+    /// The processor, as Nova shows it.
+    #[serde(default)]
+    pub cpu: Value,
+    /// Traits, by their names in placement.
+    #[serde(default)]
+    pub traits: Vec<String>,
+    /// Where browsers find its screens: `http://10.0.0.1:6080`.
+    #[serde(default)]
+    pub screens: Option<String>,
+    /// Its bridges to physical networks, by the names of these.
+    #[serde(default)]
+    pub bridges: BTreeMap<String, String>,
+}
+
+/// A server as it is on its host.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Seen {
+    /// Its id.
+    pub id: String,
+    /// The last [`Server::wish`] that the host knew when it looked.
+    pub wish: u64,
+    /// [`Server::power`] and [`Server::start`] of this wish are true. Devices may still be on their way.
+    pub done: bool,
+    /// Its state.
+    pub power: Power,
+    /// The last start that was carried out.
+    pub started: u64,
+    /// The guest ended by itself, and the host leaves it so.
+    #[serde(default)]
+    pub ended: bool,
+    /// Ids of the volumes and ports that are plugged in.
+    #[serde(default)]
+    pub devices: Vec<String>,
+    /// The reason why something is not true yet.
+    #[serde(default)]
+    pub trouble: Option<String>,
+    /// So often it was tried in vain.
+    #[serde(default)]
+    pub tries: u32,
+}
+
+/// A question that only the host can answer.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Question {
+    /// Its number.
+    pub id: u64,
+    /// The server.
+    pub server: String,
+    /// Its subject.
+    pub about: About,
+}
+
+/// The subject of a [`Question`].
+#[derive(Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
+#[serde(rename_all = "snake_case")]
+pub enum About {
+    /// The last lines that the guest wrote to its console; all of them without a number.
+    Console(Option<u32>),
+    /// Counters of processors, disks and network cards.
+    Diagnostics,
+}
+
+/// The answer to a [`Question`].
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Reply {
+    /// The question's number.
+    pub id: u64,
+    /// The answer, or the reason why there is none.
+    pub said: Result<Value, String>,
+}

@@ -1,0 +1,256 @@
+//! Answers to DHCP, out of the plan: each guest gets what its port has, for ever the same. Nothing is
+//! remembered, so there is no lease to lose.
+
+use crate::plan::{Network, Port, Subnet};
+use crate::things::SERVICES;
+use crate::{mac, names};
+use core::net::{IpAddr, Ipv4Addr};
+use dhcproto::v4::{DhcpOption, Flags, Message, MessageType, Opcode, OptionCode};
+use dhcproto::{Decodable, Decoder, Encodable, Encoder};
+use ipnet::{IpNet, Ipv4Net};
+
+/// Seconds after which a guest asks again; whatever has changed reaches it then.
+const LEASE: u32 = 86_400;
+/// Old clients drop anything shorter.
+const BYTES_MIN: usize = 300;
+/// The domain that stock gives.
+const DOMAIN: &str = "openstacklocal";
+
+/// An answer, and where it goes: to port 68 there.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Reply {
+    /// To all, when the guest has no address yet that it would listen to.
+    pub to: Ipv4Addr,
+    /// The message.
+    pub bytes: Vec<u8>,
+}
+
+/// The first address that a port has in a served subnet.
+fn lease<'a>(network: &'a Network, port: &Port) -> Option<(Ipv4Addr, Ipv4Net, &'a Subnet)> {
+    port.ips.iter().find_map(|ip| {
+        let IpAddr::V4(ip) = ip else { return None };
+        network.subnets.iter().filter(|s| s.dhcp).find_map(|s| match s.cidr {
+            IpNet::V4(net) if net.contains(ip) => Some((*ip, net, s)),
+            _ => None,
+        })
+    })
+}
+
+fn v4(addresses: &[IpAddr]) -> Vec<Ipv4Addr> {
+    addresses.iter().filter_map(|a| if let IpAddr::V4(a) = a { Some(*a) } else { None }).collect()
+}
+
+/// All that a guest is told besides its address.
+fn options(network: &Network, ip: Ipv4Addr, net: Ipv4Net, s: &Subnet) -> Vec<DhcpOption> {
+    let gateway = v4(s.gateway.as_slice());
+    let dns = if v4(&s.dns).is_empty() { vec![SERVICES] } else { v4(&s.dns) };
+    let mut options = vec![
+        DhcpOption::SubnetMask(net.netmask()),
+        DhcpOption::BroadcastAddr(net.broadcast()),
+        DhcpOption::DomainNameServer(dns),
+        DhcpOption::DomainName(DOMAIN.to_owned()),
+        DhcpOption::Hostname(format!("host-{}", ip.to_string().replace('.', "-"))),
+        DhcpOption::InterfaceMtu(u16::try_from(network.mtu).unwrap_or(u16::MAX)),
+    ];
+    if !gateway.is_empty() {
+        options.push(DhcpOption::Router(gateway.clone()));
+    }
+    // A client that gets these looks at no other routes: so they hold the gateway, too.
+    let own = s.ways.iter().filter_map(|w| match (w.to, w.via) {
+        (IpNet::V4(to), IpAddr::V4(via)) => Some((to.trunc(), via)),
+        _ => None,
+    });
+    let mut ways: Vec<(Ipv4Net, Ipv4Addr)> = own.collect();
+    if !ways.is_empty() || gateway.is_empty() {
+        let via = gateway.first().copied().unwrap_or(Ipv4Addr::UNSPECIFIED);
+        ways.push((Ipv4Net::from(SERVICES), via));
+        ways.extend(gateway.first().map(|g| (Ipv4Net::default(), *g)));
+        options.push(DhcpOption::ClasslessStaticRoute(ways));
+    }
+    options
+}
+
+/// Answers a guest of this network, if there is anything to say. `ports` are those on this host.
+pub fn answer(network: &Network, ports: &[Port], packet: &[u8]) -> Option<Reply> {
+    let asked = Message::decode(&mut Decoder::new(packet)).ok()?;
+    if asked.opcode() != Opcode::BootRequest || asked.hlen() != 6 {
+        return None;
+    }
+    let chaddr: [u8; 6] = asked.chaddr().try_into().ok()?;
+    let port = ports.iter().find(|p| p.network == network.id && mac::bytes(&p.mac) == Some(chaddr))?;
+    let (ip, net, subnet) = lease(network, port)?;
+    let other = match asked.opts().get(OptionCode::ServerIdentifier) {
+        Some(DhcpOption::ServerIdentifier(server)) => *server != SERVICES,
+        _ => false,
+    };
+    let wanted = match asked.opts().get(OptionCode::RequestedIpAddress) {
+        Some(DhcpOption::RequestedIpAddress(a)) => *a,
+        _ => asked.ciaddr(),
+    };
+    let kind = match asked.opts().msg_type()? {
+        MessageType::Discover => MessageType::Offer,
+        MessageType::Request if other => return None,
+        MessageType::Request if wanted == ip => MessageType::Ack,
+        // (It has the address of another network, or an old one.)
+        MessageType::Request => MessageType::Nak,
+        MessageType::Inform => MessageType::Ack,
+        _ => return None,
+    };
+    let is_inform = asked.opts().msg_type() == Some(MessageType::Inform);
+    let is_nak = kind == MessageType::Nak;
+    let yours = if is_inform || is_nak { Ipv4Addr::UNSPECIFIED } else { ip };
+    let none = Ipv4Addr::UNSPECIFIED;
+    let ciaddr = if is_nak { none } else { asked.ciaddr() };
+    let mut reply = Message::new_with_id(asked.xid(), ciaddr, yours, none, none, &chaddr);
+    reply.set_opcode(Opcode::BootReply);
+    if asked.flags().broadcast() {
+        reply.set_flags(Flags::default().set_broadcast());
+    }
+    let opts = reply.opts_mut();
+    opts.insert(DhcpOption::MessageType(kind));
+    opts.insert(DhcpOption::ServerIdentifier(SERVICES));
+    if !is_nak {
+        options(network, ip, net, subnet).into_iter().for_each(|o| drop(opts.insert(o)));
+        if !is_inform {
+            opts.insert(DhcpOption::AddressLeaseTime(LEASE));
+        }
+    }
+    let mut bytes = Vec::new();
+    reply.encode(&mut Encoder::new(&mut bytes)).ok()?;
+    bytes.resize(bytes.len().max(BYTES_MIN), 0);
+    let to = match asked.ciaddr() {
+        _ if is_nak => Ipv4Addr::BROADCAST,
+        a if a == ip => a,
+        _ if asked.flags().broadcast() => Ipv4Addr::BROADCAST,
+        _ => ip,
+    };
+    Some(Reply { to, bytes })
+}
+
+/// For the fuzzer: whatever a guest sends, there is an answer that a client can read, or none.
+pub fn fuzz(data: &[u8]) {
+    let (network, ports) = sample_network();
+    if let Some(reply) = answer(&network, &ports, data) {
+        let read = Message::decode(&mut Decoder::new(&reply.bytes)).expect("our own answer can be read");
+        assert_eq!(read.opcode(), Opcode::BootReply);
+    }
+}
+/// Samples for [`fuzz`].
+pub fn samples() -> Vec<Vec<u8>> {
+    let none = Ipv4Addr::UNSPECIFIED;
+    let one = |kind, ip: Option<Ipv4Addr>| {
+        let mut m = Message::new_with_id(7, none, none, none, none, &[0xfa, 0x16, 0x3e, 0, 0, 1]);
+        m.opts_mut().insert(DhcpOption::MessageType(kind));
+        if let Some(ip) = ip {
+            m.opts_mut().insert(DhcpOption::RequestedIpAddress(ip));
+        }
+        let mut bytes = Vec::new();
+        m.encode(&mut Encoder::new(&mut bytes)).expect("a sample can be encoded");
+        bytes
+    };
+    let (own, other) = (Ipv4Addr::new(10, 0, 0, 5), Ipv4Addr::new(10, 9, 0, 5));
+    vec![
+        one(MessageType::Discover, None),
+        one(MessageType::Request, Some(own)),
+        one(MessageType::Request, Some(other)),
+        one(MessageType::Inform, None),
+        one(MessageType::Release, None),
+    ]
+}
+fn sample_network() -> (Network, Vec<Port>) {
+    let subnet = Subnet {
+        cidr: Ipv4Net::new_assert(Ipv4Addr::new(10, 0, 0, 0), 24).into(),
+        gateway: Some(Ipv4Addr::new(10, 0, 0, 1).into()),
+        dhcp: true,
+        announce: None,
+        dns: Vec::new(),
+        ways: Vec::new(),
+    };
+    let network = Network {
+        id: "n".to_owned(),
+        mtu: 1450,
+        wire: crate::plan::Wire::Local,
+        subnets: vec![subnet],
+        remote: Vec::new(),
+    };
+    let port = Port {
+        id: names::tap("p"),
+        network: "n".to_owned(),
+        mac: "fa:16:3e:00:00:01".to_owned(),
+        up: true,
+        ips: vec![Ipv4Addr::new(10, 0, 0, 5).into()],
+        pairs: Vec::new(),
+        security: true,
+        groups: Vec::new(),
+    };
+    (network, vec![port])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::plan::Way;
+
+    fn told(network: &Network, ports: &[Port], packet: &[u8]) -> Option<(Ipv4Addr, Message)> {
+        let reply = answer(network, ports, packet)?;
+        Some((reply.to, Message::decode(&mut Decoder::new(&reply.bytes)).unwrap()))
+    }
+
+    #[test]
+    fn a_guest_gets_the_address_of_its_port() {
+        let (network, ports) = sample_network();
+        let [discover, request, wrong, inform, release] = samples().try_into().unwrap();
+        let own = Ipv4Addr::new(10, 0, 0, 5);
+        for (packet, kind) in [(&discover, MessageType::Offer), (&request, MessageType::Ack)] {
+            let (to, m) = told(&network, &ports, packet).unwrap();
+            assert_eq!((to, m.yiaddr(), m.opts().msg_type(), m.xid()), (own, own, Some(kind), 7));
+            assert_eq!(m.opts().get(OptionCode::InterfaceMtu), Some(&DhcpOption::InterfaceMtu(1450)));
+            assert_eq!(m.opts().get(OptionCode::ClasslessStaticRoute), None);
+        }
+        let (to, m) = told(&network, &ports, &wrong).unwrap();
+        assert_eq!(
+            (to, m.yiaddr(), m.opts().msg_type()),
+            (Ipv4Addr::BROADCAST, Ipv4Addr::UNSPECIFIED, Some(MessageType::Nak))
+        );
+        let (_, m) = told(&network, &ports, &inform).unwrap();
+        assert_eq!((m.yiaddr(), m.opts().get(OptionCode::AddressLeaseTime)), (Ipv4Addr::UNSPECIFIED, None));
+        assert_eq!(answer(&network, &ports, &release), None);
+        // Nobody else gets one.
+        let mut stranger = discover.clone();
+        stranger[33] ^= 1;
+        assert_eq!(answer(&network, &ports, &stranger), None);
+    }
+
+    #[test]
+    fn routes_hold_the_gateway_and_without_one_the_services() {
+        let (mut network, ports) = sample_network();
+        let discover = &samples()[0];
+        let ways = |n: &Network| match told(n, &ports, discover)
+            .unwrap()
+            .1
+            .opts()
+            .get(OptionCode::ClasslessStaticRoute)
+        {
+            Some(DhcpOption::ClasslessStaticRoute(ways)) => {
+                ways.iter().map(|(to, via)| format!("{to} {via}")).collect::<Vec<_>>()
+            }
+            _ => Vec::new(),
+        };
+        network.subnets[0].ways =
+            vec![Way { to: "10.7.0.0/16".parse().unwrap(), via: "10.0.0.9".parse().unwrap() }];
+        assert_eq!(
+            ways(&network),
+            ["10.7.0.0/16 10.0.0.9", "169.254.169.254/32 10.0.0.1", "0.0.0.0/0 10.0.0.1"]
+        );
+        network.subnets[0].ways.clear();
+        network.subnets[0].gateway = None;
+        assert_eq!(ways(&network), ["169.254.169.254/32 0.0.0.0"]);
+        network.subnets[0].dhcp = false;
+        assert_eq!(answer(&network, &ports, discover), None);
+    }
+
+    #[test]
+    fn the_samples_are_what_they_shall_be() {
+        samples().iter().for_each(|s| fuzz(s));
+    }
+}

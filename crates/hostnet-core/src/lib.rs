@@ -1,0 +1,20 @@
+//! One host's part of the cloud's networks, as values, and all that follows from it.
+//!
+//! Ring 2. [`Plan`] is what the cloud computes for a host. Of it come the kernel's objects ([`things`]),
+//! the filters of guests ([`rules`]) and of routers ([`nat`]), and the answers to a guest's DHCP
+//! ([`dhcp`]). Crate `hostnet` makes the kernel equal to that. Not here, on purpose: sockets, programs,
+//! files, and how the plan came about.
+
+pub mod announce;
+pub mod dhcp;
+pub mod dhcp6;
+pub mod flows;
+pub mod mac;
+pub mod names;
+pub mod nat;
+pub mod plan;
+pub mod rules;
+pub mod seen;
+pub mod things;
+
+pub use plan::Plan;

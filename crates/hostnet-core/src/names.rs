@@ -1,0 +1,50 @@
+//! Names of what a host gets. Devices begin with `lo` and a letter for their kind, and end with the beginning
+//! of an id: 15 characters is all that a device's name may have.
+
+/// Digits of an id that make a name.
+const DIGITS: usize = 11;
+
+fn of(kind: &str, id: &str) -> String {
+    format!("{kind}-{}", id.get(..DIGITS).unwrap_or(id))
+}
+/// The bridge of a network.
+pub fn bridge(network: &str) -> String {
+    of("lob", network)
+}
+/// The VXLAN device of a network.
+pub fn tunnel(network: &str) -> String {
+    of("lov", network)
+}
+/// The device that a server's interface is plugged into.
+pub fn tap(port: &str) -> String {
+    of("lot", port)
+}
+/// The host's end of the way to a network's services.
+pub fn services(network: &str) -> String {
+    of("los", network)
+}
+/// The host's end of a router's leg.
+pub fn leg(port: &str) -> String {
+    of("lol", port)
+}
+/// The router's end of it.
+pub fn inner_leg(port: &str) -> String {
+    of("leg", port)
+}
+/// The service end of [`services`].
+pub const SERVICES_INNER: &str = "services";
+
+/// The namespace of a network's services. `tag` tells apart several clouds on one host.
+pub fn services_space(tag: &str, network: &str) -> String {
+    format!("{tag}-net-{network}")
+}
+/// The namespace of a router.
+pub fn router_space(tag: &str, router: &str) -> String {
+    format!("{tag}-router-{router}")
+}
+
+/// True for a name that a device can have, and that no command takes for something else.
+pub fn is_device(name: &str) -> bool {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
+    (1..=15).contains(&name.len()) && name.chars().all(is_plain) && !name.starts_with(['-', '.'])
+}

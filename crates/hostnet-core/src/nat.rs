@@ -1,0 +1,53 @@
+//! [`nat`]: what a router changes in addresses, and whom it lets in.
+
+use crate::names;
+use crate::plan::Router;
+use core::net::IpAddr;
+use std::fmt::Write;
+
+fn map(pairs: impl Iterator<Item = (IpAddr, IpAddr)>) -> Option<String> {
+    let pairs: Vec<String> = pairs.map(|(a, b)| format!("{a} : {b}")).collect();
+    (!pairs.is_empty()).then(|| pairs.join(", "))
+}
+
+/// The text for `nft` in the router's namespace; it takes the place of the table that is there.
+pub fn nat(tag: &str, r: &Router) -> String {
+    let mut t = String::new();
+    let mut line = |text: &str| {
+        let _ = writeln!(t, "{text}");
+    };
+    line(&format!("table inet {tag}\ndelete table inet {tag}\ntable inet {tag} {{"));
+    let Some(exit) = &r.exit else {
+        line("}");
+        return t;
+    };
+    let out = names::inner_leg(&exit.leg.port);
+    line("chain floating {\ntype nat hook prerouting priority -100; policy accept;");
+    if let Some(to) = map(r.floating.iter().copied()) {
+        line(&format!("dnat ip to ip daddr map {{ {to} }}"));
+    }
+    line("}\nchain forward {\ntype filter hook forward priority 0; policy accept;");
+    // A guest that asks a neighbour by its floating address must get the answer from there, too.
+    for l in &r.legs {
+        let leg = names::inner_leg(&l.port);
+        line(&format!("iifname \"{leg}\" oifname \"{leg}\" ct status dnat meta mark set 1 accept"));
+    }
+    line("ct state established,related accept");
+    line(&format!("iifname \"{out}\" ct status dnat accept"));
+    // (Behind one address nobody can be reached by his own.)
+    if exit.snat {
+        line(&format!("iifname \"{out}\" meta nfproto ipv4 drop"));
+    }
+    line(
+        "}\nchain leaving {\ntype nat hook postrouting priority 100; policy accept;\nmeta mark 1 masquerade",
+    );
+    if let Some(from) = map(r.floating.iter().map(|(floating, fixed)| (*fixed, *floating))) {
+        line(&format!("oifname \"{out}\" snat ip to ip saddr map {{ {from} }}"));
+    }
+    let own = exit.leg.ips.iter().map(|n| n.addr()).find(IpAddr::is_ipv4);
+    if let Some(own) = own.filter(|_| exit.snat) {
+        line(&format!("oifname \"{out}\" meta nfproto ipv4 snat ip to {own}"));
+    }
+    line("}\n}");
+    t
+}

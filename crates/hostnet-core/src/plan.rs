@@ -1,0 +1,214 @@
+//! [`Plan`]: what one host shall have. It travels as JSON from the cloud to the host's agent.
+
+use core::net::IpAddr;
+use ipnet::IpNet;
+use serde::{Deserialize, Serialize};
+
+/// See the module's documentation. All lists are sorted by ids, so that equal states give equal plans.
+#[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
+pub struct Plan {
+    /// Where this host gets VXLAN from others. Without it there are no tunnels.
+    pub address: Option<IpAddr>,
+    /// The networks that anything on this host is in.
+    pub networks: Vec<Network>,
+    /// The interfaces of its servers.
+    pub ports: Vec<Port>,
+    /// The security groups of these, and those that their rules name.
+    pub groups: Vec<Group>,
+    /// The routers that are here.
+    pub routers: Vec<Router>,
+}
+
+/// A network.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Network {
+    /// Its id.
+    pub id: String,
+    /// The longest packet.
+    pub mtu: u32,
+    /// How its frames leave the host.
+    pub wire: Wire,
+    /// Its subnets.
+    pub subnets: Vec<Subnet>,
+    /// Its ports on other hosts.
+    pub remote: Vec<Remote>,
+}
+
+/// How frames of a network leave the host.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub enum Wire {
+    /// In VXLAN, by this number.
+    Vxlan(u32),
+    /// By a bridge that is there already.
+    Bridge(String),
+    /// Not at all.
+    Local,
+}
+
+/// A subnet, as far as guests are told of it.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Subnet {
+    /// Its addresses.
+    pub cidr: IpNet,
+    /// The way out.
+    pub gateway: Option<IpAddr>,
+    /// The host answers DHCP.
+    pub dhcp: bool,
+    /// The host announces the subnet's router, whose MAC address this is.
+    pub announce: Option<Announce>,
+    /// Name servers. Without any it is the host's own.
+    pub dns: Vec<IpAddr>,
+    /// Ways that do not lead over the gateway.
+    pub ways: Vec<Way>,
+}
+
+/// The contents of a router's announcement.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Announce {
+    /// The router's MAC address; its own link-local address follows from it.
+    pub mac: String,
+    /// Guests make their addresses themselves.
+    pub auto: bool,
+    /// All else comes by DHCPv6.
+    pub other: bool,
+    /// Addresses come by DHCPv6.
+    pub managed: bool,
+}
+
+/// A destination and the next hop.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Way {
+    /// Where to.
+    pub to: IpNet,
+    /// By whom.
+    pub via: IpAddr,
+}
+
+/// A port on another host.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Remote {
+    /// Its MAC address.
+    pub mac: String,
+    /// Its addresses.
+    pub ips: Vec<IpAddr>,
+    /// Where its host gets VXLAN.
+    pub host: IpAddr,
+}
+
+/// An interface of a server.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Port {
+    /// Its id.
+    pub id: String,
+    /// Its network.
+    pub network: String,
+    /// Its MAC address.
+    pub mac: String,
+    /// False: nothing gets through.
+    pub up: bool,
+    /// Its addresses.
+    pub ips: Vec<IpAddr>,
+    /// More that it may send as: MAC address and addresses.
+    pub pairs: Vec<(String, IpNet)>,
+    /// False: it is not filtered at all.
+    pub security: bool,
+    /// Its security groups.
+    pub groups: Vec<String>,
+}
+
+/// A security group.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Group {
+    /// Its id.
+    pub id: String,
+    /// Its rules.
+    pub rules: Vec<Rule>,
+    /// The addresses of all that is in it, if a rule names it.
+    pub members: Vec<IpAddr>,
+}
+
+/// One rule.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Rule {
+    /// To the guest, or from it.
+    pub ingress: bool,
+    /// IPv6, or IPv4.
+    pub is_v6: bool,
+    /// Number of the protocol.
+    pub protocol: Option<u8>,
+    /// Ports from here; of ICMP the type.
+    pub min: Option<u16>,
+    /// Ports up to here; of ICMP the code.
+    pub max: Option<u16>,
+    /// The other side's addresses.
+    pub prefix: Option<IpNet>,
+    /// The other side's group.
+    pub remote: Option<String>,
+}
+
+/// A router.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Router {
+    /// Its id.
+    pub id: String,
+    /// In subnets of its project.
+    pub legs: Vec<Leg>,
+    /// Its way out.
+    pub exit: Option<Exit>,
+    /// More ways.
+    pub ways: Vec<Way>,
+    /// Floating addresses, each with the address that it leads to.
+    pub floating: Vec<(IpAddr, IpAddr)>,
+}
+
+/// A router's interface.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Leg {
+    /// Its port.
+    pub port: String,
+    /// The network that it is in.
+    pub network: String,
+    /// Its MAC address.
+    pub mac: String,
+    /// Its addresses, each with the length of the subnet's prefix.
+    pub ips: Vec<IpNet>,
+}
+
+/// The interface in an external network.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Exit {
+    /// The interface.
+    pub leg: Leg,
+    /// Where everything else goes.
+    pub via: Vec<IpAddr>,
+    /// Guests without a floating address go out by the router's own.
+    pub snat: bool,
+}
+
+impl Plan {
+    /// Something in it that does not look like what it should be, if there is any. It must get into no
+    /// command.
+    pub fn strange_name(&self) -> Option<String> {
+        let is_id = |id: &&str| {
+            (1..=64).contains(&id.len()) && id.bytes().all(|b| b.is_ascii_hexdigit() || b == b'-')
+        };
+        let is_mac = |m: &&str| crate::mac::bytes(m).is_some();
+        let legs = || self.routers.iter().flat_map(|r| r.legs.iter().chain(r.exit.as_ref().map(|e| &e.leg)));
+        let ids = self.networks.iter().map(|n| n.id.as_str());
+        let ids = ids.chain(self.ports.iter().flat_map(|p| [p.id.as_str(), &p.network]));
+        let ids = ids.chain(self.ports.iter().flat_map(|p| &p.groups).map(String::as_str));
+        let ids = ids.chain(self.groups.iter().map(|g| g.id.as_str()));
+        let ids = ids.chain(self.routers.iter().map(|r| r.id.as_str()));
+        let mut ids = ids.chain(legs().flat_map(|l| [l.port.as_str(), &l.network]));
+        let macs = self.ports.iter().flat_map(|p| [&p.mac].into_iter().chain(p.pairs.iter().map(|(m, _)| m)));
+        let macs = macs.chain(self.networks.iter().flat_map(|n| &n.remote).map(|r| &r.mac));
+        let mut macs = macs.chain(legs().map(|l| &l.mac)).map(String::as_str);
+        let bridges = self.networks.iter().filter_map(|n| match &n.wire {
+            Wire::Bridge(name) => Some(name.as_str()),
+            _ => None,
+        });
+        let mut bridges = bridges.filter(|b| !crate::names::is_device(b));
+        let strange = ids.find(|id| !is_id(id)).or_else(|| macs.find(|m| !is_mac(m)));
+        strange.or_else(|| bridges.next()).map(str::to_owned)
+    }
+}

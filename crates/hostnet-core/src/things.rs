@@ -1,0 +1,358 @@
+//! [`Thing`]: one object of the kernel, in a form that can be wanted, and seen. The work to do is the
+//! difference of two sets of them: [`difference`].
+
+use crate::plan::{Leg, Network, Plan, Wire};
+use crate::{mac, names};
+use core::net::{IpAddr, Ipv4Addr};
+use ipnet::IpNet;
+use std::collections::BTreeSet;
+use std::fmt;
+
+/// The address of a network's services, in every network: guests know it from other clouds, too.
+pub const SERVICES: Ipv4Addr = Ipv4Addr::new(169, 254, 169, 254);
+/// Their MAC address. Each host has them for its own guests, and no host learns of another's.
+pub const SERVICES_MAC: &str = "02:6c:6f:00:00:fe";
+/// The port that VXLAN has.
+const VXLAN_PORT: u16 = 4789;
+
+/// See the module's documentation. They are in the order in which they can be made. An empty `space` is the
+/// host itself.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Thing {
+    /// A network namespace.
+    Space(String),
+    /// A bridge.
+    Bridge {
+        /// Its name.
+        name: String,
+        /// The longest packet.
+        mtu: u32,
+    },
+    /// A VXLAN device, which learns nothing and floods nothing.
+    Tunnel {
+        /// Its name.
+        name: String,
+        /// The bridge that it is in.
+        bridge: String,
+        /// The longest packet.
+        mtu: u32,
+        /// The network's number.
+        vxlan: u32,
+        /// This host's address.
+        local: IpAddr,
+    },
+    /// A device for a server's interface.
+    Tap {
+        /// Its name.
+        name: String,
+        /// The bridge that it is in.
+        bridge: String,
+        /// The longest packet.
+        mtu: u32,
+    },
+    /// A pair of devices that leads from a bridge into a namespace.
+    Leg {
+        /// The host's end.
+        name: String,
+        /// The bridge that it is in.
+        bridge: String,
+        /// The longest packet.
+        mtu: u32,
+        /// The namespace.
+        space: String,
+        /// The other end.
+        inner: String,
+        /// The other end's MAC address.
+        mac: String,
+    },
+    /// An address of a device.
+    Address {
+        /// Where.
+        space: String,
+        /// The device.
+        device: String,
+        /// Its MAC address.
+        mac: String,
+        /// The address.
+        address: IpNet,
+    },
+    /// A neighbour that nobody has to ask for.
+    Neighbour {
+        /// Where.
+        space: String,
+        /// The device.
+        device: String,
+        /// The address.
+        address: IpAddr,
+        /// Its owner's MAC address.
+        mac: String,
+    },
+    /// A MAC address behind a tunnel.
+    Station {
+        /// The tunnel.
+        device: String,
+        /// The MAC address.
+        mac: String,
+        /// The host that has it.
+        host: IpAddr,
+    },
+    /// A route.
+    Way {
+        /// Where.
+        space: String,
+        /// Where to.
+        to: IpNet,
+        /// By whom; without it the destination is a neighbour.
+        via: Option<IpAddr>,
+        /// The device.
+        device: String,
+    },
+}
+
+/// One line for a program of `iproute2`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Line {
+    /// The namespace that it runs in.
+    pub space: String,
+    /// For `bridge`, not for `ip`.
+    pub is_bridge: bool,
+    /// Its words.
+    pub text: String,
+}
+impl fmt::Display for Line {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let program = if self.is_bridge { "bridge" } else { "ip" };
+        let space = if self.space.is_empty() { String::new() } else { format!(" -n {}", self.space) };
+        write!(f, "{program}{space} {}", self.text)
+    }
+}
+fn ip(space: &str, text: String) -> Line {
+    Line { space: space.to_owned(), is_bridge: false, text }
+}
+fn bridge(text: String) -> Line {
+    Line { space: String::new(), is_bridge: true, text }
+}
+
+impl Thing {
+    /// The namespace that it goes with.
+    fn space(&self) -> &str {
+        match self {
+            Thing::Leg { space, .. }
+            | Thing::Address { space, .. }
+            | Thing::Neighbour { space, .. }
+            | Thing::Way { space, .. } => space,
+            _ => "",
+        }
+    }
+
+    /// Makes it. Each line may be repeated; one that fails because its object is there does no harm.
+    pub fn make(&self, tag: &str) -> Vec<Line> {
+        let host = |text: String| ip("", text);
+        // (An alias must stand alone: `ip` forgets it beside `addrgenmode`.)
+        let plugged = |name: &str, master: &str, mtu: u32| {
+            vec![
+                host(format!("link set dev {name} alias {tag}")),
+                host(format!("link set dev {name} addrgenmode none")),
+                host(format!("link set dev {name} mtu {mtu} master {master} up")),
+            ]
+        };
+        match self {
+            Thing::Space(name) => {
+                vec![host(format!("netns add {name}")), ip(name, "link set dev lo up".to_owned())]
+            }
+            Thing::Bridge { name, mtu } => vec![
+                host(format!("link add name {name} type bridge stp_state 0 mcast_snooping 0")),
+                host(format!("link set dev {name} alias {tag}")),
+                host(format!("link set dev {name} addrgenmode none")),
+                host(format!("link set dev {name} mtu {mtu} up")),
+            ],
+            Thing::Tunnel { name, bridge: master, mtu, vxlan, local } => {
+                let kind =
+                    format!("type vxlan id {vxlan} dstport {VXLAN_PORT} local {local} nolearning proxy");
+                let mut lines = vec![host(format!("link add name {name} {kind}"))];
+                lines.extend(plugged(name, master, *mtu));
+                lines.push(bridge(format!("link set dev {name} learning off flood off")));
+                lines
+            }
+            Thing::Tap { name, bridge, mtu } => {
+                let mut lines = vec![host(format!("tuntap add dev {name} mode tap"))];
+                lines.extend(plugged(name, bridge, *mtu));
+                lines
+            }
+            Thing::Leg { name, bridge, mtu, space, inner, mac } => {
+                let peer = format!("type veth peer name {inner} address {mac} netns {space}");
+                let mut lines = vec![host(format!("link add name {name} {peer}"))];
+                lines.extend(plugged(name, bridge, *mtu));
+                lines.push(ip(space, format!("link set dev {inner} alias {name}")));
+                lines.push(ip(space, format!("link set dev {inner} mtu {mtu} up")));
+                lines
+            }
+            Thing::Address { space, device, mac, address } => {
+                let nodad = if address.addr().is_ipv6() { " nodad" } else { "" };
+                vec![
+                    ip(space, format!("addr replace {address} dev {device}{nodad}")),
+                    // (The kernel tells the neighbours of its addresses when a MAC address is set.)
+                    ip(space, format!("link set dev {device} address {mac}")),
+                ]
+            }
+            Thing::Neighbour { space, device, address, mac } => {
+                vec![ip(space, format!("neigh replace {address} lladdr {mac} dev {device} nud permanent"))]
+            }
+            Thing::Station { device, mac, host } => vec![
+                bridge(format!("fdb replace {mac} dev {device} dst {host} self permanent")),
+                bridge(format!("fdb replace {mac} dev {device} master static")),
+            ],
+            Thing::Way { space, to, via, device } => {
+                let via = via.map_or(String::new(), |v| format!(" via {v}"));
+                vec![ip(space, format!("route replace {to}{via} dev {device} proto static"))]
+            }
+        }
+    }
+
+    /// Removes it.
+    pub fn remove(&self) -> Vec<Line> {
+        match self {
+            Thing::Space(name) => vec![ip("", format!("netns delete {name}"))],
+            Thing::Bridge { name, .. }
+            | Thing::Tunnel { name, .. }
+            | Thing::Tap { name, .. }
+            | Thing::Leg { name, .. } => vec![ip("", format!("link delete dev {name}"))],
+            Thing::Address { space, device, address, .. } => {
+                vec![ip(space, format!("addr delete {address} dev {device}"))]
+            }
+            Thing::Neighbour { space, device, address, .. } => {
+                vec![ip(space, format!("neigh delete {address} dev {device}"))]
+            }
+            Thing::Station { device, mac, host } => vec![
+                bridge(format!("fdb delete {mac} dev {device} dst {host} self")),
+                bridge(format!("fdb delete {mac} dev {device} master")),
+            ],
+            Thing::Way { space, to, via, device } => {
+                let via = via.map_or(String::new(), |v| format!(" via {v}"));
+                vec![ip(space, format!("route delete {to}{via} dev {device} proto static"))]
+            }
+        }
+    }
+}
+
+/// All that this plan needs.
+pub fn wanted(plan: &Plan, tag: &str) -> BTreeSet<Thing> {
+    let mut all = BTreeSet::new();
+    for n in &plan.networks {
+        network(plan, n, tag, &mut all);
+    }
+    for r in &plan.routers {
+        let space = names::router_space(tag, &r.id);
+        all.insert(Thing::Space(space.clone()));
+        let exit = r.exit.as_ref();
+        for l in r.legs.iter().chain(exit.map(|e| &e.leg)) {
+            leg(plan, l, &space, &mut all);
+        }
+        if let Some(e) = exit {
+            let device = names::inner_leg(&e.leg.port);
+            for (address, _) in &r.floating {
+                let address = IpNet::from(*address);
+                let (space, device, mac) = (space.clone(), device.clone(), e.leg.mac.clone());
+                all.insert(Thing::Address { space, device, mac, address });
+            }
+            for via in &e.via {
+                let to = if via.is_ipv4() { "0.0.0.0/0" } else { "::/0" };
+                let Ok(to) = to.parse() else { continue };
+                all.insert(Thing::Way { space: space.clone(), to, via: Some(*via), device: device.clone() });
+            }
+        }
+        for way in &r.ways {
+            let legs = || r.legs.iter().chain(exit.map(|e| &e.leg));
+            let leg = legs().find(|l| l.ips.iter().any(|ip| ip.contains(&way.via)));
+            if let Some(leg) = leg {
+                let device = names::inner_leg(&leg.port);
+                all.insert(Thing::Way {
+                    space: space.clone(),
+                    to: way.to.trunc(),
+                    via: Some(way.via),
+                    device,
+                });
+            }
+        }
+    }
+    all
+}
+
+/// The bridge that a network's devices are plugged into.
+fn bridge_of(n: &Network) -> String {
+    match &n.wire {
+        Wire::Bridge(name) => name.clone(),
+        _ => names::bridge(&n.id),
+    }
+}
+
+fn network(plan: &Plan, n: &Network, tag: &str, all: &mut BTreeSet<Thing>) {
+    let (bridge, mtu) = (bridge_of(n), n.mtu);
+    if !matches!(n.wire, Wire::Bridge(_)) {
+        all.insert(Thing::Bridge { name: bridge.clone(), mtu });
+    }
+    if let (Wire::Vxlan(vxlan), Some(local)) = (&n.wire, plan.address) {
+        let name = names::tunnel(&n.id);
+        let has_v6 = n.subnets.iter().any(|s| s.cidr.addr().is_ipv6());
+        for r in &n.remote {
+            let link_local = mac::bytes(&r.mac).filter(|_| has_v6).map(|m| mac::link_local(m).into());
+            for address in r.ips.iter().copied().chain(link_local) {
+                let (device, mac) = (name.clone(), r.mac.clone());
+                all.insert(Thing::Neighbour { space: String::new(), device, address, mac });
+            }
+            all.insert(Thing::Station { device: name.clone(), mac: r.mac.clone(), host: r.host });
+        }
+        all.insert(Thing::Tunnel { name, bridge: bridge.clone(), mtu, vxlan: *vxlan, local });
+    }
+    let guests: Vec<_> = plan.ports.iter().filter(|p| p.network == n.id).collect();
+    if guests.is_empty() {
+        return;
+    }
+    let (space, inner) = (names::services_space(tag, &n.id), names::SERVICES_INNER.to_owned());
+    all.insert(Thing::Space(space.clone()));
+    all.insert(Thing::Address {
+        space: space.clone(),
+        device: inner.clone(),
+        mac: SERVICES_MAC.to_owned(),
+        address: IpNet::from(IpAddr::V4(SERVICES)),
+    });
+    for s in &n.subnets {
+        let (space, device) = (space.clone(), inner.clone());
+        all.insert(Thing::Way { space, to: s.cidr.trunc(), via: None, device });
+    }
+    for p in guests {
+        all.insert(Thing::Tap { name: names::tap(&p.id), bridge: bridge.clone(), mtu });
+        for address in &p.ips {
+            let (space, device, mac) = (space.clone(), inner.clone(), p.mac.clone());
+            all.insert(Thing::Neighbour { space, device, address: *address, mac });
+        }
+    }
+    let name = names::services(&n.id);
+    all.insert(Thing::Leg { name, bridge, mtu, space, inner, mac: SERVICES_MAC.to_owned() });
+}
+
+fn leg(plan: &Plan, l: &Leg, space: &str, all: &mut BTreeSet<Thing>) {
+    // (A network whose physical bridge is not on this host is not in the plan.)
+    let Some(n) = plan.networks.iter().find(|n| n.id == l.network) else { return };
+    let inner = names::inner_leg(&l.port);
+    for address in &l.ips {
+        let (space, device, mac) = (space.to_owned(), inner.clone(), l.mac.clone());
+        all.insert(Thing::Address { space, device, mac, address: *address });
+    }
+    let (name, mac, space) = (names::leg(&l.port), l.mac.clone(), space.to_owned());
+    all.insert(Thing::Leg { name, bridge: bridge_of(n), mtu: n.mtu, space, inner, mac });
+}
+
+/// The lines that remove what is not wanted, and those that make what is missing. A thing that goes
+/// with its namespace needs no line of its own.
+pub fn difference(seen: &BTreeSet<Thing>, wanted: &BTreeSet<Thing>, tag: &str) -> (Vec<Line>, Vec<Line>) {
+    let gone: Vec<&Thing> = seen.difference(wanted).collect();
+    let spaces: BTreeSet<&str> = gone
+        .iter()
+        .filter_map(|t| if let Thing::Space(name) = t { Some(name.as_str()) } else { None })
+        .collect();
+    let goes_along = |t: &&&Thing| !spaces.contains(t.space());
+    let remove = gone.iter().rev().filter(goes_along).flat_map(|t| t.remove()).collect();
+    let make = wanted.difference(seen).flat_map(|t| t.make(tag)).collect();
+    (remove, make)
+}

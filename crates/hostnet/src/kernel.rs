@@ -1,0 +1,257 @@
+//! [`Kernel`]: makes the kernel equal to a plan.
+
+use crate::space::inside;
+use hostnet_core::seen::{self, Space};
+use hostnet_core::things::{Line, Thing, difference, wanted};
+use hostnet_core::{Plan, flows, names, nat, rules};
+use serde_json::Value;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::Write;
+use std::process::{Command, Stdio};
+use std::{fs, io};
+
+/// Comparisons with the kernel before it is given up. One change may undo another: a bridge that is made anew
+/// has lost its devices.
+const ROUNDS: usize = 4;
+
+/// Why the kernel is not as it should be.
+#[derive(Debug, thiserror::Error)]
+pub enum Failure {
+    /// A program could not be run at all.
+    #[error("{program}: {source}")]
+    Program {
+        /// Its name.
+        program: &'static str,
+        /// Why.
+        source: io::Error,
+    },
+    /// It says that something is wrong.
+    #[error("{program}: {says}")]
+    Refused {
+        /// Its name.
+        program: &'static str,
+        /// Its own words.
+        says: String,
+    },
+    /// The plan names something that no command may get.
+    #[error("the plan has the name {0:?}")]
+    Name(String),
+    /// All went well, and the kernel differs all the same.
+    #[error("the kernel did not do: {0}")]
+    Undone(String),
+}
+
+/// See the module's documentation.
+#[derive(Debug)]
+pub struct Kernel {
+    tag: String,
+    /// The filters that are in force, by their namespaces.
+    filters: BTreeMap<String, String>,
+    /// The plan that the kernel was equal to last.
+    last: Option<Plan>,
+}
+
+/// Runs a program with some input, and gives its output. Of a batch each line is tried, so a failure is not
+/// the whole batch's: the next look at the kernel tells.
+fn run(program: &'static str, args: &[&str], input: &str, is_batch: bool) -> Result<String, Failure> {
+    let broken = |source| Failure::Program { program, source };
+    let mut child = Command::new(program)
+        .args(args)
+        .env("LC_ALL", "C")
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .map_err(broken)?;
+    let mut stdin = child.stdin.take();
+    let text = input.to_owned();
+    // (Written on the side: a program that answers before it has read all would wait for us, and we for it.)
+    let writer = std::thread::spawn(move || stdin.as_mut().map(|s| s.write_all(text.as_bytes())));
+    let out = child.wait_with_output().map_err(broken)?;
+    let _ = writer.join();
+    let says = String::from_utf8_lossy(&out.stderr).trim().to_owned();
+    if !out.status.success() && !is_batch {
+        return Err(Failure::Refused { program, says });
+    }
+    if !says.is_empty() {
+        tracing::debug!("{program}: {says}");
+    }
+    Ok(String::from_utf8_lossy(&out.stdout).into_owned())
+}
+
+/// The JSON values that a batch prints, one for each line of it.
+fn values(text: &str) -> Vec<Value> {
+    serde_json::Deserializer::from_str(text).into_iter().map_while(Result::ok).collect()
+}
+fn look(space: &str, family: &[&str], lines: &str) -> Result<Vec<Value>, Failure> {
+    let mut args: Vec<&str> = Vec::new();
+    if !space.is_empty() {
+        args.extend(["-n", space]);
+    }
+    args.extend_from_slice(family);
+    args.extend(["-json", "-details", "-batch", "-"]);
+    Ok(values(&run("ip", &args, lines, true)?))
+}
+
+fn read_space(name: &str) -> Result<Space, Failure> {
+    let lines = "link show\naddress show\nneigh show nud permanent\nroute show proto static\n";
+    let mut seen = look(name, &[], lines)?.into_iter();
+    let mut next = || seen.next().unwrap_or_default();
+    let (links, addresses, neighbours, v4) = (next(), next(), next(), next());
+    let v6 = if name.is_empty() {
+        Value::Null
+    } else {
+        look(name, &["-6"], "route show proto static\n")?.pop().unwrap_or_default()
+    };
+    Ok(Space { links, addresses, neighbours, ways: [v4, v6] })
+}
+
+impl Kernel {
+    /// `tag` marks what is its own on this host: letters and digits.
+    ///
+    /// # Errors
+    /// When it has others.
+    pub fn new(tag: &str) -> Result<Kernel, Failure> {
+        let is_plain = tag.starts_with(|c: char| c.is_ascii_lowercase())
+            && tag.len() <= 32
+            && tag.chars().all(|c| c.is_ascii_alphanumeric());
+        if !is_plain {
+            return Err(Failure::Name(tag.to_owned()));
+        }
+        Ok(Kernel { tag: tag.to_owned(), filters: BTreeMap::new(), last: None })
+    }
+    /// Its tag.
+    pub fn tag(&self) -> &str {
+        &self.tag
+    }
+
+    fn seen(&self) -> Result<BTreeSet<Thing>, Failure> {
+        let host = read_space("")?;
+        let stations =
+            values(&run("bridge", &["-json", "fdb", "show"], "", false)?).pop().unwrap_or_default();
+        let all = values(&run("ip", &["-json", "netns", "list"], "", false)?).pop().unwrap_or_default();
+        let own = [names::services_space(&self.tag, ""), names::router_space(&self.tag, "")];
+        let names = all.as_array().into_iter().flatten().filter_map(|s| s["name"].as_str());
+        let names = names.filter(|n| own.iter().any(|o| n.starts_with(o.as_str())));
+        let mut spaces = BTreeMap::new();
+        for name in names {
+            spaces.insert(name.to_owned(), read_space(name)?);
+        }
+        Ok(seen::things(&self.tag, &host, &stations, &spaces))
+    }
+
+    /// Runs lines, those of one program and namespace together.
+    fn change(lines: &[Line]) -> Result<(), Failure> {
+        for group in lines.chunk_by(|a, b| a.is_bridge == b.is_bridge && a.space == b.space) {
+            let text: String = group.iter().map(|l| format!("{}\n", l.text)).collect();
+            let (program, space) =
+                (if group[0].is_bridge { "bridge" } else { "ip" }, group[0].space.as_str());
+            let args: &[&str] = match space {
+                "" => &["-force", "-batch", "-"],
+                space => &["-n", space, "-force", "-batch", "-"],
+            };
+            run(program, args, &text, true)?;
+        }
+        Ok(())
+    }
+
+    /// Makes the kernel equal to this plan. It can be repeated at any time, and blocks while it works.
+    ///
+    /// # Errors
+    /// When something of the plan is not there in the end. All the rest is done.
+    pub fn apply(&mut self, plan: &Plan) -> Result<(), Failure> {
+        if self.last.as_ref() == Some(plan) {
+            return Ok(());
+        }
+        if let Some(name) = plan.strange_name() {
+            return Err(Failure::Name(name));
+        }
+        let wanted = wanted(plan, &self.tag);
+        self.last = None;
+        let mut left = Vec::new();
+        for round in 0..ROUNDS {
+            let (remove, make) = difference(&self.seen()?, &wanted, &self.tag);
+            // Devices go before their filters do, and come when these are there.
+            Kernel::change(&remove)?;
+            if round == 0 {
+                self.filter("", &format!("{}{}", flows::flows(&self.tag), rules::rules(&self.tag, plan)))?;
+            }
+            if remove.is_empty() && make.is_empty() {
+                left.clear();
+                break;
+            }
+            let (spaces, others): (Vec<Line>, Vec<Line>) =
+                make.into_iter().partition(|l| l.text.starts_with("netns add "));
+            Kernel::change(&spaces)?;
+            for line in &spaces {
+                self.set_up(line.text.trim_start_matches("netns add "))?;
+            }
+            Kernel::change(&others)?;
+            left = others;
+        }
+        for router in &plan.routers {
+            self.filter(&names::router_space(&self.tag, &router.id), &nat::nat(&self.tag, router))?;
+        }
+        if !left.is_empty() {
+            let (remove, make) = difference(&self.seen()?, &wanted, &self.tag);
+            if let Some(line) = remove.iter().chain(&make).next() {
+                return Err(Failure::Undone(line.to_string()));
+            }
+        }
+        self.last = Some(plan.clone());
+        Ok(())
+    }
+
+    /// Puts filters in force, if they are not.
+    fn filter(&mut self, space: &str, text: &str) -> Result<(), Failure> {
+        if self.filters.get(space).is_some_and(|old| old == text) {
+            return Ok(());
+        }
+        match space {
+            "" => run("nft", &["-f", "-"], text, false)?,
+            space => run("ip", &["netns", "exec", space, "nft", "-f", "-"], text, false)?,
+        };
+        self.filters.insert(space.to_owned(), text.to_owned());
+        Ok(())
+    }
+
+    /// The settings of a new namespace.
+    fn set_up(&mut self, space: &str) -> Result<(), Failure> {
+        self.filters.remove(space);
+        let is_router = space.starts_with(&names::router_space(&self.tag, ""));
+        let forwards = if is_router { "1" } else { "0" };
+        let set = move || {
+            for (name, value) in [
+                ("ipv4/ip_forward", forwards),
+                ("ipv4/conf/all/rp_filter", "0"),
+                ("ipv4/conf/default/rp_filter", "0"),
+                ("ipv4/conf/all/arp_notify", "1"),
+                ("ipv6/conf/all/forwarding", forwards),
+                ("ipv6/conf/default/accept_ra", "0"),
+                ("ipv6/conf/default/accept_dad", "0"),
+            ] {
+                // (A kernel without IPv6 has none of the last ones.)
+                match fs::write(format!("/proc/sys/net/{name}"), value) {
+                    Err(e) if e.kind() != io::ErrorKind::NotFound => return Err(e),
+                    _ => {}
+                }
+            }
+            Ok(())
+        };
+        inside(space, set).map_err(|source| Failure::Program { program: "sysctl", source })
+    }
+
+    /// Removes all that is its own.
+    ///
+    /// # Errors
+    /// As [`Kernel::apply`].
+    pub fn remove_all(&mut self) -> Result<(), Failure> {
+        self.apply(&Plan::default())?;
+        let tables = [self.tag.clone(), flows::table(&self.tag)];
+        // (To add a table first makes the removal right whether it is there or not.)
+        let text = tables.map(|t| format!("table bridge {t}\ndelete table bridge {t}\n")).concat();
+        run("nft", &["-f", "-"], &text, false)?;
+        (self.last, self.filters) = (None, BTreeMap::new());
+        Ok(())
+    }
+}

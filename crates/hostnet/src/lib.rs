@@ -1,0 +1,19 @@
+//! The hands on a host's network: what a [`Plan`] says becomes true in the kernel, and guests get their
+//! answers.
+//!
+//! Ring 3. [`Kernel`] compares the kernel with the plan and changes what differs, by `ip`, `bridge` and
+//! `nft`. It touches only what is its own: devices with its tag as their alias, namespaces and tables with
+//! the tag in their names. [`Services`] answers guests: DHCP, router announcements, names, metadata. When
+//! the process ends, everything in the kernel stays, and goes on. Not here, on purpose: where plans come
+//! from, and what they mean (`hostnet-core`).
+
+mod kernel;
+mod names;
+mod services;
+mod space;
+mod tool;
+
+pub use hostnet_core::Plan;
+pub use kernel::{Failure, Kernel};
+pub use services::{Asker, Metadata, Served, Services};
+pub use tool::run;

@@ -1,0 +1,80 @@
+//! `loligo hostnet`: makes this host's networks equal to a plan in a file. For tests, and for a host whose
+//! agent is away.
+
+use crate::{Asker, Kernel, Metadata, Served, Services};
+use hostnet_core::Plan;
+use std::rc::Rc;
+use tokio::io::AsyncWriteExt;
+use tokio::net::TcpStream;
+use tokio::signal::unix::{SignalKind, signal};
+
+const USAGE: &str = "usage: loligo hostnet [--tag TAG] --plan FILE [--once] | --remove
+  --plan FILE   JSON, as the cloud makes it for a host. SIGHUP reads it again
+  --tag TAG     marks what is this program's own on the host (loligo)
+  --once        do not stay to answer guests
+  --remove      remove all that has the tag";
+
+type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
+
+fn read(file: &str) -> Result<Plan> {
+    Ok(serde_json::from_str(&std::fs::read_to_string(file)?)?)
+}
+
+/// A guest learns who it is, and nothing more: an agent has the rest.
+fn who_you_are() -> Metadata {
+    Rc::new(|asker: Asker, mut stream: TcpStream| -> Served {
+        Box::pin(async move {
+            let text = format!("{}\n", asker.port);
+            let head = format!("HTTP/1.0 200 OK\r\nContent-Length: {}\r\n\r\n", text.len());
+            let _ = stream.write_all(format!("{head}{text}").as_bytes()).await;
+            let _ = stream.shutdown().await;
+        })
+    })
+}
+
+/// Runs it with the arguments behind its name.
+///
+/// # Errors
+/// When the plan cannot be read, or the kernel cannot be made equal to it.
+pub fn run(args: &[String]) -> Result<()> {
+    let (mut tag, mut file, mut once, mut remove) = ("loligo".to_owned(), None, false, false);
+    let mut args = args.iter();
+    while let Some(arg) = args.next() {
+        match arg.as_str() {
+            "--tag" => tag = args.next().ok_or(USAGE)?.clone(),
+            "--plan" => file = Some(args.next().ok_or(USAGE)?.clone()),
+            "--once" => once = true,
+            "--remove" => remove = true,
+            _ => return Err(USAGE.into()),
+        }
+    }
+    let mut kernel = Kernel::new(&tag)?;
+    if remove {
+        return Ok(kernel.remove_all()?);
+    }
+    let file = file.ok_or(USAGE)?;
+    let mut plan = read(&file)?;
+    kernel.apply(&plan)?;
+    if once {
+        return Ok(());
+    }
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    tokio::task::LocalSet::new().block_on(&runtime, async {
+        let mut again = signal(SignalKind::hangup())?;
+        let mut stop = signal(SignalKind::terminate())?;
+        let mut services = Services::new(&tag, who_you_are());
+        services.update(&plan)?;
+        println!("ready");
+        loop {
+            tokio::select! {
+                _ = stop.recv() => return Ok(()),
+                _ = again.recv() => {
+                    plan = read(&file)?;
+                    kernel.apply(&plan)?;
+                    services.update(&plan)?;
+                    println!("ready");
+                }
+            }
+        }
+    })
+}

@@ -1,0 +1,131 @@
+//! Files: bodies that are too large to be values. [`Body`] is one that comes in, [`Source`] one that goes
+//! out.
+//!
+//! Neither is ever held whole. Whoever reads slower than the client sends makes the client wait, and the
+//! other way round.
+
+use bytes::Bytes;
+use http_body_util::BodyExt;
+use http_core::{Answer, Fault};
+use hyper::body::{Body as _, Frame, Incoming, SizeHint};
+use std::pin::Pin;
+use std::task::{Context, Poll};
+use std::time::{Duration, Instant};
+use tokio::sync::mpsc;
+use tokio::time::timeout;
+
+/// So much of a body that nobody wants is read all the same, and for so long: a client that sends hears no
+/// answer before it has finished, and many never do when the connection ends under them.
+const UNWANTED_BYTES: usize = 16 << 20;
+const UNWANTED_TIME: Duration = Duration::from_secs(5);
+
+/// A body that comes in piece by piece.
+#[derive(Debug)]
+pub struct Body {
+    incoming: Incoming,
+    /// For one piece.
+    time: Duration,
+}
+
+impl Body {
+    pub(crate) fn new(incoming: Incoming, time: Duration) -> Body {
+        Body { incoming, time }
+    }
+    /// Its length, if the client said it.
+    pub fn length(&self) -> Option<u64> {
+        self.incoming.size_hint().exact()
+    }
+    /// The next piece; nothing behind the last one.
+    pub async fn next(&mut self) -> Result<Option<Bytes>, Fault> {
+        loop {
+            match timeout(self.time, self.incoming.frame()).await {
+                Ok(None) => return Ok(None),
+                Ok(Some(Ok(frame))) => {
+                    // (Trailers tell nothing that a service wants to know.)
+                    if let Ok(bytes) = frame.into_data() {
+                        return Ok(Some(bytes));
+                    }
+                }
+                Ok(Some(Err(_))) => return Err(Fault::bad_request("The request's body is not whole.")),
+                Err(_) => return Err(Fault::new(408, "The request's body did not come in time.")),
+            }
+        }
+    }
+    /// Reads a part of what nobody wants, so that the client hears why.
+    pub async fn refuse(mut self) {
+        let (began, mut read) = (Instant::now(), 0);
+        while read < UNWANTED_BYTES && began.elapsed() < UNWANTED_TIME {
+            match timeout(UNWANTED_TIME, self.next()).await {
+                Ok(Ok(Some(bytes))) => read += bytes.len(),
+                _ => return,
+            }
+        }
+    }
+}
+
+/// A body that goes out piece by piece.
+#[derive(Debug)]
+pub struct Source {
+    /// Its length. A source that ends before breaks the connection, so that no client takes a part for the
+    /// whole.
+    pub length: u64,
+    /// The pieces.
+    pub pieces: mpsc::Receiver<Bytes>,
+}
+
+/// An answer, and a file behind it, if there is one.
+#[derive(Debug)]
+pub struct Reply {
+    /// The answer; its own body is not sent when there is a file.
+    pub answer: Answer,
+    /// The file.
+    pub file: Option<Source>,
+}
+impl From<Answer> for Reply {
+    fn from(answer: Answer) -> Reply {
+        Reply { answer, file: None }
+    }
+}
+
+/// A body in the form that hyper sends.
+pub(crate) enum Out {
+    Value(Option<Bytes>),
+    File(Source),
+}
+
+impl hyper::body::Body for Out {
+    type Data = Bytes;
+    type Error = std::io::Error;
+
+    fn poll_frame(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, std::io::Error>>> {
+        let file = match self.get_mut() {
+            Out::Value(bytes) => return Poll::Ready(bytes.take().map(|b| Ok(Frame::data(b)))),
+            Out::File(file) => file,
+        };
+        if file.length == 0 {
+            return Poll::Ready(None);
+        }
+        file.pieces.poll_recv(cx).map(|piece| match piece {
+            Some(piece) if piece.len() as u64 <= file.length => {
+                file.length -= piece.len() as u64;
+                Some(Ok(Frame::data(piece)))
+            }
+            _ => Some(Err(std::io::Error::other("the file has another length than was said"))),
+        })
+    }
+    fn is_end_stream(&self) -> bool {
+        match self {
+            Out::Value(bytes) => bytes.is_none(),
+            Out::File(file) => file.length == 0,
+        }
+    }
+    fn size_hint(&self) -> SizeHint {
+        SizeHint::with_exact(match self {
+            Out::Value(bytes) => bytes.as_ref().map_or(0, |b| b.len() as u64),
+            Out::File(file) => file.length,
+        })
+    }
+}
