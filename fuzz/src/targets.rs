@@ -122,11 +122,7 @@ pub const ALL: &[Target] = &[
         run: Quiet(libvirt_core::fuzz::fuzz_daemon),
         samples: libvirt_core::fuzz::samples,
     },
-    Target {
-        name: "guest_dhcp",
-        run: Quiet(hostnet_core::dhcp::fuzz),
-        samples: hostnet_core::dhcp::samples,
-    },
+    Target { name: "guest_dhcp", run: Quiet(hostnet_core::dhcp::fuzz), samples: hostnet_core::dhcp::samples },
     Target {
         name: "guest_dhcp6",
         run: Quiet(hostnet_core::dhcp6::fuzz),

@@ -4,6 +4,9 @@ use host_state::{Disk, Port, Server};
 use libvirt_core::xml::{self, About, Cpu, Domain, Flavor, Interface, Rbd, Source};
 use uuid::Uuid;
 
+/// The file in a server's folder that gets the text of its console.
+pub const CONSOLE: &str = "console.log";
+
 /// The way to the disks of all servers: the cluster, as the host sees it now.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Storage {
@@ -15,7 +18,7 @@ pub struct Storage {
     pub monitors: Vec<(String, u16)>,
     /// Processors by their own means (KVM), or emulated.
     pub accelerated: bool,
-    /// The folder for the texts of consoles.
+    /// Each server has a folder in this one, for the text of its console.
     pub consoles: String,
 }
 
@@ -78,7 +81,7 @@ pub fn domain(storage: &Storage, s: &Server) -> Domain {
         }),
         disks: s.disks.iter().filter(|d| !d.leaves).map(|d| disk(storage, d)).collect(),
         interfaces: s.ports.iter().filter(|p| !p.leaves).map(interface).collect(),
-        console_log: Some(format!("{}/{}.log", storage.consoles, s.id)),
+        console_log: Some(format!("{}/{}/{CONSOLE}", storage.consoles, s.id)),
         vnc: Some("127.0.0.1".to_owned()),
     }
 }

@@ -14,5 +14,5 @@ mod describe;
 mod next;
 
 pub use agent::Agent;
-pub use describe::{Storage, domain};
+pub use describe::{CONSOLE, Storage, domain};
 pub use next::{Known, Next, next};

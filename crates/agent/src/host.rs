@@ -1,13 +1,15 @@
 //! A host's knowledge of itself, and of its consoles.
 
-use host_state::{About, Facts};
+use crate::folder::Folder;
+use host_state::{About, Facts, Question};
 use serde_json::{Value, json};
 use std::fs::File;
-use std::io::{Read, Seek, SeekFrom};
+use std::io::{ErrorKind, Read, Seek, SeekFrom};
 use std::path::Path;
 
-/// Nova's `MAX_CONSOLE_BYTES`.
-const CONSOLE_BYTES: u64 = 100 << 10;
+/// Bytes of JSON for all replies in one request. It is Nova's `MAX_CONSOLE_BYTES`, and the cloud takes a body
+/// of that size.
+pub const REPLY_BYTES: usize = 100 << 10;
 
 /// Memory in MiB, out of `/proc/meminfo`.
 fn memory_mib(text: &str) -> Option<u64> {
@@ -32,24 +34,39 @@ pub fn facts() -> Facts {
 fn console(path: &Path, lines: Option<u32>) -> std::io::Result<String> {
     let mut file = File::open(path)?;
     let len = file.metadata()?.len();
-    file.seek(SeekFrom::Start(len.saturating_sub(CONSOLE_BYTES)))?;
+    file.seek(SeekFrom::Start(len.saturating_sub(REPLY_BYTES as u64)))?;
     let mut bytes = Vec::new();
-    file.take(CONSOLE_BYTES).read_to_end(&mut bytes)?;
+    file.take(REPLY_BYTES as u64).read_to_end(&mut bytes)?;
     let text = String::from_utf8_lossy(&bytes);
     let Some(lines) = lines else { return Ok(text.into_owned()) };
     let all: Vec<&str> = text.split_inclusive('\n').collect();
     Ok(all[all.len().saturating_sub(lines as usize)..].concat())
 }
 
-/// Answers a question about a server.
-pub fn answer(dir: &Path, server: &str, about: About) -> Result<Value, String> {
-    match about {
-        // (The id is the cloud's, and a UUID: it leads to no other file.)
-        About::Console(lines) if server.bytes().all(|b| b.is_ascii_hexdigit() || b == b'-') => {
-            let path = dir.join("consoles").join(format!("{server}.log"));
-            console(&path, lines).map(Value::from).map_err(|e| format!("The console cannot be read: {e}"))
-        }
-        About::Console(_) => Err("There is no such server.".to_owned()),
+/// The longest end of a text that has at most so many bytes in JSON. The guest chooses the characters.
+fn fitting(text: &str, bytes: usize) -> &str {
+    let mut used = 0;
+    let first_too_many = text.char_indices().rfind(|(_, c)| {
+        used += match c {
+            '"' | '\\' | '\n' | '\r' | '\t' => 2,
+            ..' ' => 6,
+            _ => c.len_utf8(),
+        };
+        used > bytes
+    });
+    first_too_many.map_or(text, |(at, c)| &text[at + c.len_utf8()..])
+}
+
+/// Answers a question about a server, in at most so many bytes.
+pub fn answer(folder: &Folder, question: &Question, bytes: usize) -> Result<Value, String> {
+    let server = question.server.parse().map_err(|_| "There is no such server.")?;
+    match question.about {
+        About::Console(lines) => match console(&folder.console(server), lines) {
+            Ok(text) => Ok(fitting(&text, bytes).into()),
+            // The guest has never run here.
+            Err(e) if e.kind() == ErrorKind::NotFound => Ok("".into()),
+            Err(e) => Err(format!("The console cannot be read: {e}")),
+        },
         About::Diagnostics => Err("This host does not count yet what its servers do.".to_owned()),
     }
 }
@@ -57,16 +74,24 @@ pub fn answer(dir: &Path, server: &str, about: About) -> Result<Value, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use uuid::Uuid;
 
     #[test]
     fn a_console_is_read_from_its_end() {
         let dir = tempfile::tempdir().unwrap();
-        std::fs::create_dir(dir.path().join("consoles")).unwrap();
-        std::fs::write(dir.path().join("consoles/ab.log"), "one\ntwo\nthree").unwrap();
-        let of = |server: &str, lines| answer(dir.path(), server, About::Console(lines));
-        assert_eq!(of("ab", Some(2)), Ok("two\nthree".into()));
-        assert_eq!(of("ab", None), Ok("one\ntwo\nthree".into()));
-        assert!(of("cd", None).is_err() && of("../ab", None).is_err());
+        let (folder, id) = (Folder(dir.path().into()), Uuid::from_u128(1));
+        folder.add(id).unwrap();
+        std::fs::write(folder.console(id), "one\ntwo\nthree").unwrap();
+        let of =
+            |server, lines| answer(&folder, &Question { id: 1, server, about: About::Console(lines) }, 100);
+        assert_eq!(of(id.to_string(), Some(2)), Ok("two\nthree".into()));
+        assert_eq!(of(id.to_string(), None), Ok("one\ntwo\nthree".into()));
+        assert!(of(format!("../servers/{id}"), None).is_err());
+        for byte in [0, b'"', b'a', 0xff] {
+            std::fs::write(folder.console(id), [byte; 1000]).unwrap();
+            let json = of(id.to_string(), None).unwrap().to_string();
+            assert!((96..=102).contains(&json.len()), "{json}");
+        }
         assert_eq!(memory_mib("MemFree: 1 kB\nMemTotal:       2048 kB\n"), Some(2));
     }
 }

@@ -1,9 +1,15 @@
 //! [`Machines`]: the hypervisor of this host, libvirt or the one for tests.
 
-use libvirt::Libvirt;
 use libvirt::core::{Fake, Hypervisor, Manner, Order, Report, Temper, Ticket};
+use libvirt::{Address, Libvirt};
+use runtime::System;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
+
+/// Nova's patience with guests, in shorter steps: a guest that still boots misses the first requests.
+pub fn manner() -> Manner {
+    Manner { ask_again: Duration::from_secs(10), asks: 16, ..Manner::default() }
+}
 
 /// See the module's documentation.
 pub enum Machines {
@@ -13,8 +19,11 @@ pub enum Machines {
 }
 
 impl Machines {
-    pub fn fake(seed: u64) -> Machines {
-        Machines::Fake(Box::new(Fake::new(seed, Temper::GOOD, Manner::default())), Instant::now())
+    pub fn libvirt(address: Address) -> Machines {
+        Machines::Libvirt(Libvirt::start(address, manner()))
+    }
+    pub fn fake() -> Machines {
+        Machines::Fake(Box::new(Fake::new(System::random_u64(), Temper::GOOD, manner())), Instant::now())
     }
     pub fn ask(&mut self, ticket: Ticket, order: Order) {
         match self {

@@ -18,8 +18,6 @@ use tokio::net::TcpStream;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
-/// Marks what is the agent's own in the kernel.
-const TAG: &str = "loligo";
 /// A guest's connection ends after so long.
 const CONNECTION: Duration = Duration::from_secs(60);
 
@@ -27,6 +25,9 @@ type Servers = Rc<RefCell<Vec<Server>>>;
 
 /// See the module's documentation.
 pub struct Nets {
+    tag: String,
+    /// The machines are not real, so the kernel is left alone.
+    is_fake: bool,
     /// Away while it works on a thread of its own.
     kernel: Option<Kernel>,
     services: Services,
@@ -34,31 +35,41 @@ pub struct Nets {
 }
 
 impl Nets {
-    pub fn new() -> Nets {
+    pub fn new(tag: &str, is_fake: bool) -> Nets {
         let servers = Servers::default();
         let known = servers.clone();
         let metadata: Metadata = Rc::new(move |asker: Asker, stream: TcpStream| -> Served {
             Box::pin(serve(known.clone(), asker, stream))
         });
-        Nets { kernel: None, services: Services::new(TAG, metadata), servers }
+        Nets { tag: tag.to_owned(), is_fake, kernel: None, services: Services::new(tag, metadata), servers }
     }
 
     /// Makes them as they are wanted. Gives the ports that servers can be plugged into.
     pub async fn update(&mut self, wanted: &Wanted) -> anyhow::Result<BTreeSet<String>> {
         self.servers.borrow_mut().clone_from(&wanted.servers);
         let plan: Option<Plan> = serde_json::from_value(wanted.network.clone())?;
-        let plan = plan.unwrap_or_default();
-        let (old, new) = (self.kernel.take(), plan.clone());
+        let mut plan = plan.unwrap_or_default();
+        // No other host can reach this address. A tunnel would only open its UDP port to strangers.
+        plan.address.take_if(|address| address.is_loopback());
+        if !self.is_fake {
+            self.apply(&plan).await?;
+        }
+        Ok(plan.ports.into_iter().map(|p| p.id).collect())
+    }
+
+    async fn apply(&mut self, plan: &Plan) -> anyhow::Result<()> {
+        let (old, new, tag) = (self.kernel.take(), plan.clone(), self.tag.clone());
         let work = move || {
-            let mut kernel = old.map_or_else(|| Kernel::new(TAG), Ok)?;
+            let mut kernel = old.map_or_else(|| Kernel::new(&tag), Ok)?;
             let done = kernel.apply(&new);
             Ok::<_, Failure>((kernel, done))
         };
         let (kernel, done) = spawn_blocking(work).await??;
         self.kernel = Some(kernel);
+        // One broken network must not leave the guests of all others without answers.
+        let served = self.services.update(plan);
         done?;
-        self.services.update(&plan)?;
-        Ok(plan.ports.into_iter().map(|p| p.id).collect())
+        Ok(served?)
     }
 }
 

@@ -1,236 +1,161 @@
-//! The agent's life: one loop that holds the machine, and three requests to the cloud that never end.
+//! The agent's life: one loop between the cloud's wishes, the machine that decides, and the hypervisor.
 
 use crate::cloud::Cloud;
+use crate::flags::{Flags, VirtType};
+use crate::folder::Folder;
 use crate::machines::Machines;
 use crate::nets::Nets;
-use crate::{Own, host};
+use crate::screens::{Located, Screens};
+use crate::talk::{self, News};
+use crate::{host, key};
 use agent_core::{Agent, Storage};
 use anyhow::Context;
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
-use host_state::{Facts, Question, Reply, Seen, Told, Wanted};
-use libvirt::Libvirt;
-use libvirt::core::{Hidden, Manner, Order, Report, Secret};
+use host_state::Wanted;
+use libvirt::core::{Console, Order, Outcome, Report, Secret, Ticket};
+use runtime::Daemon;
 use runtime::daemon::Ask;
-use runtime::{Daemon, System};
-use std::collections::BTreeSet;
-use std::path::Path;
-use std::time::Duration;
-use tokio::sync::mpsc;
-use tokio::task::spawn_local;
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use std::collections::{BTreeMap, BTreeSet};
+use tokio::net::TcpListener;
+use tokio::sync::{mpsc, watch};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep_until};
 use uuid::Uuid;
 
-/// The cloud hears at least this often that the host lives.
-const SIGN_OF_LIFE: Duration = Duration::from_secs(10);
-/// Behind a failure the cloud is asked again after so long.
-const PAUSE: Duration = Duration::from_secs(2);
-/// Orders that are the loop's own have this ticket.
-const OWN: u64 = u64::MAX;
+/// The ticket of the order that gives libvirt the key. Tickets for screens count down from here, and the
+/// machine's count up from zero.
+const KEY: Ticket = Ticket::MAX;
 
-/// Words from the tasks that talk with the cloud.
-enum Word {
-    Wanted(Box<Wanted>),
-    /// News did not reach it.
-    Untold,
+/// The machine, and all that carries out its orders.
+struct Shell {
+    began: Instant,
+    agent: Agent,
+    machines: Machines,
+    folder: Folder,
+    storage: Storage,
+    key: Option<Secret>,
+    /// Browsers that wait for a VNC port.
+    locating: BTreeMap<Ticket, Located>,
+    last: Ticket,
 }
 
-/// News for the cloud.
-enum News {
-    Servers(Vec<Seen>),
-    Wired(BTreeSet<String>),
-}
+impl Shell {
+    fn give_orders(&mut self) {
+        while let Some((ticket, order)) = self.agent.poll_order() {
+            // A domain without its folder does not start, and the cloud hears libvirt's reason.
+            if let Order::Define(domain) = &order
+                && let Err(e) = self.folder.add(domain.uuid)
+            {
+                tracing::warn!("server {} has no folder: {e}", domain.uuid);
+            }
+            self.machines.ask(ticket, order);
+        }
+    }
 
-/// Waits for new states, for ever. Networks become as they are wanted, and then servers follow.
-async fn listen(
-    cloud: Cloud,
-    mut nets: Option<Nets>,
-    to: mpsc::Sender<Word>,
-    news: mpsc::UnboundedSender<News>,
-) {
-    let mut version = String::new();
-    loop {
-        match cloud.get(&format!("/state?version={version}")).await {
-            Ok(None) => {}
-            Ok(Some(body)) => match serde_json::from_slice::<Wanted>(&body) {
-                Ok(wanted) => {
-                    version.clone_from(&wanted.version);
-                    if let Some(nets) = &mut nets {
-                        match nets.update(&wanted).await {
-                            Ok(ports) => drop(news.send(News::Wired(ports))),
-                            Err(e) => {
-                                tracing::warn!("the networks are not as they should be: {e:#}");
-                                // (The same state is asked for again. Servers that need no network go on.)
-                                version.clear();
-                                sleep(PAUSE).await;
-                            }
-                        }
-                    }
-                    if to.send(Word::Wanted(Box::new(wanted))).await.is_err() {
-                        return;
-                    }
-                }
-                Err(e) => {
-                    tracing::warn!("the cloud's state cannot be read: {e}");
-                    sleep(PAUSE).await;
-                }
+    fn wanted(&mut self, wanted: Wanted) {
+        if let Some(new) = &wanted.storage {
+            (self.storage.user, self.storage.monitors) = (new.user.clone(), new.monitors.clone());
+            self.agent.set_storage(self.storage.clone());
+        }
+        // No domain can be defined before the cloud has named the monitors. It sends all wishes again then.
+        if self.storage.monitors.is_empty() {
+            return;
+        }
+        // The cloud names a server until its domain is gone.
+        let named: BTreeSet<Uuid> = wanted.servers.iter().filter_map(|s| s.id.parse().ok()).collect();
+        for id in self.folder.all().into_iter().filter(|id| !named.contains(id)) {
+            if let Err(e) = self.folder.remove(id) {
+                tracing::warn!("the folder of server {id} stays: {e}");
+            }
+        }
+        self.agent.wanted(self.began.elapsed(), wanted);
+    }
+
+    fn report(&mut self, report: Report) {
+        match &report {
+            // A daemon that began anew has forgotten the key.
+            Report::Connected(_) => {
+                self.key.iter().for_each(|k| self.machines.ask(KEY, Order::Keep(k.clone())))
+            }
+            Report::Lost(why) => tracing::warn!("libvirt does not answer: {why}"),
+            Report::Done(ticket, result) => match (self.locating.remove(ticket), result) {
+                (Some(to), Ok(Outcome::Console(Console { vnc: Some(at), .. }))) => drop(to.send(at.clone())),
+                (_, Err(fault)) => tracing::warn!("an order to the hypervisor failed: {fault}"),
+                _ => {}
             },
-            Err(e) => {
-                tracing::warn!("no state of the cloud: {e:#}");
-                sleep(PAUSE).await;
-            }
+            Report::News(_) => {}
         }
+        self.agent.report(self.began.elapsed(), report);
     }
-}
 
-/// Tells news in their order, and signs of life between them.
-async fn tell(
-    cloud: Cloud,
-    mut facts: Facts,
-    mut news: mpsc::UnboundedReceiver<News>,
-    to: mpsc::Sender<Word>,
-) {
-    let (mut is_known, mut wired) = (false, None);
-    loop {
-        let mut servers = Vec::new();
-        match timeout(SIGN_OF_LIFE, news.recv()).await {
-            Ok(Some(News::Servers(all))) => servers = all,
-            Ok(Some(News::Wired(ports))) => {
-                is_known &= wired.as_ref() == Some(&ports);
-                wired = Some(ports);
-            }
-            Ok(None) => return,
-            Err(_) => {}
-        }
-        if !is_known {
-            facts.address = cloud.own_address().await.unwrap_or_default();
-        }
-        let wired = wired.clone().filter(|_| !is_known);
-        let told = Told { host: (!is_known).then(|| facts.clone()), servers, wired };
-        let body = serde_json::to_value(&told).unwrap_or_default();
-        match cloud.post("/told", &body).await {
-            Ok(_) => is_known = true,
-            Err(e) => {
-                tracing::warn!("the cloud was not told: {e:#}");
-                is_known = false;
-                if !told.servers.is_empty() && to.send(Word::Untold).await.is_err() {
-                    return;
-                }
-                sleep(PAUSE).await;
-            }
-        }
+    fn locate(&mut self, server: Uuid, to: Located) {
+        self.last -= 1;
+        self.locating.insert(self.last, to);
+        self.machines.ask(self.last, Order::Console(server));
     }
-}
-
-/// Answers questions, for ever.
-async fn answer(cloud: Cloud, dir: std::path::PathBuf) {
-    let mut replies: Vec<Reply> = Vec::new();
-    loop {
-        let body = serde_json::to_value(&replies).unwrap_or_default();
-        match cloud.post("/questions", &body).await {
-            Ok(None) => replies.clear(),
-            Ok(Some(body)) => {
-                let questions: Vec<Question> = serde_json::from_slice(&body).unwrap_or_default();
-                let reply = |q: Question| Reply { id: q.id, said: host::answer(&dir, &q.server, q.about) };
-                replies = questions.into_iter().map(reply).collect();
-            }
-            Err(e) => {
-                tracing::debug!("no questions: {e:#}");
-                sleep(PAUSE).await;
-            }
-        }
-    }
-}
-
-/// The key of the user that opens disks, as libvirt wants it.
-fn key(ceph_conf: &Path) -> anyhow::Result<Vec<u8>> {
-    let mut conf = rados::Conf::new("client.cinder", "ceph")?;
-    conf.read_file(Some(&ceph_conf.display().to_string()))?;
-    let key =
-        conf.key()?.with_context(|| format!("{}: no keyring has client.cinder", ceph_conf.display()))?;
-    Ok(STANDARD.decode(key.to_base64())?)
-}
-
-fn storage(own: &Own, wanted: &Wanted) -> Option<Storage> {
-    let s = wanted.storage.as_ref()?;
-    Some(Storage {
-        user: s.user.clone(),
-        secret: Uuid::parse_str(&s.fsid).ok()?,
-        monitors: s.monitors.clone(),
-        accelerated: Path::new("/dev/kvm").exists(),
-        consoles: own.dir.join("consoles").display().to_string(),
-    })
 }
 
 /// Serves until it is told to stop. Servers run on without the agent.
-pub async fn serve(own: Own, mut daemon: Daemon) -> anyhow::Result<()> {
-    let path = own.dir.join("secret");
+pub async fn serve(flags: Flags, mut daemon: Daemon) -> anyhow::Result<()> {
+    let path = flags.dir.join("secret");
     let secret = std::fs::read_to_string(&path)
-        .with_context(|| format!("{}: the cloud gives it to who lets the host in", path.display()))?;
-    let cloud = Cloud::new(&own.cloud, &own.host, secret.trim())?;
-    let key = own.ceph_conf.as_deref().map(key).transpose()?;
-    let mut machines = match own.is_fake {
-        true => Machines::fake(System::random_u64()),
-        false => Machines::Libvirt(Libvirt::start(own.connect.parse()?, Manner::default())),
+        .with_context(|| format!("{} must hold the secret from POST /compute/agents", path.display()))?;
+    let cloud = Cloud::new(&flags.cloud, &flags.host, secret.trim())?;
+    let folder = Folder(flags.dir.clone());
+    let storage = Storage {
+        secret: key::uuid(&flags.tag),
+        accelerated: flags.virt_type == VirtType::Kvm,
+        consoles: folder.servers().display().to_string(),
+        ..Storage::default()
     };
-    let (words, mut heard) = mpsc::channel(16);
-    let (news, told) = mpsc::unbounded_channel();
-    let facts = host::facts();
-    let nets = (!own.is_fake).then(Nets::new);
-    let requests = [
-        spawn_local(listen(cloud.clone(), nets, words.clone(), news.clone())),
-        spawn_local(tell(cloud.clone(), facts, told, words)),
-        spawn_local(answer(cloud, own.dir.clone())),
-    ];
+    let mut shell = Shell {
+        began: Instant::now(),
+        agent: Agent::new(storage.clone()),
+        machines: if flags.is_fake { Machines::fake() } else { Machines::libvirt(flags.connect.parse()?) },
+        folder: folder.clone(),
+        storage,
+        key: flags.ceph_conf.as_deref().map(|conf| key::read(conf, &flags.tag)).transpose()?,
+        locating: BTreeMap::new(),
+        last: KEY,
+    };
+
+    let mut facts = host::facts();
+    facts.bridges = flags.bridges;
+    let mut tasks = JoinSet::new();
+    let (screens, open) = watch::channel(Vec::new());
+    let (locate, mut browsers) = mpsc::channel(1);
+    if let Some(at) = flags.screens {
+        let listener = TcpListener::bind(at).await.with_context(|| format!("cannot listen at {at}"))?;
+        facts.screens = Some(format!("http://{}", listener.local_addr()?));
+        tasks.spawn_local(Screens { pages: flags.novnc, open, locate }.serve(listener));
+    }
+    let (wish, mut wishes) = mpsc::channel(1);
+    let news = watch::Sender::new(News::default());
+    tasks.spawn_local(talk::listen(cloud.clone(), Nets::new(&flags.tag, flags.is_fake), wish, news.clone()));
+    tasks.spawn_local(talk::tell(cloud.clone(), facts, news.clone()));
+    tasks.spawn_local(talk::answer(cloud, folder));
+
     let mut open = daemon.open()?;
-    let process = daemon.process.clone();
-    tracing::info!("the agent of host {} begins", own.host);
-    let began = Instant::now();
-    let mut agent = Agent::new(Storage::default());
-    let mut known = Storage::default();
-    let keep = |machines: &mut Machines, storage: &Storage| {
-        if let Some(key) = key.as_ref().filter(|_| !storage.secret.is_nil()) {
-            let value = Hidden::new(key.clone());
-            let usage = format!("client.{} secret", storage.user);
-            let secret = Secret { uuid: storage.secret, usage, value, on_disk: false };
-            machines.ask(OWN, Order::Keep(secret));
-        }
-    };
     loop {
-        while let Some((ticket, order)) = agent.poll_order() {
-            machines.ask(ticket, order);
+        shell.give_orders();
+        for seen in shell.agent.poll_news() {
+            news.send_modify(|news| drop(news.servers.insert(seen.id.clone(), seen)));
         }
-        let servers = agent.poll_news();
-        if !servers.is_empty() {
-            let _ = news.send(News::Servers(servers));
-        }
+        let wake_at = shell.began + shell.agent.wake_at(shell.began.elapsed());
         tokio::select! {
-            report = machines.next() => {
-                // (A daemon that began anew has forgotten the key.)
-                if matches!(report, Report::Connected(_)) {
-                    keep(&mut machines, &known);
-                }
-                agent.report(began.elapsed(), report);
+            report = shell.machines.next() => shell.report(report),
+            Some(mut wanted) = wishes.recv() => {
+                screens.send_replace(std::mem::take(&mut wanted.screens));
+                shell.wanted(wanted);
             }
-            Some(word) = heard.recv() => match word {
-                Word::Untold => agent.untold(),
-                Word::Wanted(wanted) => {
-                    if let Some(new) = storage(&own, &wanted).filter(|s| *s != known) {
-                        keep(&mut machines, &new);
-                        agent.set_storage(new.clone());
-                        known = new;
-                    }
-                    agent.wanted(began.elapsed(), *wanted);
-                }
-            },
-            () = sleep_until(began + agent.wake_at(began.elapsed())) => agent.tick(began.elapsed()),
+            Some((server, to)) = browsers.recv() => shell.locate(server, to),
+            () = sleep_until(wake_at) => shell.agent.tick(shell.began.elapsed()),
+            Some(ended) = tasks.join_next() => return ended.context("a task of the agent has failed"),
             ask = open.signals.next() => match ask {
                 Ask::Stop => break,
-                Ask::Reopen => process.log.reopen(),
+                Ask::Reopen => daemon.process.log.reopen(),
             },
         }
     }
-    requests.iter().for_each(tokio::task::JoinHandle::abort);
     tracing::info!("the agent stops; its servers run on");
     Ok(())
 }

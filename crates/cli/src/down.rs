@@ -1,9 +1,10 @@
 //! `loligo down` and `loligo status`: stopping and looking at a cluster of `loligo up`.
 
 use crate::layout::Layout;
+use crate::say::Progress;
+use crate::up_cloud::{self, Settings};
 use crate::{process, say};
 use std::path::PathBuf;
-use std::time::Duration;
 
 /// Which cluster.
 #[derive(Debug, clap::Args)]
@@ -21,12 +22,15 @@ fn daemons(layout: &Layout) -> Vec<String> {
         .collect()
 }
 
-/// Stops every daemon.
-pub fn down(args: DirArgs) -> anyhow::Result<()> {
+/// Shuts down the servers of a cloud, and stops every daemon.
+pub async fn down(args: DirArgs) -> anyhow::Result<()> {
     let layout = Layout::open(&args.dir)?;
-    let mut stopped = 0;
+    let mut stopped = match Settings::load(&layout)? {
+        Some(cloud) => up_cloud::down(&layout, &Progress::start(), &cloud).await?,
+        None => 0,
+    };
     for daemon in daemons(&layout) {
-        stopped += usize::from(process::stop(&layout, &daemon, Duration::from_secs(10)));
+        stopped += usize::from(process::stop(&layout, &daemon));
     }
     say::line(&format!("{stopped} daemons stopped"))?;
     Ok(())
@@ -36,7 +40,8 @@ pub fn down(args: DirArgs) -> anyhow::Result<()> {
 pub fn status(args: DirArgs) -> anyhow::Result<()> {
     let layout = Layout::open(&args.dir)?;
     let mut dead = Vec::new();
-    for daemon in daemons(&layout) {
+    let cloud = Settings::load(&layout)?;
+    for daemon in cloud.iter().flat_map(up_cloud::daemons).map(str::to_owned).chain(daemons(&layout)) {
         match process::alive(&layout, &daemon) {
             Some(pid) => {
                 let mib = process::rss_bytes(pid).unwrap_or(0) as f64 / f64::from(1 << 20);

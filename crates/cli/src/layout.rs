@@ -5,8 +5,6 @@
 
 use anyhow::{Context, bail};
 use std::fs;
-use std::io::Write;
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 /// Folders of a cluster.
@@ -50,7 +48,8 @@ impl Layout {
                     || name == "lost+found"
             } else {
                 [self.admin_keyring(), self.mon_keyring(), self.monmap(), self.dir.join(CONF_NEW)]
-                    .contains(&path)
+                    .iter()
+                    .any(|file| path == *file || path == runtime::secret::unfinished(file))
             };
             if !ours {
                 strange.push(name);
@@ -88,6 +87,14 @@ impl Layout {
     pub fn data(&self, kind: &str, id: &str) -> PathBuf {
         self.dir.join(kind).join(format!("ceph-{id}"))
     }
+    /// The folder of the daemon `cloud` or `agent`.
+    pub fn home(&self, daemon: &str) -> PathBuf {
+        self.dir.join(daemon)
+    }
+    /// The choices of the cloud's first start. A folder without this file has no cloud.
+    pub fn cloud_settings(&self) -> PathBuf {
+        self.dir.join("cloud.json")
+    }
     /// A daemon's pid file.
     pub fn pid_file(&self, daemon: &str) -> PathBuf {
         self.dir.join("run").join(format!("{daemon}.pid"))
@@ -114,14 +121,6 @@ impl Layout {
         }
         Ok(())
     }
-    /// Writes a file that only the owner may read.
-    pub fn write_secret(path: &Path, text: &str) -> anyhow::Result<()> {
-        let mut f = fs::OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(path)?;
-        f.write_all(text.as_bytes())?;
-        f.sync_all()?;
-        Ok(())
-    }
-
     /// Writes `ceph.conf` whole or not at all.
     pub fn write_conf(&self, text: &str) -> anyhow::Result<()> {
         let tmp = self.dir.join(CONF_NEW);

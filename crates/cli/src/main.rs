@@ -7,16 +7,18 @@ mod allocator;
 mod ceph;
 mod down;
 mod layout;
+mod monitors;
 mod process;
 mod rados;
 mod rbd;
 mod rebuild;
 mod say;
 mod up;
+mod up_cloud;
 
 use clap::{Parser, Subcommand};
 
-/// Storage that stock Ceph clients use unchanged.
+/// Storage and a cloud that stock clients of Ceph and OpenStack use unchanged.
 #[derive(Parser)]
 #[command(name = "loligo", version)]
 struct Cli {
@@ -26,9 +28,9 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Create a cluster on this machine, or start what of it is not running
+    /// Create a cluster on this machine (--cloud: with a cloud on it), or start what of it is not running
     Up(up::UpArgs),
-    /// Stop a cluster's daemons
+    /// Stop a cluster's daemons, and the servers of its cloud
     Down(down::DirArgs),
     /// Show a cluster's daemons and their memory
     Status(down::DirArgs),
@@ -121,8 +123,8 @@ fn run() -> anyhow::Result<()> {
         _ => {}
     }
     match Cli::parse().command {
-        Command::Up(args) => up::run(args),
-        Command::Down(args) => down::down(args),
+        Command::Up(args) => block_on(up::run(args)),
+        Command::Down(args) => block_on(down::down(args)),
         Command::Status(args) => down::status(args),
         Command::Mon { args } => mon_main(args),
         Command::Osd { args } => osd::main(args),
@@ -133,6 +135,11 @@ fn run() -> anyhow::Result<()> {
         Command::Rados { args } => std::process::exit(rados::run(args)),
         Command::Rbd { args } => std::process::exit(rbd::run(args)),
     }
+}
+
+fn block_on(command: impl Future<Output = anyhow::Result<()>>) -> anyhow::Result<()> {
+    let rt = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    tokio::task::LocalSet::new().block_on(&rt, command)
 }
 
 /// The monitor, or the one tool of it.

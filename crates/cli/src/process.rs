@@ -1,11 +1,17 @@
 //! Daemons as processes: starting this binary in the background, seeing whether one lives, stopping it.
 
 use crate::layout::Layout;
+use crate::say::Progress;
 use anyhow::{Context, bail};
 use std::fs;
 use std::os::unix::process::CommandExt;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
+
+/// A daemon may take so long to answer.
+pub const PATIENCE: Duration = Duration::from_secs(60);
+/// A daemon that is asked to stop is killed after so long.
+const GRACE: Duration = Duration::from_secs(10);
 
 /// Where a process is in its life.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -25,7 +31,7 @@ fn recorded_pid(layout: &Layout, daemon: &str) -> Option<u32> {
 
 /// The process behind a pid file, if it runs and is a loligo daemon.
 pub fn alive(layout: &Layout, daemon: &str) -> Option<u32> {
-    recorded_pid(layout, daemon).filter(|pid| life(layout, *pid) == Life::Runs)
+    recorded_pid(layout, daemon).filter(|pid| life(layout, daemon, *pid) == Life::Runs)
 }
 
 /// True when the recorded process is no more. Not the opposite of [`alive`]: a process that is just starting
@@ -33,7 +39,7 @@ pub fn alive(layout: &Layout, daemon: &str) -> Option<u32> {
 pub fn gone(layout: &Layout, daemon: &str) -> bool {
     match fs::read_to_string(layout.pid_file(daemon)) {
         // Without a number it is just being written.
-        Ok(text) => text.trim().parse().is_ok_and(|pid| life(layout, pid) == Life::Gone),
+        Ok(text) => text.trim().parse().is_ok_and(|pid| life(layout, daemon, pid) == Life::Gone),
         Err(_) => true,
     }
 }
@@ -42,22 +48,18 @@ pub fn gone(layout: &Layout, daemon: &str) -> bool {
 pub fn wait_for_end(layout: &Layout, daemon: &str, patience: Duration) {
     let Some(pid) = recorded_pid(layout, daemon) else { return };
     let deadline = Instant::now() + patience;
-    while life(layout, pid) == Life::Ends && Instant::now() < deadline {
+    while life(layout, daemon, pid) == Life::Ends && Instant::now() < deadline {
         std::thread::sleep(Duration::from_millis(5));
     }
 }
 
-fn life(layout: &Layout, pid: u32) -> Life {
+fn life(layout: &Layout, daemon: &str, pid: u32) -> Life {
     let Ok(cmdline) = fs::read(format!("/proc/{pid}/cmdline")) else { return Life::Gone };
     let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
     let tasks = fs::read_dir(format!("/proc/{pid}/task")).map_or(0, Iterator::count);
-    let conf = layout.conf();
-    life_of(
-        cmdline.split(|b| *b == 0).any(|arg| arg == conf.as_os_str().as_encoded_bytes()),
-        &cmdline,
-        &status,
-        tasks,
-    )
+    let marks = [layout.conf(), layout.pid_file(daemon)];
+    let is_mark = |arg: &[u8]| marks.iter().any(|mark| arg == mark.as_os_str().as_encoded_bytes());
+    life_of(cmdline.split(|b| *b == 0).any(is_mark), &cmdline, &status, tasks)
 }
 
 /// From what `/proc` says: `ours` when the command line names this cluster.
@@ -87,28 +89,36 @@ pub fn rss_bytes(pid: u32) -> Option<u64> {
     Some(line.trim().trim_end_matches("kB").trim().parse::<u64>().ok()? * 1024)
 }
 
-/// A command that runs this binary as `kind` `id` of the cluster.
-pub fn daemon_command(layout: &Layout, kind: &str, id: &str) -> anyhow::Result<Command> {
-    let exe = std::env::current_exe().context("cannot find this program's own path")?;
-    let mut c = Command::new(exe);
-    c.arg(kind)
-        .arg("-i")
-        .arg(id)
-        .arg("-c")
-        .arg(layout.conf())
-        .env_remove("CEPH_ARGS")
-        .env_remove("CEPH_CONF");
+/// A command that runs this binary, free of the user's settings for Ceph.
+pub fn this_program() -> anyhow::Result<Command> {
+    let mut c = Command::new(std::env::current_exe().context("cannot find this program's own path")?);
+    c.env_remove("CEPH_ARGS").env_remove("CEPH_CONF");
     Ok(c)
 }
 
-/// Starts a daemon in its own session; its standard output and error go behind its log.
-pub fn spawn(layout: &Layout, kind: &str, id: &str) -> anyhow::Result<Child> {
-    let daemon = format!("{kind}.{id}");
+/// A command that runs this binary as `kind` `id` of the cluster.
+pub fn daemon_command(layout: &Layout, kind: &str, id: &str) -> anyhow::Result<Command> {
+    let mut c = this_program()?;
+    c.args([kind, "-i", id, "-c"]).arg(layout.conf());
+    Ok(c)
+}
+
+/// Starts a daemon unless it runs already. Its standard output and error go to a file beside its log.
+///
+/// The command must name the cluster's `ceph.conf` or the daemon's pid file: the process is known by that.
+pub fn start(layout: &Layout, progress: &Progress, daemon: &str, mut command: Command) -> anyhow::Result<()> {
+    if let Some(pid) = alive(layout, daemon) {
+        progress.step(&format!("{daemon} runs already (pid {pid})"));
+        return Ok(());
+    }
+    wait_for_end(layout, daemon, PATIENCE);
     let path = layout.dir.join("log").join(format!("{daemon}.out"));
     let out = fs::OpenOptions::new().create(true).append(true).open(&path)?;
-    let mut c = daemon_command(layout, kind, id)?;
-    c.arg("-f").stdin(Stdio::null()).stdout(out.try_clone()?).stderr(out).process_group(0);
-    c.spawn().with_context(|| format!("cannot start {daemon}"))
+    command.stdin(Stdio::null()).stdout(out.try_clone()?).stderr(out).process_group(0);
+    let pid = command.spawn().with_context(|| format!("cannot start {daemon}"))?.id();
+    fs::write(layout.pid_file(daemon), format!("{pid}\n"))?;
+    progress.step(&format!("{daemon} started (pid {pid})"));
+    Ok(())
 }
 
 /// Runs `--mkfs` of a daemon to its end.
@@ -139,14 +149,14 @@ fn signal(pid: u32, signal: rustix::process::Signal) {
     }
 }
 
-/// Stops a daemon: SIGTERM, and after `patience` SIGKILL. Answers whether one was running.
-pub fn stop(layout: &Layout, daemon: &str, patience: Duration) -> bool {
+/// Stops a daemon: SIGTERM, and after [`GRACE`] SIGKILL. Answers whether one was running.
+pub fn stop(layout: &Layout, daemon: &str) -> bool {
     let Some(pid) = alive(layout, daemon) else { return false };
     signal(pid, rustix::process::Signal::TERM);
-    let deadline = Instant::now() + patience;
+    let deadline = Instant::now() + GRACE;
     // The process itself, not its pid file, which goes a little earlier: it holds its device until it is
     // gone.
-    while life(layout, pid) != Life::Gone {
+    while life(layout, daemon, pid) != Life::Gone {
         if Instant::now() > deadline {
             signal(pid, rustix::process::Signal::KILL);
         }

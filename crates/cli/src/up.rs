@@ -4,20 +4,20 @@
 //! wait until `health` is good. Every step is repeatable: what exists is kept, what runs is left alone.
 
 use crate::layout::Layout;
+use crate::process::{self, PATIENCE};
 use crate::say::Progress;
-use crate::{process, say};
+use crate::up_cloud::{self, CloudArgs, Settings};
+use crate::{monitors, say};
 use anyhow::{Context, bail, ensure};
-use cephx::{AuthName, CryptoKey, KeyType};
+use cephx::{CryptoKey, KeyType};
 use monc::Commander;
+use runtime::write_secret;
 use std::ffi::OsStr;
 use std::fs;
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use types::{AddrType, AddrVec, EntityAddr, Fsid};
-
-/// How long a daemon may take to answer.
-const PATIENCE: Duration = Duration::from_secs(60);
 
 /// More monitors than this make nothing safer, only slower.
 const MONS_MAX: usize = 9;
@@ -41,7 +41,7 @@ pub struct UpArgs {
     #[arg(long)]
     osds: Option<usize>,
     /// Make the monitors alone, for OSDs that join from elsewhere
-    #[arg(long, conflicts_with_all = ["osds", "osd_size", "journal"])]
+    #[arg(long, conflicts_with_all = ["osds", "osd_size", "journal", "cloud"])]
     no_osds: bool,
     /// Journals of new OSDs: a folder (one file per OSD in it), instead of a file beside the data
     #[arg(long)]
@@ -56,6 +56,8 @@ pub struct UpArgs {
     /// Return as soon as the daemons run, without waiting for HEALTH_OK
     #[arg(long)]
     no_wait: bool,
+    #[command(flatten)]
+    cloud: CloudArgs,
 }
 
 impl UpArgs {
@@ -151,9 +153,9 @@ fn create(layout: &Layout, args: &UpArgs, osds: usize) -> anyhow::Result<()> {
     let admin_key = CryptoKey::generate(KeyType::Aes, &env);
     let all = [("mds", "allow *"), ("mgr", "allow *"), ("mon", "allow *"), ("osd", "allow *")];
     let admin = keyring_section("client.admin", &admin_key, &all);
-    Layout::write_secret(&layout.admin_keyring(), &admin)?;
+    write_secret(&layout.admin_keyring(), &admin)?;
     let mon = keyring_section("mon.", &mon_key, &[("mon", "allow *")]);
-    Layout::write_secret(&layout.mon_keyring(), &format!("{mon}{admin}"))?;
+    write_secret(&layout.mon_keyring(), &format!("{mon}{admin}"))?;
     let at = |kind, port| EntityAddr::new(kind, ([127, 0, 0, 1], port).into(), 0);
     let members = mons.iter().map(|(name, v2, v1)| {
         (name.clone(), AddrVec(vec![at(AddrType::Msgr2, *v2), at(AddrType::Legacy, *v1)]))
@@ -165,7 +167,7 @@ fn create(layout: &Layout, args: &UpArgs, osds: usize) -> anyhow::Result<()> {
     for (name, _, _) in &mons {
         let data = layout.data("mon", name);
         fs::create_dir_all(&data)?;
-        Layout::write_secret(&data.join("keyring"), &mon)?;
+        write_secret(&data.join("keyring"), &mon)?;
         let (map, keys) = (layout.monmap(), layout.mon_keyring());
         let args: [&OsStr; 4] = ["--monmap".as_ref(), map.as_ref(), "--keyring".as_ref(), keys.as_ref()];
         process::mkfs(layout, "mon", name, &args)?;
@@ -196,7 +198,7 @@ async fn add_osd(layout: &Layout, args: &UpArgs, mon: &Commander, size_bytes: u6
     ensure!(id.parse::<u32>().is_ok(), "osd new answered {id:?}");
     let data = layout.data("osd", &id);
     fs::create_dir_all(&data)?;
-    Layout::write_secret(&data.join("keyring"), &keyring_section(&format!("osd.{id}"), &key, &[]))?;
+    write_secret(&data.join("keyring"), &keyring_section(&format!("osd.{id}"), &key, &[]))?;
     let journal = match &args.journal {
         Some(dir) => {
             fs::create_dir_all(dir)?;
@@ -218,41 +220,9 @@ async fn add_osd(layout: &Layout, args: &UpArgs, mon: &Commander, size_bytes: u6
 
 /// Starts a daemon unless it runs already.
 fn start(layout: &Layout, progress: &Progress, kind: &str, id: &str) -> anyhow::Result<()> {
-    let daemon = format!("{kind}.{id}");
-    if let Some(pid) = process::alive(layout, &daemon) {
-        progress.step(&format!("{daemon} runs already (pid {pid})"));
-        return Ok(());
-    }
-    process::wait_for_end(layout, &daemon, PATIENCE);
-    let child = process::spawn(layout, kind, id)?;
-    fs::write(layout.pid_file(&daemon), format!("{}\n", child.id()))?;
-    progress.step(&format!("{daemon} started (pid {})", child.id()));
-    Ok(())
-}
-
-async fn connect(layout: &Layout) -> anyhow::Result<Commander> {
-    let deadline = Instant::now() + PATIENCE;
-    let name = AuthName::parse("client.admin").context("entity")?;
-    let conf = layout.conf().to_string_lossy().into_owned();
-    let args = runtime::DaemonArgs { id: Some("admin".to_owned()), conf: Some(conf), ..Default::default() };
-    let (config, _) = args.config("client")?;
-    loop {
-        let (mons, key) = (monc::conf::monitors(&config)?, monc::conf::load_key(&config, &name)?);
-        let env = std::rc::Rc::new(runtime::System);
-        match Commander::connect(mons, name.clone(), key, env, Duration::from_millis(500)).await {
-            Ok(c) => return Ok(c),
-            Err(e) => {
-                for id in layout.ids("mon") {
-                    let daemon = format!("mon.{id}");
-                    if process::gone(layout, &daemon) {
-                        bail!("{daemon} died:\n{}", process::last_words(layout, &daemon));
-                    }
-                }
-                ensure!(Instant::now() < deadline, "no monitor answers: {e:#}");
-            }
-        }
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+    let mut command = process::daemon_command(layout, kind, id)?;
+    command.arg("-f");
+    process::start(layout, progress, &format!("{kind}.{id}"), command)
 }
 
 /// Checks that pass as daemons come up. Others (a pool without an application, a flag that was set) are the
@@ -295,40 +265,57 @@ async fn wait_healthy(layout: &Layout, progress: &Progress, mon: &Commander) -> 
     }
 }
 
-async fn run_async(args: UpArgs) -> anyhow::Result<()> {
-    let progress = Progress::start();
-    args.check()?;
-    let layout = Layout::create(&args.dir)?;
+async fn storage(layout: &Layout, progress: &Progress, args: &UpArgs) -> anyhow::Result<()> {
     let is_new = layout.is_new()?;
     if is_new {
-        create(&layout, &args, args.wanted_osds().unwrap_or(3))?;
+        create(layout, args, args.wanted_osds().unwrap_or(3))?;
         progress.step(&format!("new cluster in {}", layout.dir.display()));
     } else {
-        args.check_against(&layout)?;
+        args.check_against(layout)?;
     }
     for id in layout.ids("mon") {
-        start(&layout, &progress, "mon", &id)?;
+        start(layout, progress, "mon", &id)?;
     }
-    let mon = connect(&layout).await?;
+    let mon = monitors::connect(layout, &layout.conf()).await?;
     progress.step("the monitors answer");
     let there = layout.ids("osd").len();
     let wanted = args.wanted_osds().unwrap_or(if is_new { 3 } else { there });
     for id in layout.ids("osd") {
-        start(&layout, &progress, "osd", &id)?;
+        start(layout, progress, "osd", &id)?;
     }
     if wanted > there {
-        let size = osd_size_bytes(&args, &layout, wanted - there)?;
+        let size = osd_size_bytes(args, layout, wanted - there)?;
         for _ in there..wanted {
-            let id = add_osd(&layout, &args, &mon, size).await?;
-            start(&layout, &progress, "osd", &id)?;
+            let id = add_osd(layout, args, &mon, size).await?;
+            start(layout, progress, "osd", &id)?;
         }
     }
     if !args.no_wait {
-        wait_healthy(&layout, &progress, &mon).await?;
+        wait_healthy(layout, progress, &mon).await?;
     }
-    say::line(&format!("the cluster is up in {:.1} s. Next:", progress.start.elapsed().as_secs_f64()))?;
-    say::line(&format!("  export CEPH_CONF={}", layout.conf().display()))?;
+    Ok(())
+}
+
+/// The command.
+pub async fn run(args: UpArgs) -> anyhow::Result<()> {
+    let progress = Progress::start();
+    args.check()?;
+    let layout = Layout::create(&args.dir)?;
+    let mut cloud = Settings::wanted(&layout, &args.cloud)?;
+    let other_cluster = cloud.as_ref().and_then(|c| c.ceph_conf.clone());
+    if other_cluster.is_none() {
+        storage(&layout, &progress, &args).await?;
+    }
+    if let Some(settings) = &mut cloud {
+        up_cloud::up(&layout, &progress, settings).await?;
+    }
+    let whole = if cloud.is_some() { "cloud" } else { "cluster" };
+    say::line(&format!("the {whole} is up in {:.1} s. Next:", progress.start.elapsed().as_secs_f64()))?;
+    say::line(&format!("  export CEPH_CONF={}", other_cluster.unwrap_or_else(|| layout.conf()).display()))?;
     say::line("  ceph -s")?;
+    if let Some(settings) = &cloud {
+        up_cloud::say_next(&layout, settings)?;
+    }
     say::line(&format!("  loligo down --dir {}", relative(&layout.dir).display()))?;
     Ok(())
 }
@@ -338,12 +325,6 @@ fn relative(dir: &Path) -> PathBuf {
     here.and_then(|h| dir.strip_prefix(h).ok().map(Path::to_owned))
         .filter(|p| !p.as_os_str().is_empty())
         .unwrap_or_else(|| dir.to_owned())
-}
-
-/// The command.
-pub fn run(args: UpArgs) -> anyhow::Result<()> {
-    let rt = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    tokio::task::LocalSet::new().block_on(&rt, run_async(args))
 }
 
 #[cfg(test)]

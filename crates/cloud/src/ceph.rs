@@ -48,7 +48,7 @@ impl Ceph {
         let said = |e: &dyn std::fmt::Display| {
             Fail::later(format!("the Ceph cluster of {} as {user}: {e}", path.display()))
         };
-        let mut conf = Conf::new(user, "ceph").map_err(|e| said(&e))?;
+        let conf = Conf::new(user, "ceph").map_err(|e| said(&e))?;
         conf.read_file(Some(&path.display().to_string())).map_err(|e| said(&e))?;
         Cluster::connect(conf).await.map_err(|e| said(&e))
     }

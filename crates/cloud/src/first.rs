@@ -11,34 +11,15 @@ use cloud_core::identity::First;
 use cloud_core::{Cloud, Options};
 use ensemble::store;
 use quorum::NodeId;
-use runtime::System;
+use runtime::{System, write_secret};
 use std::fs;
-use std::io::Write;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use types::conf::ConfFile;
 
 /// The name of the first member.
 pub const NAME: &str = "a";
 const REGION: &str = "RegionOne";
-
-/// Writes a file that only its owner may read. An older file stays until the new one is whole.
-fn write_secret(path: &Path, text: &str) -> anyhow::Result<()> {
-    let tmp = path.with_extension("new");
-    let _ = fs::remove_file(&tmp);
-    let mut f = fs::OpenOptions::new()
-        .write(true)
-        .create_new(true)
-        .mode(0o600)
-        .open(&tmp)
-        .with_context(|| tmp.display().to_string())?;
-    f.write_all(text.as_bytes())?;
-    f.sync_all()?;
-    fs::rename(&tmp, path).with_context(|| path.display().to_string())?;
-    fs::File::open(path.parent().unwrap_or(path))?.sync_all()?;
-    Ok(())
-}
 
 fn random() -> [u8; 32] {
     let mut bytes = [0; 32];

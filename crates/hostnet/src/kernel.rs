@@ -189,8 +189,14 @@ impl Kernel {
             Kernel::change(&others)?;
             left = others;
         }
+        self.filters.retain(|space, _| space.is_empty() || wanted.contains(&Thing::Space(space.clone())));
         for router in &plan.routers {
-            self.filter(&names::router_space(&self.tag, &router.id), &nat::nat(&self.tag, router))?;
+            let space = names::router_space(&self.tag, &router.id);
+            // An earlier process may have died between making the namespace and setting it up.
+            if !self.filters.contains_key(&space) {
+                self.set_up(&space)?;
+            }
+            self.filter(&space, &nat::nat(&self.tag, router))?;
         }
         if !left.is_empty() {
             let (remove, make) = difference(&self.seen()?, &wanted, &self.tag);

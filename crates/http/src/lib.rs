@@ -6,8 +6,10 @@
 //! the time that each of them takes. Not here, on purpose: paths, rights, and the form of a service's errors
 //! (`http-core`). Encryption is for a proxy in front.
 
+mod client;
 mod stream;
 
+pub use client::Client;
 pub use stream::{Body, Reply, Source};
 
 use http_body_util::{BodyExt, Limited};

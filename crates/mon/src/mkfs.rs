@@ -10,30 +10,13 @@ use bytes::Bytes;
 use cephx::EntityAuth;
 use ensemble::store;
 use mon_core::{MkfsConfig, adopt, mkfs as core_mkfs, parse_keyring};
-use runtime::{Config, DaemonArgs, System};
+use runtime::{Config, DaemonArgs, System, write_secret};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::io::Write;
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use types::monmap::MonMap;
 use types::osdmap::OsdMap;
 use types::{EntityType, Fsid};
-
-/// Writes a file that only its owner may read. What was there stays until the new one is whole.
-fn write_secret(path: &Path, text: &str) -> anyhow::Result<()> {
-    let tmp = path.with_extension("new");
-    let _ = fs::remove_file(&tmp);
-    let mut f = fs::OpenOptions::new()
-        .write(true)
-        .create_new(true)
-        .mode(0o600)
-        .open(&tmp)
-        .with_context(|| tmp.display().to_string())?;
-    f.write_all(text.as_bytes())?;
-    f.sync_all()?;
-    fs::rename(&tmp, path).with_context(|| path.display().to_string())
-}
 
 /// Makes the store.
 pub fn mkfs(args: &DaemonArgs, config: &Config) -> anyhow::Result<()> {

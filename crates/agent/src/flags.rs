@@ -1,0 +1,109 @@
+//! [`Flags`]: the agent's command line.
+
+use anyhow::{Context, bail, ensure};
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+pub const USAGE: &str = "usage: loligo agent --dir DIR --cloud URL --host NAME [options]
+  --dir DIR             folder of the agent: logs, consoles, and the file `secret` with which the cloud lets it in
+  --cloud URL           the cloud's compute service, such as http://10.0.0.1:5000/compute
+  --host NAME           this host's name in the cloud
+  --ceph-conf FILE      the Ceph cluster that has the disks; its keyring has the key of the user cinder
+  --connect URI         libvirt's daemon, in the words of virsh (qemu:///system)
+  --virt-type kvm|qemu  guests run by KVM, or emulated (kvm)
+  --bridge NET:BRIDGE   the bridge that leads to a physical network; may be repeated
+  --screens ADDR:PORT   browsers see the servers' screens here (nowhere)
+  --novnc DIR           the pages of noVNC (/usr/share/novnc)
+  --tag TAG             marks the agent's own devices, rules and key on this host (loligo)
+  --fake                no libvirt and no networks: machines exist only in memory, for tests of the cloud
+  -f                    stay in the foreground, -d also log to stderr";
+
+/// Nova's `[libvirt] virt_type`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum VirtType {
+    #[default]
+    Kvm,
+    Qemu,
+}
+
+/// The agent's own flags. [`USAGE`] explains each.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Flags {
+    pub dir: PathBuf,
+    pub cloud: String,
+    pub host: String,
+    pub ceph_conf: Option<PathBuf>,
+    pub connect: String,
+    pub virt_type: VirtType,
+    pub bridges: BTreeMap<String, String>,
+    pub screens: Option<SocketAddr>,
+    pub novnc: PathBuf,
+    pub tag: String,
+    pub is_fake: bool,
+}
+
+impl Flags {
+    /// Takes the agent's own flags out of all. The others are those of every daemon.
+    pub fn split(args: Vec<String>) -> anyhow::Result<(Flags, Vec<String>)> {
+        let mut own = Flags {
+            connect: "qemu:///system".into(),
+            novnc: "/usr/share/novnc".into(),
+            tag: "loligo".into(),
+            ..Flags::default()
+        };
+        let (mut args, mut rest) = (args.into_iter(), Vec::new());
+        while let Some(arg) = args.next() {
+            let (name, glued) = arg.split_once('=').map_or((arg.as_str(), None), |(n, v)| (n, Some(v)));
+            let mut value = || {
+                let value = glued.map(str::to_owned).or_else(|| args.next());
+                value.with_context(|| format!("{name} needs a value"))
+            };
+            match name {
+                "--dir" => own.dir = value()?.into(),
+                "--cloud" => own.cloud = value()?,
+                "--host" => own.host = value()?,
+                "--ceph-conf" => own.ceph_conf = Some(value()?.into()),
+                "--connect" => own.connect = value()?,
+                "--virt-type" => match value()?.as_str() {
+                    "kvm" => own.virt_type = VirtType::Kvm,
+                    "qemu" => own.virt_type = VirtType::Qemu,
+                    other => bail!("--virt-type is kvm or qemu, not {other}"),
+                },
+                "--bridge" => {
+                    let pair = value()?;
+                    let (net, bridge) = pair.split_once(':').context("--bridge has the form NET:BRIDGE")?;
+                    own.bridges.insert(net.into(), bridge.into());
+                }
+                "--screens" => {
+                    own.screens = Some(value()?.parse().context("--screens has the form ADDR:PORT")?)
+                }
+                "--novnc" => own.novnc = value()?.into(),
+                "--tag" => own.tag = value()?,
+                "--fake" => own.is_fake = true,
+                _ => rest.push(arg),
+            }
+        }
+        let lacks = own.dir.as_os_str().is_empty() || own.cloud.is_empty() || own.host.is_empty();
+        ensure!(!lacks, "--dir, --cloud and --host are needed\n{USAGE}");
+        Ok((own, rest))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_agents_own_flags_are_taken_out_and_the_others_left() {
+        let split = |line: &str| Flags::split(line.split(' ').map(str::to_owned).collect());
+        let (own, rest) =
+            split("--dir /d -f --cloud=http://c:1/compute --host n --fake --bridge a:b").unwrap();
+        assert_eq!((own.cloud.as_str(), own.host.as_str(), own.is_fake), ("http://c:1/compute", "n", true));
+        assert_eq!((own.bridges["a"].as_str(), rest), ("b", vec!["-f".to_owned()]));
+        assert!(split("--dir /d --host n").is_err());
+        for bad in ["--dir", "--virt-type xen", "--bridge a", "--screens 80"] {
+            assert!(split(&format!("--dir /d --cloud c --host n {bad}")).is_err(), "{bad}");
+        }
+    }
+}

@@ -1,0 +1,41 @@
+//! [`Folder`]: the agent's files. Each server has a folder there, with the text of its console.
+//!
+//! A server's folder is made before its domain is defined, and is removed after the domain. So the folders
+//! tell the agent's own domains from others, also when the cloud does not run.
+
+use std::fs::{self, DirBuilder};
+use std::io;
+use std::os::unix::fs::DirBuilderExt;
+use std::path::PathBuf;
+use uuid::Uuid;
+
+/// See the module's documentation.
+#[derive(Clone, Debug)]
+pub struct Folder(pub PathBuf);
+
+impl Folder {
+    /// The folder that has those of all servers.
+    pub fn servers(&self) -> PathBuf {
+        self.0.join("servers")
+    }
+    fn server(&self, id: Uuid) -> PathBuf {
+        self.servers().join(id.to_string())
+    }
+    /// The text of a server's console.
+    pub fn console(&self, id: Uuid) -> PathBuf {
+        self.server(id).join(agent_core::CONSOLE)
+    }
+    /// Makes a server's folder.
+    pub fn add(&self, id: Uuid) -> io::Result<()> {
+        DirBuilder::new().recursive(true).mode(0o700).create(self.server(id))
+    }
+    /// Removes a server's folder.
+    pub fn remove(&self, id: Uuid) -> io::Result<()> {
+        fs::remove_dir_all(self.server(id))
+    }
+    /// The servers that have a folder.
+    pub fn all(&self) -> Vec<Uuid> {
+        let entries = fs::read_dir(self.servers()).into_iter().flatten().flatten();
+        entries.filter_map(|e| e.file_name().to_str()?.parse().ok()).collect()
+    }
+}

@@ -1,0 +1,47 @@
+//! [`leave`]: takes a stopped agent's domains, key and networks off its host.
+
+use crate::folder::Folder;
+use crate::key;
+use crate::machines::manner;
+use anyhow::{Context, bail};
+use hostnet::Kernel;
+use libvirt::Libvirt;
+use libvirt::core::{Fault, Hypervisor, Order, Report, Stop};
+use std::path::Path;
+use std::time::Duration;
+
+/// A guest has so long to shut down. (Nova's `shutdown_timeout`.)
+const SHUTDOWN: Duration = Duration::from_secs(60);
+
+/// Gives orders side by side, and waits for all of them.
+async fn all(libvirt: &mut Libvirt, orders: impl IntoIterator<Item = Order>) -> anyhow::Result<()> {
+    let mut open = 0;
+    for order in orders {
+        open += 1;
+        libvirt.ask(Duration::ZERO, open, order);
+    }
+    while open > 0 {
+        match libvirt.next().await {
+            Report::Done(_, Ok(_) | Err(Fault::NoDomain(_))) => open -= 1,
+            Report::Done(_, Err(fault)) => return Err(fault.into()),
+            Report::Lost(why) => bail!("libvirt does not answer: {why}"),
+            Report::Connected(_) | Report::News(_) => {}
+        }
+    }
+    Ok(())
+}
+
+/// Shuts the guests down, and removes all that the agent made on the host. The arguments are the agent's
+/// `--dir`, `--connect` and `--tag`. The disks stay, so the next agent brings the servers back.
+///
+/// # Errors
+/// When libvirt or the kernel refuse something. The call can be repeated.
+pub async fn leave(dir: &Path, connect: &str, tag: &str) -> anyhow::Result<()> {
+    let servers = Folder(dir.to_owned()).all();
+    let mut libvirt = Libvirt::start(connect.parse()?, manner());
+    let stops = servers.iter().map(|id| Order::Stop(*id, Stop::Guest(SHUTDOWN)));
+    all(&mut libvirt, stops).await.context("cannot stop the servers")?;
+    let removals = servers.iter().map(|id| Order::Remove(*id)).chain([Order::Forget(key::uuid(tag))]);
+    all(&mut libvirt, removals).await.context("cannot remove the servers' domains")?;
+    Kernel::new(tag)?.remove_all().context("cannot remove the cloud's networks")
+}

@@ -1,0 +1,110 @@
+//! The agent's three talks with the cloud: it listens for wishes, tells news, and answers questions. None of
+//! them ever ends.
+
+use crate::cloud::Cloud;
+use crate::folder::Folder;
+use crate::host;
+use crate::nets::Nets;
+use anyhow::Context;
+use host_state::{Facts, Question, Reply, Seen, Told, Wanted};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+use tokio::sync::{mpsc, watch};
+use tokio::time::{sleep, timeout};
+
+/// The cloud hears at least this often that the host lives.
+const SIGN_OF_LIFE: Duration = Duration::from_secs(10);
+/// The pause after a first failure. It doubles with each further one.
+const PAUSE: Duration = Duration::from_millis(100);
+const PAUSE_MAX: Duration = Duration::from_secs(2);
+/// Servers in one request: the cloud bounds the size of a body.
+const SERVERS_MAX: usize = 50;
+
+/// News that the cloud has not heard. Newer news of a server take the place of older ones.
+#[derive(Default)]
+pub struct News {
+    /// By the server's id.
+    pub servers: BTreeMap<String, Seen>,
+    /// All ports that are connected.
+    wired: Option<BTreeSet<String>>,
+}
+
+/// Repeats a step for ever. It pauses after failures, and logs each reason once.
+async fn for_ever(mut step: impl AsyncFnMut() -> anyhow::Result<()>) {
+    let (mut pause, mut logged) = (PAUSE, String::new());
+    loop {
+        let Err(e) = step().await else {
+            (pause, logged) = (PAUSE, String::new());
+            continue;
+        };
+        let why = format!("{e:#}");
+        if why != logged {
+            tracing::warn!("{why}");
+        }
+        sleep(pause).await;
+        (pause, logged) = ((pause * 2).min(PAUSE_MAX), why);
+    }
+}
+
+/// Waits for new states. Networks become as they are wanted, and then servers follow.
+pub async fn listen(cloud: Cloud, mut nets: Nets, to: mpsc::Sender<Wanted>, news: watch::Sender<News>) {
+    let mut version = String::new();
+    for_ever(async move || {
+        let body = cloud.get(&format!("/state?version={version}")).await.context("no wishes came")?;
+        let Some(body) = body else { return Ok(()) };
+        let wanted: Wanted = serde_json::from_slice(&body).context("the cloud's wishes cannot be read")?;
+        let (new, wired) = (wanted.version.clone(), nets.update(&wanted).await);
+        // A broken network must not hold up all servers. The same state is asked for again.
+        to.send(wanted).await?;
+        version.clear();
+        let wired = wired.context("the networks are not as they should be")?;
+        news.send_modify(|news| news.wired = Some(wired));
+        version = new;
+        Ok(())
+    })
+    .await;
+}
+
+/// Tells news, and signs of life between them.
+pub async fn tell(cloud: Cloud, mut facts: Facts, news: watch::Sender<News>) {
+    let (mut changes, mut is_known) = (news.subscribe(), false);
+    for_ever(async move || {
+        if is_known {
+            let any = changes.wait_for(|news| !news.servers.is_empty() || news.wired.is_some());
+            drop(timeout(SIGN_OF_LIFE, any).await);
+        } else {
+            facts.address = cloud.own_address().await?.to_string();
+        }
+        let told = Told {
+            host: (!is_known).then(|| facts.clone()),
+            servers: news.borrow().servers.values().take(SERVERS_MAX).cloned().collect(),
+            wired: news.borrow().wired.clone(),
+        };
+        is_known = false;
+        cloud.post("/told", &serde_json::to_value(&told)?).await.context("the news were not told")?;
+        is_known = true;
+        news.send_modify(|news| {
+            news.servers.retain(|_, seen| !told.servers.contains(seen));
+            news.wired.take_if(|wired| told.wired.as_ref() == Some(wired));
+        });
+        Ok(())
+    })
+    .await;
+}
+
+/// Answers questions about servers.
+pub async fn answer(cloud: Cloud, folder: Folder) {
+    let mut replies: Vec<Reply> = Vec::new();
+    for_ever(async move || {
+        // Replies are sent once: a body that the cloud refuses must not block all later ones.
+        let body = serde_json::to_value(std::mem::take(&mut replies))?;
+        if let Some(body) = cloud.post("/questions", &body).await.context("no questions came")? {
+            let questions: Vec<Question> = serde_json::from_slice(&body)?;
+            let share = host::REPLY_BYTES / questions.len().max(1);
+            let reply = |q: Question| Reply { id: q.id, said: host::answer(&folder, &q, share) };
+            replies = questions.into_iter().map(reply).collect();
+        }
+        Ok(())
+    })
+    .await;
+}

@@ -1,0 +1,99 @@
+//! The cloud's external network on one machine: a bridge in which the machine is the gateway.
+//!
+//! Floating addresses are reached from this machine. Servers reach other machines behind this one's address,
+//! if the machine forwards packets. That setting is the whole machine's, so it is left to its owner.
+
+use super::tools::{run, run_line};
+use anyhow::{Context, ensure};
+use ipnet::Ipv4Net;
+use std::fs;
+use std::net::Ipv4Addr;
+use std::process::Command;
+
+/// The machine's routes, as the kernel writes them.
+const ROUTES: &str = "/proc/net/route";
+
+/// True when a route leads into this network. Default routes, and a VPN's halves of them, do not count.
+fn is_routed(routes: &str, net: Ipv4Net) -> bool {
+    let address = |hex: &str| Some(Ipv4Addr::from(u32::from_str_radix(hex, 16).ok()?.to_ne_bytes()));
+    let route = |line: &str| {
+        let words: Vec<&str> = line.split_whitespace().collect();
+        Ipv4Net::with_netmask(address(words.get(1)?)?, address(words.get(7)?)?).ok()
+    };
+    routes.lines().filter_map(route).any(|r| r.prefix_len() >= 8 && (r.contains(&net) || net.contains(&r)))
+}
+
+/// A network that this machine does not use, with the gateway's address. It is chosen by chance, because
+/// another cloud may be down just now.
+pub fn free_network() -> anyhow::Result<Ipv4Net> {
+    let routes = fs::read_to_string(ROUTES).context(ROUTES)?;
+    let first = runtime::System::random_u64() as u8;
+    let range = |[a, b]: [u8; 2]| (0..=255).map(move |n| Ipv4Addr::new(a, b, first.wrapping_add(n), 1));
+    let mut all = [[172, 24], [198, 18]].into_iter().flat_map(range).map(|ip| Ipv4Net::new_assert(ip, 24));
+    all.find(|net| !is_routed(&routes, *net)).context("no addresses are free for the external network")
+}
+
+/// True when the bridge is there.
+pub fn is_there(name: &str) -> bool {
+    run_line(&format!("ip link show dev {name}")).is_ok()
+}
+
+/// True when the machine forwards packets between its devices.
+pub fn host_forwards() -> bool {
+    fs::read_to_string("/proc/sys/net/ipv4/ip_forward").is_ok_and(|text| text.trim() == "1")
+}
+
+/// Words for `nft` that remove the bridge's table, whether it is there or not.
+fn no_table(name: &str) -> String {
+    format!("table inet {name}\ndelete table inet {name}\n")
+}
+
+/// Makes the bridge, with the machine's address in the network.
+pub fn make(name: &str, gateway: Ipv4Net) -> anyhow::Result<()> {
+    let net = gateway.trunc();
+    if !is_there(name) {
+        let routes = fs::read_to_string(ROUTES).context(ROUTES)?;
+        ensure!(!is_routed(&routes, net), "the cloud's external network {net} is in use: see `ip route`");
+        // A bridge without a MAC address of its own takes another one whenever a router comes or goes.
+        let mac = gateway.addr().octets().map(|byte| format!("{byte:02x}")).join(":");
+        run_line(&format!("ip link add name {name} address 02:6c:{mac} type bridge"))?;
+    }
+    run_line(&format!("ip address replace {gateway} dev {name}"))?;
+    run_line(&format!("ip link set dev {name} up"))?;
+    // Guests may ping the machine and answer it. They reach none of its services.
+    let table = format!(
+        "table inet {name} {{
+            chain leaving {{
+                type nat hook postrouting priority 100
+                ip saddr {net} ip daddr != {net} masquerade
+            }}
+            chain input {{
+                type filter hook input priority 0
+                iifname {name} ct state new meta l4proto != icmp drop
+            }}
+        }}"
+    );
+    run(Command::new("nft").arg(no_table(name) + &table)).map(drop)
+}
+
+/// Removes the bridge and its rules.
+pub fn remove(name: &str) -> anyhow::Result<()> {
+    run(Command::new("nft").arg(no_table(name)))?;
+    run_line(&format!("ip link delete dev {name}")).map(drop)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_network_is_in_use_when_a_route_overlaps_it() {
+        let routes = "Iface Destination Gateway Flags RefCnt Use Metric Mask\n\
+            eth0 00000000 010200C0 0003 0 0 0 00000000\n\
+            docker0 000018AC 00000000 0001 0 0 0 0000FFFF\n\
+            tun0 070512C6 00000000 0005 0 0 0 FFFFFFFF\n";
+        for (net, used) in [("172.24.9.1/24", true), ("198.18.5.1/24", true), ("198.18.6.1/24", false)] {
+            assert_eq!(is_routed(routes, net.parse().unwrap()), used, "{net}");
+        }
+    }
+}

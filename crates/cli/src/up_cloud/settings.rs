@@ -1,0 +1,148 @@
+//! [`Settings`]: the choices of a cloud's first start. `cloud.json` keeps them for all later ones.
+
+use super::{bridge, tools};
+use crate::layout::Layout;
+use anyhow::{Context, ensure};
+use ipnet::Ipv4Net;
+use runtime::{System, write_secret};
+use serde::{Deserialize, Serialize};
+use std::io::ErrorKind;
+use std::net::{SocketAddr, TcpListener};
+use std::path::{Path, PathBuf};
+
+/// A socket's path has at most 107 bytes, and the longest one below the folder adds 26.
+const DIR_BYTES_MAX: usize = 81;
+
+/// The flags of `up` for the cloud.
+#[derive(Debug, clap::Args)]
+pub struct CloudArgs {
+    /// Also run OpenStack's services and virtual machines; missing packages are installed by apt-get
+    #[arg(long)]
+    cloud: bool,
+    /// Address and port of a new cloud's services; by default a free port of 127.0.0.1
+    #[arg(long, requires = "cloud")]
+    listen: Option<SocketAddr>,
+    /// Keep a new cloud's disks in this Ceph cluster, and start none; its administrator's key is needed once
+    #[arg(long, requires = "cloud")]
+    #[arg(conflicts_with_all = ["mons", "osds", "no_osds", "journal", "osd_size", "port"])]
+    ceph_conf: Option<PathBuf>,
+    /// Run no guests and make no networks: for tests of programs that use the cloud's API
+    #[arg(long, requires = "cloud")]
+    fake_hypervisor: bool,
+}
+
+/// The hypervisor that runs the servers.
+#[derive(Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
+#[serde(rename_all = "snake_case")]
+pub enum Hypervisor {
+    /// The libvirt that the machine runs anyway.
+    System,
+    /// A libvirt of the cloud's own, in its folder.
+    Own,
+    /// None: machines exist in the agent's memory.
+    Fake,
+}
+
+/// See the module's documentation.
+#[derive(Serialize, Deserialize, Debug)]
+pub struct Settings {
+    /// The address of the services.
+    pub listen: SocketAddr,
+    /// The Ceph cluster, if it is not the one in the same folder.
+    pub ceph_conf: Option<PathBuf>,
+    /// This machine's name in the cloud.
+    pub host: String,
+    /// Marks the cloud's devices and rules on this machine. It is the external bridge's name, too.
+    pub tag: String,
+    /// The external network, with this machine's address in it.
+    pub public: Ipv4Net,
+    /// The hypervisor.
+    pub hypervisor: Hypervisor,
+    /// Guests run by KVM; else they are emulated.
+    pub kvm: bool,
+    /// The first flavors, networks and image were made.
+    pub is_furnished: bool,
+}
+
+/// A free port below those that the kernel hands out, so that no connection takes it while the cloud is down.
+fn free_address() -> anyhow::Result<SocketAddr> {
+    let any = |_| SocketAddr::from(([127, 0, 0, 1], 15_000 + (System::random_u64() % 5_000) as u16));
+    (0..100)
+        .map(any)
+        .find(|at| TcpListener::bind(at).is_ok())
+        .context("no port is free: name one by --listen")
+}
+
+impl Settings {
+    /// The settings of the folder's cloud, if it has one.
+    pub fn load(layout: &Layout) -> anyhow::Result<Option<Settings>> {
+        let path = layout.cloud_settings();
+        let named = || format!("cannot read {}", path.display());
+        match std::fs::read(&path) {
+            Err(e) if e.kind() == ErrorKind::NotFound => Ok(None),
+            text => serde_json::from_slice(&text.with_context(named)?).with_context(named),
+        }
+    }
+
+    /// Writes them whole or not at all.
+    pub fn save(&self, layout: &Layout) -> anyhow::Result<()> {
+        write_secret(&layout.cloud_settings(), &serde_json::to_string_pretty(self)?)
+    }
+
+    /// The cloud that `up` shall run: the folder's, a new one, or none. Nothing is written.
+    pub fn wanted(layout: &Layout, args: &CloudArgs) -> anyhow::Result<Option<Settings>> {
+        let whole = |p: &Path| p.canonicalize().with_context(|| format!("--ceph-conf {}", p.display()));
+        let ceph_conf = args.ceph_conf.as_deref().map(whole).transpose()?;
+        let Some(old) = Settings::load(layout)? else {
+            return args.cloud.then(|| Settings::choose(layout, args, ceph_conf)).transpose();
+        };
+        ensure!(
+            args.listen.is_none_or(|at| at == old.listen),
+            "--listen: the cloud is at {} already",
+            old.listen
+        );
+        ensure!(
+            ceph_conf.is_none() || ceph_conf == old.ceph_conf,
+            "--ceph-conf: the cloud has its disks in another cluster already"
+        );
+        ensure!(
+            !args.fake_hypervisor || old.hypervisor == Hypervisor::Fake,
+            "--fake-hypervisor: the cloud has a real one already"
+        );
+        Ok(Some(old))
+    }
+
+    fn choose(layout: &Layout, args: &CloudArgs, ceph_conf: Option<PathBuf>) -> anyhow::Result<Settings> {
+        let hypervisor = match args.fake_hypervisor {
+            true => Hypervisor::Fake,
+            false if tools::listens(Path::new("/run/libvirt/libvirt-sock")) => Hypervisor::System,
+            false => Hypervisor::Own,
+        };
+        ensure!(
+            args.fake_hypervisor || rustix::process::geteuid().is_root(),
+            "--cloud needs root: it makes bridges and runs virtual machines"
+        );
+        ensure!(
+            layout.dir.as_os_str().len() <= DIR_BYTES_MAX,
+            "--dir {}: the path may have {DIR_BYTES_MAX} bytes, because sockets lie below it",
+            layout.dir.display()
+        );
+        ensure!(layout.is_new()? || ceph_conf.is_none(), "--ceph-conf: the folder has a cluster of its own");
+        let listen = match args.listen {
+            Some(at) => TcpListener::bind(at)
+                .and_then(|l| l.local_addr())
+                .with_context(|| format!("--listen {at}"))?,
+            None => free_address()?,
+        };
+        Ok(Settings {
+            listen,
+            ceph_conf,
+            host: runtime::short_host(),
+            tag: format!("loligo{:06x}", System::random_u64() >> 40),
+            public: bridge::free_network()?,
+            hypervisor,
+            kvm: false,
+            is_furnished: false,
+        })
+    }
+}
