@@ -138,6 +138,8 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
     }
     if any_says("# needs-openstack") {
         packages::ensure(packages::OPENSTACK)?;
+        // The cloud is ours, also on a stock cluster.
+        util::build_loligo()?;
     }
     let client_lib = any_says("# needs-client-lib").then(|| client_lib::build(true)).transpose()?;
     let count = scripts.len();

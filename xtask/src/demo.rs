@@ -1,199 +1,164 @@
-//! `cargo xtask demo`: the main job, as an operator would type it.
+//! `cargo xtask demo`: the main job, as a user would type it.
 //!
-//! A cluster comes up; a real bootable disk becomes an image, a snapshot, a clone; stock QEMU boots the clone
-//! twice, and during the second boot an OSD is killed with -9. Every command is shown before it runs; the
-//! demo fails when one fails or when the guest does not read what it wrote.
+//! A cluster and a cloud come up, and a server boots from a volume. Its guest writes a file, which survives
+//! kill -9 of an OSD and of the cloud. Every command is shown before it runs. The demo fails when a command
+//! does.
 
-use crate::{guest, packages, util};
-use anyhow::{Context, bail, ensure};
+use crate::{packages, util};
+use anyhow::{Context, ensure};
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
-use std::time::Instant;
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
 
-const GLANCE_OSD: &str = "allow class-read object_prefix rbd_children, allow rwx pool=images";
-const CINDER_OSD: &str = "allow class-read object_prefix rbd_children, allow rwx pool=volumes, allow rwx pool=vms, allow rx pool=images";
+/// An emulated guest may take so long to boot on a busy machine.
+const BOOT: Duration = Duration::from_secs(300);
 
-struct Demo {
+/// A user's shell.
+struct Shell {
+    /// The cloud's folder, which commands know as `$D`.
     dir: PathBuf,
-    loligo: PathBuf,
-    conf: PathBuf,
-    /// Folder of our librados and librbd, when the guest's disk shall go through them.
-    client_lib: Option<PathBuf>,
+    /// Lines that run before each command, since each has a process of its own.
+    settings: String,
 }
 
-/// Quotes an argument as one would type it.
-fn quoted(arg: &str) -> String {
-    if arg.is_empty() || arg.contains(|c: char| c.is_whitespace() || "'\"*$;&|<>".contains(c)) {
-        format!("'{arg}'")
-    } else {
-        arg.to_owned()
+impl Shell {
+    fn command(&self, line: &str) -> Command {
+        let mut c = Command::new("bash");
+        c.args(["-ec", &format!("{}{line}", self.settings)]).env("D", &self.dir).stdin(Stdio::null());
+        // The user's own login must not lead these commands to another cloud.
+        for (name, _) in std::env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"OS_")) {
+            c.env_remove(name);
+        }
+        c
     }
-}
 
-impl Demo {
-    /// Shows and runs one command, its output on the terminal.
-    fn type_in(&self, program: &str, args: &[&str]) -> anyhow::Result<()> {
-        println!("$ {program} {}", args.iter().map(|a| quoted(a)).collect::<Vec<_>>().join(" "));
-        let program = if program == "loligo" { self.loligo.as_os_str() } else { program.as_ref() };
-        let status = Command::new(program).args(args).env("CEPH_CONF", &self.conf).status()?;
-        ensure!(status.success(), "that command failed: {status}");
+    /// Shows a line that holds for all later commands.
+    fn set(&mut self, line: &str) {
+        println!("$ {line}");
+        self.settings += &format!("{line}\n");
+    }
+
+    /// Shows and runs a command.
+    fn run(&self, line: &str) -> anyhow::Result<()> {
+        println!("$ {line}");
+        let status = self.command(line).status()?;
+        ensure!(status.success(), "`{line}` failed: {status}");
         Ok(())
     }
 
-    fn heading(&self, text: &str) {
-        println!("\n== {text}");
-    }
-
-    fn user(&self, name: &str, osd_caps: &str) -> anyhow::Result<()> {
-        let keyring = self.dir.join(format!("ceph.client.{name}.keyring"));
-        let entity = format!("client.{name}");
-        self.type_in(
-            "ceph",
-            &[
-                "auth",
-                "get-or-create",
-                &entity,
-                "mon",
-                "allow r",
-                "osd",
-                osd_caps,
-                "-o",
-                &keyring.to_string_lossy(),
-            ],
-        )
-    }
-
-    fn drive(&self) -> String {
-        format!(
-            "file=rbd:vms/vm1:id=cinder:conf={},format=raw,if=virtio,cache=writeback",
-            self.conf.display().to_string().replace(':', "\\:")
-        )
-    }
-
-    fn pid_of(&self, daemon: &str) -> anyhow::Result<String> {
-        let path = self.dir.join(format!("run/{daemon}.pid"));
-        let text = fs::read_to_string(&path).with_context(|| path.display().to_string())?;
+    /// Shows and runs a command, and gives its output.
+    fn read(&self, line: &str) -> anyhow::Result<String> {
+        println!("$ {line}");
+        let out = self.command(line).stderr(Stdio::inherit()).output()?;
+        ensure!(out.status.success(), "`{line}` failed: {}", out.status);
+        let text = String::from_utf8(out.stdout)?;
+        print!("{text}");
         Ok(text.trim().to_owned())
     }
-}
 
-fn build_binary() -> anyhow::Result<PathBuf> {
-    util::run("cargo", &["build", "--release", "--locked", "--package", "cli"])?;
-    Ok(util::root().join("target/release/loligo"))
-}
-
-fn main_job(d: &Demo, disk: &Path, accel: &str) -> anyhow::Result<()> {
-    d.heading("three pools, and the users of glance and cinder (OpenStack's image and volume services)");
-    for pool in ["volumes", "images", "vms"] {
-        d.type_in("ceph", &["osd", "pool", "create", pool, "64"])?;
-        d.type_in("rbd", &["pool", "init", pool])?;
-    }
-    d.user("glance", GLANCE_OSD)?;
-    d.user("cinder", CINDER_OSD)?;
-
-    d.heading("a bootable disk becomes an image, its snapshot a clone");
-    d.type_in("rbd", &["--id", "glance", "import", &disk.to_string_lossy(), "images/guest"])?;
-    d.type_in("rbd", &["--id", "glance", "snap", "create", "images/guest@v1"])?;
-    d.type_in("rbd", &["--id", "glance", "snap", "protect", "images/guest@v1"])?;
-    d.type_in("rbd", &["--id", "cinder", "clone", "images/guest@v1", "vms/vm1"])?;
-    d.type_in("rbd", &["info", "vms/vm1"])?;
-
-    d.heading("a virtual machine boots from the clone and writes a file");
-    let lib = d.client_lib.as_deref();
-    let first = guest::boot(accel, &d.drive(), lib, |_| {})?;
-    ensure!(first.iter().any(|l| l.contains("wrote /mnt/letter")), "the guest wrote nothing");
-    ensure!(first.iter().any(|l| l.contains("synced")), "the guest did not sync");
-
-    d.heading("it boots again; meanwhile its disk gets a snapshot and grows, and one OSD is killed with -9");
-    let victim = d.pid_of("osd.0")?;
-    let mut live = Err(anyhow::anyhow!("the guest never waited"));
-    let second = guest::boot(accel, &d.drive(), lib, |line| {
-        if line.contains("waiting") && live.is_err() {
-            live = d
-                .type_in("rbd", &["--id", "cinder", "snap", "create", "--no-progress", "vms/vm1@running"])
-                .and_then(|()| {
-                    d.type_in(
-                        "rbd",
-                        &["--id", "cinder", "resize", "--no-progress", "--size", "1G", "vms/vm1"],
-                    )
-                })
-                .and_then(|()| d.type_in("kill", &["-9", &victim]));
+    /// Repeats a command quietly until it succeeds.
+    fn wait(&self, line: &str) -> anyhow::Result<()> {
+        println!("$ until {line}; do sleep 1; done");
+        let deadline = Instant::now() + BOOT;
+        while !self.command(line).output()?.status.success() {
+            ensure!(Instant::now() < deadline, "`{line}` did not succeed in {} s", BOOT.as_secs());
+            std::thread::sleep(Duration::from_secs(1));
         }
-    })?;
-    live?;
-    ensure!(
-        second.iter().any(|l| l.contains("reads: written by the guest in boot 1")),
-        "the guest lost its file"
-    );
-    ensure!(second.iter().any(|l| l.contains("letter: OK")), "the file's checksum is wrong");
-    ensure!(second.iter().any(|l| l.contains("bulk: OK")), "the bulk file's checksum is wrong");
-    ensure!(!second.iter().any(|l| l.contains("FAILED")), "a checksum is wrong");
-    d.type_in("ceph", &["osd", "tree"])?;
-
-    d.heading("the OSD comes back");
-    d.type_in("loligo", &["up", "--dir", &d.dir.to_string_lossy()])?;
-    d.type_in("ceph", &["-s"])?;
-    d.type_in("ceph", &["osd", "tree"])?;
-    for pool in ["images", "vms"] {
-        d.type_in("rbd", &["ls", "-l", pool])?;
+        Ok(())
     }
-    Ok(())
+}
+
+fn heading(text: &str) {
+    println!("\n== {text}");
+}
+
+fn story(sh: &mut Shell, has_our_library: bool) -> anyhow::Result<()> {
+    heading("one command starts a monitor, three OSDs, the cloud and its agent");
+    sh.run("loligo up --dir $D --cloud")?;
+    sh.set(". $D/openrc; export CEPH_CONF=$D/ceph.conf");
+    sh.run("loligo status --dir $D")?;
+
+    heading("an image becomes a volume, which shares its bytes");
+    sh.run("openstack image list")?;
+    let volume = sh.read("openstack volume create --image tiny --size 1 -f value -c id disk")?;
+    sh.wait("openstack volume show disk | grep -q available")?;
+    sh.run("rbd ls -l volumes")?;
+
+    heading("a server boots from the volume, and gets a floating address");
+    sh.run("ssh-keygen -q -t ed25519 -N '' -f $D/key; openstack keypair create --public-key $D/key.pub -c name key")?;
+    let server = sh.read(
+        "openstack server create --volume disk --flavor m1.tiny --network private --security-group ssh \
+         --key-name key --wait -f value -c id one",
+    )?;
+    let address = sh.read("openstack floating ip create -f value -c floating_ip_address public")?;
+    sh.run(&format!("openstack server add floating ip one {address}"))?;
+    let options =
+        "-F none -i $D/key -o UserKnownHostsFile=$D/known_hosts -o StrictHostKeyChecking=accept-new";
+    sh.set(&format!(
+        "guest() {{ ssh {options} -o BatchMode=yes -o ConnectTimeout=30 root@{address} \"$@\"; }}"
+    ));
+    sh.wait("guest true")?;
+    sh.run("openstack console log show one")?;
+    if has_our_library {
+        sh.run(&format!("grep -m 1 libloligo-client /proc/$(pgrep -of 'qemu-system.*{server}')/maps"))?;
+    }
+
+    heading("the guest writes a file; its volume gets a snapshot and grows while it runs");
+    let written = sh.read("guest 'head -c 8000000 /dev/urandom >letter; sync; md5sum letter'")?;
+    sh.run("openstack volume snapshot create --force --volume disk -c name running")?;
+    sh.wait("openstack volume snapshot show running | grep -q available")?;
+    sh.run("cinder --os-volume-api-version 3.42 extend disk 2")?;
+    sh.wait(&format!("rbd info volumes/volume-{volume} | grep -q 'size 2 GiB'"))?;
+
+    heading("an OSD and the cloud are killed; the guest reads its file from the other OSDs");
+    sh.run("kill -9 $(cat $D/run/osd.0.pid $D/run/cloud.pid)")?;
+    let read = sh.read("guest 'echo 3 >/proc/sys/vm/drop_caches; md5sum letter'")?;
+    ensure!(read == written, "the guest reads another file than it wrote");
+    sh.run("ceph osd tree")?;
+
+    heading("both come back; the server loses its power, and boots again with its file");
+    sh.run("loligo up --dir $D >/dev/null; guest touch /tmp/before")?;
+    sh.run("openstack server reboot --hard --wait one")?;
+    sh.wait("guest test ! -e /tmp/before")?;
+    ensure!(sh.read("guest md5sum letter")? == written, "the guest has lost its file");
+    sh.run("openstack server list; ceph -s")
 }
 
 /// The task.
 pub fn task(args: &[String]) -> anyhow::Result<()> {
-    let (mut keep, mut binary, mut client_lib) = (false, None, None);
-    let mut it = args.iter();
-    while let Some(arg) = it.next() {
-        match (arg.as_str(), it.clone().next()) {
-            ("--keep", _) => keep = true,
-            ("--binary", Some(path)) => {
-                binary = Some(PathBuf::from(path));
-                it.next();
-            }
-            ("--client-lib", Some(path)) => {
-                client_lib = Some(Path::new(path).canonicalize().context("--client-lib")?);
-                it.next();
-            }
-            _ => {
-                bail!(
-                    "usage: cargo xtask demo [--keep] [--binary LOLIGO] [--client-lib FOLDER]   (got {arg:?})"
-                )
-            }
-        }
-    }
-    let start = Instant::now();
-    packages::ensure(packages::CLIENTS)?;
-    let loligo = match binary {
-        Some(path) => path.canonicalize().context("--binary")?,
-        None => build_binary()?,
+    let mut args = args.to_vec();
+    let keep = util::take_flag(&mut args, "--keep");
+    let mut path = |flag: &'static str| -> anyhow::Result<Option<PathBuf>> {
+        util::take_value(&mut args, flag)?.map(|p| Path::new(&p).canonicalize().context(flag)).transpose()
     };
-    let disk = guest::build(&util::root().join("target/guest"))?;
-    let accel = guest::accelerator(&disk);
-    let dir = util::root().join("target/demo");
-    if dir.exists() {
-        let _ = Command::new(&loligo).args(["down", "--dir", &dir.to_string_lossy()]).status();
-        fs::remove_dir_all(&dir)?;
+    let (binary, client_lib) = (path("--binary")?, path("--client-lib")?);
+    ensure!(
+        args.is_empty(),
+        "usage: cargo xtask demo [--keep] [--binary LOLIGO] [--client-lib FOLDER]   (got {args:?})"
+    );
+    packages::ensure(packages::CLIENTS)?;
+    packages::ensure(packages::OPENSTACK)?;
+    let loligo = binary.map_or_else(util::build_loligo, Ok)?;
+    let start = Instant::now();
+    // The cloud's own libvirt hands this variable on to QEMU.
+    let library =
+        client_lib.as_ref().map(|at| format!("LD_LIBRARY_PATH='{}' ", at.display())).unwrap_or_default();
+    let settings = format!("loligo() {{ {library}'{}' \"$@\"; }}\n", loligo.display());
+    let mut sh = Shell { dir: util::root().join("target/demo"), settings };
+    ensure!(!sh.dir.to_string_lossy().contains(char::is_whitespace), "the demo needs a path without spaces");
+    println!("$ D={}", sh.dir.display());
+    if sh.dir.exists() {
+        sh.run("loligo down --dir $D")?;
+        fs::remove_dir_all(&sh.dir)?;
     }
-    let d = Demo { conf: dir.join("ceph.conf"), dir, loligo, client_lib };
-    d.heading("a cluster of one monitor and three OSDs");
-    let up = d.type_in("loligo", &["up", "--dir", &d.dir.to_string_lossy(), "--mons", "1", "--osds", "3"]);
-    let result = up.and_then(|()| {
-        println!("$ export CEPH_CONF={}", d.conf.display());
-        d.type_in("ceph", &["-s"])?;
-        d.type_in("ceph", &["osd", "tree"])?;
-        main_job(&d, &disk, accel)
-    });
+    let result = story(&mut sh, client_lib.is_some());
     if keep {
-        println!("\nthe cluster stays up: export CEPH_CONF={}", d.conf.display());
-    } else {
-        d.type_in("loligo", &["down", "--dir", &d.dir.to_string_lossy()])?;
-        if result.is_ok() {
-            fs::remove_dir_all(&d.dir)?;
-        }
+        println!("\nthe cloud stays up: . {}/openrc", sh.dir.display());
+        return result;
     }
-    result?;
-    println!("\ndemo done in {:.0} s (guest under {accel})", start.elapsed().as_secs_f64());
+    result.and(sh.run("loligo down --dir $D"))?;
+    fs::remove_dir_all(&sh.dir)?;
+    println!("\ndemo done in {:.0} s", start.elapsed().as_secs_f64());
     Ok(())
 }

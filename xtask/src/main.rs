@@ -11,7 +11,6 @@ mod clients;
 mod cluster;
 mod demo;
 mod fuzz;
-mod guest;
 mod packages;
 mod page;
 mod scale;
@@ -66,7 +65,7 @@ const TASKS: &[Task] = &[
     },
     Task {
         name: "demo",
-        about: "the main job: a VM boots from a clone in a fresh cluster [--keep]",
+        about: "the main job: a server boots from a volume in a fresh cloud [--keep]",
         run: demo::task,
     },
     Task {
@@ -74,7 +73,6 @@ const TASKS: &[Task] = &[
         about: "a whole cluster from one seed, with faults [--seeds N] [--seed S --trace]",
         run: sim::task,
     },
-    Task { name: "guest", about: "build the demo's bootable disk and boot it from a file", run: guest::task },
     Task { name: "fix", about: "format the tree", run: check::fix },
 ];
 

@@ -1,6 +1,5 @@
 //! Debian packages that tasks need, installed by `apt-get` when they are missing (as root, as CI runs).
 
-use crate::util;
 use anyhow::Context;
 use std::process::{Command, Stdio};
 
@@ -16,19 +15,6 @@ pub const CLIENTS: &[&str] = &[
     "qemu-block-extra=1:7.2*",
 ];
 
-/// What builds the bootable guest.
-pub const GUEST: &[&str] = &[
-    "syslinux",
-    "syslinux-common",
-    "mtools",
-    "dosfstools",
-    "e2fsprogs",
-    "fdisk",
-    "cpio",
-    "gzip",
-    "busybox-static",
-];
-
 /// The stock daemons and offline tools: peers of the benchmark, oracles of the tests.
 pub const STOCK: &[&str] = &["ceph-mon", "ceph-osd", "ceph-mgr", "ceph-base", "rbd-mirror"];
 
@@ -39,8 +25,8 @@ pub const FILE_SYSTEM: &[&str] = &["ceph-mds", "ceph-fuse"];
 pub const LIBVIRT: &[&str] =
     &["libvirt-daemon", "libvirt-daemon-driver-qemu", "libvirt-daemon-driver-storage-rbd", "libvirt-clients"];
 
-/// The stock client of the cloud's services.
-pub const OPENSTACK: &[&str] = &["python3-openstackclient"];
+/// The stock client of the cloud's services, and the tools that reach its servers.
+pub const OPENSTACK: &[&str] = &["python3-openstackclient", "openssh-client", "iputils-ping"];
 
 fn name(spec: &str) -> &str {
     spec.split('=').next().unwrap_or(spec)
@@ -80,28 +66,4 @@ pub fn ensure(packages: &[&str]) -> anyhow::Result<()> {
     args.extend(&missing);
     anyhow::ensure!(quiet(&args)?, "apt-get could not install {} (root is needed)", missing.join(" "));
     Ok(())
-}
-
-/// Fetches Debian's newest cloud kernel package and unpacks it under `dir`; nothing is installed.
-pub fn unpack_kernel(dir: &std::path::Path) -> anyhow::Result<()> {
-    let out = Command::new("apt-cache").args(["depends", "linux-image-cloud-amd64"]).output()?;
-    let text = String::from_utf8_lossy(&out.stdout).into_owned();
-    let package = text
-        .lines()
-        .find_map(|l| l.trim().strip_prefix("Depends: "))
-        .context("apt knows no linux-image-cloud-amd64")?
-        .to_owned();
-    std::fs::create_dir_all(dir)?;
-    let status = Command::new("apt-get")
-        .args(["download", "-qq", &package])
-        .current_dir(dir)
-        .stderr(Stdio::null())
-        .status()?;
-    anyhow::ensure!(status.success(), "apt-get download {package} failed");
-    let deb = std::fs::read_dir(dir)?
-        .flatten()
-        .map(|e| e.path())
-        .find(|p| p.extension().is_some_and(|e| e == "deb"))
-        .context("no .deb was downloaded")?;
-    util::run("dpkg", &["-x", &deb.to_string_lossy(), &dir.to_string_lossy()])
 }

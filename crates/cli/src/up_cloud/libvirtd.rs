@@ -18,11 +18,16 @@ pub const DAEMONS: [&str; 2] = ["libvirtd", "virtlogd"];
 /// QEMU runs as this user, as in Debian's own setup.
 const USER: &str = "libvirt-qemu";
 
-/// Lays the folders below `$0` over libvirt's, and becomes the daemon.
+/// Lays the folders below `$0` over libvirt's.
 const ENTER: &str = r#"for at in /etc /run /var/lib /var/log /var/cache; do
   mkdir -p "$0/${at##*/}" $at/libvirt; mount --bind "$0/${at##*/}" $at/libvirt
 done
-exec "$@""#;
+"#;
+
+/// Hides a KVM that only root may use. libvirt would find it as root and miss it as [`USER`]. It would
+/// then examine QEMU anew at each step, and a guest's start would take a minute.
+const HIDE_KVM: &str =
+    "[ ! -e /dev/kvm ] || { install -m 0 /dev/null \"$0/no-kvm\"; mount --bind \"$0/no-kvm\" /dev/kvm; }\n";
 
 /// The socket of one of the [`DAEMONS`].
 pub fn socket(layout: &Layout, daemon: &str) -> PathBuf {
@@ -73,8 +78,10 @@ fn configure(layout: &Layout) -> anyhow::Result<()> {
 /// The command that runs one of the [`DAEMONS`].
 pub fn command(layout: &Layout, daemon: &str) -> anyhow::Result<Command> {
     configure(layout)?;
+    let hide = if daemon == "libvirtd" && kvm_group().is_none() { HIDE_KVM } else { "" };
+    let script = format!("{ENTER}{hide}exec \"$@\"");
     let mut c = Command::new("unshare");
-    c.args(["--mount", "--propagation", "slave", "sh", "-euc", ENTER]).arg(layout.dir.join("libvirt"));
+    c.args(["--mount", "--propagation", "slave", "sh", "-euc", &script]).arg(layout.dir.join("libvirt"));
     c.args([daemon, "--pid-file"]).arg(layout.pid_file(daemon));
     Ok(c)
 }
