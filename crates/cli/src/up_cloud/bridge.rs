@@ -61,11 +61,12 @@ pub fn make(name: &str, gateway: Ipv4Net) -> anyhow::Result<()> {
     run_line(&format!("ip address replace {gateway} dev {name}"))?;
     run_line(&format!("ip link set dev {name} up"))?;
     // Guests may ping the machine and answer it. They reach none of its services.
+    // With `br_netfilter`, packets on all bridges pass these chains. So each rule names the device.
     let table = format!(
         "table inet {name} {{
             chain leaving {{
                 type nat hook postrouting priority 100
-                ip saddr {net} ip daddr != {net} masquerade
+                iifname {name} oifname != {name} ip saddr {net} masquerade
             }}
             chain input {{
                 type filter hook input priority 0
