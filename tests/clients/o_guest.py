@@ -142,7 +142,7 @@ ok("server remove volume one data")
 until("volume", data, "available")
 for backup, wanted in [("full", first), ("more", second)]:
     # Debian 12's client fails on the answer of every cloud, after the request has succeeded.
-    code, said = run(f"volume backup restore {backup} data")
+    code, said = run(f"volume backup restore --force {backup} data")
     same(code == 0 or "cannot unpack" in said or said, True)
     until("volume", data, "available")
     same(first_mib(f"volumes/volume-{data}"), wanted)
