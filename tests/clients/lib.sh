@@ -85,3 +85,21 @@ copy_images() {
 }
 # only_on POOL IDS: every PG of the pool is on these OSDs (a JSON list) and nowhere else.
 only_on() { timeout 30 ceph pg ls-by-pool "$1" -f json 2>/dev/null | json "all(set(p['acting'] + p['up']) <= set($2) for p in d['pg_stats'])" | grep -q True || die "pool $1 is not on $2 alone: $(timeout 30 ceph pg ls-by-pool "$1")"; }
+# cloud_up: a cloud without guests in $T/c, on the cluster of CEPH_CONF. It goes with the script, and so do its pools and users.
+CLOUD_POOLS="vms volumes backups images"
+cloud_up() {
+  local p
+  for p in $CLOUD_POOLS; do ! "$LOLIGO" ceph osd pool ls | grep -qx $p || die "the cluster has a pool $p already"; done
+  trap cloud_down EXIT
+  "$LOLIGO" up --dir "$T/c" --cloud --fake-hypervisor --ceph-conf "$CEPH_CONF" >/dev/null
+}
+cloud_down() {
+  local status=$? p; set +e
+  "$LOLIGO" down --dir "$T/c" >/dev/null 2>&1
+  [ $status = 0 ] || { tail -n 20 "$T"/c/log/{cloud,agent}.log; echo "FAILED: $0 (exit $status)"; }
+  for p in $CLOUD_POOLS; do "$LOLIGO" ceph osd pool rm $p $p --yes-i-really-really-mean-it >/dev/null 2>&1; done
+  for p in cinder glance; do "$LOLIGO" ceph auth rm client.$p >/dev/null 2>&1; done
+  rm -rf "$T"
+}
+has_no_images() { local left; left=$(rbd ls "$1" && rbd trash ls --all "$1") && [ -z "$left" ]; }
+cloud_left_nothing() { local p; for p in $CLOUD_POOLS; do wait_until $((20 * PATIENCE)) "pool $p is empty" has_no_images $p; done; }

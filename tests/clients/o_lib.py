@@ -9,11 +9,13 @@ import subprocess
 import sys
 import time
 
+from o_http import Cloud, openrc, same
 from openstackclient import shell
 
 began = time.time()
-with open(f"{sys.argv[1]}/openrc") as f:
-    os.environ.update(re.findall(r"^export (\w+)=(.*)$", f.read(), re.M))
+os.environ.update(openrc(sys.argv[1]))
+cloud = Cloud(sys.argv[1])
+until = cloud.until
 
 
 def say(what):
@@ -46,24 +48,6 @@ def refused(command, pattern):
     code, said = run(command)
     if not code or not re.search(pattern, said):
         sys.exit(f"FAILED: openstack {command} exited with {code} and said: {said}; wanted {pattern}")
-
-
-def same(a, b):
-    if a != b:
-        sys.exit(f"FAILED: {a!r} is not {b!r}")
-
-
-def until(what, name, status):
-    """Waits for a status, and gives the thing."""
-    for _ in range(240):
-        code, said = run(f"{what} show {name} -f json")
-        thing = json.loads(said) if not code else {"status": "gone"}
-        if thing["status"] == status:
-            return thing
-        if thing["status"].lower().startswith("error"):
-            break
-        time.sleep(0.25)
-    sys.exit(f"FAILED: {what} {name} is {thing['status']}, not {status}")
 
 
 def rbd(*words):

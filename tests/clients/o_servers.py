@@ -3,20 +3,14 @@
 import json
 import os
 import re
+import select
 import signal
 import subprocess
 import sys
-import time
-import urllib.request
 
-from o_lib import get, ok, rbd, refused, run, same, say, until
+from o_lib import get, ok, rbd, refused, same, say, until
 
 folder, loligo, tmp = sys.argv[1:4]
-compute = os.environ["OS_AUTH_URL"].replace("/identity/v3", "/compute")
-
-
-def start_agent():
-    subprocess.run([loligo, "agent", "--dir", f"{tmp}/host", "--cloud", compute, "--host", "node", "--ceph-conf", f"{tmp}/ceph.conf", "--fake"], check=True)
 
 
 def becomes(command, status, server="web"):
@@ -24,20 +18,8 @@ def becomes(command, status, server="web"):
     return until("server", server, status)
 
 
-say("a host is let in")
-head = {"x-auth-token": get("token issue")["id"], "content-type": "application/json"}
-body = json.dumps({"agent": {"host": "node"}}).encode()
-with urllib.request.urlopen(urllib.request.Request(f"{compute}/agents", body, head)) as answer:
-    secret = json.load(answer)["agent"]["secret"]
-os.makedirs(f"{tmp}/host")
-with open(f"{tmp}/host/secret", "w") as f:
-    f.write(secret)
-start_agent()
-for _ in range(60):
-    if [s["State"] for s in get("compute service list")] == ["up"]:
-        break
-    time.sleep(0.5)
-same([h["Hypervisor Hostname"] for h in get("hypervisor list")], ["node"])
+same([s["State"] for s in get("compute service list")], ["up"])
+same(len(get("hypervisor list")), 1)
 
 say("all that a server needs")
 image = get(f"image create --disk-format raw --container-format bare --file {tmp}/file disk")
@@ -52,17 +34,15 @@ same("PRIVATE KEY" in ok("keypair create k"), True)
 say("a server from an image")
 made = get("server create --image disk --flavor small --network n --key-name k --property color=red web")
 server = until("server", "web", "ACTIVE")
-same(re.fullmatch(r"10\.9\.0\.\d+", server["addresses"]["n"][0]) is not None, True)
+same(re.fullmatch(r"10\.9\.0\.\d+", server["addresses"]["n"][0]["addr"]) is not None, True)
 facts = rbd("info", f"vms/{made['id']}_disk")
 same((facts["size"], facts["parent"]["pool"], facts["parent"]["image"]), (1 << 30, "images", image["id"]))
 
 say("one that no host can take says why")
-run("server create --image disk --flavor huge --network n none")
-for _ in range(40):
-    none = get("server show none")
-    if none["status"] == "ERROR":
-        break
-    time.sleep(0.25)
+ok("quota set --ram -1 admin")
+ok("server create --image disk --flavor huge --network n none")
+until("server", "none", "ERROR")
+none = get("server show none")
 same("No valid host was found" in json.dumps(none["fault"]), True)
 ok("server delete none")
 
@@ -92,24 +72,30 @@ ok("server add volume web v")
 until("volume", "v", "in-use")
 ok("server remove volume web v")
 until("volume", "v", "available")
-ok("server image create --name copy web")
-until("image", "copy", "active")
+# (A flavor without a disk takes the image's size. That keeps the copy small.)
+get("flavor create --vcpus 1 --ram 64 --disk 0 bare")
+get("server create --image disk --flavor bare --network n model")
+until("server", "model", "ACTIVE")
+ok("server image create --name copy model")
+same(until("image", "copy", "active")["checksum"], until("image", "disk", "active")["checksum"])
 get("volume create --size 1 --image disk root")
 until("volume", "root", "available")
 get("server create --volume root --flavor small --network n booted")
 until("server", "booted", "ACTIVE")
 
 say("an agent that was dead hears what it missed")
-with open(f"{tmp}/host/agent.pid") as f:
-    os.kill(int(f.read()), signal.SIGKILL)
+with open(f"{folder}/run/agent.pid") as f:
+    agent = os.pidfd_open(int(f.read()))
+signal.pidfd_send_signal(agent, signal.SIGKILL)
+select.select([agent], [], [])
 ok("server stop web")
-start_agent()
+subprocess.run([loligo, "up", "--dir", folder], check=True, stdout=subprocess.DEVNULL)
 until("server", "web", "SHUTOFF")
 
 say("everything goes")
-same(len(get("server list")), 2)
-ok("server delete web booted")
-for name in ["web", "booted"]:
+same(len(get("server list")), 3)
+ok("server delete web booted model")
+for name in ["web", "booted", "model"]:
     until("server", name, "gone")
 until("volume", "root", "available")
 same(get("port list --device-owner compute:nova"), [])

@@ -42,7 +42,8 @@ pub struct Cluster {
     pub dir: PathBuf,
     /// How long it took to come up.
     pub up_time: Duration,
-    loligo: PathBuf,
+    /// Our program.
+    pub loligo: PathBuf,
     keep_files: bool,
 }
 

@@ -45,7 +45,7 @@ const TASKS: &[Task] = &[
     },
     Task {
         name: "torture",
-        about: "kill -9 of OSDs and of everything, under load [--short] [--seed N] [--stock]",
+        about: "kill -9 of OSDs and of everything, under load [--short] [--seed N] [--stock | --cloud]",
         run: torture::task,
     },
     Task {

@@ -36,6 +36,7 @@ const STEPS: &[Step] = &[
     own("clients", &["clients", "--ci"], 40),
     own("scale", &["scale", "--osds", "50", "--pgs", "1500", "--seconds", "3"], 6),
     own("torture", &["torture", "--short"], 8),
+    own("torture-cloud", &["torture", "--cloud", "--short"], 9),
 ];
 
 impl Step {

@@ -6,6 +6,9 @@
 //!   back right. A write that was not acknowledged may be there or not, but whole.
 //! - *idle*: the memory of each daemon and the time that the cluster took to come up.
 //!
+//! `--cloud` kills a cloud's daemons instead, while servers and volumes come and go
+//! (`tests/torture/cloud.py`). Its hypervisor is the fake one, unless `--real-hypervisor` is given.
+//!
 //! `--stock` runs the same against stock Ceph, which tells whether the harness is right. Choices come from
 //! `--seed`.
 
@@ -218,17 +221,29 @@ fn blackout(c: &Cluster, form: &Form, dice: &mut Dice) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Starts a cloud on the cluster, and kills its daemons so many times.
+fn cloud(c: &Cluster, kills: u64, seed: u64, is_real: bool) -> anyhow::Result<()> {
+    let mut script = c.command("/usr/bin/python3");
+    script.args(["-B", "tests/torture/cloud.py"]).args([&c.loligo, &c.dir]);
+    script.args([kills.to_string(), seed.to_string()]).args((!is_real).then_some("--fake-hypervisor"));
+    util::run_limited(&mut script, Duration::from_secs(300 + 10 * kills))
+}
+
 /// The task.
 pub fn task(args: &[String]) -> anyhow::Result<()> {
     let mut args = args.to_vec();
     let kind = if util::take_flag(&mut args, "--stock") { Kind::Stock } else { Kind::Loligo };
-    let form = if util::take_flag(&mut args, "--short") {
+    let is_short = util::take_flag(&mut args, "--short");
+    let is_cloud = kind == Kind::Loligo && util::take_flag(&mut args, "--cloud");
+    let is_real = is_cloud && util::take_flag(&mut args, "--real-hypervisor");
+    let form = if is_short {
         Form { rolling: Duration::from_secs(30), blackouts: 1, load: Duration::from_secs(3) }
     } else {
         Form { rolling: Duration::from_secs(120), blackouts: 3, load: Duration::from_secs(8) }
     };
     let seed = util::take_value(&mut args, "--seed")?;
-    ensure!(args.is_empty(), "usage: cargo xtask torture [--short] [--seed N] [--stock]   (got {args:?})");
+    const USAGE: &str = "cargo xtask torture [--short] [--seed N] [--stock | --cloud [--real-hypervisor]]";
+    ensure!(args.is_empty(), "usage: {USAGE}   (got {args:?})");
     let seed: u64 = seed.map_or(Ok(1), |s| s.parse()).context("--seed wants a number")?;
     packages::ensure(packages::CLIENTS)?;
     if kind == Kind::Stock {
@@ -236,10 +251,14 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
     }
     let mut c = Cluster::fresh(kind, "torture", OSDS)?;
     let mut dice = Dice::new(seed);
-    let result = idle(&c)
-        .and_then(|()| make_pool(&c))
-        .and_then(|()| rolling(&c, &form, &mut dice))
-        .and_then(|()| blackout(&c, &form, &mut dice));
+    let result = if is_cloud {
+        cloud(&c, if is_short { 15 } else { 200 }, seed, is_real)
+    } else {
+        idle(&c)
+            .and_then(|()| make_pool(&c))
+            .and_then(|()| rolling(&c, &form, &mut dice))
+            .and_then(|()| blackout(&c, &form, &mut dice))
+    };
     if let Err(e) = result {
         c.keep();
         bail!("{e:#}\n{}\nseed {seed}", c.log_tails(25));

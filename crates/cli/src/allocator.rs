@@ -37,6 +37,13 @@ pub fn give_back_soon() {
     mi_option_set_default(PURGE_DELAY, 1000);
 }
 
+/// For a cloud. Its threads come and go with uploads, and each would touch huge pages of its own.
+pub fn stay_small() {
+    mi_option_set_default(PURGE_DELAY, 20);
+    // (A kernel that refuses this costs memory, and nothing else.)
+    let _ = rustix::thread::disable_transparent_huge_pages(true);
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -128,7 +128,10 @@ fn run() -> anyhow::Result<()> {
         Command::Status(args) => down::status(args),
         Command::Mon { args } => mon_main(args),
         Command::Osd { args } => osd::main(args),
-        Command::Cloud { args } => cloud::main(args),
+        Command::Cloud { args } => {
+            allocator::stay_small();
+            cloud::main(args)
+        }
         Command::Agent { args } => agent::main(args),
         Command::Hostnet { args } => hostnet::run(&args).map_err(anyhow::Error::from_boxed),
         Command::Ceph { args } => std::process::exit(ceph::run(args)),

@@ -139,7 +139,8 @@ impl Jobs {
                 self.paused.insert(key, Pause { order, until: now + *wait, wait: WAIT });
                 return None;
             }
-            Outcome::Failed { again: true, .. } => {
+            // (A deletion is wanted again even behind a failure that cannot come right by itself.)
+            Outcome::Failed { .. } => {
                 let before = self.paused.get(&key).filter(|p| p.order == order);
                 let wait = before.map_or(WAIT, |p| (p.wait * 2).min(WAIT_MAX));
                 self.paused.insert(key.clone(), Pause { order: order.clone(), until: now + wait, wait });
@@ -208,8 +209,8 @@ mod tests {
     #[test]
     fn what_fails_is_tried_again_more_and_more_seldom() {
         let (mut jobs, mut now, mut waits) = (Jobs::default(), 100, Vec::new());
-        let failed = Outcome::Failed { why: "no".into(), again: true };
-        for _ in 0..9 {
+        for n in 0..9 {
+            let failed = Outcome::Failed { why: "no".into(), again: n % 2 == 0 };
             let began = now;
             let number = loop {
                 if let [Turn::Begin(number, _)] = jobs.update(at(now), [job("a", 1)])[..] {

@@ -3,6 +3,9 @@
 //!
 //! Pools and users are those that deployments of OpenStack have: `client.glance` writes the pool `images`,
 //! `client.cinder` all others, and neither needs more rights than that.
+//!
+//! A cloud that was killed leaves watches and locks on images, and writes may still be on their way. So each
+//! client notes its address in the cloud's folder, and the next one shuts it out before it does anything.
 
 use crate::disks::Fail;
 use bytes::Bytes;
@@ -12,7 +15,7 @@ use rados_core::{Rados, monitors};
 use serde_json::Value;
 use std::future::Future;
 use std::path::PathBuf;
-use tokio::sync::OnceCell;
+use tokio::sync::Mutex;
 
 /// The user that hosts, too, open disks as.
 const VOLUMES: &str = "client.cinder";
@@ -29,19 +32,21 @@ pub enum User {
 
 /// See the module's documentation.
 pub struct Ceph {
+    /// The cloud's folder. No other process runs in it.
+    dir: PathBuf,
     conf: Option<PathBuf>,
-    volumes: OnceCell<Cluster>,
-    images: OnceCell<Cluster>,
+    volumes: Mutex<Option<Cluster>>,
+    images: Mutex<Option<Cluster>>,
 }
 
 impl Ceph {
     /// The cluster of a ceph.conf. Without a file there is none, and every order that needs one fails with
     /// the reason.
-    pub fn new(conf: Option<PathBuf>) -> Ceph {
-        Ceph { conf, volumes: OnceCell::new(), images: OnceCell::new() }
+    pub fn new(dir: PathBuf, conf: Option<PathBuf>) -> Ceph {
+        Ceph { dir, conf, volumes: Mutex::default(), images: Mutex::default() }
     }
 
-    async fn connect(&self, user: &str) -> Result<Cluster, Fail> {
+    fn conf(&self, user: &str) -> Result<Conf, Fail> {
         let Some(path) = &self.conf else {
             return Err(Fail::later("no Ceph cluster is configured (--ceph-conf)"));
         };
@@ -50,20 +55,47 @@ impl Ceph {
         };
         let conf = Conf::new(user, "ceph").map_err(|e| said(&e))?;
         conf.read_file(Some(&path.display().to_string())).map_err(|e| said(&e))?;
-        Cluster::connect(conf).await.map_err(|e| said(&e))
+        Ok(conf)
     }
-    async fn cluster(&self, user: User) -> Result<&Cluster, Fail> {
-        match user {
-            User::Volumes => self.volumes.get_or_try_init(async || self.connect(VOLUMES).await).await,
-            User::Images => {
-                let either = async || match self.connect(IMAGES).await {
-                    // (Where there is no such user, the other one may have its rights.)
-                    Err(e) => self.connect(VOLUMES).await.map_err(|_| e),
-                    done => done,
-                };
-                self.images.get_or_try_init(either).await
-            }
+    async fn connect(&self, user: &str) -> Result<Cluster, Fail> {
+        Cluster::connect(self.conf(user)?)
+            .await
+            .map_err(|e| Fail::later(format!("the Ceph cluster, as {user}: {e}")))
+    }
+    async fn cluster(&self, user: User) -> Result<Cluster, Fail> {
+        let (place, name) = match user {
+            User::Volumes => (&self.volumes, VOLUMES),
+            User::Images => (&self.images, IMAGES),
+        };
+        let mut place = place.lock().await;
+        // (A host that took us for dead has shut us out. A new client has a new address.)
+        let is_let_in = |c: &&Cluster| !c.addrs().0.iter().any(|a| c.map().is_blocklisted(a));
+        if let Some(cluster) = place.as_ref().filter(is_let_in) {
+            return Ok(cluster.clone());
         }
+        let cluster = match self.connect(name).await {
+            // (Where there is no such user, the other one may have its rights.)
+            Err(e) if user == User::Images && !matches!(self.conf(name)?.key(), Ok(Some(_))) => {
+                self.connect(VOLUMES).await.map_err(|_| e)?
+            }
+            done => done?,
+        };
+        self.succeed(name, &cluster).await?;
+        Ok(place.insert(cluster).clone())
+    }
+    /// Shuts the last client of a user out, and notes the new one.
+    async fn succeed(&self, user: &str, cluster: &Cluster) -> Result<(), Fail> {
+        let path = self.dir.join(format!("{user}.address"));
+        let last = std::fs::read_to_string(&path).unwrap_or_default();
+        if !last.is_empty()
+            && let Err(e) = rbd_core::shut_out(cluster, &last, 0).await
+        {
+            tracing::warn!(
+                "{user} cannot shut its last client out ({e}); it needs mon 'profile rbd' for that"
+            );
+        }
+        let own = cluster.addrs().0.first().map(rbd_core::blocklist_name).unwrap_or_default();
+        std::fs::write(&path, own).map_err(|e| Fail::later(format!("{}: {e}", path.display())))
     }
 
     /// Does some work on the client's thread.

@@ -3,20 +3,25 @@
 use crate::ceph::{Ceph, User};
 use crate::disks::{Fail, files};
 use crate::shell::Shell;
+use bytes::Bytes;
 use cloud_core::image::{Content, Flow};
+use diskimage::{Format, Inspector};
 use http::{Body, Reply, Source};
-use http_core::{Answer, Fault, Form, Request};
+use http_core::{Fault, Form, Request};
 use runtime::System;
 use std::rc::Rc;
 use std::time::Duration;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::task::spawn_local;
 use tokio::time::sleep;
 
-/// Pieces between the socket and the cluster's client. A piece has some 400 KiB at most.
-const QUEUE: usize = 16;
-/// Pieces of 8 MiB on their way to a client.
-const QUEUE_OUT: usize = 1;
+/// Pieces between the socket and the cluster's client. A piece has 512 KiB at most.
+const QUEUE: usize = 2;
+/// Files that come, and that go, at a time. Each holds some 3 MiB. Others wait for their turn.
+static UPLOADS: Semaphore = Semaphore::const_new(8);
+static DOWNLOADS: Semaphore = Semaphore::const_new(8);
+/// Largest disk in a file.
+const DISK_MAX: u64 = 16 << 40;
 /// While there is no majority, the end of an upload is told again, so often and in such steps.
 const TELL_AGAIN: u32 = 60;
 const TELL_PAUSE: Duration = Duration::from_secs(5);
@@ -26,9 +31,11 @@ pub async fn serve(shell: Rc<Shell>, request: Request, body: Option<Body>) -> Re
     let asked = Request { body: Default::default(), ..request.clone() };
     let mut answer = shell.ask(request).await;
     match (Flow::take(&mut answer), body) {
-        (Some(Flow::Store { image, ticket }), Some(body)) => {
+        (Some(Flow::Store { image, format, ticket }), Some(body)) => {
             // (As a task: it has to end well although the client goes away.)
-            let stored = spawn_local(store(shell, image, ticket, body));
+            let stored = spawn_local(async move {
+                shell.orders.upload(&image, store(&shell, image.clone(), &format, &ticket, body)).await
+            });
             match stored.await {
                 Ok(Ok(())) => answer.into(),
                 Ok(Err(fault)) => refuse(&fault, &asked),
@@ -50,94 +57,126 @@ fn refuse(fault: &Fault, request: &Request) -> Reply {
     Form::Image.answer(fault, request, "").into()
 }
 
-/// Tells the machine how an upload ended; true when the file counts.
-async fn tell(shell: &Shell, ticket: &str, end: &Result<Content, String>) -> Answer {
-    for _ in 0..TELL_AGAIN {
+/// The machine's word on the end of an upload.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Verdict {
+    Taken,
+    /// It is not in the log, and never will be.
+    Void,
+    /// It may be in the log. So the file must stay; it goes with its image, or with the next upload.
+    Unknown,
+}
+
+/// The verdict of an answer. A ticket is also void when an earlier attempt used it, whose answer was lost.
+fn verdict(attempt: u32, status: u16) -> Option<Verdict> {
+    match status {
+        204 => Some(Verdict::Taken),
+        503 => None,
+        410 if attempt == 0 => Some(Verdict::Void),
+        _ => Some(Verdict::Unknown),
+    }
+}
+
+/// Tells the machine how an upload ended.
+async fn tell(shell: &Shell, ticket: &str, end: &Result<Content, String>) -> Verdict {
+    for attempt in 0..TELL_AGAIN {
         let mut request = Flow::ended(ticket, end);
         System::random(&mut request.dice);
-        let answer = shell.ask(request).await;
-        if answer.status != 503 {
-            return answer;
+        if let Some(verdict) = verdict(attempt, shell.ask(request).await.status) {
+            return verdict;
         }
         sleep(TELL_PAUSE).await;
     }
-    Answer::empty(503)
+    Verdict::Unknown
 }
 
-async fn store(shell: Rc<Shell>, image: String, ticket: String, mut body: Body) -> Result<(), Fault> {
+/// Passes a file on under the inspector's eyes, and gives the size of the disk in it. The end of a refused
+/// file is never passed on. Nothing when the receiver has failed: it knows the reason.
+async fn pass(body: &mut Body, format: &str, to: mpsc::Sender<Option<Bytes>>) -> Result<Option<u64>, Fault> {
+    let refused =
+        |why: &dyn std::fmt::Display| Fault::new(415, format!("The image's file is refused: {why}"));
+    let mut inspector = Inspector::new(Some(format.parse::<Format>().map_err(|e| refused(&e))?));
+    while let Some(piece) = body.next().await? {
+        inspector.feed(&piece).map_err(|e| refused(&e))?;
+        if to.send(Some(piece)).await.is_err() {
+            return Ok(None);
+        }
+    }
+    let size = inspector.finish().map_err(|e| refused(&e))?.virtual_size;
+    if size > DISK_MAX {
+        return Err(Fault::new(413, format!("The image's disk has more than {} TiB.", DISK_MAX >> 40)));
+    }
+    Ok(to.send(None).await.ok().map(|()| size))
+}
+
+async fn store(
+    shell: &Shell,
+    image: String,
+    format: &str,
+    ticket: &str,
+    mut body: Body,
+) -> Result<(), Fault> {
+    let _turn = UPLOADS.acquire().await;
     let (length, (to, pieces)) = (body.length(), mpsc::channel(QUEUE));
     let (filled, is_filled) = oneshot::channel::<Result<Content, Fail>>();
-    let (counts, does_count) = oneshot::channel::<bool>();
+    let (stays, does_stay) = oneshot::channel::<bool>();
     let committed = async move |content| {
         let _ = filled.send(content);
-        does_count.await.unwrap_or(false)
+        // (A cloud that stops says nothing, although the commit may be made.)
+        does_stay.await.unwrap_or(true)
     };
     let ceph = shell.ceph();
     let stored = spawn_local(async move {
         let work = move |local| files::store(local, image, length, pieces, committed);
         ceph.run(User::Images, work).await
     });
-    let mut fault = None;
-    loop {
-        match body.next().await {
-            Ok(Some(piece)) => {
-                // (It takes no more when it has failed. Its reason comes below.)
-                if to.send(Some(piece)).await.is_err() {
-                    body.refuse().await;
-                    break;
-                }
-            }
-            Ok(None) => {
-                let _ = to.send(None).await;
-                break;
-            }
-            Err(f) => {
-                fault = Some(f);
-                break;
-            }
-        }
+    let passed = pass(&mut body, format, to).await;
+    let filled = is_filled.await;
+    if let (Ok(Some(size)), Ok(Ok(content))) = (&passed, &filled) {
+        let verdict = tell(shell, ticket, &Ok(Content { virtual_size: *size, ..content.clone() })).await;
+        let _ = stays.send(verdict != Verdict::Void);
+        let _ = stored.await;
+        return match verdict {
+            Verdict::Taken => Ok(()),
+            Verdict::Void => Err(Fault::new(410, "The image was deleted, or its upload was given up.")),
+            Verdict::Unknown => Err(Fault::busy("The cloud had no majority. Look at the image's status.")),
+        };
     }
-    drop(to);
-    let end = match is_filled.await {
-        Ok(end) => end,
-        // (It ended before it had a file to speak of.)
-        Err(_) => match stored.await {
-            Ok(Err(fail)) => return Err(not_stored(&shell, &ticket, fail, fault).await),
-            _ => return Err(not_stored(&shell, &ticket, Fail::later("the file was not stored"), fault).await),
-        },
+    let _ = stays.send(false);
+    let fault = match (passed, filled, stored.await) {
+        (Err(fault), ..) => fault,
+        (_, Ok(Err(fail)), _) | (.., Ok(Err(fail))) => {
+            let status = if fail.again { 503 } else { 400 };
+            Fault::new(status, format!("The image's file was not stored: {}", fail.why))
+        }
+        _ => Fault::busy("The image's file was not stored."),
     };
-    match end {
-        Ok(content) => {
-            let answer = tell(&shell, &ticket, &Ok(content)).await;
-            let _ = counts.send(answer.status == 204);
-            let _ = stored.await;
-            match answer.status {
-                204 => Ok(()),
-                status => Err(Fault::new(status, "The image was deleted, or the cloud has no majority.")),
-            }
-        }
-        Err(fail) => {
-            let _ = counts.send(false);
-            let _ = stored.await;
-            Err(not_stored(&shell, &ticket, fail, fault).await)
-        }
-    }
-}
-
-/// The image waits for another upload. Gives what the client is told.
-async fn not_stored(shell: &Shell, ticket: &str, fail: Fail, fault: Option<Fault>) -> Fault {
-    tell(shell, ticket, &Err(fail.why.clone())).await;
-    let status = if fail.again { 503 } else { 400 };
-    fault.unwrap_or_else(|| Fault::new(status, format!("The image's file was not stored: {}", fail.why)))
+    // The image waits for another upload. (The reason may quote the file, so it is cut short.)
+    tell(shell, ticket, &Err(fault.message.chars().take(1000).collect())).await;
+    body.refuse().await;
+    Err(fault)
 }
 
 fn send(ceph: Rc<Ceph>, image: String, size: u64) -> Source {
-    let (to, pieces) = mpsc::channel(QUEUE_OUT);
+    let (to, pieces) = mpsc::channel(QUEUE);
     spawn_local(async move {
+        let _turn = DOWNLOADS.acquire().await;
         let work = move |local| files::load(local, image, size, to);
         if let Err(Fail { why, .. }) = ceph.run(User::Images, work).await {
             tracing::warn!("a download broke off: {why}");
         }
     });
     Source { length: size, pieces }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_upload_that_may_be_committed_is_never_void() {
+        assert_eq!(verdict(0, 410), Some(Verdict::Void));
+        assert_eq!((verdict(0, 503), verdict(1, 410)), (None, Some(Verdict::Unknown)));
+        assert_eq!((verdict(0, 500), verdict(1, 204)), (Some(Verdict::Unknown), Some(Verdict::Taken)));
+    }
 }

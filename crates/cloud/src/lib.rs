@@ -75,6 +75,8 @@ pub fn main(args: Vec<String>) -> anyhow::Result<()> {
     let flags = [
         "-i".to_owned(),
         first::NAME.to_owned(),
+        // (Else each image that is opened would be told.)
+        "--debug-rbd=0".to_owned(),
         format!("--log-file={}", file("cloud.log")),
         format!("--pid-file={}", file("cloud.pid")),
         format!("--admin-socket={}", file("cloud.asok")),

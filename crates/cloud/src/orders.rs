@@ -1,7 +1,7 @@
 //! [`Orders`]: carries out what the machine's records want outside of it, each order as a task.
 
 use crate::ceph::{Ceph, User};
-use crate::disks::{Fail, Stop, backups, files, pool, remove, servers, sweep, volumes};
+use crate::disks::{Fail, Stop, backups, files, pool, remove, servers, trash, volumes};
 use cloud_core::image::{self, Content};
 use cloud_core::jobs::{Order, Outcome, Turn};
 use cloud_core::volume;
@@ -11,27 +11,82 @@ use std::collections::BTreeMap;
 use std::future::Future;
 use std::rc::Rc;
 use std::time::Duration;
-use tokio::sync::mpsc;
+use tokio::sync::{Notify, Semaphore, mpsc};
 use tokio::task::spawn_local;
+use tokio::time::{Instant, sleep, timeout};
 
 /// Between two looks into the trash.
 const SWEEP: Duration = Duration::from_secs(300);
+/// The same while something there is open, or has failed.
+const SWEEP_AGAIN: Duration = Duration::from_secs(3);
 /// Between two looks after an upload.
 const WATCH: Duration = Duration::from_secs(30);
 /// Pieces between two clients of the cluster.
 const QUEUE: usize = 2;
+/// Images that are made of disks at a time. Each holds some MiB.
+static COPIES: Semaphore = Semaphore::const_new(4);
 
 /// See the module's documentation.
 pub struct Orders {
     ceph: Rc<Ceph>,
     running: RefCell<BTreeMap<u64, Stop>>,
     done: mpsc::UnboundedSender<(u64, Outcome)>,
+    /// Images whose files this process is storing, once for each upload.
+    uploads: RefCell<Vec<String>>,
+    /// Something may have come into the trash.
+    litter: Notify,
 }
 
 impl Orders {
     /// Results come out of `done` with their numbers.
     pub fn new(ceph: Rc<Ceph>, done: mpsc::UnboundedSender<(u64, Outcome)>) -> Rc<Orders> {
-        Rc::new(Orders { ceph, running: RefCell::default(), done })
+        Rc::new(Orders {
+            ceph,
+            running: RefCell::default(),
+            done,
+            uploads: RefCell::default(),
+            litter: Notify::new(),
+        })
+    }
+    /// Runs an upload. Orders for its image wait meanwhile: it could make the file behind its deletion.
+    pub async fn upload<T>(&self, image: &str, work: impl Future<Output = T>) -> T {
+        self.uploads.borrow_mut().push(image.to_owned());
+        let done = work.await;
+        let mut uploads = self.uploads.borrow_mut();
+        if let Some(at) = uploads.iter().position(|i| i == image) {
+            uploads.swap_remove(at);
+        }
+        self.litter.notify_one();
+        done
+    }
+    fn waits_for_upload(&self, order: &Order) -> bool {
+        use image::Order::{Delete, Watch};
+        let Order::Image(Delete { image } | Watch { image, .. }) = order else { return false };
+        self.uploads.borrow().contains(image)
+    }
+    /// Empties the trash of all pools behind each order, for ever.
+    pub async fn sweep(&self) {
+        let mut before = Ok(());
+        loop {
+            match before {
+                Ok(()) => self.litter.notified().await,
+                Err(_) => drop(timeout(SWEEP_AGAIN, self.litter.notified()).await),
+            }
+            let (began, mut swept) = (Instant::now(), Ok(()));
+            // (Images come last: the others have their clones.)
+            for pool in [servers::POOL, "volumes", "backups", "images"] {
+                let user = if pool == "images" { User::Images } else { User::Volumes };
+                swept = swept.and(self.ceph.run(user, move |local| trash::sweep(local, pool)).await);
+            }
+            if let Err(fail) = &swept
+                && swept != before
+            {
+                tracing::warn!("the trash was not emptied: {}", fail.why);
+            }
+            before = swept;
+            // A trash full of parents must not keep the cluster busy.
+            sleep(began.elapsed().min(SWEEP_AGAIN)).await;
+        }
     }
     /// Begins or ends one. One that shall end is never cut off: it leaves what it does in order, and then
     /// tells that it has ended.
@@ -41,7 +96,11 @@ impl Orders {
                 let (this, stop) = (self.clone(), Stop::default());
                 self.running.borrow_mut().insert(number, stop.clone());
                 spawn_local(async move {
-                    let outcome = carry_out(&this.ceph, order, stop).await.unwrap_or_else(failed);
+                    let outcome = match this.waits_for_upload(&order) {
+                        true => Outcome::Later(SWEEP_AGAIN),
+                        false => carry_out(&this.ceph, order, stop).await.unwrap_or_else(failed),
+                    };
+                    this.litter.notify_one();
                     this.running.borrow_mut().remove(&number);
                     let _ = this.done.send((number, outcome));
                 });
@@ -63,19 +122,14 @@ fn failed(Fail { why, again }: Fail) -> Outcome {
 async fn carry_out(ceph: &Ceph, order: Order, stop: Stop) -> Result<Outcome, Fail> {
     match order {
         Order::Disks(order) => {
-            ceph.run(User::Volumes, move |local| servers::carry_out(local, order)).await?;
+            ceph.run(User::Volumes, move |local| servers::carry_out(local, order, stop)).await?;
             Ok(Outcome::Done)
         }
         Order::Image(order) => for_image(ceph, order, stop).await,
         Order::Volume(order) => {
             let is_sweep = order == volume::Order::Sweep;
             ceph.run(User::Volumes, move |local| for_volume(local, order, stop)).await?;
-            if !is_sweep {
-                return Ok(Outcome::Done);
-            }
-            let clean = async |local: Local| sweep(&pool(&local, "images").await?, &Stop::default()).await;
-            ceph.run(User::Images, clean).await?;
-            Ok(Outcome::Later(SWEEP))
+            Ok(if is_sweep { Outcome::Later(SWEEP) } else { Outcome::Done })
         }
     }
 }
@@ -84,20 +138,17 @@ async fn for_volume(local: Local, order: volume::Order, stop: Stop) -> Result<()
     use volume::Order as O;
     let at = &local;
     match order {
-        O::Create { volume, size, origin } => volumes::create(at, &volume, size, &origin).await,
+        O::Create { volume, size, origin } => volumes::create(at, &volume, size, &origin, &stop).await,
         O::Extend { volume, size } => volumes::extend(at, &volume, size).await,
         O::Revert { volume, snapshot } => volumes::revert(at, &volume, &snapshot).await,
         O::Restore { volume, size, from } => backups::restore(at, &volume, size, &from, &stop).await,
-        O::Delete { volume } => {
-            let (volumes, name) = (pool(at, "volumes").await?, volumes::name(&volume));
-            remove(&volumes, &format!("{name}.new")).await?;
-            remove(&volumes, &name).await
-        }
+        O::Delete { volume } => remove(&pool(at, "volumes").await?, &volumes::name(&volume)).await,
         O::Snapshot { volume, snapshot } => volumes::snapshot(at, &volume, &snapshot).await,
         O::Unsnapshot { volume, snapshot } => volumes::unsnapshot(at, &volume, &snapshot).await,
         O::Backup(copy) => backups::backup(at, &copy, &stop).await,
         O::Unbackup(copy) => backups::unbackup(at, &copy).await,
-        O::Sweep => sweep(&pool(at, "volumes").await?, &stop).await,
+        // (The end of any order wakes the sweeper.)
+        O::Sweep => Ok(()),
     }
 }
 
@@ -109,11 +160,7 @@ async fn for_image(ceph: &Ceph, order: image::Order, stop: Stop) -> Result<Outco
             Ok(if is_stored { Outcome::Later(WATCH) } else { Outcome::Done })
         }
         O::Delete { image } => {
-            let gone = async move |local: Local| {
-                let images = pool(&local, "images").await?;
-                remove(&images, &format!("{image}.new")).await?;
-                remove(&images, &image).await
-            };
+            let gone = async move |local: Local| remove(&pool(&local, "images").await?, &image).await;
             ceph.run(User::Images, gone).await.map(|()| Outcome::Done)
         }
         O::Copy { image, volume } => copy(ceph, image, ("volumes", volumes::name(&volume)), stop).await,
@@ -123,6 +170,7 @@ async fn for_image(ceph: &Ceph, order: image::Order, stop: Stop) -> Result<Outco
 
 /// Makes an image of a disk.
 async fn copy(ceph: &Ceph, image: String, disk: (&'static str, String), stop: Stop) -> Result<Outcome, Fail> {
+    let _turn = COPIES.acquire().await;
     let (to, pieces) = mpsc::channel(QUEUE);
     let load = ceph.run(User::Volumes, move |local| files::load_disk(local, disk, stop, to));
     let store = ceph.run(User::Images, move |local| files::store_copy(local, image, pieces));

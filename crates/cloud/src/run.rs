@@ -67,7 +67,7 @@ pub async fn serve(own: Own, mut daemon: Daemon) -> anyhow::Result<()> {
     let ensemble = Rc::new(Ensemble::new(member, machine, db, &opened.loaded)?);
     let (done, mut results) = mpsc::unbounded_channel();
     let (finished, mut outcomes) = mpsc::unbounded_channel();
-    let ceph = Rc::new(Ceph::new(own.ceph_conf));
+    let ceph = Rc::new(Ceph::new(own.dir.clone(), own.ceph_conf));
     let orders = Orders::new(ceph.clone(), finished);
     let this = Rc::new(Shell::new(ensemble.clone(), Workers::start(&done)?, orders, ceph.clone()));
     let host: Weak<Shell> = Rc::downgrade(&this);
@@ -84,11 +84,13 @@ pub async fn serve(own: Own, mut daemon: Daemon) -> anyhow::Result<()> {
     tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut quorum = std::pin::pin!(ensemble.run());
     let mut look = std::pin::pin!(look(&ceph, &this));
+    let mut sweep = std::pin::pin!(this.orders.sweep());
     let result = loop {
         tokio::select! {
             why = &mut quorum => break Err(why),
             _ = tick.tick() => this.tick(),
             () = &mut look => {}
+            () = &mut sweep => {}
             Some((number, done)) = results.recv() => this.event(CloudEvent::Done(number, done)),
             Some((number, outcome)) = outcomes.recv() => this.event(CloudEvent::JobDone(number, outcome)),
             ask = open.signals.next() => match ask {

@@ -19,7 +19,7 @@ use types::Utime;
 pub struct Shell {
     pub ensemble: Rc<Ensemble<Cloud>>,
     workers: Workers,
-    orders: Rc<Orders>,
+    pub orders: Rc<Orders>,
     ceph: Rc<Ceph>,
     asked: RefCell<BTreeMap<u64, oneshot::Sender<Answer>>>,
     last: Cell<u64>,

@@ -1,7 +1,7 @@
 //! Clones: images that begin as another one's snapshot, and share its bytes until they have their own.
 
 use crate::directory::{self, Create};
-use crate::header::{Rbd, input};
+use crate::header::{Header, Rbd, input};
 use crate::names;
 use crate::notify::{News, tell_all};
 use crate::state::{Image, Open};
@@ -184,32 +184,38 @@ pub(crate) async fn detach_child<R: Host>(pool: &Pool<R>, id: &str, parent: &Par
         e.put(&parent.snap);
         e.put(&child);
     });
+    let is_old = async || {
+        let own = Header::load(pool, id, true).await;
+        own.is_ok_and(|h| h.op_features & types::rbd::op_feature::CLONE_CHILD == 0)
+    };
     match of_parent.operate(header.clone(), detach).await {
-        Ok(_) => {
-            tell_all(&of_parent, header, News::HeaderUpdated).await;
-            remove_trashed(&of_parent, parent).await
-        }
-        // A clone of version 1.
-        Err(Errno::ENOENT | Errno::EOPNOTSUPP) => {
+        Ok(_) => tell_all(&of_parent, header, News::HeaderUpdated).await,
+        Err(Errno::EPERM) if !is_old().await => return Err(Errno::EPERM),
+        // A clone of version 1 needs no right to change its parent. Or an earlier removal came this far.
+        Err(Errno::ENOENT | Errno::EOPNOTSUPP | Errno::EPERM) => {
             let mut args = old_parent(PoolId(parent.pool), &parent.image_id, parent.snap).to_vec();
             args.extend_from_slice(&input(|e| e.put(id)));
-            match pool.call_write(names::CHILDREN, "rbd", "remove_child", &args).await {
-                Ok(()) | Err(Errno::ENOENT) => Ok(()),
-                Err(e) => Err(e),
-            }
+            let left = pool.call_write(names::CHILDREN, "rbd", "remove_child", &args).await;
+            directory::ignore(Errno::ENOENT, left)?;
         }
-        Err(e) => Err(e),
+        Err(e) => return Err(e),
+    }
+    match remove_trashed(&of_parent, parent).await {
+        // (A user who may only read the parent leaves the snapshot to its owner.)
+        Err(Errno::ENOENT | Errno::EPERM) => Ok(()),
+        done => done,
     }
 }
 
 /// A removed snapshot that stayed for its last clone goes with it.
 async fn remove_trashed<R: Host>(pool: &Pool<R>, parent: &Parent) -> Result<(), Errno> {
+    let header = Header::load(pool, &parent.image_id, true).await?;
+    let snap = &header.snap(parent.snap)?.info;
+    if snap.namespace.kind != types::rbd::snap_ns::TRASH || snap.child_count > 0 {
+        return Ok(());
+    }
     let image = Box::pin(Image::open_id(pool, &parent.image_id, &Open::default())).await?;
-    let header = image.header();
-    let snap = header.snap(parent.snap).ok();
-    let is_over =
-        snap.is_some_and(|s| s.info.namespace.kind == types::rbd::snap_ns::TRASH && s.info.child_count == 0);
-    let removed = if is_over { Box::pin(image.snap_remove(parent.snap)).await } else { Ok(()) };
+    let removed = Box::pin(image.snap_remove(parent.snap)).await;
     Box::pin(image.close()).await?;
     removed
 }

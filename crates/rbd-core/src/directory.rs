@@ -294,7 +294,14 @@ async fn remove_content<R: Host, P: GoOn>(
     if !pool.watchers(names::header(id)).await?.is_empty() {
         return Err(Errno::EBUSY);
     }
-    let image = Image::open_id(pool, id, &Open::default()).await?;
+    let image = match Image::open_id(pool, id, &Open::default()).await {
+        // Its parent is gone: the clone was never on the parent's list, or an earlier removal took it off.
+        Err(Errno::ENOENT) if header.parent.is_some() => {
+            pool.operate(names::header(id), Op::write().rbd("parent_detach", |_| {})).await?;
+            Image::open_id(pool, id, &Open::default()).await?
+        }
+        image => image?,
+    };
     let removed = image.remove_data(progress).await;
     image.close().await?;
     removed
@@ -357,23 +364,35 @@ pub async fn trash<R: Rados>(pool: &Pool<R>) -> Result<BTreeMap<String, TrashIma
 
 /// Moves an image to the trash. It is not removed before `delay` has passed, unless by force.
 pub async fn trash_move<R: Rados>(pool: &Pool<R>, name: &str, delay: Duration) -> Result<(), Errno> {
-    let id = id_of(pool, name).await?;
+    trash_move_as(pool, name, &id_of(pool, name).await?, name, delay).await
+}
+
+/// The same for the image with this name and this id, which is called `label` in the trash. It may be half
+/// made, and an earlier move may have been interrupted.
+pub async fn trash_move_as<R: Rados>(
+    pool: &Pool<R>,
+    name: &str,
+    id: &str,
+    label: &str,
+    delay: Duration,
+) -> Result<(), Errno> {
     let now = pool.rados.now();
     let entry = TrashImage {
         source: 0,
-        name: name.to_owned(),
+        name: label.to_owned(),
         deletion_time: now,
         deferment_end_time: now + delay,
         state: state::MOVING,
     };
     let add = Op::write().rbd("trash_add", |e| {
-        e.put(&id);
+        e.put(id);
         e.put(&entry);
     });
-    pool.operate(names::TRASH, add).await?;
+    ignore(Errno::EEXIST, pool.operate(names::TRASH, add).await.map(drop))?;
     ignore(Errno::ENOENT, pool.remove(names::id(name)).await)?;
-    leave(pool, name, &id).await?;
-    set_trash_state(pool, &id, state::NORMAL, state::MOVING).await
+    leave(pool, name, id).await?;
+    // (Somebody may have emptied the trash meanwhile.)
+    ignore(Errno::ENOENT, set_trash_state(pool, id, state::NORMAL, state::MOVING).await)
 }
 
 /// Takes an image out of the trash; an empty name is the one that it had.

@@ -97,7 +97,10 @@ impl<R: Host> Image<R> {
         }
         let who: Rc<dyn Follower> = image.0.clone();
         pool.rados.follow_options(Rc::downgrade(&who));
-        image.take_all(header, true).await?;
+        if let Err(e) = image.take_all(header, true).await {
+            // (Its watch must not stay: nobody could remove the image.)
+            return image.close().await.and(Err(e));
+        }
         pool.rados.note(Note::Event, || format!("image {} is open{}", image.title(), image.manner()));
         Ok(image)
     }

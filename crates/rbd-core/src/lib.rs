@@ -52,6 +52,7 @@ mod write;
 
 pub use directory::Create;
 pub use header::{Header, Snap};
+pub use lock::{blocklist_name, shut_out};
 pub use mirror::Mirror;
 pub use read::Piece;
 pub use settings::Settings;

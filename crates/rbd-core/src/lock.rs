@@ -10,7 +10,7 @@ use crate::state::Image;
 use crate::sync::within;
 use bytes::Bytes;
 use rados_core::lock::Lock;
-use rados_core::{AskId, Host, Note, Op, monitors};
+use rados_core::{AskId, Host, Note, Op, Rados, monitors};
 use std::time::Duration;
 use types::lock::{LockerId, LockerInfo, kind};
 use types::{EntityAddr, Errno};
@@ -30,8 +30,24 @@ fn lock(cookie: &str, tag: &str) -> Lock {
 }
 
 /// How the monitors want an address.
-fn blocklist_name(addr: &EntityAddr) -> String {
+pub fn blocklist_name(addr: &EntityAddr) -> String {
     addr.sock.map_or_else(String::new, |s| format!("{s}/{}", addr.nonce))
+}
+
+/// Shuts a client out of the cluster, by its [`blocklist_name`]. With 0 seconds the cluster sets the time.
+pub async fn shut_out(rados: &impl Rados, addr: &str, seconds: u64) -> Result<(), Errno> {
+    let expire = if seconds == 0 { String::new() } else { format!(r#","expire":{seconds}.0"#) };
+    // (Releases before 16 know the older word only.)
+    for (prefix, op) in [("osd blocklist", "blocklistop"), ("osd blacklist", "blacklistop")] {
+        let command = format!(r#"{{"prefix":"{prefix}","{op}":"add","addr":"{addr}"{expire}}}"#);
+        match monitors::command(rados, &command, Bytes::new()).await.code {
+            0.. => break,
+            e if e == Errno::EINVAL.negated() && prefix == "osd blocklist" => {}
+            e => return Err(Errno::new(-e)),
+        }
+    }
+    rados.await_map(None).await;
+    Ok(())
 }
 
 impl<R: Host> Image<R> {
@@ -134,7 +150,7 @@ impl<R: Host> Image<R> {
         if !asking {
             return match self.lives(facts, handle).await? {
                 true => Err(Errno::EROFS),
-                false => self.break_hold(id, facts).await,
+                false => self.break_dead(id, facts).await,
             };
         }
         let before = owner.releases.get();
@@ -155,7 +171,7 @@ impl<R: Host> Image<R> {
                 self.rados().sleep(RETRY).await;
                 Ok(())
             }
-            None => self.break_hold(id, facts).await,
+            None => self.break_dead(id, facts).await,
         }
     }
 
@@ -168,28 +184,22 @@ impl<R: Host> Image<R> {
         Ok(watchers.iter().any(|w| is_owner(w.cookie, &w.addr)))
     }
 
+    /// Breaks the lock of an owner without a watch. An owner that has closed the image meanwhile has no watch
+    /// either, and must not be shut out.
+    async fn break_dead(&self, id: &LockerId, facts: &LockerInfo) -> Result<(), Errno> {
+        let info = self.0.pool.lock_info(self.header_name(), LOCK).await?;
+        if info.lockers.contains_key(id) { self.break_hold(id, facts).await } else { Ok(()) }
+    }
+
     /// Shuts a holder out of the cluster, and takes its lock away.
     pub async fn break_hold(&self, id: &LockerId, facts: &LockerInfo) -> Result<(), Errno> {
         let (addr, settings) = (blocklist_name(&facts.addr), self.settings());
         self.rados().note(Note::Event, || {
             format!("image {}: the lock of {} at {addr} is broken", self.title(), id.entity)
         });
-        let expire = match settings.blocklist_seconds {
-            0 => String::new(),
-            seconds => format!(r#","expire":{seconds}.0"#),
-        };
-        // (Releases before 16 know the older word only.)
-        let words = [("osd blocklist", "blocklistop"), ("osd blacklist", "blacklistop")];
-        for (prefix, op) in words.into_iter().filter(|_| settings.blocklist_on_break) {
-            let command = format!(r#"{{"prefix":"{prefix}","{op}":"add","addr":"{addr}"{expire}}}"#);
-            let answer = monitors::command(self.rados(), &command, Bytes::new()).await;
-            match answer.code {
-                0.. => break,
-                e if e == Errno::EINVAL.negated() && prefix == "osd blocklist" => {}
-                e => return Err(Errno::new(-e)),
-            }
+        if settings.blocklist_on_break {
+            shut_out(self.rados(), &addr, settings.blocklist_seconds).await?;
         }
-        self.rados().await_map(None).await;
         match self.0.pool.break_lock(self.header_name(), LOCK, id).await {
             Ok(()) | Err(Errno::ENOENT) => Ok(()),
             Err(e) => Err(e),

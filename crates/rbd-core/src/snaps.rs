@@ -109,13 +109,18 @@ impl<R: Host> Image<R> {
                 return Err(Errno::EBUSY);
             }
             let oid = self.header_name();
-            if snap.info.child_count > 0 {
+            let mut has_clones = snap.info.child_count > 0;
+            if has_clones {
                 if snap.info.namespace.kind == snap_ns::TRASH {
                     return Err(Errno::EBUSY);
                 }
                 let op = self.guarded().rbd("snapshot_trash_add", |e| e.put(&id));
-                self.0.pool.operate(oid, op).await?;
-            } else {
+                self.0.pool.operate(oid.clone(), op).await?;
+                // The last clone may have gone meanwhile. It has left the snapshot to us then.
+                self.reload().await?;
+                has_clones = self.header().snap(id).map_or(true, |s| s.info.child_count > 0);
+            }
+            if !has_clones {
                 self.unsnap_map(id).await?;
                 let data = self.0.data.borrow().clone();
                 data.remove_snap_id(id).await?;

@@ -254,7 +254,12 @@ impl World {
             Job::Volume(volume::Order::Sweep) => return Outcome::Later(Duration::from_secs(300)),
             Job::Image(image::Order::Disk { .. } | image::Order::Copy { .. }) => {
                 let (checksum, sha512) = ("0".repeat(32), "0".repeat(128));
-                return Outcome::Stored(image::Content { size: 1 << 30, checksum, sha512 });
+                return Outcome::Stored(image::Content {
+                    size: 1 << 30,
+                    virtual_size: 1 << 30,
+                    checksum,
+                    sha512,
+                });
             }
             Job::Volume(_) | Job::Image(_) => {}
         }

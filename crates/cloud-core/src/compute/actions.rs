@@ -208,7 +208,13 @@ fn root(s: &Server) -> Option<String> {
 }
 /// A clone of an image, as large as the flavor says.
 fn clone(name: String, from: &str, image: &Image, gib: u64) -> NewDisk {
-    NewDisk { name, from: Some(from.to_owned()), bytes: (gib * GIB).max(image.bytes), anew: true }
+    NewDisk {
+        name,
+        from: Some(from.to_owned()),
+        bytes: (gib * GIB).max(image.bytes),
+        packing: None,
+        anew: true,
+    }
 }
 
 /// The first disk begins anew as an image, and the fields that come along take the place of the old ones.

@@ -379,7 +379,13 @@ fn disks(ctx: &Ctx<'_>, state: &mut State, plan: &Plan, s: &mut Server) -> Resul
                 _ => (None, 0),
             };
             let gib = m.gib.unwrap_or(if n == 0 { size.disk_gib } else { size.ephemeral_gib });
-            own.push(NewDisk { name: name.clone(), from, bytes: (gib * GIB).max(least), anew: false });
+            own.push(NewDisk {
+                name: name.clone(),
+                from,
+                bytes: (gib * GIB).max(least),
+                packing: None,
+                anew: false,
+            });
             add(s, Source::Own(name.clone()), m.tag.clone(), target(), name);
             continue;
         }
@@ -392,12 +398,24 @@ fn disks(ctx: &Ctx<'_>, state: &mut State, plan: &Plan, s: &mut Server) -> Resul
     // (The flavor's other disks, if the request did not say it otherwise.)
     if more == 0 && size.ephemeral_gib > 0 {
         let name = format!("{}_disk.eph0", s.id);
-        own.push(NewDisk { name: name.clone(), from: None, bytes: size.ephemeral_gib * GIB, anew: false });
+        own.push(NewDisk {
+            name: name.clone(),
+            from: None,
+            bytes: size.ephemeral_gib * GIB,
+            packing: None,
+            anew: false,
+        });
         add(s, Source::Own(name.clone()), None, target(), name);
     }
     if size.swap_mib > 0 && !plan.disks.iter().any(|m| m.is_swap) {
         let name = format!("{}_disk.swap", s.id);
-        own.push(NewDisk { name: name.clone(), from: None, bytes: size.swap_mib << 20, anew: false });
+        own.push(NewDisk {
+            name: name.clone(),
+            from: None,
+            bytes: size.swap_mib << 20,
+            packing: None,
+            anew: false,
+        });
         add(s, Source::Own(name.clone()), None, target(), name);
     }
     let mut steps: Steps = Vec::new();

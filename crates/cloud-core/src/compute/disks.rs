@@ -14,6 +14,9 @@ pub struct NewDisk {
     pub name: String,
     /// The image of the pool `images` whose snapshot `snap` it is a clone of. Without one it is empty.
     pub from: Option<String>,
+    /// The format of that image's file, if the disk must be unpacked from it. Records have none: it is looked
+    /// up when the order is given.
+    pub packing: Option<String>,
     /// Its size.
     pub bytes: u64,
     /// An image that is there under this name goes first. (No host has it open.)

@@ -49,6 +49,7 @@ pub(crate) use house::keep_house;
 pub(crate) use place::{RESERVED_MIB, Used, VCPU_RATIO, taken, used};
 pub(crate) use rows::Tables;
 pub(crate) use server::Server;
+pub(crate) use tasks::wants_image;
 
 use crate::service::Service;
 use http_core::Form;

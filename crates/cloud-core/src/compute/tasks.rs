@@ -6,7 +6,7 @@
 //! action has failed. It goes on all the same, so that nothing is stuck when a host comes back. A newer task
 //! takes the place of an older one.
 
-use super::disks::DiskOrder;
+use super::disks::{DiskOrder, NewDisk};
 use super::host::Leftover;
 use super::server::{Life, Server, Source, Step, Task, Trouble};
 use super::{agents, history, others};
@@ -211,11 +211,26 @@ fn order(state: &State, s: &Server) -> Option<DiskOrder> {
                 host_state::drive::image(&host_state::metadata::config_drive(&agents::wanted(state, s)));
             Some(DiskOrder::Config { name: name.clone(), bytes })
         }
+        Step::Disks(DiskOrder::Make(disks)) => {
+            let packing = |d: &NewDisk| crate::image::packing(state, d.from.as_ref()?);
+            Some(DiskOrder::Make(
+                disks.iter().map(|d| NewDisk { packing: packing(d), ..d.clone() }).collect(),
+            ))
+        }
         Step::Disks(order) => Some(order.clone()),
         // (There is nothing to do any more: the step ends, or fails.)
         Step::Volumes | Step::Image(_) if ready(state, s) != Ok(false) => Some(DiskOrder::Make(Vec::new())),
         _ => None,
     }
+}
+
+/// True while a server's disk is still to be made of this image.
+pub fn wants_image(state: &State, image: &str) -> bool {
+    let mut steps = state.compute.servers.by("busy").flat_map(|s| &s.task).flat_map(|t| &t.steps);
+    steps.any(|(_, step)| match step {
+        Step::Disks(DiskOrder::Make(disks)) => disks.iter().any(|d| d.from.as_deref() == Some(image)),
+        _ => false,
+    })
 }
 
 /// Work on disks that servers want.

@@ -25,6 +25,8 @@ pub enum Flow {
     Store {
         /// The image.
         image: String,
+        /// The format that the file must have.
+        format: String,
         /// The right to say how it ended.
         ticket: String,
     },
@@ -90,7 +92,11 @@ fn begin(ctx: &Ctx<'_>, state: &mut State, status: Status) -> Reply {
         return Err(Fault::bad_request(says).into());
     }
     let ticket = ctx.new_id() + &ctx.new_id();
-    let flow = Flow::Store { image: image.id.clone(), ticket: ticket.clone() };
+    let flow = Flow::Store {
+        image: image.id.clone(),
+        format: image.file_format().to_owned(),
+        ticket: ticket.clone(),
+    };
     image.writer = Some(Writer::Client { ticket });
     (image.status, image.content, image.why) = (status, None, None);
     (image.since, image.updated) = (ctx.now.into(), ctx.now.into());

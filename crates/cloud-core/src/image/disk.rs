@@ -19,11 +19,14 @@ pub struct Disk {
     pub metadata: BTreeMap<String, String>,
 }
 
-/// An image that a disk can be cloned from. Its file must be the disk itself, byte for byte.
-///
-/// Files of other formats are stored as they came. To make disks of them, too, is the work of crate
-/// `diskimage`: its reader belongs into the order that makes a disk (`cloud`'s `disks` folder), its inspector
-/// beside the sink that stores an upload. Until then such an image is refused here, and nowhere else.
+/// The format of an image's file, unless the file is the disk itself, byte for byte. The record says it: a
+/// guest can write any header into a disk that becomes an image.
+pub fn packing(state: &State, id: &str) -> Option<String> {
+    let format = state.image.images.get(id)?.file_format();
+    (!matches!(format, "raw" | "iso")).then(|| format.to_owned())
+}
+
+/// An image that a disk can be made of.
 pub fn disk(ctx: &Ctx<'_>, state: &State, id: &str) -> Result<Disk, Fault> {
     let refused = |_| Fault::bad_request("Invalid image identifier or unable to access requested image.");
     let image = find(ctx, state, id).map_err(refused)?;
@@ -31,11 +34,9 @@ pub fn disk(ctx: &Ctx<'_>, state: &State, id: &str) -> Result<Disk, Fault> {
         return Err(Fault::bad_request(format!("Invalid input received: Image {id} is not active.")));
     };
     let format = image.disk_format.as_deref().unwrap_or_default();
-    if !matches!(format, "raw" | "iso") {
-        let says = format!(
-            "Image {id} has the format {format}. This cloud makes disks of the formats raw and iso only; convert \
-             the file before its upload (qemu-img convert -O raw)."
-        );
+    if image.is_archive() {
+        let says =
+            format!("Image {id} is an archive. Upload the disk in it, with the container format bare.");
         return Err(Fault::bad_request(says));
     }
     let text = |t: &Option<String>| t.clone().unwrap_or_default();
@@ -51,7 +52,7 @@ pub fn disk(ctx: &Ctx<'_>, state: &State, id: &str) -> Result<Disk, Fault> {
         ("min_ram".to_owned(), image.min_ram.to_string()),
         ("size".to_owned(), content.size.to_string()),
     ]);
-    Ok(Disk { bytes: content.size, min_disk: image.min_disk, metadata })
+    Ok(Disk { bytes: content.virtual_size, min_disk: image.min_disk, metadata })
 }
 
 /// An image that becomes a copy of a volume, or of a server's disk.

@@ -26,7 +26,7 @@ mod seen;
 mod work;
 
 pub use data::{Flow, takes_bytes};
-pub(crate) use disk::{Copied, begin_copy, disk, is_copied};
+pub(crate) use disk::{Copied, begin_copy, disk, is_copied, packing};
 pub use orders::Order;
 pub use rows::Content;
 pub(crate) use rows::{Tables, Visibility, Writer};

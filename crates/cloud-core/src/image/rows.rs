@@ -71,6 +71,8 @@ crate::words::words! {
 pub struct Content {
     /// Bytes of the file.
     pub size: u64,
+    /// Bytes of the disk in it.
+    pub virtual_size: u64,
     /// Its MD5, in hex.
     pub checksum: String,
     /// Its SHA-512, in hex.
@@ -126,8 +128,20 @@ impl Image {
     }
     /// Bytes of the disk in the file, when its format tells them.
     pub fn virtual_size(&self) -> Option<u64> {
-        let size = self.content.as_ref().map(|c| c.size);
-        size.filter(|_| self.disk_format.as_deref() == Some("raw"))
+        self.content.as_ref().map(|c| c.virtual_size).filter(|_| !self.is_archive())
+    }
+    /// The file is an archive. Nothing here looks into one.
+    pub fn is_archive(&self) -> bool {
+        matches!(self.container_format.as_deref(), Some("ova" | "docker" | "compressed"))
+    }
+    /// The format that the file must have, by its name in crate `diskimage`. Kernels and archives count as
+    /// raw: they must not look like any image.
+    pub fn file_format(&self) -> &str {
+        match self.disk_format.as_deref().filter(|_| !self.is_archive()) {
+            None | Some("ami" | "ari" | "aki") => "raw",
+            Some("ploop") => "parallels",
+            Some(format) => format,
+        }
     }
     /// The file can be read.
     pub fn has_file(&self) -> bool {

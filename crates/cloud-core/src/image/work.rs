@@ -4,8 +4,8 @@ use super::orders::Order;
 use super::rows::{BUSY, Content, Image, Status, Writer};
 use crate::jobs::{self, Job, Outcome};
 use crate::state::State;
-use crate::volume;
 use crate::when::When;
+use crate::{compute, volume};
 use std::time::Duration;
 use types::Utime;
 
@@ -17,9 +17,10 @@ const COPY_PATIENCE: Duration = Duration::from_secs(3600);
 fn order(state: &State, image: &Image, now: When) -> Option<Order> {
     let id = image.id.clone();
     match &image.writer {
-        // (Volumes that are being made of it still need it.)
+        // (Disks that are being made of it still need it.)
         _ if image.status == Status::Deleted => {
-            (!volume::is_wanted(&state.volume, &image.id)).then_some(Order::Delete { image: id })
+            let is_wanted = volume::is_wanted(&state.volume, &id) || compute::wants_image(state, &id);
+            (!is_wanted).then_some(Order::Delete { image: id })
         }
         Some(Writer::Client { ticket }) => (now.since(image.since) >= UPLOAD_BEGINS)
             .then(|| Order::Watch { image: id, ticket: ticket.clone() }),

@@ -78,6 +78,13 @@ pub enum Origin {
     Nothing,
     /// An image, by its id.
     Image(String),
+    /// An image whose file must be unpacked.
+    Packed {
+        /// The image.
+        image: String,
+        /// The format of its file.
+        format: String,
+    },
     /// A snapshot, by its id, of a volume.
     Snapshot {
         /// The snapshot.
@@ -93,7 +100,10 @@ impl Origin {
     pub fn id(&self) -> Option<&str> {
         match self {
             Origin::Nothing => None,
-            Origin::Image(id) | Origin::Volume(id) | Origin::Snapshot { snapshot: id, .. } => Some(id),
+            Origin::Image(id)
+            | Origin::Packed { image: id, .. }
+            | Origin::Volume(id)
+            | Origin::Snapshot { snapshot: id, .. } => Some(id),
         }
     }
 }

@@ -222,7 +222,10 @@ pub fn add(ctx: &Ctx<'_>, state: &mut State, wanted: Wanted) -> Result<Volume, F
             return Err(too_small(v.size, "image size", disk.bytes.div_ceil(GIB)));
         }
         v.image_metadata = disk.metadata;
-        v.task = Some(Task::Create(Origin::Image(id.clone())));
+        v.task = Some(Task::Create(match image::packing(state, id) {
+            Some(format) => Origin::Packed { image: id.clone(), format },
+            None => Origin::Image(id.clone()),
+        }));
     } else if let Some(id) = &wanted.backup {
         let of = find::backup(ctx, state, id)?;
         if of.status != CopyStatus::Available {

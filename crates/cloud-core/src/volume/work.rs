@@ -179,7 +179,7 @@ fn volume_ended(all: &mut Tables, now: When, mut v: Volume, end: End) {
         End::Done => {
             match &task {
                 Task::Extend(size) => v.size = *size,
-                Task::Create(Origin::Image(_)) => v.bootable = true,
+                Task::Create(Origin::Image(_) | Origin::Packed { .. }) => v.bootable = true,
                 _ => {}
             }
             (v.status, v.task, v.why, v.updated) = (Status::Available, None, None, Some(now));

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use std::time::Duration;
 
 fn content() -> Content {
-    Content { size: 3 << 30, checksum: "c".repeat(32), sha512: "5".repeat(128) }
+    Content { size: 3 << 30, virtual_size: 3 << 30, checksum: "c".repeat(32), sha512: "5".repeat(128) }
 }
 fn id(v: &Value) -> String {
     v["id"].as_str().unwrap().to_owned()
@@ -56,7 +56,7 @@ fn an_upload_counts_when_its_ticket_says_so_and_once() {
         "somebody else sends already"
     );
     let flow = flow.unwrap();
-    let stolen = Flow::Store { image: id.clone(), ticket: "x".into() };
+    let stolen = Flow::Store { image: id.clone(), format: "raw".into(), ticket: "x".into() };
     assert_eq!(end(&mut w, &stolen, Ok(content())), 410);
     // The first attempt breaks off, the next one succeeds.
     assert_eq!(end(&mut w, &flow, Err("the client went away".into())), 204);

@@ -97,7 +97,12 @@ impl Store {
             Order::Image(image::Order::Copy { image, volume }) => {
                 assert!(late || self.volumes.contains_key(volume), "no volume for {order:?}");
                 self.images.insert(image.clone());
-                return Outcome::Stored(Content { size: 1, checksum: "c".into(), sha512: "s".into() });
+                return Outcome::Stored(Content {
+                    size: 1,
+                    virtual_size: 1,
+                    checksum: "c".into(),
+                    sha512: "s".into(),
+                });
             }
             Order::Image(image::Order::Disk { .. }) => panic!("there is no server here: {order:?}"),
             Order::Image(image::Order::Delete { image }) => {
@@ -118,7 +123,7 @@ impl Store {
             O::Create { volume, size, origin } => {
                 let is_there = match origin {
                     Origin::Nothing => true,
-                    Origin::Image(id) => self.images.contains(id),
+                    Origin::Image(id) | Origin::Packed { image: id, .. } => self.images.contains(id),
                     Origin::Volume(id) => self.volumes.contains_key(id),
                     Origin::Snapshot { snapshot, volume } => has_snap(self, volume, snapshot),
                 };

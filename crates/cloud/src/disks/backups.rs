@@ -6,11 +6,11 @@
 //! restore compares them, so nobody gets a disk back that is not the one that he saved. They also find the
 //! differences when the volume has lost the snapshot of the backup before.
 
-use super::{At, Fail, GIB, Stop, build, is_there, open, open_at, pool, remove, remove_snap, volumes, with};
+use super::{At, Fail, GIB, Stop, build, flight, open, open_at, pool, remove, remove_snap, volumes, with};
 use bytes::Bytes;
 use cloud_core::volume::Saved;
 use rados_core::{Host, Pool};
-use rbd_core::{Create, Image, directory, stream, sync};
+use rbd_core::{Create, Image, Open, directory, stream, sync};
 use sha2::{Digest, Sha256};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
@@ -173,6 +173,7 @@ async fn copy<R: Host>(
     let one = async |piece: u64| {
         stop.check()?;
         let offset = piece * PIECE;
+        let _room = flight::room(PIECE).await;
         let bytes = source.read(offset, PIECE.min(size - offset)).await?;
         let (new, old) = (sum(&bytes), sums.borrow()[piece as usize]);
         if new != old {
@@ -195,7 +196,7 @@ pub async fn restore<R: Host>(
     stop: &Stop,
 ) -> Result<(), Fail> {
     const WHAT: &str = "copying from the backup";
-    volumes::create(rados, volume, size, &cloud_core::volume::Origin::Nothing).await?;
+    volumes::create(rados, volume, size, &cloud_core::volume::Origin::Nothing, stop).await?;
     let (of_volumes, backups) = (pool(rados, "volumes").await?, pool(rados, "backups").await?);
     let base = open_at(&backups, &from.base, &from.mark).await?;
     let volume = open(&of_volumes, &volumes::name(volume)).await?;
@@ -218,6 +219,7 @@ pub async fn restore<R: Host>(
                     }
                     return volume.write_zeroes(offset, room).await;
                 }
+                let _room = flight::room(PIECE).await;
                 let bytes = base.read(offset, PIECE.min(length - offset)).await?;
                 if saved != UNKNOWN && sum(&bytes) != saved {
                     broken.set(Some(piece));
@@ -242,15 +244,17 @@ pub async fn restore<R: Host>(
 /// Removes a backup. Others of the same image stay.
 pub async fn unbackup<R: Host>(rados: &R, c: &Saved) -> Result<(), Fail> {
     let backups = pool(rados, "backups").await?;
-    if is_there(&backups, &c.base).await.at(&c.base)? {
-        let is_last = with(open(&backups, &c.base).await?, async |base: &Image<R>| {
-            remove_snap(base, &c.mark).await?;
-            Ok(base.snaps().await.at(&c.base)?.is_empty())
-        })
-        .await?;
-        if is_last {
-            remove(&backups, &c.base).await?;
-        }
+    let strip = async |base: &Image<R>| {
+        remove_snap(base, &c.mark).await?;
+        Ok(base.snaps().await.at(&c.base)?.is_empty())
+    };
+    let is_last = match Image::open(&backups, &c.base, &Open::default()).await {
+        // (It may be half made, or half removed.)
+        Err(Errno::ENOENT) => true,
+        base => with(base.at(&c.base)?, strip).await?,
+    };
+    if is_last {
+        remove(&backups, &c.base).await?;
     }
     for word in ["sums", "meta"] {
         match backups.remove(beside(&c.mark, word)).await {

@@ -4,11 +4,16 @@
 //! with what we leave, and we with theirs. The work is written over [`Host`] like the images themselves.
 //!
 //! Every function can be called again after it broke off anywhere. An image is made under another name, and
-//! gets its own when it is whole ([`build`]).
+//! gets its own when it is whole ([`build`]). A removed image goes to the trash at once ([`remove`]), and
+//! from there when nobody needs its bytes ([`trash`]).
 
 pub mod backups;
 pub mod files;
+mod flight;
 pub mod servers;
+mod sink;
+pub mod trash;
+mod unpack;
 pub mod volumes;
 
 use rados_core::{Host, Pool};
@@ -16,8 +21,8 @@ use rbd_core::{Image, Open, directory, header, names};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use types::rbd::{protection, snap_ns};
-use types::{Errno, SnapId};
+use types::Errno;
+use types::rbd::protection;
 
 /// Bytes of a GiB.
 pub const GIB: u64 = 1 << 30;
@@ -44,6 +49,12 @@ impl Fail {
     /// It never will.
     pub fn never(why: impl Into<String>) -> Fail {
         Fail { why: why.into(), again: false }
+    }
+}
+
+impl From<tokio::task::JoinError> for Fail {
+    fn from(e: tokio::task::JoinError) -> Fail {
+        Fail::later(e.to_string())
     }
 }
 
@@ -85,31 +96,12 @@ pub async fn pool<R: Host>(rados: &R, name: &str) -> Result<Pool<R>, Fail> {
     }
 }
 
-/// The id of an image, be it only half there.
+/// The id of an image, be it half there. The directory says it: an image enters it first, leaves it last,
+/// and changes its name there in one step.
 async fn id<R: Host>(pool: &Pool<R>, name: &str) -> Result<Option<String>, Errno> {
-    match directory::id_of(pool, name).await {
-        Err(Errno::ENOENT) => {}
-        id => return id.map(Some),
-    }
-    // (Whoever made or removed it may have come no further than to the directory.)
     match pool.call(names::DIRECTORY, "rbd", "dir_get_id", &header::input(|e| e.put(name))).await {
         Ok(id) => denc::from_bytes(&id).map(Some).map_err(|_| Errno::EIO),
         Err(Errno::ENOENT) => Ok(None),
-        Err(e) => Err(e),
-    }
-}
-
-/// True when there is a whole image of this name.
-pub async fn is_there<R: Host>(pool: &Pool<R>, name: &str) -> Result<bool, Errno> {
-    let Some(id) = id(pool, name).await? else { return Ok(false) };
-    match directory::name_of(pool, &id).await {
-        Ok(listed) if listed == name => Ok(true),
-        // Its last renaming broke off: the directory has the old name still.
-        Ok(_) => {
-            pool.remove(names::id(name)).await?;
-            Ok(false)
-        }
-        Err(Errno::ENOENT) => Ok(false),
         Err(e) => Err(e),
     }
 }
@@ -120,12 +112,15 @@ pub async fn build<R: Host>(
     name: &str,
     make: impl AsyncFnOnce(&str) -> Result<(), Fail>,
 ) -> Result<(), Fail> {
-    if is_there(pool, name).await.at(name)? {
+    let new = format!("{name}{NEW}");
+    discard(pool, &new).await?;
+    if id(pool, name).await.at(name)?.is_some() {
         return Ok(());
     }
-    let new = format!("{name}{NEW}");
-    remove(pool, &new).await?;
-    make(&new).await?;
+    forget_name(pool, name).await?;
+    if let Err(fail) = make(&new).await {
+        return discard(pool, &new).await.and(Err(fail));
+    }
     directory::rename(pool, &new, name).await.at(name)
 }
 
@@ -177,92 +172,24 @@ pub async fn remove_snap<R: Host>(image: &Image<R>, name: &str) -> Result<(), Fa
     }
 }
 
-/// The snapshot that a clone was made of, if it exists for this clone alone.
-struct Origin<R: Host> {
-    pool: Pool<R>,
-    image: String,
-    snap: SnapId,
-}
-fn origin<R: Host>(image: &Image<R>) -> Option<Origin<R>> {
-    let parent = image.parent()?;
-    let header = parent.header();
-    let name = &header.snap(parent.snap()).ok()?.info.name;
-    name.ends_with(CLONE_SNAP).then(|| Origin {
-        pool: parent.pool().clone(),
-        image: parent.id().to_owned(),
-        snap: parent.snap(),
-    })
-}
-
-/// Removes an image with its snapshots. Clones keep what they share: then the image stays in the trash, until
-/// [`sweep`] finds it alone.
+/// Removes an image, and the half of it that [`build`] may have left. Its clones stay whole.
 pub async fn remove<R: Host>(pool: &Pool<R>, name: &str) -> Result<(), Fail> {
-    let trashed = format!("{name}{DELETED}");
-    if is_there(pool, &trashed).await.at(name)? {
-        return directory::trash_move(pool, &trashed, Duration::ZERO).await.at(name);
-    }
-    let Some(id) = id(pool, name).await.at(name)? else { return Ok(()) };
-    let mut of = None;
-    match Image::open_id(pool, &id, &Open::default()).await {
-        Ok(image) => {
-            let strip = async |image: &Image<R>| {
-                for snap in image.snaps().await.at(name)? {
-                    if snap.info.namespace.kind == snap_ns::USER {
-                        remove_snap(image, &snap.info.name).await?;
-                    }
-                }
-                Ok::<_, Fail>(origin(image))
-            };
-            of = with(image, strip).await?;
-        }
-        // (Half of it is there.)
-        Err(Errno::ENOENT) => {}
-        Err(e) => return Err(e).at(name),
-    }
-    match directory::remove_image(pool, name, &id, |_, _| ()).await {
-        Ok(()) | Err(Errno::ENOENT) => {}
-        Err(Errno::ENOTEMPTY) => {
-            directory::rename(pool, name, &trashed).await.at(name)?;
-            return directory::trash_move(pool, &trashed, Duration::ZERO).await.at(name);
-        }
-        Err(Errno::EBUSY) => return Err(Fail::later(format!("somebody has image {name} open"))),
-        Err(e) => return Err(e).at(name),
-    }
-    match of {
-        Some(of) => forget_origin(&of).await,
-        None => Ok(()),
-    }
-}
-async fn forget_origin<R: Host>(of: &Origin<R>) -> Result<(), Fail> {
-    match Image::open_id(&of.pool, &of.image, &Open::default()).await {
-        Ok(parent) => {
-            with(parent, async |parent: &Image<R>| {
-                let name = parent.header().snap(of.snap).ok().map(|s| s.info.name.clone());
-                match name {
-                    Some(name) => remove_snap(parent, &name).await,
-                    None => Ok(()),
-                }
-            })
-            .await
-        }
-        Err(Errno::ENOENT) => Ok(()),
-        Err(e) => Err(e).at("the volume that this one was made of"),
-    }
+    discard(pool, &format!("{name}{NEW}")).await?;
+    discard(pool, name).await
 }
 
-/// Removes for good what [`remove`] left in a pool's trash, and nobody shares any more.
-pub async fn sweep<R: Host>(pool: &Pool<R>, stop: &Stop) -> Result<(), Fail> {
-    for (id, entry) in directory::trash(pool).await.at("the trash")? {
-        if !entry.name.ends_with(DELETED) {
-            continue;
-        }
-        stop.check().at("the trash")?;
-        match directory::trash_remove(pool, &id, false, |_, _| stop.check()).await {
-            Ok(()) => tracing::info!("{} is gone: nobody shares its bytes any more", entry.name),
-            // (It has clones, or somebody reads it.)
-            Err(Errno::ENOTEMPTY | Errno::EBUSY | Errno::ENOENT | Errno::EPERM) => {}
-            Err(e) => tracing::warn!("{} stays in the trash: {e}", entry.name),
-        }
+/// Moves an image to the trash, if there is one of this name.
+async fn discard<R: Host>(pool: &Pool<R>, name: &str) -> Result<(), Fail> {
+    let Some(id) = id(pool, name).await.at(name)? else { return forget_name(pool, name).await };
+    directory::trash_move_as(pool, name, &id, &format!("{name}{DELETED}"), Duration::ZERO).await.at(name)
+}
+
+/// Removes the object of a name that the directory does not have. A renaming that broke off leaves one.
+async fn forget_name<R: Host>(pool: &Pool<R>, name: &str) -> Result<(), Fail> {
+    // (To look first saves a write.)
+    match pool.stat(names::id(name)).await {
+        Ok(_) => pool.remove(names::id(name)).await.at(name),
+        Err(Errno::ENOENT) => Ok(()),
+        Err(e) => Err(e).at(name),
     }
-    Ok(())
 }

@@ -1,7 +1,7 @@
 //! Disks that go with servers: images of the pool `vms`, with the names that Nova gives them.
 
-use super::volumes::{IMAGE_SNAP, clone};
-use super::{At, Fail, build, open, open_at, pool, remove, remove_snap, with};
+use super::volumes::of_image;
+use super::{At, Fail, Stop, build, open, pool, remove, remove_snap, with};
 use cloud_core::compute::{BEFORE_RESIZE, DiskOrder, NewDisk};
 use rados_core::{Host, Pool};
 use rbd_core::{Create, Image, directory};
@@ -11,12 +11,12 @@ use types::Errno;
 pub const POOL: &str = "vms";
 
 /// Does what a server waits for.
-pub async fn carry_out<R: Host>(rados: R, order: DiskOrder) -> Result<(), Fail> {
+pub async fn carry_out<R: Host>(rados: R, order: DiskOrder, stop: Stop) -> Result<(), Fail> {
     let vms = pool(&rados, POOL).await?;
     match order {
         DiskOrder::Make(disks) => {
             for disk in &disks {
-                make(&rados, &vms, disk).await?;
+                make(&vms, disk, &stop).await?;
             }
             Ok(())
         }
@@ -31,7 +31,6 @@ pub async fn carry_out<R: Host>(rados: R, order: DiskOrder) -> Result<(), Fail> 
         }
         DiskOrder::Remove(names) => {
             for name in &names {
-                remove(&vms, &format!("{name}.new")).await?;
                 remove(&vms, name).await?;
             }
             Ok(())
@@ -39,7 +38,7 @@ pub async fn carry_out<R: Host>(rados: R, order: DiskOrder) -> Result<(), Fail> 
     }
 }
 
-async fn make<R: Host>(rados: &R, vms: &Pool<R>, disk: &NewDisk) -> Result<(), Fail> {
+async fn make<R: Host>(vms: &Pool<R>, disk: &NewDisk, stop: &Stop) -> Result<(), Fail> {
     if disk.anew {
         remove(vms, &disk.name).await?;
     }
@@ -48,8 +47,7 @@ async fn make<R: Host>(rados: &R, vms: &Pool<R>, disk: &NewDisk) -> Result<(), F
             directory::create(vms, new, disk.bytes, &Create::default()).await.at(new)?;
             return Ok(());
         };
-        let image = open_at(&pool(rados, "images").await?, id, IMAGE_SNAP).await?;
-        with(image, async |image: &Image<R>| clone(image, IMAGE_SNAP, vms, new, disk.bytes).await).await
+        of_image(id, disk.packing.as_deref(), vms, new, disk.bytes, stop).await
     })
     .await
 }

@@ -1,7 +1,9 @@
 //! Volumes and their snapshots: `volumes/volume-<id>@snapshot-<id>`.
 
-use super::{At, CLONE_SNAP, Fail, GIB, build, open, open_at, pool, remove_snap, with};
+use super::unpack::unpack;
+use super::{At, CLONE_SNAP, Fail, GIB, Stop, build, open, open_at, pool, remove_snap, with};
 use cloud_core::volume::Origin;
+use diskimage::Format;
 use rados_core::{Host, Pool};
 use rbd_core::{Create, Image, directory};
 use types::Errno;
@@ -17,33 +19,58 @@ pub fn snap_name(snapshot: &str) -> String {
 }
 /// The snapshot that images are cloned from.
 pub const IMAGE_SNAP: &str = "snap";
+/// A disk with so many ancestors is copied, not cloned: each of them makes reads slower.
+const DEPTH_MAX: usize = 6;
 
-/// Takes a snapshot that can be cloned. One that is there is taken.
+/// Takes a snapshot that can be cloned, unless it is there.
 pub async fn take<R: Host>(image: &Image<R>, snap: &str) -> Result<(), Fail> {
-    match image.snap_create(snap).await {
-        Ok(()) | Err(Errno::EEXIST) => {}
-        Err(e) => return Err(e).at(snap),
-    }
     if image.header().user_snap(snap).is_ok_and(|s| s.protection == protection::PROTECTED) {
         return Ok(());
     }
-    match image.snap_protect(snap).await {
-        Ok(()) | Err(Errno::EBUSY) => Ok(()),
-        Err(e) => Err(e).at(snap),
-    }
+    // (One that is not protected yet may lack its object map.)
+    remove_snap(image, snap).await?;
+    image.snap_create(snap).await.at(snap)?;
+    image.snap_protect(snap).await.at(snap)
 }
 
-/// Makes a clone, and makes it as large as it shall be.
-pub async fn clone<R: Host>(
+/// Makes a disk of an image. `packing` is the format of a file that is not the disk itself.
+pub async fn of_image<R: Host>(
+    id: &str,
+    packing: Option<&str>,
+    to: &Pool<R>,
+    name: &str,
+    size: u64,
+    stop: &Stop,
+) -> Result<(), Fail> {
+    let format = packing.map(str::parse::<Format>).transpose().map_err(|e| Fail::never(e.to_string()))?;
+    let file = open_at(&pool(&to.rados, "images").await?, id, IMAGE_SNAP).await?;
+    with(file, async |file: &Image<R>| match format {
+        Some(format) => unpack(file, format, to, name, size, stop).await,
+        None => clone(file, IMAGE_SNAP, to, name, size, stop).await,
+    })
+    .await
+}
+
+/// True when disks that are made of this one share its bytes.
+fn is_shared<R: Host>(from: &Image<R>) -> bool {
+    from.size() > 0 && std::iter::successors(from.parent(), Image::parent).count() < DEPTH_MAX
+}
+
+/// Makes a clone of an open snapshot, and makes it as large as it shall be.
+async fn clone<R: Host>(
     from: &Image<R>,
     snap: &str,
     to: &Pool<R>,
     name: &str,
     size: u64,
+    stop: &Stop,
 ) -> Result<(), Fail> {
+    if !is_shared(from) {
+        return unpack(from, Format::Raw, to, name, size, stop).await;
+    }
     let how = Create::default();
     match from.clone_to(snap, to, name, &how, 2).await {
-        // (The article's user may read images, but not enter itself there. The older kind needs no more.)
+        // (Some users may read images, but not enter itself there. The older kind needs no more.)
         Err(Errno::EPERM | Errno::EACCES) => from.clone_to(snap, to, name, &how, 1).await.at(name)?,
         done => done.at(name)?,
     }
@@ -51,29 +78,34 @@ pub async fn clone<R: Host>(
     with(clone, async |clone: &Image<R>| clone.resize(size, false, |_, _| ()).await.at(name)).await
 }
 
-/// Makes a volume. Bytes of others are shared, never copied.
-pub async fn create<R: Host>(rados: &R, volume: &str, size: u64, origin: &Origin) -> Result<(), Fail> {
+/// Makes a volume. Bytes of others are shared where that is possible.
+pub async fn create<R: Host>(
+    rados: &R,
+    volume: &str,
+    size: u64,
+    origin: &Origin,
+    stop: &Stop,
+) -> Result<(), Fail> {
     let (volumes, bytes) = (pool(rados, "volumes").await?, size * GIB);
+    let of_snapshot = async |source: &str, snap: &str, new: &str| {
+        let source = open_at(&volumes, &name(source), snap).await?;
+        with(source, async |source: &Image<R>| clone(source, snap, &volumes, new, bytes, stop).await).await
+    };
     let make = async |new: &str| match origin {
         Origin::Nothing => {
             directory::create(&volumes, new, bytes, &Create::default()).await.at(new)?;
             Ok(())
         }
-        Origin::Image(id) => {
-            let image = open_at(&pool(rados, "images").await?, id, IMAGE_SNAP).await?;
-            with(image, async |image: &Image<R>| clone(image, IMAGE_SNAP, &volumes, new, bytes).await).await
-        }
-        Origin::Snapshot { snapshot, volume } => {
-            let snap = snap_name(snapshot);
-            let source = open_at(&volumes, &name(volume), &snap).await?;
-            with(source, async |source: &Image<R>| clone(source, &snap, &volumes, new, bytes).await).await
-        }
+        Origin::Image(id) => of_image(id, None, &volumes, new, bytes, stop).await,
+        Origin::Packed { image, format } => of_image(image, Some(format), &volumes, new, bytes, stop).await,
+        Origin::Snapshot { snapshot, volume } => of_snapshot(volume, &snap_name(snapshot), new).await,
         Origin::Volume(id) => {
             let snap = format!("{}{CLONE_SNAP}", name(volume));
             let source = open(&volumes, &name(id)).await?;
             with(source, async |source: &Image<R>| {
                 take(source, &snap).await?;
-                clone(source, &snap, &volumes, new, bytes).await
+                let made = of_snapshot(id, &snap, new).await;
+                if is_shared(source) { made } else { made.and(remove_snap(source, &snap).await) }
             })
             .await
         }

@@ -1,0 +1,59 @@
+//! Bytes on their way into images. All work of the process shares one bound for them.
+
+use super::{At, Fail};
+use bytes::Bytes;
+use rados_core::Host;
+use rbd_core::{Image, stream};
+use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::task::JoinSet;
+
+/// Bytes that may be on their way.
+const ROOM: u32 = 16 << 20;
+/// A piece counts as so many bytes at least, which bounds their number.
+const PIECE_MIN: u64 = 256 << 10;
+/// Zeros are looked for in parts of a piece.
+const RUN: usize = 64 << 10;
+
+static FREE: Semaphore = Semaphore::const_new(ROOM as usize);
+
+/// The right to hold some bytes. Its holder waits for the cluster only, never for a user.
+pub type Room = SemaphorePermit<'static>;
+
+/// Waits until there is room for so many bytes.
+pub async fn room(bytes: u64) -> Room {
+    let bytes = bytes.clamp(PIECE_MIN, ROOM.into()) as u32;
+    FREE.acquire_many(bytes).await.expect("nobody closes the semaphore")
+}
+
+/// Writes into a new image. It has zeros already, so these are left out.
+pub async fn write<R: Host>(image: &Image<R>, offset: u64, bytes: &Bytes) -> Result<(), Fail> {
+    for (start, end, is_zero) in stream::runs(bytes, RUN) {
+        if !is_zero {
+            image.write(offset + start as u64, bytes.slice(start..end)).await.at("writing an image")?;
+        }
+    }
+    Ok(())
+}
+
+/// Writes that run beside each other.
+#[derive(Default)]
+pub struct Writes(JoinSet<Result<(), Fail>>);
+
+impl Writes {
+    /// Begins one, unless an earlier one has failed.
+    pub fn begin(&mut self, write: impl Future<Output = Result<(), Fail>> + 'static) -> Result<(), Fail> {
+        while let Some(done) = self.0.try_join_next() {
+            done??;
+        }
+        self.0.spawn_local(write);
+        Ok(())
+    }
+    /// Waits for all of them, also behind a failure.
+    pub async fn land(&mut self) -> Result<(), Fail> {
+        let mut result = Ok(());
+        while let Some(done) = self.0.join_next().await {
+            result = result.and(done?);
+        }
+        result
+    }
+}

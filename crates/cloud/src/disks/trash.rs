@@ -1,0 +1,93 @@
+//! The trash: removed images wait there until they have no clones and nobody has them open.
+//!
+//! Only the cloud's own entries are touched. Their names end with [`DELETED`].
+
+use super::{At, CLONE_SNAP, DELETED, Fail, remove_snap, with};
+use rados_core::{Host, Pool};
+use rbd_core::{Image, Open, directory, names};
+use types::Errno;
+use types::rbd::snap_ns;
+
+/// Removes for good all that can go from a pool's trash. A failure of one image does not hold the others up.
+pub async fn sweep<R: Host>(rados: R, pool: &str) -> Result<(), Fail> {
+    let pool = match Pool::open(rados, pool).await {
+        Err(Errno::ENOENT) => return Ok(()),
+        opened => opened.at(pool)?,
+    };
+    loop {
+        let (mut result, mut is_less) = (Ok(()), false);
+        for (id, entry) in directory::trash(&pool).await.at("the trash")? {
+            let Some(name) = entry.name.strip_suffix(DELETED) else { continue };
+            // (Cinder may have put it there for some time.)
+            if entry.deferment_end_time > entry.deletion_time.max(pool.rados.now()) {
+                continue;
+            }
+            match purge(&pool, &id, name).await {
+                Ok(is_gone) => is_less |= is_gone,
+                Err(fail) => result = Err(fail),
+            }
+        }
+        // An image that went may have been the last clone of another.
+        if !is_less {
+            return result;
+        }
+    }
+}
+
+/// Removes one image; false while it has clones.
+async fn purge<R: Host>(pool: &Pool<R>, id: &str, name: &str) -> Result<bool, Fail> {
+    if pool.watchers(names::header(id)).await.is_ok_and(|all| !all.is_empty()) {
+        return Err(Fail::later(format!("somebody has image {name} open")));
+    }
+    let origin = format!("{name}{CLONE_SNAP}");
+    let source = match Image::open_id(pool, id, &Open { read_only: true, ..Open::default() }).await {
+        Ok(image) => {
+            let source = image.parent().filter(|p| p.header().user_snap(&origin).is_ok());
+            if !with(image, async |image: &Image<R>| strip(image, name).await).await? {
+                return Ok(false);
+            }
+            source
+        }
+        // (Half of it is there.)
+        Err(Errno::ENOENT) => None,
+        Err(e) => return Err(e).at(name),
+    };
+    // The snapshot that exists for this clone alone goes first: afterwards nothing would lead to it. Only a
+    // clone of the old kind must go before it.
+    let forget = async || match &source {
+        Some(source) => change(source, async |s: &Image<R>| remove_snap(s, &origin).await).await,
+        None => Ok(()),
+    };
+    let forgotten = forget().await;
+    directory::trash_remove(pool, id, true, |_, _| ()).await.at(name)?;
+    if forgotten.is_err() {
+        forget().await?;
+    }
+    Ok(true)
+}
+
+/// Removes the snapshots that have no clones; true when none is left.
+async fn strip<R: Host>(image: &Image<R>, name: &str) -> Result<bool, Fail> {
+    let mut is_bare = true;
+    for snap in image.snaps().await.at(name)? {
+        let info = &snap.info;
+        if info.child_count > 0 || !image.old_clones(info.id).await.at(name)?.is_empty() {
+            is_bare = false;
+            continue;
+        }
+        change(image, async |image: &Image<R>| match info.namespace.kind {
+            snap_ns::USER => remove_snap(image, &info.name).await,
+            _ => image.snap_remove(info.id).await.at(name),
+        })
+        .await?;
+    }
+    Ok(is_bare)
+}
+
+/// Changes an image that was open for reading so far.
+async fn change<R: Host>(
+    image: &Image<R>,
+    work: impl AsyncFnOnce(&Image<R>) -> Result<(), Fail>,
+) -> Result<(), Fail> {
+    with(Image::open_id(image.pool(), image.id(), &Open::default()).await.at(image.id())?, work).await
+}
