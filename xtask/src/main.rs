@@ -70,7 +70,7 @@ const TASKS: &[Task] = &[
     },
     Task {
         name: "sim",
-        about: "a whole cluster from one seed, with faults [--seeds N] [--seed S --trace]",
+        about: "a whole cluster from one seed, with faults [--quorum|--cloud] [--seeds N] [--seed S --trace]",
         run: sim::task,
     },
     Task { name: "fix", about: "format the tree", run: check::fix },

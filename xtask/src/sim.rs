@@ -1,13 +1,13 @@
-//! `cargo xtask sim`: the cluster simulation; `--quorum [--seeds N]` the monitors' alone. Arguments go to
-//! `loligo-sim`; without any, 500 seeds.
+//! `cargo xtask sim`: the cluster simulation. Arguments go to `loligo-sim`; without any, 500 seeds.
+//! `--quorum [--seeds N]` is the monitors' alone, `--cloud [--seeds N]` that of the cloud with its hosts.
 
 use crate::util::{self, run};
 use anyhow::Context;
 use std::process::Command;
 use std::time::Duration;
 
-/// Seeds of the quorum's simulation, when none are given.
-const QUORUM_SEEDS: &str = "1000";
+/// Seeds of a simulation that is a test, when none are given.
+const SEEDS: &str = "1000";
 /// Its time limit.
 const LIMIT: Duration = Duration::from_secs(1800);
 
@@ -15,7 +15,10 @@ const LIMIT: Duration = Duration::from_secs(1800);
 pub fn task(args: &[String]) -> anyhow::Result<()> {
     let mut args = args.to_vec();
     if util::take_flag(&mut args, "--quorum") {
-        return quorum(&args);
+        return as_test("quorum", &["--release", "--package", "quorum", "--test", "sim"], &args);
+    }
+    if util::take_flag(&mut args, "--cloud") {
+        return as_test("cloud", &["--package", "agent-core", "--test", "it", "sim::"], &args);
     }
     run("cargo", &["build", "--release", "--locked", "--quiet", "--package", "sim"])?;
     let program = crate::util::root().join("target/release/loligo-sim");
@@ -23,17 +26,17 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
     run(&program.to_string_lossy(), &args)
 }
 
-/// Elections, loss, crashes, wiped stores and changes of members, checked for one history.
-fn quorum(args: &[String]) -> anyhow::Result<()> {
+/// Runs a simulation that is a test. It reads the number of its seeds from `<NAME>_SEEDS`.
+fn as_test(name: &str, test: &[&str], args: &[String]) -> anyhow::Result<()> {
     let seeds = match args {
-        [] => QUORUM_SEEDS,
+        [] => SEEDS,
         [flag, n] if flag == "--seeds" => n,
-        _ => anyhow::bail!("usage: cargo xtask sim --quorum [--seeds N]"),
+        _ => anyhow::bail!("usage: cargo xtask sim --{name} [--seeds N]"),
     };
     seeds.parse::<u64>().with_context(|| format!("--seeds {seeds:?} is no number"))?;
     let mut c = Command::new("cargo");
-    c.args(["test", "--release", "--locked", "--quiet", "--package", "quorum", "--test", "sim"]);
-    util::run_limited(c.env("QUORUM_SEEDS", seeds), LIMIT)?;
-    println!("quorum: {seeds} seeds without a finding");
+    c.args(["test", "--locked", "--quiet"]).args(test);
+    util::run_limited(c.env(format!("{}_SEEDS", name.to_uppercase()), seeds), LIMIT)?;
+    println!("{name}: {seeds} seeds without a finding");
     Ok(())
 }

@@ -5,11 +5,13 @@
 //! - A domain has one order at a time for itself, and one for a device.
 //! - Only domains that the cloud names are touched. Others on the same host are none of its business.
 //! - An order that fails is given again, more and more seldom, and the cloud is told why.
+//! - An order that has not ended, or has failed, may have worked. Until a look has shown it, the cloud hears
+//!   neither that a wish is true nor that a disk is free.
 
 use crate::describe::{Storage, id};
-use crate::next::{Known, Next, is_done, next, told};
+use crate::next::{Known, Next, Plugged, is_done, next, told};
 use host_state::{Power, Seen, Server, Wanted};
-use libvirt_core::xml::DeviceName;
+
 use libvirt_core::{Event, Fault, Lifecycle, Observed, Order, Outcome, Report, State, Ticket};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -34,9 +36,15 @@ struct Trouble {
 struct Place {
     wanted: Server,
     known: Known,
+    /// The domain may not be as it is known. It gets no order before the next look.
+    is_unsure: bool,
+    /// Looks up to this ticket are older than the knowledge.
+    known_at: Ticket,
     /// Orders that are being carried out.
     busy: bool,
     busy_device: bool,
+    /// The guest was asked to shut down. It may do that long after the order has failed.
+    was_stopped: bool,
     trouble: Option<Trouble>,
     /// Devices that did not come or go, until they are tried again.
     stubborn: BTreeMap<String, Trouble>,
@@ -48,8 +56,8 @@ struct Place {
 #[derive(Debug)]
 enum Purpose {
     Look,
-    Power(Uuid, PowerOrder, u64, u64),
-    Device(Uuid, String, Option<DeviceName>),
+    Power(Uuid, PowerOrder, u64),
+    Device(Uuid, String, Plugged),
 }
 /// The effect of a power order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,12 +75,12 @@ enum PowerOrder {
 pub struct Agent {
     storage: Storage,
     places: BTreeMap<Uuid, Place>,
-    /// Domains that there are; nothing is known before the first look.
-    domains: Option<BTreeMap<Uuid, Observed>>,
+
     tickets: BTreeMap<Ticket, Purpose>,
     last: Ticket,
     orders: VecDeque<(Ticket, Order)>,
-    looked: Duration,
+    /// The time of the next look.
+    look_at: Duration,
     is_looking: bool,
 }
 
@@ -82,11 +90,11 @@ impl Agent {
         Agent {
             storage,
             places: BTreeMap::new(),
-            domains: None,
+
             tickets: BTreeMap::new(),
             last: 0,
             orders: VecDeque::new(),
-            looked: Duration::ZERO,
+            look_at: Duration::ZERO,
             is_looking: false,
         }
     }
@@ -102,23 +110,29 @@ impl Agent {
         for s in wanted.servers {
             let uuid = id(&s.id);
             named.insert(uuid);
-            let state = self.domains.as_ref().and_then(|d| d.get(&uuid)).map(|o| o.state);
+
             match self.places.get_mut(&uuid) {
                 Some(place) => {
                     if place.wanted.wish != s.wish {
                         // (A new wish is tried at once.)
                         (place.trouble, place.stubborn) = (None, BTreeMap::new());
                     }
+                    let has = |id: &String| devices(&s).any(|(other, _)| other == id);
+                    place.known.devices.retain(|id, _| has(id));
+                    place.stubborn.retain(|id, _| has(id));
                     place.wanted = s;
                 }
                 None => {
-                    let started = if state.is_some_and(State::is_active) { s.started } else { 0 };
-                    let known = Known { state, started, ..Known::default() };
+                    self.look_at = now;
+                    let known = Known { started: s.started, ..Known::default() };
                     let place = Place {
                         wanted: s,
                         known,
+                        is_unsure: true,
+                        known_at: self.last,
                         busy: false,
                         busy_device: false,
+                        was_stopped: false,
                         trouble: None,
                         stubborn: BTreeMap::new(),
                         told: None,
@@ -135,7 +149,7 @@ impl Agent {
     /// The hypervisor says something.
     pub fn report(&mut self, now: Duration, report: Report) {
         match report {
-            Report::Connected(domains) => self.saw(domains),
+            Report::Connected(_) => self.look_at = now,
             Report::Lost(_) => {}
             Report::News(Event::Lifecycle(domain, what)) => self.lived(domain.uuid, what),
             Report::News(_) => {}
@@ -144,30 +158,34 @@ impl Agent {
         self.tick(now);
     }
 
-    fn saw(&mut self, domains: Vec<Observed>) {
-        let domains: BTreeMap<Uuid, Observed> = domains.into_iter().map(|d| (d.uuid, d)).collect();
-        let is_first = self.domains.is_none();
-        for (uuid, place) in &mut self.places {
-            // (The result of an order is newer than a look from before it.)
-            if place.busy {
+    fn saw(&mut self, now: Duration, look: Ticket, domains: &[Observed]) {
+        let states: BTreeMap<Uuid, State> = domains.iter().map(|d| (d.uuid, d.state)).collect();
+        for (uuid, place) in self.places.iter_mut().filter(|(_, p)| !p.busy) {
+            if look <= place.known_at {
+                if place.is_unsure {
+                    self.look_at = now;
+                }
                 continue;
             }
-            let state = domains.get(uuid).map(|o| o.state);
-            if is_first && state.is_some_and(State::is_active) {
-                place.known.started = place.wanted.started;
+            place.known.set(states.get(uuid).copied());
+            place.is_unsure = false;
+            if is_done(&place.wanted, &place.known) {
+                place.trouble = None;
             }
-            place.known.set(state);
         }
-        self.domains = Some(domains);
     }
 
     fn lived(&mut self, uuid: Uuid, what: Lifecycle) {
         let Some(place) = self.places.get_mut(&uuid) else { return };
+        place.known_at = self.last;
         let known = &mut place.known;
         match what {
             Lifecycle::Stopped | Lifecycle::Crashed if !place.busy => {
                 // (Nobody asked for it: the guest shut down.)
-                if known.state.is_some_and(State::is_active) {
+                if known.state.is_some_and(State::is_active)
+                    && is_done(&place.wanted, known)
+                    && !place.was_stopped
+                {
                     known.ended_at = Some(place.wanted.wish);
                 }
                 known.set(Some(State::Off));
@@ -185,33 +203,37 @@ impl Agent {
         match self.tickets.remove(&ticket) {
             Some(Purpose::Look) => {
                 self.is_looking = false;
-                if let Ok(Outcome::Domains(domains)) = result {
-                    self.looked = now;
-                    self.saw(domains);
+                match result {
+                    Ok(Outcome::Domains(domains)) => self.saw(now, ticket, &domains),
+                    _ => self.look_at = now + WAIT,
                 }
             }
-            Some(Purpose::Power(uuid, what, wish, start)) => {
+            Some(Purpose::Power(uuid, what, wish)) => {
                 let Some(place) = self.places.get_mut(&uuid) else { return };
-                place.busy = false;
+                (place.busy, place.known_at) = (false, self.last);
                 match result {
                     Ok(_) => {
                         place.trouble = None;
-                        place.did(what, wish, start);
+                        place.did(what, wish);
                     }
                     Err(fault) => {
                         // (It may have worked all the same: a look tells.)
                         place.trouble = Some(Trouble::after(place.trouble.as_ref(), now, &fault));
-                        self.looked = Duration::ZERO;
+                        (place.is_unsure, self.look_at) = (true, now);
                     }
                 }
             }
-            Some(Purpose::Device(uuid, device, name)) => {
+            Some(Purpose::Device(uuid, device, then)) => {
                 let Some(place) = self.places.get_mut(&uuid) else { return };
                 place.busy_device = false;
-                match (result, name) {
-                    (Ok(_), Some(name)) => drop(place.known.devices.insert(device, name)),
-                    (Ok(_), None) => drop(place.known.devices.remove(&device)),
-                    (Err(fault), _) => {
+                // (The order changes the definition, too.)
+                place.known.defined = 0;
+                match result {
+                    Ok(_) => {
+                        place.stubborn.remove(&device);
+                        place.known.devices.insert(device, then);
+                    }
+                    Err(fault) => {
                         let trouble = Trouble::after(place.stubborn.get(&device), now, &fault);
                         place.stubborn.insert(device, trouble);
                     }
@@ -229,34 +251,41 @@ impl Agent {
 
     /// Time passes.
     pub fn tick(&mut self, now: Duration) {
-        let is_due = self.looked.is_zero() || now >= self.looked + LOOK;
-        if is_due && !self.is_looking {
-            self.is_looking = true;
+        if now >= self.look_at && !self.is_looking {
+            (self.is_looking, self.look_at) = (true, now + LOOK);
             self.order(Purpose::Look, Order::Observe);
         }
-        // (Before the first look, a domain that runs would be started again.)
-        if self.domains.is_none() {
-            return;
-        }
+
         let mut all = Vec::new();
         for (uuid, place) in &mut self.places {
             let waits = place.trouble.as_ref().is_some_and(|t| now < t.again);
-            if place.busy || waits {
+            if place.busy || place.is_unsure || waits {
                 continue;
             }
             let stubborn = &place.stubborn;
             let skip = |device: &str| stubborn.get(device).is_some_and(|t| now < t.again);
             match next(&self.storage, &place.wanted, &place.known, &skip) {
                 Next::Nothing => {}
+                // (An order for a device would change the new definition.)
+                Next::Power(Order::Define(_) | Order::Start(_)) if place.busy_device => {}
                 Next::Power(order) => {
                     place.busy = true;
                     let what = PowerOrder::of(&order);
-                    all.push((Purpose::Power(*uuid, what, place.wanted.wish, place.wanted.start), order));
+                    match what {
+                        PowerOrder::Stop => place.was_stopped = true,
+                        // (Any guest that runs from now on is a new one.)
+                        PowerOrder::Start => {
+                            (place.known.started, place.was_stopped) = (place.wanted.start, false)
+                        }
+                        _ => {}
+                    }
+                    all.push((Purpose::Power(*uuid, what, place.wanted.wish), order));
                 }
                 Next::Device(..) if place.busy_device => {}
-                Next::Device(device, name, order) => {
+                Next::Device(device, then, order) => {
                     place.busy_device = true;
-                    all.push((Purpose::Device(*uuid, device, name), order));
+                    place.known.devices.remove(&device);
+                    all.push((Purpose::Device(*uuid, device, then), order));
                 }
             }
         }
@@ -271,11 +300,8 @@ impl Agent {
     /// News for the cloud: servers that are not as it was told last. [`Agent::untold`] says that they did
     /// not get there.
     pub fn poll_news(&mut self) -> Vec<Seen> {
-        if self.domains.is_none() {
-            return Vec::new();
-        }
         let mut news = Vec::new();
-        for place in self.places.values_mut() {
+        for place in self.places.values_mut().filter(|p| !p.is_unsure) {
             let seen = place.seen();
             if place.told.as_ref() != Some(&seen) {
                 place.told = Some(seen.clone());
@@ -292,9 +318,14 @@ impl Agent {
     /// When [`Agent::tick`] is wanted next, if no report comes before.
     pub fn wake_at(&self, now: Duration) -> Duration {
         let tries = self.places.values().flat_map(|p| p.trouble.iter().chain(p.stubborn.values()));
-        let times = tries.map(|t| t.again).chain([self.looked + LOOK]).filter(|at| *at > now);
+        let times = tries.map(|t| t.again).chain([self.look_at]).filter(|at| *at > now);
         times.min().unwrap_or(now + LOOK)
     }
+}
+
+/// The ids of a server's devices, each with true if it shall go.
+fn devices(s: &Server) -> impl Iterator<Item = (&String, bool)> {
+    s.disks.iter().map(|d| (&d.id, d.leaves)).chain(s.ports.iter().map(|p| (&p.id, p.leaves)))
 }
 
 impl Trouble {
@@ -332,8 +363,8 @@ impl Known {
 }
 
 impl Place {
-    /// An order was carried out that was given for this wish and start.
-    fn did(&mut self, what: PowerOrder, wish: u64, start: u64) {
+    /// An order was carried out that was given for this wish.
+    fn did(&mut self, what: PowerOrder, wish: u64) {
         let known = &mut self.known;
         match what {
             PowerOrder::Define => {
@@ -344,14 +375,12 @@ impl Place {
             }
             PowerOrder::Start => {
                 known.set(Some(State::Running));
-                (known.started, known.ended_at) = (start, None);
+                known.ended_at = None;
                 // (It started with all that its definition has.)
-                let disks = self.wanted.disks.iter().filter(|d| !d.leaves);
-                let disks = disks.map(|d| (d.id.clone(), DeviceName::Disk(d.target.clone())));
-                let ports = self.wanted.ports.iter().filter(|p| !p.leaves);
-                let ports = ports.map(|p| (p.id.clone(), DeviceName::Interface(p.mac.clone())));
                 if known.defined == self.wanted.wish {
-                    known.devices = disks.chain(ports).collect();
+                    let state = |leaves| if leaves { Plugged::Out } else { Plugged::In };
+                    known.devices =
+                        devices(&self.wanted).map(|(id, leaves)| (id.clone(), state(leaves))).collect();
                 }
             }
             PowerOrder::Stop => known.set(Some(State::Off)),
@@ -364,22 +393,22 @@ impl Place {
     fn seen(&self) -> Seen {
         let (w, k) = (&self.wanted, &self.known);
         let power = told(k.state);
-        // (A domain that does not run has the devices that it will start with.)
-        let devices = match power {
-            Power::Off | Power::Gone => {
-                let disks = w.disks.iter().filter(|d| !d.leaves).map(|d| d.id.clone());
-                disks.chain(w.ports.iter().filter(|p| !p.leaves).map(|p| p.id.clone())).collect()
-            }
-            _ => k.devices.keys().cloned().collect(),
+        let is_off = !k.state.is_some_and(State::is_active) && !self.busy && !self.busy_device;
+        let has = |(id, leaves): &(&String, bool)| match k.devices.get(*id) {
+            // (A domain that does not run has the devices that it will start with.)
+            _ if is_off => !leaves && power != Power::Gone,
+            Some(plugged) => *plugged != Plugged::Out,
+            // (In doubt a device has neither come nor gone.)
+            None => *leaves,
         };
         Seen {
             id: w.id.clone(),
             wish: w.wish,
-            done: is_done(w, k),
+            done: is_done(w, k) && !self.busy && (is_off || w.power != Power::Gone),
             power,
             started: k.started,
             ended: k.ended_at == Some(w.wish) && power == Power::Off,
-            devices: if power == Power::Gone { Vec::new() } else { devices },
+            devices: devices(w).filter(has).map(|(id, _)| id.clone()).collect(),
             trouble: self.trouble.as_ref().or(self.stubborn.values().next()).map(|t| t.why.clone()),
             tries: self.trouble.as_ref().map_or(0, |t| t.tries),
         }

@@ -15,4 +15,4 @@ mod next;
 
 pub use agent::Agent;
 pub use describe::{CONSOLE, Storage, domain};
-pub use next::{Known, Next, next};
+pub use next::{Known, Next, Plugged, next};

@@ -2,7 +2,7 @@
 
 use crate::describe::{Storage, disk, domain, id, interface};
 use host_state::{Power, Server};
-use libvirt_core::xml::{Device, DeviceName};
+use libvirt_core::xml::Device;
 use libvirt_core::{Order, State, Stop};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,10 +19,21 @@ pub struct Known {
     pub started: u64,
     /// The wish that its definition was made of.
     pub defined: u64,
-    /// Devices that are plugged in, by their ids.
-    pub devices: BTreeMap<String, DeviceName>,
+    /// Devices by their ids. One that is not named may be plugged in or not.
+    pub devices: BTreeMap<String, Plugged>,
     /// The guest ended by itself, when this wish counted.
     pub ended_at: Option<u64>,
+}
+
+/// The state of a device in a guest that runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Plugged {
+    /// The guest does not have it.
+    Out,
+    /// The guest has it.
+    In,
+    /// The guest has it, and was told that it has so many bytes now.
+    Grown(u64),
 }
 
 /// The next order for a server.
@@ -32,8 +43,8 @@ pub enum Next {
     Nothing,
     /// This, which makes the server itself right.
     Power(Order),
-    /// This, which plugs a device in or out: its id, and its name if it will be there.
-    Device(String, Option<DeviceName>, Order),
+    /// This, which changes a device: its id, and its state afterwards.
+    Device(String, Plugged, Order),
 }
 
 fn power(storage: &Storage, s: &Server, k: &Known) -> Option<Order> {
@@ -42,6 +53,7 @@ fn power(storage: &Storage, s: &Server, k: &Known) -> Option<Order> {
     let off = || Order::Stop(uuid, if s.hard { Stop::Now } else { Stop::Guest(SHUTDOWN) });
     match s.power {
         Power::Gone => k.state.map(|_| Order::Remove(uuid)),
+        Power::Off if k.state.is_none() => Some(Order::Define(Box::new(domain(storage, s)))),
         Power::Off => is_active.then(off),
         Power::Running | Power::Paused => {
             if is_active && k.started < s.start {
@@ -73,16 +85,19 @@ fn device(storage: &Storage, s: &Server, k: &Known, skip: &dyn Fn(&str) -> bool)
         return None;
     }
     let uuid = id(&s.id);
-    let disks = s.disks.iter().map(|d| (&d.id, d.leaves, Device::Disk(disk(storage, d))));
-    let ports = s.ports.iter().map(|p| (&p.id, p.leaves, Device::Interface(interface(p))));
-    let mut wrong =
-        disks.chain(ports).filter(|(id, leaves, _)| k.devices.contains_key(*id) == *leaves && !skip(id));
-    let (id, leaves, device) = wrong.next()?;
-    let name = device.name();
-    Some(match leaves {
-        true => Next::Device(id.clone(), None, Order::Detach(uuid, name)),
-        false => Next::Device(id.clone(), Some(name), Order::Attach(uuid, device)),
-    })
+    let plug = |id: &String, leaves: bool, device: &dyn Fn() -> Device| match (k.devices.get(id), leaves) {
+        _ if skip(id) => None,
+        (Some(Plugged::Out), true) | (Some(Plugged::In | Plugged::Grown(_)), false) => None,
+        (_, true) => Some(Next::Device(id.clone(), Plugged::Out, Order::Detach(uuid, device().name()))),
+        (_, false) => Some(Next::Device(id.clone(), Plugged::In, Order::Attach(uuid, device()))),
+    };
+    let disks = s.disks.iter().filter_map(|d| plug(&d.id, d.leaves, &|| Device::Disk(disk(storage, d))));
+    let ports = s.ports.iter().filter_map(|p| plug(&p.id, p.leaves, &|| Device::Interface(interface(p))));
+    let grown = s.disks.iter().filter(|d| !d.leaves && !skip(&d.id)).filter_map(|d| {
+        let bytes = d.bytes.filter(|bytes| k.devices.get(&d.id) != Some(&Plugged::Grown(*bytes)))?;
+        Some(Next::Device(d.id.clone(), Plugged::Grown(bytes), Order::Grow(uuid, d.target.clone(), bytes)))
+    });
+    disks.chain(ports).chain(grown).next()
 }
 
 /// See the module's documentation.

@@ -139,7 +139,7 @@ impl Jobs {
                 self.paused.insert(key, Pause { order, until: now + *wait, wait: WAIT });
                 return None;
             }
-            // (A deletion is wanted again even behind a failure that cannot come right by itself.)
+            // (A record may go on wanting an order that has failed for good.)
             Outcome::Failed { .. } => {
                 let before = self.paused.get(&key).filter(|p| p.order == order);
                 let wait = before.map_or(WAIT, |p| (p.wait * 2).min(WAIT_MAX));

@@ -175,6 +175,11 @@ impl Cloud {
         batch.changes.into_iter().filter_map(|(k, v)| Some((k, v?))).collect()
     }
 
+    /// The same member with these tables. The fuzzer has no time to read them from keys.
+    pub(crate) fn with_state(self, state: State) -> Cloud {
+        Cloud { next: state.clone(), state, ..self }
+    }
+
     /// The committed state.
     pub fn state(&self) -> &State {
         &self.state
@@ -269,7 +274,13 @@ impl Cloud {
         let has_head = !matches!(service.form, Form::Keyed | Form::Image);
         // (To them, a path that ends in a slash names a thing without an id.)
         if !has_head && path.ends_with('/') && path.trim_matches('/').contains('/') {
-            return Err(Fault::not_found("The resource could not be found.").into());
+            let says = "The resource could not be found.";
+            if service.form == Form::Image {
+                return Err(Fault::not_found(says).into());
+            }
+            // (Their router answers, in a form of its own.)
+            let body = serde_json::json!({"message": says, "code": "404 Not Found", "title": "Not Found"});
+            return Ok(Outcome::Answer(Answer::json(404, &body)));
         }
         let (route, params) = match find(service.routes, request.method, path) {
             Found::Route(..) if request.method == Method::Head && !has_head => {
@@ -305,7 +316,10 @@ impl Cloud {
             }
             ctx.caller = Some(caller);
             let target = target(&ctx, &self.state);
-            if !rights::allows(service.rules, rule, ctx.caller(), &target) {
+            // (At identity a reader changes things of his own: password, tokens, credentials.)
+            let is_barred =
+                is_change && service.kind != identity::SERVICE.kind && rights::only_reads(ctx.caller());
+            if is_barred || !rights::allows(service.rules, rule, ctx.caller(), &target) {
                 let says = format!(
                     "You are not authorized to perform the requested action: {}:{rule}.",
                     service.kind
@@ -511,6 +525,7 @@ impl Machine for Cloud {
             Event::Own(CloudEvent::Ceph(ceph)) => {
                 self.here.ceph = Some(ceph);
                 self.here.hosts.forget_words();
+                self.run_patient(now, &mut out);
             }
             Event::Own(CloudEvent::Tick(dice)) => self.tick(now, dice, &mut out),
             Event::Message(session, msg) => match msg.decode::<Asked>() {

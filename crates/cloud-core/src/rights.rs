@@ -66,6 +66,12 @@ impl Grant {
     }
 }
 
+/// True for a caller whose highest role is `reader`. Zed lets such a one change all things of the project.
+/// Later releases do not, and neither do we.
+pub fn only_reads(caller: &Caller) -> bool {
+    caller.has("reader") && !["member", "_member_", "admin", "service"].iter().any(|role| caller.has(role))
+}
+
 /// True when one way of this rule allows it. A rule that is not there allows nothing.
 pub fn allows(rules: &[Rule], name: &str, caller: &Caller, target: &Target) -> bool {
     let ways = rules.iter().find(|(n, _)| *n == name).map_or(&[][..], |(_, ways)| ways);

@@ -30,7 +30,7 @@ pub mod xdr;
 pub mod xml;
 
 pub use event::{Event, Lifecycle};
-pub use fake::{Fake, Temper};
+pub use fake::{Fake, Machine, Temper};
 pub use jobs::{Jobs, Manner};
 pub use link::{Broken, CallError, CallId, Link};
 pub use order::{Console, Fault, Hypervisor, Observed, Order, Outcome, Report, Secret, State, Stop, Ticket};

@@ -15,7 +15,6 @@ const MEANT: &[(&str, &str)] = &[
     (".private_key", "keys that are made are Ed25519, and Nova's RSA; both are text"),
     (".hosts.", "a zone names its hosts"),
     (".cpu_info", "the fake host has no processor"),
-    (".security_groups", "the servers of this test have no ports"),
 ];
 
 fn kind(v: &Value) -> &'static str {
@@ -61,6 +60,8 @@ fn differences(stock: &Value, ours: &Value, at: &str, out: &mut Vec<String>) {
             for key in s.keys().chain(o.keys()).collect::<BTreeSet<_>>() {
                 match (s.get(key), o.get(key)) {
                     (Some(s), Some(o)) => differences(s, o, &format!("{at}.{key}"), out),
+                    // (Nova, too, leaves them out for a server without ports.)
+                    (Some(_), None) if key == "security_groups" && ours["addresses"] == json!({}) => {}
                     (Some(_), None) => out.push(format!("{at}.{key} is missing")),
                     _ => out.push(format!("{at}.{key} is one too many")),
                 }
@@ -108,7 +109,7 @@ fn compare(w: &mut World, service: &str, scenario: &str, recorded: &str, ids: &m
     for line in scenario.lines().filter(|l| !l.is_empty() && !l.starts_with('#')) {
         if let Some(rest) = line.strip_prefix("settle ") {
             let (id, status) = rest.split_once(' ').unwrap();
-            crate::sim::settle(w, &filled(id, ids), status);
+            crate::servers::settle(w, &filled(id, ids), status);
             continue;
         }
         let (asks, name) = line.rsplit_once(" => ").unwrap_or((line, ""));

@@ -1,283 +1,328 @@
-//! Servers come and go while hosts fail, hang, die and come back. In the end every server is as its user
-//! wants it, nothing is there twice or left behind, and the quota counts what is there.
+//! Servers and volumes come and go. Meanwhile the cloud's process and agents are killed, hosts lose their
+//! power, and the storage stalls or fails. In the end everything is as its user wants it, nothing is there
+//! twice or left behind, and the quotas count what is there.
+//!
+//! `CLOUD_SEEDS=N` runs so many seeds, `CLOUD_SEED=N` one of them with its story.
 
+use crate::servers::{flavors, id_of, status, volume_root};
 use crate::world::World;
-use http_core::Method::{Delete, Get, Post};
+use http_core::Method::{self, Delete, Get, Post};
 use libvirt_core::{State, Temper};
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Debug;
+use std::time::Duration;
 
-fn flavors(w: &mut World) {
-    for (id, vcpus, ram) in [("small", 1, 256), ("large", 2, 512)] {
-        let flavor = json!({"id": id, "name": id, "vcpus": vcpus, "ram": ram, "disk": vcpus});
-        w.ok(Post, "/compute/v2.1/flavors", json!({"flavor": flavor}));
+const SERVERS: &str = "/compute/v2.1/servers";
+const HOSTS: usize = 3;
+/// Much goes wrong, and calls are slow enough for wishes to overtake them.
+const TEMPER: Temper = Temper { call: Duration::from_millis(200), ..Temper::BAD };
+
+/// A server, as its user wants it after all that was accepted.
+struct Server {
+    status: &'static str,
+    /// The state of its domain, if it has one.
+    domain: Option<State>,
+    cores: u64,
+    /// Its cores before a resize that is not confirmed.
+    old_cores: u64,
+    /// Its images in the pool `vms`.
+    disks: Vec<String>,
+}
+
+/// The same for a volume.
+struct Volume {
+    gib: u64,
+    server: Option<String>,
+    /// It goes with its server.
+    dies: bool,
+}
+
+struct Run {
+    w: World,
+    root: String,
+    network: String,
+    image: String,
+    servers: BTreeMap<String, Server>,
+    volumes: BTreeMap<String, Volume>,
+    tells: bool,
+}
+
+fn same<T: PartialEq + Debug>(what: &str, is: T, wanted: T) -> Result<(), String> {
+    if is == wanted { Ok(()) } else { Err(format!("{what}: {is:?}, and not {wanted:?}")) }
+}
+
+impl Run {
+    fn new(seed: u64, tells: bool) -> Run {
+        let mut w = World::new(seed, HOSTS, TEMPER);
+        flavors(&mut w);
+        let network = id_of(&w.ok(Post, "/network/v2.0/networks", json!({"network": {}})));
+        let subnet = json!({"network_id": network, "ip_version": 4, "cidr": "10.1.0.0/24"});
+        w.ok(Post, "/network/v2.0/subnets", json!({"subnet": subnet}));
+        let root = volume_root(&mut w);
+        let first = id_of(&w.ok(Post, &format!("{root}/volumes"), json!({"volume": {"size": 1}})));
+        w.run(15);
+        let upload = json!({"os-volume_upload_image": {"image_name": "i"}});
+        let made = w.ok(Post, &format!("{root}/volumes/{first}/action"), upload);
+        let image = made["os-volume_upload_image"]["image_id"].as_str().unwrap().to_owned();
+        w.run(15);
+        let volumes = [(first, Volume { gib: 1, server: None, dies: false })].into();
+        Run { w, root, network, image, servers: BTreeMap::new(), volumes, tells }
     }
-}
-/// An empty disk is enough: nothing has to boot.
-fn create(w: &mut World, name: &str, flavor: &str) -> String {
-    let disk =
-        json!({"source_type": "blank", "destination_type": "local", "boot_index": 0, "volume_size": 1});
-    let server = json!({
-        "name": name, "flavorRef": flavor, "networks": "none", "block_device_mapping_v2": [disk],
-        "config_drive": name.ends_with('0'),
-    });
-    let made = w.ok(Post, "/compute/v2.1/servers", json!({"server": server}));
-    made["server"]["id"].as_str().unwrap().to_owned()
-}
-fn status(w: &mut World, id: &str) -> String {
-    let answer = w.ask(Get, &format!("/compute/v2.1/servers/{id}"), Value::Null);
-    if answer.status == 404 {
-        return "gone".into();
-    }
-    let s = &answer.value()["server"];
-    let doing = s["OS-EXT-STS:task_state"].as_str().unwrap_or_default();
-    format!("{}{}{doing}", s["status"].as_str().unwrap(), if doing.is_empty() { "" } else { "/" })
-}
-pub fn settle(w: &mut World, id: &str, wanted: &str) {
-    for _ in 0..600 {
-        if status(w, id) == wanted {
-            return;
+
+    /// The answer, if the wish was accepted. A thing may be in the wrong state, or a quota used up.
+    fn wish(&mut self, method: Method, path: &str, body: Value) -> Option<Value> {
+        let answer = self.w.ask(method, path, body.clone());
+        if self.tells {
+            println!("{:?} {method:?} {path} {body}: {}", self.w.now, answer.status);
         }
-        w.run(1);
+        assert!(matches!(answer.status, 200..=204 | 400 | 403 | 409 | 413), "{path}: {}", answer.value());
+        (answer.status < 300).then(|| answer.value())
     }
-    let s = w.ask(Get, &format!("/compute/v2.1/servers/{id}"), Value::Null).value();
-    panic!("{id} is {} and not {wanted}: {}", status(w, id), s["server"]["fault"]);
-}
-fn act(w: &mut World, id: &str, action: Value) -> u16 {
-    w.ask(Post, &format!("/compute/v2.1/servers/{id}/action"), action).status
-}
 
-#[test]
-fn a_servers_life() {
-    let mut w = World::new(1, 2, Temper::GOOD);
-    flavors(&mut w);
-    w.run(10);
-    let id = create(&mut w, "s0", "small");
-    settle(&mut w, &id, "ACTIVE");
-    assert_eq!(w.disks.len(), 2, "{:?}", w.disks);
-    for (action, then) in [
-        (json!({"os-stop": null}), "SHUTOFF"),
-        (json!({"os-start": null}), "ACTIVE"),
-        (json!({"pause": null}), "PAUSED"),
-        (json!({"unpause": null}), "ACTIVE"),
-        (json!({"suspend": null}), "SUSPENDED"),
-        (json!({"resume": null}), "ACTIVE"),
-        (json!({"reboot": {"type": "SOFT"}}), "ACTIVE"),
-        (json!({"reboot": {"type": "HARD"}}), "ACTIVE"),
-        (json!({"resize": {"flavorRef": "large"}}), "VERIFY_RESIZE"),
-        (json!({"revertResize": null}), "ACTIVE"),
-        (json!({"migrate": null}), "VERIFY_RESIZE"),
-        (json!({"confirmResize": null}), "ACTIVE"),
-        (json!({"shelve": null}), "SHELVED_OFFLOADED"),
-        (json!({"unshelve": null}), "ACTIVE"),
-    ] {
-        let answer = w.ask(Post, &format!("/compute/v2.1/servers/{id}/action"), action.clone());
-        assert!(answer.status < 300, "{action}: {}", answer.value());
-        settle(&mut w, &id, then);
-    }
-    // Asked twice, deleted once.
-    for _ in 0..2 {
-        assert_eq!(w.ask(Delete, &format!("/compute/v2.1/servers/{id}"), Value::Null).status, 204);
-    }
-    settle(&mut w, &id, "gone");
-    assert!(w.disks.is_empty(), "{:?}", w.disks);
-    assert!((0..2).all(|n| w.domains(n).is_empty()));
-}
-
-fn id_of(made: &Value) -> String {
-    made.as_object().and_then(|o| o.values().next()).and_then(|o| o["id"].as_str()).unwrap().to_owned()
-}
-/// Waits until a field of a thing has this value.
-fn until(w: &mut World, path: &str, field: &str, wanted: &str) {
-    let mut last = Value::Null;
-    for _ in 0..600 {
-        last = w.ok(Get, path, Value::Null);
-        if last.pointer(field).and_then(Value::as_str) == Some(wanted) {
-            return;
-        }
-        w.run(1);
-    }
-    panic!("{path}: {field} is not {wanted}: {last}");
-}
-
-#[test]
-fn a_server_has_volumes_ports_and_images() {
-    let mut w = World::new(3, 1, Temper::GOOD);
-    flavors(&mut w);
-    w.run(30);
-    let project = w.ok(Get, "/identity/v3/projects?name=admin", Value::Null);
-    let volumes = format!("/volume/v3/{}/volumes", project["projects"][0]["id"].as_str().unwrap());
-    let net = id_of(&w.ok(Post, "/network/v2.0/networks", json!({"network": {"name": "n"}})));
-    let subnet = json!({"network_id": net, "ip_version": 4, "cidr": "10.1.0.0/24"});
-    w.ok(Post, "/network/v2.0/subnets", json!({"subnet": subnet}));
-    let [root, more] = [1, 2].map(|size| {
-        let id = id_of(&w.ok(Post, &volumes, json!({"volume": {"size": size}})));
-        until(&mut w, &format!("{volumes}/{id}"), "/volume/status", "available");
-        id
-    });
-    let disk =
-        json!({"uuid": root, "source_type": "volume", "destination_type": "volume", "boot_index": "0"});
-    let server = json!({
-        "name": "s", "flavorRef": "small", "networks": [{"uuid": net}], "block_device_mapping_v2": [disk],
-    });
-    let id = id_of(&w.ok(Post, "/compute/v2.1/servers", json!({"server": server})));
-    settle(&mut w, &id, "ACTIVE");
-    let path = format!("/compute/v2.1/servers/{id}");
-    let s = w.ok(Get, &path, Value::Null);
-    assert_eq!(s["server"]["addresses"]["n"][0]["version"], 4, "{s}");
-    until(&mut w, &format!("{volumes}/{root}"), "/volume/status", "in-use");
-    let attach = json!({"volumeAttachment": {"volumeId": more}});
-    w.ok(Post, &format!("{path}/os-volume_attachments"), attach);
-    until(&mut w, &format!("{volumes}/{more}"), "/volume/status", "in-use");
-    w.ok(Delete, &format!("{path}/os-volume_attachments/{more}"), Value::Null);
-    until(&mut w, &format!("{volumes}/{more}"), "/volume/status", "available");
-    w.ok(Delete, &path, Value::Null);
-    settle(&mut w, &id, "gone");
-    until(&mut w, &format!("{volumes}/{root}"), "/volume/status", "available");
-    let ports = w.ok(Get, &format!("/network/v2.0/ports?device_id={id}"), Value::Null);
-    assert_eq!(ports["ports"], json!([]));
-
-    let id = create(&mut w, "t", "small");
-    settle(&mut w, &id, "ACTIVE");
-    let action = json!({"createImage": {"name": "copy", "metadata": {"k": "v"}}});
-    let made = w.ok(Post, &format!("/compute/v2.1/servers/{id}/action"), action);
-    until(&mut w, &format!("/image/v2/images/{}", made["image_id"].as_str().unwrap()), "/status", "active");
-    settle(&mut w, &id, "ACTIVE");
-}
-
-#[test]
-fn a_host_that_comes_back_runs_what_it_should() {
-    let mut w = World::new(2, 1, Temper::GOOD);
-    flavors(&mut w);
-    w.run(10);
-    let (runs, stays, goes) =
-        (create(&mut w, "a", "small"), create(&mut w, "b", "small"), create(&mut w, "c", "small"));
-    for id in [&runs, &stays, &goes] {
-        settle(&mut w, id, "ACTIVE");
-    }
-    w.power_cut(0);
-    act(&mut w, &stays, json!({"os-stop": null}));
-    // After a minute the host is down. A server can be deleted without it.
-    w.run(400);
-    assert_eq!(w.ask(Delete, &format!("/compute/v2.1/servers/{goes}"), Value::Null).status, 204);
-    settle(&mut w, &goes, "gone");
-    let refused = create(&mut w, "d", "small");
-    let s = w.ok(Get, &format!("/compute/v2.1/servers/{refused}"), Value::Null);
-    assert_eq!(s["server"]["fault"]["message"], "No valid host was found. There are 1 hosts, 0 up.");
-    w.revive(0);
-    w.run(300);
-    let domains = w.domains(0);
-    assert_eq!(domains.get(&runs), Some(&State::Running));
-    assert_eq!(domains.get(&stays), Some(&State::Off));
-    assert_eq!(domains.get(&goes), None);
-    assert_eq!((status(&mut w, &runs), status(&mut w, &stays)), ("ACTIVE".into(), "SHUTOFF".into()));
-}
-
-/// The user's wish for each server, after all that was accepted.
-type Wishes = BTreeMap<String, &'static str>;
-
-fn one_deed(w: &mut World, wishes: &mut Wishes, n: u64) {
-    let ids: Vec<String> = wishes.keys().cloned().collect();
-    if ids.is_empty() || ids.len() < 8 && w.dice.one_in(4) {
-        let flavor = *w.dice.pick(&["small", "large"]);
-        let id = create(w, &format!("s{n}"), flavor);
+    fn create_server(&mut self) -> Option<()> {
+        let (on_volume, has_drive) = (self.w.dice.one_in(2), self.w.dice.one_in(8));
+        let disk = json!({
+            "source_type": "image", "uuid": self.image, "boot_index": 0, "volume_size": 1,
+            "destination_type": if on_volume { "volume" } else { "local" }, "delete_on_termination": true,
+        });
+        let server = json!({
+            "name": "s", "flavorRef": "small", "networks": [{"uuid": self.network}],
+            "block_device_mapping_v2": [disk], "config_drive": has_drive,
+        });
+        let id = id_of(&self.wish(Post, SERVERS, json!({"server": server}))?);
+        let shown = self.w.ok(Get, &format!("{SERVERS}/{id}"), Value::Null)["server"].take();
+        let mut s = Server { status: "ERROR", domain: None, cores: 1, old_cores: 1, disks: Vec::new() };
         // (While all hosts are down there is no place for it.)
-        let then = if status(w, &id) == "ERROR" { "ERROR" } else { "ACTIVE" };
-        wishes.insert(id, then);
-        return;
-    }
-    let id = w.dice.pick(&ids).clone();
-    if w.dice.one_in(6) {
-        assert_eq!(w.ask(Delete, &format!("/compute/v2.1/servers/{id}"), Value::Null).status, 204);
-        wishes.remove(&id);
-        return;
-    }
-    let (action, then) = w
-        .dice
-        .pick(&[
-            (json!({"os-stop": null}), "SHUTOFF"),
-            (json!({"os-start": null}), "ACTIVE"),
-            (json!({"reboot": {"type": "HARD"}}), "ACTIVE"),
-            (json!({"pause": null}), "PAUSED"),
-            (json!({"unpause": null}), "ACTIVE"),
-            (json!({"migrate": null}), "VERIFY_RESIZE"),
-            (json!({"resize": {"flavorRef": "large"}}), "VERIFY_RESIZE"),
-            (json!({"confirmResize": null}), "ACTIVE"),
-            (json!({"revertResize": null}), "ACTIVE"),
-        ])
-        .clone();
-    match act(w, &id, action) {
-        200..=299 => drop(wishes.insert(id, then)),
-        // (It was not in the right state. That is an answer, too.)
-        400 | 409 => {}
-        other => panic!("{other}"),
-    }
-}
-
-/// A server that never found a host has no disks.
-fn with_disks(wishes: &Wishes) -> usize {
-    wishes.values().filter(|w| **w != "ERROR").count()
-}
-
-fn check(w: &mut World, wishes: &Wishes, seed: u64) {
-    let is = |w: &mut World, id: &str, wanted: &str| {
-        let is = status(w, id);
-        is == wanted.trim_end_matches('?') || wanted.ends_with('?') && is == "SHUTOFF"
-    };
-    for _ in 0..3000 {
-        if wishes.iter().all(|(id, wanted)| is(w, id, wanted)) && w.disk_owners().len() == with_disks(wishes)
-        {
-            break;
+        if !shown["fault"]["message"].as_str().is_some_and(|m| m.ends_with(" 0 up.")) {
+            (s.status, s.domain) = ("ACTIVE", Some(State::Running));
+            s.disks.extend(has_drive.then(|| format!("{id}_disk.config")));
+            if on_volume {
+                let volume = shown["os-extended-volumes:volumes_attached"][0]["id"].as_str().unwrap();
+                self.volumes.insert(volume.into(), Volume { gib: 1, server: Some(id.clone()), dies: true });
+            } else {
+                s.disks.push(format!("{id}_disk"));
+            }
         }
-        w.run(1);
+        self.servers.insert(id, s);
+        Some(())
     }
-    let mut there = BTreeMap::new();
-    for n in 0..w.hosts.len() {
-        for (id, state) in w.domains(n) {
-            assert!(there.insert(id.clone(), state).is_none(), "seed {seed}: {id} is on two hosts");
+
+    fn delete_server(&mut self, id: &str) {
+        self.wish(Delete, &format!("{SERVERS}/{id}"), Value::Null).expect("a server can always go");
+        self.servers.remove(id);
+        self.volumes.retain(|_, v| v.server.take_if(|s| s == id).is_none() || !v.dies);
+    }
+
+    fn act(&mut self, id: &str) -> Option<()> {
+        let before = status(&mut self.w, id);
+        let before = before.split('/').next()?;
+        let names: &[&str] = match before {
+            "VERIFY_RESIZE" | "REVERT_RESIZE" => &["confirmResize", "revertResize"],
+            "SHELVED_OFFLOADED" => &["unshelve"],
+            "RESCUE" => &["unrescue"],
+            "PAUSED" | "SUSPENDED" => &["unpause", "resume", "reboot", "shelve"],
+            "SHUTOFF" => &["os-start", "reboot", "migrate", "resize", "shelve"],
+            _ => &["os-stop", "reboot", "pause", "suspend", "migrate", "resize", "shelve", "rescue"],
+        };
+        let name = *self.w.dice.pick(names);
+        let body = match name {
+            "reboot" => json!({"type": self.w.dice.pick(&["HARD", "SOFT"])}),
+            "resize" => json!({"flavorRef": "large"}),
+            _ => Value::Null,
+        };
+        self.wish(Post, &format!("{SERVERS}/{id}/action"), json!({name: body}))?;
+        let s = self.servers.get_mut(id)?;
+        match name {
+            "resize" => s.cores = 2,
+            "confirmResize" => s.old_cores = s.cores,
+            "revertResize" => s.cores = s.old_cores,
+            "rescue" => s.disks.push(format!("{id}_disk.rescue")),
+            "unrescue" => s.disks.retain(|d| !d.ends_with(".rescue")),
+            _ => {}
+        }
+        (s.status, s.domain) = match name {
+            "os-stop" => ("SHUTOFF", Some(State::Off)),
+            "pause" => ("PAUSED", Some(State::Paused)),
+            "suspend" => ("SUSPENDED", Some(State::Paused)),
+            "shelve" => ("SHELVED_OFFLOADED", None),
+            "rescue" => ("RESCUE", Some(State::Running)),
+            "migrate" | "resize" if before == "SHUTOFF" => ("VERIFY_RESIZE", Some(State::Off)),
+            "migrate" | "resize" => ("VERIFY_RESIZE", Some(State::Running)),
+            "confirmResize" | "revertResize" if s.domain == Some(State::Off) => ("SHUTOFF", s.domain),
+            _ => ("ACTIVE", Some(State::Running)),
+        };
+        Some(())
+    }
+
+    fn one_deed(&mut self) -> Option<()> {
+        let server = self.servers.keys().nth(self.w.dice.index(self.servers.len())).cloned();
+        let volume = self.volumes.keys().nth(self.w.dice.index(self.volumes.len())).cloned();
+        let volumes = format!("{}/volumes", self.root);
+        match self.w.dice.below(20) {
+            0..=3 if self.servers.len() < 4 => self.create_server()?,
+            4 => self.delete_server(&server?),
+            5 | 6 if self.volumes.len() < 6 => {
+                let id = id_of(&self.wish(Post, &volumes, json!({"volume": {"size": 1}}))?);
+                self.volumes.insert(id, Volume { gib: 1, server: None, dies: false });
+            }
+            7 => {
+                let id = volume?;
+                self.wish(Delete, &format!("{volumes}/{id}"), Value::Null)?;
+                self.volumes.remove(&id);
+            }
+            8 => {
+                let id = volume?;
+                let gib = self.volumes[&id].gib + 1;
+                self.wish(Post, &format!("{volumes}/{id}/action"), json!({"os-extend": {"new_size": gib}}))?;
+                self.volumes.get_mut(&id)?.gib = gib;
+            }
+            9..=14 => {
+                let (id, server) = (volume?, server?);
+                let path = |server: &str| format!("{SERVERS}/{server}/os-volume_attachments");
+                let holder = self.volumes[&id].server.clone();
+                match &holder {
+                    Some(holder) => self.wish(Delete, &format!("{}/{id}", path(holder)), Value::Null)?,
+                    None => self.wish(Post, &path(&server), json!({"volumeAttachment": {"volumeId": id}}))?,
+                };
+                self.volumes.get_mut(&id)?.server = holder.is_none().then_some(server);
+            }
+            _ => self.act(&server?)?,
+        }
+        Some(())
+    }
+
+    fn one_fault(&mut self) {
+        let w = &mut self.w;
+        let (host, fault) = (w.dice.index(HOSTS), w.dice.below(40));
+        if self.tells {
+            println!("{:?} fault {fault}, host {host}", w.now);
+        }
+        match fault {
+            0 => w.power_cut(host),
+            1 => w.wipe(host, TEMPER),
+            2..=4 => w.kill_agent(host),
+            5 => w.kill_cloud(),
+            6 => w.stalled = w.now + w.dice.up_to(Duration::from_secs(60)),
+            // (Long enough for steps at dead hosts to be late.)
+            7 if w.dice.one_in(3) => w.run(1600),
+            8..=30 => w.revive(host),
+            _ => {}
         }
     }
-    for (id, wanted) in wishes {
-        let s = w.ok(Get, &format!("/compute/v2.1/servers/{id}"), Value::Null);
-        assert!(is(w, id, wanted), "seed {seed}: {id} is {}, not {wanted}: {}", status(w, id), s["server"]);
-        let runs = there.get(id).is_some_and(|s| s.is_active());
-        assert_eq!(
-            runs,
-            status(w, id) != "SHUTOFF" && s["server"]["OS-EXT-STS:power_state"] != 4,
-            "seed {seed}: {id}"
-        );
+
+    /// At any moment: a server that is wanted runs once at most, and no two of them have one disk open.
+    fn check_disks(&self) -> Result<(), String> {
+        let mut open = BTreeMap::new();
+        let all = (0..HOSTS).flat_map(|n| self.w.domains(n));
+        for (id, machine) in all.filter(|(id, _)| self.servers.contains_key(id)) {
+            for disk in machine.disks.keys() {
+                same(&format!("{id} shares {disk} with"), open.insert(disk.clone(), id.clone()), None)?;
+            }
+        }
+        Ok(())
     }
-    let known = |id: &String| wishes.contains_key(id);
-    assert!(there.keys().all(known), "seed {seed}: a domain was left behind");
-    assert!(w.disk_owners().iter().all(known), "seed {seed}: disks were left behind: {:?}", w.disks.keys());
-    let limits = w.ok(Get, "/compute/v2.1/limits", Value::Null)["limits"]["absolute"].clone();
-    assert_eq!(limits["totalInstancesUsed"], json!(wishes.len()), "seed {seed}");
+
+    /// The first thing that is not as it is wanted.
+    fn check(&mut self) -> Result<(), String> {
+        let Run { w, root, servers, volumes, .. } = self;
+        let mut domains = BTreeMap::new();
+        for (id, machine) in (0..HOSTS).flat_map(|n| w.domains(n)) {
+            same(&format!("another domain of {id}"), domains.insert(id.clone(), machine), None)?;
+        }
+        for (id, s) in servers.iter() {
+            same(id, status(w, id).as_str(), s.status)?;
+            let machine = domains.remove(id);
+            same(&format!("the domain of {id}"), machine.as_ref().map(|m| m.state), s.domain)?;
+            let Some(machine) = machine.filter(|m| m.state.is_active()) else { continue };
+            let own = volumes.iter().filter(|(_, v)| v.server.as_ref() == Some(id));
+            let mut disks: BTreeSet<_> = own.map(|(id, _)| format!("volumes/volume-{id}")).collect();
+            disks.extend(s.disks.iter().map(|d| format!("vms/{d}")));
+            same(&format!("the disks of {id}"), machine.disks.into_keys().collect(), disks)?;
+        }
+        same("domains that are left", domains, BTreeMap::new())?;
+        for (id, v) in volumes.iter() {
+            let shown = w.ok(Get, &format!("{root}/volumes/{id}"), Value::Null);
+            let is = shown["volume"]["status"].as_str().unwrap();
+            let wanted = match &v.server {
+                None => "available",
+                // (A shelved server has no host that could plug it in.)
+                Some(s) if servers[s].domain.is_none() && is == "reserved" => is,
+                Some(_) => "in-use",
+            };
+            same(id, is, wanted)?;
+        }
+        let disks: BTreeSet<_> = servers.values().flat_map(|s| &s.disks).collect();
+        same("the pool vms", w.disks.keys().collect(), disks)?;
+        for (name, _) in w.disks.iter().filter(|(_, (_, has_snapshot))| *has_snapshot) {
+            same(&format!("{name} has a snapshot"), servers[&name[..36]].status, "VERIFY_RESIZE")?;
+        }
+        same("the pool volumes", &w.volumes, &volumes.iter().map(|(id, v)| (id.clone(), v.gib)).collect())?;
+        let ports = w.ok(Get, "/network/v2.0/ports?device_owner=compute:nova", Value::Null);
+        let placed = servers.values().filter(|s| s.status != "ERROR").count();
+        same("ports", ports["ports"].as_array().unwrap().len(), placed)?;
+        let cores: u64 = servers.values().map(|s| s.cores).sum();
+        for (root, name, wanted) in [
+            ("/compute/v2.1", "totalInstancesUsed", servers.len() as u64),
+            ("/compute/v2.1", "totalCoresUsed", cores),
+            ("/compute/v2.1", "totalRAMUsed", cores * 256),
+            (root.as_str(), "totalVolumesUsed", volumes.len() as u64),
+            (root.as_str(), "totalGigabytesUsed", volumes.values().map(|v| v.gib).sum()),
+        ] {
+            let limits = w.ok(Get, &format!("{root}/limits"), Value::Null);
+            same(name, limits["limits"]["absolute"][name].as_u64(), Some(wanted))?;
+        }
+        Ok(())
+    }
+
+    /// Everything comes right within ten minutes, and stays so.
+    fn settle(&mut self) -> Result<(), String> {
+        let mut was_right = false;
+        for _ in 0..40 {
+            self.w.run(75);
+            let is_right = self.check().is_ok();
+            if was_right && is_right {
+                return Ok(());
+            }
+            was_right = is_right;
+        }
+        self.check().and(Err("it does not come to rest".into()))
+    }
+
+    fn play(mut self) -> Result<(), String> {
+        (self.w.clumsy, self.w.mortal) = (150, 15);
+        for _ in 0..80 {
+            self.one_deed();
+            self.one_fault();
+            let most = *self.w.dice.pick(&[5, 50]);
+            let steps = self.w.dice.below(most) as u32;
+            self.w.run(steps);
+            self.check_disks()?;
+        }
+        (0..HOSTS).for_each(|n| self.w.revive(n));
+        self.w.set_temper(Temper::GOOD);
+        (self.w.clumsy, self.w.mortal) = (0, 0);
+        self.settle()?;
+        while let Some(id) = self.servers.keys().next().cloned() {
+            self.delete_server(&id);
+        }
+        self.settle()?;
+        while let Some((id, _)) = self.volumes.pop_first() {
+            self.w.ok(Delete, &format!("{}/volumes/{id}", self.root), Value::Null);
+        }
+        self.settle()
+    }
 }
 
 #[test]
 fn whatever_fails_in_the_end_all_is_as_wanted() {
-    let count = std::env::var("SEEDS").ok().and_then(|s| s.parse().ok()).unwrap_or(25);
-    for seed in 1..=count {
-        let mut w = World::new(seed, 3, Temper::BAD);
-        flavors(&mut w);
-        w.clumsy = 100;
-        w.run(30);
-        let mut wishes = Wishes::new();
-        for n in 0..60 {
-            one_deed(&mut w, &mut wishes, n);
-            let host = w.dice.index(3);
-            match w.dice.below(12) {
-                0 => w.power_cut(host),
-                1 => w.hosts[host].agent = None,
-                2..=6 => w.revive(host),
-                _ => {}
-            }
-            let steps = w.dice.below(60) as u32;
-            w.run(steps);
-        }
-        (0..3).for_each(|n| w.revive(n));
-        w.set_temper(Temper::GOOD);
-        w.clumsy = 0;
-        check(&mut w, &wishes, seed);
-    }
+    let number = |name| std::env::var(name).ok().map(|n| n.parse::<u64>().expect("a number"));
+    let one = number("CLOUD_SEED");
+    let seeds = one.map_or(1..=number("CLOUD_SEEDS").unwrap_or(20), |seed| seed..=seed);
+    let finding = |seed| {
+        let end = std::panic::catch_unwind(|| Run::new(seed, one.is_some()).play());
+        end.unwrap_or(Err("a panic".into())).err().map(|why| format!("CLOUD_SEED={seed}: {why}"))
+    };
+    let findings: Vec<String> = seeds.filter_map(finding).take(10).collect();
+    assert!(findings.is_empty(), "{}", findings.join("\n"));
 }

@@ -9,10 +9,10 @@ use cloud_core::{Cloud, CloudEffect, CloudEvent, Done, Edge, Options, Work, imag
 use dice::Dice;
 use host_state::{Facts, Told, Wanted};
 use http_core::{Answer, Method, Request};
-use libvirt_core::{Fake, Hypervisor, Manner, Order, Outcome as Did, Report, Secret, Temper};
-use replica::{Effect, Event, Machine, QuorumInfo};
+use libvirt_core::{Fake, Hypervisor, Manner, Order, Report, Secret, Temper};
+use replica::{Effect, Event, Machine, QuorumInfo, Stored};
 use serde_json::{Value, json};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 use types::Utime;
 use uuid::Uuid;
@@ -37,6 +37,19 @@ pub struct Host {
 
 pub struct World {
     cloud: Cloud,
+    /// The keys that outlive the cloud's process.
+    durable: Stored,
+    /// Of a thousand proposals so many are the last deed of the cloud's process.
+    pub mortal: u64,
+    /// Images of the pool `volumes`, each with its GiB.
+    pub volumes: BTreeMap<String, u64>,
+    /// The storage answers nothing before this time.
+    pub stalled: Duration,
+    /// The storage refuses every order for good.
+    pub broken: bool,
+    /// Orders that the storage was given.
+    pub ordered: u64,
+
     start: Utime,
     pub now: Duration,
     steps: u32,
@@ -62,14 +75,25 @@ fn storage() -> Storage {
     }
 }
 
+fn load(keys: &Stored) -> Cloud {
+    let options = Options { expiration: 10_000_000, ..Options::default() };
+    Cloud::load(keys.clone(), ["a".to_owned()].into(), &[1; 32], options, [2; 32])
+}
+
 impl World {
     pub fn new(seed: u64, hosts: usize, temper: Temper) -> World {
         let start = Utime::from_secs(1_800_000_000);
         let first = First { now: start, dice: [5; 32], password: "hash".into(), region: "RegionOne".into() };
-        let names = || ["a".to_owned()].into();
+
         let keys = Cloud::first(&[1; 32], &first);
         let mut w = World {
-            cloud: Cloud::load(keys, names(), &[1; 32], Options::default(), [2; 32]),
+            cloud: load(&keys),
+            durable: keys,
+            mortal: 0,
+            volumes: BTreeMap::new(),
+            stalled: Duration::ZERO,
+            broken: false,
+            ordered: 0,
             start,
             now: Duration::from_secs(100),
             steps: 0,
@@ -82,8 +106,7 @@ impl World {
             last: 0,
             admin: String::new(),
         };
-        w.event(Event::Quorum(QuorumInfo::alone("a", 1, start)));
-        w.event(Event::Readable(true));
+        w.elect();
         w.login();
         for n in 0..hosts {
             let name = format!("node-{n}");
@@ -105,6 +128,24 @@ impl World {
         w
     }
 
+    fn elect(&mut self) {
+        self.event(Event::Quorum(QuorumInfo::alone("a", 1, self.start)));
+        self.event(Event::Readable(true));
+    }
+
+    /// The cloud's process is killed, and starts again. Its orders may have been carried out.
+    pub fn kill_cloud(&mut self) {
+        for (_, _, order) in std::mem::take(&mut self.jobs) {
+            if self.dice.one_in(2) {
+                self.carry_out(&order);
+            }
+        }
+        self.answers.clear();
+        self.hosts.iter_mut().for_each(|h| h.waits = None);
+        self.cloud = load(&self.durable);
+        self.elect();
+    }
+
     fn time(&self) -> Utime {
         self.start + self.now
     }
@@ -114,7 +155,21 @@ impl World {
         while let Some(event) = queue.pop_front() {
             for effect in self.cloud.handle(self.time(), event) {
                 match effect {
-                    Effect::Propose(p) => queue.push_back(Event::Committed(p)),
+                    Effect::Propose(p) => {
+                        let dies = self.dice.chance(self.mortal);
+                        if !dies || self.dice.one_in(2) {
+                            for (key, value) in p.batch.changes.clone() {
+                                match value {
+                                    Some(value) => self.durable.insert(key, value),
+                                    None => self.durable.remove(&key),
+                                };
+                            }
+                        }
+                        if dies {
+                            return self.kill_cloud();
+                        }
+                        queue.push_back(Event::Committed(p));
+                    }
                     Effect::Own(CloudEffect::Answer(number, answer)) => {
                         drop(self.answers.insert(number, answer))
                     }
@@ -124,6 +179,7 @@ impl World {
                     Effect::Own(CloudEffect::Job(Turn::Begin(number, order))) => {
                         let at = self.now + self.dice.up_to(Duration::from_secs(2));
                         self.jobs.push((at, number, order));
+                        self.ordered += 1;
                     }
                     // (An order that has begun ends in its own time.)
                     Effect::Own(CloudEffect::Job(Turn::End(_))) => {}
@@ -135,6 +191,11 @@ impl World {
 
     /// Sends a request; the answer may come later.
     fn send(&mut self, method: Method, target: &str, token: &str, version: &str, body: &Value) -> u64 {
+        let request = self.request(method, target, token, version, body);
+        self.event(Event::Own(CloudEvent::Request(self.last, request)));
+        self.last
+    }
+    fn request(&mut self, method: Method, target: &str, token: &str, version: &str, body: &Value) -> Request {
         self.last += 1;
         let mut r = Request::new(method, target);
         r.id = format!("req-{}", self.last);
@@ -145,14 +206,21 @@ impl World {
         }
         r.host = "http://cloud".into();
         r.body = if body.is_null() { String::new().into() } else { body.to_string().into() };
-        let number = self.last;
-        self.event(Event::Own(CloudEvent::Request(number, r)));
-        number
+        r
     }
+    /// Asks until there is an answer: the cloud may be killed before it gives one.
     pub fn ask(&mut self, method: Method, target: &str, body: Value) -> Answer {
-        let token = self.admin.clone();
-        let number = self.send(method, target, &token, "compute 2.79", &body);
-        self.answers.remove(&number).unwrap_or_else(|| panic!("no answer to {target}"))
+        let (token, key) = (self.admin.clone(), self.last.to_string());
+        let version = if target.starts_with("/volume") { "volume 3.70" } else { "compute 2.79" };
+        for _ in 0..20 {
+            let mut request = self.request(method, target, &token, version, &body);
+            request.headers.push(("idempotency-key".into(), key.clone()));
+            self.event(Event::Own(CloudEvent::Request(self.last, request)));
+            if let Some(answer) = self.answers.remove(&self.last) {
+                return answer;
+            }
+        }
+        panic!("no answer to {target}")
     }
     /// The same with a microversion: its second number.
     pub fn call(&mut self, method: Method, target: &str, service: &str, minor: &str, body: &Value) -> Answer {
@@ -178,11 +246,17 @@ impl World {
 
     /// The host loses its power, and its agent with it.
     pub fn power_cut(&mut self, n: usize) {
-        let now = self.now;
-        let host = &mut self.hosts[n];
-        host.fake.power_cut(now);
-        keep_secret(&mut host.fake, now);
-        host.agent = None;
+        self.hosts[n].fake.power_cut(self.now);
+        self.kill_agent(n);
+    }
+    /// The host forgets all domains, as one with `--fake` does when its agent ends.
+    pub fn wipe(&mut self, n: usize, temper: Temper) {
+        self.hosts[n].fake = Fake::new(self.dice.roll(), temper, Manner::default());
+        self.kill_agent(n);
+    }
+    pub fn kill_agent(&mut self, n: usize) {
+        self.hosts[n].fake.hang_up(self.now, Manner::default());
+        self.hosts[n].agent = None;
     }
     pub fn revive(&mut self, n: usize) {
         let host = &mut self.hosts[n];
@@ -197,23 +271,8 @@ impl World {
     }
 
     /// The state of a host's domains.
-    pub fn domains(&mut self, n: usize) -> BTreeMap<String, libvirt_core::State> {
-        let (now, fake) = (self.now, &mut self.hosts[n].fake);
-        fake.ask(now, OWN_TICKET, Order::Observe);
-        for step in 1..100 {
-            while let Some(report) = fake.poll(now + step * STEP) {
-                match report {
-                    Report::Done(OWN_TICKET, Ok(Did::Domains(all))) => {
-                        return all.into_iter().map(|d| (d.uuid.to_string(), d.state)).collect();
-                    }
-                    Report::Done(OWN_TICKET, Err(_)) => {
-                        fake.ask(now + step * STEP, OWN_TICKET, Order::Observe)
-                    }
-                    _ => {}
-                }
-            }
-        }
-        panic!("host {n} does not say which domains it has");
+    pub fn domains(&self, n: usize) -> BTreeMap<String, libvirt_core::Machine> {
+        self.hosts[n].fake.machines().into_iter().map(|(id, m)| (id.to_string(), m)).collect()
     }
 
     /// Some time passes.
@@ -221,14 +280,12 @@ impl World {
         for _ in 0..steps {
             self.now += STEP;
             self.steps += 1;
-            if self.steps % TICK == 0 {
+            if self.steps.is_multiple_of(TICK) {
                 let mut dice = [0; 32];
                 self.dice.fill(&mut dice);
                 self.event(Event::Own(CloudEvent::Tick(dice)));
             }
-            if self.steps % (5 * 60 * 50) == 0 {
-                self.login();
-            }
+
             self.work_on_disks();
             (0..self.hosts.len()).for_each(|n| self.host(n));
         }
@@ -236,15 +293,13 @@ impl World {
 
     /// Work in Ceph takes its time, and fails now and then.
     fn work_on_disks(&mut self) {
-        let (due, later) = std::mem::take(&mut self.jobs).into_iter().partition(|(at, ..)| *at <= self.now);
-        self.jobs = later;
-        let due: Vec<(Duration, u64, Job)> = due;
-        for (_, number, order) in due {
-            let fails = self.dice.chance(self.clumsy);
+        while let Some(due) = self.jobs.iter().position(|(at, ..)| self.stalled.max(*at) <= self.now) {
+            let (_, number, order) = self.jobs.remove(due);
+            let fails = self.broken || self.dice.chance(self.clumsy);
             // (An order that fails may have done its work.)
             let done = if !fails || self.dice.one_in(2) { self.carry_out(&order) } else { Outcome::Done };
             let why = "the seed wants it so".to_owned();
-            let outcome = if fails { Outcome::Failed { why, again: true } } else { done };
+            let outcome = if fails { Outcome::Failed { why, again: !self.broken } } else { done };
             self.event(Event::Own(CloudEvent::JobDone(number, outcome)));
         }
     }
@@ -260,6 +315,15 @@ impl World {
                     checksum,
                     sha512,
                 });
+            }
+            Job::Volume(volume::Order::Create { volume, size, .. }) => {
+                self.volumes.insert(volume.clone(), *size);
+            }
+            Job::Volume(volume::Order::Extend { volume, size }) => {
+                *self.volumes.get_mut(volume).unwrap() = *size
+            }
+            Job::Volume(volume::Order::Delete { volume }) => {
+                self.volumes.remove(volume);
             }
             Job::Volume(_) | Job::Image(_) => {}
         }
@@ -307,8 +371,8 @@ impl World {
             self.hosts[n].fake.ask(now, ticket, order);
         }
         let servers = agent.poll_news();
-        let is_time = self.steps % TICK == 0;
-        if !servers.is_empty() || is_time {
+        let is_time = self.steps.is_multiple_of(TICK);
+        if !servers.is_empty() || is_time || !self.hosts[n].facts_told {
             let facts = Facts {
                 address: "127.0.0.1".into(),
                 vcpus: 4,
@@ -323,9 +387,13 @@ impl World {
             let (path, secret) =
                 (format!("/compute/agents/{}/told", self.hosts[n].name), self.hosts[n].secret.clone());
             let number = self.send(Method::Post, &path, &secret, "", &told);
-            let answer = self.answers.remove(&number).unwrap();
-            assert_eq!(answer.status, 204, "{}", answer.value());
-            self.hosts[n].facts_told = true;
+            match self.answers.remove(&number) {
+                Some(answer) => {
+                    assert_eq!(answer.status, 204, "{}", answer.value());
+                    self.hosts[n].facts_told = true;
+                }
+                None => agent.untold(),
+            }
         }
         self.hosts[n].agent = Some(agent);
     }
@@ -351,10 +419,6 @@ impl World {
         let wanted: Wanted = serde_json::from_slice(&answer.body).unwrap();
         self.hosts[n].version.clone_from(&wanted.version);
         agent.wanted(self.now, wanted);
-    }
-
-    pub fn disk_owners(&self) -> BTreeSet<String> {
-        self.disks.keys().map(|d| d.split('_').next().unwrap_or_default().to_owned()).collect()
     }
 }
 

@@ -42,6 +42,8 @@ const ACTIONS: &[(&str, &str, bool, Run)] = &[
     ("shelveOffload", "os-shelve:shelve_offload", true, offload),
     ("unshelve", "os-shelve:unshelve", true, unshelve),
     ("createImage", "servers:create_image", true, create_image),
+    ("addSecurityGroup", "os-security-groups:add", false, add_group),
+    ("removeSecurityGroup", "os-security-groups:remove", false, remove_group),
     ("os-resetState", "os-admin-actions:reset_state", false, reset_state),
     ("os-getConsoleOutput", "os-console-output", false, consoles::output),
     ("os-getVNCConsole", "os-remote-consoles", false, consoles::old),
@@ -52,8 +54,6 @@ const ABSENT: &[&str] = &[
     "evacuate",
     "createBackup",
     "changePassword",
-    "addSecurityGroup",
-    "removeSecurityGroup",
     "addFixedIp",
     "removeFixedIp",
     "addFloatingIp",
@@ -114,7 +114,8 @@ pub fn check(s: &Server, what: &str, lives: &[Life]) -> Result<(), Fault> {
     }
     // (A wish for the host alone can be replaced by another one. Work on disks ends first.)
     let is_light = s.task.as_ref().is_none_or(|t| {
-        t.then.is_none_or(|l| matches!(l, Life::Stopped | Life::Active | Life::Paused | Life::Suspended))
+        t.then.is_none_or(Life::is_plain)
+            && (s.life.is_plain() || s.life == Life::Error)
             && t.steps.len() == 1
             && matches!(t.steps[0].1, Step::Host(_) | Step::Restart { .. })
             && s.launched.is_some()
@@ -182,6 +183,15 @@ fn suspend(ctx: &Ctx<'_>, state: &mut State, s: Server, _: Fields<'_>) -> Reply 
 fn resume(ctx: &Ctx<'_>, state: &mut State, s: Server, _: Fields<'_>) -> Reply {
     check(&s, "resume", &[Life::Suspended])?;
     begin(ctx, state, s, "resume", vec![("resuming", Step::Host(Power::Running))], Some(Life::Active));
+    accepted()
+}
+
+fn add_group(ctx: &Ctx<'_>, state: &mut State, s: Server, f: Fields<'_>) -> Reply {
+    others::set_group(ctx, state, &s, f.need_text("name", 1..=255)?, true)?;
+    accepted()
+}
+fn remove_group(ctx: &Ctx<'_>, state: &mut State, s: Server, f: Fields<'_>) -> Reply {
+    others::set_group(ctx, state, &s, f.need_text("name", 1..=255)?, false)?;
     accepted()
 }
 
@@ -284,6 +294,10 @@ fn rebuild(ctx: &Ctx<'_>, state: &mut State, mut s: Server, f: Fields<'_>) -> Re
     Ok(Answer::json(202, &json!({"server": shown})).with("location", location))
 }
 
+/// The last step of a move: the new host has the server as the old one had it.
+fn arrival(was_off: bool) -> Step {
+    if was_off { Step::Host(Power::Off) } else { Step::Restart { hard: true } }
+}
 /// Steps to another size, another host, or both. The old ones stay possible until somebody confirms.
 fn move_to(ctx: &Ctx<'_>, state: &mut State, mut s: Server, action: &str, need: Need) -> Result<(), Halt> {
     let turn = u64::from_le_bytes(ctx.random()[..8].try_into().unwrap_or_default());
@@ -301,9 +315,7 @@ fn move_to(ctx: &Ctx<'_>, state: &mut State, mut s: Server, action: &str, need: 
         let bytes = new.disk_gib * GIB;
         steps.push(("resize_migrated", Step::Disks(DiskOrder::Grow { name, bytes })));
     }
-    if !was_off {
-        steps.push(("resize_finish", Step::Restart { hard: true }));
-    }
+    steps.push(("resize_finish", arrival(was_off)));
     begin(ctx, state, s, action, steps, Some(Life::Resized));
     Ok(())
 }
@@ -347,23 +359,21 @@ fn confirm(ctx: &Ctx<'_>, state: &mut State, mut s: Server, _: Fields<'_>) -> Re
     check(&s, "confirmResize", &[Life::Resized])?;
     (s.old_size, s.next_host) = (None, None);
     let steps = root(&s).map(|name| ("", Step::Disks(DiskOrder::Forget { name }))).into_iter().collect();
-    let then = if s.power == Power::Off { Life::Stopped } else { Life::Active };
+    let then = if s.wish.power == Power::Off { Life::Stopped } else { Life::Active };
     begin(ctx, state, s, "confirmResize", steps, Some(then));
     Ok(Answer::empty(204))
 }
 fn revert(ctx: &Ctx<'_>, state: &mut State, s: Server, _: Fields<'_>) -> Reply {
     check(&s, "revertResize", &[Life::Resized])?;
     let word = "resize_reverting";
-    let was_off = s.power == Power::Off;
+    let was_off = s.wish.power == Power::Off;
     let mut steps: Steps = vec![(word, Step::Host(Power::Off))];
     if s.next_host.is_some() {
         steps.extend([(word, Step::Host(Power::Gone)), (word, Step::Move)]);
     }
     steps.extend(root(&s).map(|name| (word, Step::Disks(DiskOrder::GoBack { name }))));
     steps.extend(s.old_size.clone().map(|size| (word, Step::Size(size))));
-    if !was_off {
-        steps.push((word, Step::Restart { hard: true }));
-    }
+    steps.push((word, arrival(was_off)));
     let then = if was_off { Life::Stopped } else { Life::Active };
     begin(ctx, state, s, "revertResize", steps, Some(then));
     accepted()

@@ -69,7 +69,7 @@ fn body<T: DeserializeOwned>(ctx: &Ctx<'_>) -> Result<T, Fault> {
     serde_json::from_slice(&ctx.request.body).map_err(|e| Fault::bad_request(format!("The body: {e}")))
 }
 
-fn disk(s: &Server, d: &Disk) -> host_state::Disk {
+fn disk(d: &Disk) -> host_state::Disk {
     let (id, image, serial) = match &d.source {
         Source::Own(name) => (name.clone(), format!("{OWN_POOL}/{name}"), None),
         Source::Volume { volume, .. } => {
@@ -84,8 +84,8 @@ fn disk(s: &Server, d: &Disk) -> host_state::Disk {
         bus: if cdrom { "ide".into() } else { "virtio".into() },
         cdrom,
         serial,
-        leaves: matches!(d.plug, Plug::Leaving(_)) || s.wish.power == Power::Gone,
-        bytes: None,
+        leaves: matches!(d.plug, Plug::Leaving(_)),
+        bytes: d.grown,
         tag: d.tag.clone(),
     }
 }
@@ -94,7 +94,7 @@ fn disk(s: &Server, d: &Disk) -> host_state::Disk {
 pub fn wanted(state: &State, s: &Server) -> host_state::Server {
     let named = |id: &str, name: Option<&String>| (id.to_owned(), name.cloned().unwrap_or_default());
     let identity = &state.identity;
-    let mut disks: Vec<host_state::Disk> = s.disks.iter().map(|d| disk(s, d)).collect();
+    let mut disks: Vec<host_state::Disk> = s.disks.iter().map(disk).collect();
     if let Some(name) = &s.rescue {
         // (It takes the first place, and the server's own disks come behind it.)
         let first = disks.first().cloned();
@@ -279,7 +279,11 @@ fn devices(state: &mut State, now: When, s: &mut Server, seen: &Seen) {
 /// A host says how one server is.
 fn hear(state: &mut State, host: &str, now: When, seen: &Seen) {
     let leftover = format!("{host}/{}", seen.id);
-    if seen.power == Power::Gone && state.compute.leftovers.remove(&leftover) {
+    if seen.power == Power::Gone
+        && seen.done
+        && seen.wish == u64::MAX
+        && state.compute.leftovers.remove(&leftover)
+    {
         state.compute.touch(host);
     }
     let Some(mut s) = state.compute.servers.get(&seen.id).cloned() else { return };
@@ -289,8 +293,14 @@ fn hear(state: &mut State, host: &str, now: When, seen: &Seen) {
     devices(state, now, &mut s, seen);
     (s.power, s.started) = (seen.power, s.started.max(seen.started));
     let is_of_now = seen.wish == s.wish.number;
-    if s.step().is_some_and(|step| matches!(step, Step::Host(_) | Step::Restart { .. })) {
-        if is_of_now && seen.done {
+    let waits = s.step().is_some_and(|step| matches!(step, Step::Host(_) | Step::Restart { .. }));
+    if is_of_now && seen.ended {
+        // (The guest shut down. To start it again would be against its will.)
+        (s.wish.power, s.wish.number) = (Power::Off, s.wish.number + 1);
+    }
+    let has_arrived = is_of_now && (seen.done || seen.ended);
+    if waits {
+        if has_arrived {
             return tasks::advance(state, s, now);
         }
         return match seen.trouble.as_deref().filter(|_| is_of_now) {
@@ -298,11 +308,9 @@ fn hear(state: &mut State, host: &str, now: When, seen: &Seen) {
             why => tasks::trouble(state, s, now, why, seen.tries),
         };
     }
-    if s.task.is_none() {
-        if is_of_now && seen.ended {
-            // (The guest shut down. To start it again would be against its will.)
-            (s.wish.power, s.wish.number) = (Power::Off, s.wish.number + 1);
-        }
+    // (A host that has lost its power passes through states that nobody wished.)
+    let is_stuck = seen.tries >= tasks::TRIES && s.life != Life::Suspended;
+    if s.task.is_none() && (has_arrived || is_stuck) {
         let life = tasks::life(s.life, seen.power);
         // (An administrator may have said that it is in error.)
         if s.life != Life::Error && life != s.life {

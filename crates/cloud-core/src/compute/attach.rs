@@ -102,6 +102,7 @@ pub fn attach(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         },
         tag: f.text("tag", 1..=60)?.map(str::to_owned),
         plug: Plug::Coming,
+        grown: None,
     };
     let shown = json(ctx, &s, &disk, true);
     let action = history::begin(ctx, state, &s, "attach_volume");

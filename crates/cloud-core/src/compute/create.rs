@@ -265,6 +265,12 @@ fn plan(ctx: &Ctx<'_>, state: &State, f: Fields<'_>, hints: Fields<'_>) -> Resul
         );
     }
     let disks = mapping::disks(ctx, f, image)?;
+    // (The first disk may name an image without `imageRef`. The caller must see that one, too.)
+    let image = match disks.first() {
+        Some(Mapping { origin: Origin::Image(id), place: Place::Own, .. }) => Some(id.as_str()),
+        _ => image,
+    };
+    mapping::check_sizes(&disks, &size)?;
     let image = match image {
         Some(id) => Some((id.to_owned(), others::image(ctx, state, id)?)),
         None => None,
@@ -273,7 +279,7 @@ fn plan(ctx: &Ctx<'_>, state: &State, f: Fields<'_>, hints: Fields<'_>) -> Resul
     if let Some((_, image)) = &image {
         check_image(&size, image, has_disk)?;
     }
-    if has_disk && size.disk_gib == 0 && disks[0].gib.is_none() && !ctx.caller().has("admin") {
+    if has_disk && size.disk_gib == 0 && !ctx.caller().has("admin") {
         return Err(
             Fault::forbidden("Only volume-backed servers are allowed for flavors with zero disk.").into()
         );
@@ -360,7 +366,7 @@ fn disks(ctx: &Ctx<'_>, state: &mut State, plan: &Plan, s: &mut Server) -> Resul
     let mut letters = ('a'..='z').map(|c| format!("vd{c}"));
     let mut target = || letters.next().unwrap_or_default();
     let add = |s: &mut Server, source: Source, tag: Option<String>, target: String, id: String| {
-        s.disks.push(Disk { id, target, source, tag, plug: Plug::Coming });
+        s.disks.push(Disk { id, target, source, tag, plug: Plug::Coming, grown: None });
     };
     let size = &plan.size;
     let mut more = 0;
@@ -379,10 +385,11 @@ fn disks(ctx: &Ctx<'_>, state: &mut State, plan: &Plan, s: &mut Server) -> Resul
                 _ => (None, 0),
             };
             let gib = m.gib.unwrap_or(if n == 0 { size.disk_gib } else { size.ephemeral_gib });
+            let bytes = if n > 0 && m.is_swap { m.gib.unwrap_or(size.swap_mib) << 20 } else { gib * GIB };
             own.push(NewDisk {
                 name: name.clone(),
                 from,
-                bytes: (gib * GIB).max(least),
+                bytes: bytes.max(least),
                 packing: None,
                 anew: false,
             });

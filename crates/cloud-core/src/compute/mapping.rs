@@ -3,6 +3,7 @@
 
 use super::input;
 use super::others::Origin;
+use super::server::Size;
 use crate::ctx::Ctx;
 use http_core::{Fault, Fields};
 use serde_json::{Map, Value};
@@ -23,6 +24,7 @@ pub enum Place {
 pub struct Mapping {
     pub origin: Origin,
     pub place: Place,
+    /// Its size. That of a server's own swap disk is in MiB, as in Nova.
     pub gib: Option<u64>,
     /// The server starts from the one with 0.
     pub boot: Option<i64>,
@@ -168,6 +170,26 @@ pub fn disks(ctx: &Ctx<'_>, f: Fields<'_>, image: Option<&str>) -> Result<Vec<Ma
         return Err(invalid("You specified more local devices than the limit allows"));
     }
     Ok(all)
+}
+
+/// The disks that go with a server are no larger than its flavor says: no quota counts them.
+pub fn check_sizes(disks: &[Mapping], size: &Size) -> Result<(), Fault> {
+    let root = disks.first().filter(|d| d.place == Place::Own).and_then(|d| d.gib);
+    if size.disk_gib > 0 && root > Some(size.disk_gib) {
+        return Err(invalid("The root disk requested is larger than the flavor allows."));
+    }
+    let others =
+        |is_swap| disks.iter().skip(1).filter(move |d| d.place == Place::Own && d.is_swap == is_swap);
+    if others(true).count() > 1 {
+        return Err(invalid("More than one swap drive requested."));
+    }
+    if others(true).any(|d| d.gib > Some(size.swap_mib)) {
+        return Err(invalid("Swap drive requested is larger than instance type allows."));
+    }
+    if others(false).map(|d| d.gib.unwrap_or(size.ephemeral_gib)).sum::<u64>() > size.ephemeral_gib {
+        return Err(invalid("Ephemeral disks requested are larger than the instance type allows."));
+    }
+    Ok(())
 }
 
 #[cfg(test)]

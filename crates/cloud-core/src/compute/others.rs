@@ -7,6 +7,7 @@ use super::host::Host;
 use super::server::{Disk, Nic, Plug, Server, Source};
 use crate::When;
 use crate::ctx::{Ctx, Halt};
+use crate::jobs::Order;
 use crate::state::State;
 use crate::{image, network, volume};
 use host_state::Address;
@@ -151,6 +152,17 @@ pub fn plugged(state: &mut State, now: When, d: &Disk) {
         let _ = volume::attached(state, now, a);
     }
 }
+/// An order has ended. If it made a volume larger, the guests that have the volume are told.
+pub fn grown(state: &mut State, order: &Order) {
+    let Order::Volume(volume::Order::Extend { volume, size }) = order else { return };
+    if state.volume.volumes.get(volume).is_none_or(|v| v.size != *size) {
+        return;
+    }
+    for mut s in state.compute.servers.by(&format!("volume/{volume}")).cloned().collect::<Vec<_>>() {
+        s.disks.iter_mut().filter(|d| d.volume() == Some(volume)).for_each(|d| d.grown = Some(size << 30));
+        state.compute.save(s);
+    }
+}
 /// A volume shall be unplugged.
 pub fn leaves(state: &mut State, now: When, d: &Disk) {
     if let Some(a) = attachment(d) {
@@ -284,6 +296,10 @@ pub fn addresses(state: &State, s: &Server, long: bool) -> Value {
         all.entry(i.name.clone()).or_default().extend(known.map(one));
     }
     json!(all)
+}
+/// All ports of a server join a security group, or leave it.
+pub fn set_group(ctx: &Ctx<'_>, state: &mut State, s: &Server, name: &str, joins: bool) -> Result<(), Fault> {
+    network::set_group(ctx, state, &s.project, &s.id, name, joins)
 }
 /// Names of the security groups of a server's ports.
 pub fn groups(state: &State, s: &Server) -> Vec<String> {

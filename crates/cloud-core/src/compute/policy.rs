@@ -75,6 +75,8 @@ pub const RULES: &[Rule] = &[
     ("os-lock-server:unlock", OWN),
     ("os-migrate-server:migrate", ADMIN),
     ("os-rescue", OWN),
+    ("os-security-groups:add", OWN),
+    ("os-security-groups:remove", OWN),
     ("os-unrescue", OWN),
     ("os-shelve:shelve", OWN),
     ("os-shelve:unshelve", OWN),

@@ -27,6 +27,13 @@ crate::words::words! {
     }
 }
 
+impl Life {
+    /// True when it says no more than the state of the processors.
+    pub fn is_plain(self) -> bool {
+        matches!(self, Life::Active | Life::Stopped | Life::Paused | Life::Suspended)
+    }
+}
+
 /// The size of a server: its flavor as it was when it was taken.
 #[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
 pub struct Size {
@@ -131,6 +138,9 @@ pub struct Disk {
     pub source: Source,
     pub tag: Option<String>,
     pub plug: Plug,
+    /// Its bytes, if it has grown since the server got it.
+    #[serde(default)]
+    pub grown: Option<u64>,
 }
 
 impl Disk {

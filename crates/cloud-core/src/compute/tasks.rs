@@ -21,7 +21,7 @@ use types::Utime;
 pub type Steps = Vec<(&'static str, Step)>;
 
 /// After so many tries in vain the host's trouble is shown as an error.
-const TRIES: u32 = 5;
+pub const TRIES: u32 = 5;
 
 /// A step that takes longer shows as an error.
 fn limit(step: &Step) -> Duration {
@@ -119,6 +119,7 @@ pub fn life(now: Life, power: Power) -> Life {
         (Life::Active | Life::Paused | Life::Suspended | Life::Building | Life::Error, Power::Off) => {
             Life::Stopped
         }
+        (Life::Suspended, Power::Running) => Life::Active,
         (same, _) => same,
     }
 }
@@ -129,7 +130,7 @@ fn finish(state: &mut State, mut s: Server, now: When) {
         history::end(state, &task.action, now, None);
     }
     s.updated = now;
-    s.life = task.then.unwrap_or_else(|| life(s.life, s.power));
+    s.life = life(task.then.unwrap_or(s.life), s.power);
     match s.life {
         Life::Deleted => return bury(state, s, now),
         Life::Error => {}
@@ -158,9 +159,15 @@ pub fn fail(state: &mut State, mut s: Server, now: When, why: String) {
         return;
     }
     history::end(state, &task.action, now, Some(why.clone()));
-    let is_harmless = |step: &Step| matches!(step, Step::Host(_) | Step::Restart { .. } | Step::Image(_));
-    let is_last = task.steps.len() == 1 && is_harmless(&task.steps[0].1);
-    if is_last && s.launched.is_some() && task.then != Some(Life::Deleted) {
+    let is_harmless = match task.steps[..] {
+        [(_, Step::Image(_))] => true,
+        // (The host's word alone leads to these lives.)
+        [(_, Step::Host(_) | Step::Restart { .. })] => {
+            s.life.is_plain() && matches!(task.then, Some(Life::Active | Life::Stopped | Life::Paused))
+        }
+        _ => false,
+    };
+    if is_harmless && s.launched.is_some() {
         // (The wish stays: the host makes it true when it can. Without its image a server is as it was.)
         s.task = None;
         s.life = life(s.life, s.power);
@@ -191,7 +198,9 @@ pub fn own_disks(s: &Server) -> Vec<String> {
         Source::Own(name) => Some(name.clone()),
         Source::Volume { .. } => None,
     });
-    own.chain(s.rescue.clone()).collect()
+    // (A disk for a rescue is there before the server has it, and afterwards.)
+    let rescue = s.disks.first().filter(|d| d.volume().is_none()).map(|_| format!("{}_disk.rescue", s.id));
+    own.chain(rescue).collect()
 }
 
 /// Whether another service is ready with what a server waits for; or why it never will be.
@@ -218,6 +227,8 @@ fn order(state: &State, s: &Server) -> Option<DiskOrder> {
             ))
         }
         Step::Disks(order) => Some(order.clone()),
+        // (The server shows the error already.)
+        Step::Volumes if s.life == Life::Error && ready(state, s).is_err() => None,
         // (There is nothing to do any more: the step ends, or fails.)
         Step::Volumes | Step::Image(_) if ready(state, s) != Ok(false) => Some(DiskOrder::Make(Vec::new())),
         _ => None,
@@ -243,6 +254,7 @@ pub fn jobs(state: &State, _: Utime) -> Vec<Job> {
 
 /// Takes the result of one of them.
 pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &Outcome) {
+    others::grown(state, &job.order);
     let (Order::Disks(done), Some(id)) = (&job.order, job.key.strip_prefix("server/")) else { return };
     let Some(s) = state.compute.servers.get(id).cloned() else { return };
     if order(state, &s).as_ref() != Some(done) {

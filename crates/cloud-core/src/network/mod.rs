@@ -32,7 +32,7 @@ pub use plan::plan;
 pub(crate) use rows::Tables;
 pub use servers::{
     Interface, Wanted, bind, groups_of, host_is, host_lives, host_removed, interfaces, networks_of, plug,
-    unplug, unplug_all, wired,
+    set_group, unplug, unplug_all, wired,
 };
 
 use crate::service::{Service, no_jobs, none_finished};

@@ -49,7 +49,7 @@ pub const KIND: Kind = Kind {
     ],
 };
 /// Addresses, pairs and groups of one port.
-const LIST_MAX: usize = 64;
+pub const LIST_MAX: usize = 64;
 
 pub fn find<'s>(all: &'s Tables, eye: &Eye, id: &str) -> Result<&'s Port, Fault> {
     let found = all.ports.get(id).filter(|p| eye.port(all, p));
@@ -383,6 +383,10 @@ fn set(ctx: &Ctx<'_>, all: &mut Tables, eye: &Eye, p: &mut Port, f: Fields<'_>) 
     // (Null means: nowhere.)
     if let Some(host) = f.0.get("binding:host_id") {
         let host = host.as_str().unwrap_or_default();
+        if host != p.host && !eye.is_admin {
+            let says = "rule:update_port:binding:host_id is disallowed by policy";
+            return Err(fault(403, "PolicyNotAuthorized", says));
+        }
         p.wired &= p.host == host;
         host.clone_into(&mut p.host);
     }
@@ -414,6 +418,36 @@ fn set(ctx: &Ctx<'_>, all: &mut Tables, eye: &Eye, p: &mut Port, f: Fields<'_>) 
     Ok(())
 }
 
+/// Only the owner of a network chooses addresses in it. Others could take that of its gateway.
+pub fn check_wishes<'w>(
+    all: &Tables,
+    eye: &Eye,
+    p: &Port,
+    wishes: impl Iterator<Item = &'w Wish>,
+) -> Result<(), Fault> {
+    let chooses = wishes.filter_map(|w| w.address).any(|a| p.ips.iter().all(|f| f.address != a));
+    if chooses && !all.networks.get(&p.network).is_some_and(|n| eye.owns(&n.project)) {
+        let says = "rule:create_port:fixed_ips:ip_address is disallowed by policy";
+        return Err(fault(403, "PolicyNotAuthorized", says));
+    }
+    Ok(())
+}
+
+/// A port names no router or server of another project: it would become a part of it (CVE-2014-0056).
+fn check_device(state: &State, eye: &Eye, f: Fields<'_>) -> Result<(), Fault> {
+    let Some(id) = f.text("device_id", 0..=255)? else { return Ok(()) };
+    let router = state.network.routers.get(id).map(|r| &r.project);
+    let owner = router.or(state.compute.servers.get(id).map(|s| &s.project));
+    if owner.is_some_and(|project| !eye.owns(project)) {
+        return Err(fault(
+            403,
+            "DeviceIDNotOwnedByTenant",
+            format!("Device {id} belongs to another project."),
+        ));
+    }
+    Ok(())
+}
+
 fn create_one(ctx: &Ctx<'_>, all: &mut Tables, eye: &Eye, body: &Map<String, Value>) -> Result<Value, Fault> {
     let f = Fields(body);
     let project = input::project(ctx, f)?;
@@ -429,13 +463,7 @@ fn create_one(ctx: &Ctx<'_>, all: &mut Tables, eye: &Eye, body: &Map<String, Val
         p.groups = vec![groups::ensure_default(all, &project, ctx.now)];
     }
     let wishes = wishes(f, "fixed_ips")?;
-    if !eye.owns(&network.project) && wishes.iter().flatten().any(|w| w.address.is_some()) {
-        return Err(fault(
-            403,
-            "PolicyNotAuthorized",
-            "rule:create_port:fixed_ips:ip_address is disallowed by policy",
-        ));
-    }
+    check_wishes(all, eye, &p, wishes.iter().flatten())?;
     let to = Taker { network: &network.id, owner: &p.owner, mac: &p.mac, has: &[] };
     p.ips = allocate(ctx, all, to, wishes.as_deref())?;
     let value = json(all, eye, &p);
@@ -446,19 +474,22 @@ fn create_one(ctx: &Ctx<'_>, all: &mut Tables, eye: &Eye, body: &Map<String, Val
 pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let (bodies, is_many) = input::bodies(ctx, &KIND)?;
     let eye = Eye::of(ctx);
+    bodies.iter().try_for_each(|b| check_device(state, &eye, Fields(b)))?;
     let made = bodies.iter().map(|b| create_one(ctx, &mut state.network, &eye, b));
     lists::made(&KIND, is_many, made.collect::<Result<_, Fault>>()?)
 }
 
 /// `PUT /v2.0/ports/{id}`.
 pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let (all, eye) = (&mut state.network, Eye::of(ctx));
-    let mut p = find(all, &eye, ctx.param("id"))?.clone();
+    let eye = Eye::of(ctx);
+    let mut p = find(&state.network, &eye, ctx.param("id"))?.clone();
     let body = input::change(ctx, &KIND, &["network_id"])?;
     let f = Fields(&body);
-    let mac = p.mac.clone();
+    check_device(state, &eye, f)?;
+    let (all, mac) = (&mut state.network, p.mac.clone());
     set(ctx, all, &eye, &mut p, f)?;
     let wishes = wishes(f, "fixed_ips")?;
+    check_wishes(all, &eye, &p, wishes.iter().flatten())?;
     if wishes.is_some() || p.mac != mac {
         let keep = |f: &Fixed| Wish { subnet: Some(f.subnet.clone()), address: Some(f.address) };
         let is_auto = |f: &&Fixed| all.subnets.get(&f.subnet).is_none_or(Subnet::is_auto);

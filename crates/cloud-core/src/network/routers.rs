@@ -359,6 +359,10 @@ pub fn add_interface(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         }
         (Some(id), None) => {
             let s = subnets::find(all, &eye, id)?.clone();
+            if !eye.owns(&s.project) {
+                let says = format!("Cannot add interface to router: subnet {id} belongs to another project");
+                return Err(bad_of("router", says).into());
+            }
             let Some(gateway) = s.gateway else {
                 return Err(bad_of("router", "Subnet for router interface must have a gateway IP").into());
             };

@@ -128,6 +128,7 @@ pub fn plug(
                 p.groups = groups.to_vec();
             }
             let wish = address.map(|a| [Wish { subnet: None, address: Some(a) }]);
+            ports::check_wishes(all, &eye, &p, wish.iter().flatten())?;
             let to = Taker { network: &n.id, owner: OWNER, mac: &p.mac, has: &[] };
             p.ips = allocate(ctx, all, to, wish.as_ref().map(<[Wish; 1]>::as_slice))?;
             p.of_server = true;
@@ -141,6 +142,36 @@ pub fn plug(
 
 fn of<'s>(all: &'s Tables, server: &str) -> impl Iterator<Item = &'s Port> + use<'s> {
     all.ports.by(&format!("device/{server}")).filter(|p| p.owner.starts_with("compute:"))
+}
+
+/// All ports of a server join a security group of its project, or leave it.
+pub fn set_group(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    project: &str,
+    server: &str,
+    name: &str,
+    joins: bool,
+) -> Result<(), Fault> {
+    let group = groups_of(ctx, state, project, &[name.to_owned()])?.remove(0);
+    let ports: Vec<Port> = of(&state.network, server).cloned().collect();
+    if joins && (ports.is_empty() || ports.iter().any(|p| !p.security || p.ips.is_empty())) {
+        return Err(invalid("Security groups need ports that have port security and an address"));
+    }
+    if !joins && !ports.iter().any(|p| p.groups.contains(&group)) {
+        let says = format!("Security group {name} not associated with the instance {server}");
+        return Err(Fault::not_found(says));
+    }
+    for mut p in ports {
+        p.groups.retain(|g| *g != group);
+        p.groups.extend(joins.then(|| group.clone()));
+        if p.groups.len() > ports::LIST_MAX {
+            return Err(invalid(format!("Port {} has too many security groups", p.id)));
+        }
+        p.meta.touch(ctx.now);
+        state.network.ports.put(p);
+    }
+    Ok(())
 }
 
 /// Tells where a server is, so that its host gets its ports. An empty name is nowhere.

@@ -21,6 +21,15 @@ pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     };
     let none = Map::new();
     let f = Fields(value.as_object().unwrap_or(&none));
+    // (These would change or hide an attachment that the compute service has.)
+    let touches_bonds = match name.as_str() {
+        "os-unreserve" | "os-begin_detaching" | "os-roll_detaching" | "os-terminate_connection" => true,
+        "os-attach" => v.status == Status::Attaching && !v.multiattach,
+        _ => false,
+    };
+    if touches_bonds {
+        state.volume.attachments.by(&of_volume(&v.id)).try_for_each(|a| check_kept(ctx, state, a))?;
+    }
     match name.as_str() {
         "os-extend" => extend(ctx, state, v, f),
         "os-reserve" => {

@@ -167,6 +167,7 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 /// `POST /v3/{project_id}/attachments/{attachment_id}/action`: the server has it.
 pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let mut a = find(ctx, state)?.clone();
+    check_kept(ctx, state, &a)?;
     if !whole(ctx)?.contains_key("os-complete") {
         return Err(Fault::bad_request("There is no such action").into());
     }

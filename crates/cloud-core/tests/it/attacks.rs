@@ -1,6 +1,10 @@
-//! Attacks that worked on Keystone once, or would on a careless copy of it. Each is refused.
+//! Attacks that worked on OpenStack once, or would on a careless copy of it. Each is refused.
+//!
+//! Others are in `logins` (CVE-2021-38155), in `agent-core`'s tests (CVE-2020-17376), and in `diskimage`'s.
 
+use crate::routes::expect;
 use crate::world::World;
+use cloud_core::fuzz::Scene;
 use http_core::Method::{Delete, Get, Patch, Post, Put};
 use serde_json::{Value, json};
 
@@ -183,4 +187,99 @@ fn passwords_are_in_no_answer() {
         let text = value.to_string();
         assert!(!text.contains("pw-") && !text.contains("hash:") && !text.contains("\"password\""), "{text}");
     }
+}
+
+/// CVE-2023-2088: a user took a volume from under a server, and the disk became somebody else's.
+#[test]
+fn a_volume_leaves_a_server_by_the_compute_service_alone() {
+    let action =
+        |name| format!(r#"POST /volume/v3/$project/volumes/$os-volume_attachments/action {{"{name}":{{}}}}"#);
+    expect("member", ["os-detach", "os-begin_detaching", "os-terminate_connection"].map(action), |s| {
+        s == 409
+    });
+    expect("admin", [action("os-force_detach")], |s| s == 409);
+    let lines = [
+        "DELETE /volume/v3/$project/attachments/$kept",
+        r#"PUT /volume/v3/$project/attachments/$kept {"attachment":{"connector":{"host":"h"}}}"#,
+        r#"POST /volume/v3/$project/attachments/$kept/action {"os-complete":null}"#,
+    ];
+    expect("member", lines, |s| s == 409);
+}
+
+/// The same by the older calls, while the host has not plugged the volume in yet.
+#[test]
+fn a_volume_on_its_way_to_a_server_is_not_free() {
+    let mut s = Scene::default();
+    s.has_agent = false;
+    let body = json!({"volumeAttachment": {"volumeId": "$volumes"}});
+    let attach = format!("POST /compute/v2.1/servers/$servers/os-volume_attachments {body}");
+    assert_eq!(s.ask("member", &attach).status, 200);
+    for body in [json!({"os-unreserve": null}), json!({"os-attach": {"host_name": "h"}})] {
+        let answer = s.ask("member", &format!("POST /volume/v3/$project/volumes/$volumes/action {body}"));
+        assert_eq!(answer.status, 409, "{body}");
+    }
+    assert_eq!(s.ask("member", &attach).status, 400);
+}
+
+/// OSSN-0065 and -0090: users gave an image another place, and so other bytes under the same checksum.
+#[test]
+fn nobody_changes_the_place_or_the_bytes_of_an_image() {
+    let place = json!({"url": "rbd://f/images/^images/snap", "metadata": {}});
+    let mut lines = vec![format!("POST /image/v2/images {}", json!({"locations": [place]}))];
+    for image in ["$images", "$queued"] {
+        for path in ["/locations", "/locations/-", "/direct_url", "/checksum", "/os_hash_value", "/status"] {
+            let patch = |op| json!([{"op": op, "path": path, "value": place}]);
+            lines.extend(
+                ["add", "replace", "remove"]
+                    .map(|op| format!("PATCH /image/v2/images/{image} {}", patch(op))),
+            );
+        }
+    }
+    expect("member", lines, |s| s == 403);
+    expect("member", ["PUT /image/v2/images/$images/file", "PUT /image/v2/images/$images/stage"], |s| {
+        s == 409
+    });
+}
+
+/// CVE-2026-34881: Glance fetched addresses of the inner network for its users. Ours fetches nothing.
+#[test]
+fn no_image_is_fetched_from_an_address() {
+    let import = |name| {
+        let body = json!({"method": {"name": name, "uri": "http://169.254.169.254/"}});
+        format!("POST /image/v2/images/$queued/import {body}")
+    };
+    expect("member", ["web-download", "glance-download", "copy-image"].map(import), |s| s == 400);
+}
+
+/// OSSN-0085: Cinder told users the key of the whole pool.
+#[test]
+fn a_connection_names_its_secret_and_has_no_key() {
+    let mut s = Scene::default();
+    let old = r#"POST /volume/v3/$project/volumes/$volumes/action {"os-initialize_connection":{}}"#;
+    for line in [old, "GET /volume/v3/$project/attachments/$kept"] {
+        let text = s.ask("member", line).value().to_string();
+        assert!(text.contains("secret_uuid") && !text.contains("key"), "{text}");
+    }
+}
+
+/// No quota counts the disks that go with a server. Its flavor is their limit.
+#[test]
+fn a_server_gets_no_larger_disks_than_its_flavor_has() {
+    let create = |mut disk: Value| {
+        disk["destination_type"] = "local".into();
+        let server = json!({
+            "name": "s", "flavorRef": "$flavors", "imageRef": "$images", "networks": "none",
+            "block_device_mapping_v2": [disk],
+        });
+        format!("POST /compute/v2.1/servers {}", json!({"server": server}))
+    };
+    let disks = |more: u64| {
+        [
+            json!({"source_type": "image", "uuid": "$images", "boot_index": 0, "volume_size": 1 + more}),
+            json!({"source_type": "blank", "volume_size": 1 + more}),
+            json!({"source_type": "blank", "guest_format": "swap", "volume_size": 8 + more}),
+        ]
+    };
+    expect("member", disks(0).map(create), |s| s == 202);
+    expect("member", disks(1).map(create), |s| s == 400);
 }

@@ -98,7 +98,9 @@ impl Scene {
         ids.insert("other".to_owned(), w.token("other", "pw", Some("other")));
         ids.insert("admin".to_owned(), admin);
         ids.insert("nothing".to_owned(), "00000000-0000-4000-8000-000000000001".to_owned());
-        ids.insert("key".to_owned(), "k".to_owned());
+        for (name, key) in [("key", "k"), ("key3", "key3"), ("key_spec2", "spec2"), ("key_spec3", "spec3")] {
+            ids.insert(name.to_owned(), key.to_owned());
+        }
         Scene { w, s: Store::new(1), ids }
     }
 

@@ -7,6 +7,7 @@ mod golden;
 mod images;
 mod logins;
 mod network;
+mod routes;
 mod store;
 mod volumes;
 mod world;

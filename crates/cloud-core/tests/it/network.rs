@@ -79,6 +79,14 @@ fn answers_have_the_form_of_stocks() {
         }
         let key = (format!("{method} {}", template(target)), status);
         unseen.remove(&key);
+        // (No request for several networks was recorded. Each of them has the form of a single one.)
+        let ours = match body["networks"].as_array().filter(|_| status == 201) {
+            Some(asked) => {
+                assert_eq!(ours["networks"].as_array().map(Vec::len), Some(asked.len()));
+                json!({"network": ours["networks"][0]})
+            }
+            None => ours,
+        };
         let all = recorded.get(&key).into_iter().flatten().map(|stock| {
             let mut out = Vec::new();
             differences(stock, &ours, "", &mut out);

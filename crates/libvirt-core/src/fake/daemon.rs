@@ -10,6 +10,7 @@ use crate::calls::{
 };
 use crate::event::{Event, Lifecycle};
 use crate::frame::Request;
+use crate::order::State;
 use crate::refusal::{ErrorNumber, Refusal};
 use crate::values::{BlockInfo, DomainRef, Param, Record, SecretRef, Value};
 use crate::xdr;
@@ -21,6 +22,15 @@ use uuid::Uuid;
 /// The size of disks that nobody has changed.
 const DISK_BYTES: u64 = 1 << 30;
 const VNC_PORT: i32 = 5900;
+
+/// A machine as it really is, for tests.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Machine {
+    /// Its state.
+    pub state: State,
+    /// The disks that its guest has open, each with the last size that a guest was told of.
+    pub disks: BTreeMap<String, Option<u64>>,
+}
 
 /// Something that a guest does after a while.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -220,6 +230,16 @@ impl Daemon {
         self.guests.retain(|_, g| g.defined.is_some());
         self.secrets.clear();
         (self.events, self.acts) = (Vec::new(), Vec::new());
+    }
+
+    pub(super) fn machines(&self) -> BTreeMap<Uuid, Machine> {
+        let machine = |(uuid, guest): (&Uuid, &Guest)| {
+            let devices = guest.live.iter().flat_map(|l| Seen::of(&l.xml).devices);
+            let disks = devices.filter(|d| matches!(d.name, DeviceName::Disk(_)));
+            let disks = disks.map(|d| (d.source.clone(), self.sizes.get(&d.source).copied())).collect();
+            (*uuid, Machine { state: State::of(self.state(*uuid).into()), disks })
+        };
+        self.guests.iter().map(machine).collect()
     }
 
     fn is_config(&self, request: &Request) -> bool {

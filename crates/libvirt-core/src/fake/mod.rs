@@ -11,10 +11,12 @@ use crate::jobs::{JobCall, Jobs, Manner};
 use crate::link::CallError;
 use crate::order::{Hypervisor, Order, Report, Ticket};
 use crate::refusal::{ErrorNumber, Refusal};
+pub use daemon::Machine;
 use daemon::{Act, Daemon};
 use dice::Dice;
 use std::collections::BTreeMap;
 use std::time::Duration;
+use uuid::Uuid;
 
 /// How well things go.
 #[derive(Clone, Copy, Debug)]
@@ -92,6 +94,19 @@ impl Fake {
         self.jobs.lost("the host lost its power");
         self.is_dialling = false;
         self.dial(now);
+    }
+
+    /// The caller's process is killed, and its orders break off. The machines go on.
+    pub fn hang_up(&mut self, now: Duration, manner: Manner) {
+        self.agenda.retain(|_, due| matches!(due, Due::Guest(_)));
+        self.jobs = Jobs::new("fake:///", manner);
+        self.is_dialling = true;
+        self.schedule(now, Due::Connect);
+    }
+
+    /// All machines, without a call that could fail.
+    pub fn machines(&self) -> BTreeMap<Uuid, Machine> {
+        self.daemon.machines()
     }
 
     fn schedule(&mut self, at: Duration, due: Due) {

@@ -1,0 +1,111 @@
+//! For the fuzzer: whatever a client sends, there is an answer, and no panic.
+
+mod scene;
+
+pub use scene::{Scene, of_admin, of_member};
+
+use crate::identity::{Scope, Token};
+use crate::wire::{Asked, Edge, Told};
+use bytes::Bytes;
+use http_core::{Answer, Method, Request};
+use replica::{Event, Machine};
+use scene::{NOW, cloud};
+
+/// The text as a token, and the bytes as what is inside of one.
+pub fn fuzz_token(data: &[u8]) {
+    let c = cloud();
+    let keys = &c.state().identity.keys;
+    let _ = Token::open(keys, &String::from_utf8_lossy(data));
+    if let Ok(token) = denc::from_bytes_exact::<Token>(&Bytes::copy_from_slice(data)) {
+        assert_eq!(Token::open(keys, &token.seal(keys, [0; 16])), Some(token.clone()));
+        let _ = c.state().identity.caller(&token, NOW);
+    }
+}
+
+/// Samples for [`fuzz_token`].
+pub fn token_samples() -> Vec<Vec<u8>> {
+    let token = Token {
+        user: "u".into(),
+        scope: Scope::Project("p".into()),
+        methods: vec!["password".into()],
+        issued: 1,
+        expires: 2,
+        audit: vec!["a".into()],
+        credential: None,
+    };
+    let sealed = token.seal(&cloud().state().identity.keys, [1; 16]);
+    vec![sealed.into_bytes(), denc::to_bytes(&token, denc::Features::ALL).to_vec()]
+}
+
+/// Up to three requests in a [`Scene`]. The administrator repeats those that a member is refused.
+pub fn fuzz_request(data: &[u8]) {
+    let mut scene = Scene::default();
+    for line in String::from_utf8_lossy(data).lines().take(3) {
+        for user in ["member", "admin"] {
+            let status = scene.ask(user, line).status;
+            assert!(matches!(status, 200..=499 | 501), "{line}: {status}");
+            if status < 400 {
+                break;
+            }
+        }
+        assert_eq!(scene.state().faults(), [""; 0], "{line}");
+    }
+}
+
+/// Samples for [`fuzz_request`].
+pub fn request_samples() -> Vec<Vec<u8>> {
+    let samples = [
+        "POST /v3/auth/tokens {\"auth\":{\"identity\":{\"methods\":[\"password\"],\"password\":{\"user\":{\"name\":\"admin\",\"domain\":{\"id\":\"default\"},\"password\":\"x\"}}},\"scope\":{\"system\":{\"all\":true}}}}",
+        "PATCH /v3/users/$admin {\"user\":{\"default_project_id\":null,\"description\":\"d\"}}",
+        "POST /v3/projects {\"project\":{\"name\":\"p\",\"tags\":[\"a\"],\"parent_id\":\"default\",\"is_domain\":false}}",
+        "PATCH /v3/domains/default {\"domain\":{\"options\":{\"immutable\":true},\"enabled\":false}}",
+        "POST /v3/users/$admin/application_credentials {\"application_credential\":{\"name\":\"c\",\"roles\":[{\"name\":\"admin\"}],\"expires_at\":\"2099-01-01T00:00:00Z\",\"access_rules\":[{\"service\":\"identity\",\"method\":\"GET\",\"path\":\"/**\"}]}}",
+        "POST /v3/endpoints {\"endpoint\":{\"interface\":\"public\",\"service_id\":\"x\",\"url\":\"$(project_id)s\"}}",
+        "GET /v3/role_assignments?effective&include_names=True&user.id=$admin",
+        "GET /v3/auth/catalog",
+        "PUT /v3/regions/a%20b {\"region\":{\"parent_region_id\":\"RegionOne\"}}",
+        "DELETE /v3/domains/default",
+        "POST /compute/v2.1/os-keypairs {\"keypair\":{\"name\":\"k\",\"public_key\":\"ssh-rsa AAAA\"}}",
+        "GET /placement/allocation_candidates?resources=VCPU:1&required=A,!B&member_of=in:a,b&limit=1",
+        "PUT /image/v2/uploads {\"ticket\":\"t\",\"content\":{\"size\":1,\"checksum\":\"\",\"sha512\":\"\"}}",
+        r#"POST /compute/agents/node/told {"host":{"address":"::1","vcpus":1,"memory_mib":1,"disk_gib":1,"hypervisor":"QEMU","version":1},"wired":["$os-interface"],"servers":[{"id":"$servers","wish":2,"done":false,"power":"off","started":1,"ended":true,"tries":9}]}"#,
+        r#"POST /compute/agents/node/questions [{"id":1,"said":{"Ok":"text"}}]"#,
+    ];
+    let written = samples.into_iter().chain(of_member()).chain(of_admin()).map(str::to_owned);
+    written.chain(Scene::default().of_other_routes()).map(String::into_bytes).collect()
+}
+
+/// Messages between members.
+pub fn fuzz_wire(data: &[u8]) {
+    let bytes = Bytes::copy_from_slice(data);
+    if let Ok(asked) = denc::from_bytes_exact::<Asked>(&bytes) {
+        let again = denc::to_bytes(&asked, denc::Features::ALL);
+        assert_eq!(denc::from_bytes_exact::<Asked>(&again).expect("what was encoded decodes"), asked);
+        let mut c = cloud();
+        c.handle(NOW, Event::Opened(1 << 62, Edge));
+        c.handle(NOW, Event::Message(1 << 62, replica::message(&asked)));
+    }
+    let _ = denc::from_bytes_exact::<Told>(&bytes);
+}
+
+/// Samples for [`fuzz_wire`].
+pub fn wire_samples() -> Vec<Vec<u8>> {
+    let asked = Asked(Request::new(Method::Post, "/v3/auth/tokens"));
+    let told = Told(Answer::empty(204).with("a", "b"));
+    vec![
+        denc::to_bytes(&asked, denc::Features::ALL).to_vec(),
+        denc::to_bytes(&told, denc::Features::ALL).to_vec(),
+    ]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_samples_are_what_they_shall_be() {
+        token_samples().iter().for_each(|s| fuzz_token(s));
+        request_samples().iter().for_each(|s| fuzz_request(s));
+        wire_samples().iter().for_each(|s| fuzz_wire(s));
+    }
+}

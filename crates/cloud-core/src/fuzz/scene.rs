@@ -1,0 +1,282 @@
+//! [`Scene`]: a cloud in which two projects have one thing of each kind, and requests for all of its routes.
+//! The fuzzer and the tests of rights begin there: a request for nothing ends at the first look-up.
+//!
+//! A request is a line: `METHOD[@minor version] path [body]`. In it `$name` is the id of a thing of the
+//! first project or of the administrator, and `^name` that of the same thing of the second project.
+
+use crate::here::{Ceph, Options};
+use crate::identity::First;
+use crate::image::{self, Content, Flow};
+use crate::jobs::{Order, Outcome, Turn};
+use crate::machine::{Cloud, CloudEffect, CloudEvent};
+use crate::service::{May, SERVICES};
+use crate::state::State;
+use crate::volume;
+use crate::work::{Done, Work};
+use host_state::{Seen, Told, Wanted};
+use http_core::{Answer, Found, Method, Request, find};
+use replica::{Effect, Event, Machine, QuorumInfo, Stored};
+use serde_json::{Value, json};
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+use types::Utime;
+
+pub(super) const NOW: Utime = Utime { sec: 1_800_000_000, nsec: 0 };
+
+fn serving(keys: Stored) -> Cloud {
+    let mut c = Cloud::load(keys, ["a".to_owned()].into(), &[1; 32], Options::default(), [2; 32]);
+    c.handle(NOW, Event::Quorum(QuorumInfo::alone("a", 1, NOW)));
+    c.handle(NOW, Event::Readable(true));
+    c.handle(NOW, Event::Own(CloudEvent::Ceph(Ceph::default())));
+    c
+}
+
+/// A new cloud of one member that serves.
+pub(super) fn cloud() -> Cloud {
+    let first = First { now: NOW, dice: [5; 32], password: "p".into(), region: "RegionOne".into() };
+    serving(Cloud::first(&[1; 32], &first))
+}
+
+fn lines(text: &str) -> impl Iterator<Item = &str> {
+    text.lines().filter(|l| !l.starts_with('#'))
+}
+/// Requests that work for a member of the first project.
+pub fn of_member() -> impl Iterator<Item = &'static str> {
+    lines(include_str!("member.txt"))
+}
+/// Requests that work for an administrator alone.
+pub fn of_admin() -> impl Iterator<Item = &'static str> {
+    lines(include_str!("admin.txt"))
+}
+
+/// Method, minor version, path and body.
+fn parts(line: &str) -> (Method, Option<&str>, &str, &str) {
+    let mut words = line.splitn(3, ' ');
+    let [call, target, body] = [(); 3].map(|()| words.next().unwrap_or_default());
+    let (method, minor) = call.split_once('@').map_or((call, None), |(m, minor)| (m, Some(minor)));
+    (Method::parse(method).unwrap_or(Method::Post), minor, target, body)
+}
+
+fn content() -> Content {
+    Content { size: 1 << 20, virtual_size: 1 << 20, checksum: "0".repeat(32), sha512: "0".repeat(128) }
+}
+
+/// See the module's documentation.
+#[derive(Debug)]
+pub struct Scene {
+    cloud: Cloud,
+    /// Ids by `$name` and `^name`. Tokens by the names of their users.
+    pub names: BTreeMap<String, String>,
+    /// The host makes each wish true at once.
+    pub has_agent: bool,
+    count: u64,
+}
+
+impl Default for Scene {
+    fn default() -> Scene {
+        thread_local!(static FIRST: Scene = Scene::furnish());
+        FIRST.with(|first| Scene {
+            cloud: serving(Stored::new()).with_state(first.state().clone()),
+            names: first.names.clone(),
+            ..*first
+        })
+    }
+}
+
+impl Scene {
+    fn furnish() -> Scene {
+        let mut s = Scene { cloud: cloud(), names: BTreeMap::new(), has_agent: false, count: 0 };
+        s.login("admin", "admin");
+        s.play("admin", include_str!("common.txt"), "$");
+        s.has_agent = true;
+        let grant =
+            |user, role| format!("PUT /identity/v3/projects/$project/users/${user}/roles/$role-{role}");
+        for (user, signs) in [("stranger", "$^"), ("member", "$")] {
+            let project = json!({"project": {"name": user}});
+            s.play("admin", &format!("POST /identity/v3/projects {project} => project"), signs);
+            s.play("admin", &format!("GET /identity/v3/users/${user} => user"), signs);
+            s.play("admin", &grant(user, "member"), signs);
+            s.play("admin", r#"PUT /network/v2.0/quotas/$project {"quota":{"port":50}}"#, signs);
+            s.login(user, user);
+            s.play(user, include_str!("project.txt"), signs);
+        }
+        for user in ["reader", "admin"] {
+            s.play("admin", &grant(user, user), "");
+            s.login(user, "member");
+        }
+        s
+    }
+
+    fn login(&mut self, user: &str, project: &str) {
+        let domain = json!({"id": "default"});
+        let password = json!({"user": {"name": user, "domain": domain, "password": "p"}});
+        let identity = json!({"methods": ["password"], "password": password});
+        let scope = json!({"project": {"name": project, "domain": domain}});
+        let body = json!({"auth": {"identity": identity, "scope": scope}});
+        let answer = self.ask("nobody", &format!("POST /identity/v3/auth/tokens {body}"));
+        self.names.insert(user.into(), answer.header("x-subject-token").expect("a token").into());
+    }
+
+    /// Makes things. `=> name` behind a line names the id in its answer, with each of the signs.
+    fn play(&mut self, user: &str, script: &str, signs: &str) {
+        for line in lines(script) {
+            let (line, name) = line.split_once(" => ").unwrap_or((line, ""));
+            let answer = self.ask(user, line);
+            assert!(answer.status < 300, "{line}: {}", String::from_utf8_lossy(&answer.body));
+            if name.is_empty() {
+                continue;
+            }
+            let whole = answer.value();
+            let inner = whole.as_object().into_iter().flatten().map(|(_, v)| v.get(0).unwrap_or(v));
+            let things: Vec<&Value> = [&whole].into_iter().chain(inner).collect();
+            for (name, key) in [(name, "id"), ("secret", "secret"), ("auth_key", "auth_key")] {
+                let Some(id) = things.iter().find_map(|t| t.get(key)) else { continue };
+                let id = id.as_str().map_or_else(|| id.to_string(), str::to_owned);
+                self.names.extend(signs.chars().map(|sign| (format!("{sign}{name}"), id.clone())));
+            }
+        }
+    }
+
+    /// The committed state.
+    pub fn state(&self) -> &State {
+        self.cloud.state()
+    }
+
+    /// A request without a body for each route that needs a token and has no line in a file. Identity has
+    /// its own walk (`policy.txt`).
+    pub fn of_other_routes(&self) -> Vec<String> {
+        let mut all = Vec::new();
+        for service in SERVICES.iter().filter(|s| s.kind != "identity") {
+            let route_of = |line| {
+                let (method, _, target, _) = parts(line);
+                match find(service.routes, method, target.split('?').next()?.strip_prefix(service.prefix)?) {
+                    Found::Route(route, _) => Some((route.method, route.path)),
+                    _ => None,
+                }
+            };
+            let written: Vec<_> = of_member().chain(of_admin()).filter_map(route_of).collect();
+            let guarded = service.routes.iter().filter(|r| matches!(r.entry.may, May::Rule(..)));
+            for route in guarded.filter(|r| !written.contains(&(r.method, r.path))) {
+                let mut path = vec![service.prefix.to_owned()];
+                for part in route.path.split('/').skip(1) {
+                    let thing = format!("${}", path[path.len() - 1]);
+                    path.push(match part {
+                        "{project_id}" | "{target_id}" => "$project".into(),
+                        "{kind}" => "networks".into(),
+                        _ if !part.starts_with('{') => part.into(),
+                        _ if self.names.contains_key(&thing) => thing,
+                        _ => "k".into(),
+                    });
+                }
+                all.push(format!("{} {}", route.method.name(), path.join("/")));
+            }
+        }
+        all
+    }
+
+    /// Asks as `admin`, `member` or `reader` of the first project, as `stranger` of the second, or as
+    /// `nobody`. All work that follows is done. A request that waits for news is answered 304.
+    pub fn ask(&mut self, user: &str, line: &str) -> Answer {
+        let request = self.request(user, line);
+        let is_read = request.method == Method::Get;
+        let mut answer = self.answer(request);
+        if let Some(Flow::Store { ticket, .. }) = Flow::take(&mut answer) {
+            self.answer(Flow::ended(&ticket, &Ok(content())));
+        }
+        if answer.status < 300 && !is_read && self.has_agent {
+            self.obey();
+        }
+        answer
+    }
+
+    fn request(&self, user: &str, line: &str) -> Request {
+        let mut line = line.to_owned();
+        // (Backwards: `$spare` is the beginning of `$spare-port`.)
+        for (name, id) in self.names.iter().rev().filter(|(name, _)| name.starts_with(['$', '^'])) {
+            if line.contains(name) {
+                line = line.replace(name, id);
+            }
+        }
+        let (method, minor, target, body) = parts(&line);
+        let mut r = Request::new(method, target);
+        let (version, newest) = match target.split('/').nth(1) {
+            Some("volume") => ("volume 3", "70"),
+            Some("placement") => ("placement 1", "36"),
+            _ => ("compute 2", "87"),
+        };
+        let kind = match method {
+            _ if image::takes_bytes(&r) => "application/octet-stream",
+            Method::Patch if target.starts_with("/image") => "application/openstack-images-v2.1-json-patch",
+            _ => "application/json",
+        };
+        r.headers = vec![
+            ("openstack-api-version".into(), format!("{version}.{}", minor.unwrap_or(newest))),
+            ("content-type".into(), kind.into()),
+        ];
+        let is_agent = user == "admin" && target.starts_with("/compute/agents/");
+        if let Some(token) = self.names.get(if is_agent { "$secret" } else { user }) {
+            r.headers.extend(["x-auth-token", "x-subject-token"].map(|name| (name.into(), token.clone())));
+        }
+        (r.id, r.port_of, r.body) = ("k".into(), "identity".into(), body.to_owned().into());
+        r
+    }
+
+    /// The host says that all is as it is wished.
+    fn obey(&mut self) {
+        let answer = self.answer(self.request("admin", "GET /compute/agents/node/state"));
+        let Ok(wanted) = serde_json::from_slice::<Wanted>(&answer.body) else { return };
+        let seen = |s: host_state::Server| {
+            let disks = s.disks.into_iter().filter(|d| !d.leaves).map(|d| d.id);
+            let devices = disks.chain(s.ports.into_iter().filter(|p| !p.leaves).map(|p| p.id)).collect();
+            Seen {
+                id: s.id,
+                wish: s.wish,
+                done: true,
+                power: s.power,
+                started: s.start,
+                ended: false,
+                devices,
+                trouble: None,
+                tries: 0,
+            }
+        };
+        let told = json!(Told { servers: wanted.servers.into_iter().map(seen).collect(), ..Told::default() });
+        self.answer(self.request("admin", &format!("POST /compute/agents/node/told {told}")));
+    }
+
+    /// Every password is right, and every order works.
+    fn answer(&mut self, mut request: Request) -> Answer {
+        self.count += 1;
+        request.dice[..8].copy_from_slice(&self.count.to_le_bytes());
+        let now = NOW + Duration::from_millis(self.count);
+        let mut events = VecDeque::from([Event::Own(CloudEvent::Request(self.count, request))]);
+        let mut answer = Answer::empty(304);
+        while let Some(event) = events.pop_front() {
+            for effect in self.cloud.handle(now, event) {
+                match effect {
+                    Effect::Propose(p) => events.push_back(Event::Committed(p)),
+                    Effect::Own(CloudEffect::Answer(number, a)) if number == self.count => answer = a,
+                    Effect::Own(CloudEffect::Work(number, work)) => {
+                        let done = match work {
+                            Work::Hash { .. } => Done::Hash("h".into()),
+                            Work::Check { .. } => Done::Check(true),
+                        };
+                        events.push_back(Event::Own(CloudEvent::Done(number, done)));
+                    }
+                    Effect::Own(CloudEffect::Job(Turn::Begin(number, order))) => {
+                        let outcome = match order {
+                            Order::Volume(volume::Order::Sweep) => continue,
+                            Order::Image(image::Order::Copy { .. } | image::Order::Disk { .. }) => {
+                                Outcome::Stored(content())
+                            }
+                            _ => Outcome::Done,
+                        };
+                        events.push_back(Event::Own(CloudEvent::JobDone(number, outcome)));
+                    }
+                    _ => {}
+                }
+            }
+        }
+        answer
+    }
+}
