@@ -2,8 +2,9 @@
 
 use crate::layout::Layout;
 use crate::monitors;
-use anyhow::ensure;
-use monc::Commander;
+use crate::process::PATIENCE;
+use anyhow::{Context, ensure};
+use monc::{Commander, Request};
 use runtime::write_secret;
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
@@ -26,7 +27,14 @@ pub fn conf(layout: &Layout) -> PathBuf {
 }
 
 async fn ask(mon: &Commander, command: Value) -> anyhow::Result<String> {
-    let answer = mon.command(command.clone(), Vec::new().into()).await?;
+    // (Stock's monitors refuse a command without the cluster's id.)
+    let asked = async {
+        let fsid = mon.map("monmap", |maps| maps.mon.clone()).await.fsid;
+        mon.ask(Request::mon(fsid, command.to_string(), Vec::new().into())).await
+    };
+    let answer = tokio::time::timeout(PATIENCE, asked)
+        .await
+        .with_context(|| format!("Ceph does not answer {command}"))?;
     ensure!(answer.code == 0, "Ceph refuses {command}: {}", answer.outs);
     Ok(String::from_utf8_lossy(&answer.outbl).into_owned())
 }

@@ -4,9 +4,10 @@ mod sea;
 
 use bytes::Bytes;
 use dice::Dice;
-use rbd_core::sync::Slot;
+use rbd_core::sync::{Slot, within};
 use rbd_core::{Create, Image, Open, directory};
 use sea::Sea;
+use std::task::Poll;
 
 const SIZE: u64 = 100_000;
 
@@ -237,4 +238,49 @@ fn without_a_flush_nobody_has_a_cache_who_does_not_know_of_it() {
         write_then(&image, 0, vec![1; 4096].into()).await;
         assert_eq!(sea.writes(), before);
     });
+}
+
+#[test]
+fn a_clone_can_be_removed_wherever_its_client_died() {
+    for steps in 0.. {
+        let sea = Sea::new(steps);
+        let (pool, how) =
+            (sea.pool(), Create { features: types::rbd::feature::LAYERING, ..Create::default() });
+        let parent = sea.run(async {
+            directory::create(&pool, "i", SIZE, &how).await.unwrap();
+            let parent = Image::open(&pool, "i", &Open::default()).await.unwrap();
+            parent.snap_create("s").await.unwrap();
+            parent
+        });
+        let clear = async |pool: &rados_core::Pool<Sea>| {
+            let parent = Image::open(pool, "i", &Open::default()).await.unwrap();
+            if let Ok(snap) = parent.header().user_snap("s") {
+                parent.snap_remove(snap.info.id).await.unwrap();
+            }
+            if let Some(id) = directory::list(pool).await.unwrap().get("c") {
+                directory::trash_move_as(pool, "c", id, "gone", Default::default()).await.unwrap();
+            }
+            for id in directory::trash(pool).await.unwrap().keys() {
+                directory::trash_remove(pool, id, true, |_, _| ()).await.unwrap();
+            }
+        };
+        let mut polls = 0..steps;
+        let death = std::future::poll_fn(|_| polls.next().map_or(Poll::Ready(()), |_| Poll::Pending));
+        let whole = sea.run(within(death, async {
+            parent.clone_to("s", &pool, "c", &how, 2).await.unwrap();
+            clear(&pool).await;
+        }));
+        let sea = sea.after_a_crash();
+        sea.run(async {
+            let pool = sea.pool();
+            clear(&pool).await;
+            // (A snapshot that has stayed would refuse this.)
+            directory::remove(&pool, "i", |_, _| ()).await.unwrap();
+            assert!(directory::list(&pool).await.unwrap().is_empty());
+            assert!(directory::trash(&pool).await.unwrap().is_empty());
+        });
+        if whole.is_some() {
+            return assert!(steps > 30);
+        }
+    }
 }
