@@ -102,4 +102,5 @@ cloud_down() {
   rm -rf "$T"
 }
 has_no_images() { local left; left=$(rbd ls "$1" && rbd trash ls --all "$1") && [ -z "$left" ]; }
-cloud_left_nothing() { local p; for p in $CLOUD_POOLS; do wait_until $((20 * PATIENCE)) "pool $p is empty" has_no_images $p; done; }
+# (Stock's monitors take a second for each snapshot that goes.)
+cloud_left_nothing() { local p; for p in $CLOUD_POOLS; do wait_until $((60 * PATIENCE)) "pool $p is empty" has_no_images $p; done; }
