@@ -29,7 +29,7 @@ def sh(line):
 
 
 def wait(what, is_true):
-    end = time.time() + 300
+    end = time.time() + 150
     while not is_true():
         if time.time() > end:
             sys.exit(f"FAILED: it never came true that {what}")
