@@ -64,6 +64,7 @@ pub struct Job {
 
 /// A change of what is carried out.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[allow(clippy::large_enum_variant, reason = "nearly every turn is a beginning")]
 pub enum Turn {
     /// Begin with this, under a number that no other order had.
     Begin(u64, Order),

@@ -98,7 +98,7 @@ mod tests {
         let from: [u8; 16] = packet[8..24].try_into().unwrap();
         assert_eq!(Ipv6Addr::from(from).to_string(), "fe80::f816:3eff:fe00:1");
         assert_eq!(checksum(from.into(), ALL_NODES, m), 0);
-        assert!(m.len() % 8 == 0 && m.windows(4).any(|w| w == [3, 4, 64, 0xc0]));
+        assert!(m.len().is_multiple_of(8) && m.windows(4).any(|w| w == [3, 4, 64, 0xc0]));
         network.subnets[0].announce = None;
         assert_eq!(announcement(&network), None);
     }

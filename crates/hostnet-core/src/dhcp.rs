@@ -70,9 +70,35 @@ fn options(network: &Network, ip: Ipv4Addr, net: Ipv4Net, s: &Subnet) -> Vec<Dhc
     options
 }
 
+/// A packet with only those options that are read here. `dhcproto` panics at wrong lengths of some others.
+fn sifted(packet: &[u8]) -> Option<Vec<u8>> {
+    /// Bytes before the options.
+    const HEAD: usize = 240;
+    let (head, mut rest) = packet.split_at_checked(HEAD)?;
+    let mut kept = head.to_vec();
+    while let [code, len, ..] = *rest {
+        let code = OptionCode::from(code);
+        let size = match code {
+            OptionCode::End => break,
+            OptionCode::Pad => 1,
+            _ => 2 + usize::from(len),
+        };
+        let (option, behind) = rest.split_at_checked(size)?;
+        if matches!(
+            code,
+            OptionCode::MessageType | OptionCode::RequestedIpAddress | OptionCode::ServerIdentifier
+        ) {
+            kept.extend(option);
+        }
+        rest = behind;
+    }
+    kept.push(OptionCode::End.into());
+    Some(kept)
+}
+
 /// Answers a guest of this network, if there is anything to say. `ports` are those on this host.
 pub fn answer(network: &Network, ports: &[Port], packet: &[u8]) -> Option<Reply> {
-    let asked = Message::decode(&mut Decoder::new(packet)).ok()?;
+    let asked = Message::decode(&mut Decoder::new(&sifted(packet)?)).ok()?;
     if asked.opcode() != Opcode::BootRequest || asked.hlen() != 6 {
         return None;
     }
@@ -194,6 +220,16 @@ mod tests {
     fn told(network: &Network, ports: &[Port], packet: &[u8]) -> Option<(Ipv4Addr, Message)> {
         let reply = answer(network, ports, packet)?;
         Some((reply.to, Message::decode(&mut Decoder::new(&reply.bytes)).unwrap()))
+    }
+
+    #[test]
+    fn no_length_of_an_option_causes_a_panic() {
+        let ((network, ports), discover) = (sample_network(), samples().remove(0));
+        for (code, len) in (0..=255).flat_map(|code| (0..6).map(move |len| (code, len))) {
+            let packet = [&discover[..240], &[code, len], &vec![0; len.into()], &discover[240..]].concat();
+            let reply = answer(&network, &ports, &packet);
+            assert!(reply.is_some() || [0, 50, 53, 54, 255].contains(&code), "{code}, {len}");
+        }
     }
 
     #[test]

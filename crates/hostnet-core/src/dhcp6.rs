@@ -33,10 +33,31 @@ fn leases(network: &Network, port: &Port) -> Vec<Ipv6Addr> {
         .collect()
 }
 
+/// A packet with only those options that are read here. `dhcproto` panics at wrong lengths of some others,
+/// and follows options in options without a limit.
+fn sifted(packet: &[u8]) -> Option<Vec<u8>> {
+    let (head, mut rest) = packet.split_at_checked(4)?;
+    let mut kept = head.to_vec();
+    while let Some((&[a, b, high, low], behind)) = rest.split_first_chunk() {
+        let (value, behind) = behind.split_at_checked(u16::from_be_bytes([high, low]).into())?;
+        rest = behind;
+        let value = match OptionCode::from(u16::from_be_bytes([a, b])) {
+            OptionCode::ClientId | OptionCode::ServerId => value,
+            OptionCode::RapidCommit => &[],
+            // (Its id and two times, without the options in it.)
+            OptionCode::IANA => value.get(..12)?,
+            _ => continue,
+        };
+        kept.extend([a, b, 0, u8::try_from(value.len()).ok()?]);
+        kept.extend(value);
+    }
+    Some(kept)
+}
+
 /// Answers a guest of this network, if there is anything to say. It goes back to where the question came
 /// from.
 pub fn answer(network: &Network, ports: &[Port], from: Ipv6Addr, packet: &[u8]) -> Option<Vec<u8>> {
-    let asked = Message::decode(&mut Decoder::new(packet)).ok()?;
+    let asked = Message::decode(&mut Decoder::new(&sifted(packet)?)).ok()?;
     let is_from = |p: &&Port| mac::bytes(&p.mac).is_some_and(|m| mac::link_local(m) == from);
     let port = ports.iter().filter(|p| p.network == network.id).find(is_from)?;
     if !network.subnets.iter().any(|s| s.dhcp && s.cidr.addr().is_ipv6()) {
@@ -137,6 +158,13 @@ fn sample() -> (Network, Vec<Port>, Ipv6Addr) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn no_length_of_an_option_causes_a_panic() {
+        for (code, len) in (0..=255).flat_map(|code| (0..6).map(move |len| (code, len))) {
+            fuzz(&[&[1, 0, 0, 7, 0, code, 0, len][..], &vec![0; usize::from(len) + 8]].concat());
+        }
+    }
 
     #[test]
     fn a_guest_gets_the_address_of_its_port_and_nobody_else_does() {

@@ -38,7 +38,7 @@ pub fn keep_house(state: &mut State, hosts: &Hosts, now: Utime) {
 fn forget(state: &mut State, now: When) {
     let mut ended: Vec<(When, String)> =
         state.compute.servers.by("ended").filter_map(|s| Some((s.ended?, s.id.clone()))).collect();
-    if ended.first().is_none() {
+    if ended.is_empty() {
         return;
     }
     ended.sort();

@@ -106,7 +106,8 @@ pub fn zone(all: &Tables, host: &str) -> String {
     zones(all).get(host).copied().unwrap_or(ZONE).to_owned()
 }
 
-type Filter<'a> = (String, Box<dyn Fn(&Host) -> bool + 'a>);
+type Fits<'a> = Box<dyn Fn(&Host) -> bool + 'a>;
+type Filter<'a> = (String, Fits<'a>);
 
 /// Conditions besides room, the cheapest first.
 fn filters<'a>(all: &'a Tables, need: &'a Need) -> Vec<Filter<'a>> {
@@ -136,7 +137,7 @@ fn filters<'a>(all: &'a Tables, need: &'a Need) -> Vec<Filter<'a>> {
     }
     if let Some((policy, most, hosts)) = &need.group {
         let count = |h: &Host| hosts.iter().filter(|o| **o == h.name).count();
-        let fits: Option<Box<dyn Fn(&Host) -> bool + 'a>> = match policy.as_str() {
+        let fits: Option<Fits<'a>> = match policy.as_str() {
             "affinity" if !hosts.is_empty() => Some(Box::new(move |h| count(h) > 0)),
             "anti-affinity" => Some(Box::new(move |h| count(h) < *most as usize)),
             _ => None,

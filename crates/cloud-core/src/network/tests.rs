@@ -1,4 +1,4 @@
-//! The ways of compute and hosts through this folder, from a server's first interface to the move of a router.
+//! The ways of compute and hosts through this folder, from a server's first interface to a router's move.
 
 use super::{
     Wanted, bind, groups_of, host_is, host_lives, interfaces, networks, networks_of, plan, plug, routers,
@@ -68,7 +68,7 @@ fn a_servers_interfaces_come_move_and_go_with_it() {
     let mut state = State::default();
     let (network, _) = network(&mut state);
     hosts(&mut state);
-    assert_eq!(networks_of(&state, "p"), [network.clone()]);
+    assert_eq!(networks_of(&state, "p"), [network.as_str()]);
     let body = json!({"port": {"network_id": network, "name": "own"}});
     let own = made(&mut state, 3, &body, super::ports::create);
     let address: IpAddr = [10, 0, 0, 77].into();
