@@ -109,7 +109,8 @@ fn story(sh: &mut Shell, has_our_library: bool) -> anyhow::Result<()> {
     sh.run("openstack volume snapshot create --force --volume disk -c name running")?;
     sh.wait("openstack volume snapshot show running | grep -q available")?;
     sh.run("cinder --os-volume-api-version 3.42 extend disk 2")?;
-    sh.wait(&format!("rbd info volumes/volume-{volume} | grep -q 'size 2 GiB'"))?;
+    sh.wait("guest grep -qx 4194304 /sys/block/vda/size")?;
+    sh.run(&format!("rbd info volumes/volume-{volume}"))?;
 
     heading("an OSD and the cloud are killed; the guest reads its file from the other OSDs");
     sh.run("kill -9 $(cat $D/run/osd.0.pid $D/run/cloud.pid)")?;

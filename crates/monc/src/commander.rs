@@ -236,6 +236,8 @@ impl Dispatcher for State {
 pub struct Commander {
     state: Rc<State>,
     messenger: Messenger,
+    /// Asked for at the first need.
+    fsid: tokio::sync::OnceCell<Fsid>,
     next_tid: Cell<u64>,
     ticker: tokio::task::JoinHandle<()>,
 }
@@ -286,7 +288,8 @@ impl Commander {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
         });
-        let commander = Commander { state, messenger, next_tid: Cell::new(1), ticker };
+        let commander =
+            Commander { state, messenger, fsid: Default::default(), next_tid: Cell::new(1), ticker };
         let _ = tokio::time::timeout(login.timeout, commander.state.settled.notified()).await;
         let s = &commander.state;
         match (s.open.get(), s.link.get().is_some_and(MonLink::is_denied)) {
@@ -312,7 +315,12 @@ impl Commander {
     pub async fn command(&self, cmd: serde_json::Value, input: Bytes) -> Result<Answer, CommanderError> {
         const TIMEOUT: Duration = Duration::from_secs(60);
         let prefix = cmd["prefix"].as_str().unwrap_or_default().to_owned();
-        let (tid, from) = self.enqueue(Request::mon(Fsid::default(), cmd.to_string(), input), None);
+        // Stock's monitors refuse a command without the cluster's id.
+        let fsid = self.fsid.get_or_init(|| self.map("monmap", |maps| maps.mon.as_ref().map(|map| map.fsid)));
+        let Ok(&fsid) = tokio::time::timeout(TIMEOUT, fsid).await else {
+            return Err(CommanderError::NoAnswer { prefix, secs: TIMEOUT.as_secs() });
+        };
+        let (tid, from) = self.enqueue(Request::mon(fsid, cmd.to_string(), input), None);
         match tokio::time::timeout(TIMEOUT, from).await {
             Ok(Ok(answer)) => Ok(answer),
             _ => {

@@ -80,7 +80,10 @@ pub fn make(name: &str, gateway: Ipv4Net) -> anyhow::Result<()> {
 /// Removes the bridge and its rules.
 pub fn remove(name: &str) -> anyhow::Result<()> {
     run(Command::new("nft").arg(no_table(name)))?;
-    run_line(&format!("ip link delete dev {name}")).map(drop)
+    if is_there(name) {
+        run_line(&format!("ip link delete dev {name}"))?;
+    }
+    Ok(())
 }
 
 #[cfg(test)]

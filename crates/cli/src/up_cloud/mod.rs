@@ -18,8 +18,8 @@ pub use settings::{CloudArgs, Settings};
 
 use crate::layout::Layout;
 use crate::process::{self, PATIENCE};
-use crate::say;
 use crate::say::Progress;
+use crate::{monitors, say};
 use anyhow::{Context, ensure};
 use api::Api;
 use runtime::write_secret;
@@ -87,14 +87,15 @@ async fn start_agent(layout: &Layout, progress: &Progress, settings: &Settings) 
 
 /// Makes the cloud, or starts the parts of it that do not run. Its Ceph cluster is up.
 pub async fn up(layout: &Layout, progress: &Progress, settings: &mut Settings) -> anyhow::Result<()> {
-    if !settings.is_furnished {
-        settings.save(layout)?;
-    }
-    for folder in ["run", "log", "cloud", "agent"] {
-        fs::create_dir_all(layout.dir.join(folder))?;
-    }
     if !pools::conf(layout).exists() {
-        pools::make(layout, &settings.ceph_conf.clone().unwrap_or_else(|| layout.conf())).await?;
+        let cluster = settings.ceph_conf.clone().unwrap_or_else(|| layout.conf());
+        // The login comes first: a wrong `--ceph-conf` must not become the folder's choice.
+        let mon = monitors::connect(layout, &cluster).await?;
+        settings.save(layout)?;
+        for folder in ["run", "log", "cloud", "agent"] {
+            fs::create_dir_all(layout.dir.join(folder))?;
+        }
+        pools::make(layout, &mon, &cluster).await?;
         progress.step("Ceph has the cloud's pools and users");
     }
     let mut cloud = command(layout, "cloud")?;
@@ -166,7 +167,13 @@ pub fn say_next(layout: &Layout, settings: &Settings) -> std::io::Result<()> {
 pub async fn down(layout: &Layout, progress: &Progress, settings: &Settings) -> anyhow::Result<usize> {
     // The agent goes first. So the cloud never hears that its servers are off, and `up` starts them again.
     let agents = usize::from(process::stop(layout, "agent"));
-    if settings.hypervisor != Hypervisor::Fake && bridge::is_there(&settings.tag) {
+    let has_traces = match settings.hypervisor {
+        Hypervisor::Fake => false,
+        Hypervisor::Own => bridge::is_there(&settings.tag),
+        // The machine's libvirt keeps domains through a reboot.
+        Hypervisor::System => settings.is_furnished || bridge::is_there(&settings.tag),
+    };
+    if has_traces {
         // Guests run on when libvirt has died, and only libvirt can end them well.
         start_libvirt(layout, progress, settings).await?;
         progress.step("servers shut down");

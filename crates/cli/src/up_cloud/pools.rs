@@ -2,9 +2,8 @@
 
 use crate::layout::Layout;
 use crate::monitors;
-use crate::process::PATIENCE;
-use anyhow::{Context, ensure};
-use monc::{Commander, Request};
+use anyhow::ensure;
+use monc::Commander;
 use runtime::write_secret;
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
@@ -27,36 +26,26 @@ pub fn conf(layout: &Layout) -> PathBuf {
 }
 
 async fn ask(mon: &Commander, command: Value) -> anyhow::Result<String> {
-    // (Stock's monitors refuse a command without the cluster's id.)
-    let asked = async {
-        let fsid = mon.map("monmap", |maps| maps.mon.clone()).await.fsid;
-        mon.ask(Request::mon(fsid, command.to_string(), Vec::new().into())).await
-    };
-    let answer = tokio::time::timeout(PATIENCE, asked)
-        .await
-        .with_context(|| format!("Ceph does not answer {command}"))?;
+    let answer = mon.command(command.clone(), Vec::new().into()).await?;
     ensure!(answer.code == 0, "Ceph refuses {command}: {}", answer.outs);
     Ok(String::from_utf8_lossy(&answer.outbl).into_owned())
 }
 
 /// Makes the pools and users that a cluster lacks, and then writes [`conf`]. A user that is there keeps its
 /// key and its rights.
-pub async fn make(layout: &Layout, cluster: &Path) -> anyhow::Result<()> {
-    let mon = monitors::connect(layout, cluster).await?;
+pub async fn make(layout: &Layout, mon: &Commander, cluster: &Path) -> anyhow::Result<()> {
     for pool in POOLS {
-        ask(&mon, json!({"prefix": "osd pool create", "pool": pool, "pg_num": PGS})).await?;
-        ask(&mon, json!({"prefix": "osd pool application enable", "pool": pool, "app": "rbd"})).await?;
+        ask(mon, json!({"prefix": "osd pool create", "pool": pool, "pg_num": PGS})).await?;
+        ask(mon, json!({"prefix": "osd pool application enable", "pool": pool, "app": "rbd"})).await?;
     }
     let home = layout.home("cloud");
     for (user, rights) in USERS {
         // `profile rbd` lets a client shut out the dead owner of an image's lock. `allow r` does not.
         let caps =
             ["mon", "profile rbd", "osd", &format!("allow class-read object_prefix rbd_children, {rights}")];
-        let keyring = match ask(&mon, json!({"prefix": "auth get", "entity": user})).await {
+        let keyring = match ask(mon, json!({"prefix": "auth get", "entity": user})).await {
             Ok(keyring) => keyring,
-            Err(_) => {
-                ask(&mon, json!({"prefix": "auth get-or-create", "entity": user, "caps": caps})).await?
-            }
+            Err(_) => ask(mon, json!({"prefix": "auth get-or-create", "entity": user, "caps": caps})).await?,
         };
         write_secret(&home.join(format!("ceph.{user}.keyring")), &keyring)?;
     }

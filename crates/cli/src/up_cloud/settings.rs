@@ -94,6 +94,12 @@ impl Settings {
         let whole = |p: &Path| p.canonicalize().with_context(|| format!("--ceph-conf {}", p.display()));
         let ceph_conf = args.ceph_conf.as_deref().map(whole).transpose()?;
         let Some(old) = Settings::load(layout)? else {
+            // New choices would not fit the old cloud's records.
+            ensure!(
+                !layout.home("agent").join("secret").exists(),
+                "{} is missing",
+                layout.cloud_settings().display()
+            );
             return args.cloud.then(|| Settings::choose(layout, args, ceph_conf)).transpose();
         };
         ensure!(
