@@ -33,14 +33,26 @@ struct Shell {
     folder: Folder,
     storage: Storage,
     key: Option<Secret>,
+    /// libvirt did not take the key. It is offered again with the next order.
+    is_key_owed: bool,
     /// Browsers that wait for a VNC port.
     locating: BTreeMap<Ticket, Located>,
     last: Ticket,
 }
 
 impl Shell {
+    fn give_key(&mut self) {
+        self.is_key_owed = false;
+        if let Some(key) = &self.key {
+            self.machines.ask(KEY, Order::Keep(key.clone()));
+        }
+    }
+
     fn give_orders(&mut self) {
         while let Some((ticket, order)) = self.agent.poll_order() {
+            if self.is_key_owed {
+                self.give_key();
+            }
             // A domain without its folder does not start, and the cloud hears libvirt's reason.
             if let Order::Define(domain) = &order
                 && let Err(e) = self.folder.add(domain.uuid)
@@ -73,8 +85,10 @@ impl Shell {
     fn report(&mut self, report: Report) {
         match &report {
             // A daemon that began anew has forgotten the key.
-            Report::Connected(_) => {
-                self.key.iter().for_each(|k| self.machines.ask(KEY, Order::Keep(k.clone())))
+            Report::Connected(_) => self.give_key(),
+            Report::Done(KEY, Err(fault)) => {
+                tracing::warn!("libvirt did not take the key: {fault}");
+                self.is_key_owed = true;
             }
             Report::Lost(why) => tracing::warn!("libvirt does not answer: {why}"),
             Report::Done(ticket, result) => match (self.locating.remove(ticket), result) {
@@ -114,6 +128,7 @@ pub async fn serve(flags: Flags, mut daemon: Daemon) -> anyhow::Result<()> {
         folder: folder.clone(),
         storage,
         key: flags.ceph_conf.as_deref().map(|conf| key::read(conf, &flags.tag)).transpose()?,
+        is_key_owed: false,
         locating: BTreeMap::new(),
         last: KEY,
     };
