@@ -297,8 +297,8 @@ impl Agent {
         self.orders.pop_front()
     }
 
-    /// News for the cloud: servers that are not as it was told last. [`Agent::untold`] says that they did
-    /// not get there.
+    /// News for the cloud: servers that are not as it was told last. The caller keeps them until the cloud
+    /// has heard them.
     pub fn poll_news(&mut self) -> Vec<Seen> {
         let mut news = Vec::new();
         for place in self.places.values_mut().filter(|p| !p.is_unsure) {
@@ -309,10 +309,6 @@ impl Agent {
             }
         }
         news
-    }
-    /// The cloud was not reached: it is told everything again.
-    pub fn untold(&mut self) {
-        self.places.values_mut().for_each(|p| p.told = None);
     }
 
     /// When [`Agent::tick`] is wanted next, if no report comes before.

@@ -7,7 +7,7 @@ use cloud_core::identity::First;
 use cloud_core::jobs::{Order as Job, Outcome, Turn};
 use cloud_core::{Cloud, CloudEffect, CloudEvent, Done, Edge, Options, Work, image, volume};
 use dice::Dice;
-use host_state::{Facts, Told, Wanted};
+use host_state::{Facts, Seen, Told, Wanted};
 use http_core::{Answer, Method, Request};
 use libvirt_core::{Fake, Hypervisor, Manner, Order, Report, Secret, Temper};
 use replica::{Effect, Event, Machine, QuorumInfo, Stored};
@@ -33,6 +33,8 @@ pub struct Host {
     /// The request that waits for another state.
     waits: Option<u64>,
     facts_told: bool,
+    /// News that the cloud has not heard, by the server.
+    news: BTreeMap<String, Seen>,
 }
 
 pub struct World {
@@ -123,6 +125,7 @@ impl World {
                 version: String::new(),
                 waits: None,
                 facts_told: false,
+                news: BTreeMap::new(),
             });
         }
         w
@@ -262,6 +265,7 @@ impl World {
         let host = &mut self.hosts[n];
         if host.agent.is_none() {
             host.agent = Some(Agent::new(storage()));
+            host.news.clear();
             // (Its request at the cloud waits for nobody any more.)
             (host.version, host.waits, host.facts_told) = (String::new(), None, false);
         }
@@ -370,7 +374,8 @@ impl World {
         while let Some((ticket, order)) = agent.poll_order() {
             self.hosts[n].fake.ask(now, ticket, order);
         }
-        let servers = agent.poll_news();
+        self.hosts[n].news.extend(agent.poll_news().into_iter().map(|seen| (seen.id.clone(), seen)));
+        let servers: Vec<Seen> = self.hosts[n].news.values().cloned().collect();
         let is_time = self.steps.is_multiple_of(TICK);
         if !servers.is_empty() || is_time || !self.hosts[n].facts_told {
             let facts = Facts {
@@ -387,12 +392,10 @@ impl World {
             let (path, secret) =
                 (format!("/compute/agents/{}/told", self.hosts[n].name), self.hosts[n].secret.clone());
             let number = self.send(Method::Post, &path, &secret, "", &told);
-            match self.answers.remove(&number) {
-                Some(answer) => {
-                    assert_eq!(answer.status, 204, "{}", answer.value());
-                    self.hosts[n].facts_told = true;
-                }
-                None => agent.untold(),
+            if let Some(answer) = self.answers.remove(&number) {
+                assert_eq!(answer.status, 204, "{}", answer.value());
+                self.hosts[n].facts_told = true;
+                self.hosts[n].news.clear();
             }
         }
         self.hosts[n].agent = Some(agent);

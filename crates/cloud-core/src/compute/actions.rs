@@ -1,6 +1,6 @@
 //! `POST /servers/{server_id}/action`: a table of all actions. Most are a list of steps (`tasks.rs`).
 
-use super::common::find;
+use super::common::{check_lock, find};
 use super::disks::{DiskOrder, NewDisk};
 use super::others::{self, Image};
 use super::place::{Need, place};
@@ -92,8 +92,8 @@ pub fn act(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         let says = format!("Policy doesn't allow os_compute_api:{rule} to be performed.");
         return Err(Fault::forbidden(says).into());
     }
-    if *respects_lock && s.locked && !ctx.caller().has("admin") {
-        return Err(Fault::conflict(format!("Instance {} is locked", s.id)).into());
+    if *respects_lock {
+        check_lock(ctx, &s)?;
     }
     let empty = Map::new();
     run(ctx, state, s, Fields(value.as_object().unwrap_or(&empty)))
@@ -196,7 +196,11 @@ fn remove_group(ctx: &Ctx<'_>, state: &mut State, s: Server, f: Fields<'_>) -> R
 }
 
 fn lock(ctx: &Ctx<'_>, state: &mut State, mut s: Server, f: Fields<'_>) -> Reply {
-    s.locked = true;
+    let is_admin = ctx.caller().has("admin");
+    if s.locked_by_admin && !is_admin {
+        return accepted();
+    }
+    (s.locked, s.locked_by_admin) = (true, is_admin);
     s.locked_reason =
         if ctx.is_from(73) { f.text("locked_reason", 1..=255)?.map(str::to_owned) } else { None };
     s.updated = When::from(ctx.now);
@@ -204,6 +208,12 @@ fn lock(ctx: &Ctx<'_>, state: &mut State, mut s: Server, f: Fields<'_>) -> Reply
     accepted()
 }
 fn unlock(ctx: &Ctx<'_>, state: &mut State, mut s: Server, _: Fields<'_>) -> Reply {
+    if s.locked_by_admin && !ctx.caller().has("admin") {
+        let says =
+            "Policy doesn't allow os_compute_api:os-lock-server:unlock:unlock_override to be performed.";
+        return Err(Fault::forbidden(says).into());
+    }
+    s.locked_by_admin = false;
     (s.locked, s.locked_reason, s.updated) = (false, None, When::from(ctx.now));
     state.compute.save(s);
     accepted()

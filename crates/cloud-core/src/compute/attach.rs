@@ -1,7 +1,7 @@
 //! Volumes and ports of servers that are there: `os-volume_attachments` and `os-interface`.
 
 use super::actions::check;
-use super::common::find;
+use super::common::{check_lock, find};
 use super::others::{self, NetWish, Nets, Origin, VolumeWish};
 use super::server::{Disk, Life, Nic, Plug, Server, Source};
 use super::{history, input};
@@ -70,6 +70,7 @@ fn target(s: &Server) -> Result<String, Fault> {
 /// it in.
 pub fn attach(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let mut s = find(ctx, state)?.clone();
+    check_lock(ctx, &s)?;
     let body = input::body(ctx.request, "volumeAttachment")?;
     let f = Fields(&body);
     let mut known = vec!["volumeId", "device"];
@@ -116,6 +117,7 @@ pub fn attach(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 /// `PUT /servers/{server_id}/os-volume_attachments/{volume_id}`: whether it goes with the server, from 2.85.
 pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let (mut s, id) = (find(ctx, state)?.clone(), ctx.param("volume_id"));
+    check_lock(ctx, &s)?;
     let body = input::body(ctx.request, "volumeAttachment")?;
     let f = Fields(&body);
     let new = f.need_text("volumeId", 1..=255)?;
@@ -134,6 +136,7 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 /// it.
 pub fn detach(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let (mut s, id) = (find(ctx, state)?.clone(), ctx.param("volume_id"));
+    check_lock(ctx, &s)?;
     let Some(at) = s.disks.iter().position(|d| d.volume() == Some(id)) else {
         return Err(missing(id).into());
     };
@@ -180,6 +183,7 @@ pub fn interface(ctx: &Ctx<'_>, state: &State) -> Reply {
 /// `POST /servers/{server_id}/os-interface`.
 pub fn plug(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let mut s = find(ctx, state)?.clone();
+    check_lock(ctx, &s)?;
     let body = match Fields::whole(ctx.request)?.contains_key("interfaceAttachment") {
         true => input::body(ctx.request, "interfaceAttachment")?,
         false => serde_json::Map::new(),
@@ -221,6 +225,7 @@ pub fn plug(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 /// `DELETE /servers/{server_id}/os-interface/{port_id}`.
 pub fn unplug(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let (mut s, id) = (find(ctx, state)?.clone(), ctx.param("port_id"));
+    check_lock(ctx, &s)?;
     check(&s, "detach_interface", PORT_LIVES)?;
     let Some(at) = s.nics.iter().position(|n| n.port == id) else {
         return Err(Fault::not_found(format!("Port {id} is not attached")).into());

@@ -18,6 +18,14 @@ pub fn find<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<&'s Server, Fault> {
     found.ok_or_else(|| Fault::not_found(format!("Instance {id} could not be found.")))
 }
 
+/// Refuses a change of a locked server. Administrators pass.
+pub fn check_lock(ctx: &Ctx<'_>, s: &Server) -> Result<(), Fault> {
+    if s.locked && !ctx.caller().has("admin") {
+        return Err(Fault::conflict(format!("Instance {} is locked", s.id)));
+    }
+    Ok(())
+}
+
 /// Tells users which of their servers share a host, and nothing else about it.
 pub fn host_id(project: &str, host: Option<&str>) -> String {
     let Some(host) = host else { return String::new() };

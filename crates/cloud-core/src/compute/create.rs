@@ -329,6 +329,7 @@ fn plan(ctx: &Ctx<'_>, state: &State, f: Fields<'_>, hints: Fields<'_>) -> Resul
         task: None,
         trouble: None,
         locked: false,
+        locked_by_admin: false,
         locked_reason: None,
         disks: Vec::new(),
         rescue: None,

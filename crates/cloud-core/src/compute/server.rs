@@ -206,6 +206,9 @@ pub struct Server {
     pub task: Option<Task>,
     pub trouble: Option<Trouble>,
     pub locked: bool,
+    /// The lock is an administrator's: the owner cannot open it.
+    #[serde(default)]
+    pub locked_by_admin: bool,
     pub locked_reason: Option<String>,
     pub disks: Vec<Disk>,
     /// An image of `vms` that it starts from instead of its own first disk.
@@ -251,6 +254,7 @@ impl Server {
             task: None,
             trouble: None,
             locked: false,
+            locked_by_admin: false,
             locked_reason: None,
             description: None,
             ..s.clone()

@@ -55,9 +55,7 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 /// `DELETE /servers/{server_id}`. Everything else that is going on ends, and asking again is no error.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let s = find(ctx, state)?.clone();
-    if s.locked && !ctx.caller().has("admin") {
-        return Err(Fault::conflict(format!("Instance {} is locked", s.id)).into());
-    }
+    common::check_lock(ctx, &s)?;
     if !s.is_going() {
         let action = history::begin(ctx, state, &s, "delete");
         let mut steps: Steps = vec![("deleting", Step::Host(Power::Gone))];

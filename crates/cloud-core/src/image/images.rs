@@ -65,6 +65,10 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     };
     let id = match Fields(&body).text("id", 36..=36)? {
         None => ctx.new_uuid(),
+        // The id may be that of a deleted image, or of another Glance's file in the same pool.
+        Some(_) if !ctx.caller().has("admin") => {
+            return Err(Fault::forbidden("Only an administrator may choose the id of an image.").into());
+        }
         Some(id) if is_uuid(id) => id.to_owned(),
         Some(id) => return Err(Fault::bad_request(format!("'{id}' is no id of an image")).into()),
     };

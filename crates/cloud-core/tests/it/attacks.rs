@@ -283,3 +283,34 @@ fn a_server_gets_no_larger_disks_than_its_flavor_has() {
     expect("member", disks(0).map(create), |s| s == 202);
     expect("member", disks(1).map(create), |s| s == 400);
 }
+
+/// OSSN-0075: a user gave his own image the id of a deleted one, and others booted it.
+#[test]
+fn a_user_does_not_choose_the_id_of_an_image() {
+    let line = r#"POST /image/v2/images {"id":"00000000-0000-4000-8000-000000000001"}"#;
+    expect("member", [line], |s| s == 403);
+    expect("admin", [line], |s| s == 201);
+}
+
+#[test]
+fn an_administrators_lock_holds_against_the_owner() {
+    let mut s = Scene::default();
+    let (lock, unlock) = (r#"/action {"lock":null}"#, r#"/action {"unlock":null}"#);
+    for (who, method, rest, status) in [
+        ("admin", "POST", lock, 202),
+        ("member", "POST", lock, 202),
+        ("member", "POST", unlock, 403),
+        ("member", "POST", r#"/os-volume_attachments {"volumeAttachment":{"volumeId":"$volumes"}}"#, 409),
+        ("member", "POST", r#"/os-interface {"interfaceAttachment":{"port_id":"$ports"}}"#, 409),
+        ("member", "DELETE", "/os-volume_attachments/$os-volume_attachments", 409),
+        ("member", "DELETE", "/os-interface/$os-interface", 409),
+        ("member", "DELETE", "", 409),
+        ("admin", "POST", unlock, 202),
+        ("member", "POST", lock, 202),
+        ("member", "POST", unlock, 202),
+        ("member", "DELETE", "", 204),
+    ] {
+        let line = format!("{method} /compute/v2.1/servers/$servers{rest}");
+        assert_eq!(s.ask(who, &line).status, status, "{who}: {line}");
+    }
+}
