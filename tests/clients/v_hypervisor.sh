@@ -22,7 +22,7 @@ export LIBVIRT_DEFAULT_URI="qemu+unix:///system?socket=$D/libvirt-sock"
 trap 'status=$?; for f in "$D"/run/qemu/*.pid; do kill "$(cat "$f")" 2>/dev/null || :; done; kill $daemon 2>/dev/null || :; ip link del $P 2>/dev/null || :
   [ $status = 0 ] || tail -n 8 "$D/out" "$T/said"; rm -rf "$T"; [ $status = 0 ] || echo "FAILED: $0 (exit $status)"' EXIT
 libvirtd_up
-coproc HV { "$EXAMPLE" "$LIBVIRT_DEFAULT_URI" "$mon" $P "$T/key" $P "$T" 2>"$T/said"; }
+coproc HV { "$EXAMPLES/hypervisor" "$LIBVIRT_DEFAULT_URI" "$mon" $P "$T/key" $P "$T" 2>"$T/said"; }
 order() { echo "$*" >&"${HV[1]}"; }
 ended() { local line; read -r -t 60 line <&"${HV[0]}" || die "no answer"; echo "$line"; }
 does() { order "$@"; same "$(ended)" "done" "$*"; }

@@ -231,6 +231,9 @@ fn goals(jobs: &[(String, Figures)]) -> String {
 /// The task.
 pub fn task(args: &[String]) -> anyhow::Result<()> {
     let mut args = args.to_vec();
+    if util::take_flag(&mut args, "--cloud") {
+        return crate::bench_cloud::task(args);
+    }
     let usage = "usage: cargo xtask bench [--seconds N] [--rounds N] [--only stock|loligo]";
     let seconds: u64 =
         util::take_value(&mut args, "--seconds")?.map_or(Ok(10), |s| s.parse()).context(usage)?;

@@ -15,9 +15,11 @@ const NAMES: [&str; 2] = ["librados.so.2", "librbd.so.1"];
 
 /// Builds it; answers the folder for `LD_LIBRARY_PATH`.
 pub fn build(release: bool) -> anyhow::Result<PathBuf> {
-    let mut args = vec!["build", "--locked", "--quiet", "--package", "capi"];
-    args.extend(release.then_some("--release"));
-    run("cargo", &args)?;
+    if release {
+        util::build_release(&["--package", "capi", "--lib"])?;
+    } else {
+        run("cargo", &["build", "--locked", "--quiet", "--package", "capi"])?;
+    }
     let target = std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root().join("target"), PathBuf::from);
     let built = target.join(if release { "release" } else { "debug" });
     let folder = built.join("client-lib");

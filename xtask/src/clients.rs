@@ -66,17 +66,16 @@ fn says(path: &Path, line: &str) -> anyhow::Result<bool> {
     Ok(fs::read_to_string(path)?.lines().any(|l| l == line))
 }
 
-/// Builds the example that the script's head names by `# needs-example: CRATE EXAMPLE`. The script finds
-/// it at `$EXAMPLE`.
-fn example(path: &Path) -> anyhow::Result<Option<PathBuf>> {
-    let text = fs::read_to_string(path)?;
-    let Some(named) = text.lines().find_map(|l| l.strip_prefix("# needs-example: ")) else { return Ok(None) };
-    let (package, name) = named.split_once(' ').with_context(|| format!("{}: {named}", path.display()))?;
-    util::run(
-        "cargo",
-        &["build", "--release", "--locked", "--quiet", "--package", package, "--example", name],
-    )?;
-    Ok(Some(util::root().join("target/release/examples").join(name)))
+/// Builds the examples that the scripts' heads name by `# needs-example: CRATE EXAMPLE`. Scripts find them in
+/// the folder `$EXAMPLES`.
+fn build_examples(scripts: &[PathBuf]) -> anyhow::Result<()> {
+    let texts: Vec<String> = scripts.iter().map(fs::read_to_string).collect::<Result<_, _>>()?;
+    let mut targets = Vec::new();
+    for named in texts.iter().flat_map(|t| t.lines()).filter_map(|l| l.strip_prefix("# needs-example: ")) {
+        let (package, name) = named.split_once(' ').with_context(|| format!("needs-example: {named}"))?;
+        targets.extend(["--package", package, "--example", name]);
+    }
+    if targets.is_empty() { Ok(()) } else { util::build_release(&targets) }
 }
 
 /// Why a script failed, in one line, from what it wrote: the step that it was at, and what it said of the
@@ -142,6 +141,7 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
         util::build_loligo()?;
     }
     let client_lib = any_says("# needs-client-lib").then(|| client_lib::build(true)).transpose()?;
+    build_examples(&scripts)?;
     let count = scripts.len();
     if short {
         // The longest first, so that no lane ends much later than the other.
@@ -188,7 +188,6 @@ impl Lanes {
     /// Runs one script. False when it failed, which was told then.
     fn run_one(&self, cluster: &mut Cluster, script: &Path) -> anyhow::Result<bool> {
         let name = name(script);
-        let example = example(script)?;
         util::progress(&name);
         let start = Instant::now();
         // In a folder of its own: fio and others drop files where they run.
@@ -201,7 +200,7 @@ impl Lanes {
             .envs(environment(self.short))
             .envs(self.client_lib.as_ref().map(|folder| ("CLIENT_LIB", folder)))
             .env("TMPDIR", &place)
-            .envs(example.map(|program| ("EXAMPLE", program)))
+            .env("EXAMPLES", util::root().join("target/release/examples"))
             .env("RUN_DIR", cluster.dir.join("run"))
             .env("LOLIGO", util::root().join("target/release/loligo"));
         // (Two clusters on the same processors are slower.)

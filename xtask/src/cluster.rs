@@ -88,24 +88,18 @@ impl Cluster {
     fn loligo(&self, args: &[&str]) -> anyhow::Result<()> {
         let mut command = self.command(self.loligo.to_string_lossy().as_ref());
         command.arg(args[0]).arg("--dir").arg(&self.dir).args(&args[1..]);
-        self.log_to(command, &self.harness_log(), UP_LIMIT)
+        util::run_logged(command, &self.harness_log(), UP_LIMIT)
     }
 
     fn stock(&self, before: &[&str], after: &[&str]) -> anyhow::Result<()> {
         let mut command = self.command("tests/bench/stock.sh");
         command.args(before).arg(&self.dir).args(after);
-        self.log_to(command, &self.harness_log(), UP_LIMIT)
+        util::run_logged(command, &self.harness_log(), UP_LIMIT)
     }
 
     /// Runs a command with its output in a file of the cluster's folder; the error carries the file's end.
     pub fn logged(&self, command: Command, file: &str, limit: Duration) -> anyhow::Result<()> {
-        self.log_to(command, &self.dir.join(file), limit)
-    }
-
-    fn log_to(&self, mut command: Command, path: &Path, limit: Duration) -> anyhow::Result<()> {
-        let out = fs::OpenOptions::new().create(true).append(true).open(path)?;
-        command.stdout(out.try_clone()?).stderr(out);
-        util::run_limited(&mut command, limit).map_err(|e| anyhow::anyhow!("{e:#}\n{}", util::tail(path, 15)))
+        util::run_logged(command, &self.dir.join(file), limit)
     }
 
     /// The harness's own log stands beside the folder: `loligo up` makes a cluster in an empty one only.
@@ -129,7 +123,7 @@ impl Cluster {
     pub fn quiet(&self, program: &str, args: &[&str]) -> anyhow::Result<()> {
         let mut command = self.command(program);
         command.args(args);
-        self.log_to(command, &self.harness_log(), COMMAND_LIMIT)
+        util::run_logged(command, &self.harness_log(), COMMAND_LIMIT)
             .with_context(|| format!("{program} {}", args.join(" ")))
     }
 

@@ -53,7 +53,9 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
         util::take_value(&mut args, "--jobs")?.map(|s| s.parse::<usize>()).transpose().context(USAGE)?;
     let replay = util::take_value(&mut args, "--replay")?;
     ensure!(args.len() <= 2, USAGE);
-    util::run("cargo", &["build", "--locked", "--quiet", "--package", "fuzz"])?;
+    // CI has built the workspace's tests. With the examples, dependencies have the same features as there.
+    let built: &[&str] = if short { &["--workspace", "--examples"] } else { &["--package", "fuzz"] };
+    util::run("cargo", &[&["build", "--locked", "--quiet", "--bin", "fuzz"], built].concat())?;
     let binary = util::root().join("target/debug/fuzz");
     let out = Command::new(&binary).arg("list").stderr(Stdio::inherit()).output()?;
     let all: Vec<String> = String::from_utf8_lossy(&out.stdout).lines().map(str::to_owned).collect();

@@ -4,6 +4,7 @@
 //! to the tree, `fix` does.
 
 mod bench;
+mod bench_cloud;
 mod check;
 mod circles;
 mod client_lib;
@@ -55,7 +56,7 @@ const TASKS: &[Task] = &[
     },
     Task {
         name: "bench",
-        about: "stock Ceph and loligo under the same load, in turn [--seconds N] [--rounds N]",
+        about: "stock Ceph and loligo under the same load, in turn [--seconds N] [--rounds N] | --cloud",
         run: bench::task,
     },
     Task {

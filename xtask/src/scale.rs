@@ -365,7 +365,7 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
     if kind == Kind::Stock {
         packages::ensure(packages::STOCK)?;
     }
-    util::run("cargo", &["build", "--release", "--locked", "--quiet", "--package", "crowd"])?;
+    util::build_release(&["--package", "crowd", "--bin", "loligo-crowd"])?;
     let mut c = Cluster::fresh(kind, "scale", 0)?;
     let found = match measure(&c, osds, pgs, seconds) {
         Ok(f) => f,

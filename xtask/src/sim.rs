@@ -20,7 +20,7 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
     if util::take_flag(&mut args, "--cloud") {
         return as_test("cloud", &["--package", "agent-core", "--test", "it", "sim::"], &args);
     }
-    run("cargo", &["build", "--release", "--locked", "--quiet", "--package", "sim"])?;
+    util::build_release(&["--package", "sim", "--bin", "loligo-sim"])?;
     let program = crate::util::root().join("target/release/loligo-sim");
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
     run(&program.to_string_lossy(), &args)

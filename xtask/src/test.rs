@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::io::IsTerminal;
 use std::path::Path;
-use std::process::Command;
+use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 struct Step {
@@ -28,16 +28,40 @@ const fn cargo(name: &'static str, args: &'static [&'static str], limit_minutes:
 }
 
 const STEPS: &[Step] = &[
-    own("check", &["check"], 15),
-    cargo("unit", &["test", "--workspace", "--locked"], 25),
-    cargo("build", &["build", "--release", "--locked", "--package", "cli"], 15),
+    own("check", &["check"], 20),
+    cargo("build", &["build", "--release", "--locked", "--package", "cli"], 30),
+    own("clients", &["clients", "--ci"], 45),
+    cargo("unit", UNIT, 40),
     own("sim", &["sim", "--seeds", "500"], 15),
-    own("fuzz", &["fuzz", "--short"], 8),
-    own("clients", &["clients", "--ci"], 40),
-    own("scale", &["scale", "--osds", "50", "--pgs", "1500", "--seconds", "3"], 6),
-    own("torture", &["torture", "--short"], 8),
-    own("torture-cloud", &["torture", "--cloud", "--short"], 9),
+    own("fuzz", &["fuzz", "--short"], 15),
+    own("scale", &["scale", "--osds", "50", "--pgs", "1500", "--seconds", "3"], 10),
+    own("torture", &["torture", "--short"], 10),
+    own("torture-cloud", &["torture", "--cloud", "--short"], 12),
 ];
+
+const UNIT: &[&str] = &["test", "--workspace", "--locked"];
+
+/// Builds the unit tests while the clients' scripts run, which mostly wait. It gets a processor only when
+/// nobody else wants one. Its result does not count: the step `unit` waits for cargo's lock, builds the rest
+/// and tells of errors.
+struct IdleBuild(Child);
+
+impl IdleBuild {
+    fn start() -> Option<IdleBuild> {
+        // Linux may share processors among sessions first. Then the session needs a low priority, too.
+        const SCRIPT: &str = r#"g=/proc/self/autogroup; [ ! -e $g ] || echo 19 > $g || exit
+            exec chrt --idle 0 cargo "$@" --no-run"#;
+        let mut command = Command::new("setsid");
+        command.args(["sh", "-c", SCRIPT, "sh"]).args(UNIT);
+        command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().ok().map(IdleBuild)
+    }
+}
+
+impl Drop for IdleBuild {
+    fn drop(&mut self) {
+        util::end_group(&mut self.0);
+    }
+}
 
 impl Step {
     fn shown(&self) -> String {
@@ -68,7 +92,7 @@ impl Step {
 /// What a reader with little room needs of a failed step's log: each line that says FAILED (or a panic) with
 /// the lines after it, then the end.
 fn telling(path: &Path) -> String {
-    const AFTER: usize = 12;
+    const AFTER: usize = 16;
     const LINES_MAX: usize = 80;
     let text = fs::read_to_string(path).unwrap_or_default();
     let lines: Vec<&str> = text.lines().collect();
@@ -78,9 +102,11 @@ fn telling(path: &Path) -> String {
             wanted.extend(i..(i + AFTER).min(lines.len()));
         }
     }
-    let mut shown: Vec<&str> = wanted.into_iter().take(LINES_MAX).map(|i| lines[i]).collect();
+    let end = lines.len().saturating_sub(15);
+    let mut shown: Vec<&str> =
+        wanted.into_iter().take_while(|i| *i < end).take(LINES_MAX).map(|i| lines[i]).collect();
     shown.push("...");
-    shown.extend(&lines[lines.len().saturating_sub(15)..]);
+    shown.extend(&lines[end..]);
     shown.iter().map(|l| format!("    {l}\n")).collect()
 }
 
@@ -94,7 +120,11 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
     fs::create_dir_all("target/test")?;
     let mut table = Vec::new();
     let mut failures = Vec::new();
+    let mut _idle_build = None;
     for step in STEPS {
+        if step.name == "clients" {
+            _idle_build = IdleBuild::start();
+        }
         println!("== {}", step.shown());
         let start = Instant::now();
         let result = step.run(quiet);

@@ -1,7 +1,8 @@
 //! `cargo xtask torture`: kill -9 under load, on a real cluster with stock clients.
 //!
 //! - *rolling*: fio writes an image at random and verifies every block by its checksum while one OSD after
-//!   the other is killed and started again: no error, and in the end all PGs are active+clean.
+//!   the other is killed and started again: no error, and in the end all PGs are active+clean. Objects that
+//!   rest meanwhile stay as they were, and so does the image's entry in the pool's directory.
 //! - *blackout*: every daemon is killed at once in mid-load; after the restart each acknowledged write reads
 //!   back right. A write that was not acknowledged may be there or not, but whole.
 //! - *idle*: the memory of each daemon and the time that the cluster took to come up.
@@ -88,9 +89,17 @@ fn fio_pass(c: &Cluster, number: u64) -> anyhow::Result<()> {
     c.logged(fio, "fio.log", PASS_LIMIT)
 }
 
+/// Writes or checks the objects that rest.
+fn resting(c: &Cluster, verb: &str) -> anyhow::Result<()> {
+    let mut script = c.command("tests/torture/resting.py");
+    script.arg(verb).env("POOL", POOL);
+    c.logged(script, "resting.log", CLEAN_LIMIT)
+}
+
 /// Kills one OSD after the other while fio runs.
 fn rolling(c: &Cluster, form: &Form, dice: &mut Dice) -> anyhow::Result<()> {
     c.quiet("rbd", &["create", &format!("{POOL}/rolling"), "--size", "64M"])?;
+    resting(c, "write")?;
     let end = Instant::now() + form.rolling;
     let (kills, passes) = std::thread::scope(|scope| {
         let load = scope.spawn(|| -> anyhow::Result<u64> {
@@ -110,7 +119,10 @@ fn rolling(c: &Cluster, form: &Form, dice: &mut Dice) -> anyhow::Result<()> {
                 util::progress(&format!("kill -9 {victim}"));
                 c.kill(std::slice::from_ref(&victim))?;
                 kills += 1;
-                std::thread::sleep(Duration::from_millis(500 + dice.below(4_000)));
+                let back = Instant::now() + Duration::from_millis(500 + dice.below(4_000));
+                // Other copies answer now in the place of the victim's.
+                resting(c, "check").with_context(|| format!("after kill {kills}, of {victim}"))?;
+                std::thread::sleep(back.saturating_duration_since(Instant::now()));
                 c.start_dead()?;
                 // Mostly the next one dies when all is well again; now and then while recovery still runs.
                 if dice.below(4) == 0 {
@@ -135,6 +147,7 @@ fn rolling(c: &Cluster, form: &Form, dice: &mut Dice) -> anyhow::Result<()> {
         "rolling: {kills} kills, {passes} passes of fio without an error; clean after {:.1} s",
         took.as_secs_f64()
     );
+    resting(c, "check").context("when all was clean again")?;
     c.quiet("rbd", &["rm", &format!("{POOL}/rolling")])
 }
 
@@ -242,14 +255,18 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
         Form { rolling: Duration::from_secs(120), blackouts: 3, load: Duration::from_secs(8) }
     };
     let seed = util::take_value(&mut args, "--seed")?;
-    const USAGE: &str = "cargo xtask torture [--short] [--seed N] [--stock | --cloud [--real-hypervisor]]";
-    ensure!(args.is_empty(), "usage: {USAGE}   (got {args:?})");
+    let loligo = util::take_value(&mut args, "--loligo")?;
+    const USAGE: &str = "[--short] [--seed N] [--loligo BINARY] [--stock | --cloud [--real-hypervisor]]";
+    ensure!(args.is_empty(), "usage: cargo xtask torture {USAGE}   (got {args:?})");
     let seed: u64 = seed.map_or(Ok(1), |s| s.parse()).context("--seed wants a number")?;
     packages::ensure(packages::CLIENTS)?;
     if kind == Kind::Stock {
         packages::ensure(packages::STOCK)?;
     }
-    let mut c = Cluster::fresh(kind, "torture", OSDS)?;
+    let mut c = match loligo {
+        Some(binary) => Cluster::fresh_of(kind, binary.into(), "torture", OSDS)?,
+        None => Cluster::fresh(kind, "torture", OSDS)?,
+    };
     let mut dice = Dice::new(seed);
     let result = if is_cloud {
         cloud(&c, if is_short { 15 } else { 200 }, seed, is_real)
@@ -261,7 +278,9 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
     };
     if let Err(e) = result {
         c.keep();
-        bail!("{e:#}\n{}\nseed {seed}", c.log_tails(25));
+        // The reason comes last: a short report keeps the end.
+        eprintln!("{}", c.log_tails(25));
+        return Err(e.context(format!("seed {seed}")));
     }
     Ok(())
 }

@@ -5,7 +5,7 @@ use rustix::process::{Pid, Signal};
 use std::io::IsTerminal;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 /// One task of the runner.
@@ -36,8 +36,14 @@ pub fn run(program: &str, args: &[&str]) -> anyhow::Result<()> {
 
 /// Builds the release binary and answers where it is.
 pub fn build_loligo() -> anyhow::Result<PathBuf> {
-    run("cargo", &["build", "--release", "--locked", "--quiet", "--package", "cli"])?;
+    build_release(&[])?;
     Ok(root().join("target/release/loligo"))
+}
+
+/// Builds other targets for release, such as `--package sim --bin loligo-sim`. Cargo chooses the features of
+/// dependencies by the packages that are named. With `cli` among them, all builds share their dependencies.
+pub fn build_release(targets: &[&str]) -> anyhow::Result<()> {
+    run("cargo", &[&["build", "--release", "--locked", "--quiet", "--package", "cli"], targets].concat())
 }
 
 /// Builds the binary that is meant to be installed (profile `dist`) and answers where it is.
@@ -69,14 +75,26 @@ pub fn run_limited(command: &mut Command, limit: Duration) -> anyhow::Result<()>
             return Ok(());
         }
         if Instant::now() > deadline {
-            if let Some(group) = Pid::from_raw(child.id() as i32) {
-                let _ = rustix::process::kill_process_group(group, Signal::KILL);
-            }
-            let _ = child.wait();
+            end_group(&mut child);
             bail!("{name} did not end within {} s", limit.as_secs());
         }
         std::thread::sleep(Duration::from_millis(20));
     }
+}
+
+/// Runs a command with its output behind the content of a file. The error ends with the command's own last
+/// words, and has none of earlier commands.
+pub fn run_logged(mut command: Command, path: &Path, limit: Duration) -> anyhow::Result<()> {
+    let out = std::fs::OpenOptions::new().create(true).append(true).open(path)?;
+    let before = usize::try_from(out.metadata()?.len())?;
+    command.stdout(out.try_clone()?).stderr(out);
+    run_limited(&mut command, limit).map_err(|e| anyhow::anyhow!("{e:#}\n{}", tail_behind(path, before, 15)))
+}
+
+/// Kills a child that leads a process group, with all of the group.
+pub fn end_group(child: &mut Child) {
+    let _ = rustix::process::kill_process_group(Pid::from_child(child), Signal::KILL);
+    let _ = child.wait();
 }
 
 /// Sends SIGKILL to processes, all at once.
@@ -116,9 +134,14 @@ pub fn rss_bytes(pid: u32) -> Option<u64> {
 
 /// The last `lines` of a file, indented.
 pub fn tail(path: &Path, lines: usize) -> String {
+    tail_behind(path, 0, lines)
+}
+
+/// The same without the file's first `skipped` bytes. A line that overwrites itself shows its last state.
+fn tail_behind(path: &Path, skipped: usize, lines: usize) -> String {
     let bytes = std::fs::read(path).unwrap_or_default();
-    let text = String::from_utf8_lossy(&bytes);
-    let all: Vec<&str> = text.lines().collect();
+    let text = String::from_utf8_lossy(bytes.get(skipped..).unwrap_or_default());
+    let all: Vec<&str> = text.lines().filter_map(|l| l.trim_end().rsplit('\r').next()).collect();
     all[all.len().saturating_sub(lines)..].iter().map(|l| format!("    {l}\n")).collect()
 }
 
@@ -155,6 +178,17 @@ mod tests {
     fn a_failing_command_is_named() {
         let error = run_limited(&mut Command::new("false"), Duration::from_secs(10)).unwrap_err();
         assert!(error.to_string().starts_with("false failed"), "{error}");
+    }
+
+    #[test]
+    fn a_failing_command_is_told_in_its_own_words() {
+        let path = std::env::temp_dir().join(format!("xtask-words-{}", std::process::id()));
+        std::fs::write(&path, "an earlier command\n").unwrap();
+        let mut command = Command::new("sh");
+        command.args(["-c", r"printf '1 of 2\r2 of 2\nno image\n' >&2; exit 2"]);
+        let error = run_logged(command, &path, Duration::from_secs(60)).unwrap_err();
+        std::fs::remove_file(&path).unwrap();
+        assert_eq!(error.to_string(), "sh failed: exit status: 2\n    2 of 2\n    no image\n");
     }
 
     #[test]

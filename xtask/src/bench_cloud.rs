@@ -1,0 +1,147 @@
+//! `cargo xtask bench --cloud`: our cloud and stock OpenStack in turn, measured by `tests/bench/cloud.py`.
+//!
+//! Both keep their disks in a fresh loligo cluster, so the figures compare the clouds alone. Stock is started
+//! by a script from outside the repository. It takes `install`, `up CEPH_CONF DIR PORT` and `down DIR`, and
+//! writes `DIR/openrc` and `DIR/run/*.pid`.
+
+use crate::cluster::{Cluster, Kind};
+use crate::page::{into_page, machine, said_by};
+use crate::util;
+use anyhow::{Context, ensure};
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+
+const DOC: &str = "docs/performance.md";
+const SCRIPT: &str = "tests/bench/cloud.py";
+const USAGE: &str = "usage: cargo xtask bench --cloud [--stock-script FILE] [--loligo BINARY]";
+const LIMIT: Duration = Duration::from_secs(900);
+/// The cost of bcrypt that stock's script sets.
+const OPTIONS: &str = "[identity]\npassword_hash_rounds = 4\n";
+
+/// Names with their units, and values. Less is better.
+type Figures = Vec<(String, f64)>;
+
+/// A cloud in a folder. Dropping it ends the cloud.
+struct Cloud {
+    dir: PathBuf,
+    program: PathBuf,
+    up: Vec<String>,
+    down: Vec<String>,
+}
+
+impl Cloud {
+    /// Clears the folder `target/<name>`. The word `DIR` among the arguments stands for it.
+    fn new(name: &str, program: &Path, up: &[&str], down: &[&str]) -> anyhow::Result<Cloud> {
+        let dir = util::root().join("target").join(name);
+        let word = |w: &&str| if *w == "DIR" { dir.display().to_string() } else { (*w).to_owned() };
+        let (up, down) = (up.iter().map(word).collect(), down.iter().map(word).collect());
+        let cloud = Cloud { dir, program: program.to_owned(), up, down };
+        if cloud.dir.exists() {
+            // (The last run may have ended before there was a cloud.)
+            let _ = cloud.run(&cloud.down);
+            fs::remove_dir_all(&cloud.dir)?;
+        }
+        Ok(cloud)
+    }
+
+    fn run(&self, args: &[String]) -> anyhow::Result<()> {
+        let mut command = Command::new(&self.program);
+        command.args(args);
+        util::run_logged(command, &self.dir.with_extension("log"), LIMIT)
+    }
+
+    /// Starts it for the first time, while a client asks for a token.
+    fn start(&self) -> anyhow::Result<Figures> {
+        let mut client = Command::new(SCRIPT).arg("wait").arg(self.dir.join("openrc")).spawn()?;
+        let (pid, start) = (client.id(), Instant::now());
+        let token = std::thread::spawn(move || client.wait().map(|status| (status, start.elapsed())));
+        let up = self.run(&self.up);
+        let all = start.elapsed();
+        if up.is_err() && !token.is_finished() {
+            util::terminate(pid);
+        }
+        up?;
+        let (status, token) = token.join().ok().context("the client's thread panicked")??;
+        ensure!(status.success(), "the cloud gave no token");
+        Ok(vec![
+            ("from the command to the first token, s".to_owned(), token.as_secs_f64()),
+            ("from the command to its end, s".to_owned(), all.as_secs_f64()),
+        ])
+    }
+
+    fn measure(&self) -> anyhow::Result<Figures> {
+        let mut command = Command::new(SCRIPT);
+        command.arg("measure").arg(self.dir.join("openrc")).arg(self.dir.join("run"));
+        let out = command.stderr(Stdio::inherit()).output()?;
+        ensure!(out.status.success(), "{SCRIPT} failed; logs are in {}", self.dir.display());
+        let figure = |line: &str| {
+            let (name, value) = line.split_once('\t')?;
+            Some((name.to_owned(), value.parse().ok()?))
+        };
+        let said = String::from_utf8_lossy(&out.stdout);
+        said.lines().map(|l| figure(l).with_context(|| format!("{SCRIPT} said {l:?}"))).collect()
+    }
+}
+
+impl Drop for Cloud {
+    fn drop(&mut self) {
+        if let Err(e) = self.run(&self.down) {
+            eprintln!("the cloud in {} could not be stopped: {e:#}", self.dir.display());
+        }
+    }
+}
+
+fn ours(loligo: &Path) -> anyhow::Result<Figures> {
+    let port = util::free_ports(2)?.to_string();
+    let up = ["up", "--dir", "DIR", "--cloud", "--port", &port];
+    let cloud = Cloud::new("bench-cloud", loligo, &up, &["down", "--dir", "DIR"])?;
+    let start = cloud.start()?;
+    // The first start had the options that users get.
+    cloud.run(&cloud.down)?;
+    fs::write(cloud.dir.join("cloud/cloud.conf"), OPTIONS)?;
+    cloud.run(&cloud.up)?;
+    Ok([start, cloud.measure()?].concat())
+}
+
+fn stock(loligo: &Path, script: &Path) -> anyhow::Result<Figures> {
+    util::run(&script.to_string_lossy(), &["install"])?;
+    let cluster = Cluster::fresh_of(Kind::Loligo, loligo.to_owned(), "bench-zed-storage", 3)?;
+    let (conf, port) = (cluster.conf().display().to_string(), util::free_ports(12)?.to_string());
+    let cloud = Cloud::new("bench-zed", script, &["up", &conf, "DIR", &port], &["down", "DIR"])?;
+    Ok([cloud.start()?, cloud.measure()?].concat())
+}
+
+fn table(stock: &Figures, ours: &Figures) -> String {
+    let mut text = "| figure | stock | loligo | times better |\n|---|---|---|---|\n".to_owned();
+    for ((name, stock), (_, ours)) in stock.iter().zip(ours) {
+        text += &format!("| {name} | {stock:.1} | {ours:.1} | {:.1} |\n", stock / ours);
+    }
+    text
+}
+
+/// The task. Without stock's script it measures our cloud alone, and writes no page.
+pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
+    let mut path = |flag| -> anyhow::Result<Option<PathBuf>> {
+        util::take_value(&mut args, flag)?.map(|p| fs::canonicalize(&p).context(p)).transpose()
+    };
+    let (script, loligo) = (path("--stock-script")?, path("--loligo")?);
+    ensure!(args.is_empty(), USAGE);
+    let loligo = loligo.map_or_else(util::build_dist, Ok)?;
+    let ours = ours(&loligo)?;
+    for (name, value) in &ours {
+        println!("loligo {value:9.2}  {name}");
+    }
+    let Some(script) = script else { return Ok(()) };
+    let text = format!(
+        "Measured {} at commit {}: {}. Stock: Debian's Nova {}.\n\n{}",
+        said_by("date", &["-u", "+%Y-%m-%d %H:%M UTC"]),
+        said_by("git", &["rev-parse", "--short", "HEAD"]),
+        machine(),
+        said_by("dpkg-query", &["-W", "-f", "${source:Upstream-Version}", "nova-api"]),
+        table(&stock(&loligo, &script)?, &ours)
+    );
+    println!("\n{text}");
+    Ok(fs::write(DOC, into_page(&fs::read_to_string(DOC)?, "bench --cloud", &text))?)
+}
