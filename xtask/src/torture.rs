@@ -113,6 +113,7 @@ fn rolling(c: &Cluster, form: &Form, dice: &mut Dice) -> anyhow::Result<()> {
         let mut kills = 0;
         let mut killing = || -> anyhow::Result<()> {
             std::thread::sleep(Duration::from_secs(2));
+            let mut is_clean = true;
             while Instant::now() < end && !load.is_finished() {
                 let victims = c.osds();
                 let victim = victims[kills % victims.len()].clone();
@@ -120,12 +121,15 @@ fn rolling(c: &Cluster, form: &Form, dice: &mut Dice) -> anyhow::Result<()> {
                 c.kill(std::slice::from_ref(&victim))?;
                 kills += 1;
                 let back = Instant::now() + Duration::from_millis(500 + dice.below(4_000));
-                // Other copies answer now in the place of the victim's.
-                resting(c, "check").with_context(|| format!("after kill {kills}, of {victim}"))?;
+                // Other copies answer in the place of the victim's. A PG that was not clean may wait for it.
+                if is_clean {
+                    resting(c, "check").with_context(|| format!("after kill {kills}, of {victim}"))?;
+                }
                 std::thread::sleep(back.saturating_duration_since(Instant::now()));
                 c.start_dead()?;
                 // Mostly the next one dies when all is well again; now and then while recovery still runs.
-                if dice.below(4) == 0 {
+                is_clean = dice.below(4) != 0;
+                if !is_clean {
                     std::thread::sleep(Duration::from_millis(1_000 + dice.below(3_000)));
                 } else {
                     let took = c.wait_clean(OSDS, CLEAN_LIMIT)?;
