@@ -126,14 +126,14 @@ same(sh(ssh("cat /sys/block/vdb/serial")), data[:20])
 sh(ssh("dd if=/dev/urandom of=/dev/vdb bs=1M count=8 conv=fsync"))
 first = guest_reads("vdb")
 snapshot = get("volume snapshot create --force --volume data snap")["id"]
-until("volume snapshot", snapshot, "available")
+until("snapshot", snapshot, "available")
 ok("volume backup create --force --name full data")
-until("volume backup", "full", "available")
+until("backup", "full", "available")
 sh(ssh("dd if=/dev/urandom of=/dev/vdb bs=1M seek=5 count=1 conv=fsync"))
 second = guest_reads("vdb")
 same(first == second, False)
 ok("volume backup create --force --incremental --name more data")
-same(until("volume backup", "more", "available")["is_incremental"], True)
+same(until("backup", "more", "available")["is_incremental"], True)
 same(first_mib(f"volumes/volume-{data}@snapshot-{snapshot}"), first)
 same(first_mib(f"volumes/volume-{data}"), second)
 
@@ -156,7 +156,7 @@ until("volume", data, "in-use")
 ok("server start one")
 two = get(f"server create --image mine --use-config-drive {common} two")["id"]
 until("server", one, "ACTIVE")
-neighbour = until("server", two, "ACTIVE")["addresses"]["private"][0]
+neighbour = until("server", two, "ACTIVE")["addresses"]["private"][0]["addr"]
 booted(one)
 same((sh(ssh("cat letter")), guest_reads("vdb")), ("kept", second))
 for part in ["from the config drive", "the script has run", "two is ready"]:
@@ -187,7 +187,7 @@ say("everything goes")
 ok(f"floating ip delete {address}")
 for kind, name in [("server", one), ("volume backup", "more"), ("volume backup", "full"), ("volume snapshot", snapshot)]:
     ok(f"{kind} delete {name}")
-    until(kind, name, "gone")
+    until(kind.split()[-1], name, "gone")
 ok("volume delete root data")
 ok("image delete mine tiny")
 for pool in POOLS:
