@@ -6,6 +6,7 @@ use std::io::IsTerminal;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::{Duration, Instant};
 
 /// One task of the runner.
@@ -114,13 +115,16 @@ pub fn terminate(pid: u32) {
 }
 
 /// The first of `count` consecutive ports of 127.0.0.1 that nothing listens on now.
+///
+/// No port is given twice: its daemon may be dead just now, and need it again.
 pub fn free_ports(count: u16) -> anyhow::Result<u16> {
+    static GIVEN: AtomicU16 = AtomicU16::new(0);
     // Below the range that the kernel hands out itself, so that a passing connection does not take one
     // meanwhile.
     let start = 20_000 + (std::process::id() % 9_000) as u16;
     let free = |port: u16| std::net::TcpListener::bind(("127.0.0.1", port)).is_ok();
     (0..1_000)
-        .map(|n| start + n * count)
+        .map(|_| start + GIVEN.fetch_add(count, Ordering::Relaxed))
         .find(|first| (*first..*first + count).all(free))
         .context("no free ports from 20000 on")
 }
@@ -198,6 +202,12 @@ mod tests {
         assert!(take_flag(&mut args, "--short") && !take_flag(&mut args, "--short"));
         assert_eq!(args, ["a"]);
         assert!(take_value(&mut vec!["--seed".to_owned()], "--seed").is_err());
+    }
+
+    #[test]
+    fn a_port_is_not_given_again_while_nobody_listens_on_it() {
+        let first = free_ports(2).unwrap();
+        assert!(free_ports(2).unwrap() >= first + 2);
     }
 
     #[test]
