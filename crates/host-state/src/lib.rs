@@ -35,7 +35,7 @@ pub struct Wanted {
 /// The cluster that has the disks.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct Storage {
-    /// Its id. The host keeps the user's key in libvirt under the same one.
+    /// The cluster's FSID.
     pub fsid: String,
     /// Host and port of each monitor, as QEMU wants them.
     pub monitors: Vec<(String, u16)>,
