@@ -7,6 +7,8 @@ import os, sys
 import rados
 
 OBJECTS = 200
+# `rbd rm` sets this flag of librados. It must not cause ENOSPC where OSDs only have not spoken of their room yet.
+FULL_TRY = 64
 
 
 def content(n):
@@ -21,7 +23,12 @@ def write(io):
             if data:
                 op.write_full(data)
             io.set_omap(op, tuple(omap), tuple(omap.values()))
-            io.operate_write_op(op, f"resting{n}")
+            io.operate_write_op(op, f"resting{n}", flags=FULL_TRY)
+    # This change is larger than all room that an OSD promises in advance.
+    with rados.WriteOpCtx() as op:
+        op.write_full(bytes(40 << 20))
+        io.operate_write_op(op, "large", flags=FULL_TRY)
+    io.remove_object("large")
     check_directory(io)
 
 

@@ -75,7 +75,10 @@ impl Pg {
     /// The op comes back when there is room, or when a map says how full the pool is.
     pub(crate) fn wait_for_room(&mut self, ctx: &mut PgCtx<'_>, op: Arc<ClientOp>) {
         ctx.out.push(PgEffect::NeedRoom);
-        if op.flags & op_flags::FULL_TRY != 0 {
+        // A missing promise is no lack of room: the member may not have been asked yet. Only the map tells.
+        let mut copies = self.primary.members.iter().chain([&self.whoami]);
+        let is_full = copies.any(|osd| self.map.fullness(*osd) == Fullness::Full);
+        if op.flags & op_flags::FULL_TRY != 0 && is_full {
             return self.refuse(ctx, &op, Errno::ENOSPC);
         }
         let head = op.oid.head();
