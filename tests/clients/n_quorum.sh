@@ -129,4 +129,11 @@ say "I/O never stopped"
 kill "$BENCH" 2>/dev/null || true; wait "$BENCH" 2>/dev/null || true
 awk -v most="$PATIENCE" '$1 ~ /^[0-9]+$/ && NF >= 8 && $1 > 0 && $5 == "0" {n++; if (n > most) {print "no write for " n " seconds at second " $1; exit 1}; next} {n=0}' "$T/bench.out" || die "$(cat "$T/bench.out")"
 same "$(ceph pg stat | grep -c "16 active+clean")" 1
+at=$(ceph mon dump -f json 2>/dev/null | json "' '.join(a['type']+':'+a['addr'] for m in d['mons'] if m['name']=='a' for a in m['public_addrs']['addrvec'])")
+end() { local p; p=$(cat "$D/run/$1.pid"); kill -9 "$p"; while [ -e "/proc/$p/exe" ] || [ "$(ls "/proc/$p/task" 2>/dev/null | wc -l)" -gt 1 ]; do sleep 0.02; done; }
+say "an OSD boots that knows only a monitor's v1 address"
+end osd.0; "$L" osd -i 0 -c "$CEPH_CONF" -m "${at#* }"
+for n in $(seq 100); do [ "$("$L" ceph daemon osd.0 status | json 'd["state"]')" = active ] && break; [ "$n" -lt 100 ] || die "osd.0 does not boot"; sleep 0.2; done
+say "a client with the monitors' own key passes dead addresses at once"
+"$L" ceph -n mon. -k "$T/monkey" --connect-timeout 9 -m "v2:127.0.0.1:1,v2:127.0.0.1:2,v2:127.0.0.1:3,${at% *}" fsid >/dev/null
 say "ok"

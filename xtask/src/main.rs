@@ -11,6 +11,7 @@ mod client_lib;
 mod clients;
 mod cluster;
 mod demo;
+mod deploy;
 mod fuzz;
 mod packages;
 mod page;
@@ -73,6 +74,12 @@ const TASKS: &[Task] = &[
         name: "sim",
         about: "a whole cluster from one seed, with faults [--quorum|--cloud] [--seeds N] [--seed S --trace]",
         run: sim::task,
+    },
+    Task { name: "package", about: "the Debian package, in target/package", run: deploy::package },
+    Task {
+        name: "deploy",
+        about: "deployments on hosts with systemd, sshd and disks [story...] [--short]",
+        run: deploy::test,
     },
     Task { name: "fix", about: "format the tree", run: check::fix },
 ];

@@ -28,6 +28,9 @@ pub const LIBVIRT: &[&str] =
 /// The stock client of the cloud's services, and the tools that reach its servers.
 pub const OPENSTACK: &[&str] = &["python3-openstackclient", "openssh-client", "iputils-ping"];
 
+/// Hosts with systemd and disks, on this machine.
+pub const LAB: &[&str] = &["mmdebstrap", "systemd-container", "xfsprogs", "iproute2", "procps"];
+
 fn name(spec: &str) -> &str {
     spec.split('=').next().unwrap_or(spec)
 }

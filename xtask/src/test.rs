@@ -38,6 +38,7 @@ const STEPS: &[Step] = &[
     own("scale", &["scale", "--osds", "50", "--pgs", "1500", "--seconds", "3"], 10),
     own("torture", &["torture", "--short"], 10),
     own("torture-cloud", &["torture", "--cloud", "--short"], 12),
+    own("deploy", &["deploy", "--short"], 20),
 ];
 
 const UNIT: &[&str] = &["test", "--workspace", "--locked"];

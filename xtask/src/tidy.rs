@@ -40,10 +40,17 @@ const RINGS: &[(u8, &[&str])] = &[
             "hostnet-core",
             "cloud-core",
             "agent-core",
+            "deploy-core",
         ],
     ),
     (3, &["net", "disk", "runtime", "monc", "ensemble", "rados", "rbd", "mgr", "libvirt", "http", "hostnet"]),
-    (4, &["mon", "osd", "cloud", "agent", "cli", "capi", "sim", "crowd", "testkit", "fuzz", "xtask"]),
+    (
+        4,
+        &[
+            "mon", "osd", "cloud", "agent", "deploy", "cli", "capi", "sim", "crowd", "testkit", "fuzz",
+            "xtask",
+        ],
+    ),
 ];
 
 /// What rings 1 and 2 may not mention, and why.

@@ -1,13 +1,15 @@
-//! The one binary, `loligo`: `up`, `down`, `status` for a cluster on this machine, the daemons themselves,
-//! and the clients `ceph`, `rados` and `rbd`.
+//! The one binary, `loligo`: `up`, `down`, `status` for a cluster on this machine, `deploy` for several
+//! hosts, the daemons themselves, and the clients `ceph`, `rados` and `rbd`.
 //!
-//! Called as `ceph-mon`, `ceph-osd`, `ceph`, `rados` or `rbd` (a symlink) it is that program, with its flags.
+//! Called as `ceph-mon`, `ceph-osd`, `ceph-deploy`, `ceph-volume`, `ceph`, `rados` or `rbd` (a symlink) it is
+//! that program, with its flags.
 
 mod allocator;
 mod ceph;
 mod down;
 mod layout;
 mod monitors;
+mod package;
 mod process;
 mod rados;
 mod rbd;
@@ -16,7 +18,7 @@ mod say;
 mod up;
 mod up_cloud;
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory, Parser, Subcommand};
 
 /// Storage and a cloud that stock clients of Ceph and OpenStack use unchanged.
 #[derive(Parser)]
@@ -34,6 +36,12 @@ enum Command {
     Down(down::DirArgs),
     /// Show a cluster's daemons and their memory
     Status(down::DirArgs),
+    /// Deploy a cluster on several hosts over ssh (command line of ceph-deploy, and more)
+    Deploy(deploy::Args),
+    /// Make OSDs on this host's disks (command line of ceph-volume, in part)
+    Volume(deploy::volume::Args),
+    /// Make a Debian package of this program
+    Package(package::PackageArgs),
     /// Run a monitor (flags of ceph-mon); `mon rebuild` makes lost stores again from the OSDs
     #[command(disable_help_flag = true)]
     Mon {
@@ -118,6 +126,8 @@ fn run() -> anyhow::Result<()> {
         Some("ceph") => std::process::exit(ceph::run(rest())),
         Some("rados") => std::process::exit(rados::run(rest())),
         Some("rbd") => std::process::exit(rbd::run(rest())),
+        Some("ceph-deploy") => std::process::exit(deploy::main(Parser::parse())),
+        Some("ceph-volume") => return deploy::volume::main(Parser::parse()),
         Some("ceph-mon") => return mon_main(rest()),
         Some("ceph-osd") => return osd::main(rest()),
         _ => {}
@@ -126,6 +136,9 @@ fn run() -> anyhow::Result<()> {
         Command::Up(args) => block_on(up::run(args)),
         Command::Down(args) => block_on(down::down(args)),
         Command::Status(args) => down::status(args),
+        Command::Deploy(args) => std::process::exit(deploy::main(args)),
+        Command::Volume(args) => deploy::volume::main(args),
+        Command::Package(args) => package::run(&args, Cli::command()),
         Command::Mon { args } => mon_main(args),
         Command::Osd { args } => osd::main(args),
         Command::Cloud { args } => {

@@ -16,5 +16,5 @@ mod pace;
 mod store;
 
 pub use device::{FileDevice, sync_dir};
-pub use store::{DiskError, DiskOptions, DiskStore, WakeHook};
+pub use store::{DiskError, DiskOptions, DiskStore, WakeHook, is_device};
 pub use store_core::StoreConfig;

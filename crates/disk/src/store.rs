@@ -8,7 +8,7 @@ use objstore::{
     CollId, CollUsage, CommitToken, DeviceTimes, ObjectStat, ObjectStore, OmapEntry, StoreError, StoreStatfs,
     Transaction,
 };
-use std::io;
+use std::io::{self, Read};
 use std::os::unix::fs::{FileTypeExt, symlink};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -38,6 +38,9 @@ pub enum DiskError {
     /// There is a store already.
     #[error("{0} exists: mkfs does not overwrite a store")]
     Exists(PathBuf),
+    /// A device or file for a new store begins with data.
+    #[error("{0} holds data: mkfs does not overwrite it")]
+    NotBlank(PathBuf),
     /// Another process has it mounted.
     #[error("{0} is in use by another process")]
     Busy(PathBuf),
@@ -112,6 +115,22 @@ fn io_error<'p>(what: &'static str, path: &'p Path) -> impl FnOnce(io::Error) ->
     }
 }
 
+/// True when a path leads to a block device.
+pub fn is_device(path: &Path) -> bool {
+    path.metadata().is_ok_and(|m| m.file_type().is_block_device())
+}
+
+/// Refuses a place whose first MiB is not all zero. It may be another OSD's journal, or a file system.
+fn check_blank(path: &Path) -> Result<(), DiskError> {
+    let mut head = Vec::new();
+    match std::fs::File::open(path).and_then(|f| f.take(1 << 20).read_to_end(&mut head)) {
+        // A link to a device that is missing must not become a file in /dev.
+        Err(e) if e.kind() != io::ErrorKind::NotFound || path.is_symlink() => Err(io_error("read", path)(e)),
+        _ if head.iter().any(|b| *b != 0) => Err(DiskError::NotBlank(path.into())),
+        _ => Ok(()),
+    }
+}
+
 /// Freed room below this is not worth a checkpoint of its own.
 const FREED_BYTES_MIN: u64 = 4 << 20;
 /// Room is free so many ticks after its object was removed.
@@ -143,9 +162,12 @@ impl DiskStore {
     /// Makes an empty store. Files that are made are durable, with their folder entries, when this returns.
     pub fn mkfs(opts: &DiskOptions, uuid: Fsid) -> Result<(), DiskError> {
         let (block, journal) = (opts.block(), opts.journal());
-        if DiskStore::exists(&opts.dir) {
+        // A deployer may have linked devices already.
+        if DiskStore::exists(&opts.dir) && !is_device(&block) {
             return Err(DiskError::Exists(block));
         }
+        check_blank(opts.data.as_ref().unwrap_or(&block))?;
+        check_blank(opts.journal.as_ref().unwrap_or(&journal))?;
         std::fs::create_dir_all(&opts.dir).map_err(io_error("create", &opts.dir))?;
         place(&journal, opts.journal.as_deref(), opts.journal_bytes, true)?;
         place(&block, opts.data.as_deref(), opts.data_bytes, false)?;
@@ -315,10 +337,12 @@ impl DiskStore {
 /// Makes the file at `path`, or a link there to what the operator chose.
 fn place(path: &Path, target: Option<&Path>, bytes: u64, write_through: bool) -> Result<(), DiskError> {
     let Some(target) = target.filter(|t| *t != path) else {
+        if is_device(path) {
+            return Ok(());
+        }
         return create_file(path, bytes, write_through).map_err(io_error("create", path));
     };
-    let is_block = target.metadata().is_ok_and(|m| m.file_type().is_block_device());
-    if !is_block {
+    if !is_device(target) {
         create_file(target, bytes, write_through).map_err(io_error("create", target))?;
         if let Some(parent) = target.parent().filter(|p| !p.as_os_str().is_empty()) {
             sync_dir(parent).map_err(io_error("sync", parent))?;

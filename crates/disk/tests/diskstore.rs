@@ -150,6 +150,18 @@ fn data_and_journal_may_be_elsewhere() {
 }
 
 #[test]
+fn mkfs_leaves_the_data_of_others_alone() {
+    let folder = tempdir().unwrap();
+    let theirs = folder.path().join("theirs");
+    std::fs::write(&theirs, "precious").unwrap();
+    for (data, journal) in [(Some(theirs.clone()), None), (None, Some(theirs.clone()))] {
+        let opts = DiskOptions { data, journal, ..options(&folder) };
+        assert!(matches!(DiskStore::mkfs(&opts, Fsid([3; 16])), Err(DiskError::NotBlank(_))));
+        assert_eq!(std::fs::read(&theirs).unwrap(), b"precious");
+    }
+}
+
+#[test]
 fn a_journal_of_another_store_is_not_replayed() {
     let folder = tempdir().unwrap();
     let mut a = options(&folder);

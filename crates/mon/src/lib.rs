@@ -12,17 +12,19 @@ pub mod rebuild;
 mod run;
 mod shell;
 
+pub use mkfs::monmap_of;
+
 use runtime::{Program, VERSION};
 
 const PROGRAM: Program = Program {
     kind: "mon",
-    usage: "usage: loligo mon -i ID -c CONF [--mkfs --monmap FILE --keyring FILE [--fsid UUID]] [-f|-d]
+    usage: "usage: loligo mon -i ID -c CONF [--mkfs [--monmap FILE] --keyring FILE [--fsid UUID]] [-f|-d]
        loligo mon rebuild ...   makes lost stores again from the OSDs (see loligo mon rebuild --help)
   -i, --id ID        name of the monitor
   -c, --conf FILE    ceph.conf
   -f                 stay in the foreground, -d also log to stderr
   --mkfs             make the store of a new cluster in mon_data
-  --monmap FILE      monitor map of the new cluster
+  --monmap FILE      monitor map (by default from mon_initial_members and mon_host)
   --keyring FILE     keyring with mon. and the first principals
   --fsid UUID        id of the new cluster
   --mon-data DIR     folder of the monitor
@@ -33,6 +35,7 @@ const PROGRAM: Program = Program {
 pub fn main(args: Vec<String>) -> anyhow::Result<()> {
     let Some(start) = PROGRAM.start(args)? else { return Ok(()) };
     if start.args.has("mkfs") {
+        runtime::daemon::become_user(&start.config)?;
         return mkfs::mkfs(&start.args, &start.config);
     }
     start.run(run::serve)

@@ -5,7 +5,7 @@
 //! With `--osdmap` (a flag of stock's, too) the cluster goes on with that map.
 
 use crate::core_config;
-use anyhow::{Context, ensure};
+use anyhow::{Context, bail, ensure};
 use bytes::Bytes;
 use cephx::EntityAuth;
 use ensemble::store;
@@ -18,18 +18,43 @@ use types::monmap::MonMap;
 use types::osdmap::OsdMap;
 use types::{EntityType, Fsid};
 
+/// The monitor map by the configuration. Names of `mon_initial_members` and addresses of `mon_host` pair up
+/// in their order.
+pub fn monmap_of(config: &Config) -> anyhow::Result<MonMap> {
+    let addrs = monc::conf::new_monitors(config).context("no --monmap, and")?;
+    let initial = config.str("mon_initial_members");
+    let names: Vec<&str> = initial.split([',', ' ', ';']).map(str::trim).filter(|n| !n.is_empty()).collect();
+    ensure!(
+        names.len() == addrs.len(),
+        "the conf names {} initial monitors and {} addresses: give the map as --monmap (monmaptool makes one)",
+        names.len(),
+        addrs.len()
+    );
+    let list = names.into_iter().map(str::to_owned).zip(addrs);
+    Ok(MonMap::build(Fsid::default(), System::now(), list))
+}
+
 /// Makes the store.
 pub fn mkfs(args: &DaemonArgs, config: &Config) -> anyhow::Result<()> {
     let dir = PathBuf::from(config.str("mon_data"));
     fs::create_dir_all(&dir).with_context(|| dir.display().to_string())?;
-    let value = |name: &str| {
-        args.values.get(name).cloned().or_else(|| Some(config.str(name))).filter(|v| !v.is_empty())
+    let name = &config.identity().id;
+    let mut monmap = match args.values.get("monmap") {
+        Some(path) => {
+            let bytes = Bytes::from(fs::read(path).with_context(|| path.clone())?);
+            denc::from_bytes(&bytes).with_context(|| format!("{path} is no monitor map"))?
+        }
+        None => {
+            let map = monmap_of(config)?;
+            let own = runtime::listen::own_addresses()?;
+            let ip = map.mons.get(name).and_then(|m| Some(m.public_addrs.0.first()?.sock?.ip()));
+            if let Some(ip) = ip.filter(|ip| !ip.is_loopback() && !own.contains(ip)) {
+                bail!("{ip} is not this host's: give mon_initial_members and mon_host the same order");
+            }
+            map
+        }
     };
-    let map_path = value("monmap").context("--mkfs needs --monmap")?;
-    let bytes = bytes::Bytes::from(fs::read(&map_path).with_context(|| map_path.clone())?);
-    let mut monmap: MonMap =
-        denc::from_bytes(&bytes).with_context(|| format!("{map_path} is no monitor map"))?;
-    let given: Option<Fsid> = value("fsid").and_then(|t| t.parse().ok());
+    let given: Option<Fsid> = config.str("fsid").parse().ok();
     let fsid = match given {
         Some(f) => f,
         None if !monmap.fsid.is_zero() => monmap.fsid,
@@ -40,9 +65,8 @@ pub fn mkfs(args: &DaemonArgs, config: &Config) -> anyhow::Result<()> {
         }
     };
     ensure!(
-        monmap.mons.contains_key(&config.identity().id),
-        "mon.{} is not in {map_path}",
-        config.identity().id
+        monmap.mons.contains_key(name),
+        "mon.{name} is not in the monitor map: `ceph mon add {name} ADDRESS` lets it join a cluster"
     );
     if monmap.ranks.is_empty() {
         monmap.calc_ranks();

@@ -69,8 +69,10 @@ fn listen(config: &Config, reports: mpsc::UnboundedSender<Report>) -> anyhow::Re
     let name = config.identity().id.clone();
     let data = PathBuf::from(config.str("mon_data"));
     let new_id = quorum::NodeId(System::random_u64() | 1);
-    let db = store::open(&data, &name, new_id)
-        .with_context(|| format!("mon.{name} has no store: run with --mkfs first"))?;
+    let db = store::open(&data, &name, new_id).with_context(|| match data.join("store.db").try_exists() {
+        Ok(false) => format!("mon.{name} has no store: run with --mkfs first"),
+        _ => format!("mon.{name} cannot open its store in {}", data.display()),
+    })?;
     let opened = store::read_all(&db)?;
     let env: Rc<dyn cephx::Env> = Rc::new(System);
     let core_cfg = core_config(config);
@@ -105,7 +107,7 @@ fn listen(config: &Config, reports: mpsc::UnboundedSender<Report>) -> anyhow::Re
     let ip = addrs.0.iter().find_map(|a| a.sock).map_or([127, 0, 0, 1].into(), |s| s.ip());
     let any = |kind| EntityAddr::new(kind, SocketAddr::new(ip, 0), nonce);
     let mgr_addrs = mgr
-        .bind(&[any(AddrType::Msgr2), any(AddrType::Legacy)])
+        .bind_within(&[any(AddrType::Msgr2), any(AddrType::Legacy)], runtime::listen::ports(config, ip)?)
         .with_context(|| format!("cannot listen on {ip} as manager"))?;
     shell.event(MonEvent::News(MemberNews {
         name: name.clone(),

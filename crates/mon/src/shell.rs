@@ -383,6 +383,11 @@ impl Shell {
         } else {
             return;
         }
+        if reply.result == types::Errno::EAGAIN.negated() {
+            // There is no global id to give yet. A client would take any answer for a refusal of its key.
+            self.close(id);
+            return self.ensemble.event(Event::Closed(id));
+        }
         conn.send(Message::new(&reply, conn.features()).with_tid(msg.header.tid));
         if let Some(peer) = logged_in {
             conn.set_authed(peer.clone(), SessionKeys::default());

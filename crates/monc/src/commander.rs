@@ -270,7 +270,9 @@ impl Commander {
             broken: Cell::new(0),
             attempts_max: login.attempts_max,
         });
-        let config = MessengerConfig::new(EntityName::new(login.name.kind, -1), u32::from_le_bytes(nonce));
+        // A tool with the monitors' key is no monitor. Their sessions would retry a dead address for ever.
+        let kind = if login.name.kind == EntityType::MON { EntityType::CLIENT } else { login.name.kind };
+        let config = MessengerConfig::new(EntityName::new(kind, -1), u32::from_le_bytes(nonce));
         let messenger = Messenger::new(config, state.clone());
         let services: Vec<EntityType> = [EntityType::MON].into_iter().chain(login.services).collect();
         let tickets = match login.key {

@@ -15,7 +15,7 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 use types::monmap::MonMap;
-use types::{AddrVec, EntityType, Utime};
+use types::{AddrType, AddrVec, EntityType, Utime};
 
 /// Between two attempts to reach a monitor, at first and at most; doubles.
 const HUNT_MIN: Duration = Duration::from_millis(50);
@@ -243,8 +243,14 @@ impl MonLink {
                 match map {
                     Ok(map) => {
                         let addrs: Vec<AddrVec> = map.mons.values().map(|m| m.public_addrs.clone()).collect();
+                        let has_v2 = addrs.iter().flat_map(|a| &a.0).any(|a| a.kind == AddrType::Msgr2);
                         if !addrs.is_empty() {
                             *self.mons.borrow_mut() = addrs;
+                        }
+                        // Monitors take a daemon's addresses from its session, and v1 tells only one of them.
+                        if self.wants_rotating && conn.is_v1() && has_v2 {
+                            self.drop_session();
+                            return LinkEvent::Closed;
                         }
                     }
                     Err(e) => tracing::warn!(error = %e, "malformed monmap from {:?}", msg.src),

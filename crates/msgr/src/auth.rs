@@ -103,7 +103,7 @@ pub enum ServerStep {
     },
     /// auth_bad_method; the session is over unless the client tries another method.
     Bad {
-        /// Negative errno.
+        /// Negative errno. `EAGAIN` means "not now": the connection ends without an answer.
         result: i32,
         /// Methods that would do.
         allowed_methods: Vec<u32>,

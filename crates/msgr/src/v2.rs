@@ -449,6 +449,10 @@ impl V2 {
                 self.stage = Stage::AuthMore;
                 self.control(out, tag::AUTH_REPLY_MORE, payload(|e| e.blob(&blob)))
             }
+            // Clients give up at a refusal, whatever its errno. After a hang-up they try again.
+            ServerStep::Bad { result, .. } if result == types::Errno::EAGAIN.negated() => {
+                Err(MsgrError::NoAuth)
+            }
             ServerStep::Bad { result, allowed_methods, allowed_modes } => {
                 self.stage = Stage::Auth;
                 let method = self.request.as_ref().map_or(0, |r| r.method);

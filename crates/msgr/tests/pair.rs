@@ -34,6 +34,16 @@ fn messages_arrive_in_order_in_all_modes_and_any_chunking() {
     }
 }
 
+#[test]
+fn a_server_that_is_not_ready_refuses_nobody() {
+    let mut p = Pair::osds(AuthKind::Crc);
+    p.is_busy = true;
+    let s = p.connect(0);
+    p.send(0, s, msg(1));
+    p.settle(SHORT);
+    assert_eq!((p.is_busy, p.tids(1)), (false, vec![1]));
+}
+
 /// Both sides send while the link is cut after every possible byte; each message must arrive once, in order.
 fn cut_everywhere(auth: AuthKind, stride: usize) {
     let run = |cut: Option<usize>| {

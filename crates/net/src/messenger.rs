@@ -8,6 +8,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
+use std::ops::RangeInclusive;
 use std::rc::Rc;
 use std::time::{Duration, SystemTime};
 use tokio::net::TcpListener;
@@ -62,11 +63,15 @@ impl Messenger {
     /// system choose. Answers the addresses as they are announced (with the real ports and our nonce), which
     /// become [`Messenger::my_addrs`]. Must be called inside the `LocalSet`.
     pub fn bind(&self, addrs: &[EntityAddr]) -> io::Result<AddrVec> {
+        self.bind_within(addrs, 0..=0)
+    }
+    /// The same, but port 0 means the first free one of `ports`.
+    pub fn bind_within(&self, addrs: &[EntityAddr], ports: RangeInclusive<u16>) -> io::Result<AddrVec> {
         self.start();
         let mut bound = AddrVec::default();
         for a in addrs {
             let Some(sock) = a.sock else { return Err(io::ErrorKind::AddrNotAvailable.into()) };
-            let listener = listen(sock)?;
+            let listener = if sock.port() == 0 { listen_within(sock, ports.clone())? } else { listen(sock)? };
             let is_v1 = a.kind == AddrType::Legacy;
             let kind = if is_v1 { AddrType::Legacy } else { AddrType::Msgr2 };
             bound.0.push(EntityAddr::new(kind, listener.local_addr()?, self.0.nonce));
@@ -183,6 +188,18 @@ impl Messenger {
             s.task.abort();
         }
     }
+}
+
+fn listen_within(mut addr: SocketAddr, ports: RangeInclusive<u16>) -> io::Result<TcpListener> {
+    for port in ports.clone() {
+        addr.set_port(port);
+        match listen(addr) {
+            Err(e) if e.kind() == io::ErrorKind::AddrInUse => {}
+            other => return other,
+        }
+    }
+    let text = format!("no port from {} to {} is free", ports.start(), ports.end());
+    Err(io::Error::new(io::ErrorKind::AddrInUse, text))
 }
 
 fn listen(addr: SocketAddr) -> io::Result<TcpListener> {

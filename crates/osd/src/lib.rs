@@ -36,6 +36,7 @@ pub fn main(args: Vec<String>) -> anyhow::Result<()> {
         .filter(|n| *n >= 0)
         .with_context(|| format!("the id of an OSD is a number, not {id:?}"))?;
     if start.args.has("mkfs") {
+        runtime::daemon::become_user(&start.config)?;
         return mkfs::mkfs(&start.args, &start.config, number);
     }
     run::keep_big_buffers();

@@ -8,7 +8,7 @@ use osd_core::Superblock;
 use runtime::{Config, DaemonArgs, System};
 use std::fs;
 use std::io::Write;
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -45,6 +45,7 @@ fn write_new(path: &Path, text: &str, mode: u32) -> anyhow::Result<()> {
 pub fn mkfs(args: &DaemonArgs, config: &Config, number: i32) -> anyhow::Result<()> {
     let dir = PathBuf::from(config.str("osd_data"));
     fs::create_dir_all(&dir).with_context(|| dir.display().to_string())?;
+    ensure!(!dir.join("ready").exists(), "{} has an OSD: mkfs does not overwrite a store", dir.display());
     let fsid: Fsid =
         config.str("fsid").parse().ok().context("--mkfs needs the cluster's fsid (in the conf)")?;
     let osd_fsid = match config.str("osd_uuid").as_str() {
@@ -58,12 +59,12 @@ pub fn mkfs(args: &DaemonArgs, config: &Config, number: i32) -> anyhow::Result<(
         }
     };
     let mut opts = disk_options(config);
-    opts.data_bytes = config.uint("bluestore_block_size");
     let journal = PathBuf::from(config.str("osd_journal"));
     if journal != dir.join("journal") && config.source("osd_journal") == Some(runtime::Source::CmdLine) {
         opts.journal = Some(journal);
     }
     opts.journal_bytes = journal_bytes(config);
+    opts.data_bytes = data_bytes(config, &opts).with_context(|| dir.display().to_string())?;
     DiskStore::mkfs(&opts, osd_fsid)?;
     let mut store = DiskStore::open(&opts, Arc::new(|| {}))?;
     let txn = Superblock::mkfs(fsid, osd_fsid, OsdId(number));
@@ -84,6 +85,22 @@ pub fn mkfs(args: &DaemonArgs, config: &Config, number: i32) -> anyhow::Result<(
     write_new(&dir.join("ready"), "ready\n", 0o644)?;
     disk::sync_dir(&dir)?;
     Ok(())
+}
+
+/// The size of a new data file. The file is sparse, so by default it claims no more than its file system has.
+/// It takes all of a file system that is mounted for it.
+fn data_bytes(config: &Config, opts: &DiskOptions) -> std::io::Result<u64> {
+    let wanted = config.uint("bluestore_block_size");
+    if !matches!(config.source("bluestore_block_size"), None | Some(runtime::Source::Default)) {
+        return Ok(wanted);
+    }
+    let fs = rustix::fs::statvfs(&opts.dir)?;
+    let journal = opts.journal.clone().unwrap_or_else(|| opts.dir.join("journal"));
+    let journal_bytes = if disk::is_device(&journal) { 0 } else { opts.journal_bytes };
+    // A twentieth stays for the file system's own records.
+    let room = (fs.f_bavail * fs.f_frsize / 20 * 19).saturating_sub(journal_bytes) >> 20 << 20;
+    let is_own = opts.dir.metadata()?.dev() != opts.dir.join("..").metadata()?.dev();
+    Ok(if is_own { room } else { room.min(wanted) })
 }
 
 /// A journal holds a second or two of writes; stock's default of 5 GiB is for disks that seek.

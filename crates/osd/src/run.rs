@@ -13,13 +13,13 @@ use osd_core::{Net, OsdAddrs, OsdConfig, OsdCore, OsdEvent};
 use runtime::common::Way;
 use runtime::daemon::Ask;
 use runtime::program::Open;
-use runtime::{Config, Daemon, Log, PerfCounters, Process, System};
+use runtime::{Config, Daemon, Log, PerfCounters, Process, System, listen};
 use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Notify;
-use types::{AddrType, EntityAddr, EntityName, EntityType, OsdId};
+use types::{AddrType, AddrVec, EntityAddr, EntityName, EntityType, OsdId};
 
 /// How long the store may take for its last checkpoint.
 const CLOSE: Duration = Duration::from_secs(20);
@@ -31,18 +31,14 @@ pub fn keep_big_buffers() {
     drop(std::hint::black_box(Vec::<u8>::with_capacity(BYTES)));
 }
 
-/// The address to listen on: `cluster_addr` or `public_addr`, loopback when neither is set.
-fn listen_ip(config: &Config, options: &[&str]) -> anyhow::Result<IpAddr> {
-    for option in options {
-        let text = config.str(option);
-        let text = text.trim().trim_start_matches("v2:").trim_start_matches("v1:");
-        if text.is_empty() {
-            continue;
-        }
-        let ip = text.parse::<IpAddr>().or_else(|_| text.parse::<SocketAddr>().map(|s| s.ip()));
-        return ip.with_context(|| format!("{option} = {text:?} is no address"));
-    }
-    Ok(IpAddr::from([127, 0, 0, 1]))
+/// The addresses for clients and for other OSDs. Without options, both are the one that leads to the
+/// monitors.
+fn listen_ips(config: &Config, mons: &[AddrVec]) -> anyhow::Result<(IpAddr, IpAddr)> {
+    let own = listen::own_addresses()?;
+    let routed = || mons.iter().flat_map(|m| &m.0).find_map(|a| listen::toward(a.sock?).ok());
+    let public = listen::chosen(config, "public", &own)?.or_else(routed);
+    let public = public.context("this host has no route to the monitors of mon_host")?;
+    Ok((public, listen::chosen(config, "cluster", &own)?.unwrap_or(public)))
 }
 
 fn messenger(shell: &Rc<Shell>, net: Net, number: i32, nonce: u32, config: &Config) -> Messenger {
@@ -56,9 +52,10 @@ fn messenger(shell: &Rc<Shell>, net: Net, number: i32, nonce: u32, config: &Conf
     Messenger::new(mc, Rc::new(Side { shell: shell.clone(), net }))
 }
 
-fn bind(m: &Messenger, ip: IpAddr) -> anyhow::Result<types::AddrVec> {
+fn bind(config: &Config, m: &Messenger, ip: IpAddr) -> anyhow::Result<AddrVec> {
     let any = |kind| EntityAddr::new(kind, SocketAddr::new(ip, 0), 0);
-    m.bind(&[any(AddrType::Msgr2), any(AddrType::Legacy)]).with_context(|| format!("cannot listen on {ip}"))
+    m.bind_within(&[any(AddrType::Msgr2), any(AddrType::Legacy)], listen::ports(config, ip)?)
+        .with_context(|| format!("cannot listen on {ip}"))
 }
 
 fn osd_config(config: &Config, number: i32, size_bytes: u64) -> anyhow::Result<OsdConfig> {
@@ -126,13 +123,12 @@ fn listen(config: &Config, number: i32, wake: &Arc<Notify>) -> anyhow::Result<Rc
         hb_back: make(Net::HbBack),
         hb_front: make(Net::HbFront),
     };
-    let public_ip = listen_ip(config, &["public_addr"])?;
-    let cluster_ip = listen_ip(config, &["cluster_addr", "public_addr"])?;
+    let (public_ip, cluster_ip) = listen_ips(config, &mons)?;
     core.set_addrs(OsdAddrs {
-        public: bind(&nets.public, public_ip)?,
-        cluster: bind(&nets.cluster, cluster_ip)?,
-        hb_back: bind(&nets.hb_back, cluster_ip)?,
-        hb_front: bind(&nets.hb_front, public_ip)?,
+        public: bind(config, &nets.public, public_ip)?,
+        cluster: bind(config, &nets.cluster, cluster_ip)?,
+        hb_back: bind(config, &nets.hb_back, cluster_ip)?,
+        hb_front: bind(config, &nets.hb_front, public_ip)?,
     });
     let link = MonLink::new(nets.public.clone(), tickets, env, mons, true);
     shell.start(core, nets, link);

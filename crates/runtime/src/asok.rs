@@ -197,7 +197,10 @@ impl AdminSocket {
     /// Binds the socket and serves it on the current `LocalSet`.
     pub fn bind(&self, path: &Path) -> io::Result<BoundSocket> {
         if let Some(dir) = path.parent() {
-            std::fs::create_dir_all(dir)?;
+            std::fs::create_dir_all(dir).map_err(|e| {
+                let hint = "`systemd-tmpfiles --create` makes /run/ceph";
+                io::Error::new(e.kind(), format!("cannot make its folder {} ({hint}): {e}", dir.display()))
+            })?;
         }
         // A file left by a dead process is in the way; one that answers belongs to a living one.
         if path.exists() {

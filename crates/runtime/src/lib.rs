@@ -14,6 +14,7 @@ pub mod daemon;
 pub mod flags;
 pub mod host;
 pub mod idle;
+pub mod listen;
 pub mod log;
 pub mod options;
 pub mod perf;

@@ -173,7 +173,7 @@ fn place_of_one(args: &RebuildArgs) -> anyhow::Result<Place> {
     let config = config(&id, args.conf.clone(), mon_data.into_iter().collect())?;
     let monmap = match &args.monmap {
         Some(path) => read_monmap(path)?,
-        None => monmap_of(&config)?,
+        None => mon::monmap_of(&config)?,
     };
     ensure!(monmap.mons.contains_key(&id), "mon.{id} is not in the monitor map");
     let founder = mon::rebuild::founder(&config, &monmap).context("the monitor map is empty")?;
@@ -208,21 +208,6 @@ fn read_monmap(path: &Path) -> anyhow::Result<MonMap> {
         map.calc_ranks();
     }
     Ok(map)
-}
-
-/// The monitor map by the configuration.
-fn monmap_of(config: &Config) -> anyhow::Result<MonMap> {
-    let addrs = monc::conf::new_monitors(config).context("no --monmap, and")?;
-    let initial = config.str("mon_initial_members");
-    let names: Vec<&str> = initial.split([',', ' ', ';']).map(str::trim).filter(|n| !n.is_empty()).collect();
-    ensure!(
-        names.len() == addrs.len(),
-        "the conf names {} initial monitors and {} addresses: give the map as --monmap (monmaptool makes one)",
-        names.len(),
-        addrs.len()
-    );
-    let list = names.into_iter().map(str::to_owned).zip(addrs);
-    Ok(MonMap::build(Fsid::default(), runtime::System::now(), list))
 }
 
 fn open_osds(

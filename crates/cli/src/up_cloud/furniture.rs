@@ -1,8 +1,8 @@
 //! The first things in a new cloud: flavors, networks, a security group and an image. Flavors and networks
 //! have DevStack's names. Each function leaves alone what an earlier try has made.
 
-use super::api::Api;
 use anyhow::Context;
+use deploy::api::Api;
 use ipnet::Ipv4Net;
 use serde_json::{Value, json};
 

@@ -4,7 +4,6 @@
 //! and an image. Every step can be repeated. The last one runs until it has ended well once. From then on
 //! these things are the user's, and so is the administrator's password.
 
-mod api;
 mod bridge;
 mod furniture;
 mod guest;
@@ -21,7 +20,7 @@ use crate::process::{self, PATIENCE};
 use crate::say::Progress;
 use crate::{monitors, say};
 use anyhow::{Context, ensure};
-use api::Api;
+use deploy::api::Api;
 use runtime::write_secret;
 use serde_json::json;
 use settings::Hypervisor;
@@ -103,7 +102,7 @@ pub async fn up(layout: &Layout, progress: &Progress, settings: &mut Settings) -
     process::start(layout, progress, "cloud", cloud)?;
     wait(layout, "cloud", async || tools::listens(&layout.home("cloud").join("cloud.asok"))).await?;
     if settings.hypervisor != Hypervisor::Fake {
-        packages::ensure(packages::HOST)?;
+        packages::ensure(deploy::cloud_needs::COMPUTE_PACKAGES)?;
         start_libvirt(layout, progress, settings).await?;
         bridge::make(&settings.tag, settings.public)?;
     }

@@ -8,17 +8,6 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// They run guests and their networks. None of them starts a service.
-pub const HOST: &[&str] = &[
-    "qemu-system-x86",
-    "qemu-block-extra",
-    "libvirt-daemon",
-    "libvirt-daemon-driver-qemu",
-    "libvirt-clients",
-    "iproute2",
-    "nftables",
-];
-
 /// The user's client, and the tools that build the first image.
 pub const FIRST_START: &[&str] = &[
     "python3-openstackclient",

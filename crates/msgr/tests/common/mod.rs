@@ -12,7 +12,7 @@ use msgr::{Endpoint, EndpointConfig, Event, MsgrError, Policy, SessionId, Transp
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
-use types::{AddrType, AddrVec, EntityAddr, EntityName, EntityType, Utime, features};
+use types::{AddrType, AddrVec, EntityAddr, EntityName, EntityType, Errno, Utime, features};
 
 /// An auth with a challenge and keys, so that signatures and secure mode are exercised without cephx.
 pub struct KeyedClient {
@@ -32,7 +32,14 @@ impl ClientAuth for KeyedClient {
             payload: Bytes::from_static(b"start"),
         })
     }
-    fn handle_bad_method(&mut self, _: u32, _: i32, _: &[u32], _: &[u32]) -> Result<AuthRequest, AuthError> {
+    fn handle_bad_method(
+        &mut self,
+        _: u32,
+        result: i32,
+        _: &[u32],
+        _: &[u32],
+    ) -> Result<AuthRequest, AuthError> {
+        assert_ne!(result, Errno::EAGAIN.negated(), "a client takes this for a wrong key");
         Err(AuthError { reason: "no" })
     }
     fn handle_reply_more(&mut self, payload: Bytes) -> Result<Bytes, AuthError> {
@@ -70,6 +77,17 @@ impl ServerAuth for KeyedServer {
                 expires: Utime::ZERO,
             },
         }
+    }
+}
+
+/// A monitor that has no global id to give yet.
+struct BusyServer;
+impl ServerAuth for BusyServer {
+    fn handle_request(&mut self, _: EntityType, _: u32, _: &[u32], payload: Bytes) -> ServerStep {
+        self.handle_more(payload)
+    }
+    fn handle_more(&mut self, _: Bytes) -> ServerStep {
+        ServerStep::Bad { result: Errno::EAGAIN.negated(), allowed_methods: vec![], allowed_modes: vec![] }
     }
 }
 
@@ -112,6 +130,8 @@ pub struct Pair {
     /// Deliver at most this many bytes at a time.
     pub chunk: usize,
     pub refuse_open: bool,
+    /// The next login meets a [`BusyServer`].
+    pub is_busy: bool,
     /// Connect without authentication (v1 only).
     pub no_client_auth: bool,
     /// Change this byte of this direction of the first link.
@@ -184,6 +204,7 @@ impl Pair {
             seed: 1,
             chunk: 1 << 20,
             refuse_open: false,
+            is_busy: false,
             no_client_auth: false,
             flip: None,
         }
@@ -223,6 +244,9 @@ impl Pair {
         }
     }
     fn server_auth(&mut self, peer: usize) -> Box<dyn ServerAuth> {
+        if std::mem::take(&mut self.is_busy) {
+            return Box::new(BusyServer);
+        }
         self.seed = self.seed.wrapping_add(1);
         let name = self.sides[peer].name;
         match self.auth {

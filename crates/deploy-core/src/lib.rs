@@ -1,0 +1,20 @@
+//! The planner of `loligo deploy`: facts about hosts and a wish go in, steps or a refusal come out.
+//!
+//! Ring 2. A [`Planner`] reads a [`World`] and writes a [`Plan`]. It plans only the steps that are missing,
+//! so a command that was cut off is simply run again. ssh, disks and systemd are in the crate `deploy`.
+
+pub mod conf;
+pub mod disks;
+pub mod facts;
+mod failure;
+pub mod files;
+mod plan;
+pub mod spec;
+mod step;
+mod target;
+
+pub use facts::World;
+pub use failure::Failure;
+pub use plan::{Networks, Plan, Planner, Stage};
+pub use step::{Daemon, Step};
+pub use target::Target;

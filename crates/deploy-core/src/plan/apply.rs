@@ -1,0 +1,203 @@
+//! The plan of `deploy apply`: the cluster becomes as its file says. All that is new comes before all that
+//! goes.
+
+use super::draft::Planner;
+use super::monitors::Networks;
+use crate::disks::{Disks, Kind, Record};
+use crate::facts::{Host, Osd, Package};
+use crate::failure::Failure;
+use crate::files;
+use crate::spec::{HostSpec, Hypervisor, Role, Spec};
+use crate::step::{Daemon, Step};
+use core::net::SocketAddr;
+use std::collections::BTreeSet;
+
+/// The port of the cloud's services. It is Keystone's.
+const CLOUD_PORT: u16 = 5000;
+
+/// The OSD that a line of the file means. The name that it was made with counts before the disk that has
+/// this name today.
+fn meant(host: &Host, disks: &Disks) -> Option<Record> {
+    let named = host.osds.iter().find(|r| r.is_ready && r.asked.data == disks.data);
+    named.cloned().or(host.place(&disks.data).osd)
+}
+
+/// A host's OSDs that no line means by either name.
+fn unwanted<'h>(host: &'h Host, wanted: &HostSpec) -> impl Iterator<Item = &'h Record> {
+    let kept: Vec<Record> =
+        wanted.osds.iter().flat_map(|d| [meant(host, d), host.place(&d.data).osd]).flatten().collect();
+    host.osds.iter().filter(move |r| !kept.contains(r))
+}
+
+impl Planner<'_> {
+    /// `apply`.
+    pub fn apply(&mut self, spec: &Spec) -> Result<(), Failure> {
+        let mons: Vec<_> = spec.with(Role::Mon).map(|(name, host)| (name, host.address)).collect();
+        let nets = Networks { public: spec.public_network, cluster: spec.cluster_network };
+        let has_daemons = self.world.members().any(|(_, host)| !host.daemons.is_empty());
+        if self.conf().is_err() || !(has_daemons || self.files.contains(files::MON)) {
+            self.new_cluster(&mons, nets)?;
+        }
+        let mut conf = self.conf()?.clone();
+        nets.write(&mut conf);
+        self.write_conf(conf);
+        for name in spec.hosts.keys() {
+            match self.world.host(name)?.package {
+                Package::Other => {
+                    self.warn(name, "it has another build of loligo: see `loligo deploy upgrade`")
+                }
+                _ => self.install(name)?,
+            }
+            self.equip(name)?;
+        }
+        if self.world.cluster().is_some() {
+            self.gather_keys()?;
+            mons.iter().try_for_each(|(name, address)| self.add_mon(name, *address))?;
+        } else {
+            let wanted: BTreeSet<&str> = mons.iter().map(|(name, _)| *name).collect();
+            if wanted != self.conf()?.list("mon_initial_members").into_iter().collect() {
+                let why =
+                    "the file names other monitors than ceph.conf, and there is no quorum to change them";
+                return Err(Failure::new(
+                    why,
+                    "ceph-deploy mon create-initial; to start over: ceph-deploy forgetkeys",
+                ));
+            }
+            self.create_initial()?;
+        }
+        spec.hosts.iter().try_for_each(|(name, host)| self.grow(name, host))?;
+        self.cloud(spec)?;
+        self.shrink(spec)?;
+        self.publish_mons()?;
+        self.at_monitor(Step::Health)
+    }
+
+    fn grow(&mut self, name: &str, wanted: &HostSpec) -> Result<(), Failure> {
+        let host = self.world.host(name)?;
+        if wanted.roles.contains(&Role::Admin) {
+            self.admin(name)?;
+        }
+        for disks in &wanted.osds {
+            match meant(host, disks).and_then(|r| Some((r.ready()?, r))) {
+                Some((id, _)) if host.lost.contains(&id) => {
+                    let next = format!("ceph-deploy osd replace {id} {name}:{disks}");
+                    self.warn(name, format!("a disk of osd.{id} is missing; for a new one: {next}"));
+                }
+                Some((id, record)) => {
+                    if record.asked.journal != disks.journal {
+                        self.warn(
+                            name,
+                            format!("osd.{id} keeps its journal; `osd replace` gives it another"),
+                        );
+                    }
+                    self.start_osd(name, &record)?;
+                }
+                None if host.place(&disks.data).kind == Kind::Missing => {
+                    self.warn(name, format!("{} is missing, so it gets no OSD", disks.data));
+                }
+                None => {
+                    self.prepare(name, disks, None)?;
+                    self.activate(name, &disks.data)?;
+                }
+            }
+        }
+        let has_mds = host.daemons.iter().any(|(d, state)| matches!(d, Daemon::Mds(_)) && state.runs());
+        if wanted.roles.contains(&Role::Mds) && !has_mds {
+            self.create_mds(name, name)?;
+        }
+        Ok(())
+    }
+
+    fn cloud(&mut self, spec: &Spec) -> Result<(), Failure> {
+        let wanted = spec.with(Role::Cloud).next();
+        let present = self.world.members().find(|(_, h)| h.state(&Daemon::Cloud).is_some()).map(|(n, _)| n);
+        if let Some(name) = present.filter(|_| present != wanted.map(|(n, _)| n)) {
+            let why = "it runs the cloud, which cannot move or go yet";
+            return Err(Failure::new(why, "give it the role \"cloud\"").on(name));
+        }
+        let Some((name, host)) = wanted else { return Ok(()) };
+        let at = SocketAddr::new(self.address(name, host.address)?, CLOUD_PORT);
+        self.at_monitor(Step::CloudPools)?;
+        self.alone(name, Step::StartCloud(at))?;
+        // An `openrc` that lies here may have a newer password than the host's.
+        if present.is_none() || !self.files.contains(files::OPENRC) {
+            self.alone(name, Step::FetchLogin)?;
+        }
+        for (agent, _) in spec.with(Role::Compute) {
+            let is_known = present.is_some() && self.world.host(agent)?.state(&Daemon::Agent).is_some();
+            if !is_known || !self.files.contains(&files::agent_secret(agent)) {
+                self.alone(name, Step::Admit(agent.into(), at))?;
+            }
+        }
+        for (agent, host) in spec.with(Role::Compute) {
+            let hypervisor = match host.hypervisor {
+                Hypervisor::Kvm => "--virt-type=kvm",
+                Hypervisor::Qemu => "--virt-type=qemu",
+                Hypervisor::Fake => "--fake",
+            };
+            let mut flags =
+                vec![format!("--cloud=http://{at}/compute"), format!("--host={agent}"), hypervisor.into()];
+            flags.extend(host.bridges.iter().map(|(net, bridge)| format!("--bridge={net}:{bridge}")));
+            self.step(agent, Step::StartAgent(agent.into(), flags))?;
+        }
+        Ok(())
+    }
+
+    /// All OSDs that go are emptied at once. So no data moves to one of them, and a dead one holds none up.
+    fn shed_osds(&mut self, spec: &Spec) -> Result<(), Failure> {
+        let Some(cluster) = self.world.cluster() else { return Ok(()) };
+        let mut uuids = BTreeSet::new();
+        for (name, wanted) in &spec.hosts {
+            let records = &self.world.host(name)?.osds;
+            let own = cluster.osds.iter().filter(|o| records.iter().any(|r| r.uuid == o.uuid));
+            if let Some(old) = own.filter_map(|o| o.host.as_ref()).find(|h| !spec.hosts.contains_key(*h)) {
+                let why = format!("CRUSH has its OSDs under the host {old}, which the file does not name");
+                return Err(Failure::new(why, format!("ceph-deploy host rename {old} {name}")).on(name));
+            }
+            uuids.extend(unwanted(self.world.host(name)?, wanted).map(|r| &r.uuid));
+        }
+        let goes = |o: &&Osd| {
+            uuids.contains(&o.uuid) || o.host.as_ref().is_some_and(|h| !spec.hosts.contains_key(h))
+        };
+        self.remove_osds(&cluster.osds.iter().filter(goes).map(|o| o.id).collect::<Vec<_>>())
+    }
+
+    fn shrink(&mut self, spec: &Spec) -> Result<(), Failure> {
+        self.barrier();
+        self.shed_osds(spec)?;
+        for (name, wanted) in &spec.hosts {
+            let host = self.world.host(name)?;
+            let ids: Vec<u32> = unwanted(host, wanted).filter_map(|r| r.id).collect();
+            if !ids.is_empty() {
+                self.remove_osds_of(name, &ids)?;
+            }
+            let mapped = self.world.cluster().into_iter().flat_map(|c| &c.osds);
+            let is_recorded = |uuid: &str| host.osds.iter().any(|r| r.uuid == uuid);
+            for osd in mapped.filter(|o| o.host.as_ref() == Some(name) && !o.is_up && !is_recorded(&o.uuid)) {
+                self.warn(
+                    name,
+                    format!("it does not have osd.{0} any more: ceph-deploy osd remove {0}", osd.id),
+                );
+            }
+            let has_mon =
+                self.mon_address(name).is_some() || host.state(&Daemon::Mon(name.clone())).is_some();
+            if has_mon && !wanted.roles.contains(&Role::Mon) {
+                self.destroy_mon(name)?;
+            }
+            for (daemon, _) in &host.daemons {
+                match daemon {
+                    Daemon::Mds(_) if !wanted.roles.contains(&Role::Mds) => self.retire(name, daemon)?,
+                    Daemon::Agent if !wanted.roles.contains(&Role::Compute) => self.retire(name, daemon)?,
+                    _ => {}
+                }
+            }
+        }
+        let Some(cluster) = self.world.cluster() else { return Ok(()) };
+        let mapped = cluster.buckets.iter().chain(cluster.mons.iter().map(|(name, _)| name));
+        let working = self.world.members().filter(|(_, h)| !h.daemons.is_empty()).map(|(name, _)| name);
+        let all: BTreeSet<&str> = mapped.map(String::as_str).chain(working).collect();
+        all.into_iter()
+            .filter(|name| !spec.hosts.contains_key(*name))
+            .try_for_each(|name| self.remove_host(name))
+    }
+}

@@ -1,0 +1,11 @@
+//! The planner. `draft` has its state; each other file plans the commands of one subject.
+
+mod apply;
+mod draft;
+mod hosts;
+mod monitors;
+mod osds;
+mod upgrade;
+
+pub use draft::{Plan, Planner, Stage};
+pub use monitors::Networks;

@@ -1,0 +1,106 @@
+//! [`Spec`]: the file of `deploy apply`, in TOML. `docs/deploying.md` explains it.
+
+use crate::disks::Disks;
+use crate::target::Target;
+use core::net::IpAddr;
+use ipnet::IpNet;
+use serde::de::Error;
+use serde::{Deserialize, Deserializer};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A host's work beside its OSDs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Role {
+    /// It runs a monitor.
+    Mon,
+    /// It has the administrator's key.
+    Admin,
+    /// It runs stock's MDS.
+    Mds,
+    /// It runs the cloud's services.
+    Cloud,
+    /// It runs the cloud's servers.
+    Compute,
+}
+
+/// The way in which a compute host runs its guests.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Hypervisor {
+    /// By KVM.
+    #[default]
+    Kvm,
+    /// Emulated.
+    Qemu,
+    /// Not at all, for tests of the cloud.
+    Fake,
+}
+
+/// `[hosts.NAME]`.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct HostSpec {
+    /// The destination for ssh, if it is not the name.
+    pub ssh: Option<String>,
+    /// The address of its monitor and of its cloud services.
+    pub address: Option<IpAddr>,
+    /// See [`Role`].
+    pub roles: BTreeSet<Role>,
+    /// Its OSDs.
+    #[serde(deserialize_with = "disks")]
+    pub osds: Vec<Disks>,
+    /// See [`Hypervisor`].
+    pub hypervisor: Hypervisor,
+    /// A compute host's bridges, by the name of their physical network.
+    pub bridges: BTreeMap<String, String>,
+}
+
+fn disks<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Disks>, D::Error> {
+    Vec::<String>::deserialize(from)?.iter().map(|text| text.parse().map_err(D::Error::custom)).collect()
+}
+
+/// The whole file.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Spec {
+    /// The network of monitors and clients.
+    pub public_network: Option<IpNet>,
+    /// The network between OSDs.
+    pub cluster_network: Option<IpNet>,
+    /// All hosts, by their short names.
+    pub hosts: BTreeMap<String, HostSpec>,
+}
+
+impl Spec {
+    /// Reads and checks a file's text. An unknown key is an error: a typing slip must not remove a disk.
+    pub fn parse(text: &str) -> Result<Spec, String> {
+        let spec: Spec = toml::from_str(text).map_err(|e| e.to_string())?;
+        spec.targets()?;
+        let is_plain = |n: &String| n.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c));
+        let mut bridges = spec.hosts.values().flat_map(|h| &h.bridges);
+        if let Some(bad) = bridges.find(|(net, bridge)| !is_plain(net) || !is_plain(bridge)) {
+            return Err(format!("{bad:?} are no names of a network and a bridge"));
+        }
+        match [Role::Mon, Role::Cloud, Role::Compute].map(|role| spec.with(role).count()) {
+            [0, _, _] => Err("no host has the role \"mon\"".into()),
+            [_, (2..), _] => Err("only one host can have the role \"cloud\" so far".into()),
+            [_, 0, (1..)] => Err("compute hosts need a host with the role \"cloud\"".into()),
+            _ => Ok(spec),
+        }
+    }
+
+    /// All hosts.
+    pub fn targets(&self) -> Result<Vec<Target>, String> {
+        let one = |(name, host): (&String, &HostSpec)| {
+            let target: Target = format!("{name}:{}", host.ssh.as_ref().unwrap_or(name)).parse()?;
+            if target.name == *name { Ok(target) } else { Err(format!("{name:?} is no short host name")) }
+        };
+        self.hosts.iter().map(one).collect()
+    }
+
+    /// The hosts with a role.
+    pub fn with(&self, role: Role) -> impl Iterator<Item = (&str, &HostSpec)> {
+        self.hosts.iter().filter(move |(_, h)| h.roles.contains(&role)).map(|(name, h)| (name.as_str(), h))
+    }
+}

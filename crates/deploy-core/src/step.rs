@@ -1,0 +1,190 @@
+//! [`Step`]: one piece of work on one host.
+//!
+//! Each step can be repeated, also after a power cut in its middle. A step holds no secret, so a plan can be
+//! printed. It names files of the working folder instead, and a host gets only those.
+
+use crate::disks::Disks;
+use crate::files;
+use core::net::{IpAddr, SocketAddr};
+use serde::{Deserialize, Serialize};
+use std::fmt;
+
+/// A daemon on a host. The order is that of an upgrade.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Daemon {
+    /// A monitor, by name.
+    Mon(String),
+    /// An OSD, by number.
+    Osd(u32),
+    /// Stock's MDS, by name.
+    Mds(String),
+    /// The cloud's services.
+    Cloud,
+    /// The cloud's agent.
+    Agent,
+}
+
+impl fmt::Display for Daemon {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Daemon::Mon(name) => write!(f, "mon.{name}"),
+            Daemon::Osd(id) => write!(f, "osd.{id}"),
+            Daemon::Mds(name) => write!(f, "mds.{name}"),
+            Daemon::Cloud => f.write_str("cloud"),
+            Daemon::Agent => f.write_str("agent"),
+        }
+    }
+}
+
+/// See the module's documentation. Steps that ask the cluster run on a host in the quorum.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Step {
+    /// Installs the deploying program as a package. No daemon restarts.
+    Install,
+    /// Removes the package. Its daemons stop.
+    Uninstall,
+    /// Removes the package with its settings and logs.
+    Purge,
+    /// Deletes the monitors' stores, keys and configuration. No disk is wiped.
+    PurgeData,
+    /// Writes `/etc/ceph/ceph.conf`.
+    PushConf,
+    /// Writes the administrator's keyring.
+    PushAdminKey,
+    /// Gives the host a new name.
+    SetHostname(String),
+
+    /// Makes and starts a monitor of a new cluster.
+    FoundMon(String),
+    /// Makes a monitor at an address, lets it into the cluster, and waits until it is in the quorum.
+    JoinMon(String, IpAddr),
+    /// Takes a monitor out of the cluster's map.
+    DropMon(String),
+    /// Fetches the keys of the administrator and of the deployer.
+    GatherKeys,
+
+    /// Wipes a device.
+    Zap(String),
+    /// Makes an OSD.
+    Prepare {
+        /// Its places.
+        disks: Disks,
+        /// The number of a destroyed OSD that it takes over.
+        id: Option<u32>,
+        /// `--fs-type`.
+        fs_type: Option<String>,
+    },
+    /// Starts the OSD that lies at a path, now and at each boot.
+    Activate(String),
+    /// Moves all data away from OSDs. For one that is down, it checks that the others serve all data.
+    Drain(Vec<u32>),
+    /// Takes an OSD's key away. Its number and its place in CRUSH stay.
+    Destroy(u32),
+    /// Takes an OSD out of the cluster's maps.
+    DropOsd(u32),
+    /// Gives an OSD the weight of its size, and marks it in.
+    Weigh(u32),
+    /// Takes an empty host out of CRUSH.
+    DropBucket(String),
+    /// Renames a host in CRUSH.
+    RenameBucket(String, String),
+
+    /// Installs and starts stock's MDS.
+    CreateMds(String),
+    /// Makes the cloud's pools and users.
+    CloudPools,
+    /// Starts the cloud's services at an address.
+    StartCloud(SocketAddr),
+    /// Fetches the login of the cloud's administrator.
+    FetchLogin,
+    /// Lets a host into the cloud at an address.
+    Admit(String, SocketAddr),
+    /// Starts a host's agent with these flags.
+    StartAgent(String, Vec<String>),
+
+    /// Starts a daemon, now and at each boot.
+    Start(Daemon),
+    /// Waits until a daemon serves.
+    Await(Daemon),
+    /// Waits until the cluster can do without a daemon.
+    AwaitSpare(Daemon),
+    /// Restarts a daemon, and waits until it serves.
+    Restart(Daemon),
+    /// Stops a daemon for good. Its data is put aside, or stays on its disk.
+    Retire(Daemon),
+    /// Waits until all data has all its copies.
+    AwaitClean,
+    /// Tells the cluster's health.
+    Health,
+}
+
+impl Step {
+    /// The working folder's files that the host gets for this step.
+    pub fn takes(&self) -> Vec<String> {
+        match self {
+            Step::PushConf => vec![files::CONF.into()],
+            Step::PushAdminKey => vec![files::ADMIN.into()],
+            Step::FoundMon(_) | Step::JoinMon(..) => vec![files::MON.into()],
+            Step::Prepare { .. } => vec![files::BOOTSTRAP_OSD.into()],
+            Step::CreateMds(_) => vec![files::BOOTSTRAP_MDS.into()],
+            Step::StartCloud(_) => vec![files::GLANCE.into(), files::CINDER.into()],
+            Step::Admit(..) => vec![files::OPENRC.into()],
+            Step::StartAgent(host, _) => vec![files::CINDER.into(), files::agent_secret(host)],
+            _ => vec![],
+        }
+    }
+
+    /// The working folder's files that this step writes. A host can write no others.
+    pub fn gives(&self) -> Vec<String> {
+        match self {
+            Step::GatherKeys => files::GATHERED.map(String::from).into(),
+            Step::CloudPools => vec![files::GLANCE.into(), files::CINDER.into()],
+            Step::FetchLogin => vec![files::CLOUDS.into(), files::OPENRC.into()],
+            Step::Admit(host, _) => vec![files::agent_secret(host)],
+            _ => vec![],
+        }
+    }
+}
+
+impl fmt::Display for Step {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Step::Install => write!(f, "install loligo"),
+            Step::Uninstall => write!(f, "uninstall loligo"),
+            Step::Purge => write!(f, "purge loligo"),
+            Step::PurgeData => write!(f, "delete /var/lib/ceph, /var/lib/loligo and /etc/ceph"),
+            Step::PushConf => write!(f, "write /etc/ceph/ceph.conf"),
+            Step::PushAdminKey => write!(f, "write the administrator's keyring"),
+            Step::SetHostname(name) => write!(f, "set the host name to {name}"),
+            Step::FoundMon(name) => write!(f, "create mon.{name}"),
+            Step::JoinMon(name, ip) => write!(f, "add mon.{name} at {ip}"),
+            Step::DropMon(name) => write!(f, "remove mon.{name} from the cluster"),
+            Step::GatherKeys => write!(f, "gather keys"),
+            Step::Zap(path) => write!(f, "wipe {path}"),
+            Step::Prepare { disks, id: None, .. } => write!(f, "prepare an OSD on {disks}"),
+            Step::Prepare { disks, id: Some(id), .. } => write!(f, "prepare osd.{id} on {disks}"),
+            Step::Activate(path) => write!(f, "activate the OSD on {path}"),
+            Step::Drain(ids) => write!(f, "move all data away from the OSDs {ids:?}"),
+            Step::Destroy(id) => write!(f, "destroy osd.{id}"),
+            Step::DropOsd(id) => write!(f, "remove osd.{id} from the cluster"),
+            Step::Weigh(id) => write!(f, "give osd.{id} its weight"),
+            Step::DropBucket(name) => write!(f, "remove {name} from CRUSH"),
+            Step::RenameBucket(old, new) => write!(f, "rename {old} to {new} in CRUSH"),
+            Step::CreateMds(name) => {
+                write!(f, "create mds.{name} with Debian's ceph-mds (loligo has no MDS yet)")
+            }
+            Step::CloudPools => write!(f, "make the cloud's pools and users"),
+            Step::StartCloud(at) => write!(f, "run the cloud at {at}"),
+            Step::FetchLogin => write!(f, "fetch the cloud's login"),
+            Step::Admit(host, _) => write!(f, "let {host} into the cloud"),
+            Step::StartAgent(..) => write!(f, "run the cloud's agent"),
+            Step::Start(daemon) => write!(f, "start {daemon}"),
+            Step::Await(daemon) => write!(f, "wait for {daemon}"),
+            Step::AwaitSpare(daemon) => write!(f, "wait until {daemon} may stop"),
+            Step::Restart(daemon) => write!(f, "restart {daemon}"),
+            Step::Retire(daemon) => write!(f, "retire {daemon}"),
+            Step::AwaitClean => write!(f, "wait until all PGs are clean"),
+            Step::Health => write!(f, "check the cluster's health"),
+        }
+    }
+}

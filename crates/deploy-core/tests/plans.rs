@@ -1,0 +1,272 @@
+//! Plans and refusals for a cluster of three hosts. `tests/deploy` runs such plans on real ones.
+
+use deploy_core::conf::Conf;
+use deploy_core::disks::{Kind, Place, Record};
+use deploy_core::facts::{Cluster, Host, Osd, Package, State};
+use deploy_core::spec::Spec;
+use deploy_core::{Daemon, Failure, Networks, Planner, Stage, World, files};
+
+const CONF: &str =
+    "[global]\nfsid = F\nmon_initial_members = a, b, c\nmon_host = 10.0.0.0,10.0.0.1,10.0.0.2\n";
+const SPEC: &str = "hosts.a = { roles = ['mon'], osds = ['sdb'] }
+hosts.b = { roles = ['mon'], osds = ['sdb'] }
+hosts.c = { roles = ['mon'], osds = ['sdb'] }";
+
+fn blank(path: &str) -> Place {
+    Place { path: path.into(), real: path.into(), kind: Kind::Disk, bytes: 1 << 40, ..Place::default() }
+}
+
+/// Each host has a monitor, an OSD on sdb, and the blank disks sdc and sdd.
+fn running() -> World {
+    let mut world = World { conf: Conf::parse(CONF).ok(), new_fsid: "G".into(), ..World::default() };
+    world.files = files::GATHERED.into_iter().chain([files::CONF]).map(String::from).collect();
+    let mut cluster = Cluster { fsid: "F".into(), ..Cluster::default() };
+    for (n, name) in (0u8..).zip(["a", "b", "c"].map(String::from)) {
+        let (id, ip, asked) = (n.into(), [10, 0, 0, n].into(), "sdb".parse().unwrap());
+        let record = Record {
+            uuid: name.clone(),
+            id: Some(id),
+            is_ready: true,
+            asked,
+            home: "h".into(),
+            block: Some("b".into()),
+            journal: None,
+        };
+        let sdb = Place { osd: Some(record.clone()), owners: vec![record.clone()], ..blank("/dev/sdb") };
+        let host = Host {
+            hostname: name.clone(),
+            addresses: vec![ip],
+            package: Package::Same,
+            conf: Some(CONF.into()),
+            pushed: vec![CONF.into()],
+            daemons: vec![(Daemon::Mon(name.clone()), State::Running), (Daemon::Osd(id), State::Running)],
+            osds: vec![record],
+            places: vec![sdb, blank("/dev/sdc"), blank("/dev/sdd")],
+            ..Host::default()
+        };
+        cluster.mons.push((name.clone(), ip));
+        cluster.osds.push(Osd { id, uuid: name.clone(), host: Some(name.clone()), is_up: true });
+        cluster.buckets.insert(name.clone());
+        world.hosts.insert(name, Ok(host));
+    }
+    world.hosts.values_mut().flatten().for_each(|host| host.cluster = Some(cluster.clone()));
+    world
+}
+
+fn bare() -> World {
+    let mut world = World { conf: None, files: [].into(), ..running() };
+    for host in world.hosts.values_mut().flatten() {
+        let Host { hostname, addresses, .. } = host.clone();
+        *host = Host { hostname, addresses, places: vec![blank("/dev/sdb")], ..Host::default() };
+    }
+    world
+}
+
+fn host<'w>(world: &'w mut World, name: &str) -> &'w mut Host {
+    world.hosts.get_mut(name).unwrap().as_mut().unwrap()
+}
+
+fn osd_dies(world: &mut World, id: usize) {
+    world.hosts.values_mut().flatten().flat_map(|h| &mut h.cluster).for_each(|c| c.osds[id].is_up = false);
+}
+
+/// A plan as text with one line a stage, or its refusal.
+fn plan(world: &World, wish: impl FnOnce(&mut Planner) -> Result<(), Failure>) -> String {
+    let mut planner = Planner::new(world);
+    if let Err(failure) = wish(&mut planner) {
+        return format!("refused: {}; {}", failure.why, failure.next);
+    }
+    let plan = planner.finish();
+    let line = |stage: &Stage| match stage {
+        Stage::Hosts(all) => {
+            all.iter().flat_map(|(h, steps)| steps.iter().map(move |s| format!("{h}: {s}; "))).collect()
+        }
+        other => format!("{other:?}"),
+    };
+    plan.stages
+        .iter()
+        .map(line)
+        .chain(plan.warnings.iter().map(|w| w.1.clone()))
+        .collect::<Vec<_>>()
+        .join("\n")
+}
+
+fn apply(world: &World, spec: &str) -> String {
+    plan(world, |p| p.apply(&Spec::parse(spec).unwrap()))
+}
+
+#[track_caller]
+fn has_in_order(text: &str, parts: &[&str]) {
+    let mut rest = text;
+    for part in parts {
+        rest = rest.split_once(part).unwrap_or_else(|| panic!("no {part:?} in its place:\n{text}")).1;
+    }
+}
+
+const IDLE: &str = "a: gather keys; \na: check the cluster's health; ";
+
+#[test]
+fn hosts_work_side_by_side_and_a_second_run_has_no_work() {
+    let first = apply(&bare(), SPEC);
+    for step in ["install", "prepare"] {
+        assert!(first.lines().any(|stage| stage.matches(step).count() == 3), "{first}");
+    }
+    assert_eq!(apply(&running(), SPEC), IDLE);
+}
+
+#[test]
+fn a_conf_is_compared_by_its_meaning() {
+    let mut world = running();
+    world.conf = Conf::parse(&format!("{CONF}ours = 1\n")).ok();
+    host(&mut world, "a").conf = Some(CONF.replace("mon_host = ", "# why\n  mon host="));
+    assert_eq!(plan(&world, |p| p.push_conf("a")), "a: write /etc/ceph/ceph.conf; ");
+    host(&mut world, "a").conf = Some(format!("{CONF}theirs = 2\n"));
+    has_in_order(
+        &plan(&world, |p| p.push_conf("a")),
+        &["refused", "- [global] theirs = 2", "+ [global] ours = 1"],
+    );
+    world.may_overwrite_conf = true;
+    assert_eq!(plan(&world, |p| p.push_conf("a")), "a: write /etc/ceph/ceph.conf; ");
+}
+
+#[test]
+fn names_and_addresses_are_checked_before_the_first_change() {
+    let new = |world: &World, public| {
+        plan(world, |p| p.new_cluster(&[("a", None)], Networks { public, cluster: None }))
+    };
+    let mut world = bare();
+    host(&mut world, "a").resolved = vec![[127, 0, 1, 1].into()];
+    has_in_order(&new(&world, None), &["mon_host = 10.0.0.0"]);
+    host(&mut world, "a").addresses.push([10, 1, 0, 7].into());
+    has_in_order(&new(&world, None), &["refused", "--public-network"]);
+    has_in_order(&new(&world, "10.1.0.0/24".parse().ok()), &["mon_host = 10.1.0.7"]);
+    host(&mut world, "a").hostname = "localhost".into();
+    has_in_order(&new(&world, None), &["refused: provided hostname must match"]);
+}
+
+#[test]
+fn no_new_cluster_is_made_over_an_old_one() {
+    let lost_folder = World { conf: None, files: [].into(), may_overwrite_conf: true, ..running() };
+    has_in_order(&apply(&lost_folder, SPEC), &["refused", "another cluster", "config pull"]);
+    let lost_keys = World { files: [files::CONF.into()].into(), ..running() };
+    assert_eq!(apply(&lost_keys, SPEC), IDLE);
+    let mut lost_monitors = running();
+    for host in lost_monitors.hosts.values_mut().flatten() {
+        host.cluster = None;
+        host.daemons.remove(0);
+    }
+    has_in_order(&apply(&lost_monitors, SPEC), &["refused", "mon rebuild"]);
+}
+
+#[test]
+fn nothing_but_a_blank_and_idle_place_is_written() {
+    let sdc = || blank("/dev/sdc");
+    let owners = host(&mut running(), "a").osds.clone();
+    for (place, why, may_be_zapped) in [
+        (Place { content: Some("Has data".into()), ..sdc() }, "disk zap a:/dev/sdc", true),
+        (Place { bytes: 1 << 20, ..sdc() }, "insufficient space", true),
+        (Place { user: Some("mounted on /".into()), ..sdc() }, "mounted on /", false),
+        (Place { owners, ..sdc() }, "osd remove 0", false),
+        (
+            Place { guids: vec!["b".into()], content: Some("Has partitions".into()), ..sdc() },
+            "Has partitions",
+            false,
+        ),
+        (Place { kind: Kind::Other, ..sdc() }, "is no disk", false),
+        (Place { kind: Kind::Missing, ..sdc() }, "does not exist", false),
+    ] {
+        let mut world = running();
+        host(&mut world, "a").places[1] = place;
+        for disks in ["sdc", "sdd:sdc"] {
+            has_in_order(&plan(&world, |p| p.prepare("a", &disks.parse().unwrap(), None)), &["refused", why]);
+        }
+        assert_eq!(plan(&world, |p| p.zap("a", "/dev/sdc")) == "a: wipe /dev/sdc; ", may_be_zapped, "{why}");
+    }
+    has_in_order(
+        &apply(&running(), &SPEC.replace("'sdb'", "'sdb', 'sdc', 'sdd:sdc'")),
+        &["refused", "two OSDs"],
+    );
+}
+
+#[test]
+fn a_disk_that_is_pulled_or_renamed_changes_nothing() {
+    let mut world = running();
+    host(&mut world, "a").places[0] = blank("/dev/sdb");
+    assert_eq!(apply(&world, SPEC), IDLE);
+    host(&mut world, "a").lost.insert(0);
+    assert!(apply(&world, SPEC).starts_with(&format!("{IDLE}\na disk of osd.0 is missing")));
+}
+
+#[test]
+fn a_dead_host_goes_without_its_help_and_all_others_learn_it() {
+    let mut world = running();
+    world.hosts.insert("a".into(), Err(Failure::new("no route", "")));
+    let without = SPEC.split_once('\n').unwrap().1;
+    has_in_order(&apply(&world, without), &["refused: osd.0 is up"]);
+    osd_dies(&mut world, 0);
+    let steps = [
+        "b: move all data",
+        "remove osd.0",
+        "a from CRUSH",
+        "remove mon.a",
+        "= 10.0.0.1,10.0.0.2",
+        "b: write",
+        "c: write",
+    ];
+    has_in_order(&apply(&world, without), &steps);
+    has_in_order(
+        &plan(&world, |p| p.destroy_mon("b")),
+        &["refused: the cluster has no quorum without mon.b"],
+    );
+}
+
+#[test]
+fn a_host_with_a_new_name_does_not_lose_its_osds() {
+    let mut world = running();
+    host(&mut world, "a").cluster.as_mut().unwrap().osds[2].host = Some("old".into());
+    has_in_order(&apply(&world, SPEC), &["refused", "host rename old c"]);
+}
+
+#[test]
+fn an_old_record_does_not_remove_the_osd_that_has_its_number_now() {
+    let mut world = running();
+    host(&mut world, "a").osds[0].uuid = "old".into();
+    assert_eq!(plan(&world, |p| p.remove_osds_of("a", &[0])), "a: retire osd.0; ");
+}
+
+#[test]
+fn an_upgrade_takes_the_failed_then_monitors_then_osds_and_goes_on_where_it_stopped() {
+    let mut world = running();
+    host(&mut world, "a").daemons[1].1 = State::Outdated;
+    host(&mut world, "b").package = Package::Other;
+    host(&mut world, "c").daemons[1].1 = State::Failed;
+    let text = plan(&world, |p| p.upgrade());
+    assert!(text.starts_with("c: restart osd.2") && text.matches("restart").count() == 4, "{text}");
+    has_in_order(
+        &text,
+        &[
+            "mon.b may stop",
+            "b: install",
+            "restart mon.b",
+            "clean",
+            "osd.0 may stop",
+            "restart osd.0",
+            "clean",
+            "restart osd.1",
+        ],
+    );
+}
+
+#[test]
+fn a_slip_in_the_file_is_an_error() {
+    for (good, bad) in [
+        ("osds", "osd"),
+        ("'mon'", "'monitor'"),
+        ("'mon'", ""),
+        ("'mon'", "'mon', 'cloud'"),
+        ("'sdb'", "''"),
+        ("hosts.a", "hosts.'-x'"),
+    ] {
+        assert!(Spec::parse(&SPEC.replace(good, bad)).is_err(), "{bad}");
+    }
+}

@@ -1,0 +1,265 @@
+//! The command line: that of ceph-deploy 1.5 and 2.x, and the commands that they lack.
+
+use clap::{Parser, Subcommand};
+use deploy_core::Target;
+use ipnet::IpNet;
+use std::net::IpAddr;
+use std::path::PathBuf;
+use uuid::Uuid;
+
+/// Deploy a cluster on several hosts over ssh. The current folder keeps its ceph.conf and its keys
+#[derive(Parser)]
+#[command(name = "ceph-deploy")]
+pub struct Args {
+    /// Show each command that runs on a host
+    #[arg(short, long, global = true)]
+    pub(crate) verbose: bool,
+    /// Show only warnings and errors
+    #[arg(short, long, global = true, conflicts_with = "verbose")]
+    pub(crate) quiet: bool,
+    /// Print the release of ceph-deploy whose commands this takes
+    #[arg(long)]
+    pub(crate) version: bool,
+    /// The user for ssh: root, or one whose sudo needs no password
+    #[arg(long, global = true)]
+    pub(crate) username: Option<String>,
+    /// Overwrite a ceph.conf that somebody else has changed
+    #[arg(long, global = true)]
+    pub(crate) overwrite_conf: bool,
+    /// The cluster's configuration
+    #[arg(long, global = true, value_name = "FILE", default_value = "ceph.conf")]
+    pub(crate) ceph_conf: PathBuf,
+    /// The cluster's name
+    #[arg(long = "cluster", hide = true, value_parser = ["ceph"])]
+    _cluster: Option<String>,
+    /// Print the plan, and change nothing
+    #[arg(long, global = true)]
+    pub(crate) dry_run: bool,
+    /// Do not ask before things go for good
+    #[arg(long, global = true)]
+    pub(crate) yes: bool,
+    #[command(subcommand)]
+    pub(crate) command: Option<Command>,
+}
+
+#[derive(clap::Args)]
+pub struct Hosts {
+    /// HOST, USER@HOST or NAME:HOST
+    #[arg(required = true, value_name = "HOST")]
+    pub hosts: Vec<Target>,
+}
+
+#[derive(Subcommand)]
+pub enum Command {
+    /// Make the cluster as a file describes it: the first time, and after each edit
+    Apply {
+        /// Hosts and disks, in TOML
+        file: PathBuf,
+    },
+    /// Move all hosts to this program's build while clients work
+    Upgrade,
+    /// Show all hosts with their daemons
+    Status,
+    /// Write ceph.conf and the monitors' key of a new cluster
+    New {
+        #[command(flatten)]
+        mons: Hosts,
+        /// The cluster's id
+        #[arg(long)]
+        fsid: Option<Uuid>,
+        /// The network of monitors and clients
+        #[arg(long, value_name = "CIDR")]
+        public_network: Option<IpNet>,
+        /// The network between OSDs
+        #[arg(long, value_name = "CIDR")]
+        cluster_network: Option<IpNet>,
+        /// No effect: keys for ssh are never copied
+        #[arg(long = "no-ssh-copykey")]
+        _no_copy: bool,
+    },
+    /// Install this program as a package
+    Install {
+        #[command(flatten)]
+        hosts: Hosts,
+        /// No effect: there is no repository
+        #[arg(long, aliases = ["stable", "repo-url", "gpg-url", "local-mirror", "dev-commit"])]
+        release: Vec<String>,
+        /// No effect: one package has all parts
+        #[arg(long = "all", action = clap::ArgAction::Count)]
+        #[arg(aliases = ["mon", "mgr", "mds", "osd", "cli", "common", "adjust-repos", "no-adjust-repos", "nogpgcheck"])]
+        _parts: u8,
+    },
+    /// Create, add, move and destroy monitors
+    #[command(subcommand)]
+    Mon(Mon),
+    /// Fetch the cluster's keys from a monitor
+    Gatherkeys(Hosts),
+    /// Create, replace and remove OSDs
+    #[command(subcommand)]
+    Osd(Osd),
+    /// List and wipe disks
+    #[command(subcommand)]
+    Disk(Disk),
+    /// Give hosts ceph.conf and the administrator's key
+    Admin(Hosts),
+    /// Copy ceph.conf to or from hosts
+    #[command(subcommand)]
+    Config(Config),
+    /// Install and start Debian's ceph-mds
+    #[command(subcommand)]
+    Mds(Create),
+    /// Not needed: the monitors do the manager's work
+    #[command(subcommand)]
+    Mgr(Create),
+    /// Remove and rename hosts
+    #[command(subcommand)]
+    Host(Host),
+    /// Remove the package
+    Uninstall(Hosts),
+    /// Remove the package with its settings and logs
+    Purge(Hosts),
+    /// Delete configuration, keys and the monitors' stores
+    Purgedata(Hosts),
+    /// Delete the keys in this folder
+    Forgetkeys,
+    #[command(hide = true, aliases = ["repo", "pkg", "calamari"])]
+    Rgw {
+        #[arg(allow_hyphen_values = true)]
+        _words: Vec<String>,
+    },
+    /// The host's end of a session
+    #[command(hide = true)]
+    Serve,
+}
+
+#[derive(clap::Args)]
+pub struct MonAt {
+    /// The monitor's host
+    pub host: Target,
+    /// Its address, if the host has several
+    #[arg(long)]
+    pub address: Option<IpAddr>,
+}
+
+#[derive(Subcommand)]
+pub enum Mon {
+    /// Create monitors
+    Create {
+        /// By default those of mon_initial_members
+        hosts: Vec<Target>,
+    },
+    /// Create the first monitors, wait for their quorum, and gather keys
+    CreateInitial,
+    /// Add a monitor to a running cluster
+    Add(MonAt),
+    /// Move a monitor to its host's new address
+    Move(MonAt),
+    /// Remove monitors, also those of dead hosts
+    Destroy(Hosts),
+}
+
+#[derive(clap::Args)]
+pub struct NewOsds {
+    /// HOST:DATA[:JOURNAL]; with --data, one HOST
+    #[arg(required = true)]
+    pub places: Vec<String>,
+    /// A disk, a partition or a folder
+    #[arg(long)]
+    pub data: Option<String>,
+    /// A disk, a partition or a new file
+    #[arg(long, alias = "block-wal", requires = "data")]
+    pub journal: Option<String>,
+    /// Wipe the data's device first
+    #[arg(long)]
+    pub zap_disk: bool,
+    /// The file system [default: xfs, or ext4 on a host without xfsprogs]
+    #[arg(long, value_parser = ["xfs", "ext4"])]
+    pub fs_type: Option<String>,
+    /// No effect: there is one kind of store
+    #[arg(long = "bluestore", alias = "filestore")]
+    _store: bool,
+}
+
+#[derive(clap::Args)]
+pub struct Places {
+    /// HOST:PATH
+    #[arg(required = true)]
+    pub places: Vec<String>,
+}
+
+#[derive(Subcommand)]
+pub enum Osd {
+    /// Make OSDs, and start them
+    Create(NewOsds),
+    /// Make OSDs
+    Prepare(NewOsds),
+    /// Start OSDs, now and at each boot; also one whose disks came from another host
+    Activate(Places),
+    /// Show the OSDs of hosts
+    List(Hosts),
+    /// Give an OSD a new disk; it keeps its number
+    Replace {
+        /// The OSD's number
+        id: u32,
+        /// HOST:DATA[:JOURNAL]
+        place: String,
+        /// Wipe the journal's partition, to use the old one again
+        #[arg(long)]
+        zap_journal: bool,
+    },
+    /// Move all data away from OSDs, and remove them
+    Remove {
+        /// Their numbers
+        #[arg(required = true)]
+        ids: Vec<u32>,
+        /// Only this host's OSDs, also those that the cluster has forgotten
+        #[arg(long)]
+        host: Option<Target>,
+    },
+}
+
+#[derive(Subcommand)]
+pub enum Disk {
+    /// Show disks and partitions, with the reason why each is not free
+    List(Hosts),
+    /// Wipe disks or partitions that are not in use: HOST:DISK... or HOST DISK...
+    Zap(Places),
+    /// The same as `osd prepare`
+    Prepare(NewOsds),
+    /// The same as `osd activate`
+    Activate(Places),
+}
+
+#[derive(Subcommand)]
+pub enum Config {
+    /// Copy ceph.conf to hosts
+    Push(Hosts),
+    /// Copy ceph.conf from the first host that has one
+    Pull(Hosts),
+}
+
+#[derive(Subcommand)]
+pub enum Create {
+    /// Create daemons
+    Create {
+        /// HOST[:NAME]
+        #[arg(required = true)]
+        daemons: Vec<String>,
+    },
+}
+
+#[derive(Subcommand)]
+pub enum Host {
+    /// Take a host out of the cluster, also a dead one
+    Remove {
+        /// The host
+        host: Target,
+    },
+    /// Give a host a new name, without a move of data
+    Rename {
+        /// Its name so far
+        old: Target,
+        /// Its new name; ssh must reach it by that
+        new: Target,
+    },
+}

@@ -1,0 +1,29 @@
+//! The pools, users and packages that a cloud needs. Pools and users have the names that Ceph's guide for
+//! OpenStack gives them.
+
+/// The cloud's pools.
+pub const POOLS: [&str; 4] = ["images", "volumes", "vms", "backups"];
+/// The PGs of each.
+pub const PGS: u32 = 32;
+
+/// Users, with their rights as `auth get-or-create` takes them.
+pub fn users() -> [(&'static str, [String; 4]); 2] {
+    // `profile rbd` lets a client shut out the dead owner of an image's lock. `allow r` does not.
+    let caps = |rights| {
+        let osd = format!("allow class-read object_prefix rbd_children, {rights}");
+        ["mon".into(), "profile rbd".into(), "osd".into(), osd]
+    };
+    let cinder = "allow rwx pool=volumes, allow rwx pool=vms, allow rwx pool=backups, allow rx pool=images";
+    [("client.glance", caps("allow rwx pool=images")), ("client.cinder", caps(cinder))]
+}
+
+/// Debian's packages that run guests and their networks. None of them starts a service.
+pub const COMPUTE_PACKAGES: &[&str] = &[
+    "qemu-system-x86",
+    "qemu-block-extra",
+    "libvirt-daemon",
+    "libvirt-daemon-driver-qemu",
+    "libvirt-clients",
+    "iproute2",
+    "nftables",
+];

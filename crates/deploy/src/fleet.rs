@@ -1,0 +1,92 @@
+//! [`Fleet`]: the sessions with all hosts of one command. Hosts work side by side, a thread each.
+
+use crate::folder::Folder;
+use crate::link::{self, Link};
+use crate::report::{OWN, Report};
+use crate::wire::{self, Files, Level, Reply, Request};
+use anyhow::{Context, bail};
+use deploy_core::facts::Host;
+use deploy_core::{Failure, Step, Target};
+use std::collections::BTreeMap;
+use std::net::ToSocketAddrs;
+
+fn side_by_side<T: Send, R: Send>(all: impl Iterator<Item = T>, work: impl Fn(T) -> R + Sync) -> Vec<R> {
+    std::thread::scope(|scope| {
+        let threads: Vec<_> = all.map(|one| scope.spawn(|| work(one))).collect();
+        threads.into_iter().map(|t| t.join().unwrap_or_else(|e| std::panic::resume_unwind(e))).collect()
+    })
+}
+
+/// See the module's documentation.
+pub struct Fleet<'a> {
+    report: &'a Report,
+    folder: &'a Folder,
+    user: Option<&'a str>,
+    script: String,
+    links: BTreeMap<String, (Target, Link)>,
+}
+
+impl<'a> Fleet<'a> {
+    pub fn new(report: &'a Report, folder: &'a Folder, user: Option<&'a str>) -> anyhow::Result<Self> {
+        Ok(Fleet { report, folder, user, script: link::start_script()?, links: BTreeMap::new() })
+    }
+
+    fn look_at(&self, target: &Target, request: &Request) -> Result<(Link, Host), Failure> {
+        let mut link = Link::open(target, self.user, &self.script)?;
+        self.report.say(&target.name, Level::Progress, &format!("connected to host: {}", target.ssh));
+        let Reply::Seen(mut host) = link.ask(request, self.report)? else {
+            return Err(Failure::new("it answers out of turn", Failure::AGAIN).on(&target.name));
+        };
+        host.resolved =
+            (target.machine(), 0).to_socket_addrs().into_iter().flatten().map(|a| a.ip()).collect();
+        Ok((link, *host))
+    }
+
+    /// Connects to hosts, and asks each for its facts.
+    pub fn look(&mut self, asks: Vec<(Target, Request)>) -> Vec<(String, Result<Host, Failure>)> {
+        let seen =
+            side_by_side(asks.into_iter(), |(target, request)| (self.look_at(&target, &request), target));
+        let mut keep = |target: Target, (link, host)| {
+            self.links.insert(target.name.clone(), (target, link));
+            host
+        };
+        seen.into_iter()
+            .map(|(answer, target)| (target.name.clone(), answer.map(|a| keep(target, a))))
+            .collect()
+    }
+
+    /// Runs a stage. A host stops at its first failure, and the others go on.
+    pub fn take(&mut self, stage: &BTreeMap<String, Vec<Step>>) -> anyhow::Result<Vec<Failure>> {
+        for name in stage.keys() {
+            let (target, _) = self.links.get(name).expect("steps are planned only for hosts that answered");
+            self.folder.note_host(name, Some(target))?;
+        }
+        let work = self.links.iter_mut().filter_map(|(name, (_, link))| Some((name, link, stage.get(name)?)));
+        let (report, folder) = (self.report, self.folder);
+        let ends = side_by_side(work, |(name, link, steps)| {
+            let done = steps.iter().try_for_each(|step| {
+                report.say(name, Level::Info, &step.to_string());
+                take_one(link, step, report, folder)
+            });
+            done.err().map(|e| wire::failure(e).on(name))
+        });
+        Ok(ends.into_iter().flatten().collect())
+    }
+}
+
+fn take_one(link: &mut Link, step: &Step, report: &Report, folder: &Folder) -> anyhow::Result<()> {
+    let mut files = Files::new();
+    for name in step.takes() {
+        let text = folder.read(&name)?.with_context(|| format!("{name} has left the working folder"))?;
+        files.insert(name, text);
+    }
+    let Reply::Done(given) = link.ask(&Request::Take(step.clone(), files), report)? else {
+        bail!("it answers out of turn");
+    };
+    for name in step.gives() {
+        if folder.store(&name, given.get(&name).with_context(|| format!("it has not sent {name}"))?)? {
+            report.say(OWN, Level::Info, &format!("Storing {name}"));
+        }
+    }
+    Ok(())
+}

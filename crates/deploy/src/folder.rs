@@ -1,0 +1,83 @@
+//! The working folder: `ceph.conf`, keys, and the list of hosts that commands have worked on.
+
+use anyhow::Context;
+use deploy_core::{Failure, Target, files};
+use runtime::{System, write_secret};
+use std::collections::BTreeSet;
+use std::fs::{self, File, Permissions};
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+
+/// One `NAME:DESTINATION` a line. These hosts get each new `mon_host`, and each upgrade.
+const HOSTS: &str = "ceph-deploy-hosts";
+
+/// See the module's documentation.
+pub struct Folder {
+    /// `--ceph-conf`.
+    conf: PathBuf,
+    _lock: File,
+}
+
+impl Folder {
+    /// The current folder. Only one command at a time may change things from it.
+    pub fn open(conf: &Path, will_change: bool) -> anyhow::Result<Folder> {
+        let lock = File::open(".")?;
+        if will_change && matches!(lock.try_lock(), Err(fs::TryLockError::WouldBlock)) {
+            return Err(
+                Failure::new("another command works in this folder", "wait until it has ended").into()
+            );
+        }
+        Ok(Folder { conf: conf.into(), _lock: lock })
+    }
+
+    fn path<'a>(&'a self, name: &'a str) -> &'a Path {
+        if name == files::CONF { &self.conf } else { Path::new(name) }
+    }
+
+    pub fn names(&self) -> anyhow::Result<BTreeSet<String>> {
+        let all = fs::read_dir(".")?.flatten().filter_map(|e| e.file_name().into_string().ok());
+        Ok(all.chain(self.conf.exists().then(|| files::CONF.into())).collect())
+    }
+
+    pub fn read(&self, name: &str) -> anyhow::Result<Option<String>> {
+        let path = self.path(name);
+        path.exists()
+            .then(|| fs::read_to_string(path))
+            .transpose()
+            .with_context(|| path.display().to_string())
+    }
+
+    /// Writes a file, unless it has this text. Another text is kept as `NAME-TIME`. True when it wrote.
+    pub fn store(&self, name: &str, text: &str) -> anyhow::Result<bool> {
+        let path = self.path(name);
+        match self.read(name)? {
+            Some(old) if old == text => return Ok(false),
+            Some(old) => {
+                let time: String = System::now().to_string().matches(char::is_numeric).take(17).collect();
+                write_secret(Path::new(&format!("{}-{time}", path.display())), &old)?;
+            }
+            None => {}
+        }
+        write_secret(path, text)?;
+        if name == files::CONF {
+            fs::set_permissions(path, Permissions::from_mode(0o644))?;
+        }
+        Ok(true)
+    }
+
+    pub fn hosts(&self) -> anyhow::Result<Vec<Target>> {
+        let text = self.read(HOSTS)?.unwrap_or_default();
+        text.split_whitespace().map(|l| l.parse().map_err(|e| anyhow::anyhow!("{HOSTS}: {e}"))).collect()
+    }
+
+    /// Puts a host on the list, or takes it off.
+    pub fn note_host(&self, name: &str, target: Option<&Target>) -> anyhow::Result<()> {
+        let hosts = self.hosts()?;
+        if hosts.iter().find(|t| t.name == name) == target {
+            return Ok(());
+        }
+        let lines =
+            hosts.iter().filter(|t| t.name != name).chain(target).map(|t| format!("{}:{}\n", t.name, t.ssh));
+        write_secret(Path::new(HOSTS), &lines.collect::<String>())
+    }
+}

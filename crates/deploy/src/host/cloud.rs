@@ -1,0 +1,85 @@
+//! The cloud's services and its agents.
+
+use super::cluster::Ceph;
+use super::system::{entries, give, in_memory, put, word};
+use super::{setup, units};
+use crate::api::Api;
+use crate::cloud_needs::{COMPUTE_PACKAGES, PGS, POOLS, users};
+use crate::wire::Files;
+use anyhow::Context;
+use deploy_core::{Daemon, Failure, files};
+use serde_json::json;
+use std::fs::DirBuilder;
+use std::net::SocketAddr;
+use std::os::unix::fs::DirBuilderExt;
+
+pub fn make_pools() -> anyhow::Result<Files> {
+    let ceph = Ceph::admin()?;
+    for pool in POOLS {
+        ceph.run(&["osd", "pool", "create", pool, &PGS.to_string()])?;
+        ceph.run(&["osd", "pool", "application", "enable", pool, "rbd"])?;
+    }
+    let keyring = |(user, caps): &(&str, [String; 4])| {
+        Ok((format!("ceph.{user}.keyring"), ceph.keyring(user, &caps.each_ref().map(String::as_str))?))
+    };
+    users().iter().map(keyring).collect()
+}
+
+/// Starts a daemon with these files. It stops before one of them changes, so it never runs with old ones.
+fn run_with(daemon: &Daemon, flags: &str, secret: Option<&str>) -> anyhow::Result<()> {
+    let (home, flags) = (units::home(daemon), format!("FLAGS={flags}"));
+    let files =
+        [(format!("{home}.flags"), flags.as_str())].into_iter().chain(secret.map(|s| (home + "/secret", s)));
+    for (path, text) in files.filter(|(path, text)| !word(path).is_ok_and(|old| old == text.trim())) {
+        if units::state(daemon)?.runs() {
+            units::stop(daemon)?;
+        }
+        put(&path, text, 0o600, "root")?;
+    }
+    units::start(daemon)?;
+    units::await_serving(daemon)
+}
+
+pub fn start(at: SocketAddr, keyrings: &Files) -> anyhow::Result<()> {
+    keyrings.iter().try_for_each(|(name, text)| setup::push_key(name, text, "loligo"))?;
+    let home = units::home(&Daemon::Cloud);
+    DirBuilder::new().recursive(true).mode(0o700).create(&home)?;
+    give(home, "loligo")?;
+    run_with(&Daemon::Cloud, &format!("--listen={at}"), None)
+}
+
+pub fn login() -> anyhow::Result<Files> {
+    let read =
+        |name: &str| Ok((name.to_owned(), word(format!("{}/{name}", units::home(&Daemon::Cloud)))? + "\n"));
+    [files::OPENRC, files::CLOUDS].into_iter().map(read).collect()
+}
+
+pub fn admit(host: &str, at: SocketAddr, openrc: &str) -> anyhow::Result<Files> {
+    let openrc = in_memory(openrc)?;
+    let rt = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let made = tokio::task::LocalSet::new().block_on(&rt, async {
+        let api =
+            Api::log_in(at, openrc.path()).await.context("the working folder's openrc does not log in")?;
+        api.ask("POST", "/compute/agents", json!({"agent": {"host": host}})).await
+    })?;
+    let secret = made["agent"]["secret"].as_str().context("the host got no secret")?;
+    Ok([(files::agent_secret(host), secret.into())].into())
+}
+
+pub fn start_agent(flags: &[String], keyring: &str, secret: &str) -> anyhow::Result<()> {
+    if !flags.iter().any(|flag| flag == "--fake") {
+        setup::apt_install(&[COMPUTE_PACKAGES, &["libvirt-daemon-system"]].concat())?;
+    }
+    setup::push_key(files::CINDER, keyring, "loligo")?;
+    run_with(&Daemon::Agent, &flags.join(" "), Some(secret))
+}
+
+pub fn retire_agent() -> anyhow::Result<()> {
+    let servers = entries(units::home(&Daemon::Agent) + "/servers").len();
+    if servers > 0 {
+        let next =
+            format!("delete them first: openstack server list --all-projects --host {}", Failure::HOST);
+        return Err(Failure::new(format!("it has {servers} servers"), next).into());
+    }
+    units::retire(&Daemon::Agent)
+}

@@ -1,0 +1,257 @@
+//! [`Ceph`]: commands for the cluster, and the waits that keep its data safe.
+
+use super::system::{self, PATIENCE, in_memory, say, wait, word};
+use super::units;
+use crate::package::THIS_PROGRAM;
+use crate::wire::Level;
+use anyhow::{Context, ensure};
+use deploy_core::facts::{Cluster, Osd};
+use deploy_core::{Daemon, Failure};
+use serde_json::Value;
+use std::net::SocketAddr;
+use std::time::Duration;
+use tempfile::NamedTempFile;
+
+/// A cluster gets so long to lose the warnings of a start.
+const SETTLING: Duration = Duration::from_secs(15);
+
+fn list(value: &Value) -> &[Value] {
+    value.as_array().map_or(&[], Vec::as_slice)
+}
+
+fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
+}
+
+/// This host's monitor.
+pub fn own_mon() -> anyhow::Result<Daemon> {
+    let mut mons = units::set_up().into_iter().filter(|d| matches!(d, Daemon::Mon(_)));
+    mons.find(|mon| units::state(mon).is_ok_and(|s| s.runs())).context("no monitor runs on this host")
+}
+
+/// A login at the cluster.
+pub struct Ceph {
+    flags: Vec<String>,
+    _keyring: NamedTempFile,
+}
+
+impl Ceph {
+    /// With a keyring's text, at the monitors of `ceph.conf`.
+    pub fn login(name: &str, keyring: &str) -> anyhow::Result<Ceph> {
+        let keyring = in_memory(keyring)?;
+        let flags = vec![format!("--name={name}"), format!("--keyring={}", keyring.path().display())];
+        Ok(Ceph { flags, _keyring: keyring })
+    }
+
+    /// As the administrator, by the key of this host's monitor. A new cluster gets its administrator here.
+    pub fn admin() -> anyhow::Result<Ceph> {
+        let all = ["mon", "allow *", "osd", "allow *", "mds", "allow *", "mgr", "allow *"];
+        Ceph::at_own_mon("client.admin", &Ceph::monitor()?.keyring("client.admin", &all)?)
+    }
+
+    /// With the key of this host's monitor.
+    pub fn monitor() -> anyhow::Result<Ceph> {
+        Ceph::at_own_mon("mon.", &word(units::home(&own_mon()?) + "/keyring")?)
+    }
+
+    /// `ceph.conf` may be behind the map, so the monitor is asked for its address.
+    fn at_own_mon(name: &str, keyring: &str) -> anyhow::Result<Ceph> {
+        let status = units::status(&own_mon()?)?;
+        let own = list(&status["monmap"]["mons"]).iter().find(|m| m["name"] == status["name"]);
+        let address = &own.context("this host's monitor is not in the map")?["public_addrs"]["addrvec"][0];
+        let mut ceph = Ceph::login(name, keyring)?;
+        ceph.flags.extend(["-m".into(), format!("{}:{}", text(&address["type"]), text(&address["addr"]))]);
+        Ok(ceph)
+    }
+
+    fn line<'a>(&'a self, words: &[&'a str]) -> Vec<&'a str> {
+        let flags: Vec<&str> = self.flags.iter().map(String::as_str).collect();
+        [&[THIS_PROGRAM, "ceph", "--connect-timeout=25"], &flags[..], words].concat()
+    }
+
+    pub fn run(&self, words: &[&str]) -> anyhow::Result<String> {
+        system::run(&self.line(words))
+    }
+
+    pub fn ask(&self, words: &[&str]) -> anyhow::Result<String> {
+        system::ask(&self.line(words))
+    }
+
+    fn json(&self, words: &[&str]) -> anyhow::Result<Value> {
+        Ok(serde_json::from_str(&self.ask(&[words, &["--format=json"]].concat())?)?)
+    }
+
+    /// A user's keyring. A user that is there keeps its key and its rights.
+    pub fn keyring(&self, name: &str, caps: &[&str]) -> anyhow::Result<String> {
+        let get = || self.ask(&["auth", "get", name]);
+        get().or_else(|_| self.run(&[&["auth", "get-or-create", name], caps].concat()).and_then(|_| get()))
+    }
+
+    pub fn facts(&self) -> anyhow::Result<Cluster> {
+        let (mons, osds, tree) =
+            (self.json(&["mon", "dump"])?, self.json(&["osd", "dump"])?, self.json(&["osd", "tree"])?);
+        let hosts = || list(&tree["nodes"]).iter().filter(|node| node["type"] == "host");
+        let mon = |m: &Value| {
+            let at: SocketAddr = text(&m["public_addrs"]["addrvec"][0]["addr"]).parse().ok()?;
+            Some((text(&m["name"]).to_owned(), at.ip()))
+        };
+        let osd = |o: &Value| {
+            let host =
+                hosts().find(|h| list(&h["children"]).contains(&o["osd"])).map(|h| text(&h["name"]).into());
+            Some(Osd {
+                id: o["osd"].as_u64()?.try_into().ok()?,
+                uuid: text(&o["uuid"]).into(),
+                host,
+                is_up: o["up"] == 1,
+            })
+        };
+        let mut addresses = list(&mons["mons"]).iter().flat_map(|m| list(&m["public_addrs"]["addrvec"]));
+        Ok(Cluster {
+            has_own_ports: addresses
+                .any(|a| ![":3300", ":6789"].iter().any(|port| text(&a["addr"]).ends_with(port))),
+            fsid: text(&mons["fsid"]).into(),
+            mons: list(&mons["mons"])
+                .iter()
+                .map(mon)
+                .collect::<Option<_>>()
+                .context("a monitor has no address")?,
+            buckets: hosts().map(|h| text(&h["name"]).into()).collect(),
+            osds: list(&osds["osds"])
+                .iter()
+                .map(osd)
+                .collect::<Option<_>>()
+                .context("an OSD has no number")?,
+        })
+    }
+
+    pub fn drop_mon(&self, name: &str) -> anyhow::Result<()> {
+        wait(PATIENCE, || self.ask(&["mon", "ok-to-rm", name]))?;
+        self.run(&["mon", "rm", name]).map(drop)
+    }
+
+    pub fn await_spare(&self, daemon: &Daemon) -> anyhow::Result<()> {
+        let name = daemon.to_string();
+        let (kind, id) = name.split_once('.').context("only monitors and OSDs can be spared")?;
+        wait(PATIENCE, || {
+            self.check_pgs("active", |_| true)?;
+            self.ask(&[kind, "ok-to-stop", id]).map(drop)
+        })
+    }
+
+    /// Succeeds when every PG is active, and its state passes a test.
+    fn check_pgs(&self, wanted: &str, passes: impl Fn(&str) -> bool) -> anyhow::Result<()> {
+        check_pgs(&self.json(&["osd", "dump"])?, &self.json(&["pg", "dump", "pgs"])?, wanted, passes)
+    }
+
+    fn check_clean(&self) -> anyhow::Result<()> {
+        self.check_pgs("clean", |state| state.contains("clean"))
+    }
+
+    pub fn await_clean(&self) -> anyhow::Result<()> {
+        wait(PATIENCE, || self.check_clean())
+            .map_err(|e| Failure::new(format!("{e:#}"), "ceph health detail").into())
+    }
+
+    fn reweight(&self, id: u32, weight: f64) -> anyhow::Result<()> {
+        self.run(&["osd", "crush", "reweight", &format!("osd.{id}"), &weight.to_string()]).map(drop)
+    }
+
+    /// A weight of 0 empties an OSD also in a small cluster, where `out` can leave PGs on it.
+    pub fn drain(&self, ids: &[u32]) -> anyhow::Result<()> {
+        let tree = self.json(&["osd", "tree"])?;
+        let node = |id: u32| list(&tree["nodes"]).iter().find(|n| n["id"] == id && n["status"] == "up");
+        let living: Vec<(u32, f64)> =
+            ids.iter().filter_map(|id| Some((*id, node(*id)?["crush_weight"].as_f64()?))).collect();
+        living.iter().try_for_each(|(id, _)| self.reweight(*id, 0.0))?;
+        if !living.is_empty() {
+            // No PG gets clean while a dead OSD is in.
+            let mut dead = ids.iter().filter(|id| node(**id).is_none());
+            dead.try_for_each(|id| self.run(&["osd", "out", &id.to_string()]).map(drop))?;
+        }
+        let drained = wait(PATIENCE, || {
+            // A PG that still recovers may need an object that only a dead OSD has.
+            self.check_pgs("safe without these OSDs", |state| {
+                !state.contains("recover") && !state.contains("unfound")
+            })?;
+            for osd in self.facts()?.osds.iter().filter(|o| o.is_up && ids.contains(&o.id)) {
+                self.check_pgs("at their new places", |state| {
+                    state.contains("clean") && !state.contains("remapped")
+                })?;
+                self.ask(&["osd", "safe-to-destroy", &osd.id.to_string()])?;
+            }
+            Ok(())
+        });
+        let Err(e) = drained else { return Ok(()) };
+        living.iter().try_for_each(|(id, weight)| self.reweight(*id, *weight))?;
+        let next = "ceph health detail; the other OSDs must have room and hosts for all copies";
+        Err(Failure::new(format!("the OSDs {ids:?} are still needed: {e:#}"), next).into())
+    }
+
+    /// `osd destroy` or `osd purge`. The monitors refuse both until they see that the OSD is down.
+    pub fn end_osd(&self, verb: &str, id: u32) -> anyhow::Result<()> {
+        wait(PATIENCE, || self.run(&["osd", verb, &id.to_string(), "--yes-i-really-mean-it"])).map(drop)
+    }
+
+    pub fn weigh(&self, id: u32) -> anyhow::Result<()> {
+        let metadata = self.json(&["osd", "metadata", &id.to_string()])?;
+        let bytes: f64 =
+            text(&metadata["bluestore_bdev_size"]).parse().context("the OSD has not told its size")?;
+        self.reweight(id, bytes / (1u64 << 40) as f64)?;
+        self.run(&["osd", "in", &id.to_string()]).map(drop)
+    }
+
+    /// A warning is no failure of the deployment: it may be of a pool, a flag or a recovery.
+    pub fn tell_health(&self) -> anyhow::Result<()> {
+        let start = std::time::Instant::now();
+        let health = wait(PATIENCE, || {
+            let health = self.ask(&["health"])?;
+            ensure!(health.starts_with("HEALTH_OK") || start.elapsed() > SETTLING, "{}", health.trim());
+            Ok(health)
+        })?;
+        say(if health.starts_with("HEALTH_OK") { Level::Info } else { Level::Warning }, &health);
+        Ok(())
+    }
+}
+
+/// A PG's report counts only if all its OSDs are up, and have not started anew since.
+fn check_pgs(map: &Value, pgs: &Value, wanted: &str, passes: impl Fn(&str) -> bool) -> anyhow::Result<()> {
+    let is_fresh = |pg: &Value, id: &Value| {
+        let osd = list(&map["osds"]).iter().find(|o| o["osd"] == *id);
+        osd.is_some_and(|o| o["up"] == 1 && o["up_from"].as_u64() <= pg["reported_epoch"].as_u64())
+    };
+    let is_good = |pg: &&Value| {
+        let state = text(&pg["state"]);
+        state.starts_with("active") && passes(state) && list(&pg["acting"]).iter().all(|id| is_fresh(pg, id))
+    };
+    let pgs = list(&pgs["pg_stats"]);
+    let all: u64 = list(&map["pools"]).iter().filter_map(|p| p["pg_num"].as_u64()).sum();
+    let good = pgs.iter().filter(is_good).count() as u64;
+    let sum = |key: &str| pgs.iter().filter_map(|pg| pg["stat_sum"][key].as_u64()).sum::<u64>();
+    ensure!(
+        good == all,
+        "{good} of {all} PGs are {wanted}; {} objects have moved",
+        sum("num_objects_recovered")
+    );
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn old_reports_and_missing_ones_prove_nothing() {
+        let holds = |up: u8, up_from: u8, pg_num: u8, state: &str| {
+            let map =
+                json!({"pools": [{"pg_num": pg_num}], "osds": [{"osd": 0, "up": up, "up_from": up_from}]});
+            let pgs = json!({"pg_stats": [{"state": state, "acting": [0], "reported_epoch": 9}]});
+            check_pgs(&map, &pgs, "active", |_| true).is_ok()
+        };
+        assert!(holds(1, 9, 1, "active+clean"));
+        assert!(!holds(0, 9, 1, "active+clean"), "its OSD has died since");
+        assert!(!holds(1, 10, 1, "active+clean"), "its OSD has started anew since");
+        assert!(!holds(1, 9, 2, "active+clean"), "a PG has not reported");
+        assert!(!holds(1, 9, 1, "stale+active+clean") && !holds(1, 9, 1, "activating"));
+    }
+}

@@ -1,0 +1,235 @@
+//! [`Device`]: a disk or a partition, by sysfs and the tools of util-linux.
+
+use super::system::{self, ask, entries, exists, feed, name_of, run, wait, word};
+use anyhow::{Context, ensure};
+use rustix::fs::{OFlags, major, minor};
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{self, Read};
+use std::os::unix::fs::{FileExt, FileTypeExt, MetadataExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::time::Duration;
+
+/// A device gets so long to appear.
+pub const APPEARING: Duration = Duration::from_secs(30);
+const MIB: u64 = 1 << 20;
+/// The folder of the lasting names of partitions.
+pub const BY_GUID: &str = "/dev/disk/by-partuuid/";
+
+/// A partition's name and type code, as ceph-disk had them.
+pub type Purpose = (&'static str, &'static str);
+pub const DATA: Purpose = ("ceph data", "4fbd7e29-9d25-41b8-afd0-062c0ceff05d");
+pub const JOURNAL: Purpose = ("ceph journal", "45b0969e-9b03-4f30-b4c6-b4b80ceff106");
+pub const BLOCK: Purpose = ("ceph block", "cafecafe-9b03-4f30-b4c6-b4b80ceff106");
+
+/// A row of a partition table.
+pub struct Entry {
+    pub number: String,
+    pub code: String,
+    pub guid: String,
+}
+
+/// A partition to make: its purpose, its lasting name, and its MiB (`None`: the rest of the disk).
+pub type NewPartition<'a> = (Purpose, &'a str, Option<u64>);
+
+/// See the module's documentation.
+pub struct Device {
+    /// Its node.
+    pub path: String,
+    sys: PathBuf,
+}
+
+/// The nodes of all disks, each before its partitions.
+pub fn all() -> Vec<String> {
+    let disks = entries("/sys/block").into_iter().map(Device::in_sys);
+    let disks = disks.filter(|d| exists(&d.path) && d.bytes().is_ok_and(|b| b > 0));
+    disks
+        .flat_map(|d| [d.path.clone()].into_iter().chain(d.partitions().into_iter().map(|p| p.path)))
+        .collect()
+}
+
+/// All mounts: the device's `major:minor`, and the folder.
+fn mounts() -> anyhow::Result<Vec<(String, String)>> {
+    let row = |line: &str| Some((line.split(' ').nth(2)?.to_owned(), line.split(' ').nth(4)?.to_owned()));
+    Ok(word("/proc/self/mountinfo")?.lines().filter_map(row).collect())
+}
+
+/// Unmounts a folder, if something is mounted there. A link leads to the operator's own mount, which stays.
+pub fn unmount(folder: &str) -> anyhow::Result<()> {
+    let path = Path::new(folder);
+    let real = path.parent().and_then(|p| p.canonicalize().ok()).map(|p| p.join(name_of(path)));
+    if mounts()?.iter().any(|(_, at)| real.as_deref() == Some(Path::new(at))) {
+        run(&["umount", folder])?;
+    }
+    Ok(())
+}
+
+/// udev reads a table anew after each write to its disk. Partitions vanish for that moment.
+fn settle() -> anyhow::Result<()> {
+    ask(&["udevadm", "settle"]).map(drop)
+}
+
+impl Device {
+    /// The device that a path leads to.
+    pub fn at(path: &str) -> anyhow::Result<Device> {
+        let meta = fs::metadata(path).with_context(|| path.to_owned())?;
+        ensure!(meta.file_type().is_block_device(), "{path} is no block device");
+        let sys = fs::canonicalize(format!("/sys/dev/block/{}:{}", major(meta.rdev()), minor(meta.rdev())))?;
+        Ok(Device { path: fs::canonicalize(path)?.to_string_lossy().into_owned(), sys })
+    }
+
+    fn in_sys(sys: PathBuf) -> Device {
+        Device { path: format!("/dev/{}", name_of(&sys).replace('!', "/")), sys }
+    }
+
+    /// Its number, if it is a partition.
+    pub fn number(&self) -> Option<String> {
+        word(self.sys.join("partition")).ok()
+    }
+
+    fn disk(&self) -> Device {
+        Device::in_sys(self.sys.parent().filter(|_| self.number().is_some()).unwrap_or(&self.sys).into())
+    }
+
+    pub fn partitions(&self) -> Vec<Device> {
+        entries(&self.sys).into_iter().map(Device::in_sys).filter(|d| d.number().is_some()).collect()
+    }
+
+    pub fn bytes(&self) -> anyhow::Result<u64> {
+        Ok(word(self.sys.join("size"))?.parse::<u64>()? * 512)
+    }
+
+    /// True for logical volumes and their like, which take no partitions.
+    pub fn is_mapped(&self) -> bool {
+        self.sys.join("dm").exists()
+    }
+
+    pub fn is_rotating(&self) -> bool {
+        word(self.disk().sys.join("queue/rotational")).is_ok_and(|r| r == "1")
+    }
+
+    /// The rows of a disk's table; a partition's own row. A disk without a table has none.
+    pub fn entries(&self) -> Vec<Entry> {
+        let table = ask(&["partx", "--raw", "--noheadings", "--output=NR,TYPE,UUID", &self.disk().path]);
+        let row = |line: &str| {
+            let mut words = line.split(' ').map(str::to_owned);
+            Some(Entry { number: words.next()?, code: words.next()?, guid: words.next()? })
+        };
+        let number = self.number();
+        table
+            .unwrap_or_default()
+            .lines()
+            .filter_map(row)
+            .filter(|e| number.iter().all(|n| *n == e.number))
+            .collect()
+    }
+
+    /// The signatures on it, by blkid's keys: `TYPE`, `UUID`, `PTTYPE`.
+    pub fn signatures(&self) -> anyhow::Result<BTreeMap<String, String>> {
+        const NOTHING: i32 = 2;
+        const SEVERAL: i32 = 8;
+        let out = system::output(&["blkid", "--probe", "--output=export", &self.path], Stdio::null())?;
+        if out.status.code() == Some(SEVERAL) {
+            return Ok([("TYPE".into(), "several".into())].into());
+        }
+        ensure!(matches!(out.status.code(), Some(0 | NOTHING)), "blkid cannot read {}", self.path);
+        let text = String::from_utf8_lossy(&out.stdout);
+        Ok(text.lines().filter_map(|l| l.split_once('=')).map(|(k, v)| (k.into(), v.into())).collect())
+    }
+
+    /// Its first MiB.
+    pub fn head(&self) -> io::Result<Vec<u8>> {
+        let mut head = Vec::new();
+        File::open(&self.path)?.take(MIB).read_to_end(&mut head)?;
+        Ok(head)
+    }
+
+    /// The kernel refuses this for a device that is mounted anywhere, is swap, or is part of another device.
+    fn claim(&self, to_write: bool) -> io::Result<File> {
+        File::options().read(true).write(to_write).custom_flags(OFlags::EXCL.bits() as i32).open(&self.path)
+    }
+
+    /// The folder at which it is mounted.
+    pub fn mounted(&self) -> anyhow::Result<Option<String>> {
+        let own = word(self.sys.join("dev"))?;
+        Ok(mounts()?.into_iter().find(|(device, _)| *device == own).map(|(_, folder)| folder))
+    }
+
+    /// The user of the device or of one of its partitions, in words.
+    pub fn user(&self) -> anyhow::Result<Option<String>> {
+        for device in self.partitions().iter().chain([self]) {
+            if let Some(folder) = device.mounted()? {
+                return Ok(Some(format!("mounted on {folder}")));
+            }
+            if let Some(holder) = entries(device.sys.join("holders")).first() {
+                return Ok(Some(format!("held by {}", name_of(holder))));
+            }
+            match device.claim(false) {
+                Err(e) if e.kind() == io::ErrorKind::ResourceBusy => {
+                    return Ok(Some("swap, or claimed by a program".into()));
+                }
+                Ok(file) if file.try_lock_shared().is_err() => return Ok(Some("locked by a program".into())),
+                other => _ = other?,
+            }
+        }
+        Ok(None)
+    }
+
+    /// Removes all signatures, and writes zeros over the first 10 MiB and the last one.
+    pub fn wipe(&self) -> anyhow::Result<()> {
+        let (file, bytes) = (self.claim(true).with_context(|| self.path.clone())?, self.bytes()?);
+        // The claim above is the check that `--force` leaves out.
+        run(&["wipefs", "--all", "--force", &self.path])?;
+        for (at, len) in [(bytes.saturating_sub(MIB), MIB), (0, 10 * MIB)] {
+            file.write_all_at(&vec![0; len.min(bytes) as usize], at)?;
+        }
+        Ok(file.sync_all()?)
+    }
+
+    /// Wipes its partitions first, so that no old file system comes back in a new one.
+    pub fn zap(&self) -> anyhow::Result<()> {
+        let partitions = self.partitions();
+        partitions.iter().try_for_each(Device::wipe)?;
+        if !partitions.is_empty() {
+            settle()?;
+            run(&["partx", "--delete", &self.path])?;
+        }
+        self.wipe()?;
+        settle()
+    }
+
+    /// Adds the partitions that the table lacks, and waits for their nodes. A disk without any gets a GPT.
+    pub fn add_partitions(&self, wanted: &[NewPartition]) -> anyhow::Result<()> {
+        let table = self.entries();
+        let mut script = String::new();
+        for ((name, code), link, mib) in wanted {
+            let guid = link.trim_start_matches(BY_GUID);
+            if !table.iter().any(|e| e.guid == guid) {
+                let size = mib.map(|n| format!("size={n}MiB, ")).unwrap_or_default();
+                script += &format!("{size}type={code}, uuid={guid}, name=\"{name}\"\n");
+            }
+        }
+        if !script.is_empty() {
+            let how = if table.is_empty() { "--label=gpt" } else { "--append" };
+            // Other journals of this disk may be in use, so the kernel is told only of the new partitions.
+            let flags = ["--lock", "--no-reread", "--no-tell-kernel", "--wipe-partitions=always"];
+            feed(&[&["sfdisk", how], &flags[..], &[&self.path]].concat(), &script)?;
+        }
+        wait(APPEARING, || {
+            settle()?;
+            run(&["partx", "--update", &self.path])?;
+            settle()?;
+            wanted.iter().try_for_each(|(_, link, _)| Device::at(link).map(drop))
+        })
+    }
+
+    /// A partition's lasting name.
+    pub fn link(&self) -> anyhow::Result<String> {
+        settle()?;
+        let link = self.entries().pop().map(|e| format!("{BY_GUID}{}", e.guid)).unwrap_or_default();
+        // Cloned disks have the same ids.
+        ensure!(system::is_same_file(&link, &self.path), "{} has no name of its own in {BY_GUID}", self.path);
+        Ok(link)
+    }
+}

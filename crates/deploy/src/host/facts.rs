@@ -1,0 +1,45 @@
+//! The facts that a host tells. Looking changes nothing.
+
+use super::cluster::{Ceph, own_mon};
+use super::system::{exists, wait};
+use super::{devices, places, records, setup, units};
+use anyhow::ensure;
+use deploy_core::Daemon;
+use deploy_core::disks::Record;
+use deploy_core::facts::{Cluster, Host};
+use std::time::Duration;
+
+/// A monitor that runs gets so long for an election.
+const ELECTION: Duration = Duration::from_secs(4);
+
+fn cluster() -> anyhow::Result<Option<Cluster>> {
+    let is_in_quorum = own_mon().is_ok_and(|mon| wait(ELECTION, || units::check_serving(&mon)).is_ok());
+    is_in_quorum.then(|| Ceph::monitor()?.facts()).transpose()
+}
+
+/// Looks at this host, and at some paths. `None` means all disks and partitions.
+pub fn look(paths: Option<Vec<String>>) -> anyhow::Result<Host> {
+    let is_supported = exists("/run/systemd/system") && exists("/var/lib/dpkg");
+    ensure!(is_supported, "Platform is not supported: a host needs systemd and dpkg");
+    let osds = records::all()?;
+    let mut daemons = units::set_up();
+    daemons.extend(osds.iter().filter_map(Record::ready).map(Daemon::Osd));
+    daemons.sort();
+    let paths = paths.unwrap_or_else(devices::all);
+    Ok(Host {
+        cluster: cluster()?,
+        hostname: runtime::short_host(),
+        addresses: runtime::listen::own_addresses()?.into_iter().filter(|ip| !ip.is_loopback()).collect(),
+        resolved: vec![],
+        package: setup::package()?,
+        conf: setup::conf_text()?,
+        pushed: setup::pushed(),
+        daemons: daemons
+            .into_iter()
+            .map(|d| units::state(&d).map(|s| (d, s)))
+            .collect::<anyhow::Result<_>>()?,
+        lost: osds.iter().filter(|r| !r.parts().all(|p| exists(p))).filter_map(Record::ready).collect(),
+        places: paths.iter().map(|path| places::look(path, &osds)).collect(),
+        osds,
+    })
+}

@@ -1,0 +1,91 @@
+//! The host's end: it tells facts and takes steps, as root.
+
+mod cloud;
+mod cluster;
+mod devices;
+mod facts;
+mod mds;
+mod mon;
+mod osd;
+mod places;
+mod prepare;
+mod records;
+mod setup;
+mod system;
+mod units;
+
+pub use facts::look;
+pub use osd::prestart;
+pub use system::new_uuid;
+
+use crate::wire::{self, Files, Reply, Request};
+use anyhow::Context;
+use cluster::Ceph;
+use deploy_core::{Daemon, Step, files};
+use std::io::{self, stdin, stdout};
+
+/// Answers the deployer on stdin and stdout, until that hangs up.
+pub fn serve() -> io::Result<()> {
+    system::speak_to_deployer();
+    wire::send(&mut stdout(), &Reply::Hello)?;
+    while let Ok(request) = wire::receive(&mut stdin().lock()) {
+        let reply = match request {
+            Request::Look(paths) => look(paths).map(|host| Reply::Seen(host.into())),
+            Request::Take(step, files) => take(&step, &files).map(Reply::Done),
+        };
+        wire::send(&mut stdout(), &reply.unwrap_or_else(|e| Reply::Failed(wire::failure(e))))?;
+    }
+    Ok(())
+}
+
+/// Takes one step with the files that it needs, and answers those that it gives. Its work is durable then.
+pub fn take(step: &Step, files: &Files) -> anyhow::Result<Files> {
+    let _turn = system::take_turn()?;
+    let file = |name: &str| files.get(name).with_context(|| format!("{name} was not sent"));
+    let mut given = Files::new();
+    match step {
+        Step::Install => setup::install()?,
+        Step::Uninstall => setup::uninstall("--remove")?,
+        Step::Purge => setup::uninstall("--purge")?,
+        Step::PurgeData => setup::purge_data()?,
+        Step::PushConf => setup::push_conf(file(files::CONF)?)?,
+        Step::PushAdminKey => setup::push_key(files::ADMIN, file(files::ADMIN)?, "root")?,
+        Step::SetHostname(name) => setup::set_hostname(name)?,
+        Step::FoundMon(name) => mon::found(name, file(files::MON)?)?,
+        Step::JoinMon(name, address) => mon::join(name, *address, file(files::MON)?)?,
+        Step::DropMon(name) => Ceph::admin()?.drop_mon(name)?,
+        Step::GatherKeys => given = mon::gather_keys()?,
+        Step::Zap(path) => osd::zap(path)?,
+        Step::Prepare { disks, id, fs_type } => {
+            prepare::prepare(disks, *id, fs_type.as_deref(), file(files::BOOTSTRAP_OSD)?)?;
+        }
+        Step::Activate(path) => osd::activate(path)?,
+        Step::Drain(ids) => Ceph::admin()?.drain(ids)?,
+        Step::Destroy(id) => Ceph::admin()?.end_osd("destroy", *id)?,
+        Step::DropOsd(id) => Ceph::admin()?.end_osd("purge", *id)?,
+        Step::Weigh(id) => Ceph::admin()?.weigh(*id)?,
+        Step::DropBucket(name) => _ = Ceph::admin()?.run(&["osd", "crush", "rm", name])?,
+        Step::RenameBucket(old, new) => {
+            _ = Ceph::admin()?.run(&["osd", "crush", "rename-bucket", old, new])?
+        }
+        Step::CreateMds(name) => mds::create(name, file(files::BOOTSTRAP_MDS)?)?,
+        Step::CloudPools => given = cloud::make_pools()?,
+        Step::StartCloud(at) => cloud::start(*at, files)?,
+        Step::FetchLogin => given = cloud::login()?,
+        Step::Admit(host, at) => given = cloud::admit(host, *at, file(files::OPENRC)?)?,
+        Step::StartAgent(host, flags) => {
+            cloud::start_agent(flags, file(files::CINDER)?, file(&files::agent_secret(host))?)?;
+        }
+        Step::Start(daemon) => units::start(daemon)?,
+        Step::Await(daemon) => units::await_serving(daemon)?,
+        Step::AwaitSpare(daemon) => Ceph::admin()?.await_spare(daemon)?,
+        Step::Restart(daemon) => units::restart(daemon)?,
+        Step::Retire(Daemon::Osd(id)) => osd::retire(*id)?,
+        Step::Retire(Daemon::Agent) => cloud::retire_agent()?,
+        Step::Retire(daemon) => units::retire(daemon)?,
+        Step::AwaitClean => Ceph::admin()?.await_clean()?,
+        Step::Health => Ceph::admin()?.tell_health()?,
+    }
+    system::sync()?;
+    Ok(given)
+}

@@ -1,0 +1,90 @@
+//! The findings at a path: its kind, its content, its user, and the OSDs that have a part there.
+
+use super::devices::{BY_GUID, Device, JOURNAL};
+use super::system::name_of;
+use deploy_core::disks::{Kind, Place, Record};
+use std::path::Path;
+use uuid::Uuid;
+
+/// A place that cannot be read counts as used. So a broken disk stops only the commands that would write it.
+pub fn look(path: &str, records: &[Record]) -> Place {
+    let mut place = Place { path: path.into(), real: path.into(), ..Place::default() };
+    let looked = match Device::at(path) {
+        Ok(device) => at_device(&mut place, &device, records),
+        Err(_) if path.starts_with("/dev/") => Ok(()),
+        Err(_) => at_file(&mut place, records),
+    };
+    if let Err(e) = looked {
+        place.user = Some(format!("it cannot be read ({e:#})"));
+    }
+    place
+}
+
+fn note_owners(place: &mut Place, records: &[Record], is_here: impl Fn(&Record, &str) -> bool) {
+    place.osd = records.iter().find(|r| is_here(r, &r.home)).cloned();
+    // An attempt that was cut off before its first write owns nothing.
+    let has_begun = |r: &&Record| r.id.is_some() || Path::new(&r.home).exists() || is_here(r, &r.home);
+    place.owners =
+        records.iter().filter(has_begun).filter(|r| r.parts().any(|p| is_here(r, p))).cloned().collect();
+}
+
+fn at_file(place: &mut Place, records: &[Record]) -> anyhow::Result<()> {
+    let path = Path::new(&place.path);
+    let parent =
+        path.parent().and_then(|p| p.canonicalize().ok()).filter(|p| p.is_dir() && !path.is_symlink());
+    let (kind, real) = match (path.canonicalize(), parent) {
+        (Ok(real), _) => (if real.is_dir() { Kind::Folder } else { Kind::Other }, real),
+        (Err(_), Some(parent)) => (Kind::NewFile, parent.join(name_of(path))),
+        (Err(_), None) => return Ok(()),
+    };
+    (place.kind, place.real) = (kind, real.to_string_lossy().into_owned());
+    if kind == Kind::Folder {
+        let first = real.read_dir()?.flatten().find(|e| e.file_name() != "lost+found");
+        place.content = first.map(|e| format!("Has files, such as {}", e.file_name().display()));
+    }
+    note_owners(place, records, |_, part| Path::new(part) == real);
+    Ok(())
+}
+
+fn at_device(place: &mut Place, device: &Device, records: &[Record]) -> anyhow::Result<()> {
+    place.real = device.path.clone();
+    place.kind = match device.number() {
+        Some(_) => Kind::Partition,
+        None if device.is_mapped() => Kind::Other,
+        None => Kind::Disk,
+    };
+    place.bytes = device.bytes()?;
+    let (head, table, signs) = (device.head()?, device.entries(), device.signatures()?);
+    let sign = |key: &str| signs.get(key).map(String::as_str);
+    let is_disk = place.kind == Kind::Disk;
+    // The words are those of ceph-volume.
+    place.content = match (sign("TYPE"), sign("PTTYPE")) {
+        (Some("LVM2_member"), _) => Some("LVM detected".into()),
+        (Some("ceph_bluestore"), _) => Some("Has BlueStore device label".into()),
+        (Some(kind), _) => Some(format!("Has a FileSystem, {kind}")),
+        _ if is_disk && !(table.is_empty() && device.partitions().is_empty()) => {
+            Some("Has partitions".into())
+        }
+        (_, Some("gpt")) => Some("Has GPT headers".into()),
+        _ => head.iter().any(|b| *b != 0).then(|| "Has data".into()),
+    };
+    place.guids = table.iter().map(|e| e.guid.clone()).collect();
+    note_owners(place, records, |record, part| {
+        let Some(guid) = part.strip_prefix(BY_GUID) else { return false };
+        if !record.is_ready && sign("TYPE").is_some() && sign("UUID") != Some(&record.uuid) {
+            // Somebody has used this place since the attempt.
+            return false;
+        }
+        // A power cut may leave a first table half written.
+        let is_torn =
+            |id: Uuid| is_disk && table.is_empty() && head.chunks(16).any(|c| c == id.to_bytes_le());
+        table.iter().any(|e| e.guid == guid) || guid.parse().is_ok_and(is_torn)
+    });
+    let has_only_journals = !table.is_empty() && table.iter().all(|e| e.code == JOURNAL.1);
+    // The probe for users takes locks. It would disturb an OSD that is just starting.
+    let is_ours = place.owners.iter().any(|r| r.is_ready);
+    place.user =
+        if is_ours { device.mounted()?.map(|at| format!("mounted on {at}")) } else { device.user()? };
+    place.is_for_journals = is_disk && has_only_journals && sign("TYPE").is_none() && place.user.is_none();
+    Ok(())
+}

@@ -1,0 +1,32 @@
+//! The host's records of its OSDs: a file each, which only root can write.
+
+use super::system::{entries, put, word};
+use anyhow::Context;
+use deploy_core::disks::Record;
+
+const FOLDER: &str = "/var/lib/loligo/osds";
+
+/// The file with an OSD's key while it is being made, in the form that `osd new` reads.
+pub fn key_path(record: &Record) -> String {
+    format!("{FOLDER}/{}.key", record.uuid)
+}
+
+fn path(record: &Record) -> String {
+    format!("{FOLDER}/{}.json", record.uuid)
+}
+
+/// A record that cannot be read is an error: its disks would look free.
+pub fn all() -> anyhow::Result<Vec<Record>> {
+    let files = entries(FOLDER).into_iter().filter(|f| f.extension().is_some_and(|e| e == "json"));
+    files.map(|f| serde_json::from_str(&word(&f)?).with_context(|| f.display().to_string())).collect()
+}
+
+pub fn save(record: &Record) -> anyhow::Result<()> {
+    put(&path(record), &(serde_json::to_string_pretty(record)? + "\n"), 0o644, "root").map(drop)
+}
+
+pub fn remove(record: &Record) -> anyhow::Result<()> {
+    // Only a half-made OSD has this file.
+    let _ = std::fs::remove_file(key_path(record));
+    Ok(std::fs::remove_file(path(record))?)
+}

@@ -1,0 +1,130 @@
+//! A host's packages, its `ceph.conf`, its keys and its name.
+
+use super::devices;
+use super::system::{self, PATIENCE, ask, entries, exists, put, run, say, wait, word};
+use crate::package::{INSTALLED, THIS_PROGRAM};
+use crate::wire::Level;
+use anyhow::{Context, ensure};
+use deploy_core::conf::Conf;
+use deploy_core::facts::Package;
+use std::fs;
+
+const CONF: &str = "/etc/ceph/ceph.conf";
+/// Texts of `CONF` that are a deployer's work.
+const PUSHED: &str = "/var/lib/loligo/pushed.json";
+/// The package is built here.
+const WORK: &str = "/var/cache/loligo-deploy";
+/// `mds create` brings these. Stock's clients stay, since other programs may need them.
+const STOCK_DAEMONS: [&str; 7] =
+    ["ceph-mds", "ceph", "ceph-mgr", "ceph-mgr-modules-core", "ceph-mon", "ceph-osd", "ceph-base"];
+
+/// dpkg's word for a package: `installed`, `half-configured`, `config-files`; empty if it knows none.
+fn status(package: &str) -> String {
+    let said = ask(&["dpkg-query", "-W", "-f=${db:Status-Status}", package]).unwrap_or_default();
+    said.replace("not-installed", "")
+}
+
+pub fn package() -> anyhow::Result<Package> {
+    if status("loligo") != "installed" || !exists(INSTALLED) {
+        return Ok(Package::Missing);
+    }
+    let is_same =
+        system::is_same_file(INSTALLED, THIS_PROGRAM) || fs::read(INSTALLED)? == fs::read(THIS_PROGRAM)?;
+    Ok(if is_same { Package::Same } else { Package::Other })
+}
+
+/// Runs dpkg. It waits while another program installs, as on a host that has just booted.
+fn dpkg(words: &[&str]) -> anyhow::Result<()> {
+    wait(10 * PATIENCE, || match run(&[&["dpkg"], words].concat()) {
+        Err(e) if e.to_string().contains("locked by another process") => Err(e),
+        end => Ok(end.map(drop)),
+    })?
+}
+
+pub fn install() -> anyhow::Result<()> {
+    let deb = run(&[THIS_PROGRAM, "package", "--uncompressed", "--out", WORK])?;
+    let installed = dpkg(&["--install", "--force-confold", deb.trim()]);
+    fs::remove_dir_all(WORK)?;
+    installed
+}
+
+/// Installs those of Debian's packages that are missing.
+pub fn apt_install(packages: &[&str]) -> anyhow::Result<()> {
+    if packages.iter().all(|p| status(p) == "installed") {
+        return Ok(());
+    }
+    say(Level::Info, &format!("installing by apt-get: {}", packages.join(" ")));
+    let apt = |words: &[&str]| {
+        run(&[&["apt-get", "-qq", "-oDPkg::Lock::Timeout=600", "-oDPkg::Options::=--force-confold"], words]
+            .concat())
+    };
+    let install =
+        || apt(&[&["install", "--fix-broken", "--no-install-recommends", "--no-remove"], packages].concat());
+    // apt does nothing after a power cut until dpkg has run. dpkg may fail for the packages that apt brings.
+    let _ = dpkg(&["--configure", "--pending"]);
+    install().or_else(|_| apt(&["update"]).and_then(|_| install())).map(drop)
+}
+
+/// `how` is `--remove` or `--purge`. A host without loligo keeps all of stock's packages.
+pub fn uninstall(how: &str) -> anyhow::Result<()> {
+    if status("loligo").is_empty() {
+        return Ok(());
+    }
+    let stock: Vec<&str> = STOCK_DAEMONS.into_iter().filter(|p| !status(p).is_empty()).collect();
+    if !stock.is_empty() && !entries("/var/lib/ceph/mds").is_empty() {
+        run(&["systemctl", "stop", "ceph-mds@*.service"])?;
+        dpkg(&[&[how], &stock[..]].concat())?;
+    }
+    dpkg(&[how, "--force-remove-reinstreq", "loligo"])
+}
+
+pub fn purge_data() -> anyhow::Result<()> {
+    for package in ["loligo", "ceph-base"] {
+        let is_gone = ["", "config-files"].contains(&status(package).as_str());
+        ensure!(is_gone, "refusing to purge data while the package {package} is still installed");
+    }
+    // cephadm's daemons run without any package.
+    let running = ask(&["systemctl", "list-units", "--plain", "--no-legend", "--state=running", "ceph*"])?;
+    ensure!(running.trim().is_empty(), "refusing to purge data while daemons run:\n{running}");
+    for folder in entries("/var/lib/ceph/osd") {
+        devices::unmount(&folder.to_string_lossy())?;
+    }
+    run(&["rm", "-rf", "--one-file-system", "/var/lib/ceph", "/var/lib/loligo", "/etc/ceph", WORK]).map(drop)
+}
+
+pub fn conf_text() -> anyhow::Result<Option<String>> {
+    exists(CONF).then(|| fs::read_to_string(CONF)).transpose().context(CONF)
+}
+
+pub fn conf() -> anyhow::Result<Conf> {
+    Ok(Conf::parse(&word(CONF)?)?)
+}
+
+pub fn pushed() -> Vec<String> {
+    word(PUSHED).ok().and_then(|text| serde_json::from_str(&text).ok()).unwrap_or_default()
+}
+
+/// Both texts count as ours while the file changes. So a power cut leaves nothing that looks foreign.
+pub fn push_conf(text: &str) -> anyhow::Result<()> {
+    let note = |texts: &[&str]| put(PUSHED, &serde_json::to_string(texts)?, 0o600, "root").map(drop);
+    note(&[text, &conf_text()?.unwrap_or_default()])?;
+    put(CONF, text, 0o644, "root")?;
+    note(&[text])
+}
+
+/// Writes a keyring beside `ceph.conf`. One with this text keeps the owner and mode that it has.
+pub fn push_key(name: &str, text: &str, user: &str) -> anyhow::Result<()> {
+    let path = format!("/etc/ceph/{name}");
+    if !fs::read_to_string(&path).is_ok_and(|old| old == text) {
+        put(&path, text, 0o600, user)?;
+    }
+    Ok(())
+}
+
+/// A domain behind the name stays.
+pub fn set_hostname(name: &str) -> anyhow::Result<()> {
+    let old = word("/etc/hostname").unwrap_or_default();
+    let new = format!("{name}{}", old.find('.').map_or("", |dot| &old[dot..]));
+    put("/etc/hostname", &format!("{new}\n"), 0o644, "root")?;
+    Ok(rustix::system::sethostname(new.as_bytes())?)
+}

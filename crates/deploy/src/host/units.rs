@@ -1,0 +1,137 @@
+//! Daemons under systemd: their units, folders and states.
+
+use super::system::{self, PATIENCE, ask, entries, exists, name_of, run, say, wait};
+use crate::package::{INSTALLED, THIS_PROGRAM};
+use crate::wire::Level;
+use anyhow::{Context, ensure};
+use deploy_core::facts::State;
+use deploy_core::{Daemon, Failure};
+use serde_json::Value;
+use std::fs;
+use std::os::unix::net::UnixStream;
+
+fn unit(daemon: &Daemon) -> String {
+    match daemon {
+        Daemon::Cloud | Daemon::Agent => format!("loligo-{daemon}.service"),
+        _ => format!("ceph-{}.service", daemon.to_string().replacen('.', "@", 1)),
+    }
+}
+
+/// A daemon's folder.
+pub fn home(daemon: &Daemon) -> String {
+    match daemon {
+        Daemon::Cloud | Daemon::Agent => format!("/var/lib/loligo/{daemon}"),
+        _ => format!("/var/lib/ceph/{}", daemon.to_string().replacen('.', "/ceph-", 1)),
+    }
+}
+
+/// The daemons that are set up here, but for OSDs.
+pub fn set_up() -> Vec<Daemon> {
+    let names = |kind: &str| {
+        let folders = entries(format!("/var/lib/ceph/{kind}")).into_iter();
+        folders.filter_map(|f| name_of(&f).strip_prefix("ceph-").map(str::to_owned))
+    };
+    let all = names("mon")
+        .map(Daemon::Mon)
+        .chain(names("mds").map(Daemon::Mds))
+        .chain([Daemon::Cloud, Daemon::Agent]);
+    all.filter(|daemon| {
+        let sign = match daemon {
+            Daemon::Mon(_) => "store.db/kv.redb",
+            Daemon::Mds(_) => "keyring",
+            _ => "secret",
+        };
+        exists(&format!("{}/{sign}", home(daemon)))
+    })
+    .collect()
+}
+
+pub fn state(daemon: &Daemon) -> anyhow::Result<State> {
+    let said = ask(&["systemctl", "show", "--property=ActiveState,MainPID", &unit(daemon)])?;
+    let value = |key| said.lines().find_map(|l| l.strip_prefix(key)).unwrap_or_default();
+    let is_current = system::is_same_file(&format!("/proc/{}/exe", value("MainPID=")), INSTALLED);
+    Ok(match value("ActiveState=") {
+        "active" if is_current || matches!(daemon, Daemon::Mds(_)) => State::Running,
+        "active" => State::Outdated,
+        "failed" => State::Failed,
+        _ => State::Stopped,
+    })
+}
+
+/// The answer of a daemon's admin socket.
+pub fn status(daemon: &Daemon) -> anyhow::Result<Value> {
+    let command = if matches!(daemon, Daemon::Mon(_)) { "mon_status" } else { "status" };
+    let said =
+        ask(&[THIS_PROGRAM, "ceph", "--admin-daemon", &format!("/run/ceph/ceph-{daemon}.asok"), command]);
+    Ok(serde_json::from_str(&said.ok().with_context(|| format!("{daemon} does not answer"))?)?)
+}
+
+/// Succeeds when a daemon does its work.
+pub fn check_serving(daemon: &Daemon) -> anyhow::Result<()> {
+    if matches!(daemon, Daemon::Cloud | Daemon::Agent) {
+        let socket = UnixStream::connect(format!("{}/{daemon}.asok", home(daemon)));
+        return socket.map(drop).with_context(|| format!("the {daemon} does not answer"));
+    }
+    let status = status(daemon)?;
+    let state = status["state"].as_str().unwrap_or_default();
+    let serves =
+        ["leader", "peon", "active"].contains(&state) || (state.starts_with("up:") && state != "up:boot");
+    ensure!(serves, "{daemon} is in the state {state}");
+    Ok(())
+}
+
+/// An error with the daemon's last words.
+fn explained(daemon: &Daemon, error: anyhow::Error) -> anyhow::Error {
+    let words = ask(&["journalctl", "-q", "-n8", "-ocat", "-u", &unit(daemon)]).unwrap_or_default();
+    let next = format!(
+        "ssh {} journalctl -u {}; a firewall must open 3300, 6789 and 6800-7300",
+        Failure::HOST,
+        unit(daemon)
+    );
+    Failure::new(format!("{error:#}\n{words}"), next).into()
+}
+
+pub fn await_serving(daemon: &Daemon) -> anyhow::Result<()> {
+    wait(PATIENCE, || check_serving(daemon)).map_err(|e| explained(daemon, e))?;
+    let end = if matches!(daemon, Daemon::Mon(_)) { "monitor has reached quorum!" } else { "is up" };
+    say(Level::Info, &format!("{daemon} {end}"));
+    Ok(())
+}
+
+fn launch(daemon: &Daemon) -> anyhow::Result<()> {
+    // This clears the count of starts. It fails for a unit that was never loaded, which has none.
+    let _ = ask(&["systemctl", "reset-failed", &unit(daemon)]);
+    run(&["systemctl", "restart", &unit(daemon)]).map(drop).map_err(|e| explained(daemon, e))
+}
+
+pub fn start(daemon: &Daemon) -> anyhow::Result<()> {
+    if ask(&["systemctl", "is-enabled", &unit(daemon)]).is_err() {
+        run(&["systemctl", "enable", &unit(daemon)])?;
+        system::sync()?;
+    }
+    if state(daemon)?.runs() { Ok(()) } else { launch(daemon) }
+}
+
+pub fn restart(daemon: &Daemon) -> anyhow::Result<()> {
+    launch(daemon)?;
+    await_serving(daemon)
+}
+
+pub fn stop(daemon: &Daemon) -> anyhow::Result<()> {
+    run(&["systemctl", "disable", "--now", &unit(daemon)])?;
+    system::sync()
+}
+
+/// Stops a daemon, and puts its folder aside, as ceph-deploy does with a monitor's.
+pub fn retire(daemon: &Daemon) -> anyhow::Result<()> {
+    stop(daemon)?;
+    let home = home(daemon);
+    if let Some((parent, name)) = home.rsplit_once('/').filter(|_| exists(&home)) {
+        let aside = if parent.starts_with("/var/lib/ceph") { "-removed" } else { "/removed" };
+        fs::create_dir_all(format!("{parent}{aside}"))?;
+        let to = format!("{parent}{aside}/{name}-{}", runtime::System::now());
+        fs::rename(&home, &to).with_context(|| format!("cannot move {home} to {to}"))?;
+        say(Level::Info, &format!("the files of {daemon} are now in {to}"));
+    }
+    Ok(())
+}

@@ -1,0 +1,23 @@
+//! `loligo deploy`, also called `ceph-deploy`: a cluster on several hosts, over ssh.
+//!
+//! Ring 4. `deploy-core` plans. Here are the command line (`args`, `wish`), the working folder (`folder`),
+//! one ssh session a host (`link`, `fleet`), and the other end of that session (`host`). That end is this
+//! same program, so a host needs no Python and no repository. It also makes itself a package (`package`).
+
+pub mod api;
+mod args;
+pub mod cloud_needs;
+mod fleet;
+mod folder;
+mod host;
+mod link;
+pub mod package;
+mod report;
+mod run;
+mod show;
+pub mod volume;
+mod wire;
+mod wish;
+
+pub use args::Args;
+pub use run::main;

@@ -1,0 +1,134 @@
+//! [`Link`]: one ssh session with a host, with this program at its other end.
+
+use crate::package::{INSTALLED, THIS_PROGRAM};
+use crate::report::Report;
+use crate::wire::{self, Reply, Request};
+use deploy_core::{Failure, Target};
+use sha2::{Digest, Sha256};
+use std::fs::File;
+use std::io::{self, BufReader, Read};
+use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
+use std::thread::JoinHandle;
+
+/// ssh never asks: many sessions share the terminal. A host that falls silent is given up after 30 s.
+const SSH_OPTIONS: [&str; 5] =
+    ["-T", "-oBatchMode=yes", "-oConnectTimeout=10", "-oServerAliveInterval=2", "-oServerAliveCountMax=15"];
+/// The host's shell asks for the program with this line.
+const SEND: &str = "loligo-send";
+/// A login may print so many lines of its own.
+const BANNER_LINES_MAX: usize = 1000;
+
+/// The shell command that starts this very program on a host, as root.
+///
+/// A host without it gets a copy in a file without a name. So nothing stays behind, whatever happens.
+pub fn start_script() -> io::Result<String> {
+    let mut hash = Sha256::new();
+    let bytes = io::copy(&mut File::open(THIS_PROGRAM)?, &mut hash)?;
+    let (sum, arch) = (hash.finalize(), std::env::consts::ARCH);
+    Ok(format!(
+        r#"sh -c '[ "$(id -u)" = 0 ] || set -- sudo -n "$@"; exec "$@"' sh sh -ec '
+        export PATH=/usr/sbin:/usr/bin:/sbin:/bin; cd /
+        [ "$(uname -m)" = {arch} ] || {{ echo "Platform is not supported: $(uname -m)" >&2; exit 1; }}
+        if echo "{sum:x}  {INSTALLED}" | sha256sum -c --status 2>/dev/null; then exec {INSTALLED} deploy serve; fi
+        f=$(mktemp -p /var/lib); chmod 700 $f; exec 3<$f 4>$f; rm $f
+        echo {SEND}; head -c {bytes} >&4; exec 4>&-; exec /proc/self/fd/3 deploy serve'"#
+    ))
+}
+
+/// See the module's documentation.
+pub struct Link {
+    target: Target,
+    child: Child,
+    to: ChildStdin,
+    from: BufReader<ChildStdout>,
+    /// It reads the beginning of the session's stderr.
+    complaints: Option<JoinHandle<String>>,
+}
+
+fn read_complaints(mut from: impl Read) -> String {
+    let mut bytes = Vec::new();
+    let _ = from.by_ref().take(4096).read_to_end(&mut bytes);
+    let _ = io::copy(&mut from, &mut io::sink());
+    String::from_utf8_lossy(&bytes).into_owned()
+}
+
+impl Link {
+    /// Connects. This machine itself is reached without ssh.
+    pub fn open(target: &Target, user: Option<&str>, script: &str) -> Result<Link, Failure> {
+        let mut command = Command::new("sh");
+        if target.ssh == runtime::short_host() && user.is_none() {
+            command.arg("-c");
+        } else {
+            command = Command::new("ssh");
+            command.args(SSH_OPTIONS).args(user.iter().flat_map(|u| ["-l", u])).args(["--", &target.ssh]);
+        }
+        let child =
+            command.arg(script).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
+        let mut child = child
+            .map_err(|e| Failure::new(format!("cannot run ssh: {e}"), "apt-get install openssh-client"))?;
+        let (to, from) =
+            (child.stdin.take().expect("piped"), BufReader::new(child.stdout.take().expect("piped")));
+        let complaints = child.stderr.take().map(|e| std::thread::spawn(|| read_complaints(e)));
+        let mut link = Link { target: target.clone(), child, to, from, complaints };
+        if let Err(e) = link.greet() {
+            let ssh = &target.ssh;
+            let why = format!("connecting to host: {ssh} resulted in errors: {}", link.end(&e));
+            let next = format!("`ssh {ssh}` must need no password, nor must sudo there: ssh-copy-id {ssh}");
+            return Err(Failure::new(why, next).on(&target.name));
+        }
+        Ok(link)
+    }
+
+    fn greet(&mut self) -> io::Result<()> {
+        for _ in 0..BANNER_LINES_MAX {
+            let line = wire::line(&mut self.from)?;
+            if line.trim_end() == SEND {
+                io::copy(&mut File::open(THIS_PROGRAM)?, &mut self.to)?;
+            } else if let Ok(Reply::Hello) = serde_json::from_str(&line) {
+                return Ok(());
+            }
+        }
+        Err(io::Error::other("the login prints without end"))
+    }
+
+    /// Ends a broken session, and answers the best reason.
+    fn end(&mut self, error: &io::Error) -> String {
+        // A session that has closed its output is about to say why.
+        if !matches!(error.kind(), io::ErrorKind::UnexpectedEof | io::ErrorKind::BrokenPipe) {
+            return error.to_string();
+        }
+        let said = self.complaints.take().and_then(|thread| thread.join().ok()).unwrap_or_default();
+        if said.trim().is_empty() { error.to_string() } else { said.trim().into() }
+    }
+
+    /// Sends a request, shows the host's lines, and gives the last reply.
+    pub fn ask(&mut self, request: &Request, report: &Report) -> Result<Reply, Failure> {
+        let mut talk = || {
+            wire::send(&mut self.to, request)?;
+            loop {
+                match wire::receive(&mut self.from)? {
+                    Reply::Said(level, text) => report.say(&self.target.name, level, &text),
+                    last => return Ok(last),
+                }
+            }
+        };
+        let failure = match talk() {
+            Ok(Reply::Failed(failure)) => failure,
+            Ok(reply) => return Ok(reply),
+            Err(e) => {
+                let why = format!("the connection is lost: {}", self.end(&e));
+                Failure::new(why, "when the host is back, run the same command again")
+            }
+        };
+        Err(failure.on(&self.target.name))
+    }
+}
+
+impl Drop for Link {
+    fn drop(&mut self) {
+        // sudo takes no signal from us. Its program ends when its input closes, just after this.
+        if self.child.kill().is_ok() {
+            let _ = self.child.wait();
+        }
+    }
+}

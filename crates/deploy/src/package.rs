@@ -1,0 +1,85 @@
+//! The Debian package. Its one large file is the running program; the others are in the folder `debian`.
+
+use anyhow::{Context, ensure};
+use std::fs::{self, Permissions};
+use std::os::unix::fs::{PermissionsExt, symlink};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+/// The running program. The path holds also when its file was deleted or replaced.
+pub(crate) const THIS_PROGRAM: &str = "/proc/self/exe";
+/// The installed program.
+pub(crate) const INSTALLED: &str = "/usr/bin/loligo";
+
+const LINKS: [&str; 4] =
+    ["/usr/bin/ceph-mon", "/usr/bin/ceph-osd", "/usr/bin/ceph-deploy", "/usr/sbin/ceph-volume"];
+
+const FILES: &[(&str, &str)] = &[
+    ("/DEBIAN/control", include_str!("../debian/control")),
+    ("/DEBIAN/conffiles", include_str!("../debian/conffiles")),
+    ("/DEBIAN/triggers", include_str!("../debian/triggers")),
+    ("/DEBIAN/preinst", include_str!("../debian/preinst")),
+    ("/DEBIAN/postinst", include_str!("../debian/postinst")),
+    ("/DEBIAN/prerm", include_str!("../debian/prerm")),
+    ("/DEBIAN/postrm", include_str!("../debian/postrm")),
+    ("/etc/logrotate.d/00-loligo", include_str!("../debian/logrotate")),
+    ("/lib/systemd/system/ceph.target", include_str!("../debian/ceph.target")),
+    ("/lib/systemd/system/ceph-mon.target", include_str!("../debian/ceph-mon.target")),
+    ("/lib/systemd/system/ceph-osd.target", include_str!("../debian/ceph-osd.target")),
+    ("/lib/systemd/system/ceph-mon@.service", include_str!("../debian/ceph-mon@.service")),
+    ("/lib/systemd/system/ceph-osd@.service", include_str!("../debian/ceph-osd@.service")),
+    ("/lib/systemd/system/loligo-cloud.service", include_str!("../debian/loligo-cloud.service")),
+    ("/lib/systemd/system/loligo-agent.service", include_str!("../debian/loligo-agent.service")),
+    ("/usr/lib/sysctl.d/30-loligo.conf", include_str!("../debian/sysctl")),
+    ("/usr/lib/sysusers.d/loligo.conf", include_str!("../debian/sysusers")),
+    ("/usr/lib/tmpfiles.d/loligo.conf", include_str!("../debian/tmpfiles")),
+    ("/usr/share/doc/loligo/copyright", include_str!("../../../LICENSE")),
+];
+
+fn said_by(command: &mut Command) -> anyhow::Result<String> {
+    let out = command.output().with_context(|| format!("cannot run {command:?}"))?;
+    ensure!(out.status.success(), "{command:?} failed: {}", String::from_utf8_lossy(&out.stderr));
+    Ok(String::from_utf8_lossy(&out.stdout).trim().to_owned())
+}
+
+/// Builds the package in a folder, and answers its path. `pages` are more files, by their absolute paths.
+pub fn build(out: &Path, pages: &[(String, Vec<u8>)], is_compressed: bool) -> anyhow::Result<PathBuf> {
+    rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o022));
+    fs::create_dir_all(out).with_context(|| out.display().to_string())?;
+    let work = tempfile::tempdir_in(out)?;
+    let root = work.path().join("root");
+    let inside = |path: &str| {
+        let path = root.join(path.trim_start_matches('/'));
+        fs::create_dir_all(path.parent().unwrap_or(&root)).map(|()| path)
+    };
+    let executable = || Permissions::from_mode(0o755);
+    let bytes = fs::copy(THIS_PROGRAM, inside(INSTALLED)?)?;
+    fs::set_permissions(inside(INSTALLED)?, executable())?;
+    for link in LINKS {
+        symlink("../bin/loligo", inside(link)?)?;
+    }
+    let version = env!("CARGO_PKG_VERSION");
+    let arch = said_by(Command::new("dpkg").arg("--print-architecture"))?;
+    let shared: Vec<&str> =
+        FILES.iter().map(|(path, _)| *path).chain(LINKS).filter(|p| p.contains("/ceph")).collect();
+    for (path, text) in FILES {
+        let text = text
+            .replace("@VERSION@", version)
+            .replace("@ARCH@", &arch)
+            .replace("@KIB@", &(bytes >> 10).to_string())
+            .replace("@DIVERTED@", &shared.join(" "))
+            .replace("@HARDENING@", include_str!("../debian/hardening"));
+        fs::write(inside(path)?, &text)?;
+        if text.starts_with("#!") {
+            fs::set_permissions(inside(path)?, executable())?;
+        }
+    }
+    for (path, page) in pages {
+        fs::write(inside(path)?, page)?;
+    }
+    said_by(Command::new("gzip").arg("-9nr").arg(inside("/usr/share/man")?))?;
+    let deb = out.join(format!("loligo_{version}_{arch}.deb"));
+    let packing = if is_compressed { "-Zxz" } else { "-Znone" };
+    said_by(Command::new("dpkg-deb").args(["--root-owner-group", packing, "--build"]).args([&root, &deb]))?;
+    Ok(deb)
+}

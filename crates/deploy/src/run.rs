@@ -1,0 +1,188 @@
+//! One command from its beginning to its end: look, plan, ask, do.
+
+use crate::args::{Args, Command};
+use crate::fleet::Fleet;
+use crate::folder::Folder;
+use crate::host;
+use crate::report::{OWN, Report, harmless};
+use crate::wire::{self, Level, Request};
+use crate::wish::{self, Reach, Wish, Work};
+use anyhow::Context;
+use cephx::{AuthName, KeyType, Keyring};
+use clap::CommandFactory;
+use deploy_core::conf::Conf;
+use deploy_core::{Failure, Plan, Planner, Stage, Target, World, files};
+use std::collections::BTreeMap;
+use std::io::{IsTerminal, Write, stdin, stdout};
+
+/// Scripts choose their grammar by this answer of `--version`.
+const CEPH_DEPLOY: &str = "2.1.0";
+
+/// Runs a command, and answers its exit code: 0, or 1 after a failure. Wrong arguments end the process
+/// with 2.
+pub fn main(mut args: Args) -> i32 {
+    let mut new_fsid = host::new_uuid();
+    let mut names_release = false;
+    let command = match args.command.take() {
+        _ if args.version => return writeln!(stdout(), "{CEPH_DEPLOY}").is_err().into(),
+        None => return Args::command().print_help().is_err().into(),
+        Some(Command::Serve) => return host::serve().is_err().into(),
+        Some(command) => command,
+    };
+    match &command {
+        Command::New { fsid: Some(fsid), .. } => new_fsid = fsid.to_string(),
+        Command::Install { release, .. } => names_release = !release.is_empty(),
+        _ => {}
+    }
+    let wish = wish::of(command)
+        .unwrap_or_else(|e| Args::command().error(clap::error::ErrorKind::InvalidValue, e).exit());
+    let least = match (args.verbose, args.quiet) {
+        (true, _) => Level::Debug,
+        (_, true) => Level::Warning,
+        _ => Level::Progress,
+    };
+    let report = Report::new(least, !args.dry_run);
+    let line: Vec<String> = std::env::args_os().map(|a| a.to_string_lossy().into_owned()).collect();
+    report.say("ceph_deploy.cli", Level::Debug, &format!("Invoked ({CEPH_DEPLOY}): {}", line.join(" ")));
+    if names_release {
+        report.say(
+            OWN,
+            Level::Warning,
+            "releases and repositories are not used: hosts get this very program",
+        );
+    }
+    let failures = fulfil(&args, wish, new_fsid, &report).unwrap_or_else(|e| vec![wire::failure(e)]);
+    failures.iter().for_each(|failure| report.failure(failure));
+    let Some(first) = failures.first() else { return 0 };
+    report.say(OWN, Level::Error, &format!("RuntimeError: {}", first.why.lines().next().unwrap_or_default()));
+    1
+}
+
+fn fulfil(args: &Args, wish: Wish, new_fsid: String, report: &Report) -> anyhow::Result<Vec<Failure>> {
+    let folder = Folder::open(&args.ceph_conf, !args.dry_run && matches!(wish.work, Work::Plan(_)))?;
+    let mut fleet = Fleet::new(report, &folder, args.username.as_deref())?;
+    let mut world = World {
+        hosts: BTreeMap::new(),
+        conf: folder.read(files::CONF)?.as_deref().map(Conf::parse).transpose()?,
+        files: folder.names()?,
+        may_overwrite_conf: args.overwrite_conf,
+        new_fsid,
+    };
+    // The cluster's maps may name hosts that the folder does not know. They are asked in a second round.
+    for _ in 0..2 {
+        let asks = unasked(&wish, &world, &folder.hosts()?);
+        world.hosts.extend(fleet.look(asks));
+    }
+    let mut planner = Planner::new(&world);
+    match wish.work {
+        Work::Plan(plan) => plan(&mut planner)?,
+        Work::Nothing(why) => report.say(OWN, Level::Warning, why),
+        Work::Show(lines) => {
+            anyhow::ensure!(!world.hosts.is_empty(), "this folder knows no hosts");
+            for (name, host) in &world.hosts {
+                host.iter().flat_map(lines).try_for_each(|line| print(name, &line))?;
+            }
+            return Ok(world.hosts.into_values().filter_map(Result::err).collect());
+        }
+    }
+    let plan = planner.finish();
+    plan.warnings.iter().for_each(|(host, text)| report.say(host, Level::Warning, text));
+    plan.losses.iter().for_each(|loss| report.say(OWN, Level::Warning, &format!("this goes: {loss}")));
+    if plan.stages.is_empty() {
+        report.say(OWN, Level::Info, "nothing is left to do");
+    }
+    if args.dry_run {
+        print_plan(&plan)?;
+        return Ok(vec![]);
+    }
+    if !plan.losses.is_empty() && !args.yes {
+        confirm(wish.needs_yes)?;
+    }
+    carry_out(&plan, &mut fleet, &folder, report)
+}
+
+/// The hosts that a wish needs, and that were not asked yet.
+fn unasked(wish: &Wish, world: &World, known: &[Target]) -> Vec<(Target, Request)> {
+    let mut names: Vec<&str> = Vec::new();
+    if wish.reach >= Reach::Monitors {
+        names.extend(world.conf.iter().flat_map(|conf| conf.list("mon_initial_members")));
+    }
+    if wish.reach == Reach::All {
+        let mapped =
+            world.cluster().into_iter().flat_map(|c| c.mons.iter().map(|(n, _)| n).chain(&c.buckets));
+        names.extend(mapped.chain(known.iter().map(|t| &t.name)).map(String::as_str));
+    }
+    names.retain(|name| wish.old_name.as_deref() != Some(name));
+    let others = names.into_iter().filter_map(|name| Some((name.parse::<Target>().ok()?, vec![])));
+    let mut all: BTreeMap<String, (Target, Vec<String>)> = BTreeMap::new();
+    for (target, paths) in wish.named.iter().cloned().chain(others) {
+        // A bare name means the destination that it had before.
+        let target =
+            known.iter().find(|k| k.name == target.name && k.name == target.ssh).cloned().unwrap_or(target);
+        all.entry(target.name.clone()).or_insert((target, vec![])).1.extend(paths);
+    }
+    all.retain(|name, _| !world.hosts.contains_key(name));
+    let plans = matches!(wish.work, Work::Plan(_));
+    all.into_values().map(|(target, paths)| (target, Request::Look(plans.then_some(paths)))).collect()
+}
+
+fn print(name: &str, line: &str) -> std::io::Result<()> {
+    writeln!(stdout(), "[{name}] {}", harmless(line))
+}
+
+/// Each step of a stage: the place where it runs, and its words.
+fn words(stage: &Stage) -> Vec<(&str, String)> {
+    let here = match stage {
+        Stage::Hosts(all) => {
+            return all
+                .iter()
+                .flat_map(|(host, steps)| steps.iter().map(|s| (host.as_str(), s.to_string())))
+                .collect();
+        }
+        Stage::WriteConf(_) => format!("write {}", files::CONF),
+        Stage::NewMonKey => format!("write {}", files::MON),
+        Stage::Delete(file) => format!("delete {file}"),
+        Stage::Forget(host) => format!("forget the host {host}"),
+    };
+    vec![(OWN, here)]
+}
+
+fn print_plan(plan: &Plan) -> std::io::Result<()> {
+    plan.stages.iter().flat_map(words).try_for_each(|(name, step)| print(name, &step))
+}
+
+fn confirm(needs_yes: bool) -> anyhow::Result<()> {
+    let mut is_agreed = !needs_yes;
+    if stdin().is_terminal() {
+        eprint!("Type the cluster's name, ceph, to go on: ");
+        is_agreed = stdin().lines().next().transpose()?.is_some_and(|answer| answer.trim() == "ceph");
+    }
+    let refusal = Failure::new("nothing was changed", "if these things may go, run the command with --yes");
+    if is_agreed { Ok(()) } else { Err(refusal.into()) }
+}
+
+fn carry_out(
+    plan: &Plan,
+    fleet: &mut Fleet,
+    folder: &Folder,
+    report: &Report,
+) -> anyhow::Result<Vec<Failure>> {
+    for stage in &plan.stages {
+        match stage {
+            Stage::Hosts(steps) => match fleet.take(steps)? {
+                failures if failures.is_empty() => continue,
+                failures => return Ok(failures),
+            },
+            Stage::WriteConf(text) => _ = folder.store(files::CONF, text)?,
+            Stage::NewMonKey => {
+                let name = AuthName::parse("mon.").context("the monitors' name")?;
+                let keyring = Keyring::generate(name, KeyType::Aes, &[("mon", "allow *")], &runtime::System);
+                folder.store(files::MON, &keyring.to_string())?;
+            }
+            Stage::Delete(file) => std::fs::remove_file(file).with_context(|| file.clone())?,
+            Stage::Forget(host) => folder.note_host(host, None)?,
+        }
+        words(stage).iter().for_each(|(name, step)| report.say(name, Level::Info, step));
+    }
+    Ok(vec![])
+}

@@ -1,0 +1,257 @@
+//! [`Wish`]: a command as the hosts to look at, and a call of the planner.
+
+use crate::args::{Command, Config, Create, Disk, Host, Hosts, Mon, MonAt, NewOsds, Osd, Places};
+use crate::show;
+use deploy_core::disks::{self, Disks};
+use deploy_core::spec::Spec;
+use deploy_core::{Failure, Networks, Planner, Step, Target, facts};
+use std::path::Path;
+
+type Planned = Result<(), Failure>;
+
+/// The use that a command makes of the facts.
+pub enum Work {
+    Plan(Box<dyn FnOnce(&mut Planner) -> Planned>),
+    /// Lines for each host.
+    Show(fn(&facts::Host) -> Vec<String>),
+    /// There is nothing to do, for this reason.
+    Nothing(&'static str),
+}
+
+/// The hosts that a command needs beside those that it names.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Reach {
+    Named,
+    Monitors,
+    All,
+}
+
+/// See the module's documentation.
+pub struct Wish {
+    /// Hosts, each with paths to look at. A host may come more than once.
+    pub named: Vec<(Target, Vec<String>)>,
+    pub reach: Reach,
+    /// A name that leads to no host of its own.
+    pub old_name: Option<String>,
+    /// Scripts expect that ceph-deploy's commands never ask. Our own commands need `--yes` in a script.
+    pub needs_yes: bool,
+    pub work: Work,
+}
+
+impl Wish {
+    fn new(hosts: &[Target], reach: Reach, work: Work) -> Wish {
+        let named = hosts.iter().map(|t| (t.clone(), vec![])).collect();
+        Wish { named, reach, old_name: None, needs_yes: false, work }
+    }
+
+    fn with_yes(self) -> Wish {
+        Wish { needs_yes: true, ..self }
+    }
+}
+
+/// One call of the planner, with the names of all hosts.
+fn once(
+    hosts: Vec<Target>,
+    reach: Reach,
+    plan: impl FnOnce(&mut Planner, &[&str]) -> Planned + 'static,
+) -> Wish {
+    let named = hosts.clone();
+    let call = move |p: &mut Planner| plan(p, &hosts.iter().map(|t| t.name.as_str()).collect::<Vec<_>>());
+    Wish::new(&named, reach, Work::Plan(Box::new(call)))
+}
+
+/// One call for each host.
+fn each(hosts: Hosts, plan: fn(&mut Planner, &str) -> Planned) -> Wish {
+    once(hosts.hosts, Reach::Named, move |p, names| names.iter().try_for_each(|name| plan(p, name)))
+}
+
+/// One call for each place.
+fn at(places: Vec<(Target, Disks)>, plan: impl Fn(&mut Planner, &str, &Disks) -> Planned + 'static) -> Wish {
+    let named = places.iter().map(|(t, d)| (t.clone(), d.paths().cloned().collect())).collect();
+    let call = move |p: &mut Planner| places.iter().try_for_each(|(t, disks)| plan(p, &t.name, disks));
+    Wish { named, ..Wish::new(&[], Reach::Monitors, Work::Plan(Box::new(call))) }
+}
+
+/// The grammar of 1.5: `HOST:DATA[:JOURNAL]...`.
+fn places(words: &[String]) -> Result<Vec<(Target, Disks)>, String> {
+    let one = |word: &String| {
+        let (host, disks) =
+            word.split_once(':').ok_or(format!("{word:?} must be in form HOST:DISK[:JOURNAL]"))?;
+        Ok((host.parse()?, disks.parse()?))
+    };
+    words.iter().map(one).collect()
+}
+
+/// The grammar of 2.x: host and paths are words of their own.
+fn place(host: &str, data: &str, journal: Option<&str>) -> Result<(Target, Disks), String> {
+    Ok((host.parse()?, Disks { data: disks::path(data)?, journal: journal.map(disks::path).transpose()? }))
+}
+
+fn new_osds(new: NewOsds, activates: bool) -> Result<Wish, String> {
+    let places = match (&new.data, &new.places[..]) {
+        (None, words) => places(words)?,
+        (Some(data), [host]) => vec![place(host, data, new.journal.as_deref())?],
+        _ => return Err("--data takes one HOST".into()),
+    };
+    Ok(at(places, move |p, host, disks| {
+        if new.zap_disk {
+            p.zap_for(host, disks)?;
+        }
+        p.prepare(host, disks, new.fs_type.as_deref())?;
+        if activates { p.activate(host, &disks.data) } else { Ok(()) }
+    }))
+}
+
+fn zap(Places { places: words }: Places) -> Result<Wish, String> {
+    let places = match &words[..] {
+        [host, paths @ ..] if !host.contains(':') && !paths.is_empty() => {
+            paths.iter().map(|path| place(host, path, None)).collect::<Result<_, _>>()?
+        }
+        _ => places(&words)?,
+    };
+    Ok(at(places, |p, host, disks| p.zap(host, &disks.data)))
+}
+
+fn apply(file: &Path) -> Result<Wish, String> {
+    let text = std::fs::read_to_string(file).map_err(|e| e.to_string());
+    let spec = text.and_then(|text| Spec::parse(&text)).map_err(|e| format!("{}: {e}", file.display()))?;
+    let paths = spec.hosts.values().map(|h| h.osds.iter().flat_map(Disks::paths).cloned().collect());
+    let named = spec.targets()?.into_iter().zip(paths).collect();
+    Ok(Wish { named, ..once(vec![], Reach::All, move |p, _| p.apply(&spec)).with_yes() })
+}
+
+fn mds(words: &[String]) -> Result<Wish, String> {
+    let both = |word: &String| {
+        let (host, name) = word.split_once(':').unwrap_or((word, word));
+        Ok((host.parse()?, name.parse::<Target>()?.name))
+    };
+    let (hosts, names): (Vec<Target>, Vec<String>) = words.iter().map(both).collect::<Result<_, String>>()?;
+    Ok(once(hosts, Reach::Named, move |p, hosts| {
+        hosts.iter().zip(names).try_for_each(|(h, n)| p.create_mds(h, &n))
+    }))
+}
+
+fn mon(command: Mon) -> Wish {
+    let moves = matches!(command, Mon::Move(_));
+    match command {
+        Mon::Create { hosts } => once(hosts, Reach::All, |p, names| p.create_mons(names)),
+        Mon::CreateInitial => once(vec![], Reach::All, |p, _| p.create_initial()),
+        Mon::Add(MonAt { host, address }) | Mon::Move(MonAt { host, address }) => {
+            once(vec![host], Reach::All, move |p, names| {
+                p.add_mon(names[0], address)?;
+                p.publish_mons()?;
+                if moves { p.restart_osds(names[0]) } else { Ok(()) }
+            })
+        }
+        Mon::Destroy(hosts) => once(hosts.hosts, Reach::All, |p, names| {
+            names.iter().try_for_each(|name| p.destroy_mon(name))?;
+            p.publish_mons()
+        }),
+    }
+}
+
+fn osd(command: Osd) -> Result<Wish, String> {
+    Ok(match command {
+        Osd::Create(new) => new_osds(new, true)?,
+        Osd::Prepare(new) => new_osds(new, false)?,
+        Osd::Activate(words) => at(places(&words.places)?, |p, host, disks| p.activate(host, &disks.data)),
+        Osd::List(hosts) => Wish::new(&hosts.hosts, Reach::Named, Work::Show(show::osds)),
+        Osd::Replace { id, place, zap_journal } => {
+            let wish =
+                at(places(&[place])?, move |p, host, disks| p.replace_osd(id, host, disks, zap_journal));
+            Wish { reach: Reach::All, ..wish.with_yes() }
+        }
+        Osd::Remove { ids, host: None } => {
+            once(vec![], Reach::All, move |p, _| p.remove_osds(&ids)).with_yes()
+        }
+        Osd::Remove { ids, host: Some(host) } => {
+            once(vec![host], Reach::Monitors, move |p, names| p.remove_osds_of(names[0], &ids)).with_yes()
+        }
+    })
+}
+
+/// The wish of a command. An error is one of its arguments.
+pub fn of(command: Command) -> Result<Wish, String> {
+    Ok(match command {
+        Command::Apply { file } => apply(&file)?,
+        Command::Upgrade => once(vec![], Reach::All, |p, _| p.upgrade()),
+        Command::Status => Wish::new(&[], Reach::All, Work::Show(show::status)),
+        Command::New { mons, public_network: public, cluster_network: cluster, .. } => {
+            once(mons.hosts, Reach::Named, move |p, names| {
+                let mons: Vec<_> = names.iter().map(|name| (*name, None)).collect();
+                p.new_cluster(&mons, Networks { public, cluster })
+            })
+        }
+        Command::Install { hosts, .. } => each(hosts, |p, host| p.install(host)),
+        Command::Mon(command) => mon(command),
+        Command::Gatherkeys(hosts) => once(hosts.hosts, Reach::Named, |p, _| p.gather_keys()),
+        Command::Osd(command) => osd(command)?,
+        Command::Disk(Disk::Prepare(new)) => osd(Osd::Prepare(new))?,
+        Command::Disk(Disk::Activate(words)) => osd(Osd::Activate(words))?,
+        Command::Disk(Disk::List(hosts)) => Wish::new(&hosts.hosts, Reach::Named, Work::Show(show::disks)),
+        Command::Disk(Disk::Zap(words)) => zap(words)?,
+        Command::Admin(hosts) => each(hosts, |p, host| p.admin(host)),
+        Command::Config(Config::Push(hosts)) => each(hosts, |p, host| p.push_conf(host)),
+        Command::Config(Config::Pull(hosts)) => {
+            once(hosts.hosts, Reach::Named, |p, names| p.pull_conf(names))
+        }
+        Command::Mds(Create::Create { daemons }) => mds(&daemons)?,
+        Command::Mgr(_) => {
+            Wish::new(&[], Reach::Named, Work::Nothing("no manager is made: loligo's monitors do its work"))
+        }
+        Command::Host(Host::Remove { host }) => {
+            once(vec![host], Reach::All, |p, names| p.remove_host(names[0]).and_then(|()| p.publish_mons()))
+                .with_yes()
+        }
+        Command::Host(Host::Rename { old, new }) => Wish {
+            old_name: Some(old.name.clone()),
+            ..once(vec![new], Reach::All, move |p, names| p.rename_host(&old.name, names[0]))
+        },
+        Command::Uninstall(hosts) => each(hosts, |p, host| p.uninstall(host, Step::Uninstall)),
+        Command::Purge(hosts) => each(hosts, |p, host| p.uninstall(host, Step::Purge)),
+        Command::Purgedata(hosts) => each(hosts, |p, host| p.purge_data(host)),
+        Command::Forgetkeys => once(vec![], Reach::Named, |p, _| {
+            p.forget_keys();
+            Ok(())
+        }),
+        Command::Rgw { .. } => return Err("loligo has no rgw, repo, pkg and calamari".into()),
+        Command::Serve => unreachable!("a host's end has no wish"),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use clap::Parser;
+
+    fn named(line: &str) -> Result<String, String> {
+        let args = crate::Args::try_parse_from(["ceph-deploy"].into_iter().chain(line.split(' ')));
+        let wish = of(args.map_err(|e| e.to_string())?.command.unwrap())?;
+        Ok(wish.named.iter().map(|(t, paths)| format!("{} {};", t.name, paths.join(" "))).collect())
+    }
+
+    #[test]
+    fn both_grammars_mean_the_same() {
+        for (old, new, meant) in [
+            (
+                "osd create a:sdb:sdc1",
+                "osd create --filestore --data /dev/sdb --journal /dev/sdc1 a",
+                "a /dev/sdb /dev/sdc1;",
+            ),
+            ("disk zap a:sdb a:sdc", "disk zap a /dev/sdb /dev/sdc", "a /dev/sdb;a /dev/sdc;"),
+            (
+                "disk prepare a:/dev/disk/by-path/0:1",
+                "osd create --data /dev/disk/by-path/0:1 a",
+                "a /dev/disk/by-path/0:1;",
+            ),
+            ("--cluster ceph install --stable hammer a", "install --mon --osd --no-adjust-repos a", "a ;"),
+        ] {
+            assert_eq!((named(old), named(new)), (Ok(meant.into()), Ok(meant.into())));
+        }
+        for bad in
+            ["disk zap a", "osd create a", "osd create a:", "osd create --dmcrypt a:sdb", "rgw create a"]
+        {
+            assert!(named(bad).is_err(), "{bad}");
+        }
+    }
+}

@@ -1,0 +1,300 @@
+"""Deployments on real hosts: cargo xtask deploy [--short] [article|apply|power|day_two|cloud]...
+
+The short form installs nothing from Debian on the hosts, so it has no MDS and no libvirt. It cuts the power at four
+commands, not at all of them. A failure leaves the hosts' logs in target/lab.
+"""
+import re, subprocess, sys, time
+import lab
+from lab import WORK, boot, sh, shut_down, until, write
+
+IS_SHORT = "--short" in sys.argv
+THREE = ["ceph1", "ceph2", "ceph3"]
+APPLY = "loligo deploy apply cluster.toml"
+
+
+def describe(admin, **hosts):
+    """Writes cluster.toml. A host is its roles, its OSDs, and more lines."""
+    text = "".join(f"[hosts.{name}]\nroles = {roles.split()}\nosds = {osds.split()}\n" + "".join(m + "\n" for m in more)
+                   for name, (roles, osds, *more) in hosts.items())
+    write(admin.root / "root/my-cluster/cluster.toml", text)
+
+
+def healthy(admin, osds, mons=THREE):
+    def holds():
+        s = admin.ceph("status")
+        counts = {s["osdmap"][key] for key in ["num_osds", "num_up_osds", "num_in_osds"]}
+        is_clean = all(p["state_name"] == "active+clean" for p in s["pgmap"]["pgs_by_state"])
+        return s["health"]["status"] == "HEALTH_OK" and counts == {osds} and sorted(s["quorum_names"]) == mons and is_clean
+    try:
+        until(f"HEALTH_OK with {osds} OSDs and {mons}", holds)
+    except AssertionError as e:
+        raise AssertionError(f"{e}\n{admin('loligo ceph -s; loligo ceph osd tree')}") from None
+
+
+def tree(admin):
+    return {n["name"]: sorted(n["children"]) for n in admin.ceph("osd tree")["nodes"] if n["type"] == "host"}
+
+
+def store_data(admin):
+    admin("""loligo ceph osd pool create data 32; loligo rbd pool init data; head -c 16M /dev/urandom >data
+        loligo rbd import --no-progress --object-size 128K data data/data""")
+
+
+def check_data(admin):
+    admin("timeout 120 loligo rbd export --no-progress data/data - | cmp - data")
+
+
+def deploy_as_the_article(ceph1, ceph2):
+    ceph1("ceph-deploy install ceph{1,2,3}")
+    ceph1("ceph-deploy new ceph{1,2,3}")
+    ceph1("cat ceph.conf", "mon_initial_members = ceph1, ceph2, ceph3\nmon_host = 10.77.0.1,10.77.0.2,10.77.0.3\n")
+    ceph1("ceph-deploy mon create ceph{1,2,3}")
+    ceph1("ceph-deploy osd prepare ceph1:sdb", "bootstrap-osd keyring not found; run 'gatherkeys'", code=1)
+    ceph1("ceph-deploy mon create-initial", "Storing ceph.client.admin.keyring")
+    # The operator's own partitions: two journals on one disk of ceph1, and one for data on ceph2.
+    ceph1("printf ',1G\\n,1G\\n' | sfdisk -q --no-tell-kernel /dev/sdd; udevadm settle; partx -u /dev/sdd; udevadm settle")
+    ceph2("echo , | sfdisk -q --no-tell-kernel /dev/sdb; udevadm settle; partx -u /dev/sdb; udevadm settle; mkdir /srv/osd")
+    ceph1("ceph-deploy --overwrite-conf osd prepare ceph1:/dev/sdb:/dev/sdd1 ceph1:/dev/sdc:/dev/sdd2")
+    ceph1("ceph-deploy osd activate ceph1:/dev/sdb1:/dev/sdd1 ceph1:/dev/sdc1:/dev/sdd2")
+    ceph1("ceph-deploy --overwrite-conf osd prepare ceph2:sdb1:sdd ceph2:/srv/osd:/srv/journal")
+    ceph1("ceph-deploy osd activate ceph2:sdb1 ceph2:/srv/osd")
+    ceph1("ceph-deploy osd create --data /dev/sdb ceph3")
+    ceph1("ceph-deploy admin ceph1 ceph2 ceph3")
+    if not IS_SHORT:
+        ceph1("ceph-deploy mds create ceph1 ceph2", "Debian's ceph-mds")
+        # The article's release made a file system by itself.
+        ceph1("ceph osd pool create meta 8; ceph osd pool create files 8; ceph fs new cephfs meta files")
+    store_data(ceph1)
+
+
+def check_as_the_article(ceph1):
+    healthy(ceph1, 5)
+    ceph1("ceph -v; ceph -s", "ceph version 16.2.15", "HEALTH_OK", "quorum ceph1,ceph2,ceph3", "5 osds: 5 up")
+    ceph1("ceph mon_status -f json", '"quorum":[0,1,2]', '"outside_quorum":[]', '"addr":"10.77.0.3:6789/0"')
+    assert tree(ceph1) == {"ceph1": [0, 1], "ceph2": [2, 3], "ceph3": [4]}
+    if not IS_SHORT:
+        until("one MDS is active", lambda: re.search(r"\{0=ceph[12]=up:active\} 1 up:standby", ceph1("ceph mds stat")))
+    check_data(ceph1)
+
+
+def article(hosts):
+    ceph1, ceph2, ceph3 = hosts.add(*THREE)
+    files = "find /usr /etc -xdev -name '*loligo*' -o -name '*ceph*' | sort; dpkg-divert --list"
+    bare = ceph3(files)
+    ceph1("ceph-deploy new ceph1 nohost", "[nohost][ERROR ] connecting to host", "next: ", code=1)
+    deploy_as_the_article(ceph1, ceph2)
+    check_as_the_article(ceph1)
+    ceph1("findmnt /var/lib/ceph/osd/ceph-0", "xfs", "noatime", "inode64")
+    ceph1("cd /var/lib/ceph/osd; test ceph-0/journal -ef /dev/sdd1; test ceph-1/journal -ef /dev/sdd2")
+    assert set(ceph1("stat -c %a *.keyring /etc/ceph/*.keyring /var/lib/ceph/*/*/keyring").split()) == {"600"}
+    assert all(1 << 20 < osd["kb"] < 4 << 20 for osd in ceph1.ceph("osd df")["nodes"]), "an OSD claims room that it lacks"
+    ceph1("ceph osd dump", "v2:10.77.0.3:680")
+    ceph1("logrotate -f /etc/logrotate.conf")
+    until("the log is open again", lambda: ceph1.holds("ls -l /proc/$(systemctl show -P MainPID ceph-osd@0)/fd | grep 'osd.0.log$'"))
+
+    ceph1("ceph-deploy disk zap ceph1:sdd", "is in use by osd.", code=1)
+    ceph3("mkfs.ext4 -q /dev/sdc; mount /dev/sdc /mnt; echo precious >/mnt/file")
+    ceph1("ceph-deploy osd create --zap-disk ceph3:sdc", "mounted on /mnt", code=1)
+    ceph3("umount /mnt")
+    ceph1("ceph-deploy osd create ceph3:sdd:sdc", "Has a FileSystem", "ceph-deploy disk zap ceph3:/dev/sdc", code=1)
+    ceph1("ceph-deploy disk list ceph3", "osd.4", "Has a FileSystem, ext4", "3072 MiB: free")
+    ceph3("mount /dev/sdc /mnt; cat /mnt/file; umount /mnt", "precious")
+
+    # All hosts reboot, and two disks swap their names.
+    shut_down(*hosts.hosts)
+    ceph1.disks["sdb"], ceph1.disks["sdd"] = ceph1.disks["sdd"], ceph1.disks["sdb"]
+    boot(*hosts.hosts)
+    check_as_the_article(ceph1)
+
+    ceph1("ceph-deploy purgedata ceph3", "still installed", code=1)
+    ceph1("echo no | script -qec 'ceph-deploy purge ceph3' /dev/null", "mon.ceph3, osd.4 will stop", "nothing was changed", code=1)
+    ceph1("ceph-deploy purge ceph{1,2,3}")
+    ceph1("ceph-deploy purgedata ceph{1,2,3}")
+    ceph1("ceph-deploy forgetkeys")
+    assert ceph3(files) == bare, ceph3(files)
+    ceph1("ceph-deploy disk zap ceph{1,2,3}:sd{b,c,d}")
+    ceph2("rm -r /srv/*")
+    deploy_as_the_article(ceph1, ceph2)
+    check_as_the_article(ceph1)
+
+
+def another_build(name):
+    """A program with other bytes. Hosts tell builds apart by nothing else."""
+    sh(f"cd {WORK}/shared; cp bin/loligo {name}; echo {name} >>{name}")
+    return f"/lab/{name}"
+
+
+def apply(hosts):
+    ceph1, ceph2, ceph3 = hosts.add(*THREE)
+    ceph2("useradd -m -p '*' ops; cp -r /root/.ssh ~ops; chown -R ops ~ops; echo 'ops ALL=NOPASSWD: ALL' >/etc/sudoers.d/ops")
+    ceph3("dpkg --purge xfsprogs")
+    describe(ceph1, ceph1=("mon admin", "sdb:sdd sdc:sdd"), ceph2=("mon", "sdb sdc", "ssh = 'ops@10.77.0.2'"), ceph3=("mon", "sdb sdc"))
+    ceph1(f"{APPLY} --dry-run", "[ceph3] prepare an OSD on /dev/sdc")
+    assert ceph1("ls") == "cluster.toml" and not ceph3.holds("ls -d /etc/ceph || ls /usr/bin/loligo")
+    ceph1(APPLY, "HEALTH_OK")
+    store_data(ceph1)
+    healthy(ceph1, 6)
+    assert not re.search("install|prepare|start|mon\\.|ceph.conf", ceph1(APPLY)), "the second run has work"
+
+    # Stock's fio writes and verifies, from before the upgrade until after it.
+    ceph1("rbd create data/load --size 16M")
+    folder = ceph1.root / "root/my-cluster"
+    load = subprocess.Popen(["sh", "-ec", f"""cd {WORK}; export CEPH_CONF={folder}/ceph.conf
+        export CEPH_ARGS='--rbd_cache=false --keyring {folder}/ceph.client.admin.keyring'; n=0
+        until [ -e stop ]; do n=$((n + 1))
+            fio --name=load --ioengine=rbd --pool=data --rbdname=load --rw=randwrite --bs=4k --iodepth=8 --randseed=$n \
+                --verify=crc32c --verify_fatal=1 --verify_state_save=0 --output=fio.log
+            echo $n >passes
+        done"""])
+    until("fio has made a pass", (WORK / "passes").exists)
+    new = another_build("new")
+    ceph1(f"{new} deploy upgrade", "restart mon.ceph3", "restart osd.5", "HEALTH_OK")
+    write(WORK / "stop", "")
+    assert load.wait(120) == 0, (WORK / "fio.log").read_text()
+    print(f"  fio: {sh(f'cat {WORK}/passes')} passes without an error")
+    for host in hosts.hosts:
+        said = host(f"for p in $(systemctl show -P MainPID 'ceph-*@*'); do cmp /proc/$p/exe {new}; echo new; done")
+        assert said.split() == ["new"] * 3
+    check_data(ceph1)
+
+
+def with_power_cuts(admin, victim, line):
+    """Runs a command again and again. The victim loses power at each step or program that it has not met yet."""
+    seen = set()
+    while True:
+        run, said = admin.start(line + " --verbose"), ""
+        for text in run.stdout:
+            said += text
+            # Numbers, ids and temporary names differ from run to run.
+            kind = re.sub(r"/run/\.tmp\w+|[0-9a-f-]{36}|\d+", "N", text)
+            is_chosen = not IS_SHORT or re.search("dpkg --install|--mkfs|sfdisk.*gpt", text)
+            if text.startswith(f"[{victim.name}]") and "ERROR" not in text and is_chosen and kind not in seen:
+                break
+        else:
+            assert run.wait() == 0, f"{line}, after {len(seen)} cuts:\n{said[-3000:]}"
+            assert seen, f"{line} has no step on {victim.name}"
+            return print(f"  {len(seen):3} cuts  {line}", flush=True)
+        seen.add(kind)
+        # The slow programs get time to be in their middle.
+        time.sleep(0.25 if "dpkg" in text else 0.01)
+        victim.cut_power()
+        boot(victim)
+        run.communicate()
+
+
+def power(hosts):
+    # The victim has the monitor that founds the cluster.
+    ceph1, _, admin = hosts.add(*THREE)
+    describe(admin, ceph1=("mon admin", "sdb:sdd"), ceph2=("mon", "sdb"), ceph3=("mon admin", "sdb"))
+    with_power_cuts(admin, ceph1, APPLY)
+    store_data(admin)
+    healthy(admin, 3)
+    assert len(ceph1("partx -g /dev/sdd").splitlines()) == 1, "a journal partition was made twice"
+    if IS_SHORT:
+        return
+    with_power_cuts(admin, ceph1, f"{another_build('new')} deploy upgrade")
+    ceph1("mkdir /srv/osd; sync -f /srv")
+    with_power_cuts(admin, ceph1, "ceph-deploy osd create ceph1:/srv/osd")
+    with_power_cuts(admin, ceph1, f"ceph-deploy --yes osd replace {tree(admin)['ceph1'][0]} ceph1:sdc")
+    for line in ["disk zap ceph1:sdb", "mon destroy ceph1", "mon add ceph1", "mds create ceph1"]:
+        with_power_cuts(admin, ceph1, f"ceph-deploy {line}")
+    healthy(admin, 4)
+    check_data(admin)
+    for line in ["purge ceph1", "purgedata ceph1"]:
+        with_power_cuts(admin, ceph1, f"ceph-deploy {line}")
+    assert not ceph1.holds("ls /usr/bin/loligo || ls /var/lib/ceph")
+
+
+def day_two(hosts):
+    ceph1, ceph2, ceph3, ceph4 = hosts.add(*THREE, "ceph4")
+    wanted = {"ceph1": ("mon admin", "sdb sdc"), "ceph2": ("mon", "sdb"), "ceph3": ("mon", "sdb")}
+    describe(ceph1, **wanted)
+    ceph1(APPLY)
+    store_data(ceph1)
+    if not IS_SHORT:
+        ceph1("ceph-deploy --yes host remove ceph3", "are still needed", code=1)
+        healthy(ceph1, 4)
+
+    # A disk dies, and a blank one gets its name.
+    [dead] = tree(ceph1)["ceph2"]
+    ceph2.cut_power()
+    ceph2.disks = {"sdb": ceph2.disks["sdc"]}
+    boot(ceph2)
+    ceph1(f"{APPLY} --dry-run", f"a disk of osd.{dead} is missing")
+    ceph1(f"ceph-deploy --yes osd replace {dead} ceph2:sdb")
+    healthy(ceph1, 4)
+    assert tree(ceph1)["ceph2"] == [dead]
+
+    before = tree(ceph1)["ceph3"], [pg["up"] for pg in ceph1.ceph("pg dump pgs")["pg_stats"]]
+    ceph1("ceph-deploy host rename ceph3 store3")
+    healthy(ceph1, 4, ["ceph1", "ceph2", "store3"])
+    assert before == (tree(ceph1)["store3"], [pg["up"] for pg in ceph1.ceph("pg dump pgs")["pg_stats"]]), "data has moved"
+
+    # The same host comes back with another address.
+    shut_down(ceph3)
+    ceph3.set_address(33)
+    boot(ceph3)
+    ceph1("sed -i 's/.3 store3/.33 store3/' /etc/hosts")
+    ceph1("ceph-deploy mon move store3")
+    ceph2("grep mon_host /etc/ceph/ceph.conf", "10.77.0.33")
+    healthy(ceph1, 4, ["ceph1", "ceph2", "store3"])
+
+    # One edit: a dead host goes, its successor comes, and a living disk goes.
+    ceph2.cut_power()
+    until("its OSD is down", lambda: ceph1.ceph("osd stat")["num_up_osds"] == 3)
+    describe(ceph1, ceph1=("mon admin", "sdb"), store3=("mon", "sdb"), ceph4=("mon", "sdb"))
+    ceph1(APPLY, f"this goes: ceph2: osd.{dead}", "nothing was changed", code=1)
+    ceph1(f"{APPLY} --yes")
+    healthy(ceph1, 3, ["ceph1", "ceph4", "store3"])
+    assert sorted(tree(ceph1)) == ["ceph1", "ceph4", "store3"]
+
+    # A host is installed anew, and its disk still has its OSD.
+    ceph1("ceph-deploy purge ceph4; ceph-deploy purgedata ceph4; ceph-deploy install ceph4")
+    ceph1(f"ceph-deploy osd activate ceph4:sdb; {APPLY}")
+    healthy(ceph1, 3, ["ceph1", "ceph4", "store3"])
+    check_data(ceph1)
+
+
+def cloud(hosts):
+    ceph1, ceph2, _ = hosts.add(*THREE)
+    real = "fake" if IS_SHORT else "qemu"
+    # libvirt cannot make cgroups and device nodes inside a container.
+    write(ceph2.root / "etc/libvirt/qemu.conf", "cgroup_controllers = []\nnamespaces = []\n")
+    describe(ceph1, ceph1=("mon admin cloud", "sdb"), ceph2=("mon compute", "sdb", f"hypervisor = '{real}'"),
+             ceph3=("mon compute", "sdb", "hypervisor = 'fake'"))
+    ceph1(APPLY, "Storing openrc")
+    assert "into the cloud" not in ceph1(APPLY)
+
+    def openstack(line):
+        return sh(f". {ceph1.root}/root/my-cluster/openrc; timeout 120 openstack {line}")
+    until("both agents are up", lambda: openstack("compute service list -f value -c State").split() == ["up", "up"])
+    sh(f"truncate -s 1M {WORK}/image")
+    openstack(f"image create --file {WORK}/image blank")
+    openstack("flavor create --ram 64 --disk 1 small")
+    create = "--os-compute-api-version 2.74 server create --flavor small --image blank --nic none --host ceph2 --wait one"
+    assert openstack(f"{create} -f value -c status") == "ACTIVE"
+    ceph1("rbd ls vms", "_disk")
+    if not IS_SHORT:
+        ceph2("virsh list", "running")
+
+
+STORIES = {story.__name__: story for story in [article, apply, power, day_two, cloud]}
+DOWNLOADS = ["ceph-mds", "libvirt-daemon-system", "qemu-system-x86", "qemu-block-extra", "nftables"]
+
+program, *names = [word for word in sys.argv[1:] if word != "--short"]
+if not set(names) <= set(STORIES):
+    sys.exit(__doc__)
+lab.enter([] if IS_SHORT else DOWNLOADS)
+failed = []
+for name in names or STORIES:
+    print(f"== {name}{' (short form)' * IS_SHORT}", flush=True)
+    began = time.monotonic()
+    try:
+        with lab.Lab(program) as hosts:
+            STORIES[name](hosts)
+        print(f"ok after {time.monotonic() - began:.0f} s", flush=True)
+    except AssertionError:
+        failed.append(name)
+        print(f"FAILED: {name}", flush=True)
+        sys.excepthook(*sys.exc_info())
+sys.exit(f"failed: {' '.join(failed)}" if failed else 0)
