@@ -35,6 +35,10 @@ def tree(admin):
     return {n["name"]: sorted(n["children"]) for n in admin.ceph("osd tree")["nodes"] if n["type"] == "host"}
 
 
+def openstack(admin, line):
+    return sh(f". {admin.root}/root/my-cluster/openrc; timeout 120 openstack {line}")
+
+
 def store_data(admin):
     admin("""loligo ceph osd pool create data 32; loligo rbd pool init data; head -c 16M /dev/urandom >data
         loligo rbd import --no-progress --object-size 128K data data/data""")
@@ -116,6 +120,10 @@ def article(hosts):
     ceph2("rm -r /srv/*")
     deploy_as_the_article(ceph1, ceph2)
     check_as_the_article(ceph1)
+    if not IS_SHORT:
+        ceph3("apt-get -qq install --no-install-recommends ceph-common; test ! -L /usr/bin/ceph; ceph -s; dpkg -r ceph-common")
+        ceph3("readlink /usr/bin/ceph", "loligo")
+        healthy(ceph3, 5)
 
 
 def another_build(name):
@@ -127,6 +135,7 @@ def another_build(name):
 def apply(hosts):
     ceph1, ceph2, ceph3 = hosts.add(*THREE)
     ceph2("useradd -m -p '*' ops; cp -r /root/.ssh ~ops; chown -R ops ~ops; echo 'ops ALL=NOPASSWD: ALL' >/etc/sudoers.d/ops")
+    until("users may log in", lambda: ceph2.holds("systemctl is-active systemd-user-sessions"))
     ceph3("dpkg --purge xfsprogs")
     describe(ceph1, ceph1=("mon admin", "sdb:sdd sdc:sdd"), ceph2=("mon", "sdb sdc", "ssh = 'ops@10.77.0.2'"), ceph3=("mon", "sdb sdc"))
     ceph1(f"{APPLY} --dry-run", "[ceph3] prepare an OSD on /dev/sdc")
@@ -158,7 +167,7 @@ def apply(hosts):
     check_data(ceph1)
 
 
-def with_power_cuts(admin, victim, line):
+def with_power_cuts(admin, victim, line, name=None):
     """Runs a command again and again. The victim loses power at each step or program that it has not met yet."""
     seen = set()
     while True:
@@ -168,7 +177,7 @@ def with_power_cuts(admin, victim, line):
             # Numbers, ids and temporary names differ from run to run.
             kind = re.sub(r"/run/\.tmp\w+|[0-9a-f-]{36}|\d+", "N", text)
             is_chosen = not IS_SHORT or re.search("dpkg --install|--mkfs|sfdisk.*gpt", text)
-            if text.startswith(f"[{victim.name}]") and "ERROR" not in text and is_chosen and kind not in seen:
+            if text.startswith(f"[{name or victim.name}]") and "ERROR" not in text and is_chosen and kind not in seen:
                 break
         else:
             assert run.wait() == 0, f"{line}, after {len(seen)} cuts:\n{said[-3000:]}"
@@ -176,7 +185,7 @@ def with_power_cuts(admin, victim, line):
             return print(f"  {len(seen):3} cuts  {line}", flush=True)
         seen.add(kind)
         # The slow programs get time to be in their middle.
-        time.sleep(0.25 if "dpkg" in text else 0.01)
+        time.sleep(10 if "command: apt-get" in text else 0.25 if "dpkg" in text else 0.01)
         victim.cut_power()
         boot(victim)
         run.communicate()
@@ -199,6 +208,13 @@ def power(hosts):
     for line in ["disk zap ceph1:sdb", "mon destroy ceph1", "mon add ceph1", "mds create ceph1"]:
         with_power_cuts(admin, ceph1, f"ceph-deploy {line}")
     healthy(admin, 4)
+    with_power_cuts(admin, ceph1, "ceph-deploy host rename ceph1 store1:ceph1", "store1")
+    admin("ceph-deploy host rename store1 ceph1")
+    # One OSD and the MDS go, and a cloud comes.
+    describe(admin, ceph1=("mon cloud compute", "sdc", "hypervisor = 'fake'"), ceph2=("mon", "sdb"), ceph3=("mon admin", "sdb"))
+    with_power_cuts(admin, ceph1, f"{APPLY} --yes")
+    until("the agent is up", lambda: openstack(admin, "compute service list -f value -c State") == "up")
+    healthy(admin, 3)
     check_data(admin)
     for line in ["purge ceph1", "purgedata ceph1"]:
         with_power_cuts(admin, ceph1, f"ceph-deploy {line}")
@@ -253,6 +269,35 @@ def day_two(hosts):
     ceph1(f"ceph-deploy osd activate ceph4:sdb; {APPLY}")
     healthy(ceph1, 3, ["ceph1", "ceph4", "store3"])
     check_data(ceph1)
+    if not IS_SHORT:
+        rare_days(ceph1, ceph3, ceph4)
+
+
+def rare_days(ceph1, store3, ceph4):
+    mons = ["ceph1", "ceph4", "store3"]
+    ceph1("rm ceph*; ceph-deploy config pull ceph4; ceph-deploy gatherkeys ceph4; ceph-deploy status", "mon.store3: running")
+    ceph1("ceph-deploy mgr create ceph1", "no manager is made")
+    ceph1("ceph-deploy uninstall ceph4; ceph-deploy status", "mon.ceph4: stopped")
+    ceph1(APPLY)
+    healthy(ceph1, 3, mons)
+
+    [old] = tree(ceph1)["ceph4"]
+    ceph1(f"ceph-deploy osd create ceph4:sdc:sdd; ceph-deploy --yes osd remove {old}; ceph-deploy disk zap ceph4 sdb")
+    [new] = tree(ceph1)["ceph4"]
+    ceph4(f"systemctl stop ceph-osd@{new}")
+    ceph1(f"ceph-deploy --yes osd replace {new} ceph4:sdb:sdd1 --zap-journal; ceph-deploy osd list ceph4", "on /dev/sdb:/dev/sdd1")
+    healthy(ceph1, 3, mons)
+
+    # All hosts move to another network.
+    ceph1("echo 'public_network = 10.78.0.0/24, 10.77.0.0/24' >>ceph.conf; ceph-deploy config push ceph1 ceph4 store3")
+    for n, host in enumerate([ceph1, ceph4, store3], 1):
+        host(f"ip address add 10.78.0.{n}/24 dev host0")
+    for n, name in enumerate(mons, 1):
+        ceph1(f"ceph-deploy mon move {name} --address 10.78.0.{n}")
+    for host in [ceph1, ceph4, store3]:
+        host("ip address flush dev host0 to 10.77.0.0/24")
+    healthy(ceph1, 3, mons)
+    check_data(ceph1)
 
 
 def cloud(hosts):
@@ -264,15 +309,12 @@ def cloud(hosts):
              ceph3=("mon compute", "sdb", "hypervisor = 'fake'"))
     ceph1(APPLY, "Storing openrc")
     assert "into the cloud" not in ceph1(APPLY)
-
-    def openstack(line):
-        return sh(f". {ceph1.root}/root/my-cluster/openrc; timeout 120 openstack {line}")
-    until("both agents are up", lambda: openstack("compute service list -f value -c State").split() == ["up", "up"])
+    until("both agents are up", lambda: openstack(ceph1, "compute service list -f value -c State").split() == ["up", "up"])
     sh(f"truncate -s 1M {WORK}/image")
-    openstack(f"image create --file {WORK}/image blank")
-    openstack("flavor create --ram 64 --disk 1 small")
+    openstack(ceph1, f"image create --file {WORK}/image blank")
+    openstack(ceph1, "flavor create --ram 64 --disk 1 small")
     create = "--os-compute-api-version 2.74 server create --flavor small --image blank --nic none --host ceph2 --wait one"
-    assert openstack(f"{create} -f value -c status") == "ACTIVE"
+    assert openstack(ceph1, f"{create} -f value -c status") == "ACTIVE"
     ceph1("rbd ls vms", "_disk")
     if not IS_SHORT:
         ceph2("virsh list", "running")

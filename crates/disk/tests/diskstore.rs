@@ -162,6 +162,24 @@ fn mkfs_leaves_the_data_of_others_alone() {
 }
 
 #[test]
+fn a_store_does_not_start_without_its_own_journal() {
+    let folder = tempdir().unwrap();
+    let [a, b] = [1, 2].map(|n| {
+        let opts = DiskOptions { dir: folder.path().join(n.to_string()), ..options(&folder) };
+        DiskStore::mkfs(&opts, Fsid([n; 16])).unwrap();
+        let mut s = DiskStore::open(&opts, Arc::new(|| {})).unwrap();
+        s.queue(Transaction::from(vec![TxnOp::CreateColl { coll: CollId::Meta }]), CommitToken(1)).unwrap();
+        s.close(Duration::from_secs(30));
+        opts
+    });
+    let [own, foreign] = [&a, &b].map(|opts| std::fs::read(opts.dir.join("journal")).unwrap());
+    for (journal, starts) in [(vec![0; own.len()], false), (foreign, false), (own, true)] {
+        std::fs::write(a.dir.join("journal"), journal).unwrap();
+        assert_eq!(DiskStore::open(&a, Arc::new(|| {})).is_ok(), starts);
+    }
+}
+
+#[test]
 fn a_journal_of_another_store_is_not_replayed() {
     let folder = tempdir().unwrap();
     let mut a = options(&folder);

@@ -249,6 +249,12 @@ impl Header {
     }
 }
 
+/// True when the first unit of a journal that has had records is blank, or another store's. Each round of the
+/// ring begins with a record there. Other bytes may be a torn write, and prove nothing.
+pub fn is_foreign(first_unit: &Bytes, uuid: Fsid) -> bool {
+    first_unit.iter().all(|b| *b == 0) || Header::parse(first_unit).is_some_and(|h| h.uuid != uuid)
+}
+
 /// Checks a whole record's checksum and reads its transactions.
 pub fn decode_record(h: &Header, bytes: &Bytes) -> Result<Vec<Vec<JournalOp>>, DencError> {
     let (meta, payload) = (h.meta_len as usize, h.payload_len as usize);

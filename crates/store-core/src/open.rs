@@ -57,6 +57,9 @@ pub enum OpenError {
     /// The journal is damaged.
     #[error(transparent)]
     Journal(#[from] JournalError),
+    /// The journal is not the one that this store has written.
+    #[error("the journal was wiped or is another store's: acknowledged writes may be missing")]
+    LostJournal,
     /// The journal's transactions could not be applied.
     #[error("replay of the journal: {0}")]
     Replay(StoreError),
@@ -119,6 +122,11 @@ pub fn open(dev: Box<dyn ReadDevice>, config: StoreConfig) -> Result<State, Open
         walk.page(&*dev, root, MAX_LEVEL)?;
     }
     let Superblock { uuid, journal_bytes, journal_pos, journal_seq, .. } = superblock;
+    if journal_seq > 1
+        && crate::journal::is_foreign(&dev.read_at(Dev::Journal, 0, UNIT_BYTES as usize)?, uuid)
+    {
+        return Err(OpenError::LostJournal);
+    }
 
     // First pass: units that belong to records must be taken before replay takes any.
     let mut replay = Replay::new(&*dev, uuid, journal_bytes, journal_pos, journal_seq);

@@ -149,19 +149,21 @@ impl Planner<'_> {
     pub fn replace_osd(&mut self, id: u32, host: &str, disks: &Disks, may_zap: bool) -> Result<(), Failure> {
         let old = self.cluster()?.osds.iter().find(|o| o.id == id);
         let old = old.ok_or_else(|| Failure::new(format!("osd.{id} does not exist"), "ceph osd tree"))?;
-        match self.place(host, &disks.data)?.osd.map(|r| r.id) {
-            Some(holder) if holder == Some(id) => {
+        match self.place(host, &disks.data)?.osd {
+            Some(new) if new.uuid == old.uuid => {
                 self.warn(host, format!("{} has osd.{id} already", disks.data))
             }
-            Some(_) => {
+            Some(other) if other.id.is_some() => {
                 let why = format!("{} has another OSD", disks.data);
                 return Err(Failure::new(why, format!("ceph-deploy disk list {host}")).on(host));
             }
-            None => {
+            begun => {
                 self.take_out(&[old])?;
                 self.at_monitor(Step::Destroy(id))?;
                 let journal = disks.journal.as_ref().map(|path| self.place(host, path)).transpose()?;
-                if let Some(mut journal) = journal.filter(|j| may_zap && j.kind == Kind::Partition) {
+                if let Some(mut journal) =
+                    journal.filter(|j| may_zap && begun.is_none() && j.kind == Kind::Partition)
+                {
                     journal.owners.retain(|r| r.uuid != old.uuid);
                     journal.check_zap().map_err(|e| e.on(host))?;
                     self.plan.losses.push(format!("{host}: all on {}", journal.path));

@@ -71,7 +71,8 @@ pub fn uninstall(how: &str) -> anyhow::Result<()> {
         return Ok(());
     }
     let stock: Vec<&str> = STOCK_DAEMONS.into_iter().filter(|p| !status(p).is_empty()).collect();
-    if !stock.is_empty() && !entries("/var/lib/ceph/mds").is_empty() {
+    let has_had_mds = !entries("/var/lib/ceph/mds").is_empty() || exists("/var/lib/ceph/mds-removed");
+    if !stock.is_empty() && has_had_mds {
         run(&["systemctl", "stop", "ceph-mds@*.service"])?;
         dpkg(&[&[how], &stock[..]].concat())?;
     }
