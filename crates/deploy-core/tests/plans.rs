@@ -228,6 +228,16 @@ fn a_host_with_a_new_name_does_not_lose_its_osds() {
 }
 
 #[test]
+fn a_removal_goes_on_when_the_host_has_forgotten_the_osd() {
+    let mut world = running();
+    host(&mut world, "a").osds.clear();
+    let without = SPEC.replacen("'sdb'", "", 1);
+    assert_eq!(apply(&world, &without), IDLE, "one that runs was made by hand");
+    osd_dies(&mut world, 0);
+    has_in_order(&apply(&world, &without), &["move all data", "remove osd.0"]);
+}
+
+#[test]
 fn an_old_record_does_not_remove_the_osd_that_has_its_number_now() {
     let mut world = running();
     host(&mut world, "a").osds[0].uuid = "old".into();

@@ -156,8 +156,12 @@ impl Planner<'_> {
             }
             uuids.extend(unwanted(self.world.host(name)?, wanted).map(|r| &r.uuid));
         }
+        // No host has such an OSD any more. A removal that was cut off leaves one.
+        let records = || self.world.members().flat_map(|(_, host)| &host.osds);
+        let is_orphan = |o: &Osd| !o.is_up && !records().any(|r| r.uuid == o.uuid);
         let goes = |o: &&Osd| {
-            uuids.contains(&o.uuid) || o.host.as_ref().is_some_and(|h| !spec.hosts.contains_key(h))
+            uuids.contains(&o.uuid)
+                || o.host.as_ref().is_some_and(|h| !spec.hosts.contains_key(h) || is_orphan(o))
         };
         self.remove_osds(&cluster.osds.iter().filter(goes).map(|o| o.id).collect::<Vec<_>>())
     }
@@ -170,14 +174,6 @@ impl Planner<'_> {
             let ids: Vec<u32> = unwanted(host, wanted).filter_map(|r| r.id).collect();
             if !ids.is_empty() {
                 self.remove_osds_of(name, &ids)?;
-            }
-            let mapped = self.world.cluster().into_iter().flat_map(|c| &c.osds);
-            let is_recorded = |uuid: &str| host.osds.iter().any(|r| r.uuid == uuid);
-            for osd in mapped.filter(|o| o.host.as_ref() == Some(name) && !o.is_up && !is_recorded(&o.uuid)) {
-                self.warn(
-                    name,
-                    format!("it does not have osd.{0} any more: ceph-deploy osd remove {0}", osd.id),
-                );
             }
             let has_mon =
                 self.mon_address(name).is_some() || host.state(&Daemon::Mon(name.clone())).is_some();

@@ -21,7 +21,11 @@ const STOCK_DAEMONS: [&str; 7] =
 /// dpkg's word for a package: `installed`, `half-configured`, `config-files`; empty if it knows none.
 fn status(package: &str) -> String {
     let said = ask(&["dpkg-query", "-W", "-f=${db:Status-Status}", package]).unwrap_or_default();
-    said.replace("not-installed", "")
+    match said.as_str() {
+        "not-installed" => String::new(),
+        "triggers-pending" | "triggers-awaited" => "installed".into(),
+        _ => said,
+    }
 }
 
 pub fn package() -> anyhow::Result<Package> {
