@@ -214,6 +214,7 @@ def power(hosts):
     describe(admin, ceph1=("mon cloud compute", "sdc", "hypervisor = 'fake'"), ceph2=("mon", "sdb"), ceph3=("mon admin", "sdb"))
     with_power_cuts(admin, ceph1, f"{APPLY} --yes")
     until("the agent is up", lambda: openstack(admin, "compute service list -f value -c State") == "up")
+    until("the leader knows both others", lambda: admin.ceph("status")["mgrmap"]["num_standbys"] == 2)
     healthy(admin, 3)
     check_data(admin)
     for line in ["purge ceph1", "purgedata ceph1"]:

@@ -23,13 +23,14 @@ impl Machine for MonCore {
     fn handle(&mut self, now: Utime, event: Event<Peer, MonEvent>) -> Vec<Effect<Peer, MonEffect>> {
         self.handle(now, event_of(event)).into_iter().map(effect_of).collect()
     }
-    fn heard(from: &str, leads: bool, msg: &Message) -> Result<Option<MonEvent>, DencError> {
+    fn heard(from: &str, msg: &Message) -> Result<Option<MonEvent>, DencError> {
         Ok(match msg.header.kind {
             Look::KIND => Some(MonEvent::Look(from.to_owned(), msg.decode()?)),
             Seen::KIND => Some(MonEvent::Seen(from.to_owned(), msg.decode()?)),
             MemberNews::KIND => {
                 let news: MemberNews = msg.decode()?;
-                (news.name == from && leads).then_some(MonEvent::News(news))
+                // A member may see us elected before we do. So news count also while we do not lead.
+                (news.name == from).then_some(MonEvent::News(news))
             }
             kind => return Err(DencError::Invalid { what: "message of a monitor", value: kind.into() }),
         })

@@ -43,7 +43,7 @@ pub trait Machine {
     /// A message that the machine at the member `from` sent by [`Effect::Tell`] or [`Effect::TellLeader`].
     /// `None` is a message that is no use now. An error ends the session with that member; so does a message
     /// that nobody knows.
-    fn heard(_from: &str, _leads: bool, msg: &Message) -> Result<Option<Self::Event>, DencError> {
+    fn heard(_from: &str, msg: &Message) -> Result<Option<Self::Event>, DencError> {
         Err(DencError::Invalid { what: "message of a member", value: msg.header.kind.into() })
     }
 }

@@ -107,7 +107,7 @@ impl<M: Machine> Member<M> {
                 }
             }
             _ => {
-                if let Some(event) = M::heard(&name, self.info.leads, msg)? {
+                if let Some(event) = M::heard(&name, msg)? {
                     self.tell(Event::Own(event));
                 }
             }
