@@ -78,6 +78,8 @@ pub enum Step {
     Activate(String),
     /// Moves all data away from OSDs. For one that is down, it checks that the others serve all data.
     Drain(Vec<u32>),
+    /// Waits until the map shows an OSD as down.
+    AwaitDown(u32),
     /// Takes an OSD's key away. Its number and its place in CRUSH stay.
     Destroy(u32),
     /// Takes an OSD out of the cluster's maps.
@@ -104,6 +106,8 @@ pub enum Step {
 
     /// Starts a daemon, now and at each boot.
     Start(Daemon),
+    /// Stops a daemon. No boot starts it again.
+    Stop(Daemon),
     /// Waits until a daemon serves.
     Await(Daemon),
     /// Waits until the cluster can do without a daemon.
@@ -165,6 +169,7 @@ impl fmt::Display for Step {
             Step::Prepare { disks, id: Some(id), .. } => write!(f, "prepare osd.{id} on {disks}"),
             Step::Activate(path) => write!(f, "activate the OSD on {path}"),
             Step::Drain(ids) => write!(f, "move all data away from the OSDs {ids:?}"),
+            Step::AwaitDown(id) => write!(f, "wait until osd.{id} is down"),
             Step::Destroy(id) => write!(f, "destroy osd.{id}"),
             Step::DropOsd(id) => write!(f, "remove osd.{id} from the cluster"),
             Step::Weigh(id) => write!(f, "give osd.{id} its weight"),
@@ -179,6 +184,7 @@ impl fmt::Display for Step {
             Step::Admit(host, _) => write!(f, "let {host} into the cloud"),
             Step::StartAgent(..) => write!(f, "run the cloud's agent"),
             Step::Start(daemon) => write!(f, "start {daemon}"),
+            Step::Stop(daemon) => write!(f, "stop {daemon}"),
             Step::Await(daemon) => write!(f, "wait for {daemon}"),
             Step::AwaitSpare(daemon) => write!(f, "wait until {daemon} may stop"),
             Step::Restart(daemon) => write!(f, "restart {daemon}"),

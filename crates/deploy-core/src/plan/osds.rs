@@ -104,7 +104,12 @@ impl Planner<'_> {
             let keeper = self.world.members().find(|(_, h)| h.osds.iter().any(|r| r.uuid == *uuid));
             let host = host.as_deref().unwrap_or("no host");
             match keeper {
-                Some((name, _)) => self.retire(name, &Daemon::Osd(*id))?,
+                Some((name, _)) => {
+                    // An OSD that is up and has no record would look like a stranger's to the next run.
+                    self.step(name, Step::Stop(Daemon::Osd(*id)))?;
+                    self.at_monitor(Step::AwaitDown(*id))?;
+                    self.retire(name, &Daemon::Osd(*id))?;
+                }
                 None if *is_up => {
                     let why = format!("osd.{id} is up, but it cannot be stopped from here");
                     let next = format!("mend ssh; or wait until it is down: systemctl stop ceph-osd@{id}");

@@ -187,9 +187,16 @@ impl Ceph {
         Err(Failure::new(format!("the OSDs {ids:?} are still needed: {e:#}"), next).into())
     }
 
-    /// `osd destroy` or `osd purge`. The monitors refuse both until they see that the OSD is down.
+    pub fn await_down(&self, id: u32) -> anyhow::Result<()> {
+        wait(PATIENCE, || {
+            ensure!(!self.facts()?.osds.iter().any(|o| o.id == id && o.is_up), "osd.{id} is still up");
+            Ok(())
+        })
+    }
+
+    /// `osd destroy` or `osd purge`. The monitors refuse both for an OSD that is up.
     pub fn end_osd(&self, verb: &str, id: u32) -> anyhow::Result<()> {
-        wait(PATIENCE, || self.run(&["osd", verb, &id.to_string(), "--yes-i-really-mean-it"])).map(drop)
+        self.run(&["osd", verb, &id.to_string(), "--yes-i-really-mean-it"]).map(drop)
     }
 
     pub fn weigh(&self, id: u32) -> anyhow::Result<()> {

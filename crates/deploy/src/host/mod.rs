@@ -61,6 +61,7 @@ pub fn take(step: &Step, files: &Files) -> anyhow::Result<Files> {
         }
         Step::Activate(path) => osd::activate(path)?,
         Step::Drain(ids) => Ceph::admin()?.drain(ids)?,
+        Step::AwaitDown(id) => Ceph::admin()?.await_down(*id)?,
         Step::Destroy(id) => Ceph::admin()?.end_osd("destroy", *id)?,
         Step::DropOsd(id) => Ceph::admin()?.end_osd("purge", *id)?,
         Step::Weigh(id) => Ceph::admin()?.weigh(*id)?,
@@ -77,6 +78,7 @@ pub fn take(step: &Step, files: &Files) -> anyhow::Result<Files> {
             cloud::start_agent(flags, file(files::CINDER)?, file(&files::agent_secret(host))?)?;
         }
         Step::Start(daemon) => units::start(daemon)?,
+        Step::Stop(daemon) => units::stop(daemon)?,
         Step::Await(daemon) => units::await_serving(daemon)?,
         Step::AwaitSpare(daemon) => Ceph::admin()?.await_spare(daemon)?,
         Step::Restart(daemon) => units::restart(daemon)?,
