@@ -83,7 +83,10 @@ fn build_examples(scripts: &[PathBuf]) -> anyhow::Result<()> {
 fn reason(said: &str) -> String {
     const CHARS_MAX: usize = 800;
     let lines = || said.lines();
-    let Some(at) = lines().position(|l| l.starts_with("FAILED: ")) else {
+    // An exception of Python ends with a line such as `AssertionError: ...`.
+    let is_failure =
+        |l: &str| l.starts_with("FAILED: ") || l.split(':').next().is_some_and(|w| w.ends_with("Error"));
+    let Some(at) = lines().position(is_failure) else {
         return lines().last().unwrap_or_default().chars().take(CHARS_MAX).collect();
     };
     let step = lines().take(at).filter(|l| l.starts_with("-- ")).last().unwrap_or("-- (the beginning)");
@@ -233,6 +236,9 @@ mod tests {
     #[test]
     fn a_failure_is_told_in_one_line() {
         let said = "-- one\n-- two\nsh: no such file\nFAILED: 'a' is not 'b'\n==> log <==\nx\nFAILED: /n.sh (exit 1)\n";
+        assert!(
+            reason("-- one\nsame(a)\nAssertionError: b\nx\nFAILED: c").starts_with("-- one: same(a): Assert")
+        );
         assert!(reason(said).starts_with("-- two: sh: no such file: FAILED: 'a' is not 'b' | ==> log"));
         assert_eq!(reason("-- one\nkilled"), "killed");
         assert_eq!(reason(""), "");

@@ -31,15 +31,21 @@ pub fn set_up() {
     runtime::idle::on_idle(|| mi_collect(true));
 }
 
+fn shorten_delay(ms: c_long) {
+    mi_option_set_default(PURGE_DELAY, ms);
+    // Pages that were freed so far have set the time of the next purge by the long delay. This clears it.
+    mi_collect(true);
+}
+
 /// For a monitor, whose work comes in bursts and whose size matters more than a page that is faulted in
 /// again.
 pub fn give_back_soon() {
-    mi_option_set_default(PURGE_DELAY, 1000);
+    shorten_delay(1000);
 }
 
 /// For a cloud. Its threads come and go with uploads, and each would touch huge pages of its own.
 pub fn stay_small() {
-    mi_option_set_default(PURGE_DELAY, 20);
+    shorten_delay(20);
     // (A kernel that refuses this costs memory, and nothing else.)
     let _ = rustix::thread::disable_transparent_huge_pages(true);
 }
