@@ -20,7 +20,7 @@ impl Failure {
     /// The way on where no better one is known.
     pub const AGAIN: &str = "mend that, and run the same command again";
 
-    /// A failure of no host, so far.
+    /// A failure without a host. [`Failure::on`] adds one.
     pub fn new(why: impl Into<String>, next: impl Into<String>) -> Failure {
         Failure { host: None, why: why.into(), next: next.into() }
     }

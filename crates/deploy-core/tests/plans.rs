@@ -238,6 +238,15 @@ fn a_removal_goes_on_when_the_host_has_forgotten_the_osd() {
 }
 
 #[test]
+fn a_host_that_lost_its_conf_keeps_its_osds() {
+    let mut world = running();
+    host(&mut world, "c").conf = None;
+    osd_dies(&mut world, 2);
+    let text = apply(&world, SPEC);
+    assert!(text.contains("wait for osd.2") && !text.contains("remove"), "{text}");
+}
+
+#[test]
 fn an_old_record_does_not_remove_the_osd_that_has_its_number_now() {
     let mut world = running();
     host(&mut world, "a").osds[0].uuid = "old".into();

@@ -156,8 +156,8 @@ impl Planner<'_> {
             }
             uuids.extend(unwanted(self.world.host(name)?, wanted).map(|r| &r.uuid));
         }
-        // No host has such an OSD any more. A removal that was cut off leaves one.
-        let records = || self.world.members().flat_map(|(_, host)| &host.osds);
+        // An orphan is an OSD that no host has a record of. A removal that was cut off leaves one.
+        let records = || self.world.hosts.values().flatten().flat_map(|host| &host.osds);
         let is_orphan = |o: &Osd| !o.is_up && !records().any(|r| r.uuid == o.uuid);
         let goes = |o: &&Osd| {
             uuids.contains(&o.uuid)

@@ -12,7 +12,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 use tempfile::NamedTempFile;
 
-/// A cluster gets so long to lose the warnings of a start.
+/// The time in which the warnings of a start should pass.
 const SETTLING: Duration = Duration::from_secs(15);
 
 fn list(value: &Value) -> &[Value] {
@@ -215,6 +215,11 @@ impl Ceph {
             ensure!(health.starts_with("HEALTH_OK") || start.elapsed() > SETTLING, "{}", health.trim());
             Ok(health)
         })?;
+        ensure!(
+            !health.starts_with("HEALTH_ERR"),
+            "all steps are done, but the cluster has {}",
+            health.trim()
+        );
         say(if health.starts_with("HEALTH_OK") { Level::Info } else { Level::Warning }, &health);
         Ok(())
     }

@@ -202,6 +202,12 @@ impl Device {
     /// Adds the partitions that the table lacks, and waits for their nodes. A disk without any gets a GPT.
     pub fn add_partitions(&self, wanted: &[NewPartition]) -> anyhow::Result<()> {
         let table = self.entries();
+        // A failed read looks like an empty table, and a new GPT would drop the journals of other OSDs.
+        ensure!(
+            !table.is_empty() || self.partitions().is_empty(),
+            "the table of {} cannot be read",
+            self.path
+        );
         let mut script = String::new();
         for ((name, code), link, mib) in wanted {
             let guid = link.trim_start_matches(BY_GUID);

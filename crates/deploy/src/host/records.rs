@@ -22,7 +22,7 @@ pub fn all() -> anyhow::Result<Vec<Record>> {
 }
 
 pub fn save(record: &Record) -> anyhow::Result<()> {
-    put(&path(record), &(serde_json::to_string_pretty(record)? + "\n"), 0o644, "root").map(drop)
+    put(&path(record), &(serde_json::to_string_pretty(record)? + "\n"), 0o644, "root")
 }
 
 pub fn remove(record: &Record) -> anyhow::Result<()> {

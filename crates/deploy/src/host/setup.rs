@@ -111,7 +111,7 @@ pub fn pushed() -> Vec<String> {
 
 /// Both texts count as ours while the file changes. So a power cut leaves nothing that looks foreign.
 pub fn push_conf(text: &str) -> anyhow::Result<()> {
-    let note = |texts: &[&str]| put(PUSHED, &serde_json::to_string(texts)?, 0o600, "root").map(drop);
+    let note = |texts: &[&str]| put(PUSHED, &serde_json::to_string(texts)?, 0o600, "root");
     note(&[text, &conf_text()?.unwrap_or_default()])?;
     put(CONF, text, 0o644, "root")?;
     note(&[text])

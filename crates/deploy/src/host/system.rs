@@ -3,7 +3,7 @@
 use crate::wire::{self, Level, Reply};
 use anyhow::{Context, bail, ensure};
 use std::fs::{self, File, Permissions};
-use std::io::{self, Seek, Write};
+use std::io::{self, Read, Seek, Write};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown, lchown};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
@@ -124,9 +124,8 @@ pub fn give(path: impl AsRef<Path>, user: &str) -> anyhow::Result<()> {
     lchown(&path, Some(uid), Some(gid)).with_context(|| path.as_ref().display().to_string())
 }
 
-/// Writes a file, whole and durable. True when its text is new.
-pub fn put(path: &str, text: &str, mode: u32, user: &str) -> anyhow::Result<bool> {
-    let is_new = !fs::read_to_string(path).is_ok_and(|old| old == text);
+/// Writes a file, whole and durable.
+pub fn put(path: &str, text: &str, mode: u32, user: &str) -> anyhow::Result<()> {
     let (uid, gid) = ids(user)?;
     let folder = Path::new(path).parent().context("a file lies in a folder")?;
     let write = || -> io::Result<()> {
@@ -140,13 +139,19 @@ pub fn put(path: &str, text: &str, mode: u32, user: &str) -> anyhow::Result<bool
         // The folder may be new, too.
         folder.ancestors().take(3).try_for_each(|f| File::open(f)?.sync_all())
     };
-    write().with_context(|| format!("cannot write {path}"))?;
-    Ok(is_new)
+    write().with_context(|| format!("cannot write {path}"))
 }
 
 /// The text of a file, without white space at its ends.
 pub fn word(path: impl AsRef<Path>) -> anyhow::Result<String> {
-    Ok(fs::read_to_string(&path).with_context(|| path.as_ref().display().to_string())?.trim().into())
+    // The file may lie on a stranger's disk.
+    const BYTES_MAX: u64 = 16 << 20;
+    let name = path.as_ref().display();
+    let text = File::open(&path)
+        .and_then(|f| io::read_to_string(f.take(BYTES_MAX)))
+        .with_context(|| name.to_string())?;
+    ensure!((text.len() as u64) < BYTES_MAX, "{name} is too large");
+    Ok(text.trim().into())
 }
 
 /// A folder's entries in order; none if it is missing.
