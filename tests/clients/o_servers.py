@@ -1,5 +1,6 @@
 """Runs commands of the stock clients in one process, for o_servers.sh: CLOUD-FOLDER LOLIGO FOLDER."""
 
+import contextlib
 import json
 import os
 import re
@@ -8,6 +9,8 @@ import signal
 import subprocess
 import sys
 
+import rados
+import rbd as librbd
 from o_lib import get, ok, rbd, refused, same, say, until
 
 folder, loligo, tmp = sys.argv[1:4]
@@ -83,18 +86,46 @@ until("volume", "root", "available")
 get("server create --volume root --flavor small --network n booted")
 until("server", "booted", "ACTIVE")
 
-say("an agent that was dead hears what it missed")
+say("the guest of a silent host loses its volume before the volume is free")
 with open(f"{folder}/run/agent.pid") as f:
     agent = os.pidfd_open(int(f.read()))
 signal.pidfd_send_signal(agent, signal.SIGKILL)
 select.select([agent], [], [])
+service = "--os-compute-api-version 2.53 compute service set %s nova-compute" % get("compute service list")[0]["Host"]
+root = "volume-" + get("volume show root")["id"]
+
+
+def guest():
+    """Opens the volume as QEMU does: by stock's librbd, with a connection of its own."""
+    cluster = guests.enter_context(rados.Rados(conffile="", conf={"rbd_cache": "false"}))
+    return guests.enter_context(librbd.Image(guests.enter_context(cluster.open_ioctx("volumes")), root))
+
+
+with contextlib.suppress(librbd.ConnectionShutdown), contextlib.ExitStack() as guests:
+    writer, reader = guest(), guest()
+    writer.write(b"old", 0)
+    ok(f"{service} --down")
+    ok("server delete booted")
+    until("volume", "root", "available")
+    heir, failed = guest(), 0
+    heir.write(b"new", 0)
+    for old in [writer, reader]:
+        try:
+            old.write(b"bad", 0)
+        except librbd.Error:
+            failed += 1
+    found = heir.read(0, 3)
+same((failed, found), (2, b"new"))
+ok(f"{service} --up")
+
+say("an agent that was dead hears what it missed")
 ok("server stop web")
 subprocess.run([loligo, "up", "--dir", folder], check=True, stdout=subprocess.DEVNULL)
 until("server", "web", "SHUTOFF")
 
 say("everything goes")
-same(len(get("server list")), 3)
-ok("server delete web booted model")
+same(len(get("server list")), 2)
+ok("server delete web model")
 for name in ["web", "booted", "model"]:
     until("server", name, "gone")
 until("volume", "root", "available")

@@ -135,7 +135,10 @@ async fn store(
     if let (Ok(Some(size)), Ok(Ok(content))) = (&passed, &filled) {
         let verdict = tell(shell, ticket, &Ok(Content { virtual_size: *size, ..content.clone() })).await;
         let _ = stays.send(verdict != Verdict::Void);
-        let _ = stored.await;
+        // (For a file that counts, only the closing of its image is left.)
+        if verdict != Verdict::Taken {
+            let _ = stored.await;
+        }
         return match verdict {
             Verdict::Taken => Ok(()),
             Verdict::Void => Err(Fault::new(410, "The image was deleted, or its upload was given up.")),

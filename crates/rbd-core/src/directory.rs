@@ -8,7 +8,7 @@ use crate::layout::Layout;
 use crate::names;
 use crate::notify::{News, tell_all};
 use crate::state::{Image, Open};
-use crate::sync::GoOn;
+use crate::sync::{Boxed, GoOn, all};
 use bytes::Bytes;
 use denc::{Decode, Encoder};
 use rados_core::{Host, Op, Pool, Rados};
@@ -136,6 +136,17 @@ pub(crate) fn new_id<R: Rados>(rados: &R) -> String {
 /// Makes an image, and gives its id. EEXIST when there is one of that name, EINVAL for features that do not
 /// go together.
 pub async fn create<R: Rados>(pool: &Pool<R>, name: &str, size: u64, how: &Create) -> Result<String, Errno> {
+    create_as(pool, name, size, how, object_state::NONE).await
+}
+
+/// The same with an object map that shows this `state` for all objects.
+pub(crate) async fn create_as<R: Rados>(
+    pool: &Pool<R>,
+    name: &str,
+    size: u64,
+    how: &Create,
+    state: u8,
+) -> Result<String, Errno> {
     let order = if how.order == 0 { ORDER } else { how.order };
     if !ORDERS.contains(&order) {
         return Err(Errno::EDOM);
@@ -173,34 +184,35 @@ pub async fn create<R: Rados>(pool: &Pool<R>, name: &str, size: u64, how: &Creat
     }
     let enter = Op { ops: [enter.ops, names_op("dir_add_image", name, &id).ops].concat(), ..Op::write() };
     pool.operate(names::DIRECTORY, enter).await?;
-    match make_parts(pool, name, &id, size, &layout, features, data_pool).await {
-        Ok(()) => Ok(id),
-        Err((e, parts)) => {
-            if parts {
-                remove_parts(pool, name, &id).await?;
-            } else {
-                leave(pool, name, &id).await?;
-            }
-            Err(e)
-        }
+    // The entry leads to all other parts, so they may come in any order.
+    let mut parts: Vec<Boxed<'_, _>> = vec![
+        Box::pin(async { pool.operate(names::id(name), id_op(&id)).await.map(drop) }),
+        Box::pin(make_header(pool, &id, size, &layout, features, data_pool)),
+    ];
+    if features & feature::OBJECT_MAP != 0 {
+        parts.push(Box::pin(size_map(pool, &id, layout.objects(size), state)));
     }
+    let made = all(parts).await;
+    let Some(e) = made.iter().find_map(|part| part.err()) else { return Ok(id) };
+    // (An object of this name that we did not make is another image's.)
+    remove_parts(pool, if made[0].is_ok() { name } else { "" }, &id).await?;
+    if made[0].is_err() {
+        leave(pool, name, &id).await?;
+    }
+    Err(e)
 }
 
-/// Makes all objects of a new image. An error says whether the name's own object was made.
-async fn make_parts<R: Rados>(
+async fn make_header<R: Rados>(
     pool: &Pool<R>,
-    name: &str,
     id: &str,
     size: u64,
     layout: &Layout,
     features: u64,
     data_pool: Option<PoolId>,
-) -> Result<(), (Errno, bool)> {
-    pool.operate(names::id(name), id_op(id)).await.map_err(|e| (e, false))?;
-    let made = |e| (e, true);
+) -> Result<(), Errno> {
     let prefix = match data_pool {
         Some(_) => format!("rbd_data.{}.{id}", pool.id.0),
-        None => format!("rbd_data.{id}"),
+        None => names::prefix(id),
     };
     let op = Op::write().create(true).rbd("create", |e| {
         e.u64(size);
@@ -209,7 +221,7 @@ async fn make_parts<R: Rados>(
         e.put(&prefix);
         e.i64(data_pool.map_or(-1, |p| p.0));
     });
-    pool.operate(names::header(id), op).await.map_err(made)?;
+    pool.operate(names::header(id), op).await?;
     if features & feature::STRIPINGV2 != 0 {
         let (unit, count) = layout.stripe();
         // In a request of its own: on stock's OSDs it would not see the features that `create` writes.
@@ -217,16 +229,23 @@ async fn make_parts<R: Rados>(
             e.u64(unit);
             e.u64(count);
         });
-        pool.operate(names::header(id), op).await.map_err(made)?;
-    }
-    if features & feature::OBJECT_MAP != 0 {
-        let op = Op::write().rbd("object_map_resize", |e| {
-            e.u64(layout.objects(size));
-            e.u8(object_state::NONE);
-        });
-        pool.operate(names::object_map(id, types::SnapId::HEAD), op).await.map_err(made)?;
+        pool.operate(names::header(id), op).await?;
     }
     Ok(())
+}
+
+/// Makes the object map of an image that nobody has locked, or a longer one. New objects get this `state`.
+pub(crate) async fn size_map<R: Rados>(
+    pool: &Pool<R>,
+    id: &str,
+    objects: u64,
+    state: u8,
+) -> Result<(), Errno> {
+    let op = Op::write().rbd("object_map_resize", |e| {
+        e.u64(objects);
+        e.u8(state);
+    });
+    pool.operate(names::object_map(id, types::SnapId::HEAD), op).await.map(drop)
 }
 
 async fn leave<R: Rados>(pool: &Pool<R>, name: &str, id: &str) -> Result<(), Errno> {

@@ -16,6 +16,7 @@ mod clone;
 mod copy;
 pub mod diff;
 pub mod directory;
+mod draft;
 mod encryption;
 pub mod family;
 pub mod fuzz;
@@ -51,6 +52,7 @@ mod work;
 mod write;
 
 pub use directory::Create;
+pub use draft::Draft;
 pub use header::{Header, Snap};
 pub use lock::{blocklist_name, shut_out};
 pub use mirror::Mirror;

@@ -32,6 +32,10 @@ pub fn object_map(id: &str, snap: SnapId) -> String {
         format!("rbd_object_map.{id}.{:016x}", snap.0)
     }
 }
+/// The start of the names of data objects that lie in their image's pool.
+pub fn prefix(id: &str) -> String {
+    format!("rbd_data.{id}")
+}
 /// A data object.
 pub fn data(prefix: &str, object: u64) -> Bytes {
     // (Each read and write makes one. This takes a tenth of `format!`.)

@@ -154,7 +154,7 @@ impl<R: Host> Image<R> {
         Ok(())
     }
 
-    fn protect_op(id: SnapId, status: u8) -> Op {
+    pub(crate) fn protect_op(id: SnapId, status: u8) -> Op {
         Op::write().rbd("set_protection_status", |e| {
             e.put(&id);
             e.u8(status);

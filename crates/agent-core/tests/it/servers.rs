@@ -225,6 +225,26 @@ fn a_volume_is_not_free_before_its_guest_lets_go_though_the_agent_is_new() {
     assert_eq!(w.domains(0)[&id].disks.len(), 1);
 }
 
+#[test]
+fn the_guest_of_a_silent_host_is_shut_out_before_its_volume_is_free() {
+    for (is_silent, wait) in [(false, 0), (true, 0), (true, 400)] {
+        let (mut w, id, volume, _) = with_volume();
+        if is_silent {
+            w.kill_agent(0);
+        }
+        w.run(wait);
+        w.stalled = w.now + std::time::Duration::from_secs(100);
+        w.ok(Delete, &format!("/compute/v2.1/servers/{id}"), Value::Null);
+        w.run(400);
+        w.kill_cloud();
+        until(&mut w, &volume, "/volume/status", "available");
+        let all =
+            [format!("vms/{id}_disk"), format!("volumes/volume-{}", volume.rsplit('/').next().unwrap())];
+        assert_eq!(w.fenced, if is_silent { &all[..] } else { &[] });
+        assert_eq!(w.domains(0).contains_key(&id), is_silent);
+    }
+}
+
 /// CVE-2020-17376: a guest began anew from an old description, and got a disk that was no longer its own.
 #[test]
 fn a_guest_never_starts_from_an_old_description() {

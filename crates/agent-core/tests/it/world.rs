@@ -45,6 +45,8 @@ pub struct World {
     pub mortal: u64,
     /// Images of the pool `volumes`, each with its GiB.
     pub volumes: BTreeMap<String, u64>,
+    /// Images whose clients were shut out, with their pools.
+    pub fenced: Vec<String>,
     /// The storage answers nothing before this time.
     pub stalled: Duration,
     /// The storage refuses every order for good.
@@ -93,6 +95,7 @@ impl World {
             durable: keys,
             mortal: 0,
             volumes: BTreeMap::new(),
+            fenced: Vec::new(),
             stalled: Duration::ZERO,
             broken: false,
             ordered: 0,
@@ -351,6 +354,7 @@ impl World {
             DiskOrder::GoBack { name } | DiskOrder::Forget { name } => {
                 self.disks.get_mut(name).unwrap_or_else(|| panic!("{BEFORE_RESIZE} of {name}")).1 = false;
             }
+            DiskOrder::Fence(images) => self.fenced.extend_from_slice(images),
             DiskOrder::Remove(names) => self.disks.retain(|name, _| !names.contains(name)),
         }
     }

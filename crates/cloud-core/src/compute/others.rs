@@ -332,3 +332,8 @@ pub fn host_removed(state: &mut State, name: &str) {
 pub fn wired(state: &mut State, now: When, host: &str, ports: &BTreeSet<String>) {
     network::wired(state, now.utime(), host, ports);
 }
+
+/// True for a volume that several servers may have at once.
+pub fn is_shared(state: &State, volume: &str) -> bool {
+    state.volume.volumes.get(volume).is_some_and(|v| v.multiattach)
+}

@@ -49,11 +49,19 @@ fn enter(state: &mut State, mut s: Server, now: When) {
     loop {
         let Some(step) = s.step().cloned() else { return finish(state, s, now) };
         match step {
+            // The guest may still run. It must lose its disks before another server can get them.
+            Step::Host(Power::Gone) if s.host.is_none() && is_left_over(state, &s) => {
+                if let Some(task) = &mut s.task {
+                    task.steps[0].1 = Step::Disks(DiskOrder::Fence(Vec::new()));
+                }
+                break;
+            }
             Step::Host(Power::Gone) if s.host.is_none() => {}
             // (A host that is down cannot say that a domain is gone. It removes it when it comes back.)
             Step::Host(Power::Gone) if s.is_going() && !is_up(state, &s) => {
                 let host = s.host.take().unwrap_or_default();
                 state.compute.leftovers.put(Leftover { host, server: s.id.clone(), number: s.number });
+                continue;
             }
             Step::Host(power) => {
                 (s.wish.number, s.wish.power, s.wish.hard) = (s.wish.number + 1, power, false);
@@ -84,6 +92,11 @@ fn enter(state: &mut State, mut s: Server, now: When) {
 
 fn is_up(state: &State, s: &Server) -> bool {
     s.host.as_ref().and_then(|h| state.compute.hosts.get(h)).is_some_and(|h| h.is_up())
+}
+
+/// True while a host has not said that the server's domain is gone.
+fn is_left_over(state: &State, s: &Server) -> bool {
+    state.compute.leftovers.iter().any(|l| l.server == s.id)
 }
 
 /// A host is down. Servers that shall go do not wait for it.
@@ -225,6 +238,11 @@ fn order(state: &State, s: &Server) -> Option<DiskOrder> {
             Some(DiskOrder::Make(
                 disks.iter().map(|d| NewDisk { packing: packing(d), ..d.clone() }).collect(),
             ))
+        }
+        Step::Disks(DiskOrder::Fence(_)) if is_left_over(state, s) => {
+            // (Other guests may have a shared volume open, and nothing tells them from this one.)
+            let own = agents::wanted(state, s).disks.into_iter().filter(|d| !others::is_shared(state, &d.id));
+            Some(DiskOrder::Fence(own.map(|d| d.image).collect()))
         }
         Step::Disks(order) => Some(order.clone()),
         // (The server shows the error already.)

@@ -2,12 +2,13 @@
 //!
 //! Memory is bounded: a few pieces are on their way at a time, and whoever brings bytes waits for them.
 
-use super::sink::Sink;
+use super::intake::{Intake, Pieces};
 use super::{At, Fail, Stop, build, open, open_at, pool, remove, volumes, with};
 use bytes::Bytes;
 use cloud_core::image::Content;
 use rados::Local;
-use rbd_core::{Create, Image, directory};
+use rados_core::Pool;
+use rbd_core::{Draft, Image, Open};
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
@@ -18,34 +19,23 @@ const ORDER: u8 = 23;
 /// Bytes of one read, and reads that are on their way at a time.
 const READ: u64 = 512 << 10;
 const AT_ONCE: usize = 4;
-/// Largest file (`image_size_cap` of Glance).
-const BYTES_MAX: u64 = 1 << 40;
 /// A client that takes nothing for so long is gone.
 const READER_TIME: Duration = Duration::from_secs(60);
 /// An upload that nobody is seen at is looked for again after this.
 const LOOK_AGAIN: Duration = Duration::from_secs(10);
 
-/// Pieces of a file, in order. Nothing stands for its end: a channel that closes before has broken off.
-pub type Pieces = mpsc::Receiver<Option<Bytes>>;
-
-/// Fills a new image with pieces as they come.
-async fn fill(image: &Image<Local>, pieces: &mut Pieces) -> Result<Content, Fail> {
-    let mut sink = Sink::new(image.clone());
-    let mut take = async || {
-        while let Some(piece) = pieces.recv().await.ok_or_else(|| Fail::never("the file broke off"))? {
-            sink.take(piece).await?;
-            if sink.size > BYTES_MAX {
-                return Err(Fail::never(format!("the file has more than {} GiB", BYTES_MAX >> 30)));
-            }
-        }
-        Ok(())
-    };
-    let taken = take().await;
-    // (The sender must not wait for us any longer.)
-    pieces.close();
-    let content = sink.end(taken).await?;
-    volumes::take(image, volumes::IMAGE_SNAP).await?;
-    Ok(content)
+/// Fills a new image, and does `then` with the result. The image is open meanwhile, so the trash leaves it alone.
+async fn fill_open<T>(
+    images: &Pool<Local>,
+    draft: Draft<Local>,
+    intake: Intake,
+    then: impl AsyncFnOnce(Result<Content, Fail>) -> Result<T, Fail>,
+) -> Result<T, Fail> {
+    let (id, how) = (draft.id().to_owned(), Open::default());
+    match tokio::join!(intake.fill(draft), Image::open_id(images, &id, &how)) {
+        (filled, Ok(image)) => with(image, async |_: &Image<Local>| then(filled).await).await,
+        (_, Err(e)) => then(Err(e).at("opening the new image")).await,
+    }
 }
 
 /// Stores an upload. The image stays open until `committed` has said whether the file may count: whoever
@@ -54,19 +44,23 @@ pub async fn store(
     local: Local,
     id: String,
     length: Option<u64>,
-    mut pieces: Pieces,
+    pieces: Pieces,
     committed: impl AsyncFnOnce(Result<Content, Fail>) -> bool,
 ) -> Result<(), Fail> {
     let images = pool(&local, "images").await?;
-    // (An upload that broke off may have left something.)
-    remove(&images, &id).await?;
-    let how = Create { order: ORDER, ..Create::default() };
-    let made = directory::create(&images, &id, length.unwrap_or(0).min(BYTES_MAX), &how).await.at(&id)?;
-    let counts = with(open(&images, &id).await?, async |image: &Image<Local>| {
-        let filled = fill(image, &mut pieces).await;
-        Ok(committed(filled).await)
-    })
-    .await?;
+    let intake = Intake::start(pieces);
+    let begin = async || Draft::new(&images, &id, ORDER, length.unwrap_or(0)).await;
+    let draft = match begin().await {
+        // An upload that broke off has left something.
+        Err(Errno::EEXIST) => {
+            remove(&images, &id).await?;
+            begin().await
+        }
+        first => first,
+    }
+    .at(&id)?;
+    let made = draft.id().to_owned();
+    let counts = fill_open(&images, draft, intake, async |filled| Ok(committed(filled).await)).await?;
     // (A later upload may have the name by now.)
     if counts || super::id(&images, &id).await.at(&id)? != Some(made) {
         Ok(())
@@ -133,17 +127,14 @@ pub async fn load_disk(
     to.send(None).await.map_err(|_| Fail::later("nobody stores the image"))
 }
 /// The second half.
-pub async fn store_copy(local: Local, id: String, mut pieces: Pieces) -> Result<Content, Fail> {
+pub async fn store_copy(local: Local, id: String, pieces: Pieces) -> Result<Content, Fail> {
     let images = pool(&local, "images").await?;
     // (The checksums are lost with whoever computed them, so it is always made anew.)
     remove(&images, &id).await?;
     let mut content = None;
     build(&images, &id, async |new: &str| {
-        let how = Create { order: ORDER, ..Create::default() };
-        directory::create(&images, new, 0, &how).await.at(new)?;
-        let filled =
-            with(open(&images, new).await?, async |image: &Image<Local>| fill(image, &mut pieces).await);
-        content = Some(filled.await?);
+        let draft = Draft::new(&images, new, ORDER, 0).await.at(new)?;
+        content = Some(fill_open(&images, draft, Intake::start(pieces), async |filled| filled).await?);
         Ok(())
     })
     .await?;

@@ -25,12 +25,16 @@ pub async fn room(bytes: u64) -> Room {
     FREE.acquire_many(bytes).await.expect("nobody closes the semaphore")
 }
 
-/// Writes into a new image. It has zeros already, so these are left out.
+/// The parts of some bytes that a new image needs, with their offsets. It has zeros already.
+pub fn parts(offset: u64, bytes: &Bytes) -> impl Iterator<Item = (u64, Bytes)> {
+    let runs = stream::runs(bytes, RUN).into_iter().filter(|(.., is_zero)| !is_zero);
+    runs.map(move |(start, end, _)| (offset + start as u64, bytes.slice(start..end)))
+}
+
+/// Writes into a new image.
 pub async fn write<R: Host>(image: &Image<R>, offset: u64, bytes: &Bytes) -> Result<(), Fail> {
-    for (start, end, is_zero) in stream::runs(bytes, RUN) {
-        if !is_zero {
-            image.write(offset + start as u64, bytes.slice(start..end)).await.at("writing an image")?;
-        }
+    for (at, part) in parts(offset, bytes) {
+        image.write(at, part).await.at("writing an image")?;
     }
     Ok(())
 }

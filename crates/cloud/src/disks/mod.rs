@@ -8,10 +8,11 @@
 //! from there when nobody needs its bytes ([`trash`]).
 
 pub mod backups;
+mod fence;
 pub mod files;
 mod flight;
+mod intake;
 pub mod servers;
-mod sink;
 pub mod trash;
 mod unpack;
 pub mod volumes;

@@ -1,5 +1,6 @@
 //! Disks that go with servers: images of the pool `vms`, with the names that Nova gives them.
 
+use super::fence::fence;
 use super::volumes::of_image;
 use super::{At, Fail, Stop, build, open, pool, remove, remove_snap, with};
 use cloud_core::compute::{BEFORE_RESIZE, DiskOrder, NewDisk};
@@ -28,6 +29,12 @@ pub async fn carry_out<R: Host>(rados: R, order: DiskOrder, stop: Stop) -> Resul
         DiskOrder::Forget { name } => {
             with(open(&vms, &name).await?, async |disk: &Image<R>| remove_snap(disk, BEFORE_RESIZE).await)
                 .await
+        }
+        DiskOrder::Fence(images) => {
+            for (of, name) in images.iter().filter_map(|image| image.split_once('/')) {
+                fence(&pool(&rados, of).await?, name).await?;
+            }
+            Ok(())
         }
         DiskOrder::Remove(names) => {
             for name in &names {

@@ -1,5 +1,6 @@
 //! Images on a cluster in memory ([`sea::Sea`]), compared with plain bytes.
 
+mod drafts;
 mod sea;
 
 use bytes::Bytes;

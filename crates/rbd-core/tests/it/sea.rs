@@ -77,6 +77,11 @@ impl Sea {
     pub fn set_option(&self, name: &str, value: &str) {
         self.0.options.borrow_mut().insert(name.to_owned(), value.to_owned());
     }
+    /// Names of all objects.
+    pub fn objects(&self) -> Vec<String> {
+        let all = self.0.cluster.borrow().osd.objects();
+        all.iter().map(|o| String::from_utf8_lossy(&o.name).into_owned()).collect()
+    }
     /// Requests that changed something.
     pub fn writes(&self) -> u32 {
         self.0.cluster.borrow().writes
