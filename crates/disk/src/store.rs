@@ -372,8 +372,9 @@ impl ObjectStore for DiskStore {
         off: u64,
         len: u64,
         out: &mut Vec<u8>,
+        seed: u32,
     ) -> Result<Option<u32>, StoreError> {
-        self.store.read_into(coll, oid, off, len, out)
+        self.store.read_into(coll, oid, off, len, out, seed)
     }
     fn extents(
         &self,

@@ -209,7 +209,7 @@ fn a_long_read_is_checked_piece_by_piece_and_names_the_first_bad_unit() {
     s.queue(Transaction { read_here: true, ..vec![write].into() }, CommitToken(2)).unwrap();
     assert_eq!(wait(&mut s, 2).len(), 2);
     let mut out = b"head".to_vec();
-    let crc = s.read_into(CollId::Meta, &object(0), 0, 1 << 20, &mut out).unwrap();
+    let crc = s.read_into(CollId::Meta, &object(0), 0, 1 << 20, &mut out, 0).unwrap();
     assert!(crc.is_some() && out[..4] == *b"head" && out[4..] == data[..]);
 
     // Behind the store's back: one byte of unit 200.
@@ -223,7 +223,7 @@ fn a_long_read_is_checked_piece_by_piece_and_names_the_first_bad_unit() {
     block.write_all_at(&[1], at.unwrap() + 77).unwrap();
     let bad = objstore::StoreError::Corrupt { oid: object(0), offset: 200 * 4096 };
     let mut out = Vec::new();
-    assert_eq!(s.read_into(CollId::Meta, &object(0), 0, 1 << 20, &mut out), Err(bad.clone()));
+    assert_eq!(s.read_into(CollId::Meta, &object(0), 0, 1 << 20, &mut out, 0), Err(bad.clone()));
     assert_eq!(s.read(CollId::Meta, &object(0), 0, 1 << 20), Err(bad));
     assert_eq!(s.read(CollId::Meta, &object(0), 0, 200 * 4096).unwrap(), data[..200 * 4096]);
 }

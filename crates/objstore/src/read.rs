@@ -51,8 +51,8 @@ pub trait ObjectStore {
     fn stat(&self, coll: CollId, oid: &HObject) -> Result<ObjectStat, StoreError>;
     /// Up to `len` bytes at `off`; short at the end of the object; holes read as zeros.
     fn read(&self, coll: CollId, oid: &HObject, off: u64, len: u64) -> Result<Bytes, StoreError>;
-    /// The same, appended to `out` behind what the caller put there. Answers the CRC-32C of what was appended
-    /// when the store knows it without computing it: every stored unit's was just compared with the bytes.
+    /// The same, appended to `out`. Answers the CRC-32C `seed`, continued over the appended bytes, if the store
+    /// knows it without another pass: it has just compared each unit with its checksum.
     fn read_into(
         &self,
         coll: CollId,
@@ -60,6 +60,7 @@ pub trait ObjectStore {
         off: u64,
         len: u64,
         out: &mut Vec<u8>,
+        _seed: u32,
     ) -> Result<Option<u32>, StoreError> {
         out.extend_from_slice(&self.read(coll, oid, off, len)?);
         Ok(None)

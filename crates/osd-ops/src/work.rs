@@ -18,6 +18,8 @@ use types::{Errno, HObject};
 
 /// Room for what a store reads round a range that does not begin and end with its units.
 const UNIT_SLACK: usize = 2 * 4096;
+/// Bytes of a line of the processor's cache.
+const CACHE_LINE: usize = 64;
 
 /// One change of data: bytes, or zeros.
 enum Patch {
@@ -140,12 +142,13 @@ impl<'a> Work<'a> {
         Ok(out.freeze())
     }
 
-    /// The same, appended to `out`; answers the CRC-32C of it when it came with the bytes.
-    fn append(&self, off: u64, len: u64, out: &mut Vec<u8>) -> Result<Option<u32>, Errno> {
+    /// The same, appended to `out`; answers the CRC-32C `seed`, continued over it, if the store knows that.
+    fn append(&self, off: u64, len: u64, out: &mut Vec<u8>, seed: u32) -> Result<Option<u32>, Errno> {
         match &self.base {
             Some(oid) if self.data.is_empty() && off.saturating_add(len) <= self.base_limit => {
                 let end = out.len() + len as usize;
-                let crc = self.store.read_into(self.coll, oid, off, len, out).map_err(|e| self.fail(&e))?;
+                let crc =
+                    self.store.read_into(self.coll, oid, off, len, out, seed).map_err(|e| self.fail(&e))?;
                 let whole = out.len() == end;
                 out.resize(end, 0);
                 Ok(crc.filter(|_| whole))
@@ -160,14 +163,17 @@ impl<'a> Work<'a> {
     /// of all traffic.
     pub(crate) fn read_behind(&self, head: &[u8], ranges: &[(u64, u64)]) -> Result<Bytes, Errno> {
         let total: u64 = ranges.iter().map(|r| r.1).sum();
-        let mut out = Vec::with_capacity(head.len() + total as usize + UNIT_SLACK);
+        let mut out = Vec::with_capacity(CACHE_LINE + head.len() + total as usize + UNIT_SLACK);
+        // The data shall begin at a cache line. On AMD's Zen 3 the kernel's copy takes four times as long when
+        // its target lies a few bytes behind a page's start, as it would behind the head of a sparse read.
+        let skip = (out.as_ptr() as usize + head.len()).wrapping_neg() % CACHE_LINE;
+        out.resize(skip, 0);
         out.extend_from_slice(head);
         let mut sum = Some(crc32c::crc32c(head));
         for (off, len) in ranges {
-            let crc = self.append(*off, *len, &mut out)?;
-            sum = sum.zip(crc).map(|(sum, crc)| crc32c::crc32c_combine(sum, crc, *len as usize));
+            sum = sum.and(self.append(*off, *len, &mut out, sum.unwrap_or(0))?);
         }
-        let out = Bytes::from(out);
+        let out = Bytes::from(out).slice(skip..);
         if let Some(sum) = sum.filter(|_| total > 0) {
             known_crc::remember(&out, !sum);
         }

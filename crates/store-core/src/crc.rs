@@ -34,10 +34,14 @@ fn shift() -> &'static UnitShift {
 }
 
 /// CRC-32C of units back to back, from their own.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Copy)]
 pub struct RunCrc(u32);
 
 impl RunCrc {
+    /// For units that follow bytes with this checksum. No bytes have 0.
+    pub fn behind(crc: u32) -> RunCrc {
+        RunCrc(crc)
+    }
     /// One more unit behind.
     pub fn push(&mut self, unit_crc: u32) {
         self.0 = shift().apply(self.0) ^ unit_crc;
@@ -58,7 +62,7 @@ mod tests {
         let all: Vec<u8> =
             (0..9 * unit as u32).map(|i| (i.wrapping_mul(2_654_435_761) >> 24) as u8).collect();
         for n in 0..=9 {
-            let mut sum = RunCrc::default();
+            let mut sum = RunCrc::behind(0);
             for u in all[..n * unit].chunks(unit) {
                 sum.push(crc32c::crc32c(u));
             }

@@ -264,8 +264,9 @@ impl ObjectStore for Store {
         off: u64,
         len: u64,
         out: &mut Vec<u8>,
+        seed: u32,
     ) -> Result<Option<u32>, StoreError> {
-        self.read_state(coll, oid, |s, nid| s.read_into(nid, off, len, out))
+        self.read_state(coll, oid, |s, nid| s.read_into(nid, off, len, out, seed))
     }
     fn extents(
         &self,

@@ -62,13 +62,14 @@ impl State {
         off: u64,
         len: u64,
         out: &mut Vec<u8>,
+        seed: u32,
     ) -> Result<Option<u32>, StoreError> {
         let Some(range) = self.clip(nid, off, len) else { return Ok(None) };
         let pieces = self.pieces(nid, &range)?;
         let start = out.len();
         out.reserve_exact(range.unit_bytes());
         let whole = range.skip == 0 && range.want == range.unit_bytes();
-        let mut crc = (whole && range.want >= KNOWN_CRC_BYTES_MIN).then(RunCrc::default);
+        let mut crc = (whole && range.want >= KNOWN_CRC_BYTES_MIN).then_some(RunCrc::behind(seed));
         self.gather(nid, &range, pieces, out, crc.as_mut())?;
         if range.skip > 0 {
             out.drain(start..start + range.skip);

@@ -122,13 +122,14 @@ fn check_object(s: &dyn ObjectStore, coll: CollId, oid: &HObject, o: &MObj, dice
     let want = o.data.get(off as usize..end.max(off) as usize).unwrap_or(&[]);
     assert_eq!(&s.read(coll, oid, off, len).unwrap()[..], want);
     let mut behind = b"head".to_vec();
-    let crc = s.read_into(coll, oid, off, len, &mut behind).unwrap();
+    let crc = s.read_into(coll, oid, off, len, &mut behind, 0).unwrap();
     assert_eq!((&behind[..4], &behind[4..]), (&b"head"[..], want));
     assert_eq!(crc.filter(|c| *c != crc32c::crc32c(want)), None);
     let units = o.data.len() / 4096 * 4096;
-    let crc = s.read_into(coll, oid, 0, units as u64, &mut behind).unwrap();
+    let seed = crc32c::crc32c(&behind);
+    let crc = s.read_into(coll, oid, 0, units as u64, &mut behind, seed).unwrap();
     assert_eq!(behind[4 + want.len()..], o.data[..units]);
-    assert_eq!(crc, (units >= 64 << 10).then(|| crc32c::crc32c(&o.data[..units])));
+    assert_eq!(crc, (units >= 64 << 10).then(|| crc32c::crc32c(&behind)));
     let mut at = off;
     for (a, n) in s.extents(coll, oid, off, len).unwrap() {
         assert!(a >= at && n > 0 && a + n <= end);
