@@ -195,8 +195,22 @@ impl Input {
     }
     /// A copy, for requests that outlast the call.
     pub fn copy(&self, len: usize) -> Result<Bytes, Errno> {
-        self.items(len).map(Bytes::copy_from_slice)
+        let bytes = self.items(len)?;
+        let mut copy = Vec::with_capacity(len);
+        pieces_to_copy(bytes, copy.as_ptr()).for_each(|piece| copy.extend_from_slice(piece));
+        Ok(copy.into())
     }
+}
+
+/// The pieces in which bytes are best copied to a place: mostly one.
+///
+/// glibc copies from 2 KiB up to the size of the L2 cache by `rep movsb`. On AMD's Zen 3 that takes ten times as
+/// long when the target lies a few bytes further into its page than the source. This is common: frames' data
+/// and guests' buffers begin at a page, and large blocks of `malloc` 16 bytes behind one.
+fn pieces_to_copy(bytes: &[u8], to: *const u8) -> std::slice::Chunks<'_, u8> {
+    let ahead = to.addr().wrapping_sub(bytes.as_ptr().addr()) % 4096;
+    let is_slow = (1..32).contains(&ahead) && bytes.len() < 1 << 20;
+    bytes.chunks(if is_slow { 2048 } else { usize::MAX })
 }
 
 /// Room for one result. Null when the caller does not want it.
@@ -267,8 +281,12 @@ impl Room {
         }
         if !bytes.is_empty() {
             let room = self.needed()?;
-            // SAFETY: the caller gave so much room, and we own the bytes.
-            unsafe { std::ptr::copy_nonoverlapping(bytes.as_ptr(), room.0, bytes.len()) }
+            let mut at = 0;
+            for piece in pieces_to_copy(bytes, room.0) {
+                // SAFETY: the caller gave so much room, and we own the bytes.
+                unsafe { std::ptr::copy_nonoverlapping(piece.as_ptr(), room.0.add(at), piece.len()) }
+                at += piece.len();
+            }
         }
         Ok(())
     }
@@ -505,5 +523,17 @@ mod tests {
             pairs.into_iter().collect::<Vec<_>>(),
             [("a".into(), "x".into()), ("b".into(), "".into())]
         );
+    }
+
+    #[test]
+    fn a_room_is_filled_exactly_at_each_distance_from_the_source() {
+        let bytes: Vec<u8> = (0..5000).map(|i| (i % 251 + 1) as u8).collect();
+        for at in 0..4096 {
+            let mut memory = vec![0; 9100];
+            let room: Room = Out(memory[at..].as_mut_ptr());
+            room.fill(5000, &bytes).unwrap();
+            assert!(room.as_input().copy(5000).unwrap() == bytes);
+            assert!(memory == [&[0; 4096][..at], &bytes, &[0; 4100][at..]].concat());
+        }
     }
 }

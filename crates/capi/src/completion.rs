@@ -16,7 +16,7 @@ struct State {
     /// The result and the object's version.
     result: Option<(i64, u64)>,
     /// Not yet called.
-    callbacks: Vec<(extern "C" fn(Handle<Completion>, Arg), Arg)>,
+    callbacks: [Callback; 2],
     /// All is done.
     is_over: bool,
     /// Threads that wait.
@@ -35,8 +35,7 @@ pub struct Completion {
 
 impl Completion {
     /// One for a call that has not begun. The callbacks run in this order.
-    pub fn new(arg: Arg, callbacks: impl IntoIterator<Item = Callback>) -> Arc<Completion> {
-        let callbacks = callbacks.into_iter().flatten().map(|call| (call, arg)).collect();
+    pub fn new(arg: Arg, callbacks: [Callback; 2]) -> Arc<Completion> {
         let state = Mutex::new(State { callbacks, ..State::default() });
         Arc::new(Completion { state, arg, ..Completion::default() })
     }
@@ -68,8 +67,8 @@ impl Completion {
             s.result = Some((result, 0));
             std::mem::take(&mut s.callbacks)
         });
-        for (call, arg) in callbacks {
-            call(Handle::lent(self), arg);
+        for call in callbacks.into_iter().flatten() {
+            call(Handle::lent(self), self.arg);
         }
         // Who polls counts on the callbacks (fio does).
         then();
@@ -81,14 +80,14 @@ impl Completion {
         let has_callbacks = self.change(|s| {
             let result = if s.is_cancelled { Errno::ECANCELED.negated().into() } else { result };
             s.result = Some((result, version));
-            s.is_over = s.callbacks.is_empty();
+            s.is_over = s.callbacks.iter().all(Option::is_none);
             !s.is_over
         });
         if has_callbacks {
             finisher.run(move || {
                 let callbacks = std::mem::take(&mut self.state().callbacks);
-                for (call, arg) in callbacks {
-                    call(Handle::lent(&self), arg);
+                for call in callbacks.into_iter().flatten() {
+                    call(Handle::lent(&self), self.arg);
                 }
                 self.change(|s| s.is_over = true);
             });
@@ -164,13 +163,13 @@ mod tests {
     fn callbacks_see_the_result_and_come_before_the_end() {
         let finisher = Finisher::new("test");
         let callback: Callback = Some(callback);
-        let call = Completion::new(Arg::NONE, [callback, None, callback]);
+        let call = Completion::new(Arg::NONE, [callback; 2]);
         assert!(!call.is_complete());
         call.clone().finish(&finisher, 5, 9);
         call.wait_for_callbacks();
         assert_eq!((call.version(), CALLED.load(Ordering::Relaxed)), (9, 2));
         assert!(!call.cancel(), "it is complete");
-        let cancelled = Completion::new(Arg::NONE, []);
+        let cancelled = Completion::new(Arg::NONE, [None; 2]);
         assert!(cancelled.cancel());
         cancelled.clone().finish(&finisher, 5, 9);
         assert_eq!(cancelled.result(), -125);

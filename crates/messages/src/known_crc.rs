@@ -22,9 +22,12 @@ pub fn remember(data: &Bytes, crc: u32) {
 
 /// The checksum, when exactly these bytes in memory are what was noted last.
 pub fn recall(data: &Bytes) -> Option<u32> {
+    if data.len() < SHARED_BYTES_MIN {
+        return None;
+    }
     LAST.with(|l| {
         let (last, crc) = &*l.borrow();
-        let same = !data.is_empty() && last.as_ptr() == data.as_ptr() && last.len() == data.len();
+        let same = last.as_ptr() == data.as_ptr() && last.len() == data.len();
         same.then_some(*crc)
     })
 }

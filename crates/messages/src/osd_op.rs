@@ -144,20 +144,31 @@ impl fmt::Debug for MOsdOp {
     }
 }
 
-/// Cuts `data` into the pieces that the ops' lengths name. A length beyond the end is an error.
-fn split_data(ops: &mut [(OsdOp, u32)], data: &Bytes) -> Result<(), DencError> {
-    let mut at = 0usize;
-    for (op, len) in ops {
-        let len = *len as usize;
-        if len > data.len() - at {
-            return Err(DencError::Short { what: "osd_op data", need: len, have: data.len() - at });
+/// Decodes the heads of `n` operations, and gives each its part of the message's `data`.
+fn decode_ops<T>(
+    d: &mut Decoder<'_>,
+    n: usize,
+    data: &Bytes,
+    wrap: impl Fn(OsdOp) -> T,
+) -> Result<Vec<T>, DencError> {
+    let need = n.saturating_mul(OsdOp::WIRE_SIZE);
+    if need > d.remaining() {
+        return Err(DencError::Short { what: "osd_op ops", need, have: d.remaining() });
+    }
+    let (mut ops, mut at) = (Vec::with_capacity(n), 0);
+    for _ in 0..n {
+        let (mut op, len) = OsdOp::decode_head(d)?;
+        let (len, have) = (len as usize, data.len() - at);
+        if len > have {
+            return Err(DencError::Short { what: "osd_op data", need: len, have });
         }
         if len > 0 {
             op.data = data.slice(at..at + len);
             at += len;
         }
+        ops.push(wrap(op));
     }
-    Ok(())
+    Ok(ops)
 }
 
 /// Joins the ops' data; the usual case, where only one has any, does not copy.
@@ -174,14 +185,6 @@ fn join_data<'a>(ops: impl Iterator<Item = &'a Bytes> + Clone) -> Bytes {
             all.freeze()
         }
     }
-}
-
-fn decode_heads(d: &mut Decoder<'_>, n: usize) -> Result<Vec<(OsdOp, u32)>, DencError> {
-    let need = n.saturating_mul(OsdOp::WIRE_SIZE);
-    if need > d.remaining() {
-        return Err(DencError::Short { what: "osd_op ops", need, have: d.remaining() });
-    }
-    (0..n).map(|_| OsdOp::decode_head(d)).collect()
 }
 
 impl Payload for MOsdOp {
@@ -240,24 +243,7 @@ impl Payload for MOsdOp {
         let locator = d.get()?;
         let oid = d.blob()?;
         let n = usize::from(d.u16()?);
-        let need = n * OsdOp::WIRE_SIZE;
-        if need > d.remaining() {
-            return Err(DencError::Short { what: "osd_op ops", need, have: d.remaining() });
-        }
-        let mut ops = Vec::with_capacity(n);
-        let mut at = 0usize;
-        for _ in 0..n {
-            let (mut op, len) = OsdOp::decode_head(d)?;
-            let (len, have) = (len as usize, msg.data.len() - at);
-            if len > have {
-                return Err(DencError::Short { what: "osd_op data", need: len, have });
-            }
-            if len > 0 {
-                op.data = msg.data.slice(at..at + len);
-                at += len;
-            }
-            ops.push(op);
-        }
+        let ops = decode_ops(d, n, &msg.data, |op| op)?;
         Ok(MOsdOp {
             pgid,
             hash,
@@ -441,12 +427,10 @@ impl Payload for MOsdOpReply {
         let bad_replay_version = d.get()?;
         let epoch = d.get()?;
         let n = d.count("osd_op_reply ops", OsdOp::WIRE_SIZE)?;
-        let mut heads = decode_heads(d, n)?;
+        let mut ops = decode_ops(d, n, &msg.data, |op| OpReply { op, rval: 0 })?;
         let retry_attempt = d.i32()?;
-        split_data(&mut heads, &msg.data)?;
-        let mut ops = Vec::with_capacity(n);
-        for (op, _) in heads {
-            ops.push(OpReply { op, rval: d.i32()? });
+        for op in &mut ops {
+            op.rval = d.i32()?;
         }
         Ok(MOsdOpReply {
             oid,

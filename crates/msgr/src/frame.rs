@@ -15,7 +15,7 @@ use crate::MsgrError;
 use crate::crc::{self, crc32c};
 use crate::onwire::{Opener, Sealer, TAG_LEN};
 use crate::outbuf::OutBuf;
-use bytes::{Bytes, BytesMut};
+use bytes::{Buf, Bytes, BytesMut};
 use messages::known_crc;
 
 /// Frame tags.
@@ -232,18 +232,20 @@ impl FrameReader {
         if buf.len() < self.need() {
             return Ok(false);
         }
-        let mut first = buf.split_to(self.need());
-        self.capture(&first);
-        let mut head = match &mut self.opener {
-            None => Head::parse(&first, &self.limits)?,
+        self.capture(&buf[..self.need()]);
+        let head = match &mut self.opener {
+            None => {
+                let head = Head::parse(buf, &self.limits)?;
+                buf.advance(PREAMBLE_LEN);
+                head
+            }
             Some(o) => {
+                let mut first = buf.split_to(FIRST_BLOCK_LEN);
                 o.open(&mut first)?;
-                Head::parse(&first, &self.limits)?
+                let head = Head::parse(&first, &self.limits)?;
+                Head { inline: first.freeze().slice(PREAMBLE_LEN..), ..head }
             }
         };
-        if self.opener.is_some() {
-            head.inline = first.freeze().slice(PREAMBLE_LEN..);
-        }
         self.head = Some(head);
         Ok(true)
     }
@@ -260,8 +262,11 @@ fn late_status(b: u8) -> Result<bool, MsgrError> {
 const SEGMENT_NAMES: [&str; 4] = ["segment 0", "front", "middle", "data"];
 
 /// Names and small values out of fronts live long (logs, caches): they shall not keep a whole batch's buffer.
-fn own_if_front(i: usize, seg: Bytes) -> Bytes {
-    if i < 3 && seg.len() <= FRONT_COPY_MAX { Bytes::copy_from_slice(&seg) } else { seg }
+fn own_if_front(i: usize, rest: &Bytes, seg: std::ops::Range<usize>) -> Bytes {
+    match seg.len() {
+        1..=FRONT_COPY_MAX if i < 3 => Bytes::copy_from_slice(&rest[seg]),
+        _ => rest.slice(seg),
+    }
 }
 
 fn open_crc(head: &Head, rest: Bytes) -> Result<Option<Frame>, MsgrError> {
@@ -280,7 +285,7 @@ fn open_crc(head: &Head, rest: Bytes) -> Result<Option<Frame>, MsgrError> {
     if head.count > 1 {
         let epilogue = rest.len() - EPILOGUE_CRC_LEN;
         for i in 1..head.count {
-            segs[i] = own_if_front(i, rest.slice(at..at + head.lens[i]));
+            segs[i] = own_if_front(i, &rest, at..at + head.lens[i]);
             at += head.lens[i];
             let crc = crc32c(u32::MAX, &segs[i]);
             if crc != word(epilogue + 1 + 4 * (i - 1)) {
@@ -314,7 +319,7 @@ fn open_secure(opener: &mut Opener, head: &Head, mut rest: BytesMut) -> Result<O
         let rest = rest.freeze();
         let mut at = 0;
         for (i, (seg, &len)) in segs.iter_mut().zip(&head.lens).take(head.count).enumerate().skip(1) {
-            *seg = own_if_front(i, rest.slice(at..at + len));
+            *seg = own_if_front(i, &rest, at..at + len);
             at += pad16(len);
         }
         if !late_status(rest[at])? {

@@ -143,6 +143,12 @@ impl Client {
         std::mem::take(&mut self.out)
     }
 
+    /// Takes back a list of [`Client::handle`] whose effects are done. The next event uses its room.
+    pub fn recycle(&mut self, mut effects: Vec<Effect>) {
+        effects.clear();
+        self.out = effects;
+    }
+
     fn tid(&mut self) -> u64 {
         self.last_tid += 1;
         self.last_tid
@@ -331,7 +337,7 @@ impl Client {
         r.msg.pgid = place.spg(&self.places.map);
         r.msg.hash = place.hash;
         r.msg.locator.pool = at;
-        if self.sessions.is_blocked(osd, r.msg.pgid, &r.msg.hobject()) {
+        if self.sessions.is_blocked(osd, &r.msg) {
             return;
         }
         let Some(session) = self.sessions.with(osd, addrs, &mut self.out) else { return };
@@ -472,7 +478,7 @@ impl Client {
                 self.sessions.block(osd, m);
                 // The OSD has dropped those that it had.
                 for r in self.requests.values_mut() {
-                    if r.is_on(session) && self.sessions.is_blocked(osd, r.msg.pgid, &r.msg.hobject()) {
+                    if r.is_on(session) && self.sessions.is_blocked(osd, &r.msg) {
                         r.sent = None;
                     }
                 }

@@ -1,7 +1,7 @@
 //! [`Sessions`]: one with each OSD that is asked something, and what the OSD wants held back on it.
 
 use crate::event::{Effect, SessionId};
-use messages::MOsdBackoff;
+use messages::{MOsdBackoff, MOsdOp};
 use std::collections::BTreeMap;
 use types::{AddrVec, HObject, OsdId, SpgId};
 
@@ -106,8 +106,10 @@ impl Sessions {
         let at = all.iter().position(|b| b.id == id)?;
         Some(all.swap_remove(at))
     }
-    /// True when requests on an object are to be held back.
-    pub fn is_blocked(&self, osd: OsdId, pg: SpgId, object: &HObject) -> bool {
-        self.of.get(&osd).is_some_and(|s| s.backoffs.iter().any(|b| is_in(b, pg, object)))
+    /// True when a request is to be held back.
+    pub fn is_blocked(&self, osd: OsdId, request: &MOsdOp) -> bool {
+        let Some(s) = self.of.get(&osd).filter(|s| !s.backoffs.is_empty()) else { return false };
+        let object = request.hobject();
+        s.backoffs.iter().any(|b| is_in(b, request.pgid, &object))
     }
 }

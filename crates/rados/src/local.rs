@@ -8,7 +8,7 @@ use crate::show::message;
 use bytes::Bytes;
 use cephx::TicketStore;
 use dice::Dice;
-use messages::{MConfig, MMonSubscribe, Message, Payload, SubItem};
+use messages::{MConfig, MMonSubscribe, MOsdMap, Message, Payload, SubItem};
 use monc::{LinkEvent, MonLink};
 use msgr::auth::{ClientAuth, ServerAuth};
 use net::{AcceptInfo, Connection, Dispatcher, Messenger, MessengerConfig, MsgHold};
@@ -18,7 +18,7 @@ use rados_core::{
 };
 use runtime::{AdminSocket, Log, PerfCounters, System, Turns};
 use std::any::Any;
-use std::cell::{Cell, OnceCell, RefCell};
+use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::{Rc, Weak};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -105,9 +105,10 @@ pub(crate) struct Shell {
     asked: RefCell<BTreeMap<AskId, Then<Answer>>>,
     asked_mon: RefCell<BTreeMap<AskId, Then<Message>>>,
     watches: RefCell<BTreeMap<AskId, WatchSender>>,
-    /// The messenger gives us messages of one read, and this waits for the last of them.
+    /// Work that waits for the last message of all sockets that were ready together.
     after: RefCell<Vec<Box<dyn FnOnce()>>>,
-    in_batch: Cell<bool>,
+    /// Wakes the task that does it.
+    turn_end: Rc<Notify>,
     /// Values that belong to this thread, for [`crate::Resident`].
     residents: RefCell<BTreeMap<u64, Rc<dyn Any>>>,
     facts: Arc<Facts>,
@@ -122,14 +123,16 @@ impl Shell {
             return;
         }
         while let Some(event) = self.turns.next() {
-            let may_change_map = matches!(event, Event::Mon(_) | Event::Osd(..));
-            let effects = self.core.borrow_mut().handle(System::now(), event);
-            if may_change_map {
+            let has_maps =
+                matches!(&event, Event::Mon(m) | Event::Osd(_, m) if m.header.kind == MOsdMap::KIND);
+            let mut effects = self.core.borrow_mut().handle(System::now(), event);
+            if has_maps {
                 self.publish_map();
             }
-            for effect in effects {
+            for effect in effects.drain(..) {
                 self.perform(effect);
             }
+            self.core.borrow_mut().recycle(effects);
         }
     }
 
@@ -201,11 +204,13 @@ impl Shell {
         }
     }
 
-    /// Does what waits for the end of a batch.
-    fn end_batch(&self) {
-        self.in_batch.set(false);
-        let after = self.after.take();
-        after.into_iter().for_each(|f| f());
+    /// The task for [`Local::after_turn`]. A task that is woken runs behind all that are ready.
+    async fn end_turns(shell: Weak<Shell>, turn_end: Rc<Notify>) {
+        loop {
+            turn_end.notified().await;
+            let Some(shell) = shell.upgrade() else { return };
+            shell.after.take().into_iter().for_each(|f| f());
+        }
     }
 
     fn tell_if_denied(&self) {
@@ -250,9 +255,6 @@ impl Shell {
 }
 
 impl Dispatcher for Shell {
-    fn on_batch_end(&self) {
-        self.end_batch();
-    }
     fn server_auth(&self, _info: &AcceptInfo) -> Option<Box<dyn ServerAuth>> {
         None
     }
@@ -265,7 +267,6 @@ impl Dispatcher for Shell {
         }
     }
     fn on_message(&self, conn: &Connection, msg: Message, _hold: MsgHold) {
-        self.in_batch.set(true);
         tracing::info!(target: "messages", "<== {:?} {}", msg.src, message(&msg));
         let session = self.numbers.borrow().get(&conn.id()).copied();
         if let Some(id) = session {
@@ -300,11 +301,11 @@ impl Dispatcher for Shell {
 /// Ends the client's tasks with its last handle.
 struct Owned {
     shell: Rc<Shell>,
-    ticker: tokio::task::JoinHandle<()>,
+    tasks: [tokio::task::JoinHandle<()>; 2],
 }
 impl Drop for Owned {
     fn drop(&mut self) {
-        self.ticker.abort();
+        self.tasks.iter().for_each(|task| task.abort());
         self.shell.admin.close();
         if let Some(m) = self.shell.messenger.get() {
             m.shutdown();
@@ -346,7 +347,7 @@ impl Local {
             asked_mon: RefCell::default(),
             watches: RefCell::default(),
             after: RefCell::default(),
-            in_batch: Cell::new(false),
+            turn_end: Rc::default(),
             residents: RefCell::default(),
             facts,
             settled: Notify::new(),
@@ -364,7 +365,8 @@ impl Local {
                 tokio::time::sleep(wait).await;
             }
         });
-        let local = Local(Rc::new(Owned { shell, ticker }));
+        let ender = tokio::task::spawn_local(Shell::end_turns(Rc::downgrade(&shell), shell.turn_end.clone()));
+        let local = Local(Rc::new(Owned { shell, tasks: [ticker, ender] }));
         let limit = conf.config().secs("client_mount_timeout");
         let limit = if limit.is_zero() { Duration::MAX } else { limit };
         match tokio::time::timeout(limit, local.ready()).await {
@@ -410,7 +412,6 @@ impl Local {
     }
     /// From here to [`Local::flush`], which must follow soon, what is sent is gathered.
     pub(crate) fn hold(&self) {
-        self.0.shell.in_batch.set(true);
         if let Some(m) = self.0.shell.messenger.get() {
             m.hold();
         }
@@ -419,12 +420,11 @@ impl Local {
         if let Some(m) = self.0.shell.messenger.get() {
             m.flush();
         }
-        self.0.shell.end_batch();
     }
-    /// Does something once the answers that came together are all told; at once outside of an answer.
-    pub fn after_batch(&self, f: impl FnOnce() + 'static) {
-        let shell = &self.0.shell;
-        if shell.in_batch.get() { shell.after.borrow_mut().push(Box::new(f)) } else { f() }
+    /// Does something once all answers that are there now have been told, from whichever OSD.
+    pub fn after_turn(&self, f: impl FnOnce() + 'static) {
+        self.0.shell.after.borrow_mut().push(Box::new(f));
+        self.0.shell.turn_end.notify_one();
     }
     /// Keeps a value that must not leave this thread.
     pub(crate) fn settle<T: 'static>(&self, id: u64, value: T) {

@@ -24,7 +24,7 @@ pub struct Events(Mutex<Polled>);
 
 #[derive(Default)]
 struct Polled {
-    wake: Option<(File, c_int)>,
+    wake: Option<(Arc<File>, c_int)>,
     done: VecDeque<Arc<Completion>>,
     /// Those that the file does not say yet.
     unsaid: usize,
@@ -45,11 +45,13 @@ impl Events {
     /// The file says how many are complete: an event counter their number, a pipe a byte for each.
     pub fn say(&self) {
         let mut polled = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let n = std::mem::take(&mut polled.unsaid);
+        let (n, wake) = (std::mem::take(&mut polled.unsaid), polled.wake.clone());
+        // The program wakes within the write, and wants this lock first of all.
+        drop(polled);
         // (A full pipe says it, too.)
-        let _ = match &mut polled.wake {
-            Some((file, EVENT_FD)) => file.write(&(n as u64).to_ne_bytes()),
-            Some((file, _)) => file.write(&vec![0; n]),
+        let _ = match wake {
+            Some((mut file, EVENT_FD)) => file.write(&(n as u64).to_ne_bytes()),
+            Some((mut file, _)) => file.write(&vec![0; n]),
             None => return,
         };
     }
@@ -64,7 +66,7 @@ extern "C" fn rbd_set_image_notification(image: Handle<Opened>, fd: c_int, kind:
         // SAFETY: the caller gave an open file. We keep a copy of our own.
         let file = unsafe { BorrowedFd::borrow_raw(fd) }.try_clone_to_owned().map_err(|_| Errno::EBADF)?;
         let events = &image.get()?.events;
-        events.0.lock().unwrap_or_else(PoisonError::into_inner).wake = Some((file.into(), kind));
+        events.0.lock().unwrap_or_else(PoisonError::into_inner).wake = Some((Arc::new(file.into()), kind));
         Ok(0)
     })
 }
@@ -89,7 +91,7 @@ extern "C" fn rbd_poll_io_events(
 #[unsafe(no_mangle)]
 extern "C" fn rbd_aio_create_completion(arg: Arg, call: Callback, out: Out<Handle<Completion>>) -> c_int {
     answer(|| {
-        out.needed()?.set(Handle::new(Completion::new(arg, [call])));
+        out.needed()?.set(Handle::new(Completion::new(arg, [call, None])));
         Ok(0)
     })
 }

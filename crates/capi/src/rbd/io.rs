@@ -91,7 +91,7 @@ impl Done {
         c.finish_here(result, || {
             if image.events.add(&c) {
                 // One system call for all that complete together.
-                local.after_batch(move || image.events.say());
+                local.after_turn(move || image.events.say());
             }
         });
     }
