@@ -30,7 +30,9 @@ pub struct Microversions {
 impl Microversions {
     fn asked(&self, request: &Request) -> Option<String> {
         let of_service = |value: &str| {
-            value.split(',').find_map(|v| Some(v.trim().strip_prefix(self.service)?.trim().to_owned()))
+            let rest = value.split(',').find_map(|v| v.trim().strip_prefix(self.service))?;
+            // Gophercloud, and so Terraform, names the catalog's type: `volumev3 3.42`. Cinder takes that.
+            Some(rest.split_once(char::is_whitespace).map_or(rest, |(_, version)| version).trim().to_owned())
         };
         let common = request.header("openstack-api-version").and_then(of_service);
         common.or_else(|| request.header(self.old_header?).map(|v| v.trim().to_owned()))
@@ -96,6 +98,7 @@ mod tests {
         assert_eq!(of(&[]), Ok(Microversion(2, 1)));
         assert_eq!(of(&[(NEW, "compute 2.89")]), Ok(Microversion(2, 89)));
         assert_eq!(of(&[(NEW, "volume 3.70, compute latest")]), Ok(Microversion(2, 93)));
+        assert_eq!(of(&[(NEW, "computev21 2.42")]), Ok(Microversion(2, 42)));
         assert_eq!(of(&[(NEW, "volume 3.70")]), Ok(Microversion(2, 1)));
         assert_eq!(of(&[("x-openstack-nova-api-version", "2.9")]), Ok(Microversion(2, 9)));
         assert_eq!((of(&[(NEW, "compute 2.999")]), of(&[(NEW, "compute 1.9")])), (Err(406), Err(406)));

@@ -1,0 +1,120 @@
+# A small site in a cloud of `loligo up --cloud`. `run.sh` makes it, changes it, and destroys it.
+terraform {
+  required_providers {
+    openstack = { source = "terraform-provider-openstack/openstack" }
+  }
+}
+
+# 1 at first, then 2: names, sizes and rules change in place.
+variable "round" { type = number }
+
+data "openstack_networking_network_v2" "public" { external = true }
+
+resource "openstack_identity_project_v3" "site" { name = "site-${var.round}" }
+resource "openstack_identity_role_v3" "site" { name = "site" }
+resource "openstack_identity_user_v3" "site" {
+  name     = "site"
+  password = "only a test ${var.round}"
+}
+resource "openstack_identity_role_assignment_v3" "site" {
+  user_id    = openstack_identity_user_v3.site.id
+  project_id = openstack_identity_project_v3.site.id
+  role_id    = openstack_identity_role_v3.site.id
+}
+resource "openstack_identity_application_credential_v3" "site" { name = "site" }
+
+resource "openstack_images_image_v2" "site" {
+  name             = "site-${var.round}"
+  local_file_path  = "disk.raw"
+  container_format = "bare"
+  disk_format      = "raw"
+  tags             = ["round-${var.round}"]
+}
+resource "openstack_blockstorage_volume_v3" "root" {
+  size     = 1
+  image_id = openstack_images_image_v2.site.id
+}
+resource "openstack_blockstorage_volume_v3" "data" {
+  name                 = "data-${var.round}"
+  size                 = var.round
+  enable_online_resize = true
+}
+
+resource "openstack_networking_network_v2" "site" {
+  name = "site"
+  tags = ["round-${var.round}"]
+}
+resource "openstack_networking_subnet_v2" "site" {
+  network_id      = openstack_networking_network_v2.site.id
+  cidr            = "10.9.0.0/24"
+  dns_nameservers = ["192.0.2.${var.round}"]
+}
+resource "openstack_networking_router_v2" "site" {
+  name                = "site-${var.round}"
+  external_network_id = data.openstack_networking_network_v2.public.id
+}
+resource "openstack_networking_router_interface_v2" "site" {
+  router_id = openstack_networking_router_v2.site.id
+  subnet_id = openstack_networking_subnet_v2.site.id
+}
+resource "openstack_networking_secgroup_v2" "site" { name = "site" }
+resource "openstack_networking_secgroup_rule_v2" "site" {
+  security_group_id = openstack_networking_secgroup_v2.site.id
+  direction         = "ingress"
+  ethertype         = "IPv4"
+  protocol          = "tcp"
+  port_range_min    = 22
+  port_range_max    = 22 * var.round
+  remote_ip_prefix  = "0.0.0.0/0"
+}
+resource "openstack_networking_port_v2" "site" {
+  network_id         = openstack_networking_network_v2.site.id
+  security_group_ids = [openstack_networking_secgroup_v2.site.id]
+  fixed_ip { subnet_id = openstack_networking_subnet_v2.site.id }
+}
+resource "openstack_networking_floatingip_v2" "site" {
+  pool       = data.openstack_networking_network_v2.public.name
+  port_id    = openstack_networking_port_v2.site.id
+  depends_on = [openstack_networking_router_interface_v2.site]
+}
+
+resource "openstack_compute_keypair_v2" "site" { name = "site" }
+resource "openstack_compute_servergroup_v2" "site" {
+  name     = "site"
+  policies = ["affinity"]
+}
+resource "openstack_compute_flavor_v2" "site" {
+  count     = 2
+  name      = "site-${count.index}"
+  ram       = 64 * (count.index + 1)
+  vcpus     = 1
+  disk      = 1
+  is_public = true
+}
+resource "openstack_compute_instance_v2" "from_volume" {
+  name      = "from-volume-${var.round}"
+  flavor_id = openstack_compute_flavor_v2.site[0].id
+  key_pair  = openstack_compute_keypair_v2.site.name
+  metadata  = { round = var.round }
+  tags      = ["round-${var.round}"]
+  user_data = "#!/bin/sh"
+  network { port = openstack_networking_port_v2.site.id }
+  scheduler_hints { group = openstack_compute_servergroup_v2.site.id }
+  block_device {
+    uuid             = openstack_blockstorage_volume_v3.root.id
+    source_type      = "volume"
+    destination_type = "volume"
+  }
+}
+resource "openstack_compute_instance_v2" "from_image" {
+  name            = "from-image"
+  image_id        = openstack_images_image_v2.site.id
+  flavor_id       = openstack_compute_flavor_v2.site[var.round - 1].id
+  security_groups = slice(["default", openstack_networking_secgroup_v2.site.name], 0, var.round)
+  config_drive    = true
+  network { uuid = openstack_networking_subnet_v2.site.network_id }
+}
+resource "openstack_compute_volume_attach_v2" "data" {
+  instance_id = openstack_compute_instance_v2.from_volume.id
+  volume_id   = openstack_blockstorage_volume_v3.data.id
+}
