@@ -95,6 +95,11 @@ class Host:
         text = f"[Match]\nName=host0\n[Network]\nAddress=10.77.0.{number}/24\nLinkLocalAddressing=no\n"
         write(self.root / "etc/systemd/network/10-host0.network", text)
 
+    def use_mirror(self):
+        """Makes a mirror of the packages in apt's cache. `apt-get download` does not look into the cache itself."""
+        sh(f"cp -r {ROOT}/var/cache/apt/archives {WORK}/shared/mirror; cd {WORK}/shared/mirror; dpkg-scanpackages . >Packages")
+        self("echo 'deb [trusted=yes] copy:/lab/mirror ./' >/etc/apt/sources.list; apt-get -qq update")
+
     def mount(self):
         sh(f"""cd {self.dir}; mount {self.system.node} fs; mkdir -p fs/up fs/work
             mount -t overlay lab -o lowerdir={ROOT},upperdir=fs/up,workdir=fs/work root""")

@@ -1,7 +1,7 @@
-"""Deployments on real hosts: cargo xtask deploy [--short] [article|apply|power|day_two|cloud]...
+"""Deployments on real hosts: cargo xtask deploy [--short] [article|apply|power|day_two|cloud|up_cloud]...
 
-The short form installs nothing from Debian on the hosts, so it has no MDS and no libvirt. It cuts the power at four
-commands, not at all of them. A failure leaves the hosts' logs in target/lab.
+The short form installs nothing from Debian on the hosts, so it has no MDS, no libvirt and no `up_cloud`.
+It cuts the power at four commands, not at all of them. A failure leaves the hosts' logs in target/lab.
 """
 import re, subprocess, sys, time
 import lab
@@ -301,11 +301,15 @@ def rare_days(ceph1, store3, ceph4):
     check_data(ceph1)
 
 
+def prepare_libvirt(host):
+    """libvirt cannot make cgroups and device nodes inside a container."""
+    write(host.root / "etc/libvirt/qemu.conf", "cgroup_controllers = []\nnamespaces = []\n")
+
+
 def cloud(hosts):
     ceph1, ceph2, _ = hosts.add(*THREE)
     real = "fake" if IS_SHORT else "qemu"
-    # libvirt cannot make cgroups and device nodes inside a container.
-    write(ceph2.root / "etc/libvirt/qemu.conf", "cgroup_controllers = []\nnamespaces = []\n")
+    prepare_libvirt(ceph2)
     describe(ceph1, ceph1=("mon admin cloud", "sdb"), ceph2=("mon compute", "sdb", f"hypervisor = '{real}'"),
              ceph3=("mon compute", "sdb", "hypervisor = 'fake'"))
     ceph1(APPLY, "Storing openrc")
@@ -321,8 +325,33 @@ def cloud(hosts):
         ceph2("virsh list", "running")
 
 
-STORIES = {story.__name__: story for story in [article, apply, power, day_two, cloud]}
-DOWNLOADS = ["ceph-mds", "libvirt-daemon-system", "qemu-system-x86", "qemu-block-extra", "nftables"]
+def up_cloud(hosts):
+    """The README's five minutes on a host whose systemd runs libvirt, beside a domain and rules of somebody else."""
+    host, = hosts.add("ceph1")
+    prepare_libvirt(host)
+    host.use_mirror()
+    write(host.root / "other.xml", "<domain type='qemu'><name>other</name><memory>32768</memory><os><type>hvm</type></os></domain>")
+    host(f"""DEBIAN_FRONTEND=noninteractive apt-get -qq -oDpkg::Options::=--force-confold install --no-install-recommends {' '.join(LIBVIRT)}
+        virsh create --paused /other.xml; nft add table inet other""")
+    state = "virsh list --all; ip -br link; ip netns; nft list ruleset"
+    before = host(state)
+    host("loligo up --dir /srv/cloud --cloud", "qemu:///system")
+    address = host(""". /srv/cloud/openrc; umask 077; openstack keypair create key >key
+        timeout 120 openstack server create --image tiny --boot-from-volume 1 --flavor m1.tiny --network private --security-group ssh --key-name key --wait one
+        ip=$(openstack floating ip create -f value -c floating_ip_address public); openstack server add floating ip one $ip; echo $ip""").split()[-1]
+    ssh = f"ssh -i key -oConnectTimeout=5 -oStrictHostKeyChecking=no -oUserKnownHostsFile=/dev/null root@{address}"
+    until("the guest writes a file", lambda: host.holds(f"{ssh} 'echo kept >/file; sync'"))
+    host(". /srv/cloud/openrc; openstack console log show one", "one is ready")
+    host("loligo down --dir /srv/cloud")
+    assert host(state) == before, f"{before}\nis now\n{host(state)}"
+    host("loligo up --dir /srv/cloud")
+    until("the guest has its file", lambda: host.holds(f"{ssh} grep kept /file"))
+
+
+STORIES = {story.__name__: story for story in [article, apply, power, day_two, cloud] + [up_cloud] * (not IS_SHORT)}
+LIBVIRT = ["libvirt-daemon-system", "qemu-system-x86", "nftables"]
+DOWNLOADS = LIBVIRT + """ceph-mds qemu-block-extra python3-openstackclient syslinux syslinux-common mtools dosfstools cpio kmod
+    dropbear-bin linux-image-cloud-amd64 busybox-static novnc""".split()
 
 program, *names = [word for word in sys.argv[1:] if word != "--short"]
 if not set(names) <= set(STORIES):

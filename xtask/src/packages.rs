@@ -29,7 +29,7 @@ pub const LIBVIRT: &[&str] =
 pub const OPENSTACK: &[&str] = &["python3-openstackclient", "openssh-client", "iputils-ping"];
 
 /// Hosts with systemd and disks, on this machine.
-pub const LAB: &[&str] = &["mmdebstrap", "systemd-container", "xfsprogs", "iproute2", "procps"];
+pub const LAB: &[&str] = &["mmdebstrap", "dpkg-dev", "systemd-container", "xfsprogs", "iproute2", "procps"];
 
 fn name(spec: &str) -> &str {
     spec.split('=').next().unwrap_or(spec)
