@@ -3,6 +3,7 @@
 
 usage: cloud.py wait OPENRC            ends with the first token; the file need not exist yet
        cloud.py measure OPENRC [RUN]   prints lines of a name, a tab and a value; RUN is a folder of pid files
+       cloud.py bounds OPENRC LIBVIRT  the same for work that no cloud can avoid; LIBVIRT is an address for virsh
 
 OPENRC is an administrator's. Each time is a median, and one round before it is not counted. Each request has a
 connection of its own. A run that succeeds removes all that it made.
@@ -159,6 +160,9 @@ class Cloud:
     def volume(self, **source):
         return self.make(self.volumes, "volume", "available", size=1, **source)
 
+    def flavor(self):
+        return self.make(f"{self.compute}/flavors", "flavor", ram=128, vcpus=1, disk=1)
+
     def boot(self, flavor, volume):
         disk = {"boot_index": 0, "uuid": id_of(volume), "source_type": "volume", "destination_type": "volume"}
         fields = {"flavorRef": id_of(flavor), "networks": "none", "block_device_mapping_v2": [disk]}
@@ -166,7 +170,7 @@ class Cloud:
 
     def servers(self, image):
         volumes = timed("volume create from an image, until available", 3, lambda: self.volume(imageRef=id_of(image)))
-        flavor, unused = self.make(f"{self.compute}/flavors", "flavor", ram=128, vcpus=1, disk=1), list(volumes)
+        flavor, unused = self.flavor(), list(volumes)
         servers = timed("boot from volume, until ACTIVE", 3, lambda: self.boot(flavor, unused.pop()))
         name = f"server list, {len(servers)} servers in detail"
         lists = timed(name, 31, lambda: self.call("GET", f"{self.compute}/servers/detail")["servers"])
@@ -200,11 +204,35 @@ def measure(openrc, run=None):
     cloud.remove(images)
 
 
+def bounds(openrc, libvirt):
+    def virsh(*words, given=None):
+        return subprocess.check_output(["virsh", "--quiet", "--connect", libvirt, *words], input=given, text=True)
+
+    data = os.urandom(128 << 20)
+    timed("MD5 of 128 MiB", 3, lambda: hashlib.md5(data))
+    cloud = Cloud(settings(openrc))
+    with contextlib.redirect_stdout(None):
+        images = cloud.uploads(1, 1)
+    flavor, volume = cloud.flavor(), cloud.volume(imageRef=id_of(images[0]))
+    server = cloud.boot(flavor, volume)
+    # The console's folder goes with the server.
+    domain = re.sub(r"<log .*", "", virsh("dumpxml", "--inactive", id_of(server)))
+    cloud.remove([server])
+    times = []
+    for _ in range(5):
+        times.append(float(re.search(r"Time: ([\d.]+)", virsh("--timing", "create", "/dev/stdin", given=domain))[1]))
+        virsh("destroy", id_of(server))
+    print(f"start of the same guest by libvirt alone, ms\t{statistics.median(times)}")
+    cloud.remove([volume, flavor, *images])
+
+
 if __name__ == "__main__":
     match sys.argv[1:]:
         case ["wait", openrc]:
             wait(openrc)
         case ["measure", *paths] if len(paths) in (1, 2):
             measure(*paths)
+        case ["bounds", openrc, libvirt]:
+            bounds(openrc, libvirt)
         case _:
             sys.exit(__doc__)

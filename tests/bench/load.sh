@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # The common load of `cargo xtask bench`: stock fio through stock librbd, its cache off, on a 1 GiB image that is written
 # once before. One line per job: name, IOPS, MiB/s, p50 and p99 in us, CPU us per operation of the OSDs and of fio with its library.
-# With CLIENT_LIB (the folder of our librbd), each job runs a second time with that, and its name ends with "+ours". Writes then run
-# with the libraries' caches, too, as programs have them by default: the name has "-cache".
+# With CLIENT_LIB (the folder of our librbd), the libraries are compared after each job: names end with "+ours" and "+stock". Writes
+# then run with the libraries' caches, too, as programs have them by default: the name has "-cache".
 # usage: CEPH_CONF=... load.sh "OSD PIDS" [SECONDS]
 set -euo pipefail
 PIDS=$1; T=${2:-10}; IMAGE=1G; unset CEPH_ARGS
@@ -20,20 +20,32 @@ ticks() {
 }
 HZ=$(getconf CLK_TCK)
 job() {
-  with_library "$1" "" "${@:2}"
-  [ -z "${CLIENT_LIB:-}" ] || with_library "$1+ours" "$CLIENT_LIB" "${@:2}"
+  with_library "$1" "" "$T" "${@:2}"
+  libraries "$@"
+}
+# Each runs twice for half the time. In this order, a cluster that warms up or slows down favours neither.
+libraries() {
+  [ -n "${CLIENT_LIB:-}" ] || return 0
+  local which; local -A folder=([ours]=$CLIENT_LIB [stock]=)
+  for which in ours stock stock ours; do with_library "$1+$which" "${folder[$which]}" $(((T + 1) / 2)) "${@:2}"; done
+}
+# Runs fio, and prints its user and system time.
+timed_fio() {
+  local name=$1 lib=$2 TIMEFORMAT='%U %S'; shift 2
+  { time LD_LIBRARY_PATH=$lib fio --ioengine=rbd --clientname=admin --pool=bench --rbdname=img --name=j \
+    --output-format=json --output="$name.json" "$@" >/dev/null 2>"$name.err"; } 2>&1 || { cat "$name.err" >&2; exit 1; }
 }
 with_library() {
-  local name=$1 lib=$2 before after client; shift 2
-  before=$(ticks); TIMEFORMAT='%U %S'
-  { time LD_LIBRARY_PATH=$lib fio --ioengine=rbd --clientname=admin --pool=bench --rbdname=img --name=j --time_based --runtime="$T" --size=$IMAGE \
-    --output-format=json --output="$name.json" "$@" >/dev/null 2>"$name.err" || { cat "$name.err" >&2; exit 1; }; } 2>"$name.time"
-  client=$(tail -1 "$name.time")
+  local name=$1 lib=$2 seconds=$3 before after client start; shift 3
+  # fio's start is no part of an operation's cost.
+  start=$(timed_fio "$name" "$lib" --size=4k)
+  before=$(ticks)
+  client=$(timed_fio "$name" "$lib" --time_based --runtime="$seconds" --size=$IMAGE "$@")
   after=$(ticks)
-  /usr/bin/python3 - "$name" "$name.json" $((after - before)) "$HZ" $client <<'PY'
+  /usr/bin/python3 - "$name" "$name.json" $((after - before)) "$HZ" $client $start <<'PY'
 import json, sys
 name, path, ticks, hz = sys.argv[1], sys.argv[2], int(sys.argv[3]), int(sys.argv[4])
-client = float(sys.argv[5]) + float(sys.argv[6])
+client = sum(map(float, sys.argv[5:7])) - sum(map(float, sys.argv[7:9]))
 text = open(path).read()
 job = json.loads(text[text.index("{"):])["jobs"][0]
 side = job["write"] if job["write"]["total_ios"] else job["read"]
@@ -50,8 +62,6 @@ job randread-4k-q32 --rw=randread --bs=4k --iodepth=32
 job randread-4k-q1 --rw=randread --bs=4k --iodepth=1
 job seqwrite-4m-q4 --rw=write --bs=4m --iodepth=4
 job seqread-4m-q4 --rw=read --bs=4m --iodepth=4
-if [ -n "${CLIENT_LIB:-}" ]; then
-  export CEPH_ARGS="--rbd_cache=true"
-  job randwrite-4k-q32-cache --rw=randwrite --bs=4k --iodepth=32
-  job seqwrite-4m-q4-cache --rw=write --bs=4m --iodepth=4
-fi
+export CEPH_ARGS="--rbd_cache=true"
+libraries randwrite-4k-q32-cache --rw=randwrite --bs=4k --iodepth=32
+libraries seqwrite-4m-q4-cache --rw=write --bs=4m --iodepth=4

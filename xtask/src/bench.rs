@@ -27,16 +27,16 @@ struct Figures {
     client_us_per_op: f64,
 }
 
-/// Jobs with our library in the place of stock's end with this.
+/// The names of jobs that compare the libraries end with one of these.
 const OURS: &str = "+ours";
-/// Jobs with the cache of the library. The clusters are compared without it.
-const CACHE: &str = "-cache";
+const STOCKS: &str = "+stock";
 
 /// Goals of our library beside stock's, on loligo: job, figure, how many times better.
 const GOALS: &[(&str, Of, f64)] = &[
     ("randread-4k-q32", Of::Iops, 2.0),
     ("randread-4k-q32", Of::ClientCpu, 4.0),
     ("randread-4k-q1", Of::Latency, 1.43),
+    ("randwrite-4k-q32", Of::ClientCpu, 3.0),
     ("randwrite-4k-q32-cache", Of::ClientCpu, 3.0),
     ("seqwrite-4m-q4", Of::Iops, 1.3),
     ("seqread-4m-q4", Of::Iops, 1.3),
@@ -73,6 +73,7 @@ const FLOORS: &[(&str, Of, f64)] = &[
     ("randread-4k-q32", Of::CpuPerOp, 4.0),
     ("seqwrite-4m-q4", Of::Iops, 1.5),
     ("seqread-4m-q4", Of::Iops, 1.5),
+    ("seqread-4m-q4", Of::CpuPerOp, 2.27),
 ];
 
 fn ratio(of: Of, ours: Figures, stock: Figures) -> f64 {
@@ -111,7 +112,7 @@ fn one_round(kind: Kind, seconds: u64) -> anyhow::Result<Round> {
         .current_dir(&c.dir);
     let out = c.dir.join("load.out");
     load.stdout(fs::File::create(&out)?).stderr(fs::File::create(c.dir.join("load.err"))?);
-    let limit = Duration::from_secs(120 + 16 * (seconds + 20));
+    let limit = Duration::from_secs(120 + 24 * (seconds + 20));
     let result = util::run_limited(&mut load, limit).and_then(|()| parse(&fs::read_to_string(&out)?));
     match result {
         Ok(jobs) => {
@@ -135,26 +136,43 @@ fn median(mut v: Vec<f64>) -> f64 {
     }
 }
 
-/// Per job the median of each figure over the rounds.
+/// Per job the median of each figure over all its runs.
 fn medians(rounds: &[Round]) -> Vec<(String, Figures)> {
-    let Some((first, _)) = rounds.first() else { return Vec::new() };
-    let over =
-        |i: usize, f: fn(&Figures) -> f64| median(rounds.iter().map(|(jobs, _)| f(&jobs[i].1)).collect());
-    first
-        .iter()
-        .enumerate()
-        .map(|(i, (name, _))| {
-            let f = Figures {
-                iops: over(i, |f| f.iops),
-                mib_per_s: over(i, |f| f.mib_per_s),
-                p50_us: over(i, |f| f.p50_us),
-                p99_us: over(i, |f| f.p99_us),
-                cpu_us_per_op: over(i, |f| f.cpu_us_per_op),
-                client_us_per_op: over(i, |f| f.client_us_per_op),
-            };
-            (name.clone(), f)
-        })
-        .collect()
+    let runs = || rounds.iter().flat_map(|(jobs, _)| jobs);
+    let mut seen = std::collections::BTreeSet::new();
+    let of_job = |(name, _): &(String, Figures)| {
+        let over =
+            |f: fn(&Figures) -> f64| median(runs().filter(|r| r.0 == *name).map(|r| f(&r.1)).collect());
+        let f = Figures {
+            iops: over(|f| f.iops),
+            mib_per_s: over(|f| f.mib_per_s),
+            p50_us: over(|f| f.p50_us),
+            p99_us: over(|f| f.p99_us),
+            cpu_us_per_op: over(|f| f.cpu_us_per_op),
+            client_us_per_op: over(|f| f.client_us_per_op),
+        };
+        (name.clone(), f)
+    };
+    runs().filter(|(name, _)| seen.insert(name)).map(of_job).collect()
+}
+
+/// A job's figures with stock's library, and with ours.
+fn of_libraries(jobs: &[(String, Figures)], job: &str) -> Option<(Figures, Figures)> {
+    let find = |end| jobs.iter().find(|(n, _)| n.strip_suffix(end) == Some(job)).map(|(_, f)| *f);
+    find(STOCKS).zip(find(OURS))
+}
+
+/// MiB/s that the clusters' disk takes from three plain writers. Each syncs after four writes of 4 MiB, as
+/// an OSD must at queue depth 4.
+fn disk_alone(seconds: u64) -> anyhow::Result<f64> {
+    let job = format!(
+        "--name=bench-disk --directory=target --numjobs=3 --unlink=1 --size=256m --overwrite=1 --rw=write --bs=4m --direct=1 \
+         --fdatasync=4 --group_reporting --time_based --ramp_time=2 --runtime={seconds} --minimal"
+    );
+    let said = said_by("fio", &job.split(' ').collect::<Vec<_>>());
+    // (Field 48 of fio's terse form is the written KiB/s.)
+    let kib = said.split(';').nth(47).and_then(|field| field.parse::<f64>().ok());
+    Ok(kib.with_context(|| format!("fio said {said:?}"))? / 1024.0)
 }
 
 /// The two tables; and how many floors do not hold.
@@ -162,7 +180,7 @@ fn tables(stock: &[(String, Figures)], ours: &[(String, Figures)]) -> (String, u
     let mut t = String::from(
         "| job | IOPS stock | IOPS loligo | times | p50 us stock | p50 us loligo | OSD CPU us/op stock | OSD CPU us/op loligo |\n|---|---|---|---|---|---|---|---|\n",
     );
-    let is_of_clusters = |name: &str| !name.ends_with(OURS) && !name.ends_with(CACHE);
+    let is_of_clusters = |name: &str| !name.ends_with(OURS) && !name.ends_with(STOCKS);
     for ((name, s), (_, o)) in stock.iter().zip(ours).filter(|((name, _), _)| is_of_clusters(name)) {
         t += &format!(
             "| {name} | {:.0} | {:.0} | {:.2} | {:.0} | {:.0} | {:.0} | {:.0} |\n",
@@ -195,20 +213,20 @@ fn tables(stock: &[(String, Figures)], ours: &[(String, Figures)]) -> (String, u
 /// Our library beside stock's, on one cluster.
 fn libraries(cluster: &str, jobs: &[(String, Figures)]) -> String {
     let mut t = format!(
-        "\n| job on {cluster} | IOPS librbd | IOPS ours | times | p50 us librbd | p50 us ours | client CPU us/op librbd | client CPU us/op ours |\n|---|---|---|---|---|---|---|---|\n"
+        "\n| job on {cluster} | IOPS librbd | IOPS ours | times | p50 us librbd | p50 us ours | client CPU us/op librbd | client CPU us/op ours | OSD CPU us/op with ours |\n|---|---|---|---|---|---|---|---|---|\n"
     );
-    for (name, o) in jobs {
-        let Some(name) = name.strip_suffix(OURS) else { continue };
-        let Some((_, s)) = jobs.iter().find(|(n, _)| n == name) else { continue };
+    for name in jobs.iter().filter_map(|(name, _)| name.strip_suffix(OURS)) {
+        let Some((s, o)) = of_libraries(jobs, name) else { continue };
         t += &format!(
-            "| {name} | {:.0} | {:.0} | {:.2} | {:.0} | {:.0} | {:.0} | {:.0} |\n",
+            "| {name} | {:.0} | {:.0} | {:.2} | {:.0} | {:.0} | {:.0} | {:.0} | {:.0} |\n",
             s.iops,
             o.iops,
             o.iops / s.iops,
             s.p50_us,
             o.p50_us,
             s.client_us_per_op,
-            o.client_us_per_op
+            o.client_us_per_op,
+            o.cpu_us_per_op
         );
     }
     t
@@ -219,8 +237,7 @@ fn goals(jobs: &[(String, Figures)]) -> String {
     let mut t =
         String::from("\n| goal of our library on loligo | wanted | measured | |\n|---|---|---|---|\n");
     for (job, of, wanted) in GOALS {
-        let find = |name: &str| jobs.iter().find(|(n, _)| n == name).map(|(_, f)| *f);
-        let (Some(s), Some(o)) = (find(job), find(&format!("{job}{OURS}"))) else { continue };
+        let Some((s, o)) = of_libraries(jobs, job) else { continue };
         let got = ratio(*of, o, s);
         let verdict = if got >= *wanted { "holds" } else { "**missed**" };
         t += &format!("| {job}: {} | {wanted} | {got:.2} | {verdict} |\n", of.text());
@@ -249,6 +266,7 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
         .collect();
     ensure!(!kinds.is_empty(), usage);
     let mut all: [Vec<Round>; 2] = [Vec::new(), Vec::new()];
+    let mut disk = Vec::new();
     for round in 1..=rounds {
         for kind in &kinds {
             util::progress(&format!("round {round} of {rounds}: {}", kind.name()));
@@ -266,6 +284,7 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
                 );
             }
             all[usize::from(*kind == Kind::Loligo)].push(done);
+            disk.push(disk_alone(seconds)?);
         }
     }
     if only.is_some() {
@@ -277,6 +296,11 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
     table += &libraries("loligo", &of_ours);
     table += &goals(&of_ours);
     table += &libraries("stock Ceph", &of_stock);
+    let disk = median(disk);
+    table += &format!(
+        "\nWithout a cluster, three writers that sync put {disk:.0} MiB/s on the disk: three copies of {:.0} writes of 4 MiB a second.\n",
+        disk / 12.0
+    );
     let rss = |r: &[Round]| r.iter().map(|(_, b)| *b).max().unwrap_or(0) >> 20;
     let text = format!(
         "Measured {} at commit {}: {}. Stock: {}. {rounds} rounds of {seconds} s per job.\n\n{table}\nMemory of the largest OSD after the run: stock {} MiB, loligo {} MiB.\n",
@@ -323,16 +347,18 @@ mod tests {
 
     #[test]
     fn libraries_are_compared_job_by_job() {
-        let jobs =
-            [("a".to_owned(), figures(100.0, 9.0, 1.0)), ("a+ours".to_owned(), figures(250.0, 5.0, 1.0))];
-        assert!(libraries("x", &jobs).ends_with("| a | 100 | 250 | 2.50 | 9 | 5 | 1 | 1 |\n"));
+        let jobs = [
+            ("a+stock".to_owned(), figures(100.0, 9.0, 1.0)),
+            ("a+ours".to_owned(), figures(250.0, 5.0, 1.0)),
+        ];
+        assert!(libraries("x", &jobs).ends_with("| a | 100 | 250 | 2.50 | 9 | 5 | 1 | 1 | 1 |\n"));
     }
 
     #[test]
     fn goals_compare_the_libraries_on_one_cluster() {
         let name = "seqread-4m-q4";
         let jobs = [
-            (name.to_owned(), figures(100.0, 9.0, 1.0)),
+            (format!("{name}{STOCKS}"), figures(100.0, 9.0, 1.0)),
             (format!("{name}{OURS}"), figures(125.0, 5.0, 1.0)),
         ];
         assert!(goals(&jobs).ends_with("| 1.3 | 1.25 | **missed** |\n"));
@@ -342,5 +368,8 @@ mod tests {
     fn the_median_is_the_middle() {
         assert_eq!(median(vec![3.0, 1.0, 2.0]), 2.0);
         assert_eq!(median(vec![4.0, 1.0]), 2.5);
+        let run = |name: &str, iops| (name.to_owned(), figures(iops, 1.0, 1.0));
+        let rounds = [(vec![run("b", 1.0), run("a", 7.0), run("b", 9.0)], 0), (vec![run("b", 2.0)], 0)];
+        assert_eq!(medians(&rounds), [run("b", 2.0), run("a", 7.0)]);
     }
 }

@@ -72,8 +72,19 @@ impl Cloud {
     }
 
     fn measure(&self) -> anyhow::Result<Figures> {
+        self.figures("measure", &self.dir.join("run").to_string_lossy())
+    }
+
+    /// Work that no cloud can avoid. Only for ours.
+    fn bounds(&self) -> anyhow::Result<Figures> {
+        let own = self.dir.join("libvirt/run/libvirt-sock");
+        let socket = if own.exists() { format!("?socket={}", own.display()) } else { String::new() };
+        self.figures("bounds", &format!("qemu+unix:///system{socket}"))
+    }
+
+    fn figures(&self, kind: &str, argument: &str) -> anyhow::Result<Figures> {
         let mut command = Command::new(SCRIPT);
-        command.arg("measure").arg(self.dir.join("openrc")).arg(self.dir.join("run"));
+        command.arg(kind).arg(self.dir.join("openrc")).arg(argument);
         let out = command.stderr(Stdio::inherit()).output()?;
         ensure!(out.status.success(), "{SCRIPT} failed; logs are in {}", self.dir.display());
         let figure = |line: &str| {
@@ -102,7 +113,7 @@ fn ours(loligo: &Path) -> anyhow::Result<Figures> {
     cloud.run(&cloud.down)?;
     fs::write(cloud.dir.join("cloud/cloud.conf"), OPTIONS)?;
     cloud.run(&cloud.up)?;
-    Ok([start, cloud.measure()?].concat())
+    Ok([start, cloud.measure()?, cloud.bounds()?].concat())
 }
 
 fn stock(loligo: &Path, script: &Path) -> anyhow::Result<Figures> {
@@ -117,6 +128,10 @@ fn table(stock: &Figures, ours: &Figures) -> String {
     let mut text = "| figure | stock | loligo | times better |\n|---|---|---|---|\n".to_owned();
     for ((name, stock), (_, ours)) in stock.iter().zip(ours) {
         text += &format!("| {name} | {stock:.1} | {ours:.1} | {:.1} |\n", stock / ours);
+    }
+    text += "\n| work that no cloud can avoid | |\n|---|---|\n";
+    for (name, value) in ours.iter().skip(stock.len()) {
+        text += &format!("| {name} | {value:.1} |\n");
     }
     text
 }
