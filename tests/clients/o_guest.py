@@ -117,6 +117,10 @@ line.write(b"\x82\x8c\0\0\0\0RFB 003.008\n")
 line.flush()
 same(line.read(4), b"\x82\x02\x01\x01")
 same(screen(url, f"/?token={one}", upgrade)[0], 403)
+# QEMU itself asks for no token, so other users of the host must not reach it.
+kind, path = sh(f"virsh domdisplay {one}").split("://")
+seen_by_qemu = "/proc/%s/root" % sh(f"pgrep -f 'uui[d] {one}'")
+same((kind, os.stat(seen_by_qemu + os.path.dirname(path)).st_mode & 0o007), ("vnc+unix", 0))
 
 say("the guest writes to a second volume; snapshot and backups are made while it runs")
 ok("server add volume one data")

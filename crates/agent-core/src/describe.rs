@@ -82,6 +82,6 @@ pub fn domain(storage: &Storage, s: &Server) -> Domain {
         disks: s.disks.iter().filter(|d| !d.leaves).map(|d| disk(storage, d)).collect(),
         interfaces: s.ports.iter().filter(|p| !p.leaves).map(interface).collect(),
         console_log: Some(format!("{}/{}/{CONSOLE}", storage.consoles, s.id)),
-        vnc: Some("127.0.0.1".to_owned()),
+        vnc: Some(xml::Listen::Socket),
     }
 }

@@ -11,6 +11,7 @@ pub const USAGE: &str = "usage: loligo agent --dir DIR --cloud URL --host NAME [
   --host NAME           this host's name in the cloud
   --ceph-conf FILE      the Ceph cluster that has the disks; its keyring has the key of the user cinder
   --connect URI         libvirt's daemon, in the words of virsh (qemu:///system)
+  --libvirt-lib DIR     the folder which that daemon sees as /var/lib/libvirt (the same)
   --virt-type kvm|qemu  guests run by KVM, or emulated (kvm)
   --bridge NET:BRIDGE   the bridge that leads to a physical network; may be repeated
   --screens ADDR:PORT   browsers see the servers' screens here (nowhere)
@@ -35,6 +36,7 @@ pub struct Flags {
     pub host: String,
     pub ceph_conf: Option<PathBuf>,
     pub connect: String,
+    pub libvirt_lib: PathBuf,
     pub virt_type: VirtType,
     pub bridges: BTreeMap<String, String>,
     pub screens: Option<SocketAddr>,
@@ -48,6 +50,7 @@ impl Flags {
     pub fn split(args: Vec<String>) -> anyhow::Result<(Flags, Vec<String>)> {
         let mut own = Flags {
             connect: "qemu:///system".into(),
+            libvirt_lib: crate::vnc::LIBVIRT_LIB.into(),
             novnc: "/usr/share/novnc".into(),
             tag: "loligo".into(),
             ..Flags::default()
@@ -65,6 +68,7 @@ impl Flags {
                 "--host" => own.host = value()?,
                 "--ceph-conf" => own.ceph_conf = Some(value()?.into()),
                 "--connect" => own.connect = value()?,
+                "--libvirt-lib" => own.libvirt_lib = value()?.into(),
                 "--virt-type" => match value()?.as_str() {
                     "kvm" => own.virt_type = VirtType::Kvm,
                     "qemu" => own.virt_type = VirtType::Qemu,

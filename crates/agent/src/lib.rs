@@ -14,6 +14,7 @@ mod nets;
 mod run;
 mod screens;
 mod talk;
+mod vnc;
 
 pub use leave::leave;
 

@@ -35,7 +35,7 @@ struct Shell {
     key: Option<Secret>,
     /// libvirt did not take the key. It is offered again with the next order.
     is_key_owed: bool,
-    /// Browsers that wait for a VNC port.
+    /// Browsers that wait for the place of a screen.
     locating: BTreeMap<Ticket, Located>,
     last: Ticket,
 }
@@ -141,7 +141,9 @@ pub async fn serve(flags: Flags, mut daemon: Daemon) -> anyhow::Result<()> {
     if let Some(at) = flags.screens {
         let listener = TcpListener::bind(at).await.with_context(|| format!("cannot listen at {at}"))?;
         facts.screens = Some(format!("http://{}", listener.local_addr()?));
-        tasks.spawn_local(Screens { pages: flags.novnc, open, locate }.serve(listener));
+        tasks.spawn_local(
+            Screens { pages: flags.novnc, libvirt_lib: flags.libvirt_lib, open, locate }.serve(listener),
+        );
     }
     let (wish, mut wishes) = mpsc::channel(1);
     let news = watch::Sender::new(News::default());

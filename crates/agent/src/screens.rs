@@ -1,8 +1,9 @@
 //! [`Screens`]: shows servers' screens to browsers, as Nova's `nova-novncproxy` does.
 //!
-//! It serves noVNC's pages, and joins a WebSocket with QEMU's VNC port. The WebSocket's address has a token,
-//! which the cloud gave to the user and to this host.
+//! It serves noVNC's pages, and joins a WebSocket with QEMU's VNC socket. The WebSocket's address has a
+//! token, which the cloud gave to the user and to this host.
 
+use crate::vnc::{self, Stream};
 use bytes::{Bytes, BytesMut};
 use futures_util::{SinkExt, StreamExt};
 use host_state::Screen;
@@ -13,6 +14,7 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Request, Response, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
+use libvirt::core::xml::Vnc;
 use runtime::System;
 use std::convert::Infallible;
 use std::path::{Path, PathBuf};
@@ -20,8 +22,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 use subtle::ConstantTimeEq;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpListener;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 use tokio::task::spawn_local;
 use tokio::time::{sleep, timeout};
@@ -42,17 +44,19 @@ const BUFFER: usize = 64 << 10;
 /// Bytes of a browser's message. The longest one is a clipboard.
 const MESSAGE_MAX: usize = 1 << 20;
 
-/// Gets host and port of a server's VNC. It is dropped when the server has none.
-pub type Located = oneshot::Sender<(String, u16)>;
+/// Gets the place of a server's VNC. It is dropped when the server has none.
+pub type Located = oneshot::Sender<Vnc>;
 type Answer = Result<Response<Full<Bytes>>, StatusCode>;
 
 /// See the module's documentation.
 pub struct Screens {
     /// The folder with noVNC's files.
     pub pages: PathBuf,
+    /// The folder with the domains' sockets.
+    pub libvirt_lib: PathBuf,
     /// The screens that somebody may look at.
     pub open: watch::Receiver<Vec<Screen>>,
-    /// Asks the hypervisor for a server's VNC port.
+    /// Asks the hypervisor for a server's VNC socket.
     pub locate: mpsc::Sender<(Uuid, Located)>,
 }
 
@@ -107,12 +111,11 @@ impl Screens {
         find(&all)
     }
 
-    async fn connect(&self, server: Uuid) -> Option<TcpStream> {
+    async fn connect(&self, server: Uuid) -> Option<Box<dyn Stream>> {
         let (located, address) = oneshot::channel();
         self.locate.send((server, located)).await.ok()?;
-        let vnc = TcpStream::connect(address.await.ok()?).await.ok()?;
-        vnc.set_nodelay(true).ok()?;
-        Some(vnc)
+        let stream = vnc::connect(address.await.ok()?, &self.libvirt_lib).await;
+        stream.inspect_err(|e| tracing::warn!("the screen of server {server} cannot be reached: {e}")).ok()
     }
 
     async fn show(&self, request: Request<Incoming>, seat: Rc<OwnedSemaphorePermit>) -> Answer {
@@ -161,7 +164,7 @@ fn server_of(all: &[Screen], token: &str, now: u64) -> Option<Uuid> {
 }
 
 /// Carries bytes both ways until one side ends.
-async fn relay(browser: impl AsyncRead + AsyncWrite + Unpin, mut vnc: TcpStream) {
+async fn relay(browser: impl Stream, mut vnc: impl Stream) {
     let bounds = WebSocketConfig::default().max_message_size(Some(MESSAGE_MAX));
     let bounds = bounds.max_frame_size(Some(MESSAGE_MAX)).max_write_buffer_size(MESSAGE_MAX);
     let mut browser = WebSocketStream::from_raw_socket(browser, Role::Server, Some(bounds)).await;

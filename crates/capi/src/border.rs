@@ -204,9 +204,9 @@ impl Input {
 
 /// The pieces in which bytes are best copied to a place: mostly one.
 ///
-/// glibc copies from 2 KiB up to the size of the L2 cache by `rep movsb`. On AMD's Zen 3 that takes ten times as
-/// long when the target lies a few bytes further into its page than the source. This is common: frames' data
-/// and guests' buffers begin at a page, and large blocks of `malloc` 16 bytes behind one.
+/// glibc copies from 2 KiB up to the size of the L2 cache by `rep movsb`. On AMD's Zen 3 that takes ten times
+/// as long when the target lies a few bytes further into its page than the source. This is common: frames'
+/// data and guests' buffers begin at a page, and large blocks of `malloc` 16 bytes behind one.
 fn pieces_to_copy(bytes: &[u8], to: *const u8) -> std::slice::Chunks<'_, u8> {
     let ahead = to.addr().wrapping_sub(bytes.as_ptr().addr()) % 4096;
     let is_slow = (1..32).contains(&ahead) && bytes.len() < 1 << 20;

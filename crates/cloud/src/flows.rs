@@ -1,6 +1,6 @@
 //! Files of images between a client's socket and Ceph, past the machine (`cloud_core::image::Flow`).
 
-use crate::ceph::{Ceph, User};
+use crate::ceph::User;
 use crate::disks::{Fail, files};
 use crate::shell::Shell;
 use bytes::Bytes;
@@ -11,15 +11,12 @@ use http_core::{Fault, Form, Request};
 use runtime::System;
 use std::rc::Rc;
 use std::time::Duration;
-use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot};
 use tokio::task::spawn_local;
 use tokio::time::sleep;
 
 /// Pieces between the socket and the cluster's client. A piece has 512 KiB at most.
 const QUEUE: usize = 2;
-/// Files that come, and that go, at a time. Each holds some 3 MiB. Others wait for their turn.
-static UPLOADS: Semaphore = Semaphore::const_new(8);
-static DOWNLOADS: Semaphore = Semaphore::const_new(8);
 /// Largest disk in a file.
 const DISK_MAX: u64 = 16 << 40;
 /// While there is no majority, the end of an upload is told again, so often and in such steps.
@@ -31,10 +28,13 @@ pub async fn serve(shell: Rc<Shell>, request: Request, body: Option<Body>) -> Re
     let asked = Request { body: Default::default(), ..request.clone() };
     let mut answer = shell.ask(request).await;
     match (Flow::take(&mut answer), body) {
-        (Some(Flow::Store { image, format, ticket }), Some(body)) => {
+        (Some(Flow::Store { image, format, ticket, project }), Some(body)) => {
             // (As a task: it has to end well although the client goes away.)
             let stored = spawn_local(async move {
-                shell.orders.upload(&image, store(&shell, image.clone(), &format, &ticket, body)).await
+                shell
+                    .orders
+                    .upload(&image, store(&shell, image.clone(), &format, &ticket, project, body))
+                    .await
             });
             match stored.await {
                 Ok(Ok(())) => answer.into(),
@@ -42,8 +42,8 @@ pub async fn serve(shell: Rc<Shell>, request: Request, body: Option<Body>) -> Re
                 Err(_) => refuse(&Fault::new(500, "The file was not stored."), &asked),
             }
         }
-        (Some(Flow::Send { image, size }), _) => {
-            Reply { answer, file: Some(send(shell.ceph(), image, size)) }
+        (Some(Flow::Send { image, size, project }), _) => {
+            Reply { answer, file: Some(send(shell, image, size, project)) }
         }
         (_, Some(body)) => {
             body.refuse().await;
@@ -114,9 +114,10 @@ async fn store(
     image: String,
     format: &str,
     ticket: &str,
+    project: String,
     mut body: Body,
 ) -> Result<(), Fault> {
-    let _turn = UPLOADS.acquire().await;
+    let _seat = shell.uploads.take(project).await;
     let (length, (to, pieces)) = (body.length(), mpsc::channel(QUEUE));
     let (filled, is_filled) = oneshot::channel::<Result<Content, Fail>>();
     let (stays, does_stay) = oneshot::channel::<bool>();
@@ -160,12 +161,12 @@ async fn store(
     Err(fault)
 }
 
-fn send(ceph: Rc<Ceph>, image: String, size: u64) -> Source {
+fn send(shell: Rc<Shell>, image: String, size: u64, project: String) -> Source {
     let (to, pieces) = mpsc::channel(QUEUE);
     spawn_local(async move {
-        let _turn = DOWNLOADS.acquire().await;
+        let _seat = shell.downloads.take(project).await;
         let work = move |local| files::load(local, image, size, to);
-        if let Err(Fail { why, .. }) = ceph.run(User::Images, work).await {
+        if let Err(Fail { why, .. }) = shell.ceph().run(User::Images, work).await {
             tracing::warn!("a download broke off: {why}");
         }
     });

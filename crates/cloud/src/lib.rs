@@ -12,6 +12,7 @@ mod flows;
 mod orders;
 mod passwords;
 mod run;
+mod seats;
 mod shell;
 
 use anyhow::{Context, bail};

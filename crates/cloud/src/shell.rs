@@ -3,6 +3,7 @@
 use crate::ceph::Ceph;
 use crate::orders::Orders;
 use crate::passwords::Workers;
+use crate::seats::Seats;
 use cloud_core::{Cloud, CloudEffect, CloudEvent};
 use ensemble::{Ensemble, Host};
 use http_core::{Answer, Fault, Form, Request};
@@ -20,6 +21,8 @@ pub struct Shell {
     pub ensemble: Rc<Ensemble<Cloud>>,
     workers: Workers,
     pub orders: Rc<Orders>,
+    pub uploads: Seats,
+    pub downloads: Seats,
     ceph: Rc<Ceph>,
     asked: RefCell<BTreeMap<u64, oneshot::Sender<Answer>>>,
     last: Cell<u64>,
@@ -36,7 +39,8 @@ impl Drop for Place<'_> {
 
 impl Shell {
     pub fn new(ensemble: Rc<Ensemble<Cloud>>, workers: Workers, orders: Rc<Orders>, ceph: Rc<Ceph>) -> Shell {
-        Shell { ensemble, workers, orders, ceph, asked: RefCell::default(), last: Cell::new(0) }
+        let (uploads, downloads, asked, last) = Default::default();
+        Shell { ensemble, workers, orders, uploads, downloads, ceph, asked, last }
     }
     /// The cluster below.
     pub fn ceph(&self) -> Rc<Ceph> {

@@ -5,7 +5,7 @@
 
 use crate::order::{Console, Fault, Order, Outcome, Secret, State, Stop};
 use crate::refusal::ErrorNumber;
-use crate::xml::{Device, Disk, Domain, Source};
+use crate::xml::{Device, Disk, Domain, Source, Vnc};
 use uuid::Uuid;
 
 /// A domain and a disk that the hypervisor can run.
@@ -69,7 +69,8 @@ pub fn check(stage: &Stage, ask: Ask<'_>) -> Result<(), String> {
     state(ask, uuid, Some(State::Running))?;
     twice(ask, &Order::Define(Box::new(stage.domain.clone())))?;
     match ask(Order::Console(uuid)) {
-        Ok(Outcome::Console(Console { vnc: Some((_, port)), log })) if port > 0 && log.is_some() => {}
+        Ok(Outcome::Console(Console { vnc: Some(Vnc::Port(_, port)), log })) if port > 0 && log.is_some() => {
+        }
         other => return Err(format!("screen and console: {other:?}")),
     }
 

@@ -8,7 +8,7 @@ use crate::event::Event;
 use crate::link::CallError;
 use crate::refusal::{ErrorNumber, Refusal};
 use crate::xdr::{BadBytes, Hidden};
-use crate::xml::{BadXml, Device, DeviceName, Domain};
+use crate::xml::{BadXml, Device, DeviceName, Domain, Vnc};
 use std::time::Duration;
 use uuid::Uuid;
 
@@ -99,8 +99,8 @@ pub enum Outcome {
 /// Screen and console.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Console {
-    /// Host and port of the screen (VNC), while the domain runs.
-    pub vnc: Option<(String, u16)>,
+    /// The screen (VNC), while the domain runs.
+    pub vnc: Option<Vnc>,
     /// The file with what the guest wrote to its serial port.
     pub log: Option<String>,
 }

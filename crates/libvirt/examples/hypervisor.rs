@@ -7,7 +7,7 @@
 use anyhow::{Context, bail};
 use base64::Engine;
 use libvirt::core::contract::{self, Stage};
-use libvirt::core::xml::{Cpu, Device, DeviceName, Disk, Domain, Interface, Rbd, Source};
+use libvirt::core::xml::{Cpu, Device, DeviceName, Disk, Domain, Interface, Listen, Rbd, Source, Vnc};
 use libvirt::core::{Fault, Hidden, Hypervisor, Manner, Order, Outcome, Report, Secret, Stop};
 use libvirt::{Address, Libvirt};
 use std::io::BufRead;
@@ -60,7 +60,7 @@ impl Host {
             disks: vec![self.disk(name, "vda")],
             interfaces: Vec::new(),
             console_log: Some(format!("{}/{name}.log", self.folder)),
-            vnc: Some("127.0.0.1".to_owned()),
+            vnc: Some(Listen::Address("127.0.0.1".to_owned())),
         }
     }
 
@@ -113,7 +113,11 @@ fn say(result: Result<Outcome, Fault>) -> String {
     match result {
         Ok(Outcome::Done) => "done".to_owned(),
         Ok(Outcome::Console(c)) => {
-            let (host, port) = c.vnc.unwrap_or_default();
+            let (host, port) = match c.vnc {
+                Some(Vnc::Port(host, port)) => (host, port),
+                Some(Vnc::Socket(path)) => (path, 0),
+                None => (String::new(), 0),
+            };
             format!("{host} {port} {}", c.log.unwrap_or_default())
         }
         Ok(Outcome::Domains(all)) => {

@@ -178,7 +178,8 @@ async fn read_loop(m: Rc<MsgrInner>, t: TransportId, mut read: OwnedReadHalf) {
             return;
         }
         if big {
-            // A socket that never runs dry would keep the thread for many frames, and their answers would wait.
+            // A socket that never runs dry would keep the thread for many frames, and their answers would
+            // wait.
             tokio::task::yield_now().await;
         }
     }

@@ -51,8 +51,8 @@ pub trait ObjectStore {
     fn stat(&self, coll: CollId, oid: &HObject) -> Result<ObjectStat, StoreError>;
     /// Up to `len` bytes at `off`; short at the end of the object; holes read as zeros.
     fn read(&self, coll: CollId, oid: &HObject, off: u64, len: u64) -> Result<Bytes, StoreError>;
-    /// The same, appended to `out`. Answers the CRC-32C `seed`, continued over the appended bytes, if the store
-    /// knows it without another pass: it has just compared each unit with its checksum.
+    /// The same, appended to `out`. Answers the CRC-32C `seed`, continued over the appended bytes, if the
+    /// store knows it without another pass: it has just compared each unit with its checksum.
     fn read_into(
         &self,
         coll: CollId,

@@ -164,8 +164,9 @@ impl<'a> Work<'a> {
     pub(crate) fn read_behind(&self, head: &[u8], ranges: &[(u64, u64)]) -> Result<Bytes, Errno> {
         let total: u64 = ranges.iter().map(|r| r.1).sum();
         let mut out = Vec::with_capacity(CACHE_LINE + head.len() + total as usize + UNIT_SLACK);
-        // The data shall begin at a cache line. On AMD's Zen 3 the kernel's copy takes four times as long when
-        // its target lies a few bytes behind a page's start, as it would behind the head of a sparse read.
+        // The data shall begin at a cache line. On AMD's Zen 3 the kernel's copy takes four times as long
+        // when its target lies a few bytes behind a page's start, as it would behind the head of a sparse
+        // read.
         let skip = (out.as_ptr() as usize + head.len()).wrapping_neg() % CACHE_LINE;
         out.resize(skip, 0);
         out.extend_from_slice(head);

@@ -8,9 +8,10 @@ use crate::layout::Layout;
 use crate::names;
 use crate::notify::{News, tell_all};
 use crate::state::{Image, Open};
-use crate::sync::{Boxed, GoOn, all};
+use crate::sync::GoOn;
 use bytes::Bytes;
 use denc::{Decode, Encoder};
+use futures_util::future::join3;
 use rados_core::{Host, Op, Pool, Rados};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -185,18 +186,19 @@ pub(crate) async fn create_as<R: Rados>(
     let enter = Op { ops: [enter.ops, names_op("dir_add_image", name, &id).ops].concat(), ..Op::write() };
     pool.operate(names::DIRECTORY, enter).await?;
     // The entry leads to all other parts, so they may come in any order.
-    let mut parts: Vec<Boxed<'_, _>> = vec![
-        Box::pin(async { pool.operate(names::id(name), id_op(&id)).await.map(drop) }),
-        Box::pin(make_header(pool, &id, size, &layout, features, data_pool)),
-    ];
-    if features & feature::OBJECT_MAP != 0 {
-        parts.push(Box::pin(size_map(pool, &id, layout.objects(size), state)));
-    }
-    let made = all(parts).await;
-    let Some(e) = made.iter().find_map(|part| part.err()) else { return Ok(id) };
+    let map = async {
+        match features & feature::OBJECT_MAP {
+            0 => Ok(()),
+            _ => size_map(pool, &id, layout.objects(size), state).await,
+        }
+    };
+    let header = make_header(pool, &id, size, &layout, features, data_pool);
+    let (named, header, map) = join3(pool.operate(names::id(name), id_op(&id)), header, map).await;
+    let named = named.map(drop);
+    let Err(e) = named.and(header).and(map) else { return Ok(id) };
     // (An object of this name that we did not make is another image's.)
-    remove_parts(pool, if made[0].is_ok() { name } else { "" }, &id).await?;
-    if made[0].is_err() {
+    remove_parts(pool, if named.is_ok() { name } else { "" }, &id).await?;
+    if named.is_err() {
         leave(pool, name, &id).await?;
     }
     Err(e)

@@ -240,7 +240,7 @@ fn the_guest_of_a_silent_host_is_shut_out_before_its_volume_is_free() {
         until(&mut w, &volume, "/volume/status", "available");
         let all =
             [format!("vms/{id}_disk"), format!("volumes/volume-{}", volume.rsplit('/').next().unwrap())];
-        assert_eq!(w.fenced, if is_silent { &all[..] } else { &[] });
+        assert_eq!(w.fenced, if is_silent { all.into() } else { [].into() });
         assert_eq!(w.domains(0).contains_key(&id), is_silent);
     }
 }

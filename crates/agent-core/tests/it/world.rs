@@ -46,7 +46,7 @@ pub struct World {
     /// Images of the pool `volumes`, each with its GiB.
     pub volumes: BTreeMap<String, u64>,
     /// Images whose clients were shut out, with their pools.
-    pub fenced: Vec<String>,
+    pub fenced: std::collections::BTreeSet<String>,
     /// The storage answers nothing before this time.
     pub stalled: Duration,
     /// The storage refuses every order for good.
@@ -95,7 +95,7 @@ impl World {
             durable: keys,
             mortal: 0,
             volumes: BTreeMap::new(),
-            fenced: Vec::new(),
+            fenced: Default::default(),
             stalled: Duration::ZERO,
             broken: false,
             ordered: 0,
@@ -354,7 +354,7 @@ impl World {
             DiskOrder::GoBack { name } | DiskOrder::Forget { name } => {
                 self.disks.get_mut(name).unwrap_or_else(|| panic!("{BEFORE_RESIZE} of {name}")).1 = false;
             }
-            DiskOrder::Fence(images) => self.fenced.extend_from_slice(images),
+            DiskOrder::Fence(images) => self.fenced.extend(images.clone()),
             DiskOrder::Remove(names) => self.disks.retain(|name, _| !names.contains(name)),
         }
     }

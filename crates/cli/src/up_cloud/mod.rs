@@ -54,6 +54,9 @@ fn agent_command(layout: &Layout, settings: &Settings) -> anyhow::Result<Command
         c.args(["--virt-type", if settings.kvm { "kvm" } else { "qemu" }]);
         c.arg("--novnc").arg(packages::novnc(layout)?);
     }
+    if settings.hypervisor == Hypervisor::Own {
+        c.arg("--libvirt-lib").arg(layout.dir.join("libvirt/lib"));
+    }
     Ok(c)
 }
 

@@ -54,7 +54,7 @@ pub enum DiskOrder {
     },
     /// These are gone, with their snapshots.
     Remove(Vec<String>),
-    /// All clients that have these images open or locked are shut out of the cluster. Each is `pool/name`, and
-    /// may be a volume. Records have none: they are looked up when the order is given.
+    /// All clients that have these images open or locked are shut out of the cluster. Each is `pool/name`,
+    /// and may be a volume. Records have none: they are looked up when the order is given.
     Fence(Vec<String>),
 }

@@ -29,6 +29,8 @@ pub enum Flow {
         format: String,
         /// The right to say how it ended.
         ticket: String,
+        /// The caller's project. Each has a bounded share of the program.
+        project: String,
     },
     /// Send the file of this image behind the answer.
     Send {
@@ -36,6 +38,8 @@ pub enum Flow {
         image: String,
         /// Bytes of the file.
         size: u64,
+        /// The caller's project. Each has a bounded share of the program.
+        project: String,
     },
 }
 
@@ -96,6 +100,7 @@ fn begin(ctx: &Ctx<'_>, state: &mut State, status: Status) -> Reply {
         image: image.id.clone(),
         format: image.file_format().to_owned(),
         ticket: ticket.clone(),
+        project: ctx.caller().project().unwrap_or_default().to_owned(),
     };
     image.writer = Some(Writer::Client { ticket });
     (image.status, image.content, image.why) = (status, None, None);
@@ -171,7 +176,8 @@ pub fn download(ctx: &Ctx<'_>, state: &State) -> Reply {
     let answer = Answer::empty(200)
         .with("content-type", "application/octet-stream")
         .with("content-md5", content.checksum.clone());
-    Ok(Flow::Send { image: image.id.clone(), size: content.size }.with(answer))
+    let project = ctx.caller().project().unwrap_or_default().to_owned();
+    Ok(Flow::Send { image: image.id.clone(), size: content.size, project }.with(answer))
 }
 
 /// `GET /v2/info/import`.
@@ -194,7 +200,7 @@ mod tests {
 
     #[test]
     fn a_flow_travels_with_its_answer_and_leaves_it() {
-        let flow = Flow::Send { image: "i".into(), size: 5 };
+        let flow = Flow::Send { image: "i".into(), size: 5, project: "p".into() };
         let mut answer = flow.with(Answer::empty(200).with("content-md5", "x"));
         assert_eq!(Flow::take(&mut answer), Some(flow));
         assert_eq!((answer.headers.len(), Flow::take(&mut answer)), (1, None));

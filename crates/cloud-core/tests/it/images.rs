@@ -56,7 +56,8 @@ fn an_upload_counts_when_its_ticket_says_so_and_once() {
         "somebody else sends already"
     );
     let flow = flow.unwrap();
-    let stolen = Flow::Store { image: id.clone(), format: "raw".into(), ticket: "x".into() };
+    let stolen =
+        Flow::Store { image: id.clone(), format: "raw".into(), ticket: "x".into(), project: String::new() };
     assert_eq!(end(&mut w, &stolen, Ok(content())), 410);
     // The first attempt breaks off, the next one succeeds.
     assert_eq!(end(&mut w, &flow, Err("the client went away".into())), 204);
@@ -68,7 +69,8 @@ fn an_upload_counts_when_its_ticket_says_so_and_once() {
     assert_eq!((&shown["status"], &shown["size"]), (&json!("active"), &json!(3_u64 << 30)));
     assert_eq!(shown["os_distro"], "debian");
     let mut answer = w.call(&admin, Get, &format!("{path}/file"), Value::Null);
-    assert_eq!(Flow::take(&mut answer), Some(Flow::Send { image: id, size: 3 << 30 }));
+    let Some(Flow::Send { image, size, project }) = Flow::take(&mut answer) else { panic!("{answer:?}") };
+    assert_eq!((image, size, project.is_empty()), (id, 3 << 30, false));
 }
 
 #[test]

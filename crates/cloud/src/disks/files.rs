@@ -24,7 +24,8 @@ const READER_TIME: Duration = Duration::from_secs(60);
 /// An upload that nobody is seen at is looked for again after this.
 const LOOK_AGAIN: Duration = Duration::from_secs(10);
 
-/// Fills a new image, and does `then` with the result. The image is open meanwhile, so the trash leaves it alone.
+/// Fills a new image, and does `then` with the result. The image is open meanwhile, so the trash leaves it
+/// alone.
 async fn fill_open<T>(
     images: &Pool<Local>,
     draft: Draft<Local>,

@@ -311,7 +311,11 @@ impl Daemon {
         self.started += 1;
         name_devices(&mut xml);
         for screen in devices(&mut xml).into_iter().flatten().filter(|d| d.name == "graphics") {
-            screen.attributes.push(("port".to_owned(), (VNC_PORT + self.started).to_string()));
+            let (name, place) = match screen.attribute("autoport") {
+                Some(_) => ("port", (VNC_PORT + self.started).to_string()),
+                None => ("socket", format!("/var/lib/libvirt/qemu/{uuid}/vnc.sock")),
+            };
+            screen.attributes.push((name.to_owned(), place));
         }
         guest.live = Some(Live { id: self.started, xml, is_paused: false, leaving: BTreeSet::new() });
         self.tell(uuid, Lifecycle::Started);

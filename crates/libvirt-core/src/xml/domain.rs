@@ -2,7 +2,7 @@
 //!
 //! libvirt fills in the rest: addresses on buses, controllers, aliases, the path of QEMU.
 
-use super::{About, Disk, Element, Interface};
+use super::{About, Disk, Element, Interface, Listen};
 use uuid::Uuid;
 
 /// See the module's documentation.
@@ -28,8 +28,8 @@ pub struct Domain {
     pub interfaces: Vec<Interface>,
     /// The file that gets what the guest writes to its serial port.
     pub console_log: Option<String>,
-    /// The host's address on which QEMU shows the screen by VNC, at a port that libvirt chooses.
-    pub vnc: Option<String>,
+    /// The place at which QEMU shows the screen.
+    pub vnc: Option<Listen>,
 }
 
 /// Which processor the guest sees.
@@ -102,16 +102,13 @@ impl Domain {
             let log = Element::new("log").with("file", path).with("append", "off");
             Element::new("serial").with("type", "pty").holding([log])
         };
-        let vnc = |host: &String| {
-            Element::new("graphics").with("type", "vnc").with("autoport", "yes").with("listen", host)
-        };
         let random = Element::text("backend", "/dev/urandom").with("model", "random");
         Element::new("devices")
             .holding(self.disks.iter().map(Disk::element))
             .holding(self.interfaces.iter().map(Interface::element))
             .holding(self.console_log.iter().map(serial))
             .holding([Element::new("input").with("type", "tablet").with("bus", "usb")])
-            .holding(self.vnc.iter().map(vnc))
+            .holding(self.vnc.iter().map(Listen::element))
             .holding([
                 Element::new("video").holding([Element::new("model").with("type", "virtio")]),
                 virtio("memballoon").holding([Element::new("stats").with("period", 10)]),

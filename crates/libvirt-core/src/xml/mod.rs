@@ -5,9 +5,11 @@ mod device;
 mod domain;
 mod element;
 mod seen;
+mod vnc;
 
 pub use about::{About, Flavor, Port};
 pub use device::{Device, DeviceName, Disk, Interface, Rbd, Source};
 pub use domain::{Cpu, Domain};
 pub use element::{BadXml, Element};
 pub use seen::{Seen, SeenDevice};
+pub use vnc::{Listen, Vnc};

@@ -1,14 +1,14 @@
 //! [`Seen`]: the little that is read back from libvirt's description of a domain.
 
-use super::{BadXml, DeviceName, Element};
+use super::{BadXml, DeviceName, Element, Vnc};
 
 /// See the module's documentation.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Seen {
     /// Disks and network cards.
     pub devices: Vec<SeenDevice>,
-    /// Host and port of the screen, while the domain runs.
-    pub vnc: Option<(String, u16)>,
+    /// The screen, while the domain runs.
+    pub vnc: Option<Vnc>,
     /// The file that gets what the guest writes to its serial port.
     pub console_log: Option<String>,
 }
@@ -38,7 +38,7 @@ impl Seen {
         let log = |d: &Element| Some(d.inside("log", "file")?.to_owned());
         Seen {
             devices: devices.iter().filter_map(SeenDevice::of).collect(),
-            vnc: devices.iter().find_map(vnc),
+            vnc: devices.iter().find_map(Vnc::of),
             console_log: devices.iter().filter(|d| d.name == "serial").find_map(log),
         }
     }
@@ -72,13 +72,4 @@ impl SeenDevice {
             element: element.clone(),
         })
     }
-}
-
-fn vnc(device: &Element) -> Option<(String, u16)> {
-    if device.name != "graphics" || device.attribute("type") != Some("vnc") {
-        return None;
-    }
-    // (It is -1 while the domain does not run.)
-    let port = device.attribute("port")?.parse().ok()?;
-    Some((device.attribute("listen").unwrap_or("127.0.0.1").to_owned(), port))
 }

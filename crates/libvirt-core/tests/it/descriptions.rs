@@ -3,7 +3,7 @@
 //! Elements are compared one by one. [`DIFFERENCES`] has all that is not equal, with its reason.
 
 use libvirt_core::xml::{
-    About, Cpu, DeviceName, Disk, Domain, Element, Flavor, Interface, Port, Rbd, Seen, Source,
+    About, Cpu, DeviceName, Disk, Domain, Element, Flavor, Interface, Listen, Port, Rbd, Seen, Source, Vnc,
 };
 use std::collections::BTreeSet;
 use uuid::Uuid;
@@ -125,7 +125,7 @@ fn server(name: &str, title: &str, flavor: &str, disk_gib: u64, people: [u128; 2
         disks: Vec::new(),
         interfaces: Vec::new(),
         console_log: Some(format!("/var/lib/nova/instances/{}/console.log", id(1))),
-        vnc: Some("127.0.0.1".to_owned()),
+        vnc: Some(Listen::Address("127.0.0.1".to_owned())),
     }
 }
 
@@ -234,6 +234,6 @@ fn devices_screen_and_console_are_read_back() {
     let card = DeviceName::Interface("FA:16:3E:00:00:01".to_owned());
     assert_eq!(find(card), Some(("net0", "tap00000000-00")));
     assert_eq!(find(DeviceName::Disk("vdc".to_owned())), None);
-    assert_eq!(seen.vnc, Some(("127.0.0.1".to_owned(), 5900)));
+    assert_eq!(seen.vnc, Some(Vnc::Port("127.0.0.1".to_owned(), 5900)));
     assert!(seen.console_log.is_some_and(|l| l.ends_with("/console.log")));
 }

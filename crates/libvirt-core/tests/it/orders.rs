@@ -1,7 +1,7 @@
 //! Orders on [`Fake`]: the contract, and what goes wrong between.
 
 use libvirt_core::contract::{self, Stage};
-use libvirt_core::xml::{Cpu, Device, DeviceName, Disk, Domain, Rbd, Source};
+use libvirt_core::xml::{Cpu, Device, DeviceName, Disk, Domain, Listen, Rbd, Source};
 use libvirt_core::{
     ErrorNumber, Fake, Fault, Hidden, Hypervisor, Manner, Order, Outcome, Report, Secret, State, Stop, Temper,
 };
@@ -98,7 +98,7 @@ fn domain() -> Domain {
         disks: vec![disk("vda", "vms/a")],
         interfaces: Vec::new(),
         console_log: Some("/tmp/console.log".to_owned()),
-        vnc: Some("::1".to_owned()),
+        vnc: Some(Listen::Address("::1".to_owned())),
     }
 }
 
