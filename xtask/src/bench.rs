@@ -108,7 +108,7 @@ fn one_round(kind: Kind, seconds: u64) -> anyhow::Result<Round> {
     load.arg(util::root().join("tests/bench/load.sh"))
         .arg(shown)
         .arg(seconds.to_string())
-        .env("CLIENT_LIB", client_lib::build(true)?)
+        .env("CLIENT_LIB", client_lib::build(client_lib::Profile::Dist)?)
         .current_dir(&c.dir);
     let out = c.dir.join("load.out");
     load.stdout(fs::File::create(&out)?).stderr(fs::File::create(c.dir.join("load.err"))?);

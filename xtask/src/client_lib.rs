@@ -4,8 +4,8 @@
 //! a static library, and the linker makes the shared one of it. Both names lead to the same file: the loader
 //! then maps it once, and images use the connections that programs made.
 
-use crate::util::{self, root, run};
-use anyhow::{Context, ensure};
+use crate::util::{root, run};
+use anyhow::{Context, bail};
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
@@ -13,15 +13,26 @@ use std::path::{Path, PathBuf};
 const FILE: &str = "libloligo-client.so";
 const NAMES: [&str; 2] = ["librados.so.2", "librbd.so.1"];
 
+/// A profile of cargo.
+#[derive(Clone, Copy)]
+pub enum Profile {
+    Debug,
+    Release,
+    /// For the library that is installed and measured.
+    Dist,
+}
+
 /// Builds it; answers the folder for `LD_LIBRARY_PATH`.
-pub fn build(release: bool) -> anyhow::Result<PathBuf> {
-    if release {
-        util::build_release(&["--package", "capi", "--lib"])?;
-    } else {
-        run("cargo", &["build", "--locked", "--quiet", "--package", "capi"])?;
-    }
+pub fn build(profile: Profile) -> anyhow::Result<PathBuf> {
+    let (name, folder) = match profile {
+        Profile::Debug => ("dev", "debug"),
+        Profile::Release => ("release", "release"),
+        Profile::Dist => ("dist", "dist"),
+    };
+    // (With `cli`, libraries get the features that they have for the program, and are built only once.)
+    run("cargo", &["build", "--locked", "--quiet", "--profile", name, "-p", "cli", "-p", "capi", "--lib"])?;
     let target = std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root().join("target"), PathBuf::from);
-    let built = target.join(if release { "release" } else { "debug" });
+    let built = target.join(folder);
     let folder = built.join("client-lib");
     fs::create_dir_all(&folder).with_context(|| format!("cannot make {}", folder.display()))?;
     link(&built.join("libcapi.a"), &folder.join(FILE))?;
@@ -59,9 +70,12 @@ fn link(from: &Path, to: &Path) -> anyhow::Result<()> {
 
 /// The task.
 pub fn task(args: &[String]) -> anyhow::Result<()> {
-    let mut args = args.to_vec();
-    let release = util::take_flag(&mut args, "--release");
-    ensure!(args.is_empty(), "usage: cargo xtask client-lib [--release]");
-    println!("{}", build(release)?.display());
+    let profile = match args.join(" ").as_str() {
+        "" => Profile::Debug,
+        "--release" => Profile::Release,
+        "--dist" => Profile::Dist,
+        _ => bail!("usage: cargo xtask client-lib [--release | --dist]"),
+    };
+    println!("{}", build(profile)?.display());
     Ok(())
 }

@@ -143,7 +143,9 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
         // The cloud is ours, also on a stock cluster.
         util::build_loligo()?;
     }
-    let client_lib = any_says("# needs-client-lib").then(|| client_lib::build(true)).transpose()?;
+    let client_lib = any_says("# needs-client-lib")
+        .then(|| client_lib::build(client_lib::Profile::Release))
+        .transpose()?;
     build_examples(&scripts)?;
     let count = scripts.len();
     if short {

@@ -42,7 +42,7 @@ const TASKS: &[Task] = &[
     },
     Task {
         name: "client-lib",
-        about: "librados for stock programs, from our client; says where it is [--release]",
+        about: "librados for stock programs, from our client; says where it is [--release | --dist]",
         run: client_lib::task,
     },
     Task {

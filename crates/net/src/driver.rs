@@ -132,6 +132,10 @@ async fn read_loop(m: Rc<MsgrInner>, t: TransportId, mut read: OwnedReadHalf) {
             // (An error shows at the read.)
             let _ = read.readable().await;
         }
+        if buf.is_empty() && need < OWN_BUFFER_BYTES {
+            // Back to the buffer's start, if no message holds a part of it: that is still in the cache.
+            let _ = buf.try_reclaim(buf.capacity() + 1);
+        }
         let missing = need.saturating_sub(buf.len());
         let free = buf.capacity() - buf.len();
         let big = missing >= OWN_BUFFER_BYTES;
