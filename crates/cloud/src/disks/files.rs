@@ -2,7 +2,7 @@
 //!
 //! Memory is bounded: a few pieces are on their way at a time, and whoever brings bytes waits for them.
 
-use super::intake::{Intake, Pieces};
+use super::intake::{Pieces, fill};
 use super::{At, Fail, Stop, build, open, open_at, pool, remove, volumes, with};
 use bytes::Bytes;
 use cloud_core::image::Content;
@@ -29,11 +29,11 @@ const LOOK_AGAIN: Duration = Duration::from_secs(10);
 async fn fill_open<T>(
     images: &Pool<Local>,
     draft: Draft<Local>,
-    intake: Intake,
+    pieces: Pieces,
     then: impl AsyncFnOnce(Result<Content, Fail>) -> Result<T, Fail>,
 ) -> Result<T, Fail> {
     let (id, how) = (draft.id().to_owned(), Open::default());
-    match tokio::join!(intake.fill(draft), Image::open_id(images, &id, &how)) {
+    match tokio::join!(fill(draft, pieces), Image::open_id(images, &id, &how)) {
         (filled, Ok(image)) => with(image, async |_: &Image<Local>| then(filled).await).await,
         (_, Err(e)) => then(Err(e).at("opening the new image")).await,
     }
@@ -49,7 +49,6 @@ pub async fn store(
     committed: impl AsyncFnOnce(Result<Content, Fail>) -> bool,
 ) -> Result<(), Fail> {
     let images = pool(&local, "images").await?;
-    let intake = Intake::start(pieces);
     let begin = async || Draft::new(&images, &id, ORDER, length.unwrap_or(0)).await;
     let draft = match begin().await {
         // An upload that broke off has left something.
@@ -61,7 +60,7 @@ pub async fn store(
     }
     .at(&id)?;
     let made = draft.id().to_owned();
-    let counts = fill_open(&images, draft, intake, async |filled| Ok(committed(filled).await)).await?;
+    let counts = fill_open(&images, draft, pieces, async |filled| Ok(committed(filled).await)).await?;
     // (A later upload may have the name by now.)
     if counts || super::id(&images, &id).await.at(&id)? != Some(made) {
         Ok(())
@@ -135,7 +134,7 @@ pub async fn store_copy(local: Local, id: String, pieces: Pieces) -> Result<Cont
     let mut content = None;
     build(&images, &id, async |new: &str| {
         let draft = Draft::new(&images, new, ORDER, 0).await.at(new)?;
-        content = Some(fill_open(&images, draft, Intake::start(pieces), async |filled| filled).await?);
+        content = Some(fill_open(&images, draft, pieces, async |filled| filled).await?);
         Ok(())
     })
     .await?;

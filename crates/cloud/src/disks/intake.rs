@@ -1,6 +1,4 @@
-//! [`Intake`]: cuts a file into chunks, adds up its checksums, and writes it into a new image.
-//!
-//! Each checksum has a thread. They begin with the first bytes, while the image is still being made.
+//! [`fill`]: writes a file into a new image, and adds up its checksums. Each checksum has a thread.
 
 use super::flight::{self, Room, Writes};
 use super::{At, Fail, volumes};
@@ -12,8 +10,8 @@ use rados::Local;
 use rbd_core::Draft;
 use std::rc::Rc;
 use std::sync::{Arc, mpsc};
-use tokio::sync::mpsc::{Receiver, UnboundedReceiver, UnboundedSender, unbounded_channel};
-use tokio::task::{JoinHandle, JoinSet, spawn_blocking};
+use tokio::sync::mpsc::Receiver;
+use tokio::task::{JoinHandle, spawn_blocking};
 
 /// Bytes of one write.
 const CHUNK: usize = 1 << 20;
@@ -52,16 +50,23 @@ impl<T: Send + 'static> Sum<T> {
     }
 }
 
-/// Passes a file on in chunks, and gives its content as that of a raw disk.
-async fn cut(mut pieces: Pieces, to: UnboundedSender<Chunk>) -> Result<Content, Fail> {
+/// Begins a write for each chunk of a file, and gives its content as that of a raw disk.
+async fn cut(mut pieces: Pieces, draft: &Rc<Draft<Local>>, writes: &mut Writes) -> Result<Content, Fail> {
     let md5 = Sum::start(Md5::new(), |sum, bytes| sum.update(bytes));
     let sha512 = Sum::start(Context::new(&SHA512), Context::update);
-    let pass = async |buffer: BytesMut| {
+    let mut end = 0;
+    let mut pass = async |buffer: BytesMut| {
         let chunk = Arc::new((buffer.freeze(), flight::room(CHUNK as u64).await));
         md5.add(&chunk);
         sha512.add(&chunk);
-        // (A writer that has failed ends this task.)
-        let _ = to.send(chunk);
+        let (draft, offset) = (draft.clone(), end);
+        end += chunk.0.len() as u64;
+        writes.begin(async move {
+            for (at, part) in flight::parts(offset, &chunk.0) {
+                draft.write(at, part).await.at(WHAT)?;
+            }
+            Ok(())
+        })
     };
     let (mut buffer, mut size) = (BytesMut::new(), 0);
     while let Some(mut piece) = pieces.recv().await.ok_or_else(|| Fail::never("the file broke off"))? {
@@ -74,54 +79,23 @@ async fn cut(mut pieces: Pieces, to: UnboundedSender<Chunk>) -> Result<Content, 
             buffer.reserve(free);
             buffer.extend_from_slice(&piece.split_to(piece.len().min(free)));
             if buffer.len() == CHUNK {
-                pass(std::mem::take(&mut buffer)).await;
+                pass(std::mem::take(&mut buffer)).await?;
             }
         }
     }
-    pass(buffer).await;
+    pass(buffer).await?;
     let hex = |bytes: &[u8]| bytes.iter().map(|b| format!("{b:02x}")).collect();
     let (checksum, sha512) = (hex(&md5.end().await?.finalize()), hex(sha512.end().await?.finish().as_ref()));
     Ok(Content { size, virtual_size: size, checksum, sha512 })
 }
 
-/// See the module's documentation. Dropping it refuses the rest of the file.
-pub struct Intake {
-    /// The room of each chunk bounds their number.
-    chunks: UnboundedReceiver<Chunk>,
-    /// One task, which ends with the set.
-    cutter: JoinSet<Result<Content, Fail>>,
-}
-
-impl Intake {
-    /// Begins to take the pieces. Their sender waits while too many bytes are on their way.
-    pub fn start(pieces: Pieces) -> Intake {
-        let ((to, chunks), mut cutter) = (unbounded_channel(), JoinSet::new());
-        cutter.spawn_local(cut(pieces, to));
-        Intake { chunks, cutter }
-    }
-
-    /// Writes the file, and seals the image if the file is whole. No write is under way afterwards.
-    pub async fn fill(self, draft: Draft<Local>) -> Result<Content, Fail> {
-        let (draft, mut writes) = (Rc::new(draft), Writes::default());
-        let begun = self.begin_writes(&draft, &mut writes).await;
-        let content = writes.land().await.and(begun)?;
-        let draft = Rc::into_inner(draft).expect("all writes have ended");
-        draft.seal(content.size, volumes::IMAGE_SNAP).await.at(WHAT)?;
-        Ok(content)
-    }
-
-    async fn begin_writes(mut self, draft: &Rc<Draft<Local>>, writes: &mut Writes) -> Result<Content, Fail> {
-        let mut end = 0;
-        while let Some(chunk) = self.chunks.recv().await {
-            let (draft, offset) = (draft.clone(), end);
-            end += chunk.0.len() as u64;
-            writes.begin(async move {
-                for (at, part) in flight::parts(offset, &chunk.0) {
-                    draft.write(at, part).await.at(WHAT)?;
-                }
-                Ok(())
-            })?;
-        }
-        self.cutter.join_next().await.expect("there is one task")?
-    }
+/// Writes a file, and seals the image if the file is whole. No write is under way afterwards. The sender of
+/// the pieces waits while too many bytes are on their way.
+pub async fn fill(draft: Draft<Local>, pieces: Pieces) -> Result<Content, Fail> {
+    let (draft, mut writes) = (Rc::new(draft), Writes::default());
+    let content = cut(pieces, &draft, &mut writes).await;
+    let content = writes.land().await.and(content)?;
+    let draft = Rc::into_inner(draft).expect("all writes have ended");
+    draft.seal(content.size, volumes::IMAGE_SNAP).await.at(WHAT)?;
+    Ok(content)
 }
