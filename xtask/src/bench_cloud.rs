@@ -149,13 +149,15 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
         println!("loligo {value:9.2}  {name}");
     }
     let Some(script) = script else { return Ok(()) };
+    // (This installs Nova, so it comes before the question for its version.)
+    let stock = stock(&loligo, &script)?;
     let text = format!(
         "Measured {} at commit {}: {}. Stock: Debian's Nova {}.\n\n{}",
         said_by("date", &["-u", "+%Y-%m-%d %H:%M UTC"]),
         said_by("git", &["rev-parse", "--short", "HEAD"]),
         machine(),
         said_by("dpkg-query", &["-W", "-f", "${source:Upstream-Version}", "nova-api"]),
-        table(&stock(&loligo, &script)?, &ours)
+        table(&stock, &ours)
     );
     println!("\n{text}");
     Ok(fs::write(DOC, into_page(&fs::read_to_string(DOC)?, "bench --cloud", &text))?)
