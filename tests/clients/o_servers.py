@@ -8,6 +8,7 @@ import select
 import signal
 import subprocess
 import sys
+import time
 
 import rados
 import rbd as librbd
@@ -101,6 +102,14 @@ def guest():
     return guests.enter_context(librbd.Image(guests.enter_context(cluster.open_ioctx("volumes")), root))
 
 
+def shut_out_for_long():
+    listed = subprocess.run(["ceph", "osd", "blocklist", "ls"], check=True, capture_output=True, text=True).stdout
+    later = time.strftime("%F", time.gmtime(time.time() + 300 * 86400))
+    return sum(day > later for day in re.findall(r"\d{4}-\d\d-\d\d", listed))
+
+
+before = shut_out_for_long()
+# (A guest that is shut out cannot even close its image.)
 with contextlib.suppress(librbd.ConnectionShutdown), contextlib.ExitStack() as guests:
     writer, reader = guest(), guest()
     writer.write(b"old", 0)
@@ -116,6 +125,7 @@ with contextlib.suppress(librbd.ConnectionShutdown), contextlib.ExitStack() as g
             failed += 1
     found = heir.read(0, 3)
 same((failed, found), (2, b"new"))
+same(shut_out_for_long() - before, 2)
 ok(f"{service} --up")
 
 say("an agent that was dead hears what it missed")

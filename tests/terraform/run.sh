@@ -23,6 +23,6 @@ for round in 1 2; do
   step plan -detailed-exitcode -var round=$round
 done
 step destroy -auto-approve -var round=2
-left=$("$LOLIGO" rbd ls volumes; "$LOLIGO" rbd ls vms)
+left=$("$LOLIGO" rbd ls volumes && "$LOLIGO" rbd ls vms)
 [ -z "$left" ] || { echo "left in RBD: $left" >&2; exit 1; }
 echo ok

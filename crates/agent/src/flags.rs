@@ -11,7 +11,7 @@ pub const USAGE: &str = "usage: loligo agent --dir DIR --cloud URL --host NAME [
   --host NAME           this host's name in the cloud
   --ceph-conf FILE      the Ceph cluster that has the disks; its keyring has the key of the user cinder
   --connect URI         libvirt's daemon, in the words of virsh (qemu:///system)
-  --libvirt-lib DIR     the folder which that daemon sees as /var/lib/libvirt (the same)
+  --libvirt-lib DIR     libvirt's folder of state, as the agent sees it (/var/lib/libvirt)
   --virt-type kvm|qemu  guests run by KVM, or emulated (kvm)
   --bridge NET:BRIDGE   the bridge that leads to a physical network; may be repeated
   --screens ADDR:PORT   browsers see the servers' screens here (nowhere)

@@ -133,7 +133,7 @@ async fn read_loop(m: Rc<MsgrInner>, t: TransportId, mut read: OwnedReadHalf) {
             let _ = read.readable().await;
         }
         if buf.is_empty() && need < OWN_BUFFER_BYTES {
-            // Back to the buffer's start, if no message holds a part of it: that is still in the cache.
+            // The buffer's start is still in the cache. It is used again unless a message holds it.
             let _ = buf.try_reclaim(buf.capacity() + 1);
         }
         let missing = need.saturating_sub(buf.len());

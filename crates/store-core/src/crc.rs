@@ -38,7 +38,7 @@ fn shift() -> &'static UnitShift {
 pub struct RunCrc(u32);
 
 impl RunCrc {
-    /// For units that follow bytes with this checksum. No bytes have 0.
+    /// A sum that continues the checksum of earlier bytes. It is 0 if there are none.
     pub fn behind(crc: u32) -> RunCrc {
         RunCrc(crc)
     }

@@ -29,7 +29,7 @@ pub enum Flow {
         format: String,
         /// The right to say how it ended.
         ticket: String,
-        /// The caller's project. Each has a bounded share of the program.
+        /// The caller's project. It may transfer only a few files at a time.
         project: String,
     },
     /// Send the file of this image behind the answer.
@@ -38,7 +38,7 @@ pub enum Flow {
         image: String,
         /// Bytes of the file.
         size: u64,
-        /// The caller's project. Each has a bounded share of the program.
+        /// The caller's project. It may transfer only a few files at a time.
         project: String,
     },
 }

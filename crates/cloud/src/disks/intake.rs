@@ -19,7 +19,7 @@ const CHUNK: usize = 1 << 20;
 const BYTES_MAX: u64 = 1 << 40;
 const WHAT: &str = "storing the image's file";
 
-/// Pieces of a file, in order. Nothing stands for its end: a channel that closes before has broken off.
+/// Pieces of a file, in order. `None` marks its end. A channel that closes before that has broken off.
 pub type Pieces = Receiver<Option<Bytes>>;
 
 /// A part of the file. Its room is free when it is written and both checksums have it.
