@@ -21,6 +21,7 @@ mod test;
 mod tidy;
 mod torture;
 mod util;
+mod workspace;
 
 use util::Task;
 

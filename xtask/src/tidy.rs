@@ -3,6 +3,7 @@
 //!
 //! The rules are those of `docs/architecture.md`; a rule changes there and here together.
 
+use crate::workspace::{self, Package};
 use crate::{circles, util::root};
 use std::collections::BTreeMap;
 use std::fs;
@@ -119,37 +120,14 @@ pub fn sources(dir: &Path, out: &mut Vec<PathBuf>) {
     }
 }
 
-fn manifest_dependencies(text: &str) -> Vec<String> {
-    let mut inside = false;
-    let mut deps = Vec::new();
-    for line in text.lines() {
-        if line.starts_with('[') {
-            inside = line == "[dependencies]";
-        } else if inside
-            && let Some(name) = line.split(['.', ' ', '=']).next()
-            && !name.is_empty()
-            && !name.starts_with('#')
-        {
-            deps.push(name.to_owned());
-        }
-    }
-    deps
-}
-
-fn check_manifests(root: &Path, problems: &mut Vec<String>) {
-    let mut manifests: Vec<PathBuf> =
-        fs::read_dir(root.join("crates")).into_iter().flatten().flatten().map(|e| e.path()).collect();
-    manifests.extend([root.join("fuzz"), root.join("xtask")]);
-    manifests.sort();
-    for dir in manifests {
-        let name = dir.file_name().map(|n| n.to_string_lossy().into_owned()).unwrap_or_default();
-        let Ok(text) = fs::read_to_string(dir.join("Cargo.toml")) else { continue };
-        let Some(ring) = ring_of(&name) else {
+fn check_manifests(packages: &[Package], problems: &mut Vec<String>) {
+    for Package { name, dependencies, .. } in packages {
+        let Some(ring) = ring_of(name) else {
             problems.push(format!("crate {name} is in no ring (xtask/src/tidy.rs)"));
             continue;
         };
-        for dep in manifest_dependencies(&text) {
-            if let Some(dep_ring) = ring_of(&dep)
+        for dep in dependencies {
+            if let Some(dep_ring) = ring_of(dep)
                 && dep_ring > ring
             {
                 problems.push(format!("{name} (ring {ring}) depends outward on {dep} (ring {dep_ring})"));
@@ -161,6 +139,17 @@ fn check_manifests(root: &Path, problems: &mut Vec<String>) {
             }
         }
     }
+    for name in RINGS.iter().flat_map(|(_, names)| *names) {
+        if !packages.iter().any(|p| p.name == *name) {
+            problems.push(format!("{name} has a ring (xtask/src/tidy.rs), but is no crate"));
+        }
+    }
+}
+
+/// Whether a file is source of a crate in ring 1 or 2.
+fn is_pure(packages: &[Package], rel: &str) -> bool {
+    let holds = |p: &&Package| Path::new(rel).starts_with(p.dir.join("src"));
+    packages.iter().find(holds).and_then(|p| ring_of(&p.name)).is_some_and(|ring| ring <= 2)
 }
 
 /// Code without comments and without what `#[cfg(test)]` guards at the end of a file.
@@ -171,7 +160,7 @@ pub fn code_lines(text: &str) -> impl Iterator<Item = (usize, &str)> {
         .filter(|(_, l)| !l.trim_start().starts_with("//"))
 }
 
-fn check_sources(root: &Path, problems: &mut Vec<String>) {
+fn check_sources(root: &Path, packages: &[Package], problems: &mut Vec<String>) {
     let mut files = Vec::new();
     sources(&root.join("crates"), &mut files);
     sources(&root.join("fuzz"), &mut files);
@@ -199,10 +188,7 @@ fn check_sources(root: &Path, problems: &mut Vec<String>) {
         if let Some((n, name)) = names_the_whole(&rel, &text) {
             problems.push(format!("{rel}:{n}: names the whole core ({name}); take what it needs of it"));
         }
-        let krate = rel.split('/').nth(1).unwrap_or_default();
-        let pure =
-            rel.starts_with("crates/") && rel.contains("/src/") && ring_of(krate).is_some_and(|r| r <= 2);
-        if !pure {
+        if !is_pure(packages, &rel) {
             continue;
         }
         for (n, line) in code_lines(&text) {
@@ -307,8 +293,15 @@ fn check_licences(problems: &mut Vec<String>) {
 pub fn problems() -> Vec<String> {
     let root = root();
     let mut problems = Vec::new();
-    check_manifests(&root, &mut problems);
-    check_sources(&root, &mut problems);
+    let packages = match workspace::packages() {
+        Ok(packages) => packages,
+        Err(e) => return vec![format!("{e:#}")],
+    };
+    check_manifests(&packages, &mut problems);
+    check_sources(&root, &packages, &mut problems);
+    for (folder, ..) in WHOLE.iter().filter(|(folder, ..)| !root.join(folder).is_dir()) {
+        problems.push(format!("{folder} is not there (xtask/src/tidy.rs)"));
+    }
     check_options(&root, &mut problems);
     circles::check(&root, &mut problems);
     check_tests(&root, &mut problems);
@@ -328,11 +321,21 @@ mod tests {
 
     #[test]
     fn an_outward_arrow_is_seen() {
-        assert_eq!(
-            manifest_dependencies("[package]\nname = \"x\"\n[dependencies]\nnet.workspace = true\n"),
-            ["net"]
-        );
-        assert!(ring_of("net") > ring_of("pg"));
+        let mut packages = workspace::packages().unwrap();
+        packages.iter_mut().find(|p| p.name == "pg").unwrap().dependencies.push("net".into());
+        let mut problems = Vec::new();
+        check_manifests(&packages, &mut problems);
+        assert_eq!(problems, ["pg (ring 2) depends outward on net (ring 3)"]);
+    }
+
+    #[test]
+    fn a_pure_crate_is_known_wherever_it_lies() {
+        let packages = workspace::packages().unwrap();
+        let file = |name, file| {
+            let dir = &packages.iter().find(|p| p.name == name).unwrap().dir;
+            is_pure(&packages, &dir.join(file).to_string_lossy())
+        };
+        assert!(file("pg", "src/lib.rs") && !file("pg", "tests/merge.rs") && !file("net", "src/lib.rs"));
     }
 
     #[test]
