@@ -24,7 +24,7 @@ fn walk(dir: &Path, out: &mut Vec<PathBuf>) {
     }
 }
 
-/// The golden files of a crate whose path under `tests/golden` starts with `prefix`.
+/// The golden files of a crate (`wire/msgr`) whose path under `tests/golden` starts with `prefix`.
 pub fn golden(krate: &str, prefix: &str) -> Vec<Vec<u8>> {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../crates").join(krate).join("tests/golden");
     let mut paths = Vec::new();
@@ -40,7 +40,7 @@ pub fn with_first(first: &[u8], samples: Vec<Vec<u8>>) -> Vec<Vec<u8>> {
 
 /// Both directions of stock's handshakes.
 pub fn streams() -> Vec<Vec<u8>> {
-    golden("msgr", "")
+    golden("wire/msgr", "")
 }
 
 /// What monitors say to and store for each other, and a state on its way between them.
@@ -60,7 +60,7 @@ pub fn mon_records() -> Vec<Vec<u8>> {
 
 /// Structures of cephx.
 pub fn cephx() -> Vec<Vec<u8>> {
-    golden("cephx", "")
+    golden("wire/cephx", "")
 }
 
 /// Keyrings and capabilities.
@@ -83,7 +83,7 @@ pub fn texts() -> Vec<Vec<u8>> {
 /// Stock's messages in the shape that [`messages::fuzz::fuzz_message`] reads.
 pub fn messages() -> Vec<Vec<u8>> {
     let mut out = Vec::new();
-    for file in golden("messages", "") {
+    for file in golden("base/messages", "") {
         let u16_at = |at: usize| u16::from_le_bytes([file[at], file[at + 1]]);
         let u32_at =
             |at: usize| u32::from_le_bytes([file[at], file[at + 1], file[at + 2], file[at + 3]]) as usize;
@@ -106,24 +106,24 @@ pub fn messages() -> Vec<Vec<u8>> {
 pub fn maps() -> Vec<Vec<u8>> {
     let names = ["MonMap/", "MgrMap/", "FSMap/", "ServiceMap/", "LogEntry/", "OSDSuperblock/", "CompatSet/"];
     let mut out: Vec<Vec<u8>> =
-        (0..).zip(names).flat_map(|(n, name)| with_first(&[n], golden("types", name))).collect();
-    out.extend(with_first(&[13], golden("types", "MDSMap/")));
-    out.extend(with_first(&[14], golden("types", "Filesystem/")));
-    out.extend(with_first(&[16], golden("types", "PGMapDigest/")));
-    out.extend(with_first(&[17], golden("types", "ProgressEvent/")));
+        (0..).zip(names).flat_map(|(n, name)| with_first(&[n], golden("base/types", name))).collect();
+    out.extend(with_first(&[13], golden("base/types", "MDSMap/")));
+    out.extend(with_first(&[14], golden("base/types", "Filesystem/")));
+    out.extend(with_first(&[16], golden("base/types", "PGMapDigest/")));
+    out.extend(with_first(&[17], golden("base/types", "ProgressEvent/")));
     out.extend((0..crate::targets::MAPS as u8).map(|n| [&[n], [1u8; 64].as_slice()].concat()));
     out
 }
 
 /// OSD maps, `full.` or `inc.`.
 pub fn osdmaps(kind: &str) -> Vec<Vec<u8>> {
-    golden("types", &format!("osdmap/{kind}"))
+    golden("base/types", &format!("osdmap/{kind}"))
 }
 
 /// CRUSH maps in binary.
 pub fn crush() -> Vec<Vec<u8>> {
     let magic = 0x0001_0000u32.to_le_bytes();
-    golden("crush", "").into_iter().filter(|f| f.starts_with(&magic)).collect()
+    golden("base/crush", "").into_iter().filter(|f| f.starts_with(&magic)).collect()
 }
 
 /// Vectors of one and two ops: each code that exists, with a name, a value and numbers as data.
@@ -167,7 +167,7 @@ pub fn class_calls() -> Vec<Vec<u8>> {
     ];
     let call = |m: u8, input: &[u8]| [&[m, input.len() as u8], input].concat();
     let mut out: Vec<Vec<u8>> =
-        golden("cls", "").into_iter().filter(|f| f.len() < 250).map(|f| call(0, &f)).collect();
+        golden("osd/cls", "").into_iter().filter(|f| f.len() < 250).map(|f| call(0, &f)).collect();
     for m in 0..count {
         out.push(shapes.iter().flat_map(|s| call(m, s)).collect());
     }

@@ -92,15 +92,19 @@ pub const ALL: &[Target] = &[
     Target {
         name: "osd_metadata",
         run: Quiet(osd_ops::fuzz::fuzz_metadata),
-        samples: || samples::golden("osd-ops", ""),
+        samples: || samples::golden("osd/osd-ops", ""),
     },
     Target { name: "client", run: Quiet(rados_core::fuzz::fuzz_client), samples: rados_core::fuzz::samples },
     Target { name: "image", run: Quiet(rbd_core::fuzz::fuzz_image), samples: rbd_core::fuzz::samples },
-    Target { name: "luks", run: Quiet(luks::fuzz::fuzz_header), samples: || samples::golden("luks", "") },
+    Target {
+        name: "luks",
+        run: Quiet(luks::fuzz::fuzz_header),
+        samples: || samples::golden("client/luks", ""),
+    },
     Target {
         name: "diskimage",
         run: Telling(diskimage::fuzz::fuzz_image),
-        samples: || samples::golden("diskimage", "files/"),
+        samples: || samples::golden("cloud/diskimage", "files/"),
     },
     Target {
         name: "cloud_tokens",

@@ -1,4 +1,4 @@
-# Asks a cluster all that `crates/mon-core/tests/golden/words.tsv` has: that file says what each column means. usage: z_words.py FILE
+# Asks a cluster all that `crates/mon/mon-core/tests/golden/words.tsv` has: that file says what each column means. usage: z_words.py FILE
 import json
 import os
 import sys

@@ -3,7 +3,7 @@
 # needs-stock-daemons
 . "$(dirname "$0")/lib.sh"
 say "every answer has the words that somebody looks for"
-/usr/bin/python3 "$(dirname "$0")/z_words.py" "$(dirname "$0")/../../crates/mon-core/tests/golden/words.tsv" || die "words are missing"
+/usr/bin/python3 "$(dirname "$0")/z_words.py" "$(dirname "$0")/../../crates/mon/mon-core/tests/golden/words.tsv" || die "words are missing"
 say "rbd-mirror with the rights that its manual gives it is seen, and gone when it ends"
 ceph osd pool create mirrored 8 >/dev/null 2>&1; rbd pool init mirrored; rbd mirror pool enable mirrored image
 same "$(rbd mirror pool status mirrored --format json | json 'd["summary"]["daemon_health"]')" UNKNOWN

@@ -1,5 +1,5 @@
-//! `cargo xtask scale`: one real monitor and a thousand simulated OSDs (`crates/crowd`) that boot, report PGs
-//! and follow the maps.
+//! `cargo xtask scale`: one real monitor and a thousand simulated OSDs (`crates/testing/crowd`) that boot,
+//! report PGs and follow the maps.
 //!
 //! What is measured is the monitor's: memory and CPU of its process, the maps that it sends, the bytes that a
 //! change puts into its log, how long a change takes to reach the last OSD, how long a command takes

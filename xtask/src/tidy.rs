@@ -73,7 +73,7 @@ const BANNED: &[(&str, &str)] = &[
 /// The monitor's services and their commands get what they may read or change, not everything
 /// (`mon-core/src/run.rs`).
 const WHOLE: &[(&str, &str, &[&str])] =
-    &[("crates/mon-core/src/", "MonCore", &["lib.rs", "core.rs", "machine.rs", "testing.rs", "office/"])];
+    &[("crates/mon/mon-core/src/", "MonCore", &["lib.rs", "core.rs", "machine.rs", "testing.rs", "office/"])];
 
 /// Files over the limit, each with the reason why it may stay so.
 const LONG_FILES: &[(&str, &str)] = &[];
@@ -234,7 +234,7 @@ fn check_tests(root: &Path, problems: &mut Vec<String>) {
 /// Options of which the table says that a change has an effect at once, and that no code reads: to set them
 /// would be a success that is none.
 fn check_options(root: &Path, problems: &mut Vec<String>) {
-    const TABLE: &str = "crates/runtime/src/options.rs";
+    const TABLE: &str = "crates/base/runtime/src/options.rs";
     let Ok(table) = fs::read_to_string(root.join(TABLE)) else {
         return problems.push(format!("{TABLE} is not there"));
     };
@@ -341,9 +341,12 @@ mod tests {
     #[test]
     fn a_handler_that_takes_the_whole_core_is_seen() {
         let code = "//! Commands.\n\nfn pool_rm(core: &mut MonCore, a: &Ask) {}\n";
-        assert_eq!(names_the_whole("crates/mon-core/src/osd/commands/pool.rs", code), Some((3, "MonCore")));
-        assert_eq!(names_the_whole("crates/mon-core/src/office/term.rs", code), None);
-        assert_eq!(names_the_whole("crates/mon-core/src/osd/mod.rs", "//! Not [`MonCore`].\n"), None);
+        assert_eq!(
+            names_the_whole("crates/mon/mon-core/src/osd/commands/pool.rs", code),
+            Some((3, "MonCore"))
+        );
+        assert_eq!(names_the_whole("crates/mon/mon-core/src/office/term.rs", code), None);
+        assert_eq!(names_the_whole("crates/mon/mon-core/src/osd/mod.rs", "//! Not [`MonCore`].\n"), None);
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Sends the requests of `osd_ops::requests` to a cluster and prints the table of its answers:
 //! `record_requests MON OSD POOL EPOCH KEY`: addresses as `v2:127.0.0.1:3300/NONCE`, the number of a pool
 //! that has one PG, led by that OSD, the epoch of the newest map, and the key of `client.admin`.
-//! `crates/osd-ops/tests/golden/requests.txt` is what it printed for stock 16.2.15.
+//! `crates/osd/osd-ops/tests/golden/requests.txt` is what it printed for stock 16.2.15.
 
 use cephx::{AuthName, CryptoKey, TicketStore};
 use messages::{MOsdOp, MOsdOpReply, Message, OsdFlags, Payload};

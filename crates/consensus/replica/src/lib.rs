@@ -5,7 +5,7 @@
 //! and change them by the same [`Proposal`]s, which only the leader makes. A service keeps its records in a
 //! [`Table`], or brings its own; what it staged becomes visible when the proposal that holds it is committed.
 //!
-//! - [`Machine`]: a program's state machine. `crates/counters` is the smallest one.
+//! - [`Machine`]: a program's state machine. `crates/consensus/counters` is the smallest one.
 //! - [`Member`]: one member of an ensemble, with the quorum's machine and the program's in it. Crate
 //!   `ensemble` is its shell.
 //! - [`Proposals`], [`Deferred`]: the proposal in flight, and the requests that wait for it.

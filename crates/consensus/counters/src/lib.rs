@@ -2,8 +2,8 @@
 //! from.
 //!
 //! Ring 2. [`Counters`] answers [`Read`] at any member, from committed state, and lets the leader carry out
-//! each [`Add`] once, however often it is asked. `crates/ensemble/examples/counters.rs` is its program;
-//! `crates/counters/tests/sim.rs` runs it under every fault, from seeds.
+//! each [`Add`] once, however often it is asked. `crates/consensus/ensemble/examples/counters.rs` is its
+//! program; `crates/consensus/counters/tests/sim.rs` runs it under every fault, from seeds.
 
 mod wire;
 

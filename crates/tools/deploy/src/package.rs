@@ -33,7 +33,7 @@ const FILES: &[(&str, &str)] = &[
     ("/usr/lib/sysctl.d/30-loligo.conf", include_str!("../debian/sysctl")),
     ("/usr/lib/sysusers.d/loligo.conf", include_str!("../debian/sysusers")),
     ("/usr/lib/tmpfiles.d/loligo.conf", include_str!("../debian/tmpfiles")),
-    ("/usr/share/doc/loligo/copyright", include_str!("../../../LICENSE")),
+    ("/usr/share/doc/loligo/copyright", include_str!("../../../../LICENSE")),
 ];
 
 fn said_by(command: &mut Command) -> anyhow::Result<String> {

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 /// Commands with stock's signatures, in stock's order.
 fn stock() -> Vec<sigs::Command> {
-    let rows = include_str!("../../../mon-core/src/signatures.tsv").lines().enumerate();
+    let rows = include_str!("../../../../mon/mon-core/src/signatures.tsv").lines().enumerate();
     let all: serde_json::Map<String, Value> = rows
         .map(|(i, row)| {
             let f: Vec<&str> = row.split('\t').collect();

@@ -1,9 +1,9 @@
 //! A table of requests for the comparison with stock's OSD (feature `testing`): each row of [`rows`] runs on
 //! an object in each [`State`].
 //!
-//! `crates/monc/examples/record_requests.rs` sends them to a cluster and writes down the codes. The test
-//! `tests::requests` expects the same codes from this crate. Some malformed requests make a stock OSD end
-//! itself: those are not here.
+//! `crates/client/monc/examples/record_requests.rs` sends them to a cluster and writes down the codes. The
+//! test `tests::requests` expects the same codes from this crate. Some malformed requests make a stock OSD
+//! end itself: those are not here.
 
 use crate::copy::CopyCursor;
 use bytes::Bytes;

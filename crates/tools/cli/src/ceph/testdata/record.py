@@ -5,7 +5,7 @@ import contextlib, io, json, os, random, re, sys
 import ceph_argparse as ca
 
 here = os.path.dirname(os.path.abspath(__file__))
-tsv = os.path.join(here, "../../../../mon-core/src/signatures.tsv")
+tsv = os.path.join(here, "../../../../../mon/mon-core/src/signatures.tsv")
 described = {}
 for i, row in enumerate(open(tsv)):
     prefix, module, perm, flags, _, sig = row.rstrip("\n").split("\t")
