@@ -29,8 +29,11 @@ pub fn build(profile: Profile) -> anyhow::Result<PathBuf> {
         Profile::Release => ("release", "release"),
         Profile::Dist => ("dist", "dist"),
     };
-    // (With `cli`, libraries get the features that they have for the program, and are built only once.)
-    run("cargo", &["build", "--locked", "--quiet", "--profile", name, "-p", "cli", "-p", "capi", "--lib"])?;
+    // (With `loligo`, libraries get the features that they have for the program, and are built only once.)
+    run(
+        "cargo",
+        &["build", "--locked", "--quiet", "--profile", name, "-p", "loligo", "-p", "capi", "--lib"],
+    )?;
     let target = std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root().join("target"), PathBuf::from);
     let built = target.join(folder);
     let folder = built.join("client-lib");

@@ -29,7 +29,7 @@ const fn cargo(name: &'static str, args: &'static [&'static str], limit_minutes:
 
 const STEPS: &[Step] = &[
     own("check", &["check"], 20),
-    cargo("build", &["build", "--release", "--locked", "--package", "cli"], 30),
+    cargo("build", &["build", "--release", "--locked", "--package", "loligo"], 30),
     own("demo", &["demo"], 15),
     own("clients", &["clients", "--ci"], 45),
     cargo("unit", UNIT, 40),

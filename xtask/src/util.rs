@@ -42,14 +42,14 @@ pub fn build_loligo() -> anyhow::Result<PathBuf> {
 }
 
 /// Builds other targets for release, such as `--package sim --bin loligo-sim`. Cargo chooses the features of
-/// dependencies by the packages that are named. With `cli` among them, all builds share their dependencies.
+/// dependencies by the packages that are named. With `loligo` among them, all builds share their dependencies.
 pub fn build_release(targets: &[&str]) -> anyhow::Result<()> {
-    run("cargo", &[&["build", "--release", "--locked", "--quiet", "--package", "cli"], targets].concat())
+    run("cargo", &[&["build", "--release", "--locked", "--quiet", "--package", "loligo"], targets].concat())
 }
 
 /// Builds the binary that is meant to be installed (profile `dist`) and answers where it is.
 pub fn build_dist() -> anyhow::Result<PathBuf> {
-    run("cargo", &["build", "--profile", "dist", "--locked", "--quiet", "--package", "cli"])?;
+    run("cargo", &["build", "--profile", "dist", "--locked", "--quiet", "--package", "loligo"])?;
     Ok(root().join("target/dist/loligo"))
 }
 

@@ -9,7 +9,7 @@
 //!   clients read.
 //! - [`print`]: JSON, tables, sizes and ages, as stock prints them.
 //!
-//! Not here: which commands there are, who may give them, and the command line (`cli`).
+//! Not here: which commands there are, who may give them, and the command line (`ceph-cli`).
 
 mod answer;
 mod ask;

@@ -19,6 +19,7 @@ pub mod log;
 pub mod options;
 pub mod perf;
 pub mod program;
+pub mod say;
 pub mod secret;
 pub mod shared;
 pub mod system;

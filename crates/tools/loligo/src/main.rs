@@ -1,0 +1,157 @@
+//! The one binary, `loligo`: `up`, `down`, `status` for a cluster on this machine, `deploy` for several
+//! hosts, the daemons themselves, and the clients `ceph`, `rados` and `rbd`.
+//!
+//! Called as `ceph-mon`, `ceph-osd`, `ceph-deploy`, `ceph-volume`, `ceph`, `rados` or `rbd` (a symlink) it is
+//! that program, with its flags.
+
+mod allocator;
+mod package;
+
+use clap::{CommandFactory, Parser, Subcommand};
+
+/// Storage and a cloud that stock clients of Ceph and OpenStack use unchanged.
+#[derive(Parser)]
+#[command(name = "loligo", version)]
+struct Cli {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Subcommand)]
+enum Command {
+    /// Create a cluster on this machine (--cloud: with a cloud on it), or start what of it is not running
+    Up(up::UpArgs),
+    /// Stop a cluster's daemons, and the servers of its cloud
+    Down(up::DirArgs),
+    /// Show a cluster's daemons and their memory
+    Status(up::DirArgs),
+    /// Deploy a cluster on several hosts over ssh (command line of ceph-deploy, and more)
+    Deploy(deploy::Args),
+    /// Make OSDs on this host's disks (command line of ceph-volume, in part)
+    Volume(deploy::volume::Args),
+    /// Make a Debian package of this program
+    Package(package::PackageArgs),
+    /// Run a monitor (flags of ceph-mon); `mon rebuild` makes lost stores again from the OSDs
+    #[command(disable_help_flag = true)]
+    Mon {
+        /// Flags
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        args: Vec<String>,
+    },
+    /// Run an OSD (flags of ceph-osd)
+    #[command(disable_help_flag = true)]
+    Osd {
+        /// Flags
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        args: Vec<String>,
+    },
+    /// Run OpenStack's services: --dir DIR [--listen ADDRESS:PORT]
+    #[command(disable_help_flag = true)]
+    Cloud {
+        /// Flags
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        args: Vec<String>,
+    },
+    /// Run the cloud's servers on this host: --dir DIR --cloud URL --host NAME
+    #[command(disable_help_flag = true)]
+    Agent {
+        /// Flags
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        args: Vec<String>,
+    },
+    /// Make this host's networks equal to a plan: --plan FILE
+    #[command(disable_help_flag = true)]
+    Hostnet {
+        /// Flags
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        args: Vec<String>,
+    },
+    /// Administer a cluster (command line of ceph)
+    #[command(disable_help_flag = true)]
+    Ceph {
+        /// Options and command
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        args: Vec<String>,
+    },
+    /// Work with objects (command line of rados)
+    #[command(disable_help_flag = true)]
+    Rados {
+        /// Options and command
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        args: Vec<String>,
+    },
+    /// Work with block images (command line of rbd)
+    #[command(disable_help_flag = true)]
+    Rbd {
+        /// Options and command
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        args: Vec<String>,
+    },
+}
+
+fn main() -> std::process::ExitCode {
+    allocator::set_up();
+    match run() {
+        Ok(()) => std::process::ExitCode::SUCCESS,
+        Err(e) => {
+            runtime::say::aside(&format!("loligo: {e:#}"));
+            std::process::ExitCode::FAILURE
+        }
+    }
+}
+
+fn run() -> anyhow::Result<()> {
+    let words: Vec<String> = std::env::args_os().map(|a| a.to_string_lossy().into_owned()).collect();
+    let called_as = words.first().cloned().unwrap_or_default();
+    let rest = || words.iter().skip(1).cloned().collect();
+    // Before clap sees it: every word is the client's, `--` and `--help` too.
+    match words.get(1).map(String::as_str) {
+        Some("ceph") => std::process::exit(ceph_cli::run(words[2..].to_vec())),
+        Some("rados") => std::process::exit(rados_cli::run(words[2..].to_vec())),
+        Some("rbd") => std::process::exit(rbd_cli::run(words[2..].to_vec())),
+        _ => {}
+    }
+    match called_as.rsplit('/').next() {
+        Some("ceph") => std::process::exit(ceph_cli::run(rest())),
+        Some("rados") => std::process::exit(rados_cli::run(rest())),
+        Some("rbd") => std::process::exit(rbd_cli::run(rest())),
+        Some("ceph-deploy") => std::process::exit(deploy::main(Parser::parse())),
+        Some("ceph-volume") => return deploy::volume::main(Parser::parse()),
+        Some("ceph-mon") => return mon_main(rest()),
+        Some("ceph-osd") => return osd::main(rest()),
+        _ => {}
+    }
+    match Cli::parse().command {
+        Command::Up(args) => block_on(up::run(args)),
+        Command::Down(args) => block_on(up::down(args)),
+        Command::Status(args) => up::status(args),
+        Command::Deploy(args) => std::process::exit(deploy::main(args)),
+        Command::Volume(args) => deploy::volume::main(args),
+        Command::Package(args) => package::run(&args, Cli::command()),
+        Command::Mon { args } => mon_main(args),
+        Command::Osd { args } => osd::main(args),
+        Command::Cloud { args } => {
+            allocator::stay_small();
+            cloud::main(args)
+        }
+        Command::Agent { args } => agent::main(args),
+        Command::Hostnet { args } => hostnet::run(&args).map_err(anyhow::Error::from_boxed),
+        Command::Ceph { args } => std::process::exit(ceph_cli::run(args)),
+        Command::Rados { args } => std::process::exit(rados_cli::run(args)),
+        Command::Rbd { args } => std::process::exit(rbd_cli::run(args)),
+    }
+}
+
+fn block_on(command: impl Future<Output = anyhow::Result<()>>) -> anyhow::Result<()> {
+    let rt = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    tokio::task::LocalSet::new().block_on(&rt, command)
+}
+
+/// The monitor, or the one tool of it.
+fn mon_main(mut args: Vec<String>) -> anyhow::Result<()> {
+    if args.first().is_some_and(|a| a == "rebuild") {
+        return up::rebuild::main(args.split_off(1));
+    }
+    allocator::give_back_soon();
+    mon::main(args)
+}

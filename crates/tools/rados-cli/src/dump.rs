@@ -1,0 +1,366 @@
+//! `export` and `import`: a pool's objects as one stream, in stock's format.
+//!
+//! The stream begins with four numbers. Sections follow, each a header with its type and length, its bytes
+//! and a footer; those without bytes have no footer. `import` also reads the exports of single PGs that
+//! `ceph-objectstore-tool` makes.
+
+use super::fail::{Fail, errno, why};
+use super::objects::present;
+use super::pools::{Objects, cannot_list};
+use super::work::Work;
+use bytes::Bytes;
+use denc::{Decoder, DencError, Encoder, Features};
+use osd_ops::ObjectInfo;
+use rados::op::Pairs;
+use rados::{Cluster, Errno, Op, Pool, op, pool::ALL_NAMESPACES};
+use runtime::say::aside;
+use std::fs::File;
+use std::io::{self, BufReader, BufWriter, Read, Write};
+use types::{HObject, PgId, SnapId};
+
+const MAGIC: u32 = 0xffce_ffce;
+const VERSION: u32 = 2;
+const HEADER: usize = 18;
+const FOOTER: usize = 10;
+const SHORT_MAGIC: u32 = 0xffce;
+const END_MAGIC: u32 = 0xecff_ffce;
+/// Bytes of an object in one section.
+const PIECE: u64 = 4 << 20;
+/// Pairs in one section.
+const PAIRS: u64 = 512;
+/// OSDs keep their own objects there.
+const INTERNAL: &[u8] = b".ceph-internal";
+
+/// Types of sections.
+mod section {
+    pub const PG_BEGIN: u8 = 1;
+    pub const PG_END: u8 = 2;
+    pub const OBJECT_BEGIN: u8 = 3;
+    pub const OBJECT_END: u8 = 4;
+    pub const DATA: u8 = 5;
+    pub const ATTRS: u8 = 6;
+    pub const OMAP_HEADER: u8 = 7;
+    pub const OMAP: u8 = 8;
+    pub const PG_METADATA: u8 = 9;
+    pub const POOL_BEGIN: u8 = 10;
+    pub const POOL_END: u8 = 11;
+}
+
+/// Writes a section. One without a body is a mark.
+fn write_section(out: &mut dyn Write, kind: u8, body: Option<&dyn Fn(&mut Encoder)>) -> io::Result<()> {
+    let mut e = Encoder::new(Features::ALL);
+    if let Some(body) = body {
+        e.versioned(if kind == section::OBJECT_BEGIN { 3 } else { 1 }, 1, |e| body(e));
+    }
+    let bytes = e.finish();
+    let mut header = Encoder::new(Features::ALL);
+    header.versioned(1, 1, |e| {
+        e.u32(u32::from(kind) << 24 | u32::from(kind) << 16 | SHORT_MAGIC);
+        e.i64(bytes.len() as i64);
+    });
+    out.write_all(&header.finish())?;
+    if bytes.is_empty() {
+        return Ok(());
+    }
+    out.write_all(&bytes)?;
+    let mut footer = Encoder::new(Features::ALL);
+    footer.versioned(1, 1, |e| e.u32(END_MAGIC));
+    out.write_all(&footer.finish())
+}
+
+pub async fn export(w: &mut Work<'_>) -> Result<(), Fail> {
+    let (_, pool) = w.pool()?;
+    let mut file;
+    let out: &mut dyn Write = match &w.words[1..] {
+        [] => &mut *w.out,
+        [path] if path == "-" => &mut *w.out,
+        [path] => {
+            let cannot = |e: io::Error| Fail::Said(format!("Error opening '{path}': {}", why(errno(&e))));
+            file = BufWriter::new(File::create(path).map_err(cannot)?);
+            &mut file
+        }
+        _ => return Err(Fail::Usage),
+    };
+    for n in [MAGIC, VERSION, HEADER as u32, FOOTER as u32] {
+        out.write_all(&n.to_le_bytes())?;
+    }
+    write_section(out, section::POOL_BEGIN, None)?;
+    let mut objects = Objects::of(pool.in_namespace(ALL_NAMESPACES), None);
+    while let Some(page) = objects.next().await.map_err(cannot_list)? {
+        for x in page {
+            let mut at = pool.in_namespace(x.nspace);
+            at.key = x.key;
+            export_object(out, &at, x.name).await?;
+        }
+    }
+    write_section(out, section::POOL_END, None)?;
+    Ok(out.flush()?)
+}
+
+async fn export_object(out: &mut dyn Write, pool: &Pool<Cluster>, name: Bytes) -> Result<(), Fail> {
+    let id = HObject {
+        key: pool.key.clone(),
+        nspace: pool.nspace.clone(),
+        name: name.clone(),
+        snap: SnapId::HEAD,
+        ..HObject::MIN
+    };
+    write_section(
+        out,
+        section::OBJECT_BEGIN,
+        Some(&|e| {
+            e.put(&id);
+            e.u64(u64::MAX); // no generation
+            e.u8(u8::MAX); // no shard
+            // (Nobody reads this. Stock writes that of no object.)
+            e.put(&ObjectInfo::new(HObject { pool: types::PoolId(i64::MIN), ..HObject::MIN }));
+        }),
+    )?;
+    let failed = |e| Fail::with("error from export", e);
+    let mut offset = 0;
+    loop {
+        let piece = pool.read(name.clone(), offset, PIECE).await.map_err(failed)?;
+        if piece.is_empty() {
+            break;
+        }
+        write_section(
+            out,
+            section::DATA,
+            Some(&|e| {
+                e.u64(offset);
+                e.u64(piece.len() as u64);
+                e.blob(&piece);
+            }),
+        )?;
+        offset += piece.len() as u64;
+        if (piece.len() as u64) < PIECE {
+            break;
+        }
+    }
+    let attrs = pool.get_xattrs(name.clone()).await.map_err(failed)?;
+    // As an OSD stores them.
+    let attrs: Pairs = attrs.into_iter().map(|(k, v)| ([b"_", &k[..]].concat().into(), v)).collect();
+    write_section(out, section::ATTRS, Some(&|e| e.put(&attrs)))?;
+    let header = pool.operate(name.clone(), Op::read().omap_get_header()).await.map_err(failed)?.output(0);
+    write_section(out, section::OMAP_HEADER, Some(&|e| e.blob(&header)))?;
+    let mut after = Bytes::new();
+    loop {
+        let page = pool.operate(name.clone(), Op::read().omap_get(&after, b"", PAIRS)).await;
+        let (pairs, more) = page.and_then(|a| op::omap_pairs(&a.output(0))).map_err(failed)?;
+        let Some((last, _)) = pairs.last_key_value() else { break };
+        write_section(out, section::OMAP, Some(&|e| e.put(&pairs)))?;
+        after = last.clone();
+        if !more {
+            break;
+        }
+    }
+    Ok(write_section(out, section::OBJECT_END, None)?)
+}
+
+/// A stream of sections.
+struct Sections {
+    from: Box<dyn Read>,
+    header: usize,
+    footer: usize,
+}
+
+/// What is wrong with a stream: stock's answer to all of it is EFAULT.
+fn damaged(text: impl Into<String>) -> Errno {
+    aside(&text.into());
+    Errno::new(14)
+}
+fn unreadable(e: DencError) -> Errno {
+    damaged(e.to_string())
+}
+
+impl Sections {
+    fn read(&mut self, length: u64) -> Result<Bytes, Errno> {
+        // (Memory is taken as the bytes come, whatever the stream says of its length.)
+        let mut bytes = Vec::new();
+        let read = self.from.by_ref().take(length).read_to_end(&mut bytes);
+        match read {
+            Ok(n) if n as u64 == length => Ok(bytes.into()),
+            Ok(_) => Err(damaged("Unexpected EOF")),
+            Err(e) => Err(damaged(e.to_string())),
+        }
+    }
+
+    /// Reads the four numbers.
+    fn open(from: Box<dyn Read>) -> Result<Sections, Errno> {
+        let mut sections = Sections { from, header: 0, footer: 0 };
+        let head = sections.read(16)?;
+        let mut d = Decoder::new(&head);
+        let mut number = || d.u32().map_err(unreadable);
+        let (magic, version, header, footer) = (number()?, number()?, number()?, number()?);
+        if magic != MAGIC {
+            return Err(damaged(format!("Invalid magic number: 0x{magic:x} vs. 0x{MAGIC:x}")));
+        }
+        if version > VERSION {
+            aside(&format!("Can't handle export format version={version}"));
+            return Err(Errno::EINVAL);
+        }
+        (sections.header, sections.footer) = (header as usize, footer as usize);
+        Ok(sections)
+    }
+
+    /// The next section: type and bytes.
+    fn next(&mut self) -> Result<(u8, Bytes), Errno> {
+        let header = self.read(self.header as u64)?;
+        let parse = || {
+            let (_, mut d) = Decoder::new(&header).open("section header", 1)?;
+            Ok((d.u32()?, d.i64()?))
+        };
+        let (kind, length) = parse().map_err(unreadable)?;
+        let length = u64::try_from(length).map_err(|_| damaged("Unexpected EOF"))?;
+        let bytes = self.read(length)?;
+        if length > 0 {
+            let footer = self.read(self.footer as u64)?;
+            let parse = || Decoder::new(&footer).open("section footer", 1)?.1.u32();
+            if parse().map_err(unreadable)? != END_MAGIC {
+                return Err(damaged("Bad footer magic"));
+            }
+        }
+        Ok(((kind >> 24) as u8, bytes))
+    }
+}
+
+/// The value in a section.
+fn body<T>(bytes: &Bytes, f: impl FnOnce(&mut Decoder<'_>) -> Result<T, DencError>) -> Result<T, Errno> {
+    let read = || f(&mut Decoder::new(bytes).open("section", u8::MAX)?.1);
+    read().map_err(unreadable)
+}
+
+struct Import<'a> {
+    pool: Pool<Cluster>,
+    sections: Sections,
+    is_dry: bool,
+    keeps: bool,
+    out: &'a mut dyn Write,
+}
+
+pub async fn import(w: &mut Work<'_>) -> Result<(), Fail> {
+    let (_, pool) = w.pool()?;
+    let [_, flags @ .., path] = &w.words[..] else { return Err(Fail::Usage) };
+    if w.words.len() > 4 {
+        return Err(Fail::Usage);
+    }
+    if let Some(bad) = flags.iter().find(|f| *f != "--no-overwrite" && *f != "--dry-run") {
+        return Err(Fail::Said(format!("Invalid argument '{bad}'")));
+    }
+    let has = |flag| flags.iter().any(|f| f == flag);
+    let from: Box<dyn Read> = if path == "-" {
+        Box::new(io::stdin().lock())
+    } else {
+        let cannot = |e: io::Error| Fail::Said(format!("Error opening '{path}': {}", why(errno(&e))));
+        Box::new(BufReader::new(File::open(path).map_err(cannot)?))
+    };
+    let failed = |e| Fail::with("error from import", e);
+    let sections = Sections::open(from).map_err(failed)?;
+    let (is_dry, keeps) = (has("--dry-run"), has("--no-overwrite"));
+    let mut import = Import { pool: present(&pool), sections, is_dry, keeps, out: w.out };
+    import.run().await.map_err(failed)
+}
+
+impl Import<'_> {
+    fn say(&mut self, text: &str) -> Result<(), Errno> {
+        writeln!(self.out, "{text}").map_err(|e| errno(&e))
+    }
+
+    async fn run(&mut self) -> Result<(), Errno> {
+        match self.sections.next()? {
+            (section::POOL_BEGIN, _) => self.say("Importing pool")?,
+            (section::PG_BEGIN, bytes) => {
+                let pg: PgId = body(&bytes, |d| d.get())?;
+                self.say(&format!("Importing from pgid {pg}"))?;
+            }
+            (other, _) => return Err(damaged(format!("Invalid initial section code {other}"))),
+        }
+        loop {
+            match self.sections.next()? {
+                (section::OBJECT_BEGIN, bytes) => self.object(&bytes).await.inspect_err(|e| {
+                    aside(&format!("Error inserting object: {}", e.negated()));
+                })?,
+                (section::PG_METADATA, _) => {}
+                (section::PG_END | section::POOL_END, _) => return Ok(()),
+                (kind, _) if kind > section::POOL_END => self.say("Skipping unknown section type")?,
+                (kind, _) => return Err(damaged(format!("Unexpected section type {kind}"))),
+            }
+        }
+    }
+
+    async fn object(&mut self, begin: &Bytes) -> Result<(), Errno> {
+        let id: HObject = body(begin, |d| d.get())?;
+        let (mut pool, name) = (self.pool.in_namespace(id.nspace.clone()), id.name.clone());
+        pool.key = id.key.clone();
+        let (text, writes) = if id.nspace == INTERNAL {
+            ("Skipping internal object", false)
+        } else if id.snap != SnapId::HEAD {
+            ("Skipping non-head for", false)
+        } else if self.is_dry {
+            let exists = pool.stat(name.clone()).await.is_ok();
+            (
+                if !exists {
+                    "Write"
+                } else if self.keeps {
+                    "Skipping existing"
+                } else {
+                    "***Overwrite***"
+                },
+                false,
+            )
+        } else {
+            match pool.operate(name.clone(), Op::write().create(true)).await {
+                Ok(_) => ("Write", true),
+                Err(Errno::EEXIST) if self.keeps => ("Skipping existing", false),
+                Err(Errno::EEXIST) => {
+                    let again = Op::write().remove().create(true);
+                    pool.operate(name.clone(), again).await?;
+                    ("***Overwrite***", true)
+                }
+                Err(e) => {
+                    aside(&format!("create failed: {}", why(e)));
+                    return Err(e);
+                }
+            }
+        };
+        self.say(&format!("{text} #{id}#"))?;
+        loop {
+            let (kind, bytes) = self.sections.next().inspect_err(|e| {
+                aside(&format!("Error reading section: {}", e.negated()));
+            })?;
+            let op = match kind {
+                section::OBJECT_END => return Ok(()),
+                section::DATA => {
+                    let (offset, data) = body(&bytes, |d| {
+                        let (offset, _) = (d.u64()?, d.u64()?);
+                        Ok((offset, d.blob()?))
+                    })?;
+                    Op::write().write_at(offset, data)
+                }
+                section::ATTRS => {
+                    let attrs: Pairs = body(&bytes, |d| d.get())?;
+                    // Users' have an underscore and a name. The others are the OSD's own.
+                    let of_user =
+                        |k: &Bytes| k.strip_prefix(b"_").filter(|k| !k.is_empty()).map(<[u8]>::to_vec);
+                    let attrs = attrs.iter().filter_map(|(k, v)| Some((of_user(k)?, v)));
+                    attrs.fold(Op::write(), |op, (k, v)| op.set_xattr(&k, v))
+                }
+                section::OMAP_HEADER => match body(&bytes, |d| d.blob())? {
+                    header if header.is_empty() => Op::write(),
+                    header => Op::write().omap_set_header(header),
+                },
+                section::OMAP => Op::write().omap_set(&body(&bytes, |d| d.get())?),
+                kind if kind > section::POOL_END => {
+                    self.say("Skipping unknown object section type")?;
+                    continue;
+                }
+                kind => return Err(damaged(format!("Unexpected section type {kind}"))),
+            };
+            if writes && !op.ops.is_empty() {
+                pool.operate(name.clone(), op).await.inspect_err(|e| {
+                    aside(&format!("write failed: {}", why(*e)));
+                })?;
+            }
+        }
+    }
+}

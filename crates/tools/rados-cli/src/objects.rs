@@ -1,0 +1,288 @@
+//! Data of objects: `get`, `put` and their like.
+
+use super::fail::{Fail, errno, why};
+use super::options::not_integer;
+use super::print::shown;
+use super::work::{Work, pool_named, send};
+use bytes::Bytes;
+use messages::OsdFlags;
+use rados::{Errno, Op, Pool, op};
+use runtime::say::aside;
+use std::collections::VecDeque;
+use std::fs::File;
+use std::io::{self, Read, Write};
+use types::{SnapId, Utime};
+
+/// Requests of one transfer that are on their way at once.
+const AHEAD: usize = 4;
+
+pub async fn get(w: &mut Work<'_>) -> Result<(), Fail> {
+    let (name, (object, args)) = (w.pool()?.0.to_owned(), w.object(1)?);
+    let path = args[0].clone();
+    let failed = |e| Fail::with(format_args!("error getting {name}/{}", shown(&object)), e);
+    let mut file;
+    let pool = w.pool()?.1.clone();
+    let size = w.op_size();
+    let out: &mut dyn Write = if path == "-" {
+        w.out
+    } else {
+        file = File::create(&path).map_err(|e| {
+            aside(&format!("failed to open file: {}", why(errno(&e))));
+            failed(errno(&e))
+        })?;
+        &mut file
+    };
+    match copy_out(&pool, &object, size, out).await {
+        Err(Fail::Number(_, e)) => Err(failed(e)),
+        done => done,
+    }
+}
+
+/// Reads an object piece by piece, some of them ahead, until one is short.
+async fn copy_out(
+    pool: &Pool<rados::Cluster>,
+    object: &Bytes,
+    size: u64,
+    out: &mut dyn Write,
+) -> Result<(), Fail> {
+    let read = |offset| send(pool, object.clone(), Op::read().read_at(offset, size));
+    // (Most objects are one piece: nothing is asked ahead before there is a second one.)
+    let mut next = size;
+    let mut waiting = VecDeque::from([read(0)]);
+    while let Some(piece) = waiting.pop_front() {
+        let piece = piece.await.map_err(|e| Fail::Number(String::new(), e))?.output(0);
+        if piece.len() as u64 == size {
+            while waiting.len() < AHEAD {
+                waiting.push_back(read(next));
+                next = next.saturating_add(size);
+            }
+        } else {
+            waiting.clear();
+        }
+        out.write_all(&piece)?;
+    }
+    Ok(())
+}
+
+/// Input in pieces. The last one is empty.
+struct Input {
+    path: String,
+    from: Box<dyn Read>,
+    size: u64,
+}
+
+impl Input {
+    /// None when there is no such file. Stock says so and ends without an error.
+    fn open(path: &str, size: u64) -> Option<Input> {
+        let from: Box<dyn Read> = match path {
+            "-" => Box::new(io::stdin().lock()),
+            _ => match File::open(path) {
+                Ok(f) => Box::new(f),
+                Err(e) => {
+                    aside(&format!("error reading input file {path}: {}", why(errno(&e))));
+                    return None;
+                }
+            },
+        };
+        Some(Input { path: path.to_owned(), from, size })
+    }
+    fn piece(&mut self) -> Result<Bytes, Errno> {
+        let mut piece = Vec::new();
+        match self.from.by_ref().take(self.size).read_to_end(&mut piece) {
+            Ok(_) => Ok(piece.into()),
+            Err(e) => {
+                aside(&format!("error reading input file {}: {}", self.path, why(errno(&e))));
+                Err(errno(&e))
+            }
+        }
+    }
+}
+
+pub async fn put(w: &mut Work<'_>) -> Result<(), Fail> {
+    let ((name, pool), (object, args)) = (w.pool()?, w.object(1)?);
+    let Some(input) = Input::open(&args[0], w.op_size()) else { return Ok(()) };
+    let done = copy_in(&pool, &object, input, w.options.offset).await;
+    done.map_err(|e| Fail::with(format_args!("error putting {name}/{}", shown(&object)), e))
+}
+
+/// Writes an object piece by piece. Without an offset they replace what was there.
+async fn copy_in(
+    pool: &Pool<rados::Cluster>,
+    object: &Bytes,
+    mut input: Input,
+    offset: Option<u64>,
+) -> Result<(), Errno> {
+    let start = offset.unwrap_or(0);
+    let first = input.piece()?;
+    let mut at = start.saturating_add(first.len() as u64);
+    let op = match (offset, first.is_empty()) {
+        (None, _) => Op::write().write_full(first),
+        (Some(_), true) => Op::write().write_full(first).truncate(start),
+        (Some(_), false) => Op::write().write_at(start, first),
+    };
+    pool.operate(object.clone(), op).await?;
+    // The others need not wait for each other: writes of one client to one object keep their order.
+    let mut waiting = VecDeque::new();
+    loop {
+        let piece = input.piece()?;
+        if piece.is_empty() {
+            break;
+        }
+        if waiting.len() == AHEAD
+            && let Some(oldest) = waiting.pop_front()
+        {
+            oldest.await?;
+        }
+        let length = piece.len() as u64;
+        waiting.push_back(send(pool, object.clone(), Op::write().write_at(at, piece)));
+        at = at.saturating_add(length);
+    }
+    for write in waiting {
+        write.await?;
+    }
+    Ok(())
+}
+
+pub async fn append(w: &mut Work<'_>) -> Result<(), Fail> {
+    let ((name, pool), (object, args)) = (w.pool()?, w.object(1)?);
+    let failed = |e| Fail::with(format_args!("error appending {name}/{}", shown(&object)), e);
+    let Some(mut input) = Input::open(&args[0], w.op_size()) else { return Ok(()) };
+    // (One after the other: a piece behind one that failed would stand in its place.)
+    loop {
+        let piece = input.piece().map_err(failed)?;
+        let is_last = piece.is_empty();
+        pool.append(object.clone(), piece).await.map_err(failed)?;
+        if is_last {
+            return Ok(());
+        }
+    }
+}
+
+pub async fn truncate(w: &mut Work<'_>) -> Result<(), Fail> {
+    let ((_, pool), (object, args)) = (w.pool()?, w.object(1)?);
+    let Ok(size) = args[0].parse::<i64>() else {
+        return Err(Fail::Said(format!("Invalid value for size: '{}'", args[0])));
+    };
+    let Ok(size) = u64::try_from(size) else {
+        aside("error, cannot truncate to negative value");
+        return Err(Fail::Usage);
+    };
+    let done = pool.truncate(object.clone(), size).await;
+    done.map_err(|e| Fail::number(format_args!("error truncating oid {} to {size}", shown(&object)), e))
+}
+
+pub async fn create(w: &mut Work<'_>) -> Result<(), Fail> {
+    let ((name, pool), (object, _)) = (w.pool()?, w.object(0)?);
+    let done = pool.operate(object.clone(), Op::write().create(true)).await;
+    done.map(drop).map_err(|e| Fail::with(format_args!("error creating {name}/{}", shown(&object)), e))
+}
+
+pub async fn touch(w: &mut Work<'_>) -> Result<(), Fail> {
+    let ((name, pool), (object, args)) = (w.pool()?, w.object(0)?);
+    let mut op = Op::write().create(false);
+    if let Some(text) = args.first() {
+        let seconds: i64 =
+            text.parse().map_err(|_| Fail::Said(format!("Invalid value for timestamp: '{text}'")))?;
+        // (Times on the wire have 32 bits.)
+        op.mtime = Some(Utime::from_secs(seconds as u32));
+    }
+    let done = pool.operate(object.clone(), op).await;
+    done.map(drop).map_err(|e| Fail::with(format_args!(" error touch-ing {name}/{}", shown(&object)), e))
+}
+
+pub async fn rm(w: &mut Work<'_>) -> Result<(), Fail> {
+    let (name, pool) = w.pool()?;
+    let args = w.words[1..].iter().map(|a| Bytes::from(a.clone()));
+    let objects: Vec<Bytes> = args.chain(w.object.clone()).collect();
+    if objects.is_empty() {
+        return Err(Fail::Usage);
+    }
+    let force =
+        if w.options.force_full { OsdFlags::FULL_FORCE | OsdFlags::FULL_TRY } else { OsdFlags::default() };
+    for object in objects {
+        let done = pool.operate(object.clone(), Op::write().remove().with_flags(force)).await;
+        done.map_err(|e| {
+            let nspace = w.options.nspace.iter().filter(|n| !n.is_empty());
+            let nspace: String = nspace.map(|n| format!("{n}/")).collect();
+            Fail::with(format_args!("error removing {name}>{nspace}{}", shown(&object)), e)
+        })?;
+    }
+    Ok(())
+}
+
+pub async fn cp(w: &mut Work<'_>) -> Result<(), Fail> {
+    let (name, pool) = w.pool()?;
+    let (source, copy) = match &w.words[1..] {
+        [source] => (source, None),
+        [source, copy] => (source, Some(copy)),
+        _ => return Err(Fail::Usage),
+    };
+    let o = &w.options;
+    let to = o.target_pool.as_deref().unwrap_or(&name);
+    if copy.is_none() && to == name {
+        return Err(Fail::Said("cannot copy object into itself".into()));
+    }
+    let copy = copy.unwrap_or(source);
+    let id = pool_named(&w.cluster, to).await;
+    let id = id.map_err(|e| Fail::with(format_args!("error opening target pool {to}"), e))?;
+    let mut target = Pool::new(w.cluster.clone(), id);
+    target.key = o.target_locator.clone().unwrap_or_default().into();
+    target.nspace = o.target_nspace.clone().unwrap_or_default().into();
+    let done = copy_object(&pool, source.clone(), &target, copy.clone()).await;
+    done.map_err(|e| Fail::with(format_args!("error copying {name}/{source} => {to}/{copy}"), e))
+}
+
+/// A copy that the OSDs make among themselves.
+pub async fn copy_object(
+    from: &Pool<rados::Cluster>,
+    source: impl Into<Bytes>,
+    to: &Pool<rados::Cluster>,
+    copy: impl Into<Bytes>,
+) -> Result<(), Errno> {
+    let source = from.object(source);
+    let op = Op::write().copy_from(&source.name, &source.locator, from.snap, 0);
+    to.operate(copy, op).await.map(drop)
+}
+
+pub async fn stat(w: &mut Work<'_>, with_fraction: bool) -> Result<(), Fail> {
+    let ((name, pool), (object, _)) = (w.pool()?, w.object(0)?);
+    let at = format!("{name}/{}", shown(&object));
+    let found = pool.stat(object).await;
+    let (size, mut mtime) = found.map_err(|e| Fail::with(format_args!(" error stat-ing {at}"), e))?;
+    if !with_fraction {
+        mtime.nsec = 0;
+    }
+    Ok(writeln!(w.out, "{at} mtime {mtime}, size {size}")?)
+}
+
+pub async fn mapext(w: &mut Work<'_>) -> Result<(), Fail> {
+    let ((name, pool), (object, _)) = (w.pool()?, w.object(0)?);
+    let found = pool.operate(object.clone(), Op::read().map_extents()).await;
+    let extents = found.and_then(|a| op::extents(&a.output(0)));
+    let extents =
+        extents.map_err(|e| Fail::with(format_args!("mapext error on {name}/{}", shown(&object)), e))?;
+    for (offset, length) in extents {
+        writeln!(w.out, "{offset:x}\t{length:x}")?;
+    }
+    Ok(())
+}
+
+pub async fn alloc_hint(w: &mut Work<'_>) -> Result<(), Fail> {
+    let ((name, pool), (object, args)) = (w.pool()?, w.object(2)?);
+    let number = |what, text: &String| {
+        text.parse::<i64>().map(|n| n as u64).map_err(|_| {
+            aside(&format!("couldn't parse {what}: {}", not_integer(text)));
+            Fail::Usage
+        })
+    };
+    let size = number("expected_object_size", &args[0])?;
+    let write = number("expected_write_size", &args[1])?;
+    let done = pool.operate(object.clone(), Op::write().alloc_hint(size, write, 0)).await;
+    let failed = |e| Fail::with(format_args!("error setting alloc-hint {name}/{}", shown(&object)), e);
+    done.map(drop).map_err(failed)
+}
+
+/// The same objects as they are now, whatever snapshot is read.
+pub fn present(pool: &Pool<rados::Cluster>) -> Pool<rados::Cluster> {
+    pool.at(SnapId::HEAD)
+}

@@ -1,0 +1,147 @@
+//! [`Call`]: one run of `rbd`, with its command line and its way to the cluster.
+
+use super::args::{self, Args};
+use super::fail::{Done, Fail, Tried, errno_text};
+use super::spec::Names;
+use rados::{Conf, Local, Pool, Rados};
+use rbd::{LocalImage, Open, directory, overrides};
+use runtime::say::aside;
+use std::cell::{OnceCell, RefCell};
+use std::collections::BTreeMap;
+use std::future::pending;
+use tokio::signal::unix::{SignalKind, signal};
+use types::{Errno, PoolId};
+
+/// See the module's documentation.
+pub struct Call {
+    /// The command line.
+    pub args: Args,
+    /// The user and the options of ceph.conf.
+    pub conf: Conf,
+    local: OnceCell<Local>,
+    /// Options that the pool of a new image has for itself.
+    of_pool: RefCell<BTreeMap<String, String>>,
+}
+
+impl Call {
+    /// Nothing is connected yet.
+    pub fn new(args: Args, conf: Conf) -> Call {
+        Call { args, conf, local: OnceCell::new(), of_pool: RefCell::default() }
+    }
+
+    /// The cluster.
+    pub async fn cluster(&self) -> Result<Local, Fail> {
+        if let Some(local) = self.local.get() {
+            return Ok(local.clone());
+        }
+        let local = Local::connect(&self.conf).await.map_err(|e| {
+            aside(&format!("rbd: {e}"));
+            Fail::new(e.errno(), "rbd: couldn't connect to the cluster!")
+        })?;
+        local.open_admin();
+        Ok(self.local.get_or_init(|| local).clone())
+    }
+
+    /// An option of images: what was set, or stock's default.
+    pub fn option(&self, name: &str) -> String {
+        let own = self.of_pool.borrow().get(name).cloned();
+        own.or_else(|| self.conf.get(name)).unwrap_or_default()
+    }
+    /// From now on, options are those for new images of a pool.
+    pub async fn follow_pool(&self, pool: &Pool<Local>) -> Result<(), Fail> {
+        let own = overrides::of_pool(pool).await.tried("rbd: failed to read the pool's options")?;
+        *self.of_pool.borrow_mut() = own;
+        Ok(())
+    }
+    /// The same as a number; 0 for anything else.
+    pub fn option_number(&self, name: &str) -> u64 {
+        args::bytes(&self.option(name)).unwrap_or(0)
+    }
+
+    /// The pool with the namespace of these names.
+    pub async fn pool(&self, names: &Names) -> Result<Pool<Local>, Fail> {
+        let local = self.cluster().await?;
+        let default = self.option("rbd_default_pool");
+        let name = if names.pool.is_empty() { &default } else { &names.pool };
+        let pool = Pool::open(local, name).await.map_err(|e| {
+            if e == Errno::ENOENT && *name == default {
+                let text = format!("rbd: error opening default pool '{name}'\nEnsure that the default pool has been created or specify an alternate pool name.");
+                return Fail::new(e, text);
+            }
+            Fail::at(&format!("rbd: error opening pool '{name}'"), e)
+        })?;
+        if names.namespace.is_empty() {
+            return Ok(pool);
+        }
+        let all = directory::namespaces(&pool).await.tried("rbd: error asserting namespace")?;
+        if !all.contains(&names.namespace) {
+            let text = format!("rbd: namespace '{}' does not exist.", names.namespace);
+            return Err(Fail::new(Errno::ENOENT, text));
+        }
+        Ok(pool.in_namespace(names.namespace.clone()))
+    }
+
+    /// Does something with an image, and closes it, however that ends.
+    pub async fn with_image<T>(
+        &self,
+        names: &Names,
+        read_only: bool,
+        work: impl AsyncFnOnce(&LocalImage) -> Result<T, Fail>,
+    ) -> Result<T, Fail> {
+        let pool = self.pool(names).await?;
+        // (`closed` flushes it.)
+        let how = Open { read_only, cache: true, ..Open::default() };
+        let (what, opened) = match self.args.text("image-id").filter(|_| names.image.is_empty()) {
+            Some(id) => (format!("image with id {id}"), LocalImage::open_id(&pool, id, &how).await),
+            None => (format!("image {}", names.image), LocalImage::open(&pool, &names.image, &how).await),
+        };
+        let image = opened.tried(&format!("rbd: error opening {what}"))?;
+        closed(&image, async |image| {
+            if !names.snap.is_empty() {
+                self.set_snap(image, &names.snap).await?;
+            }
+            work(image).await
+        })
+        .await
+    }
+
+    async fn set_snap(&self, image: &LocalImage, snap: &str) -> Done {
+        let id = image.header().user_snap(snap).map(|s| s.info.id);
+        let set = match id {
+            Ok(id) => image.set_snap(id).await,
+            Err(e) => Err(e),
+        };
+        set.map_err(|e| Fail::new(e, format!("error setting snapshot context: {}", errno_text(e))))
+    }
+}
+
+/// Waits until the user, or the system, wants the program to end. Gives the exit code.
+async fn interrupted() -> i32 {
+    let (interrupt, terminate) = (signal(SignalKind::interrupt()), signal(SignalKind::terminate()));
+    let (Ok(mut interrupt), Ok(mut terminate)) = (interrupt, terminate) else { return pending().await };
+    // (As a shell shows them.)
+    tokio::select! {
+        _ = interrupt.recv() => 130,
+        _ = terminate.recv() => 143,
+    }
+}
+
+/// Does something with an open image, and closes it, also when the program is told to end: others would wait
+/// for half a minute for a client that is gone.
+pub async fn closed<T>(
+    image: &LocalImage,
+    work: impl AsyncFnOnce(&LocalImage) -> Result<T, Fail>,
+) -> Result<T, Fail> {
+    let done = tokio::select! {
+        done = work(image) => done,
+        code = interrupted() => Err(Fail { text: String::new(), code }),
+    };
+    let closed = image.close().await.tried("rbd: error closing the image");
+    // (The first error says more.)
+    done.and_then(|done| closed.map(|()| done))
+}
+
+/// A pool's name by its id.
+pub fn pool_name(rados: &impl Rados, id: PoolId) -> Option<String> {
+    rados.map().pool_names.get(&id).cloned()
+}

@@ -1,0 +1,13 @@
+//! A cluster and a cloud in one folder of this machine: `loligo up`, `down` and `status`, and `loligo mon
+//! rebuild`, which knows that folder's layout.
+
+mod down;
+mod layout;
+mod monitors;
+mod process;
+pub mod rebuild;
+mod up;
+mod up_cloud;
+
+pub use down::{DirArgs, down, status};
+pub use up::{UpArgs, run};

@@ -1,0 +1,378 @@
+//! `loligo up`: creates a cluster in a folder, or starts again what is not running in it.
+//!
+//! Order: keys, `ceph.conf` and monmap; monitors (`--mkfs`, then run); for each OSD `osd new`, `--mkfs`, run;
+//! wait until `health` is good. Every step is repeatable: what exists is kept, what runs is left alone.
+
+use crate::layout::Layout;
+use crate::monitors;
+use crate::process::{self, PATIENCE};
+use crate::up_cloud::{self, CloudArgs, Settings};
+use anyhow::{Context, bail, ensure};
+use cephx::{CryptoKey, KeyType};
+use monc::Commander;
+use runtime::say;
+use runtime::say::Progress;
+use runtime::write_secret;
+use std::ffi::OsStr;
+use std::fs;
+use std::net::TcpListener;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+use types::{AddrType, AddrVec, EntityAddr, Fsid};
+
+/// More monitors than this make nothing safer, only slower.
+const MONS_MAX: usize = 9;
+
+/// More OSDs than this are no work for one machine.
+const OSDS_MAX: usize = 256;
+
+/// The least size of an OSD: below it the store's own reserves are most of it.
+const OSD_BYTES_MIN: u64 = 256 << 20;
+
+/// What the command line asked for.
+#[derive(Debug, clap::Args)]
+pub struct UpArgs {
+    /// Folder of the cluster: an empty one, one that is missing, or that of an earlier `up`
+    #[arg(long)]
+    dir: PathBuf,
+    /// Monitors of a new cluster, 1 to 9 [default: 1]
+    #[arg(long)]
+    mons: Option<usize>,
+    /// OSDs of the cluster [default: 3 in a new one]; more than there are adds new ones
+    #[arg(long)]
+    osds: Option<usize>,
+    /// Make the monitors alone, for OSDs that join from elsewhere
+    #[arg(long, conflicts_with_all = ["osds", "osd_size", "journal", "cloud"])]
+    no_osds: bool,
+    /// Journals of new OSDs: a folder (one file per OSD in it), instead of a file beside the data
+    #[arg(long)]
+    journal: Option<PathBuf>,
+    /// Size of a new OSD's data file, such as 20G (sparse), at least 256M; by default its share of half the
+    /// free space
+    #[arg(long)]
+    osd_size: Option<String>,
+    /// First port of a new cluster's monitors (v2, then v1); by default free ones
+    #[arg(long)]
+    port: Option<u16>,
+    /// Return as soon as the daemons run, without waiting for HEALTH_OK
+    #[arg(long)]
+    no_wait: bool,
+    #[command(flatten)]
+    cloud: CloudArgs,
+}
+
+impl UpArgs {
+    fn new_mons(&self) -> usize {
+        self.mons.unwrap_or(1)
+    }
+
+    /// How many OSDs the cluster is to have, where that was said.
+    fn wanted_osds(&self) -> Option<usize> {
+        if self.no_osds { Some(0) } else { self.osds }
+    }
+
+    fn osd_bytes(&self) -> anyhow::Result<Option<u64>> {
+        let Some(text) = &self.osd_size else { return Ok(None) };
+        let bytes = runtime::options::parse_size(text);
+        let bytes = bytes.with_context(|| format!("--osd-size {text:?} is no size (such as 20G)"))?;
+        ensure!(bytes >= OSD_BYTES_MIN, "--osd-size {text}: an OSD needs at least 256M");
+        Ok(Some(bytes))
+    }
+
+    /// Refuses what makes no sense, before anything is made.
+    fn check(&self) -> anyhow::Result<()> {
+        let mons = self.new_mons();
+        ensure!((1..=MONS_MAX).contains(&mons), "--mons {mons}: from 1 to {MONS_MAX}");
+        if let Some(n) = self.osds {
+            ensure!(n > 0, "--osds 0 would keep no data; for monitors alone say --no-osds");
+            ensure!(n <= OSDS_MAX, "--osds {n}: at most {OSDS_MAX} on one machine");
+        }
+        self.osd_bytes()?;
+        if let Some(p) = self.port {
+            let last = usize::from(p) + 2 * mons - 1;
+            ensure!(p > 0 && last <= usize::from(u16::MAX), "--port {p}: {mons} monitors need {p} to {last}");
+        }
+        if let Some(j) = &self.journal {
+            let bad = j.as_os_str().is_empty() || (j.exists() && !j.is_dir());
+            ensure!(!bad, "--journal {:?} is no folder", j.display().to_string());
+        }
+        Ok(())
+    }
+
+    /// Refuses what a cluster that exists already cannot become.
+    fn check_against(&self, layout: &Layout) -> anyhow::Result<()> {
+        let (mons, osds) = (layout.ids("mon").len(), layout.ids("osd").len());
+        if let Some(n) = self.mons {
+            ensure!(n == mons, "--mons {n}: the cluster has {mons} already, and `up` does not change that");
+        }
+        if let Some(n) = self.wanted_osds() {
+            ensure!(n >= osds, "{n} OSDs are wanted: the cluster has {osds}, and `up` takes none away");
+        }
+        if let Some(p) = self.port {
+            let conf = fs::read_to_string(layout.conf())?;
+            ensure!(conf.contains(&format!(":{p},")), "--port {p}: the cluster has other ports already");
+        }
+        Ok(())
+    }
+}
+
+fn free_port() -> anyhow::Result<u16> {
+    Ok(TcpListener::bind(("127.0.0.1", 0)).context("no free port")?.local_addr()?.port())
+}
+
+fn mon_name(n: usize) -> String {
+    char::from(b'a' + n as u8).to_string()
+}
+
+fn keyring_section(entity: &str, key: &CryptoKey, caps: &[(&str, &str)]) -> String {
+    let mut text = format!("[{entity}]\n\tkey = {}\n", key.to_base64());
+    for (service, cap) in caps {
+        text += &format!("\tcaps {service} = \"{cap}\"\n");
+    }
+    text
+}
+
+/// Lays a new cluster down: everything but the daemons' own data.
+fn create(layout: &Layout, args: &UpArgs, osds: usize) -> anyhow::Result<()> {
+    let env = runtime::System;
+    let mut random = [0u8; 16];
+    runtime::System::random(&mut random);
+    let fsid = Fsid::from_random(random);
+    let mut mons = Vec::new();
+    for n in 0..args.new_mons() {
+        let (v2, v1) = match args.port {
+            Some(p) => (p + 2 * n as u16, p + 2 * n as u16 + 1),
+            None => (free_port()?, free_port()?),
+        };
+        for port in [v2, v1] {
+            TcpListener::bind(("127.0.0.1", port)).with_context(|| format!("port {port} cannot be used"))?;
+        }
+        mons.push((mon_name(n), v2, v1));
+    }
+    layout.make_folders()?;
+    let mon_key = CryptoKey::generate(KeyType::Aes, &env);
+    let admin_key = CryptoKey::generate(KeyType::Aes, &env);
+    let all = [("mds", "allow *"), ("mgr", "allow *"), ("mon", "allow *"), ("osd", "allow *")];
+    let admin = keyring_section("client.admin", &admin_key, &all);
+    write_secret(&layout.admin_keyring(), &admin)?;
+    let mon = keyring_section("mon.", &mon_key, &[("mon", "allow *")]);
+    write_secret(&layout.mon_keyring(), &format!("{mon}{admin}"))?;
+    let at = |kind, port| EntityAddr::new(kind, ([127, 0, 0, 1], port).into(), 0);
+    let members = mons.iter().map(|(name, v2, v1)| {
+        (name.clone(), AddrVec(vec![at(AddrType::Msgr2, *v2), at(AddrType::Legacy, *v1)]))
+    });
+    let map = types::monmap::MonMap::build(fsid, runtime::System::now(), members);
+    fs::write(layout.monmap(), denc::to_bytes(&map, denc::Features::ALL))?;
+    // The configuration comes last: where it exists, the cluster was laid down whole.
+    layout.write_conf(&layout.conf_text(&fsid.to_string(), &mons, osds))?;
+    for (name, _, _) in &mons {
+        let data = layout.data("mon", name);
+        fs::create_dir_all(&data)?;
+        write_secret(&data.join("keyring"), &mon)?;
+        let (map, keys) = (layout.monmap(), layout.mon_keyring());
+        let args: [&OsStr; 4] = ["--monmap".as_ref(), map.as_ref(), "--keyring".as_ref(), keys.as_ref()];
+        process::mkfs(layout, "mon", name, &args)?;
+    }
+    Ok(())
+}
+
+/// Size of a new OSD's data file in bytes.
+fn osd_size_bytes(args: &UpArgs, layout: &Layout, osds: usize) -> anyhow::Result<u64> {
+    if let Some(bytes) = args.osd_bytes()? {
+        return Ok(bytes);
+    }
+    let fs = rustix::fs::statvfs(&layout.dir)?;
+    let share = fs.f_bavail * fs.f_frsize / 2 / osds.max(1) as u64;
+    Ok((share >> 30 << 30).clamp(1 << 30, 1 << 40))
+}
+
+async fn add_osd(layout: &Layout, args: &UpArgs, mon: &Commander, size_bytes: u64) -> anyhow::Result<String> {
+    let env = runtime::System;
+    let mut random = [0u8; 16];
+    runtime::System::random(&mut random);
+    let uuid = Fsid::from_random(random).to_string();
+    let key = CryptoKey::generate(KeyType::Aes, &env);
+    let secret = serde_json::json!({ "cephx_secret": key.to_base64() }).to_string();
+    let answer = mon.command(serde_json::json!({ "prefix": "osd new", "uuid": uuid }), secret.into()).await?;
+    ensure!(answer.code == 0, "osd new: {}", answer.outs);
+    let id = String::from_utf8_lossy(&answer.outbl).trim().to_owned();
+    ensure!(id.parse::<u32>().is_ok(), "osd new answered {id:?}");
+    let data = layout.data("osd", &id);
+    fs::create_dir_all(&data)?;
+    write_secret(&data.join("keyring"), &keyring_section(&format!("osd.{id}"), &key, &[]))?;
+    let journal = match &args.journal {
+        Some(dir) => {
+            fs::create_dir_all(dir)?;
+            let path = dir.canonicalize()?.join(format!("journal-{id}"));
+            ensure!(!path.exists(), "{} exists: is it another cluster's?", path.display());
+            Some(path)
+        }
+        None => None,
+    };
+    let size = size_bytes.to_string();
+    let mut flags: Vec<&OsStr> =
+        vec!["--osd-uuid".as_ref(), uuid.as_ref(), "--bluestore-block-size".as_ref(), size.as_ref()];
+    if let Some(j) = &journal {
+        flags.extend([OsStr::new("--osd-journal"), j.as_ref()]);
+    }
+    process::mkfs(layout, "osd", &id, &flags)?;
+    Ok(id)
+}
+
+/// Starts a daemon unless it runs already.
+fn start(layout: &Layout, progress: &Progress, kind: &str, id: &str) -> anyhow::Result<()> {
+    let mut command = process::daemon_command(layout, kind, id)?;
+    command.arg("-f");
+    process::start(layout, progress, &format!("{kind}.{id}"), command)
+}
+
+/// Checks that pass as daemons come up. Others (a pool without an application, a flag that was set) are the
+/// operator's.
+const PASSING: &[&str] =
+    &["OSD_DOWN", "OSD_HOST_DOWN", "OSD_ROOT_DOWN", "PG_AVAILABILITY", "PG_DEGRADED", "MON_DOWN", "MGR_DOWN"];
+
+/// Waits until as many OSDs are up as run here, and nothing is wrong that waiting can heal.
+async fn wait_healthy(layout: &Layout, progress: &Progress, mon: &Commander) -> anyhow::Result<()> {
+    let wanted = layout.ids("osd").len();
+    let deadline = Instant::now() + PATIENCE;
+    let mut said = String::new();
+    loop {
+        let answer = mon
+            .command(serde_json::json!({ "prefix": "status", "format": "json" }), Vec::new().into())
+            .await?;
+        let status: serde_json::Value = serde_json::from_slice(&answer.outbl).unwrap_or_default();
+        let up = status["osdmap"]["num_up_osds"].as_u64().unwrap_or(0);
+        let health = status["health"]["status"].as_str().unwrap_or("?").to_owned();
+        let line = format!("{up} of {wanted} OSDs up, {health}");
+        if line != said {
+            progress.step(&line);
+            said = line;
+        }
+        let passing = PASSING.iter().any(|check| !status["health"]["checks"][*check].is_null());
+        if up as usize >= wanted && health != "?" && !passing {
+            return Ok(());
+        }
+        for id in layout.ids("osd") {
+            let daemon = format!("osd.{id}");
+            if process::gone(layout, &daemon) {
+                bail!("{daemon} died:\n{}", process::last_words(layout, &daemon));
+            }
+        }
+        if Instant::now() > deadline {
+            let checks = serde_json::to_string(&status["health"]["checks"]).unwrap_or_default();
+            bail!("after {PATIENCE:?}: {said}: {checks}");
+        }
+        tokio::time::sleep(Duration::from_millis(15)).await;
+    }
+}
+
+async fn storage(layout: &Layout, progress: &Progress, args: &UpArgs) -> anyhow::Result<()> {
+    let is_new = layout.is_new()?;
+    if is_new {
+        create(layout, args, args.wanted_osds().unwrap_or(3))?;
+        progress.step(&format!("new cluster in {}", layout.dir.display()));
+    } else {
+        args.check_against(layout)?;
+    }
+    for id in layout.ids("mon") {
+        start(layout, progress, "mon", &id)?;
+    }
+    let mon = monitors::connect(layout, &layout.conf()).await?;
+    progress.step("the monitors answer");
+    let there = layout.ids("osd").len();
+    let wanted = args.wanted_osds().unwrap_or(if is_new { 3 } else { there });
+    for id in layout.ids("osd") {
+        start(layout, progress, "osd", &id)?;
+    }
+    if wanted > there {
+        let size = osd_size_bytes(args, layout, wanted - there)?;
+        for _ in there..wanted {
+            let id = add_osd(layout, args, &mon, size).await?;
+            start(layout, progress, "osd", &id)?;
+        }
+    }
+    if !args.no_wait {
+        wait_healthy(layout, progress, &mon).await?;
+    }
+    Ok(())
+}
+
+/// The command.
+pub async fn run(args: UpArgs) -> anyhow::Result<()> {
+    let progress = Progress::start();
+    args.check()?;
+    let layout = Layout::create(&args.dir)?;
+    let mut cloud = Settings::wanted(&layout, &args.cloud)?;
+    let other_cluster = cloud.as_ref().and_then(|c| c.ceph_conf.clone());
+    if other_cluster.is_none() {
+        storage(&layout, &progress, &args).await?;
+    }
+    if let Some(settings) = &mut cloud {
+        up_cloud::up(&layout, &progress, settings).await?;
+    }
+    let whole = if cloud.is_some() { "cloud" } else { "cluster" };
+    say::line(&format!("the {whole} is up in {:.1} s. Next:", progress.start.elapsed().as_secs_f64()))?;
+    say::line(&format!("  export CEPH_CONF={}", other_cluster.unwrap_or_else(|| layout.conf()).display()))?;
+    say::line("  ceph -s")?;
+    if let Some(settings) = &cloud {
+        up_cloud::say_next(&layout, settings)?;
+    }
+    say::line(&format!("  loligo down --dir {}", relative(&layout.dir).display()))?;
+    Ok(())
+}
+
+fn relative(dir: &Path) -> PathBuf {
+    let here = std::env::current_dir().ok();
+    here.and_then(|h| dir.strip_prefix(h).ok().map(Path::to_owned))
+        .filter(|p| !p.as_os_str().is_empty())
+        .unwrap_or_else(|| dir.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use clap::Parser;
+
+    #[derive(Parser)]
+    struct Cli {
+        #[command(flatten)]
+        up: UpArgs,
+    }
+
+    #[test]
+    fn what_makes_no_sense_is_refused_before_anything_is_made() {
+        let check = |line: &str| {
+            let args = ["up", "--dir", "/nowhere"].into_iter().chain(line.split_whitespace());
+            Cli::try_parse_from(args).map_err(|e| e.to_string())?.up.check().map_err(|e| e.to_string())
+        };
+        for good in [
+            "",
+            "--mons 2 --osds 1 --osd-size 1G",
+            "--no-osds --mons 9",
+            "--port 65534",
+            "--osd-size 1073741824",
+            "--journal /nowhere/j",
+        ] {
+            assert_eq!(check(good), Ok(()), "{good}");
+        }
+        for (bad, why) in [
+            ("--mons 0", "from 1 to 9"),
+            ("--mons 10", "from 1 to 9"),
+            ("--mons -1", "unexpected argument"),
+            ("--osds 0", "--no-osds"),
+            ("--osds 100000", "at most 256"),
+            ("--osds 1 --no-osds", "cannot be used with"),
+            ("--osd-size 10M", "at least 256M"),
+            ("--osd-size 0", "at least 256M"),
+            ("--osd-size 20Q", "is no size"),
+            ("--osd-size 99999999999999999999G", "is no size"),
+            ("--port 0", "--port 0"),
+            ("--port 65533 --mons 2", "need 65533 to 65536"),
+            ("--port 70000", "invalid value"),
+            ("--journal /proc/version", "is no folder"),
+        ] {
+            let said = check(bad).unwrap_err();
+            assert!(said.contains(why), "{bad}: {said}");
+        }
+    }
+}

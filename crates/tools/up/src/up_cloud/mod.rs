@@ -1,0 +1,189 @@
+//! The cloud of `loligo up --cloud`: its services, one agent, and all that a first server needs.
+//!
+//! Order: pools and users in Ceph; the cloud; libvirt and the external bridge; the agent; flavors, networks
+//! and an image. Every step can be repeated. The last one runs until it has ended well once. From then on
+//! these things are the user's, and so is the administrator's password.
+
+mod bridge;
+mod furniture;
+mod guest;
+mod libvirtd;
+mod packages;
+mod pools;
+mod settings;
+mod tools;
+
+pub use settings::{CloudArgs, Settings};
+
+use crate::layout::Layout;
+use crate::monitors;
+use crate::process::{self, PATIENCE};
+use anyhow::{Context, ensure};
+use deploy::api::Api;
+use runtime::say;
+use runtime::say::Progress;
+use runtime::write_secret;
+use serde_json::json;
+use settings::Hypervisor;
+use std::fs;
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+/// The cloud's daemons, in the order in which they stop.
+pub fn daemons(settings: &Settings) -> Vec<&'static str> {
+    let libvirt = libvirtd::DAEMONS.into_iter().filter(|_| settings.hypervisor == Hypervisor::Own);
+    ["agent", "cloud"].into_iter().chain(libvirt).collect()
+}
+
+/// This program as the daemon `cloud` or `agent`.
+fn command(layout: &Layout, daemon: &str) -> anyhow::Result<Command> {
+    let mut c = process::this_program()?;
+    c.args([daemon, "-f", "--dir"]).arg(layout.home(daemon));
+    c.arg("--ceph-conf").arg(pools::conf(layout)).arg("-c").arg(pools::conf(layout));
+    c.arg("--pid-file").arg(layout.pid_file(daemon)).arg("--log-file").arg(layout.log(daemon));
+    Ok(c)
+}
+
+fn agent_command(layout: &Layout, settings: &Settings) -> anyhow::Result<Command> {
+    let mut c = command(layout, "agent")?;
+    c.args(["--cloud", &format!("http://{}/compute", settings.listen), "--host", &settings.host]);
+    c.args(["--tag", &settings.tag, "--bridge", &format!("{}:{}", furniture::PUBLIC, settings.tag)]);
+    if settings.hypervisor == Hypervisor::Fake {
+        c.arg("--fake");
+    } else {
+        c.args(["--connect", &libvirtd::uri(layout, settings), "--screens", "127.0.0.1:0"]);
+        c.args(["--virt-type", if settings.kvm { "kvm" } else { "qemu" }]);
+        c.arg("--novnc").arg(packages::novnc(layout)?);
+    }
+    if settings.hypervisor == Hypervisor::Own {
+        c.arg("--libvirt-lib").arg(layout.dir.join("libvirt/lib"));
+    }
+    Ok(c)
+}
+
+/// Waits until a daemon serves.
+async fn wait(layout: &Layout, daemon: &str, serves: impl AsyncFn() -> bool) -> anyhow::Result<()> {
+    let deadline = Instant::now() + PATIENCE;
+    while !serves().await {
+        let words = || process::last_words(layout, daemon);
+        ensure!(!process::gone(layout, daemon), "{daemon} died:\n{}", words());
+        ensure!(Instant::now() < deadline, "{daemon} does not answer:\n{}", words());
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    Ok(())
+}
+
+async fn start_libvirt(layout: &Layout, progress: &Progress, settings: &Settings) -> anyhow::Result<()> {
+    if settings.hypervisor == Hypervisor::Own {
+        for daemon in libvirtd::DAEMONS.into_iter().rev() {
+            process::start(layout, progress, daemon, libvirtd::command(layout, daemon)?)?;
+            wait(layout, daemon, async || tools::listens(&libvirtd::socket(layout, daemon))).await?;
+        }
+    }
+    Ok(())
+}
+
+async fn start_agent(layout: &Layout, progress: &Progress, settings: &Settings) -> anyhow::Result<()> {
+    process::start(layout, progress, "agent", agent_command(layout, settings)?)?;
+    wait(layout, "agent", async || tools::listens(&layout.home("agent").join("agent.asok"))).await
+}
+
+/// Makes the cloud, or starts the parts of it that do not run. Its Ceph cluster is up.
+pub async fn up(layout: &Layout, progress: &Progress, settings: &mut Settings) -> anyhow::Result<()> {
+    if !pools::conf(layout).exists() {
+        let cluster = settings.ceph_conf.clone().unwrap_or_else(|| layout.conf());
+        // The login comes first: a wrong `--ceph-conf` must not become the folder's choice.
+        let mon = monitors::connect(layout, &cluster).await?;
+        settings.save(layout)?;
+        for folder in ["run", "log", "cloud", "agent"] {
+            fs::create_dir_all(layout.dir.join(folder))?;
+        }
+        pools::make(layout, &mon, &cluster).await?;
+        progress.step("Ceph has the cloud's pools and users");
+    }
+    let mut cloud = command(layout, "cloud")?;
+    cloud.args(["--listen", &settings.listen.to_string()]);
+    process::start(layout, progress, "cloud", cloud)?;
+    wait(layout, "cloud", async || tools::listens(&layout.home("cloud").join("cloud.asok"))).await?;
+    if settings.hypervisor != Hypervisor::Fake {
+        packages::ensure(deploy::cloud_needs::COMPUTE_PACKAGES)?;
+        start_libvirt(layout, progress, settings).await?;
+        bridge::make(&settings.tag, settings.public)?;
+    }
+    if settings.is_furnished {
+        return start_agent(layout, progress, settings).await;
+    }
+    furnish(layout, progress, settings).await?;
+    settings.is_furnished = true;
+    settings.save(layout)
+}
+
+/// The steps of the first start that need the administrator's login.
+async fn furnish(layout: &Layout, progress: &Progress, settings: &mut Settings) -> anyhow::Result<()> {
+    for name in ["openrc", "clouds.yaml"] {
+        write_secret(&layout.dir.join(name), &fs::read_to_string(layout.home("cloud").join(name))?)?;
+    }
+    let api = Api::log_in(settings.listen, &layout.dir.join("openrc")).await?;
+    progress.step("the cloud gives tokens");
+    if settings.hypervisor != Hypervisor::Fake {
+        packages::ensure(packages::FIRST_START)?;
+        progress.step("building a small image of Debian's kernel, busybox and dropbear");
+        let guest = guest::Guest::build(&layout.dir.join("guest"))?;
+        settings.kvm = libvirtd::kvm_group().is_some() && guest.runs_under_kvm();
+        furniture::image(&api, guest.disk()?).await?;
+    }
+    let secret = layout.home("agent").join("secret");
+    if !secret.exists() {
+        let made = api.ask("POST", "/compute/agents", json!({"agent": {"host": settings.host}})).await?;
+        write_secret(&secret, made["agent"]["secret"].as_str().context("the host got no secret")?)?;
+    }
+    start_agent(layout, progress, settings).await?;
+    let is_up =
+        async || api.get("/compute/v2.1/os-services").await.is_ok_and(|s| s["services"][0]["state"] == "up");
+    wait(layout, "agent", is_up).await?;
+    furniture::flavors(&api).await?;
+    furniture::networks(&api, settings.public).await?;
+    furniture::security_group(&api).await?;
+    progress.step("the cloud has flavors and networks");
+    Ok(())
+}
+
+/// Prints the commands that lead to a first server.
+pub fn say_next(layout: &Layout, settings: &Settings) -> std::io::Result<()> {
+    say::line(&format!("  . {}", layout.dir.join("openrc").display()))?;
+    if settings.hypervisor == Hypervisor::Fake {
+        return say::line("  openstack catalog list");
+    }
+    say::line(
+        "  openstack server create --flavor m1.tiny --image tiny --boot-from-volume 1 --network private --security-group ssh --wait one",
+    )?;
+    say::line("  openstack console log show one")?;
+    let note = if settings.kvm { "" } else { "   # guests are emulated: QEMU cannot use KVM here" };
+    say::line(&format!("  virsh --connect '{}' list{note}", libvirtd::uri(layout, settings)))?;
+    if !bridge::host_forwards() {
+        say::line("  sysctl net.ipv4.ip_forward=1   # only if servers shall reach other machines")?;
+    }
+    Ok(())
+}
+
+/// Shuts the servers down, and stops the cloud. Answers how many daemons were stopped.
+pub async fn down(layout: &Layout, progress: &Progress, settings: &Settings) -> anyhow::Result<usize> {
+    // The agent goes first. So the cloud never hears that its servers are off, and `up` starts them again.
+    let agents = usize::from(process::stop(layout, "agent"));
+    let has_traces = match settings.hypervisor {
+        Hypervisor::Fake => false,
+        Hypervisor::Own => bridge::is_there(&settings.tag),
+        // The machine's libvirt keeps domains through a reboot.
+        Hypervisor::System => settings.is_furnished || bridge::is_there(&settings.tag),
+    };
+    if has_traces {
+        // Guests run on when libvirt has died, and only libvirt can end them well.
+        start_libvirt(layout, progress, settings).await?;
+        progress.step("servers shut down");
+        let uri = libvirtd::uri(layout, settings);
+        let left = agent::leave(&layout.home("agent"), &uri, &settings.tag).await;
+        left.context("the storage stays up, because servers may still use it")?;
+        bridge::remove(&settings.tag)?;
+    }
+    Ok(agents + daemons(settings).into_iter().filter(|d| process::stop(layout, d)).count())
+}
