@@ -10,7 +10,8 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
-const FILE: &str = "libloligo-client.so";
+/// The library, in the folder that [`build`] answers.
+pub const FILE: &str = "libloligo-client.so";
 const NAMES: [&str; 2] = ["librados.so.2", "librbd.so.1"];
 
 /// A profile of cargo.
