@@ -5,7 +5,7 @@
 
 use crate::workspace::{self, Package};
 use crate::{circles, util::root};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -62,6 +62,7 @@ const RINGS: &[(u8, &[&str])] = &[
             "sim",
             "crowd",
             "testkit",
+            "workspace-hack",
             "fuzz",
             "xtask",
         ],
@@ -303,6 +304,27 @@ fn check_licences(problems: &mut Vec<String>) {
     }
 }
 
+/// Each package of a selection with its features, as cargo chooses them for tests.
+fn features(selection: &[&str]) -> BTreeSet<String> {
+    let mut tree = std::process::Command::new("cargo");
+    tree.args(["tree", "--prefix", "none", "--format", "{p}|{f}", "--edges", "normal,build,dev"]);
+    let out = tree.args(selection).output().map(|out| out.stdout).unwrap_or_default();
+    String::from_utf8_lossy(&out).lines().map(|l| l.trim_end_matches(" (*)").to_owned()).collect()
+}
+
+/// Features that `workspace-hack` lacks: the edit loop would build those crates, and all above them, again.
+fn check_features(problems: &mut Vec<String>) {
+    let (all, ours) = (features(&["--workspace"]), features(&["--package", "workspace-hack"]));
+    if all.is_empty() {
+        problems.push("cargo tree printed no features".to_owned());
+    }
+    for (package, wanted) in all.difference(&ours).filter_map(|line| line.split_once('|')) {
+        if !wanted.is_empty() {
+            problems.push(format!("workspace-hack does not lead to {package} with the features {wanted}"));
+        }
+    }
+}
+
 /// Everything that breaks a rule, one line each.
 pub fn problems() -> Vec<String> {
     let root = root();
@@ -320,6 +342,7 @@ pub fn problems() -> Vec<String> {
     circles::check(&root, &mut problems);
     check_tests(&root, &mut problems);
     check_licences(&mut problems);
+    check_features(&mut problems);
     problems
 }
 
