@@ -2,7 +2,7 @@
 //!
 //! Every record is sealed whole, so nobody has to remember which of its fields are secret. The key is in a
 //! file beside the store, never in it: a copied log or snapshot tells names of tables and ids, nothing else.
-//! (Decision: `docs/decisions/2026-12-22-cloud-plane.md`.)
+//! (Why: `docs/design/cloud.md`.)
 
 use aws_lc_rs::aead::{AES_256_GCM_SIV, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use bytes::Bytes;

@@ -61,7 +61,7 @@
 //! - After a failed write or sync the process ends.
 //!
 //! `replica::Member` drives the machine, and crate `ensemble` is the shell. See
-//! `docs/decisions/2026-11-28-monitors.md`.
+//! `docs/design/consensus.md`.
 //!
 //! # Tests
 //!

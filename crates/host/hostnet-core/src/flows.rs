@@ -7,7 +7,7 @@
 //! rule that is taken away thus ends the connections that it let through.
 //!
 //! The table never changes but for its rules, so an exchange of the filters ([`crate::rules`]) forgets
-//! nothing. (Decision: `docs/decisions/2026-12-22-networks-on-hosts.md`.)
+//! nothing. (Why: `docs/design/networks.md`.)
 
 use std::fmt::Write;
 

@@ -7,7 +7,7 @@
 //!   answered anything else.
 //!
 //! In all other cases the client is sent to the primary (`EAGAIN`), as in stock Ceph.
-//! (`docs/decisions/2026-12-17-replica-reads.md`)
+//! (`docs/design/osd.md`)
 
 use crate::api::{ClientOp, ClientReply, PgCtx, PgEffect, op_flags};
 use crate::engine::Outcome;
