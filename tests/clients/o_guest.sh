@@ -3,7 +3,6 @@
 # limit-seconds: 600
 # needs-openstack
 # needs-libvirt
-# leaves-another-cluster
 . "$(dirname "$0")/lib.sh"
 HERE=$(cd "$(dirname "$0")" && pwd)
 # Sockets lie below this folder, so its path must be short.

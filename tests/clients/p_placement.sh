@@ -2,7 +2,6 @@
 # Placement: min_size blocks and lets go, pool sizes change, an OSD goes out and in, a fourth comes, a pool is removed.
 # Needs a cluster of three OSDs that `loligo up` made (the folder of CEPH_CONF); leaves it with four. LOLIGO names the program.
 # limit-seconds: 300
-# leaves-another-cluster
 . "$(dirname "$0")/lib.sh"
 D=$(dirname "${CEPH_CONF:?}"); L=${LOLIGO:-$(dirname "$0")/../../target/debug/loligo}
 pid() { cat "$D/run/$1.pid"; }

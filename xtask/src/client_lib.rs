@@ -4,6 +4,8 @@
 //! a static library, and the linker makes the shared one of it. Both names lead to the same file: the loader
 //! then maps it once, and images use the connections that programs made.
 
+use crate::build;
+pub use crate::build::Profile;
 use crate::util::{root, run};
 use anyhow::{Context, bail};
 use std::fs;
@@ -14,30 +16,14 @@ use std::path::{Path, PathBuf};
 pub const FILE: &str = "libloligo-client.so";
 const NAMES: [&str; 2] = ["librados.so.2", "librbd.so.1"];
 
-/// A profile of cargo.
-#[derive(Clone, Copy)]
-pub enum Profile {
-    Debug,
-    Release,
-    /// For the library that is installed and measured.
-    Dist,
-}
-
 /// Builds it; answers the folder for `LD_LIBRARY_PATH`.
 pub fn build(profile: Profile) -> anyhow::Result<PathBuf> {
-    let (name, folder) = match profile {
-        Profile::Debug => ("dev", "debug"),
-        Profile::Release => ("release", "release"),
-        Profile::Dist => ("dist", "dist"),
-    };
-    // (With `loligo`, libraries get the features that they have for the program, and are built only once.)
-    run(
-        "cargo",
-        &["build", "--locked", "--quiet", "--profile", name, "-p", "loligo", "-p", "capi", "--lib"],
-    )?;
-    let target = std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root().join("target"), PathBuf::from);
-    let built = target.join(folder);
+    let built = profile.dir();
     let folder = built.join("client-lib");
+    if build::is_built() {
+        return Ok(folder);
+    }
+    profile.build(&["capi"])?;
     fs::create_dir_all(&folder).with_context(|| format!("cannot make {}", folder.display()))?;
     link(&built.join("libcapi.a"), &folder.join(FILE))?;
     for name in NAMES {
@@ -75,7 +61,7 @@ fn link(from: &Path, to: &Path) -> anyhow::Result<()> {
 /// The task.
 pub fn task(args: &[String]) -> anyhow::Result<()> {
     let profile = match args.join(" ").as_str() {
-        "" => Profile::Debug,
+        "" => Profile::Dev,
         "--release" => Profile::Release,
         "--dist" => Profile::Dist,
         _ => bail!("usage: cargo xtask client-lib [--release | --dist]"),

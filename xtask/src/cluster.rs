@@ -4,7 +4,7 @@
 //! places, so every harness runs against either: against stock to check the harness, against ours to check
 //! ours.
 
-use crate::util;
+use crate::{build, util};
 use anyhow::{Context, bail, ensure};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -19,7 +19,7 @@ const COMMAND_LIMIT: Duration = Duration::from_secs(60);
 /// Whose daemons run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
-    /// This repository's release binary.
+    /// This repository's program.
     Loligo,
     /// Debian's packages.
     Stock,
@@ -52,7 +52,7 @@ impl Cluster {
     /// there goes.
     pub fn fresh(kind: Kind, name: &str, osds: usize) -> anyhow::Result<Cluster> {
         let loligo = match kind {
-            Kind::Loligo => util::build_loligo()?,
+            Kind::Loligo => build::loligo()?,
             Kind::Stock => PathBuf::new(),
         };
         Cluster::fresh_of(kind, loligo, name, osds)

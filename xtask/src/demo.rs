@@ -4,9 +4,11 @@
 //! kill -9 of an OSD and of the cloud. Every command is shown before it runs. The demo fails when a command
 //! does.
 
+use crate::build::{self, Profile};
 use crate::{packages, util};
 use anyhow::{Context, ensure};
 use std::fs;
+use std::panic::resume_unwind;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
@@ -42,7 +44,7 @@ impl Shell {
     /// Shows and runs a command.
     fn run(&self, line: &str) -> anyhow::Result<()> {
         println!("$ {line}");
-        let status = self.command(line).status()?;
+        let status = util::with_heartbeat("running", || self.command(line).status())?;
         ensure!(status.success(), "`{line}` failed: {status}");
         Ok(())
     }
@@ -50,7 +52,7 @@ impl Shell {
     /// Shows and runs a command, and gives its output.
     fn read(&self, line: &str) -> anyhow::Result<String> {
         println!("$ {line}");
-        let out = self.command(line).stderr(Stdio::inherit()).output()?;
+        let out = util::with_heartbeat("running", || self.command(line).stderr(Stdio::inherit()).output())?;
         ensure!(out.status.success(), "`{line}` failed: {}", out.status);
         let text = String::from_utf8(out.stdout)?;
         print!("{text}");
@@ -61,11 +63,13 @@ impl Shell {
     fn wait(&self, line: &str) -> anyhow::Result<()> {
         println!("$ until {line}; do sleep 1; done");
         let deadline = Instant::now() + BOOT;
-        while !self.command(line).output()?.status.success() {
-            ensure!(Instant::now() < deadline, "`{line}` did not succeed in {} s", BOOT.as_secs());
-            std::thread::sleep(Duration::from_secs(1));
-        }
-        Ok(())
+        util::with_heartbeat("waiting", || {
+            while !self.command(line).output()?.status.success() {
+                ensure!(Instant::now() < deadline, "`{line}` did not succeed in {} s", BOOT.as_secs());
+                std::thread::sleep(Duration::from_secs(1));
+            }
+            Ok(())
+        })
     }
 }
 
@@ -126,6 +130,17 @@ fn story(sh: &mut Shell, has_our_library: bool) -> anyhow::Result<()> {
     sh.run("openstack server list; ceph -s")
 }
 
+/// Installs the packages while the program is built.
+fn prepare(binary: Option<PathBuf>) -> anyhow::Result<PathBuf> {
+    std::thread::scope(|scope| {
+        let install = scope
+            .spawn(|| packages::ensure(&[packages::CLIENTS, packages::OPENSTACK, packages::GUESTS].concat()));
+        let loligo = binary.map_or_else(build::loligo, Ok);
+        util::with_heartbeat("installing", || install.join()).unwrap_or_else(|panic| resume_unwind(panic))?;
+        loligo
+    })
+}
+
 /// The task.
 pub fn task(args: &[String]) -> anyhow::Result<()> {
     let mut args = args.to_vec();
@@ -138,9 +153,8 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
         args.is_empty(),
         "usage: cargo xtask demo [--keep] [--binary LOLIGO] [--client-lib FOLDER]   (got {args:?})"
     );
-    packages::ensure(packages::CLIENTS)?;
-    packages::ensure(packages::OPENSTACK)?;
-    let loligo = binary.map_or_else(util::build_loligo, Ok)?;
+    let is_quick_build = binary.is_none() && Profile::Dev.unless_chosen()? == Profile::Dev;
+    let loligo = prepare(binary)?;
     let start = Instant::now();
     // The cloud's own libvirt hands this variable on to QEMU.
     let library =
@@ -161,5 +175,10 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
     result.and(sh.run("loligo down --dir $D"))?;
     fs::remove_dir_all(&sh.dir)?;
     println!("\ndemo done in {:.0} s", start.elapsed().as_secs_f64());
+    if is_quick_build {
+        println!(
+            "This was the quick build, without optimization. For the fast program: cargo build --release"
+        );
+    }
     Ok(())
 }

@@ -1,8 +1,8 @@
 //! `cargo xtask package` and `cargo xtask deploy`: the Debian package, and its tests on hosts with systemd.
 
-use crate::{client_lib, packages, util};
-use std::path::Path;
-use std::process::Command;
+use crate::{build, client_lib, packages, util};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 /// A copy of a program or library without debug information.
@@ -12,17 +12,27 @@ fn stripped<'a>(file: &Path, copy: &'a str) -> anyhow::Result<&'a str> {
     Ok(copy)
 }
 
+/// Packs a program and the library of a folder, and answers the package's path.
+pub fn build_package(program: &Path, library: &Path) -> anyhow::Result<PathBuf> {
+    const OUT: &str = "target/package";
+    stripped(&library.join(client_lib::FILE), &format!("{OUT}/{}", client_lib::FILE))?;
+    let mut pack = Command::new(stripped(program, &format!("{OUT}/loligo"))?);
+    let out = pack.args(["package", "--client-lib", OUT, "--out", OUT]).stderr(Stdio::inherit()).output()?;
+    anyhow::ensure!(out.status.success(), "loligo package failed: {}", out.status);
+    Ok(util::root().join(String::from_utf8(out.stdout)?.trim()))
+}
+
 /// Builds `target/package/loligo_VERSION_ARCH.deb`, with the program and the client library.
 pub fn package(args: &[String]) -> anyhow::Result<()> {
-    const OUT: &str = "target/package";
     let mut args = args.to_vec();
     let program = util::take_value(&mut args, "--loligo")?;
     let library = util::take_value(&mut args, "--client-lib")?;
     anyhow::ensure!(args.is_empty(), "usage: cargo xtask package [--loligo BINARY] [--client-lib FOLDER]");
-    let program = program.map_or_else(util::build_dist, |path| Ok(path.into()))?;
+    // (The library first: its build links the program side by side with it.)
     let library = library.map_or_else(|| client_lib::build(client_lib::Profile::Dist), |at| Ok(at.into()))?;
-    stripped(&library.join(client_lib::FILE), &format!("{OUT}/{}", client_lib::FILE))?;
-    util::run(stripped(&program, &format!("{OUT}/loligo"))?, &["package", "--client-lib", OUT, "--out", OUT])
+    let program = program.map_or_else(util::build_dist, |path| Ok(path.into()))?;
+    println!("{}", build_package(&program, &library)?.display());
+    Ok(())
 }
 
 /// Runs `tests/deploy/run.py`, which has the usage.
@@ -32,7 +42,7 @@ pub fn test(args: &[String]) -> anyhow::Result<()> {
     packages::ensure(packages::CLIENTS)?;
     packages::ensure(packages::OPENSTACK)?;
     packages::ensure(packages::LAB)?;
-    let program = given.map_or_else(util::build_loligo, |path| Ok(path.into()))?;
+    let program = given.map_or_else(build::loligo, |path| Ok(path.into()))?;
     let mut script = Command::new("/usr/bin/python3");
     script.args(["-B", "tests/deploy/run.py", stripped(&program, "target/lab/loligo")?]).args(args);
     util::run_limited(&mut script, Duration::from_secs(3600))

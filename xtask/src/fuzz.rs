@@ -4,6 +4,7 @@
 //! `--short` is CI's form: a fixed seed, two seconds a target. The long form is `cargo xtask fuzz all 600`;
 //! without a seed it takes one from the clock and prints it.
 
+use crate::build::Profile;
 use crate::util;
 use anyhow::{Context, ensure};
 use std::fs;
@@ -53,10 +54,8 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
         util::take_value(&mut args, "--jobs")?.map(|s| s.parse::<usize>()).transpose().context(USAGE)?;
     let replay = util::take_value(&mut args, "--replay")?;
     ensure!(args.len() <= 2, USAGE);
-    // CI has built the workspace's tests. With the examples, dependencies have the same features as there.
-    let built: &[&str] = if short { &["--workspace", "--examples"] } else { &["--package", "fuzz"] };
-    util::run("cargo", &[&["build", "--locked", "--quiet", "--bin", "fuzz"], built].concat())?;
-    let binary = util::root().join("target/debug/fuzz");
+    Profile::Dev.build(&["fuzz"])?;
+    let binary = Profile::Dev.dir().join("fuzz");
     let out = Command::new(&binary).arg("list").stderr(Stdio::inherit()).output()?;
     let all: Vec<String> = String::from_utf8_lossy(&out.stdout).lines().map(str::to_owned).collect();
     ensure!(out.status.success() && !all.is_empty(), "the fuzz runner lists no targets");

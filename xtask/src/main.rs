@@ -5,6 +5,7 @@
 
 mod bench;
 mod bench_cloud;
+mod build;
 mod check;
 mod circles;
 mod client_lib;
@@ -13,10 +14,15 @@ mod cluster;
 mod demo;
 mod deploy;
 mod fuzz;
+mod jobs;
+mod lint;
 mod packages;
 mod page;
+mod queue;
 mod scale;
+mod schedule;
 mod sim;
+mod supervise;
 mod test;
 mod tidy;
 mod torture;
@@ -28,13 +34,18 @@ use util::Task;
 const TASKS: &[Task] = &[
     Task {
         name: "check",
-        about: "read-only checks: formatting, clippy, tidy rules, licences",
+        about: "read-only checks: formatting, clippy, tidy rules, licences, lints of scripts",
         run: check::check,
     },
     Task {
         name: "test",
-        about: "everything below in its short form, and the unit tests [--ci]",
+        about: "the short tier; --long: the long one; FOLDER: its unit tests [--list] [--job NAME]",
         run: test::task,
+    },
+    Task {
+        name: "build",
+        about: "all that the tests run; says where the program is [--released COMMIT | --packages]",
+        run: build::task,
     },
     Task {
         name: "clients",
@@ -90,6 +101,9 @@ fn run() -> anyhow::Result<()> {
     let name = args.next().unwrap_or_else(|| "help".to_owned());
     let rest: Vec<String> = args.collect();
     std::env::set_current_dir(util::root())?;
+    if name == supervise::TASK {
+        return supervise::task(&rest);
+    }
     match TASKS.iter().find(|t| t.name == name) {
         Some(task) => (task.run)(&rest),
         None => {

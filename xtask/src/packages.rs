@@ -31,24 +31,43 @@ pub const OPENSTACK: &[&str] = &["python3-openstackclient", "openssh-client", "i
 /// Hosts with systemd and disks, on this machine.
 pub const LAB: &[&str] = &["mmdebstrap", "dpkg-dev", "systemd-container", "xfsprogs", "iproute2", "procps"];
 
-fn name(spec: &str) -> &str {
-    spec.split('=').next().unwrap_or(spec)
-}
+/// What `loligo up --cloud` installs when it is missing. Tasks install it while they build.
+pub const GUESTS: &[&str] = &[
+    "libvirt-daemon",
+    "libvirt-daemon-driver-qemu",
+    "libvirt-clients",
+    "iproute2",
+    "nftables",
+    "syslinux",
+    "syslinux-common",
+    "mtools",
+    "dosfstools",
+    "e2fsprogs",
+    "fdisk",
+    "cpio",
+    "kmod",
+    "dropbear-bin",
+];
 
-fn installed(spec: &str) -> bool {
-    let out = Command::new("dpkg-query").args(["-W", "-f", "${Status} ${Version}", name(spec)]).output();
-    let Ok(out) = out else { return false };
-    let text = String::from_utf8_lossy(&out.stdout).into_owned();
-    let Some(version) = text.strip_prefix("install ok installed ") else { return false };
-    match spec.split_once('=') {
-        Some((_, wanted)) => version.starts_with(wanted.trim_end_matches('*')),
-        None => true,
-    }
+/// shellcheck, and the way to ruff.
+pub const LINTS: &[&str] = &["shellcheck", "python3-pip"];
+
+/// All that the tests need.
+pub const ALL: &[&[&str]] = &[CLIENTS, STOCK, FILE_SYSTEM, LIBVIRT, OPENSTACK, GUESTS, LAB, LINTS];
+
+/// Whether a package is among the lines of `dpkg-query`, in the version that stands behind its `=`.
+fn is_installed(known: &str, spec: &str) -> bool {
+    let (name, version) = spec.split_once('=').unwrap_or((spec, ""));
+    let start = format!("installed {name} {}", version.trim_end_matches('*'));
+    known.lines().any(|line| line.starts_with(&start))
 }
 
 /// Installs what is missing of `packages`. Does nothing, and asks for no rights, when all are there.
 pub fn ensure(packages: &[&str]) -> anyhow::Result<()> {
-    let missing: Vec<&str> = packages.iter().copied().filter(|p| !installed(p)).collect();
+    let query =
+        Command::new("dpkg-query").args(["-W", "-f", "${db:Status-Status} ${Package} ${Version}\n"]).output();
+    let known = query.map(|out| String::from_utf8_lossy(&out.stdout).into_owned()).unwrap_or_default();
+    let missing: Vec<&str> = packages.iter().copied().filter(|p| !is_installed(&known, p)).collect();
     if missing.is_empty() {
         return Ok(());
     }

@@ -7,6 +7,7 @@
 //! full size writes its table to `docs/performance.md`. `--stock` takes stock's monitor and manager, for
 //! comparison.
 
+use crate::build::Profile;
 use crate::cluster::{Cluster, Kind};
 use crate::page::{into_page, machine, said_by};
 use crate::{packages, util};
@@ -39,9 +40,8 @@ struct Crowd {
 }
 
 impl Crowd {
-    fn start(conf: &Path, log: &Path) -> anyhow::Result<Crowd> {
-        let program = util::root().join("target/release/loligo-crowd");
-        let mut child = Command::new(&program)
+    fn start(program: &Path, conf: &Path, log: &Path) -> anyhow::Result<Crowd> {
+        let mut child = Command::new(program)
             .arg(conf)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
@@ -179,8 +179,8 @@ fn settle(crowd: &mut Crowd, osds: usize, pgs: usize) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn measure(c: &Cluster, osds: usize, pgs: usize, seconds: u64) -> anyhow::Result<Found> {
-    let mut crowd = Crowd::start(&c.conf(), &c.dir.join("crowd.log"))?;
+fn measure(c: &Cluster, program: &Path, osds: usize, pgs: usize, seconds: u64) -> anyhow::Result<Found> {
+    let mut crowd = Crowd::start(program, &c.conf(), &c.dir.join("crowd.log"))?;
     util::progress(&format!("{osds} OSDs get their keys"));
     let create_ms = number(&crowd.tell(&json!({ "do": "create", "osds": osds }))?["ms"]);
     c.quiet("ceph", &["osd", "crush", "rule", "create-replicated", "hosts", "default", "host"])?;
@@ -365,9 +365,11 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
     if kind == Kind::Stock {
         packages::ensure(packages::STOCK)?;
     }
-    util::build_release(&["--package", "crowd", "--bin", "loligo-crowd"])?;
-    let mut c = Cluster::fresh(kind, "scale", 0)?;
-    let found = match measure(&c, osds, pgs, seconds) {
+    // The figures of the full size are published, so they are those of an optimized build.
+    let profile = if (osds, pgs) == FULL { Profile::Release } else { Profile::Dev }.unless_chosen()?;
+    profile.build(&["loligo", "crowd"])?;
+    let mut c = Cluster::fresh_of(kind, profile.dir().join("loligo"), "scale", 0)?;
+    let found = match measure(&c, &profile.dir().join("loligo-crowd"), osds, pgs, seconds) {
         Ok(f) => f,
         Err(e) => {
             c.keep();

@@ -1,6 +1,7 @@
 //! `cargo xtask sim`: the cluster simulation. Arguments go to `loligo-sim`; without any, 500 seeds.
 //! `--quorum [--seeds N]` is the monitors' alone, `--cloud [--seeds N]` that of the cloud with its hosts.
 
+use crate::build::{Profile, SAME_FEATURES};
 use crate::util::{self, run};
 use anyhow::Context;
 use std::process::Command;
@@ -15,13 +16,14 @@ const LIMIT: Duration = Duration::from_secs(1800);
 pub fn task(args: &[String]) -> anyhow::Result<()> {
     let mut args = args.to_vec();
     if util::take_flag(&mut args, "--quorum") {
-        return as_test("quorum", &["--release", "--package", "quorum", "--test", "sim"], &args);
+        return as_test("quorum", &["--package", "quorum", "--test", "sim"], &args);
     }
     if util::take_flag(&mut args, "--cloud") {
         return as_test("cloud", &["--package", "agent-core", "--test", "it", "sim::"], &args);
     }
-    util::build_release(&["--package", "sim", "--bin", "loligo-sim"])?;
-    let program = crate::util::root().join("target/release/loligo-sim");
+    let profile = Profile::Dev.unless_chosen()?;
+    profile.build(&["sim"])?;
+    let program = profile.dir().join("loligo-sim");
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
     run(&program.to_string_lossy(), &args)
 }
@@ -35,7 +37,7 @@ fn as_test(name: &str, test: &[&str], args: &[String]) -> anyhow::Result<()> {
     };
     seeds.parse::<u64>().with_context(|| format!("--seeds {seeds:?} is no number"))?;
     let mut c = Command::new("cargo");
-    c.args(["test", "--locked", "--quiet"]).args(test);
+    c.args(["test", "--locked", "--quiet"]).args(SAME_FEATURES).args(test);
     util::run_limited(c.env(format!("{}_SEEDS", name.to_uppercase()), seeds), LIMIT)?;
     println!("{name}: {seeds} seeds without a finding");
     Ok(())

@@ -1,102 +1,32 @@
-//! `cargo xtask test`: everything that shows that the tree is right, except the long forms. CI runs this.
+//! `cargo xtask test`: the short tier, which CI runs; `--long`; and the edit loop, `cargo xtask test FOLDER`.
 //!
-//! Every step runs even when an earlier one failed; the end lists all failures. Without a terminal (and with
-//! `--ci`) a step's output goes to `target/test/<step>.log` and only a failing step's end is shown.
+//! The jobs of a tier ([`crate::jobs`]) run from one queue. All run even when one has failed, and the end
+//! tells of each failure.
 
+use crate::build::SAME_FEATURES;
+use crate::jobs::{self, Job, Tier};
+use crate::queue::{self, Outcome, Verdict};
+use crate::workspace::{self, Package};
 use crate::{packages, util};
+use anyhow::{Context, ensure};
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::fs;
-use std::io::IsTerminal;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
-struct Step {
-    name: &'static str,
-    /// `cargo` arguments, or arguments of this program where `own` is set.
-    args: &'static [&'static str],
-    own: bool,
-    limit_minutes: u64,
-}
+const USAGE: &str = "usage: cargo xtask test [--long] [--list] [--job NAME]...
+       cargo xtask test FOLDER|CRATE... [-- TEST...]    their unit tests
+       cargo xtask test --long FOLDER...                the long tier's jobs of these subjects";
 
-const fn own(name: &'static str, args: &'static [&'static str], limit_minutes: u64) -> Step {
-    Step { name, args, own: true, limit_minutes }
-}
-
-const fn cargo(name: &'static str, args: &'static [&'static str], limit_minutes: u64) -> Step {
-    Step { name, args, own: false, limit_minutes }
-}
-
-const STEPS: &[Step] = &[
-    own("check", &["check"], 20),
-    cargo("build", &["build", "--release", "--locked", "--package", "loligo"], 30),
-    own("demo", &["demo"], 15),
-    own("clients", &["clients", "--ci"], 45),
-    cargo("unit", UNIT, 40),
-    own("sim", &["sim", "--seeds", "500"], 15),
-    own("fuzz", &["fuzz", "--short"], 15),
-    own("scale", &["scale", "--osds", "50", "--pgs", "1500", "--seconds", "3"], 10),
-    own("torture", &["torture", "--short"], 10),
-    own("torture-cloud", &["torture", "--cloud", "--short"], 12),
-    own("deploy", &["deploy", "--short"], 20),
-];
-
-const UNIT: &[&str] = &["test", "--workspace", "--locked"];
-
-/// Builds the unit tests while the clients' scripts run, which mostly wait. It gets a processor only when
-/// nobody else wants one. Its result does not count: the step `unit` waits for cargo's lock, builds the rest
-/// and tells of errors.
-struct IdleBuild(Child);
-
-impl IdleBuild {
-    fn start() -> Option<IdleBuild> {
-        // Linux may share processors among sessions first. Then the session needs a low priority, too.
-        const SCRIPT: &str = r#"g=/proc/self/autogroup; [ ! -e $g ] || echo 19 > $g || exit
-            exec chrt --idle 0 cargo "$@" --no-run"#;
-        let mut command = Command::new("setsid");
-        command.args(["sh", "-c", SCRIPT, "sh"]).args(UNIT);
-        command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().ok().map(IdleBuild)
-    }
-}
-
-impl Drop for IdleBuild {
-    fn drop(&mut self) {
-        util::end_group(&mut self.0);
-    }
-}
-
-impl Step {
-    fn shown(&self) -> String {
-        let program = if self.own { "cargo xtask" } else { "cargo" };
-        format!("{program} {}", self.args.join(" "))
-    }
-
-    fn run(&self, quiet: bool) -> anyhow::Result<()> {
-        let mut command =
-            if self.own { Command::new(std::env::current_exe()?) } else { Command::new("cargo") };
-        command.args(self.args).env("LOLIGO_ORACLES", "1");
-        // The same cases for everyone; `cargo test` by hand takes new ones each time.
-        if std::env::var_os("PROPTEST_RNG_SEED").is_none() {
-            command.env("PROPTEST_RNG_SEED", "1");
-        }
-        let limit = Duration::from_secs(60 * self.limit_minutes);
-        if !quiet {
-            return util::run_limited(&mut command, limit);
-        }
-        let path = util::root().join("target/test").join(format!("{}.log", self.name));
-        let log = fs::File::create(&path)?;
-        command.stdout(log.try_clone()?).stderr(log);
-        util::run_limited(&mut command, limit)
-            .map_err(|e| anyhow::anyhow!("{e:#}; of {}:\n{}", path.display(), telling(&path)))
-    }
-}
-
-/// What a reader with little room needs of a failed step's log: each line that says FAILED (or a panic) with
+/// What a reader with little room needs of a failed job's log: each line that says FAILED (or a panic) with
 /// the lines after it, then the end.
 fn telling(path: &Path) -> String {
     const AFTER: usize = 16;
     const LINES_MAX: usize = 80;
-    let text = fs::read_to_string(path).unwrap_or_default();
+    let bytes = fs::read(path).unwrap_or_default();
+    let text = String::from_utf8_lossy(&bytes);
     let lines: Vec<&str> = text.lines().collect();
     let mut wanted = BTreeSet::new();
     for (i, line) in lines.iter().enumerate() {
@@ -112,36 +42,152 @@ fn telling(path: &Path) -> String {
     shown.iter().map(|l| format!("    {l}\n")).collect()
 }
 
+/// A folder of `crates` or a crate, as a shell completes it or by its bare name.
+fn bare(folder: &str) -> &str {
+    folder.trim_start_matches("./").trim_start_matches("crates/").trim_end_matches('/')
+}
+
+/// The crates that a word names. A folder goes before a crate of the same name: that is `mon/mon`.
+fn select<'a>(all: &'a [Package], word: &str) -> anyhow::Result<Vec<&'a Package>> {
+    let folder = Path::new("crates").join(bare(word));
+    let mut found: Vec<&Package> = all.iter().filter(|p| p.dir.starts_with(&folder)).collect();
+    if found.is_empty() {
+        found.extend(all.iter().find(|p| p.name == bare(word)));
+    }
+    ensure!(!found.is_empty(), "no folder of crates/ and no crate is called {word:?}");
+    Ok(found)
+}
+
+/// Whether a crate's source has a block of code in a comment. rustdoc needs a second to find that it has
+/// none.
+fn may_have_doctests(package: &Package) -> bool {
+    let mut files = Vec::new();
+    crate::tidy::sources(&util::root().join(&package.dir).join("src"), &mut files);
+    let is_fence = |line: &str| line.trim_start().starts_with("//") && line.contains("```");
+    files.iter().any(|file| fs::read_to_string(file).is_ok_and(|text| text.lines().any(is_fence)))
+}
+
+/// Runs the tests of these crates, with the profile and the features of every other build.
+fn unit(words: &[String], filters: &[String]) -> anyhow::Result<()> {
+    let all = workspace::packages()?;
+    let selected: Vec<Vec<&Package>> =
+        words.iter().map(|w| select(&all, w)).collect::<anyhow::Result<_>>()?;
+    // It is among them anyway, and its dependencies would be built for a test of nothing.
+    let selected: Vec<&Package> =
+        selected.into_iter().flatten().filter(|p| p.name != SAME_FEATURES[1]).collect();
+    if selected.iter().any(|p| p.has_integration_tests) {
+        // Stock's tools are their oracles.
+        packages::ensure(&[packages::CLIENTS, packages::STOCK].concat())?;
+    }
+    let run = |targets: &str, crates: &[&Package]| -> anyhow::Result<bool> {
+        let mut cargo = Command::new("cargo");
+        cargo.args(["test", "--locked", "--no-fail-fast", targets]).args(SAME_FEATURES);
+        cargo.args(crates.iter().flat_map(|p| ["--package", &p.name])).arg("--").args(filters);
+        // The same cases for everyone; `cargo test` by hand takes new ones each time.
+        let seed = std::env::var_os("PROPTEST_RNG_SEED").unwrap_or("1".into());
+        Ok(cargo.env("PROPTEST_RNG_SEED", seed).env("LOLIGO_ORACLES", "1").status()?.success())
+    };
+    let documented: Vec<&Package> = selected.iter().copied().filter(|p| may_have_doctests(p)).collect();
+    let has_passed = run("--tests", &selected)? && (documented.is_empty() || run("--doc", &documented)?);
+    ensure!(has_passed, "tests of {} failed", words.join(" "));
+    Ok(())
+}
+
+/// The wanted jobs, and all that they come after.
+fn with_prerequisites(all: Vec<Job>, is_wanted: impl Fn(&Job) -> bool) -> Vec<Job> {
+    let mut names: BTreeSet<String> = all.iter().filter(|j| is_wanted(j)).map(|j| j.name.clone()).collect();
+    // A job stands behind those that it comes after.
+    for job in all.iter().rev() {
+        if names.contains(&job.name) {
+            names.extend(job.needs.after.iter().map(|name| name.to_string()));
+        }
+    }
+    all.into_iter().filter(|job| names.contains(&job.name)).collect()
+}
+
+fn report(mut outcomes: Vec<Outcome>, wall: Duration) -> anyhow::Result<()> {
+    outcomes.sort_by_key(|o| Reverse(o.cpu));
+    let minutes = |d: Duration| d.as_secs_f64() / 60.0;
+    let cpu = minutes(outcomes.iter().map(|o| o.cpu).sum());
+    let sum =
+        format!("{} jobs in {:.1} minutes, with {cpu:.1} minutes of CPU", outcomes.len(), minutes(wall));
+    let rows: String = outcomes.iter().map(|o| o.row() + "\n").collect();
+    fs::write("target/test/jobs.txt", format!("{}\n{rows}{sum}\n", Outcome::HEAD))?;
+    let failed: Vec<&Outcome> = outcomes.iter().filter(|o| o.verdict != Verdict::Passed).collect();
+    for outcome in failed.iter().filter(|o| o.verdict != Verdict::NotRun) {
+        let log = queue::log(&outcome.name);
+        println!("\n-- {}; of {}:\n{}", outcome.name, log.display(), telling(&log));
+    }
+    println!("{sum} (by CPU time: target/test/jobs.txt)");
+    let names: Vec<&str> = failed.iter().map(|o| o.name.as_str()).collect();
+    ensure!(names.is_empty(), "{} did not pass: {}", names.len(), names.join(" "));
+    Ok(())
+}
+
 /// The task.
 pub fn task(args: &[String]) -> anyhow::Result<()> {
-    let mut args = args.to_vec();
-    let quiet = util::take_flag(&mut args, "--ci") || !std::io::stderr().is_terminal();
-    anyhow::ensure!(args.is_empty(), "usage: cargo xtask test [--ci]   (got {args:?})");
-    packages::ensure(packages::CLIENTS)?;
-    packages::ensure(packages::STOCK)?;
-    fs::create_dir_all("target/test")?;
-    let mut table = Vec::new();
-    let mut failures = Vec::new();
-    let mut _idle_build = None;
-    for step in STEPS {
-        if step.name == "clients" {
-            _idle_build = IdleBuild::start();
-        }
-        println!("== {}", step.shown());
-        let start = Instant::now();
-        let result = step.run(quiet);
-        let seconds = start.elapsed().as_secs_f64();
-        let verdict = if result.is_ok() { "ok" } else { "FAILED" };
-        println!("   {verdict} after {seconds:.0} s");
-        table.push(format!("{verdict:<7} {seconds:7.0} s  {}", step.shown()));
-        if let Err(e) = result {
-            failures.push(format!("{}: {e:#}", step.name));
-        }
+    let mut parts = args.splitn(2, |word| word == "--");
+    let (mut args, filters) = (parts.next().unwrap_or_default().to_vec(), parts.next().unwrap_or_default());
+    // Without a terminal the output is what this flag asks for.
+    util::take_flag(&mut args, "--ci");
+    let tier = if util::take_flag(&mut args, "--long") { Tier::Long } else { Tier::Short };
+    let is_list = util::take_flag(&mut args, "--list");
+    let mut names = Vec::new();
+    while let Some(name) = util::take_value(&mut args, "--job")? {
+        names.push(name);
     }
-    println!("\n{}", table.join("\n"));
-    for f in &failures {
-        println!("\n-- {f}");
+    ensure!(args.iter().all(|word| !word.starts_with('-')), USAGE);
+    if tier == Tier::Short && !args.is_empty() {
+        ensure!(!is_list && names.is_empty(), USAGE);
+        return unit(&args, filters);
     }
-    anyhow::ensure!(failures.is_empty(), "{} of {} steps failed", failures.len(), STEPS.len());
-    Ok(())
+    ensure!(filters.is_empty(), USAGE);
+    let all = jobs::of(tier)?;
+    for name in &names {
+        all.iter()
+            .find(|j| j.name == *name)
+            .with_context(|| format!("no job {name:?} in this tier: see --list"))?;
+    }
+    for folder in &args {
+        let is_known = all.iter().any(|j| j.subject == bare(folder));
+        ensure!(is_known, "the long tier has no job of {folder:?}: see --list");
+    }
+    let is_named = |job: &Job| names.contains(&job.name) || args.iter().any(|f| job.subject == bare(f));
+    let jobs = with_prerequisites(all, |job| names.is_empty() && args.is_empty() || is_named(job));
+    if is_list {
+        jobs.iter().for_each(|j| println!("{:<23} {:<9} {}", j.name, j.subject, j.command.join(" ")));
+        return Ok(());
+    }
+    let start = Instant::now();
+    let outcomes = queue::run(&jobs)?;
+    report(outcomes, start.elapsed())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_word_names_a_folder_before_a_crate() {
+        let all = workspace::packages().unwrap();
+        let names = |word| select(&all, word).unwrap().iter().map(|p| p.name.clone()).collect::<Vec<_>>();
+        assert!(names("mon").contains(&"mgr-core".to_owned()));
+        assert_eq!(names("./crates/mon/"), names("mon"));
+        assert_eq!([names("mon/mon"), names("pg"), names("xtask")], [["mon"], ["pg"], ["xtask"]]);
+        assert!(select(&all, "nothing").is_err());
+    }
+
+    #[test]
+    fn a_job_brings_those_that_it_comes_after() {
+        let jobs = with_prerequisites(jobs::of(Tier::Short).unwrap(), |job| job.name == "unit/osd");
+        let names: Vec<&str> = jobs.iter().map(|job| job.name.as_str()).collect();
+        assert_eq!(names, ["packages", "build", "build-tests", "unit/osd"]);
+    }
+
+    #[test]
+    fn the_examples_of_the_client_crates_run() {
+        let all = workspace::packages().unwrap();
+        let has = |name| may_have_doctests(select(&all, name).unwrap()[0]);
+        assert!(has("rados") && has("rbd") && !has("dice"));
+    }
 }

@@ -267,9 +267,10 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
     if kind == Kind::Stock {
         packages::ensure(packages::STOCK)?;
     }
+    let place = if is_cloud { "torture-cloud" } else { "torture" };
     let mut c = match loligo {
-        Some(binary) => Cluster::fresh_of(kind, binary.into(), "torture", OSDS)?,
-        None => Cluster::fresh(kind, "torture", OSDS)?,
+        Some(binary) => Cluster::fresh_of(kind, binary.into(), place, OSDS)?,
+        None => Cluster::fresh(kind, place, OSDS)?,
     };
     let mut dice = Dice::new(seed);
     let result = if is_cloud {

@@ -7,6 +7,7 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU16, Ordering};
+use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 /// One task of the runner.
@@ -35,22 +36,29 @@ pub fn run(program: &str, args: &[&str]) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Builds the release binary and answers where it is.
-pub fn build_loligo() -> anyhow::Result<PathBuf> {
-    build_release(&[])?;
-    Ok(root().join("target/release/loligo"))
-}
-
-/// Builds other targets for release, such as `--package sim --bin loligo-sim`. Cargo chooses the features of
-/// dependencies by the packages that are named. With `loligo` among them, all builds share their dependencies.
-pub fn build_release(targets: &[&str]) -> anyhow::Result<()> {
-    run("cargo", &[&["build", "--release", "--locked", "--quiet", "--package", "loligo"], targets].concat())
-}
-
 /// Builds the binary that is meant to be installed (profile `dist`) and answers where it is.
 pub fn build_dist() -> anyhow::Result<PathBuf> {
-    run("cargo", &["build", "--profile", "dist", "--locked", "--quiet", "--package", "loligo"])?;
-    Ok(root().join("target/dist/loligo"))
+    crate::build::Profile::Dist.loligo()
+}
+
+/// Does work that may be silent for long. A terminal is told every few seconds that it goes on.
+pub fn with_heartbeat<T>(doing: &str, work: impl FnOnce() -> T) -> T {
+    const INTERVAL: Duration = Duration::from_secs(10);
+    if !std::io::stderr().is_terminal() {
+        return work();
+    }
+    let (running, ended) = mpsc::channel::<()>();
+    let start = Instant::now();
+    std::thread::scope(|scope| {
+        scope.spawn(move || {
+            while ended.recv_timeout(INTERVAL) == Err(mpsc::RecvTimeoutError::Timeout) {
+                // (Over cargo's bar, which it then draws again below.)
+                eprintln!("\r\x1b[K   still {doing} ({} s)", start.elapsed().as_secs());
+            }
+        });
+        let _running = running;
+        work()
+    })
 }
 
 /// Says how far a task is; only on a terminal.

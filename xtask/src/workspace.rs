@@ -14,6 +14,8 @@ pub struct Package {
     pub dir: PathBuf,
     /// What its library and programs depend on; not what only its tests need.
     pub dependencies: Vec<String>,
+    /// Whether it has test programs beside the tests in its source.
+    pub has_integration_tests: bool,
 }
 
 impl Package {
@@ -24,6 +26,7 @@ impl Package {
             name: package["name"].as_str()?.to_owned(),
             dir: dir.to_owned(),
             dependencies: normal.filter_map(|d| Some(d["name"].as_str()?.to_owned())).collect(),
+            has_integration_tests: package["targets"].as_array()?.iter().any(|t| t["kind"][0] == "test"),
         })
     }
 }

@@ -1,0 +1,132 @@
+//! Building what tasks run: the program, the client library, and the tools of the tests.
+//!
+//! `LOLIGO_PROFILE=release` or `dist` makes a task run that build of the program and the library. The queue
+//! of `cargo xtask test` builds everything first and sets `LOLIGO_BUILT`: its jobs must not wait for cargo's
+//! lock, which the build of the unit tests holds meanwhile.
+
+use crate::{client_lib, packages, util};
+use anyhow::{Context, bail, ensure};
+use std::fs;
+use std::path::PathBuf;
+use std::process::Command;
+
+/// With this package among those that a cargo command names, features are those of the whole workspace.
+pub const SAME_FEATURES: [&str; 2] = ["--package", "workspace-hack"];
+
+/// Packages with a program or an example that tests run.
+const TOOLS: &[&str] = &["sim", "crowd", "fuzz", "rados", "rbd", "libvirt"];
+
+/// A profile of cargo.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Profile {
+    /// Quick to build: for the demo and the tests.
+    Dev,
+    /// What `cargo install` gives.
+    Release,
+    /// What is packaged and measured.
+    Dist,
+}
+
+impl Profile {
+    /// The one that `LOLIGO_PROFILE` names, or else this one.
+    pub fn unless_chosen(self) -> anyhow::Result<Profile> {
+        let Ok(name) = std::env::var("LOLIGO_PROFILE") else { return Ok(self) };
+        let mut all = [Profile::Dev, Profile::Release, Profile::Dist].into_iter();
+        all.find(|p| p.name() == name)
+            .with_context(|| format!("LOLIGO_PROFILE={name}: not dev, release or dist"))
+    }
+
+    fn name(self) -> &'static str {
+        match self {
+            Profile::Dev => "dev",
+            Profile::Release => "release",
+            Profile::Dist => "dist",
+        }
+    }
+
+    /// Where cargo puts what it builds.
+    pub fn dir(self) -> PathBuf {
+        let target = util::root().join(std::env::var_os("CARGO_TARGET_DIR").unwrap_or("target".into()));
+        target.join(if self == Profile::Dev { "debug" } else { self.name() })
+    }
+
+    /// Builds these packages' libraries and programs, and in the dev profile their examples.
+    pub fn build(self, packages: &[&str]) -> anyhow::Result<()> {
+        if is_built() {
+            return Ok(());
+        }
+        let mut args = vec!["build", "--locked", "--profile", self.name()];
+        if self == Profile::Dev {
+            // Only with examples or tests does cargo count the features that `workspace-hack` asks for.
+            args.extend(SAME_FEATURES.iter().chain(&["--lib", "--bins", "--examples"]));
+        } else if !packages.contains(&"loligo") {
+            // So that libraries get the features that they have for the program, and are built once.
+            args.extend(["--package", "loligo"]);
+        }
+        args.extend(packages.iter().flat_map(|name| ["--package", name]));
+        util::with_heartbeat("building", || util::run("cargo", &args))
+    }
+
+    /// Builds the program, and answers where it is.
+    pub fn loligo(self) -> anyhow::Result<PathBuf> {
+        self.build(&["loligo"])?;
+        Ok(self.dir().join("loligo"))
+    }
+}
+
+/// Whether the queue has built everything.
+pub fn is_built() -> bool {
+    std::env::var_os("LOLIGO_BUILT").is_some()
+}
+
+/// Builds the program that tasks run, and answers where it is.
+pub fn loligo() -> anyhow::Result<PathBuf> {
+    Profile::Dev.unless_chosen()?.loligo()
+}
+
+/// The program of an earlier release, built from this repository's history the first time.
+pub fn released(commit: &str) -> anyhow::Result<PathBuf> {
+    let home = util::root().join("target/released");
+    let program = home.join(format!("loligo-{commit}"));
+    if program.exists() {
+        return Ok(program);
+    }
+    let source = home.join("source");
+    let _ = fs::remove_dir_all(&source);
+    fs::create_dir_all(&source)?;
+    let archive = home.join("source.tar").to_string_lossy().into_owned();
+    util::run("git", &["archive", "--output", &archive, commit])
+        .context("a shallow clone lacks the release")?;
+    // With the time of now, so that cargo does not take another release's build for this one's.
+    util::run(
+        "tar",
+        &["--extract", "--touch", "--file", &archive, "--directory", &source.to_string_lossy()],
+    )?;
+    let mut cargo = Command::new("cargo");
+    cargo.args(["build", "--locked", "--workspace", "--bin", "loligo", "--target-dir", "../build"]);
+    for setting in ["debug=false", "incremental=false", "opt-level=0", "package.'*'.opt-level=0"] {
+        cargo.args(["--config", &format!("profile.dev.{setting}")]);
+    }
+    cargo.args(["--config", "profile.dev.package.crc32c.opt-level=2"]);
+    let status = util::with_heartbeat("building", || cargo.current_dir(&source).status())?;
+    ensure!(status.success(), "release {commit} does not build: {status}");
+    fs::rename(home.join("build/debug/loligo"), &program)?;
+    Ok(program)
+}
+
+/// The task.
+pub fn task(args: &[String]) -> anyhow::Result<()> {
+    match args {
+        [] => {
+            let profile = Profile::Dev.unless_chosen()?;
+            let tools = if profile == Profile::Dev { TOOLS } else { &[] };
+            profile.build(&[&["loligo", "capi"], tools].concat())?;
+            client_lib::build(profile)?;
+            println!("{}", profile.dir().join("loligo").display());
+        }
+        [flag, commit] if flag == "--released" => println!("{}", released(commit)?.display()),
+        [flag] if flag == "--packages" => packages::ensure(&packages::ALL.concat())?,
+        _ => bail!("usage: cargo xtask build [--released COMMIT | --packages]"),
+    }
+    Ok(())
+}
