@@ -2,6 +2,7 @@
 
 The short form installs nothing from Debian on the hosts, so it has no MDS, no libvirt and no `up_cloud`.
 It cuts the power at four commands, not at all of them. A failure leaves the hosts' logs in target/lab.
+The long form needs the folder of the client library in CLIENT_LIB.
 """
 import re, subprocess, sys, time
 import lab
@@ -10,6 +11,7 @@ from lab import WORK, boot, sh, shut_down, until, write
 IS_SHORT = "--short" in sys.argv
 THREE = ["ceph1", "ceph2", "ceph3"]
 APPLY = "loligo deploy apply cluster.toml"
+LIBRARY = WORK / "shared/lib/loligo/libloligo-client.so"
 
 
 def describe(admin, **hosts):
@@ -140,7 +142,14 @@ def apply(hosts):
     describe(ceph1, ceph1=("mon admin", "sdb:sdd sdc:sdd"), ceph2=("mon", "sdb sdc", "ssh = 'ops@10.77.0.2'"), ceph3=("mon", "sdb sdc"))
     ceph1(f"{APPLY} --dry-run", "[ceph3] prepare an OSD on /dev/sdc")
     assert ceph1("ls") == "cluster.toml" and not ceph3.holds("ls -d /etc/ceph || ls /usr/bin/loligo")
+    # The client library travels with the program. No guest loads it here, so any bytes do.
+    write(LIBRARY, "first")
     ceph1(APPLY, "HEALTH_OK")
+    write(LIBRARY, "second")
+    ceph1("ceph-deploy install ceph2", "install loligo")
+    assert [host("cat /usr/lib/loligo/librbd.so.1") for host in hosts.hosts] == ["first", "second", "first"]
+    write(LIBRARY, "first")
+    ceph1("ceph-deploy install ceph2")
     store_data(ceph1)
     healthy(ceph1, 6)
     assert not re.search("install|prepare|start|mon\\.|ceph.conf", ceph1(APPLY)), "the second run has work"
@@ -164,6 +173,8 @@ def apply(hosts):
     for host in hosts.hosts:
         said = host(f"for p in $(systemctl show -P MainPID 'ceph-*@*'); do cmp /proc/$p/exe {new}; echo new; done")
         assert said.split() == ["new"] * 3
+        # The new program has no library beside it, so the hosts keep theirs.
+        host("cat /usr/lib/loligo/librados.so.2", "first")
     check_data(ceph1)
 
 
@@ -310,7 +321,10 @@ def cloud(hosts):
     ceph1, ceph2, _ = hosts.add(*THREE)
     real = "fake" if IS_SHORT else "qemu"
     prepare_libvirt(ceph2)
-    describe(ceph1, ceph1=("mon admin cloud", "sdb"), ceph2=("mon compute", "sdb", f"hypervisor = '{real}'"),
+    if not IS_SHORT:
+        sh(f'mkdir -p {LIBRARY.parent}; strip -o {LIBRARY} "${{CLIENT_LIB:?}}/{LIBRARY.name}"')
+    describe(ceph1, ceph1=("mon admin cloud", "sdb"),
+             ceph2=("mon compute", "sdb", f"hypervisor = '{real}'", "client_lib = true" * (not IS_SHORT)),
              ceph3=("mon compute", "sdb", "hypervisor = 'fake'"))
     ceph1(APPLY, "Storing openrc")
     assert "into the cloud" not in ceph1(APPLY)
@@ -323,6 +337,7 @@ def cloud(hosts):
     ceph1("rbd ls vms", "_disk")
     if not IS_SHORT:
         ceph2("virsh list", "running")
+        ceph2("cat /proc/$(cat /run/libvirt/qemu/instance-*.pid)/maps", "/usr/lib/loligo/libloligo-client.so")
 
 
 def up_cloud(hosts):

@@ -20,6 +20,8 @@ pub struct Storage {
     pub accelerated: bool,
     /// Each server has a folder in this one, for the text of its console.
     pub consoles: String,
+    /// The folder of the librbd that guests load in place of the system's.
+    pub client_lib: Option<String>,
 }
 
 /// An id that the cloud gave. One that is none belongs to no domain.
@@ -83,5 +85,6 @@ pub fn domain(storage: &Storage, s: &Server) -> Domain {
         interfaces: s.ports.iter().filter(|p| !p.leaves).map(interface).collect(),
         console_log: Some(format!("{}/{}/{CONSOLE}", storage.consoles, s.id)),
         vnc: Some(xml::Listen::Socket),
+        library_path: storage.client_lib.clone(),
     }
 }

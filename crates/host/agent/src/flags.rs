@@ -13,12 +13,16 @@ pub const USAGE: &str = "usage: loligo agent --dir DIR --cloud URL --host NAME [
   --connect URI         libvirt's daemon, in the words of virsh (qemu:///system)
   --libvirt-lib DIR     libvirt's folder of state, as the agent sees it (/var/lib/libvirt)
   --virt-type kvm|qemu  guests run by KVM, or emulated (kvm)
+  --client-lib DIR      guests load librbd and librados from here; the package has loligo's in /usr/lib/loligo
   --bridge NET:BRIDGE   the bridge that leads to a physical network; may be repeated
   --screens ADDR:PORT   browsers see the servers' screens here (nowhere)
   --novnc DIR           the pages of noVNC (/usr/share/novnc)
   --tag TAG             marks the agent's own devices, rules and key on this host (loligo)
   --fake                no libvirt and no networks: machines exist only in memory, for tests of the cloud
   -f                    stay in the foreground, -d also log to stderr";
+
+/// The libvirt that the machine itself runs.
+pub const SYSTEM_LIBVIRT: &str = "qemu:///system";
 
 /// Nova's `[libvirt] virt_type`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -38,6 +42,7 @@ pub struct Flags {
     pub connect: String,
     pub libvirt_lib: PathBuf,
     pub virt_type: VirtType,
+    pub client_lib: Option<PathBuf>,
     pub bridges: BTreeMap<String, String>,
     pub screens: Option<SocketAddr>,
     pub novnc: PathBuf,
@@ -49,7 +54,7 @@ impl Flags {
     /// Takes the agent's own flags out of all. The others are those of every daemon.
     pub fn split(args: Vec<String>) -> anyhow::Result<(Flags, Vec<String>)> {
         let mut own = Flags {
-            connect: "qemu:///system".into(),
+            connect: SYSTEM_LIBVIRT.into(),
             libvirt_lib: crate::vnc::LIBVIRT_LIB.into(),
             novnc: "/usr/share/novnc".into(),
             tag: "loligo".into(),
@@ -74,6 +79,7 @@ impl Flags {
                     "qemu" => own.virt_type = VirtType::Qemu,
                     other => bail!("--virt-type is kvm or qemu, not {other}"),
                 },
+                "--client-lib" => own.client_lib = Some(value()?.into()),
                 "--bridge" => {
                     let pair = value()?;
                     let (net, bridge) = pair.split_once(':').context("--bridge has the form NET:BRIDGE")?;
@@ -90,6 +96,7 @@ impl Flags {
         }
         let lacks = own.dir.as_os_str().is_empty() || own.cloud.is_empty() || own.host.is_empty();
         ensure!(!lacks, "--dir, --cloud and --host are needed\n{USAGE}");
+        ensure!(!own.is_fake || own.client_lib.is_none(), "--client-lib: --fake runs no guests");
         Ok((own, rest))
     }
 }
@@ -106,7 +113,7 @@ mod tests {
         assert_eq!((own.cloud.as_str(), own.host.as_str(), own.is_fake), ("http://c:1/compute", "n", true));
         assert_eq!((own.bridges["a"].as_str(), rest), ("b", vec!["-f".to_owned()]));
         assert!(split("--dir /d --host n").is_err());
-        for bad in ["--dir", "--virt-type xen", "--bridge a", "--screens 80"] {
+        for bad in ["--dir", "--virt-type xen", "--bridge a", "--screens 80", "--fake --client-lib /l"] {
             assert!(split(&format!("--dir /d --cloud c --host n {bad}")).is_err(), "{bad}");
         }
     }

@@ -3,6 +3,7 @@
 //! Ring 4. `agent-core` decides. Here are the loop (`run`), the talks with the cloud (`talk`), the hypervisor
 //! (`machines`), the host's networks (`nets`), and servers' screens for browsers (`screens`).
 
+pub mod client_lib;
 mod cloud;
 mod flags;
 mod folder;
@@ -31,6 +32,12 @@ pub fn main(args: Vec<String>) -> anyhow::Result<()> {
         return Ok(());
     }
     let (mut own, rest) = Flags::split(args)?;
+    if let Some(folder) = &mut own.client_lib {
+        *folder = client_lib::check(folder)?;
+        if own.connect == flags::SYSTEM_LIBVIRT {
+            client_lib::check_apparmor(folder)?;
+        }
+    }
     std::fs::create_dir_all(&own.dir).with_context(|| own.dir.display().to_string())?;
     own.dir = own.dir.canonicalize()?;
     let file = |name: &str| own.dir.join(name).display().to_string();

@@ -7,11 +7,11 @@ use crate::machines::Machines;
 use crate::nets::Nets;
 use crate::screens::{Located, Screens};
 use crate::talk::{self, News};
-use crate::{host, key};
+use crate::{client_lib, host, key};
 use agent_core::{Agent, Storage};
 use anyhow::Context;
 use host_state::Wanted;
-use libvirt::core::{Console, Order, Outcome, Report, Secret, Ticket};
+use libvirt::core::{Console, Fault, Order, Outcome, Report, Secret, Ticket};
 use runtime::Daemon;
 use runtime::daemon::Ask;
 use std::collections::{BTreeMap, BTreeSet};
@@ -58,6 +58,13 @@ impl Shell {
                 && let Err(e) = self.folder.add(domain.uuid)
             {
                 tracing::warn!("server {} has no folder: {e}", domain.uuid);
+            }
+            // The library may have been removed since the agent started.
+            if let (Order::Start(_), Some(folder)) = (&order, &self.storage.client_lib)
+                && let Err(e) = client_lib::check(folder.as_ref())
+            {
+                self.report(Report::Done(ticket, Err(Fault::Precondition(format!("{e:#}")))));
+                continue;
             }
             self.machines.ask(ticket, order);
         }
@@ -119,6 +126,7 @@ pub async fn serve(flags: Flags, mut daemon: Daemon) -> anyhow::Result<()> {
         secret: key::uuid(&flags.tag),
         accelerated: flags.virt_type == VirtType::Kvm,
         consoles: folder.servers().display().to_string(),
+        client_lib: flags.client_lib.map(|folder| folder.display().to_string()),
         ..Storage::default()
     };
     let mut shell = Shell {

@@ -187,6 +187,9 @@ pub enum Fault {
     /// libvirt lets us in only after a login that we do not have.
     #[error("libvirt wants a login: run as root, or as the user of the session's libvirt")]
     Login,
+    /// The host lacks something that the order needs, so libvirt was not asked.
+    #[error("{0}")]
+    Precondition(String),
     /// There is no such domain.
     #[error("there is no domain {0}")]
     NoDomain(Uuid),

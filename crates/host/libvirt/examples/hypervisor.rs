@@ -61,6 +61,7 @@ impl Host {
             interfaces: Vec::new(),
             console_log: Some(format!("{}/{name}.log", self.folder)),
             vnc: Some(Listen::Address("127.0.0.1".to_owned())),
+            library_path: None,
         }
     }
 

@@ -8,6 +8,9 @@ use serde::de::Error;
 use serde::{Deserialize, Deserializer};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// The folder in which the package has loligo's librados and librbd.
+pub const CLIENT_LIB: &str = "/usr/lib/loligo";
+
 /// A host's work beside its OSDs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -52,6 +55,8 @@ pub struct HostSpec {
     pub osds: Vec<Disks>,
     /// See [`Hypervisor`].
     pub hypervisor: Hypervisor,
+    /// Its guests load the library in [`CLIENT_LIB`] in place of stock's.
+    pub client_lib: bool,
     /// A compute host's bridges, by the name of their physical network.
     pub bridges: BTreeMap<String, String>,
 }
@@ -81,6 +86,10 @@ impl Spec {
         let mut bridges = spec.hosts.values().flat_map(|h| &h.bridges);
         if let Some(bad) = bridges.find(|(net, bridge)| !is_plain(net) || !is_plain(bridge)) {
             return Err(format!("{bad:?} are no names of a network and a bridge"));
+        }
+        let has_guests = |h: &HostSpec| h.roles.contains(&Role::Compute) && h.hypervisor != Hypervisor::Fake;
+        if let Some((name, _)) = spec.hosts.iter().find(|(_, h)| h.client_lib && !has_guests(h)) {
+            return Err(format!("{name} has client_lib, but runs no guests"));
         }
         match [Role::Mon, Role::Cloud, Role::Compute].map(|role| spec.with(role).count()) {
             [0, _, _] => Err("no host has the role \"mon\"".into()),

@@ -289,3 +289,29 @@ fn a_slip_in_the_file_is_an_error() {
         assert!(Spec::parse(&SPEC.replace(good, bad)).is_err(), "{bad}");
     }
 }
+
+#[test]
+fn client_lib_reaches_the_agent_of_its_host_alone() {
+    let spec = "hosts.a = { roles = ['mon', 'cloud', 'compute'], osds = ['sdb'], client_lib = true }
+hosts.b = { roles = ['mon', 'compute'], osds = ['sdb'] }
+hosts.c = { roles = ['mon'], osds = ['sdb'] }";
+    let world = running();
+    let mut planner = Planner::new(&world);
+    planner.apply(&Spec::parse(spec).unwrap()).unwrap();
+    let mut agents = Vec::new();
+    for stage in planner.finish().stages {
+        let Stage::Hosts(steps) = stage else { continue };
+        for step in steps.into_values().flatten() {
+            if let deploy_core::Step::StartAgent(host, flags) = step {
+                agents.push(format!("{host}: {}", flags[2..].join(" ")));
+            }
+        }
+    }
+    assert_eq!(agents, ["a: --virt-type=kvm --client-lib=/usr/lib/loligo", "b: --virt-type=kvm"]);
+    for (good, bad) in [("'cloud', 'compute'", "'cloud'"), ("true", "true, hypervisor = 'fake'")] {
+        assert_eq!(
+            Spec::parse(&spec.replace(good, bad)).unwrap_err(),
+            "a has client_lib, but runs no guests"
+        );
+    }
+}

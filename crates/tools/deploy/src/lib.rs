@@ -6,6 +6,7 @@
 
 pub mod api;
 mod args;
+pub mod client_lib;
 pub mod cloud_needs;
 mod fleet;
 mod folder;

@@ -1,12 +1,15 @@
 //! [`Link`]: one ssh session with a host, with this program at its other end.
 
+use crate::client_lib;
 use crate::package::{INSTALLED, THIS_PROGRAM};
 use crate::report::Report;
 use crate::wire::{self, Reply, Request};
+use deploy_core::spec::CLIENT_LIB;
 use deploy_core::{Failure, Target};
 use sha2::{Digest, Sha256};
 use std::fs::File;
 use std::io::{self, BufReader, Read};
+use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 use std::thread::JoinHandle;
 
@@ -15,23 +18,46 @@ const SSH_OPTIONS: [&str; 5] =
     ["-T", "-oBatchMode=yes", "-oConnectTimeout=10", "-oServerAliveInterval=2", "-oServerAliveCountMax=15"];
 /// The host's shell asks for the program with this line.
 const SEND: &str = "loligo-send";
+/// It asks for the client library with this one.
+const SEND_LIBRARY: &str = "loligo-send-library";
+/// On a host, this variable has the path of the deployer's client library, if the installed one differs.
+pub const SENT_LIBRARY: &str = "LOLIGO_SENT_LIBRARY";
 /// A login may print so many lines of its own.
 const BANNER_LINES_MAX: usize = 1000;
 
-/// The shell command that starts this very program on a host, as root.
+fn own_library() -> Option<PathBuf> {
+    client_lib::installed().map(|folder| folder.join(client_lib::FILE))
+}
+
+/// Shell that asks for `file` by the line `request`, unless the host has the same bytes at `installed`.
 ///
-/// A host without it gets a copy in a file without a name. So nothing stays behind, whatever happens.
-pub fn start_script() -> io::Result<String> {
+/// The copy has no name, so nothing stays behind, whatever happens. It is open as `fd`, and `variable` has
+/// its path.
+fn fetch(file: &Path, installed: &str, request: &str, fd: u8, variable: &str) -> io::Result<String> {
     let mut hash = Sha256::new();
-    let bytes = io::copy(&mut File::open(THIS_PROGRAM)?, &mut hash)?;
-    let (sum, arch) = (hash.finalize(), std::env::consts::ARCH);
+    let bytes = io::copy(&mut File::open(file)?, &mut hash)?;
+    let sum = hash.finalize();
+    Ok(format!(
+        r#"if ! echo "{sum:x}  {installed}" | sha256sum -c --status 2>/dev/null; then
+        f=$(mktemp -p /var/lib); chmod 700 $f; exec {fd}<$f 4>$f; rm $f
+        echo {request}; head -c {bytes} >&4; exec 4>&-; {variable}=/proc/self/fd/{fd}; fi"#
+    ))
+}
+
+/// The shell command that starts this very program on a host, as root, with its client library at hand.
+pub fn start_script() -> io::Result<String> {
+    let program = fetch(THIS_PROGRAM.as_ref(), INSTALLED, SEND, 3, "program")?;
+    let installed = format!("{CLIENT_LIB}/{}", client_lib::FILE);
+    let library = own_library().map(|file| fetch(&file, &installed, SEND_LIBRARY, 5, SENT_LIBRARY));
+    let (library, arch) = (library.transpose()?.unwrap_or_default(), std::env::consts::ARCH);
     Ok(format!(
         r#"sh -c '[ "$(id -u)" = 0 ] || set -- sudo -n "$@"; exec "$@"' sh sh -ec '
         export PATH=/usr/sbin:/usr/bin:/sbin:/bin; cd /
         [ "$(uname -m)" = {arch} ] || {{ echo "Platform is not supported: $(uname -m)" >&2; exit 1; }}
-        if echo "{sum:x}  {INSTALLED}" | sha256sum -c --status 2>/dev/null; then exec {INSTALLED} deploy serve; fi
-        f=$(mktemp -p /var/lib); chmod 700 $f; exec 3<$f 4>$f; rm $f
-        echo {SEND}; head -c {bytes} >&4; exec 4>&-; exec /proc/self/fd/3 deploy serve'"#
+        program={INSTALLED}; unset {SENT_LIBRARY}; export {SENT_LIBRARY}
+        {program}
+        {library}
+        exec $program deploy serve'"#
     ))
 }
 
@@ -84,6 +110,9 @@ impl Link {
             let line = wire::line(&mut self.from)?;
             if line.trim_end() == SEND {
                 io::copy(&mut File::open(THIS_PROGRAM)?, &mut self.to)?;
+            } else if line.trim_end() == SEND_LIBRARY {
+                let library = own_library().ok_or_else(|| io::Error::other("the client library is gone"))?;
+                io::copy(&mut File::open(library)?, &mut self.to)?;
             } else if let Ok(Reply::Hello) = serde_json::from_str(&line) {
                 return Ok(());
             }

@@ -1,6 +1,8 @@
-//! The Debian package. Its one large file is the running program; the others are in the folder `debian`.
+//! The Debian package. It has the running program, the client library, and the files of the folder `debian`.
 
+use crate::client_lib;
 use anyhow::{Context, ensure};
+use deploy_core::spec::CLIENT_LIB;
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
@@ -43,7 +45,13 @@ fn said_by(command: &mut Command) -> anyhow::Result<String> {
 }
 
 /// Builds the package in a folder, and answers its path. `pages` are more files, by their absolute paths.
-pub fn build(out: &Path, pages: &[(String, Vec<u8>)], is_compressed: bool) -> anyhow::Result<PathBuf> {
+/// `library` is a folder with the client library.
+pub fn build(
+    out: &Path,
+    library: Option<&Path>,
+    pages: &[(String, Vec<u8>)],
+    is_compressed: bool,
+) -> anyhow::Result<PathBuf> {
     rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o022));
     fs::create_dir_all(out).with_context(|| out.display().to_string())?;
     let work = tempfile::tempdir_in(out)?;
@@ -53,10 +61,19 @@ pub fn build(out: &Path, pages: &[(String, Vec<u8>)], is_compressed: bool) -> an
         fs::create_dir_all(path.parent().unwrap_or(&root)).map(|()| path)
     };
     let executable = || Permissions::from_mode(0o755);
-    let bytes = fs::copy(THIS_PROGRAM, inside(INSTALLED)?)?;
+    let mut bytes = fs::copy(THIS_PROGRAM, inside(INSTALLED)?)?;
     fs::set_permissions(inside(INSTALLED)?, executable())?;
     for link in LINKS {
         symlink("../bin/loligo", inside(link)?)?;
+    }
+    if let Some(folder) = library {
+        let (from, to) =
+            (folder.join(client_lib::FILE), inside(&format!("{CLIENT_LIB}/{}", client_lib::FILE))?);
+        bytes += fs::copy(&from, &to).with_context(|| format!("cannot read {}", from.display()))?;
+        fs::set_permissions(&to, Permissions::from_mode(0o644))?;
+        for name in client_lib::SONAMES {
+            symlink(client_lib::FILE, to.with_file_name(name))?;
+        }
     }
     let version = env!("CARGO_PKG_VERSION");
     let arch = said_by(Command::new("dpkg").arg("--print-architecture"))?;

@@ -10,6 +10,9 @@ pub struct PackageArgs {
     /// The folder for the package
     #[arg(long, default_value = ".")]
     out: PathBuf,
+    /// The folder with loligo's librados and librbd [default: those that are installed with this program]
+    #[arg(long, value_name = "FOLDER")]
+    client_lib: Option<PathBuf>,
     /// Leave it uncompressed, which is faster
     #[arg(long)]
     uncompressed: bool,
@@ -40,6 +43,12 @@ pub fn run(args: &PackageArgs, all: Command) -> anyhow::Result<()> {
             pages.push((format!("/usr/share/{start}{name}"), script));
         }
     }
-    let deb = deploy::package::build(&args.out, &pages, !args.uncompressed)?;
+    let library = args.client_lib.clone().or_else(deploy::client_lib::installed);
+    if library.is_none() {
+        runtime::say::aside(
+            "the package has no client library: none is installed, and --client-lib names none",
+        );
+    }
+    let deb = deploy::package::build(&args.out, library.as_deref(), &pages, !args.uncompressed)?;
     Ok(runtime::say::line(&deb.to_string_lossy())?)
 }

@@ -76,6 +76,7 @@ fn storage() -> Storage {
         monitors: vec![("127.0.0.1".into(), 6789)],
         accelerated: false,
         consoles: "/tmp".into(),
+        client_lib: None,
     }
 }
 

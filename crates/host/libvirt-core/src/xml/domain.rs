@@ -30,6 +30,8 @@ pub struct Domain {
     pub console_log: Option<String>,
     /// The place at which QEMU shows the screen.
     pub vnc: Option<Listen>,
+    /// A folder that QEMU searches for shared libraries before the system's.
+    pub library_path: Option<String>,
 }
 
 /// Which processor the guest sees.
@@ -72,6 +74,7 @@ impl Domain {
                 self.clock(),
                 self.devices(),
             ])
+            .holding(self.library_path.as_deref().map(library_path))
     }
 
     /// The maker's name as the guest reads it. cloud-init knows by the product that metadata are to be had.
@@ -115,6 +118,13 @@ impl Domain {
                 virtio("rng").holding([random]),
             ])
     }
+}
+
+/// Sets the variable for this domain's QEMU alone. libvirt logs such a domain as tainted (`custom-argv`).
+fn library_path(folder: &str) -> Element {
+    Element::new("qemu:commandline")
+        .with("xmlns:qemu", "http://libvirt.org/schemas/domain/qemu/1.0")
+        .holding([Element::new("qemu:env").with("name", "LD_LIBRARY_PATH").with("value", folder)])
 }
 
 impl Cpu {

@@ -126,6 +126,7 @@ fn server(name: &str, title: &str, flavor: &str, disk_gib: u64, people: [u128; 2
         interfaces: Vec::new(),
         console_log: Some(format!("/var/lib/nova/instances/{}/console.log", id(1))),
         vnc: Some(Listen::Address("127.0.0.1".to_owned())),
+        library_path: None,
     }
 }
 
@@ -236,4 +237,15 @@ fn devices_screen_and_console_are_read_back() {
     assert_eq!(find(DeviceName::Disk("vdc".to_owned())), None);
     assert_eq!(seen.vnc, Some(Vnc::Port("127.0.0.1".to_owned(), 5900)));
     assert!(seen.console_log.is_some_and(|l| l.ends_with("/console.log")));
+}
+
+#[test]
+fn a_library_path_becomes_a_variable_of_qemu() {
+    let plain = boot_from_volume();
+    assert!(!plain.element().to_xml().contains("qemu:"));
+    let xml = Domain { library_path: Some("/usr/lib/loligo".to_owned()), ..plain }.element().to_xml();
+    assert!(xml.ends_with(
+        "<qemu:commandline xmlns:qemu='http://libvirt.org/schemas/domain/qemu/1.0'>\
+         <qemu:env name='LD_LIBRARY_PATH' value='/usr/lib/loligo'/></qemu:commandline></domain>"
+    ));
 }

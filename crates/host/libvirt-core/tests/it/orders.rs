@@ -99,6 +99,7 @@ fn domain() -> Domain {
         interfaces: Vec::new(),
         console_log: Some("/tmp/console.log".to_owned()),
         vnc: Some(Listen::Address("::1".to_owned())),
+        library_path: None,
     }
 }
 

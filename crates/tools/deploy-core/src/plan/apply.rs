@@ -7,7 +7,7 @@ use crate::disks::{Disks, Kind, Record};
 use crate::facts::{Host, Osd, Package};
 use crate::failure::Failure;
 use crate::files;
-use crate::spec::{HostSpec, Hypervisor, Role, Spec};
+use crate::spec::{CLIENT_LIB, HostSpec, Hypervisor, Role, Spec};
 use crate::step::{Daemon, Step};
 use core::net::SocketAddr;
 use std::collections::BTreeSet;
@@ -138,6 +138,7 @@ impl Planner<'_> {
             let mut flags =
                 vec![format!("--cloud=http://{at}/compute"), format!("--host={agent}"), hypervisor.into()];
             flags.extend(host.bridges.iter().map(|(net, bridge)| format!("--bridge={net}:{bridge}")));
+            flags.extend(host.client_lib.then(|| format!("--client-lib={CLIENT_LIB}")));
             self.step(agent, Step::StartAgent(agent.into(), flags))?;
         }
         Ok(())

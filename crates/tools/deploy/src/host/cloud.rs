@@ -67,6 +67,10 @@ pub fn admit(host: &str, at: SocketAddr, openrc: &str) -> anyhow::Result<Files> 
 }
 
 pub fn start_agent(flags: &[String], keyring: &str, secret: &str) -> anyhow::Result<()> {
+    if flags.iter().any(|flag| flag.starts_with("--client-lib")) && !setup::has_client_lib() {
+        let next = "install a package of `cargo xtask package` here, then: loligo deploy upgrade";
+        return Err(Failure::new("client_lib is set, but its package has no client library", next).into());
+    }
     if !flags.iter().any(|flag| flag == "--fake") {
         setup::apt_install(&[COMPUTE_PACKAGES, &["libvirt-daemon-system"]].concat())?;
     }

@@ -2,12 +2,15 @@
 
 use super::devices;
 use super::system::{self, PATIENCE, ask, entries, exists, put, run, say, wait, word};
+use crate::client_lib;
+use crate::link::SENT_LIBRARY;
 use crate::package::{INSTALLED, THIS_PROGRAM};
 use crate::wire::Level;
 use anyhow::{Context, ensure};
 use deploy_core::conf::Conf;
 use deploy_core::facts::Package;
-use std::fs;
+use deploy_core::spec::CLIENT_LIB;
+use std::{env, fs};
 
 const CONF: &str = "/etc/ceph/ceph.conf";
 /// Texts of `CONF` that are a deployer's work.
@@ -34,7 +37,7 @@ pub fn package() -> anyhow::Result<Package> {
     }
     let is_same =
         system::is_same_file(INSTALLED, THIS_PROGRAM) || fs::read(INSTALLED)? == fs::read(THIS_PROGRAM)?;
-    Ok(if is_same { Package::Same } else { Package::Other })
+    Ok(if is_same && env::var_os(SENT_LIBRARY).is_none() { Package::Same } else { Package::Other })
 }
 
 /// Runs dpkg. It waits while another program installs, as on a host that has just booted.
@@ -45,8 +48,22 @@ fn dpkg(words: &[&str]) -> anyhow::Result<()> {
     })?
 }
 
+pub fn has_client_lib() -> bool {
+    exists(&format!("{CLIENT_LIB}/{}", client_lib::FILE))
+}
+
+/// A deployer without a client library leaves the host's in place, because guests may need it to start.
 pub fn install() -> anyhow::Result<()> {
-    let deb = run(&[THIS_PROGRAM, "package", "--uncompressed", "--out", WORK])?;
+    let mut command = vec![THIS_PROGRAM, "package", "--uncompressed", "--out", WORK];
+    if let Some(sent) = env::var_os(SENT_LIBRARY) {
+        fs::create_dir_all(WORK)?;
+        fs::copy(sent, format!("{WORK}/{}", client_lib::FILE))?;
+        command.extend(["--client-lib", WORK]);
+    } else if has_client_lib() {
+        say(Level::Info, "the installed client library stays");
+        command.extend(["--client-lib", CLIENT_LIB]);
+    }
+    let deb = run(&command)?;
     let installed = dpkg(&["--install", "--force-confold", deb.trim()]);
     fs::remove_dir_all(WORK)?;
     installed

@@ -55,6 +55,9 @@ fn agent_command(layout: &Layout, settings: &Settings) -> anyhow::Result<Command
         c.args(["--virt-type", if settings.kvm { "kvm" } else { "qemu" }]);
         c.arg("--novnc").arg(packages::novnc(layout)?);
     }
+    if let Some(folder) = &settings.client_lib {
+        c.arg("--client-lib").arg(folder);
+    }
     if settings.hypervisor == Hypervisor::Own {
         c.arg("--libvirt-lib").arg(layout.dir.join("libvirt/lib"));
     }
@@ -100,6 +103,11 @@ pub async fn up(layout: &Layout, progress: &Progress, settings: &mut Settings) -
         }
         pools::make(layout, &mon, &cluster).await?;
         progress.step("Ceph has the cloud's pools and users");
+    }
+    if Settings::load(layout)?.is_some_and(|saved| saved.client_lib != settings.client_lib) {
+        // The agent stops first, so it never runs with another library than the saved one. Guests run on.
+        process::stop(layout, "agent");
+        settings.save(layout)?;
     }
     let mut cloud = command(layout, "cloud")?;
     cloud.args(["--listen", &settings.listen.to_string()]);

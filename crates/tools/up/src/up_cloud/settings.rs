@@ -29,6 +29,12 @@ pub struct CloudArgs {
     /// Run no guests and make no networks: for tests of programs that use the cloud's API
     #[arg(long, requires = "cloud")]
     fake_hypervisor: bool,
+    /// Guests that start from now on load loligo's librbd: the installed one, or that in FOLDER
+    #[arg(long, requires = "cloud", value_name = "FOLDER")]
+    client_lib: Option<Option<PathBuf>>,
+    /// Guests that start from now on load stock's librbd again
+    #[arg(long, requires = "cloud", conflicts_with = "client_lib")]
+    no_client_lib: bool,
 }
 
 /// The hypervisor that runs the servers.
@@ -62,6 +68,9 @@ pub struct Settings {
     pub kvm: bool,
     /// The first flavors, networks and image were made.
     pub is_furnished: bool,
+    /// The folder of the librbd that guests load in place of stock's.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub client_lib: Option<PathBuf>,
 }
 
 /// A free port below those that the kernel hands out, so that no connection takes it while the cloud is down.
@@ -91,6 +100,29 @@ impl Settings {
 
     /// The cloud that `up` shall run: the folder's, a new one, or none. Nothing is written.
     pub fn wanted(layout: &Layout, args: &CloudArgs) -> anyhow::Result<Option<Settings>> {
+        let Some(mut settings) = Settings::saved_or_new(layout, args)? else { return Ok(None) };
+        if let Some(folder) = &args.client_lib {
+            ensure!(
+                settings.hypervisor != Hypervisor::Fake,
+                "--client-lib: a fake hypervisor runs no guests"
+            );
+            let folder = folder.clone().or_else(deploy::client_lib::installed);
+            let missing = "--client-lib: no client library is installed with this program; name its folder";
+            settings.client_lib = Some(folder.context(missing)?);
+        } else if args.no_client_lib {
+            settings.client_lib = None;
+        }
+        if let Some(folder) = &mut settings.client_lib {
+            *folder =
+                agent::client_lib::check(folder).context("--client-lib (--no-client-lib turns it off)")?;
+            if settings.hypervisor == Hypervisor::System {
+                agent::client_lib::check_apparmor(folder)?;
+            }
+        }
+        Ok(Some(settings))
+    }
+
+    fn saved_or_new(layout: &Layout, args: &CloudArgs) -> anyhow::Result<Option<Settings>> {
         let whole = |p: &Path| p.canonicalize().with_context(|| format!("--ceph-conf {}", p.display()));
         let ceph_conf = args.ceph_conf.as_deref().map(whole).transpose()?;
         let Some(old) = Settings::load(layout)? else {
@@ -149,6 +181,23 @@ impl Settings {
             hypervisor,
             kvm: false,
             is_furnished: false,
+            client_lib: None,
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn without_a_client_library_the_file_keeps_its_first_form() {
+        let file = serde_json::json!({
+            "listen": "127.0.0.1:15000", "ceph_conf": null, "host": "h", "tag": "loligo000001",
+            "public": "172.24.4.1/24", "hypervisor": "own", "kvm": false, "is_furnished": true,
+        });
+        let settings: Settings = serde_json::from_value(file.clone()).unwrap();
+        assert_eq!(settings.client_lib, None);
+        assert_eq!(serde_json::to_value(settings).unwrap(), file);
     }
 }
