@@ -33,10 +33,18 @@ def write(path, text):
     path.write_text(text)
 
 
+def mirror():
+    """The place from which this machine takes Debian 12. apt itself reads the sources, in both of their forms."""
+    ask = "apt-get indextargets --format '$(REPO_URI)' 'Origin: Debian' 'Codename: bookworm' 'Component: main'"
+    found = sh(ask) or sh(f"apt-get -qq update >&2; {ask}")
+    assert found, "this machine's apt sources do not have Debian 12 (bookworm)"
+    return found.split()[0]
+
+
 def build_root(downloads):
     """Makes the files that all hosts start from. `downloads` are put into apt's cache, in the place of a mirror."""
     if not (ROOT / "etc/lab").exists():
-        sh(f"rm -rf --one-file-system {ROOT}; mmdebstrap --variant=minbase --include={PACKAGES} bookworm {ROOT} http://deb.debian.org/debian")
+        sh(f"rm -rf --one-file-system {ROOT}; mmdebstrap --variant=minbase --include={PACKAGES} bookworm {ROOT} {mirror()}")
         sh(f"""cd {ROOT}; mkdir -p -m700 root/.ssh root/my-cluster; ssh-keygen -qN '' -t ed25519 -f root/.ssh/id_ed25519
             cp root/.ssh/id_ed25519.pub root/.ssh/authorized_keys
             echo "* $(cat etc/ssh/ssh_host_ed25519_key.pub)" >root/.ssh/known_hosts

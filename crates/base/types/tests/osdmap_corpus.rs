@@ -75,8 +75,9 @@ fn stock_maps_encode_to_their_own_bytes_and_increments_lead_to_them() {
 }
 
 #[test]
+#[ignore = "prints a report on the corpus in LOLIGO_CORPUS"]
 fn the_object_corpus_encodes_to_its_own_bytes() {
-    let Some(dir) = std::env::var_os("LOLIGO_CORPUS") else { return };
+    let dir = std::env::var_os("LOLIGO_CORPUS").expect("LOLIGO_CORPUS names the corpus");
     for (name, bytes) in files(&Path::new(&dir).join("OSDMap")) {
         match denc::from_bytes_exact::<OsdMap>(&bytes) {
             Ok(map) => {

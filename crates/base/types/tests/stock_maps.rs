@@ -1,6 +1,6 @@
 //! Monitor, manager, file system and service maps, log entries, superblocks: stock's bytes decode and encode
-//! to themselves. Walks the corpus when it is there (`LOLIGO_CORPUS`), and always the small fixtures beside
-//! this file.
+//! to themselves. Walks the small fixtures beside this file, and also Ceph's object corpus if
+//! `LOLIGO_CORPUS` names its folder.
 
 use bytes::Bytes;
 use denc::{Decode, Encode, Features};
@@ -11,8 +11,9 @@ use std::path::PathBuf;
 const STOCK: Features = Features(types::features::SUPPORTED);
 
 fn roots() -> Vec<PathBuf> {
-    let corpus = std::env::var("LOLIGO_CORPUS").unwrap_or_else(|_| "/work/shared/corpus".to_owned());
-    vec![PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/golden"), PathBuf::from(corpus).join("16.2")]
+    let corpus = std::env::var_os("LOLIGO_CORPUS").map(|folder| PathBuf::from(folder).join("16.2"));
+    assert!(corpus.as_ref().is_none_or(|folder| folder.is_dir()), "LOLIGO_CORPUS has no folder 16.2");
+    [PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/golden")].into_iter().chain(corpus).collect()
 }
 
 fn check<T: Decode + Encode + PartialEq + Debug>(name: &str) {
@@ -128,7 +129,6 @@ stock! {
     mgrmap: types::mgrmap::MgrMap = "MgrMap";
     module_info: types::mgrmap::ModuleInfo = "MgrMap::ModuleInfo";
     module_option: types::mgrmap::ModuleOption = "MgrMap::ModuleOption";
-    standby_info: types::mgrmap::StandbyInfo = "MgrMap::StandbyInfo";
     mds_map: types::mdsmap::MdsMap = "MDSMap";
     mds_info: types::mdsmap::MdsInfo = "MDSMap::mds_info_t";
     log_entry: types::logentry::LogEntry = "LogEntry";
@@ -138,6 +138,19 @@ stock! {
     progress_event: types::pgdigest::ProgressEvent = "ProgressEvent";
     superblock: types::superblock::OsdSuperblock = "OSDSuperblock";
     compat_set: types::compatset::CompatSet = "CompatSet";
+}
+
+/// Only the corpus has samples of stock's, so one is made here of stock's module.
+#[test]
+fn standby_info() {
+    use types::mgrmap::StandbyInfo;
+    let module = Bytes::from(std::fs::read(roots()[0].join("MgrMap::ModuleInfo/0")).unwrap());
+    let available_modules = vec![denc::from_bytes(&module).unwrap()];
+    let info = StandbyInfo { gid: 7, name: "x".into(), available_modules, mgr_features: STOCK.0 };
+    let bytes = denc::to_bytes(&info, STOCK);
+    assert_eq!(denc::from_bytes_exact::<StandbyInfo>(&bytes).unwrap(), info);
+    garbage::<StandbyInfo>(&bytes);
+    check::<StandbyInfo>("MgrMap::StandbyInfo");
 }
 
 /// Daemons of 16.2.5 and later tell their on-disk features in the map.
