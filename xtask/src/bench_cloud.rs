@@ -4,6 +4,7 @@
 //! by a script from outside the repository. It takes `install`, `up CEPH_CONF DIR PORT` and `down DIR`, and
 //! writes `DIR/openrc` and `DIR/run/*.pid`.
 
+use crate::bench::verdict::{self, Bound, Check};
 use crate::cluster::{Cluster, Kind};
 use crate::page::{into_page, machine, said_by};
 use crate::util;
@@ -22,6 +23,24 @@ const OPTIONS: &str = "[identity]\npassword_hash_rounds = 4\n";
 
 /// Names with their units, and values. Less is better.
 type Figures = Vec<(String, f64)>;
+
+/// Upper bounds of our own figures, by the start of their names.
+const LIMITS: &[(&str, f64)] = &[
+    ("from the command to the first token, s", 10.0),
+    ("memory of the cloud (PSS) after all this, MiB", 100.0),
+];
+
+/// Floors, as times better than stock.
+const FLOORS: &[(&str, f64)] = &[
+    ("token issue", 10.0),
+    ("server list", 10.0),
+    ("volume create, until available", 10.0),
+    ("volume create from an image", 10.0),
+    // Work that no cloud can avoid takes most of these times.
+    ("image upload, 1 MiB", 3.5),
+    ("image upload, 128 MiB", 1.3),
+    ("boot from volume", 3.5),
+];
 
 /// A cloud in a folder. Dropping it ends the cloud.
 struct Cloud {
@@ -136,6 +155,19 @@ fn table(stock: &Figures, ours: &Figures) -> String {
     text
 }
 
+/// All floors. Without stock's figures, those that need none.
+fn checks(stock: Option<&Figures>, ours: &Figures) -> Vec<Check> {
+    let find = |all: &Figures, name| all.iter().find(|(n, _)| n.starts_with(name)).map(|(_, value)| *value);
+    let check = |name, measured, floor| Check { name, measured, floor: Some(floor), aim: None };
+    let limits =
+        LIMITS.iter().map(|&(name, most)| check(name.to_owned(), find(ours, name), Bound::AtMost(most)));
+    let floors = FLOORS.iter().filter_map(|&(name, least)| {
+        let ratio = find(stock?, name).zip(find(ours, name)).map(|(stock, ours)| stock / ours);
+        Some(check(format!("{name}, times better"), ratio, Bound::AtLeast(least)))
+    });
+    limits.chain(floors).collect()
+}
+
 /// The task. Without stock's script it measures our cloud alone, and writes no page.
 pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     let mut path = |flag| -> anyhow::Result<Option<PathBuf>> {
@@ -148,17 +180,51 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     for (name, value) in &ours {
         println!("loligo {value:9.2}  {name}");
     }
-    let Some(script) = script else { return Ok(()) };
+    let Some(script) = script else { return verdict::ensure_floors(&checks(None, &ours)) };
     // (This installs Nova, so it comes before the question for its version.)
     let stock = stock(&loligo, &script)?;
+    let checks = checks(Some(&stock), &ours);
     let text = format!(
         "Measured {} at commit {}: {}. Stock: Debian's Nova {}.\n\n{}",
         said_by("date", &["-u", "+%Y-%m-%d %H:%M UTC"]),
         said_by("git", &["rev-parse", "--short", "HEAD"]),
         machine(),
         said_by("dpkg-query", &["-W", "-f", "${source:Upstream-Version}", "nova-api"]),
-        table(&stock, &ours)
+        table(&stock, &ours) + &verdict::table(&checks)
     );
     println!("\n{text}");
-    Ok(fs::write(DOC, into_page(&fs::read_to_string(DOC)?, "bench --cloud", &text))?)
+    fs::write(DOC, into_page(&fs::read_to_string(DOC)?, "bench --cloud", &text))?;
+    verdict::ensure_floors(&checks)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A recorded run: name, stock, loligo.
+    const RECORDED: [(&str, f64, f64); 9] = [
+        ("from the command to the first token, s", 35.5, 3.1),
+        ("token issue, ms", 22.4, 0.5),
+        ("image upload, 1 MiB, ms", 137.8, 27.1),
+        ("image upload, 128 MiB, ms", 1736.2, 965.2),
+        ("volume create, until available, ms", 354.0, 11.1),
+        ("volume create from an image, until available, ms", 653.1, 28.9),
+        ("boot from volume, until ACTIVE, ms", 3025.0, 617.7),
+        ("server list, 4 servers in detail, ms", 147.5, 0.6),
+        ("memory of the cloud (PSS) after all this, MiB", 2317.5, 34.1),
+    ];
+
+    #[test]
+    fn the_recorded_run_passes_and_a_regression_of_any_figure_fails() {
+        let stock: Figures = RECORDED.iter().map(|(name, stock, _)| (name.to_string(), *stock)).collect();
+        let ours: Figures = RECORDED.iter().map(|(name, _, ours)| (name.to_string(), *ours)).collect();
+        verdict::ensure_floors(&checks(Some(&stock), &ours)).unwrap();
+        verdict::ensure_floors(&checks(None, &ours)).unwrap();
+        for (at, factor) in [4.0, 5.0, 1.5, 1.5, 4.0, 3.0, 1.5, 30.0, 3.0].into_iter().enumerate() {
+            let mut worse = ours.clone();
+            worse[at].1 *= factor;
+            let error = verdict::ensure_floors(&checks(Some(&stock), &worse)).unwrap_err().to_string();
+            assert!(error.contains(&worse[at].0[..11]) && !error.contains(';'), "{error}");
+        }
+    }
 }
