@@ -206,7 +206,7 @@ impl Config {
         }
     }
 
-    fn raw(&self, name: &str) -> Option<(Source, &str)> {
+    pub(crate) fn raw(&self, name: &str) -> Option<(Source, &str)> {
         if let Some((s, v)) = self.values.get(name).and_then(|v| v.iter().next_back()) {
             return Some((*s, v));
         }

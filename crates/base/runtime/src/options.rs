@@ -3,6 +3,9 @@
 //! An option that is not here is kept when a file or a monitor sets it, but nothing reads it. `debug_*` is
 //! open: one per subsystem.
 
+#[cfg(test)]
+mod page;
+
 use types::Fsid;
 
 /// What a value must look like.
@@ -116,6 +119,8 @@ pub struct OptionDef {
     pub about: &'static str,
     /// A change takes effect while running.
     pub runtime: bool,
+    /// False for an option that is only accepted.
+    pub is_read: bool,
 }
 
 /// The option of this (normalized) name.
@@ -128,12 +133,15 @@ macro_rules! options {
         /// All of them.
         pub const OPTIONS: &[OptionDef] = &[$(OptionDef {
             name: $name, kind: Kind::$kind, default: $default, about: $about, runtime: options!(@ $rt),
+            is_read: options!(@read $rt),
         }),*];
     };
     (@ live) => { true };
     (@ start) => { false };
     // Known to stock, and kept for who asks; nothing here reads it (`xtask tidy` compares).
     (@ kept) => { false };
+    (@read kept) => { false };
+    (@read $other:ident) => { true };
 }
 
 options! {
@@ -150,7 +158,7 @@ options! {
     "public_network" Str "" start "Networks to find the public address in";
     "cluster_addr" Addr "" start "Address to bind for OSDs among themselves";
     "cluster_network" Str "" start "Networks to find the cluster address in";
-    "public_bind_addr" Addr "" start "Address to bind, where it differs from the public one";
+    "public_bind_addr" Addr "" kept "Address to bind, where it differs from the public one";
     "run_dir" Str "/var/run/ceph" start "Folder of pid files and admin sockets";
     "pid_file" Str "" start "File for the process id";
     "admin_socket" Str "$run_dir/$cluster-$name.asok" start "Admin socket; empty for none";
@@ -158,8 +166,8 @@ options! {
     "daemonize" Bool "false" start "Go to the background";
     "setuser" Str "" start "User to become";
     "setgroup" Str "" start "Group to become";
-    "setuser_match_path" Str "" start "Become its owner only if setuser names it";
-    "crash_dir" Str "/var/lib/ceph/crash" start "Folder of crash reports";
+    "setuser_match_path" Str "" kept "Become its owner only if setuser names it";
+    "crash_dir" Str "/var/lib/ceph/crash" kept "Folder of crash reports";
     // log
     "log_file" Str "/var/log/ceph/$cluster-$name.log" live "Log file; empty for none";
     "log_to_stderr" Bool "false" live "Log to stderr";
@@ -168,7 +176,7 @@ options! {
     "clog_to_monitors" Str "default=true" kept "Send cluster log entries to the monitors";
     "mon_cluster_log_file" Str "default=/var/log/ceph/$cluster.$channel.log cluster=/var/log/ceph/$cluster.log" kept "Cluster log files";
     "mon_cluster_log_to_file" Bool "true" kept "Write the cluster log to files";
-    "heartbeat_file" Str "" start "File touched while healthy";
+    "heartbeat_file" Str "" kept "File touched while healthy";
     // authentication
     "auth_cluster_required" Str "cephx" start "Methods for daemons";
     "auth_service_required" Str "cephx" start "Methods for clients of daemons";
@@ -180,13 +188,13 @@ options! {
     "mon_warn_on_insecure_global_id_reclaim" Bool "true" kept "Health warning about clients that reclaim insecurely";
     "mon_warn_on_insecure_global_id_reclaim_allowed" Bool "true" kept "Health warning when it is allowed";
     "cephx_sign_messages" Bool "true" kept "Sign messages of v1 sessions";
-    "cephx_require_signatures" Bool "false" start "Refuse v1 peers that do not sign";
-    "cephx_require_version" Int "2" start "Oldest authorizer version";
+    "cephx_require_signatures" Bool "false" kept "Refuse v1 peers that do not sign";
+    "cephx_require_version" Int "2" kept "Oldest authorizer version";
     // messenger
     "ms_bind_ipv4" Bool "true" start "Bind IPv4";
     "ms_bind_ipv6" Bool "false" start "Bind IPv6";
-    "ms_bind_msgr1" Bool "true" start "Serve protocol v1";
-    "ms_bind_msgr2" Bool "true" start "Serve protocol v2";
+    "ms_bind_msgr1" Bool "true" kept "Serve protocol v1";
+    "ms_bind_msgr2" Bool "true" kept "Serve protocol v2";
     "ms_bind_port_min" Int "6800" start "First port for daemons";
     "ms_bind_port_max" Int "7300" start "Last port for daemons";
     "ms_cluster_mode" Str "crc secure" start "Modes between daemons";
@@ -230,7 +238,7 @@ options! {
     "mon_osd_adjust_down_out_interval" Bool "true" kept "Scale the interval by an OSD's history";
     "mon_osd_laggy_halflife" Int "3600" kept "Half life of that history";
     "mon_osd_laggy_weight" Float "0.3" kept "Weight of a new sample";
-    "mon_osd_down_out_subtree_limit" Str "rack" kept "Larger failures do not mark out";
+    "mon_osd_down_out_subtree_limit" Str "rack" live "Larger failures do not mark out";
     "mon_osd_blocklist_default_expire" Float "3600" live "Seconds that a blocklist entry holds";
     "mon_osd_cache_size" Int "500" kept "Maps held in memory";
     "mon_min_osdmap_epochs" Int "500" kept "Maps kept";
@@ -252,7 +260,7 @@ options! {
     "mon_warn_on_osd_down_out_interval_zero" Bool "true" live "An interval of 0 warns";
     "mon_health_to_clog" Bool "true" kept "Health changes go to the cluster log";
     "mon_log_max" Uint "10000" kept "Cluster log entries kept";
-    "mon_compact_on_start" Bool "false" start "Compact the store at start";
+    "mon_compact_on_start" Bool "false" kept "Compact the store at start";
     "mon_mgr_beacon_grace" Secs "30" live "Seconds until a silent mgr fails";
     // pools
     "osd_pool_default_size" Uint "3" live "Copies";
@@ -268,7 +276,7 @@ options! {
     "osd_crush_initial_weight" Float "-1" start "Weight of a new OSD; negative for its size in TiB";
     "osd_class_update_on_start" Bool "true" start "An OSD sets its device class";
     "crush_location" Str "" start "Place in the CRUSH map";
-    "crush_location_hook" Str "" start "Program that prints the place";
+    "crush_location_hook" Str "" kept "Program that prints the place";
     // OSD
     "osd_data" Str "/var/lib/ceph/osd/$cluster-$id" start "Folder of the OSD";
     "osd_journal" Str "/var/lib/ceph/osd/$cluster-$id/journal" start "Journal";
@@ -318,8 +326,8 @@ options! {
     "osd_scrub_max_interval" Float "604800" kept "Longest time without a scrub";
     "osd_deep_scrub_interval" Float "604800" kept "Seconds between deep scrubs";
     "osd_max_scrubs" Int "1" kept "Scrubs at once";
-    "osd_class_load_list" Str "cephfs hello journal lock log numops otp rbd refcount rgw rgw_gc timeindex user version cas cmpomap queue 2pc_queue fifo" start "Classes that may be loaded";
-    "osd_class_default_list" Str "cephfs hello journal lock log numops otp rbd refcount rgw rgw_gc timeindex user version cas cmpomap queue 2pc_queue fifo" start "Classes that class-read and class-write cover";
+    "osd_class_load_list" Str "cephfs hello journal lock log numops otp rbd refcount rgw rgw_gc timeindex user version cas cmpomap queue 2pc_queue fifo" kept "Classes that may be loaded";
+    "osd_class_default_list" Str "cephfs hello journal lock log numops otp rbd refcount rgw rgw_gc timeindex user version cas cmpomap queue 2pc_queue fifo" kept "Classes that class-read and class-write cover";
     "osd_failsafe_full_ratio" Float "0.97" live "Fullness at which the OSD itself refuses writes";
     "osd_backoff_on_down" Bool "true" kept "Tell clients to hold operations on down PGs";
     "osd_backoff_on_peering" Bool "false" kept "The same while peering";
@@ -344,9 +352,9 @@ options! {
     "rbd_default_order" Uint "22" live "Size of their objects, as a power of two";
     "rbd_default_stripe_count" Uint "0" live "Objects that a stripe goes over";
     "rbd_default_stripe_unit" Size "0" live "Bytes of a stripe in one object";
-    "rados_osd_op_timeout" Secs "0" kept "Seconds until an operation fails; 0 for never";
-    "rados_mon_op_timeout" Secs "0" kept "The same for monitor commands";
-    "client_mount_timeout" Secs "300" kept "Seconds to reach the cluster";
+    "rados_osd_op_timeout" Secs "0" start "Seconds until an operation fails; 0 for never";
+    "rados_mon_op_timeout" Secs "0" start "The same for monitor commands";
+    "client_mount_timeout" Secs "300" start "Seconds to reach the cluster";
     "objecter_tick_interval" Float "5" kept "Seconds between ticks";
 }
 

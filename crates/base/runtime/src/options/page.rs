@@ -1,0 +1,78 @@
+//! Generates `docs/options.md` from [`OPTIONS`].
+
+use super::{Kind, OPTIONS, OptionDef, parse_bool, parse_secs, parse_size};
+use crate::config::{Config, Identity};
+
+const PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/options.md");
+
+const HEAD: &str = "\
+# Options
+
+<!-- Generated from crates/base/runtime/src/options.rs: LOLIGO_RECORD=1 cargo test -p runtime options::page -->
+
+Options have the names and types of Ceph 16.2. Set one in `ceph.conf`, with `ceph config set`, or as a flag such as
+`--osd-heartbeat-grace 20`. `debug_SUBSYSTEM` sets a log level.
+
+A `size` takes K, M, G, T and P, as powers of 1024. `secs` takes s, m, h, d and w. In paths, `$cluster`, `$name` and `$id`
+stand for the cluster's name and the daemon's name and id. Defaults are stock's, unless the table gives both.
+";
+
+fn code(text: &str) -> String {
+    if text.is_empty() { "empty".to_owned() } else { format!("`{text}`") }
+}
+
+/// True if two texts are spellings of one value.
+fn is_same(kind: Kind, a: &str, b: &str) -> bool {
+    let trimmed_equal = |filler: &[char]| a.trim_matches(filler) == b.trim_matches(filler);
+    match kind {
+        Kind::Bool => parse_bool(a) == parse_bool(b),
+        Kind::Float | Kind::Int => a.parse::<f64>() == b.parse::<f64>(),
+        Kind::Uint | Kind::Size => parse_size(a) == parse_size(b),
+        Kind::Secs => parse_secs(a) == parse_secs(b),
+        Kind::Uuid | Kind::Addr => trimmed_equal(&['0', '-']),
+        Kind::Str => trimmed_equal(&[',']),
+    }
+}
+
+/// An OSD's default, with a client's and stock's where they differ.
+fn defaults(option: &OptionDef) -> String {
+    let of = |kind| Config::new(Identity::new(kind, "0")).raw(option.name).unwrap().1.to_owned();
+    let (daemon, client) = (of("osd"), of("client"));
+    let mut text = code(&daemon);
+    if client != daemon {
+        text += &format!(" (clients: {})", code(&client));
+    }
+    if let Some(stock) = types::options::find(option.name)
+        && ![&daemon, &client].iter().any(|ours| is_same(option.kind, ours, stock.default))
+    {
+        text += &format!(" (stock: {})", code(stock.default));
+    }
+    text
+}
+
+fn page() -> String {
+    let mut options = OPTIONS.to_vec();
+    options.sort_by_key(|o| o.name);
+    let mut text = HEAD.to_owned();
+    for (heading, runtime) in
+        [("Changes take effect at once", true), ("Changes take effect at the next start", false)]
+    {
+        text += &format!("\n## {heading}\n\n| option | type | default | meaning |\n|---|---|---|---|\n");
+        for o in options.iter().filter(|o| o.is_read && o.runtime == runtime) {
+            text += &format!("| `{}` | {} | {} | {} |\n", o.name, o.kind.name(), defaults(o), o.about);
+        }
+    }
+    text += "\n## Without effect\n\nThese options are accepted, and nothing reads them.\n\n";
+    let unread: Vec<String> = options.iter().filter(|o| !o.is_read).map(|o| code(o.name)).collect();
+    let lines: Vec<String> = unread.chunks(4).map(|names| names.join(", ")).collect();
+    text + &lines.join(",\n") + ".\n"
+}
+
+#[test]
+fn the_page_is_current() {
+    if std::env::var_os("LOLIGO_RECORD").is_some() {
+        std::fs::write(PATH, page()).unwrap();
+    }
+    let is_current = std::fs::read_to_string(PATH).is_ok_and(|text| text == page());
+    assert!(is_current, "docs/options.md is stale: LOLIGO_RECORD=1 writes it");
+}
