@@ -7,6 +7,7 @@ mod golden;
 mod images;
 mod logins;
 mod network;
+mod releases;
 mod routes;
 mod store;
 mod volumes;

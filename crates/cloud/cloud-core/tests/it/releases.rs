@@ -1,0 +1,31 @@
+//! The routes of each release are still served. `tests/releases/record.py` writes the lists.
+
+use cloud_core::service::SERVICES;
+use http_core::{Found, find};
+use std::fs;
+
+/// A path's segments, with `None` for each parameter: its name is no part of the API.
+fn shape(pattern: &str) -> Vec<Option<&str>> {
+    pattern.split('/').map(|segment| Some(segment).filter(|s| !s.starts_with('{'))).collect()
+}
+
+/// True if the router leads this line to a route of the same shape, and not to a wider one before it.
+fn is_served(line: &str) -> bool {
+    let (method, path) = line.split_once(' ').unwrap();
+    SERVICES.iter().any(|service| {
+        let Some(path) = path.strip_prefix(service.prefix) else { return false };
+        let method = service.routes.iter().map(|route| route.method).find(|m| m.name() == method);
+        let found = method.map(|method| find(service.routes, method, path));
+        matches!(found, Some(Found::Route(route, _)) if shape(route.path) == shape(path))
+    })
+}
+
+#[test]
+fn no_route_of_a_release_is_lost() {
+    let folders = fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/releases")).unwrap();
+    let lists = folders.map(|folder| folder.unwrap().path().join("routes.txt")).filter(|list| list.exists());
+    let released: String = lists.map(|list| fs::read_to_string(list).unwrap()).collect();
+    assert!(!released.is_empty(), "no release has a list of routes");
+    let lost: Vec<&str> = released.lines().filter(|line| !is_served(line)).collect();
+    assert!(lost.is_empty(), "a release has these routes, and this cloud does not: {lost:#?}");
+}
