@@ -44,6 +44,9 @@ pub fn test(args: &[String]) -> anyhow::Result<()> {
     packages::ensure(packages::LAB)?;
     let program = given.map_or_else(build::loligo, |path| Ok(path.into()))?;
     let mut script = Command::new("/usr/bin/python3");
+    if !args.iter().any(|arg| arg == "--short") {
+        script.env("CLIENT_LIB", client_lib::build(client_lib::Profile::Dev.unless_chosen()?)?);
+    }
     script.args(["-B", "tests/deploy/run.py", stripped(&program, "target/lab/loligo")?]).args(args);
     util::run_limited(&mut script, Duration::from_secs(3600))
 }

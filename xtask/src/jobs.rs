@@ -55,6 +55,8 @@ const SCRIPTS: &[(&str, &str, Runs, u32, f64)] = &[
     ("b_rbd", "osd", Both, 30, 0.5),
     ("b_steps", "tools", Short, 30, 0.5),
     ("c_commands", "mon", Short, 30, 0.5),
+    ("cloud/installed", "tools", Long, 70, 0.8),
+    ("mixed/released_interfaces", "tools", Short, 10, 0.8),
     ("d_bench", "osd", Both, 30, 0.5),
     ("e_failures", "osd", Short, 30, 0.5),
     ("e_luks", "client", Short, 30, 0.5),

@@ -1,7 +1,7 @@
 //! Verdicts on measured figures.
 //!
-//! A floor is what loligo has reached, and a run that misses one fails. An aim is not reached yet, and is only
-//! printed. A figure with an aim has a lower floor, with room for noise, so that its regression still fails.
+//! A floor is what loligo has reached, and a run that misses one fails. An aim is not reached yet, and is
+//! only printed. A figure with an aim has a lower floor, with room for noise, so a regression still fails.
 
 use anyhow::ensure;
 use std::fmt;

@@ -9,7 +9,7 @@ pub const FILE: &str = "libloligo-client.so";
 /// Stock's names, which link to [`FILE`].
 pub const SONAMES: [&str; 2] = ["librados.so.2", "librbd.so.1"];
 
-/// The folder of the library that is installed with this program: `PREFIX/lib/loligo` for `PREFIX/bin/loligo`.
+/// The folder of this program's library, if it has one: `PREFIX/lib/loligo` for `PREFIX/bin/loligo`.
 pub fn installed() -> Option<PathBuf> {
     folder_for(&std::env::current_exe().ok()?).filter(|folder| folder.join(FILE).exists())
 }
