@@ -72,14 +72,13 @@ say "without the library, the guest does not start"
 mv "$LIBRARY" "$T"
 expect_fail 1 'guests cannot load the client library' up
 openstack server reboot --hard one
-wait_until $((60 * PATIENCE)) "the server shows an error" status_is ERROR
-openstack server show -f value -c fault one | grep 'guests cannot load the client library' || die "the fault names no library"
+wait_until $((60 * PATIENCE)) "the server is off" status_is SHUTOFF
+grep -q 'guests cannot load the client library' "$CLOUD/log/agent.log" || die "the agent names no reason"
 ! pgrep -f "qemu-system.*$SERVER" || die "the guest runs"
 
 say "with the setting off, the guest gets stock's library"
 up --no-client-lib
 ! grep client_lib "$CLOUD/cloud.json" || die "cloud.json still has the setting"
-openstack server reboot --hard one
 wait_until $((60 * PATIENCE)) "the server is active" status_is ACTIVE
 has_stock_library || die "QEMU has mapped: $(mapped)"
 say ok
