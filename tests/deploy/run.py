@@ -146,10 +146,9 @@ def apply(hosts):
     write(LIBRARY, "first")
     ceph1(APPLY, "HEALTH_OK")
     write(LIBRARY, "second")
-    ceph1("ceph-deploy install ceph2", "install loligo")
+    ceph1("/lab/bin/ceph-deploy install ceph2", "install loligo")
     assert [host("cat /usr/lib/loligo/librbd.so.1") for host in hosts.hosts] == ["first", "second", "first"]
-    write(LIBRARY, "first")
-    ceph1("ceph-deploy install ceph2")
+    ceph1("/usr/bin/ceph-deploy install ceph2")
     store_data(ceph1)
     healthy(ceph1, 6)
     assert not re.search("install|prepare|start|mon\\.|ceph.conf", ceph1(APPLY)), "the second run has work"
