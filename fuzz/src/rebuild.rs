@@ -67,6 +67,7 @@ fn config(maps: Vec<MapSegment>, env: &TestEnv) -> RebuildConfig {
     });
     let name = |n| AuthName::parse(n).map(|n| (n, entity.clone()));
     RebuildConfig {
+        level: levels::StorageLevel::V1,
         monmap: monmap.clone(),
         keyring: ["mon.", "client.admin"].into_iter().filter_map(name).collect(),
         options: MonConfig {

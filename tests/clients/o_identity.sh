@@ -13,4 +13,4 @@ same "$(stat -c %a "$T/cloud/openrc" "$T/cloud/clouds.yaml" "$T/cloud/secret" | 
 /usr/bin/python3 "$HERE/o_identity.py" "$T/cloud" "$LOLIGO"
 say "no password or key lies open in the store"
 . "$T/cloud/openrc"
-! grep -aqE "$OS_PASSWORD|"'\$2b\$' "$T/cloud/store.db/kv.redb" || die "a secret can be read in the store"
+! grep -raqE "$OS_PASSWORD|"'\$2b\$' "$T/cloud/store.db" || die "a secret can be read in the store"

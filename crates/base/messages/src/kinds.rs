@@ -156,6 +156,7 @@ kinds! {
     MGR_CLOSE = 0x708 "mgrclose",
     MGR_COMMAND = 0x709 "mgr_command",
     MGR_COMMAND_REPLY = 0x70a "mgr_command_reply",
+    LOLIGO_FORMAT_LEVEL = 0x4020 "loligo_format_level",
 }
 
 #[cfg(test)]

@@ -275,6 +275,12 @@ message! {
         /// Option to value.
         config: BTreeMap<String, String>,
     }
+    /// The storage's format level in use, for subscribers to [`MFormatLevel::SUBSCRIPTION`]. Only loligo's
+    /// monitors send it.
+    MFormatLevel = LOLIGO_FORMAT_LEVEL, "loligo_format_level", 1/1 {
+        /// The level's number.
+        level: u16,
+    }
     /// Cluster log entries, to the monitor or to a subscriber.
     MLog = LOG, "log", 1/1 {
         /// Paxos header.
@@ -348,6 +354,10 @@ impl MMonMap {
     pub fn decode_map(&self) -> Result<MonMap, DencError> {
         denc::from_bytes(&self.monmap)
     }
+}
+impl MFormatLevel {
+    /// The name to subscribe to. Stock's monitors ignore it.
+    pub const SUBSCRIPTION: &str = "loligo_format_level";
 }
 impl MMonSubscribe {
     /// One wish: `what` from `start` on, once or for good.

@@ -38,6 +38,8 @@ pub struct Ctx<'a> {
     pub now: Utime,
     /// The request.
     pub request: &'a Request,
+    /// The request has just arrived: it is not run again after a wait.
+    pub is_new: bool,
     /// The named parts of its path.
     pub params: Params,
     /// The service's root as the client sees it, without a slash at the end.

@@ -1,6 +1,7 @@
 //! [`Here`]: what one member knows for itself: its options, and its memory of logins. Nothing of it is
 //! replicated, and a restart forgets the memory.
 
+use crate::announced::Announced;
 use crate::compute::Hosts;
 use crate::identity::Logins;
 
@@ -57,6 +58,8 @@ pub struct Here {
     pub logins: Logins,
     /// When hosts were heard, and what they are asked.
     pub hosts: Hosts,
+    /// The format levels that members and agents read.
+    pub announced: Announced,
     /// Nothing before it was reached.
     pub ceph: Option<Ceph>,
 }
@@ -64,6 +67,12 @@ pub struct Here {
 impl Here {
     /// `key` is random for each start of the member.
     pub fn new(options: Options, key: [u8; 32]) -> Here {
-        Here { options, logins: Logins::new(key), hosts: Hosts::default(), ceph: None }
+        Here {
+            options,
+            logins: Logins::new(key),
+            hosts: Hosts::default(),
+            announced: Announced::default(),
+            ceph: None,
+        }
     }
 }

@@ -14,6 +14,7 @@
 //! 4. work outside of the state (in RBD, at a host) is wanted by a record's state, and ordered by [`jobs`];
 //! 5. a handler that has nothing new to tell waits for the next change ([`Halt::Wait`]).
 
+pub mod announced;
 pub mod compute;
 pub mod ctx;
 mod entry;

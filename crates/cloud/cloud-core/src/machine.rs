@@ -22,6 +22,7 @@ use crate::wire::{Asked, Edge, Told, packed};
 use crate::work::{Done, Work};
 use bytes::Bytes;
 use http_core::{Answer, Fault, Form, Found, Method, Request, find};
+use levels::{CloudLevel, Level};
 use messages::Payload;
 use replica::{
     Answers, Batch, Deferred, Effect, Event, Machine, Proposal, Proposals, QuorumInfo, SessionId, Stored,
@@ -145,9 +146,11 @@ impl Cloud {
     ) -> Cloud {
         let vault = Vault::new(secret);
         let state = State::take(&vault, &mut keys);
+        let mut here = Here::new(options, key);
+        here.announced.members = members.iter().map(|name| (name.clone(), levels::FIRST)).collect();
         Cloud {
             members,
-            here: Here::new(options, key),
+            here,
             next: state.clone(),
             state,
             vault,
@@ -300,8 +303,18 @@ impl Cloud {
             Found::Nothing => return Err(Fault::not_found("The resource could not be found.").into()),
         };
         let (here, done) = (&self.here, &ask.done[..]);
-        let mut ctx =
-            Ctx { now, request, params, root, version, here, caller: None, done, draws: Cell::new(0) };
+        let mut ctx = Ctx {
+            now,
+            request,
+            is_new: ask.since == now,
+            params,
+            root,
+            version,
+            here,
+            caller: None,
+            done,
+            draws: Cell::new(0),
+        };
         let is_change = matches!(route.entry.run, Run::Change(_));
         if is_change
             && self.quorum.leads
@@ -479,7 +492,11 @@ impl Cloud {
 
     fn quorum_changed(&mut self, info: QuorumInfo, out: &mut Out) {
         let before = std::mem::replace(&mut self.quorum, info);
+        if let Some(own) = self.quorum.leader.clone().filter(|_| self.quorum.leads) {
+            self.here.announced.members.insert(own, Self::NEWEST_LEVEL);
+        }
         if before.leads != self.quorum.leads {
+            self.here.announced.forget_agents();
             self.begin_anew(out);
         }
         if before.leader != self.quorum.leader {
@@ -512,6 +529,12 @@ impl Machine for Cloud {
     type Client = Edge;
     type Event = CloudEvent;
     type Effect = CloudEffect;
+
+    const NEWEST_LEVEL: u16 = CloudLevel::NEWEST as u16;
+
+    fn level(&self) -> u16 {
+        self.state.level().number()
+    }
 
     fn handle(&mut self, now: Utime, event: Event<Edge, CloudEvent>) -> Out {
         let mut out = Vec::new();
@@ -565,6 +588,9 @@ impl Machine for Cloud {
                 if self.quorum.leads && self.members.contains(&name) {
                     out.push(Effect::Admit { name, node });
                 }
+            }
+            Event::Announced { name, reads } => {
+                self.here.announced.members.entry(name).and_modify(|known| *known = reads);
             }
             // (The gate: the leader gave this member's requests up.)
             Event::Closed(GATE) => {

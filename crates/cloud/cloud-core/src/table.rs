@@ -6,23 +6,43 @@
 //! at every member by [`Table::commit`].
 
 use crate::vault::Vault;
+use levels::CloudLevel;
 use replica::{Batch, Stored};
 use rpds::{RedBlackTreeMap, RedBlackTreeSet};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde_json::Value;
 use std::rc::Rc;
 
-/// A record. Its form in the store is JSON: a member of the next release reads it, if new fields have a
-/// default (`#[serde(default)]`).
+/// A record. Its form in the store is JSON, from the second version on behind `v2 `, `v3 ` and so on.
+///
+/// An older program drops fields that it does not know, and panics at an unknown variant of an enum. So each
+/// change of the form is a [`Migration`].
 pub trait Row: Serialize + DeserializeOwned {
     /// Where the records lie in the store: `identity/user/`.
     const PREFIX: &'static str;
+    /// The format level that brings this table. No record may be put before it is in use.
+    const SINCE: CloudLevel = CloudLevel::V1;
+    /// The steps from version 1 to that of the type, in order.
+    const MIGRATIONS: &'static [Migration] = &[];
     /// Its name in the table.
     fn key(&self) -> String;
     /// Words by which [`Table::by`] finds it.
     fn words(&self) -> Vec<String> {
         Vec::new()
     }
+}
+
+/// The step from one version of a [`Row`] to the next.
+#[derive(Clone, Copy, Debug)]
+pub struct Migration {
+    /// The format level from which the later version is written.
+    pub level: CloudLevel,
+    /// Turns a stored record of the earlier version into the later one.
+    pub up: fn(&mut Value),
+    /// The reverse, for writing while `level` is not in use. Handlers must refuse until then what the earlier
+    /// version cannot hold.
+    pub down: fn(&mut Value),
 }
 
 /// See the module's documentation.
@@ -117,14 +137,16 @@ impl<R: Row> Table<R> {
     pub fn is_changed(&self) -> bool {
         !self.changed.is_empty()
     }
-    /// Moves what was changed into a batch.
-    pub fn stage(&mut self, vault: &Vault, batch: &mut Batch) {
+    /// Moves what was changed into a batch, in the form that `level` has.
+    ///
+    /// # Panics
+    /// For a record that `level` cannot hold: its handler did not check the level.
+    pub fn stage(&mut self, vault: &Vault, level: CloudLevel, batch: &mut Batch) {
         for key in self.changed.iter() {
             let place = format!("{}{key}", R::PREFIX);
             match self.rows.get(key) {
                 Some(row) => {
-                    let json = serde_json::to_vec(&**row).expect("a record is JSON");
-                    let sealed = vault.seal(&place, &json);
+                    let sealed = vault.seal(&place, &encode(&**row, level));
                     batch.put(place, sealed);
                 }
                 None => batch.delete(place),
@@ -160,9 +182,40 @@ impl<R: Row> Table<R> {
     }
 }
 
+fn encode<R: Row>(row: &R, level: CloudLevel) -> Vec<u8> {
+    assert!(R::SINCE <= level, "{} is written at format level {level}", R::PREFIX);
+    let (done, ahead) = R::MIGRATIONS.split_at(R::MIGRATIONS.partition_point(|m| m.level <= level));
+    let mut text = if done.is_empty() { Vec::new() } else { format!("v{} ", done.len() + 1).into_bytes() };
+    if ahead.is_empty() {
+        serde_json::to_writer(&mut text, row).expect("a record is JSON");
+        return text;
+    }
+    let whole = serde_json::to_value(row).expect("a record is JSON");
+    let mut value = whole.clone();
+    ahead.iter().rev().for_each(|m| (m.down)(&mut value));
+    text.extend(value.to_string().bytes());
+    ahead.iter().for_each(|m| (m.up)(&mut value));
+    assert!(value == whole, "a record of {} does not fit format level {level}", R::PREFIX);
+    text
+}
+
+fn decode<R: Row>(text: &[u8]) -> Result<R, String> {
+    let text = str::from_utf8(text).map_err(|e| e.to_string())?;
+    let (version, json) = text.strip_prefix('v').and_then(|t| t.split_once(' ')).unwrap_or(("1", text));
+    let steps = version.parse::<usize>().ok().and_then(|v| R::MIGRATIONS.get(v.checked_sub(1)?..));
+    let row = match steps.ok_or_else(|| format!("this program does not read its version {version}"))? {
+        [] => serde_json::from_str(json),
+        steps => serde_json::from_str(json).and_then(|mut value| {
+            steps.iter().for_each(|m| (m.up)(&mut value));
+            serde_json::from_value(value)
+        }),
+    };
+    row.map_err(|e| e.to_string())
+}
+
 fn read<R: Row>(vault: &Vault, place: &str, sealed: &[u8]) -> R {
-    let json = vault.open(place, sealed).unwrap_or_else(|| panic!("the cloud's key does not open {place}"));
-    serde_json::from_slice(&json).unwrap_or_else(|e| panic!("{place} is no such record: {e}"))
+    let text = vault.open(place, sealed).unwrap_or_else(|| panic!("the cloud's key does not open {place}"));
+    decode(&text).unwrap_or_else(|e| panic!("{place} is no such record: {e}"))
 }
 
 /// Declares a service's tables as one value, `name: Row` for each.
@@ -181,8 +234,13 @@ macro_rules! tables {
                 false $(|| self.$field.is_changed())*
             }
             /// Moves what was changed into a batch.
-            pub fn stage(&mut self, vault: &$crate::vault::Vault, batch: &mut ::replica::Batch) {
-                $(self.$field.stage(vault, batch);)*
+            pub fn stage(
+                &mut self,
+                vault: &$crate::vault::Vault,
+                level: ::levels::CloudLevel,
+                batch: &mut ::replica::Batch,
+            ) {
+                $(self.$field.stage(vault, level, batch);)*
             }
             /// Takes over what a committed batch says.
             pub fn commit(&mut self, vault: &$crate::vault::Vault, batch: &::replica::Batch) {
@@ -234,7 +292,7 @@ mod tests {
             (vec!["2"], vec!["1"], vec!["2"])
         );
         let mut batch = Batch::default();
-        next.stage(&vault, &mut batch);
+        next.stage(&vault, CloudLevel::V1, &mut batch);
         assert!(
             !next.is_changed()
                 && !batch.changes["test/thing/1"].as_ref().unwrap().windows(4).any(|w| w == b"blue")
@@ -246,8 +304,47 @@ mod tests {
         let mut batch = Batch::default();
         next.remove_all(|t| t.color == "red");
         assert!(!next.remove("9"));
-        next.stage(&vault, &mut batch);
+        next.stage(&vault, CloudLevel::V1, &mut batch);
         committed.commit(&vault, &batch);
         assert_eq!((batch.changes.len(), ids(committed.by("red")).len(), committed.len()), (1, 0, 1));
+    }
+
+    /// [`Thing`] in its second version.
+    #[derive(Serialize, Deserialize, Clone, Debug, PartialEq)]
+    struct Striped {
+        id: String,
+        colors: Vec<String>,
+    }
+    impl Row for Striped {
+        const PREFIX: &'static str = Thing::PREFIX;
+        const MIGRATIONS: &'static [Migration] = &[Migration {
+            level: CloudLevel::V2,
+            up: |v| *v = serde_json::json!({"id": v["id"], "colors": [v["color"]]}),
+            down: |v| *v = serde_json::json!({"id": v["id"], "color": v["colors"][0]}),
+        }];
+        fn key(&self) -> String {
+            self.id.clone()
+        }
+    }
+    fn striped(colors: &[&str]) -> Striped {
+        Striped { id: "1".into(), colors: colors.iter().map(|c| (*c).into()).collect() }
+    }
+
+    #[test]
+    fn a_row_is_written_in_the_version_of_the_level_in_use_and_read_in_any() {
+        let released = br#"{"id":"1","color":"red"}"#;
+        assert_eq!(encode(&thing("1", "red"), CloudLevel::V2), released);
+        assert_eq!(decode(released), Ok(striped(&["red"])));
+        assert_eq!(decode(&encode(&striped(&["red"]), CloudLevel::V1)), Ok(thing("1", "red")));
+        let later = encode(&striped(&["red", "blue"]), CloudLevel::V2);
+        assert_eq!(later, br#"v2 {"id":"1","colors":["red","blue"]}"#);
+        assert_eq!(decode(&later), Ok(striped(&["red", "blue"])));
+        assert!(decode::<Thing>(&later).unwrap_err().contains("version 2"));
+    }
+
+    #[test]
+    #[should_panic = "does not fit format level 1"]
+    fn what_the_level_in_use_cannot_hold_is_never_dropped_silently() {
+        encode(&striped(&["red", "blue"]), CloudLevel::V1);
     }
 }

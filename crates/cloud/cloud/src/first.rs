@@ -11,6 +11,7 @@ use cloud_core::identity::First;
 use cloud_core::{Cloud, Options};
 use ensemble::store;
 use quorum::NodeId;
+use replica::Machine;
 use runtime::{System, write_secret};
 use std::fs;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -32,7 +33,7 @@ pub fn secret(dir: &Path) -> anyhow::Result<[u8; 32]> {
     let path = dir.join("secret");
     if !path.exists() {
         ensure!(
-            store::look(dir) == store::Held::Nothing,
+            store::look(dir, Cloud::NEWEST_LEVEL) == store::Held::Nothing,
             "{} is missing, and the store cannot be read without it: put it back from your backup",
             path.display()
         );
@@ -120,7 +121,7 @@ clouds:
 
 /// Makes a new cloud in the folder, if there is none.
 pub fn begin(dir: &Path, secret: &[u8; 32], options: &Options, url: &str) -> anyhow::Result<()> {
-    if store::look(dir) != store::Held::Nothing {
+    if store::look(dir, Cloud::NEWEST_LEVEL) != store::Held::Nothing {
         return follow(dir, url);
     }
     let password = URL_SAFE_NO_PAD.encode(&random()[..18]);

@@ -11,7 +11,7 @@ use cloud_core::{Cloud, CloudEvent};
 use ensemble::{Ensemble, quorum_config, store};
 use http::{Handler, Limits, Server};
 use quorum::NodeId;
-use replica::MemberConfig;
+use replica::{Machine, MemberConfig};
 use runtime::common::Way;
 use runtime::daemon::Ask;
 use runtime::{Daemon, PerfCounters, System};
@@ -31,6 +31,7 @@ const LOOK_AGAIN: Duration = Duration::from_secs(5);
 
 /// Serves until it is told to stop. An error is a failed start or a failed store.
 pub async fn serve(own: Own, mut daemon: Daemon) -> anyhow::Result<()> {
+    store::check_level(&own.dir, Cloud::NEWEST_LEVEL)?;
     let options = first::options(&own.dir)?;
     let secret = first::secret(&own.dir)?;
     // The port comes first: the clients' files name it.
@@ -52,7 +53,7 @@ pub async fn serve(own: Own, mut daemon: Daemon) -> anyhow::Result<()> {
     let url = first::url(server.addr());
     first::begin(&own.dir, &secret, &options, &url)?;
 
-    let db = store::open(&own.dir, first::NAME, NodeId(System::random_u64() | 1))?;
+    let db = store::open(&own.dir, first::NAME, NodeId(System::random_u64() | 1), Cloud::NEWEST_LEVEL)?;
     let opened = store::read_all(&db)?;
     let mut key = [0; 32];
     System::random(&mut key);

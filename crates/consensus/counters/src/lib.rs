@@ -224,7 +224,7 @@ impl Machine for Counters {
                 }
             }
             Event::Expelled => out.extend(self.sessions.keys().map(|id| Effect::Close(*id))),
-            Event::Members(_) | Event::MemberRefused { .. } => {}
+            Event::Announced { .. } | Event::Members(_) | Event::MemberRefused { .. } => {}
             Event::Own(nothing) => match nothing {},
         }
         self.flush(&mut out);

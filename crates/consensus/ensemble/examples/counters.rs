@@ -142,10 +142,10 @@ async fn serve(
 ) -> anyhow::Result<()> {
     std::fs::create_dir_all(&dir)?;
     let id = NodeId(System::random_u64() | 1);
-    if store::look(&dir) == store::Held::Nothing {
+    if store::look(&dir, levels::FIRST) == store::Held::Nothing {
         store::create(&dir, &BTreeMap::new(), id, founds)?;
     }
-    let db = store::open(&dir, &name, id)?;
+    let db = store::open(&dir, &name, id, levels::FIRST)?;
     let opened = store::read_all(&db)?;
     let known = members(&file)?;
     let names: BTreeSet<String> = known.iter().map(|(n, _)| n.clone()).collect();

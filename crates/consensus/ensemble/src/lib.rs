@@ -8,6 +8,7 @@
 //! All inputs go through one queue, in order, so that no machine is entered while it works. Not here, on
 //! purpose: clients, and the meaning of the keys. `examples/counters.rs` is a whole program.
 
+mod fence;
 mod key;
 mod links;
 pub mod store;
@@ -89,12 +90,12 @@ impl<M: Machine> Ensemble<M> {
     pub fn new(
         cfg: MemberConfig,
         machine: M,
-        db: redb::Database,
+        store: store::Store,
         loaded: &Loaded,
     ) -> anyhow::Result<Ensemble<M>> {
         let now = Now { wall: Utime::ZERO, steady: Moment(0) };
         let member = Member::new(cfg, machine, loaded, now)?;
-        let (writer, reports) = Writer::start(db)?;
+        let (writer, reports) = Writer::start(store)?;
         let (viewed, views) = mpsc::unbounded_channel();
         Ok(Ensemble {
             links: Links::new(member.hello()),

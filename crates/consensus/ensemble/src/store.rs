@@ -8,14 +8,19 @@
 //! A state that comes from another member is gathered in a table of its own. The transaction that takes it
 //! over gives that table the name of the old one. So a crash leaves the one or the other, and what was
 //! gathered for nothing goes at the next start at the latest.
+//!
+//! The store's format level ([`Fence`]) rises before a transaction that brings a higher one commits. That is
+//! when the entry goes into the log, not when it is applied: once a level is committed, older programs cannot
+//! open a majority of the stores. The keys that a store was made with count only if it founds the quorum.
 
+use crate::fence::{Fence, first_file};
 use anyhow::Context;
 use bytes::Bytes;
 use quorum::{Loaded, NodeId, Persist};
 use redb::{
     Database, ReadTransaction, ReadableDatabase, ReadableTable, TableDefinition, TableError, WriteTransaction,
 };
-use replica::{Batch, Stage, StoreState, Sum, Write};
+use replica::{Batch, Proposal, Stage, StoreState, Sum, Write, level};
 use runtime::perf::Average;
 use std::collections::BTreeMap;
 use std::fs;
@@ -53,9 +58,10 @@ pub struct Opened {
     pub may_seed: bool,
 }
 
-/// Where the store of a member with this folder is.
-pub fn path(data: &Path) -> PathBuf {
-    data.join("store.db").join("kv.redb")
+/// An open store.
+pub struct Store {
+    db: Database,
+    fence: Fence,
 }
 
 fn open_at(file: &Path, create: bool) -> anyhow::Result<Database> {
@@ -68,7 +74,7 @@ fn open_at(file: &Path, create: bool) -> anyhow::Result<Database> {
 /// Makes a new store with these keys. One that is there is refused. With `seed` the member may found the
 /// quorum; one at most of a new ensemble may, and the others wait to be let in.
 pub fn create(data: &Path, keys: &BTreeMap<String, Bytes>, id: NodeId, seed: bool) -> anyhow::Result<()> {
-    let file = path(data);
+    let file = first_file(data);
     anyhow::ensure!(!file.exists(), "{} exists: there is a store already", file.display());
     let dir = file.parent().unwrap_or(data).to_owned();
     fs::create_dir_all(&dir).with_context(|| dir.display().to_string())?;
@@ -112,16 +118,21 @@ pub enum Held {
     InUse,
 }
 
-/// Looks at what there is of a store.
-pub fn look(data: &Path) -> Held {
-    let file = path(data);
-    if !file.exists() {
+/// Refuses a store of a format level above `newest`, and changes nothing. No store is no error.
+pub fn check_level(data: &Path, newest: u16) -> anyhow::Result<()> {
+    if first_file(data).exists() { Fence::read(data, newest).map(drop) } else { Ok(()) }
+}
+
+/// Looks at what there is of a store. One of a format level above `newest` is not opened.
+pub fn look(data: &Path, newest: u16) -> Held {
+    if !first_file(data).exists() {
         return Held::Nothing;
     }
-    match Database::open(&file) {
+    let Ok(fence) = Fence::read(data, newest) else { return Held::State };
+    match Database::open(fence.database()) {
         Err(redb::DatabaseError::DatabaseAlreadyOpen) => Held::InUse,
         Err(_) => Held::State,
-        Ok(db) => match read_all(&db) {
+        Ok(db) => match read_all(&Store { db, fence }) {
             Ok(o) if o.loaded.applied == 0 && o.loaded.entries.is_empty() => Held::Blank,
             _ => Held::State,
         },
@@ -139,21 +150,36 @@ pub fn set_aside(data: &Path) -> anyhow::Result<PathBuf> {
 }
 
 /// Opens a store. One of the version before the quorum becomes the store of a quorum with one member. A state
-/// that was on its way here is forgotten: it will be offered again.
-pub fn open(data: &Path, name: &str, new_id: NodeId) -> anyhow::Result<Database> {
-    let db = open_at(&path(data), false)?;
+/// that was on its way here is forgotten: it will be offered again. A format level above `newest` is refused.
+pub fn open(data: &Path, name: &str, new_id: NodeId, newest: u16) -> anyhow::Result<Store> {
+    let mut fence = Fence::read(data, newest)?;
+    let db = open_at(&fence.database(), false)?;
     let t = db.begin_write()?;
     let is_old = t.open_table(META)?.get(META_KEY)?.is_none();
     if is_old {
         t.open_table(LOG)?;
         found(&t, &quorum::seed_meta(new_id, &[(new_id, name.to_owned())]))?;
     }
+    fence.raise(state_level(&t)?)?;
     if t.delete_table(STAGED)? || is_old {
         t.commit()?;
     } else {
         t.abort()?;
     }
-    Ok(db)
+    Ok(Store { db, fence })
+}
+
+/// The format level of the state, if that is a quorum's.
+fn state_level(t: &WriteTransaction) -> anyhow::Result<u16> {
+    let has_history = t.open_table(META)?.get(APPLIED_KEY)?.is_some_and(|index| index.value() != [0; 8]);
+    let table = t.open_table(KV)?;
+    let value = table.get(level::KEY)?.filter(|_| has_history);
+    Ok(level::of_value(value.as_ref().map(|v| v.value())))
+}
+
+/// The format level that an entry of the log sets, if it does.
+fn entry_level(entry: &Bytes) -> Option<u16> {
+    level::of_batch(&Proposal::from_bytes(&quorum::entry_data(entry).ok()?).ok()?.batch)
 }
 
 /// The state that is there becomes the first of a new history.
@@ -200,8 +226,8 @@ pub(crate) fn sum(
 }
 
 /// Reads everything.
-pub fn read_all(db: &Database) -> anyhow::Result<Opened> {
-    let t = db.begin_read()?;
+pub fn read_all(store: &Store) -> anyhow::Result<Opened> {
+    let t = store.db.begin_read()?;
     let keys = read_keys(&t)?;
     let mut entries = Vec::new();
     for entry in t.open_table(LOG)?.iter()? {
@@ -286,11 +312,14 @@ fn sum_staged(db: &Database) -> anyhow::Result<Option<Sum>> {
     }
 }
 
-fn write(db: &Database, jobs: &[Write]) -> anyhow::Result<()> {
+fn write(db: &Database, fence: &mut Fence, jobs: &[Write]) -> anyhow::Result<()> {
     let t = db.begin_write()?;
     for job in jobs {
         match job {
-            Write::Persist(p) => persist(&t, p)?,
+            Write::Persist(p) => {
+                p.put.iter().filter_map(|(_, entry)| entry_level(entry)).try_for_each(|l| fence.raise(l))?;
+                persist(&t, p)?;
+            }
             Write::Apply(index, batch) => apply(&t, *index, batch)?,
             Write::Stage(s) => stage(&t, s)?,
             Write::DropStaged => drop(t.delete_table(STAGED)?),
@@ -298,6 +327,7 @@ fn write(db: &Database, jobs: &[Write]) -> anyhow::Result<()> {
             Write::GiveUpFounding => drop(t.open_table(META)?.remove(SEED_KEY)?),
         }
     }
+    fence.raise(state_level(&t)?)?;
     t.commit()?;
     Ok(())
 }
@@ -359,7 +389,8 @@ fn store_room(data: &Path) -> StoreState {
         s.total_bytes = fs.f_blocks.saturating_mul(fs.f_frsize);
         s.avail_bytes = fs.f_bavail.saturating_mul(fs.f_frsize);
     }
-    s.store_bytes = fs::metadata(path(data)).map_or(0, |m| m.len());
+    let file = Fence::read(data, u16::MAX).ok().and_then(|fence| fs::metadata(fence.database()).ok());
+    s.store_bytes = file.map_or(0, |m| m.len());
     s
 }
 
@@ -378,7 +409,7 @@ pub type Reports = async_mpsc::UnboundedReceiver<anyhow::Result<Written>>;
 
 impl Writer {
     /// Starts the thread; reports (or the error that ends everything) come out of the receiver.
-    pub fn start(db: Database) -> anyhow::Result<(Writer, Reports)> {
+    pub fn start(Store { db, mut fence }: Store) -> anyhow::Result<(Writer, Reports)> {
         let (tx, rx) = mpsc::channel::<Write>();
         let (done, out) = async_mpsc::unbounded_channel();
         let speed = Arc::new(Speed::new());
@@ -391,7 +422,7 @@ impl Writer {
                     let mut jobs = vec![first];
                     jobs.extend(rx.try_iter().take(JOBS_MAX - 1));
                     measured.begin();
-                    let result = write(&written, &jobs);
+                    let result = write(&written, &mut fence, &jobs);
                     measured.end();
                     // (Nobody hears it when the member has ended.)
                     let tell = |w| drop(done.send(Ok(w)));
@@ -452,6 +483,10 @@ mod tests {
         }
     }
 
+    fn put(store: &mut Store, jobs: &[Write]) -> anyhow::Result<()> {
+        write(&store.db, &mut store.fence, jobs)
+    }
+
     fn stage_of(records: &[(&str, &str)], first: bool) -> Write {
         Write::Stage(Stage { transfer: 7, first, records: keys(records).into_iter().collect(), last: false })
     }
@@ -460,39 +495,39 @@ mod tests {
     fn a_state_that_is_on_its_way_is_forgotten_by_a_restart_and_changes_nothing() {
         let d = tempfile::tempdir().unwrap();
         create(d.path(), &keys(&[("old", "x")]), NodeId(5), true).unwrap();
-        let open = || open(d.path(), "a", NodeId(5)).unwrap();
-        let db = open();
-        write(&db, &[stage_of(&[("a", "1")], true), stage_of(&[("b", "2")], false)]).unwrap();
+        let open = || open(d.path(), "a", NodeId(5), 2).unwrap();
+        let mut db = open();
+        put(&mut db, &[stage_of(&[("a", "1")], true), stage_of(&[("b", "2")], false)]).unwrap();
         let mut both = Sum::default();
         both.add("a", b"1");
         both.add("b", b"2");
-        assert_eq!(sum_staged(&db).unwrap(), Some(both));
+        assert_eq!(sum_staged(&db.db).unwrap(), Some(both));
         drop(db);
-        let db = open();
+        let mut db = open();
         assert_eq!(read_all(&db).unwrap().keys, keys(&[("old", "x")]));
         // There is nothing now that could take the old one's place.
         let takes_over = Write::Persist(Persist { snapshot: Some(9), ..persist_of(4, &[]) });
-        assert!(write(&db, &[takes_over]).is_err());
+        assert!(put(&mut db, &[takes_over]).is_err());
         assert_eq!(read_all(&db).unwrap().keys, keys(&[("old", "x")]));
         // A first piece takes the place of all that came before.
-        write(&db, &[stage_of(&[("c", "3")], true), stage_of(&[("a", "1")], true)]).unwrap();
-        write(&db, &[stage_of(&[("b", "2")], false)]).unwrap();
-        assert_eq!(sum_staged(&db).unwrap(), Some(both));
-        write(&db, &[Write::DropStaged]).unwrap();
-        assert_eq!(sum_staged(&db).unwrap(), Some(Sum::default()));
+        put(&mut db, &[stage_of(&[("c", "3")], true), stage_of(&[("a", "1")], true)]).unwrap();
+        put(&mut db, &[stage_of(&[("b", "2")], false)]).unwrap();
+        assert_eq!(sum_staged(&db.db).unwrap(), Some(both));
+        put(&mut db, &[Write::DropStaged]).unwrap();
+        assert_eq!(sum_staged(&db.db).unwrap(), Some(Sum::default()));
     }
 
     #[test]
     fn a_store_from_before_the_quorum_is_one_of_a_quorum_of_one() {
         let d = tempfile::tempdir().unwrap();
-        fs::create_dir_all(path(d.path()).parent().unwrap()).unwrap();
-        let db = open_at(&path(d.path()), true).unwrap();
+        fs::create_dir_all(first_file(d.path()).parent().unwrap()).unwrap();
+        let db = open_at(&first_file(d.path()), true).unwrap();
         let t = db.begin_write().unwrap();
         t.open_table(KV).unwrap().insert("a/b", b"c".as_slice()).unwrap();
         t.commit().unwrap();
         drop(db);
         for id in [7, 8] {
-            let opened = read_all(&open(d.path(), "a", NodeId(id)).unwrap()).unwrap();
+            let opened = read_all(&open(d.path(), "a", NodeId(id), 2).unwrap()).unwrap();
             assert_eq!(opened.keys, keys(&[("a/b", "c")]));
             // (The second start finds what the first one made.)
             assert_eq!(quorum::meta_id(&opened.loaded.meta).unwrap(), NodeId(7));
@@ -505,10 +540,10 @@ mod tests {
         let d = tempfile::tempdir().unwrap();
         create(d.path(), &keys(&[("k", "v")]), NodeId(5), true).unwrap();
         assert!(create(d.path(), &keys(&[]), NodeId(6), true).is_err());
-        let db = open(d.path(), "a", NodeId(9)).unwrap();
+        let mut db = open(d.path(), "a", NodeId(9), 2).unwrap();
         let opened = read_all(&db).unwrap();
         assert_eq!((opened.loaded.applied, opened.may_seed), (0, true));
-        write(&db, &[Write::Found(quorum::seed_meta(NodeId(5), &[(NodeId(5), "a".into())]))]).unwrap();
+        put(&mut db, &[Write::Found(quorum::seed_meta(NodeId(5), &[(NodeId(5), "a".into())]))]).unwrap();
         let opened = read_all(&db).unwrap();
         assert_eq!((opened.loaded.applied, opened.may_seed), (1, false));
     }
@@ -532,7 +567,7 @@ mod tests {
     fn entries_of_the_log_are_counted_with_their_bytes() {
         let d = tempfile::tempdir().unwrap();
         create(d.path(), &keys(&[]), NodeId(5), true).unwrap();
-        let (writer, mut reports) = Writer::start(open(d.path(), "a", NodeId(5)).unwrap()).unwrap();
+        let (writer, mut reports) = Writer::start(open(d.path(), "a", NodeId(5), 2).unwrap()).unwrap();
         writer.write(Write::Persist(persist_of(1, &[(2, "two"), (3, "three")])));
         writer.write(Write::Persist(persist_of(2, &[])));
         writer.write(Write::Apply(2, Batch::default()));
@@ -544,19 +579,19 @@ mod tests {
     #[test]
     fn a_store_that_holds_a_clusters_state_is_told_from_one_that_never_took_part() {
         let d = tempfile::tempdir().unwrap();
-        assert_eq!(look(d.path()), Held::Nothing);
+        assert_eq!(look(d.path(), 2), Held::Nothing);
         create(d.path(), &keys(&[("k", "v")]), NodeId(5), true).unwrap();
-        assert_eq!(look(d.path()), Held::Blank);
-        let db = open(d.path(), "a", NodeId(9)).unwrap();
-        assert_eq!(look(d.path()), Held::InUse);
-        write(&db, &[Write::Found(quorum::seed_meta(NodeId(5), &[(NodeId(5), "a".into())]))]).unwrap();
+        assert_eq!(look(d.path(), 2), Held::Blank);
+        let mut db = open(d.path(), "a", NodeId(9), 2).unwrap();
+        assert_eq!(look(d.path(), 2), Held::InUse);
+        put(&mut db, &[Write::Found(quorum::seed_meta(NodeId(5), &[(NodeId(5), "a".into())]))]).unwrap();
         drop(db);
-        assert_eq!(look(d.path()), Held::State);
+        assert_eq!(look(d.path(), 2), Held::State);
         let first = set_aside(d.path()).unwrap();
-        assert_eq!(look(d.path()), Held::Nothing);
+        assert_eq!(look(d.path(), 2), Held::Nothing);
         create(d.path(), &keys(&[]), NodeId(6), false).unwrap();
-        fs::write(path(d.path()), b"no database").unwrap();
-        assert_eq!(look(d.path()), Held::State, "what cannot be read may be what someone needs");
+        fs::write(first_file(d.path()), b"no database").unwrap();
+        assert_eq!(look(d.path(), 2), Held::State, "what cannot be read may be what someone needs");
         let second = set_aside(d.path()).unwrap();
         assert!(first != second && first.exists() && second.exists());
     }
@@ -565,7 +600,7 @@ mod tests {
     fn log_and_state_change_in_the_order_of_the_jobs() {
         let d = tempfile::tempdir().unwrap();
         create(d.path(), &keys(&[("old", "x")]), NodeId(5), true).unwrap();
-        let db = open(d.path(), "a", NodeId(9)).unwrap();
+        let mut db = open(d.path(), "a", NodeId(9), 2).unwrap();
         let mut batch = Batch::default();
         batch.put("new", Bytes::from_static(b"y"));
         batch.delete("old");
@@ -575,15 +610,72 @@ mod tests {
             Write::Apply(3, batch),
             Write::Persist(Persist { delete_to: Some(2), ..persist_of(3, &[]) }),
         ];
-        write(&db, &jobs).unwrap();
+        put(&mut db, &jobs).unwrap();
         let opened = read_all(&db).unwrap();
         assert_eq!(opened.loaded.entries, [Bytes::from_static(b"three"), Bytes::from_static(b"other four")]);
         assert_eq!((opened.loaded.applied, opened.keys), (3, keys(&[("new", "y")])));
 
         let p = Persist { snapshot: Some(9), ..persist_of(4, &[]) };
-        write(&db, &[stage_of(&[("whole", "state")], true), Write::Persist(p)]).unwrap();
+        put(&mut db, &[stage_of(&[("whole", "state")], true), Write::Persist(p)]).unwrap();
         let opened = read_all(&db).unwrap();
         assert_eq!((opened.loaded.entries.len(), opened.loaded.applied), (0, 9));
         assert_eq!(opened.keys, keys(&[("whole", "state")]));
+    }
+
+    const LEVEL_2: (&str, &str) = (level::KEY, "\x02\0");
+
+    fn files(data: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+        let paths = fs::read_dir(data.join("store.db")).unwrap().map(|e| e.unwrap().path());
+        paths.map(|p| (p.clone(), fs::read(p).unwrap())).collect()
+    }
+
+    /// An entry of the log, as `quorum` stores it, that sets the level.
+    fn entry_with_level(number: u16) -> Bytes {
+        let mut batch = Batch::default();
+        batch.put(level::KEY, replica::encoded(&number));
+        let mut e = denc::Encoder::new(denc::Features::ALL);
+        e.versioned(1, 1, |e| {
+            e.u64(1);
+            e.u64(2);
+            e.u8(0);
+            e.blob(&Proposal { version: 2, batch }.to_bytes());
+        });
+        e.finish()
+    }
+
+    #[test]
+    fn older_programs_are_shut_out_by_each_way_in_which_a_level_arrives_and_change_nothing() {
+        let founds = vec![Write::Found(quorum::seed_meta(NodeId(5), &[(NodeId(5), "a".into())]))];
+        let snapshot = Write::Persist(Persist { snapshot: Some(9), ..persist_of(1, &[]) });
+        let logs = Write::Persist(Persist { put: vec![(2, entry_with_level(2))], ..persist_of(1, &[]) });
+        for jobs in [founds, vec![stage_of(&[LEVEL_2], true), snapshot], vec![logs]] {
+            let d = tempfile::tempdir().unwrap();
+            create(d.path(), &keys(&[LEVEL_2]), NodeId(5), true).unwrap();
+            // What a raise leaves that was cut short.
+            fs::write(d.path().join("store.db/state.redb"), "outdated").unwrap();
+            let mut db = open(d.path(), "a", NodeId(5), 2).unwrap();
+            put(&mut db, &jobs).unwrap();
+            drop(db);
+            let before = files(d.path());
+            let refusal = format!("{:#}", open(d.path(), "a", NodeId(5), 1).err().unwrap());
+            assert!(refusal.contains("format level 2 is in use"), "{refusal}");
+            assert_eq!(look(d.path(), 1), Held::State);
+            assert!(create(d.path(), &keys(&[]), NodeId(6), true).is_err());
+            assert!(Database::open(first_file(d.path())).is_err(), "a release that knows no levels");
+            assert!(files(d.path()) == before);
+            assert_eq!(read_all(&open(d.path(), "a", NodeId(5), 2).unwrap()).unwrap().keys, keys(&[LEVEL_2]));
+        }
+    }
+
+    #[test]
+    fn a_new_member_takes_the_level_of_the_quorum_that_it_joins_unless_it_cannot_read_it() {
+        let d = tempfile::tempdir().unwrap();
+        create(d.path(), &keys(&[LEVEL_2]), NodeId(5), false).unwrap();
+        let mut db = open(d.path(), "a", NodeId(5), 2).unwrap();
+        let snapshot = || Write::Persist(Persist { snapshot: Some(9), ..persist_of(1, &[]) });
+        put(&mut db, &[stage_of(&[("k", "v")], true), snapshot()]).unwrap();
+        assert!(put(&mut db, &[stage_of(&[(level::KEY, "\x03\0")], true), snapshot()]).is_err());
+        drop(db);
+        assert_eq!(read_all(&open(d.path(), "a", NodeId(5), 1).unwrap()).unwrap().keys, keys(&[("k", "v")]));
     }
 }

@@ -116,7 +116,7 @@ mod tests {
         let (from, to) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         create(from.path(), &state(), NodeId(5), true).unwrap();
         create(to.path(), &BTreeMap::from([("old".to_owned(), Bytes::new())]), NodeId(6), false).unwrap();
-        let opened = |dir: &tempfile::TempDir| open(dir.path(), "a", NodeId(9)).unwrap();
+        let opened = |dir: &tempfile::TempDir| open(dir.path(), "a", NodeId(9), levels::FIRST).unwrap();
         let (sender, _reports) = Writer::start(opened(&from)).unwrap();
         let (receiver, mut reports) = Writer::start(opened(&to)).unwrap();
 

@@ -477,6 +477,11 @@ pub fn decode_entry(bytes: &Bytes) -> Result<(u64, u64), DencError> {
     Ok((e.index, e.term))
 }
 
+/// What was proposed in a stored entry of the log; empty for an entry of the quorum's own.
+pub fn entry_data(bytes: &Bytes) -> Result<Bytes, DencError> {
+    Ok(get_entry(&mut Decoder::new(bytes))?.data)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

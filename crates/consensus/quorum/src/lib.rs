@@ -84,7 +84,7 @@ mod view;
 
 pub use codec::{
     ENTRY_BYTES_MAX, Echo, Envelope, MEMBERS_MAX, NAME_BYTES_MAX, OFFER_BYTES_MAX, decode_entry,
-    decode_envelope,
+    decode_envelope, entry_data,
 };
 #[cfg(any(test, feature = "planted"))]
 pub use config::Planted;

@@ -43,6 +43,10 @@ impl Heard {
     pub fn all(&self) -> impl Iterator<Item = &Hello> {
         self.0.values().rev().map(|s| &s.hello)
     }
+    /// The sessions of members that do not read this format level.
+    pub fn below(&self, level: u16) -> Vec<(u64, Hello)> {
+        self.0.iter().filter(|(_, s)| s.hello.reads < level).map(|(n, s)| (*n, s.hello.clone())).collect()
+    }
     /// The name of an identity. (Names outlive identities.)
     pub fn name_of(&self, node: NodeId) -> Option<String> {
         self.all().find(|h| h.node == node.0).map(|h| h.name.clone())

@@ -21,6 +21,7 @@ mod answers;
 mod deferred;
 mod heard;
 mod kv;
+pub mod level;
 mod machine;
 mod member;
 mod proposals;

@@ -33,6 +33,14 @@ pub trait Machine {
     /// Effects of this machine alone. Its own program carries them out.
     type Effect;
 
+    /// The newest format level that this machine reads. Its member announces it to the others.
+    const NEWEST_LEVEL: u16 = levels::FIRST;
+
+    /// The format level in use ([`crate::level`]). A member that does not read it is refused.
+    fn level(&self) -> u16 {
+        levels::FIRST
+    }
+
     /// The one entry: takes an event, gives what must be done, in order.
     fn handle(
         &mut self,
@@ -154,6 +162,13 @@ pub enum Event<C, E> {
         node: u64,
         /// Where it listens.
         addrs: AddrVec,
+    },
+    /// Another member has connected, and announced the newest format level that it reads.
+    Announced {
+        /// Its name.
+        name: String,
+        /// The level.
+        reads: u16,
     },
     /// The members, voters and learners, as committed.
     Members(Vec<String>),

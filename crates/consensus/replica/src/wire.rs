@@ -22,7 +22,7 @@ pub(crate) const FORWARD: u16 = 0x4102;
 const TEXT_MAX: usize = 64 << 10;
 
 /// The first message on a session: who dials.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Hello {
     /// Its name.
     pub name: String,
@@ -34,6 +34,15 @@ pub struct Hello {
     pub belongs: bool,
     /// Where it listens.
     pub addrs: AddrVec,
+    /// The newest format level that it reads.
+    pub reads: u16,
+}
+
+impl Default for Hello {
+    fn default() -> Hello {
+        let (name, node, fsid, belongs, addrs) = Default::default();
+        Hello { name, node, fsid, belongs, addrs, reads: levels::FIRST }
+    }
 }
 
 /// An envelope of the quorum's machine, opaque here.
@@ -118,24 +127,29 @@ fn node(d: &mut Decoder<'_>) -> Result<u64, DencError> {
 
 impl Encode for Hello {
     fn encode(&self, e: &mut Encoder) {
-        e.versioned(1, 1, |e| {
+        let announces = self.reads > levels::FIRST;
+        e.versioned(if announces { 2 } else { 1 }, 1, |e| {
             e.put(&self.name);
             e.u64(self.node);
             e.put(&self.fsid);
             e.bool(self.belongs);
             e.put(&self.addrs);
+            if announces {
+                e.u16(self.reads);
+            }
         });
     }
 }
 impl Decode for Hello {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
-        let (_, mut d) = d.open("member hello", 1)?;
+        let (version, mut d) = d.open("member hello", 2)?;
         Ok(Hello {
             name: text(&mut d, "member name")?,
             node: node(&mut d)?,
             fsid: d.get()?,
             belongs: d.bool()?,
             addrs: d.get()?,
+            reads: if version >= 2 { d.u16()? } else { levels::FIRST },
         })
     }
 }

@@ -3,6 +3,7 @@
 use anyhow::{Context, bail};
 use bytes::Bytes;
 use http::Client;
+use levels::{CloudLevel, Level};
 use serde_json::Value;
 use std::net::IpAddr;
 use std::time::Duration;
@@ -32,7 +33,9 @@ impl Cloud {
 
     /// Asks once, and gives the body. `None`: there is nothing new.
     async fn ask(&self, method: &str, path: &str, body: Bytes) -> anyhow::Result<Option<Bytes>> {
-        let headers = [("content-type", "application/json"), ("x-auth-token", &self.secret)];
+        let reads = CloudLevel::NEWEST.to_string();
+        let headers =
+            [("content-type", "application/json"), ("x-auth-token", &self.secret), (levels::HEADER, &reads)];
         let answer = self.client.ask(method, path, &headers, body).await;
         let answer = answer.context("the cloud does not answer")?;
         match answer.status {

@@ -60,7 +60,8 @@ pub fn adopt(
     if let Some((id, _)) = map.pools.iter().find(|(_, p)| p.is_erasure()) {
         return Err(AdoptError::Erasure(map.pool_name(*id).unwrap_or_default().to_owned()));
     }
-    keys.retain(|k, _| !k.starts_with("osdmap/"));
+    // OSDs of ours may be of any release, so the cluster goes on at the first format level.
+    keys.retain(|k, _| !k.starts_with("osdmap/") && k != replica::level::KEY);
     map.crc = None;
     keys.insert(num_key("osdmap/full/", epoch.into()), map.to_bytes(STORED));
     keys.insert("auth/max_global_id".to_owned(), encoded(&(u64::from(now.sec) * IDS_PER_SECOND)));

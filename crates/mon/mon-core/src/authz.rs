@@ -139,6 +139,7 @@ pub const SUBSCRIPTIONS: &[(&str, &str, u8)] = &[
     ("mgrmap", "", 0),
     ("osdmap", "osd", R),
     ("osd_pg_creates", "osd", W),
+    (messages::MFormatLevel::SUBSCRIPTION, "osd", R),
     ("mdsmap", "mds", R),
     ("mdsmap.*", "mds", R),
     ("fsmap", "mds", R),

@@ -118,6 +118,7 @@ impl MonCore {
         let sight = Sight {
             manager: mgr_core::Manager::new(),
             looks: Looks::default(),
+            announced: BTreeMap::new(),
             sessions: BTreeMap::new(),
             unproposed: None,
         };
@@ -274,6 +275,7 @@ impl MonCore {
             MonEvent::Store(s) => self.sight.looks.own_store(s),
             MonEvent::Routed(id, msg) => self.routed(id, msg),
             MonEvent::JoinAsked { name, node, addrs } => self.join_asked(&name, node, addrs),
+            MonEvent::Announced { name, reads } => drop(self.sight.announced.insert(name, reads)),
             MonEvent::Members(names) => self.members_changed(&names),
             MonEvent::Expelled => self.expelled(),
             MonEvent::MemberRefused { name, why } => self.member_refused(&name, &why),

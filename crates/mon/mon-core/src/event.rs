@@ -115,6 +115,13 @@ pub enum MonEvent {
     },
     /// The members of the quorum, voters and learners, as committed.
     Members(Vec<String>),
+    /// Another monitor has connected, and announced the newest format level that it reads.
+    Announced {
+        /// Its name.
+        name: String,
+        /// The level.
+        reads: u16,
+    },
     /// This monitor is no member any more.
     Expelled,
     /// The quorum did not take a change of its members.

@@ -5,6 +5,7 @@ use crate::core::MonCore;
 use crate::event::{MemberNews, MonEffect, MonEvent, Peer};
 use crate::wire::{Look, Seen};
 use denc::DencError;
+use levels::{Level, StorageLevel};
 use messages::{Message, Payload};
 use replica::{Effect, Event, Identity, Machine, message};
 use types::Utime;
@@ -20,6 +21,11 @@ impl Machine for MonCore {
     type Event = MonEvent;
     type Effect = MonEffect;
 
+    const NEWEST_LEVEL: u16 = StorageLevel::NEWEST as u16;
+
+    fn level(&self) -> u16 {
+        self.view.mon.level.number()
+    }
     fn handle(&mut self, now: Utime, event: Event<Peer, MonEvent>) -> Vec<Effect<Peer, MonEffect>> {
         self.handle(now, event_of(event)).into_iter().map(effect_of).collect()
     }
@@ -50,6 +56,7 @@ fn event_of(event: Event<Peer, MonEvent>) -> MonEvent {
         Event::Readable(yes) => MonEvent::Readable(yes),
         Event::LeaderLost => MonEvent::LeaderLost,
         Event::JoinAsked { name, node, addrs } => MonEvent::JoinAsked { name, node, addrs },
+        Event::Announced { name, reads } => MonEvent::Announced { name, reads },
         Event::Members(names) => MonEvent::Members(names),
         Event::Expelled => MonEvent::Expelled,
         Event::MemberRefused { name, why } => MonEvent::MemberRefused { name, why },

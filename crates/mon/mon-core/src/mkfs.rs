@@ -8,6 +8,7 @@ use cephx::crypto::{CryptoKey, KeyType};
 use cephx::env::Env;
 use cephx::keyserver::{EntityAuth, KeyServerData};
 use cephx::proto::AuthName;
+use levels::{Level, StorageLevel};
 use replica::{Batch, VERSION_KEY, encoded, num_key};
 use std::collections::BTreeMap;
 use types::monmap::MonMap;
@@ -81,6 +82,7 @@ pub fn mkfs(c: &MkfsConfig, env: &dyn Env) -> Result<BTreeMap<String, Bytes>, St
         b.put(format!("auth/rotating/{service}"), encoded(&r));
     }
     b.put("auth/max_global_id", encoded(&8192u64));
+    replica::level::put(&mut b, StorageLevel::NEWEST);
     b.put(VERSION_KEY, encoded(&1u64));
     Ok(b.changes.into_iter().filter_map(|(k, v)| v.map(|v| (k, v))).collect())
 }

@@ -17,6 +17,7 @@ use bytes::Bytes;
 use cephx::env::Env;
 use cephx::keyserver::EntityAuth;
 use cephx::proto::AuthName;
+use levels::{Level, StorageLevel};
 use replica::{encoded, num_key};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -56,6 +57,8 @@ pub struct RebuildConfig {
     pub keyring: Vec<(AuthName, EntityAuth)>,
     /// Options of the configuration file.
     pub options: MonConfig,
+    /// The highest format level of the OSDs' stores: the cluster goes on with it.
+    pub level: StorageLevel,
     /// The OSDMaps, ascending.
     pub maps: Vec<MapSegment>,
     /// OSDs whose processes are known to have ended.
@@ -156,7 +159,10 @@ pub fn rebuild(c: RebuildConfig, env: &dyn Env) -> Result<Rebuilt, RebuildError>
     monmap.last_changed = env.now();
     let fresh = MkfsConfig { monmap, fsid, keyring: c.keyring, options: c.options };
     let mut keys = mkfs(&fresh, env).map_err(RebuildError::Mkfs)?;
-    keys.retain(|k, _| !k.starts_with("osdmap/"));
+    keys.retain(|k, _| !k.starts_with("osdmap/") && k != replica::level::KEY);
+    if c.level > StorageLevel::V1 {
+        keys.insert(replica::level::KEY.to_owned(), encoded(&c.level.number()));
+    }
 
     let mut last: Option<OsdMap> = None;
     for segment in c.maps {

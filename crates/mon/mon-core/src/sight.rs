@@ -17,6 +17,8 @@ pub struct Sight {
     pub manager: Manager,
     /// The members of the quorum, as the leader sees them.
     pub(crate) looks: Looks,
+    /// The newest format level that each other monitor read when it last connected.
+    pub(crate) announced: BTreeMap<String, u16>,
     /// Sessions with this monitor.
     pub sessions: BTreeMap<SessionId, Session>,
     /// Since when a proposal has been in flight, and how many changes wait.

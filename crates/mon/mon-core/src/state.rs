@@ -88,6 +88,7 @@ pub(crate) struct Changed {
     pub monmap: bool,
     pub auth: bool,
     pub config: bool,
+    pub level: bool,
 }
 
 impl Changed {
@@ -100,6 +101,7 @@ impl Changed {
         monmap: true,
         auth: true,
         config: true,
+        level: true,
     };
 }
 
@@ -146,6 +148,7 @@ impl View {
             monmap: self.mon.commit(batch),
             auth: self.auth.commit(batch),
             config: self.config.commit(batch),
+            level: replica::level::of_batch(batch).is_some(),
         };
         (changed, derived.unwrap_or_default())
     }

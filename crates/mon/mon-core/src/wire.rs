@@ -294,6 +294,9 @@ mod tests {
             Message::new(&Look { number: 4, version: 9 }, Features::ALL),
             Message::new(&Seen { number: 4, clock: Utime::from_secs(9), ..Seen::default() }, Features::ALL),
             Message::new(&Standing { out: true }, Features::ALL),
+            // From format level 2 on.
+            Message::new(&Hello { reads: 2, ..hello.clone() }, Features::ALL),
+            Message::new(&messages::MFormatLevel { level: 2 }, Features::ALL),
         ];
         let seen: Vec<String> = all.iter().map(seen).collect();
         let golden: Vec<&str> = include_str!("../tests/golden/members.txt").lines().collect();

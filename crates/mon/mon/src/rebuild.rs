@@ -11,6 +11,8 @@ use anyhow::{Context, bail, ensure};
 use bytes::Bytes;
 use cephx::EntityAuth;
 use ensemble::store;
+use mon_core::MonCore;
+use replica::Machine;
 use runtime::Config;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -51,7 +53,8 @@ pub fn founder(config: &Config, map: &MonMap) -> Option<String> {
 /// of the way.
 pub fn check(targets: &[Target], set_aside: bool) -> anyhow::Result<()> {
     for t in targets {
-        match store::look(&t.data) {
+        store::check_level(&t.data, MonCore::NEWEST_LEVEL)?;
+        match store::look(&t.data, MonCore::NEWEST_LEVEL) {
             Held::Nothing | Held::Blank => {}
             Held::InUse => bail!("mon.{} runs on its store {}: stop it first", t.name, t.data.display()),
             Held::State if set_aside => {}
@@ -89,7 +92,7 @@ pub fn lay_down(
     let mut aside = Vec::new();
     for t in targets {
         make_dir(&t.data)?;
-        if store::look(&t.data) != Held::Nothing {
+        if store::look(&t.data, MonCore::NEWEST_LEVEL) != Held::Nothing {
             aside.push((t.name.clone(), store::set_aside(&t.data)?));
         }
     }

@@ -9,7 +9,7 @@ use ensemble::{Ensemble, quorum_config, store};
 use mgr::Report;
 use mon_core::{MemberNews, MonCore, MonEvent, Role as MonRole};
 use net::{Messenger, MessengerConfig, Policy};
-use replica::MemberConfig;
+use replica::{Machine, MemberConfig};
 use runtime::daemon::Ask;
 use runtime::program::Open;
 use runtime::{Config, Daemon, Log, System};
@@ -25,6 +25,7 @@ use types::{AddrType, EntityAddr, EntityName, EntityType};
 fn metadata() -> BTreeMap<String, String> {
     let mut all = runtime::host::metadata();
     all.insert("compression_algorithms".to_owned(), "none".to_owned());
+    all.insert(levels::METADATA_KEY.to_owned(), MonCore::NEWEST_LEVEL.to_string());
     // (A monitor does not say on which devices it lives.)
     all.extend(["device_ids", "device_paths", "devices"].map(|key| (key.to_owned(), String::new())));
     all
@@ -69,9 +70,11 @@ fn listen(config: &Config, reports: mpsc::UnboundedSender<Report>) -> anyhow::Re
     let name = config.identity().id.clone();
     let data = PathBuf::from(config.str("mon_data"));
     let new_id = quorum::NodeId(System::random_u64() | 1);
-    let db = store::open(&data, &name, new_id).with_context(|| match data.join("store.db").try_exists() {
-        Ok(false) => format!("mon.{name} has no store: run with --mkfs first"),
-        _ => format!("mon.{name} cannot open its store in {}", data.display()),
+    let db = store::open(&data, &name, new_id, MonCore::NEWEST_LEVEL).with_context(|| {
+        match data.join("store.db").try_exists() {
+            Ok(false) => format!("mon.{name} has no store: run with --mkfs first"),
+            _ => format!("mon.{name} cannot open its store in {}", data.display()),
+        }
     })?;
     let opened = store::read_all(&db)?;
     let env: Rc<dyn cephx::Env> = Rc::new(System);

@@ -4,6 +4,7 @@ use crate::device::{Aligned, FileDevice, create_file, sync_dir};
 use crate::lane::{Ended, Lane};
 use crate::pace::Pace;
 use bytes::Bytes;
+use levels::StorageLevel;
 use objstore::{
     CollId, CollUsage, CommitToken, DeviceTimes, ObjectStat, ObjectStore, OmapEntry, StoreError, StoreStatfs,
     Transaction,
@@ -359,6 +360,12 @@ fn nanos(d: Duration) -> u64 {
 }
 
 impl ObjectStore for DiskStore {
+    fn level(&self) -> StorageLevel {
+        self.store.level()
+    }
+    fn raise_level(&mut self, level: StorageLevel) {
+        self.store.raise_level(level);
+    }
     fn stat(&self, coll: CollId, oid: &HObject) -> Result<ObjectStat, StoreError> {
         self.store.stat(coll, oid)
     }

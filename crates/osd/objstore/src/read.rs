@@ -2,6 +2,7 @@
 
 use crate::{CollId, DeviceTimes, Transaction};
 use bytes::Bytes;
+use levels::{Level, StorageLevel};
 use thiserror::Error;
 use types::HObject;
 
@@ -100,6 +101,14 @@ pub trait ObjectStore {
     fn device_times(&self) -> DeviceTimes {
         DeviceTimes::default()
     }
+    /// The format level in use: nothing of a newer one may be queued. A store that outlives its process
+    /// must keep it; one in memory is always at the newest.
+    fn level(&self) -> StorageLevel {
+        StorageLevel::NEWEST
+    }
+    /// Raises the level, at once for [`ObjectStore::level`]. No transaction that is queued later reaches the
+    /// device before older programs refuse the store. A lower level changes nothing.
+    fn raise_level(&mut self, _level: StorageLevel) {}
     /// Applies `txn` to what reads see, at once, and starts making it durable; when it is, the owner hears of
     /// `token` (transactions commit in queue order). Never blocks on the device.
     ///

@@ -3,9 +3,10 @@
 
 use crate::core::{OsdCore, Phase};
 use crate::event::LogLevel;
+use levels::{Level, StorageLevel};
 use messages::{
-    MMonCommand, MMonGetVersion, MMonSubscribe, MOsdAlive, MOsdBeacon, MOsdBoot, MOsdMarkMeDead,
-    MOsdMarkMeDown, MOsdPgTemp, PaxosHeader, SubItem,
+    MFormatLevel, MMonCommand, MMonGetVersion, MMonSubscribe, MOsdAlive, MOsdBeacon, MOsdBoot,
+    MOsdMarkMeDead, MOsdMarkMeDown, MOsdPgTemp, PaxosHeader, SubItem,
 };
 use objstore::ObjectStore;
 use std::collections::BTreeMap;
@@ -27,6 +28,7 @@ impl OsdCore {
         let next_map = u64::from(self.sb.newest_map.0) + 1;
         let what: BTreeMap<String, SubItem> = [
             ("config".to_owned(), item(0)),
+            (MFormatLevel::SUBSCRIPTION.to_owned(), item(0)),
             ("monmap".to_owned(), item(0)),
             ("mgrmap".to_owned(), item(0)),
             ("osdmap".to_owned(), item(next_map)),
@@ -105,6 +107,8 @@ impl OsdCore {
             clean_thru: self.sb.clean_thru,
             ..OsdSuperblock::default()
         };
+        let mut metadata = self.cfg.metadata.clone();
+        metadata.insert(levels::METADATA_KEY.to_owned(), StorageLevel::NEWEST.to_string());
         let boot = MOsdBoot {
             paxos: PaxosHeader::new(self.map.epoch.0.into()),
             superblock,
@@ -112,7 +116,7 @@ impl OsdCore {
             cluster_addrs: a.cluster,
             boot_epoch: self.mon.boot_epoch,
             hb_front_addrs: a.hb_front,
-            metadata: self.cfg.metadata.clone(),
+            metadata,
             osd_features: types::features::SUPPORTED,
         };
         self.log(LogLevel::Info, format!("asking to be marked up, on e{}", self.map.epoch));

@@ -15,6 +15,7 @@ use crate::session::Session;
 use crate::superblock::{LoadError, Superblock};
 use crate::tracker::OpTracker;
 use denc::Features;
+use levels::StorageLevel;
 use messages::{MOsdMap, Message, Payload};
 use objstore::{CommitToken, ObjectStore, Times};
 use pg::{ClientOp, Fullness, Leases, Pg};
@@ -75,6 +76,8 @@ pub struct PgSlot {
 pub struct OsdCore {
     pub(crate) cfg: OsdConfig,
     pub(crate) sb: Superblock,
+    /// The store's format level, for code that sends without the store at hand.
+    pub(crate) level: StorageLevel,
     pub(crate) maps: MapStore,
     pub(crate) map: Arc<OsdMap>,
     /// Maps that are queued to the store and not yet durable, ascending.
@@ -219,6 +222,7 @@ impl OsdCore {
             hb: Heartbeats::new(cfg.heartbeat),
             cfg,
             sb,
+            level: store.level(),
             maps,
             map,
             arriving: VecDeque::new(),

@@ -16,6 +16,7 @@ pub mod event;
 mod fullness;
 pub mod heartbeat;
 pub mod history;
+mod level;
 mod loads;
 mod maps;
 pub mod mapstore;

@@ -5,9 +5,9 @@ use crate::core::{OsdCore, Phase};
 use crate::event::{LogLevel, Net, OsdEffect, SessionId};
 use crate::heartbeat::{HbAction, HbNet};
 use messages::{
-    MCommand, MConfig, MMgrMap, MMonCommandAck, MMonGetVersionReply, MOsdBackoff, MOsdFailure, MOsdMap,
-    MOsdMarkMeDown, MOsdOp, MOsdOpReply, MOsdPgCreate2, MOsdPing, MPing, Message, PaxosHeader, Payload,
-    failure_flags, ping_op,
+    MCommand, MConfig, MFormatLevel, MMgrMap, MMonCommandAck, MMonGetVersionReply, MOsdBackoff, MOsdFailure,
+    MOsdMap, MOsdMarkMeDown, MOsdOp, MOsdOpReply, MOsdPgCreate2, MOsdPing, MPing, Message, PaxosHeader,
+    Payload, failure_flags, ping_op,
 };
 use objstore::ObjectStore;
 use pg::{PgAcks, PgMessage};
@@ -34,6 +34,9 @@ impl OsdCore {
         match msg.header.kind {
             MOsdOp::KIND if net == Net::Public => self.on_osd_op(session, &msg, store),
             pg::MSG_LOLIGO_PG if from.kind == EntityType::OSD && net == Net::Cluster => {
+                if !self.follow_level(msg.header.version, store) {
+                    return;
+                }
                 let Some(m) = self.decoded::<PgMessage>(&msg) else { return };
                 self.on_pg_message(OsdId(from.num as i32), m, store);
             }
@@ -102,6 +105,10 @@ impl OsdCore {
             MMgrMap::KIND => {
                 let Some(m) = self.decoded::<MMgrMap>(&msg) else { return };
                 self.on_mgr_map(&m.map);
+            }
+            MFormatLevel::KIND => {
+                let Some(m) = self.decoded::<MFormatLevel>(&msg) else { return };
+                self.follow_level(m.level, store);
             }
             MConfig::KIND => {
                 let Some(m) = self.decoded::<MConfig>(&msg) else { return };

@@ -145,7 +145,7 @@ impl OsdCore {
             let bytes: u64 = p.data.iter().map(|(_, d)| d.len() as u64).sum();
             self.tracker.counters.pushed(osds.len() as u64, bytes, p.first);
         }
-        let msg = Message::new(&PgMessage { pgid, epoch, body }, Self::features());
+        let msg = PgMessage { pgid, epoch, body }.at_level(self.level);
         for osd in osds {
             // Messages of a PG keep their order.
             if let Some(acks) = self.acks.remove(osd) {

@@ -3,6 +3,7 @@
 use anyhow::{Context, ensure};
 use cephx::CryptoKey;
 use disk::{DiskError, DiskOptions, DiskStore, StoreConfig};
+use levels::StorageLevel;
 use objstore::ObjectStore;
 use osd_core::Superblock;
 use osd_core::history::Source;
@@ -39,6 +40,10 @@ impl OfflineOsd {
     /// Its number.
     pub fn id(&self) -> OsdId {
         self.superblock.whoami
+    }
+    /// The format level of its store.
+    pub fn level(&self) -> StorageLevel {
+        self.store.level()
     }
     /// Its maps.
     pub fn source(&self) -> Source<'_> {

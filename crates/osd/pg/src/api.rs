@@ -6,6 +6,7 @@ use crate::map::ClusterMap;
 use crate::msg::PgMsg;
 use crate::room::Rooms;
 use bytes::Bytes;
+use levels::StorageLevel;
 use messages::OsdOp;
 use objstore::{CommitToken, ObjectStore};
 use osd_ops::{CopyRequest, CopyResult};
@@ -247,6 +248,13 @@ pub struct PgCtx<'a> {
     pub random: &'a mut dyn FnMut() -> u64,
     /// Its effects, in order.
     pub out: &'a mut Vec<PgEffect>,
+}
+
+impl PgCtx<'_> {
+    /// The format level in use: a PG sends and stores nothing of a newer one.
+    pub fn level(&self) -> StorageLevel {
+        self.store.level()
+    }
 }
 
 /// Knobs, with Ceph's option names.

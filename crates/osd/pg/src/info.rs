@@ -8,26 +8,63 @@ use denc::{Decode, Decoder, DencError, Encode, Encoder};
 use std::collections::BTreeSet;
 use types::{EVersion, Epoch, HObject, OsdId, SnapId, SpgId, Utime};
 
+/// Declares a struct with its encoding.
+///
+/// Fields that a later version adds follow in a block `since VERSION { name: Type = default, }`, in ascending
+/// order. An older program skips them, and drops them when it rewrites the record. So the default must be
+/// safe at any time, and the code may rely on such a field only from the format level that brings it.
 macro_rules! record {
-    ($(#[$doc:meta])* $name:ident, $what:literal { $($(#[$fdoc:meta])* $field:ident: $ty:ty),* $(,)? }) => {
+    (
+        $(#[$doc:meta])* $name:ident, $what:literal { $($(#[$fdoc:meta])* $field:ident: $ty:ty),* $(,)? }
+        $(since $version:literal {
+            $($(#[$ldoc:meta])* $later:ident: $lty:ty = $default:expr),* $(,)?
+        })*
+    ) => {
         $(#[$doc])*
-        #[derive(Clone, PartialEq, Eq, Debug, Default)]
-        pub struct $name { $($(#[$fdoc])* pub $field: $ty,)* }
+        #[derive(Clone, PartialEq, Eq, Debug)]
+        pub struct $name {
+            $($(#[$fdoc])* pub $field: $ty,)*
+            $($($(#[$ldoc])* pub $later: $lty,)*)*
+        }
+        impl $name {
+            const VERSION: u8 = $crate::info::last_version(&[1, $($version),*]);
+        }
+        impl Default for $name {
+            fn default() -> Self {
+                $name { $($field: Default::default(),)* $($($later: $default,)*)* }
+            }
+        }
         impl Encode for $name {
             fn encode(&self, e: &mut Encoder) {
-                e.versioned(1, 1, |e| { $(e.put(&self.$field);)* });
+                e.versioned(Self::VERSION, 1, |e| {
+                    $(e.put(&self.$field);)*
+                    $($(e.put(&self.$later);)*)*
+                });
             }
         }
         impl Decode for $name {
             const MIN_SIZE: usize = 6;
             fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
-                let (_, mut d) = d.open($what, 1)?;
-                Ok($name { $($field: d.get()?),* })
+                let (_version, mut d) = d.open($what, Self::VERSION)?;
+                Ok($name {
+                    $($field: d.get()?,)*
+                    $($($later: if _version >= $version { d.get()? } else { $default },)*)*
+                })
             }
         }
     };
 }
 pub(crate) use record;
+
+/// The last of a record's versions. The build fails unless they count up from 1.
+pub(crate) const fn last_version(versions: &[u8]) -> u8 {
+    let mut count = 0;
+    while count < versions.len() {
+        assert!(versions[count] as usize == count + 1, "the versions of a record count up from 1");
+        count += 1;
+    }
+    versions[count - 1]
+}
 
 record! {
     /// Object counters of a PG (the part of `object_stat_sum_t` that is kept per PG), changed by op deltas.
@@ -245,4 +282,27 @@ pub fn close_interval(
             || (last_epoch_clean >= first && last_epoch_clean <= last);
     }
     i
+}
+
+#[cfg(test)]
+mod record_tests {
+    use denc::{Decode, Decoder, DencError, Encode, Encoder, Features, from_bytes_exact, to_bytes};
+
+    record! { Old, "sample" { a: u32 } }
+    record! { Middle, "sample" { a: u32 } since 2 { b: u64 = 7 } }
+    record! { New, "sample" { a: u32 } since 2 { b: u64 = 7 } since 3 { c: bool = true } }
+
+    fn read_as<T: Decode>(record: &impl Encode) -> T {
+        from_bytes_exact(&to_bytes(record, Features::ALL)).unwrap()
+    }
+
+    #[test]
+    fn a_later_field_has_its_default_in_an_older_record_and_is_skipped_by_an_older_reader() {
+        assert_eq!(read_as::<New>(&Old { a: 1 }), New { a: 1, b: 7, c: true });
+        assert_eq!(read_as::<New>(&Middle { a: 1, b: 2 }), New { a: 1, b: 2, c: true });
+        let new = New { a: 1, b: 2, c: false };
+        assert_eq!(read_as::<New>(&new), new);
+        assert_eq!((read_as(&new), read_as(&new)), (Middle { a: 1, b: 2 }, Old { a: 1 }));
+        assert_eq!(New::default(), New { a: 0, b: 7, c: true });
+    }
 }

@@ -11,6 +11,7 @@ use crate::log::{LogDup, LogEntry};
 use crate::missing::Missing;
 use bytes::{Bytes, BytesMut};
 use denc::{Decode, Decoder, DencError, Encode, Encoder, Features};
+use levels::{Level, StorageLevel};
 use messages::{Message, Payload};
 use objstore::Transaction;
 use std::collections::BTreeSet;
@@ -146,36 +147,19 @@ record! {
         lease_ms: u32,
     }
 }
-/// See [`PgMsg::Share`].
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Share {
-    /// Newer history.
-    pub history: PgHistory,
-    /// Past intervals are of no more use.
-    pub clean: bool,
-    /// Snapshots trimmed.
-    pub purged_snaps: BTreeSet<SnapId>,
-    /// All members have changes up to here, and clients may be told of them; zero when they may not, or from
-    /// an older version.
-    pub stable_to: EVersion,
-}
-impl Encode for Share {
-    fn encode(&self, e: &mut Encoder) {
-        e.versioned(2, 1, |e| {
-            e.put(&self.history);
-            e.bool(self.clean);
-            e.put(&self.purged_snaps);
-            e.put(&self.stable_to);
-        });
+record! {
+    /// See [`PgMsg::Share`].
+    Share, "pg share" {
+        /// Newer history.
+        history: PgHistory,
+        /// Past intervals are of no more use.
+        clean: bool,
+        /// Snapshots trimmed.
+        purged_snaps: BTreeSet<SnapId>,
     }
-}
-impl Decode for Share {
-    const MIN_SIZE: usize = 6;
-    fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
-        let (version, mut d) = d.open("pg share", 2)?;
-        let (history, clean, purged_snaps) = (d.get()?, d.bool()?, d.get()?);
-        let stable_to = if version >= 2 { d.get()? } else { EVersion::ZERO };
-        Ok(Share { history, clean, purged_snaps, stable_to })
+    since 2 {
+        /// All members have changes up to here, and clients may be told of them; zero when they may not.
+        stable_to: EVersion = EVersion::ZERO,
     }
 }
 /// See [`PgMsg::RepOp`].
@@ -406,8 +390,18 @@ impl Push {
 }
 
 macro_rules! tags {
-    (plain { $($tag:literal $name:ident($ty:ty)),* $(,)? } split { $($stag:literal $sname:ident($sty:ty)),* $(,)? }) => {
+    (
+        plain { $($tag:literal $name:ident($ty:ty) $level:ident),* $(,)? }
+        split { $($stag:literal $sname:ident($sty:ty) $slevel:ident),* $(,)? }
+    ) => {
         impl PgMsg {
+            /// The format level that brings this kind of message.
+            pub fn since(&self) -> StorageLevel {
+                match self {
+                    $(PgMsg::$name(_) => StorageLevel::$level,)*
+                    $(PgMsg::$sname(_) => StorageLevel::$slevel,)*
+                }
+            }
             /// Its name, for logs.
             pub fn name(&self) -> &'static str {
                 match self { $(PgMsg::$name(_) => stringify!($name),)* $(PgMsg::$sname(_) => stringify!($sname)),* }
@@ -433,12 +427,27 @@ macro_rules! tags {
 }
 tags! {
     plain {
-        1 QueryInfo(QueryInfo), 2 QueryLog(QueryLog), 3 Notify(Notify), 4 Log(LogReply), 5 Activate(Activate),
-        6 ActivateAck(ActivateAck), 7 Share(Share), 9 RepOpAck(RepOpAck), 10 Pull(Pull), 11 PullMiss(PullMiss),
-        13 PushAck(PushAck), 14 Scan(Scan), 15 ScanReply(ScanReply), 16 BackfillProgress(BackfillProgress),
-        17 Remove(Remove), 18 NoRoom(NoRoom),
+        1 QueryInfo(QueryInfo) V1, 2 QueryLog(QueryLog) V1, 3 Notify(Notify) V1, 4 Log(LogReply) V1,
+        5 Activate(Activate) V1, 6 ActivateAck(ActivateAck) V1, 7 Share(Share) V1, 9 RepOpAck(RepOpAck) V1,
+        10 Pull(Pull) V1, 11 PullMiss(PullMiss) V1, 13 PushAck(PushAck) V1, 14 Scan(Scan) V1,
+        15 ScanReply(ScanReply) V1, 16 BackfillProgress(BackfillProgress) V1, 17 Remove(Remove) V1,
+        18 NoRoom(NoRoom) V1,
     }
-    split { 8 RepOp(RepOp), 12 Push(Push) }
+    split { 8 RepOp(RepOp) V1, 12 Push(Push) V1 }
+}
+
+impl PgMessage {
+    /// The message as an OSD sends it while `level` is in use. The header's version is that level: a peer may
+    /// not have heard of it from the monitors yet, and must raise its store before it takes the message.
+    ///
+    /// # Panics
+    /// When a later level brings this kind of message: a peer might drop it.
+    pub fn at_level(&self, level: StorageLevel) -> Message {
+        assert!(self.body.since() <= level, "{} is sent at format level {level}", self.body.name());
+        let mut msg = Message::new(self, Features::ALL);
+        msg.header.version = level.number();
+        msg
+    }
 }
 
 impl Payload for PgMessage {

@@ -2,6 +2,7 @@
 //! nothing.
 
 use bytes::Bytes;
+use levels::{Level, StorageLevel};
 use messages::{Message, Payload};
 use objstore::{CollId, Transaction, TxnOp};
 use pg::lease::{Rest, Rests};
@@ -68,6 +69,7 @@ fn all() -> Vec<PgMsg> {
             ..Push::default()
         }),
         PgMsg::PushAck(PushAck { oid: oid("x"), done: true, ..PushAck::default() }),
+        PgMsg::NoRoom(NoRoom { oid: oid("x"), version: EVersion::new(4, 2) }),
         PgMsg::Scan(Scan { after: HObject::MIN, max: 5 }),
         PgMsg::ScanReply(ScanReply {
             end: HObject::MAX,
@@ -148,5 +150,27 @@ fn spoilt_and_random_bytes_never_panic() {
         dice.fill(&mut b);
         pg::fuzz::fuzz_pg_message(&b);
         pg::fuzz::fuzz_pg_meta(&b);
+    }
+}
+
+/// OSDs of two releases speak to each other during an upgrade. A new level adds its file, by
+/// `LOLIGO_RECORD=1`; the file of a released level never changes.
+#[test]
+fn the_messages_of_each_level_have_their_saved_bytes() {
+    let hex = |bytes: &Bytes| bytes.iter().map(|b| format!("{b:02x}")).collect::<String>();
+    for level in StorageLevel::ALL {
+        let mut text = String::new();
+        for body in all().into_iter().filter(|body| body.since() <= *level) {
+            let m = PgMessage { pgid: PGID, epoch: Epoch(12), body };
+            let wire = m.at_level(*level);
+            assert_eq!(wire.decode::<PgMessage>().unwrap(), m);
+            let (name, h) = (m.body.name(), &wire.header);
+            text += &format!("{name} {}/{} {}:{}\n", h.version, h.compat, hex(&wire.front), hex(&wire.data));
+        }
+        let path = format!("{}/tests/saved/level-{level}.txt", env!("CARGO_MANIFEST_DIR"));
+        if std::env::var_os("LOLIGO_RECORD").is_some() && !std::fs::exists(&path).unwrap() {
+            std::fs::write(&path, &text).unwrap();
+        }
+        assert_eq!(text, std::fs::read_to_string(&path).unwrap(), "{path}");
     }
 }

@@ -238,11 +238,7 @@ impl State {
                 return Ok(None);
             }
             c.superblock_written = true;
-            let (off, bufs) = (superblock.unit() * UNIT_BYTES, vec![superblock.to_unit()]);
-            return Ok(Some(vec![
-                IoStep::Write { dev: Dev::Data, off, bufs, read_soon: false },
-                IoStep::Sync { dev: Dev::Data },
-            ]));
+            return Ok(Some(superblock.write_steps().into()));
         }
         let mut writes = std::mem::take(&mut c.absorbed_data);
         c.absorbed_runs = writes.iter().map(|w| w.unit).collect();
@@ -323,8 +319,9 @@ impl State {
         if c.items.is_empty() {
             let root = c.writer.finish(&mut cx)?;
             c.done = Some(Superblock {
+                level: self.superblock.level,
                 uuid: self.uuid,
-                generation: c.generation,
+                generation: self.superblock.generation + 1,
                 data_units: self.space.units(),
                 journal_bytes: self.ring.size,
                 journal_pos: c.journal_pos,
@@ -382,10 +379,11 @@ impl State {
 
     fn install(&mut self, c: Checkpoint) {
         let superblock = c.done.expect("the superblock was written");
-        self.tree.root = superblock.root;
+        self.tree.root.clone_from(&superblock.root);
         self.installed = c.generation;
         self.omap_bytes = superblock.omap_bytes;
         self.index_units = superblock.index_units;
+        self.superblock = superblock;
         self.ring.tail = c.journal_head;
         self.frozen_need = 0;
         self.space.install();

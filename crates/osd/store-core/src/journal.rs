@@ -1,6 +1,6 @@
 //! The journal: a ring of records. Each record holds a group of transactions that became durable together.
 //!
-//! A record starts at a multiple of 4 KiB. Its parts are a header (64 bytes: magic, version, store uuid,
+//! A record starts at a multiple of 4 KiB. Its parts are a header (64 bytes: magic, level, store uuid,
 //! sequence, lengths, CRC32C over header and body), the transactions' metadata, their small payloads, and
 //! zeros up to the next multiple. A record never wraps: if it does not fit behind the last one, it starts at
 //! 0.
@@ -10,17 +10,20 @@
 //! device has lost data that it had promised to keep, and that is an error.
 //!
 //! Records carry the store's uuid, which clients do not know. So no payload can pose as a record.
+//!
+//! Every format level keeps the header and the checksum as they are. So a program tells a newer record from a
+//! torn one.
 
 use crate::alloc::Run;
 use crate::device::{Dev, DeviceError, ReadDevice, UNIT_BYTES};
 use bytes::{Bytes, BytesMut};
 use denc::{Decode, Decoder, DencError, Encoder, Features};
+use levels::{Level, StorageLevel, Unsupported};
 use objstore::{CollId, TxnOp};
 use thiserror::Error;
 use types::{Fsid, HObject};
 
 const MAGIC: u64 = 0x6c61_6e72_756f_6a6c; // "ljournal"
-const VERSION: u16 = 1;
 /// Room for the metadata of a usual write: object, attributes, log entry, the PG's info.
 const TXN_BYTES: usize = 2048;
 /// Bytes of a record's header.
@@ -49,6 +52,15 @@ pub enum JournalError {
         pos: u64,
         /// The later record.
         later: u64,
+    },
+    /// A later release wrote a record.
+    #[error("journal record {seq} is newer than this program")]
+    Newer {
+        /// Its sequence.
+        seq: u64,
+        /// Its level.
+        #[source]
+        source: Unsupported,
     },
     /// A whole record does not make sense.
     #[error("journal record {seq}")]
@@ -182,13 +194,13 @@ pub fn record_len(body: usize) -> u64 {
 }
 
 /// Builds a record: its buffers, and their whole length (a multiple of 4 KiB).
-pub fn encode_record(uuid: Fsid, seq: u64, txns: &[TxnBytes]) -> (Vec<Bytes>, u64) {
+pub fn encode_record(level: StorageLevel, uuid: Fsid, seq: u64, txns: &[TxnBytes]) -> (Vec<Bytes>, u64) {
     let meta_len: usize = txns.iter().map(|t| 4 + t.meta.len()).sum();
     let payload_len: usize = txns.iter().map(|t| t.payload_bytes).sum();
     let len = record_len(meta_len + payload_len);
     let mut e = Encoder::with_capacity(Features::ALL, HEADER_BYTES + meta_len);
     e.u64(MAGIC);
-    e.u16(VERSION);
+    e.u16(level.number());
     e.u16(0);
     let crc_at = e.reserve_u32();
     e.put(&uuid);
@@ -221,6 +233,7 @@ pub fn encode_record(uuid: Fsid, seq: u64, txns: &[TxnBytes]) -> (Vec<Bytes>, u6
 /// A record's header.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Header {
+    level: u16,
     crc: u32,
     uuid: Fsid,
     /// Sequence.
@@ -235,9 +248,10 @@ impl Header {
     /// Reads a header; `None` when these bytes are none.
     pub fn parse(bytes: &Bytes) -> Option<Header> {
         let mut d = Decoder::new(bytes);
-        if d.u64().ok()? != MAGIC || d.u16().ok()? != VERSION {
+        if d.u64().ok()? != MAGIC {
             return None;
         }
+        let level = d.u16().ok()?;
         d.u16().ok()?;
         let crc = d.u32().ok()?;
         let uuid = Fsid::decode(&mut d).ok()?;
@@ -245,7 +259,16 @@ impl Header {
         let (txns, meta_len, payload_len) = (d.u32().ok()?, d.u32().ok()?, d.u32().ok()?);
         d.u32().ok()?;
         let body = meta_len as usize + payload_len as usize;
-        (len == record_len(body)).then_some(Header { crc, uuid, seq, len, txns, meta_len, payload_len })
+        (len == record_len(body)).then_some(Header {
+            level,
+            crc,
+            uuid,
+            seq,
+            len,
+            txns,
+            meta_len,
+            payload_len,
+        })
     }
 }
 
@@ -384,7 +407,11 @@ impl<'a> Replay<'a> {
             all.freeze()
         };
         let end = HEADER_BYTES + h.meta_len as usize + h.payload_len as usize;
-        Ok((checksum(&bytes[..end]) == h.crc).then_some((h, bytes)))
+        if checksum(&bytes[..end]) != h.crc {
+            return Ok(None);
+        }
+        StorageLevel::from_number(h.level).map_err(|source| JournalError::Newer { seq: h.seq, source })?;
+        Ok(Some((h, bytes)))
     }
     /// Looks behind the end for a whole record of a higher sequence.
     fn later_record(&self) -> Result<Option<u64>, JournalError> {

@@ -27,6 +27,7 @@ mod keys;
 mod node;
 mod open;
 mod page;
+mod raise;
 mod read;
 mod room;
 pub mod simdev;
@@ -45,6 +46,7 @@ pub use tree::TreeError;
 use bytes::Bytes;
 use device::Dev::Journal;
 use journal::{GROUP_BYTES_MAX, encode_record, record_len};
+use levels::StorageLevel;
 use objstore::{
     CollId, CollUsage, CommitToken, ObjectStat, ObjectStore, OmapEntry, StoreError, StoreStatfs, Transaction,
 };
@@ -102,7 +104,7 @@ impl Store {
         if let Some(batch) = s.commit_batch() {
             return Some(batch);
         }
-        s.checkpoint_slice()
+        s.raise_batch().or_else(|| s.checkpoint_slice())
     }
     /// Takes the end of a batch.
     pub fn handle_io_done(&mut self, done: IoDone) {
@@ -122,6 +124,7 @@ impl Store {
             s.commits.extend(c.tokens);
         } else if s.background == Some(done.id) {
             s.background = None;
+            s.raise_done();
             s.slice_done();
         }
     }
@@ -133,10 +136,14 @@ impl Store {
     pub fn request_checkpoint(&mut self) {
         self.state.get_mut().want_checkpoint = true;
     }
-    /// True when every queued transaction is durable and no checkpoint runs.
+    /// True when every queued transaction is durable, the level is, and no checkpoint runs.
     pub fn is_idle(&self) -> bool {
         let s = self.state.borrow();
-        s.waiting.is_empty() && s.commit.is_none() && s.checkpoint.is_none() && !s.want_checkpoint
+        s.waiting.is_empty()
+            && s.commit.is_none()
+            && s.checkpoint.is_none()
+            && !s.want_checkpoint
+            && !s.is_raising()
     }
     /// True when commits wait because changes come faster than checkpoints: the owner should take in less.
     pub fn is_congested(&self) -> bool {
@@ -177,7 +184,10 @@ impl Store {
 impl State {
     /// Groups what waits into one record, and starts a checkpoint when one is due.
     fn commit_batch(&mut self) -> Option<IoBatch> {
-        if self.commit.is_some() || self.checkpoint.as_ref().is_some_and(|c| c.holds_commits()) {
+        if self.commit.is_some()
+            || self.is_raising()
+            || self.checkpoint.as_ref().is_some_and(|c| c.holds_commits())
+        {
             return None;
         }
         // Memory is bounded: behind twice the changes that start a checkpoint, commits wait for the one that
@@ -233,7 +243,7 @@ impl State {
             steps.push(IoStep::Sync { dev: Dev::Data });
         }
         let ring = &mut self.ring;
-        let (bufs, built) = encode_record(self.uuid, ring.seq, &txns);
+        let (bufs, built) = encode_record(self.level, self.uuid, ring.seq, &txns);
         assert_eq!(built, len);
         if ring.pos + len > ring.size {
             ring.pos = 0;
@@ -251,6 +261,13 @@ impl State {
 }
 
 impl ObjectStore for Store {
+    fn level(&self) -> StorageLevel {
+        self.state.borrow().level
+    }
+    fn raise_level(&mut self, level: StorageLevel) {
+        let s = self.state.get_mut();
+        s.level = s.level.max(level);
+    }
     fn stat(&self, coll: CollId, oid: &HObject) -> Result<ObjectStat, StoreError> {
         self.read_state(coll, oid, |s, nid| Ok(ObjectStat { size: s.node(nid).rec.size }))
     }

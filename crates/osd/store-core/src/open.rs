@@ -9,11 +9,12 @@ use crate::keys;
 use crate::node::{CHUNK_UNITS, Chunk, Place};
 use crate::page::{Page, PageRef};
 use crate::state::{Ring, State};
-use crate::superblock::{FIXED_UNITS, Superblock};
+use crate::superblock::{FIXED_UNITS, ParseError, Superblock};
 use crate::tree::{MAX_LEVEL, PageCache, Tree, TreeError, descend, read_page};
 use crate::usage::Usage;
 use bytes::Bytes;
 use denc::DencError;
+use levels::{StorageLevel, Unsupported};
 use objstore::{CollId, StoreError};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use thiserror::Error;
@@ -30,7 +31,10 @@ pub enum OpenError {
     /// The device failed.
     #[error(transparent)]
     Device(#[from] DeviceError),
-    /// Neither superblock is whole: this is no store, or a newer one.
+    /// A later release has raised the store's format level.
+    #[error("the store is newer than this program")]
+    Newer(#[source] Unsupported),
+    /// Neither superblock is whole: this is no store.
     #[error("no whole superblock")]
     Superblock(#[source] DencError),
     /// A device is smaller than the store on it.
@@ -66,6 +70,7 @@ pub enum OpenError {
 }
 
 /// The writes that make an empty store on devices of these sizes. They must run in order, before [`open`].
+/// The store is at the first format level, because its cluster's level is not known yet.
 ///
 /// # Panics
 /// When a device is smaller than [`DATA_BYTES_MIN`] or [`JOURNAL_BYTES_MIN`].
@@ -73,6 +78,7 @@ pub fn mkfs(uuid: Fsid, data_bytes: u64, journal_bytes: u64) -> IoBatch {
     assert!(data_bytes >= DATA_BYTES_MIN && journal_bytes >= JOURNAL_BYTES_MIN, "devices are too small");
     let journal_bytes = journal_bytes - journal_bytes % UNIT_BYTES;
     let superblock = Superblock {
+        level: StorageLevel::V1,
         uuid,
         generation: 0,
         data_units: data_bytes / UNIT_BYTES,
@@ -103,7 +109,7 @@ pub fn mkfs(uuid: Fsid, data_bytes: u64, journal_bytes: u64) -> IoBatch {
 
 /// Mounts: everything written so far must have been synced by the caller.
 pub fn open(dev: Box<dyn ReadDevice>, config: StoreConfig) -> Result<State, OpenError> {
-    let superblock = newest_superblock(&*dev)?;
+    let (superblock, durable_level) = newest_superblock(&*dev)?;
     for (d, need) in
         [(Dev::Data, superblock.data_units * UNIT_BYTES), (Dev::Journal, superblock.journal_bytes)]
     {
@@ -149,7 +155,7 @@ pub fn open(dev: Box<dyn ReadDevice>, config: StoreConfig) -> Result<State, Open
 
     let mut state = State {
         space: walk.space,
-        tree: Tree { root: superblock.root, cache: PageCache::new(config.page_cache_bytes) },
+        tree: Tree { root: superblock.root.clone(), cache: PageCache::new(config.page_cache_bytes) },
         colls: walk.colls.keys().copied().collect(),
         usage: BTreeMap::new(),
         usage_written: BTreeMap::new(),
@@ -186,6 +192,10 @@ pub fn open(dev: Box<dyn ReadDevice>, config: StoreConfig) -> Result<State, Open
         want_checkpoint: false,
         next_id: 1,
         failed: None,
+        level: superblock.level,
+        durable_level,
+        raising: None,
+        superblock,
         uuid,
         config,
         dev,
@@ -218,8 +228,9 @@ pub fn open(dev: Box<dyn ReadDevice>, config: StoreConfig) -> Result<State, Open
     Ok(state)
 }
 
-fn newest_superblock(dev: &dyn ReadDevice) -> Result<Superblock, OpenError> {
-    let mut best: Option<Superblock> = None;
+/// The newest whole superblock, and the lowest level of a whole one: a crash may have cut a raise short.
+fn newest_superblock(dev: &dyn ReadDevice) -> Result<(Superblock, StorageLevel), OpenError> {
+    let mut whole = Vec::new();
     let mut why = None;
     for unit in 0..2 {
         let bytes = dev.read_at(Dev::Data, unit * UNIT_BYTES, UNIT_BYTES as usize)?;
@@ -230,13 +241,14 @@ fn newest_superblock(dev: &dyn ReadDevice) -> Result<Superblock, OpenError> {
             Ok(s) if s.journal_pos >= s.journal_bytes.max(1) && s.journal_pos != s.journal_bytes => {
                 why = Some(DencError::Invalid { what: "journal position", value: s.journal_pos });
             }
-            Ok(s) if best.as_ref().is_none_or(|b| b.generation < s.generation) => best = Some(s),
-            Ok(_) => {}
-            Err(e) => why = Some(e),
+            Ok(s) => whole.push(s),
+            Err(ParseError::Newer(e)) => return Err(OpenError::Newer(e)),
+            Err(ParseError::Broken(e)) => why = Some(e),
         }
     }
-    match (best, why) {
-        (Some(s), _) => Ok(s),
+    let lowest = whole.iter().map(|s| s.level).min();
+    match (whole.into_iter().max_by_key(|s| s.generation).zip(lowest), why) {
+        (Some(found), _) => Ok(found),
         (None, why) => {
             Err(OpenError::Superblock(why.unwrap_or(DencError::Invalid { what: "superblock", value: 0 })))
         }

@@ -13,10 +13,12 @@ use crate::device::{Dev, ReadDevice, UNIT_BYTES};
 use crate::journal::TxnBytes;
 use crate::keys;
 use crate::node::{CHUNK_BYTES, CHUNK_UNITS, Chunk, Node, Place, Rec, Slot};
+use crate::superblock::Superblock;
 use crate::tree::{Tree, TreeError};
 use crate::usage::Usage;
 use bytes::Bytes;
 use denc::DencError;
+use levels::StorageLevel;
 use objstore::{CollId, CommitToken, StoreError};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
@@ -78,6 +80,14 @@ pub struct State {
     pub dev: Box<dyn ReadDevice>,
     pub config: StoreConfig,
     pub uuid: Fsid,
+    /// The newest durable superblock.
+    pub superblock: Superblock,
+    /// The format level of what is queued from now on.
+    pub level: StorageLevel,
+    /// No whole superblock on the device has a lower level.
+    pub durable_level: StorageLevel,
+    /// The second of the two superblocks that a raise of the level is writing.
+    pub raising: Option<Superblock>,
     pub space: Space,
     pub tree: Tree,
     pub colls: BTreeSet<CollId>,

@@ -3,26 +3,42 @@
 //! Units 0 and 1 of the data device hold two of them. Generation `g` is written to unit `g % 2`, when
 //! everything that it refers to is durable. Mount takes the newest superblock that is whole, so a torn one
 //! costs nothing.
+//!
+//! Every level keeps the places of magic, level and checksum. So a program tells a newer superblock from a
+//! torn one.
 
-use crate::device::UNIT_BYTES;
+use crate::device::{Dev, IoStep, UNIT_BYTES};
 use crate::page::PageRef;
 use bytes::Bytes;
 use denc::{Decode, Decoder, DencError, Encoder, Features};
+use levels::{Level, StorageLevel, Unsupported};
+use thiserror::Error;
 use types::Fsid;
 
 /// Units at the start of the data device that are not allocated.
 pub const FIXED_UNITS: u64 = 8;
 const MAGIC: u64 = 0x6b6c_626f_6769_6c6f; // "oligoblk"
-/// Format of everything in a store.
-pub const FORMAT_VERSION: u16 = 1;
 const BODY_MAX: usize = UNIT_BYTES as usize - 4;
+
+/// Why a unit gives no superblock.
+#[derive(Debug, PartialEq, Eq, Error)]
+pub enum ParseError {
+    /// It is torn, blank or damaged.
+    #[error(transparent)]
+    Broken(#[from] DencError),
+    /// It is whole, and a later release wrote it.
+    #[error(transparent)]
+    Newer(#[from] Unsupported),
+}
 
 /// The superblock.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Superblock {
+    /// Nothing in the store is of a newer level.
+    pub level: StorageLevel,
     /// Name of the store; the journal's records bear it too.
     pub uuid: Fsid,
-    /// Counts checkpoints.
+    /// One more than that of the superblock before it.
     pub generation: u64,
     /// Units of the data device.
     pub data_units: u64,
@@ -47,6 +63,11 @@ impl Superblock {
     pub fn unit(&self) -> u64 {
         self.generation % 2
     }
+    /// The steps that make it durable.
+    pub fn write_steps(&self) -> [IoStep; 2] {
+        let (off, bufs) = (self.unit() * UNIT_BYTES, vec![self.to_unit()]);
+        [IoStep::Write { dev: Dev::Data, off, bufs, read_soon: false }, IoStep::Sync { dev: Dev::Data }]
+    }
     /// One unit of bytes, its checksum last.
     ///
     /// # Panics
@@ -54,7 +75,7 @@ impl Superblock {
     pub fn to_unit(&self) -> Bytes {
         let mut e = Encoder::with_capacity(Features::ALL, UNIT_BYTES as usize);
         e.u64(MAGIC);
-        e.u16(FORMAT_VERSION);
+        e.u16(self.level.number());
         e.put(&self.uuid);
         for v in [
             self.generation,
@@ -80,14 +101,14 @@ impl Superblock {
         bytes.into()
     }
     /// Reads one unit.
-    pub fn parse(bytes: &Bytes) -> Result<Superblock, DencError> {
-        let bad = |what: &'static str, value: u64| DencError::Invalid { what, value };
+    pub fn parse(bytes: &Bytes) -> Result<Superblock, ParseError> {
         if bytes.len() != UNIT_BYTES as usize {
             return Err(DencError::Short {
                 what: "superblock",
                 need: UNIT_BYTES as usize,
                 have: bytes.len(),
-            });
+            }
+            .into());
         }
         let found = crc32c::crc32c(&bytes[..BODY_MAX]);
         let mut tail = [0; 4];
@@ -95,16 +116,13 @@ impl Superblock {
         let mut d = Decoder::new(bytes);
         let magic = d.u64()?;
         if magic != MAGIC {
-            return Err(bad("superblock magic", magic));
-        }
-        let version = d.u16()?;
-        if version != FORMAT_VERSION {
-            return Err(bad("store format version", version.into()));
+            return Err(DencError::Invalid { what: "superblock magic", value: magic }.into());
         }
         let expected = u32::from_le_bytes(tail);
         if found != expected {
-            return Err(DencError::Crc { what: "superblock", expected, found });
+            return Err(DencError::Crc { what: "superblock", expected, found }.into());
         }
+        let level = StorageLevel::from_number(d.u16()?)?;
         let uuid = Fsid::decode(&mut d)?;
         let mut v = [0u64; 8];
         for x in &mut v {
@@ -112,6 +130,7 @@ impl Superblock {
         }
         let root = if d.bool()? { Some(PageRef::decode(&mut d)?) } else { None };
         Ok(Superblock {
+            level,
             uuid,
             generation: v[0],
             data_units: v[1],
@@ -133,6 +152,7 @@ mod tests {
     #[test]
     fn comes_back_and_every_flipped_byte_is_seen() {
         let s = Superblock {
+            level: StorageLevel::NEWEST,
             uuid: Fsid([7; 16]),
             generation: 3,
             data_units: 1000,
@@ -149,7 +169,7 @@ mod tests {
         for i in 0..b.len() {
             let mut x = b.to_vec();
             x[i] ^= 0x10;
-            assert!(Superblock::parse(&x.into()).is_err(), "byte {i}");
+            assert!(matches!(Superblock::parse(&x.into()), Err(ParseError::Broken(_))), "byte {i}");
         }
     }
 }

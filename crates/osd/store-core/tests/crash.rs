@@ -5,8 +5,10 @@ mod common;
 
 use common::{World, random_txn, seeds, small_config};
 use dice::Dice;
+use levels::{Level, StorageLevel};
 use objstore::{CommitToken, ObjectStore, StoreError, Transaction, TxnOp};
-use store_core::Store;
+use store_core::simdev::SimDevice;
+use store_core::{Dev, IoStep, JournalError, OpenError, ReadDevice, Store};
 
 /// One run: `txns` transactions; every device step is followed by a look at what a crash would leave.
 fn run(seed: u64, txns: u64, crash_every_step: bool) {
@@ -158,4 +160,91 @@ fn units_that_a_checkpoint_or_the_journal_can_reach_are_not_reused() {
         }
         w.crash(&mut dice);
     }
+}
+
+/// The bytes of a superblock that its checksum covers.
+const SUPERBLOCK_BODY: usize = 4092;
+
+/// The levels of the whole superblocks, read as `docs/format/store.md` describes them.
+fn superblock_levels(dev: &SimDevice) -> Vec<u16> {
+    let units = (0..2).map(|unit| dev.read_at(Dev::Data, unit * 4096, 4096).unwrap());
+    let whole = units.filter(|b| crc32c::crc32c(&b[..SUPERBLOCK_BODY]).to_le_bytes() == b[SUPERBLOCK_BODY..]);
+    whole.map(|b| u16::from_le_bytes([b[8], b[9]])).collect()
+}
+
+#[test]
+fn a_crash_while_the_level_rises_loses_nothing_and_no_older_program_meets_a_newer_transaction() {
+    let mut cut_short = 0;
+    for seed in seeds(0..12) {
+        let mut dice = Dice::new(seed + 900);
+        let mut w = World::new(14 << 20, 2 << 20, small_config());
+        w.bias = [5, 1, 9][seed as usize % 3];
+        // The raise meets records in flight, and in some runs a checkpoint.
+        for _ in 0..seed * 2 {
+            let t = random_txn(&mut dice, w.now());
+            w.queue(t).unwrap();
+            w.step(&mut dice);
+        }
+        if seed % 2 == 1 {
+            w.store.request_checkpoint();
+            w.step(&mut dice);
+        }
+        let first_newer = w.models.len() as u64;
+        w.store.raise_level(StorageLevel::V2);
+        for _ in 0..3 {
+            let t = random_txn(&mut dice, w.now());
+            w.queue(t).unwrap();
+        }
+        while w.step(&mut dice) {
+            let (dev, mut store, count) = w.check_crash(&mut dice);
+            let levels = superblock_levels(&dev);
+            assert!(count < first_newer || !levels.contains(&1), "seed {seed}: {levels:?}");
+            if levels.contains(&1) && levels.contains(&2) {
+                cut_short += 1;
+                while let Some(batch) = store.poll_io() {
+                    store.handle_io_done(dev.run(&batch));
+                }
+                assert_eq!(superblock_levels(&dev), [2, 2], "seed {seed}: the next mount ends the raise");
+            }
+        }
+        assert_eq!(w.durable + 1, w.models.len() as u64);
+        w.store.request_checkpoint();
+        w.settle(&mut dice);
+        w.crash(&mut dice);
+        w.store.raise_level(StorageLevel::V1);
+        assert_eq!((w.store.level(), superblock_levels(&w.dev)), (StorageLevel::V2, vec![2, 2]));
+    }
+    assert!(cut_short > 0, "no crash fell between the two superblocks");
+}
+
+#[test]
+fn a_newer_superblock_or_journal_record_is_refused_and_not_taken_for_a_torn_one() {
+    let newer = StorageLevel::NEWEST.number() + 1;
+    let open_with = |dev: Dev, off: u64, seal: fn(&mut [u8])| {
+        let mut dice = Dice::new(3);
+        let mut w = World::new(14 << 20, 2 << 20, small_config());
+        w.store.raise_level(StorageLevel::NEWEST);
+        w.settle(&mut dice);
+        let mut unit = w.dev.read_at(dev, off, 4096).unwrap().to_vec();
+        unit[8..10].copy_from_slice(&newer.to_le_bytes());
+        seal(&mut unit);
+        w.dev.step(&IoStep::Write { dev, off, bufs: vec![unit.into()], read_soon: false }).unwrap();
+        Store::open(Box::new(w.dev.clone()), small_config()).err()
+    };
+    for off in [0, 4096] {
+        let refusal = open_with(Dev::Data, off, |unit| {
+            let crc = crc32c::crc32c(&unit[..SUPERBLOCK_BODY]);
+            unit[SUPERBLOCK_BODY..].copy_from_slice(&crc.to_le_bytes());
+        });
+        assert!(matches!(refusal, Some(OpenError::Newer(e)) if e.found == newer), "{refusal:?}");
+        assert!(open_with(Dev::Data, off, |_| {}).is_none(), "with a wrong checksum it is torn");
+    }
+    let refusal = open_with(Dev::Journal, 0, |unit| {
+        let length = |at: usize| u32::from_le_bytes(unit[at..at + 4].try_into().unwrap()) as usize;
+        let end = 64 + length(52) + length(56);
+        unit[12..16].fill(0);
+        let crc = crc32c::crc32c(&unit[..end]);
+        unit[12..16].copy_from_slice(&crc.to_le_bytes());
+    });
+    assert!(matches!(refusal, Some(OpenError::Journal(JournalError::Newer { .. }))), "{refusal:?}");
 }

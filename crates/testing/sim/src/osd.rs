@@ -2,6 +2,7 @@
 //! played here.
 
 use crate::net::Sid;
+use levels::StorageLevel;
 use objstore::{
     CollId, CollUsage, CommitToken, ObjectStat, ObjectStore, OmapEntry, StoreError, StoreStatfs, Transaction,
 };
@@ -71,6 +72,12 @@ pub struct TapStore {
 }
 
 impl ObjectStore for TapStore {
+    fn level(&self) -> StorageLevel {
+        self.store.level()
+    }
+    fn raise_level(&mut self, level: StorageLevel) {
+        self.store.raise_level(level);
+    }
     fn stat(&self, coll: CollId, oid: &HObject) -> Result<ObjectStat, StoreError> {
         self.store.stat(coll, oid)
     }

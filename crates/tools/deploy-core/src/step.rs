@@ -120,6 +120,12 @@ pub enum Step {
     AwaitClean,
     /// Tells the cluster's health.
     Health,
+    /// Tells the storage's format level, and how to finalize the upgrade or roll it back.
+    TellLevel,
+    /// Finalizes the storage's upgrade.
+    FinalizeStorage,
+    /// Finalizes the upgrade of the cloud that runs on this host.
+    FinalizeCloud,
 }
 
 impl Step {
@@ -132,7 +138,7 @@ impl Step {
             Step::Prepare { .. } => vec![files::BOOTSTRAP_OSD.into()],
             Step::CreateMds(_) => vec![files::BOOTSTRAP_MDS.into()],
             Step::StartCloud(_) => vec![files::GLANCE.into(), files::CINDER.into()],
-            Step::Admit(..) => vec![files::OPENRC.into()],
+            Step::Admit(..) | Step::FinalizeCloud => vec![files::OPENRC.into()],
             Step::StartAgent(host, _) => vec![files::CINDER.into(), files::agent_secret(host)],
             _ => vec![],
         }
@@ -191,6 +197,9 @@ impl fmt::Display for Step {
             Step::Retire(daemon) => write!(f, "retire {daemon}"),
             Step::AwaitClean => write!(f, "wait until all PGs are clean"),
             Step::Health => write!(f, "check the cluster's health"),
+            Step::TellLevel => write!(f, "check the format level"),
+            Step::FinalizeStorage => write!(f, "finalize the storage's upgrade"),
+            Step::FinalizeCloud => write!(f, "finalize the cloud's upgrade"),
         }
     }
 }

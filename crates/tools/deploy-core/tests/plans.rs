@@ -277,6 +277,15 @@ fn an_upgrade_takes_the_failed_then_monitors_then_osds_and_goes_on_where_it_stop
 }
 
 #[test]
+fn an_upgrade_is_finalized_only_on_request_and_when_all_hosts_run_this_program() {
+    let mut world = running();
+    assert!(!plan(&world, |p| p.upgrade()).contains("finalize"));
+    assert!(plan(&world, |p| p.finalize()).contains("finalize the storage's upgrade"));
+    host(&mut world, "b").daemons[1].1 = State::Outdated;
+    assert_eq!(Planner::new(&world).finalize().unwrap_err().why, "it runs another program");
+}
+
+#[test]
 fn a_slip_in_the_file_is_an_error() {
     for (good, bad) in [
         ("osds", "osd"),
@@ -314,4 +323,19 @@ hosts.c = { roles = ['mon'], osds = ['sdb'] }";
             "a has client_lib, but runs no guests"
         );
     }
+}
+
+#[test]
+fn a_file_with_every_key_of_release_adac8ea_means_what_it_meant() {
+    use deploy_core::spec::{Hypervisor, Role};
+    let spec = Spec::parse(include_str!("saved/adac8ea-cluster.toml")).unwrap();
+    let networks = (spec.public_network, spec.cluster_network);
+    assert_eq!(networks, ("10.77.0.0/24".parse().ok(), "10.78.0.0/24".parse().ok()));
+    let (first, second) = (&spec.hosts["ceph1"], &spec.hosts["ceph2"]);
+    assert_eq!(first.roles, [Role::Mon, Role::Admin, Role::Mds, Role::Cloud].into());
+    assert_eq!((first.address, first.hypervisor), ("10.77.0.1".parse().ok(), Hypervisor::Kvm));
+    let paths: Vec<Vec<&String>> = first.osds.iter().map(|disks| disks.paths().collect()).collect();
+    assert_eq!(paths, [vec!["/dev/sdb", "/dev/sdd"], vec!["/dev/sdc"]]);
+    assert_eq!((second.ssh.as_deref(), second.hypervisor), (Some("ops@10.77.0.2"), Hypervisor::Qemu));
+    assert_eq!((&second.roles, second.bridges["public"].as_str()), (&[Role::Compute].into(), "br0"));
 }

@@ -3,6 +3,7 @@
 use anyhow::{Context, ensure};
 use bytes::Bytes;
 use http::Client;
+use levels::Status;
 use serde_json::{Value, json};
 use std::net::SocketAddr;
 use std::path::Path;
@@ -51,7 +52,17 @@ impl Api {
     pub async fn ask(&self, method: &str, path: &str, body: Value) -> anyhow::Result<Value> {
         self.send(method, path, JSON, body.to_string().into()).await
     }
-    /// The same without a body.
+    /// The cloud's format level, and who lags.
+    pub async fn format_level(&self) -> anyhow::Result<Status> {
+        Ok(serde_json::from_value(self.get("/compute/format-level").await?["format_level"].take())?)
+    }
+    /// Finalizes the cloud's upgrade.
+    pub async fn finalize(&self) -> anyhow::Result<Status> {
+        self.format_level().await?.check()?;
+        self.ask("POST", "/compute/format-level/finalize", json!({})).await?;
+        self.format_level().await
+    }
+    /// Asks without a body.
     pub async fn get(&self, path: &str) -> anyhow::Result<Value> {
         self.send("GET", path, JSON, Bytes::new()).await
     }

@@ -58,6 +58,8 @@ pub enum Command {
     },
     /// Move all hosts to this program's build while clients work
     Upgrade,
+    /// End an upgrade: new formats are written from then on, and it cannot be rolled back
+    Finalize,
     /// Show all hosts with their daemons
     Status,
     /// Write ceph.conf and the monitors' key of a new cluster

@@ -175,6 +175,7 @@ pub fn of(command: Command) -> Result<Wish, String> {
     Ok(match command {
         Command::Apply { file } => apply(&file)?,
         Command::Upgrade => once(vec![], Reach::All, |p, _| p.upgrade()),
+        Command::Finalize => once(vec![], Reach::All, |p, _| p.finalize()).with_yes(),
         Command::Status => Wish::new(&[], Reach::All, Work::Show(show::status)),
         Command::New { mons, public_network: public, cluster_network: cluster, .. } => {
             once(mons.hosts, Reach::Named, move |p, names| {

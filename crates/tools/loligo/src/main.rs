@@ -25,6 +25,8 @@ enum Command {
     Down(up::DirArgs),
     /// Show a cluster's daemons and their memory
     Status(up::DirArgs),
+    /// End the upgrade of a cluster of `up`: new formats are written, and it cannot be rolled back
+    Finalize(up::FinalizeArgs),
     /// Deploy a cluster on several hosts over ssh (command line of ceph-deploy, and more)
     Deploy(deploy::Args),
     /// Make OSDs on this host's disks (command line of ceph-volume, in part)
@@ -125,6 +127,7 @@ fn run() -> anyhow::Result<()> {
         Command::Up(args) => block_on(up::run(args)),
         Command::Down(args) => block_on(up::down(args)),
         Command::Status(args) => up::status(args),
+        Command::Finalize(args) => block_on(up::finalize(args)),
         Command::Deploy(args) => std::process::exit(deploy::main(args)),
         Command::Volume(args) => deploy::volume::main(args),
         Command::Package(args) => package::run(&args, Cli::command()),

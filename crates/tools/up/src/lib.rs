@@ -2,6 +2,7 @@
 //! rebuild`, which knows that folder's layout.
 
 mod down;
+mod finalize;
 mod layout;
 mod monitors;
 mod process;
@@ -10,4 +11,5 @@ mod up;
 mod up_cloud;
 
 pub use down::{DirArgs, down, status};
+pub use finalize::{FinalizeArgs, finalize};
 pub use up::{UpArgs, run};

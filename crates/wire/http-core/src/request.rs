@@ -19,6 +19,7 @@ pub const KEPT_HEADERS: &[&str] = &[
     "x-openstack-request-id",
     "x-service-token",
     "x-subject-token",
+    levels::HEADER,
 ];
 
 /// A way to work with a thing. Services know no others.

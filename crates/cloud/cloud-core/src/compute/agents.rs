@@ -13,6 +13,7 @@ use crate::state::State;
 use crate::vault::mac;
 use host_state::{Guest, Power, Seen, Storage, Told, Wanted};
 use http_core::{Answer, Fault, Fields};
+use levels::Level;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use subtle::ConstantTimeEq;
@@ -56,12 +57,24 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     Ok(Answer::json(201, &json!({"agent": {"host": name, "secret": secret}})))
 }
 
-/// The host that asks.
+/// The host that asks. Its agent must read the format level in use.
 fn host(ctx: &Ctx<'_>, state: &State) -> Result<Host, Fault> {
     let secret = hash(ctx.request.header("x-auth-token").unwrap_or_default());
     let host = state.compute.hosts.get(ctx.param("host"));
     let host = host.filter(|h| h.secret.as_bytes().ct_eq(secret.as_bytes()).into());
-    host.cloned().ok_or_else(Fault::unauthorized)
+    let host = host.ok_or_else(Fault::unauthorized)?;
+    let (level, reads) = (state.level(), levels::announced(ctx.request.header(levels::HEADER)));
+    if reads < level.number() {
+        return Err(Fault::conflict(format!(
+            "Format level {level} is in use, and this agent reads up to level {reads}. Start it with the new \
+             program."
+        )));
+    }
+    // A request that has waited may be one of a process that has been rolled back since.
+    if ctx.is_new {
+        ctx.here.announced.hear_agent(&host.name, reads);
+    }
+    Ok(host.clone())
 }
 
 /// The whole body.

@@ -204,6 +204,7 @@ mod tests {
     fn of(minor: u16, body: &Value, image: Option<&str>) -> Result<Vec<Mapping>, Fault> {
         let (request, here) = (Request::new(Method::Post, "/"), Here::new(Options::default(), [0; 32]));
         let ctx = Ctx {
+            is_new: true,
             now: Utime::ZERO,
             request: &request,
             params: Params::default(),

@@ -28,6 +28,7 @@ mod house;
 mod hypervisors;
 mod input;
 mod keys;
+mod level;
 mod lists;
 mod mapping;
 mod others;

@@ -13,6 +13,8 @@ const OWN: &[Grant] = &[Admin, InProject];
 /// See the module's documentation.
 pub const RULES: &[Rule] = &[
     ("agents:create", ADMIN),
+    ("format-level:show", ADMIN),
+    ("format-level:finalize", ADMIN),
     ("extensions", ANY),
     ("flavors", ANY),
     ("os-flavor-manage:create", ADMIN),

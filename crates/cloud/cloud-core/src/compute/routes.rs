@@ -2,7 +2,7 @@
 
 use super::{
     actions, agents, aggregates, attach, consoles, create, flavors, groups, history, hypervisors, keys,
-    lists, quotas, servers, versions,
+    level, lists, quotas, servers, versions,
 };
 use crate::ctx::{Ctx, Reply};
 use crate::rights::Target;
@@ -49,6 +49,9 @@ pub const ROUTES: &[Route<Entry>] = &[
     read("/agents/{host}/state", Everybody, agents::state),
     change(Post, "/agents/{host}/told", Everybody, agents::told),
     change(Post, "/agents/{host}/questions", Everybody, agents::questions),
+    // Upgrades.
+    change(Get, "/format-level", Rule("format-level:show", none), level::show),
+    post("/format-level/finalize", "format-level:finalize", level::finalize),
     // Servers.
     get("/v2.1/servers", "servers", lists::list),
     post("/v2.1/servers", "servers:create", create::create),

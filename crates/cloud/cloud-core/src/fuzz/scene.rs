@@ -214,6 +214,7 @@ impl Scene {
             ("content-type".into(), kind.into()),
         ];
         let is_agent = user == "admin" && target.starts_with("/compute/agents/");
+        r.headers.push((levels::HEADER.into(), Cloud::NEWEST_LEVEL.to_string()));
         if let Some(token) = self.names.get(if is_agent { "$secret" } else { user }) {
             r.headers.extend(["x-auth-token", "x-subject-token"].map(|name| (name.into(), token.clone())));
         }

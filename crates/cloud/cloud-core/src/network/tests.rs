@@ -33,6 +33,7 @@ fn by_member<T>(dice: u8, body: &Value, work: impl FnOnce(&Ctx<'_>) -> T) -> T {
     let roles: BTreeSet<String> = ["member".to_owned()].into();
     let caller = Caller { token, roles: roles.clone(), role_names: roles, scope_domain: None };
     work(&Ctx {
+        is_new: true,
         now: NOW,
         request: &request,
         params: Params::default(),

@@ -5,6 +5,7 @@ mod blocks;
 mod ensemble;
 mod golden;
 mod images;
+mod levels;
 mod logins;
 mod network;
 mod releases;

@@ -49,9 +49,14 @@ impl World {
         World::with(members, Options::default())
     }
     pub fn with(members: usize, options: Options) -> World {
+        World::on(members, options, |_| {})
+    }
+    /// The same on a store that `edit` has changed.
+    pub fn on(members: usize, options: Options, edit: impl FnOnce(&mut replica::Stored)) -> World {
         let first =
             First { now: start(), dice: [5; 32], password: "hash:secret".into(), region: "RegionOne".into() };
-        let keys = Cloud::first(&[1; 32], &first);
+        let mut keys = Cloud::first(&[1; 32], &first);
+        edit(&mut keys);
         let names = || NAMES.iter().map(|n| (*n).to_owned()).collect();
         let member = |n| Cloud::load(keys.clone(), names(), &[1; 32], options.clone(), [n as u8; 32]);
         let mut w = World {

@@ -195,6 +195,11 @@ pub struct Member<M: Machine> {
     out: Option<Vec<quorum::Event>>,
     /// Other members that said that they take no part.
     away: BTreeSet<String>,
+    /// The machine's state is the quorum's. Until then it is what the store was made with, and its format
+    /// level says nothing about the quorum that this member may join.
+    has_history: bool,
+    /// Members that were refused for their format level, so that each is logged once.
+    outdated: BTreeSet<String>,
     queue: VecDeque<Work<M::Client, M::Event>>,
     outputs: Vec<Output<M::Effect>>,
 }
@@ -232,6 +237,8 @@ impl<M: Machine> Member<M> {
             restored: None,
             out: None,
             away: BTreeSet::new(),
+            has_history: loaded.applied > 0,
+            outdated: BTreeSet::new(),
             queue: VecDeque::new(),
             outputs: Vec::new(),
         })
@@ -269,6 +276,7 @@ impl<M: Machine> Member<M> {
             fsid: self.cfg.cluster,
             belongs: self.belongs(),
             addrs: self.cfg.addrs.clone(),
+            reads: M::NEWEST_LEVEL,
         }
     }
     /// Sets the members by the program's own list. A majority of them must be there before a quorum is
@@ -304,13 +312,27 @@ impl<M: Machine> Member<M> {
             Input::Left(session) => self.left(session),
         }
         while let Some(work) = self.queue.pop_front() {
+            let level = self.level();
             match work {
                 Work::Machine(event) => self.machine_event(event),
                 Work::Committed(index, p) => self.apply(index, p),
-                Work::Write(w) => self.outputs.push(Output::Write(w)),
+                Work::Write(w) => {
+                    self.has_history |= matches!(w, Write::Found(_));
+                    self.outputs.push(Output::Write(w));
+                }
+            }
+            if self.level() > level {
+                for (session, hello) in self.heard.below(self.level()) {
+                    self.refuse_outdated(session, &hello);
+                }
             }
         }
         std::mem::take(&mut self.outputs)
+    }
+
+    /// The format level that other members must read.
+    fn level(&self) -> u16 {
+        if self.has_history { self.machine.level() } else { levels::FIRST }
     }
 
     fn tell(&mut self, event: Event<M::Client, M::Event>) {
@@ -349,6 +371,7 @@ impl<M: Machine> Member<M> {
                 }
             }
         }
+        self.has_history |= matches!(event, Event::Installed(_));
         let info = if let Event::Quorum(info) = &event { Some(info.clone()) } else { None };
         self.give(event);
         self.outputs.extend(info.map(Output::Quorum));

@@ -123,6 +123,12 @@ impl<M: Machine> Member<M> {
                 value: node.0,
             });
         }
+        if hello.reads < self.level() {
+            self.refuse_outdated(session, &hello);
+            return Ok(());
+        }
+        self.outdated.remove(&name);
+        self.tell(Event::Announced { name: name.clone(), reads: hello.reads });
         // One that we did not know of (we may be joining with an old list).
         if name != self.cfg.name && !hello.addrs.0.is_empty() {
             self.outputs.push(Output::Dial(name.clone(), hello.addrs.clone()));
@@ -139,6 +145,20 @@ impl<M: Machine> Member<M> {
         self.maybe_found();
         self.ask_in();
         Ok(())
+    }
+
+    /// Ends the session of a member that does not read the format level in use.
+    pub(super) fn refuse_outdated(&mut self, session: u64, hello: &Hello) {
+        let (Hello { name, reads, .. }, level) = (hello, self.level());
+        if self.outdated.insert(name.clone()) {
+            let line = format!(
+                "member {name} is refused: format level {level} is in use, and it reads up to level {reads}. \
+                 Start it with the new program"
+            );
+            self.log(LogLevel::Error, line);
+        }
+        self.outputs.push(Output::HangUp(session));
+        self.left(session);
     }
 
     fn forwarded(&mut self, from: NodeId, f: Forward<M::Client>) {

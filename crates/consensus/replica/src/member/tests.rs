@@ -113,3 +113,37 @@ fn keys_that_follow_from_no_change_are_reported_and_not_stored() {
     assert!(outputs.iter().all(|o| !matches!(o, Output::Write(_))), "{outputs:?}");
     assert!(outputs.iter().any(|o| matches!(o, Output::Log(LogLevel::Error, _))), "{outputs:?}");
 }
+
+/// Is at format level 2 from its first commit on.
+struct Finalizing(u16);
+impl Machine for Finalizing {
+    type Client = Nobody;
+    type Event = ();
+    type Effect = ();
+    const NEWEST_LEVEL: u16 = 2;
+    fn level(&self) -> u16 {
+        self.0
+    }
+    fn handle(&mut self, _: Utime, event: Event<Nobody, ()>) -> Vec<Effect<Nobody, ()>> {
+        match event {
+            Event::Own(()) => return vec![Effect::Propose(Proposal { version: 1, batch: batch(&[]) })],
+            Event::Committed(_) => self.0 = 2,
+            _ => {}
+        }
+        vec![]
+    }
+}
+
+#[test]
+fn a_member_that_does_not_read_the_level_in_use_is_refused_from_the_commit_on() {
+    let hello = |session, reads| {
+        Input::Heard(session, message(&Hello { name: "b".into(), node: 6, reads, ..Hello::default() }))
+    };
+    let hangs_up = |outputs: Vec<Output<()>>| outputs.iter().any(|o| matches!(o, Output::HangUp(_)));
+    let mut a = Alone::new(Finalizing(1));
+    assert_eq!(a.member.hello().reads, 2);
+    assert!(!hangs_up(a.give(hello(1, 1))));
+    assert!(hangs_up(a.give(Input::Machine(Event::Own(())))));
+    assert!(hangs_up(a.give(hello(2, 1))));
+    assert!(!hangs_up(a.give(hello(3, 2))));
+}

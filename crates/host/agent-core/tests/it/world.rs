@@ -207,7 +207,10 @@ impl World {
         let mut r = Request::new(method, target);
         r.id = format!("req-{}", self.last);
         r.dice[..8].copy_from_slice(&self.last.to_le_bytes());
-        r.headers = vec![("x-auth-token".into(), token.into())];
+        r.headers = vec![
+            ("x-auth-token".into(), token.into()),
+            (levels::HEADER.into(), Cloud::NEWEST_LEVEL.to_string()),
+        ];
         if !version.is_empty() {
             r.headers.push(("openstack-api-version".into(), version.into()));
         }

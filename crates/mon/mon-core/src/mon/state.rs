@@ -3,6 +3,7 @@
 //! quorum.
 
 use denc::Decoder;
+use levels::{Level, StorageLevel};
 use replica::{Batch, Staged, Stored, Table, encoded};
 use std::collections::BTreeMap;
 use types::monmap::{MonInfo, MonMap};
@@ -18,6 +19,8 @@ pub struct State {
     pub map: MonMap,
     /// What monitors say about themselves, by name.
     pub metadata: Table<Texts>,
+    /// The storage's format level in use.
+    pub level: StorageLevel,
 }
 
 impl State {
@@ -26,11 +29,18 @@ impl State {
         let bytes = stored.get(KEY).ok_or("the store has no monmap: it was not made by --mkfs")?;
         let map = Decoder::new(bytes).get();
         let map = map.map_err(|e| format!("the monmap in the store does not decode: {e}"))?;
-        Ok(State { map, metadata: Table::take("mon/metadata/", stored) })
+        let level = StorageLevel::from_number(replica::level::of_state(stored)).map_err(|e| e.to_string())?;
+        Ok(State { map, metadata: Table::take("mon/metadata/", stored), level })
     }
     /// Takes over a committed batch; true when the map changed.
+    ///
+    /// # Panics
+    /// When it sets a format level that this program does not read. The store has refused that entry, too.
     pub fn commit(&mut self, batch: &Batch) -> bool {
         self.metadata.commit(batch);
+        if let Some(number) = replica::level::of_batch(batch) {
+            self.level = StorageLevel::from_number(number).unwrap_or_else(|e| panic!("{e}"));
+        }
         let Some(Some(b)) = batch.changes.get(KEY) else { return false };
         let Ok(map) = Decoder::new(b).get() else { return false };
         self.map = map;
@@ -39,7 +49,13 @@ impl State {
     /// The next state: this one with what `work` has staged.
     pub fn draft<'a>(&'a self, work: &'a mut Work) -> Draft<'a> {
         let metadata = replica::Draft::new(&self.metadata, &mut work.metadata);
-        Draft { is: self, next: &mut work.next, expelled: &mut work.expelled, metadata }
+        Draft {
+            is: self,
+            next: &mut work.next,
+            level: &mut work.level,
+            expelled: &mut work.expelled,
+            metadata,
+        }
     }
 }
 
@@ -47,6 +63,7 @@ impl State {
 #[derive(Default)]
 pub struct Work {
     next: Option<MonMap>,
+    level: Option<StorageLevel>,
     metadata: Staged<Texts>,
     /// A monitor that is to leave the quorum, and then the map.
     pub(crate) expelled: Option<String>,
@@ -55,7 +72,7 @@ pub struct Work {
 impl Work {
     /// True when something is staged.
     pub fn is_dirty(&self) -> bool {
-        self.next.is_some() || !self.metadata.is_empty()
+        self.next.is_some() || self.level.is_some() || !self.metadata.is_empty()
     }
 }
 
@@ -63,6 +80,7 @@ impl Work {
 pub struct Draft<'a> {
     is: &'a State,
     next: &'a mut Option<MonMap>,
+    level: &'a mut Option<StorageLevel>,
     expelled: &'a mut Option<String>,
     /// See [`State::metadata`].
     pub metadata: replica::Draft<'a, Texts>,
@@ -72,6 +90,14 @@ impl Draft<'_> {
     /// The map.
     pub fn peek(&self) -> &MonMap {
         self.next.as_ref().unwrap_or(&self.is.map)
+    }
+    /// The format level.
+    pub fn level(&self) -> StorageLevel {
+        self.level.unwrap_or(self.is.level)
+    }
+    /// Raises the format level. All daemons must read it.
+    pub(super) fn raise_level(&mut self, level: StorageLevel) {
+        *self.level = Some(level);
     }
     fn change(&mut self, now: Utime, f: impl FnOnce(&mut MonMap)) {
         let mut m = self.peek().clone();
@@ -114,6 +140,9 @@ impl Draft<'_> {
     /// Moves what is staged into `batch`.
     pub fn stage(&mut self, batch: &mut Batch) {
         self.metadata.stage(batch);
+        if let Some(level) = self.level.take() {
+            replica::level::put(batch, level);
+        }
         if let Some(m) = self.next.take() {
             batch.put(KEY, encoded(&m));
         }
@@ -129,7 +158,11 @@ mod tests {
     fn a_new_monitor_comes_last_and_a_removed_one_leaves_its_rank() {
         let list = ["a", "b", "c"].map(|n| (n.to_owned(), AddrVec::default()));
         let map = MonMap::build(Fsid::default(), Utime::ZERO, list);
-        let mut is = State { map, metadata: Table::take("mon/metadata/", &mut Stored::new()) };
+        let mut is = State {
+            map,
+            metadata: Table::take("mon/metadata/", &mut Stored::new()),
+            level: StorageLevel::V1,
+        };
         let mut work = Work::default();
         let addrs = AddrVec(vec![types::EntityAddr::default()]);
         is.draft(&mut work).set("0", addrs.clone(), Utime::from_secs(5));

@@ -8,7 +8,7 @@ use crate::mgr::{self, BEACON_MAX, REPORT_MAX};
 use crate::osd::publish;
 use crate::session::Session;
 use crate::sight::Sight;
-use crate::state::{View, Work};
+use crate::state::{Drafts, View, Work};
 use crate::then::Then;
 use denc::DencError;
 use messages::{
@@ -208,9 +208,9 @@ impl MonCore {
 
 fn of_osd(v: &View, work: &mut Work, s: &Session, msg: &Message) -> Result<Then, DencError> {
     let Some(from) = s.osd_id().map(OsdId) else { return Ok(Then::Nothing) };
-    let mut osd = work.drafts(v).osd;
+    let Drafts { mut osd, mon, .. } = work.drafts(v);
     Ok(match msg.header.kind {
-        kinds::OSD_BOOT => osd.boot(v, s, from, msg.decode()?),
+        kinds::OSD_BOOT => osd.boot(v, mon.level(), s, from, msg.decode()?),
         kinds::OSD_ALIVE => osd.alive(v, s, from, msg.decode()?),
         kinds::OSD_FAILURE => osd.failure(v, from, msg.decode()?),
         kinds::OSD_MARK_ME_DOWN => osd.mark_me_down(v, s, from, msg.decode()?),

@@ -12,7 +12,9 @@ use crate::state::{Changed, View};
 use crate::{health, mds, mon, osd};
 use denc::Features;
 use messages::mon::SubItem;
-use messages::{MConfig, MLog, MMgrDigest, MMgrMap, MMonSubscribe, MServiceMap, Message, PaxosHeader};
+use messages::{
+    MConfig, MFormatLevel, MLog, MMgrDigest, MMgrMap, MMonSubscribe, MServiceMap, Message, PaxosHeader,
+};
 use replica::Batch;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -44,6 +46,9 @@ impl MonCore {
         let (v, maps) = (&self.view, &mut self.published.maps);
         for (id, s) in &mut self.sight.sessions {
             let mut out: Vec<Message> = Vec::new();
+            if c.level {
+                out.extend(mon::level::subscribed(v, s));
+            }
             if c.monmap {
                 out.extend(monmap(v, s));
             }
@@ -101,6 +106,7 @@ impl MonCore {
                     digest = m.what.get(DIGEST).copied();
                     Vec::new()
                 }
+                MFormatLevel::SUBSCRIPTION => mon::level::subscribed(v, s).into_iter().collect(),
                 "monmap" => monmap(v, s).into_iter().collect(),
                 "config" => config(v, s, true).into_iter().collect(),
                 "mgrmap" => mgrmap(v, s).into_iter().collect(),

@@ -1,4 +1,4 @@
-//! The table of commands: stock's declarations (`signatures.tsv`), each with its handler.
+//! The table of commands: stock's declarations and then ours (`signatures.tsv`), each with its handler.
 //!
 //! A row of the file has a command's prefix, module, rights, flags, the end of its JSON (0, 1 or 2 newlines
 //! more), and its words and parameters. A command without a handler is described to nobody, and answered as
@@ -50,6 +50,7 @@ fn handlers() -> BTreeMap<&'static str, Run> {
         mds::commands::mds::COMMANDS,
         mgr::commands::COMMANDS,
         mon::commands::COMMANDS,
+        mon::level::COMMANDS,
         mon::told::COMMANDS,
         osd::commands::map::COMMANDS,
         osd::commands::life::COMMANDS,

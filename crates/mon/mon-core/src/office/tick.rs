@@ -47,6 +47,7 @@ impl MonCore {
         d.auth.rotate(&v.cfg.auth, &*v.env);
         d.osd.tick(v, &self.sight.manager.pgmap);
         d.mds.tick(v, &mut d.osd);
+        crate::mon::level::tick(v, &self.sight, &mut d.mon);
         d.health.tick(v, &health::checks(v, &self.sight));
         self.expire_sessions();
     }

@@ -6,18 +6,26 @@ use crate::event::LogLevel;
 use crate::session::Session;
 use crate::state::View;
 use crate::then::Then;
-use messages::{MOsdBoot, MOsdMarkMeDead, MOsdMarkMeDown, Message};
+use levels::StorageLevel;
+use messages::{MMonCommandAck, MOsdBoot, MOsdMarkMeDead, MOsdMarkMeDown, Message};
 use std::sync::Arc;
 use types::bounds::says_too_much;
 use types::logentry::LogPrio;
 use types::osdmap::{flag, state};
-use types::{Epoch, OsdId};
+use types::{Epoch, Errno, OsdId};
 
 /// Largest id that an OSD may boot with (`mon_max_osd`).
 const OSD_ID_MAX: i32 = 10_000;
 
 impl Draft<'_> {
-    pub(crate) fn boot(&mut self, v: &View, s: &Session, osd: OsdId, m: MOsdBoot) -> Then {
+    pub(crate) fn boot(
+        &mut self,
+        v: &View,
+        level: StorageLevel,
+        s: &Session,
+        osd: OsdId,
+        m: MOsdBoot,
+    ) -> Then {
         let (addrs, features) = (s.peer.addrs.clone(), s.peer.features);
         let fsid = v.fsid();
         let map = &v.osd.map;
@@ -37,6 +45,15 @@ impl Draft<'_> {
             v.clog(LogPrio::WARN, text);
             return Then::Nothing;
         }
+        if let Some(rs) = crate::mon::level::boot_refusal(level, osd, &m.metadata) {
+            v.clog(LogPrio::WARN, rs.clone());
+            // A boot has no answer, but an OSD of any release logs a refused command.
+            let (r, cmd) = (Errno::EPERM.negated(), vec!["boot".to_owned()]);
+            return Then::Send(Message::new(
+                &MMonCommandAck { r, rs, cmd, ..Default::default() },
+                s.features(),
+            ));
+        }
         // (One that was marked down by mistake moves to another cluster address, and an older message of it
         // may come first.)
         if map.is_up(osd)
@@ -45,6 +62,10 @@ impl Draft<'_> {
             && map.info(osd).is_some_and(|i| i.up_from > m.boot_epoch)
         {
             return Then::Maps(m.boot_epoch.0 + 1);
+        }
+        // Already here, because the format level that it announces holds whether or not it comes up now.
+        if map.exists(osd) {
+            self.metadata.set(osd.0.to_string(), m.metadata.clone());
         }
         if map.has_flag(flag::NOUP) || flags_of(map, osd) & state::NOUP != 0 {
             return Then::Nothing;

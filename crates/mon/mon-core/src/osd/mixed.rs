@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use types::OsdId;
 
 /// What loligo's OSDs say of their store in their metadata (`osd_objectstore`).
-const OURS: &str = "loligo";
+pub(crate) const OURS: &str = "loligo";
 
 /// One line for each pool whose rule reaches OSDs of both kinds that are in.
 pub(super) fn mixed_pools(v: &View) -> Vec<String> {

@@ -23,5 +23,6 @@ pub(crate) use creating::Creating;
 pub(crate) use diff::diff;
 pub(crate) use flags::{flag_names, set_state, set_weight};
 pub(crate) use history::{FULL_EVERY, GAP, STORED};
+pub(crate) use mixed::OURS;
 pub(crate) use publish::Made;
 pub use state::{Draft, State, Work};

@@ -19,6 +19,7 @@ mod external_mgr;
 mod fullness;
 mod keys;
 mod leader;
+mod levels;
 mod looks;
 mod map_sharing;
 mod mds;

@@ -1,5 +1,6 @@
 //! Loligo's OSDs beside stock's: health says when a pool's rule reaches both.
 
+use ::levels::{Level, StorageLevel};
 use mon_core::Role;
 use mon_core::testing::World;
 
@@ -16,8 +17,9 @@ fn health(w: &mut World) -> String {
 #[test]
 fn a_pool_on_both_kinds_is_warned_of_until_its_rule_or_its_osds_are_of_one_kind() {
     let mut w = World::new(0);
+    let newest = StorageLevel::NEWEST.to_string();
     for (osd, store) in [(0, "bluestore"), (1, "bluestore"), (2, "loligo"), (3, "loligo")] {
-        w.boot_with(osd, &[("osd_objectstore", store)]);
+        w.boot_with(osd, &[("osd_objectstore", store), (::levels::METADATA_KEY, &newest)]);
     }
     assert!(!health(&mut w).contains("POOL_MIXED_OSDS"), "there is no pool");
     run(&mut w, r#"{"prefix":"osd pool create","pool":"p","pg_num":4}"#);

@@ -68,6 +68,7 @@ fn config(maps: Vec<MapSegment>, pgs: Option<BTreeSet<PgId>>, env: &TestEnv) -> 
         )
     };
     RebuildConfig {
+        level: levels::StorageLevel::V1,
         monmap: MonMap::build(FSID, env.now(), list),
         keyring: ["mon.", "client.admin", "osd.0", "osd.1", "osd.2"].map(entity).into(),
         options: MonConfig {

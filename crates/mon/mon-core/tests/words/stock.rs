@@ -164,7 +164,8 @@ fn every_command_is_asked() {
             _ => None,
         })
         .collect();
-    let missing: Vec<&str> =
-        mon_core::table::prefixes().into_iter().filter(|p| !asked.contains(*p)).collect();
+    // Stock has no answer to our own commands: `tests/it/levels.rs` asks them.
+    let of_stock = mon_core::table::prefixes().into_iter().filter(|p| !p.starts_with("format-level "));
+    let missing: Vec<&str> = of_stock.filter(|p| !asked.contains(*p)).collect();
     assert!(missing.is_empty(), "no file of golden/words asks {missing:?}");
 }

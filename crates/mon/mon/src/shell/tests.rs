@@ -12,7 +12,7 @@ fn follower(dir: &std::path::Path) -> Rc<Shell> {
     let env = Rc::new(TestEnv::new(1));
     let keys = mon_core::testing::new_disk(&env);
     store::create(dir, &keys, quorum::NodeId(5), false).unwrap();
-    let db = store::open(dir, "a", quorum::NodeId(5)).unwrap();
+    let db = store::open(dir, "a", quorum::NodeId(5), u16::MAX).unwrap();
     let opened = store::read_all(&db).unwrap();
     let cfg = MonConfig {
         name: "a".into(),

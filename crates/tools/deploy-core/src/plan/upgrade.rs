@@ -69,6 +69,21 @@ impl Planner<'_> {
         }
         hosts().try_for_each(|(name, _)| self.install(name))?;
         self.at_monitor(Step::AwaitClean)?;
-        self.at_monitor(Step::Health)
+        self.at_monitor(Step::Health)?;
+        self.at_monitor(Step::TellLevel)
+    }
+
+    /// `finalize`: the storage, then the cloud. Each refuses while one of its daemons lags.
+    pub fn finalize(&mut self) -> Result<(), Failure> {
+        self.cluster()?;
+        for (name, host) in self.world.members().filter(|(_, h)| !h.daemons.is_empty()) {
+            if host.package != Package::Same || host.daemons.iter().any(|(_, s)| *s == State::Outdated) {
+                return Err(Failure::new("it runs another program", "loligo deploy upgrade").on(name));
+            }
+        }
+        self.plan.losses.push("the way back to an earlier release".into());
+        self.at_monitor(Step::FinalizeStorage)?;
+        let mut clouds = self.world.members().filter(|(_, h)| h.state(&Daemon::Cloud).is_some());
+        clouds.try_for_each(|(name, _)| self.alone(name, Step::FinalizeCloud))
     }
 }

@@ -54,14 +54,30 @@ pub fn login() -> anyhow::Result<Files> {
     [files::OPENRC, files::CLOUDS].into_iter().map(read).collect()
 }
 
-pub fn admit(host: &str, at: SocketAddr, openrc: &str) -> anyhow::Result<Files> {
+/// Does something as the cloud's administrator.
+fn as_admin<T>(
+    at: SocketAddr,
+    openrc: &str,
+    work: impl AsyncFnOnce(Api) -> anyhow::Result<T>,
+) -> anyhow::Result<T> {
     let openrc = in_memory(openrc)?;
     let rt = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let made = tokio::task::LocalSet::new().block_on(&rt, async {
-        let api =
-            Api::log_in(at, openrc.path()).await.context("the working folder's openrc does not log in")?;
-        api.ask("POST", "/compute/agents", json!({"agent": {"host": host}})).await
-    })?;
+    tokio::task::LocalSet::new().block_on(&rt, async {
+        let api = Api::log_in(at, openrc.path()).await;
+        work(api.context("the working folder's openrc does not log in")?).await
+    })
+}
+
+pub fn finalize(openrc: &str) -> anyhow::Result<()> {
+    let flags = word(format!("{}.flags", units::home(&Daemon::Cloud)))?;
+    let at = flags.split_once("--listen=").and_then(|(_, at)| at.split_whitespace().next()?.parse().ok());
+    let at = at.context("the cloud's flags name no address")?;
+    as_admin(at, openrc, async |api| api.finalize().await.map(drop))
+}
+
+pub fn admit(host: &str, at: SocketAddr, openrc: &str) -> anyhow::Result<Files> {
+    let body = json!({"agent": {"host": host}});
+    let made = as_admin(at, openrc, async |api| api.ask("POST", "/compute/agents", body).await)?;
     let secret = made["agent"]["secret"].as_str().context("the host got no secret")?;
     Ok([(files::agent_secret(host), secret.into())].into())
 }

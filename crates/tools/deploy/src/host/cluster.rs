@@ -223,6 +223,14 @@ impl Ceph {
         say(if health.starts_with("HEALTH_OK") { Level::Info } else { Level::Warning }, &health);
         Ok(())
     }
+
+    pub fn tell_level(&self) -> anyhow::Result<()> {
+        let status: levels::Status = serde_json::from_value(self.json(&["format-level", "status"])?)?;
+        say(Level::Info, &format!("storage: {status}"));
+        say(Level::Info, "to keep this release, and begin its new formats: loligo deploy finalize");
+        say(Level::Info, "to roll back before that: deploy upgrade, with the previous release's program");
+        Ok(())
+    }
 }
 
 /// A PG's report counts only if all its OSDs are up, and have not started anew since.

@@ -87,6 +87,9 @@ pub fn take(step: &Step, files: &Files) -> anyhow::Result<Files> {
         Step::Retire(daemon) => units::retire(daemon)?,
         Step::AwaitClean => Ceph::admin()?.await_clean()?,
         Step::Health => Ceph::admin()?.tell_health()?,
+        Step::TellLevel => Ceph::admin()?.tell_level()?,
+        Step::FinalizeStorage => _ = Ceph::admin()?.run(&["format-level", "finalize"])?,
+        Step::FinalizeCloud => cloud::finalize(file(files::OPENRC)?)?,
     }
     system::sync()?;
     Ok(given)

@@ -13,6 +13,7 @@ use crate::process;
 use anyhow::{Context, bail, ensure};
 use clap::Parser;
 use keys::Keys;
+use levels::StorageLevel;
 use mon::rebuild::Target;
 use mon_core::{MapSegment, RebuildConfig, Rebuilt};
 use osd::offline::OfflineOsd;
@@ -120,7 +121,8 @@ pub fn main(args: Vec<String>) -> anyhow::Result<()> {
     let made = keys.complete()?;
 
     let there: BTreeSet<PgId> = osds.iter().flat_map(OfflineOsd::pgs).collect();
-    let rebuilt = rebuild(&place, &history, &keys, &given, absent.is_empty().then(|| there.clone()))?;
+    let level = osds.iter().map(OfflineOsd::level).fold(StorageLevel::V1, Ord::max);
+    let rebuilt = rebuild(&place, &history, &keys, level, &given, absent.is_empty().then(|| there.clone()))?;
     let on_none = without_copy(&history.newest, &there);
     progress.step(&format!("stores of {} monitors made in memory", place.targets.len()));
     let mut aside = Vec::new();
@@ -313,6 +315,7 @@ fn rebuild(
     place: &Place,
     history: &History,
     keys: &Keys,
+    level: StorageLevel,
     given: &BTreeSet<OsdId>,
     pgs: Option<BTreeSet<PgId>>,
 ) -> anyhow::Result<Rebuilt> {
@@ -323,6 +326,7 @@ fn rebuild(
         keyring: keys.list(),
         options: mon::rebuild::core_config(&place.config),
         maps: history.segments.iter().map(segment).collect(),
+        level,
         stopped: given.clone(),
         pgs,
     };

@@ -1,0 +1,74 @@
+//! `loligo finalize`: ends the upgrade of a folder of `loligo up`.
+
+use crate::layout::Layout;
+use crate::monitors;
+use crate::process;
+use crate::up_cloud::Settings;
+use anyhow::{Context, ensure};
+use deploy::api::Api;
+use levels::Status;
+use monc::Commander;
+use runtime::say;
+use serde_json::json;
+use std::path::PathBuf;
+
+/// Which cluster, and whether to change it.
+#[derive(Debug, clap::Args)]
+pub struct FinalizeArgs {
+    /// Folder of the cluster
+    #[arg(long)]
+    dir: PathBuf,
+    /// Show the format levels and the daemons that lag, and change nothing
+    #[arg(long)]
+    dry_run: bool,
+}
+
+async fn ask(mon: &Commander, prefix: &str) -> anyhow::Result<bytes::Bytes> {
+    let answer = mon.command(json!({"prefix": prefix, "format": "json"}), Vec::new().into()).await?;
+    ensure!(answer.code == 0, "the monitors refuse `{prefix}`: {}", answer.outs);
+    Ok(answer.outbl)
+}
+
+async fn statuses(mon: Option<&Commander>, api: Option<&Api>) -> anyhow::Result<Vec<(&'static str, Status)>> {
+    let mut all = Vec::new();
+    if let Some(mon) = mon {
+        let status = ask(mon, "format-level status").await.context("do the monitors run this program?")?;
+        all.push(("storage", serde_json::from_slice(&status)?));
+    }
+    if let Some(api) = api {
+        all.push(("cloud", api.format_level().await.context("does the cloud run this program?")?));
+    }
+    Ok(all)
+}
+
+/// Finalizes the folder's storage and its cloud, or neither while a daemon of one of them lags.
+pub async fn finalize(args: FinalizeArgs) -> anyhow::Result<()> {
+    let layout = Layout::open(&args.dir)?;
+    let cloud = Settings::load(&layout)?;
+    let (mut mon, mut api) = (None, None);
+    // A cluster that is not the folder's own is its operator's to finalize.
+    if cloud.as_ref().is_none_or(|c| c.ceph_conf.is_none()) {
+        let runs = layout.ids("mon").iter().any(|id| process::alive(&layout, &format!("mon.{id}")).is_some());
+        ensure!(runs, "no monitor runs in {0}: loligo up --dir {0}", layout.dir.display());
+        mon = Some(monitors::connect(&layout, &layout.conf()).await?);
+    }
+    if let Some(cloud) = &cloud {
+        let login = Api::log_in(cloud.listen, &layout.dir.join("openrc")).await;
+        api = Some(login.context("cannot log in to the cloud")?);
+    }
+    if !args.dry_run {
+        for (part, status) in statuses(mon.as_ref(), api.as_ref()).await? {
+            status.check().with_context(|| format!("nothing is finalized: {part}"))?;
+        }
+        if let Some(mon) = &mon {
+            ask(mon, "format-level finalize").await?;
+        }
+        if let Some(api) = &api {
+            api.finalize().await?;
+        }
+    }
+    for (part, status) in statuses(mon.as_ref(), api.as_ref()).await? {
+        say::line(&format!("{part}: {status}"))?;
+    }
+    Ok(())
+}
