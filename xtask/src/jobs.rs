@@ -57,6 +57,8 @@ const SCRIPTS: &[(&str, &str, Runs, u32, f64)] = &[
     ("c_commands", "mon", Short, 30, 0.5),
     ("cloud/installed", "tools", Long, 70, 0.8),
     ("mixed/released_interfaces", "tools", Short, 10, 0.8),
+    ("mixed/saved_stores", "osd", Short, 20, 0.8),
+    ("mixed/upgrade", "osd", Long, 150, 1.0),
     ("d_bench", "osd", Both, 30, 0.5),
     ("e_failures", "osd", Short, 30, 0.5),
     ("e_luks", "client", Short, 30, 0.5),

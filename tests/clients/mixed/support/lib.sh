@@ -1,0 +1,55 @@
+# shellcheck shell=bash
+# What the scripts share that run several programs on one folder of `loligo up`. They set D to that folder.
+
+SUPPORT=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+
+python() { PYTHONPATH="$SUPPORT/../.." /usr/bin/python3 -B "$SUPPORT/$1" "${@:2}"; }
+
+# soon WHAT COMMAND...: waits until the command succeeds.
+soon() {
+  local end=$((SECONDS + 60 * PATIENCE))
+  until "${@:2}"; do
+    ((SECONDS < end)) || die "in vain: waiting until $1"
+    sleep 0.1
+  done
+}
+
+# A process has ended when its last thread has: until then it holds its store.
+has_ended() { ! grep -qs '^State:.[^ZX]' /proc/"$1"/task/*/status; }
+
+# stop SIGNAL DAEMON...
+stop() {
+  local daemon pid
+  for daemon in "${@:2}"; do
+    pid=$(cat "$D/run/$daemon.pid")
+    kill "-$1" "$pid"
+    soon "$daemon has ended" has_ended "$pid"
+  done
+}
+
+# superblock_levels ID: the format levels in both superblocks of an OSD.
+superblock_levels() {
+  local at
+  for at in 8 4104; do od -An -tu2 -j "$at" -N 2 "$D/osd/ceph-$1/block"; done | xargs
+}
+osd_is_at() { [ "$(superblock_levels "$1")" = "$2 $2" ]; }
+
+# storage_level FIELD: a field of the monitors' status.
+storage_level() { "$LOLIGO" ceph format-level status -f json | json "d['$1']"; }
+
+# A cluster whose OSDs will have small journals. small_cluster PROGRAM COPIES FLAG...
+small_cluster() {
+  "$1" up --dir "$D" "${@:3}" >/dev/null
+  sed -i "s/^osd pool default size = .*/osd pool default size = $2\nmon allow pool size one = true/
+    s/^osd pool default min size = .*/osd pool default min size = $((($2 + 1) / 2))/" "$D/ceph.conf"
+  echo "osd journal size = 16" >>"$D/ceph.conf"
+  # The monitors read their options at the next start.
+  "$1" down --dir "$D" >/dev/null
+}
+
+# A cloud without guests, whose passwords are quick to check. small_cloud PROGRAM
+small_cloud() {
+  mkdir "$D/cloud"
+  printf '[identity]\npassword_hash_rounds = 4\n' >"$D/cloud/cloud.conf"
+  "$1" up --dir "$D" --cloud --fake-hypervisor --listen 127.0.0.1:15000 >/dev/null
+}

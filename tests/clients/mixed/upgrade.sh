@@ -1,0 +1,204 @@
+#!/usr/bin/env bash
+# A cluster and a cloud of a release are upgraded daemon by daemon under load, rolled back, upgraded again and
+# finalized. Then the release does not start on their stores, and changes nothing in them.
+# limit-seconds: 600
+# loligo-only
+# needs-release: adac8ea
+HERE=$(cd "$(dirname "$0")" && pwd)
+# shellcheck source=tests/clients/lib.sh
+. "$HERE/../lib.sh"
+# shellcheck source=tests/clients/mixed/support/lib.sh
+. "$HERE/support/lib.sh"
+D=$T/c
+export CEPH_CONF=$D/ceph.conf
+loads=()
+
+clean_up() {
+  local status=$?
+  [ $status = 0 ] || { tail -n 12 "$D"/log/* "$T/fio.log" || :; echo "FAILED: $0 (exit $status)"; }
+  touch "$T/stop"
+  for pid in "${loads[@]}"; do
+    # shellcheck disable=SC2046  # one word for each child
+    kill $(cat /proc/"$pid"/task/*/children 2>/dev/null) "$pid" 2>/dev/null || :
+  done
+  "$LOLIGO" down --dir "$D" >/dev/null || :
+  rm -rf "$T"
+}
+trap clean_up EXIT
+
+# Every PG has all its copies, by a report that is younger than the last start of its OSDs.
+is_clean() {
+  { "$LOLIGO" ceph osd dump -f json && echo && "$LOLIGO" ceph pg ls -f json; } 2>/dev/null | jq -es '
+    (.[0].osds | map({key: "\(.osd)", value: .up_from}) | from_entries) as $since
+    | (.[0].osds | all(.up == 1))
+      and (.[1].pg_stats | all(.state == "active+clean" and .reported_epoch >= ([$since["\(.acting[])"]] | max)))
+  ' >/dev/null 2>&1
+}
+has_quorum_of() { [ "$("$LOLIGO" ceph quorum_status -f json | jq '.quorum | length')" = "$1" ]; }
+
+# start PROGRAM: starts the daemons that do not run, and waits until the cluster can spare the next one.
+start() {
+  "$1" up --dir "$D" >/dev/null
+  soon "all monitors are in the quorum" has_quorum_of 3
+  soon "all PGs are clean" is_clean
+}
+
+# switch PROGRAM DAEMON...: restarts one after the other with that program.
+switch() {
+  local daemon
+  for daemon in "${@:2}"; do
+    stop TERM "$daemon"
+    start "$1"
+    same "$(readlink "/proc/$(cat "$D/run/$daemon.pid")/exe")" "$(realpath "$1")" "the program of $daemon"
+  done
+}
+
+# by_hand PROGRAM KIND ID: starts one daemon, whether or not the cluster takes it.
+by_hand() {
+  "$1" "$2" -i "$3" -c "$CEPH_CONF" -f >>"$D/log/$2.$3.out" 2>&1 &
+  echo $! >"$D/run/$2.$3.pid"
+}
+
+# new_store PROGRAM: gives mon.c an empty store.
+new_store() {
+  rm -r "$D/mon/ceph-c/store.db"
+  "$1" mon -i c -c "$CEPH_CONF" --mkfs --monmap "$D/monmap" --keyring "$D/ceph.mon.keyring"
+}
+
+fio_pass() {
+  fio --name=load --ioengine=rbd --pool=load --rbdname=load --rw=randwrite --bs=16k --iodepth=4 --rate_iops=200 \
+    --verify=crc32c --verify_fatal=1 --verify_state_save=0 --output="$T/fio.log" "$@"
+}
+fio_load() {
+  local pass=0
+  until [ -e "$T/stop" ]; do
+    pass=$((pass + 1))
+    fio_pass --randseed=$pass
+    echo $pass >>"$T/passes"
+  done
+}
+has_more_lines() {
+  local pid
+  for pid in "${loads[@]}"; do ! has_ended "$pid" || die "a load has failed"; done
+  (($(wc -l <"$1") > $2))
+}
+loads_go_on() {
+  local passes rounds
+  passes=$(wc -l <"$T/passes") rounds=$(wc -l <"$T/rounds")
+  soon "fio ends a pass" has_more_lines "$T/passes" "$passes"
+  soon "the cloud ends a round" has_more_lines "$T/rounds" "$rounds"
+}
+
+levels_say() { "$LOLIGO" finalize --dir "$D" --dry-run | grep -qE "$1"; }
+logs() { grep -qsE "$2" "$D"/log/"$1"*; }
+store_sums() {
+  find "$D/mon" "$D/osd" "$D/cloud/store.db" "$D/cloud/secret" -type f -print0 | sort -z | xargs -0 cksum
+}
+
+say "a cluster and a cloud of the release, under load"
+small_cluster "$RELEASED" 3 --mons 3 --no-osds --port 16789
+"$RELEASED" up --dir "$D" --osds 3 --osd-size 256M >/dev/null
+small_cloud "$RELEASED"
+python contents.py fill "$D"
+python contents.py show "$D" | jq '{storage, cloud: (.cloud | {image, volume, snapshot, file})}' >"$D/contents.json"
+"$LOLIGO" ceph osd pool create load 8 2>/dev/null
+rbd pool init load
+rbd create load/load --size 4M
+touch "$T/passes" "$T/rounds"
+fio_load &
+loads+=($!)
+python cloud_load.py "$D" "$T/stop" "$T/rounds" &
+loads+=($!)
+loads_go_on
+
+say "upgrade; finalizing is refused while a daemon lags"
+switch "$LOLIGO" mon.a mon.b mon.c osd.0
+expect_fail 16 "not been announced by osd.1, osd.2:" ceph format-level finalize
+switch "$LOLIGO" osd.1 osd.2 cloud
+expect_fail 1 "nothing is finalized: cloud: .* by agent\." "$LOLIGO" finalize --dir "$D"
+switch "$LOLIGO" agent
+say "the new program makes an OSD and a monitor's store"
+"$LOLIGO" up --dir "$D" --osds 4 --osd-size 256M >/dev/null
+stop TERM mon.c
+new_store "$LOLIGO"
+start "$LOLIGO"
+loads_go_on
+
+say "rollback"
+switch "$RELEASED" agent cloud osd.3
+stop TERM osd.3
+expect_fail 16 "not been announced by osd.3:" "$LOLIGO" ceph format-level finalize
+start "$RELEASED"
+switch "$RELEASED" osd.2 osd.1 osd.0 mon.c mon.b mon.a
+loads_go_on
+
+say "upgrade again, monitors last"
+switch "$LOLIGO" osd.0 osd.1 osd.2 osd.3 agent cloud mon.c mon.b mon.a
+switch "$RELEASED" mon.b
+stop TERM mon.b
+soon "two monitors have a quorum" has_quorum_of 2
+expect_fail 16 "not been announced by mon.b:" "$LOLIGO" ceph format-level finalize
+start "$LOLIGO"
+soon "the storage can be finalized" levels_say "^storage: format level 1 .* can be finalized"
+soon "the cloud can be finalized" levels_say "^cloud: format level 1 .* can be finalized"
+
+say "finalize, while osd.3 is down"
+stop TERM osd.3
+"$LOLIGO" finalize --dir "$D"
+ceph format-level finalize
+level=$(storage_level newest)
+for id in 0 1 2; do soon "the store of osd.$id is at level $level" osd_is_at $id "$level"; done
+same "$(superblock_levels 3)" "1 1" "the store of osd.3"
+loads_go_on
+
+say "an OSD, a monitor and an agent of the release are refused"
+by_hand "$RELEASED" osd 3
+soon "osd.3 is told why" logs osd.3 "osd.3 may not boot: format level $level is in use"
+same "$("$LOLIGO" ceph osd dump -f json | jq '.osds[3].up')" 0 "osd.3 is up"
+stop TERM osd.3 mon.c
+new_store "$RELEASED"
+by_hand "$RELEASED" mon c
+soon "the others refuse mon.c" logs mon "member c is refused: format level $level is in use"
+soon "two monitors have a quorum" has_quorum_of 2
+stop TERM mon.c
+start "$LOLIGO"
+soon "the store of osd.3 is at level $level" osd_is_at 3 "$level"
+stop TERM agent
+"$RELEASED" up --dir "$D" >/dev/null
+soon "the agent is told why" logs agent "is in use, and this agent reads up to level 1"
+switch "$LOLIGO" agent
+loads_go_on
+touch "$T/stop"
+for pid in "${loads[@]}"; do wait "$pid" || die "a load has failed"; done
+loads=()
+say "fio verified $(wc -l <"$T/passes") passes, the cloud made $(wc -l <"$T/rounds") rounds"
+
+say "the release does not start on the stores, and changes nothing"
+"$LOLIGO" down --dir "$D" >/dev/null
+before=$(store_sums)
+newer="Expected file format version <= 3, found 10"
+for id in a b c; do expect_fail 1 "$newer" timeout 20 "$RELEASED" mon -i $id -c "$CEPH_CONF" -f; done
+for id in 0 1 2 3; do
+  expect_fail 1 "store format version.* $level" timeout 20 "$RELEASED" osd -i $id -c "$CEPH_CONF" -f
+done
+expect_fail 1 "$newer" timeout 20 "$RELEASED" cloud --dir "$D/cloud" --listen 127.0.0.1:15000 -f
+expect_fail 1 "$newer" "$RELEASED" up --dir "$D"
+expect_fail 1 "there is a store already" \
+  "$RELEASED" mon -i a -c "$CEPH_CONF" --mkfs --monmap "$D/monmap" --keyring "$D/ceph.mon.keyring"
+expect_fail 1 "mkfs does not overwrite" "$RELEASED" osd -i 0 -c "$CEPH_CONF" --mkfs
+expect_fail 1 "store format version" "$RELEASED" mon rebuild --dir "$D" --set-aside
+same "$(store_sums)" "$before" "the stores"
+
+say "all is there"
+start "$LOLIGO"
+fio_pass --randseed="$(wc -l <"$T/passes")" --verify_only
+python contents.py check "$D"
+
+say "monitors that are rebuilt go on at the OSDs' level"
+"$LOLIGO" down --dir "$D" >/dev/null
+# The cloud goes, because a rebuild loses its users.
+rm -r "$D/cloud.json" "$D/cloud" "$D/agent"
+"$LOLIGO" mon rebuild --dir "$D" --set-aside >/dev/null
+start "$LOLIGO"
+same "$(storage_level in_use)" "$level" "the level after a rebuild"
+say "ok"
