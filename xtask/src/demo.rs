@@ -77,9 +77,10 @@ fn heading(text: &str) {
     println!("\n== {text}");
 }
 
-fn story(sh: &mut Shell, has_our_library: bool) -> anyhow::Result<()> {
+fn story(sh: &mut Shell, client_lib: Option<&Path>) -> anyhow::Result<()> {
     heading("one command starts a monitor, three OSDs, the cloud and its agent");
-    sh.run("loligo up --dir $D --cloud")?;
+    let library = client_lib.map(|at| format!(" --client-lib '{}'", at.display())).unwrap_or_default();
+    sh.run(&format!("loligo up --dir $D --cloud{library}"))?;
     sh.set(". $D/openrc; export CEPH_CONF=$D/ceph.conf");
     sh.run("loligo status --dir $D")?;
 
@@ -104,7 +105,7 @@ fn story(sh: &mut Shell, has_our_library: bool) -> anyhow::Result<()> {
     ));
     sh.wait("guest true")?;
     sh.run("openstack console log show one")?;
-    if has_our_library {
+    if client_lib.is_some() {
         sh.run(&format!("grep -m 1 libloligo-client /proc/$(pgrep -of 'qemu-system.*{server}')/maps"))?;
     }
 
@@ -156,10 +157,7 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
     let is_quick_build = binary.is_none() && Profile::Dev.unless_chosen()? == Profile::Dev;
     let loligo = prepare(binary)?;
     let start = Instant::now();
-    // The cloud's own libvirt hands this variable on to QEMU.
-    let library =
-        client_lib.as_ref().map(|at| format!("LD_LIBRARY_PATH='{}' ", at.display())).unwrap_or_default();
-    let settings = format!("loligo() {{ {library}'{}' \"$@\"; }}\n", loligo.display());
+    let settings = format!("loligo() {{ '{}' \"$@\"; }}\n", loligo.display());
     let mut sh = Shell { dir: util::root().join("target/demo"), settings };
     ensure!(!sh.dir.to_string_lossy().contains(char::is_whitespace), "the demo needs a path without spaces");
     println!("$ D={}", sh.dir.display());
@@ -167,7 +165,7 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
         sh.run("loligo down --dir $D")?;
         fs::remove_dir_all(&sh.dir)?;
     }
-    let result = story(&mut sh, client_lib.is_some());
+    let result = story(&mut sh, client_lib.as_deref());
     if keep {
         println!("\nthe cloud stays up: . {}/openrc", sh.dir.display());
         return result;

@@ -14,6 +14,7 @@ mod cluster;
 mod demo;
 mod deploy;
 mod fuzz;
+mod guest;
 mod jobs;
 mod lint;
 mod packages;
@@ -93,6 +94,7 @@ const TASKS: &[Task] = &[
         about: "deployments on hosts with systemd, sshd and disks [story...] [--short]",
         run: deploy::test,
     },
+    Task { name: "guest", about: "build the demo's disk, and boot it from a file", run: guest::task },
     Task { name: "fix", about: "format the tree", run: check::fix },
 ];
 
@@ -124,5 +126,20 @@ fn main() -> std::process::ExitCode {
             eprintln!("error: {e:#}");
             std::process::ExitCode::FAILURE
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::fs;
+
+    #[test]
+    fn no_task_of_a_release_is_lost() {
+        let folders = fs::read_dir(util::root().join("tests/releases")).unwrap().map(|f| f.unwrap().path());
+        let lists = folders.filter(|f| f.join("commands.txt").exists()).map(|f| f.join("xtask.txt"));
+        let released: String = lists.map(|list| fs::read_to_string(list).unwrap()).collect();
+        let lost: Vec<&str> = released.lines().filter(|name| !TASKS.iter().any(|t| t.name == *name)).collect();
+        assert!(!released.is_empty() && lost.is_empty(), "lost: {lost:?}");
     }
 }

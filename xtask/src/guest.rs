@@ -1,0 +1,50 @@
+//! `cargo xtask guest`: builds the demo's disk as `target/guest/guest.raw`, and boots it from that file.
+//!
+//! It tells a fault of the guest from one of the cloud. The scripts are those of `loligo up --cloud`.
+
+use crate::{packages, util};
+use anyhow::{Context, ensure};
+use std::fs;
+use std::io::{BufRead, BufReader};
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+const SCRIPTS: &str = "crates/tools/up/src/up_cloud/guest";
+
+const BUILD: &str = r#"for name in init rc lease; do cp "$0/$name.sh" $name; done
+kernel=$(apt-cache depends linux-image-cloud-amd64 | sed -n 's/^ *Depends: //p')
+apt-get -qq download "$kernel" busybox-static
+dpkg-deb --extract linux-image-*.deb kernel; dpkg-deb --extract busybox-static_*.deb busybox
+sh "$0/build.sh"
+mv disk.raw ../guest.raw"#;
+
+const QEMU: &str = "300 qemu-system-x86_64 -accel tcg -m 256 -nodefaults -display none -serial stdio -no-reboot \
+                    -drive file=target/guest/guest.raw,format=raw,if=virtio,snapshot=on";
+
+/// The first line that the guest writes from its root file system.
+const BOOTED: &str = "tiny: Linux";
+
+/// The task.
+pub fn task(args: &[String]) -> anyhow::Result<()> {
+    ensure!(args.is_empty(), "usage: cargo xtask guest");
+    packages::ensure(&[packages::CLIENTS, packages::GUESTS].concat())?;
+    let work = util::root().join("target/guest/work");
+    let _ = fs::remove_dir_all(&work);
+    fs::create_dir_all(&work)?;
+    let mut build = Command::new("sh");
+    build.args(["-ec", BUILD]).arg(util::root().join(SCRIPTS)).current_dir(&work);
+    util::with_heartbeat("building", || util::run_limited(&mut build, Duration::from_secs(600)))?;
+    fs::remove_dir_all(&work)?;
+    let mut qemu =
+        Command::new("timeout").args(QEMU.split(' ')).stdin(Stdio::null()).stdout(Stdio::piped()).spawn()?;
+    let console = BufReader::new(qemu.stdout.take().context("no console")?).split(b'\n').map_while(Result::ok);
+    let mut lines = console.map(|line| String::from_utf8_lossy(&line).trim_end().to_owned());
+    let has_booted = lines.any(|line| {
+        println!("{line}");
+        line.contains(BOOTED)
+    });
+    util::terminate(qemu.id());
+    qemu.wait()?;
+    ensure!(has_booted, "the guest did not boot");
+    Ok(())
+}
