@@ -115,7 +115,7 @@ with ThreadPoolExecutor(many) as threads:
     same(set(threads.map(lambda i: cloud.ok("GET", f"{IMAGES}/{i}/file") == piece * mib, ids)), {True})
 peak = peak_mib(f"{sys.argv[1]}/run/cloud.pid")
 print(f"{speed:.0f} MiB/s; the cloud had {peak} MiB at most")
-same(peak < 100, True)
+same(peak < 100 + int(os.environ.get("UNOPTIMIZED_CODE_MIB", 0)), True)
 
 for kind in ["image", "volume"]:
     for thing in cloud.all(kind):

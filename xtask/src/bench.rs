@@ -313,9 +313,7 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
     );
     let rss = |r: &[Round]| r.iter().map(|(_, b)| *b).max().unwrap_or(0) >> 20;
     let text = format!(
-        "Measured {} at commit {}: {}. Stock: {}. {rounds} rounds of {seconds} s per job.\n\n{table}\nMemory of the largest OSD after the run: stock {} MiB, loligo {} MiB.\n",
-        said_by("date", &["-u", "+%Y-%m-%d %H:%M UTC"]),
-        said_by("git", &["rev-parse", "--short", "HEAD"]),
+        "Measured on {}. Stock: {}. {rounds} rounds of {seconds} s per job.\n\n{table}\nMemory of the largest OSD after the run: stock {} MiB, loligo {} MiB.\n",
         machine(),
         said_by("ceph-osd", &["--version"]).split(' ').take(3).collect::<Vec<_>>().join(" "),
         rss(stock),

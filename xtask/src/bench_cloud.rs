@@ -185,9 +185,7 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     let stock = stock(&loligo, &script)?;
     let checks = checks(Some(&stock), &ours);
     let text = format!(
-        "Measured {} at commit {}: {}. Stock: Debian's Nova {}.\n\n{}",
-        said_by("date", &["-u", "+%Y-%m-%d %H:%M UTC"]),
-        said_by("git", &["rev-parse", "--short", "HEAD"]),
+        "Measured on {}. Stock: Debian's Nova {}.\n\n{}",
         machine(),
         said_by("dpkg-query", &["-W", "-f", "${source:Upstream-Version}", "nova-api"]),
         table(&stock, &ours) + &verdict::table(&checks)

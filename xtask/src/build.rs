@@ -44,6 +44,11 @@ impl Profile {
         }
     }
 
+    /// How much more resident code a daemon has than in an optimized build. Bounds of memory allow for it.
+    pub fn unoptimized_code_mib(self) -> u64 {
+        if self == Profile::Dev { 40 } else { 0 }
+    }
+
     /// Where cargo puts what it builds.
     pub fn dir(self) -> PathBuf {
         let target = util::root().join(std::env::var_os("CARGO_TARGET_DIR").unwrap_or("target".into()));

@@ -116,7 +116,8 @@ impl Script {
         if self.says("needs-package") && std::env::var_os("PROGRAM").is_none() {
             variables.push(("PACKAGE", deploy::build_package(&loligo, &client_lib::build(profile)?)?));
         }
-        Ok(variables.into_iter().map(|(name, path)| (name, path.into())).collect())
+        let code = ("UNOPTIMIZED_CODE_MIB", profile.unoptimized_code_mib().to_string().into());
+        Ok(variables.into_iter().map(|(name, path)| (name, path.into())).chain([code]).collect())
     }
 
     /// Runs it on a fresh cluster. False when it failed, which was told then.

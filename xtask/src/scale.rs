@@ -9,7 +9,7 @@
 
 use crate::build::Profile;
 use crate::cluster::{Cluster, Kind};
-use crate::page::{into_page, machine, said_by};
+use crate::page::{into_page, machine};
 use crate::{packages, util};
 use anyhow::{Context, bail, ensure};
 use serde_json::{Value, json};
@@ -379,9 +379,7 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
     };
     let (table, missed) = tables(&found);
     let text = format!(
-        "Measured {} at commit {}: {}.\n\n{table}",
-        said_by("date", &["-u", "+%Y-%m-%d %H:%M UTC"]),
-        said_by("git", &["rev-parse", "--short", "HEAD"]),
+        "Measured on {}.\n\n{table}",
         machine(),
     );
     println!("{text}");

@@ -13,6 +13,7 @@
 //! `--stock` runs the same against stock Ceph, which tells whether the harness is right. Choices come from
 //! `--seed`.
 
+use crate::build::Profile;
 use crate::cluster::{Cluster, Kind};
 use crate::packages;
 use crate::util;
@@ -53,18 +54,19 @@ fn idle(c: &Cluster) -> anyhow::Result<()> {
         c.up_time.as_secs_f64(),
         UP_WANTED.as_secs()
     );
+    let bound = RSS_MAX_BYTES + (Profile::Dev.unless_chosen()?.unoptimized_code_mib() << 20);
     let mut over = Vec::new();
     for daemon in c.daemons() {
         let bytes = util::rss_bytes(c.pid(&daemon)?).context("no VmRSS")?;
         println!("idle: {daemon:<6} {:6.1} MiB", bytes as f64 / f64::from(1 << 20));
-        if bytes >= RSS_MAX_BYTES {
+        if bytes >= bound {
             over.push(daemon);
         }
     }
     ensure!(
         over.is_empty() || c.kind == Kind::Stock,
         "over {} MiB when idle: {}",
-        RSS_MAX_BYTES >> 20,
+        bound >> 20,
         over.join(" ")
     );
     Ok(())
