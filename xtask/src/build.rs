@@ -13,6 +13,9 @@ use std::process::Command;
 /// With this package among those that a cargo command names, features are those of the whole workspace.
 pub const SAME_FEATURES: [&str; 2] = ["--package", "workspace-hack"];
 
+/// For the README's two commands, which build once: it saves a third of the time that our crates take.
+pub const NOT_INCREMENTAL: (&str, &str) = ("CARGO_INCREMENTAL", "0");
+
 /// Packages with a program or an example that tests run.
 const TOOLS: &[&str] = &["sim", "crowd", "fuzz", "rados", "rbd", "libvirt"];
 
@@ -57,6 +60,10 @@ impl Profile {
 
     /// Builds these packages' libraries and programs, and in the dev profile their examples.
     pub fn build(self, packages: &[&str]) -> anyhow::Result<()> {
+        self.build_with(packages, None)
+    }
+
+    fn build_with(self, packages: &[&str], env: Option<(&str, &str)>) -> anyhow::Result<()> {
         if is_built() {
             return Ok(());
         }
@@ -69,7 +76,11 @@ impl Profile {
             args.extend(["--package", "loligo"]);
         }
         args.extend(packages.iter().flat_map(|name| ["--package", name]));
-        util::with_heartbeat("building", || util::run("cargo", &args))
+        eprintln!("$ cargo {}", args.join(" "));
+        let status =
+            util::with_heartbeat("building", || Command::new("cargo").args(&args).envs(env).status());
+        ensure!(status.context("cannot run cargo")?.success(), "the build failed");
+        Ok(())
     }
 
     /// Builds the program, and answers where it is.
@@ -87,6 +98,13 @@ pub fn is_built() -> bool {
 /// Builds the program that tasks run, and answers where it is.
 pub fn loligo() -> anyhow::Result<PathBuf> {
     Profile::Dev.unless_chosen()?.loligo()
+}
+
+/// The same for one who edits nothing. The tests go on from this build.
+pub fn loligo_once() -> anyhow::Result<PathBuf> {
+    let profile = Profile::Dev.unless_chosen()?;
+    profile.build_with(&["loligo"], Some(NOT_INCREMENTAL))?;
+    Ok(profile.dir().join("loligo"))
 }
 
 /// The program of an earlier release, built from this repository's history the first time.
@@ -112,7 +130,9 @@ pub fn released(commit: &str) -> anyhow::Result<PathBuf> {
     for setting in ["debug=false", "incremental=false", "opt-level=0", "package.'*'.opt-level=0"] {
         cargo.args(["--config", &format!("profile.dev.{setting}")]);
     }
-    cargo.args(["--config", "profile.dev.package.crc32c.opt-level=2"]);
+    for hot in ["blowfish", "crc32c"] {
+        cargo.args(["--config", &format!("profile.dev.package.{hot}.opt-level=2")]);
+    }
     let status = util::with_heartbeat("building", || cargo.current_dir(&source).status())?;
     ensure!(status.success(), "release {commit} does not build: {status}");
     fs::rename(home.join("build/debug/loligo"), &program)?;

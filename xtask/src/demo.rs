@@ -136,7 +136,7 @@ fn prepare(binary: Option<PathBuf>) -> anyhow::Result<PathBuf> {
     std::thread::scope(|scope| {
         let install = scope
             .spawn(|| packages::ensure(&[packages::CLIENTS, packages::OPENSTACK, packages::GUESTS].concat()));
-        let loligo = binary.map_or_else(build::loligo, Ok);
+        let loligo = binary.map_or_else(build::loligo_once, Ok);
         util::with_heartbeat("installing", || install.join()).unwrap_or_else(|panic| resume_unwind(panic))?;
         loligo
     })

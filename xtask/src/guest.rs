@@ -37,7 +37,8 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
     fs::remove_dir_all(&work)?;
     let mut qemu =
         Command::new("timeout").args(QEMU.split(' ')).stdin(Stdio::null()).stdout(Stdio::piped()).spawn()?;
-    let console = BufReader::new(qemu.stdout.take().context("no console")?).split(b'\n').map_while(Result::ok);
+    let console =
+        BufReader::new(qemu.stdout.take().context("no console")?).split(b'\n').map_while(Result::ok);
     let mut lines = console.map(|line| String::from_utf8_lossy(&line).trim_end().to_owned());
     let has_booted = lines.any(|line| {
         println!("{line}");

@@ -49,70 +49,70 @@ use Runs::{Both, Long, Short};
 
 /// Script, subject, tier, seconds, cores.
 const SCRIPTS: &[(&str, &str, Runs, u32, f64)] = &[
-    ("a_asok", "mon", Short, 30, 0.5),
-    ("b_ours", "tools", Short, 30, 0.5),
-    ("b_python", "client", Short, 30, 0.5),
-    ("b_rbd", "osd", Both, 30, 0.5),
-    ("b_steps", "tools", Short, 30, 0.5),
-    ("c_commands", "mon", Short, 30, 0.5),
-    ("cloud/installed", "tools", Long, 70, 0.8),
-    ("mixed/released_interfaces", "tools", Short, 10, 0.8),
-    ("mixed/saved_stores", "osd", Short, 20, 0.8),
-    ("mixed/upgrade", "osd", Long, 150, 1.0),
-    ("d_bench", "osd", Both, 30, 0.5),
-    ("e_failures", "osd", Short, 30, 0.5),
-    ("e_luks", "client", Short, 30, 0.5),
-    ("f_stock_mds", "mon", Short, 30, 0.5),
-    ("h_eye", "mon", Short, 30, 0.5),
-    ("k_rights", "mon", Short, 30, 0.5),
-    ("l_ceph", "tools", Short, 30, 0.5),
+    ("a_asok", "mon", Short, 15, 0.8),
+    ("b_ours", "tools", Long, 70, 0.8),
+    ("b_python", "client", Short, 15, 0.8),
+    ("b_rbd", "osd", Both, 40, 0.8),
+    ("b_steps", "tools", Short, 40, 0.8),
+    ("c_commands", "mon", Long, 70, 0.8),
+    ("cloud/installed", "tools", Long, 90, 0.8),
+    ("d_bench", "osd", Long, 40, 1.5),
+    ("e_failures", "osd", Short, 90, 0.4),
+    ("e_luks", "client", Short, 30, 1.0),
+    ("f_stock_mds", "mon", Short, 60, 0.5),
+    ("h_eye", "mon", Long, 120, 0.3),
+    ("k_rights", "mon", Short, 25, 0.8),
+    ("l_ceph", "tools", Short, 30, 0.8),
     ("m_mirror", "osd", Long, 200, 0.5),
-    ("m_mixed", "osd", Long, 200, 0.5),
-    ("m_onto_stock", "osd", Long, 200, 0.5),
-    ("m_stock_mgr", "mon", Long, 200, 0.5),
-    ("m_stock_osds", "mon", Long, 200, 0.5),
-    ("n_hosts", "host", Short, 30, 0.5),
-    ("n_partition", "mon", Short, 30, 0.5),
-    ("n_quorum", "mon", Short, 30, 0.5),
-    ("n_rebuild", "mon", Short, 30, 0.5),
-    ("o_disks", "cloud", Short, 30, 0.5),
-    ("o_full", "osd", Both, 30, 0.5),
-    ("o_guest", "cloud", Short, 30, 0.5),
-    ("o_identity", "cloud", Short, 30, 0.5),
-    ("o_servers", "cloud", Short, 30, 0.5),
-    ("p_placement", "osd", Short, 30, 0.5),
-    ("q_options", "client", Short, 30, 0.5),
-    ("q_qemu", "osd", Short, 30, 0.5),
-    ("q_relay", "client", Both, 30, 0.5),
-    ("r_client", "client", Short, 30, 0.5),
-    ("r_dropin", "client", Short, 30, 0.5),
-    ("r_ours", "tools", Short, 30, 0.5),
-    ("r_rados", "osd", Short, 30, 0.5),
-    ("s_status", "mon", Short, 30, 0.5),
-    ("t_takeover", "mon", Short, 30, 0.5),
-    ("t_tasks", "mon", Both, 30, 0.5),
-    ("u_up", "tools", Short, 30, 0.5),
-    ("v_hypervisor", "host", Short, 30, 0.5),
-    ("v_libvirt", "client", Short, 30, 0.5),
-    ("v_version", "osd", Short, 30, 0.5),
-    ("w_dead_clients", "osd", Short, 30, 0.5),
-    ("x_refusals", "mon", Short, 30, 0.5),
-    ("z_words", "mon", Short, 30, 0.5),
+    ("m_mixed", "osd", Long, 200, 0.6),
+    ("m_onto_stock", "osd", Long, 200, 0.6),
+    ("m_stock_mgr", "mon", Long, 150, 0.6),
+    ("m_stock_osds", "mon", Long, 150, 0.6),
+    ("mixed/released_interfaces", "tools", Short, 10, 0.8),
+    ("mixed/saved_stores", "osd", Short, 10, 0.8),
+    ("mixed/upgrade", "osd", Long, 150, 1.0),
+    ("n_hosts", "host", Short, 30, 0.4),
+    ("n_partition", "mon", Long, 60, 0.5),
+    ("n_quorum", "mon", Short, 90, 0.6),
+    ("n_rebuild", "mon", Short, 50, 0.7),
+    ("o_disks", "cloud", Both, 50, 0.8),
+    ("o_full", "osd", Both, 80, 0.8),
+    ("o_guest", "cloud", Long, 200, 0.8),
+    ("o_identity", "cloud", Short, 30, 0.8),
+    ("o_servers", "cloud", Short, 50, 0.6),
+    ("p_placement", "osd", Short, 60, 0.4),
+    ("q_options", "client", Short, 20, 0.5),
+    ("q_qemu", "osd", Short, 20, 0.8),
+    ("q_relay", "client", Both, 20, 0.8),
+    ("r_client", "client", Short, 20, 0.8),
+    ("r_dropin", "client", Short, 20, 0.6),
+    ("r_ours", "tools", Short, 40, 0.7),
+    ("r_rados", "osd", Short, 25, 0.6),
+    ("s_status", "mon", Short, 35, 0.8),
+    ("t_takeover", "mon", Short, 25, 0.6),
+    ("t_tasks", "mon", Long, 100, 0.3),
+    ("u_up", "tools", Short, 10, 0.5),
+    ("v_hypervisor", "host", Short, 40, 0.6),
+    ("v_libvirt", "client", Long, 20, 0.6),
+    ("v_version", "osd", Long, 40, 0.8),
+    ("w_dead_clients", "osd", Long, 80, 0.2),
+    ("x_refusals", "mon", Short, 20, 0.6),
+    ("z_words", "mon", Long, 30, 0.7),
 ];
 
 /// Folders of `crates`, or crates outside it, with the seconds and cores of their unit tests.
 const UNIT: &[(&str, u32, f64)] = &[
-    ("base", 30, 1.0),
-    ("wire", 30, 1.0),
+    ("base", 25, 1.0),
+    ("wire", 15, 1.0),
     ("consensus", 60, 1.0),
-    ("mon", 60, 1.0),
-    ("osd", 90, 1.0),
-    ("client", 60, 1.0),
-    ("cloud", 60, 1.0),
-    ("host", 60, 1.0),
-    ("tools", 10, 1.0),
-    ("testing", 60, 1.0),
-    ("fuzz", 10, 1.0),
+    ("mon", 40, 1.0),
+    ("osd", 130, 1.0),
+    ("client", 25, 1.0),
+    ("cloud", 30, 1.0),
+    ("host", 20, 1.0),
+    ("tools", 2, 1.0),
+    ("testing", 80, 1.0),
+    ("fuzz", 15, 1.0),
     ("xtask", 10, 1.0),
 ];
 
@@ -135,6 +135,11 @@ impl Job {
         self
     }
 
+    fn args(mut self, args: &[&str]) -> Job {
+        self.command.extend(args.iter().map(|arg| arg.to_string()));
+        self
+    }
+
     fn memory(mut self, mib: u64) -> Job {
         self.needs.memory_mib = mib;
         self
@@ -147,10 +152,10 @@ impl Job {
         self
     }
 
-    /// It runs cargo, which takes all cores and locks its folder.
+    /// It runs cargo, which takes all cores.
     fn compiles(mut self) -> Job {
-        self.needs.exclusive = Some("cargo");
-        self.background().memory(3000)
+        self.needs.cores = f64::INFINITY;
+        self.memory(3000)
     }
 
     /// It runs what the job `build` has built.
@@ -160,7 +165,7 @@ impl Job {
 
     /// It runs the program and the library that are packaged.
     fn shipped(self) -> Job {
-        self.built().after(&["build-dist"]).env("LOLIGO_PROFILE", "dist")
+        self.after(&["packages", "build-dist"]).env("LOLIGO_BUILT", "1").env("LOLIGO_PROFILE", "dist")
     }
 
     fn isolated(mut self) -> Job {
@@ -183,69 +188,93 @@ impl Job {
 
 fn script(&(name, subject, _, seconds, cores): &(&str, &'static str, Runs, u32, f64)) -> anyhow::Result<Job> {
     let script = Script::named(name)?;
-    let mut job = Job::new(name, subject, &format!("xtask clients {name}"), seconds, cores);
+    // Other jobs share the processors, so what is promised within some seconds may take longer.
+    let mut job =
+        Job::new(name, subject, &format!("xtask clients {name}"), seconds, cores).env("PATIENCE", "6");
     if script.says("needs-stock-daemons") {
         job = job.memory(3000);
     }
-    let has_guests =
-        script.says("needs-libvirt") && script.says("needs-openstack") || script.says("needs-package");
+    if !script.values("needs-example").is_empty() {
+        job = job.after(&["build"]);
+    }
+    if !script.values("needs-release").is_empty() {
+        job = job.after(&["build-released"]);
+    }
+    let has_guests = script.says("needs-libvirt") && script.says("needs-openstack");
     Ok(if has_guests { job.with_guests() } else { job.isolated() })
+}
+
+fn build(name: &str, line: &str, seconds: u32) -> Job {
+    Job::new(name, "", line, seconds, 0.0).compiles().background()
 }
 
 fn preparations() -> Vec<Job> {
     vec![
         Job::new("packages", "", "xtask build --packages", 90, 0.6),
-        Job::new("build", "", "xtask build", 240, 2.0).compiles().env("LOLIGO_PROFILE", "dev"),
+        build("build", "xtask build", 240).env("LOLIGO_PROFILE", "dev"),
     ]
-}
-
-fn build_tests() -> Job {
-    let line = "cargo test --workspace --locked --tests --no-run";
-    Job::new("build-tests", "", line, 200, 2.0).compiles().after(&["build"])
-}
-
-fn unit(name: &str, subject: &'static str, line: &str, seconds: u32, cores: f64) -> Job {
-    Job::new(name, subject, line, seconds, cores).after(&["packages", "build-tests"])
 }
 
 fn short() -> anyhow::Result<Vec<Job>> {
     let mut jobs = preparations();
     jobs.extend([
-        Job::new("lint", "", "xtask check --no-clippy", 20, 1.0).after(&["packages"]),
-        // (Before the unit tests, which would wait for its lock.)
-        Job::new("clippy", "", "xtask check --clippy", 250, 2.0).compiles().after(&["build"]),
-        build_tests(),
-        Job::new("demo", "cloud", "xtask demo", 100, 0.8).built().with_guests(),
-        Job::new("sim", "osd", "xtask sim --seeds 50 --threads 1", 60, 1.0).built().background(),
-        Job::new("fuzz", "testing", "xtask fuzz --short --jobs 1", 60, 1.0).built(),
-        Job::new("scale", "mon", "xtask scale --osds 50 --pgs 1500 --seconds 3", 30, 0.5).built().isolated(),
-        Job::new("torture", "osd", "xtask torture --short", 60, 1.0).built().isolated(),
-        Job::new("torture-cloud", "cloud", "xtask torture --cloud --short", 60, 0.5).built().isolated(),
-        Job::new("deploy", "tools", "xtask deploy --short", 300, 0.6).built().in_lab(),
+        Job::new("lint", "", "xtask check --no-clippy", 15, 0.8).after(&["packages"]),
+        build("build-tests", "cargo test --workspace --locked --tests --no-run", 150).after(&["build"]),
+        build("clippy", "xtask check --clippy", 130).after(&["build"]),
+        Job::new("demo", "cloud", "xtask demo", 90, 0.8).built().with_guests(),
+        Job::new("sim", "osd", "xtask sim --seeds 20 --threads 1", 20, 1.0).built().background(),
+        Job::new("fuzz", "testing", "xtask fuzz --short --jobs 2", 45, 1.0).built(),
+        Job::new("scale", "mon", "xtask scale --osds 50 --pgs 1500 --seconds 3", 40, 0.5).built().isolated(),
+        Job::new("torture", "osd", "xtask torture --short", 70, 0.9).built().isolated(),
+        Job::new("torture-cloud", "cloud", "xtask torture --cloud --short", 60, 0.4).built().isolated(),
+        Job::new("deploy", "tools", "xtask deploy --short power cloud", 200, 0.7).built().in_lab(),
     ]);
     for &(folder, seconds, cores) in UNIT {
-        jobs.push(unit(&format!("unit/{folder}"), folder, &format!("xtask test {folder}"), seconds, cores));
+        let job =
+            Job::new(&format!("unit/{folder}"), folder, &format!("xtask test {folder}"), seconds, cores);
+        jobs.push(job.after(&["packages", "build-tests"]).env("PG_SEEDS", "20"));
     }
     for row in SCRIPTS.iter().filter(|row| row.2 != Long) {
-        let mut job = script(row)?.built();
-        job.command.push("--ci".to_owned());
-        jobs.push(job);
+        jobs.push(script(row)?.built().args(&["--ci"]));
     }
     Ok(jobs)
 }
 
 fn long() -> anyhow::Result<Vec<Job>> {
     let root = util::root().to_string_lossy().into_owned();
-    let mut install =
-        Job::new("cargo-install", "tools", "cargo install --locked --root target/install", 400, 2.0);
-    install.command.extend(["--git".to_owned(), format!("file://{root}"), "loligo".to_owned()]);
+    let install = build("cargo-install", "cargo install --locked --root target/install --git", 500);
+    let installed = Job::new("cloud/installed-from-git", "tools", "xtask clients cloud/installed", 60, 0.8);
+    let seeds = |name, subject, line, seconds| Job::new(name, subject, line, seconds, 1.0).background();
     let mut jobs = preparations();
     jobs.extend([
-        Job::new("build-dist", "", "xtask build", 700, 2.0).compiles().env("LOLIGO_PROFILE", "dist"),
-        install.compiles(),
+        // Not in the background: nearly all jobs wait for it.
+        Job::new("build-dist", "", "xtask build", 700, 0.0)
+            .compiles()
+            .env("LOLIGO_PROFILE", "dist")
+            .after(&["packages"]),
+        build("build-released", "xtask build --released adac8ea", 200),
+        install.args(&[&format!("file://{root}"), "loligo"]),
+        installed
+            .shipped()
+            .after(&["cargo-install"])
+            .with_guests()
+            .env("PROGRAM", &format!("{root}/target/install/bin/loligo")),
+        Job::new("deploy", "tools", "xtask deploy", 1500, 0.7).shipped().in_lab(),
+        Job::new("torture", "osd", "xtask torture", 180, 1.0).shipped().isolated(),
+        Job::new("torture-cloud", "cloud", "xtask torture --cloud", 500, 0.4).shipped().isolated(),
+        Job::new("guest", "cloud", "xtask guest", 20, 1.0).after(&["packages"]).with_guests(),
+        Job::new("fuzz", "testing", "xtask fuzz all 5 --jobs 2", 110, 1.0).built(),
+        seeds("sim", "osd", "xtask sim --seeds 500", 250).built(),
+        seeds("sim-pg", "osd", "xtask test pg", 100).after(&["packages", "build"]),
+        seeds("sim-quorum", "consensus", "xtask sim --quorum", 100),
+        seeds("sim-cloud", "host", "xtask sim --cloud --seeds 200", 120).after(&["build"]),
+        seeds("hostile-requests", "cloud", "xtask test cloud-core -- routes::", 120)
+            .after(&["packages", "build"])
+            .env("LOLIGO_LONG", "1"),
     ]);
     for row in SCRIPTS.iter().filter(|row| row.2 != Short) {
-        jobs.push(script(row)?.shipped());
+        let job = script(row)?.shipped();
+        jobs.push(job.env("FULL_ROUNDS", "5").env("RELAY_ROUNDS", "6").env("RELAY_KILLS", "2"));
     }
     Ok(jobs)
 }

@@ -139,7 +139,8 @@ mod tests {
         let folders = fs::read_dir(util::root().join("tests/releases")).unwrap().map(|f| f.unwrap().path());
         let lists = folders.filter(|f| f.join("commands.txt").exists()).map(|f| f.join("xtask.txt"));
         let released: String = lists.map(|list| fs::read_to_string(list).unwrap()).collect();
-        let lost: Vec<&str> = released.lines().filter(|name| !TASKS.iter().any(|t| t.name == *name)).collect();
+        let lost: Vec<&str> =
+            released.lines().filter(|name| !TASKS.iter().any(|t| t.name == *name)).collect();
         assert!(!released.is_empty() && lost.is_empty(), "lost: {lost:?}");
     }
 }

@@ -1,5 +1,6 @@
 //! Runs jobs side by side, in the order of a [`Schedule`]. Each writes to `target/test/<job>.log`.
 
+use crate::build::NOT_INCREMENTAL;
 use crate::jobs::Job;
 use crate::schedule::{Capacity, Schedule, Step};
 use crate::{supervise, util};
@@ -40,7 +41,7 @@ pub struct Outcome {
 
 impl Outcome {
     /// The head of a table of outcomes.
-    pub const HEAD: &str = "result   job                     start s  wall s   CPU s";
+    pub const HEAD: &str = "result   job                       start s  wall s   CPU s";
 
     /// Its line in that table.
     pub fn row(&self) -> String {
@@ -51,7 +52,7 @@ impl Outcome {
             Verdict::NotRun => "NOT RUN",
         };
         let [start, wall, cpu] = [self.start, self.wall, self.cpu].map(|d| d.as_secs_f64());
-        format!("{verdict:<8} {:<23} {start:7.0} {wall:7.0} {cpu:7.0}", self.name)
+        format!("{verdict:<8} {:<25} {start:7.0} {wall:7.0} {cpu:7.0}", self.name)
     }
 }
 
@@ -75,7 +76,9 @@ fn spawn(xtask: &Path, job: &Job) -> anyhow::Result<Child> {
         // Ports, devices and mounts of its own: jobs cannot meet, and none of it stays.
         command.args(["unshare", "--net", "--mount", "sh", "-ec", r#"ip link set lo up; exec "$@""#, "sh"]);
     }
-    command.args(job.command.iter().map(|word| if word == "xtask" { xtask } else { Path::new(word) }));
+    let (program, args) = job.command.split_first().context("a job without a command")?;
+    command.arg(if program == "xtask" { xtask } else { Path::new(program) }).args(args);
+    command.env(NOT_INCREMENTAL.0, NOT_INCREMENTAL.1);
     command.envs(job.env.iter().cloned()).stdin(Stdio::piped()).stdout(Stdio::piped());
     Ok(command.stderr(fs::File::create(log(&job.name))?).spawn()?)
 }

@@ -378,10 +378,7 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
         }
     };
     let (table, missed) = tables(&found);
-    let text = format!(
-        "Measured on {}.\n\n{table}",
-        machine(),
-    );
+    let text = format!("Measured on {}.\n\n{table}", machine(),);
     println!("{text}");
     if kind == Kind::Loligo {
         if (osds, pgs) == FULL {

@@ -16,10 +16,11 @@ const LIMIT: Duration = Duration::from_secs(1800);
 pub fn task(args: &[String]) -> anyhow::Result<()> {
     let mut args = args.to_vec();
     if util::take_flag(&mut args, "--quorum") {
-        return as_test("quorum", &["--package", "quorum", "--test", "sim"], &args);
+        return as_test("quorum", &["--release", "--package", "quorum", "--test", "sim"], &args);
     }
     if util::take_flag(&mut args, "--cloud") {
-        return as_test("cloud", &["--package", "agent-core", "--test", "it", "sim::"], &args);
+        let test = [&SAME_FEATURES[..], &["--package", "agent-core", "--test", "it", "sim::"]].concat();
+        return as_test("cloud", &test, &args);
     }
     let profile = Profile::Dev.unless_chosen()?;
     profile.build(&["sim"])?;
@@ -37,7 +38,7 @@ fn as_test(name: &str, test: &[&str], args: &[String]) -> anyhow::Result<()> {
     };
     seeds.parse::<u64>().with_context(|| format!("--seeds {seeds:?} is no number"))?;
     let mut c = Command::new("cargo");
-    c.args(["test", "--locked", "--quiet"]).args(SAME_FEATURES).args(test);
+    c.args(["test", "--locked", "--quiet"]).args(test);
     util::run_limited(c.env(format!("{}_SEEDS", name.to_uppercase()), seeds), LIMIT)?;
     println!("{name}: {seeds} seeds without a finding");
     Ok(())

@@ -82,7 +82,7 @@ fn unit(words: &[String], filters: &[String]) -> anyhow::Result<()> {
     let run = |targets: &str, crates: &[&Package]| -> anyhow::Result<bool> {
         let mut cargo = Command::new("cargo");
         cargo.args(["test", "--locked", "--no-fail-fast", targets]).args(SAME_FEATURES);
-        cargo.args(crates.iter().flat_map(|p| ["--package", &p.name])).arg("--").args(filters);
+        cargo.args(crates.iter().flat_map(|p| ["--package", &p.id])).arg("--").args(filters);
         // The same cases for everyone; `cargo test` by hand takes new ones each time.
         let seed = std::env::var_os("PROPTEST_RNG_SEED").unwrap_or("1".into());
         Ok(cargo.env("PROPTEST_RNG_SEED", seed).env("LOLIGO_ORACLES", "1").status()?.success())
@@ -155,7 +155,7 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
     let is_named = |job: &Job| names.contains(&job.name) || args.iter().any(|f| job.subject == bare(f));
     let jobs = with_prerequisites(all, |job| names.is_empty() && args.is_empty() || is_named(job));
     if is_list {
-        jobs.iter().for_each(|j| println!("{:<23} {:<9} {}", j.name, j.subject, j.command.join(" ")));
+        jobs.iter().for_each(|j| println!("{:<25} {:<9} {}", j.name, j.subject, j.command.join(" ")));
         return Ok(());
     }
     let start = Instant::now();

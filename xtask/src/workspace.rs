@@ -10,6 +10,8 @@ use std::process::{Command, Stdio};
 pub struct Package {
     /// Its name in `Cargo.toml`.
     pub name: String,
+    /// What names it to cargo even when a dependency has its name, as `http` has.
+    pub id: String,
     /// Its folder, relative to the workspace's root.
     pub dir: PathBuf,
     /// What its library and programs depend on; not what only its tests need.
@@ -24,6 +26,7 @@ impl Package {
         let normal = package["dependencies"].as_array()?.iter().filter(|d| d["kind"].is_null());
         Some(Package {
             name: package["name"].as_str()?.to_owned(),
+            id: package["id"].as_str()?.to_owned(),
             dir: dir.to_owned(),
             dependencies: normal.filter_map(|d| Some(d["name"].as_str()?.to_owned())).collect(),
             has_integration_tests: package["targets"].as_array()?.iter().any(|t| t["kind"][0] == "test"),

@@ -108,7 +108,7 @@ fn planted_bugs_are_seen() {
         ChangeWhileCopying,
         ForgetBackfillStart,
     ] {
-        let max = std::env::var("PG_SEEDS").ok().and_then(|v| v.parse().ok()).unwrap_or(300);
+        let max = seeds(0).end.max(300);
         let seen = (0..max).find(|s| {
             let o = Opts {
                 osds: 5,
