@@ -118,8 +118,15 @@ const UNIT: &[(&str, u32, f64)] = &[
 
 impl Job {
     fn new(name: &str, subject: &'static str, line: &str, seconds: u32, cores: f64) -> Job {
-        let needs =
-            Needs { seconds, cores, memory_mib: 600, is_background: false, exclusive: None, after: vec![] };
+        let needs = Needs {
+            seconds,
+            cores,
+            memory_mib: 600,
+            is_background: false,
+            exclusive: None,
+            after: vec![],
+            behind: None,
+        };
         let command = line.split(' ').map(str::to_owned).collect();
         let limit = Duration::from_secs(900 + 5 * u64::from(seconds));
         Job { name: name.to_owned(), subject, command, env: Vec::new(), needs, is_isolated: false, limit }
@@ -132,6 +139,11 @@ impl Job {
 
     fn env(mut self, name: &'static str, value: &str) -> Job {
         self.env.push((name, value.to_owned()));
+        self
+    }
+
+    fn behind(mut self, name: &'static str) -> Job {
+        self.needs.behind = Some(name);
         self
     }
 
@@ -219,8 +231,11 @@ fn short() -> anyhow::Result<Vec<Job>> {
     let mut jobs = preparations();
     jobs.extend([
         Job::new("lint", "", "xtask check --no-clippy", 15, 0.8).after(&["packages"]),
-        build("build-tests", "cargo test --workspace --locked --tests --no-run", 150).after(&["build"]),
-        build("clippy", "xtask check --clippy", 130).after(&["build"]),
+        build("clippy", "xtask check --clippy", 120).after(&["build"]),
+        // The unit tests follow it, and would wait for the lock that clippy holds.
+        build("build-tests", "cargo test --workspace --locked --tests --no-run", 150)
+            .after(&["build"])
+            .behind("clippy"),
         Job::new("demo", "cloud", "xtask demo", 90, 0.8).built().with_guests(),
         Job::new("sim", "osd", "xtask sim --seeds 20 --threads 1", 20, 1.0).built().background(),
         Job::new("fuzz", "testing", "xtask fuzz --short --jobs 2", 45, 1.0).built(),
