@@ -92,6 +92,7 @@ impl Script {
     fn prepare(&self, kind: Kind) -> anyhow::Result<Vec<(&'static str, OsString)>> {
         let needed = [
             (true, packages::CLIENTS),
+            (true, packages::TOOLS),
             (kind == Kind::Stock || self.says("needs-stock-daemons"), packages::STOCK),
             (self.says("needs-stock-mds"), packages::FILE_SYSTEM),
             (self.says("needs-libvirt"), packages::LIBVIRT),

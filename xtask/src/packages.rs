@@ -49,11 +49,14 @@ pub const GUESTS: &[&str] = &[
     "dropbear-bin",
 ];
 
+/// Small tools of the client scripts, which cannot reach apt from a network of their own.
+pub const TOOLS: &[&str] = &["iproute2", "iputils-ping", "jq", "nftables", "udhcpc"];
+
 /// shellcheck, and the way to ruff.
 pub const LINTS: &[&str] = &["shellcheck", "python3-pip"];
 
 /// All that the tests need.
-pub const ALL: &[&[&str]] = &[CLIENTS, STOCK, FILE_SYSTEM, LIBVIRT, OPENSTACK, GUESTS, LAB, LINTS];
+pub const ALL: &[&[&str]] = &[CLIENTS, STOCK, FILE_SYSTEM, LIBVIRT, OPENSTACK, GUESTS, LAB, TOOLS, LINTS];
 
 /// Whether a package is among the lines of `dpkg-query`, in the version that stands behind its `=`.
 fn is_installed(known: &str, spec: &str) -> bool {
