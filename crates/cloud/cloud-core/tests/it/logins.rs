@@ -5,7 +5,7 @@ use cloud_core::{CloudEvent, Options};
 use http_core::Method::{Delete, Get, Patch, Post, Put};
 use replica::Event;
 use serde_json::{Value, json};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 fn status(w: &mut World, token: &str) -> u16 {
     w.call(token, Get, "/v3/auth/projects", Value::Null).status
@@ -114,19 +114,14 @@ fn keys_change_and_tokens_live_on() {
 }
 
 #[test]
-fn a_token_is_checked_in_microseconds() {
-    let mut w = World::new(1);
-    for n in 0..50 {
-        w.user(&format!("u{n}"), "member");
-    }
-    let token = w.token("u7", "pw", Some("u7"));
-    let began = Instant::now();
-    const TIMES: u32 = 2000;
-    for _ in 0..TIMES {
-        assert_eq!(w.call(&token, Get, "/v3/auth/system", Value::Null).status, 200);
-    }
-    let each = began.elapsed() / TIMES;
-    println!("a request with a token: {each:?}");
-    // (The goal is 50 us for the check alone; this has the whole request, a slow build, and a busy machine.)
-    assert!(each < Duration::from_millis(1), "{each:?}");
+fn a_token_is_checked_without_a_hash_by_any_member_alone() {
+    let mut w = World::new(3);
+    w.user("u", "member");
+    let token = w.token("u", "pw", Some("u"));
+    let before = w.hashed;
+    // No answer of the leader would arrive.
+    w.mute = true;
+    let request = w.request(Get, "/v3/auth/system", &[("x-auth-token", &token)], &Value::Null);
+    assert_eq!(w.ask(1, request).map(|answer| answer.status), Some(200));
+    assert_eq!(w.hashed, before);
 }
