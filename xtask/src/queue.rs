@@ -12,6 +12,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
+/// Runs in a job's new namespaces. The names of network namespaces are files, which other jobs would see.
+const ISOLATE: &str = r#"ip link set lo up; mkdir -p /run/netns; mount -t tmpfs netns /run/netns; exec "$@""#;
+
 /// How a job has ended.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Verdict {
@@ -74,7 +77,7 @@ fn spawn(xtask: &Path, job: &Job) -> anyhow::Result<Child> {
     command.args([supervise::TASK, if job.needs.is_background { "background" } else { "foreground" }]);
     if job.is_isolated {
         // Ports, devices and mounts of its own: jobs cannot meet, and none of it stays.
-        command.args(["unshare", "--net", "--mount", "sh", "-ec", r#"ip link set lo up; exec "$@""#, "sh"]);
+        command.args(["unshare", "--net", "--mount", "sh", "-ec", ISOLATE, "sh"]);
     }
     let (program, args) = job.command.split_first().context("a job without a command")?;
     command.arg(if program == "xtask" { xtask } else { Path::new(program) }).args(args);
