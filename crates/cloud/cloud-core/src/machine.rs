@@ -243,7 +243,12 @@ impl Cloud {
             Outcome::Work(work) => match self.checks.add(ask, &work) {
                 Ok(Some(number)) => out.push(Effect::Own(CloudEffect::Work(number, work))),
                 Ok(None) => {}
-                Err(ask) => self.busy(&ask, out),
+                Err(ask) => {
+                    if let Work::Check { who, .. } = &work {
+                        self.here.logins.forget(who);
+                    }
+                    self.busy(&ask, out);
+                }
             },
         }
     }

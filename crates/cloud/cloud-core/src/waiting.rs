@@ -33,7 +33,7 @@ impl Waits for Ask {
 }
 
 /// Requests that wait for one user's password at most. Guessing costs no more of the processors
-/// than this, and the right password opens from memory.
+/// than this.
 const OF_ONE_MAX: usize = 32;
 /// Requests that wait for any password.
 const ALL_MAX: usize = 200;

@@ -39,6 +39,11 @@ impl Logins {
     pub(super) fn is_known(&self, who: &str, password: &Password, hash: &str) -> bool {
         self.right.get(who).is_some_and(|m| m.ct_eq(&self.mark(password, hash)).into())
     }
+    /// A password was refused without a hash, for lack of room. The memory would tell a wrong one from the
+    /// right one at no cost from now on, so the right one needs a hash again, too.
+    pub fn forget(&mut self, who: &str) {
+        self.right.remove(who);
+    }
     /// A password was compared.
     pub fn checked(&mut self, now: Utime, who: &str, password: &Password, hash: &str, right: bool) {
         if self.right.len() >= USERS_MAX {

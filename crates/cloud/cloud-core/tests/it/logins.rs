@@ -26,6 +26,23 @@ fn a_password_is_hashed_once_for_many_logins() {
 }
 
 #[test]
+fn a_full_queue_of_hashes_tells_no_guess_from_the_right_password() {
+    let mut w = World::new(1);
+    w.user("u", "member");
+    w.token("u", "pw", None);
+    w.is_hashing_stuck = true;
+    let mut login = |name, password: &str| {
+        let body = json!({"auth": {"identity": World::password(name, password)}});
+        let request = w.request(Post, "/v3/auth/tokens", &[], &body);
+        w.ask(0, request).map(|answer| answer.status)
+    };
+    let first_answer = (0..1000).find_map(|n| login("u", &format!("guess {n}")));
+    assert_eq!(first_answer, Some(503));
+    assert_eq!(login("u", "pw"), Some(503));
+    assert_eq!(login("admin", "secret"), Some(201), "other users go on");
+}
+
+#[test]
 fn whatever_is_wrong_sounds_and_costs_the_same() {
     let mut w = World::with(1, Options { lockout_failure_attempts: Some(3), ..Options::default() });
     let (user, _) = w.user("u", "member");

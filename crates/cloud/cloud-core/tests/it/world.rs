@@ -21,6 +21,8 @@ pub struct World {
     pub now: Utime,
     /// Hashes that were computed.
     pub hashed: u32,
+    /// No hash is ever done.
+    pub is_hashing_stuck: bool,
     /// The leader's answers to other members are lost.
     pub mute: bool,
     /// Orders of the records, each with the member that gave it (`store`).
@@ -64,6 +66,7 @@ impl World {
             leader: 0,
             now: start() + std::time::Duration::from_secs(100),
             hashed: 0,
+            is_hashing_stuck: false,
             mute: false,
             turns: Vec::new(),
             answers: BTreeMap::new(),
@@ -117,6 +120,7 @@ impl World {
                 }
             }
             Effect::Own(CloudEffect::Answer(number, answer)) => drop(self.answers.insert(number, answer)),
+            Effect::Own(CloudEffect::Work(..)) if self.is_hashing_stuck => {}
             Effect::Own(CloudEffect::Work(number, work)) => {
                 self.hashed += 1;
                 self.queue.push_back((n, Event::Own(CloudEvent::Done(number, worked(&work)))));
