@@ -55,6 +55,7 @@ const SCRIPTS: &[(&str, &str, Runs, u32, f64)] = &[
     ("b_rbd", "osd", Both, 35, 0.6),
     ("b_steps", "tools", Short, 30, 0.6),
     ("c_commands", "mon", Long, 70, 0.8),
+    ("cloud/firewall", "host", Short, 10, 0.5),
     ("cloud/installed", "tools", Long, 90, 0.8),
     ("d_bench", "osd", Long, 40, 1.5),
     ("e_failures", "osd", Short, 175, 0.5),

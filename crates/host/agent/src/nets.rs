@@ -60,7 +60,7 @@ impl Nets {
     async fn apply(&mut self, plan: &Plan) -> anyhow::Result<()> {
         let (old, new, tag) = (self.kernel.take(), plan.clone(), self.tag.clone());
         let work = move || {
-            let mut kernel = old.map_or_else(|| Kernel::new(&tag), Ok)?;
+            let mut kernel = old.map_or_else(|| Kernel::new(&tag)?.watched(), Ok)?;
             let done = kernel.apply(&new);
             Ok::<_, Failure>((kernel, done))
         };

@@ -13,6 +13,7 @@ pub mod mac;
 pub mod names;
 pub mod nat;
 pub mod plan;
+pub mod quarantine;
 pub mod rules;
 pub mod seen;
 pub mod things;

@@ -8,7 +8,7 @@ pub fn bytes(text: &str) -> Option<[u8; 6]> {
     let mut bytes = [0; 6];
     let mut parts = text.split(':');
     for b in &mut bytes {
-        let part = parts.next().filter(|p| p.len() == 2)?;
+        let part = parts.next().filter(|p| p.len() == 2 && p.bytes().all(|b| b.is_ascii_hexdigit()))?;
         *b = u8::from_str_radix(part, 16).ok()?;
     }
     parts.next().is_none().then_some(bytes)
@@ -42,7 +42,7 @@ mod tests {
             "fa:16:3e:2b:bb:80:1",
             "fa:16:3e:2b:bb:8",
             "fa:16:3e:2b:bb:zz",
-            "+a:16:3e:2b:bb:80 ",
+            "+a:16:3e:2b:bb:80",
         ] {
             assert_eq!(bytes(no), None, "{no}");
         }

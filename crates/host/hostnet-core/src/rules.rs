@@ -9,7 +9,7 @@ use crate::flows::{ANSWER, HOOKS};
 use crate::plan::{Group, Plan, Port, Rule};
 use crate::things::SERVICES_MAC;
 use crate::{mac, names};
-use core::net::IpAddr;
+use core::net::{IpAddr, Ipv6Addr};
 use ipnet::IpNet;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{Display, Write};
@@ -69,6 +69,20 @@ pub fn rules(tag: &str, plan: &Plan) -> String {
     }
     line("}");
     t
+}
+
+/// A table that drops guests' packets while that of [`rules`] is gone, which gives each a network's mark. It
+/// belongs to the process that loads it. One line, for `nft -i`.
+pub fn guard(table: &str) -> String {
+    let chains = HOOKS.map(|hook| {
+        let devices =
+            [("iifname", "output"), ("oifname", "input")].into_iter().filter(|(_, not)| hook != *not);
+        let rules = devices.map(|(device, _)| {
+            format!("{device} \"{}*\" meta mark & 0x00ffffff == 0 drop; ", names::tap(""))
+        });
+        format!("chain {hook} {{ type filter hook {hook} priority -15; {}}}; ", rules.collect::<String>())
+    });
+    format!("add table bridge {table} {{ flags owner; {}}}", chains.concat())
 }
 
 /// Where packets come into the chains of their ports.
@@ -137,6 +151,11 @@ fn identities(p: &Port) -> BTreeMap<&str, BTreeSet<IpNet>> {
     }
     all
 }
+/// Without those that another one covers: Linux refuses a set of pairs whose ranges overlap.
+fn disjoint(nets: &[IpNet]) -> impl Iterator<Item = &IpNet> {
+    let covers = |i: usize, j: usize| nets[i].contains(&nets[j]) && (i < j || !nets[j].contains(&nets[i]));
+    (0..nets.len()).filter(move |j| !(0..nets.len()).any(|i| covers(i, *j))).map(|j| &nets[j])
+}
 /// A network as `nft` writes it: a single address has no length.
 fn shown(net: &IpNet) -> String {
     if net.prefix_len() == net.max_prefix_len() { net.addr().to_string() } else { net.trunc().to_string() }
@@ -164,11 +183,12 @@ fn from(p: &Port) -> Vec<String> {
     lines.push("udp sport 68 udp dport 67 ip saddr 0.0.0.0 accept".to_owned());
     for (ip, is_v6) in [("ip", false), ("ip6", true)] {
         let pairs = identities.iter().flat_map(|(mac, nets)| {
-            let nets = nets.iter().filter(|n| n.addr().is_ipv6() == is_v6);
-            nets.map(move |n| format!("{mac} . {}", shown(n)))
+            // Before it has an address, a guest sends as `::`.
+            let nets = nets.iter().copied().chain([IpNet::from(IpAddr::V6(Ipv6Addr::UNSPECIFIED))]);
+            let nets: Vec<IpNet> = nets.filter(|n| n.addr().is_ipv6() == is_v6).collect();
+            disjoint(&nets).map(|n| format!("{mac} . {}", shown(n))).collect::<Vec<_>>()
         });
-        let unknown = identities.keys().map(|mac| format!("{mac} . ::")).filter(|_| is_v6);
-        let pairs: Vec<String> = pairs.chain(unknown).collect();
+        let pairs: Vec<String> = pairs.collect();
         lines.push(match pairs.is_empty() {
             true => format!("ether type {ip} drop"),
             false => format!("ether type {ip} ether saddr . {ip} saddr != {{ {} }} drop", joined(pairs)),

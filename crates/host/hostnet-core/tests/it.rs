@@ -2,6 +2,7 @@
 //! made it so (`golden/hosts.txt`). The hosts are those of `tests/clients/n_hosts.sh`.
 
 use hostnet_core::plan::{Group, Network, Port, Rule, Wire};
+use hostnet_core::quarantine::quarantine;
 use hostnet_core::seen::{self, Space};
 use hostnet_core::things::{difference, wanted};
 use hostnet_core::{Plan, flows, names, nat, rules};
@@ -118,6 +119,26 @@ fn chain<'t>(text: &'t str, name: &str) -> Vec<&'t str> {
 }
 
 proptest! {
+    /// A stand-in for `nft` refuses the rules of some groups, and the filters of some ports.
+    #[test]
+    fn refused_ports_are_closed_and_no_other_changes(plan in plans(), bad_group in 0..6_u8, bad_port in 0..8_usize) {
+        let bad_port = plan.ports.get(bad_port).map(|p| p.id.clone());
+        let has_rules = |plan: &Plan| plan.groups.iter().any(|g| g.id == id(bad_group) && !g.rules.is_empty());
+        let is_bad_port = |p: &Port| p.up && Some(&p.id) == bad_port.as_ref();
+        let check = |plan: &Plan| if has_rules(plan) || plan.ports.iter().any(is_bad_port) { Err(()) } else { Ok(()) };
+        let is_bad = |p: &Port| is_bad_port(p) || p.up && has_rules(&plan) && p.groups.contains(&id(bad_group));
+        let (rest, refused) = quarantine(&plan, check).unwrap();
+        prop_assert!(check(&rest).is_ok());
+        let bad: Vec<&String> = plan.ports.iter().filter(|p| is_bad(p)).map(|p| &p.id).collect();
+        prop_assert_eq!(refused.iter().map(|r| &r.port).collect::<Vec<_>>(), bad);
+        for (before, after) in plan.ports.iter().zip(&rest.ports) {
+            prop_assert_eq!(after, &Port { up: before.up && !is_bad(before), ..before.clone() });
+            let groups = |plan: &Plan| plan.groups.iter().filter(|g| after.groups.contains(&g.id)).cloned().collect::<Vec<_>>();
+            prop_assert!(!after.up || groups(&plan) == groups(&rest));
+        }
+        prop_assert!(quarantine(&plan, |_| Err("no nft")).is_err());
+    }
+
     /// In any plan: no port is without its filters, and packets that they do not allow are dropped.
     #[test]
     fn no_port_is_without_its_filters(plan in plans()) {

@@ -1,82 +1,28 @@
 //! [`Kernel`]: makes the kernel equal to a plan.
 
+use crate::firewall::Firewall;
+use crate::program::{Failure, run};
 use crate::space::inside;
 use hostnet_core::seen::{self, Space};
 use hostnet_core::things::{Line, Thing, difference, wanted};
-use hostnet_core::{Plan, flows, names, nat, rules};
+use hostnet_core::{Plan, names, nat};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::Write;
-use std::process::{Command, Stdio};
 use std::{fs, io};
 
 /// Comparisons with the kernel before it is given up. One change may undo another: a bridge that is made anew
 /// has lost its devices.
 const ROUNDS: usize = 4;
 
-/// Why the kernel is not as it should be.
-#[derive(Debug, thiserror::Error)]
-pub enum Failure {
-    /// A program could not be run at all.
-    #[error("{program}: {source}")]
-    Program {
-        /// Its name.
-        program: &'static str,
-        /// Why.
-        source: io::Error,
-    },
-    /// It says that something is wrong.
-    #[error("{program}: {says}")]
-    Refused {
-        /// Its name.
-        program: &'static str,
-        /// Its own words.
-        says: String,
-    },
-    /// The plan names something that no command may get.
-    #[error("the plan has the name {0:?}")]
-    Name(String),
-    /// All went well, and the kernel differs all the same.
-    #[error("the kernel did not do: {0}")]
-    Undone(String),
-}
-
 /// See the module's documentation.
 #[derive(Debug)]
 pub struct Kernel {
     tag: String,
-    /// The filters that are in force, by their namespaces.
+    firewall: Firewall,
+    /// The routers' filters that are in force, by their namespaces.
     filters: BTreeMap<String, String>,
     /// The plan that the kernel was equal to last.
     last: Option<Plan>,
-}
-
-/// Runs a program with some input, and gives its output. Of a batch each line is tried, so a failure is not
-/// the whole batch's: the next look at the kernel tells.
-fn run(program: &'static str, args: &[&str], input: &str, is_batch: bool) -> Result<String, Failure> {
-    let broken = |source| Failure::Program { program, source };
-    let mut child = Command::new(program)
-        .args(args)
-        .env("LC_ALL", "C")
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .map_err(broken)?;
-    let mut stdin = child.stdin.take();
-    let text = input.to_owned();
-    // (Written on the side: a program that answers before it has read all would wait for us, and we for it.)
-    let writer = std::thread::spawn(move || stdin.as_mut().map(|s| s.write_all(text.as_bytes())));
-    let out = child.wait_with_output().map_err(broken)?;
-    let _ = writer.join();
-    let says = String::from_utf8_lossy(&out.stderr).trim().to_owned();
-    if !out.status.success() && !is_batch {
-        return Err(Failure::Refused { program, says });
-    }
-    if !says.is_empty() {
-        tracing::debug!("{program}: {says}");
-    }
-    Ok(String::from_utf8_lossy(&out.stdout).into_owned())
 }
 
 /// The JSON values that a batch prints, one for each line of it.
@@ -118,7 +64,15 @@ impl Kernel {
         if !is_plain {
             return Err(Failure::Name(tag.to_owned()));
         }
-        Ok(Kernel { tag: tag.to_owned(), filters: BTreeMap::new(), last: None })
+        Ok(Kernel { tag: tag.to_owned(), firewall: Firewall::new(tag), filters: BTreeMap::new(), last: None })
+    }
+    /// From now on, guests' filters that another program removes come back, and guests are closed meanwhile.
+    ///
+    /// # Errors
+    /// When the kernel's notices cannot be had, or `nft` does not run.
+    pub fn watched(mut self) -> Result<Kernel, Failure> {
+        self.firewall.watch()?;
+        Ok(self)
     }
     /// Its tag.
     pub fn tag(&self) -> &str {
@@ -174,7 +128,7 @@ impl Kernel {
             // Devices go before their filters do, and come when these are there.
             Kernel::change(&remove)?;
             if round == 0 {
-                self.filter("", &format!("{}{}", flows::flows(&self.tag), rules::rules(&self.tag, plan)))?;
+                self.firewall.apply(plan)?;
             }
             if remove.is_empty() && make.is_empty() {
                 left.clear();
@@ -189,7 +143,7 @@ impl Kernel {
             Kernel::change(&others)?;
             left = others;
         }
-        self.filters.retain(|space, _| space.is_empty() || wanted.contains(&Thing::Space(space.clone())));
+        self.filters.retain(|space, _| wanted.contains(&Thing::Space(space.clone())));
         for router in &plan.routers {
             let space = names::router_space(&self.tag, &router.id);
             // An earlier process may have died between making the namespace and setting it up.
@@ -208,15 +162,12 @@ impl Kernel {
         Ok(())
     }
 
-    /// Puts filters in force, if they are not.
+    /// Puts a router's filters in force, if they are not.
     fn filter(&mut self, space: &str, text: &str) -> Result<(), Failure> {
         if self.filters.get(space).is_some_and(|old| old == text) {
             return Ok(());
         }
-        match space {
-            "" => run("nft", &["-f", "-"], text, false)?,
-            space => run("ip", &["netns", "exec", space, "nft", "-f", "-"], text, false)?,
-        };
+        run("ip", &["netns", "exec", space, "nft", "-f", "-"], text, false)?;
         self.filters.insert(space.to_owned(), text.to_owned());
         Ok(())
     }
@@ -253,10 +204,7 @@ impl Kernel {
     /// As [`Kernel::apply`].
     pub fn remove_all(&mut self) -> Result<(), Failure> {
         self.apply(&Plan::default())?;
-        let tables = [self.tag.clone(), flows::table(&self.tag)];
-        // (To add a table first makes the removal right whether it is there or not.)
-        let text = tables.map(|t| format!("table bridge {t}\ndelete table bridge {t}\n")).concat();
-        run("nft", &["-f", "-"], &text, false)?;
+        self.firewall.remove()?;
         (self.last, self.filters) = (None, BTreeMap::new());
         Ok(())
     }

@@ -7,13 +7,16 @@
 //! the process ends, everything in the kernel stays, and goes on. Not here, on purpose: where plans come
 //! from, and what they mean (`hostnet-core`).
 
+mod firewall;
 mod kernel;
 mod names;
+mod program;
 mod services;
 mod space;
 mod tool;
 
 pub use hostnet_core::Plan;
-pub use kernel::{Failure, Kernel};
+pub use kernel::Kernel;
+pub use program::Failure;
 pub use services::{Asker, Metadata, Served, Services};
 pub use tool::run;

@@ -48,12 +48,14 @@ pub fn run(args: &[String]) -> Result<()> {
             _ => return Err(USAGE.into()),
         }
     }
+    tracing_subscriber::fmt().with_writer(std::io::stderr).try_init()?;
     let mut kernel = Kernel::new(&tag)?;
     if remove {
         return Ok(kernel.remove_all()?);
     }
     let file = file.ok_or(USAGE)?;
     let mut plan = read(&file)?;
+    let mut kernel = if once { kernel } else { kernel.watched()? };
     kernel.apply(&plan)?;
     if once {
         return Ok(());

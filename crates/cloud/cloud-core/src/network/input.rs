@@ -155,12 +155,10 @@ pub fn texts(f: Fields<'_>, name: &str, max: usize) -> Result<Option<Vec<String>
 }
 /// A MAC address, in lower case.
 pub fn mac(name: &str, text: &str) -> Result<String, Fault> {
-    let parts: Vec<&str> = text.split([':', '-']).collect();
-    let is_mac = parts.len() == 6 && parts.iter().all(|p| p.len() == 2 && u8::from_str_radix(p, 16).is_ok());
-    // (The first one's lowest bit says that it stands for many.)
-    let is_one = is_mac && u8::from_str_radix(parts[0], 16).is_ok_and(|b| b & 1 == 0);
-    if is_one {
-        Ok(parts.join(":").to_lowercase())
+    let mac = text.replace('-', ":").to_ascii_lowercase();
+    // (The first byte's lowest bit says that it stands for many.)
+    if hostnet_core::mac::bytes(&mac).is_some_and(|bytes| bytes[0] & 1 == 0) {
+        Ok(mac)
     } else {
         Err(reason(name, format!("'{text}' is not a valid MAC address")))
     }

@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 pub fn plan(state: &State, host: &str) -> Plan {
     let all = &state.network;
     let Some(this) = all.hosts.get(host) else { return Plan::default() };
-    let here: Vec<&rows::Port> = all.ports.by(&format!("host/{host}")).collect();
+    let here: Vec<&rows::Port> = all.ports.by(&format!("host/{host}")).filter(|p| is_mac(&p.mac)).collect();
     let routers: Vec<&rows::Router> = all.routers.by(&format!("host/{host}")).filter(|r| r.up).collect();
     let is_leg = |p: &rows::Port| p.is_own() && routers.iter().any(|r| r.id == p.device);
     let ids: BTreeSet<&str> =
@@ -30,6 +30,10 @@ pub fn plan(state: &State, host: &str) -> Plan {
     }
 }
 
+/// A store may hold MAC addresses with a `+` for a digit. They would make a host refuse its whole plan.
+fn is_mac(text: &str) -> bool {
+    hostnet_core::mac::bytes(text).is_some()
+}
 fn ips(p: &rows::Port) -> Vec<IpAddr> {
     p.ips.iter().map(|f| f.address).collect()
 }
@@ -45,7 +49,7 @@ fn port(all: &Tables, p: &rows::Port) -> Port {
         mac: p.mac.clone(),
         up: is_up,
         ips: ips(p),
-        pairs: p.pairs.iter().map(|a| (a.mac.clone(), a.net)).collect(),
+        pairs: p.pairs.iter().filter(|a| is_mac(&a.mac)).map(|a| (a.mac.clone(), a.net)).collect(),
         security: p.security,
         groups: p.groups.clone(),
     }
@@ -58,7 +62,8 @@ fn network(all: &Tables, host: &rows::Host, n: &rows::Network) -> Option<Network
         Wire::Flat(name) => hostnet_core::plan::Wire::Bridge(host.bridges.get(name)?.clone()),
         Wire::Local => hostnet_core::plan::Wire::Local,
     };
-    let elsewhere = all.ports.by(&format!("network/{}", n.id)).filter(|p| p.host != host.name);
+    let elsewhere =
+        all.ports.by(&format!("network/{}", n.id)).filter(|p| p.host != host.name && is_mac(&p.mac));
     let remote = |p: &rows::Port| {
         Some(Remote { mac: p.mac.clone(), ips: ips(p), host: all.hosts.get(&p.host)?.address })
     };
@@ -144,7 +149,7 @@ fn router(all: &Tables, r: &rows::Router) -> Router {
     let floating = all.floating.by(&format!("router/{}", r.id));
     Router {
         id: r.id.clone(),
-        legs: routers::interfaces(all, &r.id).map(|p| leg(all, p)).collect(),
+        legs: routers::interfaces(all, &r.id).filter(|p| is_mac(&p.mac)).map(|p| leg(all, p)).collect(),
         exit,
         ways: ways(&r.ways),
         floating: floating.filter_map(|f| Some((f.address, f.target.as_ref()?.fixed))).collect(),

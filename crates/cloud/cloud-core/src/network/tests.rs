@@ -99,6 +99,30 @@ fn a_servers_interfaces_come_move_and_go_with_it() {
 }
 
 #[test]
+fn a_mac_address_with_a_sign_is_refused_and_a_stored_one_reaches_no_host() {
+    const SIGNED: &str = "+a:16:3e:00:00:01";
+    assert!(super::input::mac("mac_address", SIGNED).is_err());
+    assert_eq!(super::input::mac("mac_address", "FA-16-3e-00-00-01").unwrap(), "fa:16:3e:00:00:01");
+    let mut state = State::default();
+    let (network, _) = network(&mut state);
+    hosts(&mut state);
+    for (dice, host) in [(3, "h1"), (4, "h1"), (5, "h2")] {
+        by_member(dice, &Value::Null, |ctx| {
+            let mut p = super::ports::new(ctx, &state.network, "p", &network, "compute:nova", "server");
+            p.host = host.to_owned();
+            if dice == 3 {
+                p.mac = SIGNED.to_owned();
+            }
+            state.network.ports.put(p);
+        });
+    }
+    for host in ["h1", "h2"] {
+        let plan = plan(&state, host);
+        assert_eq!((plan.strange_name(), plan.ports.len(), plan.networks[0].remote.len()), (None, 1, 1));
+    }
+}
+
+#[test]
 fn a_router_leaves_a_host_that_dies() {
     let mut state = State::default();
     let (network, subnet) = network(&mut state);
