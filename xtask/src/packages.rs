@@ -50,7 +50,7 @@ pub const GUESTS: &[&str] = &[
 ];
 
 /// Small tools of the client scripts, which cannot reach apt from a network of their own.
-pub const TOOLS: &[&str] = &["iproute2", "iputils-ping", "jq", "nftables", "udhcpc"];
+pub const TOOLS: &[&str] = &["iproute2", "iputils-ping", "jq", "keepalived", "nftables", "udhcpc"];
 
 /// shellcheck, and the way to ruff.
 pub const LINTS: &[&str] = &["shellcheck", "python3-pip"];

@@ -55,19 +55,23 @@ fn options(network: &Network, ip: Ipv4Addr, net: Ipv4Net, s: &Subnet) -> Vec<Dhc
     if !gateway.is_empty() {
         options.push(DhcpOption::Router(gateway.clone()));
     }
-    // A client that gets these looks at no other routes: so they hold the gateway, too.
-    let own = s.ways.iter().filter_map(|w| match (w.to, w.via) {
-        (IpNet::V4(to), IpAddr::V4(via)) => Some((to.trunc(), via)),
-        _ => None,
-    });
-    let mut ways: Vec<(Ipv4Net, Ipv4Addr)> = own.collect();
-    if !ways.is_empty() || gateway.is_empty() {
-        let via = gateway.first().copied().unwrap_or(Ipv4Addr::UNSPECIFIED);
-        ways.push((Ipv4Net::from(SERVICES), via));
-        ways.extend(gateway.first().map(|g| (Ipv4Net::default(), *g)));
-        options.push(DhcpOption::ClasslessStaticRoute(ways));
-    }
+    options.push(DhcpOption::ClasslessStaticRoute(routes(net, gateway.first().copied(), s)));
     options
+}
+
+/// The routes of RFC 3442. A client that gets them ignores the router option, so they hold the gateway, too.
+fn routes(net: Ipv4Net, gateway: Option<Ipv4Addr>, s: &Subnet) -> Vec<(Ipv4Net, Ipv4Addr)> {
+    const ON_LINK: Ipv4Addr = Ipv4Addr::UNSPECIFIED;
+    // Never by the gateway: a router may come and go while a lease lasts.
+    let services = Ipv4Net::from(SERVICES);
+    let mut routes = vec![(services, ON_LINK)];
+    routes.extend(gateway.filter(|g| !net.contains(g)).map(|g| (Ipv4Net::from(g), ON_LINK)));
+    routes.extend(s.ways.iter().filter_map(|w| match (w.to, w.via) {
+        (IpNet::V4(to), IpAddr::V4(via)) if to != services => Some((to.trunc(), via)),
+        _ => None,
+    }));
+    routes.extend(gateway.map(|g| (Ipv4Net::default(), g)));
+    routes
 }
 
 /// A packet with only those options that are read here. `dhcproto` panics at wrong lengths of some others.
@@ -241,7 +245,6 @@ mod tests {
             let (to, m) = told(&network, &ports, packet).unwrap();
             assert_eq!((to, m.yiaddr(), m.opts().msg_type(), m.xid()), (own, own, Some(kind), 7));
             assert_eq!(m.opts().get(OptionCode::InterfaceMtu), Some(&DhcpOption::InterfaceMtu(1450)));
-            assert_eq!(m.opts().get(OptionCode::ClasslessStaticRoute), None);
         }
         let (to, m) = told(&network, &ports, &wrong).unwrap();
         assert_eq!(
@@ -258,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn routes_hold_the_gateway_and_without_one_the_services() {
+    fn routes_lead_to_the_services_directly_and_hold_the_gateway() {
         let (mut network, ports) = sample_network();
         let discover = &samples()[0];
         let ways = |n: &Network| match told(n, &ports, discover)
@@ -272,17 +275,33 @@ mod tests {
             }
             _ => Vec::new(),
         };
+        assert_eq!(ways(&network), ["169.254.169.254/32 0.0.0.0", "0.0.0.0/0 10.0.0.1"]);
         network.subnets[0].ways =
             vec![Way { to: "10.7.0.0/16".parse().unwrap(), via: "10.0.0.9".parse().unwrap() }];
         assert_eq!(
             ways(&network),
-            ["10.7.0.0/16 10.0.0.9", "169.254.169.254/32 10.0.0.1", "0.0.0.0/0 10.0.0.1"]
+            ["169.254.169.254/32 0.0.0.0", "10.7.0.0/16 10.0.0.9", "0.0.0.0/0 10.0.0.1"]
         );
-        network.subnets[0].ways.clear();
+        network.subnets[0].ways[0].to = IpAddr::V4(SERVICES).into();
+        network.subnets[0].gateway = Some("192.0.2.1".parse().unwrap());
+        assert_eq!(
+            ways(&network),
+            ["169.254.169.254/32 0.0.0.0", "192.0.2.1/32 0.0.0.0", "0.0.0.0/0 192.0.2.1"]
+        );
         network.subnets[0].gateway = None;
         assert_eq!(ways(&network), ["169.254.169.254/32 0.0.0.0"]);
         network.subnets[0].dhcp = false;
         assert_eq!(answer(&network, &ports, discover), None);
+    }
+
+    #[test]
+    fn name_servers_keep_their_order() {
+        let (mut network, ports) = sample_network();
+        let servers = [9, 1, 5].map(|n| Ipv4Addr::new(192, 0, 2, n));
+        network.subnets[0].dns = servers.map(IpAddr::V4).into();
+        let (_, m) = told(&network, &ports, &samples()[0]).unwrap();
+        let option = DhcpOption::DomainNameServer(servers.into());
+        assert_eq!(m.opts().get(OptionCode::DomainNameServer), Some(&option));
     }
 
     #[test]

@@ -9,6 +9,7 @@ pub mod announce;
 pub mod dhcp;
 pub mod dhcp6;
 pub mod flows;
+pub mod isolation;
 pub mod mac;
 pub mod names;
 pub mod nat;

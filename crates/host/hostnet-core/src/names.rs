@@ -34,6 +34,14 @@ pub fn inner_leg(port: &str) -> String {
 /// The service end of [`services`].
 pub const SERVICES_INNER: &str = "services";
 
+/// The MAC address of the host's end of a tap or a veth pair. A bridge without an address of its own takes
+/// its ports' lowest: a high one leaves a flat network's bridge, and so the host, with that of its uplink.
+pub fn host_mac(device: &str) -> String {
+    let id = device.split_once('-').map_or(device, |(_, id)| id);
+    let digits: Vec<char> = id.chars().filter(char::is_ascii_hexdigit).chain(['0'; 10]).take(10).collect();
+    digits.chunks(2).fold("fe".to_owned(), |mac, byte| format!("{mac}:{}{}", byte[0], byte[1]))
+}
+
 /// The namespace of a network's services. `tag` tells apart several clouds on one host.
 pub fn services_space(tag: &str, network: &str) -> String {
     format!("{tag}-net-{network}")

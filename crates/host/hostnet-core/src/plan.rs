@@ -9,6 +9,10 @@ use serde::{Deserialize, Serialize};
 pub struct Plan {
     /// Where this host gets VXLAN from others. Without it there are no tunnels.
     pub address: Option<IpAddr>,
+    /// Tunnels carry broadcast, multicast and unknown unicast to the network's other hosts, so an address can
+    /// move between guests. Without it they answer ARP themselves, and pass none. All hosts must agree.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub flooding: bool,
     /// The networks that anything on this host is in.
     pub networks: Vec<Network>,
     /// The interfaces of its servers.

@@ -1,6 +1,6 @@
 //! Reads what `ip -json` and `bridge -json` say, and finds the [`Thing`]s of ours in it.
 
-use crate::things::Thing;
+use crate::things::{FLOOD_MAC, SERVICES_MAC, Thing};
 use core::net::IpAddr;
 use ipnet::IpNet;
 use serde_json::Value;
@@ -62,6 +62,7 @@ pub fn things(
                     mtu,
                     vxlan: number(data, "id"),
                     local,
+                    flooding: data["proxy"] != true,
                 }));
             }
             // (Seen from its other end; one that has lost it is removed.)
@@ -73,9 +74,17 @@ pub fn things(
             .filter(|n| matches!(n, Thing::Neighbour { device, .. } if tunnels.contains(device))),
     );
     for s in list(stations) {
-        let device = text(s, "ifname");
-        if let Some(host) = address(s, "dst").filter(|_| tunnels.contains(&device)) {
-            all.insert(Thing::Station { device, mac: text(s, "mac"), host });
+        let (device, mac) = (text(s, "ifname"), text(s, "mac"));
+        // What a tunnel or a bridge has learned by itself has neither of these states.
+        if let Some(host) =
+            address(s, "dst").filter(|_| tunnels.contains(&device) && s["state"] == "permanent")
+        {
+            all.insert(match mac.as_str() {
+                FLOOD_MAC => Thing::FloodTarget { device, host },
+                _ => Thing::Station { device, mac, host },
+            });
+        } else if mac == SERVICES_MAC && s["state"] == "static" && ours.contains_key(device.as_str()) {
+            all.insert(Thing::ServicesEntry { device });
         }
     }
     for (space, seen) in spaces {

@@ -12,6 +12,10 @@ use std::fmt;
 pub const SERVICES: Ipv4Addr = Ipv4Addr::new(169, 254, 169, 254);
 /// Their MAC address. Each host has them for its own guests, and no host learns of another's.
 pub const SERVICES_MAC: &str = "02:6c:6f:00:00:fe";
+/// A tunnel's entries for this MAC address get what no other entry takes.
+pub const FLOOD_MAC: &str = "00:00:00:00:00:00";
+/// Linux takes IPv6 off a device with a smaller MTU.
+pub const IPV6_MIN_MTU: u32 = 1280;
 /// The port that VXLAN has.
 const VXLAN_PORT: u16 = 4789;
 
@@ -28,7 +32,7 @@ pub enum Thing {
         /// The longest packet.
         mtu: u32,
     },
-    /// A VXLAN device, which learns nothing and floods nothing.
+    /// A VXLAN device.
     Tunnel {
         /// Its name.
         name: String,
@@ -40,6 +44,8 @@ pub enum Thing {
         vxlan: u32,
         /// This host's address.
         local: IpAddr,
+        /// It floods and learns. Otherwise it does neither, and answers ARP and neighbour discovery itself.
+        flooding: bool,
     },
     /// A device for a server's interface.
     Tap {
@@ -96,6 +102,18 @@ pub enum Thing {
         /// The host that has it.
         host: IpAddr,
     },
+    /// A host that a tunnel floods to.
+    FloodTarget {
+        /// The tunnel.
+        device: String,
+        /// The host.
+        host: IpAddr,
+    },
+    /// A bridge's entry for [`SERVICES_MAC`], which neither ages nor moves to another port.
+    ServicesEntry {
+        /// The port that leads to the services.
+        device: String,
+    },
     /// A route.
     Way {
         /// Where.
@@ -137,16 +155,68 @@ impl Thing {
     /// The namespace that it goes with.
     fn space(&self) -> &str {
         match self {
-            Thing::Leg { space, .. }
-            | Thing::Address { space, .. }
-            | Thing::Neighbour { space, .. }
-            | Thing::Way { space, .. } => space,
+            Thing::Address { space, .. } | Thing::Neighbour { space, .. } | Thing::Way { space, .. } => space,
             _ => "",
         }
     }
 
-    /// Makes it. Each line may be repeated; one that fails because its object is there does no harm.
-    pub fn make(&self, tag: &str) -> Vec<Line> {
+    /// The name of the device that it is on the host, if it is one.
+    pub fn host_device(&self) -> Option<&str> {
+        match self {
+            Thing::Bridge { name, .. }
+            | Thing::Tunnel { name, .. }
+            | Thing::Tap { name, .. }
+            | Thing::Leg { name, .. } => Some(name),
+            _ => None,
+        }
+    }
+
+    /// The namespace and the device that must have IPv6 for it, if it is of that family.
+    pub fn ipv6_device(&self) -> Option<(&str, &str)> {
+        let (space, device, address) = match self {
+            Thing::Address { space, device, address, .. } => (space, device, address.addr()),
+            Thing::Neighbour { space, device, address, .. } => (space, device, *address),
+            Thing::Way { space, device, to, .. } => (space, device, to.addr()),
+            _ => return None,
+        };
+        address.is_ipv6().then_some((space.as_str(), device.as_str()))
+    }
+
+    /// A device without the settings that can change in place: its MTU and its bridge.
+    fn identity(&self) -> Option<Thing> {
+        let mut device = self.clone();
+        match &mut device {
+            Thing::Bridge { mtu, .. } => *mtu = 0,
+            Thing::Tunnel { bridge, mtu, .. }
+            | Thing::Tap { bridge, mtu, .. }
+            | Thing::Leg { bridge, mtu, .. } => {
+                (*bridge, *mtu) = (String::new(), 0);
+            }
+            _ => return None,
+        }
+        Some(device)
+    }
+
+    /// Adds a device. Where one of its name is there, the line fails and does no harm.
+    fn create(&self) -> Vec<Line> {
+        let add = |name: &str, kind: String| ip("", format!("link add name {name} type {kind}"));
+        let set_mac = |name: &str| ip("", format!("link set dev {name} address {}", names::host_mac(name)));
+        match self {
+            Thing::Bridge { name, .. } => vec![add(name, "bridge stp_state 0 mcast_snooping 0".to_owned())],
+            Thing::Tunnel { name, vxlan, local, flooding, .. } => {
+                let mode = if *flooding { "learning" } else { "nolearning proxy" };
+                vec![add(name, format!("vxlan id {vxlan} dstport {VXLAN_PORT} local {local} {mode}"))]
+            }
+            Thing::Tap { name, .. } => vec![ip("", format!("tuntap add dev {name} mode tap")), set_mac(name)],
+            Thing::Leg { name, space, inner, mac, .. } => {
+                vec![add(name, format!("veth peer name {inner} address {mac} netns {space}")), set_mac(name)]
+            }
+            _ => Vec::new(),
+        }
+    }
+
+    /// Gives a device its settings, or makes any other thing. Each line may be repeated.
+    fn configure(&self, tag: &str) -> Vec<Line> {
         let host = |text: String| ip("", text);
         // (An alias must stand alone: `ip` forgets it beside `addrgenmode`.)
         let plugged = |name: &str, master: &str, mtu: u32| {
@@ -161,30 +231,25 @@ impl Thing {
                 vec![host(format!("netns add {name}")), ip(name, "link set dev lo up".to_owned())]
             }
             Thing::Bridge { name, mtu } => vec![
-                host(format!("link add name {name} type bridge stp_state 0 mcast_snooping 0")),
                 host(format!("link set dev {name} alias {tag}")),
                 host(format!("link set dev {name} addrgenmode none")),
                 host(format!("link set dev {name} mtu {mtu} up")),
             ],
-            Thing::Tunnel { name, bridge: master, mtu, vxlan, local } => {
-                let kind =
-                    format!("type vxlan id {vxlan} dstport {VXLAN_PORT} local {local} nolearning proxy");
-                let mut lines = vec![host(format!("link add name {name} {kind}"))];
-                lines.extend(plugged(name, master, *mtu));
-                lines.push(bridge(format!("link set dev {name} learning off flood off")));
+            Thing::Tunnel { name, bridge: master, mtu, flooding, .. } => {
+                let mut lines = plugged(name, master, *mtu);
+                if !flooding {
+                    lines.push(bridge(format!("link set dev {name} learning off flood off")));
+                }
                 lines
             }
-            Thing::Tap { name, bridge, mtu } => {
-                let mut lines = vec![host(format!("tuntap add dev {name} mode tap"))];
+            Thing::Tap { name, bridge, mtu } => plugged(name, bridge, *mtu),
+            // The host's end comes last, since only its settings are compared.
+            Thing::Leg { name, bridge, mtu, space, inner, .. } => {
+                let mut lines = vec![
+                    ip(space, format!("link set dev {inner} alias {name}")),
+                    ip(space, format!("link set dev {inner} mtu {mtu} up")),
+                ];
                 lines.extend(plugged(name, bridge, *mtu));
-                lines
-            }
-            Thing::Leg { name, bridge, mtu, space, inner, mac } => {
-                let peer = format!("type veth peer name {inner} address {mac} netns {space}");
-                let mut lines = vec![host(format!("link add name {name} {peer}"))];
-                lines.extend(plugged(name, bridge, *mtu));
-                lines.push(ip(space, format!("link set dev {inner} alias {name}")));
-                lines.push(ip(space, format!("link set dev {inner} mtu {mtu} up")));
                 lines
             }
             Thing::Address { space, device, mac, address } => {
@@ -202,6 +267,12 @@ impl Thing {
                 bridge(format!("fdb replace {mac} dev {device} dst {host} self permanent")),
                 bridge(format!("fdb replace {mac} dev {device} master static")),
             ],
+            Thing::FloodTarget { device, host } => {
+                vec![bridge(format!("fdb append {FLOOD_MAC} dev {device} dst {host} self permanent"))]
+            }
+            Thing::ServicesEntry { device } => {
+                vec![bridge(format!("fdb replace {SERVICES_MAC} dev {device} master static sticky"))]
+            }
             Thing::Way { space, to, via, device } => {
                 let via = via.map_or(String::new(), |v| format!(" via {v}"));
                 vec![ip(space, format!("route replace {to}{via} dev {device} proto static"))]
@@ -227,6 +298,12 @@ impl Thing {
                 bridge(format!("fdb delete {mac} dev {device} dst {host} self")),
                 bridge(format!("fdb delete {mac} dev {device} master")),
             ],
+            Thing::FloodTarget { device, host } => {
+                vec![bridge(format!("fdb delete {FLOOD_MAC} dev {device} dst {host} self"))]
+            }
+            Thing::ServicesEntry { device } => {
+                vec![bridge(format!("fdb delete {SERVICES_MAC} dev {device} master"))]
+            }
             Thing::Way { space, to, via, device } => {
                 let via = via.map_or(String::new(), |v| format!(" via {v}"));
                 vec![ip(space, format!("route delete {to}{via} dev {device} proto static"))]
@@ -275,7 +352,22 @@ pub fn wanted(plan: &Plan, tag: &str) -> BTreeSet<Thing> {
             }
         }
     }
+    remove_impossible_ipv6(&mut all);
     all
+}
+
+/// Leaves out the IPv6 of devices whose MTU is too small for it. The API accepts such networks, and their
+/// IPv4 works.
+fn remove_impossible_ipv6(all: &mut BTreeSet<Thing>) {
+    let small = all.iter().filter_map(|thing| match thing {
+        Thing::Tunnel { name, mtu, .. } if *mtu < IPV6_MIN_MTU => Some((String::new(), name.clone())),
+        Thing::Leg { space, inner, mtu, .. } if *mtu < IPV6_MIN_MTU => Some((space.clone(), inner.clone())),
+        _ => None,
+    });
+    let small: BTreeSet<(String, String)> = small.collect();
+    all.retain(|t| {
+        t.ipv6_device().is_none_or(|(space, device)| !small.contains(&(space.into(), device.into())))
+    });
 }
 
 /// The bridge that a network's devices are plugged into.
@@ -292,17 +384,24 @@ fn network(plan: &Plan, n: &Network, tag: &str, all: &mut BTreeSet<Thing>) {
         all.insert(Thing::Bridge { name: bridge.clone(), mtu });
     }
     if let (Wire::Vxlan(vxlan), Some(local)) = (&n.wire, plan.address) {
-        let name = names::tunnel(&n.id);
+        let (name, flooding) = (names::tunnel(&n.id), plan.flooding);
         let has_v6 = n.subnets.iter().any(|s| s.cidr.addr().is_ipv6());
         for r in &n.remote {
+            // A tenant can give a port the address that stands for flooding, or that of the services.
+            if ![FLOOD_MAC, SERVICES_MAC].contains(&r.mac.as_str()) {
+                all.insert(Thing::Station { device: name.clone(), mac: r.mac.clone(), host: r.host });
+            }
+            if flooding {
+                all.insert(Thing::FloodTarget { device: name.clone(), host: r.host });
+                continue;
+            }
             let link_local = mac::bytes(&r.mac).filter(|_| has_v6).map(|m| mac::link_local(m).into());
             for address in r.ips.iter().copied().chain(link_local) {
                 let (device, mac) = (name.clone(), r.mac.clone());
                 all.insert(Thing::Neighbour { space: String::new(), device, address, mac });
             }
-            all.insert(Thing::Station { device: name.clone(), mac: r.mac.clone(), host: r.host });
         }
-        all.insert(Thing::Tunnel { name, bridge: bridge.clone(), mtu, vxlan: *vxlan, local });
+        all.insert(Thing::Tunnel { name, bridge: bridge.clone(), mtu, vxlan: *vxlan, local, flooding });
     }
     let guests: Vec<_> = plan.ports.iter().filter(|p| p.network == n.id).collect();
     if guests.is_empty() {
@@ -328,6 +427,7 @@ fn network(plan: &Plan, n: &Network, tag: &str, all: &mut BTreeSet<Thing>) {
         }
     }
     let name = names::services(&n.id);
+    all.insert(Thing::ServicesEntry { device: name.clone() });
     all.insert(Thing::Leg { name, bridge, mtu, space, inner, mac: SERVICES_MAC.to_owned() });
 }
 
@@ -344,15 +444,88 @@ fn leg(plan: &Plan, l: &Leg, space: &str, all: &mut BTreeSet<Thing>) {
 }
 
 /// The lines that remove what is not wanted, and those that make what is missing. A thing that goes
-/// with its namespace needs no line of its own.
+/// with its namespace needs no line of its own. A device changes in place where it can: a guest that holds a
+/// deleted tap is cut off for good.
 pub fn difference(seen: &BTreeSet<Thing>, wanted: &BTreeSet<Thing>, tag: &str) -> (Vec<Line>, Vec<Line>) {
-    let gone: Vec<&Thing> = seen.difference(wanted).collect();
+    let devices =
+        |things: &BTreeSet<Thing>| things.iter().filter_map(Thing::identity).collect::<BTreeSet<_>>();
+    let kept = &devices(seen) & &devices(wanted);
+    let is_kept = |t: &Thing| t.identity().is_some_and(|device| kept.contains(&device));
+    let gone: Vec<&Thing> = seen.difference(wanted).filter(|t| !is_kept(t)).collect();
     let spaces: BTreeSet<&str> = gone
         .iter()
         .filter_map(|t| if let Thing::Space(name) = t { Some(name.as_str()) } else { None })
         .collect();
     let goes_along = |t: &&&Thing| !spaces.contains(t.space());
     let remove = gone.iter().rev().filter(goes_along).flat_map(|t| t.remove()).collect();
-    let make = wanted.difference(seen).flat_map(|t| t.make(tag)).collect();
-    (remove, make)
+    let make = wanted.difference(seen).flat_map(|t| {
+        let create = if is_kept(t) { Vec::new() } else { t.create() };
+        create.into_iter().chain(t.configure(tag))
+    });
+    (remove, make.collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    /// A guest and a router in a network with both families, and a guest on another host.
+    fn plan(mtu: u32, flooding: bool) -> Plan {
+        let subnet = |cidr: &str| json!({"cidr": cidr, "dhcp": true, "dns": [], "ways": []});
+        let remote = json!({"mac": "fa:16:3e:00:00:02", "ips": ["10.0.0.2", "fd00::2"], "host": "192.0.2.2"});
+        let leg = json!({"port": "d", "network": "a", "mac": "fa:16:3e:00:00:fe", "ips": ["fd00::fe/64"]});
+        let plan = json!({
+            "address": "192.0.2.1", "flooding": flooding, "groups": [],
+            "networks": [{
+                "id": "a", "mtu": mtu, "wire": {"Vxlan": 7}, "remote": [remote],
+                "subnets": [subnet("10.0.0.0/24"), subnet("fd00::/64")],
+            }],
+            "ports": [{
+                "id": "b", "network": "a", "mac": "fa:16:3e:00:00:01", "up": true, "ips": ["10.0.0.1", "fd00::1"],
+                "pairs": [], "security": true, "groups": [],
+            }],
+            "routers": [{"id": "c", "legs": [leg], "ways": [], "floating": []}],
+        });
+        serde_json::from_value(plan).unwrap()
+    }
+    fn changes(from: &Plan, to: &Plan) -> [Vec<String>; 2] {
+        let (remove, make) = difference(&wanted(from, "t"), &wanted(to, "t"), "t");
+        [remove, make].map(|lines| lines.into_iter().map(|line| line.text).collect())
+    }
+
+    #[test]
+    fn a_new_mtu_changes_every_device_in_place() {
+        let [remove, make] = changes(&plan(1450, true), &plan(8950, true));
+        assert!(remove.is_empty() && make.iter().all(|l| l.starts_with("link set ")), "{remove:?} {make:?}");
+        let resized = make.iter().filter(|l| l.contains(" mtu 8950 ")).filter_map(|l| l.split(' ').nth(3));
+        let all = ["leg-d", "lob-a", "lol-d", "los-a", "lot-b", "lov-a", "services"];
+        assert_eq!(resized.collect::<BTreeSet<_>>(), all.into());
+    }
+
+    #[test]
+    fn flooding_replaces_the_tunnel_and_no_other_device() {
+        let [remove, make] = changes(&plan(1450, false), &plan(1450, true));
+        assert_eq!(
+            remove.iter().filter(|l| l.starts_with("link ")).collect::<Vec<_>>(),
+            ["link delete dev lov-a"]
+        );
+        assert!(make.iter().all(|l| l.contains("lov-a") && !l.contains("proxy")), "{make:?}");
+        assert!(make.contains(&format!("fdb append {FLOOD_MAC} dev lov-a dst 192.0.2.2 self permanent")));
+    }
+
+    #[test]
+    fn an_mtu_that_is_too_small_for_ipv6_leaves_it_out() {
+        let ipv6 = |mtu| wanted(&plan(mtu, false), "t").iter().filter_map(Thing::ipv6_device).count();
+        assert_eq!([ipv6(1280), ipv6(1279)], [5, 0]);
+    }
+
+    #[test]
+    fn no_port_takes_the_entries_of_flooding_and_of_the_services() {
+        for mac in [FLOOD_MAC, SERVICES_MAC] {
+            let mut plan = plan(1450, true);
+            plan.networks[0].remote[0].mac = mac.to_owned();
+            assert!(!wanted(&plan, "t").iter().any(|t| matches!(t, Thing::Station { .. })), "{mac}");
+        }
+    }
 }

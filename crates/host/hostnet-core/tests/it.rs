@@ -5,7 +5,7 @@ use hostnet_core::plan::{Group, Network, Port, Rule, Wire};
 use hostnet_core::quarantine::quarantine;
 use hostnet_core::seen::{self, Space};
 use hostnet_core::things::{difference, wanted};
-use hostnet_core::{Plan, flows, names, nat, rules};
+use hostnet_core::{Plan, flows, isolation, names, nat, rules};
 use proptest::prelude::*;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -58,6 +58,7 @@ fn the_texts_are_those_that_a_kernel_took() {
         writeln!(text, "== {name}: ip and bridge").unwrap();
         make.iter().for_each(|l| writeln!(text, "{l}").unwrap());
         write!(text, "== {name}: nft\n{}{}", flows::flows(TAG), rules::rules(TAG, &plan)).unwrap();
+        text += &isolation::rules(TAG, &plan);
         for r in &plan.routers {
             write!(text, "== {name}: nft in the router\n{}", nat::nat(TAG, r)).unwrap();
         }
@@ -103,11 +104,10 @@ prop_compose! {
         let groups = groups.into_iter().zip(0..);
         let ports = ports.into_values().map(|p| (p.id.clone(), p)).collect::<BTreeMap<_, _>>();
         Plan {
-            address: None,
             networks: (0..3).map(network).collect(),
             ports: ports.into_values().collect(),
             groups: groups.map(|(rules, n)| Group { id: id(n), rules, members: Vec::new() }).collect(),
-            routers: Vec::new(),
+            ..Plan::default()
         }
     }
 }

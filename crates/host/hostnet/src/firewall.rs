@@ -7,7 +7,7 @@
 
 use crate::program::{Failure, run};
 use hostnet_core::quarantine::quarantine;
-use hostnet_core::{Plan, flows, rules};
+use hostnet_core::{Plan, flows, isolation, rules};
 use rustix::io::Errno;
 use rustix::net::netlink::{self, SocketAddrNetlink};
 use rustix::net::{self, AddressFamily, RecvFlags, SocketFlags, SocketType};
@@ -50,7 +50,7 @@ impl Firewall {
     }
 
     fn text(&self, plan: &Plan) -> String {
-        flows::flows(&self.tag) + &rules::rules(&self.tag, plan)
+        flows::flows(&self.tag) + &rules::rules(&self.tag, plan) + &isolation::rules(&self.tag, plan)
     }
 
     /// Loads the plan's filters. A port whose filters the kernel refuses is closed, and logged.

@@ -1,5 +1,6 @@
 //! [`Kernel`]: makes the kernel equal to a plan.
 
+use crate::devices;
 use crate::firewall::Firewall;
 use crate::program::{Failure, run};
 use crate::space::inside;
@@ -120,10 +121,11 @@ impl Kernel {
         if let Some(name) = plan.strange_name() {
             return Err(Failure::Name(name));
         }
-        let wanted = wanted(plan, &self.tag);
+        let wanted = devices::supported(wanted(plan, &self.tag));
         self.last = None;
         let mut left = Vec::new();
         for round in 0..ROUNDS {
+            devices::isolate(&wanted);
             let (remove, make) = difference(&self.seen()?, &wanted, &self.tag);
             // Devices go before their filters do, and come when these are there.
             Kernel::change(&remove)?;
@@ -183,6 +185,9 @@ impl Kernel {
                 ("ipv4/conf/all/rp_filter", "0"),
                 ("ipv4/conf/default/rp_filter", "0"),
                 ("ipv4/conf/all/arp_notify", "1"),
+                ("ipv4/conf/all/arp_ignore", "0"),
+                ("ipv4/conf/default/arp_ignore", "0"),
+                ("ipv6/conf/default/disable_ipv6", "0"),
                 ("ipv6/conf/all/forwarding", forwards),
                 ("ipv6/conf/default/accept_ra", "0"),
                 ("ipv6/conf/default/accept_dad", "0"),

@@ -7,6 +7,7 @@
 //! the process ends, everything in the kernel stays, and goes on. Not here, on purpose: where plans come
 //! from, and what they mean (`hostnet-core`).
 
+mod devices;
 mod firewall;
 mod kernel;
 mod names;

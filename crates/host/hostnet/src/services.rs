@@ -1,16 +1,17 @@
 //! [`Services`]: what a host answers its own guests, in a namespace for each network: DHCP, announcements of
 //! routers, names, and metadata.
 
+use crate::devices::{self, HAS_IPV6};
 use crate::names::{forward, relay};
 use crate::space::inside;
-use hostnet_core::things::SERVICES;
+use hostnet_core::things::{IPV6_MIN_MTU, SERVICES};
 use hostnet_core::{Plan, announce, dhcp, dhcp6, names};
 use socket2::{Domain, Protocol, Socket, Type};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::io;
-use std::net::{IpAddr, Ipv6Addr, SocketAddr, SocketAddrV6};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV6};
 use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -29,6 +30,8 @@ const SOLICITATION: u8 = 133;
 const ANNOUNCE_EVERY: Duration = Duration::from_secs(200);
 /// Connections of one network's guests at a time.
 const CONNECTIONS: usize = 64;
+/// Connections that may wait for a place.
+const BACKLOG: i32 = 128;
 const BYTES_MAX: usize = 1500;
 
 /// The guest that asks for its metadata. The filters see to it that nobody else has its address.
@@ -52,50 +55,81 @@ pub struct Services {
     tag: String,
     metadata: Metadata,
     plan: Rc<RefCell<Plan>>,
-    running: BTreeMap<String, Vec<AbortHandle>>,
+    running: BTreeMap<String, Running>,
+}
+
+/// The device that a network's sockets were opened on. They are tied to its index, and a small MTU ends their
+/// multicast memberships.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Link {
+    /// That of the host's end.
+    index: u32,
+    mtu: u32,
+}
+
+/// The tasks that serve one network. They end with it.
+struct Running {
+    link: Link,
+    tasks: Vec<AbortHandle>,
+}
+impl Drop for Running {
+    fn drop(&mut self) {
+        self.tasks.iter().for_each(AbortHandle::abort);
+    }
 }
 
 /// The sockets of one network.
 struct Sockets {
-    dhcp: std::net::UdpSocket,
-    dhcp6: std::net::UdpSocket,
-    solicitations: std::net::UdpSocket,
-    announcements: std::net::UdpSocket,
-    names: std::net::UdpSocket,
-    names_tcp: std::net::TcpListener,
-    metadata: std::net::TcpListener,
+    dhcp: Socket,
+    names: Socket,
+    names_tcp: Socket,
+    metadata: Socket,
+    ipv6: Option<Ipv6Sockets>,
+}
+struct Ipv6Sockets {
+    dhcp: Socket,
+    solicitations: Socket,
+    announcements: Socket,
     /// The number of the device, which addresses of IPv6 need.
     device: u32,
 }
 
-fn sockets() -> io::Result<Sockets> {
-    let dhcp = std::net::UdpSocket::bind(("0.0.0.0", 67))?;
+/// A socket at an address that its predecessor may still have: an aborted task drops its sockets later.
+fn bound(kind: Type, address: impl Into<SocketAddr>) -> io::Result<Socket> {
+    let address = address.into();
+    let socket = Socket::new(Domain::for_address(address), kind.nonblocking(), None)?;
+    socket.set_reuse_address(true)?;
+    socket.set_reuse_port(kind == Type::STREAM)?;
+    socket.bind(&address.into())?;
+    if kind == Type::STREAM {
+        socket.listen(BACKLOG)?;
+    }
+    Ok(socket)
+}
+
+fn ipv6_sockets() -> io::Result<Ipv6Sockets> {
+    let dhcp = bound(Type::DGRAM, (Ipv6Addr::UNSPECIFIED, 547))?;
+    let device = rustix::net::netdevice::name_to_index(&dhcp, names::SERVICES_INNER)?;
+    dhcp.join_multicast_v6(&ALL_DHCP, device)?;
+    let raw =
+        |protocol: i32| Socket::new(Domain::IPV6, Type::RAW.nonblocking(), Some(Protocol::from(protocol)));
+    let solicitations = raw(58)?;
+    solicitations.join_multicast_v6(&ALL_ROUTERS, device)?;
+    Ok(Ipv6Sockets { dhcp, solicitations, announcements: raw(RAW)?, device })
+}
+
+fn sockets(has_ipv6: bool) -> io::Result<Sockets> {
+    let dhcp = bound(Type::DGRAM, (Ipv4Addr::UNSPECIFIED, 67))?;
     dhcp.set_broadcast(true)?;
     // (An answer to everybody has no route to go by.)
-    socket2::SockRef::from(&dhcp).bind_device(Some(names::SERVICES_INNER.as_bytes()))?;
-    let device = rustix::net::netdevice::name_to_index(&dhcp, names::SERVICES_INNER)?;
-    let dhcp6 = std::net::UdpSocket::bind((Ipv6Addr::UNSPECIFIED, 547))?;
-    dhcp6.join_multicast_v6(&ALL_DHCP, device)?;
-    let raw = |protocol: i32| Socket::new(Domain::IPV6, Type::RAW, Some(Protocol::from(protocol)));
-    let solicitations: std::net::UdpSocket = raw(58)?.into();
-    solicitations.join_multicast_v6(&ALL_ROUTERS, device)?;
-    let announcements: std::net::UdpSocket = raw(RAW)?.into();
-    let sockets = Sockets {
+    dhcp.bind_device(Some(names::SERVICES_INNER.as_bytes()))?;
+    Ok(Sockets {
         dhcp,
-        dhcp6,
-        solicitations,
-        announcements,
-        names: std::net::UdpSocket::bind((SERVICES, 53))?,
-        names_tcp: std::net::TcpListener::bind((SERVICES, 53))?,
-        metadata: std::net::TcpListener::bind((SERVICES, 80))?,
-        device,
-    };
-    for s in [&sockets.dhcp, &sockets.dhcp6, &sockets.solicitations, &sockets.announcements, &sockets.names] {
-        s.set_nonblocking(true)?;
-    }
-    sockets.names_tcp.set_nonblocking(true)?;
-    sockets.metadata.set_nonblocking(true)?;
-    Ok(sockets)
+        names: bound(Type::DGRAM, (SERVICES, 53))?,
+        names_tcp: bound(Type::STREAM, (SERVICES, 53))?,
+        metadata: bound(Type::STREAM, (SERVICES, 80))?,
+        ipv6: has_ipv6.then(ipv6_sockets).transpose()?,
+    })
 }
 
 impl Services {
@@ -112,31 +146,34 @@ impl Services {
     pub fn update(&mut self, plan: &Plan) -> io::Result<()> {
         *self.plan.borrow_mut() = plan.clone();
         let wanted: BTreeSet<&String> = plan.ports.iter().map(|p| &p.network).collect();
-        self.running.retain(|network, tasks| {
-            let stays = wanted.contains(network);
-            if !stays {
-                tasks.iter().for_each(AbortHandle::abort);
-            }
-            stays
-        });
-        let new = wanted.into_iter().filter(|n| !self.running.contains_key(*n));
+        self.running.retain(|network, _| wanted.contains(network));
         let mut result = Ok(());
-        for network in new.collect::<Vec<&String>>() {
-            let sockets = inside(&names::services_space(&self.tag, network), sockets);
-            match sockets.and_then(|s| self.start(network, s)) {
-                Ok(tasks) => drop(self.running.insert(network.clone(), tasks)),
-                Err(e) => result = Err(e),
+        for network in plan.networks.iter().filter(|n| wanted.contains(&n.id)) {
+            if let Err(e) = self.serve(&network.id, network.mtu) {
+                result =
+                    Err(io::Error::new(e.kind(), format!("the services of network {}: {e}", network.id)));
             }
         }
         result
     }
 
+    /// Opens a network's sockets, unless it has some on the device as it is now.
+    fn serve(&mut self, network: &str, mtu: u32) -> io::Result<()> {
+        let link = Link { index: devices::index(&names::services(network))?, mtu };
+        if self.running.get(network).is_none_or(|running| running.link != link) {
+            let has_ipv6 = *HAS_IPV6 && mtu >= IPV6_MIN_MTU;
+            let sockets = inside(&names::services_space(&self.tag, network), move || sockets(has_ipv6))?;
+            let tasks = self.start(network, sockets)?;
+            self.running.insert(network.to_owned(), Running { link, tasks });
+        }
+        Ok(())
+    }
+
     fn start(&self, network: &str, s: Sockets) -> io::Result<Vec<AbortHandle>> {
         let here = || (network.to_owned(), self.plan.clone());
-        let (dhcp, dhcp6) = (UdpSocket::from_std(s.dhcp)?, UdpSocket::from_std(s.dhcp6)?);
-        let (asked, says) = (UdpSocket::from_std(s.solicitations)?, UdpSocket::from_std(s.announcements)?);
-        let (names, names_tcp) = (UdpSocket::from_std(s.names)?, TcpListener::from_std(s.names_tcp)?);
-        let metadata = TcpListener::from_std(s.metadata)?;
+        let udp = |socket: Socket| UdpSocket::from_std(socket.into());
+        let tcp = |socket: Socket| TcpListener::from_std(socket.into());
+        let metadata = tcp(s.metadata)?;
         let (id, plan) = here();
         let answer = self.metadata.clone();
         let metadata = accept(metadata, move |stream, from| {
@@ -145,22 +182,19 @@ impl Services {
             let asker = Asker { network: id.clone(), port: port.id.clone(), address: from };
             Some(answer(asker, stream))
         });
-        let names_tcp = accept(names_tcp, |stream, _| Some(Box::pin(relay(stream))));
+        let names_tcp = accept(tcp(s.names_tcp)?, |stream, _| Some(Box::pin(relay(stream))));
         let (a, b, c) = (here(), here(), here());
-        let tasks = [
-            tokio::task::spawn_local(serve_dhcp(dhcp, a.0, a.1)),
-            tokio::task::spawn_local(serve_dhcp6(dhcp6, b.0, b.1)),
-            tokio::task::spawn_local(announce(asked, says, s.device, c.0, c.1)),
-            tokio::task::spawn_local(forward(names)),
-            tokio::task::spawn_local(names_tcp),
-            tokio::task::spawn_local(metadata),
+        let mut tasks: Vec<Served> = vec![
+            Box::pin(serve_dhcp(udp(s.dhcp)?, a.0, a.1)),
+            Box::pin(forward(udp(s.names)?)),
+            Box::pin(names_tcp),
+            Box::pin(metadata),
         ];
-        Ok(tasks.iter().map(tokio::task::JoinHandle::abort_handle).collect())
-    }
-}
-impl Drop for Services {
-    fn drop(&mut self) {
-        self.running.values().flatten().for_each(AbortHandle::abort);
+        if let Some(s) = s.ipv6 {
+            tasks.push(Box::pin(serve_dhcp6(udp(s.dhcp)?, b.0, b.1)));
+            tasks.push(Box::pin(announce(udp(s.solicitations)?, udp(s.announcements)?, s.device, c.0, c.1)));
+        }
+        Ok(tasks.into_iter().map(|task| tokio::task::spawn_local(task).abort_handle()).collect())
     }
 }
 
