@@ -4,8 +4,9 @@
 use crate::announced::Announced;
 use crate::compute::Hosts;
 use crate::identity::Logins;
+use crate::network::MtuOptions;
 
-/// Options, with the names that they have in stock's `keystone.conf`.
+/// Options, with the names that they have in stock's `keystone.conf` and Neutron's files.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Options {
     /// `[identity] password_hash_rounds`: a password is hashed two to the power of so many times.
@@ -19,6 +20,8 @@ pub struct Options {
     pub lockout_failure_attempts: Option<u32>,
     /// `[security_compliance] lockout_duration`, in seconds.
     pub lockout_duration: u64,
+    /// What bounds the MTU of networks.
+    pub mtu: MtuOptions,
 }
 
 impl Default for Options {
@@ -29,6 +32,7 @@ impl Default for Options {
             max_active_keys: 3,
             lockout_failure_attempts: None,
             lockout_duration: 1800,
+            mtu: MtuOptions::default(),
         }
     }
 }

@@ -425,7 +425,7 @@ impl Cloud {
 
     fn committed(&mut self, now: Utime, p: &Proposal, out: &mut Out) {
         self.state.commit(&self.vault, &p.batch);
-        if p.batch.changes.keys().any(|k| k.starts_with("network/")) {
+        if p.batch.changes.keys().any(|k| k.starts_with("network/") || k == replica::level::KEY) {
             self.here.hosts.forget_words();
         }
         self.answers.commit(&p.batch);

@@ -44,7 +44,7 @@ pub fn secret(dir: &Path) -> anyhow::Result<[u8; 32]> {
     bytes.with_context(|| format!("{} holds no secret", path.display()))
 }
 
-/// `cloud.conf`: options with the names that stock's `keystone.conf` has.
+/// `cloud.conf`: options with the names that stock's `keystone.conf`, `neutron.conf` and `ml2_conf.ini` have.
 pub fn options(dir: &Path) -> anyhow::Result<Options> {
     let path = dir.join("cloud.conf");
     let mut options = Options::default();
@@ -69,6 +69,11 @@ pub fn options(dir: &Path) -> anyhow::Result<Options> {
                     options.lockout_failure_attempts = Some(number?.max(1));
                 }
                 ("security_compliance", "lockout_duration") => options.lockout_duration = number?.into(),
+                ("DEFAULT", "global_physnet_mtu")
+                | ("ml2", "path_mtu" | "physical_network_mtus" | "overlay_ip_version") => {
+                    let set = options.mtu.set(key, value).map_err(anyhow::Error::msg);
+                    set.with_context(|| format!("{}: [{section}] {key} = {value}", path.display()))?;
+                }
                 _ => anyhow::bail!("{}: [{section}] {key} is no option of this cloud", path.display()),
             }
         }
@@ -189,6 +194,9 @@ mod tests {
         assert_eq!((o.expiration, o.lockout_failure_attempts), (60, Some(3)));
         assert!(with("[token]\nexpiration = soon\n").is_err() && with("[token]\nprovider = uuid\n").is_err());
         assert!(with("[identity]\npassword_hash_rounds = 31\n").is_err());
+        let o = with("[DEFAULT]\nglobal_physnet_mtu = 9000\n[ml2]\npath_mtu = 1600\n").unwrap();
+        assert_eq!((o.mtu.global_physnet_mtu, o.mtu.path_mtu), (9000, Some(1600)));
+        assert!(with("[DEFAULT]\nglobal_physnet_mtu = 90000\n").is_err());
     }
 
     #[test]

@@ -7,14 +7,13 @@ use super::eye::Eye;
 use super::ids::uuid;
 use super::input::{self, bad, fault, switch};
 use super::lists::{self, Kind};
-use super::quotas;
 use super::rows::{Group, GroupRule, Meta, Tables};
+use super::{quotas, rule_match};
 use crate::ctx::{Ctx, Reply};
 use crate::state::State;
 use crate::vault::mac;
 use http_core::{Answer, Fault, Fields};
-use ipnet::IpNet;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 use types::Utime;
 
 pub const KIND: Kind = Kind {
@@ -58,37 +57,6 @@ pub const RULE: Kind = Kind {
         "revision_number",
     ],
 };
-
-/// Names of protocols, with their numbers.
-pub const PROTOCOLS: &[(&str, u8)] = &[
-    ("icmp", 1),
-    ("igmp", 2),
-    ("ipip", 4),
-    ("tcp", 6),
-    ("egp", 8),
-    ("udp", 17),
-    ("dccp", 33),
-    ("ipv6-encap", 41),
-    ("ipv6-route", 43),
-    ("ipv6-frag", 44),
-    ("rsvp", 46),
-    ("gre", 47),
-    ("esp", 50),
-    ("ah", 51),
-    ("icmpv6", 58),
-    ("ipv6-icmp", 58),
-    ("ipv6-nonxt", 59),
-    ("ipv6-opts", 60),
-    ("ospf", 89),
-    ("vrrp", 112),
-    ("pgm", 113),
-    ("sctp", 132),
-    ("udplite", 136),
-];
-/// A protocol's number.
-pub fn protocol(text: &str) -> Option<u8> {
-    PROTOCOLS.iter().find(|(n, _)| *n == text).map(|(_, n)| *n).or_else(|| text.parse().ok())
-}
 
 fn rule(id: String, group: &Group, ingress: bool, is_v6: bool, now: Utime) -> GroupRule {
     GroupRule {
@@ -158,11 +126,11 @@ pub fn rules<'s>(all: &'s Tables, group: &str) -> impl Iterator<Item = &'s Group
 }
 
 fn rule_json(r: &GroupRule) -> Value {
-    let cidr = r.prefix.map(|p| p.to_string());
+    let (prefix, cidr) = (r.prefix.map(|p| p.to_string()), r.prefix.map(|p| p.trunc().to_string()));
     let out = json!({
         "id": r.id, "security_group_id": r.group, "ethertype": if r.is_v6 { "IPv6" } else { "IPv4" },
         "direction": if r.ingress { "ingress" } else { "egress" }, "protocol": r.protocol,
-        "port_range_min": r.min, "port_range_max": r.max, "remote_ip_prefix": cidr,
+        "port_range_min": r.min, "port_range_max": r.max, "remote_ip_prefix": prefix,
         "remote_address_group_id": null, "normalized_cidr": cidr, "remote_group_id": r.remote,
     });
     let mut out = r.meta.show(&r.project, out);
@@ -300,58 +268,6 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     Ok(Answer::empty(204))
 }
 
-fn conflict(says: impl Into<String>) -> Fault {
-    fault(400, "SecurityGroupRuleParameterConflict", says)
-}
-
-/// Two ends of a range, which for ICMP are type and code.
-fn port_range(f: Fields<'_>, protocol: Option<&str>) -> Result<(Option<u16>, Option<u16>), Fault> {
-    let (min, max) = (input::number(f, "port_range_min")?, input::number(f, "port_range_max")?);
-    if min.is_none() && max.is_none() {
-        return Ok((None, None));
-    }
-    let Some(number) = protocol.and_then(self::protocol) else {
-        let says = "Must also specify protocol if port range is given.";
-        return Err(fault(400, "SecurityGroupProtocolRequiredWithPorts", says));
-    };
-    let narrow = |n: Option<i64>| n.and_then(|n| u16::try_from(n).ok());
-    match number {
-        1 | 58 => {
-            for (value, field, name) in [(min, "port_range_min", "type"), (max, "port_range_max", "code")] {
-                if let Some(n) = value.filter(|n| !(0..=255).contains(n)) {
-                    let says = format!("Invalid value for ICMP {name} ({field}) {n}. It must be 0 to 255.");
-                    return Err(fault(400, "SecurityGroupInvalidIcmpValue", says));
-                }
-            }
-            if let (None, Some(code)) = (min, max) {
-                let says = format!(
-                    "ICMP code (port-range-max) {code} is provided but ICMP type (port-range-min) is missing."
-                );
-                return Err(fault(400, "SecurityGroupMissingIcmpType", says));
-            }
-        }
-        6 | 17 | 33 | 132 | 136 => {
-            if let Some(n) = [min, max].into_iter().flatten().find(|n| !(1..=65_535).contains(n)) {
-                return Err(fault(
-                    400,
-                    "SecurityGroupInvalidPortValue",
-                    format!("Invalid value for port {n}"),
-                ));
-            }
-            if min.zip(max).is_none_or(|(min, max)| min > max) {
-                let says = "For TCP/UDP protocols, port_range_min must be <= port_range_max";
-                return Err(fault(400, "SecurityGroupInvalidPortRange", says));
-            }
-        }
-        _ => {
-            let says =
-                format!("Invalid port range for protocol {}: it has no ports.", protocol.unwrap_or_default());
-            return Err(fault(400, "SecurityGroupInvalidProtocolForPort", says));
-        }
-    }
-    Ok((narrow(min), narrow(max)))
-}
-
 fn read_rule(ctx: &Ctx<'_>, all: &Tables, eye: &Eye, f: Fields<'_>) -> Result<GroupRule, Fault> {
     let group = find(all, eye, f.need_text("security_group_id", 1..=64)?)?;
     let ingress = match f.need_text("direction", 1..=16)? {
@@ -363,68 +279,23 @@ fn read_rule(ctx: &Ctx<'_>, all: &Tables, eye: &Eye, f: Fields<'_>) -> Result<Gr
             )));
         }
     };
-    let is_v6 = match f.text("ethertype", 0..=32)? {
-        Some(e) if e.eq_ignore_ascii_case("ipv6") => true,
-        None => false,
-        Some(e) if e.eq_ignore_ascii_case("ipv4") => false,
-        Some(other) => {
-            let says = format!(
-                "Security group rule for ethertype '{other}' not supported. Allowed values are ['IPv4', 'IPv6']."
-            );
-            return Err(fault(400, "SecurityGroupRuleInvalidEtherType", says));
-        }
-    };
-    let protocol = match f.get("protocol") {
-        None => None,
-        Some(Value::Number(n)) => Some(n.to_string()),
-        Some(Value::String(s)) => Some(s.to_lowercase()),
-        Some(other) => {
-            return Err(bad(format!("Invalid input for protocol. Reason: {other} is no protocol.")));
-        }
-    };
-    let protocol = protocol.filter(|p| p != "any" && !p.is_empty());
-    if let Some(p) = protocol.as_ref().filter(|p| self::protocol(p).is_none()) {
-        let names: Vec<&str> = PROTOCOLS.iter().map(|(n, _)| *n).collect();
-        let says = format!(
-            "Security group rule protocol {p} not supported. Only protocol values {names:?} and integer representations [0 to 255] are supported."
-        );
-        return Err(fault(400, "SecurityGroupRuleInvalidProtocol", says));
-    }
-    let (min, max) = port_range(f, protocol.as_deref())?;
-    let prefix = match f.text("remote_ip_prefix", 0..=64)?.filter(|t| !t.is_empty()) {
-        None => None,
-        Some(text) => {
-            let net = input::net("remote_ip_prefix", &text.into());
-            let net: IpNet = net
-                .map_err(|_| fault(400, "InvalidCIDR", format!("Invalid CIDR {text} given as IP prefix.")))?;
-            if net.addr().is_ipv6() != is_v6 {
-                let kind = if is_v6 { "IPv6" } else { "IPv4" };
-                return Err(conflict(format!("Conflicting value ethertype {kind} for CIDR {text}")));
-            }
-            Some(net)
-        }
-    };
+    let is_v6 = rule_match::is_ipv6(f)?;
+    let protocol = rule_match::protocol(f, is_v6)?;
+    let (min, max) = rule_match::port_range(f, protocol.as_deref())?;
+    let prefix = rule_match::prefix(f, is_v6)?;
     let remote = f.text("remote_group_id", 1..=64)?;
     if f.get("remote_address_group_id").is_some() {
         return Err(Fault::absent("address groups").kind("HTTPNotImplemented"));
     }
     if remote.is_some() && prefix.is_some() {
-        let says = "Only remote_ip_prefix or remote_group_id may be provided.";
-        return Err(fault(400, "SecurityGroupRemoteGroupAndRemoteIpPrefix", says));
+        let says =
+            "Only one of remote_ip_prefix or remote_group_id or remote_address_group_id may be provided.";
+        return Err(fault(400, "SecurityGroupMultipleRemoteEntites", says));
     }
     let remote = remote.map(|id| find(all, eye, id)).transpose()?.map(|g| g.id.clone());
     let base = rule(uuid(&ctx.random()), group, ingress, is_v6, ctx.now);
     let description = Some(input::description(f)?.unwrap_or_default().to_owned());
     Ok(GroupRule { protocol, min, max, prefix, remote, description, ..base })
-}
-/// Whether both let the same through.
-fn is_same(a: &GroupRule, b: &GroupRule) -> bool {
-    let number = |r: &GroupRule| r.protocol.as_deref().and_then(protocol);
-    // (All addresses and no prefix are the same.)
-    let prefix = |r: &GroupRule| r.prefix.filter(|p| p.prefix_len() > 0);
-    (a.ingress, a.is_v6, a.min, a.max, &a.remote) == (b.ingress, b.is_v6, b.min, b.max, &b.remote)
-        && number(a) == number(b)
-        && prefix(a) == prefix(b)
 }
 
 /// `POST /v2.0/security-group-rules`.
@@ -432,9 +303,14 @@ pub fn create_rule(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let (bodies, is_many) = input::bodies(ctx, &RULE)?;
     let (all, eye) = (&mut state.network, Eye::of(ctx));
     ensure_own(ctx, all, &eye);
-    let mut one = |body: &Map<String, Value>| {
-        let rule = read_rule(ctx, all, &eye, Fields(body))?;
-        if let Some(other) = rules(all, &rule.group).find(|r| is_same(r, &rule)) {
+    let new = bodies.iter().map(|body| read_rule(ctx, all, &eye, Fields(body)));
+    let new: Vec<GroupRule> = new.collect::<Result<_, _>>()?;
+    if new.iter().enumerate().any(|(n, a)| new[..n].iter().any(|b| rule_match::is_duplicate(a, b))) {
+        let says = "Duplicate Security Group Rule in POST.";
+        return Err(fault(409, "DuplicateSecurityGroupRuleInPost", says).into());
+    }
+    let mut one = |rule: GroupRule| {
+        if let Some(other) = rules(all, &rule.group).find(|r| rule_match::is_duplicate(r, &rule)) {
             let says = format!("Security group rule already exists. Rule id is {}.", other.id);
             return Err(fault(409, "SecurityGroupRuleExists", says));
         }
@@ -447,7 +323,7 @@ pub fn create_rule(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         all.rules.put(rule);
         Ok(value)
     };
-    let made = bodies.iter().map(&mut one).collect::<Result<_, Fault>>()?;
+    let made = new.into_iter().map(&mut one).collect::<Result<_, Fault>>()?;
     lists::made(&RULE, is_many, made)
 }
 /// `DELETE /v2.0/security-group-rules/{id}`.

@@ -3,7 +3,8 @@
 //! - `rows`: the tables. `routes`: paths with their rules. `policy`: the rules. `eye`: what a caller sees.
 //! - `networks`, `subnets`, `pools`, `ports`, `groups` (security groups), `routers`, `floating`, `quotas`,
 //!   `tags`, `about`: a file for each kind of thing.
-//! - `input`, `lists`, `addresses`, `ids`: what they share.
+//! - `input`, `lists`, `addresses`, `ids`: what they share. `rule_match`: the packets that a rule of a group
+//!   matches. `mtu`: the options that bound a network's MTU.
 //! - `plan`: what one host shall have of all that, as a [`hostnet_core::Plan`].
 //! - `servers`: for compute, which makes, binds and removes the ports of servers in its own changes.
 
@@ -15,6 +16,7 @@ mod groups;
 mod ids;
 mod input;
 mod lists;
+mod mtu;
 mod networks;
 mod plan;
 mod policy;
@@ -24,10 +26,12 @@ mod quotas;
 mod routers;
 mod routes;
 mod rows;
+mod rule_match;
 mod servers;
 mod subnets;
 mod tags;
 
+pub use mtu::MtuOptions;
 pub use plan::plan;
 pub(crate) use rows::Tables;
 pub use servers::{

@@ -51,9 +51,6 @@ const ADMINS: &[&str] = &[
     "provider:segmentation_id",
 ];
 
-/// Bytes that a wire between hosts carries, and VXLAN's part of them.
-const UNDERLAY: u32 = 1500;
-const VXLAN: u32 = 50;
 /// Numbers that VXLAN has.
 const VXLAN_MAX: u32 = (1 << 24) - 1;
 
@@ -155,7 +152,7 @@ fn wire(ctx: &Ctx<'_>, all: &Tables, f: Fields<'_>) -> Result<Wire, Fault> {
 }
 
 /// Fields that can also change later.
-fn set(all: &Tables, n: &mut Network, f: Fields<'_>) -> Result<(), Fault> {
+fn set(ctx: &Ctx<'_>, all: &Tables, n: &mut Network, f: Fields<'_>) -> Result<(), Fault> {
     if let Some(name) = input::name(f)? {
         name.clone_into(&mut n.name);
     }
@@ -164,8 +161,9 @@ fn set(all: &Tables, n: &mut Network, f: Fields<'_>) -> Result<(), Fault> {
     }
     n.up = switch(f, "admin_state_up")?.unwrap_or(n.up);
     n.port_security = switch(f, "port_security_enabled")?.unwrap_or(n.port_security);
-    if let Some(mtu) = input::number(f, "mtu")?.filter(|m| *m != 0) {
-        let most = mtu_max(&n.wire);
+    // A network keeps its MTU when the options are lowered, and clients may send it again.
+    if let Some(mtu) = input::number(f, "mtu")?.filter(|m| *m != 0 && *m != i64::from(n.mtu)) {
+        let most = ctx.here.options.mtu.max(&n.wire);
         n.mtu = u32::try_from(mtu)
             .ok()
             .filter(|m| (68..=most).contains(m))
@@ -207,9 +205,6 @@ fn set(all: &Tables, n: &mut Network, f: Fields<'_>) -> Result<(), Fault> {
     }
     Ok(())
 }
-fn mtu_max(wire: &Wire) -> u32 {
-    if matches!(wire, Wire::Vxlan(_)) { UNDERLAY - VXLAN } else { UNDERLAY }
-}
 
 fn create_one(ctx: &Ctx<'_>, all: &mut Tables, eye: &Eye, body: &Map<String, Value>) -> Result<Value, Fault> {
     let f = Fields(body);
@@ -225,12 +220,12 @@ fn create_one(ctx: &Ctx<'_>, all: &mut Tables, eye: &Eye, body: &Map<String, Val
         external: false,
         is_default: false,
         port_security: true,
-        mtu: mtu_max(&wire),
+        mtu: ctx.here.options.mtu.max(&wire),
         wire,
         meta: Meta::new(ctx.now, ""),
         project,
     };
-    set(all, &mut n, f)?;
+    set(ctx, all, &mut n, f)?;
     let mut value = json(all, eye, &n);
     value["is_default"] = n.is_default.into();
     all.networks.put(n);
@@ -251,7 +246,7 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let fixed = ["provider:network_type", "provider:physical_network", "provider:segmentation_id"];
     let body = input::change(ctx, &KIND, &fixed)?;
     eye.only_admin("update_network", Fields(&body), ADMINS)?;
-    set(all, &mut n, Fields(&body))?;
+    set(ctx, all, &mut n, Fields(&body))?;
     n.meta.touch(ctx.now);
     let value = json(all, &eye, &n);
     all.networks.put(n);

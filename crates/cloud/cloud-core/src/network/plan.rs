@@ -1,14 +1,16 @@
 //! [`plan`]: what one host shall have, out of the tables. A host learns of what it carries, and of nothing
 //! else.
 
-use super::groups::{protocol, rules};
+use super::groups::rules;
 use super::routers::{self, INTERFACE};
 use super::rows::{self, Mode, Tables, Wire};
+use super::rule_match::protocol_number;
 use crate::state::State;
 use core::net::IpAddr;
 use hostnet_core::Plan;
 use hostnet_core::plan::{Announce, Exit, Group, Leg, Network, Port, Remote, Router, Rule, Subnet, Way};
 use ipnet::IpNet;
+use levels::CloudLevel;
 use std::collections::BTreeSet;
 
 /// See the module's documentation.
@@ -23,6 +25,8 @@ pub fn plan(state: &State, host: &str) -> Plan {
     let ports: Vec<Port> = here.iter().filter(|p| !p.is_own()).map(|p| port(all, p)).collect();
     Plan {
         address: Some(this.address),
+        // An agent of level 1 swallows the ARP replies that a flooding host waits for.
+        flooding: state.level() >= CloudLevel::V2,
         networks: ids.iter().filter_map(|id| network(all, this, all.networks.get(id)?)).collect(),
         groups: groups(all, &ports),
         routers: routers.iter().map(|r| router(all, r)).collect(),
@@ -36,6 +40,12 @@ fn is_mac(text: &str) -> bool {
 }
 fn ips(p: &rows::Port) -> Vec<IpAddr> {
     p.ips.iter().map(|f| f.address).collect()
+}
+/// The addresses by which a port counts as a member of its groups: its own, and its virtual ones. A pair with
+/// a whole prefix does not count, or `0.0.0.0/0` would make everybody a member.
+fn member_ips(p: &rows::Port) -> Vec<IpAddr> {
+    let single = p.pairs.iter().filter(|pair| pair.net.prefix_len() == pair.net.max_prefix_len());
+    ips(p).into_iter().chain(single.map(|pair| pair.net.addr())).collect()
 }
 fn ways(ways: &[rows::Way]) -> Vec<Way> {
     ways.iter().map(|w| Way { to: w.destination, via: w.nexthop }).collect()
@@ -109,14 +119,15 @@ fn groups(all: &Tables, ports: &[Port]) -> Vec<Group> {
     let rule = |r: &rows::GroupRule| Rule {
         ingress: r.ingress,
         is_v6: r.is_v6,
-        protocol: r.protocol.as_deref().and_then(protocol),
+        // Neutron's API reference: 0 means all protocols.
+        protocol: r.protocol.as_deref().and_then(protocol_number).filter(|number| *number != 0),
         min: r.min,
         max: r.max,
-        prefix: r.prefix,
+        prefix: r.prefix.map(|p| p.trunc()),
         remote: r.remote.clone(),
     };
     let members = |g: &String| {
-        let ips = all.ports.by(&format!("group/{g}")).flat_map(ips).collect::<BTreeSet<IpAddr>>();
+        let ips = all.ports.by(&format!("group/{g}")).flat_map(member_ips).collect::<BTreeSet<IpAddr>>();
         ips.into_iter().collect()
     };
     let group = |g: &String| Group {

@@ -156,6 +156,27 @@ fn check_gateway(s: &Subnet) -> Result<(), Fault> {
     Ok(())
 }
 
+/// Name servers in the client's order, which is the order in which guests try them.
+fn name_servers(list: &[Value], is_v6: bool) -> Result<Vec<IpAddr>, Fault> {
+    let mut servers = Vec::new();
+    for item in list {
+        let server = address("dns_nameservers", item)?;
+        if servers.contains(&server) {
+            return Err(bad(format!(
+                "Invalid input for dns_nameservers. Reason: Duplicate nameserver '{server}'."
+            )));
+        }
+        if server.is_ipv6() != is_v6 {
+            let version = if is_v6 { 6 } else { 4 };
+            return Err(invalid(format!(
+                "dns_nameserver '{server}' does not match the ip_version '{version}'"
+            )));
+        }
+        servers.push(server);
+    }
+    Ok(servers)
+}
+
 /// Fields that can also change later.
 fn set(s: &mut Subnet, f: Fields<'_>) -> Result<(), Fault> {
     if let Some(name) = input::name(f)? {
@@ -166,7 +187,7 @@ fn set(s: &mut Subnet, f: Fields<'_>) -> Result<(), Fault> {
     }
     s.dhcp = switch(f, "enable_dhcp")?.unwrap_or(s.dhcp);
     if let Some(list) = f.list("dns_nameservers", LIST_MAX)? {
-        s.dns = list.iter().map(|v| address("dns_nameservers", v)).collect::<Result<_, _>>()?;
+        s.dns = name_servers(list, s.is_v6())?;
     }
     if let Some(ways) = ways(f, "host_routes")? {
         s.ways = ways;

@@ -8,6 +8,7 @@ mod images;
 mod levels;
 mod logins;
 mod network;
+mod network_settings;
 mod releases;
 mod routes;
 mod store;
