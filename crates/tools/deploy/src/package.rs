@@ -25,13 +25,13 @@ const FILES: &[(&str, &str)] = &[
     ("/DEBIAN/prerm", include_str!("../debian/prerm")),
     ("/DEBIAN/postrm", include_str!("../debian/postrm")),
     ("/etc/logrotate.d/00-loligo", include_str!("../debian/logrotate")),
-    ("/lib/systemd/system/ceph.target", include_str!("../debian/ceph.target")),
-    ("/lib/systemd/system/ceph-mon.target", include_str!("../debian/ceph-mon.target")),
-    ("/lib/systemd/system/ceph-osd.target", include_str!("../debian/ceph-osd.target")),
-    ("/lib/systemd/system/ceph-mon@.service", include_str!("../debian/ceph-mon@.service")),
-    ("/lib/systemd/system/ceph-osd@.service", include_str!("../debian/ceph-osd@.service")),
-    ("/lib/systemd/system/loligo-cloud.service", include_str!("../debian/loligo-cloud.service")),
-    ("/lib/systemd/system/loligo-agent.service", include_str!("../debian/loligo-agent.service")),
+    ("/usr/lib/systemd/system/ceph.target", include_str!("../debian/ceph.target")),
+    ("/usr/lib/systemd/system/ceph-mon.target", include_str!("../debian/ceph-mon.target")),
+    ("/usr/lib/systemd/system/ceph-osd.target", include_str!("../debian/ceph-osd.target")),
+    ("/usr/lib/systemd/system/ceph-mon@.service", include_str!("../debian/ceph-mon@.service")),
+    ("/usr/lib/systemd/system/ceph-osd@.service", include_str!("../debian/ceph-osd@.service")),
+    ("/usr/lib/systemd/system/loligo-cloud.service", include_str!("../debian/loligo-cloud.service")),
+    ("/usr/lib/systemd/system/loligo-agent.service", include_str!("../debian/loligo-agent.service")),
     ("/usr/lib/sysctl.d/30-loligo.conf", include_str!("../debian/sysctl")),
     ("/usr/lib/sysusers.d/loligo.conf", include_str!("../debian/sysusers")),
     ("/usr/lib/tmpfiles.d/loligo.conf", include_str!("../debian/tmpfiles")),
@@ -77,14 +77,18 @@ pub fn build(
     }
     let version = env!("CARGO_PKG_VERSION");
     let arch = said_by(Command::new("dpkg").arg("--print-architecture"))?;
+    let shared = FILES.iter().map(|(path, _)| *path).chain(LINKS).filter(|p| p.contains("/ceph"));
+    // Debian 12 has its units in /lib, and 13 in /usr/lib. These are one folder, but dpkg compares names.
+    let aliases: Vec<&str> = shared.clone().filter(|p| p.starts_with("/usr/lib/")).collect();
     let shared: Vec<&str> =
-        FILES.iter().map(|(path, _)| *path).chain(LINKS).filter(|p| p.contains("/ceph")).collect();
+        shared.map(|p| if aliases.contains(&p) { &p["/usr".len()..] } else { p }).collect();
     for (path, text) in FILES {
         let text = text
             .replace("@VERSION@", version)
             .replace("@ARCH@", &arch)
             .replace("@KIB@", &(bytes >> 10).to_string())
             .replace("@DIVERTED@", &shared.join(" "))
+            .replace("@ALIASES@", &aliases.join(" "))
             .replace("@HARDENING@", include_str!("../debian/hardening"));
         fs::write(inside(path)?, &text)?;
         if text.starts_with("#!") {
