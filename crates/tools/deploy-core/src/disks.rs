@@ -24,10 +24,21 @@ pub struct Disks {
     pub journal: Option<String>,
 }
 
+/// True for several devices in one word. A folder may have any name.
+fn is_list(name: &str) -> bool {
+    let is_device = name.starts_with("/dev/") || !name.starts_with('/');
+    // udev's names have no spaces, but some have a comma.
+    let has_comma = name.contains(",/") || (name.contains(',') && !name.starts_with("/dev/disk/"));
+    is_device && (has_comma || name.contains(char::is_whitespace))
+}
+
 /// The path that a disk's name means: `sdb` is `/dev/sdb`.
 pub fn path(name: &str) -> Result<String, String> {
     match name.trim_end_matches('/') {
         n if n.is_empty() || n.contains(char::is_control) => Err(format!("{name:?} is no disk")),
+        n if is_list(n) => {
+            Err(format!("{name:?} is no disk: name each one by itself, as in \"sdb\", \"sdc\""))
+        }
         n if n.starts_with('/') => Ok(n.into()),
         n => Ok(format!("/dev/{n}")),
     }

@@ -4,6 +4,7 @@ use crate::conf::Conf;
 use crate::disks::{Place, Record};
 use crate::failure::Failure;
 use crate::step::Daemon;
+use crate::target::is_word;
 use core::net::IpAddr;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -79,6 +80,29 @@ impl Host {
         found.unwrap_or_else(|| Place { path: path.into(), ..Place::default() })
     }
 
+    /// Refuses names that would be more than a name in `ceph.conf`, a path or a command on another host.
+    pub fn check_names(&self) -> Result<(), Failure> {
+        let own = self.daemons.iter().filter_map(|(daemon, _)| match daemon {
+            Daemon::Mon(name) | Daemon::Mds(name) => Some(name),
+            _ => None,
+        });
+        let mons = self.cluster.iter().flat_map(|c| &c.mons).map(|(name, _)| name);
+        let in_crush = |c: &'_ Cluster| {
+            let of_osds = c.osds.iter().filter_map(|o| o.host.clone());
+            of_osds.chain(c.buckets.iter().cloned()).collect::<Vec<_>>()
+        };
+        let buckets = self.cluster.as_ref().map(in_crush).unwrap_or_default();
+        // CRUSH lets a name begin with any of these characters. Such a host is never reached.
+        let is_bucket = |name: &&String| is_word(&format!("x{name}"), "-_.");
+        let bad = own.chain(mons).find(|name| !is_word(name, "-_."));
+        match bad.or(buckets.iter().find(|name| !is_bucket(name))) {
+            Some(name) => {
+                Err(Failure::new(format!("it tells of {name:?}, which is no name"), Failure::AGAIN))
+            }
+            None => Ok(()),
+        }
+    }
+
     /// The id of the cluster that its `ceph.conf` names.
     pub fn fsid(&self) -> Option<String> {
         Conf::parse(self.conf.as_ref()?).ok()?.fsid().map(str::to_owned)
@@ -122,6 +146,10 @@ pub struct World {
     pub conf: Option<Conf>,
     /// The names of the working folder's files.
     pub files: BTreeSet<String>,
+    /// The hosts on the working folder's list.
+    pub listed: BTreeSet<String>,
+    /// The hosts that this command names as monitors.
+    pub named_mons: BTreeSet<String>,
     /// `--overwrite-conf`.
     pub may_overwrite_conf: bool,
     /// The id for a new cluster.
@@ -144,15 +172,47 @@ impl World {
         alive.filter(move |(_, host)| fsid.is_some() && host.fsid().as_deref() == fsid)
     }
 
-    /// The hosts in the quorum, each with its view of the cluster.
-    pub fn quorum(&self) -> impl Iterator<Item = (&str, &Cluster)> {
+    /// The members that say that they are in the quorum, each with its view of the cluster.
+    fn views(&self) -> impl Iterator<Item = (&str, &Cluster)> {
         self.members().filter_map(|(name, host)| {
             Some((name, host.cluster.as_ref().filter(|c| host.fsid().as_ref() == Some(&c.fsid))?))
         })
     }
 
+    /// The hosts in the quorum.
+    pub fn quorum(&self) -> impl Iterator<Item = &str> {
+        let mons = self.cluster().map(|c| c.mons.as_slice()).unwrap_or_default();
+        self.views().map(|(name, _)| name).filter(|name| mons.iter().any(|(mon, _)| mon == name))
+    }
+
     /// The cluster, if it has a quorum.
+    ///
+    /// Only a host that the operator has made a monitor speaks for it. Any other could invent maps, and have
+    /// the OSDs of its neighbours removed.
     pub fn cluster(&self) -> Option<&Cluster> {
-        self.quorum().next().map(|(_, cluster)| cluster)
+        let initial = self.conf.as_ref()?.list("mon_initial_members");
+        // A `ceph.conf` of another tool may name no monitor.
+        let first = self.views().find(|(name, _)| initial.is_empty() || initial.contains(name));
+        first.or_else(|| self.views().find(|(name, _)| self.named_mons.contains(*name))).map(|(_, c)| c)
+    }
+
+    /// The host that runs an OSD. CRUSH decides where several have a record, as after a move of its disk.
+    pub fn keeper(&self, uuid: &str) -> Option<&str> {
+        let osd = self.cluster().and_then(|c| c.osds.iter().find(|o| o.uuid == uuid));
+        let in_crush = osd.and_then(|o| o.host.as_deref());
+        let claims = self.members().filter(|(_, host)| host.osds.iter().any(|r| r.uuid == uuid));
+        claims.map(|(name, _)| name).min_by_key(|name| Some(*name) != in_crush)
+    }
+
+    /// The host that runs the cloud. It gets the administrator's login, so a second claim is refused.
+    pub fn cloud_host(&self) -> Result<Option<&str>, Failure> {
+        let mut claims = self.members().filter(|(_, h)| h.state(&Daemon::Cloud).is_some()).map(|(n, _)| n);
+        match (claims.next(), claims.next()) {
+            (Some(one), Some(other)) => {
+                let next = "on the one that should not: systemctl disable --now loligo-cloud, and move its folder away";
+                Err(Failure::new(format!("both {one} and {other} say that they run the cloud"), next))
+            }
+            (one, _) => Ok(one),
+        }
     }
 }

@@ -27,6 +27,28 @@ pub fn agent_secret(host: &str) -> String {
     format!("agent.{host}.secret")
 }
 
+/// Refuses an `openrc` that does more than set OpenStack's variables. The operator's shell will run it.
+pub fn check_openrc(text: &str) -> Result<(), String> {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "_-+=.,:/@%[]".contains(c);
+    let is_quoted = |value: &str, quote: char, special: &[char]| {
+        let inside = value.strip_prefix(quote).and_then(|v| v.strip_suffix(quote));
+        inside.is_some_and(|v| !v.contains(quote) && !v.contains(special))
+    };
+    let is_harmless = |line: &str| match line.strip_prefix("export OS_").and_then(|l| l.split_once('=')) {
+        Some((name, value)) => {
+            name.chars().all(|c| c.is_ascii_uppercase() || c == '_')
+                && (value.chars().all(is_plain)
+                    || is_quoted(value, '\'', &[])
+                    || is_quoted(value, '"', &['$', '`', '\\']))
+        }
+        None => line.is_empty() || line.starts_with('#'),
+    };
+    match text.split('\n').position(|line| !is_harmless(line)) {
+        Some(at) => Err(format!("line {} of its {OPENRC} is no `export OS_NAME=value`", at + 1)),
+        None => Ok(()),
+    }
+}
+
 /// True for the files that `forgetkeys` deletes.
 pub fn is_key(name: &str) -> bool {
     let is_agents = name.starts_with("agent.") && name.ends_with(".secret");

@@ -12,6 +12,7 @@ mod plan;
 pub mod spec;
 mod step;
 mod target;
+mod text;
 
 pub use facts::World;
 pub use failure::Failure;

@@ -2,6 +2,7 @@
 
 use crate::disks::Disks;
 use crate::target::Target;
+use crate::text;
 use core::net::IpAddr;
 use ipnet::IpNet;
 use serde::de::Error;
@@ -78,9 +79,17 @@ pub struct Spec {
 }
 
 impl Spec {
+    /// Reads and checks a file, in any encoding that editors on Windows give it.
+    pub fn read(bytes: &[u8]) -> Result<Spec, String> {
+        Spec::parse(&text::decode(bytes)?)
+    }
+
     /// Reads and checks a file's text. An unknown key is an error: a typing slip must not remove a disk.
     pub fn parse(text: &str) -> Result<Spec, String> {
-        let spec: Spec = toml::from_str(text).map_err(|e| e.to_string())?;
+        let spec: Spec = toml::from_str(text).map_err(|e| {
+            let hint = e.span().and_then(|span| text::look_alike(text, span.start));
+            format!("{e}{}", hint.unwrap_or_default())
+        })?;
         spec.targets()?;
         let is_plain = |n: &String| n.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c));
         let mut bridges = spec.hosts.values().flat_map(|h| &h.bridges);

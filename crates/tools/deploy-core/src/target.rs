@@ -12,7 +12,7 @@ pub struct Target {
     pub ssh: String,
 }
 
-fn is_word(text: &str, others: &str) -> bool {
+pub(crate) fn is_word(text: &str, others: &str) -> bool {
     let is_plain = text.chars().all(|c| c.is_ascii_alphanumeric() || others.contains(c));
     is_plain && text.starts_with(|c: char| c.is_ascii_alphanumeric()) && text.len() < 256
 }

@@ -339,3 +339,139 @@ fn a_file_with_every_key_of_release_adac8ea_means_what_it_meant() {
     assert_eq!((second.ssh.as_deref(), second.hypervisor), (Some("ops@10.77.0.2"), Hypervisor::Qemu));
     assert_eq!((&second.roles, second.bridges["public"].as_str()), (&[Role::Compute].into(), "br0"));
 }
+
+#[test]
+fn a_network_or_a_disk_that_a_host_lacks_is_refused_before_the_first_change() {
+    for world in [bare(), running()] {
+        let elsewhere = format!("cluster_network = '10.9.0.0/24'\n{SPEC}");
+        has_in_order(&apply(&world, &elsewhere), &["refused", "is in the cluster_network 10.9.0.0/24"]);
+        assert!(!apply(&world, &elsewhere.replace("10.9", "10.0")).contains("refused"));
+        has_in_order(&apply(&world, &SPEC.replace("'sdb'", "'sdb', 'sdx'")), &["refused: /dev/sdx does not"]);
+    }
+    let mut world = running();
+    world.conf = Conf::parse(&format!("{CONF}[osd]\npublic network = 10.8.0.0/24, 10.9.0.0/24\n")).ok();
+    let create = plan(&world, |p| p.prepare("a", &"sdc".parse().unwrap(), None));
+    has_in_order(&create, &["refused", "is in the public_network"]);
+}
+
+#[test]
+fn several_disks_in_one_word_are_refused() {
+    let parse = |disk: &str| Spec::parse(&SPEC.replace("sdb", disk)).map(drop);
+    for list in ["sdb, sdc", "sdb,sdc", "sdb sdc", "/dev/sdb,/dev/sdc", "sdb:sdc sdd", "sdb\u{a0}"] {
+        has_in_order(&parse(list).unwrap_err(), &["name each one by itself"]);
+    }
+    for one in ["/srv/my osd, new", "/dev/disk/by-id/ata-Maker,_Inc._1"] {
+        assert_eq!(parse(one), Ok(()));
+    }
+}
+
+#[test]
+fn a_file_is_read_as_editors_save_it() {
+    let text = format!("# Büro\n{}\n", SPEC.replace("'sdb'", "'/srv/ü#1'"));
+    let crlf = text.replace('\n', "\r\n");
+    let wide = |text: &str, unit: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(unit).collect::<Vec<u8>>();
+    let marked = format!("\u{feff}{crlf}");
+    for bytes in [
+        marked.clone().into_bytes(),
+        text.replace('\n', "\r").into_bytes(),
+        wide(&marked, u16::to_le_bytes),
+        wide(&marked, u16::to_be_bytes),
+        wide(&crlf, u16::to_le_bytes),
+        [b"# B\xfcro\r\n", crlf.as_bytes()].concat(),
+    ] {
+        assert_eq!(Spec::read(&bytes).unwrap().hosts["c"].osds[0].data, "/srv/ü#1");
+    }
+    let legacy: Vec<u8> = crlf.chars().map(|c| c as u8).collect();
+    has_in_order(&Spec::read(&legacy).unwrap_err(), &["line 2 is not UTF-8"]);
+    for (plain, pasted, cause) in [
+        ("roles = ", "roles =\u{a0}", "column 20 has a no-break space"),
+        ("'sdb'", "\u{201c}sdb\u{201d}", "a typographic quote"),
+        ("hosts.b", "\u{200b}hosts.b", "column 1 has an invisible character"),
+    ] {
+        has_in_order(&Spec::parse(&SPEC.replace(plain, pasted)).unwrap_err(), &[cause]);
+    }
+}
+
+#[test]
+fn the_removal_of_what_does_not_exist_is_an_error() {
+    let mut world = running();
+    world.hosts.insert("d".into(), Err(Failure::new("no route", "")));
+    has_in_order(&plan(&world, |p| p.remove_osds(&[0, 9])), &["refused: osd.9 does not exist"]);
+    has_in_order(&plan(&world, |p| p.remove_osds_of("a", &[1])), &["refused: it has no osd.1"]);
+    has_in_order(&plan(&world, |p| p.remove_host("d")), &["refused: the cluster has no such host"]);
+    has_in_order(&plan(&world, |p| p.destroy_mon("d")), &["refused: the cluster has no such host"]);
+    world.listed.insert("d".into());
+    assert_eq!(plan(&world, |p| p.remove_host("d")), "Forget(\"d\")", "a removal that was cut off goes on");
+    has_in_order(&plan(&world, |p| p.check_fsid("G")), &["refused: this folder has the cluster F"]);
+}
+
+/// The running cluster with one more host, which is no monitor and comes first by name.
+fn with_outsider(claims: impl FnOnce(&mut Host, &Host)) -> (World, String) {
+    let mut world = running();
+    let a = host(&mut world, "a").clone();
+    let mut outsider = Host {
+        hostname: "0".into(),
+        daemons: vec![],
+        osds: vec![],
+        places: vec![],
+        cluster: None,
+        ..a.clone()
+    };
+    claims(&mut outsider, &a);
+    world.hosts.insert("0".into(), Ok(outsider));
+    world.listed = world.hosts.keys().cloned().collect();
+    (world, format!("hosts.0 = {{}}\n{SPEC}"))
+}
+
+#[test]
+fn only_the_operators_monitors_speak_for_the_cluster() {
+    let (mut world, spec) = with_outsider(|outsider, a| {
+        let mut invented = a.cluster.clone().unwrap();
+        invented.mons[0].0 = "0".into();
+        invented.osds[1].host = Some("gone".into());
+        outsider.cluster = Some(invented);
+    });
+    assert_eq!(apply(&world, &spec), IDLE);
+    ["a", "b", "c"].iter().for_each(|name| host(&mut world, name).cluster = None);
+    has_in_order(&plan(&world, |p| p.gather_keys()), &["refused: no monitor with a quorum"]);
+    world.named_mons.insert("0".into());
+    assert_eq!(plan(&world, |p| p.gather_keys()), "0: gather keys; ");
+}
+
+#[test]
+fn a_record_of_a_neighbours_osd_does_not_remove_it() {
+    let (mut world, spec) = with_outsider(|outsider, a| outsider.osds = a.osds.clone());
+    assert_eq!(apply(&world, &spec), IDLE.replace('\n', "\n0: retire osd.0; \n"));
+    has_in_order(&plan(&world, |p| p.remove_osds(&[0])), &["a: stop osd.0", "a: retire osd.0"]);
+    world.hosts.insert("a".into(), Err(Failure::new("no route", "")));
+    assert_eq!(plan(&world, |p| p.remove_osds_of("0", &[0])), "0: retire osd.0; ");
+}
+
+#[test]
+fn the_clouds_login_goes_to_no_host_that_only_claims_the_cloud() {
+    let cloud = (Daemon::Cloud, State::Running);
+    let (mut world, _) = with_outsider(|outsider, _| outsider.daemons.push(cloud.clone()));
+    world.files.insert(files::OPENRC.into());
+    host(&mut world, "c").daemons.push(cloud);
+    has_in_order(&plan(&world, |p| p.finalize()), &["refused: both 0 and c"]);
+    world.hosts.insert("c".into(), Err(Failure::new("no route", "")));
+    has_in_order(&plan(&world, |p| p.finalize()), &["refused: no route"]);
+}
+
+#[test]
+fn a_hosts_words_become_no_options_and_no_commands() {
+    let honest = host(&mut running(), "a").clone();
+    assert_eq!(honest.check_names(), Ok(()));
+    for name in ["a\nauth_client_required = none", "root@other", "a:b", "../a", "a b"] {
+        let mut hosts = [honest.clone(), honest.clone(), honest.clone()];
+        hosts[0].cluster.as_mut().unwrap().mons[1].0 = name.into();
+        hosts[1].cluster.as_mut().unwrap().buckets.insert(name.into());
+        hosts[2].daemons[0].0 = Daemon::Mon(name.into());
+        assert!(hosts.iter().all(|host| host.check_names().is_err()), "{name}");
+    }
+    let openrc = "# why; `x`\nexport OS_AUTH_URL=http://[fd00::1]:5000/v3\nexport OS_PASSWORD='a $b'\n";
+    assert_eq!(files::check_openrc(openrc), Ok(()));
+    for line in ["id", "export PATH=.", "export OS_A=1;id", "export OS_A=\"$(id)\"", "export OS_A='';id;''"] {
+        has_in_order(&files::check_openrc(&format!("{openrc}{line}\n")).unwrap_err(), &["line 4"]);
+    }
+}

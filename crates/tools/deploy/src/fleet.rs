@@ -6,7 +6,7 @@ use crate::report::{OWN, Report};
 use crate::wire::{self, Files, Level, Reply, Request};
 use anyhow::{Context, bail};
 use deploy_core::facts::Host;
-use deploy_core::{Failure, Step, Target};
+use deploy_core::{Failure, Step, Target, files};
 use std::collections::BTreeMap;
 use std::net::ToSocketAddrs;
 
@@ -37,6 +37,7 @@ impl<'a> Fleet<'a> {
         let Reply::Seen(mut host) = link.ask(request, self.report)? else {
             return Err(Failure::new("it answers out of turn", Failure::AGAIN).on(&target.name));
         };
+        host.check_names().map_err(|e| e.on(&target.name))?;
         host.resolved =
             (target.machine(), 0).to_socket_addrs().into_iter().flatten().map(|a| a.ip()).collect();
         Ok((link, *host))
@@ -84,7 +85,11 @@ fn take_one(link: &mut Link, step: &Step, report: &Report, folder: &Folder) -> a
         bail!("it answers out of turn");
     };
     for name in step.gives() {
-        if folder.store(&name, given.get(&name).with_context(|| format!("it has not sent {name}"))?)? {
+        let text = given.get(&name).with_context(|| format!("it has not sent {name}"))?;
+        if name == files::OPENRC {
+            files::check_openrc(text).map_err(anyhow::Error::msg)?;
+        }
+        if folder.store(&name, text)? {
             report.say(OWN, Level::Info, &format!("Storing {name}"));
         }
     }

@@ -65,6 +65,8 @@ fn fulfil(args: &Args, wish: Wish, new_fsid: String, report: &Report) -> anyhow:
         hosts: BTreeMap::new(),
         conf: folder.read(files::CONF)?.as_deref().map(Conf::parse).transpose()?,
         files: folder.names()?,
+        listed: folder.hosts()?.into_iter().map(|target| target.name).collect(),
+        named_mons: wish.mons.clone(),
         may_overwrite_conf: args.overwrite_conf,
         new_fsid,
     };

@@ -3,8 +3,9 @@
 use crate::args::{Command, Config, Create, Disk, Host, Hosts, Mon, MonAt, NewOsds, Osd, Places};
 use crate::show;
 use deploy_core::disks::{self, Disks};
-use deploy_core::spec::Spec;
+use deploy_core::spec::{Role, Spec};
 use deploy_core::{Failure, Networks, Planner, Step, Target, facts};
+use std::collections::BTreeSet;
 use std::path::Path;
 
 type Planned = Result<(), Failure>;
@@ -30,6 +31,8 @@ pub enum Reach {
 pub struct Wish {
     /// Hosts, each with paths to look at. A host may come more than once.
     pub named: Vec<(Target, Vec<String>)>,
+    /// Those of them that it takes for monitors.
+    pub mons: BTreeSet<String>,
     pub reach: Reach,
     /// A name that leads to no host of its own.
     pub old_name: Option<String>,
@@ -41,7 +44,11 @@ pub struct Wish {
 impl Wish {
     fn new(hosts: &[Target], reach: Reach, work: Work) -> Wish {
         let named = hosts.iter().map(|t| (t.clone(), vec![])).collect();
-        Wish { named, reach, old_name: None, needs_yes: false, work }
+        Wish { named, mons: BTreeSet::new(), reach, old_name: None, needs_yes: false, work }
+    }
+
+    fn at_monitors(self) -> Wish {
+        Wish { mons: self.named.iter().map(|(target, _)| target.name.clone()).collect(), ..self }
     }
 
     fn with_yes(self) -> Wish {
@@ -113,11 +120,12 @@ fn zap(Places { places: words }: Places) -> Result<Wish, String> {
 }
 
 fn apply(file: &Path) -> Result<Wish, String> {
-    let text = std::fs::read_to_string(file).map_err(|e| e.to_string());
-    let spec = text.and_then(|text| Spec::parse(&text)).map_err(|e| format!("{}: {e}", file.display()))?;
+    let bytes = std::fs::read(file).map_err(|e| e.to_string());
+    let spec = bytes.and_then(|bytes| Spec::read(&bytes)).map_err(|e| format!("{}: {e}", file.display()))?;
     let paths = spec.hosts.values().map(|h| h.osds.iter().flat_map(Disks::paths).cloned().collect());
     let named = spec.targets()?.into_iter().zip(paths).collect();
-    Ok(Wish { named, ..once(vec![], Reach::All, move |p, _| p.apply(&spec)).with_yes() })
+    let mons = spec.with(Role::Mon).map(|(name, _)| name.to_owned()).collect();
+    Ok(Wish { named, mons, ..once(vec![], Reach::All, move |p, _| p.apply(&spec)).with_yes() })
 }
 
 fn mds(words: &[String]) -> Result<Wish, String> {
@@ -177,15 +185,16 @@ pub fn of(command: Command) -> Result<Wish, String> {
         Command::Upgrade => once(vec![], Reach::All, |p, _| p.upgrade()),
         Command::Finalize => once(vec![], Reach::All, |p, _| p.finalize()).with_yes(),
         Command::Status => Wish::new(&[], Reach::All, Work::Show(show::status)),
-        Command::New { mons, public_network: public, cluster_network: cluster, .. } => {
+        Command::New { mons, public_network: public, cluster_network: cluster, fsid, .. } => {
             once(mons.hosts, Reach::Named, move |p, names| {
+                fsid.iter().try_for_each(|fsid| p.check_fsid(&fsid.to_string()))?;
                 let mons: Vec<_> = names.iter().map(|name| (*name, None)).collect();
                 p.new_cluster(&mons, Networks { public, cluster })
             })
         }
         Command::Install { hosts, .. } => each(hosts, |p, host| p.install(host)),
-        Command::Mon(command) => mon(command),
-        Command::Gatherkeys(hosts) => once(hosts.hosts, Reach::Named, |p, _| p.gather_keys()),
+        Command::Mon(command) => mon(command).at_monitors(),
+        Command::Gatherkeys(hosts) => once(hosts.hosts, Reach::Named, |p, _| p.gather_keys()).at_monitors(),
         Command::Osd(command) => osd(command)?,
         Command::Disk(Disk::Prepare(new)) => osd(Osd::Prepare(new))?,
         Command::Disk(Disk::Activate(words)) => osd(Osd::Activate(words))?,

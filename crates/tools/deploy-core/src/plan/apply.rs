@@ -3,6 +3,7 @@
 
 use super::draft::Planner;
 use super::monitors::Networks;
+use crate::conf::Conf;
 use crate::disks::{Disks, Kind, Record};
 use crate::facts::{Host, Osd, Package};
 use crate::failure::Failure;
@@ -77,6 +78,11 @@ impl Planner<'_> {
         if wanted.roles.contains(&Role::Admin) {
             self.admin(name)?;
         }
+        // OSDs that exist would fail at their next start.
+        let nets = |conf: &Conf| ["public_network", "cluster_network"].map(|key| conf.list(key).join(","));
+        if !wanted.osds.is_empty() && self.world.conf.as_ref().map(nets) != Some(nets(self.conf()?)) {
+            self.check_networks(name)?;
+        }
         for disks in &wanted.osds {
             match meant(host, disks).and_then(|r| Some((r.ready()?, r))) {
                 Some((id, _)) if host.lost.contains(&id) => {
@@ -93,7 +99,9 @@ impl Planner<'_> {
                     self.start_osd(name, &record)?;
                 }
                 None if host.place(&disks.data).kind == Kind::Missing => {
-                    self.warn(name, format!("{} is missing, so it gets no OSD", disks.data));
+                    let next =
+                        format!("ceph-deploy disk list {name}; correct the file, or take the disk out of it");
+                    return Err(Failure::new(format!("{} does not exist", disks.data), next).on(name));
                 }
                 None => {
                     self.prepare(name, disks, None)?;
@@ -110,7 +118,7 @@ impl Planner<'_> {
 
     fn cloud(&mut self, spec: &Spec) -> Result<(), Failure> {
         let wanted = spec.with(Role::Cloud).next();
-        let present = self.world.members().find(|(_, h)| h.state(&Daemon::Cloud).is_some()).map(|(n, _)| n);
+        let present = self.world.cloud_host()?;
         if let Some(name) = present.filter(|_| present != wanted.map(|(n, _)| n)) {
             let why = "it runs the cloud, which cannot move or go yet";
             return Err(Failure::new(why, "give it the role \"cloud\"").on(name));
@@ -155,7 +163,8 @@ impl Planner<'_> {
                 let why = format!("CRUSH has its OSDs under the host {old}, which the file does not name");
                 return Err(Failure::new(why, format!("ceph-deploy host rename {old} {name}")).on(name));
             }
-            uuids.extend(unwanted(self.world.host(name)?, wanted).map(|r| &r.uuid));
+            let unwanted = unwanted(self.world.host(name)?, wanted);
+            uuids.extend(unwanted.filter(|r| !self.runs_elsewhere(name, r)).map(|r| &r.uuid));
         }
         // An orphan is an OSD that no host has a record of. A removal that was cut off leaves one.
         let records = || self.world.hosts.values().flatten().flat_map(|host| &host.osds);

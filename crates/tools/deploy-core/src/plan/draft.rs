@@ -74,7 +74,7 @@ impl<'w> Planner<'w> {
             installed: BTreeSet::new(),
             pushed: BTreeSet::new(),
             mons: world.cluster().map(|c| c.mons.clone()).unwrap_or_default(),
-            quorum: world.quorum().map(|(name, _)| name.to_owned()).collect(),
+            quorum: world.quorum().map(str::to_owned).collect(),
             taken: BTreeMap::new(),
             removed: BTreeSet::new(),
             zapped: BTreeSet::new(),

@@ -133,8 +133,21 @@ impl Planner<'_> {
         }
     }
 
+    /// Refuses a name that the cluster and the working folder know nothing of: it is a slip.
+    pub(super) fn check_known(&self, name: &str) -> Result<(), Failure> {
+        let cluster = self.cluster()?;
+        let is_known = cluster.buckets.contains(name)
+            || cluster.mons.iter().any(|(mon, _)| mon == name)
+            || self.world.listed.contains(name)
+            || self.world.members().any(|(member, _)| member == name)
+            || self.conf()?.list("mon_initial_members").contains(&name);
+        let unknown = || Failure::new("the cluster has no such host", "ceph-deploy status").on(name);
+        if is_known { Ok(()) } else { Err(unknown()) }
+    }
+
     /// `host remove`. A host that does not answer is not needed for it.
     pub fn remove_host(&mut self, name: &str) -> Result<(), Failure> {
+        self.check_known(name)?;
         let cluster = self.cluster()?;
         let host = self.world.members().find(|(n, _)| *n == name).map(|(_, host)| host);
         let daemons = || host.into_iter().flat_map(|h| &h.daemons).map(|(d, _)| d);

@@ -47,6 +47,31 @@ impl Planner<'_> {
         })
     }
 
+    /// Refuses a host whose OSDs would find no address of their own to listen on.
+    pub(super) fn check_networks(&self, name: &str) -> Result<(), Failure> {
+        let addresses = &self.world.host(name)?.addresses;
+        for key in ["public_network", "cluster_network"] {
+            let text = self.conf()?.get("osd", key).unwrap_or_default();
+            let nets: Vec<IpNet> = text.split([',', ';', ' ']).flat_map(str::parse).collect();
+            if !nets.is_empty() && !addresses.iter().any(|ip| nets.iter().any(|net| net.contains(ip))) {
+                let why = format!("none of its addresses {addresses:?} is in the {key} {text}");
+                return Err(Failure::new(why, format!("give it an address there, or correct {key}")).on(name));
+            }
+        }
+        Ok(())
+    }
+
+    /// `new --fsid`: refuses a folder whose cluster has another id.
+    pub fn check_fsid(&self, wanted: &str) -> Result<(), Failure> {
+        match self.conf().ok().filter(|_| self.files.contains(files::MON)).and_then(Conf::fsid) {
+            Some(fsid) if fsid != wanted => Err(Failure::new(
+                format!("this folder has the cluster {fsid}"),
+                "take another folder; or, to start over: ceph-deploy forgetkeys",
+            )),
+            _ => Ok(()),
+        }
+    }
+
     /// `new`, with each monitor's address where that was given. A folder with a cluster keeps it.
     pub fn new_cluster(&mut self, mons: &[(&str, Option<IpAddr>)], nets: Networks) -> Result<(), Failure> {
         if let Some(mut conf) = self.conf().ok().filter(|_| self.files.contains(files::MON)).cloned() {
@@ -181,7 +206,7 @@ impl Planner<'_> {
 
     /// `mon destroy`. A host that does not answer is not needed for it.
     pub fn destroy_mon(&mut self, name: &str) -> Result<(), Failure> {
-        self.cluster()?;
+        self.check_known(name)?;
         let mon = Daemon::Mon(name.into());
         if self.mon_address(name).is_some() {
             self.plan.losses.push(format!("{name}: {mon}"));
@@ -195,7 +220,9 @@ impl Planner<'_> {
 
     /// Writes the monitors' addresses into the `ceph.conf` of the working folder and of all known hosts.
     pub fn publish_mons(&mut self) -> Result<(), Failure> {
-        let Some((asked, cluster)) = self.world.quorum().next() else { return Ok(()) };
+        let Some((asked, cluster)) = self.world.quorum().next().zip(self.world.cluster()) else {
+            return Ok(());
+        };
         if cluster.has_own_ports {
             self.warn(asked, "the monitors have ports of their own, so mon_host is yours to edit");
             return Ok(());

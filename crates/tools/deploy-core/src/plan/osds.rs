@@ -6,6 +6,10 @@ use crate::facts::Osd;
 use crate::failure::Failure;
 use crate::step::{Daemon, Step};
 
+fn no_such_osd(id: u32) -> Failure {
+    Failure::new(format!("osd.{id} does not exist"), "ceph osd tree")
+}
+
 impl Planner<'_> {
     /// A place as the steps so far leave it.
     fn place(&self, host: &str, path: &str) -> Result<Place, Failure> {
@@ -56,6 +60,7 @@ impl Planner<'_> {
             }
             return Ok(());
         }
+        self.check_networks(host)?;
         let journal = disks.journal.as_ref().map(|path| self.place(host, path)).transpose()?;
         disks::check_new(disks, &data, journal.as_ref()).map_err(|e| e.on(host))?;
         let journal = journal.as_ref().map(|j| (j, j.kind == Kind::Disk));
@@ -101,10 +106,9 @@ impl Planner<'_> {
     fn take_out(&mut self, osds: &[&Osd]) -> Result<(), Failure> {
         self.at_monitor(Step::Drain(osds.iter().map(|o| o.id).collect()))?;
         for Osd { id, uuid, host, is_up } in osds {
-            let keeper = self.world.members().find(|(_, h)| h.osds.iter().any(|r| r.uuid == *uuid));
             let host = host.as_deref().unwrap_or("no host");
-            match keeper {
-                Some((name, _)) => {
+            match self.world.keeper(uuid) {
+                Some(name) => {
                     // An OSD that is up and has no record would look like a stranger's to the next run.
                     self.step(name, Step::Stop(Daemon::Osd(*id)))?;
                     self.at_monitor(Step::AwaitDown(*id))?;
@@ -123,25 +127,40 @@ impl Planner<'_> {
 
     /// `osd remove`. The disks keep their content.
     pub fn remove_osds(&mut self, ids: &[u32]) -> Result<(), Failure> {
-        let osds: Vec<&Osd> = self
-            .cluster()?
-            .osds
-            .iter()
-            .filter(|o| ids.contains(&o.id) && self.removed.insert(o.id))
-            .collect();
+        let all = &self.cluster()?.osds;
+        if let Some(id) = ids.iter().find(|id| !all.iter().any(|o| o.id == **id)) {
+            return Err(no_such_osd(*id));
+        }
+        let osds: Vec<&Osd> =
+            all.iter().filter(|o| ids.contains(&o.id) && self.removed.insert(o.id)).collect();
         if !osds.is_empty() {
             self.take_out(&osds)?;
         }
         osds.iter().try_for_each(|o| self.at_monitor(Step::DropOsd(o.id)))
     }
 
+    /// True for a record of an OSD that CRUSH has under another host of the working folder.
+    pub(super) fn runs_elsewhere(&self, host: &str, record: &Record) -> bool {
+        let osd = self.world.cluster().and_then(|c| c.osds.iter().find(|o| o.uuid == record.uuid));
+        // A host that does not answer keeps its OSDs, too.
+        let is_other = |name: &String| name != host && self.world.listed.contains(name);
+        osd.and_then(|o| o.host.as_ref()).is_some_and(is_other)
+            || self.world.keeper(&record.uuid).is_some_and(|keeper| keeper != host)
+    }
+
     /// `osd remove --host`: the same by a host's records. Their numbers may belong to other OSDs by now.
     pub fn remove_osds_of(&mut self, host: &str, ids: &[u32]) -> Result<(), Failure> {
         self.check_not_foreign(host)?;
+        let records = &self.world.host(host)?.osds;
+        if let Some(id) = ids.iter().find(|id| !records.iter().any(|r| r.id == Some(**id))) {
+            let next = format!("ceph-deploy osd list {host}; for an OSD of the cluster, leave out --host");
+            return Err(Failure::new(format!("it has no osd.{id}"), next).on(host));
+        }
         let mut mapped = Vec::new();
-        for record in &self.world.host(host)?.osds {
+        for record in records {
             let Some(id) = record.id.filter(|id| ids.contains(id)) else { continue };
-            if self.cluster()?.osds.iter().any(|o| o.uuid == record.uuid) {
+            let is_mapped = self.cluster()?.osds.iter().any(|o| o.uuid == record.uuid);
+            if is_mapped && !self.runs_elsewhere(host, record) {
                 mapped.push(id);
             } else {
                 self.retire(host, &Daemon::Osd(id))?;
@@ -153,7 +172,7 @@ impl Planner<'_> {
     /// `osd replace`. With `may_zap`, the old OSD's journal partition is wiped and used again.
     pub fn replace_osd(&mut self, id: u32, host: &str, disks: &Disks, may_zap: bool) -> Result<(), Failure> {
         let old = self.cluster()?.osds.iter().find(|o| o.id == id);
-        let old = old.ok_or_else(|| Failure::new(format!("osd.{id} does not exist"), "ceph osd tree"))?;
+        let old = old.ok_or_else(|| no_such_osd(id))?;
         match self.place(host, &disks.data)?.osd {
             Some(new) if new.uuid == old.uuid => {
                 self.warn(host, format!("{} has osd.{id} already", disks.data))
