@@ -285,7 +285,7 @@ impl<R: Rados> Pool<R> {
         self.rados.forget(watch);
         let mut op = OsdOp::new(OpCode::WATCH);
         op.set_watch(WatchArgs { cookie: watch.0, op: watch_op::UNWATCH, ..WatchArgs::default() });
-        self.change(name, Op::write().with(op)).await
+        self.change(name, Op::write().with(op).with_flags(OsdFlags::FULL_TRY)).await
     }
     /// Replies to a notify.
     pub async fn notify_ack(

@@ -92,7 +92,8 @@ impl Client {
         let mut o = OsdOp::new(OpCode::WATCH);
         o.set_watch(args);
         let is_ping = op == watch_op::PING;
-        let flags = if is_ping { OsdFlags::READ } else { OsdFlags::WRITE };
+        // A watch takes no room. Without one nobody could open an image of a full pool, to delete it.
+        let flags = if is_ping { OsdFlags::READ } else { OsdFlags::WRITE | OsdFlags::FULL_TRY };
         let ask = Ask::new(w.object.clone(), flags, vec![o]);
         self.ask(if is_ping { For::Ping(id) } else { For::Watch(id) }, ask);
     }

@@ -32,8 +32,8 @@ fn whole_units(off: u64, len: u64) -> u64 {
 }
 
 impl Pg {
-    /// The cost of a client's change.
-    pub(crate) fn cost_of(&self, store: &dyn ObjectStore, o: &Outcome) -> Cost {
+    /// The cost of a client's change. One that is forced may make an empty object, such as a pool's trash.
+    pub(crate) fn cost_of(&self, store: &dyn ObjectStore, op: &ClientOp, o: &Outcome) -> Cost {
         let bytes = o.txn.ops.iter().map(|op| match op {
             TxnOp::Write { off, data, .. } => whole_units(*off, data.len() as u64),
             TxnOp::CloneRange { len, .. } => *len,
@@ -46,7 +46,11 @@ impl Pg {
             _ => 0,
         });
         let bytes = bytes.sum();
-        Cost { bytes, small: bytes <= SMALL_BYTES && o.delta.num_bytes <= 0 && o.delta.num_objects <= 0 }
+        let objects_max = i64::from(op.flags & op_flags::FULL_FORCE != 0);
+        Cost {
+            bytes,
+            small: bytes <= SMALL_BYTES && o.delta.num_bytes <= 0 && o.delta.num_objects <= objects_max,
+        }
     }
 
     /// True when `osd` gets a change with its data. One that was not backfilled up to these objects only

@@ -304,7 +304,7 @@ impl Pg {
             self.primary.waiting_for_object.entry(head).or_default().push_front(op);
             return self.kick_recovery(ctx);
         }
-        let cost = if class.frees_space { Cost::default() } else { self.cost_of(&*ctx.store, &o) };
+        let cost = if class.frees_space { Cost::default() } else { self.cost_of(&*ctx.store, &op, &o) };
         let after_commit = o.after_commit;
         let done = match self.has_room(ctx, cost, &o.entries) {
             true => self.submit(ctx, o, Some((op.clone(), reply)), cost, Vec::new()),

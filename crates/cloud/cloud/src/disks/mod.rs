@@ -17,6 +17,7 @@ pub mod trash;
 mod unpack;
 pub mod volumes;
 
+use messages::OsdFlags;
 use rados_core::{Host, Pool};
 use rbd_core::{Image, Open, directory, header, names};
 use std::sync::Arc;
@@ -70,6 +71,10 @@ impl<T> At<T> for Result<T, Errno> {
             Errno::EPERM | Errno::EACCES => {
                 Fail::later(format!("{what}: the cloud's user has no right to do this in the Ceph cluster"))
             }
+            Errno::ENOSPC => Fail::later(format!("{what}: the Ceph cluster is full")),
+            Errno::EDQUOT => {
+                Fail::later(format!("{what}: the pool in the Ceph cluster has reached its quota"))
+            }
             e => Fail::later(format!("{what}: {e}")),
         })
     }
@@ -89,9 +94,16 @@ impl Stop {
     }
 }
 
+/// Opens a pool so that no request waits for room: what needs none is done, and the rest fails.
+///
+/// Work that waited would keep its place among the orders, and its disk from being deleted.
+async fn open_pool<R: Host>(rados: R, name: &str) -> Result<Pool<R>, Errno> {
+    Ok(Pool { flags: OsdFlags::FULL_TRY, ..Pool::open(rados, name).await? })
+}
+
 /// One of the cluster's pools.
 pub async fn pool<R: Host>(rados: &R, name: &str) -> Result<Pool<R>, Fail> {
-    match Pool::open(rados.clone(), name).await {
+    match open_pool(rados.clone(), name).await {
         Err(Errno::ENOENT) => Err(Fail::later(format!("the Ceph cluster has no pool {name}"))),
         pool => pool.at(name),
     }
@@ -182,7 +194,9 @@ pub async fn remove<R: Host>(pool: &Pool<R>, name: &str) -> Result<(), Fail> {
 /// Moves an image to the trash, if there is one of this name.
 async fn discard<R: Host>(pool: &Pool<R>, name: &str) -> Result<(), Fail> {
     let Some(id) = id(pool, name).await.at(name)? else { return forget_name(pool, name).await };
-    directory::trash_move_as(pool, name, &id, &format!("{name}{DELETED}"), Duration::ZERO).await.at(name)
+    // A pool's first deletion makes the object that lists its trash.
+    let pool = Pool { flags: pool.flags | OsdFlags::FULL_FORCE, ..pool.clone() };
+    directory::trash_move_as(&pool, name, &id, &format!("{name}{DELETED}"), Duration::ZERO).await.at(name)
 }
 
 /// Removes the object of a name that the directory does not have. A renaming that broke off leaves one.

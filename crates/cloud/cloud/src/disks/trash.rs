@@ -2,7 +2,7 @@
 //!
 //! Only the cloud's own entries are touched. Their names end with [`DELETED`].
 
-use super::{At, CLONE_SNAP, DELETED, Fail, remove_snap, with};
+use super::{At, CLONE_SNAP, DELETED, Fail, open_pool, remove_snap, with};
 use rados_core::{Host, Pool};
 use rbd_core::{Image, Open, directory, names};
 use types::Errno;
@@ -10,7 +10,7 @@ use types::rbd::snap_ns;
 
 /// Removes for good all that can go from a pool's trash. A failure of one image does not hold the others up.
 pub async fn sweep<R: Host>(rados: R, pool: &str) -> Result<(), Fail> {
-    let pool = match Pool::open(rados, pool).await {
+    let pool = match open_pool(rados, pool).await {
         Err(Errno::ENOENT) => return Ok(()),
         opened => opened.at(pool)?,
     };
