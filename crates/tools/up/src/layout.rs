@@ -67,6 +67,17 @@ impl Layout {
             strange.join(", ")
         )
     }
+    /// Refuses a folder that `ceph.conf` cannot name: `#` and `;` begin comments, and `,` parts keyrings.
+    pub fn check_name(&self) -> anyhow::Result<()> {
+        let name =
+            self.dir.to_str().with_context(|| format!("{:?} is not UTF-8: name another folder", self.dir))?;
+        match name.chars().find(|c| c.is_control() || "#;,\\".contains(*c)) {
+            Some(c) => {
+                bail!("ceph.conf cannot name a path with {c:?}, such as {name:?}: name another folder")
+            }
+            None => Ok(()),
+        }
+    }
     /// The cluster's configuration file.
     pub fn conf(&self) -> PathBuf {
         self.dir.join("ceph.conf")

@@ -7,6 +7,7 @@ mod layout;
 mod monitors;
 mod process;
 pub mod rebuild;
+mod shell;
 mod up;
 mod up_cloud;
 

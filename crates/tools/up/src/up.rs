@@ -6,6 +6,7 @@
 use crate::layout::Layout;
 use crate::monitors;
 use crate::process::{self, PATIENCE};
+use crate::shell;
 use crate::up_cloud::{self, CloudArgs, Settings};
 use anyhow::{Context, bail, ensure};
 use cephx::{CryptoKey, KeyType};
@@ -134,6 +135,7 @@ fn keyring_section(entity: &str, key: &CryptoKey, caps: &[(&str, &str)]) -> Stri
 
 /// Lays a new cluster down: everything but the daemons' own data.
 fn create(layout: &Layout, args: &UpArgs, osds: usize) -> anyhow::Result<()> {
+    layout.check_name()?;
     let env = runtime::System;
     let mut random = [0u8; 16];
     runtime::System::random(&mut random);
@@ -312,12 +314,15 @@ pub async fn run(args: UpArgs) -> anyhow::Result<()> {
     }
     let whole = if cloud.is_some() { "cloud" } else { "cluster" };
     say::line(&format!("the {whole} is up in {:.1} s. Next:", progress.start.elapsed().as_secs_f64()))?;
-    say::line(&format!("  export CEPH_CONF={}", other_cluster.unwrap_or_else(|| layout.conf()).display()))?;
+    say::line(&format!(
+        "  export CEPH_CONF={}",
+        shell::word(other_cluster.unwrap_or_else(|| layout.conf()))
+    ))?;
     say::line("  ceph -s")?;
     if let Some(settings) = &cloud {
         up_cloud::say_next(&layout, settings)?;
     }
-    say::line(&format!("  loligo down --dir {}", relative(&layout.dir).display()))?;
+    say::line(&format!("  loligo down --dir {}", shell::word(relative(&layout.dir))))?;
     Ok(())
 }
 

@@ -100,7 +100,7 @@ pub fn main(args: Vec<String>) -> anyhow::Result<()> {
         let daemons = place.targets.iter().map(|t| format!("mon.{}", t.name));
         for daemon in daemons.chain(l.ids("osd").into_iter().map(|id| format!("osd.{id}"))) {
             if let Some(pid) = process::alive(l, &daemon) {
-                bail!("{daemon} runs (pid {pid}): loligo down --dir {} first", l.dir.display());
+                bail!("{daemon} runs (pid {pid}): loligo down --dir {} first", crate::shell::word(&l.dir));
             }
             // One that was killed a moment ago may not have let go of its files yet.
             process::wait_for_end(l, &daemon, KILLED);
@@ -165,7 +165,7 @@ fn place_in(layout: &Layout, args: &RebuildArgs) -> anyhow::Result<Place> {
     let target = |n: &String| Target { name: n.clone(), data: layout.data("mon", n) };
     let targets = monmap.ranks.iter().map(target).collect();
     let founder = mon::rebuild::founder(&config, &monmap).context("the monitor map is empty")?;
-    let next = format!("loligo up --dir {}", layout.dir.display());
+    let next = format!("loligo up --dir {}", crate::shell::word(&layout.dir));
     Ok(Place { targets, founder, monmap, config, next })
 }
 

@@ -158,7 +158,7 @@ async fn furnish(layout: &Layout, progress: &Progress, settings: &mut Settings) 
 
 /// Prints the commands that lead to a first server.
 pub fn say_next(layout: &Layout, settings: &Settings) -> std::io::Result<()> {
-    say::line(&format!("  . {}", layout.dir.join("openrc").display()))?;
+    say::line(&format!("  . {}", crate::shell::word(layout.dir.join("openrc"))))?;
     if settings.hypervisor == Hypervisor::Fake {
         return say::line("  openstack catalog list");
     }
@@ -167,7 +167,10 @@ pub fn say_next(layout: &Layout, settings: &Settings) -> std::io::Result<()> {
     )?;
     say::line("  openstack console log show one")?;
     let note = if settings.kvm { "" } else { "   # guests are emulated: QEMU cannot use KVM here" };
-    say::line(&format!("  virsh --connect '{}' list{note}", libvirtd::uri(layout, settings)))?;
+    say::line(&format!(
+        "  virsh --connect {} list{note}",
+        crate::shell::word(libvirtd::uri(layout, settings))
+    ))?;
     if !bridge::host_forwards() {
         say::line("  sysctl net.ipv4.ip_forward=1   # only if servers shall reach other machines")?;
     }

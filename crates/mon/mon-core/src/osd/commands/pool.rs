@@ -155,12 +155,10 @@ fn create(v: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
             }
         }
     };
-    let size = a
-        .int("size")
-        .filter(|s| *s > 0)
-        .unwrap_or(v.cfg.settings.num("osd_pool_default_size") as i64)
-        .clamp(1, 10) as u8;
-    if size == 1 && !v.cfg.settings.flag("mon_allow_pool_size_one") {
+    let default_size = v.cfg.settings.num("osd_pool_default_size") as i64;
+    let size = a.int("size").filter(|s| *s > 0).unwrap_or(default_size).clamp(1, 10) as u8;
+    // A default of 1 is the operator's own choice.
+    if size == 1 && default_size != 1 && !v.cfg.settings.flag("mon_allow_pool_size_one") {
         return fail(Errno::EPERM, "configuring pool size as 1 is disabled by default.");
     }
     if let Err(t) = pg_limit(v, osd, pg_num as u32, size) {
