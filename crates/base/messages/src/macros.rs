@@ -33,12 +33,13 @@ impl Decode for PaxosHeader {
 
 /// Declares messages: a struct, and a [`crate::Payload`] that writes the fields in order into the front.
 /// `field: Type = since N` marks a field that only versions from N on have; older ones give its default.
+/// `field: Type = optional` marks a last field that a sender of any version may leave out.
 /// `+ field` behind the braces adds a `Bytes` field that is the message's data segment.
 macro_rules! message {
     ($(
         $(#[$doc:meta])*
         $name:ident = $kind:ident, $text:literal, $version:literal / $compat:literal {
-            $( $(#[$fdoc:meta])* $field:ident : $ty:ty $(= since $since:literal)? ),* $(,)?
+            $( $(#[$fdoc:meta])* $field:ident : $ty:ty $(= $when:ident $($since:literal)?)? ),* $(,)?
         } $(+ $(#[$ddoc:meta])* $data:ident)?
     )*) => {$(
         $(#[$doc])*
@@ -62,7 +63,7 @@ macro_rules! message {
             fn decode_parts(msg: &$crate::Message) -> Result<Self, denc::DencError> {
                 let mut d = denc::Decoder::new(&msg.front);
                 $(
-                    let $field: $ty = message!(@get d, msg $(, $since)?);
+                    let $field: $ty = message!(@get d, msg $(, $when $($since)?)?);
                 )*
                 Ok($name { $($field,)* $( $data: msg.data.clone() )? })
             }
@@ -71,7 +72,10 @@ macro_rules! message {
     (@data $s:ident) => { bytes::Bytes::new() };
     (@data $s:ident, $data:ident) => { $s.$data.clone() };
     (@get $d:ident, $msg:ident) => { $d.get()? };
-    (@get $d:ident, $msg:ident, $since:literal) => {
+    (@get $d:ident, $msg:ident, optional) => {
+        if $d.remaining() > 0 { $d.get()? } else { Default::default() }
+    };
+    (@get $d:ident, $msg:ident, since $since:literal) => {
         if $msg.header.version >= $since { $d.get()? } else { Default::default() }
     };
 }

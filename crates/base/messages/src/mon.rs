@@ -307,8 +307,8 @@ message! {
         protocol: u32,
         /// Protocol's bytes.
         payload: Bytes,
-        /// Epoch of the monitor map that the sender has.
-        monmap_epoch: Epoch,
+        /// Epoch of the monitor map that the sender has. Linux sends none.
+        monmap_epoch: Epoch = optional,
     }
     /// Answer to [`MAuth`].
     MAuthReply = AUTH_REPLY, "auth_reply", 1/1 {

@@ -356,7 +356,14 @@ impl Shell {
 
     /// An `auth` message: the login of a v1 session, or a renewal inside any session.
     fn auth_message(&self, id: SessionId, conn: &Connection, msg: &Message) {
-        let Ok(m) = msg.decode::<MAuth>() else { return conn.mark_down() };
+        let m = match msg.decode::<MAuth>() {
+            Ok(m) => m,
+            Err(e) => {
+                tracing::warn!("closing the session of {}: bad auth message: {e}", conn.peer_addrs());
+                self.close(id);
+                return self.ensemble.event(Event::Closed(id));
+            }
+        };
         let Some(a) = self.authenticator.get() else { return };
         if !self.is_serving() {
             // Another monitor may know better who may log in.

@@ -24,15 +24,10 @@ use crate::service::{MonSecrets, ServiceServerAuth, connection_secret, open_auth
 use bytes::Bytes;
 use denc::{Decoder, Encoder, Features};
 use msgr::auth::{AuthedPeer, METHOD_CEPHX, METHOD_NONE, MODE_CRC, ServerAuth, ServerStep, SessionKeys};
-use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 use subtle::ConstantTimeEq;
 use types::{EntityType, Errno, Utime};
-
-/// Sessions whose challenge is remembered for a re-login by message (the AUTH ticket's renewal, after 54 h).
-const MAX_CHALLENGES: usize = 200_000;
 
 /// Bits of service types that a client may ask tickets for.
 const SERVICE_BITS: [EntityType; 4] = [EntityType::MON, EntityType::MDS, EntityType::OSD, EntityType::MGR];
@@ -103,13 +98,12 @@ pub struct MonAuthenticator {
     db: Rc<dyn MonAuthDb>,
     env: Rc<dyn Env>,
     config: Rc<AuthConfig>,
-    challenges: RefCell<BTreeMap<u64, u64>>,
 }
 
 impl MonAuthenticator {
     /// Over a monitor's database.
     pub fn new(db: Rc<dyn MonAuthDb>, env: Rc<dyn Env>, config: Rc<AuthConfig>) -> Rc<MonAuthenticator> {
-        Rc::new(MonAuthenticator { db, env, config, challenges: RefCell::default() })
+        Rc::new(MonAuthenticator { db, env, config })
     }
 
     /// The accepting side for one new v2 connection.
@@ -132,17 +126,8 @@ impl MonAuthenticator {
         let Some(name) = AuthName::parse(&peer.entity) else {
             return SessionReply { result: Errno::EINVAL.negated(), payload: Bytes::new() };
         };
-        let challenge = self.challenges.borrow().get(&peer.global_id).copied().unwrap_or(0);
-        let login = Login { name, global_id: peer.global_id, reclaim: true, challenge };
+        let login = Login { name, global_id: peer.global_id, reclaim: true, challenge: peer.login_challenge };
         self.handle_request(&login, payload, None).0
-    }
-
-    fn remember(&self, global_id: u64, challenge: u64) {
-        let mut c = self.challenges.borrow_mut();
-        c.insert(global_id, challenge);
-        while c.len() > MAX_CHALLENGES {
-            c.pop_first();
-        }
     }
 
     fn new_challenge(&self) -> u64 {
@@ -278,7 +263,6 @@ impl MonAuthenticator {
             }
             e.blob(extra.as_slice());
         }
-        self.remember(login.global_id, login.challenge);
         if !key.same_secret(&entity.key) {
             self.db.pending_key_used(&login.name, &key);
         }
@@ -290,6 +274,7 @@ impl MonAuthenticator {
                 allow_all: false,
                 caps: caps.text(),
                 expires: Utime::ZERO,
+                login_challenge: login.challenge,
             },
             session_key,
             connection_secret: secret,
@@ -424,6 +409,7 @@ impl MonServerAuth {
                     allow_all: true,
                     caps: String::new(),
                     expires: Utime::ZERO,
+                    login_challenge: 0,
                 },
             });
         }
@@ -554,6 +540,7 @@ impl V1MonLogin {
             allow_all: true,
             caps: String::new(),
             expires: Utime::ZERO,
+            login_challenge: 0,
         };
         self.login = Some(login);
         if method == METHOD_NONE {

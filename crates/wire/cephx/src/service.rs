@@ -177,6 +177,7 @@ impl ServiceServerAuth {
                 allow_all: ticket.caps.allow_all,
                 caps: ticket.caps.text(),
                 expires: ticket.expires,
+                login_challenge: 0,
             },
         })
     }
@@ -198,6 +199,7 @@ impl ServiceServerAuth {
                 allow_all: true,
                 caps: String::new(),
                 expires: Utime::ZERO,
+                login_challenge: 0,
             },
         })
     }

@@ -354,6 +354,25 @@ fn tickets_are_renewed_in_the_session_before_they_end_and_survive_rotation() {
 }
 
 #[test]
+fn a_session_renews_its_auth_ticket_without_the_monitor_remembering_its_login() {
+    let w = world(AuthConfig::default(), KeyType::Aes);
+    let c = w.store("client.admin");
+    let (peer, _) = w.login(&c, &BOTH).unwrap();
+    let first = c.borrow().ticket(EntityType::AUTH, w.env.now()).unwrap().blob.clone();
+    w.env.advance(60 * 3600);
+    w.ks.borrow_mut().data.rotate(&w.config, &*w.env);
+    let request = c.borrow_mut().renewal_request(&*w.env).unwrap().unwrap();
+    // Any table of logins is bounded, and a mounted image is the oldest entry of all.
+    let forgetful = MonAuthenticator::new(w.ks.clone(), w.env.clone(), w.config.clone());
+    let other_session = AuthedPeer { login_challenge: peer.login_challenge ^ 1, ..peer.clone() };
+    assert_eq!(forgetful.handle_message(&other_session, &request).result, -1);
+    let reply = forgetful.handle_message(&peer, &request);
+    assert_eq!(reply.result, 0);
+    c.borrow_mut().handle_reply(&reply.payload, w.env.now()).unwrap();
+    assert_ne!(c.borrow().ticket(EntityType::AUTH, w.env.now()).unwrap().blob, first);
+}
+
+#[test]
 fn an_expired_ticket_is_refused() {
     let w = world(AuthConfig::default(), KeyType::Aes);
     let osd = w.osd();

@@ -83,6 +83,9 @@ pub struct AuthedPeer {
     pub caps: String,
     /// When the right to this session ends; zero for never.
     pub expires: Utime,
+    /// The monitor's challenge at the login, which the peer answers again when it renews its AUTH ticket
+    /// inside the session; zero for none.
+    pub login_challenge: u64,
 }
 
 /// The answer of the accepting side.

@@ -92,6 +92,7 @@ impl ServerAuth for NoneServer {
                     allow_all: true,
                     caps: "allow *".to_owned(),
                     expires: Utime::ZERO,
+                    login_challenge: 0,
                 },
             },
             Err(_) => bad(-22),

@@ -239,7 +239,7 @@ impl Endpoint {
         (s.ack_left, s.ack_bytes) = (0, 0);
         let r = match &mut tr.proto {
             Proto::V2(v) => v.message(&mut tr.out, &msg, ack),
-            Proto::V1(v) => v.message(&mut tr.out, &msg),
+            Proto::V1(v) => v.message(&mut tr.out, self.cfg.name, &msg),
             Proto::Opening => Ok(()),
         };
         let mut full = tr.out.len() as u64 > max;
@@ -362,7 +362,7 @@ impl Endpoint {
             if me.sock.is_none() {
                 me = EntityAddr::new(AddrType::Legacy, SocketAddr::new(local.ip(), 0), self.cfg.nonce);
             }
-            let v1 = V1::client(self.cfg.name, want, me, s.target, limits, s.global_seq);
+            let v1 = V1::client(my_type, want, me, s.target, limits, s.global_seq);
             Proto::V1(Box::new(v1))
         } else {
             s.is_v1 = false;

@@ -49,8 +49,8 @@ const FOOTER_SIGNED: u8 = 4;
 /// NOSRCADDR, RECONNECT_SEQ and MSG_AUTH: without them header, footer or handshake look different, and nobody
 /// lacks them.
 const ALWAYS_REQUIRED: u64 = 1 << 1 | 1 << 6 | 1 << 23;
-/// CEPHX_V2 (bit 32, second incarnation).
-const CEPHX_V2: u64 = 1 << 32 | 1 << 57;
+/// CEPH_FEATURE_CEPHX_V2.
+const CEPHX_V2: u64 = 1 << 61;
 
 /// Something that a transport tells its endpoint.
 #[derive(Debug, Clone, PartialEq)]
@@ -124,7 +124,7 @@ enum Auth {
 /// One transport.
 pub struct V1 {
     stage: Stage,
-    my_name: EntityName,
+    my_type: EntityType,
     my_addr: EntityAddr,
     peer_addr: EntityAddr,
     limits: FrameLimits,
@@ -168,14 +168,14 @@ fn put_addr(out: &mut OutBuf, a: &EntityAddr) {
 impl V1 {
     fn new(
         stage: Stage,
-        my_name: EntityName,
+        my_type: EntityType,
         my_addr: EntityAddr,
         peer_addr: EntityAddr,
         limits: FrameLimits,
     ) -> V1 {
         V1 {
             stage,
-            my_name,
+            my_type,
             my_addr,
             peer_addr,
             limits,
@@ -207,11 +207,11 @@ impl V1 {
         out.put(BANNER);
         put_addr(out, &me);
         put_addr(out, &peer);
-        V1::new(Stage::ServerBanner, EntityName::new(kind, -1), me, peer, limits)
+        V1::new(Stage::ServerBanner, kind, me, peer, limits)
     }
     /// The connecting side; waits for the server's banner.
     pub fn client(
-        me: EntityName,
+        me: EntityType,
         want: EntityType,
         my_addr: EntityAddr,
         target: EntityAddr,
@@ -261,10 +261,10 @@ impl V1 {
         self.round()?;
         let mut e = Encoder::new(Features(0));
         e.u64(types::features::SUPPORTED);
-        e.u32(self.my_name.kind.0.into());
+        e.u32(self.my_type.0.into());
         e.u32(self.global_seq as u32);
         e.u32(0);
-        e.u32(protocol(self.my_name.kind, self.peer_type, self.peer_type));
+        e.u32(protocol(self.my_type, self.peer_type, self.peer_type));
         e.u32(self.method);
         e.count(self.authorizer.len());
         e.u8(FLAG_LOSSY);
@@ -336,7 +336,7 @@ impl V1 {
                     }
                     out.put(BANNER);
                     put_addr(out, &self.my_addr);
-                    if self.peer_type == EntityType::MON && self.my_name.kind != EntityType::MON {
+                    if self.peer_type == EntityType::MON && self.my_type != EntityType::MON {
                         self.send_connect(out)?;
                     } else {
                         self.stage = Stage::ClientAuth;
@@ -377,7 +377,7 @@ impl V1 {
         let kind = u8::try_from(host_type)
             .map_err(|_| denc::DencError::Invalid { what: "host type", value: host_type.into() })?;
         self.peer_type = EntityType(kind);
-        let want = protocol(self.my_name.kind, self.peer_type, self.my_name.kind);
+        let want = protocol(self.my_type, self.peer_type, self.my_type);
         if self.connect.protocol != want {
             self.reply(out, TAG_BADPROTOVER, 0, 0, 0);
             return Ok(Some(None));
@@ -483,7 +483,7 @@ impl V1 {
         e.u64(features);
         e.u32(global_seq);
         e.u32(connect_seq);
-        e.u32(protocol(self.my_name.kind, self.peer_type, self.my_name.kind));
+        e.u32(protocol(self.my_type, self.peer_type, self.my_type));
         e.count(blob.len());
         e.u8(FLAG_LOSSY);
         e.raw(&blob);
@@ -643,8 +643,9 @@ impl V1 {
         Ok(Some(Message { header: h, src, front, middle, data, data_crc: None }))
     }
 
-    /// Writes a message; its header carries the sequence number already.
-    pub fn message(&mut self, out: &mut OutBuf, msg: &Message) -> Result<(), MsgrError> {
+    /// Writes a message from `src`; its header carries the sequence number already. In v1 only this names the
+    /// sender, and Linux checks an OSD's number in each reply.
+    pub fn message(&mut self, out: &mut OutBuf, src: EntityName, msg: &Message) -> Result<(), MsgrError> {
         let h = &msg.header;
         let len = |what, b: &Bytes| {
             let max = u32::MAX.into();
@@ -659,7 +660,7 @@ impl V1 {
         e.u16(h.version);
         lens.iter().for_each(|&l| e.u32(l));
         e.u16(h.data_off);
-        e.put(&self.my_name);
+        e.put(&src);
         e.u16(h.compat);
         e.u16(0);
         let header_crc = crc32c(0, e.as_slice());
@@ -695,10 +696,6 @@ impl V1 {
     pub fn ack(&mut self, out: &mut OutBuf, seq: u64) {
         out.put(&[TAG_ACK]);
         out.put(&seq.to_le_bytes());
-    }
-    /// Sets our name's number in messages to come.
-    pub fn set_name(&mut self, name: EntityName) {
-        self.my_name = name;
     }
 }
 

@@ -75,6 +75,7 @@ impl ServerAuth for KeyedServer {
                 allow_all: true,
                 caps: String::new(),
                 expires: Utime::ZERO,
+                login_challenge: 0,
             },
         }
     }
