@@ -163,6 +163,10 @@ impl<T> List<T> {
     pub fn is_null(&self) -> bool {
         self.0.is_null()
     }
+    /// The same memory, where C has a `void *` and another argument tells the type.
+    pub fn cast<U>(&self) -> List<U> {
+        List(self.0.cast())
+    }
     /// The memory itself, when the program gives back what it got from us.
     pub fn given(&self) -> Given {
         Given(self.0.cast_mut().cast())

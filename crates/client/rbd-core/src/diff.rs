@@ -1,5 +1,6 @@
 //! Differences between two states of an image, as extents that exist or have become zero.
 
+use crate::header::Header;
 use crate::state::Image;
 use crate::sync::{AT_ONCE, Boxed, all};
 use rados_core::op::ObjectClone;
@@ -92,16 +93,27 @@ impl<R: Host> Image<R> {
         length: u64,
         parent: bool,
         whole: bool,
+        tell: impl FnMut(Changed) -> Result<(), Errno>,
+    ) -> Result<(), Errno> {
+        let from = |header: &Header| from.map_or(Ok(SnapId(0)), |name| Ok(header.user_snap(name)?.info.id));
+        self.diff_since(from, offset, length, parent, whole, tell).await
+    }
+
+    /// The same since the snapshot that `from` finds in the current header, of any namespace; 0 for none.
+    pub async fn diff_since(
+        &self,
+        from: impl FnOnce(&Header) -> Result<SnapId, Errno>,
+        offset: u64,
+        length: u64,
+        parent: bool,
+        whole: bool,
         mut tell: impl FnMut(Changed) -> Result<(), Errno>,
     ) -> Result<(), Errno> {
         // Objects are asked here, not the cache.
         self.0.flights.land().await;
         let _pass = self.reading().await?;
         let header = self.header();
-        let from = match from {
-            Some(name) => header.user_snap(name)?.info.id,
-            None => SnapId(0),
-        };
+        let from = from(&header)?;
         if from != SnapId(0) && from >= self.snap() {
             return if from == self.snap() { Ok(()) } else { Err(Errno::EINVAL) };
         }

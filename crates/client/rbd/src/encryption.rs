@@ -4,7 +4,7 @@
 //! done on threads of its own, while the client's thread goes on.
 
 use crate::LocalImage;
-use luks::{Cost, Hash, Header, Kdf, LuksError, New, Work};
+use luks::{Cost, Hash, Header, Kdf, LuksError, New, Volume, Work};
 use rados::Errno;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -26,6 +26,8 @@ pub enum Cipher {
 
 /// Bytes that hold most headers.
 const HEADER: u64 = 32768;
+/// What librbd 18 and later write in place of LUKS's magic when they encrypt a clone with a key of its own.
+const CLONE_MAGIC: &[u8] = b"RBDL\xba\xbe";
 /// Times that new keys take, memory in KiB, and threads, as cryptsetup has them.
 const KEY_TIME: Duration = Duration::from_secs(2);
 const DIGEST_TIME: Duration = Duration::from_millis(125);
@@ -60,6 +62,9 @@ async fn header(image: &LocalImage) -> Result<Header, Errno> {
     let mut length = HEADER;
     loop {
         let bytes = image.read(0, length).await?;
+        if bytes.starts_with(CLONE_MAGIC) {
+            return Err(Errno::EOPNOTSUPP);
+        }
         match Header::decode(&bytes) {
             Err(LuksError::Short(more)) if more > length && bytes.len() as u64 == length => length = more,
             header => return header.map_err(errno),
@@ -70,9 +75,49 @@ async fn header(image: &LocalImage) -> Result<Header, Errno> {
 /// Shows an image in clear text from now on. EPERM for a wrong passphrase, EINVAL without such a header,
 /// EEXIST when it was done before, EOPNOTSUPP for a cipher that is not there.
 pub async fn load(image: &LocalImage, version: Version, passphrase: Passphrase) -> Result<(), Errno> {
+    load_layers(image, vec![Layer { version: Some(version), passphrase }]).await
+}
+
+/// What opens one image in a chain of clones.
+pub struct Layer {
+    /// The version that its header must have; `None` for either.
+    pub version: Option<Version>,
+    /// Its passphrase.
+    pub passphrase: Passphrase,
+}
+
+/// As [`load`], with a layer for the image, one for its parent, and so on; the last one holds for all further
+/// ancestors. EINVAL for no layer, or more than there are images. EOPNOTSUPP for a clone whose key is not its
+/// parent's: one cipher serves the whole chain here.
+pub async fn load_layers(image: &LocalImage, layers: Vec<Layer>) -> Result<(), Errno> {
     image.check_no_volume()?;
+    let chain: Vec<LocalImage> = std::iter::successors(Some(image.clone()), LocalImage::parent).collect();
+    if layers.len() > chain.len() {
+        return Err(Errno::EINVAL);
+    }
+    let mut layers = chain.iter().zip(layers);
+    let (_, own) = layers.next().ok_or(Errno::EINVAL)?;
+    let volume = unlock(image, own).await?;
+    for (ancestor, layer) in layers {
+        if !encrypt_alike(&volume, &unlock(ancestor, layer).await?) {
+            return Err(Errno::EOPNOTSUPP);
+        }
+    }
+    image.set_volume(volume).await
+}
+
+fn encrypt_alike(a: &Volume, b: &Volume) -> bool {
+    let sample = |volume: &Volume| {
+        let mut sector = vec![0; volume.sectors.size()];
+        volume.sectors.encrypt(0, &mut sector);
+        (volume.data_offset, sector)
+    };
+    sample(a) == sample(b)
+}
+
+async fn unlock(image: &LocalImage, Layer { version, passphrase }: Layer) -> Result<Volume, Errno> {
     let header = Arc::new(header(image).await?);
-    if header.version != version {
+    if version.is_some_and(|version| version != header.version) {
         return Err(Errno::EINVAL);
     }
     let passphrase = Arc::new(passphrase);
@@ -81,7 +126,7 @@ pub async fn load(image: &LocalImage, version: Version, passphrase: Passphrase) 
         let area = image.read(area.start, area.end - area.start).await?;
         let (header, passphrase) = (header.clone(), passphrase.clone());
         if let Some(volume) = heavy(move || header.unlock(&slot, &passphrase, &area)).await? {
-            return image.set_volume(volume).await;
+            return Ok(volume);
         }
     }
     Err(Errno::EPERM)

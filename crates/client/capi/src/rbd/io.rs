@@ -5,11 +5,12 @@ use crate::completion::Completion;
 use crate::rbd::counts::{Kind, Timed};
 use crate::rbd::image::Opened;
 use ::rados::{Errno, Local};
-use ::rbd::{LocalImage, Piece};
+use ::rbd::{Header, LocalImage, Piece};
 use bytes::{Bytes, BytesMut};
 use std::ffi::{c_int, c_void};
 use std::future::Future;
 use std::sync::Arc;
+use types::SnapId;
 
 /// The bytes are to be durable with the answer, whatever the cache does (`LIBRADOS_OP_FLAG_FADVISE_FUA`).
 const FUA: c_int = 0x80;
@@ -457,24 +458,62 @@ extern "C" fn rbd_diff_iterate2(
 ) -> c_int {
     answer(|| {
         let from = from.given().map(|_| from.str().map(str::to_owned)).transpose()?;
-        let ranges = image.get()?.wait(async move |i| {
-            let mut ranges = Vec::new();
-            let found = |c| {
-                ranges.push(c);
-                Ok(())
-            };
-            i.diff(from.as_deref(), offset, len, parent != 0, whole != 0, found).await?;
-            Ok(ranges)
-        })?;
-        // On the caller's thread, as in stock.
-        for r in ranges {
-            let said = tell(r.offset, r.length as usize, r.exists.into(), arg.raw());
-            if said < 0 {
-                return Ok(said);
-            }
-        }
-        Ok(0)
+        let from =
+            move |header: &Header| from.map_or(Ok(SnapId(0)), |name| Ok(header.user_snap(&name)?.info.id));
+        diff(image, from, offset, len, parent != 0, whole != 0, tell, arg)
     })
+}
+/// Of release 18. Its python3-rbd binds it when it is imported.
+#[unsafe(no_mangle)]
+extern "C" fn rbd_diff_iterate3(
+    image: Handle<Opened>,
+    from: u64,
+    offset: u64,
+    len: u64,
+    flags: u32,
+    tell: Tell,
+    arg: Arg,
+) -> c_int {
+    const INCLUDE_PARENT: u32 = 1;
+    const WHOLE_OBJECT: u32 = 2;
+    answer(|| {
+        if flags & !(INCLUDE_PARENT | WHOLE_OBJECT) != 0 {
+            return Err(Errno::EINVAL);
+        }
+        let from = move |header: &Header| match from {
+            0 => Ok(SnapId(0)),
+            id => header.snap(SnapId(id)).map(|snap| snap.info.id),
+        };
+        diff(image, from, offset, len, flags & INCLUDE_PARENT != 0, flags & WHOLE_OBJECT != 0, tell, arg)
+    })
+}
+fn diff(
+    image: Handle<Opened>,
+    from: impl FnOnce(&Header) -> Result<SnapId, Errno> + Send + 'static,
+    offset: u64,
+    len: u64,
+    parent: bool,
+    whole: bool,
+    tell: Tell,
+    arg: Arg,
+) -> Result<c_int, Errno> {
+    let ranges = image.get()?.wait(async move |i| {
+        let mut ranges = Vec::new();
+        let found = |c| {
+            ranges.push(c);
+            Ok(())
+        };
+        i.diff_since(from, offset, len, parent, whole, found).await?;
+        Ok(ranges)
+    })?;
+    // On the caller's thread, as in stock.
+    for r in ranges {
+        let said = tell(r.offset, r.length as usize, r.exists.into(), arg.raw());
+        if said < 0 {
+            return Ok(said);
+        }
+    }
+    Ok(0)
 }
 #[unsafe(no_mangle)]
 extern "C" fn rbd_diff_iterate(
