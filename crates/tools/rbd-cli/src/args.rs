@@ -144,6 +144,7 @@ impl Args {
             )));
         };
         match self.options.get_mut(option.name) {
+            Some((list, _)) if option.name == "options" => *list = format!("{list},{text}"),
             // Features add up.
             Some((_, bits)) if option.kind == Kind::Features => *bits |= number,
             Some(_) => {

@@ -9,6 +9,7 @@ mod bench;
 mod call;
 mod config;
 mod copy;
+mod device;
 mod encryption;
 mod export;
 mod fail;
@@ -110,6 +111,9 @@ async fn dispatch(call: &Call) -> Done {
         "copy" => copy::copy(call).await,
         "create" => image::create(call).await,
         "deep copy" => copy::deep_copy(call).await,
+        "device list" | "device ls" => device::list(call),
+        "device map" => device::map(call).await,
+        "device unmap" => device::unmap(call).await,
         "diff" => usage::diff(call).await,
         "disk-usage" => usage::disk_usage(call).await,
         "encryption format" => encryption::format(call).await,

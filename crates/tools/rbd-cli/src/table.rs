@@ -94,6 +94,14 @@ pub const OPTIONS: &[Opt] = &[
     opt("expires-at", ' ', Kind::Text),
     opt("expired-before", ' ', Kind::Text),
     opt("threshold", ' ', Kind::Fraction),
+    opt("device-type", 't', Kind::Word(&["krbd", "nbd", "ggate", "ubbd", "wnbd"])),
+    opt("options", 'o', Kind::Text),
+    opt("read-only", ' ', Kind::Switch),
+    opt("exclusive", ' ', Kind::Switch),
+    opt("quiesce", ' ', Kind::Switch),
+    opt("quiesce-hook", ' ', Kind::Text),
+    opt("cookie", ' ', Kind::Text),
+    opt("show-cookie", ' ', Kind::Switch),
     opt("io-size", ' ', Kind::Bytes),
     opt("io-threads", ' ', Kind::Number),
     opt("io-total", ' ', Kind::Bytes),
@@ -224,6 +232,22 @@ pub const COMMANDS: &[Command] = &[
         "<image[@snap]> <new-image>",
         &[SNAP, DEST, CREATE, "flatten no-progress"],
         "copy an image with its snapshots",
+    ),
+    cmd("device list", "showmapped", "", &["device-type", FORMAT], "list mapped images"),
+    cmd("device ls", "", "", &["device-type", FORMAT], "the same"),
+    cmd(
+        "device map",
+        "map",
+        "<image[@snap]>",
+        &[SNAP, "device-type options read-only exclusive quiesce quiesce-hook cookie show-cookie"],
+        "make an image a block device, by the kernel's client",
+    ),
+    cmd(
+        "device unmap",
+        "unmap",
+        "<image[@snap]|device>",
+        &[SNAP, "device-type options"],
+        "remove such a device",
     ),
     cmd("diff", "", "<image[@snap]>", &[SNAP, "from-snap whole-object", FORMAT], "list ranges that differ"),
     cmd(
@@ -427,11 +451,9 @@ pub const COMMANDS: &[Command] = &[
 
 /// Commands of stock's that are not here: how they begin, and why.
 pub const REFUSED: &[(&str, &str)] = &[
-    ("device", KERNEL),
-    ("map", KERNEL),
-    ("unmap", KERNEL),
-    ("showmapped", KERNEL),
-    ("nbd", KERNEL),
+    ("device attach", "krbd does not support attach"),
+    ("device detach", "krbd does not support detach"),
+    ("nbd", "nbd is not supported: only krbd is"),
     ("persistent-cache", "loligo's client has no cache that could be flushed"),
     ("journal", "journals of images are not in loligo's rbd"),
     ("migration", "migrations are not in loligo's rbd (`rbd deep cp` copies an image with its snapshots)"),
@@ -439,7 +461,6 @@ pub const REFUSED: &[(&str, &str)] = &[
     ("perf", "loads of images are not in loligo's rbd (`ceph rbd perf image stats` tells them)"),
     ("trash purge schedule", "schedules are not in loligo's rbd (`ceph rbd trash purge schedule` has them)"),
 ];
-const KERNEL: &str = "block devices need the kernel's client or rbd-nbd, which are stock's";
 
 #[cfg(test)]
 mod tests {
