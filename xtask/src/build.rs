@@ -150,7 +150,10 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
             println!("{}", profile.dir().join("loligo").display());
         }
         [flag, commit] if flag == "--released" => println!("{}", released(commit)?.display()),
-        [flag] if flag == "--packages" => packages::ensure(&packages::ALL.concat())?,
+        [flag] if flag == "--packages" => {
+            packages::ensure(&packages::ALL.concat())?;
+            packages::guest_kernel()?;
+        }
         _ => bail!("usage: cargo xtask build [--released COMMIT | --packages]"),
     }
     Ok(())

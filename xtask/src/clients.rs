@@ -31,6 +31,7 @@ fn environment(short: bool) -> [(&'static str, &'static str); 3] {
 /// | `loligo-only` | uses `loligo` itself |
 /// | `needs-stock-daemons`, `needs-stock-mds` | starts stock's daemons; mounts file systems of its MDS |
 /// | `needs-libvirt`, `needs-openstack` | starts libvirt's daemon; runs the command `openstack` |
+/// | `needs-kernel` | boots Debian's kernel, which lies unpacked in `$GUEST_KERNEL` |
 /// | `needs-client-lib` | loads our librados from `$CLIENT_LIB` |
 /// | `needs-example: CRATE EXAMPLE` | runs it from `$EXAMPLES` |
 /// | `needs-release: COMMIT` | runs that release's program, `$RELEASED` |
@@ -105,6 +106,9 @@ impl Script {
         let mut variables = vec![("LOLIGO", loligo.clone())];
         if self.says("needs-client-lib") {
             variables.push(("CLIENT_LIB", client_lib::build(profile)?));
+        }
+        if self.says("needs-kernel") {
+            variables.push(("GUEST_KERNEL", packages::guest_kernel()?));
         }
         let examples = self.values("needs-example");
         if !examples.is_empty() {

@@ -1,7 +1,11 @@
 //! Debian packages that tasks need, installed by `apt-get` when they are missing (as root, as CI runs).
 
+use crate::util;
 use anyhow::Context;
+use std::fs;
+use std::path::PathBuf;
 use std::process::{Command, Stdio};
+use std::time::Duration;
 
 /// The stock clients that the demo and the client tests drive.
 pub const CLIENTS: &[&str] = &[
@@ -52,11 +56,15 @@ pub const GUESTS: &[&str] = &[
 /// Small tools of the client scripts, which cannot reach apt from a network of their own.
 pub const TOOLS: &[&str] = &["iproute2", "iputils-ping", "jq", "keepalived", "nftables", "udhcpc"];
 
+/// What makes a guest of [`guest_kernel`].
+pub const KERNEL_GUEST: &[&str] = &["cpio", "kmod", "e2fsprogs"];
+
 /// shellcheck, and the way to ruff.
 pub const LINTS: &[&str] = &["shellcheck", "python3-pip"];
 
 /// All that the tests need.
-pub const ALL: &[&[&str]] = &[CLIENTS, STOCK, FILE_SYSTEM, LIBVIRT, OPENSTACK, GUESTS, LAB, TOOLS, LINTS];
+pub const ALL: &[&[&str]] =
+    &[CLIENTS, STOCK, FILE_SYSTEM, LIBVIRT, OPENSTACK, GUESTS, LAB, TOOLS, KERNEL_GUEST, LINTS];
 
 /// Whether a package is among the lines of `dpkg-query`, in the version that stands behind its `=`.
 fn is_installed(known: &str, spec: &str) -> bool {
@@ -91,4 +99,29 @@ pub fn ensure(packages: &[&str]) -> anyhow::Result<()> {
     args.extend(&missing);
     anyhow::ensure!(quiet(&args)?, "apt-get could not install {} (root is needed)", missing.join(" "));
     Ok(())
+}
+
+const UNPACK_KERNEL: &str = r#"apt-get -qq update
+kernel=$(apt-cache depends linux-image-cloud-amd64 | sed -n 's/^ *Depends: //p')
+apt-get -qq download "$kernel" busybox-static
+for deb in *.deb; do dpkg-deb --extract "$deb" .; rm "$deb"; done
+depmod -b . "$(ls lib/modules)""#;
+
+/// The folder with Debian's kernel and a static busybox, unpacked. They are downloaded once, and not
+/// installed: the machine would boot that kernel.
+pub fn guest_kernel() -> anyhow::Result<PathBuf> {
+    let folder = util::root().join("target/guest-kernel");
+    if !folder.exists() {
+        ensure(KERNEL_GUEST)?;
+        let partial = folder.with_extension("partial");
+        let _ = fs::remove_dir_all(&partial);
+        fs::create_dir_all(&partial)?;
+        let mut unpack = Command::new("sh");
+        util::run_limited(
+            unpack.args(["-ec", UNPACK_KERNEL]).current_dir(&partial),
+            Duration::from_secs(600),
+        )?;
+        fs::rename(&partial, &folder)?;
+    }
+    Ok(folder)
 }
