@@ -17,11 +17,17 @@ const TO_OSD: &[u8] = include_bytes!("golden/linux_v1_osd.c2s");
 /// Where the features stand in a client's stream: behind its banner and its address.
 const FEATURES_AT: usize = 9 + 136;
 
+/// The first byte of an authorizer that [`Trusting`] refuses.
+const EXPIRED: u8 = 0xff;
+
 /// Challenges as cephx does, and believes the answer. Without a key no signature is checked.
 struct Trusting;
 impl ServerAuth for Trusting {
-    fn handle_request(&mut self, _: EntityType, method: u32, _: &[u32], _: Bytes) -> ServerStep {
+    fn handle_request(&mut self, _: EntityType, method: u32, _: &[u32], ticket: Bytes) -> ServerStep {
         assert_eq!(method, METHOD_CEPHX);
+        if ticket[0] == EXPIRED {
+            return ServerStep::Bad { result: -13, allowed_methods: vec![], allowed_modes: vec![] };
+        }
         ServerStep::More(Bytes::from_static(b"challenge"))
     }
     fn handle_more(&mut self, _: Bytes) -> ServerStep {
@@ -114,13 +120,26 @@ fn an_osd_takes_the_kernels_features_and_names_itself_in_replies() {
     assert_eq!(denc::from_bytes::<EntityName>(&sender).unwrap(), osd);
 }
 
+fn up_to_first_authorizer() -> Vec<u8> {
+    let length = u32::from_le_bytes(TO_OSD[FEATURES_AT + 28..][..4].try_into().unwrap());
+    TO_OSD[..FEATURES_AT + 33 + length as usize].to_vec()
+}
+
+/// The kernel keeps an authorizer for as long as the service's secret is the same, which outlasts the ticket.
+#[test]
+fn after_an_expired_authorizer_a_new_one_is_taken_on_the_same_socket() {
+    let mut stream = up_to_first_authorizer();
+    stream[FEATURES_AT + 33] = EXPIRED;
+    stream.extend(&TO_OSD[FEATURES_AT..]);
+    let server = serve(EntityName::new(EntityType::OSD, 7), &stream);
+    assert_eq!((server.received.len(), server.written[9 + 2 * 136]), (4, 11), "the tag BADAUTHORIZER");
+}
+
 #[test]
 fn a_client_with_the_old_signatures_is_refused() {
     const CEPHX_V2: u8 = 1 << (61 % 8);
-    let mut stream = TO_OSD[..FEATURES_AT + 33].to_vec();
+    let mut stream = up_to_first_authorizer();
     stream[FEATURES_AT + 7] &= !CEPHX_V2;
-    let authorizer_len = u32::from_le_bytes(stream[FEATURES_AT + 28..][..4].try_into().unwrap());
-    stream.extend(&TO_OSD[FEATURES_AT + 33..][..authorizer_len as usize]);
     let server = serve(EntityName::new(EntityType::OSD, 7), &stream);
     assert_eq!((server.session, server.written[9 + 2 * 136]), (None, 12), "the tag FEATURES");
 }
