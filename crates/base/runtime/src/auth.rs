@@ -1,9 +1,10 @@
 //! From configuration to cephx: the process's own key, the methods and modes of listeners and of connections.
 
 use crate::config::Config;
+use crate::search::{self, SearchError};
 use cephx::{AuthConfig, AuthName, CryptoKey, EntityAuth, Keyring};
 use msgr::auth::{METHOD_CEPHX, METHOD_NONE, MODE_CRC, MODE_SECURE};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use thiserror::Error;
 use types::EntityType;
 
@@ -31,14 +32,15 @@ pub enum KeyError {
     },
 }
 
-/// The first existing file of the `keyring` option, with its name.
+/// The first readable file of the `keyring` option, with its name.
 pub fn load_keyring(config: &Config) -> Result<(Keyring, PathBuf), KeyError> {
     let list = config.str("keyring");
-    let path = list.split([',', ';']).map(|p| PathBuf::from(p.trim())).find(|p| p.exists());
-    let path = path.ok_or(KeyError::NoFile(list))?;
-    let bad = |what: String| KeyError::Bad { path: path.display().to_string(), what };
-    let text = std::fs::read_to_string(&path).map_err(|e| bad(e.to_string()))?;
-    Ok((Keyring::parse(&text).map_err(|e| bad(e.to_string()))?, path))
+    let bad = |path: &Path, what: String| KeyError::Bad { path: path.display().to_string(), what };
+    let (path, content) = search::read_keyring(&list).map_err(|e| match e {
+        SearchError::NotFound => KeyError::NoFile(list.clone()),
+        SearchError::Unusable { path, why } => bad(&path, why),
+    })?;
+    Ok((Keyring::from_bytes(&content).map_err(|e| bad(&path, e.to_string()))?, path))
 }
 
 /// The process's own entry, from `key`, `keyfile` or a keyring. Monitors share the entry `mon.`.
@@ -123,6 +125,11 @@ pub fn connect_modes(config: &Config, peer: EntityType) -> Vec<u32> {
         _ => "ms_client_mode",
     };
     modes(&config.str(option))
+}
+
+/// The methods that a client may log in with, whatever its name.
+pub fn client_methods(config: &Config) -> Vec<u32> {
+    supported(config, "auth_client_required")
 }
 
 /// True when this process logs in with cephx (and not with `none`).

@@ -5,6 +5,7 @@
 //! refused there, or (file, monitors) logged and left out.
 
 use crate::conf::{ConfError, ConfFile, normalize_key};
+use crate::escaped;
 use crate::options::{self, Kind, OPTIONS, OptionDef};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -104,7 +105,12 @@ pub struct Config {
     values: BTreeMap<String, BTreeMap<Source, String>>,
     /// Defaults that a kind of program changes.
     defaults: BTreeMap<String, String>,
+    /// `mon addr` of each section `[mon.ID]` of the file.
+    mon_addrs: Vec<String>,
 }
+
+/// Options whose value may be an [`escaped`] path. All others are text.
+const BYTE_PATHS: &[&str] = &["keyring", "keyfile", "monmap"];
 
 /// Highest number of replacements in one value: ends `a = $b`, `b = $a`.
 const MAX_EXPANSIONS: usize = 32;
@@ -114,7 +120,8 @@ impl Config {
     pub fn new(identity: Identity) -> Config {
         static NUMBER: AtomicU64 = AtomicU64::new(0);
         let number = NUMBER.fetch_add(1, Ordering::Relaxed);
-        let mut c = Config { identity, number, values: BTreeMap::new(), defaults: BTreeMap::new() };
+        let (values, defaults) = (BTreeMap::new(), BTreeMap::new());
+        let mut c = Config { identity, number, values, defaults, mon_addrs: Vec::new() };
         if c.identity.kind == "client" {
             // A program neither logs nor listens unless told so.
             c.defaults.insert("log_file".into(), String::new());
@@ -135,6 +142,9 @@ impl Config {
 
     /// Takes over a file's sections for this identity. Bad values are answered, and left out.
     pub fn load_file(&mut self, file: &ConfFile) -> Vec<SetError> {
+        let monitors = file.sections.keys().filter_map(|section| section.strip_prefix("mon."));
+        self.mon_addrs =
+            monitors.filter_map(|id| file.get("mon", id, "mon_addr")).map(str::to_owned).collect();
         let mut bad = Vec::new();
         for section in ["global".to_owned(), self.identity.kind.clone(), self.identity.name()] {
             for (k, v) in file.sections.get(&section).into_iter().flatten() {
@@ -146,6 +156,11 @@ impl Config {
             }
         }
         bad
+    }
+
+    /// The addresses that the file gives in the old way, in a section for each monitor.
+    pub fn mon_addrs(&self) -> Vec<String> {
+        self.mon_addrs.iter().map(|addr| self.expand(addr)).collect()
     }
 
     /// Parses and takes over a file's text.
@@ -175,6 +190,9 @@ impl Config {
     pub fn set(&mut self, source: Source, name: &str, value: &str) -> Result<(), SetError> {
         let name = normalize_key(name);
         let invalid = |kind| SetError::Invalid { name: name.clone(), value: value.into(), kind };
+        if escaped::require_utf8(value).is_err() && !BYTE_PATHS.contains(&name.as_str()) {
+            return Err(invalid("UTF-8 text"));
+        }
         let has_variables = value.contains('$');
         let kept = match options::find(&name) {
             Some(o) if !has_variables && !o.kind.admits(value) => return Err(invalid(o.kind.name())),
@@ -266,6 +284,11 @@ impl Config {
         std::time::Duration::from_secs_f64(secs.clamp(0.0, 1e9))
     }
 
+    /// A time limit in seconds, of which 0 means none.
+    pub fn timeout(&self, name: &str) -> Option<std::time::Duration> {
+        Some(self.secs(name)).filter(|limit| !limit.is_zero())
+    }
+
     /// Replaces `$name` and `${name}`: metavariables first, then other options.
     pub fn expand(&self, text: &str) -> String {
         let mut out = text.to_owned();
@@ -300,7 +323,7 @@ impl Config {
             "host" => i.host.clone(),
             "pid" => std::process::id().to_string(),
             "cctid" => self.number.to_string(),
-            "home" => std::env::var("HOME").unwrap_or_default(),
+            "home" => escaped::env("HOME").unwrap_or_default(),
             other => self.raw(&normalize_key(other))?.1.to_owned(),
         })
     }

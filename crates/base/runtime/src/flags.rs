@@ -3,11 +3,11 @@
 //! A flag is one of the few with a meaning of its own below, or any option: `--osd-heartbeat-grace 20`,
 //! `--osd_heartbeat_grace=20`, `--log-to-stderr` (switches need no value), `--no-log-to-stderr`.
 
-use crate::conf::{ConfFile, normalize_key};
+use crate::conf::normalize_key;
 use crate::config::{Config, Identity, SetError, Source};
 use crate::options::Kind;
+use crate::search::{self, SearchError};
 use std::collections::BTreeMap;
-use std::path::PathBuf;
 use thiserror::Error;
 
 /// Flags without a value.
@@ -225,24 +225,14 @@ impl DaemonArgs {
         }
         let mut config = Config::new(identity);
         let mut bad = Vec::new();
-        let named = self.conf.clone().or(env.conf.clone()).or_else(|| std::env::var("CEPH_CONF").ok());
-        let paths = match &named {
-            Some(p) => p.clone(),
-            None => "/etc/ceph/$cluster.conf,$home/.ceph/$cluster.conf,$cluster.conf".to_owned(),
-        };
-        let paths: Vec<PathBuf> = paths.split(',').map(|p| PathBuf::from(config.expand(p.trim()))).collect();
-        match paths.iter().find(|p| p.exists()) {
-            Some(p) => {
-                let err = |what: String| FlagError::Conf { path: p.display().to_string(), what };
-                let text = std::fs::read_to_string(p).map_err(|e| err(e.to_string()))?;
-                let file = ConfFile::parse(&text).map_err(|e| err(e.to_string()))?;
-                bad = config.load_file(&file);
+        let named = self.conf.clone().or(env.conf.clone()).or_else(|| crate::escaped::env("CEPH_CONF"));
+        match (search::read_conf(&config, named.as_deref().unwrap_or(search::DEFAULT_CONF)), named) {
+            (Ok((_, file)), _) => bad = config.load_file(&file),
+            (Err(SearchError::Unusable { path, why }), _) => {
+                return Err(FlagError::Conf { path: path.display().to_string(), what: why });
             }
-            None if named.is_some() => {
-                let what = "no such file".to_owned();
-                return Err(FlagError::Conf { path: named.unwrap_or_default(), what });
-            }
-            None => {}
+            (Err(missing), Some(path)) => return Err(FlagError::Conf { path, what: missing.to_string() }),
+            (Err(_), None) => {}
         }
         for (k, v) in &env.options {
             config.set(Source::Env, k, v)?;

@@ -22,7 +22,7 @@ pub fn chosen(config: &Config, side: &str, own: &[IpAddr]) -> anyhow::Result<Opt
         return ip.map(Some).with_context(|| format!("{side}_addr = {text:?} is no address"));
     }
     let list = config.str(&format!("{side}_network"));
-    for text in list.split([',', ';', ' ']).filter(|n| !n.is_empty()) {
+    for text in list.split([',', ';', ' ', '\t']).filter(|n| !n.is_empty()) {
         let net: IpNet = text.parse().with_context(|| format!("{side}_network: {text:?} is no network"))?;
         if let Some(ip) = own.iter().find(|ip| net.contains(*ip)) {
             return Ok(Some(*ip));

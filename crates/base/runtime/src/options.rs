@@ -153,6 +153,8 @@ options! {
     "key" Str "" start "The key itself";
     "keyfile" Str "" start "File with the key itself";
     "mon_host" Str "" start "Addresses of monitors";
+    "mon_host_override" Str "" start "Addresses of the monitors to contact first, in place of all others";
+    "monmap" Str "" start "File with a monitor map, in place of `mon_host`";
     "mon_initial_members" Str "" start "Names of the first monitors";
     "public_addr" Addr "" start "Address to bind for clients";
     "public_network" Str "" start "Networks to find the public address in";

@@ -19,7 +19,7 @@ pub fn line(text: &str) -> io::Result<()> {
 
 /// Says on stderr what happens. That nobody can hear it changes nothing.
 pub fn aside(text: &str) {
-    let _ = line_to(&mut io::stderr().lock(), text);
+    let _ = line_to(&mut io::stderr().lock(), &crate::escaped::display(text));
 }
 
 /// Says what happens, on a terminal; quiet when piped.

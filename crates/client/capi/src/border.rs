@@ -114,6 +114,10 @@ impl Text {
     pub fn str(&self) -> Result<&str, Errno> {
         std::str::from_utf8(self.bytes()?).map_err(|_| Errno::EINVAL)
     }
+    /// A path or an argument of any bytes ([`runtime::escaped`]). Null is EINVAL.
+    pub fn escaped(&self) -> Result<String, Errno> {
+        self.bytes().map(runtime::escaped::from_bytes)
+    }
     /// The first bytes of a key that may have zeros in it.
     pub fn key(&self, len: usize) -> Result<&[u8], Errno> {
         array(self.0.cast(), len)
@@ -126,12 +130,12 @@ impl Text {
 pub struct Dict(*const c_char);
 
 impl Dict {
-    /// The pairs, as text.
+    /// The pairs. What is not UTF-8 is EINVAL.
     pub fn pairs(&self) -> Result<BTreeMap<String, String>, Errno> {
         let (mut at, mut pairs) = (Text(self.0), BTreeMap::new());
         let mut next = || -> Result<String, Errno> {
-            let text = at.bytes()?;
-            let (end, text) = (text.len() + 1, String::from_utf8_lossy(text).into_owned());
+            let text = at.str()?.to_owned();
+            let end = text.len() + 1;
             // SAFETY: the caller gave another text behind the zero, as the first empty key was not yet there.
             at = Text(unsafe { at.0.add(end) });
             Ok(text)

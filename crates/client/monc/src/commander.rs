@@ -1,7 +1,7 @@
 //! [`Commander`]: a tool's connection to the monitors for sending commands, as `ceph` does; and to the
 //! daemons that it names.
 
-use crate::{LinkEvent, Maps, MonLink};
+use crate::{LinkEvent, Maps, Modes, MonLink};
 use bytes::Bytes;
 use cephx::{AuthName, CryptoKey, Env, TicketStore};
 use denc::Features;
@@ -69,6 +69,27 @@ pub struct Login {
     pub timeout: Duration,
     /// Give up after so many broken attempts.
     pub attempts_max: Option<u32>,
+    /// Connection modes to offer.
+    pub modes: Modes,
+}
+
+impl Login {
+    /// As a client's configuration says, with tickets for the manager and the OSDs.
+    pub fn configured(
+        config: &runtime::Config,
+        name: AuthName,
+        key: Option<CryptoKey>,
+    ) -> Result<Login, crate::conf::ConfError> {
+        Ok(Login {
+            mons: crate::conf::monitors(config)?,
+            name,
+            key,
+            services: vec![EntityType::MGR, EntityType::OSD],
+            timeout: config.timeout("client_mount_timeout").unwrap_or(Duration::MAX),
+            attempts_max: None,
+            modes: Modes::of(config),
+        })
+    }
 }
 
 /// What is sent.
@@ -251,7 +272,8 @@ impl Commander {
         env: Rc<dyn Env>,
         timeout: Duration,
     ) -> Result<Commander, CommanderError> {
-        let login = Login { mons, name, key: Some(key), services: Vec::new(), timeout, attempts_max: None };
+        let (key, services, modes) = (Some(key), Vec::new(), Modes::default());
+        let login = Login { mons, name, key, services, timeout, attempts_max: None, modes };
         Commander::login(login, env).await
     }
 
@@ -280,6 +302,7 @@ impl Commander {
             None => TicketStore::none(login.name),
         };
         let link = MonLink::new(messenger.clone(), tickets.shared(), env, login.mons, false);
+        let link = link.with_modes(login.modes);
         assert!(state.link.set(link).is_ok(), "the link is set once");
         let ticking = state.clone();
         let ticker = tokio::task::spawn_local(async move {

@@ -1,21 +1,31 @@
-//! What a process takes from its configuration to reach the monitors: their addresses (`mon_host`), its key.
+//! What a process takes from its configuration to reach the monitors: their addresses, its key.
 
 use cephx::{AuthName, CryptoKey, Keyring};
-use runtime::Config;
+use runtime::search::{self, SearchError};
+use runtime::{Config, escaped};
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use thiserror::Error;
+use types::monmap::MonMap;
 use types::{AddrType, AddrVec, EntityAddr};
 
 /// Why the monitors cannot be reached by this configuration.
 #[derive(Debug, Error, Clone, PartialEq, Eq)]
 pub enum ConfError {
-    /// `mon_host` is empty.
-    #[error("no monitors: mon_host is not set")]
+    /// Nothing names a monitor.
+    #[error("no monitors: mon_host is not set (DNS SRV records are not looked up)")]
     NoMonHost,
     /// A part of `mon_host` is no address.
-    #[error("mon_host: {0:?} is no address")]
+    #[error("monitor {0:?} is neither an address nor a known host")]
     BadMonHost(String),
+    /// The file of the option `monmap` cannot be read.
+    #[error("monmap {path}: {why}")]
+    BadMonMap {
+        /// The file.
+        path: PathBuf,
+        /// What is wrong with it.
+        why: String,
+    },
     /// No keyring file of the configured ones exists.
     #[error("no keyring found at {0}")]
     NoKeyring(String),
@@ -49,7 +59,7 @@ fn split_list(text: &str) -> Vec<&str> {
         match c {
             '[' => depth += 1,
             ']' => depth -= 1,
-            ',' | ';' | ' ' if depth <= 0 => {
+            ',' | ';' | ' ' | '\t' if depth <= 0 => {
                 parts.push(&text[from..i]);
                 from = i + 1;
             }
@@ -60,49 +70,82 @@ fn split_list(text: &str) -> Vec<&str> {
     parts.into_iter().map(str::trim).filter(|p| !p.is_empty()).collect()
 }
 
-/// One address with an optional protocol: all that it can stand for.
-fn parse_addr(text: &str) -> Option<Vec<EntityAddr>> {
+/// Gives the addresses of a host's name.
+type Resolver<'a> = &'a dyn Fn(&str) -> Vec<IpAddr>;
+
+fn resolve(host: &str) -> Vec<IpAddr> {
+    (host, 0).to_socket_addrs().into_iter().flatten().map(|sock| sock.ip()).collect()
+}
+
+/// The addresses of `host` or `host:port`, and the port; 0 for none.
+fn host_and_port(text: &str, resolver: Resolver<'_>) -> Option<(Vec<IpAddr>, u16)> {
+    if let Ok(sock) = text.parse::<SocketAddr>() {
+        return Some((vec![sock.ip()], sock.port()));
+    }
+    if let Ok(ip) = text.trim_matches(['[', ']']).parse() {
+        return Some((vec![ip], 0));
+    }
+    let (host, port) = text.rsplit_once(':').unwrap_or((text, ""));
+    let port = if port.is_empty() { 0 } else { port.parse().ok()? };
+    Some((resolver(host), port)).filter(|(ips, _)| !ips.is_empty())
+}
+
+/// One address or name with an optional protocol: all that it can stand for.
+fn parse_addr(text: &str, resolver: Resolver<'_>) -> Option<Vec<EntityAddr>> {
     let (kind, rest) = match text.split_once(':') {
         Some(("v1", rest)) => (Some(AddrType::Legacy), rest),
         Some(("v2", rest)) => (Some(AddrType::Msgr2), rest),
+        Some(("any", rest)) => (None, rest),
         _ => (None, text),
     };
     // A nonce may follow.
-    let rest = rest.split('/').next().unwrap_or(rest);
-    let (sock, has_port) = if let Ok(s) = rest.parse::<SocketAddr>() {
-        (s, true)
-    } else if let Ok(ip) = rest.trim_matches(['[', ']']).parse::<IpAddr>() {
-        (SocketAddr::new(ip, 0), false)
-    } else if let Some(s) = rest.to_socket_addrs().ok().and_then(|mut a| a.next()) {
-        (s, true)
-    } else {
-        (format!("{rest}:0").to_socket_addrs().ok()?.next()?, false)
+    let (ips, port) = host_and_port(rest.split('/').next().unwrap_or(rest), resolver)?;
+    let (v1, v2) = (AddrType::Legacy, AddrType::Msgr2);
+    let endpoints = match (kind, port) {
+        (Some(AddrType::Legacy), 0) | (None, PORT_V1) => vec![(v1, PORT_V1)],
+        (Some(_), 0) | (None, PORT_V2) => vec![(v2, PORT_V2)],
+        (Some(kind), port) => vec![(kind, port)],
+        (None, 0) => vec![(v2, PORT_V2), (v1, PORT_V1)],
+        (None, port) => vec![(v2, port), (v1, port)],
     };
-    let at = |kind, port| EntityAddr::new(kind, SocketAddr::new(sock.ip(), port), 0);
-    Some(match (kind, has_port) {
-        (Some(k), true) => vec![at(k, sock.port())],
-        (Some(AddrType::Legacy), false) => vec![at(AddrType::Legacy, PORT_V1)],
-        (Some(_), false) => vec![at(AddrType::Msgr2, PORT_V2)],
-        (None, false) => vec![at(AddrType::Msgr2, PORT_V2), at(AddrType::Legacy, PORT_V1)],
-        (None, true) => match sock.port() {
-            PORT_V1 => vec![at(AddrType::Legacy, PORT_V1)],
-            PORT_V2 => vec![at(AddrType::Msgr2, PORT_V2)],
-            port => vec![at(AddrType::Msgr2, port), at(AddrType::Legacy, port)],
-        },
-    })
+    let mut addrs = Vec::new();
+    for ip in ips {
+        for (kind, port) in &endpoints {
+            let addr = EntityAddr::new(*kind, SocketAddr::new(ip, *port), 0);
+            if !addrs.contains(&addr) {
+                addrs.push(addr);
+            }
+        }
+    }
+    Some(addrs)
 }
 
 /// Reads `mon_host` in any of stock's forms: `ip`, `ip:port`, `v1:ip:port`, `[v2:ip:port,v1:ip:port]`, lists
-/// of these. Where the protocol is not said, each is an address of its own, to be tried in turn.
+/// of these, and names in place of IP addresses. Each address of a name is tried in turn, and so is each
+/// protocol where none is said.
 pub fn parse_mon_host(text: &str) -> Result<Vec<AddrVec>, ConfError> {
-    let each = |part: Part| match part {
-        Part::Said(addrs) => vec![AddrVec(addrs)],
-        Part::Any(addrs) => addrs.into_iter().map(|a| AddrVec(vec![a])).collect(),
-    };
-    Ok(parts(text)?.into_iter().flat_map(each).collect())
+    contacts(text, &resolve)
 }
 
-/// The monitors that `mon_host` names, for a new monitor map.
+fn contacts(text: &str, resolver: Resolver<'_>) -> Result<Vec<AddrVec>, ConfError> {
+    let each = |part: Part| -> Vec<AddrVec> {
+        match part {
+            Part::Said(mut addrs) => {
+                // A connection uses one address of a vector.
+                addrs.sort_by_key(ip_of);
+                addrs.chunk_by(|a, b| ip_of(a) == ip_of(b)).map(|at_ip| AddrVec(at_ip.to_vec())).collect()
+            }
+            Part::Any(addrs) => addrs.into_iter().map(|a| AddrVec(vec![a])).collect(),
+        }
+    };
+    Ok(parts(text, resolver)?.into_iter().flat_map(each).collect())
+}
+
+fn ip_of(addr: &EntityAddr) -> Option<IpAddr> {
+    addr.sock.map(|sock| sock.ip())
+}
+
+/// The monitors that `mon_host` names, for a new monitor map. A name stands for its first address.
 pub fn new_monitors(config: &Config) -> Result<Vec<AddrVec>, ConfError> {
     let one = |part: Part| match part {
         Part::Said(addrs) => AddrVec(addrs),
@@ -112,7 +155,8 @@ pub fn new_monitors(config: &Config) -> Result<Vec<AddrVec>, ConfError> {
             AddrVec(addrs)
         }
     };
-    Ok(parts(&config.str("mon_host"))?.into_iter().map(one).collect())
+    let first = |host: &str| -> Vec<IpAddr> { resolve(host).into_iter().take(1).collect() };
+    Ok(parts(&config.str("mon_host"), &first)?.into_iter().map(one).collect())
 }
 
 /// A monitor's addresses.
@@ -123,41 +167,62 @@ enum Part {
     Any(Vec<EntityAddr>),
 }
 
-fn parts(text: &str) -> Result<Vec<Part>, ConfError> {
+fn parts(text: &str, resolver: Resolver<'_>) -> Result<Vec<Part>, ConfError> {
     let mut mons = Vec::new();
     for part in split_list(text) {
-        let bad = || ConfError::BadMonHost(part.to_owned());
-        let inner = part.strip_prefix('[').and_then(|p| p.strip_suffix(']'));
-        mons.push(match inner {
-            Some(list) if list.contains("v1:") || list.contains("v2:") => {
-                let mut all = Vec::new();
-                for one in split_list(list) {
-                    all.extend(parse_addr(one).ok_or_else(bad)?);
-                }
-                Part::Said(all)
-            }
-            _ => Part::Any(parse_addr(part).ok_or_else(bad)?),
-        });
+        let parse = |one| parse_addr(one, resolver).ok_or_else(|| ConfError::BadMonHost(part.to_owned()));
+        let list = part.strip_prefix('[').and_then(|p| p.strip_suffix(']')).filter(|list| !list.is_empty());
+        let addrs: Result<Vec<_>, _> = list.map_or(vec![part], split_list).into_iter().map(parse).collect();
+        let has_protocols = list.is_some_and(|list| list.contains("v1:") || list.contains("v2:"));
+        let addrs = addrs?.concat();
+        mons.push(if has_protocols { Part::Said(addrs) } else { Part::Any(addrs) });
     }
     if mons.is_empty() { Err(ConfError::NoMonHost) } else { Ok(mons) }
 }
 
-/// The monitors' addresses by the configuration.
+/// The monitors' addresses, by the first of these that is set, as in stock's `MonMap::build_initial`:
+/// `mon_host_override`, `monmap`, `mon_host`, `mon addr` in sections `[mon.ID]`.
 pub fn monitors(config: &Config) -> Result<Vec<AddrVec>, ConfError> {
-    parse_mon_host(&config.str("mon_host"))
+    let set = |option| Some(config.str(option)).filter(|value| !value.is_empty());
+    if let Some(hosts) = set("mon_host_override") {
+        return parse_mon_host(&hosts);
+    }
+    if let Some(path) = set("monmap") {
+        return monitors_of_map(&escaped::to_path(&path));
+    }
+    if let Some(hosts) = set("mon_host") {
+        return parse_mon_host(&hosts);
+    }
+    // A section with a bad address is skipped while another has a good one.
+    let sections: Vec<_> = config.mon_addrs().iter().map(|addr| parse_mon_host(addr)).collect();
+    let good: Vec<AddrVec> = sections.iter().flatten().flatten().cloned().collect();
+    if good.is_empty() { sections.into_iter().next().unwrap_or(Err(ConfError::NoMonHost)) } else { Ok(good) }
 }
 
-/// The entity's key from the first keyring that exists.
+fn monitors_of_map(path: &Path) -> Result<Vec<AddrVec>, ConfError> {
+    let bad = |why: String| ConfError::BadMonMap { path: path.to_owned(), why };
+    let content = bytes::Bytes::from(std::fs::read(path).map_err(|e| bad(e.to_string()))?);
+    let map: MonMap = denc::from_bytes(&content).map_err(|e| bad(e.to_string()))?;
+    if map.mons.is_empty() {
+        return Err(bad("it has no monitors".into()));
+    }
+    Ok(map.mons.values().map(|mon| mon.public_addrs.clone()).collect())
+}
+
+/// The entity's key from the first readable keyring.
 pub fn load_key(config: &Config, name: &AuthName) -> Result<CryptoKey, ConfError> {
     let list = config.str("keyring");
-    let path = list.split([',', ';']).map(|p| PathBuf::from(p.trim())).find(|p| p.exists());
-    let path = path.ok_or_else(|| ConfError::NoKeyring(list.clone()))?;
-    let bad = |why: String| ConfError::BadKeyring { path: path.clone(), why };
-    let text = std::fs::read_to_string(&path).map_err(|e| bad(e.to_string()))?;
-    let ring = Keyring::parse(&text).map_err(|e| bad(e.to_string()))?;
-    match ring.get(name) {
-        Some(e) => Ok(e.key.clone()),
-        None => Err(ConfError::NoKey { path: path.clone(), name: name.to_string() }),
+    let (path, content) = search::read_keyring(&list).map_err(|e| match e {
+        SearchError::NotFound => ConfError::NoKeyring(escaped::display(&list)),
+        SearchError::Unusable { path, why } => ConfError::BadKeyring { path, why },
+    })?;
+    let ring = match Keyring::from_bytes(&content) {
+        Ok(ring) => ring,
+        Err(e) => return Err(ConfError::BadKeyring { path, why: e.to_string() }),
+    };
+    match ring.get(name).filter(|entry| !entry.key.is_empty()) {
+        Some(entry) => Ok(entry.key.clone()),
+        None => Err(ConfError::NoKey { path, name: name.to_string() }),
     }
 }
 
@@ -176,6 +241,46 @@ mod tests {
         assert_eq!(conf("10.0.0.1:4000,10.0.0.2:4000"), ["v2:10.0.0.1:4000/0", "v2:10.0.0.2:4000/0"]);
     }
 
+    fn shown(monitors: Result<Vec<AddrVec>, ConfError>) -> Vec<String> {
+        monitors.unwrap().iter().map(ToString::to_string).collect()
+    }
+
+    #[test]
+    fn each_address_of_a_name_is_tried() {
+        let resolver = |host: &str| -> Vec<IpAddr> {
+            ["::1", "10.0.0.1", "::1"]
+                .iter()
+                .filter(|_| host == "mons")
+                .map(|ip| ip.parse().unwrap())
+                .collect()
+        };
+        assert_eq!(shown(contacts("mons:3300", &resolver)), ["v2:[::1]:3300/0", "v2:10.0.0.1:3300/0"]);
+        assert_eq!(shown(contacts("mons", &resolver)).len(), 4);
+        assert_eq!(
+            shown(contacts("[v2:mons:1,v1:mons:2]", &resolver)),
+            ["[v2:10.0.0.1:1/0,v1:10.0.0.1:2/0]", "[v2:[::1]:1/0,v1:[::1]:2/0]"]
+        );
+        assert_eq!(shown(contacts("[::2]\tany:10.0.0.2:0", &resolver)).len(), 4);
+        assert_eq!(contacts("other", &resolver), Err(ConfError::BadMonHost("other".into())));
+    }
+
+    #[test]
+    fn override_map_hosts_and_sections_count_in_this_order() {
+        let by = |global: &str| {
+            let sections =
+                "[mon.a]\nmon addr = 10.0.0.1:6789\n[mon.b]\nhost = b\n[mon.c]\nmon addr = 1.2.3.4:x\n";
+            let mut config = Config::new(runtime::Identity::new("client", "admin"));
+            config.load_text(&format!("[global]\n{global}\n{sections}")).unwrap();
+            monitors(&config)
+        };
+        assert_eq!(shown(by("")), ["v1:10.0.0.1:6789/0"]);
+        let hosts = "mon host = 10.0.0.2:3300";
+        assert_eq!(shown(by(hosts)), ["v2:10.0.0.2:3300/0"]);
+        let map = format!("{hosts}\nmonmap = /dev/null");
+        assert!(matches!(by(&map), Err(ConfError::BadMonMap { .. })));
+        assert_eq!(shown(by(&format!("{map}\nmon host override = 10.0.0.3:3300"))), ["v2:10.0.0.3:3300/0"]);
+    }
+
     #[test]
     fn every_form_of_mon_host_is_read() {
         let show = |t: &str| parse_mon_host(t).map(|m| m.iter().map(ToString::to_string).collect::<Vec<_>>());
@@ -189,6 +294,6 @@ mod tests {
         );
         assert_eq!(show("1.2.3.4:6789,1.2.3.5:6789").unwrap().len(), 2);
         assert!(show("").is_err());
-        assert!(show("not an address!").is_err());
+        assert!(show("10.0.0.1:port").is_err());
     }
 }

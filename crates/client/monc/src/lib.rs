@@ -11,6 +11,6 @@ mod maps;
 mod teller;
 
 pub use commander::{Answer, Commander, CommanderError, Login, Request};
-pub use link::{LinkEvent, MonLink};
+pub use link::{LinkEvent, Modes, MonLink};
 pub use maps::Maps;
 pub use teller::{Teller, failed};

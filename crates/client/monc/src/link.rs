@@ -40,6 +40,30 @@ pub enum LinkEvent {
     Pass,
 }
 
+/// The connection modes that a process offers, the preferred one first.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Modes {
+    /// To monitors and managers.
+    monitors: Vec<u32>,
+    /// To other daemons.
+    services: Vec<u32>,
+}
+
+impl Modes {
+    /// By `ms_mon_client_mode`, and `ms_client_mode` or a daemon's `ms_cluster_mode`.
+    pub fn of(config: &runtime::Config) -> Modes {
+        let modes = |peer| runtime::auth::connect_modes(config, peer);
+        Modes { monitors: modes(EntityType::MON), services: modes(EntityType::OSD) }
+    }
+}
+
+impl Default for Modes {
+    /// Stock prefers secure mode towards monitors and the manager, and crc towards OSDs.
+    fn default() -> Modes {
+        Modes { monitors: vec![MODE_SECURE, MODE_CRC], services: vec![MODE_CRC, MODE_SECURE] }
+    }
+}
+
 /// How far a login by messages is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Login {
@@ -62,6 +86,7 @@ pub struct MonLink {
     ready: Cell<bool>,
     login: Cell<Login>,
     wants_rotating: bool,
+    modes: Modes,
     retry_at: Cell<Utime>,
     backoff: Cell<Duration>,
     pinged_at: Cell<Utime>,
@@ -119,6 +144,7 @@ impl MonLink {
             ready: Cell::new(false),
             login: Cell::new(Login::Done),
             wants_rotating,
+            modes: Modes::default(),
             retry_at: Cell::new(Utime::ZERO),
             backoff: Cell::new(HUNT_MIN),
             pinged_at: Cell::new(Utime::ZERO),
@@ -127,6 +153,11 @@ impl MonLink {
             denied: Rc::default(),
             env,
         }
+    }
+
+    /// The same with other modes than stock's defaults.
+    pub fn with_modes(self, modes: Modes) -> MonLink {
+        MonLink { modes, ..self }
     }
 
     /// The process's tickets.
@@ -167,13 +198,12 @@ impl MonLink {
     pub fn client_auth(&self, peer: EntityType) -> Option<Box<dyn ClientAuth>> {
         match peer {
             EntityType::MON => {
-                let modes = [MODE_SECURE, MODE_CRC];
-                let inner = Box::new(MonClientAuth::new(self.tickets.clone(), self.env.clone(), &modes));
+                let modes = &self.modes.monitors;
+                let inner = Box::new(MonClientAuth::new(self.tickets.clone(), self.env.clone(), modes));
                 Some(Box::new(Noting { inner, denied: self.denied.clone() }))
             }
-            // Stock prefers secure mode towards the manager and crc between OSDs.
-            EntityType::MGR => self.service_auth(peer, &[MODE_SECURE, MODE_CRC]),
-            _ => self.service_auth(peer, &[MODE_CRC, MODE_SECURE]),
+            EntityType::MGR => self.service_auth(peer, &self.modes.monitors),
+            _ => self.service_auth(peer, &self.modes.services),
         }
     }
 

@@ -21,6 +21,10 @@ pub trait Rados: Clone {
     fn ask(&self, ask: Ask) -> impl Future<Output = Answer>;
     /// Sends a request to the monitors for as long as it takes.
     fn ask_mon(&self, msg: Message) -> impl Future<Output = Message>;
+    /// How long the functions of [`crate::monitors`] wait; `None` for ever.
+    fn mon_timeout(&self) -> Option<Duration> {
+        None
+    }
     /// The newest OSDMap that came.
     fn map(&self) -> Arc<OsdMap>;
     /// Waits for the map of an epoch; `None` for the newest that the monitors have now.

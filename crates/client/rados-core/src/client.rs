@@ -74,6 +74,8 @@ pub struct Client {
     subscribed: Utime,
     pub(crate) watches: Watches,
     last_tid: u64,
+    /// For requests without a limit of their own.
+    pub(crate) op_timeout: Option<Duration>,
     pub(crate) counts: Counts,
     pub(crate) out: Vec<Effect>,
 }
@@ -95,6 +97,7 @@ impl Client {
             subscribed: Utime::ZERO,
             watches: Watches::default(),
             last_tid: 0,
+            op_timeout: None,
             counts: Counts::default(),
             out: Vec::new(),
         }
@@ -116,6 +119,12 @@ impl Client {
         self.near = near;
     }
 
+    /// Later requests without a limit of their own fail with ETIMEDOUT after so long. A watch that has begun
+    /// is kept up without a limit.
+    pub fn set_op_timeout(&mut self, timeout: Option<Duration>) {
+        self.op_timeout = timeout;
+    }
+
     /// The one entry: takes an event, gives what must be done, in order.
     pub fn handle(&mut self, now: Utime, event: Event) -> Vec<Effect> {
         self.now = now;
@@ -129,7 +138,10 @@ impl Client {
             }
             Event::Closed(id) => self.session_closed(id),
             Event::Osd(id, msg) => self.osd_message(id, &msg),
-            Event::Ask(id, ask) => self.ask(For::Asker(id), ask),
+            Event::Ask(id, ask) => {
+                let timeout = ask.timeout.or(self.op_timeout);
+                self.ask(For::Asker(id), Ask { timeout, ..ask });
+            }
             Event::AskMon(id, msg) => self.ask_mon(MonAsk::Asker(id, msg)),
             Event::AwaitMap(id, Some(epoch)) => self.await_map(id, epoch),
             Event::AwaitMap(id, None) => self.ask_mon(MonAsk::Map(id)),

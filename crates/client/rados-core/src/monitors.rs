@@ -8,6 +8,9 @@ use messages::{
     MGetPoolStats, MGetPoolStatsReply, MMonCommand, MMonCommandAck, MPoolOp, MPoolOpReply, MStatfs,
     MStatfsReply, Message, PaxosHeader, Payload,
 };
+use std::future::{Future, poll_fn};
+use std::pin::pin;
+use std::task::Poll;
 use types::{Errno, PoolId, SnapId};
 
 const FEATURES: Features = Features(types::features::SUPPORTED);
@@ -23,8 +26,19 @@ pub struct CommandAnswer {
     pub output: Bytes,
 }
 
+/// Waits for the monitors: ETIMEDOUT after [`Rados::mon_timeout`].
+pub(crate) async fn in_time<T>(rados: &impl Rados, request: impl Future<Output = T>) -> Result<T, Errno> {
+    let Some(limit) = rados.mon_timeout() else { return Ok(request.await) };
+    let (mut request, mut expiry) = (pin!(request), pin!(rados.sleep(limit)));
+    poll_fn(|cx| match request.as_mut().poll(cx) {
+        Poll::Ready(answer) => Poll::Ready(Ok(answer)),
+        Poll::Pending => expiry.as_mut().poll(cx).map(|()| Err(Errno::ETIMEDOUT)),
+    })
+    .await
+}
+
 async fn ask<Q: Payload, A: Payload>(rados: &impl Rados, request: &Q) -> Result<A, Errno> {
-    let answer = rados.ask_mon(Message::new(request, FEATURES)).await;
+    let answer = in_time(rados, rados.ask_mon(Message::new(request, FEATURES))).await?;
     answer.decode().map_err(|_| Errno::EIO)
 }
 
@@ -32,7 +46,10 @@ async fn ask<Q: Payload, A: Payload>(rados: &impl Rados, request: &Q) -> Result<
 pub async fn command(rados: &impl Rados, command: &str, input: Bytes) -> CommandAnswer {
     let (fsid, cmd) = (rados.map().fsid, vec![command.to_owned()]);
     let m = MMonCommand { fsid, cmd, data: input, ..MMonCommand::default() };
-    let answer = rados.ask_mon(Message::new(&m, FEATURES)).await;
+    let answer = match in_time(rados, rados.ask_mon(Message::new(&m, FEATURES))).await {
+        Ok(answer) => answer,
+        Err(e) => return CommandAnswer { code: e.negated(), ..CommandAnswer::default() },
+    };
     match answer.decode::<MMonCommandAck>() {
         Ok(m) => CommandAnswer { code: m.r, text: m.rs, output: answer.data },
         Err(e) => {
@@ -75,7 +92,7 @@ async fn send_pool_op(rados: &impl Rados, m: MPoolOp) -> Result<Bytes, Errno> {
     if reply.reply_code < 0 {
         return Err(Errno::new(-reply.reply_code));
     }
-    rados.await_map(Some(reply.epoch)).await;
+    in_time(rados, rados.await_map(Some(reply.epoch))).await?;
     Ok(reply.response_data.unwrap_or_default())
 }
 

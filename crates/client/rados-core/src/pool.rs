@@ -34,7 +34,7 @@ pub struct Pool<R> {
     pub snapc: SnapContext,
     /// Flags of each request.
     pub flags: OsdFlags,
-    /// Requests without an answer for so long fail with ETIMEDOUT.
+    /// Requests without an answer for so long fail with ETIMEDOUT. `None` leaves it to the client.
     pub timeout: Option<Duration>,
 }
 
@@ -94,7 +94,7 @@ impl<R: Rados> Pool<R> {
         let id = match rados.map().pool_by_name(name) {
             Some(id) => id,
             None => {
-                rados.await_map(None).await;
+                monitors::in_time(&rados, rados.await_map(None)).await?;
                 rados.map().pool_by_name(name).ok_or(Errno::ENOENT)?
             }
         };

@@ -94,7 +94,8 @@ impl Client {
         let is_ping = op == watch_op::PING;
         // A watch takes no room. Without one nobody could open an image of a full pool, to delete it.
         let flags = if is_ping { OsdFlags::READ } else { OsdFlags::WRITE | OsdFlags::FULL_TRY };
-        let ask = Ask::new(w.object.clone(), flags, vec![o]);
+        let mut ask = Ask::new(w.object.clone(), flags, vec![o]);
+        ask.timeout = self.op_timeout.filter(|_| op == watch_op::WATCH);
         self.ask(if is_ping { For::Ping(id) } else { For::Watch(id) }, ask);
     }
 
@@ -193,7 +194,8 @@ impl Client {
         e.blob(&n.payload);
         let mut o = OsdOp::new(OpCode::NOTIFY).with_data(e.finish());
         o.set_notify_cookie(id.0);
-        let ask = Ask::new(n.object.clone(), OsdFlags::READ, vec![o]);
+        let mut ask = Ask::new(n.object.clone(), OsdFlags::READ, vec![o]);
+        ask.timeout = self.op_timeout;
         self.ask(For::Notify(id), ask);
     }
 

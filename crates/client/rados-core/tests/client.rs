@@ -206,6 +206,23 @@ fn a_request_ends_by_its_timeout_and_one_that_is_cancelled_in_silence() {
 }
 
 #[test]
+fn the_clients_timeout_ends_requests_watches_and_notifies_without_one_of_their_own() {
+    let mut t = Test::new(&map(1, &[0, 1]));
+    t.client.set_op_timeout(Some(Duration::from_secs(3)));
+    let object = Object::new(POOL, "o");
+    t.ask(1, OsdFlags::READ);
+    t.event(Event::Watch(AskId(2), object.clone(), Duration::ZERO));
+    t.event(Event::Notify(AskId(3), object.clone(), Bytes::new(), Duration::from_secs(60)));
+    let mut longer = Ask::new(object, OsdFlags::READ, vec![OsdOp::read(0, 0)]);
+    longer.timeout = Some(Duration::from_secs(60));
+    t.event(Event::Ask(AskId(4), longer));
+    t.now.sec += 4;
+    t.event(Event::Tick);
+    let ended: Vec<_> = t.answers().into_iter().map(|(id, answer)| (id, answer.result)).collect();
+    assert_eq!(ended, [1, 2, 3].map(|id| (id, Errno::ETIMEDOUT.negated())));
+}
+
+#[test]
 fn an_object_that_leads_on_in_a_circle_is_an_error() {
     let mut t = Test::new(&map(1, &[0, 1]));
     t.ask(1, OsdFlags::READ);

@@ -64,6 +64,7 @@ impl Admin {
         let (teller, counter, asked) = (weak.clone(), weak.clone(), weak);
         let tell = move |names: &[String]| {
             if let Some(shell) = teller.upgrade() {
+                shell.apply_timeouts();
                 shell.admin.tell_followers(names);
             }
             Ok(())

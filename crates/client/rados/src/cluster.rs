@@ -212,6 +212,23 @@ impl Cluster {
         self.0.facts.ask_id()
     }
 
+    /// As [`Cluster::run`], but the work ends with this future: a request that timed out is not sent later.
+    async fn run_while_awaited<T, F>(&self, work: impl FnOnce(Local) -> F + Send + 'static) -> Option<T>
+    where
+        T: Send + 'static,
+        F: Future<Output = T> + 'static,
+    {
+        let (_awaited, abandoned) = oneshot::channel::<()>();
+        let done = self.run(|local| async move {
+            tokio::select! {
+                biased;
+                done = work(local) => Some(done),
+                _ = abandoned => None,
+            }
+        });
+        done.await.flatten()
+    }
+
     async fn answer(
         &self,
         ask: impl FnOnce(&Local, AskId, oneshot::Sender<Answer>) + Send + 'static,
@@ -273,14 +290,16 @@ impl Rados for Cluster {
         self.answer(|local, id, to| local.ask_then(id, ask, move |a| drop(to.send(a)))).await
     }
     async fn ask_mon(&self, msg: Message) -> Message {
-        let asked = self.run(|local| async move { local.ask_mon(msg).await });
-        asked.await.unwrap_or_default()
+        self.run_while_awaited(|local| async move { local.ask_mon(msg).await }).await.unwrap_or_default()
+    }
+    fn mon_timeout(&self) -> Option<Duration> {
+        self.0.facts.mon_timeout()
     }
     fn map(&self) -> Arc<OsdMap> {
         self.0.facts.map()
     }
     async fn await_map(&self, epoch: Option<Epoch>) {
-        self.run(move |local| async move { local.await_map(epoch).await }).await;
+        self.run_while_awaited(move |local| async move { local.await_map(epoch).await }).await;
     }
     async fn watch(&self, object: Object, timeout: Duration) -> Result<Watched, Errno> {
         let id = self.ask_id();
@@ -304,6 +323,6 @@ impl Rados for Cluster {
         System::now()
     }
     async fn sleep(&self, time: Duration) {
-        self.run(move |_| tokio::time::sleep(time)).await;
+        self.run_while_awaited(move |_| tokio::time::sleep(time)).await;
     }
 }

@@ -2,11 +2,12 @@
 //! stock's programs read them.
 
 use cephx::{AuthName, CryptoKey};
-use runtime::conf::ConfFile;
+use msgr::auth::{METHOD_CEPHX, METHOD_NONE};
 use runtime::config::SetError;
 use runtime::options::Kind;
-use runtime::{Config, Identity, SharedConfig, Source};
-use std::path::{Path, PathBuf};
+use runtime::search::{self, SearchError};
+use runtime::{Config, Identity, SharedConfig, Source, escaped};
+use std::path::PathBuf;
 use std::sync::RwLockReadGuard;
 use thiserror::Error;
 
@@ -46,8 +47,6 @@ pub struct Conf {
 
 /// Short options of every Ceph program, beside `-c`, `-i`, `-n`, which each reads by itself.
 const SHORT: &[(&str, &str)] = &[("-m", "mon_host"), ("-k", "keyring"), ("-K", "keyfile")];
-/// Files that are looked for when none is named.
-const USUAL: &str = "/etc/ceph/$cluster.conf,$home/.ceph/$cluster.conf,$cluster.conf";
 
 /// True for an option that is a switch, false for one with a value; `None` for none of ours or stock's.
 fn is_switch(name: &str) -> Option<bool> {
@@ -102,7 +101,8 @@ pub fn take_options(words: Vec<String>) -> (Vec<(String, String)>, Vec<String>) 
 impl Conf {
     /// Stock's defaults for a user, `client.admin` for example, of a cluster, usually `ceph`.
     pub fn new(name: &str, cluster: &str) -> Result<Conf, ConfError> {
-        let auth = AuthName::parse(name).ok_or_else(|| ConfError::Name(name.to_owned()))?;
+        let auth = escaped::require_utf8(name).ok().and_then(AuthName::parse);
+        let auth = auth.ok_or_else(|| ConfError::Name(escaped::display(name)))?;
         let (kind, id) = name.split_once('.').unwrap_or((name, ""));
         let identity = Identity { cluster: cluster.to_owned(), ..Identity::new(kind, id) };
         Ok(Conf::of(auth, Config::new(identity)))
@@ -126,18 +126,29 @@ impl Conf {
         Ok(conf)
     }
 
-    /// Reads a file: the first that exists of those that are named (with commas between), of `$CEPH_CONF`, or
-    /// of the usual ones. Answers the lines that say nothing useful.
+    /// Reads a file: the first readable one of those that are named (with commas between), of `$CEPH_CONF`,
+    /// or of the usual ones. Answers the lines that say nothing useful.
     pub fn read_file(&self, named: Option<&str>) -> Result<Vec<String>, ConfError> {
-        let env = std::env::var("CEPH_CONF").ok().filter(|c| !c.is_empty());
-        let paths = named.map(str::to_owned).or(env).unwrap_or_else(|| USUAL.to_owned());
-        let mut all = paths.split([',', ' ']).map(|p| PathBuf::from(self.config().expand(p.trim())));
-        let path = all.find(|p| p.exists()).ok_or_else(|| ConfError::NoFile(paths.clone()))?;
-        let bad = |why: String| ConfError::File { path: path.clone(), why };
-        let text = std::fs::read_to_string(&path).map_err(|e| bad(e.to_string()))?;
-        let file = ConfFile::parse(&text).map_err(|e| bad(e.to_string()))?;
+        let env = escaped::env("CEPH_CONF").filter(|c| !c.is_empty());
+        let list = named.or(env.as_deref()).unwrap_or(search::DEFAULT_CONF);
+        let found = search::read_conf(&self.config(), list);
+        let (path, file) = found.map_err(|e| match e {
+            SearchError::NotFound => ConfError::NoFile(escaped::display(&self.config().expand(list))),
+            SearchError::Unusable { path, why } => ConfError::File { path, why },
+        })?;
         let useless = self.config.borrow_mut().load_file(&file);
-        Ok(useless.into_iter().map(|e| format!("{}: {e}", Path::new(&path).display())).collect())
+        Ok(useless.into_iter().map(|e| format!("{}: {e}", path.display())).collect())
+    }
+
+    /// The same for the tools `rados` and `rbd`. Only a file that is named must exist: options may say all.
+    pub fn read_optional_file(&self, named: Option<&str>) -> Result<Vec<String>, ConfError> {
+        let named = named.filter(|list| !list.is_empty());
+        match self.read_file(named) {
+            Err(ConfError::NoFile(list)) if named.is_none() => {
+                Ok(vec![format!("did not load config file, using default settings: no file at {list}")])
+            }
+            read => read,
+        }
     }
 
     /// Takes over `$CEPH_KEYRING` and the options in `$CEPH_ARGS`.
@@ -147,10 +158,9 @@ impl Conf {
 
     /// The same with the options in another variable.
     pub fn read_env_args(&self, variable: &str) -> Result<(), ConfError> {
-        let args = std::env::var(variable).unwrap_or_default();
-        let (options, _) = take_options(args.split_whitespace().map(str::to_owned).collect());
+        let (options, _) = take_options(escaped::env_words(variable));
         self.set_all(Source::Env, &options)?;
-        if let Ok(path) = std::env::var("CEPH_KEYRING") {
+        if let Some(path) = escaped::env("CEPH_KEYRING") {
             self.config.borrow_mut().set(Source::Env, "keyring", &path)?;
         }
         Ok(())
@@ -184,21 +194,34 @@ impl Conf {
     /// The user's key; `None` where only "no authentication" is wanted.
     pub fn key(&self) -> Result<Option<CryptoKey>, ConfError> {
         let config = self.config();
-        let wanted = config.str("auth_client_required");
-        if wanted.split([',', ' ', ';']).filter(|m| !m.is_empty()).all(|m| m == "none") {
+        let methods = runtime::auth::client_methods(&config);
+        if !methods.contains(&METHOD_CEPHX) {
             return Ok(None);
         }
         let (key, file) = (config.str("key"), config.str("keyfile"));
         let (text, from) = if !key.is_empty() {
             (key, PathBuf::from("key"))
         } else if !file.is_empty() {
-            let bad = |e: std::io::Error| ConfError::File { path: file.clone().into(), why: e.to_string() };
-            (std::fs::read_to_string(&file).map_err(bad)?, PathBuf::from(&file))
+            let path = escaped::to_path(&file);
+            let bad = |e: std::io::Error| ConfError::File { path: path.clone(), why: e.to_string() };
+            (std::fs::read_to_string(&path).map_err(bad)?, path)
         } else {
             return Ok(Some(monc::conf::load_key(&config, &self.name)?));
         };
         let bad = |e: cephx::CephxError| ConfError::File { path: from, why: e.to_string() };
         CryptoKey::from_base64(text.trim()).map(Some).map_err(bad)
+    }
+
+    /// The key to log in with. Without any keyring, stock tries "no authentication" where
+    /// `auth_client_required` allows it. The error that comes second is the cause should the monitors refuse.
+    pub fn login_key(&self) -> Result<(Option<CryptoKey>, Option<ConfError>), ConfError> {
+        let may_go_without = runtime::auth::client_methods(&self.config()).contains(&METHOD_NONE);
+        match self.key() {
+            Err(e @ ConfError::Key(monc::conf::ConfError::NoKeyring(_))) if may_go_without => {
+                Ok((None, Some(e)))
+            }
+            key => Ok((key?, None)),
+        }
     }
 }
 
@@ -232,9 +255,22 @@ mod tests {
     }
 
     #[test]
+    fn a_missing_keyring_is_an_error_at_once_only_where_cephx_is_required() {
+        let with = |option: &str, value: &str| {
+            let conf = Conf::new("client.a", "ceph").unwrap();
+            conf.set("keyring", "/none").unwrap();
+            conf.set(option, value).unwrap();
+            conf.login_key().map(|(_, cause)| cause.is_some()).ok()
+        };
+        assert_eq!(with("auth_client_required", "cephx"), None);
+        assert_eq!(with("auth_client_required", "cephx, none"), Some(true));
+        assert_eq!(with("auth_supported", "none"), Some(false));
+    }
+
+    #[test]
     fn a_file_and_a_keyring_give_name_monitors_and_key() {
         let dir = tempfile::tempdir().unwrap();
-        let (file, ring) = (dir.path().join("ceph.conf"), dir.path().join("ring"));
+        let (file, ring) = (dir.path().join("my ceph.conf"), dir.path().join("ring"));
         std::fs::write(&ring, "[client.glance]\n\tkey = AQDFNHRgiR3ENRAAxoYCw8frWxZlyZysFK4PSg==\n").unwrap();
         let text = format!("[global]\nmon host = 10.0.0.1\n[client.glance]\nkeyring = {}\n", ring.display());
         std::fs::write(&file, text).unwrap();

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use cephx::TicketStore;
 use dice::Dice;
 use messages::{MConfig, MMonSubscribe, MOsdMap, Message, Payload, SubItem};
-use monc::{LinkEvent, MonLink};
+use monc::{LinkEvent, Modes, MonLink};
 use msgr::auth::{ClientAuth, ServerAuth};
 use net::{AcceptInfo, Connection, Dispatcher, Messenger, MessengerConfig, MsgHold};
 use rados_core::{
@@ -72,9 +72,13 @@ pub(crate) struct Facts {
     global_id: AtomicU64,
     next_ask: AtomicU64,
     addrs: Mutex<AddrVec>,
+    mon_timeout: Mutex<Option<Duration>>,
 }
 
 impl Facts {
+    pub fn mon_timeout(&self) -> Option<Duration> {
+        *self.mon_timeout.lock().unwrap_or_else(PoisonError::into_inner)
+    }
     pub fn map(&self) -> Arc<OsdMap> {
         self.map.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
@@ -134,6 +138,14 @@ impl Shell {
             }
             self.core.borrow_mut().recycle(effects);
         }
+    }
+
+    /// Takes over the time limits that the configuration has now.
+    pub fn apply_timeouts(&self) {
+        let config = self.admin.conf().config();
+        self.core.borrow_mut().set_op_timeout(config.timeout("rados_osd_op_timeout"));
+        let mut mon_timeout = self.facts.mon_timeout.lock().unwrap_or_else(PoisonError::into_inner);
+        *mon_timeout = config.timeout("rados_mon_op_timeout");
     }
 
     fn publish_map(&self) {
@@ -273,7 +285,10 @@ impl Dispatcher for Shell {
             return self.event(Event::Osd(id, msg));
         }
         match self.link.get().map(|l| l.on_message(conn, &msg)) {
-            Some(LinkEvent::Pass) if msg.header.kind == MConfig::KIND => self.admin.central(&msg),
+            Some(LinkEvent::Pass) if msg.header.kind == MConfig::KIND => {
+                self.admin.central(&msg);
+                self.apply_timeouts();
+            }
             Some(LinkEvent::Pass) => self.event(Event::Mon(msg)),
             Some(LinkEvent::Opened) => self.opened(),
             Some(LinkEvent::Closed) => self.closed(),
@@ -331,7 +346,8 @@ impl Local {
     ) -> Result<Local, ConnectError> {
         let mons = monc::conf::monitors(&conf.config())?;
         let services = [EntityType::MON, EntityType::MGR, EntityType::OSD];
-        let tickets = match conf.key()? {
+        let (key, missing_keyring) = conf.login_key()?;
+        let tickets = match key {
             Some(key) => TicketStore::new(conf.name.clone(), key, &services),
             None => TicketStore::none(conf.name.clone()),
         };
@@ -357,6 +373,8 @@ impl Local {
         let name = EntityName::new(conf.name.kind, -1);
         let messenger = Messenger::new(MessengerConfig::new(name, u32::from_le_bytes(nonce)), shell.clone());
         let link = MonLink::new(messenger.clone(), tickets.shared(), Rc::new(System), mons, false);
+        let link = link.with_modes(Modes::of(&conf.config()));
+        shell.apply_timeouts();
         let set = shell.messenger.set(messenger).is_ok() && shell.link.set(link).is_ok();
         assert!(set, "a client is started once");
         let ticking = Rc::downgrade(&shell);
@@ -367,11 +385,10 @@ impl Local {
         });
         let ender = tokio::task::spawn_local(Shell::end_turns(Rc::downgrade(&shell), shell.turn_end.clone()));
         let local = Local(Rc::new(Owned { shell, tasks: [ticker, ender] }));
-        let limit = conf.config().secs("client_mount_timeout");
-        let limit = if limit.is_zero() { Duration::MAX } else { limit };
+        let limit = conf.config().timeout("client_mount_timeout").unwrap_or(Duration::MAX);
         match tokio::time::timeout(limit, local.ready()).await {
             Ok(true) => Ok(local),
-            Ok(false) => Err(ConnectError::Denied(conf.name.to_string())),
+            Ok(false) => Err(missing_keyring.map_or(ConnectError::Denied(conf.name.to_string()), Into::into)),
             Err(_) => Err(ConnectError::TimedOut(limit)),
         }
     }
@@ -454,6 +471,7 @@ impl Local {
     }
     /// The program gave options other values.
     pub fn options_changed(&self, names: &[String]) {
+        self.0.shell.apply_timeouts();
         self.0.shell.admin.changed(names);
     }
     /// Our addresses, as the cluster sees them.
@@ -522,6 +540,9 @@ impl Rados for Local {
         self.0.shell.event(Event::AskMon(waiting.id, msg));
         // (Without one, the client has ended, and no message is understood as an answer.)
         from.await.unwrap_or_default()
+    }
+    fn mon_timeout(&self) -> Option<Duration> {
+        self.facts().mon_timeout()
     }
     fn map(&self) -> Arc<OsdMap> {
         self.0.shell.core.borrow().map().clone()

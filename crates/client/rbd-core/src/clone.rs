@@ -70,7 +70,7 @@ impl<R: Host> Image<R> {
         is_old: bool,
     ) -> Result<(), Errno> {
         let pool = &self.0.pool;
-        let namespace = String::from_utf8_lossy(&pool.nspace).into_owned();
+        let namespace = directory::namespace_name(pool)?;
         let parent =
             Parent { pool: pool.id.0, namespace, image_id: self.0.id.clone(), snap, head_overlap: None };
         let attach = Op::write().rbd("parent_attach", |e| {
@@ -87,7 +87,7 @@ impl<R: Host> Image<R> {
             return to.call_write(names::CHILDREN, "rbd", "add_child", &args).await;
         }
         let bits = types::rbd::op_feature::CLONE_CHILD;
-        let child = self.child(to, id);
+        let child = self.child(to, id)?;
         let mark = Op::write().rbd("op_features_set", |e| {
             e.u64(bits);
             e.u64(bits);
@@ -105,9 +105,9 @@ impl<R: Host> Image<R> {
         Ok(())
     }
 
-    fn child(&self, pool: &Pool<R>, id: &str) -> Child {
-        let namespace = String::from_utf8_lossy(&pool.nspace).into_owned();
-        Child { pool: pool.id.0, image_id: id.to_owned(), namespace }
+    fn child(&self, pool: &Pool<R>, id: &str) -> Result<Child, Errno> {
+        let namespace = directory::namespace_name(pool)?;
+        Ok(Child { pool: pool.id.0, image_id: id.to_owned(), namespace })
     }
 
     /// Clones of a snapshot, of both versions.
@@ -119,7 +119,7 @@ impl<R: Host> Image<R> {
             Err(Errno::ENOENT | Errno::EOPNOTSUPP) => Vec::new(),
             Err(e) => return Err(e),
         };
-        let namespace = String::from_utf8_lossy(&self.0.pool.nspace).into_owned();
+        let namespace = directory::namespace_name(&self.0.pool)?;
         for (pool, image_id) in self.old_clones(snap).await? {
             all.push(Child { pool: pool.0, image_id, namespace: namespace.clone() });
         }
@@ -177,7 +177,7 @@ impl<R: Host> Image<R> {
 /// Takes a clone off its parent's list.
 pub(crate) async fn detach_child<R: Host>(pool: &Pool<R>, id: &str, parent: &Parent) -> Result<(), Errno> {
     let of_parent = Pool { id: PoolId(parent.pool), nspace: parent.namespace.clone().into(), ..pool.clone() };
-    let namespace = String::from_utf8_lossy(&pool.nspace).into_owned();
+    let namespace = directory::namespace_name(pool)?;
     let child = Child { pool: pool.id.0, image_id: id.to_owned(), namespace };
     let header = names::header(&parent.image_id);
     let detach = Op::write().rbd("child_detach", |e| {

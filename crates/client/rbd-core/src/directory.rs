@@ -12,6 +12,7 @@ use crate::sync::GoOn;
 use bytes::Bytes;
 use denc::{Decode, Encoder};
 use futures_util::future::join3;
+use messages::OsdFlags;
 use rados_core::{Host, Op, Pool, Rados};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -310,7 +311,13 @@ async fn remove_content<R: Host, P: GoOn>(
         header => header?,
     };
     if !header.snaps.is_empty() {
-        return Err(Errno::ENOTEMPTY);
+        // A user who may not remove the image hears that first. This write cannot succeed.
+        let probe = Op::write().assert_exists().create(true);
+        let trying = Pool { flags: pool.flags | OsdFlags::FULL_TRY, ..pool.clone() };
+        return match trying.operate(names::header(id), probe).await {
+            Err(e @ (Errno::EPERM | Errno::EACCES)) => Err(e),
+            _ => Err(Errno::ENOTEMPTY),
+        };
     }
     if !pool.watchers(names::header(id)).await?.is_empty() {
         return Err(Errno::EBUSY);
@@ -519,6 +526,24 @@ pub async fn namespaces<R: Rados>(pool: &Pool<R>) -> Result<Vec<String>, Errno> 
             return Ok(all);
         }
     }
+}
+
+/// True when the pool has this namespace. Unlike [`namespaces`], that takes no rights outside of it.
+pub async fn namespace_exists<R: Rados>(pool: &Pool<R>, name: &str) -> Result<bool, Errno> {
+    if name.is_empty() {
+        return Ok(false);
+    }
+    let is_ready = Op::read().rbd("dir_state_assert", |e| e.u8(0));
+    match pool.in_namespace(name.to_owned()).operate(names::DIRECTORY, is_ready).await {
+        Ok(_) => Ok(true),
+        Err(Errno::ENOENT) => Ok(false),
+        Err(e) => Err(e),
+    }
+}
+
+/// The name of the pool's namespace, for the records of parents and children. EINVAL unless it is UTF-8.
+pub(crate) fn namespace_name<R>(pool: &Pool<R>) -> Result<String, Errno> {
+    String::from_utf8(pool.nspace.to_vec()).map_err(|_| Errno::EINVAL)
 }
 
 /// Makes a namespace. EEXIST when it is there.

@@ -36,7 +36,7 @@ impl Relative {
         Ok(Relative {
             pool_name: pool.rados.map().pool_name(pool.id).unwrap_or_default().to_owned(),
             pool: pool.id,
-            namespace: String::from_utf8_lossy(&pool.nspace).into_owned(),
+            namespace: directory::namespace_name(pool)?,
             name,
             id: id.to_owned(),
             in_trash,

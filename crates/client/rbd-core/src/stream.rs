@@ -140,10 +140,7 @@ impl Property {
             Property::Features(n) => plain(b'T', n),
             Property::StripeUnit(n) => plain(b'U', n),
             Property::StripeCount(n) => plain(b'C', n),
-            Property::Meta(k, v) => sized(b'M', Some(8 + (k.len() + v.len()) as u64), |e| {
-                e.put(k);
-                e.put(v);
-            }),
+            Property::Meta(key, value) => metadata_record(key, value.as_bytes()),
             Property::End => sized(b'E', None, |_| {}),
             Property::Unknown(tag, length) => sized(*tag, Some(*length), |_| {}),
         }
@@ -166,6 +163,35 @@ impl Property {
     }
 }
 
+/// A pair of metadata as it stands in a file. Its value may be any bytes.
+pub fn metadata_record(key: &str, value: &[u8]) -> Bytes {
+    sized(b'M', Some(8 + (key.len() + value.len()) as u64), |e| {
+        e.put(key);
+        e.blob(value);
+    })
+}
+
+/// A record before an image's diffs. Unlike [`Property::Meta`], it takes values that are not UTF-8.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum HeaderRecord {
+    /// A key and its value.
+    Metadata(String, Vec<u8>),
+    /// Any other.
+    Property(Property),
+}
+
+impl HeaderRecord {
+    /// The next record of a file.
+    pub fn read(from: &mut impl Read) -> io::Result<HeaderRecord> {
+        let tag = [byte(from)?];
+        if tag != *b"M" {
+            return Property::read(&mut Read::chain(&tag[..], from)).map(HeaderRecord::Property);
+        }
+        number(from)?;
+        Ok(HeaderRecord::Metadata(name(from)?, blob(from)?))
+    }
+}
+
 /// Reads a banner; false for anything else.
 pub fn is_next(banner: &[u8], from: &mut impl Read) -> io::Result<bool> {
     let mut found = vec![0; banner.len()];
@@ -185,15 +211,18 @@ pub fn number(from: &mut impl Read) -> io::Result<u64> {
     Ok(u64::from_le_bytes(b))
 }
 fn name(from: &mut impl Read) -> io::Result<String> {
+    String::from_utf8(blob(from)?).map_err(|_| io::Error::from(io::ErrorKind::InvalidData))
+}
+fn blob(from: &mut impl Read) -> io::Result<Vec<u8>> {
     let mut length = [0; 4];
     from.read_exact(&mut length)?;
     let length = u32::from_le_bytes(length) as usize;
     if length > NAME_MAX {
         return Err(io::Error::from(io::ErrorKind::InvalidData));
     }
-    let mut text = vec![0; length];
-    from.read_exact(&mut text)?;
-    String::from_utf8(text).map_err(|_| io::Error::from(io::ErrorKind::InvalidData))
+    let mut bytes = vec![0; length];
+    from.read_exact(&mut bytes)?;
+    Ok(bytes)
 }
 
 /// The runs of a buffer that are zero or not, looked at in pieces: start, end, true for zeros. Pieces of 0

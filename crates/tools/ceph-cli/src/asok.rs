@@ -3,6 +3,7 @@
 
 use super::options::Globals;
 use super::{matcher, settings, sigs};
+use runtime::escaped;
 use serde_json::json;
 use std::io::{Read, Write};
 use std::os::unix::net::UnixStream;
@@ -35,12 +36,12 @@ pub fn io_text(e: &std::io::Error) -> String {
 
 /// The same with the file's name.
 pub fn file_text(path: &str, e: &std::io::Error) -> String {
-    format!("{}: {}", io_text(e), super::values::quoted(path))
+    format!("{}: {}", io_text(e), super::values::quoted(&escaped::display(path)))
 }
 
 fn exchange(path: &str, command: &str) -> Result<Vec<u8>, String> {
     let talk = || -> std::io::Result<Vec<u8>> {
-        let mut sock = UnixStream::connect(path)?;
+        let mut sock = UnixStream::connect(escaped::to_path(path))?;
         sock.write_all(command.as_bytes())?;
         sock.write_all(b"\0")?;
         let mut len = [0; 4];
@@ -95,6 +96,10 @@ pub fn run(globals: &Globals, words: &[String]) -> Option<i32> {
         },
         _ => return None,
     };
+    if let Some(e) = words.iter().find_map(|word| escaped::require_utf8(word).err()) {
+        runtime::say::aside(&format!("admin_socket: {e}"));
+        return Some(EINVAL);
+    }
     match ask(&path, words, globals.format.as_deref()) {
         Ok(out) => Some(super::write_out(&out)),
         Err(e) => {

@@ -23,6 +23,7 @@ use bytes::Bytes;
 use matcher::Target;
 use monc::Answer;
 use options::Globals;
+use runtime::escaped;
 use runtime::say::aside;
 use serde_json::{Map, Value, json};
 use session::Session;
@@ -52,15 +53,13 @@ fn write_out(bytes: &[u8]) -> i32 {
     }
 }
 
-/// The program; answers its exit code.
+/// The program, with its arguments [`escaped`]; answers its exit code.
 pub fn run(mut args: Vec<String>) -> i32 {
     // Stock's way: what the environment adds stands behind, but before options that are to be injected.
-    if let Ok(more) = std::env::var("CEPH_ARGS") {
-        let more = more.split_whitespace().map(str::to_owned);
-        match args.iter().position(|a| a == "injectargs") {
-            Some(at) => drop(args.splice(at..at, more)),
-            None => args.extend(more.filter(|a| !a.contains("--admin-socket"))),
-        }
+    let more = escaped::env_words("CEPH_ARGS").into_iter();
+    match args.iter().position(|a| a == "injectargs") {
+        Some(at) => drop(args.splice(at..at, more)),
+        None => args.extend(more.filter(|a| !a.contains("--admin-socket"))),
     }
     let (globals, words) = match options::parse(args) {
         Ok(parsed) => parsed,
@@ -101,6 +100,14 @@ async fn cluster(globals: &Globals, mut words: Vec<String>) -> anyhow::Result<i3
         Ok(conf) => conf,
         Err(e) => anyhow::bail!("Error initializing cluster client: {e:#}"),
     };
+    let _logging = runtime::Log::on_this_thread(&conf.config());
+    // A command travels as JSON.
+    if let Some(e) =
+        words.iter().chain(injected.iter().flatten()).find_map(|w| escaped::require_utf8(w).err())
+    {
+        aside(&format!("Error EINVAL: {e}"));
+        return Ok(EINVAL);
+    }
     drop_dashes(&mut words);
     if globals.block && matches!(&words[..], [osd, what, ..] if osd == "osd" && what.ends_with("scrub")) {
         aside("--block is not in loligo's ceph; stock's ceph has it");
@@ -205,7 +212,7 @@ async fn ping(session: &Session, name: &str) -> anyhow::Result<i32> {
     };
     let all = if id == "*" { session.all_of("mon").await? } else { vec![id.to_owned()] };
     for one in all {
-        let text = match session.daemons.ping(&one).await {
+        let text = match session.ping(&one).await {
             Ok(text) => text,
             Err(e) if id != "*" => anyhow::bail!("[errno {}] error calling ping_monitor", e.code()),
             Err(_) => "Error connecting to monitor.".into(),
@@ -261,7 +268,7 @@ fn read_input(globals: &Globals) -> Result<Bytes, (String, std::io::Error)> {
     let mut data = Vec::new();
     let result = match path.as_str() {
         "-" => std::io::stdin().lock().read_to_end(&mut data).map(drop),
-        path => std::fs::read(path).map(|read| data = read),
+        path => std::fs::read(escaped::to_path(path)).map(|read| data = read),
     };
     result.map(|()| data.into()).map_err(|e| (path.clone(), e))
 }
@@ -274,7 +281,7 @@ fn open_output(globals: &Globals) -> anyhow::Result<Option<Box<dyn Write>>> {
     }
     let can_not =
         |e: &std::io::Error| anyhow::anyhow!("Can't open output file {path}: {}", asok::file_text(path, e));
-    let file = std::fs::File::create(path).map_err(|e| can_not(&e))?;
+    let file = std::fs::File::create(escaped::to_path(path)).map_err(|e| can_not(&e))?;
     for (what, db, name) in
         [("user", "/etc/passwd", &globals.setuser), ("group", "/etc/group", &globals.setgroup)]
     {

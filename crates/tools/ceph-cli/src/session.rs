@@ -48,30 +48,52 @@ impl From<ConfError> for OpenError {
 pub struct Session {
     /// The way to the monitors and to each daemon.
     pub daemons: Teller,
+    /// `rados_mon_op_timeout`: for commands to monitors, managers and MDSs.
+    mon_timeout: Option<Duration>,
+    /// `rados_osd_op_timeout`: for commands to OSDs and PGs.
+    osd_timeout: Option<Duration>,
+}
+
+/// The answer, or ETIMEDOUT.
+async fn within(limit: Option<Duration>, answer: impl Future<Output = Answer>) -> Answer {
+    let answer = tokio::time::timeout(limit.unwrap_or(Duration::MAX), answer).await;
+    answer.unwrap_or_else(|_| failed(Errno::ETIMEDOUT))
 }
 
 impl Session {
     /// Logs in.
     pub async fn open(conf: &Conf, timeout_secs: Option<u64>, kind: &str) -> Result<Session, OpenError> {
-        let (mons, keyring, patience) = {
-            let config = conf.config();
-            (monc::conf::monitors(&config)?, config.str("keyring"), config.secs("client_mount_timeout"))
-        };
-        let key = conf.key().map_err(|e| OpenError::Configuration(e.to_string()))?;
-        let mut services = vec![EntityType::MGR, EntityType::OSD];
-        services.extend((kind == "mds").then_some(EntityType::MDS));
-        let timeout = timeout_secs.map_or(patience, Duration::from_secs);
-        let login = Login { mons, name: conf.name.clone(), key, services, timeout, attempts_max: None };
-        let daemons = Teller::login(login, Rc::new(runtime::System)).await.map_err(|e| match e {
-            CommanderError::Denied => OpenError::Denied(conf.name.to_string(), keyring),
-            e => OpenError::TimedOut(e),
+        let unusable = |e: rados::ConfError| OpenError::Configuration(e.to_string());
+        let mut login = Login::configured(&conf.config(), conf.name.clone(), None)?;
+        let missing_keyring;
+        (login.key, missing_keyring) = conf.login_key().map_err(unusable)?;
+        login.services.extend((kind == "mds").then_some(EntityType::MDS));
+        login.timeout = timeout_secs.map_or(login.timeout, Duration::from_secs);
+        let daemons = Teller::login(login, Rc::new(runtime::System)).await;
+        let daemons = daemons.map_err(|e| match (e, missing_keyring) {
+            (CommanderError::Denied, Some(cause)) => unusable(cause),
+            (CommanderError::Denied, None) => {
+                OpenError::Denied(conf.name.to_string(), conf.config().str("keyring"))
+            }
+            (e, _) => OpenError::TimedOut(e),
         })?;
-        Ok(Session { daemons })
+        let limit = |option| conf.config().timeout(option);
+        Ok(Session {
+            daemons,
+            mon_timeout: limit("rados_mon_op_timeout"),
+            osd_timeout: limit("rados_osd_op_timeout"),
+        })
     }
 
     /// A command for the monitors as a service.
     pub async fn mon(&self, command: Value) -> Answer {
-        self.daemons.mon(command.to_string(), Bytes::new()).await
+        within(self.mon_timeout, self.daemons.mon(command.to_string(), Bytes::new())).await
+    }
+
+    /// A monitor's answer to a ping.
+    pub async fn ping(&self, name: &str) -> Result<String, Errno> {
+        let answer = tokio::time::timeout(self.mon_timeout.unwrap_or(Duration::MAX), self.daemons.ping(name));
+        answer.await.unwrap_or(Err(Errno::ETIMEDOUT))
     }
 
     /// A command for whom it is for.
@@ -87,28 +109,32 @@ impl Session {
         }
         let text = Value::Object(command).to_string();
         let (daemons, id) = (&self.daemons, target.id.as_str());
+        let (mon, osd) = (self.mon_timeout, self.osd_timeout);
         Ok(match target.kind.as_str() {
-            _ if to_manager => daemons.manager(None, text, input).await,
-            "mon" if id.is_empty() => daemons.mon(text, input).await,
-            "mon" => daemons.monitor(id, text, input).await,
-            "mgr" => daemons.manager(Some(id), text, input).await,
+            _ if to_manager => within(mon, daemons.manager(None, text, input)).await,
+            "mon" if id.is_empty() => within(mon, daemons.mon(text, input)).await,
+            "mon" => within(mon, daemons.monitor(id, text, input)).await,
+            "mgr" => within(mon, daemons.manager(Some(id), text, input)).await,
             "osd" => match id.trim().parse() {
-                Ok(osd) => daemons.osd(OsdId(osd), text, input).await,
+                Ok(id) => within(osd, daemons.osd(OsdId(id), text, input)).await,
                 Err(_) => failed(Errno::EINVAL),
             },
             "pg" => match id.parse() {
-                Ok(pg) => daemons.pg(pg, text, input).await,
+                Ok(pg) => within(osd, daemons.pg(pg, text, input)).await,
                 Err(()) => failed(Errno::EINVAL),
             },
-            "mds" => daemons.mds(id, text, input).await,
+            "mds" => within(mon, daemons.mds(id, text, input)).await,
             kind => anyhow::bail!("Bad target type '{kind}'"),
         })
     }
 
     /// A command for the very monitor of the session, whichever that is.
     pub async fn this_monitor(&self, command: Value) -> Answer {
-        let fsid = self.daemons.fsid().await;
-        self.daemons.monitors.ask(Request::tell(fsid, command.to_string(), Bytes::new())).await
+        let answer = async {
+            let fsid = self.daemons.fsid().await;
+            self.daemons.monitors.ask(Request::tell(fsid, command.to_string(), Bytes::new())).await
+        };
+        within(self.mon_timeout, answer).await
     }
 
     /// All daemons of a kind, for `tell mon.*`.

@@ -37,7 +37,11 @@ impl Conf {
 
     /// An option that is a list, as the monitors see it.
     pub fn list(&self, key: &str) -> Vec<&str> {
-        self.get("mon", key).unwrap_or_default().split([',', ';', ' ']).filter(|w| !w.is_empty()).collect()
+        self.get("mon", key)
+            .unwrap_or_default()
+            .split([',', ';', ' ', '\t'])
+            .filter(|w| !w.is_empty())
+            .collect()
     }
 
     /// Sets an option of `[global]`, in its old place or at the section's end.
@@ -49,14 +53,15 @@ impl Conf {
         let new = format!("{key} = {value}");
         let (mut kept, mut old_place, mut end) = (Vec::new(), None, None);
         let (mut is_global, mut is_old, mut goes_on) = (true, false, false);
-        for line in self.text.lines() {
+        let text = self.text.replace("\r\n", "\n").replace('\r', "\n");
+        for line in text.lines() {
             if !goes_on {
                 if let Some(section) = line.trim().strip_prefix('[') {
                     is_global = section.split(']').next().unwrap_or_default().trim() == "global";
                 }
                 is_old = is_global && line.split_once('=').is_some_and(|(k, _)| normalize_key(k) == key);
             }
-            goes_on = line.ends_with('\\');
+            goes_on = line.ends_with('\\') && !line.trim_start().starts_with(['#', ';']);
             if is_old {
                 old_place = Some(kept.len());
                 continue;
@@ -105,6 +110,7 @@ mod tests {
             ("[global]\na = 1\n\n# why\n[osd]\n", "[global]\na = 1\nmon_host = x\n\n# why\n[osd]\n"),
             ("[global]\n mon host = a,\\\n  [b]\nz=1 # z\n", "[global]\nmon_host = x\nz=1 # z\n"),
             ("[client]\nmon_host = y\n", "[client]\nmon_host = y\n[global]\nmon_host = x\n"),
+            ("[global]\r# c \\\rmon host = a\r[osd]\r", "[global]\n# c \\\nmon_host = x\n[osd]\n"),
             ("[global]\nmon host=x\n", "[global]\nmon host=x\n"),
         ] {
             let mut conf = Conf::parse(before).unwrap();

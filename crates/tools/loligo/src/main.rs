@@ -8,6 +8,7 @@ mod allocator;
 mod package;
 
 use clap::{CommandFactory, Parser, Subcommand};
+use runtime::escaped;
 
 /// Storage and a cloud that stock clients of Ceph and OpenStack use unchanged.
 #[derive(Parser)]
@@ -103,9 +104,13 @@ fn main() -> std::process::ExitCode {
 }
 
 fn run() -> anyhow::Result<()> {
-    let words: Vec<String> = std::env::args_os().map(|a| a.to_string_lossy().into_owned()).collect();
+    let words: Vec<String> = std::env::args_os().map(escaped::from_os).collect();
     let called_as = words.first().cloned().unwrap_or_default();
     let rest = || words.iter().skip(1).cloned().collect();
+    // Only the clients take arguments that are not UTF-8.
+    let rest_as_text = || -> Result<Vec<String>, escaped::NotUtf8> {
+        words.iter().skip(1).map(|word| escaped::require_utf8(word).map(str::to_owned)).collect()
+    };
     // Before clap sees it: every word is the client's, `--` and `--help` too.
     match words.get(1).map(String::as_str) {
         Some("ceph") => std::process::exit(ceph_cli::run(words[2..].to_vec())),
@@ -119,8 +124,8 @@ fn run() -> anyhow::Result<()> {
         Some("rbd") => std::process::exit(rbd_cli::run(rest())),
         Some("ceph-deploy") => std::process::exit(deploy::main(Parser::parse())),
         Some("ceph-volume") => return deploy::volume::main(Parser::parse()),
-        Some("ceph-mon") => return mon_main(rest()),
-        Some("ceph-osd") => return osd::main(rest()),
+        Some("ceph-mon") => return mon_main(rest_as_text()?),
+        Some("ceph-osd") => return osd::main(rest_as_text()?),
         _ => {}
     }
     match Cli::parse().command {

@@ -136,10 +136,10 @@ fn f(v: f64) -> String {
 pub async fn run(w: &mut Work<'_>) -> Result<(), Fail> {
     let (_, pool) = w.pool()?;
     let [_, seconds, kind, ..] = &w.words[..] else { return Err(Fail::Usage) };
-    let Ok(seconds) = seconds.parse::<u32>() else {
+    let Ok(seconds) = seconds.text()?.parse::<u32>() else {
         return Err(Fail::Said(format!("Invalid value for seconds: '{seconds}'")));
     };
-    let kind = match kind.as_str() {
+    let kind = match kind.text()? {
         "write" => Kind::Write,
         "seq" => Kind::Sequential,
         "rand" => Kind::Random,
@@ -268,9 +268,8 @@ pub async fn run(w: &mut Work<'_>) -> Result<(), Fail> {
     if let Some(format) = w.format {
         let text = format.document(&document) + "\n";
         match &w.options.output {
-            Some(path) => {
-                std::fs::write(path, text).map_err(|e| Fail::Said(format!("{path}: {}", why(errno(&e)))))?
-            }
+            Some(path) => std::fs::write(path.path(), text)
+                .map_err(|e| Fail::Said(format!("{path}: {}", why(errno(&e)))))?,
             None => w.out.write_all(text.as_bytes())?,
         }
     }

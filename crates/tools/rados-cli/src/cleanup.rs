@@ -89,7 +89,7 @@ pub async fn purge(w: &mut Work<'_>) -> Result<(), Fail> {
         aside("  This will PERMANENTLY DESTROY all objects from a pool with no way back.");
         return Err(Fail::Said("  To confirm, follow pool with --yes-i-really-really-mean-it".into()));
     }
-    let pool = w.cluster.pool(&name).await;
+    let pool = w.cluster.pool(name.text()?).await;
     let mut pool = pool.map_err(|e| Fail::with(format_args!("error pool {name}"), e))?;
     pool.nspace = Bytes::from_static(ALL_NAMESPACES);
     pool.flags = OsdFlags::FULL_TRY;

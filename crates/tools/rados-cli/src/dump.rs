@@ -76,7 +76,7 @@ pub async fn export(w: &mut Work<'_>) -> Result<(), Fail> {
         [path] if path == "-" => &mut *w.out,
         [path] => {
             let cannot = |e: io::Error| Fail::Said(format!("Error opening '{path}': {}", why(errno(&e))));
-            file = BufWriter::new(File::create(path).map_err(cannot)?);
+            file = BufWriter::new(File::create(path.path()).map_err(cannot)?);
             &mut file
         }
         _ => return Err(Fail::Usage),
@@ -247,12 +247,12 @@ pub async fn import(w: &mut Work<'_>) -> Result<(), Fail> {
     if let Some(bad) = flags.iter().find(|f| *f != "--no-overwrite" && *f != "--dry-run") {
         return Err(Fail::Said(format!("Invalid argument '{bad}'")));
     }
-    let has = |flag| flags.iter().any(|f| f == flag);
+    let has = |flag: &str| flags.iter().any(|f| f == flag);
     let from: Box<dyn Read> = if path == "-" {
         Box::new(io::stdin().lock())
     } else {
         let cannot = |e: io::Error| Fail::Said(format!("Error opening '{path}': {}", why(errno(&e))));
-        Box::new(BufReader::new(File::open(path).map_err(cannot)?))
+        Box::new(BufReader::new(File::open(path.path()).map_err(cannot)?))
     };
     let failed = |e| Fail::with("error from import", e);
     let sections = Sections::open(from).map_err(failed)?;

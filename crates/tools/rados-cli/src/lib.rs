@@ -17,6 +17,7 @@ mod print;
 mod runs;
 mod snaps;
 mod watch;
+mod word;
 mod work;
 mod xattr;
 
@@ -28,6 +29,7 @@ use runtime::Source;
 use runtime::say::aside;
 use std::io::{BufWriter, Write};
 use types::{PgId, SnapId};
+use word::bytes_of;
 use work::{Work, word_of};
 
 /// Commands of stock's program that ours does not have.
@@ -46,7 +48,7 @@ const ABSENT: &[&str] = &[
     "unset-manifest",
 ];
 
-/// The program; answers its exit code.
+/// The program, with its arguments [`runtime::escaped`]; answers its exit code.
 pub fn run(args: Vec<String>) -> i32 {
     let mut out = BufWriter::new(std::io::stdout().lock());
     let result = start(args, &mut out);
@@ -65,8 +67,7 @@ fn start(args: Vec<String>, out: &mut dyn Write) -> Result<(), Fail> {
     if args.iter().any(|a| a == "-h" || a == "--help") {
         return Ok(out.write_all(help::text().as_bytes())?);
     }
-    let env = std::env::var("CEPH_ARGS").unwrap_or_default();
-    let words = env.split_whitespace().map(str::to_owned).chain(args).collect();
+    let words = [runtime::escaped::env_words("CEPH_ARGS"), args].concat();
     let (of_conf, words) = rados::take_options(words);
     let mut options = Options::default();
     let words = options.take(words)?;
@@ -82,7 +83,7 @@ fn start(args: Vec<String>, out: &mut dyn Write) -> Result<(), Fail> {
         Some("json-pretty") => Some(Format::Pretty),
         Some(other) => return Err(Fail::Option(format!("unrecognized format: {other}"))),
     };
-    let absent = ABSENT.iter().copied().find(|c| *c == words[0]);
+    let absent = ABSENT.iter().copied().find(|c| words[0] == **c);
     if let Some(what) = absent.or(options.absent.as_deref()) {
         return Err(Fail::absent(what));
     }
@@ -109,7 +110,7 @@ fn configuration(options: &Options, given: &[(String, String)]) -> Result<Conf, 
     let id = options.id.as_ref().map(|id| format!("client.{id}"));
     let name = options.name.clone().or(id).unwrap_or_else(|| "client.admin".into());
     let conf = Conf::new(&name, options.cluster.as_deref().unwrap_or("ceph")).map_err(said)?;
-    conf.read_file(options.conf.as_deref()).map_err(said)?.iter().for_each(|line| aside(line));
+    conf.read_optional_file(options.conf.as_deref()).map_err(said)?.iter().for_each(|line| aside(line));
     conf.read_env().map_err(said)?;
     conf.set_all(Source::CmdLine, given).map_err(said)?;
     Ok(conf)
@@ -118,7 +119,7 @@ fn configuration(options: &Options, given: &[(String, String)]) -> Result<Conf, 
 /// Finds pool, PG and snapshot that the options name.
 async fn open(work: &mut Work<'_>) -> Result<(), Fail> {
     let o = &work.options;
-    work.object = o.name_file.as_deref().map(word_of).transpose()?;
+    work.object = o.name_file.as_ref().map(word_of).transpose()?;
     if o.create {
         let Some(name) = &o.pool else {
             aside("--create-pool requested but pool_name was not specified!");
@@ -160,8 +161,8 @@ async fn open(work: &mut Work<'_>) -> Result<(), Fail> {
     } else if let Some(id) = o.snap_id {
         pool.snap = SnapId(id);
     }
-    pool.key = o.locator.clone().unwrap_or_default().into();
-    pool.nspace = o.nspace.clone().unwrap_or_default().into();
+    pool.key = bytes_of(o.locator.as_ref());
+    pool.nspace = bytes_of(o.nspace.as_ref());
     if pool.snap != SnapId::HEAD {
         let map = work.cluster.map();
         let snap = map.pool(pool.id).and_then(|p| p.snaps.get(&pool.snap));
@@ -174,7 +175,7 @@ async fn open(work: &mut Work<'_>) -> Result<(), Fail> {
 
 async fn command(w: &mut Work<'_>) -> Result<(), Fail> {
     let command = w.words[0].clone();
-    match command.as_str() {
+    match command.text()? {
         "lspools" => pools::lspools(w),
         "df" => pools::df(w).await,
         "ls" => pools::ls(w).await,

@@ -3,6 +3,7 @@
 use super::fail::{Fail, errno, why};
 use super::options::not_integer;
 use super::print::shown;
+use super::word::{Word, bytes_of};
 use super::work::{Work, pool_named, send};
 use bytes::Bytes;
 use messages::OsdFlags;
@@ -23,10 +24,10 @@ pub async fn get(w: &mut Work<'_>) -> Result<(), Fail> {
     let mut file;
     let pool = w.pool()?.1.clone();
     let size = w.op_size();
-    let out: &mut dyn Write = if path == "-" {
+    let out: &mut dyn Write = if path == *"-" {
         w.out
     } else {
-        file = File::create(&path).map_err(|e| {
+        file = File::create(path.path()).map_err(|e| {
             aside(&format!("failed to open file: {}", why(errno(&e))));
             failed(errno(&e))
         })?;
@@ -66,25 +67,21 @@ async fn copy_out(
 
 /// Input in pieces. The last one is empty.
 struct Input {
-    path: String,
+    path: Word,
     from: Box<dyn Read>,
     size: u64,
 }
 
 impl Input {
     /// None when there is no such file. Stock says so and ends without an error.
-    fn open(path: &str, size: u64) -> Option<Input> {
-        let from: Box<dyn Read> = match path {
-            "-" => Box::new(io::stdin().lock()),
-            _ => match File::open(path) {
-                Ok(f) => Box::new(f),
-                Err(e) => {
-                    aside(&format!("error reading input file {path}: {}", why(errno(&e))));
-                    return None;
-                }
-            },
+    fn open(path: &Word, size: u64) -> Option<Input> {
+        let from: Box<dyn Read> = if path == "-" {
+            Box::new(io::stdin().lock())
+        } else {
+            let say = |e: &io::Error| aside(&format!("error reading input file {path}: {}", why(errno(e))));
+            Box::new(File::open(path.path()).inspect_err(say).ok()?)
         };
-        Some(Input { path: path.to_owned(), from, size })
+        Some(Input { path: path.clone(), from, size })
     }
     fn piece(&mut self) -> Result<Bytes, Errno> {
         let mut piece = Vec::new();
@@ -160,7 +157,7 @@ pub async fn append(w: &mut Work<'_>) -> Result<(), Fail> {
 
 pub async fn truncate(w: &mut Work<'_>) -> Result<(), Fail> {
     let ((_, pool), (object, args)) = (w.pool()?, w.object(1)?);
-    let Ok(size) = args[0].parse::<i64>() else {
+    let Ok(size) = args[0].text()?.parse::<i64>() else {
         return Err(Fail::Said(format!("Invalid value for size: '{}'", args[0])));
     };
     let Ok(size) = u64::try_from(size) else {
@@ -182,7 +179,7 @@ pub async fn touch(w: &mut Work<'_>) -> Result<(), Fail> {
     let mut op = Op::write().create(false);
     if let Some(text) = args.first() {
         let seconds: i64 =
-            text.parse().map_err(|_| Fail::Said(format!("Invalid value for timestamp: '{text}'")))?;
+            text.text()?.parse().map_err(|_| Fail::Said(format!("Invalid value for timestamp: '{text}'")))?;
         // (Times on the wire have 32 bits.)
         op.mtime = Some(Utime::from_secs(seconds as u32));
     }
@@ -192,7 +189,7 @@ pub async fn touch(w: &mut Work<'_>) -> Result<(), Fail> {
 
 pub async fn rm(w: &mut Work<'_>) -> Result<(), Fail> {
     let (name, pool) = w.pool()?;
-    let args = w.words[1..].iter().map(|a| Bytes::from(a.clone()));
+    let args = w.words[1..].iter().map(Word::bytes);
     let objects: Vec<Bytes> = args.chain(w.object.clone()).collect();
     if objects.is_empty() {
         return Err(Fail::Usage);
@@ -202,7 +199,7 @@ pub async fn rm(w: &mut Work<'_>) -> Result<(), Fail> {
     for object in objects {
         let done = pool.operate(object.clone(), Op::write().remove().with_flags(force)).await;
         done.map_err(|e| {
-            let nspace = w.options.nspace.iter().filter(|n| !n.is_empty());
+            let nspace = w.options.nspace.iter().filter(|n| !n.bytes().is_empty());
             let nspace: String = nspace.map(|n| format!("{n}/")).collect();
             Fail::with(format_args!("error removing {name}>{nspace}{}", shown(&object)), e)
         })?;
@@ -226,9 +223,9 @@ pub async fn cp(w: &mut Work<'_>) -> Result<(), Fail> {
     let id = pool_named(&w.cluster, to).await;
     let id = id.map_err(|e| Fail::with(format_args!("error opening target pool {to}"), e))?;
     let mut target = Pool::new(w.cluster.clone(), id);
-    target.key = o.target_locator.clone().unwrap_or_default().into();
-    target.nspace = o.target_nspace.clone().unwrap_or_default().into();
-    let done = copy_object(&pool, source.clone(), &target, copy.clone()).await;
+    target.key = bytes_of(o.target_locator.as_ref());
+    target.nspace = bytes_of(o.target_nspace.as_ref());
+    let done = copy_object(&pool, source.bytes(), &target, copy.bytes()).await;
     done.map_err(|e| Fail::with(format_args!("error copying {name}/{source} => {to}/{copy}"), e))
 }
 
@@ -269,14 +266,14 @@ pub async fn mapext(w: &mut Work<'_>) -> Result<(), Fail> {
 
 pub async fn alloc_hint(w: &mut Work<'_>) -> Result<(), Fail> {
     let ((name, pool), (object, args)) = (w.pool()?, w.object(2)?);
-    let number = |what, text: &String| {
+    let number = |what, text: &str| {
         text.parse::<i64>().map(|n| n as u64).map_err(|_| {
             aside(&format!("couldn't parse {what}: {}", not_integer(text)));
             Fail::Usage
         })
     };
-    let size = number("expected_object_size", &args[0])?;
-    let write = number("expected_write_size", &args[1])?;
+    let size = number("expected_object_size", args[0].text()?)?;
+    let write = number("expected_write_size", args[1].text()?)?;
     let done = pool.operate(object.clone(), Op::write().alloc_hint(size, write, 0)).await;
     let failed = |e| Fail::with(format_args!("error setting alloc-hint {name}/{}", shown(&object)), e);
     done.map(drop).map_err(failed)

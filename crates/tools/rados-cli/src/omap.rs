@@ -2,6 +2,7 @@
 
 use super::fail::{Fail, errno, why};
 use super::print::{hexdump, is_printable, shown};
+use super::word::Word;
 use super::work::{Work, word_of};
 use super::xattr::stdin;
 use bytes::Bytes;
@@ -13,11 +14,11 @@ use std::io::Write;
 const PAGE: u64 = 1024;
 
 /// The object, the key, and the arguments behind them.
-fn key(w: &Work<'_>) -> Result<(Bytes, Bytes, Vec<String>), Fail> {
+fn key(w: &Work<'_>) -> Result<(Bytes, Bytes, Vec<Word>), Fail> {
     let (object, args) = w.object(0)?;
     match (&w.options.omap_key_file, &args[..]) {
         (Some(file), _) => Ok((object, word_of(file)?, args)),
-        (None, [key, args @ ..]) => Ok((object, key.clone().into(), args.to_vec())),
+        (None, [key, args @ ..]) => Ok((object, key.bytes(), args.to_vec())),
         (None, []) => Err(Fail::Usage),
     }
 }
@@ -36,7 +37,7 @@ fn failed_at<'a>(
 }
 
 /// Bytes to a file that is named, else their dump.
-fn show(out: &mut dyn Write, what: &str, bytes: &Bytes, file: Option<&String>) -> Result<(), Fail> {
+fn show(out: &mut dyn Write, what: &str, bytes: &Bytes, file: Option<&Word>) -> Result<(), Fail> {
     let Some(path) = file else {
         return Ok(write!(out, "{what} ({} bytes) :\n{}\n", bytes.len(), hexdump(bytes))?);
     };
@@ -45,7 +46,7 @@ fn show(out: &mut dyn Write, what: &str, bytes: &Bytes, file: Option<&String>) -
         return Ok(out.write_all(bytes)?);
     }
     // (Stock says so and ends without an error.)
-    if let Err(e) = std::fs::write(path, bytes) {
+    if let Err(e) = std::fs::write(path.path(), bytes) {
         aside(&format!("failed to open file: {}", why(errno(&e))));
     }
     Ok(())
@@ -117,7 +118,7 @@ pub async fn set(w: &mut Work<'_>) -> Result<(), Fail> {
             read => read?,
         },
         (None, []) => stdin()?,
-        (None, [value]) => value.clone().into(),
+        (None, [value]) => value.bytes(),
         _ => return Err(Fail::Usage),
     };
     let done = pool.operate(object.clone(), Op::write().omap_set(&[(key.clone(), value)].into())).await;
@@ -135,7 +136,7 @@ pub async fn remove(w: &mut Work<'_>) -> Result<(), Fail> {
 
 pub async fn clear(w: &mut Work<'_>) -> Result<(), Fail> {
     let (name, pool) = w.pool()?;
-    let args = w.words[1..].iter().map(|a| Bytes::from(a.clone()));
+    let args = w.words[1..].iter().map(Word::bytes);
     let objects: Vec<Bytes> = args.chain(w.object.clone()).collect();
     if objects.is_empty() {
         return Err(Fail::Usage);
@@ -157,7 +158,7 @@ pub async fn get_header(w: &mut Work<'_>) -> Result<(), Fail> {
 
 pub async fn set_header(w: &mut Work<'_>) -> Result<(), Fail> {
     let ((name, pool), (object, args)) = (w.pool()?, w.object(1)?);
-    let op = Op::write().omap_set_header(args[0].clone().into());
+    let op = Op::write().omap_set_header(args[0].bytes());
     let done = pool.operate(object.clone(), op).await;
     done.map(drop).map_err(failed("setting omap value", &name, &object))
 }

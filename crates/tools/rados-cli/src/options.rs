@@ -4,25 +4,26 @@
 //! are no known option belong to the command.
 
 use super::fail::Fail;
+use super::word::Word;
 
 /// What the options say.
 #[derive(Debug, Default)]
 pub struct Options {
     pub pool: Option<String>,
     pub target_pool: Option<String>,
-    pub locator: Option<String>,
-    pub target_locator: Option<String>,
-    pub nspace: Option<String>,
-    pub target_nspace: Option<String>,
+    pub locator: Option<Word>,
+    pub target_locator: Option<Word>,
+    pub nspace: Option<Word>,
+    pub target_nspace: Option<Word>,
     pub snap: Option<String>,
     pub snap_id: Option<u64>,
     pub pg: Option<String>,
     pub format: Option<String>,
     pub pretty: bool,
-    pub output: Option<String>,
-    pub input_file: Option<String>,
-    pub omap_key_file: Option<String>,
-    pub name_file: Option<String>,
+    pub output: Option<Word>,
+    pub input_file: Option<Word>,
+    pub omap_key_file: Option<Word>,
+    pub name_file: Option<Word>,
     pub create: bool,
     pub all: bool,
     pub default: bool,
@@ -61,6 +62,10 @@ pub struct Options {
 /// Where the value of an option goes.
 enum Slot<'a> {
     Text(&'a mut Option<String>),
+    /// A name or a path of any bytes.
+    Bytes(&'a mut Option<Word>),
+    /// The same for the configuration, which takes it [`runtime::escaped`].
+    Escaped(&'a mut Option<String>),
     Number(&'a mut Option<u64>),
     Switch(&'a mut bool),
     /// It is read for the sake of the error.
@@ -71,23 +76,23 @@ enum Slot<'a> {
 
 impl Options {
     fn slot(&mut self, option: &str) -> Option<Slot<'_>> {
-        use Slot::{Absent, Number, Switch, Text};
+        use Slot::{Absent, Bytes, Escaped, Number, Switch, Text};
         Some(match option {
             "-p" | "--pool" => Text(&mut self.pool),
             "--target-pool" => Text(&mut self.target_pool),
-            "--object-locator" => Text(&mut self.locator),
-            "--target-locator" => Text(&mut self.target_locator),
-            "-N" | "--namespace" => Text(&mut self.nspace),
-            "--target-nspace" => Text(&mut self.target_nspace),
+            "--object-locator" => Bytes(&mut self.locator),
+            "--target-locator" => Bytes(&mut self.target_locator),
+            "-N" | "--namespace" => Bytes(&mut self.nspace),
+            "--target-nspace" => Bytes(&mut self.target_nspace),
             "-s" | "--snap" => Text(&mut self.snap),
             "-S" | "--snapid" => Number(&mut self.snap_id),
             "--pgid" => Text(&mut self.pg),
             "-f" | "--format" => Text(&mut self.format),
             "--pretty-format" => Switch(&mut self.pretty),
-            "-o" | "--output" => Text(&mut self.output),
-            "--input-file" => Text(&mut self.input_file),
-            "--omap-key-file" => Text(&mut self.omap_key_file),
-            "--obj-name-file" => Text(&mut self.name_file),
+            "-o" | "--output" => Bytes(&mut self.output),
+            "--input-file" => Bytes(&mut self.input_file),
+            "--omap-key-file" => Bytes(&mut self.omap_key_file),
+            "--obj-name-file" => Bytes(&mut self.name_file),
             "-C" | "--create" | "--create-pool" => Switch(&mut self.create),
             "--all" => Switch(&mut self.all),
             "--default" => Switch(&mut self.default),
@@ -112,7 +117,7 @@ impl Options {
             "--lock-description" => Text(&mut self.lock_description),
             "--lock-duration" => Text(&mut self.lock_duration),
             "--lock-type" => Text(&mut self.lock_type),
-            "-c" | "--conf" => Text(&mut self.conf),
+            "-c" | "--conf" => Escaped(&mut self.conf),
             "--cluster" => Text(&mut self.cluster),
             "--id" | "--user" => Text(&mut self.id),
             "-n" | "--name" => Text(&mut self.name),
@@ -134,12 +139,12 @@ impl Options {
     }
 
     /// Takes the options out of the words; the command's stay.
-    pub fn take(&mut self, words: Vec<String>) -> Result<Vec<String>, Fail> {
+    pub fn take(&mut self, words: Vec<String>) -> Result<Vec<Word>, Fail> {
         let mut rest = Vec::new();
         let mut words = words.into_iter();
         while let Some(word) = words.next() {
             if word == "--" {
-                rest.extend(words);
+                rest.extend(words.map(Word::new));
                 break;
             }
             let (option, glued) = match word.split_once('=') {
@@ -148,7 +153,7 @@ impl Options {
             };
             let option = if option.starts_with("--") { option.replace('_', "-") } else { option };
             let Some(slot) = self.slot(&option) else {
-                rest.push(word);
+                rest.push(Word::new(word));
                 continue;
             };
             let mut value = || {
@@ -156,7 +161,9 @@ impl Options {
                 glued.clone().or_else(|| words.next()).ok_or_else(lacking)
             };
             match slot {
-                Slot::Text(to) => *to = Some(value()?),
+                Slot::Text(to) => *to = Some(Word::new(value()?).text()?.to_owned()),
+                Slot::Bytes(to) => *to = Some(Word::new(value()?)),
+                Slot::Escaped(to) => *to = Some(value()?),
                 Slot::Switch(to) => *to = true,
                 Slot::Number(to) => {
                     let name = match option.as_str() {
@@ -217,16 +224,28 @@ mod tests {
     fn taken(line: &str) -> Result<(Options, String), String> {
         let mut o = Options::default();
         let rest = o.take(line.split(' ').map(str::to_owned).collect());
-        rest.map(|r| (o, r.join(" "))).map_err(|e| format!("{e:?}"))
+        rest.map(|r| (o, r.iter().map(Word::to_string).collect::<Vec<_>>().join(" ")))
+            .map_err(|e| format!("{e:?}"))
     }
 
     #[test]
     fn options_stand_anywhere_before_the_dashes() {
         let (o, rest) = taken("-p a put --object_locator=x o -b 4K f --unknown -- --all -p").unwrap();
-        assert_eq!((o.pool.as_deref(), o.locator.as_deref(), o.op_size), (Some("a"), Some("x"), Some(4096)));
+        assert_eq!(
+            (o.pool.as_deref(), o.locator, o.op_size),
+            (Some("a"), Some(Word::new("x".into())), Some(4096))
+        );
         assert_eq!((o.all, rest.as_str()), (false, "put o f --unknown --all -p"));
         assert!(taken("ls -p").unwrap_err().contains("Option -p requires an argument."));
         assert!(taken("-b x ls").unwrap_err().contains("Invalid value for block-size: strict_iecstrtoll"));
+    }
+
+    #[test]
+    fn names_keep_their_bytes_and_a_pool_must_be_text() {
+        let line = |bytes: &[u8]| taken(&runtime::escaped::from_bytes(bytes));
+        let (o, rest) = line(b"--namespace=\xfc get M\xf6ller").unwrap();
+        assert_eq!((&o.nspace.unwrap().bytes()[..], rest.as_str()), (&b"\xfc"[..], r"get M\xf6ller"));
+        assert!(line(b"-p \xfc ls").unwrap_err().contains("is not valid UTF-8"));
     }
 
     #[test]

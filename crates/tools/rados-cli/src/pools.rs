@@ -2,7 +2,7 @@
 
 use super::fail::{Fail, why};
 use super::objects::copy_object;
-use super::print::{Format, List};
+use super::print::{Format, List, raw_string};
 use super::work::{Work, pool_named};
 use bytes::Bytes;
 use command::print::{Align, TextTable, byte_u};
@@ -127,7 +127,7 @@ pub async fn ls(w: &mut Work<'_>) -> Result<(), Fail> {
     let mut file;
     let out: &mut dyn Write = match &o.output {
         Some(path) => {
-            file = BufWriter::new(File::create(path)?);
+            file = BufWriter::new(File::create(path.path())?);
             &mut file
         }
         None if w.words.get(1).is_some_and(|word| word != "-") => {
@@ -171,10 +171,9 @@ pub fn cannot_list(e: Errno) -> Fail {
 }
 
 fn described(x: &Listed) -> Value {
-    let text = |b: &Bytes| String::from_utf8_lossy(b).into_owned();
-    let mut shown = json!({"namespace": text(&x.nspace), "name": text(&x.name)});
+    let mut shown = json!({"namespace": raw_string(&x.nspace), "name": raw_string(&x.name)});
     if !x.key.is_empty() {
-        shown["locator"] = json!(text(&x.key));
+        shown["locator"] = json!(raw_string(&x.key));
     }
     shown
 }
@@ -213,8 +212,10 @@ impl Objects {
 
 pub async fn cppool(w: &mut Work<'_>) -> Result<(), Fail> {
     let (from, to, is_forced) = match &w.words[1..] {
-        [from, to] => (from.clone(), to.clone(), false),
-        [from, to, yes] if yes == "--yes-i-really-mean-it" => (from.clone(), to.clone(), true),
+        [from, to] => (from.text()?.to_owned(), to.text()?.to_owned(), false),
+        [from, to, yes] if yes == "--yes-i-really-mean-it" => {
+            (from.text()?.to_owned(), to.text()?.to_owned(), true)
+        }
         _ => return Err(Fail::Usage),
     };
     if from == to {
@@ -242,11 +243,12 @@ pub async fn cppool(w: &mut Work<'_>) -> Result<(), Fail> {
     let mut objects = Objects::of(source.in_namespace(ALL_NAMESPACES), None);
     while let Some(page) = objects.next().await.map_err(cannot_list)? {
         for x in page {
-            let text = |b: &Bytes| String::from_utf8_lossy(b).into_owned();
-            let nspace = if x.nspace.is_empty() { String::new() } else { text(&x.nspace) + "/" };
-            let name = nspace + &text(&x.name);
-            let key = if x.key.is_empty() { String::new() } else { format!("(@{})", text(&x.key)) };
-            writeln!(w.out, "{from}:{name}{key} => {to}:{name}")?;
+            let name =
+                if x.nspace.is_empty() { x.name.to_vec() } else { [&x.nspace[..], &x.name].join(&b'/') };
+            let key = if x.key.is_empty() { Vec::new() } else { [&b"(@"[..], &x.key, b")"].concat() };
+            let line: [&[u8]; 9] =
+                [from.as_bytes(), b":", &name, &key, b" => ", to.as_bytes(), b":", &name, b"\n"];
+            w.out.write_all(&line.concat())?;
             (source.key, source.nspace, target.nspace) = (x.key, x.nspace.clone(), x.nspace);
             copy_object(&source, x.name.clone(), &target, x.name).await.map_err(|e| {
                 aside(&format!("error copying object: {}", why(e)));
@@ -259,7 +261,7 @@ pub async fn cppool(w: &mut Work<'_>) -> Result<(), Fail> {
 
 pub async fn inconsistent_pgs(w: &mut Work<'_>) -> Result<(), Fail> {
     let Some(name) = w.words.get(1) else { return Err(Fail::Usage) };
-    let pool = pool_named(&w.cluster, name).await;
+    let pool = pool_named(&w.cluster, name.text()?).await;
     let pool = pool.map_err(|e| Fail::Number(format!("pool \"{name}\" not found"), e))?;
     let command = json!({"prefix": "pg ls", "pool": pool.0, "states": ["inconsistent"], "format": "json"});
     let answer = monitors::command(&w.cluster, &command.to_string(), Bytes::new()).await;
@@ -275,7 +277,7 @@ pub async fn inconsistent_pgs(w: &mut Work<'_>) -> Result<(), Fail> {
 
 pub async fn inconsistent(w: &mut Work<'_>, snapsets: bool) -> Result<(), Fail> {
     let Some(text) = w.words.get(1) else { return Err(Fail::Usage) };
-    let Ok(pg) = text.parse::<PgId>() else {
+    let Ok(pg) = text.text()?.parse::<PgId>() else {
         // (Stock's exit code is 0 then.)
         aside(&format!("bad pg: {text}"));
         return Ok(());

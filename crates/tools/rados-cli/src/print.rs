@@ -21,6 +21,16 @@ impl Format {
     }
 }
 
+/// Bytes as a string of JSON, a character for each. A document of such strings goes through [`raw_json`].
+pub fn raw_string(bytes: &[u8]) -> String {
+    bytes.iter().copied().map(char::from).collect()
+}
+
+/// The bytes of JSON whose strings are all [`raw_string`]s. As in stock's, they need not be UTF-8.
+pub fn raw_json(json: &str) -> Vec<u8> {
+    json.chars().map(|c| u8::try_from(c).unwrap_or(b'?')).collect()
+}
+
 /// A list that is written while it grows.
 pub struct List {
     format: Format,
@@ -33,17 +43,15 @@ impl List {
         out.write_all(b"[")?;
         Ok(List { format, is_empty: true })
     }
-    /// One more item.
+    /// One more item, whose strings are [`raw_string`]s.
     pub fn item(&mut self, v: &Value, out: &mut dyn Write) -> io::Result<()> {
         let comma = if self.is_empty { "" } else { "," };
         self.is_empty = false;
-        match self.format {
-            Format::Compact => write!(out, "{comma}{}", compact(v)),
-            Format::Pretty => {
-                let lines = pretty(v).trim_end().replace('\n', "\n    ");
-                write!(out, "{comma}\n    {lines}")
-            }
-        }
+        let text = match self.format {
+            Format::Compact => format!("{comma}{}", compact(v)),
+            Format::Pretty => format!("{comma}\n    {}", pretty(v).trim_end().replace('\n', "\n    ")),
+        };
+        out.write_all(&raw_json(&text))
     }
     /// Its end.
     pub fn end(self, out: &mut dyn Write) -> io::Result<()> {
@@ -117,6 +125,12 @@ mod tests {
 ";
         assert_eq!(hexdump(&bytes), stock);
         assert_eq!(hexdump(b""), "");
+    }
+
+    #[test]
+    fn json_has_the_bytes_of_a_name() {
+        let document = Format::Compact.document(&json!([raw_string(b"\xfc\xc3\xbc\x85\"")]));
+        assert_eq!(raw_json(&document), b"[\"\xfc\xc3\xbc\x85\\\"\"]");
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Snapshots of a pool, and what objects were in them.
 
 use super::fail::{Fail, why};
-use super::print::shown;
+use super::print::{raw_json, raw_string, shown};
 use super::work::Work;
 use rados::{Op, Rados};
 use serde_json::{Value, json};
@@ -37,7 +37,7 @@ pub async fn create(w: &mut Work<'_>) -> Result<(), Fail> {
         let text = format!("can't create snapshot: pool {name} is in selfmanaged snaps mode");
         return Err(Fail::Said(text));
     }
-    let done = pool.create_snap(snap).await;
+    let done = pool.create_snap(snap.text()?).await;
     done.map_err(|e| Fail::with(format_args!("error creating pool {name} snapshot {snap}"), e))?;
     let text = format!("created pool {name} snap {snap}\n");
     Ok(w.out.write_all(text.as_bytes())?)
@@ -45,7 +45,7 @@ pub async fn create(w: &mut Work<'_>) -> Result<(), Fail> {
 
 pub async fn remove(w: &mut Work<'_>) -> Result<(), Fail> {
     let ((name, pool), Some(snap)) = (w.pool()?, w.words.get(1)) else { return Err(Fail::Usage) };
-    let done = pool.remove_snap(snap).await;
+    let done = pool.remove_snap(snap.text()?).await;
     done.map_err(|e| Fail::with(format_args!("error removing pool {name} snapshot {snap}"), e))?;
     let text = format!("removed pool {name} snap {snap}\n");
     Ok(w.out.write_all(text.as_bytes())?)
@@ -53,8 +53,8 @@ pub async fn remove(w: &mut Work<'_>) -> Result<(), Fail> {
 
 pub async fn rollback(w: &mut Work<'_>) -> Result<(), Fail> {
     let ((name, pool), [_, object, snap, ..]) = (w.pool()?, &w.words[..]) else { return Err(Fail::Usage) };
-    let done = match pool.snap_named(snap) {
-        Ok(id) => pool.operate(object.clone(), Op::write().rollback(id)).await,
+    let done = match pool.snap_named(snap.text()?) {
+        Ok(id) => pool.operate(object.bytes(), Op::write().rollback(id)).await,
         Err(e) => Err(e),
     };
     // (Stock's line has the object's name there, too.)
@@ -74,7 +74,7 @@ pub async fn of_object(w: &mut Work<'_>) -> Result<(), Fail> {
     if let Some(format) = w.format {
         let clones = clones.iter().map(|c| {
             let snaps = c.snaps.iter().map(|s| match name_of(s) {
-                Some(name) => json!({"id": s.0, "name": name}),
+                Some(name) => json!({"id": s.0, "name": raw_string(name.as_bytes())}),
                 None => json!({"id": s.0}),
             });
             let id = if c.id == SnapId::HEAD { json!("head") } else { json!(c.id.0) };
@@ -88,8 +88,8 @@ pub async fn of_object(w: &mut Work<'_>) -> Result<(), Fail> {
             }
             clone
         });
-        let all = json!({"name": String::from_utf8_lossy(&object), "clones": clones.collect::<Value>()});
-        return Ok(w.out.write_all(format.document(&all).as_bytes())?);
+        let all = json!({"name": raw_string(&object), "clones": clones.collect::<Value>()});
+        return Ok(w.out.write_all(&raw_json(&format.document(&all)))?);
     }
     let mut text = format!("{}:\ncloneid\tsnaps\tsize\toverlap\n", shown(&object));
     for c in &clones {

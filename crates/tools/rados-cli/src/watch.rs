@@ -14,7 +14,7 @@ const REPLIES: Duration = Duration::from_secs(10);
 
 pub async fn list(w: &mut Work<'_>) -> Result<(), Fail> {
     let ((name, pool), Some(object)) = (w.pool()?, w.words.get(1)) else { return Err(Fail::Usage) };
-    let found = pool.watchers(object.clone()).await;
+    let found = pool.watchers(object.bytes()).await;
     let found = found.map_err(|e| Fail::with(format_args!("error listing watchers {name}/{object}"), e))?;
     for x in found {
         let addr = command::print::bare(&x.addr);
@@ -26,8 +26,8 @@ pub async fn list(w: &mut Work<'_>) -> Result<(), Fail> {
 pub async fn notify(w: &mut Work<'_>) -> Result<(), Fail> {
     let ((_, pool), [_, object, message, ..]) = (w.pool()?, &w.words[..]) else { return Err(Fail::Usage) };
     let mut payload = Encoder::new(Features::ALL);
-    payload.blob(message.as_bytes());
-    let (done, replies) = pool.notify(object.clone(), payload.finish(), REPLIES).await;
+    payload.blob(&message.bytes());
+    let (done, replies) = pool.notify(object.bytes(), payload.finish(), REPLIES).await;
     for ((client, cookie), reply) in &replies.replies {
         let length = reply.len();
         write!(w.out, "reply client.{client} cookie {cookie} : {length} bytes\n{}", hexdump(reply))?;
@@ -40,7 +40,7 @@ pub async fn notify(w: &mut Work<'_>) -> Result<(), Fail> {
 
 pub async fn watch(w: &mut Work<'_>) -> Result<(), Fail> {
     let ((_, pool), Some(object)) = (w.pool()?, w.words.get(1)) else { return Err(Fail::Usage) };
-    let watch = pool.watch(object.clone(), Duration::ZERO).await;
+    let watch = pool.watch(object.bytes(), Duration::ZERO).await;
     let watch = watch.map_err(|e| Fail::number("error calling watch", e))?;
     w.out.write_all(b"press enter to exit...\n")?;
     w.out.flush()?;
@@ -62,7 +62,7 @@ pub async fn watch(w: &mut Work<'_>) -> Result<(), Fail> {
                 w.out.write_all(hexdump(&payload).as_bytes())?;
                 let reply: &Bytes = &payload;
                 // (Whoever notifies hears of a lost reply.)
-                let _ = pool.notify_ack(object.clone(), notify, watch.id, reply).await;
+                let _ = pool.notify_ack(object.bytes(), notify, watch.id, reply).await;
             }
             Some(WatchEvent::Lost(e)) => writeln!(w.out, "ERROR cookie {} err {}", watch.id.0, why(e))?,
             None => {
@@ -74,6 +74,6 @@ pub async fn watch(w: &mut Work<'_>) -> Result<(), Fail> {
         w.out.flush()?;
     }
     // (A watch that was lost is no more there.)
-    let _ = pool.unwatch(object.clone(), watch.id).await;
+    let _ = pool.unwatch(object.bytes(), watch.id).await;
     Ok(())
 }

@@ -3,6 +3,7 @@
 use super::fail::{Fail, errno, why};
 use super::options::Options;
 use super::print::Format;
+use super::word::Word;
 use bytes::Bytes;
 use rados::{Answer, Cluster, Errno, Op, Pool, Rados};
 use std::future::Future;
@@ -24,7 +25,7 @@ pub struct Work<'a> {
     pub object: Option<Bytes>,
     pub format: Option<Format>,
     /// The command and its arguments.
-    pub words: Vec<String>,
+    pub words: Vec<Word>,
     pub out: &'a mut dyn Write,
 }
 
@@ -34,11 +35,11 @@ impl Work<'_> {
         self.pool.clone().ok_or(Fail::Usage)
     }
     /// The object, and the arguments behind it: at least `min`.
-    pub fn object(&self, min: usize) -> Result<(Bytes, Vec<String>), Fail> {
+    pub fn object(&self, min: usize) -> Result<(Bytes, Vec<Word>), Fail> {
         let args = self.words.get(1..).unwrap_or_default();
         let (object, args) = match (&self.object, args) {
             (Some(o), args) => (o.clone(), args),
-            (None, [first, args @ ..]) => (Bytes::from(first.clone()), args),
+            (None, [first, args @ ..]) => (first.bytes(), args),
             (None, []) => return Err(Fail::Usage),
         };
         if args.len() < min { Err(Fail::Usage) } else { Ok((object, args.to_vec())) }
@@ -65,9 +66,9 @@ pub fn send(
 }
 
 /// The bytes of a file that stands for a word.
-pub fn word_of(file: &str) -> Result<Bytes, Fail> {
+pub fn word_of(file: &Word) -> Result<Bytes, Fail> {
     let cannot = |e: std::io::Error| Fail::Said(format!("can't open {file}: {}", why(errno(&e))));
-    std::fs::read(file).map(Bytes::from).map_err(cannot)
+    std::fs::read(file.path()).map(Bytes::from).map_err(cannot)
 }
 
 /// The id of a pool that an argument names.

@@ -2,6 +2,7 @@
 
 use super::fail::Fail;
 use super::print::shown;
+use super::word::Word;
 use super::work::Work;
 use bytes::Bytes;
 use rados::Errno;
@@ -15,7 +16,12 @@ pub fn stdin() -> Result<Bytes, Fail> {
     Ok(value.into())
 }
 
-fn failed<'a>(what: &'a str, pool: &'a str, object: &'a Bytes, attr: &'a str) -> impl Fn(Errno) -> Fail + 'a {
+fn failed<'a>(
+    what: &'a str,
+    pool: &'a str,
+    object: &'a Bytes,
+    attr: &'a Word,
+) -> impl Fn(Errno) -> Fail + 'a {
     move |e| Fail::with(format_args!("error {what} xattr {pool}/{}/{attr}", shown(object)), e)
 }
 
@@ -31,7 +37,7 @@ pub async fn list(w: &mut Work<'_>) -> Result<(), Fail> {
 
 pub async fn get(w: &mut Work<'_>) -> Result<(), Fail> {
     let ((name, pool), (object, args)) = (w.pool()?, w.object(1)?);
-    let value = pool.get_xattr(object.clone(), args[0].as_bytes()).await;
+    let value = pool.get_xattr(object.clone(), &args[0].bytes()).await;
     let value = value.map_err(failed("getting", &name, &object, &args[0]))?;
     Ok(w.out.write_all(&value)?)
 }
@@ -40,15 +46,15 @@ pub async fn set(w: &mut Work<'_>) -> Result<(), Fail> {
     let ((name, pool), (object, args)) = (w.pool()?, w.object(1)?);
     let value = match &args[..] {
         [_] => stdin()?,
-        [_, value] => value.clone().into(),
+        [_, value] => value.bytes(),
         _ => return Err(Fail::Usage),
     };
-    let done = pool.set_xattr(object.clone(), args[0].as_bytes(), &value).await;
+    let done = pool.set_xattr(object.clone(), &args[0].bytes(), &value).await;
     done.map_err(failed("setting", &name, &object, &args[0]))
 }
 
 pub async fn remove(w: &mut Work<'_>) -> Result<(), Fail> {
     let ((name, pool), (object, args)) = (w.pool()?, w.object(1)?);
-    let done = pool.remove_xattr(object.clone(), args[0].as_bytes()).await;
+    let done = pool.remove_xattr(object.clone(), &args[0].bytes()).await;
     done.map_err(failed("removing", &name, &object, &args[0]))
 }

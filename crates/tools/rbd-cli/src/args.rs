@@ -6,6 +6,7 @@
 
 use super::fail::Fail;
 use super::table::{self, COMMANDS, Command, Kind, Opt};
+use runtime::escaped;
 use std::collections::BTreeMap;
 use types::rbd::feature;
 
@@ -18,6 +19,11 @@ pub struct Args {
     places: Vec<String>,
     /// Values of the options: as text, and as the number that it stands for.
     options: BTreeMap<&'static str, (String, u64)>,
+}
+
+/// Refuses a word that is not UTF-8. Only the paths of files may have any bytes ([`escaped`]).
+pub fn require_utf8(word: &str) -> Result<(), Fail> {
+    escaped::require_utf8(word).map(drop).map_err(|e| Fail::wrong(e.to_string()))
 }
 
 /// A number with a unit: `5`, `4K`, `1Gi`, `512B`.
@@ -129,6 +135,10 @@ impl Args {
                 break;
             }
         }
+        // Commands with files check their other words where they read them as names.
+        if !self.command.has("path") && self.command.words != "encryption format" {
+            self.places.iter().try_for_each(|word| require_utf8(word))?;
+        }
         match self.command.room() {
             Some(room) if self.places.len() > room => Err(Fail::usage("too many arguments")),
             _ => Ok(()),
@@ -136,6 +146,9 @@ impl Args {
     }
 
     fn take(&mut self, option: &'static Opt, text: String) -> Result<(), Fail> {
+        if option.name != "path" {
+            require_utf8(&text)?;
+        }
         let Some(number) = option.kind.read(&text) else {
             let shown = if option.kind == Kind::Number { format!("('{text}') ") } else { String::new() };
             return Err(Fail::usage(format!(
@@ -220,6 +233,16 @@ mod tests {
             "rbd: the argument ('x') for option '--io-threads' is invalid"
         );
         assert_eq!(parse(&["snap".to_owned()]).unwrap_err(), ["snap"]);
+    }
+
+    #[test]
+    fn only_paths_may_be_other_than_utf8() {
+        let read = |bytes: &[u8]| line(&escaped::from_bytes(bytes)).map(drop).map_err(|fail| fail.text);
+        let refused = Err(r"rbd: 'b\xfcro' is not valid UTF-8".to_owned());
+        assert_eq!(read(b"info b\xfcro"), refused);
+        assert_eq!(read(b"export --image b\xfcro -"), refused);
+        assert_eq!(read(b"export a b\xfcro"), Ok(()));
+        assert_eq!(read(b"export a --path=b\xfcro"), Ok(()));
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use super::args::{self, Args};
 use super::fail::{Done, Fail, Tried, errno_text};
 use super::spec::Names;
-use rados::{Conf, Local, Pool, Rados};
+use rados::{Conf, Local, OsdFlags, Pool, Rados};
 use rbd::{LocalImage, Open, directory, overrides};
 use runtime::say::aside;
 use std::cell::{OnceCell, RefCell};
@@ -11,6 +11,10 @@ use std::collections::BTreeMap;
 use std::future::pending;
 use tokio::signal::unix::{SignalKind, signal};
 use types::{Errno, PoolId};
+
+/// Commands that also work while the pool is full, as stock's do.
+const FREES_SPACE: &[&str] =
+    &["remove", "snap remove", "snap purge", "snap unprotect", "trash remove", "trash purge"];
 
 /// See the module's documentation.
 pub struct Call {
@@ -63,18 +67,21 @@ impl Call {
         let local = self.cluster().await?;
         let default = self.option("rbd_default_pool");
         let name = if names.pool.is_empty() { &default } else { &names.pool };
-        let pool = Pool::open(local, name).await.map_err(|e| {
+        let mut pool = Pool::open(local, name).await.map_err(|e| {
             if e == Errno::ENOENT && *name == default {
                 let text = format!("rbd: error opening default pool '{name}'\nEnsure that the default pool has been created or specify an alternate pool name.");
                 return Fail::new(e, text);
             }
             Fail::at(&format!("rbd: error opening pool '{name}'"), e)
         })?;
+        if FREES_SPACE.contains(&self.args.command.words) {
+            pool.flags |= OsdFlags::FULL_TRY;
+        }
         if names.namespace.is_empty() {
             return Ok(pool);
         }
-        let all = directory::namespaces(&pool).await.tried("rbd: error asserting namespace")?;
-        if !all.contains(&names.namespace) {
+        let exists = directory::namespace_exists(&pool, &names.namespace).await;
+        if !exists.tried("rbd: error asserting namespace")? {
             let text = format!("rbd: namespace '{}' does not exist.", names.namespace);
             return Err(Fail::new(Errno::ENOENT, text));
         }

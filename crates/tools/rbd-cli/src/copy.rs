@@ -28,7 +28,7 @@ pub async fn clone(call: &Call) -> Done {
     };
     call.with_image(&from, true, async |image| {
         let like = Create { data_pool: None, ..image.like() };
-        let how = how(call, Some(like)).await?;
+        let how = how(call, &pool, Some(like)).await?;
         image.clone_to(&snap, &pool, &to.image, &how, version).await.tried("rbd: clone error")
     })
     .await
@@ -50,7 +50,7 @@ pub async fn copy(call: &Call) -> Done {
     let piece = call.args.number("sparse-size").unwrap_or(4096) as usize;
     call.with_image(&from, true, async |image| {
         let pool = call.pool(&to).await?;
-        let how = how(call, Some(image.like())).await?;
+        let how = how(call, &pool, Some(image.like())).await?;
         let progress = Progress::new(&call.args, "Image copy");
         let step = |done, all| progress.step(done, all);
         progress.end(image.copy_to(&pool, &to.image, &how, piece, step).await).tried("rbd: copy failed")
@@ -64,7 +64,7 @@ pub async fn deep_copy(call: &Call) -> Done {
     let flat = call.args.is("flatten");
     call.with_image(&from, true, async |image| {
         let pool = call.pool(&to).await?;
-        let how = how(call, Some(image.like())).await?;
+        let how = how(call, &pool, Some(image.like())).await?;
         let progress = Progress::new(&call.args, "Image deep copy");
         let step = |done, all| progress.step(done, all);
         progress

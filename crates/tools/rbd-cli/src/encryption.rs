@@ -35,7 +35,7 @@ pub async fn format(call: &Call) -> Done {
 fn read(path: &str) -> Result<Passphrase, Fail> {
     let failed =
         |e: std::io::Error| Fail::at(&format!("rbd: unable to open passphrase file {path}"), io_errno(&e));
-    let file = std::fs::File::open(path).map_err(failed)?;
+    let file = std::fs::File::open(runtime::escaped::to_path(path)).map_err(failed)?;
     // (Room that grew would leave copies behind.)
     let size = file.metadata().map_or(0, |m| m.len()).clamp(4096, PASSPHRASE_MAX);
     let mut passphrase = Passphrase::new(Vec::with_capacity(size as usize + 1));

@@ -10,6 +10,7 @@ use rbd::LocalImage;
 use rbd::diff::Changed;
 use rbd::stream::{DIFFS, IMAGE as BANNER, Property, Record, Version, is_zero};
 use rbd::sync::in_order;
+use runtime::escaped::to_path;
 use std::fs::File;
 use std::io::{self, Seek, SeekFrom, Write};
 use types::rbd::{protection, snap_ns};
@@ -42,7 +43,7 @@ impl Target {
         if path == "-" {
             return Ok(Target::Stdout(io::stdout()));
         }
-        File::create_new(path).map(Target::File).map_err(|e| io_errno(&e))
+        File::create_new(to_path(path)).map(Target::File).map_err(|e| io_errno(&e))
     }
     /// Writes bytes behind the others.
     pub fn put(&mut self, bytes: &[u8]) -> Result<(), Errno> {
@@ -115,7 +116,7 @@ async fn with_snaps(image: &LocalImage, to: &mut Target, progress: &Progress) ->
     to.put(&Property::StripeUnit(unit).write())?;
     to.put(&Property::StripeCount(count).write())?;
     for (key, value) in image.metadata().await? {
-        to.put(&Property::Meta(key, String::from_utf8_lossy(&value).into_owned()).write())?;
+        to.put(&rbd::stream::metadata_record(&key, &value))?;
     }
     to.put(&Property::End.write())?;
     let snaps = header.snaps.values().filter(|s| s.info.namespace.kind == snap_ns::USER);
@@ -149,7 +150,7 @@ pub async fn export_diff(call: &Call) -> Done {
         let done = progress.end(exported.and_then(|()| to.finish()));
         if done.is_err() && matches!(to, Target::File(_)) {
             // (A part of a diff must not be taken for one. That it cannot be removed changes nothing.)
-            let _ = std::fs::remove_file(&path);
+            let _ = std::fs::remove_file(to_path(&path));
         }
         done.tried(failed)
     })

@@ -4,7 +4,7 @@ use super::call::Call;
 use super::fail::{Done, Fail, Tried};
 use super::print::Progress;
 use super::spec::{DEST, IMAGE, Names, Snap, Strict};
-use rados::Pool;
+use rados::{Local, Pool, Rados};
 use rbd::{Create, directory, removal};
 use runtime::say::aside;
 use types::rbd::feature;
@@ -21,14 +21,15 @@ pub fn named(call: &Call) -> Result<Names, Fail> {
     Names::read(&call.args, IMAGE, &mut 0, Snap::None, Strict::No)
 }
 
-/// How a new image is made: by the options, or else as `like` says.
-pub async fn how(call: &Call, like: Option<Create>) -> Result<Create, Fail> {
+/// How a new image of a pool is made: by the options, or else as `like` says.
+pub async fn how(call: &Call, pool: &Pool<Local>, like: Option<Create>) -> Result<Create, Fail> {
     let args = &call.args;
     let mut how = match like {
         Some(like) => like,
         None => defaults(call).await?,
     };
-    if args.number("image-format") == Some(1) && !args.is("new-format") {
+    let format = args.number("image-format").unwrap_or_else(|| call.option_number("rbd_default_format"));
+    if format == 1 && !args.is("new-format") {
         aside("rbd: image format 1 is deprecated");
         return Err(Fail::new(Errno::EOPNOTSUPP, "rbd: images of format 1 cannot be made"));
     }
@@ -50,7 +51,19 @@ pub async fn how(call: &Call, like: Option<Create>) -> Result<Create, Fail> {
     if let Some(name) = args.text("data-pool") {
         how.data_pool = Some(data_pool(call, name).await?);
     }
+    warn_of_pool_snaps(&pool.rados, how.data_pool.unwrap_or(pool.id));
     Ok(how)
+}
+
+/// Says why a pool is about to refuse the data of images, with a bare EINVAL.
+pub fn warn_of_pool_snaps(rados: &Local, pool: types::PoolId) {
+    let map = rados.map();
+    if map.pool(pool).is_some_and(|pool| pool.is_pool_snaps_mode()) {
+        let name = map.pool_name(pool).unwrap_or_default();
+        aside(&format!(
+            "rbd: pool '{name}' not configured for self-managed RBD snapshot support: it uses pool snapshots"
+        ));
+    }
 }
 
 async fn data_pool(call: &Call, name: &str) -> Result<types::PoolId, Fail> {
@@ -79,7 +92,7 @@ pub async fn create(call: &Call) -> Done {
     let size = args.number("size").ok_or_else(|| Fail::wrong("must specify --size <M/G/T>"))?;
     let pool = call.pool(&names).await?;
     call.follow_pool(&pool).await?;
-    let how = how(call, None).await?;
+    let how = how(call, &pool, None).await?;
     directory::create(&pool, &names.image, size, &how).await.tried("rbd: create error")?;
     if !args.is("thick-provision") {
         return Ok(());

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use rados::{Local, Pool};
 use rbd::stream::{self, DIFFS, IMAGE as BANNER, Property, Record, Version, runs};
 use rbd::{Create, LocalImage, Open, directory};
+use runtime::escaped;
 use runtime::say::aside;
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
@@ -51,7 +52,7 @@ impl Source {
             return Ok(Source { from, length: None, read });
         }
         let open = || -> io::Result<(File, u64)> {
-            let mut file = File::open(path)?;
+            let mut file = File::open(escaped::to_path(path))?;
             if file.metadata()?.is_dir() {
                 return Err(io::Error::from_raw_os_error(Errno::EISDIR.code()));
             }
@@ -159,7 +160,8 @@ fn new_names(call: &Call, path: &str, place: &mut usize) -> Result<Names, Fail> 
     let there = Names { pool: args.text("pool").unwrap_or_default().to_owned(), ..Names::default() };
     let mut names = there.read_over(args, DEST, place, Strict::All)?;
     if names.image.is_empty() {
-        old.clone_into(&mut names.image);
+        let unfit = |e| Fail::wrong(format!("{e}: name the destination image"));
+        escaped::require_utf8(old).map_err(unfit)?.clone_into(&mut names.image);
     }
     names.checked(DEST, Snap::None, Strict::All)
 }
@@ -170,7 +172,8 @@ pub async fn import(call: &Call) -> Done {
     let path = path(args, &mut place)?;
     let names = new_names(call, &path, &mut place)?;
     let pool = call.pool(&names).await?;
-    let how = how(call, None).await?;
+    call.follow_pool(&pool).await?;
+    let how = how(call, &pool, None).await?;
     let failed = "rbd: import failed";
     let mut source = Source::open(&path).map_err(|e| {
         let text = if e == Errno::EISDIR {
@@ -257,15 +260,21 @@ impl Import<'_> {
         }
         let mut meta = Vec::new();
         loop {
+            let property = match source.with(stream::HeaderRecord::read).await? {
+                stream::HeaderRecord::Metadata(key, value) => {
+                    meta.push((key, value));
+                    continue;
+                }
+                stream::HeaderRecord::Property(property) => property,
+            };
             // The command line counts more.
-            match source.with(Property::read).await? {
+            match property {
                 Property::Order(n) if !args.is("order") && !args.is("object-size") => {
                     how.order = u8::try_from(n).map_err(|_| Errno::EINVAL)?;
                 }
                 Property::Features(bits) if !args.is("image-feature") => how.features = bits,
                 Property::StripeUnit(n) if !args.is("stripe-unit") => how.stripe_unit = n,
                 Property::StripeCount(n) if !args.is("stripe-count") => how.stripe_count = n,
-                Property::Meta(key, value) => meta.push((key, value)),
                 Property::Unknown(_, length) => skip(source, length).await?,
                 Property::End => break,
                 _ => {}
@@ -274,7 +283,7 @@ impl Import<'_> {
         how.features &= !(types::rbd::feature::INTERNAL | types::rbd::feature::DATA_POOL);
         self.fill(0, &how, async |image| {
             for (key, value) in &meta {
-                image.metadata_set(key, value.as_bytes()).await?;
+                image.metadata_set(key, value).await?;
             }
             if !source.with(|from| stream::is_next(DIFFS, from)).await? {
                 return Err(Errno::EINVAL);

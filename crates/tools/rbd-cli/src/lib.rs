@@ -37,7 +37,7 @@ use fail::{Done, Fail};
 use runtime::say::aside;
 use types::Errno;
 
-/// The program; answers its exit code.
+/// The program, with its arguments [`runtime::escaped`]; answers its exit code.
 pub fn run(words: Vec<String>) -> i32 {
     match tried(words) {
         Ok(()) => 0,
@@ -51,7 +51,7 @@ pub fn run(words: Vec<String>) -> i32 {
 }
 
 fn tried(words: Vec<String>) -> Done {
-    let (conf, words) = settings::read(words)?;
+    let (conf, warnings, words) = settings::read(words)?;
     if let [one] = &words[..]
         && (one == "-v" || one == "--version")
     {
@@ -66,6 +66,7 @@ fn tried(words: Vec<String>) -> Done {
         Ok(args) => args?,
         Err(plain) => return refuse(&plain),
     };
+    warnings.iter().for_each(|line| aside(line));
     let _logging = runtime::Log::on_this_thread(&conf.config());
     let rt = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let rt = rt.map_err(|e| Fail { text: format!("rbd: {e}"), code: 1 })?;

@@ -5,6 +5,7 @@ use super::export::{Target, path};
 use super::fail::{Done, Fail, io_errno};
 use super::print::Progress;
 use rbd::stream::{Record, Version, is_next};
+use runtime::escaped::to_path;
 use runtime::say::aside;
 use std::fs::File;
 use std::io::{self, BufReader, Read};
@@ -44,7 +45,7 @@ impl Diff {
     fn open(path: &str) -> Result<Diff, Errno> {
         let opened: io::Result<Box<dyn Read>> = match path {
             "-" => Ok(Box::new(io::stdin())),
-            path => File::open(path).map(|f| Box::new(BufReader::new(f)) as Box<dyn Read>),
+            path => File::open(to_path(path)).map(|f| Box::new(BufReader::new(f)) as Box<dyn Read>),
         };
         let from = opened.map_err(|e| {
             aside(&format!("rbd: error opening {path}"));
@@ -134,7 +135,7 @@ fn merge(first: &str, second: &str, path: &str, progress: &Progress) -> Result<(
     let merged = join(&mut a, &mut b, &mut to, progress).and_then(|()| to.finish());
     if merged.is_err() && matches!(to, Target::File(_)) {
         // (A part of a diff must not be taken for one.)
-        let _ = std::fs::remove_file(path);
+        let _ = std::fs::remove_file(to_path(path));
     }
     merged
 }

@@ -3,7 +3,7 @@
 use super::call::Call;
 use super::fail::{Done, Fail, errno_text};
 use super::image::named;
-use super::print::{Fields, Form, say, table};
+use super::print::{Fields, Form, put, table};
 use types::Errno;
 
 fn failed(e: Errno, first: String, then: &str) -> Fail {
@@ -46,7 +46,7 @@ pub async fn get(call: &Call) -> Done {
         let value = value.map_err(|e| {
             failed(e, format!("failed to get metadata {key} of image "), "rbd: getting metadata failed")
         })?;
-        say(&String::from_utf8_lossy(&value))
+        put(&[&value[..], b"\n"].concat())
     })
     .await
 }

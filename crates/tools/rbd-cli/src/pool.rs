@@ -30,6 +30,7 @@ pub async fn init(call: &Call) -> Done {
         }
         e => return Err(Fail::at("rbd: error registered application", Errno::new(-e))),
     }
+    super::image::warn_of_pool_snaps(&pool.rados, pool.id);
     directory::validate(&pool).await.tried("rbd: error initializing the pool")
 }
 

@@ -48,10 +48,9 @@ impl Line {
     }
 }
 
-/// The configuration, and the words that are the command's.
-pub fn read(words: Vec<String>) -> Result<(Conf, Vec<String>), Fail> {
-    let env = std::env::var("CEPH_ARGS").unwrap_or_default();
-    let env = Line::read(env.split_whitespace().map(str::to_owned).collect());
+/// The configuration, warnings about its file, and the words that are the command's.
+pub fn read(words: Vec<String>) -> Result<(Conf, Vec<String>, Vec<String>), Fail> {
+    let env = Line::read(runtime::escaped::env_words("CEPH_ARGS"));
     let mut line = Line::read(words);
     for (key, value) in env.who {
         line.who.entry(key).or_insert(value);
@@ -63,14 +62,15 @@ pub fn read(words: Vec<String>) -> Result<(Conf, Vec<String>), Fail> {
     };
     let bad = |e: ConfError| Fail { text: format!("rbd: {e}"), code: 1 };
     let conf = Conf::new(&name, who("cluster").unwrap_or("ceph")).map_err(bad)?;
-    match conf.read_file(who("conf")) {
-        // (Options may say all that is needed.)
-        Ok(_) | Err(ConfError::NoFile(_)) => {}
-        Err(e) => return Err(bad(e)),
-    }
+    let warnings = conf.read_optional_file(who("conf")).map_err(|e| match e {
+        ConfError::NoFile(list) => {
+            Fail { text: format!("global_init: unable to open config file from search list {list}"), code: 1 }
+        }
+        e => bad(e),
+    })?;
     conf.read_env().map_err(bad)?;
     conf.set_all(Source::CmdLine, &line.options).map_err(bad)?;
-    Ok((conf, line.rest))
+    Ok((conf, warnings, line.rest))
 }
 
 #[cfg(test)]

@@ -106,6 +106,7 @@ fn split(spec: &str, strict: Strict) -> Option<[Option<&str>; 4]> {
 
 impl Names {
     fn set(&mut self, spec: &str, strict: Strict) -> Result<(), Fail> {
+        super::args::require_utf8(spec)?;
         let parts = split(spec, strict).ok_or_else(|| Fail::wrong(format!("invalid spec '{spec}'")))?;
         let fields = [&mut self.pool, &mut self.namespace, &mut self.image, &mut self.snap];
         for (field, part) in fields.into_iter().zip(parts) {

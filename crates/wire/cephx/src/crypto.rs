@@ -15,6 +15,7 @@ use aes::Aes128;
 use aes::cipher::generic_array::GenericArray;
 use aes::cipher::{BlockDecrypt, BlockEncrypt, KeyInit};
 use base64::Engine;
+use base64::engine::general_purpose::{GeneralPurpose, PAD};
 use bytes::Bytes;
 use denc::{Decode, Decoder, DencError, Encode, Encoder, Features};
 use hmac::{Hmac, Mac};
@@ -157,9 +158,18 @@ impl CryptoKey {
 
     /// From the base64 that keyrings hold.
     pub fn from_base64(text: &str) -> Result<CryptoKey, CephxError> {
-        let raw = Zeroizing::new(
-            base64::engine::general_purpose::STANDARD.decode(text.trim()).map_err(|_| CephxError::Key)?,
-        );
+        // As stock: either alphabet, any spare bits, line ends inside, and anything behind the padding.
+        const LENIENT: GeneralPurpose =
+            GeneralPurpose::new(&base64::alphabet::STANDARD, PAD.with_decode_allow_trailing_bits(true));
+        let text = text.trim();
+        let end = text.find("==").map_or(text.len(), |padding| padding + 2);
+        let standard = text[..end].bytes().filter(|byte| *byte != b'\n').map(|byte| match byte {
+            b'-' => b'+',
+            b'_' => b'/',
+            byte => byte,
+        });
+        let standard = Zeroizing::new(standard.collect::<Vec<u8>>());
+        let raw = Zeroizing::new(LENIENT.decode(&*standard).map_err(|_| CephxError::Key)?);
         let bytes = Bytes::copy_from_slice(&raw);
         let key: CryptoKey = denc::from_bytes(&bytes).map_err(|_| CephxError::Key)?;
         Ok(key)

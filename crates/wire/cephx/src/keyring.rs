@@ -6,10 +6,11 @@ use crate::crypto::{CryptoKey, KeyType};
 use crate::env::Env;
 use crate::keyserver::EntityAuth;
 use crate::proto::{AuthCapsInfo, AuthName};
+use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::fmt;
 use thiserror::Error;
-use types::conf::value_of;
+use types::conf::{self, ConfError, Statement};
 
 /// Text that is no keyring. Names the line only: the line may hold a key.
 #[derive(Debug, Error, Clone, PartialEq, Eq)]
@@ -19,6 +20,12 @@ pub struct KeyringError {
     pub line: usize,
     /// What is wrong with it.
     pub what: &'static str,
+}
+
+impl From<ConfError> for KeyringError {
+    fn from(e: ConfError) -> KeyringError {
+        KeyringError { line: e.line, what: e.what }
+    }
 }
 
 /// Principals with keys and caps, as a file holds them.
@@ -40,46 +47,60 @@ impl Keyring {
         self.entries.get(name)
     }
 
-    /// From text.
+    /// From a file's content: text, or the binary form of early releases (`keyring.bin`).
+    pub fn from_bytes(content: &[u8]) -> Result<Keyring, KeyringError> {
+        if let [1, encoded @ ..] = content
+            && let Ok(entries) = denc::from_bytes(&Bytes::copy_from_slice(encoded))
+        {
+            return Ok(Keyring { entries });
+        }
+        Keyring::parse(conf::decode_utf8(content)?)
+    }
+
+    /// From text. As in stock, a section `[global]` is skipped.
     pub fn parse(text: &str) -> Result<Keyring, KeyringError> {
         let mut ring = Keyring::default();
-        let mut current: Option<AuthName> = None;
-        for (i, raw) in text.lines().enumerate() {
-            let err = |what| KeyringError { line: i + 1, what };
-            let line = raw.trim();
-            if line.is_empty() || line.starts_with('#') || line.starts_with(';') {
-                continue;
-            }
-            if let Some(rest) = line.strip_prefix('[') {
-                let (name, behind) = rest.split_once(']').ok_or(err("section without end"))?;
-                let behind = behind.trim();
-                if !(behind.is_empty() || behind.starts_with('#') || behind.starts_with(';')) {
-                    return Err(err("text behind the section"));
+        let (mut current, mut in_global) = (None, false);
+        // The last of equal fields counts, so an earlier one may be malformed.
+        let mut fields = BTreeMap::new();
+        for (line, statement) in conf::statements(text)? {
+            let err = |what| KeyringError { line, what };
+            match statement {
+                Statement::Section(name) => {
+                    in_global = name == "global";
+                    if !in_global {
+                        let name = AuthName::parse(&name).ok_or(err("section is no entity name"))?;
+                        ring.entries.entry(name.clone()).or_default();
+                        current = Some(name);
+                    }
                 }
-                let name = AuthName::parse(name.trim()).ok_or(err("section is no entity name"))?;
-                ring.entries.entry(name.clone()).or_default();
-                current = Some(name);
-                continue;
-            }
-            let (key, value) = line.split_once('=').ok_or(err("neither section nor assignment"))?;
-            let name = current.as_ref().ok_or(err("assignment outside of a section"))?;
-            let auth = ring.entries.entry(name.clone()).or_default();
-            let value = value_of(value.trim()).ok_or(err("unbalanced quotes"))?;
-            let key: Vec<&str> =
-                key.split(|c: char| c.is_whitespace() || c == '_').filter(|w| !w.is_empty()).collect();
-            let crypto = || CryptoKey::from_base64(&value).map_err(|_| err("malformed key"));
-            match key.as_slice() {
-                ["key"] => auth.key = crypto()?,
-                ["pending", "key"] => auth.pending_key = crypto()?,
-                ["caps", service] => {
-                    auth.caps.insert((*service).to_owned(), AuthCapsInfo::from_text(&value).caps);
+                Statement::Assignment(..) if in_global => {}
+                Statement::Assignment(field, value) => {
+                    let name = current.clone().ok_or(err("assignment outside of a section"))?;
+                    fields.insert((name, field), (line, value));
                 }
-                ["auid"] => {}
-                _ => return Err(err("unknown field")),
             }
+        }
+        for ((name, field), (line, value)) in fields {
+            let auth = ring.entries.entry(name).or_default();
+            set_field(auth, &field, &value).map_err(|what| KeyringError { line, what })?;
         }
         Ok(ring)
     }
+}
+
+fn set_field(auth: &mut EntityAuth, field: &str, value: &str) -> Result<(), &'static str> {
+    let key = || CryptoKey::from_base64(value).map_err(|_| "malformed key");
+    match (field, field.strip_prefix("caps_")) {
+        ("key", _) => auth.key = key()?,
+        ("pending_key", _) => auth.pending_key = key()?,
+        ("auid", _) => {}
+        (_, Some(service)) => {
+            auth.caps.insert(service.replace('_', " "), AuthCapsInfo::from_text(value).caps);
+        }
+        _ => return Err("unknown field"),
+    }
+    Ok(())
 }
 
 impl fmt::Display for Keyring {
@@ -121,6 +142,27 @@ mod tests {
         let ring = Keyring::parse(text).unwrap();
         assert_eq!(ring.entries.len(), 2);
         assert_eq!(ring.get(&AuthName::parse("mon.").unwrap()).unwrap().caps_text("mon").unwrap(), "allow *");
+    }
+
+    #[test]
+    fn each_form_that_stock_reads_gives_the_same_entry() {
+        let plain =
+            "[client.a]\nkey = AQDFNHRgiR3ENRAAxoYCw8frWxZlyZysFK4PSg==\ncaps mon = 'allow command \"x\"'\n";
+        let ring = Keyring::parse(plain).unwrap();
+        for text in [
+            plain.replace('\n', "\r"),
+            plain.replace('\n', "\r\n"),
+            plain.replace('\'', ""),
+            plain.replace("xoYC", "xo\\\nYC"),
+            plain.replace("Sg==", "Sh==%"),
+            plain.replace("key =", "key = old\nkey ="),
+            format!("[global]\nfsid = 1\n{plain}"),
+            format!("\u{feff}{plain}"),
+        ] {
+            assert_eq!(Keyring::from_bytes(text.as_bytes()).as_ref(), Ok(&ring), "{text:?}");
+        }
+        let binary = [&[1][..], &denc::to_bytes(&ring.entries, denc::Features::default())[..]].concat();
+        assert_eq!(Keyring::from_bytes(&binary), Ok(ring));
     }
 
     #[test]

@@ -8,14 +8,19 @@ use crate::rados::Client;
 use crate::rados::pools::fill_names;
 use bytes::Bytes;
 use monc::{Answer, CommanderError, Login, Teller, failed};
+use rados::Errno;
 use rados::monitors::{self, CommandAnswer};
-use rados::{ConfError, Errno};
 use serde_json::Value;
 use std::ffi::c_int;
 use std::future::Future;
 use std::rc::Rc;
 use std::time::Duration;
-use types::{EntityType, OsdId, PgId};
+use types::{OsdId, PgId};
+
+/// Limits commands for monitors and the manager.
+const MON_TIMEOUT: &str = "rados_mon_op_timeout";
+/// Limits commands for OSDs and PGs.
+const OSD_TIMEOUT: &str = "rados_osd_op_timeout";
 
 /// A command as the program gave it.
 struct Command {
@@ -53,13 +58,14 @@ impl Outputs {
 /// Sends a command to a daemon, and waits for its answer.
 fn tell<F: Future<Output = Answer>>(
     client: Handle<Client>,
+    timeout_option: &str,
     command: Result<Command, Errno>,
     to: Outputs,
     ask: impl FnOnce(Rc<Teller>, Command) -> F + Send,
 ) -> c_int {
     to.fill(|| {
         let command = command?;
-        client.get()?.tell(|daemons| async move { Ok(ask(daemons, command).await) })
+        client.get()?.tell_within(timeout_option, |daemons| async move { Ok(ask(daemons, command).await) })
     })
 }
 
@@ -87,14 +93,23 @@ impl Client {
         &self,
         work: impl FnOnce(Rc<Teller>) -> F + Send,
     ) -> Result<T, Errno> {
+        self.tell_within(MON_TIMEOUT, work)
+    }
+
+    /// The same for as long as an option allows, with the login.
+    fn tell_within<T: Send, F: Future<Output = Result<T, Errno>>>(
+        &self,
+        timeout_option: &str,
+        work: impl FnOnce(Rc<Teller>) -> F + Send,
+    ) -> Result<T, Errno> {
         let conf = self.conf().clone();
-        let limit = self.limit("rados_mon_op_timeout").unwrap_or(Duration::MAX);
+        let limit = self.limit(timeout_option).unwrap_or(Duration::MAX);
         let main = move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
             let runtime = runtime.map_err(|_| Errno::EAGAIN)?;
             let told = async {
-                let teller = Rc::new(login(&conf).await?);
-                tokio::time::timeout(limit, work(teller)).await.unwrap_or(Err(Errno::ETIMEDOUT))
+                let work = async { work(Rc::new(login(&conf).await?)).await };
+                tokio::time::timeout(limit, work).await.unwrap_or(Err(Errno::ETIMEDOUT))
             };
             tokio::task::LocalSet::new().block_on(&runtime, told)
         };
@@ -105,12 +120,10 @@ impl Client {
 
 /// A way to the daemons by a client's configuration.
 pub async fn login(conf: &rados::Conf) -> Result<Teller, Errno> {
-    let mons = monc::conf::monitors(&conf.config()).map_err(|_| Errno::ENOENT)?;
-    let key = conf.key().map_err(|e: ConfError| rados::ConnectError::from(e).errno())?;
-    let (services, timeout) =
-        (vec![EntityType::MGR, EntityType::OSD], conf.config().secs("client_mount_timeout"));
-    let login = Login { mons, name: conf.name.clone(), key, services, timeout, attempts_max: None };
+    let (key, missing_keyring) = conf.login_key().map_err(|e| rados::ConnectError::from(e).errno())?;
+    let login = Login::configured(&conf.config(), conf.name.clone(), key).map_err(|_| Errno::ENOENT)?;
     Teller::login(login, Rc::new(runtime::System)).await.map_err(|e| match e {
+        CommanderError::Denied if missing_keyring.is_some() => Errno::ENOENT,
         CommanderError::Denied => Errno::EACCES,
         _ => Errno::ETIMEDOUT,
     })
@@ -153,7 +166,7 @@ extern "C" fn rados_mon_command_target(
     let command = Command::new(words, count, input, input_len);
     let to = Outputs { output, output_len, text, text_len };
     let name = name.str().map(str::to_owned);
-    tell(client, command, to, |daemons, c| async move {
+    tell(client, MON_TIMEOUT, command, to, |daemons, c| async move {
         let name = match name {
             Ok(name) => match name.parse() {
                 Ok(rank) => daemons.monitor_of_rank(rank).await.ok_or(Errno::ENOENT),
@@ -182,7 +195,9 @@ extern "C" fn rados_mgr_command(
 ) -> c_int {
     let command = Command::new(words, count, input, input_len);
     let to = Outputs { output, output_len, text, text_len };
-    tell(client, command, to, |daemons, c| async move { daemons.manager(None, c.text, c.input).await })
+    tell(client, MON_TIMEOUT, command, to, |daemons, c| async move {
+        daemons.manager(None, c.text, c.input).await
+    })
 }
 
 #[unsafe(no_mangle)]
@@ -200,8 +215,11 @@ extern "C" fn rados_mgr_command_target(
 ) -> c_int {
     let command = Command::new(words, count, input, input_len);
     let to = Outputs { output, output_len, text, text_len };
-    let name = name.given().map(|n| String::from_utf8_lossy(n).into_owned()).unwrap_or_default();
-    tell(client, command, to, |daemons, c| async move { daemons.manager(Some(&name), c.text, c.input).await })
+    let name = name.given().map_or(Ok(""), |_| name.str());
+    let (name, command) = (name.unwrap_or_default().to_owned(), name.and(command));
+    tell(client, MON_TIMEOUT, command, to, |daemons, c| async move {
+        daemons.manager(Some(&name), c.text, c.input).await
+    })
 }
 
 #[unsafe(no_mangle)]
@@ -220,7 +238,9 @@ extern "C" fn rados_osd_command(
     let command = Command::new(words, count, input, input_len);
     let to = Outputs { output, output_len, text, text_len };
     let command = if osd < 0 { Err(Errno::EINVAL) } else { command };
-    tell(client, command, to, |daemons, c| async move { daemons.osd(OsdId(osd), c.text, c.input).await })
+    tell(client, OSD_TIMEOUT, command, to, |daemons, c| async move {
+        daemons.osd(OsdId(osd), c.text, c.input).await
+    })
 }
 
 #[unsafe(no_mangle)]
@@ -240,7 +260,7 @@ extern "C" fn rados_pg_command(
     let to = Outputs { output, output_len, text, text_len };
     let pg = pg.str().and_then(|pg| pg.parse::<PgId>().map_err(|()| Errno::EINVAL));
     let (pg, command) = (pg.unwrap_or_default(), pg.and(command));
-    tell(client, command, to, |daemons, c| async move { daemons.pg(pg, c.text, c.input).await })
+    tell(client, OSD_TIMEOUT, command, to, |daemons, c| async move { daemons.pg(pg, c.text, c.input).await })
 }
 
 #[unsafe(no_mangle)]

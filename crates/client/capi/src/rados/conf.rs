@@ -85,9 +85,9 @@ fn errno_of(e: &ConfError) -> Errno {
 #[unsafe(no_mangle)]
 extern "C" fn rados_conf_read_file(client: Handle<Client>, path: Text) -> c_int {
     answer(|| {
-        let path = path.given().map(|_| path.str()).transpose()?;
+        let path = path.given().map(|_| path.escaped()).transpose()?;
         let conf = client.get()?.conf();
-        for line in conf.read_file(path).map_err(|e| errno_of(&e))? {
+        for line in conf.read_file(path.as_deref()).map_err(|e| errno_of(&e))? {
             eprintln!("librados: {line}");
         }
         // The environment says more than a file, and was read before it.
@@ -98,9 +98,7 @@ extern "C" fn rados_conf_read_file(client: Handle<Client>, path: Text) -> c_int 
 
 /// Takes our options out of a command line; answers the places of the other words.
 fn parse_argv(client: &Client, words: &[Text]) -> Result<Vec<usize>, Errno> {
-    let texts: Result<Vec<String>, Errno> =
-        words.iter().map(|w| Ok(String::from_utf8_lossy(w.bytes()?).into_owned())).collect();
-    let texts = texts?;
+    let texts = words.iter().map(Text::escaped).collect::<Result<Vec<_>, _>>()?;
     let (options, rest) = rados::take_options(texts.clone());
     client.conf().set_all(Source::CmdLine, &options).map_err(|e| errno_of(&e))?;
     let mut left = rest.iter().peekable();
@@ -151,14 +149,14 @@ fn option_name(of: &Text) -> Result<&str, Errno> {
 
 #[unsafe(no_mangle)]
 extern "C" fn rados_conf_set(client: Handle<Client>, option: Text, value: Text) -> c_int {
-    answer(|| client.get()?.set_option(option_name(&option)?, value.str()?).map(|()| 0))
+    answer(|| client.get()?.set_option(option_name(&option)?, &value.escaped()?).map(|()| 0))
 }
 
 #[unsafe(no_mangle)]
 extern "C" fn rados_conf_get(client: Handle<Client>, option: Text, to: Room, size: usize) -> c_int {
     answer(|| {
         let value = client.get()?.conf().get(option_name(&option)?).ok_or(Errno::ENOENT)?;
-        to.fill_text(size, value.as_bytes()).map(|()| 0).map_err(|e| match e {
+        to.fill_text(size, &runtime::escaped::to_bytes(&value)).map(|()| 0).map_err(|e| match e {
             Errno::ERANGE => Errno::ENAMETOOLONG,
             e => e,
         })

@@ -27,8 +27,7 @@ impl IoCtx {
     /// For a pool by its id.
     pub fn new(client: Arc<Client>, pool: PoolId) -> Result<IoCtx, Errno> {
         let cluster = client.cluster()?.clone();
-        let mut pool = Pool::new(cluster.clone(), pool);
-        pool.timeout = client.limit("rados_osd_op_timeout");
+        let pool = Pool::new(cluster.clone(), pool);
         let (pool, last_version, writes) = (Mutex::new(pool), AtomicU64::new(0), Flights::default());
         Ok(IoCtx { client, cluster, pool, last_version, writes })
     }

@@ -23,6 +23,16 @@ struct TimeVal {
     microseconds: i64,
 }
 
+impl TimeVal {
+    /// The Python binding sets only the seconds. Stock keeps 32 bits of nanoseconds, so whatever lies in the
+    /// other field adds 4.3 s at most. We ignore microseconds that do not fit there.
+    fn duration(self) -> Result<Duration, Errno> {
+        let seconds = u64::try_from(self.seconds).map_err(|_| Errno::EINVAL)?;
+        let nanoseconds = u32::try_from(self.microseconds).ok().and_then(|micros| micros.checked_mul(1000));
+        Ok(Duration::new(seconds, nanoseconds.unwrap_or(0)))
+    }
+}
+
 /// A lock's name, and our name for the hold.
 fn named(name: Text, cookie: Text) -> Result<Lock, Errno> {
     Ok(Lock { name: name.str()?.to_owned(), cookie: cookie.str()?.to_owned(), ..Lock::default() })
@@ -45,10 +55,8 @@ fn take(
     answer(|| {
         let mut lock = lock?;
         (lock.tag, lock.description) = (optional(tag)?, optional(description)?);
-        if let Ok(t) = duration.get() {
-            let part = |n: i64| u64::try_from(n).map_err(|_| Errno::EINVAL);
-            lock.duration =
-                Duration::from_secs(part(t.seconds)?) + Duration::from_micros(part(t.microseconds)?);
+        if let Ok(time) = duration.get() {
+            lock.duration = time.duration()?;
         }
         (lock.renew, lock.must_renew) = (flags & MAY_RENEW != 0, flags & MUST_RENEW != 0);
         io.get()?.change(&object, Op::write().lock(&lock, kind))
@@ -171,4 +179,18 @@ extern "C" fn rados_break_lock(
         let holder = LockerId { entity: entity(client.str()?)?, cookie };
         io.get()?.run(|pool| async move { pool.break_lock(object, &name, &holder).await.map(|()| 0) })
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn microseconds_that_the_caller_left_unset_do_not_prolong_a_lock() {
+        let duration = |microseconds| TimeVal { seconds: 3, microseconds }.duration();
+        assert_eq!(duration(1_500_000), Ok(Duration::from_millis(4500)));
+        for garbage in [0x7ffd_1234_5678, 0x0123_4567, -1, i64::MIN] {
+            assert_eq!(duration(garbage), Ok(Duration::from_secs(3)));
+        }
+    }
 }

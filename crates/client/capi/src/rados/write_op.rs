@@ -244,7 +244,9 @@ struct TimeSpec {
 }
 
 fn utime(seconds: i64, nanoseconds: i64) -> Option<Utime> {
-    Some(Utime { sec: u32::try_from(seconds).ok()?, nsec: u32::try_from(nanoseconds).ok()? })
+    // Nanoseconds out of range were left unset by the caller; the seconds still count.
+    let nsec = u32::try_from(nanoseconds).ok().filter(|nsec| *nsec < 1_000_000_000).unwrap_or(0);
+    Some(Utime { sec: u32::try_from(seconds).ok()?, nsec })
 }
 
 #[unsafe(no_mangle)]

@@ -42,8 +42,8 @@ extern "C" fn rbd_namespace_remove(io: Handle<IoCtx>, name: Text) -> c_int {
 extern "C" fn rbd_namespace_exists(io: Handle<IoCtx>, name: Text, out: Out<bool>) -> c_int {
     answer(|| {
         let name = name.str()?.to_owned();
-        let all = in_pool(io.get()?, async |pool| directory::namespaces(&pool).await)?;
-        out.needed()?.set(all.contains(&name));
+        let exists = in_pool(io.get()?, async move |pool| directory::namespace_exists(&pool, &name).await)?;
+        out.needed()?.set(exists);
         Ok(0)
     })
 }
