@@ -95,7 +95,7 @@ const SCRIPTS: &[(&str, &str, Runs, u32, f64)] = &[
     ("r_dropin", "client", Short, 10, 0.5),
     ("r_ours", "tools", Short, 30, 0.8),
     ("r_rados", "osd", Short, 25, 0.5),
-    ("rados/client_behaviour", "client", Short, 10, 0.4),
+    ("rados/client_behaviour", "client", Short, 15, 0.4),
     ("s_status", "mon", Short, 25, 0.7),
     ("t_takeover", "mon", Short, 20, 0.6),
     ("t_tasks", "mon", Long, 65, 0.2),

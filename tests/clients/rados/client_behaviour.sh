@@ -102,6 +102,17 @@ as_tenant rm --no-progress "$P/tenant/mine"
 our_rados -p "$P-snaps" mksnap s >/dev/null
 expect_fail 22 'self-managed' our_rbd create --size 1M "$P-snaps/image"
 
+say "images leave a full pool"
+our_rbd snap create --no-progress "$P/copy@s"
+our_rbd snap protect "$P/copy@s"
+our_ceph osd pool set-quota "$P" max_objects 1 2>/dev/null
+is_full() { our_ceph osd pool ls detail | grep -q "'$P' .*full_quota"; }
+wait_until $((40 * PATIENCE)) "the pool is full" is_full
+for step in "snap unprotect $P/copy@s" "snap purge --no-progress $P/copy" "rm --no-progress $P/copy"; do
+  read -ra command <<<"$step"
+  our_rbd --rados-osd-op-timeout=30 "${command[@]}"
+done
+
 say "time limits, as a flag, in CEPH_ARGS and in the file"
 write_conf "mon host = v2:$v2" 'rados osd op timeout = 1'
 our_ceph osd pause 2>/dev/null
@@ -109,6 +120,19 @@ expect_fail 110 'timed out' our_rbd --rados-osd-op-timeout=1 info "$P/image"
 CEPH_ARGS='--rados_osd_op_timeout 1' expect_fail 1 'timed out' our_rados stat "$u"
 expect_fail 110 'timed out' our_rbd -c "$dir/ceph.conf" ls "$P"
 our_ceph osd unpause 2>/dev/null
+# stalled DAEMON COMMAND...: the daemon stops when the command, which has logged in by then, opens $T/input.
+mkfifo "$T/input"
+stalled() {
+  local pid status=0
+  pid=$(cat "$(dirname "$CEPH_CONF")/run/$1.pid")
+  { kill -STOP "$pid"; } >"$T/input" &
+  timeout 30 "$LOLIGO" "${@:2}" || status=$?
+  kill -CONT "$pid"
+  return $status
+}
+expect_fail 110 ETIMEDOUT stalled osd.0 ceph --rados-osd-op-timeout=1 -i "$T/input" tell osd.0 version
+expect_fail 110 ETIMEDOUT stalled mon.a ceph --rados-mon-op-timeout=1 -i "$T/input" status
+expect_fail 1 'timed out' stalled mon.a rados --rados-mon-op-timeout=1 --obj-name-file "$T/input" df
 
 for user in "$P" "$P-reader"; do our_ceph auth rm "client.$user" 2>/dev/null; done
 for pool in "$P" "$P-snaps"; do our_ceph osd pool rm "$pool" "$pool" --yes-i-really-really-mean-it 2>/dev/null; done
