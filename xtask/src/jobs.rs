@@ -57,6 +57,7 @@ const SCRIPTS: &[(&str, &str, Runs, u32, f64)] = &[
     ("c_commands", "mon", Long, 45, 0.6),
     ("cloud/firewall", "host", Short, 10, 0.5),
     ("cloud/full_storage", "cloud", Short, 20, 0.5),
+    ("cloud/hardware", "host", Long, 120, 0.8),
     ("cloud/installed", "tools", Long, 215, 0.5),
     ("cloud/networks", "host", Short, 20, 0.3),
     ("d_bench", "osd", Long, 35, 1.2),

@@ -42,6 +42,7 @@ pub const GUESTS: &[&str] = &[
     "libvirt-clients",
     "iproute2",
     "nftables",
+    "ovmf",
     "syslinux",
     "syslinux-common",
     "mtools",

@@ -138,7 +138,11 @@ async fn for_volume(local: Local, order: volume::Order, stop: Stop) -> Result<()
     use volume::Order as O;
     let at = &local;
     match order {
-        O::Create { volume, size, origin } => volumes::create(at, &volume, size, &origin, &stop).await,
+        O::Create { volume, size, origin, shared } => {
+            volumes::create(at, &volume, size, &origin, &stop).await?;
+            if shared { volumes::share(at, &volume, true).await } else { Ok(()) }
+        }
+        O::Share { volume, shared } => volumes::share(at, &volume, shared).await,
         O::Extend { volume, size } => volumes::extend(at, &volume, size).await,
         O::Revert { volume, snapshot } => volumes::revert(at, &volume, &snapshot).await,
         O::Restore { volume, size, from } => backups::restore(at, &volume, size, &from, &stop).await,

@@ -1,7 +1,7 @@
 //! Descriptions: a server of the cloud as a domain of libvirt, with stock's names.
 
 use host_state::{Disk, Port, Server};
-use libvirt_core::xml::{self, About, Cpu, Domain, Flavor, Interface, Rbd, Source};
+use libvirt_core::xml::{self, About, Domain, Flavor, Interface, Rbd, Source};
 use uuid::Uuid;
 
 /// The file in a server's folder that gets the text of its console.
@@ -43,11 +43,18 @@ pub fn disk(storage: &Storage, d: &Disk) -> xml::Disk {
         cdrom: d.cdrom,
         source,
         serial: d.serial.clone(),
+        options: d.options.clone(),
     }
 }
 /// A network card. Its tap is there already: the host's networks make it.
-pub fn interface(p: &Port) -> Interface {
-    Interface { mac: p.mac.clone(), tap: p.tap.clone(), bridge: None, mtu: p.mtu }
+pub fn interface(s: &Server, p: &Port) -> Interface {
+    Interface {
+        mac: p.mac.clone(),
+        tap: p.tap.clone(),
+        bridge: None,
+        mtu: p.mtu,
+        nic: s.hardware.nic.clone(),
+    }
 }
 
 /// A server as its host defines it.
@@ -63,7 +70,7 @@ pub fn domain(storage: &Storage, s: &Server) -> Domain {
         accelerated: storage.accelerated,
         memory_mib: s.memory_mib,
         vcpus: s.vcpus,
-        cpu: Cpu::Default,
+        hardware: s.hardware.clone(),
         about: Some(About {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             name: g.name.clone(),
@@ -82,7 +89,7 @@ pub fn domain(storage: &Storage, s: &Server) -> Domain {
             ports: s.ports.iter().map(|p| xml::Port { uuid: id(&p.id), addresses: addresses(p) }).collect(),
         }),
         disks: s.disks.iter().filter(|d| !d.leaves).map(|d| disk(storage, d)).collect(),
-        interfaces: s.ports.iter().filter(|p| !p.leaves).map(interface).collect(),
+        interfaces: s.ports.iter().filter(|p| !p.leaves).map(|p| interface(s, p)).collect(),
         console_log: Some(format!("{}/{}/{CONSOLE}", storage.consoles, s.id)),
         vnc: Some(xml::Listen::Socket),
         library_path: storage.client_lib.clone(),

@@ -92,7 +92,7 @@ fn device(storage: &Storage, s: &Server, k: &Known, skip: &dyn Fn(&str) -> bool)
         (_, false) => Some(Next::Device(id.clone(), Plugged::In, Order::Attach(uuid, device()))),
     };
     let disks = s.disks.iter().filter_map(|d| plug(&d.id, d.leaves, &|| Device::Disk(disk(storage, d))));
-    let ports = s.ports.iter().filter_map(|p| plug(&p.id, p.leaves, &|| Device::Interface(interface(p))));
+    let ports = s.ports.iter().filter_map(|p| plug(&p.id, p.leaves, &|| Device::Interface(interface(s, p))));
     let grown = s.disks.iter().filter(|d| !d.leaves && !skip(&d.id)).filter_map(|d| {
         let bytes = d.bytes.filter(|bytes| k.devices.get(&d.id) != Some(&Plugged::Grown(*bytes)))?;
         Some(Next::Device(d.id.clone(), Plugged::Grown(bytes), Order::Grow(uuid, d.target.clone(), bytes)))

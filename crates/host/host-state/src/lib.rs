@@ -8,8 +8,10 @@
 //! 169.254.169.254 give the same ones. [`drive`] makes a disk of them.
 
 pub mod drive;
+pub mod hardware;
 pub mod metadata;
 
+use hardware::{DiskOptions, Hardware, is_default};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -64,6 +66,9 @@ pub struct Server {
     pub vcpus: u32,
     /// Memory in MiB.
     pub memory_mib: u64,
+    /// The rest of the machine.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub hardware: Hardware,
     /// Its disks; it starts from the first.
     pub disks: Vec<Disk>,
     /// Its network cards.
@@ -93,13 +98,16 @@ pub struct Disk {
     pub id: String,
     /// Pool and image: `volumes/volume-...`.
     pub image: String,
-    /// `vda`, `hda`.
+    /// `vda`, `sda`, `hda`.
     pub target: String,
-    /// `virtio`, `ide`.
+    /// `virtio`, `scsi`, `sata`, `ide`, `usb`.
     pub bus: String,
-    /// It can only be read.
+    /// It is a CD, which can only be read.
     #[serde(default)]
     pub cdrom: bool,
+    /// Boot order, access and limits.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub options: DiskOptions,
     /// A volume's id, which the guest can read.
     #[serde(default)]
     pub serial: Option<String>,

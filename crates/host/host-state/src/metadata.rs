@@ -243,6 +243,7 @@ mod tests {
             hard: false,
             vcpus: 1,
             memory_mib: 64,
+            hardware: Default::default(),
             disks: Vec::new(),
             ports: vec![
                 port("12345678-1234-1", vec![address("10.0.0.5", true)]),

@@ -17,6 +17,9 @@ pub struct Plan {
     pub networks: Vec<Network>,
     /// The interfaces of its servers.
     pub ports: Vec<Port>,
+    /// The ids of those whose cards have several queues. QEMU can open a tap only in the mode that it has.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub multi_queue: Vec<String>,
     /// The security groups of these, and those that their rules name.
     pub groups: Vec<Group>,
     /// The routers that are here.

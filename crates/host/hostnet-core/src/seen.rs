@@ -50,7 +50,10 @@ pub fn things(
         let (name, bridge, mtu) = ((*name).to_owned(), text(l, "master"), number(l, "mtu"));
         let info = &l["linkinfo"];
         match info["info_kind"].as_str() {
-            _ if name.starts_with("lot-") => drop(all.insert(Thing::Tap { name, bridge, mtu })),
+            _ if name.starts_with("lot-") => {
+                let multi_queue = info["info_data"]["multi_queue"] == true;
+                all.insert(Thing::Tap { name, bridge, mtu, multi_queue });
+            }
             Some("bridge") => drop(all.insert(Thing::Bridge { name, mtu })),
             Some("vxlan") => {
                 let data = &info["info_data"];

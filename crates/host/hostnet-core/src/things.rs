@@ -55,6 +55,8 @@ pub enum Thing {
         bridge: String,
         /// The longest packet.
         mtu: u32,
+        /// It can be opened once for each of several queues.
+        multi_queue: bool,
     },
     /// A pair of devices that leads from a bridge into a namespace.
     Leg {
@@ -207,7 +209,10 @@ impl Thing {
                 let mode = if *flooding { "learning" } else { "nolearning proxy" };
                 vec![add(name, format!("vxlan id {vxlan} dstport {VXLAN_PORT} local {local} {mode}"))]
             }
-            Thing::Tap { name, .. } => vec![ip("", format!("tuntap add dev {name} mode tap")), set_mac(name)],
+            Thing::Tap { name, multi_queue, .. } => {
+                let queues = if *multi_queue { " multi_queue" } else { "" };
+                vec![ip("", format!("tuntap add dev {name} mode tap{queues}")), set_mac(name)]
+            }
             Thing::Leg { name, space, inner, mac, .. } => {
                 vec![add(name, format!("veth peer name {inner} address {mac} netns {space}")), set_mac(name)]
             }
@@ -242,7 +247,7 @@ impl Thing {
                 }
                 lines
             }
-            Thing::Tap { name, bridge, mtu } => plugged(name, bridge, *mtu),
+            Thing::Tap { name, bridge, mtu, .. } => plugged(name, bridge, *mtu),
             // The host's end comes last, since only its settings are compared.
             Thing::Leg { name, bridge, mtu, space, inner, .. } => {
                 let mut lines = vec![
@@ -420,7 +425,8 @@ fn network(plan: &Plan, n: &Network, tag: &str, all: &mut BTreeSet<Thing>) {
         all.insert(Thing::Way { space, to: s.cidr.trunc(), via: None, device });
     }
     for p in guests {
-        all.insert(Thing::Tap { name: names::tap(&p.id), bridge: bridge.clone(), mtu });
+        let multi_queue = plan.multi_queue.contains(&p.id);
+        all.insert(Thing::Tap { name: names::tap(&p.id), bridge: bridge.clone(), mtu, multi_queue });
         for address in &p.ips {
             let (space, device, mac) = (space.clone(), inner.clone(), p.mac.clone());
             all.insert(Thing::Neighbour { space, device, address: *address, mac });

@@ -190,6 +190,9 @@ pub enum Fault {
     /// The host lacks something that the order needs, so libvirt was not asked.
     #[error("{0}")]
     Precondition(String),
+    /// The domain needs UEFI, and libvirt finds no firmware that fits.
+    #[error("the host has no UEFI firmware for this server: install the package ovmf there ({0})")]
+    NoFirmware(Refusal),
     /// There is no such domain.
     #[error("there is no domain {0}")]
     NoDomain(Uuid),

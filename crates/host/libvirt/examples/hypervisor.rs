@@ -7,7 +7,9 @@
 use anyhow::{Context, bail};
 use base64::Engine;
 use libvirt::core::contract::{self, Stage};
-use libvirt::core::xml::{Cpu, Device, DeviceName, Disk, Domain, Interface, Listen, Rbd, Source, Vnc};
+use libvirt::core::xml::{
+    Device, DeviceName, Disk, DiskOptions, Domain, Hardware, Interface, Listen, Nic, Rbd, Source, Vnc,
+};
 use libvirt::core::{Fault, Hidden, Hypervisor, Manner, Order, Outcome, Report, Secret, Stop};
 use libvirt::{Address, Libvirt};
 use std::io::BufRead;
@@ -45,7 +47,14 @@ impl Host {
             monitors: vec![self.monitor.clone()],
         };
         let (target, source) = (target.to_owned(), Source::Rbd(rbd));
-        Disk { target, bus: "virtio".to_owned(), cdrom: false, source, serial: Some(image.to_owned()) }
+        Disk {
+            target,
+            bus: "virtio".to_owned(),
+            cdrom: false,
+            source,
+            serial: Some(image.to_owned()),
+            options: DiskOptions::default(),
+        }
     }
 
     fn domain(&self, name: &str) -> Domain {
@@ -55,7 +64,7 @@ impl Host {
             accelerated: false,
             memory_mib: 32,
             vcpus: 1,
-            cpu: Cpu::Default,
+            hardware: Hardware::default(),
             about: None,
             disks: vec![self.disk(name, "vda")],
             interfaces: Vec::new(),
@@ -99,7 +108,10 @@ impl Host {
             ["detach", name, target] => Order::Detach(id(name), DeviceName::Disk((*target).to_owned())),
             ["plug", name, mac, tap] => {
                 let (mac, tap) = ((*mac).to_owned(), (*tap).to_owned());
-                Order::Attach(id(name), Device::Interface(Interface { mac, tap, bridge: None, mtu: 1450 }))
+                Order::Attach(
+                    id(name),
+                    Device::Interface(Interface { mac, tap, bridge: None, mtu: 1450, nic: Nic::default() }),
+                )
             }
             ["unplug", name, mac] => Order::Detach(id(name), DeviceName::Interface((*mac).to_owned())),
             ["grow", name, target, bytes] => Order::Grow(id(name), (*target).to_owned(), bytes.parse()?),

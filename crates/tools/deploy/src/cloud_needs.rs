@@ -21,6 +21,7 @@ pub fn users() -> [(&'static str, [String; 4]); 2] {
 pub const COMPUTE_PACKAGES: &[&str] = &[
     "qemu-system-x86",
     "qemu-block-extra",
+    "ovmf",
     "libvirt-daemon",
     "libvirt-daemon-driver-qemu",
     "libvirt-clients",

@@ -7,7 +7,7 @@ use super::place::{Need, place};
 use super::server::{Life, Server, Source, Step, Trouble};
 use super::tasks::{self, Steps};
 use super::view::{self, Form};
-use super::{consoles, create, flavors, history, input};
+use super::{consoles, create, flavors, hardware, history, input};
 use crate::When;
 use crate::ctx::{Ctx, Halt, Reply};
 use crate::rights::{self, Target};
@@ -285,6 +285,7 @@ fn rebuild(ctx: &Ctx<'_>, state: &mut State, mut s: Server, f: Fields<'_>) -> Re
     if !was_off {
         steps.push(("rebuild_spawning", Step::Restart { hard: true }));
     }
+    hardware::rebuild(ctx, state, &mut s, &mut steps)?;
     let server = s.id.clone();
     begin(ctx, state, s, "rebuild", steps, Some(then));
     let s =
@@ -350,6 +351,7 @@ fn resize(ctx: &Ctx<'_>, state: &mut State, mut s: Server, f: Fields<'_>) -> Rep
     super::quotas::check(&state.compute, &s.project, &s.user, &wants)?;
     let need = Need { zone: s.zone.clone(), ..Need::of(&size) };
     s.old_size = Some(std::mem::replace(&mut s.size, size));
+    hardware::resize(state, &mut s)?;
     move_to(ctx, state, s, "resize", need)?;
     accepted()
 }
@@ -361,13 +363,13 @@ fn migrate(ctx: &Ctx<'_>, state: &mut State, mut s: Server, f: Fields<'_>) -> Re
     }
     let not = s.host.iter().cloned().collect();
     let need = Need { zone: s.zone.clone(), host: wanted, not, ..Need::of(&s.size) };
-    s.old_size = Some(s.size.clone());
+    (s.old_size, s.hardware.before_resize) = (Some(s.size.clone()), None);
     move_to(ctx, state, s, "migrate", need)?;
     accepted()
 }
 fn confirm(ctx: &Ctx<'_>, state: &mut State, mut s: Server, _: Fields<'_>) -> Reply {
     check(&s, "confirmResize", &[Life::Resized])?;
-    (s.old_size, s.next_host) = (None, None);
+    (s.old_size, s.next_host, s.hardware.before_resize) = (None, None, None);
     let steps = root(&s).map(|name| ("", Step::Disks(DiskOrder::Forget { name }))).into_iter().collect();
     let then = if s.wish.power == Power::Off { Life::Stopped } else { Life::Active };
     begin(ctx, state, s, "confirmResize", steps, Some(then));
@@ -397,6 +399,7 @@ fn rescue(ctx: &Ctx<'_>, state: &mut State, mut s: Server, f: Fields<'_>) -> Rep
     };
     let image = others::image(ctx, state, &id)?;
     let name = format!("{}_disk.rescue", s.id);
+    hardware::rescue(ctx, state, &mut s, &id, &name)?;
     let password = create::admin_pass(ctx, f)?;
     s.admin_pass = Some(password.clone());
     let steps = vec![
@@ -410,12 +413,13 @@ fn rescue(ctx: &Ctx<'_>, state: &mut State, mut s: Server, f: Fields<'_>) -> Rep
 fn unrescue(ctx: &Ctx<'_>, state: &mut State, s: Server, _: Fields<'_>) -> Reply {
     check(&s, "unrescue", &[Life::Rescued])?;
     let disk = s.rescue.clone().into_iter().collect();
-    let steps = vec![
+    let mut steps = vec![
         ("unrescuing", Step::Host(Power::Off)),
         ("unrescuing", Step::Rescue(None)),
         ("unrescuing", Step::Disks(DiskOrder::Remove(disk))),
         ("unrescuing", Step::Restart { hard: true }),
     ];
+    hardware::unrescue(&s, &mut steps);
     begin(ctx, state, s, "unrescue", steps, Some(Life::Active));
     accepted()
 }
@@ -451,6 +455,7 @@ fn unshelve(ctx: &Ctx<'_>, state: &mut State, mut s: Server, f: Fields<'_>) -> R
 
 fn create_image(ctx: &Ctx<'_>, state: &mut State, s: Server, f: Fields<'_>) -> Reply {
     check(&s, "createImage", &[Life::Active, Life::Stopped, Life::Paused, Life::Suspended])?;
+    hardware::check_snapshot(&s)?;
     let name = f.need_text("name", 1..=255)?;
     let metadata = f.get("metadata").map(|m| input::texts("metadata", m)).transpose()?.unwrap_or_default();
     let Some(disk) = root(&s) else {

@@ -5,7 +5,7 @@
 //! leader, and into the log if it is news.
 
 use super::host::{Host, Leftover};
-use super::server::{Disk, Life, Plug, Server, Source, Step};
+use super::server::{Life, Plug, Server, Step};
 use super::{others, place, tasks};
 use crate::When;
 use crate::ctx::{Ctx, Halt, Reply};
@@ -17,10 +17,6 @@ use levels::Level;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use subtle::ConstantTimeEq;
-
-/// The pool with the disks that go with servers, and the one with volumes.
-const OWN_POOL: &str = "vms";
-const VOLUME_POOL: &str = "volumes";
 
 fn hash(secret: &str) -> String {
     mac(b"agent", &[secret.as_bytes()]).iter().map(|b| format!("{b:02x}")).collect()
@@ -82,47 +78,11 @@ fn body<T: DeserializeOwned>(ctx: &Ctx<'_>) -> Result<T, Fault> {
     serde_json::from_slice(&ctx.request.body).map_err(|e| Fault::bad_request(format!("The body: {e}")))
 }
 
-fn disk(d: &Disk) -> host_state::Disk {
-    let (id, image, serial) = match &d.source {
-        Source::Own(name) => (name.clone(), format!("{OWN_POOL}/{name}"), None),
-        Source::Volume { volume, .. } => {
-            (volume.clone(), format!("{VOLUME_POOL}/volume-{volume}"), Some(volume.clone()))
-        }
-    };
-    let cdrom = d.target.starts_with("hd");
-    host_state::Disk {
-        id,
-        image,
-        target: d.target.clone(),
-        bus: if cdrom { "ide".into() } else { "virtio".into() },
-        cdrom,
-        serial,
-        leaves: matches!(d.plug, Plug::Leaving(_)),
-        bytes: d.grown,
-        tag: d.tag.clone(),
-    }
-}
-
 /// A server as its host should have it.
 pub fn wanted(state: &State, s: &Server) -> host_state::Server {
     let named = |id: &str, name: Option<&String>| (id.to_owned(), name.cloned().unwrap_or_default());
     let identity = &state.identity;
-    let mut disks: Vec<host_state::Disk> = s.disks.iter().map(disk).collect();
-    if let Some(name) = &s.rescue {
-        // (It takes the first place, and the server's own disks come behind it.)
-        let first = disks.first().cloned();
-        for (d, letter) in disks.iter_mut().filter(|d| !d.cdrom).zip('b'..='z') {
-            d.target = format!("vd{letter}");
-        }
-        if let Some(d) = first {
-            let image = format!("{OWN_POOL}/{name}");
-            let (id, target) = (name.clone(), "vda".to_owned());
-            disks.insert(
-                0,
-                host_state::Disk { id, image, target, serial: None, leaves: false, tag: None, ..d },
-            );
-        }
-    }
+    let (hardware, disks) = super::hardware::host_disks(state, s);
     let zone = s.host.as_deref().map_or_else(|| place::ZONE.to_owned(), |h| place::zone(&state.compute, h));
     host_state::Server {
         id: s.id.clone(),
@@ -134,6 +94,7 @@ pub fn wanted(state: &State, s: &Server) -> host_state::Server {
         hard: s.wish.hard,
         vcpus: s.size.vcpus,
         memory_mib: s.size.ram_mib,
+        hardware,
         disks,
         ports: others::ports(state, s),
         guest: Guest {
@@ -167,6 +128,7 @@ fn gone(l: &Leftover) -> host_state::Server {
         hard: true,
         vcpus: 0,
         memory_mib: 0,
+        hardware: Default::default(),
         disks: Vec::new(),
         ports: Vec::new(),
         guest: Guest::default(),

@@ -4,7 +4,7 @@ use super::actions::check;
 use super::common::{check_lock, find};
 use super::others::{self, NetWish, Nets, Origin, VolumeWish};
 use super::server::{Disk, Life, Nic, Plug, Server, Source};
-use super::{history, input};
+use super::{hardware, history, input};
 use crate::When;
 use crate::ctx::{Ctx, Reply};
 use crate::state::State;
@@ -59,13 +59,6 @@ pub fn volume(ctx: &Ctx<'_>, state: &State) -> Reply {
     Ok(Answer::json(200, &json!({"volumeAttachment": found.ok_or_else(|| missing(volume))?})))
 }
 
-/// The first name that no disk has.
-fn target(s: &Server) -> Result<String, Fault> {
-    let names = ('a'..='z').map(|c| format!("vd{c}"));
-    let mut free = names.filter(|n| s.disks.iter().all(|d| d.target != *n));
-    free.next().ok_or_else(|| Fault::forbidden("The server has as many disks as it can have."))
-}
-
 /// `POST /servers/{server_id}/os-volume_attachments`: the volume is the server's at once, and its host plugs
 /// it in.
 pub fn attach(ctx: &Ctx<'_>, state: &mut State) -> Reply {
@@ -89,7 +82,7 @@ pub fn attach(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         return Err(Fault::bad_request("The supplied device path is invalid.").into());
     }
     // (The guest's names follow the bus, so a wish for one is a hint, as in stock with libvirt.)
-    let target = target(&s)?;
+    let target = hardware::next_target(&s)?;
     let wish =
         VolumeWish { origin: Origin::Volume(id.to_owned()), gib: None, name: String::new(), kind: None };
     let (volume, attachment) = others::reserve(ctx, state, &s.id, &wish, &target)?;
@@ -105,6 +98,8 @@ pub fn attach(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         plug: Plug::Coming,
         grown: None,
     };
+    hardware::check_volume(state, &s, &disk)?;
+    hardware::check_hot_plug(&s, &disk)?;
     let shown = json(ctx, &s, &disk, true);
     let action = history::begin(ctx, state, &s, "attach_volume");
     history::end(state, &action, When::from(ctx.now), None);
@@ -147,6 +142,7 @@ pub fn detach(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if matches!(s.disks[at].plug, Plug::Leaving(_)) {
         return Ok(Answer::empty(202));
     }
+    hardware::check_hot_plug(&s, &s.disks[at])?;
     let action = history::begin(ctx, state, &s, "detach_volume");
     history::end(state, &action, When::from(ctx.now), None);
     s.wish.number += 1;

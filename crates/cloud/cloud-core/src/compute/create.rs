@@ -334,6 +334,7 @@ fn plan(ctx: &Ctx<'_>, state: &State, f: Fields<'_>, hints: Fields<'_>) -> Resul
         disks: Vec::new(),
         rescue: None,
         nics: Vec::new(),
+        hardware: Default::default(),
     };
     Ok(Plan { name, size, image, disks, nets, groups, need, draft })
 }
@@ -478,6 +479,7 @@ fn make(ctx: &Ctx<'_>, state: &mut State, plan: &Plan, n: u64, count: u64) -> Re
             s.host = Some(host);
             s.nics = others::ports_for(ctx, state, &s, &plan.nets, &plan.groups).map_err(named)?;
             let mut steps = disks(ctx, state, plan, &mut s)?;
+            super::hardware::create(ctx, state, &mut s, &plan.disks, &mut steps)?;
             others::bind(state, When::from(ctx.now), &s);
             steps.push(("spawning", Step::Host(Power::Running)));
             tasks::begin(state, s.clone(), When::from(ctx.now), steps, None, action);

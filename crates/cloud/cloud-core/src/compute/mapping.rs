@@ -1,6 +1,7 @@
 //! [`Mapping`]: the disks that a request wants, in all forms that clients send: `block_device_mapping_v2`,
 //! the older `block_device_mapping`, and an image alone.
 
+use super::hardware::DriveRequest;
 use super::input;
 use super::others::Origin;
 use super::server::Size;
@@ -24,6 +25,7 @@ pub enum Place {
 pub struct Mapping {
     pub origin: Origin,
     pub place: Place,
+    pub drive: DriveRequest,
     /// Its size. That of a server's own swap disk is in MiB, as in Nova.
     pub gib: Option<u64>,
     /// The server starts from the one with 0.
@@ -92,6 +94,7 @@ fn read(ctx: &Ctx<'_>, f: Fields<'_>) -> Result<Mapping, Fault> {
         return Err(invalid("Blank volumes (source: 'blank', dest: 'volume') need to have non-zero size"));
     }
     Ok(Mapping {
+        drive: DriveRequest::read(f)?,
         origin,
         // (A disk of the host that would outlive its server could be found by nobody.)
         dies: input::flag(f, "delete_on_termination")?.unwrap_or(false) || place == Place::Own,
@@ -114,6 +117,7 @@ fn read_old(f: Fields<'_>, is_first: bool) -> Result<Mapping, Fault> {
     Ok(Mapping {
         origin,
         place: Place::Volume,
+        drive: DriveRequest::default(),
         gib: input::count(f, "volume_size", 0)?.filter(|n| *n > 0),
         boot: is_first.then_some(0),
         dies: input::flag(f, "delete_on_termination")?.unwrap_or(false),
@@ -149,6 +153,7 @@ pub fn disks(ctx: &Ctx<'_>, f: Fields<'_>, image: Option<&str>) -> Result<Vec<Ma
             let root = Mapping {
                 origin,
                 place: Place::Own,
+                drive: DriveRequest::default(),
                 gib: None,
                 boot: Some(0),
                 dies: true,

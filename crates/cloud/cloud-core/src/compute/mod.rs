@@ -6,6 +6,7 @@
 //! - `actions`: all that can be done to a server. `tasks`: how it is done, step by step. `disks`: work in
 //!   Ceph.
 //! - `agents`: what a host should have, and what it tells. `hosts`: what the leader remembers of that.
+//! - `hardware`: the machine that image, flavor and volumes give a server.
 //! - `others`: all that compute wants of other services.
 //! - `flavors`, `keys`, `quotas`, `aggregates`, `hypervisors`, `groups`: a file for each kind of thing.
 //!
@@ -21,6 +22,7 @@ mod create;
 mod disks;
 mod flavors;
 mod groups;
+mod hardware;
 mod history;
 mod host;
 mod hosts;

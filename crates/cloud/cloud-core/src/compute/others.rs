@@ -110,7 +110,9 @@ pub fn reserve(
     let device = format!("/dev/{target}");
     let (image, snapshot) = match &wish.origin {
         Origin::Volume(id) => {
-            return Ok((id.clone(), volume::reserve(ctx, state, id, server, Some(&device))?));
+            let attachment = volume::reserve(ctx, state, id, server, Some(&device))?;
+            check_shared(ctx, state, id)?;
+            return Ok((id.clone(), attachment));
         }
         Origin::Image(id) => (Some(id.clone()), None),
         Origin::Snapshot(id) => (None, Some(id.clone())),
@@ -126,6 +128,13 @@ pub fn reserve(
     };
     let disk = volume::create_for(ctx, state, wanted, server, Some(&device))?;
     Ok((disk.volume, disk.attachment))
+}
+fn check_shared(ctx: &Ctx<'_>, state: &State, volume: &str) -> Result<(), Fault> {
+    if is_shared(state, volume) && !ctx.is_from(60) {
+        let says = "Multiattach volumes are only supported starting with compute API version 2.60.";
+        return Err(Fault::bad_request(says));
+    }
+    Ok(())
 }
 /// Whether all volumes that a server waits for are ready; or why one never will be.
 pub fn volumes(state: &State, s: &Server) -> Result<bool, String> {
@@ -309,7 +318,16 @@ pub fn groups(state: &State, s: &Server) -> Vec<String> {
 
 /// Bridges, rules, leases and routers of a host.
 pub fn plan(state: &State, host: &str) -> Value {
-    json!(network::plan(state, host))
+    let mut plan = network::plan(state, host);
+    let has_queues = |port: &String| {
+        state
+            .compute
+            .servers
+            .by(&format!("port/{port}"))
+            .any(|s| s.hardware.nic_queues(s.rescue.is_some()) > 1)
+    };
+    plan.multi_queue = plan.ports.iter().map(|p| &p.id).filter(|id| has_queues(id)).cloned().collect();
+    json!(plan)
 }
 /// A host has told of itself.
 pub fn host_is(state: &mut State, now: When, h: &Host) {
@@ -336,4 +354,22 @@ pub fn wired(state: &mut State, now: When, host: &str, ports: &BTreeSet<String>)
 /// True for a volume that several servers may have at once.
 pub fn is_shared(state: &State, volume: &str) -> bool {
     state.volume.volumes.get(volume).is_some_and(|v| v.multiattach)
+}
+/// How a server may use a disk that is a volume.
+pub fn access(state: &State, d: &Disk) -> volume::Access {
+    attachment(d).and_then(|a| volume::access(state, a)).unwrap_or_default()
+}
+/// A disk has another name in its server.
+pub fn renamed(state: &mut State, d: &Disk) {
+    if let Some(a) = attachment(d) {
+        volume::set_device(state, a, &format!("/dev/{}", d.target));
+    }
+}
+/// The properties of the image that a volume began as.
+pub fn volume_image(state: &State, volume: &str) -> BTreeMap<String, String> {
+    state.volume.volumes.get(volume).map(|v| v.image_metadata.clone()).unwrap_or_default()
+}
+/// The properties of an image that the caller may use, and the size of the disk in it.
+pub fn boot_image(ctx: &Ctx<'_>, state: &State, id: &str) -> Result<(BTreeMap<String, String>, u64), Fault> {
+    image::disk(ctx, state, id).map(|disk| (disk.metadata, disk.bytes))
 }

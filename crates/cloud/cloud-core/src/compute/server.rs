@@ -4,9 +4,12 @@
 //! No third place knows either. A client's `status` is made of [`Life`] and the task's word (`view.rs`).
 
 use super::disks::DiskOrder;
+use super::hardware::ServerHardware;
 use crate::When;
-use crate::table::Row;
+use crate::table::{Migration, Row};
+use host_state::hardware::is_default;
 use host_state::{Key, Power};
+use levels::CloudLevel;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -214,6 +217,8 @@ pub struct Server {
     /// An image of `vms` that it starts from instead of its own first disk.
     pub rescue: Option<String>,
     pub nics: Vec<Nic>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub hardware: ServerHardware,
 }
 
 impl Server {
@@ -265,6 +270,12 @@ impl Server {
 
 impl Row for Server {
     const PREFIX: &'static str = "compute/server/";
+    const MIGRATIONS: &'static [Migration] = &[Migration {
+        level: CloudLevel::V2,
+        // A record without `hardware` has the default.
+        up: |_| {},
+        down: |server| drop(server.as_object_mut().and_then(|fields| fields.shift_remove("hardware"))),
+    }];
     fn key(&self) -> String {
         self.id.clone()
     }

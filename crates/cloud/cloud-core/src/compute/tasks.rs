@@ -78,7 +78,10 @@ fn enter(state: &mut State, mut s: Server, now: When) {
                 s.next_host = std::mem::replace(&mut s.host, next);
                 others::bind(state, now, &s);
             }
-            Step::Size(size) => (s.size, s.old_size, s.next_host) = (size, None, None),
+            Step::Size(size) => {
+                (s.size, s.old_size, s.next_host) = (size, None, None);
+                s.hardware.revert_resize();
+            }
             Step::Rescue(disk) => s.rescue = disk,
             Step::Leave => {
                 s.host = None;
@@ -213,7 +216,10 @@ pub fn own_disks(s: &Server) -> Vec<String> {
     });
     // (A disk for a rescue is there before the server has it, and afterwards.)
     let rescue = s.disks.first().filter(|d| d.volume().is_none()).map(|_| format!("{}_disk.rescue", s.id));
-    own.chain(rescue).collect()
+    // A rebuild that was broken off may have left an ISO that the server no longer lists.
+    let iso = rescue.as_ref().map(|_| super::hardware::iso_name(s));
+    let iso = iso.filter(|name| s.disks.iter().all(|d| d.id != *name));
+    own.chain(rescue).chain(iso).collect()
 }
 
 /// Whether another service is ready with what a server waits for; or why it never will be.

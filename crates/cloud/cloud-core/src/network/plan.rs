@@ -31,6 +31,8 @@ pub fn plan(state: &State, host: &str) -> Plan {
         groups: groups(all, &ports),
         routers: routers.iter().map(|r| router(all, r)).collect(),
         ports,
+        // Compute knows the servers' cards, and fills this in.
+        multi_queue: Vec::new(),
     }
 }
 

@@ -187,6 +187,9 @@ fn attach(ctx: &Ctx<'_>, state: &mut State, mut v: Volume, f: Fields<'_>) -> Rep
     if a.mode.as_deref().is_some_and(|m| !matches!(m, "rw" | "ro")) {
         return Err(Fault::bad_request("Invalid request to attach volume with an invalid mode.").into());
     }
+    if v.is_read_only() && a.mode.get_or_insert_with(|| "ro".into()) != "ro" {
+        return Err(Fault::bad_request(format!("Invalid attaching mode 'rw' for volume {}.", v.id)).into());
+    }
     a.is_kept = is_service(ctx, state);
     complete(&mut a, ctx.now.into());
     v.own_metadata.entry("readonly".into()).or_insert_with(|| "False".into());
@@ -266,6 +269,9 @@ fn retype(ctx: &Ctx<'_>, state: &mut State, v: Volume, f: Fields<'_>) -> Reply {
         return Err(invalid("Changing the 'multiattach' property of an in-use volume is not allowed.").into());
     }
     check_type(state, &v.project, &id, &[("volumes", 1), ("gigabytes", v.size)])?;
+    if multiattach != v.multiattach {
+        super::sharing::changed(state, &v.id);
+    }
     // (All types lie in the same pool, so there is nothing to move.)
     done(ctx, state, Volume { kind: id, multiattach, ..v })
 }

@@ -5,7 +5,7 @@
 
 use super::common::{answer_list, body, lists, lost, only_project, sees, whole};
 use super::find;
-use super::rows::{Attachment, Bond, Status, Tables, Volume, of_project, of_volume};
+use super::rows::{Attachment, Bond, Metadata, Status, Tables, Volume, of_project, of_volume};
 use super::status::settle;
 use crate::ctx::{Ctx, Reply};
 use crate::here::Here;
@@ -15,19 +15,24 @@ use crate::when::When;
 use http_core::{Answer, Fault, Fields};
 use serde_json::{Map, Value, json};
 
+/// The QoS specs that hosts keep to for a volume.
+pub fn front_end_qos<'s>(all: &'s Tables, v: &Volume) -> Option<&'s Metadata> {
+    let qos = all.qos.get(all.types.get(&v.kind)?.qos.as_ref()?)?;
+    (qos.consumer != "back-end" && !qos.specs.is_empty()).then_some(&qos.specs)
+}
+
 /// The way for a host to open a volume: where the monitors are now, and which secret of libvirt has the key.
 pub fn connection(here: &Here, all: &Tables, v: &Volume, a: &Attachment) -> Result<Value, Fault> {
     let Some(ceph) = &here.ceph else {
         return Err(Fault::busy("The Ceph cluster that has the volumes was not reached yet."));
     };
-    let qos = all.types.get(&v.kind).and_then(|t| all.qos.get(t.qos.as_ref()?));
-    let qos = qos.filter(|q| q.consumer != "back-end" && !q.specs.is_empty()).map(|q| &q.specs);
+    let mode = if v.is_read_only() { "ro" } else { a.mode.as_deref().unwrap_or("rw") };
     let (hosts, ports): (Vec<&String>, Vec<&String>) = ceph.monitors.iter().map(|(h, p)| (h, p)).unzip();
     Ok(json!({
         "name": format!("volumes/volume-{}", v.id), "hosts": hosts, "ports": ports, "cluster_name": "ceph",
         "auth_enabled": true, "auth_username": ceph.user, "secret_type": "ceph", "secret_uuid": ceph.fsid,
-        "volume_id": v.id, "discard": true, "qos_specs": qos,
-        "access_mode": a.mode.as_deref().unwrap_or("rw"), "encrypted": false, "cacheable": false,
+        "volume_id": v.id, "discard": true, "qos_specs": front_end_qos(all, v),
+        "access_mode": mode, "encrypted": false, "cacheable": false,
         "driver_volume_type": "rbd", "attachment_id": a.id,
     }))
 }
@@ -141,6 +146,9 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         is_kept: is_service(ctx, state),
         created: ctx.now.into(),
     };
+    if v.is_read_only() {
+        a.mode = Some("ro".into());
+    }
     let mut info = json!({});
     if let Some(connector) = f.object("connector")?.filter(|c| !c.0.is_empty()) {
         connect(&mut a, connector)?;

@@ -7,6 +7,7 @@
 //!   the service itself.
 //! - `find`: things by their ids. `status`: statuses that follow from other records.
 //! - `work`: the orders of the records (`orders`), and their ends ([`crate::jobs`]).
+//! - `sharing`: the RBD features of volumes that several servers may have.
 //! - `servers`: what the compute service does with volumes, in its own changes.
 //!
 //! In Ceph everything has the names and shapes that Cinder gives: `volumes/volume-<id>`, its snapshots
@@ -30,6 +31,7 @@ mod quotas;
 mod routes;
 mod rows;
 mod servers;
+mod sharing;
 mod snapshots;
 mod status;
 mod transfers;
@@ -42,8 +44,8 @@ pub use orders::{Order, Saved};
 pub use rows::Origin;
 pub(crate) use rows::Tables;
 pub use servers::{
-    Disk, Readiness, attached, begin_detaching, connect, connection_of, create_for, detach, of_server,
-    readiness, reserve,
+    Access, Disk, Readiness, access, attached, begin_detaching, connect, connection_of, create_for, detach,
+    of_server, readiness, reserve, set_device,
 };
 pub(crate) use status::{copied, is_wanted};
 pub use volumes::Wanted;

@@ -35,6 +35,15 @@ pub enum Order {
         size: u64,
         /// Its beginning.
         origin: Origin,
+        /// As [`Order::Share`] leaves it.
+        shared: bool,
+    },
+    /// Turn off the RBD features that allow one writer at a time, or turn them on again.
+    Share {
+        /// The volume.
+        volume: String,
+        /// They are off.
+        shared: bool,
     },
     /// Make it as large as this.
     Extend {

@@ -2,6 +2,7 @@
 
 use crate::table::Row;
 use crate::when::When;
+use levels::CloudLevel;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -31,6 +32,8 @@ crate::table::tables! {
         usage: Usage,
         /// Things that were removed from Ceph, and are looked after once more.
         gone: Gone,
+        /// The state of the RBD features of volumes that are shared, or were.
+        sharing: Sharing,
     }
 }
 
@@ -152,6 +155,13 @@ pub struct Volume {
     pub image_metadata: Metadata,
     pub created: When,
     pub updated: Option<When>,
+}
+
+impl Volume {
+    /// True when new attachments can only read it.
+    pub fn is_read_only(&self) -> bool {
+        self.own_metadata.get("readonly").is_some_and(|flag| flag == "True")
+    }
 }
 
 /// A snapshot of a volume.
@@ -303,6 +313,17 @@ pub struct Gone {
     pub since: When,
 }
 
+/// A volume whose RBD image may lack the exclusive lock.
+#[derive(Serialize, Deserialize, Clone, Debug)]
+pub struct Sharing {
+    pub volume: String,
+    /// The volume is shared, and the lock is known to be off.
+    pub is_applied: bool,
+}
+
+/// The index key of volumes that several servers may have.
+pub const MULTIATTACH: &str = "multiattach";
+
 /// The word of records that want work.
 pub const BUSY: &str = "busy";
 
@@ -327,6 +348,7 @@ impl Row for Volume {
         let mut words = vec![of_project(&self.project), format!("type/{}", self.kind)];
         words.extend(self.task.as_ref().map(|_| BUSY.to_owned()));
         words.extend(self.why.as_ref().map(|_| "why".to_owned()));
+        words.extend(self.multiattach.then(|| MULTIATTACH.to_owned()));
         match &self.task {
             Some(Task::Create(from)) => words.extend(from.id().map(wants)),
             Some(Task::Revert(id) | Task::Restore(id)) => words.push(wants(id)),
@@ -413,6 +435,13 @@ impl Row for Gone {
     const PREFIX: &'static str = "volume/gone/";
     fn key(&self) -> String {
         self.id.clone()
+    }
+}
+impl Row for Sharing {
+    const PREFIX: &'static str = "volume/sharing/";
+    const SINCE: CloudLevel = CloudLevel::V2;
+    fn key(&self) -> String {
+        self.volume.clone()
     }
 }
 impl Row for Usage {

@@ -5,10 +5,10 @@
 //! The way of a volume: [`reserve`] or [`create_for`], then [`connect`] when the host opens it, [`attached`]
 //! when the server has it, [`begin_detaching`] when the server is asked to give it up, [`detach`] in the end.
 
-use super::attachments::{check_free, complete, connection, end};
+use super::attachments::{check_free, complete, connection, end, front_end_qos};
 use super::common::lost;
 use super::find;
-use super::rows::{Attachment, Bond, Status, Task, Volume, of_volume};
+use super::rows::{Attachment, Bond, Metadata, Status, Task, Volume, of_volume};
 use super::status::settle;
 use super::volumes::{self, Wanted};
 use crate::ctx::Ctx;
@@ -16,6 +16,7 @@ use crate::here::Here;
 use crate::state::State;
 use crate::when::When;
 use http_core::Fault;
+use levels::CloudLevel;
 use serde_json::Value;
 
 /// A volume that a server has, or will have.
@@ -44,7 +45,37 @@ pub enum Readiness {
     Failed(String),
 }
 
-fn bond(ctx: &Ctx<'_>, v: &Volume, server: &str, device: Option<&str>) -> Attachment {
+/// How a server may use a volume.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Access {
+    /// The volume was read-only when it was attached.
+    pub read_only: bool,
+    /// Other servers may have it, too.
+    pub shared: bool,
+    /// The QoS specs that the host keeps to.
+    pub qos: Metadata,
+    /// The volume's size, which some of them follow.
+    pub gib: u64,
+}
+
+/// The access that an attachment gives. Hosts know none of it before format level 2.
+pub fn access(state: &State, attachment: &str) -> Option<Access> {
+    let all = &state.volume;
+    let a = all.attachments.get(attachment).filter(|_| state.level() >= CloudLevel::V2)?;
+    let v = all.volumes.get(&a.volume)?;
+    let qos = front_end_qos(all, v).cloned().unwrap_or_default();
+    Some(Access { read_only: a.mode.as_deref() == Some("ro"), shared: v.multiattach, qos, gib: v.size })
+}
+
+/// The volume has another place in its server.
+pub fn set_device(state: &mut State, attachment: &str, device: &str) {
+    if let Some(a) = state.volume.attachments.get(attachment).cloned() {
+        state.volume.attachments.put(Attachment { device: Some(device.to_owned()), ..a });
+    }
+}
+
+fn bond(ctx: &Ctx<'_>, state: &State, v: &Volume, server: &str, device: Option<&str>) -> Attachment {
+    let is_read_only = v.is_read_only() && state.level() >= CloudLevel::V2;
     Attachment {
         id: ctx.new_uuid(),
         volume: v.id.clone(),
@@ -53,7 +84,7 @@ fn bond(ctx: &Ctx<'_>, v: &Volume, server: &str, device: Option<&str>) -> Attach
         host: None,
         device: device.map(str::to_owned),
         status: Bond::Reserved,
-        mode: Some("rw".into()),
+        mode: Some(if is_read_only { "ro" } else { "rw" }.into()),
         attached: None,
         is_kept: true,
         created: ctx.now.into(),
@@ -70,7 +101,10 @@ pub fn reserve(
 ) -> Result<String, Fault> {
     let v = find::volume(ctx, state, volume)?.clone();
     check_free(&v)?;
-    let a = bond(ctx, &v, server, device);
+    if state.volume.attachments.by(&of_volume(&v.id)).any(|a| a.server.as_deref() == Some(server)) {
+        return Err(Fault::bad_request(format!("Invalid volume: volume {} already attached", v.id)));
+    }
+    let a = bond(ctx, state, &v, server, device);
     let id = a.id.clone();
     state.volume.attachments.put(a);
     settle(&mut state.volume, ctx.now.into(), &v.id);
@@ -85,7 +119,7 @@ pub fn create_for(
     device: Option<&str>,
 ) -> Result<Disk, Fault> {
     let v = volumes::add(ctx, state, wanted)?;
-    let a = bond(ctx, &v, server, device);
+    let a = bond(ctx, state, &v, server, device);
     let disk = Disk {
         attachment: a.id.clone(),
         volume: v.id,

@@ -8,10 +8,12 @@ use super::orders::{Order, Saved};
 use super::rows::{
     BUSY, Backup, CopyStatus, Gone, Origin, Snapshot, Status, Tables, Task, Volume, of_volume,
 };
+use super::sharing;
 use super::status::{free, is_wanted, settle};
 use crate::jobs::{self, Job, Outcome};
 use crate::state::State;
 use crate::when::When;
+use levels::CloudLevel;
 use std::time::Duration;
 use types::Utime;
 
@@ -33,10 +35,15 @@ fn saved(all: &Tables, b: &Backup) -> Saved {
     }
 }
 
-fn of_one(all: &Tables, v: &Volume) -> Option<Order> {
+fn of_one(level: CloudLevel, all: &Tables, v: &Volume) -> Option<Order> {
     let volume = v.id.clone();
     Some(match v.task.as_ref()? {
-        Task::Create(origin) => Order::Create { volume, size: v.size, origin: origin.clone() },
+        Task::Create(origin) => Order::Create {
+            volume,
+            size: v.size,
+            origin: origin.clone(),
+            shared: v.multiattach && level >= CloudLevel::V2,
+        },
         Task::Extend(size) => Order::Extend { volume, size: *size },
         Task::Revert(snapshot) => Order::Revert { volume, snapshot: snapshot.clone() },
         Task::Restore(backup) => {
@@ -90,7 +97,9 @@ pub fn jobs(state: &State, now: Utime) -> Vec<Job> {
     let job = |kind: &str, id: &str, order: Option<Order>| {
         Some(Job { key: format!("{kind}/{id}"), order: jobs::Order::Volume(order?) })
     };
-    let volumes = all.volumes.by(BUSY).filter_map(|v| job("volume", &v.id, of_one(all, v)));
+    let volumes = all.volumes.by(BUSY).filter_map(|v| job("volume", &v.id, of_one(state.level(), all, v)));
+    let volumes =
+        volumes.chain(sharing::orders(state).filter_map(|(id, order)| job("volume", id, Some(order))));
     let snapshots = all.snapshots.by(BUSY).filter_map(|s| job("snapshot", &s.id, of_snapshot(all, s)));
     let backups = all.backups.by(BUSY).filter_map(|b| job("backup", &b.id, of_backup(all, b)));
     let gone = all.gone.iter().filter_map(|g| job("gone", &g.id, of_gone(g, now)));
@@ -101,7 +110,10 @@ pub fn jobs(state: &State, now: Utime) -> Vec<Job> {
 /// See [`crate::Service::finished`].
 pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &Outcome) {
     let jobs::Order::Volume(order) = &job.order else { return };
-    let (all, now) = (&mut state.volume, When::from(now));
+    let (level, all, now) = (state.level(), &mut state.volume, When::from(now));
+    if let (Order::Share { volume, shared }, Outcome::Done) = (order, outcome) {
+        return sharing::finished(all, volume, *shared);
+    }
     let end = |since: When| match outcome {
         Outcome::Failed { why, again } if *again && now.since(since) <= PATIENCE => End::Waits(why.clone()),
         Outcome::Failed { why, .. } => End::Failed(why.clone()),
@@ -111,7 +123,9 @@ pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &Outcome) {
     // (A record that wants something else by now does not hear of this.)
     match kind {
         "volume" => {
-            if let Some(v) = all.volumes.get(id).filter(|v| of_one(all, v).as_ref() == Some(order)).cloned() {
+            if let Some(v) =
+                all.volumes.get(id).filter(|v| of_one(level, all, v).as_ref() == Some(order)).cloned()
+            {
                 let end = end(v.since);
                 volume_ended(all, now, v, end);
             }
@@ -172,6 +186,7 @@ fn volume_ended(all: &mut Tables, now: When, mut v: Volume, end: End) {
                 all.attachments.remove(a);
             }
             all.transfers.remove_all(|t| t.volume == v.id);
+            all.sharing.remove(&v.id);
             all.drop_row::<Volume>(&v.id);
             all.gone.put(Gone { id: v.id.clone(), volume: v.id, backup: None, since: now });
             return;

@@ -120,7 +120,8 @@ impl Store {
             |s: &Store, v: &str, snap: &str| s.volumes.get(v).is_some_and(|v| v.snaps.contains(snap));
         match order {
             O::Sweep => return Outcome::Later(Duration::from_secs(300)),
-            O::Create { volume, size, origin } => {
+            O::Share { volume, .. } => assert!(late || self.volumes.contains_key(volume), "{order:?}"),
+            O::Create { volume, size, origin, .. } => {
                 let is_there = match origin {
                     Origin::Nothing => true,
                     Origin::Image(id) | Origin::Packed { image: id, .. } => self.images.contains(id),
@@ -183,6 +184,7 @@ fn target(order: &Order) -> String {
             O::Snapshot { snapshot, .. } | O::Unsnapshot { snapshot, .. } => snapshot.clone(),
             O::Backup(b) | O::Unbackup(b) => b.backup.clone(),
             O::Create { volume, .. }
+            | O::Share { volume, .. }
             | O::Extend { volume, .. }
             | O::Revert { volume, .. }
             | O::Restore { volume, .. }

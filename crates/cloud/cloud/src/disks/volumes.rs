@@ -6,8 +6,8 @@ use cloud_core::volume::Origin;
 use diskimage::Format;
 use rados_core::{Host, Pool};
 use rbd_core::{Create, Image, directory};
-use types::Errno;
-use types::rbd::protection;
+use types::rbd::{feature, protection};
+use types::{Errno, SnapId};
 
 /// An image's name.
 pub fn name(volume: &str) -> String {
@@ -119,6 +119,21 @@ async fn change<R: Host>(
     work: impl AsyncFnOnce(&Image<R>) -> Result<(), Fail>,
 ) -> Result<(), Fail> {
     with(open(&pool(rados, "volumes").await?, &name(volume)).await?, work).await
+}
+
+/// Turns off the features that need a single writer, as Cinder does for `multiattach`, or on again.
+pub async fn share<R: Host>(rados: &R, volume: &str, shared: bool) -> Result<(), Fail> {
+    const SINGLE_WRITER: u64 = feature::EXCLUSIVE_LOCK | feature::OBJECT_MAP | feature::FAST_DIFF;
+    const WHAT: &str = "changing the volume's features";
+    let update = async |image: &Image<R>| {
+        let features = image.header().features;
+        let wrong = SINGLE_WRITER & if shared { features } else { !features };
+        if wrong != 0 {
+            image.update_features(wrong, !shared).await.at(WHAT)?;
+        }
+        if shared { Ok(()) } else { image.rebuild_object_map(SnapId::HEAD, |_, _| ()).await.at(WHAT) }
+    };
+    change(rados, volume, update).await
 }
 
 /// Makes a volume larger.

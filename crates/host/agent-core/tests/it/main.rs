@@ -1,6 +1,7 @@
 //! Whole hosts: the cloud's machine, agents and hypervisors that exist only in memory, driven by one seed.
 
 mod golden;
+mod hardware;
 mod servers;
 mod sim;
 mod world;

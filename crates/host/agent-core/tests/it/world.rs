@@ -45,6 +45,8 @@ pub struct World {
     pub mortal: u64,
     /// Images of the pool `volumes`, each with its GiB.
     pub volumes: BTreeMap<String, u64>,
+    /// Those without an exclusive lock.
+    pub lockless: std::collections::BTreeSet<String>,
     /// Images whose clients were shut out, with their pools.
     pub fenced: std::collections::BTreeSet<String>,
     /// The storage answers nothing before this time.
@@ -96,6 +98,7 @@ impl World {
             durable: keys,
             mortal: 0,
             volumes: BTreeMap::new(),
+            lockless: Default::default(),
             fenced: Default::default(),
             stalled: Duration::ZERO,
             broken: false,
@@ -151,6 +154,12 @@ impl World {
         self.hosts.iter_mut().for_each(|h| h.waits = None);
         self.cloud = load(&self.durable);
         self.elect();
+    }
+
+    /// As a cloud that an earlier release has made. Nothing may need level 2 yet.
+    pub fn go_back_to_level_1(&mut self) {
+        self.durable.remove(replica::level::KEY);
+        self.kill_cloud();
     }
 
     fn time(&self) -> Utime {
@@ -332,6 +341,12 @@ impl World {
             }
             Job::Volume(volume::Order::Extend { volume, size }) => {
                 *self.volumes.get_mut(volume).unwrap() = *size
+            }
+            Job::Volume(volume::Order::Share { volume, shared: true }) => {
+                self.lockless.insert(volume.clone());
+            }
+            Job::Volume(volume::Order::Share { volume, shared: false }) => {
+                self.lockless.remove(volume);
             }
             Job::Volume(volume::Order::Delete { volume }) => {
                 self.volumes.remove(volume);

@@ -351,7 +351,7 @@ impl Daemon {
         }
     }
 
-    fn xml(&self, uuid: Uuid, flags: u32) -> Result<String, Refusal> {
+    pub(super) fn xml(&self, uuid: Uuid, flags: u32) -> Result<String, Refusal> {
         self.by_uuid(uuid)?;
         let guest = self.guests.get(&uuid);
         let live = guest.and_then(|g| g.live.as_ref()).map(|l| &l.xml);

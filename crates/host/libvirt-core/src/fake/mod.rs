@@ -109,6 +109,11 @@ impl Fake {
         self.daemon.machines()
     }
 
+    /// The XML that a domain will start with.
+    pub fn definition(&self, uuid: Uuid) -> Option<String> {
+        self.daemon.xml(uuid, crate::calls::XML_INACTIVE).ok()
+    }
+
     fn schedule(&mut self, at: Duration, due: Due) {
         self.count += 1;
         self.agenda.insert((at, self.count), due);

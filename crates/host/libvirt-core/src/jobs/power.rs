@@ -54,14 +54,24 @@ async fn unless(
     }
 }
 
+/// libvirt looks for a firmware at the start, or from 9.2 on at the definition. Its error has no number.
+fn explain_firmware(fault: Fault) -> Fault {
+    match fault {
+        Fault::Refused(r) if r.message.contains("Unable to find") && r.message.contains("firmware") => {
+            Fault::NoFirmware(r)
+        }
+        other => other,
+    }
+}
+
 pub(super) async fn define(hand: &Hand, domain: &Domain) -> Result<(), Fault> {
-    hand.call(Define { xml: domain.element().to_xml(), flags: 0 }).await.map(drop)
+    hand.call(Define { xml: domain.element().to_xml(), flags: 0 }).await.map(drop).map_err(explain_firmware)
 }
 
 pub(super) async fn start(hand: &Hand, uuid: Uuid) -> Result<(), Fault> {
     let domain = find(hand, uuid).await?;
     let started = hand.call(Create { domain: domain.clone(), flags: 0 }).await.map(drop);
-    unless(hand, &domain, |s| s.is_active() && s != State::Stopping, started).await
+    unless(hand, &domain, |s| s.is_active() && s != State::Stopping, started).await.map_err(explain_firmware)
 }
 
 pub(super) async fn pause(hand: &Hand, uuid: Uuid) -> Result<(), Fault> {

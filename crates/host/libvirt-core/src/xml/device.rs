@@ -1,6 +1,7 @@
 //! Devices that can be plugged in and out: [`Disk`] and [`Interface`].
 
-use super::Element;
+use super::{Element, machine};
+use host_state::hardware::{DISK_LIMITS, DiskOptions, Limits, NIC_LIMITS, Nic};
 use std::fmt;
 use uuid::Uuid;
 
@@ -17,6 +18,8 @@ pub struct Disk {
     pub source: Source,
     /// The serial number that the guest can read: a volume's id.
     pub serial: Option<String>,
+    /// Boot order, access and limits.
+    pub options: DiskOptions,
 }
 
 /// Where a disk's bytes are. The format is always `raw`: no guest can make QEMU open something else.
@@ -53,6 +56,8 @@ pub struct Interface {
     pub bridge: Option<String>,
     /// Largest packet.
     pub mtu: u16,
+    /// Model and limits.
+    pub nic: Nic,
 }
 
 /// Something to plug in.
@@ -129,11 +134,12 @@ impl Source {
 impl Disk {
     pub(super) fn element(&self) -> Element {
         let kind = if matches!(self.source, Source::Rbd(_)) { "network" } else { "file" };
+        let options = &self.options;
         // (The guest's flushes reach the disk, so nothing that it may rely on stays in the cache.)
         let driver = Element::new("driver")
             .with("name", "qemu")
             .with("type", "raw")
-            .with("cache", "writeback")
+            .with("cache", if options.shared { "none" } else { "writeback" })
             .with("discard", "unmap");
         Element::new("disk")
             .with("type", kind)
@@ -142,7 +148,24 @@ impl Disk {
             .holding(self.source.elements())
             .holding([Element::new("target").with("dev", &self.target).with("bus", &self.bus)])
             .holding(self.serial.iter().map(|s| Element::text("serial", s)))
-            .holding(self.cdrom.then(|| Element::new("readonly")))
+            .holding(machine::tune("iotune", &options.limits, &DISK_LIMITS))
+            .holding((self.cdrom || options.read_only).then(|| Element::new("readonly")))
+            .holding(options.shared.then(|| Element::new("shareable")))
+            .holding(options.boot_order.map(|order| Element::new("boot").with("order", order)))
+            .holding(self.scsi_address())
+    }
+
+    /// Left to itself, libvirt would put the eighth disk on a further controller, of another model.
+    fn scsi_address(&self) -> Option<Element> {
+        /// libvirt keeps this unit for the controller itself.
+        const RESERVED: u8 = 7;
+        let (b"scsi", [b's', b'd', letter @ b'a'..=b'z']) = (self.bus.as_bytes(), self.target.as_bytes())
+        else {
+            return None;
+        };
+        let index = letter - b'a';
+        let unit = index + u8::from(index >= RESERVED);
+        Some(Element::new("address").with("type", "drive").with("controller", 0).with("unit", unit))
     }
 }
 
@@ -172,7 +195,20 @@ impl Interface {
             .with("type", kind)
             .holding([Element::new("mac").with("address", &self.mac)])
             .holding(self.bridge.iter().map(|b| Element::new("source").with("bridge", b)))
-            .holding([target, Element::new("model").with("type", "virtio")])
+            .holding([target, Element::new("model").with("type", &self.nic.model)])
             .holding([Element::new("mtu").with("size", self.mtu)])
+            .holding((self.nic.queues > 1).then(|| Element::new("driver").with("queues", self.nic.queues)))
+            .holding(self.bandwidth())
+    }
+
+    fn bandwidth(&self) -> Option<Element> {
+        let direction = |name, limits: &Limits| {
+            let all = machine::named(limits, &NIC_LIMITS);
+            (!limits.is_empty()).then(|| all.fold(Element::new(name), |e, (key, n)| e.with(key, n)))
+        };
+        let bandwidth = Element::new("bandwidth")
+            .holding(direction("inbound", &self.nic.inbound))
+            .holding(direction("outbound", &self.nic.outbound));
+        (!bandwidth.children.is_empty()).then_some(bandwidth)
     }
 }

@@ -2,7 +2,8 @@
 //!
 //! libvirt fills in the rest: addresses on buses, controllers, aliases, the path of QEMU.
 
-use super::{About, Disk, Element, Interface, Listen};
+use super::{About, Disk, Element, Interface, Listen, machine};
+use host_state::hardware::{CpuModel, Hardware, Topology};
 use uuid::Uuid;
 
 /// See the module's documentation.
@@ -18,8 +19,8 @@ pub struct Domain {
     pub memory_mib: u64,
     /// Processors.
     pub vcpus: u32,
-    /// Which processor the guest sees.
-    pub cpu: Cpu,
+    /// The rest of the machine.
+    pub hardware: Hardware,
     /// The server behind it, in words for tools.
     pub about: Option<About>,
     /// Its disks; it starts from the first.
@@ -34,44 +35,23 @@ pub struct Domain {
     pub library_path: Option<String>,
 }
 
-/// Which processor the guest sees.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Cpu {
-    /// QEMU's default, which all hosts can give.
-    Default,
-    /// The host's, as far as it has a name: servers move among hosts of one kind.
-    HostModel,
-    /// The host's.
-    HostPassthrough,
-    /// One by its name.
-    Model(String),
-}
-
 impl Domain {
     /// For libvirt.
     pub fn element(&self) -> Element {
         let kib = self.memory_mib.saturating_mul(1024);
-        let boot = Element::new("boot").with("dev", "hd");
+        let has_boot_order = self.disks.iter().any(|d| d.options.boot_order.is_some());
         Element::new("domain")
             .with("type", if self.accelerated { "kvm" } else { "qemu" })
             .holding([Element::text("name", &self.name), Element::text("uuid", self.uuid)])
             .holding(self.about.iter().map(|a| Element::new("metadata").holding([a.element()])))
+            .holding([Element::text("memory", kib).with("unit", "KiB"), Element::text("vcpu", self.vcpus)])
+            .holding(machine::cputune(&self.hardware))
             .holding([
-                Element::text("memory", kib).with("unit", "KiB"),
-                Element::text("vcpu", self.vcpus),
                 self.smbios(),
-                Element::new("os").holding([
-                    Element::text("type", "hvm").with("arch", "x86_64").with("machine", "pc"),
-                    boot,
-                    Element::new("smbios").with("mode", "sysinfo"),
-                ]),
-                Element::new("features").holding([
-                    Element::new("acpi"),
-                    Element::new("apic"),
-                    Element::new("vmcoreinfo").with("state", "on"),
-                ]),
-                self.cpu.element(self.vcpus),
-                self.clock(),
+                machine::os(&self.hardware, has_boot_order),
+                machine::features(&self.hardware, self.accelerated),
+                self.cpu(),
+                machine::clock(&self.hardware, self.accelerated),
                 self.devices(),
             ])
             .holding(self.library_path.as_deref().map(library_path))
@@ -88,35 +68,39 @@ impl Domain {
         Element::new("sysinfo").with("type", "smbios").holding([system])
     }
 
-    /// KVM's guests lose ticks while others run: the old timers must not make their clocks go wrong.
-    fn clock(&self) -> Element {
-        let timer = |name, key, value| Element::new("timer").with("name", name).with(key, value);
-        let timers = [
-            timer("pit", "tickpolicy", "delay"),
-            timer("rtc", "tickpolicy", "catchup"),
-            timer("hpet", "present", "no"),
-        ];
-        Element::new("clock").with("offset", "utc").holding(timers.into_iter().filter(|_| self.accelerated))
+    fn cpu(&self) -> Element {
+        let cpu = Element::new("cpu");
+        let cpu = match self.hardware.cpu {
+            CpuModel::Qemu64 => cpu,
+            CpuModel::Host if self.accelerated => cpu.with("mode", "host-model"),
+            // x86-64-v2 and no more: AVX is slow to emulate. So is the page table isolation that guests turn
+            // on for Intel's models.
+            CpuModel::Host => {
+                let feature = |name| Element::new("feature").with("policy", "require").with("name", name);
+                cpu.with("mode", "custom")
+                    .with("check", "none")
+                    .holding([Element::text("model", "Opteron_G3")])
+                    .holding(["ssse3", "sse4.1", "sse4.2"].map(feature))
+            }
+        };
+        let Topology { sockets, cores, threads } =
+            self.hardware.topology.unwrap_or(Topology { sockets: self.vcpus, cores: 1, threads: 1 });
+        let topology = Element::new("topology").with("sockets", sockets);
+        cpu.holding([topology.with("cores", cores).with("threads", threads)])
     }
 
     fn devices(&self) -> Element {
-        let virtio = |name| Element::new(name).with("model", "virtio");
         let serial = |path: &String| {
             let log = Element::new("log").with("file", path).with("append", "off");
             Element::new("serial").with("type", "pty").holding([log])
         };
-        let random = Element::text("backend", "/dev/urandom").with("model", "random");
         Element::new("devices")
             .holding(self.disks.iter().map(Disk::element))
+            .holding(machine::controllers(&self.hardware, self.disks.len() + self.interfaces.len()))
             .holding(self.interfaces.iter().map(Interface::element))
             .holding(self.console_log.iter().map(serial))
-            .holding([Element::new("input").with("type", "tablet").with("bus", "usb")])
             .holding(self.vnc.iter().map(Listen::element))
-            .holding([
-                Element::new("video").holding([Element::new("model").with("type", "virtio")]),
-                virtio("memballoon").holding([Element::new("stats").with("period", 10)]),
-                virtio("rng").holding([random]),
-            ])
+            .holding(machine::built_in_devices(&self.hardware))
     }
 }
 
@@ -125,20 +109,4 @@ fn library_path(folder: &str) -> Element {
     Element::new("qemu:commandline")
         .with("xmlns:qemu", "http://libvirt.org/schemas/domain/qemu/1.0")
         .holding([Element::new("qemu:env").with("name", "LD_LIBRARY_PATH").with("value", folder)])
-}
-
-impl Cpu {
-    fn element(&self, vcpus: u32) -> Element {
-        let cpu = Element::new("cpu");
-        let cpu = match self {
-            Cpu::Default => cpu,
-            Cpu::HostModel => cpu.with("mode", "host-model"),
-            Cpu::HostPassthrough => cpu.with("mode", "host-passthrough"),
-            Cpu::Model(name) => {
-                cpu.with("mode", "custom").with("match", "exact").holding([Element::text("model", name)])
-            }
-        };
-        // (Each processor its own socket, as Nova has it.)
-        cpu.holding([Element::new("topology").with("sockets", vcpus).with("cores", 1).with("threads", 1)])
-    }
 }

@@ -4,12 +4,14 @@ mod about;
 mod device;
 mod domain;
 mod element;
+mod machine;
 mod seen;
 mod vnc;
 
 pub use about::{About, Flavor, Port};
 pub use device::{Device, DeviceName, Disk, Interface, Rbd, Source};
-pub use domain::{Cpu, Domain};
+pub use domain::Domain;
 pub use element::{BadXml, Element};
+pub use host_state::hardware::{DiskOptions, Hardware, Nic};
 pub use seen::{Seen, SeenDevice};
 pub use vnc::{Listen, Vnc};

@@ -3,7 +3,8 @@
 //! Elements are compared one by one. [`DIFFERENCES`] has all that is not equal, with its reason.
 
 use libvirt_core::xml::{
-    About, Cpu, DeviceName, Disk, Domain, Element, Flavor, Interface, Listen, Port, Rbd, Seen, Source, Vnc,
+    About, DeviceName, Disk, DiskOptions, Domain, Element, Flavor, Hardware, Interface, Listen, Nic, Port,
+    Rbd, Seen, Source, Vnc,
 };
 use std::collections::BTreeSet;
 use uuid::Uuid;
@@ -87,7 +88,14 @@ fn disk(target: &str, image: String, secret: u128) -> Disk {
         monitors: vec![("127.0.0.1".to_owned(), 6789); 3],
     };
     let source = Source::Rbd(rbd);
-    Disk { target: target.to_owned(), bus: "virtio".to_owned(), cdrom: false, source, serial: None }
+    Disk {
+        target: target.to_owned(),
+        bus: "virtio".to_owned(),
+        cdrom: false,
+        source,
+        serial: None,
+        options: DiskOptions::default(),
+    }
 }
 
 fn volume(target: &str, n: u128, secret: u128) -> Disk {
@@ -104,7 +112,7 @@ fn server(name: &str, title: &str, flavor: &str, disk_gib: u64, people: [u128; 2
         accelerated: false,
         memory_mib: 192,
         vcpus: 1,
-        cpu: Cpu::Default,
+        hardware: Hardware::default(),
         about: Some(About {
             version: "26.2.2".to_owned(),
             name: title.to_owned(),
@@ -138,6 +146,7 @@ fn with_port(domain: &mut Domain, port: u128, address: &str) {
         tap: "tap00000000-00".to_owned(),
         bridge: Some("brq00000000-00".to_owned()),
         mtu: 1500,
+        nic: Nic::default(),
     }];
 }
 

@@ -1,7 +1,7 @@
 //! Orders on [`Fake`]: the contract, and what goes wrong between.
 
 use libvirt_core::contract::{self, Stage};
-use libvirt_core::xml::{Cpu, Device, DeviceName, Disk, Domain, Listen, Rbd, Source};
+use libvirt_core::xml::{Device, DeviceName, Disk, DiskOptions, Domain, Hardware, Listen, Rbd, Source};
 use libvirt_core::{
     ErrorNumber, Fake, Fault, Hidden, Hypervisor, Manner, Order, Outcome, Report, Secret, State, Stop, Temper,
 };
@@ -78,7 +78,14 @@ fn disk(target: &str, image: &str) -> Disk {
     let monitors = vec![("::1".to_owned(), 3300)];
     let rbd = Rbd { image: image.to_owned(), user: "cinder".to_owned(), secret: KEY, monitors };
     let source = Source::Rbd(rbd);
-    Disk { target: target.to_owned(), bus: "virtio".to_owned(), cdrom: false, source, serial: None }
+    Disk {
+        target: target.to_owned(),
+        bus: "virtio".to_owned(),
+        cdrom: false,
+        source,
+        serial: None,
+        options: DiskOptions::default(),
+    }
 }
 
 fn secret() -> Secret {
@@ -93,7 +100,7 @@ fn domain() -> Domain {
         accelerated: false,
         memory_mib: 32,
         vcpus: 1,
-        cpu: Cpu::Default,
+        hardware: Hardware::default(),
         about: None,
         disks: vec![disk("vda", "vms/a")],
         interfaces: Vec::new(),

@@ -1,0 +1,210 @@
+"""libvirt and QEMU take every model and limit that the cloud accepts, and a guest sees them: CLOUD-FOLDER LOLIGO [STEP...]."""
+
+import base64
+import json
+import os
+import subprocess
+import sys
+import uuid
+import xml.etree.ElementTree as ET
+
+from o_http import IMAGES, Cloud, same, wait
+
+folder, loligo = sys.argv[1:3]
+cloud = Cloud(folder)
+SERVERS, VOLUMES, CINDER = cloud.paths["server"], cloud.paths["volume"], f"/volume/v3/{cloud.project}"
+NETWORK = cloud.ok("GET", "/network/v2.0/networks?name=private")["networks"][0]["id"]
+Q35 = {"hw_machine_type": "q35"}
+UEFI = {"hw_firmware_type": "uefi"}
+
+
+def output(*words):
+    return subprocess.run(words, check=True, stdout=subprocess.PIPE, text=True).stdout
+
+
+def image(properties):
+    made = cloud.ok("POST", IMAGES, {"name": "blank", "disk_format": "raw", "container_format": "bare", **properties})["id"]
+    cloud.ok("PUT", f"{IMAGES}/{made}/file", bytes(32768) + b"\1CD001\1".ljust(32768, b"\0") if "disk_format" in properties else bytes(65536))
+    return made
+
+
+def flavor(specs):
+    made = cloud.ok("POST", "/compute/v2.1/flavors", {"flavor": {"name": str(uuid.uuid4()), "ram": 256, "vcpus": 2, "disk": 1}})["flavor"]["id"]
+    cloud.ok("POST", f"/compute/v2.1/flavors/{made}/os-extra_specs", {"extra_specs": specs})
+    return made
+
+
+def server(image_id, specs=None, status="ACTIVE", **fields):
+    body = {"name": "hardware", "imageRef": image_id, "flavorRef": flavor(specs or {}), "networks": [{"uuid": NETWORK}], "config_drive": True}
+    return cloud.until("server", cloud.ok("POST", SERVERS, {"server": {**body, **fields}})["server"]["id"], status)["id"]
+
+
+def act(server_id, action, then):
+    cloud.ok("POST", f"{SERVERS}/{server_id}/action", action)
+    cloud.until("server", server_id, then)
+
+
+def delete(server_id):
+    cloud.ok("DELETE", f"{SERVERS}/{server_id}")
+    cloud.until("server", server_id, "gone")
+
+
+def volume(**fields):
+    return cloud.until("volume", cloud.ok("POST", VOLUMES, {"volume": {"size": 1, **fields}})["volume"]["id"], "available")["id"]
+
+
+def attach(server_id, volume_id):
+    cloud.ok("POST", f"{SERVERS}/{server_id}/os-volume_attachments", {"volumeAttachment": {"volumeId": volume_id}})
+    cloud.until("volume", volume_id, "in-use")
+
+
+def detach(server_id, volume_id):
+    cloud.ok("DELETE", f"{SERVERS}/{server_id}/os-volume_attachments/{volume_id}")
+    cloud.until("volume", volume_id, "available")
+
+
+def add_port(server_id):
+    port = cloud.ok("POST", f"{SERVERS}/{server_id}/os-interface", {"interfaceAttachment": {"net_id": NETWORK}})["interfaceAttachment"]
+    wait("the card", lambda: port["mac_addr"] in output("virsh", "dumpxml", server_id), True)
+
+
+def has(server_id, *paths):
+    text = output("virsh", "dumpxml", server_id)
+    for path in paths:
+        assert ET.fromstring(text).find(".//" + path) is not None, f"FAILED: no {path} in {text}"
+
+
+def console_has(server_id, text):
+    def console():
+        with open(f"{folder}/agent/servers/{server_id}/console.log", errors="replace") as f:
+            return f.read()
+
+    wait("the console", lambda: text in console() or console()[-2000:], True)
+
+
+def models():
+    """Each value of each model starts. Network cards are hot plugged, too."""
+    rows = [
+        ({**Q35, "hw_vif_model": "e1000", "hw_video_model": "vga", "hw_video_ram": "32", "hw_disk_bus": "sata"}, ["video/model[@vram='32768']"]),
+        ({**Q35, "hw_vif_model": "e1000e", "hw_video_model": "bochs", "hw_disk_bus": "usb", "hw_input_bus": "virtio"}, ["input[@bus='virtio']"]),
+        ({**Q35, "hw_vif_model": "vmxnet3", "hw_video_model": "qxl", "hw_cdrom_bus": "scsi", "hw_watchdog_action": "reset"}, ["watchdog"]),
+        ({"hw_vif_model": "rtl8139", "hw_video_model": "cirrus", "hw_disk_bus": "ide", "os_type": "windows"}, ["clock[@offset='localtime']"]),
+        ({"hw_vif_model": "pcnet", "hw_video_model": "vmvga", "hw_disk_bus": "scsi", "hw_scsi_model": "lsilogic", "hw_boot_menu": "1"}, ["bootmenu"]),
+        ({"hw_vif_model": "ne2k_pci", "hw_video_model": "none", "hw_disk_bus": "sata", "hw_pmu": "0", "img_hide_hypervisor_id": "1"}, ["kvm/hidden"]),
+    ]
+    for properties, paths in rows:
+        one = server(image(properties), {"hw_video:ram_max_mb": "64"})
+        add_port(one)
+        has(one, f"interface/model[@type='{properties['hw_vif_model']}']", f"video/model[@type='{properties['hw_video_model']}']", *paths)
+        has(one, f"disk[@device='disk']/target[@bus='{properties.get('hw_disk_bus', 'virtio')}']")
+        delete(one)
+
+
+def scsi():
+    """A public image's properties; nine volumes share the one controller."""
+    properties = {"hw_disk_bus": "scsi", "hw_scsi_model": "virtio-scsi", "hw_rng_model": "virtio", "hw_qemu_guest_agent": "yes"}
+    one = server(image({**properties, "hw_vif_multiqueue_enabled": "true", "hw_watchdog_action": "reset", "os_type": "linux"}))
+    volumes = [volume() for _ in range(9)]
+    for each in volumes:
+        attach(one, each)
+    detach(one, volumes[6])
+    act(one, {"reboot": {"type": "HARD"}}, "ACTIVE")
+    has(one, "disk/target[@dev='sdj']", "channel/target[@name='org.qemu.guest_agent.0']")
+    same(output("virsh", "dumpxml", one).count("<controller type='scsi'"), 1)
+    delete(one)
+    for each in volumes:
+        cloud.ok("DELETE", f"{VOLUMES}/{each}")
+
+
+def uefi():
+    """The firmware runs. Its variables outlast a reboot, and neither a rebuild nor the server."""
+    one = server(image({**UEFI, "disk_format": "iso"}))
+    console_has(one, "DVD-ROM")
+    path = ET.fromstring(output("virsh", "dumpxml", one)).findtext("os/nvram")
+    if "qemu+unix" in os.environ["LIBVIRT_DEFAULT_URI"]:
+        path = path.replace("/var/lib/libvirt", f"{folder}/libvirt/lib")
+    with open(path, "rb") as variables:
+        act(one, {"reboot": {"type": "HARD"}}, "ACTIVE")
+        same(os.fstat(variables.fileno()).st_nlink, 1)
+        act(one, {"rebuild": {"imageRef": image({**UEFI, **Q35, "os_secure_boot": "required"})}}, "ACTIVE")
+        same(os.fstat(variables.fileno()).st_nlink, 0)
+    has(one, "loader[@secure='yes']")
+    console_has(one, "BdsDxe")
+    assert os.path.exists(path)
+    delete(one)
+    assert not os.path.exists(path)
+
+
+def shared():
+    """A shared volume has no exclusive lock, and gets it back with another type."""
+
+    def has_lock():
+        info = output(loligo, "rbd", "info", "--format", "json", f"volumes/volume-{disk}")
+        return "exclusive-lock" in json.loads(info)["features"]
+
+    kind = cloud.ok("POST", f"{CINDER}/types", {"volume_type": {"name": str(uuid.uuid4()), "extra_specs": {"multiattach": "<is> True"}}})
+    disk = volume(volume_type=kind["volume_type"]["id"])
+    same(has_lock(), False)
+    for new_type, wanted in ("__DEFAULT__", True), (kind["volume_type"]["id"], False):
+        cloud.ok("POST", f"{VOLUMES}/{disk}/action", {"os-retype": {"new_type": new_type}})
+        wait("the lock", has_lock, wanted)
+    cloud.ok("DELETE", f"{VOLUMES}/{disk}")
+
+
+GUEST = b"""#!/bin/sh
+echo "flags: $(grep -m1 ^flags /proc/cpuinfo | tr ' ' '\\n' | grep -cxE 'cx16|lahf_lm|popcnt|pni|ssse3|sse4_1|sse4_2') of 7"
+echo "cores: $(cat /sys/devices/system/cpu/cpu0/topology/core_siblings_list)"
+echo "queues: $(ls /sys/class/net/eth0/queues | xargs)"
+until [ -b /dev/vde ] && [ -e /sys/class/net/eth1 ]; do sleep 1; done
+for disk in vdb vde; do
+  if dd if=/dev/zero of=/dev/$disk bs=4k count=1 oflag=direct; then echo "$disk is written"; else echo "$disk refuses"; fi
+done
+"""
+
+
+def guest():
+    """A guest on q35 has x86-64-v2, gets disks and a card while it runs, and cannot write to a read-only volume."""
+    tiny = image_of_tiny()
+    specs = {"hw:cpu_cores": "2", "hw:vif_multiqueue_enabled": "true", "hw_rng:rate_bytes": "4096", "quota:disk_total_iops_sec": "5000"}
+    one = server(tiny, specs, config_drive=False, user_data=base64.b64encode(GUEST).decode())
+    console_has(one, "flags: 7 of 7")
+    console_has(one, "cores: 0-1")
+    console_has(one, "queues: rx-0 rx-1 tx-0 tx-1")
+    volumes = [volume() for _ in range(4)]
+    cloud.ok("POST", f"{VOLUMES}/{volumes[0]}/action", {"os-update_readonly_flag": {"readonly": True}})
+    for each in volumes:
+        attach(one, each)
+    add_port(one)
+    console_has(one, "vdb refuses")
+    console_has(one, "vde is written")
+    detach(one, volumes[3])
+    has(one, "iotune[total_iops_sec='5000']", "rng/rate[@bytes='4096']")
+    delete(one)
+
+
+def bandwidth():
+    """Limits of ports reach the tap. On a kernel without libvirt's queueing disciplines the server fails, and says so."""
+    specs = {f"quota:vif_{way}_{what}": "8000" for way in ("inbound", "outbound") for what in ("average", "peak", "burst")}
+    probe = "tc qdisc add dev lo root sfq && tc qdisc add dev lo ingress && tc filter add dev lo ingress u32 match u32 0 0 police rate 1mbit burst 9k"
+    if subprocess.run(["unshare", "--net", "sh", "-c", probe], capture_output=True, check=False).returncode:
+        print("-- this kernel lacks sfq or police: only the failure is tested")
+        one = server(image({}), specs, "ERROR")
+        assert "(tc " in cloud.find("server", one)["fault"]["message"]
+    else:
+        one = server(image({}), specs)
+        tap = ET.fromstring(output("virsh", "dumpxml", one)).find("devices/interface/target").get("dev")
+        assert "htb" in output("tc", "qdisc", "show", "dev", tap)
+        assert "police" in output("tc", "filter", "show", "dev", tap, "ingress")
+    delete(one)
+
+
+def image_of_tiny():
+    made = cloud.ok("POST", IMAGES, {"name": "tiny-q35", "disk_format": "raw", "container_format": "bare", **Q35})["id"]
+    cloud.ok("PUT", f"{IMAGES}/{made}/file", cloud.ok("GET", f"{IMAGES}/{cloud.find('image', 'tiny')['id']}/file"))
+    return made
+
+
+for step in models, scsi, uefi, shared, guest, bandwidth:
+    if step.__name__ in sys.argv[3:] or not sys.argv[3:]:
+        print("--", step.__doc__, flush=True)
+        step()
