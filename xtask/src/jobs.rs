@@ -55,11 +55,13 @@ const SCRIPTS: &[(&str, &str, Runs, u32, f64)] = &[
     ("b_rbd", "osd", Both, 35, 0.6),
     ("b_steps", "tools", Short, 30, 0.6),
     ("c_commands", "mon", Long, 45, 0.6),
+    ("cloud/filters", "host", Both, 20, 0.8),
     ("cloud/firewall", "host", Short, 10, 0.5),
     ("cloud/full_storage", "cloud", Short, 20, 0.5),
     ("cloud/hardware", "host", Long, 120, 0.8),
     ("cloud/installed", "tools", Long, 215, 0.5),
     ("cloud/networks", "host", Short, 20, 0.3),
+    ("cloud/random_networks", "host", Both, 15, 0.9),
     ("d_bench", "osd", Long, 35, 1.2),
     ("e_failures", "osd", Short, 175, 0.5),
     ("e_luks", "client", Short, 55, 0.9),
@@ -298,7 +300,7 @@ fn long() -> anyhow::Result<Vec<Job>> {
             .env("LOLIGO_LONG", "1"),
     ]);
     for row in SCRIPTS.iter().filter(|row| row.2 != Short) {
-        let job = script(row)?.shipped();
+        let job = script(row)?.shipped().env("LOLIGO_LONG", "1");
         jobs.push(job.env("FULL_ROUNDS", "5").env("RELAY_ROUNDS", "6").env("RELAY_KILLS", "2"));
     }
     Ok(jobs)

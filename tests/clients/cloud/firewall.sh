@@ -52,7 +52,7 @@ read -r -t $((20 * PATIENCE)) <&"$said" || die "hostnet is not ready"
 answers 2 $((10 * PATIENCE)) || die "the open guest does not answer"
 ! answers 3 1 || die "the closed guest answers"
 ! answers 4 1 || die "the refused guest answers"
-same "$(grep -o 'port [0-9]*-.* is closed' "$T/log" | cut -c6-13)" 00000004 "the ports in the log"
+same "$(grep -o 'port [0-9]*-.* has failed' "$T/log" | cut -c6-13)" 00000004 "the ports in the log"
 
 say "no packet reaches the closed guest while the rules are flushed, and they are back within a second"
 wait_until $((20 * PATIENCE)) "the guard is there" has_tables 3

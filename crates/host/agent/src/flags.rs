@@ -1,8 +1,9 @@
 //! [`Flags`]: the agent's command line.
 
-use anyhow::{Context, bail, ensure};
+use anyhow::{Context, anyhow, bail, ensure};
+use hostnet::NatBridge;
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 
 pub const USAGE: &str = "usage: loligo agent --dir DIR --cloud URL --host NAME [options]
@@ -15,6 +16,9 @@ pub const USAGE: &str = "usage: loligo agent --dir DIR --cloud URL --host NAME [
   --virt-type kvm|qemu  guests run by KVM, or emulated (kvm)
   --client-lib DIR      guests load librbd and librados from here; the package has loligo's in /usr/lib/loligo
   --bridge NET:BRIDGE   the bridge that leads to a physical network; may be repeated
+  --nat-bridge BRIDGE:CIDR
+                        this host is the gateway of that bridge: masquerade it, and keep it from the host's services
+  --tunnel-address IP   this host's address for VXLAN (the one by which it reaches the cloud)
   --screens ADDR:PORT   browsers see the servers' screens here (nowhere)
   --novnc DIR           the pages of noVNC (/usr/share/novnc)
   --tag TAG             marks the agent's own devices, rules and key on this host (loligo)
@@ -44,6 +48,8 @@ pub struct Flags {
     pub virt_type: VirtType,
     pub client_lib: Option<PathBuf>,
     pub bridges: BTreeMap<String, String>,
+    pub nat_bridge: Option<NatBridge>,
+    pub tunnel_address: Option<IpAddr>,
     pub screens: Option<SocketAddr>,
     pub novnc: PathBuf,
     pub tag: String,
@@ -85,6 +91,15 @@ impl Flags {
                     let (net, bridge) = pair.split_once(':').context("--bridge has the form NET:BRIDGE")?;
                     own.bridges.insert(net.into(), bridge.into());
                 }
+                "--nat-bridge" => {
+                    own.nat_bridge = Some(value()?.parse().map_err(|e| anyhow!("--nat-bridge: {e}"))?)
+                }
+                "--tunnel-address" => {
+                    let address: IpAddr = value()?.parse().context("--tunnel-address is an IP address")?;
+                    let is_unicast = !address.is_unspecified() && !address.is_multicast();
+                    ensure!(is_unicast, "--tunnel-address {address} is not the address of one host");
+                    own.tunnel_address = Some(address);
+                }
                 "--screens" => {
                     own.screens = Some(value()?.parse().context("--screens has the form ADDR:PORT")?)
                 }
@@ -97,6 +112,7 @@ impl Flags {
         let lacks = own.dir.as_os_str().is_empty() || own.cloud.is_empty() || own.host.is_empty();
         ensure!(!lacks, "--dir, --cloud and --host are needed\n{USAGE}");
         ensure!(!own.is_fake || own.client_lib.is_none(), "--client-lib: --fake runs no guests");
+        ensure!(!own.is_fake || own.nat_bridge.is_none(), "--nat-bridge: --fake makes no networks");
         Ok((own, rest))
     }
 }
@@ -113,7 +129,9 @@ mod tests {
         assert_eq!((own.cloud.as_str(), own.host.as_str(), own.is_fake), ("http://c:1/compute", "n", true));
         assert_eq!((own.bridges["a"].as_str(), rest), ("b", vec!["-f".to_owned()]));
         assert!(split("--dir /d --host n").is_err());
-        for bad in ["--dir", "--virt-type xen", "--bridge a", "--screens 80", "--fake --client-lib /l"] {
+        let networks = ["--tunnel-address 0.0.0.0", "--tunnel-address eth0", "--nat-bridge br0"];
+        let others = ["--dir", "--virt-type xen", "--bridge a", "--screens 80", "--fake --client-lib /l"];
+        for bad in others.into_iter().chain(networks) {
             assert!(split(&format!("--dir /d --cloud c --host n {bad}")).is_err(), "{bad}");
         }
     }

@@ -18,6 +18,10 @@ impl Folder {
     pub fn servers(&self) -> PathBuf {
         self.0.join("servers")
     }
+    /// The copy of the guests' filters, for `nft -f`.
+    pub fn filters(&self) -> PathBuf {
+        self.0.join("filters.nft")
+    }
     fn server(&self, id: Uuid) -> PathBuf {
         self.servers().join(id.to_string())
     }

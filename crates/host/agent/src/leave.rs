@@ -7,6 +7,7 @@ use anyhow::{Context, bail};
 use hostnet::Kernel;
 use libvirt::Libvirt;
 use libvirt::core::{Fault, Hypervisor, Order, Report, Stop};
+use std::io::ErrorKind;
 use std::path::Path;
 use std::time::Duration;
 
@@ -37,11 +38,16 @@ async fn all(libvirt: &mut Libvirt, orders: impl IntoIterator<Item = Order>) -> 
 /// # Errors
 /// When libvirt or the kernel refuse something. The call can be repeated.
 pub async fn leave(dir: &Path, connect: &str, tag: &str) -> anyhow::Result<()> {
-    let servers = Folder(dir.to_owned()).all();
+    let folder = Folder(dir.to_owned());
+    let servers = folder.all();
     let mut libvirt = Libvirt::start(connect.parse()?, manner());
     let stops = servers.iter().map(|id| Order::Stop(*id, Stop::Guest(SHUTDOWN)));
     all(&mut libvirt, stops).await.context("cannot stop the servers")?;
     let removals = servers.iter().map(|id| Order::Remove(*id)).chain([Order::Forget(key::uuid(tag))]);
     all(&mut libvirt, removals).await.context("cannot remove the servers' domains")?;
-    Kernel::new(tag)?.remove_all().context("cannot remove the cloud's networks")
+    Kernel::new(tag)?.remove_all().context("cannot remove the cloud's networks")?;
+    match std::fs::remove_file(folder.filters()) {
+        Err(e) if e.kind() != ErrorKind::NotFound => Err(e).context("cannot remove the saved filters"),
+        _ => Ok(()),
+    }
 }

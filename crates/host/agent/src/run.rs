@@ -11,10 +11,12 @@ use crate::{client_lib, host, key};
 use agent_core::{Agent, Storage};
 use anyhow::Context;
 use host_state::Wanted;
+use hostnet::Watch;
 use libvirt::core::{Console, Fault, Order, Outcome, Report, Secret, Ticket};
 use runtime::Daemon;
 use runtime::daemon::Ask;
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::UdpSocket;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
@@ -143,6 +145,11 @@ pub async fn serve(flags: Flags, mut daemon: Daemon) -> anyhow::Result<()> {
 
     let mut facts = host::facts();
     facts.bridges = flags.bridges;
+    if let Some(address) = flags.tunnel_address {
+        UdpSocket::bind((address, 0))
+            .with_context(|| format!("--tunnel-address {address} is not this host's"))?;
+        facts.address = address.to_string();
+    }
     let mut tasks = JoinSet::new();
     let (screens, open) = watch::channel(Vec::new());
     let (locate, mut browsers) = mpsc::channel(1);
@@ -155,7 +162,13 @@ pub async fn serve(flags: Flags, mut daemon: Daemon) -> anyhow::Result<()> {
     }
     let (wish, mut wishes) = mpsc::channel(1);
     let news = watch::Sender::new(News::default());
-    tasks.spawn_local(talk::listen(cloud.clone(), Nets::new(&flags.tag, flags.is_fake), wish, news.clone()));
+    let kept = Watch { file: Some(folder.filters()), nat_bridge: flags.nat_bridge };
+    tasks.spawn_local(talk::listen(
+        cloud.clone(),
+        Nets::new(&flags.tag, kept, flags.is_fake),
+        wish,
+        news.clone(),
+    ));
     tasks.spawn_local(talk::tell(cloud.clone(), facts, news.clone()));
     tasks.spawn_local(talk::answer(cloud, folder));
 

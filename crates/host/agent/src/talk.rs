@@ -4,10 +4,10 @@
 use crate::cloud::Cloud;
 use crate::folder::Folder;
 use crate::host;
-use crate::nets::Nets;
+use crate::nets::{Nets, Wiring};
 use anyhow::Context;
 use host_state::{Facts, Question, Reply, Seen, Told, Wanted};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{sleep, timeout};
@@ -25,8 +25,8 @@ const SERVERS_MAX: usize = 50;
 pub struct News {
     /// By the server's id.
     pub servers: BTreeMap<String, Seen>,
-    /// All ports that are connected.
-    wired: Option<BTreeSet<String>>,
+    /// All ports and routers.
+    wired: Option<Wiring>,
 }
 
 /// Repeats a step for ever. It pauses after failures, and logs each reason once.
@@ -48,16 +48,26 @@ async fn for_ever(mut step: impl AsyncFnMut() -> anyhow::Result<()>) {
 
 /// Waits for new states. Networks become as they are wanted, and then servers follow.
 pub async fn listen(cloud: Cloud, mut nets: Nets, to: mpsc::Sender<Wanted>, news: watch::Sender<News>) {
-    let mut version = String::new();
+    let (mut version, mut is_whole) = (String::new(), true);
+    if let Err(e) = nets.start().await {
+        tracing::warn!("the guests' filters are not watched: {e:#}");
+    }
     for_ever(async move || {
         let body = cloud.get(&format!("/state?version={version}")).await.context("no wishes came")?;
-        let Some(body) = body else { return Ok(()) };
+        let Some(body) = body else {
+            // Nothing has changed for a while. What failed gets another try.
+            if !is_whole {
+                version.clear();
+            }
+            return Ok(());
+        };
         let wanted: Wanted = serde_json::from_slice(&body).context("the cloud's wishes cannot be read")?;
         let (new, wired) = (wanted.version.clone(), nets.update(&wanted).await);
         // A broken network must not hold up all servers. The same state is asked for again.
         to.send(wanted).await?;
         version.clear();
         let wired = wired.context("the networks are not as they should be")?;
+        is_whole = wired.is_whole;
         news.send_modify(|news| news.wired = Some(wired));
         version = new;
         Ok(())
@@ -65,27 +75,29 @@ pub async fn listen(cloud: Cloud, mut nets: Nets, to: mpsc::Sender<Wanted>, news
     .await;
 }
 
-/// Tells news, and signs of life between them.
+/// Tells news, and signs of life between them. Facts without an address get the one towards the cloud.
 pub async fn tell(cloud: Cloud, mut facts: Facts, news: watch::Sender<News>) {
-    let (mut changes, mut is_known) = (news.subscribe(), false);
+    let (mut changes, mut is_known, has_address) = (news.subscribe(), false, !facts.address.is_empty());
     for_ever(async move || {
         if is_known {
             let any = changes.wait_for(|news| !news.servers.is_empty() || news.wired.is_some());
             drop(timeout(SIGN_OF_LIFE, any).await);
-        } else {
+        } else if !has_address {
             facts.address = cloud.own_address().await?.to_string();
         }
+        let wiring = news.borrow().wired.clone();
         let told = Told {
             host: (!is_known).then(|| facts.clone()),
             servers: news.borrow().servers.values().take(SERVERS_MAX).cloned().collect(),
-            wired: news.borrow().wired.clone(),
+            wired: wiring.as_ref().map(|w| w.wired.clone()),
+            faults: wiring.as_ref().map(|w| w.faults.clone()).unwrap_or_default(),
         };
         is_known = false;
         cloud.post("/told", &serde_json::to_value(&told)?).await.context("the news were not told")?;
         is_known = true;
         news.send_modify(|news| {
             news.servers.retain(|_, seen| !told.servers.contains(seen));
-            news.wired.take_if(|wired| told.wired.as_ref() == Some(wired));
+            news.wired.take_if(|wired| wiring.as_ref() == Some(wired));
         });
         Ok(())
     })

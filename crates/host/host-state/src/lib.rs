@@ -233,6 +233,9 @@ pub struct Told {
     /// All ports that the host's network has connected: at first, and when that has changed.
     #[serde(default)]
     pub wired: Option<BTreeSet<String>>,
+    /// With [`Told::wired`]: all ports and routers that it could not set up, by their ids, with the reasons.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub faults: BTreeMap<String, String>,
 }
 
 /// A host.

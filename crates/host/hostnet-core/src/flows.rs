@@ -1,90 +1,220 @@
-//! [`flows`]: the memory of connections, as nftables has it for bridges.
+//! [`flows`]: connection tracking for guests' ports, in nftables sets.
 //!
-//! A security group lets answers through to whoever asked. Connection tracking for bridges would need a
-//! module that not every kernel has, and a zone for each network, since addresses repeat. So the host
-//! remembers by itself: what passes a guest's device and was allowed by a rule goes into a set, for as long
-//! as it goes on. A packet that finds itself there the other way round is an answer, and gets [`ANSWER`]. A
-//! rule that is taken away thus ends the connections that it let through.
+//! A security group lets replies through. What one of its rules accepts goes into a set of the port, and a
+//! packet that is found there the other way round is a reply. Replies refresh nothing, so removing a rule
+//! ends its connections.
 //!
-//! The table never changes but for its rules, so an exchange of the filters ([`crate::rules`]) forgets
-//! nothing. (Why: `docs/design/networks.md`.)
+//! Each port has its own bounded sets, apart for the connections that its guest opens and those that others
+//! open. A full set drops nothing: replies in the connections that do not fit are left to the rules.
+//!
+//! The sets have their own table, so replacing the filters ([`crate::rules`]) forgets nothing.
 
-use std::fmt::Write;
+use crate::marks::{self, ANY_GUEST, FROM, HOOKS, Side, TO};
+use crate::names;
+use crate::plan::Plan;
+use std::collections::BTreeSet;
 
-/// The bit of a packet's mark that says: this is an answer. The bits below it tell the network.
-pub const ANSWER: u32 = 0x0100_0000;
-/// The hooks of a bridge that packets of guests pass: to each other, to the host, from the host.
-pub const HOOKS: [&str; 3] = ["forward", "input", "output"];
+/// Entries of each set. A multiple of 2^16, or Linux would allocate its hash table in advance.
+pub const SIZE: u32 = 1 << 16;
+
+const TCP_OPENING: &str = "30s";
+const TCP_ESTABLISHED: &str = "2h";
+const TCP_CLOSING: &str = "1m";
+const UDP: &str = "3m";
+const OTHER: &str = "1m";
+
+/// Suffix of sets, protocol, type of addresses.
 const FAMILIES: [(&str, &str, &str); 2] = [("4", "ip", "ipv4_addr"), ("6", "ip6", "ipv6_addr")];
-/// Connections that a host remembers, of each kind.
-const SIZE: u32 = 1 << 20;
+const IS_TCP: &str = "meta l4proto tcp";
+const IS_UDP: &str = "meta l4proto udp";
+const IS_OTHER: &str = "meta l4proto != tcp meta l4proto != udp";
+/// The mask that makes ports 0, for protocols that have none.
+const NO_PORT: &str = " & 0";
+/// Each kind of protocol, with its mask of ports.
+const PROTOCOLS: [(&str, &str); 3] = [(IS_TCP, ""), (IS_UDP, ""), (IS_OTHER, NO_PORT)];
+const IS_CLOSING: &str = "tcp flags & (fin | rst) != 0";
 
 /// The table's name.
 pub fn table(tag: &str) -> String {
     format!("{tag}-flows")
 }
 
-/// The text for `nft`. It can be repeated.
-pub fn flows(tag: &str) -> String {
-    let (table, mut t) = (table(tag), String::new());
-    let mut line = |text: &str| {
-        let _ = writeln!(t, "{text}");
-    };
-    line(&format!("table bridge {table} {{"));
-    for (v, _, address) in FAMILIES {
-        let both = format!("mark . {address} . inet_service . {address} . inet_service");
-        for (name, kind, life) in [("tcp", &both, "2h"), ("udp", &both, "3m")] {
-            line(&format!("set {name}{v} {{"));
-            line(&format!("type {kind}\nsize {SIZE}\nflags dynamic,timeout\ntimeout {life}\n}}"));
+/// The connections of one port and IP version that were opened from one side.
+struct Sets {
+    /// TCP connections by their SYN. They are apart, so that a flood of SYNs takes no room from the others.
+    opening: String,
+    /// Established and closing connections.
+    known: String,
+    /// Those of `known` that have seen a FIN or RST. Later packets do not restore their full timeout.
+    closing: String,
+}
+
+impl Sets {
+    fn new(opener: Side, version: &str, tap: &str) -> Sets {
+        let name = |state: &str| format!("{state}{version}-{}-{tap}", opener.name);
+        Sets { opening: name("opening"), known: name("known"), closing: name("closing") }
+    }
+
+    fn close(&self, key: &str) -> String {
+        let Sets { known, closing, .. } = self;
+        let entry = format!("{{ {key} timeout {TCP_CLOSING} }}");
+        format!("update @{known} {entry} update @{closing} {entry} return")
+    }
+}
+
+fn opposite(side: Side) -> Side {
+    if side == FROM { TO } else { FROM }
+}
+
+fn key(ip: &str, mask: &str) -> String {
+    format!("meta l4proto . {ip} saddr . th sport{mask} . {ip} daddr . th dport{mask}")
+}
+
+fn reply_key(ip: &str, mask: &str) -> String {
+    format!("meta l4proto . {ip} daddr . th dport{mask} . {ip} saddr . th sport{mask}")
+}
+
+/// The guest's listening ports for which an incoming connection found no room. What the guest sends from
+/// there is not tracked, or its replies to a flood would fill the sets of its own connections.
+fn overflow(tap: &str) -> String {
+    format!("overflow-{tap}")
+}
+
+/// Marks replies.
+fn recall(side: Side, tap: &str) -> Vec<String> {
+    let found = format!("{} return", marks::set(side.reply));
+    let mut rules = Vec::new();
+    for (version, ip, _) in FAMILIES {
+        let Sets { opening, known, .. } = Sets::new(opposite(side), version, tap);
+        for (protocol, mask) in PROTOCOLS {
+            rules.push(format!("ether type {ip} {protocol} {} @{known} {found}", reply_key(ip, mask)));
         }
-        line(&format!("set others{v} {{\ntype mark . inet_proto . {address} . {address}"));
-        line(&format!("size {SIZE}\nflags dynamic,timeout\ntimeout 1m\n}}"));
+        rules.push(format!("ether type {ip} {} @{opening} {found}", reply_key(ip, "")));
     }
-    for hook in HOOKS {
-        line(&format!("chain recall-{hook} {{\ntype filter hook {hook} priority -10; policy accept;\n}}"));
-        line(&format!("chain remember-{hook} {{\ntype filter hook {hook} priority 10; policy accept;\n}}"));
+    rules
+}
+
+/// Tracks a packet that the filters have accepted. An `update` of a full set ends its rule.
+fn remember(side: Side, tap: &str) -> Vec<String> {
+    let mut rules = Vec::new();
+    for (version, ip, _) in FAMILIES {
+        let (sets, key) = (Sets::new(opposite(side), version, tap), reply_key(ip, ""));
+        rules.push(format!("ether type {ip} {IS_CLOSING} {key} @{} {}", sets.known, sets.close(&key)));
     }
-    line("chain recall {\n}\nchain remember {\n}\n}");
-    // (The rules below take the place of those that may be there.)
-    line(&format!("flush chain bridge {table} recall\nflush chain bridge {table} remember"));
-    for hook in HOOKS {
-        line(&format!(
-            "flush chain bridge {table} recall-{hook}\nflush chain bridge {table} remember-{hook}"
-        ));
+    rules.push(format!("{} return", marks::none(side.by_rule)));
+    let overflow = overflow(tap);
+    if side == FROM {
+        rules.extend(
+            PROTOCOLS.map(|(p, mask)| format!("{p} meta l4proto . th sport{mask} @{overflow} return")),
+        );
     }
-    line(&format!("table bridge {table} {{"));
-    for hook in HOOKS {
-        line(&format!("chain recall-{hook} {{\nmeta mark & 0x00ffffff != 0 jump recall\n}}"));
-        line(&format!("chain remember-{hook} {{\nmeta mark & 0x00ffffff != 0 jump remember\n}}"));
+    for (version, ip, _) in FAMILIES {
+        let (sets, key, portless) = (Sets::new(side, version, tap), key(ip, ""), key(ip, NO_PORT));
+        let Sets { opening, known, closing } = &sets;
+        let track = |set: &str, key: &str, timeout: &str| {
+            format!("update @{set} {{ {key} timeout {timeout} }} return")
+        };
+        let steps = [
+            format!(
+                "tcp flags & (syn | ack) == syn delete @{closing} {{ {key} }} {}",
+                track(opening, &key, TCP_OPENING)
+            ),
+            format!("{IS_CLOSING} {}", sets.close(&key)),
+            format!("{IS_TCP} {key} @{closing} {}", sets.close(&key)),
+            format!("tcp flags & (ack | fin | rst) == ack {}", track(known, &key, TCP_ESTABLISHED)),
+            format!("{IS_UDP} {}", track(known, &key, UDP)),
+            format!("{IS_OTHER} {}", track(known, &portless, OTHER)),
+        ];
+        rules.extend(steps.map(|step| format!("ether type {ip} {step}")));
     }
-    let answer = format!("meta mark set meta mark | {ANSWER:#010x} return");
-    line("chain recall {");
-    // (A later part of a packet is worth nothing without its first one, which is filtered.)
-    line(&format!("ip frag-off & 0x1fff != 0 {answer}\nfrag frag-off != 0 {answer}"));
-    line(&format!("icmp type {{ destination-unreachable, time-exceeded, parameter-problem }} {answer}"));
-    line(&format!(
-        "icmpv6 type {{ destination-unreachable, packet-too-big, time-exceeded, parameter-problem }} {answer}"
-    ));
-    line("icmp type { echo-request, timestamp-request } return\nicmpv6 type echo-request return");
-    for (v, ip, _) in FAMILIES {
-        let back = format!("meta mark . {ip} daddr . th dport . {ip} saddr . th sport");
-        for name in ["tcp", "udp"] {
-            line(&format!("ether type {ip} meta l4proto {name} {back} @{name}{v} {answer}"));
+    if side == TO {
+        let note = |mask| format!("update @{overflow} {{ meta l4proto . th dport{mask} timeout {UDP} }}");
+        rules.extend(PROTOCOLS.map(|(protocol, mask)| format!("{protocol} {}", note(mask))));
+    }
+    rules
+}
+
+/// The devices whose connections are tracked.
+fn taps(plan: &Plan) -> Vec<String> {
+    plan.ports.iter().filter(|p| p.up && p.security).map(|p| names::tap(&p.id)).collect()
+}
+
+/// Names and types of a port's sets.
+fn sets(tap: &str) -> Vec<(String, String)> {
+    let mut all = vec![(overflow(tap), "inet_proto . inet_service".to_owned())];
+    for side in [FROM, TO] {
+        for (version, _, address) in FAMILIES {
+            let Sets { opening, known, closing } = Sets::new(side, version, tap);
+            let kind = format!("inet_proto . {address} . inet_service . {address} . inet_service");
+            all.extend([opening, known, closing].map(|name| (name, kind.clone())));
         }
-        let back = format!("meta mark . meta l4proto . {ip} daddr . {ip} saddr");
-        line(&format!("ether type {ip} meta l4proto != {{ tcp, udp }} {back} @others{v} {answer}"));
     }
-    line(&format!("}}\nchain remember {{\nmeta mark & {ANSWER:#010x} != 0 return"));
-    for (v, ip, _) in FAMILIES {
-        let flow = format!("meta mark . {ip} saddr . th sport . {ip} daddr . th dport");
-        line(&format!(
-            "ether type {ip} tcp flags & (fin | rst) != 0 update @tcp{v} {{ {flow} timeout 1m }} return"
-        ));
-        line(&format!("ether type {ip} meta l4proto tcp update @tcp{v} {{ {flow} }} return"));
-        line(&format!("ether type {ip} meta l4proto udp update @udp{v} {{ {flow} }} return"));
-        let flow = format!("meta mark . meta l4proto . {ip} saddr . {ip} daddr");
-        line(&format!("ether type {ip} update @others{v} {{ {flow} }} return"));
+    all
+}
+
+fn chain(name: &str, rules: &[String]) -> String {
+    format!(
+        "chain {name} {{\n{}}}\n",
+        rules.iter().flat_map(|rule| [rule.as_str(), "\n"]).collect::<String>()
+    )
+}
+
+/// The text for `nft`. It replaces the table's rules, and keeps what is in its sets.
+pub fn flows(tag: &str, plan: &Plan) -> String {
+    let (table, taps) = (table(tag), taps(plan));
+    let mut text = format!("table bridge {table}\nflush table bridge {table}\ntable bridge {table} {{\n");
+    for tap in &taps {
+        for (name, kind) in sets(tap) {
+            text += &format!("set {name} {{ type {kind}; size {SIZE}; flags dynamic,timeout; }}\n");
+        }
+        for side in [FROM, TO] {
+            text += &chain(&format!("recall-{}-{tap}", side.name), &recall(side, tap));
+            text += &chain(&format!("remember-{}-{tap}", side.name), &remember(side, tap));
+        }
     }
-    line("}\n}");
-    t
+    let reply = format!("{} return", marks::set(FROM.reply | TO.reply));
+    let recall = vec![
+        // A later fragment is worth nothing without the first one, which is filtered.
+        format!("ip frag-off & 0x1fff != 0 {reply}"),
+        format!("frag frag-off != 0 {reply}"),
+        format!("icmp type {{ destination-unreachable, time-exceeded, parameter-problem }} {reply}"),
+        format!(
+            "icmpv6 type {{ destination-unreachable, packet-too-big, time-exceeded, parameter-problem }} {reply}"
+        ),
+        "icmp type { echo-request, timestamp-request } return".to_owned(),
+        "icmpv6 type echo-request return".to_owned(),
+    ];
+    for (step, priority, mut rules) in [("recall", -10, recall), ("remember", 10, Vec::new())] {
+        for side in [FROM, TO].into_iter().filter(|_| !taps.is_empty()) {
+            let jumps: Vec<String> =
+                taps.iter().map(|tap| format!("\"{tap}\" : jump {step}-{}-{tap}", side.name)).collect();
+            rules.push(format!("{} vmap {{ {} }}", side.device, jumps.join(", ")));
+        }
+        text += &chain(step, &rules);
+        for hook in HOOKS {
+            let head = format!("type filter hook {hook} priority {priority}; policy accept;");
+            text +=
+                &chain(&format!("{step}-{hook}"), &[head, format!("{} jump {step}", marks::any(ANY_GUEST))]);
+        }
+    }
+    text + "}\n"
+}
+
+/// The text that removes the sets and chains which [`flows`] no longer uses. `listing` is the output of
+/// `nft --terse list sets bridge`.
+pub fn prune(tag: &str, plan: &Plan, listing: &str) -> String {
+    let table = table(tag);
+    let head = format!("table bridge {table} {{");
+    let lines = listing.lines().skip_while(|line| *line != head).take_while(|line| *line != "}");
+    let present = lines.filter_map(|line| line.trim().strip_prefix("set ")?.strip_suffix(" {"));
+    let used: BTreeSet<String> = taps(plan).iter().flat_map(|tap| sets(tap)).map(|(name, _)| name).collect();
+    let mut text = String::new();
+    for set in present.filter(|set| !used.contains(*set)) {
+        text += &format!("delete set bridge {table} {set}\n");
+        let Some(tap) = set.strip_prefix(&overflow("")) else { continue };
+        for step in ["recall-from", "recall-to", "remember-from", "remember-to"] {
+            text += &format!("delete chain bridge {table} {step}-{tap}\n");
+        }
+    }
+    text
 }

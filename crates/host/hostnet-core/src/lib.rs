@@ -8,15 +8,21 @@
 pub mod announce;
 pub mod dhcp;
 pub mod dhcp6;
+pub mod faults;
 pub mod flows;
+pub mod guard;
 pub mod isolation;
 pub mod mac;
+pub mod marks;
 pub mod names;
 pub mod nat;
+pub mod nat_bridge;
+pub mod notices;
 pub mod plan;
 pub mod quarantine;
 pub mod rules;
 pub mod seen;
 pub mod things;
+pub mod tunnels;
 
 pub use plan::Plan;

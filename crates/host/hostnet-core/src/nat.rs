@@ -3,10 +3,13 @@
 use crate::names;
 use crate::plan::Router;
 use core::net::IpAddr;
+use std::collections::BTreeMap;
 use std::fmt::Write;
 
 fn map(pairs: impl Iterator<Item = (IpAddr, IpAddr)>) -> Option<String> {
-    let pairs: Vec<String> = pairs.map(|(a, b)| format!("{a} : {b}")).collect();
+    // Two interfaces of a router can come to have the same addresses, and `nft` refuses a repeated key.
+    let pairs: BTreeMap<IpAddr, IpAddr> = pairs.collect();
+    let pairs: Vec<String> = pairs.iter().map(|(a, b)| format!("{a} : {b}")).collect();
     (!pairs.is_empty()).then(|| pairs.join(", "))
 }
 
@@ -50,4 +53,10 @@ pub fn nat(tag: &str, r: &Router) -> String {
     }
     line("}\n}");
     t
+}
+
+/// The text for a router whose own is refused: it forwards nothing.
+pub fn closed(tag: &str) -> String {
+    let chain = "chain forward {\ntype filter hook forward priority 0; policy drop;\n}";
+    format!("table inet {tag}\ndelete table inet {tag}\ntable inet {tag} {{\n{chain}\n}}\n")
 }

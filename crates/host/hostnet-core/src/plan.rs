@@ -13,6 +13,9 @@ pub struct Plan {
     /// move between guests. Without it they answer ARP themselves, and pass none. All hosts must agree.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub flooding: bool,
+    /// The tunnel addresses of all hosts of the cloud.
+    #[serde(default)]
+    pub hosts: Vec<IpAddr>,
     /// The networks that anything on this host is in.
     pub networks: Vec<Network>,
     /// The interfaces of its servers.

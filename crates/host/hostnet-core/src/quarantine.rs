@@ -3,15 +3,26 @@
 //! A host's filters are one transaction. Without this, one port that `nft` does not take would keep every
 //! project on the host from any change.
 
-use crate::plan::{Plan, Port};
+use crate::faults::Faults;
+use crate::plan::{Plan, Port, Rule};
+use std::collections::BTreeMap;
 
-/// A port that is closed, with the kernel's reason.
-#[derive(Debug, PartialEq, Eq)]
-pub struct Refused<E> {
-    /// The port's id.
-    pub port: String,
-    /// Why its filters are not taken.
-    pub reason: E,
+/// The refused ports of a host. Each stays closed, without another search, until it or its rules change.
+#[derive(Debug, Default)]
+pub struct Quarantine {
+    /// By the port's id.
+    refused: BTreeMap<String, Refused>,
+}
+
+#[derive(Debug)]
+struct Refused {
+    port: Port,
+    rules: Vec<Rule>,
+    reason: String,
+}
+
+fn rules_of(plan: &Plan, port: &Port) -> Vec<Rule> {
+    plan.groups.iter().filter(|g| port.groups.contains(&g.id)).flat_map(|g| g.rules.clone()).collect()
 }
 
 /// The plan with every port closed but these, and with no rule that only the closed ones use.
@@ -28,25 +39,46 @@ fn with_open(plan: &Plan, is_open: impl Fn(&Port) -> bool) -> Plan {
     plan
 }
 
-/// Finds the refused ports of a plan by halving, and answers the plan with them closed.
-///
-/// # Errors
-/// When `check` refuses even the plan with all ports closed: then no port is the cause.
-pub fn quarantine<E>(
-    plan: &Plan,
-    mut check: impl FnMut(&Plan) -> Result<(), E>,
-) -> Result<(Plan, Vec<Refused<E>>), E> {
-    check(&with_open(plan, |_| false))?;
-    let (mut suspects, mut refused) = (vec![&plan.ports[..]], Vec::new());
-    while let Some(ports) = suspects.pop() {
-        let Err(reason) = check(&with_open(plan, |port| ports.iter().any(|p| p.id == port.id))) else {
-            continue;
-        };
-        match ports {
-            [] => return Err(reason),
-            [port] => refused.push(Refused { port: port.id.clone(), reason }),
-            _ => suspects.extend(ports.rchunks(ports.len().div_ceil(2))),
-        }
+impl Quarantine {
+    /// The plan with the refused ports closed. Ports that have changed since their refusal are released.
+    pub fn apply(&mut self, plan: &Plan) -> Plan {
+        self.refused.retain(|_, r| plan.ports.contains(&r.port) && rules_of(plan, &r.port) == r.rules);
+        with_open(plan, |port| !self.refused.contains_key(&port.id))
     }
-    Ok((with_open(plan, |port| refused.iter().all(|r| r.port != port.id)), refused))
+
+    /// Finds more refused ports by halving. `check` gives the reason why a plan is refused, if it is.
+    ///
+    /// # Errors
+    /// When `check` itself fails. If it refuses even the plan with all ports closed, no port is blamed.
+    pub fn search<E>(
+        &mut self,
+        plan: &Plan,
+        mut check: impl FnMut(&Plan) -> Result<Option<String>, E>,
+    ) -> Result<(), E> {
+        if check(&with_open(plan, |_| false))?.is_some() {
+            return Ok(());
+        }
+        let open: Vec<&Port> =
+            plan.ports.iter().filter(|p| p.up && !self.refused.contains_key(&p.id)).collect();
+        let mut suspects = vec![&open[..]];
+        while let Some(ports) = suspects.pop() {
+            let Some(reason) = check(&with_open(plan, |port| ports.iter().any(|p| p.id == port.id)))? else {
+                continue;
+            };
+            match *ports {
+                [] => {}
+                [port] => {
+                    let refused = Refused { port: port.clone(), rules: rules_of(plan, port), reason };
+                    self.refused.insert(port.id.clone(), refused);
+                }
+                _ => suspects.extend(ports.rchunks(ports.len().div_ceil(2))),
+            }
+        }
+        Ok(())
+    }
+
+    /// The refused ports, with their reasons.
+    pub fn faults(&self) -> Faults {
+        self.refused.iter().map(|(id, refused)| (id.clone(), refused.reason.clone())).collect()
+    }
 }

@@ -5,7 +5,7 @@
 //! ways. A port that the plan does not know has no rules here, and no device either: devices come after the
 //! rules, and go before.
 
-use crate::flows::{ANSWER, HOOKS};
+use crate::marks::{self, FROM, GUEST, HOOKS, TO};
 use crate::plan::{Group, Plan, Port, Rule};
 use crate::things::SERVICES_MAC;
 use crate::{mac, names};
@@ -16,12 +16,6 @@ use std::fmt::{Display, Write};
 
 /// Neighbour discovery and what tells routers of groups: it is never filtered, but for lies.
 const NEIGHBOURS: &str = "nd-neighbor-solicit, nd-neighbor-advert, nd-router-solicit, mld-listener-report, mld2-listener-report, mld-listener-done";
-
-/// The bits of a mark that stand for a network: two hosts' tables and two runs of this agree on them.
-pub fn mark(network: &str) -> u32 {
-    let digits: String = network.chars().filter(char::is_ascii_hexdigit).take(6).collect();
-    u32::from_str_radix(&digits, 16).unwrap_or_default().max(1)
-}
 
 fn joined(items: impl IntoIterator<Item = impl Display>) -> String {
     let items: Vec<String> = items.into_iter().map(|i| i.to_string()).collect();
@@ -71,20 +65,6 @@ pub fn rules(tag: &str, plan: &Plan) -> String {
     t
 }
 
-/// A table that drops guests' packets while that of [`rules`] is gone, which gives each a network's mark. It
-/// belongs to the process that loads it. One line, for `nft -i`.
-pub fn guard(table: &str) -> String {
-    let chains = HOOKS.map(|hook| {
-        let devices =
-            [("iifname", "output"), ("oifname", "input")].into_iter().filter(|(_, not)| hook != *not);
-        let rules = devices.map(|(device, _)| {
-            format!("{device} \"{}*\" meta mark & 0x00ffffff == 0 drop; ", names::tap(""))
-        });
-        format!("chain {hook} {{ type filter hook {hook} priority -15; {}}}; ", rules.collect::<String>())
-    });
-    format!("add table bridge {table} {{ flags owner; {}}}", chains.concat())
-}
-
 /// Where packets come into the chains of their ports.
 fn hooks(plan: &Plan) -> String {
     let each = |value: &dyn Fn(&Port) -> String| {
@@ -96,34 +76,30 @@ fn hooks(plan: &Plan) -> String {
         let _ = writeln!(t, "{text}");
     };
     line(format!("set taps {{\ntype ifname\nelements = {{ {taps} }}\n}}"));
-    let marks = each(&|p| format!("{:#010x}", mark(&p.network)));
-    line(format!("map marks {{\ntype ifname : mark\nelements = {{ {marks} }}\n}}"));
     let chains = each(&|p| format!("jump {}", chain("from", &p.id)));
     line(format!("map from {{\ntype ifname : verdict\nelements = {{ {chains} }}\n}}"));
     let chains = each(&|p| format!("jump {}", chain("to", &p.id)));
     line(format!("map to {{\ntype ifname : verdict\nelements = {{ {chains} }}\n}}"));
     for hook in HOOKS {
-        let head = |priority: i32| format!("type filter hook {hook} priority {priority}; policy accept;");
-        let (is_in, is_out) = (hook != "output", hook != "input");
-        let pick = |is: bool, text: &str| if is { format!("{text}\n") } else { String::new() };
-        line(format!(
-            "chain mark-{hook} {{\n{}\n{}{}}}",
-            head(-20),
-            pick(is_in, "meta mark set iifname map @marks"),
-            pick(is_out, "meta mark set oifname map @marks"),
-        ));
-        if is_in {
-            line(format!("chain from-{hook} {{\n{}\niifname vmap @from\n}}", head(0)));
+        let head = |name: &str, priority: i32| {
+            format!("chain {name}-{hook} {{\ntype filter hook {hook} priority {priority}; policy accept;")
+        };
+        for (name, priority, mark) in
+            [("mark", -20, GUEST | FROM.unfiltered | TO.unfiltered), ("unmark", 20, 0)]
+        {
+            line(head(name, priority));
+            marks::sides(hook)
+                .for_each(|side| line(format!("{} @taps meta mark set {mark:#010x}", side.device)));
+            line("}".to_owned());
         }
-        if is_out {
-            line(format!("chain to-{hook} {{\n{}\noifname vmap @to\n}}", head(1)));
+        for side in marks::sides(hook) {
+            let (name, device) = (side.name, side.device);
+            // Not 0: that is the priority of `br_netfilter`, and Linux then skips other chains that have it.
+            line(head(name, if side == FROM { 1 } else { 2 }));
+            line(format!("{device} @taps meta mark set meta mark & {:#010x}", !side.unfiltered));
+            // A port's chain ends with a verdict. It returns only if another program has cut it short.
+            line(format!("{device} vmap @{name}\n{device} @taps drop\n}}"));
         }
-        line(format!(
-            "chain unmark-{hook} {{\n{}\n{}{}}}",
-            head(20),
-            pick(is_in, "iifname @taps meta mark set 0"),
-            pick(is_out, "oifname @taps meta mark set 0"),
-        ));
     }
     // The host's own services get what is for them, whatever MAC address the guest has sent it to.
     line("chain services {\ntype filter hook prerouting priority -300; policy accept;".to_owned());
@@ -209,7 +185,8 @@ fn from(p: &Port) -> Vec<String> {
     lines.push(format!("icmpv6 type {{ {NEIGHBOURS} }} accept"));
     lines.push("udp sport 68 udp dport 67 accept\nudp sport 546 udp dport 547 accept".to_owned());
     lines.push(format!("ether daddr {SERVICES_MAC} accept"));
-    lines.push(format!("meta mark & {ANSWER:#010x} != 0 accept"));
+    lines.push(format!("{} accept", marks::any(FROM.reply)));
+    lines.push(marks::set(FROM.by_rule));
     lines.extend(p.groups.iter().map(|g| format!("jump {}", chain("out", g))));
     lines.push("drop".to_owned());
     lines
@@ -227,7 +204,8 @@ fn to(p: &Port) -> Vec<String> {
         "ether type arp accept".to_owned(),
         format!("ether saddr {SERVICES_MAC} accept"),
         format!("icmpv6 type {{ {NEIGHBOURS}, nd-router-advert, mld-listener-query }} accept"),
-        format!("meta mark & {ANSWER:#010x} != 0 accept"),
+        format!("{} accept", marks::any(TO.reply)),
+        marks::set(TO.by_rule),
     ];
     lines.extend(p.groups.iter().map(|g| format!("jump {}", chain("in", g))));
     lines.push("drop".to_owned());

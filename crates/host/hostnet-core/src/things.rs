@@ -5,7 +5,7 @@ use crate::plan::{Leg, Network, Plan, Wire};
 use crate::{mac, names};
 use core::net::{IpAddr, Ipv4Addr};
 use ipnet::IpNet;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 /// The address of a network's services, in every network: guests know it from other clouds, too.
@@ -17,7 +17,7 @@ pub const FLOOD_MAC: &str = "00:00:00:00:00:00";
 /// Linux takes IPv6 off a device with a smaller MTU.
 pub const IPV6_MIN_MTU: u32 = 1280;
 /// The port that VXLAN has.
-const VXLAN_PORT: u16 = 4789;
+pub const VXLAN_PORT: u16 = 4789;
 
 /// See the module's documentation. They are in the order in which they can be made. An empty `space` is the
 /// host itself.
@@ -330,6 +330,8 @@ pub fn wanted(plan: &Plan, tag: &str) -> BTreeSet<Thing> {
         for l in r.legs.iter().chain(exit.map(|e| &e.leg)) {
             leg(plan, l, &space, &mut all);
         }
+        // The kernel keeps one route to a destination. The router's own go before its gateway's default.
+        let mut routes = BTreeMap::new();
         if let Some(e) = exit {
             let device = names::inner_leg(&e.leg.port);
             for (address, _) in &r.floating {
@@ -340,21 +342,18 @@ pub fn wanted(plan: &Plan, tag: &str) -> BTreeSet<Thing> {
             for via in &e.via {
                 let to = if via.is_ipv4() { "0.0.0.0/0" } else { "::/0" };
                 let Ok(to) = to.parse() else { continue };
-                all.insert(Thing::Way { space: space.clone(), to, via: Some(*via), device: device.clone() });
+                routes.insert(to, (*via, device.clone()));
             }
         }
         for way in &r.ways {
             let legs = || r.legs.iter().chain(exit.map(|e| &e.leg));
             let leg = legs().find(|l| l.ips.iter().any(|ip| ip.contains(&way.via)));
             if let Some(leg) = leg {
-                let device = names::inner_leg(&leg.port);
-                all.insert(Thing::Way {
-                    space: space.clone(),
-                    to: way.to.trunc(),
-                    via: Some(way.via),
-                    device,
-                });
+                routes.insert(way.to.trunc(), (way.via, names::inner_leg(&leg.port)));
             }
+        }
+        for (to, (via, device)) in routes {
+            all.insert(Thing::Way { space: space.clone(), to, via: Some(via), device });
         }
     }
     remove_impossible_ipv6(&mut all);

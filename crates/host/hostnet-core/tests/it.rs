@@ -1,11 +1,11 @@
 //! Plans, with what a kernel said when it was equal to them (`golden/kernels.jsonl`), and the texts that
 //! made it so (`golden/hosts.txt`). The hosts are those of `tests/clients/n_hosts.sh`.
 
-use hostnet_core::plan::{Group, Network, Port, Rule, Wire};
-use hostnet_core::quarantine::quarantine;
+use hostnet_core::plan::{Group, Network, Port, Rule, Way, Wire};
+use hostnet_core::quarantine::Quarantine;
 use hostnet_core::seen::{self, Space};
 use hostnet_core::things::{difference, wanted};
-use hostnet_core::{Plan, flows, isolation, names, nat, rules};
+use hostnet_core::{Plan, faults, flows, isolation, names, nat, rules, tunnels};
 use proptest::prelude::*;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -57,8 +57,9 @@ fn the_texts_are_those_that_a_kernel_took() {
         let (_, make) = difference(&Default::default(), &wanted(&plan, TAG), TAG);
         writeln!(text, "== {name}: ip and bridge").unwrap();
         make.iter().for_each(|l| writeln!(text, "{l}").unwrap());
-        write!(text, "== {name}: nft\n{}{}", flows::flows(TAG), rules::rules(TAG, &plan)).unwrap();
-        text += &isolation::rules(TAG, &plan);
+        let tables = [flows::flows, rules::rules, isolation::rules, tunnels::senders, tunnels::receiver]
+            .map(|f| f(TAG, &plan));
+        write!(text, "== {name}: nft\n{}", tables.concat()).unwrap();
         for r in &plan.routers {
             write!(text, "== {name}: nft in the router\n{}", nat::nat(TAG, r)).unwrap();
         }
@@ -68,6 +69,43 @@ fn the_texts_are_those_that_a_kernel_took() {
         std::fs::write(path, &text).unwrap();
     }
     assert_eq!(text, std::fs::read_to_string(path).unwrap());
+}
+
+#[test]
+fn a_line_that_fails_is_the_fault_of_those_who_need_it() {
+    for (_, plan) in recorded() {
+        let (_, make) = difference(&Default::default(), &wanted(&plan, TAG), TAG);
+        for line in make {
+            let faults = faults::of_lines(&plan, TAG, &[(line.clone(), Some("no".to_owned()))]);
+            let failed: Vec<&String> = faults.keys().collect();
+            assert!(faults.values().all(|reason| reason.ends_with(": no")), "{faults:?}");
+            if let Some(port) = plan.ports.iter().find(|p| line.text.contains(&names::tap(&p.id))) {
+                assert_eq!(failed, [&port.id], "{line}");
+            } else if let Some(router) = plan.routers.iter().find(|r| line.to_string().contains(&r.id)) {
+                assert_eq!(failed, [&router.id], "{line}");
+            } else if line.space.is_empty() && ["neigh", "fdb"].iter().any(|w| line.text.starts_with(w)) {
+                assert!(failed.is_empty(), "{line} is about a port of another host");
+            } else {
+                let ports = plan.ports.iter().filter(|p| faults.contains_key(&p.id));
+                let networks: Vec<&String> = ports.map(|p| &p.network).collect();
+                assert!(
+                    !failed.is_empty() && networks.iter().all(|n| *n == networks[0]),
+                    "{line}: {failed:?}"
+                );
+            }
+        }
+    }
+}
+
+#[test]
+fn a_routers_own_default_route_replaces_that_of_its_gateway() {
+    let (_, mut plan) = recorded().into_iter().find(|(_, plan)| !plan.routers.is_empty()).unwrap();
+    let via =
+        plan.routers[0].legs[0].ips.iter().find(|ip| ip.addr().is_ipv4()).unwrap().hosts().last().unwrap();
+    plan.routers[0].ways = vec![Way { to: "0.0.0.0/0".parse().unwrap(), via }];
+    let (_, make) = difference(&Default::default(), &wanted(&plan, TAG), TAG);
+    let defaults: Vec<_> = make.iter().filter(|l| l.text.starts_with("route replace 0.0.0.0/0")).collect();
+    assert!(defaults.len() == 1 && defaults[0].text.contains(&format!("via {via} ")), "{defaults:?}");
 }
 
 fn id(n: u8) -> String {
@@ -125,18 +163,30 @@ proptest! {
         let bad_port = plan.ports.get(bad_port).map(|p| p.id.clone());
         let has_rules = |plan: &Plan| plan.groups.iter().any(|g| g.id == id(bad_group) && !g.rules.is_empty());
         let is_bad_port = |p: &Port| p.up && Some(&p.id) == bad_port.as_ref();
-        let check = |plan: &Plan| if has_rules(plan) || plan.ports.iter().any(is_bad_port) { Err(()) } else { Ok(()) };
+        let is_refused = |plan: &Plan| has_rules(plan) || plan.ports.iter().any(is_bad_port);
         let is_bad = |p: &Port| is_bad_port(p) || p.up && has_rules(&plan) && p.groups.contains(&id(bad_group));
-        let (rest, refused) = quarantine(&plan, check).unwrap();
-        prop_assert!(check(&rest).is_ok());
+        let mut quarantine = Quarantine::default();
+        quarantine.search(&plan, |plan| Ok::<_, ()>(is_refused(plan).then(String::new))).unwrap();
+        let (rest, refused) = (quarantine.apply(&plan), quarantine.faults());
+        prop_assert!(!is_refused(&rest));
         let bad: Vec<&String> = plan.ports.iter().filter(|p| is_bad(p)).map(|p| &p.id).collect();
-        prop_assert_eq!(refused.iter().map(|r| &r.port).collect::<Vec<_>>(), bad);
+        prop_assert_eq!(refused.keys().collect::<Vec<_>>(), bad);
         for (before, after) in plan.ports.iter().zip(&rest.ports) {
             prop_assert_eq!(after, &Port { up: before.up && !is_bad(before), ..before.clone() });
             let groups = |plan: &Plan| plan.groups.iter().filter(|g| after.groups.contains(&g.id)).cloned().collect::<Vec<_>>();
             prop_assert!(!after.up || groups(&plan) == groups(&rest));
         }
-        prop_assert!(quarantine(&plan, |_| Err("no nft")).is_err());
+        // Changes of other ports need no search. A change of the port itself, or of its rules, releases it.
+        let mut next = plan.clone();
+        next.ports.retain(is_bad);
+        prop_assert!(!is_refused(&quarantine.apply(&next)));
+        prop_assert_eq!(quarantine.faults(), refused);
+        next.ports.iter_mut().filter(|p| is_bad_port(p)).for_each(|p| p.security ^= true);
+        next.groups.iter_mut().for_each(|g| g.rules.clear());
+        prop_assert_eq!(quarantine.apply(&next), next);
+        // When everything is refused, no port is the cause.
+        quarantine.search(&plan, |_| Ok::<_, ()>(Some(String::new()))).unwrap();
+        prop_assert!(quarantine.faults().is_empty());
     }
 
     /// In any plan: no port is without its filters, and packets that they do not allow are dropped.
@@ -144,6 +194,7 @@ proptest! {
     fn no_port_is_without_its_filters(plan in plans()) {
         prop_assert_eq!(plan.strange_name(), None);
         let text = rules::rules(TAG, &plan);
+        prop_assert!(!text.contains("priority 0;"), "br_netfilter would skip that chain");
         for p in &plan.ports {
             let (short, tap) = (&p.id[..11], names::tap(&p.id));
             for way in ["from", "to"] {

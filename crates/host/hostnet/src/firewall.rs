@@ -1,128 +1,203 @@
-//! [`Firewall`]: the tables that filter this host's guests, kept in force against other programs.
+//! [`Firewall`]: this host's nftables tables, kept in force against other programs.
 //!
 //! A host's own firewall may flush all tables: Debian's `nftables.service` does at each start, reload and
-//! stop. So a thread follows the kernel's notices of changes, and loads the tables again when they are gone.
-//! Meanwhile a guard table closes the guests. It belongs to an `nft` process of ours, and the kernel lets no
-//! other program remove it (Linux 5.13 and later). It ends with this process, and the filters stay.
+//! stop. So a thread follows the kernel's notifications, and loads the tables again after any change that
+//! another program makes to them. Meanwhile the [`Guard`] closes the guests.
 
+use crate::guard::Guard;
 use crate::program::{Failure, run};
-use hostnet_core::quarantine::quarantine;
-use hostnet_core::{Plan, flows, isolation, rules};
+use hostnet_core::faults::{self, Faults};
+use hostnet_core::nat_bridge::NatBridge;
+use hostnet_core::notices::{self, Notices};
+use hostnet_core::quarantine::Quarantine;
+use hostnet_core::{Plan, flows, guard, isolation, rules, tunnels};
 use rustix::io::Errno;
 use rustix::net::netlink::{self, SocketAddrNetlink};
-use rustix::net::{self, AddressFamily, RecvFlags, SocketFlags, SocketType};
-use std::io::{self, BufRead, BufReader, Write};
+use rustix::net::{self, AddressFamily, RecvFlags, SocketFlags, SocketType, sockopt};
+use std::fs::{self, File};
+use std::io::{self, Write};
 use std::os::fd::OwnedFd;
-use std::process::{Child, Command, Stdio};
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::thread;
 use std::time::Duration;
 
 /// `NFNLGRP_NFTABLES` of `linux/netfilter/nfnetlink.h`, as a mask of groups.
 const NFTABLES_GROUP: u32 = 1 << 6;
+/// Notifications that may wait, in bytes. Those of our largest transaction must fit: a loss costs a reload.
+const BACKLOG: usize = 256 << 20;
+/// More than the longest datagram of notifications.
+const DATAGRAM: usize = 64 << 10;
+/// The pause after a reload, in case the other program insists.
+const PAUSE: Duration = Duration::from_millis(50);
 /// The pause before a load that has failed is tried again.
 const RETRY: Duration = Duration::from_millis(500);
 
-/// The text that is loaded, while there are guests to filter. Its lock is held while `nft` works.
-type Loaded = Mutex<Option<String>>;
+/// What a watched firewall keeps beside the plan's filters.
+#[derive(Clone, Debug, Default)]
+pub struct Watch {
+    /// A copy of the tables for `nft -f`. It is loaded at the start, before any plan is known.
+    pub file: Option<PathBuf>,
+    /// A bridge whose rules are kept in force, too.
+    pub nat_bridge: Option<NatBridge>,
+}
+
+/// The texts that are in force. Their lock is held while `nft` works.
+#[derive(Debug, Default)]
+struct Loaded {
+    /// Until the first plan, all of [`Watch::file`].
+    filters: String,
+    flows: String,
+    nat_bridge: String,
+}
+
+impl Loaded {
+    fn text(&self) -> String {
+        [&self.filters, &self.flows, &self.nat_bridge].map(String::as_str).concat()
+    }
+}
 
 /// The tables of one tag in this process's network namespace.
 #[derive(Debug)]
 pub struct Firewall {
     tag: String,
-    /// The filters of the last plan, refused ports included.
-    wanted: String,
-    loaded: Arc<Loaded>,
-    guard: Option<Child>,
+    loaded: Arc<Mutex<Loaded>>,
+    quarantine: Quarantine,
+    file: Option<PathBuf>,
+    guard: Option<Guard>,
 }
 
-fn lock(loaded: &Loaded) -> MutexGuard<'_, Option<String>> {
+fn lock(loaded: &Mutex<Loaded>) -> MutexGuard<'_, Loaded> {
     loaded.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-fn load(text: &str) -> Result<(), Failure> {
-    run("nft", &["-f", "-"], text, false).map(drop)
+fn filters(tag: &str, plan: &Plan) -> String {
+    [rules::rules, isolation::rules, tunnels::senders, tunnels::receiver].map(|text| text(tag, plan)).concat()
+}
+
+/// Removes a table, whether it is there or not.
+fn removal(family: &str, table: &str) -> String {
+    format!("table {family} {table}\ndelete table {family} {table}\n")
+}
+
+fn load(tag: &str, text: &str) -> Result<(), Failure> {
+    run("nft", &["-f", "-"], &(notices::signature(tag) + text), false).map(drop)
+}
+
+/// Loads a text that has the table of connections. These are forgotten if that table cannot be mended.
+fn load_with_flows(tag: &str, text: &str) -> Result<(), Failure> {
+    load(tag, text).or_else(|_| load(tag, &(removal("bridge", &flows::table(tag)) + text)))
+}
+
+/// The reason why `nft` refuses a plan's filters, if it does.
+fn check(tag: &str, plan: &Plan) -> Result<Option<String>, Failure> {
+    match run("nft", &["--check", "-f", "-"], &filters(tag, plan), false) {
+        Ok(_) => Ok(None),
+        Err(Failure::Refused { says, .. }) if !says.is_empty() => Ok(Some(faults::of_rules(&says))),
+        // It did not run, or was killed: no port is to blame.
+        Err(e) => Err(e),
+    }
+}
+
+/// Frees the connections of ports that have left.
+fn prune(tag: &str, plan: &Plan) -> Result<(), Failure> {
+    let text = flows::prune(tag, plan, &run("nft", &["--terse", "list", "sets", "bridge"], "", false)?);
+    if text.is_empty() { Ok(()) } else { load(tag, &text) }
+}
+
+/// Never leaves half a file: the host's own firewall may include it.
+fn save(path: &Path, text: &str) -> io::Result<()> {
+    let new = path.with_extension("new");
+    let mut file = File::create(&new)?;
+    file.write_all(text.as_bytes())?;
+    file.sync_all()?;
+    fs::rename(new, path)
 }
 
 impl Firewall {
     pub fn new(tag: &str) -> Firewall {
-        Firewall { tag: tag.to_owned(), wanted: String::new(), loaded: Arc::default(), guard: None }
+        let (loaded, quarantine) = Default::default();
+        Firewall { tag: tag.to_owned(), loaded, quarantine, file: None, guard: None }
     }
 
-    fn text(&self, plan: &Plan) -> String {
-        flows::flows(&self.tag) + &rules::rules(&self.tag, plan) + &isolation::rules(&self.tag, plan)
-    }
-
-    /// Loads the plan's filters. A port whose filters the kernel refuses is closed, and logged.
-    pub fn apply(&mut self, plan: &Plan) -> Result<(), Failure> {
-        let wanted = self.text(plan);
-        if wanted == self.wanted {
-            return Ok(());
-        }
+    /// Loads the plan's filters. Ports whose filters the kernel refuses are closed, and returned.
+    pub fn apply(&mut self, plan: &Plan) -> Result<Faults, Failure> {
+        let tag = &self.tag;
+        let flows = flows::flows(tag, plan);
+        let mut text = filters(tag, &self.quarantine.apply(plan));
         let mut loaded = lock(&self.loaded);
-        let mut text = wanted.clone();
-        if load(&text).is_err() {
-            let check = |plan: &Plan| run("nft", &["--check", "-f", "-"], &self.text(plan), false).map(drop);
-            let (rest, refused) = quarantine(plan, check)?;
-            for port in refused {
-                tracing::error!(
-                    "port {} is closed, because its filters are refused: {}",
-                    port.port,
-                    port.reason
-                );
-            }
-            text = self.text(&rest);
-            load(&text)?;
+        let has_new_flows = flows != loaded.flows;
+        if !has_new_flows && text == loaded.filters {
+            return Ok(self.quarantine.faults());
         }
-        *loaded = (!plan.ports.is_empty()).then_some(text);
-        self.wanted = wanted;
-        Ok(())
+        if has_new_flows {
+            load_with_flows(tag, &flows)?;
+            loaded.flows = flows;
+        }
+        if load(tag, &text).is_err() {
+            // The search takes many runs of `nft`. A reload must not wait for them.
+            drop(loaded);
+            self.quarantine.search(plan, |plan| check(tag, plan))?;
+            text = filters(tag, &self.quarantine.apply(plan));
+            loaded = lock(&self.loaded);
+            load(tag, &text)?;
+        }
+        loaded.filters = text;
+        let whole = loaded.text();
+        drop(loaded);
+        if has_new_flows && let Err(e) = prune(tag, plan) {
+            tracing::warn!("the connections of former ports stay: {e}");
+        }
+        if let Some(path) = &self.file
+            && let Err(e) = save(path, &whole)
+        {
+            tracing::warn!("the filters are not saved in {}: {e}", path.display());
+            // An outdated copy would bring removed rules back.
+            let _ = fs::remove_file(path);
+        }
+        Ok(self.quarantine.faults())
     }
 
-    /// Keeps the filters in force from now on, as long as this value lives.
-    pub fn watch(&mut self) -> Result<(), Failure> {
+    /// Keeps the tables in force from now on, as long as this value lives.
+    pub fn watch(&mut self, watch: Watch) -> Result<(), Failure> {
         let failed = |source| Failure::Program { program: "nft", source };
-        let (notices, tag, loaded) =
-            (subscribe().map_err(failed)?, self.tag.clone(), Arc::downgrade(&self.loaded));
+        let (tag, bridge) = (self.tag.clone(), watch.nat_bridge.as_ref());
+        // With our pid, because the tables of an earlier process may still be on their way out.
+        let guard = guard::guard(&format!("{tag}-guard{}", std::process::id()), bridge);
+        self.guard = Some(Guard::start(guard).map_err(failed)?);
+        let socket = subscribe().map_err(failed)?;
+
+        let mut loaded = lock(&self.loaded);
+        loaded.nat_bridge = bridge.map(NatBridge::rules).unwrap_or_default();
+        if let Some(saved) = watch.file.as_ref().and_then(|path| fs::read_to_string(path).ok()) {
+            match load_with_flows(&tag, &saved) {
+                Ok(()) => loaded.filters = saved,
+                Err(e) => tracing::warn!("the saved filters do not load: {e}"),
+            }
+        }
+        if bridge.is_some() {
+            load(&tag, &loaded.nat_bridge)?;
+        }
+        drop(loaded);
+
+        let mut tables = vec![tag.clone(), flows::table(&tag), tunnels::table(&tag)];
+        tables.extend(bridge.map(|bridge| bridge.name().to_owned()));
+        let (notices, loaded) = (Notices::new(&tag, tables), Arc::downgrade(&self.loaded));
         let thread = thread::Builder::new().name("firewall".to_owned());
-        thread.spawn(move || follow(&notices, &tag, &loaded)).map_err(failed)?;
-        self.guard = Some(start_guard(&self.tag).map_err(failed)?);
+        thread.spawn(move || follow(&socket, notices, &tag, &loaded)).map_err(failed)?;
+        self.file = watch.file;
         Ok(())
     }
 
-    /// Removes the tables.
+    /// Removes the tables of the plan.
     pub fn remove(&mut self) -> Result<(), Failure> {
         let mut loaded = lock(&self.loaded);
-        let tables = [self.tag.clone(), flows::table(&self.tag)];
-        // (To add a table first makes the removal right whether it is there or not.)
-        load(&tables.map(|t| format!("table bridge {t}\ndelete table bridge {t}\n")).concat())?;
-        (*loaded, self.wanted) = (None, String::new());
+        let tag = &self.tag;
+        let tables = [("bridge", tag), ("bridge", &flows::table(tag)), ("inet", &tunnels::table(tag))];
+        load(tag, &tables.map(|(family, table)| removal(family, table)).concat())?;
+        (loaded.flows, loaded.filters) = Default::default();
         Ok(())
     }
-}
-
-impl Drop for Firewall {
-    fn drop(&mut self) {
-        // Waiting closes its input, which ends it.
-        let _ = self.guard.as_mut().map(Child::wait);
-    }
-}
-
-fn start_guard(tag: &str) -> io::Result<Child> {
-    let mut nft = Command::new("nft");
-    // It would keep a history of its lines in the home folder.
-    nft.arg("-i").env("HOME", "/nonexistent");
-    let mut nft = nft.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn()?;
-    // With our pid, because the table of an earlier process may still be on its way out.
-    let table = rules::guard(&format!("{tag}-guard{}", std::process::id()));
-    nft.stdin.as_mut().map(|input| writeln!(input, "{table}")).transpose()?;
-    let errors = nft.stderr.take().map(BufReader::new);
-    thread::Builder::new().name("guard".to_owned()).spawn(move || {
-        for line in errors.into_iter().flat_map(BufRead::lines).map_while(Result::ok) {
-            tracing::warn!("guests stay open while flushed filters are loaded again: nft: {line}");
-        }
-    })?;
-    Ok(nft)
 }
 
 fn subscribe() -> io::Result<OwnedFd> {
@@ -132,17 +207,25 @@ fn subscribe() -> io::Result<OwnedFd> {
         SocketFlags::CLOEXEC,
         Some(netlink::NETFILTER),
     )?;
+    // In a user namespace only the second is allowed.
+    sockopt::set_socket_recv_buffer_size_force(&socket, BACKLOG)
+        .or_else(|_| sockopt::set_socket_recv_buffer_size(&socket, BACKLOG))?;
     net::bind(&socket, &SocketAddrNetlink::new(0, NFTABLES_GROUP))?;
     Ok(socket)
 }
 
-/// Waits for a change of any table, and drops the notices that wait behind it. Lost notices are a change,
-/// too.
-fn await_change(notices: &OwnedFd) -> io::Result<()> {
-    let mut flags = RecvFlags::empty();
+/// Waits until another program has changed our tables, and reads the notifications that wait behind that.
+/// Lost notifications count as a change.
+fn await_change(socket: &OwnedFd, notices: &mut Notices) -> io::Result<()> {
+    let (mut datagram, mut is_changed) = (vec![0; DATAGRAM], false);
     loop {
-        match net::recv(notices, &mut [0; 16], flags) {
-            Ok(_) | Err(Errno::NOBUFS) => flags = RecvFlags::DONTWAIT,
+        let flags = if is_changed { RecvFlags::DONTWAIT } else { RecvFlags::empty() };
+        match net::recv(socket, &mut datagram[..], flags) {
+            Ok((length, _)) => is_changed |= notices.read(&datagram[..length]),
+            Err(Errno::NOBUFS) => {
+                notices.overflowed();
+                is_changed = true;
+            }
             Err(Errno::INTR) => {}
             Err(Errno::AGAIN) => return Ok(()),
             Err(e) => return Err(e.into()),
@@ -150,32 +233,20 @@ fn await_change(notices: &OwnedFd) -> io::Result<()> {
     }
 }
 
-/// Whether both tables still have rules. A flush of a table or of all leaves none in these chains.
-fn is_in_force(tag: &str) -> bool {
-    [(tag.to_owned(), "mark-forward"), (flows::table(tag), "recall-forward")].iter().all(|(table, chain)| {
-        let listed = run("nft", &["--terse", "list", "chain", "bridge", table, chain], "", false);
-        listed.is_ok_and(|text| text.contains("meta mark"))
-    })
-}
-
-fn follow(notices: &OwnedFd, tag: &str, loaded: &Weak<Loaded>) {
-    let restore = |loaded: &Loaded| match &*lock(loaded) {
-        Some(text) if !is_in_force(tag) => {
-            load(text).map(|()| tracing::warn!("another program removed the guests' filters: they are back"))
-        }
-        _ => Ok(()),
-    };
+fn follow(socket: &OwnedFd, mut notices: Notices, tag: &str, loaded: &Weak<Mutex<Loaded>>) {
     loop {
-        if let Err(e) = await_change(notices) {
+        if let Err(e) = await_change(socket, &mut notices) {
             return tracing::error!("removed filters will not come back: netlink: {e}");
         }
         loop {
-            match loaded.upgrade().map(|loaded| restore(&loaded)) {
-                None => return,
-                Some(Ok(())) => break,
-                Some(Err(e)) => tracing::error!("the guests' filters are gone, and do not load: {e}"),
-            }
+            let Some(loaded) = loaded.upgrade() else { return };
+            let texts = lock(&loaded);
+            let Err(e) = load_with_flows(tag, &texts.text()) else { break };
+            drop(texts);
+            tracing::error!("another program changed the guests' filters, and they do not load: {e}");
             thread::sleep(RETRY);
         }
+        tracing::warn!("another program changed the guests' filters: they are loaded again");
+        thread::sleep(PAUSE);
     }
 }

@@ -1,9 +1,11 @@
 //! [`Kernel`]: makes the kernel equal to a plan.
 
 use crate::devices;
-use crate::firewall::Firewall;
+use crate::firewall::{Firewall, Watch};
 use crate::program::{Failure, run};
 use crate::space::inside;
+use hostnet_core::faults::{self, Faults};
+use hostnet_core::plan::Router;
 use hostnet_core::seen::{self, Space};
 use hostnet_core::things::{Line, Thing, difference, wanted};
 use hostnet_core::{Plan, names, nat};
@@ -20,11 +22,40 @@ const ROUNDS: usize = 4;
 pub struct Kernel {
     tag: String,
     firewall: Firewall,
-    /// The routers' filters that are in force, by their namespaces.
-    filters: BTreeMap<String, String>,
+    /// The routers' filters by their namespaces, each with the reason if it was refused.
+    filters: BTreeMap<String, (String, Option<String>)>,
     /// The plan that the kernel was equal to last.
     last: Option<Plan>,
+    /// The result of the last plan.
+    applied: Applied,
 }
+
+/// What is missing after [`Kernel::apply`]. All the rest of the plan is there.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Applied {
+    /// The ports and routers that failed, by their ids, with reasons for their owners.
+    pub faults: Faults,
+    /// The first command that had no effect.
+    pub undone: Option<String>,
+}
+
+impl Applied {
+    /// True when nothing is missing. Otherwise a later try of the same plan may get further.
+    pub fn is_whole(&self) -> bool {
+        self.faults.is_empty() && self.undone.is_none()
+    }
+
+    /// Makes a command without effect an error.
+    ///
+    /// # Errors
+    /// When there is one.
+    pub fn complete(self) -> Result<(), Failure> {
+        self.undone.map_or(Ok(()), |line| Err(Failure::Undone(line)))
+    }
+}
+
+/// The errors of single lines, by the lines in print.
+type Errors = BTreeMap<String, String>;
 
 /// The JSON values that a batch prints, one for each line of it.
 fn values(text: &str) -> Vec<Value> {
@@ -65,14 +96,15 @@ impl Kernel {
         if !is_plain {
             return Err(Failure::Name(tag.to_owned()));
         }
-        Ok(Kernel { tag: tag.to_owned(), firewall: Firewall::new(tag), filters: BTreeMap::new(), last: None })
+        let (filters, last, applied) = Default::default();
+        Ok(Kernel { tag: tag.to_owned(), firewall: Firewall::new(tag), filters, last, applied })
     }
     /// From now on, guests' filters that another program removes come back, and guests are closed meanwhile.
     ///
     /// # Errors
     /// When the kernel's notices cannot be had, or `nft` does not run.
-    pub fn watched(mut self) -> Result<Kernel, Failure> {
-        self.firewall.watch()?;
+    pub fn watched(mut self, watch: Watch) -> Result<Kernel, Failure> {
+        self.firewall.watch(watch)?;
         Ok(self)
     }
     /// Its tag.
@@ -95,9 +127,11 @@ impl Kernel {
         Ok(seen::things(&self.tag, &host, &stations, &spaces))
     }
 
-    /// Runs lines, those of one program and namespace together.
-    fn change(lines: &[Line]) -> Result<(), Failure> {
-        for group in lines.chunk_by(|a, b| a.is_bridge == b.is_bridge && a.space == b.space) {
+    /// Runs lines, those of one program and namespace together. With `errors`, each runs alone: `ip` gives up
+    /// a whole batch at an argument that it does not like, in spite of `-force`.
+    fn change(lines: &[Line], mut errors: Option<&mut Errors>) -> Result<(), Failure> {
+        let is_batch = errors.is_none();
+        for group in lines.chunk_by(|a, b| is_batch && a.is_bridge == b.is_bridge && a.space == b.space) {
             let text: String = group.iter().map(|l| format!("{}\n", l.text)).collect();
             let (program, space) =
                 (if group[0].is_bridge { "bridge" } else { "ip" }, group[0].space.as_str());
@@ -105,73 +139,113 @@ impl Kernel {
                 "" => &["-force", "-batch", "-"],
                 space => &["-n", space, "-force", "-batch", "-"],
             };
-            run(program, args, &text, true)?;
+            match (run(program, args, &text, is_batch), &mut errors) {
+                (Err(Failure::Refused { says, .. }), Some(errors)) => {
+                    let error = says.lines().next().unwrap_or_default().trim_start_matches("Error: ");
+                    // A line that makes what is there already is not the cause.
+                    if !["File exists", "resource busy"].iter().any(|there| error.ends_with(there)) {
+                        errors.insert(group[0].to_string(), error.to_owned());
+                    }
+                }
+                (result, _) => drop(result?),
+            }
         }
         Ok(())
     }
 
-    /// Makes the kernel equal to this plan. It can be repeated at any time, and blocks while it works.
+    /// Makes the kernel equal to this plan. It can be repeated at any time, and blocks while it works. A port
+    /// or router that cannot be set up fails alone.
     ///
     /// # Errors
-    /// When something of the plan is not there in the end. All the rest is done.
-    pub fn apply(&mut self, plan: &Plan) -> Result<(), Failure> {
+    /// When the host as a whole fails, such as without `nft`.
+    pub fn apply(&mut self, plan: &Plan) -> Result<Applied, Failure> {
         if self.last.as_ref() == Some(plan) {
-            return Ok(());
+            return Ok(Applied::default());
         }
         if let Some(name) = plan.strange_name() {
             return Err(Failure::Name(name));
         }
         let wanted = devices::supported(wanted(plan, &self.tag));
         self.last = None;
-        let mut left = Vec::new();
-        for round in 0..ROUNDS {
+        self.filters.retain(|space, _| wanted.contains(&Thing::Space(space.clone())));
+        let (mut faults, mut errors, mut left) = (Faults::new(), Errors::new(), Vec::new());
+        for round in 0..=ROUNDS {
             devices::isolate(&wanted);
             let (remove, make) = difference(&self.seen()?, &wanted, &self.tag);
-            // Devices go before their filters do, and come when these are there.
-            Kernel::change(&remove)?;
-            if round == 0 {
-                self.firewall.apply(plan)?;
-            }
-            if remove.is_empty() && make.is_empty() {
-                left.clear();
+            let before = std::mem::replace(&mut left, [&remove[..], &make[..]].concat());
+            if round == ROUNDS || round > 0 && left.is_empty() || round > 1 && left == before {
                 break;
+            }
+            let mut errors = (round > 0).then_some(&mut errors);
+            // Devices go before their filters do, and come when these are there.
+            Kernel::change(&remove, errors.as_deref_mut())?;
+            if round == 0 {
+                faults = self.firewall.apply(plan)?;
             }
             let (spaces, others): (Vec<Line>, Vec<Line>) =
                 make.into_iter().partition(|l| l.text.starts_with("netns add "));
-            Kernel::change(&spaces)?;
-            for line in &spaces {
-                self.set_up(line.text.trim_start_matches("netns add "))?;
+            Kernel::change(&spaces, errors.as_deref_mut())?;
+            for space in spaces.iter().map(|line| line.text.trim_start_matches("netns add ")) {
+                // If it is missing, the next round shows that.
+                if let Err(e) = self.set_up(space) {
+                    tracing::debug!("namespace {space}: {e}");
+                }
             }
-            Kernel::change(&others)?;
-            left = others;
-        }
-        self.filters.retain(|space, _| wanted.contains(&Thing::Space(space.clone())));
-        for router in &plan.routers {
-            let space = names::router_space(&self.tag, &router.id);
-            // An earlier process may have died between making the namespace and setting it up.
-            if !self.filters.contains_key(&space) {
-                self.set_up(&space)?;
+            for router in &plan.routers {
+                match self.filter(router) {
+                    Some(reason) => faults.insert(router.id.clone(), reason),
+                    None => faults.remove(&router.id),
+                };
             }
-            self.filter(&space, &nat::nat(&self.tag, router))?;
-        }
-        if !left.is_empty() {
-            let (remove, make) = difference(&self.seen()?, &wanted, &self.tag);
-            if let Some(line) = remove.iter().chain(&make).next() {
-                return Err(Failure::Undone(line.to_string()));
+            Kernel::change(&others, errors)?;
+            if left.is_empty() {
+                break;
             }
         }
-        self.last = Some(plan.clone());
-        Ok(())
+        Ok(self.conclude(plan, faults, &left, &errors))
     }
 
-    /// Puts a router's filters in force, if they are not.
-    fn filter(&mut self, space: &str, text: &str) -> Result<(), Failure> {
-        if self.filters.get(space).is_some_and(|old| old == text) {
-            return Ok(());
+    /// Adds the faults of the lines that are left, and logs what is new.
+    fn conclude(&mut self, plan: &Plan, mut faults: Faults, left: &[Line], errors: &Errors) -> Applied {
+        let error = |line: &Line| errors.get(&line.to_string()).cloned();
+        let left: Vec<_> = left.iter().map(|line| (line.clone(), error(line))).collect();
+        faults.extend(faults::of_lines(plan, &self.tag, &left));
+        let undone = left.iter().find_map(|(line, error)| Some(format!("{line}: {}", error.as_ref()?)));
+        let undone = undone.or_else(|| left.first().map(|(line, _)| line.to_string()));
+        for (id, reason) in faults.iter().filter(|(id, reason)| self.applied.faults.get(*id) != Some(reason))
+        {
+            let kind = if plan.routers.iter().any(|r| r.id == *id) { "router" } else { "port" };
+            tracing::error!("{kind} {id} has failed. {reason}");
         }
-        run("ip", &["netns", "exec", space, "nft", "-f", "-"], text, false)?;
-        self.filters.insert(space.to_owned(), text.to_owned());
-        Ok(())
+        if let Some(line) = undone.as_ref().filter(|_| undone != self.applied.undone) {
+            tracing::error!("the kernel did not do: {line}");
+        }
+        self.applied = Applied { faults, undone };
+        self.last = self.applied.is_whole().then(|| plan.clone());
+        self.applied.clone()
+    }
+
+    /// Puts a router's filters in force, if they are not. If they are refused, it forwards nothing, and the
+    /// reason is returned.
+    fn filter(&mut self, router: &Router) -> Option<String> {
+        let (space, text) = (names::router_space(&self.tag, &router.id), nat::nat(&self.tag, router));
+        let known = self.filters.get(&space);
+        if let Some((_, reason)) = known.filter(|(old, _)| *old == text) {
+            return reason.clone();
+        }
+        // An earlier process may have died between making the namespace and setting it up.
+        let ready = if known.is_none() { self.set_up(&space) } else { Ok(()) };
+        let load = |text: &str| run("ip", &["netns", "exec", &space, "nft", "-f", "-"], text, false);
+        let reason = match ready.and_then(|()| load(&text)) {
+            Ok(_) => None,
+            Err(Failure::Refused { says, .. }) => Some(faults::of_rules(&says)),
+            Err(e) => Some(format!("The host cannot set up the router: {e}")),
+        };
+        // If not even these load, the cause is not in the router's rules, and they are tried again.
+        if reason.is_none() || load(&nat::closed(&self.tag)).is_ok() {
+            self.filters.insert(space, (text, reason.clone()));
+        }
+        reason
     }
 
     /// The settings of a new namespace.
@@ -208,7 +282,7 @@ impl Kernel {
     /// # Errors
     /// As [`Kernel::apply`].
     pub fn remove_all(&mut self) -> Result<(), Failure> {
-        self.apply(&Plan::default())?;
+        self.apply(&Plan::default())?.complete()?;
         self.firewall.remove()?;
         (self.last, self.filters) = (None, BTreeMap::new());
         Ok(())

@@ -9,6 +9,7 @@
 
 mod devices;
 mod firewall;
+mod guard;
 mod kernel;
 mod names;
 mod program;
@@ -16,8 +17,10 @@ mod services;
 mod space;
 mod tool;
 
+pub use firewall::Watch;
 pub use hostnet_core::Plan;
-pub use kernel::Kernel;
+pub use hostnet_core::nat_bridge::NatBridge;
+pub use kernel::{Applied, Kernel};
 pub use program::Failure;
 pub use services::{Asker, Metadata, Served, Services};
 pub use tool::run;

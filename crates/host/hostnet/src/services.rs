@@ -157,6 +157,11 @@ impl Services {
         result
     }
 
+    /// True when the guests of this network get answers.
+    pub fn is_serving(&self, network: &str) -> bool {
+        self.running.contains_key(network)
+    }
+
     /// Opens a network's sockets, unless it has some on the device as it is now.
     fn serve(&mut self, network: &str, mtu: u32) -> io::Result<()> {
         let link = Link { index: devices::index(&names::services(network))?, mtu };

@@ -1,7 +1,7 @@
 //! `loligo hostnet`: makes this host's networks equal to a plan in a file. For tests, and for a host whose
 //! agent is away.
 
-use crate::{Asker, Kernel, Metadata, Served, Services};
+use crate::{Asker, Kernel, Metadata, Served, Services, Watch};
 use hostnet_core::Plan;
 use std::rc::Rc;
 use tokio::io::AsyncWriteExt;
@@ -55,10 +55,10 @@ pub fn run(args: &[String]) -> Result<()> {
     }
     let file = file.ok_or(USAGE)?;
     let mut plan = read(&file)?;
-    let mut kernel = if once { kernel } else { kernel.watched()? };
-    kernel.apply(&plan)?;
+    let mut kernel = if once { kernel } else { kernel.watched(Watch::default())? };
+    let applied = kernel.apply(&plan)?;
     if once {
-        return Ok(());
+        return Ok(applied.complete()?);
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     tokio::task::LocalSet::new().block_on(&runtime, async {

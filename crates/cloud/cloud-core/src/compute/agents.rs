@@ -201,6 +201,7 @@ pub fn told(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     }
     if let Some(ports) = &told.wired {
         others::wired(state, now, &host.name, ports);
+        crate::network::set_faults(state, &host.name, &told.faults);
     }
     if state.compute.hosts.get(&host.name) != Some(&host) {
         state.compute.hosts.put(host.clone());

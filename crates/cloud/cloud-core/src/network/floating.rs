@@ -54,7 +54,8 @@ fn json(all: &Tables, f: &Floating) -> Value {
         })
     });
     let router = f.target.as_ref().map(|t| t.router.as_str());
-    let is_up = router.and_then(|r| all.routers.get(r)).is_some_and(|r| r.up && !r.host.is_empty());
+    let placed = router.and_then(|r| all.routers.get(r)).filter(|r| r.up && !r.host.is_empty());
+    let is_up = placed.is_some_and(|r| super::faults::reason(all, &r.host, &r.id).is_none());
     let out = json!({
         "id": f.id, "floating_ip_address": f.address, "floating_network_id": f.network, "router_id": router,
         "port_id": f.target.as_ref().map(|t| &t.port), "fixed_ip_address": f.target.as_ref().map(|t| t.fixed),

@@ -6,11 +6,13 @@
 //! - `input`, `lists`, `addresses`, `ids`: what they share. `rule_match`: the packets that a rule of a group
 //!   matches. `mtu`: the options that bound a network's MTU.
 //! - `plan`: what one host shall have of all that, as a [`hostnet_core::Plan`].
+//! - `faults`: what of that a host could not set up.
 //! - `servers`: for compute, which makes, binds and removes the ports of servers in its own changes.
 
 mod about;
 mod addresses;
 mod eye;
+mod faults;
 mod floating;
 mod groups;
 mod ids;
@@ -31,6 +33,7 @@ mod servers;
 mod subnets;
 mod tags;
 
+pub use faults::set_faults;
 pub use mtu::MtuOptions;
 pub use plan::plan;
 pub(crate) use rows::Tables;

@@ -27,6 +27,7 @@ pub fn plan(state: &State, host: &str) -> Plan {
         address: Some(this.address),
         // An agent of level 1 swallows the ARP replies that a flooding host waits for.
         flooding: state.level() >= CloudLevel::V2,
+        hosts: all.hosts.iter().map(|h| h.address).collect(),
         networks: ids.iter().filter_map(|id| network(all, this, all.networks.get(id)?)).collect(),
         groups: groups(all, &ports),
         routers: routers.iter().map(|r| router(all, r)).collect(),

@@ -59,7 +59,8 @@ pub fn find<'s>(all: &'s Tables, eye: &Eye, id: &str) -> Result<&'s Port, Fault>
 /// Connected, as far as its host has said.
 pub fn is_active(all: &Tables, p: &Port) -> bool {
     let is_placed = || all.routers.get(&p.device).is_some_and(|r| r.up && !r.host.is_empty());
-    p.up && (p.wired || p.is_own() && is_placed())
+    let has_router = || is_placed() && super::faults::reason(all, &p.host, &p.device).is_none();
+    p.up && (p.wired || p.is_own() && has_router())
 }
 pub fn json(all: &Tables, eye: &Eye, p: &Port) -> Value {
     let ips: Vec<Value> =
@@ -80,6 +81,11 @@ pub fn json(all: &Tables, eye: &Eye, p: &Port) -> Value {
         out["binding:vif_type"] = kind.into();
         out["binding:vif_details"] = details;
         out["resource_request"] = Value::Null;
+    }
+    super::faults::show(all, &p.host, &p.id, &mut out);
+    // Stock's clients print only the attributes that they know.
+    if let Some(reason) = out.get("status_reason").cloned() {
+        out["binding:vif_details"]["status_reason"] = reason;
     }
     p.meta.show(&p.project, out)
 }

@@ -63,6 +63,7 @@ fn json(all: &Tables, eye: &Eye, r: &Router) -> Value {
     if eye.is_admin {
         (out["distributed"], out["ha"]) = (false.into(), false.into());
     }
+    super::faults::show(all, &r.host, &r.id, &mut out);
     r.meta.show(&r.project, out)
 }
 

@@ -34,6 +34,8 @@ crate::table::tables! {
         quotas: Quota,
         /// Hosts that carry networks.
         hosts: Host,
+        /// Ports and routers that their hosts could not set up.
+        faults: super::faults::HostFault,
     }
 }
 

@@ -269,6 +269,7 @@ pub fn host_lives(state: &mut State, name: &str, alive: bool) {
 }
 /// A host is no part of the cloud any more.
 pub fn host_removed(state: &mut State, name: &str) {
+    super::set_faults(state, name, &BTreeMap::new());
     if state.network.hosts.remove(name) {
         routers::place(&mut state.network);
     }

@@ -4,9 +4,11 @@
 //! if the machine forwards packets. That setting is the whole machine's, so it is left to its owner.
 
 use super::tools::{run, run_line};
-use anyhow::{Context, ensure};
+use anyhow::{Context, anyhow, ensure};
+use hostnet::NatBridge;
 use ipnet::Ipv4Net;
 use std::fs;
+use std::io::ErrorKind;
 use std::net::Ipv4Addr;
 use std::process::Command;
 
@@ -60,21 +62,20 @@ pub fn make(name: &str, gateway: Ipv4Net) -> anyhow::Result<()> {
     }
     run_line(&format!("ip address replace {gateway} dev {name}"))?;
     run_line(&format!("ip link set dev {name} up"))?;
-    // Guests may ping the machine and answer it. They reach none of its services.
-    // With `br_netfilter`, packets on all bridges pass these chains. So each rule names the device.
-    let table = format!(
-        "table inet {name} {{
-            chain leaving {{
-                type nat hook postrouting priority 100
-                iifname {name} oifname != {name} ip saddr {net} masquerade
-            }}
-            chain input {{
-                type filter hook input priority 0
-                iifname {name} ct state new meta l4proto != icmp drop
-            }}
-        }}"
-    );
-    run(Command::new("nft").arg(no_table(name) + &table)).map(drop)
+    // A guest on the bridge must not become the machine's IPv6 router.
+    match fs::write(format!("/proc/sys/net/ipv6/conf/{name}/accept_ra"), "0") {
+        Err(e) if e.kind() != ErrorKind::NotFound => return Err(e).context("cannot turn accept_ra off"),
+        _ => {}
+    }
+    // The agent keeps these rules in force. They must be there before it connects a guest.
+    let bridge: NatBridge =
+        nat_bridge(name, gateway).parse().map_err(|e| anyhow!("the bridge {name}: {e}"))?;
+    run(Command::new("nft").arg(bridge.rules())).map(drop)
+}
+
+/// The value of the agent's `--nat-bridge`.
+pub fn nat_bridge(name: &str, gateway: Ipv4Net) -> String {
+    format!("{name}:{}", gateway.trunc())
 }
 
 /// Removes the bridge and its rules.

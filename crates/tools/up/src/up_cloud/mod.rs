@@ -53,6 +53,7 @@ fn agent_command(layout: &Layout, settings: &Settings) -> anyhow::Result<Command
     } else {
         c.args(["--connect", &libvirtd::uri(layout, settings), "--screens", "127.0.0.1:0"]);
         c.args(["--virt-type", if settings.kvm { "kvm" } else { "qemu" }]);
+        c.args(["--nat-bridge", &bridge::nat_bridge(&settings.tag, settings.public)]);
         c.arg("--novnc").arg(packages::novnc(layout)?);
     }
     if let Some(folder) = &settings.client_lib {
