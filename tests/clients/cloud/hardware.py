@@ -3,6 +3,7 @@
 import base64
 import json
 import os
+import struct
 import subprocess
 import sys
 import uuid
@@ -22,26 +23,57 @@ def output(*words):
     return subprocess.run(words, check=True, stdout=subprocess.PIPE, text=True).stdout
 
 
-def image(properties):
-    made = cloud.ok("POST", IMAGES, {"name": "blank", "disk_format": "raw", "container_format": "bare", **properties})["id"]
-    cloud.ok("PUT", f"{IMAGES}/{made}/file", bytes(32768) + b"\1CD001\1".ljust(32768, b"\0") if "disk_format" in properties else bytes(65536))
+def image(properties, data=bytes(65536)):
+    made = cloud.ok("POST", IMAGES, {"name": "disk", "disk_format": "raw", "container_format": "bare", **properties})["id"]
+    cloud.ok("PUT", f"{IMAGES}/{made}/file", data)
     return made
 
 
+def bootable_iso(text):
+    """An ISO that is no hybrid. Its El Torito loader for BIOS writes a text to the serial port, and halts."""
+    validation = bytearray(b"\1".ljust(30, b"\0") + b"\x55\xaa")
+    struct.pack_into("<H", validation, 28, -sum(struct.unpack("<16H", validation)) & 0xFFFF)
+    # mov dx, 0x3f8; then mov al, BYTE and out dx, al for each; cli; hlt
+    loader = b"\xba\xf8\x03" + b"".join(bytes([0xB0, byte, 0xEE]) for byte in text) + b"\xfa\xf4"
+    sectors = [b""] * 16 + [
+        b"\1CD001\1",
+        b"\0CD001\1EL TORITO SPECIFICATION".ljust(71, b"\0") + struct.pack("<I", 19),
+        b"\xffCD001\1",
+        bytes(validation) + struct.pack("<BBHBBHI", 0x88, 0, 0, 0, 0, 4, 20),
+        loader,
+    ]
+    return b"".join(sector.ljust(2048, b"\0") for sector in sectors).ljust(65536, b"\0")
+
+
 def flavor(specs):
-    made = cloud.ok("POST", "/compute/v2.1/flavors", {"flavor": {"name": str(uuid.uuid4()), "ram": 256, "vcpus": 2, "disk": 1}})["flavor"]["id"]
+    size = {"name": str(uuid.uuid4()), "ram": 256, "vcpus": 2, "disk": 1}
+    made = cloud.ok("POST", "/compute/v2.1/flavors", {"flavor": size})["flavor"]["id"]
     cloud.ok("POST", f"/compute/v2.1/flavors/{made}/os-extra_specs", {"extra_specs": specs})
     return made
 
 
 def server(image_id, specs=None, status="ACTIVE", **fields):
-    body = {"name": "hardware", "imageRef": image_id, "flavorRef": flavor(specs or {}), "networks": [{"uuid": NETWORK}], "config_drive": True}
+    body = {
+        "name": "hardware",
+        "imageRef": image_id,
+        "flavorRef": flavor(specs or {}),
+        "networks": [{"uuid": NETWORK}],
+        "config_drive": True,
+    }
     return cloud.until("server", cloud.ok("POST", SERVERS, {"server": {**body, **fields}})["server"]["id"], status)["id"]
 
 
 def act(server_id, action, then):
     cloud.ok("POST", f"{SERVERS}/{server_id}/action", action)
     cloud.until("server", server_id, then)
+
+
+def rebuild(server_id, image_id):
+    # A guest without a system would be asked to shut down for a minute.
+    output("virsh", "destroy", server_id)
+    cloud.until("server", server_id, "SHUTOFF")
+    act(server_id, {"rebuild": {"imageRef": image_id}}, "SHUTOFF")
+    act(server_id, {"os-start": None}, "ACTIVE")
 
 
 def delete(server_id):
@@ -64,7 +96,9 @@ def detach(server_id, volume_id):
 
 
 def add_port(server_id):
-    port = cloud.ok("POST", f"{SERVERS}/{server_id}/os-interface", {"interfaceAttachment": {"net_id": NETWORK}})["interfaceAttachment"]
+    port = cloud.ok("POST", f"{SERVERS}/{server_id}/os-interface", {"interfaceAttachment": {"net_id": NETWORK}})[
+        "interfaceAttachment"
+    ]
     wait("the card", lambda: port["mac_addr"] in output("virsh", "dumpxml", server_id), True)
 
 
@@ -85,18 +119,18 @@ def console_has(server_id, text):
 def models():
     """Each value of each model starts. Network cards are hot plugged, too."""
     rows = [
-        ({**Q35, "hw_vif_model": "e1000", "hw_video_model": "vga", "hw_video_ram": "32", "hw_disk_bus": "sata"}, ["video/model[@vram='32768']"]),
-        ({**Q35, "hw_vif_model": "e1000e", "hw_video_model": "bochs", "hw_disk_bus": "usb", "hw_input_bus": "virtio"}, ["input[@bus='virtio']"]),
-        ({**Q35, "hw_vif_model": "vmxnet3", "hw_video_model": "qxl", "hw_cdrom_bus": "scsi", "hw_watchdog_action": "reset"}, ["watchdog"]),
-        ({"hw_vif_model": "rtl8139", "hw_video_model": "cirrus", "hw_disk_bus": "ide", "os_type": "windows"}, ["clock[@offset='localtime']"]),
-        ({"hw_vif_model": "pcnet", "hw_video_model": "vmvga", "hw_disk_bus": "scsi", "hw_scsi_model": "lsilogic", "hw_boot_menu": "1"}, ["bootmenu"]),
-        ({"hw_vif_model": "ne2k_pci", "hw_video_model": "none", "hw_disk_bus": "sata", "hw_pmu": "0", "img_hide_hypervisor_id": "1"}, ["kvm/hidden"]),
+        ("e1000", "vga", "sata", {**Q35, "hw_video_ram": "32"}, "video/model[@vram='32768']"),
+        ("e1000e", "bochs", "usb", {**Q35, "hw_input_bus": "virtio"}, "input[@bus='virtio']"),
+        ("vmxnet3", "qxl", "virtio", {**Q35, "hw_cdrom_bus": "scsi", "hw_watchdog_action": "reset"}, "watchdog"),
+        ("rtl8139", "cirrus", "ide", {"os_type": "windows"}, "clock[@offset='localtime']"),
+        ("pcnet", "vmvga", "scsi", {"hw_scsi_model": "lsilogic", "hw_boot_menu": "1"}, "bootmenu"),
+        ("ne2k_pci", "none", "sata", {"hw_pmu": "0", "img_hide_hypervisor_id": "1"}, "kvm/hidden"),
     ]
-    for properties, paths in rows:
+    for card, video, bus, more, path in rows:
+        properties = {"hw_vif_model": card, "hw_video_model": video, "hw_disk_bus": bus, **more}
         one = server(image(properties), {"hw_video:ram_max_mb": "64"})
         add_port(one)
-        has(one, f"interface/model[@type='{properties['hw_vif_model']}']", f"video/model[@type='{properties['hw_video_model']}']", *paths)
-        has(one, f"disk[@device='disk']/target[@bus='{properties.get('hw_disk_bus', 'virtio')}']")
+        has(one, f"interface/model[@type='{card}']", f"video/model[@type='{video}']", f"disk/target[@bus='{bus}']", path)
         delete(one)
 
 
@@ -116,9 +150,21 @@ def scsi():
         cloud.ok("DELETE", f"{VOLUMES}/{each}")
 
 
+def iso():
+    """An ISO boots past the blank root disk: in a new server, after a rebuild and in a rescue. The tap follows the queues."""
+    one = server(image({"disk_format": "iso"}, bootable_iso(b"first")), config_drive=False)
+    console_has(one, "first")
+    rebuild(one, image({"disk_format": "iso", **Q35, "hw_vif_multiqueue_enabled": "true"}, bootable_iso(b"second")))
+    console_has(one, "second")
+    has(one, "interface/driver[@queues='2']")
+    act(one, {"rescue": {"rescue_image_ref": image({"disk_format": "iso"}, bootable_iso(b"third"))}}, "RESCUE")
+    console_has(one, "third")
+    delete(one)
+
+
 def uefi():
     """The firmware runs. Its variables outlast a reboot, and neither a rebuild nor the server."""
-    one = server(image({**UEFI, "disk_format": "iso"}))
+    one = server(image({**UEFI, "disk_format": "iso"}, bootable_iso(b"")))
     console_has(one, "DVD-ROM")
     path = ET.fromstring(output("virsh", "dumpxml", one)).findtext("os/nvram")
     if "qemu+unix" in os.environ["LIBVIRT_DEFAULT_URI"]:
@@ -126,7 +172,7 @@ def uefi():
     with open(path, "rb") as variables:
         act(one, {"reboot": {"type": "HARD"}}, "ACTIVE")
         same(os.fstat(variables.fileno()).st_nlink, 1)
-        act(one, {"rebuild": {"imageRef": image({**UEFI, **Q35, "os_secure_boot": "required"})}}, "ACTIVE")
+        rebuild(one, image({**UEFI, **Q35, "os_secure_boot": "required"}))
         same(os.fstat(variables.fileno()).st_nlink, 0)
     has(one, "loader[@secure='yes']")
     console_has(one, "BdsDxe")
@@ -142,7 +188,9 @@ def shared():
         info = output(loligo, "rbd", "info", "--format", "json", f"volumes/volume-{disk}")
         return "exclusive-lock" in json.loads(info)["features"]
 
-    kind = cloud.ok("POST", f"{CINDER}/types", {"volume_type": {"name": str(uuid.uuid4()), "extra_specs": {"multiattach": "<is> True"}}})
+    kind = cloud.ok(
+        "POST", f"{CINDER}/types", {"volume_type": {"name": str(uuid.uuid4()), "extra_specs": {"multiattach": "<is> True"}}}
+    )
     disk = volume(volume_type=kind["volume_type"]["id"])
     same(has_lock(), False)
     for new_type, wanted in ("__DEFAULT__", True), (kind["volume_type"]["id"], False):
@@ -164,8 +212,13 @@ done
 
 def guest():
     """A guest on q35 has x86-64-v2, gets disks and a card while it runs, and cannot write to a read-only volume."""
-    tiny = image_of_tiny()
-    specs = {"hw:cpu_cores": "2", "hw:vif_multiqueue_enabled": "true", "hw_rng:rate_bytes": "4096", "quota:disk_total_iops_sec": "5000"}
+    tiny = image(Q35, cloud.ok("GET", f"{IMAGES}/{cloud.find('image', 'tiny')['id']}/file"))
+    specs = {
+        "hw:cpu_cores": "2",
+        "hw:vif_multiqueue_enabled": "true",
+        "hw_rng:rate_bytes": "4096",
+        "quota:disk_total_iops_sec": "5000",
+    }
     one = server(tiny, specs, config_drive=False, user_data=base64.b64encode(GUEST).decode())
     console_has(one, "flags: 7 of 7")
     console_has(one, "cores: 0-1")
@@ -185,7 +238,8 @@ def guest():
 def bandwidth():
     """Limits of ports reach the tap. On a kernel without libvirt's queueing disciplines the server fails, and says so."""
     specs = {f"quota:vif_{way}_{what}": "8000" for way in ("inbound", "outbound") for what in ("average", "peak", "burst")}
-    probe = "tc qdisc add dev lo root sfq && tc qdisc add dev lo ingress && tc filter add dev lo ingress u32 match u32 0 0 police rate 1mbit burst 9k"
+    probe = "tc qdisc add dev lo root sfq && tc qdisc add dev lo ingress"
+    probe += " && tc filter add dev lo ingress u32 match u32 0 0 police rate 1mbit burst 9k"
     if subprocess.run(["unshare", "--net", "sh", "-c", probe], capture_output=True, check=False).returncode:
         print("-- this kernel lacks sfq or police: only the failure is tested")
         one = server(image({}), specs, "ERROR")
@@ -198,13 +252,7 @@ def bandwidth():
     delete(one)
 
 
-def image_of_tiny():
-    made = cloud.ok("POST", IMAGES, {"name": "tiny-q35", "disk_format": "raw", "container_format": "bare", **Q35})["id"]
-    cloud.ok("PUT", f"{IMAGES}/{made}/file", cloud.ok("GET", f"{IMAGES}/{cloud.find('image', 'tiny')['id']}/file"))
-    return made
-
-
-for step in models, scsi, uefi, shared, guest, bandwidth:
+for step in models, scsi, iso, uefi, shared, guest, bandwidth:
     if step.__name__ in sys.argv[3:] or not sys.argv[3:]:
         print("--", step.__doc__, flush=True)
         step()
