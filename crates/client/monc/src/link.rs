@@ -93,9 +93,11 @@ pub struct MonLink {
     opened_at: Cell<Utime>,
     renewal_sent: Cell<Utime>,
     denied: Rc<Cell<bool>>,
+    /// A service has refused our ticket since the last renewal.
+    ticket_refused: Rc<Cell<bool>>,
 }
 
-/// Remembers that the monitor refused us, which its session only shows as an end.
+/// Remembers that the peer refused us, which its session only shows as an end.
 struct Noting {
     inner: Box<dyn ClientAuth>,
     denied: Rc<Cell<bool>>,
@@ -151,6 +153,7 @@ impl MonLink {
             opened_at: Cell::new(Utime::ZERO),
             renewal_sent: Cell::new(Utime::ZERO),
             denied: Rc::default(),
+            ticket_refused: Rc::default(),
             env,
         }
     }
@@ -209,7 +212,7 @@ impl MonLink {
 
     fn service_auth(&self, peer: EntityType, modes: &[u32]) -> Option<Box<dyn ClientAuth>> {
         match ServiceClientAuth::new(&self.tickets, peer, self.env.clone(), modes) {
-            Ok(auth) => Some(Box::new(auth)),
+            Ok(auth) => Some(Box::new(Noting { inner: Box::new(auth), denied: self.ticket_refused.clone() })),
             Err(e) => {
                 tracing::debug!(%peer, error = %e, "no authorizer yet");
                 None
@@ -378,6 +381,11 @@ impl MonLink {
     /// Time passes: opens, pings, gives up, renews. Answers `Closed` when a silent monitor was given up.
     pub fn tick(&self) -> LinkEvent {
         let now = self.env.now();
+        // After the clock was set back, these would lie in the future and stall all of the below.
+        for past in [&self.opened_at, &self.pinged_at, &self.renewal_sent] {
+            past.set(past.get().min(now));
+        }
+        self.retry_at.set(self.retry_at.get().min(now + HUNT_MAX));
         let conn = self.conn.borrow().clone();
         let Some(conn) = conn else {
             if now >= self.retry_at.get() {
@@ -408,6 +416,9 @@ impl MonLink {
     fn renew(&self, conn: &Connection, now: Utime) {
         if now.since(self.renewal_sent.get()) < Duration::from_secs(2) {
             return;
+        }
+        if self.ticket_refused.take() {
+            self.tickets.borrow_mut().renew_service_tickets();
         }
         let request = self.tickets.borrow_mut().renewal_request(&*self.env);
         match request {

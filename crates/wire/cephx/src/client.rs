@@ -46,6 +46,8 @@ pub struct TicketStore {
     global_id: u64,
     tickets: BTreeMap<u32, Ticket>,
     rotating: Option<RotatingSecrets>,
+    /// A peer named a newer secret: the monitors have rotated earlier than this host's clock expects.
+    is_rotating_stale: bool,
     server_challenge: u64,
 }
 
@@ -62,6 +64,7 @@ impl TicketStore {
             global_id: 0,
             tickets: BTreeMap::new(),
             rotating: None,
+            is_rotating_stale: false,
             server_challenge: 0,
         }
     }
@@ -122,7 +125,15 @@ impl TicketStore {
     }
     /// True when a daemon should ask for rotating secrets (again).
     pub fn need_rotating(&self, now: Utime) -> bool {
-        self.method != METHOD_NONE && self.rotating.as_ref().is_none_or(|r| now >= r.renew_at())
+        self.method != METHOD_NONE
+            && (self.is_rotating_stale || self.rotating.as_ref().is_none_or(|r| now >= r.renew_at()))
+    }
+    /// Makes all service tickets due for renewal, because a service has refused one. They stay in use
+    /// meanwhile.
+    pub fn renew_service_tickets(&mut self) {
+        for (_, ticket) in self.tickets.iter_mut().filter(|(service, _)| **service != AUTH) {
+            ticket.renew_after = Utime::ZERO;
+        }
     }
 
     fn login_payload(&self) -> Bytes {
@@ -237,6 +248,7 @@ impl TicketStore {
             }
             request::ROTATING_KEY => {
                 self.rotating = Some(self.key.get_sealed(&mut d, usage::ROTATING_SECRET)?);
+                self.is_rotating_stale = false;
                 Ok(())
             }
             _ => Err(CephxError::Refused("unknown answer")),
@@ -276,9 +288,12 @@ impl TicketStore {
 /// A daemon opens its clients' tickets with the rotating secrets that it fetched.
 impl ServiceSecrets for RefCell<TicketStore> {
     fn service_secret(&self, service: u32, secret_id: u64) -> Option<CryptoKey> {
-        let s = self.borrow();
+        let mut s = self.borrow_mut();
         if service != u32::from(s.name.kind.0) {
             return None;
+        }
+        if s.rotating.as_ref().is_some_and(|r| secret_id > r.max_ver) {
+            s.is_rotating_stale = true;
         }
         s.rotating.as_ref()?.get(secret_id).cloned()
     }

@@ -42,6 +42,11 @@ pub mod testing {
             let t = self.now.get();
             self.now.set(Utime { sec: t.sec + secs, nsec: t.nsec });
         }
+        /// Sets the clock back.
+        pub fn set_back(&self, secs: u32) {
+            let t = self.now.get();
+            self.now.set(Utime { sec: t.sec - secs, nsec: t.nsec });
+        }
     }
 
     impl Env for TestEnv {

@@ -22,6 +22,9 @@ use types::{EntityType, Utime};
 /// Live secrets per service (`KEY_ROTATE_NUM`).
 pub const ROTATE_NUM: usize = 3;
 
+/// Running monitors rotate within seconds of a secret's end.
+const OVERDUE: Duration = Duration::from_secs(60);
+
 /// Services that have rotating secrets.
 pub const ROTATING_SERVICES: [EntityType; 5] =
     [EntityType::AUTH, EntityType::MON, EntityType::OSD, EntityType::MDS, EntityType::MGR];
@@ -156,9 +159,26 @@ impl RotatingSecrets {
             self.secrets.pop_first();
         }
     }
-    /// Adds what is missing; true when something was added.
+    /// The rotation is overdue: the monitors were down, or the clock was set ahead. In the second case the
+    /// holders of tickets have not aged, and catching up would void their tickets. So the current secret gets
+    /// another `ttl`. If it has had that before, one secret goes, so that rotation cannot be put off for
+    /// ever.
+    fn postpone(&mut self, kind: KeyType, ttl: Duration, env: &dyn Env) {
+        let previous_end = self.secrets.values().next().map_or(Utime::ZERO, |k| k.expiration);
+        if self.renew_at().since(previous_end) > ttl + OVERDUE {
+            self.add(ExpiringCryptoKey { key: CryptoKey::generate(kind, env), expiration: Utime::ZERO });
+        }
+        for (periods, secret) in (1u32..).zip(self.secrets.values_mut().skip(1)) {
+            secret.expiration = env.now() + ttl * periods;
+        }
+    }
+    /// Adds what is missing; true when something changed.
     pub fn rotate(&mut self, kind: KeyType, ttl: Duration, env: &dyn Env) -> bool {
         let now = env.now();
+        if self.secrets.len() == ROTATE_NUM && now.since(self.renew_at()) > OVERDUE {
+            self.postpone(kind, ttl, env);
+            return true;
+        }
         let mut added = false;
         while self.need_new(now) {
             let from = match self.secrets.values().next_back() {

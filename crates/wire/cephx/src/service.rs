@@ -3,7 +3,8 @@
 //!
 //! Invariants (CVE-2018-1128, CVE-2020-25660): no authorizer is accepted without the answer to a challenge
 //! made for *this* connection, on either transport; a ticket for another service, another global id or
-//! outside its time is refused.
+//! past its end is refused. One that was made "in the future" is not: the clocks may have been set back
+//! since, and its holder has no reason to fetch another.
 
 use crate::crypto::{CephxError, CryptoKey, usage};
 use crate::env::{Env, random_u64};
@@ -31,6 +32,8 @@ const CLOCK_SKEW: Duration = Duration::from_secs(300);
 pub trait ServiceSecrets {
     /// The rotating secret `secret_id` of `service` (an entity type bit).
     fn service_secret(&self, service: u32, secret_id: u64) -> Option<CryptoKey>;
+    /// An authorizer was refused. The peer is not told why, so this is the only place to log it.
+    fn refused(&self, _why: &CephxError) {}
 }
 
 /// A monitor's view: rotating secrets of any service, and the key `mon.` among monitors.
@@ -76,8 +79,8 @@ pub(crate) fn open_authorizer(
     if info.ticket.global_id != global_id {
         return Err(CephxError::Refused("ticket of another global id"));
     }
-    if info.ticket.created > now + CLOCK_SKEW || now > info.ticket.expires + CLOCK_SKEW {
-        return Err(CephxError::Refused("ticket outside of its time"));
+    if now > info.ticket.expires + CLOCK_SKEW {
+        return Err(CephxError::Refused("ticket has expired by this host's clock"));
     }
     // Only monitors among themselves say "everything"; no ticket that we hand out does, so nowhere else is it
     // believed.
@@ -182,6 +185,11 @@ impl ServiceServerAuth {
         })
     }
 
+    fn refusal(&self, why: &CephxError) -> ServerStep {
+        self.secrets.refused(why);
+        refuse(&self.config, self.peer_type)
+    }
+
     fn none(&self, payload: &Bytes) -> Result<ServerStep, CephxError> {
         let mut d = Decoder::new(payload);
         if d.u8()? != MODE_AUTHORIZER {
@@ -217,7 +225,7 @@ impl ServerAuth for ServiceServerAuth {
         self.challenge = None;
         let allowed = self.config.methods_for(peer_type).contains(&method);
         let Some(mode) = self.config.pick_mode(modes).filter(|_| allowed) else {
-            return refuse(&self.config, peer_type);
+            return self.refusal(&CephxError::Refused("its method or connection modes are not allowed here"));
         };
         self.mode = mode;
         let step = match method {
@@ -226,10 +234,10 @@ impl ServerAuth for ServiceServerAuth {
             METHOD_NONE if mode == MODE_CRC => self.none(&payload),
             _ => Err(CephxError::Refused("unknown method")),
         };
-        step.unwrap_or_else(|_| refuse(&self.config, peer_type))
+        step.unwrap_or_else(|why| self.refusal(&why))
     }
 
     fn handle_more(&mut self, payload: Bytes) -> ServerStep {
-        self.second(&payload).unwrap_or_else(|_| refuse(&self.config, self.peer_type))
+        self.second(&payload).unwrap_or_else(|why| self.refusal(&why))
     }
 }

@@ -353,6 +353,56 @@ fn tickets_are_renewed_in_the_session_before_they_end_and_survive_rotation() {
     }
 }
 
+const JUMP: u32 = 3 * 3600;
+
+impl World {
+    fn client(&self) -> Rc<RefCell<TicketStore>> {
+        let client = self.store("client.admin");
+        self.login(&client, &BOTH).unwrap();
+        client
+    }
+    fn reaches(&self, client: &Rc<RefCell<TicketStore>>, osd: &Rc<RefCell<TicketStore>>) -> bool {
+        let mut auth = ServiceClientAuth::new(client, EntityType::OSD, self.env.clone(), &BOTH).unwrap();
+        run(&mut auth, &mut self.service(osd), EntityType::CLIENT).is_ok()
+    }
+    fn set_clock_ahead(&self) {
+        self.env.advance(JUMP);
+        assert!(self.ks.borrow_mut().data.rotate(&self.config, &*self.env));
+    }
+}
+
+#[test]
+fn all_tickets_outlast_a_clock_that_is_set_ahead_and_back() {
+    let w = world(AuthConfig::default(), KeyType::Aes);
+    let (osd_before, client_before) = (w.osd(), w.client());
+    w.set_clock_ahead();
+    let client_ahead = w.client();
+    w.env.set_back(JUMP);
+    for osd in [osd_before, w.osd()] {
+        assert!(w.reaches(&client_before, &osd) && w.reaches(&client_ahead, &osd));
+    }
+}
+
+#[test]
+fn whoever_has_missed_rotations_finds_out_by_a_refusal() {
+    let w = world(AuthConfig::default(), KeyType::Aes);
+    let (old_osd, old_client) = (w.osd(), w.client());
+    // Only the first overdue rotation is put off.
+    (0..3).for_each(|_| w.set_clock_ahead());
+    w.env.set_back(3 * JUMP);
+    let (now, new_osd) = (w.env.now(), w.osd());
+
+    assert!(!old_osd.borrow().need_rotating(now));
+    assert!(!w.reaches(&w.client(), &old_osd));
+    assert!(old_osd.borrow().need_rotating(now));
+
+    assert!(!w.reaches(&old_client, &new_osd));
+    assert!(!new_osd.borrow().need_rotating(now), "an older secret is no news");
+    old_client.borrow_mut().renew_service_tickets();
+    let due = old_client.borrow().need(now);
+    assert!(due & u32::from(EntityType::OSD.0) != 0 && due & u32::from(EntityType::AUTH.0) == 0);
+}
+
 #[test]
 fn a_session_renews_its_auth_ticket_without_the_monitor_remembering_its_login() {
     let w = world(AuthConfig::default(), KeyType::Aes);
