@@ -100,7 +100,9 @@ impl OsdCore {
             .active
             .iter()
             .filter(|(_, j)| {
-                self.now.since(j.sent) >= AGAIN || self.copy_target(j.fetch.request()) != j.target
+                self.now < j.sent
+                    || self.now.since(j.sent) >= AGAIN
+                    || self.copy_target(j.fetch.request()) != j.target
             })
             .map(|(tid, _)| *tid)
             .collect();

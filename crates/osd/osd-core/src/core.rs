@@ -286,6 +286,9 @@ impl OsdCore {
         if self.stopped {
             return;
         }
+        if now < self.now {
+            self.clock_set_back(now);
+        }
         (self.now, self.mono) = (now, mono);
         self.tracker.event_begins();
         std::mem::swap(&mut self.out, effects);
@@ -296,6 +299,17 @@ impl OsdCore {
         self.settle_acks(store);
         self.settle_room(store);
         std::mem::swap(&mut self.out, effects);
+    }
+
+    /// Periodic work must not wait until the wall clock has caught up with its last run.
+    fn clock_set_back(&mut self, now: Utime) {
+        let (mon, mgr) = (&mut self.mon, &mut self.mgr);
+        for last in [&mut self.last_tick, &mut mon.last_beacon, &mut mgr.last_stats, &mut mgr.last_report] {
+            *last = now.min(*last);
+        }
+        if let Phase::Booting { sent: last } | Phase::Stopping { since: last } = &mut self.phase {
+            *last = now.min(*last);
+        }
     }
 
     /// True when the time at which the event ended is wanted: by [`OsdCore::handled`].

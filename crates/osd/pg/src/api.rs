@@ -251,6 +251,10 @@ pub struct PgCtx<'a> {
 }
 
 impl PgCtx<'_> {
+    /// The monotonic clock for the timeouts of watches, which must not end when the wall clock is set.
+    pub(crate) fn uptime(&self) -> Utime {
+        Utime::ZERO + self.mono
+    }
     /// The format level in use: a PG sends and stores nothing of a newer one.
     pub fn level(&self) -> StorageLevel {
         self.store.level()

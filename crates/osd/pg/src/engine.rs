@@ -37,6 +37,8 @@ pub struct ExecCtx<'a> {
     pub store: &'a dyn ObjectStore,
     /// The time.
     pub now: Utime,
+    /// The monotonic clock, as [`OpEngine::tick`] and the engine's other calls get it.
+    pub uptime: Utime,
     /// Map epoch.
     pub epoch: Epoch,
     /// The version that the op's first log entry will have; further ones count up.

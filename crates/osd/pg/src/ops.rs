@@ -239,7 +239,7 @@ impl OpEngine for OsdOpsEngine {
             Err(_) => return Outcome { corrupt: Some(op.oid.head()), ..refuse(Errno::EIO) },
         };
         if head.exists && !head.info.watchers.is_empty() {
-            let ended = self.watches.load_object(ctx.now, &head.oid, &head.info, ctx.blocklisted);
+            let ended = self.watches.load_object(ctx.uptime, &head.oid, &head.info, ctx.blocklisted);
             if !ended.is_empty() {
                 self.deliver(ended, &mut Vec::new());
                 return Outcome { watches_end: true, ..Outcome::default() };
@@ -305,7 +305,7 @@ impl OpEngine for OsdOpsEngine {
         self.expired.keys().cloned().collect()
     }
     fn expire_blocklisted(&mut self, ctx: &mut ExecCtx<'_>) -> Vec<HObject> {
-        let outs = self.watches.expire_blocklisted(ctx.now, ctx.blocklisted);
+        let outs = self.watches.expire_blocklisted(ctx.uptime, ctx.blocklisted);
         self.deliver(outs, &mut Vec::new());
         self.expired.keys().cloned().collect()
     }

@@ -276,7 +276,7 @@ impl Pg {
             PgEvent::Message { from, epoch, msg } => self.message(ctx, from, epoch, msg),
             PgEvent::ClientOp(op) => self.client_op(ctx, op),
             PgEvent::SessionReset(session) => {
-                self.engine.session_reset(session, ctx.now);
+                self.engine.session_reset(session, ctx.uptime());
                 self.waiting_for_active.retain(|op| op.session != session);
             }
             PgEvent::Copied { op, results } => self.copied(ctx, op, results),

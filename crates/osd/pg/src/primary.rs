@@ -185,6 +185,7 @@ impl Pg {
             coll: self.coll,
             store: &*ctx.store,
             now: ctx.now,
+            uptime: ctx.uptime(),
             epoch: self.map.epoch(),
             at_version: self.next_version(),
             last_user_version: self.info.last_user_version,
@@ -322,7 +323,7 @@ impl Pg {
     fn answer(&mut self, ctx: &mut PgCtx<'_>, reply: ClientReply, after_commit: Option<u64>) {
         ctx.out.push(PgEffect::ReplyClient(reply));
         if let Some(n) = after_commit {
-            self.engine.committed(n, ctx.now, ctx.out);
+            self.engine.committed(n, ctx.uptime(), ctx.out);
         }
     }
 
@@ -484,7 +485,7 @@ impl Pg {
         if let Some(reply) = f.reply {
             self.answer(ctx, reply, f.after_commit);
         } else if let Some(n) = f.after_commit {
-            self.engine.committed(n, ctx.now, ctx.out);
+            self.engine.committed(n, ctx.uptime(), ctx.out);
         }
         for t in f.then {
             match t {
@@ -554,7 +555,7 @@ impl Pg {
                 self.tell_stable(ctx);
                 // A watcher that cannot be answered is not late.
                 if self.serves() && self.may_answer(ctx) {
-                    for oid in self.engine.tick(ctx.now, ctx.out) {
+                    for oid in self.engine.tick(ctx.uptime(), ctx.out) {
                         self.expire_watches(ctx, &oid);
                     }
                 }
