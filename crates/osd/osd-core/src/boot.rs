@@ -235,7 +235,7 @@ impl OsdCore {
             paxos: PaxosHeader::new(self.map.epoch.0.into()),
             fsid: self.map.fsid,
             target_osd: self.cfg.whoami,
-            target_addrs: self.cfg.addrs.public.clone(),
+            target_addrs: self.map.addrs(self.cfg.whoami).cloned().unwrap_or_default(),
             epoch: self.map.epoch,
             request_ack: true,
             down_and_dead: true,

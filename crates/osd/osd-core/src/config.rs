@@ -20,6 +20,14 @@ pub struct OsdAddrs {
     pub hb_front: AddrVec,
 }
 
+impl OsdAddrs {
+    /// True if an OSDMap that has `addrs` for clients means this process. Monitors take them from the OSD's
+    /// session, and one of protocol v1 shows only the v1 address.
+    pub(crate) fn is_public(&self, addrs: &AddrVec) -> bool {
+        *addrs == self.public || matches!(&addrs.0[..], [only] if self.public.legacy() == Some(only))
+    }
+}
+
 /// Start configuration.
 #[derive(Clone, Debug)]
 pub struct OsdConfig {

@@ -83,7 +83,7 @@ impl OsdCore {
         let me = self.cfg.whoami;
         let up = map.is_up(me) && map.uuid(me) == Some(self.sb.osd_fsid);
         let ours = up
-            && map.addrs(me) == Some(&self.cfg.addrs.public)
+            && map.addrs(me).is_some_and(|addrs| self.cfg.addrs.is_public(addrs))
             && map.cluster_addrs.get(me.0 as usize) == Some(&self.cfg.addrs.cluster);
         match self.phase {
             Phase::Booting { .. } | Phase::Preboot if ours => {
