@@ -132,6 +132,16 @@ pub fn client_methods(config: &Config) -> Vec<u32> {
     supported(config, "auth_client_required")
 }
 
+/// Refuses a list of modes that names none: with it no connection could be made.
+pub fn check_modes(config: &Config) -> anyhow::Result<()> {
+    let options = crate::options::OPTIONS.iter().map(|o| o.name);
+    for name in options.filter(|name| name.starts_with("ms_") && name.ends_with("_mode")) {
+        let value = config.str(name);
+        anyhow::ensure!(!modes(&value).is_empty(), "{name} = {value:?} names neither crc nor secure");
+    }
+    Ok(())
+}
+
 /// True when this process logs in with cephx (and not with `none`).
 pub fn uses_cephx(config: &Config) -> bool {
     let daemon = config.identity().kind != "client";

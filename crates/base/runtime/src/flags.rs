@@ -49,6 +49,29 @@ pub enum FlagError {
     /// The value is none for it.
     #[error(transparent)]
     Set(#[from] SetError),
+    /// A flag of stock's daemons that this one does not obey.
+    #[error("{0} is not supported by this daemon")]
+    Unsupported(String),
+    /// An option that nothing reads.
+    #[error("{0} has no effect in loligo: leave it out")]
+    NoEffect(String),
+    /// A flag without the one that it belongs to.
+    #[error("{0} is only obeyed together with {1}")]
+    Needs(String, String),
+    /// Two flags that exclude each other.
+    #[error("{0} and {1} cannot be given together")]
+    Conflict(String, String),
+    /// Words that are neither a flag nor its value.
+    #[error("too many arguments: [{}]", .0.join(","))]
+    TooMany(Vec<String>),
+    /// `-n` names another kind of daemon.
+    #[error("-n names a daemon of the type {given}, but this is {own}")]
+    WrongKind {
+        /// From the flag.
+        given: String,
+        /// The program's.
+        own: String,
+    },
     /// No `-i`.
     #[error("must specify id (-i <id>)")]
     NoId,
@@ -91,8 +114,14 @@ impl DaemonArgs {
     /// From the arguments behind the program's name.
     pub fn parse<I: IntoIterator<Item = String>>(args: I) -> Result<DaemonArgs, FlagError> {
         let mut out = DaemonArgs::default();
-        let mut args = args.into_iter();
-        while let Some(arg) = args.next() {
+        let mut args = args.into_iter().peekable();
+        while let Some(mut arg) = args.next() {
+            // As in stock, a switch may have its value as the next word.
+            if arg.strip_prefix("--").and_then(Config::kind_of) == Some(Kind::Bool)
+                && let Some(value) = args.next_if(|v| matches!(v.as_str(), "true" | "false" | "1" | "0"))
+            {
+                arg = format!("{arg}={value}");
+            }
             if arg == "--" {
                 out.rest.extend(args);
                 break;

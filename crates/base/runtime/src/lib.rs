@@ -6,8 +6,10 @@
 //!
 //! [`Program`] is the start that they share. [`Turns`] is the queue that a shell keeps round its core.
 
+mod actions;
 pub mod asok;
 pub mod auth;
+mod clock_step;
 pub mod common;
 pub mod config;
 pub mod daemon;
@@ -17,6 +19,7 @@ pub mod host;
 pub mod idle;
 pub mod listen;
 pub mod log;
+mod no_effect;
 pub mod options;
 pub mod perf;
 pub mod program;
@@ -27,7 +30,9 @@ pub mod shared;
 pub mod system;
 pub mod turns;
 
+pub use actions::Action;
 pub use asok::AdminSocket;
+pub use clock_step::StepDetector;
 pub use common::register_common;
 pub use config::{Config, Identity, Source};
 pub use flags::DaemonArgs;

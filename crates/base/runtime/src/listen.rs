@@ -6,6 +6,7 @@ use ipnet::IpNet;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::ops::RangeInclusive;
+use types::{AddrType, EntityAddr};
 
 /// All addresses of this host.
 pub fn own_addresses() -> io::Result<Vec<IpAddr>> {
@@ -39,6 +40,12 @@ pub fn toward(peer: SocketAddr) -> io::Result<IpAddr> {
     let socket = UdpSocket::bind((any, 0))?;
     socket.connect(peer)?;
     Ok(socket.local_addr()?.ip())
+}
+
+/// An address without a port for each protocol that the daemon serves.
+pub fn any_port(config: &Config, ip: IpAddr) -> Vec<EntityAddr> {
+    let kinds = [AddrType::Msgr2].into_iter().chain(config.bool("ms_bind_msgr1").then_some(AddrType::Legacy));
+    kinds.map(|kind| EntityAddr::new(kind, SocketAddr::new(ip, 0), 0)).collect()
 }
 
 /// The ports that firewalls open for Ceph. On loopback the system chooses, since many clusters may share it.

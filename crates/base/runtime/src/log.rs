@@ -177,6 +177,9 @@ impl Log {
     /// Takes over what the monitors' configuration says, and what it says of the log.
     pub fn follow(&self, config: &SharedConfig, central: &BTreeMap<String, String>) {
         let changed = config.borrow_mut().set_mon_values(central);
+        if config.borrow().identity().kind != "client" {
+            crate::no_effect::warn(&config.borrow(), changed.iter().map(String::as_str));
+        }
         if changed.iter().any(|n| is_of_log(n)) {
             self.configure(&config.borrow());
         }

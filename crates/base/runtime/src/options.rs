@@ -195,7 +195,7 @@ options! {
     // messenger
     "ms_bind_ipv4" Bool "true" start "Bind IPv4";
     "ms_bind_ipv6" Bool "false" start "Bind IPv6";
-    "ms_bind_msgr1" Bool "true" kept "Serve protocol v1";
+    "ms_bind_msgr1" Bool "true" start "Daemons serve protocol v1, which never encrypts";
     "ms_bind_msgr2" Bool "true" kept "Serve protocol v2";
     "ms_bind_port_min" Int "6800" start "First port for daemons";
     "ms_bind_port_max" Int "7300" start "Last port for daemons";

@@ -5,18 +5,22 @@
 //! When that listens, [`Daemon::open`] takes over signals, opens the admin socket and lets a waiting parent
 //! go. `examples/minidaemon.rs` is the smallest one.
 
+use crate::actions::{self, Action};
 use crate::asok::{AdminSocket, BoundSocket};
 use crate::common::{Way, register_common};
 use crate::config::{Config, SetError};
 use crate::daemon::{self, PidFile, Ready, Role, Signals};
 use crate::flags::DaemonArgs;
 use crate::log::Log;
+use crate::no_effect;
+use crate::options::OPTIONS;
 use crate::perf::PerfCounters;
 use crate::shared::SharedConfig;
 use anyhow::Context;
 use messages::MCommandReply;
 use std::collections::BTreeMap;
 use std::future::Future;
+use std::io::Write;
 use std::path::Path;
 use std::rc::Rc;
 
@@ -33,9 +37,14 @@ pub struct Program {
 }
 
 impl Program {
-    /// Reads the arguments behind the program's name. `None`: they asked for help or the version only, which
-    /// is printed.
+    /// Reads the arguments behind the program's name. `None`: they asked for help, the version or the
+    /// configuration only, which is printed. A flag that would not be obeyed is an error.
     pub fn start(&self, args: Vec<String>) -> anyhow::Result<Option<Start>> {
+        self.start_with(args, &[])
+    }
+
+    /// The same for a program that has `actions` besides running as a daemon. The first one given counts.
+    pub fn start_with(&self, args: Vec<String>, actions: &[Action]) -> anyhow::Result<Option<Start>> {
         let has = |flags: [&str; 2]| args.iter().any(|a| flags.contains(&a.as_str()));
         if has(["-h", "--help"]) {
             println!("{}", self.usage);
@@ -46,7 +55,13 @@ impl Program {
             return Ok(None);
         }
         let args = DaemonArgs::parse(args)?;
+        actions::check(&args, self.kind, actions)?;
         let (config, refused) = args.config(self.kind).context(self.usage)?;
+        if args.has(actions::SHOW_CONFIG.flag) {
+            let lines: Vec<String> = config.show().iter().map(|(k, v)| format!("{k} = {v}\n")).collect();
+            std::io::stdout().write_all(lines.concat().as_bytes())?;
+            return Ok(None);
+        }
         Ok(Some(Start { args, config, refused }))
     }
 }
@@ -77,6 +92,7 @@ impl Start {
         for e in refused {
             tracing::warn!("configuration: {e}");
         }
+        no_effect::warn(&config, OPTIONS.iter().map(|o| o.name));
         let rt = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let result = tokio::task::LocalSet::new().block_on(&rt, async {
             let path = config.str("pid_file");

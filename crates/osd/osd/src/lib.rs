@@ -3,6 +3,7 @@
 //! Ring 4. `--mkfs` lays down an empty store; otherwise the daemon runs until a signal, or until the core
 //! says stop.
 
+mod auth;
 mod location;
 mod mkfs;
 pub mod offline;
@@ -10,7 +11,7 @@ mod run;
 mod shell;
 
 use anyhow::Context;
-use runtime::Program;
+use runtime::{Action, Program};
 
 const PROGRAM: Program = Program {
     kind: "osd",
@@ -19,6 +20,7 @@ const PROGRAM: Program = Program {
   -c, --conf FILE      ceph.conf
   -f                   stay in the foreground, -d also log to stderr
   --mkfs               make an empty store in osd_data
+  --mkkey              make a key for osd.ID, unless the keyring has one
   --osd-uuid UUID      identity of the new store, as given to `osd new`
   --osd-data DIR       folder of the OSD
   --osd-journal PATH   journal of the new store: a file or a device
@@ -26,9 +28,13 @@ const PROGRAM: Program = Program {
   any option of ceph.conf as --option-name VALUE",
 };
 
+/// Stock's `--mkfs` finds the monitors by `--monmap`. Ours needs no monitor, but deployment tools pass it.
+const ACTIONS: &[Action] =
+    &[Action { flag: "mkfs", with: &["mkkey", "monmap"] }, Action { flag: "mkkey", with: &[] }];
+
 /// Runs `loligo osd` with the arguments behind its name.
 pub fn main(args: Vec<String>) -> anyhow::Result<()> {
-    let Some(start) = PROGRAM.start(args)? else { return Ok(()) };
+    let Some(start) = PROGRAM.start_with(args, ACTIONS)? else { return Ok(()) };
     let id = &start.config.identity().id;
     let number: i32 = id
         .parse()
@@ -38,6 +44,10 @@ pub fn main(args: Vec<String>) -> anyhow::Result<()> {
     if start.args.has("mkfs") {
         runtime::daemon::become_user(&start.config)?;
         return mkfs::mkfs(&start.args, &start.config, number);
+    }
+    if start.args.has("mkkey") {
+        runtime::daemon::become_user(&start.config)?;
+        return mkfs::make_key(&start.config, number);
     }
     run::keep_big_buffers();
     start.run(|daemon| run::serve(daemon, number))

@@ -80,7 +80,9 @@ pub fn mkfs(args: &DaemonArgs, config: &Config, number: i32) -> anyhow::Result<(
     ] {
         write_new(&dir.join(name), &text, 0o644)?;
     }
-    make_key(args, config, number)?;
+    if args.has("mkkey") {
+        make_key(config, number)?;
+    }
     // `ready` comes last, as in stock: it says that all the above is there.
     write_new(&dir.join("ready"), "ready\n", 0o644)?;
     disk::sync_dir(&dir)?;
@@ -112,16 +114,15 @@ fn journal_bytes(config: &Config) -> u64 {
 }
 
 /// `--mkkey`: a key of its own, when the keyring has none.
-fn make_key(args: &DaemonArgs, config: &Config, number: i32) -> anyhow::Result<()> {
-    if !args.has("mkkey") {
-        return Ok(());
-    }
+pub fn make_key(config: &Config, number: i32) -> anyhow::Result<()> {
     let name = AuthName::new(EntityType::OSD, number.to_string());
     if monc::conf::load_key(config, &name).is_ok() {
         return Ok(());
     }
     let list = config.str("keyring");
     let path = PathBuf::from(list.split([',', ';']).next().unwrap_or_default().trim());
+    let has_content = fs::metadata(&path).is_ok_and(|file| file.len() > 0);
+    ensure!(!has_content, "{} has no key for {name}, and --mkkey does not overwrite it", path.display());
     let key = CryptoKey::generate(KeyType::Aes, &System);
     write_new(&path, &format!("[{name}]\n\tkey = {}\n", key.to_base64()), 0o600)
 }

@@ -1,10 +1,11 @@
 //! The daemon's life: start order, the loop, the end.
 
+use crate::auth::Authenticator;
 use crate::location;
 use crate::mkfs::disk_options;
 use crate::shell::{Messengers, Shell, Side, Stopped};
 use anyhow::{Context, bail};
-use cephx::{AuthConfig, AuthName, TicketStore};
+use cephx::{AuthName, TicketStore};
 use disk::DiskStore;
 use monc::MonLink;
 use net::{Messenger, MessengerConfig};
@@ -14,12 +15,12 @@ use runtime::common::Way;
 use runtime::daemon::Ask;
 use runtime::program::Open;
 use runtime::{Config, Daemon, Log, PerfCounters, Process, System, listen};
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Notify;
-use types::{AddrType, AddrVec, EntityAddr, EntityName, EntityType, OsdId};
+use types::{AddrVec, EntityName, EntityType, OsdId};
 
 /// How long the store may take for its last checkpoint.
 const CLOSE: Duration = Duration::from_secs(20);
@@ -53,8 +54,7 @@ fn messenger(shell: &Rc<Shell>, net: Net, number: i32, nonce: u32, config: &Conf
 }
 
 fn bind(config: &Config, m: &Messenger, ip: IpAddr) -> anyhow::Result<AddrVec> {
-    let any = |kind| EntityAddr::new(kind, SocketAddr::new(ip, 0), 0);
-    m.bind_within(&[any(AddrType::Msgr2), any(AddrType::Legacy)], listen::ports(config, ip)?)
+    m.bind_within(&listen::any_port(config, ip), listen::ports(config, ip)?)
         .with_context(|| format!("cannot listen on {ip}"))
 }
 
@@ -99,6 +99,7 @@ fn listen(config: &Config, number: i32, wake: &Arc<Notify>) -> anyhow::Result<Rc
     let env: Rc<dyn cephx::Env> = Rc::new(System);
     let name = AuthName::new(EntityType::OSD, number.to_string());
     let mons = monc::conf::monitors(config)?;
+    runtime::auth::check_modes(config)?;
     let key = monc::conf::load_key(config, &name)?;
     let hook = wake.clone();
     let mut store = DiskStore::open(&disk_options(config), Arc::new(move || hook.notify_one()))?;
@@ -113,9 +114,8 @@ fn listen(config: &Config, number: i32, wake: &Arc<Notify>) -> anyhow::Result<Rc
 
     let wanted = [EntityType::MON, EntityType::MGR, EntityType::OSD];
     let tickets = TicketStore::new(name, key, &wanted).shared();
-    let auth = Rc::new(AuthConfig::default());
     let nonce = System::random_u64() as u32;
-    let shell = Shell::new(store, tickets.clone(), env.clone(), auth);
+    let shell = Shell::new(store, env.clone(), Authenticator::new(config, tickets.clone(), env.clone()));
     let make = |net| messenger(&shell, net, number, nonce, config);
     let nets = Messengers {
         public: make(Net::Public),

@@ -4,8 +4,9 @@
 //! wake hook, time through a timer. Events that come while another is being handled wait in a queue: the core
 //! is never re-entered.
 
+use crate::auth::Authenticator;
 use bytes::Bytes;
-use cephx::{AuthConfig, Env, ServiceServerAuth, TicketStore};
+use cephx::Env;
 use disk::DiskStore;
 use messages::Message;
 use monc::{LinkEvent, MonLink};
@@ -15,7 +16,7 @@ use osd_core::{LogLevel, Net, OsdCore, OsdEffect, OsdEvent, Peer, SessionId};
 use runtime::config::Source;
 use runtime::idle::IdleMemory;
 use runtime::program::answer_told;
-use runtime::{Process, System, Turns};
+use runtime::{Process, StepDetector, System, Turns};
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::{Rc, Weak};
@@ -72,9 +73,9 @@ struct OsdConn {
 pub struct Shell {
     nets: OnceCell<Messengers>,
     link: OnceCell<MonLink>,
-    tickets: Rc<RefCell<TicketStore>>,
     env: Rc<dyn Env>,
-    auth_config: Rc<AuthConfig>,
+    authenticator: Authenticator,
+    clock: RefCell<StepDetector>,
     core: OnceCell<RefCell<OsdCore>>,
     store: RefCell<DiskStore>,
     events: Turns<OsdEvent>,
@@ -105,18 +106,13 @@ fn session_id(net: Net, conn: &Connection) -> SessionId {
 
 impl Shell {
     /// Round a mounted store; [`Shell::start`] completes it.
-    pub fn new(
-        store: DiskStore,
-        tickets: Rc<RefCell<TicketStore>>,
-        env: Rc<dyn Env>,
-        auth_config: Rc<AuthConfig>,
-    ) -> Rc<Shell> {
+    pub fn new(store: DiskStore, env: Rc<dyn Env>, authenticator: Authenticator) -> Rc<Shell> {
         Rc::new(Shell {
             nets: OnceCell::new(),
             link: OnceCell::new(),
-            tickets,
             env,
-            auth_config,
+            authenticator,
+            clock: RefCell::default(),
             core: OnceCell::new(),
             store: RefCell::new(store),
             events: Turns::default(),
@@ -382,6 +378,8 @@ impl Shell {
     /// Time passes; answers how long the loop may sleep.
     pub fn tick(&self) -> Duration {
         self.wake_in.set(Duration::from_secs(1));
+        // Only for the log: the core and the link cope by themselves.
+        self.clock.borrow_mut().has_stepped(self.env.now(), System::mono());
         if let Some(link) = self.link.get()
             && link.tick() == LinkEvent::Closed
         {
@@ -480,10 +478,8 @@ pub struct Side {
 }
 
 impl Dispatcher for Side {
-    fn server_auth(&self, _info: &AcceptInfo) -> Option<Box<dyn ServerAuth>> {
-        let s = &self.shell;
-        let (secrets, config) = (s.tickets.clone(), s.auth_config.clone());
-        Some(Box::new(ServiceServerAuth::new(EntityType::OSD, secrets, s.env.clone(), config)))
+    fn server_auth(&self, info: &AcceptInfo) -> Option<Box<dyn ServerAuth>> {
+        Some(Box::new(self.shell.authenticator.accept(info)))
     }
     fn client_auth(&self, peer_type: EntityType, _peer: &AddrVec) -> Option<Box<dyn ClientAuth>> {
         self.shell.link.get()?.client_auth(peer_type)
