@@ -18,9 +18,10 @@ use crate::links::{Ended, Links};
 use crate::store::{Reports, Writer, Written};
 use crate::view::{View, Viewed};
 use anyhow::anyhow;
-use messages::Message;
+use messages::{Message, Payload};
 use net::{Connection, Messenger};
 use quorum::{Loaded, Moment};
+use replica::wire::Retired;
 use replica::{
     Event, Input, LogLevel, Machine, Member, MemberConfig, Now, Output, QuorumInfo, SessionId, StoreState,
     message,
@@ -221,6 +222,7 @@ impl<M: Machine> Ensemble<M> {
             Output::Hello(hello) => self.links.set_hello(hello),
             Output::Dial(name, addrs) => self.links.dial(name, addrs),
             Output::HangUp(session) => self.links.hang_up(session),
+            Output::Reply(session, msg) => self.links.reply(session, msg),
             Output::Send(client, msg) => host.send(client, msg),
             Output::Close(client) => host.close(client),
             Output::Quorum(info) => host.quorum_changed(&info),
@@ -256,6 +258,12 @@ impl<M: Machine> Ensemble<M> {
     }
     /// A message came. Gives it back when its session is none that [`Ensemble::accepted`] was told of.
     pub fn heard(&self, conn: &Connection, msg: Message) -> Option<Message> {
+        if msg.header.kind == Retired::KIND
+            && let (Some(by), Ok(notice)) = (self.links.name_of(conn), msg.decode())
+        {
+            self.push(Input::Retired(by, notice));
+            return None;
+        }
         if !self.links.is_heard(conn) {
             return Some(msg);
         }

@@ -159,7 +159,8 @@ impl Links {
         more
     }
 
-    fn name_of(&self, conn: &Connection) -> Option<String> {
+    /// The member at the other end of a session that we dialed.
+    pub fn name_of(&self, conn: &Connection) -> Option<String> {
         let links = self.dialed.borrow();
         links.iter().find(|(_, l)| l.conn.as_ref() == Some(conn)).map(|(n, _)| n.clone())
     }
@@ -183,6 +184,12 @@ impl Links {
     /// True for a session that a member dialed.
     pub fn is_heard(&self, conn: &Connection) -> bool {
         self.heard.borrow().contains_key(&conn.id())
+    }
+    /// Sends back on a session that a member dialed.
+    pub fn reply(&self, id: u64, msg: Message) {
+        if let Some(c) = self.heard.borrow().get(&id) {
+            c.send(msg);
+        }
     }
     /// Ends a session that a member dialed.
     pub fn hang_up(&self, id: u64) {

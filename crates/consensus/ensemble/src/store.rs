@@ -43,6 +43,8 @@ const META_KEY: &str = "meta";
 const APPLIED_KEY: &str = "applied";
 /// There while this member may found the quorum (`docs/format/mon-store.md`).
 const SEED_KEY: &str = "seed";
+/// There once this member has learned that it was removed by force.
+const RETIRED_KEY: &str = "retired";
 /// Page cache; the machine has its records in memory.
 const CACHE_BYTES: usize = 4 << 20;
 /// Jobs in one transaction.
@@ -56,6 +58,8 @@ pub struct Opened {
     pub loaded: Loaded,
     /// This member may found the quorum.
     pub may_seed: bool,
+    /// The quorum removed this member by force, and has gone on without it.
+    pub is_retired: bool,
 }
 
 /// An open store.
@@ -238,7 +242,21 @@ pub fn read_all(store: &Store) -> anyhow::Result<Opened> {
         entries,
         applied: applied(&t)?.context("the store has no applied index")?,
     };
-    Ok(Opened { keys, loaded, may_seed: record(&t, SEED_KEY)?.is_some() })
+    let (may_seed, is_retired) = (record(&t, SEED_KEY)?.is_some(), record(&t, RETIRED_KEY)?.is_some());
+    Ok(Opened { keys, loaded, may_seed, is_retired })
+}
+
+/// Changes the store of a stopped member past the log, in one transaction. `meta` is that of
+/// [`quorum::force_members`]; with it the store is that of a new member, which nobody has retired.
+pub fn amend(store: &Store, batch: &Batch, meta: Option<&Bytes>) -> anyhow::Result<()> {
+    let t = store.db.begin_write()?;
+    change_keys(&t, batch)?;
+    if let Some(meta) = meta {
+        let mut table = t.open_table(META)?;
+        table.insert(META_KEY, meta.as_ref())?;
+        table.remove(RETIRED_KEY)?;
+    }
+    Ok(t.commit()?)
 }
 
 /// A report that something has become durable. Reports come in the order of the jobs.
@@ -278,7 +296,7 @@ fn persist(t: &WriteTransaction, p: &Persist) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn apply(t: &WriteTransaction, index: u64, batch: &Batch) -> anyhow::Result<()> {
+fn change_keys(t: &WriteTransaction, batch: &Batch) -> anyhow::Result<()> {
     if !batch.is_empty() {
         let mut table = t.open_table(KV)?;
         for (k, v) in &batch.changes {
@@ -288,6 +306,11 @@ fn apply(t: &WriteTransaction, index: u64, batch: &Batch) -> anyhow::Result<()> 
             }
         }
     }
+    Ok(())
+}
+
+fn apply(t: &WriteTransaction, index: u64, batch: &Batch) -> anyhow::Result<()> {
+    change_keys(t, batch)?;
     t.open_table(META)?.insert(APPLIED_KEY, index.to_le_bytes().as_slice())?;
     Ok(())
 }
@@ -325,6 +348,7 @@ fn write(db: &Database, fence: &mut Fence, jobs: &[Write]) -> anyhow::Result<()>
             Write::DropStaged => drop(t.delete_table(STAGED)?),
             Write::Found(meta) => found(&t, meta)?,
             Write::GiveUpFounding => drop(t.open_table(META)?.remove(SEED_KEY)?),
+            Write::Retire => drop(t.open_table(META)?.insert(RETIRED_KEY, [1u8].as_slice())?),
         }
     }
     fence.raise(state_level(&t)?)?;
@@ -343,7 +367,7 @@ fn report(db: &Database, job: &Write, tell: &impl Fn(Written)) -> anyhow::Result
         }
         Write::Apply(index, _) => tell(Written::Applied(*index)),
         Write::Stage(s) => tell(Written::Staged(s.transfer, if s.last { sum_staged(db)? } else { None })),
-        Write::DropStaged | Write::Found(_) | Write::GiveUpFounding => {}
+        Write::DropStaged | Write::Found(_) | Write::GiveUpFounding | Write::Retire => {}
     }
     Ok(())
 }

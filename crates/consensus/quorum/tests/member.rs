@@ -281,3 +281,80 @@ fn a_member_with_another_lease_is_not_listened_to() {
     );
     assert_eq!(odd.view().leader, None);
 }
+
+/// The store of member `id` of three, whose log ends with `tail`: it has not heard that these are committed.
+fn store_with_tail(id: u64, tail: &[&'static str]) -> Loaded {
+    let mut entries = Vec::new();
+    for (index, data) in (2..).zip(tail) {
+        let mut e = denc::Encoder::new(denc::Features::ALL);
+        e.versioned(1, 1, |e| {
+            e.u64(1);
+            e.u64(index);
+            e.u8(0);
+            e.blob(data.as_bytes());
+        });
+        entries.push(e.finish());
+    }
+    Loaded { meta: seed_meta(NodeId(id), &ids(3)), entries, applied: 1 }
+}
+
+fn force(store: &Loaded, id: u64, keep: &[&str], random: u64) -> Option<Loaded> {
+    let keep = keep.iter().map(|name| (*name).to_owned()).collect();
+    let forced = quorum::force_members(store, &format!("m{id}"), &keep, random).unwrap()?;
+    Some(Loaded { meta: forced.meta, ..store.clone() })
+}
+
+fn start(store: &Loaded, nonce: u64) -> Quorum {
+    Quorum::new(Config::new(nonce, 7), store, at(0)).unwrap()
+}
+
+fn committed_data(effects: &[Effect]) -> Vec<Bytes> {
+    let data = |e: &Effect| match e {
+        Effect::Committed(quorum::Commit { payload: Payload::Data(data), .. }) => Some(data.clone()),
+        _ => None,
+    };
+    effects.iter().filter_map(data).collect()
+}
+
+#[test]
+fn a_forced_lone_survivor_commits_its_whole_log_and_admits_a_new_member() {
+    let store = force(&store_with_tail(1, &["x", "y"]), 1, &["m1"], 99).unwrap();
+    assert!(force(&store, 1, &["m1"], 100).is_none(), "a second time removes nobody");
+    let joiner = Loaded { meta: joiner_meta(NodeId(8)), entries: vec![], applied: 0 };
+    let mut c = Cluster::of(vec![start(&store, 1), start(&joiner, 2)]);
+    assert_eq!(committed_data(&c.pass(0, 3000)), ["x", "y"]);
+    c.drive(at(3000), 0, Event::Add { id: NodeId(8), name: "m2".into() });
+    c.pass(3000, 6000);
+    assert!(c.0[1].votes());
+}
+
+#[test]
+fn forced_survivors_elect_the_one_that_knows_most() {
+    let keep = ["m1", "m2"];
+    let behind = force(&store_with_tail(1, &["x"]), 1, &keep, 5).unwrap();
+    let ahead = force(&store_with_tail(2, &["x", "y"]), 2, &keep, 6).unwrap();
+    let mut c = Cluster::of(vec![start(&behind, 1), start(&ahead, 2)]);
+    assert_eq!(committed_data(&c.pass(0, 8000)), ["x", "y"]);
+    assert_eq!((c.leader(), c.0[0].members().len()), (1, 2));
+}
+
+#[test]
+fn removed_members_that_return_neither_lead_a_forced_survivor_nor_get_its_vote() {
+    let old = store_with_tail(1, &[]);
+    let [one, other] = [1, 2].map(|random| force(&old, 1, &["m1"], random).unwrap());
+    let mut survivor = start(&one, 1);
+    assert_ne!(survivor.id(), start(&other, 1).id(), "two copies of one store");
+    let mut returned = Cluster::of(vec![member(2, 3, 0), member(3, 3, 0)]);
+    let mut effects = returned.pass(0, 5000);
+    let leader = returned.leader();
+    returned.0.swap(0, leader);
+    effects.extend(returned.drive(at(5000), 0, Event::Propose { tag: 1, data: Bytes::from_static(b"z") }));
+    let for_survivor: Vec<Bytes> = sends(&effects).into_iter().filter(|s| s.0.0 == 1).map(|s| s.1).collect();
+    assert!(!for_survivor.is_empty());
+    for data in for_survivor {
+        let from = quorum::decode_envelope(&data).unwrap().from;
+        let answer = survivor.handle(at(5000), Event::Message { from, data });
+        assert!(answer.iter().any(|e| matches!(e, Effect::Fault(Fault::NotForUs { .. }))), "{answer:?}");
+        assert!(sends(&answer).is_empty());
+    }
+}

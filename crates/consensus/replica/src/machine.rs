@@ -41,6 +41,11 @@ pub trait Machine {
         levels::FIRST
     }
 
+    /// True for a member that was removed by force. Its store is of another history, so it is told to stop.
+    fn is_retired(&self, _node: u64) -> bool {
+        false
+    }
+
     /// The one entry: takes an event, gives what must be done, in order.
     fn handle(
         &mut self,

@@ -85,6 +85,15 @@ pub struct Standing {
     pub out: bool,
 }
 
+/// The answer to the [`Hello`] of a member that was removed by force ([`quorum::force_members`]). It is the
+/// only message that travels back on a session. Releases that do not know it drop it, so it needs no format
+/// level.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Retired {
+    /// The identity that was removed.
+    pub node: u64,
+}
+
 /// A piece of an envelope that is too large for one message.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Piece {
@@ -241,6 +250,18 @@ impl Decode for Standing {
     }
 }
 
+impl Encode for Retired {
+    fn encode(&self, e: &mut Encoder) {
+        e.versioned(1, 1, |e| e.u64(self.node));
+    }
+}
+impl Decode for Retired {
+    fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
+        let (_, mut d) = d.open("member retired", 1)?;
+        Ok(Retired { node: node(&mut d)? })
+    }
+}
+
 impl Encode for Piece {
     fn encode(&self, e: &mut Encoder) {
         e.versioned(1, 1, |e| {
@@ -294,6 +315,7 @@ member_messages! {
     Standing = 0x410a, "member_standing";
     Want = 0x410b, "member_want";
     Part = 0x410c, "member_part";
+    Retired = 0x410f, "member_retired";
 }
 
 impl<C: Encode + Decode> Payload for Forward<C> {

@@ -89,6 +89,7 @@ impl Disk {
             Write::DropStaged => self.staged.clear(),
             Write::Found(meta) => (self.meta, self.applied, self.may_found) = (meta.clone(), 1, false),
             Write::GiveUpFounding => self.may_found = false,
+            Write::Retire => unreachable!("nobody is removed by force here"),
         }
         derived::check(&self.keys);
     }
@@ -443,7 +444,7 @@ impl World {
                     self.pieces += 1;
                     reports.push(Input::Staged(s.transfer, s.last.then(|| sum(&n.disk.staged))));
                 }
-                Write::DropStaged | Write::Found(_) | Write::GiveUpFounding => {}
+                Write::DropStaged | Write::Found(_) | Write::GiveUpFounding | Write::Retire => {}
             }
         }
         self.start_sync(slot);
@@ -525,6 +526,7 @@ impl World {
                 self.fail(format!("{} hangs up", name_of(slot)));
                 self.break_link(link, MS);
             }
+            Output::Reply(..) => self.fail(format!("{} retires a member", name_of(slot))),
             Output::Send(session, msg) => self.tell_client(session, Some(msg)),
             Output::Close(session) => self.tell_client(session, None),
             Output::Log(_, line) => self.note(|| format!("{}: {line}", name_of(slot))),

@@ -19,7 +19,7 @@ use crate::heard::Heard;
 use crate::machine::{Effect, Event, LogLevel, Machine, QuorumInfo, SessionId};
 use crate::proxies::{Proxies, is_proxy};
 use crate::transfer::{Incoming, Stage, Sum, Want};
-use crate::wire::{Forward, Gone, Hello, Route};
+use crate::wire::{Forward, Gone, Hello, Retired, Route};
 use crate::{Batch, Proposal};
 use bytes::Bytes;
 use denc::Features;
@@ -74,6 +74,8 @@ pub enum Write {
     Found(Bytes),
     /// A quorum exists already: this member will never found one.
     GiveUpFounding,
+    /// This member was removed by force: its store must not be started again.
+    Retire,
 }
 
 /// Something that happens to a member.
@@ -112,6 +114,8 @@ pub enum Input<C, E> {
     Heard(u64, Message),
     /// That session ended.
     Left(u64),
+    /// The member of this name has answered our hello.
+    Retired(String, Retired),
 }
 
 /// An order of the member to its shell.
@@ -143,6 +147,8 @@ pub enum Output<E> {
     Dial(String, AddrVec),
     /// End a session that a member dialed. [`Input::Left`] need not follow.
     HangUp(u64),
+    /// Send back on a session that a member dialed.
+    Reply(u64, Message),
     /// A line for the log file.
     Log(LogLevel, String),
     /// Send to a client of ours.
@@ -200,6 +206,8 @@ pub struct Member<M: Machine> {
     has_history: bool,
     /// Members that were refused for their format level, so that each is logged once.
     outdated: BTreeSet<String>,
+    /// Sessions of members that were removed by force. Nothing on them counts.
+    retired_sessions: BTreeSet<u64>,
     queue: VecDeque<Work<M::Client, M::Event>>,
     outputs: Vec<Output<M::Effect>>,
 }
@@ -239,6 +247,7 @@ impl<M: Machine> Member<M> {
             away: BTreeSet::new(),
             has_history: loaded.applied > 0,
             outdated: BTreeSet::new(),
+            retired_sessions: BTreeSet::new(),
             queue: VecDeque::new(),
             outputs: Vec::new(),
         })
@@ -310,6 +319,7 @@ impl<M: Machine> Member<M> {
             Input::Lost(name) => self.lost(&name),
             Input::Heard(session, msg) => self.heard(session, &msg),
             Input::Left(session) => self.left(session),
+            Input::Retired(by, notice) => self.retire(&by, notice),
         }
         while let Some(work) = self.queue.pop_front() {
             let level = self.level();

@@ -5,7 +5,7 @@ use super::{Member, Output, Write, message};
 use crate::machine::{Event, LogLevel, Machine};
 use crate::proxies::{Found, is_proxy};
 use crate::transfer::{Part, Want};
-use crate::wire::{FORWARD, Forward, Gone, Hello, Join, Piece, QuorumBytes, Route, Standing};
+use crate::wire::{FORWARD, Forward, Gone, Hello, Join, Piece, QuorumBytes, Retired, Route, Standing};
 use denc::DencError;
 use messages::{Message, Payload, kinds};
 use quorum::{Loaded, NodeId, Quorum};
@@ -40,6 +40,7 @@ impl<M: Machine> Member<M> {
 
     /// A session that a member dialed ended, with all that it forwarded.
     pub(super) fn left(&mut self, session: u64) {
+        self.retired_sessions.remove(&session);
         if let Some(hello) = self.heard.left(session) {
             self.drop_proxies_of(NodeId(hello.node));
         }
@@ -52,6 +53,9 @@ impl<M: Machine> Member<M> {
     }
 
     pub(super) fn heard(&mut self, session: u64, msg: &Message) {
+        if self.retired_sessions.contains(&session) {
+            return;
+        }
         if let Err(e) = self.try_heard(session, msg) {
             let who = self.heard.get(session).map_or("a stranger", |h| h.name.as_str());
             let line = format!("session {session} of {who} ends: bad {}: {e}", kinds::name(msg.header.kind));
@@ -123,6 +127,13 @@ impl<M: Machine> Member<M> {
                 value: node.0,
             });
         }
+        if self.machine.is_retired(node.0) {
+            let line = format!("{name} ({}) is back with the store that was removed by force", hello.addrs);
+            self.log(LogLevel::Error, format!("{line}: it is told to stop"));
+            self.retired_sessions.insert(session);
+            self.outputs.push(Output::Reply(session, message(&Retired { node: node.0 })));
+            return Ok(());
+        }
         if hello.reads < self.level() {
             self.refuse_outdated(session, &hello);
             return Ok(());
@@ -145,6 +156,14 @@ impl<M: Machine> Member<M> {
         self.maybe_found();
         self.ask_in();
         Ok(())
+    }
+
+    /// The quorum went on without this member. With others like it, it could serve an outdated state.
+    pub(super) fn retire(&mut self, by: &str, notice: Retired) {
+        if notice.node == self.quorum.id().0 {
+            self.write(Write::Retire);
+            self.broken(format!("{by} says that it was removed from the quorum by force"));
+        }
     }
 
     /// Ends the session of a member that does not read the format level in use.

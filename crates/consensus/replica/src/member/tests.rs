@@ -147,3 +147,35 @@ fn a_member_that_does_not_read_the_level_in_use_is_refused_from_the_commit_on() 
     assert!(hangs_up(a.give(hello(2, 1))));
     assert!(!hangs_up(a.give(hello(3, 2))));
 }
+
+/// Has removed the member 6 by force.
+struct Survivor;
+impl Machine for Survivor {
+    type Client = Nobody;
+    type Event = ();
+    type Effect = ();
+    fn is_retired(&self, node: u64) -> bool {
+        node == 6
+    }
+    fn handle(&mut self, _: Utime, _: Event<Nobody, ()>) -> Vec<Effect<Nobody, ()>> {
+        vec![]
+    }
+}
+
+#[test]
+fn a_member_that_was_removed_by_force_is_told_so_and_then_ignored() {
+    let mut a = Alone::new(Survivor);
+    let outputs = a.give(Input::Heard(1, message(&Hello { name: "b".into(), node: 6, ..Hello::default() })));
+    let [Output::Log(..), Output::Reply(1, notice)] = &outputs[..] else { panic!("{outputs:?}") };
+    assert_eq!(notice.decode::<Retired>().unwrap().node, 6);
+    assert!(a.give(Input::Heard(1, message(&Gone { token: 1 }))).is_empty());
+    assert_eq!(a.member.heard.node_of("b"), None);
+}
+
+#[test]
+fn a_member_stops_for_good_at_a_notice_for_its_own_identity_only() {
+    let mut a = Alone::new(Survivor);
+    assert!(a.give(Input::Retired("b".into(), Retired { node: US.0 + 1 })).is_empty());
+    let outputs = a.give(Input::Retired("b".into(), Retired { node: US.0 }));
+    assert!(matches!(outputs[..], [Output::Broken(_), Output::Write(Write::Retire)]), "{outputs:?}");
+}
