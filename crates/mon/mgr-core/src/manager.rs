@@ -94,6 +94,14 @@ impl Manager {
         }
     }
 
+    /// The wall clock was set: spans of time that began before are void.
+    pub fn clock_stepped(&mut self, now: Utime) {
+        (self.since, self.sampled) = (now, Utime::ZERO);
+        self.pgmap.samples.clear();
+        self.slow_disks = SlowDisks::default();
+        self.balancer.last_started = self.balancer.last_started.min(now);
+    }
+
     /// Service daemons that registered.
     pub fn service_map(&self) -> &ServiceMap {
         &self.services.map

@@ -18,7 +18,7 @@ const RATE_WINDOW_SECS: f64 = 10.0;
 
 /// Sums at one moment, to take rates from.
 #[derive(Clone, Debug, Default)]
-struct Sample {
+pub(crate) struct Sample {
     at: Utime,
     total: ObjectStatSum,
     pools: BTreeMap<PoolId, ObjectStatSum>,
@@ -73,7 +73,7 @@ pub struct PgMap {
     sums: BTreeMap<PoolId, ObjectStatSum>,
     /// OSDs that were up when stale PGs were looked for last.
     up: Option<BTreeSet<OsdId>>,
-    samples: VecDeque<Sample>,
+    pub(crate) samples: VecDeque<Sample>,
     /// The sums of an external manager, while one has the role. They go before the sums that are counted
     /// here.
     pub digest: Option<Rc<PgMapDigest>>,
@@ -246,6 +246,14 @@ impl PgMap {
         match &self.digest {
             Some(d) => d.num_pg_by_pool.get(&pool).map_or(0, |n| count(*n)),
             None => self.pool_pgs(pool).count(),
+        }
+    }
+
+    /// True if every PG of the pool has been reported, so that [`PgMap::pool_sum`] is complete.
+    pub fn has_reports_of(&self, pool: PoolId) -> bool {
+        match &self.digest {
+            Some(d) => d.num_pg_by_pool.contains_key(&pool) && d.num_pg_unknown == 0,
+            None => self.pool_pgs(pool).all(|(_, s)| s.state != 0),
         }
     }
 

@@ -73,13 +73,12 @@ fn need(kind: u16) -> Option<(&'static str, u8)> {
         | kinds::OSD_MARK_ME_DEAD
         | kinds::OSD_FULL
         | kinds::OSD_BEACON
-        | kinds::OSD_PGTEMP
-        | kinds::OSD_PG_READY_TO_MERGE => ("osd", X),
+        | kinds::OSD_PGTEMP => ("osd", X),
+        kinds::REMOVE_SNAPS => ("osd", R | W),
         kinds::OSD_PG_CREATED => ("pg", W),
         kinds::MDS_BEACON | kinds::MDS_OFFLOAD_TARGETS => ("mds", X),
         kinds::MGR_BEACON | kinds::MON_MGR_REPORT => ("mgr", X),
         kinds::MON_GET_PURGED_SNAPS => ("osd", R),
-        kinds::GET_CONFIG => ("", 0),
         _ => return None,
     })
 }
@@ -92,17 +91,26 @@ fn is_mgr(p: &Peer) -> bool {
     p.entity.starts_with("mgr.")
 }
 
+/// Commands are checked one by one. Whoever is logged in may report of itself, as with stock: the documented
+/// users of `rbd-mirror` have no rights here.
+const MGR_OPEN_TO_ALL: [u16; 6] =
+    [kinds::MGR_COMMAND, kinds::COMMAND, kinds::PING, kinds::MGR_OPEN, kinds::MGR_REPORT, kinds::MGR_CLOSE];
+
 /// Messages at the manager's listener.
 fn mgr_allows(p: &Peer, kind: u16) -> bool {
     match kind {
-        kinds::MGR_COMMAND | kinds::COMMAND | kinds::PING => true,
-        // Whoever is logged in may report of itself, as with stock: the documented users of `rbd-mirror` have
-        // no rights here.
-        kinds::MGR_OPEN | kinds::MGR_REPORT | kinds::MGR_CLOSE => true,
         // `profile osd` grants no right of its own in stock's grammar: to be an OSD is what counts, and each
         // OSD speaks only of itself (and of PGs).
         kinds::PG_STATS => is_osd(p),
-        _ => false,
+        _ => MGR_OPEN_TO_ALL.contains(&kind),
+    }
+}
+
+/// True for a kind of message that the listener handles, if its sender has the rights.
+pub(crate) fn is_handled(role: Role, kind: u16) -> bool {
+    match role {
+        Role::Mgr => kind == kinds::PG_STATS || MGR_OPEN_TO_ALL.contains(&kind),
+        Role::Mon | Role::Local => need(kind).is_some(),
     }
 }
 
@@ -116,12 +124,14 @@ pub fn message(p: &Peer, kind: u16) -> Verdict {
             let login = !p.authenticated && kind == kinds::AUTH;
             let osd_only =
                 matches!(kind, kinds::OSD_BOOT..=kinds::OSD_FULL | kinds::OSD_PGTEMP | kinds::OSD_BEACON);
+            // `profile mds` grants this command, and no right to write the OSDMap otherwise.
+            let command = if kind == kinds::REMOVE_SNAPS { "osd pool rmsnap" } else { "" };
             login
                 || (p.authenticated
                     && (!osd_only || is_osd(p))
                     && (!matches!(kind, kinds::MGR_BEACON | kinds::MON_MGR_REPORT) || is_mgr(p))
                     && need(kind).is_some_and(|(service, op)| {
-                        op == 0 || mon_capable(p, service, "", &BTreeMap::new(), op)
+                        op == 0 || mon_capable(p, service, command, &BTreeMap::new(), op)
                     }))
         }
     };

@@ -26,7 +26,7 @@ use crate::state::{MonConfig, View, Work};
 use bytes::Bytes;
 use cephx::env::Env;
 use replica::{Answers, Deferred, Proposals, Stored, Waits};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 use types::monmap::MonMap;
@@ -69,6 +69,8 @@ pub struct MonCore {
     pub(crate) members: Members,
     /// What subscribers share.
     pub(crate) published: Published,
+    /// Names of the kinds of messages whose dropping has been logged.
+    pub(crate) dropped_kinds: BTreeSet<&'static str>,
     pub(crate) log_seq: u64,
     pub(crate) required_features: u64,
     pub(crate) readable: bool,
@@ -137,6 +139,7 @@ impl MonCore {
             asked: Asked::default(),
             members: Members::default(),
             published: Published::default(),
+            dropped_kinds: BTreeSet::new(),
             log_seq: 0,
             required_features: 0,
             readable: false,
@@ -280,6 +283,7 @@ impl MonCore {
             MonEvent::Expelled => self.expelled(),
             MonEvent::MemberRefused { name, why } => self.member_refused(&name, &why),
             MonEvent::Tick => self.tick(),
+            MonEvent::ClockStepped => self.clock_stepped(),
             MonEvent::LocalCommand { token, command } => self.local_command(token, command),
             MonEvent::NeedGlobalIds => self.ask_for_global_ids(),
             MonEvent::PendingKeyUsed(used) => self.pending_key_used(used),

@@ -133,6 +133,8 @@ pub enum MonEvent {
     },
     /// Some time passed; wanted every second or so.
     Tick,
+    /// The wall clock was set, so the time since earlier events is unknown.
+    ClockStepped,
     /// A command of the admin socket; answered by [`MonEffect::LocalReply`].
     LocalCommand {
         /// Given back with the answer.

@@ -41,6 +41,7 @@ pub use event::{
     LogLevel, MemberNews, MonEffect, MonEvent, Peer, QuorumInfo, Role, SessionId, StoreState, Unproposed,
 };
 pub use mkfs::{MkfsConfig, mkfs};
+pub use mon::injection::{InjectError, StoredMonMap};
 pub use office::{WORKER, of_process, rights, table};
 pub use rebuild::{MapSegment, RebuildConfig, RebuildError, Rebuilt, rebuild, stock_caps};
 pub use replica::{Batch, Proposal};

@@ -8,13 +8,15 @@ mod admin;
 mod counters;
 mod metrics;
 mod mkfs;
+mod monmap;
 pub mod rebuild;
 mod run;
+mod setup;
 mod shell;
 
 pub use mkfs::monmap_of;
 
-use runtime::{Program, VERSION};
+use runtime::{Action, Program};
 
 const PROGRAM: Program = Program {
     kind: "mon",
@@ -27,28 +29,33 @@ const PROGRAM: Program = Program {
   --monmap FILE      monitor map (by default from mon_initial_members and mon_host)
   --keyring FILE     keyring with mon. and the first principals
   --fsid UUID        id of the new cluster
+  --extract-monmap FILE   write the map of the stopped monitor to FILE, and exit
+  --inject-monmap FILE    give the stopped monitor the map in FILE, and exit. Monitors that
+                          the map lacks are removed by force (see docs/recovery.md)
   --mon-data DIR     folder of the monitor
   any option of ceph.conf as --option-name VALUE",
 };
 
+const ACTIONS: &[Action] = &[
+    Action { flag: "mkfs", with: &["monmap", "osdmap"] },
+    Action { flag: "extract_monmap", with: &[] },
+    Action { flag: "inject_monmap", with: &["yes_i_really_mean_it"] },
+];
+
 /// Runs `loligo mon` with the arguments behind its name.
 pub fn main(args: Vec<String>) -> anyhow::Result<()> {
-    let Some(start) = PROGRAM.start(args)? else { return Ok(()) };
+    let Some(start) = PROGRAM.start_with(args, ACTIONS)? else { return Ok(()) };
     if start.args.has("mkfs") {
         runtime::daemon::become_user(&start.config)?;
         return mkfs::mkfs(&start.args, &start.config);
     }
-    start.run(run::serve)
-}
-
-/// The core's configuration from the process's.
-fn core_config(config: &runtime::Config) -> mon_core::MonConfig {
-    let layers = config.layers_above(runtime::config::Source::Mon);
-    let settings = types::settings::Settings { own: config.show(), layers, ..Default::default() };
-    mon_core::MonConfig {
-        name: config.identity().id.clone(),
-        settings,
-        version: VERSION.to_owned(),
-        auth: runtime::auth::auth_config(config),
+    if let Some(path) = start.args.values.get("extract_monmap") {
+        runtime::daemon::become_user(&start.config)?;
+        return monmap::extract(&start.config, path);
     }
+    if let Some(path) = start.args.values.get("inject_monmap") {
+        runtime::daemon::become_user(&start.config)?;
+        return monmap::inject(&start.config, path, start.args.has("yes_i_really_mean_it"));
+    }
+    start.run(run::serve)
 }

@@ -4,7 +4,7 @@
 //! of the map) may found the quorum with it, and only when the others know of none; they take its state over.
 //! With `--osdmap` (a flag of stock's, too) the cluster goes on with that map.
 
-use crate::core_config;
+use crate::setup::core_config;
 use anyhow::{Context, bail, ensure};
 use bytes::Bytes;
 use cephx::EntityAuth;

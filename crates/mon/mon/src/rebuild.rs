@@ -7,7 +7,7 @@
 //! not at all; as long as the last one is missing, the others found nothing and answer nobody.
 
 use crate::mkfs;
-use anyhow::{Context, bail, ensure};
+use anyhow::{Context, bail};
 use bytes::Bytes;
 use cephx::EntityAuth;
 use ensemble::store;
@@ -16,10 +16,10 @@ use replica::Machine;
 use runtime::Config;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::net::TcpStream;
+use std::net::{SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use types::monmap::MonMap;
+use types::monmap::{MonInfo, MonMap};
 
 pub use ensemble::store::Held;
 
@@ -40,7 +40,7 @@ pub type Aside = (String, PathBuf);
 
 /// Options that the core reads from the configuration.
 pub fn core_config(config: &Config) -> mon_core::MonConfig {
-    crate::core_config(config)
+    crate::setup::core_config(config)
 }
 
 /// The name of the monitor that may found the quorum.
@@ -72,14 +72,17 @@ pub fn check(targets: &[Target], set_aside: bool) -> anyhow::Result<()> {
 /// Refuses when a monitor of the map listens: its store is not lost.
 pub fn nobody_listens(map: &MonMap) -> anyhow::Result<()> {
     for (name, info) in &map.mons {
-        for at in info.public_addrs.0.iter().filter_map(|a| a.sock) {
-            ensure!(
-                TcpStream::connect_timeout(&at, KNOCK).is_err(),
-                "mon.{name} answers at {at}: it has a store, or serves without one. Stop it first"
-            );
+        if let Some(at) = answering_at(info) {
+            bail!("mon.{name} answers at {at}: it has a store, or serves without one. Stop it first");
         }
     }
     Ok(())
+}
+
+/// An address of the monitor that accepts connections.
+pub(crate) fn answering_at(monitor: &MonInfo) -> Option<SocketAddr> {
+    let mut addrs = monitor.public_addrs.0.iter().filter_map(|a| a.sock);
+    addrs.find(|at| TcpStream::connect_timeout(at, KNOCK).is_ok())
 }
 
 /// Lays the stores down. Those that [`check`] let pass go aside; answers where to.

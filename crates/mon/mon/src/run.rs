@@ -1,10 +1,10 @@
 //! The daemon's life: start order, the loop, the end.
 
 use crate::admin;
-use crate::core_config;
 use crate::metrics::Metrics;
+use crate::setup::core_config;
 use crate::shell::{Shell, Side};
-use anyhow::Context;
+use anyhow::{Context, ensure};
 use ensemble::{Ensemble, quorum_config, store};
 use mgr::Report;
 use mon_core::{MemberNews, MonCore, MonEvent, Role as MonRole};
@@ -12,14 +12,13 @@ use net::{Messenger, MessengerConfig, Policy};
 use replica::{Machine, MemberConfig};
 use runtime::daemon::Ask;
 use runtime::program::Open;
-use runtime::{Config, Daemon, Log, System};
+use runtime::{Config, Daemon, Log, StepDetector, System};
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::sync::mpsc;
-use types::{AddrType, EntityAddr, EntityName, EntityType};
+use types::{AddrType, EntityName, EntityType};
 
 /// What `ceph mon metadata` shows of this host.
 fn metadata() -> BTreeMap<String, String> {
@@ -69,14 +68,15 @@ fn listen(config: &Config, reports: mpsc::UnboundedSender<Report>) -> anyhow::Re
     }
     let name = config.identity().id.clone();
     let data = PathBuf::from(config.str("mon_data"));
-    let new_id = quorum::NodeId(System::random_u64() | 1);
-    let db = store::open(&data, &name, new_id, MonCore::NEWEST_LEVEL).with_context(|| {
-        match data.join("store.db").try_exists() {
-            Ok(false) => format!("mon.{name} has no store: run with --mkfs first"),
-            _ => format!("mon.{name} cannot open its store in {}", data.display()),
-        }
-    })?;
+    runtime::auth::check_modes(config)?;
+    let db = crate::setup::open_store(config)?;
     let opened = store::read_all(&db)?;
+    ensure!(
+        !opened.is_retired,
+        "mon.{name} was removed by force (--inject-monmap), and the cluster has gone on without it. To bring it \
+         back, move {} away, run `ceph mon add`, and make a new store with --mkfs",
+        data.join("store.db").display()
+    );
     let env: Rc<dyn cephx::Env> = Rc::new(System);
     let core_cfg = core_config(config);
     let auth = core_cfg.auth.clone();
@@ -106,11 +106,17 @@ fn listen(config: &Config, reports: mpsc::UnboundedSender<Report>) -> anyhow::Re
     if let Ok(hosts) = monc::conf::monitors(config) {
         shell.also_dial(hosts);
     }
-    mon.bind(&addrs.0).with_context(|| format!("cannot listen on {addrs}"))?;
+    let serves_v1 = config.bool("ms_bind_msgr1");
+    let bound: Vec<_> = addrs.0.iter().copied().filter(|a| serves_v1 || a.kind != AddrType::Legacy).collect();
+    ensure!(!bound.is_empty(), "ms_bind_msgr1 is false, but mon.{name} has no other address than {addrs}");
+    mon.bind(&bound).with_context(|| format!("cannot listen on {addrs}"))?;
+    if !serves_v1 {
+        // Peers know this monitor by all its addresses in the map.
+        mon.set_my_addrs(addrs.clone());
+    }
     let ip = addrs.0.iter().find_map(|a| a.sock).map_or([127, 0, 0, 1].into(), |s| s.ip());
-    let any = |kind| EntityAddr::new(kind, SocketAddr::new(ip, 0), nonce);
     let mgr_addrs = mgr
-        .bind_within(&[any(AddrType::Msgr2), any(AddrType::Legacy)], runtime::listen::ports(config, ip)?)
+        .bind_within(&runtime::listen::any_port(config, ip), runtime::listen::ports(config, ip)?)
         .with_context(|| format!("cannot listen on {ip} as manager"))?;
     shell.event(MonEvent::News(MemberNews {
         name: name.clone(),
@@ -136,11 +142,15 @@ async fn event_loop(
         t.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     }
     let mut metrics = Metrics::default();
+    let mut clock = StepDetector::default();
     let mut quorum = std::pin::pin!(shell.ensemble().run());
     loop {
         tokio::select! {
             why = &mut quorum => return Err(why),
             _ = tick.tick() => {
+                if clock.has_stepped(System::now(), System::mono()) {
+                    shell.event(MonEvent::ClockStepped);
+                }
                 shell.event(MonEvent::Tick);
                 metrics.follow(shell, shell.metrics_at());
             }

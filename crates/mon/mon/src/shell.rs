@@ -15,10 +15,11 @@ use messages::{MAuth, MAuthReply, Message, kinds};
 use mgr::{Report, Worker};
 use mgr_core::rbd::Order;
 use mon_core::{LogLevel, MonCore, MonEffect, MonEvent, Peer, QuorumInfo, Role, SessionId, WORKER};
-use msgr::auth::{AuthedPeer, ClientAuth, MODE_CRC, MODE_SECURE, ServerAuth, SessionKeys};
+use msgr::auth::{AuthedPeer, ClientAuth, MODE_CRC, ServerAuth, SessionKeys};
 use net::{AcceptInfo, Connection, Dispatcher, Messenger, MsgHold};
 use rados::Conf;
 use replica::Event;
+use runtime::auth::connect_modes;
 use runtime::program::answer_told;
 use runtime::{Process, Source, Turns};
 use std::cell::{Cell, OnceCell, Ref, RefCell};
@@ -446,7 +447,7 @@ impl Dispatcher for Side {
         let env = self.shell.env.clone();
         if self.shell.auth_config.cluster_methods.contains(&msgr::auth::METHOD_CEPHX) {
             let key = self.shell.core().auth().entity(&AuthName::new(EntityType::MON, ""))?.key;
-            let modes = [MODE_SECURE, MODE_CRC];
+            let modes = connect_modes(&self.shell.process.get()?.config.borrow(), peer_type);
             return match ServiceClientAuth::mon_peer(&key, env, &modes) {
                 Ok(auth) => Some(Box::new(auth)),
                 Err(e) => {

@@ -94,7 +94,7 @@ impl Plan {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Balancer {
     plans: BTreeMap<String, Plan>,
-    last_started: Utime,
+    pub(crate) last_started: Utime,
     result: String,
     nothing_to_do: bool,
 }

@@ -62,8 +62,17 @@ fn entity_json(name: &str, e: &EntityAuth) -> Value {
     v
 }
 
+/// The monitors' own principal. Stock keeps it in their keyring files and not in the database, so only
+/// `auth get` and its like, which name it, find it.
+const MONITORS: &str = "mon.";
+
+/// The principals that are listed and exported.
+fn listed(v: &View) -> Vec<(String, EntityAuth)> {
+    v.auth.sorted().into_iter().filter(|(name, _)| name != MONITORS).collect()
+}
+
 fn ls(v: &View, a: &Ask) -> Answer {
-    let all: Vec<(String, EntityAuth)> = v.auth.sorted().into_iter().filter(|(n, _)| n != "mon.").collect();
+    let all = listed(v);
     if a.format() != Format::Plain {
         let list: Vec<Value> = all.iter().map(|(n, e)| entity_json(n, e)).collect();
         return as_json(a, &json!({"auth_dump": list}));
@@ -95,14 +104,14 @@ fn get(v: &View, a: &Ask) -> Answer {
 fn export(v: &View, a: &Ask) -> Answer {
     if a.has("entity") {
         let name = entity(a)?;
-        let Some(e) = v.auth.entities.get(&name).cloned() else {
+        let Some(e) = v.auth.entities.get(&name).filter(|_| name != MONITORS).cloned() else {
             return fail(Errno::ENOENT, format!("no key for auth(key={name})"));
         };
         let mut o = render(a, &json!([entity_json(&name, &e)]), || keyring_text(&name, &e, true))?;
         o.outs = format!("export auth(key={})", e.key.to_base64());
         return Ok(o);
     }
-    let all = v.auth.sorted();
+    let all = listed(v);
     let list: Vec<Value> = all.iter().map(|(n, e)| entity_json(n, e)).collect();
     let mut o =
         render(a, &Value::Array(list), || all.iter().map(|(n, e)| keyring_text(n, e, true)).collect())?;
@@ -206,7 +215,7 @@ fn caps(_: &View, auth: &mut auth::Draft<'_>, a: &Ask) -> Answer {
 
 fn rm(_: &View, auth: &mut auth::Draft<'_>, a: &Ask) -> Answer {
     let name = entity(a)?;
-    if auth.entities.get(&name).is_none() {
+    if name == MONITORS || auth.entities.get(&name).is_none() {
         return done(format!("entity {name} does not exist"));
     }
     auth.entities.remove(&name);
@@ -216,7 +225,7 @@ fn rm(_: &View, auth: &mut auth::Draft<'_>, a: &Ask) -> Answer {
 /// A principal whose key may be replaced.
 fn rotatable(auth: &auth::Draft<'_>, a: &Ask) -> Result<(String, EntityAuth), Fail> {
     let name = entity(a)?;
-    if name == "mon." {
+    if name == MONITORS {
         let why = "the monitors know each other by the key in their keyring files; it is not rotated here";
         return Err((Errno::EINVAL, format!("{name}: {why}")));
     }

@@ -15,6 +15,8 @@ const GID_KEY: &str = "auth/max_global_id";
 pub(super) const GID_RANGE: &str = "auth/gid_range/";
 /// Ids reserved at once.
 const GID_BATCH: u64 = 4096;
+/// Ids left out after an injected monitor map.
+const GID_SKIP: u64 = 1 << 24;
 /// First id of a new cluster.
 const GID_FIRST: u64 = 4096;
 
@@ -72,6 +74,7 @@ impl State {
             entities: replica::Draft::new(&self.entities, &mut work.entities),
             rotating: replica::Draft::new(&self.rotating, &mut work.rotating),
             wanted: &mut work.wanted,
+            skipped_ids: &mut work.skipped_ids,
         }
     }
     /// A principal.
@@ -101,6 +104,8 @@ pub struct Work {
     rotating: Staged<RotatingSecrets>,
     /// Monitors that ids are to be reserved for, with their lives.
     wanted: BTreeMap<String, u64>,
+    /// Ids to leave out before the next range.
+    skipped_ids: u64,
 }
 
 impl Work {
@@ -118,12 +123,18 @@ pub struct Draft<'a> {
     pub rotating: replica::Draft<'a, RotatingSecrets>,
     gid_max: u64,
     wanted: &'a mut BTreeMap<String, u64>,
+    skipped_ids: &'a mut u64,
 }
 
 impl Draft<'_> {
     /// Reserves ids for a monitor in one of its lives.
     pub fn reserve_global_ids(&mut self, name: &str, life: u64) {
         self.wanted.insert(name.to_owned(), life);
+    }
+    /// Leaves out the ids that lost monitors may have reserved without our knowledge. With a reused id, an
+    /// OSD would take a new client's write for a repeat.
+    pub fn skip_global_ids(&mut self) {
+        *self.skipped_ids = GID_SKIP;
     }
     /// A principal's pending key was used, and replaces its key.
     pub fn take_pending(&mut self, name: &str, proof: &[u8; 32]) {
@@ -151,10 +162,12 @@ impl Draft<'_> {
     pub fn stage(&mut self, batch: &mut Batch) {
         self.entities.stage(batch);
         self.rotating.stage(batch);
-        let mut max = self.gid_max;
+        let mut max = self.gid_max + std::mem::take(self.skipped_ids);
         for (name, life) in std::mem::take(self.wanted) {
             batch.put(format!("{GID_RANGE}{name}"), encoded(&((max, max + GID_BATCH), life)));
             max += GID_BATCH;
+        }
+        if max != self.gid_max {
             batch.put(GID_KEY, encoded(&max));
         }
     }

@@ -90,8 +90,8 @@ impl Draft<'_> {
         let grace = v.cfg.settings.secs("mds_beacon_grace").max(Duration::from_secs(1));
         let interval = v.cfg.settings.secs("mds_beacon_interval");
         let slept = v.now.since(*self.last_tick);
-        *self.last_tick = v.now;
-        if slept > grace.saturating_sub(interval).max(TICK_MISSED) {
+        let is_set_back = v.now < std::mem::replace(self.last_tick, v.now);
+        if is_set_back || slept > grace.saturating_sub(interval).max(TICK_MISSED) {
             // It was this monitor that was away: nobody's silence counts.
             let line = format!("resetting beacon timeouts after a delay of {:.1} s", slept.as_secs_f64());
             v.note(LogLevel::Info, line);

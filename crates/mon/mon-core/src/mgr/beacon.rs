@@ -287,7 +287,8 @@ impl Draft<'_> {
         let grace = v.cfg.settings.secs("mon_mgr_beacon_grace").max(Duration::from_secs(1));
         let period = v.cfg.settings.secs("mgr_tick_period");
         let slept = now.since(self.seen.last_tick);
-        if !self.seen.last_tick.is_zero() && slept > grace.saturating_sub(period) {
+        let is_set_back = now < self.seen.last_tick;
+        if is_set_back || !self.seen.last_tick.is_zero() && slept > grace.saturating_sub(period) {
             // It was this monitor that was away: nobody's silence counts.
             self.seen.beacons.values_mut().for_each(|t| *t = now);
         }

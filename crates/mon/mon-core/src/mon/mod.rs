@@ -2,6 +2,7 @@
 
 pub(crate) mod commands;
 mod health;
+pub(crate) mod injection;
 pub(crate) mod level;
 pub(crate) mod looks;
 mod state;

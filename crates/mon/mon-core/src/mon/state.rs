@@ -5,13 +5,17 @@
 use denc::Decoder;
 use levels::{Level, StorageLevel};
 use replica::{Batch, Staged, Stored, Table, encoded};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use types::monmap::{MonInfo, MonMap};
 use types::{AddrVec, Utime};
 
 type Texts = BTreeMap<String, String>;
 
-const KEY: &str = "monmap/current";
+pub(super) const KEY: &str = "monmap/current";
+/// An injected map that no leader has committed yet ([`super::injection`]).
+pub(super) const INJECTED_KEY: &str = "monmap/injected";
+/// The identities of the members that injections have removed.
+pub(super) const RETIRED_KEY: &str = "monmap/retired";
 
 /// The committed state.
 pub struct State {
@@ -21,6 +25,10 @@ pub struct State {
     pub metadata: Table<Texts>,
     /// The storage's format level in use.
     pub level: StorageLevel,
+    /// While there is one, `map` shows its monitors.
+    injected: Option<MonMap>,
+    /// The identities of the members that injections have removed.
+    pub retired: BTreeSet<u64>,
 }
 
 impl State {
@@ -30,7 +38,23 @@ impl State {
         let map = Decoder::new(bytes).get();
         let map = map.map_err(|e| format!("the monmap in the store does not decode: {e}"))?;
         let level = StorageLevel::from_number(replica::level::of_state(stored)).map_err(|e| e.to_string())?;
-        Ok(State { map, metadata: Table::take("mon/metadata/", stored), level })
+        let injected = stored.get(INJECTED_KEY).map(|b| Decoder::new(b).get::<MonMap>()).transpose();
+        let injected = injected.map_err(|e| format!("the injected monmap does not decode: {e}"))?;
+        let retired = stored.get(RETIRED_KEY).and_then(|b| Decoder::new(b).get().ok()).unwrap_or_default();
+        let mut state =
+            State { map, metadata: Table::take("mon/metadata/", stored), level, injected, retired };
+        state.show_injected();
+        Ok(state)
+    }
+    /// A map that was committed after the injection goes before it: the leader was not given the injected
+    /// one.
+    fn show_injected(&mut self) {
+        let committed_at = self.map.last_changed;
+        self.injected.take_if(|injected| injected.last_changed < committed_at);
+        if let Some(injected) = &self.injected {
+            self.map.mons.clone_from(&injected.mons);
+            self.map.ranks.clone_from(&injected.ranks);
+        }
     }
     /// Takes over a committed batch; true when the map changed.
     ///
@@ -41,9 +65,16 @@ impl State {
         if let Some(number) = replica::level::of_batch(batch) {
             self.level = StorageLevel::from_number(number).unwrap_or_else(|e| panic!("{e}"));
         }
+        if let Some(Some(b)) = batch.changes.get(RETIRED_KEY) {
+            self.retired = Decoder::new(b).get().unwrap_or_default();
+        }
+        if batch.changes.contains_key(INJECTED_KEY) {
+            self.injected = None;
+        }
         let Some(Some(b)) = batch.changes.get(KEY) else { return false };
         let Ok(map) = Decoder::new(b).get() else { return false };
         self.map = map;
+        self.show_injected();
         true
     }
     /// The next state: this one with what `work` has staged.
@@ -133,6 +164,18 @@ impl Draft<'_> {
             m.removed_ranks.insert(rank as u32);
         });
     }
+    /// Stages the injected map as the next epoch; false if there is none.
+    pub fn adopt_injected(&mut self, now: Utime) -> bool {
+        let is = self.is;
+        if is.injected.is_none() {
+            return false;
+        }
+        self.change(now, |_| {});
+        for name in is.metadata.records().keys().filter(|name| !is.map.mons.contains_key(*name)) {
+            self.metadata.remove(name);
+        }
+        true
+    }
     /// Wants a monitor to leave the quorum. It goes out of the map when it has left.
     pub fn expel(&mut self, name: &str) {
         *self.expelled = Some(name.to_owned());
@@ -145,6 +188,10 @@ impl Draft<'_> {
         }
         if let Some(m) = self.next.take() {
             batch.put(KEY, encoded(&m));
+            if self.is.injected.is_some() {
+                batch.delete(INJECTED_KEY);
+                batch.put(RETIRED_KEY, encoded(&self.is.retired));
+            }
         }
     }
 }
@@ -162,6 +209,8 @@ mod tests {
             map,
             metadata: Table::take("mon/metadata/", &mut Stored::new()),
             level: StorageLevel::V1,
+            injected: None,
+            retired: BTreeSet::new(),
         };
         let mut work = Work::default();
         let addrs = AddrVec(vec![types::EntityAddr::default()]);

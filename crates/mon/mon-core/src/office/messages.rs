@@ -55,7 +55,7 @@ fn may_change(msg: &Message) -> bool {
         | kinds::OSD_FULL
         | kinds::OSD_PGTEMP
         | kinds::OSD_PG_CREATED
-        | kinds::OSD_PG_READY_TO_MERGE
+        | kinds::REMOVE_SNAPS
         | kinds::MDS_BEACON
         | kinds::MDS_OFFLOAD_TARGETS
         | kinds::MGR_BEACON
@@ -70,8 +70,13 @@ impl MonCore {
         let Some(s) = self.sight.sessions.get(&id) else { return };
         let kind = msg.header.kind;
         if authz::message(&s.peer, kind) == authz::Verdict::Ignore {
-            let line = format!("ignoring {} from {} ({})", kinds::name(kind), s.peer.entity, s.peer.name);
-            return self.view.note(LogLevel::Debug, line);
+            let is_handled = authz::is_handled(s.peer.role, kind);
+            let why = if is_handled { "it lacks the rights" } else { "this kind is not handled here" };
+            // Once for each name, which also bounds the set: all unknown numbers share one.
+            let is_first = s.peer.authenticated && self.dropped_kinds.insert(kinds::name(kind));
+            let level = if is_first { LogLevel::Error } else { LogLevel::Debug };
+            let line = format!("dropping {} ({kind}) from {}: {why}", kinds::name(kind), s.peer.entity);
+            return self.view.note(level, line);
         }
         if s.peer.role == Role::Mgr && self.view.mgr.external {
             // Whoever comes here has an old map.
@@ -157,6 +162,7 @@ impl MonCore {
                     | kinds::OSD_PG_CREATED => of_osd(v, work, s, msg),
                     kinds::MDS_BEACON | kinds::MDS_OFFLOAD_TARGETS => of_mds(v, work, s, msg),
                     kinds::MGR_BEACON | kinds::MON_MGR_REPORT => of_manager(v, work, s, msg),
+                    kinds::REMOVE_SNAPS => Ok(work.drafts(v).osd.remove_snaps(v, s, msg.decode()?)),
                     kinds::LOG => Ok(take_log(v, work, s, msg.decode()?)),
                     _ => read(v, &self.sight, s, msg),
                 };

@@ -4,7 +4,7 @@
 use crate::authz;
 use crate::config::Place;
 use crate::core::MonCore;
-use crate::event::{MonEffect, Role, SessionId};
+use crate::event::{LogLevel, MonEffect, Role, SessionId};
 use crate::log::parse_level;
 use crate::mgr::subs::{self, DIGEST};
 use crate::session::{SUBS_MAX, Session};
@@ -18,7 +18,7 @@ use messages::{
 use replica::Batch;
 use std::collections::BTreeMap;
 use std::time::Duration;
-use types::logentry::LogEntry;
+use types::logentry::{LogEntry, LogPrio};
 
 impl MonCore {
     /// Follows the new state, and tells the subscribers. `log` are the entries of the cluster log that are
@@ -99,6 +99,18 @@ impl MonCore {
             allowed.push(what.to_owned());
         }
         let (v, maps, keys) = (&self.view, &mut self.published.maps, self.published.keys);
+        if let (Some(osd), Some(sub)) = (s.osd_id(), m.what.get("osdmap"))
+            && sub.start > u64::from(v.osd.map.epoch.0) + 1
+        {
+            let line = format!(
+                "osd.{osd} has OSDMap e{}, but the monitors' newest is e{}: their store is older than the OSDs. \
+                 Stop them, and use a newer store or `loligo mon rebuild`",
+                sub.start - 1,
+                v.osd.map.epoch
+            );
+            v.note(LogLevel::Error, line.clone());
+            v.clog(LogPrio::ERROR, line);
+        }
         let mut digest = None;
         for what in allowed {
             let out: Vec<Message> = match what.as_str() {

@@ -83,6 +83,10 @@ impl MonCore {
     fn stage_own(&mut self) {
         let v = &self.view;
         let mut d = self.work.drafts(v);
+        if d.mon.adopt_injected(v.now) {
+            d.auth.skip_global_ids();
+            v.clog(LogPrio::WARN, format!("a monmap was injected: mons {}", v.monmap().ranks.join(",")));
+        }
         for (name, m) in &self.members.news {
             if v.monmap().mons.contains_key(name) && !m.metadata.is_empty() {
                 d.mon.metadata.set(name.clone(), m.metadata.clone());

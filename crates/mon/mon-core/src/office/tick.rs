@@ -7,7 +7,7 @@ use command::{Answer, Ask};
 use mgr_core::Orders;
 use serde_json::Value;
 use types::osdmap::OsdMap;
-use types::{Errno, OsdId};
+use types::{Errno, OsdId, Utime};
 
 impl MonCore {
     pub(crate) fn tick(&mut self) {
@@ -50,6 +50,17 @@ impl MonCore {
         crate::mon::level::tick(v, &self.sight, &mut d.mon);
         d.health.tick(v, &health::checks(v, &self.sight));
         self.expire_sessions();
+    }
+
+    /// Timeouts begin anew. Else a step ahead would mark healthy OSDs down or out, and a step back would keep
+    /// failed ones up.
+    pub(crate) fn clock_stepped(&mut self) {
+        let now = self.view.now;
+        self.work.drafts(&self.view).osd.restart_timeouts(now);
+        self.sight.manager.clock_stepped(now);
+        self.sight.looks.restart();
+        (self.map_changed, self.published.digests_sent) = (Utime::ZERO, Utime::ZERO);
+        self.unserved_since = self.unserved_since.map(|since| since.min(now));
     }
 
     /// Gives the manager's role to whom the operator wants to have it. Built in, the leader is the active

@@ -22,7 +22,7 @@ pub(super) fn mark_pools(next: &mut OsdMap) {
     let counts = |o: &OsdId| next.is_up(*o) && next.is_in(*o);
     let osds: Vec<(OsdId, u32)> = next.osds().filter(counts).map(|o| (o, next.state_of(o))).collect();
     let any = osds.iter().any(|(_, s)| s & (state::FULL | state::BACKFILLFULL | state::NEARFULL) != 0);
-    if !any && !next.pools.values().any(|p| p.flags & ALL != 0) {
+    if !any && !next.pools.values().any(|p| p.flags & (ALL | flag::FULL_QUOTA) != 0) {
         return;
     }
     let mut changes = Vec::new();

@@ -13,6 +13,7 @@ mod history;
 mod mixed;
 mod poolop;
 pub(crate) mod publish;
+mod remove_snaps;
 mod reports;
 mod staging;
 mod state;

@@ -179,7 +179,7 @@ impl Draft<'_> {
     }
 
     /// True when the snapshot's removal is staged, queued, or done long ago.
-    fn snap_removed(&self, pool: PoolId, snap: SnapId) -> bool {
+    pub(super) fn snap_removed(&self, pool: PoolId, snap: SnapId) -> bool {
         let m = self.peek();
         let has = |l: &types::osdmap::PoolSnaps| l.get(&pool).is_some_and(|s| s.contains(snap.0));
         has(&m.new_removed_snaps) || has(&m.removed_snaps_queue) || self.was_purged(pool, snap)

@@ -1,5 +1,6 @@
 //! What time does to the OSDMap: down becomes out, silent OSDs become down, blocklist entries end.
 
+use super::failure::Failures;
 use super::flags::{flags_of, set_state, set_weight};
 use super::state::Draft;
 use crate::state::View;
@@ -9,7 +10,8 @@ use std::time::Duration;
 use types::interval_set::IntervalSet;
 use types::logentry::LogPrio;
 use types::osdmap::{OsdMap, flag, state};
-use types::{OsdId, PoolId};
+use types::pool::flag as pool_flag;
+use types::{OsdId, PoolId, Utime};
 
 /// No CRUSH tree is deeper.
 const DEPTH_MAX: usize = 64;
@@ -30,6 +32,14 @@ impl Draft<'_> {
         self.end_blocklist(v);
         self.full_flags(v, pgs);
         self.purge_snaps(v, pgs);
+    }
+
+    /// Every OSD has its whole grace from `now` on.
+    pub(crate) fn restart_timeouts(&mut self, now: Utime) {
+        self.beacons.values_mut().for_each(|(_, at)| *at = now);
+        self.down_since.values_mut().for_each(|since| *since = now);
+        // Reporters repeat what still holds.
+        *self.failures = Failures::default();
     }
 
     /// An OSD without a beacon for `mon_osd_report_timeout` is down.
@@ -105,14 +115,23 @@ impl Draft<'_> {
                 let sum = pgs.pool_sum(*id);
                 let over = (p.quota_max_objects > 0 && sum.num_objects as u64 >= p.quota_max_objects)
                     || (p.quota_max_bytes > 0 && sum.num_bytes as u64 >= p.quota_max_bytes);
-                (over != p.has_flag(types::pool::flag::FULL_QUOTA)).then_some((*id, over))
+                // A new leader's sums are too low until every PG has reported.
+                let is_known = || pgs.has_reports_of(*id);
+                let has_quota = p.quota_max_objects > 0 || p.quota_max_bytes > 0;
+                let changes = match p.has_flag(pool_flag::FULL_QUOTA) {
+                    // Older releases left `FULL` out.
+                    true if over => !p.has_flag(pool_flag::FULL),
+                    true => !has_quota || is_known(),
+                    false => over,
+                };
+                changes.then_some((*id, over))
             })
             .collect();
         for (id, over) in over {
             let name = v.osd.map.pool_name(id).unwrap_or_default().to_owned();
             if let Some(p) = self.pool_mut(id) {
                 // (`fullness::mark_pools` does the rest.)
-                let bits = types::pool::flag::FULL_QUOTA;
+                let bits = pool_flag::FULL_QUOTA;
                 if over { p.flags |= bits } else { p.flags &= !bits }
             }
             let text = if over {

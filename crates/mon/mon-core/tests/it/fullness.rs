@@ -1,12 +1,13 @@
 //! An OSD says how full it is: the map, its pools and health follow, in stock's words (recorded from
 //! 16.2.15).
 
-use messages::{MOsdFull, PaxosHeader};
-use mon_core::testing::World;
+use messages::{MOsdFull, MPgStats, PaxosHeader};
+use mon_core::testing::{FSID, World};
 use mon_core::{Role, SessionId};
 use serde_json::{Value, json};
-use types::OsdId;
 use types::osdmap::state;
+use types::pgstat::{PgStat, pg_state};
+use types::{OsdId, PgId, PoolId};
 
 fn json_of(w: &mut World, role: Role, command: &str) -> Value {
     let (ret, text, data) = w.command(role, command);
@@ -75,4 +76,33 @@ fn an_osd_that_is_out_fills_no_pool() {
     let (ret, text, _) = w.command(Role::Mon, r#"{"prefix":"osd out","ids":["1"]}"#);
     assert_eq!(ret, 0, "{text}");
     assert!(!flags(&mut w)[0].contains("full"), "{:?}", flags(&mut w));
+}
+
+/// The primary of the one PG of pool 1 reports its size, and a second passes.
+fn report_bytes(w: &mut World, num_bytes: i64) {
+    let pg = PgId { pool: PoolId(1), seed: 0 };
+    let placed = w.core.osdmap().pg_to_up_acting_osds(pg).unwrap();
+    let mut stat = PgStat { state: pg_state::ACTIVE, ..PgStat::default() };
+    (stat.reported_epoch, stat.acting_primary) = (w.core.osdmap().epoch, placed.acting_primary.unwrap());
+    stat.stats.sum.num_bytes = num_bytes;
+    let session = w.open(Role::Mgr, &format!("osd.{}", stat.acting_primary.0), 7100, "allow *");
+    w.send(session, &MPgStats { fsid: FSID, pg_stat: [(pg, stat)].into(), ..MPgStats::default() });
+    w.advance(1);
+}
+
+#[test]
+fn a_pool_at_its_quota_is_full_until_reports_say_otherwise() {
+    let mut w = World::new(3);
+    w.command(Role::Mon, r#"{"prefix":"osd pool create","pool":"p","pg_num":1}"#);
+    w.command(Role::Mon, r#"{"prefix":"osd pool set-quota","pool":"p","field":"max_bytes","val":"1000"}"#);
+    report_bytes(&mut w, 1000);
+    let full =
+        [json!(["POOL_FULL", "HEALTH_WARN", "1 pool(s) full", ["pool 'p' is full (running out of quota)"]])];
+    assert_eq!(told(&mut w), full);
+    assert!(flags(&mut w)[0].contains("full,full_quota"), "{:?}", flags(&mut w));
+    let mut w = w.restarted();
+    w.advance(1);
+    assert_eq!(told(&mut w), full, "a new leader has no reports yet");
+    report_bytes(&mut w, 999);
+    assert!(told(&mut w).is_empty() && !flags(&mut w)[0].contains("full"));
 }

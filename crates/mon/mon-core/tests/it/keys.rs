@@ -99,3 +99,20 @@ fn a_pending_key_can_be_put_in_force_by_hand() {
     assert_eq!(run(&mut w, commit).0, 0);
     assert_eq!(entry(&mut w)["key"], made["pending_key"]);
 }
+
+#[test]
+fn the_monitors_key_is_neither_exported_nor_removed() {
+    let mut w = World::new(0);
+    let get = r#"{"prefix":"auth get-key","entity":"mon.","format":"json"}"#;
+    let before = run(&mut w, get).2;
+    for command in [r#"{"prefix":"auth export"}"#, r#"{"prefix":"auth ls","format":"json"}"#] {
+        let text = String::from_utf8(w.command(Role::Mon, command).2.to_vec()).unwrap();
+        assert!(
+            text.contains("client.admin") && !text.contains(before["key"].as_str().unwrap()),
+            "{command}"
+        );
+    }
+    assert_eq!(run(&mut w, r#"{"prefix":"auth export","entity":"mon."}"#).0, -2);
+    assert_eq!(run(&mut w, r#"{"prefix":"auth rm","entity":"mon."}"#).1, "entity mon. does not exist");
+    assert_eq!(run(&mut w, get).2, before);
+}

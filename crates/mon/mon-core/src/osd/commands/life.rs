@@ -27,9 +27,8 @@ pub(crate) const COMMANDS: &[(&str, Run)] = &[
     ("osd stop", Across(stop)),
     ("osd rm", Osd(rm)),
     ("osd lost", Osd(lost)),
-    ("osd destroy", Across(destroy)),
+    // `osd destroy` and `osd purge` are the manager's, which checks first that no PG needs the OSD.
     ("osd destroy-actual", Across(destroy)),
-    ("osd purge", Across(purge)),
     ("osd purge-actual", Across(purge)),
     ("osd purge-new", Across(purge)),
     ("osd reweight", Osd(reweight)),
@@ -367,11 +366,11 @@ fn forget_keys(osd: &mut osd::Draft<'_>, auth: &mut auth::Draft<'_>, keys: &mut 
 
 fn destroy(_: &View, _: &Sight, d: &mut Drafts<'_>, a: &Ask) -> Answer {
     let o = osd_id(a, "id")?;
-    if !d.osd.peek().exists(o) {
-        return command::text_outs("", format!("osd.{o} does not exist"));
-    }
     if !sure(a) {
         return fail(Errno::EPERM, ARE_YOU_SURE);
+    }
+    if !d.osd.peek().exists(o) {
+        return command::text_outs("", format!("osd.{o} does not exist"));
     }
     if d.osd.peek().is_up(o) {
         return fail(Errno::EBUSY, format!("osd.{o} is not `down`."));
@@ -388,11 +387,11 @@ fn destroy(_: &View, _: &Sight, d: &mut Drafts<'_>, a: &Ask) -> Answer {
 
 fn purge(_: &View, _: &Sight, d: &mut Drafts<'_>, a: &Ask) -> Answer {
     let o = osd_id(a, "id")?;
-    if !d.osd.peek().exists(o) {
-        return command::text_outs("", format!("osd.{o} does not exist"));
-    }
     if !sure(a) {
         return fail(Errno::EPERM, ARE_YOU_SURE);
+    }
+    if !d.osd.peek().exists(o) {
+        return command::text_outs("", format!("osd.{o} does not exist"));
     }
     if d.osd.peek().is_up(o) {
         return fail(Errno::EBUSY, format!("osd.{o} is not `down`."));
