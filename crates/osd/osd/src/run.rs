@@ -7,7 +7,7 @@ use crate::shell::{Messengers, Shell, Side, Stopped};
 use anyhow::{Context, bail};
 use cephx::{AuthName, TicketStore};
 use disk::DiskStore;
-use monc::MonLink;
+use monc::{Modes, MonLink};
 use net::{Messenger, MessengerConfig};
 use objstore::ObjectStore;
 use osd_core::{Net, OsdAddrs, OsdConfig, OsdCore, OsdEvent};
@@ -130,7 +130,7 @@ fn listen(config: &Config, number: i32, wake: &Arc<Notify>) -> anyhow::Result<Rc
         hb_back: bind(config, &nets.hb_back, cluster_ip)?,
         hb_front: bind(config, &nets.hb_front, public_ip)?,
     });
-    let link = MonLink::new(nets.public.clone(), tickets, env, mons, true);
+    let link = MonLink::new(nets.public.clone(), tickets, env, mons, true).with_modes(Modes::of(config));
     shell.start(core, nets, link);
     drop(tokio::task::spawn_local(Shell::flush_turns(Rc::downgrade(&shell))));
     Ok(shell)
