@@ -137,7 +137,7 @@ class Guest:
     def __init__(self, number, host, network=PRIVATE, security=True):
         self.name, self.host, self.network = f"g{number}", host, network
         self.id, self.mac = f"{number:08}-0000-4000-8000-000000000000", f"fa:16:3e:00:00:{number:02}"
-        self.ips = [f"10.0.0.{number}", f"fd00::{number}"] if network == PRIVATE else [f"198.51.100.{number}"]
+        self.ips = [f"10.0.0.{number}", f"fd00::f816:3eff:fe00:{number}"] if network == PRIVATE else [f"198.51.100.{number}"]
         self.port = {"id": self.id, "network": network, "mac": self.mac, "up": True, "ips": self.ips}
         self.port |= {"pairs": [], "security": security, "groups": [GROUP]}
 
@@ -157,6 +157,7 @@ class Guest:
 
         add_namespace(self.name)
         sysctl(self.name, "ipv6/conf/default/accept_dad", "0")
+        sysctl(self.name, "ipv6/conf/default/router_solicitations", "0")
         taps = open_tap(self.host, f"lot-{self.id[:11]}"), open_tap(self.name, "eth0")
         background(copy, *taps)
         background(copy, *reversed(taps))
@@ -189,7 +190,7 @@ class Cloud:
     def __init__(self):
         self.guests = [Guest(11, "h1"), Guest(12, "h2"), Guest(13, "h3"), Guest(14, "h1", security=False)]
         self.guests += [Guest(21, "h1", FLAT), Guest(22, "h2", FLAT)]
-        self.flooding, self.mtu, self.has_router, self.agents = False, 1450, False, {}
+        self.flooding, self.mtu, self.has_router, self.flat_dhcp, self.agents = False, 1450, False, True, {}
 
     def plan(self, host):
         def subnet(cidr, gateway, announce=None):
@@ -202,7 +203,7 @@ class Cloud:
         private["subnets"] = [subnet("10.0.0.0/24", "10.0.0.1"), subnet("fd00::/64", "fd00::1", announce)]
         private["remote"] = [{"mac": mac, "ips": ips, "host": HOSTS[at]} for mac, ips, at in ports if at != host]
         flat = {"id": FLAT, "mtu": 1500, "wire": {"Bridge": "br-flat"}, "remote": []}
-        flat["subnets"] = [subnet("198.51.100.0/24", "198.51.100.254")]
+        flat["subnets"] = [subnet("198.51.100.0/24", "198.51.100.254") | {"dhcp": self.flat_dhcp}]
         leg = {"port": ROUTER, "network": PRIVATE, "mac": ROUTER_MAC, "ips": ["10.0.0.1/24", "fd00::1/64"]}
         router = {"id": ROUTER, "legs": [leg], "exit": None, "ways": [], "floating": []}
         rules = [{"ingress": ingress, "is_v6": is_v6} for ingress in (True, False) for is_v6 in (True, False)]
@@ -270,8 +271,9 @@ def guests_are_served_with_and_without_a_router(cloud):
             guest.is_served()
         if has_router:
             pings("g11", "10.0.0.1")
+            until("the guest hears of its router unasked", lambda: "default" in run("g11", "ip -6 route"))
     pings("g11", "10.0.0.13")
-    pings("g11", "fd00::12")
+    pings("g11", private[1].ips[1])
     assert "fd00::" in run("h1", f"ip -n h1-net-{PRIVATE} -6 route")
     assert "fd00::" not in run("h3", f"ip -n h3-net-{PRIVATE} -6 route"), "a kernel without IPv6 would refuse it"
 
@@ -348,6 +350,18 @@ def each_host_serves_its_own_guests_of_a_flat_network(cloud):
     assert "fc:00:00:00:00:01" in run("h1", "ip link show br-flat")
 
 
+def a_physical_networks_own_servers_hear_its_guests(cloud):
+    cloud.apply(flat_dhcp=False)
+    server = open_socket("outsider", socket.AF_INET, socket.SOCK_DGRAM, bind=("0.0.0.0", 67))
+    run("g21", "udhcpc -i eth0 -n -q -f -t 1 -T 1 -s /bin/true", check=False)
+    assert has_input(server, LIMIT), "DHCP does not leave the host"
+    router = frame_socket("outsider", "eth0", protocol=3)
+    with inside("g21"), socket.socket(socket.AF_INET6, socket.SOCK_RAW, socket.IPPROTO_ICMPV6) as guest:
+        guest.sendto(b"\x85" + bytes(7), ("ff02::2", 0, 0, socket.if_nametoindex("eth0")))
+    heads = bytes.fromhex("333300000002" + "fa163e000021")
+    until("a router solicitation leaves the host", lambda: has_input(router) and router.recv(2048).startswith(heads))
+
+
 def virtual_ips_move_between_hosts(cloud):
     def keepalived(guest, priority):
         base = FOLDER / guest.name
@@ -402,8 +416,9 @@ def the_mtu_changes_under_running_guests(cloud):
         cloud.guests[0].is_served()
     assert devices() == before
     # The small MTU took IPv6 off all devices. The guest gets it back, and the host does not.
+    sysctl("g11", "ipv6/conf/eth0/router_solicitations", "-1")
     ip("g11", "link set eth0 down", "link set eth0 up")
-    until("the guest hears its router", lambda: "fd00::f816:3eff:fe00:11" in run("g11", "ip -6 address"))
+    until("the guest hears its router", lambda: cloud.guests[0].ips[1] in run("g11", "ip -6 address"))
     assert run("h1", f"cat /proc/sys/net/ipv6/conf/{BRIDGE}/disable_ipv6") == "1\n"
 
 
@@ -426,6 +441,7 @@ def main():
         guests_are_served_with_and_without_a_router,
         the_host_stays_outside,
         each_host_serves_its_own_guests_of_a_flat_network,
+        a_physical_networks_own_servers_hear_its_guests,
         virtual_ips_move_between_hosts,
         the_mtu_changes_under_running_guests,
         a_device_that_is_made_anew_is_served,

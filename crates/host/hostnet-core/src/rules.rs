@@ -6,7 +6,7 @@
 //! rules, and go before.
 
 use crate::marks::{self, FROM, GUEST, HOOKS, TO};
-use crate::plan::{Group, Plan, Port, Rule};
+use crate::plan::{Group, Plan, Port, Rule, Subnet};
 use crate::things::SERVICES_MAC;
 use crate::{mac, names};
 use core::net::{IpAddr, Ipv6Addr};
@@ -103,16 +103,32 @@ fn hooks(plan: &Plan) -> String {
     }
     // The host's own services get what is for them, whatever MAC address the guest has sent it to.
     line("chain services {\ntype filter hook prerouting priority -300; policy accept;".to_owned());
-    for what in [
-        "udp sport 68 udp dport 67",
-        "udp sport 546 udp dport 547",
-        "icmpv6 type nd-router-solicit",
-        "ip daddr 169.254.169.254",
-    ] {
-        line(format!("iifname @taps {what} ether daddr set {SERVICES_MAC}"));
-    }
+    diversions(plan).into_iter().for_each(|what| line(format!("{what} ether daddr set {SERVICES_MAC}")));
     line("}".to_owned());
     t
+}
+
+/// Matches the packets that are for the host's services. Where the services would not answer, a guest's
+/// request goes on to the network, which may have a DHCP server or a router of its own.
+fn diversions(plan: &Plan) -> Vec<String> {
+    let mut matches = vec![
+        "iifname @taps ip daddr 169.254.169.254".to_owned(),
+        // A port's filter lets DHCP pass without a source address, which is for broadcasts only.
+        "iifname @taps udp sport 68 udp dport 67 ip saddr 0.0.0.0 ip daddr != 255.255.255.255".to_owned(),
+    ];
+    let mut divert = |what: &str, is_served: fn(&Subnet) -> bool| {
+        let served = plan.networks.iter().filter(|n| n.subnets.iter().any(is_served));
+        let served: BTreeSet<&String> = served.map(|n| &n.id).collect();
+        let ports = plan.ports.iter().filter(|p| served.contains(&p.network));
+        let taps = joined(ports.map(|p| format!("\"{}\"", names::tap(&p.id))));
+        if !taps.is_empty() {
+            matches.push(format!("iifname {{ {taps} }} {what}"));
+        }
+    };
+    divert("udp sport 68 udp dport 67", |s| s.dhcp && s.cidr.addr().is_ipv4());
+    divert("udp sport 546 udp dport 547", |s| s.dhcp && s.cidr.addr().is_ipv6());
+    divert("icmpv6 type nd-router-solicit", |s| s.announce.is_some());
+    matches
 }
 
 /// MAC addresses that a port may send as, each with its IP addresses.

@@ -4,6 +4,7 @@
 use crate::devices::{self, HAS_IPV6};
 use crate::names::{forward, relay};
 use crate::space::inside;
+use hostnet_core::plan::Network;
 use hostnet_core::things::{IPV6_MIN_MTU, SERVICES};
 use hostnet_core::{Plan, announce, dhcp, dhcp6, names};
 use socket2::{Domain, Protocol, Socket, Type};
@@ -17,7 +18,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, watch};
 use tokio::task::AbortHandle;
 
 const ALL_ROUTERS: Ipv6Addr = Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 0, 2);
@@ -67,10 +68,14 @@ struct Link {
     mtu: u32,
 }
 
+type Advertisement = Option<Vec<u8>>;
+
 /// The tasks that serve one network. They end with it.
 struct Running {
     link: Link,
     tasks: Vec<AbortHandle>,
+    /// The router advertisement, while the network has a router that is announced.
+    advertisement: watch::Sender<Advertisement>,
 }
 impl Drop for Running {
     fn drop(&mut self) {
@@ -149,7 +154,7 @@ impl Services {
         self.running.retain(|network, _| wanted.contains(network));
         let mut result = Ok(());
         for network in plan.networks.iter().filter(|n| wanted.contains(&n.id)) {
-            if let Err(e) = self.serve(&network.id, network.mtu) {
+            if let Err(e) = self.serve(network) {
                 result =
                     Err(io::Error::new(e.kind(), format!("the services of network {}: {e}", network.id)));
             }
@@ -163,18 +168,29 @@ impl Services {
     }
 
     /// Opens a network's sockets, unless it has some on the device as it is now.
-    fn serve(&mut self, network: &str, mtu: u32) -> io::Result<()> {
-        let link = Link { index: devices::index(&names::services(network))?, mtu };
-        if self.running.get(network).is_none_or(|running| running.link != link) {
-            let has_ipv6 = *HAS_IPV6 && mtu >= IPV6_MIN_MTU;
-            let sockets = inside(&names::services_space(&self.tag, network), move || sockets(has_ipv6))?;
-            let tasks = self.start(network, sockets)?;
-            self.running.insert(network.to_owned(), Running { link, tasks });
+    fn serve(&mut self, network: &Network) -> io::Result<()> {
+        let (id, advertisement) = (&network.id, announce::announcement(network));
+        let link = Link { index: devices::index(&names::services(id))?, mtu: network.mtu };
+        if let Some(running) = self.running.get(id).filter(|running| running.link == link) {
+            if *running.advertisement.borrow() != advertisement {
+                running.advertisement.send_replace(advertisement);
+            }
+            return Ok(());
         }
+        let has_ipv6 = *HAS_IPV6 && network.mtu >= IPV6_MIN_MTU;
+        let sockets = inside(&names::services_space(&self.tag, id), move || sockets(has_ipv6))?;
+        let (advertisement, current) = watch::channel(advertisement);
+        let tasks = self.start(id, sockets, current)?;
+        self.running.insert(id.clone(), Running { link, tasks, advertisement });
         Ok(())
     }
 
-    fn start(&self, network: &str, s: Sockets) -> io::Result<Vec<AbortHandle>> {
+    fn start(
+        &self,
+        network: &str,
+        s: Sockets,
+        advertisement: watch::Receiver<Advertisement>,
+    ) -> io::Result<Vec<AbortHandle>> {
         let here = || (network.to_owned(), self.plan.clone());
         let udp = |socket: Socket| UdpSocket::from_std(socket.into());
         let tcp = |socket: Socket| TcpListener::from_std(socket.into());
@@ -188,7 +204,7 @@ impl Services {
             Some(answer(asker, stream))
         });
         let names_tcp = accept(tcp(s.names_tcp)?, |stream, _| Some(Box::pin(relay(stream))));
-        let (a, b, c) = (here(), here(), here());
+        let (a, b) = (here(), here());
         let mut tasks: Vec<Served> = vec![
             Box::pin(serve_dhcp(udp(s.dhcp)?, a.0, a.1)),
             Box::pin(forward(udp(s.names)?)),
@@ -197,7 +213,12 @@ impl Services {
         ];
         if let Some(s) = s.ipv6 {
             tasks.push(Box::pin(serve_dhcp6(udp(s.dhcp)?, b.0, b.1)));
-            tasks.push(Box::pin(announce(udp(s.solicitations)?, udp(s.announcements)?, s.device, c.0, c.1)));
+            tasks.push(Box::pin(announce(
+                udp(s.solicitations)?,
+                udp(s.announcements)?,
+                s.device,
+                advertisement,
+            )));
         }
         Ok(tasks.into_iter().map(|task| tokio::task::spawn_local(task).abort_handle()).collect())
     }
@@ -256,21 +277,27 @@ async fn serve_dhcp6(socket: UdpSocket, network: String, plan: Rc<RefCell<Plan>>
     }
 }
 
-/// Announces the network's router, when a guest asks for one and from time to time.
-async fn announce(asked: UdpSocket, says: UdpSocket, device: u32, network: String, plan: Rc<RefCell<Plan>>) {
+/// Announces the network's router: when it comes or changes, when a guest asks, and from time to time.
+async fn announce(
+    asked: UdpSocket,
+    says: UdpSocket,
+    device: u32,
+    mut advertisement: watch::Receiver<Advertisement>,
+) {
     let to = SocketAddr::V6(SocketAddrV6::new(ALL_NODES, 0, 0, device));
     let mut every = tokio::time::interval(ANNOUNCE_EVERY);
     let mut packet = [0; BYTES_MAX];
     loop {
         tokio::select! {
             _ = every.tick() => {}
+            Ok(()) = advertisement.changed() => {}
             received = asked.recv_from(&mut packet) => {
                 if !received.is_ok_and(|(n, _)| n > 0 && packet[0] == SOLICITATION) {
                     continue;
                 }
             }
         }
-        let found = plan.borrow().networks.iter().find(|n| n.id == network).and_then(announce::announcement);
+        let found = advertisement.borrow_and_update().clone();
         if let Some(packet) = found {
             let _ = says.send_to(&packet, to).await;
         }
