@@ -11,6 +11,8 @@ truncate -s 1K "$T/file"; head -c 3M /dev/urandom >>"$T/file"; truncate -s 17M "
 /usr/bin/python3 -B "$HERE/o_disks.py" "$T/c" "$T"
 say "formats and hostile files"
 /usr/bin/python3 -B "$HERE/o_files.py" "$T/c" "$T"
+say "stalled uploads, and ranges"
+/usr/bin/python3 -B "$HERE/cloud/transfers.py" "$T/c"
 say "nothing is left in RBD"
 cloud_left_nothing
 say "ok"

@@ -48,9 +48,9 @@ class Cloud:
         self.paths = {kind: f"/volume/v3/{self.project}/{kind}s" for kind in ["volume", "snapshot", "backup"]}
         self.paths.update(image=IMAGES, server="/compute/v2.1/servers")
 
-    def ask(self, method, path, body=None):
+    def ask(self, method, path, body=None, headers=()):
         """Status and body of the answer. A dict is sent as JSON, all else as a file."""
-        head = {"x-auth-token": self.token, "content-type": "application/octet-stream"}
+        head = {"x-auth-token": self.token, "content-type": "application/octet-stream", **dict(headers)}
         if body is None or isinstance(body, dict):
             body, head["content-type"] = body and json.dumps(body).encode(), "application/json"
         connection = http.client.HTTPConnection(self.address, timeout=LIMIT)

@@ -9,9 +9,6 @@ use serde_json::{Value, json};
 use std::cell::Cell;
 use types::Utime;
 
-/// Filters of one list.
-const FILTERS_MAX: usize = 32;
-
 /// Why a handler did not come to an answer.
 #[derive(Debug)]
 pub enum Halt {
@@ -109,6 +106,10 @@ impl Ctx<'_> {
         let query = if self.request.query.is_empty() { "" } else { "?" };
         format!("{}{path}{query}{}", self.request.host, self.request.query)
     }
+    /// The URL of the page behind the item `last`.
+    pub fn next_url(&self, last: &str) -> String {
+        format!("{}{}", self.request.host, self.request.next_page(last))
+    }
     /// `{"user": {..., "links": {"self": ...}}}`; `path` leads to the thing, from the service's root.
     pub fn member(&self, status: u16, name: &str, path: &str, value: Value) -> Answer {
         let mut body = serde_json::Map::new();
@@ -119,43 +120,5 @@ impl Ctx<'_> {
     pub fn linked(&self, path: &str, mut value: Value) -> Value {
         value["links"] = json!({"self": format!("{}{path}", self.root)});
         value
-    }
-    /// `{"users": [...], "links": ...}` of those that the query asks for by these fields.
-    pub fn collection(&self, name: &str, fields: &[&str], items: Vec<Value>) -> Answer {
-        let is_filter = |k: &str| fields.contains(&k.split("__").next().unwrap_or(k));
-        let wanted: Vec<(String, String)> =
-            self.request.queries().filter(|(k, _)| is_filter(k)).take(FILTERS_MAX).collect();
-        let items: Vec<Value> =
-            items.into_iter().filter(|i| wanted.iter().all(|(k, v)| fits(i, fields, k, v))).collect();
-        let mut body = serde_json::Map::new();
-        body.insert(name.to_owned(), Value::Array(items));
-        body.insert("links".to_owned(), json!({"next": null, "self": self.url(), "previous": null}));
-        Answer::json(200, &Value::Object(body))
-    }
-}
-
-/// Whether an item fits to one pair of the query: `name=x`, `name__startswith=x`. Keys that are no filter for
-/// this list are ignored, as stock does.
-fn fits(item: &Value, fields: &[&str], key: &str, value: &str) -> bool {
-    let (field, how) = key.split_once("__").unwrap_or((key, ""));
-    if !fields.contains(&field) {
-        return true;
-    }
-    match item.get(field).unwrap_or(&Value::Null) {
-        Value::Bool(b) => {
-            let is_false = matches!(value.to_lowercase().as_str(), "false" | "0" | "no" | "off");
-            *b != is_false
-        }
-        Value::String(s) => match how {
-            "" => s == value,
-            "contains" => s.contains(value),
-            "icontains" => s.to_lowercase().contains(&value.to_lowercase()),
-            "startswith" => s.starts_with(value),
-            "istartswith" => s.to_lowercase().starts_with(&value.to_lowercase()),
-            "endswith" => s.ends_with(value),
-            "iendswith" => s.to_lowercase().ends_with(&value.to_lowercase()),
-            _ => true,
-        },
-        _ => false,
     }
 }

@@ -16,6 +16,7 @@
 
 pub mod announced;
 pub mod compute;
+mod conditions;
 pub mod ctx;
 mod entry;
 pub mod fuzz;

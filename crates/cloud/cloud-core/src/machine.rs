@@ -8,6 +8,7 @@
 //!   the change for the first time.
 
 use crate::compute;
+use crate::conditions;
 use crate::ctx::{Ctx, Halt};
 use crate::here::{Ceph, Here, Options};
 use crate::identity;
@@ -345,12 +346,16 @@ impl Cloud {
                 return Err(Fault::forbidden(says).into());
             }
         }
+        request.check_query()?;
         let mark = |answer: Answer| match service.microversions.zip(version) {
             Some((all, one)) => all.mark(one, answer),
             None => answer,
         };
         match route.entry.run {
-            Run::Read(read) => Ok(Outcome::Answer(mark(read(&ctx, &self.state)?))),
+            Run::Read(read) => {
+                let answer = conditions::check(&ctx, service, &self.state, read(&ctx, &self.state)?)?;
+                Ok(Outcome::Answer(mark(answer)))
+            }
             Run::Change(_) if !self.quorum.leads => Ok(Outcome::Forward),
             Run::Change(change) => {
                 // (The same user may ask the same for another project, or with fewer rights.)
@@ -366,7 +371,7 @@ impl Cloud {
                     return Ok(Outcome::Waits);
                 }
                 let mut next = self.next.clone();
-                let answer = mark(change(&ctx, &mut next)?);
+                let answer = mark(conditions::check(&ctx, service, &self.next, change(&ctx, &mut next)?)?);
                 self.next = next;
                 Ok(Outcome::Changed(asked, answer))
             }

@@ -17,6 +17,9 @@ impl From<Utime> for When {
 }
 
 impl When {
+    /// Later than all others.
+    pub const MAX: When = When(u64::MAX);
+
     /// As the rest of loligo has times.
     pub fn utime(self) -> Utime {
         Utime::from_nanos(self.0.saturating_mul(1000))
@@ -32,6 +35,10 @@ impl When {
     /// `2026-01-02T03:04:05Z`: images.
     pub fn seconds(self) -> String {
         format!("{}Z", self.micros().split('.').next().unwrap_or_default())
+    }
+    /// Without the fraction of its second. Filters compare a time as it is shown.
+    pub fn whole_seconds(self) -> When {
+        When(self.0 - self.0 % 1_000_000)
     }
     /// The time from then to now.
     pub fn since(self, then: When) -> Duration {

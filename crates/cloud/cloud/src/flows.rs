@@ -3,12 +3,14 @@
 use crate::ceph::User;
 use crate::disks::{Fail, files};
 use crate::shell::Shell;
+use crate::transfers::Transfer;
 use bytes::Bytes;
 use cloud_core::image::{Content, Flow};
 use diskimage::{Format, Inspector};
 use http::{Body, Reply, Source};
 use http_core::{Fault, Form, Request};
 use runtime::System;
+use std::ops::Range;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
@@ -42,9 +44,10 @@ pub async fn serve(shell: Rc<Shell>, request: Request, body: Option<Body>) -> Re
                 Err(_) => refuse(&Fault::new(500, "The file was not stored."), &asked),
             }
         }
-        (Some(Flow::Send { image, size, project }), _) => {
-            Reply { answer, file: Some(send(shell, image, size, project)) }
-        }
+        (Some(Flow::Send { image, range, project }), _) => match shell.downloads.admit(project) {
+            Ok(transfer) => Reply { answer, file: Some(send(shell, image, range, transfer)) },
+            Err(fault) => refuse(&fault, &asked),
+        },
         (_, Some(body)) => {
             body.refuse().await;
             answer.into()
@@ -117,7 +120,11 @@ async fn store(
     project: String,
     mut body: Body,
 ) -> Result<(), Fault> {
-    let _seat = shell.uploads.take(project).await;
+    let mut transfer = match shell.uploads.admit(project) {
+        Ok(transfer) => transfer,
+        Err(fault) => return Err(give_up(shell, ticket, body, fault).await),
+    };
+    transfer.start().await;
     let (length, (to, pieces)) = (body.length(), mpsc::channel(QUEUE));
     let (filled, is_filled) = oneshot::channel::<Result<Content, Fail>>();
     let (stays, does_stay) = oneshot::channel::<bool>();
@@ -155,22 +162,30 @@ async fn store(
         }
         _ => Fault::busy("The image's file was not stored."),
     };
-    // The image waits for another upload. (The reason may quote the file, so it is cut short.)
-    tell(shell, ticket, &Err(fault.message.chars().take(1000).collect())).await;
-    body.refuse().await;
-    Err(fault)
+    Err(give_up(shell, ticket, body, fault).await)
 }
 
-fn send(shell: Rc<Shell>, image: String, size: u64, project: String) -> Source {
-    let (to, pieces) = mpsc::channel(QUEUE);
+/// Ends an upload without a file. The image waits for another one.
+async fn give_up(shell: &Shell, ticket: &str, body: Body, fault: Fault) -> Fault {
+    // The reason may quote the file, so it is cut short.
+    tell(shell, ticket, &Err(fault.message.chars().take(1000).collect())).await;
+    body.refuse().await;
+    fault
+}
+
+fn send(shell: Rc<Shell>, image: String, range: Range<u64>, mut transfer: Transfer) -> Source {
+    let (length, (to, pieces)) = (range.end - range.start, mpsc::channel(QUEUE));
     spawn_local(async move {
-        let _seat = shell.downloads.take(project).await;
-        let work = move |local| files::load(local, image, size, to);
+        tokio::select! {
+            () = transfer.start() => {}
+            () = to.closed() => return,
+        }
+        let work = move |local| files::load(local, image, range, to);
         if let Err(Fail { why, .. }) = shell.ceph().run(User::Images, work).await {
             tracing::warn!("a download broke off: {why}");
         }
     });
-    Source { length: size, pieces }
+    Source { length, pieces }
 }
 
 #[cfg(test)]

@@ -12,8 +12,8 @@ mod flows;
 mod orders;
 mod passwords;
 mod run;
-mod seats;
 mod shell;
+mod transfers;
 
 use anyhow::{Context, bail};
 use runtime::Program;

@@ -3,7 +3,7 @@
 use crate::ceph::Ceph;
 use crate::orders::Orders;
 use crate::passwords::Workers;
-use crate::seats::Seats;
+use crate::transfers::Transfers;
 use cloud_core::{Cloud, CloudEffect, CloudEvent};
 use ensemble::{Ensemble, Host};
 use http_core::{Answer, Fault, Form, Request};
@@ -21,8 +21,8 @@ pub struct Shell {
     pub ensemble: Rc<Ensemble<Cloud>>,
     workers: Workers,
     pub orders: Rc<Orders>,
-    pub uploads: Seats,
-    pub downloads: Seats,
+    pub uploads: Transfers,
+    pub downloads: Transfers,
     ceph: Rc<Ceph>,
     asked: RefCell<BTreeMap<u64, oneshot::Sender<Answer>>>,
     last: Cell<u64>,

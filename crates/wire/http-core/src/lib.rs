@@ -9,12 +9,15 @@
 //! - [`Fields`]: checked reads of a JSON body.
 //! - [`Microversions`]: which version a client asks for, and what the answer says of it.
 //! - [`Paging`]: `limit`, `marker`, and the link to the next page.
+//! - [`query`], [`time`]: the values of filters. [`requested_range`]: a part of a download.
 
 mod answer;
 mod fault;
 mod fields;
 mod microversion;
 mod paging;
+pub mod query;
+mod range;
 mod request;
 mod route;
 pub mod time;
@@ -24,5 +27,6 @@ pub use fault::{Fault, Form, title};
 pub use fields::Fields;
 pub use microversion::{Microversion, Microversions};
 pub use paging::{Cut, Paging};
+pub use range::requested_range;
 pub use request::{KEPT_HEADERS, Method, Request};
 pub use route::{Found, Params, Route, find};

@@ -48,7 +48,8 @@ impl Paging {
 /// The same request for the page behind `last`: path and query.
 pub(crate) fn next(request: &Request, last: &str) -> String {
     let mut query = form_urlencoded::Serializer::new(String::new());
-    query.extend_pairs(request.queries().filter(|(k, _)| k != "marker"));
+    // An offset counts from the marker, so it would skip items on each further page.
+    query.extend_pairs(request.queries().filter(|(k, _)| k != "marker" && k != "offset"));
     query.append_pair("marker", last);
     format!("{}?{}", request.path, query.finish())
 }

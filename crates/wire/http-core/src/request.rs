@@ -10,10 +10,16 @@ use std::fmt;
 /// them pass (CVE-2026-22797).
 pub const KEPT_HEADERS: &[&str] = &[
     "accept",
+    "content-range",
     "content-type",
     "idempotency-key",
+    "if-match",
+    "if-none-match",
+    "if-range",
+    "if-unmodified-since",
     "openstack-api-version",
     "openstack-identity-access-rules",
+    "range",
     "x-auth-token",
     "x-openstack-nova-api-version",
     "x-openstack-request-id",
@@ -109,13 +115,14 @@ impl Request {
     pub fn queries(&self) -> impl Iterator<Item = (String, String)> {
         form_urlencoded::parse(self.query.as_bytes()).map(|(k, v)| (k.into_owned(), v.into_owned()))
     }
-    /// The first value of a query key. A key without a value has an empty one.
-    pub fn query(&self, name: &str) -> Option<String> {
-        self.queries().find(|(k, _)| k == name).map(|(_, v)| v)
+    /// All values of a query key, in order.
+    pub fn query_all(&self, name: &str) -> Vec<String> {
+        let pairs = form_urlencoded::parse(self.query.as_bytes());
+        pairs.filter(|(k, _)| k == name).map(|(_, v)| v.into_owned()).collect()
     }
-    /// A switch in the query (`?effective`, `?enabled=False`): all that is not clearly false is true.
-    pub fn flag(&self, name: &str) -> Option<bool> {
-        self.query(name).map(|v| !matches!(v.to_lowercase().as_str(), "false" | "0" | "no" | "off"))
+    /// The value of a query key: of several the last, as in WebOb. A key without a value has an empty one.
+    pub fn query(&self, name: &str) -> Option<String> {
+        self.query_all(name).pop()
     }
     /// Bytes that it holds.
     pub fn len_bytes(&self) -> usize {

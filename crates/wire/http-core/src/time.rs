@@ -1,5 +1,7 @@
-//! Times as OpenStack's services write them: `2026-12-22T16:40:00.000000Z`, always UTC.
+//! Times as OpenStack's services write them (`2026-12-22T16:40:00.000000Z`, always UTC), and in all forms of
+//! ISO 8601 that they read.
 
+use std::ops::RangeInclusive;
 use types::Utime;
 
 /// With microseconds and `Z`.
@@ -26,33 +28,81 @@ fn days(year: i64, month: i64, day: i64) -> i64 {
     era * 146_097 + of_era * 365 + of_era / 4 - of_era / 100 + of_year - 719_468
 }
 
-fn number(text: &str, range: std::ops::RangeInclusive<i64>) -> Option<i64> {
-    let digits = !text.is_empty() && text.len() <= 4 && text.bytes().all(|b| b.is_ascii_digit());
-    digits.then(|| text.parse().ok()).flatten().filter(|n| range.contains(n))
+/// The rest of a time's text.
+struct Cursor<'a>(&'a str);
+
+impl<'a> Cursor<'a> {
+    /// Steps over one of these characters, and says whether it was there.
+    fn skip(&mut self, any: &[char]) -> bool {
+        self.0.strip_prefix(any).map(|rest| self.0 = rest).is_some()
+    }
+    fn digits(&mut self, max: usize) -> &'a str {
+        let digits;
+        (digits, self.0) = self.0.split_at(self.0.bytes().take(max).take_while(u8::is_ascii_digit).count());
+        digits
+    }
+    fn number(&mut self, digits: RangeInclusive<usize>) -> Option<i64> {
+        Some(self.digits(*digits.end())).filter(|d| digits.contains(&d.len()))?.parse().ok()
+    }
+    /// The next part of a date or a time of day: `-1`, `-01` or `01`. Parts at the end may be missing.
+    fn part(&mut self, separator: char, missing: i64) -> Option<i64> {
+        if self.skip(&[separator]) {
+            self.number(1..=2)
+        } else if self.0.starts_with(|c: char| c.is_ascii_digit()) {
+            self.number(2..=2)
+        } else {
+            Some(missing)
+        }
+    }
+    /// Days since 1970.
+    fn date(&mut self) -> Option<i64> {
+        let (year, month, day) = (self.number(4..=4)?, self.part('-', 1)?, self.part('-', 1)?);
+        let next_month = if month == 12 { days(year + 1, 1, 1) } else { days(year, month + 1, 1) };
+        Some(days(year, month, day)).filter(|at| (1..=12).contains(&month) && day >= 1 && *at < next_month)
+    }
+    /// Seconds since midnight UTC, and nanoseconds.
+    fn time_of_day(&mut self) -> Option<(i64, u32)> {
+        let (hour, minute, second) = (self.number(1..=2)?, self.part(':', 0)?, self.part(':', 0)?);
+        let nanos = match self.skip(&['.', ',']) {
+            true => {
+                format!("{:0<9.9}", Some(self.digits(usize::MAX)).filter(|d| !d.is_empty())?).parse().ok()?
+            }
+            false => 0,
+        };
+        let seconds = hour * 3600 + minute * 60 + second - self.offset()?;
+        (hour < 24 && minute < 60 && second < 60).then_some((seconds, nanos))
+    }
+    /// Seconds east of UTC.
+    fn offset(&mut self) -> Option<i64> {
+        let sign = if self.0.starts_with('-') { -1 } else { 1 };
+        if !self.skip(&['+', '-']) {
+            self.skip(&['Z']);
+            return Some(0);
+        }
+        let (hours, minutes) = (self.number(2..=2)?, self.part(':', 0)?);
+        (hours < 24 && minutes < 60).then_some(sign * (hours * 3600 + minutes * 60))
+    }
 }
 
-/// Reads a time; a zone other than UTC is none that services take.
+/// Seconds since 1970, which may be negative, and nanoseconds.
+fn since_epoch(text: &str) -> Option<(i64, u32)> {
+    let mut rest = Cursor(text);
+    let day = rest.date()?;
+    let (seconds, nanos) = if rest.skip(&['T', ' ']) { rest.time_of_day()? } else { (0, 0) };
+    rest.0.is_empty().then_some((day * 86_400 + seconds, nanos))
+}
+
+/// Reads a time from 1970 to 2106, to be stored. One without a zone is UTC.
 pub fn parse(text: &str) -> Option<Utime> {
-    let text = text.strip_suffix('Z').or(text.strip_suffix("+00:00")).unwrap_or(text);
-    let (date, clock) = text.split_once(['T', ' '])?;
-    let mut date = date.split('-');
-    let year = number(date.next()?, 1970..=2105)?;
-    let (month, day) = (number(date.next()?, 1..=12)?, number(date.next()?, 1..=31)?);
-    let (clock, fraction) = clock.split_once('.').unwrap_or((clock, "0"));
-    let mut clock = clock.split(':');
-    let (hour, minute) = (number(clock.next()?, 0..=23)?, number(clock.next()?, 0..=59)?);
-    let second = clock.next().map_or(Some(0), |s| number(s, 0..=59))?;
-    let is_fraction = (1..=9).contains(&fraction.len()) && fraction.bytes().all(|b| b.is_ascii_digit());
-    if date.next().is_some() || clock.next().is_some() || !is_fraction {
-        return None;
-    }
-    let at = days(year, month, day);
-    // (The 31st of a shorter month is no day.)
-    if month < 12 && at >= days(year, month + 1, 1) {
-        return None;
-    }
-    let sec = u32::try_from(at * 86_400 + hour * 3600 + minute * 60 + second).ok()?;
-    Some(Utime { sec, nsec: format!("{fraction:0<9}").parse().ok()? })
+    let (sec, nsec) = since_epoch(text)?;
+    Some(Utime { sec: sec.try_into().ok()?, nsec })
+}
+
+/// Reads a time of any year, to compare stored times with. Clients write the years 1 and 9999 for "no bound".
+pub fn parse_bound(text: &str) -> Option<Utime> {
+    let (sec, nsec) = since_epoch(text)?;
+    let nearest = Utime::from_secs(if sec < 0 { 0 } else { u32::MAX });
+    Some(u32::try_from(sec).map_or(nearest, |sec| Utime { sec, nsec }))
 }
 
 #[cfg(test)]
@@ -69,16 +119,43 @@ mod tests {
     }
 
     #[test]
+    fn all_forms_of_iso_8601_are_read() {
+        for (text, utc) in [
+            ("2026-12-22T18:40:00+02:00", "2026-12-22T16:40:00.000000"),
+            ("2026-12-22T11:10:00.5-0530", "2026-12-22T16:40:00.500000"),
+            ("2027-01-01T01:00:00+02", "2026-12-31T23:00:00.000000"),
+            ("2026-12-22 16:40:00,1234567891234-00:00", "2026-12-22T16:40:00.123456"),
+            ("20261222T164001Z", "2026-12-22T16:40:01.000000"),
+            ("2026-12-22T16:40Z", "2026-12-22T16:40:00.000000"),
+            ("2026-12-22T16", "2026-12-22T16:00:00.000000"),
+            ("2028-2-29", "2028-02-29T00:00:00.000000"),
+            ("2026-12", "2026-12-01T00:00:00.000000"),
+            ("2026", "2026-01-01T00:00:00.000000"),
+        ] {
+            assert_eq!(parse(text).map(plain).as_deref(), Some(utc), "{text}");
+            assert_eq!(parse_bound(text), parse(text));
+        }
+        assert_eq!(parse_bound("0001-01-01T00:00:00Z"), Some(Utime::from_secs(0)));
+        assert_eq!(parse_bound("9999-12-31T23:59:59Z"), Some(Utime::from_secs(u32::MAX)));
+    }
+
+    #[test]
     fn what_is_no_time_is_refused() {
         for no in [
             "",
             "T",
             "2026-02-30T00:00:00",
             "2026-13-01T00:00:00",
-            "2026-1-1",
+            "2026-12-32",
+            "202612311",
+            "2026-01-01Z",
             "1969-01-01T00:00:00Z",
             "2026-01-01T24:00:00",
-            "2026-01-01T00:00:00+02:00",
+            "2026-01-01T00:00:00 02:00",
+            "2026-01-01T00:00:00+24:00",
+            "2026-01-01T00:00:00+02:00Z",
+            "2026-01-01T00:00:60",
+            "2026-01-01T00:00:0\u{e9}",
             "2026-01-01T00:00:00.",
             "2026-01-01T+1:00:00",
             "99999-01-01T00:00:00",

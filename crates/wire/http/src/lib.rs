@@ -223,6 +223,11 @@ async fn request(place: &Place, r: hyper::Request<Incoming>) -> Result<(Request,
     };
     let header = |name: &&str| {
         let value = r.headers().get(*name)?;
+        // A condition must reach the service whole, also in several lines or with bytes beyond ASCII.
+        if name.starts_with("if-") {
+            let lines = r.headers().get_all(*name).iter().map(|v| String::from_utf8_lossy(v.as_bytes()));
+            return Some(((*name).to_owned(), lines.collect::<Vec<_>>().join(", ")));
+        }
         Some(((*name).to_owned(), value.to_str().ok()?.to_owned()))
     };
     let headers = KEPT_HEADERS.iter().filter_map(header).collect();

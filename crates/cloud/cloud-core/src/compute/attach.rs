@@ -47,10 +47,9 @@ fn missing(volume: &str) -> Fault {
 /// `GET /servers/{server_id}/os-volume_attachments`.
 pub fn volumes(ctx: &Ctx<'_>, state: &State) -> Reply {
     let s = find(ctx, state)?;
-    let number = |name: &str, or| ctx.request.query(name).and_then(|t| t.parse().ok()).unwrap_or(or);
-    let (from, most) = (number("offset", 0), number("limit", 1000));
-    let all = s.disks.iter().filter_map(|d| json(ctx, s, d, false));
-    Ok(Answer::json(200, &json!({"volumeAttachments": all.skip(from).take(most).collect::<Value>()})))
+    super::query::only_keys(ctx, 75, &["limit", "offset"])?;
+    let page = super::query::by_offset(ctx, s.disks.iter().filter_map(|d| json(ctx, s, d, false)))?;
+    Ok(Answer::json(200, &json!({"volumeAttachments": page})))
 }
 /// `GET /servers/{server_id}/os-volume_attachments/{volume_id}`.
 pub fn volume(ctx: &Ctx<'_>, state: &State) -> Reply {

@@ -2,6 +2,7 @@
 
 use super::common::links;
 use super::input::{self, invalid};
+use super::query;
 use super::rows::Flavor;
 use super::server::Size;
 use crate::When;
@@ -15,6 +16,7 @@ use std::collections::BTreeMap;
 impl Listed for Flavor {
     const SORT_KEYS: &'static [&'static str] = &[
         "created_at",
+        "description",
         "disabled",
         "ephemeral_gb",
         "flavorid",
@@ -39,6 +41,10 @@ impl Listed for Flavor {
             "ephemeral_gb" => self.ephemeral_gib.into(),
             "swap" => self.swap_mib.into(),
             "vcpus" => u64::from(self.vcpus).into(),
+            "description" => (&self.description).into(),
+            "is_public" => u64::from(self.is_public).into(),
+            // The bits of positive floats have their order.
+            "rxtx_factor" => self.rxtx_factor.to_bits().into(),
             "created_at" | "id" | "updated_at" => self.created.as_micros().into(),
             _ => self.id.as_str().into(),
         }
@@ -101,41 +107,38 @@ fn named(ctx: &Ctx<'_>, state: &State) -> Result<Flavor, Fault> {
 }
 
 fn listed(ctx: &Ctx<'_>, state: &State, show: fn(&Ctx<'_>, &Flavor) -> Value) -> Reply {
-    let least = |name: &str| match ctx.request.query(name).map(|t| t.parse::<u64>()) {
-        None => Ok(0),
-        Some(Ok(n)) => Ok(n),
-        Some(Err(_)) => Err(Fault::bad_request(format!("Invalid {name} filter"))),
-    };
+    query::only_keys(
+        ctx,
+        75,
+        &["is_public", "minRam", "minDisk", "limit", "marker", "offset", "sort_key", "sort_dir"],
+    )?;
+    let least = |name: &str| ctx.request.query(name).map_or(Ok(0), |t| http_core::query::unsigned(name, &t));
     let (ram, disk) = (least("minRam")?, least("minDisk")?);
-    let is_admin = ctx.caller().has("admin");
-    let public = ctx.request.query("is_public").unwrap_or_else(|| "true".into()).to_lowercase();
+    let is_public = match ctx.request.query("is_public").filter(|_| ctx.caller().has("admin")) {
+        None => Some(true),
+        Some(text) if text.eq_ignore_ascii_case("none") => None,
+        Some(_) => ctx.request.boolean("is_public")?,
+    };
     let fits = |f: &&Flavor| {
-        let is_wanted = match public.as_str() {
-            _ if !is_admin => f.is_for(ctx),
-            "none" => true,
-            "false" | "0" | "no" | "off" | "f" | "n" => !f.is_public,
-            _ => f.is_for(ctx) && f.is_public,
+        let is_wanted = match is_public {
+            None => true,
+            Some(true) => f.is_public || f.projects.iter().any(|p| ctx.caller().project() == Some(p)),
+            Some(false) => !f.is_public,
         };
         is_wanted && f.ram_mib >= ram && f.disk_gib >= disk
     };
     let mut request = ctx.request.clone();
-    if request.query("sort_key").is_none() {
-        let and = if request.query.is_empty() { "" } else { "&" };
-        request.query.push_str(&format!("{and}sort_key=flavorid"));
+    for (key, default) in [("sort_key", "flavorid"), ("sort_dir", "asc")] {
+        if request.query(key).is_none_or(|value| value.is_empty()) {
+            request.query.push_str(&format!("&{key}={default}"));
+        }
     }
-    if request.query("sort_dir").is_none() {
-        request.query.push_str("&sort_dir=asc");
-    }
-    let Some(cut) = page(&request, state.compute.flavors.iter().filter(fits).collect(), 1000)? else {
-        let marker = ctx.request.query("marker").unwrap_or_default();
-        return Err(Fault::bad_request(format!("marker [{marker}] not found")).into());
-    };
+    let marker = request.query("marker").and_then(|id| find(ctx, state, &id).ok());
+    let cut = page(&request, state.compute.flavors.iter().filter(fits).collect(), marker, query::PAGE_MAX)?;
+    let cut = cut.ok_or_else(|| query::unknown_marker(ctx))?;
     let all: Value = cut.items.iter().map(|f| show(ctx, f)).collect();
     let mut body = json!({"flavors": all});
-    if let Some(last) = cut.items.last().filter(|_| cut.more) {
-        let next = format!("{}{}", ctx.request.host, ctx.request.next_page(&last.id));
-        body["flavors_links"] = json!([{"rel": "next", "href": next}]);
-    }
+    query::link_next(ctx, &mut body, "flavors_links", &cut, |f| &f.id);
     Ok(Answer::json(200, &body))
 }
 /// `GET /flavors`.

@@ -1,12 +1,13 @@
 //! Server groups: servers that want to be on one host, or on several.
 
 use super::input;
+use super::query;
 use super::quotas;
 use super::rows::{Group, Tables};
 use crate::When;
 use crate::ctx::{Ctx, Reply};
 use crate::state::State;
-use http_core::{Answer, Fault, Fields, Paging};
+use http_core::{Answer, Fault, Fields};
 use serde_json::{Value, json};
 
 fn json(ctx: &Ctx<'_>, all: &Tables, g: &Group) -> Value {
@@ -42,10 +43,9 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
         true => state.compute.groups.iter().collect(),
         false => state.compute.groups.by(&own).collect(),
     };
-    let paging = Paging { marker: None, ..Paging::of(ctx.request, 1000)? };
-    let from = ctx.request.query("offset").and_then(|o| o.parse().ok()).unwrap_or(0);
-    let all: Value =
-        groups.into_iter().skip(from).take(paging.limit).map(|g| json(ctx, &state.compute, g)).collect();
+    query::only_keys(ctx, 75, &["all_projects", "limit", "offset"])?;
+    let page = query::by_offset(ctx, groups.into_iter())?;
+    let all: Value = page.into_iter().map(|g| json(ctx, &state.compute, g)).collect();
     Ok(Answer::json(200, &json!({"server_groups": all})))
 }
 /// `GET /os-server-groups/{id}`.

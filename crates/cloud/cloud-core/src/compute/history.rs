@@ -1,13 +1,13 @@
 //! The history of servers: `os-instance-actions`.
 
-use super::common;
 use super::rows::Action;
 use super::server::Server;
+use super::{common, query};
 use crate::When;
 use crate::ctx::{Ctx, Reply};
 use crate::state::State;
 use crate::table::Row;
-use http_core::{Answer, Fault, Paging};
+use http_core::{Answer, Fault};
 use serde_json::{Value, json};
 
 /// A server's record holds no more than this.
@@ -60,19 +60,21 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     let s = common::find(ctx, state)?;
     let mut rows: Vec<&Action> = state.compute.actions.starting(&format!("{}/", s.id)).collect();
     rows.reverse();
-    let paging = match ctx.is_from(58) {
-        true => Paging::of(ctx.request, 1000)?,
-        false => Paging { limit: 1000, marker: None },
-    };
-    let Some(cut) = paging.cut(rows, |a| &a.request) else {
-        return Err(Fault::bad_request("marker not found").into());
-    };
+    let mut keys = vec!["limit", "marker", "changes-since"];
+    keys.extend(ctx.is_from(66).then_some("changes-before"));
+    query::only_keys(ctx, 58, &keys)?;
+    let paging = query::paging(ctx, 58)?;
+    if ctx.is_from(58)
+        && let Some(span) = query::changes(ctx)?
+    {
+        rows.retain(|a| {
+            span.contains(&a.ended.unwrap_or(a.begun)) || paging.marker.as_ref() == Some(&a.request)
+        });
+    }
+    let cut = paging.cut(rows, |a| &a.request).ok_or_else(|| query::unknown_marker(ctx))?;
     let all: Value = cut.items.iter().map(|a| json(ctx, a)).collect();
     let mut body = json!({"instanceActions": all});
-    if let Some(last) = cut.items.last().filter(|_| cut.more) {
-        let next = format!("{}{}", ctx.request.host, ctx.request.next_page(&last.request));
-        body["links"] = json!([{"rel": "next", "href": next}]);
-    }
+    query::link_next(ctx, &mut body, "links", &cut, |a| &a.request);
     Ok(Answer::json(200, &body))
 }
 

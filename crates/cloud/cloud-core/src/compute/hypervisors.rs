@@ -3,7 +3,7 @@
 use super::host::Host;
 use super::place::{self, Used, used};
 use super::rows::Tables;
-use super::{aggregates, input, others, tasks};
+use super::{aggregates, input, others, query, tasks};
 use crate::When;
 use crate::ctx::{Ctx, Reply};
 use crate::state::State;
@@ -83,11 +83,12 @@ fn like<'s>(state: &'s State, name: &str) -> Result<Vec<&'s Host>, Fault> {
     }
 }
 fn listed(ctx: &Ctx<'_>, state: &State, show: impl Fn(&Host) -> Value) -> Reply {
+    query::only_keys(ctx, 53, &["hypervisor_hostname_pattern", "with_servers", "limit", "marker"])?;
     let hosts = match ctx.request.query("hypervisor_hostname_pattern").filter(|_| ctx.is_from(53)) {
         Some(pattern) => like(state, &pattern)?,
         None => state.compute.hosts.iter().collect(),
     };
-    let with_servers = ctx.is_from(53) && ctx.request.flag("with_servers") == Some(true);
+    let with_servers = ctx.is_from(53) && ctx.request.switch("with_servers")?;
     let one = |h: &Host| {
         let mut one = show(h);
         if with_servers {
@@ -96,8 +97,12 @@ fn listed(ctx: &Ctx<'_>, state: &State, show: impl Fn(&Host) -> Value) -> Reply 
         one
     };
     // (Those whose agent never came are no hypervisors yet.)
-    let all: Value = hosts.into_iter().filter(|h| h.facts.is_some()).map(one).collect();
-    Ok(Answer::json(200, &json!({"hypervisors": all})))
+    let marker = |h: &Host| if ctx.is_from(53) { h.uuid.clone() } else { h.number.to_string() };
+    let hosts = hosts.into_iter().filter(|h| h.facts.is_some()).map(|h| (marker(h), h)).collect();
+    let cut = query::paging(ctx, 33)?.cut(hosts, |(id, _)| id).ok_or_else(|| query::unknown_marker(ctx))?;
+    let mut body = json!({"hypervisors": cut.items.iter().map(|(_, h)| one(h)).collect::<Value>()});
+    query::link_next(ctx, &mut body, "hypervisors_links", &cut, |(id, _)| id);
+    Ok(Answer::json(200, &body))
 }
 /// `GET /os-hypervisors`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
@@ -127,7 +132,7 @@ fn find<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<&'s Host, Fault> {
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
     let h = find(ctx, state)?;
     let mut one = long(ctx, &state.compute, h);
-    if ctx.is_from(53) && ctx.request.flag("with_servers") == Some(true) {
+    if ctx.is_from(53) && ctx.request.switch("with_servers")? {
         one["servers"] = servers(&state.compute, h);
     }
     Ok(Answer::json(200, &json!({"hypervisor": one})))
@@ -163,6 +168,7 @@ fn service(ctx: &Ctx<'_>, all: &Tables, h: &Host) -> Value {
 }
 /// `GET /os-services`. There is no scheduler or conductor: the cloud does their work in its own process.
 pub fn services(ctx: &Ctx<'_>, state: &State) -> Reply {
+    query::only_keys(ctx, 75, &["binary", "host"])?;
     let (binary, host) = (ctx.request.query("binary"), ctx.request.query("host"));
     let fits =
         |h: &&Host| host.as_ref().is_none_or(|w| *w == h.name) && binary.as_ref().is_none_or(|b| b == BINARY);

@@ -2,6 +2,7 @@
 //! no public one, and is told once.
 
 use super::input;
+use super::query;
 use super::quotas;
 use super::rows::KeyPair;
 use crate::When;
@@ -11,7 +12,7 @@ use aws_lc_rs::digest;
 use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair as _};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use http_core::{Answer, Fault, Fields, Paging};
+use http_core::{Answer, Fault, Fields};
 use md5::{Digest, Md5};
 use serde_json::{Value, json};
 
@@ -96,20 +97,11 @@ fn json(ctx: &Ctx<'_>, k: &KeyPair) -> Value {
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     let user = owner(ctx, ctx.request.query("user_id"))?;
     let all: Vec<&KeyPair> = state.compute.keys.starting(&format!("{user}/")).collect();
-    let paging = match ctx.is_from(35) {
-        true => Paging::of(ctx.request, 1000)?,
-        false => Paging { limit: usize::MAX, marker: None },
-    };
-    let Some(cut) = paging.cut(all, |k| &k.name) else {
-        let marker = paging.marker.unwrap_or_default();
-        return Err(Fault::bad_request(format!("marker [{marker}] not found")).into());
-    };
+    query::only_keys(ctx, 75, &["user_id", "limit", "marker"])?;
+    let cut = query::paging(ctx, 35)?.cut(all, |k| &k.name).ok_or_else(|| query::unknown_marker(ctx))?;
     let all: Value = cut.items.iter().map(|k| json!({"keypair": json(ctx, k)})).collect();
     let mut body = json!({"keypairs": all});
-    if let Some(last) = cut.items.last().filter(|_| cut.more) {
-        let next = format!("{}{}", ctx.request.host, ctx.request.next_page(&last.name));
-        body["keypairs_links"] = json!([{"rel": "next", "href": next}]);
-    }
+    query::link_next(ctx, &mut body, "keypairs_links", &cut, |k| &k.name);
     Ok(Answer::json(200, &body))
 }
 
@@ -118,6 +110,7 @@ fn missing(name: &str, user: &str) -> Fault {
 }
 /// `GET /os-keypairs/{name}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
+    query::only_keys(ctx, 75, &["user_id"])?;
     let (user, name) = (owner(ctx, ctx.request.query("user_id"))?, ctx.param("name"));
     let found = state.compute.keys.get(&KeyPair::key_of(&user, name));
     let k = found.ok_or_else(|| missing(name, &user))?;
@@ -192,6 +185,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 }
 /// `DELETE /os-keypairs/{name}`.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    query::only_keys(ctx, 75, &["user_id"])?;
     let (user, name) = (owner(ctx, ctx.request.query("user_id"))?, ctx.param("name"));
     if !state.compute.keys.remove(&KeyPair::key_of(&user, name)) {
         return Err(missing(name, &user).into());

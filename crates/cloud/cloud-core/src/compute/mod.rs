@@ -2,7 +2,7 @@
 //!
 //! - `server`, `host`, `rows`: the tables. `routes`: paths with their rules. `policy`: the rules.
 //! - `create`, `mapping`: from a request to servers. `place`: their hosts. `view`, `lists`: how clients see
-//!   them.
+//!   them. `filters`, `query`: what a list is asked for. `usage`: what they have used.
 //! - `actions`: all that can be done to a server. `tasks`: how it is done, step by step. `disks`: work in
 //!   Ceph.
 //! - `agents`: what a host should have, and what it tells. `hosts`: what the leader remembers of that.
@@ -20,6 +20,7 @@ mod common;
 mod consoles;
 mod create;
 mod disks;
+mod filters;
 mod flavors;
 mod groups;
 mod hardware;
@@ -36,12 +37,15 @@ mod mapping;
 mod others;
 mod place;
 mod policy;
+mod query;
 mod quotas;
 mod routes;
 mod rows;
+mod security_groups;
 mod server;
 mod servers;
 mod tasks;
+mod usage;
 mod versions;
 mod view;
 

@@ -3,6 +3,7 @@
 
 use super::input;
 use super::place::taken;
+use super::query::only_keys;
 use super::rows::{Quota, Tables};
 use crate::ctx::{Ctx, Reply};
 use crate::state::State;
@@ -103,12 +104,14 @@ fn project<'a>(ctx: &'a Ctx<'_>) -> Result<&'a str, Fault> {
 
 /// `GET /os-quota-sets/{project_id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
+    only_keys(ctx, 75, &["user_id"])?;
     let (project, user) = (project(ctx)?, ctx.request.query("user_id"));
     let of = |n: &str| value(&state.compute, project, user.as_deref(), n).into();
     Ok(Answer::json(200, &json!({"quota_set": set(ctx, Some(project), of)})))
 }
 /// `GET /os-quota-sets/{project_id}/detail`.
 pub fn detail(ctx: &Ctx<'_>, state: &State) -> Reply {
+    only_keys(ctx, 75, &["user_id"])?;
     let (project, user) = (project(ctx)?, ctx.request.query("user_id"));
     let of = |n: &str| {
         let limit = value(&state.compute, project, user.as_deref(), n);
@@ -135,6 +138,7 @@ fn change(ctx: &Ctx<'_>, state: &mut State, of: &str, f: Fields<'_>) -> Result<(
 }
 /// `PUT /os-quota-sets/{project_id}`.
 pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    only_keys(ctx, 75, &["user_id"])?;
     let (project, user) = (ctx.param("project_id").to_owned(), ctx.request.query("user_id"));
     let body = input::body(ctx.request, "quota_set")?;
     let f = Fields(&body);
@@ -160,6 +164,7 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 }
 /// `DELETE /os-quota-sets/{project_id}`: the defaults count again.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    only_keys(ctx, 75, &["user_id"])?;
     let project = ctx.param("project_id");
     match ctx.request.query("user_id") {
         Some(user) => drop(state.compute.quotas.remove(&format!("{project}/{user}"))),
@@ -197,6 +202,8 @@ pub fn update_class(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 
 /// `GET /limits`.
 pub fn limits(ctx: &Ctx<'_>, state: &State) -> Reply {
+    // Clients send `reserved`, which means nothing since Nova counts its usage.
+    only_keys(ctx, 75, &["tenant_id", "reserved"])?;
     let (own, is_admin) = (ctx.caller().project().unwrap_or_default(), ctx.caller().has("admin"));
     let project = ctx.request.query("tenant_id").filter(|_| is_admin).unwrap_or_else(|| own.to_owned());
     let all = &state.compute;

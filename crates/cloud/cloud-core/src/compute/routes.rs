@@ -2,7 +2,7 @@
 
 use super::{
     actions, agents, aggregates, attach, consoles, create, flavors, groups, history, hypervisors, keys,
-    level, lists, quotas, servers, versions,
+    level, lists, quotas, security_groups, servers, usage, versions,
 };
 use crate::ctx::{Ctx, Reply};
 use crate::rights::Target;
@@ -60,6 +60,7 @@ pub const ROUTES: &[Route<Entry>] = &[
     put("/v2.1/servers/{server_id}", "servers", servers::update),
     delete("/v2.1/servers/{server_id}", "servers", servers::delete),
     post("/v2.1/servers/{server_id}/action", "servers:action", actions::act),
+    get("/v2.1/servers/{server_id}/os-security-groups", "servers", security_groups::list),
     get("/v2.1/servers/{server_id}/ips", "servers", servers::ips),
     get("/v2.1/servers/{server_id}/ips/{network}", "servers", servers::ips_of),
     // (It changes nothing, but its answer comes by the leader.)
@@ -93,8 +94,8 @@ pub const ROUTES: &[Route<Entry>] = &[
     post("/v2.1/servers/{server_id}/os-interface", "servers:action", attach::plug),
     get("/v2.1/servers/{server_id}/os-interface/{port_id}", "servers", attach::interface),
     delete("/v2.1/servers/{server_id}/os-interface/{port_id}", "servers:action", attach::unplug),
-    get("/v2.1/os-simple-tenant-usage", "os-simple-tenant-usage:list", lists::usages),
-    get("/v2.1/os-simple-tenant-usage/{project_id}", "os-simple-tenant-usage:show", lists::usage_of_project),
+    get("/v2.1/os-simple-tenant-usage", "os-simple-tenant-usage:list", usage::list),
+    get("/v2.1/os-simple-tenant-usage/{project_id}", "os-simple-tenant-usage:show", usage::show),
     // Flavors.
     get("/v2.1/flavors", "flavors", flavors::list),
     post("/v2.1/flavors", "os-flavor-manage:create", flavors::create),

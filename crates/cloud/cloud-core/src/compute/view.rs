@@ -48,7 +48,7 @@ pub fn status(s: &Server) -> &'static str {
     }
 }
 
-fn power(s: &Server) -> u8 {
+pub fn power(s: &Server) -> u8 {
     match s.power {
         Power::Running => 1,
         Power::Paused if s.life == Life::Suspended => 4,

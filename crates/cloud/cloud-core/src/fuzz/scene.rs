@@ -107,7 +107,8 @@ impl Scene {
         s
     }
 
-    fn login(&mut self, user: &str, project: &str) {
+    /// From now on the user works for this project.
+    pub fn login(&mut self, user: &str, project: &str) {
         let domain = json!({"id": "default"});
         let password = json!({"user": {"name": user, "domain": domain, "password": "p"}});
         let identity = json!({"methods": ["password"], "password": password});
@@ -177,7 +178,12 @@ impl Scene {
     /// Asks as `admin`, `member` or `reader` of the first project, as `stranger` of the second, or as
     /// `nobody`. All work that follows is done. A request that waits for news is answered 304.
     pub fn ask(&mut self, user: &str, line: &str) -> Answer {
-        let request = self.request(user, line);
+        self.ask_with(user, line, &[])
+    }
+    /// The same with further headers.
+    pub fn ask_with(&mut self, user: &str, line: &str, headers: &[(&str, &str)]) -> Answer {
+        let mut request = self.request(user, line);
+        request.headers.extend(headers.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())));
         let is_read = request.method == Method::Get;
         let mut answer = self.answer(request);
         if let Some(Flow::Store { ticket, .. }) = Flow::take(&mut answer) {
@@ -218,7 +224,10 @@ impl Scene {
         if let Some(token) = self.names.get(if is_agent { "$secret" } else { user }) {
             r.headers.extend(["x-auth-token", "x-subject-token"].map(|name| (name.into(), token.clone())));
         }
-        (r.id, r.port_of, r.body) = ("k".into(), "identity".into(), body.to_owned().into());
+        // A server's first action is named `k`, like all things without an id of their own. Later ones
+        // differ.
+        let id = if target.ends_with("/servers") { "k".into() } else { format!("req-{}", self.count) };
+        (r.id, r.port_of, r.body) = (id, "identity".into(), body.to_owned().into());
         r
     }
 

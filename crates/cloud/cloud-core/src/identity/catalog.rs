@@ -4,6 +4,7 @@
 //! came, so the catalogue is right behind any name, address or proxy, and at every member.
 
 use super::caller::Caller;
+use super::lists::collection;
 use super::rows::{CatalogService, Endpoint, Region, Tables};
 use super::token::Scope;
 use crate::ctx::{Ctx, Reply};
@@ -91,7 +92,7 @@ const REGION: &[&str] = &["id", "description", "parent_region_id"];
 pub fn regions(ctx: &Ctx<'_>, state: &State) -> Reply {
     let all = state.identity.regions.iter();
     let all = all.map(|r| ctx.linked(&format!("/v3/regions/{}", r.id), r.json())).collect();
-    Ok(ctx.collection("regions", &["parent_region_id"], all))
+    collection(ctx, "regions", &["parent_region_id"], all)
 }
 /// `GET /v3/regions/{region_id}`.
 pub fn region(ctx: &Ctx<'_>, state: &State) -> Reply {
@@ -177,7 +178,7 @@ fn check_names(f: Fields<'_>) -> Result<(), Fault> {
 pub fn services(ctx: &Ctx<'_>, state: &State) -> Reply {
     let all = state.identity.services.iter();
     let all = all.map(|s| ctx.linked(&format!("/v3/services/{}", s.id), s.json())).collect();
-    Ok(ctx.collection("services", &["type", "name"], all))
+    collection(ctx, "services", &["type", "name"], all)
 }
 /// `GET /v3/services/{service_id}`.
 pub fn service(ctx: &Ctx<'_>, state: &State) -> Reply {
@@ -288,7 +289,7 @@ fn set_endpoint(state: &mut State, e: &mut Endpoint, f: Fields<'_>) -> Result<()
 pub fn endpoints(ctx: &Ctx<'_>, state: &State) -> Reply {
     let all = state.identity.endpoints.iter();
     let all = all.map(|e| ctx.linked(&format!("/v3/endpoints/{}", e.id), endpoint_json(ctx, e))).collect();
-    Ok(ctx.collection("endpoints", &["interface", "service_id", "region_id"], all))
+    collection(ctx, "endpoints", &["interface", "service_id", "region_id"], all)
 }
 /// `GET /v3/endpoints/{endpoint_id}`.
 pub fn endpoint(ctx: &Ctx<'_>, state: &State) -> Reply {

@@ -1,6 +1,7 @@
 //! Application credentials: a program logs in with one, and gets some of a user's roles in one project.
 
 use super::caller::Caller;
+use super::lists::collection;
 use super::login::secret_hash;
 use super::passwords::hashed;
 use super::rows::{AccessRule, Credential, Secret, Tables};
@@ -138,7 +139,9 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         Some(t) => {
             let at = parse(t).filter(|at| *at > ctx.now);
             let at = at.ok_or_else(|| {
-                Fault::bad_request(format!("Invalid input for field 'expires_at': '{t}' is no time to come"))
+                Fault::bad_request(format!(
+                    "Invalid input for field 'expires_at': '{t}' is no future time in ISO 8601, before 2106"
+                ))
             })?;
             Some(micros(at))
         }
@@ -192,7 +195,7 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     let user = users::find(all, ctx.param("user_id"))?;
     let word = format!("user/{}", user.id);
     let mine = all.credentials.by(&word).map(|c| ctx.linked(&path(c), shown(all, c))).collect();
-    Ok(ctx.collection("application_credentials", &["name"], mine))
+    collection(ctx, "application_credentials", &["name"], mine)
 }
 /// `GET /v3/users/{user_id}/application_credentials/{credential_id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
@@ -216,7 +219,7 @@ fn find_rule<'s>(ctx: &Ctx<'_>, all: &'s Tables) -> Result<&'s AccessRule, Halt>
 pub fn rules(ctx: &Ctx<'_>, state: &State) -> Reply {
     let mine = state.identity.access_rules.by(ctx.param("user_id"));
     let mine = mine.map(|r| ctx.linked(&format!("/v3/access_rules/{}", r.id), r.json())).collect();
-    Ok(ctx.collection("access_rules", &["service", "path", "method"], mine))
+    collection(ctx, "access_rules", &["service", "path", "method"], mine)
 }
 /// `GET /v3/users/{user_id}/access_rules/{access_rule_id}`.
 pub fn rule(ctx: &Ctx<'_>, state: &State) -> Reply {

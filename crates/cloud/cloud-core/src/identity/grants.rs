@@ -1,5 +1,6 @@
 //! Grants: a role of somebody somewhere. Single ones, and the list of all.
 
+use super::lists::collection;
 use super::projects::{find as find_project, find_domain};
 use super::rows::{Actor, Assignment, Place, Tables};
 use super::tokens::domain_json;
@@ -40,7 +41,7 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     let there = all.assignments.starting(&prefix).filter(|a| a.place == place && a.inherited == inherited);
     let there = there.filter_map(|a| all.roles.get(&a.role));
     let there = there.map(|r| ctx.linked(&format!("/v3/roles/{}", r.id), r.json())).collect();
-    Ok(ctx.collection("roles", &["name"], there))
+    collection(ctx, "roles", &["name"], there)
 }
 /// `GET .../roles/{role_id}`.
 pub fn check(ctx: &Ctx<'_>, state: &State) -> Reply {
@@ -165,8 +166,18 @@ pub fn assignments(ctx: &Ctx<'_>, state: &State) -> Reply {
     let names = ctx.request.flag("include_names") == Some(true);
     let (user, group, role) = (asked("user.id"), asked("group.id"), asked("role.id"));
     let (project, domain) = (asked("scope.project.id"), asked("scope.domain.id"));
-    let system = ctx.request.query("scope.system").is_some();
-    let inherited = ctx.request.query("scope.OS-INHERIT:inherited_to").is_some();
+    let system = asked("scope.system").is_some();
+    let inherited = ctx.request.query("scope.OS-INHERIT:inherited_to").map(|to| to == "projects");
+    let with_subtree = ctx.request.flag("include_subtree") == Some(true);
+    let scopes = [project.is_some(), domain.is_some(), system].into_iter().filter(|is| *is).count();
+    let contradictions = [
+        (scopes > 1, "Specify only one of project, domain and system."),
+        (user.is_some() && group.is_some(), "Specify a user or group, not both."),
+        (with_subtree && project.is_none(), "scope.project.id must be specified if include_subtree is."),
+    ];
+    if let Some((_, says)) = contradictions.into_iter().find(|(is, _)| *is) {
+        return Err(Fault::bad_request(says).into());
+    }
     if is_effective && group.is_some() {
         return Err(Fault::bad_request(
             "Combining effective and group filter will always result in an empty list.",
@@ -189,6 +200,10 @@ pub fn assignments(ctx: &Ctx<'_>, state: &State) -> Reply {
         }
         Place::System => false,
     };
+    let is_below = |place: &Place, top: &str| match place {
+        Place::Project(id) => all.projects.get(id).is_some_and(|p| all.above(p).iter().any(|a| a.id == top)),
+        _ => false,
+    };
     let fits = |l: &Line<'_>| {
         let who = match (&l.user, &l.from.actor) {
             (Some(u), _) | (None, Actor::User(u)) => Some(u),
@@ -197,12 +212,14 @@ pub fn assignments(ctx: &Ctx<'_>, state: &State) -> Reply {
         user.as_ref().is_none_or(|u| who == Some(u))
             && group.as_ref().is_none_or(|g| l.from.actor == Actor::Group(g.clone()))
             && role.as_ref().is_none_or(|r| *r == l.role)
-            && project.as_ref().is_none_or(|p| l.place == Place::Project(p.clone()))
+            && project
+                .as_ref()
+                .is_none_or(|p| l.place == Place::Project(p.clone()) || with_subtree && is_below(&l.place, p))
             && domain.as_ref().is_none_or(|d| l.place == Place::Domain(d.clone()))
             && (!system || l.place == Place::System)
-            && (!inherited || l.from.inherited)
+            && inherited.is_none_or(|is| is == l.from.inherited)
             && ctx.only_domain().is_none_or(|d| is_in(&l.place, d))
     };
     let lines = lines.into_iter().filter(fits).map(|l| line_json(ctx, all, &l, names)).collect();
-    Ok(ctx.collection("role_assignments", &[], lines))
+    collection(ctx, "role_assignments", &[], lines)
 }

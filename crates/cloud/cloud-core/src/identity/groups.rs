@@ -1,5 +1,6 @@
 //! Groups of users.
 
+use super::lists::collection;
 use super::projects::find_domain;
 use super::rows::{Actor, Group, Membership, Tables};
 use super::users;
@@ -33,7 +34,7 @@ fn user_path(id: &str) -> String {
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     let all = state.identity.groups.iter().filter(|g| ctx.only_domain().is_none_or(|d| d == g.domain));
     let all = all.map(|g| ctx.linked(&format!("/v3/groups/{}", g.id), g.json())).collect();
-    Ok(ctx.collection("groups", &["name", "domain_id"], all))
+    collection(ctx, "groups", &["name", "domain_id"], all)
 }
 /// `GET /v3/users/{user_id}/groups`.
 pub fn of_user(ctx: &Ctx<'_>, state: &State) -> Reply {
@@ -46,7 +47,7 @@ pub fn of_user(ctx: &Ctx<'_>, state: &State) -> Reply {
         value["membership_expires_at"] = Value::Null;
         ctx.linked(&format!("/v3/groups/{}", g.id), value)
     });
-    Ok(ctx.collection("groups", &["name"], groups.collect()))
+    collection(ctx, "groups", &["name"], groups.collect())
 }
 /// `POST /v3/groups`.
 pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
@@ -114,7 +115,7 @@ pub fn users(ctx: &Ctx<'_>, state: &State) -> Reply {
     let group = find(all, ctx.param("group_id"))?;
     let users = all.members.by(&group.id).filter_map(|m| all.users.get(&m.user));
     let users = users.map(|u| ctx.linked(&user_path(&u.id), u.json())).collect();
-    Ok(ctx.collection("users", &["name", "domain_id", "enabled"], users))
+    users::answer_list(ctx, users)
 }
 /// `GET /v3/groups/{group_id}/users/{user_id}`.
 pub fn has(ctx: &Ctx<'_>, state: &State) -> Reply {

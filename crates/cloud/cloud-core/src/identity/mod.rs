@@ -4,7 +4,7 @@
 //! - `login`, `token`, `caller`: from a password to a token, and from a token to somebody with roles.
 //!   `passwords` says whether one is right, `logins` is what a member remembers of them.
 //! - `users`, `groups`, `projects` (domains, too), `roles`, `grants`, `catalog`, `credentials`: a file for
-//!   each kind of thing.
+//!   each kind of thing. `lists`: their filters and pages.
 //!
 //! Other services take [`Caller`] from here, and ask by functions of this folder.
 
@@ -14,6 +14,7 @@ mod credentials;
 mod first;
 mod grants;
 mod groups;
+mod lists;
 mod login;
 mod logins;
 mod passwords;

@@ -1,10 +1,12 @@
 //! Domains and projects. A domain is a project without a parent; `/v3/domains` shows it in its own form.
 
 use super::caller::DEPTH_MAX;
+use super::lists::collection;
 use super::rows::{Extra, Place, Project, Tables};
 use super::token::micros;
 use crate::ctx::{Ctx, Halt, Reply};
 use crate::state::State;
+use http_core::query::TagFilter;
 use http_core::{Answer, Fault, Fields};
 use serde_json::{Value, json};
 
@@ -195,7 +197,7 @@ impl Tables {
 pub fn list_domains(ctx: &Ctx<'_>, state: &State) -> Reply {
     let all = state.identity.projects.iter().filter(|p| p.is_domain());
     let all = all.map(|p| ctx.linked(&format!("/v3/domains/{}", p.id), p.domain_json())).collect();
-    Ok(ctx.collection("domains", &["name", "enabled"], all))
+    collection(ctx, "domains", &["name", "enabled"], all)
 }
 /// `POST /v3/domains`.
 pub fn create_domain(ctx: &Ctx<'_>, state: &mut State) -> Reply {
@@ -243,30 +245,22 @@ pub fn delete_domain(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     let only = ctx.only_domain();
     let domains = ctx.request.flag("is_domain") == Some(true);
-    let tags = |key: &str| -> Option<Vec<String>> {
-        Some(ctx.request.query(key)?.split(',').take(TAGS_MAX).map(str::to_owned).collect())
-    };
-    let (all_of, any_of) = (tags("tags"), tags("tags-any"));
-    let (none_of_all, none_of) = (tags("not-tags"), tags("not-tags-any"));
+    let tags = TagFilter::of(ctx.request);
     let fits = |p: &&Project| {
-        let has = |t: &String| p.tags.contains(t);
         p.is_domain() == domains
             && only.is_none_or(|d| d == p.domain_id())
-            && all_of.as_ref().is_none_or(|t| t.iter().all(has))
-            && any_of.as_ref().is_none_or(|t| t.iter().any(has))
-            && none_of_all.as_ref().is_none_or(|t| !t.iter().all(has))
-            && none_of.as_ref().is_none_or(|t| !t.iter().any(has))
+            && tags.matches(|wanted| p.tags.iter().any(|t| t == wanted))
     };
     let all = state.identity.projects.iter().filter(fits);
     let all = all.map(|p| ctx.linked(&format!("/v3/projects/{}", p.id), p.json())).collect();
-    Ok(ctx.collection("projects", &["name", "domain_id", "enabled", "parent_id"], all))
+    collection(ctx, "projects", &["name", "domain_id", "enabled", "parent_id"], all)
 }
 /// `GET /v3/users/{user_id}/projects`.
 pub fn of_user(ctx: &Ctx<'_>, state: &State) -> Reply {
     let user = super::users::find(&state.identity, ctx.param("user_id"))?;
     let all = state.identity.entered(&user.id, false).into_iter();
     let all = all.map(|p| ctx.linked(&format!("/v3/projects/{}", p.id), p.json())).collect();
-    Ok(ctx.collection("projects", &["name", "domain_id", "enabled"], all))
+    collection(ctx, "projects", &["name", "domain_id", "enabled"], all)
 }
 /// `POST /v3/projects`.
 pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
@@ -281,7 +275,13 @@ pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
     let all = &state.identity;
     let p = find(all, ctx.param("project_id"))?;
     let mut value = p.json();
-    let asks = |key: &str| ctx.request.query(key).is_some();
+    let asks = |key: &str| ctx.request.flag(key) == Some(true);
+    for what in ["parents", "subtree"] {
+        if asks(&format!("{what}_as_list")) && asks(&format!("{what}_as_ids")) {
+            let says = format!("Cannot use {what}_as_list and {what}_as_ids query params at the same time.");
+            return Err(Fault::bad_request(says).into());
+        }
+    }
     if asks("parents_as_list") {
         let above = all.above(p).into_iter().filter(|p| !p.is_domain());
         value["parents"] = above.map(|p| json!({"project": p.json()})).collect();

@@ -1,5 +1,6 @@
 //! Roles, and those that come with others.
 
+use super::lists::collection;
 use super::projects::{check_mutable, find_domain, options};
 use super::rows::{Extra, Implied, Role, Tables};
 use crate::ctx::{Ctx, Reply};
@@ -30,7 +31,7 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     let domain = ctx.request.query("domain_id");
     let all = state.identity.roles.iter().filter(|r| r.domain == domain);
     let all = all.map(|r| ctx.linked(&format!("/v3/roles/{}", r.id), r.json())).collect();
-    Ok(ctx.collection("roles", &["name"], all))
+    collection(ctx, "roles", &["name"], all)
 }
 /// `POST /v3/roles`.
 pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {

@@ -2,6 +2,7 @@
 
 use super::caller::Caller;
 use super::catalog::offered;
+use super::lists::collection;
 use super::rows::{Place, Project, Revoked, Tables};
 use super::token::{GRACE_US, Scope, Token, micros, time};
 use crate::ctx::{Ctx, Reply};
@@ -120,14 +121,14 @@ impl Tables {
 pub fn projects(ctx: &Ctx<'_>, state: &State) -> Reply {
     let all = state.identity.entered(&ctx.caller().token.user, false).into_iter().filter(|p| p.enabled);
     let all = all.map(|p| ctx.linked(&format!("/v3/projects/{}", p.id), p.json())).collect();
-    Ok(ctx.collection("projects", &[], all))
+    collection(ctx, "projects", &[], all)
 }
 
 /// `GET /v3/auth/domains`.
 pub fn domains(ctx: &Ctx<'_>, state: &State) -> Reply {
     let all = state.identity.entered(&ctx.caller().token.user, true).into_iter().filter(|p| p.enabled);
     let all = all.map(|p| ctx.linked(&format!("/v3/domains/{}", p.id), p.domain_json())).collect();
-    Ok(ctx.collection("domains", &[], all))
+    collection(ctx, "domains", &[], all)
 }
 
 /// `GET /v3/auth/system`.

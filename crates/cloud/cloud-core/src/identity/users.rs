@@ -1,5 +1,6 @@
 //! Users and their passwords.
 
+use super::lists::collection;
 use super::passwords::{hashed, is_right};
 use super::projects::find_domain;
 use super::rows::{Actor, Extra, Tables, User};
@@ -7,6 +8,7 @@ use super::token::micros;
 use crate::ctx::{Ctx, Reply};
 use crate::state::State;
 use crate::work::Password;
+use http_core::query::Comparison;
 use http_core::{Answer, Fault, Fields};
 use serde_json::Value;
 
@@ -78,7 +80,16 @@ fn check_options(f: Fields<'_>) -> Result<(), Fault> {
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     let all = state.identity.users.iter().filter(|u| ctx.only_domain().is_none_or(|d| d == u.domain));
     let all = all.map(|u| ctx.linked(&format!("/v3/users/{}", u.id), u.json())).collect();
-    Ok(ctx.collection("users", &["name", "domain_id", "enabled"], all))
+    answer_list(ctx, all)
+}
+/// A list of users. None is federated and no password expires, so filters on these match nobody.
+pub fn answer_list(ctx: &Ctx<'_>, users: Vec<Value>) -> Reply {
+    for text in ctx.request.query_all("password_expires_at") {
+        Comparison::with_time("password_expires_at", &text)?;
+    }
+    let fields =
+        ["name", "domain_id", "enabled", "idp_id", "protocol_id", "unique_id", "password_expires_at"];
+    collection(ctx, "users", &fields, users)
 }
 /// `GET /v3/users/{user_id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {

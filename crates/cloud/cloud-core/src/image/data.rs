@@ -10,9 +10,10 @@ use super::rows::{Content, Image, METHODS, PREFIX, Status, Writer};
 use super::seen::{find, find_own, is_admin};
 use crate::ctx::{Ctx, Reply};
 use crate::state::State;
-use http_core::{Answer, Fault, Fields, Method, Request};
+use http_core::{Answer, Fault, Fields, Method, Request, requested_range};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use std::ops::Range;
 
 /// The header by which a flow travels with its answer. It never leaves the program.
 const HEADER: &str = "loligo-flow";
@@ -36,8 +37,8 @@ pub enum Flow {
     Send {
         /// The image.
         image: String,
-        /// Bytes of the file.
-        size: u64,
+        /// The bytes of the file that the client wants.
+        range: Range<u64>,
         /// The caller's project. It may transfer only a few files at a time.
         project: String,
     },
@@ -84,6 +85,9 @@ fn begin(ctx: &Ctx<'_>, state: &mut State, status: Status) -> Reply {
             format!("The request media type {kind} is not supported by this server."),
         )
         .into());
+    }
+    if ctx.request.header("content-range").is_some() {
+        return Err(Fault::bad_request("A file is uploaded whole: Content-Range is not supported.").into());
     }
     if image.status != Status::Queued {
         let (from, to) = (image.status.word(), status.word());
@@ -173,11 +177,22 @@ pub fn download(ctx: &Ctx<'_>, state: &State) -> Reply {
     let Some(content) = image.content.as_ref().filter(|_| image.has_file()) else {
         return Ok(Answer::empty(204));
     };
-    let answer = Answer::empty(200)
+    let (size, etag) = (content.size, format!("\"{}\"", content.checksum));
+    let range = requested_range(ctx.request, size, &etag)?;
+    let answer = match &range {
+        None => Answer::empty(200),
+        Some(r) => {
+            Answer::empty(206).with("content-range", format!("bytes {}-{}/{size}", r.start, r.end - 1))
+        }
+    };
+    // As in Glance, the checksum is that of the whole file, also for a range.
+    let answer = answer
         .with("content-type", "application/octet-stream")
-        .with("content-md5", content.checksum.clone());
+        .with("content-md5", content.checksum.clone())
+        .with("accept-ranges", "bytes")
+        .with("etag", etag);
     let project = ctx.caller().project().unwrap_or_default().to_owned();
-    Ok(Flow::Send { image: image.id.clone(), size: content.size, project }.with(answer))
+    Ok(Flow::Send { image: image.id.clone(), range: range.unwrap_or(0..size), project }.with(answer))
 }
 
 /// `GET /v2/info/import`.
@@ -200,7 +215,7 @@ mod tests {
 
     #[test]
     fn a_flow_travels_with_its_answer_and_leaves_it() {
-        let flow = Flow::Send { image: "i".into(), size: 5, project: "p".into() };
+        let flow = Flow::Send { image: "i".into(), range: 0..5, project: "p".into() };
         let mut answer = flow.with(Answer::empty(200).with("content-md5", "x"));
         assert_eq!(Flow::take(&mut answer), Some(flow));
         assert_eq!((answer.headers.len(), Flow::take(&mut answer)), (1, None));

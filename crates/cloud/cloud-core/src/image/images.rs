@@ -1,32 +1,20 @@
 //! Images: making, showing, listing and deleting them.
 
-use super::patch;
 use super::rows::{Consent, Image, METHODS, PREFIX, Status, Visibility, Writer};
 use super::seen::{find, find_own, is_admin, is_owner, json, membership};
+use super::{filters, patch};
 use crate::ctx::{Ctx, Reply};
 use crate::list;
 use crate::state::State;
 use crate::volume;
 use crate::when::When;
-use http_core::{Answer, Cut, Fault, Fields, time};
+use http_core::{Answer, Cut, Fault, Fields};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeSet;
 
 /// Images of one page.
 const PAGE: usize = 25;
 const PAGE_MAX: usize = 1000;
-/// Keys of a list's query that are no filters.
-const NO_FILTERS: &[&str] = &[
-    "limit",
-    "marker",
-    "sort",
-    "sort_key",
-    "sort_dir",
-    "visibility",
-    "member_status",
-    "os_hidden",
-    "is_public",
-];
 
 fn versions_json(ctx: &Ctx<'_>) -> Value {
     let version = |(n, id): (usize, &&str)| {
@@ -154,61 +142,6 @@ pub fn reactivate(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     change_status(ctx, state, Status::Active)
 }
 
-/// `x`, or one of several in `in:x,y`.
-fn is_one_of(value: Option<&str>, wanted: &str) -> bool {
-    match wanted.strip_prefix("in:") {
-        Some(list) => list.split(',').any(|w| Some(w.trim_matches('"')) == value),
-        None => value == Some(wanted),
-    }
-}
-
-/// `gte:2026-01-02T03:04:05Z`, or the time alone.
-fn is_at(time: When, wanted: &str) -> Result<bool, Fault> {
-    let (how, text) = match wanted.split_once(':') {
-        Some((how @ ("gt" | "gte" | "lt" | "lte" | "eq" | "neq"), text)) => (how, text),
-        _ => ("eq", wanted),
-    };
-    let wrong = || Fault::bad_request(format!("Invalid time: {text}"));
-    let wanted = When::from(time::parse(text).ok_or_else(wrong)?);
-    Ok(match how {
-        "gt" => time > wanted,
-        "gte" => time >= wanted,
-        "lt" => time < wanted,
-        "lte" => time <= wanted,
-        "neq" => time.seconds() != wanted.seconds(),
-        _ => time.seconds() == wanted.seconds(),
-    })
-}
-
-fn number(key: &str, text: &str) -> Result<u64, Fault> {
-    text.parse().map_err(|_| Fault::bad_request(format!("Invalid value '{text}' for parameter '{key}'")))
-}
-
-/// Whether an image fits to one pair of the query.
-fn fits(image: &Image, key: &str, value: &str) -> Result<bool, Fault> {
-    let size = image.content.as_ref().map(|c| c.size);
-    let is_true = matches!(value.to_lowercase().as_str(), "true" | "1" | "yes" | "on");
-    Ok(match key {
-        "name" => is_one_of(image.name.as_deref(), value),
-        "status" => is_one_of(Some(image.status.word()), value),
-        "id" => is_one_of(Some(&image.id), value),
-        "owner" => image.owner == value,
-        "disk_format" => is_one_of(image.disk_format.as_deref(), value),
-        "container_format" => is_one_of(image.container_format.as_deref(), value),
-        "checksum" => image.content.as_ref().is_some_and(|c| c.checksum == value),
-        "os_hash_value" => image.content.as_ref().is_some_and(|c| c.sha512 == value),
-        "size_min" => size.is_some_and(|s| number(key, value).is_ok_and(|n| s >= n)),
-        "size_max" => size.is_some_and(|s| number(key, value).is_ok_and(|n| s <= n)),
-        "min_disk" => image.min_disk == number(key, value)?,
-        "min_ram" => image.min_ram == number(key, value)?,
-        "protected" => image.protected == is_true,
-        "tag" => image.tags.contains(value),
-        "created_at" => is_at(image.created, value)?,
-        "updated_at" => is_at(image.updated, value)?,
-        _ => image.properties.get(key).and_then(Value::as_str) == Some(value),
-    })
-}
-
 /// `GET /v2/images`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     let r = ctx.request;
@@ -227,18 +160,15 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
             Some(Consent::parse(s).ok_or_else(wrong)?)
         }
     };
-    let hidden = r.flag("os_hidden").unwrap_or(false);
-    let filters: Vec<(String, String)> =
-        r.queries().filter(|(k, _)| !NO_FILTERS.contains(&k.as_str())).collect();
-    for (key, value) in filters.iter().filter(|(k, _)| k.starts_with("size_m")) {
-        number(key, value)?;
-    }
-    let is_listed = |i: &Image| {
+    let (hidden, matches) = (r.switch("os_hidden")?, filters::parse(r)?);
+    // Others' community images are listed only on demand.
+    let wants_community = r.query("visibility").is_some();
+    let is_listed = |i: &&Image| {
         let shares = || membership(ctx, state, i).is_some_and(|m| consent.is_none_or(|c| m.status == c));
         let sees = is_owner(ctx, i)
             || match i.visibility {
                 Visibility::Public => true,
-                Visibility::Community => visibility == Some(Visibility::Community) || is_admin(ctx),
+                Visibility::Community => wants_community,
                 Visibility::Shared => is_admin(ctx) || shares(),
                 Visibility::Private => is_admin(ctx),
             };
@@ -247,18 +177,10 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
             && sees
             && visibility.is_none_or(|v| i.visibility == v)
     };
-    let mut found = Vec::new();
-    for image in state.image.images.iter().filter(|i| is_listed(i)) {
-        let mut all = true;
-        for (key, value) in &filters {
-            all = all && fits(image, key, value)?;
-        }
-        if all {
-            found.push(image);
-        }
-    }
+    let found = state.image.images.iter().filter(is_listed).filter(|i| matches(i)).collect();
+    let marker = r.query("marker").and_then(|id| find(ctx, state, &id).ok());
     let max = if r.query("limit").is_some_and(|l| !l.is_empty()) { PAGE_MAX } else { PAGE };
-    let Some(Cut { items, more }) = list::page(r, found, max)? else {
+    let Some(Cut { items, more }) = list::page(r, found, marker, max)? else {
         let marker = r.query("marker").unwrap_or_default();
         return Err(Fault::bad_request(format!("No image found with ID {marker}")).into());
     };
@@ -270,7 +192,8 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     if let Some(last) = last {
         body.insert("next".into(), from_root(&r.next_page(&last)).into());
     }
-    let query = if r.query.is_empty() { String::new() } else { format!("?{}", r.query) };
+    let query = r.query.split('&').filter(|pair| !pair.starts_with("marker=")).collect::<Vec<_>>().join("&");
+    let query = if query.is_empty() { query } else { format!("?{query}") };
     body.insert("first".into(), format!("{}{query}", from_root(&r.path)).into());
     body.insert("schema".into(), "/v2/schemas/images".into());
     Ok(Answer::json(200, &Value::Object(body)))

@@ -2,6 +2,7 @@
 //!
 //! - `rows`: the tables. `routes`: paths with their rules. `policy`: the rules.
 //! - `images`: making, showing, listing, deleting. `patch`: changes. `members`: whom an image is shared with.
+//! - `filters`: those of the list.
 //! - `data`: the way of a file: who may write or read it is decided here, its bytes never come here
 //!   ([`Flow`]).
 //! - `seen`: the callers that see an image, and its JSON.
@@ -14,6 +15,7 @@
 
 mod data;
 mod disk;
+mod filters;
 mod images;
 mod members;
 mod orders;

@@ -157,9 +157,16 @@ fn operation(item: &Value) -> Result<(&str, String, &Value), Fault> {
     let key = path
         .strip_prefix('/')
         .ok_or_else(|| Fault::bad_request(format!("Pointer `{path}` does not start with \"/\".")))?;
-    // (Only lists have parts, and the only list that is changed by parts is hidden.)
-    let key = key.split('/').next().unwrap_or_default().replace("~1", "/").replace("~0", "~");
-    Ok((op, key, item.get("value").unwrap_or(NULL)))
+    // Only the hidden `locations` is changed by parts. For any other the whole value would be replaced.
+    let (key, part) = key.split_once('/').map_or((key, None), |(key, part)| (key, Some(part)));
+    let is_escaped = key.split('~').skip(1).all(|rest| rest.starts_with(['0', '1']));
+    if !is_escaped || part.is_some() && key != "locations" {
+        return Err(Fault::bad_request(format!("Invalid JSON pointer for this resource: '{path}'")));
+    }
+    if matches!(op, "add" | "replace") && !item.contains_key("value") {
+        return Err(Fault::bad_request(format!("Operation \"{op}\" requires a member named \"value\".")));
+    }
+    Ok((op, key.replace("~1", "/").replace("~0", "~"), item.get("value").unwrap_or(NULL)))
 }
 
 /// `PATCH /v2/images/{image_id}`.

@@ -39,6 +39,7 @@ const EXTENSIONS: &[(&str, &str, &str)] = &[
         "Default Subnetpools",
         "Provides ability to mark and use a subnetpool as the default.",
     ),
+    ("empty-string-filtering", "Empty String Filtering Extension", "Filters may have an empty value."),
     (
         "ext-gw-mode",
         "Neutron L3 Configurable external gateway mode",
@@ -77,12 +78,14 @@ const EXTENSIONS: &[(&str, &str, &str)] = &[
     ("port-security", "Port Security", "Provides port security"),
     ("project-id", "project_id field enabled", "Extension that indicates that project_id field is enabled."),
     ("provider", "Provider Network", "Expose mapping of virtual networks to physical networks"),
+    ("quota-check-limit", "Quota engine limit check", "A new limit can be checked against the usage."),
     (
         "quota_details",
         "Quota details management support",
         "Expose functions for quotas usage statistics per project",
     ),
     ("quotas", "Quota management support", "Expose functions for quotas management per project"),
+    ("revision-if-match", "If-Match constraints based on revision_number", "Changes can be conditional."),
     (
         "router",
         "Neutron L3 Router",
@@ -137,7 +140,7 @@ fn extension_json((alias, name, description): &(&str, &str, &str)) -> Value {
 }
 /// `GET /v2.0/extensions`.
 pub fn extensions(ctx: &Ctx<'_>, _: &State) -> Reply {
-    lists::list(ctx, &EXTENSION, EXTENSIONS.iter().map(extension_json).collect())
+    lists::list_leniently(ctx, &EXTENSION, EXTENSIONS.iter().map(extension_json).collect())
 }
 /// `GET /v2.0/extensions/{alias}`.
 pub fn extension(ctx: &Ctx<'_>, _: &State) -> Reply {
@@ -161,6 +164,7 @@ const AGENT: Kind = Kind {
         "admin_state_up",
         "availability_zone",
         "alive",
+        "description",
     ],
 };
 fn agent_json(h: &Host) -> Value {
@@ -191,7 +195,12 @@ pub fn zones(_: &Ctx<'_>, _: &State) -> Reply {
     Ok(Answer::json(200, &json!({"availability_zones": []})))
 }
 /// `GET /v2.0/service-providers`: a router is on one host.
-pub fn providers(_: &Ctx<'_>, _: &State) -> Reply {
+pub fn providers(ctx: &Ctx<'_>, _: &State) -> Reply {
+    const PROVIDER: Kind = Kind {
+        one: "service_provider",
+        many: "service_providers",
+        attributes: &["service_type", "name", "default"],
+    };
     let one = json!({"service_type": "L3_ROUTER_NAT", "name": "single_node", "default": true});
-    Ok(Answer::json(200, &json!({"service_providers": [one]})))
+    lists::list_leniently(ctx, &PROVIDER, vec![one])
 }

@@ -140,7 +140,7 @@ fn rule_json(r: &GroupRule) -> Value {
     }
     out
 }
-fn json(all: &Tables, g: &Group) -> Value {
+pub fn json(all: &Tables, g: &Group) -> Value {
     let rules = rules(all, &g.id).map(|r| {
         let mut rule = rule_json(r);
         rule["tags"] = json!([]);

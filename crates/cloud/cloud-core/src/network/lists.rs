@@ -1,5 +1,6 @@
-//! Lists as this service gives them: filters, chosen fields, order, and pages in both directions.
+//! Lists as this service gives them: filtered, with chosen fields, order, and pages in both directions.
 
+use super::filters::Filters;
 use super::input::{bad, bad_of};
 use crate::ctx::{Ctx, Reply};
 use http_core::{Answer, Fault};
@@ -14,55 +15,9 @@ pub struct Kind {
     pub attributes: &'static [&'static str],
 }
 
-/// Keys of a query that are no filters.
-const ORDERS: &[&str] = &["fields", "limit", "marker", "page_reverse", "sort_key", "sort_dir"];
-const TAGS: &[&str] = &["tags", "tags-any", "not-tags", "not-tags-any"];
-
-fn equals(value: &Value, text: &str) -> bool {
-    match value {
-        Value::Null => text.is_empty() || text == "None",
-        Value::Bool(b) => matches!(text.to_lowercase().as_str(), "true" | "1" | "yes" | "on") == *b,
-        Value::String(s) => s == text,
-        Value::Array(all) => all.iter().any(|v| equals(v, text)),
-        // (`fixed_ips=ip_address=10.0.0.1`.)
-        Value::Object(o) => text.split_once('=').is_some_and(|(k, v)| match k.strip_suffix("_substr") {
-            Some(k) => o.get(k).and_then(Value::as_str).is_some_and(|s| s.contains(v)),
-            None => o.get(k).is_some_and(|s| equals(s, v)),
-        }),
-        Value::Number(n) => n.to_string() == text,
-    }
-}
-
-fn has_tags(item: &Value, how: &str, wanted: &str) -> bool {
-    let has = |t: &str| equals(&item["tags"], t);
-    match how {
-        "tags" => wanted.split(',').all(has),
-        "tags-any" => wanted.split(',').any(has),
-        "not-tags" => !wanted.split(',').all(has),
-        _ => !wanted.split(',').any(has),
-    }
-}
-
-/// Items that fit to all keys of the query, each by one of its values.
-fn filtered(kind: &Kind, query: &[(String, String)], mut items: Vec<Value>) -> Result<Vec<Value>, Fault> {
-    for (n, (key, _)) in query.iter().enumerate() {
-        if ORDERS.contains(&key.as_str()) || query[..n].iter().any(|(k, _)| k == key) {
-            continue;
-        }
-        let values = values(query, key);
-        if TAGS.contains(&key.as_str()) {
-            items.retain(|i| values.iter().all(|v| has_tags(i, key, v)));
-        } else if kind.attributes.contains(&key.as_str()) {
-            items.retain(|i| values.iter().any(|v| i.get(key).is_some_and(|have| equals(have, v))));
-        } else {
-            return Err(bad(format!("['{key}'] is invalid attribute for filtering")));
-        }
-    }
-    Ok(items)
-}
-
 fn order(a: &Value, b: &Value) -> Ordering {
     match (a, b) {
+        (Value::Null, _) | (_, Value::Null) => b.is_null().cmp(&a.is_null()),
         (Value::Number(a), Value::Number(b)) => {
             a.as_f64().partial_cmp(&b.as_f64()).unwrap_or(Ordering::Equal)
         }
@@ -72,32 +27,45 @@ fn order(a: &Value, b: &Value) -> Ordering {
     }
 }
 
-fn values<'q>(query: &'q [(String, String)], name: &str) -> Vec<&'q str> {
-    query.iter().filter(|(k, _)| k == name).map(|(_, v)| v.as_str()).collect()
+/// The values of a key that are not empty.
+fn values(ctx: &Ctx<'_>, key: &str) -> Vec<String> {
+    ctx.request.query_all(key).into_iter().filter(|v| !v.is_empty()).collect()
 }
 
-fn sorted(kind: &Kind, query: &[(String, String)], mut items: Vec<Value>) -> Result<Vec<Value>, Fault> {
-    let (keys, directions) = (values(query, "sort_key"), values(query, "sort_dir"));
-    if let Some(key) = keys.iter().find(|k| !kind.attributes.contains(k)) {
+fn sort(ctx: &Ctx<'_>, kind: &Kind, items: &mut [Value]) -> Result<(), Fault> {
+    let (keys, directions) = (values(ctx, "sort_key"), values(ctx, "sort_dir"));
+    if let Some(key) = keys.iter().find(|k| !kind.attributes.contains(&k.as_str())) {
         return Err(bad(format!("['{key}'] is invalid attribute for sort keys")));
     }
-    if keys.is_empty() {
-        return Ok(items);
+    if directions.len() > keys.len() || keys.len() > kind.attributes.len() {
+        return Err(bad("The number of sort_keys and sort_dirs must be same, with each key once"));
+    }
+    if let Some(direction) = directions.iter().find(|d| !matches!(d.as_str(), "asc" | "desc")) {
+        return Err(bad(format!(
+            "['{direction}'] is invalid value for sort_dirs, valid value is 'asc' and 'desc'"
+        )));
     }
     items.sort_by(|a, b| {
-        let by = keys.iter().enumerate().map(|(n, key)| {
-            let by = order(&a[*key], &b[*key]);
-            if directions.get(n) == Some(&"desc") { by.reverse() } else { by }
+        let mut by = keys.iter().enumerate().map(|(n, key)| {
+            let by = order(&a[key], &b[key]);
+            if directions.get(n).is_some_and(|d| d == "desc") { by.reverse() } else { by }
         });
-        by.fold(Ordering::Equal, Ordering::then)
+        by.find(|by| by.is_ne()).unwrap_or(Ordering::Equal)
     });
-    Ok(items)
+    Ok(())
+}
+
+/// The marker of an item: its id, or what stands for it in kinds that have none.
+fn marker_of(item: &Value) -> &str {
+    ["id", "alias", "network_id", "project_id", "name"]
+        .iter()
+        .find_map(|k| item[k].as_str())
+        .unwrap_or_default()
 }
 
 /// The address of a page beside this one.
-fn page(ctx: &Ctx<'_>, marker: &Value, back: bool) -> String {
-    let marker = marker.as_str().unwrap_or_default();
-    let next = ctx.request.next_page(marker);
+fn page(ctx: &Ctx<'_>, item: &Value, back: bool) -> String {
+    let next = ctx.request.next_page(marker_of(item));
     let next: String = match next.split_once('?') {
         Some((path, query)) => {
             let kept: Vec<&str> = query.split('&').filter(|p| !p.starts_with("page_reverse=")).collect();
@@ -108,9 +76,6 @@ fn page(ctx: &Ctx<'_>, marker: &Value, back: bool) -> String {
     format!("{}{next}{}", ctx.request.host, if back { "&page_reverse=True" } else { "" })
 }
 
-fn fields(ctx: &Ctx<'_>) -> Vec<String> {
-    ctx.request.queries().filter(|(k, v)| k == "fields" && !v.is_empty()).map(|(_, v)| v).collect()
-}
 fn chosen(fields: &[String], item: Value) -> Value {
     match item {
         Value::Object(o) if !fields.is_empty() => {
@@ -122,8 +87,31 @@ fn chosen(fields: &[String], item: Value) -> Value {
 
 /// `{"networks": [...]}` of those that the query asks for.
 pub fn list(ctx: &Ctx<'_>, kind: &Kind, items: Vec<Value>) -> Reply {
-    let query: Vec<(String, String)> = ctx.request.queries().collect();
-    let items = sorted(kind, &query, filtered(kind, &query, items)?)?;
+    list_with_hidden(ctx, kind, &[], items)
+}
+/// The same, of items with attributes that are there for filters alone.
+pub fn list_with_hidden(ctx: &Ctx<'_>, kind: &Kind, hidden: &[&str], items: Vec<Value>) -> Reply {
+    let is_attribute = |key: &str| kind.attributes.contains(&key) || hidden.contains(&key);
+    answer_list(ctx, kind, &Filters::parse(ctx.request, is_attribute, false)?, hidden, items)
+}
+/// The same for the collections at which Neutron ignores unknown filters.
+pub fn list_leniently(ctx: &Ctx<'_>, kind: &Kind, items: Vec<Value>) -> Reply {
+    let is_attribute = |key: &str| kind.attributes.contains(&key);
+    answer_list(ctx, kind, &Filters::parse(ctx.request, is_attribute, true)?, &[], items)
+}
+
+fn answer_list(
+    ctx: &Ctx<'_>,
+    kind: &Kind,
+    filters: &Filters,
+    hidden: &[&str],
+    mut items: Vec<Value>,
+) -> Reply {
+    let marker = ctx.request.query("marker");
+    let is_marker = |item: &Value| marker.as_deref() == Some(marker_of(item));
+    // The marker keeps its place although it may have stopped matching. It is never in the page.
+    items.retain(|item| is_marker(item) || filters.matches(item));
+    sort(ctx, kind, &mut items)?;
     let limit = match ctx.request.query("limit").filter(|l| !l.is_empty()) {
         None => 0,
         Some(text) => text.parse::<usize>().map_err(|_| {
@@ -131,9 +119,8 @@ pub fn list(ctx: &Ctx<'_>, kind: &Kind, items: Vec<Value>) -> Reply {
         })?,
     };
     let is_back = ctx.request.query("page_reverse").is_some_and(|v| v.eq_ignore_ascii_case("true"));
-    let marker = ctx.request.query("marker");
     // (A marker that is nowhere counts for nothing, as with stock.)
-    let at = marker.and_then(|m| items.iter().position(|i| i["id"] == m.as_str()));
+    let at = items.iter().position(is_marker);
     let (from, to) = match (at, is_back) {
         (Some(at), false) => (at + 1, items.len()),
         (Some(at), true) => (0, at),
@@ -151,14 +138,20 @@ pub fn list(ctx: &Ctx<'_>, kind: &Kind, items: Vec<Value>) -> Reply {
         && let (Some(first), Some(last)) = (shown.first(), shown.last())
     {
         if shown.len() >= limit || is_back {
-            links.push(json!({"rel": "next", "href": page(ctx, &last["id"], false)}));
+            links.push(json!({"rel": "next", "href": page(ctx, last, false)}));
         }
         if shown.len() >= limit || !is_back {
-            links.push(json!({"rel": "previous", "href": page(ctx, &first["id"], true)}));
+            links.push(json!({"rel": "previous", "href": page(ctx, first, true)}));
         }
     }
-    let fields = fields(ctx);
-    let items: Vec<Value> = items.into_iter().take(to).skip(from).map(|i| chosen(&fields, i)).collect();
+    let fields = values(ctx, "fields");
+    let show = |mut item: Value| {
+        if let Some(attributes) = item.as_object_mut() {
+            attributes.retain(|key, _| !hidden.contains(&key.as_str()));
+        }
+        chosen(&fields, item)
+    };
+    let items: Vec<Value> = items.into_iter().take(to).skip(from).map(show).collect();
     body.insert(kind.many.to_owned(), items.into());
     if !links.is_empty() {
         body.insert(format!("{}_links", kind.many), links.into());
@@ -168,7 +161,7 @@ pub fn list(ctx: &Ctx<'_>, kind: &Kind, items: Vec<Value>) -> Reply {
 
 /// `{"network": {...}}`.
 pub fn show(ctx: &Ctx<'_>, kind: &Kind, item: Value) -> Reply {
-    Ok(told(200, kind, chosen(&fields(ctx), item)))
+    Ok(told(200, kind, chosen(&values(ctx, "fields"), item)))
 }
 /// The same after a change.
 pub fn told(status: u16, kind: &Kind, item: Value) -> Answer {

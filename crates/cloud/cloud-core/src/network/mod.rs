@@ -5,6 +5,7 @@
 //!   `tags`, `about`: a file for each kind of thing.
 //! - `input`, `lists`, `addresses`, `ids`: what they share. `rule_match`: the packets that a rule of a group
 //!   matches. `mtu`: the options that bound a network's MTU.
+//! - `filters`: those of the lists. `lookups`: what other code reads of single resources.
 //! - `plan`: what one host shall have of all that, as a [`hostnet_core::Plan`].
 //! - `faults`: what of that a host could not set up.
 //! - `servers`: for compute, which makes, binds and removes the ports of servers in its own changes.
@@ -13,11 +14,13 @@ mod about;
 mod addresses;
 mod eye;
 mod faults;
+mod filters;
 mod floating;
 mod groups;
 mod ids;
 mod input;
 mod lists;
+mod lookups;
 mod mtu;
 mod networks;
 mod plan;
@@ -34,6 +37,7 @@ mod subnets;
 mod tags;
 
 pub use faults::set_faults;
+pub(crate) use lookups::{groups_of_ports, revision};
 pub use mtu::MtuOptions;
 pub use plan::plan;
 pub(crate) use rows::Tables;

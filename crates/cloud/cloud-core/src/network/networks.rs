@@ -309,16 +309,15 @@ fn count(n: u128) -> u64 {
 /// `GET /v2.0/network-ip-availabilities`.
 pub fn ip_uses(ctx: &Ctx<'_>, state: &State) -> Reply {
     let all = &state.network;
-    let version = ctx.request.query("ip_version");
-    let mut items: Vec<Value> = all.networks.iter().map(|n| ip_use(all, n, version.as_deref())).collect();
-    if let Some(v) = &version {
-        items.iter_mut().for_each(|i| i["ip_version"] = v.as_str().into());
-    }
-    let mut answer = lists::list(ctx, &USE, items)?.value();
-    for item in answer[USE.many].as_array_mut().into_iter().flatten() {
-        item.as_object_mut().map(|i| i.remove("ip_version"));
-    }
-    Ok(Answer::json(200, &answer))
+    // With both versions, or none, all subnets count.
+    let versions = ctx.request.query_all("ip_version");
+    let version = versions.first().filter(|first| versions.iter().all(|v| v == *first));
+    let items = all.networks.iter().map(|n| {
+        let mut item = ip_use(all, n, version.map(String::as_str));
+        item["ip_version"] = subnets(all, n).map(|s| if s.is_v6() { 6 } else { 4 }).collect();
+        item
+    });
+    lists::list_with_hidden(ctx, &USE, &["ip_version"], items.collect())
 }
 /// `GET /v2.0/network-ip-availabilities/{id}`.
 pub fn ip_use_of(ctx: &Ctx<'_>, state: &State) -> Reply {

@@ -107,7 +107,8 @@ fn vif(all: &Tables, p: &Port) -> (&'static str, Value) {
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     let (all, eye) = (&state.network, Eye::of(ctx));
     // (Asked most often: the ports of one server.)
-    let device = ctx.request.query("device_id").filter(|d| !d.is_empty());
+    let is_one = ctx.request.query_all("device_id").len() == 1 && ctx.request.query("marker").is_none();
+    let device = ctx.request.query("device_id").filter(|d| is_one && !d.is_empty());
     let items = match device {
         Some(d) => all
             .ports

@@ -1,6 +1,7 @@
 //! Quotas. The use of a project is counted when somebody asks, so it is never wrong.
 
-use super::input::{bad, fault};
+use super::input::{bad, fault, switch};
+use super::lists::{self, Kind};
 use super::rows::{Quota, Tables};
 use crate::ctx::{Ctx, Reply};
 use crate::state::State;
@@ -58,14 +59,15 @@ fn told(quota: &Value) -> Answer {
 }
 
 /// `GET /v2.0/quotas`: the projects that have limits of their own.
-pub fn list(_: &Ctx<'_>, state: &State) -> Reply {
+pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
+    const KIND: Kind = Kind { one: "quota", many: "quotas", attributes: &["project_id", "tenant_id"] };
     let all = &state.network;
     let quotas = all.quotas.iter().map(|q| {
         let mut one = json(all, &q.project);
         (one["project_id"], one["tenant_id"]) = (json!(q.project), json!(q.project));
         one
     });
-    Ok(Answer::json(200, &json!({"quotas": quotas.collect::<Vec<Value>>()})))
+    lists::list_leniently(ctx, &KIND, quotas.collect())
 }
 /// `GET /v2.0/quotas/{project_id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
@@ -89,7 +91,11 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let mut quota = all.quotas.get(project).cloned();
     let quota =
         quota.get_or_insert_with(|| Quota { project: project.to_owned(), limits: Default::default() });
-    for (name, value) in body.iter().filter(|(n, _)| !matches!(n.as_str(), "tenant_id" | "project_id")) {
+    // As in Zed, a limit may be below the usage unless `check_limit` is set. `force` asks for just that.
+    switch(Fields(&body), "force")?;
+    let checks_usage = switch(Fields(&body), "check_limit")? == Some(true);
+    let is_limit = |name: &str| !matches!(name, "tenant_id" | "project_id" | "force" | "check_limit");
+    for (name, value) in body.iter().filter(|(n, _)| is_limit(n)) {
         if !DEFAULTS.iter().any(|(n, _)| n == name) {
             return Err(bad(format!("Unrecognized attribute(s) '{name}'")).into());
         }
@@ -97,6 +103,13 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
             super::input::number(Fields(&body), name)?.filter(|l| (-1..=i64::from(i32::MAX)).contains(l));
         let limit =
             limit.ok_or_else(|| bad(format!("Invalid input for {name}. Reason: '{value}' is no limit.")))?;
+        let used = used(all, project, name);
+        if checks_usage && (0..used).contains(&limit) {
+            let says = format!(
+                "Quota limit {limit} for {name} must be greater than or equal to already used {used}"
+            );
+            return Err(bad(says).into());
+        }
         quota.limits.insert(name.clone(), limit);
     }
     all.quotas.put(quota.clone());

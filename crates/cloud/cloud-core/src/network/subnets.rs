@@ -69,7 +69,12 @@ fn json(s: &Subnet) -> Value {
 /// `GET /v2.0/subnets`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     let (all, eye) = (&state.network, Eye::of(ctx));
-    lists::list(ctx, &KIND, all.subnets.iter().filter(|s| eye.subnet(all, s)).map(json).collect())
+    let items = all.subnets.iter().filter(|s| eye.subnet(all, s)).map(|s| {
+        let mut item = json(s);
+        item["shared"] = all.networks.get(&s.network).is_some_and(|n| n.shared).into();
+        item
+    });
+    lists::list_with_hidden(ctx, &KIND, &["shared"], items.collect())
 }
 /// `GET /v2.0/subnets/{id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {

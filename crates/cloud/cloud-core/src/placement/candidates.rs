@@ -1,35 +1,71 @@
 //! `GET /allocation_candidates`: hosts that have room, with what they have and what is taken.
 
-use super::providers::{fresh, has_room, hosts, is_member, traits_of};
-use super::resources::{CLASSES, capacity, fits, of, wanted};
+use super::filters::{self, has_room};
+use super::providers::{fresh, hosts, traits_of};
+use super::resources::{CLASSES, capacity, of, wanted};
 use crate::compute;
 use crate::ctx::{Ctx, Reply};
 use crate::state::State;
 use http_core::Fault;
+use http_core::query::invalid;
 use serde_json::{Map, Value, json};
+use std::collections::{BTreeMap, BTreeSet};
 
-/// See the module's documentation.
+/// The keys of the query, each with the microversion that brought it.
+const KEYS: &[(u16, &str)] = &[
+    (0, "resources"),
+    (0, "limit"),
+    (0, "required"),
+    (0, "member_of"),
+    (0, "in_tree"),
+    (0, "root_required"),
+    (25, "group_policy"),
+    (36, "same_subtree"),
+];
+
+/// A key, and the suffix that names its request group: `resources1`, `required_NET`.
+fn split_suffix(key: &str) -> (&str, &str) {
+    let is_suffix =
+        |s: &str| s.len() <= 64 && s.bytes().all(|b| b.is_ascii_alphanumeric() || b"_-".contains(&b));
+    let split = |name: &'static str| Some((name, key.strip_prefix(name).filter(|s| is_suffix(s))?));
+    ["resources", "required", "member_of", "in_tree"].into_iter().find_map(split).unwrap_or((key, ""))
+}
+
+/// A host has no nested providers, so it must satisfy all request groups by itself.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     let request = ctx.request;
-    let Some(resources) = request.query("resources") else {
+    filters::only_keys(ctx, KEYS, |key| split_suffix(key).0)?;
+    let mut found: Vec<_> = hosts(state).filter(|h| h.is_up()).collect();
+    let (mut resources, mut groups) = (BTreeMap::<String, u64>::new(), BTreeSet::new());
+    for (key, text) in request.queries() {
+        match split_suffix(&key) {
+            ("resources", group) if groups.insert(group.to_owned()) => {
+                for (class, amount) in wanted(&request.query(&key).unwrap_or(text))? {
+                    let sum = resources.entry(class).or_default();
+                    *sum = sum.saturating_add(amount);
+                }
+            }
+            ("resources", _) => {}
+            (name, _) => filters::retain(state, &mut found, name, &text)?,
+        }
+    }
+    if resources.is_empty() {
         return Err(Fault::bad_request("'resources' is a required property").into());
-    };
-    let resources = wanted(&resources)?;
+    }
+    let are_several = groups.iter().filter(|group| !group.is_empty()).count() > 1;
+    match request.query("group_policy").as_deref() {
+        Some("isolate") if are_several => found.clear(),
+        Some("isolate" | "none") => {}
+        None if !are_several => {}
+        other => return Err(invalid("group_policy", other.unwrap_or_default(), "none or isolate").into()),
+    }
     let limit = match request.query("limit").map(|l| l.parse::<usize>()) {
         None => usize::MAX,
         Some(Ok(n @ 1..)) => n,
         Some(_) => return Err(Fault::bad_request("Invalid query string parameters: limit").into()),
     };
-    let is_wanted = |h: &compute::Host| {
-        request.queries().all(|(key, value)| match key.as_str() {
-            "required" | "root_required" => fits(h, &value),
-            "member_of" => is_member(state, h, &value),
-            "in_tree" => h.uuid == value,
-            _ => true,
-        })
-    };
     let (mut requests, mut summaries) = (Vec::new(), Map::new());
-    for h in hosts(state).filter(|h| h.is_up() && is_wanted(h)) {
+    for h in found {
         let used = compute::used(&state.compute, &h.name);
         if requests.len() >= limit || !has_room(h, &used, &resources) {
             continue;
@@ -41,7 +77,7 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
             }
         };
         if ctx.is_from(34) {
-            one["mappings"] = json!({"": [h.uuid]});
+            one["mappings"] = groups.iter().map(|group| (group.clone(), json!([h.uuid]))).collect();
         }
         requests.push(one);
         // (Before 1.27 only of the classes that were asked for.)

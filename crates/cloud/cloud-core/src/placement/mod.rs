@@ -7,6 +7,7 @@
 //! - `resources`: classes, amounts, and how queries name them.
 
 mod candidates;
+mod filters;
 mod providers;
 mod resources;
 mod routes;

@@ -1,6 +1,7 @@
 //! Hosts as resource providers, servers as consumers.
 
-use super::resources::{CLASSES, TRAITS, amounts, capacity, fits, inventory_json, of, wanted};
+use super::filters::{self, aggregates};
+use super::resources::{CLASSES, TRAITS, amounts, inventory_json};
 use crate::compute::{self, Host, Server, Used};
 use crate::ctx::{Ctx, Reply};
 use crate::state::State;
@@ -33,22 +34,6 @@ fn json(ctx: &Ctx<'_>, h: &Host) -> Value {
     one
 }
 
-/// Ids of the aggregates that a host is in.
-fn aggregates(state: &State, h: &Host) -> BTreeSet<String> {
-    let all = state.compute.aggregates.iter().filter(|a| a.hosts.contains(&h.name));
-    all.map(|a| a.uuid.clone()).collect()
-}
-/// `member_of`: an aggregate, or one of several (`in:a,b`).
-pub fn is_member(state: &State, h: &Host, wanted: &str) -> bool {
-    let own = aggregates(state, h);
-    let (wanted, is_not) = wanted.strip_prefix('!').map_or((wanted, false), |w| (w, true));
-    let mut any = wanted.strip_prefix("in:").unwrap_or(wanted).split(',');
-    any.any(|a| own.contains(a)) != is_not
-}
-/// True when there is room for all of this.
-pub fn has_room(h: &Host, used: &Used, wanted: &std::collections::BTreeMap<String, u64>) -> bool {
-    wanted.iter().all(|(class, n)| of(used, class) + n <= capacity(h, class))
-}
 /// Hosts that their agents have told about.
 pub fn hosts(state: &State) -> impl Iterator<Item = &Host> {
     state.compute.hosts.iter().filter(|h| h.facts.is_some())
@@ -59,21 +44,9 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     let known =
         [(0, "name"), (0, "uuid"), (3, "member_of"), (4, "resources"), (14, "in_tree"), (18, "required")];
     let mut found: Vec<&Host> = hosts(state).collect();
-    for (key, value) in ctx.request.queries() {
-        if !known.iter().any(|(from, name)| *name == key && ctx.is_from(*from)) {
-            let says = format!(
-                "Invalid query string parameters: Additional properties are not allowed ('{key}' was unexpected)"
-            );
-            return Err(Fault::bad_request(says).into());
-        }
-        let resources = if key == "resources" { wanted(&value)? } else { Default::default() };
-        found.retain(|h| match key.as_str() {
-            "name" => h.name == value,
-            "uuid" | "in_tree" => h.uuid == value,
-            "member_of" => is_member(state, h, &value),
-            "required" => fits(h, &value),
-            _ => has_room(h, &compute::used(&state.compute, &h.name), &resources),
-        });
+    filters::only_keys(ctx, &known, |key| key)?;
+    for (key, text) in ctx.request.queries() {
+        filters::retain(state, &mut found, &key, &text)?;
     }
     let all: Value = found.into_iter().map(|h| json(ctx, h)).collect();
     Ok(fresh(ctx, &json!({"resource_providers": all})))
@@ -165,6 +138,7 @@ pub fn consumer(ctx: &Ctx<'_>, state: &State) -> Reply {
 
 /// `GET /usages?project_id=X`.
 pub fn total(ctx: &Ctx<'_>, state: &State) -> Reply {
+    filters::only_keys(ctx, &[(0, "project_id"), (0, "user_id")], |key| key)?;
     let Some(project) = ctx.request.query("project_id") else {
         return Err(Fault::bad_request("'project_id' is a required property").into());
     };

@@ -2,7 +2,7 @@
 
 use super::providers::fresh;
 use super::resources::{CLASSES, TRAITS};
-use super::{VERSIONS, candidates, providers};
+use super::{VERSIONS, candidates, filters, providers};
 use crate::ctx::{Ctx, Halt, Reply};
 use crate::rights::Grant::{Admin, Service, Token};
 use crate::rights::{Rule, Target};
@@ -10,6 +10,7 @@ use crate::service::May::{self, Everybody};
 use crate::service::{Entry, change, read};
 use crate::state::State;
 use http_core::Method::{Delete, Post, Put};
+use http_core::query::invalid;
 use http_core::{Answer, Fault, Route};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -43,11 +44,22 @@ fn all_traits(state: &State) -> BTreeSet<&str> {
 }
 /// `GET /traits`.
 fn traits(ctx: &Ctx<'_>, state: &State) -> Reply {
-    let wanted = ctx.request.query("name").unwrap_or_default();
-    let fits = |t: &&str| match wanted.split_once(':') {
+    filters::only_keys(ctx, &[(0, "name"), (0, "associated")], |key| key)?;
+    let (name, associated) = (ctx.request.query("name"), ctx.request.boolean("associated")?);
+    let malformed = |text: &str| invalid("name", text, "in:NAME,NAME or startswith:PREFIX");
+    let wanted = name.as_deref().map(|text| {
+        text.split_once(':')
+            .filter(|(how, _)| matches!(*how, "in" | "startswith"))
+            .ok_or_else(|| malformed(text))
+    });
+    let wanted = wanted.transpose()?;
+    // A trait is known because hosts have it.
+    let are_associated = providers::hosts(state).next().is_some();
+    let fits = |t: &&str| match wanted {
+        _ if associated.is_some_and(|associated| associated != are_associated) => false,
         Some(("in", names)) => names.split(',').any(|n| n == *t),
-        Some(("startswith", start)) => t.starts_with(start),
-        _ => true,
+        Some((_, start)) => t.starts_with(start),
+        None => true,
     };
     Ok(fresh(ctx, &json!({"traits": all_traits(state).into_iter().filter(fits).collect::<Value>()})))
 }

@@ -3,9 +3,9 @@
 //! An attachment that the compute service made belongs to it: the server has the disk open, and a user who
 //! ended it here could give the volume to somebody else meanwhile (CVE-2023-2088).
 
-use super::common::{answer_list, body, lists, lost, only_project, sees, whole};
+use super::common::{answer_list, body, listable, lost, sees, whole};
 use super::find;
-use super::rows::{Attachment, Bond, Metadata, Status, Tables, Volume, of_project, of_volume};
+use super::rows::{Attachment, Bond, Metadata, Status, Tables, Volume, of_volume};
 use super::status::settle;
 use crate::ctx::{Ctx, Reply};
 use crate::here::Here;
@@ -84,29 +84,20 @@ fn json(a: &Attachment, connection: Value) -> Value {
     }})
 }
 
-fn listed<'s>(ctx: &Ctx<'_>, state: &'s State) -> Vec<&'s Attachment> {
-    let r = ctx.request;
-    let is =
-        |key: &str, value: Option<&str>| r.query(key).is_none_or(|wanted| Some(wanted.as_str()) == value);
-    let fits = |a: &&Attachment| {
-        lists(ctx, &a.project)
-            && is("volume_id", Some(&a.volume))
-            && is("instance_id", a.server.as_deref())
-            && is("status", Some(a.status.word()))
-    };
-    match only_project(ctx) {
-        Some(project) => state.volume.attachments.by(&of_project(project)).filter(fits).collect(),
-        None => state.volume.attachments.iter().filter(fits).collect(),
-    }
-}
 /// `GET /v3/{project_id}/attachments`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
-    answer_list(ctx, "attachments", "Volume attachment", listed(ctx, state), short_json)
+    answer_list(
+        ctx,
+        "attachments",
+        "Volume attachment",
+        listable(ctx, &state.volume.attachments)?,
+        short_json,
+    )
 }
 /// `GET /v3/{project_id}/attachments/detail`.
 pub fn details(ctx: &Ctx<'_>, state: &State) -> Reply {
     let show = |a: &Attachment| json(a, json!({}))["attachment"].take();
-    answer_list(ctx, "attachments", "Volume attachment", listed(ctx, state), show)
+    answer_list(ctx, "attachments", "Volume attachment", listable(ctx, &state.volume.attachments)?, show)
 }
 /// `GET /v3/{project_id}/attachments/{attachment_id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {

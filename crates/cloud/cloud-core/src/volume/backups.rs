@@ -1,11 +1,11 @@
 //! Backups of volumes: full ones, and ones that have only the differences to the one before.
 
 use super::common::{
-    ZONE, answer_list, body, flag, invalid, is_admin, links, lists, metadata, named, need_admin,
-    only_project, project, whole, words,
+    ZONE, answer_list, body, flag, invalid, is_admin, links, listable, metadata, need_admin, project, whole,
+    words,
 };
 use super::quotas::check;
-use super::rows::{Backup, CopyStatus, Status, Tables, Task, Volume, of_project, of_volume};
+use super::rows::{Backup, CopyStatus, Status, Tables, Task, Volume, of_volume};
 use super::status::hold;
 use super::{find, volumes};
 use crate::ctx::{Ctx, Reply};
@@ -47,27 +47,13 @@ fn full_json(ctx: &Ctx<'_>, state: &State, b: &Backup) -> Value {
     body
 }
 
-fn listed<'s>(ctx: &Ctx<'_>, state: &'s State) -> Vec<&'s Backup> {
-    let r = ctx.request;
-    let is = |key: &str, value: &str| r.query(key).is_none_or(|wanted| wanted == value);
-    let fits = |b: &&Backup| {
-        lists(ctx, &b.project)
-            && named(ctx, b.name.as_deref())
-            && is("status", b.status.word())
-            && is("volume_id", &b.volume)
-    };
-    match only_project(ctx) {
-        Some(project) => state.volume.backups.by(&of_project(project)).filter(fits).collect(),
-        None => state.volume.backups.iter().filter(fits).collect(),
-    }
-}
 /// `GET /v3/{project_id}/backups`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
-    answer_list(ctx, "backups", "Backup", listed(ctx, state), |b| short_json(ctx, b))
+    answer_list(ctx, "backups", "Backup", listable(ctx, &state.volume.backups)?, |b| short_json(ctx, b))
 }
 /// `GET /v3/{project_id}/backups/detail`.
 pub fn details(ctx: &Ctx<'_>, state: &State) -> Reply {
-    answer_list(ctx, "backups", "Backup", listed(ctx, state), |b| full_json(ctx, state, b))
+    answer_list(ctx, "backups", "Backup", listable(ctx, &state.volume.backups)?, |b| full_json(ctx, state, b))
 }
 /// `GET /v3/{project_id}/backups/{backup_id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {

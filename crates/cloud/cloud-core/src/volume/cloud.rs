@@ -1,7 +1,6 @@
-//! The service itself: versions, zones, services, pools, messages.
+//! The service itself: versions, zones, services, pools.
 
-use super::common::{HOST, ZONE, links, lost, need_admin, sees, whole};
-use super::rows::{Backup, Snapshot, Volume};
+use super::common::{HOST, ZONE, need_admin, whole};
 use crate::ctx::{Ctx, Reply};
 use crate::state::State;
 use crate::when::When;
@@ -58,16 +57,24 @@ pub fn extensions(_: &Ctx<'_>, _: &State) -> Reply {
     Ok(Answer::json(200, &json!({"extensions": ALL.iter().map(one).collect::<Vec<_>>()})))
 }
 /// `GET /v3/{project_id}/resource_filters`.
-pub fn filters(_: &Ctx<'_>, _: &State) -> Reply {
-    Ok(Answer::json(
-        200,
-        &json!({"resource_filters": [
-            {"resource": "volume", "filters": ["name", "status", "metadata", "bootable", "availability_zone", "size"]},
-            {"resource": "backup", "filters": ["name", "status", "volume_id"]},
-            {"resource": "snapshot", "filters": ["name", "status", "volume_id", "metadata"]},
-            {"resource": "attachment", "filters": ["volume_id", "status", "instance_id"]},
-        ]}),
-    ))
+pub fn filters(ctx: &Ctx<'_>, _: &State) -> Reply {
+    const ALL: &[(&str, &str)] = &[
+        (
+            "volume",
+            "name status metadata bootable availability_zone size created_at updated_at consumes_quota",
+        ),
+        ("backup", "name status volume_id"),
+        ("snapshot", "name status volume_id metadata availability_zone consumes_quota"),
+        ("attachment", "volume_id status instance_id attach_status"),
+        ("message", "resource_uuid resource_type event_id request_id message_level"),
+        ("pool", "name volume_type"),
+        ("volume_type", "is_public extra_specs"),
+    ];
+    let wanted = ctx.request.query("resource").filter(|r| !r.is_empty());
+    let all = ALL.iter().filter(|(resource, _)| wanted.as_deref().is_none_or(|w| w == *resource));
+    let all = all
+        .map(|(resource, keys)| json!({"resource": resource, "filters": keys.split(' ').collect::<Value>()}));
+    Ok(Answer::json(200, &json!({"resource_filters": all.collect::<Value>()})))
 }
 
 /// `GET /v3/{project_id}/os-services`. Whichever answers here is up; there are no others.
@@ -120,8 +127,21 @@ pub fn change_service(ctx: &Ctx<'_>, _: &mut State) -> Reply {
 /// `GET /v3/{project_id}/scheduler-stats/get_pools`.
 pub fn pools(ctx: &Ctx<'_>, state: &State) -> Reply {
     need_admin(ctx, "scheduler_extension:scheduler_stats:get_pools")?;
-    let mut pool = json!({"name": HOST});
-    if ctx.request.flag("detail").unwrap_or(false) {
+    let (mut pool, mut is_wanted) = (json!({"name": HOST}), true);
+    for (key, value) in ctx.request.queries() {
+        // The one pool takes volumes of each type.
+        match key.as_str() {
+            "name" => is_wanted &= value == HOST,
+            "volume_type" => is_wanted &= super::kinds::choose(ctx, state, Some(&value), None).is_ok(),
+            _ if key == "detail" || !ctx.is_from(31) => {}
+            _ => {
+                return Err(
+                    Fault::bad_request(format!("Invalid filters {key} are found in query options.")).into()
+                );
+            }
+        }
+    }
+    if ctx.request.switch("detail")? {
         let ceph = ctx.here.ceph.clone().unwrap_or_default();
         let gib = |bytes: u64| (bytes as f64 / f64::from(1 << 30) * 100.0).round() / 100.0;
         let allocated: u64 = state.volume.volumes.iter().map(|v| v.size).sum();
@@ -136,77 +156,7 @@ pub fn pools(ctx: &Ctx<'_>, state: &State) -> Reply {
             "filter_function": null, "goodness_function": null, "timestamp": When::from(ctx.now).micros(),
         });
     }
-    Ok(Answer::json(200, &json!({"pools": [pool]})))
-}
-
-// ---- messages: why something does not go on, or did not succeed -------------------------------------------
-
-/// A record with a reason to tell.
-enum Told<'s> {
-    Volume(&'s Volume),
-    Snapshot(&'s Snapshot),
-    Backup(&'s Backup),
-}
-impl Told<'_> {
-    /// Kind of the thing, its id and project, the time, the number of what was done, and the reason.
-    fn facts(&self) -> (&str, &str, &str, When, &str, &str) {
-        match self {
-            Told::Volume(v) => {
-                ("VOLUME", &v.id, &v.project, v.since, "001", v.why.as_deref().unwrap_or_default())
-            }
-            Told::Snapshot(s) => {
-                ("VOLUME_SNAPSHOT", &s.id, &s.project, s.since, "009", s.why.as_deref().unwrap_or_default())
-            }
-            Told::Backup(b) => {
-                ("VOLUME_BACKUP", &b.id, &b.project, b.since, "013", b.why.as_deref().unwrap_or_default())
-            }
-        }
-    }
-    /// A message has the id of the thing that it is of: there is one for each.
-    fn json(&self, ctx: &Ctx<'_>) -> Value {
-        const KEPT_DAYS: u32 = 30;
-        let (kind, id, project, at, action, why) = self.facts();
-        let until = ctx.now + std::time::Duration::from_secs(86_400 * u64::from(KEPT_DAYS));
-        json!({
-            "id": id, "event_id": format!("VOLUME_{kind}_{action}_001"), "user_message": why,
-            "message_level": "ERROR", "created_at": at.micros(), "guaranteed_until": When::from(until).micros(),
-            "request_id": null, "links": links(ctx, project, "messages", id), "resource_type": kind,
-            "resource_uuid": id,
-        })
-    }
-}
-fn told<'s>(ctx: &Ctx<'_>, state: &'s State) -> Vec<Told<'s>> {
-    let all = &state.volume;
-    let mut told: Vec<Told<'s>> = all.volumes.by("why").map(Told::Volume).collect();
-    told.extend(all.snapshots.by("why").map(Told::Snapshot));
-    told.extend(all.backups.by("why").map(Told::Backup));
-    told.retain(|t| sees(ctx, t.facts().2));
-    told
-}
-/// `GET /v3/{project_id}/messages`.
-pub fn messages(ctx: &Ctx<'_>, state: &State) -> Reply {
-    let all: Vec<Value> = told(ctx, state).iter().map(|t| t.json(ctx)).collect();
-    Ok(Answer::json(200, &json!({"messages": all})))
-}
-/// `GET /v3/{project_id}/messages/{message_id}`.
-pub fn message(ctx: &Ctx<'_>, state: &State) -> Reply {
-    let id = ctx.param("message_id");
-    let all = told(ctx, state);
-    let found = all.iter().find(|t| t.facts().1 == id).ok_or_else(|| lost("Message", id))?;
-    Ok(Answer::json(200, &json!({"message": found.json(ctx)})))
-}
-/// `DELETE /v3/{project_id}/messages/{message_id}`: the thing forgets the reason.
-pub fn forget(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    message(ctx, state)?;
-    let (id, all) = (ctx.param("message_id"), &mut state.volume);
-    if let Some(v) = all.volumes.get(id).cloned() {
-        all.save(Volume { why: None, ..v });
-    } else if let Some(s) = all.snapshots.get(id).cloned() {
-        all.save(Snapshot { why: None, ..s });
-    } else if let Some(b) = all.backups.get(id).cloned() {
-        all.save(Backup { why: None, ..b });
-    }
-    Ok(Answer::empty(204))
+    Ok(Answer::json(200, &json!({"pools": is_wanted.then_some(pool).as_slice()})))
 }
 
 /// Stock has these, and this release does not.

@@ -1,8 +1,10 @@
 //! Common to all files of this folder: rights over a thing, bodies, lists, links.
 
-use super::rows::Metadata;
+use super::filters::{Filtered, Selection, select};
+use super::rows::{Metadata, of_project};
 use crate::ctx::{Ctx, Reply};
-use crate::list::{self, Listed};
+use crate::list;
+use crate::table::{Row, Table};
 use http_core::{Answer, Cut, Fault, Fields};
 use serde_json::{Map, Value, json};
 
@@ -35,18 +37,17 @@ pub fn project(ctx: &Ctx<'_>) -> Result<String, Fault> {
 pub fn sees(ctx: &Ctx<'_>, project: &str) -> bool {
     is_admin(ctx) || ctx.caller().project() == Some(project)
 }
-/// The same in a list: an administrator says that he wants all.
-pub fn lists(ctx: &Ctx<'_>, project: &str) -> bool {
-    let r = ctx.request;
-    if is_admin(ctx) && r.flag("all_tenants").unwrap_or(false) {
-        return r.query("project_id").is_none_or(|wanted| wanted == project);
-    }
-    ctx.caller().project() == Some(project)
+/// The project whose things a list has. `None`: an administrator wants those of all.
+pub fn listed_project<'c>(ctx: &'c Ctx<'_>) -> Result<Option<&'c str>, Fault> {
+    let is_all = is_admin(ctx) && ctx.request.switch("all_tenants")?;
+    Ok((!is_all).then(|| ctx.caller().project().unwrap_or_default()))
 }
-/// The project whose things a list has, unless it has those of several.
-pub fn only_project<'c>(ctx: &'c Ctx<'_>) -> Option<&'c str> {
-    let all = is_admin(ctx) && ctx.request.flag("all_tenants").unwrap_or(false);
-    ctx.caller().project().filter(|_| !all)
+/// The records of a table that a list may have.
+pub fn listable<'s, R: Row>(ctx: &Ctx<'_>, table: &'s Table<R>) -> Result<Vec<&'s R>, Fault> {
+    Ok(match listed_project(ctx)? {
+        Some(project) => table.by(&of_project(project)).collect(),
+        None => table.iter().collect(),
+    })
 }
 
 pub fn lost(what: &str, id: &str) -> Fault {
@@ -139,41 +140,26 @@ pub fn links(ctx: &Ctx<'_>, project: &str, things: &str, id: &str) -> Value {
     ])
 }
 
-/// `{"volumes": [...]}`, sorted and in pages; `what` is in the message when the marker is unknown.
-pub fn answer_list<T: Listed>(
+/// `{"volumes": [...]}`: filtered, sorted and in pages. `what` is in the message when the marker is unknown.
+pub fn answer_list<T: Filtered>(
     ctx: &Ctx<'_>,
     name: &str,
     what: &str,
     all: Vec<&T>,
     show: impl Fn(&T) -> Value,
 ) -> Reply {
-    let count = all.len();
-    let Some(Cut { items, more }) = list::page(ctx.request, all, PAGE_MAX)? else {
+    let Selection { records, marker } = select(ctx, all)?;
+    let count = records.len();
+    let Some(Cut { items, more }) = list::page(ctx.request, records, marker, PAGE_MAX)? else {
         return Err(lost(what, &ctx.request.query("marker").unwrap_or_default()).into());
     };
     let mut body = Map::new();
     body.insert(name.to_owned(), items.iter().map(|t| show(t)).collect::<Vec<_>>().into());
     if let Some(last) = items.last().filter(|_| more) {
-        let next = format!("{}{}", ctx.request.host, ctx.request.next_page(last.id()));
-        body.insert(format!("{name}_links"), json!([{"rel": "next", "href": next}]));
+        body.insert(format!("{name}_links"), json!([{"rel": "next", "href": ctx.next_url(last.id())}]));
     }
-    if ctx.is_from(45) && ctx.request.flag("with_count").unwrap_or(false) {
+    if ctx.is_from(45) && ctx.request.switch("with_count")? {
         body.insert("count".into(), count.into());
     }
     Ok(Answer::json(200, &Value::Object(body)))
-}
-
-/// Whether text fits to a value of the query; from 3.34 on `name~=x` finds a part.
-pub fn named(ctx: &Ctx<'_>, name: Option<&str>) -> bool {
-    let r = ctx.request;
-    let whole = r.query("name").or_else(|| r.query("display_name"));
-    whole.is_none_or(|w| name == Some(w.as_str()))
-        && r.query("name~").is_none_or(|part| name.is_some_and(|n| n.contains(&part)))
-}
-/// Whether metadata have all pairs that the query wants: `metadata={'k': 'v'}`, in Python's or JSON's way.
-pub fn has_metadata(ctx: &Ctx<'_>, metadata: &Metadata) -> bool {
-    let Some(wanted) = ctx.request.query("metadata") else { return true };
-    let wanted: Option<Map<String, Value>> = serde_json::from_str(&wanted.replace('\'', "\"")).ok();
-    let has = |(k, v): (&String, &Value)| metadata.get(k).map(String::as_str) == v.as_str();
-    wanted.is_some_and(|w| w.iter().all(has))
 }

@@ -95,21 +95,23 @@ fn find_own(ctx: &Ctx<'_>, state: &State) -> Result<VolumeType, Fault> {
 
 /// `GET /v3/{project_id}/types`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
-    let r = ctx.request;
-    // (`is_public=None` means all. Users see those that they may use.)
-    let wanted = match r.query("is_public").as_deref() {
-        Some("None" | "none") => None,
-        Some(text) => Some(!matches!(text.to_lowercase().as_str(), "false" | "0" | "no" | "off")),
-        None if is_admin(ctx) => Some(true),
-        None => None,
+    // Members get the types that they may use, whatever they ask for. `None` means all.
+    let is_public = match ctx.request.query("is_public").filter(|_| is_admin(ctx)) {
+        None => Some(true),
+        Some(text) if text.eq_ignore_ascii_case("none") => None,
+        Some(_) => ctx.request.boolean("is_public")?,
     };
-    let fits = |t: &&VolumeType| {
-        t.is_open(ctx)
-            && wanted.is_none_or(|w| !is_admin(ctx) || t.is_public == w)
-            && r.query("name").is_none_or(|n| n == t.name)
+    let fits = |t: &&VolumeType| match is_public {
+        None => true,
+        Some(true) => t.is_public || t.projects.iter().any(|p| ctx.caller().project() == Some(p)),
+        Some(false) => !t.is_public,
     };
-    let all = state.volume.types.iter().filter(fits).collect();
-    answer_list(ctx, "volume_types", "Volume type", all, |t| t.json(ctx))
+    // A filter must not reveal specs that the caller may not see.
+    let mut all: Vec<VolumeType> = state.volume.types.iter().filter(fits).cloned().collect();
+    for t in &mut all {
+        t.specs.retain(|key, _| is_admin(ctx) || OPEN_SPECS.contains(&key.as_str()));
+    }
+    answer_list(ctx, "volume_types", "Volume type", all.iter().collect(), |t| t.json(ctx))
 }
 /// `GET /v3/{project_id}/types/{type_id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {

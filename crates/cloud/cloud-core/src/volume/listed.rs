@@ -1,6 +1,6 @@
 //! How lists of volumes and the like are sorted.
 
-use super::rows::{Attachment, Backup, Snapshot, Transfer, Volume, VolumeType};
+use super::rows::{Attachment, Backup, Qos, Snapshot, Transfer, Volume, VolumeType};
 use crate::list::{Key, Listed};
 use crate::when::When;
 
@@ -8,8 +8,17 @@ fn time(t: Option<When>) -> Key {
     t.map_or(Key::Nothing, |t| t.as_micros().into())
 }
 impl Listed for Volume {
-    const SORT_KEYS: &'static [&'static str] =
-        &["id", "status", "size", "availability_zone", "name", "created_at", "updated_at", "bootable"];
+    const SORT_KEYS: &'static [&'static str] = &[
+        "id",
+        "status",
+        "size",
+        "availability_zone",
+        "name",
+        "display_name",
+        "created_at",
+        "updated_at",
+        "bootable",
+    ];
     fn id(&self) -> &str {
         &self.id
     }
@@ -17,7 +26,7 @@ impl Listed for Volume {
         match name {
             "status" => self.status.word().into(),
             "size" => self.size.into(),
-            "name" => (&self.name).into(),
+            "name" | "display_name" => (&self.name).into(),
             "created_at" => self.created.as_micros().into(),
             "updated_at" => time(self.updated),
             "bootable" => u64::from(self.bootable).into(),
@@ -28,7 +37,7 @@ impl Listed for Volume {
 }
 impl Listed for Snapshot {
     const SORT_KEYS: &'static [&'static str] =
-        &["id", "status", "volume_id", "volume_size", "name", "created_at", "updated_at"];
+        &["id", "status", "volume_id", "volume_size", "name", "display_name", "created_at", "updated_at"];
     fn id(&self) -> &str {
         &self.id
     }
@@ -37,7 +46,7 @@ impl Listed for Snapshot {
             "status" => self.status.word().into(),
             "volume_id" => self.volume.as_str().into(),
             "volume_size" => self.size.into(),
-            "name" => (&self.name).into(),
+            "name" | "display_name" => (&self.name).into(),
             "created_at" => self.created.as_micros().into(),
             "updated_at" => time(self.updated),
             _ => self.id.as_str().into(),
@@ -45,8 +54,17 @@ impl Listed for Snapshot {
     }
 }
 impl Listed for Backup {
-    const SORT_KEYS: &'static [&'static str] =
-        &["id", "status", "volume_id", "size", "name", "created_at", "updated_at"];
+    const SORT_KEYS: &'static [&'static str] = &[
+        "id",
+        "status",
+        "volume_id",
+        "size",
+        "name",
+        "display_name",
+        "created_at",
+        "updated_at",
+        "data_timestamp",
+    ];
     fn id(&self) -> &str {
         &self.id
     }
@@ -55,20 +73,25 @@ impl Listed for Backup {
             "status" => self.status.word().into(),
             "volume_id" => self.volume.as_str().into(),
             "size" => self.size.into(),
-            "name" => (&self.name).into(),
-            "created_at" => self.created.as_micros().into(),
+            "name" | "display_name" => (&self.name).into(),
+            "created_at" | "data_timestamp" => self.created.as_micros().into(),
             "updated_at" => time(self.updated),
             _ => self.id.as_str().into(),
         }
     }
 }
 impl Listed for Attachment {
-    const SORT_KEYS: &'static [&'static str] = &["id", "created_at"];
+    const SORT_KEYS: &'static [&'static str] = &["id", "status", "attach_status", "volume_id", "created_at"];
     fn id(&self) -> &str {
         &self.id
     }
     fn sort_key(&self, name: &str) -> Key {
-        if name == "id" { self.id.as_str().into() } else { self.created.as_micros().into() }
+        match name {
+            "id" => self.id.as_str().into(),
+            "status" | "attach_status" => self.status.word().into(),
+            "volume_id" => self.volume.as_str().into(),
+            _ => self.created.as_micros().into(),
+        }
     }
 }
 impl Listed for Transfer {
@@ -94,6 +117,20 @@ impl Listed for VolumeType {
             "id" => self.id.as_str().into(),
             "name" => self.name.as_str().into(),
             _ => self.created.as_micros().into(),
+        }
+    }
+}
+impl Listed for Qos {
+    const SORT_KEYS: &'static [&'static str] = &["id", "name", "created_at"];
+    fn id(&self) -> &str {
+        &self.id
+    }
+    fn sort_key(&self, name: &str) -> Key {
+        match name {
+            "id" => self.id.as_str().into(),
+            "name" => self.name.as_str().into(),
+            // They have no time, so the ids decide.
+            _ => Key::Nothing,
         }
     }
 }

@@ -6,6 +6,8 @@
 //!   `quotas`: a file for each kind of thing. `metadata` is common to volumes and snapshots; `cloud` tells of
 //!   the service itself.
 //! - `find`: things by their ids. `status`: statuses that follow from other records.
+//! - `filters` (with `literal`), `listed`: what lists are filtered and sorted by. `messages`: those for
+//!   users.
 //! - `work`: the orders of the records (`orders`), and their ends ([`crate::jobs`]).
 //! - `sharing`: the RBD features of volumes that several servers may have.
 //! - `servers`: what the compute service does with volumes, in its own changes.
@@ -20,9 +22,12 @@ mod attachments;
 mod backups;
 mod cloud;
 mod common;
+mod filters;
 mod find;
 mod kinds;
 mod listed;
+mod literal;
+mod messages;
 mod metadata;
 mod orders;
 mod policy;

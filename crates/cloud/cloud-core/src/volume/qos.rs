@@ -32,8 +32,7 @@ fn consumer(f: Fields<'_>) -> Result<Option<String>, Fault> {
 /// `GET /v3/{project_id}/qos-specs`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     need_admin(ctx, "volume_extension:qos_specs_manage:get_all")?;
-    let all: Vec<Value> = state.volume.qos.iter().map(qos_json).collect();
-    Ok(Answer::json(200, &json!({"qos_specs": all})))
+    super::common::answer_list(ctx, "qos_specs", "QoS spec", state.volume.qos.iter().collect(), qos_json)
 }
 /// `GET /v3/{project_id}/qos-specs/{qos_id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
@@ -90,7 +89,7 @@ fn part(state: &mut State, qos: &str) {
 /// `DELETE /v3/{project_id}/qos-specs/{qos_id}`.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let id = find(ctx, state)?.id.clone();
-    if !ctx.request.flag("force").unwrap_or(false) && !users(state, &id).is_empty() {
+    if ctx.request.boolean("force")? != Some(true) && !users(state, &id).is_empty() {
         return Err(Fault::bad_request(format!("QoS Specs {id} is still associated with entities.")).into());
     }
     part(state, &id);

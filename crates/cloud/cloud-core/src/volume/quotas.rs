@@ -121,8 +121,8 @@ fn own<'c>(ctx: &'c Ctx<'_>) -> Result<&'c str, Fault> {
 /// `GET /v3/{project_id}/os-quota-sets/{target_id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
     let (project, all) = (own(ctx)?, &state.volume);
-    let mut set = match ctx.request.flag("usage") {
-        Some(true) => names(all)
+    let mut set = match ctx.request.switch("usage")? {
+        true => names(all)
             .into_iter()
             .map(|(name, count)| {
                 let limit = limit(all, project, &name);

@@ -1,7 +1,8 @@
 //! The paths of volumes, each with its rule and its handler.
 
 use super::{
-    actions, attachments, backups, cloud, kinds, metadata, qos, quotas, snapshots, transfers, volumes,
+    actions, attachments, backups, cloud, kinds, messages, metadata, qos, quotas, snapshots, transfers,
+    volumes,
 };
 use crate::ctx::{Ctx, Reply};
 use crate::rights::Target;
@@ -133,9 +134,9 @@ pub const ROUTES: &[Route<Entry>] = &[
     get("/v3/{project_id}/os-services", cloud::services),
     set(Put, "/v3/{project_id}/os-services/{what}", cloud::change_service),
     get("/v3/{project_id}/scheduler-stats/get_pools", cloud::pools),
-    get("/v3/{project_id}/messages", cloud::messages),
-    get("/v3/{project_id}/messages/{message_id}", cloud::message),
-    set(Delete, "/v3/{project_id}/messages/{message_id}", cloud::forget),
+    get("/v3/{project_id}/messages", messages::list),
+    get("/v3/{project_id}/messages/{message_id}", messages::show),
+    set(Delete, "/v3/{project_id}/messages/{message_id}", messages::delete),
     // Not here yet: whoever asks is told so.
     get("/v3/{project_id}/os-hosts", cloud::absent),
     get("/v3/{project_id}/capabilities/{host}", cloud::absent),

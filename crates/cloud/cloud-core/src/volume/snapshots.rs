@@ -1,11 +1,9 @@
 //! Snapshots of volumes.
 
-use super::common::{
-    answer_list, body, flag, has_metadata, lists, metadata, named, need_admin, only_project, whole, words,
-};
+use super::common::{answer_list, body, flag, listable, metadata, need_admin, whole, words};
 use super::find;
 use super::quotas::check;
-use super::rows::{CopyStatus, Snapshot, Status, of_project};
+use super::rows::{CopyStatus, Snapshot, Status};
 use crate::ctx::{Ctx, Reply};
 use crate::state::State;
 use http_core::{Answer, Fault, Fields};
@@ -35,29 +33,13 @@ fn full_json(ctx: &Ctx<'_>, s: &Snapshot) -> Value {
     body
 }
 
-fn listed<'s>(ctx: &Ctx<'_>, state: &'s State) -> Vec<&'s Snapshot> {
-    let r = ctx.request;
-    let is = |key: &str, value: &str| r.query(key).is_none_or(|wanted| wanted == value);
-    let fits = |s: &&Snapshot| {
-        lists(ctx, &s.project)
-            && named(ctx, s.name.as_deref())
-            && is("status", s.status.word())
-            && is("volume_id", &s.volume)
-            && is("id", &s.id)
-            && has_metadata(ctx, &s.metadata)
-    };
-    match only_project(ctx) {
-        Some(project) => state.volume.snapshots.by(&of_project(project)).filter(fits).collect(),
-        None => state.volume.snapshots.iter().filter(fits).collect(),
-    }
-}
 /// `GET /v3/{project_id}/snapshots`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
-    answer_list(ctx, "snapshots", "Snapshot", listed(ctx, state), |s| json(ctx, s))
+    answer_list(ctx, "snapshots", "Snapshot", listable(ctx, &state.volume.snapshots)?, |s| json(ctx, s))
 }
 /// `GET /v3/{project_id}/snapshots/detail`.
 pub fn details(ctx: &Ctx<'_>, state: &State) -> Reply {
-    answer_list(ctx, "snapshots", "Snapshot", listed(ctx, state), |s| full_json(ctx, s))
+    answer_list(ctx, "snapshots", "Snapshot", listable(ctx, &state.volume.snapshots)?, |s| full_json(ctx, s))
 }
 /// `GET /v3/{project_id}/snapshots/{snapshot_id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {

@@ -1,6 +1,6 @@
 //! Transfers: a volume goes to another project. Whoever has the key takes it.
 
-use super::common::{answer_list, body, flag, links, lists, lost, project, words};
+use super::common::{answer_list, body, flag, links, listed_project, lost, project, words};
 use super::find;
 use super::quotas::check;
 use super::rows::{Snapshot, Status, Transfer, Volume, of_volume};
@@ -34,18 +34,17 @@ fn json(ctx: &Ctx<'_>, t: &Transfer) -> Value {
     Value::Object(body)
 }
 
-fn listed<'s>(ctx: &Ctx<'_>, state: &'s State) -> Vec<&'s Transfer> {
-    let name = ctx.request.query("name");
-    let fits = |t: &&Transfer| lists(ctx, &t.from) && (name.is_none() || name == t.name);
-    state.volume.transfers.iter().filter(fits).collect()
+fn listed<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<Vec<&'s Transfer>, Fault> {
+    let project = listed_project(ctx)?;
+    Ok(state.volume.transfers.iter().filter(|t| project.is_none_or(|p| p == t.from)).collect())
 }
 /// `GET /v3/{project_id}/os-volume-transfer`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
-    answer_list(ctx, "transfers", "Transfer", listed(ctx, state), |t| Value::Object(short_json(ctx, t)))
+    answer_list(ctx, "transfers", "Transfer", listed(ctx, state)?, |t| Value::Object(short_json(ctx, t)))
 }
 /// `GET /v3/{project_id}/os-volume-transfer/detail`.
 pub fn details(ctx: &Ctx<'_>, state: &State) -> Reply {
-    answer_list(ctx, "transfers", "Transfer", listed(ctx, state), |t| json(ctx, t))
+    answer_list(ctx, "transfers", "Transfer", listed(ctx, state)?, |t| json(ctx, t))
 }
 
 /// The transfer's id is enough to find it: the one that accepts it does not have the volume yet.

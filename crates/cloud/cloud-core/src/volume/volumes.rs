@@ -1,13 +1,11 @@
 //! Volumes: making, showing, listing, changing, deleting.
 
 use super::common::{
-    HOST, SERVICE_ID, ZONE, answer_list, body, flag, has_metadata, invalid, is_admin, links, lists, lost,
-    metadata, named, number, only_project, project, words,
+    HOST, SERVICE_ID, ZONE, answer_list, body, flag, invalid, is_admin, links, listable, lost, metadata,
+    number, project, words,
 };
 use super::quotas::{check, check_size};
-use super::rows::{
-    Attachment, Bond, CopyStatus, Metadata, Origin, Status, Task, Volume, of_project, of_volume,
-};
+use super::rows::{Attachment, Bond, CopyStatus, Metadata, Origin, Status, Task, Volume, of_volume};
 use super::status::hold;
 use super::{find, kinds};
 use crate::ctx::{Ctx, Reply};
@@ -81,37 +79,19 @@ pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
     Ok(Answer::json(200, &json!({"volume": full_json(ctx, state, volume)})))
 }
 
-fn listed<'s>(ctx: &Ctx<'_>, state: &'s State) -> Vec<&'s Volume> {
-    let r = ctx.request;
-    let is = |key: &str, value: &str| r.query(key).is_none_or(|wanted| wanted.eq_ignore_ascii_case(value));
-    let fits = |v: &&Volume| {
-        lists(ctx, &v.project)
-            && named(ctx, v.name.as_deref())
-            && is("status", v.status.word())
-            && is("id", &v.id)
-            && is("size", &v.size.to_string())
-            && is("availability_zone", ZONE)
-            && r.flag("bootable").is_none_or(|b| b == v.bootable)
-            && has_metadata(ctx, &v.metadata)
-    };
-    match only_project(ctx) {
-        Some(project) => state.volume.volumes.by(&of_project(project)).filter(fits).collect(),
-        None => state.volume.volumes.iter().filter(fits).collect(),
-    }
-}
 /// `GET /v3/{project_id}/volumes`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     let show =
         |v: &Volume| json!({"id": v.id, "name": v.name, "links": links(ctx, &v.project, "volumes", &v.id)});
-    answer_list(ctx, "volumes", "Volume", listed(ctx, state), show)
+    answer_list(ctx, "volumes", "Volume", listable(ctx, &state.volume.volumes)?, show)
 }
 /// `GET /v3/{project_id}/volumes/detail`.
 pub fn details(ctx: &Ctx<'_>, state: &State) -> Reply {
-    answer_list(ctx, "volumes", "Volume", listed(ctx, state), |v| full_json(ctx, state, v))
+    answer_list(ctx, "volumes", "Volume", listable(ctx, &state.volume.volumes)?, |v| full_json(ctx, state, v))
 }
 /// `GET /v3/{project_id}/volumes/summary`.
 pub fn summary(ctx: &Ctx<'_>, state: &State) -> Reply {
-    let all = listed(ctx, state);
+    let all = super::filters::select(ctx, listable(ctx, &state.volume.volumes)?)?.records;
     let mut body = json!({"total_count": all.len(), "total_size": all.iter().map(|v| v.size).sum::<u64>()});
     if ctx.is_from(36) {
         let mut metadata: Map<String, Value> = Map::new();
@@ -349,8 +329,8 @@ pub fn begin_delete(
 /// `DELETE /v3/{project_id}/volumes/{volume_id}`.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let volume = find::volume(ctx, state, ctx.param("volume_id"))?.clone();
-    let (cascade, force) = (ctx.request.flag("cascade").unwrap_or(false), ctx.request.flag("force"));
-    let force = force.unwrap_or(false) && ctx.is_from(23);
+    let cascade = ctx.request.boolean("cascade")? == Some(true);
+    let force = ctx.is_from(23) && ctx.request.boolean("force")? == Some(true);
     if force {
         super::common::need_admin(ctx, "volume:force_delete")?;
     }

@@ -69,8 +69,8 @@ fn an_upload_counts_when_its_ticket_says_so_and_once() {
     assert_eq!((&shown["status"], &shown["size"]), (&json!("active"), &json!(3_u64 << 30)));
     assert_eq!(shown["os_distro"], "debian");
     let mut answer = w.call(&admin, Get, &format!("{path}/file"), Value::Null);
-    let Some(Flow::Send { image, size, project }) = Flow::take(&mut answer) else { panic!("{answer:?}") };
-    assert_eq!((image, size, project.is_empty()), (id, 3 << 30, false));
+    let Some(Flow::Send { image, range, project }) = Flow::take(&mut answer) else { panic!("{answer:?}") };
+    assert_eq!((image, range, project.is_empty()), (id, 0..3 << 30, false));
 }
 
 #[test]

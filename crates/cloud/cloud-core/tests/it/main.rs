@@ -2,10 +2,12 @@
 
 mod attacks;
 mod blocks;
+mod conditions;
 mod ensemble;
 mod golden;
 mod images;
 mod levels;
+mod lists;
 mod logins;
 mod network;
 mod network_settings;

@@ -9,6 +9,7 @@ use cloud_core::image::Content;
 use rados::Local;
 use rados_core::Pool;
 use rbd_core::{Draft, Image, Open};
+use std::ops::Range;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
@@ -72,18 +73,18 @@ pub async fn store(
 /// Sends the bytes of an open image, in order.
 async fn send<T>(
     image: &Image<Local>,
-    size: u64,
+    range: Range<u64>,
     stop: &Stop,
     to: &mpsc::Sender<T>,
     wrap: impl Fn(Bytes) -> T,
 ) -> Result<(), Fail> {
     const WHAT: &str = "reading the image's bytes";
     let mut reads = std::collections::VecDeque::new();
-    let mut next = 0;
+    let mut next = range.start;
     loop {
-        while next < size && reads.len() < AT_ONCE {
+        while next < range.end && reads.len() < AT_ONCE {
             let (image, from) = (image.clone(), next);
-            let length = READ.min(size - from);
+            let length = READ.min(range.end - from);
             reads.push_back(tokio::task::spawn_local(async move { image.read(from, length).await }));
             next += length;
         }
@@ -97,10 +98,11 @@ async fn send<T>(
     }
 }
 
-/// Sends an image's file.
-pub async fn load(local: Local, id: String, size: u64, to: mpsc::Sender<Bytes>) -> Result<(), Fail> {
+/// Sends a range of an image's file.
+pub async fn load(local: Local, id: String, range: Range<u64>, to: mpsc::Sender<Bytes>) -> Result<(), Fail> {
     let image = open_at(&pool(&local, "images").await?, &id, volumes::IMAGE_SNAP).await?;
-    with(image, async |image: &Image<Local>| send(image, size, &Stop::default(), &to, |b| b).await).await
+    with(image, async |image: &Image<Local>| send(image, range.clone(), &Stop::default(), &to, |b| b).await)
+        .await
 }
 
 /// Sends a disk as it is now: the first half of an image that is made of it. It is named by pool and image.
@@ -119,7 +121,7 @@ pub async fn load_disk(
     });
     taken.await?;
     let sent = with(open_at(&disks, &name, &snap).await?, async |image: &Image<Local>| {
-        send(image, image.size(), &stop, &to, Some).await
+        send(image, 0..image.size(), &stop, &to, Some).await
     })
     .await;
     with(open(&disks, &name).await?, async |v: &Image<Local>| super::remove_snap(v, &snap).await).await?;
