@@ -17,10 +17,12 @@ stop KILL mon.c
 daemon mon.c --extract-monmap "$T/old"
 cp "$T/old" "$T/map"; monmaptool "$T/map" --rm a --rm b >/dev/null
 expect_fail 1 "mon.a answers at" daemon mon.c --inject-monmap "$T/map"
-daemon mon.c; wait_for_quorum a,b,c
+daemon mon.c
 
 say "the survivor serves alone, with the last change"
 our ceph config-key set last acknowledged 2>/dev/null
+# The leader lists a restarted monitor in its quorum before that has caught up. Only its own answer shows that it has.
+same "$(our ceph -m "$(addresses "$T/old" c)" config-key get last 2>/dev/null)" acknowledged
 stop KILL mon.a mon.b mon.c
 expect_fail 1 "mon.a is not in the map" daemon mon.a --inject-monmap "$T/map"
 expect_fail 1 "is no monitor map" daemon mon.c --inject-monmap "$CEPH_CONF"
