@@ -68,3 +68,25 @@ fn the_level_rises_when_all_members_and_agents_read_it_and_then_older_agents_are
     assert!(refusal.status == 409 && refusal.value().to_string().contains("reads up to level 1"));
     assert_eq!(agent(&mut w, secret, true, 7).status, 204);
 }
+
+#[test]
+fn finalizing_gives_the_hosts_a_new_plan() {
+    let mut w = World::on(1, Options::default(), |keys| drop(keys.remove(replica::level::KEY)));
+    let made = w.post("/compute/agents", json!({"agent": {"host": "node"}}));
+    let secret = made["agent"]["secret"].as_str().unwrap();
+    agent(&mut w, secret, true, 1);
+    for name in ["b", "c"] {
+        w.event(0, Event::Announced { name: name.into(), reads: NEWEST });
+    }
+    let level = NEWEST.to_string();
+    let desired = |w: &mut World| {
+        let headers = [("x-auth-token", secret), (HEADER, level.as_str())];
+        let request = w.request(Get, "/compute/agents/node/state", &headers, &Value::Null);
+        w.ask(0, request).expect("an answer").value()
+    };
+    let before = desired(&mut w);
+    assert_eq!(finalize(&mut w).status, 200);
+    let after = desired(&mut w);
+    assert_eq!([&before, &after].map(|state| state["network"]["flooding"] == true), [false, true]);
+    assert_ne!(before["version"], after["version"], "an agent waits for another version");
+}
