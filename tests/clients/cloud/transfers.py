@@ -20,6 +20,7 @@ def tenant(name):
     project = admin.ok("POST", "/identity/v3/projects", {"project": {"name": name}})["project"]["id"]
     admin.ok("PUT", f"/identity/v3/projects/{project}/users/{user}/roles/{role}")
     client = copy.copy(admin)
+    client.project = project
     identity = {"methods": ["token"], "token": {"id": admin.token}}
     client.ok("POST", "/identity/v3/auth/tokens", {"auth": {"identity": identity, "scope": {"project": {"id": project}}}})
     return client
@@ -40,8 +41,9 @@ def stall(client):
 
 
 print("two projects stall their uploads, and a third uploads")
-stalled = [stall(client) for client in [tenant("stalls-1"), tenant("stalls-2")] for _ in range(9)]
-third, file = tenant("uploads"), bytes(1024) + os.urandom(2 << 20)
+first, second, third = tenant("stalls-1"), tenant("stalls-2"), tenant("uploads")
+stalled = [stall(client) for client in [first, second] for _ in range(9)]
+file = bytes(1024) + os.urandom(2 << 20)
 image = new_image(third)
 third.ok("PUT", f"{image}/file", file)
 for link in stalled:
@@ -61,3 +63,5 @@ same(third.ask("DELETE", image, headers={"if-match": "\xfc"})[0], 412)
 wait("the number of uploads", lambda: len(admin.ok("GET", f"{IMAGES}?status=saving")["images"]), 0)
 for thing in admin.all("image"):
     admin.ok("DELETE", f"{IMAGES}/{thing['id']}")
+for client in [first, second, third]:
+    admin.ok("DELETE", f"/identity/v3/projects/{client.project}")
