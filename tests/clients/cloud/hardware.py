@@ -252,7 +252,19 @@ def bandwidth():
     delete(one)
 
 
-for step in models, scsi, iso, uefi, shared, guest, bandwidth:
+def cpu_shares():
+    """Shares of the processor reach the cgroup. The libvirt that `up` starts has none: the server fails, and says so."""
+    with open(f"{folder}/cloud.json") as f:
+        has_cgroups = json.load(f)["hypervisor"] != "own"
+    one = server(image({}), {"quota:cpu_shares": "512"}, "ACTIVE" if has_cgroups else "ERROR")
+    if has_cgroups:
+        assert "512" in output("virsh", "schedinfo", one)
+    else:
+        assert "cgroup" in cloud.find("server", one)["fault"]["message"]
+    delete(one)
+
+
+for step in models, scsi, iso, uefi, shared, guest, bandwidth, cpu_shares:
     if step.__name__ in sys.argv[3:] or not sys.argv[3:]:
         print("--", step.__doc__, flush=True)
         step()

@@ -21,7 +21,14 @@ pub(super) fn tune(parent: &str, limits: &Limits, names: &[&str]) -> Option<Elem
 }
 
 pub(super) fn cputune(hardware: &Hardware) -> Option<Element> {
-    tune("cputune", &hardware.cpu_limits, &CPU_LIMITS)
+    /// Linux's default.
+    const PERIOD_US: u64 = 100_000;
+    let mut limits = hardware.cpu_limits.clone();
+    // A libvirt without cgroups ignores shares, but refuses to start a domain with a period.
+    if limits.contains_key("shares") {
+        limits.entry("period".into()).or_insert(PERIOD_US);
+    }
+    tune("cputune", &limits, &CPU_LIMITS)
 }
 
 fn yes_no(is: bool) -> &'static str {

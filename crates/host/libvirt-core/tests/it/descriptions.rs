@@ -249,6 +249,30 @@ fn devices_screen_and_console_are_read_back() {
 }
 
 #[test]
+fn what_only_kvm_or_a_full_host_can_run_is_described() {
+    let mut domain = Domain { accelerated: true, ..image_and_volume() };
+    assert!(domain.element().to_xml().contains("<cpu><topology"));
+    let limit = |name: &str| [(name.to_owned(), 2000), ("x/><y".to_owned(), 1)].into();
+    domain.hardware = Hardware {
+        cpu: host_state::hardware::CpuModel::Host,
+        windows: true,
+        cpu_limits: limit("shares"),
+        ..Hardware::default()
+    };
+    domain.interfaces[0].nic.inbound = limit("average");
+    let xml = domain.element().to_xml();
+    for part in [
+        "<cpu mode='host-model'>",
+        "<hyperv><relaxed state='on'/>",
+        "<timer name='hypervclock' present='yes'/>",
+        "<cputune><shares>2000</shares><period>100000</period></cputune>",
+        "<bandwidth><inbound average='2000'/></bandwidth>",
+    ] {
+        assert!(xml.contains(part), "{part} in {xml}");
+    }
+}
+
+#[test]
 fn a_library_path_becomes_a_variable_of_qemu() {
     let plain = boot_from_volume();
     assert!(!plain.element().to_xml().contains("qemu:"));

@@ -98,7 +98,8 @@ pub fn check_hot_plug(s: &Server, d: &Disk) -> Result<(), Fault> {
     let what = match bus(&s.hardware.profile, drive) {
         _ if is_off => return Ok(()),
         _ if drive.cdrom => "A CD".to_owned(),
-        bus @ (Bus::Ide | Bus::Sata) => format!("A disk on the bus {}", bus.word()),
+        // USB could, but has no free port on `pc`.
+        bus @ (Bus::Ide | Bus::Sata | Bus::Usb) => format!("A disk on the bus {}", bus.word()),
         _ => return Ok(()),
     };
     Err(Fault::conflict(format!(
