@@ -64,6 +64,9 @@ def guest(name, host, net, *open_ports):
     sh("wire", f"ip netns add {name}; ip -n {host} link add {tap(port)} type veth peer name eth0 netns {name}")
     sh(name, f"""ip link set eth0 address {port["mac_address"]} mtu 1450 up; ip address add {port["ip"]}/24 dev eth0
         ip route add default via {port["ip"].rsplit(".", 1)[0]}.1""")
+    for fixed in port["fixed_ips"][1:]:
+        port["ip6"] = fixed["ip_address"]
+        sh(name, f"ip address add {port['ip6']}/64 dev eth0 nodad")
     lab.bind(port, host)
     lab.until("port", port, "ACTIVE")
     return port
@@ -94,6 +97,7 @@ def arrives(sender, to, receiver, payload=b"marker"):
 
 public = network("203.0.113.0/24", "public", **{"router:external": True})
 private = network("10.0.0.0/24")
+lab.make("subnet", network_id=private["id"], cidr="fd00::/64", ip_version=6)
 router = new_router("router", private)
 far = guest("far", "h2", private, ("udp", 7), ("tcp", 80))
 server = guest("server", "h1", private, ("tcp", 80), ("tcp", 81), ("udp", 7), ("udp", 8))
@@ -133,6 +137,31 @@ def a_hosts_first_guest_is_filtered():
     new_socket("far", SOCK_DGRAM, address="10.0.9.9").sendto(b"forged", (server["ip"], 7))
     assert b"forged" not in arrives(own, (server["ip"], 7), target)[0]
     sh("far", "ip address delete 10.0.9.9/32 dev eth0")
+
+
+def replies_pass_where_no_rule_allows_them():
+    """The asker has no ingress rule and the other guest no egress rule, in both IP versions."""
+    other = guest("other", "h1", private)
+    (group,) = other["security_groups"]
+    for rule in lab.cloud.ok("GET", f"/network/v2.0/security-groups/{group}")["security_group"]["security_group_rules"]:
+        lab.cloud.ok("DELETE", f"/network/v2.0/security-group-rules/{rule['id']}")
+    for ethertype in ["IPv4", "IPv6"]:
+        lab.make("security_group_rule", security_group_id=group, direction="ingress", ethertype=ethertype)
+    for version in ["ip6", "ip"]:
+        address, echo = other[version], new_socket("other", SOCK_DGRAM, 7, other[version])
+        asker, unasked = (new_socket("client", SOCK_DGRAM, port, client[version]) for port in (1000, 1001))
+        _, source = arrives(asker, (address, 7), echo)
+        echo.sendto(b"unasked", unasked.getsockname())
+        arrives(echo, source, asker)
+        arrives(unasked, (address, 7), echo, b"now")
+        assert b"unasked" not in arrives(echo, unasked.getsockname(), unasked)[0]
+        sh("client", f"ping -q -c 1 -w {10 * PATIENCE} {address}")
+        with new_socket("other", SOCK_STREAM, 80, address) as accepting:
+            accepting.listen()
+            with new_socket("client", SOCK_STREAM, address=client[version]) as near:
+                near.connect((address, 80))
+                accepting.accept()[0].sendall(b"x")
+                assert near.recv(1) == b"x"
 
 
 def closed_connections_are_forgotten_soon():
@@ -365,6 +394,7 @@ def a_flood_fills_no_set_that_others_need():
 for test in [
     a_hosts_first_guest_is_filtered,
     closed_connections_are_forgotten_soon,
+    replies_pass_where_no_rule_allows_them,
     only_hosts_send_into_tunnels,
     ports_and_routers_fail_alone_and_say_why,
     vanished_rules_come_back,

@@ -135,7 +135,7 @@ fn remember(side: Side, tap: &str) -> Vec<String> {
 }
 
 /// The devices whose connections are tracked.
-fn taps(plan: &Plan) -> Vec<String> {
+pub fn taps(plan: &Plan) -> BTreeSet<String> {
     plan.ports.iter().filter(|p| p.up && p.security).map(|p| names::tap(&p.id)).collect()
 }
 
@@ -161,9 +161,31 @@ fn chain(name: &str, rules: &[String]) -> String {
 
 /// The text for `nft`. It replaces the table's rules, and keeps what is in its sets.
 pub fn flows(tag: &str, plan: &Plan) -> String {
-    let (table, taps) = (table(tag), taps(plan));
+    let table = table(tag);
     let mut text = format!("table bridge {table}\nflush table bridge {table}\ntable bridge {table} {{\n");
-    for tap in &taps {
+    text += &ports(plan, &BTreeSet::new());
+    for (step, priority) in [("recall", -10), ("remember", 10)] {
+        for hook in HOOKS {
+            let head = format!("type filter hook {hook} priority {priority}; policy accept;");
+            let jump = format!("{} jump {step}", marks::any(ANY_GUEST));
+            text += &chain(&format!("{step}-{hook}"), &[head, jump]);
+        }
+    }
+    text + "}\n"
+}
+
+/// The same for a table that has the `loaded` [`taps`] already. Linux finds a set by a linear search, so the
+/// whole text is slow on a host with many ports.
+pub fn update(tag: &str, plan: &Plan, loaded: &BTreeSet<String>) -> String {
+    let table = table(tag);
+    let flush = format!("flush chain bridge {table} recall\nflush chain bridge {table} remember\n");
+    format!("{flush}table bridge {table} {{\n{}}}\n", ports(plan, loaded))
+}
+
+/// The sets and chains of the ports that are not loaded, and the two chains that lead to those of all ports.
+fn ports(plan: &Plan, loaded: &BTreeSet<String>) -> String {
+    let (taps, mut text) = (taps(plan), String::new());
+    for tap in taps.difference(loaded) {
         for (name, kind) in sets(tap) {
             text += &format!("set {name} {{ type {kind}; size {SIZE}; flags dynamic,timeout; }}\n");
         }
@@ -184,20 +206,15 @@ pub fn flows(tag: &str, plan: &Plan) -> String {
         "icmp type { echo-request, timestamp-request } return".to_owned(),
         "icmpv6 type echo-request return".to_owned(),
     ];
-    for (step, priority, mut rules) in [("recall", -10, recall), ("remember", 10, Vec::new())] {
+    for (step, mut rules) in [("recall", recall), ("remember", Vec::new())] {
         for side in [FROM, TO].into_iter().filter(|_| !taps.is_empty()) {
             let jumps: Vec<String> =
                 taps.iter().map(|tap| format!("\"{tap}\" : jump {step}-{}-{tap}", side.name)).collect();
             rules.push(format!("{} vmap {{ {} }}", side.device, jumps.join(", ")));
         }
         text += &chain(step, &rules);
-        for hook in HOOKS {
-            let head = format!("type filter hook {hook} priority {priority}; policy accept;");
-            text +=
-                &chain(&format!("{step}-{hook}"), &[head, format!("{} jump {step}", marks::any(ANY_GUEST))]);
-        }
     }
-    text + "}\n"
+    text
 }
 
 /// The text that removes the sets and chains which [`flows`] no longer uses. `listing` is the output of
@@ -208,13 +225,14 @@ pub fn prune(tag: &str, plan: &Plan, listing: &str) -> String {
     let lines = listing.lines().skip_while(|line| *line != head).take_while(|line| *line != "}");
     let present = lines.filter_map(|line| line.trim().strip_prefix("set ")?.strip_suffix(" {"));
     let used: BTreeSet<String> = taps(plan).iter().flat_map(|tap| sets(tap)).map(|(name, _)| name).collect();
-    let mut text = String::new();
+    let (mut chains, mut sets) = (String::new(), String::new());
     for set in present.filter(|set| !used.contains(*set)) {
-        text += &format!("delete set bridge {table} {set}\n");
+        sets += &format!("delete set bridge {table} {set}\n");
         let Some(tap) = set.strip_prefix(&overflow("")) else { continue };
         for step in ["recall-from", "recall-to", "remember-from", "remember-to"] {
-            text += &format!("delete chain bridge {table} {step}-{tap}\n");
+            chains += &format!("delete chain bridge {table} {step}-{tap}\n");
         }
     }
-    text
+    // A set can go only after the rules that name it.
+    chains + &sets
 }

@@ -14,6 +14,7 @@ use hostnet_core::{Plan, flows, guard, isolation, rules, tunnels};
 use rustix::io::Errno;
 use rustix::net::netlink::{self, SocketAddrNetlink};
 use rustix::net::{self, AddressFamily, RecvFlags, SocketFlags, SocketType, sockopt};
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::os::fd::OwnedFd;
@@ -48,12 +49,24 @@ struct Loaded {
     /// Until the first plan, all of [`Watch::file`].
     filters: String,
     flows: String,
+    /// The devices that `flows` tracks, once a plan is loaded.
+    taps: Option<BTreeSet<String>>,
     nat_bridge: String,
 }
 
 impl Loaded {
     fn text(&self) -> String {
         [&self.filters, &self.flows, &self.nat_bridge].map(String::as_str).concat()
+    }
+
+    /// Loads all again. The filters come first: they take a fifth of the time.
+    fn reload(&self, tag: &str) -> Result<(), Failure> {
+        let first = self.filters.clone() + &self.nat_bridge;
+        if self.taps.is_none() {
+            return load_with_flows(tag, &first);
+        }
+        load(tag, &first)?;
+        load_with_flows(tag, &self.flows)
     }
 }
 
@@ -123,16 +136,19 @@ impl Firewall {
     /// Loads the plan's filters. Ports whose filters the kernel refuses are closed, and returned.
     pub fn apply(&mut self, plan: &Plan) -> Result<Faults, Failure> {
         let tag = &self.tag;
-        let flows = flows::flows(tag, plan);
+        let taps = flows::taps(plan);
         let mut text = filters(tag, &self.quarantine.apply(plan));
         let mut loaded = lock(&self.loaded);
-        let has_new_flows = flows != loaded.flows;
+        let has_new_flows = loaded.taps.as_ref() != Some(&taps);
         if !has_new_flows && text == loaded.filters {
             return Ok(self.quarantine.faults());
         }
         if has_new_flows {
-            load_with_flows(tag, &flows)?;
-            loaded.flows = flows;
+            let whole = flows::flows(tag, plan);
+            if loaded.taps.as_ref().is_none_or(|old| load(tag, &flows::update(tag, plan, old)).is_err()) {
+                load_with_flows(tag, &whole)?;
+            }
+            (loaded.flows, loaded.taps) = (whole, Some(taps));
         }
         if load(tag, &text).is_err() {
             // The search takes many runs of `nft`. A reload must not wait for them.
@@ -195,7 +211,7 @@ impl Firewall {
         let tag = &self.tag;
         let tables = [("bridge", tag), ("bridge", &flows::table(tag)), ("inet", &tunnels::table(tag))];
         load(tag, &tables.map(|(family, table)| removal(family, table)).concat())?;
-        (loaded.flows, loaded.filters) = Default::default();
+        (loaded.flows, loaded.taps, loaded.filters) = Default::default();
         Ok(())
     }
 }
@@ -241,7 +257,7 @@ fn follow(socket: &OwnedFd, mut notices: Notices, tag: &str, loaded: &Weak<Mutex
         loop {
             let Some(loaded) = loaded.upgrade() else { return };
             let texts = lock(&loaded);
-            let Err(e) = load_with_flows(tag, &texts.text()) else { break };
+            let Err(e) = texts.reload(tag) else { break };
             drop(texts);
             tracing::error!("another program changed the guests' filters, and they do not load: {e}");
             thread::sleep(RETRY);

@@ -209,7 +209,9 @@ impl Kernel {
     fn conclude(&mut self, plan: &Plan, mut faults: Faults, left: &[Line], errors: &Errors) -> Applied {
         let error = |line: &Line| errors.get(&line.to_string()).cloned();
         let left: Vec<_> = left.iter().map(|line| (line.clone(), error(line))).collect();
-        faults.extend(faults::of_lines(plan, &self.tag, &left));
+        for (id, reason) in faults::of_lines(plan, &self.tag, &left) {
+            faults.entry(id).or_insert(reason);
+        }
         let undone = left.iter().find_map(|(line, error)| Some(format!("{line}: {}", error.as_ref()?)));
         let undone = undone.or_else(|| left.first().map(|(line, _)| line.to_string()));
         for (id, reason) in faults.iter().filter(|(id, reason)| self.applied.faults.get(*id) != Some(reason))
