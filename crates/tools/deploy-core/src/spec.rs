@@ -58,6 +58,8 @@ pub struct HostSpec {
     pub hypervisor: Hypervisor,
     /// Its guests load the library in [`CLIENT_LIB`] in place of stock's.
     pub client_lib: bool,
+    /// A compute host's address for VXLAN. Without it, that is its address towards the cloud.
+    pub tunnel_address: Option<IpAddr>,
     /// A compute host's bridges, by the name of their physical network.
     pub bridges: BTreeMap<String, String>,
 }
@@ -99,6 +101,10 @@ impl Spec {
         let has_guests = |h: &HostSpec| h.roles.contains(&Role::Compute) && h.hypervisor != Hypervisor::Fake;
         if let Some((name, _)) = spec.hosts.iter().find(|(_, h)| h.client_lib && !has_guests(h)) {
             return Err(format!("{name} has client_lib, but runs no guests"));
+        }
+        let is_idle = |h: &HostSpec| h.tunnel_address.is_some() && !has_guests(h);
+        if let Some((name, _)) = spec.hosts.iter().find(|(_, h)| is_idle(h)) {
+            return Err(format!("{name} has tunnel_address, but runs no guests"));
         }
         match [Role::Mon, Role::Cloud, Role::Compute].map(|role| spec.with(role).count()) {
             [0, _, _] => Err("no host has the role \"mon\"".into()),

@@ -300,9 +300,9 @@ fn a_slip_in_the_file_is_an_error() {
 }
 
 #[test]
-fn client_lib_reaches_the_agent_of_its_host_alone() {
+fn a_hosts_settings_reach_its_agent_alone() {
     let spec = "hosts.a = { roles = ['mon', 'cloud', 'compute'], osds = ['sdb'], client_lib = true }
-hosts.b = { roles = ['mon', 'compute'], osds = ['sdb'] }
+hosts.b = { roles = ['mon', 'compute'], osds = ['sdb'], tunnel_address = '10.0.0.1' }
 hosts.c = { roles = ['mon'], osds = ['sdb'] }";
     let world = running();
     let mut planner = Planner::new(&world);
@@ -316,7 +316,11 @@ hosts.c = { roles = ['mon'], osds = ['sdb'] }";
             }
         }
     }
-    assert_eq!(agents, ["a: --virt-type=kvm --client-lib=/usr/lib/loligo", "b: --virt-type=kvm"]);
+    assert_eq!(
+        agents,
+        ["a: --virt-type=kvm --client-lib=/usr/lib/loligo", "b: --virt-type=kvm --tunnel-address=10.0.0.1"]
+    );
+    has_in_order(&apply(&world, &spec.replace("0.0.1", "0.0.9")), &["refused: it has no address 10.0.0.9"]);
     for (good, bad) in [("'cloud', 'compute'", "'cloud'"), ("true", "true, hypervisor = 'fake'")] {
         assert_eq!(
             Spec::parse(&spec.replace(good, bad)).unwrap_err(),

@@ -147,6 +147,13 @@ impl Planner<'_> {
                 vec![format!("--cloud=http://{at}/compute"), format!("--host={agent}"), hypervisor.into()];
             flags.extend(host.bridges.iter().map(|(net, bridge)| format!("--bridge={net}:{bridge}")));
             flags.extend(host.client_lib.then(|| format!("--client-lib={CLIENT_LIB}")));
+            if let Some(address) = host.tunnel_address {
+                if !self.world.host(agent)?.addresses.contains(&address) {
+                    let next = "give it that address, or correct tunnel_address";
+                    return Err(Failure::new(format!("it has no address {address}"), next).on(agent));
+                }
+                flags.push(format!("--tunnel-address={address}"));
+            }
             self.step(agent, Step::StartAgent(agent.into(), flags))?;
         }
         Ok(())
