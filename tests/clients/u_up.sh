@@ -4,7 +4,7 @@
 # limit-seconds: 60
 . "$(dirname "$0")/lib.sh"
 : "${LOLIGO:?}"
-C=$T/c
+C="$T/my cluster (it's new)"
 trap 'status=$?; "$LOLIGO" down --dir "$C" >/dev/null 2>&1 || :; rm -rf "$T"; [ $status = 0 ] || echo "FAILED: $0 (exit $status)"' EXIT
 # What writes to a pipe without a reader gets EPIPE. The command's own status is what counts.
 deaf() { local rc; { "$@"; echo $? > "$T/rc"; } 2>&1 | :; rc=$(cat "$T/rc"); [ "$rc" = 0 ] || die "$* without a reader exited with $rc"; }
@@ -16,6 +16,9 @@ say "up without a reader starts the whole cluster"
 deaf "$LOLIGO" up --dir "$C" --osds 1 --osd-size 1G
 "$LOLIGO" status --dir "$C" > "$T/status"
 same "$(grep -c running "$T/status")" 2 "daemons that run"
+say "the commands that it prints run as they stand, and one OSD takes a pool"
+( eval "$("$LOLIGO" up --dir "$C" | grep '^  export')"; same "$CEPH_CONF" "$C/ceph.conf"; "$LOLIGO" ceph osd pool create p 8; rados -p p put o "$0" )
+expect_fail 1 "cannot name a path with '#'" "$LOLIGO" up --dir "$T/c#1"
 say "again, and status"
 deaf "$LOLIGO" up --dir "$C"
 deaf "$LOLIGO" status --dir "$C"
