@@ -11,6 +11,7 @@ mod host;
 mod key;
 mod leave;
 mod machines;
+mod metadata;
 mod nets;
 mod run;
 mod screens;

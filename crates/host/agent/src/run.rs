@@ -4,6 +4,7 @@ use crate::cloud::Cloud;
 use crate::flags::{Flags, VirtType};
 use crate::folder::Folder;
 use crate::machines::Machines;
+use crate::metadata::MetadataService;
 use crate::nets::Nets;
 use crate::screens::{Located, Screens};
 use crate::talk::{self, News};
@@ -163,12 +164,8 @@ pub async fn serve(flags: Flags, mut daemon: Daemon) -> anyhow::Result<()> {
     let (wish, mut wishes) = mpsc::channel(1);
     let news = watch::Sender::new(News::default());
     let kept = Watch { file: Some(folder.filters()), nat_bridge: flags.nat_bridge };
-    tasks.spawn_local(talk::listen(
-        cloud.clone(),
-        Nets::new(&flags.tag, kept, flags.is_fake),
-        wish,
-        news.clone(),
-    ));
+    let nets = Nets::new(&flags.tag, kept, flags.is_fake, MetadataService::new(cloud.clone()));
+    tasks.spawn_local(talk::listen(cloud.clone(), nets, wish, news.clone()));
     tasks.spawn_local(talk::tell(cloud.clone(), facts, news.clone()));
     tasks.spawn_local(talk::answer(cloud, folder));
 

@@ -4,8 +4,8 @@
 //! Ring 1. They travel as JSON. A field of a later release gets a default, so a cloud and a host of
 //! neighbouring releases understand each other.
 //!
-//! [`metadata`] makes the files that a guest reads about itself. The config drive and the address
-//! 169.254.169.254 give the same ones. [`drive`] makes a disk of them.
+//! [`metadata`] makes the files that a guest reads about itself, from its config drive or from
+//! 169.254.169.254. [`drive`] makes a disk of them.
 
 pub mod drive;
 pub mod hardware;
@@ -159,6 +159,23 @@ pub struct Address {
     /// Name servers.
     #[serde(default)]
     pub dns: Vec<String>,
+    /// The subnet's `host_routes`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub routes: Vec<HostRoute>,
+    /// How the guest gets an IPv6 address: `slaac`, `dhcpv6-stateless` or `dhcpv6-stateful`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ipv6_mode: Option<String>,
+}
+
+/// A route that a subnet gives its guests.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct HostRoute {
+    /// The destination's first address.
+    pub network: String,
+    /// Length of the destination's prefix.
+    pub prefix: u8,
+    /// The next hop.
+    pub gateway: String,
 }
 
 /// Facts that a guest may know about itself.
@@ -191,12 +208,30 @@ pub struct Guest {
     /// Metadata.
     #[serde(default)]
     pub metadata: BTreeMap<String, String>,
-    /// The password that its user chose, or was told.
-    #[serde(default)]
-    pub admin_pass: Option<String>,
-    /// Random bytes, in base64, which are the same at each start.
-    #[serde(default)]
-    pub seed: String,
+    /// Its `instance-id` in EC2's form: `i-0000000f`. Without one, that is the server's id.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ec2_id: Option<String>,
+    /// The id that it shares with the servers that were made together.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub reservation: String,
+    /// Its first floating address.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub floating_ip: Option<String>,
+    /// The names of its ports' security groups.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub security_groups: Vec<String>,
+    /// The password that the guest has posted, encrypted with its user's public key.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub password: Option<String>,
+}
+
+/// An encrypted password that a guest has posted to its host's metadata service.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct PostedPassword {
+    /// The server's id.
+    pub server: String,
+    /// The body of the guest's request.
+    pub password: String,
 }
 
 /// A public key.

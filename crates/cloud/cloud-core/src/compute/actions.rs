@@ -7,7 +7,7 @@ use super::place::{Need, place};
 use super::server::{Life, Server, Source, Step, Trouble};
 use super::tasks::{self, Steps};
 use super::view::{self, Form};
-use super::{consoles, create, flavors, hardware, history, input};
+use super::{consoles, create, flavors, guest, hardware, history, input};
 use crate::When;
 use crate::ctx::{Ctx, Halt, Reply};
 use crate::rights::{self, Target};
@@ -233,6 +233,7 @@ fn clone(name: String, from: &str, image: &Image, gib: u64) -> NewDisk {
         from: Some(from.to_owned()),
         bytes: (gib * GIB).max(image.bytes),
         packing: None,
+        format: None,
         anew: true,
     }
 }
@@ -263,7 +264,10 @@ fn rebuild(ctx: &Ctx<'_>, state: &mut State, mut s: Server, f: Fields<'_>) -> Re
         s.key = f.text("key_name", 1..=255)?.map(|name| create::key(ctx, state, name)).transpose()?;
     }
     if ctx.is_from(57) && f.0.contains_key("user_data") {
-        s.user_data = create::user_data(f)?;
+        s.user_data = guest::user_data(f)?;
+    }
+    if ctx.is_from(90) {
+        s.hostname = guest::hostname(ctx, f)?.unwrap_or(s.hostname);
     }
     if ctx.is_from(19) && f.0.contains_key("description") {
         s.description = f.text("description", 0..=255)?.map(str::to_owned);
@@ -271,16 +275,14 @@ fn rebuild(ctx: &Ctx<'_>, state: &mut State, mut s: Server, f: Fields<'_>) -> Re
     s.auto_disk = create::disk_config(f)?.unwrap_or(s.auto_disk);
     s.admin_pass = Some(create::admin_pass(ctx, f)?);
     s.image = Some(id.clone());
+    guest::begin(state, &s);
     let disk = clone(name, &id, &image, s.size.disk_gib);
     let mut steps: Steps = vec![
         ("rebuilding", Step::Host(Power::Off)),
         ("rebuild_block_device_mapping", Step::Disks(DiskOrder::Make(vec![disk]))),
     ];
     // (It tells the guest its new name, keys and data.)
-    if s.config_drive {
-        let (name, bytes) = (format!("{}_disk.config", s.id), Vec::new());
-        steps.push(("rebuild_block_device_mapping", Step::Disks(DiskOrder::Config { name, bytes })));
-    }
+    steps.extend(guest::write_config_drive(&s).map(|step| ("rebuild_block_device_mapping", step)));
     let then = if was_off { Life::Stopped } else { Life::Active };
     if !was_off {
         steps.push(("rebuild_spawning", Step::Restart { hard: true }));
@@ -402,11 +404,16 @@ fn rescue(ctx: &Ctx<'_>, state: &mut State, mut s: Server, f: Fields<'_>) -> Rep
     hardware::rescue(ctx, state, &mut s, &id, &name)?;
     let password = create::admin_pass(ctx, f)?;
     s.admin_pass = Some(password.clone());
-    let steps = vec![
+    let mut steps = vec![
         ("rescuing", Step::Disks(DiskOrder::Make(vec![clone(name.clone(), &id, &image, 0)]))),
         ("rescuing", Step::Rescue(Some(name))),
-        ("rescuing", Step::Restart { hard: true }),
     ];
+    // Only the drive has the new password, and the disks have other names now.
+    if let Some(step) = guest::write_config_drive(&s) {
+        steps.insert(1, ("rescuing", Step::Host(Power::Off)));
+        steps.push(("rescuing", step));
+    }
+    steps.push(("rescuing", Step::Restart { hard: true }));
     begin(ctx, state, s, "rescue", steps, Some(Life::Rescued));
     Ok(Answer::json(200, &json!({"adminPass": password})))
 }
@@ -417,8 +424,9 @@ fn unrescue(ctx: &Ctx<'_>, state: &mut State, s: Server, _: Fields<'_>) -> Reply
         ("unrescuing", Step::Host(Power::Off)),
         ("unrescuing", Step::Rescue(None)),
         ("unrescuing", Step::Disks(DiskOrder::Remove(disk))),
-        ("unrescuing", Step::Restart { hard: true }),
     ];
+    steps.extend(guest::write_config_drive(&s).map(|step| ("unrescuing", step)));
+    steps.push(("unrescuing", Step::Restart { hard: true }));
     hardware::unrescue(&s, &mut steps);
     begin(ctx, state, s, "unrescue", steps, Some(Life::Active));
     accepted()
@@ -461,7 +469,9 @@ fn create_image(ctx: &Ctx<'_>, state: &mut State, s: Server, f: Fields<'_>) -> R
     let Some(disk) = root(&s) else {
         return Err(Fault::absent("images of servers that start from a volume").into());
     };
-    let image = others::new_image(ctx, state, &s, disk, name, metadata)?;
+    let mut inherited = guest::image(state, &s).unwrap_or_default();
+    inherited.properties.extend(metadata);
+    let image = others::new_image(ctx, state, &s, disk, name, inherited)?;
     let then = Some(s.life);
     begin(ctx, state, s, "createImage", vec![("image_uploading", Step::Image(image.clone()))], then);
     if ctx.is_from(45) {

@@ -6,7 +6,7 @@
 
 use super::host::{Host, Leftover};
 use super::server::{Life, Plug, Server, Step};
-use super::{others, place, tasks};
+use super::{guest, others, place, tasks};
 use crate::When;
 use crate::ctx::{Ctx, Halt, Reply};
 use crate::state::State;
@@ -54,7 +54,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 }
 
 /// The host that asks. Its agent must read the format level in use.
-fn host(ctx: &Ctx<'_>, state: &State) -> Result<Host, Fault> {
+pub fn host(ctx: &Ctx<'_>, state: &State) -> Result<Host, Fault> {
     let secret = hash(ctx.request.header("x-auth-token").unwrap_or_default());
     let host = state.compute.hosts.get(ctx.param("host"));
     let host = host.filter(|h| h.secret.as_bytes().ct_eq(secret.as_bytes()).into());
@@ -74,7 +74,7 @@ fn host(ctx: &Ctx<'_>, state: &State) -> Result<Host, Fault> {
 }
 
 /// The whole body.
-fn body<T: DeserializeOwned>(ctx: &Ctx<'_>) -> Result<T, Fault> {
+pub fn body<T: DeserializeOwned>(ctx: &Ctx<'_>) -> Result<T, Fault> {
     serde_json::from_slice(&ctx.request.body).map_err(|e| Fault::bad_request(format!("The body: {e}")))
 }
 
@@ -110,8 +110,7 @@ pub fn wanted(state: &State, s: &Server) -> host_state::Server {
             key: s.key.clone(),
             user_data: s.user_data.clone(),
             metadata: s.metadata.clone(),
-            admin_pass: s.admin_pass.clone(),
-            seed: super::common::host_id(&s.id, Some("seed")),
+            ..guest::metadata(state, s)
         },
     }
 }
@@ -149,7 +148,11 @@ fn word(value: &Value) -> String {
 /// Names the state of a host: it is another one whenever [`state_of`] would say something else.
 fn version(ctx: &Ctx<'_>, state: &State, host: &str) -> String {
     let count = state.compute.stamps.get(host).map_or(0, |s| s.count);
-    let rest = ctx.here.hosts.word(host, || word(&json!([others::plan(state, host), storage(ctx)])));
+    let rest = ctx.here.hosts.word(host, || {
+        let wired = state.compute.servers.by(&format!("host/{host}")).filter(|s| !s.nics.is_empty());
+        let exposures: Vec<_> = wired.map(|s| others::exposure(state, s)).collect();
+        word(&json!([others::plan(state, host), storage(ctx), exposures]))
+    });
     format!("{count}-{rest}")
 }
 

@@ -9,12 +9,10 @@ use super::place::{Need, place};
 use super::rows::KeyPair;
 use super::server::{Disk, Life, Plug, Server, Size, Source, Step, Trouble, Wish};
 use super::tasks::{self, Steps};
-use super::{flavors, history, hypervisors, input, quotas};
+use super::{flavors, formats, guest, history, hypervisors, input, quotas};
 use crate::When;
 use crate::ctx::{Ctx, Halt, Reply};
 use crate::state::State;
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use host_state::{Key, Power};
 use http_core::{Answer, Fault, Fields};
 use serde_json::{Map, Value, json};
@@ -76,19 +74,6 @@ pub fn admin_pass(ctx: &Ctx<'_>, f: Fields<'_>) -> Result<String, Fault> {
     Ok(f.text("adminPass", 1..=255)?.map_or_else(|| password(ctx), str::to_owned))
 }
 
-/// A name that a guest can have.
-fn hostname(name: &str, id: &str) -> String {
-    let sign = |c: char| match c {
-        ' ' | '_' | '-' => Some('-'),
-        '.' => Some('.'),
-        c if c.is_ascii_alphanumeric() => Some(c.to_ascii_lowercase()),
-        _ => None,
-    };
-    let name: String = name.chars().filter_map(sign).take(63).collect();
-    let name = name.trim_matches(['-', '.']);
-    if name.is_empty() { format!("server-{id}") } else { name.to_owned() }
-}
-
 /// An IP address of this family, or nothing.
 pub fn address(f: Fields<'_>, name: &str, is_v6: bool) -> Result<Option<String>, Fault> {
     let Some(text) = f.text(name, 0..=64)? else { return Ok(None) };
@@ -99,17 +84,6 @@ pub fn address(f: Fields<'_>, name: &str, is_v6: bool) -> Result<Option<String>,
     };
     let family = if is_v6 { "ipv6" } else { "ipv4" };
     fits.map(Some).map_err(|_| input::invalid(name, &text.into(), &format!("'{text}' is not a '{family}'")))
-}
-
-/// User data: base64 of no more than 64 KiB.
-pub fn user_data(f: Fields<'_>) -> Result<Option<String>, Fault> {
-    let text = f.text("user_data", 0..=65_535)?;
-    match text {
-        Some(t) if STANDARD.decode(t).is_err() => {
-            Err(Fault::bad_request("Userdata content cannot be decoded."))
-        }
-        t => Ok(t.filter(|t| !t.is_empty()).map(str::to_owned)),
-    }
 }
 
 /// Tags: short words, each once.
@@ -297,7 +271,7 @@ fn plan(ctx: &Ctx<'_>, state: &State, f: Fields<'_>, hints: Fields<'_>) -> Resul
         number: 0,
         name: String::new(),
         description: f.text("description", 0..=255)?.map(str::to_owned),
-        hostname: f.text("hostname", 1..=63)?.unwrap_or_default().to_owned(),
+        hostname: guest::hostname(ctx, f)?.unwrap_or_default(),
         project: project.to_owned(),
         user: user.clone(),
         created: now,
@@ -308,7 +282,7 @@ fn plan(ctx: &Ctx<'_>, state: &State, f: Fields<'_>, hints: Fields<'_>) -> Resul
         old_size: None,
         image: image.as_ref().map(|(id, _)| id.clone()).filter(|_| has_disk),
         key: f.text("key_name", 1..=255)?.map(|name| key(ctx, state, name)).transpose()?,
-        user_data: user_data(f)?,
+        user_data: guest::user_data(f)?,
         metadata,
         tags: tags(f.list("tags", 50)?.unwrap_or_default())?,
         access_v4: address(f, "accessIPv4", false)?.unwrap_or_default(),
@@ -382,6 +356,9 @@ fn disks(ctx: &Ctx<'_>, state: &mut State, plan: &Plan, s: &mut Server) -> Resul
                     format!("{}_disk.eph{}", s.id, more - 1)
                 }
             };
+            if let Some(format) = m.format.filter(|_| n > 0) {
+                formats::choose(state, s, &name, format)?;
+            }
             let (from, least) = match &m.origin {
                 Origin::Image(id) => (Some(id.clone()), plan.image.as_ref().map_or(0, |(_, i)| i.bytes)),
                 _ => (None, 0),
@@ -393,6 +370,7 @@ fn disks(ctx: &Ctx<'_>, state: &mut State, plan: &Plan, s: &mut Server) -> Resul
                 from,
                 bytes: bytes.max(least),
                 packing: None,
+                format: None,
                 anew: false,
             });
             add(s, Source::Own(name.clone()), m.tag.clone(), target(), name);
@@ -412,6 +390,7 @@ fn disks(ctx: &Ctx<'_>, state: &mut State, plan: &Plan, s: &mut Server) -> Resul
             from: None,
             bytes: size.ephemeral_gib * GIB,
             packing: None,
+            format: None,
             anew: false,
         });
         add(s, Source::Own(name.clone()), None, target(), name);
@@ -423,20 +402,19 @@ fn disks(ctx: &Ctx<'_>, state: &mut State, plan: &Plan, s: &mut Server) -> Resul
             from: None,
             bytes: size.swap_mib << 20,
             packing: None,
+            format: None,
             anew: false,
         });
         add(s, Source::Own(name.clone()), None, target(), name);
     }
+    formats::check_sizes(state, s, &own)?;
     let mut steps: Steps = Vec::new();
     if !own.is_empty() {
         steps.push(("block_device_mapping", Step::Disks(DiskOrder::Make(own))));
     }
-    if s.config_drive {
+    if let Some(step) = guest::write_config_drive(s) {
         let name = format!("{}_disk.config", s.id);
-        steps.push((
-            "block_device_mapping",
-            Step::Disks(DiskOrder::Config { name: name.clone(), bytes: Vec::new() }),
-        ));
+        steps.push(("block_device_mapping", step));
         add(s, Source::Own(name.clone()), None, "hda".into(), name);
     }
     if s.volumes().next().is_some() {
@@ -459,9 +437,10 @@ fn make(ctx: &Ctx<'_>, state: &mut State, plan: &Plan, n: u64, count: u64) -> Re
     s.id = ctx.new_uuid();
     s.number = state.compute.number("server");
     s.launch_index = u32::try_from(n).unwrap_or(0);
-    s.name = if count > 1 { format!("{}-{}", plan.name, n + 1) } else { plan.name.clone() };
+    let suffix = if count > 1 { format!("-{}", n + 1) } else { String::new() };
+    s.name = format!("{}{suffix}", plan.name);
     if s.hostname.is_empty() || count > 1 {
-        s.hostname = hostname(&s.name, &s.id);
+        s.hostname = guest::default_hostname(&plan.name, &suffix, &s.id);
     }
     let need = with_group(state, plan.need.clone(), s.group.as_deref(), &s.id);
     let turn = u64::from_le_bytes(ctx.random()[..8].try_into().unwrap_or_default());
@@ -478,6 +457,7 @@ fn make(ctx: &Ctx<'_>, state: &mut State, plan: &Plan, n: u64, count: u64) -> Re
         Ok(host) => {
             s.host = Some(host);
             s.nics = others::ports_for(ctx, state, &s, &plan.nets, &plan.groups).map_err(named)?;
+            guest::begin(state, &s);
             let mut steps = disks(ctx, state, plan, &mut s)?;
             super::hardware::create(ctx, state, &mut s, &plan.disks, &mut steps)?;
             others::bind(state, When::from(ctx.now), &s);
@@ -502,6 +482,9 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let most = input::count(f, "max_count", 1)?.unwrap_or(least).min(COUNT_MAX);
     if least > most {
         return Err(Fault::bad_request("min_count must be <= max_count").into());
+    }
+    if most > 1 && !plan.draft.hostname.is_empty() {
+        return Err(Fault::bad_request("One hostname cannot be given to several instances.").into());
     }
     // (As many as the quota lets in, but not fewer than wanted at least.)
     let (project, user) = (&plan.draft.project, &plan.draft.user);

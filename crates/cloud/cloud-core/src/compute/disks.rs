@@ -2,10 +2,39 @@
 //!
 //! Each order can be carried out twice. The program `cloud` does it; `tasks.rs` decides when.
 
+use host_state::metadata::ConfigDrive;
 use serde::{Deserialize, Serialize};
 
 /// The snapshot that a resize can go back to, as Nova calls it.
 pub const BEFORE_RESIZE: &str = "nova-resize";
+
+crate::words::words! {
+    /// What a blank local disk is formatted with: Nova's `guest_format`.
+    FileSystem {
+        /// Linux's swap area.
+        Swap = "swap",
+        /// ext2.
+        Ext2 = "ext2",
+        /// ext3.
+        Ext3 = "ext3",
+        /// ext4.
+        Ext4 = "ext4",
+        /// XFS.
+        Xfs = "xfs",
+        /// NTFS.
+        Ntfs = "ntfs",
+    }
+}
+
+impl FileSystem {
+    /// The largest disk, in TiB. It keeps what `mkfs` writes below 256 MiB.
+    pub fn tib_max(self) -> u64 {
+        match self {
+            FileSystem::Ext2 | FileSystem::Ext3 | FileSystem::Ntfs => 2,
+            FileSystem::Swap | FileSystem::Ext4 | FileSystem::Xfs => 16,
+        }
+    }
+}
 
 /// An image of the pool `vms` that shall be there.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
@@ -17,6 +46,9 @@ pub struct NewDisk {
     /// The format of that image's file, if the disk must be unpacked from it. Records have none: it is looked
     /// up when the order is given.
     pub packing: Option<String>,
+    /// The file system of an empty disk, and its label. It, too, is looked up when the order is given.
+    #[serde(skip)]
+    pub format: Option<(FileSystem, Option<String>)>,
     /// Its size.
     pub bytes: u64,
     /// An image that is there under this name goes first. (No host has it open.)
@@ -32,8 +64,11 @@ pub enum DiskOrder {
     Config {
         /// Its name.
         name: String,
-        /// Its bytes. Records have none: they are made when the order is given.
-        bytes: Vec<u8>,
+        /// Unused. Programs of format level 1 read no record without it.
+        bytes: [u8; 0],
+        /// What is on it. Records have none: it is looked up when the order is given.
+        #[serde(skip)]
+        content: Option<Box<ConfigDrive>>,
     },
     /// It has at least so many bytes. Before that, the snapshot [`BEFORE_RESIZE`] keeps it as it is.
     Grow {

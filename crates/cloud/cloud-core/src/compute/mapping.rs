@@ -1,6 +1,7 @@
 //! [`Mapping`]: the disks that a request wants, in all forms that clients send: `block_device_mapping_v2`,
 //! the older `block_device_mapping`, and an image alone.
 
+use super::disks::FileSystem;
 use super::hardware::DriveRequest;
 use super::input;
 use super::others::Origin;
@@ -33,6 +34,8 @@ pub struct Mapping {
     /// It goes with the server.
     pub dies: bool,
     pub is_swap: bool,
+    /// `guest_format` of an ephemeral disk.
+    pub format: Option<FileSystem>,
     pub tag: Option<String>,
     /// Type of a new volume.
     pub kind: Option<String>,
@@ -93,6 +96,11 @@ fn read(ctx: &Ctx<'_>, f: Fields<'_>) -> Result<Mapping, Fault> {
     if origin == Origin::Blank && place == Place::Volume && gib.is_none() {
         return Err(invalid("Blank volumes (source: 'blank', dest: 'volume') need to have non-zero size"));
     }
+    let guest_format = f.text("guest_format", 0..=255)?.filter(|name| !name.is_empty());
+    // Nova formats only blank local disks.
+    let format = guest_format.filter(|_| origin == Origin::Blank && place == Place::Own).map(|name| {
+        FileSystem::parse(name).ok_or_else(|| invalid(&format!("{name} format is not supported")))
+    });
     Ok(Mapping {
         drive: DriveRequest::read(f)?,
         origin,
@@ -101,7 +109,8 @@ fn read(ctx: &Ctx<'_>, f: Fields<'_>) -> Result<Mapping, Fault> {
         place,
         gib,
         boot,
-        is_swap: f.text("guest_format", 0..=255)? == Some("swap"),
+        is_swap: guest_format == Some("swap"),
+        format: format.transpose()?.filter(|format| *format != FileSystem::Swap),
         tag: f.text("tag", 1..=60)?.map(str::to_owned),
         kind: f.text("volume_type", 0..=255)?.filter(|t| !t.is_empty()).map(str::to_owned),
     })
@@ -122,6 +131,7 @@ fn read_old(f: Fields<'_>, is_first: bool) -> Result<Mapping, Fault> {
         boot: is_first.then_some(0),
         dies: input::flag(f, "delete_on_termination")?.unwrap_or(false),
         is_swap: false,
+        format: None,
         tag: None,
         kind: None,
     })
@@ -148,7 +158,9 @@ pub fn disks(ctx: &Ctx<'_>, f: Fields<'_>, image: Option<&str>) -> Result<Vec<Ma
     }
     if let Some(image) = image {
         let origin = Origin::Image(image.to_owned());
-        let is_there = all.iter().any(|m| m.boot == Some(0) && m.place == Place::Own && m.origin == origin);
+        // Some clients name the image beside a boot volume. The volume is the root disk then.
+        let is_there =
+            all.iter().any(|m| m.boot == Some(0) && (m.place == Place::Volume || m.origin == origin));
         if !is_there {
             let root = Mapping {
                 origin,
@@ -158,6 +170,7 @@ pub fn disks(ctx: &Ctx<'_>, f: Fields<'_>, image: Option<&str>) -> Result<Vec<Ma
                 boot: Some(0),
                 dies: true,
                 is_swap: false,
+                format: None,
                 tag: None,
                 kind: None,
             };

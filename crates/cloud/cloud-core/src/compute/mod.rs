@@ -7,6 +7,7 @@
 //!   Ceph.
 //! - `agents`: what a host should have, and what it tells. `hosts`: what the leader remembers of that.
 //! - `hardware`: the machine that image, flavor and volumes give a server.
+//! - `guest`, `password`: what a guest is told, and tells. `formats`: its local disks' file systems.
 //! - `others`: all that compute wants of other services.
 //! - `flavors`, `keys`, `quotas`, `aggregates`, `hypervisors`, `groups`: a file for each kind of thing.
 //!
@@ -22,7 +23,9 @@ mod create;
 mod disks;
 mod filters;
 mod flavors;
+mod formats;
 mod groups;
+mod guest;
 mod hardware;
 mod history;
 mod host;
@@ -35,6 +38,7 @@ mod level;
 mod lists;
 mod mapping;
 mod others;
+mod password;
 mod place;
 mod policy;
 mod query;
@@ -49,7 +53,7 @@ mod usage;
 mod versions;
 mod view;
 
-pub use disks::{BEFORE_RESIZE, DiskOrder, NewDisk};
+pub use disks::{BEFORE_RESIZE, DiskOrder, FileSystem, NewDisk};
 pub(crate) use host::Host;
 pub use hosts::{Heard, Hosts};
 pub(crate) use house::keep_house;

@@ -4,13 +4,14 @@
 //! not at all.
 
 use super::host::Host;
+use super::rows::ImageProperties;
 use super::server::{Disk, Nic, Plug, Server, Source};
 use crate::When;
 use crate::ctx::{Ctx, Halt};
 use crate::jobs::Order;
 use crate::state::State;
 use crate::{image, network, volume};
-use host_state::Address;
+use host_state::{Address, HostRoute};
 use http_core::Fault;
 use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -67,6 +68,28 @@ pub fn image(ctx: &Ctx<'_>, state: &State, id: &str) -> Result<Image, Halt> {
     let ram = disk.metadata.get("min_ram").and_then(|n| n.parse().ok()).unwrap_or(0);
     Ok(Image { min_disk_gib: disk.min_disk, min_ram_mib: ram, bytes: disk.bytes })
 }
+/// An image's properties, without those that describe its file. Values are cut as Nova cuts them.
+pub fn image_properties(state: &State, id: &str) -> Option<ImageProperties> {
+    const PREFIXES: &[&str] = &["os_glance", "img_signature", "cinder_encryption_key_"];
+    const NAMES: &[&str] = &[
+        "cache_in_nova",
+        "bittorrent",
+        "mappings",
+        "block_device_mapping",
+        "img_mappings",
+        "img_block_device_mapping",
+    ];
+    let image = state.image.images.get(id)?;
+    let is_inherited = |key: &str| !NAMES.contains(&key) && !PREFIXES.iter().any(|p| key.starts_with(p));
+    let inherited = image.properties.iter().filter(|(key, _)| is_inherited(key));
+    let properties =
+        inherited.filter_map(|(k, v)| Some((k.clone(), format!("{:.255}", v.as_str()?)))).collect();
+    Some(ImageProperties { min_disk_gib: image.min_disk, min_ram_mib: image.min_ram, properties })
+}
+/// A property of the image that a volume was made of.
+pub fn volume_image_property(state: &State, volume: &str, key: &str) -> Option<String> {
+    state.volume.volumes.get(volume)?.image_metadata.get(key).cloned()
+}
 /// Begins an image of a server's disk. Gives its id.
 pub fn new_image(
     ctx: &Ctx<'_>,
@@ -74,22 +97,24 @@ pub fn new_image(
     s: &Server,
     disk: String,
     name: &str,
-    metadata: BTreeMap<String, String>,
+    inherited: ImageProperties,
 ) -> Result<String, Halt> {
     let own = [
         ("image_type", "snapshot"),
         ("instance_uuid", s.id.as_str()),
+        ("user_id", ctx.caller().token.user.as_str()),
         ("base_image_ref", s.image.as_deref().unwrap_or_default()),
     ];
     let own = own.into_iter().map(|(k, v)| (k.to_owned(), v.to_owned()));
     let properties: Map<String, Value> =
-        metadata.into_iter().chain(own).map(|(k, v)| (k, v.into())).collect();
+        inherited.properties.into_iter().chain(own).map(|(k, v)| (k, v.into())).collect();
     let copied = image::Copied {
         of: image::Writer::Disk { disk },
         name: name.to_owned(),
         visibility: image::Visibility::Private,
         protected: false,
-        min_disk: s.size.disk_gib,
+        min_disk: s.size.disk_gib.max(inherited.min_disk_gib),
+        min_ram: inherited.min_ram_mib,
         properties,
     };
     Ok(image::begin_copy(ctx, state, copied)?.id)
@@ -258,12 +283,21 @@ pub fn ports(state: &State, s: &Server) -> Vec<host_state::Port> {
         let i = all.iter().find(|i| i.port == n.port)?;
         let address = |(subnet, ip): &(String, core::net::IpAddr)| {
             let subnet = state.network.subnets.get(subnet)?;
+            let ipv6_mode = subnet.address_mode.or(subnet.ra_mode.filter(|_| subnet.is_auto()));
+            let routes = subnet.ways.iter().map(|route| HostRoute {
+                network: route.destination.network().to_string(),
+                prefix: route.destination.prefix_len(),
+                gateway: route.nexthop.to_string(),
+            });
             Some(Address {
                 ip: ip.to_string(),
                 prefix: subnet.cidr.prefix_len(),
                 gateway: subnet.gateway.map(|g| g.to_string()),
-                dhcp: subnet.dhcp,
+                // Nobody serves DHCPv6 on a subnet that has no mode.
+                dhcp: subnet.dhcp && (!subnet.is_v6() || subnet.address_mode.or(subnet.ra_mode).is_some()),
                 dns: subnet.dns.iter().map(ToString::to_string).collect(),
+                routes: routes.collect(),
+                ipv6_mode: ipv6_mode.map(|mode| mode.name().to_owned()),
             })
         };
         Some(host_state::Port {
@@ -314,6 +348,13 @@ pub fn set_group(ctx: &Ctx<'_>, state: &mut State, s: &Server, name: &str, joins
 pub fn groups(state: &State, s: &Server) -> Vec<String> {
     let all = network::interfaces(state, &s.id).into_iter().flat_map(|i| i.groups);
     all.collect::<BTreeSet<String>>().into_iter().collect()
+}
+/// A server's first floating address, and the names of its security groups.
+pub fn exposure(state: &State, s: &Server) -> (Option<String>, Vec<String>) {
+    let all = network::interfaces(state, &s.id);
+    let floating = all.iter().find_map(|i| i.floating.first()).map(ToString::to_string);
+    let groups: BTreeSet<String> = all.into_iter().flat_map(|i| i.groups).collect();
+    (floating, groups.into_iter().collect())
 }
 
 /// Bridges, rules, leases and routers of a host.

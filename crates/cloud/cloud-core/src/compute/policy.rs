@@ -107,7 +107,12 @@ mod tests {
         let mut open: Vec<&str> = open.collect();
         open.dedup();
         // (Agents prove themselves in their handlers.)
-        let agents = ["/agents/{host}/state", "/agents/{host}/told", "/agents/{host}/questions"];
+        let agents = [
+            "/agents/{host}/state",
+            "/agents/{host}/told",
+            "/agents/{host}/questions",
+            "/agents/{host}/password",
+        ];
         assert_eq!(open, [&["/", "/v2", "/v2.1"][..], &agents].concat());
     }
 }

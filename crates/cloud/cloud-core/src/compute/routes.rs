@@ -2,7 +2,7 @@
 
 use super::{
     actions, agents, aggregates, attach, consoles, create, flavors, groups, history, hypervisors, keys,
-    level, lists, quotas, security_groups, servers, usage, versions,
+    level, lists, password, quotas, security_groups, servers, usage, versions,
 };
 use crate::ctx::{Ctx, Reply};
 use crate::rights::Target;
@@ -49,6 +49,7 @@ pub const ROUTES: &[Route<Entry>] = &[
     read("/agents/{host}/state", Everybody, agents::state),
     change(Post, "/agents/{host}/told", Everybody, agents::told),
     change(Post, "/agents/{host}/questions", Everybody, agents::questions),
+    change(Post, "/agents/{host}/password", Everybody, password::post),
     // Upgrades.
     change(Get, "/format-level", Rule("format-level:show", none), level::show),
     post("/format-level/finalize", "format-level:finalize", level::finalize),
@@ -83,6 +84,8 @@ pub const ROUTES: &[Route<Entry>] = &[
     get("/v2.1/servers/{server_id}/tags/{tag}", "servers", servers::tag),
     put("/v2.1/servers/{server_id}/tags/{tag}", "servers", servers::add_tag),
     delete("/v2.1/servers/{server_id}/tags/{tag}", "servers", servers::drop_tag),
+    get("/v2.1/servers/{server_id}/os-server-password", "servers", password::show),
+    delete("/v2.1/servers/{server_id}/os-server-password", "servers", password::clear),
     get("/v2.1/servers/{server_id}/os-instance-actions", "servers", history::list),
     get("/v2.1/servers/{server_id}/os-instance-actions/{request_id}", "servers", history::show),
     get("/v2.1/servers/{server_id}/os-volume_attachments", "servers", attach::volumes),

@@ -1,9 +1,11 @@
 //! The tables of compute, and the records that are too small for a file of their own.
 
+use super::disks::FileSystem;
 use super::host::{Host, Leftover, Stamp};
 use super::server::Server;
 use crate::When;
 use crate::table::Row;
+use levels::CloudLevel;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -28,6 +30,8 @@ crate::table::tables! {
         leftovers: Leftover,
         /// Servers, also some that are deleted.
         servers: Server,
+        /// What their guests were given, and have posted.
+        guests: GuestRecord,
         /// Their history.
         actions: Action,
         /// Screens that somebody may look at.
@@ -54,6 +58,11 @@ impl Tables {
         hosts.dedup();
         hosts.iter().for_each(|h| self.touch(h));
         self.servers.put(server);
+    }
+    /// A copy of a server's guest record, or a new one that changes nothing for the guest.
+    pub fn guest_record(&self, server: &str) -> GuestRecord {
+        let stored = self.guests.get(server).cloned();
+        stored.unwrap_or_else(|| GuestRecord { server: server.to_owned(), ..GuestRecord::default() })
     }
     /// Something has changed for a host.
     pub fn touch(&mut self, host: &str) {
@@ -175,6 +184,37 @@ impl Row for Group {
     fn words(&self) -> Vec<String> {
         vec![format!("project/{}", self.project)]
     }
+}
+
+/// What a server's guest was given, and has posted.
+/// A server that was made at format level 1 may have none.
+#[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
+pub struct GuestRecord {
+    pub server: String,
+    /// Its EC2 `instance-id`. A guest that first booted without one goes on seeing the server's id: another
+    /// value would make cloud-init set the guest up anew.
+    pub ec2_id: Option<String>,
+    /// Its image, as it was when the root disk was made of it.
+    pub image: Option<ImageProperties>,
+    /// `guest_format` of its ephemeral disks, by their names.
+    pub guest_formats: BTreeMap<String, FileSystem>,
+    /// What the guest has posted to the metadata service.
+    pub password: Option<String>,
+}
+impl Row for GuestRecord {
+    const PREFIX: &'static str = "compute/guest/";
+    const SINCE: CloudLevel = CloudLevel::V2;
+    fn key(&self) -> String {
+        self.server.clone()
+    }
+}
+
+/// What an image of a server inherits from the image that the server was made of.
+#[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
+pub struct ImageProperties {
+    pub min_disk_gib: u64,
+    pub min_ram_mib: u64,
+    pub properties: BTreeMap<String, String>,
 }
 
 /// Something that was done to a server.

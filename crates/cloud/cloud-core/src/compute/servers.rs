@@ -5,7 +5,7 @@ use super::disks::DiskOrder;
 use super::server::{Life, Server, Step};
 use super::tasks::{self, Steps, own_disks};
 use super::view::{self, Form};
-use super::{create, history, input, others};
+use super::{create, guest, history, input, others};
 use crate::When;
 use crate::ctx::{Ctx, Reply};
 use crate::state::State;
@@ -43,8 +43,8 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if f.0.contains_key("description") {
         s.description = f.text("description", 0..=255)?.map(str::to_owned);
     }
-    if let Some(hostname) = f.text("hostname", 1..=63)? {
-        hostname.clone_into(&mut s.hostname);
+    if let Some(hostname) = guest::hostname(ctx, f)? {
+        s.hostname = hostname;
     }
     s.updated = When::from(ctx.now);
     let answer = Answer::json(200, &json!({"server": view::json(ctx, state, &s, Form::Changed)}));

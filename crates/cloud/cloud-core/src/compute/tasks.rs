@@ -9,11 +9,12 @@
 use super::disks::{DiskOrder, NewDisk};
 use super::host::Leftover;
 use super::server::{Life, Server, Source, Step, Task, Trouble};
-use super::{agents, history, others};
+use super::{agents, formats, history, others};
 use crate::State;
 use crate::When;
 use crate::jobs::{Job, Order, Outcome};
 use host_state::Power;
+use host_state::metadata::ConfigDrive;
 use std::time::Duration;
 use types::Utime;
 
@@ -164,6 +165,7 @@ fn bury(state: &mut State, mut s: Server, now: When) {
     (s.ended, s.life, s.power) = (Some(now), Life::Deleted, Power::Gone);
     (s.user_data, s.admin_pass, s.key, s.rescue, s.next_host) = (None, None, None, None, None);
     (s.disks, s.nics) = (Vec::new(), Vec::new());
+    state.compute.guests.remove(&s.id);
     state.compute.screens.remove_all(|screen| screen.server == s.id);
     state.compute.save(s);
 }
@@ -235,15 +237,16 @@ fn ready(state: &State, s: &Server) -> Result<bool, String> {
 fn order(state: &State, s: &Server) -> Option<DiskOrder> {
     match s.step()? {
         Step::Disks(DiskOrder::Config { name, .. }) => {
-            let bytes =
-                host_state::drive::image(&host_state::metadata::config_drive(&agents::wanted(state, s)));
-            Some(DiskOrder::Config { name: name.clone(), bytes })
+            let drive = ConfigDrive { server: agents::wanted(state, s), admin_pass: s.admin_pass.clone() };
+            Some(DiskOrder::Config { name: name.clone(), bytes: [], content: Some(Box::new(drive)) })
         }
         Step::Disks(DiskOrder::Make(disks)) => {
-            let packing = |d: &NewDisk| crate::image::packing(state, d.from.as_ref()?);
-            Some(DiskOrder::Make(
-                disks.iter().map(|d| NewDisk { packing: packing(d), ..d.clone() }).collect(),
-            ))
+            let complete = |d: &NewDisk| NewDisk {
+                packing: d.from.as_ref().and_then(|image| crate::image::packing(state, image)),
+                format: formats::of_disk(state, s, &d.name),
+                ..d.clone()
+            };
+            Some(DiskOrder::Make(disks.iter().map(complete).collect()))
         }
         Step::Disks(DiskOrder::Fence(_)) if is_left_over(state, s) => {
             // (Other guests may have a shared volume open, and nothing tells them from this one.)

@@ -4,6 +4,7 @@
 //! A request is a line: `METHOD[@minor version] path [body]`. In it `$name` is the id of a thing of the
 //! first project or of the administrator, and `^name` that of the same thing of the second project.
 
+use crate::compute::DiskOrder;
 use crate::here::{Ceph, Options};
 use crate::identity::First;
 use crate::image::{self, Content, Flow};
@@ -33,8 +34,12 @@ fn serving(keys: Stored) -> Cloud {
 
 /// A new cloud of one member that serves.
 pub(super) fn cloud() -> Cloud {
+    serving(first_keys())
+}
+
+fn first_keys() -> Stored {
     let first = First { now: NOW, dice: [5; 32], password: "p".into(), region: "RegionOne".into() };
-    serving(Cloud::first(&[1; 32], &first))
+    Cloud::first(&[1; 32], &first)
 }
 
 fn lines(text: &str) -> impl Iterator<Item = &str> {
@@ -69,23 +74,34 @@ pub struct Scene {
     pub names: BTreeMap<String, String>,
     /// The host makes each wish true at once.
     pub has_agent: bool,
+    /// The orders for servers' disks that were carried out.
+    pub disk_orders: Vec<DiskOrder>,
     count: u64,
 }
 
 impl Default for Scene {
     fn default() -> Scene {
-        thread_local!(static FIRST: Scene = Scene::furnish());
+        thread_local!(static FIRST: Scene = Scene::furnish(cloud()));
         FIRST.with(|first| Scene {
             cloud: serving(Stored::new()).with_state(first.state().clone()),
             names: first.names.clone(),
+            disk_orders: Vec::new(),
             ..*first
         })
     }
 }
 
 impl Scene {
-    fn furnish() -> Scene {
-        let mut s = Scene { cloud: cloud(), names: BTreeMap::new(), has_agent: false, count: 0 };
+    /// The same things in a cloud at format level 1, whose upgrade is not finalized.
+    pub fn at_first_level() -> Scene {
+        let mut keys = first_keys();
+        keys.remove(replica::level::KEY);
+        Scene::furnish(serving(keys))
+    }
+
+    fn furnish(cloud: Cloud) -> Scene {
+        let mut s =
+            Scene { cloud, names: BTreeMap::new(), has_agent: false, disk_orders: Vec::new(), count: 0 };
         s.login("admin", "admin");
         s.play("admin", include_str!("common.txt"), "$");
         s.has_agent = true;
@@ -278,6 +294,10 @@ impl Scene {
                             Order::Volume(volume::Order::Sweep) => continue,
                             Order::Image(image::Order::Copy { .. } | image::Order::Disk { .. }) => {
                                 Outcome::Stored(content())
+                            }
+                            Order::Disks(order) => {
+                                self.disk_orders.push(order);
+                                Outcome::Done
                             }
                             _ => Outcome::Done,
                         };

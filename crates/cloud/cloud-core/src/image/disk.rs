@@ -63,6 +63,8 @@ pub struct Copied {
     pub protected: bool,
     /// GiB.
     pub min_disk: u64,
+    /// MiB.
+    pub min_ram: u64,
     pub properties: Map<String, Value>,
 }
 
@@ -95,7 +97,7 @@ pub fn begin_copy(ctx: &Ctx<'_>, state: &mut State, from: Copied) -> Result<Imag
         protected: from.protected,
         hidden: false,
         min_disk: from.min_disk,
-        min_ram: 0,
+        min_ram: from.min_ram,
         tags: BTreeSet::new(),
         properties: from.properties,
         content: None,

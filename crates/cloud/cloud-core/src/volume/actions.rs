@@ -317,6 +317,7 @@ fn upload(ctx: &Ctx<'_>, state: &mut State, v: Volume, f: Fields<'_>) -> Reply {
         visibility,
         protected: flag(f, "protected")?.unwrap_or(false),
         min_disk: v.size,
+        min_ram: v.image_metadata.get("min_ram").and_then(|mib| mib.parse().ok()).unwrap_or(0),
         properties,
     };
     let (name, protected) = (copied.name.clone(), copied.protected);

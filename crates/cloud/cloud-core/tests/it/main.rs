@@ -5,6 +5,7 @@ mod blocks;
 mod conditions;
 mod ensemble;
 mod golden;
+mod guests;
 mod images;
 mod levels;
 mod lists;

@@ -66,6 +66,7 @@ fn a_user_is_no_agent() {
         "GET /compute/agents/node/state",
         "POST /compute/agents/node/told {}",
         "POST /compute/agents/node/questions []",
+        "POST /compute/agents/node/password {}",
     ];
     for user in ["nobody", "member"] {
         expect(user, lines, |status| status == 401);

@@ -12,6 +12,7 @@ mod fence;
 pub mod files;
 mod flight;
 mod intake;
+mod mkfs;
 pub mod servers;
 pub mod trash;
 mod unpack;

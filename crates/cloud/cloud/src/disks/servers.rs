@@ -2,10 +2,12 @@
 
 use super::fence::fence;
 use super::volumes::of_image;
-use super::{At, Fail, Stop, build, open, pool, remove, remove_snap, with};
+use super::{At, Fail, Stop, build, mkfs, open, pool, remove, remove_snap, with};
 use cloud_core::compute::{BEFORE_RESIZE, DiskOrder, NewDisk};
+use host_state::metadata::{ConfigDrive, RandomSeed};
 use rados_core::{Host, Pool};
 use rbd_core::{Create, Image, directory};
+use runtime::System;
 use types::Errno;
 
 /// Where they are.
@@ -21,7 +23,9 @@ pub async fn carry_out<R: Host>(rados: R, order: DiskOrder, stop: Stop) -> Resul
             }
             Ok(())
         }
-        DiskOrder::Config { name, bytes } => config(&vms, &name, bytes).await,
+        DiskOrder::Config { name, content, .. } => {
+            config(&vms, &name, &content.expect("an order for a config drive has its content")).await
+        }
         DiskOrder::Grow { name, bytes } => {
             with(open(&vms, &name).await?, async |disk: &Image<R>| grow(disk, bytes).await).await
         }
@@ -52,7 +56,9 @@ async fn make<R: Host>(vms: &Pool<R>, disk: &NewDisk, stop: &Stop) -> Result<(),
     build(vms, &disk.name, async |new: &str| {
         let Some(id) = &disk.from else {
             directory::create(vms, new, disk.bytes, &Create::default()).await.at(new)?;
-            return Ok(());
+            let Some((file_system, label)) = disk.format.clone() else { return Ok(()) };
+            let format = async |image: &Image<R>| mkfs::format(image, file_system, label, stop).await;
+            return with(open(vms, new).await?, format).await;
         };
         of_image(id, disk.packing.as_deref(), vms, new, disk.bytes, stop).await
     })
@@ -60,7 +66,10 @@ async fn make<R: Host>(vms: &Pool<R>, disk: &NewDisk, stop: &Stop) -> Result<(),
 }
 
 /// The files in it may have changed since it was made, so it is always made anew.
-async fn config<R: Host>(vms: &Pool<R>, name: &str, bytes: Vec<u8>) -> Result<(), Fail> {
+async fn config<R: Host>(vms: &Pool<R>, name: &str, content: &ConfigDrive) -> Result<(), Fail> {
+    let mut seed: RandomSeed = [0; _];
+    System::random(&mut seed);
+    let bytes = host_state::drive::image(&content.files(&seed));
     remove(vms, name).await?;
     build(vms, name, async |new: &str| {
         directory::create(vms, new, bytes.len() as u64, &Create::default()).await.at(new)?;

@@ -362,8 +362,8 @@ impl World {
                     self.disks.entry(d.name.clone()).or_insert((d.bytes, false));
                 }
             }
-            DiskOrder::Config { name, bytes } => {
-                assert!(!bytes.is_empty());
+            DiskOrder::Config { name, content, .. } => {
+                let bytes = host_state::drive::image(&content.as_ref().unwrap().files(&[0; 512]));
                 self.disks.insert(name.clone(), (bytes.len() as u64, false));
             }
             DiskOrder::Grow { name, bytes } => {
