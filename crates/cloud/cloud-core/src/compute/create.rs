@@ -238,13 +238,14 @@ fn plan(ctx: &Ctx<'_>, state: &State, f: Fields<'_>, hints: Fields<'_>) -> Resul
             input::invalid("imageRef", &id.into(), "It is not valid under any of the given schemas").into()
         );
     }
-    let disks = mapping::disks(ctx, f, image)?;
+    let mut disks = mapping::disks(ctx, f, image)?;
+    mapping::check_sizes(&disks, &size)?;
+    mapping::add_flavor_disks(&mut disks, &size);
     // (The first disk may name an image without `imageRef`. The caller must see that one, too.)
     let image = match disks.first() {
         Some(Mapping { origin: Origin::Image(id), place: Place::Own, .. }) => Some(id.as_str()),
         _ => image,
     };
-    mapping::check_sizes(&disks, &size)?;
     let image = match image {
         Some(id) => Some((id.to_owned(), others::image(ctx, state, id)?)),
         None => None,
@@ -381,31 +382,6 @@ fn disks(ctx: &Ctx<'_>, state: &mut State, plan: &Plan, s: &mut Server) -> Resul
         let (target, id) = (target(), ctx.new_uuid());
         let (volume, attachment) = others::reserve(ctx, state, &s.id, &wish, &target).map_err(named)?;
         add(s, Source::Volume { volume, attachment, dies: m.dies }, m.tag.clone(), target, id);
-    }
-    // (The flavor's other disks, if the request did not say it otherwise.)
-    if more == 0 && size.ephemeral_gib > 0 {
-        let name = format!("{}_disk.eph0", s.id);
-        own.push(NewDisk {
-            name: name.clone(),
-            from: None,
-            bytes: size.ephemeral_gib * GIB,
-            packing: None,
-            format: None,
-            anew: false,
-        });
-        add(s, Source::Own(name.clone()), None, target(), name);
-    }
-    if size.swap_mib > 0 && !plan.disks.iter().any(|m| m.is_swap) {
-        let name = format!("{}_disk.swap", s.id);
-        own.push(NewDisk {
-            name: name.clone(),
-            from: None,
-            bytes: size.swap_mib << 20,
-            packing: None,
-            format: None,
-            anew: false,
-        });
-        add(s, Source::Own(name.clone()), None, target(), name);
     }
     formats::check_sizes(state, s, &own)?;
     let mut steps: Steps = Vec::new();

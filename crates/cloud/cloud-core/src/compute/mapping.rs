@@ -210,6 +210,28 @@ pub fn check_sizes(disks: &[Mapping], size: &Size) -> Result<(), Fault> {
     Ok(())
 }
 
+/// Adds the flavor's ephemeral and swap disks, unless the request has its own. As in Nova, local disks come
+/// before volumes: cloud-init writes their names into `fstab`, and a detached volume must not shift these.
+pub fn add_flavor_disks(disks: &mut Vec<Mapping>, size: &Size) {
+    let has_ephemeral = disks.iter().skip(1).any(|d| d.place == Place::Own && !d.is_swap);
+    let has_swap = disks.iter().any(|d| d.is_swap);
+    let blank = |is_swap| Mapping {
+        origin: Origin::Blank,
+        place: Place::Own,
+        gib: None,
+        boot: None,
+        dies: true,
+        is_swap,
+        format: None,
+        tag: None,
+        kind: None,
+        drive: DriveRequest::default(),
+    };
+    disks.extend((size.ephemeral_gib > 0 && !has_ephemeral).then(|| blank(false)));
+    disks.extend((size.swap_mib > 0 && !has_swap).then(|| blank(true)));
+    disks.sort_by_key(|d| (d.boot.unwrap_or(i64::MAX), d.place == Place::Volume, d.is_swap));
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

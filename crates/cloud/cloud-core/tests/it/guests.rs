@@ -163,6 +163,17 @@ fn blank_local_disks_are_formatted() {
 }
 
 #[test]
+fn local_disks_come_before_volumes() {
+    let mut scene = Scene::default();
+    let volume = json!({"source_type": "blank", "destination_type": "volume", "volume_size": 1});
+    let id = create(&mut scene, json!({"block_device_mapping_v2": [volume]}));
+    let roles = ["ephemeral0", "swap", "ebs0"];
+    let devices =
+        roles.map(|role| served(&mut scene, &id, &format!("latest/meta-data/block-device-mapping/{role}")));
+    assert_eq!(devices, ["/dev/vdb", "/dev/vdc", "/dev/vdd"]);
+}
+
+#[test]
 fn the_root_password_goes_to_the_config_drive_and_not_to_the_host() {
     let mut scene = Scene::default();
     let id = create(&mut scene, json!({"adminPass": "first secret", "config_drive": true}));
