@@ -24,7 +24,7 @@ pub fn of_disk(state: &State, s: &Server, name: &str) -> Option<(FileSystem, Opt
 
 fn default(state: &State, s: &Server) -> FileSystem {
     let os_type = match s.disks.first().and_then(|root| root.volume()) {
-        Some(volume) => others::volume_image_property(state, volume, "os_type"),
+        Some(volume) => others::volume_image(state, volume).remove("os_type"),
         None => guest::image(state, s).and_then(|mut image| image.properties.remove("os_type")),
     };
     if os_type.is_some_and(|os| os.eq_ignore_ascii_case("windows")) {

@@ -86,10 +86,6 @@ pub fn image_properties(state: &State, id: &str) -> Option<ImageProperties> {
         inherited.filter_map(|(k, v)| Some((k.clone(), format!("{:.255}", v.as_str()?)))).collect();
     Some(ImageProperties { min_disk_gib: image.min_disk, min_ram_mib: image.min_ram, properties })
 }
-/// A property of the image that a volume was made of.
-pub fn volume_image_property(state: &State, volume: &str, key: &str) -> Option<String> {
-    state.volume.volumes.get(volume)?.image_metadata.get(key).cloned()
-}
 /// Begins an image of a server's disk. Gives its id.
 pub fn new_image(
     ctx: &Ctx<'_>,
