@@ -276,6 +276,7 @@ fn rebuild(ctx: &Ctx<'_>, state: &mut State, mut s: Server, f: Fields<'_>) -> Re
     s.admin_pass = Some(create::admin_pass(ctx, f)?);
     s.image = Some(id.clone());
     guest::begin(state, &s);
+    guest::add_config_drive(state, &mut s);
     let disk = clone(name, &id, &image, s.size.disk_gib);
     let mut steps: Steps = vec![
         ("rebuilding", Step::Host(Power::Off)),

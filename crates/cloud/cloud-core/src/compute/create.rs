@@ -388,11 +388,8 @@ fn disks(ctx: &Ctx<'_>, state: &mut State, plan: &Plan, s: &mut Server) -> Resul
     if !own.is_empty() {
         steps.push(("block_device_mapping", Step::Disks(DiskOrder::Make(own))));
     }
-    if let Some(step) = guest::write_config_drive(s) {
-        let name = format!("{}_disk.config", s.id);
-        steps.push(("block_device_mapping", step));
-        add(s, Source::Own(name.clone()), None, "hda".into(), name);
-    }
+    guest::add_config_drive(state, s);
+    steps.extend(guest::write_config_drive(s).map(|step| ("block_device_mapping", step)));
     if s.volumes().next().is_some() {
         steps.push(("block_device_mapping", Step::Volumes));
     }

@@ -2,7 +2,6 @@
 
 use super::disks::{FileSystem, NewDisk};
 use super::guest;
-use super::others;
 use super::rows::GuestRecord;
 use super::server::Server;
 use crate::state::State;
@@ -23,10 +22,7 @@ pub fn of_disk(state: &State, s: &Server, name: &str) -> Option<(FileSystem, Opt
 }
 
 fn default(state: &State, s: &Server) -> FileSystem {
-    let os_type = match s.disks.first().and_then(|root| root.volume()) {
-        Some(volume) => others::volume_image(state, volume).remove("os_type"),
-        None => guest::image(state, s).and_then(|mut image| image.properties.remove("os_type")),
-    };
+    let os_type = guest::image_property(state, s, "os_type");
     if os_type.is_some_and(|os| os.eq_ignore_ascii_case("windows")) {
         FileSystem::Ntfs
     } else {

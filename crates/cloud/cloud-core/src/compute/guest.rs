@@ -4,7 +4,7 @@ use super::disks::DiskOrder;
 use super::input;
 use super::others;
 use super::rows::{GuestRecord, ImageProperties};
-use super::server::{Server, Step};
+use super::server::{Disk, Plug, Server, Source, Step};
 use crate::ctx::Ctx;
 use crate::state::State;
 use crate::table::Row;
@@ -36,6 +36,14 @@ pub fn image(state: &State, s: &Server) -> Option<ImageProperties> {
     recorded.or_else(|| others::image_properties(state, s.image.as_deref()?))
 }
 
+/// A property of the image that the server's root disk or boot volume was made of.
+pub fn image_property(state: &State, s: &Server, key: &str) -> Option<String> {
+    match s.disks.first().and_then(Disk::volume) {
+        Some(volume) => others::volume_image(state, volume).remove(key),
+        None => image(state, s)?.properties.remove(key),
+    }
+}
+
 /// The facts that only the metadata have. The host's hypervisor needs none of them.
 pub fn metadata(state: &State, s: &Server) -> Guest {
     let record = state.compute.guests.get(&s.id);
@@ -50,9 +58,23 @@ pub fn metadata(state: &State, s: &Server) -> Guest {
     }
 }
 
+fn config_drive_name(s: &Server) -> String {
+    format!("{}_disk.config", s.id)
+}
+
+/// Gives a server that has its root disk the config drive that its user or its image wants.
+pub fn add_config_drive(state: &State, s: &mut Server) {
+    s.config_drive |= image_property(state, s, "img_config_drive").is_some_and(|v| v == "mandatory");
+    let id = config_drive_name(s);
+    if s.config_drive && !s.disks.iter().any(|d| d.id == id) {
+        let source = Source::Own(id.clone());
+        s.disks.push(Disk { id, target: "hda".into(), source, tag: None, plug: Plug::Coming, grown: None });
+    }
+}
+
 /// The step that writes the server's config drive anew, if it has one. The guest must not run meanwhile.
 pub fn write_config_drive(s: &Server) -> Option<Step> {
-    let name = format!("{}_disk.config", s.id);
+    let name = config_drive_name(s);
     s.config_drive.then_some(Step::Disks(DiskOrder::Config { name, bytes: [], content: None }))
 }
 

@@ -187,6 +187,19 @@ fn the_root_password_goes_to_the_config_drive_and_not_to_the_host() {
 }
 
 #[test]
+fn an_image_can_demand_a_config_drive() {
+    let mut scene = Scene::default();
+    let rebuilt = create(&mut scene, json!({}));
+    set_image_field(&mut scene, "img_config_drive", json!("mandatory"));
+    let made = create(&mut scene, json!({}));
+    for id in [made, rebuilt] {
+        act(&mut scene, &id, json!({"rebuild": {"imageRef": "$images"}}));
+        assert_eq!(last_drive(&scene).server.id, id);
+        assert_eq!(on_host(&mut scene, &id).disks.iter().filter(|d| d.cdrom).count(), 1);
+    }
+}
+
+#[test]
 fn a_subnet_gives_its_routes_and_its_ipv6_mode() {
     let mut scene = Scene::default();
     let network =
