@@ -200,6 +200,17 @@ fn an_image_can_demand_a_config_drive() {
 }
 
 #[test]
+fn uefi_is_made_to_enable_the_config_drives_ide_controller() {
+    let mut scene = Scene::default();
+    for (firmware, expected) in [("bios", [Some(1), None]), ("uefi", [Some(1), Some(2)])] {
+        set_image_field(&mut scene, "hw_firmware_type", json!(firmware));
+        let id = create(&mut scene, json!({"flavorRef": "$large", "config_drive": true}));
+        let orders: Vec<_> = on_host(&mut scene, &id).disks.iter().map(|d| d.options.boot_order).collect();
+        assert_eq!(orders, expected, "{firmware}");
+    }
+}
+
+#[test]
 fn a_subnet_gives_its_routes_and_its_ipv6_mode() {
     let mut scene = Scene::default();
     let network =

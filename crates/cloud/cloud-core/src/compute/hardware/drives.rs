@@ -6,7 +6,7 @@ use crate::compute::others;
 use crate::compute::server::{Disk, Plug, Server, Source};
 use crate::state::State;
 use host_state::Power;
-use host_state::hardware::{DiskOptions, Hardware};
+use host_state::hardware::{DiskOptions, Firmware, Hardware};
 use http_core::Fault;
 use levels::CloudLevel;
 
@@ -195,6 +195,18 @@ pub fn with_rescue(
 
 /// The machine and the disks that a server's host should give it.
 pub fn host_disks(state: &State, s: &Server) -> (Hardware, Vec<host_state::Disk>) {
+    let (machine, mut disks) = ordered_disks(state, s);
+    // OVMF enables the IDE controller only for a drive in the boot order, and Linux ignores a disabled one.
+    if machine.firmware != Firmware::Bios {
+        let last = disks.iter().filter_map(|d| d.options.boot_order).max().unwrap_or(0);
+        let hidden = disks.iter_mut().filter(|d| d.bus == "ide" && d.options.boot_order.is_none());
+        hidden.zip(last + 1..).for_each(|(disk, order)| disk.options.boot_order = Some(order));
+    }
+    (machine, disks)
+}
+
+/// The machine and the disks, with the boot order that the server's user wants.
+fn ordered_disks(state: &State, s: &Server) -> (Hardware, Vec<host_state::Disk>) {
     // A rescue whose disk does not fit was refused.
     if let Some(Ok(rescued)) = s.rescue.as_ref().map(|name| with_rescue(state, s, name)) {
         return rescued;
