@@ -7,9 +7,6 @@ use libvirt_core::{Order, State, Stop};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// A guest that is asked to shut down has so long. (Nova's `shutdown_timeout`.)
-const SHUTDOWN: Duration = Duration::from_secs(60);
-
 /// The agent's knowledge of a domain. It may be nothing: the agent has just begun.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Known {
@@ -50,7 +47,8 @@ pub enum Next {
 fn power(storage: &Storage, s: &Server, k: &Known) -> Option<Order> {
     let uuid = id(&s.id);
     let is_active = k.state.is_some_and(State::is_active);
-    let off = || Order::Stop(uuid, if s.hard { Stop::Now } else { Stop::Guest(SHUTDOWN) });
+    let grace = Duration::from_secs(if s.hard { 0 } else { s.hardware.shutdown_seconds });
+    let off = || Order::Stop(uuid, if grace.is_zero() { Stop::Now } else { Stop::Guest(grace) });
     match s.power {
         Power::Gone => k.state.map(|_| Order::Remove(uuid)),
         Power::Off if k.state.is_none() => Some(Order::Define(Box::new(domain(storage, s)))),

@@ -77,6 +77,8 @@ pub struct Hardware {
     pub watchdog: Option<String>,
     /// The channel of QEMU's guest agent.
     pub guest_agent: bool,
+    /// The guest has so long to shut down, before its power goes.
+    pub shutdown_seconds: u64,
 }
 
 impl Default for Hardware {
@@ -101,6 +103,7 @@ impl Default for Hardware {
             rng_rate: None,
             watchdog: None,
             guest_agent: false,
+            shutdown_seconds: 60,
         }
     }
 }

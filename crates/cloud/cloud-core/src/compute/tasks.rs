@@ -25,9 +25,9 @@ pub type Steps = Vec<(&'static str, Step)>;
 pub const TRIES: u32 = 5;
 
 /// A step that takes longer shows as an error.
-fn limit(step: &Step) -> Duration {
+fn limit(s: &Server, step: &Step) -> Duration {
     Duration::from_secs(match step {
-        Step::Host(_) | Step::Restart { .. } => 300,
+        Step::Host(_) | Step::Restart { .. } => 240 + s.hardware.profile.machine.shutdown_seconds,
         Step::Volumes | Step::Image(_) => 6 * 3600,
         _ => 600,
     })
@@ -300,7 +300,7 @@ pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &Outcome) {
 pub fn look_at_the_clock(state: &mut State, now: When) {
     let is_due = |s: &&Server| {
         let task = s.task.as_ref().filter(|t| !t.late);
-        task.is_some_and(|t| t.steps.first().is_some_and(|(_, step)| now.since(t.since) > limit(step)))
+        task.is_some_and(|t| t.steps.first().is_some_and(|(_, step)| now.since(t.since) > limit(s, step)))
     };
     let due: Vec<Server> = state.compute.servers.by("busy").filter(is_due).cloned().collect();
     for s in due {

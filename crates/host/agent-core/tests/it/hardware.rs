@@ -1,6 +1,6 @@
 //! Settings on their way from the API to a host's domain.
 
-use crate::servers::{flavors, settle};
+use crate::servers::{flavors, settle, status};
 use crate::world::World;
 use http_core::Answer;
 use http_core::Method::{Delete, Get, Post};
@@ -294,4 +294,16 @@ fn a_retype_that_overtakes_the_last_one_leaves_the_right_features() {
         w.run(60);
         assert_eq!(w.lockless.contains(&id), kinds.last() == Some(&"shared"), "{kinds:?}");
     }
+}
+
+#[test]
+fn a_guest_has_as_long_to_shut_down_as_its_image_says() {
+    let mut w = world();
+    let id = server_of(&mut w, json!({"os_shutdown_timeout": "400"}));
+    w.set_temper(Temper { deaf: 1000, ..Temper::GOOD });
+    w.ok(Post, &format!("{SERVERS}/{id}/action"), json!({"os-stop": null}));
+    // Five steps make a second.
+    w.run(390 * 5);
+    assert_eq!(status(&mut w, &id), "ACTIVE");
+    settle(&mut w, &id, "SHUTOFF");
 }

@@ -64,6 +64,7 @@ pub fn resolve(image: &Properties, specs: &Properties, vcpus: u32) -> Result<Pro
             .or_else(|| text("hw:watchdog_action"))
             .filter(|a| a != "disabled"),
         guest_agent: settings.is_true("hw_qemu_guest_agent"),
+        shutdown_seconds: settings.number("os_shutdown_timeout").unwrap_or(usual.shutdown_seconds),
     };
     machine.firmware = firmware(&settings, machine.is_q35())?;
     let cdrom_bus = bus("hw_cdrom_bus").unwrap_or(if machine.is_q35() { Bus::Sata } else { Bus::Ide });

@@ -60,6 +60,7 @@ pub const SETTINGS: &[(&str, &str, Values)] = &[
     ("hw_input_bus", "", OneOf(&["usb", "virtio"])),
     ("hw_qemu_guest_agent", "", Flag),
     ("os_require_quiesce", "", Flag),
+    ("os_shutdown_timeout", "", Number(0, 86_400)),
     // Not `pause`: the agent would resume the guest.
     ("hw_watchdog_action", "hw:watchdog_action", OneOf(&["disabled", "reset", "poweroff", "none"])),
     ("", "hw_rng:allowed", Flag),
