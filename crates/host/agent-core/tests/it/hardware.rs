@@ -304,6 +304,6 @@ fn a_guest_has_as_long_to_shut_down_as_its_image_says() {
     w.ok(Post, &format!("{SERVERS}/{id}/action"), json!({"os-stop": null}));
     // Five steps make a second.
     w.run(390 * 5);
-    assert_eq!(status(&mut w, &id), "ACTIVE");
+    assert_eq!(status(&mut w, &id), "ACTIVE/powering-off");
     settle(&mut w, &id, "SHUTOFF");
 }

@@ -98,7 +98,7 @@ pub fn get(server: &Server, path: &str, seed: &RandomSeed) -> Option<Document> {
             Some(Document::text(FILES.iter().copied().filter(exists).collect::<Vec<_>>().join("\n")))
         }
         ["openstack", version, name] if VERSIONS.contains(&version) => file(server, name, seed, None),
-        ["ec2", ref rest @ ..] | [ref rest @ ..] => ec2::get(server, rest).map(Document::text),
+        ["ec2", ref rest @ ..] | ref rest => ec2::get(server, rest).map(Document::text),
     }
 }
 
