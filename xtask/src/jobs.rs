@@ -56,6 +56,7 @@ const SCRIPTS: &[(&str, &str, Runs, u32, f64)] = &[
     ("b_steps", "tools", Short, 30, 0.6),
     ("c_commands", "mon", Long, 45, 0.6),
     ("cloud/filters", "host", Both, 20, 0.8),
+    ("cloud/cloud_init", "cloud", Long, 420, 1.0),
     ("cloud/firewall", "host", Short, 10, 0.5),
     ("cloud/full_storage", "cloud", Short, 20, 0.5),
     ("cloud/hardware", "host", Long, 120, 0.8),
