@@ -23,14 +23,23 @@ pub fn chosen(config: &Config, side: &str, own: &[IpAddr]) -> anyhow::Result<Opt
         return ip.map(Some).with_context(|| format!("{side}_addr = {text:?} is no address"));
     }
     let list = config.str(&format!("{side}_network"));
+    let mut found = Vec::new();
     for text in list.split([',', ';', ' ', '\t']).filter(|n| !n.is_empty()) {
         let net: IpNet = text.parse().with_context(|| format!("{side}_network: {text:?} is no network"))?;
-        if let Some(ip) = own.iter().find(|ip| net.contains(*ip)) {
-            return Ok(Some(*ip));
-        }
+        found.extend(own.iter().copied().find(|ip| net.contains(ip)));
     }
-    anyhow::ensure!(list.trim().is_empty(), "this host has no address in {side}_network = {list}");
-    Ok(None)
+    anyhow::ensure!(
+        list.trim().is_empty() || !found.is_empty(),
+        "this host has no address in {side}_network = {list}"
+    );
+    let allowed = found.iter().copied().filter(|ip| ip.is_ipv6() || config.bool("ms_bind_ipv4"));
+    // Stock refuses an IPv6 network without `ms_bind_ipv6`. Here it only comes last.
+    let first = allowed.min_by_key(|ip| ip.is_ipv6() && !config.bool("ms_bind_ipv6"));
+    anyhow::ensure!(
+        first.is_some() || found.is_empty(),
+        "ms_bind_ipv4 is off, and this host has no IPv6 address in {side}_network = {list}"
+    );
+    Ok(first)
 }
 
 /// The address from which this host would reach a peer. No packet is sent.
@@ -61,7 +70,7 @@ mod tests {
 
     #[test]
     fn an_address_wins_over_networks_and_a_foreign_network_is_an_error() {
-        let own = ["127.0.0.1", "10.0.1.5", "10.0.2.5"].map(|a| a.parse().unwrap());
+        let own = ["127.0.0.1", "10.0.1.5", "10.0.2.5", "fd00::5"].map(|a| a.parse().unwrap());
         let with = |text: &str| {
             let mut config = Config::new(Identity::new("osd", "0"));
             config.load_text(text).unwrap();
@@ -72,5 +81,11 @@ mod tests {
         assert_eq!(with("public_network = 10.0.2.0/24\npublic_addr = 10.0.1.5"), Ok(Some(own[1])));
         assert!(with("public_network = 10.9.0.0/16").unwrap_err().contains("no address in"));
         assert!(with("public_network = lan").unwrap_err().contains("no network"));
+        let both = "public_network = fd00::/64, 10.0.1.0/24\n";
+        assert_eq!(with(both), Ok(Some(own[1])));
+        assert_eq!(with(&format!("{both}ms_bind_ipv6 = true")), Ok(Some(own[3])));
+        assert_eq!(with(&format!("{both}ms_bind_ipv4 = false")), Ok(Some(own[3])));
+        assert_eq!(with("public_network = fd00::/64"), Ok(Some(own[3])));
+        assert!(with("public_network = 10.0.1.0/24\nms_bind_ipv4 = false").unwrap_err().contains("is off"));
     }
 }

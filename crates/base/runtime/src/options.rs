@@ -193,8 +193,8 @@ options! {
     "cephx_require_signatures" Bool "false" kept "Refuse v1 peers that do not sign";
     "cephx_require_version" Int "2" kept "Oldest authorizer version";
     // messenger
-    "ms_bind_ipv4" Bool "true" start "Bind IPv4";
-    "ms_bind_ipv6" Bool "false" start "Bind IPv6";
+    "ms_bind_ipv4" Bool "true" start "An OSD may take its address from an IPv4 network";
+    "ms_bind_ipv6" Bool "false" start "IPv6 networks count in their order, not only after all IPv4 networks";
     "ms_bind_msgr1" Bool "true" start "Daemons serve protocol v1, which never encrypts";
     "ms_bind_msgr2" Bool "true" kept "Serve protocol v2";
     "ms_bind_port_min" Int "6800" start "First port for daemons";
