@@ -117,8 +117,12 @@ impl UpArgs {
     }
 }
 
-fn free_port() -> anyhow::Result<u16> {
-    Ok(TcpListener::bind(("127.0.0.1", 0)).context("no free port")?.local_addr()?.port())
+/// The first of `count` free ports in a row. They lie below those that the kernel hands out, so that no OSD
+/// and no connection takes one while its monitor is down.
+fn free_ports(count: u16) -> anyhow::Result<u16> {
+    let is_free = |first: &u16| (*first..first + count).all(|p| TcpListener::bind(("127.0.0.1", p)).is_ok());
+    let mut tries = (0..100).map(|_| 20_000 + (runtime::System::random_u64() % 12_000) as u16);
+    tries.find(is_free).context("no ports are free: name the first by --port")
 }
 
 fn mon_name(n: usize) -> String {
@@ -141,11 +145,9 @@ fn create(layout: &Layout, args: &UpArgs, osds: usize) -> anyhow::Result<()> {
     runtime::System::random(&mut random);
     let fsid = Fsid::from_random(random);
     let mut mons = Vec::new();
+    let first = args.port.map_or_else(|| free_ports(2 * args.new_mons() as u16), Ok)?;
     for n in 0..args.new_mons() {
-        let (v2, v1) = match args.port {
-            Some(p) => (p + 2 * n as u16, p + 2 * n as u16 + 1),
-            None => (free_port()?, free_port()?),
-        };
+        let (v2, v1) = (first + 2 * n as u16, first + 2 * n as u16 + 1);
         for port in [v2, v1] {
             TcpListener::bind(("127.0.0.1", port)).with_context(|| format!("port {port} cannot be used"))?;
         }
@@ -342,6 +344,12 @@ mod tests {
     struct Cli {
         #[command(flatten)]
         up: UpArgs,
+    }
+
+    #[test]
+    fn monitors_get_no_port_that_the_kernel_hands_out() {
+        // Linux's `ip_local_port_range` begins here.
+        assert!((0..100).all(|_| free_ports(18).unwrap() + 18 <= 32_768));
     }
 
     #[test]
