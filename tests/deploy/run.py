@@ -326,15 +326,16 @@ def cloud(hosts):
     describe(ceph1, ceph1=("mon admin cloud", "sdb"),
              ceph2=("mon compute", "sdb", f"hypervisor = '{real}'", "client_lib = true" * (not IS_SHORT)),
              ceph3=("mon compute", "sdb", "hypervisor = 'fake'"))
-    ceph1(APPLY, "Storing openrc")
+    # The lab's mirror lacks ovmf, as a host without a mirror does.
+    ceph1(APPLY, "Storing openrc", *["UEFI guests will not start"] * (not IS_SHORT))
     assert "into the cloud" not in ceph1(APPLY)
     until("both agents are up", lambda: openstack(ceph1, "compute service list -f value -c State").split() == ["up", "up"])
     sh(f"truncate -s 1M {WORK}/image")
     openstack(ceph1, f"image create --file {WORK}/image blank")
-    openstack(ceph1, "flavor create --ram 64 --disk 1 small")
+    openstack(ceph1, "flavor create --ram 64 --disk 1 --swap 16 --ephemeral 1 small")
     create = "--os-compute-api-version 2.74 server create --flavor small --image blank --nic none --host ceph2 --wait one"
     assert openstack(ceph1, f"{create} -f value -c status") == "ACTIVE"
-    ceph1("rbd ls vms", "_disk")
+    ceph1("rbd ls vms", "_disk.swap", "_disk.eph0")
     if not IS_SHORT:
         ceph2("virsh list", "running")
         ceph2("cat /proc/$(cat /run/libvirt/qemu/instance-*.pid)/maps", "/usr/lib/loligo/libloligo-client.so")
@@ -350,7 +351,7 @@ def up_cloud(hosts):
         virsh create --paused /other.xml; nft add table inet other""")
     state = "virsh list --all; ip -br link; ip netns; nft list ruleset"
     before = host(state)
-    host("loligo up --dir /srv/cloud --cloud", "qemu:///system")
+    host("loligo up --dir /srv/cloud --cloud", "qemu:///system", "UEFI guests will not start")
     address = host(""". /srv/cloud/openrc; umask 077; openstack keypair create key >key
         timeout 120 openstack server create --image tiny --boot-from-volume 1 --flavor m1.tiny --network private --security-group ssh --key-name key --wait one
         ip=$(openstack floating ip create -f value -c floating_ip_address public); openstack server add floating ip one $ip; echo $ip""").split()[-1]

@@ -21,10 +21,12 @@ pub fn users() -> [(&'static str, [String; 4]); 2] {
 pub const COMPUTE_PACKAGES: &[&str] = &[
     "qemu-system-x86",
     "qemu-block-extra",
-    "ovmf",
     "libvirt-daemon",
     "libvirt-daemon-driver-qemu",
     "libvirt-clients",
     "iproute2",
     "nftables",
 ];
+
+/// The firmware of UEFI guests. A host that cannot get it, as one without a mirror, runs all others.
+pub const UEFI_PACKAGES: &[&str] = &["ovmf"];

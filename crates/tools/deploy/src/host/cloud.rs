@@ -1,11 +1,11 @@
 //! The cloud's services and its agents.
 
 use super::cluster::Ceph;
-use super::system::{entries, give, in_memory, put, word};
+use super::system::{entries, give, in_memory, put, say, word};
 use super::{setup, units};
 use crate::api::Api;
-use crate::cloud_needs::{COMPUTE_PACKAGES, PGS, POOLS, users};
-use crate::wire::Files;
+use crate::cloud_needs::{COMPUTE_PACKAGES, PGS, POOLS, UEFI_PACKAGES, users};
+use crate::wire::{Files, Level};
 use anyhow::Context;
 use deploy_core::{Daemon, Failure, files};
 use serde_json::json;
@@ -89,6 +89,9 @@ pub fn start_agent(flags: &[String], keyring: &str, secret: &str) -> anyhow::Res
     }
     if !flags.iter().any(|flag| flag == "--fake") {
         setup::apt_install(&[COMPUTE_PACKAGES, &["libvirt-daemon-system"]].concat())?;
+        if let Err(e) = setup::apt_install(UEFI_PACKAGES) {
+            say(Level::Warning, &format!("UEFI guests will not start: {e:#}"));
+        }
     }
     setup::push_key(files::CINDER, keyring, "loligo")?;
     run_with(&Daemon::Agent, &flags.join(" "), Some(secret))

@@ -116,6 +116,9 @@ pub async fn up(layout: &Layout, progress: &Progress, settings: &mut Settings) -
     wait(layout, "cloud", async || tools::listens(&layout.home("cloud").join("cloud.asok"))).await?;
     if settings.hypervisor != Hypervisor::Fake {
         packages::ensure(deploy::cloud_needs::COMPUTE_PACKAGES)?;
+        if let Err(e) = packages::ensure(deploy::cloud_needs::UEFI_PACKAGES) {
+            say::aside(&format!("UEFI guests will not start: {e:#}"));
+        }
         start_libvirt(layout, progress, settings).await?;
         bridge::make(&settings.tag, settings.public)?;
     }
