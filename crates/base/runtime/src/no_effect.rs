@@ -14,7 +14,6 @@ pub(crate) fn has_no_effect(name: &str, value: &str) -> bool {
         }
         // No daemon writes crash reports anywhere else either.
         "crash_dir" => true,
-        "osd_pool_default_pg_autoscale_mode" => value == "off",
         _ => false,
     };
     !holds_anyway && options::find(name).is_some_and(|option| !option.is_read)

@@ -219,7 +219,10 @@ options! {
     "mon_data" Str "/var/lib/ceph/mon/$cluster-$id" start "Folder of the monitor";
     "mon_allow_pool_delete" Bool "false" live "Pools may be deleted";
     "mon_allow_pool_size_one" Bool "false" live "Pools may have one copy";
-    "mon_max_pg_per_osd" Uint "250" live "Limit of PGs per OSD when pools are made";
+    "mon_max_pg_per_osd" Uint "250" live "Limit of PGs per OSD when pools are made or grow";
+    "mon_target_pg_per_osd" Uint "100" live "PGs per OSD that the autoscaler aims at";
+    "mgr_max_pg_num_change" Int "128" live "PGs of a pool that are split off, or placed anew, in one step";
+    "target_max_misplaced_ratio" Float "0.05" live "Share of copies that the balancer and a change of pgp_num may leave misplaced";
     "mon_max_pool_pg_num" Uint "65536" live "Limit of PGs of a pool";
     "mon_tick_interval" Int "5" kept "Seconds between ticks";
     "mon_lease" Float "5" kept "Seconds that the leader's lease holds";
@@ -271,7 +274,8 @@ options! {
     "osd_pool_default_pgp_num" Uint "0" kept "The same for placement; 0 for pg_num";
     "osd_pool_default_crush_rule" Int "-1" live "Rule of a new pool; -1 for the first";
     "osd_pool_default_flag_hashpspool" Bool "true" kept "New pools mix the pool id into placement";
-    "osd_pool_default_pg_autoscale_mode" Str "on" kept "Autoscaling of a new pool";
+    "osd_pool_default_pg_autoscale_mode" Str "on" live "Autoscaling of a new pool: on, warn or off";
+    "osd_pool_default_flag_bulk" Bool "false" live "The autoscaler expects new pools to be large";
     "osd_pool_default_erasure_code_profile" Str "plugin=jerasure technique=reed_sol_van k=2 m=2" live "Profile of an erasure coded pool";
     "osd_crush_chooseleaf_type" Int "1" start "Failure domain of the first rule";
     "osd_crush_update_on_start" Bool "true" start "An OSD puts itself into the CRUSH map";

@@ -48,9 +48,10 @@ pub mod flag {
     pub const POOL_SNAPS: u64 = 1 << 14;
     pub const CREATING: u64 = 1 << 15;
     pub const EIO: u64 = 1 << 16;
+    pub const BULK: u64 = 1 << 17;
 
     /// Names in the order of the bits, as `osd dump` prints them.
-    pub const NAMES: [&str; 17] = [
+    pub const NAMES: [&str; 18] = [
         "hashpspool",
         "full",
         "ec_overwrites",
@@ -68,6 +69,7 @@ pub mod flag {
         "pool_snaps",
         "creating",
         "eio",
+        "bulk",
     ];
 
     /// `hashpspool,selfmanaged_snaps`.
@@ -548,6 +550,17 @@ impl PgPool {
     pub fn ancestor_of(&self, seed: u32, old_pg_num: u32) -> u32 {
         stable_mod(seed, old_pg_num, stable_mask(old_pg_num))
     }
+
+    /// The seeds of the source and the target of the merge that the pool prepares, if it prepares one.
+    pub fn pending_merge(&self) -> Option<(u32, u32)> {
+        let source = self.pg_num.checked_sub(1).filter(|last| (1..=*last).contains(&self.pg_num_pending))?;
+        Some((source, parent_seed(source)))
+    }
+}
+
+/// The seed of the PG that `seed` is split from, and merges into: `seed` without its highest bit.
+pub fn parent_seed(seed: u32) -> u32 {
+    seed.checked_ilog2().map_or(0, |bit| seed ^ (1 << bit))
 }
 
 impl Encode for PgPool {

@@ -65,8 +65,7 @@ fn page() -> String {
     text += "\n## Without effect\n\n\
         Nothing reads these options. A daemon logs a warning for those that `ceph.conf` or `ceph config set` gives it, and\n\
         refuses them as flags. Values that hold anyway pass: `crash_dir`, `cephx_require_signatures`, `cephx_require_version` up to 2,\n\
-        `osd_pool_default_pg_autoscale_mode = off`, and `true` for `cephx_sign_messages`, `ms_bind_msgr2`, `ms_crc_*` and\n\
-        `ms_tcp_nodelay`.\n\n";
+        and `true` for `cephx_sign_messages`, `ms_bind_msgr2`, `ms_crc_*` and `ms_tcp_nodelay`.\n\n";
     let unread: Vec<String> = options.iter().filter(|o| !o.is_read).map(|o| code(o.name)).collect();
     let lines: Vec<String> = unread.chunks(4).map(|names| names.join(", ")).collect();
     text + &lines.join(",\n") + ".\n"
