@@ -324,7 +324,7 @@ options! {
     "osd_op_complaint_time" Float "30" live "Seconds that make an operation slow";
     "osd_op_history_size" Uint "20" live "Finished operations remembered";
     "osd_op_history_duration" Uint "600" live "Seconds that they are remembered";
-    "osd_memory_target" Size "4294967296" start "Memory to stay within";
+    "osd_memory_target" Size "4294967296" live "Memory to stay within";
     "osd_default_notify_timeout" Uint "30" live "Seconds that a notify waits";
     "osd_scrub_begin_hour" Int "0" kept "Scrub from this hour";
     "osd_scrub_end_hour" Int "0" kept "Scrub until this hour";
@@ -340,6 +340,8 @@ options! {
     "osd_op_history_slow_op_size" Uint "20" live "Slow operations remembered";
     "osd_op_history_slow_op_threshold" Float "10" live "Seconds that make a finished operation worth remembering there";
     "osd_journal_inject_delay" Float "0" start "Seconds that each write of the journal is held up (tests)";
+    "bdev_enable_discard" Bool "true" live "Freed space goes back to the file system or the disk";
+    "bdev_ioring" Bool "true" start "Use io_uring where the kernel allows it; else a pool of threads";
     "bluestore_block_size" Size "107374182400" start "Size of a new data file";
     // clients
     "rbd_cache" Bool "true" live "Writes to an image may be answered before they are durable";

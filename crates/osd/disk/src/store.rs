@@ -84,6 +84,10 @@ pub struct DiskOptions {
     pub inject_delay: Duration,
     /// Write the journal past the page cache (`journal_dio`).
     pub direct_journal: bool,
+    /// Give freed space back to the file system or the disk (`bdev_enable_discard`).
+    pub discard: bool,
+    /// Use io_uring where the kernel allows it (`bdev_ioring`).
+    pub io_uring: bool,
     /// Bounds.
     pub config: StoreConfig,
 }
@@ -98,6 +102,8 @@ impl DiskOptions {
             journal_bytes: 256 << 20,
             inject_delay: Duration::ZERO,
             direct_journal: true,
+            discard: true,
+            io_uring: true,
             config: StoreConfig::default(),
         }
     }

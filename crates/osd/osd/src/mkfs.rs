@@ -21,6 +21,8 @@ pub fn disk_options(config: &Config) -> DiskOptions {
     // Caches are a part of the process: the rest is for sessions, PG logs, the allocator's slack.
     opts.config = store_config(memory);
     opts.inject_delay = config.secs("osd_journal_inject_delay");
+    opts.discard = config.bool("bdev_enable_discard");
+    opts.io_uring = config.bool("bdev_ioring");
     opts
 }
 
