@@ -118,6 +118,7 @@ impl FileDevice {
         }
         let (dev, what, off, done) = match step {
             IoStep::Sync { dev: Dev::Journal } if self.journal_direct.is_some() => return Ok(()),
+            IoStep::Discard { .. } => return Ok(()),
             IoStep::Sync { dev } => (*dev, "sync", 0, self.file(*dev).sync_data()),
             IoStep::Write { dev: Dev::Journal, off, bufs, .. } if self.journal_direct.is_some() => {
                 let file = self.journal_direct.as_deref().expect("just seen");

@@ -5,10 +5,12 @@
 //! does not know PGs. The meaning is that of Ceph's `ObjectStore::Transaction`. The encoding is private to
 //! loligo: it is used in our journal and between our OSDs.
 
+mod fetch;
 mod read;
 mod times;
 mod txn;
 
+pub use fetch::{Fetch, FetchReads, attempt};
 pub use read::{
     CollUsage, CommitToken, ObjectStat, ObjectStore, OmapEntry, StoreError, StoreStatfs, UNIT_BYTES,
 };

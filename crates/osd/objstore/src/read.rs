@@ -1,6 +1,6 @@
 //! The reading half. [`ObjectStore`] answers from all transactions that have been applied, synced or not.
 
-use crate::{CollId, DeviceTimes, Transaction};
+use crate::{CollId, DeviceTimes, Fetch, Transaction};
 use bytes::Bytes;
 use levels::{Level, StorageLevel};
 use thiserror::Error;
@@ -26,6 +26,9 @@ pub enum StoreError {
         /// First bad byte's offset in the object.
         offset: u64,
     },
+    /// Inside an [`attempt`](crate::attempt): the answer needs a read of the device.
+    #[error("not in memory yet")]
+    NotCached,
     /// No room for the transaction.
     #[error("no space left in the store")]
     Full,
@@ -87,13 +90,30 @@ pub trait ObjectStore {
     ) -> Result<Vec<OmapEntry>, StoreError>;
     /// Up to `max` objects `>= start` of a collection in [`HObject`] order.
     fn list(&self, coll: CollId, start: &HObject, max: usize) -> Result<Vec<HObject>, StoreError>;
+    /// Until [`ObjectStore::end_attempt`], reads do not wait for the device. [`attempt`](crate::attempt) calls
+    /// both. Attempts nest, and a miss counts for the innermost alone.
+    fn begin_attempt(&self, _fetch: &Fetch) {}
+    /// True when no read has missed. Otherwise `fetch` is pending.
+    fn end_attempt(&self, _fetch: &mut Fetch) -> bool {
+        true
+    }
+    /// Reads all that [`ObjectStore::queue`] will read for `txn`. After an attempt in which this did not miss,
+    /// `queue` does not wait for the device.
+    fn prepare(&self, _txn: &Transaction) {}
+    /// Starts a paced check of all pages of the index, unless one is under way. Bad pages are repaired.
+    fn scrub_index(&mut self) {}
+    /// Pages of its own records that the store has repaired since it was mounted.
+    fn repairs(&self) -> u64 {
+        0
+    }
     /// All collections.
     fn collections(&self) -> Vec<CollId>;
     /// Space and usage.
     fn statfs(&self) -> StoreStatfs;
     /// Somebody waits for room: what was freed should become writable soon.
     fn make_room(&mut self) {}
-    /// The space that a collection's objects take. `None` when it is absent or the store does not count.
+    /// The space that a collection's objects take. `None` when it is absent or the store does not count. After
+    /// a split, only the sum over the collections of a pool is exact.
     fn usage(&self, _coll: CollId) -> Option<CollUsage> {
         None
     }
@@ -110,7 +130,8 @@ pub trait ObjectStore {
     /// device before older programs refuse the store. A lower level changes nothing.
     fn raise_level(&mut self, _level: StorageLevel) {}
     /// Applies `txn` to what reads see, at once, and starts making it durable; when it is, the owner hears of
-    /// `token` (transactions commit in queue order). Never blocks on the device.
+    /// `token` (transactions commit in queue order). It waits for no write, and for no read that
+    /// [`ObjectStore::prepare`] has done.
     ///
     /// Errors: [`StoreError::Full`] when there is no room; nothing was applied then. Data that fits
     /// [`StoreStatfs::available`] always has room, and deletions and small records have a reserve of their

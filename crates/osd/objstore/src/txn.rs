@@ -13,6 +13,13 @@ pub enum CollId {
     /// A placement group's objects.
     Pg(SpgId),
 }
+impl CollId {
+    /// True when the low `bits` of `hash` are this collection's seed.
+    pub fn matches(self, hash: u32, bits: u8) -> bool {
+        let mask = u32::MAX.checked_shr(32 - u32::from(bits.min(32))).unwrap_or(0);
+        matches!(self, CollId::Pg(spg) if (spg.pg.seed ^ hash) & mask == 0)
+    }
+}
 impl Encode for CollId {
     fn encode(&self, e: &mut Encoder) {
         match self {
@@ -95,6 +102,12 @@ txn_ops! {
     16 OmapSetHeader { /** Collection. */ coll: CollId, /** Object. */ oid: HObject, /** Header. */ header: Bytes }
     /// Renames an object inside its collection; `dst` is replaced.
     17 Rename { /** Collection. */ coll: CollId, /** From. */ src: HObject, /** To. */ dst: HObject }
+    /// Makes the collection `child` of the objects whose hash has the child's seed in its low `bits`. From
+    /// format level 2 on.
+    18 SplitColl { /** The parent. */ coll: CollId, /** The new collection. */ child: CollId, /** Bits of the child's seed. */ bits: u8 }
+    /// Moves all objects into `target`, and removes the collection. Their hashes have its seed in the low
+    /// `bits`, and none of the target's has. From format level 2 on.
+    19 MergeColl { /** The source. */ coll: CollId, /** The target. */ target: CollId, /** Bits of the source's seed. */ bits: u8 }
 }
 
 /// An atomic, ordered list of changes.

@@ -17,7 +17,7 @@ use crate::tracker::OpTracker;
 use denc::Features;
 use levels::StorageLevel;
 use messages::{MOsdMap, Message, Payload};
-use objstore::{CommitToken, ObjectStore, Times};
+use objstore::{CollId, CommitToken, ObjectStore, Times};
 use pg::{ClientOp, Fullness, Leases, Pg};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -92,6 +92,8 @@ pub struct OsdCore {
     pub(crate) lease_work: LeaseWork,
     pub(crate) rooms: pg::Rooms,
     pub(crate) room_work: RoomWork,
+    pub(crate) budget: pg::Budget,
+    pub(crate) budget_waiters: BTreeSet<SpgId>,
     pub(crate) tokens: VecDeque<(CommitToken, TokenOwner)>,
     pub(crate) next_token: u64,
     pub(crate) waiting: VecDeque<WaitingOp>,
@@ -219,6 +221,8 @@ impl OsdCore {
             // A number that no earlier process has used; the rest of the bits are for counting on.
             rooms: pg::Rooms::new(random() >> 1),
             room_work: Default::default(),
+            budget: pg::Budget::default(),
+            budget_waiters: BTreeSet::new(),
             hb: Heartbeats::new(cfg.heartbeat),
             cfg,
             sb,
@@ -327,6 +331,13 @@ impl OsdCore {
             OsdEvent::Committed(tokens) => {
                 for token in tokens {
                     self.on_committed(token, store);
+                }
+            }
+            OsdEvent::Fetched(colls) => {
+                for coll in colls {
+                    if let CollId::Pg(pgid) = coll {
+                        self.pg_event(pgid, pg::PgEvent::Fetched, store);
+                    }
                 }
             }
             OsdEvent::Opened { session, peer, .. } => {
@@ -439,6 +450,11 @@ impl OsdCore {
             self.tick_boot();
             self.tick_fullness(store);
             self.trim_maps(store);
+        }
+        if self.budget.is_open(self.mono) {
+            for pgid in std::mem::take(&mut self.budget_waiters) {
+                self.pg_event(pgid, pg::PgEvent::BudgetRefilled, store);
+            }
         }
         self.tick_heartbeats();
         self.tick_reports(store);

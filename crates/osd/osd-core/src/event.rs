@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 use messages::Message;
-use objstore::CommitToken;
+use objstore::{CollId, CommitToken};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use types::{AddrVec, EntityAddr, EntityName, OsdId};
@@ -89,6 +89,8 @@ pub enum OsdEvent {
     },
     /// Transactions are durable, in queue order: all that one sync of the journal made so.
     Committed(Vec<CommitToken>),
+    /// An [`objstore::Fetch`] of each of these collections is no longer pending.
+    Fetched(Vec<CollId>),
     /// The store's device failed.
     StoreFailed(String),
     /// Time passed; about every 100 ms while there is work, at least once a second.

@@ -62,6 +62,7 @@ impl OsdCore {
             mono: self.mono,
             leases: &mut self.leases,
             rooms: &mut self.rooms,
+            budget: &mut self.budget,
             store,
             next_token: &mut self.next_token,
             random: &mut *self.random,
@@ -121,6 +122,7 @@ impl OsdCore {
                 self.lease_work.wanted.extend(osds);
             }
             PgEffect::NeedRoom => drop(self.room_work.waiting.insert(pgid)),
+            PgEffect::NeedBudget => drop(self.budget_waiters.insert(pgid)),
             PgEffect::RequestUpThru(epoch) => self.want_up_thru(epoch),
             PgEffect::RequestPgTemp { pgid, osds } => self.want_pg_temp(pgid, osds),
             PgEffect::StatsDirty => self.stats_changed(),
@@ -254,6 +256,7 @@ impl OsdCore {
             mono: self.mono,
             leases: &mut self.leases,
             rooms: &mut self.rooms,
+            budget: &mut self.budget,
             store,
             next_token: &mut self.next_token,
             random: &mut *self.random,

@@ -10,6 +10,7 @@ use types::{Errno, HObject, SnapContext, SnapId};
 pub fn store_errno(e: &StoreError) -> Errno {
     match e {
         StoreError::NoObject(_) => Errno::ENOENT,
+        StoreError::NotCached => Errno::EAGAIN,
         StoreError::Full => Errno::ENOSPC,
         StoreError::NoColl(_) | StoreError::Corrupt { .. } | StoreError::Device(_) => Errno::EIO,
     }

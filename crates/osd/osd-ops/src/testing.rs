@@ -70,6 +70,25 @@ impl MemStore {
             TxnOp::RemoveColl { coll } => {
                 self.colls.remove(coll);
             }
+            TxnOp::SplitColl { coll, child, bits } => {
+                let all = std::mem::take(self.coll_mut(coll));
+                let (moved, kept) = all.into_iter().partition(|(oid, _)| child.matches(oid.hash, *bits));
+                *self.coll_mut(coll) = kept;
+                assert!(self.colls.insert(*child, moved).is_none(), "{child:?} exists");
+            }
+            TxnOp::MergeColl { coll, target, bits } => {
+                let moved = self.colls.remove(coll).expect("the collection exists");
+                assert!(
+                    moved.keys().all(|oid| coll.matches(oid.hash, *bits)),
+                    "{coll:?} has foreign objects"
+                );
+                let target = self.coll_mut(target);
+                assert!(
+                    !target.keys().any(|oid| coll.matches(oid.hash, *bits)),
+                    "{coll:?} overlaps its target"
+                );
+                target.extend(moved);
+            }
             TxnOp::Touch { coll, oid } => {
                 self.object_mut(coll, oid);
             }

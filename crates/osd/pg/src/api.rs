@@ -1,6 +1,7 @@
 //! The types at the border of a PG: [`PgEvent`] goes in, [`PgEffect`] comes out, [`PgCtx`] is lent for each
 //! call, and [`ClientOp`] is a client's request.
 
+use crate::budget::Budget;
 use crate::lease::Leases;
 use crate::map::ClusterMap;
 use crate::msg::PgMsg;
@@ -129,6 +130,10 @@ pub enum PgEvent {
     LeaseRenewed,
     /// There may be room for what waits since [`PgEffect::NeedRoom`].
     RoomPromised,
+    /// An [`objstore::Fetch`] of this PG's collection is no longer pending.
+    Fetched,
+    /// Background jobs may go on after [`PgEffect::NeedBudget`].
+    BudgetRefilled,
     /// The contents that a [`PgEffect::CopyFrom`] asked for; none when the client is gone and the op with it.
     Copied {
         /// The op that waits for them.
@@ -184,6 +189,8 @@ pub enum PgEffect {
     /// Changes wait for room, here or at members (who are in [`Rooms::questions`]): say
     /// [`PgEvent::RoomPromised`] when some is promised.
     NeedRoom,
+    /// A background job waits for the I/O budget: say [`PgEvent::BudgetRefilled`] when there is some.
+    NeedBudget,
     /// The monitors must record that we are alive in this epoch before we can activate (`osd_alive`).
     RequestUpThru(Epoch),
     /// The monitors should let these OSDs act for the PG; empty takes the wish back (`osd_pg_temp`).
@@ -240,6 +247,8 @@ pub struct PgCtx<'a> {
     pub leases: &'a mut Leases,
     /// Promises of room, shared by its PGs.
     pub rooms: &'a mut Rooms,
+    /// The I/O budget of background jobs, shared by its PGs.
+    pub budget: &'a mut Budget,
     /// The local store, shared by all PGs of the OSD.
     pub store: &'a mut dyn ObjectStore,
     /// Where commit tokens come from: the OSD's counter, one up for each queued transaction.

@@ -284,9 +284,23 @@ impl Pg {
             PgEvent::Tick => self.tick(ctx),
             PgEvent::LeaseRenewed => self.resume(ctx),
             PgEvent::RoomPromised => self.retry_for_room(ctx),
+            PgEvent::Fetched => self.fetched(ctx),
+            PgEvent::BudgetRefilled => self.run_jobs(ctx),
             PgEvent::Repair(oid) => self.mark_corrupt(ctx, &oid),
         }
         self.publish(ctx);
+    }
+
+    /// Reads of the device have ended: what waited for them goes on.
+    fn fetched(&mut self, ctx: &mut PgCtx<'_>) {
+        self.run_jobs(ctx);
+    }
+
+    /// Background jobs go on as far as reads and budget allow.
+    fn run_jobs(&mut self, ctx: &mut PgCtx<'_>) {
+        if self.is_primary() && !self.reset_due && self.state == PgState::Active {
+            self.kick_recovery(ctx);
+        }
     }
 
     // ---- transactions -----------------------------------------------------------------------------------

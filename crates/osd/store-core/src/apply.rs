@@ -206,6 +206,7 @@ impl State {
                 self.dirty_colls.insert(coll);
             }
             TxnOp::RemoveColl { coll } => self.remove_coll(coll)?,
+            TxnOp::SplitColl { .. } | TxnOp::MergeColl { .. } => return Err(self.fail("no splits yet")),
             TxnOp::Touch { coll, oid } => {
                 self.lookup_or_create(coll, &oid)?;
             }

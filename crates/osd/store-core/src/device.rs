@@ -1,8 +1,9 @@
 //! The border to the devices. The core orders writes by [`IoBatch`], hears of their end by [`IoDone`], and
-//! reads by [`ReadDevice`].
+//! reads by [`ReadRequest`] and [`ReadDone`]. [`ReadDevice`] serves what is cached, and the mount.
 //!
 //! Invariants:
-//! - Steps of a batch run in order. A batch starts after the one before it on the same lane has ended.
+//! - A sync begins when the steps before it have ended, and ends before those behind it begin. Steps between
+//!   two syncs never overlap, and may run in any order. A batch starts after the one before it on the same lane has ended.
 //! - The two lanes run side by side. No write of one ever overlaps a write of the other that is in flight.
 //! - A read sees every write whose batch was reported done.
 //! - After a step has failed, the shell reports that and runs nothing more. The core stops serving.
@@ -45,7 +46,18 @@ pub trait ReadDevice {
         out.extend_from_slice(&self.read_at(dev, off, len)?);
         Ok(())
     }
-    /// The same, and `check` is given all of it in order, in pieces of whole units: each piece while it still
+    /// As [`ReadDevice::read_checked`] on the data device, but it never waits: `None` when a part is not in
+    /// memory. `out` may then have grown.
+    fn read_cached(
+        &self,
+        off: u64,
+        len: usize,
+        out: &mut Vec<u8>,
+        check: &mut dyn FnMut(&[u8]) -> bool,
+    ) -> Option<bool> {
+        self.read_checked(Dev::Data, off, len, out, check).ok()
+    }
+    /// As [`ReadDevice::read_into`], and `check` is given all of it in order, in pieces of whole units: each piece while it still
     /// is in the processor's cache. False, and the rest not read, when `check` said so.
     fn read_checked(
         &self,
@@ -61,6 +73,29 @@ pub trait ReadDevice {
     }
 }
 
+/// A read of the data device that the shell runs beside all others. Offset and length are multiples of
+/// [`UNIT_BYTES`], and the length is at most 1 MiB.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ReadRequest {
+    /// Name of the read, to be repeated in [`ReadDone`].
+    pub id: u64,
+    /// Byte offset.
+    pub off: u64,
+    /// Bytes.
+    pub len: usize,
+    /// From the device itself, past the kernel's cache.
+    pub direct: bool,
+}
+
+/// The shell's answer to a [`ReadRequest`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ReadDone {
+    /// The read's name.
+    pub id: u64,
+    /// All the bytes. A failed read does not stop the store.
+    pub result: Result<Bytes, DeviceError>,
+}
+
 /// One step of a batch.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum IoStep {
@@ -74,6 +109,14 @@ pub enum IoStep {
         bufs: Vec<Bytes>,
         /// It is likely to be read again soon: worth room in a cache.
         read_soon: bool,
+    },
+    /// Gives a range of the data device back to the file system or disk. Afterwards it may read as anything.
+    /// It is a hint, and never fails.
+    Discard {
+        /// Byte offset.
+        off: u64,
+        /// Bytes.
+        len: u64,
     },
     /// Makes all earlier writes to the device durable.
     Sync {
@@ -107,7 +150,7 @@ impl IoBatch {
     pub fn bytes(&self) -> u64 {
         let len = |s: &IoStep| match s {
             IoStep::Write { bufs, .. } => bufs.iter().map(|b| b.len() as u64).sum(),
-            IoStep::Sync { .. } => 0,
+            IoStep::Discard { .. } | IoStep::Sync { .. } => 0,
         };
         self.steps.iter().map(len).sum()
     }

@@ -38,7 +38,9 @@ mod tree_write;
 mod usage;
 
 pub use config::StoreConfig;
-pub use device::{Dev, DeviceError, IoBatch, IoDone, IoStep, Lane, ReadDevice, UNIT_BYTES};
+pub use device::{
+    Dev, DeviceError, IoBatch, IoDone, IoStep, Lane, ReadDevice, ReadDone, ReadRequest, UNIT_BYTES,
+};
 pub use journal::JournalError;
 pub use open::{DATA_BYTES_MIN, JOURNAL_BYTES_MIN, OpenError, mkfs};
 pub use tree::TreeError;
@@ -76,6 +78,8 @@ pub struct StoreCounters {
     pub checkpointing: bool,
     /// Bytes that the next checkpoint frees.
     pub freed_bytes: u64,
+    /// Reads since the mount for which the owner's thread waited.
+    pub blocking_reads: u64,
 }
 
 /// A mounted store.
@@ -128,6 +132,24 @@ impl Store {
             s.slice_done();
         }
     }
+    /// The next read to start; to be asked until it answers `None`, after [`Store::poll_io`].
+    pub fn poll_read(&mut self) -> Option<ReadRequest> {
+        None
+    }
+    /// Takes the end of a read. [`Store::poll_fetched`] and [`Store::poll_io`] may have news then.
+    pub fn handle_read_done(&mut self, _done: ReadDone) {}
+    /// The next collection of which a [`objstore::Fetch`] is no longer pending.
+    pub fn poll_fetched(&mut self) -> Option<CollId> {
+        None
+    }
+    /// Discards space that has been free since the call before this one.
+    pub fn trim(&mut self) {}
+    /// The data device has `bytes` now: the next checkpoint takes the new room in.
+    pub fn grow(&mut self, _bytes: u64) {}
+    /// Changes the bounds.
+    pub fn set_config(&mut self, config: StoreConfig) {
+        self.state.get_mut().config = config;
+    }
     /// The next transaction that has become durable, in queue order.
     pub fn poll_commit(&mut self) -> Option<CommitToken> {
         self.state.get_mut().commits.pop_front()
@@ -164,6 +186,7 @@ impl Store {
             cached_objects: s.nodes.len() as u64,
             page_cache_bytes: s.tree.cache.bytes() as u64,
             checkpointing: s.checkpoint.is_some(),
+            blocking_reads: 0,
             freed_bytes: s.space.pending_units() * UNIT_BYTES,
         }
     }

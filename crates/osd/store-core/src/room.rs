@@ -136,7 +136,11 @@ impl State {
                 | TxnOp::OmapRmRange { .. }
                 | TxnOp::RmAttr { .. }
                 | TxnOp::RemoveColl { .. } => g.frees = true,
-                TxnOp::CreateColl { .. } | TxnOp::Touch { .. } | TxnOp::Rename { .. } => {}
+                TxnOp::CreateColl { .. }
+                | TxnOp::SplitColl { .. }
+                | TxnOp::MergeColl { .. }
+                | TxnOp::Touch { .. }
+                | TxnOp::Rename { .. } => {}
             }
         }
         g

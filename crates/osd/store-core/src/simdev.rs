@@ -5,7 +5,7 @@
 //! the random numbers say. A sector that was written several times since the sync may keep any of these. So
 //! lost, torn and reordered writes are all covered.
 
-use crate::device::{Dev, DeviceError, IoBatch, IoDone, IoStep, ReadDevice};
+use crate::device::{Dev, DeviceError, IoBatch, IoDone, IoStep, ReadDevice, ReadDone, ReadRequest};
 use bytes::Bytes;
 use dice::Dice;
 use std::cell::RefCell;
@@ -53,6 +53,8 @@ struct Inner {
     fail_at: Option<u64>,
     /// Byte ranges of the data device that cannot be read.
     bad: Vec<(u64, u64)>,
+    hit_rate: u32,
+    cache_dice: Dice,
 }
 impl Inner {
     fn disk(&mut self, dev: Dev) -> &mut Disk {
@@ -79,6 +81,8 @@ impl SimDevice {
             steps: 0,
             fail_at: None,
             bad: vec![],
+            hit_rate: 256,
+            cache_dice: Dice::new(1),
         };
         SimDevice { inner: Rc::new(RefCell::new(inner)) }
     }
@@ -90,6 +94,7 @@ impl SimDevice {
         let (dev, what, off) = match step {
             IoStep::Write { dev, off, .. } => (*dev, "write", *off),
             IoStep::Sync { dev } => (*dev, "sync", 0),
+            IoStep::Discard { off, .. } => (Dev::Data, "discard", *off),
         };
         if inner.fail_at.is_some_and(|f| at >= f) {
             return Err(DeviceError { dev, what, off, text: "injected".into() });
@@ -113,6 +118,11 @@ impl SimDevice {
                 debug_assert!(at <= disk.size);
             }
             IoStep::Sync { .. } => disk.sync(),
+            IoStep::Discard { off, len } => {
+                let sectors = off / SECTOR_BYTES as u64..(off + len) / SECTOR_BYTES as u64;
+                disk.durable.extract_if(sectors.clone(), |_, _| true).for_each(drop);
+                disk.dirty.extract_if(sectors, |_, _| true).for_each(drop);
+            }
         }
         Ok(())
     }
@@ -120,6 +130,14 @@ impl SimDevice {
     pub fn run(&self, batch: &IoBatch) -> IoDone {
         let result = batch.steps.iter().try_for_each(|s| self.step(s));
         IoDone { id: batch.id, result }
+    }
+    /// Runs a read.
+    pub fn read(&self, request: &ReadRequest) -> ReadDone {
+        ReadDone { id: request.id, result: self.read_at(Dev::Data, request.off, request.len) }
+    }
+    /// The kernel's cache has so many of 256 reads; all of them at first.
+    pub fn set_hit_rate(&self, of_256: u32) {
+        self.inner.borrow_mut().hit_rate = of_256;
     }
     /// Steps done so far.
     pub fn steps(&self) -> u64 {
@@ -175,6 +193,19 @@ impl SimDevice {
 impl ReadDevice for SimDevice {
     fn size(&self, dev: Dev) -> u64 {
         self.inner.borrow_mut().disk(dev).size
+    }
+    fn read_cached(
+        &self,
+        off: u64,
+        len: usize,
+        out: &mut Vec<u8>,
+        check: &mut dyn FnMut(&[u8]) -> bool,
+    ) -> Option<bool> {
+        let hit = {
+            let inner = &mut *self.inner.borrow_mut();
+            inner.cache_dice.below(256) < u64::from(inner.hit_rate)
+        };
+        hit.then(|| self.read_checked(Dev::Data, off, len, out, check).ok())?
     }
     fn read_at(&self, dev: Dev, off: u64, len: usize) -> Result<Bytes, DeviceError> {
         let mut inner = self.inner.borrow_mut();

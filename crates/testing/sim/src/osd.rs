@@ -4,7 +4,8 @@
 use crate::net::Sid;
 use levels::StorageLevel;
 use objstore::{
-    CollId, CollUsage, CommitToken, ObjectStat, ObjectStore, OmapEntry, StoreError, StoreStatfs, Transaction,
+    CollId, CollUsage, CommitToken, Fetch, ObjectStat, ObjectStore, OmapEntry, StoreError, StoreStatfs,
+    Transaction,
 };
 use osd_core::{Net, OsdCore};
 use std::collections::{BTreeMap, VecDeque};
@@ -127,6 +128,21 @@ impl ObjectStore for TapStore {
     }
     fn list(&self, coll: CollId, start: &HObject, max: usize) -> Result<Vec<HObject>, StoreError> {
         self.store.list(coll, start, max)
+    }
+    fn begin_attempt(&self, fetch: &Fetch) {
+        self.store.begin_attempt(fetch);
+    }
+    fn end_attempt(&self, fetch: &mut Fetch) -> bool {
+        self.store.end_attempt(fetch)
+    }
+    fn prepare(&self, txn: &Transaction) {
+        self.store.prepare(txn);
+    }
+    fn scrub_index(&mut self) {
+        self.store.scrub_index();
+    }
+    fn repairs(&self) -> u64 {
+        self.store.repairs()
     }
     fn collections(&self) -> Vec<CollId> {
         self.store.collections()

@@ -14,7 +14,7 @@ use osd_core::{
 use std::collections::BTreeMap;
 use std::time::Duration;
 use store_core::simdev::SimDevice;
-use store_core::{Dev, IoDone, IoStep, Lane, Store, StoreConfig};
+use store_core::{Dev, IoDone, IoStep, Lane, ReadRequest, Store, StoreConfig};
 use types::{AddrVec, EntityAddr, EntityName, Epoch, Fsid, OsdId};
 
 const JOURNAL_BYTES: u64 = 4 << 20;
@@ -27,6 +27,7 @@ impl OsdNode {
         let uuid = Fsid::from_random(bytes);
         let dev = SimDevice::new(data_bytes, JOURNAL_BYTES);
         dev.run(&store_core::mkfs(uuid, data_bytes, JOURNAL_BYTES)).result.expect("an empty device");
+        dev.set_hit_rate([0, 128, 240, 256][rng.below(4) as usize]);
         let mut store = Store::open(Box::new(dev.clone()), store_config()).expect("a made store opens");
         let txn = Superblock::mkfs(cluster, uuid, OsdId(i as i32));
         store.queue(txn, CommitToken(1)).expect("an empty store has room");
@@ -422,9 +423,30 @@ impl World {
             let lane = usize::from(batch.lane == Lane::Background);
             run.lanes[lane].queue.push_back(batch);
         }
+        let reads: Vec<ReadRequest> = std::iter::from_fn(|| run.store.store.poll_read()).collect();
+        for request in reads {
+            // Now and then a sector is slow.
+            let most = if self.rng.below(200) == 0 { 300 * MS } else { 2 * MS };
+            let cost = (50 * US + self.rng.below(most)) * self.osds[i].slow.min(10);
+            self.after(cost, Ev::OsdRead(i, self.osds[i].inc, request));
+        }
         for lane in 0..2 {
             self.start_step(i, lane);
         }
+    }
+
+    pub(crate) fn on_osd_read(&mut self, i: usize, inc: u32, request: ReadRequest) {
+        if !self.alive(Node::Osd(i), inc) {
+            return;
+        }
+        let node = &mut self.osds[i];
+        let Some(run) = node.run.as_mut() else { return };
+        run.store.store.handle_read_done(node.dev.read(&request));
+        let colls: Vec<_> = std::iter::from_fn(|| run.store.store.poll_fetched()).collect();
+        if !colls.is_empty() {
+            self.osd_event(i, OsdEvent::Fetched(colls));
+        }
+        self.kick_disk(i);
     }
 
     fn start_step(&mut self, i: usize, lane: usize) {
@@ -438,7 +460,7 @@ impl World {
                 10 * US + bufs.iter().map(|b| b.len() as u64).sum::<u64>() + self.rng.below(50 * US)
             }
             Some(IoStep::Sync { .. }) => 100 * US + self.rng.below(2 * MS),
-            None => US,
+            Some(IoStep::Discard { .. }) | None => US,
         };
         work.busy = true;
         self.after(cost * slow, Ev::OsdIo(i, inc, lane));

@@ -81,6 +81,8 @@ pub enum Ev {
     OsdTick(usize, u32),
     /// A step of disk work ends.
     OsdIo(usize, u32, usize),
+    /// A read of an OSD's disk ends.
+    OsdRead(usize, u32, store_core::ReadRequest),
     /// An OSD's process starts.
     OsdStart(usize),
     /// An OSD opens its session with the monitor.
@@ -250,6 +252,7 @@ impl World {
             Ev::EndOf(sid, end) => self.on_end(sid, end),
             Ev::Break(sid) => self.break_session(sid),
             Ev::OsdTick(i, inc) => self.on_osd_tick(i, inc),
+            Ev::OsdRead(i, inc, request) => self.on_osd_read(i, inc, request),
             Ev::OsdIo(i, inc, lane) => self.on_osd_io(i, inc, lane),
             Ev::OsdStart(i) => self.start_osd(i),
             Ev::OsdMonLink(i, inc) => self.link_osd_mon(i, inc),

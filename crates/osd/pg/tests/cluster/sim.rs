@@ -198,6 +198,7 @@ impl Sim {
                 mono: std::time::Duration::from_millis(self.now),
                 leases: &mut leases,
                 rooms: &mut rooms,
+                budget: &mut pg::Budget::unlimited(),
                 store: &mut store,
                 next_token: &mut tokens,
                 random: &mut random,
@@ -274,6 +275,7 @@ impl Sim {
             | PgEffect::WatchNotify { .. }
             | PgEffect::NeedLease(_)
             | PgEffect::NeedRoom
+            | PgEffect::NeedBudget
             | PgEffect::CopyFrom { .. } => {}
         }
     }

@@ -76,6 +76,7 @@ impl Model {
                     o.header = Bytes::new();
                 }
                 TxnOp::OmapSetHeader { coll, oid, header } => self.at(coll, &oid).header = header,
+                TxnOp::SplitColl { .. } | TxnOp::MergeColl { .. } => unreachable!(),
                 TxnOp::Rename { coll, src, dst } => {
                     let objects = self.0.get_mut(&coll).unwrap();
                     let o = objects.remove(&src).unwrap();

@@ -1,0 +1,1 @@
+//! Background jobs of a PG. Each has its own state, and takes its I/O from the OSD's [`crate::Budget`].
