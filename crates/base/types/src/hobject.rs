@@ -7,10 +7,11 @@ use bytes::Bytes;
 use denc::{Decode, Decoder, DencError, Encode, Encoder};
 use std::cmp::Ordering;
 use std::fmt;
+use std::hash::{Hash, Hasher};
 
 /// An object of a pool with its hash and snapshot (`hobject_t`). Orders as Ceph does: bit-reversed hash
 /// first, so that a PG's objects are one contiguous range and a split halves it.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone)]
 pub struct HObject {
     /// Locator key when it differs from the name, else empty.
     pub key: Bytes,
@@ -87,19 +88,43 @@ impl Default for HObject {
     }
 }
 
+/// Compares without `memcmp` when a side is empty, as keys and namespaces mostly are. An empty slice points
+/// to no mapped page, and glibc's masked AVX-512 load from there costs a microcode assist.
+#[inline]
+fn cmp_bytes(a: &[u8], b: &[u8]) -> Ordering {
+    if a.is_empty() || b.is_empty() { a.len().cmp(&b.len()) } else { a.cmp(b) }
+}
+
+impl PartialEq for HObject {
+    #[inline]
+    fn eq(&self, o: &Self) -> bool {
+        let same = |a: &[u8], b: &[u8]| a.len() == b.len() && (a.is_empty() || a == b);
+        (self.hash, self.snap, self.pool, self.max) == (o.hash, o.snap, o.pool, o.max)
+            && same(&self.name, &o.name)
+            && same(&self.key, &o.key)
+            && same(&self.nspace, &o.nspace)
+    }
+}
+impl Eq for HObject {}
+impl Hash for HObject {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        (&self.key, &self.name, self.snap, self.hash, self.max, &self.nspace, self.pool).hash(state);
+    }
+}
+
 impl Ord for HObject {
     fn cmp(&self, o: &Self) -> Ordering {
         self.max
             .cmp(&o.max)
             .then_with(|| self.pool.cmp(&o.pool))
             .then_with(|| self.bitwise_key().cmp(&o.bitwise_key()))
-            .then_with(|| self.nspace.cmp(&o.nspace))
+            .then_with(|| cmp_bytes(&self.nspace, &o.nspace))
             .then_with(|| {
                 // Without keys, names are compared once.
                 let plain = self.key.is_empty() && o.key.is_empty();
                 if plain { Ordering::Equal } else { self.effective_key().cmp(o.effective_key()) }
             })
-            .then_with(|| self.name.cmp(&o.name))
+            .then_with(|| cmp_bytes(&self.name, &o.name))
             .then_with(|| self.snap.cmp(&o.snap))
     }
 }
