@@ -316,9 +316,9 @@ options! {
     "osd_recovery_max_active_ssd" Uint "10" kept "The same for flash";
     "osd_recovery_sleep" Float "0" kept "Seconds between recoveries";
     "osd_recovery_max_chunk" Size "8388608" start "Bytes of one recovery push";
-    "osd_min_pg_log_entries" Uint "250" start "Log entries kept at least";
-    "osd_max_pg_log_entries" Uint "10000" start "Log entries kept at most";
-    "osd_pg_log_dups_tracked" Uint "3000" kept "Requests remembered against resending";
+    "osd_min_pg_log_entries" Uint "250" live "Log entries that a clean PG keeps";
+    "osd_max_pg_log_entries" Uint "10000" live "Log entries that any other PG keeps";
+    "osd_pg_log_dups_tracked" Uint "3000" live "Requests that a PG remembers, to apply a resent one once";
     "osd_client_message_cap" Uint "256" kept "Client messages in flight";
     "osd_client_message_size_cap" Size "524288000" start "Bytes of client messages in flight";
     "osd_op_complaint_time" Float "30" live "Seconds that make an operation slow";
