@@ -34,7 +34,6 @@ macro_rules! planted {
 pub mod absent;
 mod acks;
 pub mod api;
-mod backfill;
 mod budget;
 pub mod engine;
 pub mod fullness;
@@ -55,7 +54,6 @@ mod persist;
 mod pg;
 mod primary;
 mod primary_state;
-mod recovery;
 mod replica;
 mod replica_reads;
 mod report;
