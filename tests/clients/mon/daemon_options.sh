@@ -16,7 +16,7 @@ say "a flag that is not obeyed starts nothing"
 expect_fail 1 "compact is not supported" daemon mon.a --compact
 expect_fail 1 "only obeyed together with --mkfs" daemon mon.a --monmap "$T/map"
 expect_fail 1 "flush-journal is not supported" daemon osd.0 --flush-journal
-expect_fail 1 "has no effect" daemon osd.0 --osd-scrub-begin-hour 2
+expect_fail 1 "has no effect" daemon osd.0 --osd-heartbeat-min-peers 2
 expect_fail 1 "mkfs is not supported" our cloud --dir "$T/cloud" --mkfs
 expect_fail 1 "too many arguments" our agent --dir "$T/agent" --cloud - --host h --fake stop
 daemon osd.0 --show-config | grep -qx "name = osd.0" || die "--show-config"

@@ -86,7 +86,7 @@ mod tests {
             ("--mkfs --inject-monmap /m", "--mkfs and --inject-monmap cannot be given together"),
             ("-i 3 mkfs", "too many arguments: [mkfs]"),
             ("-n mds.a", "-n names a daemon of the type mds, but this is osd"),
-            ("--osd-max-scrubs 2", "--osd-max-scrubs has no effect in loligo: leave it out"),
+            ("--mon-osd-cache-size 2", "--mon-osd-cache-size has no effect in loligo: leave it out"),
             ("--no-ms-crc-data", "--ms-crc-data has no effect in loligo: leave it out"),
         ] {
             assert_eq!(check(&parse(line), "osd", ACTIONS).unwrap_err().to_string(), error);
