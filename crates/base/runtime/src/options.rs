@@ -302,6 +302,10 @@ options! {
     "osd_max_omap_bytes_per_request" Size "1073741824" live "Omap bytes that one operation returns";
     "osd_max_write_op_reply_len" Size "64" live "Bytes that an operation of a writing request may return";
     "osd_max_pgls" Uint "1024" live "Objects that one listing of a PG returns";
+    "osd_bench_duration" Uint "30" live "Seconds that `bench` may be expected to take";
+    "osd_bench_large_size_max_throughput" Size "104857600" live "Bytes a second that `bench` expects of blocks from 1 MiB on";
+    "osd_bench_max_block_size" Size "67108864" live "Largest block of `bench`";
+    "osd_bench_small_size_max_iops" Uint "100" live "Writes a second that `bench` expects of blocks below 1 MiB";
     "osd_client_watch_timeout" Int "30" live "Seconds that a watch outlives its client";
     "osd_heartbeat_interval" Int "6" live "Seconds between heartbeats";
     "osd_heartbeat_grace" Int "20" live "Seconds until a silent peer is reported";
