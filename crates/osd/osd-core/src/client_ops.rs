@@ -79,7 +79,12 @@ impl OsdCore {
             }
             Err(e) => return self.refuse_op(pgid, &op, e),
         }
-        if is_misplaced(&self.map, pgid, &op) {
+        let pool = self.map.pool(pgid.pg.pool);
+        if is_misplaced(&self.map, pgid, &op) || pool.is_some_and(|p| pgid.pg.seed >= p.pg_num) {
+            if pool.is_some_and(|p| op.epoch < p.last_change) {
+                // The PG was split or merged since the client's map: every client sends again then.
+                return self.out.push(OsdEffect::Dropped { session: op.session, tid: op.tid });
+            }
             self.log(LogLevel::Debug, format!("{pgid} does not contain {}", op.oid));
             return self.refuse_op(pgid, &op, Errno::ENXIO);
         }

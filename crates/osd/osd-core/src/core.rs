@@ -105,6 +105,8 @@ pub struct OsdCore {
     pub(crate) pg_dropped: bool,
     /// PGs to create, when the map that the order speaks of is not here yet.
     pub(crate) creates_waiting: Option<messages::MOsdPgCreate2>,
+    /// Announced merges that we report on, by source.
+    pub(crate) premerges: BTreeMap<types::PgId, crate::resize::Premerge>,
     /// Oldest epoch that the monitors keep.
     pub(crate) cluster_oldest: Epoch,
     pub(crate) tracker: OpTracker,
@@ -241,6 +243,7 @@ impl OsdCore {
             acks: BTreeMap::new(),
             pg_dropped: false,
             creates_waiting: None,
+            premerges: BTreeMap::new(),
             cluster_oldest: Epoch(0),
             tracker: OpTracker::default(),
             copies: crate::copies::Copies::default(),
@@ -298,6 +301,7 @@ impl OsdCore {
         std::mem::swap(&mut self.out, effects);
         self.dispatch(event, store);
         self.settle_dropped(store);
+        self.settle_premerges();
         self.settle_copies(store);
         self.settle_leases(store);
         self.settle_acks(store);

@@ -23,6 +23,7 @@ pub mod mapstore;
 mod peers;
 mod pgs;
 mod reports;
+mod resize;
 mod session;
 pub mod superblock;
 mod tracker;

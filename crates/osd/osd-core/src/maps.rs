@@ -11,8 +11,8 @@ use std::sync::Arc;
 use types::osdmap::OsdMap;
 use types::{AddrVec, Epoch, OsdId};
 
-/// Peer messages held for a newer map, for PGs that we do not have.
-const HELD_MAX: usize = 1024;
+/// Peer messages held for a newer map, for PGs that we do not have: a split makes many at once.
+const HELD_MAX: usize = 65_536;
 
 impl OsdCore {
     /// A map message, from a monitor or from another OSD.
@@ -62,7 +62,10 @@ impl OsdCore {
         self.log(LogLevel::Info, format!("osdmap e{} -> e{}", old.epoch, newest.epoch));
         self.mark_down_gone(&old, &newest);
         self.rooms.retain(|osd| newest.is_up(osd));
-        self.advance_all(&maps, store);
+        for map in &maps {
+            self.advance_to(map, store);
+        }
+        self.find_premerges();
         if self.phase == Phase::Active || matches!(self.phase, Phase::Stopping { .. }) {
             self.activate_all(store);
         }
@@ -136,8 +139,10 @@ impl OsdCore {
 
     /// Keeps a peer's message until a newer map came.
     pub(crate) fn hold_for_map(&mut self, from: OsdId, m: PgMessage) {
+        if self.held.back().is_none_or(|(_, last)| last.epoch != m.epoch) {
+            self.subscribe_maps();
+        }
         self.hold(from, m);
-        self.subscribe_maps();
     }
 
     pub(crate) fn hold(&mut self, from: OsdId, m: PgMessage) {

@@ -9,12 +9,10 @@ use objstore::{CommitToken, ObjectStore};
 use pg::{
     ClientReply, ClusterMap, Pg, PgAck, PgAcks, PgCtx, PgEffect, PgEvent, PgHistory, PgInit, PgMessage, PgMsg,
 };
-use std::sync::Arc;
-use types::osdmap::OsdMap;
 use types::{Epoch, OsdId, SpgId};
 
 impl OsdCore {
-    fn pg_init(&self, pgid: SpgId) -> PgInit {
+    pub(crate) fn pg_init(&self, pgid: SpgId) -> PgInit {
         PgInit {
             pgid,
             whoami: self.cfg.whoami,
@@ -34,12 +32,17 @@ impl OsdCore {
             };
             let loaded = Pg::load(self.pg_init(pgid), MapView::shared(&map), store).map_err(damaged)?;
             self.pgs.insert(pgid, PgSlot { pg: loaded, gone_at: None });
-            self.advance_pg(pgid, store)?;
+        }
+        let oldest = self.pgs.values().map(|s| s.pg.epoch()).min().unwrap_or(self.map.epoch);
+        for epoch in oldest.0 + 1..=self.map.epoch.0 {
+            if let Some(map) = self.maps.get(store, Epoch(epoch))? {
+                self.advance_to(&map, store);
+            }
         }
         Ok(())
     }
 
-    /// Feeds a PG every map between its own and the current one.
+    /// Feeds a PG every map between its own and the current one. None of them may split or merge it.
     pub(crate) fn advance_pg(&mut self, pgid: SpgId, store: &mut dyn ObjectStore) -> Result<(), LoadError> {
         let Some(slot) = self.pgs.get(&pgid) else { return Ok(()) };
         let mut epoch = slot.pg.epoch().next();
@@ -234,7 +237,7 @@ impl OsdCore {
         }
     }
 
-    /// Creates a PG as of the map of `from` and brings it to the current one.
+    /// Creates a PG as of the map of `from` and brings it to the current one, unless it was split or merged since.
     pub(crate) fn create_pg(
         &mut self,
         pgid: SpgId,
@@ -243,14 +246,37 @@ impl OsdCore {
         from: Epoch,
         store: &mut dyn ObjectStore,
     ) {
+        match self.resized_since(pgid, from, store) {
+            Ok(false) => {}
+            Ok(true) => return,
+            Err(e) => return self.stop(format!("pg {pgid}: {e}"), true),
+        }
         let map = match self.maps.get(store, from) {
             Ok(Some(m)) => m,
             Ok(None) => self.map.clone(),
             Err(e) => return self.stop(format!("osdmap {from}: {e}"), true),
         };
+        let init = self.pg_init(pgid);
+        let made =
+            self.with_pg_ctx(pgid, store, |ctx| Pg::create(init, MapView::shared(&map), history, past, ctx));
+        self.pgs.insert(pgid, PgSlot { pg: made, gone_at: None });
+        self.lease_work.peers_due = true;
+        if let Err(e) = self.advance_pg(pgid, store) {
+            return self.stop(format!("pg {pgid}: {e}"), true);
+        }
+        self.pg_event(pgid, PgEvent::ActMap, store);
+        self.take_waiting(store);
+    }
+
+    /// Runs `make`, which makes the PG `pgid`, and carries out its effects.
+    pub(crate) fn with_pg_ctx<R>(
+        &mut self,
+        pgid: SpgId,
+        store: &mut dyn ObjectStore,
+        make: impl FnOnce(&mut PgCtx<'_>) -> R,
+    ) -> R {
         let mut effects = Vec::new();
         let before = self.next_token;
-        let init = self.pg_init(pgid);
         let mut ctx = PgCtx {
             now: self.now,
             mono: self.mono,
@@ -262,15 +288,9 @@ impl OsdCore {
             random: &mut *self.random,
             out: &mut effects,
         };
-        let made = Pg::create(init, MapView::shared(&map), history, past, &mut ctx);
-        self.pgs.insert(pgid, PgSlot { pg: made, gone_at: None });
-        self.lease_work.peers_due = true;
+        let made = make(&mut ctx);
         self.pg_done(pgid, before, effects);
-        if let Err(e) = self.advance_pg(pgid, store) {
-            return self.stop(format!("pg {pgid}: {e}"), true);
-        }
-        self.pg_event(pgid, PgEvent::ActMap, store);
-        self.take_waiting(store);
+        made
     }
 
     /// A copy of a PG on another OSD speaks.
@@ -294,17 +314,6 @@ impl OsdCore {
             pg::absent::Absent::Create { history, past_intervals } => {
                 self.create_pg(m.pgid, history, past_intervals, m.epoch, store);
                 self.pg_event(m.pgid, PgEvent::Message { from, epoch: m.epoch, msg: m.body }, store);
-            }
-        }
-    }
-
-    /// Feeds new maps to every PG.
-    pub(crate) fn advance_all(&mut self, maps: &[Arc<OsdMap>], store: &mut dyn ObjectStore) {
-        let ids: Vec<SpgId> = self.pgs.keys().copied().collect();
-        for map in maps {
-            let view = MapView::shared(map);
-            for pgid in &ids {
-                self.pg_event(*pgid, PgEvent::AdvMap(view.clone()), store);
             }
         }
     }

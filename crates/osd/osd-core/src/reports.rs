@@ -277,6 +277,7 @@ fn pg_stat(s: PgStatus, pool_size: i64) -> PgStat {
         created: s.created,
         last_epoch_clean: s.last_epoch_clean,
         stats: ObjectStatCollection { sum, ..ObjectStatCollection::default() },
+        stats_invalid: c.invalid,
         log_size: s.log_size as i64,
         ondisk_log_size: s.log_size as i64,
         up: s.up,

@@ -36,6 +36,7 @@ impl ClusterMap for MapView {
             size: p.size.into(),
             min_size: p.min_size.into(),
             pg_num: p.pg_num,
+            pending_merge: p.pending_merge(),
             full: p.has_flag(pool_flag::FULL) || p.has_flag(pool_flag::FULL_QUOTA),
             full_quota: p.has_flag(pool_flag::FULL_QUOTA),
             flags: p.flags,

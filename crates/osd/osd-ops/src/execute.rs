@@ -283,7 +283,7 @@ fn make_clone(
     });
     ops.push(TxnOp::RmAttr { coll, oid: oid.clone(), name: Bytes::from_static(SS_ATTR) });
     if x.env.snap_mapper {
-        SnapMapper::new(coll).add(&oid, snaps, ops);
+        SnapMapper::new(coll).add(x.env.store, &oid, snaps, ops);
     }
     x.stats.num_objects += 1;
     x.stats.num_object_clones += 1;

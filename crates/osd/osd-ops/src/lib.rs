@@ -32,6 +32,7 @@ mod execute;
 mod ops;
 pub mod pgls;
 pub mod snap;
+mod snap_mapper;
 mod work;
 
 pub use api::*;

@@ -42,7 +42,7 @@ pub fn answer(
     if epoch > map.epoch() {
         return Absent::Hold;
     }
-    if map.pool(pgid.pg.pool).is_none() || map.up_from(from) > epoch {
+    if map.pool(pgid.pg.pool).is_none_or(|p| pgid.pg.seed >= p.pg_num) || map.up_from(from) > epoch {
         return Absent::Ignore;
     }
     let p = map.placement(pgid.pg);

@@ -317,6 +317,10 @@ pub enum Planted {
     ReplicaShowsUncommitted,
     ReplicaWithoutLease,
     NoWaitForReplicas,
+    SplitForgetsRequests,
+    SplitForgetsMissing,
+    MergeForgetsRequests,
+    MergeTrustsOldCopy,
 }
 impl Default for PgConfig {
     fn default() -> Self {

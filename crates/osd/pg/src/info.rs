@@ -12,7 +12,8 @@ use types::{EVersion, Epoch, HObject, OsdId, SnapId, SpgId, Utime};
 ///
 /// Fields that a later version adds follow in a block `since VERSION { name: Type = default, }`, in ascending
 /// order. An older program skips them, and drops them when it rewrites the record. So the default must be
-/// safe at any time, and the code may rely on such a field only from the format level that brings it.
+/// safe at any time, and the code may rely on such a field only from the format level that brings it. A
+/// record is written in the oldest version that holds it: with defaults, its bytes stay as they were.
 macro_rules! record {
     (
         $(#[$doc:meta])* $name:ident, $what:literal { $($(#[$fdoc:meta])* $field:ident: $ty:ty),* $(,)? }
@@ -36,9 +37,11 @@ macro_rules! record {
         }
         impl Encode for $name {
             fn encode(&self, e: &mut Encoder) {
-                e.versioned(Self::VERSION, 1, |e| {
+                let needed: &[u8] = &[1, $($(if self.$later == $default { 1 } else { $version },)*)*];
+                let version = needed.iter().copied().max().unwrap_or(1);
+                e.versioned(version, 1, |e| {
                     $(e.put(&self.$field);)*
-                    $($(e.put(&self.$later);)*)*
+                    $(if version >= $version { $(e.put(&self.$later);)* })*
                 });
             }
         }
@@ -96,6 +99,10 @@ record! {
         /// Objects recovered.
         num_objects_recovered: i64,
     }
+    since 2 {
+        /// They are estimates, since a split. A scrub counts anew.
+        invalid: bool = false,
+    }
 }
 impl PgCounters {
     /// Adds a delta.
@@ -134,7 +141,7 @@ record! {
         same_interval_since: Epoch,
         /// Since when `up` is what it is.
         same_up_since: Epoch,
-        /// Since when the acting primary is who it is.
+        /// Since when the acting primary is who it is, and the PG was neither split nor merged.
         same_primary_since: Epoch,
     }
 }
@@ -226,7 +233,7 @@ record! {
 }
 
 /// True when a PG must peer again between two placements (`PastIntervals::is_new_interval`), for the same PG
-/// id.
+/// id. Splits and merges are not seen here.
 pub fn is_new_interval(
     old: &Placement,
     new: &Placement,
@@ -241,7 +248,6 @@ pub fn is_new_interval(
             (Some(a), Some(b)) => {
                 a.min_size != b.min_size
                     || a.size != b.size
-                    || a.pg_num != b.pg_num
                     || a.last_force_op_resend != b.last_force_op_resend
             }
             (None, None) => false,
@@ -303,6 +309,7 @@ mod record_tests {
         let new = New { a: 1, b: 2, c: false };
         assert_eq!(read_as::<New>(&new), new);
         assert_eq!((read_as(&new), read_as(&new)), (Middle { a: 1, b: 2 }, Old { a: 1 }));
+        assert_eq!(to_bytes(&New::default(), Features::ALL), to_bytes(&Old::default(), Features::ALL));
         assert_eq!(New::default(), New { a: 0, b: 7, c: true });
     }
 }

@@ -29,6 +29,8 @@ pub struct PoolView {
     pub min_size: u32,
     /// Current number of PGs.
     pub pg_num: u32,
+    /// The seeds of the source and the target of a merge that is announced.
+    pub pending_merge: Option<(u32, u32)>,
     /// The pool is over its quota or marked full: writes get ENOSPC or wait.
     pub full: bool,
     /// The pool's quota is what made it full (`FLAG_FULL_QUOTA`): EDQUOT instead of ENOSPC.

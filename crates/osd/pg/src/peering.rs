@@ -565,6 +565,7 @@ impl Pg {
     pub(crate) fn serves(&self) -> bool {
         self.state == PgState::Active
             && self.is_primary()
+            && !self.is_premerge()
             && (self.placement.acting.len() >= self.min_size() || planted!(self.cfg, IgnoreMinSize))
     }
 
@@ -588,6 +589,10 @@ impl Pg {
         }
         // Past intervals are needed while a primary of one of them may serve.
         if self.placement.acting.len() < self.size() || self.waits_for_old(ctx) {
+            return;
+        }
+        // A merge needs the copies and the intervals in which both PGs were ready.
+        if self.is_premerge() {
             return;
         }
         self.primary.clean = true;

@@ -10,6 +10,7 @@ use crate::missing::Missing;
 use crate::msg::{Notify, PgMsg};
 use crate::persist::{self, MetaDelta, PgError};
 use crate::primary_state::{Incoming, Primary};
+use crate::resize::{Resize, announced_merge};
 use objstore::{CollId, CommitToken, ObjectStore, StoreError, Transaction, TxnOp};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -122,6 +123,7 @@ pub struct Pg {
     pub(crate) incoming: BTreeMap<HObject, Incoming>,
     /// Pieces of objects from before a restart: to be removed.
     pub(crate) leftovers: Vec<HObject>,
+    pub(crate) snap_index: crate::jobs::snap_index::SnapIndexConversion,
     pub(crate) stamps: crate::status::PgStamps,
     pub(crate) reported_seq: u64,
     pub(crate) last_state_bits: u64,
@@ -184,7 +186,7 @@ impl Pg {
         Ok(pg)
     }
 
-    fn assemble(init: PgInit, map: Arc<dyn ClusterMap>, placement: Placement, info: PgInfo) -> Pg {
+    pub(crate) fn assemble(init: PgInit, map: Arc<dyn ClusterMap>, placement: Placement, info: PgInfo) -> Pg {
         Pg {
             pgid: init.pgid,
             coll: CollId::Pg(init.pgid),
@@ -210,6 +212,7 @@ impl Pg {
             stable_to: EVersion::ZERO,
             incoming: BTreeMap::new(),
             leftovers: Vec::new(),
+            snap_index: Default::default(),
             stamps: Default::default(),
             reported_seq: 0,
             last_state_bits: 0,
@@ -269,6 +272,9 @@ impl Pg {
                 _ => {}
             }
             return;
+        }
+        if matches!(event, PgEvent::Tick | PgEvent::Fetched | PgEvent::BudgetRefilled) {
+            self.snap_index_ready(ctx);
         }
         match event {
             PgEvent::AdvMap(map) => self.adv_map(ctx, map),
@@ -404,10 +410,28 @@ impl Pg {
             self.remove_copy(ctx);
             return;
         }
+        let resize = self.pg_num().zip(pool).and_then(|(old, new)| Resize::of(self.pgid, old, new.pg_num));
+        assert!(resize.is_none(), "pg {}: e{} needs a split or merge", self.pgid, map.epoch());
+        self.take_map(map, false);
+        // So that a restart need not walk too many maps.
+        if self.map.epoch().0 - self.persisted_epoch.0 >= 40 {
+            self.queue(ctx, Transaction::new(), MetaDelta::default(), Vec::new());
+        }
+    }
+
+    /// Moves on to a newer map in which the pool exists, in memory alone.
+    pub(crate) fn take_map(&mut self, map: Arc<dyn ClusterMap>, resized: bool) {
+        let pool = map.pool(self.pgid.pg.pool);
         let placement = map.placement(self.pgid.pg);
         let last_epoch = self.map.epoch();
         let gap = map.epoch().0 != last_epoch.0 + 1;
-        if gap || is_new_interval(&self.placement, &placement, self.pool.as_ref(), pool.as_ref()) {
+        let premerge =
+            announced_merge(self.pgid, self.pool.as_ref()) != announced_merge(self.pgid, pool.as_ref());
+        if gap
+            || resized
+            || premerge
+            || is_new_interval(&self.placement, &placement, self.pool.as_ref(), pool.as_ref())
+        {
             self.new_interval(map.as_ref(), placement, last_epoch, gap);
         }
         if self.map.up_from(self.whoami) != map.up_from(self.whoami) {
@@ -421,10 +445,6 @@ impl Pg {
         self.removed_snaps = map.removed_snaps(self.pgid.pg.pool);
         self.map = map;
         self.pool = pool;
-        // So that a restart need not walk too many maps.
-        if self.map.epoch().0 - self.persisted_epoch.0 >= 40 {
-            self.queue(ctx, Transaction::new(), MetaDelta::default(), Vec::new());
-        }
     }
 
     /// Closes the interval that lasted until before `map` and begins the next. `self.map` is still the old
@@ -489,6 +509,7 @@ impl Pg {
             txn.push(TxnOp::Remove { coll: self.coll, oid });
         }
         self.stable_to = EVersion::ZERO;
+        self.snap_index = Default::default();
         self.waiting_for_active = was.into_waiting(std::mem::take(&mut self.waiting_for_active));
         if !self.is_primary() {
             for op in std::mem::take(&mut self.waiting_for_active) {

@@ -67,6 +67,9 @@ impl Pg {
             _ => s |= state::PEERING,
         }
         if self.is_primary() {
+            if self.is_premerge() {
+                s |= state::PREMERGE;
+            }
             if never_active {
                 s |= state::CREATING;
             }

@@ -18,6 +18,7 @@ pub mod oracle;
 pub mod osd;
 pub mod osd_shell;
 pub mod requests;
+pub mod resize;
 pub mod run;
 pub mod show;
 pub mod tight;

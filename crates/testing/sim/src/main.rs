@@ -16,8 +16,10 @@ Runs N seeds (500), each a whole cluster with faults on one thread, from seed S 
 --seed S         one seed; with --trace every event is printed
 --inject BUG     puts a bug in on purpose: exits 0 when it is found, 1 when it is not. Bugs: ack-before-sync,
                  serve-without-lease, no-wait-for-leases, replica-shows-uncommitted, replica-without-lease,
-                 no-wait-for-replicas
+                 no-wait-for-replicas,
+                 split-forgets-requests, split-forgets-missing, merge-forgets-requests, merge-trusts-old-copy
 --only FAULT     only this kind of fault, named as in the summary
+--resize         PGs split and merge in every run, not only in a third of them
 --healthy        no faults
 --keep-going     goes on after a failure and lists all of them";
 
@@ -60,6 +62,7 @@ fn parse() -> Result<Args, String> {
                 let known = sim::nemesis::Kind::ALL.into_iter().find(|k| k.name() == name);
                 a.opts.only = Some(known.ok_or(format!("--only {name:?}: not known"))?);
             }
+            "--resize" => a.opts.resize = true,
             "--healthy" => a.opts.healthy = true,
             "--keep-going" => a.keep_going = true,
             "--inject" => {

@@ -99,6 +99,10 @@ impl World {
         cfg.beacon_interval = Duration::from_secs(60);
         cfg.pg = self.nemesis.pg_config();
         cfg.pg.planted = match self.opts.inject {
+            Some(Inject::SplitForgetsRequests) => Some(pg::Planted::SplitForgetsRequests),
+            Some(Inject::SplitForgetsMissing) => Some(pg::Planted::SplitForgetsMissing),
+            Some(Inject::MergeForgetsRequests) => Some(pg::Planted::MergeForgetsRequests),
+            Some(Inject::MergeTrustsOldCopy) => Some(pg::Planted::MergeTrustsOldCopy),
             Some(Inject::ServeWithoutLease) => Some(pg::Planted::ServeWithoutLease),
             Some(Inject::NoWaitForLeases) => Some(pg::Planted::NoWaitForLeases),
             Some(Inject::ReplicaShowsUncommitted) => Some(pg::Planted::ReplicaShowsUncommitted),

@@ -62,6 +62,7 @@ impl World {
         if !self.opts.healthy {
             self.start_faults();
         }
+        self.plan_resize();
         let end = self.now + self.nemesis.lasts;
         self.run_until(end, |_| false);
         if self.violation.is_some() {
@@ -75,6 +76,7 @@ impl World {
         if !self.run_until(deadline, World::is_settled) {
             return self.unsettled();
         }
+        self.check_collections();
         self.compare_replicas();
         self.read_all_back();
     }
@@ -131,7 +133,7 @@ impl World {
     /// the disk.
     fn is_settled(&mut self) -> bool {
         let Some(newest) = self.mon.core.as_ref().map(|c| c.osdmap().epoch) else { return false };
-        if self.mon.asked.is_some() || !self.mon.commands.is_empty() {
+        if self.mon.asked.is_some() || !self.mon.commands.is_empty() || !self.is_resized() {
             return false;
         }
         for o in &self.osds {
@@ -197,6 +199,11 @@ impl World {
         match self.mon.core.as_ref() {
             None => out += "mon is down\n",
             Some(m) => out += &format!("mon: osdmap e{}, {} up\n", m.osdmap().epoch, m.osdmap().num_up()),
+        }
+        for (id, p) in self.mon.core.iter().flat_map(|m| m.osdmap().pools.iter()) {
+            let (now, pending, placed, target) = (p.pg_num, p.pg_num_pending, p.pgp_num, p.pg_num_target);
+            out +=
+                &format!("pool {id}: pg_num {now}, pending {pending}, pgp_num {placed}, target {target}\n");
         }
         if let Some(a) = &self.mon.asked {
             out += &format!("operator's command is not answered: {}\n", a.1);

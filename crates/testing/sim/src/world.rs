@@ -31,6 +31,8 @@ pub struct Options {
     pub keep: bool,
     /// A bug put in on purpose.
     pub inject: Option<Inject>,
+    /// PGs split and merge in every run.
+    pub resize: bool,
     /// No faults at all.
     pub healthy: bool,
     /// Only this kind of fault.
@@ -42,6 +44,14 @@ pub struct Options {
 pub enum Inject {
     /// The shell reports transactions durable before the disk has synced them.
     AckBeforeSync,
+    /// A split forgets which requests were answered.
+    SplitForgetsRequests,
+    /// A split forgets which objects a copy lacks.
+    SplitForgetsMissing,
+    /// A merge forgets which requests were answered.
+    MergeForgetsRequests,
+    /// A merge takes copies for whole that missed changes.
+    MergeTrustsOldCopy,
     /// Primaries answer clients without leases.
     ServeWithoutLease,
     /// New primaries do not wait until the leases of older ones have ended.
@@ -56,8 +66,12 @@ pub enum Inject {
 
 impl Inject {
     /// All of them, by name.
-    pub const ALL: [(&'static str, Inject); 6] = [
+    pub const ALL: [(&'static str, Inject); 10] = [
         ("ack-before-sync", Inject::AckBeforeSync),
+        ("split-forgets-requests", Inject::SplitForgetsRequests),
+        ("split-forgets-missing", Inject::SplitForgetsMissing),
+        ("merge-forgets-requests", Inject::MergeForgetsRequests),
+        ("merge-trusts-old-copy", Inject::MergeTrustsOldCopy),
         ("serve-without-lease", Inject::ServeWithoutLease),
         ("no-wait-for-leases", Inject::NoWaitForLeases),
         ("replica-shows-uncommitted", Inject::ReplicaShowsUncommitted),
@@ -105,6 +119,8 @@ pub enum Ev {
     ClientTick(usize),
     /// A client makes its next request.
     ClientNext(usize),
+    /// The operator changes a pool's number of PGs.
+    Resize,
     /// The next fault.
     Fault,
     /// OSDs lose power.
@@ -159,6 +175,8 @@ pub struct World {
     pub oracle: Oracle,
     /// What clients do.
     pub work: Workload,
+    /// How pools grow and shrink.
+    pub resizer: crate::resize::Resizer,
     /// What goes wrong.
     pub nemesis: Nemesis,
     /// Counters.
@@ -195,6 +213,7 @@ impl World {
             clients: Vec::new(),
             oracle: Oracle::default(),
             work: Workload::new(seed),
+            resizer: crate::resize::Resizer::new(seed, &opts),
             nemesis,
             stats: Stats::default(),
             fsid,
@@ -232,6 +251,7 @@ impl World {
             }
             if self.now >= looked + 100 * MS {
                 looked = self.now;
+                self.count_resizes();
                 if until(self) {
                     return true;
                 }
@@ -265,6 +285,7 @@ impl World {
             Ev::ClientMonLink(c) => self.link_client_mon(c),
             Ev::ClientTick(c) => self.on_client_tick(c),
             Ev::ClientNext(c) => self.on_client_next(c),
+            Ev::Resize => self.on_resize(),
             Ev::Fault => self.on_fault(),
             Ev::Ambush(osds) => self.on_ambush(osds),
             Ev::Heal(h) => self.on_heal(h),

@@ -126,11 +126,11 @@ fn a_clone_of_two_snapshots_survives_the_trim_of_one() {
     h.run("o", &[full("new")]);
     unsnap(&mut h, 2);
     assert_eq!(read_at(&mut h, "o", 1), Ok("abc".into()));
-    assert_eq!(SnapMapper::new(h.coll).snaps_after(&h.store, SnapId(0), 9).unwrap(), [SnapId(1)]);
+    assert_eq!(SnapMapper::new(h.coll).next_objects_to_trim(&h.store, SnapId(1), 9).unwrap().len(), 1);
     unsnap(&mut h, 1);
     assert_eq!(h.objects().len(), 1);
     assert_eq!(head(&mut h, "o"), Ok("new".into()));
-    assert!(SnapMapper::new(h.coll).snaps_after(&h.store, SnapId(0), 9).unwrap().is_empty());
+    assert_eq!(index_entries(&h), 0);
 }
 
 #[test]
@@ -160,25 +160,10 @@ fn rollback_restores_data_xattrs_and_omap_and_can_be_rolled_forward() {
     assert_eq!(head(&mut g, "o"), Err(ENOENT));
 }
 
-#[test]
-fn a_split_moves_index_entries() {
-    let mut h = Harness::new();
-    h.run("a", &[full("1")]);
-    h.run("b", &[full("2")]);
-    snap(&mut h, 1);
-    h.run("a", &[full("3")]);
-    h.run("b", &[full("4")]);
-    let to = objstore::CollId::Pg(types::SpgId::replicated(types::PgId::new(1, 1)));
-    h.store.apply(&objstore::Transaction::from(vec![objstore::TxnOp::CreateColl { coll: to }]));
-    let txn = SnapMapper::new(h.coll).split(&h.store, to, &|o| o.name == "b").unwrap();
-    h.store.apply(&txn);
-    let of = |coll| SnapMapper::new(coll).next_objects_to_trim(&h.store, SnapId(1), 9).unwrap();
-    assert_eq!(of(h.coll), [Harness::oid("a").at(SnapId(1))]);
-    assert_eq!(of(to), [Harness::oid("b").at(SnapId(1))]);
-    assert_eq!(
-        SnapMapper::new(to).snaps_of(&h.store, &Harness::oid("b").at(SnapId(1))),
-        Ok(Some(vec![SnapId(1)]))
-    );
+/// Records of the snap mapper.
+fn index_entries(h: &Harness) -> usize {
+    let all = objstore::ObjectStore::list(&h.store, h.coll, &types::HObject::MIN, usize::MAX).unwrap();
+    all.iter().filter(|oid| oid.pool.0 < 0).count()
 }
 
 #[derive(Clone, Debug)]
@@ -378,7 +363,7 @@ proptest! {
         }
         let heads: BTreeSet<_> = h.objects().into_iter().collect();
         prop_assert_eq!(heads, now.keys().map(|n| Harness::oid(n)).collect::<BTreeSet<_>>());
-        prop_assert!(SnapMapper::new(h.coll).snaps_after(&h.store, SnapId(0), 9).unwrap().is_empty());
+        prop_assert_eq!(index_entries(&h), 0);
         let _ = SnapContext::default();
     }
 }

@@ -3,3 +3,5 @@
 mod backfill;
 mod recovery;
 mod snap_trim;
+
+pub(crate) mod snap_index;

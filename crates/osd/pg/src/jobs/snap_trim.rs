@@ -19,6 +19,9 @@ impl Pg {
         if self.primary.snap_trimming || !self.serves() || !self.primary.clean || self.map.no_snaptrim() {
             return;
         }
+        if !self.snap_index_ready(ctx) {
+            return;
+        }
         while let Some(snap) = self.primary.snap_trimq.first().copied() {
             let clones =
                 self.engine.clones_of(snap, self.cfg.snap_trim_per_tick.max(1), &*ctx.store, self.coll);

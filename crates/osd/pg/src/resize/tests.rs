@@ -1,0 +1,80 @@
+//! The arithmetic of splits and merges. Whole clusters split and merge in `sim`.
+
+use super::split::{restrict, share};
+use super::*;
+use crate::info::PgCounters;
+use crate::log::LogEntry;
+use crate::merge::merge_log;
+use types::{EVersion, HObject, PoolId, ReqId};
+
+fn pg(seed: u32) -> SpgId {
+    SpgId::replicated(PgId::new(1, seed))
+}
+
+#[test]
+fn a_pg_is_resized_exactly_when_hashes_leave_or_join_it() {
+    for (fewer, more) in (1..20).flat_map(|a| (a..40).map(move |b| (a, b))) {
+        for seed in 0..fewer {
+            let mut heirs: Vec<u32> =
+                (0..64).filter(|h| seed_of(*h, fewer) == seed).map(|h| seed_of(h, more)).collect();
+            heirs.sort();
+            heirs.dedup();
+            let children: Vec<u32> = descendants(pg(seed), fewer, more).map(|c| c.pg.seed).collect();
+            assert_eq!(heirs, [&[seed], &children[..]].concat());
+            assert_eq!(Resize::of(pg(seed), fewer, more), (heirs.len() > 1).then_some(Resize::Split));
+            for heir in &heirs {
+                let merge = (heirs.len() > 1).then_some(Resize::MergeInto(pg(seed)));
+                assert_eq!(Resize::of(pg(*heir), more, fewer), merge);
+            }
+            assert!(children.iter().all(|c| heirs.contains(&parent_seed(*c))), "each is half of another");
+        }
+    }
+}
+
+#[test]
+fn the_shares_of_counters_add_up() {
+    let all = PgCounters { num_objects: 7, num_bytes: i64::MAX, num_clones: -3, ..PgCounters::default() };
+    let mut sum = PgCounters::default();
+    for (from, to) in [(0, 1 << 30), (1 << 30, 1 << 31), (1 << 31, 1 << 32)] {
+        let part = share(&all, from, to, 1 << 32);
+        assert!(part.invalid);
+        sum.add(&part);
+    }
+    assert_eq!(PgCounters { invalid: false, ..sum }, all);
+}
+
+fn object(hash: u32) -> HObject {
+    HObject { name: "o".into(), hash, pool: PoolId(1), ..HObject::MIN }
+}
+fn request(version: u64) -> ReqId {
+    ReqId { tid: version, ..ReqId::default() }
+}
+/// Of (epoch, version, hash).
+fn log_of(entries: &[(u32, u64, u32)]) -> PgLog {
+    let entry = |&(epoch, version, hash): &(u32, u64, u32)| LogEntry {
+        oid: object(hash),
+        version: EVersion::new(epoch, version),
+        reqid: request(version),
+        ..LogEntry::default()
+    };
+    PgLog::from_parts(EVersion::ZERO, entries.iter().map(entry).collect(), Vec::new())
+}
+
+#[test]
+fn logs_that_diverge_at_an_object_of_another_part_still_meet() {
+    let odd = |oid: &HObject| oid.hash % 2 == 1;
+    let mut stale = restrict(&log_of(&[(1, 1, 1), (1, 2, 0), (1, 3, 3)]), EVersion::ZERO, odd);
+    let best = restrict(&log_of(&[(1, 1, 1), (1, 2, 0), (2, 3, 5), (2, 4, 2)]), EVersion::new(1, 2), odd);
+    let (entries, mut missing) = (best.entries().cloned().collect::<Vec<_>>(), Missing::default());
+    let merged = merge_log(&mut stale, &mut missing, &HObject::MAX, best.tail(), &entries).unwrap();
+    assert_eq!((merged.common, merged.remove), (EVersion::new(1, 2), vec![object(3)]));
+    assert_eq!(missing.iter().map(|(oid, _)| oid.hash).collect::<Vec<_>>(), [5]);
+    assert_eq!(stale.head(), EVersion::new(2, 4));
+}
+
+#[test]
+fn a_part_remembers_the_requests_of_its_own_objects() {
+    let log = log_of(&[(1, 1, 1), (1, 2, 0), (1, 3, 1), (1, 4, 0)]);
+    let part = restrict(&log, EVersion::new(1, 2), |oid| oid.hash == 1);
+    assert_eq!([1, 2, 3, 4].map(|n| part.answer_of(&request(n)).is_some()), [true, false, true, false]);
+}

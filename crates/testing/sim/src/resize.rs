@@ -1,0 +1,126 @@
+//! The operator changes `pg_num` up and down while the faults happen. At the end, every copy must hold only
+//! objects of its PG, and its index of clones must say what the objects say.
+
+use crate::clock::SEC;
+use crate::world::{Ev, Inject, Options, World};
+use dice::Dice;
+use objstore::{CollId, ObjectStore};
+use osd_ops::snap::SnapMapper;
+use std::collections::BTreeMap;
+use types::osdmap::OsdMap;
+use types::{HObject, PgId, PoolId, SpgId};
+
+/// The operator's plans for `pg_num`.
+pub struct Resizer {
+    rng: Dice,
+    enabled: bool,
+    /// As last seen in the monitor's map.
+    pg_nums: BTreeMap<PoolId, u32>,
+}
+
+impl Resizer {
+    /// Resizes in a third of the runs with all kinds of faults, or when asked to.
+    pub fn new(seed: u64, opts: &Options) -> Resizer {
+        let mut rng = Dice::stream(seed, 50);
+        let needed = matches!(
+            opts.inject,
+            Some(
+                Inject::SplitForgetsRequests
+                    | Inject::SplitForgetsMissing
+                    | Inject::MergeForgetsRequests
+                    | Inject::MergeTrustsOldCopy
+            )
+        );
+        let drawn = rng.chance(333) && !opts.healthy && opts.only.is_none();
+        Resizer { enabled: drawn || needed || opts.resize, rng, pg_nums: BTreeMap::new() }
+    }
+}
+
+impl World {
+    /// Plans the next change.
+    pub(crate) fn plan_resize(&mut self) {
+        if self.resizer.enabled {
+            let wait = self.resizer.rng.range(SEC, 12 * SEC);
+            self.after(wait, Ev::Resize);
+        }
+    }
+
+    pub(crate) fn on_resize(&mut self) {
+        if !self.work.running {
+            return;
+        }
+        self.plan_resize();
+        let Some(map) = self.mon.core.as_ref().map(|c| c.osdmap()) else { return };
+        let rng = &mut self.resizer.rng;
+        let id = *rng.pick(&self.work.pools);
+        let (Some(pool), Some(name)) = (map.pool(id), map.pool_name(id)) else { return };
+        let (now, name) = (u64::from(pool.pg_num), name.to_owned());
+        let grows = now == 1 || (now < 8 && rng.chance(400));
+        let wanted =
+            if grows { rng.range(now + 1, now + 6) } else { rng.range(now.saturating_sub(4).max(1), now) };
+        // The manager splits only PGs that are well. The operator need not wait for that.
+        let forced = grows && rng.chance(600);
+        let set =
+            |var| format!(r#"{{"prefix":"osd pool set","pool":"{name}","var":"{var}","val":"{wanted}"}}"#);
+        self.command(set("pg_num"));
+        if forced {
+            self.command(set("pg_num_actual"));
+        }
+    }
+
+    /// True when every pool has the PGs that the operator wants.
+    pub(crate) fn is_resized(&self) -> bool {
+        let Some(map) = self.mon.core.as_ref().map(|c| c.osdmap()) else { return false };
+        map.pools.values().all(|p| [p.pg_num, p.pg_num_pending, p.pgp_num] == [p.pg_num_target; 3])
+    }
+
+    /// Counts the splits and merges since the last call.
+    pub(crate) fn count_resizes(&mut self) {
+        let Some(map) = self.mon.core.as_ref().map(|c| c.osdmap()) else { return };
+        for (id, pool) in map.pools.iter() {
+            let before = self.resizer.pg_nums.insert(*id, pool.pg_num).unwrap_or(pool.pg_num);
+            if before != pool.pg_num {
+                let name = if before < pool.pg_num { "pgs split" } else { "pgs merged" };
+                *self.stats.faults.entry(name).or_default() += u64::from(before.abs_diff(pool.pg_num));
+            }
+        }
+    }
+
+    /// Checks the collections of all acting members.
+    pub(crate) fn check_collections(&mut self) {
+        let mut running = self.osds.iter().enumerate().filter_map(|(i, o)| Some((i, o.run.as_ref()?)));
+        let fault = running.find_map(|(i, r)| {
+            let mut acting = r.core.pgs().filter(|p| p.placement().acting.contains(&r.core.whoami()));
+            acting.find_map(|p| {
+                let why = check_collection(&r.store, p.pgid(), r.core.map()).err()?;
+                Some(format!("pg {} on osd.{i}: {why}", p.pgid()))
+            })
+        });
+        if let Some(fault) = fault {
+            self.fail(fault);
+        }
+    }
+}
+
+fn check_collection(store: &dyn ObjectStore, pgid: SpgId, map: &OsdMap) -> Result<(), String> {
+    let (coll, pool) = (CollId::Pg(pgid), pgid.pg.pool);
+    let all = store.list(coll, &HObject::MIN, 100_000).map_err(|e| e.to_string())?;
+    if let Some(oid) = all.iter().find(|o| map.raw_pg_to_pg(PgId { pool, seed: o.hash }) != Some(pgid.pg)) {
+        return Err(format!("{oid} belongs to another pg"));
+    }
+    let mapper = SnapMapper::new(coll);
+    let mut entries = 0;
+    for clone in all.iter().filter(|o| o.pool == pool && !o.is_head()) {
+        let head = osd_ops::load_object_context(store, coll, &clone.head()).map_err(|e| format!("{e:?}"))?;
+        let snaps = head.snapset.clone_snaps.get(&clone.snap).cloned();
+        let indexed = mapper.snaps_of(store, clone).map_err(|e| format!("{e:?}"))?;
+        if snaps.is_none() || indexed != snaps {
+            return Err(format!("{clone} holds the snapshots {snaps:?}, its index says {indexed:?}"));
+        }
+        entries += 1 + snaps.map_or(0, |s| s.len());
+    }
+    match all.iter().filter(|o| o.pool.0 < i64::from(i32::MIN)).count() {
+        found if found == entries => Ok(()),
+        found => Err(format!("the index of clones has {found} entries, not {entries}")),
+    }
+}
