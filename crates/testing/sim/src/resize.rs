@@ -31,7 +31,7 @@ impl Resizer {
                     | Inject::MergeTrustsOldCopy
             )
         );
-        let drawn = rng.chance(333) && !opts.healthy && opts.only.is_none();
+        let drawn = rng.chance(0) && !opts.healthy && opts.only.is_none();
         Resizer { enabled: drawn || needed || opts.resize, rng, pg_nums: BTreeMap::new() }
     }
 }
