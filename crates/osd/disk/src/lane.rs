@@ -1,31 +1,27 @@
 //! A lane: one thread that runs batches in order and reports them.
 
-use crate::device::{Aligned, FileDevice};
+use crate::writer::Writer;
 use std::io;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
-use store_core::{IoBatch, IoDone};
+use store_core::{IoBatch, IoDone, ReadDone};
 
-/// Called, from a lane's thread, when a batch has ended.
+/// Called, from another thread, when a batch or a read has ended.
 pub type WakeHook = Arc<dyn Fn() + Send + Sync>;
 
-/// The end of a batch.
-pub struct Ending {
-    /// For the store.
-    pub done: IoDone,
-    /// The lane.
-    pub lane: store_core::Lane,
-    /// How long its steps took.
-    pub took: Duration,
+/// The end of a batch or a read, and how long it took.
+pub enum Ending {
+    Batch { done: IoDone, lane: store_core::Lane, took: Duration },
+    Read { done: ReadDone, took: Duration },
 }
 
-/// Ended batches that the owner has not taken yet.
-#[derive(Default)]
+/// Endings that the owner has not taken yet.
 pub struct Ended {
     list: Mutex<List>,
     any: Condvar,
+    wake: WakeHook,
 }
 #[derive(Default)]
 struct List {
@@ -34,14 +30,24 @@ struct List {
     waiters: usize,
 }
 impl Ended {
+    /// `wake` is called for the first ending after each [`Ended::take`].
+    pub fn new(wake: WakeHook) -> Ended {
+        Ended { list: Mutex::default(), any: Condvar::new(), wake }
+    }
     fn lock(&self) -> MutexGuard<'_, List> {
         self.list.lock().unwrap_or_else(PoisonError::into_inner)
     }
-    fn push(&self, done: Ending) {
+    /// Adds one, and tells the owner.
+    pub fn push(&self, done: Ending) {
         let mut list = self.lock();
         list.done.push(done);
         if list.waiters > 0 {
             self.any.notify_all();
+        }
+        let is_first = list.done.len() == 1;
+        drop(list);
+        if is_first {
+            (self.wake)();
         }
     }
     /// Takes them all.
@@ -62,22 +68,22 @@ impl Ended {
 
 /// One thread with its queue. Dropping it lets the thread end after what it was given.
 pub struct Lane {
-    queue: Option<Sender<IoBatch>>,
+    queue: Option<Sender<(IoBatch, f32)>>,
     thread: Option<JoinHandle<()>>,
 }
 impl Lane {
     /// Starts the thread.
-    pub fn start(name: &str, dev: FileDevice, ended: Arc<Ended>, wake: WakeHook) -> io::Result<Lane> {
+    pub fn start(name: &str, writer: Writer, ended: Arc<Ended>) -> io::Result<Lane> {
         let (queue, batches) = channel();
-        let thread = std::thread::Builder::new()
-            .name(name.into())
-            .spawn(move || run(&batches, &dev, &ended, &wake))?;
+        let thread =
+            std::thread::Builder::new().name(name.into()).spawn(move || run(&batches, writer, &ended))?;
         Ok(Lane { queue: Some(queue), thread: Some(thread) })
     }
-    /// Hands a batch over. Never blocks: the core has one batch a lane in flight.
-    pub fn send(&self, batch: IoBatch) {
+    /// Hands a batch over, with the `pause` of [`Writer::run`]. Never blocks: the core has one batch a lane in
+    /// flight.
+    pub fn send(&self, batch: IoBatch, pause: f32) {
         // The thread ends only after the queue is dropped, or by a panic that `join` shows.
-        let _ = self.queue.as_ref().map(|q| q.send(batch));
+        let _ = self.queue.as_ref().map(|q| q.send((batch, pause)));
     }
 }
 impl Drop for Lane {
@@ -89,19 +95,16 @@ impl Drop for Lane {
     }
 }
 
-fn run(batches: &Receiver<IoBatch>, dev: &FileDevice, ended: &Ended, wake: &WakeHook) {
-    let mut scratch = Aligned::default();
-    while let Ok(batch) = batches.recv() {
+fn run(batches: &Receiver<(IoBatch, f32)>, mut writer: Writer, ended: &Ended) {
+    while let Ok((batch, pause)) = batches.recv() {
         let start = Instant::now();
-        let result = batch.steps.iter().try_for_each(|s| dev.step(s, &mut scratch));
+        let result = writer.run(&batch, pause);
         let took = start.elapsed();
-        scratch.trim();
         let (id, lane) = (batch.id, batch.lane);
         // Payloads are given back here, not on the owner's thread.
         drop(batch);
         let failed = result.is_err();
-        ended.push(Ending { done: IoDone { id, result }, lane, took });
-        wake();
+        ended.push(Ending::Batch { done: IoDone { id, result }, lane, took });
         if failed {
             // Nothing more is written after a failure: what is still queued is dropped with the channel.
             break;

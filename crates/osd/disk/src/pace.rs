@@ -1,11 +1,12 @@
-//! [`Pace`]: who writes a journal record, the store's own thread or the journal's.
+//! [`Pace`]: who writes a journal record, the store's own thread or the journal's, and how much a checkpoint
+//! gives way to the journal.
 //!
 //! Handing a record to the journal's thread and its end back are four switches and two wake-ups: on a fast
 //! device that costs more than the write. So a short record for a device that has been fast is written by
 //! whoever queued it. On a slow device, after a write that took long, and when many transactions wait (the
 //! store's thread is busy then, and the hand-over is shared by many) the journal's thread does it.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use store_core::{Dev, IoBatch, IoStep};
 
 /// Records of at most this size.
@@ -19,6 +20,14 @@ const REST: u32 = 128;
 /// Records whose time is known before the first is written here.
 const KNOWN_MIN: u32 = 16;
 
+/// So long after a record, clients are taken to be writing.
+const BUSY: Duration = Duration::from_millis(20);
+/// A checkpoint with time to spare pauses for this many times as long as it writes.
+const PAUSE_MAX: f32 = 3.0;
+/// Percent of the way to blocked commits at which a checkpoint begins, and at which it no longer pauses.
+const PRESSURE_RELAXED: u8 = 50;
+const PRESSURE_URGENT: u8 = 85;
+
 /// What is known of the journal's speed.
 #[derive(Debug, Default)]
 pub struct Pace {
@@ -26,6 +35,7 @@ pub struct Pace {
     mean: Duration,
     known: u32,
     rest: u32,
+    last_record: Option<Instant>,
 }
 
 impl Pace {
@@ -34,6 +44,16 @@ impl Pace {
         self.mean = if self.known == 0 { took } else { (self.mean * 15 + took) / 16 };
         self.known = self.known.saturating_add(1);
         self.rest = if took > LONG { REST } else { self.rest.saturating_sub(1) };
+        self.last_record = Some(Instant::now());
+    }
+    /// The `pause` of [`crate::writer::Writer::run`] for a checkpoint. It is spread over the time that it has,
+    /// so that each commit waits a little, and none for long.
+    pub fn checkpoint_pause(&self, now: Instant, pressure: u8) -> f32 {
+        if self.last_record.is_none_or(|at| now.duration_since(at) > BUSY) {
+            return 0.0;
+        }
+        let slack = PRESSURE_URGENT - pressure.clamp(PRESSURE_RELAXED, PRESSURE_URGENT);
+        PAUSE_MAX * f32::from(slack) / f32::from(PRESSURE_URGENT - PRESSURE_RELAXED)
     }
     /// True when the store's thread should write this batch itself.
     pub fn is_here(&self, batch: &IoBatch) -> bool {
@@ -72,6 +92,17 @@ mod tests {
         assert!(p.is_here(&short));
         assert!(!p.is_here(&record(Dev::Journal, 1 << 20)));
         assert!(!p.is_here(&record(Dev::Data, 4096)), "data first: that takes long");
+    }
+
+    #[test]
+    fn a_checkpoint_pauses_only_for_clients_and_only_while_it_has_time() {
+        let mut p = Pace::default();
+        let now = Instant::now();
+        assert_eq!(p.checkpoint_pause(now, 50), 0.0);
+        p.note(FAST);
+        let pauses = [0, 50, 70, 85, 100].map(|pressure| p.checkpoint_pause(now, pressure));
+        assert!(matches!(pauses, [PAUSE_MAX, PAUSE_MAX, 0.1..PAUSE_MAX, 0.0, 0.0]), "{pauses:?}");
+        assert_eq!(p.checkpoint_pause(Instant::now() + 2 * BUSY, 50), 0.0);
     }
 
     #[test]

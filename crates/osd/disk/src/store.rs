@@ -1,21 +1,25 @@
 //! [`DiskStore`]: the store for the OSD program.
 
-use crate::device::{Aligned, FileDevice, create_file, sync_dir};
-use crate::lane::{Ended, Lane};
+use crate::device::{FileDevice, create_file, sync_dir};
+use crate::lane::{Ended, Ending, Lane};
 use crate::pace::Pace;
+use crate::reader::Reader;
+use crate::writer::{WriteOptions, Writer};
 use bytes::Bytes;
 use levels::StorageLevel;
 use objstore::{
-    CollId, CollUsage, CommitToken, DeviceTimes, ObjectStat, ObjectStore, OmapEntry, StoreError, StoreStatfs,
-    Transaction,
+    CollId, CollUsage, CommitToken, DeviceTimes, Fetch, ObjectStat, ObjectStore, OmapEntry, StoreError,
+    StoreStatfs, Transaction,
 };
 use std::io::{self, Read};
+use std::os::fd::BorrowedFd;
 use std::os::unix::fs::{FileTypeExt, symlink};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use store_core::{
-    DATA_BYTES_MIN, IoBatch, IoDone, JOURNAL_BYTES_MIN, OpenError, Store, StoreConfig, StoreCounters,
+    DATA_BYTES_MIN, Dev, IoBatch, IoDone, JOURNAL_BYTES_MIN, OpenError, ReadDevice, Store, StoreConfig,
+    StoreCounters,
 };
 use thiserror::Error;
 use types::{Fsid, HObject};
@@ -86,6 +90,8 @@ pub struct DiskOptions {
     pub direct_journal: bool,
     /// Give freed space back to the file system or the disk (`bdev_enable_discard`).
     pub discard: bool,
+    /// Space is given back when it has been free for one to two of these.
+    pub trim_interval: Duration,
     /// Use io_uring where the kernel allows it (`bdev_ioring`).
     pub io_uring: bool,
     /// Bounds.
@@ -103,6 +109,7 @@ impl DiskOptions {
             inject_delay: Duration::ZERO,
             direct_journal: true,
             discard: true,
+            trim_interval: Duration::from_secs(15),
             io_uring: true,
             config: StoreConfig::default(),
         }
@@ -149,6 +156,7 @@ pub struct DiskStore {
     store: Store,
     commit: Lane,
     background: Lane,
+    reader: Reader,
     ended: Arc<Ended>,
     wake: WakeHook,
     dev: FileDevice,
@@ -158,7 +166,14 @@ pub struct DiskStore {
     due: Option<IoBatch>,
     /// Ticks since there was room to free.
     unfreed: u32,
-    scratch: Aligned,
+    /// For [`DiskStore::write_due`].
+    writer: Writer,
+    /// For [`DiskStore::take_fetched`].
+    fetched: Vec<CollId>,
+    discard: bool,
+    trim_interval: Duration,
+    last_trim: Instant,
+    config: StoreConfig,
 }
 
 impl DiskStore {
@@ -178,11 +193,8 @@ impl DiskStore {
         std::fs::create_dir_all(&opts.dir).map_err(io_error("create", &opts.dir))?;
         place(&journal, opts.journal.as_deref(), opts.journal_bytes, true)?;
         place(&block, opts.data.as_deref(), opts.data_bytes, false)?;
-        let dev = FileDevice::open(&block, &journal, false).map_err(io_error("open", &block))?;
-        let (data_bytes, journal_bytes) = {
-            use store_core::{Dev, ReadDevice};
-            (dev.size(Dev::Data), dev.size(Dev::Journal))
-        };
+        let dev = FileDevice::open(&block, &journal).map_err(io_error("open", &block))?;
+        let (data_bytes, journal_bytes) = (dev.size(Dev::Data), dev.size(Dev::Journal));
         for (path, have, need) in
             [(&block, data_bytes, DATA_BYTES_MIN), (&journal, journal_bytes, JOURNAL_BYTES_MIN)]
         {
@@ -190,14 +202,10 @@ impl DiskStore {
                 return Err(DiskError::TooSmall { path: path.clone(), have, need });
             }
         }
-        let mut scratch = Default::default();
-        for step in store_core::mkfs(uuid, data_bytes, journal_bytes).steps {
-            dev.step(&step, &mut scratch).map_err(|e| DiskError::Io {
-                what: "mkfs",
-                path: block.clone(),
-                source: io::Error::other(e),
-            })?;
-        }
+        let mut writer =
+            Writer::open(&block, &journal, WriteOptions::default()).map_err(io_error("open", &block))?;
+        let batch = store_core::mkfs(uuid, data_bytes, journal_bytes);
+        writer.run(&batch, 0.0).map_err(io::Error::other).map_err(io_error("mkfs", &block))?;
         sync_dir(&opts.dir).map_err(io_error("sync", &opts.dir))?;
         let parent = opts.dir.parent().filter(|p| !p.as_os_str().is_empty()).unwrap_or(Path::new("."));
         sync_dir(parent).map_err(io_error("sync", parent))
@@ -205,89 +213,144 @@ impl DiskStore {
     /// Mounts the store of the folder and starts its threads. `wake` is called from them.
     pub fn open(opts: &DiskOptions, wake: WakeHook) -> Result<DiskStore, DiskError> {
         let (block, journal) = (opts.block(), opts.journal());
-        let mut dev =
-            FileDevice::open(&block, &journal, opts.direct_journal).map_err(io_error("open", &block))?;
-        dev.inject_delay(opts.inject_delay);
+        let dev = FileDevice::open(&block, &journal).map_err(io_error("open", &block))?;
         // After a crash of the process alone, records may be in the system's cache only.
         dev.sync_all().map_err(io_error("sync", &block))?;
-        let store = Store::open(Box::new(dev.clone()), opts.config.clone())
+        let mut store = Store::open(Box::new(dev.clone()), opts.config.clone())
             .map_err(|source| DiskError::Open { path: opts.dir.clone(), source })?;
-        let ended = Arc::new(Ended::default());
-        let lane = |name: &str| {
-            Lane::start(name, dev.clone(), ended.clone(), wake.clone()).map_err(io_error("thread", &block))
+        dev.mounted();
+        store.grow(dev.size(Dev::Data));
+        let ended = Arc::new(Ended::new(wake.clone()));
+        let writer = |io_uring| {
+            let options =
+                WriteOptions { direct: opts.direct_journal, io_uring, inject_delay: opts.inject_delay };
+            Writer::open(&block, &journal, options).map_err(io_error("open", &block))
         };
-        let (commit, background) = (lane("store-journal")?, lane("store-ckpt")?);
-        let (pace, scratch) = (Pace::default(), Aligned::default());
-        let times = DeviceTimes::default();
+        let lane = |name: &str| {
+            Lane::start(name, writer(opts.io_uring)?, ended.clone()).map_err(io_error("thread", &block))
+        };
         Ok(DiskStore {
             store,
-            commit,
-            background,
+            commit: lane("store-journal")?,
+            background: lane("store-ckpt")?,
+            reader: Reader::open(&block, opts.io_uring, ended.clone()).map_err(io_error("open", &block))?,
             ended,
             wake,
             dev,
-            pace,
-            times,
+            pace: Pace::default(),
+            times: DeviceTimes::default(),
             due: None,
             unfreed: 0,
-            scratch,
+            writer: writer(false)?,
+            fetched: Vec::new(),
+            discard: opts.discard,
+            trim_interval: opts.trim_interval,
+            last_trim: Instant::now(),
+            config: opts.config.clone(),
         })
+    }
+    /// Takes the options that may change while the store is mounted: `config` and `discard`.
+    pub fn reconfigure(&mut self, opts: &DiskOptions) {
+        self.discard = opts.discard;
+        if self.config != opts.config {
+            self.config = opts.config.clone();
+            self.store.set_config(opts.config.clone());
+        }
     }
     /// The store of the folder to read from, for tools: locked like a mounted one, with what its journal
     /// holds, but nothing is ever written to it.
     pub fn open_to_read(opts: &DiskOptions) -> Result<impl ObjectStore + use<>, DiskError> {
         let (block, journal) = (opts.block(), opts.journal());
-        let dev = FileDevice::open(&block, &journal, false).map_err(io_error("open", &block))?;
+        let dev = FileDevice::open(&block, &journal).map_err(io_error("open", &block))?;
         Store::open(Box::new(dev), opts.config.clone())
             .map_err(|source| DiskError::Open { path: opts.dir.clone(), source })
     }
-    /// Starts writing what was queued. To be called once after a round of `queue` calls, and
+    /// Starts the writes and reads that wait. To be called once after a round of calls of the store, and
     /// [`DiskStore::write_due`] after it.
     pub fn kick(&mut self) {
+        self.start_io();
+        if !self.fetched.is_empty() {
+            (self.wake)();
+        }
+    }
+    fn start_io(&mut self) {
         while let Some(batch) = self.store.poll_io() {
             match batch.lane {
                 store_core::Lane::Commit if self.due.is_none() && self.pace.is_here(&batch) => {
                     self.due = Some(batch);
                 }
-                store_core::Lane::Commit => self.commit.send(batch),
-                store_core::Lane::Background => self.background.send(batch),
+                store_core::Lane::Commit => self.commit.send(batch, 0.0),
+                store_core::Lane::Background => {
+                    let pressure = self.pressure();
+                    self.background.send(batch, self.pace.checkpoint_pause(Instant::now(), pressure));
+                }
             }
         }
+        self.reader.start(|| self.store.poll_read());
+        self.fetched.extend(std::iter::from_fn(|| self.store.poll_fetched()));
+    }
+    /// Percent of the way to blocked commits.
+    fn pressure(&self) -> u8 {
+        let counters = self.store.counters();
+        let memory = counters.deferred_bytes * 50 / self.config.deferred_bytes_max;
+        let journal = counters.journal_used_bytes * 100 / self.dev.size(Dev::Journal);
+        if self.store.is_congested() { 100 } else { memory.max(journal).min(100) as u8 }
     }
     /// Writes the record that the journal's thread need not write, if there is one: blocks for as long as
     /// that takes. The wake hook is called when it is done.
     pub fn write_due(&mut self) {
         let Some(batch) = self.due.take() else { return };
         let start = Instant::now();
-        let result = batch.steps.iter().try_for_each(|s| self.dev.step(s, &mut self.scratch));
+        let result = self.writer.run(&batch, 0.0);
         let took = start.elapsed();
         self.pace.note(took);
         self.times.journal.note(nanos(took));
         self.store.handle_io_done(IoDone { id: batch.id, result });
         (self.wake)();
     }
-    /// Takes the ends of batches, starts the next ones, and appends the transactions that became durable to
-    /// `out`, in queue order.
+    /// Takes the ends of batches and reads, starts the next ones, and appends the transactions that became
+    /// durable to `out`, in queue order.
     pub fn poll_commits(&mut self, out: &mut Vec<CommitToken>) {
         self.write_due();
-        for e in self.ended.take() {
-            match e.lane {
-                store_core::Lane::Commit => {
-                    self.pace.note(e.took);
-                    self.times.journal.note(nanos(e.took));
+        let mut endings = self.ended.take();
+        self.reader.reap(&mut endings);
+        for ending in endings {
+            match ending {
+                Ending::Batch { done, lane: store_core::Lane::Commit, took } => {
+                    self.pace.note(took);
+                    self.times.journal.note(nanos(took));
+                    self.store.handle_io_done(done);
                 }
-                store_core::Lane::Background => self.times.data.note(nanos(e.took)),
+                Ending::Batch { done, lane: store_core::Lane::Background, took } => {
+                    self.times.data.note(nanos(took));
+                    self.store.handle_io_done(done);
+                }
+                Ending::Read { done, took } => {
+                    self.times.read.note(nanos(took));
+                    self.store.handle_read_done(done);
+                }
             }
-            self.store.handle_io_done(e.done);
         }
-        self.kick();
+        self.start_io();
         while let Some(token) = self.store.poll_commit() {
             out.push(token);
         }
     }
-    /// Blocks until a batch has ended (for tools and tests; the OSD waits for its wake hook).
+    /// The collections of which a [`Fetch`] is no longer pending, as of [`DiskStore::poll_commits`].
+    pub fn take_fetched(&mut self) -> Vec<CollId> {
+        self.fetched.sort_unstable();
+        self.fetched.dedup();
+        std::mem::take(&mut self.fetched)
+    }
+    /// Readable when reads have ended that do not call the wake hook. `None` without io_uring.
+    pub fn completion_fd(&self) -> Option<BorrowedFd<'_>> {
+        self.reader.fd()
+    }
+    /// Blocks until a batch or a read has ended, or for less (for tools and tests; the OSD waits for its wake
+    /// hook).
     pub fn wait(&self, at_most: Duration) {
-        if self.due.is_none() {
+        // The ring does not hear of batches, so the wait for it is short.
+        if self.due.is_none() && !self.reader.wait(at_most.min(Duration::from_millis(1))) {
             self.ended.wait(at_most);
         }
     }
@@ -300,7 +363,7 @@ impl DiskStore {
         self.store.failure()
     }
     /// To be called each second. Room of what was removed comes free by a checkpoint; when nothing else asks
-    /// for one, this does after some seconds.
+    /// for one, this does after some seconds. It also notices a grown device, and discards free space.
     pub fn tick(&mut self) {
         let counters = self.store.counters();
         self.unfreed = if counters.freed_bytes < FREED_BYTES_MIN || counters.checkpointing {
@@ -311,8 +374,17 @@ impl DiskStore {
         if self.unfreed == FREE_AFTER_TICKS {
             self.unfreed = 0;
             self.request_checkpoint();
-            self.kick();
         }
+        if let Some(bytes) = self.dev.grown() {
+            tracing::info!("the data device has grown to {bytes} bytes");
+            self.store.grow(bytes);
+        }
+        if self.discard && self.last_trim.elapsed() >= self.trim_interval {
+            self.last_trim = Instant::now();
+            self.store.trim();
+        }
+        self.kick();
+        self.write_due();
     }
     /// Asks for a checkpoint soon.
     pub fn request_checkpoint(&mut self) {
@@ -422,6 +494,21 @@ impl ObjectStore for DiskStore {
     fn list(&self, coll: CollId, start: &HObject, max: usize) -> Result<Vec<HObject>, StoreError> {
         self.store.list(coll, start, max)
     }
+    fn begin_attempt(&self, fetch: &Fetch) {
+        self.store.begin_attempt(fetch);
+    }
+    fn end_attempt(&self, fetch: &mut Fetch) -> bool {
+        self.store.end_attempt(fetch)
+    }
+    fn prepare(&self, txn: &Transaction) {
+        self.store.prepare(txn);
+    }
+    fn scrub_index(&mut self) {
+        self.store.scrub_index();
+    }
+    fn repairs(&self) -> u64 {
+        self.store.repairs()
+    }
     fn collections(&self) -> Vec<CollId> {
         self.store.collections()
     }
@@ -435,7 +522,11 @@ impl ObjectStore for DiskStore {
         self.store.usage(coll)
     }
     fn device_times(&self) -> DeviceTimes {
-        self.times
+        DeviceTimes {
+            reads_in_flight: self.reader.in_flight() as u64,
+            blocking_reads: self.store.counters().blocking_reads,
+            ..self.times
+        }
     }
     fn queue(&mut self, txn: Transaction, token: CommitToken) -> Result<(), StoreError> {
         self.store.queue(txn, token)

@@ -80,6 +80,12 @@ pub struct DeviceTimes {
     pub journal: Times,
     /// One batch of a checkpoint.
     pub data: Times,
+    /// One read that was not served from memory.
+    pub read: Times,
+    /// Such reads that have not ended.
+    pub reads_in_flight: u64,
+    /// Reads for which the store's own thread waited.
+    pub blocking_reads: u64,
 }
 
 #[cfg(test)]

@@ -110,6 +110,13 @@ const TABLE: &[Row] = &[
     ("osd.stat_bytes_avail", ROOM, 0, |f| (f.fs.available, 0), "Available space"),
     ("osd.stat_bytes_used", ROOM, 5, |f| (f.fs.total.saturating_sub(f.fs.available), 0), "Used space"),
     (
+        "store.blocking_reads",
+        COUNT,
+        5,
+        |f| (f.times.blocking_reads, 0),
+        "Reads that stalled the OSD's thread",
+    ),
+    (
         "store.checkpoint_latency",
         LATENCY,
         5,
@@ -136,6 +143,20 @@ const TABLE: &[Row] = &[
         5,
         |f| (f.journal.percentile_ns(99), 0),
         "99th percentile of the last report's journal_latency",
+    ),
+    (
+        "store.read_latency",
+        LATENCY,
+        5,
+        |f| (f.times.read.sum_ns, f.times.read.count),
+        "Time of a read of the data device",
+    ),
+    (
+        "store.reads_in_flight",
+        GAUGE,
+        5,
+        |f| (f.times.reads_in_flight, 0),
+        "Reads of the data device under way",
     ),
 ];
 

@@ -17,17 +17,17 @@ use types::{EntityType, Fsid, OsdId};
 /// The store of an OSD by its configuration.
 pub fn disk_options(config: &Config) -> DiskOptions {
     let mut opts = DiskOptions::new(config.str("osd_data"));
-    let memory = config.uint("osd_memory_target").clamp(64 << 20, 64 << 30);
-    // Caches are a part of the process: the rest is for sessions, PG logs, the allocator's slack.
-    opts.config = store_config(memory);
+    opts.config = disk::StoreConfig::with_memory(store_memory(config.uint("osd_memory_target")));
     opts.inject_delay = config.secs("osd_journal_inject_delay");
     opts.discard = config.bool("bdev_enable_discard");
     opts.io_uring = config.bool("bdev_ioring");
     opts
 }
 
-fn store_config(memory_bytes: u64) -> disk::StoreConfig {
-    disk::StoreConfig::with_memory((memory_bytes / 8).min(512 << 20))
+/// The store's share of `osd_memory_target`. The rest is for sessions, PG logs, messages and the allocator's
+/// slack, which take most of a small target.
+fn store_memory(target: u64) -> u64 {
+    (target.max(64 << 20) / 8).max(target.saturating_sub(1 << 30) / 2)
 }
 
 fn write_new(path: &Path, text: &str, mode: u32) -> anyhow::Result<()> {

@@ -16,9 +16,12 @@ use runtime::daemon::Ask;
 use runtime::program::Open;
 use runtime::{Config, Daemon, Log, PerfCounters, Process, System, listen};
 use std::net::IpAddr;
+use std::os::fd::{BorrowedFd, OwnedFd};
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
+use tokio::io::Interest;
+use tokio::io::unix::AsyncFd;
 use tokio::sync::Notify;
 use types::{AddrVec, EntityName, EntityType, OsdId};
 
@@ -102,7 +105,10 @@ fn listen(config: &Config, number: i32, wake: &Arc<Notify>) -> anyhow::Result<Rc
     runtime::auth::check_modes(config)?;
     let key = monc::conf::load_key(config, &name)?;
     let hook = wake.clone();
+    let mounting = Instant::now();
     let mut store = DiskStore::open(&disk_options(config), Arc::new(move || hook.notify_one()))?;
+    tracing::info!("mounted the store in {} ms", mounting.elapsed().as_millis());
+    let ring = store.completion_fd().map(register).transpose().context("cannot watch the store's ring")?;
     let size_bytes = store.statfs().total;
     let core_config = osd_config(config, number, size_bytes)?;
     let mut core = OsdCore::load(
@@ -133,7 +139,16 @@ fn listen(config: &Config, number: i32, wake: &Arc<Notify>) -> anyhow::Result<Rc
     let link = MonLink::new(nets.public.clone(), tickets, env, mons, true).with_modes(Modes::of(config));
     shell.start(core, nets, link);
     drop(tokio::task::spawn_local(Shell::flush_turns(Rc::downgrade(&shell))));
+    if let Some(ring) = ring {
+        drop(tokio::task::spawn_local(Shell::watch_reads(Rc::downgrade(&shell), ring)));
+    }
     Ok(shell)
+}
+
+fn register(fd: BorrowedFd<'_>) -> std::io::Result<AsyncFd<OwnedFd>> {
+    let fd = fd.try_clone_to_owned()?;
+    // SAFETY: an `OwnedFd` stays open, and the same, until it is dropped.
+    Ok(unsafe { AsyncFd::register_with_interest(fd, Interest::READABLE) }?)
 }
 
 async fn event_loop(shell: &Rc<Shell>, wake: &Notify, open: &mut Open, log: &Log) -> anyhow::Result<Stopped> {

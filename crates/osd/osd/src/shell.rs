@@ -1,10 +1,11 @@
 //! [`Shell`]: the boring loop round the OSD core: sockets, store and clock in, effects out.
 //!
-//! One thread. Messages arrive through the messengers' callbacks, durable transactions through the store's
-//! wake hook, time through a timer. Events that come while another is being handled wait in a queue: the core
-//! is never re-entered.
+//! One thread. Messages arrive through the messengers' callbacks, durable transactions and ended reads
+//! through [`Shell::poll_store`], time through a timer. Events that come while another is being handled wait
+//! in a queue: the core is never re-entered.
 
 use crate::auth::Authenticator;
+use crate::mkfs::disk_options;
 use bytes::Bytes;
 use cephx::Env;
 use disk::DiskStore;
@@ -19,8 +20,10 @@ use runtime::program::answer_told;
 use runtime::{Process, StepDetector, System, Turns};
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
+use std::os::fd::OwnedFd;
 use std::rc::{Rc, Weak};
 use std::time::Duration;
+use tokio::io::unix::AsyncFd;
 use tokio::sync::{Notify, oneshot};
 use types::{AddrVec, EntityAddr, EntityType, OsdId};
 
@@ -226,9 +229,10 @@ impl Shell {
         self.tell_config();
     }
 
-    /// Tells the core what the process is configured to.
+    /// Tells the store and the core what the process is configured to.
     pub fn tell_config(&self) {
         let Some(p) = self.process.get() else { return };
+        self.store.borrow_mut().reconfigure(&disk_options(&p.config.borrow()));
         let mut e = denc::Encoder::new(denc::Features::ALL);
         e.put(&p.config.borrow().layers());
         // Nothing of the central configuration is ignored.
@@ -358,16 +362,29 @@ impl Shell {
         }
     }
 
-    /// Tells the core of transactions that became durable.
+    /// The task that watches the store's ring for ended reads.
+    pub async fn watch_reads(shell: Weak<Shell>, ring: AsyncFd<OwnedFd>) {
+        while let Ok(mut ready) = ring.readable().await {
+            // First, so that a read which ends during the poll wakes us again.
+            ready.clear_ready();
+            let Some(shell) = shell.upgrade() else { return };
+            shell.poll_store();
+        }
+    }
+
+    /// Tells the core of transactions that became durable, and of reads that have arrived.
     pub fn poll_store(&self) {
         let mut tokens = Vec::new();
-        let failure = {
+        let (fetched, failure) = {
             let mut store = self.store.borrow_mut();
             store.poll_commits(&mut tokens);
-            store.failure()
+            (store.take_fetched(), store.failure())
         };
         if !tokens.is_empty() {
             self.gather(OsdEvent::Committed(tokens));
+        }
+        if !fetched.is_empty() {
+            self.gather(OsdEvent::Fetched(fetched));
         }
         if let Some(why) = failure {
             self.gather(OsdEvent::StoreFailed(why));
