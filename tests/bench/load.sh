@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
 # The common load of `cargo xtask bench`: stock fio through stock librbd, its cache off, on a 1 GiB image that is written
 # once before. One line per job: name, IOPS, MiB/s, p50 and p99 in us, CPU us per operation of the OSDs and of fio with its library.
-# With CLIENT_LIB (the folder of our librbd), the libraries are compared after each job: names end with "+ours" and "+stock". Writes
+# With CLIENT_LIB (the folder of our librbd), the libraries are compared instead: names end with "+ours" and "+stock". Writes
 # then run with the libraries' caches, too, as programs have them by default: the name has "-cache".
 # usage: CEPH_CONF=... load.sh "OSD PIDS" [SECONDS]
 set -euo pipefail
 PIDS=$1; T=${2:-10}; IMAGE=1G; unset CEPH_ARGS
 export CEPH_ARGS="--rbd_cache=false"
-ceph osd pool create bench 32 >/dev/null 2>&1
+ceph osd pool create bench 32 --autoscale-mode off >/dev/null 2>&1
 ceph osd pool application enable bench rbd >/dev/null 2>&1
 rbd create bench/img --size $IMAGE --image-feature layering,exclusive-lock,object-map,fast-diff,deep-flatten
 rbd bench --io-type write --io-pattern seq --io-size 4M --io-threads 4 --io-total $IMAGE bench/img >/dev/null 2>&1
@@ -20,8 +20,9 @@ ticks() {
 }
 HZ=$(getconf CLK_TCK)
 job() {
-  with_library "$1" "" "$T" "${@:2}"
-  libraries "$@"
+  # Small writes run twice as long: their tail needs several checkpoints to show.
+  local seconds=$T; [[ $1 != randwrite* ]] || seconds=$((2 * T))
+  if [ -n "${CLIENT_LIB:-}" ]; then libraries "$@"; else with_library "$1" "" "$seconds" "${@:2}"; fi
 }
 # Each runs twice for half the time. In this order, a cluster that warms up or slows down favours neither.
 libraries() {

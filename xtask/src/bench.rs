@@ -1,21 +1,82 @@
 //! `cargo xtask bench`: stock Ceph and loligo in turn under the same load, and how they compare.
 //!
 //! Machines are noisy, so only ratios of one session count: each round runs both, one after the other and
-//! never at once, and a figure is the median over the rounds. The table and the floors go to
-//! `docs/performance.md`, between two marks; what stands around them is written by hand and stays.
+//! never at once, and a figure is the median over the rounds. Each part's tables and floors go to
+//! `docs/performance.md`, between two marks; what stands around them is written by hand and stays. A
+//! comparison with another program of ours (`--baseline`) is only printed.
 
+mod cold;
 pub mod verdict;
 
+use crate::build::Profile;
 use crate::cluster::{Cluster, Kind};
 use crate::page::{into_page, machine, said_by};
 use crate::{client_lib, packages, util};
 use anyhow::{Context, ensure};
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 use verdict::{Bound, Check};
 
 const DOC: &str = "docs/performance.md";
+const USAGE: &str = "usage: cargo xtask bench [--parts clusters,libraries,cold] [--seconds N] [--rounds N] \
+                     [--only stock|loligo] [--baseline PROGRAM]";
+/// Times the baseline's IOPS. The rest is the noise of a run.
+const BASELINE_FLOOR: f64 = 0.9;
+
+/// Measures one part.
+type Measure = fn(&Run) -> anyhow::Result<Report>;
+const PARTS: &[(&str, Measure)] =
+    &[("clusters", measure_clusters), ("libraries", measure_libraries), ("cold", cold::measure)];
+
+/// What a cluster is measured as.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Role {
+    Stock,
+    Loligo,
+    Baseline,
+}
+
+impl Role {
+    fn name(self) -> &'static str {
+        ["stock", "loligo", "baseline"][self as usize]
+    }
+}
+
+/// Daemons that are measured.
+struct Subject {
+    role: Role,
+    kind: Kind,
+    /// Empty for stock.
+    program: PathBuf,
+}
+
+/// What the command line asks for.
+struct Run {
+    subjects: Vec<Subject>,
+    profile: Profile,
+    seconds: u64,
+    rounds: usize,
+}
+
+impl Run {
+    /// Every other round is in reverse order, so a machine that slows down favours nobody.
+    fn turns(&self, rounds: usize) -> impl Iterator<Item = &Subject> {
+        let n = self.subjects.len();
+        (0..rounds * n).map(move |i| &self.subjects[if (i / n) % 2 == 0 { i % n } else { n - 1 - i % n }])
+    }
+}
+
+/// What a part has found. A comparison is empty when one of its sides did not run.
+#[derive(Default)]
+struct Report {
+    /// loligo beside stock.
+    tables: String,
+    checks: Vec<Check>,
+    /// loligo beside the baseline.
+    baseline: String,
+    baseline_checks: Vec<Check>,
+}
 
 /// One job's figures.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -103,35 +164,47 @@ fn parse(text: &str) -> anyhow::Result<Vec<(String, Figures)>> {
     text.lines().map(|l| line(l).with_context(|| format!("the load printed {l:?}"))).collect()
 }
 
-fn one_round(kind: Kind, seconds: u64) -> anyhow::Result<Round> {
-    let loligo = match kind {
-        Kind::Loligo => util::build_dist()?,
-        Kind::Stock => PathBuf::new(),
-    };
-    let mut c = Cluster::fresh_of(kind, loligo, "bench", 3)?;
+/// Runs a script of `tests/bench` on a cluster, and answers what it printed.
+fn run_script(
+    cluster: &mut Cluster,
+    script: &str,
+    args: &[&str],
+    client_lib: Option<&Path>,
+    limit: Duration,
+) -> anyhow::Result<String> {
+    let (out, err) = (cluster.dir.join("load.out"), cluster.dir.join("load.err"));
+    let mut load = cluster.command("bash");
+    load.arg(util::root().join("tests/bench").join(script)).args(args).current_dir(&cluster.dir);
+    load.env("CLIENT_LIB", client_lib.unwrap_or(Path::new("")));
+    load.stdout(fs::File::create(&out)?).stderr(fs::File::create(&err)?);
+    if let Err(e) = util::run_limited(&mut load, limit) {
+        cluster.keep();
+        let (name, said) = (cluster.kind.name(), util::tail(&err, 10));
+        anyhow::bail!("{script} on {name}: {e:#}\n{said}{}", cluster.log_tails(15));
+    }
+    Ok(fs::read_to_string(&out)?)
+}
+
+/// The warm jobs on a fresh cluster. With `client_lib` they compare the libraries.
+fn one_round(subject: &Subject, seconds: u64, client_lib: Option<&Path>) -> anyhow::Result<Round> {
+    let mut c = Cluster::fresh_of(subject.kind, subject.program.clone(), "bench", 3)?;
     let pids: Vec<u32> = c.osds().iter().map(|o| c.pid(o)).collect::<anyhow::Result<_>>()?;
     let shown = pids.iter().map(u32::to_string).collect::<Vec<_>>().join(" ");
-    let mut load = c.command("bash");
-    load.arg(util::root().join("tests/bench/load.sh"))
-        .arg(shown)
-        .arg(seconds.to_string())
-        .env("CLIENT_LIB", client_lib::build(client_lib::Profile::Dist)?)
-        .current_dir(&c.dir);
-    let out = c.dir.join("load.out");
-    load.stdout(fs::File::create(&out)?).stderr(fs::File::create(c.dir.join("load.err"))?);
     let limit = Duration::from_secs(120 + 24 * (seconds + 20));
-    let result = util::run_limited(&mut load, limit).and_then(|()| parse(&fs::read_to_string(&out)?));
-    match result {
-        Ok(jobs) => {
-            let rss = pids.iter().filter_map(|p| util::rss_bytes(*p)).max().unwrap_or(0);
-            Ok((jobs, rss))
-        }
-        Err(e) => {
-            c.keep();
-            let said = util::tail(&c.dir.join("load.err"), 10);
-            Err(anyhow::anyhow!("the load on {}: {e:#}\n{said}{}", kind.name(), c.log_tails(15)))
-        }
+    let jobs = parse(&run_script(&mut c, "load.sh", &[&shown, &seconds.to_string()], client_lib, limit)?)?;
+    for (name, f) in &jobs {
+        println!(
+            "{:<8} {name:<22} {:>8.0} IOPS {:>7.1} MiB/s  p50 {:>7.0} us  p99 {:>8.0} us  CPU of OSDs {:>6.0}, of the client {:>5.0} us/op",
+            subject.role.name(),
+            f.iops,
+            f.mib_per_s,
+            f.p50_us,
+            f.p99_us,
+            f.cpu_us_per_op,
+            f.client_us_per_op
+        );
     }
+    Ok((jobs, pids.iter().filter_map(|p| util::rss_bytes(*p)).max().unwrap_or(0)))
 }
 
 fn median(mut v: Vec<f64>) -> f64 {
@@ -174,7 +247,7 @@ fn of_libraries(jobs: &[(String, Figures)], job: &str) -> Option<(Figures, Figur
 fn disk_alone(seconds: u64) -> anyhow::Result<f64> {
     let job = format!(
         "--name=bench-disk --directory=target --numjobs=3 --unlink=1 --size=256m --overwrite=1 --rw=write --bs=4m --direct=1 \
-         --fdatasync=4 --group_reporting --time_based --ramp_time=2 --runtime={seconds} --minimal"
+         --fdatasync=4 --group_reporting --time_based --ramp_time=1 --runtime={seconds} --minimal"
     );
     let said = said_by("fio", &job.split(' ').collect::<Vec<_>>());
     // (Field 48 of fio's terse form is the written KiB/s.)
@@ -182,20 +255,21 @@ fn disk_alone(seconds: u64) -> anyhow::Result<f64> {
     Ok(kib.with_context(|| format!("fio said {said:?}"))? / 1024.0)
 }
 
-/// loligo's cluster beside stock's.
-fn clusters(stock: &[(String, Figures)], ours: &[(String, Figures)]) -> String {
-    let mut t = String::from(
-        "| job | IOPS stock | IOPS loligo | times | p50 us stock | p50 us loligo | OSD CPU us/op stock | OSD CPU us/op loligo |\n|---|---|---|---|---|---|---|---|\n",
+/// loligo's cluster beside another.
+fn clusters(other: &str, theirs: &[(String, Figures)], ours: &[(String, Figures)]) -> String {
+    let mut t = format!(
+        "| job | IOPS {other} | IOPS loligo | times | p50 us {other} | p50 us loligo | p99 us {other} | p99 us loligo | OSD CPU us/op {other} | OSD CPU us/op loligo |\n|---|---|---|---|---|---|---|---|---|---|\n",
     );
-    let is_of_clusters = |name: &str| !name.ends_with(OURS) && !name.ends_with(STOCKS);
-    for ((name, s), (_, o)) in stock.iter().zip(ours).filter(|((name, _), _)| is_of_clusters(name)) {
+    for ((name, s), (_, o)) in theirs.iter().zip(ours) {
         t += &format!(
-            "| {name} | {:.0} | {:.0} | {:.2} | {:.0} | {:.0} | {:.0} | {:.0} |\n",
+            "| {name} | {:.0} | {:.0} | {:.2} | {:.0} | {:.0} | {:.0} | {:.0} | {:.0} | {:.0} |\n",
             s.iops,
             o.iops,
             o.iops / s.iops,
             s.p50_us,
             o.p50_us,
+            s.p99_us,
+            o.p99_us,
             s.cpu_us_per_op,
             o.cpu_us_per_op
         );
@@ -206,7 +280,7 @@ fn clusters(stock: &[(String, Figures)], ours: &[(String, Figures)]) -> String {
 /// Our library beside stock's, on one cluster.
 fn libraries(cluster: &str, jobs: &[(String, Figures)]) -> String {
     let mut t = format!(
-        "\n| job on {cluster} | IOPS librbd | IOPS ours | times | p50 us librbd | p50 us ours | client CPU us/op librbd | client CPU us/op ours | OSD CPU us/op with ours |\n|---|---|---|---|---|---|---|---|---|\n"
+        "| job on {cluster} | IOPS librbd | IOPS ours | times | p50 us librbd | p50 us ours | client CPU us/op librbd | client CPU us/op ours | OSD CPU us/op with ours |\n|---|---|---|---|---|---|---|---|---|\n"
     );
     for name in jobs.iter().filter_map(|(name, _)| name.strip_suffix(OURS)) {
         let Some((s, o)) = of_libraries(jobs, name) else { continue };
@@ -225,15 +299,19 @@ fn libraries(cluster: &str, jobs: &[(String, Figures)]) -> String {
     t
 }
 
-/// All floors and aims, from the jobs on stock's cluster and on ours.
-fn checks(stock: &[(String, Figures)], ours: &[(String, Figures)]) -> Vec<Check> {
-    let find = |jobs: &[(String, Figures)], job| jobs.iter().find(|(name, _)| name == job).map(|(_, f)| *f);
-    let check = |subject: &str, &(job, of, floor, aim): &Target, pair: Option<(Figures, Figures)>| Check {
+/// A target's check, from the figures of stock and ours.
+fn check(subject: &str, &(job, of, floor, aim): &Target, pair: Option<(Figures, Figures)>) -> Check {
+    Check {
         name: format!("{subject}, {job}: {}", of.text()),
         measured: pair.map(|(stock, ours)| ratio(of, ours, stock)),
         floor: Some(Bound::AtLeast(floor)),
         aim: aim.map(Bound::AtLeast),
-    };
+    }
+}
+
+/// The floors and aims of the part `clusters`, from the jobs on stock's cluster and on ours.
+fn cluster_checks(stock: &[(String, Figures)], ours: &[(String, Figures)]) -> Vec<Check> {
+    let find = |jobs: &[(String, Figures)], job| jobs.iter().find(|(name, _)| name == job).map(|(_, f)| *f);
     let mut all: Vec<Check> =
         CLUSTER_TARGETS.iter().map(|t| check("cluster", t, find(stock, t.0).zip(find(ours, t.0)))).collect();
     // A time depends on the machine, so its floor is the ratio to stock above.
@@ -243,7 +321,33 @@ fn checks(stock: &[(String, Figures)], ours: &[(String, Figures)]) -> Vec<Check>
         floor: None,
         aim: Some(Bound::AtMost(20.0)),
     });
-    all.extend(LIBRARY_TARGETS.iter().map(|t| check("library", t, of_libraries(ours, t.0))));
+    all
+}
+
+/// No job may be slower than the baseline's, and no tail of small writes should be longer.
+fn baseline_checks(baseline: &[(String, Figures)], ours: &[(String, Figures)]) -> Vec<Check> {
+    let mut all = Vec::new();
+    for ((job, old), (_, new)) in baseline.iter().zip(ours) {
+        let name = |figure| format!("cluster, {job}: {figure}, times baseline's");
+        let floor = Some(Bound::AtLeast(BASELINE_FLOOR));
+        all.push(Check { name: name("IOPS"), measured: Some(new.iops / old.iops), floor, aim: None });
+        if job.starts_with("randwrite") {
+            let measured = Some(new.p99_us / old.p99_us);
+            all.push(Check {
+                name: name("p99 latency"),
+                measured,
+                floor: None,
+                aim: Some(Bound::AtMost(1.0)),
+            });
+        }
+    }
+    all
+}
+
+/// The floors and aims of the part `libraries`.
+fn library_checks(stock: &[(String, Figures)], ours: &[(String, Figures)]) -> Vec<Check> {
+    let mut all: Vec<Check> =
+        LIBRARY_TARGETS.iter().map(|t| check("library", t, of_libraries(ours, t.0))).collect();
     let on_stock = stock.iter().filter_map(|(name, _)| of_libraries(stock, name.strip_suffix(OURS)?));
     all.push(Check {
         name: format!("library on stock Ceph, its worst job: {}", Of::Iops.text()),
@@ -254,74 +358,112 @@ fn checks(stock: &[(String, Figures)], ours: &[(String, Figures)]) -> Vec<Check>
     all
 }
 
+fn measure_clusters(run: &Run) -> anyhow::Result<Report> {
+    let mut all: [Vec<Round>; 3] = Default::default();
+    for subject in run.turns(run.rounds) {
+        all[subject.role as usize].push(one_round(subject, run.seconds, None)?);
+    }
+    let [stock, ours, baseline] = all.each_ref().map(|rounds| medians(rounds));
+    let mut report = Report::default();
+    if !ours.is_empty() && !baseline.is_empty() {
+        report.baseline = clusters("baseline", &baseline, &ours);
+        report.baseline_checks = baseline_checks(&baseline, &ours);
+    }
+    if !ours.is_empty() && !stock.is_empty() {
+        let disk = disk_alone(run.seconds)?;
+        let rss = |role: Role| all[role as usize].iter().map(|(_, bytes)| *bytes).max().unwrap_or(0) >> 20;
+        report.tables = format!(
+            "{}\nWithout a cluster, three writers that sync put {disk:.0} MiB/s on the disk: three copies of {:.0} writes of 4 MiB a second.\n\
+             Memory of the largest OSD after the run: stock {} MiB, loligo {} MiB.\n",
+            clusters("stock", &stock, &ours),
+            disk / 12.0,
+            rss(Role::Stock),
+            rss(Role::Loligo)
+        );
+        report.checks = cluster_checks(&stock, &ours);
+    }
+    Ok(report)
+}
+
+fn measure_libraries(run: &Run) -> anyhow::Result<Report> {
+    let library = client_lib::build(run.profile)?;
+    let mut all: [Vec<Round>; 2] = Default::default();
+    // On one cluster each library runs twice.
+    for subject in run.turns(run.rounds.div_ceil(2)).filter(|s| s.role != Role::Baseline) {
+        all[subject.role as usize].push(one_round(subject, run.seconds, Some(&library))?);
+    }
+    let [stock, ours] = all.map(|rounds| medians(&rounds));
+    let mut report = Report::default();
+    if !ours.is_empty() && !stock.is_empty() {
+        report.tables = format!("{}\n{}", libraries("loligo", &ours), libraries("stock Ceph", &stock));
+        report.checks = library_checks(&stock, &ours);
+    }
+    Ok(report)
+}
+
+/// Prints a part's report, and writes its comparison with stock into the page.
+fn publish(part: &str, run: &Run, report: &Report) -> anyhow::Result<()> {
+    if !report.tables.is_empty() {
+        let text = format!(
+            "Measured on {}. Stock: {}. loligo's `{}` build, `--seconds {} --rounds {}`.\n\n{}{}",
+            machine(),
+            said_by("ceph-osd", &["--version"]).split(' ').take(3).collect::<Vec<_>>().join(" "),
+            run.profile.name(),
+            run.seconds,
+            run.rounds,
+            report.tables,
+            verdict::table(&report.checks)
+        );
+        println!("\n{text}");
+        let page = fs::read_to_string(DOC).unwrap_or_else(|_| "# Performance\n".to_owned());
+        fs::write(DOC, into_page(&page, &format!("bench --parts {part}"), &text))?;
+    }
+    if !report.baseline.is_empty() {
+        println!("\n{}{}", report.baseline, verdict::table(&report.baseline_checks));
+    }
+    Ok(())
+}
+
 /// The task.
 pub fn task(args: &[String]) -> anyhow::Result<()> {
     let mut args = args.to_vec();
     if util::take_flag(&mut args, "--cloud") {
         return crate::bench_cloud::task(args);
     }
-    let usage = "usage: cargo xtask bench [--seconds N] [--rounds N] [--only stock|loligo]";
     let seconds: u64 =
-        util::take_value(&mut args, "--seconds")?.map_or(Ok(10), |s| s.parse()).context(usage)?;
+        util::take_value(&mut args, "--seconds")?.map_or(Ok(4), |s| s.parse()).context(USAGE)?;
     let rounds: usize =
-        util::take_value(&mut args, "--rounds")?.map_or(Ok(2), |s| s.parse()).context(usage)?;
+        util::take_value(&mut args, "--rounds")?.map_or(Ok(2), |s| s.parse()).context(USAGE)?;
     let only = util::take_value(&mut args, "--only")?;
-    ensure!(args.is_empty() && rounds > 0 && seconds > 0, usage);
-    packages::ensure(packages::CLIENTS)?;
-    packages::ensure(packages::STOCK)?;
-    let kinds: Vec<Kind> = [Kind::Stock, Kind::Loligo]
-        .into_iter()
-        .filter(|k| only.as_deref().is_none_or(|o| o == k.name()))
-        .collect();
-    ensure!(!kinds.is_empty(), usage);
-    let mut all: [Vec<Round>; 2] = [Vec::new(), Vec::new()];
-    let mut disk = Vec::new();
-    for round in 1..=rounds {
-        for kind in &kinds {
-            util::progress(&format!("round {round} of {rounds}: {}", kind.name()));
-            let done = one_round(*kind, seconds)?;
-            for (name, f) in &done.0 {
-                println!(
-                    "{:<7} {name:<22} {:>8.0} IOPS {:>7.1} MiB/s  p50 {:>7.0} us  p99 {:>8.0} us  CPU of OSDs {:>6.0}, of the client {:>5.0} us/op",
-                    kind.name(),
-                    f.iops,
-                    f.mib_per_s,
-                    f.p50_us,
-                    f.p99_us,
-                    f.cpu_us_per_op,
-                    f.client_us_per_op
-                );
-            }
-            all[usize::from(*kind == Kind::Loligo)].push(done);
-            disk.push(disk_alone(seconds)?);
+    let baseline = util::take_value(&mut args, "--baseline")?;
+    let parts = match util::take_value(&mut args, "--parts")? {
+        Some(names) => {
+            let find = |name| PARTS.iter().find(|part| part.0 == name).copied().context(USAGE);
+            names.split(',').map(find).collect::<anyhow::Result<_>>()?
         }
+        None => PARTS.to_vec(),
+    };
+    let runs = |role: Role| only.as_deref().is_none_or(|only| only == role.name());
+    ensure!(args.is_empty() && rounds > 0 && seconds > 0 && (runs(Role::Stock) || runs(Role::Loligo)), USAGE);
+    let baseline = baseline.map(|path| fs::canonicalize(&path).context(path)).transpose()?;
+    packages::ensure(&[packages::CLIENTS, packages::STOCK].concat())?;
+    let profile = Profile::Dist.unless_chosen()?;
+    let mut subjects = Vec::new();
+    if runs(Role::Stock) {
+        subjects.push(Subject { role: Role::Stock, kind: Kind::Stock, program: PathBuf::new() });
     }
-    if only.is_some() {
-        return Ok(());
+    if runs(Role::Loligo) {
+        subjects.push(Subject { role: Role::Loligo, kind: Kind::Loligo, program: profile.loligo()? });
     }
-    let [stock, ours] = &all;
-    let (of_stock, of_ours) = (medians(stock), medians(ours));
-    let checks = checks(&of_stock, &of_ours);
-    let mut table = clusters(&of_stock, &of_ours);
-    table += &libraries("loligo", &of_ours);
-    table += &libraries("stock Ceph", &of_stock);
-    table += &verdict::table(&checks);
-    let disk = median(disk);
-    table += &format!(
-        "\nWithout a cluster, three writers that sync put {disk:.0} MiB/s on the disk: three copies of {:.0} writes of 4 MiB a second.\n",
-        disk / 12.0
-    );
-    let rss = |r: &[Round]| r.iter().map(|(_, b)| *b).max().unwrap_or(0) >> 20;
-    let text = format!(
-        "Measured on {}. Stock: {}. {rounds} rounds of {seconds} s per job.\n\n{table}\nMemory of the largest OSD after the run: stock {} MiB, loligo {} MiB.\n",
-        machine(),
-        said_by("ceph-osd", &["--version"]).split(' ').take(3).collect::<Vec<_>>().join(" "),
-        rss(stock),
-        rss(ours)
-    );
-    println!("\n{text}");
-    let page = fs::read_to_string(DOC).unwrap_or_else(|_| "# Performance\n".to_owned());
-    fs::write(DOC, into_page(&page, "bench", &text))?;
+    subjects.extend(baseline.map(|program| Subject { role: Role::Baseline, kind: Kind::Loligo, program }));
+    let run = Run { subjects, profile, seconds, rounds };
+    let mut checks = Vec::new();
+    for (part, measure) in parts {
+        util::progress(&format!("the part {part}"));
+        let report = measure(&run)?;
+        publish(part, &run, &report)?;
+        checks.extend(report.checks.into_iter().chain(report.baseline_checks));
+    }
     verdict::ensure_floors(&checks)
 }
 
@@ -391,7 +533,7 @@ randwrite-4k-q32-cache+ours 24770 0 334 0 44 16";
     /// The checks of the recorded run, with one text in it replaced.
     fn recorded(old: &str, new: &str) -> Vec<Check> {
         let [stock, ours] = [ON_STOCK, ON_LOLIGO].map(|text| parse(&text.replace(old, new)).unwrap());
-        checks(&stock, &ours)
+        cluster_checks(&stock, &ours).into_iter().chain(library_checks(&stock, &ours)).collect()
     }
 
     #[test]
@@ -425,6 +567,13 @@ randwrite-4k-q32-cache+ours 24770 0 334 0 44 16";
             let error = verdict::ensure_floors(&recorded(old, new)).unwrap_err();
             assert_eq!(error.to_string(), format!("floors are missed: {missed}"));
         }
+    }
+
+    #[test]
+    fn a_job_that_is_slower_than_the_baseline_beyond_the_noise_fails() {
+        let job = |iops| [("seqread-4m-q4".to_owned(), figures(iops, 1.0, 1.0))];
+        verdict::ensure_floors(&baseline_checks(&job(100.0), &job(95.0))).unwrap();
+        verdict::ensure_floors(&baseline_checks(&job(100.0), &job(85.0))).unwrap_err();
     }
 
     #[test]

@@ -39,7 +39,8 @@ impl Profile {
             .with_context(|| format!("LOLIGO_PROFILE={name}: not dev, release or dist"))
     }
 
-    fn name(self) -> &'static str {
+    /// Cargo's name for it.
+    pub fn name(self) -> &'static str {
         match self {
             Profile::Dev => "dev",
             Profile::Release => "release",

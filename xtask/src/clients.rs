@@ -32,6 +32,7 @@ fn environment(short: bool) -> [(&'static str, &'static str); 3] {
 /// | `needs-stock-daemons`, `needs-stock-mds` | starts stock's daemons; mounts file systems of its MDS |
 /// | `needs-libvirt`, `needs-openstack` | starts libvirt's daemon; runs the command `openstack` |
 /// | `needs-kernel` | boots Debian's kernel, which lies unpacked in `$GUEST_KERNEL` |
+/// | `needs-slow-disk` | builds a FUSE server, and puts a loop device on it |
 /// | `needs-client-lib` | loads our librados from `$CLIENT_LIB` |
 /// | `needs-example: CRATE EXAMPLE` | runs it from `$EXAMPLES` |
 /// | `needs-release: COMMIT` | runs that release's program, `$RELEASED` |
@@ -98,6 +99,7 @@ impl Script {
             (self.says("needs-stock-mds"), packages::FILE_SYSTEM),
             (self.says("needs-libvirt"), packages::LIBVIRT),
             (self.says("needs-openstack"), packages::OPENSTACK),
+            (self.says("needs-slow-disk"), packages::SLOW_DISK),
         ];
         packages::ensure(&needed.iter().filter(|n| n.0).flat_map(|n| n.1).copied().collect::<Vec<_>>())?;
         let profile = Profile::Dev.unless_chosen()?;

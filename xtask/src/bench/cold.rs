@@ -1,0 +1,133 @@
+//! The part `cold`: reads that miss every cache, and the time of a mount (`tests/bench/cold.sh`).
+
+use super::verdict::{Bound, Check};
+use super::{BASELINE_FLOOR, Report, Run, Subject, median, run_script};
+use crate::cluster::{Cluster, Kind};
+use crate::packages;
+use anyhow::Context;
+use std::time::Duration;
+
+/// The jobs, and their floors in times stock's IOPS.
+const JOBS: &[(&str, f64)] = &[(RANDOM, 1.5), ("seqread-4m-q4", 1.0), ("aged-seqread-4m-q4", 0.8)];
+const RANDOM: &str = "randread-4k-q32";
+/// The same job on the bare device.
+const DEVICE: &str = "device-randread-4k-q32";
+
+/// The script's lines, of all rounds: a name and numbers.
+#[derive(Default)]
+struct Lines(Vec<(String, Vec<f64>)>);
+
+impl Lines {
+    fn add(&mut self, text: &str) -> anyhow::Result<()> {
+        for line in text.lines() {
+            let mut words = line.split(' ');
+            let name = words.next().unwrap_or_default().to_owned();
+            let numbers: Result<_, _> = words.map(str::parse).collect();
+            self.0.push((name, numbers.with_context(|| format!("the load printed {line:?}"))?));
+        }
+        Ok(())
+    }
+
+    /// The medians of a name's numbers. What is absent is 0.
+    fn of<const N: usize>(&self, name: &str) -> [f64; N] {
+        let rows = || self.0.iter().filter(|row| row.0 == name);
+        std::array::from_fn(|i| median(rows().filter_map(|row| row.1.get(i).copied()).collect()))
+    }
+
+    fn iops(&self, job: &str) -> f64 {
+        self.of::<1>(job)[0]
+    }
+}
+
+fn one_round(subject: &Subject, seconds: u64) -> anyhow::Result<String> {
+    let mut cluster = Cluster::fresh_of(subject.kind, subject.program.clone(), "bench", 1)?;
+    let program = subject.program.to_string_lossy();
+    let seconds_text = seconds.to_string();
+    let osd: &[&str] = if subject.kind == Kind::Stock { &["ceph-osd"] } else { &[&program, "osd"] };
+    let limit = Duration::from_secs(600 + 4 * seconds);
+    run_script(&mut cluster, "cold.sh", &[&[&seconds_text[..]], osd].concat(), None, limit)
+}
+
+/// loligo beside another subject.
+fn table(name: &str, other: &Lines, ours: &Lines) -> String {
+    let mut text = format!(
+        "| cold job | IOPS {name} | IOPS loligo | times | p99 us {name} | p99 us loligo | loligo's device reads per operation | its bytes, times those asked for |\n|---|---|---|---|---|---|---|---|\n"
+    );
+    for (job, _) in JOBS {
+        let ([other_iops, other_p99], [iops, p99, reads, bytes]) = (other.of(job), ours.of(job));
+        let times = iops / other_iops;
+        text += &format!(
+            "| {job} | {other_iops:.0} | {iops:.0} | {times:.2} | {other_p99:.0} | {p99:.0} | {reads:.1} | {bytes:.2} |\n"
+        );
+    }
+    text += "\n| mount | seconds | reads | MiB |\n|---|---|---|---|\n";
+    for (name, lines) in [(name, other), ("loligo", ours)] {
+        let [seconds, reads, mib] = lines.of("mount");
+        text += &format!("| {name} | {seconds:.2} | {reads:.0} | {mib:.1} |\n");
+    }
+    text + &format!("\nThe bare device does {:.0} random reads a second at depth 32.\n", ours.iops(DEVICE))
+}
+
+fn checks(name: &str, other: &Lines, ours: &Lines, floor: Option<f64>) -> Vec<Check> {
+    let check = |&(job, own_floor): &(&str, f64)| Check {
+        name: format!("cold, {job}: IOPS, times {name}'s"),
+        measured: Some(ours.iops(job) / other.iops(job)),
+        floor: Some(Bound::AtLeast(floor.unwrap_or(own_floor))),
+        aim: None,
+    };
+    JOBS.iter().map(check).collect()
+}
+
+/// Runs the part.
+pub(super) fn measure(run: &Run) -> anyhow::Result<Report> {
+    packages::ensure(packages::SLOW_DISK)?;
+    let mut all: [Lines; 3] = Default::default();
+    for subject in run.turns(run.rounds.div_ceil(2)) {
+        let said = one_round(subject, run.seconds)?;
+        said.lines().for_each(|line| println!("{:<8} cold {line}", subject.role.name()));
+        all[subject.role as usize].add(&said)?;
+    }
+    let [stock, ours, baseline] = &all;
+    let mut report = Report::default();
+    if !ours.0.is_empty() && !baseline.0.is_empty() {
+        report.baseline = table("baseline", baseline, ours);
+        report.baseline_checks = checks("baseline", baseline, ours, Some(BASELINE_FLOOR));
+    }
+    if !ours.0.is_empty() && !stock.0.is_empty() {
+        report.tables = table("stock", stock, ours);
+        report.checks = checks("stock", stock, ours, None);
+        report.checks.push(Check {
+            name: format!("cold, {RANDOM}: IOPS, share of the bare device's"),
+            measured: Some(ours.iops(RANDOM) / ours.iops(DEVICE)),
+            floor: None,
+            aim: Some(Bound::AtLeast(0.8)),
+        });
+    }
+    Ok(report)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::bench::verdict;
+
+    fn lines(text: &str) -> Lines {
+        let mut lines = Lines::default();
+        lines.add(text).unwrap();
+        lines
+    }
+
+    #[test]
+    fn a_slow_or_absent_job_misses_its_floor() {
+        let stock = lines("randread-4k-q32 4000 9\nseqread-4m-q4 80 9\naged-seqread-4m-q4 100 9");
+        let ours = lines("randread-4k-q32 6000 9 1 1\nseqread-4m-q4 79 9 8 1\nmount 0.25 40 1.5");
+        let error = verdict::ensure_floors(&checks("stock", &stock, &ours, None)).unwrap_err().to_string();
+        let missed =
+            ["seqread-4m-q4", "aged-seqread-4m-q4"].map(|j| format!("cold, {j}: IOPS, times stock's"));
+        assert_eq!(error, format!("floors are missed: {}", missed.join("; ")));
+        let table = table("stock", &stock, &ours);
+        assert!(table.contains("| randread-4k-q32 | 4000 | 6000 | 1.50 | 9 | 9 | 1.0 | 1.00 |\n"), "{table}");
+        assert!(table.contains("| loligo | 0.25 | 40 | 1.5 |\n"), "{table}");
+        assert!(Lines::default().add("mount soon").is_err());
+    }
+}
