@@ -264,6 +264,8 @@ impl Client {
                     break;
                 }
             }
+            self.note_new_intervals();
+            self.sessions.forget_backoffs_of_merged_pgs(&self.places.map);
         }
         if self.map().epoch == before {
             return Ok(());
@@ -283,10 +285,11 @@ impl Client {
     fn moved(&mut self) -> Vec<u64> {
         let (places, mut moved) = (&mut self.places, Vec::new());
         for (tid, r) in &mut self.requests {
-            let Some(sent) = &r.sent else { continue };
             let at = places.pool(r.object.locator.pool, r.msg.flags);
             let is_held = r.is_held(&places.map, at);
+            let Some(sent) = &mut r.sent else { continue };
             let stays = places.of(&r.object, r.msg.flags).is_some_and(|now| {
+                sent.is_outdated |= sent.place.is_new_interval(&now);
                 let was_primary = sent.place.osds.acting_primary == Some(sent.osd);
                 let resend = places.map.pool(now.pg.pool).map_or(Epoch(0), |p| p.last_force_op_resend);
                 !sent.place.moved(&now, was_primary) && resend <= sent.epoch
@@ -361,7 +364,7 @@ impl Client {
         }
         r.attempts += 1;
         r.was_held = false;
-        r.sent = Some(Sent { session, osd, place, epoch: r.msg.epoch, at: self.now });
+        r.sent = Some(Sent { session, osd, place, epoch: r.msg.epoch, at: self.now, is_outdated: false });
         self.counts.sent(r);
         self.out.push(Effect::Osd(session, Message::new(&r.msg, FEATURES).with_tid(tid)));
     }
@@ -390,7 +393,11 @@ impl Client {
     fn ended(&mut self, r: Box<Request>, answer: Answer) {
         match r.for_whom {
             For::Asker(id) => self.out.push(Effect::Answered(id, answer)),
-            For::Watch(id) => self.watch_answered(id, r.sent, answer),
+            For::Watch(id) => {
+                // An answer to a repeated request may come from the PG's log, and then has connected nothing.
+                let sent = r.sent.map(|s| Sent { is_outdated: s.is_outdated || r.attempts > 1, ..s });
+                self.watch_answered(id, sent, answer);
+            }
             For::Ping(id) => self.ping_answered(id, &answer),
             For::Notify(id) => self.notify_began(id, r.sent, answer),
         }

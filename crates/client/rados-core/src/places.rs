@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use types::osdmap::{OsdMap, OsdMapIncremental, UpActing};
-use types::{Epoch, PgId, PoolId, ShardId, SpgId};
+use types::{Epoch, PgId, PgPool, PoolId, ShardId, SpgId};
 
 /// The place of an object in one map.
 #[derive(Clone, Debug)]
@@ -15,8 +15,12 @@ pub(crate) struct Place {
     pub pg: PgId,
     /// The object's whole hash.
     pub hash: u32,
-    /// With another number of PGs the object may be in a new one of the same name.
-    pg_num: u32,
+    /// The low bits of the hash that select the PG. They change when it is split or merged into.
+    hash_bits: u32,
+    /// The pool prepares a merge of this PG.
+    is_merging: bool,
+    /// The pool's `size` and `min_size`.
+    sizes: (u8, u8),
     pub osds: Rc<UpActing>,
 }
 
@@ -33,9 +37,22 @@ impl Place {
     /// True when a request that went to the primary (or to another copy) has to be sent again. Stock's
     /// clients do it for the same reasons.
     pub fn moved(&self, now: &Place, was_primary: bool) -> bool {
-        (self.pg, self.pg_num, self.osds.acting_primary) != (now.pg, now.pg_num, now.osds.acting_primary)
+        (self.pg, self.hash_bits, self.osds.acting_primary)
+            != (now.pg, now.hash_bits, now.osds.acting_primary)
             || (!was_primary && self.osds.acting != now.osds.acting)
     }
+    /// True when the PG peers again, and so forgets the connections of its watchers.
+    pub fn is_new_interval(&self, now: &Place) -> bool {
+        self.moved(now, false)
+            || (&self.osds, self.is_merging, self.sizes) != (&now.osds, now.is_merging, now.sizes)
+    }
+}
+
+/// The bits of a hash that select the PG `seed`. A PG whose sibling does not exist yet has one less.
+fn hash_bits(pool: &PgPool, seed: u32) -> u32 {
+    let bits = pool.pg_num_mask().count_ones();
+    let Some(top) = bits.checked_sub(1) else { return 0 };
+    if seed | (1 << top) < pool.pg_num { bits } else { top }
 }
 
 /// A step that a message of maps made possible.
@@ -96,7 +113,10 @@ impl Places {
         locator.pool = self.pool(locator.pool, flags);
         let raw = self.map.object_to_raw_pg(&locator, &object.name)?;
         let pg = self.map.raw_pg_to_pg(raw)?;
-        let pg_num = self.map.pool(pg.pool)?.pg_num;
+        let pool = self.map.pool(pg.pool)?;
+        let is_merging =
+            pool.pending_merge().is_some_and(|(source, target)| [source, target].contains(&pg.seed));
+        let (hash_bits, sizes) = (hash_bits(pool, pg.seed), (pool.size, pool.min_size));
         let osds = match self.placed.get(&pg) {
             Some(osds) => osds.clone(),
             None => {
@@ -105,6 +125,6 @@ impl Places {
                 osds
             }
         };
-        Some(Place { pg, hash: raw.seed, pg_num, osds })
+        Some(Place { pg, hash: raw.seed, hash_bits, is_merging, sizes, osds })
     }
 }

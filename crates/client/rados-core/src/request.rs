@@ -28,6 +28,8 @@ pub(crate) struct Sent {
     pub place: Place,
     pub epoch: Epoch,
     pub at: Utime,
+    /// The PG has begun another interval since.
+    pub is_outdated: bool,
 }
 
 /// See the module's documentation.

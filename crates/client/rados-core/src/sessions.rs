@@ -3,6 +3,7 @@
 use crate::event::{Effect, SessionId};
 use messages::{MOsdBackoff, MOsdOp};
 use std::collections::BTreeMap;
+use types::osdmap::OsdMap;
 use types::{AddrVec, HObject, OsdId, SpgId};
 
 struct Session {
@@ -105,6 +106,10 @@ impl Sessions {
         let all = &mut self.of.get_mut(&osd)?.backoffs;
         let at = all.iter().position(|b| b.id == id)?;
         Some(all.swap_remove(at))
+    }
+    /// A PG that is merged away releases nothing, and a later split would bring its name back.
+    pub fn forget_backoffs_of_merged_pgs(&mut self, map: &OsdMap) {
+        self.of.values_mut().for_each(|s| s.backoffs.retain(|b| map.pg_exists(b.pgid.pg)));
     }
     /// True when a request is to be held back.
     pub fn is_blocked(&self, osd: OsdId, request: &MOsdOp) -> bool {

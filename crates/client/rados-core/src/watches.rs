@@ -14,9 +14,7 @@ use messages::osd::watch_event;
 use messages::osd_op::OpReply;
 use messages::{MWatchNotify, OpCode, OsdFlags, OsdOp};
 use std::collections::BTreeMap;
-use std::rc::Rc;
 use std::time::Duration;
-use types::osdmap::UpActing;
 use types::{Errno, OsdId, Utime};
 
 /// Pings of a watch.
@@ -24,25 +22,13 @@ const PING: Duration = Duration::from_secs(5);
 /// Version of a notify's input.
 const NOTIFY_VERSION: u32 = 1;
 
-/// Where something is known: a session, and the members of the PG then.
-struct Known {
-    session: SessionId,
-    osds: Rc<UpActing>,
-}
-
-impl Known {
-    fn of(sent: Option<Sent>) -> Option<Known> {
-        sent.map(|s| Known { session: s.session, osds: s.place.osds })
-    }
-}
-
 struct Watch {
     object: Object,
     timeout: Duration,
     /// Grows each time that it is taken up again.
     generation: u32,
     /// Nowhere while the OSD is asked for it.
-    known: Option<Known>,
+    known: Option<Sent>,
     pinged: Utime,
     /// The OSD knew of the watch when it was asked then.
     held: Utime,
@@ -52,7 +38,7 @@ struct Notify {
     object: Object,
     payload: Bytes,
     timeout: Duration,
-    known: Option<Known>,
+    known: Option<Sent>,
 }
 
 /// See the module's documentation.
@@ -69,7 +55,7 @@ fn seconds(t: Duration) -> u32 {
 impl Watches {
     /// Watches and notifies: their objects, and the OSDs that know of them.
     pub fn all(&self) -> impl Iterator<Item = (AskId, &Object, Option<OsdId>)> {
-        let osd = |known: &Option<Known>| known.as_ref().and_then(|k| k.osds.acting_primary);
+        let osd = |known: &Option<Sent>| known.as_ref().and_then(|k| k.place.osds.acting_primary);
         let watches = self.watches.iter().map(move |(id, w)| (*id, &w.object, osd(&w.known)));
         watches.chain(self.notifies.iter().map(move |(id, n)| (*id, &n.object, osd(&n.known))))
     }
@@ -104,7 +90,7 @@ impl Client {
         let Some(w) = self.watches.watches.get_mut(&id) else { return };
         let is_new = w.generation == 0;
         if answer.result >= 0 {
-            (w.known, w.pinged, w.held) = (Known::of(sent), now, now);
+            (w.known, w.pinged, w.held) = (sent, now, now);
             // From now on it is taken up again, not begun.
             w.generation = w.generation.max(1);
         }
@@ -140,30 +126,37 @@ impl Client {
         }
     }
 
-    /// Takes up again what another OSD has to know now.
+    /// Looks at each map, since a PG may be back where it was by the last one of a message.
+    pub(crate) fn note_new_intervals(&mut self) {
+        let Watches { watches, notifies } = &mut self.watches;
+        let watches = watches.values_mut().map(|w| (&mut w.known, &w.object, OsdFlags::WRITE));
+        let notifies = notifies.values_mut().map(|n| (&mut n.known, &n.object, OsdFlags::READ));
+        for (known, object, flags) in watches.chain(notifies) {
+            let Some(k) = known else { continue };
+            k.is_outdated |= self.places.of(object, flags).is_none_or(|now| k.place.is_new_interval(&now));
+        }
+    }
+
+    /// Takes up again what an OSD does not know, or no longer knows.
     pub(crate) fn follow_watches(&mut self) {
-        let (places, sessions) = (&mut self.places, &self.sessions);
-        let mut is_stale = |known: &mut Option<Known>, object: &Object, flags: OsdFlags| {
-            let stale = known.as_ref().is_some_and(|k| {
-                !sessions.is_open(k.session) || places.of(object, flags).is_none_or(|p| p.osds != k.osds)
-            });
-            if stale {
-                *known = None;
-            }
-            stale
+        let sessions = &self.sessions;
+        let is_stale = |known: &mut Option<Sent>| {
+            known.take_if(|k| k.is_outdated || !sessions.is_open(k.session)).is_some()
         };
         let Watches { watches, notifies } = &mut self.watches;
         let mut again = Vec::new();
         for (id, w) in watches.iter_mut() {
-            if is_stale(&mut w.known, &w.object, OsdFlags::WRITE) {
+            if is_stale(&mut w.known) {
                 w.generation += 1;
                 again.push(*id);
             }
         }
-        let stale = notifies
-            .iter_mut()
-            .filter_map(|(id, n)| is_stale(&mut n.known, &n.object, OsdFlags::READ).then_some(*id));
+        let stale = notifies.iter_mut().filter_map(|(id, n)| is_stale(&mut n.known).then_some(*id));
         let untold: Vec<AskId> = stale.collect();
+        // A ping that is on its way would find the watch unconnected, and report it lost.
+        if !again.is_empty() {
+            self.requests.retain(|_, r| !matches!(r.for_whom, For::Ping(id) if again.contains(&id)));
+        }
         again.into_iter().for_each(|id| self.watch_op(id, watch_op::RECONNECT));
         untold.into_iter().for_each(|id| self.tell(id));
     }
@@ -206,7 +199,7 @@ impl Client {
             self.end_notify(id);
             return self.out.push(Effect::Answered(id, answer));
         }
-        n.known = Known::of(sent);
+        n.known = sent;
     }
     pub(crate) fn end_notify(&mut self, id: AskId) {
         self.watches.notifies.remove(&id);

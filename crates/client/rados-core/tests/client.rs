@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use denc::Features;
 use dice::Dice;
+use messages::ops::watch_op;
 use messages::osd::{backoff_op, watch_event};
 use messages::{
     MMonGetVersion, MMonGetVersionReply, MMonSubscribe, MOsdBackoff, MOsdMap, MOsdOp, MOsdOpReply,
@@ -11,7 +12,7 @@ use messages::{
 use rados_core::{Answer, Ask, AskId, Client, Effect, Event, Object, SessionId};
 use std::sync::Arc;
 use std::time::Duration;
-use types::osdmap::{OsdMap, state};
+use types::osdmap::{OsdMap, OsdMapIncremental, state};
 use types::{
     AddrType, AddrVec, EntityAddr, Epoch, Errno, HObject, ObjectLocator, OsdId, PgId, PgPool, PoolId, SpgId,
     Utime, pool,
@@ -296,4 +297,85 @@ fn a_client_tells_what_it_has_under_way_and_what_it_did() {
     assert_eq!((counts.writes, counts.reads, counts.watched, counts.answered), (3, 0, 2, 1));
     assert_eq!((counts.ops[&OpCode::WATCH], counts.ops[&OpCode::READ]), (2, 1));
     assert_eq!((counts.full_maps, t.client.session_count().1), (2, t.sessions.len() as u64));
+}
+
+/// Pool 1 with so many PGs, all on the same two OSDs.
+fn resized(epoch: u32, pg_num: u32, pg_num_pending: u32) -> OsdMap {
+    let mut m = map(epoch, &[0, 1]);
+    let pool = PgPool { pg_num, pg_num_pending, ..m.pool(POOL).unwrap().clone() };
+    Arc::make_mut(&mut m.pools).insert(POOL, Arc::new(pool));
+    for seed in 0..pg_num {
+        Arc::make_mut(&mut m.pg_temp).insert(PgId::new(POOL.0, seed), vec![OsdId(0), OsdId(1)]);
+    }
+    m
+}
+
+impl Test {
+    /// One message whose increments give pool 1 these values of `pg_num` and `pg_num_pending`, in turn.
+    fn resize(&mut self, steps: &[(u32, u32)]) {
+        let (mut m, mut map) = (MOsdMap::default(), OsdMap::clone(self.client.map()));
+        for (pg_num, pending) in steps {
+            let mut inc = OsdMapIncremental::after(&map, self.now);
+            let pool =
+                PgPool { pg_num: *pg_num, pg_num_pending: *pending, ..map.pool(POOL).unwrap().clone() };
+            inc.new_pools.insert(POOL, pool);
+            map = map.with_incremental(&inc).unwrap();
+            let mut e = denc::Encoder::new(FEATURES);
+            e.put(&inc);
+            m.incremental_maps.insert(map.epoch, e.finish());
+        }
+        self.sent.clear();
+        self.event(Event::Mon(Message::new(&m, FEATURES)));
+    }
+}
+
+#[test]
+fn only_requests_of_pgs_that_split_or_merge_are_sent_again() {
+    let mut t = Test::new(&resized(1, 4, 4));
+    for hash in 0..4 {
+        let ask = Ask::new(Object::pg(POOL, hash), OsdFlags::READ, vec![OsdOp::read(0, 0)]);
+        t.event(Event::Ask(AskId(hash.into()), ask));
+    }
+    let mut resent = |steps: &[(u32, u32)]| {
+        t.resize(steps);
+        t.sent.iter().map(|(_, _, op)| (op.hash, op.pgid.pg.seed)).collect::<Vec<_>>()
+    };
+    assert_eq!(resent(&[(4, 3)]), [], "the OSD keeps them while it prepares");
+    assert_eq!(resent(&[(3, 3)]), [(1, 1), (3, 1)]);
+    assert_eq!(resent(&[(4, 4)]), [(1, 1), (3, 3)]);
+    assert_eq!(resent(&[(4, 3), (3, 3), (4, 4)]), [(1, 1), (3, 3)]);
+}
+
+#[test]
+fn a_watch_reconnects_in_each_new_interval_and_an_older_ping_does_not_lose_it() {
+    let mut t = Test::new(&resized(1, 2, 2));
+    t.event(Event::Watch(AskId(5), Object::new(POOL, "o"), Duration::ZERO));
+    t.reply(|_| ());
+    // A merge that is called off, one that happens, and a split.
+    for steps in [&[(2, 1), (2, 2)][..], &[(2, 1), (1, 1)], &[(2, 2)]] {
+        t.now.sec += 6;
+        t.event(Event::Tick);
+        let ping = t.sent.last().unwrap().clone();
+        assert_eq!(ping.2.ops[0].watch().op, watch_op::PING);
+        t.resize(steps);
+        assert_eq!(t.sent.last().unwrap().2.ops[0].watch().op, watch_op::RECONNECT);
+        t.reply(|_| ());
+        t.sent.push(ping);
+        t.reply(|m| (m.result, m.retry_attempt) = (Errno::ETIMEDOUT.negated(), -1));
+        assert!(t.client.watch_age(t.now, AskId(5)).is_some());
+    }
+}
+
+#[test]
+fn a_backoff_ends_with_its_pg() {
+    let mut t = Test::new(&resized(1, 2, 2));
+    t.event(Event::Ask(AskId(1), Ask::new(Object::pg(POOL, 1), OsdFlags::READ, vec![OsdOp::read(0, 0)])));
+    let (session, _, op) = t.sent[0].clone();
+    let (begin, end) = (op.hobject(), op.hobject());
+    let block = MOsdBackoff { op: backoff_op::BLOCK, pgid: op.pgid, begin, end, ..MOsdBackoff::default() };
+    t.event(Event::Osd(session, Message::new(&block, FEATURES)));
+    t.resize(&[(2, 1)]);
+    assert!(t.sent.is_empty());
+    t.resize(&[(1, 1), (2, 2)]);
+    assert_eq!(t.sent.len(), 1);
 }
