@@ -32,6 +32,8 @@ pub struct Cluster<'a> {
     pub options_of: &'a dyn Fn(&str) -> Option<BTreeMap<String, String>>,
     /// The committed OSDMap.
     pub osdmap: &'a OsdMap,
+    /// PGs may split and merge: the format level allows it.
+    pub can_resize: bool,
     /// Metadata that each OSD told when it booted, by its number.
     pub osd_metadata: &'a BTreeMap<String, Texts>,
     /// The committed FSMap.

@@ -16,6 +16,7 @@
 
 mod alerts;
 mod asked;
+pub mod autoscaler;
 mod cluster;
 mod commands;
 pub mod counters;
@@ -29,6 +30,7 @@ pub mod pgmap;
 pub mod progress;
 pub mod rbd;
 mod reports;
+mod resize;
 pub mod secrets;
 pub mod services;
 mod slowdisks;

@@ -2,6 +2,7 @@
 //!
 //! Its other parts are in files of their own: `reports.rs` (messages), `health`, `metrics`, `commands`.
 
+use crate::autoscaler::{self, Autoscaler};
 use crate::commands::balancer::{self, Balancer};
 use crate::commands::progress;
 use crate::counters::Known;
@@ -9,6 +10,7 @@ use crate::pgmap::PgMap;
 use crate::progress::Progress;
 use crate::rbd::Support;
 use crate::reports::Daemon;
+use crate::resize::{self, ResizeEvents};
 use crate::services::Services;
 use crate::slowdisks::SlowDisks;
 use crate::{Cluster, Orders};
@@ -35,6 +37,8 @@ pub struct Manager {
     pub(crate) services: Services,
     pub(crate) slow_disks: SlowDisks,
     pub(crate) balancer: Balancer,
+    pub(crate) autoscaler: Autoscaler,
+    pub(crate) resize_events: ResizeEvents,
     pub(crate) rbd: Support,
     /// When this manager began to listen to reports.
     pub(crate) since: Utime,
@@ -52,8 +56,11 @@ impl Manager {
     /// caller's to set again.)
     pub fn restart(&mut self, c: &Cluster<'_>) {
         self.pgmap = PgMap::default();
+        self.pgmap.distrust_unmerged_reports(c.osdmap);
         self.slow_disks = SlowDisks::default();
         self.balancer = Balancer::default();
+        self.autoscaler = Autoscaler::new(c.now);
+        self.resize_events = ResizeEvents::default();
         self.rbd.restart();
         self.progress = progress::load(c);
         self.since = c.now;
@@ -64,8 +71,12 @@ impl Manager {
     pub fn map_changed(&mut self, c: &Cluster<'_>, before: Option<&OsdMap>) {
         if let Some(before) = before {
             progress::map_changed(self, c, before);
+            self.pgmap.follow_resizes(before, c.osdmap);
         }
         self.follow_map(c);
+        if before.is_some() {
+            resize::show_progress(self, c);
+        }
     }
 
     /// PGs and OSDs that the map does not have are forgotten; PGs that nobody can report any more are stale.
@@ -91,6 +102,7 @@ impl Manager {
             self.tick_images(c, out);
             progress::tick(self, c, out);
             self.services.tick(c.settings.secs("mgr_service_beacon_grace"), c.now);
+            autoscaler::tick(self, c, out);
         }
     }
 
@@ -100,6 +112,7 @@ impl Manager {
         self.pgmap.samples.clear();
         self.slow_disks = SlowDisks::default();
         self.balancer.last_started = self.balancer.last_started.min(now);
+        self.autoscaler.last_round = now;
     }
 
     /// Service daemons that registered.

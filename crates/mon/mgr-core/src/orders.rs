@@ -35,6 +35,10 @@ impl Orders {
     pub(crate) fn remove_option(&mut self, name: &str) {
         self.wishes.push(json!({"prefix": "config rm", "who": "mgr", "name": name}));
     }
+    /// Wishes that a pool's variable has this value.
+    pub(crate) fn set_pool(&mut self, pool: &str, var: &str, value: &str) {
+        self.wishes.push(json!({"prefix": "osd pool set", "pool": pool, "var": var, "val": value}));
+    }
     /// Wishes that the key store has this value.
     pub(crate) fn set_key(&mut self, key: &str, value: &str) {
         self.wishes.push(json!({"prefix": "config-key set", "key": key, "val": value}));

@@ -6,12 +6,14 @@
 //! While an external manager has the role, OSDs report to that one. The monitors then only know the digest
 //! that it sends ([`PgMap::digest`]): sums come from there, and single PGs are unknown.
 
+mod resizes;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 use std::time::Duration;
 use types::pgdigest::PgMapDigest;
 use types::pgstat::{ObjectStatSum, OsdStat, PgStat, PoolStat, StoreStatfs, pg_state};
-use types::{OsdId, PgId, PoolId, Utime};
+use types::{Epoch, OsdId, PgId, PoolId, Utime};
 
 /// Over how long rates are taken.
 const RATE_WINDOW_SECS: f64 = 10.0;
@@ -63,6 +65,8 @@ pub struct PgMap {
     pub stamp: Utime,
     /// By PG. (Boxed: a node of the map has room for eleven, and they are large.)
     pub pgs: BTreeMap<PgId, Box<PgStat>>,
+    /// PGs that were split, merged or placed anew, with the epoch of that, until a report has it.
+    pub(crate) outdated: BTreeMap<PgId, Epoch>,
     /// By OSD.
     pub osds: BTreeMap<OsdId, OsdStat>,
     /// Space of one pool on one OSD.
@@ -91,6 +95,7 @@ impl PgMap {
             return;
         }
         self.pgs.retain(|pg, _| pools.get(&pg.pool).is_some_and(|n| pg.seed < *n));
+        self.outdated.retain(|pg, _| pools.get(&pg.pool).is_some_and(|n| pg.seed < *n));
         self.pool_statfs.retain(|(pool, _), _| pools.contains_key(pool));
         for (pool, n) in pools {
             for seed in 0..*n {
@@ -124,6 +129,10 @@ impl PgMap {
         if (stat.reported_epoch, stat.reported_seq) < (old.reported_epoch, old.reported_seq) {
             return;
         }
+        if self.outdated.get(&pg).is_some_and(|since| stat.reported_epoch < *since) {
+            return;
+        }
+        self.outdated.remove(&pg);
         let sum = self.sums.entry(pg.pool).or_default();
         sum.sub(&old.stats.sum);
         sum.add(&stat.stats.sum);

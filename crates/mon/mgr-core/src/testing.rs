@@ -50,7 +50,9 @@ pub(crate) fn map(hosts: i32, per_host: i32, pg_num: u32, domain: &str) -> OsdMa
         crush_rule: rule as u8,
         pg_num,
         pgp_num: pg_num,
+        pg_num_pending: pg_num,
         pg_num_target: pg_num,
+        pgp_num_target: pg_num,
         ..PgPool::default()
     };
     Arc::make_mut(&mut m.pools).insert(POOL, Arc::new(pool));
@@ -123,6 +125,7 @@ impl World {
             options: &self.options,
             options_of: &nobody,
             osdmap: &self.osdmap,
+            can_resize: true,
             osd_metadata: &self.metadata,
             fsmap: &self.fsmap,
             mds_metadata: &self.metadata,

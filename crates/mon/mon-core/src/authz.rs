@@ -73,6 +73,7 @@ fn need(kind: u16) -> Option<(&'static str, u8)> {
         | kinds::OSD_MARK_ME_DEAD
         | kinds::OSD_FULL
         | kinds::OSD_BEACON
+        | kinds::OSD_PG_READY_TO_MERGE
         | kinds::OSD_PGTEMP => ("osd", X),
         kinds::REMOVE_SNAPS => ("osd", R | W),
         kinds::OSD_PG_CREATED => ("pg", W),
@@ -122,8 +123,11 @@ pub fn message(p: &Peer, kind: u16) -> Verdict {
         Role::Mon => {
             // A v1 session that is not logged in may log in and nothing else.
             let login = !p.authenticated && kind == kinds::AUTH;
-            let osd_only =
-                matches!(kind, kinds::OSD_BOOT..=kinds::OSD_FULL | kinds::OSD_PGTEMP | kinds::OSD_BEACON);
+            let osd_only = matches!(
+                kind,
+                kinds::OSD_BOOT
+                    ..=kinds::OSD_FULL | kinds::OSD_PGTEMP | kinds::OSD_BEACON | kinds::OSD_PG_READY_TO_MERGE
+            );
             // `profile mds` grants this command, and no right to write the OSDMap otherwise.
             let command = if kind == kinds::REMOVE_SNAPS { "osd pool rmsnap" } else { "" };
             login

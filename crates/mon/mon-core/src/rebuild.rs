@@ -260,5 +260,15 @@ fn ended(
 /// PGs of the map that nobody has; not many more of them than may be created.
 fn missing(map: &OsdMap, there: &BTreeSet<PgId>) -> Vec<PgId> {
     let all = map.pools.iter().flat_map(|(id, p)| (0..p.pg_num).map(|seed| PgId { pool: *id, seed }));
-    all.filter(|pg| !there.contains(pg)).take(CREATED_MAX + 1).collect()
+    all.filter(|pg| !there.contains(pg) && !may_be_unsplit(map, *pg, there)).take(CREATED_MAX + 1).collect()
+}
+
+/// True if the PG's objects may still lie in an ancestor, on OSDs that stopped before they had split it. An empty
+/// PG must not take their place.
+fn may_be_unsplit(map: &OsdMap, pg: PgId, there: &BTreeSet<PgId>) -> bool {
+    // Each change of `pg_num` leaves this mark.
+    let was_resized = map.pool(pg.pool).is_some_and(|p| p.last_force_op_resend_preluminous > Epoch(0));
+    let mut lineage =
+        std::iter::successors(Some(pg.seed), |seed| (*seed > 0).then(|| pool::parent_seed(*seed)));
+    was_resized && lineage.any(|seed| there.contains(&PgId { seed, ..pg }))
 }

@@ -198,6 +198,7 @@ impl View {
             options: &self.config.of_manager,
             options_of: &options_of,
             osdmap: &self.osd.map,
+            can_resize: self.can_resize(),
             osd_metadata: self.osd.metadata.records(),
             fsmap: &self.mds.map,
             mds_metadata: self.mds.metadata.records(),
@@ -208,6 +209,11 @@ impl View {
             keys: self.config_key.records(),
             random: &|buf| self.env.random(buf),
         })
+    }
+
+    /// True if PGs may split and merge. OSDs of earlier format levels can do neither.
+    pub(crate) fn can_resize(&self) -> bool {
+        self.mon.level >= levels::StorageLevel::V2
     }
 
     /// Adds a line to the cluster's log. (Lines are no state: whoever reads may write some.)

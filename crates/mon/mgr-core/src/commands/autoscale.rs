@@ -1,148 +1,85 @@
-//! `osd pool autoscale-status`: how many PGs each pool should have, as stock's module `pg_autoscaler` counts.
-//!
-//! It only advises. No PG is split or merged for it.
+//! `osd pool autoscale-status`, and `osd pool get|set|unset noautoscale`.
 
-use super::run::Run::{self, Read};
-use crate::{Cluster, Manager, upmaps};
+use super::run::Run::{self, Change, Read};
+use crate::autoscaler::advice::{Advice, Subtree, advise};
+use crate::autoscaler::{NOAUTOSCALE, is_stopped, mode_in_force};
+use crate::{Cluster, Manager, Orders};
 use command::print::{Align, TextTable, pretty};
-use command::{Answer, Ask, Format, text};
+use command::{Answer, Ask, Format, fail, text, text_outs};
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use types::Errno;
 use types::osdmap::OsdMap;
-use types::pool::{PgPool, PoolOpt, autoscale, opt};
-use types::{OsdId, PoolId};
+use types::pool::{PgPool, autoscale};
 
-pub(super) const TABLE: &[(&str, Run)] = &[("osd pool autoscale-status", Read(status))];
+pub(super) const TABLE: &[(&str, Run)] = &[
+    ("osd pool autoscale-status", Read(status)),
+    ("osd pool get noautoscale", Read(get_noautoscale)),
+    ("osd pool set noautoscale", Change(set_noautoscale)),
+    ("osd pool unset noautoscale", Change(set_noautoscale)),
+];
 
-/// A number of a pool's options.
-fn option(p: &PgPool, name: &str) -> Option<f64> {
-    let at = opt::NAMES.iter().position(|n| *n == name)? as i32;
-    match p.opts.0.get(&at)? {
-        PoolOpt::Int(n) => Some(*n as f64),
-        PoolOpt::Double(f) => Some(*f),
-        PoolOpt::Str(_) => None,
-    }
+fn get_noautoscale(_: &Manager, c: &Cluster<'_>, _: &Ask) -> Answer {
+    text_outs("", format!("noautoscale is {}", if is_stopped(c) { "on" } else { "off" }))
 }
 
-/// A pool's size, its wishes, and the advice on its number of PGs.
-#[derive(Default)]
-struct Advice {
-    id: PoolId,
-    /// OSDs that its rule can reach, and their space in all.
-    osds: Vec<OsdId>,
+/// As with stock, it overwrites the mode of every pool, and the default for new ones.
+fn set_noautoscale(_: &mut Manager, c: &Cluster<'_>, out: &mut Orders, a: &Ask) -> Answer {
+    let stop = a.prefix == "osd pool set noautoscale";
+    let (word, mode) = if stop { ("set", "off") } else { ("unset", "on") };
+    if is_stopped(c) == stop {
+        return text_outs("", format!("noautoscale is already {word}!"));
+    }
+    if !stop && !c.can_resize {
+        let text = "the autoscaler needs a finalized upgrade: run `ceph format-level finalize` first";
+        return fail(Errno::EOPNOTSUPP, text);
+    }
+    out.set_option(NOAUTOSCALE, &stop.to_string());
+    let default = "osd_pool_default_pg_autoscale_mode";
+    out.wishes.push(json!({"prefix": "config set", "who": "global", "name": default, "value": mode}));
+    c.osdmap.pool_names.values().for_each(|pool| out.set_pool(pool, "pg_autoscale_mode", mode));
+    text_outs("", format!("noautoscale is {word}, all pools now have autoscale {mode}"))
+}
+
+/// A pool's line of the status.
+struct Row<'a> {
+    advice: &'a Advice<'a>,
     capacity: u64,
-    /// Bytes of clients, and how many copies there are of each.
-    logical: u64,
-    rate: f64,
-    target_bytes: f64,
-    target_ratio: f64,
-    bias: f64,
-    /// Share of the space among the pools that wish for shares.
-    effective: f64,
-    /// Share of the space that it uses, or is to use.
-    ratio: f64,
-    /// PGs for that share; and the number that is advised.
-    ideal: u64,
-    last: u64,
-    /// The advice is far enough from the number that it has.
-    adjust: bool,
+    would_adjust: bool,
 }
 
-impl Advice {
-    fn of(mgr: &Manager, m: &OsdMap, id: PoolId, p: &PgPool) -> Advice {
-        let osds: Vec<OsdId> = upmaps::reach(m, id).unwrap_or_default().weights.into_keys().collect();
-        let target_ratio = option(p, "target_size_ratio").unwrap_or(0.0);
-        let bytes = option(p, "target_size_bytes").filter(|_| target_ratio <= 0.0);
-        Advice {
-            id,
-            capacity: osds.iter().filter_map(|o| mgr.pgmap.osds.get(o)).map(|s| s.statfs.total).sum(),
-            osds,
-            logical: mgr.pgmap.pool_stat(id).stats.sum.num_bytes.max(0) as u64,
-            rate: f64::from(p.size),
-            target_bytes: bytes.unwrap_or(0.0),
-            target_ratio,
-            bias: option(p, "pg_autoscale_bias").unwrap_or(1.0),
-            ..Advice::default()
-        }
+fn status(mgr: &Manager, c: &Cluster<'_>, a: &Ask) -> Answer {
+    let subtrees: Vec<Subtree<'_>> = advise(&mgr.pgmap, c);
+    let mut rows = Vec::new();
+    for subtree in &subtrees {
+        rows.extend(subtree.pools.iter().map(|advice| Row {
+            advice,
+            capacity: subtree.capacity,
+            would_adjust: advice.is_off() && mode_in_force(c, subtree, advice) == autoscale::ON,
+        }));
     }
-    /// Bytes on all OSDs.
-    fn raw(&self) -> f64 {
-        self.logical as f64 * self.rate
-    }
-    /// Decides. `ratios` is the sum of the shares that are wished for on the same OSDs.
-    fn decide(&mut self, cluster: &Cluster<'_>, p: &PgPool, ratios: f64) {
-        let capacity = self.capacity.max(1) as f64;
-        if self.target_ratio > 0.0 && ratios > 0.0 {
-            self.effective = self.target_ratio / ratios;
-        }
-        let wished = match self.effective > 0.0 {
-            true => self.effective,
-            false => self.target_bytes * self.rate / capacity,
-        };
-        self.ratio = (self.raw() / capacity).max(wished);
-        let per_osd = cluster.settings.num("mon_target_pg_per_osd").max(1.0);
-        let want = self.ratio * (self.osds.len() as f64 * per_osd) / self.rate * self.bias;
-        self.ideal = want as u64;
-        let min = option(p, "pg_num_min").unwrap_or(0.0) as u64;
-        let max = option(p, "pg_num_max").map_or(u64::MAX, |n| n as u64).max(1);
-        let floor = min.max(cluster.settings.num("osd_pool_default_pg_num").max(1.0) as u64);
-        self.last = nearest_power(want).clamp(floor.min(max), max);
-        let now = u64::from(p.pg_num_target).max(1);
-        let on = p.pg_autoscale_mode != autoscale::OFF;
-        self.adjust = on && (self.last > now * 3 || self.last * 3 < now) && self.ratio <= 1.0;
-    }
-}
-
-/// The power of two next to `n`; of two equally near ones the greater.
-fn nearest_power(n: f64) -> u64 {
-    if n < 1.0 {
-        return 1;
-    }
-    let up = (n.min(1e9) as u64).next_power_of_two();
-    let down = up / 2;
-    if down > 0 && n - (down as f64) < up as f64 - n { down } else { up.max(1) }
-}
-
-fn advise(mgr: &Manager, cluster: &Cluster<'_>) -> Vec<Advice> {
-    let m = cluster.osdmap;
-    let mut list: Vec<Advice> = m.pools.iter().map(|(id, p)| Advice::of(mgr, m, *id, p)).collect();
-    // Pools share space when their rules reach the same OSDs.
-    let mut ratios: BTreeMap<Vec<OsdId>, f64> = BTreeMap::new();
-    for x in &list {
-        *ratios.entry(x.osds.clone()).or_default() += x.target_ratio;
-    }
-    for x in &mut list {
-        let Some(p) = m.pool(x.id) else { continue };
-        let sum = ratios.get(&x.osds).copied().unwrap_or(0.0);
-        x.decide(cluster, p, sum);
-    }
-    list
-}
-
-fn status(mgr: &Manager, cluster: &Cluster<'_>, a: &Ask) -> Answer {
-    let m = cluster.osdmap;
-    let list = advise(mgr, cluster);
+    rows.sort_by_key(|row| (row.advice.is_bulk(), row.advice.id));
     match a.format() {
-        Format::Plain => text(table(m, &list)),
-        _ => text(pretty(&list.iter().map(|x| json_of(m, x)).collect()) + "\n"),
+        Format::Plain => text(table(c.osdmap, &rows)),
+        _ => text(pretty(&rows.iter().map(|row| json_of(c.osdmap, row)).collect()) + "\n"),
     }
 }
 
-fn json_of(m: &OsdMap, x: &Advice) -> Value {
-    let p = m.pool(x.id).cloned().unwrap_or_default();
+fn json_of(m: &OsdMap, row: &Row<'_>) -> Value {
+    let (x, p) = (row.advice, row.advice.pool);
+    let raw = x.stored as f64 * x.rate;
     json!({
-        "actual_capacity_ratio": x.raw() / x.capacity.max(1) as f64, "actual_raw_used": x.raw(),
-        "bias": x.bias, "bulk": false, "capacity_ratio": x.ratio, "crush_root_id": root_of(m, &p),
-        "effective_target_ratio": x.effective, "logical_used": x.logical,
-        "pg_autoscale_mode": autoscale::name(p.pg_autoscale_mode), "pg_num_final": x.last,
-        "pg_num_ideal": x.ideal, "pg_num_target": p.pg_num_target, "pool_id": x.id.0,
-        "pool_name": m.pool_name(x.id).unwrap_or(""), "raw_used": x.raw().max(x.target_bytes * x.rate),
-        "raw_used_rate": x.rate, "subtree_capacity": x.capacity, "target_bytes": x.target_bytes as u64,
-        "target_ratio": x.target_ratio, "would_adjust": x.adjust,
+        "actual_capacity_ratio": raw / row.capacity.max(1) as f64, "actual_raw_used": raw,
+        "bias": x.bias, "bulk": x.is_bulk(), "capacity_ratio": x.capacity_ratio, "crush_root_id": root_of(m, p),
+        "effective_target_ratio": x.effective_ratio, "logical_used": x.stored,
+        "pg_autoscale_mode": autoscale::name(p.pg_autoscale_mode), "pg_num_final": x.pg_num,
+        "pg_num_ideal": x.ideal as u64, "pg_num_target": p.pg_num_target, "pool_id": x.id.0,
+        "pool_name": m.pool_name(x.id).unwrap_or(""), "raw_used": x.expected_raw(),
+        "raw_used_rate": x.rate, "subtree_capacity": row.capacity, "target_bytes": x.target_bytes as u64,
+        "target_ratio": x.target_ratio, "would_adjust": row.would_adjust,
     })
 }
 
-fn table(m: &OsdMap, list: &[Advice]) -> String {
+fn table(m: &OsdMap, rows: &[Row<'_>]) -> String {
     let (l, r) = (Align::Left, Align::Right);
     let mut t = TextTable::new();
     for (h, al) in [
@@ -162,23 +99,23 @@ fn table(m: &OsdMap, list: &[Advice]) -> String {
     ] {
         t.define(h, al, al);
     }
-    for x in list {
-        let p = m.pool(x.id).cloned().unwrap_or_default();
+    for row in rows {
+        let (x, p) = (row.advice, row.advice.pool);
         let if_set = |on: bool, s: String| if on { s } else { String::new() };
         t.row([
             m.pool_name(x.id).unwrap_or("").to_owned(),
-            short(x.logical),
-            if_set(x.target_bytes > 0.0, short(x.target_bytes as u64)),
+            short_size(x.stored),
+            if_set(x.target_bytes > 0.0, short_size(x.target_bytes as u64)),
             format!("{:?}", x.rate),
-            short(x.capacity),
-            format!("{:.4}", x.ratio),
+            short_size(row.capacity),
+            format!("{:.4}", x.capacity_ratio),
             if_set(x.target_ratio > 0.0, format!("{:.4}", x.target_ratio)),
-            if_set(x.effective > 0.0, format!("{:.4}", x.effective)),
+            if_set(x.effective_ratio > 0.0, format!("{:.4}", x.effective_ratio)),
             format!("{:?}", x.bias),
             p.pg_num_target.to_string(),
-            if_set(x.adjust, x.last.to_string()),
+            if_set(row.would_adjust, x.pg_num.to_string()),
             autoscale::name(p.pg_autoscale_mode).to_owned(),
-            "False".into(),
+            if x.is_bulk() { "True" } else { "False" }.to_owned(),
         ]);
     }
     // The module's tables pad the last column too.
@@ -186,7 +123,7 @@ fn table(m: &OsdMap, list: &[Advice]) -> String {
 }
 
 /// At most five figures and a unit, as the module writes sizes.
-fn short(bytes: u64) -> String {
+pub(crate) fn short_size(bytes: u64) -> String {
     let units = ["", "k", "M", "G", "T", "P", "E"];
     let mut unit = 0;
     while unit + 1 < units.len() && (bytes / 1024u64.pow(unit as u32)).to_string().len() > 5 {
@@ -206,15 +143,4 @@ fn short(bytes: u64) -> String {
 fn root_of(m: &OsdMap, p: &PgPool) -> i32 {
     let rule = m.pool_rule(p).and_then(|r| m.crush.rule(r));
     rule.and_then(|r| r.steps.iter().find(|s| s.op == crush::op::TAKE)).map_or(0, |s| s.arg1)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn powers_of_two_nearby() {
-        let got: Vec<u64> = [0.0, 1.0, 2.9, 3.0, 5.0, 6.0, 100.0].iter().map(|n| nearest_power(*n)).collect();
-        assert_eq!(got, [1, 1, 2, 4, 4, 8, 128]);
-    }
 }

@@ -6,7 +6,7 @@
 
 use super::run::Run::{self, Change, Read};
 use crate::upmaps::{self, Limits};
-use crate::{Cluster, Manager, Orders};
+use crate::{Cluster, Manager, Orders, resize};
 use command::print::pretty;
 use command::{Answer, Ask, done, fail, need, text};
 use serde_json::{Value, json};
@@ -51,9 +51,12 @@ struct Plan {
 
 impl Plan {
     fn compute(cluster: &Cluster<'_>, pools: &[PoolId]) -> Plan {
+        // An upmap would keep apart PGs that are to merge, or be void at the next change of `pgp_num`.
+        let is_steady = |id: &PoolId| cluster.osdmap.pool(*id).is_some_and(|p| !resize::is_resizing(p));
+        let steady: Vec<PoolId> = pools.iter().copied().filter(is_steady).collect();
         let mut m = cluster.osdmap.clone();
         let before = upmaps::score(&m, pools).0;
-        upmaps::optimize(&mut m, pools, limits(cluster));
+        upmaps::optimize(&mut m, &steady, limits(cluster));
         let (old, new) = (&cluster.osdmap.pg_upmap_items, &m.pg_upmap_items);
         let changed = new.iter().filter(|(pg, i)| old.get(pg) != Some(i));
         let mut items: BTreeMap<PgId, Vec<(OsdId, OsdId)>> =
@@ -306,7 +309,7 @@ fn wait_for(mgr: &Manager, cluster: &Cluster<'_>) -> Option<String> {
     let pgs = &mgr.pgmap.pgs;
     let all = pgs.len().max(1) as f64;
     let share = |f: &dyn Fn(u64) -> bool| pgs.values().filter(|s| f(s.state)).count() as f64 / all;
-    let unknown = share(&|s| s == 0);
+    let unknown = share(&|s| s == 0).max(mgr.pgmap.outdated.len() as f64 / all);
     let inactive = share(&|s| s & pg_state::ACTIVE == 0);
     let sum = mgr.pgmap.total();
     let copies = sum.num_object_copies.max(1) as f64;

@@ -4,7 +4,7 @@
 //! that are written in Python have their own habits, which their files name.
 
 mod args;
-mod autoscale;
+pub(crate) mod autoscale;
 pub(crate) mod balancer;
 mod config_show;
 pub(crate) mod crash;

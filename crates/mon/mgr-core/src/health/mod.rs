@@ -17,6 +17,7 @@ impl Manager {
         let stuck = c.settings.secs("mon_pg_stuck_threshold");
         pgs::checks(&self.pgmap, c.now, c.now.since(self.since), stuck, out);
         self.slow_disks.checks(out);
+        out.0.extend(self.autoscaler.checks.0.clone());
         crashes(c, out);
         store_alerts(&self.pgmap, out);
     }

@@ -7,6 +7,7 @@ use crate::run::Run::{self, Across, Report};
 use crate::session::Session;
 use crate::sight::Sight;
 use crate::state::{Drafts, View};
+use bytes::Bytes;
 use command::{Answer, Ask, done, render};
 use levels::{Level, Status, StorageLevel};
 use messages::{MFormatLevel, Message};
@@ -15,6 +16,7 @@ use std::collections::BTreeMap;
 use types::logentry::LogPrio;
 use types::monmap::MonMap;
 use types::osdmap::{OsdMap, state};
+use types::pool::autoscale;
 use types::{Epoch, Errno, OsdId};
 
 pub(crate) const COMMANDS: &[(&str, Run)] =
@@ -91,10 +93,26 @@ fn finalize(v: &View, sight: &Sight, d: &mut Drafts<'_>, _: &Ask) -> Answer {
     let status = Status::new(d.mon.level(), monitors.into_iter().chain(osds));
     let level = status.finalize().map_err(|lagging| (Errno::EBUSY, lagging.to_string()))?;
     if level > d.mon.level() {
+        if d.mon.level() < StorageLevel::V2 {
+            hold_autoscaler_back(v, d);
+        }
         d.mon.raise_level(level);
         v.clog(LogPrio::INFO, format!("the upgrade is finalized: format level {level} is in use"));
     }
     done(format!("format level {level} is in use"))
+}
+
+/// A pool from stock's monitors may be in mode `on`, which has had no effect since. Finalizing is not to resize it.
+fn hold_autoscaler_back(v: &View, d: &mut Drafts<'_>) {
+    let map = d.osd.peek();
+    for (id, _) in map.pools.iter().filter(|(_, p)| p.pg_autoscale_mode == autoscale::ON) {
+        d.keys.set(mgr_core::autoscaler::unconfirmed_key(*id), Bytes::new());
+        let name = map.pool_name(*id).unwrap_or_default();
+        v.clog(
+            LogPrio::INFO,
+            format!("pool '{name}' is not autoscaled until its pg_autoscale_mode is set again"),
+        );
+    }
 }
 
 /// The level for a subscriber that has not been told of it.

@@ -45,6 +45,7 @@ impl MonCore {
         for a in self.proposals.committed(p) {
             self.release(a);
         }
+        self.resize_pools();
         self.handle_deferred();
     }
 

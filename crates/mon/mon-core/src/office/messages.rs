@@ -22,6 +22,8 @@ use types::OsdId;
 
 /// Log entries taken from one message.
 const LOG_ENTRIES_MAX: usize = 1000;
+/// With more PGs, reports come too often to look at all PGs after each: ticks and commits resize the pools.
+const PROMPT_PGS_MAX: usize = 4096;
 
 /// Messages that a monitor answers whatever the quorum is like: about itself.
 fn answers_alone(msg: &Message) -> bool {
@@ -55,6 +57,7 @@ fn may_change(msg: &Message) -> bool {
         | kinds::OSD_FULL
         | kinds::OSD_PGTEMP
         | kinds::OSD_PG_CREATED
+        | kinds::OSD_PG_READY_TO_MERGE
         | kinds::REMOVE_SNAPS
         | kinds::MDS_BEACON
         | kinds::MDS_OFFLOAD_TARGETS
@@ -159,6 +162,7 @@ impl MonCore {
                     | kinds::OSD_FULL
                     | kinds::OSD_BEACON
                     | kinds::OSD_PGTEMP
+                    | kinds::OSD_PG_READY_TO_MERGE
                     | kinds::OSD_PG_CREATED => of_osd(v, work, s, msg),
                     kinds::MDS_BEACON | kinds::MDS_OFFLOAD_TARGETS => of_mds(v, work, s, msg),
                     kinds::MGR_BEACON | kinds::MON_MGR_REPORT => of_manager(v, work, s, msg),
@@ -187,6 +191,9 @@ impl MonCore {
         let answer = self.view.with_cluster(|c| manager.message(c, &from, msg, &mut orders))?;
         // (Reports make no wishes.)
         let _ = self.carry_out(orders);
+        if msg.header.kind == kinds::PG_STATS && self.sight.manager.pgmap.pgs.len() <= PROMPT_PGS_MAX {
+            self.resize_pools();
+        }
         Ok(answer.map_or(Then::Nothing, |m| Then::Send(m.with_tid(msg.header.tid))))
     }
 
@@ -224,6 +231,7 @@ fn of_osd(v: &View, work: &mut Work, s: &Session, msg: &Message) -> Result<Then,
         kinds::OSD_FULL => osd.full(v, s, from, msg.decode()?),
         kinds::OSD_BEACON => osd.beacon(v, s, from, msg.decode()?),
         kinds::OSD_PGTEMP => osd.pgtemp(v, s, from, msg.decode()?),
+        kinds::OSD_PG_READY_TO_MERGE => osd.ready_to_merge(v, s, from, msg.decode()?),
         kinds::OSD_PG_CREATED => osd.pg_created(v, from, msg.decode()?),
         _ => Then::Nothing,
     })

@@ -28,6 +28,7 @@ impl MonCore {
         self.send_digests();
         let may_change = !self.proposals.is_in_flight();
         if !self.view.mgr.external {
+            self.resize_pools();
             let mut orders = Orders::default();
             let manager = &mut self.sight.manager;
             self.view.with_cluster(|c| manager.tick(c, may_change, &mut orders));
@@ -50,6 +51,24 @@ impl MonCore {
         crate::mon::level::tick(v, &self.sight, &mut d.mon);
         d.health.tick(v, &health::checks(v, &self.sight));
         self.expire_sessions();
+    }
+
+    /// Lets the built-in manager take the next step of pools whose `pg_num` or `pgp_num` changes.
+    pub(crate) fn resize_pools(&mut self) {
+        let is_busy = self.proposals.is_in_flight() || self.work.changes_osds();
+        if !self.leads() || !self.can_serve() || self.view.mgr.external || is_busy {
+            return;
+        }
+        let mut orders = Orders::default();
+        self.view.with_cluster(|c| self.sight.manager.resize_pools(c, &mut orders));
+        for wish in &orders.wishes {
+            // It is busy while a PG is created by force; the next report tries again.
+            if let Err((errno, why)) = self.wish(wish)
+                && errno != Errno::EBUSY
+            {
+                self.own_line(format!("the manager's wish was refused: {why}"));
+            }
+        }
     }
 
     /// Timeouts begin anew. Else a step ahead would mark healthy OSDs down or out, and a step back would keep

@@ -10,6 +10,7 @@ mod flags;
 mod fullness;
 pub(crate) mod health;
 mod history;
+mod merge;
 mod mixed;
 mod poolop;
 pub(crate) mod publish;

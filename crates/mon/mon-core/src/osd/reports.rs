@@ -16,7 +16,7 @@ use types::osdmap::state;
 use types::{Epoch, OsdId, Utime};
 
 /// True when the session is the OSD that the map has as up, at the same addresses.
-fn is_current(v: &View, s: &Session, osd: OsdId) -> bool {
+pub(super) fn is_current(v: &View, s: &Session, osd: OsdId) -> bool {
     v.osd.map.is_up(osd) && v.osd.map.addrs(osd) == Some(&s.peer.addrs)
 }
 

@@ -11,13 +11,13 @@ use types::OsdId;
 const NEWEST: u16 = StorageLevel::NEWEST as u16;
 
 /// A cluster as a release left it that knows no levels.
-fn released() -> World {
+pub(crate) fn released() -> World {
     let mut disk = new_disk(&TestEnv::new(1));
     disk.remove(replica::level::KEY);
     World::open_disk(disk)
 }
 
-fn upgrade_monitor(w: &mut World) {
+pub(crate) fn upgrade_monitor(w: &mut World) {
     let metadata = [(METADATA_KEY.to_owned(), NEWEST.to_string())].into();
     w.event(MonEvent::News(MemberNews { name: "a".into(), metadata, ..MemberNews::default() }));
 }

@@ -4,6 +4,7 @@
 mod adopt;
 mod answers;
 mod authz;
+mod autoscaler;
 mod bad_caps;
 mod boot;
 mod bounds;
@@ -29,6 +30,8 @@ mod mds;
 mod mixed;
 mod osd_removal;
 mod pg_creates;
+mod pg_model;
+mod pg_num;
 mod progress;
 mod rebuild;
 mod remove_snaps;

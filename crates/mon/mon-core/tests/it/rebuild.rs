@@ -149,6 +149,16 @@ fn who_has_old_maps_gets_what_follows_and_then_jumps() {
 }
 
 #[test]
+fn a_child_that_no_osd_has_split_off_yet_is_not_created_empty() {
+    let mut model = crate::pg_model::Model::new(0, 3);
+    model.create("p", 8, 0);
+    model.set("p", "pg_num", 16);
+    let w = model.world;
+    assert!(w.core.osdmap().pools.values().all(|p| p.pg_num == 16));
+    assert_eq!(made(vec![segment(&w.disk, 3)], Some(all_pgs(&w))).to_create, []);
+}
+
+#[test]
 fn pgs_that_no_osd_has_are_created_but_not_when_some_osd_was_not_asked() {
     let w = lived();
     let mut some = all_pgs(&w);

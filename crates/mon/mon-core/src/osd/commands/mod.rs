@@ -8,6 +8,7 @@ pub(crate) mod life;
 pub(crate) mod map;
 pub(crate) mod pool;
 pub(crate) mod pool_get;
+mod pool_pg_num;
 pub(crate) mod pool_set;
 pub(crate) mod tier;
 pub(crate) mod tree;

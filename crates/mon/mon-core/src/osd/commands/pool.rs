@@ -3,6 +3,8 @@
 use crate::osd;
 use crate::osd::commands::dump::{pool_json, pool_line};
 use crate::osd::commands::map::pool_arg;
+use crate::osd::commands::pool_pg_num::{check_pgs_per_osd, require_resizing};
+use crate::osd::commands::pool_set::autoscale_mode;
 use crate::run::Run::{self, Across, Osd, Read, Report};
 use crate::sight::Sight;
 use crate::state::{Drafts, View};
@@ -31,26 +33,8 @@ pub(crate) const COMMANDS: &[(&str, Run)] = &[
     ("osd pool application rm", Osd(app_rm)),
     ("osd pool application get", Read(app_get)),
     ("osd pool get", Read(crate::osd::commands::pool_get::get)),
-    ("osd pool set", Osd(crate::osd::commands::pool_set::set)),
+    ("osd pool set", Across(crate::osd::commands::pool_set::set)),
 ];
-
-/// PGs per OSD that a new pool may lead to (`mon_max_pg_per_osd`).
-fn pg_limit(v: &View, osd: &osd::Draft<'_>, pg_num: u32, size: u8) -> Result<(), String> {
-    let m = osd.peek();
-    let max = v.cfg.settings.num("mon_max_pg_per_osd") as u64;
-    let osds = (m.num_in() as u64).max(3);
-    let have: u64 = m.pools.values().map(|p| u64::from(p.pg_num) * u64::from(p.size)).sum();
-    let new = u64::from(pg_num) * u64::from(size);
-    if max > 0 && (have + new) / osds > max {
-        return Err(format!(
-            "pg_num {pg_num} size {size} for this pool would result in {} cumulative PGs per OSD ({} total PG replicas on {osds} 'in' root OSDs \
-             by crush rule) which exceeds the mon_max_pg_per_osd value of {max}",
-            (have + new) / osds,
-            have + new
-        ));
-    }
-    Ok(())
-}
 
 /// Stages a replicated pool; its id.
 pub(crate) fn stage_pool(
@@ -66,6 +50,8 @@ pub(crate) fn stage_pool(
     // 0 means "more than half".
     let min_size = if min > 0 { min.min(size) } else { size - size / 2 };
     let epoch = v.osd.map.epoch.next();
+    let mode = autoscale_mode(v, &v.cfg.settings.text("osd_pool_default_pg_autoscale_mode"));
+    let is_bulk = v.can_resize() && v.cfg.settings.flag("osd_pool_default_flag_bulk");
     let m = osd.next();
     m.pool_max += 1;
     let id = PoolId(m.pool_max.into());
@@ -81,9 +67,9 @@ pub(crate) fn stage_pool(
         pg_num_target: pg_num,
         pgp_num_target: pg_num,
         last_change: epoch,
-        flags: flag::HASHPSPOOL | flag::CREATING,
+        flags: flag::HASHPSPOOL | flag::CREATING | if is_bulk { flag::BULK } else { 0 },
         create_time: now,
-        pg_autoscale_mode: autoscale::OFF,
+        pg_autoscale_mode: mode.unwrap_or(autoscale::OFF),
         ..PgPool::default()
     };
     Arc::make_mut(&mut m.pools).insert(id, Arc::new(p));
@@ -161,14 +147,21 @@ fn create(v: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
     if size == 1 && default_size != 1 && !v.cfg.settings.flag("mon_allow_pool_size_one") {
         return fail(Errno::EPERM, "configuring pool size as 1 is disabled by default.");
     }
-    if let Err(t) = pg_limit(v, osd, pg_num as u32, size) {
-        return fail(Errno::ERANGE, t);
-    }
-    // There is no autoscaler: to take the mode and do nothing would be a lie.
-    if a.str("autoscale_mode").is_some_and(|m| m != "off") || a.flag("bulk") {
-        return fail(Errno::EOPNOTSUPP, "the pg autoscaler is not supported");
+    check_pgs_per_osd(v, osd, None, pg_num as u32, size)?;
+    let mode = a.str("autoscale_mode").map(|name| autoscale_mode(v, &name)).transpose()?;
+    if a.flag("bulk") {
+        require_resizing(v, "the flag bulk")?;
     }
     let id = stage_pool(v, osd, &name, pg_num as u32, rule as u8, size);
+    if let Some(p) = osd.pool_mut(id) {
+        p.pg_autoscale_mode = mode.unwrap_or(p.pg_autoscale_mode);
+        if a.flag("bulk") {
+            p.flags |= flag::BULK;
+        }
+        if let Some(pgp_num) = a.int("pgp_num").filter(|n| *n > 0 && v.can_resize()) {
+            (p.pgp_num, p.pgp_num_target) = (pgp_num as u32, pgp_num as u32);
+        }
+    }
     for (key, value) in [
         ("pg_num_min", a.int("pg_num_min").filter(|n| *n > 0).map(PoolOpt::Int)),
         ("pg_num_max", a.int("pg_num_max").filter(|n| *n > 0).map(PoolOpt::Int)),
@@ -231,6 +224,7 @@ fn delete(v: &View, _: &Sight, d: &mut Drafts<'_>, a: &Ask) -> Answer {
         return fail(Errno::EPERM, t);
     }
     stage_delete(&mut d.osd, id);
+    d.keys.remove(&mgr_core::autoscaler::unconfirmed_key(id));
     done(format!("pool '{name}' removed"))
 }
 

@@ -29,7 +29,7 @@ pub(super) const TIER: [&str; 16] = [
 ];
 const ERASURE: [&str; 2] = ["erasure_code_profile", "allow_ec_overwrites"];
 
-const FLAGS: [(&str, u64); 7] = [
+const FLAGS: [(&str, u64); 8] = [
     ("hashpspool", flag::HASHPSPOOL),
     ("nodelete", flag::NODELETE),
     ("nopgchange", flag::NOPGCHANGE),
@@ -37,6 +37,7 @@ const FLAGS: [(&str, u64); 7] = [
     ("write_fadvise_dontneed", flag::WRITE_FADVISE_DONTNEED),
     ("noscrub", flag::NOSCRUB),
     ("nodeep-scrub", flag::NODEEP_SCRUB),
+    ("bulk", flag::BULK),
 ];
 
 /// The flag that a variable of a pool stands for.
@@ -65,7 +66,6 @@ fn value(v: &View, p: &PgPool, var: &str) -> Option<Value> {
         "use_gmt_hitset" => p.use_gmt_hitset.into(),
         "fast_read" => u8::from(p.fast_read).into(),
         "pg_autoscale_mode" => autoscale::name(p.pg_autoscale_mode).into(),
-        "bulk" => false.into(),
         "eio" => p.has_flag(flag::EIO).into(),
         _ => match p.opts.0.get(&opt_of(var)?)? {
             PoolOpt::Str(s) => s.clone().into(),

@@ -1,12 +1,14 @@
 //! `osd pool set`.
 
-use crate::osd;
 use crate::osd::commands::map::pool_arg;
 use crate::osd::commands::pool_get::{flag_of, opt_of};
-use crate::state::View;
+use crate::osd::commands::pool_pg_num::{self, require_resizing};
+use crate::sight::Sight;
+use crate::state::{Drafts, View};
 use command::{Answer, Ask, done, fail, need};
+use mgr_core::autoscaler::unconfirmed_key;
 use types::Errno;
-use types::pool::{PgPool, PoolOpt, autoscale, flag};
+use types::pool::{PoolOpt, autoscale, flag};
 
 /// Options that are text, and those that are floats; the others are integers.
 const TEXT_OPTS: [&str; 5] = [
@@ -50,34 +52,15 @@ fn check_text(var: &str, val: &str) -> Result<(), (Errno, String)> {
     }
 }
 
-/// Counts of placement groups: their bounds, as stock has them, and that they stay as they are.
-fn check_pg_num(v: &View, have: &PgPool, var: &str, n: i64) -> Result<(), (Errno, String)> {
-    if have.has_flag(flag::NOPGCHANGE) {
-        let text =
-            format!("pool {var} change is disabled; you must unset nopgchange flag for the pool first");
-        return Err((Errno::EPERM, text));
-    }
-    let of_placement = var.starts_with("pgp");
-    let max = v.cfg.settings.num("mon_max_pool_pg_num") as i64;
-    if of_placement && n <= 0 {
-        return Err((Errno::EINVAL, format!("specified pgp_num must > 0, but you set to {n}")));
-    }
-    if of_placement && n > i64::from(have.pg_num) {
-        return Err((Errno::EINVAL, format!("specified pgp_num {n} > pg_num {}", have.pg_num)));
-    }
-    if !of_placement && !(1..=max).contains(&n) {
-        let text = format!(
-            "'pg_num' must be greater than 0 and less than or equal to {max} (you may adjust 'mon max pool pg num' for higher values)"
-        );
-        return Err((Errno::ERANGE, text));
-    }
-    let now = if of_placement { have.pgp_num } else { have.pg_num };
-    match n == i64::from(now) {
-        true => Ok(()),
-        false => {
-            Err((Errno::EOPNOTSUPP, "changing pg_num of an existing pool is not supported yet".to_owned()))
-        }
-    }
+/// A mode of the autoscaler by its name, if the format level allows it.
+pub(super) fn autoscale_mode(v: &View, name: &str) -> Result<u8, (Errno, String)> {
+    let mode = match name {
+        "off" => return Ok(autoscale::OFF),
+        "warn" => autoscale::WARN,
+        "on" => autoscale::ON,
+        _ => return Err((Errno::EINVAL, format!("specified invalid mode {name}"))),
+    };
+    require_resizing(v, "the autoscaler").map(|()| mode)
 }
 
 fn int(val: &str) -> Result<i64, (Errno, String)> {
@@ -97,7 +80,8 @@ fn switch(val: &str) -> Result<bool, (Errno, String)> {
     }
 }
 
-pub(crate) fn set(v: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
+pub(crate) fn set(v: &View, _: &Sight, d: &mut Drafts<'_>, a: &Ask) -> Answer {
+    let Drafts { osd, keys, .. } = d;
     let (id, _) = pool_arg(osd, a)?;
     let var = need(a, "var")?;
     let val = a.text("val");
@@ -111,6 +95,9 @@ pub(crate) fn set(v: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
                 "are you SURE?  this will remap all placement groups in this pool, this triggers large data movement, pass \
                  --yes-i-really-mean-it if you really do.",
             );
+        }
+        if f == flag::BULK && on {
+            require_resizing(v, "the flag bulk")?;
         }
         if let Some(p) = osd.pool_mut(id) {
             if on { p.flags |= f } else { p.flags &= !f }
@@ -168,7 +155,13 @@ pub(crate) fn set(v: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
             }
         }
         "pg_num" | "pgp_num" | "pg_num_actual" | "pgp_num_actual" => {
-            check_pg_num(v, &have, &var, int(&val)?)?;
+            let n = int(&val)?;
+            pool_pg_num::set(v, osd, id, &have, &var, n)?;
+            // Stock says nothing when one of these two has the value already.
+            let had = [("pg_num", have.pg_num_target), ("pg_num_actual", have.pg_num)];
+            if had.iter().any(|(name, value)| *name == var && i64::from(*value) == n) {
+                return done("");
+            }
         }
         "crush_rule" => {
             let c = &osd.peek().crush;
@@ -181,22 +174,14 @@ pub(crate) fn set(v: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
             }
         }
         "pg_autoscale_mode" => {
-            let m = match val.as_str() {
-                "off" => autoscale::OFF,
-                // There is no autoscaler: saying that it is on would be a lie.
-                "warn" | "on" => return fail(Errno::EOPNOTSUPP, "the pg autoscaler is not supported"),
-                _ => return fail(Errno::EINVAL, format!("specified invalid mode {val}")),
-            };
+            let m = autoscale_mode(v, &val)?;
+            keys.remove(&unconfirmed_key(id));
             if let Some(p) = osd.pool_mut(id) {
                 p.pg_autoscale_mode = m;
             }
         }
         "fast_read" => {
             return fail(Errno::EINVAL, "fast read is not supported in replication pool");
-        }
-        "bulk" => {
-            switch(&val)?;
-            return fail(Errno::EOPNOTSUPP, format!("{var} is not supported"));
         }
         "allow_ec_overwrites" if !have.is_erasure() => {
             let text = "ec overwrites can only be enabled for an erasure coded pool";
@@ -238,8 +223,11 @@ pub(crate) fn set(v: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
                 ("recovery_priority", PoolOpt::Int(n)) if !(-10..=10).contains(n) => {
                     return bad("pool recovery_priority must be between -10 and 10");
                 }
-                ("pg_num_min", PoolOpt::Int(n)) if *n > i64::from(have.pg_num) => {
-                    return bad(&format!("specified pg_num_min {n} > pg_num {}", have.pg_num));
+                ("pg_num_min", PoolOpt::Int(n)) if *n > i64::from(have.pg_num_target) => {
+                    return bad(&format!("specified pg_num_min {n} > pg_num {}", have.pg_num_target));
+                }
+                ("pg_num_max", PoolOpt::Int(n)) if !unset && *n < i64::from(have.pg_num_target) => {
+                    return bad(&format!("specified pg_num_max {n} < pg_num {}", have.pg_num_target));
                 }
                 ("compression_required_ratio", PoolOpt::Double(f)) if !(0.0..=1.0).contains(f) => {
                     return bad(&format!("compression_required_ratio is out of range (0-1): '{val}'"));
