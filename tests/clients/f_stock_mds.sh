@@ -24,7 +24,7 @@ fuse() { timeout 30 ceph-fuse "$@" --log-file "$T/fuse.log" --admin-socket "$T/f
 active() { ceph mds stat | grep -qE "^cephfs:1 \{0=$1=up:active\} 1 up:standby"; }
 say "a file system on two pools, two daemons: one serves, one waits"
 ceph config set global mds_beacon_interval 1; ceph config set mon mds_beacon_grace 8
-ceph osd pool create meta 8 2>/dev/null; ceph osd pool create data 8 2>/dev/null
+ceph osd pool create meta 8 --autoscale-mode off 2>/dev/null; ceph osd pool create data 8 --autoscale-mode off 2>/dev/null
 same "$(ceph fs new cephfs meta data 2>&1)" "new fs with metadata pool 1 and data pool 2"
 wait_for 20 "health" 'ceph health detail | grep -q "fs cephfs is offline because no MDS is active for it."'
 mds a; wait_for 80 "mds.a does not serve" 'ceph mds stat | grep -q 0=a=up:active'

@@ -18,8 +18,8 @@ for i in 3 4 5; do printf '\n[osd.%s]\ncrush location = root=loligo host=loligo-
 "$L" up --dir "$D" --osds 3 --osd-size 4G >"$T/up" 2>&1 || die "loligo up: $(cat "$T/up")"
 wait_until 60 "not six up" up 6
 ceph osd crush rule create-replicated on-loligo loligo host
-for p in a a.rbd; do ceph osd pool create $p 8 8 replicated replicated_rule 2>/dev/null; ceph osd pool set $p size 2 2>/dev/null; done
-for p in b b.rbd; do ceph osd pool create $p 8 8 replicated on-loligo 2>/dev/null; done
+for p in a a.rbd; do ceph osd pool create $p 8 8 replicated replicated_rule --autoscale-mode off 2>/dev/null; ceph osd pool set $p size 2 2>/dev/null; done
+for p in b b.rbd; do ceph osd pool create $p 8 8 replicated on-loligo --autoscale-mode off 2>/dev/null; done
 for p in a b; do ceph osd pool application enable $p rados 2>/dev/null; rbd pool init $p.rbd; done
 wait_until 120 "not healthy" healthy
 for p in a a.rbd; do only_on $p '[0, 1, 2]'; done; for p in b b.rbd; do only_on $p '[3, 4, 5]'; done
@@ -36,7 +36,7 @@ move_images a b
 say "and back again: migration, cppool, copies"
 copy_images b a; move_images b a
 ceph osd pool rm a a --yes-i-really-really-mean-it 2>/dev/null
-ceph osd pool create a 8 8 replicated replicated_rule 2>/dev/null; ceph osd pool set a size 2 2>/dev/null; ceph osd pool application enable a rados 2>/dev/null; copy_objects b a
+ceph osd pool create a 8 8 replicated replicated_rule --autoscale-mode off 2>/dev/null; ceph osd pool set a size 2 2>/dev/null; ceph osd pool application enable a rados 2>/dev/null; copy_objects b a
 say "one image moves while it is written to"
 rbd create --size 32M a.rbd/live; rbd migration prepare a.rbd/live b.rbd/live
 fio --name=live --ioengine=rbd --clientname=admin --pool=b.rbd --rbdname=live --rw=randwrite --bs=16k --iodepth=4 --size=32M --verify=crc32c --do_verify=1 --verify_fatal=1 --verify_state_save=0 >"$T/fio" 2>&1 & fio=$!

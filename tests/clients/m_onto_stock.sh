@@ -51,7 +51,7 @@ wait_until 120 "not healthy" healthy
 fill_pools a
 say "a new loligo cluster next to it: an image with its snapshots, then what changed since; objects"
 N=$T/new; "$L" up --dir "$N" --osds 3 --osd-size 2G >"$T/up" 2>&1 || die "loligo up: $(cat "$T/up")"; new() { CEPH_CONF=$N/ceph.conf "$@"; }
-for p in c c.rbd; do new ceph osd pool create $p 8 2>/dev/null; done; new rbd pool init c.rbd
+for p in c c.rbd; do new ceph osd pool create $p 8 --autoscale-mode off 2>/dev/null; done; new rbd pool init c.rbd
 rbd export --no-progress --export-format 2 a.rbd/base - | new rbd import --no-progress --export-format 2 - c.rbd/base
 rbd bench --io-type write --io-size 64K --io-total 1M --io-pattern rand a.rbd/base >/dev/null; rbd snap create --no-progress a.rbd/base@s3 2>/dev/null
 rbd export-diff --no-progress --from-snap s2 a.rbd/base@s3 - | new rbd import-diff --no-progress - c.rbd/base

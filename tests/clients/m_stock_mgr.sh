@@ -60,6 +60,9 @@ io one
 written() { [ "$(ceph df -f json | json '[p["stats"]["objects"] > 100 and p["stats"]["stored"] > 1000000 for p in d["pools"] if p["name"] == "p"]')" = "[True]" ]; }
 wait_until 40 "df does not show what was written" written
 rados df -f json | json '[p for p in d["pools"] if p["name"] == "p"][0]["num_objects"] > 100' | grep -q True || die "$(rados df)"
+say "the manager splits and merges the pool"
+has_pgs() { "$L" ceph osd pool ls detail | grep -q "^pool 1 .* pg_num $1 pgp_num $1 autoscale" && clean; }
+for n in 17 16; do "$L" ceph osd pool set p pg_num $n 2>/dev/null; wait_until 120 "not $n clean PGs" has_pgs $n; done
 say "the leading monitor is killed: the manager stays, and so does what it said"
 wait_until 60 "no quorum" quorum a,b,c; was=$(ceph mgr dump -f json | json '(d["active_gid"], d["active_change"])'); l=$(ceph quorum_status | json 'd["quorum_leader_name"]')
 kill -9 "$(cat "$D/run/mon.$l.pid")"

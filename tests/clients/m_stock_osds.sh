@@ -25,6 +25,9 @@ ceph osd pool create p 16 2>/dev/null; same "$(ceph osd pool get p size)" "size:
 wait_until 120 "not clean" clean
 healthy || die "$(ceph health detail)"
 head -c 64M /dev/urandom > "$T/img"; rbd import --no-progress "$T/img" p/i; rbd export --no-progress p/i "$T/back"; same "$(sha "$T/img")" "$(sha "$T/back")" "image"
+say "the pool splits and merges back"
+has_pgs() { "$L" ceph osd pool ls detail | grep -q "pg_num $1 pgp_num $1 autoscale" && "$L" ceph pg stat | grep -q "^$1 pgs: $1 active+clean;"; }
+for n in 20 16; do "$L" ceph osd pool set p pg_num $n 2>/dev/null; wait_until 240 "not $n clean PGs" has_pgs $n; done
 say "the leading monitor is killed under load: I/O goes on, the OSDs stay up, another leads"
 wait_until 60 "no quorum" quorum a,b,c; was=$(ceph osd dump | grep -E "^osd\.[0-9]" | sed -E 's/ up_thru.*//')
 rados -p p bench 12 write -b 65536 -t 4 --no-cleanup >"$T/bench" 2>&1 & bench=$!

@@ -18,15 +18,15 @@ rebuild() { "$L" mon rebuild --dir "$D" "$@"; }
 up --mons 3 --osds 3 --osd-size 4G; export CEPH_CONF=$D/ceph.conf
 say "a cluster with pools, rules, an image with a snapshot, users, an upmap, options"
 ceph osd crush rule create-replicated flat default osd >/dev/null 2>&1
-ceph osd pool create disks 16 16 replicated flat >/dev/null 2>&1; rbd pool init disks
-ceph osd pool create meta 8 >/dev/null 2>&1; ceph osd pool create data 8 >/dev/null 2>&1; ceph fs new files meta data >/dev/null 2>&1
+ceph osd pool create disks 16 16 replicated flat --autoscale-mode off >/dev/null 2>&1; rbd pool init disks
+ceph osd pool create meta 8 --autoscale-mode off >/dev/null 2>&1; ceph osd pool create data 8 --autoscale-mode off >/dev/null 2>&1; ceph fs new files meta data >/dev/null 2>&1
 ceph osd erasure-code-profile set mine k=2 m=1 >/dev/null 2>&1 || true
 head -c 24M /dev/urandom > "$T/image"; rbd import "$T/image" disks/one 2>/dev/null; rbd snap create disks/one@first 2>/dev/null
 head -c 1M /dev/urandom | rbd import - disks/two 2>/dev/null; rados -p disks put thing "$T/image"
 ceph auth get-or-create client.kept mon 'profile rbd' osd 'profile rbd' -o "$D/ceph.client.kept.keyring" 2>/dev/null; ceph auth get client.kept -o "$D/ceph.client.kept.keyring" 2>/dev/null
 ceph auth get-or-create client.elsewhere mon 'allow r' osd 'allow rw pool=disks' > "$T/elsewhere"; ceph auth get client.elsewhere -o "$T/elsewhere.keyring" 2>/dev/null
 ceph osd primary-affinity osd.2 0.5 >/dev/null 2>&1; ceph osd crush reweight osd.1 0.005 >/dev/null 2>&1
-ceph osd pool create pair 8 >/dev/null 2>&1; ceph osd pool set pair size 2 >/dev/null 2>&1; ceph osd pool application enable pair rados >/dev/null 2>&1
+ceph osd pool create pair 8 --autoscale-mode off >/dev/null 2>&1; ceph osd pool set pair size 2 >/dev/null 2>&1; ceph osd pool application enable pair rados >/dev/null 2>&1
 for n in $(seq 100); do move=$(ceph pg ls-by-pool pair -f json 2>/dev/null | json '[(p["pgid"], p["up"]) for p in d["pg_stats"] if len(p["up"]) == 2][0]' 2>/dev/null) && break; sleep 0.2; done
 read -r pg from to < <(/usr/bin/python3 -c "pg, up = $move; print(pg, up[0], ({0, 1, 2} - set(up)).pop())"); ceph osd pg-upmap-items "$pg" "$from" "$to" >/dev/null 2>&1
 ceph config set osd osd_max_backfills 3; ceph config-key set some/key value >/dev/null 2>&1
@@ -85,7 +85,7 @@ ceph fs fail files >/dev/null 2>&1 || true; ceph fs rm files --yes-i-really-mean
 health_ok
 say "writes go on, and another restart, and another loss"
 rbd bench --io-type write --io-size 64K --io-total 16M disks/two >/dev/null 2>&1 || die "rbd bench"; rbd snap create disks/two@later 2>/dev/null
-ceph osd pool create more 8 >/dev/null 2>&1; rados -p more put x "$T/image"; ceph osd pool application enable more rados >/dev/null 2>&1
+ceph osd pool create more 8 --autoscale-mode off >/dev/null 2>&1; rados -p more put x "$T/image"; ceph osd pool application enable more rados >/dev/null 2>&1
 rbd export disks/two@later - 2>/dev/null | sha256sum > "$T/sum3"
 "$L" down --dir "$D" >/dev/null; up --no-wait; health_ok; clean 48
 kill_all; rm -rf "$D/mon"; rebuild > "$T/second.out"; up --no-wait; clean 48; health_ok

@@ -11,7 +11,7 @@ for sizes in "256M 256M" "384M 256M"; do
   "$LOLIGO" up --dir "$T/c" --osds 2 --osd-size "$1" >/dev/null
   "$LOLIGO" up --dir "$T/c" --osds 3 --osd-size "$2" >/dev/null
   export CEPH_CONF=$T/c/ceph.conf
-  ceph osd pool create filled 16 >/dev/null 2>&1; ceph osd pool set filled size 3 >/dev/null 2>&1; ceph osd pool application enable filled rados >/dev/null 2>&1
+  ceph osd pool create filled 16 --autoscale-mode off >/dev/null 2>&1; ceph osd pool set filled size 3 >/dev/null 2>&1; ceph osd pool application enable filled rados >/dev/null 2>&1
   if [ "$1" = "$2" ]; then
     say "the ratios decide who is full, and the pool with them"
     has() { ceph health detail 2>/dev/null | grep -q "$1"; }

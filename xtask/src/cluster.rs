@@ -78,11 +78,19 @@ impl Cluster {
             Kind::Stock => c.stock(&["up"], &[&port, &count]),
         };
         c.up_time = start.elapsed();
+        let result = result.and_then(|()| c.keep_pg_counts());
         if let Err(e) = result {
             c.keep_files = true;
             bail!("the {} cluster did not come up: {e:#}\n{}", kind.name(), c.log_tails(20));
         }
         Ok(c)
+    }
+
+    /// Tests and benchmarks choose their numbers of PGs, so the autoscaler is off unless one asks for it.
+    fn keep_pg_counts(&self) -> anyhow::Result<()> {
+        let mut command = self.command(self.loligo.to_string_lossy().as_ref());
+        command.args(["ceph", "config", "set", "global", "osd_pool_default_pg_autoscale_mode", "off"]);
+        util::run_logged(command, &self.harness_log(), UP_LIMIT)
     }
 
     fn loligo(&self, args: &[&str]) -> anyhow::Result<()> {

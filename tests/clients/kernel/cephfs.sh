@@ -25,7 +25,7 @@ mount_fs() {
 }
 
 up --mons 1
-for pool in meta data; do ceph osd pool create $pool 8 2>/dev/null; done
+for pool in meta data; do ceph osd pool create $pool 8 --autoscale-mode off 2>/dev/null; done
 ceph fs new files meta data 2>/dev/null
 start_mds a
 wait_until $((60 * PATIENCE)) "mds.a serves" is_active a

@@ -7,7 +7,7 @@
 . "$(dirname "$0")/lib.sh"
 
 up --mons 1
-ceph osd pool create rbd 8 2>/dev/null
+ceph osd pool create rbd 8 --autoscale-mode off 2>/dev/null
 rbd pool init rbd
 rbd namespace create rbd/space
 rbd create disk --size 8M

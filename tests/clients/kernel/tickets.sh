@@ -13,7 +13,7 @@ up --mons 3
 # The kernel looks every 10 s whether a ticket is in the last quarter of its time.
 sed -i '/^\[global\]/a auth_service_ticket_ttl = 48\nauth_mon_ticket_ttl = 80' "$CEPH_CONF"
 up
-ceph osd pool create rbd 8 2>/dev/null
+ceph osd pool create rbd 8 --autoscale-mode off 2>/dev/null
 rbd pool init rbd
 ceph auth get-or-create client.host mon 'profile rbd' osd 'profile rbd pool=rbd' >/dev/null
 boot host rbd

@@ -13,7 +13,7 @@ client_writes() { echo >&"${CLIENT[1]}"; read -r -t $((60 * PATIENCE)) -u "${CLI
 is_clean() { our ceph pg stat | grep -q "8 pgs: 8 active+clean"; }
 
 cluster_up --osds 3
-our ceph osd pool create p 8 2>/dev/null
+our ceph osd pool create p 8 --autoscale-mode off 2>/dev/null
 stop TERM "${DAEMONS[@]:1}"; stop TERM mon.a
 set_clock +0
 for name in "${DAEMONS[@]}"; do start "$name"; done

@@ -6,7 +6,7 @@
 # shellcheck source=tests/clients/mon/support/lib.sh
 . "$(dirname "$0")/support/lib.sh"
 cluster_up --mons 3 --osds 3
-our ceph osd pool create p 4 2>/dev/null
+our ceph osd pool create p 4 --autoscale-mode off 2>/dev/null
 echo kept | our rados -p p put o -
 our ceph auth get mon. -o "$T/keyring" 2>/dev/null
 our ceph config-key set last before 2>/dev/null
