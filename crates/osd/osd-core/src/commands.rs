@@ -28,6 +28,7 @@ const COMMANDS: &[(&str, &str, bool)] = &[
     ("dump_historic_slow_ops", "show slowest recent ops", false),
     ("dump_historic_ops", "show recent ops", false),
     ("dump_historic_ops_by_duration", "show slowest recent ops, sorted by duration", false),
+    ("dump_recovery_reservations", "show recovery reservations", false),
     ("config show", "dump current config settings", false),
     ("config get name=var,type=CephString", "config get <field>: get the config value", false),
     (
@@ -148,6 +149,7 @@ impl OsdCore {
             "dump_historic_ops" => Ok(self.tracker.dump_history(self.now, false)),
             "dump_historic_ops_by_duration" => Ok(self.tracker.dump_history(self.now, true)),
             "dump_historic_slow_ops" => Ok(self.tracker.dump_slow(self.now)),
+            "dump_recovery_reservations" => Ok(self.reservations.dump()),
             "config show" => Ok(json!(self.options())),
             "config get" => {
                 let var = arg("var");
@@ -225,10 +227,9 @@ impl OsdCore {
             ("osd_map_cache_size", c.map_cache.to_string()),
             ("osd_min_pg_log_entries", c.pg.min_log_entries.to_string()),
             ("osd_max_pg_log_entries", c.pg.max_log_entries.to_string()),
-            ("osd_recovery_max_active", c.pg.recovery_max_active.to_string()),
-            ("osd_recovery_max_chunk", c.pg.recovery_chunk_bytes.to_string()),
         ]
         .into_iter()
+        .chain(self.pacing_options())
         .chain(c.limits.clone().options().map(|(k, v)| (k, v.to_string())))
         .map(|(k, v)| (k.to_owned(), v))
         .collect()
@@ -245,6 +246,9 @@ impl OsdCore {
                 .map(Duration::from_secs_f64)
                 .ok_or_else(bad)
         };
+        if let Some(accepted) = self.set_pacing_option(name, value) {
+            return if accepted { Ok(()) } else { Err(bad()) };
+        }
         let limit = self.cfg.limits.options().into_iter().find(|(k, _)| *k == name).map(|(_, limit)| limit);
         if let Some(limit) = limit {
             // Stock's own forms: with units, and 0 for no limit.

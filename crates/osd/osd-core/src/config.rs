@@ -50,6 +50,8 @@ pub struct OsdConfig {
     pub heartbeat: HbConfig,
     /// Placement groups.
     pub pg: PgConfig,
+    /// The pace of background jobs.
+    pub pacing: pg::Pacing,
     /// Limits of clients' requests.
     pub limits: Limits,
     /// `mgr_stats_period`: how often statistics go to the manager without cause.
@@ -81,6 +83,7 @@ impl OsdConfig {
             crush_weight: 0.0,
             heartbeat: HbConfig::default(),
             pg: PgConfig::default(),
+            pacing: pg::Pacing::default(),
             limits: Limits::default(),
             stats_period: Duration::from_secs(5),
             stats_delay: Duration::from_millis(100),

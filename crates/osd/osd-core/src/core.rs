@@ -93,7 +93,9 @@ pub struct OsdCore {
     pub(crate) rooms: pg::Rooms,
     pub(crate) room_work: RoomWork,
     pub(crate) budget: pg::Budget,
-    pub(crate) budget_waiters: BTreeSet<SpgId>,
+    pub(crate) reservations: pg::Reservations,
+    /// The shell has been asked for a tick by then.
+    pub(crate) next_tick: Duration,
     pub(crate) tokens: VecDeque<(CommitToken, TokenOwner)>,
     pub(crate) next_token: u64,
     pub(crate) waiting: VecDeque<WaitingOp>,
@@ -223,8 +225,9 @@ impl OsdCore {
             // A number that no earlier process has used; the rest of the bits are for counting on.
             rooms: pg::Rooms::new(random() >> 1),
             room_work: Default::default(),
-            budget: pg::Budget::default(),
-            budget_waiters: BTreeSet::new(),
+            budget: pg::Budget::new(cfg.pacing.clone()),
+            reservations: pg::Reservations::new(cfg.pacing.max_backfills),
+            next_tick: Duration::MAX,
             hb: Heartbeats::new(cfg.heartbeat),
             cfg,
             sb,
@@ -303,6 +306,7 @@ impl OsdCore {
         self.settle_dropped(store);
         self.settle_premerges();
         self.settle_copies(store);
+        self.settle_jobs(store);
         self.settle_leases(store);
         self.settle_acks(store);
         self.settle_room(store);
@@ -451,20 +455,18 @@ impl OsdCore {
             for (session, tid) in self.tracker.sweep(self.now) {
                 self.out.push(OsdEffect::Dropped { session, tid });
             }
+            self.reservations.retain(|pgid| self.pgs.contains_key(&pgid));
             self.tick_boot();
             self.tick_fullness(store);
             self.trim_maps(store);
-        }
-        if self.budget.is_open(self.mono) {
-            for pgid in std::mem::take(&mut self.budget_waiters) {
-                self.pg_event(pgid, pg::PgEvent::BudgetRefilled, store);
-            }
         }
         self.tick_heartbeats();
         self.tick_reports(store);
         self.repeat_copies(store);
         let next = if self.mgr.stats_dirty { self.cfg.stats_delay } else { Duration::from_secs(1) };
-        self.out.push(OsdEffect::WakeIn(next.min(self.next_ping())));
+        let next = next.min(self.next_ping());
+        self.next_tick = self.mono + next;
+        self.out.push(OsdEffect::WakeIn(next));
     }
 
     /// A map message for a peer that has maps up to `have`: what follows, as incrementals where we can.

@@ -20,6 +20,7 @@ mod level;
 mod loads;
 mod maps;
 pub mod mapstore;
+mod pacing;
 mod peers;
 mod pgs;
 mod reports;

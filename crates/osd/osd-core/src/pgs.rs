@@ -66,6 +66,7 @@ impl OsdCore {
             leases: &mut self.leases,
             rooms: &mut self.rooms,
             budget: &mut self.budget,
+            reservations: &mut self.reservations,
             store,
             next_token: &mut self.next_token,
             random: &mut *self.random,
@@ -125,7 +126,7 @@ impl OsdCore {
                 self.lease_work.wanted.extend(osds);
             }
             PgEffect::NeedRoom => drop(self.room_work.waiting.insert(pgid)),
-            PgEffect::NeedBudget => drop(self.budget_waiters.insert(pgid)),
+            PgEffect::NeedBudget(request) => self.budget.enqueue(pgid, request),
             PgEffect::RequestUpThru(epoch) => self.want_up_thru(epoch),
             PgEffect::RequestPgTemp { pgid, osds } => self.want_pg_temp(pgid, osds),
             PgEffect::StatsDirty => self.stats_changed(),
@@ -283,6 +284,7 @@ impl OsdCore {
             leases: &mut self.leases,
             rooms: &mut self.rooms,
             budget: &mut self.budget,
+            reservations: &mut self.reservations,
             store,
             next_token: &mut self.next_token,
             random: &mut *self.random,

@@ -63,6 +63,10 @@ impl OsdCore {
                 self.tracker.loads.ask(queries, self.cfg.whoami);
                 self.send_stats(store);
             }
+            messages::MOsdForceRecovery::KIND => {
+                let Some(m) = self.decoded(&msg) else { return };
+                self.on_force_recovery(&m, store);
+            }
             // Commands to an OSD come on sessions of their own.
             MMgrCommand::KIND | MCommand::KIND => {}
             _ => {}

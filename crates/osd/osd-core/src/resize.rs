@@ -76,6 +76,7 @@ impl OsdCore {
         map: &Arc<OsdMap>,
         store: &mut dyn ObjectStore,
     ) -> Result<(), StoreError> {
+        self.reservations.retain(|pgid| !family.contains(&pgid));
         let mut parts = Vec::new();
         for pgid in family {
             let Some(mut slot) = self.pgs.remove(pgid) else { continue };

@@ -4,7 +4,7 @@ use pg::{ClusterMap, Fullness, Placement, PoolView, Ratios};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use types::osdmap::{OsdMap, flag, state};
-use types::pool::{PoolType, flag as pool_flag};
+use types::pool::{PoolOpt, PoolType, flag as pool_flag, opt};
 use types::{EntityAddr, Epoch, OsdId, PgId, PoolId, SnapId};
 
 /// A shared map.
@@ -44,6 +44,10 @@ impl ClusterMap for MapView {
             pool_snaps,
             replicated: p.kind == PoolType::Replicated,
             last_force_op_resend: p.last_force_op_resend,
+            recovery_priority: match p.opts.0.get(&opt::RECOVERY_PRIORITY) {
+                Some(PoolOpt::Int(priority)) => *priority,
+                _ => 0,
+            },
         })
     }
 
@@ -104,6 +108,9 @@ impl ClusterMap for MapView {
     }
     fn no_backfill(&self) -> bool {
         self.0.has_flag(flag::NOBACKFILL)
+    }
+    fn no_rebalance(&self) -> bool {
+        self.0.has_flag(flag::NOREBALANCE)
     }
     fn no_snaptrim(&self) -> bool {
         self.0.has_flag(flag::NOSNAPTRIM)

@@ -74,6 +74,13 @@ fn osd_config(config: &Config, number: i32, size_bytes: u64) -> anyhow::Result<O
     for (name, limit) in c.limits.options() {
         *limit = config.uint(name);
     }
+    c.pacing.rotational = c.device_class == "hdd";
+    for (name, count) in c.pacing.counts() {
+        *count = config.uint(name);
+    }
+    for (name, sleep) in c.pacing.sleeps() {
+        *sleep = config.secs(name);
+    }
     c.heartbeat.interval = config.secs("osd_heartbeat_interval");
     c.heartbeat.grace = config.secs("osd_heartbeat_grace");
     Ok(c)
@@ -210,6 +217,7 @@ fn register_commands(shell: &Rc<Shell>, process: &Process) {
         ("dump_historic_ops", "show recent ops"),
         ("dump_historic_ops_by_duration", "show slowest recent ops, sorted by duration"),
         ("dump_historic_slow_ops", "show slowest recent ops"),
+        ("dump_recovery_reservations", "show recovery reservations"),
         ("flush_pg_stats", "flush pg stats"),
         ("get_latest_osdmap", "force osd to update the latest map from the mon"),
     ] {

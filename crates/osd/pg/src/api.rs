@@ -1,10 +1,11 @@
 //! The types at the border of a PG: [`PgEvent`] goes in, [`PgEffect`] comes out, [`PgCtx`] is lent for each
 //! call, and [`ClientOp`] is a client's request.
 
-use crate::budget::Budget;
+use crate::budget::{Budget, BudgetRequest};
 use crate::lease::Leases;
 use crate::map::ClusterMap;
 use crate::msg::PgMsg;
+use crate::reservations::Reservations;
 use crate::room::Rooms;
 use bytes::Bytes;
 use levels::StorageLevel;
@@ -124,7 +125,7 @@ pub enum PgEvent {
     SessionReset(SessionId),
     /// A transaction of ours is durable.
     Committed(CommitToken),
-    /// Time passes (about once a second): recovery throttling, watch timeouts, trimming.
+    /// Time passes (about once a second): watch timeouts, trimming.
     Tick,
     /// Some OSD has granted us a lease since [`PgEffect::NeedLease`].
     LeaseRenewed,
@@ -134,6 +135,15 @@ pub enum PgEvent {
     Fetched,
     /// Background jobs may go on after [`PgEffect::NeedBudget`].
     BudgetRefilled,
+    /// This PG has gained or lost a slot ([`Reservations::next_changed`]).
+    ReservationChanged,
+    /// An operator's order to recover or backfill this PG before others.
+    Force {
+        /// `FORCED_RECOVERY`, `FORCED_BACKFILL` or both, of [`crate::state`].
+        bits: u64,
+        /// False takes the order back.
+        on: bool,
+    },
     /// The contents that a [`PgEffect::CopyFrom`] asked for; none when the client is gone and the op with it.
     Copied {
         /// The op that waits for them.
@@ -144,6 +154,19 @@ pub enum PgEvent {
     /// This copy of the object is damaged: the primary gets it again from another member. Nobody sends this
     /// yet; scrub will.
     Repair(HObject),
+}
+
+impl PgEvent {
+    /// True for a client's request, also when its primary replicates it.
+    pub(crate) fn is_for_a_client(&self) -> bool {
+        match self {
+            PgEvent::ClientOp(_) => true,
+            PgEvent::Message { msg: PgMsg::RepOp(r), .. } => {
+                r.entries.last().is_some_and(|e| e.reqid != ReqId::default())
+            }
+            _ => false,
+        }
+    }
 }
 
 /// An order of a PG to its surroundings. Orders are carried out in their sequence.
@@ -189,8 +212,8 @@ pub enum PgEffect {
     /// Changes wait for room, here or at members (who are in [`Rooms::questions`]): say
     /// [`PgEvent::RoomPromised`] when some is promised.
     NeedRoom,
-    /// A background job waits for the I/O budget: say [`PgEvent::BudgetRefilled`] when there is some.
-    NeedBudget,
+    /// A background job waits for the I/O budget: give it to [`Budget::enqueue`].
+    NeedBudget(BudgetRequest),
     /// The monitors must record that we are alive in this epoch before we can activate (`osd_alive`).
     RequestUpThru(Epoch),
     /// The monitors should let these OSDs act for the PG; empty takes the wish back (`osd_pg_temp`).
@@ -249,6 +272,8 @@ pub struct PgCtx<'a> {
     pub rooms: &'a mut Rooms,
     /// The I/O budget of background jobs, shared by its PGs.
     pub budget: &'a mut Budget,
+    /// The slots for recovery and backfill, shared by its PGs.
+    pub reservations: &'a mut Reservations,
     /// The local store, shared by all PGs of the OSD.
     pub store: &'a mut dyn ObjectStore,
     /// Where commit tokens come from: the OSD's counter, one up for each queued transaction.
@@ -279,18 +304,12 @@ pub struct PgConfig {
     pub max_log_entries: usize,
     /// `osd_pg_log_dups_tracked`: requests remembered, entries included.
     pub dups_tracked: usize,
-    /// `osd_recovery_max_active`: objects in recovery at once, per PG.
-    pub recovery_max_active: usize,
-    /// `osd_max_push_cost` / `osd_recovery_max_chunk`: bytes per piece.
-    pub recovery_chunk_bytes: u64,
-    /// Recovery bytes started per tick while clients are active; all that fits when they are not.
-    pub recovery_bytes_per_tick: u64,
     /// Families per backfill scan (`osd_backfill_scan_max`).
     pub backfill_scan_max: u32,
     /// Peer messages held for a newer map at most.
     pub held_messages_max: usize,
-    /// Clones trimmed per tick.
-    pub snap_trim_per_tick: usize,
+    /// Objects in one transaction of a copy's removal.
+    pub removal_step: usize,
     /// A bug to show that the cluster tests see it.
     #[cfg(feature = "planted")]
     pub planted: Option<Planted>,
@@ -321,6 +340,9 @@ pub enum Planted {
     SplitForgetsMissing,
     MergeForgetsRequests,
     MergeTrustsOldCopy,
+    IgnoreReservations,
+    LeakReservation,
+    HalfRemovedCounts,
 }
 impl Default for PgConfig {
     fn default() -> Self {
@@ -329,12 +351,9 @@ impl Default for PgConfig {
             min_log_entries: 3000,
             max_log_entries: 10_000,
             dups_tracked: 3000,
-            recovery_max_active: 4,
-            recovery_chunk_bytes: 1 << 20,
-            recovery_bytes_per_tick: 32 << 20,
             backfill_scan_max: 256,
             held_messages_max: 4096,
-            snap_trim_per_tick: 16,
+            removal_step: 30,
             #[cfg(feature = "planted")]
             planted: None,
         }

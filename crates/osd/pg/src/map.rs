@@ -45,6 +45,8 @@ pub struct PoolView {
     pub replicated: bool,
     /// `last_force_op_resend` (newest form): ops from older maps are resent by clients.
     pub last_force_op_resend: Epoch,
+    /// The option `recovery_priority`, from -10 to 10.
+    pub recovery_priority: i64,
 }
 
 /// One OSDMap, as a PG sees it.
@@ -95,6 +97,10 @@ pub trait ClusterMap {
     }
     /// `nobackfill` flag.
     fn no_backfill(&self) -> bool {
+        false
+    }
+    /// `norebalance` flag.
+    fn no_rebalance(&self) -> bool {
         false
     }
     /// `nosnaptrim` flag.

@@ -71,6 +71,14 @@ pub enum PgMsg {
     BackfillProgress(BackfillProgress),
     /// Primary, clean, tells a stray that its copy is not needed.
     Remove(Remove),
+    /// Primary asks a receiver of objects for a slot, or changes the priority of its request.
+    Reserve(Reserve),
+    /// The slot was granted, or preempted.
+    ReserveReply(ReserveReply),
+    /// Primary does not need the slot any more.
+    Release(Release),
+    /// A copy whose OSD has clients asks its primary to wait with further pieces.
+    Pause(Pause),
 }
 
 record! {
@@ -309,6 +317,38 @@ record! {
         history: PgHistory,
     }
 }
+record! {
+    /// See [`PgMsg::Reserve`].
+    Reserve, "pg reserve" {
+        /// The request's number in this interval.
+        id: u64,
+        /// Higher goes first.
+        priority: u8,
+    }
+}
+record! {
+    /// See [`PgMsg::ReserveReply`].
+    ReserveReply, "pg reserve reply" {
+        /// The request's number.
+        id: u64,
+        /// False when it was preempted: the request waits again.
+        granted: bool,
+    }
+}
+record! {
+    /// See [`PgMsg::Release`].
+    Release, "pg release" {
+        /// The request's number.
+        id: u64,
+    }
+}
+record! {
+    /// See [`PgMsg::Pause`].
+    Pause, "pg pause" {
+        /// For how long.
+        micros: u32,
+    }
+}
 
 impl RepOp {
     fn encode_split(&self, e: &mut Encoder, data: &mut Vec<Bytes>) {
@@ -432,6 +472,7 @@ tags! {
         10 Pull(Pull) V1, 11 PullMiss(PullMiss) V1, 13 PushAck(PushAck) V1, 14 Scan(Scan) V1,
         15 ScanReply(ScanReply) V1, 16 BackfillProgress(BackfillProgress) V1, 17 Remove(Remove) V1,
         18 NoRoom(NoRoom) V1,
+        40 Reserve(Reserve) V2, 41 ReserveReply(ReserveReply) V2, 42 Release(Release) V2, 43 Pause(Pause) V2,
     }
     split { 8 RepOp(RepOp) V1, 12 Push(Push) V1 }
 }

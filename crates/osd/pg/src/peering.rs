@@ -472,7 +472,6 @@ impl Pg {
         self.primary.committed_to = self.info.last_update;
         self.primary.waiting_activation = self.primary.members.clone();
         self.primary.waiting_activation.insert(self.whoami);
-        self.primary.recovery_bytes_left = self.cfg.recovery_bytes_per_tick;
         let rests = self.find_older(ctx);
         self.activation_sent(ctx);
         for osd in self.primary.members.clone() {

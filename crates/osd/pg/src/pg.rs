@@ -11,7 +11,7 @@ use crate::msg::{Notify, PgMsg};
 use crate::persist::{self, MetaDelta, PgError};
 use crate::primary_state::{Incoming, Primary};
 use crate::resize::{Resize, announced_merge};
-use objstore::{CollId, CommitToken, ObjectStore, StoreError, Transaction, TxnOp};
+use objstore::{CollId, CommitToken, Fetch, ObjectStore, StoreError, Transaction, TxnOp};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use types::{EVersion, Epoch, HObject, OsdId, SpgId, Utime};
@@ -62,6 +62,8 @@ pub(crate) enum OnCommit {
     Pulled(HObject),
     /// History that says "clean" is durable: strays may go.
     CleanRecorded,
+    /// A step of the copy's removal is durable.
+    RemovalStep,
     /// The collection is gone.
     Removed,
 }
@@ -129,6 +131,7 @@ pub struct Pg {
     pub(crate) last_state_bits: u64,
     /// Interval in which objects were found damaged.
     pub(crate) inconsistent: bool,
+    pub(crate) jobs: crate::jobs::Jobs,
 }
 
 impl Pg {
@@ -217,6 +220,7 @@ impl Pg {
             reported_seq: 0,
             last_state_bits: 0,
             inconsistent: false,
+            jobs: Default::default(),
         }
     }
 
@@ -269,12 +273,16 @@ impl Pg {
             match event {
                 PgEvent::Committed(token) => self.committed(ctx, token),
                 PgEvent::Message { from, msg, .. } => ctx.rooms.arrived_with(from, &msg),
+                PgEvent::Fetched | PgEvent::BudgetRefilled => self.removal_step(ctx),
                 _ => {}
             }
             return;
         }
         if matches!(event, PgEvent::Tick | PgEvent::Fetched | PgEvent::BudgetRefilled) {
             self.snap_index_ready(ctx);
+        }
+        if event.is_for_a_client() {
+            ctx.budget.note_client(ctx.mono);
         }
         match event {
             PgEvent::AdvMap(map) => self.adv_map(ctx, map),
@@ -292,6 +300,11 @@ impl Pg {
             PgEvent::RoomPromised => self.retry_for_room(ctx),
             PgEvent::Fetched => self.fetched(ctx),
             PgEvent::BudgetRefilled => self.run_jobs(ctx),
+            PgEvent::ReservationChanged => {
+                self.report_slot(ctx);
+                self.kick_recovery(ctx);
+            }
+            PgEvent::Force { bits, on } => self.force(ctx, bits, on),
             PgEvent::Repair(oid) => self.mark_corrupt(ctx, &oid),
         }
         self.publish(ctx);
@@ -305,8 +318,11 @@ impl Pg {
     /// Background jobs go on as far as reads and budget allow.
     fn run_jobs(&mut self, ctx: &mut PgCtx<'_>) {
         if self.is_primary() && !self.reset_due && self.state == PgState::Active {
+            self.store_pulled_pieces(ctx);
             self.kick_recovery(ctx);
+            self.trim_snaps(ctx);
         }
+        self.removal_step(ctx);
     }
 
     // ---- transactions -----------------------------------------------------------------------------------
@@ -384,6 +400,7 @@ impl Pg {
                 self.primary.clean_recorded = true;
                 self.purge_strays(ctx);
             }
+            OnCommit::RemovalStep => self.removal_committed(ctx),
             OnCommit::Removed => ctx.out.push(PgEffect::Gone(self.pgid)),
         }
     }
@@ -407,7 +424,7 @@ impl Pg {
         let pool = map.pool(self.pgid.pg.pool);
         if pool.is_none() {
             self.map = map;
-            self.remove_copy(ctx);
+            self.remove_with_pool(ctx);
             return;
         }
         let resize = self.pg_num().zip(pool).and_then(|(old, new)| Resize::of(self.pgid, old, new.pg_num));
@@ -499,6 +516,8 @@ impl Pg {
     /// Everything of the old interval is void: begins the new one in its role.
     fn start_interval(&mut self, ctx: &mut PgCtx<'_>) {
         let was = std::mem::take(&mut self.primary);
+        self.drop_reservations(ctx);
+        self.jobs.removal = None;
         self.engine.dropped_all();
         self.set_engine_active(ctx, false);
         let mut txn = Transaction::new();
@@ -535,29 +554,6 @@ impl Pg {
         PgMsg::Notify(Notify { info, past_intervals, ..Notify::default() })
     }
 
-    /// The copy goes: its pool is gone, or the primary does not need it.
-    pub(crate) fn remove_copy(&mut self, ctx: &mut PgCtx<'_>) {
-        self.primary = Primary::default();
-        self.waiting_for_active.clear();
-        for (from, _, msg) in std::mem::take(&mut self.held) {
-            ctx.rooms.arrived_with(from, &msg);
-        }
-        self.set_engine_active(ctx, false);
-        self.state = PgState::Gone;
-        *ctx.next_token += 1;
-        let token = CommitToken(*ctx.next_token);
-        let mut txn = Transaction::new();
-        txn.push(TxnOp::RemoveColl { coll: self.coll });
-        if let Err(e) = ctx.store.queue(txn, token) {
-            ctx.out.push(PgEffect::StoreFailed(format!("pg {}: {e}", self.pgid)));
-        }
-        self.pending.push_back(Pending {
-            token,
-            interval: self.interval(),
-            actions: vec![OnCommit::Removed],
-        });
-    }
-
     // ---- messages ---------------------------------------------------------------------------------------
 
     fn message(&mut self, ctx: &mut PgCtx<'_>, from: OsdId, epoch: Epoch, msg: PgMsg) {
@@ -591,11 +587,15 @@ impl Pg {
             PgMsg::Activate(a) if from_primary => self.on_activate(ctx, from, a),
             PgMsg::Share(s) if from_primary => self.on_share(ctx, s),
             PgMsg::RepOp(r) if from_primary => self.on_rep_op(ctx, from, r),
-            PgMsg::Pull(p) if from_primary => self.on_pull(ctx, from, p),
-            PgMsg::Push(p) => self.on_push(ctx, from, p),
-            PgMsg::Scan(s) if from_primary => self.on_scan(ctx, from, s),
-            PgMsg::BackfillProgress(p) if from_primary => self.on_backfill_progress(ctx, from, p),
+            PgMsg::Push(p) if primary => self.on_pulled_piece(ctx, from, p, Fetch::new(self.coll)),
+            PgMsg::Pull(_) | PgMsg::Push(_) | PgMsg::Scan(_) | PgMsg::BackfillProgress(_) if from_primary => {
+                assert!(self.on_job_message(ctx, from, &msg, &mut Fetch::new(self.coll)));
+            }
             PgMsg::Remove(r) if from_primary => self.on_remove(ctx, r),
+            PgMsg::Reserve(r) if from_primary => self.on_reserve(ctx, from, &r),
+            PgMsg::Release(r) if from_primary => self.on_release(ctx, &r),
+            PgMsg::ReserveReply(r) if primary => self.on_reserve_reply(ctx, from, &r),
+            PgMsg::Pause(p) if primary => self.on_pause(ctx, &p),
             PgMsg::Notify(n) if primary => self.on_notify(ctx, from, n),
             PgMsg::Log(l) if primary => self.on_log(ctx, from, l),
             PgMsg::ActivateAck(a) if primary => self.on_activate_ack(ctx, from, a),

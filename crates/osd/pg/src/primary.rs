@@ -34,7 +34,6 @@ impl Pg {
     // ---- intake ------------------------------------------------------------------------------------------
 
     pub(crate) fn client_op(&mut self, ctx: &mut PgCtx<'_>, op: Arc<ClientOp>) {
-        self.primary.client_active = true;
         if !self.is_primary() {
             return self.op_at_member(ctx, &op);
         }
@@ -537,9 +536,6 @@ impl Pg {
     // ---- time and watches -------------------------------------------------------------------------------
 
     pub(crate) fn tick(&mut self, ctx: &mut PgCtx<'_>) {
-        self.primary.recovery_bytes_left =
-            if self.primary.client_active { self.cfg.recovery_bytes_per_tick } else { u64::MAX };
-        self.primary.client_active = false;
         if !self.is_primary() || self.reset_due {
             return;
         }

@@ -88,12 +88,15 @@ pub(crate) struct Primary {
     pub unfound: BTreeSet<HObject>,
     /// Copies found damaged or absent, per object: not to be pulled from.
     pub bad_sources: BTreeMap<HObject, BTreeSet<OsdId>>,
-    pub recovery_bytes_left: u64,
-    pub client_active: bool,
+    pub reservation: crate::jobs::Reservation,
+    pub transfers: crate::jobs::Transfers,
+    pub in_recovery_step: bool,
+    pub recovery_due: bool,
     pub serving: Serving,
     pub backfills: BTreeMap<OsdId, Target>,
     pub snap_trimq: BTreeSet<SnapId>,
     pub snap_trimming: bool,
+    pub snap_trim: crate::jobs::SnapTrim,
 }
 impl Primary {
     /// All ops that were not answered, in the order they came in, for the next interval.
@@ -135,7 +138,6 @@ pub(crate) struct PriorSet {
 /// An object that arrives in pieces.
 pub(crate) struct Incoming {
     pub version: EVersion,
-    pub data_done: u64,
 }
 
 /// How far one copy of an object was sent.
@@ -184,6 +186,16 @@ pub(crate) struct Target {
     /// The target has no old objects between `started` and this head.
     pub swept: HObject,
     pub sweeping: bool,
+    /// The answer to a sweep, while our own versions are read.
+    pub sweep_reply: Option<(crate::msg::ScanReply, objstore::Fetch)>,
+    /// The reads for our next family.
+    pub fetch: Option<objstore::Fetch>,
+    /// Families that may be compared before the budget is asked again.
+    pub paid_families: u32,
+    /// Families up to here were found equal; the target has not been told.
+    pub equal_to: Option<HObject>,
+    /// A family that we cannot give, and the earliest time for another try.
+    pub stuck_at: Option<(HObject, Duration)>,
     /// Number of the final progress message.
     pub finish: Option<u64>,
 }
@@ -196,6 +208,11 @@ impl Target {
             remote: VecDeque::new(),
             swept: last_backfill.clone(),
             sweeping: false,
+            sweep_reply: None,
+            fetch: None,
+            paid_families: 0,
+            equal_to: None,
+            stuck_at: None,
             scanned: last_backfill,
             scanning: false,
             finish: None,

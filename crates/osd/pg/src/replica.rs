@@ -6,9 +6,9 @@ use crate::log::PgLog;
 use crate::merge;
 use crate::missing::Missing;
 use crate::msg::*;
-use crate::persist::{MetaDelta, is_user_object};
+use crate::persist::MetaDelta;
 use crate::pg::{OnCommit, Pg, PgState};
-use objstore::{Transaction, TxnOp};
+use objstore::Transaction;
 use types::{EVersion, HObject, OsdId};
 
 impl Pg {
@@ -160,96 +160,7 @@ impl Pg {
         let member = self.placement.up.contains(&self.whoami) || self.placement.acting.contains(&self.whoami);
         // Only when the primary was clean in the very interval in which we are a stray.
         if self.state == PgState::Stray && !member && r.history.last_epoch_clean >= self.interval() {
-            self.remove_copy(ctx);
+            self.remove_stray(ctx);
         }
-    }
-
-    // ---- backfill target --------------------------------------------------------------------------------
-
-    pub(crate) fn on_scan(&mut self, ctx: &mut PgCtx<'_>, from: OsdId, s: Scan) {
-        if self.state != PgState::ReplicaActive {
-            return;
-        }
-        let (objects, end) = self.list_families(ctx, &s.after, s.max as usize);
-        let objects = objects
-            .into_iter()
-            .map(|o| {
-                let v = self.engine.object_version(&*ctx.store, self.coll, &o).unwrap_or_default();
-                (o, v)
-            })
-            .collect();
-        self.send(ctx, from, PgMsg::ScanReply(ScanReply { after: s.after, end, objects }));
-    }
-
-    /// Objects of up to `max` families of head and clones behind the head `after`, and up to which head the
-    /// list is complete.
-    pub(crate) fn list_families(
-        &self,
-        ctx: &PgCtx<'_>,
-        after: &HObject,
-        max: usize,
-    ) -> (Vec<HObject>, HObject) {
-        let mut out: Vec<HObject> = Vec::new();
-        let mut heads = 0;
-        let mut last: Option<HObject> = None;
-        loop {
-            let Ok(page) = ctx.store.list(self.coll, last.as_ref().unwrap_or(after), 128) else {
-                return (out, HObject::MAX);
-            };
-            let full = page.len() == 128;
-            for o in page {
-                if last.as_ref() == Some(&o) {
-                    continue; // pages begin with where the one before ended
-                }
-                last = Some(o.clone());
-                if !is_user_object(self.pgid, &o) || o.head() <= *after {
-                    continue;
-                }
-                if out.last().map(HObject::head) != Some(o.head()) {
-                    if heads == max {
-                        let end = out.last().map_or_else(|| after.clone(), HObject::head);
-                        return (out, end);
-                    }
-                    heads += 1;
-                }
-                out.push(o);
-            }
-            if !full {
-                return (out, HObject::MAX);
-            }
-        }
-    }
-
-    pub(crate) fn on_backfill_progress(&mut self, ctx: &mut PgCtx<'_>, from: OsdId, p: BackfillProgress) {
-        if self.state != PgState::ReplicaActive {
-            return;
-        }
-        let mut txn = Transaction::new();
-        for oid in &p.remove {
-            self.remove_object(ctx, oid, &mut txn);
-        }
-        if p.last_backfill > self.info.last_backfill {
-            self.info.last_backfill = p.last_backfill;
-        }
-        self.info.counters = p.counters;
-        self.complete_to();
-        let ack = RepOpAck { seq: p.seq, last_complete: self.info.last_complete };
-        self.queue(ctx, txn, MetaDelta::default(), vec![OnCommit::Send(from, PgMsg::RepOpAck(ack))]);
-    }
-
-    // ---- pieces of objects ------------------------------------------------------------------------------
-
-    /// A pulled (primary) or pushed (member) object is whole: what to change besides its bytes.
-    pub(crate) fn recovered_locally(&mut self, oid: &HObject, version: EVersion, meta: &mut MetaDelta) {
-        if self.missing.get(oid).is_some_and(|i| i.need == version) {
-            self.missing.remove(oid);
-            meta.missing_gone(oid);
-            self.complete_to();
-        }
-    }
-    /// Puts a whole object in place of what is there.
-    pub(crate) fn replace_object(&self, ctx: &PgCtx<'_>, p: &Push, txn: &mut Transaction) {
-        self.engine.recovered(&*ctx.store, self.coll, &p.oid, &p.snaps, txn);
-        txn.push(TxnOp::Remove { coll: self.coll, oid: p.oid.clone() });
     }
 }

@@ -34,23 +34,7 @@ impl Pg {
                 if self.primary.clean && !self.any_missing() {
                     s |= state::CLEAN;
                 }
-                let missing = self.any_missing();
-                if missing {
-                    s |= state::DEGRADED;
-                    let all = || self.primary.members.iter().chain([&self.whoami]);
-                    s |= if self.primary.recovering.is_empty()
-                        && all().any(|o| self.is_without_room(*o, false))
-                    {
-                        state::RECOVERY_TOOFULL
-                    } else if self.primary.recovering.is_empty() {
-                        state::RECOVERY_WAIT
-                    } else {
-                        state::RECOVERING
-                    };
-                } else if !self.primary.backfill_targets.is_empty() {
-                    let full = self.primary.backfill_targets.iter().all(|o| self.is_without_room(*o, true));
-                    s |= if full { state::BACKFILL_TOOFULL } else { state::BACKFILLING };
-                }
+                s |= self.recovery_state();
                 if !self.primary.unfound.is_empty() {
                     s |= state::RECOVERY_UNFOUND;
                 }
@@ -70,6 +54,7 @@ impl Pg {
             if self.is_premerge() {
                 s |= state::PREMERGE;
             }
+            s |= self.jobs.forced;
             if never_active {
                 s |= state::CREATING;
             }

@@ -78,6 +78,10 @@ fn all() -> Vec<PgMsg> {
         }),
         PgMsg::BackfillProgress(BackfillProgress { remove: vec![oid("x")], ..Default::default() }),
         PgMsg::Remove(Remove { history }),
+        PgMsg::Reserve(Reserve { id: 3, priority: 151 }),
+        PgMsg::ReserveReply(ReserveReply { id: 3, granted: true }),
+        PgMsg::Release(Release { id: 3 }),
+        PgMsg::Pause(Pause { micros: 2200 }),
     ]
 }
 

@@ -17,6 +17,7 @@ pub mod net;
 pub mod oracle;
 pub mod osd;
 pub mod osd_shell;
+mod pacing;
 pub mod requests;
 pub mod resize;
 pub mod run;

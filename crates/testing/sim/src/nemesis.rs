@@ -103,7 +103,7 @@ pub struct Nemesis {
     pub grace_secs: u64,
     log_entries: usize,
     out_after_secs: u64,
-    chunk: u64,
+    pub(crate) chunk: u64,
     /// These lose power when the next write is acknowledged.
     pub(crate) ambush: Option<Vec<usize>>,
     /// OSDs that the operator has taken out.
@@ -162,7 +162,7 @@ impl Nemesis {
             min_log_entries: self.log_entries,
             max_log_entries: self.log_entries * 2,
             dups_tracked: 3000,
-            recovery_chunk_bytes: self.chunk,
+            removal_step: 3,
             ..PgConfig::default()
         }
     }

@@ -98,6 +98,7 @@ impl World {
         cfg.heartbeat.report_again = Duration::from_secs(2);
         cfg.beacon_interval = Duration::from_secs(60);
         cfg.pg = self.nemesis.pg_config();
+        cfg.pacing = self.pacing();
         cfg.pg.planted = match self.opts.inject {
             Some(Inject::SplitForgetsRequests) => Some(pg::Planted::SplitForgetsRequests),
             Some(Inject::SplitForgetsMissing) => Some(pg::Planted::SplitForgetsMissing),
@@ -108,6 +109,8 @@ impl World {
             Some(Inject::ReplicaShowsUncommitted) => Some(pg::Planted::ReplicaShowsUncommitted),
             Some(Inject::ReplicaWithoutLease) => Some(pg::Planted::ReplicaWithoutLease),
             Some(Inject::NoWaitForReplicas) => Some(pg::Planted::NoWaitForReplicas),
+            Some(Inject::IgnoreReservations) => Some(pg::Planted::IgnoreReservations),
+            Some(Inject::LeakReservation) => Some(pg::Planted::LeakReservation),
             Some(Inject::AckBeforeSync) | None => None,
         };
         let mut dice = Dice::stream(self.rng.roll(), 7);
@@ -170,6 +173,7 @@ impl World {
         for e in effects {
             self.osd_effect(i, e);
         }
+        self.check_reservations(i);
         self.early_commits(i);
         self.kick_disk(i);
     }

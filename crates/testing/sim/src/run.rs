@@ -148,7 +148,7 @@ impl World {
         if self.clients.iter().any(|c| !c.ops.is_empty() || !c.pool_ops.is_empty()) {
             return false;
         }
-        self.unclean().is_empty()
+        self.unclean().is_empty() && self.unfinished_jobs().is_empty()
     }
 
     fn all_pgs(&self) -> Vec<PgId> {
@@ -238,7 +238,7 @@ impl World {
                 out += &format!("client {c}: snapshot requests wait: {:?}\n", cl.pool_ops);
             }
         }
-        for u in self.unclean() {
+        for u in self.unclean().into_iter().chain(self.unfinished_jobs()) {
             out += &u;
             out.push('\n');
         }

@@ -62,11 +62,15 @@ pub enum Inject {
     ReplicaWithoutLease,
     /// New primaries wait for older primaries' leases, but not for those of replicas.
     NoWaitForReplicas,
+    /// Primaries recover without waiting for their reservations.
+    IgnoreReservations,
+    /// A member keeps its slot for the primary when the interval ends.
+    LeakReservation,
 }
 
 impl Inject {
     /// All of them, by name.
-    pub const ALL: [(&'static str, Inject); 10] = [
+    pub const ALL: [(&'static str, Inject); 12] = [
         ("ack-before-sync", Inject::AckBeforeSync),
         ("split-forgets-requests", Inject::SplitForgetsRequests),
         ("split-forgets-missing", Inject::SplitForgetsMissing),
@@ -77,6 +81,8 @@ impl Inject {
         ("replica-shows-uncommitted", Inject::ReplicaShowsUncommitted),
         ("replica-without-lease", Inject::ReplicaWithoutLease),
         ("no-wait-for-replicas", Inject::NoWaitForReplicas),
+        ("ignore-reservations", Inject::IgnoreReservations),
+        ("leak-reservation", Inject::LeakReservation),
     ];
 }
 

@@ -44,6 +44,18 @@ fn acknowledging_before_the_journal_has_synced_is_found() {
     assert_eq!(without.violation, None, "seed {seed} is clean without the bug");
 }
 
+#[test]
+fn recovery_without_its_reservation_and_a_leaked_reservation_are_found() {
+    for (bug, symptom) in [
+        (Inject::IgnoreReservations, "beyond osd_max_backfills"),
+        (Inject::LeakReservation, "has reservations"),
+    ] {
+        let opts = Options { inject: Some(bug), ..Options::default() };
+        let found = (1..=100).find_map(|seed| guard(seed, opts.clone()).violation);
+        assert!(found.as_ref().is_some_and(|(text, _)| text.contains(symptom)), "{bug:?}: {found:?}");
+    }
+}
+
 fn islands_find(bug: Inject) {
     let only = Some(Kind::Island);
     let opts = Options { inject: Some(bug), only, ..Options::default() };

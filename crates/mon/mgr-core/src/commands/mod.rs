@@ -9,6 +9,7 @@ pub(crate) mod balancer;
 mod config_show;
 pub(crate) mod crash;
 mod devices;
+mod force;
 mod fs_status;
 mod osd_df;
 mod osds;
@@ -24,12 +25,13 @@ mod services;
 
 pub use run::Run;
 
-const TABLES: [&[(&str, Run)]; 15] = [
+const TABLES: [&[(&str, Run)]; 16] = [
     autoscale::TABLE,
     balancer::TABLE,
     config_show::TABLE,
     crash::TABLE,
     devices::TABLE,
+    force::TABLE,
     fs_status::TABLE,
     osd_df::TABLE,
     osds::TABLE,

@@ -1,5 +1,4 @@
-//! Orders to OSDs: `pg scrub`, `osd scrub`, `osd pool scrub` and their deep and repairing forms. And
-//! priorities for recovery, which no OSD takes.
+//! Orders to OSDs: `pg scrub`, `osd scrub`, `osd pool scrub` and their deep and repairing forms.
 
 use super::args::{joined, osds_arg};
 use super::run::Run::{self, Change};
@@ -7,7 +6,6 @@ use crate::{Cluster, Manager, Orders};
 use command::{Answer, Ask, fail, need, text, text_outs};
 use messages::{MOsdScrub2, Message};
 use std::collections::BTreeMap;
-use types::pgstat::pg_state;
 use types::{Errno, OsdId, PgId, SpgId};
 
 pub(super) const TABLE: &[(&str, Run)] = &[
@@ -20,14 +18,6 @@ pub(super) const TABLE: &[(&str, Run)] = &[
     ("osd pool scrub", Change(scrub_pools)),
     ("osd pool deep-scrub", Change(scrub_pools)),
     ("osd pool repair", Change(scrub_pools)),
-    ("pg force-recovery", Change(force)),
-    ("pg force-backfill", Change(force)),
-    ("pg cancel-force-recovery", Change(force)),
-    ("pg cancel-force-backfill", Change(force)),
-    ("osd pool force-recovery", Change(force)),
-    ("osd pool force-backfill", Change(force)),
-    ("osd pool cancel-force-recovery", Change(force)),
-    ("osd pool cancel-force-backfill", Change(force)),
 ];
 
 /// The last word of the command: `scrub`, `deep-scrub` or `repair`.
@@ -108,54 +98,4 @@ fn scrub_pools(mgr: &mut Manager, cluster: &Cluster<'_>, out: &mut Orders, a: &A
     }
     need(a, "who")?;
     text("")
-}
-
-/// The PGs that a command names, by id or by pool, and complaints about those that are none.
-fn pgs_arg(mgr: &Manager, cluster: &Cluster<'_>, a: &Ask) -> Result<(Vec<PgId>, String), (Errno, String)> {
-    let (mut pgs, mut text) = (Vec::new(), String::new());
-    if a.prefix.starts_with("osd pool") {
-        for n in a.list("who") {
-            match cluster.osdmap.pool_by_name(&n) {
-                Some(id) => pgs.extend(mgr.pgmap.pool_pgs(id).map(|(pg, _)| *pg)),
-                None => return Err((Errno::ENOENT, format!("unrecognized pool '{n}'"))),
-            }
-        }
-        return Ok((pgs, text));
-    }
-    for t in a.list("pgid") {
-        match t.parse::<PgId>() {
-            Ok(pg) if cluster.osdmap.pg_exists(pg) => pgs.push(pg),
-            Ok(pg) => text += &format!("pg {pg} does not exist; "),
-            Err(()) => text += &format!("invalid pgid '{t}'; "),
-        }
-    }
-    if pgs.is_empty() {
-        let code = if text.starts_with("invalid") { Errno::EINVAL } else { Errno::ENOENT };
-        return Err((code, text + "\n"));
-    }
-    Ok((pgs, text))
-}
-
-/// Priority for the recovery of some PGs. Our OSDs take no such order, because recovery has one queue. So
-/// only a request that needs no order is answered with success.
-fn force(mgr: &mut Manager, cluster: &Cluster<'_>, _: &mut Orders, a: &Ask) -> Answer {
-    let (pgs, mut text) = pgs_arg(mgr, cluster, a)?;
-    let backfill = a.prefix.ends_with("backfill");
-    let needs = match backfill {
-        true => pg_state::DEGRADED | pg_state::BACKFILL_WAIT | pg_state::BACKFILLING,
-        false => pg_state::DEGRADED | pg_state::RECOVERY_WAIT | pg_state::RECOVERING,
-    };
-    for pg in pgs {
-        let state = mgr.pgmap.pgs.get(&pg).map_or(0, |s| s.state);
-        if a.prefix.contains("cancel") {
-            text += &format!("pg {pg} {} not forced; ", if backfill { "backfill" } else { "recovery" });
-        } else if state & needs == 0 {
-            text +=
-                &format!("pg {pg} doesn't require {}; ", if backfill { "backfilling" } else { "recovery" });
-        } else {
-            let text = format!("the recovery of pg {pg} cannot be forced: not supported");
-            return fail(Errno::EOPNOTSUPP, text);
-        }
-    }
-    text_outs("", text + "\n")
 }

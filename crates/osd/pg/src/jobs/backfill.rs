@@ -13,93 +13,140 @@
 //! The target stores its progress, `last_backfill`, durably. So an interrupted backfill goes on from there.
 
 use crate::api::{PgCtx, PgEffect};
+use crate::budget::Job;
+use crate::jobs::backfill_target::Listing;
+use crate::jobs::transfer::Transfer;
 use crate::msg::{BackfillProgress, PgMsg, PushAck, Scan, ScanReply};
 use crate::pg::{Pg, PgState};
 use crate::primary_state::{Family, Sent, Target};
-use objstore::StoreError;
-use std::collections::BTreeMap;
+use objstore::{Fetch, attempt};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 use types::{EVersion, HObject, OsdId};
 
+/// One payment to the budget covers so many families that are equal at both ends, or one that is copied.
+const EQUAL_FAMILIES: u32 = 32;
+/// An object without a readable version is looked at again after this.
+const UNREADABLE_RETRY: Duration = Duration::from_secs(30);
+
 impl Pg {
-    /// Moves every target on as far as limits allow.
-    pub(crate) fn backfill_step(&mut self, ctx: &mut PgCtx<'_>) {
-        if self.map.no_backfill() {
-            return;
+    /// The targets whose backfill could go on.
+    pub(crate) fn ready_targets(&self, ctx: &PgCtx<'_>) -> BTreeSet<OsdId> {
+        let only_moves = self.placement.acting.len() >= self.size() && !self.any_missing();
+        if self.map.no_backfill() || (only_moves && self.map.no_rebalance()) {
+            return BTreeSet::new();
         }
-        for osd in self.primary.backfill_targets.clone() {
-            if self.is_without_room(osd, true) {
-                self.sweep(ctx, osd);
-                continue;
-            }
-            self.backfill_target(ctx, osd);
+        let stuck =
+            |(head, until): &(HObject, Duration)| self.missing.contains_family(head) || ctx.mono < *until;
+        let targets = self.primary.backfills.iter();
+        let ready = targets
+            .filter(|(o, t)| !self.is_without_room(**o, true) && !t.stuck_at.as_ref().is_some_and(stuck));
+        ready.map(|(osd, _)| *osd).collect()
+    }
+
+    /// Moves the targets on as far as limits allow.
+    pub(crate) fn backfill_step(&mut self, ctx: &mut PgCtx<'_>) {
+        let targets = self.ready_targets(ctx);
+        let at_once = (self.objects_at_once(ctx) / targets.len().max(1)).max(1);
+        for osd in targets {
+            while self.target(osd).copying.len() < at_once && self.next_family(ctx, osd) {}
+            self.backfill_advance(ctx, osd);
         }
     }
 
     fn target(&mut self, osd: OsdId) -> &mut Target {
         self.primary.backfills.get_mut(&osd).expect("targets have a state")
     }
-
-    fn backfill_target(&mut self, ctx: &mut PgCtx<'_>, osd: OsdId) {
-        // A piece that could not be read has been repaired by now.
-        let stuck: Vec<(HObject, HObject)> = self
-            .target(osd)
-            .copying
-            .iter()
-            .flat_map(|c| {
-                c.todo.iter().filter(|(_, (_, s))| !s.started).map(|(o, _)| (c.head.clone(), o.clone()))
-            })
-            .collect();
-        for (head, oid) in stuck {
-            self.backfill_piece(ctx, osd, &head, &oid);
-        }
-        loop {
-            let max = self.cfg.recovery_max_active;
-            let budget = self.primary.recovery_bytes_left;
-            let t = self.target(osd);
-            if t.finish.is_some() || t.copying.len() >= max || budget == 0 {
-                return;
-            }
-            let started = t.started.clone();
-            if t.remote.is_empty() && !t.scanned.max {
-                if !t.scanning {
-                    t.scanning = true;
-                    let after = t.scanned.clone();
-                    let max = self.cfg.backfill_scan_max;
-                    self.send(ctx, osd, PgMsg::Scan(Scan { after, max }));
-                }
-                return;
-            }
-            let (local, _) = self.list_families(ctx, &started, 1);
-            let t = self.target(osd);
-            let next_local = local.first().map(|o| o.head());
-            let next_remote = t.remote.front().map(|(o, _)| o.head());
-            let head = match (next_local, next_remote) {
-                (Some(a), Some(b)) => a.min(b),
-                (Some(a), None) | (None, Some(a)) => a,
-                (None, None) => HObject::MAX,
-            };
-            if head > t.scanned {
-                // Behind what the target has told us of; its remaining list is used up.
-                assert!(t.remote.is_empty());
-                continue;
-            }
-            if head.max {
-                if t.copying.is_empty() {
-                    t.started = HObject::MAX;
-                    let seq = self.send_progress(ctx, osd, HObject::MAX, Vec::new());
-                    self.target(osd).finish = Some(seq);
-                }
-                return;
-            }
-            if self.primary.last_change.contains_key(&head) {
-                return; // a change of it is on its way; when it is durable, this goes on
-            }
-            self.copy_family(ctx, osd, head, local);
-        }
+    /// A client waits for a family on its way to `osd`. Families end in order, so it waits for all of them.
+    pub(crate) fn holds_up_clients(&self, osd: OsdId) -> bool {
+        let target = self.primary.backfills.get(&osd);
+        target.is_some_and(|t| t.copying.iter().any(|f| self.primary.urgent.contains(&f.head)))
     }
 
+    /// Compares the next family, and starts to copy it. False when that must wait.
+    fn next_family(&mut self, ctx: &mut PgCtx<'_>, osd: OsdId) -> bool {
+        let (coll, scan_max) = (self.coll, self.cfg.backfill_scan_max);
+        let t = self.target(osd);
+        if t.finish.is_some() || t.fetch.as_ref().is_some_and(Fetch::is_pending) {
+            return false;
+        }
+        if t.remote.is_empty() && !t.scanned.max {
+            if !std::mem::replace(&mut t.scanning, true) {
+                let after = t.scanned.clone();
+                self.send(ctx, osd, PgMsg::Scan(Scan { after, max: scan_max }));
+            }
+            return false;
+        }
+        if t.paid_families == 0 {
+            if !self.pay_for_piece(ctx, Job::Backfill, true) {
+                return false;
+            }
+            self.target(osd).paid_families = EQUAL_FAMILIES;
+        }
+        let t = self.target(osd);
+        let (started, mut fetch) = (t.started.clone(), t.fetch.take().unwrap_or_else(|| Fetch::new(coll)));
+        let next_remote = t.remote.front().map(|(o, _)| o.head());
+        let store = &*ctx.store;
+        let mut local = match attempt(store, &mut fetch, || self.list_versions(store, &started, 1)) {
+            None => {
+                self.target(osd).fetch = Some(fetch);
+                return false;
+            }
+            Some(Ok((local, _))) => local,
+            Some(Err(e)) => {
+                ctx.out.push(PgEffect::StoreFailed(format!("pg {}: listing: {e}", self.pgid)));
+                return false;
+            }
+        };
+        let next_missing = self.missing.iter_from(&started).map(|(o, _)| o.head()).find(|h| *h > started);
+        let heads = [local.first().map(|(o, _)| o.head()), next_remote, next_missing];
+        let Some(head) = heads.into_iter().flatten().min() else {
+            self.backfill_advance(ctx, osd);
+            if self.target(osd).copying.is_empty() {
+                self.target(osd).started = HObject::MAX;
+                let seq = self.send_progress(ctx, osd, HObject::MAX, Vec::new());
+                self.target(osd).finish = Some(seq);
+            }
+            return false;
+        };
+        if self.primary.last_change.contains_key(&head) {
+            return false; // a change of it is on its way; when it is durable, this goes on
+        }
+        local.retain(|(o, _)| o.head() == head);
+        if self.missing.contains_family(&head) {
+            return self.stop_at(ctx, osd, head, Duration::ZERO);
+        }
+        if let Some((oid, _)) = local.iter().find(|(_, version)| version.is_none()) {
+            let text = format!("pg {}: {oid} has no readable version", self.pgid);
+            ctx.out.push(PgEffect::ClusterLog { error: true, text });
+            self.mark_corrupt(ctx, oid);
+            let retry = if self.missing.contains(oid) { Duration::ZERO } else { UNREADABLE_RETRY };
+            return self.stop_at(ctx, osd, head, retry);
+        }
+        self.copy_family(osd, head, local);
+        self.send_pieces(ctx)
+    }
+    /// We cannot give this family. The target gives up its reservation until we can.
+    fn stop_at(&mut self, ctx: &mut PgCtx<'_>, osd: OsdId, head: HObject, retry: Duration) -> bool {
+        self.target(osd).stuck_at = Some((head, ctx.mono + retry));
+        self.kick_recovery(ctx);
+        false
+    }
+
+    /// Sweeps need no reservation: they make room.
+    pub(crate) fn sweep_full_targets(&mut self, ctx: &mut PgCtx<'_>) {
+        for osd in self.primary.backfill_targets.clone() {
+            if self.is_without_room(osd, true) && !self.map.no_backfill() {
+                self.sweep(ctx, osd);
+            }
+        }
+    }
     /// Asks for the next objects of a target without room.
     fn sweep(&mut self, ctx: &mut PgCtx<'_>, osd: OsdId) {
+        let t = self.target(osd);
+        if let Some((reply, fetch)) = t.sweep_reply.take() {
+            self.swept(ctx, osd, reply, fetch);
+        }
         let t = self.target(osd);
         if t.finish.is_some() || t.sweeping || t.swept.max {
             return;
@@ -112,24 +159,30 @@ impl Pg {
     }
     /// Removes the target's objects that we do not have, or have in another version. Backfill sends the
     /// latter anew.
-    fn swept(&mut self, ctx: &mut PgCtx<'_>, osd: OsdId, s: &ScanReply) {
+    fn swept(&mut self, ctx: &mut PgCtx<'_>, osd: OsdId, reply: ScanReply, mut fetch: Fetch) {
         let t = self.target(osd);
         let (started, done) = (t.started.clone(), t.done.clone());
-        t.sweeping = false;
-        t.swept = s.end.clone();
+        let store = &*ctx.store;
         let is_old = |(oid, theirs): &&(HObject, EVersion)| {
             oid.head() > started
                 && !self.missing.contains_family(&oid.head())
-                && self.engine.object_version(&*ctx.store, self.coll, oid) != Some(*theirs)
+                && self.engine.object_version(store, self.coll, oid) != Some(*theirs)
         };
-        let old: Vec<HObject> = s.objects.iter().filter(is_old).map(|(oid, _)| oid.clone()).collect();
+        let find_old = || reply.objects.iter().filter(is_old).map(|(oid, _)| oid.clone()).collect::<Vec<_>>();
+        let old = if fetch.is_pending() { None } else { attempt(store, &mut fetch, find_old) };
+        let t = self.target(osd);
+        let Some(old) = old else {
+            t.sweep_reply = Some((reply, fetch));
+            return;
+        };
+        (t.sweeping, t.swept) = (false, reply.end);
         if !old.is_empty() {
             self.send_progress(ctx, osd, done, old);
         }
     }
 
-    /// Takes back what is under way: the target had no room for it. Clients may change these objects again;
-    /// they are compared when their turn comes anew.
+    /// Takes back what is under way: the target had no room for it, or we cannot read it. Clients may change
+    /// these objects again; they are compared when their turn comes anew.
     pub(crate) fn backfill_again(&mut self, ctx: &mut PgCtx<'_>, osd: OsdId) {
         let t = self.target(osd);
         let heads: Vec<HObject> = t.copying.drain(..).map(|c| c.head).collect();
@@ -139,67 +192,34 @@ impl Pg {
         }
     }
 
-    fn copy_family(&mut self, ctx: &mut PgCtx<'_>, osd: OsdId, head: HObject, local: Vec<HObject>) {
+    fn copy_family(&mut self, osd: OsdId, head: HObject, local: Listing) {
         let t = self.target(osd);
         let mut there: BTreeMap<HObject, EVersion> = BTreeMap::new();
         while t.remote.front().is_some_and(|(o, _)| o.head() == head) {
-            let (o, v) = t.remote.pop_front().expect("just seen");
-            there.insert(o, v);
+            there.extend(t.remote.pop_front());
         }
-        let mut todo = BTreeMap::new();
-        for oid in local.into_iter().filter(|o| o.head() == head) {
-            let version = self.engine.object_version(&*ctx.store, self.coll, &oid);
-            let theirs = there.remove(&oid);
-            match version {
-                Some(v) if theirs == Some(v) => {}
-                Some(v) => {
-                    todo.insert(oid, (v, Sent::default()));
-                }
-                None => {
-                    ctx.out.push(PgEffect::ClusterLog {
-                        error: true,
-                        text: format!("pg {}: {oid} has no readable version", self.pgid),
-                    });
-                    self.mark_corrupt(ctx, &oid);
-                    return; // its turn comes again when it is repaired
-                }
-            }
-        }
-        let remove: Vec<HObject> = there.into_keys().collect();
-        let oids: Vec<HObject> = todo.keys().cloned().collect();
-        let t = self.target(osd);
+        let differing = local.into_iter().filter(|(oid, version)| there.remove(oid) != *version);
+        let todo: BTreeMap<_, _> =
+            differing.filter_map(|(oid, version)| Some((oid, (version?, Sent::default())))).collect();
         t.started = head.clone();
-        t.copying.push_back(Family { head: head.clone(), todo, remove });
-        for oid in oids {
-            self.backfill_piece(ctx, osd, &head, &oid);
-        }
-        self.backfill_advance(ctx, osd);
-    }
-
-    /// Sends the next piece of one object of a family.
-    fn backfill_piece(&mut self, ctx: &mut PgCtx<'_>, osd: OsdId, head: &HObject, oid: &HObject) {
-        let t = self.target(osd);
-        let Some((version, mut s)) =
-            t.copying.iter().find(|c| c.head == *head).and_then(|c| c.todo.get(oid).cloned())
-        else {
+        if todo.is_empty() && there.is_empty() && t.copying.is_empty() {
+            t.paid_families -= 1;
+            t.equal_to = Some(head);
             return;
-        };
-        match self.make_piece(ctx, oid, version, &mut s, self.cfg.recovery_chunk_bytes) {
-            Ok(mut p) => {
-                p.backfill = true;
-                self.charge(p.cost_bytes());
-                let c = self.target(osd).copying.iter_mut().find(|c| c.head == *head).expect("still there");
-                c.todo.insert(oid.clone(), (version, s));
-                self.send(ctx, osd, PgMsg::Push(p));
-            }
-            Err(StoreError::Corrupt { .. }) => {
-                let c = self.target(osd).copying.iter_mut().find(|c| c.head == *head).expect("still there");
-                c.todo.insert(oid.clone(), (version, Sent::default()));
-                self.mark_corrupt(ctx, oid);
-            }
-            Err(e) => {
-                ctx.out.push(PgEffect::StoreFailed(format!("pg {}: backfilling {oid}: {e}", self.pgid)))
-            }
+        }
+        t.paid_families = 0;
+        let oids: Vec<HObject> = todo.keys().cloned().collect();
+        t.copying.push_back(Family { head, todo, remove: there.into_keys().collect() });
+        for (n, oid) in oids.iter().enumerate() {
+            self.queue_piece(oid, osd, Transfer::Backfill, n == 0);
+        }
+        // No ack will come for it, and so no further step.
+        self.primary.recovery_due |= oids.is_empty();
+    }
+    /// A piece of `oid` has left.
+    pub(crate) fn backfill_sent(&mut self, osd: OsdId, oid: &HObject, sent: Sent) {
+        if let Some(entry) = self.target(osd).copying.iter_mut().find_map(|f| f.todo.get_mut(oid)) {
+            entry.1 = sent;
         }
     }
 
@@ -211,13 +231,13 @@ impl Pg {
         if c.todo.get(&a.oid).is_none_or(|(v, _)| *v != a.version) {
             return false;
         }
-        if !a.done {
-            self.backfill_piece(ctx, from, &head, &a.oid);
-            return true;
+        if a.done {
+            c.todo.remove(&a.oid);
+            self.info.counters.num_objects_recovered += 1;
+            self.backfill_advance(ctx, from);
+        } else {
+            self.queue_piece(&a.oid, from, Transfer::Backfill, false);
         }
-        c.todo.remove(&a.oid);
-        self.info.counters.num_objects_recovered += 1;
-        self.backfill_advance(ctx, from);
         self.kick_recovery(ctx);
         true
     }
@@ -231,7 +251,7 @@ impl Pg {
             done.push(c.head);
             remove.extend(c.remove);
         }
-        if let Some(last) = done.last().cloned() {
+        if let Some(last) = done.last().cloned().max(t.equal_to.take()) {
             self.target(osd).done = last.clone();
             self.send_progress(ctx, osd, last, remove);
             for head in done {
@@ -255,8 +275,8 @@ impl Pg {
 
     pub(crate) fn on_scan_reply(&mut self, ctx: &mut PgCtx<'_>, from: OsdId, s: ScanReply) {
         let Some(t) = self.primary.backfills.get_mut(&from) else { return };
-        if t.sweeping && t.swept == s.after {
-            self.swept(ctx, from, &s);
+        if t.sweeping && t.swept == s.after && t.sweep_reply.is_none() {
+            self.swept(ctx, from, s, Fetch::new(self.coll));
             return self.kick_recovery(ctx);
         }
         if !t.scanning || t.scanned != s.after {

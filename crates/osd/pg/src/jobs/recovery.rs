@@ -6,13 +6,16 @@
 //! the wanted version, or refuses.
 
 use crate::api::{PgCtx, PgEffect};
+use crate::budget::Job;
+use crate::jobs::transfer::Transfer;
 use crate::merge::is_backfilled;
 use crate::missing::MissingItem;
-use crate::msg::{PgMsg, Pull, PullMiss, Push, PushAck, QueryLog};
-use crate::persist::{MetaDelta, temp_object};
-use crate::pg::{OnCommit, Pg, PgState};
-use crate::primary_state::{How, Incoming, Recovering, Sent};
-use objstore::{StoreError, Transaction, TxnOp};
+use crate::msg::{PgMsg, PullMiss, PushAck, QueryLog};
+use crate::persist::MetaDelta;
+use crate::pg::{Pg, PgState};
+use crate::primary_state::{How, Recovering, Sent};
+use crate::status::state;
+use objstore::Transaction;
 use std::collections::{BTreeMap, BTreeSet};
 use types::{EVersion, HObject, OsdId};
 
@@ -27,79 +30,152 @@ impl Pg {
                 .any(|o| self.primary.peer_missing.get(o).is_some_and(|m| !m.is_empty()))
     }
 
-    /// Starts what may be started, urgent things first.
+    /// Recovery and backfill go on as far as reservations, budget and reads allow.
     pub(crate) fn kick_recovery(&mut self, ctx: &mut PgCtx<'_>) {
         if self.state != PgState::Active || self.reset_due {
             return;
         }
+        // A step runs the ops that waited for it, and these call here again.
+        self.primary.recovery_due = true;
+        if std::mem::replace(&mut self.primary.in_recovery_step, true) {
+            return;
+        }
+        while std::mem::take(&mut self.primary.recovery_due) {
+            self.recovery_step(ctx);
+        }
+        self.primary.in_recovery_step = false;
+    }
+    fn recovery_step(&mut self, ctx: &mut PgCtx<'_>) {
         self.primary.without_room.retain(|_, until| *until > ctx.mono);
+        self.start_urgent(ctx);
+        self.sweep_full_targets(ctx);
+        let (job, receivers) = self.wanted_job(ctx);
+        self.reserve(ctx, job, receivers);
+        if self.send_pieces(ctx) {
+            match self.primary.reservation.granted {
+                Some(Job::Recovery) => self.start_objects(ctx),
+                Some(_) => self.backfill_step(ctx),
+                None => {}
+            }
+        }
+        if !self.any_missing() && self.placement.acting.len() >= self.size() {
+            self.jobs.forced &= if self.primary.backfills.is_empty() { 0 } else { state::FORCED_BACKFILL };
+        }
+        self.check_clean(ctx);
+    }
+    /// The job that could go on, and the OSDs that it sends to. A PG that cannot go on keeps no slot.
+    fn wanted_job(&mut self, ctx: &mut PgCtx<'_>) -> (Option<Job>, BTreeSet<OsdId>) {
+        let recoverable = self.next_to_recover(ctx).is_some() || !self.primary.recovering.is_empty();
+        if self.map.no_recover() {
+            return (None, BTreeSet::new());
+        }
+        if recoverable {
+            let lacking = self.member_missing().filter(|(_, m)| !m.is_empty());
+            return (Some(Job::Recovery), lacking.map(|(osd, _)| osd).collect());
+        }
+        let targets = self.ready_targets(ctx);
+        ((!targets.is_empty()).then_some(Job::Backfill), targets)
+    }
+    /// The [`state`] bits of recovery and backfill.
+    pub(crate) fn recovery_state(&self) -> u64 {
+        let p = &self.primary;
+        let mut copies = p.members.iter().chain([&self.whoami]);
+        let missing = self.any_missing();
+        let recovery = match p.reservation.granted {
+            _ if !missing => 0,
+            Some(Job::Recovery) => state::RECOVERING,
+            _ if p.recovering.is_empty() && copies.any(|o| self.is_without_room(*o, false)) => {
+                state::RECOVERY_TOOFULL
+            }
+            _ if self.missing.len() <= p.unfound.len() && !p.unfound.is_empty() && !p.reservation.waits => 0,
+            _ => state::RECOVERY_WAIT,
+        };
+        let backfill = match p.reservation.granted {
+            _ if p.backfill_targets.is_empty() => 0,
+            Some(Job::Backfill) => state::BACKFILLING,
+            _ if p.backfill_targets.iter().all(|o| self.is_without_room(*o, true)) => state::BACKFILL_TOOFULL,
+            _ if missing => 0,
+            _ => state::BACKFILL_WAIT,
+        };
+        recovery | backfill | if missing { state::DEGRADED } else { 0 }
+    }
+
+    /// Objects that clients wait for need neither a reservation nor the budget.
+    fn start_urgent(&mut self, ctx: &mut PgCtx<'_>) {
         for head in self.primary.urgent.clone() {
             let wanted: BTreeSet<HObject> = self
                 .missing
                 .family(&head)
-                .chain(self.member_missing().flat_map(|m| m.family(&head)))
+                .chain(self.member_missing().flat_map(|(_, m)| m.family(&head)))
                 .map(|(o, _)| o.clone())
                 .collect();
             for oid in wanted {
-                self.start_recovery(ctx, &oid);
+                self.start_recovery(ctx, &oid, false);
             }
         }
-        if !self.map.no_recover() {
-            while self.primary.recovering.len() < self.cfg.recovery_max_active
-                && self.primary.recovery_bytes_left > 0
-            {
-                // Nothing comes here while there is no room, and what is not here cannot be sent on.
-                let no_room = self.is_without_room(self.whoami, false);
-                let ours = (!no_room).then(|| self.missing.iter());
-                let next = ours
-                    .into_iter()
-                    .flatten()
-                    .chain(self.member_missing().flat_map(|m| m.iter()))
-                    .map(|(o, _)| o)
-                    .filter(|o| !no_room || !self.missing.contains(o))
-                    .find(|o| !self.primary.recovering.contains_key(o) && !self.primary.unfound.contains(o))
-                    .cloned();
-                let Some(oid) = next else { break };
-                self.start_recovery(ctx, &oid);
+    }
+    fn start_objects(&mut self, ctx: &mut PgCtx<'_>) {
+        while self.primary.recovering.len() < self.objects_at_once(ctx)
+            && let Some(oid) = self.next_to_recover(ctx)
+            && self.pay_for_piece(ctx, Job::Recovery, true)
+        {
+            self.start_recovery(ctx, &oid, true);
+            if !self.send_pieces(ctx) {
+                return;
             }
         }
-        if !self.any_missing() {
-            self.backfill_step(ctx);
+    }
+    /// The next object whose recovery can start. Those before it that have no source are noted as unfound.
+    fn next_to_recover(&mut self, ctx: &mut PgCtx<'_>) -> Option<HObject> {
+        let waits =
+            |o: &&HObject| !self.primary.recovering.contains_key(o) && !self.primary.unfound.contains(o);
+        let (mut next, mut unfound) = (None, Vec::new());
+        // Nothing comes here while there is no room, and what is not here cannot be sent on.
+        if !self.is_without_room(self.whoami, false) {
+            for oid in self.missing.iter().map(|(o, _)| o).filter(waits) {
+                if self.source_of(oid).is_some() {
+                    next = Some(oid);
+                    break;
+                }
+                unfound.push(oid.clone());
+            }
         }
-        self.check_clean(ctx);
+        let mut at_members = self.member_missing().flat_map(|(_, m)| m.iter()).map(|(o, _)| o);
+        let next = next.or_else(|| at_members.find(|o| waits(o) && !self.missing.contains(o))).cloned();
+        drop(at_members);
+        if !unfound.is_empty() {
+            self.primary.unfound.extend(unfound);
+            self.look_for_unfound(ctx);
+        }
+        next
     }
     /// The missing sets of those members that have room for recovery.
-    fn member_missing(&self) -> impl Iterator<Item = &crate::missing::Missing> {
+    fn member_missing(&self) -> impl Iterator<Item = (OsdId, &crate::missing::Missing)> {
         let members = self.primary.members.iter().filter(|o| !self.is_without_room(**o, false));
-        members.filter_map(|o| self.primary.peer_missing.get(o))
+        members.filter_map(|o| Some((*o, self.primary.peer_missing.get(o)?)))
     }
 
-    fn start_recovery(&mut self, ctx: &mut PgCtx<'_>, oid: &HObject) {
+    /// `paid`: the budget has been taken for its first piece.
+    fn start_recovery(&mut self, ctx: &mut PgCtx<'_>, oid: &HObject, paid: bool) {
         if self.primary.recovering.contains_key(oid) {
             return;
         }
-        if let Some(item) = self.missing.get(oid).cloned() {
-            if self.is_without_room(self.whoami, false) {
-                return;
-            }
-            let Some(from) = self.source_of(oid) else {
-                if self.primary.unfound.insert(oid.clone()) {
-                    self.look_for_unfound(ctx);
-                }
-                return;
-            };
-            self.primary.unfound.remove(oid);
-            let how = How::Pull { from };
-            self.primary.recovering.insert(oid.clone(), Recovering { version: item.need, how });
-            self.ask_piece(ctx, oid, item.need, from, &Sent::default());
-        } else {
-            self.start_push(ctx, oid);
+        let Some(need) = self.missing.get(oid).map(|item| item.need) else {
+            return self.start_push(oid, paid);
+        };
+        if self.is_without_room(self.whoami, false) {
+            return;
+        }
+        match self.source_of(oid) {
+            Some(from) => self.start_pull(oid, need, from, paid),
+            None if self.primary.unfound.insert(oid.clone()) => self.look_for_unfound(ctx),
+            None => {}
         }
     }
     /// A copy that has the object in the version that we need; without one that should, one that might: what
     /// is left on a backfill target, or on a stray whose log does not reach ours any more. Sources compare
     /// versions before they give.
-    fn source_of(&self, oid: &HObject) -> Option<OsdId> {
+    pub(crate) fn source_of(&self, oid: &HObject) -> Option<OsdId> {
         let p = &self.primary;
         let bad = p.bad_sources.get(oid);
         let usable = |o: &OsdId, i: &crate::info::PgInfo| {
@@ -152,45 +228,19 @@ impl Pg {
 
     // ---- pulls ------------------------------------------------------------------------------------------
 
-    fn ask_piece(&mut self, ctx: &mut PgCtx<'_>, oid: &HObject, version: EVersion, from: OsdId, s: &Sent) {
-        let p = Pull {
-            oid: oid.clone(),
-            version,
-            data_off: s.data_done,
-            omap_after: s.omap_after.clone(),
-            omap_done: s.omap_done,
-            max_bytes: self.cfg.recovery_chunk_bytes,
-        };
-        self.send(ctx, from, PgMsg::Pull(p));
+    /// The first piece is asked for by the next step.
+    pub(crate) fn start_pull(&mut self, oid: &HObject, version: EVersion, from: OsdId, paid: bool) {
+        self.primary.unfound.remove(oid);
+        self.primary.recovering.insert(oid.clone(), Recovering { version, how: How::Pull { from } });
+        self.queue_piece(oid, from, Transfer::Pull(Sent::default()), paid);
     }
-    pub(crate) fn on_pull(&mut self, ctx: &mut PgCtx<'_>, from: OsdId, p: Pull) {
-        let there = self.engine.object_version(&*ctx.store, self.coll, &p.oid);
-        let mut s = Sent {
-            data_done: p.data_off,
-            omap_after: p.omap_after.clone(),
-            omap_done: p.omap_done,
-            started: p.data_off > 0 || p.omap_after.is_some() || p.omap_done,
-        };
-        let piece = if there == Some(p.version) && !self.missing.contains(&p.oid) {
-            self.make_piece(ctx, &p.oid, p.version, &mut s, p.max_bytes.min(64 << 20))
-        } else {
-            Err(StoreError::NoObject(p.oid.clone()))
-        };
-        let msg = match piece {
-            Ok(push) => PgMsg::Push(push),
-            Err(e) => {
-                let corrupt = matches!(e, StoreError::Corrupt { .. });
-                PgMsg::PullMiss(PullMiss { oid: p.oid, version: p.version, corrupt })
-            }
-        };
-        self.after_commit(ctx, OnCommit::Send(from, msg));
+    pub(crate) fn is_pulling(&self, oid: &HObject, version: EVersion, source: OsdId) -> bool {
+        let recovering = self.primary.recovering.get(oid);
+        recovering
+            .is_some_and(|r| r.version == version && matches!(r.how, How::Pull { from } if from == source))
     }
     pub(crate) fn on_pull_miss(&mut self, ctx: &mut PgCtx<'_>, from: OsdId, m: PullMiss) {
-        let ours =
-            self.primary.recovering.get(&m.oid).is_some_and(|r| {
-                r.version == m.version && matches!(r.how, How::Pull { from: f } if f == from)
-            });
-        if !ours {
+        if !self.is_pulling(&m.oid, m.version, from) {
             return;
         }
         if m.corrupt {
@@ -206,7 +256,7 @@ impl Pg {
         }
         self.kick_recovery(ctx);
     }
-    fn note_damage(&mut self, ctx: &mut PgCtx<'_>, oid: &HObject, osd: OsdId) {
+    pub(crate) fn note_damage(&mut self, ctx: &mut PgCtx<'_>, oid: &HObject, osd: OsdId) {
         self.inconsistent = true;
         ctx.out.push(PgEffect::ClusterLog {
             error: true,
@@ -220,7 +270,15 @@ impl Pg {
         }
         let version =
             self.engine.object_version(&*ctx.store, self.coll, oid).or_else(|| self.log.newest_of(oid));
-        let Some(need) = version else { return };
+        if let Some(need) = version {
+            self.mark_missing(ctx, oid, need);
+        }
+    }
+    /// Our copy of an object is not the version `need`.
+    pub(crate) fn mark_missing(&mut self, ctx: &mut PgCtx<'_>, oid: &HObject, need: EVersion) {
+        if self.missing.contains(oid) {
+            return self.kick_recovery(ctx);
+        }
         self.note_damage(ctx, oid, self.whoami);
         let item = MissingItem { need, have: EVersion::ZERO };
         let mut meta = MetaDelta::default();
@@ -242,62 +300,14 @@ impl Pg {
 
     // ---- pushes -----------------------------------------------------------------------------------------
 
-    fn start_push(&mut self, ctx: &mut PgCtx<'_>, oid: &HObject) {
-        let mut to: BTreeMap<OsdId, Sent> = BTreeMap::new();
-        let mut version = EVersion::ZERO;
-        for osd in self.primary.members.iter().filter(|o| !self.is_without_room(**o, false)) {
-            if let Some(i) = self.primary.peer_missing.get(osd).and_then(|m| m.get(oid)) {
-                version = version.max(i.need);
-                to.insert(*osd, Sent::default());
-            }
-        }
-        if to.is_empty() {
-            return;
-        }
-        if self.engine.object_version(&*ctx.store, self.coll, oid) != Some(version) {
-            // Not what the log promises: our own copy is wrong.
-            self.mark_corrupt_at(ctx, oid, version);
-            return;
-        }
-        let targets: Vec<OsdId> = to.keys().copied().collect();
+    fn start_push(&mut self, oid: &HObject, mut paid: bool) {
+        let needs: BTreeMap<OsdId, EVersion> =
+            self.member_missing().filter_map(|(osd, m)| Some((osd, m.get(oid)?.need))).collect();
+        let Some(version) = needs.values().max().copied() else { return };
+        let to = needs.keys().map(|osd| (*osd, Sent::default())).collect();
         self.primary.recovering.insert(oid.clone(), Recovering { version, how: How::Push { to } });
-        for osd in targets {
-            self.push_next(ctx, oid, osd);
-        }
-    }
-    fn mark_corrupt_at(&mut self, ctx: &mut PgCtx<'_>, oid: &HObject, need: EVersion) {
-        self.note_damage(ctx, oid, self.whoami);
-        let item = MissingItem { need, have: EVersion::ZERO };
-        let mut meta = MetaDelta::default();
-        meta.missing_set(oid, &item);
-        self.missing.set(oid.clone(), item);
-        self.complete_to();
-        self.queue(ctx, Transaction::new(), meta, Vec::new());
-    }
-    fn push_next(&mut self, ctx: &mut PgCtx<'_>, oid: &HObject, osd: OsdId) {
-        let Some(r) = self.primary.recovering.get_mut(oid) else { return };
-        let version = r.version;
-        let How::Push { to } = &mut r.how else { return };
-        let Some(mut s) = to.get(&osd).cloned() else { return };
-        match self.make_piece(ctx, oid, version, &mut s, self.cfg.recovery_chunk_bytes) {
-            Ok(p) => {
-                self.charge(p.cost_bytes());
-                if let Some(Recovering { how: How::Push { to }, .. }) = self.primary.recovering.get_mut(oid) {
-                    to.insert(osd, s);
-                }
-                self.send(ctx, osd, PgMsg::Push(p));
-            }
-            Err(StoreError::Corrupt { .. }) => {
-                self.primary.recovering.remove(oid);
-                self.mark_corrupt(ctx, oid);
-            }
-            Err(e) => ctx.out.push(PgEffect::StoreFailed(format!("pg {}: pushing {oid}: {e}", self.pgid))),
-        }
-    }
-    pub(crate) fn charge(&mut self, bytes: u64) {
-        if self.primary.recovery_bytes_left != u64::MAX {
-            self.primary.recovery_bytes_left =
-                self.primary.recovery_bytes_left.saturating_sub(bytes.max(4096));
+        for osd in needs.into_keys() {
+            self.queue_piece(oid, osd, Transfer::Push, std::mem::take(&mut paid));
         }
     }
     pub(crate) fn on_push_ack(&mut self, ctx: &mut PgCtx<'_>, from: OsdId, a: PushAck) {
@@ -310,7 +320,8 @@ impl Pg {
             return;
         }
         if !a.done {
-            return self.push_next(ctx, &a.oid, from);
+            self.queue_piece(&a.oid, from, Transfer::Push, false);
+            return self.kick_recovery(ctx);
         }
         to.remove(&from);
         let all = to.is_empty();
@@ -323,145 +334,5 @@ impl Pg {
             self.object_ready(ctx, &a.oid.head());
         }
         self.kick_recovery(ctx);
-    }
-
-    /// The next piece of an object, after what was sent; moves `s`.
-    pub(crate) fn make_piece(
-        &self,
-        ctx: &PgCtx<'_>,
-        oid: &HObject,
-        version: EVersion,
-        s: &mut Sent,
-        max_bytes: u64,
-    ) -> Result<Push, StoreError> {
-        let store = &*ctx.store;
-        let size = store.stat(self.coll, oid)?.size;
-        let mut p = Push { oid: oid.clone(), version, first: !s.started, size, ..Push::default() };
-        if !oid.is_head() {
-            p.snaps = self.engine.clone_snaps(store, self.coll, oid);
-        }
-        if p.first {
-            p.attrs = store.getattrs(self.coll, oid)?;
-            p.omap_header = store.omap_header(self.coll, oid)?;
-            s.started = true;
-        }
-        let mut left = max_bytes.max(4096);
-        if s.data_done < size {
-            for (off, len) in store.extents(self.coll, oid, s.data_done, size - s.data_done)? {
-                if left == 0 {
-                    break;
-                }
-                let n = len.min(left);
-                let data = store.read(self.coll, oid, off, n)?;
-                left -= n;
-                s.data_done = off + n;
-                p.data.push((off, data));
-            }
-            if left > 0 {
-                s.data_done = size; // the rest is a hole
-            }
-        }
-        while s.data_done >= size && left > 0 && !s.omap_done {
-            let page = store.omap_list(self.coll, oid, s.omap_after.as_deref(), 64)?;
-            match page.last() {
-                None => s.omap_done = true,
-                Some((k, _)) => s.omap_after = Some(k.clone()),
-            }
-            let bytes: usize = page.iter().map(|(k, v)| k.len() + v.len() + 16).sum();
-            left = left.saturating_sub(bytes as u64);
-            p.omap.extend(page);
-        }
-        p.data_done = s.data_done;
-        p.omap_done = s.omap_done;
-        p.last = s.data_done >= size && s.omap_done;
-        Ok(p)
-    }
-
-    // ---- arrival ----------------------------------------------------------------------------------------
-
-    /// A piece arrives: at a member from its primary, or at the primary that pulls.
-    pub(crate) fn on_push(&mut self, ctx: &mut PgCtx<'_>, from: OsdId, p: Push) {
-        let pulling = if self.is_primary() {
-            let ours = self.primary.recovering.get(&p.oid).is_some_and(|r| {
-                r.version == p.version && matches!(r.how, How::Pull { from: f } if f == from)
-            });
-            if !ours {
-                return;
-            }
-            true
-        } else {
-            if self.state != PgState::ReplicaActive || self.placement.acting_primary != Some(from) {
-                return;
-            }
-            false
-        };
-        if self.is_too_full_for(ctx, &p) {
-            return self.refuse_push(ctx, from, &p);
-        }
-        let mut txn = Transaction { promised: true, ..Transaction::new() };
-        let mut meta = MetaDelta::default();
-        let whole = p.first && p.last;
-        let target = if whole { p.oid.clone() } else { temp_object(self.pgid, &p.oid) };
-        if p.first {
-            if whole {
-                self.replace_object(ctx, &p, &mut txn);
-            } else {
-                txn.push(TxnOp::Remove { coll: self.coll, oid: target.clone() });
-                let inc = Incoming { version: p.version, data_done: 0 };
-                self.incoming.insert(p.oid.clone(), inc);
-            }
-            txn.push(TxnOp::Touch { coll: self.coll, oid: target.clone() });
-            for (name, value) in &p.attrs {
-                txn.push(TxnOp::SetAttr {
-                    coll: self.coll,
-                    oid: target.clone(),
-                    name: name.clone(),
-                    value: value.clone(),
-                });
-            }
-            if !p.omap_header.is_empty() {
-                let header = p.omap_header.clone();
-                txn.push(TxnOp::OmapSetHeader { coll: self.coll, oid: target.clone(), header });
-            }
-            if p.size > 0 {
-                txn.push(TxnOp::Truncate { coll: self.coll, oid: target.clone(), size: p.size });
-            }
-        } else if self.incoming.get(&p.oid).is_none_or(|i| i.version != p.version) {
-            return; // the beginning was never here
-        }
-        for (off, data) in &p.data {
-            txn.push(TxnOp::Write { coll: self.coll, oid: target.clone(), off: *off, data: data.clone() });
-        }
-        if !p.omap.is_empty() {
-            txn.push(TxnOp::OmapSet { coll: self.coll, oid: target.clone(), pairs: p.omap.clone() });
-        }
-        if !whole && p.last {
-            self.incoming.remove(&p.oid);
-            self.replace_object(ctx, &p, &mut txn);
-            txn.push(TxnOp::Rename { coll: self.coll, src: target, dst: p.oid.clone() });
-        } else if let Some(inc) = self.incoming.get_mut(&p.oid) {
-            inc.data_done = p.data_done;
-        }
-        if p.last {
-            self.recovered_locally(&p.oid, p.version, &mut meta);
-        }
-        let action = if !pulling {
-            let ack = PushAck { oid: p.oid.clone(), version: p.version, done: p.last };
-            OnCommit::Send(from, PgMsg::PushAck(ack))
-        } else if p.last {
-            OnCommit::Pulled(p.oid.clone())
-        } else {
-            let s = Sent {
-                data_done: p.data_done,
-                omap_after: p.omap.last().map(|(k, _)| k.clone()),
-                omap_done: p.omap_done,
-                started: true,
-            };
-            self.ask_piece(ctx, &p.oid, p.version, from, &s);
-            self.charge(p.cost_bytes());
-            return self.queue(ctx, txn, meta, Vec::new());
-        };
-        self.charge(p.cost_bytes());
-        self.queue(ctx, txn, meta, vec![action]);
     }
 }

@@ -21,6 +21,7 @@ pub struct Map {
     pub size: u32,
     pub min_size: u32,
     pub removed: BTreeSet<SnapId>,
+    pub flags: BTreeSet<&'static str>,
 }
 impl ClusterMap for Map {
     fn epoch(&self) -> Epoch {
@@ -57,6 +58,15 @@ impl ClusterMap for Map {
     }
     fn lost_at(&self, o: OsdId) -> Epoch {
         self.osds[o.0 as usize].lost_at
+    }
+    fn no_recover(&self) -> bool {
+        self.flags.contains("norecover")
+    }
+    fn no_backfill(&self) -> bool {
+        self.flags.contains("nobackfill")
+    }
+    fn no_rebalance(&self) -> bool {
+        self.flags.contains("norebalance")
     }
     fn cluster_full(&self) -> bool {
         false

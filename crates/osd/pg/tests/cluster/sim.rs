@@ -1,5 +1,7 @@
 //! The world: nodes, a monitor, clients, a network, and dice.
 
+mod jobs;
+
 use crate::check::{Ask, Before, Checker, token};
 use crate::map::{Map, Osd};
 use crate::store::CrashStore;
@@ -88,6 +90,7 @@ pub struct Sim {
     snap_seq: u64,
     issuing: bool,
     trace: bool,
+    jobs: jobs::Jobs,
 }
 const PGID: SpgId = SpgId::replicated(PgId::new(1, 0));
 const COLL: CollId = CollId::Pg(PGID);
@@ -105,6 +108,7 @@ impl Sim {
             size: o.size,
             min_size: o.min_size,
             removed: BTreeSet::new(),
+            flags: BTreeSet::new(),
         };
         let nodes = (0..o.osds)
             .map(|_| Node {
@@ -137,6 +141,7 @@ impl Sim {
             snap_seq: 0,
             issuing: true,
             trace: std::env::var("PG_TRACE").is_ok(),
+            jobs: jobs::Jobs::new(o.osds),
             o,
         }
     }
@@ -151,9 +156,7 @@ impl Sim {
             min_log_entries: self.o.log_max / 2,
             max_log_entries: self.o.log_max,
             dups_tracked: 200,
-            recovery_max_active: 3,
-            recovery_chunk_bytes: 4096,
-            recovery_bytes_per_tick: 64 << 10,
+            removal_step: 3,
             backfill_scan_max: 3,
             planted: self.o.planted,
             ..PgConfig::default()
@@ -198,7 +201,8 @@ impl Sim {
                 mono: std::time::Duration::from_millis(self.now),
                 leases: &mut leases,
                 rooms: &mut rooms,
-                budget: &mut pg::Budget::unlimited(),
+                budget: &mut self.jobs.budgets[n],
+                reservations: &mut self.jobs.reservations[n],
                 store: &mut store,
                 next_token: &mut tokens,
                 random: &mut random,
@@ -223,6 +227,7 @@ impl Sim {
                 pg.handle(ctx, ev);
             }
         });
+        self.wake_jobs(n);
     }
     fn effect(&mut self, n: usize, e: PgEffect) {
         let me = OsdId(n as i32);
@@ -231,6 +236,7 @@ impl Sim {
                 if self.trace {
                     eprintln!("  {} osd.{n} -> osd.{} e{epoch} {msg:?}", self.now, osd.0);
                 }
+                self.jobs.note_sent(self.now, osd, &msg);
                 // Through bytes, as in life.
                 let m =
                     Message::new(&PgMessage { pgid: PGID, epoch, body: msg.clone() }, denc::Features::ALL);
@@ -262,6 +268,7 @@ impl Sim {
                         osds.into_iter().filter(|o| self.pending.osds[o.0 as usize].up).collect();
                 }
             }
+            PgEffect::NeedBudget(request) => self.jobs.budgets[n].enqueue(PGID, request),
             PgEffect::Gone(_) => self.nodes[n].pg = None,
             PgEffect::StoreFailed(why) => panic!("osd.{n}: {why}"),
             PgEffect::ClusterLog { error, text } => {
@@ -275,7 +282,6 @@ impl Sim {
             | PgEffect::WatchNotify { .. }
             | PgEffect::NeedLease(_)
             | PgEffect::NeedRoom
-            | PgEffect::NeedBudget
             | PgEffect::CopyFrom { .. } => {}
         }
     }
@@ -378,6 +384,7 @@ impl Sim {
         node.held.clear();
         node.waiting_ops.clear();
         node.store.crash();
+        self.jobs.restart(n);
         for ((from, to), q) in &mut self.net {
             if *to == n as i32 {
                 q.clear();
@@ -589,6 +596,7 @@ impl Sim {
 
     fn step(&mut self) {
         self.now += 1;
+        (0..self.nodes.len()).for_each(|n| self.wake_jobs(n));
         // Messages and commits are the most of what happens.
         for _ in 0..self.rng.below(8) {
             let dice = self.rng.below(73);
@@ -723,6 +731,7 @@ impl Sim {
     fn quiet(&self) -> bool {
         self.is_clean()
             && self.net.values().all(VecDeque::is_empty)
+            && self.jobs_are_done()
             && self.clients.iter().all(|c| c.open.is_empty())
             && self.nodes.iter().all(|n| n.store.queue.is_empty() && n.epoch == self.newest())
             && self
@@ -732,7 +741,7 @@ impl Sim {
                 .all(|pg| pg.state_bits() & (state::SNAPTRIM | state::SNAPTRIM_WAIT) == 0)
     }
 
-    pub fn run(mut self) -> Checker {
+    fn create_first_copy(&mut self) {
         let h = PgHistory {
             epoch_created: Epoch(1),
             same_interval_since: Epoch(1),
@@ -741,6 +750,9 @@ impl Sim {
             ..PgHistory::default()
         };
         self.create(0, h, Vec::new(), Epoch(1));
+    }
+    pub fn run(mut self) -> Checker {
+        self.create_first_copy();
         let mut n = 0;
         while !(self.is_clean() && self.check.acked > 5) {
             self.step();

@@ -1,0 +1,367 @@
+//! The way of an object to another copy, for recovery and backfill: piece by piece, each after the one before
+//! has arrived.
+//!
+//! The primary sets the pace, also for its peers: one that has clients answers each piece with a [`Pause`].
+//! Only the primary knows which objects clients wait for, and those never pause.
+//!
+//! The handlers of messages answer false when they wait for the device. They have changed nothing then.
+
+use crate::api::{PgCtx, PgEffect};
+use crate::budget::{BudgetRequest, DEBT_MAX, Job};
+use crate::msg::{Pause, PgMsg, Pull, PullMiss, Push, PushAck};
+use crate::persist::{MetaDelta, temp_object};
+use crate::pg::{OnCommit, Pg, PgState};
+use crate::primary_state::{How, Incoming, Sent};
+use levels::StorageLevel;
+use objstore::{Fetch, ObjectStore, StoreError, Transaction, TxnOp, attempt};
+use std::collections::BTreeMap;
+use std::time::Duration;
+use types::{EVersion, HObject, OsdId};
+
+/// A source gives no larger piece, whatever it is asked for.
+const PULL_BYTES_MAX: u64 = 64 << 20;
+
+/// The pieces that a primary has to send or to ask for.
+#[derive(Default)]
+pub(crate) struct Transfers {
+    due: BTreeMap<(HObject, OsdId), Piece>,
+    /// Pulled pieces that wait for our device.
+    arrived: Vec<(OsdId, Push, Fetch)>,
+    /// The next piece is paid for before its size is known, so it pays for the size of this one.
+    last_piece_bytes: u64,
+    paused_until: Duration,
+}
+struct Piece {
+    kind: Transfer,
+    /// From the time when it is paid for.
+    fetch: Option<Fetch>,
+}
+pub(crate) enum Transfer {
+    /// With what has arrived.
+    Pull(Sent),
+    Push,
+    Backfill,
+}
+
+impl Pg {
+    /// The next piece of `oid`, to or from `osd`, is due.
+    pub(crate) fn queue_piece(&mut self, oid: &HObject, osd: OsdId, kind: Transfer, paid: bool) {
+        let fetch = paid.then(|| Fetch::new(self.coll));
+        self.primary.transfers.due.insert((oid.clone(), osd), Piece { kind, fetch });
+    }
+    pub(crate) fn pay_for_piece(&self, ctx: &mut PgCtx<'_>, job: Job, begins_item: bool) -> bool {
+        let t = &self.primary.transfers;
+        ctx.request_budget(BudgetRequest { job, begins_item, not_before: t.paused_until }, t.last_piece_bytes)
+    }
+    /// Objects that this PG may have on their way: its part of `osd_recovery_max_active`.
+    pub(crate) fn objects_at_once(&self, ctx: &PgCtx<'_>) -> usize {
+        (ctx.budget.pacing().active_max() / ctx.reservations.local.holders().count().max(1)).max(1)
+    }
+
+    /// Sends the pieces that are due. False when one waits for the budget: no further object starts then.
+    ///
+    /// An object that has begun needs no reservation to end, for clients cannot change it before.
+    pub(crate) fn send_pieces(&mut self, ctx: &mut PgCtx<'_>) -> bool {
+        let mut affordable = true;
+        for (key, mut piece) in std::mem::take(&mut self.primary.transfers.due) {
+            let (oid, osd) = (&key.0, key.1);
+            let Some((version, sent)) = self.position(oid, osd, &piece.kind) else { continue };
+            let (job, urgent) = match piece.kind {
+                Transfer::Backfill => (Job::Backfill, self.holds_up_clients(osd)),
+                _ => (Job::Recovery, self.primary.urgent.contains(&oid.head())),
+            };
+            if piece.fetch.is_none() {
+                if urgent {
+                    ctx.budget.charge(self.primary.transfers.last_piece_bytes, ctx.mono);
+                } else {
+                    affordable = affordable && self.pay_for_piece(ctx, job, false);
+                }
+                piece.fetch = (urgent || affordable).then(|| Fetch::new(self.coll));
+            }
+            let max_bytes = ctx.budget.piece_bytes(urgent, ctx.mono);
+            let done = match (piece.fetch.as_mut().filter(|f| !f.is_pending()), &piece.kind) {
+                (None, _) => false,
+                (Some(_), Transfer::Pull(_)) => {
+                    let Sent { data_done: data_off, omap_after, omap_done, .. } = sent;
+                    let pull = Pull { oid: oid.clone(), version, data_off, omap_after, omap_done, max_bytes };
+                    self.send(ctx, osd, PgMsg::Pull(pull));
+                    true
+                }
+                (Some(fetch), _) => {
+                    let store = &*ctx.store;
+                    let read =
+                        attempt(store, fetch, || self.read_piece(store, oid, version, sent, max_bytes));
+                    read.map(|read| self.push_piece(ctx, job, (oid, version), osd, read)).is_some()
+                }
+            };
+            if !done {
+                self.primary.transfers.due.entry(key).or_insert(piece);
+            }
+        }
+        affordable
+    }
+    /// The version on its way and how far it is; `None` when the transfer was given up.
+    fn position(&self, oid: &HObject, osd: OsdId, kind: &Transfer) -> Option<(EVersion, Sent)> {
+        if matches!(kind, Transfer::Backfill) {
+            let head = oid.head();
+            let family = self.primary.backfills.get(&osd)?.copying.iter().find(|f| f.head == head)?;
+            return family.todo.get(oid).cloned();
+        }
+        let r = self.primary.recovering.get(oid)?;
+        let sent = match (&r.how, kind) {
+            (How::Pull { from }, Transfer::Pull(sent)) if *from == osd => sent,
+            (How::Push { to }, Transfer::Push) => to.get(&osd)?,
+            _ => return None,
+        };
+        Some((r.version, sent.clone()))
+    }
+    fn push_piece(
+        &mut self,
+        ctx: &mut PgCtx<'_>,
+        job: Job,
+        (oid, version): (&HObject, EVersion),
+        osd: OsdId,
+        read: Result<(Push, Sent), StoreError>,
+    ) {
+        match read {
+            Ok((push, sent)) => {
+                let backfill = job == Job::Backfill;
+                if backfill {
+                    self.backfill_sent(osd, oid, sent);
+                } else if let Some(How::Push { to }) =
+                    self.primary.recovering.get_mut(oid).map(|r| &mut r.how)
+                {
+                    to.insert(osd, sent);
+                }
+                self.primary.transfers.last_piece_bytes = push.cost_bytes();
+                self.send(ctx, osd, PgMsg::Push(Push { backfill, ..push }));
+            }
+            Err(StoreError::Corrupt { .. } | StoreError::NoObject(_)) => {
+                self.primary.recovering.remove(oid);
+                self.mark_missing(ctx, oid, version);
+                if job == Job::Backfill {
+                    self.backfill_again(ctx, osd);
+                }
+            }
+            Err(e) => ctx.out.push(PgEffect::StoreFailed(format!("pg {}: pushing {oid}: {e}", self.pgid))),
+        }
+    }
+
+    /// The piece of an object after `sent`, and how far that gets. Another version counts as no object.
+    fn read_piece(
+        &self,
+        store: &dyn ObjectStore,
+        oid: &HObject,
+        version: EVersion,
+        mut sent: Sent,
+        max_bytes: u64,
+    ) -> Result<(Push, Sent), StoreError> {
+        let damaged = self.missing.get(oid).is_some_and(|m| m.have != version);
+        if damaged || self.engine.object_version(store, self.coll, oid) != Some(version) {
+            return Err(StoreError::NoObject(oid.clone()));
+        }
+        let size = store.stat(self.coll, oid)?.size;
+        let mut p = Push { oid: oid.clone(), version, first: !sent.started, size, ..Push::default() };
+        if !oid.is_head() {
+            p.snaps = self.engine.clone_snaps(store, self.coll, oid);
+        }
+        if p.first {
+            p.attrs = store.getattrs(self.coll, oid)?;
+            p.omap_header = store.omap_header(self.coll, oid)?;
+            sent.started = true;
+        }
+        let mut left = max_bytes.max(4096);
+        if sent.data_done < size {
+            // All extents are asked for before the first error counts, so that their reads run together.
+            let mut reads = Vec::new();
+            for (off, len) in store.extents(self.coll, oid, sent.data_done, size - sent.data_done)? {
+                if left == 0 {
+                    break;
+                }
+                let n = len.min(left);
+                reads.push(store.read(self.coll, oid, off, n).map(|data| (off, data)));
+                left -= n;
+                sent.data_done = off + n;
+            }
+            p.data = reads.into_iter().collect::<Result<_, _>>()?;
+            if left > 0 {
+                sent.data_done = size; // the rest is a hole
+            }
+        }
+        while sent.data_done >= size && left > 0 && !sent.omap_done {
+            let page = store.omap_list(self.coll, oid, sent.omap_after.as_deref(), 64)?;
+            match page.last() {
+                None => sent.omap_done = true,
+                Some((k, _)) => sent.omap_after = Some(k.clone()),
+            }
+            let bytes: usize = page.iter().map(|(k, v)| k.len() + v.len() + 16).sum();
+            left = left.saturating_sub(bytes as u64);
+            p.omap.extend(page);
+        }
+        // Without this look, an object that fills its last piece would need another, empty one.
+        if sent.data_done >= size && !sent.omap_done {
+            sent.omap_done = store.omap_list(self.coll, oid, sent.omap_after.as_deref(), 1)?.is_empty();
+        }
+        p.data_done = sent.data_done;
+        p.omap_done = sent.omap_done;
+        p.last = sent.data_done >= size && sent.omap_done;
+        Ok((p, sent))
+    }
+
+    // ---- the pace of peers ------------------------------------------------------------------------------
+
+    /// Work that the primary has ordered is paid for here too.
+    pub(crate) fn pay_for_primary(&mut self, ctx: &mut PgCtx<'_>, primary: OsdId, bytes: u64) {
+        ctx.budget.charge(bytes, ctx.mono);
+        if let Some(pause) = ctx.budget.pause(ctx.mono).filter(|_| ctx.level() >= StorageLevel::V2) {
+            self.send(ctx, primary, PgMsg::Pause(Pause { micros: pause.as_micros() as u32 }));
+        }
+    }
+    pub(crate) fn on_pause(&mut self, ctx: &mut PgCtx<'_>, p: &Pause) {
+        let until = ctx.mono + Duration::from_micros(p.micros.into()).min(DEBT_MAX);
+        self.primary.transfers.paused_until = self.primary.transfers.paused_until.max(until);
+        ctx.budget.pace_until(until);
+    }
+
+    // ---- sources and receivers --------------------------------------------------------------------------
+
+    /// A message of the primary's recovery or backfill.
+    pub(crate) fn on_job_message(
+        &mut self,
+        ctx: &mut PgCtx<'_>,
+        from: OsdId,
+        msg: &PgMsg,
+        fetch: &mut Fetch,
+    ) -> bool {
+        match msg {
+            PgMsg::Pull(p) => self.on_pull(ctx, from, p, fetch),
+            PgMsg::Push(p) => self.on_push(ctx, from, p, fetch),
+            PgMsg::Scan(s) => self.on_scan(ctx, from, s, fetch),
+            PgMsg::BackfillProgress(p) => self.on_backfill_progress(ctx, from, p, fetch),
+            _ => true,
+        }
+    }
+    /// Other messages need not wait for a pulled piece: nothing changes its object.
+    pub(crate) fn on_pulled_piece(&mut self, ctx: &mut PgCtx<'_>, from: OsdId, p: Push, mut fetch: Fetch) {
+        if fetch.is_pending() || !self.on_push(ctx, from, &p, &mut fetch) {
+            self.primary.transfers.arrived.push((from, p, fetch));
+        }
+    }
+    pub(crate) fn store_pulled_pieces(&mut self, ctx: &mut PgCtx<'_>) {
+        for (from, p, fetch) in std::mem::take(&mut self.primary.transfers.arrived) {
+            self.on_pulled_piece(ctx, from, p, fetch);
+        }
+    }
+
+    fn on_pull(&mut self, ctx: &mut PgCtx<'_>, from: OsdId, p: &Pull, fetch: &mut Fetch) -> bool {
+        let sent = Sent {
+            data_done: p.data_off,
+            omap_after: p.omap_after.clone(),
+            omap_done: p.omap_done,
+            started: p.data_off > 0 || p.omap_after.is_some() || p.omap_done,
+        };
+        let (store, max_bytes) = (&*ctx.store, p.max_bytes.min(PULL_BYTES_MAX));
+        let msg = match attempt(store, fetch, || self.read_piece(store, &p.oid, p.version, sent, max_bytes)) {
+            None => return false,
+            Some(Ok((push, _))) => {
+                self.pay_for_primary(ctx, from, push.cost_bytes());
+                PgMsg::Push(push)
+            }
+            Some(Err(e)) => {
+                let corrupt = matches!(e, StoreError::Corrupt { .. });
+                PgMsg::PullMiss(PullMiss { oid: p.oid.clone(), version: p.version, corrupt })
+            }
+        };
+        self.after_commit(ctx, OnCommit::Send(from, msg));
+        true
+    }
+
+    /// A piece arrives: at a member from its primary, or at the primary that pulls.
+    fn on_push(&mut self, ctx: &mut PgCtx<'_>, from: OsdId, p: &Push, fetch: &mut Fetch) -> bool {
+        let pulling = self.is_primary();
+        let expected = match pulling {
+            true => self.is_pulling(&p.oid, p.version, from),
+            false => self.state == PgState::ReplicaActive && self.placement.acting_primary == Some(from),
+        };
+        if !expected {
+            return true;
+        }
+        if self.is_too_full_for(ctx, p) {
+            self.refuse_push(ctx, from, p);
+            return true;
+        }
+        if !p.first && self.incoming.get(&p.oid).is_none_or(|i| i.version != p.version) {
+            return true; // the beginning was never here
+        }
+        let store = &*ctx.store;
+        let prepared = attempt(store, fetch, || {
+            let txn = self.piece_transaction(store, p);
+            self.prepare_change(store, &txn);
+            txn
+        });
+        let Some(txn) = prepared else { return false };
+        let mut meta = MetaDelta::default();
+        if !p.last {
+            self.incoming.insert(p.oid.clone(), Incoming { version: p.version });
+        } else {
+            self.incoming.remove(&p.oid);
+            if self.missing.get(&p.oid).is_some_and(|i| i.need == p.version) {
+                self.missing.remove(&p.oid);
+                meta.missing_gone(&p.oid);
+                self.complete_to();
+            }
+        }
+        if !pulling {
+            self.pay_for_primary(ctx, from, p.cost_bytes());
+            let ack = PushAck { oid: p.oid.clone(), version: p.version, done: p.last };
+            self.queue(ctx, txn, meta, vec![OnCommit::Send(from, PgMsg::PushAck(ack))]);
+            return true;
+        }
+        self.primary.transfers.last_piece_bytes = p.cost_bytes();
+        self.queue(ctx, txn, meta, Vec::from_iter(p.last.then(|| OnCommit::Pulled(p.oid.clone()))));
+        if !p.last {
+            let omap_after = p.omap.last().map(|(k, _)| k.clone());
+            let sent = Sent { data_done: p.data_done, omap_after, omap_done: p.omap_done, started: true };
+            self.queue_piece(&p.oid, from, Transfer::Pull(sent), false);
+            self.kick_recovery(ctx);
+        }
+        true
+    }
+
+    /// An object of several pieces is put together under another name, and replaces the old one at the end.
+    fn piece_transaction(&self, store: &dyn ObjectStore, p: &Push) -> Transaction {
+        let coll = self.coll;
+        let mut txn = Transaction { promised: true, ..Transaction::new() };
+        let (whole, temp) = (p.first && p.last, temp_object(self.pgid, &p.oid));
+        if p.first && (!whole || self.incoming.contains_key(&p.oid)) {
+            txn.push(TxnOp::Remove { coll, oid: temp.clone() });
+        }
+        if p.last {
+            self.engine.recovered(store, coll, &p.oid, &p.snaps, &mut txn);
+            txn.push(TxnOp::Remove { coll, oid: p.oid.clone() });
+        }
+        let oid = if whole { p.oid.clone() } else { temp };
+        if p.first {
+            txn.push(TxnOp::Touch { coll, oid: oid.clone() });
+            for (name, value) in p.attrs.iter().cloned() {
+                txn.push(TxnOp::SetAttr { coll, oid: oid.clone(), name, value });
+            }
+            if !p.omap_header.is_empty() {
+                txn.push(TxnOp::OmapSetHeader { coll, oid: oid.clone(), header: p.omap_header.clone() });
+            }
+            if p.size > 0 {
+                txn.push(TxnOp::Truncate { coll, oid: oid.clone(), size: p.size });
+            }
+        }
+        for (off, data) in p.data.iter().cloned() {
+            txn.push(TxnOp::Write { coll, oid: oid.clone(), off, data });
+        }
+        if !p.omap.is_empty() {
+            txn.push(TxnOp::OmapSet { coll, oid: oid.clone(), pairs: p.omap.clone() });
+        }
+        if p.last && !whole {
+            txn.push(TxnOp::Rename { coll, src: oid, dst: p.oid.clone() });
+        }
+        txn
+    }
+}

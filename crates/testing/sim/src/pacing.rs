@@ -1,0 +1,48 @@
+//! The pace of background jobs: small limits for each seed, and the check that OSDs keep them.
+
+use crate::world::World;
+use dice::Dice;
+use pg::Pacing;
+use std::time::Duration;
+
+impl World {
+    /// The same for all OSDs of a seed.
+    pub(crate) fn pacing(&self) -> Pacing {
+        let mut dice = Dice::stream(self.seed, 40);
+        let mut pacing = Pacing {
+            rotational: dice.chance(300),
+            max_backfills: *dice.pick(&[1, 1, 2]),
+            max_chunk: self.nemesis.chunk,
+            ..Pacing::default()
+        };
+        pacing.max_active.any = *dice.pick(&[0, 1, 2]);
+        for sleep in [&mut pacing.recovery_sleep, &mut pacing.snap_trim_sleep, &mut pacing.delete_sleep] {
+            sleep.any = Duration::from_millis(*dice.pick(&[0, 0, 0, 20]));
+        }
+        pacing
+    }
+
+    /// No OSD leads more recoveries than `osd_max_backfills`.
+    pub(crate) fn check_reservations(&mut self, i: usize) {
+        let Some(run) = self.osds[i].run.as_ref().filter(|r| !r.core.reservations().is_empty()) else {
+            return;
+        };
+        let running = run.core.pgs().filter(|pg| pg.is_recovering()).count() as u64;
+        if running > 1 && running > self.pacing().max_backfills {
+            self.fail(format!("osd.{i} recovers {running} PGs at once, beyond osd_max_backfills"));
+        }
+    }
+
+    /// The reservations and removals that are left; none may be when all PGs are clean.
+    pub(crate) fn unfinished_jobs(&self) -> Vec<String> {
+        let mut out = Vec::new();
+        for (i, core) in self.osds.iter().enumerate().filter_map(|(i, o)| Some((i, &o.run.as_ref()?.core))) {
+            if !core.reservations().is_empty() {
+                out.push(format!("osd.{i} has reservations: {}", core.reservations().dump()));
+            }
+            let removals = core.pgs().filter(|pg| pg.is_being_removed());
+            out.extend(removals.map(|pg| format!("osd.{i} still removes pg {}", pg.pgid())));
+        }
+        out
+    }
+}
