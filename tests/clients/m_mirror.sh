@@ -28,7 +28,7 @@ on stock ceph config set global mon_allow_pool_size_one true
 
 say "a pool on both sides, a user for each daemon, peers by a token"
 for site in loligo stock; do
-  on $site ceph osd pool create $P 8 8 >/dev/null 2>&1
+  on $site ceph osd pool create $P 8 8 --autoscale-mode off >/dev/null 2>&1
   [ $site = loligo ] || on stock ceph osd pool set $P size 1 --yes-i-really-mean-it >/dev/null 2>&1
   on $site rbd pool init $P; on $site rbd mirror pool enable --site-name $site $P image
   on $site ceph auth get-or-create client.rbd-mirror.a mon 'profile rbd-mirror' osd 'profile rbd' -o "$T/$site.keyring"

@@ -69,7 +69,8 @@ def deploy_as_the_article(ceph1, ceph2):
     if not IS_SHORT:
         ceph1("ceph-deploy mds create ceph1 ceph2", "Debian's ceph-mds")
         # The article's release made a file system by itself.
-        ceph1("ceph osd pool create meta 8; ceph osd pool create files 8; ceph fs new cephfs meta files")
+        ceph1("ceph osd pool create meta 8 --autoscale-mode off; ceph osd pool create files 8 --autoscale-mode off")
+        ceph1("ceph fs new cephfs meta files")
     store_data(ceph1)
 
 

@@ -1,12 +1,12 @@
-//! Moves each pool's `pg_num` and `pgp_num` to their targets, step by step, with the commands of stock's manager.
+//! Moves each pool's `pg_num` and `pgp_num` to their targets, step by step, with stock's commands.
 //!
 //! - A split needs all PGs of its pool active. It moves no data.
-//! - A change of `pgp_num` moves data. It waits while anything is inactive or degraded, and goes only as far as
-//!   `target_max_misplaced_ratio` allows. What a step moves is counted from CRUSH and the PGs' objects.
+//! - A change of `pgp_num` moves data. It waits while anything is inactive or degraded, and goes only as
+//!   far as `target_max_misplaced_ratio` allows. What a step moves is counted, not estimated.
 //! - A merge needs both PGs clean and on the same OSDs, so `pgp_num` falls ahead of `pg_num`.
 //!
-//! No step is taken on a report from before the last step ([`PgMap::outdated`]). So the next one may follow at
-//! once, and no timer sets the pace.
+//! No step is taken on a report from before the last step ([`PgMap::outdated`]). So the next one may follow
+//! at once, and no timer sets the pace.
 
 use crate::commands::progress;
 use crate::pgmap::PgMap;
@@ -18,6 +18,7 @@ use std::sync::Arc;
 use types::osdmap::OsdMap;
 use types::pgstat::pg_state;
 use types::pool::{PgPool, flag, parent_seed};
+use types::servicemap::{HealthCheckMap, HealthStatus};
 use types::{PgId, PoolId};
 
 /// `pgp_num` may always run so far ahead of the merges. Further, and unmerged PGs pile up on few OSDs.
@@ -68,8 +69,8 @@ impl MoveBudget {
 }
 
 impl Manager {
-    /// Wishes for the next step of each pool that is not at its targets. To be called when a map or a report has
-    /// come, and no change of the map is under way.
+    /// Wishes for the next step of each pool that is not at its targets. To be called when a map or a
+    /// report has come, and no change of the map is under way.
     pub fn resize_pools(&self, c: &Cluster<'_>, out: &mut Orders) {
         let pgs = &self.pgmap;
         let mut budget = None;
@@ -96,8 +97,8 @@ fn step_max(c: &Cluster<'_>) -> u32 {
     (c.settings.num("mgr_max_pg_num_change") as u32).max(1)
 }
 
-/// The `pg_num` to split to now. Children stay on their parent's OSDs until `pgp_num` follows, so it may not lag
-/// far.
+/// The `pg_num` to split to now. Children stay on their parent's OSDs until `pgp_num` follows, so it may
+/// not lag far.
 fn split(pgs: &PgMap, c: &Cluster<'_>, id: PoolId, pool: &PgPool) -> Option<u32> {
     let missing = pool.pg_num_target.checked_sub(pool.pg_num).filter(|n| *n > 0)?;
     let lag = pool.pg_num.min(pgp_goal(pool)).saturating_sub(pool.pgp_num);
@@ -175,6 +176,20 @@ fn next_pgp_num(pgs: &PgMap, c: &Cluster<'_>, id: PoolId, pool: &PgPool, budget:
         (reached, pgs_left) = (next, pgs_left.saturating_sub(seeds.len()));
     }
     reached
+}
+
+/// Warns of pools whose `pgp_num` is meant to stay behind: their PGs are placed in bunches.
+pub(crate) fn checks(map: &OsdMap, out: &mut HealthCheckMap) {
+    let line = |(id, p): (&PoolId, &Arc<PgPool>)| {
+        let name = map.pool_name(*id).unwrap_or_default();
+        format!("pool {name} pg_num {} > pgp_num {}", p.pg_num_target, p.pgp_num_target)
+    };
+    let detail: Vec<String> =
+        map.pools.iter().filter(|(_, p)| p.pg_num_target > p.pgp_num_target).map(line).collect();
+    if !detail.is_empty() {
+        let summary = format!("{} pools have pg_num > pgp_num", detail.len());
+        out.add("SMALLER_PGP_NUM", HealthStatus::Warn, summary, detail.len(), detail);
+    }
 }
 
 /// The events of `progress` for pools that are being resized.

@@ -263,8 +263,8 @@ fn missing(map: &OsdMap, there: &BTreeSet<PgId>) -> Vec<PgId> {
     all.filter(|pg| !there.contains(pg) && !may_be_unsplit(map, *pg, there)).take(CREATED_MAX + 1).collect()
 }
 
-/// True if the PG's objects may still lie in an ancestor, on OSDs that stopped before they had split it. An empty
-/// PG must not take their place.
+/// True if the PG's objects may still lie in an ancestor, on OSDs that stopped before they had split it. An
+/// empty PG must not take their place.
 fn may_be_unsplit(map: &OsdMap, pg: PgId, there: &BTreeSet<PgId>) -> bool {
     // Each change of `pg_num` leaves this mark.
     let was_resized = map.pool(pg.pool).is_some_and(|p| p.last_force_op_resend_preluminous > Epoch(0));

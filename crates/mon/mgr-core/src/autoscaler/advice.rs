@@ -1,7 +1,7 @@
 //! [`Advice`]: how many PGs each pool should have, as stock's module `pg_autoscaler` counts.
 //!
-//! The OSDs under a CRUSH root offer `mon_target_pg_per_osd` copies of PGs each. A pool gets the share of them
-//! that it uses, or is expected to use, of their space. Pools with the flag `bulk` divide what is left.
+//! The OSDs under a CRUSH root offer `mon_target_pg_per_osd` copies of PGs each. A pool gets the share of
+//! them that it uses, or is expected to use, of their space. Pools with the flag `bulk` divide what is left.
 
 use crate::Cluster;
 use crate::pgmap::PgMap;

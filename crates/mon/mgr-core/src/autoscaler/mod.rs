@@ -1,7 +1,8 @@
 //! The autoscaler: sets `pg_num` of pools in mode `on` to the [`advice`], and warns of pools in mode `warn`.
 //!
 //! It only sets targets; `resize.rs` paces the work. It is more careful than stock's:
-//! - It changes nothing while a PG is inactive or short of copies, or an OSD is nearly full or has not told its size.
+//! - It changes nothing while a PG is inactive or short of copies, or an OSD is nearly full or has not
+//!   told its size.
 //! - A pool shrinks only on advice that has stood for [`SHRINK_AFTER_ROUNDS`].
 //! - A pool grows only as far as `mon_max_pg_per_osd` allows on the OSD that gets most PGs.
 

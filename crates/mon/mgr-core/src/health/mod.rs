@@ -18,6 +18,7 @@ impl Manager {
         pgs::checks(&self.pgmap, c.now, c.now.since(self.since), stuck, out);
         self.slow_disks.checks(out);
         out.0.extend(self.autoscaler.checks.0.clone());
+        crate::resize::checks(c.osdmap, out);
         crashes(c, out);
         store_alerts(&self.pgmap, out);
     }

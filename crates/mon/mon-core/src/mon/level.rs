@@ -102,7 +102,8 @@ fn finalize(v: &View, sight: &Sight, d: &mut Drafts<'_>, _: &Ask) -> Answer {
     done(format!("format level {level} is in use"))
 }
 
-/// A pool from stock's monitors may be in mode `on`, which has had no effect since. Finalizing is not to resize it.
+/// A pool from stock's monitors may be in mode `on`, which has had no effect since. Finalizing is not
+/// to resize it.
 fn hold_autoscaler_back(v: &View, d: &mut Drafts<'_>) {
     let map = d.osd.peek();
     for (id, _) in map.pools.iter().filter(|(_, p)| p.pg_autoscale_mode == autoscale::ON) {

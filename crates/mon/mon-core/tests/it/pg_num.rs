@@ -39,6 +39,8 @@ fn bad_numbers_are_refused_in_stocks_words() {
     assert!(refusal(&mut m, "pg_num", 251).ends_with("max 750 (mon_max_pg_per_osd 250 * num_in_osds 3)"));
     assert!(refusal(&mut m, "pg_num_actual", 0).starts_with("-34 'pg_num' must be greater than 0"));
     m.set("p", "pgp_num", 4);
+    let warning = &m.json(Role::Mon, "health")["checks"]["SMALLER_PGP_NUM"];
+    assert_eq!(warning["detail"][0]["message"], "pool p pg_num 8 > pgp_num 4");
     assert!(refusal(&mut m, "pg_num_actual", 6).ends_with("only single pg decrease is currently supported"));
     let (mut m, _) = merging();
     assert_eq!(refusal(&mut m, "pgp_num_actual", 8), "-22 specified pgp_num 8 > pg_num_pending 7");
