@@ -238,7 +238,8 @@ impl OsdCore {
         }
     }
 
-    /// Creates a PG as of the map of `from` and brings it to the current one, unless it was split or merged since.
+    /// Creates a PG as of the map of `from` and brings it to the current one, unless it was split or merged
+    /// since.
     pub(crate) fn create_pg(
         &mut self,
         pgid: SpgId,

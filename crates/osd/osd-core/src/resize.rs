@@ -1,5 +1,5 @@
-//! Maps that change a pool's `pg_num`. This module replaces the PGs that split or merge, and tells the monitors
-//! whether an announced merge may happen.
+//! Maps that change a pool's `pg_num`. This module replaces the PGs that split or merge, and tells the
+//! monitors whether an announced merge may happen.
 //!
 //! Invariant: all PGs take in a map before any takes in the next, also at start. So the partners of a merge
 //! meet at the same epoch.
@@ -104,8 +104,8 @@ impl OsdCore {
         Ok(())
     }
 
-    /// True when the PG does not exist, or was split or merged after `epoch`. What was said of it then must not
-    /// create a copy: the copies that come of it may be here already.
+    /// True when the PG does not exist, or was split or merged after `epoch`. What was said of it then must
+    /// not create a copy: the copies that come of it may be here already.
     pub(crate) fn resized_since(
         &mut self,
         pgid: SpgId,

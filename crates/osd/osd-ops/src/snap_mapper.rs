@@ -1,12 +1,12 @@
 //! [`SnapMapper`]: the index from snapshots to clones (stock's class of that name, in a layout of our own).
 //!
 //! From format level 2 on, an entry is an empty object in the PG's collection. It has its clone's name and
-//! hash, so it follows the clone through splits and merges at no cost. Only its pool differs: each snapshot has
-//! a negative pool of its own, and one more pool lists each clone's snapshots. All of them sort before the
-//! objects of clients.
+//! hash, so it follows the clone through splits and merges at no cost. Only its pool differs: each snapshot
+//! has a negative pool of its own, and one more pool lists each clone's snapshots. All of them sort before
+//! the objects of clients.
 //!
-//! At level 1 the index is the omap of one object per PG. `S<snap, 16 hex digits>_<clone>` leads to the clone,
-//! and `O<clone>` to its snapshots. [`SnapMapper::convert`] empties it.
+//! At level 1 the index is the omap of one object per PG. `S<snap, 16 hex digits>_<clone>` leads to the
+//! clone, and `O<clone>` to its snapshots. [`SnapMapper::convert`] empties it.
 
 use crate::context::store_errno;
 use bytes::Bytes;
@@ -152,8 +152,8 @@ impl SnapMapper {
         Ok(entries.iter().take_while(|e| e.pool == pool).map(|e| in_pool(e, pgid.pg.pool)).collect())
     }
 
-    /// At level 2: the ops that move up to `max` clones out of the omap. The last step removes its object, and
-    /// from then on there are none.
+    /// At level 2: the ops that move up to `max` clones out of the omap. The last step removes its object,
+    /// and from then on there are none.
     pub fn convert(&self, store: &dyn ObjectStore, max: usize) -> Result<Vec<TxnOp>, Errno> {
         let (coll, oid) = (self.coll, Self::object());
         let Some(pairs) = self.omap_page(store, None, max)? else { return Ok(Vec::new()) };

@@ -49,6 +49,13 @@ pub struct PoolView {
     pub recovery_priority: i64,
 }
 
+impl PoolView {
+    /// True when `pg` is the source or the target of the pending merge.
+    pub fn announces_merge_of(&self, pg: PgId) -> bool {
+        self.pending_merge.is_some_and(|(source, target)| pg.seed == source || pg.seed == target)
+    }
+}
+
 /// One OSDMap, as a PG sees it.
 pub trait ClusterMap {
     /// Its epoch.

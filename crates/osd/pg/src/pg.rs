@@ -3,6 +3,7 @@
 
 use crate::api::{ClientOp, PgConfig, PgCtx, PgEffect, PgEvent};
 use crate::engine::OpEngine;
+use crate::hash_range::Resize;
 use crate::info::{PastInterval, PgHistory, PgInfo, close_interval, is_new_interval};
 use crate::log::PgLog;
 use crate::map::{ClusterMap, Placement, PoolView};
@@ -10,7 +11,6 @@ use crate::missing::Missing;
 use crate::msg::{Notify, PgMsg};
 use crate::persist::{self, MetaDelta, PgError};
 use crate::primary_state::{Incoming, Primary};
-use crate::resize::{Resize, announced_merge};
 use objstore::{CollId, CommitToken, Fetch, ObjectStore, StoreError, Transaction, TxnOp};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -74,6 +74,14 @@ pub(crate) struct Pending {
     pub actions: Vec<OnCommit>,
 }
 
+/// The conversion of the index of clones. It begins anew in each interval: a primary that had not heard of
+/// the level yet may have written to the old index.
+#[derive(Default)]
+pub(crate) struct SnapIndexConversion {
+    pub done: bool,
+    pub fetch: Option<objstore::Fetch>,
+}
+
 /// The arguments of [`Pg::create`] and [`Pg::load`].
 pub struct PgInit {
     /// The PG.
@@ -125,7 +133,7 @@ pub struct Pg {
     pub(crate) incoming: BTreeMap<HObject, Incoming>,
     /// Pieces of objects from before a restart: to be removed.
     pub(crate) leftovers: Vec<HObject>,
-    pub(crate) snap_index: crate::jobs::snap_index::SnapIndexConversion,
+    pub(crate) snap_index: SnapIndexConversion,
     pub(crate) stamps: crate::status::PgStamps,
     pub(crate) reported_seq: u64,
     pub(crate) last_state_bits: u64,
@@ -442,8 +450,8 @@ impl Pg {
         let placement = map.placement(self.pgid.pg);
         let last_epoch = self.map.epoch();
         let gap = map.epoch().0 != last_epoch.0 + 1;
-        let premerge =
-            announced_merge(self.pgid, self.pool.as_ref()) != announced_merge(self.pgid, pool.as_ref());
+        let merge = |p: &PoolView| p.pending_merge.filter(|_| p.announces_merge_of(self.pgid.pg));
+        let premerge = self.pool.as_ref().and_then(merge) != pool.as_ref().and_then(merge);
         if gap
             || resized
             || premerge

@@ -5,7 +5,7 @@ mod backfill_target;
 mod recovery;
 mod removal;
 mod reserve;
-pub(crate) mod snap_index;
+mod snap_index;
 mod snap_trim;
 mod transfer;
 

@@ -1,5 +1,5 @@
-//! Every copy converts its index of clones to the layout of format level 2, in small transactions. The entries
-//! that are left are all the progress there is to store. Trimming waits for the end.
+//! Every copy converts its index of clones to the layout of format level 2, in small transactions. The
+//! entries that are left are all the progress there is to store. Trimming waits for the end.
 
 use crate::api::{PgCtx, PgEffect};
 use crate::budget::Job;
@@ -13,14 +13,6 @@ use osd_ops::snap::SnapMapper;
 const KEYS_PER_STEP: usize = 128;
 /// Transactions for one event, so that clients do not wait.
 const STEPS_PER_EVENT: usize = 8;
-
-/// The state of the conversion. It begins anew in each interval: a primary that had not heard of the level yet
-/// may have written to the old index.
-#[derive(Default)]
-pub(crate) struct SnapIndexConversion {
-    done: bool,
-    fetch: Option<Fetch>,
-}
 
 impl Pg {
     /// Converts a part of what is left. True when the index can name all clones of a snapshot.

@@ -1,17 +1,17 @@
 //! Two PGs merge (`PG::merge_from`).
 //!
 //! Their logs cannot be joined, so all members must first agree on the contents:
-//! 1. The map announces the merge. Both PGs peer and recover, but change nothing (`premerge`). They never count
-//!    as clean then, so no copy is removed, and no past interval is forgotten.
+//! 1. The map announces the merge. Both PGs peer and recover, but change nothing (`premerge`). They never
+//!    count as clean then, so no copy is removed, and no past interval is forgotten.
 //! 2. Their common primary tells the monitors the two versions that every member has durably.
 //! 3. The map that merges them names these versions. Where an OSD has both PGs at them, it has the merged PG,
 //!    whole. Any other copy is kept, and is of use only to backfill.
 
-use super::{descendants, half_of};
 use crate::api::PgCtx;
+use crate::hash_range::{descendants, half_of};
 use crate::info::{PgHistory, PgInfo};
 use crate::log::{LogDup, PgLog, dups_of};
-use crate::map::{ClusterMap, PoolView};
+use crate::map::ClusterMap;
 use crate::persist::{self, MetaDelta};
 use crate::pg::{Pg, PgInit, PgState};
 use objstore::{CollId, StoreError, Transaction, TxnOp};
@@ -42,15 +42,10 @@ pub struct ReadyToMerge {
     pub last_epoch_clean: Epoch,
 }
 
-/// The merge that `pool` announces, if `pgid` takes part in it.
-pub(crate) fn announced_merge(pgid: SpgId, pool: Option<&PoolView>) -> Option<(u32, u32)> {
-    pool?.pending_merge.filter(|(source, target)| [*source, *target].contains(&pgid.pg.seed))
-}
-
 impl Pg {
     /// The map announces a merge of this PG.
     pub(crate) fn is_premerge(&self) -> bool {
-        announced_merge(self.pgid, self.pool.as_ref()).is_some()
+        self.pool.as_ref().is_some_and(|p| p.announces_merge_of(self.pgid.pg))
     }
 
     /// For the primary of a PG whose merge is announced.
@@ -79,9 +74,9 @@ impl Pg {
         })
     }
 
-    /// Merges `parts` as `map`, their next one, orders. They are all copies here of the PG of `init` and of its
-    /// [`descendants`], at least one; the others must have no collections. `last_merge` is the pool's in `map`.
-    /// Newer maps and `ActMap` must follow.
+    /// Merges `parts` as `map`, their next one, orders. They are all copies here of the PG of `init` and of
+    /// its [`descendants`], at least one; the others must have no collections. `last_merge` is the pool's in
+    /// `map`. Newer maps and `ActMap` must follow.
     pub fn merge(
         mut parts: Vec<Pg>,
         init: PgInit,

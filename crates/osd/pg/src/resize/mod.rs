@@ -10,7 +10,6 @@
 mod merge;
 mod split;
 
-pub(crate) use merge::announced_merge;
 pub use merge::{MergeReadiness, ReadyToMerge};
 
 use crate::api::PgCtx;
@@ -21,54 +20,8 @@ use crate::msg::PgMessage;
 use crate::persist::{self, MetaDelta};
 use crate::pg::Pg;
 use objstore::{CollId, StoreError, Transaction, TxnOp};
-use osd_ops::pgls::split_bits;
 use std::sync::Arc;
-use types::pool::parent_seed;
-use types::{OsdId, PgId, SpgId};
-
-/// What a change of `pg_num` does to one PG.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Resize {
-    /// It hands a part of its objects to [`descendants`].
-    Split,
-    /// It is the source or the target of a merge into this PG.
-    MergeInto(SpgId),
-}
-
-impl Resize {
-    /// For `pgid`, which exists at the `old` number. `None` when it keeps its objects.
-    pub fn of(pgid: SpgId, old: u32, new: u32) -> Option<Resize> {
-        let seed = pgid.pg.seed;
-        if old == new || (seed < new && split_bits(seed, old) == split_bits(seed, new)) {
-            None
-        } else if old < new {
-            Some(Resize::Split)
-        } else {
-            Some(Resize::MergeInto(with_seed(pgid, seed_of(seed, new))))
-        }
-    }
-}
-
-/// The other PGs that hold objects of `pgid` when the pool has `more` PGs in place of `fewer`, ascending.
-pub fn descendants(pgid: SpgId, fewer: u32, more: u32) -> impl DoubleEndedIterator<Item = SpgId> {
-    (fewer..more).filter(move |s| seed_of(*s, fewer) == pgid.pg.seed).map(move |s| with_seed(pgid, s))
-}
-
-/// The PG of a hash, or the ancestor of a seed, among `pg_num` PGs (`ceph_stable_mod`).
-fn seed_of(hash: u32, pg_num: u32) -> u32 {
-    let seed = hash & (pg_num.next_power_of_two() - 1);
-    if seed < pg_num { seed } else { parent_seed(seed) }
-}
-
-fn with_seed(pgid: SpgId, seed: u32) -> SpgId {
-    SpgId { pg: PgId { seed, ..pgid.pg }, ..pgid }
-}
-
-/// The collection that `pgid` is one half of when it comes or goes, and the bits of a hash that name this half.
-fn half_of(pgid: SpgId) -> (CollId, u8) {
-    let seed = pgid.pg.seed;
-    (CollId::Pg(with_seed(pgid, parent_seed(seed))), (u32::BITS - seed.leading_zeros()) as u8)
-}
+use types::OsdId;
 
 impl Pg {
     /// The pool's number of PGs in the copy's map. `None` without a pool.

@@ -4,8 +4,8 @@
 //! one that changes nothing. So the logs of two copies meet after a split exactly where they met before,
 //! however far each copy had come.
 
-use super::{half_of, seed_of};
 use crate::api::PgCtx;
+use crate::hash_range::{half_of, seed_of};
 use crate::info::PgCounters;
 use crate::log::{EntryKind, LogEntry, PgLog, dups_of};
 use crate::map::ClusterMap;
@@ -18,7 +18,8 @@ use types::{EVersion, HObject};
 
 impl Pg {
     /// Splits the copy as `map`, its next one, orders. `parts` names this PG and then its
-    /// [`descendants`](crate::descendants), which must have no collections. Newer maps and `ActMap` must follow.
+    /// [`descendants`](crate::descendants), which must have no collections. Newer maps and `ActMap` must
+    /// follow.
     pub fn split(
         mut self,
         parts: Vec<PgInit>,

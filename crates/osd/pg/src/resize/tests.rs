@@ -1,35 +1,11 @@
-//! The arithmetic of splits and merges. Whole clusters split and merge in `sim`.
+//! Logs and counters of the parts of a split. Whole clusters split and merge in `sim`.
 
 use super::split::{restrict, share};
-use super::*;
 use crate::info::PgCounters;
-use crate::log::LogEntry;
+use crate::log::{LogEntry, PgLog};
 use crate::merge::merge_log;
+use crate::missing::Missing;
 use types::{EVersion, HObject, PoolId, ReqId};
-
-fn pg(seed: u32) -> SpgId {
-    SpgId::replicated(PgId::new(1, seed))
-}
-
-#[test]
-fn a_pg_is_resized_exactly_when_hashes_leave_or_join_it() {
-    for (fewer, more) in (1..20).flat_map(|a| (a..40).map(move |b| (a, b))) {
-        for seed in 0..fewer {
-            let mut heirs: Vec<u32> =
-                (0..64).filter(|h| seed_of(*h, fewer) == seed).map(|h| seed_of(h, more)).collect();
-            heirs.sort();
-            heirs.dedup();
-            let children: Vec<u32> = descendants(pg(seed), fewer, more).map(|c| c.pg.seed).collect();
-            assert_eq!(heirs, [&[seed], &children[..]].concat());
-            assert_eq!(Resize::of(pg(seed), fewer, more), (heirs.len() > 1).then_some(Resize::Split));
-            for heir in &heirs {
-                let merge = (heirs.len() > 1).then_some(Resize::MergeInto(pg(seed)));
-                assert_eq!(Resize::of(pg(*heir), more, fewer), merge);
-            }
-            assert!(children.iter().all(|c| heirs.contains(&parent_seed(*c))), "each is half of another");
-        }
-    }
-}
 
 #[test]
 fn the_shares_of_counters_add_up() {
