@@ -5,15 +5,24 @@ use crate::clock::SEC;
 use crate::world::{Ev, Inject, Options, World};
 use dice::Dice;
 use objstore::{CollId, ObjectStore};
+use osd_core::superblock::full_map_oid;
 use osd_ops::snap::SnapMapper;
 use std::collections::BTreeMap;
 use types::osdmap::OsdMap;
 use types::{HObject, PgId, PoolId, SpgId};
 
+/// The monitor keeps at least so many maps.
+const EPOCHS_KEPT: usize = 500;
+
 /// The operator's plans for `pg_num`.
 pub struct Resizer {
     rng: Dice,
     enabled: bool,
+    /// The cluster begins at format level 1, and is finalized right before its first change.
+    upgrades: bool,
+    finalized: bool,
+    /// The run ends with [`World::long_absence`].
+    absence: bool,
     /// As last seen in the monitor's map.
     pg_nums: BTreeMap<PoolId, u32>,
 }
@@ -32,11 +41,21 @@ impl Resizer {
             )
         );
         let drawn = rng.chance(0) && !opts.healthy && opts.only.is_none();
-        Resizer { enabled: drawn || needed || opts.resize, rng, pg_nums: BTreeMap::new() }
+        let enabled = drawn || needed || opts.resize;
+        let (upgrades, absence) = (enabled && rng.chance(250), enabled && rng.chance(20));
+        let absence = absence || opts.long_absence;
+        Resizer { enabled, upgrades, finalized: false, absence, rng, pg_nums: BTreeMap::new() }
     }
 }
 
 impl World {
+    /// Before the monitor starts.
+    pub(crate) fn choose_format_level(&mut self) {
+        if self.resizer.upgrades {
+            self.mon.disk.remove(replica::level::KEY);
+        }
+    }
+
     /// Plans the next change.
     pub(crate) fn plan_resize(&mut self) {
         if self.resizer.enabled {
@@ -50,6 +69,15 @@ impl World {
             return;
         }
         self.plan_resize();
+        if self.resizer.upgrades && !self.resizer.finalized {
+            // Later, so that there are clones in the old index.
+            if self.resizer.rng.chance(500) {
+                return;
+            }
+            self.resizer.finalized = true;
+            *self.stats.faults.entry("upgrade finalized").or_default() += 1;
+            self.command(r#"{"prefix":"format-level finalize"}"#.to_owned());
+        }
         let Some(map) = self.mon.core.as_ref().map(|c| c.osdmap()) else { return };
         let rng = &mut self.resizer.rng;
         let id = *rng.pick(&self.work.pools);
@@ -66,6 +94,48 @@ impl World {
         if forced {
             self.command(set("pg_num_actual"));
         }
+    }
+
+    /// In a settled cluster: an OSD is away while pools are resized, until the monitor has trimmed these
+    /// maps. Then it returns. False when this run has no such phase.
+    pub(crate) fn long_absence(&mut self) -> bool {
+        if !self.resizer.absence || self.osds.len() < 4 || self.work.large {
+            return false;
+        }
+        *self.stats.faults.entry("osd returns across a gap").or_default() += 1;
+        let away = self.resizer.rng.below(self.osds.len() as u64) as usize;
+        let missed = full_map_oid(self.newest_epoch().next());
+        self.crash_osd(away, true);
+        self.command(format!(r#"{{"prefix":"osd out","ids":["{away}"]}}"#));
+        (self.work.running, self.resizer.enabled) = (true, true);
+        (0..self.clients.len()).for_each(|c| self.after(SEC, Ev::ClientNext(c)));
+        self.plan_resize();
+        self.run_until(self.now + 30 * SEC, |_| false);
+        self.work.running = false;
+        self.run_until(self.now + 120 * SEC, |w| w.is_resized());
+        // The monitor keeps the maps since each PG was last clean, and since each OSD's last beacon that it
+        // knows.
+        self.crash_mon();
+        self.start_mon();
+        for pool in 0..self.work.pools.len() {
+            for n in [1, 2] {
+                self.command(format!(
+                    r#"{{"prefix":"osd pool set","pool":"p{pool}","var":"min_size","val":"{n}"}}"#
+                ));
+            }
+        }
+        self.run_until(self.now + 90 * SEC, |_| false);
+        for verb in ["set", "unset"].iter().cycle().take(EPOCHS_KEPT + 20) {
+            self.command(format!(r#"{{"prefix":"osd {verb}","key":"noin"}}"#));
+        }
+        self.run_until(self.now + 600 * SEC, |w| w.mon.commands.is_empty());
+        self.start_osd(away);
+        self.command(format!(r#"{{"prefix":"osd in","ids":["{away}"]}}"#));
+        self.run_until(self.now + 10 * SEC, |_| false);
+        if self.osds[away].run.as_ref().is_some_and(|r| r.store.stat(CollId::Meta, &missed).is_ok()) {
+            self.fail(format!("osd.{away} has got the maps that the monitor should have trimmed"));
+        }
+        true
     }
 
     /// True when every pool has the PGs that the operator wants.
@@ -92,7 +162,7 @@ impl World {
         let fault = running.find_map(|(i, r)| {
             let mut acting = r.core.pgs().filter(|p| p.placement().acting.contains(&r.core.whoami()));
             acting.find_map(|p| {
-                let why = check_collection(&r.store, p.pgid(), r.core.map()).err()?;
+                let why = check_collection(&r.store, p.pgid(), r.core.map(), self.resizer.upgrades).err()?;
                 Some(format!("pg {} on osd.{i}: {why}", p.pgid()))
             })
         });
@@ -102,9 +172,15 @@ impl World {
     }
 }
 
-fn check_collection(store: &dyn ObjectStore, pgid: SpgId, map: &OsdMap) -> Result<(), String> {
+fn check_collection(
+    store: &dyn ObjectStore,
+    pgid: SpgId,
+    map: &OsdMap,
+    upgraded: bool,
+) -> Result<(), String> {
     let (coll, pool) = (CollId::Pg(pgid), pgid.pg.pool);
-    let all = store.list(coll, &HObject::MIN, 100_000).map_err(|e| e.to_string())?;
+    let mut all = store.list(coll, &HObject::MIN, 100_000).map_err(|e| e.to_string())?;
+    all.retain(|oid| !upgraded || *oid != SnapMapper::object());
     if let Some(oid) = all.iter().find(|o| map.raw_pg_to_pg(PgId { pool, seed: o.hash }) != Some(pgid.pg)) {
         return Err(format!("{oid} belongs to another pg"));
     }
@@ -120,7 +196,8 @@ fn check_collection(store: &dyn ObjectStore, pgid: SpgId, map: &OsdMap) -> Resul
         entries += 1 + snaps.map_or(0, |s| s.len());
     }
     match all.iter().filter(|o| o.pool.0 < i64::from(i32::MIN)).count() {
-        found if found == entries => Ok(()),
+        // A primary that has not heard of the level removes entries only in the old form.
+        found if found == entries || upgraded => Ok(()),
         found => Err(format!("the index of clones has {found} entries, not {entries}")),
     }
 }

@@ -51,6 +51,7 @@ pub fn run(seed: u64, opts: Options) -> Outcome {
 
 impl World {
     fn whole_run(&mut self) {
+        self.choose_format_level();
         self.set_up();
         if self.violation.is_some() {
             return;
@@ -72,6 +73,13 @@ impl World {
         let busy_until = self.now + 3 * SEC;
         self.run_until(busy_until, |_| false);
         self.work.running = false;
+        self.settle_and_check();
+        if self.violation.is_none() && self.long_absence() {
+            self.settle_and_check();
+        }
+    }
+
+    fn settle_and_check(&mut self) {
         let deadline = self.now + HEALING;
         if !self.run_until(deadline, World::is_settled) {
             return self.unsettled();

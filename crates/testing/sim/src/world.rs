@@ -33,6 +33,8 @@ pub struct Options {
     pub inject: Option<Inject>,
     /// PGs split and merge in every run.
     pub resize: bool,
+    /// Every run ends with an OSD that returns across a gap in the maps.
+    pub long_absence: bool,
     /// No faults at all.
     pub healthy: bool,
     /// Only this kind of fault.
