@@ -164,7 +164,8 @@ impl World {
     fn command_answered(&mut self, token: u64, ret: i32, outs: &str) {
         let Some((_, command)) = self.mon.asked.take_if(|(t, _)| *t == token) else { return };
         // EEXIST: the command was asked again after a crash.
-        if ret != 0 && ret != -17 {
+        // A single step of `pg_num` may come too late: the manager takes steps, too.
+        if ret != 0 && ret != -17 && !command.contains("pg_num_actual") {
             self.fail(format!("operator's command {command} failed: {ret} {outs}"));
         }
         self.next_command();
