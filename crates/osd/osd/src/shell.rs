@@ -27,6 +27,8 @@ use tokio::io::unix::AsyncFd;
 use tokio::sync::{Notify, oneshot};
 use types::{AddrVec, EntityAddr, EntityType, OsdId};
 
+const CHORES_INTERVAL: Duration = Duration::from_millis(90);
+
 /// An answer to an admin command: code, text, output.
 pub type CommandReply = (i32, String, Bytes);
 
@@ -90,6 +92,7 @@ pub struct Shell {
     replies: RefCell<BTreeMap<u64, oneshot::Sender<CommandReply>>>,
     next_command: Cell<u64>,
     wake_in: Cell<Duration>,
+    next_chores: Cell<Duration>,
     stopped: RefCell<Option<Stopped>>,
     process: OnceCell<Process>,
     /// Commands by `tell` that the process answers: session, tid and text.
@@ -127,6 +130,7 @@ impl Shell {
             replies: RefCell::new(BTreeMap::new()),
             next_command: Cell::new(1),
             wake_in: Cell::new(Duration::ZERO),
+            next_chores: Cell::new(Duration::ZERO),
             stopped: RefCell::new(None),
             process: OnceCell::new(),
             told: Turns::default(),
@@ -284,9 +288,9 @@ impl Shell {
             OsdEffect::RequireFeatures(bits) => self.nets().public.set_features_required(bits),
             OsdEffect::WakeIn(after) => {
                 if after < self.wake_in.get() {
+                    self.wake_in.set(after);
                     self.changed.notify_one();
                 }
-                self.wake_in.set(after);
             }
             OsdEffect::CommandReply { id, code, outs, outbl } => {
                 if let Some(to) = self.replies.borrow_mut().remove(&id) {
@@ -402,11 +406,18 @@ impl Shell {
         {
             self.gather(OsdEvent::MonClosed);
         }
-        self.retry_mgr();
+        // Paced jobs ask for hundreds of ticks a second, and the chores count theirs.
+        let chores_due = System::mono() >= self.next_chores.get();
+        if chores_due {
+            self.next_chores.set(System::mono() + CHORES_INTERVAL);
+            self.retry_mgr();
+        }
         self.gather(OsdEvent::Tick);
         self.flush();
-        self.idle.borrow_mut().tick();
-        self.store.borrow_mut().tick();
+        if chores_due {
+            self.idle.borrow_mut().tick();
+            self.store.borrow_mut().tick();
+        }
         self.wake_in.get()
     }
 
