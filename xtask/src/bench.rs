@@ -6,6 +6,7 @@
 //! comparison with another program of ours (`--baseline`) is only printed.
 
 mod cold;
+mod recovery;
 pub mod verdict;
 
 use crate::build::Profile;
@@ -429,6 +430,9 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
     let mut args = args.to_vec();
     if util::take_flag(&mut args, "--cloud") {
         return crate::bench_cloud::task(args);
+    }
+    if util::take_flag(&mut args, "--recovery") {
+        return recovery::task(args);
     }
     let seconds: u64 =
         util::take_value(&mut args, "--seconds")?.map_or(Ok(4), |s| s.parse()).context(USAGE)?;

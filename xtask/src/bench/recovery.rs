@@ -1,0 +1,113 @@
+//! `cargo xtask bench --recovery`: what recovery and backfill cost a client, and how long they take, on stock
+//! Ceph and on loligo in turn.
+
+use super::DOC;
+use super::verdict::{self, Bound, Check};
+use crate::build::Profile;
+use crate::cluster::{Cluster, Kind};
+use crate::page::{into_page, machine};
+use crate::{packages, util};
+use anyhow::{Context, ensure};
+use std::fs;
+use std::path::PathBuf;
+use std::time::Duration;
+
+const USAGE: &str = "usage: cargo xtask bench --recovery [--mib N] [--only stock|loligo]";
+const LIMIT: Duration = Duration::from_secs(300);
+
+#[derive(Debug, Clone, PartialEq)]
+struct Figures {
+    job: String,
+    p99_before_ms: f64,
+    p99_during_ms: f64,
+    seconds: f64,
+}
+
+fn parse(text: &str) -> anyhow::Result<Vec<Figures>> {
+    let line = |l: &str| {
+        let (job, rest) = l.split_once(' ')?;
+        let numbers: Vec<f64> = rest.split(' ').map(|n| n.parse().ok()).collect::<Option<_>>()?;
+        let [p99_before_ms, p99_during_ms, seconds] = numbers[..] else { return None };
+        Some(Figures { job: job.to_owned(), p99_before_ms, p99_during_ms, seconds })
+    };
+    text.lines().map(|l| line(l).with_context(|| format!("the load printed {l:?}"))).collect()
+}
+
+fn measure(kind: Kind, mib: u32) -> anyhow::Result<Vec<Figures>> {
+    let loligo = if kind == Kind::Loligo { Profile::Dist.unless_chosen()?.loligo()? } else { PathBuf::new() };
+    let mut c = Cluster::fresh_of(kind, loligo, "bench", 3)?;
+    let mut load = c.command("tests/bench/recovery.py");
+    load.arg(mib.to_string()).arg(c.dir.join("run/osd.2.pid"));
+    match kind {
+        Kind::Loligo => load.arg(&c.loligo).args(["up", "--no-wait", "--dir"]).arg(&c.dir),
+        Kind::Stock => load.args(["tests/bench/stock.sh", "start"]).arg(&c.dir),
+    };
+    let (out, err) = (c.dir.join("load.out"), c.dir.join("load.err"));
+    load.stdout(fs::File::create(&out)?).stderr(fs::File::create(&err)?);
+    let figures = util::run_limited(&mut load, LIMIT).and_then(|()| parse(&fs::read_to_string(&out)?));
+    figures.with_context(|| {
+        c.keep();
+        format!("the load on {}:\n{}{}", kind.name(), util::tail(&err, 10), c.log_tails(10))
+    })
+}
+
+fn row(kind: Kind, f: &Figures) -> String {
+    let (before, during) = (f.p99_before_ms, f.p99_during_ms);
+    let (job, name, times) = (&f.job, kind.name(), during / before);
+    format!("| {job} | {name} | {before:.1} | {during:.1} | {times:.1} | {:.1} |\n", f.seconds)
+}
+
+fn tables(stock: &[Figures], ours: &[Figures]) -> String {
+    let mut text = String::from(
+        "| job | cluster | p99 before, ms | p99 during, ms | times | to clean, s |\n|---|---|---|---|---|---|\n",
+    );
+    let mut checks = Vec::new();
+    for (stock, ours) in stock.iter().zip(ours) {
+        text += &(row(Kind::Stock, stock) + &row(Kind::Loligo, ours));
+        let aim = |what: &str, measured: f64, aim: f64| Check {
+            name: format!("{}: {what}", ours.job),
+            measured: Some(measured),
+            floor: None,
+            aim: Some(Bound::AtMost(aim)),
+        };
+        checks.push(aim("clients' p99, times that before", ours.p99_during_ms / ours.p99_before_ms, 2.0));
+        checks.push(aim("time to clean, times stock's", ours.seconds / stock.seconds, 1.0));
+    }
+    text + &verdict::table(&checks)
+}
+
+/// The task.
+pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
+    let mib: u32 = util::take_value(&mut args, "--mib")?.map_or(Ok(1024), |n| n.parse()).context(USAGE)?;
+    let only = util::take_value(&mut args, "--only")?;
+    let is_wanted = |kind: &Kind| only.as_deref().is_none_or(|name| name == kind.name());
+    let kinds: Vec<Kind> = [Kind::Stock, Kind::Loligo].into_iter().filter(is_wanted).collect();
+    // Every PG must miss an object.
+    ensure!(args.is_empty() && mib >= 256 && !kinds.is_empty(), "{USAGE}; N is at least 256");
+    packages::ensure(packages::CLIENTS)?;
+    packages::ensure(packages::STOCK)?;
+    let mut all = Vec::new();
+    for kind in kinds {
+        let figures = measure(kind, mib)?;
+        figures.iter().for_each(|f| print!("{}", row(kind, f)));
+        all.push(figures);
+    }
+    let [stock, ours] = &all[..] else { return Ok(()) };
+    let text = format!("Measured on {}, with {mib} MiB.\n\n{}", machine(), tables(stock, ours));
+    println!("\n{text}");
+    fs::write(DOC, into_page(&fs::read_to_string(DOC)?, "bench --recovery", &text))?;
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_table_compares_p99_with_its_own_baseline_and_the_time_with_stocks() {
+        let text = tables(&parse("backfill 5 90 20").unwrap(), &parse("backfill 2 5 8").unwrap());
+        assert!(text.contains("| backfill | stock | 5.0 | 90.0 | 18.0 | 20.0 |\n"), "{text}");
+        assert!(text.contains("| 2.50 | aim not reached |") && text.contains("| 0.40 | holds |"), "{text}");
+        assert!(parse("backfill 2 5").is_err());
+    }
+}
