@@ -268,14 +268,24 @@ impl Op {
     /// Objects that the last scrub of a PG found damaged, or their snapshots ([`scrubbed`]). To be asked of
     /// the PG ([`crate::Object::pg`]).
     pub fn list_inconsistent(self, snapsets: bool, max: u64) -> Op {
+        self.list_inconsistent_after(snapsets, 0, (b"", b"", SnapId(0)), max)
+    }
+    /// A further page: behind a namespace, name and snapshot. `EAGAIN` when the PG is no longer in `interval`
+    /// (0 for any).
+    pub fn list_inconsistent_after(
+        self,
+        snapsets: bool,
+        interval: u32,
+        (nspace, name, snap): (&[u8], &[u8], SnapId),
+        max: u64,
+    ) -> Op {
         let mut e = Encoder::new(Features::ALL);
         e.versioned(1, 1, |e| {
-            e.u32(0); // any interval
+            e.u32(interval);
             e.u32(snapsets.into());
-            // Behind no object: name, namespace, snapshot.
-            e.blob(b"");
-            e.blob(b"");
-            e.u64(0);
+            e.blob(name);
+            e.blob(nspace);
+            e.u64(snap.0);
             e.u64(max);
         });
         self.with(OsdOp::new(OpCode::SCRUBLS).with_data(e.finish()))

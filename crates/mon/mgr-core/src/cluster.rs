@@ -36,6 +36,8 @@ pub struct Cluster<'a> {
     pub can_resize: bool,
     /// Metadata that each OSD told when it booted, by its number.
     pub osd_metadata: &'a BTreeMap<String, Texts>,
+    /// loligo's OSDs scrub: the format level allows it.
+    pub can_scrub: bool,
     /// The committed FSMap.
     pub fsmap: &'a FsMap,
     /// The same of MDS daemons, by global id.
@@ -62,6 +64,10 @@ impl<'a> Cluster<'a> {
         b[6] = b[6] & 0x0f | 0x40;
         b[8] = b[8] & 0x3f | 0x80;
         Fsid(b).to_string()
+    }
+    /// True for an OSD of loligo's, false for one of stock's.
+    pub(crate) fn is_ours(&self, osd: OsdId) -> bool {
+        self.osd_meta(osd, "osd_objectstore") == "loligo"
     }
     /// One word of an OSD's metadata; empty without it.
     pub(crate) fn osd_meta(&self, osd: OsdId, key: &str) -> &'a str {

@@ -42,6 +42,8 @@ pub struct Manager {
     pub(crate) rbd: Support,
     /// When this manager began to listen to reports.
     pub(crate) since: Utime,
+    /// Since when it has seen that loligo's OSDs can scrub.
+    pub(crate) scrubs_since: Option<Utime>,
     sampled: Utime,
 }
 
@@ -92,6 +94,7 @@ impl Manager {
 
     /// Every second or so. With `may_change` the monitors can take wishes now.
     pub fn tick(&mut self, c: &Cluster<'_>, may_change: bool, out: &mut Orders) {
+        self.scrubs_since = c.can_scrub.then(|| self.scrubs_since.unwrap_or(c.now).min(c.now));
         if c.now.since(self.sampled) >= SAMPLE_EVERY {
             self.sampled = c.now;
             self.pgmap.sample(c.now);

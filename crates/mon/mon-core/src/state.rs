@@ -200,6 +200,7 @@ impl View {
             osdmap: &self.osd.map,
             can_resize: self.can_resize(),
             osd_metadata: self.osd.metadata.records(),
+            can_scrub: self.mon.level >= levels::StorageLevel::V2,
             fsmap: &self.mds.map,
             mds_metadata: self.mds.metadata.records(),
             monmap: self.monmap(),

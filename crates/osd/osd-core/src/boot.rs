@@ -38,6 +38,7 @@ impl OsdCore {
         self.send_mon(&MMonSubscribe { what, ..Default::default() });
         self.send_mon(&MMonGetVersion { handle: 1, what: "osdmap".to_owned() });
         self.claim_place();
+        self.clog.reconnected();
         self.hb.forget_reports();
         self.repeat_wishes();
         if self.phase == Phase::Preboot {

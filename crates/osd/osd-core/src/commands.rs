@@ -49,6 +49,7 @@ const COMMANDS: &[(&str, &str, bool)] = &[
     ),
     ("config help name=var,type=CephString,req=false", "get config setting schema and descriptions", false),
     ("config unset name=var,type=CephString", "config unset <field>: unset a config variable", true),
+    ("clear_shards_repaired name=count,type=CephInt,req=false,range=0", "clear num_shards_repaired", true),
     ("log flush", "flush log entries to log file", true),
     ("log reopen", "reopen log file", true),
     ("get_latest_osdmap", "force osd to update the latest map from the mon", true),
@@ -172,6 +173,10 @@ impl OsdCore {
                 self.out.push(OsdEffect::Overridden { name, value: val });
                 Ok(json!({ "success": "" }))
             }
+            "clear_shards_repaired" => {
+                self.set_shards_repaired(cmd["count"].as_u64().unwrap_or(0));
+                Ok(Value::Null)
+            }
             "get_latest_osdmap" => {
                 self.subscribe_maps();
                 Ok(Value::Null)
@@ -231,6 +236,7 @@ impl OsdCore {
         .into_iter()
         .chain(self.pacing_options())
         .chain(c.limits.clone().options().map(|(k, v)| (k, v.to_string())))
+        .chain(self.scrubs.config.options())
         .map(|(k, v)| (k.to_owned(), v))
         .collect()
     }
@@ -238,6 +244,9 @@ impl OsdCore {
     /// Changes an option while running. Those that only a start can change are refused by name.
     pub(crate) fn set_option(&mut self, name: &str, value: &str) -> Result<(), (Errno, String)> {
         let bad = || (Errno::EINVAL, format!("error setting '{name}' to '{value}': (22) Invalid argument"));
+        if let Some(taken) = self.scrubs.config.set(name, value) {
+            return if taken { Ok(()) } else { Err(bad()) };
+        }
         let secs = || {
             value
                 .parse::<f64>()

@@ -52,6 +52,8 @@ pub struct OsdConfig {
     pub pg: PgConfig,
     /// The pace of background jobs.
     pub pacing: pg::Pacing,
+    /// Scrubs, as they are at the start.
+    pub scrub: pg::ScrubConfig,
     /// Limits of clients' requests.
     pub limits: Limits,
     /// `mgr_stats_period`: how often statistics go to the manager without cause.
@@ -84,6 +86,7 @@ impl OsdConfig {
             heartbeat: HbConfig::default(),
             pg: PgConfig::default(),
             pacing: pg::Pacing::default(),
+            scrub: pg::ScrubConfig::default(),
             limits: Limits::default(),
             stats_period: Duration::from_secs(5),
             stats_delay: Duration::from_millis(100),

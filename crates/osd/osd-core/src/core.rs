@@ -111,6 +111,10 @@ pub struct OsdCore {
     pub(crate) premerges: BTreeMap<types::PgId, crate::resize::Premerge>,
     /// Oldest epoch that the monitors keep.
     pub(crate) cluster_oldest: Epoch,
+    pub(crate) scrubs: pg::Scrubs,
+    /// The store's repairs that have been counted.
+    pub(crate) store_repairs: u64,
+    pub(crate) clog: crate::cluster_log::ClusterLog,
     pub(crate) tracker: OpTracker,
     pub(crate) copies: crate::copies::Copies,
     pub(crate) random: Box<dyn FnMut() -> u64>,
@@ -228,6 +232,9 @@ impl OsdCore {
             budget: pg::Budget::new(cfg.pacing.clone()),
             reservations: pg::Reservations::new(cfg.pacing.max_backfills),
             next_tick: Duration::MAX,
+            scrubs: pg::Scrubs::new(cfg.scrub.clone()),
+            store_repairs: 0,
+            clog: Default::default(),
             hb: Heartbeats::new(cfg.heartbeat),
             cfg,
             sb,
@@ -305,6 +312,7 @@ impl OsdCore {
         self.dispatch(event, store);
         self.settle_dropped(store);
         self.settle_premerges();
+        self.settle_scrubs(store);
         self.settle_copies(store);
         self.settle_jobs(store);
         self.settle_leases(store);
@@ -366,6 +374,7 @@ impl OsdCore {
             OsdEvent::Refused { osd } => self.on_refused(osd),
             OsdEvent::StoreFailed(why) => self.stop(format!("the object store failed: {why}"), true),
             OsdEvent::Tick => self.on_tick(store),
+            OsdEvent::Host(sample) => self.scrubs.observe(sample, self.mono),
             OsdEvent::Configured(config) => self.configured(config),
             OsdEvent::Command { id, cmd } => self.on_admin_command(id, &cmd, store),
             OsdEvent::Shutdown => self.on_shutdown(),
@@ -456,6 +465,8 @@ impl OsdCore {
                 self.out.push(OsdEffect::Dropped { session, tid });
             }
             self.reservations.retain(|pgid| self.pgs.contains_key(&pgid));
+            self.tick_scrubs(store);
+            self.send_cluster_log();
             self.tick_boot();
             self.tick_fullness(store);
             self.trim_maps(store);

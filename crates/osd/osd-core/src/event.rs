@@ -95,6 +95,8 @@ pub enum OsdEvent {
     StoreFailed(String),
     /// Time passed; about every 100 ms while there is work, at least once a second.
     Tick,
+    /// The state of the host; every few seconds.
+    Host(pg::HostSample),
     /// A command of the admin socket.
     Command {
         /// Names the answer.

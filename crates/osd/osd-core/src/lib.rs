@@ -7,6 +7,7 @@
 
 mod boot;
 mod client_ops;
+mod cluster_log;
 mod commands;
 pub mod config;
 mod copies;
@@ -25,6 +26,7 @@ mod peers;
 mod pgs;
 mod reports;
 mod resize;
+mod scrubs;
 mod session;
 pub mod superblock;
 mod tracker;
@@ -33,4 +35,5 @@ pub mod view;
 pub use config::{OsdAddrs, OsdConfig};
 pub use core::{OsdCore, Phase};
 pub use event::{LogLevel, Net, OsdEffect, OsdEvent, Peer, SessionId};
+pub use pg::HostSample;
 pub use superblock::{LoadError, Superblock};

@@ -30,7 +30,8 @@ impl OsdCore {
                 break;
             }
         }
-        if let Some(at) = self.budget.wake_at().filter(|at| *at < self.next_tick) {
+        let next = self.budget.wake_at().into_iter().chain(self.scrubs.next_wake()).min();
+        if let Some(at) = next.filter(|at| *at < self.next_tick) {
             self.next_tick = at;
             self.out.push(OsdEffect::WakeIn(at.saturating_sub(self.mono)));
         }

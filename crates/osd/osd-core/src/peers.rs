@@ -110,6 +110,10 @@ impl OsdCore {
                 let Some(m) = self.decoded::<MFormatLevel>(&msg) else { return };
                 self.follow_level(m.level, store);
             }
+            messages::MLogAck::KIND => {
+                let Some(m) = self.decoded::<messages::MLogAck>(&msg) else { return };
+                self.clog.acknowledged(m.last);
+            }
             MConfig::KIND => {
                 let Some(m) = self.decoded::<MConfig>(&msg) else { return };
                 self.on_config(m.config);

@@ -65,6 +65,7 @@ impl OsdCore {
             mono: self.mono,
             leases: &mut self.leases,
             rooms: &mut self.rooms,
+            scrubs: &mut self.scrubs,
             budget: &mut self.budget,
             reservations: &mut self.reservations,
             store,
@@ -141,8 +142,9 @@ impl OsdCore {
             }
             PgEffect::StoreFailed(why) => self.stop(why, true),
             PgEffect::ClusterLog { error, text } => {
-                self.log(if error { LogLevel::Error } else { LogLevel::Warn }, text);
+                self.cluster_log(if error { LogLevel::Error } else { LogLevel::Warn }, text);
             }
+            PgEffect::ClusterDebug(text) => self.cluster_log(LogLevel::Debug, text),
         }
     }
 
@@ -284,6 +286,7 @@ impl OsdCore {
             mono: self.mono,
             leases: &mut self.leases,
             rooms: &mut self.rooms,
+            scrubs: &mut self.scrubs,
             budget: &mut self.budget,
             reservations: &mut self.reservations,
             store,

@@ -67,6 +67,10 @@ impl OsdCore {
                 let Some(m) = self.decoded(&msg) else { return };
                 self.on_force_recovery(&m, store);
             }
+            messages::MOsdScrub2::KIND => {
+                let Some(m) = self.decoded(&msg) else { return };
+                self.on_scrub_order(m, store);
+            }
             // Commands to an OSD come on sessions of their own.
             MMgrCommand::KIND | MCommand::KIND => {}
             _ => {}
@@ -156,6 +160,7 @@ impl OsdCore {
             seq: self.stats_seq(),
             num_pgs: self.pgs.len() as u32,
             statfs: self.statfs(store),
+            num_shards_repaired: self.scrubs.shards_repaired as i64,
             num_osds: 1,
             num_per_pool_osds: 1,
             ..OsdStat::default()
@@ -257,6 +262,11 @@ fn pg_stat(s: PgStatus, pool_size: i64) -> PgStat {
         num_objects_degraded: s.objects_degraded as i64,
         num_objects_misplaced: s.objects_misplaced as i64,
         num_objects_unfound: s.objects_unfound as i64,
+        num_scrub_errors: s.scrub.errors().into(),
+        num_shallow_scrub_errors: s.scrub.shallow_errors.into(),
+        num_deep_scrub_errors: s.scrub.deep_errors.into(),
+        num_large_omap_objects: s.scrub.large_omap_objects.into(),
+        num_objects_repaired: s.scrub.objects_repaired as i64,
         num_whiteouts: c.num_whiteouts,
         num_objects_omap: c.num_objects_omap,
         num_omap_bytes: c.num_omap_bytes,
@@ -270,7 +280,6 @@ fn pg_stat(s: PgStatus, pool_size: i64) -> PgStat {
         ..ObjectStatSum::default()
     };
     let t = s.stamps;
-    let [scrub, deep, clean] = [0, 1, 2].map(|n| s.scrub_stamps.get(n).copied().unwrap_or_default());
     PgStat {
         version: s.version,
         reported_seq: s.reported_seq,
@@ -292,9 +301,11 @@ fn pg_stat(s: PgStatus, pool_size: i64) -> PgStat {
         blocked_by: s.blocked_by,
         snaptrimq_len: s.snaptrimq_len as u32,
         purged_snaps: s.purged_snaps.iter().map(|snap| (snap.0, 1)).collect(),
-        last_scrub_stamp: scrub,
-        last_deep_scrub_stamp: deep,
-        last_clean_scrub_stamp: clean,
+        last_scrub: s.scrub.version,
+        last_scrub_stamp: s.scrub.stamp,
+        last_deep_scrub: s.scrub.deep_version,
+        last_deep_scrub_stamp: s.scrub.deep_stamp,
+        last_clean_scrub_stamp: s.scrub.clean_stamp,
         last_fresh: t.last_fresh,
         last_change: t.last_change,
         last_active: t.last_active,

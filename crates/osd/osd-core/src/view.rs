@@ -1,6 +1,6 @@
 //! [`MapView`]: an OSDMap in the form in which PGs ask it (`pg::ClusterMap`).
 
-use pg::{ClusterMap, Fullness, Placement, PoolView, Ratios};
+use pg::{ClusterMap, Fullness, Placement, PoolView, Ratios, ScrubPolicy};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use types::osdmap::{OsdMap, flag, state};
@@ -111,6 +111,22 @@ impl ClusterMap for MapView {
     }
     fn no_rebalance(&self) -> bool {
         self.0.has_flag(flag::NOREBALANCE)
+    }
+    fn scrub_policy(&self, pool: PoolId) -> ScrubPolicy {
+        let Some(p) = self.0.pool(pool) else { return ScrubPolicy::default() };
+        let positive = |key| match p.opts.0.get(&key) {
+            Some(PoolOpt::Double(value)) if *value > 0.0 => Some(*value),
+            Some(PoolOpt::Int(value)) if *value > 0 => Some(*value as f64),
+            _ => None,
+        };
+        ScrubPolicy {
+            no_scrub: self.0.has_flag(flag::NOSCRUB) || p.has_flag(pool_flag::NOSCRUB),
+            no_deep_scrub: self.0.has_flag(flag::NODEEP_SCRUB) || p.has_flag(pool_flag::NODEEP_SCRUB),
+            min_interval: positive(opt::SCRUB_MIN_INTERVAL),
+            max_interval: positive(opt::SCRUB_MAX_INTERVAL),
+            deep_interval: positive(opt::DEEP_SCRUB_INTERVAL),
+            priority: positive(opt::SCRUB_PRIORITY).map(|value| value as i64),
+        }
     }
     fn no_snaptrim(&self) -> bool {
         self.0.has_flag(flag::NOSNAPTRIM)

@@ -16,6 +16,7 @@ pub mod api;
 pub mod cache;
 pub mod copy;
 pub mod fuzz;
+pub mod inconsistent;
 pub mod info;
 pub mod interval;
 #[cfg(any(test, feature = "testing"))]

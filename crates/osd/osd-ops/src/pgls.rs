@@ -33,8 +33,8 @@ pub struct PgOpEnv<'a> {
     pub missing_from: &'a dyn Fn(&HObject) -> Option<HObject>,
     /// Objects in the store that are to be deleted by recovery: not listed.
     pub deleted: &'a dyn Fn(&HObject) -> bool,
-    /// The findings of this PG's last scrub: its interval and the encoded entries. `None` before the first.
-    pub scrub: Option<(u32, &'a [Bytes])>,
+    /// The findings of this PG's last scrub. `None` before the first.
+    pub scrub: Option<&'a crate::inconsistent::Findings>,
 }
 
 /// Bounds of a PG in object order (`pg_t::get_hobj_start`, `get_hobj_end`): for [`PgOpEnv`], backfill and
@@ -74,7 +74,7 @@ pub fn execute_pg_ops(env: &PgOpEnv<'_>, ops: &[OsdOp]) -> (i32, Vec<OpResult>) 
         let answer = match op.code {
             OpCode::PGNLS => pgnls(env, op, &mut Decoder::new(&op.data), None),
             OpCode::PGNLS_FILTER => filtered(env, op),
-            OpCode::SCRUBLS => scrubls(env, op),
+            OpCode::SCRUBLS => crate::inconsistent::list(env.scrub, &op.data).map(|page| (0, page)),
             // No pool keeps hit sets: none is listed, none is found.
             OpCode::PG_HITSET_LS => Ok((0, Bytes::from_static(&[0; 4]))),
             OpCode::PG_HITSET_GET => Err(Errno::ENOENT),
@@ -197,22 +197,4 @@ fn successor(o: &HObject) -> HObject {
         Some(s) => o.at(SnapId(s)),
         None => HObject { name: [&o.name[..], b"\0"].concat().into(), snap: SnapId(0), ..o.clone() },
     }
-}
-
-/// `list-inconsistent-obj` and `-snapset`: what the last scrub found. Paging by object is not needed: the
-/// list is bounded.
-fn scrubls(env: &PgOpEnv<'_>, op: &OsdOp) -> Result<(i32, Bytes), Errno> {
-    let mut d = Decoder::new(&op.data);
-    let (_, mut d) = d.open("scrub_ls_arg_t", 1).map_err(|_| Errno::EINVAL)?;
-    let interval = d.u32().map_err(|_| Errno::EINVAL)?;
-    let (now, found) = env.scrub.ok_or(Errno::ENOENT)?;
-    if interval != 0 && interval != now {
-        return Err(Errno::EAGAIN);
-    }
-    let mut e = Encoder::new(Features::ALL);
-    e.versioned(1, 1, |e| {
-        e.u32(now);
-        e.put(found);
-    });
-    Ok((1, e.finish()))
 }

@@ -4,6 +4,7 @@
 //! says stop.
 
 mod auth;
+mod host;
 mod location;
 mod mkfs;
 pub mod offline;

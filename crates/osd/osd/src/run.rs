@@ -81,6 +81,10 @@ fn osd_config(config: &Config, number: i32, size_bytes: u64) -> anyhow::Result<O
     for (name, sleep) in c.pacing.sleeps() {
         *sleep = config.secs(name);
     }
+    for name in c.scrub.options().into_keys() {
+        let value = config.get(name).unwrap_or_default();
+        anyhow::ensure!(c.scrub.set(name, &value) == Some(true), "{name} cannot be '{value}'");
+    }
     c.heartbeat.interval = config.secs("osd_heartbeat_interval");
     c.heartbeat.grace = config.secs("osd_heartbeat_grace");
     Ok(c)
@@ -145,6 +149,7 @@ fn listen(config: &Config, number: i32, wake: &Arc<Notify>) -> anyhow::Result<Rc
     });
     let link = MonLink::new(nets.public.clone(), tickets, env, mons, true).with_modes(Modes::of(config));
     shell.start(core, nets, link);
+    drop(tokio::task::spawn_local(crate::host::watch(Rc::downgrade(&shell))));
     drop(tokio::task::spawn_local(Shell::flush_turns(Rc::downgrade(&shell))));
     if let Some(ring) = ring {
         drop(tokio::task::spawn_local(Shell::watch_reads(Rc::downgrade(&shell), ring)));
@@ -218,6 +223,7 @@ fn register_commands(shell: &Rc<Shell>, process: &Process) {
         ("dump_historic_ops_by_duration", "show slowest recent ops, sorted by duration"),
         ("dump_historic_slow_ops", "show slowest recent ops"),
         ("dump_recovery_reservations", "show recovery reservations"),
+        ("clear_shards_repaired", "clear num_shards_repaired"),
         ("flush_pg_stats", "flush pg stats"),
         ("get_latest_osdmap", "force osd to update the latest map from the mon"),
     ] {

@@ -2,6 +2,7 @@
 //! call, and [`ClientOp`] is a client's request.
 
 use crate::budget::{Budget, BudgetRequest};
+use crate::jobs::scrub::{ScrubEvent, Scrubs};
 use crate::lease::Leases;
 use crate::map::ClusterMap;
 use crate::msg::PgMsg;
@@ -151,9 +152,8 @@ pub enum PgEvent {
         /// One for each request.
         results: Vec<CopyResult>,
     },
-    /// This copy of the object is damaged: the primary gets it again from another member. Nobody sends this
-    /// yet; scrub will.
-    Repair(HObject),
+    /// For the PG's scrub.
+    Scrub(ScrubEvent),
 }
 
 impl PgEvent {
@@ -232,6 +232,8 @@ pub enum PgEffect {
     Gone(SpgId),
     /// The store failed in a way that only a restart cures.
     StoreFailed(String),
+    /// For the cluster log, at its lowest priority.
+    ClusterDebug(String),
     /// For the cluster log.
     ClusterLog {
         /// An error, or a warning.
@@ -274,6 +276,8 @@ pub struct PgCtx<'a> {
     pub budget: &'a mut Budget,
     /// The slots for recovery and backfill, shared by its PGs.
     pub reservations: &'a mut Reservations,
+    /// Options, slots and timers of scrubs, shared by its PGs.
+    pub scrubs: &'a mut Scrubs,
     /// The local store, shared by all PGs of the OSD.
     pub store: &'a mut dyn ObjectStore,
     /// Where commit tokens come from: the OSD's counter, one up for each queued transaction.
@@ -321,6 +325,8 @@ pub struct PgConfig {
 pub enum Planted {
     AnswerBeforeAll,
     ReadUndurable,
+    ScrubIgnoresWrites,
+    RepairSkipsMembers,
     ForgetPastIntervals,
     SkipUpThru,
     ForgetResends,

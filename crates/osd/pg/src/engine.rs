@@ -47,6 +47,8 @@ pub struct ExecCtx<'a> {
     pub last_user_version: u64,
     /// Objects that are not here (yet): listings name them all the same.
     pub missing: &'a Missing,
+    /// What the last scrub found.
+    pub scrub_findings: Option<&'a osd_ops::inconsistent::Findings>,
     /// Snapshots that the map says are removed: not cloned for.
     pub removed_snaps: &'a BTreeSet<SnapId>,
     /// The pool's own snapshots, descending (for ops without a snap context).

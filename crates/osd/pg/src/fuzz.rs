@@ -40,5 +40,8 @@ pub fn fuzz_pg_meta(data: &[u8]) {
     let b = Bytes::copy_from_slice(data);
     let _ = denc::from_bytes_exact::<PgInfo>(&b);
     let _ = denc::from_bytes_exact::<LogEntry>(&b);
+    let _ = denc::from_bytes_exact::<crate::scrub_msg::ScrubRecord>(&b);
+    let _ = denc::from_bytes::<osd_ops::inconsistent::InconsistentObject>(&b);
+    let _ = denc::from_bytes::<osd_ops::inconsistent::InconsistentSnapset>(&b);
     let _ = denc::from_bytes_exact::<Vec<crate::info::PastInterval>>(&b);
 }

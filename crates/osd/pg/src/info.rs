@@ -185,7 +185,7 @@ record! {
         history: PgHistory,
         /// Trimmed snapshots that the monitors do not know of yet.
         purged_snaps: BTreeSet<SnapId>,
-        /// Scrub times: last scrub, last deep scrub, last clean scrub.
+        /// The PG's creation, three times: its scrub stamps while it has no record of scrubs.
         scrub_stamps: Vec<Utime>,
     }
 }

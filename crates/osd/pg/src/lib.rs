@@ -15,7 +15,7 @@
 //!   again.
 //!
 //! Not here, on purpose: sockets, the bytes of maps, caps (osd-core), the meaning of operations (osd-ops),
-//! scrub, erasure coded pools.
+//! erasure coded pools.
 
 /// True when the named bug is planted (tests only; nothing in any other build).
 macro_rules! planted {
@@ -71,6 +71,8 @@ pub use engine::{ExecCtx, OpClass, OpEngine, Outcome};
 pub use fullness::{Fullness, Ratios};
 pub use hash_range::{Resize, descendants};
 pub use info::{PastInterval, PgCounters, PgHistory, PgInfo};
+pub use jobs::scrub::messages as scrub_msg;
+pub use jobs::scrub::{DueScrub, HostSample, ScrubConfig, ScrubEvent, ScrubKind, ScrubPolicy, Scrubs};
 pub use lease::Leases;
 pub use log::{EntryKind, LogEntry, PgLog};
 pub use map::{ClusterMap, Placement, PoolView};

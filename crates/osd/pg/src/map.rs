@@ -110,6 +110,10 @@ pub trait ClusterMap {
     fn no_rebalance(&self) -> bool {
         false
     }
+    /// Flags and options for the scrubs of a pool.
+    fn scrub_policy(&self, _pool: PoolId) -> crate::ScrubPolicy {
+        crate::ScrubPolicy::default()
+    }
     /// `nosnaptrim` flag.
     fn no_snaptrim(&self) -> bool {
         false

@@ -6,6 +6,7 @@
 //! the message, and are shared, not copied.
 
 use crate::info::{PastInterval, PgCounters, PgHistory, PgInfo, record};
+use crate::jobs::scrub::messages as scrub;
 use crate::lease::Rests;
 use crate::log::{LogDup, LogEntry};
 use crate::missing::Missing;
@@ -49,6 +50,20 @@ pub enum PgMsg {
     ActivateAck(ActivateAck),
     /// Primary shares what became known: history, purged snaps, log trim.
     Share(Share),
+    /// Primary asks for a slot for a scrub.
+    ScrubReserve(scrub::ScrubReserve),
+    /// Answer to [`PgMsg::ScrubReserve`].
+    ScrubGrant(scrub::ScrubGrant),
+    /// Primary gives the slot back.
+    ScrubRelease(scrub::ScrubRelease),
+    /// Primary asks for the state of some objects.
+    ScrubScan(scrub::ScrubScan),
+    /// Answer to [`PgMsg::ScrubScan`].
+    ScrubMap(scrub::ScrubMap),
+    /// Primary says that the member's copy of an object is bad.
+    ScrubDamaged(scrub::ScrubDamaged),
+    /// The results of the PG's scrubs.
+    ScrubShare(scrub::ScrubShare),
     /// Primary replicates one change.
     RepOp(RepOp),
     /// The change is durable at the replica.
@@ -473,6 +488,10 @@ tags! {
         15 ScanReply(ScanReply) V1, 16 BackfillProgress(BackfillProgress) V1, 17 Remove(Remove) V1,
         18 NoRoom(NoRoom) V1,
         40 Reserve(Reserve) V2, 41 ReserveReply(ReserveReply) V2, 42 Release(Release) V2, 43 Pause(Pause) V2,
+        30 ScrubReserve(scrub::ScrubReserve) V2, 31 ScrubGrant(scrub::ScrubGrant) V2,
+        32 ScrubRelease(scrub::ScrubRelease) V2, 33 ScrubScan(scrub::ScrubScan) V2,
+        34 ScrubMap(scrub::ScrubMap) V2, 35 ScrubDamaged(scrub::ScrubDamaged) V2,
+        36 ScrubShare(scrub::ScrubShare) V2,
     }
     split { 8 RepOp(RepOp) V1, 12 Push(Push) V1 }
 }

@@ -224,7 +224,7 @@ impl OpEngine for OsdOpsEngine {
                 limits: &self.limits,
                 missing_from: &missing_from,
                 deleted: &|_| false,
-                scrub: None,
+                scrub: ctx.scrub_findings,
             };
             let (result, results) = execute_pg_ops(&env, &op.ops);
             return Outcome {

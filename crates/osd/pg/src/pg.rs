@@ -5,6 +5,7 @@ use crate::api::{ClientOp, PgConfig, PgCtx, PgEffect, PgEvent};
 use crate::engine::OpEngine;
 use crate::hash_range::Resize;
 use crate::info::{PastInterval, PgHistory, PgInfo, close_interval, is_new_interval};
+use crate::jobs::scrub::Scrub;
 use crate::log::PgLog;
 use crate::map::{ClusterMap, Placement, PoolView};
 use crate::missing::Missing;
@@ -135,6 +136,7 @@ pub struct Pg {
     pub(crate) leftovers: Vec<HObject>,
     pub(crate) snap_index: SnapIndexConversion,
     pub(crate) stamps: crate::status::PgStamps,
+    pub(crate) scrub: Scrub,
     pub(crate) reported_seq: u64,
     pub(crate) last_state_bits: u64,
     /// Interval in which objects were found damaged.
@@ -187,6 +189,7 @@ impl Pg {
         let mut pg = Pg::assemble(init, map.clone(), placement, stored.info);
         (pg.past, pg.log, pg.missing) = (rest.past, rest.log, rest.missing);
         pg.persisted_epoch = stored.epoch;
+        pg.scrub = Scrub::load(store, pg.pgid)?;
         pg.leftovers = persist::temp_objects(store, pg.pgid)?;
         if pg.log.head() != pg.info.last_update {
             return Err(PgError::BadMeta(pg.pgid));
@@ -225,6 +228,7 @@ impl Pg {
             leftovers: Vec::new(),
             snap_index: Default::default(),
             stamps: Default::default(),
+            scrub: Scrub::default(),
             reported_seq: 0,
             last_state_bits: 0,
             inconsistent: false,
@@ -313,8 +317,9 @@ impl Pg {
                 self.kick_recovery(ctx);
             }
             PgEvent::Force { bits, on } => self.force(ctx, bits, on),
-            PgEvent::Repair(oid) => self.mark_corrupt(ctx, &oid),
+            PgEvent::Scrub(event) => self.scrub_event(ctx, event),
         }
+        self.scrub_step(ctx);
         self.publish(ctx);
     }
 
@@ -604,6 +609,13 @@ impl Pg {
             PgMsg::Release(r) if from_primary => self.on_release(ctx, &r),
             PgMsg::ReserveReply(r) if primary => self.on_reserve_reply(ctx, from, &r),
             PgMsg::Pause(p) if primary => self.on_pause(ctx, &p),
+            PgMsg::ScrubReserve(_)
+            | PgMsg::ScrubGrant(_)
+            | PgMsg::ScrubRelease(_)
+            | PgMsg::ScrubScan(_)
+            | PgMsg::ScrubMap(_)
+            | PgMsg::ScrubDamaged(_)
+            | PgMsg::ScrubShare(_) => self.scrub_message(ctx, from, msg),
             PgMsg::Notify(n) if primary => self.on_notify(ctx, from, n),
             PgMsg::Log(l) if primary => self.on_log(ctx, from, l),
             PgMsg::ActivateAck(a) if primary => self.on_activate_ack(ctx, from, a),

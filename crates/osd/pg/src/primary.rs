@@ -140,9 +140,9 @@ impl Pg {
         self.primary.in_flight.get_mut(i).filter(|f| f.seq == seq)
     }
 
-    /// A member or backfill target lacks the object, or it is just being copied there: not to be changed.
+    /// A member or backfill target lacks the object, or it is being copied or scrubbed: not to be changed.
     pub(crate) fn is_degraded(&self, head: &HObject) -> bool {
-        self.is_in_recovery(head) || self.is_lacking(head)
+        self.is_in_recovery(head) || self.is_lacking(head) || self.scrub_holds(head)
     }
     /// The object is just being copied.
     fn is_in_recovery(&self, head: &HObject) -> bool {
@@ -189,6 +189,7 @@ impl Pg {
             at_version: self.next_version(),
             last_user_version: self.info.last_user_version,
             missing: &self.missing,
+            scrub_findings: self.scrub.findings.as_ref(),
             removed_snaps: &self.removed_snaps,
             pool_snaps: &pool.pool_snaps,
             pool_snap_seq: pool.snap_seq,
@@ -370,6 +371,7 @@ impl Pg {
             return Err(e);
         }
         self.primary.next_seq = seq;
+        self.scrub_note_change(&o.entries[0].oid, &o.delta);
         if trim_to > self.log.tail() {
             let mut meta = MetaDelta::default();
             self.trim_log(trim_to, &mut meta);

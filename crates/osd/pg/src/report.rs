@@ -68,9 +68,7 @@ impl Pg {
             if self.placement.acting != self.placement.up {
                 s |= state::REMAPPED;
             }
-            if self.inconsistent && self.any_missing() {
-                s |= state::INCONSISTENT;
-            }
+            s |= self.scrub.state_bits();
         }
         s
     }
@@ -111,7 +109,7 @@ impl Pg {
             snaptrimq_len: self.primary.snap_trimq.len() as u64,
             backfill_targets: self.primary.backfill_targets.iter().copied().collect(),
             stamps: self.stamps,
-            scrub_stamps: self.info.scrub_stamps.clone(),
+            scrub: self.scrub_record(),
         }
     }
     fn blocked_by(&self) -> BTreeSet<OsdId> {
@@ -188,7 +186,7 @@ impl Pg {
             "acting": osds(&s.acting),
             "backfill_targets": s.backfill_targets.iter().map(|o| o.0.to_string()).collect::<Vec<_>>(),
             "acting_recovery_backfill": s.acting.iter().chain(&s.backfill_targets).map(|o| o.0.to_string()).collect::<Vec<_>>(),
-            "info": info_json(&self.info),
+            "info": self.with_scrub_results(info_json(&self.info)),
             "peer_info": peers,
             "recovery_state": [{
                 "name": format!("Started/{:?}", self.state),

@@ -7,6 +7,7 @@ use messages::{Message, Payload};
 use objstore::{CollId, Transaction, TxnOp};
 use pg::lease::{Rest, Rests};
 use pg::msg::*;
+use pg::scrub_msg::*;
 use pg::{EntryKind, LogEntry, MSG_LOLIGO_ACKS, PgAck, PgAcks, PgHistory, PgInfo};
 use types::{EVersion, EntityName, Epoch, HObject, OsdId, PgId, ReqId, SnapId, SpgId};
 
@@ -58,6 +59,21 @@ fn all() -> Vec<PgMsg> {
         }),
         PgMsg::RepOp(RepOp { seq: 9, entries: vec![entry(3)], txn, ..RepOp::default() }),
         PgMsg::RepOpAck(RepOpAck { seq: 9, last_complete: EVersion::new(4, 3) }),
+        PgMsg::ScrubReserve(ScrubReserve { id: 1, deep: true, requested: false }),
+        PgMsg::ScrubGrant(ScrubGrant { id: 1, granted: true }),
+        PgMsg::ScrubRelease(ScrubRelease { id: 1 }),
+        PgMsg::ScrubScan(ScrubScan { id: 2, end: oid("y"), heads: [oid("x")].into(), ..Default::default() }),
+        PgMsg::ScrubMap(ScrubMap {
+            id: 2,
+            objects: vec![ScrubObject { oid: oid("x"), size: 5, data_digest: Some(7), ..Default::default() }],
+            failed: false,
+        }),
+        PgMsg::ScrubDamaged(ScrubDamaged { oid: oid("x"), need: EVersion::new(4, 3) }),
+        PgMsg::ScrubShare(ScrubShare {
+            record: ScrubRecord { serial: EVersion::new(4, 1), deep_errors: 2, ..Default::default() },
+            repaired: 1,
+            counters: None,
+        }),
         PgMsg::Pull(Pull { oid: oid("x"), omap_after: Some(Bytes::from_static(b"k")), ..Pull::default() }),
         PgMsg::PullMiss(PullMiss { oid: oid("x"), corrupt: true, ..PullMiss::default() }),
         PgMsg::Push(Push {

@@ -21,6 +21,7 @@ mod pacing;
 pub mod requests;
 pub mod resize;
 pub mod run;
+pub mod scrubs;
 pub mod show;
 pub mod tight;
 pub mod trace;

@@ -16,7 +16,7 @@ Runs N seeds (500), each a whole cluster with faults on one thread, from seed S 
 --seed S         one seed; with --trace every event is printed
 --inject BUG     puts a bug in on purpose: exits 0 when it is found, 1 when it is not. Bugs: ack-before-sync,
                  serve-without-lease, no-wait-for-leases, replica-shows-uncommitted, replica-without-lease,
-                 no-wait-for-replicas, ignore-reservations, leak-reservation,
+                 no-wait-for-replicas, ignore-reservations, leak-reservation, scrub-ignores-writes,
                  split-forgets-requests, split-forgets-missing, merge-forgets-requests, merge-trusts-old-copy
 --only FAULT     only this kind of fault, named as in the summary
 --resize         PGs split and merge in every run, not only in a third of them
@@ -101,6 +101,7 @@ fn main() -> ExitCode {
     let mut failed: Vec<Outcome> = Vec::new();
     let (mut runs, mut secs, mut ops, mut reads, mut replicas, mut resends) = (0u64, 0.0, 0, 0, 0, 0);
     let (mut messages, mut compared) = (0, 0);
+    let (mut scrubs, mut repairs) = (0, 0);
     let mut faults: BTreeMap<&str, u64> = BTreeMap::new();
     std::thread::scope(|scope| {
         for _ in 0..args.threads {
@@ -124,6 +125,8 @@ fn main() -> ExitCode {
             resends += o.stats.resends;
             messages += o.stats.messages;
             compared += o.stats.objects_compared;
+            scrubs += o.stats.scrubs;
+            repairs += o.stats.repairs;
             for (k, n) in &o.stats.faults {
                 *faults.entry(k).or_default() += n;
             }
@@ -163,7 +166,7 @@ fn main() -> ExitCode {
     }
     println!(
         "{runs} seeds in {:.0} s: {:.1} simulated hours, {ops} requests answered ({reads} reads, {replicas} of them by replicas, {resends} sent again), \
-         {messages} messages, {compared} objects compared",
+         {messages} messages, {compared} objects compared, {scrubs} clean scrubs, {repairs} copies repaired",
         began.elapsed().as_secs_f64(),
         secs / 3600.0
     );

@@ -99,12 +99,14 @@ impl World {
         cfg.beacon_interval = Duration::from_secs(60);
         cfg.pg = self.nemesis.pg_config();
         cfg.pacing = self.pacing();
+        cfg.scrub = crate::scrubs::config(self.seed);
         cfg.pg.planted = match self.opts.inject {
             Some(Inject::SplitForgetsRequests) => Some(pg::Planted::SplitForgetsRequests),
             Some(Inject::SplitForgetsMissing) => Some(pg::Planted::SplitForgetsMissing),
             Some(Inject::MergeForgetsRequests) => Some(pg::Planted::MergeForgetsRequests),
             Some(Inject::MergeTrustsOldCopy) => Some(pg::Planted::MergeTrustsOldCopy),
             Some(Inject::ServeWithoutLease) => Some(pg::Planted::ServeWithoutLease),
+            Some(Inject::ScrubIgnoresWrites) => Some(pg::Planted::ScrubIgnoresWrites),
             Some(Inject::NoWaitForLeases) => Some(pg::Planted::NoWaitForLeases),
             Some(Inject::ReplicaShowsUncommitted) => Some(pg::Planted::ReplicaShowsUncommitted),
             Some(Inject::ReplicaWithoutLease) => Some(pg::Planted::ReplicaWithoutLease),
@@ -234,6 +236,7 @@ impl World {
                     LogLevel::Info | LogLevel::Debug => "",
                 };
                 self.trace.line(self.now, || format!("osd.{i}: {tag}{text}"));
+                self.check_scrub_line(i, &text);
             }
             OsdEffect::Stop { reason, failed } => {
                 if failed {

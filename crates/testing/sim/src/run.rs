@@ -85,6 +85,9 @@ impl World {
             return self.unsettled();
         }
         self.check_collections();
+        if self.seed.is_multiple_of(8) {
+            self.repair_all();
+        }
         self.compare_replicas();
         self.read_all_back();
     }

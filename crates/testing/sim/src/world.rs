@@ -56,6 +56,8 @@ pub enum Inject {
     MergeTrustsOldCopy,
     /// Primaries answer clients without leases.
     ServeWithoutLease,
+    /// Scrubs judge objects that changed while they were read.
+    ScrubIgnoresWrites,
     /// New primaries do not wait until the leases of older ones have ended.
     NoWaitForLeases,
     /// Replicas show clients changes that some member may not have.
@@ -72,13 +74,14 @@ pub enum Inject {
 
 impl Inject {
     /// All of them, by name.
-    pub const ALL: [(&'static str, Inject); 12] = [
+    pub const ALL: [(&'static str, Inject); 13] = [
         ("ack-before-sync", Inject::AckBeforeSync),
         ("split-forgets-requests", Inject::SplitForgetsRequests),
         ("split-forgets-missing", Inject::SplitForgetsMissing),
         ("merge-forgets-requests", Inject::MergeForgetsRequests),
         ("merge-trusts-old-copy", Inject::MergeTrustsOldCopy),
         ("serve-without-lease", Inject::ServeWithoutLease),
+        ("scrub-ignores-writes", Inject::ScrubIgnoresWrites),
         ("no-wait-for-leases", Inject::NoWaitForLeases),
         ("replica-shows-uncommitted", Inject::ReplicaShowsUncommitted),
         ("replica-without-lease", Inject::ReplicaWithoutLease),
@@ -146,6 +149,10 @@ pub struct Stats {
     pub reads: u64,
     /// Of them answered by a replica.
     pub replica_reads: u64,
+    /// Scrubs that found nothing.
+    pub scrubs: u64,
+    /// Copies that were repaired.
+    pub repairs: u64,
     /// Requests sent again.
     pub resends: u64,
     /// Messages delivered.

@@ -8,6 +8,7 @@ mod cleanup;
 mod dump;
 mod fail;
 mod help;
+mod inconsistent;
 mod lock;
 mod objects;
 mod omap;
@@ -184,8 +185,8 @@ async fn command(w: &mut Work<'_>) -> Result<(), Fail> {
         "export" => dump::export(w).await,
         "import" => dump::import(w).await,
         "list-inconsistent-pg" => pools::inconsistent_pgs(w).await,
-        "list-inconsistent-obj" => pools::inconsistent(w, false).await,
-        "list-inconsistent-snapset" => pools::inconsistent(w, true).await,
+        "list-inconsistent-obj" => inconsistent::list(w, false).await,
+        "list-inconsistent-snapset" => inconsistent::list(w, true).await,
         "get" => objects::get(w).await,
         "put" => objects::put(w).await,
         "append" => objects::append(w).await,

@@ -1,4 +1,4 @@
-//! Pools and their contents: `lspools`, `df`, `ls`, `cppool`, and the findings of scrubs.
+//! Pools and their contents: `lspools`, `df`, `ls`, `cppool`, and `list-inconsistent-pg`.
 
 use super::fail::{Fail, why};
 use super::objects::copy_object;
@@ -6,8 +6,8 @@ use super::print::{Format, List, raw_string};
 use super::work::{Work, pool_named};
 use bytes::Bytes;
 use command::print::{Align, TextTable, byte_u};
-use rados::op::{self, Listed};
-use rados::{Ask, Cluster, Cursor, Errno, Object, Op, Pool, Rados, monitors, pool::ALL_NAMESPACES};
+use rados::op::Listed;
+use rados::{Cluster, Cursor, Errno, Pool, Rados, monitors, pool::ALL_NAMESPACES};
 use runtime::say::aside;
 use serde_json::{Value, json};
 use std::fs::File;
@@ -273,31 +273,4 @@ pub async fn inconsistent_pgs(w: &mut Work<'_>) -> Result<(), Fail> {
     let found = found.get("pg_stats").unwrap_or(&found);
     let pgs: Value = found.as_array().into_iter().flatten().map(|pg| pg["pgid"].clone()).collect();
     Ok(writeln!(w.out, "{}", w.format.unwrap_or(Format::Compact).document(&pgs))?)
-}
-
-pub async fn inconsistent(w: &mut Work<'_>, snapsets: bool) -> Result<(), Fail> {
-    let Some(text) = w.words.get(1) else { return Err(Fail::Usage) };
-    let Ok(pg) = text.text()?.parse::<PgId>() else {
-        // (Stock's exit code is 0 then.)
-        aside(&format!("bad pg: {text}"));
-        return Ok(());
-    };
-    let op = Op::read().list_inconsistent(snapsets, 1);
-    let ask = Ask::new(Object::pg(pg.pool, pg.seed), op.flags, op.ops);
-    let answer = w.cluster.ask(ask).await.checked();
-    match answer.and_then(|a| op::scrubbed(&a.output(0))) {
-        Ok((epoch, found)) if found.is_empty() => {
-            let none = json!({"epoch": epoch, "inconsistents": []});
-            Ok(w.out.write_all(w.format.unwrap_or(Format::Compact).document(&none).as_bytes())?)
-        }
-        Ok(_) => {
-            let text =
-                format!("pg {pg} has inconsistent objects. Stock's rados can show them, loligo's cannot");
-            Err(Fail::Number(text, Errno::EOPNOTSUPP))
-        }
-        Err(Errno::ENOENT) => {
-            Err(Fail::Number(format!("No scrub information available for pg {pg}"), Errno::ENOENT))
-        }
-        Err(e) => Err(Fail::Number(String::new(), e)),
-    }
 }

@@ -25,6 +25,18 @@ fn action(a: &Ask) -> &str {
     a.prefix.rsplit(' ').next().unwrap_or("scrub")
 }
 
+/// Refuses an order to any of these OSDs that it could not carry out.
+fn require_scrubs(
+    cluster: &Cluster<'_>,
+    mut osds: impl Iterator<Item = OsdId>,
+) -> Result<(), (Errno, String)> {
+    if !cluster.can_scrub && osds.any(|osd| cluster.is_ours(osd)) {
+        let text = "scrub and repair need format level 2: run `loligo ceph format-level finalize` first";
+        return Err((Errno::EPERM, text.to_owned()));
+    }
+    Ok(())
+}
+
 /// Tells an OSD to scrub PGs; false when it has no session with the manager.
 fn send(
     mgr: &Manager,
@@ -49,12 +61,13 @@ fn send(
 fn scrub_pg(mgr: &mut Manager, cluster: &Cluster<'_>, out: &mut Orders, a: &Ask) -> Answer {
     let t = need(a, "pgid")?;
     let Ok(pg) = t.parse::<PgId>() else { return fail(Errno::EINVAL, format!("invalid pgid '{t}'")) };
-    if cluster.osdmap.pool(pg.pool).is_none() {
+    if !cluster.osdmap.pg_exists(pg) {
         return fail(Errno::ENOENT, format!("pg {t} does not exist"));
     }
     let Some(osd) = cluster.osdmap.acting_primary(pg) else {
         return fail(Errno::EAGAIN, format!("pg {pg} has no primary osd"));
     };
+    require_scrubs(cluster, [osd].into_iter())?;
     if !send(mgr, cluster, out, osd, vec![pg], action(a)) {
         return fail(Errno::EAGAIN, format!("pg {pg} primary osd.{osd} is not currently connected"));
     }
@@ -66,6 +79,7 @@ fn scrub_osds(mgr: &mut Manager, cluster: &Cluster<'_>, out: &mut Orders, a: &As
     if let Some(o) = ids.iter().find(|o| !cluster.osdmap.exists(**o)) {
         return fail(Errno::ENOENT, format!("osd.{o} does not exist"));
     }
+    require_scrubs(cluster, ids.iter().copied())?;
     let (mut sent, mut not) = (Vec::new(), Vec::new());
     for o in ids {
         let pgs = mgr.pgmap.pgs.iter().filter(|(_, s)| s.acting_primary == o).map(|(p, _)| *p).collect();
@@ -92,6 +106,7 @@ fn scrub_pools(mgr: &mut Manager, cluster: &Cluster<'_>, out: &mut Orders, a: &A
         for (pg, s) in mgr.pgmap.pool_pgs(id) {
             by.entry(s.acting_primary).or_default().push(*pg);
         }
+        require_scrubs(cluster, by.keys().copied())?;
         for (o, pgs) in by {
             send(mgr, cluster, out, o, pgs, action(a));
         }

@@ -4,6 +4,7 @@
 //! are the monitor's.
 
 mod pgs;
+mod scrubs;
 
 use crate::commands::crash;
 use crate::pgmap::PgMap;
@@ -16,6 +17,7 @@ impl Manager {
     pub fn checks(&self, c: &Cluster<'_>, out: &mut HealthCheckMap) {
         let stuck = c.settings.secs("mon_pg_stuck_threshold");
         pgs::checks(&self.pgmap, c.now, c.now.since(self.since), stuck, out);
+        scrubs::checks(self, c, out);
         self.slow_disks.checks(out);
         out.0.extend(self.autoscaler.checks.0.clone());
         crate::resize::checks(c.osdmap, out);

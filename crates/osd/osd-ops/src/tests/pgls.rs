@@ -192,7 +192,7 @@ fn old_listings_and_hit_sets_are_refused() {
     }
     assert_eq!(execute_pg_ops(&env, &[OsdOp::new(OpCode::PGNLS)]).0, -22);
     let mut e = Encoder::new(Features::ALL);
-    e.versioned(1, 1, |e| e.u32(0));
+    e.versioned(1, 1, |e| (0..4).for_each(|_| e.u64(0)));
     assert_eq!(execute_pg_ops(&env, &[OsdOp::new(OpCode::SCRUBLS).with_data(e.finish())]).0, -2);
 }
 

@@ -5,6 +5,7 @@ mod backfill_target;
 mod recovery;
 mod removal;
 mod reserve;
+pub mod scrub;
 mod snap_index;
 mod snap_trim;
 mod transfer;

@@ -11,11 +11,9 @@ use crate::jobs::transfer::Transfer;
 use crate::merge::is_backfilled;
 use crate::missing::MissingItem;
 use crate::msg::{PgMsg, PullMiss, PushAck, QueryLog};
-use crate::persist::MetaDelta;
 use crate::pg::{Pg, PgState};
 use crate::primary_state::{How, Recovering, Sent};
 use crate::status::state;
-use objstore::Transaction;
 use std::collections::{BTreeMap, BTreeSet};
 use types::{EVersion, HObject, OsdId};
 
@@ -258,6 +256,7 @@ impl Pg {
     }
     pub(crate) fn note_damage(&mut self, ctx: &mut PgCtx<'_>, oid: &HObject, osd: OsdId) {
         self.inconsistent = true;
+        self.expect_repair(oid, osd);
         ctx.out.push(PgEffect::ClusterLog {
             error: true,
             text: format!("pg {}: osd.{osd} cannot read its copy of {oid}, taking another", self.pgid),
@@ -280,13 +279,8 @@ impl Pg {
             return self.kick_recovery(ctx);
         }
         self.note_damage(ctx, oid, self.whoami);
-        let item = MissingItem { need, have: EVersion::ZERO };
-        let mut meta = MetaDelta::default();
-        meta.missing_set(oid, &item);
-        self.missing.set(oid.clone(), item);
-        self.complete_to();
         self.primary.clean = false;
-        self.queue(ctx, Transaction::new(), meta, Vec::new());
+        self.store_missing(ctx, oid, need);
         self.kick_recovery(ctx);
     }
     /// A pulled object is durable here.

@@ -116,6 +116,7 @@ impl Pg {
         pg.past = parts.iter().flat_map(|p| p.past.iter().cloned()).collect();
         pg.past.sort_by(|a, b| (a.last, a.first, &a.acting).cmp(&(b.last, b.first, &b.acting)));
         pg.past.dedup();
+        pg.scrub = crate::jobs::scrub::Scrub::merge(parts.iter().map(|p| &p.scrub));
         (pg.stamps, pg.reported_seq) = (parts[0].stamps, parts[0].reported_seq);
         match &parts[..] {
             [a, b] if whole => pg.take_contents(a, b, last_merge),

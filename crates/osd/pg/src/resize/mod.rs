@@ -37,6 +37,7 @@ impl Pg {
 
     /// Leaves nothing in the collection that is tied to the PG's name, but the meta object.
     fn prepare_resize(&mut self, ctx: &mut PgCtx<'_>) -> Result<(), StoreError> {
+        self.reset_scrub(ctx);
         self.finish_snap_index(ctx)?;
         let pieces = persist::temp_objects(&*ctx.store, self.pgid)?;
         if pieces.is_empty() {
@@ -69,6 +70,7 @@ impl Pg {
             TxnOp::OmapSet { oid, pairs, .. } => TxnOp::OmapSet { coll, oid, pairs },
             other => unreachable!("a new meta object only gets keys: {other:?}"),
         }));
+        txn.ops.extend(self.scrub.save(coll, self.pgid));
     }
 }
 

@@ -203,6 +203,7 @@ impl Sim {
                 rooms: &mut rooms,
                 budget: &mut self.jobs.budgets[n],
                 reservations: &mut self.jobs.reservations[n],
+                scrubs: &mut Scrubs::default(),
                 store: &mut store,
                 next_token: &mut tokens,
                 random: &mut random,
@@ -279,6 +280,7 @@ impl Sim {
             }
             PgEffect::StatsDirty
             | PgEffect::Created(_)
+            | PgEffect::ClusterDebug(_)
             | PgEffect::WatchNotify { .. }
             | PgEffect::NeedLease(_)
             | PgEffect::NeedRoom

@@ -1,0 +1,89 @@
+//! Repairs: a bad copy counts as missing, and recovery replaces it. Those after reads are counted here too.
+
+use super::messages::ScrubDamaged;
+use crate::api::{PgCtx, PgEffect};
+use crate::info::PgCounters;
+use crate::missing::MissingItem;
+use crate::msg::PgMsg;
+use crate::persist::MetaDelta;
+use crate::pg::Pg;
+use objstore::Transaction;
+use std::collections::BTreeSet;
+use types::{EVersion, HObject, OsdId};
+
+/// An object with bad copies and a good one.
+pub(super) struct Repair {
+    pub oid: HObject,
+    /// The version of the good copies.
+    pub need: EVersion,
+    pub bad: BTreeSet<OsdId>,
+}
+
+impl Pg {
+    /// A read or a scrub found this copy damaged, and recovery is to replace it.
+    pub(crate) fn expect_repair(&mut self, oid: &HObject, osd: OsdId) {
+        self.scrub_note_change(oid, &PgCounters::default());
+        if osd == self.whoami || self.placement.acting.contains(&osd) {
+            self.scrub.damaged.insert((oid.owned(), osd));
+        }
+    }
+
+    pub(super) fn start_repairs(&mut self, ctx: &mut PgCtx<'_>, repairs: Vec<Repair>) {
+        if repairs.is_empty() {
+            return;
+        }
+        (self.inconsistent, self.primary.clean) = (true, false);
+        for Repair { oid, need, bad } in repairs {
+            for osd in bad {
+                self.expect_repair(&oid, osd);
+                if osd == self.whoami {
+                    self.store_missing(ctx, &oid, need);
+                } else if !planted!(self.cfg, RepairSkipsMembers) {
+                    // The member stores it: in a later interval, too, nobody reads or copies from there.
+                    self.send(ctx, osd, PgMsg::ScrubDamaged(ScrubDamaged { oid: oid.clone(), need }));
+                    let item = MissingItem { need, have: EVersion::ZERO };
+                    self.primary.peer_missing.entry(osd).or_default().set(oid.clone(), item);
+                }
+            }
+            // The scrub holds its slots meanwhile, so the repair does not wait in line with other recoveries.
+            self.primary.urgent.insert(oid.head());
+        }
+        self.kick_recovery(ctx);
+    }
+
+    /// Our copy is bad. Its bytes stay until a good copy has arrived whole.
+    pub(crate) fn store_missing(&mut self, ctx: &mut PgCtx<'_>, oid: &HObject, need: EVersion) {
+        let item = MissingItem { need, have: EVersion::ZERO };
+        let mut meta = MetaDelta::default();
+        meta.missing_set(oid, &item);
+        self.missing.set(oid.clone(), item);
+        self.complete_to();
+        self.queue(ctx, Transaction::new(), meta, Vec::new());
+    }
+
+    /// Counts and logs the damaged copies that are not missing any more.
+    pub(super) fn count_repairs(&mut self, ctx: &mut PgCtx<'_>) {
+        let is_repaired = |(oid, osd): &&(HObject, OsdId)| match *osd == self.whoami {
+            true => !self.missing.contains(oid),
+            false => self.primary.peer_missing.get(osd).is_none_or(|missing| !missing.contains(oid)),
+        };
+        let repaired: Vec<(HObject, OsdId)> =
+            self.scrub.damaged.iter().filter(is_repaired).cloned().collect();
+        if repaired.is_empty() {
+            return;
+        }
+        for copy in &repaired {
+            self.scrub.damaged.remove(copy);
+            let text = format!("{} shard {} soid {} : repaired", self.pgid, copy.1, copy.0);
+            ctx.out.push(PgEffect::ClusterLog { error: false, text });
+        }
+        let count_at = |osd: OsdId| repaired.iter().filter(|(_, at)| *at == osd).count();
+        ctx.scrubs.shards_repaired += count_at(self.whoami) as u64;
+        if self.scrub.shared {
+            let mut record = self.scrub.record.clone();
+            record.objects_repaired += repaired.len() as u64;
+            self.update_scrub_record(ctx, record);
+            self.share_scrub_record(ctx, |osd, share| share.repaired = count_at(osd) as u32);
+        }
+    }
+}
