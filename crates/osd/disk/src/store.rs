@@ -8,9 +8,10 @@ use crate::writer::{WriteOptions, Writer};
 use bytes::Bytes;
 use levels::StorageLevel;
 use objstore::{
-    CollId, CollUsage, CommitToken, DeviceTimes, Fetch, ObjectStat, ObjectStore, OmapEntry, StoreError,
+    CollId, CommitToken, DeviceTimes, Fetch, ObjectStat, ObjectStore, OmapEntry, PoolUsage, StoreError,
     StoreStatfs, Transaction,
 };
+use std::collections::BTreeMap;
 use std::io::{self, Read};
 use std::os::fd::BorrowedFd;
 use std::os::unix::fs::{FileTypeExt, symlink};
@@ -22,7 +23,7 @@ use store_core::{
     StoreCounters,
 };
 use thiserror::Error;
-use types::{Fsid, HObject};
+use types::{Fsid, HObject, PoolId};
 
 pub use crate::lane::WakeHook;
 
@@ -365,6 +366,7 @@ impl DiskStore {
     /// To be called each second. Room of what was removed comes free by a checkpoint; when nothing else asks
     /// for one, this does after some seconds. It also notices a grown device, and discards free space.
     pub fn tick(&mut self) {
+        self.store.tick();
         let counters = self.store.counters();
         self.unfreed = if counters.freed_bytes < FREED_BYTES_MIN || counters.checkpointing {
             0
@@ -518,8 +520,8 @@ impl ObjectStore for DiskStore {
     fn make_room(&mut self) {
         self.store.make_room();
     }
-    fn usage(&self, coll: CollId) -> Option<CollUsage> {
-        self.store.usage(coll)
+    fn pool_usage(&self) -> BTreeMap<PoolId, PoolUsage> {
+        self.store.pool_usage()
     }
     fn device_times(&self) -> DeviceTimes {
         DeviceTimes {

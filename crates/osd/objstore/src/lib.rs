@@ -12,7 +12,7 @@ mod txn;
 
 pub use fetch::{Fetch, FetchReads, attempt};
 pub use read::{
-    CollUsage, CommitToken, ObjectStat, ObjectStore, OmapEntry, StoreError, StoreStatfs, UNIT_BYTES,
+    CommitToken, ObjectStat, ObjectStore, OmapEntry, PoolUsage, StoreError, StoreStatfs, UNIT_BYTES,
 };
 pub use times::{DeviceTimes, Times};
 pub use txn::{CollId, Transaction, TxnOp};

@@ -3,8 +3,9 @@
 use crate::{CollId, DeviceTimes, Fetch, Transaction};
 use bytes::Bytes;
 use levels::{Level, StorageLevel};
+use std::collections::BTreeMap;
 use thiserror::Error;
-use types::HObject;
+use types::{HObject, PoolId};
 
 /// Bytes of a unit, the least that a store gives out: the grain of allocation, checksums and journal records.
 pub const UNIT_BYTES: u64 = 4096;
@@ -112,10 +113,9 @@ pub trait ObjectStore {
     fn statfs(&self) -> StoreStatfs;
     /// Somebody waits for room: what was freed should become writable soon.
     fn make_room(&mut self) {}
-    /// The space that a collection's objects take. `None` when it is absent or the store does not count. After
-    /// a split, only the sum over the collections of a pool is exact.
-    fn usage(&self, _coll: CollId) -> Option<CollUsage> {
-        None
+    /// The space that the objects of each pool take. Empty when the store does not count.
+    fn pool_usage(&self) -> BTreeMap<PoolId, PoolUsage> {
+        BTreeMap::new()
     }
     /// How long its devices' writes have taken; nothing when it has none.
     fn device_times(&self) -> DeviceTimes {
@@ -163,9 +163,9 @@ pub struct StoreStatfs {
     pub internal_metadata: u64,
 }
 
-/// The space that the objects of a collection take, in bytes.
+/// The space that the objects of a pool take, in bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct CollUsage {
+pub struct PoolUsage {
     /// Allocated: whole units; what clones share counts once.
     pub allocated: u64,
     /// Stored by users: sizes minus holes, of clones, too.

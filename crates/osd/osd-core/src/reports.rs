@@ -6,7 +6,7 @@ use crate::event::{LogLevel, OsdEffect};
 use bytes::Bytes;
 use messages::loads::Metrics;
 use messages::{MCommand, MMgrCommand, MMgrConfigure, MMgrOpen, MMgrReport, MPgStats, Message, Payload};
-use objstore::{CollId, ObjectStore};
+use objstore::ObjectStore;
 use pg::{ClientOp, PgStatus};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -182,15 +182,12 @@ impl OsdCore {
 
     /// The space that each pool takes here, by all copies of its PGs. Empty when the store does not count.
     fn pool_statfs(&self, store: &dyn ObjectStore) -> BTreeMap<PoolId, StoreStatfs> {
-        let mut pools: BTreeMap<PoolId, StoreStatfs> = BTreeMap::new();
-        for pgid in self.pgs.keys() {
-            if let Some(u) = store.usage(CollId::Pg(*pgid)) {
-                let s = pools.entry(pgid.pg.pool).or_default();
-                s.allocated += u.allocated as i64;
-                s.data_stored += u.stored as i64;
-            }
-        }
-        pools
+        let statfs = |u: objstore::PoolUsage| StoreStatfs {
+            allocated: u.allocated as i64,
+            data_stored: u.stored as i64,
+            ..StoreStatfs::default()
+        };
+        store.pool_usage().into_iter().map(|(pool, usage)| (pool, statfs(usage))).collect()
     }
 
     /// Ops that wait for a map or for their PG.

@@ -2,18 +2,18 @@
 //! Replay uses it, too.
 //!
 //! Both run the same code on the same kind of state: a checkpoint with all transactions behind it. So replay
-//! needs only the operations. Two facts make that true. The data that a checkpoint refers to is not
-//! overwritten before the next checkpoint is durable. And a unit of which a part is written reads the same at
-//! replay as it did at first.
+//! needs only the operations, and the units of which they changed a part. At format level 1 it reads those
+//! from the device, where nothing is overwritten. From level 2 on they are in the record.
 
-use crate::alloc::Run;
+use crate::bitmap::{Run, units_of};
 use crate::device::UNIT_BYTES;
 use crate::journal::{JournalOp, Seg, TxnWriter};
-use crate::keys;
-use crate::node::{Node, Place, Slot};
-use crate::state::{Name, State, UnitData, UnitWrite, Waiting, chunk_of, split_unit};
+use crate::node::{CHUNK_UNITS, Chunk, Node, Place, Slot};
+use crate::space::Purpose;
+use crate::state::{Bases, Name, State, UnitData, UnitWrite, Waiting, chunk_of, split_unit};
 use crate::usage::Usage;
 use bytes::{Bytes, BytesMut};
+use levels::StorageLevel;
 use objstore::{CollId, CommitToken, StoreError, Transaction, TxnOp};
 use std::rc::Rc;
 use types::HObject;
@@ -29,6 +29,16 @@ impl State {
     pub fn queue(&mut self, txn: Transaction, token: CommitToken) -> Result<(), StoreError> {
         self.check_alive()?;
         self.admit(&txn)?;
+        if self.level >= StorageLevel::V2 {
+            self.bases = Bases::Record(Vec::new());
+        }
+        self.io.begin_blocking();
+        let queued = self.apply_and_encode(txn, token);
+        self.io.end_blocking();
+        self.evict();
+        queued
+    }
+    fn apply_and_encode(&mut self, txn: Transaction, token: CommitToken) -> Result<(), StoreError> {
         let mut w = TxnWriter::default();
         let mut data = Vec::new();
         let read_soon = txn.read_here;
@@ -45,20 +55,29 @@ impl State {
                 }
             }
         }
+        if let Bases::Record(bases) = std::mem::take(&mut self.bases)
+            && !bases.is_empty()
+        {
+            w.bases(&bases);
+        }
         let bytes = w.finish();
         self.waiting_bytes += bytes.len() as u64 + data.iter().map(|d| d.bytes.len() as u64).sum::<u64>();
         self.waiting.push_back(Waiting { token, bytes, data });
-        self.evict();
         Ok(())
     }
     /// Applies a transaction of the journal.
-    pub fn replay(&mut self, ops: Vec<JournalOp>) -> Result<(), StoreError> {
+    pub fn replay(&mut self, mut ops: Vec<JournalOp>) -> Result<(), StoreError> {
+        if let Some(JournalOp::Bases(bases)) = ops.last_mut() {
+            self.bases = Bases::Replay(std::mem::take(bases).into_iter());
+        }
         for op in ops {
             match op {
                 JournalOp::Op(op) => self.apply(op)?,
                 JournalOp::Write { coll, oid, off, segs } => self.write(coll, &oid, off, segs, false)?,
+                JournalOp::Bases(_) => {}
             }
         }
+        self.bases = Bases::Off;
         Ok(())
     }
 
@@ -69,18 +88,16 @@ impl State {
         if last < first || last - first < self.config.big_write_bytes {
             return vec![Seg::Inline(data.clone())];
         }
-        let Some(runs) = self.space.take(((last - first) / UNIT_BYTES) as u32) else {
+        let units = ((last - first) / UNIT_BYTES) as u32;
+        let Some(runs) = self.space.take(&mut self.io, units, Purpose::Transaction) else {
             return vec![Seg::Inline(data.clone())];
         };
         let (a, b) = ((first - off) as usize, (last - off) as usize);
         let body = data.slice(a..b);
         let crcs = body.chunks_exact(UNIT_BYTES as usize).map(crc32c::crc32c).collect();
-        let mut at = 0;
-        for (start, n) in &runs {
-            let len = *n as usize * UNIT_BYTES as usize;
-            out.push(UnitWrite { unit: *start, bytes: body.slice(at..at + len), read_soon });
-            self.unwritten.insert(*start, body.slice(at..at + len));
-            at += len;
+        for write in UnitWrite::over(&runs, &body, read_soon) {
+            self.unwritten.insert(write.unit, write.bytes.clone());
+            out.push(write);
         }
         let mut segs = Vec::with_capacity(3);
         if a > 0 {
@@ -126,8 +143,7 @@ impl State {
         }
     }
     fn write_units(&mut self, nid: u64, first: u64, runs: &[Run], crcs: &[u32]) -> Result<(), StoreError> {
-        let places = runs.iter().flat_map(|(start, n)| *start..*start + u64::from(*n));
-        for (i, (at, crc)) in places.zip(crcs).enumerate() {
+        for (i, (at, crc)) in units_of(runs).zip(crcs).enumerate() {
             self.set_unit(nid, first + i as u64, Place::Disk(at, *crc), None)?;
         }
         Ok(())
@@ -176,8 +192,8 @@ impl State {
         let size = self.node(nid).rec.size;
         for idx in indices {
             let Some(chunk) = self.chunk(nid, idx)? else { continue };
-            let first = u64::from(idx) * crate::node::CHUNK_UNITS as u64;
-            for i in 0..crate::node::CHUNK_UNITS {
+            let first = u64::from(idx) * CHUNK_UNITS as u64;
+            for i in 0..CHUNK_UNITS {
                 if !chunk.is_allocated(i) {
                     continue;
                 }
@@ -201,12 +217,10 @@ impl State {
     fn apply(&mut self, op: TxnOp) -> Result<(), StoreError> {
         let cur = self.cur;
         match op {
-            TxnOp::CreateColl { coll } => {
-                assert!(self.colls.insert(coll), "collection {coll:?} exists");
-                self.dirty_colls.insert(coll);
-            }
+            TxnOp::CreateColl { coll } => self.create_coll(coll),
             TxnOp::RemoveColl { coll } => self.remove_coll(coll)?,
-            TxnOp::SplitColl { .. } | TxnOp::MergeColl { .. } => return Err(self.fail("no splits yet")),
+            TxnOp::SplitColl { coll, child, bits } => self.split_coll(coll, child, bits),
+            TxnOp::MergeColl { coll, target, bits } => self.merge_coll(coll, target, bits),
             TxnOp::Touch { coll, oid } => {
                 self.lookup_or_create(coll, &oid)?;
             }
@@ -234,7 +248,7 @@ impl State {
             TxnOp::SetAttr { coll, oid, name, value } => {
                 let nid = self.lookup_or_create(coll, &oid)?;
                 self.grew(0, value.len() as u64);
-                self.node_mut(nid).rec_mut(cur).set_attr(own(&name), own(&value));
+                self.node_mut(nid).rec_mut(cur).set_attr(&name, own(&value));
             }
             TxnOp::RmAttr { coll, oid, name } => {
                 let nid = self.lookup_or_create(coll, &oid)?;
@@ -270,7 +284,7 @@ impl State {
                 let nid = self.lookup_or_create(coll, &oid)?;
                 self.dirty_cost += 128;
                 self.dirty_keys += 2;
-                self.node_mut(nid).active.rm_range(first, Some(last));
+                self.node_mut(nid).active.rm_range(own(&first), Some(own(&last)));
             }
             TxnOp::OmapClear { coll, oid } => {
                 let nid = self.lookup_or_create(coll, &oid)?;
@@ -289,11 +303,12 @@ impl State {
 
     fn forget_name(&mut self, coll: CollId, oid: &HObject) {
         let oid = oid.owned();
-        self.names.entry(coll).or_default().insert(oid.clone(), Name::Gone(self.cur));
-        self.dirty_names.push((coll, oid));
+        let space = self.coll_mut(coll).space_of(oid.hash);
+        self.names.entry(space).or_default().insert(oid.clone(), Name::Gone(self.cur));
+        self.dirty_names.push((space, oid));
         self.dirty_cost += 256;
         self.dirty_keys += 3;
-        self.last = None;
+        self.last = [None, None];
     }
     fn remove(&mut self, coll: CollId, oid: &HObject) -> Result<(), StoreError> {
         let Some(nid) = self.lookup(coll, oid)? else { return Ok(()) };
@@ -301,20 +316,16 @@ impl State {
         let slack = self.slack(nid)?;
         let node = self.nodes.remove(&nid).expect("looked up");
         self.slots -= node.chunks.len() as u64;
-        let mut gone = Usage { slack, ..Usage::default() };
-        for slot in node.chunks.values() {
-            let Some(chunk) = &slot.chunk else { continue };
+        let mut change = Usage { slack: -slack, ..Usage::default() };
+        for chunk in node.chunks.values().filter_map(|slot| slot.chunk.as_ref()) {
             self.deferred_units -= chunk.mem_units().len() as u64;
-            gone.units += chunk.allocated();
-            for i in 0..crate::node::CHUNK_UNITS {
-                if let Place::Disk(at, _) = chunk.place(i) {
-                    gone.shared += u64::from(self.space.drop_ref(at));
-                }
+            self.data_units -= chunk.allocated();
+            change.units -= chunk.allocated() as i64;
+            for at in (0..CHUNK_UNITS).filter_map(|i| chunk.place(i).unit()) {
+                change.shared -= i64::from(self.unshare(at)?);
             }
         }
-        self.data_units -= gone.units;
-        let u = self.usage_mut(coll);
-        (u.units, u.shared, u.slack) = (u.units - gone.units, u.shared - gone.shared, u.slack - gone.slack);
+        self.coll_mut(coll).usage.add(change);
         if node.in_tree {
             self.killed.push(nid);
         }
@@ -322,7 +333,7 @@ impl State {
         Ok(())
     }
     fn remove_coll(&mut self, coll: CollId) -> Result<(), StoreError> {
-        assert!(self.colls.contains(&coll), "collection {coll:?} is absent");
+        assert!(self.colls.contains_key(&coll), "collection {coll:?} is absent");
         let mut start = HObject::MIN;
         loop {
             let some = self.list(coll, &start, 256)?;
@@ -334,9 +345,7 @@ impl State {
                 None => break,
             }
         }
-        self.colls.remove(&coll);
-        self.usage.remove(&coll);
-        self.dirty_colls.insert(coll);
+        self.drop_coll(coll);
         Ok(())
     }
     fn rename(&mut self, coll: CollId, src: &HObject, dst: &HObject) -> Result<(), StoreError> {
@@ -348,10 +357,11 @@ impl State {
         self.remove(coll, dst)?;
         self.forget_name(coll, src);
         let dst = &dst.owned();
-        self.names.entry(coll).or_default().insert(dst.clone(), Name::Node(nid));
+        let space = self.coll_mut(coll).space_of(dst.hash);
+        self.names.entry(space).or_default().insert(dst.clone(), Name::Node(nid));
         let cur = self.cur;
         let node = self.node_mut(nid);
-        node.oid = dst.clone();
+        (node.space, node.oid) = (space, dst.clone());
         node.rec_gen = cur;
         Ok(())
     }
@@ -369,21 +379,19 @@ impl State {
         let cur = self.cur;
         let mut new = Usage { slack: self.slack(from)?, ..Usage::default() };
         let source = self.node(from);
-        let (rec, chunks) = (source.rec.clone(), source.chunks.clone());
-        for slot in chunks.values() {
-            let Some(chunk) = &slot.chunk else { continue };
+        let (rec, mut chunks) = (source.rec.clone(), source.chunks.clone());
+        for (idx, chunk) in chunks.iter_mut().filter_map(|(idx, slot)| Some((*idx, slot.chunk.as_mut()?))) {
             self.deferred_units += chunk.mem_units().len() as u64;
-            new.units += chunk.allocated();
-            for i in 0..crate::node::CHUNK_UNITS {
-                if let Place::Disk(at, _) = chunk.place(i) {
-                    self.space.share(at);
-                    new.shared += 1;
+            new.units += chunk.allocated() as i64;
+            for i in 0..CHUNK_UNITS {
+                let place = self.clone_place(from, idx, chunk, i)?;
+                new.shared += i64::from(place.unit().is_some());
+                if place != chunk.place(i) {
+                    Rc::make_mut(chunk).set_place(i, place);
                 }
             }
         }
-        self.data_units += new.units;
-        let u = self.usage_mut(coll);
-        (u.units, u.shared, u.slack) = (u.units + new.units, u.shared + new.shared, u.slack + new.slack);
+        self.count(to, new);
         self.slots += chunks.len() as u64;
         self.grew(chunks.len() as u64, chunks.len() as u64 * 1024);
         let node: &mut Node = self.node_mut(to);
@@ -442,13 +450,22 @@ impl State {
     fn share_unit(&mut self, nid: u64, unit: u64) -> Result<Part, StoreError> {
         let (idx, i) = split_unit(unit);
         let Some(chunk) = self.chunk(nid, idx)? else { return Ok(Part::Unit(Place::Hole, None)) };
-        let place = chunk.place(i);
-        if let Place::Disk(at, _) = place {
-            self.space.share(at);
-            let coll = self.node(nid).coll;
-            self.usage_mut(coll).shared += 1;
-        }
+        let place = self.clone_place(nid, idx, &chunk, i)?;
+        self.count(nid, Usage { shared: place.unit().is_some().into(), ..Usage::default() });
         Ok(Part::Unit(place, chunk.mem(i).cloned()))
+    }
+    /// The place of a unit's copy: the same, shared, or none yet if its bytes are in memory.
+    fn clone_place(&mut self, nid: u64, idx: u32, chunk: &Chunk, i: usize) -> Result<Place, StoreError> {
+        if chunk.mem(i).is_some() {
+            if let Some(checkpoint) = &mut self.checkpoint {
+                checkpoint.cloned.insert((nid, idx));
+            }
+            return Ok(Place::Hole);
+        }
+        if let Some(at) = chunk.place(i).unit() {
+            self.share(at)?;
+        }
+        Ok(chunk.place(i))
     }
     fn copy_part(&mut self, nid: u64, off: u64, n: u64) -> Result<Part, StoreError> {
         let skip = (off % UNIT_BYTES) as usize;
@@ -457,11 +474,6 @@ impl State {
             UnitData::Bad => Part::Bad,
             UnitData::Bytes(b) => Part::Bytes(b.slice(skip..skip + n as usize)),
         })
-    }
-
-    /// Key range of a collection's objects from `start` on.
-    pub fn object_range(coll: CollId, start: &HObject) -> (Bytes, Bytes) {
-        (keys::object(coll, start), keys::behind(&keys::object_prefix(coll)))
     }
 }
 

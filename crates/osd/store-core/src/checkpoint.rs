@@ -2,103 +2,86 @@
 //!
 //! 1. *Freeze*: all changes are noted by reference, at the boundary of a journal record. This takes a few ms
 //!    at most.
-//! 2. *Slices*: bytes in memory are written to fresh units, records go into the tree, and finished pages are
-//!    written. A slice is small, and the next one starts when it is written. Meanwhile transactions go on,
-//!    and copy the parts that they change.
-//! 3. *Superblock*: when all of that is synced and the journal is durable up to the boundary, the superblock
-//!    is written and synced.
+//! 2. *Slices*: when the journal is durable up to the boundary, bytes in memory are written home, records go
+//!    into the tree, and finished pages are written. A slice is small, and the next one starts when it is
+//!    written. Meanwhile transactions go on, and copy the parts that they change. The space map comes last.
+//! 3. *Superblock*: when all of that is synced, the superblock is written and synced.
 //! 4. *Install*: the new tree becomes the durable one. Units freed before the freeze are free now, and the
 //!    journal is trimmed.
 //!
-//! A crash before the superblock is whole leaves the old checkpoint with its journal, because nothing of
-//! either was overwritten.
+//! A crash before the superblock is whole leaves the old checkpoint with its journal. Of what that refers to,
+//! only units were overwritten that the journal replaces as a whole.
 
+use crate::coll::KeySpace;
 use crate::device::{Dev, IoBatch, IoStep, Lane, UNIT_BYTES};
+use crate::index_changes::{IndexChanges, Item};
 use crate::keys;
-use crate::node::{CHUNK_UNITS, Chunk, OmapLayer, Place, Rec};
+use crate::node::{OmapLayer, Place};
 use crate::state::{Name, State, UnitWrite};
 use crate::superblock::Superblock;
+use crate::tree::TreeError;
 use crate::tree_write::{Ctx, TreeWriter, WriteError};
-use crate::usage::Usage;
 use bytes::Bytes;
-use denc::Features;
-use objstore::{CollId, CommitToken};
-use std::collections::VecDeque;
-use std::ops::Bound;
+use levels::StorageLevel;
+use objstore::{CollId, CommitToken, Fetch};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 use types::HObject;
 
-/// Index entries of one slice.
-const SLICE_ITEMS: usize = 256;
-/// Bytes of objects of one slice.
-const SLICE_BYTES: usize = 1 << 20;
 /// Freed units (256 MiB) that are worth a checkpoint: new data then goes where old data was.
 const FREED_UNITS_MAX: u64 = 65_536;
 /// Bytes written between syncs, so that the last sync is short.
 const SYNC_BYTES: usize = 8 << 20;
 
-enum Item {
-    /// `None`: removed.
-    Coll(CollId, Option<Usage>),
-    OmapGone(u64),
-    Omap {
-        nid: u64,
-        layer: Rc<OmapLayer>,
-        dels: bool,
-        after: Option<Bytes>,
-    },
-    Object(CollId, HObject, Option<Rc<Rec>>),
-    ChunksGone(u64),
-    /// The last tells whether its bytes are likely to be read here.
-    Chunk(u64, u32, Option<Rc<Chunk>>, bool),
-}
-
-/// A unit that a slice wrote home.
-struct Homed {
-    nid: u64,
-    idx: u32,
-    i: usize,
-    /// The bytes that were written; still the newest if the live chunk has the same buffer.
-    bytes: Bytes,
-    unit: u64,
-    crc: u32,
-}
-
 /// Things that a durable checkpoint has made superfluous, and that wait to be let go.
 #[derive(Default)]
 pub struct Retired {
     nids: Vec<u64>,
-    gone: Vec<(CollId, HObject)>,
+    gone: Vec<(KeySpace, HObject)>,
     layers: Vec<OmapLayer>,
+}
+
+/// What the next slice of a checkpoint writes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    /// The pages of the next slice are fetched together, since the last one has missed.
+    Prefetch,
+    Index,
+    SpaceMap,
+    Superblock,
+    Install,
 }
 
 /// A checkpoint under way.
 pub struct Checkpoint {
     generation: u64,
-    journal_pos: u64,
-    journal_seq: u64,
+    /// Complete when its turn has come.
+    superblock: Superblock,
     journal_head: u64,
-    next_nid: u64,
-    writer: TreeWriter,
-    items: VecDeque<Item>,
+    phase: Phase,
+    changes: IndexChanges,
+    fetch: Fetch,
     nids: Vec<u64>,
-    gone: Vec<(CollId, HObject)>,
-    homed: Vec<Homed>,
+    gone: Vec<(KeySpace, HObject)>,
     unsynced: usize,
+    holds_journal: bool,
     /// Transactions that become durable by this checkpoint instead of by the journal, and their data.
     absorbed: Vec<CommitToken>,
     absorbed_data: Vec<UnitWrite>,
     /// First units of the runs that the slice in flight writes for them.
     absorbed_runs: Vec<u64>,
-    /// The new root, when the tree is finished and written.
-    done: Option<Superblock>,
-    superblock_written: bool,
+    /// Chunks whose bytes in memory a clone has copied since the freeze. A replay from this checkpoint finds
+    /// those bytes on the device, and shares them instead.
+    pub cloned: BTreeSet<(u64, u32)>,
 }
 
 impl Checkpoint {
     /// True when the journal must wait for it.
     pub fn holds_commits(&self) -> bool {
-        !self.absorbed.is_empty()
+        self.holds_journal
+    }
+    fn has_space_map(&self) -> bool {
+        self.superblock.level >= StorageLevel::V2
     }
 }
 
@@ -110,6 +93,7 @@ impl State {
             || self.deferred_units * UNIT_BYTES > self.config.deferred_bytes_max
             || self.dirty_cost > self.config.dirty_bytes_max
             || self.space.pending_units() > FREED_UNITS_MAX
+            || self.space.pending_bytes() > self.config.space_cache_bytes / 2
             || self.is_tight()
     }
 
@@ -119,111 +103,188 @@ impl State {
             || self.dirty_cost > 2 * self.config.dirty_bytes_max
     }
 
+    /// Percent of the way to commits that wait for the running checkpoint.
+    pub fn checkpoint_pressure(&self) -> u8 {
+        let awaited = self.checkpoint.as_ref().is_some_and(|c| c.holds_journal)
+            || self.want_checkpoint
+            || self.is_tight();
+        let shares = [
+            self.deferred_units * UNIT_BYTES * 50 / self.config.deferred_bytes_max,
+            self.dirty_cost * 50 / self.config.dirty_bytes_max,
+            (self.ring.head - self.ring.tail) * 100 / self.ring.size,
+        ];
+        if awaited { 100 } else { shares.into_iter().fold(0, u64::max).min(100) as u8 }
+    }
+
     /// Starts a checkpoint of all that was queued. The journal's record in flight may be a part of it;
     /// transactions that still wait become durable by the checkpoint.
     pub fn freeze(&mut self) {
         assert!(self.checkpoint.is_none());
         self.retire(usize::MAX);
-        let generation = self.cur;
-        self.cur += 1;
-        self.want_checkpoint = false;
-        self.freeze_need();
-        self.dirty_cost = 0;
-        self.space.freeze();
+        self.space.evict(self.config.space_cache_bytes);
         let (mut absorbed, mut absorbed_data) = (Vec::new(), Vec::new());
         for w in self.waiting.drain(..) {
             absorbed.push(w.token);
             absorbed_data.extend(w.data);
         }
         self.waiting_bytes = 0;
+        let too_fast =
+            std::mem::take(&mut self.overwrites).into_iter().max() > Some(self.config.in_place_units_per_sec);
+        // What never reaches the journal could not be written again after a crash.
+        self.give_up_homes(too_fast || !absorbed.is_empty());
+        let generation = self.cur;
+        self.cur += 1;
+        self.want_checkpoint = false;
+        self.freeze_need();
+        self.dirty_cost = 0;
+        self.space.freeze();
+        // A record may name the new room only when a superblock does.
+        let grown = self.grow_to.take().inspect(|units| self.space.grow(&mut self.io, *units)).is_some();
+
         let mut nids = std::mem::take(&mut self.dirty_nids);
         nids.sort_unstable();
-        let mut killed = std::mem::take(&mut self.killed);
-        killed.sort_unstable();
+        nids.retain(|nid| self.nodes.contains_key(nid));
         let mut gone = std::mem::take(&mut self.dirty_names);
         gone.sort();
         gone.dedup();
-
-        let mut colls = std::mem::take(&mut self.dirty_colls);
-        colls.extend(
-            self.usage.iter().filter(|&(c, u)| self.usage_written.get(c) != Some(u)).map(|(c, _)| *c),
-        );
-        self.usage_written.clone_from(&self.usage);
-        let usage =
-            |c: &CollId| self.colls.contains(c).then(|| self.usage.get(c).copied().unwrap_or_default());
-        let mut items: VecDeque<Item> = colls.iter().map(|c| Item::Coll(*c, usage(c))).collect();
-        let mut objects: Vec<(CollId, HObject, Option<Rc<Rec>>)> = Vec::new();
-        let mut chunks = Vec::new();
-        let mut omap: Vec<(u64, Item)> = killed.iter().map(|n| (*n, Item::OmapGone(*n))).collect();
-        nids.retain(|nid| {
-            let Some(node) = self.nodes.get_mut(nid) else { return false };
-            if node.rec_gen == generation {
-                objects.push((node.coll, node.oid.clone(), Some(node.rec.clone())));
+        let with_map = self.superblock.level >= StorageLevel::V2;
+        let mut items = self.freeze_colls();
+        self.freeze_objects(generation, &nids, &gone, &mut items);
+        if with_map {
+            items.push_back(Item::Layout);
+            if !self.refs.in_tree {
+                items.push_back(Item::Gone(vec![keys::REFS].into(), vec![keys::REFS + 1].into()));
             }
-            for (idx, slot) in node.chunks.iter().filter(|(_, s)| s.generation == generation) {
-                chunks.push((*nid, *idx, slot.chunk.clone(), node.read_here));
+            items.extend(self.refs.regions.iter().map(|(region, (e, _))| Item::Region(*region, e.clone())));
+        }
+        self.checkpoint = Some(Box::new(Checkpoint {
+            generation,
+            superblock: Superblock {
+                generation: self.superblock.generation + 1,
+                data_units: self.space.units(),
+                journal_pos: self.ring.pos,
+                journal_seq: self.ring.seq,
+                next_nid: self.next_nid,
+                ..self.superblock.clone()
+            },
+            journal_head: self.ring.head,
+            phase: Phase::Index,
+            changes: IndexChanges::new(items, TreeWriter::new(self.tree.root.clone(), with_map)),
+            fetch: Fetch::new(CollId::Meta),
+            nids,
+            gone,
+            unsynced: 0,
+            holds_journal: std::mem::take(&mut self.hold_journal) || grown || !absorbed.is_empty(),
+            absorbed,
+            absorbed_data,
+            absorbed_runs: Vec::new(),
+            cloned: BTreeSet::new(),
+        }));
+    }
+
+    /// Sends bytes in memory to fresh units: `all`, or those whose homes a replay needs as they are.
+    fn give_up_homes(&mut self, all: bool) {
+        let keep_intact = std::mem::take(&mut self.keep_intact);
+        if !all && keep_intact.is_empty() {
+            return;
+        }
+        for nid in &self.dirty_nids {
+            let slots = self.nodes.get_mut(nid).into_iter().flat_map(|node| node.chunks.values_mut());
+            for chunk in slots.filter_map(|slot| slot.chunk.as_mut()) {
+                for i in chunk.mem_units().iter().map(|(i, _)| usize::from(*i)).collect::<Vec<_>>() {
+                    if let Some(unit) = chunk.place(i).unit().filter(|unit| all || keep_intact.contains(unit))
+                    {
+                        Rc::make_mut(chunk).set_place(i, Place::Hole);
+                        self.space.free(unit);
+                    }
+                }
+            }
+        }
+    }
+
+    fn freeze_colls(&mut self) -> VecDeque<Item> {
+        let now: BTreeMap<CollId, Bytes> = self.colls.iter().map(|(id, c)| (*id, c.to_value(*id))).collect();
+        let before = std::mem::replace(&mut self.colls_written, now);
+        let now = &self.colls_written;
+        let ids: BTreeSet<&CollId> = before.keys().chain(now.keys()).collect();
+        let changed = ids.into_iter().filter(|id| before.get(id) != now.get(id));
+        changed.map(|id| Item::Pair(keys::coll(*id), now.get(id).cloned())).collect()
+    }
+
+    /// Appends the changes of omap, records and extents, in the order of their keys.
+    fn freeze_objects(
+        &mut self,
+        generation: u64,
+        nids: &[u64],
+        gone: &[(KeySpace, HObject)],
+        items: &mut VecDeque<Item>,
+    ) {
+        let (mut omap, mut objects, mut extents) = (Vec::new(), Vec::new(), Vec::new());
+        for nid in std::mem::take(&mut self.killed) {
+            for (class, list) in [(keys::OMAP, &mut omap), (keys::CHUNK, &mut extents)] {
+                let (first, end) = keys::nid_range(class, nid);
+                list.push((nid, Item::Gone(first, end)));
+            }
+        }
+        for &nid in nids {
+            let node = self.node(nid);
+            if node.rec_gen == generation {
+                objects.push((node.space, node.oid.clone(), Some(node.rec.clone())));
+            }
+            for (&idx, slot) in node.chunks.iter().filter(|(_, s)| s.generation == generation) {
+                extents.push((
+                    nid,
+                    Item::Chunk { nid, idx, chunk: slot.chunk.clone(), read_soon: node.read_here },
+                ));
             }
             if !node.active.is_empty() {
                 let layer = Rc::new(std::mem::take(&mut node.active));
                 node.frozen = Some(layer.clone());
-                omap.push((*nid, Item::Omap { nid: *nid, layer, dels: false, after: None }));
+                for (first, last) in &layer.dels {
+                    let end = last
+                        .as_ref()
+                        .map_or_else(|| keys::nid_range(keys::OMAP, nid).1, |l| keys::omap(nid, l));
+                    omap.push((nid, Item::Gone(keys::omap(nid, first), end)));
+                }
+                omap.push((nid, Item::Omap { nid, layer, after: None }));
             }
             node.in_tree = true;
-            true
-        });
-        omap.sort_by_key(|(nid, _)| *nid);
-        items.extend(omap.into_iter().map(|(_, item)| item));
-        for (coll, oid) in &gone {
-            let now = self.names.get(coll).and_then(|c| c.get(oid));
-            if matches!(now, Some(Name::Gone(_))) {
-                objects.push((*coll, oid.clone(), None));
+        }
+        for (space, oid) in gone {
+            if matches!(self.names.get(space).and_then(|c| c.get(oid)), Some(Name::Gone(_))) {
+                objects.push((*space, oid.clone(), None));
             }
         }
+        omap.sort_by_key(|(nid, _)| *nid);
         objects.sort_by(|a, b| (a.0, &a.1).cmp(&(b.0, &b.1)));
-        items.extend(objects.into_iter().map(|(c, o, r)| Item::Object(c, o, r)));
-        let mut extents: Vec<(u64, u32, Item)> =
-            killed.into_iter().map(|nid| (nid, 0, Item::ChunksGone(nid))).collect();
-        extents
-            .extend(chunks.into_iter().map(|(nid, idx, c, soon)| (nid, idx, Item::Chunk(nid, idx, c, soon))));
-        extents.sort_by_key(|(nid, idx, _)| (*nid, *idx));
-        items.extend(extents.into_iter().map(|(_, _, item)| item));
-
-        self.checkpoint = Some(Box::new(Checkpoint {
-            generation,
-            journal_pos: self.ring.pos,
-            journal_seq: self.ring.seq,
-            journal_head: self.ring.head,
-            next_nid: self.next_nid,
-            writer: TreeWriter::new(self.tree.root.clone()),
-            items,
-            nids,
-            gone,
-            homed: Vec::new(),
-            unsynced: 0,
-            absorbed,
-            absorbed_data,
-            absorbed_runs: Vec::new(),
-            done: None,
-            superblock_written: false,
-        }));
+        extents.sort_by_key(|(nid, _)| *nid);
+        items.extend(omap.into_iter().map(|(_, item)| item));
+        items.extend(objects.into_iter().map(|(space, oid, rec)| Item::Object(space, oid, rec)));
+        items.extend(extents.into_iter().map(|(_, item)| item));
     }
 
-    /// The next slice of the checkpoint under way; `None` when there is none or it waits for the journal.
+    /// Starts a batch on the background lane.
+    pub fn background_batch(&mut self, steps: Vec<IoStep>) -> IoBatch {
+        let id = self.next_id;
+        self.next_id += 1;
+        self.background = Some(id);
+        IoBatch { id, lane: Lane::Background, steps }
+    }
+
+    /// The next slice of the checkpoint under way; `None` when there is none, or it waits for the journal or
+    /// for reads.
     pub fn checkpoint_slice(&mut self) -> Option<IoBatch> {
-        if self.background.is_some() {
-            return None;
-        }
-        let mut c = self.checkpoint.take()?;
+        // The journal must have what is overwritten in place, and all that the superblock lets go.
+        let ready = |c: &mut Box<Checkpoint>| {
+            c.superblock.journal_seq <= self.durable_seq + 1 && !c.fetch.is_pending()
+        };
+        let mut c = self.checkpoint.take_if(ready)?;
         let steps = self.slice_steps(&mut c);
+        let waits = c.fetch.is_pending();
         self.checkpoint = Some(c);
         match steps {
-            Ok(Some(steps)) => {
-                let id = self.next_id;
-                self.next_id += 1;
-                self.background = Some(id);
-                Some(IoBatch { id, lane: Lane::Background, steps })
-            }
-            Ok(None) => None,
+            Ok(steps) if steps.is_empty() && waits => None,
+            Ok(steps) => Some(self.background_batch(steps)),
             Err(e) => {
                 self.fail(e);
                 None
@@ -231,146 +292,106 @@ impl State {
         }
     }
 
-    fn slice_steps(&mut self, c: &mut Checkpoint) -> Result<Option<Vec<IoStep>>, WriteError> {
-        if let Some(superblock) = &c.done {
-            // The superblock says what the journal need not have any more: the journal must have had it.
-            if c.journal_seq > self.durable_seq + 1 {
-                return Ok(None);
-            }
-            c.superblock_written = true;
-            return Ok(Some(superblock.write_steps().into()));
+    fn slice_steps(&mut self, c: &mut Checkpoint) -> Result<Vec<IoStep>, WriteError> {
+        if c.phase == Phase::Superblock {
+            c.phase = Phase::Install;
+            return Ok(c.superblock.write_steps());
         }
         let mut writes = std::mem::take(&mut c.absorbed_data);
         c.absorbed_runs = writes.iter().map(|w| w.unit).collect();
-        let (mut items, mut bytes) = (0, 0);
-        let mut keep = Bytes::new();
-        while items < SLICE_ITEMS && bytes < SLICE_BYTES {
-            let Some(item) = c.items.pop_front() else { break };
-            items += 1;
-            let mut cx = Ctx { dev: &*self.dev, cache: &mut self.tree.cache, space: &mut self.space };
-            match item {
-                Item::Coll(coll, usage) => {
-                    keep = keys::coll(coll);
-                    c.writer.put(&mut cx, keep.clone(), usage.map(Usage::to_value))?;
-                }
-                Item::OmapGone(nid) => {
-                    let (first, end) = keys::nid_range(keys::OMAP, nid);
-                    c.writer.del_range(&mut cx, &first, &end)?;
-                    keep = first;
-                }
-                Item::Omap { nid, layer, dels, after } => {
-                    let (start, nid_end) = keys::nid_range(keys::OMAP, nid);
-                    if !dels {
-                        for (first, last) in &layer.dels {
-                            let end = last.as_ref().map_or(nid_end.clone(), |l| keys::omap(nid, l));
-                            c.writer.del_range(&mut cx, &keys::omap(nid, first), &end)?;
-                        }
-                    }
-                    keep = start;
-                    let bound = after.as_ref().map_or(Bound::Unbounded, Bound::Excluded);
-                    let mut last = None;
-                    let mut more = false;
-                    for (k, v) in layer.map.range::<Bytes, _>((bound, Bound::Unbounded)) {
-                        if items >= SLICE_ITEMS || bytes >= SLICE_BYTES {
-                            more = true;
-                            break;
-                        }
-                        items += 1;
-                        bytes += k.len() + v.as_ref().map_or(0, |v| v.len());
-                        keep = keys::omap(nid, k);
-                        c.writer.put(&mut cx, keep.clone(), v.clone())?;
-                        last = Some(k.clone());
-                    }
-                    if more {
-                        let after = last.or(after);
-                        c.items.push_front(Item::Omap { nid, layer, dels: true, after });
-                    }
-                }
-                Item::Object(coll, oid, rec) => {
-                    keep = keys::object(coll, &oid);
-                    let value = rec.map(|r| r.to_bytes());
-                    bytes += value.as_ref().map_or(0, |v| v.len());
-                    c.writer.put(&mut cx, keep.clone(), value)?;
-                }
-                Item::ChunksGone(nid) => {
-                    let (first, end) = keys::nid_range(keys::CHUNK, nid);
-                    c.writer.del_range(&mut cx, &first, &end)?;
-                    keep = first;
-                }
-                Item::Chunk(nid, idx, chunk, read_soon) => {
-                    keep = keys::chunk(nid, idx);
-                    let value = match chunk {
-                        Some(chunk) if !chunk.is_empty() => {
-                            let before = c.homed.len();
-                            let own = home(&chunk, nid, idx, &mut cx, &mut c.homed)?;
-                            for h in &c.homed[before..] {
-                                bytes += h.bytes.len();
-                                writes.push(UnitWrite { unit: h.unit, bytes: h.bytes.clone(), read_soon });
-                            }
-                            Some(denc::to_bytes(own.as_ref().unwrap_or(&*chunk), Features::ALL))
-                        }
-                        _ => None,
-                    };
-                    c.writer.put(&mut cx, keep.clone(), value)?;
-                }
-            }
+        if c.phase != Phase::SpaceMap {
+            self.index_slice(c, &mut writes)?;
         }
-        let mut cx = Ctx { dev: &*self.dev, cache: &mut self.tree.cache, space: &mut self.space };
-        if c.items.is_empty() {
-            let root = c.writer.finish(&mut cx)?;
-            c.done = Some(Superblock {
-                level: self.superblock.level,
-                uuid: self.uuid,
-                generation: self.superblock.generation + 1,
-                data_units: self.space.units(),
-                journal_bytes: self.ring.size,
-                journal_pos: c.journal_pos,
-                journal_seq: c.journal_seq,
-                next_nid: c.next_nid,
-                omap_bytes: self.omap_bytes.saturating_add_signed(c.writer.omap_delta),
-                index_units: self.index_units.saturating_add_signed(c.writer.units_delta),
-                root,
-            });
-        } else {
-            c.writer.settle(&mut cx, &keep)?;
+        if c.phase == Phase::SpaceMap {
+            self.space_map_slice(c, &mut writes);
         }
-        let pages = c.writer.out.drain(..);
-        writes.extend(pages.map(|(unit, bytes)| UnitWrite { unit, bytes, read_soon: true }));
         c.unsynced += writes.iter().map(|w| w.bytes.len()).sum::<usize>();
         let mut steps = write_steps(writes);
-        if c.unsynced >= SYNC_BYTES || c.done.is_some() {
+        if c.unsynced >= SYNC_BYTES || c.phase == Phase::Superblock {
             c.unsynced = 0;
             steps.push(IoStep::Sync { dev: Dev::Data });
         }
-        Ok(Some(steps))
+        Ok(steps)
     }
 
-    /// A slice has been written.
+    fn index_slice(&mut self, c: &mut Checkpoint, writes: &mut Vec<UnitWrite>) -> Result<(), WriteError> {
+        let durable = self.tree.root.as_ref();
+        let mut cx = Ctx { io: &mut self.io, durable, cache: &mut self.tree.cache, space: &mut self.space };
+        if c.phase == Phase::Prefetch {
+            cx.io.begin_attempt(&c.fetch);
+            c.changes.prefetch(&mut cx);
+            if !cx.io.end_attempt(&mut c.fetch) {
+                return Ok(());
+            }
+        }
+        cx.io.begin_attempt(&c.fetch);
+        let done = c.changes.slice(&mut cx, writes);
+        c.phase = if cx.io.end_attempt(&mut c.fetch) { Phase::Index } else { Phase::Prefetch };
+        if done != Err(WriteError::Tree(TreeError::NotCached)) {
+            done?;
+        }
+        if c.changes.entries > 0 {
+            c.fetch = Fetch::new(CollId::Meta);
+        }
+        let with_map = c.has_space_map();
+        let writer = &mut c.changes.writer;
+        if c.changes.items.is_empty() {
+            c.superblock.root = writer.finish(&mut cx)?;
+            c.superblock.omap_bytes = self.omap_bytes.saturating_add_signed(writer.omap_delta);
+            c.superblock.index_units = self.index_units.saturating_add_signed(writer.units_delta);
+            c.superblock.mirror_units = self.mirror_units.saturating_add_signed(writer.mirror_delta);
+            c.phase = if with_map { Phase::SpaceMap } else { Phase::Superblock };
+            if with_map {
+                self.space.begin_map();
+            }
+        } else {
+            writer.settle(&mut cx, &c.changes.at)?;
+        }
+        writes.append(&mut writer.out);
+        Ok(())
+    }
+
+    fn space_map_slice(&mut self, c: &mut Checkpoint, writes: &mut Vec<UnitWrite>) {
+        let before = writes.len();
+        if self.space.map_slice(&mut self.io, &mut c.fetch, writes) {
+            let (directory, of_directory) = self.space.directory_writes(self.superblock.space_map);
+            writes.extend(of_directory);
+            (c.superblock.space_map, c.phase) = (Some(directory), Phase::Superblock);
+        }
+        if writes.len() > before {
+            c.fetch = Fetch::new(CollId::Meta);
+        }
+    }
+
+    /// A batch of the background lane has ended: it may have been a slice.
     pub fn slice_done(&mut self) {
         let Some(mut c) = self.checkpoint.take() else { return };
         for run in c.absorbed_runs.drain(..) {
             self.unwritten.remove(&run);
         }
-        for page in c.writer.pinned.drain(..) {
+        for page in c.changes.writer.pinned.drain(..) {
             self.tree.cache.unpin(page);
         }
-        for h in c.homed.drain(..) {
+        for h in c.changes.homed.drain(..) {
+            if c.cloned.contains(&(h.nid, h.idx)) {
+                self.keep_intact.insert(h.unit);
+            }
             let live = self.nodes.get_mut(&h.nid).and_then(|n| n.chunks.get_mut(&h.idx));
             let same = |b: &Bytes| b.as_ptr() == h.bytes.as_ptr() && b.len() == h.bytes.len();
+            let home = h.in_place.then_some(h.unit);
             match live.and_then(|s| s.chunk.as_mut()) {
-                Some(chunk) if chunk.mem(h.i).is_some_and(same) => {
+                Some(chunk) if chunk.mem(h.i).is_some_and(same) && chunk.place(h.i).unit() == home => {
                     let chunk = Rc::make_mut(chunk);
                     chunk.set_mem(h.i, None);
                     chunk.set_place(h.i, Place::Disk(h.unit, h.crc));
                     self.deferred_units -= 1;
                 }
-                // Changed or gone since: only this checkpoint knows the unit.
-                _ => {
-                    self.space.drop_ref(h.unit);
-                }
+                // Changed or gone since. A fresh unit is known to this checkpoint alone.
+                _ if h.in_place => {}
+                _ => self.space.free(h.unit),
             }
         }
-        if c.superblock_written {
+        if c.phase == Phase::Install {
             self.install(*c);
         } else {
             self.checkpoint = Some(c);
@@ -378,15 +399,18 @@ impl State {
     }
 
     fn install(&mut self, c: Checkpoint) {
-        let superblock = c.done.expect("the superblock was written");
-        self.tree.root.clone_from(&superblock.root);
+        if c.has_space_map() {
+            self.refs.install(c.generation);
+        }
+        self.space.install(c.has_space_map());
+        self.tree.root.clone_from(&c.superblock.root);
         self.installed = c.generation;
-        self.omap_bytes = superblock.omap_bytes;
-        self.index_units = superblock.index_units;
-        self.superblock = superblock;
+        self.omap_bytes = c.superblock.omap_bytes;
+        self.index_units = c.superblock.index_units;
+        self.mirror_units = c.superblock.mirror_units;
+        self.superblock = c.superblock;
         self.ring.tail = c.journal_head;
         self.frozen_need = 0;
-        self.space.install();
         self.retired = Retired { nids: c.nids, gone: c.gone, layers: Vec::new() };
         self.commits.extend(c.absorbed);
     }
@@ -401,13 +425,13 @@ impl State {
             } else if let Some(nid) = self.retired.nids.pop() {
                 let layer = self.nodes.get_mut(&nid).and_then(|node| node.frozen.take());
                 self.retired.layers.extend(layer.and_then(|l| Rc::try_unwrap(l).ok()));
-            } else if let Some((coll, oid)) = self.retired.gone.pop() {
-                let Some(names) = self.names.get_mut(&coll) else { continue };
+            } else if let Some((space, oid)) = self.retired.gone.pop() {
+                let Some(names) = self.names.get_mut(&space) else { continue };
                 if matches!(names.get(&oid), Some(Name::Gone(g)) if *g <= self.installed) {
                     names.remove(&oid);
                 }
                 if names.is_empty() {
-                    self.names.remove(&coll);
+                    self.names.remove(&space);
                 }
             } else if let Some(layer) = self.retired.layers.last_mut() {
                 if layer.map.pop_first().is_none() {
@@ -419,32 +443,6 @@ impl State {
         }
         true
     }
-}
-
-/// Gives the units in memory of a frozen chunk a home; answers the chunk as the index will have it.
-fn home(
-    chunk: &Chunk,
-    nid: u64,
-    idx: u32,
-    cx: &mut Ctx<'_>,
-    homed: &mut Vec<Homed>,
-) -> Result<Option<Chunk>, WriteError> {
-    let n = chunk.mem_units().len();
-    if n == 0 {
-        return Ok(None);
-    }
-    debug_assert!(n <= CHUNK_UNITS);
-    let runs = cx.space.take(n as u32).ok_or(WriteError::NoSpace)?;
-    let mut units = runs.iter().flat_map(|(start, n)| *start..*start + u64::from(*n));
-    let mut own = chunk.clone();
-    for (i, bytes) in chunk.mem_units() {
-        let unit = units.next().expect("as many as were asked for");
-        let crc = crc32c::crc32c(bytes);
-        own.set_mem(*i as usize, None);
-        own.set_place(*i as usize, Place::Disk(unit, crc));
-        homed.push(Homed { nid, idx, i: *i as usize, bytes: bytes.clone(), unit, crc });
-    }
-    Ok(Some(own))
 }
 
 /// Writes of units, neighbours of a kind joined into one step.

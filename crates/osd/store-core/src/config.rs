@@ -8,13 +8,18 @@ pub struct StoreConfig {
     pub big_write_bytes: u64,
     /// Bytes of small writes in memory that start a checkpoint.
     pub deferred_bytes_max: u64,
+    /// Up to so many overwritten units a second are written in place, which keeps objects in one piece and
+    /// costs the device a request for each. More go to fresh runs, which cost it few.
+    pub in_place_units_per_sec: u64,
     /// Estimated bytes of changed metadata in memory that start a checkpoint.
     pub dirty_bytes_max: u64,
     /// Object records and extent maps that are kept when nothing changed in them.
     pub object_cache_bytes: u64,
     /// Pages of the index that are kept.
     pub page_cache_bytes: usize,
-    /// Count again at a mount what the objects take, and panic when that is not what was written down
+    /// Bits of the space map that are kept.
+    pub space_cache_bytes: u64,
+    /// Count space, references and sums again at a mount, and panic when that is not what was written down
     /// (tests).
     pub recount: bool,
 }
@@ -30,9 +35,11 @@ impl StoreConfig {
         StoreConfig {
             big_write_bytes: 64 << 10,
             deferred_bytes_max: (bytes / 8).clamp(1 << 20, 64 << 20),
+            in_place_units_per_sec: 500,
             dirty_bytes_max: (bytes / 8).clamp(512 << 10, 64 << 20),
             object_cache_bytes: (bytes / 4).max(256 << 10),
-            page_cache_bytes: (bytes / 8).max(256 << 10) as usize,
+            page_cache_bytes: (bytes / 16 * 3).max(256 << 10) as usize,
+            space_cache_bytes: (bytes / 16).max(256 << 10),
             recount: false,
         }
     }

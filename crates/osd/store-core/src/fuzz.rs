@@ -1,11 +1,15 @@
 //! Decoders of bytes from the disk as plain functions, for fuzzing. None may panic, or take more memory than
 //! its input justifies.
 
+use crate::coll::Coll;
 use crate::journal::{Header, decode_record};
 use crate::node::{Chunk, Rec};
 use crate::page::Page;
+use crate::refs::Extents;
+use crate::space_map::{Layout, decode_directory};
 use crate::superblock::Superblock;
 use bytes::Bytes;
+use objstore::CollId;
 
 /// A journal record.
 pub fn fuzz_journal_record(data: &[u8]) {
@@ -24,10 +28,19 @@ pub fn fuzz_page(data: &[u8]) {
         assert_eq!(Page::parse(&page.to_bytes()).as_ref(), Ok(&page));
     }
 }
-/// An object record and an extent chunk.
+/// The values of the index, and the directory of the space map.
 pub fn fuzz_values(data: &[u8]) {
     let b = Bytes::copy_from_slice(data);
     let _ = denc::from_bytes_exact::<Rec>(&b);
+    let _ = denc::from_bytes_exact::<Layout>(&b).map(|layout| layout.fits(1 << 20));
+    let _ = decode_directory(data, 100_000);
+    if let Ok(extents) = denc::from_bytes_exact::<Extents>(&b) {
+        assert_eq!(denc::to_bytes(&extents, denc::Features::ALL), b);
+    }
+    if let Ok((coll, _)) = Coll::parse(CollId::Meta, &b) {
+        coll.space_of(0);
+        assert_eq!(Coll::parse(CollId::Meta, &coll.to_value(CollId::Meta)), Ok((coll, true)));
+    }
     if let Ok(chunk) = denc::from_bytes_exact::<Chunk>(&b) {
         let again = denc::to_bytes(&chunk, denc::Features::ALL);
         assert_eq!(denc::from_bytes_exact::<Chunk>(&again).as_ref(), Ok(&chunk));

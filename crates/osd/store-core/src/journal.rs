@@ -14,7 +14,7 @@
 //! Every format level keeps the header and the checksum as they are. So a program tells a newer record from a
 //! torn one.
 
-use crate::alloc::Run;
+use crate::bitmap::Run;
 use crate::device::{Dev, DeviceError, ReadDevice, UNIT_BYTES};
 use bytes::{Bytes, BytesMut};
 use denc::{Decode, Decoder, DencError, Encoder, Features};
@@ -34,6 +34,8 @@ pub const GROUP_BYTES_MAX: usize = 2 << 20;
 const LOOK_AHEAD_BYTES: u64 = 8 << 20;
 /// Tag of a write whose bytes are not in the metadata; never a [`TxnOp`] tag.
 const SPLIT_WRITE: u8 = 0xfe;
+/// Tag of [`JournalOp::Bases`]; never a [`TxnOp`] tag.
+const BASES: u8 = 0xfd;
 
 /// Why a journal could not be read.
 #[derive(Debug, Error, Clone, PartialEq, Eq)]
@@ -101,6 +103,9 @@ impl Seg {
 pub enum JournalOp {
     /// Anything but a write.
     Op(TxnOp),
+    /// The last op of a transaction that read units, from format level 2 on: their bytes, in the order of the
+    /// reads; `None` for a bad one. The units themselves may have been overwritten by the time of the replay.
+    Bases(Vec<Option<Bytes>>),
     /// A write, cut in pieces.
     Write {
         /// Collection.
@@ -164,6 +169,18 @@ impl TxnWriter {
                         e.u32(*crc);
                     }
                 }
+            }
+        }
+    }
+    /// Adds the units that the transaction has read, without the zeros at their ends.
+    pub fn bases(&mut self, bases: &[Option<Bytes>]) {
+        self.count += 1;
+        self.e.u8(BASES);
+        self.e.count(bases.len());
+        for base in bases {
+            self.e.bool(base.is_some());
+            if let Some(bytes) = base {
+                self.e.blob(&bytes[..bytes.iter().rposition(|b| *b != 0).map_or(0, |last| last + 1)]);
             }
         }
     }
@@ -312,6 +329,15 @@ fn decode_txn(d: &mut Decoder<'_>, payload: &mut Decoder<'_>) -> Result<Vec<Jour
     let n = d.count("journal ops", 2)?;
     let mut ops = Vec::with_capacity(n.min(1024));
     for _ in 0..n {
+        if d.peek_rest().first() == Some(&BASES) {
+            d.skip(1)?;
+            let bases: Vec<Option<Bytes>> = d.get()?;
+            if let Some(long) = bases.iter().flatten().find(|b| b.len() as u64 > UNIT_BYTES) {
+                return Err(DencError::Invalid { what: "length of a unit", value: long.len() as u64 });
+            }
+            ops.push(JournalOp::Bases(bases));
+            continue;
+        }
         if d.peek_rest().first() != Some(&SPLIT_WRITE) {
             let op: TxnOp = d.get()?;
             if matches!(op, TxnOp::Write { .. }) {

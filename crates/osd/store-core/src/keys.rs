@@ -2,13 +2,16 @@
 //!
 //! - `10 coll`: a collection
 //! - `20 nid key`: an omap pair
-//! - `30 coll object`: an object's record
+//! - `30 space object`: an object's record
 //! - `40 nid chunk`: an extent chunk
+//! - `50`: the layout of the space map
+//! - `60 region`: the shared extents of a region
 //!
 //! All integers are big-endian. The store knows an object by a number (`nid`) that is never used twice. So a
 //! rename moves one record, and a removal deletes two ranges of keys. An object's key sorts as [`HObject`]
 //! does: by the bit-reversed hash first.
 
+use crate::coll::KeySpace;
 use bytes::Bytes;
 use objstore::CollId;
 use types::{HObject, PgId, PoolId, ShardId, SnapId, SpgId};
@@ -21,6 +24,8 @@ pub const OMAP: u8 = 0x20;
 pub const OBJECT: u8 = 0x30;
 /// Class byte of extent chunks.
 pub const CHUNK: u8 = 0x40;
+/// Class byte of references.
+pub const REFS: u8 = 0x60;
 
 fn put_i64(out: &mut Vec<u8>, v: i64) {
     out.extend_from_slice(&((v as u64) ^ (1 << 63)).to_be_bytes());
@@ -53,14 +58,25 @@ pub fn coll(c: CollId) -> Bytes {
     put_coll(&mut k, c);
     k.into()
 }
-/// The beginning of the keys of all objects of a collection.
-pub fn object_prefix(c: CollId) -> Vec<u8> {
+/// The beginning of the keys of all objects of a key space.
+pub fn object_prefix(space: KeySpace) -> Vec<u8> {
     let mut k = vec![OBJECT];
-    put_coll(&mut k, c);
+    match space {
+        KeySpace::Named(c) => put_coll(&mut k, c),
+        KeySpace::Numbered(n) => k.extend([2].into_iter().chain(n.to_be_bytes())),
+    }
     k
 }
+/// Key of the layout of the space map.
+pub fn layout() -> Bytes {
+    Bytes::from_static(&[0x50])
+}
+/// Key of the shared extents of a region.
+pub fn region(region: u64) -> Bytes {
+    [REFS].into_iter().chain(region.to_be_bytes()).collect()
+}
 /// Key of an object.
-pub fn object(c: CollId, o: &HObject) -> Bytes {
+pub fn object(c: KeySpace, o: &HObject) -> Bytes {
     let mut k = object_prefix(c);
     k.reserve(o.name.len() + o.nspace.len() + o.effective_key().len() + 32);
     put_i64(&mut k, o.pool.0);
@@ -157,10 +173,16 @@ pub fn parse_coll(key: &[u8]) -> Option<CollId> {
     let coll = c.coll()?;
     c.0.is_empty().then_some(coll)
 }
-/// Collection and object of an object key.
-pub fn parse_object(key: &[u8]) -> Option<(CollId, HObject)> {
+/// Key space and object of an object key.
+pub fn parse_object(key: &[u8]) -> Option<(KeySpace, HObject)> {
     let mut c = Cursor(key.strip_prefix(&[OBJECT])?);
-    let coll = c.coll()?;
+    let space = match c.0.strip_prefix(&[2]) {
+        Some(rest) => {
+            c.0 = rest;
+            KeySpace::Numbered(u64::from_be_bytes(c.n()?))
+        }
+        None => KeySpace::Named(c.coll()?),
+    };
     let pool = PoolId(c.i64()?);
     let hash = u32::from_be_bytes(c.n()?).reverse_bits();
     let nspace = c.str()?;
@@ -168,7 +190,7 @@ pub fn parse_object(key: &[u8]) -> Option<(CollId, HObject)> {
     let name = c.str()?;
     let snap = SnapId(u64::from_be_bytes(c.n()?));
     let key = if c.n::<1>()?[0] == 0 { Bytes::new() } else { effective };
-    c.0.is_empty().then_some((coll, HObject { key, name, snap, hash, max: false, nspace, pool }))
+    c.0.is_empty().then_some((space, HObject { key, name, snap, hash, max: false, nspace, pool }))
 }
 /// Object number and rest of an omap or chunk key.
 pub fn parse_nid(class: u8, key: &[u8]) -> Option<(u64, &[u8])> {
@@ -211,7 +233,8 @@ mod tests {
         let mut v = objects();
         v.sort();
         v.dedup();
-        let c = CollId::Pg(SpgId::replicated(PgId::new(7, 3)));
+        let id = CollId::Pg(SpgId::replicated(PgId::new(7, 3)));
+        let c = KeySpace::Named(id);
         for pair in v.windows(2) {
             assert!(object(c, &pair[0]) < object(c, &pair[1]), "{:?} {:?}", pair[0], pair[1]);
         }
@@ -222,6 +245,6 @@ mod tests {
                 assert_eq!(parse_object(&k[..n]), None);
             }
         }
-        assert_eq!(parse_coll(&coll(c)), Some(c));
+        assert_eq!(parse_coll(&coll(id)), Some(id));
     }
 }

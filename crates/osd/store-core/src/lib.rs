@@ -2,45 +2,59 @@
 //!
 //! [`Store`] implements [`objstore::ObjectStore`]. A shell runs the [`IoBatch`]es of [`Store::poll_io`], each
 //! lane in order, and reports them by [`Store::handle_io_done`]. [`Store::poll_commit`] tells it which
-//! transactions have become durable. Reads go through [`ReadDevice`] and are synchronous.
+//! transactions have become durable. Reads that must not wait leave by [`Store::poll_read`].
 //!
 //! The same code runs in `sim` on [`simdev::SimDevice`], which forgets and tears writes that were not synced.
 //! `docs/format/store.md` describes the format, and why a crash between any two writes is safe.
 //!
 //! Invariants:
-//! - Data that the last durable checkpoint or a journal record behind it refers to is never overwritten.
+//! - Data that the last durable checkpoint or a journal record behind it refers to is overwritten only when
+//!   a durable record replaces it.
 //! - Transactions become durable in the order in which they were queued, each as a whole.
 //! - After a failed write or sync the store answers [`StoreError::Device`] to everything.
 //!
-//! Not here, on purpose: clocks, threads, and overwrites in place. A checkpoint starts when the journal or
+//! Not here, on purpose: clocks and threads. A checkpoint starts when the journal or
 //! the memory has filled up, or when the shell asks for it.
 
-mod alloc;
 mod apply;
+mod bitmap;
 mod checkpoint;
+mod coll;
 mod config;
 mod crc;
+mod defrag;
 mod device;
+mod fsck;
 pub mod fuzz;
+mod index_changes;
+mod index_scrub;
 mod journal;
 mod keys;
+mod list;
 mod node;
 mod open;
 mod page;
+mod prepare;
 mod raise;
 mod read;
+mod reader;
+mod refs;
 mod room;
 pub mod simdev;
+mod space;
+mod space_map;
 mod state;
 mod superblock;
 mod tree;
 mod tree_write;
 mod usage;
+mod walk;
 
 pub use config::StoreConfig;
 pub use device::{
     Dev, DeviceError, IoBatch, IoDone, IoStep, Lane, ReadDevice, ReadDone, ReadRequest, UNIT_BYTES,
 };
+pub use fsck::{Fault, Progress, fsck};
 pub use journal::JournalError;
 pub use open::{DATA_BYTES_MIN, JOURNAL_BYTES_MIN, OpenError, mkfs};
 pub use tree::TreeError;
@@ -50,11 +64,13 @@ use device::Dev::Journal;
 use journal::{GROUP_BYTES_MAX, encode_record, record_len};
 use levels::StorageLevel;
 use objstore::{
-    CollId, CollUsage, CommitToken, ObjectStat, ObjectStore, OmapEntry, StoreError, StoreStatfs, Transaction,
+    CollId, CommitToken, Fetch, ObjectStat, ObjectStore, OmapEntry, PoolUsage, StoreError, StoreStatfs,
+    Transaction,
 };
 use state::{InFlight, State};
 use std::cell::RefCell;
-use types::{Fsid, HObject};
+use std::collections::BTreeMap;
+use types::{Fsid, HObject, PoolId};
 
 /// Leftovers of a checkpoint that one [`Store::poll_io`] lets go.
 const RETIRE_STEPS: usize = 512;
@@ -74,12 +90,25 @@ pub struct StoreCounters {
     pub cached_objects: u64,
     /// Bytes of index pages in memory.
     pub page_cache_bytes: u64,
+    /// Bytes of the space map in memory.
+    pub space_map_bytes: u64,
     /// True while a checkpoint runs.
     pub checkpointing: bool,
+    /// Percent of the way to commits that wait for the running checkpoint.
+    pub checkpoint_pressure: u8,
     /// Bytes that the next checkpoint frees.
     pub freed_bytes: u64,
     /// Reads since the mount for which the owner's thread waited.
     pub blocking_reads: u64,
+}
+
+/// Where an object lies on the data device, as byte offsets of units. Tests damage it there.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Location {
+    /// Its data, as far as that is not in memory.
+    pub data: Vec<u64>,
+    /// Each copy of the index page that has its record, or would have it.
+    pub index: Vec<u64>,
 }
 
 /// A mounted store.
@@ -91,7 +120,13 @@ impl Store {
     /// Mounts the store on these devices. Sync them before: else the store would take bytes for durable that
     /// are only in the system's cache.
     pub fn open(dev: Box<dyn ReadDevice>, config: StoreConfig) -> Result<Store, OpenError> {
-        Ok(Store { state: RefCell::new(open::open(dev, config)?) })
+        Ok(Store { state: RefCell::new(open::open(dev, config, open::Mode::Normal)?) })
+    }
+    /// Mounts a store that [`fsck`] has faults of. Space and references are counted anew, damaged copies of pages
+    /// are replaced, and a damaged journal ends at the damage: transactions behind it are lost. All that is
+    /// durable once the store is idle.
+    pub fn open_to_repair(dev: Box<dyn ReadDevice>, config: StoreConfig) -> Result<Store, OpenError> {
+        Ok(Store { state: RefCell::new(open::open(dev, config, open::Mode::Repair)?) })
     }
     /// Name of the store.
     pub fn uuid(&self) -> Fsid {
@@ -101,14 +136,15 @@ impl Store {
     /// batch ended.
     pub fn poll_io(&mut self) -> Option<IoBatch> {
         let s = self.state.get_mut();
+        s.step_index_scrub();
         if s.failed.is_some() {
             return None;
         }
         s.retire(RETIRE_STEPS);
-        if let Some(batch) = s.commit_batch() {
-            return Some(batch);
-        }
-        s.raise_batch().or_else(|| s.checkpoint_slice())
+        s.space.load_ahead(&mut s.io, s.config.space_cache_bytes);
+        let batch = s.commit_batch().or_else(|| s.next_background_batch())?;
+        s.io.invalidate(&batch.steps);
+        Some(batch)
     }
     /// Takes the end of a batch.
     pub fn handle_io_done(&mut self, done: IoDone) {
@@ -129,26 +165,41 @@ impl Store {
         } else if s.background == Some(done.id) {
             s.background = None;
             s.raise_done();
+            s.space.discard_done();
             s.slice_done();
         }
     }
     /// The next read to start; to be asked until it answers `None`, after [`Store::poll_io`].
     pub fn poll_read(&mut self) -> Option<ReadRequest> {
-        None
+        self.state.get_mut().io.requests.pop_front()
     }
     /// Takes the end of a read. [`Store::poll_fetched`] and [`Store::poll_io`] may have news then.
-    pub fn handle_read_done(&mut self, _done: ReadDone) {}
+    pub fn handle_read_done(&mut self, done: ReadDone) {
+        self.state.get_mut().io.read_done(done);
+    }
     /// The next collection of which a [`objstore::Fetch`] is no longer pending.
     pub fn poll_fetched(&mut self) -> Option<CollId> {
-        None
+        self.state.get_mut().io.woken.pop_front()
+    }
+    /// To be called each second: it paces overwrites in place, and the scrub of the index.
+    pub fn tick(&mut self) {
+        let s = self.state.get_mut();
+        s.overwrites = [0, s.overwrites[0]];
+        s.tick_index_scrub();
     }
     /// Discards space that has been free since the call before this one.
-    pub fn trim(&mut self) {}
+    pub fn trim(&mut self) {
+        self.state.get_mut().space.trim();
+    }
     /// The data device has `bytes` now: the next checkpoint takes the new room in.
-    pub fn grow(&mut self, _bytes: u64) {}
-    /// Changes the bounds.
+    pub fn grow(&mut self, bytes: u64) {
+        self.state.get_mut().grow_device(bytes);
+    }
+    /// Changes the bounds. Caches shrink as they are used.
     pub fn set_config(&mut self, config: StoreConfig) {
-        self.state.get_mut().config = config;
+        let s = self.state.get_mut();
+        s.tree.cache.budget = config.page_cache_bytes;
+        s.config = config;
     }
     /// The next transaction that has become durable, in queue order.
     pub fn poll_commit(&mut self) -> Option<CommitToken> {
@@ -166,6 +217,8 @@ impl Store {
             && s.checkpoint.is_none()
             && !s.want_checkpoint
             && !s.is_raising()
+            && s.background.is_none()
+            && s.tree.cache.repairs.is_empty()
     }
     /// True when commits wait because changes come faster than checkpoints: the owner should take in less.
     pub fn is_congested(&self) -> bool {
@@ -185,10 +238,16 @@ impl Store {
             checkpoints: s.installed,
             cached_objects: s.nodes.len() as u64,
             page_cache_bytes: s.tree.cache.bytes() as u64,
+            checkpoint_pressure: s.checkpoint_pressure(),
             checkpointing: s.checkpoint.is_some(),
-            blocking_reads: 0,
+            blocking_reads: s.io.blocking_reads,
+            space_map_bytes: s.space.loaded_bytes(),
             freed_bytes: s.space.pending_units() * UNIT_BYTES,
         }
+    }
+    /// Where an object lies.
+    pub fn locate(&self, coll: CollId, oid: &HObject) -> Result<Location, StoreError> {
+        self.read_state(coll, oid, |s, nid| s.locate(nid))
     }
     fn read_state<T>(
         &self,
@@ -205,6 +264,28 @@ impl Store {
 }
 
 impl State {
+    fn next_background_batch(&mut self) -> Option<IoBatch> {
+        if self.background.is_some() {
+            return None;
+        }
+        // A page that the last checkpoint has freed is not repaired: its units may be reused meanwhile.
+        if !self.tree.cache.repairs.is_empty() && self.space.releasable_units() == 0 {
+            let repairs = std::mem::take(&mut self.tree.cache.repairs).into_iter();
+            let writes = repairs.map(|(unit, bytes)| state::UnitWrite { unit, bytes, read_soon: false });
+            let mut steps = checkpoint::write_steps(writes.collect());
+            steps.push(IoStep::Sync { dev: Dev::Data });
+            return Some(self.background_batch(steps));
+        }
+        if self.checkpoint.is_some() {
+            return self.checkpoint_slice();
+        }
+        self.raise_batch().or_else(|| {
+            // What is being discarded cannot be taken, so it must be a small part of the reserve.
+            let most = (self.reserve_units() / 8) as u32;
+            let steps = self.space.discard_steps(&mut self.io, most);
+            (!steps.is_empty()).then(|| self.background_batch(steps))
+        })
+    }
     /// Groups what waits into one record, and starts a checkpoint when one is due.
     fn commit_batch(&mut self) -> Option<IoBatch> {
         if self.commit.is_some()
@@ -341,8 +422,24 @@ impl ObjectStore for Store {
     fn list(&self, coll: CollId, start: &HObject, max: usize) -> Result<Vec<HObject>, StoreError> {
         self.state.borrow_mut().list(coll, start, max)
     }
+    fn begin_attempt(&self, fetch: &Fetch) {
+        self.state.borrow_mut().io.begin_attempt(fetch);
+    }
+    fn end_attempt(&self, fetch: &mut Fetch) -> bool {
+        self.state.borrow_mut().io.end_attempt(fetch)
+    }
+    fn prepare(&self, txn: &Transaction) {
+        self.state.borrow_mut().prepare(txn);
+    }
+    fn scrub_index(&mut self) {
+        self.state.get_mut().start_index_scrub();
+    }
+    fn repairs(&self) -> u64 {
+        let s = self.state.borrow();
+        s.tree.cache.repaired + s.space.damaged + u64::from(s.space.rebuilt)
+    }
     fn collections(&self) -> Vec<CollId> {
-        self.state.borrow().colls.iter().copied().collect()
+        self.state.borrow().colls.keys().copied().collect()
     }
     fn statfs(&self) -> StoreStatfs {
         self.state.borrow().statfs()
@@ -350,9 +447,9 @@ impl ObjectStore for Store {
     fn make_room(&mut self) {
         self.state.get_mut().make_room();
     }
-    fn usage(&self, coll: CollId) -> Option<CollUsage> {
-        let state = self.state.borrow();
-        state.colls.contains(&coll).then(|| state.usage.get(&coll).copied().unwrap_or_default().bytes())
+    fn pool_usage(&self) -> BTreeMap<PoolId, PoolUsage> {
+        let pools = usage::by_pool(self.state.borrow().colls.iter().map(|(id, coll)| (*id, coll.usage)));
+        pools.into_iter().filter_map(|(pool, usage)| Some((pool?, usage.bytes()))).collect()
     }
     fn queue(&mut self, txn: Transaction, token: CommitToken) -> Result<(), StoreError> {
         self.state.get_mut().queue(txn, token)

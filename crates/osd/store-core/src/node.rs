@@ -4,6 +4,7 @@
 //! All three sit behind `Rc`. So a checkpoint freezes them by taking a reference. The first change after that
 //! copies one chunk or one record, not the object.
 
+use crate::coll::KeySpace;
 use crate::device::UNIT_BYTES;
 use bytes::Bytes;
 use denc::{Decode, Decoder, DencError, Encode, Encoder, Features};
@@ -30,6 +31,13 @@ pub enum Place {
     Disk(u64, u32),
 }
 
+impl Place {
+    /// Its unit of the data device.
+    pub fn unit(self) -> Option<u64> {
+        if let Place::Disk(unit, _) = self { Some(unit) } else { None }
+    }
+}
+
 /// [`Place`] in 12 bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Unit {
@@ -41,7 +49,7 @@ const HOLE: Unit = Unit { lo: 0, hi: 0, crc: 0 };
 const BAD: Unit = Unit { lo: u32::MAX, hi: u32::MAX, crc: 0 };
 
 /// 64 neighbouring units of an object. A unit's newest bytes are in `mem` when they have not been written
-/// home.
+/// home. If it has a place then, no clone shares that, and the next checkpoint overwrites it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Chunk {
     units: [Unit; CHUNK_UNITS],
@@ -197,10 +205,10 @@ impl Rec {
         Some(&self.attrs[at].1)
     }
     /// Sets one xattr.
-    pub fn set_attr(&mut self, name: Bytes, value: Bytes) {
-        match self.attrs.binary_search_by(|a| a.0.cmp(&name)) {
+    pub fn set_attr(&mut self, name: &[u8], value: Bytes) {
+        match self.attrs.binary_search_by(|a| a.0[..].cmp(name)) {
             Ok(at) => self.attrs[at].1 = value,
-            Err(at) => self.attrs.insert(at, (name, value)),
+            Err(at) => self.attrs.insert(at, (Bytes::copy_from_slice(name), value)),
         }
     }
     /// Removes one xattr.
@@ -306,8 +314,10 @@ pub struct Slot {
 /// An object in the cache.
 #[derive(Debug)]
 pub struct Node {
-    /// Its collection.
+    /// The collection in which it was looked up last.
     pub coll: CollId,
+    /// The key space of its record.
+    pub space: KeySpace,
     /// Its name.
     pub oid: HObject,
     /// Its record.
@@ -332,14 +342,15 @@ pub struct Node {
 
 impl Node {
     /// An object that was just created.
-    pub fn new(coll: CollId, oid: HObject, nid: u64) -> Self {
+    pub fn new(coll: CollId, space: KeySpace, oid: HObject, nid: u64) -> Self {
         let rec = Rc::new(Rec { nid, ..Rec::default() });
-        Node::loaded(coll, oid, rec, false)
+        Node::loaded(coll, space, oid, rec, false)
     }
     /// An object with a record.
-    pub fn loaded(coll: CollId, oid: HObject, rec: Rc<Rec>, in_tree: bool) -> Self {
+    pub fn loaded(coll: CollId, space: KeySpace, oid: HObject, rec: Rc<Rec>, in_tree: bool) -> Self {
         Node {
             coll,
+            space,
             oid,
             rec,
             rec_gen: 0,

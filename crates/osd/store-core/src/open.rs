@@ -1,21 +1,23 @@
-//! [`mkfs`] makes a store. [`open`] mounts one: it reads the newest superblock, walks the index and replays
-//! the journal.
+//! [`mkfs`] makes a store. [`open`] mounts one: it reads the newest superblock, the collections and the
+//! directory of the space map, and replays the journal. None of these grows with the data.
 
 use crate::StoreConfig;
-use crate::alloc::Space;
+use crate::coll::Coll;
 use crate::device::{Dev, DeviceError, IoBatch, IoStep, Lane, ReadDevice, UNIT_BYTES};
 use crate::journal::{JournalError, JournalOp, Replay, Seg};
 use crate::keys;
-use crate::node::{CHUNK_UNITS, Chunk, Place};
-use crate::page::{Page, PageRef};
-use crate::state::{Ring, State};
-use crate::superblock::{FIXED_UNITS, ParseError, Superblock};
-use crate::tree::{MAX_LEVEL, PageCache, Tree, TreeError, descend, read_page};
-use crate::usage::Usage;
+use crate::reader::Reader;
+use crate::refs::Refs;
+use crate::space::Space;
+use crate::space_map::Layout;
+use crate::state::{Bases, Ring, State};
+use crate::superblock::{ParseError, Superblock};
+use crate::tree::{PageCache, Tree, TreeError};
+use crate::walk::Walk;
 use bytes::Bytes;
 use denc::DencError;
 use levels::{StorageLevel, Unsupported};
-use objstore::{CollId, StoreError};
+use objstore::StoreError;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use thiserror::Error;
 use types::Fsid;
@@ -64,9 +66,17 @@ pub enum OpenError {
     /// The journal is not the one that this store has written.
     #[error("the journal was wiped or is another store's: acknowledged writes may be missing")]
     LostJournal,
-    /// The journal's transactions could not be applied.
-    #[error("replay of the journal: {0}")]
-    Replay(StoreError),
+    /// The index could not be read, or the journal's transactions not be applied.
+    #[error(transparent)]
+    Store(StoreError),
+}
+
+/// What a mount believes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Mode {
+    Normal,
+    /// Space and references are counted anew, and a damaged journal ends at the damage.
+    Repair,
 }
 
 /// The writes that make an empty store on devices of these sizes. They must run in order, before [`open`].
@@ -89,6 +99,8 @@ pub fn mkfs(uuid: Fsid, data_bytes: u64, journal_bytes: u64) -> IoBatch {
         omap_bytes: 0,
         index_units: 0,
         root: None,
+        mirror_units: 0,
+        space_map: None,
     };
     let zeros = Bytes::from(vec![0; UNIT_BYTES as usize]);
     let write = |dev, off, b: &Bytes| IoStep::Write { dev, off, bufs: vec![b.clone()], read_soon: false };
@@ -98,8 +110,7 @@ pub fn mkfs(uuid: Fsid, data_bytes: u64, journal_bytes: u64) -> IoBatch {
         steps: vec![
             write(Dev::Journal, 0, &zeros),
             IoStep::Sync { dev: Dev::Journal },
-            write(Dev::Data, 0, &zeros),
-            write(Dev::Data, UNIT_BYTES, &zeros),
+            write(Dev::Data, 0, &vec![0; 4 * UNIT_BYTES as usize].into()),
             IoStep::Sync { dev: Dev::Data },
             write(Dev::Data, 0, &superblock.to_unit()),
             IoStep::Sync { dev: Dev::Data },
@@ -108,7 +119,27 @@ pub fn mkfs(uuid: Fsid, data_bytes: u64, journal_bytes: u64) -> IoBatch {
 }
 
 /// Mounts: everything written so far must have been synced by the caller.
-pub fn open(dev: Box<dyn ReadDevice>, config: StoreConfig) -> Result<State, OpenError> {
+pub fn open(dev: Box<dyn ReadDevice>, config: StoreConfig, mode: Mode) -> Result<State, OpenError> {
+    let mut state = open_checkpoint(dev, config, mode)?;
+    if state.config.recount {
+        assert_eq!(state.check_checkpoint(&mut |_| {})?, [], "the checkpoint contradicts its index");
+    }
+    if mode == Mode::Repair {
+        state.check_pages(&mut |_| {})?;
+    }
+    state.replay_journal(mode)?;
+    state.want_checkpoint |= state.level >= StorageLevel::V2 && !state.space.is_stored();
+    state.grow_device(state.io.dev.size(Dev::Data));
+    state.io.blocking_reads = 0;
+    Ok(state)
+}
+
+/// The state of the newest checkpoint, without the journal.
+pub fn open_checkpoint(
+    dev: Box<dyn ReadDevice>,
+    config: StoreConfig,
+    mode: Mode,
+) -> Result<State, OpenError> {
     let (superblock, durable_level) = newest_superblock(&*dev)?;
     for (d, need) in
         [(Dev::Data, superblock.data_units * UNIT_BYTES), (Dev::Journal, superblock.journal_bytes)]
@@ -118,78 +149,70 @@ pub fn open(dev: Box<dyn ReadDevice>, config: StoreConfig) -> Result<State, Open
             return Err(OpenError::TooSmall { dev: d, have, need });
         }
     }
-    let mut walk = Walk {
-        space: Space::new(superblock.data_units, FIXED_UNITS),
-        colls: BTreeMap::new(),
-        data_units: 0,
-        index_units: 0,
-    };
-    if let Some(root) = &superblock.root {
-        walk.page(&*dev, root, MAX_LEVEL)?;
-    }
-    let Superblock { uuid, journal_bytes, journal_pos, journal_seq, .. } = superblock;
-    if journal_seq > 1
-        && crate::journal::is_foreign(&dev.read_at(Dev::Journal, 0, UNIT_BYTES as usize)?, uuid)
-    {
-        return Err(OpenError::LostJournal);
-    }
-
-    // First pass: units that belong to records must be taken before replay takes any.
-    let mut replay = Replay::new(&*dev, uuid, journal_bytes, journal_pos, journal_seq);
-    while let Some(txns) = replay.next_record()? {
-        for op in txns.iter().flatten() {
-            let JournalOp::Write { segs, .. } = op else { continue };
-            for seg in segs {
-                let Seg::Extent { runs, .. } = seg else { continue };
-                for (start, n) in runs {
-                    for unit in *start..start.saturating_add(u64::from(*n)) {
-                        if !walk.space.claim(unit) {
-                            return Err(OpenError::Inconsistent { what: "journal extent in use", unit });
-                        }
-                    }
-                }
-            }
+    let mut io = Reader::new(dev);
+    let mut tree = Tree { root: superblock.root.clone(), cache: PageCache::new(config.page_cache_bytes) };
+    let format = |source| TreeError::Format { unit: 0, source };
+    let layout = tree.get(&mut io, &keys::layout())?.map(|value| denc::from_bytes_exact::<Layout>(&value));
+    let layout = layout.transpose().map_err(format)?.unwrap_or_default();
+    let stored = superblock.space_map.filter(|_| mode == Mode::Normal);
+    let stored = stored.and_then(|at| Space::from_stored(&mut io, superblock.data_units, layout.clone(), at));
+    let (mut index_units, mut mirror_units) = (superblock.index_units, superblock.mirror_units);
+    let (space, refs, walked_shared) = match stored.filter(|space| space.damaged == 0) {
+        Some(space) => (space, Refs::stored(), None),
+        None => {
+            let walk = Walk::run(&mut io, &mut tree.cache, &superblock, &layout, &mut |_| {})?;
+            (index_units, mirror_units) = (walk.index_units, walk.mirror_units);
+            let mut space = Space::from_walk(walk.used, layout);
+            space.rebuilt = superblock.space_map.is_some();
+            (space, walk.refs, Some(walk.shared_units))
         }
-    }
-    let (end_seq, end_pos, used) = (replay.seq, replay.pos, replay.used);
-
+    };
+    let Superblock { uuid, journal_bytes, journal_pos, journal_seq, .. } = superblock;
     let mut state = State {
-        space: walk.space,
-        tree: Tree { root: superblock.root.clone(), cache: PageCache::new(config.page_cache_bytes) },
-        colls: walk.colls.keys().copied().collect(),
-        usage: BTreeMap::new(),
-        usage_written: BTreeMap::new(),
+        io,
+        space,
+        tree,
+        refs,
+        colls: BTreeMap::new(),
+        colls_written: BTreeMap::new(),
         names: BTreeMap::new(),
         nodes: BTreeMap::new(),
         next_nid: superblock.next_nid,
-        last: None,
+        last: [None, None],
+        overwrites: [0, 0],
         cur: superblock.generation + 1,
         installed: superblock.generation,
         dirty_nids: Vec::new(),
         dirty_names: Vec::new(),
-        dirty_colls: BTreeSet::new(),
         killed: Vec::new(),
         dirty_cost: 0,
         dirty_keys: 0,
         grown_bytes: 0,
         frozen_need: 0,
         deferred_units: 0,
-        data_units: walk.data_units,
+        data_units: 0,
+        shared_units: walked_shared.unwrap_or(0),
         omap_bytes: superblock.omap_bytes,
-        index_units: walk.index_units,
+        index_units,
+        mirror_units,
+        bases: Bases::Off,
+        keep_intact: BTreeSet::new(),
         unwritten: BTreeMap::new(),
         slots: 0,
         evict_hand: 0,
-        ring: Ring { size: journal_bytes, pos: end_pos, seq: end_seq, head: used, tail: 0 },
+        ring: Ring { size: journal_bytes, pos: journal_pos, seq: journal_seq, head: 0, tail: 0 },
         waiting: VecDeque::new(),
         waiting_bytes: 0,
         commit: None,
-        durable_seq: end_seq - 1,
+        durable_seq: journal_seq.saturating_sub(1),
         commits: VecDeque::new(),
         checkpoint: None,
         retired: Default::default(),
         background: None,
         want_checkpoint: false,
+        hold_journal: false,
+        grow_to: None,
+        index_scrub: None,
         next_id: 1,
         failed: None,
         level: superblock.level,
@@ -198,44 +221,95 @@ pub fn open(dev: Box<dyn ReadDevice>, config: StoreConfig) -> Result<State, Open
         superblock,
         uuid,
         config,
-        dev,
     };
-    for (coll, written) in walk.colls {
-        // A store of before has none: they are counted once.
-        let usage = match written {
-            Some(u) => u,
-            None => state.count_usage(coll).map_err(OpenError::Replay)?,
-        };
-        if state.config.recount {
-            let counted = state.count_usage(coll).map_err(OpenError::Replay)?;
-            assert_eq!(counted, usage, "{coll:?}: written and counted");
+    for (key, value) in state.tree.scan(&mut state.io, &[keys::COLL], &[keys::COLL + 1], usize::MAX)? {
+        let id = keys::parse_coll(&key).ok_or(OpenError::Inconsistent { what: "collection key", unit: 0 })?;
+        let (coll, has_usage) = Coll::parse(id, &value).map_err(format)?;
+        state.colls.insert(id, coll);
+        state.colls_written.insert(id, Bytes::copy_from_slice(&value));
+        if !has_usage {
+            state.coll_mut(id).usage =
+                state.count_usage(id, Some(BTreeSet::new())).map_err(OpenError::Store)?;
         }
-        state.usage.insert(coll, usage);
-        state.usage_written.extend(written.map(|u| (coll, u)));
     }
-    let mut at = (journal_pos, journal_seq);
-    while at.1 < end_seq {
-        let mut replay = Replay::new(&*state.dev, uuid, journal_bytes, at.0, at.1);
-        let Some(txns) = replay.next_record()? else {
-            return Err(OpenError::Inconsistent { what: "journal changed while it was read", unit: at.0 });
-        };
-        at = (replay.pos, replay.seq);
-        for ops in txns {
-            state.replay(ops).map_err(OpenError::Replay)?;
-        }
-        state.evict();
-    }
+    state.data_units = state.colls.values().map(|c| c.usage.units).sum::<i64>() as u64;
+    let stored_shared = state.colls.values().map(|c| c.usage.shared).sum::<i64>() as u64;
+    state.shared_units = walked_shared.unwrap_or(stored_shared);
     Ok(state)
+}
+
+impl State {
+    /// Applies the records behind the checkpoint.
+    pub fn replay_journal(&mut self, mode: Mode) -> Result<(), OpenError> {
+        let Ring { size, seq, .. } = self.ring;
+        let first_unit = self.io.dev.read_at(Dev::Journal, 0, UNIT_BYTES as usize)?;
+        let lost = seq > 1 && crate::journal::is_foreign(&first_unit, self.uuid);
+        if lost && mode == Mode::Normal {
+            return Err(OpenError::LostJournal);
+        }
+        let mut cut = lost;
+        while !lost {
+            let mut replay = Replay::new(&*self.io.dev, self.uuid, size, self.ring.pos, self.ring.seq);
+            let txns = match replay.next_record() {
+                Err(JournalError::Lost { .. } | JournalError::Device(_)) if mode == Mode::Repair => {
+                    cut = true;
+                    break;
+                }
+                record => record?,
+            };
+            let Some(txns) = txns else { break };
+            (self.ring.pos, self.ring.seq, self.ring.head) =
+                (replay.pos, replay.seq, self.ring.head + replay.used);
+            for ops in txns {
+                self.claim_extents(&ops)?;
+                self.replay(ops).map_err(OpenError::Store)?;
+            }
+            self.evict();
+        }
+        if cut {
+            // No record that is still in the ring may ever be taken for the next one.
+            (self.ring.pos, self.ring.seq) = (0, self.ring.seq + size / UNIT_BYTES);
+            (self.hold_journal, self.want_checkpoint) = (true, true);
+        }
+        self.durable_seq = self.ring.seq - 1;
+        Ok(())
+    }
+
+    /// Takes the units of big writes again. Replay itself takes none.
+    fn claim_extents(&mut self, ops: &[JournalOp]) -> Result<(), OpenError> {
+        for op in ops {
+            let JournalOp::Write { segs, .. } = op else { continue };
+            for seg in segs {
+                let Seg::Extent { runs, .. } = seg else { continue };
+                if let Some(run) = runs.iter().find(|run| !self.space.claim(&mut self.io, **run)) {
+                    return Err(OpenError::Inconsistent { what: "journal extent in use", unit: run.0 });
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// The data device has `bytes` now.
+    pub fn grow_device(&mut self, bytes: u64) {
+        if bytes / UNIT_BYTES > self.space.units() {
+            (self.grow_to, self.want_checkpoint) = (Some(bytes / UNIT_BYTES), true);
+        }
+    }
 }
 
 /// The newest whole superblock, and the lowest level of a whole one: a crash may have cut a raise short.
 fn newest_superblock(dev: &dyn ReadDevice) -> Result<(Superblock, StorageLevel), OpenError> {
     let mut whole = Vec::new();
     let mut why = None;
-    for unit in 0..2 {
-        let bytes = dev.read_at(Dev::Data, unit * UNIT_BYTES, UNIT_BYTES as usize)?;
+    let mut unreadable = None;
+    for unit in 0..4 {
+        let Ok(bytes) =
+            dev.read_at(Dev::Data, unit * UNIT_BYTES, UNIT_BYTES as usize).map_err(|e| unreadable = Some(e))
+        else {
+            continue;
+        };
         match Superblock::parse(&bytes) {
-            Ok(s) if s.unit() != unit || s.data_units < DATA_BYTES_MIN / UNIT_BYTES => {
+            Ok(s) if s.unit() != unit % 2 || s.data_units < DATA_BYTES_MIN / UNIT_BYTES => {
                 why = Some(DencError::Invalid { what: "superblock's own unit", value: s.generation });
             }
             Ok(s) if s.journal_pos >= s.journal_bytes.max(1) && s.journal_pos != s.journal_bytes => {
@@ -243,8 +317,12 @@ fn newest_superblock(dev: &dyn ReadDevice) -> Result<(Superblock, StorageLevel),
             }
             Ok(s) => whole.push(s),
             Err(ParseError::Newer(e)) => return Err(OpenError::Newer(e)),
-            Err(ParseError::Broken(e)) => why = Some(e),
+            Err(ParseError::Broken(e)) => why = why.or(Some(e)),
         }
+    }
+    // Without copies, the one that cannot be read may be the newest.
+    if let Some(e) = unreadable.filter(|_| whole.iter().all(|s| s.space_map.is_none())) {
+        return Err(e.into());
     }
     let lowest = whole.iter().map(|s| s.level).min();
     match (whole.into_iter().max_by_key(|s| s.generation).zip(lowest), why) {
@@ -252,78 +330,5 @@ fn newest_superblock(dev: &dyn ReadDevice) -> Result<(Superblock, StorageLevel),
         (None, why) => {
             Err(OpenError::Superblock(why.unwrap_or(DencError::Invalid { what: "superblock", value: 0 })))
         }
-    }
-}
-
-/// Walks the index and counts references.
-struct Walk {
-    space: Space,
-    colls: BTreeMap<CollId, Option<Usage>>,
-    data_units: u64,
-    index_units: u64,
-}
-impl Walk {
-    fn page(&mut self, dev: &dyn ReadDevice, r: &PageRef, mut above: u8) -> Result<(), OpenError> {
-        self.claim(r)?;
-        match read_page(dev, r)? {
-            Page::Inner(level, children) => {
-                descend(&mut above, level, r.id())?;
-                for (i, (key, child)) in children.iter().enumerate() {
-                    // Leaves of other classes hold no references: they are claimed, not read.
-                    let next = children.get(i + 1).map(|n| &n.0[..]);
-                    let wanted = |class: u8| {
-                        let from = &[class][..];
-                        let end = &[class + 1][..];
-                        (i == 0 || &key[..] < end) && next.is_none_or(|n| n > from)
-                    };
-                    if level > 1 || wanted(keys::COLL) || wanted(keys::CHUNK) {
-                        self.page(dev, child, above)?;
-                    } else {
-                        self.claim(child)?;
-                    }
-                }
-            }
-            Page::Leaf(entries) => {
-                for (key, value) in &entries {
-                    self.entry(key, value, r.id())?;
-                }
-            }
-        }
-        Ok(())
-    }
-    fn claim(&mut self, r: &PageRef) -> Result<(), OpenError> {
-        for (start, n) in &r.runs {
-            for unit in *start..*start + u64::from(*n) {
-                if !self.space.claim(unit) {
-                    return Err(OpenError::Inconsistent { what: "index page in used space", unit });
-                }
-            }
-        }
-        self.index_units += r.units();
-        Ok(())
-    }
-    fn entry(&mut self, key: &Bytes, value: &Bytes, page: u64) -> Result<(), OpenError> {
-        match key.first() {
-            Some(&keys::COLL) => {
-                let coll = keys::parse_coll(key)
-                    .ok_or(OpenError::Inconsistent { what: "collection key", unit: page })?;
-                let usage = Usage::parse(value).map_err(|source| TreeError::Format { unit: page, source })?;
-                self.colls.insert(coll, usage);
-            }
-            Some(&keys::CHUNK) => {
-                let chunk: Chunk = denc::from_bytes_exact(value)
-                    .map_err(|source| TreeError::Format { unit: page, source })?;
-                self.data_units += chunk.allocated();
-                for i in 0..CHUNK_UNITS {
-                    if let Place::Disk(unit, _) = chunk.place(i)
-                        && !self.space.found(unit)
-                    {
-                        return Err(OpenError::Inconsistent { what: "extent behind the end", unit });
-                    }
-                }
-            }
-            _ => {}
-        }
-        Ok(())
     }
 }

@@ -6,7 +6,7 @@
 //! A page takes as many units as its entries need, in one or more runs. Mostly it is one. So no key or value
 //! is too long.
 
-use crate::alloc::Run;
+use crate::bitmap::Run;
 use crate::device::UNIT_BYTES;
 use bytes::Bytes;
 use denc::{Decode, Decoder, DencError, Encode, Encoder, Features};
@@ -16,56 +16,100 @@ const HEADER_BYTES: usize = 12;
 /// Bytes a page aims at; only a single entry larger than this makes a larger page.
 pub const PAGE_TARGET: usize = 4096;
 
+/// In a reference's number of runs: a mirror follows.
+const MIRRORED: u16 = 0x8000;
+
+/// One of the two copies of a page. The mirror's bits are inverted, so that no layer below that merges equal
+/// blocks makes one of them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum PageCopy {
+    First,
+    Mirror,
+}
+impl PageCopy {
+    /// Turns a page's bytes into those of this copy, and back.
+    pub fn convert(self, mut bytes: Vec<u8>) -> Bytes {
+        if self == PageCopy::Mirror {
+            bytes.iter_mut().for_each(|b| *b = !*b);
+        }
+        bytes.into()
+    }
+}
+
 /// Where a page is and what it must hash to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PageRef {
     /// CRC32C of all its units.
     pub crc: u32,
-    /// Its units.
+    /// The units of the first copy, then those of the mirror.
     pub runs: Vec<Run>,
+    /// So many runs are the first copy's. Pages of format level 1 have no others.
+    pub first_runs: u16,
 }
 impl PageRef {
     /// The page's name in caches: its first unit.
     pub fn id(&self) -> u64 {
         self.runs[0].0
     }
-    /// Units in all runs.
+    /// The copies that it has.
+    pub fn copies(&self) -> impl Iterator<Item = PageCopy> {
+        [PageCopy::First, PageCopy::Mirror].into_iter().filter(|copy| !self.runs_of(*copy).is_empty())
+    }
+    pub fn runs_of(&self, copy: PageCopy) -> &[Run] {
+        let (first, mirror) = self.runs.split_at(self.first_runs.into());
+        if copy == PageCopy::First { first } else { mirror }
+    }
+    /// Units of both copies.
     pub fn units(&self) -> u64 {
         self.runs.iter().map(|r| u64::from(r.1)).sum()
     }
+    pub fn mirror_units(&self) -> u64 {
+        self.runs_of(PageCopy::Mirror).iter().map(|r| u64::from(r.1)).sum()
+    }
     fn encoded_len(&self) -> usize {
-        6 + 12 * self.runs.len()
+        4 + 2 * self.copies().count() + 12 * self.runs.len()
     }
 }
 impl Encode for PageRef {
     fn encode(&self, e: &mut Encoder) {
         e.u32(self.crc);
-        e.u16(u16::try_from(self.runs.len()).expect("a page has few runs"));
-        for (start, n) in &self.runs {
-            e.u64(*start);
-            e.u32(*n);
+        for copy in self.copies() {
+            let runs = self.runs_of(copy);
+            let n = u16::try_from(runs.len()).ok().filter(|n| *n < MIRRORED).expect("a page has few runs");
+            e.u16(if copy == PageCopy::First && runs.len() < self.runs.len() { n | MIRRORED } else { n });
+            for (start, n) in runs {
+                e.u64(*start);
+                e.u32(*n);
+            }
         }
     }
 }
 impl Decode for PageRef {
     const MIN_SIZE: usize = 18;
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
-        let bad = |value: u64| DencError::Invalid { what: "page reference", value };
-        let crc = d.u32()?;
-        let n = d.u16()? as usize;
-        if n == 0 || n * 12 > d.remaining() {
-            return Err(bad(n as u64));
+        let (crc, n) = (d.u32()?, d.u16()?);
+        let mut page = PageRef { crc, runs: Vec::with_capacity(2), first_runs: n & !MIRRORED };
+        decode_runs(d, page.first_runs, &mut page.runs)?;
+        if n & MIRRORED != 0 {
+            let n = d.u16()?;
+            decode_runs(d, n, &mut page.runs)?;
         }
-        let mut runs = Vec::with_capacity(n);
-        for _ in 0..n {
-            let run = (d.u64()?, d.u32()?);
-            if run.1 == 0 || run.0 == 0 || run.0 >= u64::MAX >> 13 {
-                return Err(bad(run.0));
-            }
-            runs.push(run);
-        }
-        Ok(PageRef { crc, runs })
+        Ok(page)
     }
+}
+fn decode_runs(d: &mut Decoder<'_>, n: u16, runs: &mut Vec<Run>) -> Result<(), DencError> {
+    let bad = |value: u64| DencError::Invalid { what: "page reference", value };
+    if n == 0 || n >= MIRRORED {
+        return Err(bad(n.into()));
+    }
+    for _ in 0..n {
+        let run = (d.u64()?, d.u32()?);
+        if run.1 == 0 || run.0 == 0 || run.0 >= u64::MAX >> 13 {
+            return Err(bad(run.0));
+        }
+        runs.push(run);
+    }
+    Ok(())
 }
 
 /// A page in memory.
@@ -168,8 +212,11 @@ impl Page {
     /// Memory it takes, about.
     pub fn cost(&self) -> usize {
         match self {
-            Page::Leaf(e) => PAGE_TARGET + e.len() * 64,
-            Page::Inner(_, e) => PAGE_TARGET + e.len() * 80,
+            Page::Leaf(e) => {
+                let bytes: usize = e.iter().map(|(key, value)| leaf_entry_len(key, value)).sum();
+                bytes.max(PAGE_TARGET) + e.len() * 64
+            }
+            Page::Inner(_, e) => PAGE_TARGET + e.len() * 96,
         }
     }
 }

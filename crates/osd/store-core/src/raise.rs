@@ -5,7 +5,7 @@
 //! reused. It is written twice more under the next two generations, each time into the other unit. A crash in
 //! between leaves two superblocks of one checkpoint, and the next mount goes on with the raise.
 
-use crate::device::{IoBatch, Lane};
+use crate::device::IoBatch;
 use crate::state::State;
 use crate::superblock::Superblock;
 
@@ -27,10 +27,7 @@ impl State {
         });
         let steps = first.write_steps().into_iter().chain(second.write_steps()).collect();
         self.raising = Some(second);
-        let id = self.next_id;
-        self.next_id += 1;
-        self.background = Some(id);
-        Some(IoBatch { id, lane: Lane::Background, steps })
+        Some(self.background_batch(steps))
     }
 
     /// A batch of the background lane has ended: it may have been that of the raise.
@@ -38,6 +35,8 @@ impl State {
         if let Some(superblock) = self.raising.take() {
             self.durable_level = superblock.level;
             self.superblock = superblock;
+            // It stores the space map and the references for the first time.
+            self.want_checkpoint = true;
         }
     }
 }

@@ -1,17 +1,18 @@
-//! Reads of objects, xattrs, omap and lists. Every answer is the durable index with the newer layers in
+//! Reads of objects and omap. Every answer is the durable index with the newer layers in
 //! memory over it.
 
+use crate::bitmap::Run;
 use crate::crc::RunCrc;
-use crate::device::{Dev, UNIT_BYTES};
+use crate::device::UNIT_BYTES;
 use crate::keys;
 use crate::node::{CHUNK_UNITS, Chunk, Place};
-use crate::state::{Name, State, chunk_of, split_unit};
+use crate::reader::{READ_UNITS_MAX, ReadError};
+use crate::state::{State, chunk_of, split_unit};
 use bytes::Bytes;
-use objstore::{CollId, StoreError, StoreStatfs};
+use objstore::{StoreError, StoreStatfs};
 use std::collections::VecDeque;
 use std::ops::Bound;
 use std::rc::Rc;
-use types::HObject;
 
 /// Pairs read from the index at a time while layers are merged.
 const BATCH: usize = 128;
@@ -113,7 +114,7 @@ impl State {
                 (Place::Hole, Some(Piece::Zeros(n))) => *n += 1,
                 (Place::Hole, _) => pieces.push(Piece::Zeros(1)),
                 (Place::Disk(at, crc), Some(Piece::Disk(start, crcs)))
-                    if *start + crcs.len() as u64 == at =>
+                    if *start + crcs.len() as u64 == at && crcs.len() < READ_UNITS_MAX as usize =>
                 {
                     crcs.push(crc);
                 }
@@ -132,7 +133,10 @@ impl State {
         mut crc: Option<&mut RunCrc>,
     ) -> Result<(), StoreError> {
         let start = out.len();
-        for piece in pieces {
+        let scattered =
+            pieces.iter().filter(|p| matches!(p, Piece::Disk(..))).count() > crate::defrag::READS_MAX;
+        let mut pieces = pieces.into_iter();
+        while let Some(piece) = pieces.next() {
             let unit = range.first + (out.len() - start) as u64 / UNIT_BYTES;
             match piece {
                 Piece::Zeros(n) => {
@@ -150,14 +154,28 @@ impl State {
                     out.extend_from_slice(&b);
                 }
                 Piece::Disk(at, crcs) => {
-                    self.read_units(nid, unit, at, &crcs, out)?;
+                    if let Err(e) = self.read_units(nid, unit, at, &crcs, out) {
+                        out.truncate(start);
+                        if e == StoreError::NotCached {
+                            self.request_all((at, crcs.len() as u32), pieces);
+                        }
+                        return Err(e);
+                    }
                     if let Some(sum) = &mut crc {
                         crcs.iter().for_each(|c| sum.push(*c));
                     }
                 }
             }
         }
+        if scattered && self.space.is_stored() {
+            self.defragment(nid, range.first, &out[start..]).inspect_err(|_| out.truncate(start))?;
+        }
         Ok(())
+    }
+    fn request_all(&mut self, missed: Run, rest: impl Iterator<Item = Piece>) {
+        let rest = rest
+            .filter_map(|p| if let Piece::Disk(at, crcs) = p { Some((at, crcs.len() as u32)) } else { None });
+        self.io.request([missed].into_iter().chain(rest).collect(), self.io.data_source());
     }
     fn read_units(
         &mut self,
@@ -167,18 +185,19 @@ impl State {
         crcs: &[u32],
         out: &mut Vec<u8>,
     ) -> Result<(), StoreError> {
-        let len = crcs.len() * UNIT_BYTES as usize;
-        let mut done = 0;
-        let mut check = |bytes: &[u8]| {
-            let units = bytes.chunks_exact(UNIT_BYTES as usize).zip(&crcs[done..]);
+        let mut whole = 0;
+        let mut check = |off: usize, bytes: &[u8]| {
+            let first = off / UNIT_BYTES as usize;
+            let units = bytes.chunks_exact(UNIT_BYTES as usize).zip(&crcs[first..]);
             let good = units.take_while(|(data, crc)| crc32c::crc32c(data) == **crc).count();
-            done += good;
+            whole = first + good;
             good * UNIT_BYTES as usize == bytes.len()
         };
-        match self.dev.read_checked(Dev::Data, at * UNIT_BYTES, len, out, &mut check) {
-            Ok(true) if done == crcs.len() => Ok(()),
-            Ok(_) => Err(self.corrupt(nid, unit + done as u64)),
-            Err(_) => Err(self.corrupt(nid, unit)),
+        match self.io.read((at, crcs.len() as u32), self.io.data_source(), out, &mut check) {
+            Ok(true) if whole == crcs.len() => Ok(()),
+            Ok(_) => Err(self.corrupt(nid, unit + whole as u64)),
+            Err(ReadError::Device(_)) => Err(self.corrupt(nid, unit)),
+            Err(ReadError::NotCached) => Err(StoreError::NotCached),
         }
     }
     fn corrupt(&mut self, nid: u64, unit: u64) -> StoreError {
@@ -208,6 +227,21 @@ impl State {
             }
         }
         Ok(out)
+    }
+
+    pub fn locate(&mut self, nid: u64) -> Result<crate::Location, StoreError> {
+        self.load_chunks(nid, 0, u32::MAX)?;
+        let node = &self.nodes[&nid];
+        let chunks = node.chunks.values().filter_map(|slot| slot.chunk.as_deref());
+        let units = chunks
+            .flat_map(|c| (0..CHUNK_UNITS).filter(|i| c.mem(*i).is_none()).filter_map(|i| c.place(i).unit()));
+        let data =
+            units.filter(|unit| self.unwritten_unit(*unit).is_none()).map(|unit| unit * UNIT_BYTES).collect();
+        let key = keys::object(node.space, &node.oid);
+        let leaf = self.path_to(&key).map_err(|e| self.index_error(e))?.0.pop();
+        let index =
+            leaf.iter().flat_map(|page| page.copies().map(|copy| page.runs_of(copy)[0].0 * UNIT_BYTES));
+        Ok(crate::Location { data, index: index.collect() })
     }
 
     /// One omap value.
@@ -249,14 +283,15 @@ impl State {
         let mut out = Vec::new();
         while out.len() < max {
             if tree.is_empty() && !tree_ended {
-                let some = match self.tree.scan(&*self.dev, &from, &end, BATCH) {
+                let batch = (max - out.len()).clamp(8, BATCH);
+                let some = match self.tree.scan(&mut self.io, &from, &end, batch) {
                     Ok(some) => some,
                     Err(e) => {
                         drop((a, f));
-                        return Err(self.fail(e));
+                        return Err(self.index_error(e));
                     }
                 };
-                tree_ended = some.len() < BATCH;
+                tree_ended = some.len() < batch;
                 if let Some((k, _)) = some.last() {
                     from = keys::successor(k.clone());
                 }
@@ -284,72 +319,16 @@ impl State {
         Ok(out)
     }
 
-    /// Objects of a collection from `start` on, ascending.
-    pub fn list(&mut self, coll: CollId, start: &HObject, max: usize) -> Result<Vec<HObject>, StoreError> {
-        self.check_alive()?;
-        if !self.colls.contains(&coll) {
-            return Err(StoreError::NoColl(coll));
-        }
-        if start.max {
-            return Ok(Vec::new());
-        }
-        let (mut from, end) = State::object_range(coll, start);
-        let mut tree: VecDeque<HObject> = VecDeque::new();
-        let mut tree_ended = false;
-        let empty = Default::default();
-        let names = self.names.get(&coll).unwrap_or(&empty);
-        let mut cached = names.range(start..).peekable();
-        let mut out = Vec::new();
-        while out.len() < max {
-            if tree.is_empty() && !tree_ended {
-                let some = match self.tree.scan(&*self.dev, &from, &end, BATCH) {
-                    Ok(some) => some,
-                    Err(e) => {
-                        drop(cached);
-                        return Err(self.fail(e));
-                    }
-                };
-                tree_ended = some.len() < BATCH;
-                for (k, _) in &some {
-                    let Some((_, oid)) = keys::parse_object(k) else {
-                        drop(cached);
-                        return Err(self.fail("index: object key"));
-                    };
-                    tree.push_back(oid);
-                }
-                if let Some((k, _)) = some.last() {
-                    from = keys::successor(k.clone());
-                }
-            }
-            let next = match (cached.peek(), tree.front()) {
-                (Some((c, _)), Some(t)) => (*c).min(t).clone(),
-                (Some((c, _)), None) => (*c).clone(),
-                (None, Some(t)) => t.clone(),
-                (None, None) => break,
-            };
-            if tree.front() == Some(&next) {
-                tree.pop_front();
-            }
-            let known = cached.next_if(|c| *c.0 == next).map(|c| *c.1);
-            if !matches!(known, Some(Name::Gone(_))) {
-                out.push(next);
-            }
-        }
-        Ok(out)
-    }
-
     /// Space and usage.
     pub fn statfs(&self) -> StoreStatfs {
         StoreStatfs {
             total: self.space.units() * UNIT_BYTES,
             available: self.available() * UNIT_BYTES,
-            allocated: (self.space.units() - self.space.free_soon())
-                .saturating_sub(self.index_units + crate::superblock::FIXED_UNITS)
-                .saturating_add(self.deferred_units)
-                * UNIT_BYTES,
+            allocated: self.data_units.saturating_sub(self.shared_units) * UNIT_BYTES,
             data_stored: self.data_units * UNIT_BYTES,
             omap_allocated: self.omap_bytes,
-            internal_metadata: (self.index_units * UNIT_BYTES).saturating_sub(self.omap_bytes)
+            internal_metadata: ((self.index_units + self.space.layout.units()) * UNIT_BYTES)
+                .saturating_sub(self.omap_bytes)
                 + self.ring.size,
         }
     }

@@ -13,6 +13,7 @@
 use crate::device::UNIT_BYTES;
 use crate::node::{CHUNK_BYTES, CHUNK_UNITS};
 use crate::state::{Name, State};
+use levels::StorageLevel;
 use objstore::{CollId, StoreError, Transaction, TxnOp};
 use types::HObject;
 
@@ -47,14 +48,18 @@ impl State {
     }
     /// Units that a checkpoint takes which writes every page of the index anew.
     fn all_pages(&self) -> u64 {
-        self.index_units + self.index_units / 8
+        let once = self.index_units - self.mirror_units;
+        (once + once / 8) * self.page_copies()
+    }
+    fn page_copies(&self) -> u64 {
+        if self.level >= StorageLevel::V2 { 2 } else { 1 }
     }
     /// Units that the next checkpoint may need for pages of the index, if this changes, too, before it.
     fn pages_needed(&self, more: &Growth) -> u64 {
         // A changed key has its page written anew, and one above or beside it; but no more pages than there
         // are. New keys need new pages.
-        let changed = (2 * (self.dirty_keys + more.keys)).min(self.all_pages());
-        changed + (self.grown_bytes + more.meta) / PAGE_FILL_BYTES + PAGES_MIN
+        let changed = (2 * (self.dirty_keys + more.keys) * self.page_copies()).min(self.all_pages());
+        changed + (self.grown_bytes + more.meta) * self.page_copies() / PAGE_FILL_BYTES + PAGES_MIN
     }
     /// Units that are spoken for: bytes that are in memory alone, and pages of this and the next checkpoint.
     fn owed(&self, more: &Growth) -> u64 {
@@ -71,7 +76,7 @@ impl State {
         self.usable().saturating_sub(self.owed_at_most() + self.reserve_units())
     }
     /// Units that are never given to data.
-    fn reserve_units(&self) -> u64 {
+    pub fn reserve_units(&self) -> u64 {
         (self.space.units() / 64).clamp(256, 262_144).min(self.space.units() / 4)
     }
     /// Notes what the checkpoint that begins now may take.
@@ -93,7 +98,8 @@ impl State {
 
     /// Units of an object that are in memory alone: a clone has them once more.
     fn in_memory(&self, coll: CollId, oid: &HObject) -> u64 {
-        let Some(Name::Node(nid)) = self.names.get(&coll).and_then(|c| c.get(oid)) else { return 0 };
+        let names = self.colls.get(&coll).and_then(|c| self.names.get(&c.space_of(oid.hash)));
+        let Some(Name::Node(nid)) = names.and_then(|c| c.get(oid)) else { return 0 };
         let chunks = self.nodes.get(nid).into_iter().flat_map(|n| n.chunks.values());
         chunks.filter_map(|s| s.chunk.as_ref()).map(|c| c.mem_units().len() as u64).sum()
     }

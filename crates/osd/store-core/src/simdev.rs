@@ -53,6 +53,7 @@ struct Inner {
     fail_at: Option<u64>,
     /// Byte ranges of the data device that cannot be read.
     bad: Vec<(u64, u64)>,
+    reads: (u64, u64),
     hit_rate: u32,
     cache_dice: Dice,
 }
@@ -81,6 +82,7 @@ impl SimDevice {
             steps: 0,
             fail_at: None,
             bad: vec![],
+            reads: (0, 0),
             hit_rate: 256,
             cache_dice: Dice::new(1),
         };
@@ -138,6 +140,18 @@ impl SimDevice {
     /// The kernel's cache has so many of 256 reads; all of them at first.
     pub fn set_hit_rate(&self, of_256: u32) {
         self.inner.borrow_mut().hit_rate = of_256;
+    }
+    /// Makes the data device larger.
+    pub fn grow(&self, data_bytes: u64) {
+        self.inner.borrow_mut().data.size = data_bytes;
+    }
+    /// Bytes of the data device that were written, and not discarded since.
+    pub fn held_bytes(&self) -> u64 {
+        (self.inner.borrow().data.durable.len() * SECTOR_BYTES) as u64
+    }
+    /// Reads so far, and their bytes.
+    pub fn reads(&self) -> (u64, u64) {
+        self.inner.borrow().reads
     }
     /// Steps done so far.
     pub fn steps(&self) -> u64 {
@@ -209,6 +223,7 @@ impl ReadDevice for SimDevice {
     }
     fn read_at(&self, dev: Dev, off: u64, len: usize) -> Result<Bytes, DeviceError> {
         let mut inner = self.inner.borrow_mut();
+        inner.reads = (inner.reads.0 + 1, inner.reads.1 + len as u64);
         let end = off.saturating_add(len as u64);
         let bad = dev == Dev::Data && inner.bad.iter().any(|(o, l)| off < o + l && *o < end);
         let disk = inner.disk(dev);

@@ -3,18 +3,23 @@
 //! Invariants:
 //! - `nodes` and `names` lie over the durable index. All changes since the last durable checkpoint are in
 //!   them. Only unchanged objects may be forgotten.
-//! - A unit of a chunk has a home on the device or bytes in memory, never both.
+//! - A unit's bytes in memory are newer than its home on the device.
 //! - Once `failed` is set, nothing is answered and nothing is written any more.
 
 use crate::StoreConfig;
-use crate::alloc::Space;
+use crate::bitmap::Run;
 use crate::checkpoint::{Checkpoint, Retired};
-use crate::device::{Dev, ReadDevice, UNIT_BYTES};
+use crate::coll::{Coll, KeySpace};
+use crate::device::UNIT_BYTES;
+use crate::index_scrub::IndexScrub;
 use crate::journal::TxnBytes;
 use crate::keys;
 use crate::node::{CHUNK_BYTES, CHUNK_UNITS, Chunk, Node, Place, Rec, Slot};
+use crate::reader::{ReadError, Reader, Source};
+use crate::refs::Refs;
+use crate::space::Space;
 use crate::superblock::Superblock;
-use crate::tree::{Tree, TreeError};
+use crate::tree::{Tree, TreeError, load_range};
 use crate::usage::Usage;
 use bytes::Bytes;
 use denc::DencError;
@@ -52,6 +57,20 @@ pub struct UnitWrite {
     pub read_soon: bool,
 }
 
+impl UnitWrite {
+    /// The writes that put `bytes` into `runs`.
+    pub fn over<'a>(
+        runs: &'a [Run],
+        bytes: &'a Bytes,
+        read_soon: bool,
+    ) -> impl Iterator<Item = UnitWrite> + 'a {
+        runs.iter().scan(0, move |at, &(unit, n)| {
+            let start = std::mem::replace(at, *at + n as usize * UNIT_BYTES as usize);
+            Some(UnitWrite { unit, bytes: bytes.slice(start..*at), read_soon })
+        })
+    }
+}
+
 /// Ring of the journal.
 #[derive(Debug)]
 pub struct Ring {
@@ -77,7 +96,7 @@ pub struct InFlight {
 
 /// All of the store.
 pub struct State {
-    pub dev: Box<dyn ReadDevice>,
+    pub io: Reader,
     pub config: StoreConfig,
     pub uuid: Fsid,
     /// The newest durable superblock.
@@ -90,22 +109,21 @@ pub struct State {
     pub raising: Option<Superblock>,
     pub space: Space,
     pub tree: Tree,
-    pub colls: BTreeSet<CollId>,
-    /// By collection, now and as the newest checkpoint has it.
-    pub usage: BTreeMap<CollId, Usage>,
-    pub usage_written: BTreeMap<CollId, Usage>,
-    pub names: BTreeMap<CollId, BTreeMap<HObject, Name>>,
+    pub refs: Refs,
+    /// Now, and as the newest checkpoint has them.
+    pub colls: BTreeMap<CollId, Coll>,
+    pub colls_written: BTreeMap<CollId, Bytes>,
+    pub names: BTreeMap<KeySpace, BTreeMap<HObject, Name>>,
     pub nodes: BTreeMap<u64, Box<Node>>,
     pub next_nid: u64,
-    /// Object looked up last.
-    pub last: Option<(CollId, HObject, u64)>,
+    /// The objects looked up last. A write alternates between its object and its PG's log.
+    pub last: [Option<(CollId, HObject, u64)>; 2],
 
     /// Generation that changes belong to; the newest durable one is below it.
     pub cur: u64,
     pub installed: u64,
     pub dirty_nids: Vec<u64>,
-    pub dirty_names: Vec<(CollId, HObject)>,
-    pub dirty_colls: BTreeSet<CollId>,
+    pub dirty_names: Vec<(KeySpace, HObject)>,
     pub killed: Vec<u64>,
     pub dirty_cost: u64,
     /// Keys of the index that change with the next checkpoint, and bytes that it gets. Both at most.
@@ -118,8 +136,17 @@ pub struct State {
     pub deferred_units: u64,
     /// Units of objects, home or not.
     pub data_units: u64,
+    /// References to units beyond their first.
+    pub shared_units: u64,
     pub omap_bytes: u64,
     pub index_units: u64,
+    pub mirror_units: u64,
+    /// The units that the transaction being applied has read, or is to find at its replay.
+    pub bases: Bases,
+    /// Units that kept their home when they were overwritten: in this second, and in the one before.
+    pub overwrites: [u64; 2],
+    /// Units that the next checkpoint must not overwrite, since a replay would share them with a clone.
+    pub keep_intact: BTreeSet<u64>,
     /// Extents of transactions that are queued but not written yet, by first unit: reads must see them.
     pub unwritten: BTreeMap<u64, Bytes>,
     pub slots: u64,
@@ -136,8 +163,22 @@ pub struct State {
     pub retired: Retired,
     pub background: Option<u64>,
     pub want_checkpoint: bool,
+    /// The next checkpoint holds back the journal until it is durable: no record may precede it.
+    pub hold_journal: bool,
+    /// Units of the data device from the next checkpoint on.
+    pub grow_to: Option<u64>,
+    pub index_scrub: Option<IndexScrub>,
     pub next_id: u64,
     pub failed: Option<String>,
+}
+
+/// See [`crate::journal::JournalOp::Bases`].
+#[derive(Default)]
+pub enum Bases {
+    #[default]
+    Off,
+    Record(Vec<Option<Bytes>>),
+    Replay(std::vec::IntoIter<Option<Bytes>>),
 }
 
 /// A unit's bytes.
@@ -159,9 +200,17 @@ impl State {
             None => Ok(()),
         }
     }
+    /// An index that cannot be read stops the store.
+    pub fn index_error(&mut self, e: TreeError) -> StoreError {
+        if e == TreeError::NotCached { StoreError::NotCached } else { self.fail(e) }
+    }
     pub fn index_get(&mut self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        let got = self.tree.get(&*self.dev, key);
-        got.map_err(|e| self.fail(e))
+        self.tree.get(&mut self.io, key).map_err(|e| self.index_error(e))
+    }
+    /// Brings the pages of a range of keys into memory.
+    pub fn index_load(&mut self, from: &[u8], end: &[u8]) -> Result<(), StoreError> {
+        let Tree { root, cache } = &mut self.tree;
+        load_range(&mut self.io, cache, root.as_ref(), from, end).map_err(|e| self.index_error(e))
     }
     pub fn index_scan(
         &mut self,
@@ -169,8 +218,7 @@ impl State {
         end: &[u8],
         max: usize,
     ) -> Result<Vec<(Bytes, Bytes)>, StoreError> {
-        let got = self.tree.scan(&*self.dev, from, end, max);
-        got.map_err(|e| self.fail(e))
+        self.tree.scan(&mut self.io, from, end, max).map_err(|e| self.index_error(e))
     }
     pub fn decode<T: denc::Decode>(&mut self, bytes: &Bytes) -> Result<T, StoreError> {
         let got: Result<T, DencError> = denc::from_bytes_exact(bytes);
@@ -179,28 +227,28 @@ impl State {
 
     /// The object's number, when it exists. Loads its record.
     pub fn lookup(&mut self, coll: CollId, oid: &HObject) -> Result<Option<u64>, StoreError> {
-        if let Some((c, o, nid)) = &self.last
-            && *c == coll
-            && o == oid
-        {
+        if let Some((.., nid)) = self.last.iter().flatten().find(|(c, o, _)| *c == coll && o == oid) {
             return Ok(Some(*nid));
         }
-        let nid = match self.names.get(&coll).and_then(|c| c.get(oid)) {
+        let Some(space) = self.colls.get(&coll).map(|c| c.space_of(oid.hash)) else { return Ok(None) };
+        let nid = match self.names.get(&space).and_then(|c| c.get(oid)) {
             Some(Name::Node(nid)) => *nid,
             Some(Name::Gone(_)) => return Ok(None),
             None => {
-                let Some(bytes) = self.index_get(&keys::object(coll, oid))? else { return Ok(None) };
-                let rec: Rec = self.decode(&bytes)?;
+                let Some(bytes) = self.index_get(&keys::object(space, oid))? else { return Ok(None) };
+                // A copy, or the record would keep its whole page in memory.
+                let rec: Rec = self.decode(&Bytes::copy_from_slice(&bytes))?;
                 let nid = rec.nid;
                 let oid = oid.owned();
-                let node = Node::loaded(coll, oid.clone(), Rc::new(rec), true);
+                let node = Node::loaded(coll, space, oid.clone(), Rc::new(rec), true);
                 self.nodes.insert(nid, Box::new(node));
-                self.names.entry(coll).or_default().insert(oid, Name::Node(nid));
+                self.names.entry(space).or_default().insert(oid, Name::Node(nid));
                 nid
             }
         };
-        self.last = Some((coll, self.node(nid).oid.clone(), nid));
-        self.node(nid).touched = true;
+        let node = self.node(nid);
+        (node.coll, node.touched) = (coll, true);
+        self.last = [Some((coll, node.oid.clone(), nid)), self.last[0].take()];
         Ok(Some(nid))
     }
     /// As [`State::lookup`], for readers.
@@ -209,7 +257,7 @@ impl State {
         if let Some(nid) = self.lookup(coll, oid)? {
             return Ok(nid);
         }
-        if !self.colls.contains(&coll) {
+        if !self.colls.contains_key(&coll) {
             return Err(StoreError::NoColl(coll));
         }
         Err(StoreError::NoObject(oid.clone()))
@@ -243,13 +291,13 @@ impl State {
             return Ok(nid);
         }
         assert!(!oid.max, "HObject::MAX is no object");
-        assert!(self.colls.contains(&coll), "transaction on absent collection {coll:?}");
+        let space = self.coll_mut(coll).space_of(oid.hash);
         let nid = self.next_nid;
         self.next_nid += 1;
         let oid = oid.owned();
-        self.nodes.insert(nid, Box::new(Node::new(coll, oid.clone(), nid)));
-        self.names.entry(coll).or_default().insert(oid.clone(), Name::Node(nid));
-        self.last = Some((coll, oid, nid));
+        self.nodes.insert(nid, Box::new(Node::new(coll, space, oid.clone(), nid)));
+        self.names.entry(space).or_default().insert(oid.clone(), Name::Node(nid));
+        self.last = [Some((coll, oid, nid)), self.last[0].take()];
         let cur = self.cur;
         self.node_mut(nid).rec_gen = cur;
         Ok(nid)
@@ -295,8 +343,12 @@ impl State {
     }
     /// Loads all chunks of `first..=last` that the index has.
     pub fn load_chunks(&mut self, nid: u64, first: u32, last: u32) -> Result<(), StoreError> {
-        if !self.node(nid).in_tree {
+        let node = self.node(nid);
+        if !node.in_tree || node.chunks.range(first..=last).count() as u64 > u64::from(last - first) {
             return Ok(());
+        }
+        if first == last {
+            return self.load_slot(nid, first);
         }
         let (from, end) = (keys::chunk(nid, first), keys::behind(&keys::chunk(nid, last)));
         for (key, value) in self.index_scan(&from, &end, usize::MAX)? {
@@ -311,27 +363,37 @@ impl State {
         Ok(())
     }
 
-    /// Reads one unit, checked.
+    /// Reads one unit, checked. While a transaction is applied, the journal gets or gives its bytes.
     pub fn unit_data(&mut self, nid: u64, unit: u64) -> Result<UnitData, StoreError> {
         let (idx, i) = split_unit(unit);
-        let Some(chunk) = self.chunk(nid, idx)? else { return Ok(UnitData::Hole) };
-        if let Some(b) = chunk.mem(i) {
-            return Ok(UnitData::Bytes(b.clone()));
+        let Some(chunk) = self.chunk(nid, idx)?.filter(|c| c.is_allocated(i)) else {
+            return Ok(UnitData::Hole);
+        };
+        let journaled = if let Bases::Replay(bases) = &mut self.bases { bases.next() } else { None };
+        let bytes = match (journaled, chunk.mem(i), chunk.place(i)) {
+            (Some(base), ..) => base.map(|b| {
+                let mut whole = b.to_vec();
+                whole.resize(UNIT_BYTES as usize, 0);
+                whole.into()
+            }),
+            (None, Some(bytes), _) => Some(bytes.clone()),
+            (None, None, Place::Disk(at, crc)) => self.read_unit(at, crc)?,
+            (None, None, Place::Bad | Place::Hole) => None,
+        };
+        if let Bases::Record(bases) = &mut self.bases {
+            bases.push(bytes.clone());
         }
-        Ok(match chunk.place(i) {
-            Place::Hole => UnitData::Hole,
-            Place::Bad => UnitData::Bad,
-            Place::Disk(at, crc) => {
-                if let Some(b) = self.unwritten_unit(at) {
-                    return Ok(UnitData::Bytes(b));
-                }
-                match self.dev.read_at(Dev::Data, at * UNIT_BYTES, UNIT_BYTES as usize) {
-                    Ok(b) if crc32c::crc32c(&b) == crc => UnitData::Bytes(b),
-                    // A unit that cannot be read is as bad as one that reads wrong: a replica has it.
-                    _ => UnitData::Bad,
-                }
-            }
-        })
+        Ok(bytes.map_or(UnitData::Bad, UnitData::Bytes))
+    }
+    fn read_unit(&mut self, unit: u64, crc: u32) -> Result<Option<Bytes>, StoreError> {
+        if let Some(bytes) = self.unwritten_unit(unit) {
+            return Ok(Some(bytes));
+        }
+        match self.io.read_runs(&[(unit, 1)], Source::Any) {
+            Err(ReadError::NotCached) => Err(StoreError::NotCached),
+            // A unit that cannot be read is as bad as one that reads wrong: a replica has it.
+            read => Ok(read.ok().filter(|b| crc32c::crc32c(b) == crc).map(Bytes::from)),
+        }
     }
     /// A unit of the device whose write has not ended yet.
     pub fn unwritten_unit(&self, unit: u64) -> Option<Bytes> {
@@ -339,7 +401,8 @@ impl State {
         let at = usize::try_from((unit - start) * UNIT_BYTES).ok()?;
         (at < bytes.len()).then(|| bytes.slice(at..at + UNIT_BYTES as usize))
     }
-    /// Replaces a unit: gives up its old home or bytes.
+    /// Replaces a unit. New bytes in memory keep its home if no clone shares that: so an object that is
+    /// overwritten stays in one piece.
     pub fn set_unit(
         &mut self,
         nid: u64,
@@ -348,21 +411,25 @@ impl State {
         mem: Option<Bytes>,
     ) -> Result<(), StoreError> {
         let (idx, i) = split_unit(unit);
-        let now = mem.is_some() || place != Place::Hole;
+        let (now, new_mem) = (mem.is_some() || place != Place::Hole, mem.is_some());
         let chunk = self.chunk_mut(nid, idx)?;
-        let new_mem = mem.is_some();
         let old_mem = chunk.set_mem(i, mem).is_some();
-        let old = chunk.set_place(i, place);
-        let shared = matches!(old, Place::Disk(at, _) if self.space.drop_ref(at));
-        self.deferred_units = self.deferred_units + u64::from(new_mem) - u64::from(old_mem);
-        let before = old_mem || old != Place::Hole;
-        self.data_units = self.data_units + u64::from(now) - u64::from(before);
-        if now != before || shared {
-            let coll = self.node(nid).coll;
-            let u = self.usage_mut(coll);
-            u.units = u.units + u64::from(now) - u64::from(before);
-            u.shared -= u64::from(shared);
+        let old = chunk.place(i);
+        let in_place = match old.unit() {
+            Some(at) if new_mem && self.space.is_stored() => old_mem || self.sharers(at)? == 0,
+            _ => false,
+        };
+        self.overwrites[0] += u64::from(in_place && !old_mem);
+        let mut shared = false;
+        if !in_place && old != place {
+            self.chunk_mut(nid, idx)?.set_place(i, place);
         }
+        if let Some(at) = old.unit().filter(|_| !in_place) {
+            shared = self.unshare(at)?;
+        }
+        self.deferred_units = self.deferred_units + u64::from(new_mem) - u64::from(old_mem);
+        let units = i64::from(now) - i64::from(old_mem || old != Place::Hole);
+        self.count(nid, Usage { units, shared: -i64::from(shared), slack: 0 });
         Ok(())
     }
 
@@ -386,14 +453,14 @@ impl State {
             debug_assert!(node.active.is_empty());
             let node = self.nodes.remove(&nid).expect("found");
             self.slots -= node.chunks.len() as u64;
-            if let Some(names) = self.names.get_mut(&node.coll) {
+            if let Some(names) = self.names.get_mut(&node.space) {
                 names.remove(&node.oid);
                 if names.is_empty() {
-                    self.names.remove(&node.coll);
+                    self.names.remove(&node.space);
                 }
             }
-            if self.last.as_ref().is_some_and(|l| l.2 == nid) {
-                self.last = None;
+            for last in &mut self.last {
+                last.take_if(|last| last.2 == nid);
             }
         }
     }

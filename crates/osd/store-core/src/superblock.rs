@@ -2,13 +2,15 @@
 //!
 //! Units 0 and 1 of the data device hold two of them. Generation `g` is written to unit `g % 2`, when
 //! everything that it refers to is durable. Mount takes the newest superblock that is whole, so a torn one
-//! costs nothing.
+//! costs nothing. From format level 2 on, units 2 and 3 hold copies: the older superblock cannot stand in for
+//! one that rots, since the units that it names have been reused.
 //!
 //! Every level keeps the places of magic, level and checksum. So a program tells a newer superblock from a
 //! torn one.
 
 use crate::device::{Dev, IoStep, UNIT_BYTES};
 use crate::page::PageRef;
+use crate::space_map::DirectoryRef;
 use bytes::Bytes;
 use denc::{Decode, Decoder, DencError, Encoder, Features};
 use levels::{Level, StorageLevel, Unsupported};
@@ -56,6 +58,10 @@ pub struct Superblock {
     pub index_units: u64,
     /// Root of the index.
     pub root: Option<PageRef>,
+    /// Units of the index that are mirrors.
+    pub mirror_units: u64,
+    /// With it, the index has the references of shared units, too. Without, a mount walks the index.
+    pub space_map: Option<DirectoryRef>,
 }
 
 impl Superblock {
@@ -64,9 +70,17 @@ impl Superblock {
         self.generation % 2
     }
     /// The steps that make it durable.
-    pub fn write_steps(&self) -> [IoStep; 2] {
-        let (off, bufs) = (self.unit() * UNIT_BYTES, vec![self.to_unit()]);
-        [IoStep::Write { dev: Dev::Data, off, bufs, read_soon: false }, IoStep::Sync { dev: Dev::Data }]
+    pub fn write_steps(&self) -> Vec<IoStep> {
+        let bytes = self.to_unit();
+        let units =
+            [self.unit(), self.unit() + 2].into_iter().take(1 + usize::from(self.space_map.is_some()));
+        let write = |unit| IoStep::Write {
+            dev: Dev::Data,
+            off: unit * UNIT_BYTES,
+            bufs: vec![bytes.clone()],
+            read_soon: false,
+        };
+        units.map(write).chain([IoStep::Sync { dev: Dev::Data }]).collect()
     }
     /// One unit of bytes, its checksum last.
     ///
@@ -92,6 +106,12 @@ impl Superblock {
         e.bool(self.root.is_some());
         if let Some(root) = &self.root {
             e.put(root);
+        }
+        e.u64(self.mirror_units);
+        e.bool(self.space_map.is_some());
+        if let Some(directory) = self.space_map {
+            e.bool(directory.side);
+            e.u32(directory.crc);
         }
         assert!(e.len() <= BODY_MAX, "the root page is in too many pieces");
         let mut bytes = Vec::from(e.finish());
@@ -129,7 +149,11 @@ impl Superblock {
             *x = d.u64()?;
         }
         let root = if d.bool()? { Some(PageRef::decode(&mut d)?) } else { None };
+        let mirror_units = d.u64()?;
+        let space_map = if d.bool()? { Some(DirectoryRef { side: d.bool()?, crc: d.u32()? }) } else { None };
         Ok(Superblock {
+            mirror_units,
+            space_map,
             level,
             uuid,
             generation: v[0],
@@ -162,7 +186,9 @@ mod tests {
             next_nid: 5,
             omap_bytes: 6,
             index_units: 7,
-            root: Some(PageRef { crc: 1, runs: vec![(9, 1), (20, 2)] }),
+            root: Some(PageRef { crc: 1, runs: vec![(9, 1), (20, 2), (70, 3)], first_runs: 2 }),
+            mirror_units: 3,
+            space_map: Some(DirectoryRef { side: true, crc: 9 }),
         };
         let b = s.to_unit();
         assert_eq!(Superblock::parse(&b).unwrap(), s);

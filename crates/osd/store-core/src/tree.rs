@@ -3,9 +3,11 @@
 //! Invariants: a cached page has passed its checksum. Pages that a running checkpoint has made and not yet
 //! written stay in the cache.
 
-use crate::device::{Dev, DeviceError, ReadDevice, UNIT_BYTES};
-use crate::page::{Page, PageRef, child_index};
-use bytes::{Bytes, BytesMut};
+use crate::bitmap::units_of;
+use crate::device::{DeviceError, UNIT_BYTES};
+use crate::page::{Page, PageCopy, PageRef, child_index};
+use crate::reader::{ReadError, Reader, Source};
+use bytes::Bytes;
 use denc::DencError;
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -14,9 +16,15 @@ use thiserror::Error;
 /// Highest tree there can be: beyond it the pages must be wrong.
 pub const MAX_LEVEL: u8 = 16;
 
+/// Leaves that a scan with a limit fetches together.
+const SCAN_AHEAD: usize = 8;
+
 /// The index could not be read.
 #[derive(Debug, Error, Clone, PartialEq, Eq)]
 pub enum TreeError {
+    /// Inside an attempt: a page has to come from the device.
+    #[error("an index page is not in memory yet")]
+    NotCached,
     /// The device failed.
     #[error(transparent)]
     Device(#[from] DeviceError),
@@ -61,8 +69,12 @@ struct Cached {
 pub struct PageCache {
     pages: BTreeMap<u64, Cached>,
     bytes: usize,
-    budget: usize,
+    pub budget: usize,
     hand: u64,
+    /// The right bytes of damaged units, until they are written.
+    pub repairs: BTreeMap<u64, Bytes>,
+    /// Copies of pages that were found damaged.
+    pub repaired: u64,
 }
 
 impl PageCache {
@@ -106,43 +118,98 @@ impl PageCache {
             c.pinned = false;
         }
     }
-    fn get(&mut self, id: u64) -> Option<Rc<Page>> {
+    /// Notes that a copy of a page has to be written again.
+    pub fn repair(&mut self, page: &PageRef, copy: PageCopy, bytes: &[u8]) {
+        let runs = page.runs_of(copy);
+        self.repaired += u64::from(!self.repairs.contains_key(&runs[0].0));
+        let units = bytes.chunks(UNIT_BYTES as usize).map(|unit| copy.convert(unit.to_vec()));
+        self.repairs.extend(units_of(runs).zip(units));
+    }
+    /// Forgets all about the units `from..to`: they will be used for something else.
+    pub fn remove_range(&mut self, from: u64, to: u64) {
+        while let Some((&id, _)) = self.pages.range(from..to).next() {
+            self.remove(id);
+        }
+        self.repairs.extract_if(from..to, |_, _| true).for_each(drop);
+    }
+    /// A page, if it is here.
+    pub fn get(&mut self, id: u64) -> Option<Rc<Page>> {
         let c = self.pages.get_mut(&id)?;
         c.touched = true;
         Some(c.page.clone())
     }
 }
 
-/// Reads and checks one page.
-pub fn read_page(dev: &dyn ReadDevice, r: &PageRef) -> Result<Page, TreeError> {
-    let bytes = match &r.runs[..] {
-        [run] => read_run(dev, *run)?,
-        runs => {
-            let mut all = BytesMut::new();
-            for run in runs {
-                all.extend_from_slice(&read_run(dev, *run)?);
-            }
-            all.freeze()
-        }
-    };
+/// Reads and checks one copy of a page.
+pub fn read_copy(io: &mut Reader, r: &PageRef, copy: PageCopy, source: Source) -> Result<Bytes, TreeError> {
+    let runs = r.runs_of(copy);
+    let bytes = copy.convert(io.read_runs(runs, source).map_err(|e| match e {
+        ReadError::NotCached => TreeError::NotCached,
+        ReadError::Device(e) => TreeError::Device(e),
+    })?);
     let found = crc32c::crc32c(&bytes);
     if found != r.crc {
-        return Err(TreeError::Checksum { unit: r.id(), expected: r.crc, found });
+        return Err(TreeError::Checksum { unit: runs[0].0, expected: r.crc, found });
     }
-    Page::parse(&bytes).map_err(|source| TreeError::Format { unit: r.id(), source })
+    Ok(bytes)
 }
-fn read_run(dev: &dyn ReadDevice, run: (u64, u32)) -> Result<Bytes, DeviceError> {
-    dev.read_at(Dev::Data, run.0 * UNIT_BYTES, run.1 as usize * UNIT_BYTES as usize)
+
+/// Reads a page past the cache. If its first copy is damaged, the mirror serves and repairs it.
+pub fn read_page(io: &mut Reader, cache: &mut PageCache, r: &PageRef) -> Result<Page, TreeError> {
+    let bytes = match read_copy(io, r, PageCopy::First, Source::Any) {
+        Err(TreeError::Checksum { .. } | TreeError::Device(_)) if r.mirror_units() > 0 => {
+            let bytes = read_copy(io, r, PageCopy::Mirror, Source::Any)?;
+            cache.repair(r, PageCopy::First, &bytes);
+            bytes
+        }
+        first => first?,
+    };
+    Page::parse(&bytes).map_err(|source| TreeError::Format { unit: r.id(), source })
 }
 
 /// The page behind a reference, from the cache or the device.
-pub fn load(dev: &dyn ReadDevice, cache: &mut PageCache, r: &PageRef) -> Result<Rc<Page>, TreeError> {
+pub fn load(io: &mut Reader, cache: &mut PageCache, r: &PageRef) -> Result<Rc<Page>, TreeError> {
     if let Some(page) = cache.get(r.id()) {
         return Ok(page);
     }
-    let page = Rc::new(read_page(dev, r)?);
+    let page = Rc::new(read_page(io, cache, r)?);
     cache.insert(r.id(), page.clone(), false);
     Ok(page)
+}
+
+/// The value of a key.
+pub fn get(
+    io: &mut Reader,
+    cache: &mut PageCache,
+    root: Option<&PageRef>,
+    key: &[u8],
+) -> Result<Option<Bytes>, TreeError> {
+    let Some(root) = root else { return Ok(None) };
+    let (mut page, mut id, mut above) = (load(io, cache, root)?, root.id(), MAX_LEVEL);
+    loop {
+        match &*page {
+            Page::Leaf(entries) => {
+                let found = entries.binary_search_by(|e| e.0[..].cmp(key));
+                return Ok(found.ok().map(|i| entries[i].1.clone()));
+            }
+            Page::Inner(level, entries) => {
+                descend(&mut above, *level, id)?;
+                let child = &entries[child_index(entries, key)].1;
+                (id, page) = (child.id(), load(io, cache, child)?);
+            }
+        }
+    }
+}
+
+/// Reads all pages that may have keys in `from..end`.
+pub fn load_range(
+    io: &mut Reader,
+    cache: &mut PageCache,
+    root: Option<&PageRef>,
+    from: &[u8],
+    end: &[u8],
+) -> Result<(), TreeError> {
+    Scan { io, cache, from, end, max: usize::MAX, out: None }.root(root)
 }
 
 /// The durable tree with its cache.
@@ -156,67 +223,63 @@ pub struct Tree {
 
 impl Tree {
     /// The value of a key.
-    pub fn get(&mut self, dev: &dyn ReadDevice, key: &[u8]) -> Result<Option<Bytes>, TreeError> {
-        let Some(mut at) = self.root.clone() else { return Ok(None) };
-        let mut above = MAX_LEVEL;
-        loop {
-            let page = load(dev, &mut self.cache, &at)?;
-            match &*page {
-                Page::Leaf(entries) => {
-                    let found = entries.binary_search_by(|e| e.0[..].cmp(key));
-                    return Ok(found.ok().map(|i| entries[i].1.clone()));
-                }
-                Page::Inner(level, entries) => {
-                    descend(&mut above, *level, at.id())?;
-                    at = entries[child_index(entries, key)].1.clone();
-                }
-            }
-        }
+    pub fn get(&mut self, io: &mut Reader, key: &[u8]) -> Result<Option<Bytes>, TreeError> {
+        get(io, &mut self.cache, self.root.as_ref(), key)
     }
     /// Up to `max` pairs with `from <= key < end`, ascending.
     pub fn scan(
         &mut self,
-        dev: &dyn ReadDevice,
+        io: &mut Reader,
         from: &[u8],
         end: &[u8],
         max: usize,
     ) -> Result<Vec<(Bytes, Bytes)>, TreeError> {
         let mut out = Vec::new();
-        if let Some(root) = self.root.clone() {
-            self.scan_page(dev, &root, MAX_LEVEL, from, end, max, &mut out)?;
-        }
+        Scan { io, cache: &mut self.cache, from, end, max, out: Some(&mut out) }.root(self.root.as_ref())?;
         Ok(out)
     }
-    #[allow(clippy::too_many_arguments)] // a recursion with the query's constants
-    fn scan_page(
-        &mut self,
-        dev: &dyn ReadDevice,
-        at: &PageRef,
-        mut above: u8,
-        from: &[u8],
-        end: &[u8],
-        max: usize,
-        out: &mut Vec<(Bytes, Bytes)>,
-    ) -> Result<(), TreeError> {
-        let page = load(dev, &mut self.cache, at)?;
-        match &*page {
+}
+
+struct Scan<'a> {
+    io: &'a mut Reader,
+    cache: &'a mut PageCache,
+    from: &'a [u8],
+    end: &'a [u8],
+    max: usize,
+    out: Option<&'a mut Vec<(Bytes, Bytes)>>,
+}
+impl Scan<'_> {
+    fn root(&mut self, root: Option<&PageRef>) -> Result<(), TreeError> {
+        root.map_or(Ok(()), |root| self.page(root, MAX_LEVEL))
+    }
+    fn page(&mut self, at: &PageRef, mut above: u8) -> Result<(), TreeError> {
+        let (from, end) = (self.from, self.end);
+        match &*load(self.io, self.cache, at)? {
             Page::Leaf(entries) => {
-                let first = entries.partition_point(|e| &e.0[..] < from);
-                for (k, v) in &entries[first..] {
-                    if out.len() >= max || &k[..] >= end {
-                        break;
-                    }
-                    out.push((k.clone(), v.clone()));
-                }
+                let Some(out) = &mut self.out else { return Ok(()) };
+                let inside = entries[entries.partition_point(|e| &e.0[..] < from)..].iter();
+                let room = self.max - out.len();
+                out.extend(inside.take_while(|e| &e.0[..] < end).take(room).cloned());
             }
             Page::Inner(level, entries) => {
                 descend(&mut above, *level, at.id())?;
                 let first = child_index(entries, from);
-                for (i, (k, child)) in entries.iter().enumerate().skip(first) {
-                    if out.len() >= max || (i > first && &k[..] >= end) {
-                        break;
+                let behind = entries.partition_point(|e| &e.0[..] < end).max(first + 1);
+                let mut children = entries[first..behind].iter();
+                while self.out.as_ref().is_none_or(|out| out.len() < self.max)
+                    && let Some((_, child)) = children.next()
+                {
+                    let done = self.page(child, above);
+                    if done == Err(TreeError::NotCached) {
+                        // The pages behind it are fetched in the same round.
+                        let limited = if *level == 1 { (self.max / 16).min(SCAN_AHEAD) } else { 0 };
+                        let ahead = if self.max == usize::MAX { usize::MAX } else { limited };
+                        let mut rest =
+                            Scan { io: self.io, cache: self.cache, from, end, max: self.max, out: None };
+                        children.take(ahead).for_each(|(_, child)| drop(rest.page(child, above)));
+                        return done;
                     }
-                    self.scan_page(dev, child, above, from, end, max, out)?;
+                    done?;
                 }
             }
         }
@@ -231,13 +294,4 @@ pub fn descend(above: &mut u8, level: u8, unit: u64) -> Result<(), TreeError> {
     }
     *above = level;
     Ok(())
-}
-
-impl PageCache {
-    /// Forgets all pages whose names are in `from..to`: their units will be used for something else.
-    pub fn remove_range(&mut self, from: u64, to: u64) {
-        while let Some((&id, _)) = self.pages.range(from..to).next() {
-            self.remove(id);
-        }
-    }
 }

@@ -5,10 +5,12 @@
 //! neighbours are joined, and large pages are split. So memory holds about one path of the tree, however many
 //! changes there are.
 
-use crate::alloc::Space;
-use crate::device::{ReadDevice, UNIT_BYTES};
+use crate::device::UNIT_BYTES;
 use crate::keys;
-use crate::page::{PAGE_ROOM, Page, PageRef, child_index, inner_entry_len, leaf_entry_len};
+use crate::page::{PAGE_ROOM, Page, PageCopy, PageRef, child_index, inner_entry_len, leaf_entry_len};
+use crate::reader::Reader;
+use crate::space::{Purpose, Space};
+use crate::state::UnitWrite;
 use crate::tree::{MAX_LEVEL, PageCache, TreeError, descend, load};
 use bytes::Bytes;
 use std::rc::Rc;
@@ -39,7 +41,9 @@ enum Work {
 /// The surroundings of the writer.
 pub struct Ctx<'a> {
     /// For pages that are not cached.
-    pub dev: &'a dyn ReadDevice,
+    pub io: &'a mut Reader,
+    /// The root of the durable tree.
+    pub durable: Option<&'a PageRef>,
     /// Pages in memory.
     pub cache: &'a mut PageCache,
     /// Where pages come from and go to.
@@ -50,14 +54,18 @@ pub struct Ctx<'a> {
 #[derive(Debug)]
 pub struct TreeWriter {
     root: Option<Child>,
-    /// Pages to write: first unit of a run, its bytes.
-    pub out: Vec<(u64, Bytes)>,
+    /// New pages get a mirror.
+    mirrored: bool,
+    /// Pages to write.
+    pub out: Vec<UnitWrite>,
     /// Names of the pages in `out`, pinned in the cache.
     pub pinned: Vec<u64>,
     /// Change of the bytes of omap pairs.
     pub omap_delta: i64,
     /// Change of the number of units of the tree.
     pub units_delta: i64,
+    /// The same of its mirrors alone.
+    pub mirror_delta: i64,
 }
 
 fn pair_len(key: &[u8], value: &[u8]) -> i64 {
@@ -66,9 +74,11 @@ fn pair_len(key: &[u8], value: &[u8]) -> i64 {
 
 impl TreeWriter {
     /// Starts from a durable root.
-    pub fn new(root: Option<PageRef>) -> Self {
+    pub fn new(root: Option<PageRef>, mirrored: bool) -> Self {
         TreeWriter {
             root: root.map(Child::Disk),
+            mirrored,
+            mirror_delta: 0,
             out: Vec::new(),
             pinned: Vec::new(),
             omap_delta: 0,
@@ -79,7 +89,7 @@ impl TreeWriter {
     /// Brings a child into memory, to be changed.
     fn open<'c>(&mut self, cx: &mut Ctx<'_>, child: &'c mut Child) -> Result<&'c mut Work, TreeError> {
         if let Child::Disk(r) = child {
-            let page = load(cx.dev, cx.cache, r)?;
+            let page = load(cx.io, cx.cache, r)?;
             let work = match &*page {
                 Page::Leaf(e) => Work::Leaf(e.clone()),
                 Page::Inner(level, e) => {
@@ -96,9 +106,30 @@ impl TreeWriter {
     }
     fn discard(&mut self, cx: &mut Ctx<'_>, r: &PageRef) {
         for run in &r.runs {
-            cx.space.drop_on_install(*run);
+            cx.space.free_on_install(*run);
         }
         self.units_delta -= r.units() as i64;
+        self.mirror_delta -= r.mirror_units() as i64;
+    }
+
+    /// Brings the path to a key into memory, so that [`TreeWriter::put`] reads nothing.
+    pub fn reach(&mut self, cx: &mut Ctx<'_>, key: &[u8]) -> Result<(), TreeError> {
+        let Some(mut root) = self.root.take() else { return Ok(()) };
+        let (mut at, mut above) = (&mut root, MAX_LEVEL);
+        let done = loop {
+            match self.open(cx, at) {
+                Ok(Work::Inner(level, children)) => {
+                    if let Err(e) = descend(&mut above, *level, 0) {
+                        break Err(e);
+                    }
+                    let i = child_index(children, key);
+                    at = &mut children[i].1;
+                }
+                leaf => break leaf.map(drop),
+            }
+        };
+        self.root = Some(root);
+        done
     }
 
     /// Sets (`Some`) or removes (`None`) one key.
@@ -165,7 +196,7 @@ impl TreeWriter {
     ) -> Result<(), TreeError> {
         // Most removals of small objects find nothing: look before a page is copied.
         if let Child::Disk(r) = child {
-            let page = load(cx.dev, cx.cache, r)?;
+            let page = load(cx.io, cx.cache, r)?;
             if let Page::Leaf(e) = &*page {
                 let i = e.partition_point(|e| &e.0[..] < first);
                 if e.get(i).is_none_or(|e| &e.0[..] >= end) {
@@ -254,8 +285,10 @@ impl TreeWriter {
             }
             self.settle_children(cx, &mut w, None)?;
             let mut key = key;
-            // A small page takes in its right neighbours, else it goes into the left one.
-            while is_small(&w) && todo.peek().is_some_and(|n| Some(n.0) != keep_at) {
+            // A small page takes in its right neighbours, else it goes into the left one. That is not
+            // worth a read of the device.
+            while is_small(&w) && todo.peek().is_some_and(|n| Some(n.0) != keep_at && is_at_hand(cx, &n.1.1))
+            {
                 let (_, (next_key, mut next)) = todo.next().expect("peeked");
                 self.open(cx, &mut next)?;
                 let Child::Mem(mut n) = next else { unreachable!("opened") };
@@ -267,7 +300,7 @@ impl TreeWriter {
             }
             if is_small(&w)
                 && todo.peek().is_none()
-                && out.last().is_some_and(|l| matches!(l.1, Child::Disk(_)))
+                && out.last().is_some_and(|l| matches!(l.1, Child::Disk(_)) && is_at_hand(cx, &l.1))
             {
                 let (left_key, mut left) = out.pop().expect("there is a last one");
                 self.open(cx, &mut left)?;
@@ -316,15 +349,17 @@ impl TreeWriter {
     fn emit_page(&mut self, cx: &mut Ctx<'_>, page: Page) -> Result<PageRef, WriteError> {
         let bytes = page.to_bytes();
         let units = (bytes.len() as u64 / UNIT_BYTES) as u32;
-        let runs = cx.space.take(units).ok_or(WriteError::NoSpace)?;
-        let r = PageRef { crc: crc32c::crc32c(&bytes), runs };
-        let mut at = 0;
-        for (start, n) in &r.runs {
-            let len = *n as usize * UNIT_BYTES as usize;
-            self.out.push((*start, bytes.slice(at..at + len)));
-            at += len;
+        let mut runs = cx.space.take(cx.io, units, Purpose::Checkpoint).ok_or(WriteError::NoSpace)?;
+        self.out.extend(UnitWrite::over(&runs, &bytes, true));
+        let first_runs = runs.len() as u16;
+        if self.mirrored {
+            let mirror = cx.space.take(cx.io, units, Purpose::Mirror).ok_or(WriteError::NoSpace)?;
+            self.out.extend(UnitWrite::over(&mirror, &PageCopy::Mirror.convert(bytes.to_vec()), false));
+            runs.extend(mirror);
         }
-        self.units_delta += i64::from(units);
+        let r = PageRef { crc: crc32c::crc32c(&bytes), runs, first_runs };
+        self.units_delta += r.units() as i64;
+        self.mirror_delta += r.mirror_units() as i64;
         // Re-read from the bytes: entries then share one buffer instead of pinning what they were made of.
         let page = Page::parse(&bytes).expect("our own page");
         cx.cache.insert(r.id(), Rc::new(page), true);
@@ -349,9 +384,10 @@ impl TreeWriter {
                 && children.len() == 1
             {
                 let (_, mut only) = children.pop().expect("one child");
-                if matches!(&only, Child::Disk(_)) {
-                    self.open(cx, &mut only)?;
+                if let (false, Child::Disk(r)) = (is_at_hand(cx, &only), &only) {
+                    return Ok(Some(r.clone()));
                 }
+                self.open(cx, &mut only)?;
                 let Child::Mem(w) = only else { unreachable!("opened") };
                 work = *w;
                 continue;
@@ -375,6 +411,12 @@ impl TreeWriter {
     }
 }
 
+fn is_at_hand(cx: &mut Ctx<'_>, child: &Child) -> bool {
+    match child {
+        Child::Disk(r) => cx.cache.get(r.id()).is_some(),
+        Child::Mem(_) => true,
+    }
+}
 fn is_empty(w: &Work) -> bool {
     match w {
         Work::Leaf(e) => e.is_empty(),
@@ -390,7 +432,7 @@ fn is_small(w: &Work) -> bool {
             sum += leaf_entry_len(&e.0, &e.1);
             sum < limit
         }),
-        Work::Inner(_, c) => c.len() * 40 < limit,
+        Work::Inner(_, c) => c.len() * 48 < limit,
     }
 }
 /// Puts the entries of `right` behind those of `left`; both have the same level.

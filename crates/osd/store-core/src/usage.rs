@@ -1,71 +1,71 @@
-//! [`Usage`]: the space that the objects of a collection take. It is kept with every change and written with
-//! every checkpoint.
+//! [`Usage`]: the space that objects take. It is kept with every change and written with every checkpoint.
 //!
-//! Invariant: after a mount and before the replay it equals the count of [`State::count_usage`] over the
-//! index.
+//! A split leaves all usage with the parent, so a collection's numbers may be negative. Their sum over a pool
+//! is exact.
 
+use crate::coll::pool_of;
 use crate::device::UNIT_BYTES;
-use crate::keys;
-use crate::node::{CHUNK_UNITS, Chunk, Place, Rec};
 use crate::state::{State, split_unit};
-use bytes::Bytes;
-use denc::{Decode, Decoder, DencError, Encode, Encoder, Features};
-use objstore::{CollId, CollUsage, StoreError};
-use std::collections::BTreeSet;
-use types::HObject;
+use denc::{Decode, Decoder, DencError, Encode, Encoder};
+use objstore::{CollId, PoolUsage, StoreError};
+use std::collections::BTreeMap;
+use types::PoolId;
 
-/// Sums over the objects of one collection.
+/// Sums over objects.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Usage {
     /// Units that are not holes, of each object.
-    pub units: u64,
+    pub units: i64,
     /// How many of these are a unit that another object has, too, and was counted there.
-    pub shared: u64,
+    pub shared: i64,
     /// Bytes of last units that lie behind the ends of their objects.
-    pub slack: u64,
+    pub slack: i64,
 }
 impl Usage {
+    pub fn add(&mut self, other: Usage) {
+        self.units = self.units.saturating_add(other.units);
+        self.shared = self.shared.saturating_add(other.shared);
+        self.slack = self.slack.saturating_add(other.slack);
+    }
     /// In bytes.
-    pub fn bytes(&self) -> CollUsage {
-        CollUsage {
-            allocated: (self.units - self.shared) * UNIT_BYTES,
-            stored: self.units * UNIT_BYTES - self.slack,
+    pub fn bytes(&self) -> PoolUsage {
+        let [units, shared, slack] = [self.units, self.shared, self.slack].map(|n| n.max(0) as u64);
+        PoolUsage {
+            allocated: units.saturating_sub(shared).saturating_mul(UNIT_BYTES),
+            stored: units.saturating_mul(UNIT_BYTES).saturating_sub(slack),
         }
-    }
-    /// The value of the collection's key.
-    pub fn to_value(self) -> Bytes {
-        denc::to_bytes(&self, Features::ALL)
-    }
-    /// Reads that; `None` of a store that was written before there was one.
-    pub fn parse(value: &Bytes) -> Result<Option<Usage>, DencError> {
-        if value.is_empty() { Ok(None) } else { denc::from_bytes_exact(value).map(Some) }
     }
 }
 impl Encode for Usage {
     fn encode(&self, e: &mut Encoder) {
-        e.u64(self.units);
-        e.u64(self.shared);
-        e.u64(self.slack);
+        [self.units, self.shared, self.slack].iter().for_each(|n| e.put(n));
     }
 }
 impl Decode for Usage {
     const MIN_SIZE: usize = 24;
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
-        let u = Usage { units: d.u64()?, shared: d.u64()?, slack: d.u64()? };
-        if u.shared > u.units || u.slack > u.units.saturating_mul(UNIT_BYTES) {
-            return Err(DencError::Invalid { what: "collection's usage", value: u.units });
-        }
-        Ok(u)
+        Ok(Usage { units: d.get()?, shared: d.get()?, slack: d.get()? })
     }
 }
 
+/// The sums of each pool. The OSD's own objects have none.
+pub fn by_pool(usage: impl Iterator<Item = (CollId, Usage)>) -> BTreeMap<Option<PoolId>, Usage> {
+    let mut pools: BTreeMap<_, Usage> = BTreeMap::new();
+    usage.for_each(|(coll, usage)| pools.entry(pool_of(coll)).or_default().add(usage));
+    pools
+}
+
 impl State {
-    /// The sums of a collection.
-    pub fn usage_mut(&mut self, coll: CollId) -> &mut Usage {
-        self.usage.entry(coll).or_default()
+    /// Counts a change of an object.
+    pub fn count(&mut self, nid: u64, change: Usage) {
+        if change != Usage::default() {
+            let coll = self.node(nid).coll;
+            self.coll_mut(coll).usage.add(change);
+            self.data_units = self.data_units.saturating_add_signed(change.units);
+        }
     }
     /// Bytes of the object's last unit behind its end.
-    pub fn slack(&mut self, nid: u64) -> Result<u64, StoreError> {
+    pub fn slack(&mut self, nid: u64) -> Result<i64, StoreError> {
         let size = self.node(nid).rec.size;
         let last = size % UNIT_BYTES;
         if last == 0 {
@@ -73,7 +73,7 @@ impl State {
         }
         let (idx, i) = split_unit(size / UNIT_BYTES);
         let there = self.chunk(nid, idx)?.is_some_and(|c| c.is_allocated(i));
-        Ok(if there { UNIT_BYTES - last } else { 0 })
+        Ok(if there { (UNIT_BYTES - last) as i64 } else { 0 })
     }
     /// Does what may change the object's size or its last unit.
     pub fn resizing(
@@ -83,49 +83,8 @@ impl State {
     ) -> Result<(), StoreError> {
         let before = self.slack(nid)?;
         change(self)?;
-        let after = self.slack(nid)?;
-        if after != before {
-            let coll = self.node(nid).coll;
-            let u = self.usage_mut(coll);
-            u.slack = u.slack + after - before;
-        }
-        Ok(())
-    }
-
-    /// Counts in the index, which must be all that there is: at a mount, before the replay.
-    pub fn count_usage(&mut self, coll: CollId) -> Result<Usage, StoreError> {
-        const AT_ONCE: usize = 256;
-        let (mut u, mut seen) = (Usage::default(), BTreeSet::new());
-        let (mut from, end) = State::object_range(coll, &HObject::MIN);
-        loop {
-            let some = self.index_scan(&from, &end, AT_ONCE)?;
-            for (_, value) in &some {
-                let rec: Rec = self.decode(value)?;
-                self.count_object(&rec, &mut u, &mut seen)?;
-            }
-            match some.into_iter().next_back() {
-                Some((key, _)) => from = keys::successor(key),
-                None => return Ok(u),
-            }
-        }
-    }
-    fn count_object(&mut self, rec: &Rec, u: &mut Usage, seen: &mut BTreeSet<u64>) -> Result<(), StoreError> {
-        let (from, end) = keys::nid_range(keys::CHUNK, rec.nid);
-        let last = split_unit(rec.size / UNIT_BYTES);
-        for (key, value) in self.index_scan(&from, &end, usize::MAX)? {
-            let chunk: Chunk = self.decode(&value)?;
-            u.units += chunk.allocated();
-            for i in 0..CHUNK_UNITS {
-                if let Place::Disk(at, _) = chunk.place(i)
-                    && self.space.is_shared(at)
-                {
-                    u.shared += u64::from(!seen.insert(at));
-                }
-            }
-            if key == keys::chunk(rec.nid, last.0) && chunk.is_allocated(last.1) {
-                u.slack += (UNIT_BYTES - rec.size % UNIT_BYTES) % UNIT_BYTES;
-            }
-        }
+        let slack = self.slack(nid)? - before;
+        self.count(nid, Usage { slack, ..Usage::default() });
         Ok(())
     }
 }

@@ -16,6 +16,9 @@ fn run(seed: u64, txns: u64, crash_every_step: bool) {
     // Small devices reuse units soon; a starved lane lets the other one run far ahead.
     let mut w = World::new([14 << 20, 48 << 20, 18 << 20][seed as usize % 3], 2 << 20, small_config());
     w.bias = [5, 1, 9, 0][seed as usize / 2 % 4];
+    if !seed.is_multiple_of(4) {
+        w = w.raised(&mut dice);
+    }
     w.settle(&mut dice);
     let mut done = 0;
     while done < txns {
@@ -44,6 +47,7 @@ fn run(seed: u64, txns: u64, crash_every_step: bool) {
                 }
             }
             18 if dice.one_in(20) => w.crash(&mut dice),
+            18 if dice.one_in(3) => w.store.trim(),
             19 if dice.one_in(10) => w.store.request_checkpoint(),
             19 if dice.one_in(4) => w.now().clone().check(&w.store, &mut dice),
             _ => w.settle(&mut dice),
@@ -58,7 +62,8 @@ fn run(seed: u64, txns: u64, crash_every_step: bool) {
         w.settle(&mut dice);
     }
     assert!(w.store.is_idle());
-    let (_, again, _) = w.check_crash(&mut dice);
+    w.check_crash(&mut dice);
+    let again = Store::open(Box::new(w.dev.crashed(&mut dice)), small_config()).unwrap();
     assert_eq!(again.statfs(), w.store.statfs(), "seed {seed}: space leaked");
 }
 
@@ -82,7 +87,7 @@ fn long_random_runs_with_crashes_and_checkpoints_agree_with_the_model() {
 fn after_a_failed_step_the_store_stops_and_the_next_mount_has_all_that_was_durable() {
     for seed in seeds(0..40) {
         let mut dice = Dice::new(seed * 7 + 1);
-        let mut w = World::new(32 << 20, 2 << 20, small_config());
+        let mut w = World::new(32 << 20, 2 << 20, small_config()).at_level_of(seed, &mut dice);
         w.settle(&mut dice);
         w.dev.fail_at(Some(w.dev.steps() + dice.below(120)));
         let mut failed = false;
@@ -134,7 +139,7 @@ fn a_crash_while_mounting_again_and_again_changes_nothing() {
 fn units_that_a_checkpoint_or_the_journal_can_reach_are_not_reused() {
     for seed in seeds(0..6) {
         let mut dice = Dice::new(seed + 500);
-        let mut w = World::new(6 << 20, 1 << 20, small_config());
+        let mut w = World::new(6 << 20, 1 << 20, small_config()).at_level_of(seed, &mut dice);
         w.bias = 2 + seed % 7;
         w.settle(&mut dice);
         for i in 0..150u64 {
@@ -223,7 +228,9 @@ fn a_newer_superblock_or_journal_record_is_refused_and_not_taken_for_a_torn_one(
     let open_with = |dev: Dev, off: u64, seal: fn(&mut [u8])| {
         let mut dice = Dice::new(3);
         let mut w = World::new(14 << 20, 2 << 20, small_config());
-        w.store.raise_level(StorageLevel::NEWEST);
+        if dev == Dev::Data {
+            w.store.raise_level(StorageLevel::NEWEST);
+        }
         w.settle(&mut dice);
         let mut unit = w.dev.read_at(dev, off, 4096).unwrap().to_vec();
         unit[8..10].copy_from_slice(&newer.to_le_bytes());

@@ -18,6 +18,9 @@ fn a_deep_index_grows_shrinks_and_is_whole_at_every_mount() {
     let mut w = World::new(64 << 20, 2 << 20, small_config());
     for round in 0..24u64 {
         let grow = round < 12;
+        if round == 6 {
+            w = w.raised(&mut dice);
+        }
         for part in 0..6 {
             let (coll, oid) = (pg((part % 2) as u32), object(part));
             let mut t = Transaction::new();
@@ -69,6 +72,6 @@ fn a_deep_index_grows_shrinks_and_is_whole_at_every_mount() {
         w.settle(&mut dice);
     }
     let left = w.store.statfs();
-    assert!(left.omap_allocated < 100 && left.internal_metadata < (2 << 20) + 40_000, "{left:?}");
+    assert!(left.omap_allocated < 100 && left.internal_metadata < (2 << 20) + 60_000, "{left:?}");
     w.crash(&mut dice);
 }

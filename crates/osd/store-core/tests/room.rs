@@ -40,7 +40,7 @@ fn data_that_fits_is_taken_deletion_always_is_and_every_mount_goes_on() {
     for seed in common::seeds(0..8) {
         let mut dice = Dice::new(seed * 31 + 5);
         let size = [12, 20, 32, 48][seed as usize % 4] * MIB;
-        let mut w = World::new(size, 2 * MIB, small_config());
+        let mut w = World::new(size, 2 * MIB, small_config()).at_level_of(seed + seed / 4, &mut dice);
         w.bias = [5, 1, 9, 0][seed as usize / 4 % 4];
         w.settle(&mut dice);
         let mut most_at_first = 0;
@@ -112,7 +112,7 @@ fn data_that_fits_is_taken_deletion_always_is_and_every_mount_goes_on() {
 fn a_careless_writer_is_refused_before_anything_was_applied() {
     for seed in 0..8 {
         let mut dice = Dice::new(seed + 900);
-        let mut w = World::new(12 * MIB, MIB, small_config());
+        let mut w = World::new(12 * MIB, MIB, small_config()).at_level_of(seed, &mut dice);
         let mut refused = 0;
         for n in 0..3000 {
             let oid = object(dice.below(OBJECTS));
@@ -144,7 +144,7 @@ fn a_careless_writer_is_refused_before_anything_was_applied() {
 fn data_with_a_promise_is_taken_from_the_reserve() {
     for seed in 0..6 {
         let mut dice = Dice::new(seed + 70);
-        let mut w = World::new(12 * MIB, MIB, small_config());
+        let mut w = World::new(12 * MIB, MIB, small_config()).at_level_of(seed, &mut dice);
         while let Some(t) = growth(&mut dice, w.store.statfs().available) {
             w.queue(t).unwrap();
             step(&mut w, &mut dice);

@@ -4,14 +4,14 @@
 use crate::net::Sid;
 use levels::StorageLevel;
 use objstore::{
-    CollId, CollUsage, CommitToken, Fetch, ObjectStat, ObjectStore, OmapEntry, StoreError, StoreStatfs,
+    CollId, CommitToken, Fetch, ObjectStat, ObjectStore, OmapEntry, PoolUsage, StoreError, StoreStatfs,
     Transaction,
 };
 use osd_core::{Net, OsdCore};
 use std::collections::{BTreeMap, VecDeque};
 use store_core::simdev::SimDevice;
 use store_core::{IoBatch, Store};
-use types::{AddrVec, Fsid, HObject, OsdId};
+use types::{AddrVec, Fsid, HObject, OsdId, PoolId};
 
 /// One OSD, running or not.
 pub struct OsdNode {
@@ -60,6 +60,8 @@ pub struct OsdRun {
     pub mgr: Option<(AddrVec, Option<Sid>)>,
     /// When the next tick is due.
     pub wake_at: u64,
+    /// When the store last heard that a second had passed.
+    pub store_ticked_at: u64,
 }
 
 /// The store as the core sees it; remembers what was queued, for the injected fault.
@@ -153,8 +155,8 @@ impl ObjectStore for TapStore {
     fn make_room(&mut self) {
         self.store.make_room();
     }
-    fn usage(&self, coll: CollId) -> Option<CollUsage> {
-        self.store.usage(coll)
+    fn pool_usage(&self) -> BTreeMap<PoolId, PoolUsage> {
+        self.store.pool_usage()
     }
     fn queue(&mut self, txn: Transaction, token: CommitToken) -> Result<(), StoreError> {
         self.store.queue(txn, token)?;

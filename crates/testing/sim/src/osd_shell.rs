@@ -144,6 +144,7 @@ impl World {
             mon: None,
             mgr: None,
             wake_at: self.now,
+            store_ticked_at: self.now,
         });
         self.kick_disk(i);
         self.after(MS, Ev::OsdMonLink(i, inc));
@@ -396,6 +397,11 @@ impl World {
         if now < run.wake_at {
             // A later timer replaced this one.
             return;
+        }
+        if now / SEC != run.store_ticked_at / SEC {
+            run.store_ticked_at = now;
+            run.store.store.tick();
+            run.store.store.trim();
         }
         self.osd_event(i, OsdEvent::Tick);
         if let Some(run) = self.osds[i].run.as_mut()

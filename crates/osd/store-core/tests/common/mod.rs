@@ -4,12 +4,13 @@
 
 use bytes::Bytes;
 use dice::Dice;
-use objstore::{CollId, CommitToken, ObjectStore, StoreError, Transaction, TxnOp};
+use levels::StorageLevel;
+use objstore::{CollId, CommitToken, Fetch, ObjectStore, StoreError, Transaction, TxnOp};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::rc::Rc;
 use store_core::simdev::SimDevice;
-use store_core::{IoDone, IoStep, Lane, Store, StoreConfig};
+use store_core::{IoDone, IoStep, Lane, ReadRequest, Store, StoreConfig};
 use types::{Fsid, HObject, PgId, PoolId, SnapId, SpgId};
 
 #[derive(Clone, Default, Debug, PartialEq, Eq)]
@@ -76,7 +77,15 @@ impl Model {
                     o.header = Bytes::new();
                 }
                 TxnOp::OmapSetHeader { coll, oid, header } => self.at(coll, &oid).header = header,
-                TxnOp::SplitColl { .. } | TxnOp::MergeColl { .. } => unreachable!(),
+                TxnOp::SplitColl { coll, child, bits } => {
+                    let all = self.0.get_mut(&coll).unwrap();
+                    let moved = all.extract_if(.., |oid, _| child.matches(oid.hash, bits)).collect();
+                    assert!(self.0.insert(child, moved).is_none());
+                }
+                TxnOp::MergeColl { coll, target, .. } => {
+                    let moved = self.0.remove(&coll).unwrap();
+                    self.0.get_mut(&target).unwrap().extend(moved);
+                }
                 TxnOp::Rename { coll, src, dst } => {
                     let objects = self.0.get_mut(&coll).unwrap();
                     let o = objects.remove(&src).unwrap();
@@ -299,9 +308,11 @@ pub fn small_config() -> StoreConfig {
     StoreConfig {
         big_write_bytes: 64 << 10,
         deferred_bytes_max: 256 << 10,
+        in_place_units_per_sec: 150,
         dirty_bytes_max: 96 << 10,
         object_cache_bytes: 16 << 10,
         page_cache_bytes: 32 << 10,
+        space_cache_bytes: 8 << 10,
         recount: true,
     }
 }
@@ -318,6 +329,8 @@ pub struct World {
     pub dev: SimDevice,
     pub store: Store,
     pub lanes: [Option<(u64, Vec<IoStep>)>; 2],
+    /// Reads in flight.
+    pub reads: Vec<ReadRequest>,
     /// States by number of transactions.
     pub models: Vec<Model>,
     /// Number of the state that is known to be durable.
@@ -336,6 +349,7 @@ impl World {
             dev,
             store,
             lanes: [None, None],
+            reads: Vec::new(),
             models: vec![Model::default()],
             durable: 0,
             config,
@@ -347,6 +361,33 @@ impl World {
         }
         w.queue(t).unwrap();
         w
+    }
+    /// The same at format level 2, with a kernel's cache that has half of all reads.
+    pub fn raised(mut self, dice: &mut Dice) -> World {
+        self.dev.set_hit_rate(128);
+        self.store.raise_level(StorageLevel::V2);
+        self.settle(dice);
+        self
+    }
+    /// As it is for even seeds, and raised for odd ones.
+    pub fn at_level_of(self, seed: u64, dice: &mut Dice) -> World {
+        if seed.is_multiple_of(2) { self } else { self.raised(dice) }
+    }
+    pub fn checkpoint(&mut self, dice: &mut Dice) {
+        self.store.request_checkpoint();
+        self.settle(dice);
+    }
+    /// Repeats an attempt until nothing misses, while the devices go on. Answers the number of rounds, too.
+    pub fn fetch<T>(&mut self, fetch: &mut Fetch, dice: &mut Dice, reads: impl Fn(&Store) -> T) -> (T, u32) {
+        for round in 1.. {
+            if let Some(result) = objstore::attempt(&self.store, fetch, || reads(&self.store)) {
+                return (result, round);
+            }
+            while fetch.is_pending() {
+                assert!(self.step(dice), "a pending fetch has a read in flight");
+            }
+        }
+        unreachable!()
     }
     pub fn now(&self) -> &Model {
         self.models.last().unwrap()
@@ -367,6 +408,8 @@ impl World {
             assert!(lane.is_none(), "one batch a lane");
             *lane = Some((b.id, b.steps.into_iter().rev().collect()));
         }
+        self.reads.extend(std::iter::from_fn(|| self.store.poll_read()));
+        while self.store.poll_fetched().is_some() {}
         while let Some(t) = self.store.poll_commit() {
             assert_eq!(t.0, self.durable + 1, "commits come in order");
             self.durable = t.0;
@@ -375,6 +418,11 @@ impl World {
     /// Runs one step of one lane. False when there is nothing to do.
     pub fn step(&mut self, dice: &mut Dice) -> bool {
         self.poll();
+        if !self.reads.is_empty() && (dice.one_in(2) || self.lanes.iter().all(Option::is_none)) {
+            let request = self.reads.swap_remove(dice.below(self.reads.len() as u64) as usize);
+            self.store.handle_read_done(self.dev.read(&request));
+            return true;
+        }
         let first = usize::from(dice.below(10) >= self.bias);
         for lane in [first, 1 - first] {
             let Some((id, steps)) = &mut self.lanes[lane] else { continue };
@@ -406,6 +454,7 @@ impl World {
         self.dev = dev;
         self.store = store;
         self.lanes = [None, None];
+        self.reads.clear();
         self.models.truncate(n as usize + 1);
         self.durable = n;
     }

@@ -1,0 +1,67 @@
+//! Puts scattered chunks together again, when a read has their bytes at hand.
+//!
+//! Three things scatter a chunk: first writes in random order, overwrites while a clone shares it, and
+//! overwrites that come too fast to be done in place. A deep scrub reads everything, so it finds them all.
+//!
+//! The bytes stay in memory like those of a small write, and the next checkpoint gives them one run. Nothing is
+//! journaled: until that checkpoint is durable, the old units are not reused.
+
+use crate::bitmap::Run;
+use crate::device::UNIT_BYTES;
+use crate::node::{CHUNK_UNITS, Chunk, Place};
+use crate::reader::neighbours;
+use crate::state::State;
+use bytes::Bytes;
+use objstore::StoreError;
+
+/// A chunk may take so many requests to read.
+pub const READS_MAX: usize = 6;
+
+fn reads(chunk: &Chunk) -> usize {
+    let mut units: Vec<Run> = (0..CHUNK_UNITS).filter_map(|i| Some((chunk.place(i).unit()?, 1))).collect();
+    units.sort_unstable();
+    neighbours(&units).count()
+}
+
+impl State {
+    /// `bytes` are the object's units from `first` on, as they were just read.
+    pub fn defragment(&mut self, nid: u64, first: u64, bytes: &[u8]) -> Result<(), StoreError> {
+        let end = first + bytes.len() as u64 / UNIT_BYTES;
+        let reaches_end = end * UNIT_BYTES >= self.node(nid).rec.size;
+        let chunk_units = CHUNK_UNITS as u64;
+        let behind = if reaches_end { end.div_ceil(chunk_units) } else { end / chunk_units };
+        for idx in first.div_ceil(chunk_units)..behind {
+            // Clients' writes come first, in memory and on the device.
+            let affordable = self.deferred_units * UNIT_BYTES < self.config.deferred_bytes_max
+                && self.available() > self.space.units() / 16
+                && self.space.may_have_run(CHUNK_UNITS as u32);
+            if !affordable {
+                break;
+            }
+            let Some(chunk) = self.chunk(nid, idx as u32)? else { continue };
+            if reads(&chunk) <= READS_MAX || !chunk.mem_units().is_empty() || !self.owns_all(&chunk)? {
+                continue;
+            }
+            for i in 0..CHUNK_UNITS {
+                let Some(unit) = chunk.place(i).unit() else { continue };
+                let at = ((idx * chunk_units + i as u64 - first) * UNIT_BYTES) as usize;
+                let live = self.chunk_mut(nid, idx as u32)?;
+                live.set_mem(i, Some(Bytes::copy_from_slice(&bytes[at..at + UNIT_BYTES as usize])));
+                live.set_place(i, Place::Hole);
+                self.space.free(unit);
+                self.deferred_units += 1;
+            }
+        }
+        Ok(())
+    }
+
+    /// A unit that a clone shares would take room twice.
+    fn owns_all(&mut self, chunk: &Chunk) -> Result<bool, StoreError> {
+        for unit in (0..CHUNK_UNITS).filter_map(|i| chunk.place(i).unit()) {
+            if self.sharers(unit)? > 0 {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+}

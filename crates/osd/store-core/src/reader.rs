@@ -1,0 +1,304 @@
+//! [`Reader`]: every read of the data device, whether it may wait or not.
+//!
+//! Inside an attempt, a read that is neither fetched nor in the kernel's cache becomes a [`ReadRequest`]. Its
+//! buffer belongs to the [`Fetch`]es that asked, and goes with the last of them.
+//!
+//! Invariant: a write or discard forgets all runs that it overlaps, also those still in flight. No run is
+//! asked for while a write of its units is in flight, since their bytes are served from memory then. So no run
+//! that can be found is stale. The gaps that a request reads along cannot be found.
+
+use crate::bitmap::Run;
+use crate::device::{Dev, DeviceError, IoStep, ReadDevice, ReadDone, ReadRequest, UNIT_BYTES};
+use bytes::Bytes;
+use objstore::{CollId, Fetch, FetchReads};
+use std::cell::OnceCell;
+use std::collections::{BTreeMap, VecDeque};
+use std::rc::{Rc, Weak};
+
+/// Units of one request at most.
+pub const READ_UNITS_MAX: u32 = 256;
+/// Runs are read together across so many units (64 KiB): that costs less than another request.
+const GAP_UNITS_MAX: u64 = 16;
+/// Units that [`Reader::keep`] holds.
+const KEPT_UNITS: usize = 64;
+/// Failed requests whose runs are not merged again.
+const FAILED_REQUESTS: usize = 256;
+
+/// Why a read gave no bytes.
+#[derive(Debug)]
+pub enum ReadError {
+    NotCached,
+    Device(DeviceError),
+}
+
+/// Where a read may come from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Source {
+    /// A fetched buffer, the kernel's cache, or the device.
+    Any,
+    /// The device itself.
+    Device,
+}
+
+struct Buffer {
+    id: u64,
+    run: Run,
+    /// It spans several runs.
+    merged: bool,
+    source: Source,
+    result: OnceCell<Result<Bytes, DeviceError>>,
+}
+
+struct Attempt {
+    fetch: Fetch,
+    missed: bool,
+}
+
+/// The data device with the reads that are in flight or kept.
+pub struct Reader {
+    pub dev: Box<dyn ReadDevice>,
+    /// The innermost is last. `None` is a scope inside an attempt in which reads wait.
+    attempts: Vec<Option<Attempt>>,
+    /// The runs that were asked for, by first unit and their buffer's id, with their lengths.
+    buffers: BTreeMap<(u64, u64), (u32, Weak<Buffer>)>,
+    sweep_at: usize,
+    in_flight: BTreeMap<u64, (Rc<Buffer>, Vec<Weak<FetchReads>>)>,
+    kept: VecDeque<Rc<Buffer>>,
+    /// The last merged requests that have failed.
+    failed: VecDeque<Run>,
+    next_id: u64,
+    pub requests: VecDeque<ReadRequest>,
+    /// Owners of fetches that have ended.
+    pub woken: VecDeque<CollId>,
+    pub blocking_reads: u64,
+}
+
+/// Groups ascending runs into those that one request reads.
+pub fn neighbours(mut runs: &[Run]) -> impl Iterator<Item = &[Run]> {
+    std::iter::from_fn(move || {
+        let first = runs.first()?.0;
+        let near = |pair: &[Run]| {
+            pair[1].0 <= end(pair[0]) + GAP_UNITS_MAX && end(pair[1]) <= first + u64::from(READ_UNITS_MAX)
+        };
+        runs.split_off(..1 + runs.windows(2).take_while(|pair| near(pair)).count())
+    })
+}
+fn end(run: Run) -> u64 {
+    run.0 + u64::from(run.1)
+}
+
+/// Tells `check` where each of a device's pieces begins.
+fn in_order(check: &mut dyn FnMut(usize, &[u8]) -> bool) -> impl FnMut(&[u8]) -> bool {
+    let mut end = 0;
+    move |piece| {
+        end += piece.len();
+        check(end - piece.len(), piece)
+    }
+}
+
+impl Reader {
+    pub fn new(dev: Box<dyn ReadDevice>) -> Reader {
+        Reader {
+            dev,
+            attempts: Vec::new(),
+            buffers: BTreeMap::new(),
+            sweep_at: 0,
+            in_flight: BTreeMap::new(),
+            kept: VecDeque::new(),
+            failed: VecDeque::new(),
+            next_id: 0,
+            requests: VecDeque::new(),
+            woken: VecDeque::new(),
+            blocking_reads: 0,
+        }
+    }
+
+    pub fn begin_attempt(&mut self, fetch: &Fetch) {
+        self.attempts.push(Some(Attempt { fetch: fetch.clone(), missed: false }));
+    }
+    /// True when nothing missed.
+    pub fn end_attempt(&mut self, fetch: &mut Fetch) -> bool {
+        let attempt = self.attempts.pop().flatten().expect("an attempt has begun");
+        if attempt.missed {
+            *fetch = attempt.fetch;
+        }
+        !attempt.missed
+    }
+    /// Until [`Reader::end_blocking`], reads wait, also inside an attempt: for changes that cannot be undone.
+    pub fn begin_blocking(&mut self) {
+        self.attempts.push(None);
+    }
+    pub fn end_blocking(&mut self) {
+        assert!(matches!(self.attempts.pop(), Some(None)), "scopes nest");
+    }
+    /// Where the current attempt wants objects' data from.
+    pub fn data_source(&self) -> Source {
+        match self.attempts.last() {
+            Some(Some(a)) if a.fetch.is_uncached() => Source::Device,
+            _ => Source::Any,
+        }
+    }
+
+    /// Appends a run of at most [`READ_UNITS_MAX`] units to `out`, and answers what `check` says of it. That gets
+    /// pieces of whole units, each with its offset in the run. After a miss, [`Reader::request`] has to follow.
+    pub fn read(
+        &mut self,
+        run: Run,
+        source: Source,
+        out: &mut Vec<u8>,
+        check: &mut dyn FnMut(usize, &[u8]) -> bool,
+    ) -> Result<bool, ReadError> {
+        let (off, len) = (run.0 * UNIT_BYTES, run.1 as usize * UNIT_BYTES as usize);
+        if let Some(buffer) = self.find(run, source) {
+            match buffer.result.get() {
+                Some(Ok(bytes)) => {
+                    let bytes = &bytes[((run.0 - buffer.run.0) * UNIT_BYTES) as usize..][..len];
+                    out.extend_from_slice(bytes);
+                    return Ok(check(0, bytes));
+                }
+                Some(Err(e)) => return Err(ReadError::Device(e.clone())),
+                None => {}
+            }
+        } else if source == Source::Any {
+            let start = out.len();
+            match self.dev.read_cached(off, len, out, &mut in_order(check)) {
+                Some(good) => return Ok(good),
+                None => out.truncate(start),
+            }
+        }
+        if matches!(self.attempts.last(), Some(Some(_))) {
+            return Err(ReadError::NotCached);
+        }
+        self.blocking_reads += 1;
+        self.dev.read_checked(Dev::Data, off, len, out, &mut in_order(check)).map_err(ReadError::Device)
+    }
+
+    /// All bytes of some runs. A miss fetches the rest at once.
+    pub fn read_runs(&mut self, runs: &[Run], source: Source) -> Result<Vec<u8>, ReadError> {
+        let mut out =
+            Vec::with_capacity(runs.iter().map(|r| r.1 as usize).sum::<usize>() * UNIT_BYTES as usize);
+        let mut parts = runs.iter().flat_map(|&(start, n)| {
+            (0..n)
+                .step_by(READ_UNITS_MAX as usize)
+                .map(move |at| (start + u64::from(at), READ_UNITS_MAX.min(n - at)))
+        });
+        while let Some(part) = parts.next() {
+            if let Err(e) = self.read(part, source, &mut out, &mut |_, _| true) {
+                if matches!(e, ReadError::NotCached) {
+                    self.request([part].into_iter().chain(parts).collect(), source);
+                }
+                return Err(e);
+            }
+        }
+        Ok(out)
+    }
+
+    /// Has the current attempt wait for these runs, and hold them.
+    pub fn request(&mut self, mut runs: Vec<Run>, source: Source) {
+        let mut needed = Vec::new();
+        runs.retain(|run| self.find(*run, source).map(|buffer| needed.push(buffer)).is_none());
+        runs.sort_unstable();
+        // A bad sector in one request must not fail runs that are whole.
+        let failed = |run: &Run| self.failed.iter().any(|bad| run.0 < end(*bad) && bad.0 < end(*run));
+        let apart: Vec<Run> = runs.extract_if(.., |run| failed(run)).collect();
+        for group in neighbours(&runs).chain(apart.chunks(1)) {
+            let buffer = self.add(group, source);
+            let (off, len) = (buffer.run.0 * UNIT_BYTES, buffer.run.1 as usize * UNIT_BYTES as usize);
+            self.requests.push_back(ReadRequest {
+                id: buffer.id,
+                off,
+                len,
+                direct: source == Source::Device,
+            });
+            self.in_flight.insert(buffer.id, (buffer.clone(), Vec::new()));
+            needed.push(buffer);
+        }
+        needed.dedup_by_key(|buffer| buffer.id);
+        let attempt = self.attempts.last_mut().and_then(Option::as_mut).expect("only attempts miss");
+        attempt.missed = true;
+        let reads = attempt.fetch.reads();
+        for buffer in needed {
+            if let Some((_, waiters)) = self.in_flight.get_mut(&buffer.id) {
+                waiters.push(Rc::downgrade(reads));
+                reads.in_flight.set(reads.in_flight.get() + 1);
+            }
+            reads.held.borrow_mut().push(buffer);
+        }
+    }
+
+    /// Holds a unit for a short while, so that reading it again does not depend on the kernel's cache.
+    pub fn keep(&mut self, unit: u64, bytes: Bytes) {
+        let buffer = self.add(&[(unit, 1)], Source::Any);
+        buffer.result.get_or_init(|| Ok(bytes));
+        if self.kept.len() == KEPT_UNITS {
+            self.kept.pop_front();
+        }
+        self.kept.push_back(buffer);
+    }
+
+    /// An empty buffer that spans ascending runs.
+    fn add(&mut self, runs: &[Run], source: Source) -> Rc<Buffer> {
+        if self.buffers.len() >= self.sweep_at {
+            self.buffers.retain(|_, (_, buffer)| buffer.strong_count() > 0);
+            self.sweep_at = 2 * self.buffers.len() + 32;
+        }
+        self.next_id += 1;
+        let behind = runs.iter().map(|run| end(*run)).max().expect("at least one run");
+        let run = (runs[0].0, (behind - runs[0].0) as u32);
+        let buffer = Rc::new(Buffer {
+            id: self.next_id,
+            run,
+            merged: runs.len() > 1,
+            source,
+            result: OnceCell::new(),
+        });
+        self.buffers.extend(runs.iter().map(|run| ((run.0, buffer.id), (run.1, Rc::downgrade(&buffer)))));
+        buffer
+    }
+
+    fn find(&self, run: Run, source: Source) -> Option<Rc<Buffer>> {
+        let near = (end(run).saturating_sub(READ_UNITS_MAX.into()), 0)..=(run.0, u64::MAX);
+        let covering =
+            self.buffers.range(near).rev().filter(|((start, _), (n, _))| end((*start, *n)) >= end(run));
+        covering.filter_map(|(_, (_, buffer))| buffer.upgrade()).find(|buffer| {
+            // An error counts only for the very run that has failed.
+            let foreign_error =
+                matches!(buffer.result.get(), Some(Err(_))) && (buffer.merged || buffer.run != run);
+            (source == Source::Any || buffer.source == source) && !foreign_error
+        })
+    }
+
+    pub fn read_done(&mut self, done: ReadDone) {
+        let Some((buffer, waiters)) = self.in_flight.remove(&done.id) else { return };
+        if done.result.is_err() && buffer.merged {
+            self.failed.push_front(buffer.run);
+            self.failed.truncate(FAILED_REQUESTS);
+        }
+        buffer.result.get_or_init(|| done.result);
+        for reads in waiters.iter().filter_map(Weak::upgrade) {
+            reads.in_flight.set(reads.in_flight.get() - 1);
+            if reads.in_flight.get() == 0 && self.woken.back() != Some(&reads.owner) {
+                self.woken.push_back(reads.owner);
+            }
+        }
+    }
+
+    /// Forgets the buffers that these steps outdate.
+    pub fn invalidate(&mut self, steps: &[IoStep]) {
+        if self.buffers.is_empty() {
+            return;
+        }
+        for step in steps {
+            let (off, len) = match step {
+                IoStep::Write { dev: Dev::Data, off, bufs, .. } => {
+                    (*off, bufs.iter().map(|b| b.len() as u64).sum())
+                }
+                IoStep::Discard { off, len } => (*off, *len),
+                IoStep::Write { .. } | IoStep::Sync { .. } => continue,
+            };
+            let (first, behind) = (off / UNIT_BYTES, (off + len) / UNIT_BYTES);
+            let near = (first.saturating_sub(READ_UNITS_MAX.into()), 0)..(behind, 0);
+            self.buffers.extract_if(near, |(start, _), (n, _)| end((*start, *n)) > first).for_each(drop);
+        }
+    }
+}

@@ -1,0 +1,180 @@
+//! References to units that clones share, counted by extent.
+//!
+//! A unit has one owner, and as many more as its region's [`Extents`] say. From format level 2 on, regions are
+//! values of the index, and memory holds only those that changed since the last durable checkpoint. Before,
+//! the mount counts them, and memory holds all.
+
+use crate::keys;
+use crate::state::State;
+use denc::{Decode, Decoder, DencError, Encode, Encoder};
+use objstore::StoreError;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+/// Units of a region (2 MiB). At worst its extents fill one page.
+pub const REGION_UNITS: u64 = 512;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Extent {
+    start: u16,
+    end: u16,
+    /// Owners beyond the first; never zero.
+    sharers: u32,
+}
+
+/// The shared extents of a region, ascending. Neighbours with one count are joined.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Extents(Vec<Extent>);
+
+impl Extents {
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+    /// Owners of a unit beyond the first.
+    pub fn sharers(&self, unit: u64) -> u32 {
+        let i = (unit % REGION_UNITS) as u16;
+        self.0.get(self.0.partition_point(|e| e.end <= i)).filter(|e| e.start <= i).map_or(0, |e| e.sharers)
+    }
+    pub fn set(&mut self, unit: u64, sharers: u32) {
+        let i = (unit % REGION_UNITS) as u16;
+        // The extents that hold or touch the unit are replaced.
+        let near = self.0.partition_point(|e| e.end < i)..self.0.partition_point(|e| e.start <= i + 1);
+        let old = &self.0[near.clone()];
+        let before = old.first().map(|e| Extent { end: e.end.min(i), ..*e });
+        let behind = old.last().map(|e| Extent { start: e.start.max(i + 1), ..*e });
+        let mut new: Vec<Extent> = Vec::with_capacity(3);
+        for e in [before, Some(Extent { start: i, end: i + 1, sharers }), behind].into_iter().flatten() {
+            match new.last_mut() {
+                _ if e.start >= e.end || e.sharers == 0 => {}
+                Some(last) if last.end == e.start && last.sharers == e.sharers => last.end = e.end,
+                _ => new.push(e),
+            }
+        }
+        self.0.splice(near, new);
+    }
+}
+
+impl Encode for Extents {
+    fn encode(&self, e: &mut Encoder) {
+        for extent in &self.0 {
+            e.u16(extent.start);
+            e.u16(extent.end);
+            e.u32(extent.sharers);
+        }
+    }
+}
+impl Decode for Extents {
+    fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
+        let mut all: Vec<Extent> = Vec::new();
+        while !d.is_empty() {
+            let e = Extent { start: d.u16()?, end: d.u16()?, sharers: d.u32()? };
+            let in_order = all.last().is_none_or(|last| last.end <= e.start) && e.start < e.end;
+            if !in_order || u64::from(e.end) > REGION_UNITS || e.sharers == 0 {
+                return Err(DencError::Invalid { what: "shared extent", value: e.start.into() });
+            }
+            all.push(e);
+        }
+        Ok(Extents(all))
+    }
+}
+
+/// The regions in memory.
+#[derive(Debug, Default)]
+pub struct Refs {
+    /// With the generation of the last change.
+    pub regions: BTreeMap<u64, (Rc<Extents>, u64)>,
+    /// The index has the other regions.
+    pub in_tree: bool,
+    /// The region that was read from the index last, unless it has changed since.
+    last: Option<(u64, Rc<Extents>)>,
+}
+
+impl Refs {
+    /// Of a checkpoint that has them all in its index.
+    pub fn stored() -> Refs {
+        Refs { in_tree: true, ..Refs::default() }
+    }
+    /// A walk of the index found one more owner of a unit.
+    pub fn found(&mut self, unit: u64) {
+        let extents = Rc::make_mut(&mut self.regions.entry(unit / REGION_UNITS).or_default().0);
+        extents.set(unit, extents.sharers(unit) + 1);
+    }
+    /// The checkpoint of `generation` has put its regions into the index.
+    pub fn install(&mut self, generation: u64) {
+        self.regions.retain(|_, (_, changed)| *changed > generation);
+        (self.in_tree, self.last) = (true, None);
+    }
+}
+
+impl State {
+    fn region(&mut self, region: u64) -> Result<Rc<Extents>, StoreError> {
+        if let Some((extents, _)) = self.refs.regions.get(&region) {
+            return Ok(extents.clone());
+        }
+        if let Some((_, extents)) = self.refs.last.as_ref().filter(|(last, _)| *last == region) {
+            return Ok(extents.clone());
+        }
+        let value = if self.refs.in_tree { self.index_get(&keys::region(region))? } else { None };
+        let extents: Rc<Extents> = Rc::new(value.map(|v| self.decode(&v)).transpose()?.unwrap_or_default());
+        self.refs.last = Some((region, extents.clone()));
+        Ok(extents)
+    }
+    /// Owners of a unit beyond the first.
+    pub fn sharers(&mut self, unit: u64) -> Result<u32, StoreError> {
+        if self.shared_units == 0 {
+            return Ok(0);
+        }
+        Ok(self.region(unit / REGION_UNITS)?.sharers(unit))
+    }
+    fn set_sharers(&mut self, unit: u64, sharers: u32) -> Result<(), StoreError> {
+        let region = unit / REGION_UNITS;
+        if self.refs.regions.get(&region).is_none_or(|(_, changed)| *changed != self.cur) {
+            let extents = self.region(region)?;
+            self.grew(1, 128 + 8 * extents.0.len() as u64);
+            self.refs.regions.insert(region, (extents, self.cur));
+            self.refs.last = None;
+        }
+        let extents = Rc::make_mut(&mut self.refs.regions.get_mut(&region).expect("just put there").0);
+        let before = extents.0.len();
+        extents.set(unit, sharers);
+        let added = extents.0.len().saturating_sub(before) as u64;
+        self.grew(0, 8 * added);
+        if !self.refs.in_tree && self.checkpoint.is_none() && self.refs.regions[&region].0.is_empty() {
+            self.refs.regions.remove(&region);
+        }
+        Ok(())
+    }
+    /// One more owner.
+    pub fn share(&mut self, unit: u64) -> Result<(), StoreError> {
+        let sharers = self.sharers(unit)?;
+        self.shared_units += 1;
+        self.set_sharers(unit, sharers + 1)
+    }
+    /// One owner less; the last one frees the unit. True when there is another.
+    pub fn unshare(&mut self, unit: u64) -> Result<bool, StoreError> {
+        let Some(sharers) = self.sharers(unit)?.checked_sub(1) else {
+            self.space.free(unit);
+            return Ok(false);
+        };
+        self.shared_units -= 1;
+        self.set_sharers(unit, sharers).map(|()| true)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn extents_agree_with_a_count_for_each_unit_and_stay_joined() {
+        let (mut dice, mut extents, mut model) = (dice::Dice::new(2), Extents::default(), [0; 512]);
+        for _ in 0..3000 {
+            let unit = (500 + dice.below(24)) % 512;
+            model[unit as usize] = dice.below(3) as u32;
+            extents.set(unit, model[unit as usize]);
+            assert!((500..524).all(|u| extents.sharers(u) == model[u as usize % 512]));
+            assert_eq!(extents.0.len(), model.chunk_by(|a, b| a == b).filter(|run| run[0] > 0).count());
+        }
+        assert_eq!(denc::from_bytes_exact(&denc::to_bytes(&extents, denc::Features::ALL)), Ok(extents));
+    }
+}

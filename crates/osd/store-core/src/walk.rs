@@ -1,0 +1,105 @@
+//! [`Walk`]: reads the index, and finds which units are used and which are shared.
+//!
+//! A mount needs it at format level 1, and when the stored space map is damaged. `fsck` compares the stored
+//! map with it. Its cost grows with the data.
+
+use crate::bitmap::{Bitmap, Run};
+use crate::keys;
+use crate::node::{CHUNK_UNITS, Chunk};
+use crate::open::OpenError;
+use crate::page::{Page, PageRef};
+use crate::reader::Reader;
+use crate::refs::Refs;
+use crate::space_map::Layout;
+use crate::superblock::{FIXED_UNITS, Superblock};
+use crate::tree::{MAX_LEVEL, PageCache, TreeError, descend, read_page};
+
+/// What a walk has found.
+pub struct Walk {
+    pub used: Bitmap,
+    pub refs: Refs,
+    pub data_units: u64,
+    pub shared_units: u64,
+    pub index_units: u64,
+    pub mirror_units: u64,
+}
+
+impl Walk {
+    /// `progress` hears the units of the index that were passed.
+    pub fn run(
+        io: &mut Reader,
+        cache: &mut PageCache,
+        superblock: &Superblock,
+        layout: &Layout,
+        progress: &mut dyn FnMut(u64),
+    ) -> Result<Walk, OpenError> {
+        let (used, refs) = (Bitmap::new(superblock.data_units), Refs::default());
+        let mut walk = Walk { used, refs, data_units: 0, shared_units: 0, index_units: 0, mirror_units: 0 };
+        walk.claim((0, FIXED_UNITS as u32), "superblocks behind the end")?;
+        layout.runs().try_for_each(|run| walk.claim(run, "space map in used space"))?;
+        if let Some(root) = &superblock.root {
+            walk.page(io, cache, root, MAX_LEVEL, progress)?;
+        }
+        Ok(walk)
+    }
+
+    fn page(
+        &mut self,
+        io: &mut Reader,
+        cache: &mut PageCache,
+        at: &PageRef,
+        mut above: u8,
+        progress: &mut dyn FnMut(u64),
+    ) -> Result<(), OpenError> {
+        self.claim_page(at)?;
+        match read_page(io, cache, at)? {
+            Page::Inner(level, children) => {
+                descend(&mut above, level, at.id())?;
+                for (i, (key, child)) in children.iter().enumerate() {
+                    // Leaves of other classes hold no references: they are claimed, not read.
+                    let next = children.get(i + 1).map(|n| &n.0[..]);
+                    let has_chunks = (i == 0 || key[..] < [keys::CHUNK + 1][..])
+                        && next.is_none_or(|n| n > &[keys::CHUNK][..]);
+                    if level > 1 || has_chunks {
+                        self.page(io, cache, child, above, progress)?;
+                    } else {
+                        self.claim_page(child)?;
+                    }
+                }
+                progress(self.index_units);
+            }
+            Page::Leaf(entries) => {
+                for (_, value) in entries.iter().filter(|(key, _)| key.first() == Some(&keys::CHUNK)) {
+                    let chunk = denc::from_bytes_exact(value);
+                    self.chunk(&chunk.map_err(|source| TreeError::Format { unit: at.id(), source })?)?;
+                }
+            }
+        }
+        Ok(())
+    }
+    fn chunk(&mut self, chunk: &Chunk) -> Result<(), OpenError> {
+        self.data_units += chunk.allocated();
+        for unit in (0..CHUNK_UNITS).filter_map(|i| chunk.place(i).unit()) {
+            if unit >= self.used.units() {
+                return Err(OpenError::Inconsistent { what: "extent behind the end", unit });
+            }
+            if self.used.fill((unit, 1), true) == 0 {
+                self.refs.found(unit);
+                self.shared_units += 1;
+            }
+        }
+        Ok(())
+    }
+    fn claim_page(&mut self, at: &PageRef) -> Result<(), OpenError> {
+        self.index_units += at.units();
+        self.mirror_units += at.mirror_units();
+        at.runs.iter().try_for_each(|run| self.claim(*run, "index page in used space"))
+    }
+    fn claim(&mut self, run: Run, what: &'static str) -> Result<(), OpenError> {
+        let inside = run.0.checked_add(run.1.into()).is_some_and(|end| end <= self.used.units());
+        if inside && self.used.fill(run, true) == run.1 {
+            return Ok(());
+        }
+        Err(OpenError::Inconsistent { what, unit: run.0 })
+    }
+}
