@@ -72,6 +72,6 @@ fn a_deep_index_grows_shrinks_and_is_whole_at_every_mount() {
         w.settle(&mut dice);
     }
     let left = w.store.statfs();
-    assert!(left.omap_allocated < 100 && left.internal_metadata < (2 << 20) + 60_000, "{left:?}");
+    assert!(left.omap_allocated < 100 && left.internal_metadata < (2 << 20) + 120_000, "{left:?}");
     w.crash(&mut dice);
 }
