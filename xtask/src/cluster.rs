@@ -88,9 +88,11 @@ impl Cluster {
 
     /// Tests and benchmarks choose their numbers of PGs, so the autoscaler is off unless one asks for it.
     fn keep_pg_counts(&self) -> anyhow::Result<()> {
-        let mut command = self.command(self.loligo.to_string_lossy().as_ref());
-        command.args(["ceph", "config", "set", "global", "osd_pool_default_pg_autoscale_mode", "off"]);
-        util::run_logged(command, &self.harness_log(), UP_LIMIT)
+        let args = ["ceph", "config", "set", "global", "osd_pool_default_pg_autoscale_mode", "off"];
+        match self.kind {
+            Kind::Loligo => self.quiet(&self.loligo.to_string_lossy(), &args),
+            Kind::Stock => self.quiet(args[0], &args[1..]),
+        }
     }
 
     fn loligo(&self, args: &[&str]) -> anyhow::Result<()> {
