@@ -82,6 +82,7 @@ const SCRIPTS: &[(&str, &str, Runs, u32, f64)] = &[
     ("mixed/released_interfaces", "tools", Short, 10, 0.6),
     ("mixed/saved_stores", "osd", Short, 5, 0.7),
     ("mixed/upgrade", "osd", Long, 60, 0.9),
+    ("mon/autoscaler", "mon", Long, 60, 0.8),
     ("mon/clock_jumps", "mon", Long, 30, 0.3),
     ("mon/daemon_options", "mon", Short, 10, 0.4),
     ("mon/lost_majority", "mon", Short, 25, 0.3),
