@@ -66,7 +66,7 @@ pub fn execute(env: &mut OpEnv<'_>, obc: &ObjectContext, class: &OpClass, ops: &
         }
         x.subops += 1;
         result = results[i].rval;
-        if result < 0 {
+        if result < 0 && !x.work.missed.get() {
             if !op.flags.has(OpFlags::FAILOK) || result == Errno::EAGAIN.negated() {
                 break;
             }

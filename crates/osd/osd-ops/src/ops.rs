@@ -417,7 +417,7 @@ fn omap_cmp(x: &mut Exec<'_, '_>, op: &OsdOp) -> Answer {
             1 | 3 | 5 => compares(cmp as u8, have, value)?,
             _ => return Err(Errno::EINVAL),
         };
-        if !holds {
+        if !holds && !x.work.missed.get() {
             return Err(Errno::ECANCELED);
         }
     }

@@ -147,6 +147,11 @@ impl WatchRegistry {
         out
     }
 
+    /// True when [`WatchRegistry::load_object`] would learn nothing.
+    pub fn knows_all(&self, oid: &HObject, info: &ObjectInfo) -> bool {
+        info.watchers.keys().all(|key| self.objects.get(oid).is_some_and(|o| o.contains_key(key)))
+    }
+
     fn add(&mut self, oid: &HObject, key: WatchKey, info: &WatchInfo) {
         self.objects.entry(oid.clone()).or_default().insert(
             key,

@@ -66,6 +66,9 @@ pub(crate) struct Work<'a> {
     pub(crate) txn: Transaction,
     /// The store could not give (intact) content of this object.
     pub(crate) bad: Cell<bool>,
+    /// A read needs the device, so this run is void. It goes on only to start its other reads: if each run
+    /// ended at its first miss, n reads would take n runs.
+    pub(crate) missed: Cell<bool>,
 }
 
 impl<'a> Work<'a> {
@@ -89,6 +92,7 @@ impl<'a> Work<'a> {
             // Only the primary runs ops, and it is the one that clients ask.
             txn: Transaction { read_here: true, ..Transaction::new() },
             bad: Cell::new(false),
+            missed: Cell::new(false),
         }
     }
 
@@ -97,7 +101,15 @@ impl<'a> Work<'a> {
         if errno == Errno::EIO {
             self.bad.set(true);
         }
+        self.missed.set(self.missed.get() || matches!(e, StoreError::NotCached));
         errno
+    }
+    /// A value that needs the device counts as absent, which every caller is ready for.
+    fn found(&self, read: Result<Option<Bytes>, StoreError>) -> Result<Option<Bytes>, Errno> {
+        read.or_else(|e| {
+            let errno = self.fail(&e);
+            if self.missed.get() { Ok(None) } else { Err(errno) }
+        })
     }
 
     // Reads.
@@ -172,7 +184,14 @@ impl<'a> Work<'a> {
         out.extend_from_slice(head);
         let mut sum = Some(crc32c::crc32c(head));
         for (off, len) in ranges {
-            sum = sum.and(self.append(*off, *len, &mut out, sum.unwrap_or(0))?);
+            match self.append(*off, *len, &mut out, sum.unwrap_or(0)) {
+                Ok(crc) => sum = sum.and(crc),
+                Err(_) if self.missed.get() => {}
+                Err(e) => return Err(e),
+            }
+        }
+        if self.missed.get() {
+            return Err(store_errno(&StoreError::NotCached));
         }
         let out = Bytes::from(out).slice(skip..);
         if let Some(sum) = sum.filter(|_| total > 0) {
@@ -259,9 +278,7 @@ impl<'a> Work<'a> {
             return Ok(v.clone());
         }
         match &self.base {
-            Some(oid) if !self.base_key_gone(key) => {
-                self.store.omap_get(self.coll, oid, key).map_err(|e| self.fail(&e))
-            }
+            Some(oid) if !self.base_key_gone(key) => self.found(self.store.omap_get(self.coll, oid, key)),
             _ => Ok(None),
         }
     }

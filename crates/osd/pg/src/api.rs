@@ -349,6 +349,7 @@ pub enum Planted {
     IgnoreReservations,
     LeakReservation,
     HalfRemovedCounts,
+    OvertakeFetch,
 }
 impl Default for PgConfig {
     fn default() -> Self {

@@ -10,7 +10,8 @@ use crate::log::LogEntry;
 use crate::missing::Missing;
 use bytes::Bytes;
 use objstore::{CollId, ObjectStore, Transaction};
-use osd_ops::{CopyRequest, CopyResult, Limits};
+use osd_ops::watch::WatchOrigin;
+use osd_ops::{CopyRequest, CopyResult, Limits, ObjectInfo, WatchEffect};
 use std::collections::BTreeSet;
 use types::{EVersion, EntityAddr, Epoch, Errno, HObject, SnapId, SpgId, Utime};
 
@@ -25,12 +26,18 @@ pub struct OpClass {
     pub pg_op: bool,
     /// Frees space (only deletes): allowed when full.
     pub frees_space: bool,
+    /// Only reads, and needs no order with others that do.
+    pub plain_read: bool,
+    /// Reads the source of a copy-from.
+    pub copy_source: bool,
 }
 
 /// Everything that the engine may look at while it runs an op.
 pub struct ExecCtx<'a> {
     /// The PG.
     pub pgid: SpgId,
+    /// This copy leads, so it keeps the watches.
+    pub is_primary: bool,
     /// Its collection.
     pub coll: CollId,
     /// The store.
@@ -67,6 +74,15 @@ pub struct ExecCtx<'a> {
     pub copies: Vec<CopyResult>,
 }
 
+/// What an op does to watches and notifies, once all that it saw or changed is durable.
+#[derive(Clone, Debug)]
+pub struct WatchEffects {
+    pub(crate) oid: HObject,
+    pub(crate) version: u64,
+    pub(crate) origin: WatchOrigin,
+    pub(crate) effects: Vec<WatchEffect>,
+}
+
 /// The outcome of an op.
 #[derive(Clone, Debug, Default)]
 pub struct Outcome {
@@ -85,7 +101,9 @@ pub struct Outcome {
     pub delta: PgCounters,
     /// To be passed to [`OpEngine::committed`] when all copies have the change (watches, notifies). For an op
     /// without a transaction: at once.
-    pub after_commit: Option<u64>,
+    pub after_commit: Option<Box<WatchEffects>>,
+    /// Notify ids that it has given out, for [`OpEngine::use_notify_ids`].
+    pub notify_ids: u64,
     /// The local copy of this object is damaged: repair it, then try again.
     pub corrupt: Option<HObject>,
     /// A write that failed or changed nothing: its answer is to be remembered in the log all the same, or a
@@ -93,9 +111,9 @@ pub struct Outcome {
     pub log_answer: bool,
     /// Contents to fetch before the op can run; when not empty nothing else here is valid.
     pub copy_from: Vec<CopyRequest>,
-    /// Blocklisted clients watch the object: [`OpEngine::expire_watches`], then execute it. Nothing else here
-    /// is valid.
-    pub watches_end: bool,
+    /// The stored object has watches that the engine does not know: [`OpEngine::load_watches`], then execute
+    /// the op again. Nothing else here is valid.
+    pub unknown_watches: Option<Box<ObjectInfo>>,
     /// The cluster is full and the client can wait for the next map: no answer.
     pub drop_silently: bool,
 }
@@ -106,14 +124,14 @@ pub trait OpEngine {
     fn set_limits(&mut self, limits: &Limits);
     /// How to order an op, or the errno that answers it. Looks at the codes and class method flags only.
     fn classify(&self, op: &ClientOp) -> Result<OpClass, Errno>;
-    /// Interprets an op. Must not change anything but its own (watch) state.
-    fn execute(&mut self, op: &ClientOp, ctx: &mut ExecCtx<'_>) -> Outcome;
+    /// Interprets an op. It changes nothing, so its outcome may be thrown away.
+    fn execute(&self, op: &ClientOp, ctx: &mut ExecCtx<'_>) -> Outcome;
+    /// An [`Outcome`] counts: its notify ids are not given out again.
+    fn use_notify_ids(&mut self, count: u64);
+    /// Learns the watches of a stored object. Those of blocklisted clients expire.
+    fn load_watches(&mut self, head: &HObject, info: &ObjectInfo, ctx: &mut ExecCtx<'_>);
     /// The change of an [`Outcome`] with this `after_commit` is durable everywhere.
-    fn committed(&mut self, after_commit: u64, now: Utime, out: &mut Vec<PgEffect>);
-    /// The change of an [`Outcome`] with this `after_commit` was not made: its op runs again.
-    fn dropped(&mut self, after_commit: u64);
-    /// All changes that were not committed are dropped (a new interval).
-    fn dropped_all(&mut self);
+    fn committed(&mut self, after_commit: WatchEffects, now: Utime, out: &mut Vec<PgEffect>);
     /// The PG became active as primary (true), or is so no more (false): load or drop watch state.
     fn set_active(&mut self, active: bool, ctx: &mut ExecCtx<'_>);
     /// A session ended.
@@ -123,8 +141,12 @@ pub trait OpEngine {
     fn tick(&mut self, now: Utime, out: &mut Vec<PgEffect>) -> Vec<HObject>;
     /// The watches of blocklisted clients expire. Answers as [`OpEngine::tick`].
     fn expire_blocklisted(&mut self, ctx: &mut ExecCtx<'_>) -> Vec<HObject>;
-    /// Takes expired watches off an object; `None` when there is nothing to do.
-    fn expire_watches(&mut self, oid: &HObject, ctx: &mut ExecCtx<'_>) -> Option<Outcome>;
+    /// True when the stored object has watches that have expired.
+    fn has_expired(&self, head: &HObject) -> bool;
+    /// The change that takes expired watches off an object; `None` when there is nothing to do.
+    fn expire_watches(&self, oid: &HObject, ctx: &mut ExecCtx<'_>) -> Option<Outcome>;
+    /// The outcome of [`OpEngine::expire_watches`] counts.
+    fn forget_expired(&mut self, head: &HObject);
     /// Version of a stored object, from its attributes (`None`: absent or unreadable).
     fn object_version(&self, store: &dyn ObjectStore, coll: CollId, oid: &HObject) -> Option<EVersion>;
     /// Further changes when a recovered object replaces what is there, or it is removed (index entries of

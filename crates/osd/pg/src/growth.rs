@@ -17,6 +17,7 @@ use crate::persist::{MetaDelta, temp_object};
 use crate::pg::Pg;
 use crate::primary_state::How;
 use crate::room::Cost;
+use crate::waiting::Wait;
 use objstore::{ObjectStore, Transaction, TxnOp, UNIT_BYTES};
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,28 +32,28 @@ fn whole_units(off: u64, len: u64) -> u64 {
     if len == 0 { 0 } else { ((off + len).div_ceil(UNIT_BYTES) - off / UNIT_BYTES) * UNIT_BYTES }
 }
 
-impl Pg {
-    /// The cost of a client's change. One that is forced may make an empty object, such as a pool's trash.
-    pub(crate) fn cost_of(&self, store: &dyn ObjectStore, op: &ClientOp, o: &Outcome) -> Cost {
-        let bytes = o.txn.ops.iter().map(|op| match op {
-            TxnOp::Write { off, data, .. } => whole_units(*off, data.len() as u64),
-            TxnOp::CloneRange { len, .. } => *len,
-            // A clone shares data that is on the disk. But another copy may have it in memory alone, and will
-            // then have it twice.
-            TxnOp::Clone { coll, src, .. } => store.stat(*coll, src).map_or(0, |s| whole_units(0, s.size)),
-            TxnOp::OmapSet { pairs, .. } => pairs.iter().map(|(k, v)| (k.len() + v.len()) as u64 + 96).sum(),
-            TxnOp::SetAttr { value, .. } => value.len() as u64,
-            TxnOp::Touch { .. } => 512,
-            _ => 0,
-        });
-        let bytes = bytes.sum();
-        let objects_max = i64::from(op.flags & op_flags::FULL_FORCE != 0);
-        Cost {
-            bytes,
-            small: bytes <= SMALL_BYTES && o.delta.num_bytes <= 0 && o.delta.num_objects <= objects_max,
-        }
+/// The cost of a client's change. One that is forced may make an empty object, such as a pool's trash.
+pub(crate) fn cost_of(store: &dyn ObjectStore, op: &ClientOp, o: &Outcome) -> Cost {
+    let bytes = o.txn.ops.iter().map(|op| match op {
+        TxnOp::Write { off, data, .. } => whole_units(*off, data.len() as u64),
+        TxnOp::CloneRange { len, .. } => *len,
+        // A clone shares data that is on the disk. But another copy may have it in memory alone, and will
+        // then have it twice.
+        TxnOp::Clone { coll, src, .. } => store.stat(*coll, src).map_or(0, |s| whole_units(0, s.size)),
+        TxnOp::OmapSet { pairs, .. } => pairs.iter().map(|(k, v)| (k.len() + v.len()) as u64 + 96).sum(),
+        TxnOp::SetAttr { value, .. } => value.len() as u64,
+        TxnOp::Touch { .. } => 512,
+        _ => 0,
+    });
+    let bytes = bytes.sum();
+    let objects_max = i64::from(op.flags & op_flags::FULL_FORCE != 0);
+    Cost {
+        bytes,
+        small: bytes <= SMALL_BYTES && o.delta.num_bytes <= 0 && o.delta.num_objects <= objects_max,
     }
+}
 
+impl Pg {
     /// True when `osd` gets a change with its data. One that was not backfilled up to these objects only
     /// learns that it happened.
     pub(crate) fn gets_data(&self, osd: OsdId, entries: &[LogEntry]) -> bool {
@@ -77,17 +78,17 @@ impl Pg {
     }
 
     /// The op comes back when there is room, or when a map says how full the pool is.
-    pub(crate) fn wait_for_room(&mut self, ctx: &mut PgCtx<'_>, op: Arc<ClientOp>) {
+    pub(crate) fn wait_for_room(&mut self, ctx: &mut PgCtx<'_>, op: &Arc<ClientOp>) -> Option<Wait> {
         ctx.out.push(PgEffect::NeedRoom);
         // A missing promise is no lack of room: the member may not have been asked yet. Only the map tells.
         let mut copies = self.primary.members.iter().chain([&self.whoami]);
         let is_full = copies.any(|osd| self.map.fullness(*osd) == Fullness::Full);
         if op.flags & op_flags::FULL_TRY != 0 && is_full {
-            return self.refuse(ctx, &op, Errno::ENOSPC);
+            self.refuse(ctx, op, Errno::ENOSPC);
+            return None;
         }
-        let head = op.oid.head();
-        self.primary.waiting_for_object.entry(head.clone()).or_default().push_front(op);
-        self.primary.lacking_room.insert(head);
+        self.primary.lacking_room.insert(op.oid.head());
+        Some(Wait::Room)
     }
     pub(crate) fn retry_for_room(&mut self, ctx: &mut PgCtx<'_>) {
         for head in std::mem::take(&mut self.primary.lacking_room) {

@@ -62,12 +62,14 @@ mod reservations;
 mod resize;
 mod room;
 mod serve;
+mod stalled;
 pub mod status;
+mod waiting;
 
 pub use acks::{MSG_LOLIGO_ACKS, PgAck, PgAcks};
 pub use api::*;
 pub use budget::{Budget, BudgetRequest, Job};
-pub use engine::{ExecCtx, OpClass, OpEngine, Outcome};
+pub use engine::{ExecCtx, OpClass, OpEngine, Outcome, WatchEffects};
 pub use fullness::{Fullness, Ratios};
 pub use hash_range::{Resize, descendants};
 pub use info::{PastInterval, PgCounters, PgHistory, PgInfo};

@@ -2,27 +2,19 @@
 //! [`OpEngine`], and keeps the PG's watches.
 
 use crate::api::{ClientOp, PgEffect, SessionId, WatchNotify};
-use crate::engine::{ExecCtx, OpClass, OpEngine, Outcome};
+use crate::engine::{ExecCtx, OpClass, OpEngine, Outcome, WatchEffects};
 use crate::info::PgCounters;
 use crate::log::{EntryKind, LogEntry};
 use bytes::Bytes;
-use messages::OsdFlags;
+use messages::{OpCode, OsdFlags};
 use objstore::{CollId, ObjectStore, Transaction};
 use osd_ops::info::OI_ATTR;
 use osd_ops::pgls::{PgOpEnv, execute_pg_ops, pg_bounds};
 use osd_ops::snap::SnapMapper;
 use osd_ops::watch::{WatchOrigin, WatchOut, WatchRegistry};
-use osd_ops::{Limits, LogKind, ObjectInfo, OpEnv, OpOutcome, PoolFull, WatchEffect, WatchKey};
+use osd_ops::{Limits, LogKind, ObjectInfo, OpEnv, OpOutcome, PoolFull, WatchKey};
 use std::collections::BTreeMap;
 use types::{EVersion, EntityAddr, Errno, HObject, OsdId, SnapContext, SnapId, Utime};
-
-/// Watch effects that wait for their change to be durable.
-struct Effects {
-    oid: HObject,
-    version: u64,
-    origin: WatchOrigin,
-    effects: Vec<WatchEffect>,
-}
 
 /// The production engine of one PG.
 pub struct OsdOpsEngine {
@@ -31,8 +23,6 @@ pub struct OsdOpsEngine {
     /// Low part of notify ids; the epoch is the high part.
     notify_counter: u64,
     whoami: OsdId,
-    waiting: BTreeMap<u64, Effects>,
-    next: u64,
     expired: BTreeMap<HObject, Vec<WatchKey>>,
 }
 
@@ -44,8 +34,6 @@ impl OsdOpsEngine {
             watches: WatchRegistry::new(),
             notify_counter: 0,
             whoami,
-            waiting: BTreeMap::new(),
-            next: 0,
             expired: BTreeMap::new(),
         }
     }
@@ -72,29 +60,16 @@ impl OsdOpsEngine {
             }
         }
     }
-    fn keep(
-        &mut self,
-        oid: HObject,
-        version: u64,
-        origin: WatchOrigin,
-        effects: Vec<WatchEffect>,
-    ) -> Option<u64> {
-        if effects.is_empty() {
-            return None;
-        }
-        self.next += 1;
-        self.waiting.insert(self.next, Effects { oid, version, origin, effects });
-        Some(self.next)
-    }
 
-    /// Runs `f` with the environment that `osd-ops` wants.
-    fn with_env<R>(
-        &mut self,
+    /// Runs `f` on `oid` with the environment that `osd-ops` wants.
+    fn with_env(
+        &self,
+        oid: &HObject,
         op: &ClientOp,
         ctx: &mut ExecCtx<'_>,
         snapc: &SnapContext,
-        f: impl FnOnce(&mut OpEnv<'_>) -> R,
-    ) -> R {
+        f: impl FnOnce(&mut OpEnv<'_>) -> OpOutcome,
+    ) -> Outcome {
         let mut notify_id = u64::from(ctx.epoch.0) << 32 | self.notify_counter;
         let before = notify_id;
         let source = &mut *ctx.random;
@@ -133,16 +108,16 @@ impl OsdOpsEngine {
             copies: &ctx.copies,
             snap_mapper: true,
         };
-        let r = f(&mut env);
-        self.notify_counter = self.notify_counter.wrapping_add(notify_id - before) & 0xffff_ffff;
-        r
-    }
-
-    fn outcome(&mut self, op: &ClientOp, oid: &HObject, o: OpOutcome) -> Outcome {
-        let origin =
-            WatchOrigin { session: osd_ops::SessionId(op.session.0), who: op.reqid.name, addr: op.addr };
+        let o = f(&mut env);
+        if !o.copy_from.is_empty() {
+            return Outcome { copy_from: o.copy_from, ..Outcome::default() };
+        }
         let user_version = o.user_version;
-        let after_commit = self.keep(oid.head(), user_version, origin, o.watch);
+        let after_commit = (!o.watch.is_empty()).then(|| {
+            let session = osd_ops::SessionId(op.session.0);
+            let origin = WatchOrigin { session, who: op.reqid.name, addr: op.addr };
+            Box::new(WatchEffects { oid: oid.head(), version: user_version, origin, effects: o.watch })
+        });
         Outcome {
             result: o.result,
             outputs: o.ops.into_iter().map(|r| (r.rval, r.out)).collect(),
@@ -151,11 +126,11 @@ impl OsdOpsEngine {
             entries: o.log.into_iter().map(entry).collect(),
             delta: counters(&o.stats),
             after_commit,
+            notify_ids: notify_id - before,
             corrupt: o.bad_object,
             log_answer: o.log_error_only,
             drop_silently: o.drop_full,
-            copy_from: Vec::new(),
-            watches_end: false,
+            ..Outcome::default()
         }
     }
 }
@@ -197,10 +172,23 @@ impl OpEngine for OsdOpsEngine {
     }
     fn classify(&self, op: &ClientOp) -> Result<OpClass, Errno> {
         let c = osd_ops::admit(&op.oid, OsdFlags(op.flags), &op.ops, &self.limits)?;
-        Ok(OpClass { writes: c.writes(), reads: c.reads(), pg_op: c.pg_op, frees_space: c.only_deletes })
+        let has = |code| op.ops.iter().any(|o| o.code == code);
+        let copy_source = !c.writes() && has(OpCode::COPY_GET);
+        let ordered = c.ordered
+            || OsdFlags(op.flags).has(OsdFlags::RWORDERED)
+            || has(OpCode::NOTIFY)
+            || has(OpCode::NOTIFY_ACK);
+        Ok(OpClass {
+            writes: c.writes(),
+            reads: c.reads(),
+            pg_op: c.pg_op,
+            frees_space: c.only_deletes,
+            plain_read: copy_source || !ordered,
+            copy_source,
+        })
     }
 
-    fn execute(&mut self, op: &ClientOp, ctx: &mut ExecCtx<'_>) -> Outcome {
+    fn execute(&self, op: &ClientOp, ctx: &mut ExecCtx<'_>) -> Outcome {
         let n = op.ops.len();
         let refuse = |e: Errno| Outcome {
             result: e.negated(),
@@ -238,12 +226,8 @@ impl OpEngine for OsdOpsEngine {
             Ok(h) => h,
             Err(_) => return Outcome { corrupt: Some(op.oid.head()), ..refuse(Errno::EIO) },
         };
-        if head.exists && !head.info.watchers.is_empty() {
-            let ended = self.watches.load_object(ctx.uptime, &head.oid, &head.info, ctx.blocklisted);
-            if !ended.is_empty() {
-                self.deliver(ended, &mut Vec::new());
-                return Outcome { watches_end: true, ..Outcome::default() };
-            }
+        if ctx.is_primary && head.exists && !self.watches.knows_all(&head.oid, &head.info) {
+            return Outcome { unknown_watches: Some(Box::new(head.info)), ..Outcome::default() };
         }
         let oid = match osd_ops::resolve_snap(&head, op.oid.snap) {
             Ok(o) => o,
@@ -267,28 +251,24 @@ impl OpEngine for OsdOpsEngine {
         }
         let removed = ctx.removed_snaps;
         osd_ops::filter_snapc(&mut snapc, |s| removed.contains(&s));
-        let mut o = self.with_env(op, ctx, &snapc, |env| osd_ops::execute(env, &obc, &class, &op.ops));
-        if !o.copy_from.is_empty() {
-            if !ctx.copies.is_empty() {
-                // All that it asked for before was given: it would ask forever.
-                return refuse(Errno::EIO);
-            }
-            return Outcome { copy_from: std::mem::take(&mut o.copy_from), ..Outcome::default() };
+        let o = self.with_env(&oid, op, ctx, &snapc, |env| osd_ops::execute(env, &obc, &class, &op.ops));
+        if !o.copy_from.is_empty() && !ctx.copies.is_empty() {
+            // All that it asked for before was given: it would ask forever.
+            return refuse(Errno::EIO);
         }
-        self.outcome(op, &oid, o)
+        o
     }
 
-    fn committed(&mut self, after_commit: u64, now: Utime, out: &mut Vec<PgEffect>) {
-        let Some(e) = self.waiting.remove(&after_commit) else { return };
+    fn use_notify_ids(&mut self, count: u64) {
+        self.notify_counter = self.notify_counter.wrapping_add(count) & 0xffff_ffff;
+    }
+    fn load_watches(&mut self, head: &HObject, info: &ObjectInfo, ctx: &mut ExecCtx<'_>) {
+        let ended = self.watches.load_object(ctx.uptime, head, info, ctx.blocklisted);
+        self.deliver(ended, &mut Vec::new());
+    }
+    fn committed(&mut self, e: WatchEffects, now: Utime, out: &mut Vec<PgEffect>) {
         let outs = self.watches.apply(now, &e.oid, e.version, &e.origin, e.effects);
         self.deliver(outs, out);
-    }
-    fn dropped(&mut self, after_commit: u64) {
-        self.waiting.remove(&after_commit);
-    }
-    fn dropped_all(&mut self) {
-        self.waiting.clear();
-        self.expired.clear();
     }
     fn set_active(&mut self, active: bool, _ctx: &mut ExecCtx<'_>) {
         if !active {
@@ -309,8 +289,14 @@ impl OpEngine for OsdOpsEngine {
         self.deliver(outs, &mut Vec::new());
         self.expired.keys().cloned().collect()
     }
-    fn expire_watches(&mut self, oid: &HObject, ctx: &mut ExecCtx<'_>) -> Option<Outcome> {
-        let keys = self.expired.remove(oid)?;
+    fn has_expired(&self, head: &HObject) -> bool {
+        self.expired.contains_key(head)
+    }
+    fn forget_expired(&mut self, head: &HObject) {
+        self.expired.remove(head);
+    }
+    fn expire_watches(&self, oid: &HObject, ctx: &mut ExecCtx<'_>) -> Option<Outcome> {
+        let keys = self.expired.get(oid)?;
         let op = ClientOp {
             session: SessionId(0),
             tid: 0,
@@ -327,8 +313,7 @@ impl OpEngine for OsdOpsEngine {
         };
         let obc = osd_ops::load_object_context(ctx.store, ctx.coll, oid).ok()?;
         let snapc = SnapContext::default();
-        let o = self.with_env(&op, ctx, &snapc, |env| osd_ops::remove_watches(env, &obc, &keys));
-        Some(self.outcome(&op, oid, o))
+        Some(self.with_env(oid, &op, ctx, &snapc, |env| osd_ops::remove_watches(env, &obc, keys)))
     }
     fn object_version(&self, store: &dyn ObjectStore, coll: CollId, oid: &HObject) -> Option<EVersion> {
         let attr = store.getattr(coll, oid, OI_ATTR).ok()??;

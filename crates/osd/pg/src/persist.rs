@@ -81,6 +81,12 @@ impl StoredInfo {
 pub fn meta_object(pgid: SpgId) -> HObject {
     HObject { hash: pgid.pg.seed, pool: pgid.pg.pool, snap: SnapId::HEAD, ..HObject::MIN }
 }
+/// Inside an attempt: reads all that a PG needs to queue `txn` with its metadata.
+pub(crate) fn prepare_change(store: &dyn ObjectStore, pgid: SpgId, txn: &Transaction) {
+    store.prepare(txn);
+    // Keys of the meta object are set and removed unseen. The attempt notes a miss.
+    let _ = store.stat(CollId::Pg(pgid), &meta_object(pgid));
+}
 /// Where big recovered objects are put together; never listed, removed at start.
 pub(crate) fn temp_object(pgid: SpgId, oid: &HObject) -> HObject {
     let mut name = b"recovering:".to_vec();

@@ -12,6 +12,7 @@ use crate::missing::Missing;
 use crate::msg::{Notify, PgMsg};
 use crate::persist::{self, MetaDelta, PgError};
 use crate::primary_state::{Incoming, Primary};
+use crate::stalled::Stalled;
 use objstore::{CollId, CommitToken, Fetch, ObjectStore, StoreError, Transaction, TxnOp};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -123,6 +124,10 @@ pub struct Pg {
     pub(crate) pending: VecDeque<Pending>,
     /// Peer messages from newer maps than ours.
     pub(crate) held: VecDeque<(OsdId, Epoch, PgMsg)>,
+    /// Peer messages that wait for the device, or behind one that does.
+    pub(crate) stalled: VecDeque<Stalled>,
+    /// Clients' reads that wait for the device while we do not lead.
+    pub(crate) member_reads: Vec<(Arc<ClientOp>, Fetch)>,
     /// State that only a primary has. It is emptied at each interval.
     pub(crate) primary: Primary,
     /// Ops that wait for the PG to serve, in arrival order.
@@ -221,6 +226,8 @@ impl Pg {
             past_dirty: false,
             pending: VecDeque::new(),
             held: VecDeque::new(),
+            stalled: VecDeque::new(),
+            member_reads: Vec::new(),
             primary: Primary::default(),
             waiting_for_active: VecDeque::new(),
             stable_to: EVersion::ZERO,
@@ -325,6 +332,9 @@ impl Pg {
 
     /// Reads of the device have ended: what waited for them goes on.
     fn fetched(&mut self, ctx: &mut PgCtx<'_>) {
+        self.resume_stalled(ctx);
+        self.resume_member_reads(ctx);
+        self.resume_fetched_ops(ctx);
         self.run_jobs(ctx);
     }
 
@@ -437,6 +447,7 @@ impl Pg {
         let pool = map.pool(self.pgid.pg.pool);
         if pool.is_none() {
             self.map = map;
+            self.release_stalled();
             self.remove_with_pool(ctx);
             return;
         }
@@ -531,7 +542,8 @@ impl Pg {
         let was = std::mem::take(&mut self.primary);
         self.drop_reservations(ctx);
         self.jobs.removal = None;
-        self.engine.dropped_all();
+        self.release_stalled();
+        self.waiting_for_active.extend(self.member_reads.drain(..).map(|(op, _)| op));
         self.set_engine_active(ctx, false);
         let mut txn = Transaction::new();
         for (oid, _) in std::mem::take(&mut self.incoming) {
@@ -587,10 +599,26 @@ impl Pg {
             self.held.push_back((from, epoch, msg));
             return;
         }
-        // Once for each message, whatever becomes of it.
+        self.handle_or_stall(ctx, from, epoch, msg);
+    }
+    /// Gives the message back when it has to wait for `fetch`. Nothing has changed then.
+    pub(crate) fn dispatch(
+        &mut self,
+        ctx: &mut PgCtx<'_>,
+        from: OsdId,
+        epoch: Epoch,
+        msg: PgMsg,
+        fetch: &mut Fetch,
+    ) -> Option<PgMsg> {
+        // Of an older interval, or an earlier life of the sender.
+        let stale = self.state == PgState::Gone || epoch < self.interval() || self.map.up_from(from) > epoch;
+        if !stale && matches!(&msg, PgMsg::RepOp(r) if !self.prepare_rep_op(ctx, r, fetch)) {
+            return Some(msg);
+        }
+        // Once for each change, whatever becomes of it.
         ctx.rooms.arrived_with(from, &msg);
-        if self.state == PgState::Gone || epoch < self.interval() || self.map.up_from(from) > epoch {
-            return; // of an older interval or an earlier life of the sender
+        if stale {
+            return None;
         }
         let from_primary = self.placement.acting_primary == Some(from) && from != self.whoami;
         let primary = self.is_primary();
@@ -626,6 +654,7 @@ impl Pg {
             PgMsg::ScanReply(s) if primary => self.on_scan_reply(ctx, from, s),
             _ => {} // from one who has no say in this interval
         }
+        None
     }
 
     pub(crate) fn stamp(&mut self, now: Utime) {

@@ -9,18 +9,18 @@
 //! - No object is changed while a member lacks it.
 
 use crate::api::{ClientOp, ClientReply, PgCtx, PgEffect, op_flags};
-use crate::engine::{ExecCtx, OpClass, Outcome};
+use crate::engine::{ExecCtx, Outcome, WatchEffects};
+use crate::growth::cost_of;
 use crate::log::{EntryKind, LogEntry};
+use crate::map::PoolView;
 use crate::msg::{PgMsg, RepOp, RepOpAck};
-use crate::persist::MetaDelta;
+use crate::persist::{MetaDelta, prepare_change};
 use crate::pg::{OnCommit, Pg, PgState};
-use crate::primary_state::{Copying, InFlight, Then};
+use crate::primary_state::{InFlight, Then};
 use crate::room::Cost;
+use crate::waiting::{Request, Wait};
 use bytes::Bytes;
-use messages::OpCode;
-use objstore::{StoreError, Transaction, TxnOp};
-use osd_ops::CopyResult;
-use std::collections::BTreeSet;
+use objstore::{Fetch, StoreError, Transaction, TxnOp, attempt};
 use std::sync::Arc;
 use types::{EVersion, Epoch, Errno, HObject, OsdId};
 
@@ -84,50 +84,17 @@ impl Pg {
 
     // ---- execution --------------------------------------------------------------------------------------
 
-    fn do_op(&mut self, ctx: &mut PgCtx<'_>, op: Arc<ClientOp>) {
-        let class = match self.engine.classify(&op) {
-            Ok(c) => c,
-            Err(e) => return self.refuse(ctx, &op, e),
-        };
-        if class.writes && !planted!(self.cfg, ForgetResends) && self.answer_resend(ctx, &op) {
-            return;
-        }
-        if class.pg_op {
-            return self.run(ctx, op, class);
-        }
-        let head = op.oid.head();
-        // The read of another primary's copy may overtake: two objects copied to each other would wait
-        // forever.
-        let fetch = !class.writes && op.ops.iter().any(|o| o.code == OpCode::COPY_GET);
-        let behind_copy = self.primary.copying.get(&head).is_some_and(|c| !Arc::ptr_eq(&c.op, &op));
-        if behind_copy && !fetch {
-            self.primary.waiting_for_object.entry(head).or_default().push_back(op);
-            return;
-        }
-        // The removal of an object does not wait for its recovery: in a full cluster that may never come.
-        let removes = class.frees_space && !self.is_in_recovery(&head) && !self.lacks_clones(&head);
-        let blocked = self.missing.contains_family(&head)
-            || (class.writes && !removes && self.is_degraded(&head))
-            || (!fetch && self.primary.waiting_for_object.contains_key(&head));
-        if blocked {
-            self.primary.urgent.insert(head.clone());
-            self.primary.waiting_for_object.entry(head.clone()).or_default().push_back(op);
-            self.kick_recovery(ctx);
-            return;
-        }
-        self.run(ctx, op, class);
-    }
-
     /// A write that we know: attaches to it or answers as before.
     fn answer_resend(&mut self, ctx: &mut PgCtx<'_>, op: &Arc<ClientOp>) -> bool {
-        if let Some(seq) = self.primary.by_reqid.get(&op.reqid).copied() {
-            let f = self.in_flight(seq).expect("indexed");
-            let Some(mut reply) = f.reply.clone() else { return false };
-            reply.op = op.clone();
-            f.then.push(Then::Reply(reply, None));
+        let Some(a) = self.log.answer_of(&op.reqid) else { return false };
+        let in_flight = &mut self.primary.in_flight;
+        let at = in_flight.partition_point(|f| f.version < a.version);
+        if let Some(f) = in_flight.get_mut(at).filter(|f| f.version == a.version)
+            && let Some(reply) = f.reply.clone()
+        {
+            f.then.push(Then::Reply(ClientReply { op: op.clone(), ..reply }, None));
             return true;
         }
-        let Some(a) = self.log.answer_of(&op.reqid) else { return false };
         assert!(a.version <= self.primary.committed_to, "an unanswered change of no op in flight");
         let mut reply = self.reply_of(op, a.return_code, a.op_returns);
         reply.outputs.resize(op.ops.len(), (0, Bytes::new()));
@@ -170,7 +137,8 @@ impl Pg {
         ctx: &mut PgCtx<'_>,
         f: impl FnOnce(&mut dyn crate::engine::OpEngine, &mut ExecCtx<'_>) -> R,
     ) -> R {
-        let pool = self.pool.clone().unwrap_or_default();
+        let no_pool = PoolView::default();
+        let pool = self.pool.as_ref().unwrap_or(&no_pool);
         let full = if pool.full_quota {
             Some(Errno::EDQUOT)
         } else if pool.full || self.map.cluster_full() {
@@ -181,6 +149,7 @@ impl Pg {
         let map = &self.map;
         let mut ex = ExecCtx {
             pgid: self.pgid,
+            is_primary: self.is_primary(),
             coll: self.coll,
             store: &*ctx.store,
             now: ctx.now,
@@ -205,68 +174,74 @@ impl Pg {
         self.with_exec(ctx, |engine, ex| engine.set_active(active, ex));
     }
 
-    /// The contents that an op waited for are here: the op goes on, then those behind it.
-    pub(crate) fn copied(&mut self, ctx: &mut PgCtx<'_>, op: Arc<ClientOp>, results: Vec<CopyResult>) {
-        let head = op.oid.head();
-        let Some(c) = self.primary.copying.get_mut(&head).filter(|c| Arc::ptr_eq(&c.op, &op)) else {
-            return; // of an older interval
-        };
-        if results.is_empty() {
-            self.primary.copying.remove(&head);
-        } else {
-            c.results = Some(results);
-            self.primary.waiting_for_object.entry(head.clone()).or_default().push_front(op);
-        }
-        if self.is_degraded(&head) || self.missing.contains_family(&head) {
-            self.primary.urgent.insert(head.clone());
-            self.kick_recovery(ctx);
-        }
-        self.object_ready(ctx, &head);
-    }
-    fn take_copies(&mut self, op: &Arc<ClientOp>) -> Vec<CopyResult> {
-        let head = op.oid.head();
-        match self.primary.copying.get(&head) {
-            Some(c) if Arc::ptr_eq(&c.op, op) => {
-                self.primary.copying.remove(&head).and_then(|c| c.results).unwrap_or_default()
-            }
-            _ => Vec::new(),
-        }
+    /// What the request would do now, and the room that it would take. `None` when that needs the device.
+    pub(crate) fn evaluate(&mut self, ctx: &mut PgCtx<'_>, request: &mut Request) -> Option<(Outcome, Cost)> {
+        let Request { op, class, fetch, copies, .. } = request;
+        self.with_exec(ctx, |engine, ex| {
+            ex.copies = std::mem::take(copies);
+            let evaluated = attempt(ex.store, fetch, || {
+                let o = engine.execute(op, ex);
+                if class.writes {
+                    prepare_change(ex.store, ex.pgid, &o.txn);
+                }
+                let cost = if class.frees_space { Cost::default() } else { cost_of(ex.store, op, &o) };
+                (o, cost)
+            });
+            *copies = std::mem::take(&mut ex.copies);
+            evaluated
+        })
     }
 
-    fn run(&mut self, ctx: &mut PgCtx<'_>, op: Arc<ClientOp>, class: OpClass) {
-        let writes = class.writes;
-        let copies = if self.primary.copying.is_empty() { Vec::new() } else { self.take_copies(&op) };
-        let mut o = self.with_exec(ctx, |engine, ex| {
-            ex.copies = copies;
-            engine.execute(&op, ex)
-        });
-        if o.watches_end {
-            self.expire_watches(ctx, &op.oid);
-            return self.run(ctx, op, class);
+    /// Runs a request whose turn it is, and says what it has to wait for.
+    pub(crate) fn run(&mut self, ctx: &mut PgCtx<'_>, head: &HObject, request: &mut Request) -> Option<Wait> {
+        let class = request.class;
+        if class.writes && !planted!(self.cfg, ForgetResends) && self.answer_resend(ctx, &request.op) {
+            return None;
         }
+        // The removal of an object does not wait for its recovery: in a full cluster that may never come.
+        let removes = class.frees_space && !self.is_in_recovery(head) && !self.lacks_clones(head);
+        if self.missing.contains_family(head) || (class.writes && !removes && self.is_degraded(head)) {
+            return Some(Wait::Recovery);
+        }
+        if self.engine.has_expired(head) && !self.remove_expired(ctx, head, &mut request.fetch) {
+            return Some(Wait::Device);
+        }
+        let Some((mut o, cost)) = self.evaluate(ctx, request) else { return Some(Wait::Device) };
+        if let Some(info) = o.unknown_watches {
+            self.with_exec(ctx, |engine, ex| engine.load_watches(head, &info, ex));
+            return self.run(ctx, head, request);
+        }
+        let op = &request.op;
         if !o.copy_from.is_empty() {
-            let requests = std::mem::take(&mut o.copy_from);
-            self.primary.copying.insert(op.oid.head(), Copying { op: op.clone(), results: None });
-            ctx.out.push(PgEffect::CopyFrom { op, requests });
-            return;
+            ctx.out.push(PgEffect::CopyFrom { op: op.clone(), requests: o.copy_from });
+            return Some(Wait::CopySource);
         }
         if o.drop_silently {
-            return;
+            return None;
         }
         if let Some(bad) = o.corrupt.take() {
             self.mark_corrupt(ctx, &bad);
-            let head = op.oid.head();
-            if self.missing.contains_family(&head) {
-                self.primary.urgent.insert(head.clone());
-                self.primary.waiting_for_object.entry(head).or_default().push_back(op);
-                self.kick_recovery(ctx);
-            } else {
-                self.refuse(ctx, &op, Errno::EIO);
+            if self.missing.contains_family(head) {
+                return Some(Wait::Recovery);
             }
-            return;
+            self.refuse(ctx, op, Errno::EIO);
+            return None;
         }
+        self.conclude(ctx, head, request, o, cost)
+    }
+
+    /// Answers a request that changes nothing, or submits its change.
+    fn conclude(
+        &mut self,
+        ctx: &mut PgCtx<'_>,
+        head: &HObject,
+        request: &Request,
+        mut o: Outcome,
+        cost: Cost,
+    ) -> Option<Wait> {
+        let (op, writes, notify_ids) = (&request.op, request.class.writes, o.notify_ids);
         let outputs = std::mem::take(&mut o.outputs);
-        let mut reply = self.reply_of(&op, o.result, outputs);
+        let mut reply = self.reply_of(op, o.result, outputs);
         reply.user_version = o.user_version;
         if o.entries.is_empty() && o.log_answer && writes {
             assert!(o.txn.is_empty(), "a change without a log entry");
@@ -282,11 +257,12 @@ impl Pg {
         if o.entries.is_empty() {
             assert!(o.txn.is_empty(), "a change without a log entry");
             self.info.counters.add(&o.delta);
+            self.engine.use_notify_ids(notify_ids);
             // The answer may rest on a change that is not durable yet.
-            let after = if op.oid.name.is_empty() {
+            let after = if request.class.pg_op {
                 self.primary.in_flight.back().map(|f| f.seq)
             } else {
-                self.primary.last_change.get(&op.oid.head()).copied()
+                self.primary.last_change.get(head).copied()
             };
             let after_commit = o.after_commit;
             let after = if planted!(self.cfg, ReadUndurable) { None } else { after };
@@ -294,36 +270,28 @@ impl Pg {
                 Some(f) => f.then.push(Then::Reply(reply, after_commit)),
                 None => self.answer(ctx, reply, after_commit),
             }
-            return;
+            return None;
         }
         assert!(writes, "an op that was classified as a read changes {}", op.oid);
-        if class.frees_space && self.is_lacking(&op.oid.head()) && !is_plain_removal(&o) {
+        if request.class.frees_space && self.is_lacking(head) && !is_plain_removal(&o) {
             // It keeps a clone, say: then members need the object.
-            o.after_commit.into_iter().for_each(|n| self.engine.dropped(n));
-            let head = op.oid.head();
-            self.primary.urgent.insert(head.clone());
-            self.primary.waiting_for_object.entry(head).or_default().push_front(op);
-            return self.kick_recovery(ctx);
+            return Some(Wait::Recovery);
         }
-        let cost = if class.frees_space { Cost::default() } else { self.cost_of(&*ctx.store, &op, &o) };
-        let after_commit = o.after_commit;
         let done = match self.has_room(ctx, cost, &o.entries) {
             true => self.submit(ctx, o, Some((op.clone(), reply)), cost, Vec::new()),
             false => Err(StoreError::Full),
         };
         match done {
-            Ok(()) => {}
-            Err(StoreError::Full) => {
-                after_commit.into_iter().for_each(|n| self.engine.dropped(n));
-                self.wait_for_room(ctx, op);
-            }
+            Ok(()) => self.engine.use_notify_ids(notify_ids),
+            Err(StoreError::Full) => return self.wait_for_room(ctx, op),
             Err(e) => ctx.out.push(PgEffect::StoreFailed(format!("pg {}: {e}", self.pgid))),
         }
+        None
     }
-    fn answer(&mut self, ctx: &mut PgCtx<'_>, reply: ClientReply, after_commit: Option<u64>) {
+    fn answer(&mut self, ctx: &mut PgCtx<'_>, reply: ClientReply, after_commit: Option<Box<WatchEffects>>) {
         ctx.out.push(PgEffect::ReplyClient(reply));
-        if let Some(n) = after_commit {
-            self.engine.committed(n, ctx.uptime(), ctx.out);
+        if let Some(effects) = after_commit {
+            self.engine.committed(*effects, ctx.uptime(), ctx.out);
         }
     }
 
@@ -379,7 +347,8 @@ impl Pg {
             self.queue(ctx, Transaction::new(), meta, Vec::new());
         }
 
-        let heads: BTreeSet<HObject> = o.entries.iter().map(|e| e.oid.head()).collect();
+        let mut heads: Vec<HObject> = o.entries.iter().map(|e| e.oid.head()).collect();
+        heads.dedup();
         self.primary.told_stable = self.stable_for_members(ctx);
         // A backfill target may hold the removed object from an earlier time, and it may be full of such
         // ones.
@@ -418,11 +387,9 @@ impl Pg {
         for h in &heads {
             self.primary.last_change.insert(h.clone(), seq);
         }
-        let mut waiting = self.primary.members.clone();
-        waiting.insert(self.whoami);
+        let waiting = self.primary.members.iter().copied().chain([self.whoami]).collect();
         let (op, reply) = match request {
             Some((op, mut reply)) => {
-                self.primary.by_reqid.insert(op.reqid, seq);
                 (reply.version, reply.user_version) = (version, o.user_version);
                 (Some(op), Some(reply))
             }
@@ -463,7 +430,7 @@ impl Pg {
     pub(crate) fn op_acked(&mut self, ctx: &mut PgCtx<'_>, from: OsdId, seq: u64) {
         let early = planted!(self.cfg, AnswerBeforeAll);
         let Some(f) = self.in_flight(seq) else { return };
-        f.waiting.remove(&from);
+        f.waiting.retain(|osd| *osd != from);
         if early && f.waiting.len() == 1 {
             f.waiting.clear();
         }
@@ -480,13 +447,10 @@ impl Pg {
                 self.primary.last_change.remove(h);
             }
         }
-        if let Some(op) = &f.op {
-            self.primary.by_reqid.remove(&op.reqid);
-        }
         if let Some(reply) = f.reply {
             self.answer(ctx, reply, f.after_commit);
-        } else if let Some(n) = f.after_commit {
-            self.engine.committed(n, ctx.uptime(), ctx.out);
+        } else if let Some(effects) = f.after_commit {
+            self.engine.committed(*effects, ctx.uptime(), ctx.out);
         }
         for t in f.then {
             match t {
@@ -499,39 +463,6 @@ impl Pg {
         }
         if !self.primary.backfills.is_empty() || f.fills_gaps {
             self.kick_recovery(ctx);
-        }
-    }
-
-    /// An object became whole here, or everywhere: its waiting ops go on.
-    pub(crate) fn object_ready(&mut self, ctx: &mut PgCtx<'_>, head: &HObject) {
-        if self.missing.contains_family(head) {
-            return;
-        }
-        let degraded = self.is_degraded(head);
-        if !degraded {
-            self.primary.urgent.remove(head);
-        }
-        if self.primary.waiting_for_object.contains_key(head) && !self.may_answer(ctx) {
-            return self.run_with_lease(head);
-        }
-        let Some(mut ops) = self.primary.waiting_for_object.remove(head) else { return };
-        while let Some(op) = ops.front() {
-            // Reads need our copy only; the first write keeps its place and all behind it.
-            if degraded && self.engine.classify(op).is_ok_and(|c| c.writes) {
-                break;
-            }
-            let op = ops.pop_front().expect("just seen");
-            self.do_op(ctx, op);
-            if let Some(again) = self.primary.waiting_for_object.remove(head) {
-                // It found the object wanting again.
-                for op in again.into_iter().rev() {
-                    ops.push_front(op);
-                }
-                break;
-            }
-        }
-        if !ops.is_empty() {
-            self.primary.waiting_for_object.insert(head.clone(), ops);
         }
     }
 
@@ -577,16 +508,32 @@ impl Pg {
             }
         }
     }
+    /// After a miss the next tick tries again, or the next op on the object.
     fn expire_watches(&mut self, ctx: &mut PgCtx<'_>, oid: &HObject) {
         let head = oid.head();
-        if self.missing.contains_family(&head) || self.is_degraded(&head) {
-            return; // the registry says it again
+        let mut fetch = self.primary.expiring.remove(&head).unwrap_or_else(|| Fetch::new(self.coll));
+        if fetch.is_pending() || !self.remove_expired(ctx, &head, &mut fetch) {
+            self.primary.expiring.insert(head, fetch);
         }
-        if let Some(o) = self.with_exec(ctx, |engine, ex| engine.expire_watches(&head, ex))
-            && !o.entries.is_empty()
+    }
+    /// Takes expired watches off an object. False when that needs the device.
+    fn remove_expired(&mut self, ctx: &mut PgCtx<'_>, head: &HObject, fetch: &mut Fetch) -> bool {
+        if self.missing.contains_family(head) || self.is_degraded(head) {
+            return true; // the engine says it again
+        }
+        let change = self.with_exec(ctx, |engine, ex| {
+            attempt(ex.store, fetch, || {
+                engine.expire_watches(head, ex).inspect(|o| prepare_change(ex.store, ex.pgid, &o.txn))
+            })
+        });
+        let Some(change) = change else { return false };
+        self.engine.forget_expired(head);
+        self.primary.expiring.remove(head);
+        if let Some(o) = change.filter(|o| !o.entries.is_empty())
             && let Err(e) = self.submit(ctx, o, None, Cost::default(), Vec::new())
         {
             ctx.out.push(PgEffect::ClusterLog { error: false, text: format!("pg {}: {e}", self.pgid) });
         }
+        true
     }
 }

@@ -4,15 +4,17 @@
 //! right to answer clients. The duties themselves are elsewhere.
 
 use crate::api::{ClientOp, ClientReply};
+use crate::engine::WatchEffects;
 use crate::info::PgInfo;
 use crate::lease::Promise;
 use crate::missing::Missing;
+use crate::waiting::Waiting;
 use bytes::Bytes;
-use osd_ops::CopyResult;
+use objstore::Fetch;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
-use types::{EVersion, Epoch, HObject, OsdId, ReqId, SnapId};
+use types::{EVersion, Epoch, HObject, OsdId, SnapId};
 
 /// A change on its way.
 pub(crate) struct InFlight {
@@ -20,27 +22,22 @@ pub(crate) struct InFlight {
     /// The PG's version with it.
     pub version: EVersion,
     /// Members (we included) that have not committed it.
-    pub waiting: BTreeSet<OsdId>,
+    pub waiting: Vec<OsdId>,
     /// Heads it touches.
-    pub heads: BTreeSet<HObject>,
+    pub heads: Vec<HObject>,
     /// The request and its answer.
     pub op: Option<Arc<ClientOp>>,
     pub reply: Option<ClientReply>,
-    pub after_commit: Option<u64>,
+    pub after_commit: Option<Box<WatchEffects>>,
     /// It removes an object that a member lacked: until it is durable, the PG is not clean.
     pub fills_gaps: bool,
     /// Tasks for the time when it is durable everywhere, after its own reply.
     pub then: Vec<Then>,
 }
-/// An op that waits for other objects' contents. Other ops on its head wait behind it.
-pub(crate) struct Copying {
-    pub op: Arc<ClientOp>,
-    pub results: Option<Vec<CopyResult>>,
-}
 /// Something that waits for a change.
 pub(crate) enum Then {
     /// A reply, and engine work to do with it.
-    Reply(ClientReply, Option<u64>),
+    Reply(ClientReply, Option<Box<WatchEffects>>),
     /// Snap trimming may go on.
     SnapTrim,
 }
@@ -66,17 +63,15 @@ pub(crate) struct Primary {
 
     pub next_seq: u64,
     pub in_flight: VecDeque<InFlight>,
-    pub by_reqid: BTreeMap<ReqId, u64>,
     /// Last change in flight of each head.
     pub last_change: BTreeMap<HObject, u64>,
     /// All members have committed up to here.
     pub committed_to: EVersion,
     /// The last `committed_to` that members were told.
     pub told_stable: EVersion,
-    /// Ops that wait for a head to be recovered, in order.
-    pub waiting_for_object: BTreeMap<HObject, VecDeque<Arc<ClientOp>>>,
-
-    pub copying: BTreeMap<HObject, Copying>,
+    pub waiting: Waiting,
+    /// The reads that the removal of expired watches waits for.
+    pub expiring: BTreeMap<HObject, Fetch>,
 
     pub recovering: BTreeMap<HObject, Recovering>,
     /// Objects that clients wait for.
@@ -110,11 +105,7 @@ impl Primary {
                 }
             }
         }
-        // One whose contents are here may also wait for its object to be recovered.
-        let waits =
-            |op: &Arc<ClientOp>| self.waiting_for_object.values().flatten().any(|o| Arc::ptr_eq(o, op));
-        out.extend(self.copying.into_values().map(|c| c.op).filter(|op| !waits(op)));
-        out.extend(self.waiting_for_object.into_values().flatten());
+        out.extend(self.waiting.into_ops());
         out.extend(waiting);
         out
     }

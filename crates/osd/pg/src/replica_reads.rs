@@ -13,6 +13,7 @@ use crate::api::{ClientOp, ClientReply, PgCtx, PgEffect, op_flags};
 use crate::engine::Outcome;
 use crate::pg::{Pg, PgState};
 use messages::OpCode;
+use objstore::{Fetch, attempt};
 use std::sync::Arc;
 use types::{EVersion, Errno, HObject, OsdId};
 
@@ -20,10 +21,7 @@ impl Pg {
     /// A client asks us, and we do not lead.
     pub(crate) fn op_at_member(&mut self, ctx: &mut PgCtx<'_>, op: &Arc<ClientOp>) {
         if op.accepts_any_copy() {
-            match self.read_here(ctx, op) {
-                Some(reply) => ctx.out.push(PgEffect::ReplyClient(reply)),
-                None => self.refuse(ctx, op, Errno::EAGAIN),
-            }
+            self.read_here(ctx, op, Fetch::new(self.coll));
         } else if op.epoch >= self.map.epoch() {
             // The client has our map and takes us for the primary all the same: no newer map will tell it
             // better.
@@ -33,28 +31,42 @@ impl Pg {
         // does that).
     }
 
-    /// The answer, when we may give one.
-    fn read_here(&mut self, ctx: &mut PgCtx<'_>, op: &Arc<ClientOp>) -> Option<ClientReply> {
-        let class = self.engine.classify(op).ok()?;
+    /// Answers a read, sends its client to the primary, or waits for the device.
+    fn read_here(&mut self, ctx: &mut PgCtx<'_>, op: &Arc<ClientOp>, mut fetch: Fetch) {
+        if !self.may_read_here(ctx, op) {
+            return self.refuse(ctx, op, Errno::EAGAIN);
+        }
+        match self.with_exec(ctx, |engine, ex| attempt(ex.store, &mut fetch, || engine.execute(op, ex))) {
+            None => self.member_reads.push((op.clone(), fetch)),
+            Some(o) if is_answer(&o) => {
+                let reply =
+                    ClientReply { user_version: o.user_version, ..self.reply_of(op, o.result, o.outputs) };
+                ctx.out.push(PgEffect::ReplyClient(reply));
+            }
+            Some(_) => self.refuse(ctx, op, Errno::EAGAIN),
+        }
+    }
+    /// Reads of the device have ended. A client's read that waited for them meets all conditions anew.
+    pub(crate) fn resume_member_reads(&mut self, ctx: &mut PgCtx<'_>) {
+        let ready: Vec<_> = self.member_reads.extract_if(.., |(_, fetch)| !fetch.is_pending()).collect();
+        for (op, fetch) in ready {
+            self.read_here(ctx, &op, fetch);
+        }
+    }
+
+    fn may_read_here(&self, ctx: &mut PgCtx<'_>, op: &ClientOp) -> bool {
+        let Ok(class) = self.engine.classify(op) else { return false };
         // Watches are the primary's; so is the order between reads and writes.
         let of_primary = |c: OpCode| matches!(c, OpCode::NOTIFY | OpCode::LIST_WATCHERS | OpCode::COPY_GET);
         let plain = !class.writes && !class.pg_op && op.flags & op_flags::RWORDERED == 0;
         if !plain || op.ops.iter().any(|o| of_primary(o.code)) {
-            return None;
+            return false;
         }
         let head = op.oid.head();
-        if !self.serves_reads() || self.missing.contains_family(&head) || !self.is_stable(&head) {
-            return None;
-        }
-        if !self.has_leases(ctx) {
-            return None;
-        }
-        let mut o = self.with_exec(ctx, |engine, ex| engine.execute(op, ex));
-        if !is_answer(&o) {
-            return None;
-        }
-        let outputs = std::mem::take(&mut o.outputs);
-        Some(ClientReply { user_version: o.user_version, ..self.reply_of(op, o.result, outputs) })
+        self.serves_reads()
+            && !self.missing.contains_family(&head)
+            && self.is_stable(&head)
+            && self.has_leases(ctx)
     }
 
     /// We are an active, whole member, and the primary has said that it serves.
@@ -110,7 +122,7 @@ impl Pg {
 
 /// False for an outcome by which the engine asks its PG for something first: only the primary can do that.
 fn is_answer(o: &Outcome) -> bool {
-    let asks = o.corrupt.is_some() || o.watches_end || o.drop_silently;
+    let asks = o.corrupt.is_some() || o.drop_silently;
     !asks && o.entries.is_empty() && o.copy_from.is_empty()
 }
 
@@ -124,8 +136,6 @@ mod tests {
         assert!(is_answer(&Outcome { result: -2, ..Outcome::default() }));
         for o in [
             Outcome { corrupt: Some(HObject::MIN), ..Outcome::default() },
-            // Watches of a blocklisted client were found.
-            Outcome { watches_end: true, ..Outcome::default() },
             Outcome { drop_silently: true, ..Outcome::default() },
             Outcome { entries: vec![LogEntry::default()], ..Outcome::default() },
         ] {

@@ -154,7 +154,14 @@ impl World {
         self.stats.ops += 1;
         let name = &op.name;
         let checked = if op.write {
-            let checked = self.oracle.answer_write(name, op.ask, answer.result);
+            // In a full pool, deletions pass the writes that the client holds back.
+            let passed = |o: &&Op| o.write && o.name == *name && o.ask < op.ask && !self.work.large;
+            let checked = match self.clients[c].ops.values().find(passed) {
+                Some(earlier) => {
+                    Err(format!("{name}: it has overtaken the same client's write {}", earlier.ask))
+                }
+                None => self.oracle.answer_write(name, op.ask, answer.result),
+            };
             self.write_acknowledged();
             checked
         } else {

@@ -17,6 +17,7 @@ Runs N seeds (500), each a whole cluster with faults on one thread, from seed S 
 --inject BUG     puts a bug in on purpose: exits 0 when it is found, 1 when it is not. Bugs: ack-before-sync,
                  serve-without-lease, no-wait-for-leases, replica-shows-uncommitted, replica-without-lease,
                  no-wait-for-replicas, ignore-reservations, leak-reservation, scrub-ignores-writes,
+                 overtake-fetch,
                  split-forgets-requests, split-forgets-missing, merge-forgets-requests, merge-trusts-old-copy
 --only FAULT     only this kind of fault, named as in the summary
 --resize         PGs split and merge in every run, not only in a third of them
@@ -103,6 +104,7 @@ fn main() -> ExitCode {
     let (mut messages, mut compared) = (0, 0);
     let (mut scrubs, mut repairs) = (0, 0);
     let mut faults: BTreeMap<&str, u64> = BTreeMap::new();
+    let mut blocking: BTreeMap<&str, u64> = BTreeMap::new();
     std::thread::scope(|scope| {
         for _ in 0..args.threads {
             let (tx, next, args) = (tx.clone(), &next, &args);
@@ -129,6 +131,9 @@ fn main() -> ExitCode {
             repairs += o.stats.repairs;
             for (k, n) in &o.stats.faults {
                 *faults.entry(k).or_default() += n;
+            }
+            for (k, n) in &o.stats.blocking_reads {
+                *blocking.entry(k).or_default() += n;
             }
             if args.one {
                 println!(
@@ -172,6 +177,7 @@ fn main() -> ExitCode {
     );
     let list: Vec<String> = faults.iter().map(|(k, n)| format!("{k} {n}")).collect();
     println!("faults: {}", if list.is_empty() { "none".to_owned() } else { list.join(", ") });
+    println!("blocking reads after the mount: {blocking:?}");
     failed.sort_by_key(|o| o.seed);
     if args.opts.inject.is_some() {
         return match failed.first() {

@@ -60,6 +60,18 @@ fn store_config() -> StoreConfig {
     }
 }
 
+/// The name under which an event's blocking reads are counted.
+fn event_kind(event: &OsdEvent) -> &'static str {
+    match event {
+        OsdEvent::Message { net: Net::Public, .. } => "client message",
+        OsdEvent::Message { net: Net::Cluster, .. } => "peer message",
+        OsdEvent::Committed(_) => "commit",
+        OsdEvent::Fetched(_) => "fetch",
+        OsdEvent::Tick => "tick",
+        _ => "other",
+    }
+}
+
 impl World {
     /// Starts an OSD's process; nothing when it runs.
     pub fn start_osd(&mut self, i: usize) {
@@ -113,6 +125,7 @@ impl World {
             Some(Inject::NoWaitForReplicas) => Some(pg::Planted::NoWaitForReplicas),
             Some(Inject::IgnoreReservations) => Some(pg::Planted::IgnoreReservations),
             Some(Inject::LeakReservation) => Some(pg::Planted::LeakReservation),
+            Some(Inject::OvertakeFetch) => Some(pg::Planted::OvertakeFetch),
             Some(Inject::AckBeforeSync) | None => None,
         };
         let mut dice = Dice::stream(self.rng.roll(), 7);
@@ -172,7 +185,13 @@ impl World {
         let now = (self.utime(), self.mono(i));
         let Some(run) = self.osds[i].run.as_mut() else { return };
         let mut effects = Vec::new();
+        let (kind, before) = (event_kind(&event), run.store.store.counters().blocking_reads);
         run.core.handle(now, event, &mut run.store, &mut effects);
+        let blocked = run.store.store.counters().blocking_reads - before;
+        if blocked > 0 {
+            *self.stats.blocking_reads.entry(kind).or_default() += blocked;
+            self.trace.line(self.now, || format!("osd.{i} blocks for {blocked} reads: {kind}"));
+        }
         for e in effects {
             self.osd_effect(i, e);
         }

@@ -70,6 +70,8 @@ pub enum Inject {
     IgnoreReservations,
     /// A member keeps its slot for the primary when the interval ends.
     LeakReservation,
+    /// An operation overtakes one of its object that waits for the disk.
+    OvertakeFetch,
 }
 
 impl Inject {
@@ -88,6 +90,7 @@ impl Inject {
         ("no-wait-for-replicas", Inject::NoWaitForReplicas),
         ("ignore-reservations", Inject::IgnoreReservations),
         ("leak-reservation", Inject::LeakReservation),
+        ("overtake-fetch", Inject::OvertakeFetch),
     ];
 }
 
@@ -159,6 +162,8 @@ pub struct Stats {
     pub messages: u64,
     /// Faults by kind.
     pub faults: BTreeMap<&'static str, u64>,
+    /// Reads for which an OSD's thread waited after its start, by the kind of event.
+    pub blocking_reads: BTreeMap<&'static str, u64>,
     /// Newest map.
     pub epochs: u64,
     /// Objects compared between replicas.

@@ -1,0 +1,80 @@
+//! Messages of other copies that wait for this OSD's device.
+//!
+//! Invariant: a PG handles its messages in order, so all that arrive wait behind the first that missed. The
+//! changes among them start their reads at once.
+
+use crate::api::PgCtx;
+use crate::msg::{PgMsg, RepOp};
+use crate::persist::prepare_change;
+use crate::pg::Pg;
+use objstore::{Fetch, attempt};
+use types::{Epoch, OsdId};
+
+/// So many waiting messages start their reads before their turn.
+const PREFETCH_MESSAGES: usize = 64;
+
+/// A message that has changed nothing yet.
+pub(crate) struct Stalled {
+    from: OsdId,
+    epoch: Epoch,
+    msg: PgMsg,
+    fetch: Fetch,
+    /// All that it reads was in memory.
+    prefetched: bool,
+}
+
+impl Pg {
+    /// Handles a message of a map that we have, now or when its turn comes.
+    pub(crate) fn handle_or_stall(&mut self, ctx: &mut PgCtx<'_>, from: OsdId, epoch: Epoch, msg: PgMsg) {
+        let mut fetch = Fetch::new(self.coll);
+        let left = match self.stalled.is_empty() {
+            true => self.dispatch(ctx, from, epoch, msg, &mut fetch),
+            false => Some(msg),
+        };
+        if let Some(msg) = left {
+            self.stalled.push_back(Stalled { from, epoch, msg, fetch, prefetched: false });
+            self.prefetch_stalled(ctx);
+        }
+    }
+
+    /// Reads of the device have ended.
+    pub(crate) fn resume_stalled(&mut self, ctx: &mut PgCtx<'_>) {
+        if self.reset_due {
+            return;
+        }
+        while self.stalled.front().is_some_and(|s| !s.fetch.is_pending()) {
+            let mut first = self.stalled.pop_front().expect("just seen");
+            if let Some(msg) = self.dispatch(ctx, first.from, first.epoch, first.msg, &mut first.fetch) {
+                self.stalled.push_front(Stalled { msg, ..first });
+                break;
+            }
+        }
+        self.prefetch_stalled(ctx);
+    }
+
+    fn prefetch_stalled(&mut self, ctx: &PgCtx<'_>) {
+        let mut stalled = std::mem::take(&mut self.stalled);
+        for s in stalled.iter_mut().skip(1).take(PREFETCH_MESSAGES) {
+            if let PgMsg::RepOp(r) = &s.msg
+                && !s.prefetched
+                && !s.fetch.is_pending()
+            {
+                s.prefetched = self.prepare_rep_op(ctx, r, &mut s.fetch);
+            }
+        }
+        self.stalled = stalled;
+    }
+
+    /// True when the change can be applied without waiting for the device.
+    pub(crate) fn prepare_rep_op(&self, ctx: &PgCtx<'_>, r: &RepOp, fetch: &mut Fetch) -> bool {
+        let store = &*ctx.store;
+        attempt(store, fetch, || prepare_change(store, self.pgid, &r.txn)).is_some()
+    }
+
+    /// The interval or the copy ends: what waited is judged anew, with the messages that are held for a map.
+    pub(crate) fn release_stalled(&mut self) {
+        for s in std::mem::take(&mut self.stalled).into_iter().rev() {
+            self.held.push_front((s.from, s.epoch, s.msg));
+        }
+    }
+}

@@ -1,0 +1,193 @@
+//! Clients' operations that wait at the primary: for the device, the source of a copy, recovery or room. Each
+//! object has one queue, and an operation that goes on runs again from its start.
+//!
+//! Invariants:
+//! - The operations of an object run in their order of arrival. Only a plain read passes others, and only plain
+//!   reads that wait for the device. The read of another primary's copy-from goes first.
+//! - A run that ends in waiting has changed nothing.
+//! - Each run checks the lease, the blocklist and the log of answered requests anew.
+
+use crate::api::{ClientOp, PgCtx};
+use crate::engine::OpClass;
+use crate::pg::Pg;
+use objstore::Fetch;
+use osd_ops::CopyResult;
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use types::{EntityType, Errno, HObject};
+
+/// So many operations of a queue start their reads before their turn.
+const PREFETCH_OPS: usize = 64;
+
+/// What an operation waits for.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Wait {
+    /// The operations in front of it; `prefetched` once all that it reads was in memory.
+    Turn { prefetched: bool },
+    /// Its [`Fetch`].
+    Device,
+    /// The contents of other objects.
+    CopySource,
+    /// A copy of its object, here or at a member.
+    Recovery,
+    /// A promise of room.
+    Room,
+}
+
+/// A client's operation, with what it has gathered so far.
+pub(crate) struct Request {
+    pub op: Arc<ClientOp>,
+    pub class: OpClass,
+    pub fetch: Fetch,
+    pub copies: Vec<CopyResult>,
+    wait: Wait,
+}
+
+impl Request {
+    /// The key of its queue. Listings share one.
+    fn head(&self) -> HObject {
+        if self.class.pg_op { HObject::MIN } else { self.op.oid.head() }
+    }
+    fn may_pass(&self, other: &Request) -> bool {
+        self.class.plain_read && other.class.plain_read && other.wait == Wait::Device
+    }
+    fn needs_prefetch(&self) -> bool {
+        self.wait == Wait::Turn { prefetched: false } && !self.fetch.is_pending()
+    }
+}
+
+/// The queues, by head. None is empty.
+#[derive(Default)]
+pub(crate) struct Waiting(BTreeMap<HObject, VecDeque<Request>>);
+
+impl Waiting {
+    /// All operations, each object's in order.
+    pub fn into_ops(self) -> impl Iterator<Item = Arc<ClientOp>> {
+        self.0.into_values().flatten().map(|r| r.op)
+    }
+}
+
+impl Pg {
+    /// Runs an operation, or queues it. The caller has made sure that clients may be answered.
+    pub(crate) fn do_op(&mut self, ctx: &mut PgCtx<'_>, op: Arc<ClientOp>) {
+        let class = match self.engine.classify(&op) {
+            Ok(c) => c,
+            Err(e) => return self.refuse(ctx, &op, e),
+        };
+        let (fetch, wait) = (Fetch::new(self.coll), Wait::Turn { prefetched: false });
+        let mut request = Request { op, class, fetch, copies: Vec::new(), wait };
+        let head = request.head();
+        let overtakes = |ahead: &Request| {
+            request.may_pass(ahead) || (planted!(self.cfg, OvertakeFetch) && ahead.wait == Wait::Device)
+        };
+        // Two objects that are copied to each other would wait forever if the copies' reads took their turn.
+        let runs =
+            class.copy_source || self.primary.waiting.0.get(&head).is_none_or(|q| q.iter().all(overtakes));
+        if runs && !self.step(ctx, &head, &mut request) {
+            return;
+        }
+        let mut queue = self.primary.waiting.0.remove(&head).unwrap_or_default();
+        if class.copy_source {
+            queue.push_front(request);
+        } else {
+            queue.push_back(request);
+        }
+        self.park(ctx, &head, queue);
+    }
+
+    /// Runs a request whose turn it is. True when it waits.
+    fn step(&mut self, ctx: &mut PgCtx<'_>, head: &HObject, request: &mut Request) -> bool {
+        let wait = if request.wait == Wait::CopySource {
+            Some(Wait::CopySource)
+        } else if request.fetch.is_pending() {
+            Some(Wait::Device)
+        } else {
+            self.run(ctx, head, request)
+        };
+        let Some(wait) = wait else { return false };
+        if wait != Wait::Device {
+            // This wait may be long, and what was fetched takes memory.
+            request.fetch = Fetch::new(self.coll);
+        }
+        request.wait = wait;
+        true
+    }
+
+    /// Puts a queue back, and starts what its first operation waits for.
+    fn park(&mut self, ctx: &mut PgCtx<'_>, head: &HObject, mut queue: VecDeque<Request>) {
+        let Some(wait) = queue.front().map(|r| r.wait) else { return };
+        if wait == Wait::Device {
+            for request in queue.iter_mut().take(PREFETCH_OPS).filter(|r| r.needs_prefetch()) {
+                request.wait = Wait::Turn { prefetched: self.evaluate(ctx, request).is_some() };
+            }
+        }
+        self.primary.waiting.0.insert(head.clone(), queue);
+        // Recovery may come back to this queue at once, so it starts last.
+        if wait == Wait::Recovery && self.primary.urgent.insert(head.clone()) {
+            self.kick_recovery(ctx);
+        }
+    }
+
+    /// Runs the waiting operations of an object, as far as they can go.
+    fn advance(&mut self, ctx: &mut PgCtx<'_>, head: &HObject) {
+        if !self.primary.waiting.0.contains_key(head) {
+            return;
+        }
+        if !self.may_answer(ctx) {
+            return self.run_with_lease(head);
+        }
+        let mut queue = self.primary.waiting.0.remove(head).unwrap_or_default();
+        // Those before `at` go on waiting. If the last of them may be passed, all may.
+        let mut at = 0;
+        while at < queue.len() && (at == 0 || queue[at].may_pass(&queue[at - 1])) {
+            let op = &queue[at].op;
+            if op.reqid.name.kind == EntityType::CLIENT && self.map.is_blocklisted(&op.addr) {
+                self.refuse(ctx, op, Errno::ESHUTDOWN);
+            } else if self.step(ctx, head, &mut queue[at]) {
+                at += 1;
+                continue;
+            }
+            queue.remove(at);
+        }
+        self.park(ctx, head, queue);
+    }
+
+    /// Reads of the device have ended.
+    pub(crate) fn resume_fetched_ops(&mut self, ctx: &mut PgCtx<'_>) {
+        let arrived = |(at, r): (usize, &Request)| {
+            (r.wait == Wait::Device && !r.fetch.is_pending()) || (at < PREFETCH_OPS && r.needs_prefetch())
+        };
+        let queues = self.primary.waiting.0.iter();
+        let ready = queues.filter(|(_, q)| q[0].wait == Wait::Device && q.iter().enumerate().any(arrived));
+        for head in ready.map(|(head, _)| head.clone()).collect::<Vec<_>>() {
+            self.advance(ctx, &head);
+        }
+    }
+
+    /// The contents that an operation waited for are here. Without any, its client is gone.
+    pub(crate) fn copied(&mut self, ctx: &mut PgCtx<'_>, op: Arc<ClientOp>, results: Vec<CopyResult>) {
+        let head = op.oid.head();
+        let Some(queue) = self.primary.waiting.0.get_mut(&head) else { return };
+        let Some(at) = queue.iter().position(|r| r.wait == Wait::CopySource && Arc::ptr_eq(&r.op, &op))
+        else {
+            return; // of an older interval
+        };
+        if results.is_empty() {
+            queue.remove(at);
+        } else {
+            (queue[at].copies, queue[at].wait) = (results, Wait::Turn { prefetched: false });
+        }
+        if queue.is_empty() {
+            self.primary.waiting.0.remove(&head);
+        }
+        self.advance(ctx, &head);
+    }
+
+    /// An object became whole here or everywhere, or there is room or a lease: its operations go on.
+    pub(crate) fn object_ready(&mut self, ctx: &mut PgCtx<'_>, head: &HObject) {
+        if !self.missing.contains_family(head) && !self.is_degraded(head) {
+            self.primary.urgent.remove(head);
+        }
+        self.advance(ctx, head);
+    }
+}
