@@ -230,11 +230,10 @@ impl OsdCore {
             ("osd_op_history_slow_op_threshold", secs(self.tracker.history.slow_threshold)),
             ("osd_map_message_max", c.map_message_max.to_string()),
             ("osd_map_cache_size", c.map_cache.to_string()),
-            ("osd_min_pg_log_entries", c.pg.min_log_entries.to_string()),
-            ("osd_max_pg_log_entries", c.pg.max_log_entries.to_string()),
         ]
         .into_iter()
         .chain(self.pacing_options())
+        .chain(c.pg.clone().log_options().map(|(k, v)| (k, v.to_string())))
         .chain(c.limits.clone().options().map(|(k, v)| (k, v.to_string())))
         .chain(self.scrubs.config.options())
         .map(|(k, v)| (k.to_owned(), v))
@@ -264,6 +263,12 @@ impl OsdCore {
             let stored = types::options::find(name).and_then(|o| types::options::check(&o, value).ok());
             *limit = stored.and_then(|v| v.parse().ok()).ok_or_else(bad)?;
             self.pgs.values_mut().for_each(|s| s.pg.set_limits(&self.cfg.limits));
+            return Ok(());
+        }
+        if let Some((_, limit)) = self.cfg.pg.log_options().into_iter().find(|(k, _)| *k == name) {
+            let stored = types::options::find(name).and_then(|o| types::options::check(&o, value).ok());
+            *limit = stored.and_then(|v| v.parse().ok()).ok_or_else(bad)?;
+            self.pgs.values_mut().for_each(|s| s.pg.set_log_limits(&self.cfg.pg));
             return Ok(());
         }
         let count = || value.parse::<u64>().ok().filter(|v| *v > 0).ok_or_else(bad);

@@ -105,6 +105,8 @@ pub struct OsdCore {
     pub(crate) acks: BTreeMap<OsdId, Vec<pg::PgAck>>,
     /// A PG was removed in this event.
     pub(crate) pg_dropped: bool,
+    /// Empty; kept for its memory.
+    pub(crate) pg_effects: Vec<pg::PgEffect>,
     /// PGs to create, when the map that the order speaks of is not here yet.
     pub(crate) creates_waiting: Option<messages::MOsdPgCreate2>,
     /// Announced merges that we report on, by source.
@@ -252,6 +254,7 @@ impl OsdCore {
             held: VecDeque::new(),
             acks: BTreeMap::new(),
             pg_dropped: false,
+            pg_effects: Vec::new(),
             creates_waiting: None,
             premerges: BTreeMap::new(),
             cluster_oldest: Epoch(0),

@@ -58,7 +58,7 @@ impl OsdCore {
     /// Gives a PG one event and carries out what it wants.
     pub(crate) fn pg_event(&mut self, pgid: SpgId, event: PgEvent, store: &mut dyn ObjectStore) {
         let Some(slot) = self.pgs.get_mut(&pgid) else { return };
-        let mut effects = Vec::new();
+        let mut effects = std::mem::take(&mut self.pg_effects);
         let before = self.next_token;
         let mut ctx = PgCtx {
             now: self.now,
@@ -74,21 +74,23 @@ impl OsdCore {
             out: &mut effects,
         };
         slot.pg.handle(&mut ctx, event);
+        let removed = slot.pg.state() == pg::PgState::Gone;
         self.pg_done(pgid, before, effects);
-        if self.pgs.get(&pgid).is_some_and(|s| s.gone_at.is_some_and(|t| !s.pg.has_pending(t))) {
+        if removed && self.pgs.get(&pgid).is_some_and(|s| s.gone_at.is_some_and(|t| !s.pg.has_pending(t))) {
             self.pgs.remove(&pgid);
             self.pg_dropped = true;
         }
     }
 
     /// Claims the tokens that a PG drew and carries out its effects.
-    fn pg_done(&mut self, pgid: SpgId, before: u64, effects: Vec<PgEffect>) {
+    fn pg_done(&mut self, pgid: SpgId, before: u64, mut effects: Vec<PgEffect>) {
         for token in before + 1..=self.next_token {
             self.tokens.push_back((CommitToken(token), TokenOwner::Pg(pgid)));
         }
-        for e in effects {
+        for e in effects.drain(..) {
             self.pg_effect(pgid, e);
         }
+        self.pg_effects = effects;
     }
 
     fn pg_effect(&mut self, pgid: SpgId, effect: PgEffect) {

@@ -85,6 +85,9 @@ fn osd_config(config: &Config, number: i32, size_bytes: u64) -> anyhow::Result<O
         let value = config.get(name).unwrap_or_default();
         anyhow::ensure!(c.scrub.set(name, &value) == Some(true), "{name} cannot be '{value}'");
     }
+    for (name, limit) in c.pg.log_options() {
+        *limit = config.uint(name) as usize;
+    }
     c.heartbeat.interval = config.secs("osd_heartbeat_interval");
     c.heartbeat.grace = config.secs("osd_heartbeat_grace");
     Ok(c)

@@ -351,11 +351,20 @@ pub enum Planted {
     HalfRemovedCounts,
     OvertakeFetch,
 }
+impl PgConfig {
+    /// The limits of the log, by the names of their options.
+    pub fn log_options(&mut self) -> [(&'static str, &mut usize); 3] {
+        [
+            ("osd_min_pg_log_entries", &mut self.min_log_entries),
+            ("osd_max_pg_log_entries", &mut self.max_log_entries),
+            ("osd_pg_log_dups_tracked", &mut self.dups_tracked),
+        ]
+    }
+}
 impl Default for PgConfig {
     fn default() -> Self {
         PgConfig {
-            // As many as requests are remembered: then a trimmed entry need not be written again as a dup.
-            min_log_entries: 3000,
+            min_log_entries: 250,
             max_log_entries: 10_000,
             dups_tracked: 3000,
             backfill_scan_max: 256,

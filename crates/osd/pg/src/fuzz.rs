@@ -2,7 +2,6 @@
 
 use crate::acks::PgAcks;
 use crate::info::PgInfo;
-use crate::log::LogEntry;
 use crate::msg::PgMessage;
 use crate::room::RoomNote;
 use bytes::Bytes;
@@ -39,9 +38,9 @@ pub fn fuzz_pg_acks(data: &[u8]) {
 pub fn fuzz_pg_meta(data: &[u8]) {
     let b = Bytes::copy_from_slice(data);
     let _ = denc::from_bytes_exact::<PgInfo>(&b);
-    let _ = denc::from_bytes_exact::<LogEntry>(&b);
     let _ = denc::from_bytes_exact::<crate::scrub_msg::ScrubRecord>(&b);
     let _ = denc::from_bytes::<osd_ops::inconsistent::InconsistentObject>(&b);
     let _ = denc::from_bytes::<osd_ops::inconsistent::InconsistentSnapset>(&b);
+    let _ = crate::persist::decode_entry(&b);
     let _ = denc::from_bytes_exact::<Vec<crate::info::PastInterval>>(&b);
 }

@@ -60,6 +60,7 @@ mod replica_reads;
 mod report;
 mod reservations;
 mod resize;
+mod requests;
 mod room;
 mod serve;
 mod stalled;

@@ -1,10 +1,11 @@
 //! The PG log: the newest changes in order, each with the request that made it (`pg_log_t`, `pg_log_entry_t`,
 //! `PGLog::IndexedLog`).
 //!
-//! Invariants: versions of entries strictly ascend. All entries are above `tail`. The indexes name exactly
-//! the entries.
+//! Invariants: versions of entries strictly ascend. All entries are above `tail`. The index names exactly
+//! the requests of entries and dups.
 
 use crate::info::record;
+use crate::requests::RequestIndex;
 use bytes::Bytes;
 use denc::{Decode, Decoder, DencError, Encode, Encoder};
 use std::collections::{BTreeMap, VecDeque};
@@ -76,6 +77,11 @@ impl LogEntry {
     pub fn is_delete(&self) -> bool {
         self.kind == EntryKind::Delete
     }
+    /// The requests that it answers, with their user versions.
+    fn requests(&self) -> impl Iterator<Item = (ReqId, u64)> {
+        let own = (self.reqid != ReqId::default()).then_some((self.reqid, self.user_version));
+        own.into_iter().chain(self.extra_reqids.iter().copied())
+    }
 }
 
 record! {
@@ -107,15 +113,13 @@ pub struct PastAnswer {
     pub op_returns: Vec<(i32, Bytes)>,
 }
 
-/// The log with its indexes.
+/// The log with its index.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PgLog {
     entries: VecDeque<LogEntry>,
     tail: EVersion,
     dups: VecDeque<LogDup>,
-    by_req: BTreeMap<ReqId, EVersion>,
-    dup_by_req: BTreeMap<ReqId, EVersion>,
-    by_oid: BTreeMap<HObject, EVersion>,
+    requests: RequestIndex,
 }
 
 impl PgLog {
@@ -175,50 +179,24 @@ impl PgLog {
     pub fn knows(&self, v: EVersion) -> bool {
         v == self.tail || self.get(v).is_some()
     }
-    /// Version of the newest entry that changed `oid`.
+    /// Version of the newest entry that changed `oid`. It walks the log.
     pub fn newest_of(&self, oid: &HObject) -> Option<EVersion> {
-        self.by_oid.get(oid).copied()
+        self.entries.iter().rev().find(|e| e.changes_object() && e.oid == *oid).map(|e| e.version)
     }
     /// Appends an entry.
     pub fn push(&mut self, mut e: LogEntry) {
         // A replica's entries come in messages.
         e.oid = e.oid.owned();
         assert!(e.version > self.head(), "log entry {} behind head {}", e.version, self.head());
-        if e.reqid != ReqId::default() {
-            self.by_req.insert(e.reqid, e.version);
-        }
-        for (r, _) in &e.extra_reqids {
-            self.by_req.insert(*r, e.version);
-        }
-        if e.changes_object() {
-            self.by_oid.insert(e.oid.clone(), e.version);
-        }
+        e.requests().for_each(|(id, _)| self.requests.insert(&id, e.version));
         self.entries.push_back(e);
-    }
-    fn unindex(&mut self, e: &LogEntry, newest: bool) {
-        if self.by_req.get(&e.reqid) == Some(&e.version) {
-            self.by_req.remove(&e.reqid);
-        }
-        for (r, _) in &e.extra_reqids {
-            if self.by_req.get(r) == Some(&e.version) {
-                self.by_req.remove(r);
-            }
-        }
-        if self.by_oid.get(&e.oid) == Some(&e.version) {
-            self.by_oid.remove(&e.oid);
-            if newest
-                && let Some(older) = self.entries.iter().rev().find(|o| o.oid == e.oid && o.changes_object())
-            {
-                self.by_oid.insert(e.oid.clone(), older.version);
-            }
-        }
     }
     /// Takes off all entries above `v`, newest last in the result.
     pub fn rewind_to(&mut self, v: EVersion) -> Vec<LogEntry> {
         let mut off = Vec::new();
         while self.entries.back().is_some_and(|e| e.version > v) {
             let e = self.entries.pop_back().expect("just seen");
-            self.unindex(&e, true);
+            e.requests().for_each(|(id, _)| self.requests.remove(&id, e.version));
             off.push(e);
         }
         off.reverse();
@@ -227,28 +205,18 @@ impl PgLog {
     /// Drops entries up to and including `to`, remembering their requests; returns (trimmed entries, dropped
     /// dups).
     pub fn trim(&mut self, to: EVersion, max_dups: usize) -> (Vec<LogEntry>, Vec<LogDup>) {
-        let (mut gone, mut gone_dups) = (Vec::new(), Vec::new());
-        while self.entries.front().is_some_and(|e| e.version <= to) {
-            let e = self.entries.pop_front().expect("just seen");
-            self.unindex(&e, false);
-            self.tail = e.version;
-            for d in dups_of(&e) {
-                self.push_dup(d);
-            }
-            gone.push(e);
-        }
+        let count = self.after(to);
+        let gone: Vec<LogEntry> = self.entries.drain(..count).collect();
+        self.tail = gone.last().map_or(self.tail, |e| e.version);
+        self.dups.extend(gone.iter().flat_map(dups_of));
         // The entries remember requests, too.
-        while self.dups.len() + self.entries.len() > max_dups {
-            let Some(d) = self.dups.pop_front() else { break };
-            if self.dup_by_req.get(&d.reqid) == Some(&d.version) {
-                self.dup_by_req.remove(&d.reqid);
-            }
-            gone_dups.push(d);
-        }
+        let surplus = (self.dups.len() + self.entries.len()).saturating_sub(max_dups).min(self.dups.len());
+        let gone_dups: Vec<LogDup> = self.dups.drain(..surplus).collect();
+        gone_dups.iter().for_each(|d| self.requests.remove(&d.reqid, d.version));
         (gone, gone_dups)
     }
     fn push_dup(&mut self, d: LogDup) {
-        self.dup_by_req.insert(d.reqid, d.version);
+        self.requests.insert(&d.reqid, d.version);
         self.dups.push_back(d);
     }
     /// Adds older history of another copy in front of ours: entries at or below our tail, and dups.
@@ -272,12 +240,10 @@ impl PgLog {
     }
     /// The answer to a request, if it is remembered.
     pub fn answer_of(&self, reqid: &ReqId) -> Option<PastAnswer> {
-        if let Some(e) = self.by_req.get(reqid).and_then(|v| self.get(*v)) {
-            let user_version = e
-                .extra_reqids
-                .iter()
-                .find(|(r, _)| r == reqid)
-                .map_or(e.user_version, |(_, user_version)| *user_version);
+        let v = self.requests.get(reqid)?;
+        if let Some(e) = self.get(v)
+            && let Some((_, user_version)) = e.requests().find(|(id, _)| id == reqid)
+        {
             return Some(PastAnswer {
                 version: e.version,
                 user_version,
@@ -285,7 +251,6 @@ impl PgLog {
                 op_returns: e.op_returns.clone(),
             });
         }
-        let v = *self.dup_by_req.get(reqid)?;
         let from = self.dups.partition_point(|d| d.version < v);
         self.dups.range(from..).find(|d| d.reqid == *reqid).map(|d| PastAnswer {
             version: d.version,
@@ -297,30 +262,29 @@ impl PgLog {
     /// Checks the invariants named at the top of this file.
     pub fn check_invariants(&self) {
         let mut last = self.tail;
-        let mut by_oid = BTreeMap::new();
         for e in &self.entries {
             assert!(e.version > last, "log out of order at {}", e.version);
             last = e.version;
-            if e.changes_object() {
-                by_oid.insert(e.oid.clone(), e.version);
-            }
+            assert!(
+                e.requests().all(|(id, _)| self.requests.get(&id).is_some()),
+                "{} is not indexed",
+                e.version
+            );
         }
-        assert_eq!(by_oid, self.by_oid, "object index of the log");
-        for v in self.by_req.values() {
-            assert!(self.get(*v).is_some(), "request index names {v}, which is no entry");
+        for v in self.requests.versions().filter(|v| *v > self.tail) {
+            let known = self.get(v).is_some() || self.dups.iter().any(|d| d.version == v);
+            assert!(known, "request index names {v}, which is no entry");
         }
     }
 }
 
 /// The dups that an entry leaves behind when it is trimmed.
-pub fn dups_of(e: &LogEntry) -> Vec<LogDup> {
-    let dup = |reqid, user_version| LogDup {
+pub fn dups_of(e: &LogEntry) -> impl Iterator<Item = LogDup> {
+    e.requests().map(|(reqid, user_version)| LogDup {
         reqid,
         version: e.version,
         user_version,
         return_code: e.return_code,
         op_returns: e.op_returns.clone(),
-    };
-    let own = (e.reqid != ReqId::default()).then(|| dup(e.reqid, e.user_version));
-    own.into_iter().chain(e.extra_reqids.iter().map(|(r, v)| dup(*r, *v))).collect()
+    })
 }

@@ -145,7 +145,9 @@ pub fn proc_replica_log(
 ) -> Option<EVersion> {
     let common = common_with(log, since, entries)?;
     let divergent = &entries[entries.partition_point(|e| e.version <= common)..];
-    let newer = |oid: &HObject| log.newest_of(oid).is_some_and(|v| v > common);
+    let changed: BTreeSet<_> =
+        log.entries_after(common).filter(|e| e.changes_object()).map(|e| &e.oid).collect();
+    let newer = |oid: &HObject| changed.contains(oid);
     undo_divergent(divergent, &newer, last_backfill, missing);
     Some(common)
 }

@@ -4,14 +4,20 @@
 //! Invariant: the keys always say the same as the memory, as of the same transaction. The keys are `_info`,
 //! `_past`, `d<version><reqid>` (a dup), `l<version>` (a log entry) and `m<object>` (a missing object).
 //! Versions are big-endian, so that they sort.
+//!
+//! From format level 2 on, a usual write sets one key, and nothing removes that key by itself:
+//! - An entry may carry the [`Progress`] of the info. `_info` then lags, and [`load_info`] catches up.
+//! - A trimmed entry stays, and stands for its dups. Entries and dups go by ranges, when the dups are dropped.
 
-use crate::info::{PastInterval, PgInfo, record};
-use crate::log::{LogDup, LogEntry, PgLog};
+use crate::info::{PastInterval, PgCounters, PgInfo, record};
+use crate::log::{LogDup, LogEntry, PgLog, dups_of};
 use crate::map::Placement;
 use crate::missing::{Missing, MissingItem};
 use bytes::Bytes;
 use denc::{Decode, Decoder, DencError, Encode, Encoder, Features, from_bytes_exact, to_bytes};
+use levels::StorageLevel;
 use objstore::{CollId, ObjectStore, StoreError, Transaction, TxnOp};
+use std::collections::BTreeSet;
 use thiserror::Error;
 use types::{EVersion, Epoch, HObject, OsdId, PoolId, SnapId, SpgId};
 
@@ -19,6 +25,8 @@ const INFO_KEY: &[u8] = b"_info";
 const PAST_KEY: &[u8] = b"_past";
 /// Room for a usual `_info`.
 const INFO_BYTES: usize = 512;
+/// Room for a usual log entry with its key.
+const ENTRY_BYTES: usize = 384;
 
 /// Why a stored PG could not be loaded.
 #[derive(Debug, Error)]
@@ -65,6 +73,24 @@ record! {
         acting_primary: OsdId,
     }
 }
+record! {
+    /// What a change did to the info, besides making its entry the newest. It follows the entry in its value.
+    Progress, "pg progress" {
+        /// As in [`PgInfo`].
+        last_user_version: u64,
+        /// As in [`PgInfo`].
+        counters: PgCounters,
+    }
+}
+/// Decodes the value of a log key.
+pub(crate) fn decode_entry(value: &Bytes) -> Result<(LogEntry, Option<Progress>), DencError> {
+    let mut d = Decoder::new(value);
+    let entry = d.get()?;
+    let progress = if d.remaining() > 0 { Some(d.get()?) } else { None };
+    d.expect_end("stored log entry")?;
+    Ok((entry, progress))
+}
+
 impl StoredInfo {
     pub(crate) fn placement(&self) -> Placement {
         let some = |o: OsdId| (o.0 >= 0).then_some(o);
@@ -138,24 +164,45 @@ pub fn stored_epoch(store: &dyn ObjectStore, pgid: SpgId) -> Result<Epoch, PgErr
     Ok(load_info(store, pgid)?.epoch)
 }
 pub(crate) fn load_info(store: &dyn ObjectStore, pgid: SpgId) -> Result<StoredInfo, PgError> {
-    let b = store.omap_get(CollId::Pg(pgid), &meta_object(pgid), INFO_KEY)?.ok_or(PgError::NoInfo(pgid))?;
-    Ok(from_bytes_exact(&b)?)
+    let (coll, oid) = (CollId::Pg(pgid), meta_object(pgid));
+    let value = store.omap_get(coll, &oid, INFO_KEY)?.ok_or(PgError::NoInfo(pgid))?;
+    let mut stored: StoredInfo = from_bytes_exact(&value)?;
+    let info = &mut stored.info;
+    loop {
+        let after = log_key(info.last_update);
+        let page = store.omap_list(coll, &oid, Some(&after), 512)?;
+        let Some((key, value)) = page.iter().take_while(|(k, _)| k.starts_with(b"l")).last() else {
+            return Ok(stored);
+        };
+        let (entry, progress) = decode_entry(value)?;
+        if *key != log_key(entry.version) {
+            return Err(PgError::BadMeta(pgid));
+        }
+        (info.last_update, info.last_complete) = (entry.version, entry.version);
+        match progress {
+            Some(p) => (info.last_user_version, info.counters) = (p.last_user_version, p.counters),
+            None => return Err(PgError::BadMeta(pgid)),
+        }
+    }
 }
 
-fn versioned_key(tag: u8, v: EVersion) -> Vec<u8> {
-    let mut k = Vec::with_capacity(13);
-    k.push(tag);
-    k.extend_from_slice(&v.epoch.0.to_be_bytes());
-    k.extend_from_slice(&v.version.to_be_bytes());
+const KEY_BYTES: usize = 13;
+
+fn versioned_key(tag: u8, v: EVersion) -> [u8; KEY_BYTES] {
+    let mut k = [tag; KEY_BYTES];
+    k[1..5].copy_from_slice(&v.epoch.0.to_be_bytes());
+    k[5..].copy_from_slice(&v.version.to_be_bytes());
     k
 }
+/// The least version above `v`.
+fn next_version(v: EVersion) -> EVersion {
+    EVersion { version: v.version + 1, ..v }
+}
 fn log_key(v: EVersion) -> Bytes {
-    versioned_key(b'l', v).into()
+    Bytes::copy_from_slice(&versioned_key(b'l', v))
 }
 fn dup_key(d: &LogDup) -> Bytes {
-    let mut k = versioned_key(b'd', d.version);
-    k.extend_from_slice(&to_bytes(&d.reqid, Features::ALL));
-    k.into()
+    [&versioned_key(b'd', d.version)[..], &to_bytes(&d.reqid, Features::ALL)].concat().into()
 }
 fn missing_key(oid: &HObject) -> Bytes {
     let mut k = vec![b'm'];
@@ -184,7 +231,11 @@ pub(crate) fn load_rest(store: &dyn ObjectStore, pgid: SpgId, tail: EVersion) ->
         for (k, v) in page {
             match k.first() {
                 Some(b'l') => {
-                    let e: LogEntry = from_bytes_exact(&v)?;
+                    let (e, _) = decode_entry(&v)?;
+                    if e.version <= tail && store.level() >= StorageLevel::V2 {
+                        dups.extend(dups_of(&e));
+                        continue;
+                    }
                     let newest = entries.last().map_or(tail, |l| l.version);
                     if e.version <= newest {
                         return Err(PgError::BadMeta(pgid));
@@ -205,6 +256,7 @@ pub(crate) fn load_rest(store: &dyn ObjectStore, pgid: SpgId, tail: EVersion) ->
             }
         }
     }
+    dups.sort_by_key(|d| d.version);
     out.log = PgLog::from_parts(tail, entries, dups);
     Ok(out)
 }
@@ -214,38 +266,67 @@ pub(crate) fn load_rest(store: &dyn ObjectStore, pgid: SpgId, tail: EVersion) ->
 pub(crate) struct MetaDelta {
     set: Vec<(Bytes, Bytes)>,
     rm: Vec<Bytes>,
+    rm_ranges: Vec<(Bytes, Bytes)>,
+    /// The entries say all that has changed in the info.
+    implies_info: bool,
 }
 impl MetaDelta {
     pub fn add_entries<'a>(&mut self, entries: impl IntoIterator<Item = &'a LogEntry>) {
         self.set.extend(entries.into_iter().map(|e| (log_key(e.version), value(e))));
     }
-    /// A trim: entries go, their dups come, the oldest dups go.
-    pub fn trimmed(&mut self, gone: &[LogEntry], gone_dups: &[LogDup]) {
+    /// Entries that stand for `_info`. Since that was last set, the copy must have lacked no object, and only
+    /// [`Progress`] may have changed. Needs format level 2.
+    pub fn add_entries_with_progress(&mut self, entries: &[LogEntry], info: &PgInfo) {
+        let progress =
+            Progress { last_user_version: info.last_user_version, counters: info.counters.clone() };
+        self.set.reserve_exact(entries.len());
+        for entry in entries {
+            let mut e = Encoder::with_capacity(Features::ALL, ENTRY_BYTES);
+            e.raw(&versioned_key(b'l', entry.version));
+            e.put(entry);
+            e.put(&progress);
+            let mut value = e.finish();
+            self.set.push((value.split_to(KEY_BYTES), value));
+        }
+        self.implies_info = true;
+    }
+    /// True when the delta needs no [`MetaDelta::info`].
+    pub fn implies_info(&self) -> bool {
+        self.implies_info
+    }
+    /// A trim has taken `gone` and `gone_dups` off `log`.
+    pub fn trimmed(&mut self, level: StorageLevel, log: &PgLog, gone: &[LogEntry], gone_dups: &[LogDup]) {
+        self.implies_info = false;
+        if level >= StorageLevel::V2 {
+            let above_tail = next_version(log.tail());
+            let kept = log.dups().next().map_or(above_tail, |d| d.version);
+            self.rm_below(b'd', kept);
+            self.rm_below(b'l', kept.min(above_tail));
+            return;
+        }
         for e in gone {
             self.rm.push(log_key(e.version));
-            self.set.extend(crate::log::dups_of(e).iter().map(|d| (dup_key(d), value(d))));
+            self.set.extend(dups_of(e).map(|d| (dup_key(&d), value(&d))));
         }
         // A dup may come and go in one trim.
-        for d in gone_dups {
-            let key = dup_key(d);
-            self.set.retain(|(k, _)| *k != key);
-            self.rm.push(key);
-        }
+        let dropped: BTreeSet<Bytes> = gone_dups.iter().map(dup_key).collect();
+        self.set.retain(|(k, _)| !dropped.contains(k));
+        self.rm.extend(dropped);
     }
-    /// The difference between two logs, by version: what activation or a merge did.
+    fn rm_below(&mut self, tag: u8, end: EVersion) {
+        self.rm_ranges
+            .push((Bytes::copy_from_slice(&[tag]), Bytes::copy_from_slice(&versioned_key(tag, end))));
+    }
+    /// The difference between any two logs: what activation, a merge of logs or a split did.
     pub fn log_diff(&mut self, old: &PgLog, new: &PgLog) {
         self.rm.extend(old.entries().filter(|e| new.get(e.version).is_none()).map(|e| log_key(e.version)));
-        self.add_entries(new.entries().filter(|e| old.get(e.version).is_none()));
-        let old_keys: std::collections::BTreeSet<Bytes> = old.dups().map(dup_key).collect();
-        let mut kept = std::collections::BTreeSet::new();
-        for d in new.dups() {
-            let k = dup_key(d);
-            if !old_keys.contains(&k) {
-                self.set.push((k.clone(), value(d)));
-            }
-            kept.insert(k);
+        self.add_entries(new.entries().filter(|e| old.get(e.version) != Some(*e)));
+        if old.tail() != new.tail() || !old.dups().eq(new.dups()) {
+            // Trimmed entries may stand for some of the old dups: all are written anew.
+            self.rm_below(b'l', next_version(old.tail()));
+            self.rm_ranges.push((Bytes::from_static(b"d"), Bytes::from_static(b"e")));
+            self.set.extend(new.dups().map(|d| (dup_key(d), value(d))));
         }
-        self.rm.extend(old_keys.into_iter().filter(|k| !kept.contains(k)));
     }
     pub fn missing_diff(&mut self, old: &Missing, new: &Missing) {
         for (oid, _) in old.iter() {
@@ -284,6 +365,9 @@ impl MetaDelta {
     }
     pub fn into_txn(self, pgid: SpgId, txn: &mut Transaction) {
         let (coll, oid) = (CollId::Pg(pgid), meta_object(pgid));
+        for (first, last) in self.rm_ranges {
+            txn.push(TxnOp::OmapRmRange { coll, oid: oid.clone(), first, last });
+        }
         if !self.rm.is_empty() {
             txn.push(TxnOp::OmapRm { coll, oid: oid.clone(), keys: self.rm });
         }

@@ -350,7 +350,7 @@ impl Pg {
 
     // ---- transactions -----------------------------------------------------------------------------------
 
-    /// Queues `txn` with metadata; the info always goes with it. A store that refuses is fatal: callers that
+    /// Queues `txn` with metadata; the info goes with it, or is implied. A store that refuses is fatal: callers that
     /// can be refused use [`Pg::try_queue`].
     pub(crate) fn queue(
         &mut self,
@@ -373,7 +373,9 @@ impl Pg {
         if self.past_dirty {
             meta.past(&self.past);
         }
-        meta.info(self.map.epoch(), &self.info, &self.placement);
+        if !meta.implies_info() {
+            meta.info(self.map.epoch(), &self.info, &self.placement);
+        }
         meta.into_txn(self.pgid, &mut txn);
         *ctx.next_token += 1;
         let token = CommitToken(*ctx.next_token);
@@ -521,6 +523,13 @@ impl Pg {
     /// Limits of clients' requests have changed.
     pub fn set_limits(&mut self, limits: &osd_ops::Limits) {
         self.engine.set_limits(limits);
+    }
+
+    /// Takes over the limits of the log. The next change trims it.
+    pub fn set_log_limits(&mut self, from: &PgConfig) {
+        self.cfg.min_log_entries = from.min_log_entries;
+        self.cfg.max_log_entries = from.max_log_entries;
+        self.cfg.dups_tracked = from.dups_tracked;
     }
 
     fn act_map(&mut self, ctx: &mut PgCtx<'_>) {

@@ -24,6 +24,9 @@ use objstore::{Fetch, StoreError, Transaction, TxnOp, attempt};
 use std::sync::Arc;
 use types::{EVersion, Epoch, Errno, HObject, OsdId};
 
+/// The log is trimmed by so many entries at a time, as by stock's `osd_pg_log_trim_min`.
+const TRIM_ENTRIES: usize = 100;
+
 /// True for a change that takes objects away and needs nothing of them.
 fn is_plain_removal(o: &Outcome) -> bool {
     o.txn.ops.iter().all(|op| matches!(op, TxnOp::Remove { .. }))
@@ -317,33 +320,30 @@ impl Pg {
         let seq = self.primary.next_seq + 1;
 
         // Ours first: when the store refuses, nothing has happened.
-        let before = (self.info.clone(), self.log.head());
-        let mut meta = MetaDelta::default();
-        meta.add_entries(&o.entries);
-        for e in &o.entries {
-            self.log.push(e.clone());
-        }
-        self.info.last_update = version;
-        self.info.last_user_version = self.info.last_user_version.max(o.user_version);
-        self.info.counters.add(&o.delta);
+        let info = &mut self.info;
+        let before = (info.last_update, info.last_complete, info.last_user_version, info.counters.clone());
+        info.last_update = version;
+        info.last_user_version = info.last_user_version.max(o.user_version);
+        info.counters.add(&o.delta);
         self.complete_to();
-        let trim_to = self.trim_target();
-        // Trimming is not undone: it takes part only in a transaction that surely fits.
-        let undo = |pg: &mut Pg| {
-            pg.log.rewind_to(before.1);
-            pg.info = before.0;
-        };
-        let txn = Transaction { promised: true, ..o.txn.clone() };
+        let mut meta = MetaDelta::default();
+        self.store_entries(ctx, &o.entries, before.0 == before.1, &mut meta);
+        let mut ops = Vec::with_capacity(o.txn.ops.len() + 1);
+        ops.extend_from_slice(&o.txn.ops);
+        let txn = Transaction { ops, promised: true, read_here: o.txn.read_here };
         if let Err(e) = self.try_queue(ctx, txn, meta, vec![OnCommit::LocalOp(seq)]) {
-            undo(self);
+            let info = &mut self.info;
+            (info.last_update, info.last_complete, info.last_user_version, info.counters) = before;
             return Err(e);
         }
         self.primary.next_seq = seq;
         self.scrub_note_change(&o.entries[0].oid, &o.delta);
+        o.entries.iter().for_each(|e| self.log.push(e.clone()));
+        let trim_to = self.trim_target();
         if trim_to > self.log.tail() {
+            // Trimming cannot be undone, so it has a transaction of its own, which surely fits.
             let mut meta = MetaDelta::default();
-            self.trim_log(trim_to, &mut meta);
-            // Rides with the next transaction of this PG: see below.
+            self.trim_log(ctx, trim_to, &mut meta);
             self.queue(ctx, Transaction::new(), meta, Vec::new());
         }
 
@@ -411,9 +411,10 @@ impl Pg {
 
     /// How far the log may be trimmed now.
     fn trim_target(&self) -> EVersion {
-        let keep = if self.primary.clean { self.cfg.min_log_entries } else { self.cfg.max_log_entries };
+        let least = self.cfg.min_log_entries.max(1);
+        let keep = if self.primary.clean { least } else { self.cfg.max_log_entries.max(least) };
         let surplus = self.log.len().saturating_sub(keep);
-        if surplus < 32.min(keep) {
+        if surplus < TRIM_ENTRIES.min(keep) {
             return self.log.tail(); // a few at a time, not one by one
         }
         let target = self.log.entries().nth(surplus - 1).map_or(self.log.tail(), |e| e.version);

@@ -2,14 +2,18 @@
 
 use crate::api::{PgCtx, PgEffect};
 use crate::info::PgInfo;
-use crate::log::PgLog;
+use crate::log::{LogEntry, PgLog};
 use crate::merge;
 use crate::missing::Missing;
 use crate::msg::*;
 use crate::persist::MetaDelta;
 use crate::pg::{OnCommit, Pg, PgState};
+use levels::StorageLevel;
 use objstore::Transaction;
 use types::{EVersion, HObject, OsdId};
+
+/// The whole info is stored with one change in so many, for facts that have no transaction of their own.
+const INFO_EVERY: u64 = 256;
 
 impl Pg {
     pub(crate) fn on_query_info(&mut self, ctx: &mut PgCtx<'_>, from: OsdId, q: QueryInfo) {
@@ -118,13 +122,12 @@ impl Pg {
             return;
         }
         let mut meta = MetaDelta::default();
+        let was_complete = self.missing.is_empty();
         for e in &r.entries {
-            if e.version <= self.log.head() {
+            if e.version <= self.info.last_update {
                 ctx.out.push(PgEffect::StoreFailed(format!(
                     "pg {}: osd.{from} replicates {} behind our head {}",
-                    self.pgid,
-                    e.version,
-                    self.log.head()
+                    self.pgid, e.version, self.info.last_update
                 )));
                 return;
             }
@@ -132,27 +135,47 @@ impl Pg {
                 assert!(e.is_delete(), "a replicated change of missing {}", e.oid);
                 meta.missing_gone(&e.oid);
             }
-            self.log.push(e.clone());
+            self.info.last_update = e.version;
         }
-        meta.add_entries(&r.entries);
-        self.info.last_update = self.log.head();
         self.info.last_user_version = r.last_user_version;
         self.info.counters = r.counters;
         self.stable_to = self.stable_to.max(r.stable_to);
         self.complete_to();
-        self.trim_log(r.trim_to, &mut meta);
+        self.store_entries(ctx, &r.entries, was_complete, &mut meta);
+        r.entries.into_iter().for_each(|e| self.log.push(e));
+        self.trim_log(ctx, r.trim_to, &mut meta);
         let ack = RepOpAck { seq: r.seq, last_complete: self.info.last_complete };
         let txn = Transaction { promised: true, ..r.txn };
         self.queue(ctx, txn, meta, vec![OnCommit::Send(from, PgMsg::RepOpAck(ack))]);
     }
 
+    /// Adds the entries of a change, which the info shows already, to `meta`.
+    pub(crate) fn store_entries(
+        &self,
+        ctx: &PgCtx<'_>,
+        entries: &[LogEntry],
+        was_complete: bool,
+        meta: &mut MetaDelta,
+    ) {
+        let implies_info = ctx.level() >= StorageLevel::V2
+            && was_complete
+            && self.missing.is_empty()
+            && self.persisted_epoch == self.map.epoch()
+            && !self.past_dirty
+            && !self.info.last_update.version.is_multiple_of(INFO_EVERY);
+        if implies_info {
+            meta.add_entries_with_progress(entries, &self.info);
+        } else {
+            meta.add_entries(entries);
+        }
+    }
     /// Drops log entries up to `to`.
-    pub(crate) fn trim_log(&mut self, to: EVersion, meta: &mut MetaDelta) {
+    pub(crate) fn trim_log(&mut self, ctx: &PgCtx<'_>, to: EVersion, meta: &mut MetaDelta) {
         if to <= self.log.tail() {
             return;
         }
         let (gone, gone_dups) = self.log.trim(to.min(self.info.last_update), self.cfg.dups_tracked);
-        meta.trimmed(&gone, &gone_dups);
+        meta.trimmed(ctx.level(), &self.log, &gone, &gone_dups);
         self.info.log_tail = self.log.tail();
     }
 

@@ -76,7 +76,7 @@ pub enum Inject {
 
 impl Inject {
     /// All of them, by name.
-    pub const ALL: [(&'static str, Inject); 13] = [
+    pub const ALL: [(&'static str, Inject); 14] = [
         ("ack-before-sync", Inject::AckBeforeSync),
         ("split-forgets-requests", Inject::SplitForgetsRequests),
         ("split-forgets-missing", Inject::SplitForgetsMissing),
