@@ -265,7 +265,8 @@ impl OsdCore {
             self.pgs.values_mut().for_each(|s| s.pg.set_limits(&self.cfg.limits));
             return Ok(());
         }
-        if let Some((_, limit)) = self.cfg.pg.log_options().into_iter().find(|(k, _)| *k == name) {
+        let log_limit = self.cfg.pg.log_options().into_iter().find(|(k, _)| *k == name);
+        if let Some((_, limit)) = log_limit {
             let stored = types::options::find(name).and_then(|o| types::options::check(&o, value).ok());
             *limit = stored.and_then(|v| v.parse().ok()).ok_or_else(bad)?;
             self.pgs.values_mut().for_each(|s| s.pg.set_log_limits(&self.cfg.pg));

@@ -74,6 +74,27 @@ fn damaged_copies_are_never_served() {
 }
 
 #[test]
+fn reads_that_wait_for_the_device_change_no_answer() {
+    for s in seeds(28) {
+        run(
+            s,
+            Opts {
+                miss_every: 1 + s % 7,
+                corrupt: s % 4 == 0,
+                log_max: [8, 500][s as usize % 2],
+                ..Opts::default()
+            },
+        );
+    }
+}
+#[test]
+fn logs_outlive_the_rise_of_the_format_level() {
+    for s in seeds(20) {
+        run(s, Opts { old_format_steps: 1000 + s % 20 * 200, log_max: 20, ..Opts::default() });
+    }
+}
+
+#[test]
 fn wild_weather() {
     for s in seeds(40) {
         let o = Opts {

@@ -1,6 +1,7 @@
 //! The world: nodes, a monitor, clients, a network, and dice.
 
 mod jobs;
+mod cold;
 
 use crate::check::{Ask, Before, Checker, token};
 use crate::map::{Map, Osd};
@@ -30,6 +31,10 @@ pub struct Opts {
     pub steps: u64,
     pub clients: usize,
     pub planted: Option<pg::Planted>,
+    /// One read in so many needs the device. 0: none.
+    pub miss_every: u64,
+    /// Stores are at format level 1 for so many steps.
+    pub old_format_steps: u64,
 }
 impl Default for Opts {
     fn default() -> Self {
@@ -44,6 +49,8 @@ impl Default for Opts {
             steps: 6000,
             clients: 3,
             planted: None,
+            miss_every: 0,
+            old_format_steps: 0,
         }
     }
 }
@@ -372,6 +379,7 @@ impl Sim {
         self.event(n, PgEvent::ActMap);
     }
     fn crash(&mut self, n: usize) {
+        self.compare_with_store(n);
         if self.trace {
             eprintln!("{} crash osd.{n}", self.now);
         }
@@ -599,6 +607,12 @@ impl Sim {
     fn step(&mut self) {
         self.now += 1;
         (0..self.nodes.len()).for_each(|n| self.wake_jobs(n));
+        let old_format = self.now < 1000 + self.o.old_format_steps;
+        for n in 0..self.nodes.len() {
+            let store = &mut self.nodes[n].store;
+            (store.old_format, store.miss_every) = (old_format, self.o.miss_every);
+            self.end_a_read(n);
+        }
         // Messages and commits are the most of what happens.
         for _ in 0..self.rng.below(8) {
             let dice = self.rng.below(73);
@@ -753,7 +767,7 @@ impl Sim {
         };
         self.create(0, h, Vec::new(), Epoch(1));
     }
-    pub fn run(mut self) -> Checker {
+    fn start(&mut self) {
         self.create_first_copy();
         let mut n = 0;
         while !(self.is_clean() && self.check.acked > 5) {
@@ -761,6 +775,9 @@ impl Sim {
             n += 1;
             assert!(n < 20_000, "never became clean at first:\n{}", self.dump());
         }
+    }
+    pub fn run(mut self) -> Checker {
+        self.start();
         for _ in 0..self.o.steps {
             self.step();
             if self.rng.chance(self.o.chaos) {

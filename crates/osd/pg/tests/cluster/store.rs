@@ -2,10 +2,16 @@
 //! crash.
 
 use bytes::Bytes;
+use levels::StorageLevel;
 use objstore::*;
 use osd_ops::testing::MemStore;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeSet, VecDeque};
+use std::rc::Rc;
 use types::HObject;
+
+/// What one read of the device brings: an object's record, a piece of its data, or one value of its omap.
+type Block = (HObject, Vec<u8>);
 
 #[derive(Default)]
 pub struct CrashStore {
@@ -14,6 +20,15 @@ pub struct CrashStore {
     pub queue: VecDeque<(CommitToken, Transaction)>,
     /// Objects whose data cannot be read (until they are replaced).
     pub bad: BTreeSet<HObject>,
+    /// Still at format level 1.
+    pub old_format: bool,
+    /// Inside an attempt, one read in so many misses, unless its block was fetched. 0: none.
+    pub miss_every: u64,
+    reads: Cell<u64>,
+    /// Each running attempt's fetch, and the blocks that it has missed.
+    attempts: RefCell<Vec<(Fetch, Vec<Block>)>>,
+    /// Fetches that wait for the device.
+    pub fetching: RefCell<Vec<Rc<FetchReads>>>,
 }
 impl CrashStore {
     /// Makes the oldest queued transaction durable.
@@ -25,7 +40,22 @@ impl CrashStore {
     /// Forgets what was not durable.
     pub fn crash(&mut self) {
         self.queue.clear();
+        self.fetching.get_mut().clear();
         self.live = self.durable.clone();
+    }
+    fn cached(&self, oid: &HObject, part: &[u8]) -> Result<(), StoreError> {
+        let mut attempts = self.attempts.borrow_mut();
+        let Some((fetch, missed)) = attempts.last_mut().filter(|_| self.miss_every > 0) else {
+            return Ok(());
+        };
+        self.reads.set(self.reads.get() + 1);
+        let block: Block = (oid.clone(), part.to_vec());
+        let held = fetch.reads().held.borrow().iter().any(|h| h.downcast_ref() == Some(&block));
+        if held || !self.reads.get().is_multiple_of(self.miss_every) {
+            return Ok(());
+        }
+        missed.push(block);
+        Err(StoreError::NotCached)
     }
     fn check(&self, oid: &HObject) -> Result<(), StoreError> {
         if self.bad.contains(oid) { Err(StoreError::Corrupt { oid: oid.clone(), offset: 0 }) } else { Ok(()) }
@@ -33,9 +63,11 @@ impl CrashStore {
 }
 impl ObjectStore for CrashStore {
     fn stat(&self, c: CollId, o: &HObject) -> Result<ObjectStat, StoreError> {
+        self.cached(o, b"")?;
         self.live.stat(c, o)
     }
     fn read(&self, c: CollId, o: &HObject, off: u64, len: u64) -> Result<Bytes, StoreError> {
+        self.cached(o, &off.to_be_bytes())?;
         self.check(o)?;
         self.live.read(c, o, off, len)
     }
@@ -43,6 +75,7 @@ impl ObjectStore for CrashStore {
         self.live.extents(c, o, off, len)
     }
     fn getattr(&self, c: CollId, o: &HObject, name: &[u8]) -> Result<Option<Bytes>, StoreError> {
+        self.cached(o, b"")?;
         self.live.getattr(c, o, name)
     }
     fn getattrs(&self, c: CollId, o: &HObject) -> Result<Vec<(Bytes, Bytes)>, StoreError> {
@@ -52,6 +85,7 @@ impl ObjectStore for CrashStore {
         self.live.omap_header(c, o)
     }
     fn omap_get(&self, c: CollId, o: &HObject, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
+        self.cached(o, key)?;
         self.live.omap_get(c, o, key)
     }
     fn omap_list(
@@ -65,6 +99,22 @@ impl ObjectStore for CrashStore {
     }
     fn list(&self, c: CollId, start: &HObject, max: usize) -> Result<Vec<HObject>, StoreError> {
         self.live.list(c, start, max)
+    }
+    fn begin_attempt(&self, fetch: &Fetch) {
+        self.attempts.borrow_mut().push((fetch.clone(), Vec::new()));
+    }
+    fn end_attempt(&self, fetch: &mut Fetch) -> bool {
+        let (_, missed) = self.attempts.borrow_mut().pop().expect("an attempt has begun");
+        for block in &missed {
+            let reads = fetch.reads();
+            reads.held.borrow_mut().push(Rc::new(block.clone()));
+            reads.in_flight.set(reads.in_flight.get() + 1);
+            self.fetching.borrow_mut().push(reads.clone());
+        }
+        missed.is_empty()
+    }
+    fn level(&self) -> StorageLevel {
+        if self.old_format { StorageLevel::V1 } else { StorageLevel::V2 }
     }
     fn collections(&self) -> Vec<CollId> {
         self.live.collections()
