@@ -323,8 +323,10 @@ impl MetaDelta {
         self.add_entries(new.entries().filter(|e| old.get(e.version) != Some(*e)));
         if old.tail() != new.tail() || !old.dups().eq(new.dups()) {
             // Trimmed entries may stand for some of the old dups: all are written anew.
-            self.rm_below(b'l', next_version(old.tail()));
-            self.rm_ranges.push((Bytes::from_static(b"d"), Bytes::from_static(b"e")));
+            if old.tail() != EVersion::ZERO || old.dups().next().is_some() {
+                self.rm_below(b'l', next_version(old.tail()));
+                self.rm_ranges.push((Bytes::from_static(b"d"), Bytes::from_static(b"e")));
+            }
             self.set.extend(new.dups().map(|d| (dup_key(d), value(d))));
         }
     }

@@ -350,6 +350,10 @@ impl Pg {
 
     // ---- transactions -----------------------------------------------------------------------------------
 
+    /// Inside an attempt: reads all that [`Pg::queue`] will read for `txn`.
+    pub(crate) fn prepare_change(&self, store: &dyn ObjectStore, txn: &Transaction) {
+        persist::prepare_change(store, self.pgid, txn);
+    }
     /// Queues `txn` with metadata; the info goes with it, or is implied. A store that refuses is fatal: callers that
     /// can be refused use [`Pg::try_queue`].
     pub(crate) fn queue(
@@ -639,7 +643,7 @@ impl Pg {
             PgMsg::RepOp(r) if from_primary => self.on_rep_op(ctx, from, r),
             PgMsg::Push(p) if primary => self.on_pulled_piece(ctx, from, p, Fetch::new(self.coll)),
             PgMsg::Pull(_) | PgMsg::Push(_) | PgMsg::Scan(_) | PgMsg::BackfillProgress(_) if from_primary => {
-                assert!(self.on_job_message(ctx, from, &msg, &mut Fetch::new(self.coll)));
+                return (!self.on_job_message(ctx, from, &msg, fetch)).then_some(msg);
             }
             PgMsg::Remove(r) if from_primary => self.on_remove(ctx, r),
             PgMsg::Reserve(r) if from_primary => self.on_reserve(ctx, from, &r),

@@ -5,7 +5,6 @@
 
 use crate::api::PgCtx;
 use crate::msg::{PgMsg, RepOp};
-use crate::persist::prepare_change;
 use crate::pg::Pg;
 use objstore::{Fetch, attempt};
 use types::{Epoch, OsdId};
@@ -68,7 +67,7 @@ impl Pg {
     /// True when the change can be applied without waiting for the device.
     pub(crate) fn prepare_rep_op(&self, ctx: &PgCtx<'_>, r: &RepOp, fetch: &mut Fetch) -> bool {
         let store = &*ctx.store;
-        attempt(store, fetch, || prepare_change(store, self.pgid, &r.txn)).is_some()
+        attempt(store, fetch, || self.prepare_change(store, &r.txn)).is_some()
     }
 
     /// The interval or the copy ends: what waited is judged anew, with the messages that are held for a map.

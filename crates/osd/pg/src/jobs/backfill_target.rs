@@ -13,9 +13,6 @@ use types::{EVersion, HObject, OsdId};
 pub(crate) type Listing = Vec<(HObject, Option<EVersion>)>;
 
 impl Pg {
-    pub(crate) fn prepare_change(&self, store: &dyn ObjectStore, txn: &Transaction) {
-        store.prepare(txn);
-    }
     /// Where a listing of clients' objects begins. The PG's own objects in other pools sort before it.
     pub(crate) fn first_user_object(&self) -> HObject {
         HObject { pool: self.pgid.pg.pool, ..HObject::MIN }

@@ -32,6 +32,7 @@ impl Pg {
     /// The messages that wait for a newer map. They outlive a split or merge.
     pub fn take_held(&mut self) -> Vec<(OsdId, PgMessage)> {
         let pgid = self.pgid;
+        self.release_stalled();
         self.held.drain(..).map(|(from, epoch, body)| (from, PgMessage { pgid, epoch, body })).collect()
     }
 

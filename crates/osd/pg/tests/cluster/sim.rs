@@ -1,7 +1,7 @@
 //! The world: nodes, a monitor, clients, a network, and dice.
 
-mod jobs;
 mod cold;
+mod jobs;
 
 use crate::check::{Ask, Before, Checker, token};
 use crate::map::{Map, Osd};

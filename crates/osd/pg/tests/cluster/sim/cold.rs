@@ -36,7 +36,7 @@ impl Sim {
     }
 
     /// A clean cluster without clients at work, whose primary is osd.0. All reads miss at `cold`.
-    fn idle(cold: usize) -> Sim {
+    fn cold_at(cold: usize) -> Sim {
         let mut sim = Sim::new(1, Opts { osds: 3, chaos: 0, ..Opts::default() });
         sim.start();
         sim.heal();
@@ -97,7 +97,7 @@ fn append(text: &'static str) -> Vec<OsdOp> {
 
 #[test]
 fn reads_of_one_object_are_in_flight_together() {
-    let mut sim = Sim::idle(0);
+    let mut sim = Sim::cold_at(0);
     (0..32).for_each(|i| sim.ask(10 + i, vec![OsdOp::read(i, 1)]));
     // The object's record, then the data.
     assert_eq!((sim.end_reads(0), sim.end_reads(0)), (32, 32));
@@ -106,7 +106,7 @@ fn reads_of_one_object_are_in_flight_together() {
 
 #[test]
 fn an_object_keeps_its_order_while_others_go_on() {
-    let mut sim = Sim::idle(0);
+    let mut sim = Sim::cold_at(0);
     sim.ask(10, vec![OsdOp::read(60, 100)]);
     sim.nodes[0].store.miss_every = 0;
     sim.ask(11, append("a"));
@@ -123,7 +123,7 @@ fn an_object_keeps_its_order_while_others_go_on() {
 
 #[test]
 fn an_op_with_many_reads_starts_them_all_at_once() {
-    let mut sim = Sim::idle(0);
+    let mut sim = Sim::cold_at(0);
     let keys: BTreeSet<Bytes> = (0..100).map(key).collect();
     let by_keys =
         OsdOp::new(OpCode::OMAP_GET_VALS_BY_KEYS).with_data(denc::to_bytes(&keys, denc::Features::ALL));
@@ -137,7 +137,7 @@ fn an_op_with_many_reads_starts_them_all_at_once() {
 #[test]
 fn a_run_that_missed_leaves_no_trace() {
     let notify_id_and_reads = |cold: usize| {
-        let mut sim = Sim::idle(cold);
+        let mut sim = Sim::cold_at(cold);
         let notify = OsdOp::new(OpCode::NOTIFY).with_data(vec![0; 12].into());
         sim.ask(10, vec![notify, OsdOp::read(0, 1)]);
         while sim.end_reads(0) > 0 {}
@@ -150,7 +150,7 @@ fn a_run_that_missed_leaves_no_trace() {
 
 #[test]
 fn a_replica_fetches_for_all_changes_and_applies_them_in_order() {
-    let mut sim = Sim::idle(1);
+    let mut sim = Sim::cold_at(1);
     (0..5).for_each(|i| sim.ask_of(&format!("o{i}"), 10 + i, append("a")));
     sim.settle();
     assert!(sim.replies.is_empty());
@@ -160,7 +160,7 @@ fn a_replica_fetches_for_all_changes_and_applies_them_in_order() {
 
 #[test]
 fn a_new_interval_takes_waiting_ops_along() {
-    let mut sim = Sim::idle(0);
+    let mut sim = Sim::cold_at(0);
     sim.ask(10, append("a"));
     sim.ask(11, append("b"));
     sim.ask(12, vec![OsdOp::read(64, 100)]);
