@@ -36,7 +36,13 @@ impl World {
         self.trace.line(self.now, || format!("mon starts (incarnation {inc})"));
         self.mon_event(MonEvent::News(MemberNews {
             name: "a".to_owned(),
-            metadata: BTreeMap::from([("hostname".to_owned(), "sim".to_owned())]),
+            metadata: BTreeMap::from([
+                ("hostname".to_owned(), "sim".to_owned()),
+                (
+                    levels::METADATA_KEY.to_owned(),
+                    <levels::StorageLevel as levels::Level>::NEWEST.to_string(),
+                ),
+            ]),
             mgr_addrs: AddrVec(vec![mgr_address(inc)]),
             ..MemberNews::default()
         }));
