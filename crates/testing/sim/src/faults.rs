@@ -133,7 +133,7 @@ impl World {
         self.after(wait, Ev::OsdStart(i));
     }
 
-    fn cut_osd(&mut self, i: usize) {
+    pub(crate) fn cut_osd(&mut self, i: usize) {
         let me = Node::Osd(i);
         let mut others: Vec<Node> = (0..self.osds.len()).filter(|o| *o != i).map(Node::Osd).collect();
         match self.nemesis.rng.below(4) {

@@ -1,7 +1,7 @@
 //! The operator changes `pg_num` up and down while the faults happen. At the end, every copy must hold only
 //! objects of its PG, and its index of clones must say what the objects say.
 
-use crate::clock::SEC;
+use crate::clock::{MS, SEC};
 use crate::world::{Ev, Inject, Options, World};
 use dice::Dice;
 use objstore::{CollId, ObjectStore};
@@ -23,8 +23,8 @@ pub struct Resizer {
     finalized: bool,
     /// The run ends with [`World::long_absence`].
     absence: bool,
-    /// As last seen in the monitor's map.
-    pg_nums: BTreeMap<PoolId, u32>,
+    /// `pg_num` and `pg_num_pending`, as last seen in the monitor's map.
+    pg_nums: BTreeMap<PoolId, (u32, u32)>,
 }
 
 impl Resizer {
@@ -144,15 +144,32 @@ impl World {
         map.pools.values().all(|p| [p.pg_num, p.pg_num_pending, p.pgp_num] == [p.pg_num_target; 3])
     }
 
-    /// Counts the splits and merges since the last call.
-    pub(crate) fn count_resizes(&mut self) {
+    /// After each commit of the monitor: counts splits and merges. They take milliseconds, so faults would
+    /// seldom hit one by chance: some of their steps get a fault of their own.
+    pub(crate) fn watch_resizes(&mut self) {
         let Some(map) = self.mon.core.as_ref().map(|c| c.osdmap()) else { return };
+        let mut stepped = false;
         for (id, pool) in map.pools.iter() {
-            let before = self.resizer.pg_nums.insert(*id, pool.pg_num).unwrap_or(pool.pg_num);
-            if before != pool.pg_num {
-                let name = if before < pool.pg_num { "pgs split" } else { "pgs merged" };
-                *self.stats.faults.entry(name).or_default() += u64::from(before.abs_diff(pool.pg_num));
+            let now = (pool.pg_num, pool.pg_num_pending);
+            let before = self.resizer.pg_nums.insert(*id, now).unwrap_or(now);
+            stepped |= before != now;
+            if before.0 != now.0 {
+                let name = if before.0 < now.0 { "pgs split" } else { "pgs merged" };
+                *self.stats.faults.entry(name).or_default() += u64::from(before.0.abs_diff(now.0));
             }
+        }
+        let rng = &mut self.resizer.rng;
+        if !stepped || !self.nemesis.running || !rng.chance(200) {
+            return;
+        }
+        *self.stats.faults.entry("fault in a split or merge").or_default() += 1;
+        let osd = rng.below(self.osds.len() as u64) as usize;
+        let wait = rng.below(20 * MS);
+        match rng.below(4) {
+            0 => self.after(wait, Ev::Ambush((0..self.osds.len()).collect())),
+            1 => self.after(wait, Ev::Ambush(vec![osd])),
+            2 => self.osds[osd].crash_in_steps = Some(rng.below(12) as u32),
+            _ => self.cut_osd(osd),
         }
     }
 

@@ -271,7 +271,6 @@ impl World {
             }
             if self.now >= looked + 100 * MS {
                 looked = self.now;
-                self.count_resizes();
                 if until(self) {
                     return true;
                 }
@@ -300,7 +299,10 @@ impl World {
             Ev::OsdEarly(i, inc, tokens) => self.on_osd_early(i, inc, tokens),
             Ev::OsdRebound(i, inc, addr) => self.on_osd_rebound(i, inc, addr),
             Ev::MonTick(inc) => self.on_mon_tick(inc),
-            Ev::MonCommit(inc, version) => self.on_mon_commit(inc, version),
+            Ev::MonCommit(inc, version) => {
+                self.on_mon_commit(inc, version);
+                self.watch_resizes();
+            }
             Ev::MonStart => self.start_mon(),
             Ev::ClientMonLink(c) => self.link_client_mon(c),
             Ev::ClientTick(c) => self.on_client_tick(c),
