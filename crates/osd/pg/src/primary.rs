@@ -11,7 +11,7 @@
 use crate::api::{ClientOp, ClientReply, PgCtx, PgEffect, op_flags};
 use crate::engine::{ExecCtx, Outcome, WatchEffects};
 use crate::growth::cost_of;
-use crate::log::{EntryKind, LogEntry};
+use crate::log::{EntryKind, LogEntry, PastAnswer};
 use crate::map::PoolView;
 use crate::msg::{PgMsg, RepOp, RepOpAck};
 use crate::persist::{MetaDelta, prepare_change};
@@ -88,22 +88,19 @@ impl Pg {
     // ---- execution --------------------------------------------------------------------------------------
 
     /// A write that we know: attaches to it or answers as before.
-    fn answer_resend(&mut self, ctx: &mut PgCtx<'_>, op: &Arc<ClientOp>) -> bool {
-        let Some(a) = self.log.answer_of(&op.reqid) else { return false };
+    fn answer_resend(&mut self, ctx: &mut PgCtx<'_>, op: &Arc<ClientOp>, a: PastAnswer) {
         let in_flight = &mut self.primary.in_flight;
         let at = in_flight.partition_point(|f| f.version < a.version);
         if let Some(f) = in_flight.get_mut(at).filter(|f| f.version == a.version)
             && let Some(reply) = f.reply.clone()
         {
-            f.then.push(Then::Reply(ClientReply { op: op.clone(), ..reply }, None));
-            return true;
+            return f.then.push(Then::Reply(ClientReply { op: op.clone(), ..reply }, None));
         }
         assert!(a.version <= self.primary.committed_to, "an unanswered change of no op in flight");
         let mut reply = self.reply_of(op, a.return_code, a.op_returns);
         reply.outputs.resize(op.ops.len(), (0, Bytes::new()));
         (reply.version, reply.user_version) = (a.version, a.user_version);
         ctx.out.push(PgEffect::ReplyClient(reply));
-        true
     }
     fn in_flight(&mut self, seq: u64) -> Option<&mut InFlight> {
         let i = self.primary.in_flight.partition_point(|f| f.seq < seq);
@@ -198,7 +195,13 @@ impl Pg {
     /// Runs a request whose turn it is, and says what it has to wait for.
     pub(crate) fn run(&mut self, ctx: &mut PgCtx<'_>, head: &HObject, request: &mut Request) -> Option<Wait> {
         let class = request.class;
-        if class.writes && !planted!(self.cfg, ForgetResends) && self.answer_resend(ctx, &request.op) {
+        let is_checked = class.writes && !planted!(self.cfg, ForgetResends);
+        if is_checked && let Some(answer) = self.log.answer_of(&request.op.reqid) {
+            // After peering, a write may be in the log of every member, and its data at only one.
+            if self.missing.contains_family(head) || self.is_lacking(head) {
+                return Some(Wait::Recovery);
+            }
+            self.answer_resend(ctx, &request.op, answer);
             return None;
         }
         // The removal of an object does not wait for its recovery: in a full cluster that may never come.

@@ -260,7 +260,21 @@ impl Sim {
                     self.effect(n, PgEffect::SendToOsd { osd, epoch, msg: msg.clone() });
                 }
             }
-            PgEffect::ReplyClient(r) => self.replies.push_back((r.op.session.0 as usize, r)),
+            PgEffect::ReplyClient(r) => {
+                if r.version.version > 0 && !self.o.corrupt {
+                    let members = self.nodes.iter().filter_map(|node| node.pg.as_ref());
+                    for pg in
+                        members.filter(|pg| pg.epoch() == r.epoch && pg.state() == pg::PgState::ReplicaActive)
+                    {
+                        assert!(
+                            !pg.missing().contains(&r.op.oid),
+                            "{} is acknowledged and lacks a copy",
+                            r.op.oid
+                        );
+                    }
+                }
+                self.replies.push_back((r.op.session.0 as usize, r));
+            }
             PgEffect::RequestUpThru(e) => {
                 let life = self.nodes[n].life;
                 let o = &mut self.pending.osds[n];
