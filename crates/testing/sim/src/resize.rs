@@ -40,7 +40,7 @@ impl Resizer {
                     | Inject::MergeTrustsOldCopy
             )
         );
-        let drawn = rng.chance(333) && !opts.healthy && opts.only.is_none();
+        let drawn = rng.chance(333) && !crate::tight::is_tight(seed) && !opts.healthy && opts.only.is_none();
         let enabled = drawn || needed || opts.resize;
         let (upgrades, absence) = (enabled && rng.chance(250), enabled && rng.chance(20));
         let absence = absence || opts.long_absence;
