@@ -116,7 +116,7 @@ pub struct OsdCore {
     pub(crate) scrubs: pg::Scrubs,
     /// The store's repairs that have been counted.
     pub(crate) store_repairs: u64,
-    pub(crate) clog: crate::cluster_log::ClusterLog,
+    pub(crate) clog: crate::log_queue::LogQueue,
     pub(crate) tracker: OpTracker,
     pub(crate) copies: crate::copies::Copies,
     pub(crate) random: Box<dyn FnMut() -> u64>,

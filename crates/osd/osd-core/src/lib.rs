@@ -19,6 +19,7 @@ pub mod heartbeat;
 pub mod history;
 mod level;
 mod loads;
+mod log_queue;
 mod maps;
 pub mod mapstore;
 mod pacing;

@@ -1,4 +1,4 @@
-//! `list-inconsistent-obj` and `list-inconsistent-snapset`: the findings of a PG's last scrub, in stock's JSON.
+//! `list-inconsistent-obj` and `-snapset`: the findings of a PG's last scrub, in stock's JSON.
 
 use super::fail::Fail;
 use super::print::{Format, raw_json, raw_string};

@@ -1,6 +1,7 @@
 //! Repairs: a bad copy counts as missing, and recovery replaces it. Those after reads are counted here too.
 
 use super::messages::ScrubDamaged;
+use super::tally::Repair;
 use crate::api::{PgCtx, PgEffect};
 use crate::info::PgCounters;
 use crate::missing::MissingItem;
@@ -8,16 +9,7 @@ use crate::msg::PgMsg;
 use crate::persist::MetaDelta;
 use crate::pg::Pg;
 use objstore::Transaction;
-use std::collections::BTreeSet;
 use types::{EVersion, HObject, OsdId};
-
-/// An object with bad copies and a good one.
-pub(super) struct Repair {
-    pub oid: HObject,
-    /// The version of the good copies.
-    pub need: EVersion,
-    pub bad: BTreeSet<OsdId>,
-}
 
 impl Pg {
     /// A read or a scrub found this copy damaged, and recovery is to replace it.

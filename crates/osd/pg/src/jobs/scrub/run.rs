@@ -5,12 +5,12 @@
 //! round. After `osd_scrub_max_preemptions` rounds they are scanned one by one, while their writes wait.
 //! A repaired family gets another round too, which proves the repair.
 
+use super::compare;
 use super::messages::{ScrubGrant, ScrubMap, ScrubObject, ScrubRelease, ScrubReserve, ScrubScan};
-use super::repair::Repair;
 use super::scan::Scanner;
-use super::schedule::{DueScrub, ScrubKind};
-use super::tally::Tally;
-use super::{acquire_slot, compare};
+use super::schedule::DueScrub;
+use super::state::{Chunk, Phase, Round, Run};
+use super::tally::{Repair, Tally};
 use crate::api::{PgCtx, PgEffect};
 use crate::info::PgCounters;
 use crate::msg::PgMsg;
@@ -18,7 +18,7 @@ use crate::pg::Pg;
 use objstore::{Fetch, attempt};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use types::{HObject, OsdId};
+use types::{HObject, OsdId, SpgId};
 
 /// A scrub that could not go on is tried again after this.
 const RETRY: Duration = Duration::from_secs(30);
@@ -29,52 +29,6 @@ const PHASES_MAX: usize = 16;
 const CHUNK_MAX: u64 = 1024;
 const SLEEP_MAX_SECS: f64 = 3600.0;
 
-/// One scrub.
-pub(super) struct Run {
-    pub kind: ScrubKind,
-    reserve: ScrubReserve,
-    phase: Phase,
-    /// All families up to this head have been judged.
-    after: HObject,
-    chunk: Option<Chunk>,
-    /// The last chunk met writes, so the next is small.
-    contended: bool,
-    tally: Tally,
-}
-
-enum Phase {
-    /// Slots are lacking at these members. The first one is next, and may have been asked.
-    Reserving {
-        lacking: BTreeSet<OsdId>,
-        asked: bool,
-    },
-    Sleeping {
-        until: Duration,
-    },
-    /// Looks for the end of the next chunk.
-    Listing(Fetch),
-    /// The next round waits until no member lacks an object.
-    Settling {
-        since: Duration,
-    },
-    Scanning(Box<Round>),
-}
-
-struct Chunk {
-    end: HObject,
-    /// Heads that need another round; `None` until the first has ended.
-    pending: Option<BTreeSet<HObject>>,
-    rounds: u64,
-}
-
-struct Round {
-    scan: ScrubScan,
-    local: Scanner,
-    maps: BTreeMap<OsdId, ScrubMap>,
-    /// Heads that were changed or found damaged since it began.
-    changed: BTreeSet<HObject>,
-}
-
 enum Progress {
     Waits,
     Continues,
@@ -83,18 +37,13 @@ enum Progress {
     Stopped(String),
 }
 
-impl Run {
-    pub fn has_begun(&self) -> bool {
-        !matches!(self.phase, Phase::Reserving { .. })
+/// Takes the slot that a scrub needs at this OSD; false while it waits in line.
+pub(super) fn acquire_slot(ctx: &mut PgCtx<'_>, pgid: SpgId, reserve: &ScrubReserve) -> bool {
+    let granted = ctx.scrubs.acquire(pgid, reserve.requested);
+    if granted && reserve.deep && ctx.scrubs.index_is_due(reserve.requested, ctx.mono) {
+        ctx.store.scrub_index();
     }
-    /// The operator's request that it serves.
-    pub fn request(&self) -> Option<ScrubKind> {
-        self.reserve.requested.then_some(self.kind)
-    }
-    fn is_judged(&self, head: &HObject) -> bool {
-        let in_chunk = |c: &Chunk| *head <= c.end && c.pending.as_ref().is_some_and(|p| !p.contains(head));
-        *head <= self.after || self.chunk.as_ref().is_some_and(in_chunk)
-    }
+    granted
 }
 
 impl Pg {

@@ -9,6 +9,17 @@ use types::{PgId, Utime};
 /// `osd_scrub_priority`, for pools without a priority of their own.
 const DEFAULT_PRIORITY: i64 = 5;
 
+/// What an OSD tells the scrub of a PG.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum ScrubEvent {
+    /// An operator asks for a scrub. It is due once the PG is clean.
+    Request(ScrubKind),
+    /// The scrub of [`crate::Pg::scrub_due`] may start.
+    Start,
+    /// The time has come that the PG left in [`Scrubs`].
+    Wake,
+}
+
 /// How far a scrub goes.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum ScrubKind {

@@ -1,37 +1,43 @@
-//! [`Tally`]: the findings and counts of one scrub, their lines in the cluster log, and the result at its end.
+//! [`Tally`]: the findings and counts of one scrub, and their lines in the cluster log.
 
 use super::compare::{Damage, Verdict, check_family};
 use super::config::ScrubConfig;
-use super::repair::Repair;
 use super::schedule::ScrubKind;
 use crate::api::{PgCtx, PgEffect};
 use crate::info::PgCounters;
-use crate::pg::Pg;
 use osd_ops::inconsistent::{Findings, object_error, shard_error, snapset_error};
-use std::collections::BTreeMap;
-use types::{HObject, SpgId};
+use std::collections::{BTreeMap, BTreeSet};
+use types::{EVersion, HObject, OsdId, SpgId};
 
 /// Objects that a PG lists at most, of each kind. All are counted.
 const LISTED_MAX: usize = 4096;
 /// Lines about single objects that one scrub logs at most.
 const LINES_MAX: u32 = 100;
 
+/// An object with bad copies and a good one.
+pub(super) struct Repair {
+    pub oid: HObject,
+    /// The version of the good copies.
+    pub need: EVersion,
+    pub bad: BTreeSet<OsdId>,
+}
+
 pub(super) struct Tally {
     pgid: SpgId,
-    kind: ScrubKind,
+    pub kind: ScrubKind,
     /// Objects that it may still repair.
     repairs_left: u64,
     /// Families that are being repaired, with their errors before.
-    repairing: BTreeMap<HObject, u32>,
+    pub repairing: BTreeMap<HObject, u32>,
     /// The families that were judged, with their changes since.
     pub counters: PgCounters,
-    findings: Findings,
-    shallow_errors: u32,
-    deep_errors: u32,
-    fixed: u32,
+    pub findings: Findings,
+    pub shallow_errors: u32,
+    pub deep_errors: u32,
+    pub fixed: u32,
     /// It was to repair, or has tried to.
     repaired: bool,
-    large_omap_objects: u32,
+    pub large_omap_objects: u32,
     lines: u32,
 }
 
@@ -138,7 +144,7 @@ impl Tally {
     }
 
     /// Stock's line for the end of a scrub.
-    fn summary(&self) -> PgEffect {
+    pub fn summary(&self) -> PgEffect {
         let errors = self.shallow_errors + self.deep_errors + self.fixed;
         let mut text = format!("{} {} ", self.pgid, self.kind.name());
         text += &if errors == 0 { "ok".to_owned() } else { format!("{errors} errors") };
@@ -146,70 +152,5 @@ impl Tally {
             text += &format!(", {} fixed", self.fixed);
         }
         if errors == 0 { PgEffect::ClusterDebug(text) } else { PgEffect::ClusterLog { error: true, text } }
-    }
-}
-
-/// The counters that any scrub establishes, with their names in the log.
-fn counted(c: &mut PgCounters) -> [(&mut i64, &'static str); 5] {
-    [
-        (&mut c.num_objects, "objects"),
-        (&mut c.num_clones, "clones"),
-        (&mut c.num_objects_omap, "omap"),
-        (&mut c.num_whiteouts, "whiteouts"),
-        (&mut c.num_bytes, "bytes"),
-    ]
-}
-
-impl Pg {
-    /// A scrub has reached the PG's end.
-    pub(super) fn record_scrub(&mut self, ctx: &mut PgCtx<'_>, mut tally: Tally) {
-        // These were removed before their repair could be checked.
-        tally.fixed += tally.repairing.values().sum::<u32>();
-        self.correct_counters(ctx, &mut tally);
-        ctx.out.push(tally.summary());
-
-        let mut record = self.scrub.record.clone();
-        (record.stamp, record.version) = (ctx.now, self.info.last_update);
-        record.shallow_errors = tally.shallow_errors;
-        let mut findings = Findings { interval: self.interval().0, ..tally.findings };
-        if tally.kind.is_deep() {
-            (record.deep_stamp, record.deep_version) = (ctx.now, self.info.last_update);
-            (record.deep_errors, record.large_omap_objects) = (tally.deep_errors, tally.large_omap_objects);
-        } else if let Some(earlier) = self.scrub.findings.take() {
-            // Only a deep scrub can tell that these are gone.
-            findings.objects.extend(earlier.objects.into_iter().filter(|(_, found)| found.has_deep_errors()));
-        }
-        record.failed_repair =
-            record.errors() > 0 && (record.failed_repair || tally.kind == ScrubKind::Repair);
-        if record.errors() == 0 {
-            record.clean_stamp = ctx.now;
-        }
-        self.scrub.findings = Some(findings);
-        self.update_scrub_record(ctx, record);
-        let counters = (self.info.last_update, self.info.counters.clone());
-        self.share_scrub_record(ctx, |_, share| share.counters = Some(counters.clone()));
-    }
-
-    fn correct_counters(&mut self, ctx: &mut PgCtx<'_>, tally: &mut Tally) {
-        let counters = &mut self.info.counters;
-        if tally.kind.is_deep() {
-            counters.num_omap_keys = tally.counters.num_omap_keys;
-            counters.num_omap_bytes = tally.counters.num_omap_bytes;
-        }
-        let were_estimates = std::mem::take(&mut counters.invalid);
-        if tally.shallow_errors > 0 && !were_estimates {
-            return;
-        }
-        let (mut parts, mut differ) = (Vec::new(), false);
-        for ((kept, name), (got, _)) in counted(counters).into_iter().zip(counted(&mut tally.counters)) {
-            parts.push(format!("{got}/{kept} {name}"));
-            differ |= *kept != *got;
-            *kept = *got;
-        }
-        if differ && !were_estimates {
-            let (pgid, name) = (self.pgid, tally.kind.name());
-            let text = format!("{pgid} {name} : stat mismatch, got {}: corrected", parts.join(", "));
-            ctx.out.push(PgEffect::ClusterLog { error: false, text });
-        }
     }
 }
