@@ -97,6 +97,7 @@ const SCRIPTS: &[(&str, &str, Runs, u32, f64)] = &[
     ("o_servers", "cloud", Short, 25, 0.5),
     ("osd/recovery_pace", "osd", Short, 15, 0.4),
     ("osd/split_merge", "osd", Both, 15, 0.6),
+    ("osd/rot", "osd", Both, 15, 0.4),
     ("osd/slow_disk", "osd", Both, 20, 0.4),
     ("p_placement", "osd", Short, 130, 0.2),
     ("q_options", "client", Short, 10, 0.5),

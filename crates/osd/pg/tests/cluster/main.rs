@@ -3,6 +3,7 @@
 
 mod check;
 mod map;
+mod scrub;
 mod sim;
 mod store;
 
