@@ -42,5 +42,6 @@ pub fn fuzz_pg_meta(data: &[u8]) {
     let _ = denc::from_bytes::<osd_ops::inconsistent::InconsistentObject>(&b);
     let _ = denc::from_bytes::<osd_ops::inconsistent::InconsistentSnapset>(&b);
     let _ = crate::persist::decode_entry(&b);
+    let _ = denc::from_bytes_exact::<Vec<crate::log::LogDup>>(&b);
     let _ = denc::from_bytes_exact::<Vec<crate::info::PastInterval>>(&b);
 }

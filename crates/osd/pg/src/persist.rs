@@ -7,7 +7,8 @@
 //!
 //! From format level 2 on, a usual write sets one key, and nothing removes that key by itself:
 //! - An entry may carry the [`Progress`] of the info. `_info` then lags, and [`load_info`] catches up.
-//! - A trimmed entry stays, and stands for its dups. Entries and dups go by ranges, when the dups are dropped.
+//! - A trim removes keys by ranges, and sets `b<version>`: a batch of dups, up to that version. A batch stays
+//!   until its last dup is dropped.
 
 use crate::info::{PastInterval, PgCounters, PgInfo, record};
 use crate::log::{LogDup, LogEntry, PgLog, dups_of};
@@ -27,6 +28,8 @@ const PAST_KEY: &[u8] = b"_past";
 const INFO_BYTES: usize = 512;
 /// Room for a usual log entry with its key.
 const ENTRY_BYTES: usize = 384;
+/// The dups of so many entries share a key: its value fits into a page of the store's index.
+const BATCH_ENTRIES: usize = 25;
 
 /// Why a stored PG could not be loaded.
 #[derive(Debug, Error)]
@@ -232,16 +235,13 @@ pub(crate) fn load_rest(store: &dyn ObjectStore, pgid: SpgId, tail: EVersion) ->
             match k.first() {
                 Some(b'l') => {
                     let (e, _) = decode_entry(&v)?;
-                    if e.version <= tail && store.level() >= StorageLevel::V2 {
-                        dups.extend(dups_of(&e));
-                        continue;
-                    }
                     let newest = entries.last().map_or(tail, |l| l.version);
                     if e.version <= newest {
                         return Err(PgError::BadMeta(pgid));
                     }
                     entries.push(e);
                 }
+                Some(b'b') => dups.extend(from_bytes_exact::<Vec<LogDup>>(&v)?),
                 Some(b'd') => dups.push(from_bytes_exact(&v)?),
                 Some(b'm') => {
                     let item: MissingItem = from_bytes_exact(&v)?;
@@ -299,9 +299,17 @@ impl MetaDelta {
         self.implies_info = false;
         if level >= StorageLevel::V2 {
             let above_tail = next_version(log.tail());
-            let kept = log.dups().next().map_or(above_tail, |d| d.version);
-            self.rm_below(b'd', kept);
-            self.rm_below(b'l', kept.min(above_tail));
+            let oldest_dup = log.dups().next().map_or(above_tail, |d| d.version);
+            self.rm_below(b'l', above_tail);
+            self.rm_below(b'd', oldest_dup);
+            self.rm_below(b'b', oldest_dup);
+            for entries in gone.chunks(BATCH_ENTRIES) {
+                let batch: Vec<LogDup> = entries.iter().flat_map(dups_of).collect();
+                if let Some(last) = batch.last().filter(|d| d.version >= oldest_dup) {
+                    self.set
+                        .push((Bytes::copy_from_slice(&versioned_key(b'b', last.version)), value(&batch)));
+                }
+            }
             return;
         }
         for e in gone {
@@ -321,11 +329,10 @@ impl MetaDelta {
     pub fn log_diff(&mut self, old: &PgLog, new: &PgLog) {
         self.rm.extend(old.entries().filter(|e| new.get(e.version).is_none()).map(|e| log_key(e.version)));
         self.add_entries(new.entries().filter(|e| old.get(e.version) != Some(*e)));
-        if old.tail() != new.tail() || !old.dups().eq(new.dups()) {
-            // Trimmed entries may stand for some of the old dups: all are written anew.
-            if old.tail() != EVersion::ZERO || old.dups().next().is_some() {
-                self.rm_below(b'l', next_version(old.tail()));
-                self.rm_ranges.push((Bytes::from_static(b"d"), Bytes::from_static(b"e")));
+        if !old.dups().eq(new.dups()) {
+            // Some of the old dups may be in batches: all are written anew.
+            if old.dups().next().is_some() {
+                self.rm_ranges.push((Bytes::from_static(b"b"), Bytes::from_static(b"e")));
             }
             self.set.extend(new.dups().map(|d| (dup_key(d), value(d))));
         }

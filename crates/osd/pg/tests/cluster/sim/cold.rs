@@ -21,7 +21,10 @@ impl Sim {
         let Some(pg) = node.pg.as_ref().filter(|pg| pg.state() != PgState::Gone) else { return };
         let map = self.map(stored_epoch(&node.store, PGID).unwrap());
         let stored = Pg::load(self.init(n), map, &node.store).unwrap();
-        assert!(stored.log().entries().eq(pg.log().entries()) && stored.log().dups().eq(pg.log().dups()));
+        assert!(stored.log().entries().eq(pg.log().entries()));
+        // The oldest batch may hold a few dups that the memory has dropped.
+        let (all, known): (Vec<_>, Vec<_>) = (stored.log().dups().collect(), pg.log().dups().collect());
+        assert!(all.ends_with(&known) && all.len() < known.len() + 25);
         let facts = |i: &PgInfo| {
             (
                 i.last_update,
