@@ -66,6 +66,10 @@ pub struct TakenMaps {
 pub struct MapStore {
     cache: BTreeMap<Epoch, Arc<OsdMap>>,
     cache_max: usize,
+    /// What clients are sent most, so that they do not wait for the device: the incrementals of the newest
+    /// epochs, where there are any, and the newest full map.
+    recent_incs: BTreeMap<Epoch, Option<Bytes>>,
+    newest_full: Option<(Epoch, Bytes)>,
 }
 
 /// Epochs kept although the monitors have trimmed them would serve nobody; epochs dropped in one transaction.
@@ -74,7 +78,7 @@ const TRIM_AT_ONCE: u32 = 100;
 impl MapStore {
     /// Keeps up to `cache_max` decoded maps.
     pub fn new(cache_max: usize) -> MapStore {
-        MapStore { cache: BTreeMap::new(), cache_max: cache_max.max(2) }
+        MapStore { cache_max: cache_max.max(2), ..MapStore::default() }
     }
 
     fn remember(&mut self, map: &Arc<OsdMap>) {
@@ -99,12 +103,15 @@ impl MapStore {
 
     /// The bytes of a full map.
     pub fn full_bytes(&self, store: &dyn ObjectStore, epoch: Epoch) -> Result<Option<Bytes>, LoadError> {
-        read_whole(store, &full_map_oid(epoch))
+        match &self.newest_full {
+            Some((newest, bytes)) if *newest == epoch => Ok(Some(bytes.clone())),
+            _ => read_whole(store, &full_map_oid(epoch)),
+        }
     }
 
     /// The bytes of an incremental.
     pub fn inc_bytes(&self, store: &dyn ObjectStore, epoch: Epoch) -> Result<Option<Bytes>, LoadError> {
-        read_whole(store, &inc_map_oid(epoch))
+        self.recent_incs.get(&epoch).cloned().map_or_else(|| read_whole(store, &inc_map_oid(epoch)), Ok)
     }
 
     /// Takes in a message: maps that follow `sb.newest_map` go into `txn`, and `sb` moves. A gap is jumped
@@ -153,7 +160,17 @@ impl MapStore {
                 (None, None) => break,
             };
             let map = Arc::new(map);
-            store_map(txn, &map, msg.maps.get(&next), msg.incremental_maps.get(&next));
+            // Copies, or they would keep the message's whole buffer.
+            let own = |bytes: &Bytes| Bytes::copy_from_slice(bytes);
+            let full =
+                msg.maps.get(&next).map_or_else(|| map.to_bytes(Features(types::features::SUPPORTED)), own);
+            let inc = msg.incremental_maps.get(&next).map(own);
+            store_map(txn, next, &full, inc.as_ref());
+            self.newest_full = Some((next, full));
+            self.recent_incs.insert(next, inc);
+            if self.recent_incs.len() > self.cache_max {
+                self.recent_incs.pop_first();
+            }
             self.remember(&map);
             if sb.oldest_map == Epoch(0) {
                 sb.oldest_map = next;
@@ -175,6 +192,7 @@ impl MapStore {
                 txn.push(TxnOp::Remove { coll: CollId::Meta, oid });
             }
             self.cache.remove(&sb.oldest_map);
+            self.recent_incs.remove(&sb.oldest_map);
             sb.oldest_map = sb.oldest_map.next();
             n += 1;
         }
@@ -208,14 +226,13 @@ fn apply(epoch: Epoch, previous: &OsdMap, bytes: &Bytes) -> Result<OsdMap, MapEr
     Ok(map)
 }
 
-fn store_map(txn: &mut Transaction, map: &OsdMap, full: Option<&Bytes>, inc: Option<&Bytes>) {
+fn store_map(txn: &mut Transaction, epoch: Epoch, full: &Bytes, inc: Option<&Bytes>) {
     let mut put = |oid: types::HObject, data: Bytes| {
         txn.push(TxnOp::Truncate { coll: CollId::Meta, oid: oid.clone(), size: 0 });
         txn.push(TxnOp::Write { coll: CollId::Meta, oid, off: 0, data });
     };
-    let full = full.cloned().unwrap_or_else(|| map.to_bytes(Features(types::features::SUPPORTED)));
-    put(full_map_oid(map.epoch), full);
+    put(full_map_oid(epoch), full.clone());
     if let Some(inc) = inc {
-        put(inc_map_oid(map.epoch), inc.clone());
+        put(inc_map_oid(epoch), inc.clone());
     }
 }

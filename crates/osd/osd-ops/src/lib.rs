@@ -13,7 +13,6 @@
 //! except the answer "no such key".
 
 pub mod api;
-pub mod cache;
 pub mod copy;
 pub mod fuzz;
 pub mod inconsistent;

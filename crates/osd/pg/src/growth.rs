@@ -17,7 +17,7 @@ use crate::persist::{MetaDelta, temp_object};
 use crate::pg::Pg;
 use crate::primary_state::How;
 use crate::room::Cost;
-use crate::waiting::Wait;
+use crate::wait_state::Wait;
 use objstore::{ObjectStore, Transaction, TxnOp, UNIT_BYTES};
 use std::sync::Arc;
 use std::time::Duration;

@@ -58,13 +58,14 @@ mod primary_state;
 mod replica;
 mod replica_reads;
 mod report;
-mod requests;
+mod request_index;
 mod reservations;
 mod resize;
 mod room;
 mod serve;
 mod stalled;
 pub mod status;
+mod wait_state;
 mod waiting;
 
 pub use acks::{MSG_LOLIGO_ACKS, PgAck, PgAcks};

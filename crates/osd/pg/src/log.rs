@@ -5,7 +5,7 @@
 //! the requests of entries and dups.
 
 use crate::info::record;
-use crate::requests::RequestIndex;
+use crate::request_index::RequestIndex;
 use bytes::Bytes;
 use denc::{Decode, Decoder, DencError, Encode, Encoder};
 use std::collections::{BTreeMap, VecDeque};

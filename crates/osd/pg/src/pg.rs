@@ -12,7 +12,8 @@ use crate::missing::Missing;
 use crate::msg::{Notify, PgMsg};
 use crate::persist::{self, MetaDelta, PgError};
 use crate::primary_state::{Incoming, Primary};
-use crate::stalled::Stalled;
+use crate::status::state;
+use crate::wait_state::Stalled;
 use objstore::{CollId, CommitToken, Fetch, ObjectStore, StoreError, Transaction, TxnOp};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -303,6 +304,8 @@ impl Pg {
         if event.is_for_a_client() {
             ctx.budget.note_client(ctx.mono);
         }
+        let routine =
+            matches!(event, PgEvent::ClientOp(_) | PgEvent::Message { msg: PgMsg::RepOpAck(_), .. });
         match event {
             PgEvent::AdvMap(map) => self.adv_map(ctx, map),
             PgEvent::ActMap => self.act_map(ctx),
@@ -327,7 +330,10 @@ impl Pg {
             PgEvent::Scrub(event) => self.scrub_event(ctx, event),
         }
         self.scrub_step(ctx);
-        self.publish(ctx);
+        // Clients' work seldom changes the state of a clean PG. If it does, the next other event tells.
+        if !routine || self.last_state_bits != state::ACTIVE | state::CLEAN {
+            self.publish(ctx);
+        }
     }
 
     /// Reads of the device have ended: what waited for them goes on.
@@ -354,8 +360,8 @@ impl Pg {
     pub(crate) fn prepare_change(&self, store: &dyn ObjectStore, txn: &Transaction) {
         persist::prepare_change(store, self.pgid, txn);
     }
-    /// Queues `txn` with metadata; the info goes with it, or is implied. A store that refuses is fatal: callers that
-    /// can be refused use [`Pg::try_queue`].
+    /// Queues `txn` with metadata; the info goes with it, or is implied. A store that refuses is fatal:
+    /// callers that can be refused use [`Pg::try_queue`].
     pub(crate) fn queue(
         &mut self,
         ctx: &mut PgCtx<'_>,

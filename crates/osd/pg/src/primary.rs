@@ -18,7 +18,7 @@ use crate::persist::{MetaDelta, prepare_change};
 use crate::pg::{OnCommit, Pg, PgState};
 use crate::primary_state::{InFlight, Then};
 use crate::room::Cost;
-use crate::waiting::{Request, Wait};
+use crate::wait_state::{Request, Wait};
 use bytes::Bytes;
 use objstore::{Fetch, StoreError, Transaction, TxnOp, attempt};
 use std::sync::Arc;

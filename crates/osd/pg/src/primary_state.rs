@@ -8,7 +8,7 @@ use crate::engine::WatchEffects;
 use crate::info::PgInfo;
 use crate::lease::Promise;
 use crate::missing::Missing;
-use crate::waiting::Waiting;
+use crate::wait_state::Waiting;
 use bytes::Bytes;
 use objstore::Fetch;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};

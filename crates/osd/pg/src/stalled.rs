@@ -6,21 +6,12 @@
 use crate::api::PgCtx;
 use crate::msg::{PgMsg, RepOp};
 use crate::pg::Pg;
+use crate::wait_state::Stalled;
 use objstore::{Fetch, attempt};
 use types::{Epoch, OsdId};
 
 /// So many waiting messages start their reads before their turn.
 const PREFETCH_MESSAGES: usize = 64;
-
-/// A message that has changed nothing yet.
-pub(crate) struct Stalled {
-    from: OsdId,
-    epoch: Epoch,
-    msg: PgMsg,
-    fetch: Fetch,
-    /// All that it reads was in memory.
-    prefetched: bool,
-}
 
 impl Pg {
     /// Handles a message of a map that we have, now or when its turn comes.

@@ -1,71 +1,23 @@
-//! Clients' operations that wait at the primary: for the device, the source of a copy, recovery or room. Each
-//! object has one queue, and an operation that goes on runs again from its start.
+//! Clients' operations that wait at the primary: for the device, the source of a copy, recovery or room.
+//! Each object has one queue, and an operation that goes on runs again from its start.
 //!
 //! Invariants:
-//! - The operations of an object run in their order of arrival. Only a plain read passes others, and only plain
-//!   reads that wait for the device. The read of another primary's copy-from goes first.
+//! - The operations of an object run in their order of arrival. Only a plain read passes others, and only
+//!   plain reads that wait for the device. The read of another primary's copy-from goes first.
 //! - A run that ends in waiting has changed nothing.
 //! - Each run checks the lease, the blocklist and the log of answered requests anew.
 
 use crate::api::{ClientOp, PgCtx};
-use crate::engine::OpClass;
 use crate::pg::Pg;
+use crate::wait_state::{Request, Wait};
 use objstore::Fetch;
 use osd_ops::CopyResult;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 use types::{EntityType, Errno, HObject};
 
 /// So many operations of a queue start their reads before their turn.
 const PREFETCH_OPS: usize = 64;
-
-/// What an operation waits for.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Wait {
-    /// The operations in front of it; `prefetched` once all that it reads was in memory.
-    Turn { prefetched: bool },
-    /// Its [`Fetch`].
-    Device,
-    /// The contents of other objects.
-    CopySource,
-    /// A copy of its object, here or at a member.
-    Recovery,
-    /// A promise of room.
-    Room,
-}
-
-/// A client's operation, with what it has gathered so far.
-pub(crate) struct Request {
-    pub op: Arc<ClientOp>,
-    pub class: OpClass,
-    pub fetch: Fetch,
-    pub copies: Vec<CopyResult>,
-    wait: Wait,
-}
-
-impl Request {
-    /// The key of its queue. Listings share one.
-    fn head(&self) -> HObject {
-        if self.class.pg_op { HObject::MIN } else { self.op.oid.head() }
-    }
-    fn may_pass(&self, other: &Request) -> bool {
-        self.class.plain_read && other.class.plain_read && other.wait == Wait::Device
-    }
-    fn needs_prefetch(&self) -> bool {
-        self.wait == Wait::Turn { prefetched: false } && !self.fetch.is_pending()
-    }
-}
-
-/// The queues, by head. None is empty.
-#[derive(Default)]
-pub(crate) struct Waiting(BTreeMap<HObject, VecDeque<Request>>);
-
-impl Waiting {
-    /// All operations, each object's in order.
-    pub fn into_ops(self) -> impl Iterator<Item = Arc<ClientOp>> {
-        self.0.into_values().flatten().map(|r| r.op)
-    }
-}
 
 impl Pg {
     /// Runs an operation, or queues it. The caller has made sure that clients may be answered.

@@ -65,6 +65,7 @@ fn event_kind(event: &OsdEvent) -> &'static str {
     match event {
         OsdEvent::Message { net: Net::Public, .. } => "client message",
         OsdEvent::Message { net: Net::Cluster, .. } => "peer message",
+        OsdEvent::MonMessage(_) => "monitor message",
         OsdEvent::Committed(_) => "commit",
         OsdEvent::Fetched(_) => "fetch",
         OsdEvent::Tick => "tick",

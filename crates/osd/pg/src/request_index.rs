@@ -1,7 +1,7 @@
 //! [`RequestIndex`]: the version at which each remembered request was applied.
 //!
 //! A client's transaction ids ascend, and the oldest are forgotten first. So each client has a sorted queue,
-//! and a write touches only its ends. One tree of all requests would miss the processor's cache at each level.
+//! and a write touches only its ends. One tree of all requests would miss the CPU's cache at each level.
 
 use std::collections::{BTreeMap, VecDeque};
 use types::{EVersion, EntityName, ReqId};

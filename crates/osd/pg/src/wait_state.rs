@@ -1,0 +1,69 @@
+//! The state of work that waits: clients' operations ([`crate::waiting`]) and peers' messages
+//! ([`crate::stalled`]).
+
+use crate::api::ClientOp;
+use crate::engine::OpClass;
+use crate::msg::PgMsg;
+use objstore::Fetch;
+use osd_ops::CopyResult;
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use types::{Epoch, HObject, OsdId};
+
+/// What an operation waits for.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Wait {
+    /// The operations in front of it; `prefetched` once all that it reads was in memory.
+    Turn { prefetched: bool },
+    /// Its [`Fetch`].
+    Device,
+    /// The contents of other objects.
+    CopySource,
+    /// A copy of its object, here or at a member.
+    Recovery,
+    /// A promise of room.
+    Room,
+}
+
+/// A client's operation, with what it has gathered so far.
+pub(crate) struct Request {
+    pub op: Arc<ClientOp>,
+    pub class: OpClass,
+    pub fetch: Fetch,
+    pub copies: Vec<CopyResult>,
+    pub wait: Wait,
+}
+
+impl Request {
+    /// The key of its queue. Listings share one.
+    pub fn head(&self) -> HObject {
+        if self.class.pg_op { HObject::MIN } else { self.op.oid.head() }
+    }
+    pub fn may_pass(&self, other: &Request) -> bool {
+        self.class.plain_read && other.class.plain_read && other.wait == Wait::Device
+    }
+    pub fn needs_prefetch(&self) -> bool {
+        self.wait == Wait::Turn { prefetched: false } && !self.fetch.is_pending()
+    }
+}
+
+/// The queues, by head. None is empty.
+#[derive(Default)]
+pub(crate) struct Waiting(pub BTreeMap<HObject, VecDeque<Request>>);
+
+impl Waiting {
+    /// All operations, each object's in order.
+    pub fn into_ops(self) -> impl Iterator<Item = Arc<ClientOp>> {
+        self.0.into_values().flatten().map(|r| r.op)
+    }
+}
+
+/// A message that has changed nothing yet.
+pub(crate) struct Stalled {
+    pub from: OsdId,
+    pub epoch: Epoch,
+    pub msg: PgMsg,
+    pub fetch: Fetch,
+    /// All that it reads was in memory.
+    pub prefetched: bool,
+}
