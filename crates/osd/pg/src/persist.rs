@@ -385,3 +385,50 @@ impl MetaDelta {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use osd_ops::testing::MemStore;
+    use types::{EntityName, PgId, ReqId};
+
+    /// `LOLIGO_RECORD=1` writes an absent file. That of a released level never changes.
+    #[test]
+    fn a_log_of_level_2_has_its_saved_bytes_and_loads() {
+        let pgid = SpgId::replicated(PgId::new(1, 0));
+        let (coll, mut store) = (CollId::Pg(pgid), MemStore::default());
+        store.apply(&vec![TxnOp::CreateColl { coll }].into());
+        let mut apply = |fill: &dyn Fn(&mut MetaDelta)| {
+            let (mut meta, mut txn) = (MetaDelta::default(), Transaction::new());
+            fill(&mut meta);
+            meta.into_txn(pgid, &mut txn);
+            store.apply(&txn);
+        };
+        let (mut info, mut log) = (PgInfo::new(pgid), PgLog::default());
+        for tid in 1..=4 {
+            let reqid = ReqId { name: EntityName::client(7), tid, inc: 0 };
+            let entry = LogEntry { version: EVersion::new(3, tid), reqid, ..LogEntry::default() };
+            (info.last_update, info.last_complete) = (entry.version, entry.version);
+            (info.last_user_version, info.counters.num_wr) = (tid + 10, tid as i64);
+            apply(&|meta| meta.add_entries_with_progress(std::slice::from_ref(&entry), &info));
+            log.push(entry);
+            if tid == 2 {
+                let (gone, gone_dups) = log.trim(info.last_update, 10);
+                info.log_tail = log.tail();
+                apply(&|meta| meta.trimmed(StorageLevel::V2, &log, &gone, &gone_dups));
+                apply(&|meta| meta.info(Epoch(3), &info, &Placement::default()));
+            }
+        }
+        assert_eq!(load_info(&store, pgid).unwrap().info, info);
+        assert_eq!(load_rest(&store, pgid, info.log_tail).unwrap().log, log);
+
+        let hex = |bytes: &Bytes| bytes.iter().map(|b| format!("{b:02x}")).collect::<String>();
+        let pairs = store.omap_list(coll, &meta_object(pgid), None, 100).unwrap();
+        let text: String = pairs.iter().map(|(k, v)| hex(k) + " " + &hex(v) + "\n").collect();
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/saved/log-level-2.txt");
+        if std::env::var_os("LOLIGO_RECORD").is_some() && !std::fs::exists(path).unwrap() {
+            std::fs::write(path, &text).unwrap();
+        }
+        assert_eq!(text, std::fs::read_to_string(path).unwrap());
+    }
+}
