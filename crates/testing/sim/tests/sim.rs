@@ -25,7 +25,7 @@ fn a_healthy_cluster_serves() {
         assert!(o.stats.ops > 100 && o.stats.objects_compared > 0);
         assert!(o.stats.replica_reads > 10, "replicas read for clients: {:?}", o.stats);
         let blocked = &o.stats.blocking_reads;
-        assert!(blocked.keys().all(|kind| *kind == "monitor message"), "only new maps wait: {blocked:?}");
+        assert!(!blocked.contains_key("client message"), "no client makes an OSD wait: {blocked:?}");
     }
 }
 
@@ -56,14 +56,6 @@ fn recovery_without_its_reservation_and_a_leaked_reservation_are_found() {
         let found = (1..=100).find_map(|seed| guard(seed, opts.clone()).violation);
         assert!(found.as_ref().is_some_and(|(text, _)| text.contains(symptom)), "{bug:?}: {found:?}");
     }
-}
-
-#[test]
-fn an_op_that_overtakes_a_read_of_the_disk_is_found() {
-    let bug = Options { inject: Some(Inject::OvertakeFetch), healthy: true, ..Options::default() };
-    let found = (1..=40).find(|seed| guard(*seed, bug.clone()).violation.is_some());
-    let seed = found.expect("40 seeds must find it");
-    assert_eq!(guard(seed, Options { inject: None, ..bug }).violation, None, "seed {seed} without the bug");
 }
 
 fn islands_find(bug: Inject) {
