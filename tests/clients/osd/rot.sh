@@ -125,8 +125,9 @@ for names in "index-one index-two" index-last; do
   wait_until $((60 * PATIENCE)) "no checkpoint is made" flip_nothing "marker:$name:"
 done
 stop_osds TERM
-flip block marker:index-one: 0 "$FIRST"
-flip block marker:index-two: 1 "$SECOND" "$THIRD"
+# Only a page's first copy has the text: the bits of its mirror are inverted.
+flip block marker:index-one: '' "$FIRST"
+flip block marker:index-two: '' "$SECOND" "$THIRD"
 start_osds
 order deep-scrub active+clean
 for osd in 0 1 2; do wait_for_line "osd.$osd repaired 1 damaged pages"; done
