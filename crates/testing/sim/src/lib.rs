@@ -25,6 +25,7 @@ pub mod scrubs;
 pub mod show;
 pub mod tight;
 pub mod trace;
+mod upgrade;
 pub mod workload;
 pub mod world;
 

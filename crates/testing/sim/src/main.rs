@@ -21,6 +21,7 @@ Runs N seeds (500), each a whole cluster with faults on one thread, from seed S 
                  split-forgets-requests, split-forgets-missing, merge-forgets-requests, merge-trusts-old-copy
 --only FAULT     only this kind of fault, named as in the summary
 --resize         PGs split and merge in every run, not only in a third of them
+--upgrade        every run begins at format level 1, not only a fifth of them
 --long-absence   at the end an OSD misses splits and merges whose maps are trimmed
 --healthy        no faults
 --keep-going     goes on after a failure and lists all of them";
@@ -65,6 +66,7 @@ fn parse() -> Result<Args, String> {
                 a.opts.only = Some(known.ok_or(format!("--only {name:?}: not known"))?);
             }
             "--resize" => a.opts.resize = true,
+            "--upgrade" => a.opts.upgrade = true,
             "--long-absence" => a.opts.long_absence = true,
             "--healthy" => a.opts.healthy = true,
             "--keep-going" => a.keep_going = true,

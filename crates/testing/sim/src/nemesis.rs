@@ -89,6 +89,22 @@ pub enum Heal {
     In(usize),
 }
 
+/// The upgrade of a run.
+pub struct Upgrade {
+    pub(crate) rng: Dice,
+    /// The cluster begins at format level 1.
+    pub enabled: bool,
+    pub(crate) finalized: bool,
+}
+
+impl Upgrade {
+    /// In a fifth of the `ordinary` runs, or when it is `wanted`.
+    pub fn new(seed: u64, ordinary: bool, wanted: bool) -> Upgrade {
+        let mut rng = Dice::stream(seed, 55);
+        Upgrade { enabled: (rng.chance(200) && ordinary) || wanted, finalized: false, rng }
+    }
+}
+
 /// The run's faults.
 pub struct Nemesis {
     pub(crate) rng: Dice,

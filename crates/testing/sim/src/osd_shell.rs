@@ -49,7 +49,7 @@ impl OsdNode {
 }
 
 /// Small bounds, so that checkpoints happen in short runs.
-fn store_config() -> StoreConfig {
+pub(crate) fn store_config() -> StoreConfig {
     StoreConfig {
         deferred_bytes_max: 512 << 10,
         dirty_bytes_max: 128 << 10,
@@ -186,9 +186,13 @@ impl World {
         let now = (self.utime(), self.mono(i));
         let Some(run) = self.osds[i].run.as_mut() else { return };
         let mut effects = Vec::new();
+        let level = run.store.level();
         let (kind, before) = (event_kind(&event), run.store.store.counters().blocking_reads);
         run.core.handle(now, event, &mut run.store, &mut effects);
         let blocked = run.store.store.counters().blocking_reads - before;
+        if run.store.level() != level {
+            self.store_raised(i);
+        }
         if blocked > 0 {
             *self.stats.blocking_reads.entry(kind).or_default() += blocked;
             self.trace.line(self.now, || format!("osd.{i} blocks for {blocked} reads: {kind}"));

@@ -18,9 +18,6 @@ const EPOCHS_KEPT: usize = 500;
 pub struct Resizer {
     rng: Dice,
     enabled: bool,
-    /// The cluster begins at format level 1, and is finalized right before its first change.
-    upgrades: bool,
-    finalized: bool,
     /// The run ends with [`World::long_absence`].
     absence: bool,
     /// `pg_num` and `pg_num_pending`, as last seen in the monitor's map.
@@ -42,23 +39,16 @@ impl Resizer {
         );
         let drawn = rng.chance(333) && !crate::tight::is_tight(seed) && !opts.healthy && opts.only.is_none();
         let enabled = drawn || needed || opts.resize;
-        let (upgrades, absence) = (enabled && rng.chance(250), enabled && rng.chance(20));
+        let absence = enabled && rng.chance(20);
         let absence = absence || opts.long_absence;
-        Resizer { enabled, upgrades, finalized: false, absence, rng, pg_nums: BTreeMap::new() }
+        Resizer { enabled, absence, rng, pg_nums: BTreeMap::new() }
     }
 }
 
 impl World {
-    /// Before the monitor starts.
-    pub(crate) fn choose_format_level(&mut self) {
-        if self.resizer.upgrades {
-            self.mon.disk.remove(replica::level::KEY);
-        }
-    }
-
     /// Plans the next change.
     pub(crate) fn plan_resize(&mut self) {
-        if self.resizer.enabled {
+        if self.resizer.enabled || self.upgrade.enabled {
             let wait = self.resizer.rng.range(SEC, 12 * SEC);
             self.after(wait, Ev::Resize);
         }
@@ -69,14 +59,8 @@ impl World {
             return;
         }
         self.plan_resize();
-        if self.resizer.upgrades && !self.resizer.finalized {
-            // Later, so that there are clones in the old index.
-            if self.resizer.rng.chance(500) {
-                return;
-            }
-            self.resizer.finalized = true;
-            *self.stats.faults.entry("upgrade finalized").or_default() += 1;
-            self.command(r#"{"prefix":"format-level finalize"}"#.to_owned());
+        if !self.maybe_finalize() || !self.resizer.enabled {
+            return;
         }
         let Some(map) = self.mon.core.as_ref().map(|c| c.osdmap()) else { return };
         let rng = &mut self.resizer.rng;
@@ -179,7 +163,7 @@ impl World {
         let fault = running.find_map(|(i, r)| {
             let mut acting = r.core.pgs().filter(|p| p.placement().acting.contains(&r.core.whoami()));
             acting.find_map(|p| {
-                let why = check_collection(&r.store, p.pgid(), r.core.map(), self.resizer.upgrades).err()?;
+                let why = check_collection(&r.store, p.pgid(), r.core.map(), self.upgrade.enabled).err()?;
                 Some(format!("pg {} on osd.{i}: {why}", p.pgid()))
             })
         });

@@ -85,6 +85,7 @@ impl World {
             return self.unsettled();
         }
         self.check_collections();
+        self.check_upgraded_stores();
         if self.seed.is_multiple_of(8) {
             self.repair_all();
         }

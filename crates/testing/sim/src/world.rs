@@ -6,7 +6,7 @@
 use crate::client::Client;
 use crate::clock::{MS, SEC, US};
 use crate::mon::MonNode;
-use crate::nemesis::Nemesis;
+use crate::nemesis::{Nemesis, Upgrade};
 use crate::net::{Net, Node, Sid};
 use crate::oracle::Oracle;
 use crate::osd::OsdNode;
@@ -35,6 +35,8 @@ pub struct Options {
     pub resize: bool,
     /// Every run ends with an OSD that returns across a gap in the maps.
     pub long_absence: bool,
+    /// Every run begins at format level 1.
+    pub upgrade: bool,
     /// No faults at all.
     pub healthy: bool,
     /// Only this kind of fault.
@@ -197,6 +199,8 @@ pub struct World {
     pub work: Workload,
     /// How pools grow and shrink.
     pub resizer: crate::resize::Resizer,
+    /// The format level.
+    pub upgrade: Upgrade,
     /// What goes wrong.
     pub nemesis: Nemesis,
     /// Counters.
@@ -233,6 +237,11 @@ impl World {
             clients: Vec::new(),
             oracle: Oracle::default(),
             work: Workload::new(seed),
+            upgrade: Upgrade::new(
+                seed,
+                !opts.healthy && opts.only.is_none() && opts.inject.is_none(),
+                opts.upgrade,
+            ),
             resizer: crate::resize::Resizer::new(seed, &opts),
             nemesis,
             stats: Stats::default(),
