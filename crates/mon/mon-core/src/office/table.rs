@@ -59,6 +59,7 @@ fn handlers() -> BTreeMap<&'static str, Run> {
         osd::commands::crush_edit::COMMANDS,
         osd::commands::pool::COMMANDS,
         osd::commands::upmap::COMMANDS,
+        osd::commands::force_create::COMMANDS,
         osd::commands::ec::COMMANDS,
         osd::commands::tier::COMMANDS,
     ];

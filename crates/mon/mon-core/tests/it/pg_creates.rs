@@ -49,3 +49,29 @@ fn an_osd_that_becomes_primary_again_is_told_again_to_create_the_pg() {
     assert_eq!(led_by(&w, 0), first);
     assert_eq!(told(&mut w, sessions[0]), first, "told again");
 }
+
+#[test]
+fn a_lost_pg_is_ordered_again_when_the_operator_is_sure() {
+    let mut w = World::new(0);
+    let sessions: Vec<SessionId> = (0..3).map(|o| w.boot(o)).collect();
+    ok(&mut w, r#"{"prefix":"osd pool create","pool":"p","pg_num":8}"#);
+    let pg = led_by(&w, 0).pop_first().expect("osd.0 leads some of eight PGs");
+    let force = |w: &mut World, pgid: &str, sure: bool| {
+        let json =
+            format!(r#"{{"prefix":"osd force-create-pg","pgid":"{pgid}","yes_i_really_mean_it":{sure}}}"#);
+        let (ret, text, _) = w.command(Role::Mon, &json);
+        (ret, text)
+    };
+    assert_eq!(force(&mut w, &pg.to_string(), true), (0, format!("pg {pg} already creating")));
+    told(&mut w, sessions[0]);
+    w.send(sessions[0], &messages::MOsdPgCreated { pgid: pg, ..Default::default() });
+
+    assert_eq!(force(&mut w, "77.0", true), (-2, "pg 77.0 should not exist".to_owned()));
+    assert_eq!(force(&mut w, &pg.to_string(), false).0, -1);
+    assert_eq!(told(&mut w, sessions[0]), BTreeSet::new());
+    assert_eq!(force(&mut w, &pg.to_string(), true), (0, format!("pg {pg} now creating, ok")));
+    let orders = w.take::<MOsdPgCreate2>(sessions[0]);
+    let ordered: Vec<_> =
+        orders.iter().flat_map(|m| &m.pgs).map(|(spg, (epoch, _))| (spg.pg, *epoch)).collect();
+    assert_eq!(ordered, [(pg, w.core.osdmap().epoch)], "its history begins now");
+}
