@@ -281,6 +281,19 @@ pub fn journal_bodies() -> Vec<Vec<u8>> {
         .collect()
 }
 
+/// An exported PG, and the bodies of its records behind 16-bit lengths.
+pub fn pg_exports() -> Vec<Vec<u8>> {
+    let file = include_bytes!("../../crates/osd/pg/tests/saved/export-1.bin");
+    let mut bodies = Vec::new();
+    let mut frames = &file[20..];
+    while let Some(len) = frames.first_chunk::<2>() {
+        let end = 8 + usize::from(u16::from_le_bytes(*len));
+        bodies.extend([len, &frames[8..end]].concat());
+        frames = &frames[end + 4..];
+    }
+    vec![file.to_vec(), bodies]
+}
+
 /// Replication messages: the tag of each kind with zeros and with a transaction behind it.
 pub fn pg_messages() -> Vec<Vec<u8>> {
     let txn = transactions().concat();

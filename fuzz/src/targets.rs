@@ -61,6 +61,7 @@ pub const ALL: &[Target] = &[
     Target { name: "cephx_server", run: Quiet(cephx::fuzz::fuzz_server_exchange), samples: samples::cephx },
     Target { name: "cephx_client", run: Quiet(cephx::fuzz::fuzz_client_exchange), samples: samples::cephx },
     Target { name: "messages", run: Quiet(messages::fuzz::fuzz_message), samples: samples::messages },
+    Target { name: "pg_export", run: Quiet(pg::fuzz::fuzz_pg_export), samples: samples::pg_exports },
     Target { name: "pg_messages", run: Quiet(pg_message), samples: samples::pg_messages },
     Target { name: "maps", run: Quiet(maps), samples: samples::maps },
     Target { name: "osdmap", run: Quiet(types::osdmap::fuzz_osdmap), samples: || samples::osdmaps("full.") },

@@ -16,6 +16,10 @@ use types::{Errno, SpgId};
 /// A command's outcome: output, or errno with a text for the user.
 type Outcome = Result<Value, (Errno, String)>;
 
+const LIST_UNFOUND: &str = "list unfound objects on this pg, perhaps starting at an offset given in JSON";
+const MARK_LOST: &str = "mark all unfound objects in this pg as lost, either removing or reverting to a prior \
+    version if one is available";
+
 /// Prefixes with stock's signature and help, and whether they change anything (caps `w`).
 const COMMANDS: &[(&str, &str, bool)] = &[
     ("get_command_descriptions", "list available commands", false),
@@ -53,6 +57,35 @@ const COMMANDS: &[(&str, &str, bool)] = &[
     ("log flush", "flush log entries to log file", true),
     ("log reopen", "reopen log file", true),
     ("get_latest_osdmap", "force osd to update the latest map from the mon", true),
+    (
+        "bench name=count,type=CephInt,req=false name=size,type=CephInt,req=false \
+         name=object_size,type=CephInt,req=false name=object_num,type=CephInt,req=false",
+        "OSD benchmark: write <count> <size>-byte objects(with <obj_size> <obj_num>), (default count=1G default \
+         size=4MB). Results in log.",
+        true,
+    ),
+    (
+        "list_unfound name=pgid,type=CephPgid,req=false name=offset,type=CephString,req=false",
+        LIST_UNFOUND,
+        false,
+    ),
+    (
+        "pg name=pgid,type=CephPgid name=cmd,type=CephChoices,strings=list_unfound \
+         name=offset,type=CephString,req=false",
+        LIST_UNFOUND,
+        false,
+    ),
+    (
+        "mark_unfound_lost name=pgid,type=CephPgid,req=false name=mulcmd,type=CephChoices,strings=revert|delete",
+        MARK_LOST,
+        true,
+    ),
+    (
+        "pg name=pgid,type=CephPgid name=cmd,type=CephChoices,strings=mark_unfound_lost \
+         name=mulcmd,type=CephChoices,strings=revert|delete",
+        MARK_LOST,
+        true,
+    ),
     ("flush_pg_stats", "flush pg stats", true),
     ("query", "show details of a specific pg", false),
     (
@@ -61,6 +94,14 @@ const COMMANDS: &[(&str, &str, bool)] = &[
         false,
     ),
 ];
+
+/// A command's prefix; of the legacy form `pg <pgid> <cmd>`, its `cmd`.
+fn name_of(cmd: &Value) -> &str {
+    match (cmd["prefix"].as_str().unwrap_or_default(), cmd["cmd"].as_str()) {
+        ("pg", Some(name @ ("query" | "list_unfound" | "mark_unfound_lost"))) => name,
+        (prefix, _) => prefix,
+    }
+}
 
 fn descriptions() -> Value {
     let row = |(sig, help, _): &(&str, &str, bool)| json!({ "sig": signature::json(sig), "help": help });
@@ -88,13 +129,38 @@ impl OsdCore {
         let outcome = match serde_json::from_str::<Value>(&text) {
             Err(e) => Err((Errno::EINVAL, format!("command is not valid JSON: {e}"))),
             Ok(cmd) => match self.may_command(session, &cmd) {
-                true => self.command(&cmd, store),
+                true => match self.start_long_command((session, msg.header.tid), &cmd, store) {
+                    Some(Ok(())) => return,
+                    Some(Err(refusal)) => Err(refusal),
+                    None => self.command(&cmd, store),
+                },
                 false => Err((Errno::EACCES, "access denied".to_owned())),
             },
         };
-        let (r, rs, data) = text_of(outcome);
+        self.answer_tell(session, msg.header.tid, outcome);
+    }
+
+    /// Starts a command that answers later. `None` for all others.
+    fn start_long_command(
+        &mut self,
+        requester: (SessionId, u64),
+        cmd: &Value,
+        store: &mut dyn ObjectStore,
+    ) -> Option<Result<(), (Errno, String)>> {
+        match name_of(cmd) {
+            "bench" => Some(self.start_bench(requester, cmd, store)),
+            "mark_unfound_lost" => Some(self.mark_unfound_lost(requester, cmd, store)),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn answer_tell(&mut self, session: SessionId, tid: u64, outcome: Outcome) {
+        self.reply_tell(session, tid, text_of(outcome));
+    }
+
+    pub(crate) fn reply_tell(&mut self, session: SessionId, tid: u64, (r, rs, data): (i32, String, Bytes)) {
         let reply = Message::new(&MCommandReply { r, rs, data }, self.session_features(session));
-        self.send(session, reply.with_tid(msg.header.tid));
+        self.send(session, reply.with_tid(tid));
     }
 
     /// Commands that the process answers, not the core: those about its options (it asks the core for the
@@ -129,12 +195,8 @@ impl OsdCore {
 
     fn command(&mut self, cmd: &Value, store: &mut dyn ObjectStore) -> Outcome {
         let arg = |name: &str| cmd[name].as_str().unwrap_or_default().to_owned();
-        let prefix = match cmd["prefix"].as_str().unwrap_or_default() {
-            // The legacy form `pg <pgid> query`.
-            "pg" if cmd["cmd"] == "query" => "query",
-            p => p,
-        };
-        match prefix {
+        match name_of(cmd) {
+            "list_unfound" => self.list_unfound(cmd),
             "get_command_descriptions" => Ok(descriptions()),
             "version" => Ok(json!({
                 "version": format!("loligo {} (compatible with ceph 16.2.15 pacific)", env!("CARGO_PKG_VERSION")),
@@ -236,6 +298,7 @@ impl OsdCore {
         .chain(c.pg.clone().log_options().map(|(k, v)| (k, v.to_string())))
         .chain(c.limits.clone().options().map(|(k, v)| (k, v.to_string())))
         .chain(self.scrubs.config.options())
+        .chain(c.bench.clone().options().map(|(k, v)| (k, v.to_string())))
         .map(|(k, v)| (k.to_owned(), v))
         .collect()
     }
@@ -257,7 +320,9 @@ impl OsdCore {
         if let Some(accepted) = self.set_pacing_option(name, value) {
             return if accepted { Ok(()) } else { Err(bad()) };
         }
-        let limit = self.cfg.limits.options().into_iter().find(|(k, _)| *k == name).map(|(_, limit)| limit);
+        let mut limits = self.cfg.limits.options().into_iter().chain(self.cfg.bench.options());
+        let limit = limits.find(|(k, _)| *k == name).map(|(_, limit)| limit);
+        drop(limits);
         if let Some(limit) = limit {
             // Stock's own forms: with units, and 0 for no limit.
             let stored = types::options::find(name).and_then(|o| types::options::check(&o, value).ok());

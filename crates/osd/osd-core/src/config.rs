@@ -1,5 +1,6 @@
 //! [`OsdConfig`]: the settings that an OSD gets at its start, and the options that can change while it runs.
 
+pub use crate::bench::plan::BenchLimits;
 use crate::heartbeat::HbConfig;
 use osd_ops::Limits;
 use pg::PgConfig;
@@ -56,6 +57,8 @@ pub struct OsdConfig {
     pub scrub: pg::ScrubConfig,
     /// Limits of clients' requests.
     pub limits: Limits,
+    /// Limits of `bench`.
+    pub bench: BenchLimits,
     /// `mgr_stats_period`: how often statistics go to the manager without cause.
     pub stats_period: Duration,
     /// After a change of state statistics go out this soon.
@@ -88,6 +91,7 @@ impl OsdConfig {
             pacing: pg::Pacing::default(),
             scrub: pg::ScrubConfig::default(),
             limits: Limits::default(),
+            bench: BenchLimits::default(),
             stats_period: Duration::from_secs(5),
             stats_delay: Duration::from_millis(100),
             beacon_interval: Duration::from_secs(300),

@@ -49,6 +49,8 @@ pub enum Phase {
 pub(crate) enum TokenOwner {
     /// New maps up to this epoch.
     Maps(Epoch),
+    /// The bench.
+    Bench,
     /// Nobody waits for it.
     Nobody,
     /// A PG.
@@ -117,6 +119,9 @@ pub struct OsdCore {
     /// The store's repairs that have been counted.
     pub(crate) store_repairs: u64,
     pub(crate) clog: crate::log_queue::LogQueue,
+    pub(crate) bench: Option<crate::bench::plan::Bench>,
+    /// The session and transaction id of each `mark_unfound_lost` under way.
+    pub(crate) markings: BTreeMap<SpgId, (SessionId, u64)>,
     pub(crate) tracker: OpTracker,
     pub(crate) copies: crate::copies::Copies,
     pub(crate) random: Box<dyn FnMut() -> u64>,
@@ -258,6 +263,8 @@ impl OsdCore {
             creates_waiting: None,
             premerges: BTreeMap::new(),
             cluster_oldest: Epoch(0),
+            bench: None,
+            markings: BTreeMap::new(),
             tracker: OpTracker::default(),
             copies: crate::copies::Copies::default(),
             random,
@@ -269,6 +276,8 @@ impl OsdCore {
             last_tick: Utime::ZERO,
             stopped: false,
         };
+        core.remove_bench_leftovers(store);
+        core.remove_partial_imports(store);
         core.load_pgs(store)?;
         Ok(core)
     }
@@ -318,6 +327,7 @@ impl OsdCore {
         self.settle_scrubs(store);
         self.settle_copies(store);
         self.settle_jobs(store);
+        self.settle_markings();
         self.settle_leases(store);
         self.settle_acks(store);
         self.settle_room(store);
@@ -437,6 +447,7 @@ impl OsdCore {
             }
             match owner {
                 TokenOwner::Maps(up_to) => self.maps_committed(up_to, store),
+                TokenOwner::Bench => self.bench_committed(store),
                 TokenOwner::Nobody => {}
                 TokenOwner::Pg(pgid) => self.pg_event(pgid, pg::PgEvent::Committed(token), store),
             }

@@ -5,6 +5,7 @@
 //! shell (program `osd`, or `sim`) owns sockets, tickets, devices and the clock. The decisions are those of
 //! Ceph's `OSD.cc`.
 
+mod bench;
 mod boot;
 mod client_ops;
 mod cluster_log;
@@ -17,6 +18,7 @@ pub mod event;
 mod fullness;
 pub mod heartbeat;
 pub mod history;
+pub mod import;
 mod level;
 mod loads;
 mod log_queue;
@@ -31,6 +33,7 @@ mod scrubs;
 mod session;
 pub mod superblock;
 mod tracker;
+pub mod unfound;
 pub mod view;
 
 pub use config::{OsdAddrs, OsdConfig};

@@ -10,6 +10,7 @@ mod mkfs;
 pub mod offline;
 mod run;
 mod shell;
+pub mod tool;
 
 use anyhow::Context;
 use runtime::{Action, Program};

@@ -14,6 +14,19 @@ use types::{EntityType, OsdId, PgId};
 /// Memory for reading a store: maps are read once.
 const CACHE_BYTES: u64 = 32 << 20;
 
+/// How a tool opens the store of a folder.
+pub(crate) fn store_options(dir: &Path) -> anyhow::Result<DiskOptions> {
+    ensure!(DiskStore::exists(dir), "{} holds no OSD of loligo (there is no block in it)", dir.display());
+    Ok(DiskOptions { config: StoreConfig::with_memory(CACHE_BYTES), ..DiskOptions::new(dir) })
+}
+
+pub(crate) fn open_error(dir: &Path, e: DiskError) -> anyhow::Error {
+    match e {
+        DiskError::Busy(_) => anyhow::anyhow!("the OSD in {} runs: stop it first", dir.display()),
+        e => e.into(),
+    }
+}
+
 /// A stopped OSD. Its store stays locked as long as this lives: no daemon can start on it.
 pub struct OfflineOsd {
     /// Its folder.
@@ -26,16 +39,14 @@ pub struct OfflineOsd {
 impl OfflineOsd {
     /// Opens the OSD of a folder. One that runs is refused.
     pub fn open(dir: &Path) -> anyhow::Result<OfflineOsd> {
-        ensure!(DiskStore::exists(dir), "{} holds no OSD of loligo (there is no block in it)", dir.display());
-        let mut opts = DiskOptions::new(dir);
-        opts.config = StoreConfig::with_memory(CACHE_BYTES);
-        let store = DiskStore::open_to_read(&opts).map_err(|e| match e {
-            DiskError::Busy(_) => anyhow::anyhow!("the OSD in {} runs: stop it first", dir.display()),
-            e => e.into(),
-        })?;
+        let store = DiskStore::open_to_read(&store_options(dir)?).map_err(|e| open_error(dir, e))?;
         let store: Box<dyn ObjectStore> = Box::new(store);
         let superblock = Superblock::load(&*store).with_context(|| dir.display().to_string())?;
         Ok(OfflineOsd { dir: dir.to_owned(), superblock, store })
+    }
+    /// Its store.
+    pub fn store(&self) -> &dyn ObjectStore {
+        &*self.store
     }
     /// Its number.
     pub fn id(&self) -> OsdId {

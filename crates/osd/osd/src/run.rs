@@ -71,7 +71,7 @@ fn osd_config(config: &Config, number: i32, size_bytes: u64) -> anyhow::Result<O
     c.device_class = location::device_class(config);
     let weight = config.float("osd_crush_initial_weight");
     c.crush_weight = if weight >= 0.0 { weight } else { size_bytes as f64 / (1u64 << 40) as f64 };
-    for (name, limit) in c.limits.options() {
+    for (name, limit) in c.limits.options().into_iter().chain(c.bench.options()) {
         *limit = config.uint(name);
     }
     c.pacing.rotational = c.device_class == "hdd";

@@ -126,6 +126,8 @@ pub enum PgEvent {
     SessionReset(SessionId),
     /// A transaction of ours is durable.
     Committed(CommitToken),
+    /// The operator gives up the unfound objects. [`crate::Pg::marked_lost`] tells how that ends.
+    MarkUnfoundLost(crate::lost::state::LostMode),
     /// Time passes (about once a second): watch timeouts, trimming.
     Tick,
     /// Some OSD has granted us a lease since [`PgEffect::NeedLease`].
@@ -330,6 +332,9 @@ pub enum Planted {
     ForgetPastIntervals,
     SkipUpThru,
     ForgetResends,
+    LostWithoutProbing,
+    MemberIgnoresLost,
+    KeepOldIncarnation,
     IgnoreMinSize,
     SpeakOfUndurable,
     NewestLogWins,

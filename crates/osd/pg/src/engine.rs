@@ -97,6 +97,8 @@ pub struct Outcome {
     /// One entry per object changed, versions ascending from `at_version`; reqid, return code are filled in
     /// by the PG.
     pub entries: Vec<LogEntry>,
+    /// Members get the entries without `txn`, and recover the objects.
+    pub log_only: bool,
     /// Counters to add.
     pub delta: PgCounters,
     /// To be passed to [`OpEngine::committed`] when all copies have the change (watches, notifies). For an op

@@ -3,6 +3,7 @@
 use crate::acks::PgAcks;
 use crate::info::PgInfo;
 use crate::msg::PgMessage;
+use crate::offline::{ExportReader, ExportWriter, Record};
 use crate::room::RoomNote;
 use bytes::Bytes;
 use messages::{Message, Payload};
@@ -44,4 +45,20 @@ pub fn fuzz_pg_meta(data: &[u8]) {
     let _ = crate::persist::decode_entry(&b);
     let _ = denc::from_bytes_exact::<Vec<crate::log::LogDup>>(&b);
     let _ = denc::from_bytes_exact::<Vec<crate::info::PastInterval>>(&b);
+}
+/// An export. It is read as it is, and as records behind 16-bit lengths, which get right checksums.
+pub fn fuzz_pg_export(data: &[u8]) {
+    let mut sealed = Vec::new();
+    let mut writer = ExportWriter::without_header(&mut sealed).expect("memory");
+    let mut rest = data;
+    while let Some((len, tail)) = rest.split_first_chunk::<2>() {
+        let body;
+        (body, rest) = tail.split_at(usize::from(u16::from_le_bytes(*len)).min(tail.len()));
+        writer.frame(body).expect("memory");
+    }
+    for file in [data, &sealed] {
+        if let Ok(mut reader) = ExportReader::new(file) {
+            while reader.read().is_ok_and(|record| record != Record::End) {}
+        }
+    }
 }

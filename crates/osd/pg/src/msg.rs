@@ -324,6 +324,10 @@ record! {
         /// Object counters of the PG.
         counters: PgCounters,
     }
+    since 2 {
+        /// Objects up to there that the target lacks all the same: some of their family are unfound.
+        missing: Missing = Missing::default(),
+    }
 }
 record! {
     /// See [`PgMsg::Remove`].

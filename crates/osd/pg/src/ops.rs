@@ -124,6 +124,7 @@ impl OsdOpsEngine {
             user_version,
             txn: if o.log.is_empty() { Transaction::new() } else { o.txn },
             entries: o.log.into_iter().map(entry).collect(),
+            log_only: false,
             delta: counters(&o.stats),
             after_commit,
             notify_ids: notify_id - before,

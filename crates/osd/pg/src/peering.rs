@@ -257,6 +257,7 @@ impl Pg {
     }
 
     fn get_log(&mut self, ctx: &mut PgCtx<'_>) {
+        self.disown_old_copies(ctx);
         let mut infos: BTreeMap<OsdId, &PgInfo> =
             self.primary.peer_info.iter().filter(|(_, i)| !i.dne()).map(|(o, i)| (*o, i)).collect();
         infos.insert(self.whoami, &self.info);
@@ -570,7 +571,7 @@ impl Pg {
 
     /// Everything is where it should be: old intervals and strays matter no more (`try_mark_clean`).
     pub(crate) fn check_clean(&mut self, ctx: &mut PgCtx<'_>) {
-        if self.state != PgState::Active || self.primary.clean || self.any_missing() {
+        if self.state != PgState::Active || self.primary.clean || !self.lacks_only_unfound() {
             return;
         }
         if !self.primary.backfill_targets.is_empty() || self.primary.in_flight.iter().any(|f| f.fills_gaps) {
@@ -584,6 +585,9 @@ impl Pg {
             // Backfill is done: let the up members act.
             self.primary.wanted_acting = Some(want);
             self.ask_pg_temp(ctx);
+            return;
+        }
+        if self.any_missing() {
             return;
         }
         // Past intervals are needed while a primary of one of them may serve.

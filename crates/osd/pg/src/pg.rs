@@ -317,6 +317,7 @@ impl Pg {
             }
             PgEvent::Copied { op, results } => self.copied(ctx, op, results),
             PgEvent::Committed(token) => self.committed(ctx, token),
+            PgEvent::MarkUnfoundLost(mode) => self.begin_marking(ctx, mode),
             PgEvent::Tick => self.tick(ctx),
             PgEvent::LeaseRenewed => self.resume(ctx),
             PgEvent::RoomPromised => self.retry_for_room(ctx),
@@ -329,6 +330,7 @@ impl Pg {
             PgEvent::Force { bits, on } => self.force(ctx, bits, on),
             PgEvent::Scrub(event) => self.scrub_event(ctx, event),
         }
+        self.tend_unfound(ctx);
         self.scrub_step(ctx);
         // Clients' work seldom changes the state of a clean PG. If it does, the next other event tells.
         if !routine || self.last_state_bits != state::ACTIVE | state::CLEAN {

@@ -356,8 +356,12 @@ impl Pg {
         // A backfill target may hold the removed object from an earlier time, and it may be full of such
         // ones.
         let removal = is_plain_removal(&o);
-        let (whole, entries_only): (Vec<_>, Vec<_>) =
-            self.primary.members.iter().copied().partition(|osd| removal || self.gets_data(*osd, &o.entries));
+        let (whole, entries_only): (Vec<_>, Vec<_>) = self
+            .primary
+            .members
+            .iter()
+            .copied()
+            .partition(|osd| !o.log_only && (removal || self.gets_data(*osd, &o.entries)));
         for osd in &self.primary.members {
             self.primary.peer_info.get_mut(osd).expect("members were heard").last_update = version;
         }

@@ -81,6 +81,7 @@ pub(crate) struct Primary {
     /// Copies that are too full for recovery, and until when they are not asked again.
     pub without_room: BTreeMap<OsdId, Duration>,
     pub unfound: BTreeSet<HObject>,
+    pub lost: crate::lost::state::Lost,
     /// Copies found damaged or absent, per object: not to be pulled from.
     pub bad_sources: BTreeMap<HObject, BTreeSet<OsdId>>,
     pub reservation: crate::jobs::Reservation,

@@ -117,7 +117,7 @@ impl Pg {
         self.queue(ctx, Transaction::new(), MetaDelta::default(), Vec::new());
     }
 
-    pub(crate) fn on_rep_op(&mut self, ctx: &mut PgCtx<'_>, from: OsdId, r: RepOp) {
+    pub(crate) fn on_rep_op(&mut self, ctx: &mut PgCtx<'_>, from: OsdId, mut r: RepOp) {
         if self.state != PgState::ReplicaActive {
             return;
         }
@@ -136,6 +136,9 @@ impl Pg {
                 meta.missing_gone(&e.oid);
             }
             self.info.last_update = e.version;
+        }
+        if r.txn.is_empty() {
+            self.follow_entries(ctx, &r.entries, &mut r.txn, &mut meta);
         }
         self.info.last_user_version = r.last_user_version;
         self.info.counters = r.counters;

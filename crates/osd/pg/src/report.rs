@@ -197,6 +197,7 @@ impl Pg {
                 "probing_osds": self.primary.prior.probe.iter().map(|o| o.0.to_string()).collect::<Vec<_>>(),
                 "down_osds_we_would_probe": self.primary.prior.down.iter().map(|o| o.0).collect::<Vec<_>>(),
                 "blocked_by": s.blocked_by.iter().map(|o| o.0).collect::<Vec<_>>(),
+                "might_have_unfound": self.might_have_unfound_json(true),
                 "unfound": s.objects_unfound,
                 "missing": self.missing.len(),
                 "recovering": self.primary.recovering.len(),
@@ -240,6 +241,7 @@ impl Pg {
                     assert!(
                         self.inconsistent // a repair may begin behind changes on their way
                             || p.recovering.keys().all(|o| o.head() != *h)
+                            || p.lost.is_marking()
                             || self.missing.contains_family(h),
                         "pg {}: {h} changes while it is being recovered",
                         self.pgid
@@ -250,7 +252,7 @@ impl Pg {
     }
 }
 
-fn info_json(i: &PgInfo) -> Value {
+pub(crate) fn info_json(i: &PgInfo) -> Value {
     json!({
         "pgid": i.pgid.to_string(),
         "last_update": i.last_update.to_string(),

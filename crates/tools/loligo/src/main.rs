@@ -1,8 +1,8 @@
 //! The one binary, `loligo`: `up`, `down`, `status` for a cluster on this machine, `deploy` for several
 //! hosts, the daemons themselves, and the clients `ceph`, `rados` and `rbd`.
 //!
-//! Called as `ceph-mon`, `ceph-osd`, `ceph-deploy`, `ceph-volume`, `ceph`, `rados` or `rbd` (a symlink) it is
-//! that program, with its flags.
+//! Called as `ceph-mon`, `ceph-osd`, `ceph-deploy`, `ceph-volume`, `ceph-objectstore-tool`, `ceph`, `rados`
+//! or `rbd` (a symlink) it is that program, with its flags.
 
 mod allocator;
 mod package;
@@ -32,6 +32,8 @@ enum Command {
     Deploy(deploy::Args),
     /// Make OSDs on this host's disks (command line of ceph-volume, in part)
     Volume(deploy::volume::Args),
+    /// Work on the store of a stopped OSD (command line of ceph-objectstore-tool, in part)
+    ObjectstoreTool(osd::tool::Args),
     /// Make a Debian package of this program
     Package(package::PackageArgs),
     /// Run a monitor (flags of ceph-mon); `mon rebuild` makes lost stores again from the OSDs
@@ -124,6 +126,7 @@ fn run() -> anyhow::Result<()> {
         Some("rbd") => std::process::exit(rbd_cli::run(rest())),
         Some("ceph-deploy") => std::process::exit(deploy::main(Parser::parse())),
         Some("ceph-volume") => return deploy::volume::main(Parser::parse()),
+        Some("ceph-objectstore-tool") => return osd::tool::main(Parser::parse()),
         Some("ceph-mon") => return mon_main(rest_as_text()?),
         Some("ceph-osd") => return osd::main(rest_as_text()?),
         _ => {}
@@ -135,6 +138,7 @@ fn run() -> anyhow::Result<()> {
         Command::Finalize(args) => block_on(up::finalize(args)),
         Command::Deploy(args) => std::process::exit(deploy::main(args)),
         Command::Volume(args) => deploy::volume::main(args),
+        Command::ObjectstoreTool(args) => osd::tool::main(args),
         Command::Package(args) => package::run(&args, Cli::command()),
         Command::Mon { args } => mon_main(args),
         Command::Osd { args } => osd::main(args),

@@ -16,6 +16,7 @@ use crate::api::{PgCtx, PgEffect};
 use crate::budget::Job;
 use crate::jobs::backfill_target::Listing;
 use crate::jobs::transfer::Transfer;
+use crate::missing::{Missing, MissingItem};
 use crate::msg::{BackfillProgress, PgMsg, PushAck, Scan, ScanReply};
 use crate::pg::{Pg, PgState};
 use crate::primary_state::{Family, Sent, Target};
@@ -37,7 +38,7 @@ impl Pg {
             return BTreeSet::new();
         }
         let stuck =
-            |(head, until): &(HObject, Duration)| self.missing.contains_family(head) || ctx.mono < *until;
+            |(head, until): &(HObject, Duration)| self.blocks_backfill(ctx, head) || ctx.mono < *until;
         let targets = self.primary.backfills.iter();
         let ready = targets
             .filter(|(o, t)| !self.is_without_room(**o, true) && !t.stuck_at.as_ref().is_some_and(stuck));
@@ -113,9 +114,10 @@ impl Pg {
             return false; // a change of it is on its way; when it is durable, this goes on
         }
         local.retain(|(o, _)| o.head() == head);
-        if self.missing.contains_family(&head) {
+        if self.blocks_backfill(ctx, &head) {
             return self.stop_at(ctx, osd, head, Duration::ZERO);
         }
+        local.retain(|(o, _)| !self.missing.contains(o));
         if let Some((oid, _)) = local.iter().find(|(_, version)| version.is_none()) {
             let text = format!("pg {}: {oid} has no readable version", self.pgid);
             ctx.out.push(PgEffect::ClusterLog { error: true, text });
@@ -123,8 +125,38 @@ impl Pg {
             let retry = if self.missing.contains(oid) { Duration::ZERO } else { UNREADABLE_RETRY };
             return self.stop_at(ctx, osd, head, retry);
         }
+        if self.missing.contains_family(&head) {
+            return self.pass_unfound(ctx, osd, head, local);
+        }
         self.copy_family(osd, head, local);
         self.send_pieces(ctx)
+    }
+    /// Goes past a family with unfound objects. The target notes what it lacks, and recovery sends that.
+    fn pass_unfound(&mut self, ctx: &mut PgCtx<'_>, osd: OsdId, head: HObject, local: Listing) -> bool {
+        self.backfill_advance(ctx, osd);
+        let t = self.target(osd);
+        if !t.copying.is_empty() {
+            return false;
+        }
+        let mut there: BTreeMap<HObject, EVersion> = BTreeMap::new();
+        while t.remote.front().is_some_and(|(o, _)| o.head() == head) {
+            there.extend(t.remote.pop_front());
+        }
+        (t.started, t.done) = (head.clone(), head.clone());
+        let mut missing = Missing::default();
+        let stored = local.into_iter().filter_map(|(oid, version)| Some((oid, version?)));
+        for (oid, need) in stored.chain(self.missing.family(&head).map(|(o, item)| (o.clone(), item.need))) {
+            let theirs = there.remove(&oid);
+            if theirs != Some(need) || self.missing.contains(&oid) {
+                let item = MissingItem { need, have: theirs.filter(|have| *have < need).unwrap_or_default() };
+                self.primary.peer_missing.entry(osd).or_default().set(oid.clone(), item.clone());
+                missing.set(oid, item);
+            }
+        }
+        let progress = self.progress(head, there.into_keys().collect());
+        self.send(ctx, osd, PgMsg::BackfillProgress(BackfillProgress { missing, ..progress }));
+        self.primary.recovery_due = true;
+        true
     }
     /// We cannot give this family. The target gives up its reservation until we can.
     fn stop_at(&mut self, ctx: &mut PgCtx<'_>, osd: OsdId, head: HObject, retry: Duration) -> bool {
@@ -266,11 +298,14 @@ impl Pg {
         last_backfill: HObject,
         remove: Vec<HObject>,
     ) -> u64 {
+        let progress = self.progress(last_backfill, remove);
+        self.send(ctx, osd, PgMsg::BackfillProgress(progress));
+        self.primary.next_seq
+    }
+    fn progress(&mut self, last_backfill: HObject, remove: Vec<HObject>) -> BackfillProgress {
         self.primary.next_seq += 1;
-        let seq = self.primary.next_seq;
-        let p = BackfillProgress { last_backfill, remove, seq, counters: self.info.counters.clone() };
-        self.send(ctx, osd, PgMsg::BackfillProgress(p));
-        seq
+        let (seq, counters) = (self.primary.next_seq, self.info.counters.clone());
+        BackfillProgress { last_backfill, remove, seq, counters, missing: Missing::default() }
     }
 
     pub(crate) fn on_scan_reply(&mut self, ctx: &mut PgCtx<'_>, from: OsdId, s: ScanReply) {

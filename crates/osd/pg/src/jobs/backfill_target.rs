@@ -87,10 +87,15 @@ impl Pg {
         if p.last_backfill > self.info.last_backfill {
             self.info.last_backfill = p.last_backfill.clone();
         }
+        let mut meta = MetaDelta::default();
+        for (oid, item) in p.missing.iter() {
+            meta.missing_set(oid, item);
+            self.missing.set(oid.clone(), item.clone());
+        }
         self.info.counters = p.counters.clone();
         self.complete_to();
         let ack = RepOpAck { seq: p.seq, last_complete: self.info.last_complete };
-        self.queue(ctx, txn, MetaDelta::default(), vec![OnCommit::Send(from, PgMsg::RepOpAck(ack))]);
+        self.queue(ctx, txn, meta, vec![OnCommit::Send(from, PgMsg::RepOpAck(ack))]);
         true
     }
 }

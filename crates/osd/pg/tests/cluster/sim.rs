@@ -2,6 +2,7 @@
 
 mod cold;
 mod jobs;
+mod lost;
 
 use crate::check::{Ask, Before, Checker, token};
 use crate::map::{Map, Osd};

@@ -1,0 +1,72 @@
+//! [`WritableOsd`]: the store of a stopped OSD, mounted for changes.
+
+use crate::offline::{open_error, store_options};
+use anyhow::{Context, bail};
+use disk::DiskStore;
+use objstore::{CommitToken, ObjectStore, Transaction};
+use osd_core::Superblock;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Transactions that may wait for the device.
+const IN_FLIGHT_MAX: u64 = 4;
+/// How long the last checkpoint may take. Without it, the next mount replays the journal.
+const CHECKPOINT: Duration = Duration::from_secs(60);
+
+/// A mounted store. No daemon can start on it meanwhile.
+pub(super) struct WritableOsd {
+    pub superblock: Superblock,
+    store: DiskStore,
+    /// Transactions are dropped.
+    dry_run: bool,
+    queued: u64,
+    committed: u64,
+}
+
+impl WritableOsd {
+    /// Mounts the store. That of a running OSD is refused.
+    pub fn open(dir: &Path, dry_run: bool) -> anyhow::Result<WritableOsd> {
+        let store = DiskStore::open(&store_options(dir)?, Arc::new(|| {})).map_err(|e| open_error(dir, e))?;
+        let superblock = Superblock::load(&store).with_context(|| dir.display().to_string())?;
+        Ok(WritableOsd { superblock, store, dry_run, queued: 0, committed: 0 })
+    }
+
+    pub fn store(&self) -> &dyn ObjectStore {
+        &self.store
+    }
+
+    /// Applies a transaction, and waits while too many are not durable.
+    pub fn queue(&mut self, txn: Transaction) -> anyhow::Result<()> {
+        if self.dry_run || txn.is_empty() {
+            return Ok(());
+        }
+        self.store.queue(txn, CommitToken(self.queued + 1))?;
+        self.queued += 1;
+        self.wait_for(self.queued.saturating_sub(IN_FLIGHT_MAX))
+    }
+
+    fn wait_for(&mut self, token: u64) -> anyhow::Result<()> {
+        let mut committed = Vec::new();
+        loop {
+            self.store.poll_commits(&mut committed);
+            self.committed = committed.last().map_or(self.committed, |token| token.0);
+            if let Some(why) = self.store.failure() {
+                bail!("the store failed: {why}");
+            }
+            if self.committed >= token {
+                return Ok(());
+            }
+            self.store.wait(Duration::from_millis(100));
+        }
+    }
+
+    /// Makes all changes durable, and unmounts.
+    pub fn close(mut self) -> anyhow::Result<()> {
+        if self.queued > 0 {
+            self.wait_for(self.queued)?;
+            self.store.close(CHECKPOINT);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,89 @@
+//! The types of [`lost`](super), and the state that a primary keeps for it.
+
+use std::collections::BTreeSet;
+use thiserror::Error;
+use types::{EVersion, Epoch, HObject, OsdId};
+
+/// What becomes of unfound objects.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum LostMode {
+    /// They go back to the newest older version that some copy has. Those without one are deleted.
+    Revert,
+    /// They are deleted.
+    Delete,
+}
+
+/// Why objects were not marked lost.
+#[derive(Clone, PartialEq, Eq, Debug, Error)]
+pub enum LostError {
+    /// This OSD does not lead the PG.
+    #[error("not primary")]
+    NotPrimary,
+    /// The PG has not peered.
+    #[error("pg is not active: which objects are unfound is not known")]
+    NotActive,
+    /// Some OSD may have the objects.
+    #[error("pg has {0} unfound objects but we haven't probed all sources, not marking lost")]
+    NotProbed(usize),
+    /// Older OSDs would not follow the change.
+    #[error(
+        "reverting, and deleting objects with clones, need format level 2: run `ceph format-level finalize`"
+    )]
+    NeedsLevel,
+    /// The PG peered again.
+    #[error("the pg began to peer while its objects were marked lost: look at list_unfound, and repeat")]
+    Interrupted,
+    /// The store failed.
+    #[error("{0}")]
+    Store(String),
+}
+
+/// What is known of an OSD that may have unfound objects.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum SourceStatus {
+    /// It has answered.
+    Probed,
+    /// Its answer is awaited.
+    Querying,
+    /// It cannot be asked, and was not declared lost.
+    Down,
+}
+
+impl SourceStatus {
+    /// Stock's words for it.
+    pub fn name(self) -> &'static str {
+        match self {
+            SourceStatus::Probed => "already probed",
+            SourceStatus::Querying => "querying",
+            SourceStatus::Down => "osd is down",
+        }
+    }
+}
+
+/// The primary's state about unfound objects, in one interval.
+#[derive(Default)]
+pub(crate) struct Lost {
+    /// The epoch in which former members were last asked for their info.
+    pub probed_in: Epoch,
+    pub marking: Option<Marking>,
+}
+
+/// A `mark_unfound_lost` under way, or ended.
+pub(crate) struct Marking {
+    pub mode: LostMode,
+    /// Heads of the families that are left.
+    pub heads: BTreeSet<HObject>,
+    /// Copies that were asked for an older version.
+    pub pulled: BTreeSet<(HObject, OsdId)>,
+    /// Objects given up so far.
+    pub count: usize,
+    /// The last change that it made.
+    pub version: EVersion,
+    pub error: Option<LostError>,
+}
+
+impl Lost {
+    pub fn is_marking(&self) -> bool {
+        self.marking.is_some()
+    }
+}

@@ -1,0 +1,141 @@
+//! A PG in the store of a stopped OSD: reading it, exporting and importing it, and changing it by hand.
+//!
+//! An export holds what a PG means, not how a store keeps it. An import writes it at the target's level.
+
+mod export;
+mod format;
+mod import;
+
+pub use export::{ExportError, ExportEvent, export};
+pub use format::{ExportReader, ExportWriter, FormatError, Header, ObjectStart, Record};
+pub use import::{Import, is_partial_import};
+
+use crate::info::{PastInterval, PgInfo};
+use crate::log::PgLog;
+use crate::map::Placement;
+use crate::missing::Missing;
+use crate::persist::{self, MetaDelta, PgError};
+use levels::{Level, StorageLevel};
+use objstore::{CollId, ObjectStore, StoreError, Transaction, TxnOp};
+use osd_ops::snap::SnapMapper;
+use serde_json::Value;
+use types::{Epoch, Fsid, HObject, OsdId, SnapId, SpgId};
+
+/// The metadata of a stored PG.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct StoredPg {
+    /// The map epoch that it had taken in.
+    pub epoch: Epoch,
+    /// Its info.
+    pub info: PgInfo,
+    /// Its placement in that epoch.
+    pub placement: Placement,
+    /// Its past intervals.
+    pub past: Vec<PastInterval>,
+    /// Its log.
+    pub log: PgLog,
+    /// The objects that it lacks.
+    pub missing: Missing,
+}
+
+impl StoredPg {
+    /// Reads it.
+    pub fn load(store: &dyn ObjectStore, pgid: SpgId) -> Result<StoredPg, PgError> {
+        let stored = persist::load_info(store, pgid)?;
+        let rest = persist::load_rest(store, pgid, stored.info.log_tail)?;
+        if rest.log.head() != stored.info.last_update {
+            return Err(PgError::BadMeta(pgid));
+        }
+        let placement = stored.placement();
+        let (epoch, info) = (stored.epoch, stored.info);
+        Ok(StoredPg { epoch, info, placement, past: rest.past, log: rest.log, missing: rest.missing })
+    }
+
+    /// The info, with the keys of `ceph pg query`.
+    pub fn info_json(&self) -> Value {
+        crate::report::info_json(&self.info)
+    }
+
+    /// The header of its export. `pg_num` is the pool's in [`StoredPg::epoch`].
+    pub fn header(&self, store: &dyn ObjectStore, cluster: Fsid, osd: OsdId, pg_num: u32) -> Header {
+        let Placement { up, up_primary, acting, acting_primary } = self.placement.clone();
+        let (level, epoch) = (store.level().number(), self.epoch);
+        let (info, past) = (self.info.clone(), self.past.clone());
+        Header { cluster, osd, level, epoch, pg_num, info, past, up, acting, up_primary, acting_primary }
+    }
+
+    /// The change that declares this copy whole, and newer than all that served before `epoch`.
+    pub fn mark_complete(mut self, epoch: Epoch, level: StorageLevel) -> Transaction {
+        self.info.counters.invalid |= level >= StorageLevel::V2;
+        self.info.last_backfill = HObject::MAX;
+        self.info.last_epoch_started = epoch;
+        self.info.history.last_epoch_started = epoch;
+        self.past.clear();
+        let mut txn = Transaction::new();
+        self.save(MetaDelta::default(), &mut txn);
+        txn
+    }
+
+    fn save(&self, mut meta: MetaDelta, txn: &mut Transaction) {
+        meta.past(&self.past);
+        meta.info(self.epoch, &self.info, &self.placement);
+        meta.into_txn(self.info.pgid, txn);
+    }
+}
+
+/// Adds the removal of one object to `txn`. The PG's log does not hear of it.
+pub fn remove_object(store: &dyn ObjectStore, pgid: SpgId, oid: &HObject, txn: &mut Transaction) {
+    let coll = CollId::Pg(pgid);
+    map_clone(store, coll, oid, &[], txn);
+    txn.push(TxnOp::Remove { coll, oid: oid.clone() });
+}
+
+fn map_clone(store: &dyn ObjectStore, coll: CollId, oid: &HObject, snaps: &[SnapId], txn: &mut Transaction) {
+    if !oid.is_head() {
+        // An entry that cannot be read only delays trimming: the head's snap set stays the truth.
+        let _ = SnapMapper::new(coll).set(store, oid, snaps, &mut txn.ops);
+    }
+}
+
+/// The clients' objects in a stored PG, in their order. It ends after an error.
+pub struct Objects<'a> {
+    store: &'a dyn ObjectStore,
+    pgid: SpgId,
+    page: std::vec::IntoIter<HObject>,
+    /// Where the next page begins.
+    next: Option<HObject>,
+}
+
+impl<'a> Objects<'a> {
+    const PAGE: usize = 256;
+
+    /// All of them.
+    pub fn new(store: &'a dyn ObjectStore, pgid: SpgId) -> Self {
+        Self::starting_at(store, pgid, HObject { pool: pgid.pg.pool, ..HObject::MIN })
+    }
+
+    /// Those from `first` on.
+    pub fn starting_at(store: &'a dyn ObjectStore, pgid: SpgId, first: HObject) -> Self {
+        Objects { store, pgid, page: Vec::new().into_iter(), next: Some(first) }
+    }
+}
+
+impl Iterator for Objects<'_> {
+    type Item = Result<HObject, StoreError>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        loop {
+            if let Some(oid) = self.page.find(|oid| persist::is_user_object(self.pgid, oid)) {
+                return Some(Ok(oid));
+            }
+            let mut page = match self.store.list(CollId::Pg(self.pgid), &self.next.take()?, Self::PAGE + 1) {
+                Ok(page) => page,
+                Err(e) => return Some(Err(e)),
+            };
+            if page.len() > Self::PAGE {
+                self.next = page.pop();
+            }
+            self.page = page.into_iter();
+        }
+    }
+}
