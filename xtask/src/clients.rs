@@ -33,6 +33,7 @@ fn environment(short: bool) -> [(&'static str, &'static str); 3] {
 /// | `needs-libvirt`, `needs-openstack` | starts libvirt's daemon; runs the command `openstack` |
 /// | `needs-kernel` | boots Debian's kernel, which lies unpacked in `$GUEST_KERNEL` |
 /// | `needs-slow-disk` | builds a FUSE server, and puts a loop device on it |
+/// | `needs-power-cuts` | kills processes at a system call, and shuts XFS down under them |
 /// | `needs-client-lib` | loads our librados from `$CLIENT_LIB` |
 /// | `needs-example: CRATE EXAMPLE` | runs it from `$EXAMPLES` |
 /// | `needs-release: COMMIT` | runs that release's program, `$RELEASED` |
@@ -100,6 +101,7 @@ impl Script {
             (self.says("needs-libvirt"), packages::LIBVIRT),
             (self.says("needs-openstack"), packages::OPENSTACK),
             (self.says("needs-slow-disk"), packages::SLOW_DISK),
+            (self.says("needs-power-cuts"), packages::POWER_CUTS),
         ];
         packages::ensure(&needed.iter().filter(|n| n.0).flat_map(|n| n.1).copied().collect::<Vec<_>>())?;
         let profile = Profile::Dev.unless_chosen()?;

@@ -64,12 +64,27 @@ pub const KERNEL_GUEST: &[&str] = &["cpio", "kmod", "e2fsprogs"];
 /// What builds and mounts the disk whose reads take time.
 pub const SLOW_DISK: &[&str] = &["gcc", "libc6-dev", "pkgconf", "libfuse3-dev", "fuse3"];
 
+/// What cuts the power of an OSD at a chosen step.
+pub const POWER_CUTS: &[&str] = &["strace", "xfsprogs"];
+
 /// shellcheck, and the way to ruff.
 pub const LINTS: &[&str] = &["shellcheck", "python3-pip"];
 
 /// All that the tests need.
-pub const ALL: &[&[&str]] =
-    &[CLIENTS, STOCK, FILE_SYSTEM, LIBVIRT, OPENSTACK, GUESTS, LAB, TOOLS, KERNEL_GUEST, SLOW_DISK, LINTS];
+pub const ALL: &[&[&str]] = &[
+    CLIENTS,
+    STOCK,
+    FILE_SYSTEM,
+    LIBVIRT,
+    OPENSTACK,
+    GUESTS,
+    LAB,
+    TOOLS,
+    KERNEL_GUEST,
+    SLOW_DISK,
+    POWER_CUTS,
+    LINTS,
+];
 
 /// Whether a package is among the lines of `dpkg-query`, in the version that stands behind its `=`.
 fn is_installed(known: &str, spec: &str) -> bool {
