@@ -96,6 +96,7 @@ const SCRIPTS: &[(&str, &str, Runs, u32, f64)] = &[
     ("o_guest", "cloud", Long, 110, 0.6),
     ("o_identity", "cloud", Short, 15, 0.8),
     ("o_servers", "cloud", Short, 25, 0.5),
+    ("osd/large_store", "osd", Long, 90, 1.2),
     ("osd/recovery_pace", "osd", Short, 15, 0.4),
     ("osd/lost_data", "osd", Both, 20, 0.4),
     ("osd/split_merge", "osd", Both, 15, 0.6),

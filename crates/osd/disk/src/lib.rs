@@ -20,4 +20,4 @@ mod writer;
 
 pub use device::sync_dir;
 pub use store::{DiskError, DiskOptions, DiskStore, WakeHook, is_device};
-pub use store_core::StoreConfig;
+pub use store_core::{Fault, Progress, StoreConfig};

@@ -19,8 +19,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use store_core::{
-    DATA_BYTES_MIN, Dev, IoBatch, IoDone, JOURNAL_BYTES_MIN, OpenError, ReadDevice, Store, StoreConfig,
-    StoreCounters,
+    DATA_BYTES_MIN, Dev, Fault, IoBatch, IoDone, JOURNAL_BYTES_MIN, OpenError, Progress, ReadDevice, Store,
+    StoreConfig, StoreCounters,
 };
 use thiserror::Error;
 use types::{Fsid, HObject, PoolId};
@@ -213,14 +213,24 @@ impl DiskStore {
     }
     /// Mounts the store of the folder and starts its threads. `wake` is called from them.
     pub fn open(opts: &DiskOptions, wake: WakeHook) -> Result<DiskStore, DiskError> {
+        DiskStore::mount(opts, wake, Store::open)
+    }
+    /// The same for a store that [`DiskStore::fsck`] has faults of: see [`Store::open_to_repair`].
+    pub fn open_to_repair(opts: &DiskOptions, wake: WakeHook) -> Result<DiskStore, DiskError> {
+        DiskStore::mount(opts, wake, Store::open_to_repair)
+    }
+    fn mount(
+        opts: &DiskOptions,
+        wake: WakeHook,
+        open: fn(Box<dyn ReadDevice>, StoreConfig) -> Result<Store, OpenError>,
+    ) -> Result<DiskStore, DiskError> {
         let (block, journal) = (opts.block(), opts.journal());
         let dev = FileDevice::open(&block, &journal).map_err(io_error("open", &block))?;
         // After a crash of the process alone, records may be in the system's cache only.
         dev.sync_all().map_err(io_error("sync", &block))?;
-        let mut store = Store::open(Box::new(dev.clone()), opts.config.clone())
+        let mut store = open(Box::new(dev.clone()), opts.config.clone())
             .map_err(|source| DiskError::Open { path: opts.dir.clone(), source })?;
         dev.mounted();
-        store.grow(dev.size(Dev::Data));
         let ended = Arc::new(Ended::new(wake.clone()));
         let writer = |io_uring| {
             let options =
@@ -264,6 +274,17 @@ impl DiskStore {
         let (block, journal) = (opts.block(), opts.journal());
         let dev = FileDevice::open(&block, &journal).map_err(io_error("open", &block))?;
         Store::open(Box::new(dev), opts.config.clone())
+            .map_err(|source| DiskError::Open { path: opts.dir.clone(), source })
+    }
+    /// The faults of the folder's store. It is locked meanwhile, and nothing is written.
+    pub fn fsck(
+        opts: &DiskOptions,
+        deep: bool,
+        progress: &mut dyn FnMut(Progress),
+    ) -> Result<Vec<Fault>, DiskError> {
+        let dev =
+            FileDevice::open(&opts.block(), &opts.journal()).map_err(io_error("open", &opts.block()))?;
+        store_core::fsck(Box::new(dev), opts.config.clone(), deep, progress)
             .map_err(|source| DiskError::Open { path: opts.dir.clone(), source })
     }
     /// Starts the writes and reads that wait. To be called once after a round of calls of the store, and

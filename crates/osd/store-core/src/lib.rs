@@ -45,6 +45,7 @@ mod space;
 mod space_map;
 mod state;
 mod superblock;
+pub mod synthetic;
 mod tree;
 mod tree_write;
 mod usage;

@@ -278,7 +278,7 @@ impl Space {
     fn note_taken(&mut self, run: Run, purpose: Purpose) {
         let g = group_of(run.0);
         if purpose == Purpose::Transaction {
-            self.taken.entry(g).or_default().push(run);
+            push_run(self.taken.entry(g).or_default(), run);
             self.untrimmed.entry(g).and_modify(|age| *age = Untrimmed::Fresh);
         } else {
             self.unstored.entry(g).or_default();
