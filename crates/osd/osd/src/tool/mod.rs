@@ -1,5 +1,6 @@
 //! `loligo objectstore-tool`: work on the store of a stopped OSD, with the flags of `ceph-objectstore-tool`.
 
+mod fsck;
 mod objects;
 mod transfer;
 mod writable;
@@ -40,7 +41,7 @@ pub struct Args {
     /// Find objects in this namespace only
     #[arg(long)]
     namespace: Option<String>,
-    /// Remove a PG without an export, or a head that has clones; overwrite an export
+    /// Remove a PG without an export, or a head that has clones; overwrite an export; cut a journal
     #[arg(long)]
     force: bool,
     /// Export what can be read; the other objects are unfound after an import
@@ -83,6 +84,12 @@ enum Op {
     Remove,
     /// Declare this copy of a PG whole and the newest: what it lacks is lost
     MarkComplete,
+    /// Check the store's index, space map and journal
+    Fsck,
+    /// The same, and read all data
+    FsckDeep,
+    /// Mend what fsck finds; a damaged journal needs --force
+    Repair,
 }
 
 #[derive(ValueEnum, Clone, Copy, Debug, PartialEq, Eq)]
@@ -110,6 +117,9 @@ pub fn main(args: Args) -> anyhow::Result<()> {
         Op::Import => transfer::import(&args),
         Op::Remove => remove(&args),
         Op::MarkComplete => mark_complete(&args),
+        Op::Fsck => fsck::fsck(&args, false),
+        Op::FsckDeep => fsck::fsck(&args, true),
+        Op::Repair => fsck::repair(&args),
     }
 }
 

@@ -32,6 +32,19 @@ impl WritableOsd {
         Ok(WritableOsd { superblock, store, dry_run, queued: 0, committed: 0 })
     }
 
+    /// Mounts the store to repair it, and makes that durable.
+    pub fn repair(dir: &Path) -> anyhow::Result<()> {
+        let store = DiskStore::open_to_repair(&store_options(dir)?, Arc::new(|| {}))
+            .map_err(|e| open_error(dir, e))?;
+        let superblock = Superblock::load(&store).with_context(|| dir.display().to_string())?;
+        let mut osd = WritableOsd { superblock, store, dry_run: false, queued: 1, committed: 0 };
+        // A journal without a record at its start counts as wiped.
+        osd.store.queue(Transaction::new(), CommitToken(1))?;
+        osd.wait_for(1)?;
+        osd.store.close(Duration::MAX);
+        Ok(())
+    }
+
     pub fn store(&self) -> &dyn ObjectStore {
         &self.store
     }
