@@ -228,7 +228,7 @@ impl DiskStore {
         let dev = FileDevice::open(&block, &journal).map_err(io_error("open", &block))?;
         // After a crash of the process alone, records may be in the system's cache only.
         dev.sync_all().map_err(io_error("sync", &block))?;
-        let mut store = open(Box::new(dev.clone()), opts.config.clone())
+        let store = open(Box::new(dev.clone()), opts.config.clone())
             .map_err(|source| DiskError::Open { path: opts.dir.clone(), source })?;
         dev.mounted();
         let ended = Arc::new(Ended::new(wake.clone()));

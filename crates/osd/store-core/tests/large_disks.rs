@@ -304,7 +304,11 @@ fn a_repair_cuts_a_damaged_journal_and_its_rest_never_comes_back() {
     assert_eq!(w.now().0[&pg(0)].len(), 2);
     for n in 10..20 {
         w.queue(write(n, 0, Bytes::from_static(b"after"))).unwrap();
-        w.settle(&mut dice);
+        while w.step(&mut dice) {
+            // A repair that the power cuts short can be repeated.
+            let again = Store::open_to_repair(Box::new(w.dev.crashed(&mut dice)), StoreConfig::default());
+            assert!(common::counted(&again.unwrap()) >= w.durable);
+        }
         w.check_crash(&mut dice);
     }
     assert_eq!(faults(&w.dev), []);
