@@ -1,6 +1,6 @@
 //! Moves each pool's `pg_num` and `pgp_num` to their targets, step by step, with stock's commands.
 //!
-//! - A split needs all PGs of its pool active. It moves no data.
+//! - A split needs all PGs of its pool active, and no OSD `backfillfull`. It moves no data.
 //! - A change of `pgp_num` moves data. It waits while anything is inactive or degraded, and goes only as
 //!   far as `target_max_misplaced_ratio` allows. What a step moves is counted, not estimated.
 //! - A merge needs both PGs clean and on the same OSDs, so `pgp_num` falls ahead of `pg_num`.
@@ -105,7 +105,9 @@ fn split(pgs: &PgMap, c: &Cluster<'_>, id: PoolId, pool: &PgPool) -> Option<u32>
     let max = step_max(c);
     let is_active =
         |pg: &PgId| pgs.current(*pg).is_some_and(|s| s.state & (pg_state::ACTIVE | pg_state::PEERED) != 0);
-    let may = lag <= max / 2 && pgs.pool_pgs(id).all(|(pg, _)| is_active(pg));
+    // A split writes each PG's log anew, and an OSD cannot refuse it.
+    let has_room = pool.flags & (flag::FULL | flag::BACKFILLFULL) == 0 || pool.has_flag(flag::FULL_QUOTA);
+    let may = has_room && lag <= max / 2 && pgs.pool_pgs(id).all(|(pg, _)| is_active(pg));
     may.then(|| pool.pg_num + missing.min(max - lag))
 }
 

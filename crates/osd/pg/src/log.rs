@@ -98,6 +98,10 @@ record! {
         /// Per-op answers.
         op_returns: Vec<(i32, Bytes)>,
     }
+    since 2 {
+        /// The hash of the request's object, by which a split shares the dups out.
+        hash: Option<u32> = None,
+    }
 }
 
 /// A request's earlier answer.
@@ -286,5 +290,6 @@ pub fn dups_of(e: &LogEntry) -> impl Iterator<Item = LogDup> {
         user_version,
         return_code: e.return_code,
         op_returns: e.op_returns.clone(),
+        hash: Some(e.oid.hash),
     })
 }

@@ -70,8 +70,9 @@ impl World {
         let grows = now == 1 || (now < 8 && rng.chance(400));
         let wanted =
             if grows { rng.range(now + 1, now + 6) } else { rng.range(now.saturating_sub(4).max(1), now) };
-        // The manager splits only PGs that are well. The operator need not wait for that.
-        let forced = grows && rng.chance(600);
+        // The manager splits only PGs that are well. The operator need not wait for that, where there is
+        // room.
+        let forced = grows && rng.chance(600) && !self.work.large;
         let set =
             |var| format!(r#"{{"prefix":"osd pool set","pool":"{name}","var":"{var}","val":"{wanted}"}}"#);
         self.command(set("pg_num"));

@@ -14,7 +14,7 @@ use crate::pg::{Pg, PgInit};
 use objstore::{StoreError, Transaction, TxnOp};
 use osd_ops::pgls::split_bits;
 use std::sync::Arc;
-use types::{EVersion, HObject};
+use types::EVersion;
 
 impl Pg {
     /// Splits the copy as `map`, its next one, orders. `parts` names this PG and then its
@@ -58,13 +58,13 @@ impl Pg {
     /// What the copy would be had it always held the objects of one part alone.
     fn part(&self, init: PgInit, pg_num: u32) -> Pg {
         let pgid = init.pgid;
-        let owns = |oid: &HObject| seed_of(oid.hash, pg_num) == pgid.pg.seed;
+        let owns = |hash: u32| seed_of(hash, pg_num) == pgid.pg.seed;
         let mut part = Pg::assemble(init, self.map.clone(), self.placement.clone(), self.info.clone());
         part.log = restrict(&self.log, self.needless_log(), owns);
         if planted!(self.cfg, SplitForgetsRequests) {
             part.log = restrict(&self.log, self.needless_log(), |_| false);
         }
-        for (oid, item) in self.missing.iter().filter(|(oid, _)| owns(oid)) {
+        for (oid, item) in self.missing.iter().filter(|(oid, _)| owns(oid.hash)) {
             part.missing.set(oid.clone(), item.clone());
         }
         if planted!(self.cfg, SplitForgetsMissing) {
@@ -91,17 +91,17 @@ impl Pg {
     }
 }
 
-/// The log of the objects that `owns` names, trimmed up to `trim_to`. Dups name no object: all are kept.
-pub(super) fn restrict(log: &PgLog, trim_to: EVersion, owns: impl Fn(&HObject) -> bool) -> PgLog {
+/// The log of the hashes that `owns` names, trimmed up to `trim_to`. Dups without a hash are all kept.
+pub(super) fn restrict(log: &PgLog, trim_to: EVersion, owns: impl Fn(u32) -> bool) -> PgLog {
     let (mut tail, mut entries) = (log.tail(), Vec::new());
-    let mut dups: Vec<_> = log.dups().cloned().collect();
+    let mut dups: Vec<_> = log.dups().filter(|d| d.hash.is_none_or(&owns)).cloned().collect();
     for e in log.entries() {
         if e.version <= trim_to {
             tail = e.version;
-            if owns(&e.oid) {
+            if owns(e.oid.hash) {
                 dups.extend(dups_of(e));
             }
-        } else if owns(&e.oid) {
+        } else if owns(e.oid.hash) {
             entries.push(e.clone());
         } else {
             entries.push(LogEntry { kind: EntryKind::Error, version: e.version, ..LogEntry::default() });

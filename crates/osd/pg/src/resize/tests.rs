@@ -38,7 +38,7 @@ fn log_of(entries: &[(u32, u64, u32)]) -> PgLog {
 
 #[test]
 fn logs_that_diverge_at_an_object_of_another_part_still_meet() {
-    let odd = |oid: &HObject| oid.hash % 2 == 1;
+    let odd = |hash: u32| hash % 2 == 1;
     let mut stale = restrict(&log_of(&[(1, 1, 1), (1, 2, 0), (1, 3, 3)]), EVersion::ZERO, odd);
     let best = restrict(&log_of(&[(1, 1, 1), (1, 2, 0), (2, 3, 5), (2, 4, 2)]), EVersion::new(1, 2), odd);
     let (entries, mut missing) = (best.entries().cloned().collect::<Vec<_>>(), Missing::default());
@@ -51,6 +51,9 @@ fn logs_that_diverge_at_an_object_of_another_part_still_meet() {
 #[test]
 fn a_part_remembers_the_requests_of_its_own_objects() {
     let log = log_of(&[(1, 1, 1), (1, 2, 0), (1, 3, 1), (1, 4, 0)]);
-    let part = restrict(&log, EVersion::new(1, 2), |oid| oid.hash == 1);
+    let part = restrict(&log, EVersion::new(1, 2), |hash| hash == 1);
     assert_eq!([1, 2, 3, 4].map(|n| part.answer_of(&request(n)).is_some()), [true, false, true, false]);
+    let mut trimmed = log.clone();
+    trimmed.trim(EVersion::new(1, 2), 100);
+    assert_eq!(restrict(&trimmed, EVersion::ZERO, |hash| hash == 1), part, "dups are shared out, too");
 }
