@@ -165,7 +165,7 @@ impl World {
         self.block_for_a_while(block);
     }
 
-    fn block_for_a_while(&mut self, block: Vec<(Node, Node)>) {
+    pub(crate) fn block_for_a_while(&mut self, block: Vec<(Node, Node)>) {
         self.trace.line(self.now, || format!("blocked: {block:?}"));
         self.net.blocked.extend(block.iter().copied());
         // Some lossy sessions over the cut time out before it heals.

@@ -2,6 +2,7 @@
 //! objects of its PG, and its index of clones must say what the objects say.
 
 use crate::clock::{MS, SEC};
+use crate::net::Node;
 use crate::world::{Ev, Inject, Options, World};
 use dice::Dice;
 use objstore::{CollId, ObjectStore};
@@ -57,6 +58,12 @@ impl World {
     pub(crate) fn on_resize(&mut self) {
         if !self.work.running {
             return;
+        }
+        if self.nemesis.running && self.resizer.rng.chance(250) {
+            // A client hears no answers, so it will send writes again that were done before the change.
+            let client = Node::Client(self.resizer.rng.below(self.clients.len() as u64) as usize);
+            self.block_for_a_while((0..self.osds.len()).map(|i| (Node::Osd(i), client)).collect());
+            return self.after(SEC / 2, Ev::Resize);
         }
         self.plan_resize();
         if !self.maybe_finalize() || !self.resizer.enabled {
