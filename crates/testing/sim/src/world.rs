@@ -48,7 +48,7 @@ pub struct Options {
 pub enum Inject {
     /// The shell reports transactions durable before the disk has synced them.
     AckBeforeSync,
-    /// A split forgets which requests were answered.
+    /// A split forgets which requests were answered, and what they changed.
     SplitForgetsRequests,
     /// A split forgets which objects a copy lacks.
     SplitForgetsMissing,
