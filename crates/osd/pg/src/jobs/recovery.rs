@@ -177,7 +177,8 @@ impl Pg {
         let p = &self.primary;
         let bad = p.bad_sources.get(oid);
         let usable = |o: &OsdId, i: &crate::info::PgInfo| {
-            !i.dne()
+            // A member's info may be from before its activation, which made its copy.
+            (!i.dne() || p.members.contains(o))
                 && self.map.is_up(*o)
                 && bad.is_none_or(|b| !b.contains(o))
                 && p.peer_missing.get(o).is_none_or(|m| !m.contains(oid))
