@@ -147,7 +147,7 @@ pub struct Pg {
     pub(crate) last_state_bits: u64,
     /// Interval in which objects were found damaged.
     pub(crate) inconsistent: bool,
-    pub(crate) jobs: crate::jobs::Jobs,
+    pub(crate) jobs: crate::jobs::state::Jobs,
 }
 
 impl Pg {

@@ -6,10 +6,10 @@
 use crate::api::{ClientOp, ClientReply};
 use crate::engine::WatchEffects;
 use crate::info::PgInfo;
+use crate::jobs::state::{Reservation, Sent, SnapTrim, Transfers};
 use crate::lease::Promise;
 use crate::missing::Missing;
 use crate::wait_state::Waiting;
-use bytes::Bytes;
 use objstore::Fetch;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -84,15 +84,15 @@ pub(crate) struct Primary {
     pub lost: crate::lost::state::Lost,
     /// Copies found damaged or absent, per object: not to be pulled from.
     pub bad_sources: BTreeMap<HObject, BTreeSet<OsdId>>,
-    pub reservation: crate::jobs::Reservation,
-    pub transfers: crate::jobs::Transfers,
+    pub reservation: Reservation,
+    pub transfers: Transfers,
     pub in_recovery_step: bool,
     pub recovery_due: bool,
     pub serving: Serving,
     pub backfills: BTreeMap<OsdId, Target>,
     pub snap_trimq: BTreeSet<SnapId>,
     pub snap_trimming: bool,
-    pub snap_trim: crate::jobs::SnapTrim,
+    pub snap_trim: SnapTrim,
 }
 impl Primary {
     /// All ops that were not answered, in the order they came in, for the next interval.
@@ -130,15 +130,6 @@ pub(crate) struct PriorSet {
 /// An object that arrives in pieces.
 pub(crate) struct Incoming {
     pub version: EVersion,
-}
-
-/// How far one copy of an object was sent.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Sent {
-    pub data_done: u64,
-    pub omap_after: Option<Bytes>,
-    pub omap_done: bool,
-    pub started: bool,
 }
 
 /// An object in recovery, on the primary.

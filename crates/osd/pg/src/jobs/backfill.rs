@@ -15,11 +15,11 @@
 use crate::api::{PgCtx, PgEffect};
 use crate::budget::Job;
 use crate::jobs::backfill_target::Listing;
-use crate::jobs::transfer::Transfer;
+use crate::jobs::state::{Sent, Transfer};
 use crate::missing::{Missing, MissingItem};
 use crate::msg::{BackfillProgress, PgMsg, PushAck, Scan, ScanReply};
 use crate::pg::{Pg, PgState};
-use crate::primary_state::{Family, Sent, Target};
+use crate::primary_state::{Family, Target};
 use objstore::{Fetch, attempt};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

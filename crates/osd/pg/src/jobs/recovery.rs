@@ -7,12 +7,12 @@
 
 use crate::api::{PgCtx, PgEffect};
 use crate::budget::Job;
-use crate::jobs::transfer::Transfer;
+use crate::jobs::state::{Sent, Transfer};
 use crate::merge::is_backfilled;
 use crate::missing::MissingItem;
 use crate::msg::{PgMsg, PullMiss, PushAck, QueryLog};
 use crate::pg::{Pg, PgState};
-use crate::primary_state::{How, Recovering, Sent};
+use crate::primary_state::{How, Recovering};
 use crate::status::state;
 use std::collections::{BTreeMap, BTreeSet};
 use types::{EVersion, HObject, OsdId};

@@ -10,6 +10,7 @@
 use crate::api::{PgCtx, PgEffect};
 use crate::budget::Job;
 use crate::fullness::Fullness;
+use crate::jobs::state::{Removal, RemovalStep};
 use crate::map::Placement;
 use crate::persist::{MetaDelta, is_user_object};
 use crate::pg::{OnCommit, Pending, Pg, PgState};
@@ -19,17 +20,6 @@ use types::HObject;
 
 /// The price of an object's removal, in bytes of the budget.
 const OBJECT_COST: u64 = 16 << 10;
-
-pub(crate) struct Removal {
-    /// The objects before this one are removed.
-    next: HObject,
-    step: Step,
-}
-enum Step {
-    Unpaid,
-    Reading(Fetch),
-    Committing,
-}
 
 impl Pg {
     /// True while the copy is being removed.
@@ -58,13 +48,15 @@ impl Pg {
         self.begin_removal(ctx);
     }
     fn begin_removal(&mut self, ctx: &mut PgCtx<'_>) {
-        self.jobs.removal = Some(Removal { next: self.first_user_object(), step: Step::Unpaid });
+        self.jobs.removal = Some(Removal { next: self.first_user_object(), step: RemovalStep::Unpaid });
         self.removal_step(ctx);
     }
 
     pub(crate) fn removal_committed(&mut self, ctx: &mut PgCtx<'_>) {
-        if let Some(removal) = self.jobs.removal.as_mut().filter(|r| matches!(r.step, Step::Committing)) {
-            removal.step = Step::Unpaid;
+        if let Some(removal) =
+            self.jobs.removal.as_mut().filter(|r| matches!(r.step, RemovalStep::Committing))
+        {
+            removal.step = RemovalStep::Unpaid;
         }
         self.removal_step(ctx);
     }
@@ -77,8 +69,8 @@ impl Pg {
         // Where space is short, clients gain more by the removal than they lose.
         let needs_space = self.map.fullness(self.whoami) != Fullness::Free;
         let mut fetch = match &removal.step {
-            Step::Reading(fetch) if !fetch.is_pending() => fetch.clone(),
-            Step::Unpaid if needs_space || ctx.take_budget(Job::Removal, OBJECT_COST * max as u64) => {
+            RemovalStep::Reading(fetch) if !fetch.is_pending() => fetch.clone(),
+            RemovalStep::Unpaid if needs_space || ctx.take_budget(Job::Removal, OBJECT_COST * max as u64) => {
                 Fetch::new(self.coll)
             }
             _ => return,
@@ -99,9 +91,9 @@ impl Pg {
             (txn, next)
         });
         match planned {
-            None => self.jobs.removal = Some(Removal { next: from, step: Step::Reading(fetch) }),
+            None => self.jobs.removal = Some(Removal { next: from, step: RemovalStep::Reading(fetch) }),
             Some((txn, Some(next))) => {
-                self.jobs.removal = Some(Removal { next, step: Step::Committing });
+                self.jobs.removal = Some(Removal { next, step: RemovalStep::Committing });
                 self.queue_removal(ctx, txn, OnCommit::RemovalStep);
             }
             Some((txn, None)) => {

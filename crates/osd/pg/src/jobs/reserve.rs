@@ -3,11 +3,12 @@
 
 use crate::api::PgCtx;
 use crate::budget::Job;
+use crate::jobs::state::{PrimaryRequest, RemoteSlot};
 use crate::msg::{PgMsg, Release, Reserve, ReserveReply};
 use crate::pg::{Pg, PgState};
 use crate::status::state;
 use levels::StorageLevel;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use types::OsdId;
 
 /// Stock's ranges of priorities (`get_recovery_priority`, `get_backfill_priority`): first and last.
@@ -17,29 +18,6 @@ const RECOVERY: (u8, u8) = (180, 219);
 const BELOW_MIN_SIZE: (u8, u8) = (220, 253);
 const FORCED_BACKFILL: u8 = 254;
 const FORCED_RECOVERY: u8 = 255;
-
-/// The slots of a primary.
-#[derive(Default)]
-pub(crate) struct Reservation {
-    /// The job that has all the slots it needs.
-    pub granted: Option<Job>,
-    /// A job waits for a slot.
-    pub waits: bool,
-    remote: BTreeMap<OsdId, RemoteSlot>,
-    last_id: u64,
-}
-struct RemoteSlot {
-    id: u64,
-    priority: u8,
-    granted: bool,
-}
-
-/// The primary's request, at a member.
-pub(crate) struct PrimaryRequest {
-    from: OsdId,
-    /// What the primary knows.
-    told: ReserveReply,
-}
 
 /// `copies`: for recovery those that lack nothing, for backfill those that act.
 fn priority(job: Job, copies: usize, (min_size, size): (usize, usize), pool_priority: i64) -> u8 {

@@ -15,13 +15,6 @@ const CANDIDATES: usize = 16;
 /// The price of a clone's trimming, in bytes of the budget. Each member does the same work.
 const CLONE_COST: u64 = 256 << 10;
 
-/// The clone whose turn it is.
-#[derive(Default)]
-pub(crate) struct SnapTrim {
-    paid: bool,
-    fetch: Option<Fetch>,
-}
-
 enum Progress {
     Reading,
     Waiting,

@@ -8,40 +8,18 @@
 
 use crate::api::{PgCtx, PgEffect};
 use crate::budget::{BudgetRequest, DEBT_MAX, Job};
+use crate::jobs::state::{Piece, Sent, Transfer};
 use crate::msg::{Pause, PgMsg, Pull, PullMiss, Push, PushAck};
 use crate::persist::{MetaDelta, temp_object};
 use crate::pg::{OnCommit, Pg, PgState};
-use crate::primary_state::{How, Incoming, Sent};
+use crate::primary_state::{How, Incoming};
 use levels::StorageLevel;
 use objstore::{Fetch, ObjectStore, StoreError, Transaction, TxnOp, attempt};
-use std::collections::BTreeMap;
 use std::time::Duration;
 use types::{EVersion, HObject, OsdId};
 
 /// A source gives no larger piece, whatever it is asked for.
 const PULL_BYTES_MAX: u64 = 64 << 20;
-
-/// The pieces that a primary has to send or to ask for.
-#[derive(Default)]
-pub(crate) struct Transfers {
-    due: BTreeMap<(HObject, OsdId), Piece>,
-    /// Pulled pieces that wait for our device.
-    arrived: Vec<(OsdId, Push, Fetch)>,
-    /// The next piece is paid for before its size is known, so it pays for the size of this one.
-    last_piece_bytes: u64,
-    paused_until: Duration,
-}
-struct Piece {
-    kind: Transfer,
-    /// From the time when it is paid for.
-    fetch: Option<Fetch>,
-}
-pub(crate) enum Transfer {
-    /// With what has arrived.
-    Pull(Sent),
-    Push,
-    Backfill,
-}
 
 impl Pg {
     /// The next piece of `oid`, to or from `osd`, is due.

@@ -1,0 +1,90 @@
+//! The state of the jobs. It stands apart from their code, so that [`crate::Pg`] can hold it.
+
+use crate::budget::Job;
+use crate::msg::{Push, ReserveReply};
+use bytes::Bytes;
+use objstore::Fetch;
+use std::collections::BTreeMap;
+use std::time::Duration;
+use types::{HObject, OsdId};
+
+/// The state of jobs that is not a primary's for one interval.
+#[derive(Default)]
+pub(crate) struct Jobs {
+    /// The state bits `FORCED_RECOVERY` and `FORCED_BACKFILL`. They last while this OSD leads.
+    pub forced: u64,
+    pub removal: Option<Removal>,
+    pub primary_request: Option<PrimaryRequest>,
+}
+
+/// The slots of a primary.
+#[derive(Default)]
+pub(crate) struct Reservation {
+    /// The job that has all the slots it needs.
+    pub granted: Option<Job>,
+    /// A job waits for a slot.
+    pub waits: bool,
+    pub remote: BTreeMap<OsdId, RemoteSlot>,
+    pub last_id: u64,
+}
+pub(crate) struct RemoteSlot {
+    pub id: u64,
+    pub priority: u8,
+    pub granted: bool,
+}
+
+/// The primary's request, at a member.
+pub(crate) struct PrimaryRequest {
+    pub from: OsdId,
+    /// What the primary knows.
+    pub told: ReserveReply,
+}
+
+/// The pieces that a primary has to send or to ask for.
+#[derive(Default)]
+pub(crate) struct Transfers {
+    pub due: BTreeMap<(HObject, OsdId), Piece>,
+    /// Pulled pieces that wait for our device.
+    pub arrived: Vec<(OsdId, Push, Fetch)>,
+    /// The next piece is paid for before its size is known, so it pays for the size of this one.
+    pub last_piece_bytes: u64,
+    pub paused_until: Duration,
+}
+pub(crate) struct Piece {
+    pub kind: Transfer,
+    /// From the time when it is paid for.
+    pub fetch: Option<Fetch>,
+}
+pub(crate) enum Transfer {
+    /// With what has arrived.
+    Pull(Sent),
+    Push,
+    Backfill,
+}
+
+/// The clone whose turn it is.
+#[derive(Default)]
+pub(crate) struct SnapTrim {
+    pub paid: bool,
+    pub fetch: Option<Fetch>,
+}
+
+pub(crate) struct Removal {
+    /// The objects before this one are removed.
+    pub next: HObject,
+    pub step: RemovalStep,
+}
+pub(crate) enum RemovalStep {
+    Unpaid,
+    Reading(Fetch),
+    Committing,
+}
+
+/// How far one copy of an object was sent.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Sent {
+    pub data_done: u64,
+    pub omap_after: Option<Bytes>,
+    pub omap_done: bool,
+    pub started: bool,
+}
