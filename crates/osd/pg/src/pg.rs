@@ -343,13 +343,13 @@ impl Pg {
         self.resume_stalled(ctx);
         self.resume_member_reads(ctx);
         self.resume_fetched_ops(ctx);
+        self.resume_aside(ctx);
         self.run_jobs(ctx);
     }
 
     /// Background jobs go on as far as reads and budget allow.
     fn run_jobs(&mut self, ctx: &mut PgCtx<'_>) {
         if self.is_primary() && !self.reset_due && self.state == PgState::Active {
-            self.store_pulled_pieces(ctx);
             self.kick_recovery(ctx);
             self.trim_snaps(ctx);
         }
@@ -461,7 +461,6 @@ impl Pg {
         let pool = map.pool(self.pgid.pg.pool);
         if pool.is_none() {
             self.map = map;
-            self.release_stalled();
             self.remove_with_pool(ctx);
             return;
         }
@@ -563,6 +562,7 @@ impl Pg {
         let was = std::mem::take(&mut self.primary);
         self.drop_reservations(ctx);
         self.jobs.removal = None;
+        self.jobs.aside.clear();
         self.release_stalled();
         self.waiting_for_active.extend(self.member_reads.drain(..).map(|(op, _)| op));
         self.set_engine_active(ctx, false);
@@ -649,8 +649,11 @@ impl Pg {
             PgMsg::Activate(a) if from_primary => self.on_activate(ctx, from, a),
             PgMsg::Share(s) if from_primary => self.on_share(ctx, s),
             PgMsg::RepOp(r) if from_primary => self.on_rep_op(ctx, from, r),
-            PgMsg::Push(p) if primary => self.on_pulled_piece(ctx, from, p, Fetch::new(self.coll)),
-            PgMsg::Pull(_) | PgMsg::Push(_) | PgMsg::Scan(_) | PgMsg::BackfillProgress(_) if from_primary => {
+            PgMsg::Push(_) if primary => self.handle_aside(ctx, from, msg, Fetch::new(self.coll)),
+            PgMsg::Pull(_) | PgMsg::Scan(_) if from_primary => {
+                self.handle_aside(ctx, from, msg, Fetch::new(self.coll))
+            }
+            PgMsg::Push(_) | PgMsg::BackfillProgress(_) if from_primary => {
                 return (!self.on_job_message(ctx, from, &msg, fetch)).then_some(msg);
             }
             PgMsg::Remove(r) if from_primary => self.on_remove(ctx, r),

@@ -108,6 +108,8 @@ impl Pg {
     fn retire(&mut self, ctx: &mut PgCtx<'_>) {
         self.primary = Primary::default();
         self.waiting_for_active.clear();
+        self.jobs.aside.clear();
+        self.release_stalled();
         for (from, _, msg) in std::mem::take(&mut self.held) {
             ctx.rooms.arrived_with(from, &msg);
         }

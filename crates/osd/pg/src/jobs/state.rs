@@ -1,7 +1,7 @@
 //! The state of the jobs. It stands apart from their code, so that [`crate::Pg`] can hold it.
 
 use crate::budget::Job;
-use crate::msg::{Push, ReserveReply};
+use crate::msg::{PgMsg, ReserveReply};
 use bytes::Bytes;
 use objstore::Fetch;
 use std::collections::BTreeMap;
@@ -14,6 +14,8 @@ pub(crate) struct Jobs {
     /// The state bits `FORCED_RECOVERY` and `FORCED_BACKFILL`. They last while this OSD leads.
     pub forced: u64,
     pub removal: Option<Removal>,
+    /// Messages that wait for the device, outside the order of the others.
+    pub aside: Vec<(OsdId, PgMsg, Fetch)>,
     pub primary_request: Option<PrimaryRequest>,
 }
 
@@ -44,8 +46,6 @@ pub(crate) struct PrimaryRequest {
 #[derive(Default)]
 pub(crate) struct Transfers {
     pub due: BTreeMap<(HObject, OsdId), Piece>,
-    /// Pulled pieces that wait for our device.
-    pub arrived: Vec<(OsdId, Push, Fetch)>,
     /// The next piece is paid for before its size is known, so it pays for the size of this one.
     pub last_piece_bytes: u64,
     pub paused_until: Duration,

@@ -219,15 +219,16 @@ impl Pg {
             _ => true,
         }
     }
-    /// Other messages need not wait for a pulled piece: nothing changes its object.
-    pub(crate) fn on_pulled_piece(&mut self, ctx: &mut PgCtx<'_>, from: OsdId, p: Push, mut fetch: Fetch) {
-        if fetch.is_pending() || !self.on_push(ctx, from, &p, &mut fetch) {
-            self.primary.transfers.arrived.push((from, p, fetch));
+    /// For a message that clients' changes may overtake while it waits for the device: a pull and its answer,
+    /// whose object nothing changes, and a scan, whose answer only gets fresher.
+    pub(crate) fn handle_aside(&mut self, ctx: &mut PgCtx<'_>, from: OsdId, msg: PgMsg, mut fetch: Fetch) {
+        if fetch.is_pending() || self.reset_due || !self.on_job_message(ctx, from, &msg, &mut fetch) {
+            self.jobs.aside.push((from, msg, fetch));
         }
     }
-    pub(crate) fn store_pulled_pieces(&mut self, ctx: &mut PgCtx<'_>) {
-        for (from, p, fetch) in std::mem::take(&mut self.primary.transfers.arrived) {
-            self.on_pulled_piece(ctx, from, p, fetch);
+    pub(crate) fn resume_aside(&mut self, ctx: &mut PgCtx<'_>) {
+        for (from, msg, fetch) in std::mem::take(&mut self.jobs.aside) {
+            self.handle_aside(ctx, from, msg, fetch);
         }
     }
 

@@ -292,3 +292,18 @@ fn a_half_removed_copy_that_is_wanted_again_is_backfilled_without_waiting_for_it
     sim.finish();
     assert_eq!(sim.jobs.starts(2).len(), OBJECTS - left);
 }
+
+#[test]
+fn a_scan_that_waits_for_the_device_holds_up_no_write() {
+    let mut sim = Sim::half_removed();
+    sim.o.miss_every = 1;
+    sim.remap();
+    sim.until("the scan's reads", |sim| !sim.nodes[2].store.fetching.borrow().is_empty());
+    let stalled = sim.nodes[2].store.fetching.take();
+    sim.o.miss_every = 0;
+    (0..OBJECTS).for_each(|n| sim.write(n));
+    assert!(sim.jobs.starts(2).is_empty());
+    sim.nodes[2].store.fetching.replace(stalled);
+    sim.jobs.set_pacing(|p| p.delete_sleep.any = Duration::ZERO);
+    sim.finish();
+}
