@@ -353,7 +353,6 @@ pub enum Planted {
     MergeTrustsOldCopy,
     IgnoreReservations,
     LeakReservation,
-    HalfRemovedCounts,
     OvertakeFetch,
 }
 impl PgConfig {

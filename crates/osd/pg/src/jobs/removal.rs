@@ -32,13 +32,11 @@ impl Pg {
         if self.is_being_removed() {
             return;
         }
-        if !planted!(self.cfg, HalfRemovedCounts) {
-            let mut meta = MetaDelta::default();
-            meta.missing_diff(&std::mem::take(&mut self.missing), &self.missing);
-            self.info.last_backfill = HObject::MIN;
-            self.complete_to();
-            self.queue(ctx, Transaction::new(), meta, Vec::new());
-        }
+        let mut meta = MetaDelta::default();
+        meta.missing_diff(&std::mem::take(&mut self.missing), &self.missing);
+        self.info.last_backfill = HObject::MIN;
+        self.complete_to();
+        self.queue(ctx, Transaction::new(), meta, Vec::new());
         self.begin_removal(ctx);
     }
     /// The pool is gone.

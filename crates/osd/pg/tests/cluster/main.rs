@@ -129,7 +129,6 @@ fn planted_bugs_are_seen() {
         NewestLogWins,
         ChangeWhileCopying,
         ForgetBackfillStart,
-        HalfRemovedCounts,
     ] {
         let max = seeds(0).end.max(300);
         let seen = (0..max).find(|s| {
