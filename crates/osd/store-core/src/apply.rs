@@ -6,11 +6,11 @@
 //! from the device, where nothing is overwritten. From level 2 on they are in the record.
 
 use crate::bitmap::{Run, units_of};
-use crate::device::UNIT_BYTES;
+use crate::device::{UNIT_BYTES, UnitWrite};
 use crate::journal::{JournalOp, Seg, TxnWriter};
 use crate::node::{CHUNK_UNITS, Chunk, Node, Place, Slot};
 use crate::space::Purpose;
-use crate::state::{Bases, Name, State, UnitData, UnitWrite, Waiting, chunk_of, split_unit};
+use crate::state::{Bases, Name, State, UnitData, Waiting, chunk_of, split_unit};
 use crate::usage::Usage;
 use bytes::{Bytes, BytesMut};
 use levels::StorageLevel;

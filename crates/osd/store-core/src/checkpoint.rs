@@ -12,12 +12,11 @@
 //! A crash before the superblock is whole leaves the old checkpoint with its journal. Of what that refers to,
 //! only units were overwritten that the journal replaces as a whole.
 
-use crate::coll::KeySpace;
-use crate::device::{Dev, IoBatch, IoStep, Lane, UNIT_BYTES};
+use crate::device::{Dev, IoBatch, IoStep, Lane, UNIT_BYTES, UnitWrite};
 use crate::index_changes::{IndexChanges, Item};
-use crate::keys;
+use crate::keys::{self, KeySpace};
 use crate::node::{OmapLayer, Place};
-use crate::state::{Name, State, UnitWrite};
+use crate::state::{Name, State};
 use crate::superblock::Superblock;
 use crate::tree::TreeError;
 use crate::tree_write::{Ctx, TreeWriter, WriteError};

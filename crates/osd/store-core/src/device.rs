@@ -125,6 +125,30 @@ pub enum IoStep {
     },
 }
 
+/// Bytes of whole units on their way to the data device.
+#[derive(Debug)]
+pub struct UnitWrite {
+    /// The first unit.
+    pub unit: u64,
+    pub bytes: Bytes,
+    /// See [`IoStep::Write`].
+    pub read_soon: bool,
+}
+
+impl UnitWrite {
+    /// The writes that put `bytes` into `runs`.
+    pub fn over<'a>(
+        runs: &'a [(u64, u32)],
+        bytes: &'a Bytes,
+        read_soon: bool,
+    ) -> impl Iterator<Item = UnitWrite> + 'a {
+        runs.iter().scan(0, move |at, &(unit, n)| {
+            let start = std::mem::replace(at, *at + n as usize * UNIT_BYTES as usize);
+            Some(UnitWrite { unit, bytes: bytes.slice(start..*at), read_soon })
+        })
+    }
+}
+
 /// The part of the store that waits for a batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Lane {

@@ -4,12 +4,11 @@
 //! So it can run again when the page has arrived.
 
 use crate::bitmap::units_of;
-use crate::coll::KeySpace;
-use crate::keys;
+use crate::device::UnitWrite;
+use crate::keys::{self, KeySpace};
 use crate::node::{Chunk, OmapLayer, Place, Rec};
 use crate::refs::Extents;
 use crate::space::Purpose;
-use crate::state::UnitWrite;
 use crate::tree::{TreeError, get, load_range};
 use crate::tree_write::{Ctx, TreeWriter, WriteError};
 use bytes::Bytes;

@@ -5,7 +5,7 @@
 
 use crate::page::{Page, PageRef, child_index};
 use crate::reader::Source;
-use crate::state::State;
+use crate::state::{IndexScrub, State};
 use crate::tree::{MAX_LEVEL, TreeError, descend, load, read_copy};
 use bytes::Bytes;
 use objstore::{CollId, Fetch};
@@ -14,15 +14,6 @@ use objstore::{CollId, Fetch};
 const FIRST_LEAVES: u64 = 256;
 /// A large index is checked faster, so that a pass takes no longer than this.
 const PASS_SECS: u64 = 3 * 86_400;
-
-/// A pass under way.
-pub struct IndexScrub {
-    /// A key of the next leaf.
-    at: Bytes,
-    fetch: Fetch,
-    /// Leaves that may be checked before the next tick.
-    quota: u64,
-}
 
 impl State {
     pub fn start_index_scrub(&mut self) {

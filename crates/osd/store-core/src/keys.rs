@@ -11,8 +11,8 @@
 //! rename moves one record, and a removal deletes two ranges of keys. An object's key sorts as [`HObject`]
 //! does: by the bit-reversed hash first.
 
-use crate::coll::KeySpace;
 use bytes::Bytes;
+use denc::{Decode, Decoder, DencError, Encode, Encoder};
 use objstore::CollId;
 use types::{HObject, PgId, PoolId, ShardId, SnapId, SpgId};
 
@@ -26,6 +26,36 @@ pub const OBJECT: u8 = 0x30;
 pub const CHUNK: u8 = 0x40;
 /// Class byte of references.
 pub const REFS: u8 = 0x60;
+
+/// A set of object keys with one prefix.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum KeySpace {
+    /// After the collection that was created with it. Format level 1 has no others.
+    Named(CollId),
+    /// By a number that is never given twice.
+    Numbered(u64),
+}
+
+impl Encode for KeySpace {
+    fn encode(&self, e: &mut Encoder) {
+        match self {
+            KeySpace::Named(coll) => e.put(coll),
+            KeySpace::Numbered(number) => {
+                e.u8(2);
+                e.u64(*number);
+            }
+        }
+    }
+}
+impl Decode for KeySpace {
+    fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
+        if d.peek_rest().first() != Some(&2) {
+            return d.get().map(KeySpace::Named);
+        }
+        d.skip(1)?;
+        d.u64().map(KeySpace::Numbered)
+    }
+}
 
 fn put_i64(out: &mut Vec<u8>, v: i64) {
     out.extend_from_slice(&((v as u64) ^ (1 << 63)).to_be_bytes());

@@ -17,6 +17,7 @@
 //! the memory has filled up, or when the shell asks for it.
 
 mod apply;
+mod apply_colls;
 mod bitmap;
 mod checkpoint;
 mod coll;
@@ -40,6 +41,7 @@ mod read;
 mod reader;
 mod refs;
 mod room;
+mod sharing;
 pub mod simdev;
 mod space;
 mod space_map;
@@ -272,7 +274,7 @@ impl State {
         // A page that the last checkpoint has freed is not repaired: its units may be reused meanwhile.
         if !self.tree.cache.repairs.is_empty() && self.space.releasable_units() == 0 {
             let repairs = std::mem::take(&mut self.tree.cache.repairs).into_iter();
-            let writes = repairs.map(|(unit, bytes)| state::UnitWrite { unit, bytes, read_soon: false });
+            let writes = repairs.map(|(unit, bytes)| device::UnitWrite { unit, bytes, read_soon: false });
             let mut steps = checkpoint::write_steps(writes.collect());
             steps.push(IoStep::Sync { dev: Dev::Data });
             return Some(self.background_batch(steps));

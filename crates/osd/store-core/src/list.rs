@@ -1,7 +1,7 @@
 //! Lists of a collection's objects: the durable index with the names in memory over it, range by range.
 
-use crate::coll::{HASHES, KeySpace};
-use crate::keys;
+use crate::coll::HASHES;
+use crate::keys::{self, KeySpace};
 use crate::state::{Name, State};
 use objstore::{CollId, StoreError};
 use std::ops::Bound;

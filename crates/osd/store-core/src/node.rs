@@ -4,8 +4,8 @@
 //! All three sit behind `Rc`. So a checkpoint freezes them by taking a reference. The first change after that
 //! copies one chunk or one record, not the object.
 
-use crate::coll::KeySpace;
 use crate::device::UNIT_BYTES;
+use crate::keys::KeySpace;
 use bytes::Bytes;
 use denc::{Decode, Decoder, DencError, Encode, Encoder, Features};
 use objstore::CollId;

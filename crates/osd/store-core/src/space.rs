@@ -8,10 +8,9 @@
 //! - A group's bits are dropped from memory only while they equal the stored ones.
 
 use crate::bitmap::{Bitmap, Bits, GROUP_UNITS, Run, by_group, group_of, push_run};
-use crate::device::{IoStep, UNIT_BYTES};
+use crate::device::{IoStep, UNIT_BYTES, UnitWrite};
 use crate::reader::{ReadError, Reader, Source};
 use crate::space_map::{DirectoryRef, Entry, Layout, decode_directory, directory_units, encode_directory};
-use crate::state::UnitWrite;
 use bytes::Bytes;
 use objstore::{CollId, Fetch};
 use std::collections::{BTreeMap, BTreeSet};

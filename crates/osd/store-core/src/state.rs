@@ -7,13 +7,11 @@
 //! - Once `failed` is set, nothing is answered and nothing is written any more.
 
 use crate::StoreConfig;
-use crate::bitmap::Run;
 use crate::checkpoint::{Checkpoint, Retired};
-use crate::coll::{Coll, KeySpace};
-use crate::device::UNIT_BYTES;
-use crate::index_scrub::IndexScrub;
+use crate::coll::Coll;
+use crate::device::{UNIT_BYTES, UnitWrite};
 use crate::journal::TxnBytes;
-use crate::keys;
+use crate::keys::{self, KeySpace};
 use crate::node::{CHUNK_BYTES, CHUNK_UNITS, Chunk, Node, Place, Rec, Slot};
 use crate::reader::{ReadError, Reader, Source};
 use crate::refs::Refs;
@@ -24,7 +22,7 @@ use crate::usage::Usage;
 use bytes::Bytes;
 use denc::DencError;
 use levels::StorageLevel;
-use objstore::{CollId, CommitToken, StoreError};
+use objstore::{CollId, CommitToken, Fetch, StoreError};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 use types::{Fsid, HObject};
@@ -45,30 +43,6 @@ pub struct Waiting {
     pub bytes: TxnBytes,
     /// To be written before the record.
     pub data: Vec<UnitWrite>,
-}
-
-/// Bytes of whole units on their way to the data device.
-#[derive(Debug)]
-pub struct UnitWrite {
-    /// The first unit.
-    pub unit: u64,
-    pub bytes: Bytes,
-    /// See [`crate::IoStep::Write`].
-    pub read_soon: bool,
-}
-
-impl UnitWrite {
-    /// The writes that put `bytes` into `runs`.
-    pub fn over<'a>(
-        runs: &'a [Run],
-        bytes: &'a Bytes,
-        read_soon: bool,
-    ) -> impl Iterator<Item = UnitWrite> + 'a {
-        runs.iter().scan(0, move |at, &(unit, n)| {
-            let start = std::mem::replace(at, *at + n as usize * UNIT_BYTES as usize);
-            Some(UnitWrite { unit, bytes: bytes.slice(start..*at), read_soon })
-        })
-    }
 }
 
 /// Ring of the journal.
@@ -92,6 +66,15 @@ pub struct InFlight {
     pub tokens: Vec<CommitToken>,
     /// First units of the runs in [`State::unwritten`] that it writes.
     pub runs: Vec<u64>,
+}
+
+/// A scrub of the index under way.
+pub struct IndexScrub {
+    /// A key of the next leaf.
+    pub at: Bytes,
+    pub fetch: Fetch,
+    /// Leaves that may be checked before the next tick.
+    pub quota: u64,
 }
 
 /// All of the store.

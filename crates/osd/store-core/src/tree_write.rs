@@ -5,12 +5,11 @@
 //! neighbours are joined, and large pages are split. So memory holds about one path of the tree, however many
 //! changes there are.
 
-use crate::device::UNIT_BYTES;
+use crate::device::{UNIT_BYTES, UnitWrite};
 use crate::keys;
 use crate::page::{PAGE_ROOM, Page, PageCopy, PageRef, child_index, inner_entry_len, leaf_entry_len};
 use crate::reader::Reader;
 use crate::space::{Purpose, Space};
-use crate::state::UnitWrite;
 use crate::tree::{MAX_LEVEL, PageCache, TreeError, descend, load};
 use bytes::Bytes;
 use std::rc::Rc;

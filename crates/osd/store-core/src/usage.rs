@@ -3,11 +3,9 @@
 //! A split leaves all usage with the parent, so a collection's numbers may be negative. Their sum over a pool
 //! is exact.
 
-use crate::coll::pool_of;
 use crate::device::UNIT_BYTES;
-use crate::state::{State, split_unit};
 use denc::{Decode, Decoder, DencError, Encode, Encoder};
-use objstore::{CollId, PoolUsage, StoreError};
+use objstore::{CollId, PoolUsage};
 use std::collections::BTreeMap;
 use types::PoolId;
 
@@ -55,36 +53,10 @@ pub fn by_pool(usage: impl Iterator<Item = (CollId, Usage)>) -> BTreeMap<Option<
     pools
 }
 
-impl State {
-    /// Counts a change of an object.
-    pub fn count(&mut self, nid: u64, change: Usage) {
-        if change != Usage::default() {
-            let coll = self.node(nid).coll;
-            self.coll_mut(coll).usage.add(change);
-            self.data_units = self.data_units.saturating_add_signed(change.units);
-        }
-    }
-    /// Bytes of the object's last unit behind its end.
-    pub fn slack(&mut self, nid: u64) -> Result<i64, StoreError> {
-        let size = self.node(nid).rec.size;
-        let last = size % UNIT_BYTES;
-        if last == 0 {
-            return Ok(0);
-        }
-        let (idx, i) = split_unit(size / UNIT_BYTES);
-        let there = self.chunk(nid, idx)?.is_some_and(|c| c.is_allocated(i));
-        Ok(if there { (UNIT_BYTES - last) as i64 } else { 0 })
-    }
-    /// Does what may change the object's size or its last unit.
-    pub fn resizing(
-        &mut self,
-        nid: u64,
-        change: impl FnOnce(&mut State) -> Result<(), StoreError>,
-    ) -> Result<(), StoreError> {
-        let before = self.slack(nid)?;
-        change(self)?;
-        let slack = self.slack(nid)? - before;
-        self.count(nid, Usage { slack, ..Usage::default() });
-        Ok(())
+/// The pool of a PG's collection.
+pub fn pool_of(coll: CollId) -> Option<PoolId> {
+    match coll {
+        CollId::Pg(spg) => Some(spg.pg.pool),
+        CollId::Meta => None,
     }
 }

@@ -1,6 +1,6 @@
 //! `--op fsck` and `--op repair`: the store's own records, below the PGs.
 
-use super::Args;
+use super::args::Args;
 use super::writable::WritableOsd;
 use crate::offline::{open_error, store_options};
 use anyhow::ensure;

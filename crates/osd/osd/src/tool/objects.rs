@@ -1,7 +1,7 @@
 //! Listing objects, and commands on one object. A change is made to this copy alone, behind the PG's back.
 
+use super::args::{Args, copies};
 use super::transfer::{Output, open_input};
-use super::{Args, copies};
 use anyhow::{Context, bail, ensure};
 use bytes::Bytes;
 use clap::ValueEnum;

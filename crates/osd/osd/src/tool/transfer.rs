@@ -1,7 +1,7 @@
 //! Export and import of a PG: their files, and their progress.
 
+use super::args::{Args, remove_pg};
 use super::writable::WritableOsd;
-use super::{Args, remove_pg};
 use anyhow::{Context, bail, ensure};
 use command::print::byte_u;
 use objstore::{CollId, ObjectStore, Transaction, TxnOp};
