@@ -91,15 +91,15 @@ pub trait ObjectStore {
     ) -> Result<Vec<OmapEntry>, StoreError>;
     /// Up to `max` objects `>= start` of a collection in [`HObject`] order.
     fn list(&self, coll: CollId, start: &HObject, max: usize) -> Result<Vec<HObject>, StoreError>;
-    /// Until [`ObjectStore::end_attempt`], reads do not wait for the device. [`attempt`](crate::attempt) calls
-    /// both. Attempts nest, and a miss counts for the innermost alone.
+    /// Until [`ObjectStore::end_attempt`], reads do not wait for the device. [`attempt`](crate::attempt)
+    /// calls both. Attempts nest, and a miss counts for the innermost alone.
     fn begin_attempt(&self, _fetch: &Fetch) {}
     /// True when no read has missed. Otherwise `fetch` is pending.
     fn end_attempt(&self, _fetch: &mut Fetch) -> bool {
         true
     }
-    /// Reads all that [`ObjectStore::queue`] will read for `txn`. After an attempt in which this did not miss,
-    /// `queue` does not wait for the device.
+    /// Reads all that [`ObjectStore::queue`] will read for `txn`. After an attempt in which this did not
+    /// miss, `queue` does not wait for the device.
     fn prepare(&self, _txn: &Transaction) {}
     /// Starts a paced check of all pages of the index, unless one is under way. Bad pages are repaired.
     fn scrub_index(&mut self) {}

@@ -1,8 +1,8 @@
 //! Collections, and how they are split and merged without moving a key.
 //!
 //! An object's key begins with a [`KeySpace`], not with its collection. A collection names the key space of
-//! each range of hashes. At first that is one space of its own. A split hands a range of the parent's spaces to
-//! the child, and a merge hands one back.
+//! each range of hashes. At first that is one space of its own. A split hands a range of the parent's spaces
+//! to the child, and a merge hands one back.
 //!
 //! Invariant: no two collections name the same key space for the same hash.
 

@@ -3,8 +3,8 @@
 //! Three things scatter a chunk: first writes in random order, overwrites while a clone shares it, and
 //! overwrites that come too fast to be done in place. A deep scrub reads everything, so it finds them all.
 //!
-//! The bytes stay in memory like those of a small write, and the next checkpoint gives them one run. Nothing is
-//! journaled: until that checkpoint is durable, the old units are not reused.
+//! The bytes stay in memory like those of a small write, and the next checkpoint gives them one run. Nothing
+//! is journaled: until that checkpoint is durable, the old units are not reused.
 
 use crate::bitmap::Run;
 use crate::device::UNIT_BYTES;

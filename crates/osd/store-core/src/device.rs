@@ -3,7 +3,8 @@
 //!
 //! Invariants:
 //! - A sync begins when the steps before it have ended, and ends before those behind it begin. Steps between
-//!   two syncs never overlap, and may run in any order. A batch starts after the one before it on the same lane has ended.
+//!   two syncs never overlap, and may run in any order. A batch starts after the one before it on the same
+//!   lane has ended.
 //! - The two lanes run side by side. No write of one ever overlaps a write of the other that is in flight.
 //! - A read sees every write whose batch was reported done.
 //! - After a step has failed, the shell reports that and runs nothing more. The core stops serving.
@@ -57,8 +58,8 @@ pub trait ReadDevice {
     ) -> Option<bool> {
         self.read_checked(Dev::Data, off, len, out, check).ok()
     }
-    /// As [`ReadDevice::read_into`], and `check` is given all of it in order, in pieces of whole units: each piece while it still
-    /// is in the processor's cache. False, and the rest not read, when `check` said so.
+    /// As [`ReadDevice::read_into`], and `check` is given all of it in order, in pieces of whole units: each
+    /// piece while it still is in the processor's cache. False, and the rest not read, when `check` said so.
     fn read_checked(
         &self,
         dev: Dev,

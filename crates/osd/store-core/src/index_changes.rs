@@ -1,7 +1,7 @@
 //! The changes that a checkpoint makes in the index, one [`Item`] at a time.
 //!
-//! An item that needs a page from the device fails before it has changed anything, or has noted how far it came.
-//! So it can run again when the page has arrived.
+//! An item that needs a page from the device fails before it has changed anything, or has noted how far it
+//! came. So it can run again when the page has arrived.
 
 use crate::bitmap::units_of;
 use crate::device::UnitWrite;

@@ -45,7 +45,8 @@ impl State {
         }
     }
 
-    /// Checks the leaf of a key, and the pages above of which it is the first leaf. Answers a key of the next.
+    /// Checks the leaf of a key, and the pages above of which it is the first leaf. Answers a key of the
+    /// next.
     pub fn scrub_path(&mut self, key: &[u8]) -> Result<Option<Bytes>, TreeError> {
         let (path, next) = self.path_to(key)?;
         path.iter().try_for_each(|page| self.scrub_page(page))?;

@@ -125,9 +125,9 @@ impl Store {
     pub fn open(dev: Box<dyn ReadDevice>, config: StoreConfig) -> Result<Store, OpenError> {
         Ok(Store { state: RefCell::new(open::open(dev, config, open::Mode::Normal)?) })
     }
-    /// Mounts a store that [`fsck`] has faults of. Space and references are counted anew, damaged copies of pages
-    /// are replaced, and a damaged journal ends at the damage: transactions behind it are lost. All that is
-    /// durable once the store is idle.
+    /// Mounts a store that [`fsck`] has faults of. Space and references are counted anew, damaged copies of
+    /// pages are replaced, and a damaged journal ends at the damage: transactions behind it are lost. All
+    /// that is durable once the store is idle.
     pub fn open_to_repair(dev: Box<dyn ReadDevice>, config: StoreConfig) -> Result<Store, OpenError> {
         Ok(Store { state: RefCell::new(open::open(dev, config, open::Mode::Repair)?) })
     }

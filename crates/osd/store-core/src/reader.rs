@@ -4,8 +4,8 @@
 //! buffer belongs to the [`Fetch`]es that asked, and goes with the last of them.
 //!
 //! Invariant: a write or discard forgets all runs that it overlaps, also those still in flight. No run is
-//! asked for while a write of its units is in flight, since their bytes are served from memory then. So no run
-//! that can be found is stale. The gaps that a request reads along cannot be found.
+//! asked for while a write of its units is in flight, since their bytes are served from memory then. So no
+//! run that can be found is stale. The gaps that a request reads along cannot be found.
 
 use crate::bitmap::Run;
 use crate::device::{Dev, DeviceError, IoStep, ReadDevice, ReadDone, ReadRequest, UNIT_BYTES};
@@ -139,8 +139,9 @@ impl Reader {
         }
     }
 
-    /// Appends a run of at most [`READ_UNITS_MAX`] units to `out`, and answers what `check` says of it. That gets
-    /// pieces of whole units, each with its offset in the run. After a miss, [`Reader::request`] has to follow.
+    /// Appends a run of at most [`READ_UNITS_MAX`] units to `out`, and answers what `check` says of it. That
+    /// gets pieces of whole units, each with its offset in the run. After a miss, [`Reader::request`] has to
+    /// follow.
     pub fn read(
         &mut self,
         run: Run,

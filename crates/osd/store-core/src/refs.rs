@@ -1,8 +1,8 @@
 //! References to units that clones share, counted by extent.
 //!
-//! A unit has one owner, and as many more as its region's [`Extents`] say. From format level 2 on, regions are
-//! values of the index, and memory holds only those that changed since the last durable checkpoint. Before,
-//! the mount counts them, and memory holds all.
+//! A unit has one owner, and as many more as its region's [`Extents`] say. From format level 2 on, regions
+//! are values of the index, and memory holds only those that changed since the last durable checkpoint.
+//! Before, the mount counts them, and memory holds all.
 
 use denc::{Decode, Decoder, DencError, Encode, Encoder};
 use std::collections::BTreeMap;

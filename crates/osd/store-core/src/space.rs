@@ -354,7 +354,8 @@ impl Space {
             self.unstored.entry(group_of(run.0)).or_default().push(run);
         }
     }
-    /// Appends the writes of the next few groups, unless `fetch` has to bring their bits. True when all are done.
+    /// Appends the writes of the next few groups, unless `fetch` has to bring their bits. True when all are
+    /// done.
     pub fn map_slice(&mut self, io: &mut Reader, fetch: &mut Fetch, writes: &mut Vec<UnitWrite>) -> bool {
         let before = writes.len();
         while writes.len() == before && !self.unstored.is_empty() {

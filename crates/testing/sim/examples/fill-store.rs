@@ -1,5 +1,5 @@
-//! Gives a stopped OSD the objects of a large RBD image, with an extent for every 4 KiB and no data. Then prints
-//! the reads and bytes of a mount. The OSD's data device must be a sparse file of 4 TiB or more.
+//! Gives a stopped OSD the objects of a large RBD image, with an extent for every 4 KiB and no data. Then
+//! prints the reads and bytes of a mount. The OSD's data device must be a sparse file of 4 TiB or more.
 //!
 //! usage: fill-store OSD_FOLDER POOL_ID PG_NUM OBJECT_PREFIX FIRST_OBJECT END_OBJECT
 
