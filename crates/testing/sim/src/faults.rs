@@ -10,6 +10,7 @@ impl World {
     /// Faults begin.
     pub fn start_faults(&mut self) {
         self.nemesis.running = true;
+        self.write_cold_objects();
         let wait = self.nemesis.rng.below(self.nemesis.gap) + SEC;
         self.after(wait, Ev::Fault);
     }
@@ -91,6 +92,7 @@ impl World {
                 let wait = self.nemesis.rng.range(SEC, 8 * SEC);
                 self.after(wait, Ev::Heal(Heal::Delay(was)));
             }
+            Kind::Rot => self.rot_some(),
             Kind::OutIn => {
                 if self.nemesis.out.len() + 3 >= self.osds.len() {
                     return;

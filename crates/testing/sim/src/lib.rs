@@ -20,6 +20,7 @@ pub mod osd_shell;
 mod pacing;
 pub mod requests;
 pub mod resize;
+pub mod rot;
 pub mod run;
 pub mod scrubs;
 pub mod show;

@@ -16,8 +16,9 @@ Runs N seeds (500), each a whole cluster with faults on one thread, from seed S 
 --seed S         one seed; with --trace every event is printed
 --inject BUG     puts a bug in on purpose: exits 0 when it is found, 1 when it is not. Bugs: ack-before-sync,
                  serve-without-lease, no-wait-for-leases, replica-shows-uncommitted, replica-without-lease,
-                 no-wait-for-replicas, ignore-reservations, leak-reservation, scrub-ignores-writes,
+                 no-wait-for-replicas, ignore-reservations, leak-reservation,
                  overtake-fetch,
+                 scrub-ignores-writes, repair-skips-members,
                  split-forgets-requests, split-forgets-missing, merge-forgets-requests, merge-trusts-old-copy
 --only FAULT     only this kind of fault, named as in the summary
 --resize         PGs split and merge in every run, not only in a third of them

@@ -39,11 +39,13 @@ pub enum Kind {
     SlowNet,
     /// The operator takes an OSD out, and in again.
     OutIn,
+    /// Bits flip on disks.
+    Rot,
 }
 
 impl Kind {
     /// All of them.
-    pub const ALL: [Kind; 12] = [
+    pub const ALL: [Kind; 13] = [
         Kind::OsdKill,
         Kind::OsdPower,
         Kind::AllPower,
@@ -56,6 +58,7 @@ impl Kind {
         Kind::SlowDisk,
         Kind::SlowNet,
         Kind::OutIn,
+        Kind::Rot,
     ];
     /// For the summary.
     pub fn name(self) -> &'static str {
@@ -72,6 +75,7 @@ impl Kind {
             Kind::SlowDisk => "slow disk",
             Kind::SlowNet => "slow network",
             Kind::OutIn => "osd out",
+            Kind::Rot => "rot",
         }
     }
 }
@@ -134,6 +138,10 @@ impl Nemesis {
         let mut kinds: Vec<Kind> = Kind::ALL.into_iter().filter(|_| rng.chance(some)).collect();
         if kinds.is_empty() {
             kinds.push(Kind::OsdPower);
+        }
+        if seed % 16 == 5 {
+            // Where no OSD fails, objects may rot that clients write.
+            kinds = vec![Kind::SlowDisk, Kind::Rot];
         }
         if let Some(k) = only {
             kinds = vec![k];

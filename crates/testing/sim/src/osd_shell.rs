@@ -119,6 +119,7 @@ impl World {
             Some(Inject::MergeForgetsRequests) => Some(pg::Planted::MergeForgetsRequests),
             Some(Inject::MergeTrustsOldCopy) => Some(pg::Planted::MergeTrustsOldCopy),
             Some(Inject::ServeWithoutLease) => Some(pg::Planted::ServeWithoutLease),
+            Some(Inject::RepairSkipsMembers) => Some(pg::Planted::RepairSkipsMembers),
             Some(Inject::ScrubIgnoresWrites) => Some(pg::Planted::ScrubIgnoresWrites),
             Some(Inject::NoWaitForLeases) => Some(pg::Planted::NoWaitForLeases),
             Some(Inject::ReplicaShowsUncommitted) => Some(pg::Planted::ReplicaShowsUncommitted),

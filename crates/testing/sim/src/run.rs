@@ -86,8 +86,9 @@ impl World {
         }
         self.check_collections();
         self.check_upgraded_stores();
-        if self.seed.is_multiple_of(8) {
+        if self.rot.has_struck() {
             self.repair_all();
+            self.check_pages_healed();
         }
         self.compare_replicas();
         self.read_all_back();

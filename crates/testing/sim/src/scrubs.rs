@@ -33,7 +33,7 @@ impl World {
         self.stats.scrubs += u64::from(line.ends_with("scrub ok"));
         self.stats.repairs += u64::from(line.ends_with(" : repaired"));
         let is_finding = line.contains(" soid ") || line.contains("stat mismatch");
-        if is_finding {
+        if is_finding && !self.rot.explains(line) {
             self.fail(format!("osd.{osd} reports damage that nobody has done: {line}"));
         }
     }

@@ -60,6 +60,8 @@ pub enum Inject {
     ServeWithoutLease,
     /// Scrubs judge objects that changed while they were read.
     ScrubIgnoresWrites,
+    /// Repairs replace only the primary's copy.
+    RepairSkipsMembers,
     /// New primaries do not wait until the leases of older ones have ended.
     NoWaitForLeases,
     /// Replicas show clients changes that some member may not have.
@@ -78,13 +80,14 @@ pub enum Inject {
 
 impl Inject {
     /// All of them, by name.
-    pub const ALL: [(&'static str, Inject); 14] = [
+    pub const ALL: [(&'static str, Inject); 15] = [
         ("ack-before-sync", Inject::AckBeforeSync),
         ("split-forgets-requests", Inject::SplitForgetsRequests),
         ("split-forgets-missing", Inject::SplitForgetsMissing),
         ("merge-forgets-requests", Inject::MergeForgetsRequests),
         ("merge-trusts-old-copy", Inject::MergeTrustsOldCopy),
         ("serve-without-lease", Inject::ServeWithoutLease),
+        ("repair-skips-members", Inject::RepairSkipsMembers),
         ("scrub-ignores-writes", Inject::ScrubIgnoresWrites),
         ("no-wait-for-leases", Inject::NoWaitForLeases),
         ("replica-shows-uncommitted", Inject::ReplicaShowsUncommitted),
@@ -203,6 +206,8 @@ pub struct World {
     pub upgrade: Upgrade,
     /// What goes wrong.
     pub nemesis: Nemesis,
+    /// Bits that have flipped.
+    pub rot: crate::rot::Rot,
     /// Counters.
     pub stats: Stats,
     /// The cluster.
@@ -244,6 +249,7 @@ impl World {
             ),
             resizer: crate::resize::Resizer::new(seed, &opts),
             nemesis,
+            rot: crate::rot::Rot::new(seed),
             stats: Stats::default(),
             fsid,
             violation: None,

@@ -91,3 +91,16 @@ fn a_new_primary_that_does_not_wait_for_old_replicas_is_found() {
 fn a_replica_that_shows_what_others_lack_is_found() {
     islands_find(Inject::ReplicaShowsUncommitted);
 }
+
+#[test]
+fn rot_is_repaired_and_bugs_of_scrub_and_repair_are_found() {
+    let only = Some(Kind::Rot);
+    for bug in [Inject::ScrubIgnoresWrites, Inject::RepairSkipsMembers] {
+        let opts = Options { inject: Some(bug), only, ..Options::default() };
+        let found = (1..40).find(|seed| guard(*seed, opts.clone()).violation.is_some());
+        let seed = found.unwrap_or_else(|| panic!("these seeds must find {bug:?}"));
+        let without = guard(seed, Options { only, ..Options::default() });
+        assert_eq!(without.violation, None, "seed {seed} is clean without the bug");
+        assert!(without.stats.repairs + without.stats.scrubs > 0);
+    }
+}
