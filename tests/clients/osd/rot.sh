@@ -31,7 +31,10 @@ stop_osds() { stop "$1" osd.0 osd.1 osd.2; }
 is_peered() { our ceph pg "$PG" query 2>/dev/null | grep -q '"state": "active+clean'; }
 start_osds() {
   local osd
-  for osd in osd.{0,1,2}; do daemon "$osd"; done
+  # The journal of this one is never cut. Two OSDs that have lost writes would serve without it.
+  daemon "osd.$THIRD"
+  wait_for_osds "osd.$THIRD"
+  for osd in "$FIRST" "$SECOND"; do daemon "osd.$osd"; done
   wait_for_osds osd.{0,1,2}
   wait_until $((60 * PATIENCE)) "the PG does not peer" is_peered
 }
