@@ -304,6 +304,8 @@ fn long() -> anyhow::Result<Vec<Job>> {
         Job::new("guest", "cloud", "xtask guest", 20, 1.0).after(&["packages"]).with_guests(),
         Job::new("fuzz", "testing", "xtask fuzz all 5 --jobs 2", 100, 1.7).built(),
         seeds("sim", "osd", "xtask sim --seeds 500", 500).built(),
+        seeds("sim-split", "osd", "xtask sim --inject split-forgets-requests", 10).built(),
+        seeds("sim-merge", "osd", "xtask sim --inject merge-forgets-requests", 60).built(),
         seeds("sim-pg", "osd", "xtask test pg", 100).after(&["packages", "build"]),
         seeds("sim-quorum", "consensus", "xtask sim --quorum", 100),
         seeds("sim-cloud", "host", "xtask sim --cloud --seeds 200", 120).after(&["build"]),

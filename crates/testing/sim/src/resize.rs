@@ -38,8 +38,9 @@ impl Resizer {
                     | Inject::MergeTrustsOldCopy
             )
         );
-        let drawn = rng.chance(333) && !crate::tight::is_tight(seed) && !opts.healthy && opts.only.is_none();
-        let enabled = drawn || needed || opts.resize;
+        let drawn = rng.chance(333) && !opts.healthy && opts.only.is_none();
+        // A disk of a few MiB has no room for the many maps of a resize.
+        let enabled = ((drawn || needed) && !crate::tight::is_tight(seed)) || opts.resize;
         let absence = enabled && rng.chance(20);
         let absence = absence || opts.long_absence;
         Resizer { enabled, absence, rng, pg_nums: BTreeMap::new() }
