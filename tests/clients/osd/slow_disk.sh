@@ -10,8 +10,7 @@
 trap 'status=$?; set +e; slow_disk_detach; (exit $status); clean_up' EXIT
 
 cluster_up --osds 3
-our ceph osd pool create p 1 2>/dev/null
-our ceph osd pool set p pg_autoscale_mode off 2>/dev/null
+our ceph osd pool create p 1 --autoscale-mode off 2>/dev/null
 { echo "the slow sector"; head -c 100000 /dev/urandom; } >"$T/slow"
 head -c 3M /dev/urandom >"$T/other"
 for name in slow other; do our rados -p p put $name "$T/$name"; done
@@ -24,7 +23,7 @@ slow_disk_attach "$D/osd/ceph-$ID/block" "$T" 2000
 SECTOR=$(head -c 64M "$T/backing" | grep -abo -m 1 "the slow sector" | cut -d: -f1)
 
 counter() { our ceph daemon "$D/run/$OSD.asok" perf dump | json "d['$1']['$2']"; }
-exceeds() { [ "$(counter "$1" "$2")" -gt "$3" ]; }
+exceeds() { local n; n=$(counter "$1" "$2") || die "$OSD does not answer"; [ "$n" -gt "$3" ]; }
 is_primary() { [ "$(our ceph osd map p slow -f json | json 'd["acting_primary"]')" = "$ID" ]; }
 up_from() { our ceph osd dump -f json | json '[(o["up"], o["up_from"]) for o in d["osds"]]'; }
 rings() { find "/proc/$(cat "$D/run/$OSD.pid")/fd" -lname '*io_uring*' | wc -l; }

@@ -1,11 +1,13 @@
 //! The store on real files: made, used, unmounted with and without a checkpoint, locked, linked.
 
 use bytes::Bytes;
-use disk::{DiskError, DiskOptions, DiskStore};
-use objstore::{CollId, CommitToken, ObjectStore, Transaction, TxnOp};
+use disk::{DiskError, DiskOptions, DiskStore, StoreConfig};
+use levels::StorageLevel;
+use objstore::{CollId, CommitToken, Fetch, ObjectStore, Transaction, TxnOp};
+use std::os::unix::fs::MetadataExt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tempfile::{TempDir, tempdir};
 use types::{Fsid, HObject};
 
@@ -28,8 +30,11 @@ fn wait(s: &mut DiskStore, n: usize) -> Vec<CommitToken> {
     }
     out
 }
+fn content(n: u32, len: usize) -> Bytes {
+    (0..len).map(|i| (i as u32 * 31 + n) as u8).collect()
+}
 fn write(n: u32, len: usize) -> Transaction {
-    let data = Bytes::from((0..len).map(|i| (i as u32 * 31 + n) as u8).collect::<Vec<_>>());
+    let data = content(n, len);
     let ops = vec![TxnOp::Write { coll: CollId::Meta, oid: object(n), off: u64::from(n), data }];
     Transaction { read_here: n.is_multiple_of(2), ..ops.into() }
 }
@@ -226,4 +231,103 @@ fn a_long_read_is_checked_piece_by_piece_and_names_the_first_bad_unit() {
     assert_eq!(s.read_into(CollId::Meta, &object(0), 0, 1 << 20, &mut out, 0), Err(bad.clone()));
     assert_eq!(s.read(CollId::Meta, &object(0), 0, 1 << 20), Err(bad));
     assert_eq!(s.read(CollId::Meta, &object(0), 0, 200 * 4096).unwrap(), data[..200 * 4096]);
+}
+
+/// A mounted store on a disk (`/tmp` may be in memory), with objects of `len` bytes that only the device has.
+fn cold_store(objects: u32, len: usize, io_uring: bool) -> (TempDir, DiskOptions, DiskStore) {
+    let folder = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let opts = DiskOptions { io_uring, trim_interval: Duration::ZERO, ..options(&folder) };
+    DiskStore::mkfs(&opts, Fsid([3; 16])).unwrap();
+    let mut s = DiskStore::open(&opts, Arc::new(|| ())).unwrap();
+    s.raise_level(StorageLevel::NEWEST);
+    s.queue(Transaction::from(vec![TxnOp::CreateColl { coll: CollId::Meta }]), CommitToken(0)).unwrap();
+    (0..objects).for_each(|n| s.queue(write(n, len), CommitToken(0)).unwrap());
+    s.close(Duration::from_secs(60));
+    let s = DiskStore::open(&opts, Arc::new(|| ())).unwrap();
+    let block = std::fs::File::open(opts.dir.join("block")).unwrap();
+    rustix::fs::fadvise(block, 0, None, rustix::fs::Advice::DontNeed).unwrap();
+    (folder, opts, s)
+}
+
+/// Runs the store as its owner would, until `is_done`.
+fn run_until(s: &mut DiskStore, mut is_done: impl FnMut(&mut DiskStore) -> bool) {
+    let start = Instant::now();
+    while !is_done(s) {
+        assert!(start.elapsed().as_secs() < 60 && s.failure().is_none(), "{:?}", s.counters());
+        s.tick();
+        s.wait(Duration::from_millis(5));
+        s.poll_commits(&mut Vec::new());
+    }
+}
+
+#[test]
+fn cold_reads_are_in_flight_together_and_none_blocks() {
+    const LEN: usize = 20_000;
+    for (io_uring, new_fetch) in
+        [(true, Fetch::new as fn(_) -> _), (false, Fetch::new), (true, Fetch::uncached)]
+    {
+        let (_folder, _, mut s) = cold_store(20, LEN, io_uring);
+        let blocking = s.counters().blocking_reads;
+        let mut waiting: Vec<(u32, Fetch)> = (0..20).map(|n| (n, new_fetch(CollId::Meta))).collect();
+        let (mut most_in_flight, mut woken) = (0, vec![CollId::Meta]);
+        run_until(&mut s, |s| {
+            woken.extend(s.take_fetched());
+            if woken.pop().is_some() {
+                waiting.retain_mut(|(n, fetch)| {
+                    let read = || s.read(CollId::Meta, &object(*n), u64::from(*n), LEN as u64);
+                    let bytes = if fetch.is_pending() { None } else { objstore::attempt(s, fetch, read) };
+                    bytes.map(|bytes| assert!(bytes.unwrap() == content(*n, LEN), "object {n}")).is_none()
+                });
+            }
+            s.kick();
+            most_in_flight = most_in_flight.max(s.device_times().reads_in_flight);
+            waiting.is_empty()
+        });
+        assert!(most_in_flight >= 10, "{most_in_flight}");
+        assert_eq!(s.counters().blocking_reads, blocking);
+    }
+}
+
+#[test]
+fn a_file_that_has_grown_gives_more_room_at_a_mount_and_while_mounted() {
+    let (_folder, opts, mut s) = cold_store(2, 100_000, true);
+    let block = std::fs::OpenOptions::new().write(true).open(opts.dir.join("block")).unwrap();
+    let free = s.statfs().available;
+    block.set_len(128 << 20).unwrap();
+    run_until(&mut s, |s| s.statfs().available > free + (56 << 20));
+    drop(s);
+    block.set_len(192 << 20).unwrap();
+    let mut s = DiskStore::open(&opts, Arc::new(|| ())).unwrap();
+    run_until(&mut s, |s| s.statfs().available > free + (112 << 20));
+    check(&s, 1, 100_000);
+}
+
+#[test]
+fn freed_space_goes_back_to_the_file_system_once_discard_is_on() {
+    let (_folder, opts, mut s) = cold_store(2, 8 << 20, true);
+    let allocated = || opts.dir.join("block").metadata().unwrap().blocks() * 512;
+    s.reconfigure(&DiskOptions { discard: false, ..opts.clone() });
+    let free = s.statfs().available;
+    let remove = vec![TxnOp::Remove { coll: CollId::Meta, oid: object(0) }];
+    s.queue(Transaction::from(remove), CommitToken(1)).unwrap();
+    s.request_checkpoint();
+    run_until(&mut s, |s| s.statfs().available > free + (7 << 20));
+    let mut turns = 0..20;
+    run_until(&mut s, |_| turns.next().is_none());
+    assert!(allocated() >= 16 << 20);
+    s.reconfigure(&opts);
+    run_until(&mut s, |_| allocated() < 11 << 20);
+    check(&s, 1, 8 << 20);
+}
+
+#[test]
+fn the_caches_shrink_when_memory_is_taken_away() {
+    let (_folder, opts, mut s) = cold_store(1000, 1, true);
+    let cached_after_use = |s: &DiskStore| {
+        (0..1000).for_each(|n| assert!(s.stat(CollId::Meta, &object(n)).is_ok()));
+        s.counters().cached_objects
+    };
+    assert_eq!(cached_after_use(&s), 1000);
+    s.reconfigure(&DiskOptions { config: StoreConfig::with_memory(1 << 20), ..opts });
+    assert!(cached_after_use(&s) < 500);
 }
