@@ -174,7 +174,8 @@ pub struct DiskStore {
     discard: bool,
     trim_interval: Duration,
     last_trim: Instant,
-    config: StoreConfig,
+    /// When [`Store::tick`] is due, which counts seconds.
+    next_second: Instant,
 }
 
 impl DiskStore {
@@ -257,16 +258,13 @@ impl DiskStore {
             discard: opts.discard,
             trim_interval: opts.trim_interval,
             last_trim: Instant::now(),
-            config: opts.config.clone(),
+            next_second: Instant::now(),
         })
     }
     /// Takes the options that may change while the store is mounted: `config` and `discard`.
     pub fn reconfigure(&mut self, opts: &DiskOptions) {
         self.discard = opts.discard;
-        if self.config != opts.config {
-            self.config = opts.config.clone();
-            self.store.set_config(opts.config.clone());
-        }
+        self.store.set_config(opts.config.clone());
     }
     /// The store of the folder to read from, for tools: locked like a mounted one, with what its journal
     /// holds, but nothing is ever written to it.
@@ -303,20 +301,13 @@ impl DiskStore {
                 }
                 store_core::Lane::Commit => self.commit.send(batch, 0.0),
                 store_core::Lane::Background => {
-                    let pressure = self.pressure();
+                    let pressure = self.store.counters().checkpoint_pressure;
                     self.background.send(batch, self.pace.checkpoint_pause(Instant::now(), pressure));
                 }
             }
         }
         self.reader.start(|| self.store.poll_read());
         self.fetched.extend(std::iter::from_fn(|| self.store.poll_fetched()));
-    }
-    /// Percent of the way to blocked commits.
-    fn pressure(&self) -> u8 {
-        let counters = self.store.counters();
-        let memory = counters.deferred_bytes * 50 / self.config.deferred_bytes_max;
-        let journal = counters.journal_used_bytes * 100 / self.dev.size(Dev::Journal);
-        if self.store.is_congested() { 100 } else { memory.max(journal).min(100) as u8 }
     }
     /// Writes the record that the journal's thread need not write, if there is one: blocks for as long as
     /// that takes. The wake hook is called when it is done.
@@ -384,10 +375,14 @@ impl DiskStore {
     pub fn failure(&self) -> Option<String> {
         self.store.failure()
     }
-    /// To be called each second. Room of what was removed comes free by a checkpoint; when nothing else asks
+    /// To be called at least each second. Room of what was removed comes free by a checkpoint; when nothing else asks
     /// for one, this does after some seconds. It also notices a grown device, and discards free space.
     pub fn tick(&mut self) {
-        self.store.tick();
+        let now = Instant::now();
+        if now >= self.next_second {
+            self.next_second = (self.next_second + Duration::from_secs(1)).max(now);
+            self.store.tick();
+        }
         let counters = self.store.counters();
         self.unfreed = if counters.freed_bytes < FREED_BYTES_MIN || counters.checkpointing {
             0
