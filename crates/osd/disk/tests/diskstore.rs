@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use disk::{DiskError, DiskOptions, DiskStore, StoreConfig};
-use levels::StorageLevel;
+use levels::{Level, StorageLevel};
 use objstore::{CollId, CommitToken, Fetch, ObjectStore, Transaction, TxnOp};
 use std::os::unix::fs::MetadataExt;
 use std::sync::Arc;
