@@ -7,7 +7,7 @@ use bytes::Bytes;
 use rustix::fs::{Advice, FallocateFlags, FlockOperation, Mode, OFlags};
 use std::cell::Cell;
 use std::fs::{File, OpenOptions};
-use std::io::{self, Seek};
+use std::io;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::{FileExt, FileTypeExt, OpenOptionsExt};
 use std::path::Path;
@@ -37,10 +37,18 @@ struct Files {
     hits: Cell<u32>,
 }
 
-/// Size of a file or a block device.
-fn size_of(mut file: &File) -> io::Result<u64> {
+/// Size of a file or a block device. (`lseek` on a device would wait for every buffered read under way.)
+fn size_of(file: &File) -> io::Result<u64> {
+    const BLKGETSIZE64: libc::Ioctl = libc::_IOR::<usize>(0x12, 114);
     let meta = file.metadata()?;
-    if meta.file_type().is_block_device() { file.seek(io::SeekFrom::End(0)) } else { Ok(meta.len()) }
+    let mut bytes = meta.len();
+    // SAFETY: this request writes one number of 64 bits.
+    if meta.file_type().is_block_device()
+        && unsafe { libc::ioctl(file.as_raw_fd(), BLKGETSIZE64, &raw mut bytes) } != 0
+    {
+        return Err(io::Error::last_os_error());
+    }
+    Ok(bytes)
 }
 
 /// Opens a file or a block device for reads and writes.
@@ -80,8 +88,8 @@ impl FileDevice {
         self.0.journal.sync_data()?;
         self.0.data.sync_data()
     }
-    /// Ends the kernel's readahead, which only the mount profits from.
-    pub fn mounted(&self) {
+    /// Ends the kernel's readahead, which only the start profits from.
+    pub fn end_readahead(&self) {
         stop_readahead(&self.0.data);
     }
     /// The size of the data device, if it has grown since the last call.
@@ -282,7 +290,7 @@ pub mod tests {
         let dir = folder_on_disk();
         let dev =
             FileDevice::open(&cold_file(dir.path(), "data"), &cold_file(dir.path(), "journal")).unwrap();
-        dev.mounted();
+        dev.end_readahead();
         assert_eq!(read_cached(&dev, 1 << 20, 1 << 20), None);
         // The kernel would take these for the start of a stream.
         for off in [0, 4096, 8192] {

@@ -231,7 +231,6 @@ impl DiskStore {
         dev.sync_all().map_err(io_error("sync", &block))?;
         let store = open(Box::new(dev.clone()), opts.config.clone())
             .map_err(|source| DiskError::Open { path: opts.dir.clone(), source })?;
-        dev.mounted();
         let ended = Arc::new(Ended::new(wake.clone()));
         let writer = |io_uring| {
             let options =
@@ -382,6 +381,8 @@ impl DiskStore {
         if now >= self.next_second {
             self.next_second = (self.next_second + Duration::from_secs(1)).max(now);
             self.store.tick();
+            // Not at the mount: the owner loads its own records before its first tick.
+            self.dev.end_readahead();
         }
         let counters = self.store.counters();
         self.unfreed = if counters.freed_bytes < FREED_BYTES_MIN || counters.checkpointing {

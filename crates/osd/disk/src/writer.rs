@@ -29,8 +29,8 @@ const WINDOW_BYTES: usize = 512 << 10;
 const PAUSE_MAX: Duration = Duration::from_millis(20);
 /// Without a ring, direct writes run one by one. Shorter ones than this then go through the page cache.
 const DIRECT_BYTES_MIN: usize = 64 << 10;
-/// Bytes of one discard: a file system keeps reads and writes of the file waiting meanwhile.
-const DISCARD_BYTES: u64 = 32 << 20;
+/// Bytes of one discard: the kernel keeps reads and writes of the file or device waiting meanwhile.
+const DISCARD_BYTES: u64 = 8 << 20;
 /// Buffers of one `pwritev` at most (`IOV_MAX`).
 const IOV_MAX: usize = 1024;
 /// Bytes that are gathered for one write, and kept for the next.
