@@ -3,6 +3,7 @@
 //! The kernel's page cache is the cache for objects' data. A hit is copied at once
 //! ([`ReadDevice::read_cached`]); a miss goes to [`crate::reader`].
 
+use crate::admission::LONG_READ_BYTES;
 use bytes::Bytes;
 use rustix::fs::{Advice, FallocateFlags, FlockOperation, Mode, OFlags};
 use std::cell::Cell;
@@ -144,7 +145,7 @@ impl ReadDevice for FileDevice {
         }
         // On a miss `RWF_NOWAIT` starts the read, and may wait for room in the device's queue. `cachestat`
         // starts nothing, but is a second call, which a run of short hits is spared.
-        let asks_first = len > PIECE_BYTES || hits.get() < HITS_MIN;
+        let asks_first = len >= LONG_READ_BYTES || hits.get() < HITS_MIN;
         let checked = if asks_first && lacks_pages(data, off, len) {
             None
         } else {

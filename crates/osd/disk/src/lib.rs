@@ -11,6 +11,7 @@
 //! An OSD's folder has `block` (file, or link to a block device) and `journal` (likewise). Both are locked
 //! while mounted.
 
+mod admission;
 mod device;
 mod lane;
 mod pace;

@@ -1,8 +1,9 @@
 //! [`Reader`]: many reads of the data device in flight, by io_uring or by a pool of threads.
 //!
-//! A read owns its buffer until it has ended. Reads that are not `direct` fill the page cache, with no more
-//! than they ask for.
+//! A read owns its buffer until it has ended. Reads that [`Admission`] admits fill the page cache, with no
+//! more than they ask for.
 
+use crate::admission::Admission;
 use crate::device::{self, ALIGN, append, read_error, stop_readahead};
 use crate::lane::{Ended, Ending};
 use bytes::Bytes;
@@ -77,6 +78,8 @@ impl Read {
 /// Runs the reads of one store.
 pub struct Reader {
     engine: Engine,
+    /// `None` where hits come here, too, since the file system cannot tell them from misses.
+    admission: Option<Admission>,
     in_flight: usize,
 }
 
@@ -90,18 +93,21 @@ impl Reader {
     pub fn open(path: &Path, io_uring: bool, ended: Arc<Ended>) -> io::Result<Reader> {
         let source = Source { buffered: File::open(path)?, direct: device::open(path, OFlags::DIRECT).ok() };
         stop_readahead(&source.buffered);
+        let probe = append(&source.buffered, 0, ALIGN, &mut Vec::new(), libc::RWF_NOWAIT);
+        let tells_hits = probe.err().and_then(|e| e.raw_os_error()) != Some(libc::EOPNOTSUPP);
         let refused = |e: &io::Error| tracing::info!("no io_uring ({e}): a pool of threads reads");
         let engine = match io_uring.then(|| new_ring(IN_FLIGHT_MAX).inspect_err(refused).ok()).flatten() {
             Some(ring) => Engine::Ring(Box::new(Ring::new(ring, source))),
             None => Engine::Pool(Pool::new(source, ended)?),
         };
-        Ok(Reader { engine, in_flight: 0 })
+        Ok(Reader { engine, admission: tells_hits.then(Admission::default), in_flight: 0 })
     }
     /// Starts the reads that `next` gives, as far as there is room.
     pub fn start(&mut self, mut next: impl FnMut() -> Option<ReadRequest>) {
         while self.in_flight < IN_FLIGHT_MAX
-            && let Some(request) = next()
+            && let Some(mut request) = next()
         {
+            request.direct = request.direct || self.admission.as_mut().is_some_and(|a| !a.admits(&request));
             self.in_flight += 1;
             match &mut self.engine {
                 Engine::Ring(ring) => ring.push(Read::new(request)),
