@@ -32,6 +32,7 @@ for io_uring in false true; do
   say "a stalled sector, bdev_ioring=$io_uring"
   daemon "$OSD" --bdev-ioring $io_uring
   wait_until $((60 * PATIENCE)) "$OSD does not lead" is_primary
+  grep "mounted the store" "$D/log/$OSD.log" | tail -n 1 | grep -q "replayed 0 bytes" || die "a clean stop made no checkpoint"
   [ $io_uring = true ] || same "$(rings)" 0 "rings of an OSD that may have none"
   our rados -p p stat slow >/dev/null
   slow_disk_drop_cache

@@ -412,6 +412,10 @@ impl DiskStore {
     /// Makes all durable, checkpoints, and unmounts: the next mount has nothing to replay. Gives up after
     /// `at_most`, which costs nothing but a longer mount. Answers what became durable meanwhile.
     pub fn close(mut self, at_most: Duration) -> Vec<CommitToken> {
+        self.checkpoint(at_most)
+    }
+    /// As [`DiskStore::close`], but the store stays mounted.
+    pub fn checkpoint(&mut self, at_most: Duration) -> Vec<CommitToken> {
         let start = Instant::now();
         let mut out = Vec::new();
         self.store.request_checkpoint();

@@ -121,7 +121,8 @@ fn listen(config: &Config, number: i32, wake: &Arc<Notify>) -> anyhow::Result<Rc
     let hook = wake.clone();
     let mounting = Instant::now();
     let mut store = DiskStore::open(&disk_options(config), Arc::new(move || hook.notify_one()))?;
-    tracing::info!("mounted the store in {} ms", mounting.elapsed().as_millis());
+    let (ms, replayed) = (mounting.elapsed().as_millis(), store.counters().journal_used_bytes);
+    tracing::info!("mounted the store in {ms} ms, and replayed {replayed} bytes of its journal");
     let ring = store.completion_fd().map(register).transpose().context("cannot watch the store's ring")?;
     let size_bytes = store.statfs().total;
     let core_config = osd_config(config, number, size_bytes)?;

@@ -439,16 +439,12 @@ impl Shell {
         from
     }
 
-    /// Closes the store; what was queued becomes durable first.
-    pub fn close(self: Rc<Self>, at_most: Duration) {
+    /// Ends all sessions and checkpoints the store, so that the next mount replays nothing.
+    pub fn close(&self, at_most: Duration) {
         for m in self.nets().all() {
             m.shutdown();
         }
-        match Rc::try_unwrap(self) {
-            Ok(shell) => drop(shell.store.into_inner().close(at_most)),
-            // Some task still holds the shell: the next mount replays the journal.
-            Err(_) => tracing::debug!("left without a checkpoint"),
-        }
+        self.store.borrow_mut().checkpoint(at_most);
     }
 
     fn is_mgr(&self, conn: &Connection) -> bool {
