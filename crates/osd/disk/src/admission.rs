@@ -1,8 +1,8 @@
 //! [`Admission`]: which misses fill the page cache.
 //!
 //! Most long reads are of streams that nobody reads again. Past the cache they take a third less processor
-//! time, and evict nothing. So a long range is admitted at its second miss. If it still misses after that, the
-//! cache cannot keep it, and it is tried ever more rarely.
+//! time, and evict nothing. So a long range is admitted at its second miss. If it still misses after that,
+//! the cache cannot keep it, and it is tried ever more rarely.
 
 use store_core::{ReadRequest, UNIT_BYTES};
 

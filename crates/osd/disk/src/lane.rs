@@ -79,8 +79,8 @@ impl Lane {
             std::thread::Builder::new().name(name.into()).spawn(move || run(&batches, writer, &ended))?;
         Ok(Lane { queue: Some(queue), thread: Some(thread) })
     }
-    /// Hands a batch over, with the `pause` of [`Writer::run`]. Never blocks: the core has one batch a lane in
-    /// flight.
+    /// Hands a batch over, with the `pause` of [`Writer::run`]. Never blocks: the core has one batch a lane
+    /// in flight.
     pub fn send(&self, batch: IoBatch, pause: f32) {
         // The thread ends only after the queue is dropped, or by a panic that `join` shows.
         let _ = self.queue.as_ref().map(|q| q.send((batch, pause)));

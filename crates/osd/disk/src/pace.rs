@@ -46,8 +46,8 @@ impl Pace {
         self.rest = if took > LONG { REST } else { self.rest.saturating_sub(1) };
         self.last_record = Some(Instant::now());
     }
-    /// The `pause` of [`crate::writer::Writer::run`] for a checkpoint. It is spread over the time that it has,
-    /// so that each commit waits a little, and none for long.
+    /// The `pause` of [`crate::writer::Writer::run`] for a checkpoint. It is spread over the time that it
+    /// has, so that each commit waits a little, and none for long.
     pub fn checkpoint_pause(&self, now: Instant, pressure: u8) -> f32 {
         if self.last_record.is_none_or(|at| now.duration_since(at) > BUSY) {
             return 0.0;

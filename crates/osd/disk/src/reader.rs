@@ -9,7 +9,7 @@ use crate::lane::{Ended, Ending};
 use bytes::Bytes;
 use io_uring::{IoUring, opcode, types};
 use rustix::fs::OFlags;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::fs::File;
 use std::io;
 use std::os::fd::{AsRawFd, BorrowedFd};
@@ -22,6 +22,8 @@ use store_core::{Dev, ReadDone, ReadRequest};
 const IN_FLIGHT_MAX: usize = 128;
 /// Threads of the pool at most; also the kernel's, for file systems that io_uring cannot drive directly.
 const THREADS_MAX: u32 = 64;
+/// A read that takes longer has stalled.
+const STALL_TIME: Duration = Duration::from_millis(500);
 /// How long a ring that is dropped waits for its reads.
 const DRAIN_TIME: Duration = Duration::from_secs(1);
 
@@ -51,7 +53,7 @@ impl Source {
 struct Read {
     request: ReadRequest,
     started: Instant,
-    /// Padding up to an aligned address, then the bytes that have arrived. It never grows beyond its capacity.
+    /// Padding up to an aligned address, then the bytes that have arrived. It is never reallocated.
     buf: Vec<u8>,
     padding: usize,
 }
@@ -80,7 +82,8 @@ pub struct Reader {
     engine: Engine,
     /// `None` where hits come here, too, since the file system cannot tell them from misses.
     admission: Option<Admission>,
-    in_flight: usize,
+    /// When each read in flight was started, by its id.
+    in_flight: BTreeMap<u64, Instant>,
 }
 
 enum Engine {
@@ -100,18 +103,19 @@ impl Reader {
             Some(ring) => Engine::Ring(Box::new(Ring::new(ring, source))),
             None => Engine::Pool(Pool::new(source, ended)?),
         };
-        Ok(Reader { engine, admission: tells_hits.then(Admission::default), in_flight: 0 })
+        Ok(Reader { engine, admission: tells_hits.then(Admission::default), in_flight: BTreeMap::new() })
     }
     /// Starts the reads that `next` gives, as far as there is room.
     pub fn start(&mut self, mut next: impl FnMut() -> Option<ReadRequest>) {
-        while self.in_flight < IN_FLIGHT_MAX
+        while self.in_flight() < IN_FLIGHT_MAX
             && let Some(mut request) = next()
         {
             request.direct = request.direct || self.admission.as_mut().is_some_and(|a| !a.admits(&request));
-            self.in_flight += 1;
+            let read = Read::new(request);
+            self.in_flight.insert(request.id, read.started);
             match &mut self.engine {
-                Engine::Ring(ring) => ring.push(Read::new(request)),
-                Engine::Pool(pool) => pool.push(Read::new(request)),
+                Engine::Ring(ring) => ring.push(read),
+                Engine::Pool(pool) => pool.push(read),
             }
         }
         if let Engine::Ring(ring) = &mut self.engine {
@@ -123,11 +127,19 @@ impl Reader {
         if let Engine::Ring(ring) = &mut self.engine {
             ring.reap(endings);
         }
-        self.in_flight -= endings.iter().filter(|e| matches!(e, Ending::Read { .. })).count();
+        for ending in endings {
+            if let Ending::Read { done, .. } = ending {
+                self.in_flight.remove(&done.id);
+            }
+        }
+    }
+    /// True when a read has been in flight for long.
+    pub fn is_stalled(&self) -> bool {
+        self.in_flight.values().any(|started| started.elapsed() > STALL_TIME)
     }
     /// Reads that were started and not reaped.
     pub fn in_flight(&self) -> usize {
-        self.in_flight
+        self.in_flight.len()
     }
     /// The ring, which is readable while [`Reader::reap`] would find something.
     pub fn fd(&self) -> Option<BorrowedFd<'_>> {
@@ -140,7 +152,7 @@ impl Reader {
     /// Waits for a read of the ring to end. False when the ring has none.
     pub fn wait(&self, at_most: Duration) -> bool {
         match &self.engine {
-            Engine::Ring(ring) if self.in_flight > 0 => ring.wait(at_most),
+            Engine::Ring(ring) if self.in_flight() > 0 => ring.wait(at_most),
             _ => return false,
         }
         true

@@ -374,8 +374,9 @@ impl DiskStore {
     pub fn failure(&self) -> Option<String> {
         self.store.failure()
     }
-    /// To be called at least each second. Room of what was removed comes free by a checkpoint; when nothing else asks
-    /// for one, this does after some seconds. It also notices a grown device, and discards free space.
+    /// To be called at least each second. Room of what was removed comes free by a checkpoint; when nothing
+    /// else asks for one, this does after some seconds. It also notices a grown device, and discards free
+    /// space.
     pub fn tick(&mut self) {
         let now = Instant::now();
         if now >= self.next_second {
@@ -398,7 +399,8 @@ impl DiskStore {
             tracing::info!("the data device has grown to {bytes} bytes");
             self.store.grow(bytes);
         }
-        if self.discard && self.last_trim.elapsed() >= self.trim_interval {
+        // A discard waits for the reads under way, and all later ones wait for it.
+        if self.discard && self.last_trim.elapsed() >= self.trim_interval && !self.reader.is_stalled() {
             self.last_trim = Instant::now();
             self.store.trim();
         }
