@@ -18,7 +18,7 @@ load='' cuts=0
 clean_up() {
   local status=$? id
   set +e
-  [ $status = 0 ] || { tail -n 12 "$D"/log/* "$T/fio.log"; echo "FAILED: $0 (exit $status)"; }
+  [ $status = 0 ] || { grep -A1 panicked "$D"/log/*; tail -n 12 "$D"/log/* "$T/fio.log"; echo "FAILED: $0 (exit $status)"; }
   kill -CONT "$(cat "$D/run/mon.a.pid")"
   # shellcheck disable=SC2046  # one word for each child
   [ -z "$load" ] || kill -9 $(cat /proc/"$load"/task/*/children) "$load"
@@ -87,6 +87,7 @@ fio_load() {
 
 # arm ID FILE SYSCALLS N: the OSD is killed before one of its threads makes the Nth such call on that file.
 arm() {
+  : >"$T/strace"
   strace -f -o /dev/null -p "$(cat "$D/run/osd.$1.pid")" -P "$(folder "$1")/$2" -e "trace=$3" \
     -e "inject=$3:signal=KILL:when=$4" 2>"$T/strace" &
   soon "strace has attached" grep -q attached "$T/strace"
@@ -145,6 +146,7 @@ for id in 0 1 2; do
   mkfs.xfs -q "$T/xfs.$id"
   mount_osd $id
   cp -a --sparse=always "$T/made/." "$(folder $id)"
+  sync -f "$(folder $id)"
   rm -r "$T/made"
 done
 "$RELEASED" up --dir "$D" >/dev/null
@@ -192,7 +194,7 @@ start "$LOLIGO"
 stop KILL osd.2
 
 ladder block fdatasync 8 is_active 2
-ladder block pwritev2 2 is_active 2
+ladder block pwritev2 8 is_active 2
 ladder journal pwritev2,pwrite64 1 has_joined
 
 say "after $cuts power cuts: a split, scrubs, and trimming"
