@@ -274,6 +274,11 @@ impl Sim {
                         );
                     }
                 }
+                if let Some(pg) = self.nodes[n].pg.as_ref().filter(|_| !self.o.corrupt && r.result >= 0) {
+                    let since = pg.info().history.same_interval_since;
+                    let undurable = self.nodes[n].store.is_writing(&r.op.oid, r.user_version, since);
+                    assert!(!undurable, "{} is answered from a write that a crash would undo", r.op.oid);
+                }
                 self.replies.push_back((r.op.session.0 as usize, r));
             }
             PgEffect::RequestUpThru(e) => {

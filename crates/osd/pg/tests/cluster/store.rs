@@ -8,7 +8,7 @@ use osd_ops::testing::MemStore;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeSet, VecDeque};
 use std::rc::Rc;
-use types::HObject;
+use types::{Epoch, HObject};
 
 /// What one read of the device brings: an object's record, a piece of its data, or one value of its omap.
 type Block = (HObject, Vec<u8>);
@@ -42,6 +42,19 @@ impl CrashStore {
         self.queue.clear();
         self.fetching.get_mut().clear();
         self.live = self.durable.clone();
+    }
+    /// True while a client's write of the epoch `since` or later waits, which makes this version of the
+    /// object.
+    pub fn is_writing(&self, object: &HObject, user_version: u64, since: Epoch) -> bool {
+        let writes = |op: &TxnOp| matches!(op, TxnOp::Write { oid, .. } if oid == object);
+        let makes_version = |op: &TxnOp| match op {
+            TxnOp::SetAttr { oid, name, value, .. } if oid == object && name == osd_ops::info::OI_ATTR => {
+                let info: osd_ops::ObjectInfo = denc::from_bytes(value).unwrap();
+                info.user_version == user_version && info.version.epoch >= since
+            }
+            _ => false,
+        };
+        self.queue.iter().any(|(_, txn)| txn.ops.iter().any(writes) && txn.ops.iter().any(makes_version))
     }
     fn cached(&self, oid: &HObject, part: &[u8]) -> Result<(), StoreError> {
         let mut attempts = self.attempts.borrow_mut();
