@@ -127,7 +127,7 @@ impl Store {
     }
     /// Mounts a store that [`fsck`] has faults of. Space and references are counted anew, damaged copies of
     /// pages are replaced, and a damaged journal ends at the damage: transactions behind it are lost. All
-    /// that is durable once the store is idle.
+    /// that is durable by one checkpoint, together with what is queued before the first [`Store::poll_io`].
     pub fn open_to_repair(dev: Box<dyn ReadDevice>, config: StoreConfig) -> Result<Store, OpenError> {
         Ok(Store { state: RefCell::new(open::open(dev, config, open::Mode::Repair)?) })
     }
@@ -295,6 +295,10 @@ impl State {
             || self.is_raising()
             || self.checkpoint.as_ref().is_some_and(|c| c.holds_commits())
         {
+            return None;
+        }
+        if self.hold_journal {
+            self.freeze();
             return None;
         }
         // Memory is bounded: behind twice the changes that start a checkpoint, commits wait for the one that

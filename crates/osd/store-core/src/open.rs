@@ -130,9 +130,6 @@ pub fn open(dev: Box<dyn ReadDevice>, config: StoreConfig, mode: Mode) -> Result
     state.replay_journal(mode)?;
     state.want_checkpoint |= state.level >= StorageLevel::V2 && !state.space.is_stored();
     state.grow_device(state.io.dev.size(Dev::Data));
-    if state.hold_journal {
-        state.freeze();
-    }
     state.io.blocking_reads = 0;
     Ok(state)
 }
@@ -272,7 +269,7 @@ impl State {
         if cut {
             // No record that is still in the ring may ever be taken for the next one.
             (self.ring.pos, self.ring.seq) = (0, self.ring.seq + size / UNIT_BYTES);
-            self.hold_journal = true;
+            (self.hold_journal, self.want_checkpoint) = (true, true);
         }
         self.durable_seq = self.ring.seq - 1;
         Ok(())

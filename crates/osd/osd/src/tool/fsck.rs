@@ -32,12 +32,13 @@ pub(super) fn fsck(args: &Args, deep: bool) -> anyhow::Result<()> {
 
 pub(super) fn repair(args: &Args) -> anyhow::Result<()> {
     let faults = check(args, false)?;
+    let cuts_journal = faults.iter().any(|fault| matches!(fault, Fault::Journal(_)));
     ensure!(
-        args.force || !faults.iter().any(|fault| matches!(fault, Fault::Journal(_))),
+        args.force || !cuts_journal,
         "the repair gives up acknowledged writes. Use --force if other OSDs have whole copies of this one's PGs"
     );
     if !faults.is_empty() && !args.dry_run {
-        WritableOsd::repair(&args.data_path)?;
+        WritableOsd::repair(&args.data_path, cuts_journal)?;
         let left = check(args, false)?;
         ensure!(left.is_empty(), "repair status: remaining {} error(s)", left.len());
     }

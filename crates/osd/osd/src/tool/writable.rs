@@ -5,6 +5,7 @@ use anyhow::{Context, bail};
 use disk::DiskStore;
 use objstore::{CommitToken, ObjectStore, Transaction};
 use osd_core::Superblock;
+use pg::offline::{StoredPg, is_partial_import};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,15 +33,25 @@ impl WritableOsd {
         Ok(WritableOsd { superblock, store, dry_run, queued: 0, committed: 0 })
     }
 
-    /// Mounts the store to repair it, and makes that durable.
-    pub fn repair(dir: &Path) -> anyhow::Result<()> {
+    /// Mounts the store to repair it, and makes that durable. If that `cuts_journal`, its copies of PGs may
+    /// lack acknowledged writes, and count as incomplete from the same moment on.
+    pub fn repair(dir: &Path, cuts_journal: bool) -> anyhow::Result<()> {
         let store = DiskStore::open_to_repair(&store_options(dir)?, Arc::new(|| {}))
             .map_err(|e| open_error(dir, e))?;
         let superblock = Superblock::load(&store).with_context(|| dir.display().to_string())?;
-        let mut osd = WritableOsd { superblock, store, dry_run: false, queued: 1, committed: 0 };
-        // A journal without a record at its start counts as wiped.
-        osd.store.queue(Transaction::new(), CommitToken(1))?;
-        osd.wait_for(1)?;
+        let mut marks = Transaction::new();
+        for pgid in pg::stored_pgs(&store)
+            .into_iter()
+            .filter(|pgid| cuts_journal && !is_partial_import(&store, *pgid))
+        {
+            marks.append(StoredPg::load(&store, pgid)?.mark_incomplete());
+        }
+        let mut osd = WritableOsd { superblock, store, dry_run: false, queued: 0, committed: 0 };
+        // The second one gives the journal a first record. Without that it counts as wiped.
+        for (token, txn) in (1..).zip([marks, Transaction::new()]) {
+            osd.store.queue(txn, CommitToken(token))?;
+            osd.wait_for(token)?;
+        }
         osd.store.close(Duration::MAX);
         Ok(())
     }

@@ -76,6 +76,15 @@ impl StoredPg {
         txn
     }
 
+    /// The change after which no primary takes this copy for data, until it has been backfilled.
+    pub fn mark_incomplete(mut self) -> Transaction {
+        self.info.last_backfill = HObject::MIN;
+        let (mut meta, mut txn) = (MetaDelta::default(), Transaction::new());
+        meta.missing_diff(&self.missing, &Missing::default());
+        self.save(meta, &mut txn);
+        txn
+    }
+
     fn save(&self, mut meta: MetaDelta, txn: &mut Transaction) {
         meta.past(&self.past);
         meta.info(self.epoch, &self.info, &self.placement);

@@ -275,6 +275,7 @@ impl Sim {
                     }
                 }
                 if let Some(pg) = self.nodes[n].pg.as_ref().filter(|_| !self.o.corrupt && r.result >= 0) {
+                    assert!(pg.placement().acting.len() >= self.o.min_size as usize, "too few copies serve");
                     let since = pg.info().history.same_interval_since;
                     let undurable = self.nodes[n].store.is_writing(&r.op.oid, r.user_version, since);
                     assert!(!undurable, "{} is answered from a write that a crash would undo", r.op.oid);
