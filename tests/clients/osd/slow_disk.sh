@@ -14,8 +14,8 @@ our ceph osd pool create p 1 --autoscale-mode off 2>/dev/null
 { echo "the slow sector"; head -c 100000 /dev/urandom; } >"$T/slow"
 head -c 3M /dev/urandom >"$T/other"
 for name in slow other; do our rados -p p put $name "$T/$name"; done
-our rbd create p/image --size 8M
-our rbd bench --io-type write --io-size 4M --io-total 8M p/image >/dev/null
+head -c 8M /dev/urandom >"$T/image"
+our rbd import --no-progress "$T/image" p/image
 ID=$(our ceph osd map p slow -f json | json 'd["acting_primary"]')
 OSD=osd.$ID
 stop TERM "$OSD"
@@ -59,7 +59,8 @@ read -r _ bytes_before < <(slow_disk_reads)
 our rbd bench --io-type read --io-size 4K --io-total 1M --io-pattern rand p/image >/dev/null
 read -r _ bytes < <(slow_disk_reads)
 bytes=$((bytes - bytes_before))
-((bytes > 1 << 19 && bytes < 3 << 19)) || die "reads of 1 MiB took $bytes bytes from the device"
+say "reads of 1 MiB took $bytes bytes from the device"
+((bytes > 1 << 19 && bytes < 3 << 19)) || die "that is not about 1 MiB"
 same "$(counter store blocking_reads)" "$blocking" "blocking reads"
 
 say "the device grows"
