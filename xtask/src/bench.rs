@@ -64,7 +64,8 @@ impl Run {
     /// Every other round is in reverse order, so a machine that slows down favours nobody.
     fn turns(&self, rounds: usize) -> impl Iterator<Item = &Subject> {
         let n = self.subjects.len();
-        (0..rounds * n).map(move |i| &self.subjects[if (i / n) % 2 == 0 { i % n } else { n - 1 - i % n }])
+        (0..rounds * n)
+            .map(move |i| &self.subjects[if (i / n).is_multiple_of(2) { i % n } else { n - 1 - i % n }])
     }
 }
 

@@ -248,12 +248,12 @@ impl State {
             return Err(OpenError::LostJournal);
         }
         let mut cut = lost;
-        while !lost {
+        while !cut {
             let mut replay = Replay::new(&*self.io.dev, self.uuid, size, self.ring.pos, self.ring.seq);
             let txns = match replay.next_record() {
                 Err(JournalError::Lost { .. } | JournalError::Device(_)) if mode == Mode::Repair => {
                     cut = true;
-                    break;
+                    continue;
                 }
                 record => record?,
             };

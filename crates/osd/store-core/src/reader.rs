@@ -299,7 +299,10 @@ impl Reader {
             };
             let (first, behind) = (off / UNIT_BYTES, (off + len) / UNIT_BYTES);
             let near = (first.saturating_sub(READ_UNITS_MAX.into()), 0)..(behind, 0);
-            self.buffers.extract_if(near, |(start, _), (n, _)| end((*start, *n)) > first).for_each(drop);
+            let outdated = self.buffers.range(near).filter(|((start, _), (n, _))| end((*start, *n)) > first);
+            for key in outdated.map(|(key, _)| *key).collect::<Vec<_>>() {
+                self.buffers.remove(&key);
+            }
         }
     }
 }

@@ -122,8 +122,11 @@ impl SimDevice {
             IoStep::Sync { .. } => disk.sync(),
             IoStep::Discard { off, len } => {
                 let sectors = off / SECTOR_BYTES as u64..(off + len) / SECTOR_BYTES as u64;
-                disk.durable.extract_if(sectors.clone(), |_, _| true).for_each(drop);
-                disk.dirty.extract_if(sectors, |_, _| true).for_each(drop);
+                let written = disk.durable.range(sectors.clone()).map(|(n, _)| *n);
+                for n in written.chain(disk.dirty.range(sectors).map(|(n, _)| *n)).collect::<Vec<_>>() {
+                    disk.durable.remove(&n);
+                    disk.dirty.remove(&n);
+                }
             }
         }
         Ok(())

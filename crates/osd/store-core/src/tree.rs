@@ -130,7 +130,7 @@ impl PageCache {
         while let Some((&id, _)) = self.pages.range(from..to).next() {
             self.remove(id);
         }
-        self.repairs.extract_if(from..to, |_, _| true).for_each(drop);
+        self.repairs.retain(|unit, _| !(from..to).contains(unit));
     }
     /// A page, if it is here.
     pub fn get(&mut self, id: u64) -> Option<Rc<Page>> {

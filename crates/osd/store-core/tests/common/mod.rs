@@ -79,7 +79,9 @@ impl Model {
                 TxnOp::OmapSetHeader { coll, oid, header } => self.at(coll, &oid).header = header,
                 TxnOp::SplitColl { coll, child, bits } => {
                     let all = self.0.get_mut(&coll).unwrap();
-                    let moved = all.extract_if(.., |oid, _| child.matches(oid.hash, bits)).collect();
+                    let (moved, kept) =
+                        std::mem::take(all).into_iter().partition(|(oid, _)| child.matches(oid.hash, bits));
+                    *all = kept;
                     assert!(self.0.insert(child, moved).is_none());
                 }
                 TxnOp::MergeColl { coll, target, .. } => {

@@ -189,10 +189,11 @@ impl Pg {
                     member.scanner = Some(Scanner::new(self.pgid, scan));
                 }
             }
-            PgMsg::ScrubRelease(release) if follows => {
-                if self.scrub.member.take_if(|member| member.reserve.id == release.id).is_some() {
-                    ctx.scrubs.release(self.pgid);
-                }
+            PgMsg::ScrubRelease(release)
+                if follows && self.scrub.member.as_ref().is_some_and(|m| m.reserve.id == release.id) =>
+            {
+                self.scrub.member = None;
+                ctx.scrubs.release(self.pgid);
             }
             _ => {}
         }

@@ -32,7 +32,7 @@ const SLEEP_MAX_SECS: f64 = 3600.0;
 enum Progress {
     Waits,
     Continues,
-    RoundEnded { scan: ScrubScan, repairs: Vec<Repair> },
+    RoundEnded { scan: Box<ScrubScan>, repairs: Vec<Repair> },
     Finished,
     Stopped(String),
 }
@@ -262,7 +262,7 @@ impl Pg {
             run.phase =
                 Phase::Sleeping { until: ctx.mono + Duration::from_secs_f64(secs.min(SLEEP_MAX_SECS)) };
         }
-        Progress::RoundEnded { scan, repairs }
+        Progress::RoundEnded { scan: Box::new(scan), repairs }
     }
 
     fn other_acting(&self) -> Vec<OsdId> {

@@ -122,7 +122,8 @@ impl Sim {
 
 #[test]
 fn backfill_resumes_where_it_stopped() {
-    let interruptions: [(&str, fn(&mut Sim)); 5] = [
+    type Interruption = (&'static str, fn(&mut Sim));
+    let interruptions: [Interruption; 5] = [
         ("restart of the target", |sim| {
             sim.crash(3);
             sim.restart(3);

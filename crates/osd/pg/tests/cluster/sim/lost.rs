@@ -173,7 +173,7 @@ fn lost_writes(seed: u64, planted: Option<Planted>, mode: LostMode) {
     let late = sim.snapshot();
     sim.lose_writes(|sim| ["changed", "made", "cloned"].iter().for_each(|name| sim.put(name, "lost")));
     // The new member may lead: then the older versions are at a replica.
-    sim.place_on(if seed % 2 == 0 { &[1, 2, 0] } else { &[2, 1, 0] });
+    sim.place_on(if seed.is_multiple_of(2) { &[1, 2, 0] } else { &[2, 1, 0] });
     sim.come_to_rest();
     assert_eq!(sim.unfound_names(), ["changed", "changed", "cloned", "cloned", "made"]);
     assert_eq!(sim.mark(mode), Err(LostError::NotProbed(5)), "osd.0 may come back");
@@ -182,7 +182,7 @@ fn lost_writes(seed: u64, planted: Option<Planted>, mode: LostMode) {
     sim.request(Sim::object("made"), OsdOp::read(0, 0), op_flags::READ);
     sim.come_to_rest();
     assert!(sim.replies.is_empty(), "an unfound object is not absent");
-    if seed % 3 == 0 {
+    if seed.is_multiple_of(3) {
         // The primary crashes at some step of it.
         let leader = sim.leader();
         sim.event(leader, PgEvent::MarkUnfoundLost(mode));
@@ -242,7 +242,7 @@ fn an_osd_that_returns_brings_the_unfound_objects_back() {
 fn a_damaged_last_copy_costs_one_object_and_the_others_get_their_copies() {
     for seed in 0..SEEDS {
         // A short log makes it a backfill.
-        let mut sim = Sim::pair(seed, if seed % 2 == 0 { 8 } else { 500 }, None);
+        let mut sim = Sim::pair(seed, if seed.is_multiple_of(2) { 8 } else { 500 }, None);
         sim.put("victim", "old");
         let snap = sim.snapshot();
         sim.put("victim", "new");
@@ -258,7 +258,7 @@ fn a_damaged_last_copy_costs_one_object_and_the_others_get_their_copies() {
         assert_eq!(sim.primary().placement().acting.len(), 2);
 
         sim.declare_lost(1);
-        assert_eq!(sim.mark(if seed % 3 == 0 { LostMode::Revert } else { LostMode::Delete }), Ok(1));
+        assert_eq!(sim.mark(if seed.is_multiple_of(3) { LostMode::Revert } else { LostMode::Delete }), Ok(1));
         sim.reunite();
         let left = (sim.read("victim"), sim.read_at("victim", snap));
         assert_eq!(
@@ -270,7 +270,7 @@ fn a_damaged_last_copy_costs_one_object_and_the_others_get_their_copies() {
 }
 
 fn created_anew(seed: u64, planted: Option<Planted>) {
-    let mut sim = Sim::pair(seed, if seed % 2 == 0 { 8 } else { 500 }, planted);
+    let mut sim = Sim::pair(seed, if seed.is_multiple_of(2) { 8 } else { 500 }, planted);
     sim.put("old", "gone");
     sim.write_many(20);
     sim.kill(0);
