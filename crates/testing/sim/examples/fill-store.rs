@@ -21,11 +21,14 @@ const FIRST_UNIT: u64 = 1 << 28;
 
 /// Data and journal, and a count of their reads and bytes.
 #[derive(Clone)]
-struct Files(Rc<([File; 2], Cell<(u64, u64)>)>);
+struct Files {
+    files: Rc<[File; 2]>,
+    reads: Rc<Cell<(u64, u64)>>,
+}
 
 impl Files {
     fn file(&self, dev: Dev) -> &File {
-        &self.0.0[usize::from(dev == Dev::Journal)]
+        &self.files[usize::from(dev == Dev::Journal)]
     }
     fn settle(&self, store: &mut Store) -> std::io::Result<()> {
         while let Some(batch) = store.poll_io() {
@@ -45,7 +48,7 @@ impl ReadDevice for Files {
         self.file(dev).metadata().map_or(0, |m| m.len())
     }
     fn read_at(&self, dev: Dev, off: u64, len: usize) -> Result<Bytes, DeviceError> {
-        self.0.1.update(|(reads, bytes)| (reads + 1, bytes + len as u64));
+        self.reads.update(|(reads, bytes)| (reads + 1, bytes + len as u64));
         let mut buf = vec![0; len];
         let read = self.file(dev).read_exact_at(&mut buf, off);
         read.map(|()| buf.into()).map_err(|e| DeviceError { dev, what: "read", off, text: e.to_string() })
@@ -61,7 +64,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     };
     let (pool, pg_num): (i64, u32) = (pool.parse()?, pg_num.parse()?);
     let open = |name| File::options().read(true).write(true).open(format!("{dir}/{name}"));
-    let files = Files(Rc::new(([open("block")?, open("journal")?], Cell::default())));
+    let files = Files { files: Rc::new([open("block")?, open("journal")?]), reads: Rc::default() };
     let mut store = Store::open(Box::new(files.clone()), StoreConfig::default())?;
     for n in first.parse::<u64>()?..end.parse()? {
         let name = Bytes::from(format!("{prefix}.{n:016x}"));
@@ -80,9 +83,9 @@ fn main() -> Result<(), Box<dyn Error>> {
     }
     store.request_checkpoint();
     files.settle(&mut store)?;
-    files.0.1.take();
+    files.reads.take();
     Store::open(Box::new(files.clone()), StoreConfig::default())?;
-    let (reads, bytes) = files.0.1.get();
+    let (reads, bytes) = files.reads.get();
     println!("{reads} {bytes}");
     Ok(())
 }

@@ -171,7 +171,9 @@ impl World {
         let Some((_, command)) = self.mon.asked.take_if(|(t, _)| *t == token) else { return };
         // EEXIST: the command was asked again after a crash.
         // A single step of `pg_num` may come too late: the manager takes steps, too.
-        if ret != 0 && ret != -17 && !command.contains("pg_num_actual") {
+        // EAGAIN: the primary that is to scrub has just gone.
+        let primary_gone = ret == -11 && (command.contains("scrub") || command.contains("repair"));
+        if ret != 0 && ret != -17 && !command.contains("pg_num_actual") && !primary_gone {
             self.fail(format!("operator's command {command} failed: {ret} {outs}"));
         }
         self.next_command();

@@ -85,11 +85,11 @@ impl World {
             return self.unsettled();
         }
         self.check_collections();
-        self.check_upgraded_stores();
         if self.rot.has_struck() {
             self.repair_all();
             self.check_pages_healed();
         }
+        self.check_upgraded_stores();
         self.compare_replicas();
         self.read_all_back();
     }

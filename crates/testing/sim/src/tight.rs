@@ -11,11 +11,11 @@ const ROOMY_BYTES: u64 = 256 << 20;
 pub fn is_tight(seed: u64) -> bool {
     Dice::stream(seed, 9).chance(100)
 }
-/// Size of an OSD's disk.
+/// Size of an OSD's disk. The smallest still has room for all maps and logs of a run, with their mirrors.
 pub fn disk_bytes(seed: u64, osd: usize) -> u64 {
     if !is_tight(seed) {
         return ROOMY_BYTES;
     }
     let mut rng = Dice::stream(seed, 10 + osd as u64);
-    *rng.pick(&[9, 10, 11, 12, 16]) << 19
+    *rng.pick(&[14, 15, 16, 17, 21]) << 19
 }
