@@ -492,6 +492,12 @@ impl Pg {
             // Marked down while alive: sessions were cut, so what was said to or by us may be lost.
             self.reset_due = true;
         }
+        let asks = matches!(self.state, PgState::GetInfo | PgState::GetLog | PgState::GetMissing);
+        if asks && self.primary.prior.probe.iter().any(|osd| self.map.up_from(*osd) != map.up_from(*osd)) {
+            // Our question went to its earlier life. If the maps of its end and its start come together, the
+            // prior set looks the same.
+            self.reset_due = true;
+        }
         let purged = map.new_purged_snaps(self.pgid.pg.pool);
         if !purged.is_empty() {
             self.info.purged_snaps.retain(|s| !purged.contains(s));

@@ -401,3 +401,25 @@ fn a_partial_copy_serves_when_it_is_marked_complete() {
     assert!(sim.is_clean() && !saved.is_empty(), "{}", sim.dump());
     assert_eq!(contents(&sim.nodes[3].store), saved);
 }
+
+#[test]
+fn peering_asks_again_an_osd_whose_end_and_start_come_in_one_batch_of_maps() {
+    let mut sim = Sim::pair(0, 500, None);
+    sim.put("o", "text");
+    // Nobody has noticed that osd.1 is gone, so the primary's question is lost.
+    sim.crash(1);
+    sim.place_on(&[0, 2]);
+    sim.come_to_rest();
+    assert_eq!(sim.primary().state(), PgState::GetInfo);
+    sim.restart(1);
+    while sim.nodes[1].life == Epoch(0) {
+        sim.publish_map();
+        sim.next_map(1);
+    }
+    while sim.nodes[0].epoch < sim.newest() {
+        sim.nodes[0].epoch = sim.nodes[0].epoch.next();
+        sim.event(0, PgEvent::AdvMap(sim.map(sim.nodes[0].epoch)));
+    }
+    sim.event(0, PgEvent::ActMap);
+    assert_eq!(sim.read("o"), Ok("text".into()));
+}
