@@ -5,13 +5,15 @@
 # shellcheck source=tests/clients/mon/support/lib.sh
 . "$(dirname "$0")/../mon/support/lib.sh"
 
-target_mib=${TARGET_MIB:-512}
+target_mib=${TARGET_MIB:-896}
 fill=${FILL_STORE:-$(dirname "$LOLIGO")/../debug/examples/fill-store}
-cluster_up --osds 1 --osd-size 15T
+our up --dir "$D" --osds 1 --osd-size 15T >"$T/up.log" 2>&1 || die "loligo up: $(cat "$T/up.log")"
 our ceph config set osd osd_memory_target "${target_mib}M"
 our ceph osd set noscrub 2>/dev/null
 our ceph osd set nodeep-scrub 2>/dev/null
-our ceph osd pool create large 32 --size 1 --autoscale-mode off --yes-i-really-mean-it 2>/dev/null
+our ceph config set global mon_allow_pool_size_one true
+our ceph osd pool create large 32 --autoscale-mode off
+our ceph osd pool set large size 1 --yes-i-really-mean-it
 our rbd create large/image --size 1T --image-feature layering
 prefix=$(our rbd info large/image --format json | jq -r .block_name_prefix)
 pool=$(our ceph osd map large x -f json | jq .pool_id)
