@@ -236,7 +236,9 @@ impl Pg {
                 assert!(p.members.contains(osd));
                 assert!(t.started.max || t.started.is_min() || t.started.is_head());
             }
-            for f in &p.in_flight {
+            // The entry of a failed removal changes nothing, and does not wait for recovery.
+            let changes = |version| self.log.get(version).is_none_or(|e| e.changes_object());
+            for f in p.in_flight.iter().filter(|f| changes(f.version)) {
                 for h in &f.heads {
                     assert!(
                         self.inconsistent // a repair may begin behind changes on their way
