@@ -103,6 +103,11 @@ pub const ALL: &[Target] = &[
         samples: || samples::golden("client/luks", ""),
     },
     Target {
+        name: "certificate",
+        run: Quiet(tls::fuzz_certificate),
+        samples: || samples::golden("wire/tls", ""),
+    },
+    Target {
         name: "diskimage",
         run: Telling(diskimage::fuzz::fuzz_image),
         samples: || samples::golden("cloud/diskimage", "files/"),

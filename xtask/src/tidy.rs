@@ -38,13 +38,20 @@ const RINGS: &[(u8, &[&str])] = &[
             "replica",
             "counters",
             "http-core",
+            "tls-core",
             "hostnet-core",
             "cloud-core",
             "agent-core",
             "deploy-core",
         ],
     ),
-    (3, &["net", "disk", "runtime", "monc", "ensemble", "rados", "rbd", "mgr", "libvirt", "http", "hostnet"]),
+    (
+        3,
+        &[
+            "net", "disk", "runtime", "monc", "ensemble", "rados", "rbd", "mgr", "libvirt", "http", "tls",
+            "hostnet",
+        ],
+    ),
     (
         4,
         &[

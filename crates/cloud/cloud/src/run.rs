@@ -48,7 +48,8 @@ pub async fn serve(own: Own, mut daemon: Daemon) -> anyhow::Result<()> {
             })
         })
     };
-    let server = Server::listen(own.listen, "identity", Limits::default(), takes_bytes, handler).await;
+    let (limits, tls) = (Limits { is_agents, ..Limits::default() }, tls::Acceptor::default());
+    let server = Server::listen(own.listen, "identity", limits, takes_bytes, handler, &tls).await;
     let server = server.with_context(|| format!("cannot listen at {}", own.listen))?;
     let url = first::url(server.addr());
     first::begin(&own.dir, &secret, &options, &url)?;
@@ -104,6 +105,12 @@ pub async fn serve(own: Own, mut daemon: Daemon) -> anyhow::Result<()> {
     ensemble.close();
     tracing::info!("the cloud stops");
     result
+}
+
+/// True for a request that needs an agent's secret.
+fn is_agents(request: &http_core::Request) -> bool {
+    let rest = request.path.strip_prefix("/compute/agents/");
+    rest.and_then(|rest| rest.split_once('/')).is_some_and(|(_, route)| route != "ca-proof")
 }
 
 /// Tells the machine of the Ceph cluster, for ever.

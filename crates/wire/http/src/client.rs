@@ -1,4 +1,5 @@
-//! [`Client`]: asks one server of ours. Each request has a connection of its own.
+//! [`Client`]: asks one server of ours. A plain request has a connection of its own; connections with TLS are
+//! used again.
 
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full, Limited};
@@ -8,12 +9,35 @@ use hyper::header::HOST;
 use hyper_util::rt::TokioIo;
 use std::io::{self, ErrorKind};
 use std::net::IpAddr;
-use std::time::Duration;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+use tls::{Connector, Stream};
+use tls_core::Fingerprint;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 /// Bytes of an answer: all servers of a large host fit, with their user data.
 const BODY_MAX: usize = 64 << 20;
+/// An idle connection is used again within this time, long before the server closes it.
+const IDLE_MAX: Duration = Duration::from_secs(30);
+
+type Sender = http1::SendRequest<Full<Bytes>>;
+
+/// The TLS of a client and its clones.
+#[derive(Debug)]
+struct Pinned {
+    connector: Connector,
+    /// Connections between two requests, and since when. They close when they are dropped.
+    idle: Mutex<Vec<(Sender, Instant)>>,
+}
+
+impl Pinned {
+    fn idle(&self) -> MutexGuard<'_, Vec<(Sender, Instant)>> {
+        let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
+        idle.retain(|(sender, since)| !sender.is_closed() && since.elapsed() < IDLE_MAX);
+        idle
+    }
+}
 
 /// See the module's documentation.
 #[derive(Clone, Debug)]
@@ -22,6 +46,7 @@ pub struct Client {
     /// Stands before each request's path.
     base: String,
     patience: Duration,
+    tls: Option<Arc<Pinned>>,
 }
 
 impl Client {
@@ -30,7 +55,13 @@ impl Client {
         let rest = url.strip_prefix("http://")?.trim_end_matches('/');
         let (authority, base) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
         authority.rsplit_once(':')?.1.parse::<u16>().ok()?;
-        Some(Client { authority: authority.to_owned(), base: base.to_owned(), patience })
+        Some(Client { authority: authority.to_owned(), base: base.to_owned(), patience, tls: None })
+    }
+
+    /// A client for the same URL that speaks only TLS, and only to a server of this CA.
+    pub fn pinned(&self, ca: Fingerprint) -> Client {
+        let tls = Pinned { connector: Connector::new(ca), idle: Mutex::default() };
+        Client { tls: Some(Arc::new(tls)), ..self.clone() }
     }
 
     /// The address by which this machine reaches the server.
@@ -52,26 +83,35 @@ impl Client {
         timeout(self.patience, self.exchange(request)).await?
     }
 
-    async fn exchange(&self, request: hyper::Request<Full<Bytes>>) -> io::Result<Answer> {
-        let stream = TcpStream::connect(&self.authority).await?;
-        stream.set_nodelay(true)?;
-        let (mut sender, connection) =
-            http1::handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
-        let answer = async {
-            let (head, body) = sender.send_request(request).await.map_err(io::Error::other)?.into_parts();
-            let body = Limited::new(body, BODY_MAX).collect().await.map_err(io::Error::other)?.to_bytes();
-            let headers = head.headers.iter();
-            let headers = headers.filter_map(|(n, v)| Some((n.to_string(), v.to_str().ok()?.to_owned())));
-            Ok(Answer { status: head.status.as_u16(), headers: headers.collect(), body })
-        };
-        // The answer tells how the connection ended.
-        let drive = async {
-            drop(connection.await);
-            std::future::pending().await
-        };
-        tokio::select! {
-            answer = answer => answer,
-            never = drive => never,
+    /// An idle connection, or a new one.
+    async fn sender(&self) -> io::Result<Sender> {
+        while let Some((mut sender, _)) = self.tls.as_ref().and_then(|tls| tls.idle().pop()) {
+            if sender.ready().await.is_ok() {
+                return Ok(sender);
+            }
         }
+        let tcp = TcpStream::connect(&self.authority).await?;
+        tcp.set_nodelay(true)?;
+        let stream: Box<dyn Stream> = match &self.tls {
+            Some(tls) => tls.connector.connect(tcp).await?,
+            None => Box::new(tcp),
+        };
+        let (sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
+        // It ends with the sender, or with a request that is given up. The answer tells how.
+        tokio::spawn(connection);
+        Ok(sender)
+    }
+
+    async fn exchange(&self, request: hyper::Request<Full<Bytes>>) -> io::Result<Answer> {
+        let mut sender = self.sender().await?;
+        let (head, body) = sender.send_request(request).await.map_err(io::Error::other)?.into_parts();
+        let body = Limited::new(body, BODY_MAX).collect().await.map_err(io::Error::other)?.to_bytes();
+        let status = head.status.as_u16();
+        if let Some(tls) = self.tls.as_ref().filter(|_| status < 400) {
+            tls.idle().push((sender, Instant::now()));
+        }
+        let headers = head.headers.iter();
+        let headers = headers.filter_map(|(n, v)| Some((n.to_string(), v.to_str().ok()?.to_owned())));
+        Ok(Answer { status, headers: headers.collect(), body })
     }
 }

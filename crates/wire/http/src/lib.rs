@@ -4,7 +4,7 @@
 //!
 //! Ring 3, on hyper. Everything that a client can make it hold has a bound: connections, heads, bodies, and
 //! the time that each of them takes. Not here, on purpose: paths, rights, and the form of a service's errors
-//! (`http-core`). Encryption is for a proxy in front.
+//! (`http-core`). TLS is in `tls`.
 
 mod client;
 mod stream;
@@ -15,7 +15,7 @@ pub use stream::{Body, Reply, Source};
 use http_body_util::{BodyExt, Limited};
 use http_core::{Fault, Form, KEPT_HEADERS, Method, Request};
 use hyper::body::Incoming;
-use hyper::header::{HOST, HeaderName, HeaderValue};
+use hyper::header::{CONNECTION, HOST, HeaderName, HeaderValue};
 use hyper::service::service_fn;
 use hyper::{Response, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -25,11 +25,13 @@ use std::future::Future;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::rc::Rc;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use stream::Out;
-use tokio::net::TcpListener;
-use tokio::sync::Semaphore;
+use tls::{Acceptor, PLAIN_REFUSED};
+use tls_core::OFFER_HEADER;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{sleep, timeout};
 
@@ -43,6 +45,10 @@ const HEAD_BYTES_MAX: usize = 64 << 10;
 pub struct Limits {
     /// Connections at a time; more wait to be accepted.
     pub connections: usize,
+    /// Connections of hosts' agents at a time. They wait for long, so they do not count among the others.
+    pub agent_connections: usize,
+    /// True for a request that only an agent may make. Its connection is closed if it is refused.
+    pub is_agents: fn(&Request) -> bool,
     /// Bytes of a body.
     pub body_bytes: usize,
     /// From the end of one request to the end of the next one's head. Clients keep connections open between
@@ -58,6 +64,8 @@ impl Default for Limits {
     fn default() -> Limits {
         Limits {
             connections: 4096,
+            agent_connections: 32_768,
+            is_agents: |_| false,
             // As much as stock's services take (`oslo_middleware`).
             body_bytes: 114_688,
             head_time: Duration::from_secs(75),
@@ -88,13 +96,29 @@ impl Drop for Server {
 }
 
 /// All that a connection needs to know.
-#[derive(Clone)]
 struct Place {
     limits: Limits,
     port_of: &'static str,
     addr: SocketAddr,
     is_file: IsFile,
     handler: Handler,
+    tls: Acceptor,
+    agents: Arc<Semaphore>,
+}
+
+/// A connection's place under one of the two limits. A TLS thread holds it, too.
+struct Permit(Mutex<OwnedSemaphorePermit>);
+
+impl Permit {
+    /// Trades it for one of `other`, if that has room.
+    fn move_to(&self, other: &Arc<Semaphore>) {
+        let mut held = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if !Arc::ptr_eq(held.semaphore(), other)
+            && let Ok(permit) = other.clone().try_acquire_owned()
+        {
+            *held = permit;
+        }
+    }
 }
 
 impl Server {
@@ -105,10 +129,12 @@ impl Server {
         limits: Limits,
         is_file: IsFile,
         handler: Handler,
+        tls: &Acceptor,
     ) -> std::io::Result<Server> {
         let listener = TcpListener::bind(at).await?;
         let addr = listener.local_addr()?;
-        let place = Place { limits, port_of, addr, is_file, handler };
+        let agents = Arc::new(Semaphore::new(limits.agent_connections));
+        let place = Rc::new(Place { limits, port_of, addr, is_file, handler, tls: tls.clone(), agents });
         let task = tokio::task::spawn_local(accept(listener, place)).abort_handle();
         Ok(Server { addr, task })
     }
@@ -118,12 +144,12 @@ impl Server {
     }
 }
 
-async fn accept(listener: TcpListener, place: Place) {
-    let seats = Arc::new(Semaphore::new(place.limits.connections));
+async fn accept(listener: TcpListener, place: Rc<Place>) {
+    let permits = Arc::new(Semaphore::new(place.limits.connections));
     // (Dropped with this task, and the connections with it.)
     let mut connections = JoinSet::new();
     loop {
-        let Ok(seat) = seats.clone().acquire_owned().await else { return };
+        let Ok(permit) = permits.clone().acquire_owned().await else { return };
         while connections.try_join_next().is_some() {}
         let stream = match listener.accept().await {
             Ok((stream, _)) => stream,
@@ -134,31 +160,55 @@ async fn accept(listener: TcpListener, place: Place) {
             }
         };
         let _ = stream.set_nodelay(true);
-        // (A client that does not read its answers loses its seat.)
+        // (A client that does not read its answers loses its permit.)
         let _ = rustix::net::sockopt::set_tcp_user_timeout(&stream, UNREAD_MS);
-        let place = place.clone();
-        connections.spawn_local(async move {
-            let head_time = place.limits.head_time;
-            let service = service_fn(move |r| {
-                let place = place.clone();
-                async move { Ok::<_, Infallible>(serve(&place, r).await) }
-            });
-            let mut http = hyper::server::conn::http1::Builder::new();
-            http.timer(TokioTimer::new()).header_read_timeout(head_time).max_buf_size(HEAD_BYTES_MAX);
-            if let Err(e) = http.serve_connection(TokioIo::new(stream), service).await {
-                tracing::debug!("a connection ended: {e}");
-            }
-            drop(seat);
-        });
+        connections.spawn_local(connection(place.clone(), stream, Arc::new(Permit(Mutex::new(permit)))));
     }
 }
 
-async fn serve(place: &Place, r: hyper::Request<Incoming>) -> Response<Out> {
+async fn connection(place: Rc<Place>, tcp: TcpStream, permit: Arc<Permit>) {
+    let head_time = place.limits.head_time;
+    let Ok(Ok(accepted)) = timeout(head_time, place.tls.accept(tcp, permit.clone())).await else { return };
+    let (place, permit, is_tls) = (&*place, &*permit, accepted.is_tls);
+    let service = service_fn(|r| async move {
+        let mut response = match is_tls || !place.tls.refuses_plain() {
+            true => serve(place, permit, is_tls, r).await,
+            false => refuse_plain(place, r).await,
+        };
+        if !is_tls && let Some(Ok(ca)) = place.tls.ca().map(|ca| HeaderValue::try_from(ca.to_string())) {
+            response.headers_mut().insert(OFFER_HEADER, ca);
+        }
+        Ok::<_, Infallible>(response)
+    });
+    let mut http = hyper::server::conn::http1::Builder::new();
+    http.timer(TokioTimer::new()).header_read_timeout(head_time).max_buf_size(HEAD_BYTES_MAX);
+    if let Err(e) = http.serve_connection(TokioIo::new(accepted.stream), service).await {
+        tracing::debug!("a connection ended: {e}");
+    }
+}
+
+/// Not a redirect: the client would follow it, and nobody would notice that its token was sent in the clear.
+async fn refuse_plain(place: &Place, r: hyper::Request<Incoming>) -> Response<Out> {
+    Body::new(r.into_body(), place.limits.body_time).refuse().await;
+    last(response(refuse(&Fault::bad_request(PLAIN_REFUSED)), ""))
+}
+
+/// Closes the connection after this response.
+fn last(mut response: Response<Out>) -> Response<Out> {
+    response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+    response
+}
+
+async fn serve(place: &Place, permit: &Permit, is_tls: bool, r: hyper::Request<Incoming>) -> Response<Out> {
     let began = Instant::now();
     let (method, path) = (r.method().clone(), r.uri().path().to_owned());
-    let mut id = String::new();
-    let reply = match request(place, r).await {
+    let (mut id, mut is_agents) = (String::new(), false);
+    let reply = match request(place, is_tls, r).await {
         Ok((request, file)) => {
+            is_agents = (place.limits.is_agents)(&request);
+            if is_agents {
+                permit.move_to(&place.agents);
+            }
             id.clone_from(&request.id);
             let global = request.header("x-openstack-request-id").unwrap_or("-").to_owned();
             let has_file = file.is_some();
@@ -175,7 +225,8 @@ async fn serve(place: &Place, r: hyper::Request<Incoming>) -> Response<Out> {
         }
         Err(fault) => refuse(&fault),
     };
-    response(reply, &id)
+    let is_refused = is_agents && reply.answer.status >= 400;
+    if is_refused { last(response(reply, &id)) } else { response(reply, &id) }
 }
 
 /// An answer that no service gave.
@@ -202,22 +253,26 @@ const HOST_BYTES_MAX: usize = 261;
 const UNREAD_MS: u32 = 60_000;
 
 /// The host as the client named it, for links. A name with other characters than hosts have is not repeated.
-fn host(place: &Place, r: &hyper::Request<Incoming>) -> String {
+fn host(place: &Place, is_tls: bool, r: &hyper::Request<Incoming>) -> String {
     let is_host = |h: &&str| {
         !h.is_empty()
             && h.len() <= HOST_BYTES_MAX
             && h.bytes().all(|b| b.is_ascii_alphanumeric() || matches!(b, b'.' | b'-' | b':' | b'[' | b']'))
     };
     // (A proxy in front may speak TLS. Links without it would send tokens over the wire in the clear.)
-    let is_secure = r.headers().get("x-forwarded-proto").is_some_and(|p| p == "https");
+    let is_secure = is_tls || r.headers().get("x-forwarded-proto").is_some_and(|p| p == "https");
     let scheme = if is_secure { "https" } else { "http" };
     match r.headers().get(HOST).and_then(|h| h.to_str().ok()).filter(is_host) {
         Some(host) => format!("{scheme}://{host}"),
-        None => format!("http://{}", place.addr),
+        None => format!("{}://{}", if is_tls { "https" } else { "http" }, place.addr),
     }
 }
 
-async fn request(place: &Place, r: hyper::Request<Incoming>) -> Result<(Request, Option<Body>), Fault> {
+async fn request(
+    place: &Place,
+    is_tls: bool,
+    r: hyper::Request<Incoming>,
+) -> Result<(Request, Option<Body>), Fault> {
     let Some(method) = Method::parse(r.method().as_str()) else {
         return Err(Fault::new(405, "The method is not allowed for the requested URL."));
     };
@@ -238,7 +293,7 @@ async fn request(place: &Place, r: hyper::Request<Incoming>) -> Result<(Request,
         id: format!("req-{}", uuid(id)),
         dice: dice.try_into().unwrap_or_default(),
         headers,
-        host: host(place, &r),
+        host: host(place, is_tls, &r),
         port_of: place.port_of.to_owned(),
         query: r.uri().query().unwrap_or_default().to_owned(),
         ..Request::new(method, r.uri().path())

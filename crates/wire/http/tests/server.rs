@@ -1,11 +1,13 @@
 //! The server against raw sockets: what a client can do wrong, and what it is told.
 
 use bytes::Bytes;
-use http::{Handler, Limits, Reply, Server, Source};
+use http::{Client, Handler, Limits, Reply, Server, Source};
 use http_core::Answer;
 use serde_json::json;
 use std::rc::Rc;
 use std::time::Duration;
+use tls::{Acceptor, INTERNAL_NAME, authority};
+use tls_core::{Fingerprint, OFFER_HEADER};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
@@ -13,7 +15,7 @@ use tokio::net::TcpStream;
 fn mirror() -> Handler {
     Rc::new(|r, file| {
         Box::pin(async move {
-            if r.path == "/hangs" {
+            if r.path.ends_with("/hangs") {
                 std::future::pending::<()>().await;
             }
             if let Some(mut file) = file {
@@ -60,7 +62,14 @@ async fn echo(file: &mut http::Body) -> Reply {
 
 fn limits() -> Limits {
     let soon = Duration::from_millis(200);
-    Limits { connections: 2, body_bytes: 100, head_time: soon, body_time: soon, answer_time: soon }
+    Limits {
+        connections: 2,
+        body_bytes: 100,
+        head_time: soon,
+        body_time: soon,
+        answer_time: soon,
+        ..Limits::default()
+    }
 }
 
 async fn say(server: &Server, text: &str) -> String {
@@ -72,11 +81,15 @@ async fn say(server: &Server, text: &str) -> String {
 }
 
 fn run(test: impl AsyncFnOnce(Server)) {
+    run_with(limits(), &Acceptor::default(), test);
+}
+
+fn run_with(limits: Limits, tls: &Acceptor, test: impl AsyncFnOnce(Server)) {
     let rt = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     tokio::task::LocalSet::new().block_on(&rt, async {
         let any = ([127, 0, 0, 1], 0).into();
         let is_file = |r: &http_core::Request| r.path.starts_with("/file");
-        test(Server::listen(any, "identity", limits(), is_file, mirror()).await.unwrap()).await;
+        test(Server::listen(any, "identity", limits, is_file, mirror(), tls).await.unwrap()).await;
     });
 }
 
@@ -165,5 +178,70 @@ fn a_file_has_no_bound_and_is_never_held_whole() {
             said.contains("content-length: 1099511627776"),
             "the client sees that it is not whole: {said}"
         );
+    });
+}
+
+fn with_certificate() -> (Acceptor, Fingerprint) {
+    let now = tls::now();
+    let (tls, cas) = (Acceptor::default(), authority::create(now).unwrap());
+    tls.serve(&authority::issue(&cas.api, &[INTERNAL_NAME.into()], now).unwrap(), None).unwrap();
+    (tls, cas.fingerprint)
+}
+
+fn client(server: &Server) -> Client {
+    Client::new(&format!("http://{}", server.addr()), Duration::from_secs(20)).unwrap()
+}
+
+#[test]
+fn one_port_serves_both_and_then_refuses_plain_requests_on_old_connections_too() {
+    let (tls, ca) = with_certificate();
+    run_with(Limits::default(), &tls, async |server| {
+        let (plain, secure) = (client(&server), client(&server).pinned(ca.clone()));
+        for (client, scheme, offer) in [(&plain, "http", Some(ca.to_string())), (&secure, "https", None)] {
+            let answer = client.ask("GET", "/", &[], Bytes::new()).await.unwrap();
+            let body: serde_json::Value = serde_json::from_slice(&answer.body).unwrap();
+            assert_eq!(body["host"], format!("{scheme}://{}", server.addr()));
+            assert_eq!(answer.header(OFFER_HEADER), offer.as_deref());
+        }
+        let mut old = TcpStream::connect(server.addr()).await.unwrap();
+        old.write_all(b"HEAD / HTTP/1.1\r\nhost: h\r\n\r\n").await.unwrap();
+        old.read_u8().await.unwrap();
+        tls.refuse_plain(true);
+        old.write_all(b"GET / HTTP/1.1\r\nhost: h\r\nx-forwarded-proto: https\r\n\r\n").await.unwrap();
+        let mut said = String::new();
+        old.read_to_string(&mut said).await.unwrap();
+        assert!(said.contains("HTTP/1.1 400 ") && said.contains("Use https://"), "{said}");
+        let file = Bytes::from("0123456789abcdef".repeat(100_000));
+        assert!(secure.ask("PUT", "/file", &[], file.clone()).await.unwrap().body == file);
+    });
+}
+
+#[test]
+fn a_stalled_handshake_loses_its_place() {
+    let (tls, _) = with_certificate();
+    run_with(limits(), &tls, async |server| {
+        // A record that never ends, and one that is no handshake.
+        for begun in ["\x16\x03\x01\x02\x00", "\x16 is no TLS", ""] {
+            assert!(!say(&server, begun).await.contains("HTTP"));
+        }
+    });
+}
+
+#[test]
+fn agents_wait_apart_from_other_clients_and_a_tls_client_keeps_its_connection() {
+    let (tls, ca) = with_certificate();
+    let is_agents = |r: &http_core::Request| r.path.starts_with("/agent");
+    run_with(Limits { connections: 1, is_agents, ..Limits::default() }, &tls, async |server| {
+        let mut waiting = Vec::new();
+        for _ in 0..3 {
+            let mut agent = TcpStream::connect(server.addr()).await.unwrap();
+            agent.write_all(b"GET /agent/hangs HTTP/1.1\r\nhost: h\r\n\r\n").await.unwrap();
+            waiting.push(agent);
+        }
+        // A second connection would wait for the first one's permit.
+        let secure = client(&server).pinned(ca);
+        for _ in 0..3 {
+            assert_eq!(secure.ask("GET", "/", &[], Bytes::new()).await.unwrap().status, 201);
+        }
     });
 }

@@ -1,0 +1,173 @@
+//! [`Acceptor`]: the server's side of TLS. A connection's first byte tells TLS from plain HTTP.
+//!
+//! Handshakes and encryption run on threads of their own, and the server reads and writes a pipe. So they
+//! never hold up the thread that has the state machine.
+
+use crate::x509::Fields;
+use crate::{INTERNAL_NAME, PROVIDER, pem};
+use rustls::ServerConfig;
+use rustls::client::verify_server_name;
+use rustls::pki_types::ServerName;
+use rustls::server::{ClientHello, ParsedCertificate, ResolvesServerCert};
+use rustls::sign::CertifiedKey;
+use std::cell::RefCell;
+use std::io;
+use std::net::IpAddr;
+use std::rc::Rc;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+use tls_core::{Fingerprint, Identity};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, DuplexStream, copy, split};
+use tokio::net::TcpStream;
+use tokio::runtime::Runtime;
+use tokio::time::timeout;
+use tokio_rustls::TlsAcceptor;
+
+/// The text of the refusal of plain HTTP.
+pub const PLAIN_REFUSED: &str = "This port speaks TLS, and the request came as plain HTTP. Use https://.";
+/// The type of a TLS record with a handshake. No HTTP method begins with it.
+const HANDSHAKE: u8 = 22;
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Bytes that may wait in each direction between a TLS thread and the server.
+const PIPE_BYTES: usize = 64 << 10;
+const THREADS_MAX: usize = 4;
+
+/// A connection's bytes.
+pub trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
+impl<T: AsyncRead + AsyncWrite + Unpin + Send> Stream for T {}
+
+/// An accepted connection.
+pub struct Connection {
+    /// Its plain text. It ends without a byte if the handshake fails.
+    pub stream: Box<dyn Stream>,
+    /// It is encrypted.
+    pub is_tls: bool,
+}
+
+/// The TLS settings of some listeners; clones share them. It begins with plain HTTP only.
+#[derive(Clone, Debug, Default)]
+pub struct Acceptor(Rc<RefCell<Settings>>);
+
+#[derive(Debug, Default)]
+struct Settings {
+    config: Option<Arc<ServerConfig>>,
+    ca: Option<Fingerprint>,
+    refuses_plain: bool,
+}
+
+impl Acceptor {
+    /// Serves new connections with these certificates. `operators` is for clients that ask for one of its
+    /// names, and `own` for all others. After an error the old ones go on serving.
+    pub fn serve(&self, own: &Identity, operators: Option<&Identity>) -> anyhow::Result<()> {
+        let (own, operators) = (pem::certified_key(own)?, operators.map(pem::certified_key).transpose()?);
+        let ca = own.cert.last().map(|ca| Fingerprint::of(ca));
+        let names = operators.as_ref().and_then(|o| Fields::parse(&o.cert[0]).ok()).map(|f| f.names);
+        let has_address = names.iter().flatten().any(|name| name.parse::<IpAddr>().is_ok());
+        let mut config = ServerConfig::builder_with_provider(PROVIDER.clone())
+            .with_safe_default_protocol_versions()?
+            .with_no_client_auth()
+            .with_cert_resolver(Arc::new(Certificates { own, operators, has_address }));
+        config.alpn_protocols = vec![b"http/1.1".to_vec(), b"http/1.0".to_vec()];
+        let mut settings = self.0.borrow_mut();
+        (settings.config, settings.ca) = (Some(Arc::new(config)), ca);
+        Ok(())
+    }
+
+    /// Sets what [`Acceptor::refuses_plain`] says.
+    pub fn refuse_plain(&self, refuses: bool) {
+        self.0.borrow_mut().refuses_plain = refuses;
+    }
+
+    /// True if plain requests get [`PLAIN_REFUSED`]. Servers ask at each request, since a connection may be
+    /// older than the setting.
+    pub fn refuses_plain(&self) -> bool {
+        self.0.borrow().refuses_plain
+    }
+
+    /// The CA of the own certificate.
+    pub fn ca(&self) -> Option<Fingerprint> {
+        self.0.borrow().ca.clone()
+    }
+
+    /// Waits for the client's first byte. A TLS thread keeps `permit` for as long as it has the socket, so
+    /// the caller's limit of connections also bounds the handshakes.
+    pub async fn accept(&self, tcp: TcpStream, permit: impl Send + 'static) -> io::Result<Connection> {
+        let mut first = [0];
+        tcp.peek(&mut first).await?;
+        let config = self.0.borrow().config.clone();
+        let Some(config) = config.filter(|_| first == [HANDSHAKE]) else {
+            return Ok(Connection { stream: Box::new(tcp), is_tls: false });
+        };
+        let (tcp, (stream, pipe)) = (tcp.into_std()?, tokio::io::duplex(PIPE_BYTES));
+        threads()?.spawn(async move {
+            if let Err(e) = relay(config, tcp, pipe).await {
+                tracing::debug!("a TLS connection ended: {e}");
+            }
+            drop(permit);
+        });
+        Ok(Connection { stream: Box::new(stream), is_tls: true })
+    }
+}
+
+/// Half of the processors, from the first TLS connection on.
+fn threads() -> io::Result<&'static Runtime> {
+    static THREADS: OnceLock<Runtime> = OnceLock::new();
+    if let Some(threads) = THREADS.get() {
+        return Ok(threads);
+    }
+    let count = std::thread::available_parallelism().map_or(1, |n| n.get().div_ceil(2)).min(THREADS_MAX);
+    let mut builder = tokio::runtime::Builder::new_multi_thread();
+    if let Err(spare) = THREADS.set(builder.worker_threads(count).thread_name("tls").enable_all().build()?) {
+        spare.shutdown_background();
+    }
+    threads()
+}
+
+/// Shakes hands, and carries bytes until the server closes its end of the pipe.
+async fn relay(config: Arc<ServerConfig>, tcp: std::net::TcpStream, pipe: DuplexStream) -> io::Result<()> {
+    let handshake = TlsAcceptor::from(config).accept(TcpStream::from_std(tcp)?);
+    let (mut from_server, mut to_server) = split(pipe);
+    let (mut from_client, mut to_client) = tokio::select! {
+        done = timeout(HANDSHAKE_TIMEOUT, handshake) => split(done??),
+        // The server sends nothing before a request, so it has given the connection up.
+        _ = from_server.read_u8() => return Ok(()),
+    };
+    let requests = async {
+        drop(copy(&mut from_client, &mut to_server).await);
+        drop(to_server.shutdown().await);
+        // The last response may still be in the pipe.
+        std::future::pending().await
+    };
+    let responses = async {
+        copy(&mut from_server, &mut to_client).await?;
+        to_client.shutdown().await
+    };
+    tokio::select! {
+        end = responses => end,
+        never = requests => never,
+    }
+}
+
+#[derive(Debug)]
+struct Certificates {
+    own: Arc<CertifiedKey>,
+    operators: Option<Arc<CertifiedKey>>,
+    /// The operator's certificate names an IP address.
+    has_address: bool,
+}
+
+impl ResolvesServerCert for Certificates {
+    fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
+        let fits = |operators: &&Arc<CertifiedKey>| match hello.server_name() {
+            // A client that connects to an address sends no name.
+            None => self.has_address,
+            Some(INTERNAL_NAME) => false,
+            Some(name) => match (ParsedCertificate::try_from(&operators.cert[0]), ServerName::try_from(name))
+            {
+                (Ok(leaf), Ok(name)) => verify_server_name(&leaf, &name).is_ok(),
+                _ => false,
+            },
+        };
+        Some(self.operators.as_ref().filter(fits).unwrap_or(&self.own).clone())
+    }
+}

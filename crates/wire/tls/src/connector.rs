@@ -1,0 +1,83 @@
+//! [`Connector`]: the client's side of TLS. It trusts one CA, which it knows by its fingerprint.
+
+use crate::{INTERNAL_NAME, PROVIDER, Stream};
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
+use rustls::crypto::{verify_tls12_signature, verify_tls13_signature};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::server::ParsedCertificate;
+use rustls::{ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
+use std::io;
+use std::sync::Arc;
+use tls_core::Fingerprint;
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+
+/// Makes TLS 1.3 connections to the members of one cloud. Its clones share their sessions.
+#[derive(Clone, Debug)]
+pub struct Connector(Arc<ClientConfig>);
+
+impl Connector {
+    /// For the cloud that has this CA.
+    pub fn new(ca: Fingerprint) -> Connector {
+        let config = ClientConfig::builder_with_provider(PROVIDER.clone())
+            .with_protocol_versions(&[&rustls::version::TLS13])
+            .expect("the provider has TLS 1.3");
+        let config = config.dangerous().with_custom_certificate_verifier(Arc::new(PinnedCa(ca)));
+        Connector(Arc::new(config.with_no_client_auth()))
+    }
+
+    /// Shakes hands.
+    pub async fn connect(&self, tcp: TcpStream) -> io::Result<Box<dyn Stream>> {
+        let name = ServerName::try_from(INTERNAL_NAME).map_err(io::Error::other)?;
+        Ok(Box::new(TlsConnector::from(self.0.clone()).connect(name, tcp).await?))
+    }
+}
+
+/// Finds the root in the server's chain by its fingerprint, and then verifies as usual.
+#[derive(Debug)]
+struct PinnedCa(Fingerprint);
+
+impl ServerCertVerifier for PinnedCa {
+    fn verify_server_cert(
+        &self,
+        leaf: &CertificateDer<'_>,
+        chain: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
+        _ocsp: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        let Some(ca) = chain.iter().find(|c| Fingerprint::of(c) == self.0) else {
+            return Err(Error::General(format!("the server does not have the pinned CA {}", self.0)));
+        };
+        let mut roots = RootCertStore::empty();
+        roots.add(ca.clone())?;
+        let (leaf, algorithms) =
+            (ParsedCertificate::try_from(leaf)?, PROVIDER.signature_verification_algorithms);
+        verify_server_cert_signed_by_trust_anchor(&leaf, &roots, &[], now, algorithms.all)?;
+        verify_server_name(&leaf, name)?;
+        Ok(ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        leaf: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        verify_tls12_signature(message, leaf, signature, &PROVIDER.signature_verification_algorithms)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        leaf: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        verify_tls13_signature(message, leaf, signature, &PROVIDER.signature_verification_algorithms)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        PROVIDER.signature_verification_algorithms.supported_schemes()
+    }
+}

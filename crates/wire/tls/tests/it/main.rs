@@ -1,0 +1,9 @@
+//! Certificates, connections on loopback, and the clients' files.
+
+mod client_files;
+mod connections;
+mod pem;
+
+use tls::now;
+
+const DAY: i64 = 86_400;
