@@ -46,7 +46,12 @@ class Source:
 
 def routes(source: Source) -> Iterator[str]:
     route = re.compile(r'\b(?:(read|get|post|put|delete)\(|(Get|Post|Put|Patch|Delete),)\s*"(/[^"]*)"')
-    for path, text in source.files("cloud-core").items():
+    # A service is a crate; in earlier releases it is a folder of cloud-core.
+    files = source.files("cloud-core")
+    for crate in source.crates:
+        if crate.startswith("cloud-"):
+            files |= {f"{crate.removeprefix('cloud-')}/{path}": text for path, text in source.files(crate).items()}
+    for path, text in files.items():
         service, _, name = path.partition("/")
         if name == "routes.rs":
             for helper, method, pattern in route.findall(text.partition("pub const ROUTES")[2]):

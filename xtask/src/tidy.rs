@@ -40,11 +40,11 @@ const RINGS: &[(u8, &[&str])] = &[
             "http-core",
             "tls-core",
             "hostnet-core",
-            "cloud-core",
             "agent-core",
             "deploy-core",
         ],
     ),
+    (2, CLOUD),
     (
         3,
         &[
@@ -74,6 +74,18 @@ const RINGS: &[(u8, &[&str])] = &[
             "xtask",
         ],
     ),
+];
+
+/// The cloud's pure crates; each may depend only on those before it.
+const CLOUD: &[&str] = &[
+    "cloud-state",
+    "cloud-identity",
+    "cloud-image",
+    "cloud-volume",
+    "cloud-network",
+    "cloud-compute",
+    "cloud-placement",
+    "cloud-core",
 ];
 
 /// What rings 1 and 2 may not mention, and why.
@@ -153,6 +165,9 @@ fn check_manifests(packages: &[Package], problems: &mut Vec<String>) {
                 && dep_ring > ring
             {
                 problems.push(format!("{name} (ring {ring}) depends outward on {dep} (ring {dep_ring})"));
+            }
+            if CLOUD.iter().skip_while(|c| *c != name).any(|later| later == dep) {
+                problems.push(format!("{name} depends on {dep}, which comes later among the cloud's crates"));
             }
             if ring <= 2
                 && matches!(dep.as_str(), "tokio" | "rustix" | "socket2" | "redb" | "anyhow" | "getrandom")
@@ -370,6 +385,23 @@ mod tests {
         let mut problems = Vec::new();
         check_manifests(&packages, &mut problems);
         assert_eq!(problems, ["pg (ring 2) depends outward on net (ring 3)"]);
+    }
+
+    #[test]
+    fn a_call_to_a_later_service_is_seen() {
+        let mut packages = workspace::packages().unwrap();
+        packages
+            .iter_mut()
+            .find(|p| p.name == "cloud-image")
+            .unwrap()
+            .dependencies
+            .push("cloud-network".into());
+        let mut problems = Vec::new();
+        check_manifests(&packages, &mut problems);
+        assert_eq!(
+            problems,
+            ["cloud-image depends on cloud-network, which comes later among the cloud's crates"]
+        );
     }
 
     #[test]

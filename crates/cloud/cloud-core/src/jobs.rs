@@ -1,15 +1,10 @@
-//! [`Job`]: work outside of the state that a record wants: in RBD, say. [`Jobs`]: the leader's list of it.
-//!
-//! A record that is not as it should be says so by its state. Its service gives the order that leads on
-//! ([`crate::Service::jobs`]), and takes the result into the tables ([`crate::Service::finished`]). Nothing
-//! of the list is replicated: the next leader finds the same records, and orders the same. So each order can
-//! be carried out twice.
+//! [`Jobs`]: the leader's list of work outside of the state ([`cloud_state::jobs`]).
 //!
 //! Invariant: a record has one order at a time. When it wants another one, the first is told to end, and the
 //! next begins when it has ended: a volume that is deleted while it is made would else be made behind its
 //! deletion.
 
-use crate::{compute, image, volume};
+pub use cloud_state::jobs::{Job, Order, Outcome};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use types::Utime;
@@ -19,48 +14,6 @@ const AT_ONCE: usize = 64;
 /// Behind a failure an order waits so long, and twice as long behind the next one.
 const WAIT: Duration = Duration::from_secs(1);
 const WAIT_MAX: Duration = Duration::from_secs(60);
-
-/// An order. Each service has a kind of its own.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Order {
-    /// Of compute: disks that go with servers.
-    Disks(compute::DiskOrder),
-    /// Of the image service.
-    Image(image::Order),
-    /// Of the volume service.
-    Volume(volume::Order),
-    /// Nothing; tests of the list need no service.
-    #[cfg(test)]
-    Test(u32),
-}
-
-/// The result of an order that was carried out.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Outcome {
-    /// There is nothing to say of it.
-    Done,
-    /// A file was stored; this is in it.
-    Stored(image::Content),
-    /// Nothing is wrong, and there is nothing to tell yet. The same is wanted again after this time.
-    Later(Duration),
-    /// It did not work. The reason is for the record, where users see it; `again` when it can come right by
-    /// itself.
-    Failed {
-        /// The reason, as a sentence.
-        why: String,
-        /// The same order may work later.
-        again: bool,
-    },
-}
-
-/// See the module's documentation.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Job {
-    /// The record that wants it: `volume/<id>`. It has one order at a time.
-    pub key: String,
-    /// The order.
-    pub order: Order,
-}
 
 /// A change of what is carried out.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -180,8 +133,11 @@ fn end(r: &mut Running, turns: &mut Vec<Turn>) {
 mod tests {
     use super::*;
 
+    fn order(n: u32) -> Order {
+        Order::Image(cloud_state::image::Order::Delete { image: n.to_string() })
+    }
     fn job(key: &str, n: u32) -> Job {
-        Job { key: key.into(), order: Order::Test(n) }
+        Job { key: key.into(), order: order(n) }
     }
     fn at(seconds: u32) -> Utime {
         Utime::from_secs(seconds)
@@ -190,7 +146,7 @@ mod tests {
     #[test]
     fn an_order_runs_once_until_its_result_is_committed() {
         let mut jobs = Jobs::default();
-        assert_eq!(jobs.update(at(1), [job("a", 1)]), [Turn::Begin(1, Order::Test(1))]);
+        assert_eq!(jobs.update(at(1), [job("a", 1)]), [Turn::Begin(1, order(1))]);
         assert_eq!(jobs.update(at(2), [job("a", 1)]), []);
         assert_eq!(jobs.done(at(3), 1, &Outcome::Done), Some(job("a", 1)));
         assert_eq!(jobs.done(at(3), 1, &Outcome::Done), None);
@@ -198,11 +154,11 @@ mod tests {
         jobs.proposed();
         assert_eq!(jobs.update(at(3), [job("a", 1)]), []);
         jobs.committed();
-        assert_eq!(jobs.update(at(4), [job("a", 2)]), [Turn::Begin(2, Order::Test(2))]);
+        assert_eq!(jobs.update(at(4), [job("a", 2)]), [Turn::Begin(2, order(2))]);
         assert_eq!(jobs.update(at(4), [job("a", 3)]), [Turn::End(2)]);
         assert_eq!(jobs.update(at(4), [job("a", 3)]), [], "the first has not ended yet");
         assert_eq!(jobs.done(at(5), 2, &Outcome::Done), None, "nobody wants to know");
-        assert_eq!(jobs.update(at(5), [job("a", 3)]), [Turn::Begin(3, Order::Test(3))]);
+        assert_eq!(jobs.update(at(5), [job("a", 3)]), [Turn::Begin(3, order(3))]);
         assert_eq!(jobs.update(at(5), []), [Turn::End(3)]);
         assert_eq!(jobs.done(at(5), 3, &Outcome::Done), None);
     }

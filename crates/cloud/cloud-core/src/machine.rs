@@ -7,21 +7,15 @@
 //!   that loses the leader asks the next one the same again; whoever leads then finds the answer, or makes
 //!   the change for the first time.
 
-use crate::compute;
-use crate::conditions;
-use crate::ctx::{Ctx, Halt};
-use crate::here::{Ceph, Here, Options};
-use crate::identity;
 use crate::jobs::{self, Jobs, Turn};
-use crate::rights;
-use crate::service::{self, May, Run, Service};
-use crate::state::State;
-use crate::vault::{Vault, mac};
-use crate::volume;
 use crate::waiting::{Ask, Checks, Origin};
 use crate::wire::{Asked, Edge, Told, packed};
-use crate::work::{Done, Work};
+use crate::{compute, conditions, identity, service, volume};
 use bytes::Bytes;
+use cloud_state::identity::{Caller, authenticate};
+use cloud_state::service::{May, Run};
+use cloud_state::vault::{Vault, mac};
+use cloud_state::{Ceph, Ctx, Done, Halt, Here, Options, Service, State, Work, rights};
 use http_core::{Answer, Fault, Form, Found, Method, Request, find};
 use levels::{CloudLevel, Level};
 use messages::Payload;
@@ -172,7 +166,7 @@ impl Cloud {
     /// The keys of a new cloud's store.
     pub fn first(secret: &[u8; 32], first: &identity::First) -> Stored {
         let mut state = State::default();
-        identity::begin(&mut state.identity, first);
+        identity::begin(&mut state.identity, first, service::SERVICES);
         volume::begin(&mut state.volume, first.now.into(), &first.dice);
         let mut batch = Batch::default();
         state.stage(&Vault::new(secret), &mut batch);
@@ -329,7 +323,7 @@ impl Cloud {
             return Ok(Outcome::Answer(answer));
         }
         if let May::Rule(rule, target) = route.entry.may {
-            let caller = identity::authenticate(&ctx, &self.state)?;
+            let caller = authenticate(&ctx, &self.state)?;
             if !caller.may_call(&self.state, service.kind, request.method, path) {
                 return Err(Fault::unauthorized().into());
             }
@@ -359,9 +353,8 @@ impl Cloud {
             Run::Change(_) if !self.quorum.leads => Ok(Outcome::Forward),
             Run::Change(change) => {
                 // (The same user may ask the same for another project, or with fewer rights.)
-                let of = |c: &identity::Caller| {
-                    format!("{} {:?} {:?}", c.token.user, c.token.scope, c.token.credential)
-                };
+                let of =
+                    |c: &Caller| format!("{} {:?} {:?}", c.token.user, c.token.scope, c.token.credential);
                 let asked = asked(request, ctx.caller.as_ref().map(of).as_deref());
                 if let Some(answer) = self.remembered(&asked) {
                     return Ok(Outcome::Answer(answer));

@@ -1,8 +1,7 @@
-//! [`SERVICES`]: the services of this cloud. Their parts are in `entry`.
-
-pub use crate::entry::{Entry, May, Run, Service, change, no_jobs, none_finished, read};
+//! [`SERVICES`]: the services of this cloud.
 
 use crate::{compute, identity, image, network, placement, volume};
+use cloud_state::Service;
 use http_core::Request;
 
 /// All services of this cloud.

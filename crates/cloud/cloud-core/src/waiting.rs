@@ -1,6 +1,6 @@
 //! [`Ask`]: a request in the machine's hands. [`Checks`]: those that wait for work on a password.
 
-use crate::work::{Done, Work};
+use cloud_state::{Done, Work};
 use http_core::Request;
 use replica::{SessionId, Waits};
 use std::collections::BTreeMap;
@@ -88,7 +88,7 @@ impl Checks {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::work::Password;
+    use cloud_state::Password;
     use http_core::Method;
 
     fn ask(n: u64) -> Ask {

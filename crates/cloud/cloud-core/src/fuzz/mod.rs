@@ -4,9 +4,9 @@ mod scene;
 
 pub use scene::{Scene, of_admin, of_member};
 
-use crate::identity::{Scope, Token};
 use crate::wire::{Asked, Edge, Told};
 use bytes::Bytes;
+use cloud_state::identity::{Scope, Token};
 use http_core::{Answer, Method, Request};
 use replica::{Event, Machine};
 use scene::{NOW, cloud};

@@ -5,15 +5,14 @@
 //! first project or of the administrator, and `^name` that of the same thing of the second project.
 
 use crate::compute::DiskOrder;
-use crate::here::{Ceph, Options};
 use crate::identity::First;
 use crate::image::{self, Content, Flow};
 use crate::jobs::{Order, Outcome, Turn};
 use crate::machine::{Cloud, CloudEffect, CloudEvent};
-use crate::service::{May, SERVICES};
-use crate::state::State;
+use crate::service::SERVICES;
 use crate::volume;
-use crate::work::{Done, Work};
+use cloud_state::service::May;
+use cloud_state::{Ceph, Done, Options, State, Work};
 use host_state::{Seen, Told, Wanted};
 use http_core::{Answer, Found, Method, Request, find};
 use replica::{Effect, Event, Machine, QuorumInfo, Stored};

@@ -1,0 +1,297 @@
+//! Hosts' agents: each proves itself with a secret of its own, waits for all that its host should have, and
+//! tells what the hypervisor says.
+//!
+//! The paths are loligo's own. A host learns committed state only, from any member. Its news go to the
+//! leader, and into the log if it is news.
+
+use crate::{guest, others, place, tasks};
+use cloud_state::compute::{Host, Leftover, Life, Plug, Server, Step};
+use cloud_state::vault::mac;
+use cloud_state::{Ctx, Halt, Reply, State, When};
+use host_state::{Guest, Power, Seen, Storage, Told, Wanted};
+use http_core::{Answer, Fault, Fields};
+use levels::Level;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use subtle::ConstantTimeEq;
+
+fn hash(secret: &str) -> String {
+    mac(b"agent", &[secret.as_bytes()]).iter().map(|b| format!("{b:02x}")).collect()
+}
+
+/// `POST /agents`: an administrator lets a host in, or gives it a new secret. It is told this once.
+pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let body = Fields::body(ctx.request, "agent")?;
+    let name = Fields(&body).need_text("host", 1..=255)?.to_owned();
+    let is_name = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
+    if !name.chars().all(is_name) {
+        return Err(Fault::bad_request("A host's name has letters, digits, dots and dashes.").into());
+    }
+    let secret: String = ctx.random().iter().map(|b| format!("{b:02x}")).collect();
+    let all = &mut state.compute;
+    let host = match all.hosts.get(&name).cloned() {
+        Some(old) => Host { secret: hash(&secret), ..old },
+        None => Host {
+            name: name.clone(),
+            uuid: ctx.new_uuid(),
+            service: ctx.new_uuid(),
+            number: all.number("host"),
+            secret: hash(&secret),
+            facts: None,
+            enabled: true,
+            disabled_reason: None,
+            forced_down: false,
+            up: false,
+            since: When::from(ctx.now),
+            generation: 0,
+        },
+    };
+    all.hosts.put(host);
+    Ok(Answer::json(201, &json!({"agent": {"host": name, "secret": secret}})))
+}
+
+/// The host that asks. Its agent must read the format level in use.
+pub fn host(ctx: &Ctx<'_>, state: &State) -> Result<Host, Fault> {
+    let secret = hash(ctx.request.header("x-auth-token").unwrap_or_default());
+    let host = state.compute.hosts.get(ctx.param("host"));
+    let host = host.filter(|h| h.secret.as_bytes().ct_eq(secret.as_bytes()).into());
+    let host = host.ok_or_else(Fault::unauthorized)?;
+    let (level, reads) = (state.level(), levels::announced(ctx.request.header(levels::HEADER)));
+    if reads < level.number() {
+        return Err(Fault::conflict(format!(
+            "Format level {level} is in use, and this agent reads up to level {reads}. Start it with the new \
+             program."
+        )));
+    }
+    // A request that has waited may be one of a process that has been rolled back since.
+    if ctx.is_new {
+        ctx.here.announced.hear_agent(&host.name, reads);
+    }
+    Ok(host.clone())
+}
+
+/// The whole body.
+pub fn body<T: DeserializeOwned>(ctx: &Ctx<'_>) -> Result<T, Fault> {
+    serde_json::from_slice(&ctx.request.body).map_err(|e| Fault::bad_request(format!("The body: {e}")))
+}
+
+/// A server as its host should have it.
+pub fn wanted(state: &State, s: &Server) -> host_state::Server {
+    let named = |id: &str, name: Option<&String>| (id.to_owned(), name.cloned().unwrap_or_default());
+    let identity = &state.identity;
+    let (hardware, disks) = crate::hardware::host_disks(state, s);
+    let zone = s.host.as_deref().map_or_else(|| place::ZONE.to_owned(), |h| place::zone(&state.compute, h));
+    host_state::Server {
+        id: s.id.clone(),
+        number: s.number,
+        wish: s.wish.number,
+        power: s.wish.power,
+        start: s.wish.start,
+        started: s.started,
+        hard: s.wish.hard,
+        vcpus: s.size.vcpus,
+        memory_mib: s.size.ram_mib,
+        hardware,
+        disks,
+        ports: others::ports(state, s),
+        guest: Guest {
+            name: s.name.clone(),
+            hostname: s.hostname.clone(),
+            project: named(&s.project, identity.projects.get(&s.project).map(|p| &p.name)),
+            user: named(&s.user, identity.users.get(&s.user).map(|u| &u.name)),
+            flavor: s.size.name.clone(),
+            image: s.image.clone(),
+            created: s.created.micros().split('.').next().unwrap_or_default().replace('T', " "),
+            zone,
+            launch_index: s.launch_index,
+            key: s.key.clone(),
+            user_data: s.user_data.clone(),
+            metadata: s.metadata.clone(),
+            ..guest::metadata(state, s)
+        },
+    }
+}
+
+/// A domain that shall go, and of which nothing else is known.
+fn gone(l: &Leftover) -> host_state::Server {
+    host_state::Server {
+        id: l.server.clone(),
+        number: l.number,
+        wish: u64::MAX,
+        power: Power::Gone,
+        start: 0,
+        started: 0,
+        hard: true,
+        vcpus: 0,
+        memory_mib: 0,
+        hardware: Default::default(),
+        disks: Vec::new(),
+        ports: Vec::new(),
+        guest: Guest::default(),
+    }
+}
+
+/// The cluster that has the disks, as this member sees it now.
+fn storage(ctx: &Ctx<'_>) -> Option<Storage> {
+    let ceph = ctx.here.ceph.as_ref()?;
+    let monitors = ceph.monitors.iter().filter_map(|(host, port)| Some((host.clone(), port.parse().ok()?)));
+    Some(Storage { fsid: ceph.fsid.clone(), monitors: monitors.collect(), user: ceph.user.clone() })
+}
+
+/// A short word that changes with a value.
+fn word(value: &Value) -> String {
+    mac(b"version", &[value.to_string().as_bytes()])[..8].iter().map(|b| format!("{b:02x}")).collect()
+}
+/// Names the state of a host: it is another one whenever [`state_of`] would say something else.
+fn version(ctx: &Ctx<'_>, state: &State, host: &str) -> String {
+    let count = state.compute.stamps.get(host).map_or(0, |s| s.count);
+    let rest = ctx.here.hosts.word(host, || {
+        let wired = state.compute.servers.by(&format!("host/{host}")).filter(|s| !s.nics.is_empty());
+        let exposures: Vec<_> = wired.map(|s| others::exposure(state, s)).collect();
+        word(&json!([others::plan(state, host), storage(ctx), exposures]))
+    });
+    format!("{count}-{rest}")
+}
+
+/// All that a host should have.
+fn state_of(ctx: &Ctx<'_>, state: &State, host: &str) -> Wanted {
+    let all = &state.compute;
+    // (A server that no wish sent to the host yet is none of its business.)
+    let is_here = |s: &&Server| s.host.as_deref() == Some(host) && s.wish.number > 0;
+    let servers = all.servers.by(&format!("host/{host}")).filter(is_here).map(|s| wanted(state, s));
+    let screen = |s: &cloud_state::compute::Screen| host_state::Screen {
+        server: s.server.clone(),
+        token: s.token.clone(),
+        until: s.until.as_micros(),
+    };
+    Wanted {
+        version: version(ctx, state, host),
+        servers: servers.chain(all.leftovers.starting(&format!("{host}/")).map(gone)).collect(),
+        screens: all.screens.by(&format!("host/{host}")).map(screen).collect(),
+        storage: storage(ctx),
+        network: others::plan(state, host),
+    }
+}
+
+/// `GET /agents/{host}/state?version=X`: waits until there is another state than this one.
+pub fn state(ctx: &Ctx<'_>, state: &State) -> Reply {
+    let host = host(ctx, state)?;
+    if ctx.request.query("version") == Some(version(ctx, state, &host.name)) {
+        return Err(Halt::Wait);
+    }
+    let wanted = state_of(ctx, state, &host.name);
+    Ok(Answer::json(200, &serde_json::to_value(wanted).unwrap_or_default()))
+}
+
+/// `POST /agents/{host}/told`: what is new there. An empty one is a sign of life.
+pub fn told(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let mut host = host(ctx, state)?;
+    let told: Told = body(ctx)?;
+    ctx.here.hosts.hear(ctx.now, &host.name);
+    let now = When::from(ctx.now);
+    let (has_changed, is_back) = (told.host.is_some() && told.host != host.facts, !host.up);
+    if has_changed {
+        (host.facts, host.generation) = (told.host, host.generation + 1);
+    }
+    if is_back {
+        (host.up, host.since) = (true, now);
+    }
+    if has_changed || is_back {
+        others::host_is(state, now, &host);
+    }
+    if let Some(ports) = &told.wired {
+        others::wired(state, now, &host.name, ports);
+        cloud_network::set_faults(state, &host.name, &told.faults);
+    }
+    if state.compute.hosts.get(&host.name) != Some(&host) {
+        state.compute.hosts.put(host.clone());
+    }
+    told.servers.iter().for_each(|seen| hear(state, &host.name, now, seen));
+    Ok(Answer::empty(204))
+}
+
+/// `POST /agents/{host}/questions`: answers to the last ones; waits for the next.
+pub fn questions(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let host = host(ctx, state)?;
+    // (A request that runs again tells the same answers again: nobody waits for them any more.)
+    let replies: Vec<host_state::Reply> = body(ctx)?;
+    replies.into_iter().for_each(|r| ctx.here.hosts.answered(&host.name, r));
+    let questions = ctx.here.hosts.questions(&host.name);
+    if questions.is_empty() {
+        return Err(Halt::Wait);
+    }
+    Ok(Answer::json(200, &json!(questions)))
+}
+
+/// A device that the host does not have, though it knows for long enough that it should go.
+fn has_left(plug: Plug, id: &str, seen: &Seen) -> bool {
+    let is_there = seen.devices.iter().any(|d| d == id);
+    matches!(plug, Plug::Leaving(since) if seen.wish >= since && !is_there)
+}
+
+/// Volumes and ports follow what the host says.
+fn devices(state: &mut State, now: When, s: &mut Server, seen: &Seen) {
+    let is_there = |id: &str| seen.devices.iter().any(|d| d == id);
+    for d in s.disks.clone() {
+        let Some(volume) = d.volume() else { continue };
+        if d.plug == Plug::Coming && is_there(volume) {
+            others::plugged(state, now, &d);
+            s.disks.iter_mut().filter(|o| o.id == d.id).for_each(|o| o.plug = Plug::There);
+        } else if has_left(d.plug, volume, seen) {
+            others::detached(state, now, &d);
+            s.disks.retain(|o| o.id != d.id);
+        }
+    }
+    for n in s.nics.clone() {
+        if n.plug == Plug::Coming && is_there(&n.port) {
+            s.nics.iter_mut().filter(|o| o.port == n.port).for_each(|o| o.plug = Plug::There);
+        } else if has_left(n.plug, &n.port, seen) {
+            others::unplugged(state, now, &n);
+            s.nics.retain(|o| o.port != n.port);
+        }
+    }
+}
+
+/// A host says how one server is.
+fn hear(state: &mut State, host: &str, now: When, seen: &Seen) {
+    let leftover = format!("{host}/{}", seen.id);
+    if seen.power == Power::Gone
+        && seen.done
+        && seen.wish == u64::MAX
+        && state.compute.leftovers.remove(&leftover)
+    {
+        state.compute.touch(host);
+    }
+    let Some(mut s) = state.compute.servers.get(&seen.id).cloned() else { return };
+    if s.ended.is_some() || s.host.as_deref() != Some(host) || seen.wish > s.wish.number {
+        return;
+    }
+    devices(state, now, &mut s, seen);
+    (s.power, s.started) = (seen.power, s.started.max(seen.started));
+    let is_of_now = seen.wish == s.wish.number;
+    let waits = s.step().is_some_and(|step| matches!(step, Step::Host(_) | Step::Restart { .. }));
+    if is_of_now && seen.ended {
+        // (The guest shut down. To start it again would be against its will.)
+        (s.wish.power, s.wish.number) = (Power::Off, s.wish.number + 1);
+    }
+    let has_arrived = is_of_now && (seen.done || seen.ended);
+    if waits {
+        if has_arrived {
+            return tasks::advance(state, s, now);
+        }
+        return match seen.trouble.as_deref().filter(|_| is_of_now) {
+            None => state.compute.save(s),
+            why => tasks::trouble(state, s, now, why, seen.tries),
+        };
+    }
+    // (A host that has lost its power passes through states that nobody wished.)
+    let is_stuck = seen.tries >= tasks::TRIES && s.life != Life::Suspended;
+    if s.task.is_none() && (has_arrived || is_stuck) {
+        let life = tasks::life(s.life, seen.power);
+        // (An administrator may have said that it is in error.)
+        if s.life != Life::Error && life != s.life {
+            (s.life, s.updated) = (life, now);
+        }
+    }
+    state.compute.save(s);
+}

@@ -1,0 +1,234 @@
+//! Volumes and ports of servers that are there: `os-volume_attachments` and `os-interface`.
+
+use crate::actions::check;
+use crate::common::{check_lock, find};
+use crate::others::{self, NetWish, Nets, Origin, VolumeWish};
+use crate::{hardware, history, input};
+use cloud_state::compute::{Disk, Life, Nic, Plug, Server, Source};
+use cloud_state::{Ctx, Reply, State, When};
+use http_core::{Answer, Fault, Fields};
+use serde_json::{Value, json};
+
+const VOLUME_LIVES: &[Life] = &[
+    Life::Active,
+    Life::Paused,
+    Life::Stopped,
+    Life::Resized,
+    Life::Suspended,
+    Life::Shelved,
+    Life::ShelvedOffloaded,
+];
+const PORT_LIVES: &[Life] = &[Life::Active, Life::Paused, Life::Stopped];
+
+fn json(ctx: &Ctx<'_>, s: &Server, d: &Disk, is_new: bool) -> Option<Value> {
+    let Source::Volume { volume, attachment, dies } = &d.source else { return None };
+    let mut all = json!({"volumeId": volume, "serverId": s.id, "device": format!("/dev/{}", d.target)});
+    if !ctx.is_from(89) || is_new {
+        all["id"] = volume.as_str().into();
+    }
+    if ctx.is_from(70) {
+        all["tag"] = d.tag.clone().into();
+    }
+    if ctx.is_from(79) {
+        all["delete_on_termination"] = (*dies).into();
+    }
+    if ctx.is_from(89) && !is_new {
+        all["attachment_id"] = attachment.as_str().into();
+        all["bdm_uuid"] = d.id.as_str().into();
+    }
+    Some(all)
+}
+fn missing(volume: &str) -> Fault {
+    Fault::not_found(format!("volume_id not found: {volume}"))
+}
+
+/// `GET /servers/{server_id}/os-volume_attachments`.
+pub fn volumes(ctx: &Ctx<'_>, state: &State) -> Reply {
+    let s = find(ctx, state)?;
+    crate::query::only_keys(ctx, 75, &["limit", "offset"])?;
+    let page = crate::query::by_offset(ctx, s.disks.iter().filter_map(|d| json(ctx, s, d, false)))?;
+    Ok(Answer::json(200, &json!({"volumeAttachments": page})))
+}
+/// `GET /servers/{server_id}/os-volume_attachments/{volume_id}`.
+pub fn volume(ctx: &Ctx<'_>, state: &State) -> Reply {
+    let (s, volume) = (find(ctx, state)?, ctx.param("volume_id"));
+    let found = s.disks.iter().find(|d| d.volume() == Some(volume)).and_then(|d| json(ctx, s, d, false));
+    Ok(Answer::json(200, &json!({"volumeAttachment": found.ok_or_else(|| missing(volume))?})))
+}
+
+/// `POST /servers/{server_id}/os-volume_attachments`: the volume is the server's at once, and its host plugs
+/// it in.
+pub fn attach(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let mut s = find(ctx, state)?.clone();
+    check_lock(ctx, &s)?;
+    let body = input::body(ctx.request, "volumeAttachment")?;
+    let f = Fields(&body);
+    let mut known = vec!["volumeId", "device"];
+    known.extend(ctx.is_from(49).then_some("tag"));
+    known.extend(ctx.is_from(79).then_some("delete_on_termination"));
+    input::only(f, &known)?;
+    let id = f.need_text("volumeId", 1..=255)?;
+    if !input::is_uuid(id) {
+        return Err(input::invalid("volumeId", &id.into(), "It is not a 'uuid'").into());
+    }
+    check(&s, "attach_volume", VOLUME_LIVES)?;
+    let device = f.text("device", 0..=255)?.map(|d| d.trim_start_matches("/dev/")).filter(|d| !d.is_empty());
+    if device.is_some_and(|d| {
+        !(d.len() == 3 && (d.starts_with("vd") || d.starts_with("sd") || d.starts_with("hd")))
+    }) {
+        return Err(Fault::bad_request("The supplied device path is invalid.").into());
+    }
+    // (The guest's names follow the bus, so a wish for one is a hint, as in stock with libvirt.)
+    let target = hardware::next_target(&s)?;
+    let wish =
+        VolumeWish { origin: Origin::Volume(id.to_owned()), gib: None, name: String::new(), kind: None };
+    let (volume, attachment) = others::reserve(ctx, state, &s.id, &wish, &target)?;
+    let disk = Disk {
+        id: ctx.new_uuid(),
+        target,
+        source: Source::Volume {
+            volume,
+            attachment,
+            dies: input::flag(f, "delete_on_termination")?.unwrap_or(false),
+        },
+        tag: f.text("tag", 1..=60)?.map(str::to_owned),
+        plug: Plug::Coming,
+        grown: None,
+    };
+    hardware::check_volume(state, &s, &disk)?;
+    hardware::check_hot_plug(&s, &disk)?;
+    let shown = json(ctx, &s, &disk, true);
+    let action = history::begin(ctx, state, &s, "attach_volume");
+    history::end(state, &action, When::from(ctx.now), None);
+    s.disks.push(disk);
+    others::bind(state, When::from(ctx.now), &s);
+    s.wish.number += u64::from(s.wish.number > 0);
+    state.compute.save(s);
+    Ok(Answer::json(200, &json!({"volumeAttachment": shown})))
+}
+/// `PUT /servers/{server_id}/os-volume_attachments/{volume_id}`: whether it goes with the server, from 2.85.
+pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let (mut s, id) = (find(ctx, state)?.clone(), ctx.param("volume_id"));
+    check_lock(ctx, &s)?;
+    let body = input::body(ctx.request, "volumeAttachment")?;
+    let f = Fields(&body);
+    let new = f.need_text("volumeId", 1..=255)?;
+    let flag = input::flag(f, "delete_on_termination")?;
+    if new != id || !ctx.is_from(85) {
+        return Err(Fault::absent("a swap of volumes").into());
+    }
+    let disk = s.disks.iter_mut().find(|d| d.volume() == Some(id)).ok_or_else(|| missing(id))?;
+    if let (Source::Volume { dies, .. }, Some(flag)) = (&mut disk.source, flag) {
+        *dies = flag;
+    }
+    state.compute.save(s);
+    Ok(Answer::empty(202))
+}
+/// `DELETE /servers/{server_id}/os-volume_attachments/{volume_id}`. May be asked again while the guest keeps
+/// it.
+pub fn detach(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let (mut s, id) = (find(ctx, state)?.clone(), ctx.param("volume_id"));
+    check_lock(ctx, &s)?;
+    let Some(at) = s.disks.iter().position(|d| d.volume() == Some(id)) else {
+        return Err(missing(id).into());
+    };
+    check(&s, "detach_volume", VOLUME_LIVES)?;
+    if at == 0 {
+        return Err(Fault::forbidden("Cannot detach a root device volume").into());
+    }
+    if matches!(s.disks[at].plug, Plug::Leaving(_)) {
+        return Ok(Answer::empty(202));
+    }
+    hardware::check_hot_plug(&s, &s.disks[at])?;
+    let action = history::begin(ctx, state, &s, "detach_volume");
+    history::end(state, &action, When::from(ctx.now), None);
+    s.wish.number += 1;
+    s.disks[at].plug = Plug::Leaving(s.wish.number);
+    others::leaves(state, When::from(ctx.now), &s.disks[at]);
+    if s.host.is_none() {
+        others::detached(state, When::from(ctx.now), &s.disks[at]);
+        s.disks.remove(at);
+    }
+    state.compute.save(s);
+    Ok(Answer::empty(202))
+}
+
+/// `GET /servers/{server_id}/os-interface`.
+pub fn interfaces(ctx: &Ctx<'_>, state: &State) -> Reply {
+    let s = find(ctx, state)?;
+    let all: Value = s.nics.iter().filter_map(|n| interface_json(ctx, state, s, n)).collect();
+    Ok(Answer::json(200, &json!({"interfaceAttachments": all})))
+}
+fn interface_json(ctx: &Ctx<'_>, state: &State, s: &Server, n: &Nic) -> Option<Value> {
+    let mut one = others::interface(state, &s.id, n)?;
+    if ctx.is_from(70) {
+        one["tag"] = n.tag.clone().into();
+    }
+    Some(one)
+}
+/// `GET /servers/{server_id}/os-interface/{port_id}`.
+pub fn interface(ctx: &Ctx<'_>, state: &State) -> Reply {
+    let (s, id) = (find(ctx, state)?, ctx.param("port_id"));
+    let found = s.nics.iter().find(|n| n.port == id).and_then(|n| interface_json(ctx, state, s, n));
+    let found = found.ok_or_else(|| Fault::not_found(format!("Port id {id} could not be found.")))?;
+    Ok(Answer::json(200, &json!({"interfaceAttachment": found})))
+}
+/// `POST /servers/{server_id}/os-interface`.
+pub fn plug(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let mut s = find(ctx, state)?.clone();
+    check_lock(ctx, &s)?;
+    let body = match Fields::whole(ctx.request)?.contains_key("interfaceAttachment") {
+        true => input::body(ctx.request, "interfaceAttachment")?,
+        false => serde_json::Map::new(),
+    };
+    let f = Fields(&body);
+    let text = |name| Ok::<_, Fault>(f.text(name, 1..=255)?.map(str::to_owned));
+    let (network, port) = (text("net_id")?, text("port_id")?);
+    if network.is_some() && port.is_some() {
+        return Err(Fault::bad_request("Must not input both network_id and port_id").into());
+    }
+    check(&s, "attach_interface", PORT_LIVES)?;
+    let fixed = f.list("fixed_ips", 1)?.unwrap_or_default().first();
+    let wish = NetWish {
+        fixed_ip: fixed.and_then(|i| i["ip_address"].as_str()).map(str::to_owned),
+        tag: if ctx.is_from(49) { text("tag")? } else { None },
+        network,
+        port,
+    };
+    if wish.fixed_ip.is_some() && wish.network.is_none() {
+        return Err(Fault::bad_request("Must input network_id when request IP address").into());
+    }
+    let nets = match wish.network.is_none() && wish.port.is_none() {
+        true => Nets::Auto,
+        false => Nets::These(vec![wish]),
+    };
+    let new = others::ports_for(ctx, state, &s, &nets, &[])?;
+    let Some(nic) = new.into_iter().next() else {
+        return Err(Fault::bad_request("No network is there that the server could get.").into());
+    };
+    let shown = interface_json(ctx, state, &s, &nic);
+    let action = history::begin(ctx, state, &s, "attach_interface");
+    history::end(state, &action, When::from(ctx.now), None);
+    s.nics.push(nic);
+    others::bind(state, When::from(ctx.now), &s);
+    s.wish.number += 1;
+    state.compute.save(s);
+    Ok(Answer::json(200, &json!({"interfaceAttachment": shown})))
+}
+/// `DELETE /servers/{server_id}/os-interface/{port_id}`.
+pub fn unplug(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let (mut s, id) = (find(ctx, state)?.clone(), ctx.param("port_id"));
+    check_lock(ctx, &s)?;
+    check(&s, "detach_interface", PORT_LIVES)?;
+    let Some(at) = s.nics.iter().position(|n| n.port == id) else {
+        return Err(Fault::not_found(format!("Port {id} is not attached")).into());
+    };
+    if !matches!(s.nics[at].plug, Plug::Leaving(_)) {
+        let action = history::begin(ctx, state, &s, "detach_interface");
+        history::end(state, &action, When::from(ctx.now), None);
+        s.wish.number += 1;
+        s.nics[at].plug = Plug::Leaving(s.wish.number);
+        state.compute.save(s);
+    }
+    Ok(Answer::empty(202))
+}

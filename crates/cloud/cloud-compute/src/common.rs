@@ -1,0 +1,49 @@
+//! Functions that most files of this folder need: the server that a path names, links, questions to hosts.
+
+use cloud_state::compute::{Heard, Server};
+use cloud_state::{Ctx, Halt, State};
+use host_state::About;
+use http_core::Fault;
+use serde_json::{Value, json};
+use sha2::{Digest, Sha224};
+
+/// The server that the path names. One of another project is not there, but for administrators.
+pub fn find<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<&'s Server, Fault> {
+    let (id, caller) = (ctx.param("server_id"), ctx.caller());
+    let is_admin = caller.has("admin");
+    let sees = |s: &&Server| s.ended.is_none() && (is_admin || caller.project() == Some(&s.project));
+    let found = state.compute.servers.get(id).filter(sees);
+    found.ok_or_else(|| Fault::not_found(format!("Instance {id} could not be found.")))
+}
+
+/// Refuses a change of a locked server. Administrators pass.
+pub fn check_lock(ctx: &Ctx<'_>, s: &Server) -> Result<(), Fault> {
+    if s.locked && !ctx.caller().has("admin") {
+        return Err(Fault::conflict(format!("Instance {} is locked", s.id)));
+    }
+    Ok(())
+}
+
+/// Tells users which of their servers share a host, and nothing else about it.
+pub fn host_id(project: &str, host: Option<&str>) -> String {
+    let Some(host) = host else { return String::new() };
+    Sha224::digest(format!("{project}{host}")).iter().map(|b| format!("{b:02x}")).collect()
+}
+
+/// Both links of a thing.
+pub fn links(ctx: &Ctx<'_>, things: &str, id: &str) -> Value {
+    json!([
+        {"rel": "self", "href": format!("{}/v2.1/{things}/{id}", ctx.root)},
+        {"rel": "bookmark", "href": format!("{}/{things}/{id}", ctx.root)},
+    ])
+}
+
+/// Asks a host something about a server. The request waits until there is an answer.
+pub fn ask(ctx: &Ctx<'_>, host: &str, server: &str, about: About) -> Result<Value, Halt> {
+    let id = u64::from_le_bytes(ctx.request.dice[..8].try_into().unwrap_or_default());
+    match ctx.here.hosts.ask(ctx.now, id, host, server, about) {
+        Heard::Said(said) => said.map_err(|why| Fault::conflict(why).into()),
+        Heard::NotYet => Err(Halt::Wait),
+        Heard::Nothing => Err(Fault::busy(format!("Host {host} does not answer.")).into()),
+    }
+}

@@ -1,0 +1,490 @@
+//! `POST /servers`: one change has the servers, their volumes and ports, the hosts that they go to, and the
+//! quota.
+
+use crate::common::links;
+use crate::mapping::{self, Mapping, Place};
+use crate::others::{self, Image, NetWish, Nets, Origin, VolumeWish};
+use crate::place::{Need, place};
+use crate::tasks::{self, Steps};
+use crate::{flavors, formats, guest, history, hypervisors, input, quotas};
+use cloud_state::compute::{
+    Disk, DiskOrder, KeyPair, Life, NewDisk, Plug, Server, Size, Source, Step, Trouble, Wish,
+};
+use cloud_state::{Ctx, Halt, Reply, State, When};
+use host_state::{Key, Power};
+use http_core::{Answer, Fault, Fields};
+use serde_json::{Map, Value, json};
+
+const GIB: u64 = 1 << 30;
+/// Servers that one request may make.
+const COUNT_MAX: u64 = 1000;
+
+/// Fields of all versions, and those that came later.
+const FIELDS: &[&str] = &[
+    "name",
+    "imageRef",
+    "flavorRef",
+    "adminPass",
+    "metadata",
+    "networks",
+    "OS-DCF:diskConfig",
+    "accessIPv4",
+    "accessIPv6",
+    "availability_zone",
+    "block_device_mapping",
+    "block_device_mapping_v2",
+    "config_drive",
+    "key_name",
+    "min_count",
+    "max_count",
+    "return_reservation_id",
+    "security_groups",
+    "user_data",
+];
+const LATER: &[(u16, &str)] = &[
+    (19, "description"),
+    (52, "tags"),
+    (63, "trusted_image_certificates"),
+    (74, "host"),
+    (74, "hypervisor_hostname"),
+    (90, "hostname"),
+];
+
+/// All that is the same for each server of one request.
+struct Plan {
+    name: String,
+    size: Size,
+    image: Option<(String, Image)>,
+    disks: Vec<Mapping>,
+    nets: Nets,
+    groups: Vec<String>,
+    need: Need,
+    /// The record without what each server has for itself.
+    draft: Server,
+}
+
+fn password(ctx: &Ctx<'_>) -> String {
+    const SIGNS: &[u8] = b"abcdefghijkmnopqrstuvwxyzABCDEFGHJKLMNPQRSTUVWXYZ23456789";
+    ctx.random().iter().take(12).map(|b| char::from(SIGNS[usize::from(*b) % SIGNS.len()])).collect()
+}
+/// The one that the client sent, or a new one.
+pub fn admin_pass(ctx: &Ctx<'_>, f: Fields<'_>) -> Result<String, Fault> {
+    Ok(f.text("adminPass", 1..=255)?.map_or_else(|| password(ctx), str::to_owned))
+}
+
+/// An IP address of this family, or nothing.
+pub fn address(f: Fields<'_>, name: &str, is_v6: bool) -> Result<Option<String>, Fault> {
+    let Some(text) = f.text(name, 0..=64)? else { return Ok(None) };
+    let fits = match is_v6 {
+        _ if text.is_empty() => return Ok(Some(String::new())),
+        true => text.parse::<core::net::Ipv6Addr>().map(|a| a.to_string()),
+        false => text.parse::<core::net::Ipv4Addr>().map(|a| a.to_string()),
+    };
+    let family = if is_v6 { "ipv6" } else { "ipv4" };
+    fits.map(Some).map_err(|_| input::invalid(name, &text.into(), &format!("'{text}' is not a '{family}'")))
+}
+
+/// Tags: short words, each once.
+pub fn tags(value: &[Value]) -> Result<Vec<String>, Fault> {
+    let mut all: Vec<String> = Vec::new();
+    for v in value {
+        match v.as_str().filter(|t| (1..=60).contains(&t.chars().count()) && !t.contains(['/', ','])) {
+            Some(t) if !all.iter().any(|o| o == t) => all.push(t.to_owned()),
+            Some(_) => {}
+            None => return Err(input::invalid("tags", v, "It is no tag: 1 to 60 signs without / and ,")),
+        }
+    }
+    Ok(all)
+}
+
+/// The key pair with this name, as a server keeps it.
+pub fn key(ctx: &Ctx<'_>, state: &State, name: &str) -> Result<Key, Fault> {
+    let found = state.compute.keys.get(&KeyPair::key_of(&ctx.caller().token.user, name));
+    let key = |k: &KeyPair| Key { name: k.name.clone(), kind: k.kind.clone(), public: k.public.clone() };
+    found.map(key).ok_or_else(|| Fault::bad_request("Invalid key_name provided."))
+}
+
+fn nets(ctx: &Ctx<'_>, f: Fields<'_>) -> Result<Nets, Fault> {
+    match f.get("networks") {
+        None if ctx.is_from(37) => Err(Fault::bad_request("'networks' is a required property")),
+        None => Ok(Nets::Auto),
+        Some(Value::String(s)) if ctx.is_from(37) && s == "auto" => Ok(Nets::Auto),
+        Some(Value::String(s)) if ctx.is_from(37) && s == "none" => Ok(Nets::None),
+        Some(Value::Array(all)) => {
+            let one = |v: &Value| {
+                let Value::Object(o) = v else {
+                    return Err(input::invalid("networks", v, "It is not of type 'object'"));
+                };
+                let f = Fields(o);
+                let text = |name| Ok::<_, Fault>(f.text(name, 1..=255)?.map(str::to_owned));
+                input::only(f, &["uuid", "port", "fixed_ip", "tag"])?;
+                let wish = NetWish {
+                    network: text("uuid")?,
+                    port: text("port")?,
+                    fixed_ip: text("fixed_ip")?,
+                    tag: text("tag")?,
+                };
+                for (name, id) in [("uuid", &wish.network), ("port", &wish.port)] {
+                    if id.as_ref().is_some_and(|id| !input::is_uuid(id)) {
+                        return Err(Fault::bad_request(format!("Bad networks format: {name} is no UUID")));
+                    }
+                }
+                Ok(wish)
+            };
+            let all: Vec<NetWish> = all.iter().map(one).collect::<Result<_, _>>()?;
+            Ok(if all.is_empty() { Nets::Auto } else { Nets::These(all) })
+        }
+        Some(other) => Err(input::invalid("networks", other, "It is not of type 'array'")),
+    }
+}
+
+/// Hints, zone and host, for the scheduler.
+fn need(
+    ctx: &Ctx<'_>,
+    state: &State,
+    f: Fields<'_>,
+    hints: Fields<'_>,
+    size: &Size,
+) -> Result<(Need, Option<String>), Fault> {
+    let mut need = Need::of(size);
+    let is_admin = ctx.caller().has("admin");
+    if let Some(zone) = f.text("availability_zone", 1..=255)? {
+        // (`zone:host:node` is for administrators.)
+        let mut parts = zone.split(':');
+        let (zone, host) = (parts.next().unwrap_or_default(), parts.next().or(parts.next()));
+        if host.is_some() && !is_admin {
+            let says = "Policy doesn't allow os_compute_api:servers:create:forced_host to be performed.";
+            return Err(Fault::forbidden(says));
+        }
+        if !zone.is_empty() && !hypervisors::has_zone(&state.compute, zone) {
+            return Err(Fault::bad_request("The requested availability zone is not available"));
+        }
+        need.zone = Some(zone.to_owned()).filter(|z| !z.is_empty());
+        need.host = host.filter(|h| !h.is_empty()).map(str::to_owned);
+    }
+    for name in ["host", "hypervisor_hostname"] {
+        if let Some(host) = f.text(name, 1..=255)? {
+            if !is_admin {
+                let says =
+                    "Policy doesn't allow compute:servers:create:requested_destination to be performed.";
+                return Err(Fault::forbidden(says));
+            }
+            if state.compute.hosts.get(host).is_none() {
+                return Err(Fault::bad_request(format!("Compute host {host} could not be found.")));
+            }
+            need.host = Some(host.to_owned());
+        }
+    }
+    let of_servers = |name: &str| -> Vec<String> {
+        let ids: Vec<&str> = match hints.get(name) {
+            Some(Value::String(id)) => vec![id],
+            Some(Value::Array(ids)) => ids.iter().filter_map(Value::as_str).collect(),
+            _ => Vec::new(),
+        };
+        let host = |id: &str| state.compute.servers.get(id)?.host.clone();
+        ids.into_iter().filter_map(host).collect()
+    };
+    (need.same, need.not) = (of_servers("same_host"), of_servers("different_host"));
+    let group = match hints.text("group", 1..=255)? {
+        None => None,
+        Some(id) => {
+            let own = state.compute.groups.get(id).filter(|g| ctx.caller().project() == Some(&g.project));
+            let says = || Fault::bad_request(format!("Instance group {id} could not be found."));
+            Some(own.ok_or_else(says)?.id.clone())
+        }
+    };
+    Ok((need, group))
+}
+
+/// Members of a group change with each server that is made.
+pub fn with_group(state: &State, mut need: Need, group: Option<&str>, besides: &str) -> Need {
+    let Some(g) = group.and_then(|id| state.compute.groups.get(id)) else { return need };
+    let members = state.compute.servers.by(&format!("group/{}", g.id)).filter(|s| s.id != besides);
+    need.group =
+        Some((g.policy.clone(), g.most.unwrap_or(1), members.filter_map(|s| s.host.clone()).collect()));
+    need
+}
+
+/// The flavor must be large enough for the image.
+pub fn check_image(size: &Size, image: &Image, has_disk: bool) -> Result<(), Fault> {
+    if size.ram_mib < image.min_ram_mib {
+        return Err(Fault::bad_request("Flavor's memory is too small for requested image."));
+    }
+    let disk = size.disk_gib * GIB;
+    if has_disk && size.disk_gib > 0 && disk < image.bytes.max(image.min_disk_gib * GIB) {
+        return Err(Fault::bad_request(format!(
+            "Flavor's disk is too small for requested image. Flavor disk is {disk} bytes, image is {} bytes.",
+            image.bytes.max(image.min_disk_gib * GIB)
+        )));
+    }
+    Ok(())
+}
+
+fn plan(ctx: &Ctx<'_>, state: &State, f: Fields<'_>, hints: Fields<'_>) -> Result<Plan, Halt> {
+    let later = LATER.iter().filter(|(from, _)| ctx.is_from(*from)).map(|(_, name)| *name);
+    input::only(f, &FIELDS.iter().copied().chain(later).collect::<Vec<_>>())?;
+    let name = f.need_text("name", 1..=255)?.trim().to_owned();
+    let nets = nets(ctx, f)?;
+    let flavor =
+        input::id(f, "flavorRef")?.ok_or_else(|| Fault::bad_request("'flavorRef' is a required property"))?;
+    let flavor = flavor.rsplit('/').next().unwrap_or_default();
+    let size = flavors::find(ctx, state, flavor).map_err(|f| Fault { status: 400, ..f })?.size();
+    let image = f.text("imageRef", 0..=1024)?.filter(|i| !i.is_empty());
+    let image = image.map(|i| i.rsplit('/').next().unwrap_or_default());
+    if let Some(id) = image.filter(|i| !input::is_uuid(i)) {
+        return Err(
+            input::invalid("imageRef", &id.into(), "It is not valid under any of the given schemas").into()
+        );
+    }
+    let mut disks = mapping::disks(ctx, f, image)?;
+    mapping::check_sizes(&disks, &size)?;
+    mapping::add_flavor_disks(&mut disks, &size);
+    // (The first disk may name an image without `imageRef`. The caller must see that one, too.)
+    let image = match disks.first() {
+        Some(Mapping { origin: Origin::Image(id), place: Place::Own, .. }) => Some(id.as_str()),
+        _ => image,
+    };
+    let image = match image {
+        Some(id) => Some((id.to_owned(), others::image(ctx, state, id)?)),
+        None => None,
+    };
+    let has_disk = disks.first().is_some_and(|d| d.place == Place::Own);
+    if let Some((_, image)) = &image {
+        check_image(&size, image, has_disk)?;
+    }
+    if has_disk && size.disk_gib == 0 && !ctx.caller().has("admin") {
+        return Err(
+            Fault::forbidden("Only volume-backed servers are allowed for flavors with zero disk.").into()
+        );
+    }
+    let (need, group) = need(ctx, state, f, hints, &size)?;
+    let groups = f.list("security_groups", 100)?.unwrap_or_default();
+    let groups: Vec<String> = groups.iter().filter_map(|g| Some(g["name"].as_str()?.to_owned())).collect();
+    let metadata = f.get("metadata").map(|m| input::texts("metadata", m)).transpose()?.unwrap_or_default();
+    let (user, project) = (&ctx.caller().token.user, ctx.caller().project());
+    let project = project.ok_or_else(|| Fault::forbidden("The token is for no project."))?;
+    check_metadata(ctx, state, metadata.len())?;
+    let now = When::from(ctx.now);
+    let draft = Server {
+        id: String::new(),
+        number: 0,
+        name: String::new(),
+        description: f.text("description", 0..=255)?.map(str::to_owned),
+        hostname: guest::hostname(ctx, f)?.unwrap_or_default(),
+        project: project.to_owned(),
+        user: user.clone(),
+        created: now,
+        updated: now,
+        launched: None,
+        ended: None,
+        size: size.clone(),
+        old_size: None,
+        image: image.as_ref().map(|(id, _)| id.clone()).filter(|_| has_disk),
+        key: f.text("key_name", 1..=255)?.map(|name| key(ctx, state, name)).transpose()?,
+        user_data: guest::user_data(f)?,
+        metadata,
+        tags: tags(f.list("tags", 50)?.unwrap_or_default())?,
+        access_v4: address(f, "accessIPv4", false)?.unwrap_or_default(),
+        access_v6: address(f, "accessIPv6", true)?.unwrap_or_default(),
+        admin_pass: Some(admin_pass(ctx, f)?),
+        config_drive: input::flag(f, "config_drive")?.unwrap_or(false),
+        auto_disk: disk_config(f)?.unwrap_or(false),
+        zone: need.zone.clone(),
+        group,
+        reservation: format!("r-{}", &ctx.new_id()[..8]),
+        launch_index: 0,
+        host: None,
+        next_host: None,
+        life: Life::Building,
+        power: Power::Gone,
+        started: 0,
+        wish: Wish { number: 0, power: Power::Off, start: 0, hard: false },
+        task: None,
+        trouble: None,
+        locked: false,
+        locked_by_admin: false,
+        locked_reason: None,
+        disks: Vec::new(),
+        rescue: None,
+        nics: Vec::new(),
+        hardware: Default::default(),
+    };
+    Ok(Plan { name, size, image, disks, nets, groups, need, draft })
+}
+
+/// `OS-DCF:diskConfig`: true for `AUTO`.
+pub fn disk_config(f: Fields<'_>) -> Result<Option<bool>, Fault> {
+    match f.text("OS-DCF:diskConfig", 1..=255)? {
+        None => Ok(None),
+        Some("AUTO") => Ok(Some(true)),
+        Some("MANUAL") => Ok(Some(false)),
+        Some(other) => {
+            Err(input::invalid("OS-DCF:diskConfig", &other.into(), "It is not one of ['AUTO', 'MANUAL']"))
+        }
+    }
+}
+/// No server has more metadata than its project allows.
+pub fn check_metadata(ctx: &Ctx<'_>, state: &State, count: usize) -> Result<(), Fault> {
+    let project = ctx.caller().project().unwrap_or_default();
+    let most = quotas::limit(&state.compute, project, &ctx.caller().token.user, "metadata_items");
+    match most {
+        Some(most) if count as i64 > most => {
+            Err(Fault::forbidden(format!("Maximum number of metadata items exceeds {most}")))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// The disks of one server, and the steps that make them.
+fn disks(ctx: &Ctx<'_>, state: &mut State, plan: &Plan, s: &mut Server) -> Result<Steps, Halt> {
+    let mut own = Vec::new();
+    let mut letters = ('a'..='z').map(|c| format!("vd{c}"));
+    let mut target = || letters.next().unwrap_or_default();
+    let add = |s: &mut Server, source: Source, tag: Option<String>, target: String, id: String| {
+        s.disks.push(Disk { id, target, source, tag, plug: Plug::Coming, grown: None });
+    };
+    let size = &plan.size;
+    let mut more = 0;
+    for (n, m) in plan.disks.iter().enumerate() {
+        if m.place == Place::Own {
+            let name = match n {
+                0 => format!("{}_disk", s.id),
+                _ if m.is_swap => format!("{}_disk.swap", s.id),
+                _ => {
+                    more += 1;
+                    format!("{}_disk.eph{}", s.id, more - 1)
+                }
+            };
+            if let Some(format) = m.format.filter(|_| n > 0) {
+                formats::choose(state, s, &name, format)?;
+            }
+            let (from, least) = match &m.origin {
+                Origin::Image(id) => (Some(id.clone()), plan.image.as_ref().map_or(0, |(_, i)| i.bytes)),
+                _ => (None, 0),
+            };
+            let gib = m.gib.unwrap_or(if n == 0 { size.disk_gib } else { size.ephemeral_gib });
+            let bytes = if n > 0 && m.is_swap { m.gib.unwrap_or(size.swap_mib) << 20 } else { gib * GIB };
+            own.push(NewDisk {
+                name: name.clone(),
+                from,
+                bytes: bytes.max(least),
+                packing: None,
+                format: None,
+                anew: false,
+            });
+            add(s, Source::Own(name.clone()), m.tag.clone(), target(), name);
+            continue;
+        }
+        let name = if m.origin == Origin::Blank { format!("{}-blank-vol", s.id) } else { String::new() };
+        let wish = VolumeWish { origin: m.origin.clone(), gib: m.gib, name, kind: m.kind.clone() };
+        let (target, id) = (target(), ctx.new_uuid());
+        let (volume, attachment) = others::reserve(ctx, state, &s.id, &wish, &target).map_err(named)?;
+        add(s, Source::Volume { volume, attachment, dies: m.dies }, m.tag.clone(), target, id);
+    }
+    formats::check_sizes(state, s, &own)?;
+    let mut steps: Steps = Vec::new();
+    if !own.is_empty() {
+        steps.push(("block_device_mapping", Step::Disks(DiskOrder::Make(own))));
+    }
+    guest::add_config_drive(state, s);
+    steps.extend(guest::write_config_drive(s).map(|step| ("block_device_mapping", step)));
+    if s.volumes().next().is_some() {
+        steps.push(("block_device_mapping", Step::Volumes));
+    }
+    Ok(steps)
+}
+
+/// A request that names something that is not there is wrong in itself.
+fn named(halt: Halt) -> Halt {
+    match halt {
+        Halt::Fault(fault) if fault.status == 404 => Halt::Fault(Fault { status: 400, ..fault }),
+        other => other,
+    }
+}
+
+/// Makes one server. Without a host for it, it is there all the same, in error, and says why.
+fn make(ctx: &Ctx<'_>, state: &mut State, plan: &Plan, n: u64, count: u64) -> Result<Server, Halt> {
+    let mut s = plan.draft.clone();
+    s.id = ctx.new_uuid();
+    s.number = state.compute.number("server");
+    s.launch_index = u32::try_from(n).unwrap_or(0);
+    let suffix = if count > 1 { format!("-{}", n + 1) } else { String::new() };
+    s.name = format!("{}{suffix}", plan.name);
+    if s.hostname.is_empty() || count > 1 {
+        s.hostname = guest::default_hostname(&plan.name, &suffix, &s.id);
+    }
+    let need = with_group(state, plan.need.clone(), s.group.as_deref(), &s.id);
+    let turn = u64::from_le_bytes(ctx.random()[..8].try_into().unwrap_or_default());
+    let found = place(&state.compute, &need, turn);
+    let action = history::begin(ctx, state, &s, "create");
+    match found {
+        Err(why) => {
+            let now = When::from(ctx.now);
+            history::end(state, &action, now, Some(why.clone()));
+            s.life = Life::Error;
+            s.trouble = Some(Trouble { code: 500, message: why, at: now });
+            state.compute.save(s.clone());
+        }
+        Ok(host) => {
+            s.host = Some(host);
+            s.nics = others::ports_for(ctx, state, &s, &plan.nets, &plan.groups).map_err(named)?;
+            guest::begin(state, &s);
+            let mut steps = disks(ctx, state, plan, &mut s)?;
+            crate::hardware::create(ctx, state, &mut s, &plan.disks, &mut steps)?;
+            others::bind(state, When::from(ctx.now), &s);
+            steps.push(("spawning", Step::Host(Power::Running)));
+            tasks::begin(state, s.clone(), When::from(ctx.now), steps, None, action);
+        }
+    }
+    Ok(s)
+}
+
+/// `POST /servers`.
+pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let whole = Fields::whole(ctx.request)?;
+    let empty = Map::new();
+    let hints = ["os:scheduler_hints", "OS-SCH-HNT:scheduler_hints"];
+    input::only(Fields(&whole), &["server", hints[0], hints[1]])?;
+    let hints = hints.iter().find_map(|h| whole.get(*h)?.as_object()).unwrap_or(&empty);
+    let body = input::body(ctx.request, "server")?;
+    let f = Fields(&body);
+    let plan = plan(ctx, state, f, Fields(hints))?;
+    let least = input::count(f, "min_count", 1)?.unwrap_or(1);
+    let most = input::count(f, "max_count", 1)?.unwrap_or(least).min(COUNT_MAX);
+    if least > most {
+        return Err(Fault::bad_request("min_count must be <= max_count").into());
+    }
+    if most > 1 && !plan.draft.hostname.is_empty() {
+        return Err(Fault::bad_request("One hostname cannot be given to several instances.").into());
+    }
+    // (As many as the quota lets in, but not fewer than wanted at least.)
+    let (project, user) = (&plan.draft.project, &plan.draft.user);
+    let wants = |n: u64| {
+        let wants =
+            [("instances", n), ("cores", n * u64::from(plan.size.vcpus)), ("ram", n * plan.size.ram_mib)];
+        quotas::check(&state.compute, project, user, &wants)
+    };
+    let count = (least..=most).rev().find(|n| wants(*n).is_ok());
+    let count = match count {
+        Some(n) => n,
+        None => return Err(wants(least).err().unwrap_or_else(|| Fault::forbidden("Quota exceeded")).into()),
+    };
+    let mut first = None;
+    for n in 0..count {
+        let s = make(ctx, state, &plan, n, most)?;
+        first.get_or_insert(s);
+    }
+    let Some(s) = first else { return Err(Fault::new(500, "No server was made.").into()) };
+    if input::flag(f, "return_reservation_id")? == Some(true) {
+        return Ok(Answer::json(202, &json!({"reservation_id": s.reservation})));
+    }
+    let groups = if plan.groups.is_empty() { vec!["default".to_owned()] } else { plan.groups.clone() };
+    let shown = json!({
+        "id": s.id, "links": links(ctx, "servers", &s.id),
+        "OS-DCF:diskConfig": if s.auto_disk { "AUTO" } else { "MANUAL" },
+        "security_groups": groups.iter().map(|g| json!({"name": g})).collect::<Value>(),
+        "adminPass": s.admin_pass,
+    });
+    let location = format!("{}/v2.1/servers/{}", ctx.root, s.id);
+    Ok(Answer::json(202, &json!({"server": shown})).with("location", location))
+}

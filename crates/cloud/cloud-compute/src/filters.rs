@@ -1,0 +1,173 @@
+//! The filters of `GET /servers`.
+//!
+//! As in Nova, most filters on text are regular expressions, and of a repeated key the last value counts.
+//! Nova ignores some filters for members before 2.83. Here they work in all versions, unless they tell of
+//! hosts.
+
+use crate::{others, place, query, view};
+use cloud_state::compute::Server;
+use cloud_state::{Ctx, State, When};
+use http_core::query::{TagFilter, boolean, invalid, parse_bool, unsigned};
+use http_core::{Fault, time};
+use regex_lite::Regex;
+use serde_json::Value;
+use std::collections::BTreeMap;
+
+/// The longest regular expression.
+const PATTERN_MAX: usize = 255;
+/// Keys that are valid, but that [`filter`] does not read for everybody.
+const OTHER_KEYS: &str = "all_tenants changes-before changes-since deleted soft_deleted status tags tags-any \
+    not-tags not-tags-any limit marker offset sort sort_key sort_dir host hypervisor_hostname node locked \
+    project_id tenant_id";
+/// Columns that are tables of their own in Nova. It refuses them for administrators, and else ignores them.
+const JOINED: &str =
+    "block_device_mapping info_cache metadata pci_devices security_groups services system_metadata";
+const STATUSES: &str = "ACTIVE BUILD DELETED ERROR HARD_REBOOT MIGRATING PASSWORD PAUSED REBOOT REBUILD RESCUE \
+    RESIZE REVERT_RESIZE SHELVED SHELVED_OFFLOADED SHUTOFF SOFT_DELETED SUSPENDED VERIFY_RESIZE";
+
+type Filter = Box<dyn Fn(&State, &Server) -> bool>;
+
+fn is_among(words: &str, word: &str) -> bool {
+    words.split(' ').any(|w| w == word)
+}
+
+fn regex(key: &str, text: &str) -> Result<Regex, Fault> {
+    let regex = (text.len() <= PATTERN_MAX).then(|| Regex::new(text).ok()).flatten();
+    regex.ok_or_else(|| invalid(key, text, "a regular expression"))
+}
+
+fn pattern(key: &str, text: &str, field: fn(&State, &Server) -> Option<String>) -> Result<Filter, Fault> {
+    let regex = regex(key, text)?;
+    Ok(Box::new(move |state, s| field(state, s).is_some_and(|have| regex.is_match(&have))))
+}
+
+/// A time of day to the second, or a pattern for the form that Nova's database prints: `2026-01-02 03:04:05`.
+fn at_time(key: &str, text: &str, field: fn(&Server) -> Option<When>) -> Result<Filter, Fault> {
+    if let Some(wanted) = time::parse_bound(text).filter(|_| text.contains('T')).map(When::from) {
+        return Ok(Box::new(move |_, s| field(s).map(When::whole_seconds) == Some(wanted.whole_seconds())));
+    }
+    let (regex, printed) = (regex(key, text)?, |t: When| t.seconds().replace('T', " ").replace('Z', ""));
+    Ok(Box::new(move |_, s| field(s).is_some_and(|t| regex.is_match(&printed(t)))))
+}
+
+fn number(key: &str, text: &str, field: fn(&Server) -> u64) -> Result<Filter, Fault> {
+    let wanted = unsigned(key, text)?;
+    Ok(Box::new(move |_, s| field(s) == wanted))
+}
+
+/// The filter that one pair of the query stands for, if any.
+fn filter(ctx: &Ctx<'_>, key: &str, text: String, is_all: bool) -> Result<Option<Filter>, Fault> {
+    let is_admin = ctx.caller().has("admin");
+    let filter: Filter = match key {
+        "name" | "display_name" => pattern(key, &text, |_, s| Some(s.name.clone()))?,
+        "description" | "display_description" => pattern(key, &text, |_, s| s.description.clone())?,
+        "hostname" => pattern(key, &text, |_, s| Some(s.hostname.clone()))?,
+        "key_name" => pattern(key, &text, |_, s| s.key.as_ref().map(|k| k.name.clone()))?,
+        "reservation_id" => pattern(key, &text, |_, s| Some(s.reservation.clone()))?,
+        "access_ip_v4" => pattern(key, &text, |_, s| Some(s.access_v4.clone()))?,
+        "access_ip_v6" => pattern(key, &text, |_, s| Some(s.access_v6.clone()))?,
+        "kernel_id" | "ramdisk_id" => pattern(key, &text, |_, _| Some(String::new()))?,
+        "locked_by" => pattern(key, &text, |_, s| s.locked_by().map(str::to_owned))?,
+        "root_device_name" => {
+            pattern(key, &text, |_, s| s.disks.first().map(|d| format!("/dev/{}", d.target)))?
+        }
+        "node" | "hypervisor_hostname" if is_admin => pattern(key, &text, |_, s| s.host.clone())?,
+        "availability_zone" => pattern(key, &text, |state, s| {
+            s.host.as_ref().map(|h| place::zone(&state.compute, h)).or_else(|| s.zone.clone())
+        })?,
+        "created_at" => at_time(key, &text, |s| Some(s.created))?,
+        "launched_at" => at_time(key, &text, |s| s.launched)?,
+        "terminated_at" => at_time(key, &text, |s| s.ended)?,
+        "launch_index" => number(key, &text, |s| s.launch_index.into())?,
+        "power_state" => number(key, &text, |s| s.power_state().into())?,
+        "progress" => number(key, &text, |_| 0)?,
+        "ip" | "ip6" => {
+            let (regex, is_v6) = (regex(key, &text)?, key == "ip6");
+            Box::new(move |state, s| {
+                let all = others::addresses(state, s, false);
+                let nets = all.as_object().into_iter().flat_map(|o| o.values()).filter_map(Value::as_array);
+                let mut addresses = nets.flatten().filter_map(|a| a["addr"].as_str());
+                addresses.any(|a| a.contains(':') == is_v6 && regex.is_match(a))
+            })
+        }
+        "image" | "image_ref" => Box::new(move |_, s| s.image.as_deref().unwrap_or_default() == text),
+        "flavor" => Box::new(move |_, s| s.size.flavor == text),
+        "uuid" => Box::new(move |_, s| s.id == text),
+        "user_id" => Box::new(move |_, s| s.user == text),
+        "project_id" | "tenant_id" if is_all => Box::new(move |_, s| s.project == text),
+        "host" if is_admin => Box::new(move |_, s| s.host.as_ref() == Some(&text)),
+        "vm_state" => Box::new(move |_, s| s.life.word() == text),
+        "task_state" => Box::new(move |_, s| s.doing().unwrap_or_default() == text),
+        "locked" if ctx.is_from(73) => {
+            let wanted = boolean(key, &text)?;
+            Box::new(move |_, s| s.locked == wanted)
+        }
+        "config_drive" | "auto_disk_config" => {
+            // A server without a config drive shows empty text.
+            let (wanted, is_drive) = (!text.is_empty() && boolean(key, &text)?, key == "config_drive");
+            Box::new(move |_, s| wanted == if is_drive { s.config_drive } else { s.auto_disk })
+        }
+        _ if is_among(JOINED, key) || key.starts_with('_') => {
+            return if is_admin {
+                Err(Fault::bad_request(format!("Invalid filter field: {key}.")))
+            } else {
+                Ok(None)
+            };
+        }
+        _ if is_among(OTHER_KEYS, key) || !ctx.is_from(75) => return Ok(None),
+        _ => return Err(query::unknown_key(key)),
+    };
+    Ok(Some(filter))
+}
+
+/// The statuses that are asked for; `None` for all. Unknown ones match nothing.
+fn statuses(ctx: &Ctx<'_>) -> Result<Option<Vec<String>>, Fault> {
+    let asked = ctx.request.query_all("status");
+    let known: Vec<String> =
+        asked.iter().map(|s| s.to_uppercase()).filter(|s| is_among(STATUSES, s)).collect();
+    if !asked.is_empty() && known.is_empty() && ctx.is_from(38) {
+        return Err(Fault::bad_request("Invalid status value"));
+    }
+    Ok((!asked.is_empty()).then_some(known))
+}
+
+/// The servers that a request asks for.
+pub fn select<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<Vec<&'s Server>, Fault> {
+    let (request, is_admin) = (ctx.request, ctx.caller().has("admin"));
+    let is_all = request.switch("all_tenants")?;
+    if is_all && !is_admin {
+        let says = "Policy doesn't allow os_compute_api:servers:detail:get_all_tenants to be performed.";
+        return Err(Fault::forbidden(says));
+    }
+    let mut filters = Vec::new();
+    for (key, text) in request.queries().collect::<BTreeMap<_, _>>() {
+        filters.extend(filter(ctx, &key, text, is_all)?);
+    }
+    let (statuses, changes) = (statuses(ctx)?, query::changes(ctx)?);
+    let tags = if ctx.is_from(26) { TagFilter::of(request) } else { TagFilter::default() };
+    let asks_deleted = statuses.iter().flatten().any(|s| s == "DELETED");
+    if asks_deleted && !is_admin {
+        return Err(Fault::forbidden("Only administrators may list deleted instances"));
+    }
+    // Whether deleted servers are listed, or the others; `None` for both.
+    let deleted = match request.query("deleted").filter(|_| is_admin).map(|t| parse_bool(&t) == Some(true)) {
+        Some(true) => Some(true),
+        _ if asks_deleted => None,
+        None if changes.is_some() => None,
+        _ => Some(false),
+    };
+    let (all, own) = (&state.compute.servers, ctx.caller().project().unwrap_or_default());
+    let mut servers: Vec<&Server> = match is_all {
+        true => all.iter().collect(),
+        false => all.by(&format!("project/{own}")).chain(all.by(&format!("ended/{own}"))).collect(),
+    };
+    servers.retain(|s| {
+        deleted.is_none_or(|deleted| deleted == s.ended.is_some())
+            && statuses.as_ref().is_none_or(|all| all.iter().any(|w| w == view::status(s)))
+            // `updated` is shown without its fraction, and clients send that back.
+            && changes.as_ref().is_none_or(|c| *c.start() <= s.updated && s.updated.whole_seconds() <= *c.end())
+            && tags.matches(|wanted| s.tags.iter().any(|t| t == wanted))
+            && filters.iter().all(|f| f(state, s))
+    });
+    Ok(servers)
+}

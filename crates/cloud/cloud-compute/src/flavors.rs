@@ -1,0 +1,299 @@
+//! Flavors: the sizes that servers can have, their specs, and who may take them.
+
+use crate::common::links;
+use crate::input::{self, invalid};
+use crate::query;
+use cloud_state::compute::Flavor;
+use cloud_state::list::page;
+use cloud_state::{Ctx, Reply, State, When};
+use http_core::{Answer, Fault, Fields};
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+
+fn is_visible(ctx: &Ctx<'_>, flavor: &Flavor) -> bool {
+    let caller = ctx.caller();
+    flavor.is_public
+        || caller.has("admin")
+        || caller.project().is_some_and(|p| flavor.projects.iter().any(|o| o == p))
+}
+
+fn json(ctx: &Ctx<'_>, f: &Flavor) -> Value {
+    let swap = if f.swap_mib == 0 && !ctx.is_from(75) { json!("") } else { json!(f.swap_mib) };
+    let mut all = json!({
+        "id": f.id, "name": f.name, "ram": f.ram_mib, "disk": f.disk_gib, "swap": swap,
+        "OS-FLV-EXT-DATA:ephemeral": f.ephemeral_gib, "OS-FLV-DISABLED:disabled": false, "vcpus": f.vcpus,
+        "os-flavor-access:is_public": f.is_public, "rxtx_factor": f.rxtx_factor,
+        "links": links(ctx, "flavors", &f.id),
+    });
+    if ctx.is_from(55) {
+        all["description"] = f.description.clone().into();
+    }
+    if ctx.is_from(61) {
+        all["extra_specs"] = json!(f.specs);
+    }
+    all
+}
+fn short(ctx: &Ctx<'_>, f: &Flavor) -> Value {
+    let mut all = json!({"id": f.id, "name": f.name, "links": links(ctx, "flavors", &f.id)});
+    if ctx.is_from(55) {
+        all["description"] = f.description.clone().into();
+    }
+    all
+}
+fn missing(id: &str) -> Fault {
+    Fault::not_found(format!("Flavor {id} could not be found."))
+}
+/// A flavor that the caller may take.
+pub fn find<'s>(ctx: &Ctx<'_>, state: &'s State, id: &str) -> Result<&'s Flavor, Fault> {
+    state.compute.flavors.get(id).filter(|f| is_visible(ctx, f)).ok_or_else(|| missing(id))
+}
+fn named(ctx: &Ctx<'_>, state: &State) -> Result<Flavor, Fault> {
+    find(ctx, state, ctx.param("flavor_id")).cloned()
+}
+
+fn listed(ctx: &Ctx<'_>, state: &State, show: fn(&Ctx<'_>, &Flavor) -> Value) -> Reply {
+    query::only_keys(
+        ctx,
+        75,
+        &["is_public", "minRam", "minDisk", "limit", "marker", "offset", "sort_key", "sort_dir"],
+    )?;
+    let least = |name: &str| ctx.request.query(name).map_or(Ok(0), |t| http_core::query::unsigned(name, &t));
+    let (ram, disk) = (least("minRam")?, least("minDisk")?);
+    let is_public = match ctx.request.query("is_public").filter(|_| ctx.caller().has("admin")) {
+        None => Some(true),
+        Some(text) if text.eq_ignore_ascii_case("none") => None,
+        Some(_) => ctx.request.boolean("is_public")?,
+    };
+    let fits = |f: &&Flavor| {
+        let is_wanted = match is_public {
+            None => true,
+            Some(true) => f.is_public || f.projects.iter().any(|p| ctx.caller().project() == Some(p)),
+            Some(false) => !f.is_public,
+        };
+        is_wanted && f.ram_mib >= ram && f.disk_gib >= disk
+    };
+    let mut request = ctx.request.clone();
+    for (key, default) in [("sort_key", "flavorid"), ("sort_dir", "asc")] {
+        if request.query(key).is_none_or(|value| value.is_empty()) {
+            request.query.push_str(&format!("&{key}={default}"));
+        }
+    }
+    let marker = request.query("marker").and_then(|id| find(ctx, state, &id).ok());
+    let cut = page(&request, state.compute.flavors.iter().filter(fits).collect(), marker, query::PAGE_MAX)?;
+    let cut = cut.ok_or_else(|| query::unknown_marker(ctx))?;
+    let all: Value = cut.items.iter().map(|f| show(ctx, f)).collect();
+    let mut body = json!({"flavors": all});
+    query::link_next(ctx, &mut body, "flavors_links", &cut, |f| &f.id);
+    Ok(Answer::json(200, &body))
+}
+/// `GET /flavors`.
+pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
+    listed(ctx, state, short)
+}
+/// `GET /flavors/detail`.
+pub fn detail(ctx: &Ctx<'_>, state: &State) -> Reply {
+    listed(ctx, state, json)
+}
+/// `GET /flavors/{flavor_id}`.
+pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
+    Ok(Answer::json(200, &json!({"flavor": json(ctx, &named(ctx, state)?)})))
+}
+
+/// `POST /flavors`.
+pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let body = input::body(ctx.request, "flavor")?;
+    let f = Fields(&body);
+    let mut known = vec![
+        "name",
+        "id",
+        "ram",
+        "vcpus",
+        "disk",
+        "swap",
+        "rxtx_factor",
+        "OS-FLV-EXT-DATA:ephemeral",
+        "os-flavor-access:is_public",
+    ];
+    known.extend(ctx.is_from(55).then_some("description"));
+    input::only(f, &known)?;
+    let need = |name: &str, least| {
+        input::count(f, name, least)?
+            .ok_or_else(|| Fault::bad_request(format!("'{name}' is a required property")))
+    };
+    let rxtx_factor = match f.get("rxtx_factor") {
+        None => 1.0,
+        Some(v) => {
+            let number = v.as_f64().or_else(|| v.as_str()?.parse().ok()).filter(|n| *n > 0.0 && *n < 1e6);
+            number.ok_or_else(|| invalid("rxtx_factor", v, "It is no positive number"))?
+        }
+    };
+    let id = match input::id(f, "id")?.filter(|id| id != "auto") {
+        Some(id) if !input::is_key(&id, "") || id.trim() != id => {
+            return Err(Fault::bad_request("Invalid input for field/attribute id.").into());
+        }
+        Some(id) => id,
+        None => ctx.new_uuid(),
+    };
+    let flavor = Flavor {
+        id,
+        name: f.need_text("name", 1..=255)?.trim().to_owned(),
+        description: f.text("description", 0..=65_535)?.map(str::to_owned),
+        vcpus: u32::try_from(need("vcpus", 1)?).unwrap_or(u32::MAX),
+        ram_mib: need("ram", 1)?,
+        disk_gib: need("disk", 0)?,
+        ephemeral_gib: input::count(f, "OS-FLV-EXT-DATA:ephemeral", 0)?.unwrap_or(0),
+        swap_mib: input::count(f, "swap", 0)?.unwrap_or(0),
+        rxtx_factor,
+        is_public: input::flag(f, "os-flavor-access:is_public")?.unwrap_or(true),
+        specs: BTreeMap::new(),
+        projects: Vec::new(),
+        created: When::from(ctx.now),
+    };
+    let all = &mut state.compute.flavors;
+    if all.get(&flavor.id).is_some() {
+        return Err(Fault::conflict(format!("Flavor with ID {} already exists.", flavor.id)).into());
+    }
+    if all.by(&format!("name/{}", flavor.name)).next().is_some() {
+        return Err(Fault::conflict(format!("Flavor with name {} already exists.", flavor.name)).into());
+    }
+    let answer = Answer::json(200, &json!({"flavor": json(ctx, &flavor)}));
+    all.put(flavor);
+    Ok(answer)
+}
+/// `PUT /flavors/{flavor_id}`: its description, from 2.55.
+pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let mut flavor = named(ctx, state)?;
+    if !ctx.is_from(55) {
+        return Err(Fault::not_found("The resource could not be found.").into());
+    }
+    let body = input::body(ctx.request, "flavor")?;
+    let f = Fields(&body);
+    input::only(f, &["description"])?;
+    flavor.description = f.text("description", 0..=65_535)?.map(str::to_owned);
+    let answer = Answer::json(200, &json!({"flavor": json(ctx, &flavor)}));
+    state.compute.flavors.put(flavor);
+    Ok(answer)
+}
+/// `DELETE /flavors/{flavor_id}`. Servers keep their size.
+pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let id = ctx.param("flavor_id");
+    if !state.compute.flavors.remove(id) {
+        return Err(missing(id).into());
+    }
+    Ok(Answer::empty(202))
+}
+
+/// `GET /flavors/{flavor_id}/os-extra_specs`.
+pub fn specs(ctx: &Ctx<'_>, state: &State) -> Reply {
+    Ok(Answer::json(200, &json!({"extra_specs": named(ctx, state)?.specs})))
+}
+fn checked(specs: &Value) -> Result<BTreeMap<String, String>, Fault> {
+    let Value::Object(map) = specs else {
+        return Err(invalid("extra_specs", specs, "It is not of type 'object'"));
+    };
+    let text = |(k, v): (&String, &Value)| {
+        // (Nova takes numbers, too, and keeps them as text.)
+        let text = match v {
+            Value::String(s) => s.clone(),
+            Value::Number(n) => n.to_string(),
+            _ => return Err(invalid(k, v, "It is not of type 'string'")),
+        };
+        if !input::is_key(k, "") || text.chars().count() > 255 {
+            return Err(invalid(
+                "extra_specs",
+                v,
+                "A key or value is too long, or has other signs than [a-zA-Z0-9-_:. ]",
+            ));
+        }
+        Ok((k.clone(), text))
+    };
+    map.iter().map(text).collect()
+}
+/// `POST /flavors/{flavor_id}/os-extra_specs`.
+pub fn add_specs(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let mut flavor = named(ctx, state)?;
+    let whole = Fields::whole(ctx.request)?;
+    let specs = checked(whole.get("extra_specs").unwrap_or(&Value::Null))?;
+    let answer = Answer::json(200, &json!({"extra_specs": specs}));
+    flavor.specs.extend(specs);
+    state.compute.flavors.put(flavor);
+    Ok(answer)
+}
+fn no_spec(ctx: &Ctx<'_>) -> Fault {
+    let (id, key) = (ctx.param("flavor_id"), ctx.param("key"));
+    Fault::not_found(format!("Flavor {id} has no extra specs with key {key}."))
+}
+/// `GET /flavors/{flavor_id}/os-extra_specs/{key}`.
+pub fn spec(ctx: &Ctx<'_>, state: &State) -> Reply {
+    let flavor = named(ctx, state)?;
+    let value = flavor.specs.get_key_value(ctx.param("key")).ok_or_else(|| no_spec(ctx))?;
+    Ok(Answer::json(200, &json!(BTreeMap::from([value]))))
+}
+/// `PUT /flavors/{flavor_id}/os-extra_specs/{key}`.
+pub fn set_spec(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let mut flavor = named(ctx, state)?;
+    let specs = checked(&Value::Object(Fields::whole(ctx.request)?))?;
+    if specs.len() != 1 || !specs.contains_key(ctx.param("key")) {
+        return Err(Fault::bad_request("Request body and URI mismatch").into());
+    }
+    let answer = Answer::json(200, &json!(specs));
+    flavor.specs.extend(specs);
+    state.compute.flavors.put(flavor);
+    Ok(answer)
+}
+/// `DELETE /flavors/{flavor_id}/os-extra_specs/{key}`.
+pub fn drop_spec(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let mut flavor = named(ctx, state)?;
+    if flavor.specs.remove(ctx.param("key")).is_none() {
+        return Err(no_spec(ctx).into());
+    }
+    state.compute.flavors.put(flavor);
+    Ok(Answer::empty(200))
+}
+
+fn access_json(f: &Flavor) -> Value {
+    let one = |p: &String| json!({"flavor_id": f.id, "tenant_id": p});
+    json!({"flavor_access": f.projects.iter().map(one).collect::<Value>()})
+}
+/// `GET /flavors/{flavor_id}/os-flavor-access`.
+pub fn access(ctx: &Ctx<'_>, state: &State) -> Reply {
+    let flavor = named(ctx, state)?;
+    if flavor.is_public {
+        return Err(Fault::not_found("Access list not available for public flavors.").into());
+    }
+    Ok(Answer::json(200, &access_json(&flavor)))
+}
+/// `POST /flavors/{flavor_id}/action`: `addTenantAccess`, `removeTenantAccess`.
+pub fn act(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let mut flavor = named(ctx, state)?;
+    let whole = Fields::whole(ctx.request)?;
+    let Some((action, _)) = whole.iter().next().filter(|_| whole.len() == 1) else {
+        return Err(Fault::bad_request("There is no such action").into());
+    };
+    let project = Fields(&whole).need_object(action)?.need_text("tenant", 1..=255)?.to_owned();
+    match action.as_str() {
+        "addTenantAccess" if flavor.is_public => {
+            return Err(Fault::conflict("Can not add access to a public flavor.").into());
+        }
+        "addTenantAccess" if flavor.projects.contains(&project) => {
+            let says = format!(
+                "Flavor access already exists for flavor {} and project {project} combination.",
+                flavor.id
+            );
+            return Err(Fault::conflict(says).into());
+        }
+        "addTenantAccess" if state.identity.projects.get(&project).is_none() => {
+            return Err(Fault::bad_request(format!("Project ID {project} is not a valid project.")).into());
+        }
+        "addTenantAccess" => flavor.projects.push(project),
+        "removeTenantAccess" if !flavor.projects.contains(&project) => {
+            let says = format!("Flavor access not found for {} / {project} combination.", flavor.id);
+            return Err(Fault::not_found(says).into());
+        }
+        "removeTenantAccess" => flavor.projects.retain(|p| *p != project),
+        other => return Err(Fault::bad_request(format!("There is no such action: {other}")).into()),
+    }
+    let answer = Answer::json(200, &access_json(&flavor));
+    state.compute.flavors.put(flavor);
+    Ok(answer)
+}

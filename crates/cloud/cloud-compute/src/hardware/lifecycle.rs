@@ -1,0 +1,194 @@
+//! The actions that give a server its hardware: creation, rebuild, resize and rescue.
+//!
+//! Each checks only the settings that it brings. So a flavor that an earlier release accepted does not keep
+//! its servers from being rebuilt.
+
+use super::settings::{Owner, Settings};
+use super::{drives, profile};
+use crate::mapping::Mapping;
+use crate::others;
+use cloud_state::compute::hardware::{Bus, Drive, Profile, Properties, Rescue};
+use cloud_state::compute::{Disk, DiskOrder, NewDisk, Plug, Server, Source, Step};
+use cloud_state::{Ctx, State};
+use host_state::Power;
+use host_state::hardware::{Firmware, Hardware};
+use http_core::Fault;
+use levels::CloudLevel;
+
+type Steps = Vec<(&'static str, Step)>;
+
+/// The image of the pool `vms` with the ISO that a server was made of.
+pub fn iso_name(s: &Server) -> String {
+    format!("{}_disk.iso", s.id)
+}
+
+fn is_iso(image: &Properties) -> bool {
+    image.get("disk_format").is_some_and(|format| format == "iso")
+}
+
+fn has_uefi(machine: &Hardware) -> bool {
+    machine.firmware != Firmware::Bios
+}
+
+/// Derives the profile from the server's image settings and flavor.
+fn resolve(s: &mut Server) -> Result<(), Fault> {
+    s.hardware.profile = profile::resolve(&s.hardware.image, &s.size.specs, s.size.vcpus)?;
+    if drives::has_scsi(s) {
+        s.hardware.profile.machine.scsi_model.get_or_insert_with(|| profile::SCSI_MODEL.into());
+    }
+    Ok(())
+}
+
+fn take_image(s: &mut Server, image: &Properties) -> Result<(), Fault> {
+    Owner::Image.check(image)?;
+    s.hardware.image = Owner::Image.accepted(image).map(|(key, value)| (key.to_owned(), value)).collect();
+    Ok(())
+}
+
+/// Moves the image from the root disk to a CD. The root disk is blank and comes first: the firmware passes it
+/// over until something is installed on it.
+fn insert_iso(s: &mut Server, steps: &mut Steps, image_bytes: u64, bus: Option<Bus>) {
+    let name = iso_name(s);
+    for (_, step) in steps {
+        if let Step::Disks(DiskOrder::Make(disks)) = step
+            && let Some(root) = disks.iter_mut().find(|d| d.from.is_some())
+        {
+            let iso = NewDisk { name: name.clone(), bytes: image_bytes, ..root.clone() };
+            root.from = None;
+            disks.push(iso);
+        }
+    }
+    s.hardware.drives.insert(name.clone(), Drive { bus, cdrom: true, bootable: true });
+    let source = Source::Own(name.clone());
+    s.disks.insert(
+        1,
+        Disk { id: name, target: String::new(), source, tag: None, plug: Plug::Coming, grown: None },
+    );
+}
+
+/// Gives a new server its hardware. Its first disks are those of `mappings`, and `steps` make them.
+pub fn create(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    s: &mut Server,
+    mappings: &[Mapping],
+    steps: &mut Steps,
+) -> Result<(), Fault> {
+    if state.level() < CloudLevel::V2 {
+        return Ok(());
+    }
+    profile::check_flavor(&s.size.specs)?;
+    let (image, bytes) = match (&s.image, s.disks.first().and_then(Disk::volume)) {
+        (_, Some(volume)) => (others::volume_image(state, volume), 0),
+        (Some(id), None) => others::boot_image(ctx, state, id)?,
+        (None, None) => (Properties::new(), 0),
+    };
+    take_image(s, &image)?;
+    let mut iso_bus = None;
+    for (n, (m, d)) in mappings.iter().zip(&s.disks).enumerate() {
+        let cdrom = m.drive.cdrom.unwrap_or(n == 0 && is_iso(&image));
+        let mut drive = Drive { bus: m.drive.bus, cdrom, bootable: m.boot.is_some() };
+        if n == 0 && cdrom && d.volume().is_none() && s.image.is_some() {
+            iso_bus = Some(drive.bus.take());
+            drive.cdrom = false;
+        }
+        s.hardware.drives.insert(d.id.clone(), drive);
+    }
+    if let Some(bus) = iso_bus {
+        insert_iso(s, steps, bytes, bus);
+    }
+    resolve(s)?;
+    drives::assign_targets(state, s, false)?;
+    s.disks.iter().try_for_each(|d| drives::check_volume(state, s, d))
+}
+
+/// Gives a server the hardware of its new image. `steps` are those of the rebuild: the first stops the guest.
+pub fn rebuild(ctx: &Ctx<'_>, state: &mut State, s: &mut Server, steps: &mut Steps) -> Result<(), Fault> {
+    let Some(id) = s.image.as_ref().filter(|_| state.level() >= CloudLevel::V2) else { return Ok(()) };
+    let (image, bytes) = others::boot_image(ctx, state, id)?;
+    let (word, iso) = (steps[0].0, iso_name(s));
+    let old_iso = s.hardware.drives.remove(&iso);
+    s.disks.retain(|d| d.id != iso);
+    s.hardware.drives.entry(s.disks[0].id.clone()).or_default().bootable = true;
+    if is_iso(&image) {
+        insert_iso(s, steps, bytes, old_iso.and_then(|drive| drive.bus));
+    } else if old_iso.is_some() {
+        steps.insert(1, (word, Step::Disks(DiskOrder::Remove(vec![iso]))));
+    }
+    // The old system's boot entries and keys go with the domain.
+    if has_uefi(&s.hardware.profile.machine) {
+        steps.insert(1, (word, Step::Host(Power::Gone)));
+        if !steps.iter().any(|(_, step)| matches!(step, Step::Restart { .. })) {
+            steps.push((word, Step::Host(Power::Off)));
+        }
+    }
+    take_image(s, &image)?;
+    resolve(s)?;
+    drives::assign_targets(state, s, true)
+}
+
+/// Applies the specs of a server's new flavor. The processor and what the image has decided stay.
+pub fn resize(state: &State, s: &mut Server) -> Result<(), Fault> {
+    if state.level() < CloudLevel::V2 {
+        return Ok(());
+    }
+    profile::check_flavor(&s.size.specs)?;
+    let old = s.hardware.profile.clone();
+    resolve(s)?;
+    let machine = &mut s.hardware.profile.machine;
+    machine.cpu = old.machine.cpu;
+    // The guest's UEFI variables have the keys, or lack them.
+    if machine.firmware != old.machine.firmware {
+        return Err(Fault::bad_request("A resize cannot change the flavor's extra spec os:secure_boot."));
+    }
+    s.hardware.before_resize = Some(old);
+    Ok(())
+}
+
+/// Chooses the hardware on which a server boots the rescue image `id` from the disk `name`.
+pub fn rescue(ctx: &Ctx<'_>, state: &State, s: &mut Server, id: &str, name: &str) -> Result<(), Fault> {
+    if state.level() >= CloudLevel::V2 {
+        let (profile, image, is_cd): (Profile, Properties, bool) = if s.image.as_deref() == Some(id) {
+            (
+                s.hardware.profile.clone(),
+                s.hardware.image.clone(),
+                s.hardware.drives.contains_key(&iso_name(s)),
+            )
+        } else {
+            let (image, _) = others::boot_image(ctx, state, id)?;
+            Owner::Image.check(&image)?;
+            let is_cd = is_iso(&image);
+            (profile::resolve(&image, &s.size.specs, s.size.vcpus)?, image, is_cd)
+        };
+        let settings = Settings::of(&image, &Properties::new());
+        let (bus, device) =
+            (settings.text("hw_rescue_bus").and_then(Bus::parse), settings.text("hw_rescue_device"));
+        let drive = Drive { bus, cdrom: device.map_or(is_cd, |d| d == "cdrom"), bootable: true };
+        drives::check_drive(&profile, drive)?;
+        s.hardware.rescue = Some(Rescue { profile, drive, is_last: bus.is_some() || device.is_some() });
+    }
+    drives::with_rescue(state, s, name).map(drop)
+}
+
+/// Adds to the steps of an unrescue, of which the first stops the guest, one that drops UEFI variables that
+/// only the rescue image needed.
+pub fn unrescue(s: &Server, steps: &mut Steps) {
+    let hardware = &s.hardware;
+    if hardware.rescue.as_ref().is_some_and(|r| has_uefi(&r.profile.machine))
+        && !has_uefi(&hardware.profile.machine)
+    {
+        steps.insert(1, (steps[0].0, Step::Host(Power::Gone)));
+    }
+}
+
+/// Refuses a snapshot that the image wants quiesced: no guest's file systems are frozen here.
+pub fn check_snapshot(s: &Server) -> Result<(), Fault> {
+    if s.power == Power::Running
+        && Settings::of(&s.hardware.image, &Properties::new()).is_true("os_require_quiesce")
+    {
+        return Err(Fault::conflict(
+            "The server's image has os_require_quiesce, and a running guest cannot be quiesced. Stop it first.",
+        ));
+    }
+    Ok(())
+}

@@ -1,0 +1,18 @@
+//! A server's virtual hardware: what image properties, flavor specs, block device mappings and QoS specs make
+//! of it. `docs/hardware.md` is the manual.
+//!
+//! - `settings`: the table of all keys and values that are accepted. `limits`: the rules of limits.
+//! - `profile`: from settings to a machine. A server keeps that as its `ServerHardware`.
+//! - `drives`: buses and names of disks, and disks as a host gets them.
+//! - `lifecycle`: the actions that change hardware. Nothing else does.
+//!
+//! All of it needs format level 2. Until then a server has the default hardware, and keeps it.
+
+mod drives;
+mod lifecycle;
+mod limits;
+mod profile;
+mod settings;
+
+pub use drives::{check_hot_plug, check_volume, host_disks, next_target};
+pub use lifecycle::{check_snapshot, create, iso_name, rebuild, rescue, resize, unrescue};

@@ -1,0 +1,113 @@
+//! The history of servers: `os-instance-actions`.
+
+use crate::{common, query};
+use cloud_state::compute::{Action, Server};
+use cloud_state::table::Row;
+use cloud_state::{Ctx, Reply, State, When};
+use http_core::{Answer, Fault};
+use serde_json::{Value, json};
+
+/// A server's record holds no more than this.
+const MAX: usize = 100;
+
+/// Something begins. Gives the row's key for [`end`].
+pub fn begin(ctx: &Ctx<'_>, state: &mut State, s: &Server, action: &str) -> String {
+    let row = Action {
+        server: s.id.clone(),
+        request: ctx.request.id.clone(),
+        action: action.to_owned(),
+        user: ctx.caller().token.user.clone(),
+        project: ctx.caller().project().unwrap_or_default().to_owned(),
+        begun: When::from(ctx.now),
+        ended: None,
+        failed: None,
+        host: s.host.clone(),
+    };
+    let rows = &mut state.compute.actions;
+    let keys: Vec<String> = rows.starting(&format!("{}/", s.id)).map(Row::key).collect();
+    for old in keys.iter().take((keys.len() + 1).saturating_sub(MAX)) {
+        rows.remove(old);
+    }
+    let key = row.key();
+    rows.put(row);
+    key
+}
+
+/// It has ended, or failed for this reason.
+pub fn end(state: &mut State, key: &str, now: When, failed: Option<String>) {
+    if let Some(row) = state.compute.actions.get(key).cloned() {
+        state.compute.actions.put(Action { ended: Some(now), failed, ..row });
+    }
+}
+
+fn json(ctx: &Ctx<'_>, a: &Action) -> Value {
+    let mut all = json!({
+        "action": a.action, "instance_uuid": a.server, "request_id": a.request, "user_id": a.user,
+        "project_id": a.project, "start_time": a.begun.micros(),
+        "message": a.failed.as_ref().map(|_| "Error"),
+    });
+    if ctx.is_from(58) {
+        all["updated_at"] = a.ended.unwrap_or(a.begun).micros().into();
+    }
+    all
+}
+
+/// `GET /servers/{server_id}/os-instance-actions`.
+pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
+    let s = common::find(ctx, state)?;
+    let mut rows: Vec<&Action> = state.compute.actions.starting(&format!("{}/", s.id)).collect();
+    rows.reverse();
+    let mut keys = vec!["limit", "marker", "changes-since"];
+    keys.extend(ctx.is_from(66).then_some("changes-before"));
+    query::only_keys(ctx, 58, &keys)?;
+    let paging = query::paging(ctx, 58)?;
+    if ctx.is_from(58)
+        && let Some(span) = query::changes(ctx)?
+    {
+        rows.retain(|a| {
+            span.contains(&a.ended.unwrap_or(a.begun)) || paging.marker.as_ref() == Some(&a.request)
+        });
+    }
+    let cut = paging.cut(rows, |a| &a.request).ok_or_else(|| query::unknown_marker(ctx))?;
+    let all: Value = cut.items.iter().map(|a| json(ctx, a)).collect();
+    let mut body = json!({"instanceActions": all});
+    query::link_next(ctx, &mut body, "links", &cut, |a| &a.request);
+    Ok(Answer::json(200, &body))
+}
+
+/// `GET /servers/{server_id}/os-instance-actions/{request_id}`.
+pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
+    let s = common::find(ctx, state)?;
+    let request = ctx.param("request_id");
+    let row = state.compute.actions.starting(&format!("{}/", s.id)).find(|a| a.request == request);
+    let Some(a) = row else {
+        return Err(Fault::not_found(format!(
+            "Action for request_id {request} on instance {} not found",
+            s.id
+        ))
+        .into());
+    };
+    let mut all = json(ctx, a);
+    let is_admin = ctx.caller().has("admin");
+    if is_admin || ctx.is_from(51) {
+        let result = a.ended.map(|_| if a.failed.is_some() { "Error" } else { "Success" });
+        let mut event = json!({
+            "event": format!("compute_{}", a.action), "start_time": a.begun.micros(),
+            "finish_time": a.ended.map(When::micros), "result": result,
+        });
+        if is_admin {
+            event["traceback"] = a.failed.clone().into();
+        }
+        if ctx.is_from(62) {
+            event["hostId"] = common::host_id(&a.project, a.host.as_deref()).into();
+            if is_admin {
+                event["host"] = a.host.clone().into();
+            }
+        }
+        if ctx.is_from(84) {
+            event["details"] = a.failed.clone().into();
+        }
+        all["events"] = json!([event]);
+    }
+    Ok(Answer::json(200, &json!({"instanceAction": all})))
+}

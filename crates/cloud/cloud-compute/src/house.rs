@@ -1,0 +1,55 @@
+//! Housekeeping: hosts that are silent, tasks that take too long, records that are of no
+//! use any more.
+
+use crate::{others, tasks};
+use cloud_state::compute::Hosts;
+use cloud_state::table::Row;
+use cloud_state::{State, When};
+use std::time::Duration;
+use types::Utime;
+
+/// The record of a deleted server stays for so long: usage is counted by month.
+const KEPT: Duration = Duration::from_secs(35 * 86_400);
+/// So many of them at most, the youngest.
+const KEPT_MAX: usize = 20_000;
+
+/// The leader calls this every few seconds.
+pub fn keep_house(state: &mut State, hosts: &Hosts, now: Utime) {
+    hosts.tick(now);
+    let silent = state.compute.hosts.iter().filter(|h| h.up && hosts.is_silent(now, &h.name));
+    for mut h in silent.cloned().collect::<Vec<_>>() {
+        let name = h.name.clone();
+        (h.up, h.since) = (false, When::from(now));
+        state.compute.hosts.put(h);
+        others::host_lives(state, &name, false);
+        tasks::without(state, &name, When::from(now));
+    }
+    let now = When::from(now);
+    tasks::look_at_the_clock(state, now);
+    let over: Vec<String> =
+        state.compute.screens.iter().filter(|s| s.until < now).map(|s| s.token.clone()).collect();
+    for token in over {
+        state.compute.screens.remove(&token);
+    }
+    forget(state, now);
+}
+
+fn forget(state: &mut State, now: When) {
+    let mut ended: Vec<(When, String)> =
+        state.compute.servers.by("ended").filter_map(|s| Some((s.ended?, s.id.clone()))).collect();
+    if ended.is_empty() {
+        return;
+    }
+    ended.sort();
+    let too_many = ended.len().saturating_sub(KEPT_MAX);
+    for (n, (at, id)) in ended.into_iter().enumerate() {
+        if n >= too_many && now.since(at) < KEPT {
+            break;
+        }
+        state.compute.servers.remove(&id);
+        let of_it = state.compute.actions.starting(&format!("{id}/"));
+        for key in of_it.map(Row::key).collect::<Vec<_>>() {
+            state.compute.actions.remove(&key);
+        }
+    }
+}

@@ -1,0 +1,69 @@
+//! Compute: virtual machines, and the hosts that run them (Nova's API v2.1, microversions to 2.96).
+//!
+//! Ring 2. Its records are in [`cloud_state::compute`].
+//! - `routes`: paths with their rules. `policy`: the rules.
+//! - `create`, `mapping`: from a request to servers. `place`: their hosts. `view`, `lists`: how clients see
+//!   them. `filters`, `query`: what a list is asked for. `usage`: what they have used.
+//! - `actions`: all that can be done to a server. `tasks`: how it is done, step by step.
+//! - `agents`: what a host should have, and what it tells.
+//! - `hardware`: the machine that image, flavor and volumes give a server.
+//! - `guest`, `password`: what a guest is told, and tells. `formats`: its local disks' file systems.
+//! - `others`: all that compute wants of other services.
+//! - `flavors`, `keys`, `quotas`, `aggregates`, `hypervisors`, `groups`: a file for each kind of thing.
+
+mod actions;
+mod agents;
+mod aggregates;
+mod attach;
+mod common;
+mod consoles;
+mod create;
+mod filters;
+mod flavors;
+mod formats;
+mod groups;
+mod guest;
+mod hardware;
+mod history;
+mod house;
+mod hypervisors;
+mod input;
+mod keys;
+mod level;
+mod lists;
+mod mapping;
+mod others;
+mod password;
+mod place;
+mod policy;
+mod query;
+mod quotas;
+mod routes;
+mod security_groups;
+mod servers;
+mod tasks;
+mod usage;
+mod versions;
+mod view;
+
+pub use cloud_state::compute::{BEFORE_RESIZE, DiskOrder, FileSystem, NewDisk};
+pub use house::keep_house;
+pub use place::{RESERVED_MIB, Used, VCPU_RATIO, taken, used};
+
+use cloud_state::Service;
+use http_core::Form;
+
+/// Compute, as the catalogue and the paths know it.
+pub const SERVICE: Service = Service {
+    kind: "compute",
+    name: "nova",
+    endpoint: "/v2.1",
+    prefix: "/compute",
+    port: 8774,
+    form: Form::Keyed,
+    microversions: Some(versions::VERSIONS),
+    routes: routes::ROUTES,
+    rules: policy::RULES,
+    jobs: tasks::jobs,
+    finished: tasks::finished,
+};

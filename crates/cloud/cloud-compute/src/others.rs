@@ -1,0 +1,410 @@
+//! All that compute wants of the image, volume and network services. Nobody else here calls them.
+//!
+//! Each of these is a part of compute's own change: a server, its volumes and its ports appear together, or
+//! not at all.
+
+use cloud_image as image;
+use cloud_network as network;
+use cloud_state::compute::{Disk, Host, ImageProperties, Nic, Plug, Server, Source};
+use cloud_state::jobs::Order;
+use cloud_state::{Ctx, Halt, State, When};
+use cloud_volume as volume;
+use host_state::{Address, HostRoute};
+use http_core::Fault;
+use serde_json::{Map, Value, json};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// An image, as far as a server has to know it.
+#[derive(Clone, Debug, Default)]
+pub struct Image {
+    pub min_disk_gib: u64,
+    pub min_ram_mib: u64,
+    /// The size of the disk in it.
+    pub bytes: u64,
+}
+
+/// The content that a volume begins with.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Origin {
+    /// One that is there.
+    Volume(String),
+    Image(String),
+    Snapshot(String),
+    Blank,
+}
+
+/// A volume that a server wants.
+#[derive(Clone, Debug)]
+pub struct VolumeWish {
+    pub origin: Origin,
+    pub gib: Option<u64>,
+    pub name: String,
+    pub kind: Option<String>,
+}
+
+/// The networks that a server wants.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Nets {
+    /// That of its project, if there is one.
+    Auto,
+    None,
+    These(Vec<NetWish>),
+}
+
+/// A network card that a server wants.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct NetWish {
+    pub network: Option<String>,
+    pub port: Option<String>,
+    pub fixed_ip: Option<String>,
+    pub tag: Option<String>,
+}
+
+/// An image that the caller may use.
+pub fn image(ctx: &Ctx<'_>, state: &State, id: &str) -> Result<Image, Halt> {
+    let disk = image::disk(ctx, state, id)?;
+    let ram = disk.metadata.get("min_ram").and_then(|n| n.parse().ok()).unwrap_or(0);
+    Ok(Image { min_disk_gib: disk.min_disk, min_ram_mib: ram, bytes: disk.bytes })
+}
+/// An image's properties, without those that describe its file. Values are cut as Nova cuts them.
+pub fn image_properties(state: &State, id: &str) -> Option<ImageProperties> {
+    const PREFIXES: &[&str] = &["os_glance", "img_signature", "cinder_encryption_key_"];
+    const NAMES: &[&str] = &[
+        "cache_in_nova",
+        "bittorrent",
+        "mappings",
+        "block_device_mapping",
+        "img_mappings",
+        "img_block_device_mapping",
+    ];
+    let image = state.image.images.get(id)?;
+    let is_inherited = |key: &str| !NAMES.contains(&key) && !PREFIXES.iter().any(|p| key.starts_with(p));
+    let inherited = image.properties.iter().filter(|(key, _)| is_inherited(key));
+    let properties =
+        inherited.filter_map(|(k, v)| Some((k.clone(), format!("{:.255}", v.as_str()?)))).collect();
+    Some(ImageProperties { min_disk_gib: image.min_disk, min_ram_mib: image.min_ram, properties })
+}
+/// Begins an image of a server's disk. Gives its id.
+pub fn new_image(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    s: &Server,
+    disk: String,
+    name: &str,
+    inherited: ImageProperties,
+) -> Result<String, Halt> {
+    let own = [
+        ("image_type", "snapshot"),
+        ("instance_uuid", s.id.as_str()),
+        ("user_id", ctx.caller().token.user.as_str()),
+        ("base_image_ref", s.image.as_deref().unwrap_or_default()),
+    ];
+    let own = own.into_iter().map(|(k, v)| (k.to_owned(), v.to_owned()));
+    let properties: Map<String, Value> =
+        inherited.properties.into_iter().chain(own).map(|(k, v)| (k, v.into())).collect();
+    let copied = image::Copied {
+        of: image::Writer::Disk { disk },
+        name: name.to_owned(),
+        visibility: image::Visibility::Private,
+        protected: false,
+        min_disk: s.size.disk_gib.max(inherited.min_disk_gib),
+        min_ram: inherited.min_ram_mib,
+        properties,
+    };
+    Ok(image::begin_copy(ctx, state, copied)?.id)
+}
+/// Whether such an image is complete; or why it never will be.
+pub fn is_saved(state: &State, id: &str) -> Result<bool, String> {
+    image::is_copied(state, id)
+}
+
+/// Reserves a volume for a server, or makes one. Gives the ids of volume and attachment.
+pub fn reserve(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    server: &str,
+    wish: &VolumeWish,
+    target: &str,
+) -> Result<(String, String), Halt> {
+    let device = format!("/dev/{target}");
+    let (image, snapshot) = match &wish.origin {
+        Origin::Volume(id) => {
+            let attachment = volume::reserve(ctx, state, id, server, Some(&device))?;
+            check_shared(ctx, state, id)?;
+            return Ok((id.clone(), attachment));
+        }
+        Origin::Image(id) => (Some(id.clone()), None),
+        Origin::Snapshot(id) => (None, Some(id.clone())),
+        Origin::Blank => (None, None),
+    };
+    let wanted = volume::Wanted {
+        name: Some(wish.name.clone()),
+        size: wish.gib,
+        kind: wish.kind.clone(),
+        image,
+        snapshot,
+        ..volume::Wanted::default()
+    };
+    let disk = volume::create_for(ctx, state, wanted, server, Some(&device))?;
+    Ok((disk.volume, disk.attachment))
+}
+fn check_shared(ctx: &Ctx<'_>, state: &State, volume: &str) -> Result<(), Fault> {
+    if is_shared(state, volume) && !ctx.is_from(60) {
+        let says = "Multiattach volumes are only supported starting with compute API version 2.60.";
+        return Err(Fault::bad_request(says));
+    }
+    Ok(())
+}
+/// Whether all volumes that a server waits for are ready; or why one never will be.
+pub fn volumes(state: &State, s: &Server) -> Result<bool, String> {
+    let mut are_ready = true;
+    for v in s.volumes() {
+        match volume::readiness(state, v) {
+            volume::Readiness::Ready => {}
+            volume::Readiness::Waits(_) => are_ready = false,
+            volume::Readiness::Failed(why) => return Err(why),
+        }
+    }
+    Ok(are_ready)
+}
+fn attachment(d: &Disk) -> Option<&str> {
+    match &d.source {
+        Source::Volume { attachment, .. } => Some(attachment),
+        Source::Own(_) => None,
+    }
+}
+/// The host says that a volume is plugged in.
+pub fn plugged(state: &mut State, now: When, d: &Disk) {
+    if let Some(a) = attachment(d) {
+        // (An attachment that somebody has removed by force can be no more than that.)
+        let _ = volume::attached(state, now, a);
+    }
+}
+/// An order has ended. If it made a volume larger, the guests that have the volume are told.
+pub fn grown(state: &mut State, order: &Order) {
+    let Order::Volume(volume::Order::Extend { volume, size }) = order else { return };
+    if state.volume.volumes.get(volume).is_none_or(|v| v.size != *size) {
+        return;
+    }
+    for mut s in state.compute.servers.by(&format!("volume/{volume}")).cloned().collect::<Vec<_>>() {
+        s.disks.iter_mut().filter(|d| d.volume() == Some(volume)).for_each(|d| d.grown = Some(size << 30));
+        state.compute.save(s);
+    }
+}
+/// A volume shall be unplugged.
+pub fn leaves(state: &mut State, now: When, d: &Disk) {
+    if let Some(a) = attachment(d) {
+        let _ = volume::begin_detaching(state, now, a);
+    }
+}
+/// The host says that a volume is plugged in no more, or it never was.
+pub fn detached(state: &mut State, now: When, d: &Disk) {
+    if let Some(a) = attachment(d) {
+        volume::detach(state, now, a, false);
+    }
+}
+
+/// Makes ports for a server that has its id and project, or takes those that are there.
+pub fn ports_for(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    s: &Server,
+    nets: &Nets,
+    groups: &[String],
+) -> Result<Vec<Nic>, Halt> {
+    let wishes = match nets {
+        Nets::None => Vec::new(),
+        Nets::These(all) => all.clone(),
+        Nets::Auto => match network::networks_of(state, &s.project).as_slice() {
+            [] => Vec::new(),
+            [one] => vec![NetWish { network: Some(one.clone()), ..NetWish::default() }],
+            _ => {
+                let says = "Multiple possible networks found, use a Network ID to be more specific.";
+                return Err(Fault::conflict(says).into());
+            }
+        },
+    };
+    if wishes.is_empty() {
+        return Ok(Vec::new());
+    }
+    let groups = network::groups_of(ctx, state, &s.project, groups)?;
+    let mut nics = Vec::new();
+    for NetWish { network, port, fixed_ip, tag } in wishes {
+        let wanted = match (port, network) {
+            (Some(port), _) => network::Wanted::Port(port),
+            (None, Some(id)) => {
+                let wrong = |_| Fault::bad_request("Invalid fixed IP address");
+                let ip = fixed_ip.map(|ip| ip.parse::<core::net::IpAddr>().map_err(wrong)).transpose()?;
+                network::Wanted::Network(id, ip)
+            }
+            (None, None) => {
+                return Err(Fault::bad_request("Bad networks format: missing uuid or port").into());
+            }
+        };
+        let port = network::plug(ctx, state, &s.project, &s.id, &wanted, &groups)?;
+        nics.push(Nic { port, tag, plug: Plug::Coming });
+    }
+    Ok(nics)
+}
+/// A port is no server's any more; one that was made for the server goes.
+pub fn unplugged(state: &mut State, now: When, n: &Nic) {
+    network::unplug(state, now.utime(), &n.port);
+}
+
+/// Volumes and ports of a server are wanted at its host now, and nowhere else.
+pub fn bind(state: &mut State, now: When, s: &Server) {
+    network::bind(state, now.utime(), &s.id, s.host.as_deref().unwrap_or_default());
+    if let Some(host) = &s.host {
+        for a in s.disks.iter().filter_map(attachment) {
+            let _ = volume::connect(state, now, a, host);
+        }
+    }
+}
+/// The server is gone: volumes and ports are free again, and those that were made for it go.
+pub fn release(state: &mut State, now: When, s: &Server) {
+    for d in &s.disks {
+        if let Source::Volume { attachment, dies, .. } = &d.source {
+            volume::detach(state, now, attachment, *dies);
+        }
+    }
+    network::unplug_all(state, now.utime(), &s.id);
+}
+
+/// The ports of a server, as its host wants them.
+pub fn ports(state: &State, s: &Server) -> Vec<host_state::Port> {
+    let all = network::interfaces(state, &s.id);
+    let port = |n: &Nic| {
+        let i = all.iter().find(|i| i.port == n.port)?;
+        let address = |(subnet, ip): &(String, core::net::IpAddr)| {
+            let subnet = state.network.subnets.get(subnet)?;
+            let ipv6_mode = subnet.address_mode.or(subnet.ra_mode.filter(|_| subnet.is_auto()));
+            let routes = subnet.ways.iter().map(|route| HostRoute {
+                network: route.destination.network().to_string(),
+                prefix: route.destination.prefix_len(),
+                gateway: route.nexthop.to_string(),
+            });
+            Some(Address {
+                ip: ip.to_string(),
+                prefix: subnet.cidr.prefix_len(),
+                gateway: subnet.gateway.map(|g| g.to_string()),
+                // Nobody serves DHCPv6 on a subnet that has no mode.
+                dhcp: subnet.dhcp && (!subnet.is_v6() || subnet.address_mode.or(subnet.ra_mode).is_some()),
+                dns: subnet.dns.iter().map(ToString::to_string).collect(),
+                routes: routes.collect(),
+                ipv6_mode: ipv6_mode.map(|mode| mode.name().to_owned()),
+            })
+        };
+        Some(host_state::Port {
+            id: i.port.clone(),
+            mac: i.mac.clone(),
+            tap: i.tap.clone(),
+            mtu: u16::try_from(i.mtu).unwrap_or(u16::MAX),
+            addresses: i.fixed.iter().filter_map(address).collect(),
+            network: i.network.clone(),
+            leaves: matches!(n.plug, Plug::Leaving(_)),
+            tag: n.tag.clone(),
+        })
+    };
+    s.nics.iter().filter_map(port).collect()
+}
+/// A port of a server, as `os-interface` shows it.
+pub fn interface(state: &State, server: &str, n: &Nic) -> Option<Value> {
+    let i = network::interfaces(state, server).into_iter().find(|i| i.port == n.port)?;
+    let ips = i.fixed.iter().map(|(subnet, ip)| json!({"subnet_id": subnet, "ip_address": ip}));
+    Some(json!({
+        "port_id": i.port, "net_id": i.network, "mac_addr": i.mac, "fixed_ips": ips.collect::<Value>(),
+        "port_state": if i.is_wired { "ACTIVE" } else { "DOWN" },
+    }))
+}
+/// `addresses` of a server: a list for each network. The long form names kinds and hardware.
+pub fn addresses(state: &State, s: &Server, long: bool) -> Value {
+    let mut all: BTreeMap<String, Vec<Value>> = BTreeMap::new();
+    for i in network::interfaces(state, &s.id) {
+        let fixed = i.fixed.iter().map(|(_, ip)| (ip, "fixed"));
+        let known = fixed.chain(i.floating.iter().map(|ip| (ip, "floating")));
+        let one = |(ip, kind): (&core::net::IpAddr, &str)| {
+            let mut one = json!({"version": if ip.is_ipv4() { 4 } else { 6 }, "addr": ip});
+            if long {
+                one["OS-EXT-IPS:type"] = kind.into();
+                one["OS-EXT-IPS-MAC:mac_addr"] = i.mac.as_str().into();
+            }
+            one
+        };
+        all.entry(i.name.clone()).or_default().extend(known.map(one));
+    }
+    json!(all)
+}
+/// All ports of a server join a security group, or leave it.
+pub fn set_group(ctx: &Ctx<'_>, state: &mut State, s: &Server, name: &str, joins: bool) -> Result<(), Fault> {
+    network::set_group(ctx, state, &s.project, &s.id, name, joins)
+}
+/// Names of the security groups of a server's ports.
+pub fn groups(state: &State, s: &Server) -> Vec<String> {
+    let all = network::interfaces(state, &s.id).into_iter().flat_map(|i| i.groups);
+    all.collect::<BTreeSet<String>>().into_iter().collect()
+}
+/// A server's first floating address, and the names of its security groups.
+pub fn exposure(state: &State, s: &Server) -> (Option<String>, Vec<String>) {
+    let all = network::interfaces(state, &s.id);
+    let floating = all.iter().find_map(|i| i.floating.first()).map(ToString::to_string);
+    let groups: BTreeSet<String> = all.into_iter().flat_map(|i| i.groups).collect();
+    (floating, groups.into_iter().collect())
+}
+
+/// Bridges, rules, leases and routers of a host.
+pub fn plan(state: &State, host: &str) -> Value {
+    let mut plan = network::plan(state, host);
+    let has_queues = |port: &String| {
+        state
+            .compute
+            .servers
+            .by(&format!("port/{port}"))
+            .any(|s| s.hardware.nic_queues(s.rescue.is_some()) > 1)
+    };
+    plan.multi_queue = plan.ports.iter().map(|p| &p.id).filter(|id| has_queues(id)).cloned().collect();
+    json!(plan)
+}
+/// A host has told of itself.
+pub fn host_is(state: &mut State, now: When, h: &Host) {
+    let facts = h.facts.as_ref();
+    if let Some((facts, Ok(address))) = facts.map(|f| (f, f.address.parse())) {
+        network::host_is(state, now.utime(), &h.name, address, facts.bridges.clone());
+        // (An administrator may have said that it is down.)
+        network::host_lives(state, &h.name, h.is_up());
+    }
+}
+/// A host is down, or up again.
+pub fn host_lives(state: &mut State, name: &str, is_up: bool) {
+    network::host_lives(state, name, is_up);
+}
+/// A host is no part of the cloud any more.
+pub fn host_removed(state: &mut State, name: &str) {
+    network::host_removed(state, name);
+}
+/// A host says which of its ports are connected.
+pub fn wired(state: &mut State, now: When, host: &str, ports: &BTreeSet<String>) {
+    network::wired(state, now.utime(), host, ports);
+}
+
+/// True for a volume that several servers may have at once.
+pub fn is_shared(state: &State, volume: &str) -> bool {
+    state.volume.volumes.get(volume).is_some_and(|v| v.multiattach)
+}
+/// How a server may use a disk that is a volume.
+pub fn access(state: &State, d: &Disk) -> volume::Access {
+    attachment(d).and_then(|a| volume::access(state, a)).unwrap_or_default()
+}
+/// A disk has another name in its server.
+pub fn renamed(state: &mut State, d: &Disk) {
+    if let Some(a) = attachment(d) {
+        volume::set_device(state, a, &format!("/dev/{}", d.target));
+    }
+}
+/// The properties of the image that a volume began as.
+pub fn volume_image(state: &State, volume: &str) -> BTreeMap<String, String> {
+    state.volume.volumes.get(volume).map(|v| v.image_metadata.clone()).unwrap_or_default()
+}
+/// The properties of an image that the caller may use, and the size of the disk in it.
+pub fn boot_image(ctx: &Ctx<'_>, state: &State, id: &str) -> Result<(BTreeMap<String, String>, u64), Fault> {
+    image::disk(ctx, state, id).map(|disk| (disk.metadata, disk.bytes))
+}

@@ -1,0 +1,58 @@
+//! A server's encrypted password. A guest such as Windows makes one up, encrypts it with its user's public
+//! key, and posts it to the metadata service. The cloud keeps the text, and cannot read it.
+
+use crate::agents;
+use crate::common::find;
+use cloud_state::compute::{GuestRecord, Server};
+use cloud_state::table::Row;
+use cloud_state::{Ctx, Reply, State};
+use host_state::PostedPassword;
+use host_state::metadata::PASSWORD_BYTES_MAX;
+use http_core::{Answer, Fault};
+use serde_json::json;
+
+fn stored<'s>(state: &'s State, s: &Server) -> Option<&'s str> {
+    state.compute.guests.get(&s.id)?.password.as_deref()
+}
+
+fn store(state: &mut State, s: &Server, password: Option<String>) {
+    let record = GuestRecord { password, ..state.compute.guest_record(&s.id) };
+    state.compute.guests.put(record);
+    s.hosts().for_each(|host| state.compute.touch(host));
+}
+
+/// `GET /servers/{server_id}/os-server-password`.
+pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
+    let password = stored(state, find(ctx, state)?).unwrap_or_default();
+    Ok(Answer::json(200, &json!({"password": password})))
+}
+
+/// `DELETE /servers/{server_id}/os-server-password`. The guest may post another one then.
+pub fn clear(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let s = find(ctx, state)?.clone();
+    if stored(state, &s).is_some() {
+        store(state, &s, None);
+    }
+    Ok(Answer::empty(204))
+}
+
+/// `POST /agents/{host}/password`: an agent passes on what one of its guests has posted.
+pub fn post(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let host = agents::host(ctx, state)?;
+    let PostedPassword { server, password } = agents::body(ctx)?;
+    let is_there = |s: &&Server| s.ended.is_none() && s.host.as_ref() == Some(&host.name);
+    let s = state.compute.servers.get(&server).filter(is_there).cloned();
+    let s = s.ok_or_else(|| Fault::not_found("This host has no such server."))?;
+    if !(1..=PASSWORD_BYTES_MAX).contains(&password.len()) {
+        return Err(Fault::bad_request(format!("A password has 1 to {PASSWORD_BYTES_MAX} bytes.")).into());
+    }
+    if state.level() < GuestRecord::SINCE {
+        return Err(Fault::absent("guests' passwords before the cloud's upgrade is finalized").into());
+    }
+    // Any process of the guest can post, so the first one stays.
+    if stored(state, &s).is_some() {
+        return Err(Fault::conflict("The server has a password already.").into());
+    }
+    store(state, &s, Some(password));
+    Ok(Answer::empty(204))
+}

@@ -1,0 +1,294 @@
+//! Where a server goes. Pure: the tables, the need and a number by which equal hosts take turns give a host,
+//! or the reason why there is none.
+//!
+//! Usage is computed from the servers each time and stored nowhere, so it is never wrong. Only hosts that may
+//! be taken are looked at so closely, and of those no more than [`ENOUGH`].
+
+use cloud_state::compute::{Host, Server, Size, Tables};
+use std::collections::BTreeMap;
+
+/// The zone of hosts that no aggregate gives another one.
+pub const ZONE: &str = "nova";
+/// Virtual processors for each real one, Nova's `cpu_allocation_ratio`.
+pub const VCPU_RATIO: u32 = 4;
+/// Memory that the host keeps for itself in MiB, Nova's `reserved_host_memory_mb`.
+pub const RESERVED_MIB: u64 = 512;
+/// The best of so many hosts is good enough.
+const ENOUGH: usize = 64;
+
+/// The needs of a server.
+#[derive(Clone, Debug, Default)]
+pub struct Need {
+    pub vcpus: u32,
+    pub ram_mib: u64,
+    /// Zone by its name.
+    pub zone: Option<String>,
+    /// No other host will do.
+    pub host: Option<String>,
+    /// Not these.
+    pub not: Vec<String>,
+    /// One of these, if there are any.
+    pub same: Vec<String>,
+    /// The group's policy, its most servers for each host, and the hosts of its other servers.
+    pub group: Option<(String, u32, Vec<String>)>,
+    /// Specs that an aggregate of the host must have (`aggregate_instance_extra_specs:ssd`).
+    pub specs: Vec<(String, String)>,
+}
+
+impl Need {
+    pub fn of(size: &Size) -> Need {
+        let scoped = |(k, v): (&String, &String)| {
+            Some((k.strip_prefix("aggregate_instance_extra_specs:")?.to_owned(), v.clone()))
+        };
+        let specs = size.specs.iter().filter_map(scoped).collect();
+        Need { vcpus: size.vcpus, ram_mib: size.ram_mib, specs, ..Need::default() }
+    }
+}
+
+/// Room on a host that servers take.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Used {
+    /// Processors.
+    pub vcpus: u32,
+    /// Memory.
+    pub ram_mib: u64,
+    /// Local disks.
+    pub disk_gib: u64,
+    /// Their number.
+    pub servers: usize,
+}
+
+/// The room that one server takes on each of its hosts. Until a resize is confirmed, both sizes must fit.
+pub fn taken(s: &Server) -> Used {
+    let old = s.old_size.as_ref().unwrap_or(&s.size);
+    let has_disk = s.disks.first().is_none_or(|d| d.volume().is_none());
+    let root = |z: &Size| if has_disk { z.disk_gib } else { 0 };
+    let disk = |z: &Size| root(z) + z.ephemeral_gib + z.swap_mib.div_ceil(1024);
+    Used {
+        vcpus: s.size.vcpus.max(old.vcpus),
+        ram_mib: s.size.ram_mib.max(old.ram_mib),
+        disk_gib: disk(&s.size).max(disk(old)),
+        servers: 1,
+    }
+}
+
+/// The room that its servers take of a host.
+pub fn used(all: &Tables, host: &str) -> Used {
+    all.servers.by(&format!("host/{host}")).map(taken).fold(Used::default(), |a, b| Used {
+        vcpus: a.vcpus + b.vcpus,
+        ram_mib: a.ram_mib + b.ram_mib,
+        disk_gib: a.disk_gib + b.disk_gib,
+        servers: a.servers + 1,
+    })
+}
+
+/// The room of a host that servers can take.
+pub fn room(host: &Host) -> Used {
+    let Some(f) = &host.facts else { return Used::default() };
+    Used {
+        vcpus: f.vcpus.saturating_mul(VCPU_RATIO),
+        ram_mib: f.memory_mib.saturating_sub(RESERVED_MIB),
+        disk_gib: f.disk_gib,
+        servers: 0,
+    }
+}
+
+/// Zones by hosts; those that are missing are in [`ZONE`].
+pub fn zones(all: &Tables) -> BTreeMap<&str, &str> {
+    let mut zones = BTreeMap::new();
+    for a in all.aggregates.iter() {
+        if let Some(zone) = a.zone() {
+            zones.extend(a.hosts.iter().map(|h| (h.as_str(), zone)));
+        }
+    }
+    zones
+}
+/// The zone of a host.
+pub fn zone(all: &Tables, host: &str) -> String {
+    zones(all).get(host).copied().unwrap_or(ZONE).to_owned()
+}
+
+type Fits<'a> = Box<dyn Fn(&Host) -> bool + 'a>;
+type Filter<'a> = (String, Fits<'a>);
+
+/// Conditions besides room, the cheapest first.
+fn filters<'a>(all: &'a Tables, need: &'a Need) -> Vec<Filter<'a>> {
+    let mut filters: Vec<Filter<'a>> =
+        vec![("up".into(), Box::new(Host::is_up)), ("enabled".into(), Box::new(|h| h.enabled))];
+    if let Some(wanted) = &need.host {
+        filters.push((format!("called {wanted}"), Box::new(move |h| h.name == *wanted)));
+    }
+    if let Some(wanted) = &need.zone {
+        let zones = zones(all);
+        let is = move |h: &Host| zones.get(h.name.as_str()).copied().unwrap_or(ZONE) == wanted;
+        filters.push((format!("in zone {wanted}"), Box::new(is)));
+    }
+    if !need.not.is_empty() {
+        filters
+            .push(("other than those that are excluded".into(), Box::new(|h| !need.not.contains(&h.name))));
+    }
+    if !need.same.is_empty() {
+        filters.push(("the same as asked for".into(), Box::new(|h| need.same.contains(&h.name))));
+    }
+    if !need.specs.is_empty() {
+        let has = |h: &Host| {
+            let own: Vec<_> = all.aggregates.iter().filter(|a| a.hosts.contains(&h.name)).collect();
+            need.specs.iter().all(|(k, v)| own.iter().any(|a| a.metadata.get(k) == Some(v)))
+        };
+        filters.push(("in aggregates with the flavor's specs".into(), Box::new(has)));
+    }
+    if let Some((policy, most, hosts)) = &need.group {
+        let count = |h: &Host| hosts.iter().filter(|o| **o == h.name).count();
+        let fits: Option<Fits<'a>> = match policy.as_str() {
+            "affinity" if !hosts.is_empty() => Some(Box::new(move |h| count(h) > 0)),
+            "anti-affinity" => Some(Box::new(move |h| count(h) < *most as usize)),
+            _ => None,
+        };
+        filters.extend(fits.map(|f| (format!("right for the group's policy {policy}"), f)));
+    }
+    filters
+}
+
+/// The higher, the better: free memory in thousandths, and what a soft policy wants.
+fn weight(need: &Need, host: &Host, room: &Used, used: &Used) -> i64 {
+    let free = room.ram_mib.saturating_sub(used.ram_mib) * 1000 / room.ram_mib.max(1);
+    let mut weight = i64::try_from(free).unwrap_or(0);
+    if let Some((policy, _, hosts)) = &need.group {
+        let there = hosts.iter().filter(|o| **o == host.name).count() as i64;
+        match policy.as_str() {
+            "soft-affinity" => weight += 1000 * there,
+            "soft-anti-affinity" => weight -= 1000 * there,
+            _ => {}
+        }
+    }
+    weight
+}
+
+/// The host for a server. The error names each question and how many hosts it left.
+pub fn place(all: &Tables, need: &Need, turn: u64) -> Result<String, String> {
+    let mut hosts: Vec<&Host> = all.hosts.iter().collect();
+    let mut story = format!("{} hosts", hosts.len());
+    for (what, fits) in filters(all, need) {
+        hosts.retain(|h| fits(h));
+        story.push_str(&format!(", {} {what}", hosts.len()));
+        if hosts.is_empty() {
+            return Err(format!("No valid host was found. There are {story}."));
+        }
+    }
+    if hosts.is_empty() {
+        return Err("No valid host was found. There are no hosts.".into());
+    }
+    let first = usize::try_from(turn % hosts.len() as u64).unwrap_or(0);
+    hosts.rotate_left(first);
+    let (mut found, mut enough_vcpus) = (Vec::new(), 0);
+    for h in hosts {
+        let (room, used) = (room(h), used(all, &h.name));
+        // (A server with more processors than the host has would only wait for itself.)
+        let is_small = h.facts.as_ref().is_some_and(|f| need.vcpus <= f.vcpus.saturating_mul(VCPU_RATIO));
+        if !is_small || used.vcpus + need.vcpus > room.vcpus {
+            continue;
+        }
+        enough_vcpus += 1;
+        if used.ram_mib + need.ram_mib <= room.ram_mib {
+            found.push((weight(need, h, &room, &used), h));
+            if found.len() >= ENOUGH {
+                break;
+            }
+        }
+    }
+    // (Of equal ones the first: it is another one each time.)
+    let best = found.iter().rev().max_by_key(|(weight, _)| *weight);
+    best.map(|(_, h)| h.name.clone()).ok_or_else(|| {
+        format!(
+            "No valid host was found. There are {story}, {enough_vcpus} with {} free vCPUs, 0 with {} MB of free \
+             memory.",
+            need.vcpus, need.ram_mib
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use cloud_state::compute::Aggregate;
+    use host_state::Facts;
+
+    fn host(name: &str, vcpus: u32, memory_mib: u64) -> Host {
+        Host {
+            name: name.into(),
+            uuid: name.into(),
+            service: name.into(),
+            number: 1,
+            secret: String::new(),
+            facts: Some(Facts { vcpus, memory_mib, ..Facts::default() }),
+            enabled: true,
+            disabled_reason: None,
+            forced_down: false,
+            up: true,
+            since: cloud_state::When::default(),
+            generation: 0,
+        }
+    }
+    fn tables(hosts: &[Host]) -> Tables {
+        let mut all = Tables::default();
+        hosts.iter().for_each(|h| all.hosts.put(h.clone()));
+        all
+    }
+    fn need(vcpus: u32, ram_mib: u64) -> Need {
+        Need { vcpus, ram_mib, ..Need::default() }
+    }
+
+    #[test]
+    fn equal_hosts_take_turns_and_the_emptiest_wins() {
+        let mut all = tables(&[host("a", 4, 4608), host("b", 4, 4608), host("c", 4, 2560)]);
+        let of = |all: &Tables, turn| place(all, &need(1, 512), turn).unwrap();
+        assert_eq!((of(&all, 0), of(&all, 1)), ("a".into(), "b".into()));
+        let mut big = host("d", 8, 1 << 20);
+        all.hosts.put(big.clone());
+        assert_eq!(place(&all, &need(32, 512), 5), Ok("d".into()));
+        big.up = false;
+        all.hosts.put(big);
+        assert!(place(&all, &need(32, 512), 5).is_err());
+    }
+
+    #[test]
+    fn a_refusal_names_each_question_and_how_many_hosts_it_left() {
+        let mut off = host("b", 4, 9000);
+        off.enabled = false;
+        let mut all = tables(&[host("a", 4, 1024), off]);
+        assert_eq!(
+            place(&all, &need(1, 4096), 0).unwrap_err(),
+            "No valid host was found. There are 2 hosts, 2 up, 1 enabled, 1 with 1 free vCPUs, 0 with 4096 MB of \
+             free memory."
+        );
+        let far = Need { zone: Some("far".into()), ..need(1, 1) };
+        assert!(place(&all, &far, 0).unwrap_err().ends_with("1 enabled, 0 in zone far."));
+        let metadata = [("availability_zone".to_owned(), "far".to_owned())].into();
+        all.aggregates.put(Aggregate {
+            number: 1,
+            uuid: "u".into(),
+            name: "far".into(),
+            hosts: vec!["a".into()],
+            metadata,
+            created: cloud_state::When::default(),
+            updated: None,
+        });
+        assert_eq!(place(&all, &far, 0), Ok("a".into()));
+        assert_eq!(zone(&all, "b"), ZONE);
+        assert!(place(&Tables::default(), &need(1, 1), 0).is_err());
+    }
+
+    #[test]
+    fn a_group_keeps_its_servers_together_or_apart() {
+        let all = tables(&[host("a", 4, 9000), host("b", 4, 9000)]);
+        let of = |policy: &str, hosts: &[&str]| {
+            let hosts = hosts.iter().map(|h| (*h).to_owned()).collect();
+            place(&all, &Need { group: Some((policy.into(), 1, hosts)), ..need(1, 1) }, 0)
+        };
+        assert_eq!(of("affinity", &["b"]), Ok("b".into()));
+        assert_eq!(of("affinity", &[]), Ok("a".into()));
+        assert_eq!(of("anti-affinity", &["a"]), Ok("b".into()));
+        assert!(of("anti-affinity", &["a", "b"]).is_err());
+        assert_eq!(of("soft-anti-affinity", &["a", "b", "b"]), Ok("a".into()));
+    }
+}

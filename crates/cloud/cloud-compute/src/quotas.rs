@@ -1,0 +1,233 @@
+//! Limits: what a project may have. Its usage is counted from its servers, keys and groups each time, so no
+//! counter is ever wrong.
+
+use crate::input;
+use crate::place::taken;
+use crate::query::only_keys;
+use cloud_state::compute::{Quota, Tables};
+use cloud_state::{Ctx, Reply, State};
+use http_core::{Answer, Fault, Fields};
+use serde_json::{Map, Value, json};
+
+/// Names, Nova's defaults, and the versions that have them: from, and until before.
+const LIMITS: &[(&str, i64, u16, u16)] = &[
+    ("cores", 20, 0, 999),
+    ("fixed_ips", -1, 0, 36),
+    ("floating_ips", -1, 0, 36),
+    ("injected_file_content_bytes", 10_240, 0, 57),
+    ("injected_file_path_bytes", 255, 0, 57),
+    ("injected_files", 5, 0, 57),
+    ("instances", 10, 0, 999),
+    ("key_pairs", 100, 0, 999),
+    ("metadata_items", 128, 0, 999),
+    ("ram", 51_200, 0, 999),
+    ("security_group_rules", -1, 0, 36),
+    ("security_groups", -1, 0, 36),
+    ("server_group_members", 10, 0, 999),
+    ("server_groups", 10, 0, 999),
+];
+/// The name under which limits for everybody are kept.
+const ALL: &str = "default";
+
+fn stored(all: &Tables, of: &str, name: &str) -> Option<i64> {
+    all.quotas.get(of)?.limits.get(name).copied()
+}
+fn of_all(all: &Tables, name: &str) -> i64 {
+    let own = LIMITS.iter().find(|l| l.0 == name).map_or(-1, |l| l.1);
+    stored(all, ALL, name).unwrap_or(own)
+}
+/// A limit as it is stored; -1 is none.
+fn value(all: &Tables, project: &str, user: Option<&str>, name: &str) -> i64 {
+    let of_user = user.and_then(|u| stored(all, &format!("{project}/{u}"), name));
+    of_user.or_else(|| stored(all, project, name)).unwrap_or_else(|| of_all(all, name))
+}
+/// A limit that counts for a user of a project. `None`: there is none.
+pub fn limit(all: &Tables, project: &str, user: &str, name: &str) -> Option<i64> {
+    Some(value(all, project, Some(user), name)).filter(|v| *v >= 0)
+}
+
+/// Usage of a project, or of one of its users there.
+pub fn used(all: &Tables, project: &str, user: Option<&str>, name: &str) -> i64 {
+    let servers = all.servers.by(&format!("project/{project}"));
+    let servers = servers.filter(|s| user.is_none_or(|u| u == s.user));
+    let n = match name {
+        "instances" => servers.count() as u64,
+        "cores" => servers.map(|s| u64::from(taken(s).vcpus)).sum(),
+        "ram" => servers.map(|s| taken(s).ram_mib).sum(),
+        "server_groups" => all.groups.by(&format!("project/{project}")).count() as u64,
+        _ => 0,
+    };
+    i64::try_from(n).unwrap_or(i64::MAX)
+}
+
+/// Refuses what would be more than allowed. `wants`: names with what comes on top.
+pub fn check(all: &Tables, project: &str, user: &str, wants: &[(&str, u64)]) -> Result<(), Fault> {
+    for (name, more) in wants {
+        let more = i64::try_from(*more).unwrap_or(i64::MAX);
+        let is_of_user = stored(all, &format!("{project}/{user}"), name).is_some();
+        let of_project = Some(value(all, project, None, name)).filter(|v| *v >= 0);
+        let limits =
+            [(limit(all, project, user, name).filter(|_| is_of_user), Some(user)), (of_project, None)];
+        for (most, whose) in limits {
+            let Some(most) = most else { continue };
+            let now = used(all, project, whose, name);
+            if now.saturating_add(more) > most {
+                return Err(Fault::forbidden(format!(
+                    "Quota exceeded for {name}: Requested {more}, but already used {now} of {most} {name}"
+                )));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Names that the client's version has.
+fn names(ctx: &Ctx<'_>) -> impl Iterator<Item = &'static str> {
+    let fits = |l: &&(&str, i64, u16, u16)| ctx.is_from(l.2) && !ctx.is_from(l.3);
+    LIMITS.iter().filter(fits).map(|l| l.0).collect::<Vec<_>>().into_iter()
+}
+fn set(ctx: &Ctx<'_>, id: Option<&str>, of: impl Fn(&str) -> Value) -> Value {
+    let mut all = Map::new();
+    all.extend(id.map(|id| ("id".to_owned(), id.into())));
+    all.extend(names(ctx).map(|n| (n.to_owned(), of(n))));
+    Value::Object(all)
+}
+/// The project in the path. Others than administrators see their own.
+fn project<'a>(ctx: &'a Ctx<'_>) -> Result<&'a str, Fault> {
+    let project = ctx.param("project_id");
+    if ctx.caller().has("admin") || ctx.caller().project() == Some(project) {
+        return Ok(project);
+    }
+    Err(Fault::forbidden("Policy doesn't allow os_compute_api:os-quota-sets:show to be performed."))
+}
+
+/// `GET /os-quota-sets/{project_id}`.
+pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
+    only_keys(ctx, 75, &["user_id"])?;
+    let (project, user) = (project(ctx)?, ctx.request.query("user_id"));
+    let of = |n: &str| value(&state.compute, project, user.as_deref(), n).into();
+    Ok(Answer::json(200, &json!({"quota_set": set(ctx, Some(project), of)})))
+}
+/// `GET /os-quota-sets/{project_id}/detail`.
+pub fn detail(ctx: &Ctx<'_>, state: &State) -> Reply {
+    only_keys(ctx, 75, &["user_id"])?;
+    let (project, user) = (project(ctx)?, ctx.request.query("user_id"));
+    let of = |n: &str| {
+        let limit = value(&state.compute, project, user.as_deref(), n);
+        json!({"limit": limit, "in_use": used(&state.compute, project, user.as_deref(), n), "reserved": 0})
+    };
+    Ok(Answer::json(200, &json!({"quota_set": set(ctx, Some(project), of)})))
+}
+/// `GET /os-quota-sets/{project_id}/defaults`.
+pub fn defaults(ctx: &Ctx<'_>, state: &State) -> Reply {
+    let of = |n: &str| of_all(&state.compute, n).into();
+    Ok(Answer::json(200, &json!({"quota_set": set(ctx, Some(ctx.param("project_id")), of)})))
+}
+
+fn change(ctx: &Ctx<'_>, state: &mut State, of: &str, f: Fields<'_>) -> Result<(), Fault> {
+    let old = state.compute.quotas.get(of).cloned();
+    let mut quota = old.unwrap_or_else(|| Quota { of: of.to_owned(), limits: [].into() });
+    for name in names(ctx) {
+        if let Some(limit) = input::number(f, name, -1..=i64::from(i32::MAX))? {
+            quota.limits.insert(name.to_owned(), limit);
+        }
+    }
+    state.compute.quotas.put(quota);
+    Ok(())
+}
+/// `PUT /os-quota-sets/{project_id}`.
+pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    only_keys(ctx, 75, &["user_id"])?;
+    let (project, user) = (ctx.param("project_id").to_owned(), ctx.request.query("user_id"));
+    let body = input::body(ctx.request, "quota_set")?;
+    let f = Fields(&body);
+    let known: Vec<&str> = names(ctx).chain(["force", "tenant_id"]).collect();
+    input::only(f, &known)?;
+    if input::flag(f, "force")? != Some(true) {
+        for name in names(ctx) {
+            let now = used(&state.compute, &project, user.as_deref(), name);
+            let wanted = input::number(f, name, -1..=i64::from(i32::MAX))?;
+            if wanted.is_some_and(|w| w >= 0 && w < now) {
+                let says = format!(
+                    "Quota limit {} for {name} must be greater than or equal to already used {now}.",
+                    wanted.unwrap_or(0)
+                );
+                return Err(Fault::bad_request(says).into());
+            }
+        }
+    }
+    let of = user.as_ref().map_or_else(|| project.clone(), |u| format!("{project}/{u}"));
+    change(ctx, state, &of, f)?;
+    let of = |n: &str| value(&state.compute, &project, user.as_deref(), n).into();
+    Ok(Answer::json(200, &json!({"quota_set": set(ctx, None, of)})))
+}
+/// `DELETE /os-quota-sets/{project_id}`: the defaults count again.
+pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    only_keys(ctx, 75, &["user_id"])?;
+    let project = ctx.param("project_id");
+    match ctx.request.query("user_id") {
+        Some(user) => drop(state.compute.quotas.remove(&format!("{project}/{user}"))),
+        None => {
+            let of_users = format!("{project}/");
+            state.compute.quotas.remove_all(|q| q.of == project || q.of.starts_with(&of_users));
+        }
+    }
+    Ok(Answer::empty(202))
+}
+
+/// Names of a class. Groups came to it with 2.50.
+fn class(ctx: &Ctx<'_>, state: &State, id: Option<&str>) -> Value {
+    let mut all = set(ctx, id, |n| of_all(&state.compute, n).into());
+    if let (Value::Object(all), false) = (&mut all, ctx.is_from(50)) {
+        all.retain(|k, _| !k.starts_with("server_group"));
+    }
+    all
+}
+/// `GET /os-quota-class-sets/{id}`. There is one class.
+pub fn show_class(ctx: &Ctx<'_>, state: &State) -> Reply {
+    Ok(Answer::json(200, &json!({"quota_class_set": class(ctx, state, Some(ctx.param("id")))})))
+}
+/// `PUT /os-quota-class-sets/{id}`.
+pub fn update_class(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    if ctx.param("id") != ALL {
+        return Err(Fault::absent("quota classes besides 'default'").into());
+    }
+    let body = input::body(ctx.request, "quota_class_set")?;
+    let known: Vec<&str> = names(ctx).collect();
+    input::only(Fields(&body), &known)?;
+    change(ctx, state, ALL, Fields(&body))?;
+    Ok(Answer::json(200, &json!({"quota_class_set": class(ctx, state, None)})))
+}
+
+/// `GET /limits`.
+pub fn limits(ctx: &Ctx<'_>, state: &State) -> Reply {
+    // Clients send `reserved`, which means nothing since Nova counts its usage.
+    only_keys(ctx, 75, &["tenant_id", "reserved"])?;
+    let (own, is_admin) = (ctx.caller().project().unwrap_or_default(), ctx.caller().has("admin"));
+    let project = ctx.request.query("tenant_id").filter(|_| is_admin).unwrap_or_else(|| own.to_owned());
+    let all = &state.compute;
+    let most = |name: &str| value(all, &project, None, name);
+    let now = |name: &str| used(all, &project, None, name);
+    let mut absolute = json!({
+        "maxTotalInstances": most("instances"), "maxTotalCores": most("cores"), "maxTotalRAMSize": most("ram"),
+        "maxServerMeta": most("metadata_items"), "maxTotalKeypairs": most("key_pairs"),
+        "maxServerGroups": most("server_groups"), "maxServerGroupMembers": most("server_group_members"),
+        "totalRAMUsed": now("ram"), "totalCoresUsed": now("cores"), "totalInstancesUsed": now("instances"),
+        "totalServerGroupsUsed": now("server_groups"),
+    });
+    if !ctx.is_from(39) {
+        absolute["maxImageMeta"] = most("metadata_items").into();
+    }
+    if !ctx.is_from(57) {
+        absolute["maxPersonality"] = most("injected_files").into();
+        absolute["maxPersonalitySize"] = most("injected_file_content_bytes").into();
+    }
+    if !ctx.is_from(36) {
+        absolute["maxTotalFloatingIps"] = most("floating_ips").into();
+        absolute["maxSecurityGroups"] = most("security_groups").into();
+        absolute["maxSecurityGroupRules"] = most("security_group_rules").into();
+        absolute["totalFloatingIpsUsed"] = 0.into();
+        absolute["totalSecurityGroupsUsed"] = 0.into();
+    }
+    Ok(Answer::json(200, &json!({"limits": {"rate": [], "absolute": absolute}})))
+}

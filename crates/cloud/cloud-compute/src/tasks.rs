@@ -1,0 +1,302 @@
+//! The way of a server from one state to another: a [`Task`] is begun, its steps end one by one, and the last
+//! one ends it.
+//!
+//! Each step has one owner, who says that it has ended: the host (`agents.rs`), or whoever carries out orders
+//! ([`jobs`], [`finished`]). A step that takes too long, or fails, shows: the server is in error, or the
+//! action has failed. It goes on all the same, so that nothing is stuck when a host comes back. A newer task
+//! takes the place of an older one.
+
+use crate::{agents, formats, history, others};
+use cloud_state::compute::{DiskOrder, Leftover, Life, NewDisk, Server, Source, Step, Task, Trouble};
+use cloud_state::jobs::{Job, Order, Outcome};
+use cloud_state::{State, When};
+use host_state::Power;
+use host_state::metadata::ConfigDrive;
+use std::time::Duration;
+use types::Utime;
+
+/// The steps of a task, each with Nova's `task_state` for it.
+pub type Steps = Vec<(&'static str, Step)>;
+
+/// After so many tries in vain the host's trouble is shown as an error.
+pub const TRIES: u32 = 5;
+
+/// A step that takes longer shows as an error.
+fn limit(s: &Server, step: &Step) -> Duration {
+    Duration::from_secs(match step {
+        Step::Host(_) | Step::Restart { .. } => 240 + s.hardware.profile.machine.shutdown_seconds,
+        Step::Volumes | Step::Image(_) => 6 * 3600,
+        _ => 600,
+    })
+}
+
+/// Begins a task for a server, and stores both. `then` is the server's life at its end; without one it is
+/// what the host says.
+pub fn begin(state: &mut State, mut s: Server, now: When, steps: Steps, then: Option<Life>, action: String) {
+    if let Some(old) = s.task.take() {
+        history::end(state, &old.action, now, Some("Something else was asked for.".into()));
+    }
+    let steps = steps.into_iter().map(|(word, step)| (word.to_owned(), step)).collect();
+    s.task = Some(Task { steps, then, since: now, action, trouble: None, late: false });
+    s.updated = now;
+    enter(state, s, now);
+}
+
+/// Enters the first step that takes time, and stores the server.
+fn enter(state: &mut State, mut s: Server, now: When) {
+    loop {
+        let Some(step) = s.step().cloned() else { return finish(state, s, now) };
+        match step {
+            // The guest may still run. It must lose its disks before another server can get them.
+            Step::Host(Power::Gone) if s.host.is_none() && is_left_over(state, &s) => {
+                if let Some(task) = &mut s.task {
+                    task.steps[0].1 = Step::Disks(DiskOrder::Fence(Vec::new()));
+                }
+                break;
+            }
+            Step::Host(Power::Gone) if s.host.is_none() => {}
+            // (A host that is down cannot say that a domain is gone. It removes it when it comes back.)
+            Step::Host(Power::Gone) if s.is_going() && !is_up(state, &s) => {
+                let host = s.host.take().unwrap_or_default();
+                state.compute.leftovers.put(Leftover { host, server: s.id.clone(), number: s.number });
+                continue;
+            }
+            Step::Host(power) => {
+                (s.wish.number, s.wish.power, s.wish.hard) = (s.wish.number + 1, power, false);
+                break;
+            }
+            Step::Restart { hard } => {
+                s.wish.number += 1;
+                (s.wish.power, s.wish.start, s.wish.hard) = (Power::Running, s.wish.start + 1, hard);
+                break;
+            }
+            Step::Disks(_) | Step::Volumes | Step::Image(_) => break,
+            Step::Move => {
+                let next = s.next_host.take();
+                s.next_host = std::mem::replace(&mut s.host, next);
+                others::bind(state, now, &s);
+            }
+            Step::Size(size) => {
+                (s.size, s.old_size, s.next_host) = (size, None, None);
+                s.hardware.revert_resize();
+            }
+            Step::Rescue(disk) => s.rescue = disk,
+            Step::Leave => {
+                s.host = None;
+                others::bind(state, now, &s);
+            }
+        }
+        pass(&mut s, now);
+    }
+    state.compute.save(s);
+}
+
+fn is_up(state: &State, s: &Server) -> bool {
+    s.host.as_ref().and_then(|h| state.compute.hosts.get(h)).is_some_and(|h| h.is_up())
+}
+
+/// True while a host has not said that the server's domain is gone.
+fn is_left_over(state: &State, s: &Server) -> bool {
+    state.compute.leftovers.iter().any(|l| l.server == s.id)
+}
+
+/// A host is down. Servers that shall go do not wait for it.
+pub fn without(state: &mut State, host: &str, now: When) {
+    let waits = |s: &&Server| s.is_going() && s.step() == Some(&Step::Host(Power::Gone));
+    let all: Vec<Server> = state.compute.servers.by(&format!("host/{host}")).filter(waits).cloned().collect();
+    all.into_iter().for_each(|s| enter(state, s, now));
+}
+
+/// The first step has ended.
+fn pass(s: &mut Server, now: When) {
+    if let Some(t) = &mut s.task {
+        t.steps.remove(0);
+        (t.since, t.trouble) = (now, None);
+    }
+}
+
+/// The present step of a server has ended well.
+pub fn advance(state: &mut State, mut s: Server, now: When) {
+    pass(&mut s, now);
+    enter(state, s, now);
+}
+
+/// The life of a server whose host says this. The user's last action counts more than the processors.
+pub fn life(now: Life, power: Power) -> Life {
+    match (now, power) {
+        (Life::Active | Life::Stopped | Life::Paused | Life::Building | Life::Error, Power::Running) => {
+            Life::Active
+        }
+        (Life::Active | Life::Stopped | Life::Paused | Life::Building | Life::Error, Power::Paused) => {
+            Life::Paused
+        }
+        (Life::Active | Life::Paused | Life::Suspended | Life::Building | Life::Error, Power::Off) => {
+            Life::Stopped
+        }
+        (Life::Suspended, Power::Running) => Life::Active,
+        (same, _) => same,
+    }
+}
+
+fn finish(state: &mut State, mut s: Server, now: When) {
+    let Some(task) = s.task.take() else { return state.compute.save(s) };
+    if !task.late {
+        history::end(state, &task.action, now, None);
+    }
+    s.updated = now;
+    s.life = life(task.then.unwrap_or(s.life), s.power);
+    match s.life {
+        Life::Deleted => return bury(state, s, now),
+        Life::Error => {}
+        _ => s.trouble = None,
+    }
+    if s.power == Power::Running && s.launched.is_none() {
+        s.launched = Some(now);
+    }
+    state.compute.save(s);
+}
+
+/// Nothing of the server is left but its record. Volumes, ports and quota become free in the same change.
+fn bury(state: &mut State, mut s: Server, now: When) {
+    others::release(state, now, &s);
+    (s.ended, s.life, s.power) = (Some(now), Life::Deleted, Power::Gone);
+    (s.user_data, s.admin_pass, s.key, s.rescue, s.next_host) = (None, None, None, None, None);
+    (s.disks, s.nics) = (Vec::new(), Vec::new());
+    state.compute.guests.remove(&s.id);
+    state.compute.screens.remove_all(|screen| screen.server == s.id);
+    state.compute.save(s);
+}
+
+/// The present step fails, or takes too long. How much of that is shown depends on what is at stake.
+pub fn fail(state: &mut State, mut s: Server, now: When, why: String) {
+    let Some(task) = &mut s.task else { return };
+    if task.late {
+        return;
+    }
+    history::end(state, &task.action, now, Some(why.clone()));
+    let is_harmless = match task.steps[..] {
+        [(_, Step::Image(_))] => true,
+        // (The host's word alone leads to these lives.)
+        [(_, Step::Host(_) | Step::Restart { .. })] => {
+            s.life.is_plain() && matches!(task.then, Some(Life::Active | Life::Stopped | Life::Paused))
+        }
+        _ => false,
+    };
+    if is_harmless && s.launched.is_some() {
+        // (The wish stays: the host makes it true when it can. Without its image a server is as it was.)
+        s.task = None;
+        s.life = life(s.life, s.power);
+    } else {
+        task.late = true;
+        s.life = Life::Error;
+        s.trouble = Some(Trouble { code: 500, message: why, at: now });
+    }
+    s.updated = now;
+    state.compute.save(s);
+}
+
+/// The host has a reason why something is not true yet.
+pub fn trouble(state: &mut State, mut s: Server, now: When, why: Option<&str>, tries: u32) {
+    let Some(task) = &mut s.task else { return };
+    if task.trouble.as_deref() != why {
+        task.trouble = why.map(str::to_owned);
+    }
+    match why {
+        Some(why) if tries >= TRIES => fail(state, s, now, why.to_owned()),
+        _ => state.compute.save(s),
+    }
+}
+
+/// The images of the pool `vms` that go with a server.
+pub fn own_disks(s: &Server) -> Vec<String> {
+    let own = s.disks.iter().filter_map(|d| match &d.source {
+        Source::Own(name) => Some(name.clone()),
+        Source::Volume { .. } => None,
+    });
+    // (A disk for a rescue is there before the server has it, and afterwards.)
+    let rescue = s.disks.first().filter(|d| d.volume().is_none()).map(|_| format!("{}_disk.rescue", s.id));
+    // A rebuild that was broken off may have left an ISO that the server no longer lists.
+    let iso = rescue.as_ref().map(|_| crate::hardware::iso_name(s));
+    let iso = iso.filter(|name| s.disks.iter().all(|d| d.id != *name));
+    own.chain(rescue).chain(iso).collect()
+}
+
+/// Whether another service is ready with what a server waits for; or why it never will be.
+fn ready(state: &State, s: &Server) -> Result<bool, String> {
+    match s.step() {
+        Some(Step::Volumes) => others::volumes(state, s),
+        Some(Step::Image(id)) => others::is_saved(state, id),
+        _ => Ok(true),
+    }
+}
+
+/// The order that a server waits for, if there is one.
+fn order(state: &State, s: &Server) -> Option<DiskOrder> {
+    match s.step()? {
+        Step::Disks(DiskOrder::Config { name, .. }) => {
+            let drive = ConfigDrive { server: agents::wanted(state, s), admin_pass: s.admin_pass.clone() };
+            Some(DiskOrder::Config { name: name.clone(), bytes: [], content: Some(Box::new(drive)) })
+        }
+        Step::Disks(DiskOrder::Make(disks)) => {
+            let complete = |d: &NewDisk| NewDisk {
+                packing: d.from.as_ref().and_then(|image| cloud_image::packing(state, image)),
+                format: formats::of_disk(state, s, &d.name),
+                ..d.clone()
+            };
+            Some(DiskOrder::Make(disks.iter().map(complete).collect()))
+        }
+        Step::Disks(DiskOrder::Fence(_)) if is_left_over(state, s) => {
+            // (Other guests may have a shared volume open, and nothing tells them from this one.)
+            let own = agents::wanted(state, s).disks.into_iter().filter(|d| !others::is_shared(state, &d.id));
+            Some(DiskOrder::Fence(own.map(|d| d.image).collect()))
+        }
+        Step::Disks(order) => Some(order.clone()),
+        // (The server shows the error already.)
+        Step::Volumes if s.life == Life::Error && ready(state, s).is_err() => None,
+        // (There is nothing to do any more: the step ends, or fails.)
+        Step::Volumes | Step::Image(_) if ready(state, s) != Ok(false) => Some(DiskOrder::Make(Vec::new())),
+        _ => None,
+    }
+}
+
+/// Work on disks that servers want.
+pub fn jobs(state: &State, _: Utime) -> Vec<Job> {
+    let work = state.compute.servers.by("work");
+    let job =
+        |s: &Server| Some(Job { key: format!("server/{}", s.id), order: Order::Disks(order(state, s)?) });
+    work.filter_map(job).collect()
+}
+
+/// Takes the result of one of them.
+pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &Outcome) {
+    others::grown(state, &job.order);
+    let (Order::Disks(done), Some(id)) = (&job.order, job.key.strip_prefix("server/")) else { return };
+    let Some(s) = state.compute.servers.get(id).cloned() else { return };
+    if order(state, &s).as_ref() != Some(done) {
+        return;
+    }
+    let now = When::from(now);
+    match (outcome, ready(state, &s)) {
+        (Outcome::Failed { why, again: false }, _) => fail(state, s, now, why.clone()),
+        (Outcome::Failed { why, again: true }, _) => trouble(state, s, now, Some(why), 0),
+        (_, Err(why)) => fail(state, s, now, why),
+        _ => advance(state, s, now),
+    }
+}
+
+/// Steps that take too long.
+pub fn look_at_the_clock(state: &mut State, now: When) {
+    let is_due = |s: &&Server| {
+        let task = s.task.as_ref().filter(|t| !t.late);
+        task.is_some_and(|t| t.steps.first().is_some_and(|(_, step)| now.since(t.since) > limit(s, step)))
+    };
+    let due: Vec<Server> = state.compute.servers.by("busy").filter(is_due).cloned().collect();
+    for s in due {
+        let task = s.task.as_ref();
+        let why = task.and_then(|t| t.trouble.clone()).unwrap_or_else(|| match &s.host {
+            Some(host) => format!("Host {host} did not do it in time."),
+            None => "It was not done in time.".to_owned(),
+        });
+        fail(state, s, now, why);
+    }
+}

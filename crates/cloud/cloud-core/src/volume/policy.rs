@@ -1,9 +1,0 @@
-//! The rules of volumes. They say whose project a path may name; whose a thing is, is looked at where it is
-//! found
-//! (`sees`), and what only administrators may do, where it is done (`need_admin`).
-
-use crate::rights::Grant::{Admin, InProject, Token};
-use crate::rights::Rule;
-
-/// See the module's documentation.
-pub const RULES: &[Rule] = &[("get_version", &[Token]), ("project", &[Admin, InProject])];

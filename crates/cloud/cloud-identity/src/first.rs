@@ -1,0 +1,132 @@
+//! The beginning of a cloud, and what has to be done in it from time to time.
+
+use crate::catalog::CLOUD;
+use cloud_state::Options;
+use cloud_state::Service;
+use cloud_state::identity::{
+    Actor, Assignment, CatalogService, Endpoint, Extra, GRACE_US, Implied, Key, Place, Project, Region, Role,
+    Tables, User, micros,
+};
+use cloud_state::vault::mac;
+use serde_json::json;
+use types::Utime;
+
+/// A key for tokens is this old at least when the next one comes (microseconds).
+const KEY_LIFE_US: u64 = 86_400 * 1_000_000;
+
+/// The choices for a new cloud.
+#[derive(Clone, Debug)]
+pub struct First {
+    /// The time.
+    pub now: Utime,
+    /// Random bytes.
+    pub dice: [u8; 32],
+    /// Hash of the password of `admin`.
+    pub password: String,
+    /// The name of its region.
+    pub region: String,
+}
+
+fn id(dice: &[u8; 32], what: &str) -> String {
+    mac(dice, &[what.as_bytes()])[..16].iter().map(|b| format!("{b:02x}")).collect()
+}
+
+fn project(id: String, name: &str, domain: Option<&str>, description: &str) -> Project {
+    Project {
+        id,
+        name: name.to_owned(),
+        domain: domain.map(str::to_owned),
+        parent: domain.map(str::to_owned),
+        enabled: true,
+        description: description.to_owned(),
+        tags: Vec::new(),
+        options: Extra::new(),
+        extra: Extra::new(),
+        tokens_from: 0,
+    }
+}
+
+/// The domain `Default`, the project and user `admin`, the roles that every cloud has, and the catalogue.
+pub fn begin(all: &mut Tables, first: &First, services: &[&Service]) {
+    let dice = &first.dice;
+    all.projects.put(project("default".into(), "Default", None, "The default domain"));
+    let admins = id(dice, "project admin");
+    all.projects.put(project(
+        admins.clone(),
+        "admin",
+        Some("default"),
+        "Bootstrap project for initializing the cloud.",
+    ));
+    let mut immutable = Extra::new();
+    immutable.insert("immutable".into(), true.into());
+    for (name, options) in [
+        ("admin", immutable.clone()),
+        ("member", immutable.clone()),
+        ("reader", immutable),
+        ("service", Extra::new()),
+    ] {
+        let id = id(dice, &format!("role {name}"));
+        let name = name.to_owned();
+        all.roles.put(Role { id, name, domain: None, description: None, options, extra: Extra::new() });
+    }
+    let role = |name: &str| id(dice, &format!("role {name}"));
+    for (prior, implied) in [("admin", "member"), ("member", "reader")] {
+        all.implied.put(Implied { prior: role(prior), implied: role(implied) });
+    }
+    let admin = id(dice, "user admin");
+    all.users.put(User {
+        id: admin.clone(),
+        name: "admin".into(),
+        domain: "default".into(),
+        enabled: true,
+        default_project: None,
+        password: Some(first.password.clone()),
+        options: Extra::new(),
+        extra: Extra::new(),
+        tokens_from: 0,
+    });
+    for place in [Place::Project(admins), Place::System] {
+        let actor = Actor::User(admin.clone());
+        all.assignments.put(Assignment { actor, place, role: role("admin"), inherited: false });
+    }
+    let region = first.region.clone();
+    all.regions.put(Region {
+        id: region.clone(),
+        description: String::new(),
+        parent: None,
+        extra: Extra::new(),
+    });
+    for s in services {
+        let service = id(dice, &format!("service {}", s.kind));
+        let mut extra = Extra::new();
+        extra.insert("name".into(), json!(s.name));
+        all.services.put(CatalogService { id: service.clone(), kind: s.kind.into(), enabled: true, extra });
+        for interface in ["public", "internal", "admin"] {
+            all.endpoints.put(Endpoint {
+                id: id(dice, &format!("endpoint {} {interface}", s.kind)),
+                service: service.clone(),
+                interface: interface.into(),
+                region: Some(region.clone()),
+                url: format!("{CLOUD}{}{}", s.prefix, s.endpoint),
+                enabled: true,
+                extra: Extra::new(),
+            });
+        }
+    }
+    all.keys.put(Key { number: 1, secret: mac(dice, &[b"key"]), since: micros(first.now) });
+}
+
+/// New keys for tokens, and an end for what is of no use any more.
+pub fn keep_house(all: &mut Tables, options: &Options, now: Utime, dice: [u8; 32]) {
+    let now = micros(now);
+    // (An expired token can still be looked at for a while, and must not seem to be good then.)
+    all.revoked.remove_all(|r| r.until + GRACE_US <= now);
+    // (A key must open tokens for as long as they live, after others have taken its place.)
+    let life = KEY_LIFE_US.max(options.expiration * 2_000_000);
+    let Some((number, since)) = all.keys.iter().last().map(|k| (k.number, k.since)) else { return };
+    if since + life <= now {
+        all.keys.put(Key { number: number + 1, secret: mac(&dice, &[b"key"]), since: now });
+        let oldest = (number + 2).saturating_sub(options.max_active_keys.max(2) as u64);
+        all.keys.remove_all(|k| k.number < oldest);
+    }
+}

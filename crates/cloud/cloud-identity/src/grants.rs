@@ -1,0 +1,224 @@
+//! Grants: a role of somebody somewhere. Single ones, and the list of all.
+
+use crate::lists::collection;
+use crate::projects::{find as find_project, find_domain};
+use crate::tokens::domain_json;
+use crate::{roles, users};
+use cloud_state::identity::{Actor, Assignment, Place, Tables};
+use cloud_state::table::Row;
+use cloud_state::{Ctx, Reply, State};
+use http_core::{Answer, Fault};
+use serde_json::{Value, json};
+
+/// The actor, place and kind of grant that the path names. All of it must be there.
+fn named(ctx: &Ctx<'_>, all: &Tables) -> Result<(Actor, Place, bool), Fault> {
+    let actor = match (ctx.param("user_id"), ctx.param("group_id")) {
+        ("", id) if all.groups.get(id).is_none() => {
+            return Err(Fault::not_found(format!("Could not find group: {id}.")));
+        }
+        ("", id) => Actor::Group(id.to_owned()),
+        (id, _) => Actor::User(users::find(all, id)?.id.clone()),
+    };
+    let place = match (ctx.param("project_id"), ctx.param("domain_id")) {
+        ("", "") => Place::System,
+        ("", id) => Place::Domain(find_domain(all, id)?.id.clone()),
+        (id, _) => Place::Project(find_project(all, id)?.id.clone()),
+    };
+    Ok((actor, place, ctx.request.path.contains("/OS-INHERIT/")))
+}
+fn assignment(ctx: &Ctx<'_>, all: &Tables) -> Result<Assignment, Fault> {
+    let (actor, place, inherited) = named(ctx, all)?;
+    let role = roles::find(all, ctx.param("role_id"))?;
+    Ok(Assignment { actor, place, role: role.id.clone(), inherited })
+}
+
+/// `GET .../roles`.
+pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
+    let all = &state.identity;
+    let (actor, place, inherited) = named(ctx, all)?;
+    let prefix = actor.prefix();
+    let there = all.assignments.starting(&prefix).filter(|a| a.place == place && a.inherited == inherited);
+    let there = there.filter_map(|a| all.roles.get(&a.role));
+    let there = there.map(|r| ctx.linked(&format!("/v3/roles/{}", r.id), r.json())).collect();
+    collection(ctx, "roles", &["name"], there)
+}
+/// `GET .../roles/{role_id}`.
+pub fn check(ctx: &Ctx<'_>, state: &State) -> Reply {
+    let a = assignment(ctx, &state.identity)?;
+    if state.identity.assignments.get(&a.key()).is_none() {
+        return Err(Fault::not_found(format!("Could not find role assignment with role: {}.", a.role)).into());
+    }
+    Ok(Answer::empty(204))
+}
+/// `PUT .../roles/{role_id}`.
+pub fn add(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let a = assignment(ctx, &state.identity)?;
+    state.identity.assignments.put(a);
+    Ok(Answer::empty(204))
+}
+/// `DELETE .../roles/{role_id}`.
+pub fn remove(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    check(ctx, state)?;
+    let a = assignment(ctx, &state.identity)?;
+    state.identity.assignments.remove(&a.key());
+    Ok(Answer::empty(204))
+}
+
+/// Lines of one list.
+const LINES_MAX: usize = 50_000;
+
+/// One line of the list: an assignment, or what follows from one.
+struct Line<'s> {
+    from: &'s Assignment,
+    /// The user that has the role in effect.
+    user: Option<String>,
+    place: Place,
+    role: String,
+}
+
+/// The effects of an assignment: for each user of a group, in each project that inherits it, with each role
+/// that comes along.
+fn effects<'s>(all: &'s Tables, a: &'s Assignment, user: Option<&str>) -> Vec<Line<'s>> {
+    let mut users = match &a.actor {
+        Actor::User(u) => vec![u.clone()],
+        Actor::Group(g) => all.members.by(g).map(|m| m.user.clone()).collect(),
+    };
+    users.retain(|u| user.is_none_or(|wanted| wanted == u));
+    let places = if a.inherited && !users.is_empty() {
+        let places = all.projects.iter().map(|p| Place::Project(p.id.clone()));
+        places.filter(|p| all.counts(a, p)).collect()
+    } else {
+        vec![a.place.clone()]
+    };
+    let mut lines = Vec::new();
+    for user in &users {
+        for place in &places {
+            if lines.len() > LINES_MAX {
+                return lines;
+            }
+            for role in all.with_implied([a.role.clone()].into()) {
+                let (user, place) = (Some(user.clone()), place.clone());
+                lines.push(Line { from: a, user, place, role });
+            }
+        }
+    }
+    lines
+}
+
+fn line_json(ctx: &Ctx<'_>, all: &Tables, line: &Line<'_>, names: bool) -> Value {
+    let a = line.from;
+    let named = |id: &str, name: Option<&String>, domain: Option<&str>| match domain {
+        _ if !names => json!({"id": id}),
+        Some(d) => json!({"id": id, "name": name, "domain": domain_json(all, d)}),
+        None => json!({"id": id, "name": name}),
+    };
+    let project = |id: &str| {
+        let p = all.projects.get(id);
+        named(id, p.map(|p| &p.name), p.and_then(|p| p.domain.as_deref()))
+    };
+    let mut scope = match &line.place {
+        Place::Project(id) => json!({"project": project(id)}),
+        Place::Domain(id) => json!({"domain": project(id)}),
+        Place::System => json!({"system": {"all": true}}),
+    };
+    if a.inherited {
+        scope["OS-INHERIT:inherited_to"] = "projects".into();
+    }
+    let (whose, actor) = match &a.actor {
+        Actor::User(id) => ("users", id),
+        Actor::Group(id) => ("groups", id),
+    };
+    let (extension, end) = if a.inherited { ("/OS-INHERIT", "/inherited_to_projects") } else { ("", "") };
+    let place = match &a.place {
+        Place::Project(id) => format!("projects/{id}"),
+        Place::Domain(id) => format!("domains/{id}"),
+        Place::System => "system".to_owned(),
+    };
+    let path = format!("{extension}/{place}/{whose}/{actor}/roles/{}{end}", a.role);
+    let mut out = json!({"links": {"assignment": format!("{}/v3{path}", ctx.root)}, "scope": scope});
+    match (&line.user, &a.actor) {
+        (Some(id), _) | (None, Actor::User(id)) => {
+            let u = all.users.get(id);
+            out["user"] = named(id, u.map(|u| &u.name), u.map(|u| u.domain.as_str()));
+            if let (Some(user), Actor::Group(g)) = (&line.user, &a.actor) {
+                out["links"]["membership"] = format!("{}/v3/groups/{g}/users/{user}", ctx.root).into();
+            }
+        }
+        (None, Actor::Group(id)) => {
+            let g = all.groups.get(id);
+            out["group"] = named(id, g.map(|g| &g.name), g.map(|g| g.domain.as_str()));
+        }
+    }
+    if line.role != a.role {
+        out["links"]["prior_role"] = format!("{}/v3/roles/{}", ctx.root, a.role).into();
+    }
+    let role = all.roles.get(&line.role);
+    out["role"] = named(&line.role, role.map(|r| &r.name), role.and_then(|r| r.domain.as_deref()));
+    out
+}
+
+/// `GET /v3/role_assignments`.
+pub fn assignments(ctx: &Ctx<'_>, state: &State) -> Reply {
+    let all = &state.identity;
+    let asked = |key: &str| ctx.request.query(key).filter(|v| !v.is_empty());
+    let is_effective = ctx.request.flag("effective") == Some(true);
+    let names = ctx.request.flag("include_names") == Some(true);
+    let (user, group, role) = (asked("user.id"), asked("group.id"), asked("role.id"));
+    let (project, domain) = (asked("scope.project.id"), asked("scope.domain.id"));
+    let system = asked("scope.system").is_some();
+    let inherited = ctx.request.query("scope.OS-INHERIT:inherited_to").map(|to| to == "projects");
+    let with_subtree = ctx.request.flag("include_subtree") == Some(true);
+    let scopes = [project.is_some(), domain.is_some(), system].into_iter().filter(|is| *is).count();
+    let contradictions = [
+        (scopes > 1, "Specify only one of project, domain and system."),
+        (user.is_some() && group.is_some(), "Specify a user or group, not both."),
+        (with_subtree && project.is_none(), "scope.project.id must be specified if include_subtree is."),
+    ];
+    if let Some((_, says)) = contradictions.into_iter().find(|(is, _)| *is) {
+        return Err(Fault::bad_request(says).into());
+    }
+    if is_effective && group.is_some() {
+        return Err(Fault::bad_request(
+            "Combining effective and group filter will always result in an empty list.",
+        )
+        .into());
+    }
+    let mut lines = Vec::new();
+    for a in all.assignments.iter() {
+        match is_effective {
+            true => lines.extend(effects(all, a, user.as_deref())),
+            false => lines.push(Line { from: a, user: None, place: a.place.clone(), role: a.role.clone() }),
+        }
+        if lines.len() > LINES_MAX {
+            return Err(Fault::new(413, "The list is too long. Ask for one user.").into());
+        }
+    }
+    let is_in = |place: &Place, domain: &str| match place {
+        Place::Project(id) | Place::Domain(id) => {
+            all.projects.get(id).is_some_and(|p| p.domain_id() == domain)
+        }
+        Place::System => false,
+    };
+    let is_below = |place: &Place, top: &str| match place {
+        Place::Project(id) => all.projects.get(id).is_some_and(|p| all.above(p).iter().any(|a| a.id == top)),
+        _ => false,
+    };
+    let fits = |l: &Line<'_>| {
+        let who = match (&l.user, &l.from.actor) {
+            (Some(u), _) | (None, Actor::User(u)) => Some(u),
+            _ => None,
+        };
+        user.as_ref().is_none_or(|u| who == Some(u))
+            && group.as_ref().is_none_or(|g| l.from.actor == Actor::Group(g.clone()))
+            && role.as_ref().is_none_or(|r| *r == l.role)
+            && project
+                .as_ref()
+                .is_none_or(|p| l.place == Place::Project(p.clone()) || with_subtree && is_below(&l.place, p))
+            && domain.as_ref().is_none_or(|d| l.place == Place::Domain(d.clone()))
+            && (!system || l.place == Place::System)
+            && inherited.is_none_or(|is| is == l.from.inherited)
+            && ctx.only_domain().is_none_or(|d| is_in(&l.place, d))
+    };
+    let lines = lines.into_iter().filter(fits).map(|l| line_json(ctx, all, &l, names)).collect();
+    collection(ctx, "role_assignments", &[], lines)
+}

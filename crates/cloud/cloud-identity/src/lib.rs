@@ -1,0 +1,44 @@
+//! Identity: who there is, what they may do where, and which services there are (Keystone's API v3).
+//!
+//! Ring 2. Its records, tokens and callers are in [`cloud_state::identity`].
+//! - `routes`: paths with their rules. `policy`: the rules. `first`: the records of a new cloud.
+//! - `login`, `tokens`: from a password to a token. `passwords` says whether one is right.
+//! - `users`, `groups`, `projects` (domains, too), `roles`, `grants`, `catalog`, `credentials`: a file for
+//!   each kind of thing. `lists`: their filters and pages.
+
+mod catalog;
+mod credentials;
+mod first;
+mod grants;
+mod groups;
+mod lists;
+mod login;
+mod passwords;
+mod policy;
+mod projects;
+mod roles;
+mod routes;
+mod tokens;
+mod users;
+
+pub use first::{First, begin, keep_house};
+pub use passwords::nobodys;
+
+use cloud_state::Service;
+use cloud_state::service::{no_jobs, none_finished};
+use http_core::Form;
+
+/// Identity, as the catalogue and the paths know it.
+pub const SERVICE: Service = Service {
+    kind: "identity",
+    name: "keystone",
+    endpoint: "/v3",
+    prefix: "/identity",
+    port: 5000,
+    form: Form::Identity,
+    microversions: None,
+    routes: routes::ROUTES,
+    rules: policy::RULES,
+    jobs: no_jobs,
+    finished: none_finished,
+};

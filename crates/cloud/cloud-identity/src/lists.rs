@@ -1,0 +1,71 @@
+//! Lists as Keystone gives them: exact and inexact filters, and pages.
+
+use cloud_state::{Ctx, Reply};
+use http_core::query::parse_bool;
+use http_core::{Answer, Paging};
+use serde_json::{Value, json};
+
+/// One pair of the query: `name=x`, `name__istartswith=x`.
+struct Filter<'a> {
+    field: &'a str,
+    compare: fn(&str, &str) -> bool,
+    ignores_case: bool,
+    value: String,
+}
+
+impl<'a> Filter<'a> {
+    /// `None` for an unknown field or comparator, which Keystone ignores.
+    fn parse(fields: &[&'a str], key: &str, value: String) -> Option<Filter<'a>> {
+        let (field, comparator) = key.split_once("__").unwrap_or((key, "equals"));
+        let field = *fields.iter().find(|f| **f == field)?;
+        let compare: fn(&str, &str) -> bool = match comparator.strip_prefix('i').unwrap_or(comparator) {
+            "equals" => |have, wanted| have == wanted,
+            "contains" => |have, wanted| have.contains(wanted),
+            "startswith" => |have, wanted| have.starts_with(wanted),
+            "endswith" => |have, wanted| have.ends_with(wanted),
+            _ => return None,
+        };
+        let ignores_case = comparator.starts_with('i');
+        Some(Filter {
+            field,
+            compare,
+            ignores_case,
+            value: if ignores_case { value.to_lowercase() } else { value },
+        })
+    }
+    fn matches(&self, item: &Value) -> bool {
+        match &item[self.field] {
+            Value::Bool(have) => *have == parse_bool(&self.value).unwrap_or(true),
+            Value::String(have) if self.ignores_case => (self.compare)(&have.to_lowercase(), &self.value),
+            Value::String(have) => (self.compare)(have, &self.value),
+            _ => false,
+        }
+    }
+}
+
+fn id(item: &Value) -> &str {
+    item["id"].as_str().unwrap_or_default()
+}
+
+/// `{"users": [...], "links": ...}` of the items that the query asks for by these fields.
+///
+/// Pages are in the order of the ids, so a marker may have been deleted. Items without ids come in one page.
+pub fn collection(ctx: &Ctx<'_>, name: &str, fields: &[&str], mut items: Vec<Value>) -> Reply {
+    let filters: Vec<_> = ctx.request.queries().filter_map(|(k, v)| Filter::parse(fields, &k, v)).collect();
+    items.retain(|item| filters.iter().all(|f| f.matches(item)));
+    let Paging { limit, marker } = Paging::of(ctx.request, usize::MAX)?;
+    let limit = if limit == 0 { usize::MAX } else { limit };
+    let mut next = None;
+    if (limit < usize::MAX || marker.is_some()) && items.iter().all(|item| !id(item).is_empty()) {
+        items.retain(|item| marker.as_deref().is_none_or(|marker| id(item) > marker));
+        items.sort_by(|a, b| id(a).cmp(id(b)));
+        if items.len() > limit {
+            items.truncate(limit);
+            next = items.last().map(|last| ctx.next_url(id(last)));
+        }
+    }
+    let mut body = json!({});
+    body[name] = items.into();
+    body["links"] = json!({"next": next, "self": ctx.url(), "previous": null});
+    Ok(Answer::json(200, &body))
+}

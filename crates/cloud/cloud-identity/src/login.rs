@@ -1,0 +1,233 @@
+//! `POST /v3/auth/tokens`: from a password, a token or an application credential to a token.
+//!
+//! A wrong user, password or scope gets the same 401. A token that cannot be read gets 404. A login
+//! changes nothing that is replicated: any member can do it.
+
+use crate::passwords::is_right;
+use crate::tokens::token_json;
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use cloud_state::identity::{Credential, Place, Scope, Secret, Token, User, micros};
+use cloud_state::vault::mac;
+use cloud_state::{Ctx, Halt, Password, Reply, State};
+use http_core::{Answer, Fault, Fields};
+use serde_json::{Value, json};
+use subtle::ConstantTimeEq;
+
+/// Longest name, id or password that is looked at.
+const TEXT_MAX: usize = 4096;
+
+/// Somebody who proved to be a user.
+struct Proven {
+    user: String,
+    methods: Vec<String>,
+    /// No token lives longer than the one that it was got with.
+    until: Option<u64>,
+    parent: Option<String>,
+    /// The one place that may be entered so.
+    only: Option<Scope>,
+    credential: Option<String>,
+}
+
+fn expecting(what: &str, place: &str) -> Fault {
+    Fault::bad_request(format!(
+        "Expecting to find {what} in {place}. The server could not comply with the request since it is either \
+         malformed or otherwise incorrect. The client is assumed to be in error."
+    ))
+}
+
+/// The hash of a secret that we made.
+pub fn secret_hash(id: &str, secret: &str) -> String {
+    URL_SAFE_NO_PAD.encode(mac(id.as_bytes(), &[secret.as_bytes()]))
+}
+
+/// The domain that `{"domain": {"id" or "name"}}` names.
+fn domain<'s>(state: &'s State, of: Fields<'_>, place: &str) -> Result<Option<&'s str>, Fault> {
+    let Some(d) = of.object("domain")? else { return Err(expecting("domain", place)) };
+    let all = &state.identity.projects;
+    let found = match (d.text("id", 0..=TEXT_MAX)?, d.text("name", 0..=TEXT_MAX)?) {
+        (Some(id), _) => all.get(id).filter(|p| p.is_domain()),
+        (None, Some(name)) => all.by(&cloud_state::identity::Project::named(None, name)).next(),
+        (None, None) => return Err(expecting("id or name", "domain")),
+    };
+    Ok(found.map(|p| p.id.as_str()))
+}
+
+/// The user that somebody says to be, and a word for him that is there also when he is not.
+fn user<'s>(state: &'s State, f: Fields<'_>) -> Result<(Option<&'s User>, String), Fault> {
+    if let Some(id) = f.text("id", 0..=TEXT_MAX)? {
+        return Ok((state.identity.users.get(id), id.to_owned()));
+    }
+    let Some(name) = f.text("name", 0..=TEXT_MAX)? else { return Err(expecting("id or name", "user")) };
+    let domain = domain(state, f, "user")?;
+    let found = domain.and_then(|d| state.identity.users.by(&User::named(d, name)).next());
+    let word = found.map_or_else(|| format!("?{name}"), |u| u.id.clone());
+    Ok((found, word))
+}
+
+fn by_password(ctx: &Ctx<'_>, state: &State, f: Fields<'_>) -> Result<Proven, Halt> {
+    let f = f.need_object("password")?.need_object("user")?;
+    let password = Password::new(f.need_text("password", 0..=TEXT_MAX)?);
+    let (user, word) = user(state, f)?;
+    let hash = user.and_then(|u| u.password.as_deref());
+    let right = is_right(ctx, &word, hash, &password)?;
+    let Some(user) = user.filter(|u| right && state.identity.active_user(&u.id).is_some()) else {
+        return Err(Fault::unauthorized().into());
+    };
+    let methods = vec!["password".to_owned()];
+    Ok(Proven { user: user.id.clone(), methods, until: None, parent: None, only: None, credential: None })
+}
+
+fn by_token(ctx: &Ctx<'_>, state: &State, f: Fields<'_>) -> Result<Proven, Halt> {
+    let text = f.need_object("token")?.need_text("id", 0..=TEXT_MAX)?;
+    let token = Token::open(&state.identity.keys, text)
+        .ok_or_else(|| Fault::not_found("Could not recognize Fernet token"))?;
+    let token = state
+        .identity
+        .caller(&token, ctx.now)
+        .ok_or_else(|| Fault::not_found("Failed to validate token"))?
+        .token;
+    let mut methods = token.methods.clone();
+    if !methods.iter().any(|m| m == "token") {
+        methods.push("token".to_owned());
+    }
+    // (An application credential opens one project with some roles. No token that follows from it opens
+    // more.)
+    let only = token.credential.is_some().then(|| token.scope.clone());
+    let (until, parent) = (Some(token.expires), token.audit.into_iter().next());
+    Ok(Proven { user: token.user, methods, until, parent, only, credential: token.credential })
+}
+
+fn by_credential(ctx: &Ctx<'_>, state: &State, f: Fields<'_>) -> Result<Proven, Halt> {
+    let f = f.need_object("application_credential")?;
+    let secret = f.need_text("secret", 0..=TEXT_MAX)?;
+    let all = &state.identity.credentials;
+    let found = match f.text("id", 0..=TEXT_MAX)? {
+        Some(id) => all.get(id),
+        None => {
+            let name = f
+                .text("name", 0..=TEXT_MAX)?
+                .ok_or_else(|| expecting("id or name", "application_credential"))?;
+            let (user, _) = user(state, f.need_object("user")?)?;
+            user.and_then(|u| all.by(&Credential::named(&u.id, name)).next())
+        }
+    };
+    let credential = found.ok_or_else(Fault::unauthorized)?;
+    let right = match &credential.secret {
+        Secret::Ours(hash) => {
+            bool::from(hash.as_bytes().ct_eq(secret_hash(&credential.id, secret).as_bytes()))
+        }
+        Secret::Chosen(hash) => {
+            let word = format!("credential/{}", credential.id);
+            is_right(ctx, &word, Some(hash), &Password::new(secret))?
+        }
+    };
+    if !right || state.identity.active_user(&credential.user).is_none() {
+        return Err(Fault::unauthorized().into());
+    }
+    Ok(Proven {
+        user: credential.user.clone(),
+        methods: vec!["application_credential".to_owned()],
+        until: credential.expires,
+        parent: None,
+        only: Some(Scope::Project(credential.project.clone())),
+        credential: Some(credential.id.clone()),
+    })
+}
+
+/// Where somebody wants to go. `None`: nothing was said.
+fn wanted(state: &State, auth: Fields<'_>) -> Result<Option<Scope>, Fault> {
+    match auth.get("scope") {
+        None => return Ok(None),
+        Some(Value::String(s)) if s == "unscoped" => return Ok(Some(Scope::None)),
+        _ => {}
+    }
+    let scope = auth.need_object("scope")?;
+    if scope.get("OS-TRUST:trust").is_some() {
+        return Err(Fault::absent("trusts"));
+    }
+    if scope.0.contains_key("unscoped") {
+        return Ok(Some(Scope::None));
+    }
+    if let Some(system) = scope.object("system")? {
+        return match system.flag("all")? {
+            Some(true) => Ok(Some(Scope::System)),
+            _ => Err(expecting("all", "system")),
+        };
+    }
+    if scope.get("domain").is_some() {
+        let domain = domain(state, scope, "scope")?.ok_or_else(Fault::unauthorized)?;
+        return Ok(Some(Scope::Domain(domain.to_owned())));
+    }
+    let Some(project) = scope.object("project")? else { return Err(expecting("project", "scope")) };
+    let id = match project.text("id", 0..=TEXT_MAX)? {
+        Some(id) => Some(id.to_owned()),
+        None => {
+            let name =
+                project.text("name", 0..=TEXT_MAX)?.ok_or_else(|| expecting("id or name", "project"))?;
+            let domain = domain(state, project, "project")?;
+            let word = domain.map(|d| cloud_state::identity::Project::named(Some(d), name));
+            word.and_then(|w| Some(state.identity.projects.by(&w).next()?.id.clone()))
+        }
+    };
+    id.map(|id| Some(Scope::Project(id))).ok_or_else(Fault::unauthorized)
+}
+
+/// Where somebody goes who does not say where to: his own project, if he may enter it.
+fn home(state: &State, user: &str) -> Scope {
+    let project = state.identity.users.get(user).and_then(|u| u.default_project.clone());
+    let project = project.filter(|p| {
+        state.identity.active_project(p).is_some_and(|p| !p.is_domain())
+            && !state.identity.roles_at(user, &Place::Project(p.clone())).is_empty()
+    });
+    project.map_or(Scope::None, Scope::Project)
+}
+
+/// The handler.
+pub fn login(ctx: &Ctx<'_>, state: &State) -> Reply {
+    let auth = Fields::body(ctx.request, "auth")?;
+    let auth = Fields(&auth);
+    let identity = auth.need_object("identity")?;
+    let methods = identity.list("methods", 8)?.ok_or_else(|| expecting("methods", "identity"))?;
+    let proven = match methods {
+        [Value::String(m)] => match m.as_str() {
+            "password" | "token" | "application_credential" if identity.get(m).is_none() => {
+                return Err(expecting(m, "identity").into());
+            }
+            "password" => by_password(ctx, state, identity)?,
+            "token" => by_token(ctx, state, identity)?,
+            "application_credential" => by_credential(ctx, state, identity)?,
+            other => return Err(expecting(&other.chars().take(64).collect::<String>(), "identity").into()),
+        },
+        [] => return Err(Fault::unauthorized().into()),
+        _ => return Err(Fault::absent("logins by several methods at once").into()),
+    };
+    let wanted = wanted(state, auth)?;
+    let scope = match (&proven.only, wanted) {
+        (Some(only), Some(wanted)) if *only != wanted => return Err(Fault::unauthorized().into()),
+        (Some(only), _) => only.clone(),
+        (None, Some(wanted)) => wanted,
+        (None, None) => home(state, &proven.user),
+    };
+    let issued = micros(ctx.now);
+    let expires = issued + ctx.here.options.expiration * 1_000_000;
+    let random = ctx.random();
+    let audit = [Some(URL_SAFE_NO_PAD.encode(&random[..16])), proven.parent].into_iter().flatten().collect();
+    let token = Token {
+        user: proven.user,
+        scope,
+        methods: proven.methods,
+        issued,
+        expires: proven.until.map_or(expires, |u| u.min(expires)),
+        audit,
+        credential: proven.credential,
+    };
+    // (Whether he may go there, the token's own check tells.)
+    let caller = state.identity.caller(&token, ctx.now).ok_or_else(Fault::unauthorized)?;
+    let mut iv = [0; 16];
+    iv.copy_from_slice(&random[16..]);
+    let with_catalog = ctx.request.query("nocatalog").is_none();
+    let body = json!({"token": token_json(ctx, state, &caller, with_catalog)});
+    let sealed = token.seal(&state.identity.keys, iv);
+    Ok(Answer::json(201, &body).with("x-subject-token", sealed).with("vary", "X-Auth-Token"))
+}

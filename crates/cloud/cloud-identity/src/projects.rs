@@ -1,0 +1,395 @@
+//! Domains and projects. A domain is a project without a parent; `/v3/domains` shows it in its own form.
+
+use crate::lists::collection;
+use cloud_state::identity::{DEPTH_MAX, Extra, Project, Tables, micros};
+use cloud_state::{Ctx, Halt, Reply, State};
+use http_core::query::TagFilter;
+use http_core::{Answer, Fault, Fields};
+use serde_json::{Value, json};
+
+const KNOWN: &[&str] = &[
+    "id",
+    "name",
+    "domain_id",
+    "parent_id",
+    "is_domain",
+    "enabled",
+    "description",
+    "tags",
+    "options",
+    "links",
+    "extra",
+];
+const TAGS_MAX: usize = 80;
+
+/// A project that is not a domain, or is one.
+pub fn find<'s>(all: &'s Tables, id: &str) -> Result<&'s Project, Fault> {
+    all.projects.get(id).ok_or_else(|| Fault::not_found(format!("Could not find project: {id}.")))
+}
+/// A domain.
+pub fn find_domain<'s>(all: &'s Tables, id: &str) -> Result<&'s Project, Fault> {
+    let found = all.projects.get(id).filter(|p| p.is_domain());
+    found.ok_or_else(|| Fault::not_found(format!("Could not find domain: {id}.")))
+}
+fn shown(ctx: &Ctx<'_>, status: u16, p: &Project) -> Answer {
+    ctx.member(status, "project", &format!("/v3/projects/{}", p.id), p.json())
+}
+fn shown_domain(ctx: &Ctx<'_>, status: u16, p: &Project) -> Answer {
+    ctx.member(status, "domain", &format!("/v3/domains/{}", p.id), p.domain_json())
+}
+
+/// `{"immutable": true}` is the one option of projects, domains and roles.
+pub fn options(f: Fields<'_>, old: &Extra) -> Result<Extra, Fault> {
+    let Some(o) = f.object("options")? else { return Ok(old.clone()) };
+    let mut all = old.clone();
+    match o.0.get("immutable") {
+        Some(Value::Null) => drop(all.remove("immutable")),
+        Some(_) => drop(all.insert("immutable".into(), o.flag("immutable")?.into())),
+        None => {}
+    }
+    Ok(all)
+}
+/// A thing with that option can only be changed by taking the option away.
+pub fn check_mutable(what: &str, id: &str, options: &Extra, change: Option<Fields<'_>>) -> Result<(), Fault> {
+    let is_immutable = |o: &Extra| o.get("immutable") == Some(&Value::Bool(true));
+    let frees = change.is_some_and(|f| {
+        f.0.len() == 1 && f.object("options").ok().flatten().is_some_and(|o| !is_immutable(o.0))
+    });
+    if is_immutable(options) && !frees {
+        let doing = if change.is_some() { "update" } else { "delete" };
+        let says = format!(
+            "Cannot {doing} immutable {what} resource: {id}. Set resource option \"immutable\" to false first."
+        );
+        return Err(Fault::forbidden(says));
+    }
+    Ok(())
+}
+
+fn tag_list(f: Fields<'_>) -> Result<Option<Vec<String>>, Fault> {
+    let Some(list) = f.list("tags", TAGS_MAX)? else { return Ok(None) };
+    let mut tags: Vec<String> = Vec::new();
+    for t in list {
+        let t = t.as_str().filter(|t| is_tag(t));
+        let t = t.ok_or_else(|| {
+            Fault::bad_request(
+                "Invalid input for field 'tags': a tag is text of 1 to 255 characters without ',' and '/'",
+            )
+        })?;
+        if !tags.iter().any(|o| o == t) {
+            tags.push(t.to_owned());
+        }
+    }
+    Ok(Some(tags))
+}
+fn is_tag(t: &str) -> bool {
+    (1..=255).contains(&t.chars().count()) && !t.contains([',', '/'])
+}
+
+fn check_name(all: &Tables, p: &Project) -> Result<(), Fault> {
+    let word = Project::named(p.domain.as_deref(), &p.name);
+    let Some(other) = all.projects.by(&word).find(|o| o.id != p.id) else { return Ok(()) };
+    let says = if p.is_domain() {
+        format!("it is not permitted to have two projects acting as domains with the same name: {}.", p.name)
+    } else {
+        format!(
+            "it is not permitted to have two projects with either the same name or same id in the same domain: name is {}, project id {}.",
+            p.name, other.id
+        )
+    };
+    Err(Fault::conflict(format!("Conflict occurred attempting to store project - {says}")))
+}
+
+fn make(ctx: &Ctx<'_>, all: &mut Tables, f: Fields<'_>, is_domain: bool) -> Result<Project, Halt> {
+    let name = f.need_text("name", 1..=64)?.to_owned();
+    let parent = f.text("parent_id", 0..=64)?;
+    let domain = f.text("domain_id", 0..=64)?;
+    let (domain, parent) = if is_domain {
+        if parent.is_some() || domain.is_some() {
+            return Err(Fault::bad_request("A domain has no parent and is in no domain.").into());
+        }
+        (None, None)
+    } else {
+        let own = ctx.only_domain().unwrap_or("default");
+        let parent = find(all, parent.or(domain).unwrap_or(own))?;
+        if domain.is_some_and(|d| d != parent.domain_id()) {
+            return Err(Fault::bad_request("Parent project and project are in different domains.").into());
+        }
+        if all.above(parent).len() + 1 > DEPTH_MAX {
+            return Err(
+                Fault::forbidden(format!("Max hierarchy depth reached for {} branch.", parent.id)).into()
+            );
+        }
+        (Some(parent.domain_id().to_owned()), Some(parent.id.clone()))
+    };
+    let project = Project {
+        id: ctx.new_id(),
+        name,
+        domain,
+        parent,
+        enabled: f.flag("enabled")?.unwrap_or(true),
+        description: f.text("description", 0..=65_535)?.unwrap_or_default().to_owned(),
+        tags: tag_list(f)?.unwrap_or_default(),
+        options: options(f, &Extra::new())?,
+        extra: f.others(KNOWN),
+        tokens_from: 0,
+    };
+    check_name(all, &project)?;
+    all.projects.put(project.clone());
+    Ok(project)
+}
+
+fn set(ctx: &Ctx<'_>, all: &mut Tables, id: &str, f: Fields<'_>) -> Result<Project, Halt> {
+    let mut p = find(all, id)?.clone();
+    check_mutable(if p.is_domain() { "domain" } else { "project" }, id, &p.options, Some(f))?;
+    for (field, now) in [("domain_id", &p.domain), ("parent_id", &p.parent)] {
+        if f.text(field, 0..=64)?.is_some_and(|v| Some(v) != now.as_deref()) {
+            return Err(Fault::forbidden(format!("Update of `{field}` is not allowed.")).into());
+        }
+    }
+    if let Some(name) = f.text("name", 1..=64)? {
+        name.clone_into(&mut p.name);
+    }
+    if let Some(d) = f.text("description", 0..=65_535)? {
+        d.clone_into(&mut p.description);
+    }
+    if let Some(enabled) = f.flag("enabled")? {
+        if p.enabled && !enabled {
+            // (Its tokens stay void when it is enabled again.)
+            p.tokens_from = micros(ctx.now);
+        }
+        p.enabled = enabled;
+    }
+    if let Some(tags) = tag_list(f)? {
+        p.tags = tags;
+    }
+    p.options = options(f, &p.options)?;
+    p.extra.extend(f.others(KNOWN));
+    check_name(all, &p)?;
+    all.projects.put(p.clone());
+    Ok(p)
+}
+
+/// `GET /v3/domains`.
+pub fn list_domains(ctx: &Ctx<'_>, state: &State) -> Reply {
+    let all = state.identity.projects.iter().filter(|p| p.is_domain());
+    let all = all.map(|p| ctx.linked(&format!("/v3/domains/{}", p.id), p.domain_json())).collect();
+    collection(ctx, "domains", &["name", "enabled"], all)
+}
+/// `POST /v3/domains`.
+pub fn create_domain(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let body = Fields::body(ctx.request, "domain")?;
+    let p = make(ctx, &mut state.identity, Fields(&body), true)?;
+    Ok(shown_domain(ctx, 201, &p))
+}
+/// `GET /v3/domains/{domain_id}`.
+pub fn show_domain(ctx: &Ctx<'_>, state: &State) -> Reply {
+    Ok(shown_domain(ctx, 200, find_domain(&state.identity, ctx.param("domain_id"))?))
+}
+/// `PATCH /v3/domains/{domain_id}`.
+pub fn update_domain(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let id = ctx.param("domain_id");
+    find_domain(&state.identity, id)?;
+    let body = Fields::body(ctx.request, "domain")?;
+    let p = set(ctx, &mut state.identity, id, Fields(&body))?;
+    Ok(shown_domain(ctx, 200, &p))
+}
+/// `DELETE /v3/domains/{domain_id}`: with all users, groups, projects and roles in it.
+pub fn delete_domain(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let (id, all) = (ctx.param("domain_id"), &mut state.identity);
+    let domain = find_domain(all, id)?;
+    check_mutable("domain", id, &domain.options, None)?;
+    if domain.enabled {
+        return Err(
+            Fault::forbidden("Cannot delete a domain that is enabled, please disable it first.").into()
+        );
+    }
+    let word = format!("domain/{id}");
+    let users: Vec<String> = all.users.by(&word).map(|u| u.id.clone()).collect();
+    let groups: Vec<String> = all.groups.by(&word).map(|g| g.id.clone()).collect();
+    let projects: Vec<String> = all.projects.by(&word).map(|p| p.id.clone()).collect();
+    let roles: Vec<String> =
+        all.roles.iter().filter(|r| r.domain.as_deref() == Some(id)).map(|r| r.id.clone()).collect();
+    users.iter().for_each(|u| all.drop_user(u));
+    groups.iter().for_each(|g| all.drop_group(g));
+    roles.iter().for_each(|r| all.drop_role(r));
+    projects.iter().for_each(|p| all.drop_project(p));
+    all.drop_project(id);
+    Ok(Answer::empty(204))
+}
+
+/// `GET /v3/projects`.
+pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
+    let only = ctx.only_domain();
+    let domains = ctx.request.flag("is_domain") == Some(true);
+    let tags = TagFilter::of(ctx.request);
+    let fits = |p: &&Project| {
+        p.is_domain() == domains
+            && only.is_none_or(|d| d == p.domain_id())
+            && tags.matches(|wanted| p.tags.iter().any(|t| t == wanted))
+    };
+    let all = state.identity.projects.iter().filter(fits);
+    let all = all.map(|p| ctx.linked(&format!("/v3/projects/{}", p.id), p.json())).collect();
+    collection(ctx, "projects", &["name", "domain_id", "enabled", "parent_id"], all)
+}
+/// `GET /v3/users/{user_id}/projects`.
+pub fn of_user(ctx: &Ctx<'_>, state: &State) -> Reply {
+    let user = crate::users::find(&state.identity, ctx.param("user_id"))?;
+    let all = state.identity.entered(&user.id, false).into_iter();
+    let all = all.map(|p| ctx.linked(&format!("/v3/projects/{}", p.id), p.json())).collect();
+    collection(ctx, "projects", &["name", "domain_id", "enabled"], all)
+}
+/// `POST /v3/projects`.
+pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let body = Fields::body(ctx.request, "project")?;
+    let f = Fields(&body);
+    let is_domain = f.flag("is_domain")?.unwrap_or(false);
+    let p = make(ctx, &mut state.identity, f, is_domain)?;
+    Ok(shown(ctx, 201, &p))
+}
+/// `GET /v3/projects/{project_id}`.
+pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
+    let all = &state.identity;
+    let p = find(all, ctx.param("project_id"))?;
+    let mut value = p.json();
+    let asks = |key: &str| ctx.request.flag(key) == Some(true);
+    for what in ["parents", "subtree"] {
+        if asks(&format!("{what}_as_list")) && asks(&format!("{what}_as_ids")) {
+            let says = format!("Cannot use {what}_as_list and {what}_as_ids query params at the same time.");
+            return Err(Fault::bad_request(says).into());
+        }
+    }
+    if asks("parents_as_list") {
+        let above = all.above(p).into_iter().filter(|p| !p.is_domain());
+        value["parents"] = above.map(|p| json!({"project": p.json()})).collect();
+    } else if asks("parents_as_ids") {
+        value["parents"] =
+            all.above(p).iter().rev().fold(Value::Null, |above, p| json!({p.id.as_str(): above}));
+    }
+    if asks("subtree_as_list") {
+        value["subtree"] = below(all, &p.id, 0).iter().map(|p| json!({"project": p.json()})).collect();
+    } else if asks("subtree_as_ids") {
+        value["subtree"] = ids_below(all, &p.id, 0);
+    }
+    Ok(ctx.member(200, "project", &format!("/v3/projects/{}", p.id), value))
+}
+fn below<'s>(all: &'s Tables, id: &str, depth: usize) -> Vec<&'s Project> {
+    let mut out = Vec::new();
+    for p in all.projects.by(&format!("parent/{id}")).filter(|_| depth <= DEPTH_MAX) {
+        out.push(p);
+        out.extend(below(all, &p.id, depth + 1));
+    }
+    out
+}
+fn ids_below(all: &Tables, id: &str, depth: usize) -> Value {
+    let below = all.projects.by(&format!("parent/{id}")).filter(|_| depth <= DEPTH_MAX);
+    let ids: serde_json::Map<String, Value> =
+        below.map(|p| (p.id.clone(), ids_below(all, &p.id, depth + 1))).collect();
+    if ids.is_empty() { Value::Null } else { Value::Object(ids) }
+}
+/// `PATCH /v3/projects/{project_id}`.
+pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let id = ctx.param("project_id");
+    find(&state.identity, id)?;
+    let body = Fields::body(ctx.request, "project")?;
+    let p = set(ctx, &mut state.identity, id, Fields(&body))?;
+    let mut value = p.json();
+    value["extra"] = Value::Object(p.extra);
+    Ok(ctx.member(200, "project", &format!("/v3/projects/{id}"), value))
+}
+/// `DELETE /v3/projects/{project_id}`.
+pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let (id, all) = (ctx.param("project_id"), &mut state.identity);
+    let p = find(all, id)?;
+    check_mutable("project", id, &p.options, None)?;
+    if p.is_domain() {
+        if p.enabled {
+            let says = format!(
+                "Cannot delete project that is acting as a domain and is enabled: {id}. Disable it first."
+            );
+            return Err(Fault::forbidden(says).into());
+        }
+        if all.users.by(&format!("domain/{id}")).next().is_some() {
+            return Err(Fault::forbidden("The domain has users: delete it as a domain.").into());
+        }
+    }
+    if all.projects.by(&format!("parent/{id}")).next().is_some() {
+        let says = format!(
+            "Cannot delete the project {id} since it is not a leaf in the hierarchy. Use the cascade option if you want to delete a whole subtree."
+        );
+        return Err(Fault::forbidden(says).into());
+    }
+    all.drop_project(id);
+    Ok(Answer::empty(204))
+}
+
+fn tags_json(ctx: &Ctx<'_>, p: &Project) -> Answer {
+    Answer::json(200, &json!({"links": {"self": format!("{}/v3", ctx.root)}, "tags": p.tags}))
+}
+fn with_tags(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    change: impl FnOnce(&mut Vec<String>) -> Result<(), Fault>,
+) -> Result<Project, Fault> {
+    let mut p = find(&state.identity, ctx.param("project_id"))?.clone();
+    change(&mut p.tags)?;
+    if p.tags.len() > TAGS_MAX {
+        return Err(Fault::bad_request(format!("A project has {TAGS_MAX} tags at most.")));
+    }
+    state.identity.projects.put(p.clone());
+    Ok(p)
+}
+fn no_tag(tag: &str) -> Fault {
+    Fault::not_found(format!("Could not find project tag: {tag}."))
+}
+
+/// `GET /v3/projects/{project_id}/tags`.
+pub fn tags(ctx: &Ctx<'_>, state: &State) -> Reply {
+    Ok(tags_json(ctx, find(&state.identity, ctx.param("project_id"))?))
+}
+/// `PUT /v3/projects/{project_id}/tags`.
+pub fn set_tags(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let body = Fields::whole(ctx.request)?;
+    let new = tag_list(Fields(&body))?.ok_or_else(|| Fault::bad_request("'tags' is a required property"))?;
+    let p = with_tags(ctx, state, |tags| {
+        *tags = new;
+        Ok(())
+    })?;
+    Ok(tags_json(ctx, &p))
+}
+/// `DELETE /v3/projects/{project_id}/tags`.
+pub fn drop_tags(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    with_tags(ctx, state, |tags| {
+        tags.clear();
+        Ok(())
+    })?;
+    Ok(Answer::empty(204))
+}
+/// `GET /v3/projects/{project_id}/tags/{tag}`.
+pub fn tag(ctx: &Ctx<'_>, state: &State) -> Reply {
+    let (p, tag) = (find(&state.identity, ctx.param("project_id"))?, ctx.param("tag"));
+    if p.tags.iter().any(|t| t == tag) { Ok(Answer::empty(204)) } else { Err(no_tag(tag).into()) }
+}
+/// `PUT /v3/projects/{project_id}/tags/{tag}`.
+pub fn add_tag(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let tag = ctx.param("tag");
+    if !is_tag(tag) {
+        return Err(Fault::bad_request("A tag is text of 1 to 255 characters without ',' and '/'.").into());
+    }
+    with_tags(ctx, state, |tags| {
+        if !tags.iter().any(|t| t == tag) {
+            tags.push(tag.to_owned());
+        }
+        Ok(())
+    })?;
+    Ok(Answer::empty(201))
+}
+/// `DELETE /v3/projects/{project_id}/tags/{tag}`.
+pub fn drop_tag(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let tag = ctx.param("tag");
+    with_tags(ctx, state, |tags| {
+        let at = tags.iter().position(|t| t == tag).ok_or_else(|| no_tag(tag))?;
+        tags.remove(at);
+        Ok(())
+    })?;
+    Ok(Answer::empty(204))
+}

@@ -1,0 +1,167 @@
+//! Roles, and those that come with others.
+
+use crate::lists::collection;
+use crate::projects::{check_mutable, find_domain, options};
+use cloud_state::identity::{Extra, Implied, Role, Tables};
+use cloud_state::{Ctx, Reply, State};
+use http_core::{Answer, Fault, Fields, Method};
+use serde_json::{Value, json};
+
+const KNOWN: &[&str] = &["id", "name", "domain_id", "description", "options", "links"];
+
+/// A role.
+pub fn find<'s>(all: &'s Tables, id: &str) -> Result<&'s Role, Fault> {
+    all.roles.get(id).ok_or_else(|| Fault::not_found(format!("Could not find role: {id}.")))
+}
+fn shown(ctx: &Ctx<'_>, status: u16, r: &Role) -> Answer {
+    ctx.member(status, "role", &format!("/v3/roles/{}", r.id), r.json())
+}
+fn check_name(all: &Tables, r: &Role) -> Result<(), Fault> {
+    if all.roles.by(&Role::named(r.domain.as_deref(), &r.name)).all(|o| o.id == r.id) {
+        return Ok(());
+    }
+    let says =
+        format!("Conflict occurred attempting to store role - Duplicate entry found with name {}.", r.name);
+    Err(Fault::conflict(says))
+}
+
+/// `GET /v3/roles`: those of one domain, or those of none.
+pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
+    let domain = ctx.request.query("domain_id");
+    let all = state.identity.roles.iter().filter(|r| r.domain == domain);
+    let all = all.map(|r| ctx.linked(&format!("/v3/roles/{}", r.id), r.json())).collect();
+    collection(ctx, "roles", &["name"], all)
+}
+/// `POST /v3/roles`.
+pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let body = Fields::body(ctx.request, "role")?;
+    let f = Fields(&body);
+    let all = &mut state.identity;
+    let domain = match f.text("domain_id", 0..=64)? {
+        Some(d) => Some(find_domain(all, d)?.id.clone()),
+        None => None,
+    };
+    let role = Role {
+        id: ctx.new_id(),
+        name: f.need_text("name", 1..=255)?.to_owned(),
+        domain,
+        description: f.text("description", 0..=65_535)?.map(str::to_owned),
+        options: options(f, &Extra::new())?,
+        extra: f.others(KNOWN),
+    };
+    check_name(all, &role)?;
+    let answer = shown(ctx, 201, &role);
+    all.roles.put(role);
+    Ok(answer)
+}
+/// `GET /v3/roles/{role_id}`.
+pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
+    Ok(shown(ctx, 200, find(&state.identity, ctx.param("role_id"))?))
+}
+/// `PATCH /v3/roles/{role_id}`.
+pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let all = &mut state.identity;
+    let mut role = find(all, ctx.param("role_id"))?.clone();
+    let body = Fields::body(ctx.request, "role")?;
+    let f = Fields(&body);
+    check_mutable("role", &role.id, &role.options, Some(f))?;
+    if f.text("domain_id", 0..=64)?.is_some_and(|d| Some(d) != role.domain.as_deref()) {
+        return Err(Fault::bad_request("Cannot change Domain ID").into());
+    }
+    if let Some(name) = f.text("name", 1..=255)? {
+        name.clone_into(&mut role.name);
+    }
+    if let Some(d) = f.text("description", 0..=65_535)? {
+        role.description = Some(d.to_owned());
+    }
+    role.options = options(f, &role.options)?;
+    role.extra.extend(f.others(KNOWN));
+    check_name(all, &role)?;
+    let answer = shown(ctx, 200, &role);
+    all.roles.put(role);
+    Ok(answer)
+}
+/// `DELETE /v3/roles/{role_id}`.
+pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let id = ctx.param("role_id");
+    let role = find(&state.identity, id)?;
+    check_mutable("role", id, &role.options, None)?;
+    state.identity.drop_role(id);
+    Ok(Answer::empty(204))
+}
+
+/// A role as inferences show it.
+fn short(ctx: &Ctx<'_>, all: &Tables, id: &str) -> Value {
+    let name = all.roles.get(id).map(|r| &r.name);
+    json!({"id": id, "links": {"self": format!("{}/v3/roles/{id}", ctx.root)}, "name": name})
+}
+fn all_of(ctx: &Ctx<'_>, all: &Tables, prior: &str) -> Value {
+    all.implied.starting(&format!("{prior}/")).map(|i| short(ctx, all, &i.implied)).collect()
+}
+fn inference(ctx: &Ctx<'_>, status: u16, all: &Tables, implies: Value) -> Answer {
+    let prior = short(ctx, all, ctx.param("role_id"));
+    let body = json!({
+        "role_inference": {"prior_role": prior, "implies": implies}, "links": {"self": ctx.url()},
+    });
+    Answer::json(status, &body)
+}
+fn pair(ctx: &Ctx<'_>) -> (String, String) {
+    (ctx.param("role_id").to_owned(), ctx.param("implied_id").to_owned())
+}
+fn find_pair(ctx: &Ctx<'_>, all: &Tables) -> Result<String, Fault> {
+    let (prior, implied) = pair(ctx);
+    let key = format!("{prior}/{implied}");
+    match all.implied.get(&key) {
+        Some(_) => Ok(key),
+        None => Err(Fault::not_found(format!("{prior} does not imply {implied}."))),
+    }
+}
+
+/// `GET /v3/role_inferences`.
+pub fn inferences(ctx: &Ctx<'_>, state: &State) -> Reply {
+    let all = &state.identity;
+    let mut priors: Vec<&str> = all.implied.iter().map(|i| i.prior.as_str()).collect();
+    priors.dedup();
+    let all: Value = priors
+        .into_iter()
+        .map(|p| json!({"prior_role": short(ctx, all, p), "implies": all_of(ctx, all, p)}))
+        .collect();
+    Ok(Answer::json(200, &json!({"role_inferences": all})))
+}
+/// `GET /v3/roles/{role_id}/implies`.
+pub fn implies(ctx: &Ctx<'_>, state: &State) -> Reply {
+    let role = find(&state.identity, ctx.param("role_id"))?;
+    Ok(inference(ctx, 200, &state.identity, all_of(ctx, &state.identity, &role.id)))
+}
+/// `GET /v3/roles/{role_id}/implies/{implied_id}`.
+pub fn implied(ctx: &Ctx<'_>, state: &State) -> Reply {
+    find_pair(ctx, &state.identity)?;
+    if ctx.request.method == Method::Head {
+        return Ok(Answer::empty(204));
+    }
+    let implied = short(ctx, &state.identity, ctx.param("implied_id"));
+    Ok(inference(ctx, 200, &state.identity, implied))
+}
+/// `PUT /v3/roles/{role_id}/implies/{implied_id}`.
+pub fn imply(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let all = &mut state.identity;
+    let (prior, implied) = pair(ctx);
+    find(all, &prior)?;
+    let role = find(all, &implied)?;
+    // (Stock's `[assignment] prohibited_implied_role`.)
+    if role.name == "admin" {
+        return Err(Fault::forbidden(format!("{implied} cannot be an implied roles.")).into());
+    }
+    if all.with_implied([implied.clone()].into()).contains(&prior) {
+        return Err(Fault::forbidden(format!("{implied} implies {prior} already.")).into());
+    }
+    all.implied.put(Implied { prior, implied: implied.clone() });
+    let implied = short(ctx, all, &implied);
+    Ok(inference(ctx, 201, all, implied))
+}
+/// `DELETE /v3/roles/{role_id}/implies/{implied_id}`.
+pub fn imply_no_more(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let key = find_pair(ctx, &state.identity)?;
+    state.identity.implied.remove(&key);
+    Ok(Answer::empty(204))
+}

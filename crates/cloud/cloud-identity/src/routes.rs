@@ -1,0 +1,386 @@
+//! The paths of identity, each with its rule, what the rule looks at, and its handler.
+
+use crate::{catalog, credentials, grants, groups, login, projects, roles, tokens, users};
+use cloud_state::rights::Target;
+use cloud_state::service::May::{Everybody, Rule};
+use cloud_state::service::{Entry, Run, change, read};
+use cloud_state::{Ctx, Halt, Reply, State};
+use http_core::Method::{Delete, Patch, Post, Put};
+use http_core::{Fault, Route};
+
+fn none(_: &Ctx<'_>, _: &State) -> Target {
+    Target::default()
+}
+/// A list: whoever has a token for a domain sees what is in that domain.
+fn own_domain(ctx: &Ctx<'_>, _: &State) -> Target {
+    Target { domains: ctx.only_domain().map(str::to_owned).into_iter().collect(), ..Target::default() }
+}
+fn subject(ctx: &Ctx<'_>, state: &State) -> Target {
+    Target { user: tokens::subject(ctx, state).map(|t| t.user), ..Target::default() }
+}
+/// Everything that the path names.
+fn named(ctx: &Ctx<'_>, state: &State) -> Target {
+    let all = &state.identity;
+    let project = all.projects.get(ctx.param("project_id")).or(all.projects.get(ctx.param("domain_id")));
+    let user = ctx.param("user_id");
+    let domains = [
+        project.map(|p| p.domain_id().to_owned()),
+        all.users.get(user).map(|u| u.domain.clone()),
+        all.groups.get(ctx.param("group_id")).map(|g| g.domain.clone()),
+        all.roles.get(ctx.param("role_id")).and_then(|r| r.domain.clone()),
+    ];
+    Target {
+        user: (!user.is_empty()).then(|| user.to_owned()),
+        project: project.map(|p| p.id.clone()),
+        domains: domains.into_iter().flatten().collect(),
+    }
+}
+/// The owner is who the credential belongs to, whatever user the path names (CVE-2020-12691 was of that
+/// kind).
+fn credential(ctx: &Ctx<'_>, state: &State) -> Target {
+    let user = state.identity.credentials.get(ctx.param("credential_id")).map(|c| c.user.clone());
+    Target { user: user.or_else(|| Some(ctx.param("user_id").to_owned())), ..Target::default() }
+}
+fn access_rule(ctx: &Ctx<'_>, state: &State) -> Target {
+    let user = state.identity.access_rules.get(ctx.param("access_rule_id")).map(|r| r.user.clone());
+    Target { user: user.or_else(|| Some(ctx.param("user_id").to_owned())), ..Target::default() }
+}
+
+/// Stock has these, and this release does not. To answer with an empty list would say that there are none.
+fn absent(_: &Ctx<'_>, _: &State) -> Reply {
+    Err(Halt::Fault(Fault::absent("this part of the identity API")))
+}
+fn absent_change(_: &Ctx<'_>, _: &mut State) -> Reply {
+    Err(Halt::Fault(Fault::absent("this part of the identity API")))
+}
+
+/// See the module's documentation. The first that fits is taken.
+pub const ROUTES: &[Route<Entry>] = &[
+    read("/", Everybody, catalog::versions),
+    read("/v3", Everybody, catalog::version),
+    Route {
+        method: Post,
+        path: "/v3/auth/tokens",
+        entry: Entry { may: Everybody, run: Run::Read(login::login) },
+    },
+    read("/v3/auth/tokens", Rule("validate_token", subject), tokens::validate),
+    change(Delete, "/v3/auth/tokens", Rule("revoke_token", subject), tokens::revoke),
+    read("/v3/auth/catalog", Rule("get_auth_catalog", none), tokens::catalog),
+    read("/v3/auth/projects", Rule("get_auth_projects", none), tokens::projects),
+    read("/v3/auth/domains", Rule("get_auth_domains", none), tokens::domains),
+    read("/v3/auth/system", Rule("get_auth_system", none), tokens::system),
+    // Domains and projects.
+    read("/v3/domains", Rule("list_domains", none), projects::list_domains),
+    change(Post, "/v3/domains", Rule("create_domain", none), projects::create_domain),
+    read("/v3/domains/{domain_id}", Rule("get_domain", named), projects::show_domain),
+    change(Patch, "/v3/domains/{domain_id}", Rule("update_domain", named), projects::update_domain),
+    change(Delete, "/v3/domains/{domain_id}", Rule("delete_domain", named), projects::delete_domain),
+    read("/v3/projects", Rule("list_projects", own_domain), projects::list),
+    change(Post, "/v3/projects", Rule("create_project", none), projects::create),
+    read("/v3/projects/{project_id}", Rule("get_project", named), projects::show),
+    change(Patch, "/v3/projects/{project_id}", Rule("update_project", named), projects::update),
+    change(Delete, "/v3/projects/{project_id}", Rule("delete_project", named), projects::delete),
+    read("/v3/projects/{project_id}/tags", Rule("list_project_tags", named), projects::tags),
+    change(Put, "/v3/projects/{project_id}/tags", Rule("update_project_tags", named), projects::set_tags),
+    change(Delete, "/v3/projects/{project_id}/tags", Rule("delete_project_tags", named), projects::drop_tags),
+    read("/v3/projects/{project_id}/tags/{tag}", Rule("get_project_tag", named), projects::tag),
+    change(Put, "/v3/projects/{project_id}/tags/{tag}", Rule("create_project_tag", named), projects::add_tag),
+    change(
+        Delete,
+        "/v3/projects/{project_id}/tags/{tag}",
+        Rule("delete_project_tag", named),
+        projects::drop_tag,
+    ),
+    // Users and groups.
+    read("/v3/users", Rule("list_users", own_domain), users::list),
+    change(Post, "/v3/users", Rule("create_user", none), users::create),
+    read("/v3/users/{user_id}", Rule("get_user", named), users::show),
+    change(Patch, "/v3/users/{user_id}", Rule("update_user", named), users::update),
+    change(Delete, "/v3/users/{user_id}", Rule("delete_user", named), users::delete),
+    change(Post, "/v3/users/{user_id}/password", Everybody, users::change_password),
+    read("/v3/users/{user_id}/groups", Rule("list_groups_for_user", named), groups::of_user),
+    read("/v3/users/{user_id}/projects", Rule("list_user_projects", named), projects::of_user),
+    read("/v3/groups", Rule("list_groups", own_domain), groups::list),
+    change(Post, "/v3/groups", Rule("create_group", none), groups::create),
+    read("/v3/groups/{group_id}", Rule("get_group", named), groups::show),
+    change(Patch, "/v3/groups/{group_id}", Rule("update_group", named), groups::update),
+    change(Delete, "/v3/groups/{group_id}", Rule("delete_group", named), groups::delete),
+    read("/v3/groups/{group_id}/users", Rule("list_users_in_group", named), groups::users),
+    read("/v3/groups/{group_id}/users/{user_id}", Rule("check_user_in_group", named), groups::has),
+    change(Put, "/v3/groups/{group_id}/users/{user_id}", Rule("add_user_to_group", named), groups::add),
+    change(
+        Delete,
+        "/v3/groups/{group_id}/users/{user_id}",
+        Rule("remove_user_from_group", named),
+        groups::remove,
+    ),
+    // Roles.
+    read("/v3/roles", Rule("list_roles", none), roles::list),
+    change(Post, "/v3/roles", Rule("create_role", none), roles::create),
+    read("/v3/roles/{role_id}", Rule("get_role", none), roles::show),
+    change(Patch, "/v3/roles/{role_id}", Rule("update_role", none), roles::update),
+    change(Delete, "/v3/roles/{role_id}", Rule("delete_role", none), roles::delete),
+    read("/v3/role_inferences", Rule("list_role_inference_rules", none), roles::inferences),
+    read("/v3/roles/{role_id}/implies", Rule("list_implied_roles", none), roles::implies),
+    read("/v3/roles/{role_id}/implies/{implied_id}", Rule("get_implied_role", none), roles::implied),
+    change(Put, "/v3/roles/{role_id}/implies/{implied_id}", Rule("create_implied_role", none), roles::imply),
+    change(
+        Delete,
+        "/v3/roles/{role_id}/implies/{implied_id}",
+        Rule("delete_implied_role", none),
+        roles::imply_no_more,
+    ),
+    // Grants.
+    read("/v3/role_assignments", Rule("list_role_assignments", own_domain), grants::assignments),
+    read("/v3/system/users/{user_id}/roles", Rule("list_system_grants", none), grants::list),
+    read("/v3/system/users/{user_id}/roles/{role_id}", Rule("check_system_grant", none), grants::check),
+    change(Put, "/v3/system/users/{user_id}/roles/{role_id}", Rule("create_system_grant", none), grants::add),
+    change(
+        Delete,
+        "/v3/system/users/{user_id}/roles/{role_id}",
+        Rule("revoke_system_grant", none),
+        grants::remove,
+    ),
+    read("/v3/system/groups/{group_id}/roles", Rule("list_system_grants", none), grants::list),
+    read("/v3/system/groups/{group_id}/roles/{role_id}", Rule("check_system_grant", none), grants::check),
+    change(
+        Put,
+        "/v3/system/groups/{group_id}/roles/{role_id}",
+        Rule("create_system_grant", none),
+        grants::add,
+    ),
+    change(
+        Delete,
+        "/v3/system/groups/{group_id}/roles/{role_id}",
+        Rule("revoke_system_grant", none),
+        grants::remove,
+    ),
+    read("/v3/domains/{domain_id}/users/{user_id}/roles", Rule("list_grants", named), grants::list),
+    read(
+        "/v3/domains/{domain_id}/users/{user_id}/roles/{role_id}",
+        Rule("check_grant", named),
+        grants::check,
+    ),
+    change(
+        Put,
+        "/v3/domains/{domain_id}/users/{user_id}/roles/{role_id}",
+        Rule("create_grant", named),
+        grants::add,
+    ),
+    change(
+        Delete,
+        "/v3/domains/{domain_id}/users/{user_id}/roles/{role_id}",
+        Rule("revoke_grant", named),
+        grants::remove,
+    ),
+    read(
+        "/v3/OS-INHERIT/domains/{domain_id}/users/{user_id}/roles/inherited_to_projects",
+        Rule("list_grants", named),
+        grants::list,
+    ),
+    read(
+        "/v3/OS-INHERIT/domains/{domain_id}/users/{user_id}/roles/{role_id}/inherited_to_projects",
+        Rule("check_grant", named),
+        grants::check,
+    ),
+    change(
+        Put,
+        "/v3/OS-INHERIT/domains/{domain_id}/users/{user_id}/roles/{role_id}/inherited_to_projects",
+        Rule("create_grant", named),
+        grants::add,
+    ),
+    change(
+        Delete,
+        "/v3/OS-INHERIT/domains/{domain_id}/users/{user_id}/roles/{role_id}/inherited_to_projects",
+        Rule("revoke_grant", named),
+        grants::remove,
+    ),
+    read("/v3/domains/{domain_id}/groups/{group_id}/roles", Rule("list_grants", named), grants::list),
+    read(
+        "/v3/domains/{domain_id}/groups/{group_id}/roles/{role_id}",
+        Rule("check_grant", named),
+        grants::check,
+    ),
+    change(
+        Put,
+        "/v3/domains/{domain_id}/groups/{group_id}/roles/{role_id}",
+        Rule("create_grant", named),
+        grants::add,
+    ),
+    change(
+        Delete,
+        "/v3/domains/{domain_id}/groups/{group_id}/roles/{role_id}",
+        Rule("revoke_grant", named),
+        grants::remove,
+    ),
+    read(
+        "/v3/OS-INHERIT/domains/{domain_id}/groups/{group_id}/roles/inherited_to_projects",
+        Rule("list_grants", named),
+        grants::list,
+    ),
+    read(
+        "/v3/OS-INHERIT/domains/{domain_id}/groups/{group_id}/roles/{role_id}/inherited_to_projects",
+        Rule("check_grant", named),
+        grants::check,
+    ),
+    change(
+        Put,
+        "/v3/OS-INHERIT/domains/{domain_id}/groups/{group_id}/roles/{role_id}/inherited_to_projects",
+        Rule("create_grant", named),
+        grants::add,
+    ),
+    change(
+        Delete,
+        "/v3/OS-INHERIT/domains/{domain_id}/groups/{group_id}/roles/{role_id}/inherited_to_projects",
+        Rule("revoke_grant", named),
+        grants::remove,
+    ),
+    read("/v3/projects/{project_id}/users/{user_id}/roles", Rule("list_grants", named), grants::list),
+    read(
+        "/v3/projects/{project_id}/users/{user_id}/roles/{role_id}",
+        Rule("check_grant", named),
+        grants::check,
+    ),
+    change(
+        Put,
+        "/v3/projects/{project_id}/users/{user_id}/roles/{role_id}",
+        Rule("create_grant", named),
+        grants::add,
+    ),
+    change(
+        Delete,
+        "/v3/projects/{project_id}/users/{user_id}/roles/{role_id}",
+        Rule("revoke_grant", named),
+        grants::remove,
+    ),
+    read(
+        "/v3/OS-INHERIT/projects/{project_id}/users/{user_id}/roles/inherited_to_projects",
+        Rule("list_grants", named),
+        grants::list,
+    ),
+    read(
+        "/v3/OS-INHERIT/projects/{project_id}/users/{user_id}/roles/{role_id}/inherited_to_projects",
+        Rule("check_grant", named),
+        grants::check,
+    ),
+    change(
+        Put,
+        "/v3/OS-INHERIT/projects/{project_id}/users/{user_id}/roles/{role_id}/inherited_to_projects",
+        Rule("create_grant", named),
+        grants::add,
+    ),
+    change(
+        Delete,
+        "/v3/OS-INHERIT/projects/{project_id}/users/{user_id}/roles/{role_id}/inherited_to_projects",
+        Rule("revoke_grant", named),
+        grants::remove,
+    ),
+    read("/v3/projects/{project_id}/groups/{group_id}/roles", Rule("list_grants", named), grants::list),
+    read(
+        "/v3/projects/{project_id}/groups/{group_id}/roles/{role_id}",
+        Rule("check_grant", named),
+        grants::check,
+    ),
+    change(
+        Put,
+        "/v3/projects/{project_id}/groups/{group_id}/roles/{role_id}",
+        Rule("create_grant", named),
+        grants::add,
+    ),
+    change(
+        Delete,
+        "/v3/projects/{project_id}/groups/{group_id}/roles/{role_id}",
+        Rule("revoke_grant", named),
+        grants::remove,
+    ),
+    read(
+        "/v3/OS-INHERIT/projects/{project_id}/groups/{group_id}/roles/inherited_to_projects",
+        Rule("list_grants", named),
+        grants::list,
+    ),
+    read(
+        "/v3/OS-INHERIT/projects/{project_id}/groups/{group_id}/roles/{role_id}/inherited_to_projects",
+        Rule("check_grant", named),
+        grants::check,
+    ),
+    change(
+        Put,
+        "/v3/OS-INHERIT/projects/{project_id}/groups/{group_id}/roles/{role_id}/inherited_to_projects",
+        Rule("create_grant", named),
+        grants::add,
+    ),
+    change(
+        Delete,
+        "/v3/OS-INHERIT/projects/{project_id}/groups/{group_id}/roles/{role_id}/inherited_to_projects",
+        Rule("revoke_grant", named),
+        grants::remove,
+    ),
+    // The catalogue.
+    read("/v3/regions", Rule("list_regions", none), catalog::regions),
+    change(Post, "/v3/regions", Rule("create_region", none), catalog::create_region),
+    read("/v3/regions/{region_id}", Rule("get_region", none), catalog::region),
+    change(Put, "/v3/regions/{region_id}", Rule("create_region", none), catalog::create_region),
+    change(Patch, "/v3/regions/{region_id}", Rule("update_region", none), catalog::update_region),
+    change(Delete, "/v3/regions/{region_id}", Rule("delete_region", none), catalog::delete_region),
+    read("/v3/services", Rule("list_services", none), catalog::services),
+    change(Post, "/v3/services", Rule("create_service", none), catalog::create_service),
+    read("/v3/services/{service_id}", Rule("get_service", none), catalog::service),
+    change(Patch, "/v3/services/{service_id}", Rule("update_service", none), catalog::update_service),
+    change(Delete, "/v3/services/{service_id}", Rule("delete_service", none), catalog::delete_service),
+    read("/v3/endpoints", Rule("list_endpoints", none), catalog::endpoints),
+    change(Post, "/v3/endpoints", Rule("create_endpoint", none), catalog::create_endpoint),
+    read("/v3/endpoints/{endpoint_id}", Rule("get_endpoint", none), catalog::endpoint),
+    change(Patch, "/v3/endpoints/{endpoint_id}", Rule("update_endpoint", none), catalog::update_endpoint),
+    change(Delete, "/v3/endpoints/{endpoint_id}", Rule("delete_endpoint", none), catalog::delete_endpoint),
+    // Application credentials.
+    read(
+        "/v3/users/{user_id}/application_credentials",
+        Rule("list_application_credentials", named),
+        credentials::list,
+    ),
+    change(
+        Post,
+        "/v3/users/{user_id}/application_credentials",
+        Rule("create_application_credential", named),
+        credentials::create,
+    ),
+    read(
+        "/v3/users/{user_id}/application_credentials/{credential_id}",
+        Rule("get_application_credential", credential),
+        credentials::show,
+    ),
+    change(
+        Delete,
+        "/v3/users/{user_id}/application_credentials/{credential_id}",
+        Rule("delete_application_credential", credential),
+        credentials::delete,
+    ),
+    read("/v3/users/{user_id}/access_rules", Rule("list_access_rules", named), credentials::rules),
+    read(
+        "/v3/users/{user_id}/access_rules/{access_rule_id}",
+        Rule("get_access_rule", access_rule),
+        credentials::rule,
+    ),
+    change(
+        Delete,
+        "/v3/users/{user_id}/access_rules/{access_rule_id}",
+        Rule("delete_access_rule", access_rule),
+        credentials::delete_rule,
+    ),
+    // Not there yet.
+    read("/v3/credentials", Rule("get_auth_catalog", none), absent),
+    change(Post, "/v3/credentials", Rule("get_auth_catalog", none), absent_change),
+    read("/v3/users/{user_id}/credentials/OS-EC2", Rule("get_auth_catalog", none), absent),
+    change(Post, "/v3/users/{user_id}/credentials/OS-EC2", Rule("get_auth_catalog", none), absent_change),
+    change(Post, "/v3/ec2tokens", Rule("get_auth_catalog", none), absent_change),
+    change(Post, "/v3/s3tokens", Rule("get_auth_catalog", none), absent_change),
+    read("/v3/OS-TRUST/trusts", Rule("get_auth_catalog", none), absent),
+    change(Post, "/v3/OS-TRUST/trusts", Rule("get_auth_catalog", none), absent_change),
+    read("/v3/OS-OAUTH1/consumers", Rule("get_auth_catalog", none), absent),
+    read("/v3/OS-FEDERATION/identity_providers", Rule("get_auth_catalog", none), absent),
+    read("/v3/OS-EP-FILTER/endpoint_groups", Rule("get_auth_catalog", none), absent),
+    read("/v3/policies", Rule("get_auth_catalog", none), absent),
+    read("/v3/limits", Rule("get_auth_catalog", none), absent),
+    read("/v3/registered_limits", Rule("get_auth_catalog", none), absent),
+    read("/v3/domains/{domain_id}/config", Rule("get_auth_catalog", none), absent),
+];

@@ -1,0 +1,232 @@
+//! The way of an image's file. A file has many GiB, so its bytes go past this machine, from the socket into
+//! RBD or back. Here it is decided who may send or read one, before the first byte; the program gets a
+//! [`Flow`] with the answer, and has to complete it.
+//!
+//! An upload begins with a ticket, new for each. Whoever has it may say how the upload ended
+//! ([`Flow::ended`]): the user's token may have ended meanwhile. The program keeps the image open in RBD
+//! until that is committed, so everybody can see whether the upload still goes on ([`cloud_state::image::Order::Watch`]).
+
+use crate::seen::{find, find_own, is_admin};
+use cloud_state::image::{Content, Image, METHODS, PREFIX, Status, Writer};
+use cloud_state::{Ctx, Reply, State};
+use http_core::{Answer, Fault, Fields, Method, Request, requested_range};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use std::ops::Range;
+
+/// The header by which a flow travels with its answer. It never leaves the program.
+const HEADER: &str = "loligo-flow";
+
+/// See the module's documentation.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub enum Flow {
+    /// Store the request's body as the file of this image. The answer is for the client when that is done,
+    /// and [`Flow::ended`] was taken.
+    Store {
+        /// The image.
+        image: String,
+        /// The format that the file must have.
+        format: String,
+        /// The right to say how it ended.
+        ticket: String,
+        /// The caller's project. It may transfer only a few files at a time.
+        project: String,
+    },
+    /// Send the file of this image behind the answer.
+    Send {
+        /// The image.
+        image: String,
+        /// The bytes of the file that the client wants.
+        range: Range<u64>,
+        /// The caller's project. It may transfer only a few files at a time.
+        project: String,
+    },
+}
+
+impl Flow {
+    fn with(&self, answer: Answer) -> Answer {
+        answer.with(HEADER, serde_json::to_string(self).unwrap_or_default())
+    }
+    /// Takes the flow out of an answer that has one.
+    pub fn take(answer: &mut Answer) -> Option<Flow> {
+        let at = answer.headers.iter().position(|(name, _)| name == HEADER)?;
+        serde_json::from_str(&answer.headers.remove(at).1).ok()
+    }
+    /// The request that tells how an upload ended: with a file, or why without one.
+    pub fn ended(ticket: &str, end: &Result<Content, String>) -> Request {
+        let mut request = Request::new(Method::Put, &format!("{PREFIX}/v2/uploads"));
+        let body = match end {
+            Ok(content) => json!({"ticket": ticket, "content": content}),
+            Err(why) => json!({"ticket": ticket, "failed": why}),
+        };
+        request.body = body.to_string().into();
+        request
+    }
+}
+
+/// True when the body of a request is a file: it must not be read before the request was answered.
+pub fn takes_bytes(request: &Request) -> bool {
+    let path = match request.path.strip_prefix(PREFIX) {
+        Some(path) => path,
+        None if request.port_of == "image" => &request.path,
+        None => return false,
+    };
+    let parts: Vec<&str> = path.trim_matches('/').split('/').collect();
+    request.method == Method::Put && matches!(parts[..], ["v2", "images", _, "file" | "stage"])
+}
+
+fn begin(ctx: &Ctx<'_>, state: &mut State, status: Status) -> Reply {
+    let mut image = find_own(ctx, state, ctx.param("image_id"))?;
+    let kind = ctx.request.header("content-type").unwrap_or_default();
+    if kind != "application/octet-stream" {
+        return Err(Fault::new(
+            415,
+            format!("The request media type {kind} is not supported by this server."),
+        )
+        .into());
+    }
+    if ctx.request.header("content-range").is_some() {
+        return Err(Fault::bad_request("A file is uploaded whole: Content-Range is not supported.").into());
+    }
+    if image.status != Status::Queued {
+        let (from, to) = (image.status.word(), status.word());
+        return Err(
+            Fault::conflict(format!("Image status transition from {from} to {to} is not allowed")).into()
+        );
+    }
+    if image.disk_format.is_none() || image.container_format.is_none() {
+        let says = "Properties disk_format, container_format must be set prior to saving data.";
+        return Err(Fault::bad_request(says).into());
+    }
+    let ticket = ctx.new_id() + &ctx.new_id();
+    let flow = Flow::Store {
+        image: image.id.clone(),
+        format: image.file_format().to_owned(),
+        ticket: ticket.clone(),
+        project: ctx.caller().project().unwrap_or_default().to_owned(),
+    };
+    image.writer = Some(Writer::Client { ticket });
+    (image.status, image.content, image.why) = (status, None, None);
+    (image.since, image.updated) = (ctx.now.into(), ctx.now.into());
+    state.image.images.put(image);
+    Ok(flow.with(Answer::empty(204)))
+}
+/// `PUT /v2/images/{image_id}/file`.
+pub fn upload(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    begin(ctx, state, Status::Saving)
+}
+/// `PUT /v2/images/{image_id}/stage`: a file that waits for its import.
+pub fn stage(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    begin(ctx, state, Status::Uploading)
+}
+
+/// `PUT /v2/uploads`: the end of an upload. Only the program itself asks this.
+pub fn uploaded(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let body = Fields::whole(ctx.request)?;
+    let f = Fields(&body);
+    let word = Image::ticket(f.need_text("ticket", 1..=100)?);
+    let Some(mut image) = state.image.images.by(&word).next().cloned() else {
+        return Err(Fault::new(410, "The image was deleted, or its upload was given up.").into());
+    };
+    image.writer = None;
+    match body.get("content").cloned().map(serde_json::from_value::<Content>) {
+        Some(Ok(content)) => {
+            image.content = Some(content);
+            if image.status == Status::Saving {
+                image.status = Status::Active;
+            }
+        }
+        Some(Err(_)) => return Err(Fault::bad_request("'content' is no content of a file").into()),
+        None => {
+            image.status = Status::Queued;
+            image.why = f.text("failed", 0..=10_000)?.map(str::to_owned);
+        }
+    }
+    image.updated = ctx.now.into();
+    state.image.images.put(image);
+    Ok(Answer::empty(204))
+}
+
+/// `POST /v2/images/{image_id}/import`. The file lies where it shall lie already; now it counts.
+pub fn import(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let body = Fields::whole(ctx.request)?;
+    let method = Fields(&body).need_object("method")?.need_text("name", 1..=255)?;
+    if !METHODS.contains(&method) {
+        return Err(Fault::bad_request(format!("Import method {method} is not one of {METHODS:?}.")).into());
+    }
+    let mut image = find_own(ctx, state, ctx.param("image_id"))?;
+    if image.status != Status::Uploading || image.writer.is_some() {
+        return Err(Fault::conflict(
+            "Only images with status 'uploading' and a staged file can be imported.",
+        )
+        .into());
+    }
+    (image.status, image.updated) = (Status::Active, ctx.now.into());
+    state.image.images.put(image);
+    Ok(Answer::empty(202))
+}
+
+/// `GET /v2/images/{image_id}/file`.
+pub fn download(ctx: &Ctx<'_>, state: &State) -> Reply {
+    let image = find(ctx, state, ctx.param("image_id"))?;
+    if image.status == Status::Deactivated && !is_admin(ctx) {
+        let says = "The requested image has been deactivated. Image data download is forbidden.";
+        return Err(Fault::forbidden(says).into());
+    }
+    let Some(content) = image.content.as_ref().filter(|_| image.has_file()) else {
+        return Ok(Answer::empty(204));
+    };
+    let (size, etag) = (content.size, format!("\"{}\"", content.checksum));
+    let range = requested_range(ctx.request, size, &etag)?;
+    let answer = match &range {
+        None => Answer::empty(200),
+        Some(r) => {
+            Answer::empty(206).with("content-range", format!("bytes {}-{}/{size}", r.start, r.end - 1))
+        }
+    };
+    // As in Glance, the checksum is that of the whole file, also for a range.
+    let answer = answer
+        .with("content-type", "application/octet-stream")
+        .with("content-md5", content.checksum.clone())
+        .with("accept-ranges", "bytes")
+        .with("etag", etag);
+    let project = ctx.caller().project().unwrap_or_default().to_owned();
+    Ok(Flow::Send { image: image.id.clone(), range: range.unwrap_or(0..size), project }.with(answer))
+}
+
+/// `GET /v2/info/import`.
+pub fn methods(_: &Ctx<'_>, _: &State) -> Reply {
+    let methods = json!({"description": "Import methods available.", "type": "array", "value": METHODS});
+    Ok(Answer::json(200, &json!({"import-methods": methods})))
+}
+/// `GET /v2/info/stores`.
+pub fn stores(_: &Ctx<'_>, _: &State) -> Reply {
+    Err(Fault::not_found("Multi backend is not supported at this site.").into())
+}
+/// `GET /v2/info/usage`: of quotas, which images do not have.
+pub fn usage(_: &Ctx<'_>, _: &State) -> Reply {
+    Ok(Answer::json(200, &json!({"usage": Value::Object(serde_json::Map::new())})))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_flow_travels_with_its_answer_and_leaves_it() {
+        let flow = Flow::Send { image: "i".into(), range: 0..5, project: "p".into() };
+        let mut answer = flow.with(Answer::empty(200).with("content-md5", "x"));
+        assert_eq!(Flow::take(&mut answer), Some(flow));
+        assert_eq!((answer.headers.len(), Flow::take(&mut answer)), (1, None));
+    }
+
+    #[test]
+    fn only_files_are_not_read_at_once() {
+        let is = |method, path: &str| takes_bytes(&Request::new(method, path));
+        assert!(is(Method::Put, "/image/v2/images/1/file") && is(Method::Put, "/image/v2/images/1/stage/"));
+        assert!(
+            !is(Method::Get, "/image/v2/images/1/file") && !is(Method::Put, "/image/v2/images/1/tags/file")
+        );
+        assert!(!is(Method::Put, "/volume/v2/images/1/file"));
+    }
+}

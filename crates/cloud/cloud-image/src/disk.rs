@@ -1,0 +1,116 @@
+//! For other services: disks made of images, and images of disks.
+
+use crate::seen::{find, is_admin};
+use cloud_state::image::{Image, Status, Visibility, Writer};
+use cloud_state::{Ctx, State};
+use http_core::Fault;
+use serde_json::{Map, Value};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// An image as the beginning of a disk.
+#[derive(Clone, Debug)]
+pub struct Disk {
+    /// Bytes of the disk in it.
+    pub bytes: u64,
+    /// GiB that a disk made of it must have.
+    pub min_disk: u64,
+    /// Facts that a volume keeps of it.
+    pub metadata: BTreeMap<String, String>,
+}
+
+/// The format of an image's file, unless the file is the disk itself, byte for byte. The record says it: a
+/// guest can write any header into a disk that becomes an image.
+pub fn packing(state: &State, id: &str) -> Option<String> {
+    let format = state.image.images.get(id)?.file_format();
+    (!matches!(format, "raw" | "iso")).then(|| format.to_owned())
+}
+
+/// An image that a disk can be made of.
+pub fn disk(ctx: &Ctx<'_>, state: &State, id: &str) -> Result<Disk, Fault> {
+    let refused = |_| Fault::bad_request("Invalid image identifier or unable to access requested image.");
+    let image = find(ctx, state, id).map_err(refused)?;
+    let Some(content) = image.content.as_ref().filter(|_| image.status == Status::Active) else {
+        return Err(Fault::bad_request(format!("Invalid input received: Image {id} is not active.")));
+    };
+    let format = image.disk_format.as_deref().unwrap_or_default();
+    if image.is_archive() {
+        let says =
+            format!("Image {id} is an archive. Upload the disk in it, with the container format bare.");
+        return Err(Fault::bad_request(says));
+    }
+    let text = |t: &Option<String>| t.clone().unwrap_or_default();
+    let mut metadata: BTreeMap<String, String> =
+        image.properties.iter().filter_map(|(k, v)| Some((k.clone(), v.as_str()?.to_owned()))).collect();
+    metadata.extend([
+        ("image_id".to_owned(), image.id.clone()),
+        ("image_name".to_owned(), text(&image.name)),
+        ("checksum".to_owned(), content.checksum.clone()),
+        ("container_format".to_owned(), text(&image.container_format)),
+        ("disk_format".to_owned(), format.to_owned()),
+        ("min_disk".to_owned(), image.min_disk.to_string()),
+        ("min_ram".to_owned(), image.min_ram.to_string()),
+        ("size".to_owned(), content.size.to_string()),
+    ]);
+    Ok(Disk { bytes: content.virtual_size, min_disk: image.min_disk, metadata })
+}
+
+/// An image that becomes a copy of a volume, or of a server's disk.
+pub struct Copied {
+    /// Its source.
+    pub of: Writer,
+    /// Its name.
+    pub name: String,
+    /// Who may see it.
+    pub visibility: Visibility,
+    /// It cannot be deleted.
+    pub protected: bool,
+    /// GiB.
+    pub min_disk: u64,
+    /// MiB.
+    pub min_ram: u64,
+    /// Its free-form properties.
+    pub properties: Map<String, Value>,
+}
+
+/// Whether a copy is complete; or why it never will be.
+pub fn is_copied(state: &State, id: &str) -> Result<bool, String> {
+    match state.image.images.get(id) {
+        Some(image) if image.status == Status::Saving => Ok(false),
+        Some(image) if image.status != Status::Deleted => Ok(true),
+        image => Err(image.and_then(|i| i.why.clone()).unwrap_or_else(|| format!("Image {id} is gone."))),
+    }
+}
+
+/// Makes the record; the copy is made by its order. The volume's status is its service's business.
+pub fn begin_copy(ctx: &Ctx<'_>, state: &mut State, from: Copied) -> Result<Image, Fault> {
+    let owner = ctx.caller().project().map(str::to_owned);
+    let owner =
+        owner.ok_or_else(|| Fault::forbidden("An image belongs to a project; the token has none."))?;
+    if from.visibility == Visibility::Public && !is_admin(ctx) {
+        return Err(Fault::forbidden("You are not authorized to complete publicize_image action."));
+    }
+    let now = ctx.now.into();
+    let image = Image {
+        id: ctx.new_uuid(),
+        owner,
+        name: Some(from.name),
+        status: Status::Saving,
+        visibility: from.visibility,
+        disk_format: Some("raw".into()),
+        container_format: Some("bare".into()),
+        protected: from.protected,
+        hidden: false,
+        min_disk: from.min_disk,
+        min_ram: from.min_ram,
+        tags: BTreeSet::new(),
+        properties: from.properties,
+        content: None,
+        writer: Some(from.of),
+        why: None,
+        since: now,
+        created: now,
+        updated: now,
+    };
+    state.image.images.put(image.clone());
+    Ok(image)
+}

@@ -1,0 +1,197 @@
+//! Images: making, showing, listing and deleting them.
+
+use crate::seen::{find, find_own, is_admin, is_owner, json, membership};
+use crate::{filters, patch};
+use cloud_state::image::{Consent, Image, METHODS, PREFIX, Status, Visibility, Writer};
+use cloud_state::volume::status as volume_status;
+use cloud_state::{Ctx, Reply, State, When, list};
+use http_core::{Answer, Cut, Fault, Fields};
+use serde_json::{Map, Value, json};
+use std::collections::BTreeSet;
+
+/// Images of one page.
+const PAGE: usize = 25;
+const PAGE_MAX: usize = 1000;
+
+fn versions_json(ctx: &Ctx<'_>) -> Value {
+    let version = |(n, id): (usize, &&str)| {
+        let links = json!([{"rel": "self", "href": format!("{}/v2/", ctx.root)}]);
+        json!({"id": id, "status": if n == 0 { "CURRENT" } else { "SUPPORTED" }, "links": links})
+    };
+    let all = ["v2.15", "v2.9", "v2.7", "v2.6", "v2.5", "v2.4", "v2.3", "v2.2", "v2.1", "v2.0"];
+    json!({"versions": all.iter().enumerate().map(version).collect::<Vec<_>>()})
+}
+/// `GET /`, and every path that leads nowhere.
+pub fn versions(ctx: &Ctx<'_>, _: &State) -> Reply {
+    Ok(Answer::json(300, &versions_json(ctx)))
+}
+/// `GET /versions`.
+pub fn listed_versions(ctx: &Ctx<'_>, _: &State) -> Reply {
+    Ok(Answer::json(200, &versions_json(ctx)))
+}
+/// `GET /v2`.
+pub fn root(ctx: &Ctx<'_>, _: &State) -> Reply {
+    if ctx.request.path.ends_with('/') {
+        return Err(Fault::not_found("The resource could not be found.").into());
+    }
+    Ok(Answer::text(302, "text/plain; charset=utf8", "").with("location", format!("{}/v2/", ctx.root)))
+}
+
+/// `GET /v2/images/{image_id}`.
+pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
+    Ok(Answer::json(200, &json(ctx, find(ctx, state, ctx.param("image_id"))?)))
+}
+
+/// `POST /v2/images`.
+pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let body = Fields::whole(ctx.request)?;
+    let Some(project) = ctx.caller().project() else {
+        return Err(Fault::forbidden("You are not permitted to create images without a project.").into());
+    };
+    let id = match Fields(&body).text("id", 36..=36)? {
+        None => ctx.new_uuid(),
+        // The id may be that of a deleted image, or of another Glance's file in the same pool.
+        Some(_) if !ctx.caller().has("admin") => {
+            return Err(Fault::forbidden("Only an administrator may choose the id of an image.").into());
+        }
+        Some(id) if is_uuid(id) => id.to_owned(),
+        Some(id) => return Err(Fault::bad_request(format!("'{id}' is no id of an image")).into()),
+    };
+    if state.image.images.get(&id).is_some() {
+        return Err(Fault::conflict(format!("Image ID {id} already exists!")).into());
+    }
+    let now = When::from(ctx.now);
+    let mut image = Image {
+        id,
+        owner: project.to_owned(),
+        name: None,
+        status: Status::Queued,
+        visibility: Visibility::Shared,
+        disk_format: None,
+        container_format: None,
+        protected: false,
+        hidden: false,
+        min_disk: 0,
+        min_ram: 0,
+        tags: BTreeSet::new(),
+        properties: Map::new(),
+        content: None,
+        writer: None,
+        why: None,
+        since: now,
+        created: now,
+        updated: now,
+    };
+    for (key, value) in body.iter().filter(|(k, _)| *k != "id") {
+        patch::set(ctx, &mut image, key, value)?;
+    }
+    let answer = Answer::json(201, &json(ctx, &image))
+        .with("location", format!("{}/v2/images/{}", ctx.root, image.id))
+        .with("openstack-image-import-methods", METHODS.join(","));
+    state.image.images.put(image);
+    Ok(answer)
+}
+
+fn is_uuid(id: &str) -> bool {
+    let dashes = [8, 13, 18, 23];
+    id.len() == 36
+        && id
+            .bytes()
+            .enumerate()
+            .all(|(i, b)| if dashes.contains(&i) { b == b'-' } else { b.is_ascii_hexdigit() })
+}
+
+/// `DELETE /v2/images/{image_id}`. Volumes and servers that were made of it keep what they have.
+pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let id = ctx.param("image_id");
+    let lost = |f: Fault| {
+        if f.status == 404 { Fault::not_found(format!("Failed to find image {id} to delete")) } else { f }
+    };
+    let mut image = find_own(ctx, state, id).map_err(lost)?;
+    if image.protected {
+        return Err(Fault::forbidden(format!("Image {id} is protected and cannot be deleted.")).into());
+    }
+    if let Some(Writer::Copy { volume }) = image.writer.take() {
+        volume_status::copied(&mut state.volume, ctx.now.into(), &volume, None);
+    }
+    (image.status, image.since) = (Status::Deleted, ctx.now.into());
+    state.image.images.put(image);
+    Ok(Answer::empty(204))
+}
+
+fn change_status(ctx: &Ctx<'_>, state: &mut State, to: Status) -> Reply {
+    let mut image = find(ctx, state, ctx.param("image_id"))?.clone();
+    if !image.has_file() {
+        let says =
+            format!("Not allowed to change an image that is {} to {}.", image.status.word(), to.word());
+        return Err(Fault::forbidden(says).into());
+    }
+    (image.status, image.updated) = (to, ctx.now.into());
+    state.image.images.put(image);
+    Ok(Answer::empty(204))
+}
+/// `POST /v2/images/{image_id}/actions/deactivate`.
+pub fn deactivate(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    change_status(ctx, state, Status::Deactivated)
+}
+/// `POST /v2/images/{image_id}/actions/reactivate`.
+pub fn reactivate(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    change_status(ctx, state, Status::Active)
+}
+
+/// `GET /v2/images`.
+pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
+    let r = ctx.request;
+    let visibility = match r.query("visibility").filter(|v| v != "all") {
+        None => None,
+        Some(v) => {
+            let wrong = || Fault::bad_request(format!("Invalid visibility value: {v}"));
+            Some(Visibility::parse(&v).ok_or_else(wrong)?)
+        }
+    };
+    let consent = match r.query("member_status").as_deref() {
+        None => Some(Consent::Accepted),
+        Some("all") => None,
+        Some(s) => {
+            let wrong = || Fault::bad_request(format!("Invalid status: {s}"));
+            Some(Consent::parse(s).ok_or_else(wrong)?)
+        }
+    };
+    let (hidden, matches) = (r.switch("os_hidden")?, filters::parse(r)?);
+    // Others' community images are listed only on demand.
+    let wants_community = r.query("visibility").is_some();
+    let is_listed = |i: &&Image| {
+        let shares = || membership(ctx, state, i).is_some_and(|m| consent.is_none_or(|c| m.status == c));
+        let sees = is_owner(ctx, i)
+            || match i.visibility {
+                Visibility::Public => true,
+                Visibility::Community => wants_community,
+                Visibility::Shared => is_admin(ctx) || shares(),
+                Visibility::Private => is_admin(ctx),
+            };
+        i.status != Status::Deleted
+            && i.hidden == hidden
+            && sees
+            && visibility.is_none_or(|v| i.visibility == v)
+    };
+    let found = state.image.images.iter().filter(is_listed).filter(|i| matches(i)).collect();
+    let marker = r.query("marker").and_then(|id| find(ctx, state, &id).ok());
+    let max = if r.query("limit").is_some_and(|l| !l.is_empty()) { PAGE_MAX } else { PAGE };
+    let Some(Cut { items, more }) = list::page(r, found, marker, max)? else {
+        let marker = r.query("marker").unwrap_or_default();
+        return Err(Fault::bad_request(format!("No image found with ID {marker}")).into());
+    };
+    // (Links begin at the service's root, which clients put before them.)
+    let from_root = |path: &str| path.strip_prefix(PREFIX).unwrap_or(path).to_owned();
+    let mut body = Map::new();
+    let last = items.last().map(|i| i.id.clone()).filter(|_| more);
+    body.insert("images".into(), items.into_iter().map(|i| json(ctx, i)).collect::<Vec<_>>().into());
+    if let Some(last) = last {
+        body.insert("next".into(), from_root(&r.next_page(&last)).into());
+    }
+    let query = r.query.split('&').filter(|pair| !pair.starts_with("marker=")).collect::<Vec<_>>().join("&");
+    let query = if query.is_empty() { query } else { format!("?{query}") };
+    body.insert("first".into(), format!("{}{query}", from_root(&r.path)).into());
+    body.insert("schema".into(), "/v2/schemas/images".into());
+    Ok(Answer::json(200, &Value::Object(body)))
+}

@@ -1,0 +1,51 @@
+//! Images: files of disks, which servers and volumes begin with (Glance's API v2).
+//!
+//! Ring 2. Its records are in [`cloud_state::image`].
+//! - `routes`: paths with their rules. `policy`: the rules.
+//! - `images`: making, showing, listing, deleting. `patch`: changes. `members`: whom an image is shared with.
+//! - `filters`: those of the list.
+//! - `data`: the way of a file: who may write or read it is decided here, its bytes never come here
+//!   ([`Flow`]).
+//! - `seen`: the callers that see an image, and its JSON.
+//! - `work`: the orders of the records, and their ends ([`cloud_state::jobs`]).
+//! - `disk`: what other services may know and do.
+//! - `schemas`: descriptions of the JSON, which clients ask for at each image.
+//!
+//! In Ceph an image is `images/<id>` with the protected snapshot `snap`, as Glance leaves it, so stock's
+//! services clone ours, and ours theirs.
+
+mod data;
+mod disk;
+mod filters;
+mod images;
+mod members;
+mod patch;
+mod policy;
+mod routes;
+mod schemas;
+mod seen;
+mod work;
+
+pub use cloud_state::image::Content;
+pub use cloud_state::image::Order;
+pub use cloud_state::image::{Visibility, Writer};
+pub use data::{Flow, takes_bytes};
+pub use disk::{Copied, begin_copy, disk, is_copied, packing};
+
+use cloud_state::Service;
+use http_core::Form;
+
+/// The names in the catalogue and in the paths, with all parts.
+pub const SERVICE: Service = Service {
+    kind: "image",
+    name: "glance",
+    endpoint: "",
+    prefix: cloud_state::image::PREFIX,
+    port: 9292,
+    form: Form::Image,
+    microversions: None,
+    routes: routes::ROUTES,
+    rules: policy::RULES,
+    jobs: work::jobs,
+    finished: work::finished,
+};

@@ -1,0 +1,26 @@
+//! The rules of images: who may do what. Whose an image is, is looked at where it is found (`images::find`):
+//! an image that somebody may not see does not exist for them.
+
+use cloud_state::rights::Grant::{Admin, Token};
+use cloud_state::rights::Rule;
+
+/// See the module's documentation.
+pub const RULES: &[Rule] = &[
+    ("get_versions", &[Token]),
+    ("get_schema", &[Token]),
+    ("get_images", &[Token]),
+    ("add_image", &[Token]),
+    ("get_image", &[Token]),
+    ("modify_image", &[Token]),
+    ("delete_image", &[Token]),
+    ("upload_image", &[Token]),
+    ("download_image", &[Token]),
+    ("deactivate", &[Admin]),
+    ("reactivate", &[Admin]),
+    ("get_members", &[Token]),
+    ("add_member", &[Token]),
+    ("modify_member", &[Token]),
+    ("delete_member", &[Token]),
+    ("metadefs", &[Token]),
+    ("tasks", &[Token]),
+];

@@ -1,0 +1,88 @@
+//! Work that images want in Ceph.
+
+use cloud_state::image::{BUSY, Content, Image, Order, Status, Writer};
+use cloud_state::jobs::{self, Job, Outcome};
+use cloud_state::volume::status as volume_status;
+use cloud_state::{State, When};
+use std::time::Duration;
+use types::Utime;
+
+/// An upload is left alone for so long. It has opened its image by then.
+const UPLOAD_BEGINS: Duration = Duration::from_secs(60);
+/// A copy that did not succeed for so long is given up.
+const COPY_PATIENCE: Duration = Duration::from_secs(3600);
+
+fn order(state: &State, image: &Image, now: When) -> Option<Order> {
+    let id = image.id.clone();
+    match &image.writer {
+        // (Disks that are being made of it still need it.)
+        _ if image.status == Status::Deleted => {
+            let is_wanted = volume_status::is_wanted(&state.volume, &id) || state.compute.wants_image(&id);
+            (!is_wanted).then_some(Order::Delete { image: id })
+        }
+        Some(Writer::Client { ticket }) => (now.since(image.since) >= UPLOAD_BEGINS)
+            .then(|| Order::Watch { image: id, ticket: ticket.clone() }),
+        Some(Writer::Copy { volume }) => Some(Order::Copy { image: id, volume: volume.clone() }),
+        Some(Writer::Disk { disk }) => Some(Order::Disk { image: id, disk: disk.clone() }),
+        None => None,
+    }
+}
+
+/// See [`cloud_state::Service::jobs`].
+pub fn jobs(state: &State, now: Utime) -> Vec<Job> {
+    let job = |i: &Image| {
+        let order = order(state, i, now.into())?;
+        Some(Job { key: format!("image/{}", i.id), order: jobs::Order::Image(order) })
+    };
+    state.image.images.by(BUSY).filter_map(job).collect()
+}
+
+/// See [`cloud_state::Service::finished`].
+pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &Outcome) {
+    let jobs::Order::Image(done) = &job.order else { return };
+    let (Order::Watch { image: id, .. }
+    | Order::Copy { image: id, .. }
+    | Order::Disk { image: id, .. }
+    | Order::Delete { image: id }) = done;
+    let now = When::from(now);
+    let Some(mut image) = state.image.images.get(id).cloned() else { return };
+    if order(state, &image, now).as_ref() != Some(done) {
+        return;
+    }
+    match (done, outcome) {
+        (Order::Delete { .. }, Outcome::Done) => {
+            state.image.members.remove_all(|m| m.image == image.id);
+            state.image.images.remove(&image.id);
+            return;
+        }
+        (Order::Watch { .. }, Outcome::Done) => {
+            (image.status, image.writer, image.updated) = (Status::Queued, None, now);
+            image.why = Some("The upload broke off.".into());
+        }
+        (Order::Copy { volume, .. }, Outcome::Stored(content)) => {
+            volume_status::copied(&mut state.volume, now, volume, None);
+            stored(&mut image, content, now);
+        }
+        (Order::Copy { volume, .. }, Outcome::Failed { why, again })
+            if !again || now.since(image.since) > COPY_PATIENCE =>
+        {
+            volume_status::copied(&mut state.volume, now, volume, Some(why));
+            (image.status, image.writer, image.since) = (Status::Deleted, None, now);
+        }
+        (Order::Disk { .. }, Outcome::Stored(content)) => stored(&mut image, content, now),
+        (Order::Disk { .. }, Outcome::Failed { why, again })
+            if !again || now.since(image.since) > COPY_PATIENCE =>
+        {
+            (image.status, image.writer, image.since) = (Status::Deleted, None, now);
+            image.why = Some(why.clone());
+        }
+        (_, Outcome::Failed { why, .. }) if image.why.as_ref() != Some(why) => image.why = Some(why.clone()),
+        _ => return,
+    }
+    state.image.images.put(image);
+}
+
+fn stored(image: &mut Image, content: &Content, now: When) {
+    image.content = Some(content.clone());
+    (image.status, image.writer, image.why, image.updated) = (Status::Active, None, None, now);
+}

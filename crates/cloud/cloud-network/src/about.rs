@@ -1,0 +1,205 @@
+//! The service about itself: versions, extensions, hosts.
+
+use crate::ids::uuid;
+use crate::input::fault;
+use crate::lists::{self, Kind};
+use cloud_state::network::Host;
+use cloud_state::vault::mac;
+use cloud_state::{Ctx, Reply, State};
+use http_core::{Answer, time};
+use serde_json::{Value, json};
+use types::Utime;
+
+/// `GET /`.
+pub fn versions(ctx: &Ctx<'_>, _: &State) -> Reply {
+    let links = json!([{"rel": "self", "href": format!("{}/v2.0/", ctx.root)}]);
+    Ok(Answer::json(200, &json!({"versions": [{"id": "v2.0", "status": "CURRENT", "links": links}]})))
+}
+/// `GET /v2.0/`.
+pub fn resources(ctx: &Ctx<'_>, _: &State) -> Reply {
+    let one = |(name, many): &(&str, &str)| {
+        let links = json!([{"rel": "self", "href": format!("{}/v2.0/{many}", ctx.root)}]);
+        json!({"name": name, "collection": many, "links": links})
+    };
+    let all =
+        [("network", "networks"), ("subnet", "subnets"), ("subnetpool", "subnetpools"), ("port", "ports")];
+    Ok(Answer::json(200, &json!({"resources": all.iter().map(one).collect::<Vec<Value>>()})))
+}
+
+/// Alias, name and description of all that this service has beyond its core. A client that finds an alias
+/// here counts on all of it.
+const EXTENSIONS: &[(&str, &str, &str)] = &[
+    ("address-scope", "Address scope", "Address scopes extension."),
+    ("agent", "agent", "The agent management extension."),
+    ("allowed-address-pairs", "Allowed Address Pairs", "Provides allowed address pairs"),
+    ("binding", "Port Binding", "Expose port bindings of a virtual port to external application"),
+    (
+        "default-subnetpools",
+        "Default Subnetpools",
+        "Provides ability to mark and use a subnetpool as the default.",
+    ),
+    ("empty-string-filtering", "Empty String Filtering Extension", "Filters may have an empty value."),
+    (
+        "ext-gw-mode",
+        "Neutron L3 Configurable external gateway mode",
+        "Extension of the router abstraction for specifying whether SNAT should occur on the external gateway",
+    ),
+    ("external-net", "Neutron external network", "Adds external network attribute to network resource."),
+    ("extraroute", "Neutron Extra Route", "Extra routes configuration for L3 router"),
+    (
+        "extraroute-atomic",
+        "Atomically add/remove extra routes",
+        "Edit extra routes of a router on server side by atomically adding/removing extra routes",
+    ),
+    ("filter-validation", "Filter parameters validation", "Provides validation on filter parameters."),
+    (
+        "fip-port-details",
+        "Floating IP Port Details Extension",
+        "Add port_details attribute to Floating IP resource",
+    ),
+    (
+        "ip-substring-filtering",
+        "IP address substring filtering",
+        "Provides IP address substring filtering when listing ports",
+    ),
+    ("net-mtu", "Network MTU", "Provides MTU attribute for a network resource."),
+    (
+        "net-mtu-writable",
+        "Network MTU (writable)",
+        "Provides a writable MTU attribute for a network resource.",
+    ),
+    (
+        "network-ip-availability",
+        "Network IP Availability",
+        "Provides IP availability data for each network and subnet.",
+    ),
+    ("pagination", "Pagination support", "Extension that indicates that pagination is enabled."),
+    ("port-security", "Port Security", "Provides port security"),
+    ("project-id", "project_id field enabled", "Extension that indicates that project_id field is enabled."),
+    ("provider", "Provider Network", "Expose mapping of virtual networks to physical networks"),
+    ("quota-check-limit", "Quota engine limit check", "A new limit can be checked against the usage."),
+    (
+        "quota_details",
+        "Quota details management support",
+        "Expose functions for quotas usage statistics per project",
+    ),
+    ("quotas", "Quota management support", "Expose functions for quotas management per project"),
+    ("revision-if-match", "If-Match constraints based on revision_number", "Changes can be conditional."),
+    (
+        "router",
+        "Neutron L3 Router",
+        "Router abstraction for basic L3 forwarding between L2 Neutron networks and access to external networks via a NAT gateway.",
+    ),
+    ("security-group", "security-group", "The security groups extension."),
+    (
+        "security-groups-normalized-cidr",
+        "Normalized CIDR field for security group rules",
+        "Add new field with normalized remote_ip_prefix cidr in SG rule",
+    ),
+    (
+        "service-type",
+        "Neutron Service Type Management",
+        "API for retrieving service providers for Neutron advanced services",
+    ),
+    ("sorting", "Sorting support", "Extension that indicates that sorting is enabled."),
+    (
+        "standard-attr-description",
+        "standard-attr-description",
+        "Extension to add descriptions to standard attributes",
+    ),
+    (
+        "standard-attr-revisions",
+        "Resource revision numbers",
+        "This extension will display the revision number of neutron resources.",
+    ),
+    (
+        "standard-attr-tag",
+        "Tag support for resources with standard attribute: network, subnet, port, router, floatingip, subnetpool, security_group",
+        "Enables to set tag on resources with standard attribute.",
+    ),
+    (
+        "standard-attr-timestamp",
+        "Resource timestamps",
+        "Adds created_at and updated_at fields to all Neutron resources that have Neutron standard attributes.",
+    ),
+    (
+        "subnet-service-types",
+        "Subnet service types",
+        "Provides ability to set the subnet service_types field",
+    ),
+    ("subnet_allocation", "Subnet Allocation", "Enables allocation of subnets from a subnet pool"),
+];
+const EXTENSION: Kind = Kind { one: "extension", many: "extensions", attributes: &["alias", "name"] };
+
+fn extension_json((alias, name, description): &(&str, &str, &str)) -> Value {
+    json!({
+        "name": name, "alias": alias, "description": description, "updated": "2026-12-22T10:00:00-00:00",
+        "links": [],
+    })
+}
+/// `GET /v2.0/extensions`.
+pub fn extensions(ctx: &Ctx<'_>, _: &State) -> Reply {
+    lists::list_leniently(ctx, &EXTENSION, EXTENSIONS.iter().map(extension_json).collect())
+}
+/// `GET /v2.0/extensions/{alias}`.
+pub fn extension(ctx: &Ctx<'_>, _: &State) -> Reply {
+    let alias = ctx.param("alias");
+    let found = EXTENSIONS
+        .iter()
+        .find(|(a, ..)| *a == alias)
+        .ok_or_else(|| fault(404, "HTTPNotFound", format!("Extension with alias {alias} does not exist")))?;
+    lists::show(ctx, &EXTENSION, extension_json(found))
+}
+
+const AGENT: Kind = Kind {
+    one: "agent",
+    many: "agents",
+    attributes: &[
+        "id",
+        "agent_type",
+        "binary",
+        "topic",
+        "host",
+        "admin_state_up",
+        "availability_zone",
+        "alive",
+        "description",
+    ],
+};
+fn agent_json(h: &Host) -> Value {
+    let since = time::plain(Utime { sec: h.since, nsec: 0 }).replace('T', " ");
+    let since = since.split('.').next().unwrap_or_default();
+    json!({
+        "id": uuid(&mac(b"network agent", &[h.name.as_bytes()])), "agent_type": "Loligo agent",
+        "binary": "loligo-agent", "topic": "N/A", "host": h.name, "admin_state_up": true, "created_at": since,
+        "started_at": since, "heartbeat_timestamp": null, "description": null, "resources_synced": null,
+        "availability_zone": null, "alive": h.alive,
+        "configurations": {"bridge_mappings": h.bridges, "tunneling_ip": h.address},
+    })
+}
+/// `GET /v2.0/agents`: the hosts that carry networks.
+pub fn agents(ctx: &Ctx<'_>, state: &State) -> Reply {
+    lists::list(ctx, &AGENT, state.network.hosts.iter().map(agent_json).collect())
+}
+/// `GET /v2.0/agents/{id}`.
+pub fn agent(ctx: &Ctx<'_>, state: &State) -> Reply {
+    let id = ctx.param("id");
+    let found = state.network.hosts.iter().map(agent_json).find(|a| a["id"] == id);
+    let found =
+        found.ok_or_else(|| fault(404, "AgentNotFound", format!("Agent {id} could not be found.")))?;
+    lists::show(ctx, &AGENT, found)
+}
+/// `GET /v2.0/availability_zones`: networks and routers know none.
+pub fn zones(_: &Ctx<'_>, _: &State) -> Reply {
+    Ok(Answer::json(200, &json!({"availability_zones": []})))
+}
+/// `GET /v2.0/service-providers`: a router is on one host.
+pub fn providers(ctx: &Ctx<'_>, _: &State) -> Reply {
+    const PROVIDER: Kind = Kind {
+        one: "service_provider",
+        many: "service_providers",
+        attributes: &["service_type", "name", "default"],
+    };
+    let one = json!({"service_type": "L3_ROUTER_NAT", "name": "single_node", "default": true});
+    lists::list_leniently(ctx, &PROVIDER, vec![one])
+}

@@ -1,0 +1,171 @@
+//! Arithmetic with addresses: ranges, free addresses and networks, addresses that guests make themselves.
+
+use cloud_state::network::{Range, Subnet, Tables};
+pub use cloud_state::network::{address, number};
+use core::net::{IpAddr, Ipv6Addr};
+use ipnet::{IpNet, Ipv4Net, Ipv6Net};
+
+pub fn net(like: IpAddr, first: u128, length: u8) -> Option<IpNet> {
+    Some(match address(like, first) {
+        IpAddr::V4(a) => Ipv4Net::new(a, length).ok()?.into(),
+        IpAddr::V6(a) => Ipv6Net::new(a, length).ok()?.into(),
+    })
+}
+
+/// First and last address of a network.
+pub fn bounds(net: &IpNet) -> (u128, u128) {
+    (number(net.network()), number(net.broadcast()))
+}
+pub fn overlap(a: &IpNet, b: &IpNet) -> bool {
+    a.contains(b) || b.contains(a)
+}
+
+/// The addresses that hosts of a network can have: without the first (the network itself, or all of its
+/// routers), and in IPv4 without the last, which means everybody.
+pub fn usable(net: &IpNet) -> (u128, u128) {
+    let (first, last) = bounds(net);
+    match net {
+        IpNet::V4(n) if n.prefix_len() < 31 => (first + 1, last - 1),
+        IpNet::V6(n) if n.prefix_len() < 127 => (first + 1, last),
+        _ => (first, last),
+    }
+}
+
+/// The gateway of a subnet whose maker names none: in IPv6 the address of all its routers, as stock has it.
+pub fn first_gateway(net: &IpNet) -> IpAddr {
+    match net {
+        IpNet::V4(_) => address(net.addr(), usable(net).0),
+        IpNet::V6(_) => net.network(),
+    }
+}
+
+/// All usable addresses but the gateway.
+pub fn whole_range(net: &IpNet, gateway: Option<IpAddr>) -> Vec<Range> {
+    let (first, last) = usable(net);
+    let like = net.addr();
+    match gateway.map(number).filter(|g| (first..=last).contains(g)) {
+        None => vec![Range::new(like, first, last)],
+        Some(g) => {
+            let mut ranges = Vec::new();
+            if first < g {
+                ranges.push(Range::new(like, first, g - 1));
+            }
+            if g < last {
+                ranges.push(Range::new(like, g + 1, last));
+            }
+            ranges
+        }
+    }
+}
+
+/// A free address of a subnet, the first one behind a random one: an address that was given back is seldom
+/// given out again at once.
+pub fn free(all: &Tables, subnet: &Subnet, dice: u64) -> Option<IpAddr> {
+    let total = subnet.ranges.iter().fold(0_u128, |n, r| n.saturating_add(r.count()));
+    if total == 0 {
+        return None;
+    }
+    let mut at = u128::from(dice) % total;
+    // (Among one more than are taken, one is free.)
+    let taken = all.ports.by(&format!("subnet/{}", subnet.id)).count() as u128;
+    for _ in 0..total.min(taken + 1) {
+        let mut rest = at;
+        let range = subnet.ranges.iter().find(|r| {
+            let is_here = rest < r.count();
+            if !is_here {
+                rest -= r.count();
+            }
+            is_here
+        })?;
+        let a = address(range.start, number(range.start) + rest);
+        if !is_taken(all, &subnet.network, a) {
+            return Some(a);
+        }
+        at = (at + 1) % total;
+    }
+    None
+}
+pub fn is_taken(all: &Tables, network: &str, a: IpAddr) -> bool {
+    all.ports.by(&format!("ip/{network}/{a}")).next().is_some()
+}
+
+/// The first network of this length in `within` that overlaps none of `taken`.
+pub fn free_net(within: &[IpNet], length: u8, taken: &[IpNet]) -> Option<IpNet> {
+    for prefix in within.iter().filter(|p| p.prefix_len() <= length) {
+        let (mut at, last) = bounds(prefix);
+        while let Some(candidate) = net(prefix.addr(), at, length) {
+            let next = match taken.iter().find(|t| overlap(t, &candidate)) {
+                None => return Some(candidate),
+                Some(t) => bounds(t).1.max(bounds(&candidate).1),
+            };
+            if next >= last {
+                break;
+            }
+            at = next + 1;
+        }
+    }
+    None
+}
+
+/// The address that a guest makes of an announced prefix and its MAC (EUI-64).
+pub fn of_mac(prefix: &IpNet, mac: &str) -> IpAddr {
+    let mut bytes = [0_u8; 8];
+    for (n, part) in mac.split(':').take(6).enumerate() {
+        bytes[if n < 3 { n } else { n + 2 }] = u8::from_str_radix(part, 16).unwrap_or_default();
+    }
+    (bytes[3], bytes[4]) = (0xff, 0xfe);
+    bytes[0] ^= 2;
+    let high = number(prefix.network()) >> 64 << 64;
+    Ipv6Addr::from(high | u128::from(u64::from_be_bytes(bytes))).into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn n(text: &str) -> IpNet {
+        text.parse().unwrap()
+    }
+    fn shown(ranges: &[Range]) -> String {
+        ranges.iter().map(|r| format!("{}-{}", r.start, r.end)).collect::<Vec<_>>().join(" ")
+    }
+
+    #[test]
+    fn a_subnet_gives_out_all_but_its_special_addresses() {
+        for (net, gateway, ranges) in [
+            ("10.0.0.0/24", "10.0.0.1", "10.0.0.2-10.0.0.254"),
+            ("10.0.0.0/24", "10.0.0.254", "10.0.0.1-10.0.0.253"),
+            ("10.0.0.0/24", "10.0.0.9", "10.0.0.1-10.0.0.8 10.0.0.10-10.0.0.254"),
+            ("10.0.0.0/24", "10.9.0.1", "10.0.0.1-10.0.0.254"),
+            ("10.0.0.0/32", "10.9.0.1", "10.0.0.0-10.0.0.0"),
+            ("10.0.0.0/30", "10.0.0.1", "10.0.0.2-10.0.0.2"),
+            ("fd91::/64", "fd91::", "fd91::1-fd91::ffff:ffff:ffff:ffff"),
+        ] {
+            assert_eq!(shown(&whole_range(&n(net), gateway.parse().ok())), ranges, "{net} {gateway}");
+        }
+        assert_eq!(first_gateway(&n("10.0.0.0/24")).to_string(), "10.0.0.1");
+        assert_eq!(first_gateway(&n("fd91::/64")).to_string(), "fd91::");
+    }
+
+    #[test]
+    fn a_guest_makes_the_address_that_stock_recorded() {
+        let a = of_mac(&n("fd91::/64"), "fa:16:3e:2b:bb:80");
+        assert_eq!(a.to_string(), "fd91::f816:3eff:fe2b:bb80");
+    }
+
+    #[test]
+    fn networks_are_cut_from_a_pool_without_overlap() {
+        let pool = [n("10.0.0.0/23"), n("10.9.0.0/24")];
+        let mut taken = vec![n("10.0.0.64/26")];
+        let mut cut = Vec::new();
+        while let Some(net) = free_net(&pool, 25, &taken) {
+            assert!(taken.iter().all(|t| !overlap(t, &net)));
+            taken.push(net);
+            cut.push(net.to_string());
+        }
+        assert_eq!(cut, ["10.0.0.128/25", "10.0.1.0/25", "10.0.1.128/25", "10.9.0.0/25", "10.9.0.128/25"]);
+        assert_eq!(free_net(&[n("::/0")], 0, &[]), Some(n("::/0")));
+        assert_eq!(free_net(&[n("::/0")], 0, &[n("::/0")]), None);
+        assert_eq!(free_net(&[n("0.0.0.0/0")], 32, &[n("0.0.0.0/1"), n("128.0.0.0/1")]), None);
+    }
+}

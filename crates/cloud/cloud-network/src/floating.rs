@@ -1,0 +1,226 @@
+//! Floating addresses: an address of an external network that leads to a port behind a router.
+
+use crate::addresses::is_taken;
+use crate::eye::Eye;
+use crate::ids::uuid;
+use crate::input::{self, address, bad_of, fault};
+use crate::lists::{self, Kind};
+use crate::ports::{self, Taker, Wish, allocate};
+use crate::{networks, quotas, routers};
+use cloud_state::network::{Floating, Meta, Tables, Target};
+use cloud_state::{Ctx, Reply, State};
+use core::net::IpAddr;
+use http_core::{Answer, Fault, Fields};
+use serde_json::{Value, json};
+
+pub const KIND: Kind = Kind {
+    one: "floatingip",
+    many: "floatingips",
+    attributes: &[
+        "id",
+        "tenant_id",
+        "project_id",
+        "floating_ip_address",
+        "floating_network_id",
+        "router_id",
+        "port_id",
+        "fixed_ip_address",
+        "status",
+        "description",
+        "qos_policy_id",
+        "port_details",
+        "tags",
+        "created_at",
+        "updated_at",
+        "revision_number",
+        "subnet_id",
+    ],
+};
+const OWNER: &str = "network:floatingip";
+
+pub fn find<'s>(all: &'s Tables, eye: &Eye, id: &str) -> Result<&'s Floating, Fault> {
+    let found = all.floating.get(id).filter(|f| eye.floating(f));
+    found.ok_or_else(|| fault(404, "FloatingIPNotFound", format!("Floating IP {id} could not be found")))
+}
+
+fn json(all: &Tables, f: &Floating) -> Value {
+    let port = f.target.as_ref().and_then(|t| all.ports.get(&t.port));
+    let details = port.map(|p| {
+        json!({
+            "name": p.name, "network_id": p.network, "mac_address": p.mac, "admin_state_up": p.up,
+            "status": if ports::is_active(all, p) { "ACTIVE" } else { "DOWN" }, "device_id": p.device,
+            "device_owner": p.owner,
+        })
+    });
+    let router = f.target.as_ref().map(|t| t.router.as_str());
+    let placed = router.and_then(|r| all.routers.get(r)).filter(|r| r.up && !r.host.is_empty());
+    let is_up = placed.is_some_and(|r| crate::faults::reason(all, &r.host, &r.id).is_none());
+    let out = json!({
+        "id": f.id, "floating_ip_address": f.address, "floating_network_id": f.network, "router_id": router,
+        "port_id": f.target.as_ref().map(|t| &t.port), "fixed_ip_address": f.target.as_ref().map(|t| t.fixed),
+        "status": if is_up { "ACTIVE" } else { "DOWN" }, "qos_policy_id": null, "port_details": details,
+    });
+    f.meta.show(&f.project, out)
+}
+
+/// `GET /v2.0/floatingips`.
+pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
+    let (all, eye) = (&state.network, Eye::of(ctx));
+    lists::list(ctx, &KIND, all.floating.iter().filter(|f| eye.floating(f)).map(|f| json(all, f)).collect())
+}
+/// `GET /v2.0/floatingips/{id}`.
+pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
+    let all = &state.network;
+    lists::show(ctx, &KIND, json(all, find(all, &Eye::of(ctx), ctx.param("id"))?))
+}
+
+/// The port that an address shall lead to, and the way there.
+fn target(
+    all: &Tables,
+    eye: &Eye,
+    of: &Floating,
+    port: &str,
+    fixed: Option<IpAddr>,
+) -> Result<Target, Fault> {
+    let port = ports::find(all, eye, port)?;
+    if port.project != of.project && !eye.is_admin {
+        let says = format!(
+            "Port {} is associated with a different tenant than Floating IP {} and therefore cannot be bound.",
+            port.id, of.id
+        );
+        return Err(bad_of("floatingip", says));
+    }
+    let has = port.ips.iter().filter(|f| f.address.is_ipv4() && fixed.is_none_or(|a| a == f.address));
+    let has: Vec<_> = has.collect();
+    let ip = match has[..] {
+        [one] => one,
+        [] => {
+            let what = fixed.map_or("any fixed IPv4 address".to_owned(), |a| format!("fixed ip {a}"));
+            return Err(bad_of("floatingip", format!("Port {} does not have {what}.", port.id)));
+        }
+        _ => {
+            let says = format!(
+                "Port {} has multiple fixed IPv4 addresses.  Must provide a specific IPv4 address when assigning a floating IP",
+                port.id
+            );
+            return Err(bad_of("floatingip", says));
+        }
+    };
+    let others =
+        all.floating.by(&format!("port/{}", port.id)).filter(|o| o.id != of.id && o.network == of.network);
+    if others.filter_map(|o| o.target.as_ref()).any(|t| t.fixed == ip.address) {
+        let says = format!(
+            "Cannot associate floating IP {} ({}) with port {} using fixed IP {}, as that fixed IP already has a floating IP on external network {}.",
+            of.address, of.id, port.id, ip.address, of.network
+        );
+        return Err(fault(409, "FloatingIPPortAlreadyAssociated", says));
+    }
+    let mut legs = all.ports.by(&format!("subnet/{}", ip.subnet)).filter(|p| p.owner == routers::INTERFACE);
+    let leads_out = |id: &str| {
+        all.routers.get(id).and_then(|r| r.gateway.as_ref()).is_some_and(|g| g.network == of.network)
+    };
+    let router = legs.find(|p| leads_out(&p.device)).map(|p| p.device.clone());
+    let router = router.ok_or_else(|| {
+        let says = format!(
+            "External network {} is not reachable from subnet {}.  Therefore, cannot associate Port {} with a Floating IP.",
+            of.network, ip.subnet, port.id
+        );
+        fault(404, "ExternalGatewayForFloatingIPNotFound", says)
+    })?;
+    Ok(Target { port: port.id.clone(), fixed: ip.address, router })
+}
+
+fn set_target(all: &Tables, eye: &Eye, of: &mut Floating, f: Fields<'_>) -> Result<(), Fault> {
+    let fixed = f.get("fixed_ip_address").map(|v| address("fixed_ip_address", v)).transpose()?;
+    of.target = match (f.0.get("port_id"), fixed) {
+        (None | Some(Value::Null), Some(_)) => {
+            return Err(bad_of("floatingip", "fixed_ip_address cannot be specified without a port_id"));
+        }
+        // (Stock takes an update without a port as one that takes the port away.)
+        (None | Some(Value::Null), None) => None,
+        (Some(_), fixed) => Some(target(all, eye, of, f.need_text("port_id", 1..=64)?, fixed)?),
+    };
+    Ok(())
+}
+
+/// `POST /v2.0/floatingips`.
+pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let (bodies, is_many) = input::bodies(ctx, &KIND)?;
+    let (all, eye) = (&mut state.network, Eye::of(ctx));
+    let mut made = Vec::new();
+    for body in &bodies {
+        let f = Fields(body);
+        eye.only_admin("create_floatingip", f, &["floating_ip_address"])?;
+        let project = input::project(ctx, f)?;
+        quotas::check(all, &project, "floatingip", 1)?;
+        let network = networks::find(all, &eye, f.need_text("floating_network_id", 1..=64)?)?;
+        if !network.external {
+            let says = format!("Network {} is not a valid external network.", network.id);
+            return Err(bad_of("floatingip", says).into());
+        }
+        let network = network.id.clone();
+        let id = uuid(&ctx.random());
+        let mut holder = ports::new(ctx, all, "", &network, OWNER, &id);
+        let wanted = f.get("floating_ip_address").map(|v| address("floating_ip_address", v)).transpose()?;
+        if let Some(a) = wanted.filter(|a| is_taken(all, &network, *a)) {
+            let says =
+                format!("Unable to complete operation for network {network}. The IP address {a} is in use.");
+            return Err(fault(409, "IpAddressInUse", says).into());
+        }
+        let subnet = f.text("subnet_id", 1..=64)?.map(str::to_owned);
+        let v4 = all.subnets.by(&format!("network/{network}")).filter(|s| !s.is_v6()).map(|s| s.id.clone());
+        // (The first subnet that has an address left.)
+        let wishes: Vec<Wish> = match (subnet, wanted) {
+            (None, None) => v4.map(|s| Wish { subnet: Some(s), address: None }).collect(),
+            (subnet, address) => vec![Wish { subnet, address }],
+        };
+        let to = Taker { network: &network, owner: OWNER, mac: &holder.mac, has: &[] };
+        let mut result =
+            Err(bad_of("floatingip", format!("Network {network} does not contain any IPv4 subnet")));
+        for wish in wishes {
+            result = allocate(ctx, all, to, Some(&[wish]));
+            if result.is_ok() {
+                break;
+            }
+        }
+        holder.ips = result?;
+        let Some(address) = holder.ips.iter().map(|f| f.address).find(IpAddr::is_ipv4) else {
+            return Err(bad_of("floatingip", "A floating IP is an IPv4 address").into());
+        };
+        holder.ips.retain(|f| f.address == address);
+        let description = input::description(f)?.unwrap_or_default();
+        let meta = Meta::new(ctx.now, description);
+        let mut new =
+            Floating { id, project, network, address, holder: holder.id.clone(), target: None, meta };
+        set_target(all, &eye, &mut new, f)?;
+        all.ports.put(holder);
+        made.push(json(all, &new));
+        all.floating.put(new);
+    }
+    lists::made(&KIND, is_many, made)
+}
+/// `PUT /v2.0/floatingips/{id}`.
+pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let (all, eye) = (&mut state.network, Eye::of(ctx));
+    let mut of = find(all, &eye, ctx.param("id"))?.clone();
+    let body = input::change(ctx, &KIND, &["floating_network_id", "floating_ip_address", "subnet_id"])?;
+    let f = Fields(&body);
+    if let Some(d) = input::description(f)? {
+        d.clone_into(&mut of.meta.description);
+    }
+    if body.keys().any(|k| k != "description") || body.is_empty() {
+        set_target(all, &eye, &mut of, f)?;
+    }
+    of.meta.touch(ctx.now);
+    let value = json(all, &of);
+    all.floating.put(of);
+    Ok(lists::told(200, &KIND, value))
+}
+/// `DELETE /v2.0/floatingips/{id}`.
+pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let all = &mut state.network;
+    let of = find(all, &Eye::of(ctx), ctx.param("id"))?.clone();
+    all.floating.remove(&of.id);
+    ports::remove(all, &of.holder);
+    Ok(Answer::empty(204))
+}

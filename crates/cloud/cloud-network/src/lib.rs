@@ -1,0 +1,67 @@
+//! Networks: what is connected with what, by which addresses, and through which filters (Neutron's API v2.0).
+//!
+//! Ring 2. Its records are in [`cloud_state::network`].
+//! - `routes`: paths with their rules. `policy`: the rules. `eye`: what a caller sees.
+//! - `networks`, `subnets`, `pools`, `ports`, `groups` (security groups), `routers`, `floating`, `quotas`,
+//!   `tags`, `about`: a file for each kind of thing.
+//! - `input`, `lists`, `addresses`, `ids`: what they share. `rule_match`: the packets that a rule of a group
+//!   matches.
+//! - `filters`: those of the lists. `lookups`: what other code reads of single resources.
+//! - `plan`: what one host shall have of all that, as a [`hostnet_core::Plan`].
+//! - `faults`: what of that a host could not set up.
+//! - `servers`: for compute, which makes, binds and removes the ports of servers in its own changes.
+
+mod about;
+mod addresses;
+mod eye;
+mod faults;
+mod filters;
+mod floating;
+mod groups;
+mod ids;
+mod input;
+mod lists;
+mod lookups;
+mod networks;
+mod plan;
+mod policy;
+mod pools;
+mod ports;
+mod quotas;
+mod routers;
+mod routes;
+mod rule_match;
+mod servers;
+mod subnets;
+mod tags;
+
+pub use cloud_state::network::MtuOptions;
+pub use faults::set_faults;
+pub use lookups::{groups_of_ports, revision};
+pub use plan::plan;
+pub use servers::{
+    Interface, Wanted, bind, groups_of, host_is, host_lives, host_removed, interfaces, networks_of, plug,
+    set_group, unplug, unplug_all, wired,
+};
+
+use cloud_state::Service;
+use cloud_state::service::{no_jobs, none_finished};
+use http_core::Form;
+
+/// Its names in the catalogue and in paths.
+pub const SERVICE: Service = Service {
+    kind: "network",
+    name: "neutron",
+    endpoint: "",
+    prefix: "/network",
+    port: 9696,
+    form: Form::Network,
+    microversions: None,
+    routes: routes::ROUTES,
+    rules: policy::RULES,
+    jobs: no_jobs,
+    finished: none_finished,
+};
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,180 @@
+//! Lists as this service gives them: filtered, with chosen fields, order, and pages in both directions.
+
+use crate::filters::Filters;
+use crate::input::{bad, bad_of};
+use cloud_state::{Ctx, Reply};
+use http_core::{Answer, Fault};
+use serde_json::{Map, Value, json};
+use std::cmp::Ordering;
+
+/// A kind of thing, with the names of all its fields.
+#[derive(Debug)]
+pub struct Kind {
+    pub one: &'static str,
+    pub many: &'static str,
+    pub attributes: &'static [&'static str],
+}
+
+fn order(a: &Value, b: &Value) -> Ordering {
+    match (a, b) {
+        (Value::Null, _) | (_, Value::Null) => b.is_null().cmp(&a.is_null()),
+        (Value::Number(a), Value::Number(b)) => {
+            a.as_f64().partial_cmp(&b.as_f64()).unwrap_or(Ordering::Equal)
+        }
+        (Value::String(a), Value::String(b)) => a.cmp(b),
+        (Value::Bool(a), Value::Bool(b)) => a.cmp(b),
+        (a, b) => a.to_string().cmp(&b.to_string()),
+    }
+}
+
+/// The values of a key that are not empty.
+fn values(ctx: &Ctx<'_>, key: &str) -> Vec<String> {
+    ctx.request.query_all(key).into_iter().filter(|v| !v.is_empty()).collect()
+}
+
+fn sort(ctx: &Ctx<'_>, kind: &Kind, items: &mut [Value]) -> Result<(), Fault> {
+    let (keys, directions) = (values(ctx, "sort_key"), values(ctx, "sort_dir"));
+    if let Some(key) = keys.iter().find(|k| !kind.attributes.contains(&k.as_str())) {
+        return Err(bad(format!("['{key}'] is invalid attribute for sort keys")));
+    }
+    if directions.len() > keys.len() || keys.len() > kind.attributes.len() {
+        return Err(bad("The number of sort_keys and sort_dirs must be same, with each key once"));
+    }
+    if let Some(direction) = directions.iter().find(|d| !matches!(d.as_str(), "asc" | "desc")) {
+        return Err(bad(format!(
+            "['{direction}'] is invalid value for sort_dirs, valid value is 'asc' and 'desc'"
+        )));
+    }
+    items.sort_by(|a, b| {
+        let mut by = keys.iter().enumerate().map(|(n, key)| {
+            let by = order(&a[key], &b[key]);
+            if directions.get(n).is_some_and(|d| d == "desc") { by.reverse() } else { by }
+        });
+        by.find(|by| by.is_ne()).unwrap_or(Ordering::Equal)
+    });
+    Ok(())
+}
+
+/// The marker of an item: its id, or what stands for it in kinds that have none.
+fn marker_of(item: &Value) -> &str {
+    ["id", "alias", "network_id", "project_id", "name"]
+        .iter()
+        .find_map(|k| item[k].as_str())
+        .unwrap_or_default()
+}
+
+/// The address of a page beside this one.
+fn page(ctx: &Ctx<'_>, item: &Value, back: bool) -> String {
+    let next = ctx.request.next_page(marker_of(item));
+    let next: String = match next.split_once('?') {
+        Some((path, query)) => {
+            let kept: Vec<&str> = query.split('&').filter(|p| !p.starts_with("page_reverse=")).collect();
+            format!("{path}?{}", kept.join("&"))
+        }
+        None => next,
+    };
+    format!("{}{next}{}", ctx.request.host, if back { "&page_reverse=True" } else { "" })
+}
+
+fn chosen(fields: &[String], item: Value) -> Value {
+    match item {
+        Value::Object(o) if !fields.is_empty() => {
+            Value::Object(o.into_iter().filter(|(k, _)| fields.contains(k)).collect())
+        }
+        item => item,
+    }
+}
+
+/// `{"networks": [...]}` of those that the query asks for.
+pub fn list(ctx: &Ctx<'_>, kind: &Kind, items: Vec<Value>) -> Reply {
+    list_with_hidden(ctx, kind, &[], items)
+}
+/// The same, of items with attributes that are there for filters alone.
+pub fn list_with_hidden(ctx: &Ctx<'_>, kind: &Kind, hidden: &[&str], items: Vec<Value>) -> Reply {
+    let is_attribute = |key: &str| kind.attributes.contains(&key) || hidden.contains(&key);
+    answer_list(ctx, kind, &Filters::parse(ctx.request, is_attribute, false)?, hidden, items)
+}
+/// The same for the collections at which Neutron ignores unknown filters.
+pub fn list_leniently(ctx: &Ctx<'_>, kind: &Kind, items: Vec<Value>) -> Reply {
+    let is_attribute = |key: &str| kind.attributes.contains(&key);
+    answer_list(ctx, kind, &Filters::parse(ctx.request, is_attribute, true)?, &[], items)
+}
+
+fn answer_list(
+    ctx: &Ctx<'_>,
+    kind: &Kind,
+    filters: &Filters,
+    hidden: &[&str],
+    mut items: Vec<Value>,
+) -> Reply {
+    let marker = ctx.request.query("marker");
+    let is_marker = |item: &Value| marker.as_deref() == Some(marker_of(item));
+    // The marker keeps its place although it may have stopped matching. It is never in the page.
+    items.retain(|item| is_marker(item) || filters.matches(item));
+    sort(ctx, kind, &mut items)?;
+    let limit = match ctx.request.query("limit").filter(|l| !l.is_empty()) {
+        None => 0,
+        Some(text) => text.parse::<usize>().map_err(|_| {
+            bad_of("limit", format!("Limit must be an integer 0 or greater and not '{text}'."))
+        })?,
+    };
+    let is_back = ctx.request.query("page_reverse").is_some_and(|v| v.eq_ignore_ascii_case("true"));
+    // (A marker that is nowhere counts for nothing, as with stock.)
+    let at = items.iter().position(is_marker);
+    let (from, to) = match (at, is_back) {
+        (Some(at), false) => (at + 1, items.len()),
+        (Some(at), true) => (0, at),
+        (None, _) => (0, items.len()),
+    };
+    let (from, to) = match limit {
+        0 => (from, to),
+        _ if is_back => (from.max(to.saturating_sub(limit)), to),
+        _ => (from, to.min(from.saturating_add(limit))),
+    };
+    let mut body = Map::new();
+    let shown = &items[from..to];
+    let mut links = Vec::new();
+    if limit > 0
+        && let (Some(first), Some(last)) = (shown.first(), shown.last())
+    {
+        if shown.len() >= limit || is_back {
+            links.push(json!({"rel": "next", "href": page(ctx, last, false)}));
+        }
+        if shown.len() >= limit || !is_back {
+            links.push(json!({"rel": "previous", "href": page(ctx, first, true)}));
+        }
+    }
+    let fields = values(ctx, "fields");
+    let show = |mut item: Value| {
+        if let Some(attributes) = item.as_object_mut() {
+            attributes.retain(|key, _| !hidden.contains(&key.as_str()));
+        }
+        chosen(&fields, item)
+    };
+    let items: Vec<Value> = items.into_iter().take(to).skip(from).map(show).collect();
+    body.insert(kind.many.to_owned(), items.into());
+    if !links.is_empty() {
+        body.insert(format!("{}_links", kind.many), links.into());
+    }
+    Ok(Answer::json(200, &Value::Object(body)))
+}
+
+/// `{"network": {...}}`.
+pub fn show(ctx: &Ctx<'_>, kind: &Kind, item: Value) -> Reply {
+    Ok(told(200, kind, chosen(&values(ctx, "fields"), item)))
+}
+/// The same after a change.
+pub fn told(status: u16, kind: &Kind, item: Value) -> Answer {
+    let mut body = Map::new();
+    body.insert(kind.one.to_owned(), item);
+    Answer::json(status, &Value::Object(body))
+}
+/// The answer to a request that made things: one, or as many as were asked for.
+pub fn made(kind: &Kind, is_many: bool, mut items: Vec<Value>) -> Reply {
+    if !is_many && let Some(one) = items.pop() {
+        return Ok(told(201, kind, one));
+    }
+    let mut body = Map::new();
+    body.insert(kind.many.to_owned(), items.into());
+    Ok(Answer::json(201, &Value::Object(body)))
+}

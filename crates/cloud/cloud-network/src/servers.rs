@@ -1,0 +1,275 @@
+//! Functions for compute, which calls them in its own changes: a server's ports come, move and go with it.
+
+use crate::eye::Eye;
+use crate::input::{fault, invalid};
+use crate::ports::{self, Taker, Wish, allocate};
+use crate::{groups, networks, quotas, routers};
+use cloud_state::network::{Host, Port, Tables};
+use cloud_state::{Ctx, State};
+use core::net::IpAddr;
+use http_core::Fault;
+use std::collections::{BTreeMap, BTreeSet};
+use types::Utime;
+
+const OWNER: &str = "compute:nova";
+
+/// One interface that a server shall have.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Wanted {
+    /// A new port in this network, with this address if one is named.
+    Network(String, Option<IpAddr>),
+    /// A port that is there.
+    Port(String),
+}
+
+/// One interface that a server has.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Interface {
+    /// The port.
+    pub port: String,
+    /// Its network.
+    pub network: String,
+    /// The network's name, by which a server shows its addresses.
+    pub name: String,
+    /// Its MAC address.
+    pub mac: String,
+    /// The device on the host that the guest's interface is plugged into.
+    pub tap: String,
+    /// The longest packet.
+    pub mtu: u32,
+    /// The host has said that it is connected.
+    pub is_wired: bool,
+    /// Addresses: subnet, and the address itself.
+    pub fixed: Vec<(String, IpAddr)>,
+    /// Floating addresses that lead to it.
+    pub floating: Vec<IpAddr>,
+    /// Names of its security groups.
+    pub groups: Vec<String>,
+}
+
+/// The networks of a server that names none: its project's own, else those that are shared. With more than
+/// one, compute answers that it is not clear which.
+pub fn networks_of(state: &State, project: &str) -> Vec<String> {
+    let all = &state.network;
+    let usable = |id: &&str| all.subnets.by(&format!("network/{id}")).next().is_some();
+    let own = all.networks.by(&format!("project/{project}")).filter(|n| !n.external).map(|n| n.id.as_str());
+    let own: Vec<String> = own.filter(usable).map(str::to_owned).collect();
+    if !own.is_empty() {
+        return own;
+    }
+    let shared = all.networks.iter().filter(|n| n.shared && !n.external).map(|n| n.id.as_str());
+    shared.filter(usable).map(str::to_owned).collect()
+}
+
+/// Security groups by their ids or names. Without any it is the group `default`.
+pub fn groups_of(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    project: &str,
+    named: &[String],
+) -> Result<Vec<String>, Fault> {
+    let all = &mut state.network;
+    let default = groups::ensure_default(all, project, ctx.now);
+    let mut ids = Vec::new();
+    for name in named {
+        let by_id = all.groups.get(name).filter(|g| g.project == project).map(|g| g.id.clone());
+        let mut by_name = all.groups.by(&format!("name/{project}/{name}"));
+        let id = by_id.or_else(|| by_name.next().map(|g| g.id.clone()));
+        let id = id.ok_or_else(|| {
+            fault(404, "SecurityGroupNotFound", format!("Security group {name} not found."))
+        })?;
+        if by_name.next().is_some() {
+            let says =
+                format!("Multiple security groups found matching '{name}'. Use an ID to be more specific.");
+            return Err(fault(409, "NoUniqueMatch", says));
+        }
+        if !ids.contains(&id) {
+            ids.push(id);
+        }
+    }
+    Ok(if ids.is_empty() { vec![default] } else { ids })
+}
+
+/// Gives a server an interface, and tells its port's id. `groups` are for new ports; a port that is there
+/// keeps its own.
+pub fn plug(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    project: &str,
+    server: &str,
+    wanted: &Wanted,
+    groups: &[String],
+) -> Result<String, Fault> {
+    let (all, eye) = (&mut state.network, Eye::of(ctx));
+    let port = match wanted {
+        Wanted::Port(id) => {
+            let mut p = ports::find(all, &eye, id)?.clone();
+            if !p.device.is_empty() {
+                return Err(fault(409, "PortInUse", format!("Port {id} is still in use.")));
+            }
+            (p.device, p.owner) = (server.to_owned(), OWNER.to_owned());
+            p.meta.touch(ctx.now);
+            p
+        }
+        Wanted::Network(id, address) => {
+            let n = networks::find(all, &eye, id)?.clone();
+            if n.external && !n.shared && !eye.is_admin {
+                let says = format!("It is not allowed to create an interface on external network {id}");
+                return Err(fault(403, "ExternalNetworkAttachForbidden", says));
+            }
+            if all.subnets.by(&format!("network/{id}")).next().is_none() {
+                return Err(invalid(format!("Network {id} requires a subnet in order to boot instances on")));
+            }
+            quotas::check(all, project, "port", 1)?;
+            let mut p = ports::new(ctx, all, project, &n.id, OWNER, server);
+            p.security = n.port_security;
+            if p.security {
+                p.groups = groups.to_vec();
+            }
+            let wish = address.map(|a| [Wish { subnet: None, address: Some(a) }]);
+            ports::check_wishes(all, &eye, &p, wish.iter().flatten())?;
+            let to = Taker { network: &n.id, owner: OWNER, mac: &p.mac, has: &[] };
+            p.ips = allocate(ctx, all, to, wish.as_ref().map(<[Wish; 1]>::as_slice))?;
+            p.of_server = true;
+            p
+        }
+    };
+    let id = port.id.clone();
+    all.ports.put(port);
+    Ok(id)
+}
+
+fn of<'s>(all: &'s Tables, server: &str) -> impl Iterator<Item = &'s Port> + use<'s> {
+    all.ports.by(&format!("device/{server}")).filter(|p| p.owner.starts_with("compute:"))
+}
+
+/// All ports of a server join a security group of its project, or leave it.
+pub fn set_group(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    project: &str,
+    server: &str,
+    name: &str,
+    joins: bool,
+) -> Result<(), Fault> {
+    let group = groups_of(ctx, state, project, &[name.to_owned()])?.remove(0);
+    let ports: Vec<Port> = of(&state.network, server).cloned().collect();
+    if joins && (ports.is_empty() || ports.iter().any(|p| !p.security || p.ips.is_empty())) {
+        return Err(invalid("Security groups need ports that have port security and an address"));
+    }
+    if !joins && !ports.iter().any(|p| p.groups.contains(&group)) {
+        let says = format!("Security group {name} not associated with the instance {server}");
+        return Err(Fault::not_found(says));
+    }
+    for mut p in ports {
+        p.groups.retain(|g| *g != group);
+        p.groups.extend(joins.then(|| group.clone()));
+        if p.groups.len() > ports::LIST_MAX {
+            return Err(invalid(format!("Port {} has too many security groups", p.id)));
+        }
+        p.meta.touch(ctx.now);
+        state.network.ports.put(p);
+    }
+    Ok(())
+}
+
+/// Tells where a server is, so that its host gets its ports. An empty name is nowhere.
+pub fn bind(state: &mut State, now: Utime, server: &str, host: &str) {
+    let all = &mut state.network;
+    let ports: Vec<Port> = of(all, server).filter(|p| p.host != host).cloned().collect();
+    for mut p in ports {
+        (p.host, p.wired) = (host.to_owned(), false);
+        p.meta.touch(now);
+        all.ports.put(p);
+    }
+}
+
+/// Takes an interface away from its server: a port that was made for the server goes, any other is free
+/// again.
+pub fn unplug(state: &mut State, now: Utime, port: &str) {
+    let all = &mut state.network;
+    let Some(mut p) = all.ports.get(port).cloned() else { return };
+    if p.of_server {
+        return ports::remove(all, port);
+    }
+    (p.device, p.owner, p.host, p.wired) = Default::default();
+    p.meta.touch(now);
+    all.ports.put(p);
+}
+/// The same for all of a server's interfaces: it is deleted.
+pub fn unplug_all(state: &mut State, now: Utime, server: &str) {
+    let ports: Vec<String> = of(&state.network, server).map(|p| p.id.clone()).collect();
+    ports.iter().for_each(|p| unplug(state, now, p));
+}
+
+/// A server's interfaces, in the order in which they were made.
+pub fn interfaces(state: &State, server: &str) -> Vec<Interface> {
+    let all = &state.network;
+    let mut ports: Vec<&Port> = of(all, server).collect();
+    ports.sort_by(|a, b| (a.meta.created, &a.id).cmp(&(b.meta.created, &b.id)));
+    let one = |p: &&Port| {
+        let n = all.networks.get(&p.network)?;
+        let floating = all.floating.by(&format!("port/{}", p.id)).map(|f| f.address);
+        Some(Interface {
+            port: p.id.clone(),
+            network: n.id.clone(),
+            name: n.name.clone(),
+            mac: p.mac.clone(),
+            tap: hostnet_core::names::tap(&p.id),
+            mtu: n.mtu,
+            is_wired: p.wired,
+            fixed: p.ips.iter().map(|f| (f.subnet.clone(), f.address)).collect(),
+            floating: floating.collect(),
+            groups: p.groups.iter().filter_map(|g| Some(all.groups.get(g)?.name.clone())).collect(),
+        })
+    };
+    ports.iter().filter_map(one).collect()
+}
+
+/// A host says which of its ports are connected. True when that is news.
+pub fn wired(state: &mut State, now: Utime, host: &str, ports: &BTreeSet<String>) -> bool {
+    let all = &mut state.network;
+    let news =
+        all.ports.by(&format!("host/{host}")).filter(|p| !p.is_own() && p.wired != ports.contains(&p.id));
+    let news: Vec<Port> = news.cloned().collect();
+    for p in &news {
+        let mut p = p.clone();
+        p.wired = !p.wired;
+        p.meta.touch(now);
+        all.ports.put(p);
+    }
+    !news.is_empty()
+}
+
+/// A host carries networks from now on, or has changed. `bridges` are its physical networks.
+pub fn host_is(
+    state: &mut State,
+    now: Utime,
+    name: &str,
+    address: IpAddr,
+    bridges: BTreeMap<String, String>,
+) {
+    let all = &mut state.network;
+    let since = all.hosts.get(name).map_or(now.sec, |h| h.since);
+    let host = Host { name: name.to_owned(), address, bridges, alive: true, since };
+    if all.hosts.get(name) != Some(&host) {
+        all.hosts.put(host);
+        routers::place(all);
+    }
+}
+/// A host is gone, or is back. The routers of one that is gone move.
+pub fn host_lives(state: &mut State, name: &str, alive: bool) {
+    let all = &mut state.network;
+    if let Some(mut host) = all.hosts.get(name).filter(|h| h.alive != alive).cloned() {
+        host.alive = alive;
+        all.hosts.put(host);
+        routers::place(all);
+    }
+}
+/// A host is no part of the cloud any more.
+pub fn host_removed(state: &mut State, name: &str) {
+    crate::set_faults(state, name, &BTreeMap::new());
+    if state.network.hosts.remove(name) {
+        routers::place(&mut state.network);
+    }
+}

@@ -1,0 +1,111 @@
+//! Tags, which are the same for every kind of thing that has them.
+
+use crate::eye::Eye;
+use crate::input::{self, bad, fault};
+use crate::{networks, subnets};
+use cloud_state::network::{Meta, Tables};
+use cloud_state::{Ctx, Reply, State};
+use http_core::{Answer, Fault, Fields};
+use serde_json::json;
+
+const TAGS_MAX: usize = 50;
+
+/// Runs `change` on the tags of whatever the path names, and keeps the result.
+fn with(
+    ctx: &Ctx<'_>,
+    all: &mut Tables,
+    change: impl FnOnce(&mut Vec<String>) -> Result<(), Fault>,
+) -> Result<Vec<String>, Fault> {
+    let (eye, id) = (Eye::of(ctx), ctx.param("id"));
+    let apply = |meta: &mut Meta| {
+        let before = meta.tags.clone();
+        change(&mut meta.tags)?;
+        if meta.tags != before {
+            meta.touch(ctx.now);
+        }
+        Ok::<_, Fault>(meta.tags.clone())
+    };
+    macro_rules! row {
+        ($found:expr, $table:ident) => {{
+            let mut row = $found.clone();
+            let tags = apply(&mut row.meta)?;
+            all.$table.put(row);
+            Ok(tags)
+        }};
+    }
+    match ctx.param("kind") {
+        "networks" => row!(networks::find(all, &eye, id)?, networks),
+        "subnets" => row!(subnets::find(all, &eye, id)?, subnets),
+        "ports" => row!(crate::ports::find(all, &eye, id)?, ports),
+        "routers" => row!(crate::routers::find(all, &eye, id)?, routers),
+        "floatingips" => row!(crate::floating::find(all, &eye, id)?, floating),
+        "subnetpools" => row!(crate::pools::find(all, &eye, id)?, pools),
+        "security-groups" => row!(crate::groups::find(all, &eye, id)?, groups),
+        _ => Err(fault(404, "HTTPNotFound", "The resource could not be found.")),
+    }
+}
+
+/// `GET /v2.0/{kind}/{id}/tags`.
+pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
+    // (The copy is dropped.)
+    let tags = with(ctx, &mut state.network.clone(), |_| Ok(()))?;
+    Ok(Answer::json(200, &json!({"tags": tags})))
+}
+/// `GET /v2.0/{kind}/{id}/tags/{tag}`.
+pub fn has(ctx: &Ctx<'_>, state: &State) -> Reply {
+    let tag = ctx.param("tag");
+    let tags = with(ctx, &mut state.network.clone(), |_| Ok(()))?;
+    if tags.iter().any(|t| t == tag) { Ok(Answer::empty(204)) } else { Err(missing(tag).into()) }
+}
+fn missing(tag: &str) -> Fault {
+    fault(404, "TagNotFound", format!("Tag {tag} could not be found."))
+}
+fn full() -> Fault {
+    bad(format!("Invalid input for tags. Reason: more than {TAGS_MAX} items."))
+}
+/// `PUT /v2.0/{kind}/{id}/tags`.
+pub fn replace(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let body = Fields::whole(ctx.request).map_err(|_| bad("Body contains invalid data"))?;
+    let new = input::texts(Fields(&body), "tags", TAGS_MAX)?;
+    let new = new.ok_or_else(|| bad("Invalid tags body"))?;
+    let tags = with(ctx, &mut state.network, |tags| {
+        *tags = new;
+        Ok(())
+    })?;
+    Ok(Answer::json(200, &json!({"tags": tags})))
+}
+/// `PUT /v2.0/{kind}/{id}/tags/{tag}`.
+pub fn add(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let tag = ctx.param("tag");
+    if tag.is_empty() || tag.chars().count() > 255 {
+        return Err(bad("Invalid input for tag. Reason: it has 1 to 255 characters.").into());
+    }
+    with(ctx, &mut state.network, |tags| {
+        if tags.iter().all(|t| t != tag) {
+            if tags.len() >= TAGS_MAX {
+                return Err(full());
+            }
+            tags.push(tag.to_owned());
+        }
+        Ok(())
+    })?;
+    Ok(Answer::empty(201))
+}
+/// `DELETE /v2.0/{kind}/{id}/tags/{tag}`.
+pub fn remove(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let tag = ctx.param("tag");
+    with(ctx, &mut state.network, |tags| {
+        let at = tags.iter().position(|t| t == tag).ok_or_else(|| missing(tag))?;
+        tags.remove(at);
+        Ok(())
+    })?;
+    Ok(Answer::empty(204))
+}
+/// `DELETE /v2.0/{kind}/{id}/tags`.
+pub fn clear(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    with(ctx, &mut state.network, |tags| {
+        tags.clear();
+        Ok(())
+    })?;
+    Ok(Answer::empty(204))
+}

@@ -1,0 +1,30 @@
+//! [`Announced`]: the format levels that the cloud's members and agents read.
+//!
+//! It is kept in memory only. A stored announcement would outlive a rollback, because a release that knows no
+//! levels does not withdraw it. Agents announce with each request, so a new leader soon knows all that run.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+
+/// The newest format level of each member and agent, as this member last heard it.
+#[derive(Debug, Default)]
+pub struct Announced {
+    /// All members, by name.
+    pub members: BTreeMap<String, u16>,
+    agents: RefCell<BTreeMap<String, u16>>,
+}
+
+impl Announced {
+    /// A host's agent has made a request.
+    pub fn hear_agent(&self, host: &str, reads: u16) {
+        self.agents.borrow_mut().insert(host.to_owned(), reads);
+    }
+    /// The newest level that a host's agent is known to read.
+    pub fn agent(&self, host: &str) -> u16 {
+        self.agents.borrow().get(host).copied().unwrap_or(levels::FIRST)
+    }
+    /// Agents may have spoken to another leader since they were heard here.
+    pub fn forget_agents(&mut self) {
+        self.agents.get_mut().clear();
+    }
+}

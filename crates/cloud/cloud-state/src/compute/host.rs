@@ -1,0 +1,80 @@
+//! [`Host`]: a machine that runs servers, with an agent. Its free room is not here: that is computed from its
+//! servers (`place.rs`).
+
+use crate::table::Row;
+use crate::when::When;
+use host_state::Facts;
+use serde::{Deserialize, Serialize};
+
+/// See the module's documentation.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Host {
+    pub name: String,
+    /// Its id as a hypervisor, and as a resource provider.
+    pub uuid: String,
+    /// Its id as a service.
+    pub service: String,
+    pub number: u32,
+    /// Keyed hash of the secret that its agent proves itself with.
+    pub secret: String,
+    /// As its agent told; none before it came for the first time.
+    pub facts: Option<Facts>,
+    /// New servers may go there.
+    pub enabled: bool,
+    pub disabled_reason: Option<String>,
+    /// An operator says that it is down, whatever the agent says.
+    pub forced_down: bool,
+    /// Its agent has been heard lately. (When, only the leader knows: signs of life are not in the log.)
+    pub up: bool,
+    pub since: When,
+    /// Rises with the facts: placement's `generation`.
+    pub generation: u64,
+}
+
+impl Host {
+    /// True when servers can be started there.
+    pub fn is_up(&self) -> bool {
+        self.up && !self.forced_down && self.facts.is_some()
+    }
+}
+
+impl Row for Host {
+    const PREFIX: &'static str = "compute/host/";
+    fn key(&self) -> String {
+        self.name.clone()
+    }
+    fn words(&self) -> Vec<String> {
+        vec![
+            format!("uuid/{}", self.uuid),
+            format!("service/{}", self.service),
+            format!("number/{}", self.number),
+        ]
+    }
+}
+
+/// How often something has changed for a host: its agent waits for the next number.
+#[derive(Serialize, Deserialize, Clone, Debug)]
+pub struct Stamp {
+    pub host: String,
+    pub count: u64,
+}
+impl Row for Stamp {
+    const PREFIX: &'static str = "compute/stamp/";
+    fn key(&self) -> String {
+        self.host.clone()
+    }
+}
+
+/// A domain that a host has to remove when it comes back: its server went on without it.
+#[derive(Serialize, Deserialize, Clone, Debug)]
+pub struct Leftover {
+    pub host: String,
+    pub server: String,
+    pub number: u32,
+}
+impl Row for Leftover {
+    const PREFIX: &'static str = "compute/leftover/";
+    fn key(&self) -> String {
+        format!("{}/{}", self.host, self.server)
+    }
+}

@@ -1,0 +1,17 @@
+//! The compute service's records and orders, and the leader's memory of hosts.
+
+#![allow(missing_docs, reason = "a stored field has a comment where its name does not say enough")]
+
+mod disks;
+pub mod hardware;
+mod host;
+mod hosts;
+mod listed;
+mod rows;
+mod server;
+
+pub use disks::*;
+pub use host::*;
+pub use hosts::*;
+pub use rows::*;
+pub use server::*;

@@ -1,0 +1,293 @@
+//! The tables of compute, and the records that are too small for a file of their own.
+
+use super::disks::{DiskOrder, FileSystem};
+use super::host::{Host, Leftover, Stamp};
+use super::server::{Server, Size, Step};
+use crate::table::Row;
+use crate::when::When;
+use levels::CloudLevel;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+crate::table::tables! {
+    /// The tables of compute.
+    Tables {
+        /// Sizes of servers.
+        flavors: Flavor,
+        /// Public keys of users.
+        keys: KeyPair,
+        /// Limits that somebody has set.
+        quotas: Quota,
+        /// Hosts that belong together.
+        aggregates: Aggregate,
+        /// Servers that want to be together, or apart.
+        groups: Group,
+        /// Hosts.
+        hosts: Host,
+        /// How often something changed for a host.
+        stamps: Stamp,
+        /// Domains that hosts still have to remove.
+        leftovers: Leftover,
+        /// Servers, also some that are deleted.
+        servers: Server,
+        /// What their guests were given, and have posted.
+        guests: GuestRecord,
+        /// Their history.
+        actions: Action,
+        /// Screens that somebody may look at.
+        screens: Screen,
+        /// The last of each kind of number.
+        numbers: Number,
+    }
+}
+
+impl Tables {
+    /// Stores a server, and lets its hosts know if it is their business.
+    pub fn save(&mut self, server: Server) {
+        let old = self.servers.get(&server.id);
+        if old == Some(&server) {
+            return;
+        }
+        let mut hosts: Vec<String> = server.hosts().cloned().collect();
+        match old {
+            Some(old) if server.differs_for_host(old) => hosts.extend(old.hosts().cloned()),
+            Some(_) => hosts.clear(),
+            None => {}
+        }
+        hosts.sort();
+        hosts.dedup();
+        hosts.iter().for_each(|h| self.touch(h));
+        self.servers.put(server);
+    }
+    /// A copy of a server's guest record, or a new one that changes nothing for the guest.
+    pub fn guest_record(&self, server: &str) -> GuestRecord {
+        let stored = self.guests.get(server).cloned();
+        stored.unwrap_or_else(|| GuestRecord { server: server.to_owned(), ..GuestRecord::default() })
+    }
+    /// True while a server's disk is still to be made of this image.
+    pub fn wants_image(&self, image: &str) -> bool {
+        let mut steps = self.servers.by("busy").flat_map(|s| &s.task).flat_map(|t| &t.steps);
+        steps.any(|(_, step)| match step {
+            Step::Disks(DiskOrder::Make(disks)) => disks.iter().any(|d| d.from.as_deref() == Some(image)),
+            _ => false,
+        })
+    }
+    /// Something has changed for a host.
+    pub fn touch(&mut self, host: &str) {
+        let count = self.stamps.get(host).map_or(0, |s| s.count) + 1;
+        self.stamps.put(Stamp { host: host.to_owned(), count });
+    }
+    /// The next number of a kind. The first is 1.
+    pub fn number(&mut self, of: &str) -> u32 {
+        let last = self.numbers.get(of).map_or(0, |n| n.last) + 1;
+        self.numbers.put(Number { of: of.to_owned(), last });
+        last
+    }
+}
+
+/// A size that servers can have.
+#[derive(Serialize, Deserialize, Clone, Debug)]
+pub struct Flavor {
+    pub id: String,
+    pub name: String,
+    pub description: Option<String>,
+    pub vcpus: u32,
+    pub ram_mib: u64,
+    pub disk_gib: u64,
+    pub ephemeral_gib: u64,
+    pub swap_mib: u64,
+    pub rxtx_factor: f64,
+    pub is_public: bool,
+    pub specs: BTreeMap<String, String>,
+    /// Projects that may take it although it is not public.
+    pub projects: Vec<String>,
+    pub created: When,
+}
+impl Flavor {
+    pub fn size(&self) -> Size {
+        Size {
+            flavor: self.id.clone(),
+            name: self.name.clone(),
+            vcpus: self.vcpus,
+            ram_mib: self.ram_mib,
+            disk_gib: self.disk_gib,
+            ephemeral_gib: self.ephemeral_gib,
+            swap_mib: self.swap_mib,
+            specs: self.specs.clone(),
+        }
+    }
+}
+impl Row for Flavor {
+    const PREFIX: &'static str = "compute/flavor/";
+    fn key(&self) -> String {
+        self.id.clone()
+    }
+    fn words(&self) -> Vec<String> {
+        vec![format!("name/{}", self.name)]
+    }
+}
+
+/// A user's public key.
+#[derive(Serialize, Deserialize, Clone, Debug)]
+pub struct KeyPair {
+    pub user: String,
+    pub name: String,
+    pub kind: String,
+    pub public: String,
+    pub fingerprint: String,
+    pub number: u32,
+    pub created: When,
+}
+impl KeyPair {
+    pub fn key_of(user: &str, name: &str) -> String {
+        format!("{user}/{name}")
+    }
+}
+impl Row for KeyPair {
+    const PREFIX: &'static str = "compute/key/";
+    fn key(&self) -> String {
+        KeyPair::key_of(&self.user, &self.name)
+    }
+}
+
+/// Limits for a project, for one of its users, or for all (`default`).
+#[derive(Serialize, Deserialize, Clone, Debug)]
+pub struct Quota {
+    pub of: String,
+    pub limits: BTreeMap<String, i64>,
+}
+impl Row for Quota {
+    const PREFIX: &'static str = "compute/quota/";
+    fn key(&self) -> String {
+        self.of.clone()
+    }
+}
+
+/// Hosts that belong together. One with `availability_zone` in its metadata is a zone.
+#[derive(Serialize, Deserialize, Clone, Debug)]
+pub struct Aggregate {
+    pub number: u32,
+    pub uuid: String,
+    pub name: String,
+    pub hosts: Vec<String>,
+    pub metadata: BTreeMap<String, String>,
+    pub created: When,
+    pub updated: Option<When>,
+}
+impl Aggregate {
+    pub fn zone(&self) -> Option<&str> {
+        self.metadata.get("availability_zone").map(String::as_str)
+    }
+}
+impl Row for Aggregate {
+    const PREFIX: &'static str = "compute/aggregate/";
+    fn key(&self) -> String {
+        format!("{:010}", self.number)
+    }
+}
+
+/// Servers that want to be together, or apart.
+#[derive(Serialize, Deserialize, Clone, Debug)]
+pub struct Group {
+    pub id: String,
+    pub name: String,
+    pub policy: String,
+    /// `max_server_per_host`.
+    pub most: Option<u32>,
+    pub project: String,
+    pub user: String,
+    pub created: When,
+}
+impl Row for Group {
+    const PREFIX: &'static str = "compute/group/";
+    fn key(&self) -> String {
+        self.id.clone()
+    }
+    fn words(&self) -> Vec<String> {
+        vec![format!("project/{}", self.project)]
+    }
+}
+
+/// What a server's guest was given, and has posted.
+/// A server that was made at format level 1 may have none.
+#[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
+pub struct GuestRecord {
+    pub server: String,
+    /// Its EC2 `instance-id`. A guest that first booted without one goes on seeing the server's id: another
+    /// value would make cloud-init set the guest up anew.
+    pub ec2_id: Option<String>,
+    /// Its image, as it was when the root disk was made of it.
+    pub image: Option<ImageProperties>,
+    /// `guest_format` of its ephemeral disks, by their names.
+    pub guest_formats: BTreeMap<String, FileSystem>,
+    /// What the guest has posted to the metadata service.
+    pub password: Option<String>,
+}
+impl Row for GuestRecord {
+    const PREFIX: &'static str = "compute/guest/";
+    const SINCE: CloudLevel = CloudLevel::V2;
+    fn key(&self) -> String {
+        self.server.clone()
+    }
+}
+
+/// What an image of a server inherits from the image that the server was made of.
+#[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
+pub struct ImageProperties {
+    pub min_disk_gib: u64,
+    pub min_ram_mib: u64,
+    pub properties: BTreeMap<String, String>,
+}
+
+/// Something that was done to a server.
+#[derive(Serialize, Deserialize, Clone, Debug)]
+pub struct Action {
+    pub server: String,
+    pub request: String,
+    pub action: String,
+    pub user: String,
+    pub project: String,
+    pub begun: When,
+    pub ended: Option<When>,
+    /// The reason why it failed.
+    pub failed: Option<String>,
+    pub host: Option<String>,
+}
+impl Row for Action {
+    const PREFIX: &'static str = "compute/action/";
+    fn key(&self) -> String {
+        format!("{}/{:020}/{}", self.server, self.begun.as_micros(), self.request)
+    }
+}
+
+/// Somebody may look at a server's screen.
+#[derive(Serialize, Deserialize, Clone, Debug)]
+pub struct Screen {
+    pub token: String,
+    pub server: String,
+    pub host: String,
+    pub kind: String,
+    pub until: When,
+}
+impl Row for Screen {
+    const PREFIX: &'static str = "compute/screen/";
+    fn key(&self) -> String {
+        self.token.clone()
+    }
+    fn words(&self) -> Vec<String> {
+        vec![format!("host/{}", self.host)]
+    }
+}
+
+/// The last number that was given out.
+#[derive(Serialize, Deserialize, Clone, Debug)]
+pub struct Number {
+    pub of: String,
+    pub last: u32,
+}
+impl Row for Number {
+    const PREFIX: &'static str = "compute/number/";
+    fn key(&self) -> String {
+        self.of.clone()
+    }
+}

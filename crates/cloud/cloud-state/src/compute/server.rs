@@ -1,0 +1,312 @@
+//! [`Server`]: a virtual machine, as its user wants it ([`Wish`]), as its host says it is, and the way from
+//! one to the other ([`Task`]).
+//!
+//! No third place knows either. A client's `status` is made of [`Life`] and the task's word (`view.rs`).
+
+use super::disks::DiskOrder;
+use super::hardware::ServerHardware;
+use crate::table::{Migration, Row};
+use crate::when::When;
+use host_state::hardware::is_default;
+use host_state::{Key, Power};
+use levels::CloudLevel;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+crate::words::words! {
+    /// Nova's `vm_state`: where a server stands when nothing is going on.
+    Life {
+        Building = "building",
+        Active = "active",
+        Paused = "paused",
+        Suspended = "suspended",
+        Stopped = "stopped",
+        Resized = "resized",
+        Rescued = "rescued",
+        Shelved = "shelved",
+        ShelvedOffloaded = "shelved_offloaded",
+        Error = "error",
+        Deleted = "deleted",
+    }
+}
+
+impl Life {
+    /// True when it says no more than the state of the processors.
+    pub fn is_plain(self) -> bool {
+        matches!(self, Life::Active | Life::Stopped | Life::Paused | Life::Suspended)
+    }
+}
+
+/// The size of a server: its flavor as it was when it was taken.
+#[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
+pub struct Size {
+    pub flavor: String,
+    pub name: String,
+    pub vcpus: u32,
+    pub ram_mib: u64,
+    pub disk_gib: u64,
+    pub ephemeral_gib: u64,
+    pub swap_mib: u64,
+    pub specs: BTreeMap<String, String>,
+}
+
+/// The state that the host should reach. The API owns it; a newer one takes the place of an older one.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Wish {
+    /// Rises with each wish. No host has heard of one with 0.
+    pub number: u64,
+    pub power: Power,
+    /// Rises when the guest must begin anew.
+    pub start: u64,
+    pub hard: bool,
+}
+
+/// One step of a task. Each has one owner.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub enum Step {
+    /// The host makes the wish true.
+    Host(Power),
+    /// The host starts the guest anew.
+    Restart { hard: bool },
+    /// The cloud works on disks.
+    Disks(DiskOrder),
+    /// The volume service makes the volumes ready.
+    Volumes,
+    /// The image service makes this image of a disk.
+    Image(String),
+    /// The server belongs to the host that was chosen for it. That takes no time.
+    Move,
+    /// It has this size now. That takes no time.
+    Size(Size),
+    /// It has a disk to start from, besides its own, or has it no more. That takes no time.
+    Rescue(Option<String>),
+    /// It belongs to no host. That takes no time.
+    Leave,
+}
+
+/// A way from one state to another.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Task {
+    /// The steps that are left, each with Nova's `task_state` for it. The first is being done.
+    pub steps: Vec<(String, Step)>,
+    /// The server's life at its end. Without one, it is the host's word that counts.
+    pub then: Option<Life>,
+    /// When the step began.
+    pub since: When,
+    /// The row of the history that it belongs to.
+    pub action: String,
+    /// The reason why the step has not ended yet.
+    pub trouble: Option<String>,
+    /// It took too long or failed. The server shows an error, and the step goes on.
+    pub late: bool,
+}
+
+/// Why a server is in error, or was.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Trouble {
+    pub code: u16,
+    pub message: String,
+    pub at: When,
+}
+
+/// How far a device is.
+#[derive(Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Plug {
+    /// It shall be there.
+    Coming,
+    /// The host says that it is.
+    There,
+    /// It shall go. The number is the wish that said so first.
+    Leaving(u64),
+}
+
+/// Where a disk's bytes are.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub enum Source {
+    /// An image of the pool `vms` that goes with the server.
+    Own(String),
+    Volume {
+        volume: String,
+        attachment: String,
+        /// It goes with the server.
+        dies: bool,
+    },
+}
+
+/// A disk of a server.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Disk {
+    pub id: String,
+    pub target: String,
+    pub source: Source,
+    pub tag: Option<String>,
+    pub plug: Plug,
+    /// Its bytes, if it has grown since the server got it.
+    #[serde(default)]
+    pub grown: Option<u64>,
+}
+
+impl Disk {
+    pub fn volume(&self) -> Option<&str> {
+        match &self.source {
+            Source::Volume { volume, .. } => Some(volume),
+            Source::Own(_) => None,
+        }
+    }
+}
+
+/// A port of a server.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Nic {
+    pub port: String,
+    pub tag: Option<String>,
+    pub plug: Plug,
+}
+
+/// See the module's documentation.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Server {
+    pub id: String,
+    pub number: u32,
+    pub name: String,
+    pub description: Option<String>,
+    pub hostname: String,
+    pub project: String,
+    pub user: String,
+    pub created: When,
+    pub updated: When,
+    pub launched: Option<When>,
+    /// When it was deleted. Its record stays for a while: clients ask what has changed.
+    pub ended: Option<When>,
+    pub size: Size,
+    /// Its size before a resize that nobody has confirmed.
+    pub old_size: Option<Size>,
+    pub image: Option<String>,
+    pub key: Option<Key>,
+    pub user_data: Option<String>,
+    pub metadata: BTreeMap<String, String>,
+    pub tags: Vec<String>,
+    pub access_v4: String,
+    pub access_v6: String,
+    pub admin_pass: Option<String>,
+    pub config_drive: bool,
+    /// `OS-DCF:diskConfig` is `AUTO`.
+    pub auto_disk: bool,
+    /// The zone that its user wants.
+    pub zone: Option<String>,
+    pub group: Option<String>,
+    pub reservation: String,
+    pub launch_index: u32,
+    pub host: Option<String>,
+    /// The host that it moves to, or would go back to.
+    pub next_host: Option<String>,
+    pub life: Life,
+    /// As the host says.
+    pub power: Power,
+    /// The last start that the host told of.
+    pub started: u64,
+    pub wish: Wish,
+    pub task: Option<Task>,
+    pub trouble: Option<Trouble>,
+    pub locked: bool,
+    /// The lock is an administrator's: the owner cannot open it.
+    #[serde(default)]
+    pub locked_by_admin: bool,
+    pub locked_reason: Option<String>,
+    pub disks: Vec<Disk>,
+    /// An image of `vms` that it starts from instead of its own first disk.
+    pub rescue: Option<String>,
+    pub nics: Vec<Nic>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub hardware: ServerHardware,
+}
+
+impl Server {
+    /// Nova's `task_state`.
+    pub fn doing(&self) -> Option<&str> {
+        let task = self.task.as_ref().filter(|t| !t.late)?;
+        task.steps.first().map(|(word, _)| word.as_str()).filter(|w| !w.is_empty())
+    }
+    pub fn power_state(&self) -> u8 {
+        match self.power {
+            Power::Running => 1,
+            Power::Paused if self.life == Life::Suspended => 4,
+            Power::Paused => 3,
+            Power::Off => 4,
+            Power::Gone => 0,
+        }
+    }
+    /// Nova's `locked_by`.
+    pub fn locked_by(&self) -> Option<&'static str> {
+        self.locked.then_some(if self.locked_by_admin { "admin" } else { "owner" })
+    }
+    /// The present step.
+    pub fn step(&self) -> Option<&Step> {
+        self.task.as_ref()?.steps.first().map(|(_, s)| s)
+    }
+    /// True from the moment when its user wants it gone.
+    pub fn is_going(&self) -> bool {
+        self.task.as_ref().is_some_and(|t| t.then == Some(Life::Deleted)) || self.ended.is_some()
+    }
+    /// `instance-0000000f`.
+    pub fn domain(&self) -> String {
+        format!("instance-{:08x}", self.number)
+    }
+    /// Hosts that have it, or keep room for it.
+    pub fn hosts(&self) -> impl Iterator<Item = &String> {
+        let next = self.next_host.iter().filter(move |n| Some(*n) != self.host.as_ref());
+        self.host.iter().chain(next)
+    }
+    pub fn volumes(&self) -> impl Iterator<Item = &str> {
+        self.disks.iter().filter_map(Disk::volume)
+    }
+    /// True when one host has to hear of this change.
+    pub fn differs_for_host(&self, old: &Server) -> bool {
+        let quiet = |s: &Server| Server {
+            updated: When::default(),
+            launched: None,
+            old_size: None,
+            tags: Vec::new(),
+            life: Life::Active,
+            power: Power::Off,
+            task: None,
+            trouble: None,
+            locked: false,
+            locked_by_admin: false,
+            locked_reason: None,
+            description: None,
+            ..s.clone()
+        };
+        quiet(self) != quiet(old)
+    }
+}
+
+impl Row for Server {
+    const PREFIX: &'static str = "compute/server/";
+    const MIGRATIONS: &'static [Migration] = &[Migration {
+        level: CloudLevel::V2,
+        // A record without `hardware` has the default.
+        up: |_| {},
+        down: |server| drop(server.as_object_mut().and_then(|fields| fields.shift_remove("hardware"))),
+    }];
+    fn key(&self) -> String {
+        self.id.clone()
+    }
+    fn words(&self) -> Vec<String> {
+        if self.ended.is_some() {
+            return vec!["ended".into(), format!("ended/{}", self.project)];
+        }
+        let mut words = vec![format!("project/{}", self.project)];
+        words.extend(self.hosts().map(|h| format!("host/{h}")));
+        words.extend(self.group.iter().map(|g| format!("group/{g}")));
+        words.extend(self.nics.iter().map(|n| format!("port/{}", n.port)));
+        words.extend(self.volumes().map(|v| format!("volume/{v}")));
+        if self.task.is_some() {
+            words.push("busy".into());
+        }
+        if matches!(self.step(), Some(Step::Disks(_) | Step::Volumes | Step::Image(_))) {
+            words.push("work".into());
+        }
+        words
+    }
+}

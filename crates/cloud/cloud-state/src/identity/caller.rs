@@ -1,0 +1,235 @@
+//! [`Caller`]: who asks, with the roles that count now. A token only says who somebody is and what it is for;
+//! everything else is looked up each time, so a role that was taken away is gone at once.
+
+use super::rows::{Actor, Assignment, Place, Project, Tables, User};
+use super::token::{Scope, Token, micros};
+use crate::ctx::Ctx;
+use crate::state::State;
+use http_core::{Fault, Method};
+use std::collections::BTreeSet;
+use types::Utime;
+
+/// Levels of projects, and so the longest way up.
+pub const DEPTH_MAX: usize = 5;
+
+/// See the module's documentation.
+#[derive(Clone, Debug)]
+pub struct Caller {
+    /// The token.
+    pub token: Token,
+    /// Ids of the roles that count.
+    pub roles: BTreeSet<String>,
+    /// Their names.
+    pub role_names: BTreeSet<String>,
+    /// The domain that the token is for, or that its project is in.
+    pub scope_domain: Option<String>,
+}
+
+impl Caller {
+    /// True with a role of this name.
+    pub fn has(&self, role: &str) -> bool {
+        self.role_names.contains(role)
+    }
+    /// The project that the token is for.
+    pub fn project(&self) -> Option<&str> {
+        match &self.token.scope {
+            Scope::Project(id) => Some(id),
+            _ => None,
+        }
+    }
+    /// True unless the token came from an application credential that is confined to other requests.
+    pub fn may_call(&self, state: &State, service: &str, method: Method, path: &str) -> bool {
+        let credential = self.token.credential.as_ref().and_then(|c| state.identity.credentials.get(c));
+        let Some(rules) = credential.and_then(|c| c.access_rules.as_ref()) else { return true };
+        let rules = rules.iter().filter_map(|id| state.identity.access_rules.get(id));
+        let method = if method == Method::Head { Method::Get } else { method };
+        rules
+            .into_iter()
+            .any(|r| r.service == service && r.method == method.name() && path_fits(&r.path, path))
+    }
+}
+
+/// Whether a path fits to an access rule's: `*` and `{name}` are one part of it, `**` is any number of them.
+pub fn path_fits(pattern: &str, path: &str) -> bool {
+    fn fits(pattern: &[&str], path: &[&str]) -> bool {
+        match (pattern.split_first(), path.split_first()) {
+            (None, None) => true,
+            // (One `**` is enough: what follows it is at the end of the path.)
+            (Some((&"**", rest)), _) => {
+                path.len() >= rest.len() && fits(rest, &path[path.len() - rest.len()..])
+            }
+            (Some((p, pattern)), Some((s, path))) => {
+                let is_any = *p == "*" || p.starts_with('{') && p.ends_with('}');
+                (p == s || is_any && !s.is_empty()) && fits(pattern, path)
+            }
+            _ => false,
+        }
+    }
+    let parts = |p| str::trim_matches(p, '/').split('/').collect::<Vec<_>>();
+    fits(&parts(pattern), &parts(path))
+}
+
+impl Tables {
+    /// The projects above this one, the domain last.
+    pub fn above(&self, project: &Project) -> Vec<&Project> {
+        let mut all = Vec::new();
+        let mut next = project.parent.as_deref();
+        while let Some(p) = next.and_then(|id| self.projects.get(id)) {
+            all.push(p);
+            next = p.parent.as_deref();
+            if all.len() > DEPTH_MAX {
+                break;
+            }
+        }
+        all
+    }
+
+    /// True when the assignment gives its role at this place.
+    pub fn counts(&self, a: &Assignment, place: &Place) -> bool {
+        match (place, a.inherited) {
+            (_, false) => a.place == *place,
+            (Place::Project(id), true) => self.projects.get(id).is_some_and(|p| {
+                let of = match &a.place {
+                    Place::Project(id) | Place::Domain(id) => id,
+                    Place::System => return false,
+                };
+                self.above(p).iter().any(|above| above.id == *of)
+            }),
+            (_, true) => false,
+        }
+    }
+
+    /// With all roles that these bring along.
+    pub fn with_implied(&self, mut roles: BTreeSet<String>) -> BTreeSet<String> {
+        let mut new: Vec<String> = roles.iter().cloned().collect();
+        while let Some(role) = new.pop() {
+            for i in self.implied.starting(&format!("{role}/")) {
+                if roles.insert(i.implied.clone()) {
+                    new.push(i.implied.clone());
+                }
+            }
+        }
+        roles
+    }
+
+    /// The user himself, and the groups that he is in.
+    pub fn actors(&self, user: &str) -> Vec<Actor> {
+        let groups = self
+            .members
+            .starting(&format!("{user}/"))
+            .map(|m| Actor::Group(m.group.clone()))
+            .collect::<Vec<_>>();
+        [Actor::User(user.to_owned())].into_iter().chain(groups).collect()
+    }
+
+    /// All assignments of a user, by himself and by his groups.
+    pub fn assigned(&self, user: &str) -> Vec<&Assignment> {
+        let mut all = Vec::new();
+        for actor in self.actors(user) {
+            all.extend(self.assignments.starting(&actor.prefix()));
+        }
+        all
+    }
+
+    /// The roles that a user has at a place.
+    pub fn roles_at(&self, user: &str, place: &Place) -> BTreeSet<String> {
+        let here = self.assigned(user).into_iter().filter(|a| self.counts(a, place));
+        // (A role of a domain counts only by the roles that it implies.)
+        let all = self.with_implied(here.map(|a| a.role.clone()).collect());
+        all.into_iter().filter(|r| self.roles.get(r).is_some_and(|r| r.domain.is_none())).collect()
+    }
+
+    /// A user who may log in.
+    pub fn active_user(&self, id: &str) -> Option<&User> {
+        let user = self.users.get(id)?;
+        (user.enabled && self.projects.get(&user.domain)?.enabled).then_some(user)
+    }
+
+    /// A project or domain that is enabled, as all above it are.
+    pub fn active_project(&self, id: &str) -> Option<&Project> {
+        let p = self.projects.get(id)?;
+        (p.enabled && self.above(p).iter().all(|p| p.enabled)).then_some(p)
+    }
+
+    /// Projects (or domains) in which a user has any role.
+    pub fn entered(&self, user: &str, domains: bool) -> Vec<&Project> {
+        let assigned = self.assigned(user);
+        let is_place = |p: &&Project| {
+            let place = if domains { Place::Domain(p.id.clone()) } else { Place::Project(p.id.clone()) };
+            p.is_domain() == domains && assigned.iter().any(|a| self.counts(a, &place))
+        };
+        self.projects.iter().filter(is_place).collect()
+    }
+
+    /// The caller that a token stands for. `None`: it does not count, for whatever reason.
+    pub fn caller(&self, token: &Token, now: Utime) -> Option<Caller> {
+        let now = micros(now);
+        let is_old =
+            token.expires <= now || token.audit.first().is_none_or(|a| self.revoked.get(a).is_some());
+        let user = self.active_user(&token.user)?;
+        if is_old || token.issued < user.tokens_from {
+            return None;
+        }
+        let (place, domain) = match &token.scope {
+            Scope::None => (None, None),
+            Scope::System => (Some(Place::System), None),
+            Scope::Project(id) | Scope::Domain(id) => {
+                let p = self.active_project(id)?;
+                let is_right = p.is_domain() == matches!(token.scope, Scope::Domain(_));
+                let is_void = [p].into_iter().chain(self.above(p)).any(|p| token.issued < p.tokens_from);
+                if !is_right || is_void {
+                    return None;
+                }
+                let place =
+                    if p.is_domain() { Place::Domain(id.clone()) } else { Place::Project(id.clone()) };
+                (Some(place), Some(p.domain_id().to_owned()))
+            }
+        };
+        let mut roles = BTreeSet::new();
+        if let Some(place) = &place {
+            roles = self.roles_at(&token.user, place);
+            if let Some(id) = &token.credential {
+                let c = self.credentials.get(id)?;
+                if c.expires.is_some_and(|e| e <= now) {
+                    return None;
+                }
+                let granted = self.with_implied(c.roles.iter().cloned().collect());
+                roles.retain(|r| granted.contains(r));
+            }
+            if roles.is_empty() {
+                return None;
+            }
+        }
+        let role_names = roles.iter().filter_map(|r| Some(self.roles.get(r)?.name.clone())).collect();
+        Some(Caller { token: token.clone(), roles, role_names, scope_domain: domain })
+    }
+}
+
+/// The sender of a request.
+pub fn authenticate(ctx: &Ctx<'_>, state: &State) -> Result<Caller, Fault> {
+    let text = ctx.request.header("x-auth-token").ok_or_else(Fault::unauthorized)?;
+    let token = Token::open(&state.identity.keys, text).ok_or_else(Fault::unauthorized)?;
+    state.identity.caller(&token, ctx.now).ok_or_else(Fault::unauthorized)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_access_rule_names_paths_as_stocks_do() {
+        for (pattern, path, fits) in [
+            ("/v2.1/servers/*/ips", "/v2.1/servers/1/ips", true),
+            ("/v2.1/servers/{id}/ips", "/v2.1/servers/1/ips/", true),
+            ("/v2.1/servers/*/ips", "/v2.1/servers/1/2/ips", false),
+            ("/v2.1/servers/*", "/v2.1/servers", false),
+            ("/v3/**", "/v3/a/b/c", true),
+            ("/v3/**", "/v2/a", false),
+            ("**", "/", true),
+            ("/v3/**/x", "/v3/a/b/x", true),
+            ("/v3/**/x", "/v3/a/b/y", false),
+        ] {
+            assert_eq!(path_fits(pattern, path), fits, "{pattern} {path}");
+        }
+    }
+}

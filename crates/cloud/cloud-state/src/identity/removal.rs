@@ -1,0 +1,41 @@
+//! Removal of identity's records, with those that refer to them.
+
+use super::rows::{Actor, Place, Tables};
+
+impl Tables {
+    /// Removes a user, with all that is his.
+    pub fn drop_user(&mut self, id: &str) {
+        let actor = Actor::User(id.to_owned());
+        self.assignments.remove_all(|a| a.actor == actor);
+        self.members.remove_all(|m| m.user == id);
+        self.credentials.remove_all(|c| c.user == id);
+        self.access_rules.remove_all(|r| r.user == id);
+        self.users.remove(id);
+    }
+    /// Removes a group, with its members' places in it and its roles.
+    pub fn drop_group(&mut self, id: &str) {
+        let actor = Actor::Group(id.to_owned());
+        self.assignments.remove_all(|a| a.actor == actor);
+        self.members.remove_all(|m| m.group == id);
+        self.groups.remove(id);
+    }
+    /// Removes a role, wherever somebody has it.
+    pub fn drop_role(&mut self, id: &str) {
+        self.assignments.remove_all(|a| a.role == id);
+        self.implied.remove_all(|i| i.prior == id || i.implied == id);
+        self.roles.remove(id);
+    }
+    /// Removes a project or domain, with all that only makes sense in it.
+    pub fn drop_project(&mut self, id: &str) {
+        let (project, domain) = (Place::Project(id.to_owned()), Place::Domain(id.to_owned()));
+        self.assignments.remove_all(|a| a.place == project || a.place == domain);
+        self.credentials.remove_all(|c| c.project == id);
+        let homeless: Vec<_> =
+            self.users.iter().filter(|u| u.default_project.as_deref() == Some(id)).cloned().collect();
+        for mut user in homeless {
+            user.default_project = None;
+            self.users.put(user);
+        }
+        self.projects.remove(id);
+    }
+}

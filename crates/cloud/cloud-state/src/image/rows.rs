@@ -1,0 +1,230 @@
+//! The records of images, with the JSON that clients see of them.
+
+use crate::list::{Key, Listed};
+use crate::table::Row;
+use crate::when::When;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
+use std::collections::BTreeSet;
+
+/// Where the paths of images begin on the port that all services share.
+pub const PREFIX: &str = "/image";
+/// Ways to import a file.
+pub const METHODS: &[&str] = &["glance-direct"];
+
+crate::table::tables! {
+    /// The tables of images.
+    Tables {
+        /// Images.
+        images: Image,
+        /// Projects that images are shared with.
+        members: Member,
+    }
+}
+
+crate::words::words! {
+    /// How far an image is.
+    Status {
+        /// It has no file yet.
+        Queued = "queued",
+        /// A client sends the file.
+        Saving = "saving",
+        /// A client sends, or has sent, a file that is to be imported.
+        Uploading = "uploading",
+        /// The file can be used.
+        Active = "active",
+        /// Nobody but an administrator may read the file.
+        Deactivated = "deactivated",
+        /// Its file goes. Nobody sees it any more.
+        Deleted = "deleted",
+    }
+}
+
+crate::words::words! {
+    /// The callers that see an image.
+    Visibility {
+        /// Its project, and others that it is shared with.
+        Shared = "shared",
+        /// Its project.
+        Private = "private",
+        /// Everybody, in each list.
+        Public = "public",
+        /// Everybody who knows its id.
+        Community = "community",
+    }
+}
+
+crate::words::words! {
+    /// The answer of a project to an image that is shared with it.
+    Consent {
+        /// Nothing yet.
+        Pending = "pending",
+        /// Lists show it.
+        Accepted = "accepted",
+        /// Lists do not.
+        Rejected = "rejected",
+    }
+}
+
+/// The content of a file, in short.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Content {
+    /// Bytes of the file.
+    pub size: u64,
+    /// Bytes of the disk in it.
+    pub virtual_size: u64,
+    /// Its MD5, in hex.
+    pub checksum: String,
+    /// Its SHA-512, in hex.
+    pub sha512: String,
+}
+
+/// The one that writes an image's file.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub enum Writer {
+    /// A client. Whoever knows the ticket says how it ended ([`cloud_image::data`]).
+    Client { ticket: String },
+    /// Nobody else: it is a copy of a volume.
+    Copy { volume: String },
+    /// It is a copy of a server's disk, an image of the pool `vms`.
+    Disk { disk: String },
+}
+
+/// An image.
+#[derive(Serialize, Deserialize, Clone, Debug)]
+pub struct Image {
+    pub id: String,
+    /// Its project.
+    pub owner: String,
+    pub name: Option<String>,
+    pub status: Status,
+    pub visibility: Visibility,
+    pub disk_format: Option<String>,
+    pub container_format: Option<String>,
+    pub protected: bool,
+    pub hidden: bool,
+    pub min_disk: u64,
+    pub min_ram: u64,
+    pub tags: BTreeSet<String>,
+    /// All further keys; their values are text.
+    pub properties: Map<String, Value>,
+    pub content: Option<Content>,
+    pub writer: Option<Writer>,
+    /// Why its work does not go on.
+    pub why: Option<String>,
+    /// When the work began.
+    pub since: When,
+    pub created: When,
+    pub updated: When,
+}
+
+/// The word of images that want work.
+pub const BUSY: &str = "busy";
+
+impl Image {
+    /// The word by which a ticket leads to its image.
+    pub fn ticket(ticket: &str) -> String {
+        format!("ticket/{ticket}")
+    }
+    /// Bytes of the disk in the file, when its format tells them.
+    pub fn virtual_size(&self) -> Option<u64> {
+        self.content.as_ref().map(|c| c.virtual_size).filter(|_| !self.is_archive())
+    }
+    /// The file is an archive. Nothing here looks into one.
+    pub fn is_archive(&self) -> bool {
+        matches!(self.container_format.as_deref(), Some("ova" | "docker" | "compressed"))
+    }
+    /// The format that the file must have, by its name in crate `diskimage`. Kernels and archives count as
+    /// raw: they must not look like any image.
+    pub fn file_format(&self) -> &str {
+        match self.disk_format.as_deref().filter(|_| !self.is_archive()) {
+            None | Some("ami" | "ari" | "aki") => "raw",
+            Some("ploop") => "parallels",
+            Some(format) => format,
+        }
+    }
+    /// The file can be read.
+    pub fn has_file(&self) -> bool {
+        matches!(self.status, Status::Active | Status::Deactivated)
+    }
+}
+impl Row for Image {
+    const PREFIX: &'static str = "image/image/";
+    fn key(&self) -> String {
+        self.id.clone()
+    }
+    fn words(&self) -> Vec<String> {
+        let mut words = Vec::new();
+        if self.writer.is_some() || self.status == Status::Deleted {
+            words.push(BUSY.to_owned());
+        }
+        if let Some(Writer::Client { ticket }) = &self.writer {
+            words.push(Image::ticket(ticket));
+        }
+        words
+    }
+}
+impl Listed for Image {
+    const SORT_KEYS: &'static [&'static str] = &[
+        "name",
+        "status",
+        "container_format",
+        "disk_format",
+        "size",
+        "id",
+        "created_at",
+        "updated_at",
+        "min_disk",
+        "min_ram",
+        "owner",
+        "virtual_size",
+    ];
+    fn id(&self) -> &str {
+        &self.id
+    }
+    fn sort_key(&self, name: &str) -> Key {
+        let number = |n: Option<u64>| n.map_or(Key::Nothing, Key::Number);
+        match name {
+            "name" => (&self.name).into(),
+            "status" => self.status.word().into(),
+            "container_format" => (&self.container_format).into(),
+            "disk_format" => (&self.disk_format).into(),
+            "size" => number(self.content.as_ref().map(|c| c.size)),
+            "virtual_size" => number(self.virtual_size()),
+            "created_at" => self.created.as_micros().into(),
+            "updated_at" => self.updated.as_micros().into(),
+            "min_disk" => self.min_disk.into(),
+            "min_ram" => self.min_ram.into(),
+            "owner" => self.owner.as_str().into(),
+            _ => self.id.as_str().into(),
+        }
+    }
+}
+
+/// An image that is shared with a project.
+#[derive(Serialize, Deserialize, Clone, Debug)]
+pub struct Member {
+    pub image: String,
+    pub project: String,
+    pub status: Consent,
+    pub created: When,
+    pub updated: When,
+}
+impl Member {
+    pub fn place(image: &str, project: &str) -> String {
+        format!("{image}/{project}")
+    }
+    pub fn json(&self) -> Value {
+        json!({
+            "member_id": self.project, "image_id": self.image, "status": self.status,
+            "created_at": self.created.seconds(), "updated_at": self.updated.seconds(),
+            "schema": "/v2/schemas/member",
+        })
+    }
+}
+impl Row for Member {
+    const PREFIX: &'static str = "image/member/";
+    fn key(&self) -> String {
+        Member::place(&self.image, &self.project)
+    }
+}

@@ -1,0 +1,36 @@
+//! The cloud's state, and the frame that its services share.
+//!
+//! Ring 2. [`State`] holds the tables of all services, so one change can touch several of them. The handlers
+//! are in a crate for each service, above this one. Not here, on purpose: routes, and the API's JSON.
+//!
+//! - [`identity`], [`image`], [`volume`], [`network`], [`compute`]: each service's records.
+//! - [`table`]: records with their indexes. [`vault`]: their encryption. [`list`]: sorting and pages.
+//! - [`service`]: what a service declares. [`rights`]: its rules. [`jobs`]: its work outside of the state.
+//! - [`Ctx`]: what a handler knows besides the state: the request, the caller, the time and new ids.
+
+mod announced;
+pub mod compute;
+mod ctx;
+mod here;
+pub mod identity;
+pub mod image;
+pub mod jobs;
+pub mod list;
+pub mod network;
+pub mod rights;
+pub mod service;
+mod state;
+pub mod table;
+pub mod vault;
+pub mod volume;
+mod when;
+mod words;
+mod work;
+
+pub use announced::Announced;
+pub use ctx::{Ctx, Halt, Reply};
+pub use here::{Ceph, Here, Options};
+pub use service::Service;
+pub use state::State;
+pub use when::When;
+pub use work::{Done, Password, Work};

@@ -1,0 +1,486 @@
+//! The records of the network service. Their JSON is beside the handlers of each kind.
+
+use crate::table::Row;
+use core::net::IpAddr;
+use http_core::time;
+use ipnet::IpNet;
+use levels::CloudLevel;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
+use std::collections::BTreeMap;
+use types::Utime;
+
+crate::table::tables! {
+    /// The tables of the network service.
+    Tables {
+        /// Networks.
+        networks: Network,
+        /// Subnets.
+        subnets: Subnet,
+        /// Pools that subnets are cut from.
+        pools: Pool,
+        /// Address scopes.
+        scopes: Scope,
+        /// Ports: everything that has an address in a network.
+        ports: Port,
+        /// Security groups.
+        groups: Group,
+        /// Their rules.
+        rules: GroupRule,
+        /// Routers.
+        routers: Router,
+        /// Floating addresses.
+        floating: Floating,
+        /// Limits of projects that have their own.
+        quotas: Quota,
+        /// Hosts that carry networks.
+        hosts: Host,
+        /// Ports and routers that their hosts could not set up.
+        faults: HostFault,
+    }
+}
+
+/// Fields that nearly every kind of thing has.
+#[derive(Serialize, Deserialize, Clone, Debug)]
+pub struct Meta {
+    pub description: String,
+    pub tags: Vec<String>,
+    /// Seconds since 1970.
+    pub created: u32,
+    pub updated: u32,
+    /// Grows with each change.
+    pub revision: u64,
+}
+
+/// A time as this service writes it.
+fn when(sec: u32) -> String {
+    let text = time::plain(Utime { sec, nsec: 0 });
+    format!("{}Z", text.split('.').next().unwrap_or_default())
+}
+
+impl Meta {
+    pub fn new(now: Utime, description: &str) -> Meta {
+        let tags = Vec::new();
+        Meta { description: description.to_owned(), tags, created: now.sec, updated: now.sec, revision: 0 }
+    }
+    /// Something has changed.
+    pub fn touch(&mut self, now: Utime) {
+        (self.updated, self.revision) = (now.sec, self.revision + 1);
+    }
+    /// Adds its fields, and the owner under both of his names.
+    pub fn show(&self, project: &str, mut thing: Value) -> Value {
+        let own = json!({
+            "description": self.description, "tags": self.tags, "created_at": when(self.created),
+            "updated_at": when(self.updated), "revision_number": self.revision, "tenant_id": project,
+            "project_id": project,
+        });
+        if let (Value::Object(thing), Value::Object(own)) = (&mut thing, own) {
+            thing.extend(own);
+        }
+        thing
+    }
+}
+
+/// How a network's frames get from host to host.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub enum Wire {
+    /// In VXLAN, by this number.
+    Vxlan(u32),
+    /// On a physical network, which each host knows as a bridge.
+    Flat(String),
+    /// Not at all.
+    Local,
+}
+
+#[derive(Serialize, Deserialize, Clone, Debug)]
+pub struct Network {
+    pub id: String,
+    pub project: String,
+    pub name: String,
+    pub up: bool,
+    pub shared: bool,
+    /// Routers may have their gateway here, and floating addresses come from it.
+    pub external: bool,
+    pub is_default: bool,
+    /// Whether new ports are filtered.
+    pub port_security: bool,
+    pub mtu: u32,
+    pub wire: Wire,
+    pub meta: Meta,
+}
+impl Row for Network {
+    const PREFIX: &'static str = "network/network/";
+    fn key(&self) -> String {
+        self.id.clone()
+    }
+    fn words(&self) -> Vec<String> {
+        let mut words = vec![format!("project/{}", self.project)];
+        if let Wire::Vxlan(n) = self.wire {
+            words.push(format!("vxlan/{n}"));
+        }
+        words
+    }
+}
+
+/// Addresses from one to another, both included.
+#[derive(Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Range {
+    pub start: IpAddr,
+    pub end: IpAddr,
+}
+
+/// A way that does not lead over the gateway.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Way {
+    pub destination: IpNet,
+    pub nexthop: IpAddr,
+}
+
+/// How guests of an IPv6 subnet come to their addresses.
+#[derive(Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Mode {
+    /// From announced prefixes and their own MAC.
+    Slaac,
+    /// The same, and the rest by DHCPv6.
+    Stateless,
+    /// All by DHCPv6.
+    Stateful,
+}
+impl Mode {
+    pub const ALL: [(&'static str, Mode); 3] =
+        [("slaac", Mode::Slaac), ("dhcpv6-stateless", Mode::Stateless), ("dhcpv6-stateful", Mode::Stateful)];
+    pub fn name(self) -> &'static str {
+        Mode::ALL.iter().find(|(_, m)| *m == self).map_or("", |(n, _)| n)
+    }
+}
+
+#[derive(Serialize, Deserialize, Clone, Debug)]
+pub struct Subnet {
+    pub id: String,
+    pub project: String,
+    pub network: String,
+    pub name: String,
+    pub cidr: IpNet,
+    pub gateway: Option<IpAddr>,
+    pub dhcp: bool,
+    pub ra_mode: Option<Mode>,
+    pub address_mode: Option<Mode>,
+    /// Addresses are given out of these.
+    pub ranges: Vec<Range>,
+    pub dns: Vec<IpAddr>,
+    pub ways: Vec<Way>,
+    /// The pool that it was cut from.
+    pub pool: Option<String>,
+    /// Only for ports of these owners, if there are any.
+    pub service_types: Vec<String>,
+    pub meta: Meta,
+}
+impl Subnet {
+    pub fn is_v6(&self) -> bool {
+        self.cidr.addr().is_ipv6()
+    }
+    /// Guests make their addresses themselves.
+    pub fn is_auto(&self) -> bool {
+        let makes = |m: Option<Mode>| matches!(m, Some(Mode::Slaac | Mode::Stateless));
+        makes(self.ra_mode) || makes(self.address_mode)
+    }
+}
+impl Row for Subnet {
+    const PREFIX: &'static str = "network/subnet/";
+    fn key(&self) -> String {
+        self.id.clone()
+    }
+    fn words(&self) -> Vec<String> {
+        let mut words = vec![format!("project/{}", self.project), format!("network/{}", self.network)];
+        words.extend(self.pool.iter().map(|p| format!("pool/{p}")));
+        words
+    }
+}
+
+#[derive(Serialize, Deserialize, Clone, Debug)]
+pub struct Pool {
+    pub id: String,
+    pub project: String,
+    pub name: String,
+    pub prefixes: Vec<IpNet>,
+    pub default_length: u8,
+    pub min_length: u8,
+    pub max_length: u8,
+    pub shared: bool,
+    pub is_default: bool,
+    /// Addresses that one project may have out of it (of IPv6: networks of length 64).
+    pub quota: Option<u64>,
+    pub scope: Option<String>,
+    pub meta: Meta,
+}
+impl Pool {
+    pub fn is_v6(&self) -> bool {
+        self.prefixes.first().is_some_and(|p| p.addr().is_ipv6())
+    }
+}
+impl Row for Pool {
+    const PREFIX: &'static str = "network/pool/";
+    fn key(&self) -> String {
+        self.id.clone()
+    }
+    fn words(&self) -> Vec<String> {
+        let mut words = vec![format!("project/{}", self.project)];
+        words.extend(self.scope.iter().map(|s| format!("scope/{s}")));
+        words
+    }
+}
+
+/// Addresses of one scope do not overlap.
+#[derive(Serialize, Deserialize, Clone, Debug)]
+pub struct Scope {
+    pub id: String,
+    pub project: String,
+    pub name: String,
+    pub version: u8,
+    pub shared: bool,
+}
+impl Row for Scope {
+    const PREFIX: &'static str = "network/scope/";
+    fn key(&self) -> String {
+        self.id.clone()
+    }
+}
+
+/// An address of a port.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Fixed {
+    pub subnet: String,
+    pub address: IpAddr,
+}
+
+/// More that a port may send as.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Pair {
+    pub mac: String,
+    pub net: IpNet,
+}
+
+#[derive(Serialize, Deserialize, Clone, Debug)]
+pub struct Port {
+    pub id: String,
+    /// Empty for ports that the service has for itself.
+    pub project: String,
+    pub network: String,
+    pub name: String,
+    pub mac: String,
+    pub up: bool,
+    /// The server or router that it belongs to.
+    pub device: String,
+    /// `compute:nova`, `network:router_interface` ...
+    pub owner: String,
+    pub ips: Vec<Fixed>,
+    pub pairs: Vec<Pair>,
+    /// False: it is not filtered at all.
+    pub security: bool,
+    pub groups: Vec<String>,
+    /// The host that it is on, or shall be.
+    pub host: String,
+    /// Its host has said that it is connected.
+    pub wired: bool,
+    /// It was made for its server, and goes with it.
+    pub of_server: bool,
+    pub vnic: String,
+    pub profile: Map<String, Value>,
+    pub meta: Meta,
+}
+impl Port {
+    /// The service has it for itself: routers, floating addresses.
+    pub fn is_own(&self) -> bool {
+        self.owner.starts_with("network:")
+    }
+}
+impl Row for Port {
+    const PREFIX: &'static str = "network/port/";
+    fn key(&self) -> String {
+        self.id.clone()
+    }
+    fn words(&self) -> Vec<String> {
+        let net = &self.network;
+        let mut words = vec![
+            format!("project/{}", self.project),
+            format!("network/{net}"),
+            format!("mac/{net}/{}", self.mac),
+        ];
+        if !self.device.is_empty() {
+            words.push(format!("device/{}", self.device));
+        }
+        if !self.host.is_empty() {
+            words.push(format!("host/{}", self.host));
+        }
+        words.extend(self.ips.iter().map(|f| format!("ip/{net}/{}", f.address)));
+        words.extend(self.ips.iter().map(|f| format!("subnet/{}", f.subnet)));
+        words.extend(self.groups.iter().map(|g| format!("group/{g}")));
+        words
+    }
+}
+
+#[derive(Serialize, Deserialize, Clone, Debug)]
+pub struct Group {
+    pub id: String,
+    pub project: String,
+    pub name: String,
+    pub stateful: bool,
+    pub meta: Meta,
+}
+impl Row for Group {
+    const PREFIX: &'static str = "network/group/";
+    fn key(&self) -> String {
+        self.id.clone()
+    }
+    fn words(&self) -> Vec<String> {
+        vec![format!("project/{}", self.project), format!("name/{}/{}", self.project, self.name)]
+    }
+}
+
+#[derive(Serialize, Deserialize, Clone, Debug)]
+pub struct GroupRule {
+    pub id: String,
+    pub project: String,
+    pub group: String,
+    pub is_v6: bool,
+    pub ingress: bool,
+    /// As it was given: a name or a number.
+    pub protocol: Option<String>,
+    /// Of ICMP these are type and code.
+    pub min: Option<u16>,
+    pub max: Option<u16>,
+    pub prefix: Option<IpNet>,
+    /// Ports that are in this group.
+    pub remote: Option<String>,
+    /// None: nobody said.
+    pub description: Option<String>,
+    pub meta: Meta,
+}
+impl Row for GroupRule {
+    const PREFIX: &'static str = "network/rule/";
+    fn key(&self) -> String {
+        self.id.clone()
+    }
+    fn words(&self) -> Vec<String> {
+        let mut words = vec![format!("project/{}", self.project), format!("group/{}", self.group)];
+        words.extend(self.remote.iter().map(|g| format!("remote/{g}")));
+        words
+    }
+}
+
+/// A router's way out.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Gateway {
+    pub network: String,
+    pub port: String,
+    /// Guests without a floating address go out by the router's own.
+    pub snat: bool,
+}
+
+#[derive(Serialize, Deserialize, Clone, Debug)]
+pub struct Router {
+    pub id: String,
+    pub project: String,
+    pub name: String,
+    pub up: bool,
+    pub gateway: Option<Gateway>,
+    pub ways: Vec<Way>,
+    /// Where it runs; empty while no host can take it.
+    pub host: String,
+    pub meta: Meta,
+}
+impl Row for Router {
+    const PREFIX: &'static str = "network/router/";
+    fn key(&self) -> String {
+        self.id.clone()
+    }
+    fn words(&self) -> Vec<String> {
+        let mut words = vec![format!("project/{}", self.project)];
+        if !self.host.is_empty() {
+            words.push(format!("host/{}", self.host));
+        }
+        words
+    }
+}
+
+/// The port that a floating address leads to.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Target {
+    pub port: String,
+    pub fixed: IpAddr,
+    pub router: String,
+}
+
+#[derive(Serialize, Deserialize, Clone, Debug)]
+pub struct Floating {
+    pub id: String,
+    pub project: String,
+    pub network: String,
+    pub address: IpAddr,
+    /// The port that holds the address.
+    pub holder: String,
+    pub target: Option<Target>,
+    pub meta: Meta,
+}
+impl Row for Floating {
+    const PREFIX: &'static str = "network/floating/";
+    fn key(&self) -> String {
+        self.id.clone()
+    }
+    fn words(&self) -> Vec<String> {
+        let mut words = vec![format!("project/{}", self.project)];
+        if let Some(t) = &self.target {
+            words.push(format!("port/{}", t.port));
+            words.push(format!("router/{}", t.router));
+        }
+        words
+    }
+}
+
+#[derive(Serialize, Deserialize, Clone, Debug)]
+pub struct Quota {
+    pub project: String,
+    /// -1 is no limit.
+    pub limits: BTreeMap<String, i64>,
+}
+impl Row for Quota {
+    const PREFIX: &'static str = "network/quota/";
+    fn key(&self) -> String {
+        self.project.clone()
+    }
+}
+
+/// A host as far as networks go.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Host {
+    pub name: String,
+    /// Other hosts send it VXLAN here.
+    pub address: IpAddr,
+    /// Its bridges to physical networks, by the names of these.
+    pub bridges: BTreeMap<String, String>,
+    pub alive: bool,
+    /// Seconds since 1970.
+    pub since: u32,
+}
+impl Row for Host {
+    const PREFIX: &'static str = "network/host/";
+    fn key(&self) -> String {
+        self.name.clone()
+    }
+}
+
+/// A host's report about one port or router. It holds while that is on the host.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct HostFault {
+    pub host: String,
+    /// The port or router.
+    pub id: String,
+    pub reason: String,
+}
+impl Row for HostFault {
+    const PREFIX: &'static str = "network/fault/";
+    const SINCE: CloudLevel = CloudLevel::V2;
+    fn key(&self) -> String {
+        format!("{}/{}", self.host, self.id)
+    }
+}

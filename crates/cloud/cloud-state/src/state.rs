@@ -1,0 +1,97 @@
+//! [`State`]: the tables of all services. One change may touch any of them, and becomes visible as a whole.
+
+use crate::vault::Vault;
+use crate::{compute, identity, image, network, volume};
+use levels::{CloudLevel, Level};
+use replica::{Batch, Stored};
+
+/// See the module's documentation. A copy is cheap ([`crate::table`]).
+#[derive(Clone, Debug)]
+pub struct State {
+    level: CloudLevel,
+    /// No batch holds the level yet.
+    is_level_changed: bool,
+    /// Users, and their rights.
+    pub identity: identity::Tables,
+    /// Files of disks.
+    pub image: image::Tables,
+    /// Volumes, their snapshots and backups.
+    pub volume: volume::Tables,
+    /// What is connected with what.
+    pub network: network::Tables,
+    /// Servers and hosts.
+    pub compute: compute::Tables,
+}
+
+impl Default for State {
+    /// A new cloud, at the newest format level.
+    fn default() -> State {
+        let (identity, image, volume, network, compute) = Default::default();
+        State { level: CloudLevel::NEWEST, is_level_changed: true, identity, image, volume, network, compute }
+    }
+}
+
+/// The store has refused a level that this program does not read.
+fn known_level(number: u16) -> CloudLevel {
+    CloudLevel::from_number(number).unwrap_or_else(|e| panic!("{e}"))
+}
+
+impl State {
+    /// The format level in use. A handler refuses what needs a later one.
+    pub fn level(&self) -> CloudLevel {
+        self.level
+    }
+    /// Raises the format level. All members and agents must read it.
+    pub fn raise_level(&mut self, level: CloudLevel) {
+        if level > self.level {
+            (self.level, self.is_level_changed) = (level, true);
+        }
+    }
+    /// Out of all keys of the store.
+    pub fn take(vault: &Vault, keys: &mut Stored) -> State {
+        State {
+            level: known_level(replica::level::of_state(keys)),
+            is_level_changed: false,
+            identity: identity::Tables::take(vault, keys),
+            image: image::Tables::take(vault, keys),
+            volume: volume::Tables::take(vault, keys),
+            network: network::Tables::take(vault, keys),
+            compute: compute::Tables::take(vault, keys),
+        }
+    }
+    /// For tests: what is not as it should be, after any change.
+    pub fn faults(&self) -> Vec<String> {
+        self.volume.faults()
+    }
+    /// True when no batch holds what was changed.
+    pub fn is_changed(&self) -> bool {
+        self.is_level_changed
+            || self.identity.is_changed()
+            || self.image.is_changed()
+            || self.volume.is_changed()
+            || self.network.is_changed()
+            || self.compute.is_changed()
+    }
+    /// Moves what was changed into a batch.
+    pub fn stage(&mut self, vault: &Vault, batch: &mut Batch) {
+        if std::mem::take(&mut self.is_level_changed) {
+            replica::level::put(batch, self.level);
+        }
+        self.identity.stage(vault, self.level, batch);
+        self.network.stage(vault, self.level, batch);
+        self.image.stage(vault, self.level, batch);
+        self.volume.stage(vault, self.level, batch);
+        self.compute.stage(vault, self.level, batch);
+    }
+    /// Takes over what a committed batch says.
+    pub fn commit(&mut self, vault: &Vault, batch: &Batch) {
+        if let Some(number) = replica::level::of_batch(batch) {
+            self.level = known_level(number);
+        }
+        self.identity.commit(vault, batch);
+        self.network.commit(vault, batch);
+        self.image.commit(vault, batch);
+        self.volume.commit(vault, batch);
+        self.compute.commit(vault, batch);
+    }
+}

@@ -1,0 +1,13 @@
+//! The volume service's records and orders, and the counters and statuses that follow from them.
+
+#![allow(missing_docs, reason = "a stored field has a comment where its name does not say enough")]
+
+mod listed;
+mod orders;
+mod rows;
+pub mod status;
+mod usage;
+
+pub use orders::*;
+pub use rows::*;
+pub use usage::*;

@@ -1,0 +1,458 @@
+//! The records of volumes.
+
+use crate::table::Row;
+use crate::when::When;
+use levels::CloudLevel;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// Keys and values that users choose.
+pub type Metadata = BTreeMap<String, String>;
+
+crate::table::tables! {
+    /// The tables of volumes.
+    Tables {
+        /// Volumes.
+        volumes: Volume,
+        /// Their snapshots.
+        snapshots: Snapshot,
+        /// Their backups.
+        backups: Backup,
+        /// Servers and hosts that have them.
+        attachments: Attachment,
+        /// Volumes on their way to another project.
+        transfers: Transfer,
+        /// Types of volumes.
+        types: VolumeType,
+        /// Limits of speed, which types have.
+        qos: Qos,
+        /// Limits of what projects use.
+        quotas: Quota,
+        /// Counters of projects.
+        usage: Usage,
+        /// Things that were removed from Ceph, and are looked after once more.
+        gone: Gone,
+        /// The state of the RBD features of volumes that are shared, or were.
+        sharing: Sharing,
+    }
+}
+
+crate::words::words! {
+    /// A volume's status. Those that end by themselves have a [`Task`].
+    Status {
+        Creating = "creating",
+        Available = "available",
+        Reserved = "reserved",
+        Attaching = "attaching",
+        InUse = "in-use",
+        Detaching = "detaching",
+        Extending = "extending",
+        Deleting = "deleting",
+        Reverting = "reverting",
+        Uploading = "uploading",
+        BackingUp = "backing-up",
+        Restoring = "restoring-backup",
+        AwaitingTransfer = "awaiting-transfer",
+        Maintenance = "maintenance",
+        Retyping = "retyping",
+        Error = "error",
+        ErrorDeleting = "error_deleting",
+        ErrorExtending = "error_extending",
+        ErrorRestoring = "error_restoring",
+    }
+}
+
+crate::words::words! {
+    /// The status of a snapshot or a backup.
+    CopyStatus {
+        Creating = "creating",
+        Available = "available",
+        Deleting = "deleting",
+        Restoring = "restoring",
+        Error = "error",
+        ErrorDeleting = "error_deleting",
+    }
+}
+
+/// The beginning of a volume.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub enum Origin {
+    /// Zeros.
+    Nothing,
+    /// An image, by its id.
+    Image(String),
+    /// An image whose file must be unpacked.
+    Packed {
+        /// The image.
+        image: String,
+        /// The format of its file.
+        format: String,
+    },
+    /// A snapshot, by its id, of a volume.
+    Snapshot {
+        /// The snapshot.
+        snapshot: String,
+        /// The volume that it is of.
+        volume: String,
+    },
+    /// Another volume, as it is now.
+    Volume(String),
+}
+impl Origin {
+    /// The id of the thing.
+    pub fn id(&self) -> Option<&str> {
+        match self {
+            Origin::Nothing => None,
+            Origin::Image(id)
+            | Origin::Packed { image: id, .. }
+            | Origin::Volume(id)
+            | Origin::Snapshot { snapshot: id, .. } => Some(id),
+        }
+    }
+}
+
+/// The work that goes on with a volume.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub enum Task {
+    /// It is made.
+    Create(Origin),
+    /// It grows to so many GiB.
+    Extend(u64),
+    /// It becomes as it was in this snapshot.
+    Revert(String),
+    /// It becomes what this backup has.
+    Restore(String),
+    /// It goes.
+    Delete,
+}
+
+/// A volume.
+#[derive(Serialize, Deserialize, Clone, Debug)]
+pub struct Volume {
+    pub id: String,
+    pub project: String,
+    pub user: String,
+    pub name: Option<String>,
+    pub description: Option<String>,
+    /// GiB.
+    pub size: u64,
+    pub status: Status,
+    pub task: Option<Task>,
+    /// When the task began.
+    pub since: When,
+    /// Why it does not go on, or did not succeed.
+    pub why: Option<String>,
+    /// Id of its type.
+    pub kind: String,
+    pub snapshot: Option<String>,
+    pub source: Option<String>,
+    pub bootable: bool,
+    pub multiattach: bool,
+    pub metadata: Metadata,
+    /// Shown with the others: `readonly`, `attached_mode`.
+    pub own_metadata: Metadata,
+    /// Of the image that it began with.
+    pub image_metadata: Metadata,
+    pub created: When,
+    pub updated: Option<When>,
+}
+
+impl Volume {
+    /// True when new attachments can only read it.
+    pub fn is_read_only(&self) -> bool {
+        self.own_metadata.get("readonly").is_some_and(|flag| flag == "True")
+    }
+}
+
+/// A snapshot of a volume.
+#[derive(Serialize, Deserialize, Clone, Debug)]
+pub struct Snapshot {
+    pub id: String,
+    pub volume: String,
+    pub project: String,
+    pub user: String,
+    pub name: Option<String>,
+    pub description: Option<String>,
+    /// GiB.
+    pub size: u64,
+    /// Id of the volume's type.
+    pub kind: String,
+    pub status: CopyStatus,
+    pub since: When,
+    pub why: Option<String>,
+    /// It is made or removed now (`status` says which), not only called so by an administrator.
+    pub is_busy: bool,
+    pub metadata: Metadata,
+    pub progress: String,
+    pub created: When,
+    pub updated: Option<When>,
+}
+
+/// A backup of a volume.
+#[derive(Serialize, Deserialize, Clone, Debug)]
+pub struct Backup {
+    pub id: String,
+    pub volume: String,
+    pub project: String,
+    pub user: String,
+    pub name: Option<String>,
+    pub description: Option<String>,
+    /// GiB.
+    pub size: u64,
+    pub status: CopyStatus,
+    pub since: When,
+    pub why: Option<String>,
+    pub is_busy: bool,
+    /// The backup that it has only the differences to.
+    pub parent: Option<String>,
+    /// The volume's snapshot that was backed up, instead of its present state.
+    pub snapshot: Option<String>,
+    /// The image in pool `backups`: one for a full backup and all that follow it.
+    pub base: String,
+    /// Its own snapshot of that image.
+    pub mark: String,
+    pub metadata: Metadata,
+    /// Kept beside a backup by Cinder's driver, as JSON: the volume as it was.
+    pub meta: String,
+    /// Of the volume, for one that is made of this.
+    pub image_metadata: Metadata,
+    pub created: When,
+    pub updated: Option<When>,
+}
+
+crate::words::words! {
+    /// How far an attachment is.
+    Bond {
+        Reserved = "reserved",
+        Attaching = "attaching",
+        Attached = "attached",
+        Detaching = "detaching",
+    }
+}
+
+/// A volume at a server or host.
+#[derive(Serialize, Deserialize, Clone, Debug)]
+pub struct Attachment {
+    pub id: String,
+    pub volume: String,
+    pub project: String,
+    pub server: Option<String>,
+    pub host: Option<String>,
+    pub device: Option<String>,
+    pub status: Bond,
+    /// `rw` or `ro`.
+    pub mode: Option<String>,
+    pub attached: Option<When>,
+    /// The compute service made it, ours or stock's. Users end it there: the server has the disk open.
+    pub is_kept: bool,
+    pub created: When,
+}
+
+/// A volume on its way to another project.
+#[derive(Serialize, Deserialize, Clone, Debug)]
+pub struct Transfer {
+    pub id: String,
+    pub volume: String,
+    pub name: Option<String>,
+    /// Whoever knows it gets the volume.
+    pub key: String,
+    pub from: String,
+    /// The volume's snapshots stay behind.
+    pub no_snapshots: bool,
+    pub created: When,
+}
+
+/// A type of volumes.
+#[derive(Serialize, Deserialize, Clone, Debug)]
+pub struct VolumeType {
+    pub id: String,
+    pub name: String,
+    pub description: Option<String>,
+    pub is_public: bool,
+    /// Projects that may use it although it is not public.
+    pub projects: Vec<String>,
+    pub specs: Metadata,
+    pub qos: Option<String>,
+    pub created: When,
+}
+
+/// Limits of speed.
+#[derive(Serialize, Deserialize, Clone, Debug)]
+pub struct Qos {
+    pub id: String,
+    pub name: String,
+    /// `front-end`, `back-end` or `both`.
+    pub consumer: String,
+    pub specs: Metadata,
+}
+
+/// Limits of a project, or (under the key `class/default`) of all that have none of their own.
+#[derive(Serialize, Deserialize, Clone, Debug, Default)]
+pub struct Quota {
+    pub project: String,
+    /// By the names that the API has; -1 is no limit.
+    pub limits: BTreeMap<String, i64>,
+}
+
+/// The counters of a project.
+#[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
+pub struct Usage {
+    pub project: String,
+    /// `volumes`, `gigabytes`, `snapshots`, `backups`, `backup_gigabytes`; `volumes/<type id>` and so on.
+    pub counts: BTreeMap<String, u64>,
+}
+
+/// A volume or backup that was deleted. Somebody who was told to make it may have been late: a member that
+/// has just lost the lead, say. So it is removed once more after some time.
+#[derive(Serialize, Deserialize, Clone, Debug)]
+pub struct Gone {
+    pub id: String,
+    pub volume: String,
+    /// Of a backup: its image and its mark.
+    pub backup: Option<(String, String)>,
+    pub since: When,
+}
+
+/// A volume whose RBD image may lack the exclusive lock.
+#[derive(Serialize, Deserialize, Clone, Debug)]
+pub struct Sharing {
+    pub volume: String,
+    /// The volume is shared, and the lock is known to be off.
+    pub is_applied: bool,
+}
+
+/// The index key of volumes that several servers may have.
+pub const MULTIATTACH: &str = "multiattach";
+
+/// The word of records that want work.
+pub const BUSY: &str = "busy";
+
+/// The words of a record of a project.
+pub fn of_project(project: &str) -> String {
+    format!("project/{project}")
+}
+pub fn of_volume(volume: &str) -> String {
+    format!("volume/{volume}")
+}
+/// Volumes that are being made of a thing.
+pub fn wants(id: &str) -> String {
+    format!("wants/{id}")
+}
+
+impl Row for Volume {
+    const PREFIX: &'static str = "volume/volume/";
+    fn key(&self) -> String {
+        self.id.clone()
+    }
+    fn words(&self) -> Vec<String> {
+        let mut words = vec![of_project(&self.project), format!("type/{}", self.kind)];
+        words.extend(self.task.as_ref().map(|_| BUSY.to_owned()));
+        words.extend(self.why.as_ref().map(|_| "why".to_owned()));
+        words.extend(self.multiattach.then(|| MULTIATTACH.to_owned()));
+        match &self.task {
+            Some(Task::Create(from)) => words.extend(from.id().map(wants)),
+            Some(Task::Revert(id) | Task::Restore(id)) => words.push(wants(id)),
+            _ => {}
+        }
+        // (A volume is wanted together with its snapshot.)
+        if let Some(Task::Create(Origin::Snapshot { volume, .. })) = &self.task {
+            words.push(wants(volume));
+        }
+        words
+    }
+}
+impl Row for Snapshot {
+    const PREFIX: &'static str = "volume/snapshot/";
+    fn key(&self) -> String {
+        self.id.clone()
+    }
+    fn words(&self) -> Vec<String> {
+        let mut words = vec![of_project(&self.project), of_volume(&self.volume)];
+        words.extend(self.is_busy.then(|| BUSY.to_owned()));
+        words.extend(self.why.as_ref().map(|_| "why".to_owned()));
+        words
+    }
+}
+impl Row for Backup {
+    const PREFIX: &'static str = "volume/backup/";
+    fn key(&self) -> String {
+        self.id.clone()
+    }
+    fn words(&self) -> Vec<String> {
+        let mut words = vec![of_project(&self.project), of_volume(&self.volume)];
+        words.extend(self.parent.as_ref().map(|p| format!("parent/{p}")));
+        if self.is_busy && self.status == CopyStatus::Creating {
+            words.push(wants(&self.volume));
+            words.extend(self.snapshot.as_deref().map(wants));
+        }
+        words.extend(self.is_busy.then(|| BUSY.to_owned()));
+        words.extend(self.why.as_ref().map(|_| "why".to_owned()));
+        words
+    }
+}
+impl Row for Attachment {
+    const PREFIX: &'static str = "volume/attachment/";
+    fn key(&self) -> String {
+        self.id.clone()
+    }
+    fn words(&self) -> Vec<String> {
+        let mut words = vec![of_project(&self.project), of_volume(&self.volume)];
+        words.extend(self.server.as_ref().map(|s| format!("server/{s}")));
+        words
+    }
+}
+impl Row for Transfer {
+    const PREFIX: &'static str = "volume/transfer/";
+    fn key(&self) -> String {
+        self.id.clone()
+    }
+    fn words(&self) -> Vec<String> {
+        vec![of_volume(&self.volume), of_project(&self.from)]
+    }
+}
+impl VolumeType {
+    /// Several servers may have a volume at a time.
+    pub fn is_multiattach(&self) -> bool {
+        self.specs.get("multiattach").is_some_and(|s| s.eq_ignore_ascii_case("<is> true"))
+    }
+}
+impl Row for VolumeType {
+    const PREFIX: &'static str = "volume/type/";
+    fn key(&self) -> String {
+        self.id.clone()
+    }
+    fn words(&self) -> Vec<String> {
+        vec![format!("name/{}", self.name)]
+    }
+}
+impl Row for Qos {
+    const PREFIX: &'static str = "volume/qos/";
+    fn key(&self) -> String {
+        self.id.clone()
+    }
+}
+impl Row for Quota {
+    const PREFIX: &'static str = "volume/quota/";
+    fn key(&self) -> String {
+        self.project.clone()
+    }
+}
+impl Row for Gone {
+    const PREFIX: &'static str = "volume/gone/";
+    fn key(&self) -> String {
+        self.id.clone()
+    }
+}
+impl Row for Sharing {
+    const PREFIX: &'static str = "volume/sharing/";
+    const SINCE: CloudLevel = CloudLevel::V2;
+    fn key(&self) -> String {
+        self.volume.clone()
+    }
+}
+impl Row for Usage {
+    const PREFIX: &'static str = "volume/usage/";
+    fn key(&self) -> String {
+        self.project.clone()
+    }
+}

@@ -1,0 +1,57 @@
+//! [`Work`]: what takes too long for the machine's thread. A handler that needs some stops
+//! ([`crate::ctx::Halt::Work`]), and runs again from its beginning when it is done.
+
+use std::fmt;
+use zeroize::Zeroizing;
+
+/// A password as a user typed it. It is wiped when it goes, and never printed.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Password(Zeroizing<String>);
+
+impl Password {
+    /// Takes it over.
+    pub fn new(text: &str) -> Password {
+        Password(Zeroizing::new(text.to_owned()))
+    }
+    /// Its bytes.
+    pub fn as_bytes(&self) -> &[u8] {
+        self.0.as_bytes()
+    }
+}
+impl fmt::Debug for Password {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("***")
+    }
+}
+
+/// See the module's documentation.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Work {
+    /// Make a password's hash (bcrypt).
+    Hash {
+        /// The password.
+        password: Password,
+        /// Two to the power of so many rounds.
+        rounds: u32,
+        /// Random.
+        salt: [u8; 16],
+    },
+    /// Compare a password with a hash.
+    Check {
+        /// Whose it is. One is compared at a time for each.
+        who: String,
+        /// The password.
+        password: Password,
+        /// The hash.
+        hash: String,
+    },
+}
+
+/// The result of some [`Work`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Done {
+    /// The hash.
+    Hash(String),
+    /// The password is the right one, or not.
+    Check(bool),
+}

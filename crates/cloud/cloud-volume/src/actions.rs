@@ -1,0 +1,362 @@
+//! `POST /v3/{project_id}/volumes/{volume_id}/action`: the body's one key says what to do.
+
+use crate::attachments::{check_free, check_kept, complete, connection, end, is_service};
+use crate::common::{checked, flag, invalid, is_admin, lost, need_admin, number, whole};
+use crate::quotas::{check, check_size, check_type};
+use crate::{find, kinds, volumes};
+use cloud_image as image;
+use cloud_state::volume::status::settle;
+use cloud_state::volume::{Attachment, Bond, CopyStatus, Status, Task, Volume, of_volume};
+use cloud_state::{Ctx, Reply, State};
+use http_core::{Answer, Fault, Fields};
+use serde_json::{Map, Value, json};
+
+/// See the module's documentation.
+pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let v = find::volume(ctx, state, ctx.param("volume_id"))?.clone();
+    let all = whole(ctx)?;
+    let Some((name, value)) = all.iter().next().filter(|_| all.len() == 1) else {
+        return Err(Fault::bad_request("The body must name one action").into());
+    };
+    let none = Map::new();
+    let f = Fields(value.as_object().unwrap_or(&none));
+    // (These would change or hide an attachment that the compute service has.)
+    let touches_bonds = match name.as_str() {
+        "os-unreserve" | "os-begin_detaching" | "os-roll_detaching" | "os-terminate_connection" => true,
+        "os-attach" => v.status == Status::Attaching && !v.multiattach,
+        _ => false,
+    };
+    if touches_bonds {
+        state.volume.attachments.by(&of_volume(&v.id)).try_for_each(|a| check_kept(ctx, state, a))?;
+    }
+    match name.as_str() {
+        "os-extend" => extend(ctx, state, v, f),
+        "os-reserve" => {
+            if v.status != Status::Available && !(v.multiattach && v.status == Status::InUse) {
+                let says = format!(
+                    "Invalid volume: Volume status must be available to reserve, but the status is {}.",
+                    v.status.word()
+                );
+                return Err(Fault::bad_request(says).into());
+            }
+            status(ctx, state, v, Status::Attaching)
+        }
+        "os-unreserve" => {
+            let is_reserved = v.status == Status::Attaching;
+            done(ctx, state, Volume { status: if is_reserved { Status::Available } else { v.status }, ..v })
+        }
+        "os-begin_detaching" => change_bonds(ctx, state, &v, Bond::Attached, Bond::Detaching),
+        "os-roll_detaching" => change_bonds(ctx, state, &v, Bond::Detaching, Bond::Attached),
+        "os-attach" => attach(ctx, state, v, f),
+        "os-detach" => detach(ctx, state, &v, f),
+        "os-force_detach" => {
+            need_admin(ctx, "volume_extension:volume_admin_actions:force_detach")?;
+            detach(ctx, state, &v, f)
+        }
+        "os-initialize_connection" => {
+            let a = state.volume.attachments.by(&of_volume(&v.id)).next();
+            let a = a.cloned().unwrap_or_else(|| bond(ctx, &v, String::new()));
+            let mut data = connection(ctx.here, &state.volume, &v, &a)?;
+            let kind = data.as_object_mut().and_then(|d| d.shift_remove("driver_volume_type"));
+            Ok(Answer::json(200, &json!({"connection_info": {"driver_volume_type": kind, "data": data}})))
+        }
+        "os-terminate_connection" => Ok(Answer::empty(202)),
+        "os-set_bootable" => {
+            let bootable = flag(f, "bootable")?.ok_or_else(|| invalid("'bootable' is missing"))?;
+            done(ctx, state, Volume { bootable, ..v }).map(|_| Answer::empty(200))
+        }
+        "os-update_readonly_flag" => {
+            let read_only = flag(f, "readonly")?.ok_or_else(|| invalid("'readonly' is missing"))?;
+            need_status(&v, &[Status::Available], "update readonly flag")?;
+            let mut v = v;
+            v.own_metadata.insert("readonly".into(), if read_only { "True" } else { "False" }.into());
+            done(ctx, state, v)
+        }
+        "os-set_image_metadata" | "os-unset_image_metadata" | "os-show_image_metadata" => {
+            image_metadata(ctx, state, v, name, f)
+        }
+        "os-reset_status" => reset(ctx, state, v, f),
+        "os-force_delete" => {
+            need_admin(ctx, "volume_extension:volume_admin_actions:force_delete")?;
+            volumes::begin_delete(ctx.now.into(), state, &v, false, true)?;
+            Ok(Answer::empty(202))
+        }
+        "os-retype" => retype(ctx, state, v, f),
+        "os-volume_upload_image" => upload(ctx, state, v, f),
+        "revert" if ctx.is_from(40) => revert(ctx, state, v, f),
+        "os-migrate_volume" => {
+            need_admin(ctx, "volume_extension:volume_admin_actions:migrate_volume")?;
+            let host = f.text("host", 0..=255)?.unwrap_or_default();
+            Err(Fault::bad_request(format!("Invalid host: No available service named '{host}'")).into())
+        }
+        "os-unmanage" | "os-reimage" | "os-migrate_volume_completion" => {
+            Err(Fault::absent("this action of volumes").into())
+        }
+        _ => Err(Fault::bad_request(format!("There is no such action: {name:.50}")).into()),
+    }
+}
+
+fn done(ctx: &Ctx<'_>, state: &mut State, v: Volume) -> Reply {
+    state.volume.save(Volume { updated: Some(ctx.now.into()), ..v });
+    Ok(Answer::empty(202))
+}
+fn status(ctx: &Ctx<'_>, state: &mut State, v: Volume, status: Status) -> Reply {
+    done(ctx, state, Volume { status, ..v })
+}
+fn need_status(v: &Volume, allowed: &[Status], what: &str) -> Result<(), Fault> {
+    if allowed.contains(&v.status) {
+        return Ok(());
+    }
+    let allowed: Vec<&str> = allowed.iter().map(|s| s.word()).collect();
+    Err(Fault::bad_request(format!(
+        "Invalid volume: Volume {} status must be {} to {what}, but current status is {}.",
+        v.id,
+        allowed.join(" or "),
+        v.status.word()
+    )))
+}
+
+fn extend(ctx: &Ctx<'_>, state: &mut State, v: Volume, f: Fields<'_>) -> Reply {
+    let says = || Fault::bad_request("Invalid input for field/attribute new_size. It is no number.");
+    let size = number(f, "new_size")?.ok_or_else(says)?;
+    // (A server notices its disk's growth from 3.42 on.)
+    let allowed: &[Status] =
+        if ctx.is_from(42) { &[Status::Available, Status::InUse] } else { &[Status::Available] };
+    need_status(&v, allowed, "extend")?;
+    if size <= v.size {
+        let says = format!(
+            "New size for extend must be greater than current size. (current: {}, extended: {size}).",
+            v.size
+        );
+        return Err(invalid(says).into());
+    }
+    check_size(state, &v.project, size)?;
+    check(state, &v.project, &v.kind, &[("gigabytes", size - v.size)])?;
+    let (status, since) = (Status::Extending, ctx.now.into());
+    done(ctx, state, Volume { status, task: Some(Task::Extend(size)), since, why: None, ..v })
+}
+
+/// All bonds of the volume in one state get into another one.
+fn change_bonds(ctx: &Ctx<'_>, state: &mut State, v: &Volume, from: Bond, to: Bond) -> Reply {
+    let all = &mut state.volume;
+    let bonds: Vec<Attachment> =
+        all.attachments.by(&of_volume(&v.id)).filter(|a| a.status == from).cloned().collect();
+    if bonds.is_empty() && from == Bond::Attached {
+        let says = format!(
+            "Invalid volume: Unable to detach volume. Volume status must be 'in-use', but it is {}.",
+            v.status.word()
+        );
+        return Err(Fault::bad_request(says).into());
+    }
+    // (A volume that several servers have stays in use while one of them gives it up.)
+    if v.multiattach && bonds.len() > 1 {
+        return Ok(Answer::empty(202));
+    }
+    bonds.into_iter().for_each(|a| all.attachments.put(Attachment { status: to, ..a }));
+    settle(all, ctx.now.into(), &v.id);
+    Ok(Answer::empty(202))
+}
+
+fn bond(ctx: &Ctx<'_>, v: &Volume, id: String) -> Attachment {
+    Attachment {
+        id,
+        volume: v.id.clone(),
+        project: v.project.clone(),
+        server: None,
+        host: None,
+        device: None,
+        status: Bond::Attaching,
+        mode: None,
+        attached: None,
+        is_kept: false,
+        created: ctx.now.into(),
+    }
+}
+fn attach(ctx: &Ctx<'_>, state: &mut State, mut v: Volume, f: Fields<'_>) -> Reply {
+    if v.status != Status::Attaching {
+        check_free(&v)?;
+    }
+    let text = |name: &str| Ok::<_, Fault>(f.text(name, 0..=255)?.map(str::to_owned));
+    let mut a = bond(ctx, &v, ctx.new_uuid());
+    (a.server, a.host, a.device) = (text("instance_uuid")?, text("host_name")?, text("mountpoint")?);
+    if a.server.is_none() && a.host.is_none() {
+        return Err(Fault::bad_request("Invalid request to attach volume to an invalid target").into());
+    }
+    a.mode = text("mode")?;
+    if a.mode.as_deref().is_some_and(|m| !matches!(m, "rw" | "ro")) {
+        return Err(Fault::bad_request("Invalid request to attach volume with an invalid mode.").into());
+    }
+    if v.is_read_only() && a.mode.get_or_insert_with(|| "ro".into()) != "ro" {
+        return Err(Fault::bad_request(format!("Invalid attaching mode 'rw' for volume {}.", v.id)).into());
+    }
+    a.is_kept = is_service(ctx, state);
+    complete(&mut a, ctx.now.into());
+    v.own_metadata.entry("readonly".into()).or_insert_with(|| "False".into());
+    v.own_metadata.insert("attached_mode".into(), a.mode.clone().unwrap_or_default());
+    state.volume.attachments.put(a);
+    let id = v.id.clone();
+    done(ctx, state, v)?;
+    settle(&mut state.volume, ctx.now.into(), &id);
+    Ok(Answer::empty(202))
+}
+fn detach(ctx: &Ctx<'_>, state: &mut State, v: &Volume, f: Fields<'_>) -> Reply {
+    let wanted = f.text("attachment_id", 0..=255)?;
+    let bonds: Vec<Attachment> = state.volume.attachments.by(&of_volume(&v.id)).cloned().collect();
+    let a = match wanted {
+        Some(id) => bonds.iter().find(|a| a.id == id).ok_or_else(|| lost("Volume attachment", id))?,
+        None if bonds.len() > 1 => {
+            let says = "Invalid volume: Detach volume failed: More than one attachment, but no attachment_id provided.";
+            return Err(Fault::bad_request(says).into());
+        }
+        // (Nobody has it. A volume that is only reserved becomes free.)
+        None if bonds.is_empty() => {
+            settle(&mut state.volume, ctx.now.into(), &v.id);
+            return Ok(Answer::empty(202));
+        }
+        None => &bonds[0],
+    };
+    check_kept(ctx, state, a)?;
+    end(&mut state.volume, ctx.now.into(), &a.id);
+    Ok(Answer::empty(202))
+}
+
+fn image_metadata(ctx: &Ctx<'_>, state: &mut State, mut v: Volume, name: &str, f: Fields<'_>) -> Reply {
+    match name {
+        "os-set_image_metadata" => v.image_metadata.extend(checked(f.need_object("metadata")?.0)?),
+        "os-unset_image_metadata" => {
+            let key = f.need_text("key", 1..=255)?;
+            v.image_metadata.remove(key).ok_or_else(|| lost("Metadata key", key))?;
+            done(ctx, state, v)?;
+            return Ok(Answer::empty(200));
+        }
+        _ => return Ok(Answer::json(200, &json!({"metadata": v.image_metadata}))),
+    }
+    let answer = Answer::json(200, &json!({"metadata": v.image_metadata}));
+    done(ctx, state, v)?;
+    Ok(answer)
+}
+
+/// An administrator's word about the status. It ends what was being done, too: nothing of a volume is lost by
+/// that, and a deletion can be asked for again.
+fn reset(ctx: &Ctx<'_>, state: &mut State, mut v: Volume, f: Fields<'_>) -> Reply {
+    need_admin(ctx, "volume_extension:volume_admin_actions:reset_status")?;
+    let fields = ["status", "attach_status", "migration_status"];
+    if fields.iter().all(|name| f.get(name).is_none()) {
+        return Err(Fault::bad_request("Must specify 'status', 'attach_status' or 'migration_status'").into());
+    }
+    if let Some(word) = f.text("status", 1..=255)? {
+        let status = Status::parse(&word.to_lowercase());
+        v.status =
+            status.ok_or_else(|| Fault::bad_request(format!("Must specify a valid status, not {word}")))?;
+        v.task = None;
+    }
+    if f.text("attach_status", 1..=255)? == Some("detached") {
+        state.volume.attachments.remove_all(|a| a.volume == v.id);
+    }
+    done(ctx, state, v)
+}
+
+fn retype(ctx: &Ctx<'_>, state: &mut State, v: Volume, f: Fields<'_>) -> Reply {
+    let name = f.need_text("new_type", 1..=255)?;
+    let kind = kinds::choose(ctx, state, Some(name), None)?;
+    let (id, multiattach) = (kind.id.clone(), kind.is_multiattach());
+    need_status(&v, &[Status::Available, Status::InUse], "retype")?;
+    if id == v.kind {
+        return Err(invalid(format!("New volume_type same as original: {name}.")).into());
+    }
+    if multiattach != v.multiattach && v.status != Status::Available {
+        return Err(invalid("Changing the 'multiattach' property of an in-use volume is not allowed.").into());
+    }
+    check_type(state, &v.project, &id, &[("volumes", 1), ("gigabytes", v.size)])?;
+    if multiattach != v.multiattach {
+        crate::sharing::changed(state, &v.id);
+    }
+    // (All types lie in the same pool, so there is nothing to move.)
+    done(ctx, state, Volume { kind: id, multiattach, ..v })
+}
+
+fn upload(ctx: &Ctx<'_>, state: &mut State, v: Volume, f: Fields<'_>) -> Reply {
+    let force = flag(f, "force")?.unwrap_or(false);
+    let is_free = v.status == Status::Available || force && v.status == Status::InUse;
+    if !is_free {
+        let says = format!(
+            "Invalid volume: Volume {} status must be available or in-use with force to upload, but it is {}.",
+            v.id,
+            v.status.word()
+        );
+        return Err(Fault::bad_request(says).into());
+    }
+    let raw = f.text("disk_format", 1..=255)?.is_none_or(|d| d == "raw");
+    if !raw || f.text("container_format", 1..=255)?.is_some_and(|c| c != "bare") {
+        return Err(Fault::absent("images of volumes in other formats than raw in bare").into());
+    }
+    let visibility = match f.text("visibility", 1..=255)?.filter(|_| ctx.is_from(1)) {
+        None => image::Visibility::Shared,
+        Some(word) => {
+            image::Visibility::parse(word).ok_or_else(|| invalid(format!("no such visibility: {word}")))?
+        }
+    };
+    let mut properties: Map<String, Value> = Map::new();
+    // (What the image was that the volume began with: its checksum and name are not the new one's.)
+    const OF_FILE: &[&str] = &[
+        "image_id",
+        "image_name",
+        "checksum",
+        "container_format",
+        "disk_format",
+        "min_disk",
+        "min_ram",
+        "size",
+    ];
+    let kept = v.image_metadata.iter().filter(|(k, _)| !OF_FILE.contains(&k.as_str()));
+    properties.extend(kept.map(|(k, value)| (k.clone(), json!(value))));
+    let copied = image::Copied {
+        of: image::Writer::Copy { volume: v.id.clone() },
+        name: f.need_text("image_name", 1..=255)?.to_owned(),
+        visibility,
+        protected: flag(f, "protected")?.unwrap_or(false),
+        min_disk: v.size,
+        min_ram: v.image_metadata.get("min_ram").and_then(|mib| mib.parse().ok()).unwrap_or(0),
+        properties,
+    };
+    let (name, protected) = (copied.name.clone(), copied.protected);
+    let image = image::begin_copy(ctx, state, copied)?;
+    let now = ctx.now.into();
+    let v = Volume { status: Status::Uploading, updated: Some(now), ..v };
+    let kind = state.volume.types.get(&v.kind).map(|t| {
+        json!({
+            "id": t.id, "name": t.name, "description": t.description, "is_public": t.is_public,
+            "extra_specs": if is_admin(ctx) { json!(t.specs) } else { json!({}) }, "qos_specs_id": t.qos,
+            "created_at": t.created.micros(), "updated_at": null, "deleted_at": null, "deleted": false,
+        })
+    });
+    let body = json!({"os-volume_upload_image": {
+        "id": v.id, "updated_at": v.updated.map(|t| t.micros()), "status": v.status,
+        "display_description": v.description, "size": v.size, "volume_type": kind, "image_id": image.id,
+        "container_format": "bare", "disk_format": "raw", "image_name": name, "protected": protected,
+        "visibility": visibility,
+    }});
+    state.volume.save(v);
+    Ok(Answer::json(202, &body))
+}
+
+fn revert(ctx: &Ctx<'_>, state: &mut State, v: Volume, f: Fields<'_>) -> Reply {
+    need_status(&v, &[Status::Available], "revert")?;
+    let s = find::snapshot(ctx, state, f.need_text("snapshot_id", 1..=255)?)?.clone();
+    let newest = state.volume.snapshots.by(&of_volume(&v.id)).max_by_key(|s| s.created).map(|s| s.id.clone());
+    if s.volume != v.id || s.status != CopyStatus::Available {
+        return Err(Fault::bad_request(format!(
+            "Invalid snapshot: {} is no available snapshot of volume {}",
+            s.id, v.id
+        ))
+        .into());
+    }
+    if newest.as_ref() != Some(&s.id) {
+        return Err(invalid(format!("Volume {} can only be reverted to its newest snapshot", v.id)).into());
+    }
+    if s.size != v.size {
+        return Err(invalid("The volume was extended since that snapshot").into());
+    }
+    let (status, since) = (Status::Reverting, ctx.now.into());
+    done(ctx, state, Volume { status, task: Some(Task::Revert(s.id)), since, why: None, ..v })
+}

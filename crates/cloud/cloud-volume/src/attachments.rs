@@ -1,0 +1,207 @@
+//! Attachments: who has a volume, and what he needs to open it (from 3.27 on; `actions` has the older forms).
+//!
+//! An attachment that the compute service made belongs to it: the server has the disk open, and a user who
+//! ended it here could give the volume to somebody else meanwhile (CVE-2023-2088).
+
+use crate::common::{answer_list, body, listable, lost, sees, whole};
+use crate::find;
+use cloud_state::identity::Token;
+use cloud_state::volume::status::settle;
+use cloud_state::volume::{Attachment, Bond, Metadata, Status, Tables, Volume, of_volume};
+use cloud_state::{Ctx, Here, Reply, State, When};
+use http_core::{Answer, Fault, Fields};
+use serde_json::{Map, Value, json};
+
+/// The QoS specs that hosts keep to for a volume.
+pub fn front_end_qos<'s>(all: &'s Tables, v: &Volume) -> Option<&'s Metadata> {
+    let qos = all.qos.get(all.types.get(&v.kind)?.qos.as_ref()?)?;
+    (qos.consumer != "back-end" && !qos.specs.is_empty()).then_some(&qos.specs)
+}
+
+/// The way for a host to open a volume: where the monitors are now, and which secret of libvirt has the key.
+pub fn connection(here: &Here, all: &Tables, v: &Volume, a: &Attachment) -> Result<Value, Fault> {
+    let Some(ceph) = &here.ceph else {
+        return Err(Fault::busy("The Ceph cluster that has the volumes was not reached yet."));
+    };
+    let mode = if v.is_read_only() { "ro" } else { a.mode.as_deref().unwrap_or("rw") };
+    let (hosts, ports): (Vec<&String>, Vec<&String>) = ceph.monitors.iter().map(|(h, p)| (h, p)).unzip();
+    Ok(json!({
+        "name": format!("volumes/volume-{}", v.id), "hosts": hosts, "ports": ports, "cluster_name": "ceph",
+        "auth_enabled": true, "auth_username": ceph.user, "secret_type": "ceph", "secret_uuid": ceph.fsid,
+        "volume_id": v.id, "discard": true, "qos_specs": front_end_qos(all, v),
+        "access_mode": mode, "encrypted": false, "cacheable": false,
+        "driver_volume_type": "rbd", "attachment_id": a.id,
+    }))
+}
+
+/// Refuses unless somebody else may have the volume.
+pub fn check_free(v: &Volume) -> Result<(), Fault> {
+    let shares = v.multiattach && matches!(v.status, Status::InUse | Status::Reserved | Status::Attaching);
+    if v.status == Status::Available || shares {
+        return Ok(());
+    }
+    Err(Fault::bad_request(format!(
+        "Invalid volume: Volume {} status must be available or in-use or downloading to reserve, but the current \
+         status is {}.",
+        v.id,
+        v.status.word()
+    )))
+}
+
+/// True when a service asks for the user: its own token says so.
+pub fn is_service(ctx: &Ctx<'_>, state: &State) -> bool {
+    let token = ctx.request.header("x-service-token");
+    let token = token.and_then(|t| Token::open(&state.identity.keys, t));
+    let caller = token.and_then(|t| state.identity.caller(&t, ctx.now));
+    caller.is_some_and(|c| c.has("service") || c.has("admin"))
+}
+/// Refuses to end what the compute service still uses.
+pub fn check_kept(ctx: &Ctx<'_>, state: &State, a: &Attachment) -> Result<(), Fault> {
+    if !a.is_kept || is_service(ctx, state) {
+        return Ok(());
+    }
+    let server = a.server.as_deref().unwrap_or_default();
+    Err(Fault::conflict(format!("Detach volume from instance {server} using the Compute API")))
+}
+
+fn find<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<&'s Attachment, Fault> {
+    let id = ctx.param("attachment_id");
+    let found = state.volume.attachments.get(id).filter(|a| sees(ctx, &a.project));
+    found.ok_or_else(|| lost("Volume attachment could not be found with filter: attachment_id =", id))
+}
+fn short_json(a: &Attachment) -> Value {
+    json!({"id": a.id, "status": a.status, "instance": a.server, "volume_id": a.volume})
+}
+fn json(a: &Attachment, connection: Value) -> Value {
+    // (Empty text, and the word null, stand for what is not there.)
+    json!({"attachment": {
+        "id": a.id, "status": a.status, "instance": a.server, "volume_id": a.volume,
+        "attached_at": a.attached.map_or(String::new(), |t| t.micros()), "detached_at": "",
+        "attach_mode": a.mode.as_deref().unwrap_or("null"), "connection_info": connection,
+    }})
+}
+
+/// `GET /v3/{project_id}/attachments`.
+pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
+    answer_list(
+        ctx,
+        "attachments",
+        "Volume attachment",
+        listable(ctx, &state.volume.attachments)?,
+        short_json,
+    )
+}
+/// `GET /v3/{project_id}/attachments/detail`.
+pub fn details(ctx: &Ctx<'_>, state: &State) -> Reply {
+    let show = |a: &Attachment| json(a, json!({}))["attachment"].take();
+    answer_list(ctx, "attachments", "Volume attachment", listable(ctx, &state.volume.attachments)?, show)
+}
+/// `GET /v3/{project_id}/attachments/{attachment_id}`.
+pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
+    let a = find(ctx, state)?;
+    let is_connected = a.host.is_some();
+    let volume = state.volume.volumes.get(&a.volume).filter(|_| is_connected);
+    let info = volume.map(|v| connection(ctx.here, &state.volume, v, a)).transpose()?;
+    Ok(Answer::json(200, &json(a, info.unwrap_or_else(|| json!({})))))
+}
+
+/// Takes over who will have the volume, and where.
+fn connect(a: &mut Attachment, connector: Fields<'_>) -> Result<(), Fault> {
+    let text = |name: &str| Ok::<_, Fault>(connector.text(name, 0..=1000)?.map(str::to_owned));
+    a.host = Some(text("host")?.unwrap_or_default());
+    a.device = text("mountpoint")?.or(a.device.take());
+    a.mode = text("mode")?.or(a.mode.take());
+    a.status = Bond::Attaching;
+    Ok(())
+}
+
+/// `POST /v3/{project_id}/attachments`.
+pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let body = body(ctx, "attachment")?;
+    let f = Fields(&body);
+    let v = find::volume(ctx, state, f.need_text("volume_uuid", 1..=255)?)?.clone();
+    check_free(&v)?;
+    let mut a = Attachment {
+        id: ctx.new_uuid(),
+        volume: v.id.clone(),
+        project: v.project.clone(),
+        server: f.text("instance_uuid", 1..=255)?.map(str::to_owned),
+        host: None,
+        device: None,
+        status: Bond::Reserved,
+        mode: f.text("mode", 1..=10)?.filter(|_| ctx.is_from(54)).map(str::to_owned),
+        attached: None,
+        is_kept: is_service(ctx, state),
+        created: ctx.now.into(),
+    };
+    if v.is_read_only() {
+        a.mode = Some("ro".into());
+    }
+    let mut info = json!({});
+    if let Some(connector) = f.object("connector")?.filter(|c| !c.0.is_empty()) {
+        connect(&mut a, connector)?;
+        info = connection(ctx.here, &state.volume, &v, &a)?;
+    }
+    let answer = Answer::json(200, &json(&a, info));
+    state.volume.attachments.put(a);
+    settle(&mut state.volume, ctx.now.into(), &v.id);
+    Ok(answer)
+}
+/// `PUT /v3/{project_id}/attachments/{attachment_id}`: a host opens the volume.
+pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let mut a = find(ctx, state)?.clone();
+    check_kept(ctx, state, &a)?;
+    let body = body(ctx, "attachment")?;
+    let connector = Fields(&body).need_object("connector")?;
+    connect(&mut a, connector)?;
+    let v = state.volume.volumes.get(&a.volume).ok_or_else(|| lost("Volume", &a.volume))?;
+    let (answer, volume) = (json(&a, connection(ctx.here, &state.volume, v, &a)?), v.id.clone());
+    state.volume.attachments.put(a);
+    settle(&mut state.volume, ctx.now.into(), &volume);
+    Ok(Answer::json(200, &answer))
+}
+/// `POST /v3/{project_id}/attachments/{attachment_id}/action`: the server has it.
+pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let mut a = find(ctx, state)?.clone();
+    check_kept(ctx, state, &a)?;
+    if !whole(ctx)?.contains_key("os-complete") {
+        return Err(Fault::bad_request("There is no such action").into());
+    }
+    if a.status == Bond::Reserved {
+        return Err(Fault::bad_request(format!("Invalid volume: attachment {} has no host yet", a.id)).into());
+    }
+    complete(&mut a, ctx.now.into());
+    let volume = a.volume.clone();
+    state.volume.attachments.put(a);
+    settle(&mut state.volume, ctx.now.into(), &volume);
+    Ok(Answer::empty(204))
+}
+pub fn complete(a: &mut Attachment, now: When) {
+    (a.status, a.attached) = (Bond::Attached, Some(now));
+    a.mode.get_or_insert_with(|| "rw".into());
+}
+
+/// Ends an attachment.
+pub fn end(all: &mut Tables, now: When, id: &str) {
+    let Some(a) = all.attachments.get(id).cloned() else { return };
+    all.attachments.remove(id);
+    let is_last = all.attachments.by(&of_volume(&a.volume)).next().is_none();
+    if let Some(v) =
+        all.volumes.get(&a.volume).filter(|v| is_last && v.own_metadata.contains_key("attached_mode"))
+    {
+        let mut v = v.clone();
+        v.own_metadata.remove("attached_mode");
+        all.save(v);
+    }
+    settle(all, now, &a.volume);
+}
+/// `DELETE /v3/{project_id}/attachments/{attachment_id}`: answers with those that the volume still has.
+pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let a = find(ctx, state)?.clone();
+    check_kept(ctx, state, &a)?;
+    end(&mut state.volume, ctx.now.into(), &a.id);
+    let left: Vec<Value> = state.volume.attachments.by(&of_volume(&a.volume)).map(short_json).collect();
+    let mut body = Map::new();
+    body.insert("attachments".into(), left.into());
+    Ok(Answer::json(200, &Value::Object(body)))
+}

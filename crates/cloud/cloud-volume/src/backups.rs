@@ -1,0 +1,254 @@
+//! Backups of volumes: full ones, and ones that have only the differences to the one before.
+
+use crate::common::{
+    ZONE, answer_list, body, flag, invalid, is_admin, links, listable, metadata, need_admin, project, whole,
+    words,
+};
+use crate::quotas::check;
+use crate::{find, volumes};
+use cloud_state::volume::status::hold;
+use cloud_state::volume::{Backup, CopyStatus, Status, Tables, Task, Volume, of_volume};
+use cloud_state::{Ctx, Reply, State};
+use http_core::{Answer, Fault, Fields};
+use serde_json::{Value, json};
+
+/// The pool that has them.
+const CONTAINER: &str = "backups";
+
+fn children<'s>(all: &'s Tables, id: &str) -> impl Iterator<Item = &'s Backup> + use<'s> {
+    all.backups.by(&format!("parent/{id}"))
+}
+
+fn short_json(ctx: &Ctx<'_>, b: &Backup) -> Value {
+    json!({"id": b.id, "name": b.name, "links": links(ctx, &b.project, "backups", &b.id)})
+}
+fn full_json(ctx: &Ctx<'_>, state: &State, b: &Backup) -> Value {
+    let mut body = json!({
+        "id": b.id, "status": b.status, "size": b.size, "object_count": 0, "availability_zone": ZONE,
+        "container": CONTAINER, "created_at": b.created.micros(), "updated_at": b.updated.map(|t| t.micros()),
+        "name": b.name, "description": b.description, "fail_reason": b.why, "volume_id": b.volume,
+        "links": links(ctx, &b.project, "backups", &b.id), "is_incremental": b.parent.is_some(),
+        "has_dependent_backups": children(&state.volume, &b.id).next().is_some(), "snapshot_id": b.snapshot,
+        "data_timestamp": b.created.micros(),
+    });
+    if ctx.is_from(18) && is_admin(ctx) {
+        body["os-backup-project-attr:project_id"] = b.project.as_str().into();
+    }
+    if ctx.is_from(43) {
+        body["metadata"] = json!(b.metadata);
+    }
+    if ctx.is_from(56) {
+        body["user_id"] = b.user.as_str().into();
+    }
+    if ctx.is_from(64) {
+        body["encryption_key_id"] = Value::Null;
+    }
+    body
+}
+
+/// `GET /v3/{project_id}/backups`.
+pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
+    answer_list(ctx, "backups", "Backup", listable(ctx, &state.volume.backups)?, |b| short_json(ctx, b))
+}
+/// `GET /v3/{project_id}/backups/detail`.
+pub fn details(ctx: &Ctx<'_>, state: &State) -> Reply {
+    answer_list(ctx, "backups", "Backup", listable(ctx, &state.volume.backups)?, |b| full_json(ctx, state, b))
+}
+/// `GET /v3/{project_id}/backups/{backup_id}`.
+pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
+    let backup = find::backup(ctx, state, ctx.param("backup_id"))?;
+    Ok(Answer::json(200, &json!({"backup": full_json(ctx, state, backup)})))
+}
+
+/// The newest backup that another one can follow.
+fn newest<'s>(all: &'s Tables, volume: &str) -> Option<&'s Backup> {
+    let whole = |b: &&Backup| b.status == CopyStatus::Available && b.snapshot.is_none();
+    all.backups.by(&of_volume(volume)).filter(whole).max_by_key(|b| b.created)
+}
+
+/// The facts that stock's service wants to find beside a backup.
+fn meta(v: &Volume) -> String {
+    let base =
+        json!({"id": v.id, "size": v.size, "display_name": v.name, "display_description": v.description});
+    json!({
+        "version": 2, "volume-base-metadata": base, "volume-metadata": v.metadata,
+        "volume-glance-metadata": v.image_metadata,
+    })
+    .to_string()
+}
+
+/// `POST /v3/{project_id}/backups`.
+pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let body = body(ctx, "backup")?;
+    let f = Fields(&body);
+    let (force, incremental) = (flag(f, "force")?.unwrap_or(false), flag(f, "incremental")?.unwrap_or(false));
+    let v = find::volume(ctx, state, f.need_text("volume_id", 1..=255)?)?.clone();
+    if let Some(other) = f.text("container", 0..=255)?.filter(|c| !c.is_empty() && *c != CONTAINER) {
+        return Err(invalid(format!("backups are in the container {CONTAINER}, and not in {other}")).into());
+    }
+    let snapshot = match f.text("snapshot_id", 1..=255)? {
+        None => None,
+        Some(id) => {
+            let s = find::snapshot(ctx, state, id)?;
+            if s.volume != v.id || s.status != CopyStatus::Available {
+                let says = format!("Invalid snapshot: {id} is no available snapshot of volume {}", v.id);
+                return Err(Fault::bad_request(says).into());
+            }
+            if incremental {
+                return Err(Fault::absent("incremental backups of snapshots").into());
+            }
+            Some(id.to_owned())
+        }
+    };
+    let is_free = matches!(v.status, Status::Available) || force && v.status == Status::InUse;
+    if snapshot.is_none() && !is_free {
+        let says = format!(
+            "Invalid volume: Backing up an in-use volume must use the force flag, and others must be available. \
+             The volume is {}.",
+            v.status.word()
+        );
+        return Err(Fault::bad_request(says).into());
+    }
+    check(state, &v.project, &v.kind, &[("backups", 1), ("backup_gigabytes", v.size)])?;
+    let id = ctx.new_uuid();
+    let (mut parent, mut base) = (None, format!("volume-{}.backup.{id}", v.id));
+    if incremental {
+        let none = || Fault::bad_request("Invalid backup: No backups available to do an incremental backup.");
+        let before = newest(&state.volume, &v.id).ok_or_else(none)?;
+        (parent, base) = (Some(before.id.clone()), before.base.clone());
+    }
+    let now = ctx.now.into();
+    let backup = Backup {
+        mark: format!("backup.{id}.snap.{}.{:02}", ctx.now.sec, ctx.now.nsec / 10_000_000),
+        id,
+        volume: v.id.clone(),
+        project: v.project.clone(),
+        user: ctx.caller().token.user.clone(),
+        name: words(f, "name")?,
+        description: words(f, "description")?,
+        size: v.size,
+        status: CopyStatus::Creating,
+        since: now,
+        why: None,
+        is_busy: true,
+        parent,
+        snapshot,
+        base,
+        metadata: metadata(f, "metadata")?.filter(|_| ctx.is_from(43)).unwrap_or_default(),
+        meta: meta(&v),
+        image_metadata: v.image_metadata.clone(),
+        created: now,
+        updated: None,
+    };
+    let answer = Answer::json(202, &json!({"backup": short_json(ctx, &backup)}));
+    if backup.snapshot.is_none() {
+        state.volume.save(Volume { status: Status::BackingUp, updated: Some(now), ..v });
+    }
+    state.volume.save(backup);
+    Ok(answer)
+}
+
+/// `PUT /v3/{project_id}/backups/{backup_id}`.
+pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    if !ctx.is_from(9) {
+        return Err(Fault::not_found("The resource could not be found.").into());
+    }
+    let mut b = find::backup(ctx, state, ctx.param("backup_id"))?.clone();
+    let body = body(ctx, "backup")?;
+    let f = Fields(&body);
+    b.name = words(f, "name")?.or(b.name);
+    b.description = words(f, "description")?.or(b.description);
+    if let Some(metadata) = metadata(f, "metadata")?.filter(|_| ctx.is_from(43)) {
+        b.metadata = metadata;
+    }
+    b.updated = Some(ctx.now.into());
+    let answer = Answer::json(200, &json!({"backup": short_json(ctx, &b)}));
+    state.volume.save(b);
+    Ok(answer)
+}
+
+fn begin_delete(ctx: &Ctx<'_>, state: &mut State, b: Backup, force: bool) -> Result<(), Fault> {
+    if b.status == CopyStatus::Deleting && b.is_busy {
+        return Ok(());
+    }
+    // (Later ones have only the differences to it.)
+    if children(&state.volume, &b.id).next().is_some() {
+        return Err(Fault::bad_request("Invalid backup: Incremental backups exist for this backup."));
+    }
+    if !matches!(b.status, CopyStatus::Available | CopyStatus::Error | CopyStatus::ErrorDeleting) && !force {
+        return Err(Fault::bad_request("Invalid backup: Backup status must be available or error"));
+    }
+    let now = ctx.now.into();
+    let status = CopyStatus::Deleting;
+    state.volume.save(Backup { status, is_busy: true, since: now, why: None, updated: Some(now), ..b });
+    Ok(())
+}
+/// `DELETE /v3/{project_id}/backups/{backup_id}`.
+pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let backup = find::backup(ctx, state, ctx.param("backup_id"))?.clone();
+    begin_delete(ctx, state, backup, false)?;
+    Ok(Answer::empty(202))
+}
+
+/// `POST /v3/{project_id}/backups/{backup_id}/action`.
+pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let b = find::backup(ctx, state, ctx.param("backup_id"))?.clone();
+    let all = whole(ctx)?;
+    need_admin(ctx, "volume_extension:backup_admin_actions")?;
+    if all.contains_key("os-force_delete") {
+        begin_delete(ctx, state, b, true)?;
+        return Ok(Answer::empty(202));
+    }
+    let Some(to) = Fields(&all).object("os-reset_status")? else {
+        return Err(Fault::absent("this action of backups").into());
+    };
+    let status = CopyStatus::parse(to.need_text("status", 1..=255)?);
+    let status = status.ok_or_else(|| Fault::bad_request("Must specify a valid status"))?;
+    state.volume.save(Backup { status, is_busy: false, updated: Some(ctx.now.into()), ..b });
+    Ok(Answer::empty(202))
+}
+
+/// `POST /v3/{project_id}/backups/{backup_id}/restore`: into a volume, or into a new one.
+pub fn restore(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let b = find::backup(ctx, state, ctx.param("backup_id"))?.clone();
+    let body = body(ctx, "restore")?;
+    let f = Fields(&body);
+    project(ctx)?;
+    if b.status != CopyStatus::Available {
+        return Err(Fault::bad_request("Invalid backup: Backup status must be available").into());
+    }
+    let v = match f.text("volume_id", 1..=255)? {
+        None => {
+            let name = f.text("name", 1..=255)?.map(str::to_owned);
+            let name = name.unwrap_or_else(|| format!("restore_backup_{}", b.id));
+            let backup = Some(b.id.clone());
+            volumes::add(
+                ctx,
+                state,
+                volumes::Wanted { name: Some(name), backup, ..volumes::Wanted::default() },
+            )?
+        }
+        Some(id) => {
+            let v = find::volume(ctx, state, id)?.clone();
+            if v.status != Status::Available {
+                return Err(
+                    Fault::bad_request("Invalid volume: Volume to be restored to must be available").into()
+                );
+            }
+            if v.size < b.size {
+                let says = format!(
+                    "Invalid volume: volume size {} is too small to restore backup of size {}.",
+                    v.size, b.size
+                );
+                return Err(Fault::bad_request(says).into());
+            }
+            hold(&mut state.volume, &b.id);
+            v
+        }
+    };
+    let (now, task) = (ctx.now.into(), Some(Task::Restore(b.id.clone())));
+    let answer = json!({"backup_id": b.id, "volume_id": v.id, "volume_name": v.name});
+    let v = Volume { status: Status::Restoring, task, since: now, why: None, updated: Some(now), ..v };
+    state.volume.save(v);
+    Ok(Answer::json(202, &json!({"restore": answer})))
+}

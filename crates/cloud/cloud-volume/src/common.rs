@@ -1,0 +1,164 @@
+//! Common to all files of this folder: rights over a thing, bodies, lists, links.
+
+use crate::filters::{Filtered, Selection, select};
+use cloud_state::table::{Row, Table};
+use cloud_state::volume::{Metadata, of_project};
+use cloud_state::{Ctx, Reply, list};
+use http_core::{Answer, Cut, Fault, Fields};
+use serde_json::{Map, Value, json};
+
+/// The one availability zone, with the name that compute's first zone has.
+pub const ZONE: &str = "nova";
+/// The service that has the volumes, as administrators see it: host, backend and pool.
+pub const HOST: &str = "loligo@ceph#ceph";
+/// The id of the one service; compute compares it.
+pub const SERVICE_ID: &str = "6c6f6c69-676f-4000-8000-000000000001";
+/// Items of a page.
+const PAGE_MAX: usize = 1000;
+/// Longest name, description, and value of metadata.
+pub const TEXT_MAX: usize = 255;
+
+pub fn is_admin(ctx: &Ctx<'_>) -> bool {
+    ctx.caller().has("admin")
+}
+pub fn need_admin(ctx: &Ctx<'_>, what: &str) -> Result<(), Fault> {
+    if is_admin(ctx) {
+        return Ok(());
+    }
+    Err(Fault::forbidden(format!("Policy doesn't allow {what} to be performed.")))
+}
+/// The project that the token is for.
+pub fn project(ctx: &Ctx<'_>) -> Result<String, Fault> {
+    let none = || Fault::forbidden("Volumes belong to projects; this token is for none.");
+    ctx.caller().project().map(str::to_owned).ok_or_else(none)
+}
+/// Administrators see all, others what belongs to the project of their token.
+pub fn sees(ctx: &Ctx<'_>, project: &str) -> bool {
+    is_admin(ctx) || ctx.caller().project() == Some(project)
+}
+/// The project whose things a list has. `None`: an administrator wants those of all.
+pub fn listed_project<'c>(ctx: &'c Ctx<'_>) -> Result<Option<&'c str>, Fault> {
+    let is_all = is_admin(ctx) && ctx.request.switch("all_tenants")?;
+    Ok((!is_all).then(|| ctx.caller().project().unwrap_or_default()))
+}
+/// The records of a table that a list may have.
+pub fn listable<'s, R: Row>(ctx: &Ctx<'_>, table: &'s Table<R>) -> Result<Vec<&'s R>, Fault> {
+    Ok(match listed_project(ctx)? {
+        Some(project) => table.by(&of_project(project)).collect(),
+        None => table.iter().collect(),
+    })
+}
+
+pub fn lost(what: &str, id: &str) -> Fault {
+    Fault::not_found(format!("{what} {id} could not be found."))
+}
+pub fn invalid(what: impl std::fmt::Display) -> Fault {
+    Fault::bad_request(format!("Invalid input received: {what}"))
+}
+
+/// The object under `name` in the body. It must be there.
+pub fn body(ctx: &Ctx<'_>, name: &str) -> Result<Map<String, Value>, Fault> {
+    let mut all = whole(ctx)?;
+    match all.remove(name) {
+        Some(Value::Object(o)) => Ok(o),
+        Some(_) => {
+            Err(Fault::bad_request(format!("Invalid input for field/attribute {name}: it is no object")))
+        }
+        None => Err(Fault::bad_request(format!("'{name}' is a required property"))),
+    }
+}
+/// The whole body.
+pub fn whole(ctx: &Ctx<'_>) -> Result<Map<String, Value>, Fault> {
+    let kind = ctx.request.header("content-type").unwrap_or("application/json");
+    if !kind.starts_with("application/json") {
+        return Err(Fault::new(415, "Unsupported Content-Type"));
+    }
+    Fields::whole(ctx.request).map_err(|_| Fault::bad_request("Malformed request body"))
+}
+
+/// A whole number, which some clients write as text.
+pub fn number(f: Fields<'_>, name: &str) -> Result<Option<u64>, Fault> {
+    let Some(value) = f.get(name) else { return Ok(None) };
+    let number = match value {
+        Value::String(s) if s.bytes().all(|b| b.is_ascii_digit()) => s.parse().ok(),
+        other => other.as_u64(),
+    };
+    let says = || Fault::bad_request(format!("Invalid input for field/attribute {name}. Value: {value}."));
+    number.filter(|n| (1..=i32::MAX as u64).contains(n)).ok_or_else(says).map(Some)
+}
+/// True and false, as Python's clients write them, too.
+pub fn flag(f: Fields<'_>, name: &str) -> Result<Option<bool>, Fault> {
+    let wrong = || Fault::bad_request(format!("Invalid input for field/attribute {name}: it is no boolean"));
+    match f.get(name) {
+        None => Ok(None),
+        Some(Value::Bool(b)) => Ok(Some(*b)),
+        Some(Value::String(s)) => match s.to_lowercase().as_str() {
+            "true" | "1" | "yes" | "on" => Ok(Some(true)),
+            "false" | "0" | "no" | "off" => Ok(Some(false)),
+            _ => Err(wrong()),
+        },
+        Some(_) => Err(wrong()),
+    }
+}
+/// A name or description; older clients put `display_` before it.
+pub fn words(f: Fields<'_>, name: &str) -> Result<Option<String>, Fault> {
+    let old = format!("display_{name}");
+    let text = match f.text(name, 0..=TEXT_MAX)? {
+        Some(text) => Some(text),
+        None => f.text(&old, 0..=TEXT_MAX)?,
+    };
+    Ok(text.map(|t| t.trim().to_owned()))
+}
+/// Metadata: text under names.
+pub fn metadata(f: Fields<'_>, name: &str) -> Result<Option<Metadata>, Fault> {
+    let Some(all) = f.object(name)? else { return Ok(None) };
+    checked(all.0).map(Some)
+}
+/// The same for an object that is nothing else.
+pub fn checked(all: &Map<String, Value>) -> Result<Metadata, Fault> {
+    const COUNT_MAX: usize = 128;
+    if all.len() > COUNT_MAX {
+        return Err(invalid(format!("more than {COUNT_MAX} properties")));
+    }
+    let pair = |(key, value): (&String, &Value)| {
+        let fits = |t: &str| t.chars().count() <= TEXT_MAX;
+        let value = value.as_str().filter(|v| fits(v));
+        match value {
+            Some(value) if !key.is_empty() && fits(key) => Ok((key.clone(), value.to_owned())),
+            _ => Err(invalid(format!("property {key:.50} must be text of at most {TEXT_MAX} characters"))),
+        }
+    };
+    all.iter().map(pair).collect()
+}
+
+/// Links to a thing: `things` is the part of the path.
+pub fn links(ctx: &Ctx<'_>, project: &str, things: &str, id: &str) -> Value {
+    json!([
+        {"rel": "self", "href": format!("{}/v3/{project}/{things}/{id}", ctx.root)},
+        {"rel": "bookmark", "href": format!("{}/{project}/{things}/{id}", ctx.root)},
+    ])
+}
+
+/// `{"volumes": [...]}`: filtered, sorted and in pages. `what` is in the message when the marker is unknown.
+pub fn answer_list<T: Filtered>(
+    ctx: &Ctx<'_>,
+    name: &str,
+    what: &str,
+    all: Vec<&T>,
+    show: impl Fn(&T) -> Value,
+) -> Reply {
+    let Selection { records, marker } = select(ctx, all)?;
+    let count = records.len();
+    let Some(Cut { items, more }) = list::page(ctx.request, records, marker, PAGE_MAX)? else {
+        return Err(lost(what, &ctx.request.query("marker").unwrap_or_default()).into());
+    };
+    let mut body = Map::new();
+    body.insert(name.to_owned(), items.iter().map(|t| show(t)).collect::<Vec<_>>().into());
+    if let Some(last) = items.last().filter(|_| more) {
+        body.insert(format!("{name}_links"), json!([{"rel": "next", "href": ctx.next_url(last.id())}]));
+    }
+    if ctx.is_from(45) && ctx.request.switch("with_count")? {
+        body.insert("count".into(), count.into());
+    }
+    Ok(Answer::json(200, &Value::Object(body)))
+}

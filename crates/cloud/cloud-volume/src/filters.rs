@@ -1,0 +1,255 @@
+//! The filters of Cinder's lists.
+//!
+//! `key=value` compares a column, and `key~=value` looks for a part of it. Of a repeated key the last value
+//! counts. Cinder lets members use fewer columns than administrators; here all who see a record may filter by
+//! it.
+
+use crate::common::{HOST, SERVICE_ID, ZONE, is_admin};
+use crate::literal;
+use cloud_state::list::Listed;
+use cloud_state::volume::{Attachment, Backup, Metadata, Qos, Snapshot, Transfer, Volume, VolumeType};
+use cloud_state::{Ctx, When};
+use http_core::Fault;
+use http_core::query::{Comparison, boolean};
+use std::collections::BTreeMap;
+
+/// Keys of a query that are no filters on a column.
+const NOT_FILTERS: &[&str] =
+    &["limit", "marker", "offset", "sort", "sort_key", "sort_dir", "with_count", "all_tenants", "is_public"];
+
+/// A column of a record, with the way to compare it.
+pub enum Column<T> {
+    /// Text that users chose.
+    Text(fn(&T) -> Option<&str>),
+    /// An id or a status. Its case does not count, and a list of several may be asked for.
+    Word(fn(&T) -> Option<&str>),
+    Number(fn(&T) -> u64),
+    Bool(fn(&T) -> bool),
+    Time(fn(&T) -> Option<When>),
+    Map(fn(&T) -> Metadata),
+    /// `host@backend#pool`, of which the end may be left out.
+    Host,
+}
+use Column::{Bool, Host, Map, Number, Text, Time, Word};
+
+/// A record whose lists have filters.
+pub trait Filtered: Listed + Sized + 'static {
+    /// From this microversion on a member's unknown filter is refused. Before, it is ignored.
+    const STRICT_FROM: u16 = 31;
+    /// The column that a key of the query names.
+    fn column(key: &str) -> Option<Column<Self>>;
+}
+
+type Filter<T> = Box<dyn Fn(&T) -> bool>;
+
+fn filter<T: 'static>(column: Column<T>, key: &str, text: String) -> Result<Filter<T>, Fault> {
+    let alternatives = |text: String| literal::list(&text).unwrap_or_else(|| vec![text]);
+    let filter: Filter<T> = match column {
+        Text(field) | Word(field) if key.ends_with('~') => {
+            let part = text.to_lowercase();
+            Box::new(move |t| field(t).is_some_and(|have| have.to_lowercase().contains(&part)))
+        }
+        Text(field) => Box::new(move |t| field(t) == Some(&text)),
+        Word(field) => {
+            let wanted = alternatives(text);
+            Box::new(move |t| {
+                field(t).is_some_and(|have| wanted.iter().any(|w| w.eq_ignore_ascii_case(have)))
+            })
+        }
+        Number(field) => {
+            let wanted: Vec<u64> = alternatives(text).iter().filter_map(|n| n.parse().ok()).collect();
+            Box::new(move |t| wanted.contains(&field(t)))
+        }
+        Bool(field) => {
+            let wanted = boolean(key, &text)?;
+            Box::new(move |t| field(t) == wanted)
+        }
+        Time(field) => {
+            let bounds =
+                text.split(',').map(|b| Comparison::with_time(key, b)).collect::<Result<Vec<_>, _>>()?;
+            let holds =
+                move |have: When| bounds.iter().all(|(operator, at)| operator.holds(have, When::from(*at)));
+            Box::new(move |t| field(t).is_some_and(&holds))
+        }
+        // As in Cinder, a value that is no dict matches nothing.
+        Map(field) => {
+            let wanted = literal::dict(&text);
+            Box::new(move |t| {
+                let have = field(t);
+                wanted.as_ref().is_some_and(|pairs| pairs.iter().all(|(k, v)| have.get(k) == Some(v)))
+            })
+        }
+        Host => {
+            let matches =
+                HOST.strip_prefix(&text).is_some_and(|rest| rest.is_empty() || rest.starts_with(['@', '#']));
+            Box::new(move |_| matches)
+        }
+    };
+    Ok(filter)
+}
+
+/// The records that pass the filters, and the one that the marker names, which need not pass.
+pub struct Selection<'s, T> {
+    pub records: Vec<&'s T>,
+    pub marker: Option<&'s T>,
+}
+
+/// Applies a request's filters to the records that its caller may list.
+pub fn select<'s, T: Filtered>(ctx: &Ctx<'_>, mut records: Vec<&'s T>) -> Result<Selection<'s, T>, Fault> {
+    let marker = ctx.request.query("marker").and_then(|id| records.iter().copied().find(|r| r.id() == id));
+    let pairs = ctx.request.queries().filter(|(key, _)| !NOT_FILTERS.contains(&key.as_str()));
+    for (key, text) in pairs.collect::<BTreeMap<_, _>>() {
+        match T::column(key.strip_suffix('~').unwrap_or(&key)) {
+            Some(column) => {
+                let matches = filter(column, &key, text)?;
+                records.retain(|r| matches(r));
+            }
+            // Cinder hands an administrator's filters to its database, where an unknown one matches nothing.
+            None if is_admin(ctx) => records.clear(),
+            None if ctx.is_from(T::STRICT_FROM) => {
+                return Err(Fault::bad_request(format!(
+                    "Invalid filters {key:.100} are found in query options."
+                )));
+            }
+            None => {}
+        }
+    }
+    Ok(Selection { records, marker })
+}
+
+impl Filtered for Volume {
+    fn column(key: &str) -> Option<Column<Volume>> {
+        let column: Column<Volume> = match key {
+            "id" => Word(|v| Some(&v.id)),
+            "name" | "display_name" => Text(|v| v.name.as_deref()),
+            "description" | "display_description" => Text(|v| v.description.as_deref()),
+            "status" => Word(|v| Some(v.status.word())),
+            "project_id" => Word(|v| Some(&v.project)),
+            "user_id" => Word(|v| Some(&v.user)),
+            "volume_type_id" => Word(|v| Some(&v.kind)),
+            "snapshot_id" => Word(|v| v.snapshot.as_deref()),
+            "source_volid" => Word(|v| v.source.as_deref()),
+            "availability_zone" => Word(|_| Some(ZONE)),
+            "service_uuid" => Word(|_| Some(SERVICE_ID)),
+            "group_id" | "consistencygroup_id" | "migration_status" | "replication_status" => Word(|_| None),
+            "host" => Host,
+            "size" => Number(|v| v.size),
+            "bootable" => Bool(|v| v.bootable),
+            "multiattach" => Bool(|v| v.multiattach),
+            "consumes_quota" | "use_quota" => Bool(|_| true),
+            "created_at" => Time(|v| Some(v.created)),
+            "updated_at" => Time(|v| v.updated),
+            "metadata" => Map(|v| v.metadata.clone().into_iter().chain(v.own_metadata.clone()).collect()),
+            "glance_metadata" => Map(|v| v.image_metadata.clone()),
+            _ => return None,
+        };
+        Some(column)
+    }
+}
+
+impl Filtered for Snapshot {
+    fn column(key: &str) -> Option<Column<Snapshot>> {
+        let column: Column<Snapshot> = match key {
+            "id" => Word(|s| Some(&s.id)),
+            "name" | "display_name" => Text(|s| s.name.as_deref()),
+            "description" | "display_description" => Text(|s| s.description.as_deref()),
+            "status" => Word(|s| Some(s.status.word())),
+            "project_id" => Word(|s| Some(&s.project)),
+            "user_id" => Word(|s| Some(&s.user)),
+            "volume_id" => Word(|s| Some(&s.volume)),
+            "volume_type_id" => Word(|s| Some(&s.kind)),
+            "availability_zone" => Word(|_| Some(ZONE)),
+            "group_snapshot_id" | "cgsnapshot_id" => Word(|_| None),
+            "host" => Host,
+            "size" | "volume_size" => Number(|s| s.size),
+            "consumes_quota" | "use_quota" => Bool(|_| true),
+            "created_at" => Time(|s| Some(s.created)),
+            "updated_at" => Time(|s| s.updated),
+            "metadata" => Map(|s| s.metadata.clone()),
+            _ => return None,
+        };
+        Some(column)
+    }
+}
+
+impl Filtered for Backup {
+    fn column(key: &str) -> Option<Column<Backup>> {
+        let column: Column<Backup> = match key {
+            "id" => Word(|b| Some(&b.id)),
+            "name" | "display_name" => Text(|b| b.name.as_deref()),
+            "description" | "display_description" => Text(|b| b.description.as_deref()),
+            "status" => Word(|b| Some(b.status.word())),
+            "project_id" => Word(|b| Some(&b.project)),
+            "user_id" => Word(|b| Some(&b.user)),
+            "volume_id" => Word(|b| Some(&b.volume)),
+            "snapshot_id" => Word(|b| b.snapshot.as_deref()),
+            "parent_id" => Word(|b| b.parent.as_deref()),
+            "availability_zone" => Word(|_| Some(ZONE)),
+            "size" => Number(|b| b.size),
+            "created_at" => Time(|b| Some(b.created)),
+            "updated_at" => Time(|b| b.updated),
+            "metadata" => Map(|b| b.metadata.clone()),
+            _ => return None,
+        };
+        Some(column)
+    }
+}
+
+impl Filtered for Attachment {
+    fn column(key: &str) -> Option<Column<Attachment>> {
+        let column: Column<Attachment> = match key {
+            "id" => Word(|a| Some(&a.id)),
+            "status" | "attach_status" => Word(|a| Some(a.status.word())),
+            "project_id" => Word(|a| Some(&a.project)),
+            "volume_id" => Word(|a| Some(&a.volume)),
+            "instance_id" | "instance_uuid" => Word(|a| a.server.as_deref()),
+            "attach_mode" => Word(|a| a.mode.as_deref()),
+            "attached_host" => Text(|a| a.host.as_deref()),
+            "mountpoint" => Text(|a| a.device.as_deref()),
+            _ => return None,
+        };
+        Some(column)
+    }
+}
+
+impl Filtered for Transfer {
+    // Cinder refuses no filter here.
+    const STRICT_FROM: u16 = u16::MAX;
+    fn column(key: &str) -> Option<Column<Transfer>> {
+        let column: Column<Transfer> = match key {
+            "id" => Word(|t| Some(&t.id)),
+            "name" | "display_name" => Text(|t| t.name.as_deref()),
+            "project_id" | "source_project_id" => Word(|t| Some(&t.from)),
+            "volume_id" => Word(|t| Some(&t.volume)),
+            "no_snapshots" => Bool(|t| t.no_snapshots),
+            _ => return None,
+        };
+        Some(column)
+    }
+}
+
+impl Filtered for VolumeType {
+    const STRICT_FROM: u16 = 52;
+    fn column(key: &str) -> Option<Column<VolumeType>> {
+        let column: Column<VolumeType> = match key {
+            "id" => Word(|t| Some(&t.id)),
+            "name" => Text(|t| Some(&t.name)),
+            "description" => Text(|t| t.description.as_deref()),
+            "extra_specs" => Map(|t| t.specs.clone()),
+            _ => return None,
+        };
+        Some(column)
+    }
+}
+
+impl Filtered for Qos {
+    fn column(key: &str) -> Option<Column<Qos>> {
+        let column: Column<Qos> = match key {
+            "id" => Word(|q| Some(&q.id)),
+            "name" => Text(|q| Some(&q.name)),
+            "consumer" => Word(|q| Some(&q.consumer)),
+            _ => return None,
+        };
+        Some(column)
+    }
+}

@@ -1,0 +1,24 @@
+//! Volumes, snapshots and backups by their ids, if the caller may see them.
+
+use crate::common::{lost, sees};
+use cloud_state::volume::{Backup, Snapshot, Volume};
+use cloud_state::{Ctx, State};
+use http_core::Fault;
+
+/// A volume that the caller may see.
+pub fn volume<'s>(ctx: &Ctx<'_>, state: &'s State, id: &str) -> Result<&'s Volume, Fault> {
+    let volume = state.volume.volumes.get(id).filter(|v| sees(ctx, &v.project));
+    volume.ok_or_else(|| lost("Volume", id))
+}
+
+/// A snapshot that the caller may see.
+pub fn snapshot<'s>(ctx: &Ctx<'_>, state: &'s State, id: &str) -> Result<&'s Snapshot, Fault> {
+    let snapshot = state.volume.snapshots.get(id).filter(|s| sees(ctx, &s.project));
+    snapshot.ok_or_else(|| lost("Snapshot", id))
+}
+
+/// A backup that the caller may see.
+pub fn backup<'s>(ctx: &Ctx<'_>, state: &'s State, id: &str) -> Result<&'s Backup, Fault> {
+    let backup = state.volume.backups.get(id).filter(|b| sees(ctx, &b.project));
+    backup.ok_or_else(|| lost("Backup", id))
+}

@@ -1,0 +1,71 @@
+//! Volumes: disks that outlive servers, with their snapshots and backups (Cinder's API v3).
+//!
+//! Ring 2. Its records are in [`cloud_state::volume`].
+//! - `routes`: paths with their rules. `policy`: the rules.
+//! - `volumes`, `actions`, `snapshots`, `backups`, `attachments`, `transfers`, `kinds` (types), `qos`,
+//!   `quotas`: a file for each kind of thing. `metadata` is common to volumes and snapshots; `cloud` tells of
+//!   the service itself.
+//! - `find`: things by their ids.
+//! - `filters` (with `literal`): what lists are filtered by. `messages`: those for users.
+//! - `work`: the orders of the records, and their ends ([`cloud_state::jobs`]).
+//! - `sharing`: the RBD features of volumes that several servers may have.
+//! - `servers`: what the compute service does with volumes, in its own changes.
+//!
+//! In Ceph everything has the names and shapes that Cinder gives: `volumes/volume-<id>`, its snapshots
+//! `snapshot-<id>`, `backups/volume-<id>.backup.<id>`.
+//!
+//! Not here yet: groups, encrypted types, volumes that were made elsewhere (`os-volume-manage`), migration.
+
+mod actions;
+mod attachments;
+mod backups;
+mod cloud;
+mod common;
+mod filters;
+mod find;
+mod kinds;
+mod literal;
+mod messages;
+mod metadata;
+mod policy;
+mod qos;
+mod quotas;
+mod routes;
+mod servers;
+mod sharing;
+mod snapshots;
+mod transfers;
+mod volumes;
+mod work;
+
+pub use cloud_state::volume::Origin;
+pub use cloud_state::volume::{Order, Saved};
+pub use kinds::begin;
+pub use servers::{
+    Access, Disk, Readiness, access, attached, begin_detaching, connect, connection_of, create_for, detach,
+    of_server, readiness, reserve, set_device,
+};
+pub use volumes::Wanted;
+
+use cloud_state::Service;
+use http_core::{Form, Microversion, Microversions};
+
+/// The names in the catalogue and in the paths, with all parts.
+pub const SERVICE: Service = Service {
+    kind: "volumev3",
+    name: "cinderv3",
+    endpoint: "/v3/$(project_id)s",
+    prefix: "/volume",
+    port: 8776,
+    form: Form::Keyed,
+    microversions: Some(Microversions {
+        service: "volume",
+        old_header: None,
+        min: Microversion(3, 0),
+        max: Microversion(3, 70),
+    }),
+    routes: routes::ROUTES,
+    rules: policy::RULES,
+    jobs: work::jobs,
+    finished: work::finished,
+};

@@ -1,0 +1,110 @@
+//! Messages for users: why a volume, snapshot or backup does not go on, or has failed.
+
+use crate::common::{answer_list, links, lost, sees};
+use crate::filters::{Column, Filtered};
+use cloud_state::list::{Key, Listed};
+use cloud_state::volume::{Backup, Snapshot, Volume};
+use cloud_state::{Ctx, Reply, State, When};
+use http_core::Answer;
+use serde_json::{Value, json};
+use std::time::Duration;
+
+const KEPT: Duration = Duration::from_secs(30 * 86_400);
+
+/// The reason that a record holds. It has the record's id: there is one for each.
+struct Message {
+    id: String,
+    project: String,
+    resource_type: &'static str,
+    event: String,
+    text: String,
+    created: When,
+}
+
+impl Message {
+    fn json(&self, ctx: &Ctx<'_>) -> Value {
+        json!({
+            "id": self.id, "event_id": self.event, "user_message": self.text, "message_level": "ERROR",
+            "created_at": self.created.micros(), "guaranteed_until": When::from(ctx.now + KEPT).micros(),
+            "request_id": null, "links": links(ctx, &self.project, "messages", &self.id),
+            "resource_type": self.resource_type, "resource_uuid": self.id,
+        })
+    }
+}
+
+impl Listed for Message {
+    const SORT_KEYS: &'static [&'static str] =
+        &["id", "resource_uuid", "resource_type", "event_id", "created_at"];
+    fn id(&self) -> &str {
+        &self.id
+    }
+    fn sort_key(&self, name: &str) -> Key {
+        match name {
+            "resource_type" => self.resource_type.into(),
+            "event_id" => self.event.as_str().into(),
+            "created_at" => self.created.as_micros().into(),
+            _ => self.id.as_str().into(),
+        }
+    }
+}
+
+impl Filtered for Message {
+    fn column(key: &str) -> Option<Column<Message>> {
+        let column: Column<Message> = match key {
+            "id" | "resource_uuid" => Column::Word(|m| Some(&m.id)),
+            "project_id" => Column::Word(|m| Some(&m.project)),
+            "resource_type" => Column::Word(|m| Some(m.resource_type)),
+            "event_id" => Column::Word(|m| Some(&m.event)),
+            "message_level" => Column::Word(|_| Some("ERROR")),
+            "request_id" => Column::Word(|_| None),
+            _ => return None,
+        };
+        Some(column)
+    }
+}
+
+/// The messages that the caller may see.
+fn visible(ctx: &Ctx<'_>, state: &State) -> Vec<Message> {
+    let all = &state.volume;
+    // With the number that Cinder gives to the action.
+    let volumes = all.volumes.by("why").map(|v| ("VOLUME", "001", &v.id, &v.project, v.since, &v.why));
+    let snapshots =
+        all.snapshots.by("why").map(|s| ("VOLUME_SNAPSHOT", "009", &s.id, &s.project, s.since, &s.why));
+    let backups = all.backups.by("why").map(|b| ("VOLUME_BACKUP", "013", &b.id, &b.project, b.since, &b.why));
+    let messages =
+        volumes.chain(snapshots).chain(backups).map(|(resource_type, action, id, project, created, why)| {
+            Message {
+                id: id.clone(),
+                project: project.clone(),
+                resource_type,
+                event: format!("VOLUME_{resource_type}_{action}_001"),
+                text: why.clone().unwrap_or_default(),
+                created,
+            }
+        });
+    messages.filter(|m| sees(ctx, &m.project)).collect()
+}
+
+/// `GET /v3/{project_id}/messages`.
+pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
+    answer_list(ctx, "messages", "Message", visible(ctx, state).iter().collect(), |m| m.json(ctx))
+}
+/// `GET /v3/{project_id}/messages/{message_id}`.
+pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
+    let id = ctx.param("message_id");
+    let found = visible(ctx, state).into_iter().find(|m| m.id == id).ok_or_else(|| lost("Message", id))?;
+    Ok(Answer::json(200, &json!({"message": found.json(ctx)})))
+}
+/// `DELETE /v3/{project_id}/messages/{message_id}`: the thing forgets the reason.
+pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    show(ctx, state)?;
+    let (id, all) = (ctx.param("message_id"), &mut state.volume);
+    if let Some(v) = all.volumes.get(id).cloned() {
+        all.save(Volume { why: None, ..v });
+    } else if let Some(s) = all.snapshots.get(id).cloned() {
+        all.save(Snapshot { why: None, ..s });
+    } else if let Some(b) = all.backups.get(id).cloned() {
+        all.save(Backup { why: None, ..b });
+    }
+    Ok(Answer::empty(204))
+}

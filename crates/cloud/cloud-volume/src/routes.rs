@@ -1,0 +1,171 @@
+//! The paths of volumes, each with its rule and its handler.
+
+use crate::{
+    actions, attachments, backups, cloud, kinds, messages, metadata, qos, quotas, snapshots, transfers,
+    volumes,
+};
+use cloud_state::rights::Target;
+use cloud_state::service::May::{self, Everybody, Rule};
+use cloud_state::service::{Entry, change, read};
+use cloud_state::{Ctx, Reply, State};
+use http_core::Method::{self, Delete, Get, Post, Put};
+use http_core::Route;
+
+/// The project that the path names.
+fn named(ctx: &Ctx<'_>, _: &State) -> Target {
+    Target { project: Some(ctx.param("project_id").to_owned()), ..Target::default() }
+}
+fn none(_: &Ctx<'_>, _: &State) -> Target {
+    Target::default()
+}
+const OWN: May = Rule("project", named);
+
+const fn get(path: &'static str, run: fn(&Ctx<'_>, &State) -> Reply) -> Route<Entry> {
+    read(path, OWN, run)
+}
+const fn set(method: Method, path: &'static str, run: fn(&Ctx<'_>, &mut State) -> Reply) -> Route<Entry> {
+    change(method, path, OWN, run)
+}
+
+/// See the module's documentation. The first that fits is taken.
+pub const ROUTES: &[Route<Entry>] = &[
+    read("/", Everybody, cloud::versions),
+    read("/v3", Rule("get_version", none), cloud::version),
+    // Volumes.
+    get("/v3/{project_id}/volumes", volumes::list),
+    set(Post, "/v3/{project_id}/volumes", volumes::create),
+    get("/v3/{project_id}/volumes/detail", volumes::details),
+    get("/v3/{project_id}/volumes/summary", volumes::summary),
+    get("/v3/{project_id}/volumes/{volume_id}", volumes::show),
+    set(Put, "/v3/{project_id}/volumes/{volume_id}", volumes::update),
+    set(Delete, "/v3/{project_id}/volumes/{volume_id}", volumes::delete),
+    set(Post, "/v3/{project_id}/volumes/{volume_id}/action", actions::action),
+    get("/v3/{project_id}/volumes/{volume_id}/metadata", metadata::list),
+    set(Post, "/v3/{project_id}/volumes/{volume_id}/metadata", metadata::add),
+    set(Put, "/v3/{project_id}/volumes/{volume_id}/metadata", metadata::set),
+    get("/v3/{project_id}/volumes/{volume_id}/metadata/{key}", metadata::show),
+    set(Put, "/v3/{project_id}/volumes/{volume_id}/metadata/{key}", metadata::set_one),
+    set(Delete, "/v3/{project_id}/volumes/{volume_id}/metadata/{key}", metadata::remove),
+    // Attachments.
+    get("/v3/{project_id}/attachments", attachments::list),
+    set(Post, "/v3/{project_id}/attachments", attachments::create),
+    get("/v3/{project_id}/attachments/detail", attachments::details),
+    get("/v3/{project_id}/attachments/{attachment_id}", attachments::show),
+    set(Put, "/v3/{project_id}/attachments/{attachment_id}", attachments::update),
+    set(Delete, "/v3/{project_id}/attachments/{attachment_id}", attachments::delete),
+    set(Post, "/v3/{project_id}/attachments/{attachment_id}/action", attachments::action),
+    // Snapshots.
+    get("/v3/{project_id}/snapshots", snapshots::list),
+    set(Post, "/v3/{project_id}/snapshots", snapshots::create),
+    get("/v3/{project_id}/snapshots/detail", snapshots::details),
+    get("/v3/{project_id}/snapshots/{snapshot_id}", snapshots::show),
+    set(Put, "/v3/{project_id}/snapshots/{snapshot_id}", snapshots::update),
+    set(Delete, "/v3/{project_id}/snapshots/{snapshot_id}", snapshots::delete),
+    set(Post, "/v3/{project_id}/snapshots/{snapshot_id}/action", snapshots::action),
+    get("/v3/{project_id}/snapshots/{snapshot_id}/metadata", metadata::list),
+    set(Post, "/v3/{project_id}/snapshots/{snapshot_id}/metadata", metadata::add),
+    set(Put, "/v3/{project_id}/snapshots/{snapshot_id}/metadata", metadata::set),
+    get("/v3/{project_id}/snapshots/{snapshot_id}/metadata/{key}", metadata::show),
+    set(Put, "/v3/{project_id}/snapshots/{snapshot_id}/metadata/{key}", metadata::set_one),
+    set(Delete, "/v3/{project_id}/snapshots/{snapshot_id}/metadata/{key}", metadata::remove),
+    // Backups.
+    get("/v3/{project_id}/backups", backups::list),
+    set(Post, "/v3/{project_id}/backups", backups::create),
+    get("/v3/{project_id}/backups/detail", backups::details),
+    set(Post, "/v3/{project_id}/backups/import_record", cloud::absent_change),
+    get("/v3/{project_id}/backups/{backup_id}", backups::show),
+    set(Put, "/v3/{project_id}/backups/{backup_id}", backups::update),
+    set(Delete, "/v3/{project_id}/backups/{backup_id}", backups::delete),
+    set(Post, "/v3/{project_id}/backups/{backup_id}/restore", backups::restore),
+    set(Post, "/v3/{project_id}/backups/{backup_id}/action", backups::action),
+    get("/v3/{project_id}/backups/{backup_id}/export_record", cloud::absent),
+    // To another project. (Newer clients use the second name.)
+    get("/v3/{project_id}/os-volume-transfer", transfers::list),
+    set(Post, "/v3/{project_id}/os-volume-transfer", transfers::create),
+    get("/v3/{project_id}/os-volume-transfer/detail", transfers::details),
+    get("/v3/{project_id}/os-volume-transfer/{transfer_id}", transfers::show),
+    set(Delete, "/v3/{project_id}/os-volume-transfer/{transfer_id}", transfers::delete),
+    set(Post, "/v3/{project_id}/os-volume-transfer/{transfer_id}/accept", transfers::accept),
+    get("/v3/{project_id}/volume-transfers", transfers::list),
+    set(Post, "/v3/{project_id}/volume-transfers", transfers::create),
+    get("/v3/{project_id}/volume-transfers/detail", transfers::details),
+    get("/v3/{project_id}/volume-transfers/{transfer_id}", transfers::show),
+    set(Delete, "/v3/{project_id}/volume-transfers/{transfer_id}", transfers::delete),
+    set(Post, "/v3/{project_id}/volume-transfers/{transfer_id}/accept", transfers::accept),
+    // Types.
+    get("/v3/{project_id}/types", kinds::list),
+    set(Post, "/v3/{project_id}/types", kinds::create),
+    get("/v3/{project_id}/types/{type_id}", kinds::show),
+    set(Put, "/v3/{project_id}/types/{type_id}", kinds::update),
+    set(Delete, "/v3/{project_id}/types/{type_id}", kinds::delete),
+    set(Post, "/v3/{project_id}/types/{type_id}/action", kinds::action),
+    get("/v3/{project_id}/types/{type_id}/os-volume-type-access", kinds::access),
+    get("/v3/{project_id}/types/{type_id}/extra_specs", kinds::specs),
+    set(Post, "/v3/{project_id}/types/{type_id}/extra_specs", kinds::add_specs),
+    get("/v3/{project_id}/types/{type_id}/extra_specs/{key}", kinds::spec),
+    set(Put, "/v3/{project_id}/types/{type_id}/extra_specs/{key}", kinds::set_spec),
+    set(Delete, "/v3/{project_id}/types/{type_id}/extra_specs/{key}", kinds::remove_spec),
+    get("/v3/{project_id}/types/{type_id}/encryption", kinds::encryption),
+    set(Post, "/v3/{project_id}/types/{type_id}/encryption", cloud::absent_change),
+    // Limits of speed. (Three of these change something by `GET`.)
+    get("/v3/{project_id}/qos-specs", qos::list),
+    set(Post, "/v3/{project_id}/qos-specs", qos::create),
+    get("/v3/{project_id}/qos-specs/{qos_id}", qos::show),
+    set(Put, "/v3/{project_id}/qos-specs/{qos_id}", qos::update),
+    set(Delete, "/v3/{project_id}/qos-specs/{qos_id}", qos::delete),
+    set(Put, "/v3/{project_id}/qos-specs/{qos_id}/delete_keys", qos::delete_keys),
+    get("/v3/{project_id}/qos-specs/{qos_id}/associations", qos::associations),
+    set(Get, "/v3/{project_id}/qos-specs/{qos_id}/associate", qos::associate),
+    set(Get, "/v3/{project_id}/qos-specs/{qos_id}/disassociate", qos::disassociate),
+    set(Get, "/v3/{project_id}/qos-specs/{qos_id}/disassociate_all", qos::disassociate_all),
+    // Limits of use.
+    get("/v3/{project_id}/limits", quotas::absolute),
+    get("/v3/{project_id}/os-quota-sets/{target_id}", quotas::show),
+    set(Put, "/v3/{project_id}/os-quota-sets/{target_id}", quotas::update),
+    set(Delete, "/v3/{project_id}/os-quota-sets/{target_id}", quotas::reset),
+    get("/v3/{project_id}/os-quota-sets/{target_id}/defaults", quotas::defaults),
+    get("/v3/{project_id}/os-quota-class-sets/{target_id}", quotas::show_class),
+    set(Put, "/v3/{project_id}/os-quota-class-sets/{target_id}", quotas::update_class),
+    // The service itself.
+    get("/v3/{project_id}/os-availability-zone", cloud::zones),
+    get("/v3/{project_id}/extensions", cloud::extensions),
+    get("/v3/{project_id}/resource_filters", cloud::filters),
+    get("/v3/{project_id}/os-services", cloud::services),
+    set(Put, "/v3/{project_id}/os-services/{what}", cloud::change_service),
+    get("/v3/{project_id}/scheduler-stats/get_pools", cloud::pools),
+    get("/v3/{project_id}/messages", messages::list),
+    get("/v3/{project_id}/messages/{message_id}", messages::show),
+    set(Delete, "/v3/{project_id}/messages/{message_id}", messages::delete),
+    // Not here yet: whoever asks is told so.
+    get("/v3/{project_id}/os-hosts", cloud::absent),
+    get("/v3/{project_id}/capabilities/{host}", cloud::absent),
+    get("/v3/{project_id}/groups/detail", cloud::absent),
+    set(Post, "/v3/{project_id}/groups", cloud::absent_change),
+    get("/v3/{project_id}/group_types", cloud::absent),
+    set(Post, "/v3/{project_id}/group_types", cloud::absent_change),
+    get("/v3/{project_id}/group_snapshots", cloud::absent),
+    set(Post, "/v3/{project_id}/os-volume-manage", cloud::absent_change),
+    set(Post, "/v3/{project_id}/os-snapshot-manage", cloud::absent_change),
+    get("/v3/{project_id}/manageable_volumes/detail", cloud::absent),
+];
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use cloud_state::service::Run;
+
+    /// A path with a project in it is for those who may act for that project.
+    #[test]
+    fn every_path_of_a_project_has_its_rule() {
+        for r in ROUTES {
+            let is_right = match r.entry.may {
+                Rule("project", _) => r.path.starts_with("/v3/{project_id}/"),
+                Rule(name, _) => (name, r.path) == ("get_version", "/v3"),
+                Everybody => r.path == "/",
+            };
+            assert!(is_right, "{}", r.path);
+            let changes = matches!(r.entry.run, Run::Change(_));
+            assert!(changes || r.method == Get, "{}", r.path);
+        }
+    }
+}

@@ -1,0 +1,38 @@
+//! Keeps the RBD features of volumes in step with `multiattach`: after a retype or a restore, and for volumes
+//! from before format level 2. Writers of a shared volume would take an exclusive lock from each other.
+
+use cloud_state::State;
+use cloud_state::volume::{MULTIATTACH, Order, Sharing, Status, Tables, Volume};
+use levels::CloudLevel;
+
+/// The volumes whose features are not known to be right, each with its order.
+pub fn orders(state: &State) -> impl Iterator<Item = (&str, Order)> {
+    let all = &state.volume;
+    let to_share =
+        all.volumes.by(MULTIATTACH).filter(|v| all.sharing.get(&v.id).is_none_or(|s| !s.is_applied));
+    let to_lock = all.sharing.iter().filter_map(|s| all.volumes.get(&s.volume)).filter(|v| !v.multiattach);
+    // A volume has one order at a time, and one in error may have no image.
+    let is_ready = |v: &&Volume| {
+        state.level() >= CloudLevel::V2
+            && v.task.is_none()
+            && !matches!(v.status, Status::Error | Status::ErrorRestoring)
+    };
+    let ready = to_share.chain(to_lock).filter(is_ready);
+    ready.map(|v| (v.id.as_str(), Order::Share { volume: v.id.clone(), shared: v.multiattach }))
+}
+
+/// A volume's `multiattach` changes. An order that is broken off by that leaves its features in any state.
+pub fn changed(state: &mut State, volume: &str) {
+    if state.level() >= CloudLevel::V2 {
+        state.volume.sharing.put(Sharing { volume: volume.to_owned(), is_applied: false });
+    }
+}
+
+/// Such an order has succeeded.
+pub fn finished(all: &mut Tables, volume: &str, shared: bool) {
+    if shared && all.volumes.get(volume).is_some() {
+        all.sharing.put(Sharing { volume: volume.to_owned(), is_applied: true });
+    } else {
+        all.sharing.remove(volume);
+    }
+}

@@ -1,0 +1,150 @@
+//! Snapshots of volumes.
+
+use crate::common::{answer_list, body, flag, listable, metadata, need_admin, whole, words};
+use crate::find;
+use crate::quotas::check;
+use cloud_state::volume::{CopyStatus, Snapshot, Status};
+use cloud_state::{Ctx, Reply, State};
+use http_core::{Answer, Fault, Fields};
+use serde_json::{Value, json};
+
+fn json(ctx: &Ctx<'_>, s: &Snapshot) -> Value {
+    let mut body = json!({
+        "id": s.id, "created_at": s.created.micros(), "updated_at": s.updated.map(|t| t.micros()),
+        "name": s.name, "description": s.description, "volume_id": s.volume, "status": s.status, "size": s.size,
+        "metadata": s.metadata,
+    });
+    if ctx.is_from(14) {
+        body["group_snapshot_id"] = Value::Null;
+    }
+    if ctx.is_from(41) {
+        body["user_id"] = s.user.as_str().into();
+    }
+    if ctx.is_from(65) {
+        body["consumes_quota"] = true.into();
+    }
+    body
+}
+fn full_json(ctx: &Ctx<'_>, s: &Snapshot) -> Value {
+    let mut body = json(ctx, s);
+    body["os-extended-snapshot-attributes:project_id"] = s.project.as_str().into();
+    body["os-extended-snapshot-attributes:progress"] = s.progress.as_str().into();
+    body
+}
+
+/// `GET /v3/{project_id}/snapshots`.
+pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
+    answer_list(ctx, "snapshots", "Snapshot", listable(ctx, &state.volume.snapshots)?, |s| json(ctx, s))
+}
+/// `GET /v3/{project_id}/snapshots/detail`.
+pub fn details(ctx: &Ctx<'_>, state: &State) -> Reply {
+    answer_list(ctx, "snapshots", "Snapshot", listable(ctx, &state.volume.snapshots)?, |s| full_json(ctx, s))
+}
+/// `GET /v3/{project_id}/snapshots/{snapshot_id}`.
+pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
+    let snapshot = find::snapshot(ctx, state, ctx.param("snapshot_id"))?;
+    Ok(Answer::json(200, &json!({"snapshot": full_json(ctx, snapshot)})))
+}
+
+/// `POST /v3/{project_id}/snapshots`.
+pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let body = body(ctx, "snapshot")?;
+    let f = Fields(&body);
+    let v = find::volume(ctx, state, f.text("volume_id", 0..=255)?.unwrap_or("None"))?.clone();
+    // (From 3.66 on nobody has to say that he means it.)
+    let force = flag(f, "force")?.unwrap_or(false) || ctx.is_from(66);
+    if v.status != Status::Available && !(force && v.status == Status::InUse) {
+        let says = format!(
+            "Invalid volume: Volume {} status must be available, but current status is: {}.",
+            v.id,
+            v.status.word()
+        );
+        return Err(Fault::bad_request(says).into());
+    }
+    check(state, &v.project, &v.kind, &[("snapshots", 1), ("gigabytes", v.size)])?;
+    let now = ctx.now.into();
+    let snapshot = Snapshot {
+        id: ctx.new_uuid(),
+        volume: v.id,
+        project: v.project,
+        user: ctx.caller().token.user.clone(),
+        name: words(f, "name")?,
+        description: words(f, "description")?,
+        size: v.size,
+        kind: v.kind,
+        status: CopyStatus::Creating,
+        since: now,
+        why: None,
+        is_busy: true,
+        metadata: metadata(f, "metadata")?.unwrap_or_default(),
+        progress: "0%".into(),
+        created: now,
+        updated: None,
+    };
+    let answer = Answer::json(202, &json!({"snapshot": json(ctx, &snapshot)}));
+    state.volume.save(snapshot);
+    Ok(answer)
+}
+
+/// `PUT /v3/{project_id}/snapshots/{snapshot_id}`.
+pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let mut s = find::snapshot(ctx, state, ctx.param("snapshot_id"))?.clone();
+    let body = body(ctx, "snapshot")?;
+    let f = Fields(&body);
+    if body.is_empty() {
+        return Err(Fault::bad_request("Invalid input for field/attribute snapshot: it is empty").into());
+    }
+    s.name = words(f, "name")?.or(s.name);
+    s.description = words(f, "description")?.or(s.description);
+    s.updated = Some(ctx.now.into());
+    let answer = Answer::json(200, &json!({"snapshot": json(ctx, &s)}));
+    state.volume.save(s);
+    Ok(answer)
+}
+
+fn begin_delete(ctx: &Ctx<'_>, state: &mut State, s: Snapshot, force: bool) -> Result<(), Fault> {
+    if s.status == CopyStatus::Deleting && s.is_busy {
+        return Ok(());
+    }
+    let may = matches!(s.status, CopyStatus::Available | CopyStatus::Error | CopyStatus::ErrorDeleting);
+    if !may && !force {
+        let says = "Invalid snapshot: Snapshot status must be available or error or error_deleting and must not be part of a group.";
+        return Err(Fault::bad_request(says));
+    }
+    let now = ctx.now.into();
+    let status = CopyStatus::Deleting;
+    state.volume.save(Snapshot { status, is_busy: true, since: now, why: None, updated: Some(now), ..s });
+    Ok(())
+}
+/// `DELETE /v3/{project_id}/snapshots/{snapshot_id}`. Volumes that were made of it stay whole.
+pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let snapshot = find::snapshot(ctx, state, ctx.param("snapshot_id"))?.clone();
+    begin_delete(ctx, state, snapshot, false)?;
+    Ok(Answer::empty(202))
+}
+
+/// `POST /v3/{project_id}/snapshots/{snapshot_id}/action`.
+pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let mut s = find::snapshot(ctx, state, ctx.param("snapshot_id"))?.clone();
+    let all = whole(ctx)?;
+    let f = Fields(&all);
+    if all.contains_key("os-force_delete") {
+        need_admin(ctx, "volume_extension:snapshot_admin_actions:force_delete")?;
+        begin_delete(ctx, state, s, true)?;
+        return Ok(Answer::empty(202));
+    }
+    let (reset, told) = (f.object("os-reset_status")?, f.object("os-update_snapshot_status")?);
+    let Some(to) = reset.or(told) else {
+        return Err(Fault::absent("this action of snapshots").into());
+    };
+    need_admin(ctx, "volume_extension:snapshot_admin_actions:reset_status")?;
+    let status = CopyStatus::parse(to.need_text("status", 1..=255)?);
+    s.status = status.ok_or_else(|| Fault::bad_request("Must specify a valid status"))?;
+    if let Some(progress) = to.text("progress", 1..=10)? {
+        progress.clone_into(&mut s.progress);
+    }
+    // (The administrator's word ends what was being done.)
+    (s.is_busy, s.updated) = (false, Some(ctx.now.into()));
+    state.volume.save(s);
+    Ok(Answer::empty(202))
+}

@@ -1,0 +1,131 @@
+//! Transfers: a volume goes to another project. Whoever has the key takes it.
+
+use crate::common::{answer_list, body, flag, links, listed_project, lost, project, words};
+use crate::find;
+use crate::quotas::check;
+use cloud_state::volume::{Snapshot, Status, Transfer, Volume, of_volume};
+use cloud_state::{Ctx, Reply, State};
+use http_core::{Answer, Fault, Fields};
+use serde_json::{Map, Value, json};
+use subtle::ConstantTimeEq;
+
+/// Characters of a key.
+const KEY_LEN: usize = 16;
+
+fn short_json(ctx: &Ctx<'_>, t: &Transfer) -> Map<String, Value> {
+    let project = ctx.caller().project().unwrap_or_default();
+    let body = json!({
+        "id": t.id, "volume_id": t.volume, "name": t.name, "links": links(ctx, project, "os-volume-transfer", &t.id),
+    });
+    body.as_object().cloned().unwrap_or_default()
+}
+fn json(ctx: &Ctx<'_>, t: &Transfer) -> Value {
+    let mut body = short_json(ctx, t);
+    body.insert("created_at".into(), t.created.micros().into());
+    if ctx.is_from(55) {
+        body.insert("no_snapshots".into(), t.no_snapshots.into());
+    }
+    if ctx.is_from(57) {
+        body.insert("destination_project_id".into(), Value::Null);
+        body.insert("source_project_id".into(), t.from.as_str().into());
+        body.insert("accepted".into(), false.into());
+    }
+    Value::Object(body)
+}
+
+fn listed<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<Vec<&'s Transfer>, Fault> {
+    let project = listed_project(ctx)?;
+    Ok(state.volume.transfers.iter().filter(|t| project.is_none_or(|p| p == t.from)).collect())
+}
+/// `GET /v3/{project_id}/os-volume-transfer`.
+pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
+    answer_list(ctx, "transfers", "Transfer", listed(ctx, state)?, |t| Value::Object(short_json(ctx, t)))
+}
+/// `GET /v3/{project_id}/os-volume-transfer/detail`.
+pub fn details(ctx: &Ctx<'_>, state: &State) -> Reply {
+    answer_list(ctx, "transfers", "Transfer", listed(ctx, state)?, |t| json(ctx, t))
+}
+
+/// The transfer's id is enough to find it: the one that accepts it does not have the volume yet.
+fn any<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<&'s Transfer, Fault> {
+    let id = ctx.param("transfer_id");
+    state.volume.transfers.get(id).ok_or_else(|| lost("Transfer", id))
+}
+fn find<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<&'s Transfer, Fault> {
+    let found = any(ctx, state)?;
+    if crate::common::sees(ctx, &found.from) { Ok(found) } else { Err(lost("Transfer", &found.id)) }
+}
+/// `GET /v3/{project_id}/os-volume-transfer/{transfer_id}`.
+pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
+    Ok(Answer::json(200, &json!({"transfer": json(ctx, find(ctx, state)?)})))
+}
+
+/// `POST /v3/{project_id}/os-volume-transfer`: the only answer that has the key.
+pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let body = body(ctx, "transfer")?;
+    let f = Fields(&body);
+    let v = find::volume(ctx, state, f.need_text("volume_id", 1..=255)?)?.clone();
+    if v.status != Status::Available {
+        return Err(Fault::bad_request("Invalid volume: status must be available").into());
+    }
+    let key: String = ctx.random().iter().map(|b| format!("{b:02x}")).take(KEY_LEN / 2).collect();
+    let transfer = Transfer {
+        id: ctx.new_uuid(),
+        volume: v.id.clone(),
+        name: words(f, "name")?,
+        key: key.clone(),
+        from: v.project.clone(),
+        no_snapshots: flag(f, "no_snapshots")?.unwrap_or(false) && ctx.is_from(55),
+        created: ctx.now.into(),
+    };
+    let mut shown = json(ctx, &transfer);
+    shown["auth_key"] = key.into();
+    state.volume.transfers.put(transfer);
+    state.volume.save(Volume { status: Status::AwaitingTransfer, updated: Some(ctx.now.into()), ..v });
+    Ok(Answer::json(202, &json!({"transfer": shown})))
+}
+
+fn free(ctx: &Ctx<'_>, state: &mut State, volume: &str) {
+    let v = state.volume.volumes.get(volume).filter(|v| v.status == Status::AwaitingTransfer).cloned();
+    if let Some(v) = v {
+        state.volume.save(Volume { status: Status::Available, updated: Some(ctx.now.into()), ..v });
+    }
+}
+/// `DELETE /v3/{project_id}/os-volume-transfer/{transfer_id}`.
+pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let t = find(ctx, state)?.clone();
+    state.volume.transfers.remove(&t.id);
+    free(ctx, state, &t.volume);
+    Ok(Answer::empty(202))
+}
+
+/// `POST /v3/{project_id}/os-volume-transfer/{transfer_id}/accept`.
+pub fn accept(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let t = any(ctx, state)?.clone();
+    let body = body(ctx, "accept")?;
+    let key = Fields(&body).need_text("auth_key", 1..=255)?;
+    if !bool::from(key.as_bytes().ct_eq(t.key.as_bytes())) {
+        let says = format!("Invalid auth key: Attempt to transfer {} with invalid auth key.", t.id);
+        return Err(Fault::bad_request(says).into());
+    }
+    let (project, user) = (project(ctx)?, ctx.caller().token.user.clone());
+    let v = state.volume.volumes.get(&t.volume).ok_or_else(|| lost("Volume", &t.volume))?.clone();
+    let snapshots: Vec<Snapshot> = state.volume.snapshots.by(&of_volume(&v.id)).cloned().collect();
+    if t.no_snapshots && !snapshots.is_empty() {
+        // (Its snapshots lie in the volume itself; they cannot belong to somebody else.)
+        return Err(Fault::bad_request("Invalid volume: it has snapshots, which can only go with it").into());
+    }
+    if project != v.project {
+        let size = v.size + snapshots.iter().map(|s| s.size).sum::<u64>();
+        let more = [("volumes", 1), ("gigabytes", size), ("snapshots", snapshots.len() as u64)];
+        check(state, &project, &v.kind, &more)?;
+    }
+    for s in snapshots {
+        state.volume.save(Snapshot { project: project.clone(), user: user.clone(), ..s });
+    }
+    let volume = v.id.clone();
+    state.volume.save(Volume { project, user, ..v });
+    state.volume.transfers.remove(&t.id);
+    free(ctx, state, &volume);
+    Ok(Answer::json(202, &json!({"transfer": short_json(ctx, &t)})))
+}

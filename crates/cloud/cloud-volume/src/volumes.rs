@@ -1,0 +1,337 @@
+//! Volumes: making, showing, listing, changing, deleting.
+
+use crate::common::{
+    HOST, SERVICE_ID, ZONE, answer_list, body, flag, invalid, is_admin, links, listable, lost, metadata,
+    number, project, words,
+};
+use crate::quotas::{check, check_size};
+use crate::{find, kinds};
+use cloud_image as image;
+use cloud_state::volume::status::hold;
+use cloud_state::volume::{Attachment, Bond, CopyStatus, Metadata, Origin, Status, Task, Volume, of_volume};
+use cloud_state::{Ctx, Reply, State, When};
+use http_core::{Answer, Fault, Fields};
+use serde_json::{Map, Value, json};
+
+const GIB: u64 = 1 << 30;
+
+/// One who has a volume, as the volume shows it.
+fn attached_json(a: &Attachment) -> Value {
+    json!({
+        "id": a.volume, "attachment_id": a.id, "volume_id": a.volume, "server_id": a.server,
+        "host_name": a.host, "device": a.device, "attached_at": a.attached.map(|t| t.micros()),
+    })
+}
+
+/// As `POST` and `PUT` show a volume; `GET` has more.
+pub fn json(ctx: &Ctx<'_>, state: &State, v: &Volume) -> Map<String, Value> {
+    let all = &state.volume;
+    let kind = all.types.get(&v.kind).map(|t| t.name.as_str());
+    let has = |a: &&Attachment| matches!(a.status, Bond::Attached | Bond::Detaching);
+    let attached: Vec<Value> = all.attachments.by(&of_volume(&v.id)).filter(has).map(attached_json).collect();
+    let mut metadata: Metadata = v.metadata.clone();
+    metadata.extend(v.own_metadata.clone());
+    let body = json!({
+        "id": v.id, "status": v.status, "size": v.size, "availability_zone": ZONE,
+        "created_at": v.created.micros(), "updated_at": v.updated.map(|t| t.micros()), "name": v.name,
+        "description": v.description, "volume_type": kind, "snapshot_id": v.snapshot, "source_volid": v.source,
+        "metadata": metadata, "links": links(ctx, &v.project, "volumes", &v.id), "user_id": v.user,
+        "bootable": if v.bootable { "true" } else { "false" }, "encrypted": false, "replication_status": null,
+        "consistencygroup_id": null, "multiattach": v.multiattach, "attachments": attached,
+    });
+    let mut body = body.as_object().cloned().unwrap_or_default();
+    let mut add = |is_there: bool, key: &str, value: Value| {
+        if is_there {
+            body.insert(key.to_owned(), value);
+        }
+    };
+    let admin = is_admin(ctx);
+    add(admin, "migration_status", Value::Null);
+    add(ctx.is_from(13), "group_id", Value::Null);
+    add(ctx.is_from(21) && admin, "provider_id", Value::Null);
+    add(ctx.is_from(48), "shared_targets", false.into());
+    add(ctx.is_from(48), "service_uuid", SERVICE_ID.into());
+    add(ctx.is_from(61) && admin, "cluster_name", Value::Null);
+    add(ctx.is_from(63), "volume_type_id", v.kind.as_str().into());
+    add(ctx.is_from(65), "consumes_quota", true.into());
+    body
+}
+/// As `GET` shows it.
+fn full_json(ctx: &Ctx<'_>, state: &State, v: &Volume) -> Value {
+    let mut body = json(ctx, state, v);
+    body.insert("os-vol-tenant-attr:tenant_id".into(), v.project.as_str().into());
+    if is_admin(ctx) {
+        body.insert("os-vol-mig-status-attr:migstat".into(), Value::Null);
+        body.insert("os-vol-mig-status-attr:name_id".into(), Value::Null);
+        body.insert("os-vol-host-attr:host".into(), HOST.into());
+    }
+    if !v.image_metadata.is_empty() {
+        body.insert("volume_image_metadata".into(), json!(v.image_metadata));
+    }
+    Value::Object(body)
+}
+
+/// `GET /v3/{project_id}/volumes/{volume_id}`.
+pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
+    let volume = find::volume(ctx, state, ctx.param("volume_id"))?;
+    Ok(Answer::json(200, &json!({"volume": full_json(ctx, state, volume)})))
+}
+
+/// `GET /v3/{project_id}/volumes`.
+pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
+    let show =
+        |v: &Volume| json!({"id": v.id, "name": v.name, "links": links(ctx, &v.project, "volumes", &v.id)});
+    answer_list(ctx, "volumes", "Volume", listable(ctx, &state.volume.volumes)?, show)
+}
+/// `GET /v3/{project_id}/volumes/detail`.
+pub fn details(ctx: &Ctx<'_>, state: &State) -> Reply {
+    answer_list(ctx, "volumes", "Volume", listable(ctx, &state.volume.volumes)?, |v| full_json(ctx, state, v))
+}
+/// `GET /v3/{project_id}/volumes/summary`.
+pub fn summary(ctx: &Ctx<'_>, state: &State) -> Reply {
+    let all = crate::filters::select(ctx, listable(ctx, &state.volume.volumes)?)?.records;
+    let mut body = json!({"total_count": all.len(), "total_size": all.iter().map(|v| v.size).sum::<u64>()});
+    if ctx.is_from(36) {
+        let mut metadata: Map<String, Value> = Map::new();
+        for (key, value) in all.iter().flat_map(|v| &v.metadata) {
+            let values = metadata.entry(key.clone()).or_insert_with(|| json!([]));
+            if let Some(values) = values.as_array_mut().filter(|l| !l.contains(&json!(value))) {
+                values.push(json!(value));
+            }
+        }
+        body["metadata"] = metadata.into();
+    }
+    Ok(Answer::json(200, &json!({"volume-summary": body})))
+}
+
+/// All that is asked of a new volume.
+#[derive(Clone, Debug, Default)]
+pub struct Wanted {
+    /// Its name.
+    pub name: Option<String>,
+    /// Words for people.
+    pub description: Option<String>,
+    /// GiB; as much as the thing has that it begins with.
+    pub size: Option<u64>,
+    /// Name or id of a type.
+    pub kind: Option<String>,
+    /// Keys and values of the user.
+    pub metadata: Metadata,
+    /// The image that it begins with; of this and the next three at most one is there.
+    pub image: Option<String>,
+    /// The snapshot that it begins with.
+    pub snapshot: Option<String>,
+    /// The volume that it begins as a copy of.
+    pub source: Option<String>,
+    /// The backup that it begins with.
+    pub backup: Option<String>,
+}
+
+fn too_small(size: u64, what: &str, need: u64) -> Fault {
+    invalid(format!("Volume size '{size}'GB cannot be smaller than the {what} {need}GB."))
+}
+
+/// Makes a volume's record, within the project's limits. The volume is made by its order.
+pub fn add(ctx: &Ctx<'_>, state: &mut State, wanted: Wanted) -> Result<Volume, Fault> {
+    let project = project(ctx)?;
+    let now = ctx.now.into();
+    let mut v = Volume {
+        id: ctx.new_uuid(),
+        user: ctx.caller().token.user.clone(),
+        name: wanted.name,
+        description: wanted.description,
+        size: 0,
+        status: Status::Creating,
+        task: Some(Task::Create(Origin::Nothing)),
+        since: now,
+        why: None,
+        kind: String::new(),
+        snapshot: None,
+        source: None,
+        bootable: false,
+        multiattach: false,
+        metadata: wanted.metadata,
+        own_metadata: Metadata::new(),
+        image_metadata: Metadata::new(),
+        created: now,
+        updated: None,
+        project,
+    };
+    let mut kind = None;
+    let size = |least: u64| wanted.size.unwrap_or(least);
+    if let Some(id) = &wanted.snapshot {
+        let s = find::snapshot(ctx, state, id)?;
+        if s.status != CopyStatus::Available {
+            return Err(Fault::bad_request(format!(
+                "Invalid snapshot: Snapshot {id} is {}.",
+                s.status.word()
+            )));
+        }
+        v.size = size(s.size);
+        if v.size < s.size {
+            return Err(too_small(v.size, "snapshot size", s.size));
+        }
+        let of = state.volume.volumes.get(&s.volume).ok_or_else(|| lost("Volume", &s.volume))?;
+        (v.bootable, v.image_metadata) = (of.bootable, of.image_metadata.clone());
+        kind = Some(s.kind.clone());
+        v.snapshot = Some(id.clone());
+        let origin = Origin::Snapshot { snapshot: id.clone(), volume: s.volume.clone() };
+        v.task = Some(Task::Create(origin));
+    } else if let Some(id) = &wanted.source {
+        let of = find::volume(ctx, state, id)?;
+        if !matches!(of.status, Status::Available | Status::InUse) {
+            return Err(Fault::bad_request(format!("Invalid volume: Volume {id} is {}.", of.status.word())));
+        }
+        v.size = size(of.size);
+        if v.size < of.size {
+            return Err(too_small(v.size, "original volume size", of.size));
+        }
+        (v.bootable, v.image_metadata) = (of.bootable, of.image_metadata.clone());
+        kind = Some(of.kind.clone());
+        v.source = Some(id.clone());
+        v.task = Some(Task::Create(Origin::Volume(id.clone())));
+    } else if let Some(id) = &wanted.image {
+        let disk = image::disk(ctx, state, id)?;
+        v.size = size(disk.bytes.div_ceil(GIB).max(disk.min_disk).max(1));
+        if v.size < disk.min_disk {
+            return Err(too_small(v.size, "image minDisk size", disk.min_disk));
+        }
+        if v.size * GIB < disk.bytes {
+            return Err(too_small(v.size, "image size", disk.bytes.div_ceil(GIB)));
+        }
+        v.image_metadata = disk.metadata;
+        v.task = Some(Task::Create(match image::packing(state, id) {
+            Some(format) => Origin::Packed { image: id.clone(), format },
+            None => Origin::Image(id.clone()),
+        }));
+    } else if let Some(id) = &wanted.backup {
+        let of = find::backup(ctx, state, id)?;
+        if of.status != CopyStatus::Available {
+            return Err(Fault::bad_request(format!("Invalid backup: Backup {id} is {}.", of.status.word())));
+        }
+        v.size = size(of.size);
+        if v.size < of.size {
+            return Err(too_small(v.size, "backup size", of.size));
+        }
+        v.image_metadata = of.image_metadata.clone();
+        v.bootable = !v.image_metadata.is_empty();
+        v.task = Some(Task::Restore(id.clone()));
+    } else {
+        v.size = wanted.size.ok_or_else(|| invalid("Volume size must be given"))?;
+    }
+    let kind = kinds::choose(ctx, state, wanted.kind.as_deref(), kind.as_deref())?;
+    (v.kind, v.multiattach) = (kind.id.clone(), kind.is_multiattach());
+    check_size(state, &v.project, v.size)?;
+    check(state, &v.project, &v.kind, &[("volumes", 1), ("gigabytes", v.size)])?;
+    if let Some(Task::Restore(backup)) = &v.task {
+        hold(&mut state.volume, backup);
+    }
+    state.volume.save(v.clone());
+    Ok(v)
+}
+
+/// `POST /v3/{project_id}/volumes`.
+pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let body = body(ctx, "volume")?;
+    let f = Fields(&body);
+    let id = |name: &str| Ok::<_, Fault>(f.text(name, 1..=255)?.map(str::to_owned));
+    if let Some(zone) = f.text("availability_zone", 0..=255)?.filter(|z| *z != ZONE && !z.is_empty()) {
+        return Err(Fault::bad_request(format!("Availability zone '{zone}' is invalid.")).into());
+    }
+    if id("group_id")?.or(id("consistencygroup_id")?).is_some() {
+        return Err(Fault::absent("groups of volumes").into());
+    }
+    // (A type decides it today. Older clients send false.)
+    if flag(f, "multiattach")?.unwrap_or(false) {
+        return Err(invalid("multiattach is a property of the volume's type").into());
+    }
+    let wanted = Wanted {
+        name: words(f, "name")?,
+        description: words(f, "description")?,
+        size: number(f, "size")?,
+        kind: id("volume_type")?,
+        metadata: metadata(f, "metadata")?.unwrap_or_default(),
+        image: match id("imageRef")? {
+            Some(image) => Some(image),
+            None => id("image_id")?,
+        },
+        snapshot: id("snapshot_id")?,
+        source: id("source_volid")?,
+        backup: id("backup_id")?.filter(|_| ctx.is_from(47)),
+    };
+    let volume = add(ctx, state, wanted)?;
+    Ok(Answer::json(202, &json!({"volume": json(ctx, state, &volume)})))
+}
+
+/// `PUT /v3/{project_id}/volumes/{volume_id}`.
+pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let mut v = find::volume(ctx, state, ctx.param("volume_id"))?.clone();
+    let body = body(ctx, "volume")?;
+    let f = Fields(&body);
+    if body.is_empty() {
+        return Err(Fault::bad_request("Invalid input for field/attribute volume: it is empty").into());
+    }
+    let (name, description) = (words(f, "name")?, words(f, "description")?);
+    v.name = name.or(v.name);
+    v.description = description.or(v.description);
+    if let Some(metadata) = metadata(f, "metadata")? {
+        v.metadata = metadata;
+    }
+    v.updated = Some(ctx.now.into());
+    let answer = Answer::json(200, &json!({"volume": json(ctx, state, &v)}));
+    state.volume.save(v);
+    Ok(answer)
+}
+
+/// Begins to delete a volume. Volumes that were made of it stay whole. `force`: whatever its status says.
+pub fn begin_delete(
+    now: When,
+    state: &mut State,
+    v: &Volume,
+    cascade: bool,
+    force: bool,
+) -> Result<(), Fault> {
+    // (To ask twice is no mistake: the volume goes.)
+    if v.task == Some(Task::Delete) {
+        return Ok(());
+    }
+    let all = &mut state.volume;
+    let has_status = matches!(
+        v.status,
+        Status::Available
+            | Status::Error
+            | Status::ErrorDeleting
+            | Status::ErrorExtending
+            | Status::ErrorRestoring
+    );
+    let attached = all.attachments.by(&of_volume(&v.id)).next().is_some();
+    let snapshots = all.snapshots.by(&of_volume(&v.id)).next().is_some();
+    if attached || !(has_status || force) || snapshots && !cascade {
+        let says = "Invalid volume: Volume status must be available or error or error_restoring or \
+                    error_extending or error_managing and must not be migrating, attached, belong to a group, \
+                    have snapshots, awaiting a transfer, or be disassociated from snapshots after volume transfer.";
+        return Err(Fault::bad_request(says));
+    }
+    let v = Volume {
+        status: Status::Deleting,
+        task: Some(Task::Delete),
+        since: now,
+        why: None,
+        updated: Some(now),
+        ..v.clone()
+    };
+    all.transfers.remove_all(|t| t.volume == v.id);
+    all.save(v);
+    Ok(())
+}
+/// `DELETE /v3/{project_id}/volumes/{volume_id}`.
+pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let volume = find::volume(ctx, state, ctx.param("volume_id"))?.clone();
+    let cascade = ctx.request.boolean("cascade")? == Some(true);
+    let force = ctx.is_from(23) && ctx.request.boolean("force")? == Some(true);
+    if force {
+        crate::common::need_admin(ctx, "volume:force_delete")?;
+    }
+    begin_delete(ctx.now.into(), state, &volume, cascade, force)?;
+    Ok(Answer::empty(202))
+}

@@ -1,0 +1,262 @@
+//! Work that volumes, snapshots and backups want in Ceph.
+//!
+//! A record says by its task what it wants, and the order follows from the record alone. Nothing gets stuck:
+//! an order that fails is given again, the reason stands in the record (`GET .../messages`), and what does
+//! not succeed in its time ends in an error. A deletion goes on until it has succeeded.
+
+use crate::sharing;
+use cloud_state::jobs::{self, Job, Outcome};
+use cloud_state::volume::status::{free, is_wanted, settle};
+use cloud_state::volume::{
+    BUSY, Backup, CopyStatus, Gone, Order, Origin, Saved, Snapshot, Status, Tables, Task, Volume, of_volume,
+};
+use cloud_state::{State, When};
+use levels::CloudLevel;
+use std::time::Duration;
+use types::Utime;
+
+/// An order that fails again and again for so long has failed.
+const PATIENCE: Duration = Duration::from_secs(600);
+/// Behind a deletion, so long, it is made sure that nothing is left.
+const SECOND_LOOK: Duration = Duration::from_secs(600);
+
+fn saved(all: &Tables, b: &Backup) -> Saved {
+    Saved {
+        backup: b.id.clone(),
+        volume: b.volume.clone(),
+        base: b.base.clone(),
+        mark: b.mark.clone(),
+        parent: b.parent.as_ref().and_then(|p| all.backups.get(p)).map(|p| p.mark.clone()),
+        snapshot: b.snapshot.clone(),
+        size: b.size,
+        meta: b.meta.clone(),
+    }
+}
+
+fn of_one(level: CloudLevel, all: &Tables, v: &Volume) -> Option<Order> {
+    let volume = v.id.clone();
+    Some(match v.task.as_ref()? {
+        Task::Create(origin) => Order::Create {
+            volume,
+            size: v.size,
+            origin: origin.clone(),
+            shared: v.multiattach && level >= CloudLevel::V2,
+        },
+        Task::Extend(size) => Order::Extend { volume, size: *size },
+        Task::Revert(snapshot) => Order::Revert { volume, snapshot: snapshot.clone() },
+        Task::Restore(backup) => {
+            let from = saved(all, all.backups.get(backup)?);
+            Order::Restore { volume, size: v.size, from }
+        }
+        // (Others are being made of it.)
+        Task::Delete if is_wanted(all, &v.id) => return None,
+        Task::Delete => Order::Delete { volume },
+    })
+}
+fn of_snapshot(all: &Tables, s: &Snapshot) -> Option<Order> {
+    let (volume, snapshot) = (s.volume.clone(), s.id.clone());
+    // (Who deletes a volume removes its snapshots, too.)
+    let is_going = all.volumes.get(&s.volume).is_none_or(|v| v.task == Some(Task::Delete));
+    match s.status {
+        _ if is_going || !s.is_busy => None,
+        CopyStatus::Creating => Some(Order::Snapshot { volume, snapshot }),
+        _ => (!is_wanted(all, &s.id)).then_some(Order::Unsnapshot { volume, snapshot }),
+    }
+}
+fn of_backup(all: &Tables, b: &Backup) -> Option<Order> {
+    match b.status {
+        _ if !b.is_busy => None,
+        CopyStatus::Creating => Some(Order::Backup(saved(all, b))),
+        _ => (!is_wanted(all, &b.id)).then(|| Order::Unbackup(saved(all, b))),
+    }
+}
+
+fn of_gone(g: &Gone, now: When) -> Option<Order> {
+    let (volume, id) = (g.volume.clone(), g.id.clone());
+    let order = match &g.backup {
+        None => Order::Delete { volume },
+        Some((base, mark)) => Order::Unbackup(Saved {
+            backup: id,
+            volume,
+            base: base.clone(),
+            mark: mark.clone(),
+            parent: None,
+            snapshot: None,
+            size: 0,
+            meta: String::new(),
+        }),
+    };
+    (now.since(g.since) >= SECOND_LOOK).then_some(order)
+}
+
+/// See [`cloud_state::Service::jobs`].
+pub fn jobs(state: &State, now: Utime) -> Vec<Job> {
+    let (all, now) = (&state.volume, When::from(now));
+    let job = |kind: &str, id: &str, order: Option<Order>| {
+        Some(Job { key: format!("{kind}/{id}"), order: jobs::Order::Volume(order?) })
+    };
+    let volumes = all.volumes.by(BUSY).filter_map(|v| job("volume", &v.id, of_one(state.level(), all, v)));
+    let volumes =
+        volumes.chain(sharing::orders(state).filter_map(|(id, order)| job("volume", id, Some(order))));
+    let snapshots = all.snapshots.by(BUSY).filter_map(|s| job("snapshot", &s.id, of_snapshot(all, s)));
+    let backups = all.backups.by(BUSY).filter_map(|b| job("backup", &b.id, of_backup(all, b)));
+    let gone = all.gone.iter().filter_map(|g| job("gone", &g.id, of_gone(g, now)));
+    let sweep = job("volumes", "sweep", Some(Order::Sweep));
+    volumes.chain(snapshots).chain(backups).chain(gone).chain(sweep).collect()
+}
+
+/// See [`cloud_state::Service::finished`].
+pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &Outcome) {
+    let jobs::Order::Volume(order) = &job.order else { return };
+    let (level, all, now) = (state.level(), &mut state.volume, When::from(now));
+    if let (Order::Share { volume, shared }, Outcome::Done) = (order, outcome) {
+        return sharing::finished(all, volume, *shared);
+    }
+    let end = |since: When| match outcome {
+        Outcome::Failed { why, again } if *again && now.since(since) <= PATIENCE => End::Waits(why.clone()),
+        Outcome::Failed { why, .. } => End::Failed(why.clone()),
+        _ => End::Done,
+    };
+    let (kind, id) = job.key.split_once('/').unwrap_or_default();
+    // (A record that wants something else by now does not hear of this.)
+    match kind {
+        "volume" => {
+            if let Some(v) =
+                all.volumes.get(id).filter(|v| of_one(level, all, v).as_ref() == Some(order)).cloned()
+            {
+                let end = end(v.since);
+                volume_ended(all, now, v, end);
+            }
+        }
+        "snapshot" => {
+            let s = all.snapshots.get(id).filter(|s| of_snapshot(all, s).as_ref() == Some(order));
+            if let Some(s) = s.cloned() {
+                let end = end(s.since);
+                snapshot_ended(all, now, s, end);
+            }
+        }
+        "backup" => {
+            if let Some(b) =
+                all.backups.get(id).filter(|b| of_backup(all, b).as_ref() == Some(order)).cloned()
+            {
+                let end = end(b.since);
+                backup_ended(all, now, b, end);
+            }
+        }
+        "gone" if *outcome == Outcome::Done => {
+            all.gone.remove(id);
+        }
+        _ => {}
+    }
+}
+
+/// How an order ended, as far as its record goes.
+enum End {
+    Done,
+    /// It will be given again.
+    Waits(String),
+    Failed(String),
+}
+
+fn volume_ended(all: &mut Tables, now: When, mut v: Volume, end: End) {
+    let Some(task) = v.task.clone() else { return };
+    let is_delete = task == Task::Delete;
+    match end {
+        // (Nothing is told twice: each change goes to all members.)
+        End::Waits(why) if v.why.as_ref() == Some(&why) => return,
+        End::Waits(why) => v.why = Some(why),
+        End::Failed(why) if is_delete && v.why.as_ref() == Some(&why) => return,
+        // A volume that nobody wants never comes back. Its reason can be read, and it is tried for ever.
+        End::Failed(why) if is_delete => v.why = Some(why),
+        End::Failed(why) => {
+            (v.why, v.task, v.updated) = (Some(why), None, Some(now));
+            v.status = match task {
+                Task::Extend(_) => Status::ErrorExtending,
+                Task::Restore(_) => Status::ErrorRestoring,
+                _ => Status::Error,
+            };
+        }
+        End::Done if is_delete => {
+            let gone: Vec<String> = all.snapshots.by(&of_volume(&v.id)).map(|s| s.id.clone()).collect();
+            gone.iter().for_each(|s| all.drop_row::<Snapshot>(s));
+            let bonds: Vec<String> = all.attachments.by(&of_volume(&v.id)).map(|a| a.id.clone()).collect();
+            for a in &bonds {
+                all.attachments.remove(a);
+            }
+            all.transfers.remove_all(|t| t.volume == v.id);
+            all.sharing.remove(&v.id);
+            all.drop_row::<Volume>(&v.id);
+            all.gone.put(Gone { id: v.id.clone(), volume: v.id, backup: None, since: now });
+            return;
+        }
+        End::Done => {
+            match &task {
+                Task::Extend(size) => v.size = *size,
+                Task::Create(Origin::Image(_) | Origin::Packed { .. }) => v.bootable = true,
+                _ => {}
+            }
+            (v.status, v.task, v.why, v.updated) = (Status::Available, None, None, Some(now));
+        }
+    }
+    let (id, is_over) = (v.id.clone(), v.task.is_none());
+    all.save(v);
+    if is_over {
+        settle(all, now, &id);
+        if let Task::Restore(backup) = &task
+            && !is_wanted(all, backup)
+            && let Some(b) = all.backups.get(backup).filter(|b| b.status == CopyStatus::Restoring).cloned()
+        {
+            all.save(Backup { status: CopyStatus::Available, ..b });
+        }
+    }
+}
+
+/// The next status of a snapshot or backup, and whether it is still busy; nothing when it is gone.
+fn copy_ended(status: CopyStatus, why: &mut Option<String>, end: End) -> Option<(CopyStatus, bool)> {
+    let is_new = status == CopyStatus::Creating;
+    match end {
+        End::Done if !is_new => return None,
+        End::Done => *why = None,
+        End::Waits(reason) => {
+            *why = Some(reason);
+            return Some((status, true));
+        }
+        End::Failed(reason) => {
+            *why = Some(reason);
+            // (To delete is tried for ever.)
+            return Some(if is_new { (CopyStatus::Error, false) } else { (status, true) });
+        }
+    }
+    Some((CopyStatus::Available, false))
+}
+fn snapshot_ended(all: &mut Tables, now: When, mut s: Snapshot, end: End) {
+    let before = (s.why.clone(), s.is_busy);
+    let Some((status, is_busy)) = copy_ended(s.status, &mut s.why, end) else {
+        return all.drop_row::<Snapshot>(&s.id);
+    };
+    if (s.why.clone(), is_busy) == before {
+        return;
+    }
+    if !is_busy {
+        s.updated = Some(now);
+        s.progress = if status == CopyStatus::Available { "100%".into() } else { s.progress };
+    }
+    all.save(Snapshot { status, is_busy, ..s });
+}
+fn backup_ended(all: &mut Tables, now: When, mut b: Backup, end: End) {
+    let (before, was_new) = ((b.why.clone(), b.is_busy), b.status == CopyStatus::Creating);
+    let Some((status, is_busy)) = copy_ended(b.status, &mut b.why, end) else {
+        all.drop_row::<Backup>(&b.id);
+        return all.gone.put(Gone { id: b.id, volume: b.volume, backup: Some((b.base, b.mark)), since: now });
+    };
+    if (b.why.clone(), is_busy) == before {
+        return;
+    }
+    if !is_busy {
+        b.updated = Some(now);
+        if was_new && b.snapshot.is_none() {
+            free(all, now, &b.volume, Status::BackingUp, None);
+        }
+    }
+    all.save(Backup { status, is_busy, ..b });
+}
