@@ -6,7 +6,7 @@ use crate::place::{Need, place};
 use crate::tasks::{self, Steps};
 use crate::view::{self, Form};
 use crate::{consoles, create, flavors, guest, hardware, history, input};
-use cloud_state::compute::{DiskOrder, Life, NewDisk, Server, Source, Step, Trouble};
+use cloud_state::compute::{DiskOrder, NewDisk, Server, ServerFault, Source, Step, TaskState, VmState};
 use cloud_state::rights::{self, Target};
 use cloud_state::{Ctx, Halt, Reply, State, When};
 use host_state::Power;
@@ -100,48 +100,62 @@ fn accepted() -> Reply {
     Ok(Answer::empty(202))
 }
 
-/// A server can do this only in one of these lives, and when nothing else is going on that must not be broken
+/// A server can do this only in one of these states, and when nothing else is going on that must not be broken
 /// off.
-pub fn check(s: &Server, what: &str, lives: &[Life]) -> Result<(), Fault> {
+pub fn check(s: &Server, what: &str, states: &[VmState]) -> Result<(), Fault> {
     let says = |why: &str, is: &str| {
         Err(Fault::conflict(format!("Cannot '{what}' instance {} while it is in {why} {is}", s.id)))
     };
     if s.is_going() {
         return says("task_state", "deleting");
     }
-    // (A wish for the host alone can be replaced by another one. Work on disks ends first.)
+    // (A step of the host alone can be replaced by another one. Work on disks ends first.)
     let is_light = s.task.as_ref().is_none_or(|t| {
-        t.then.is_none_or(Life::is_plain)
-            && (s.life.is_plain() || s.life == Life::Error)
+        t.then.is_none_or(VmState::is_plain)
+            && (s.vm_state.is_plain() || s.vm_state == VmState::Error)
             && t.steps.len() == 1
             && matches!(t.steps[0].1, Step::Host(_) | Step::Restart { .. })
             && s.launched.is_some()
     });
     if !is_light {
-        return says("task_state", s.doing().unwrap_or("late"));
+        return says("task_state", s.task_state().map_or("late", TaskState::word));
     }
-    if s.host.is_none() && !matches!(s.life, Life::Shelved | Life::ShelvedOffloaded) {
+    if s.host.is_none() && !matches!(s.vm_state, VmState::Shelved | VmState::ShelvedOffloaded) {
         return Err(Fault::conflict(format!("Instance {} is not ready", s.id)));
     }
-    if !lives.contains(&s.life) {
-        return says("vm_state", s.life.word());
+    if !states.contains(&s.vm_state) {
+        return says("vm_state", s.vm_state.word());
     }
     Ok(())
 }
 
-fn begin(ctx: &Ctx<'_>, state: &mut State, s: Server, action: &str, steps: Steps, then: Option<Life>) {
+fn begin(ctx: &Ctx<'_>, state: &mut State, s: Server, action: &str, steps: Steps, then: Option<VmState>) {
     let action = history::begin(ctx, state, &s, action);
     tasks::begin(state, s, When::from(ctx.now), steps, then, action);
 }
 
 fn start(ctx: &Ctx<'_>, state: &mut State, s: Server, _: Fields<'_>) -> Reply {
-    check(&s, "start", &[Life::Stopped])?;
-    begin(ctx, state, s, "start", vec![("powering-on", Step::Host(Power::Running))], Some(Life::Active));
+    check(&s, "start", &[VmState::Stopped])?;
+    begin(
+        ctx,
+        state,
+        s,
+        "start",
+        vec![(TaskState::PoweringOn, Step::Host(Power::Running))],
+        Some(VmState::Active),
+    );
     accepted()
 }
 fn stop(ctx: &Ctx<'_>, state: &mut State, s: Server, _: Fields<'_>) -> Reply {
-    check(&s, "stop", &[Life::Active, Life::Error])?;
-    begin(ctx, state, s, "stop", vec![("powering-off", Step::Host(Power::Off))], Some(Life::Stopped));
+    check(&s, "stop", &[VmState::Active, VmState::Error])?;
+    begin(
+        ctx,
+        state,
+        s,
+        "stop",
+        vec![(TaskState::PoweringOff, Step::Host(Power::Off))],
+        Some(VmState::Stopped),
+    );
     accepted()
 }
 fn reboot(ctx: &Ctx<'_>, state: &mut State, s: Server, f: Fields<'_>) -> Reply {
@@ -152,34 +166,62 @@ fn reboot(ctx: &Ctx<'_>, state: &mut State, s: Server, f: Fields<'_>) -> Reply {
             return Err(input::invalid("type", &other.into(), "It is not one of ['HARD', 'SOFT']").into());
         }
     };
-    let lives: &[Life] = match hard {
-        true => &[Life::Active, Life::Stopped, Life::Paused, Life::Suspended, Life::Error],
-        false => &[Life::Active],
+    let states: &[VmState] = match hard {
+        true => &[VmState::Active, VmState::Stopped, VmState::Paused, VmState::Suspended, VmState::Error],
+        false => &[VmState::Active],
     };
-    check(&s, "reboot", lives)?;
-    let word = if hard { "rebooting_hard" } else { "rebooting" };
-    begin(ctx, state, s, "reboot", vec![(word, Step::Restart { hard })], Some(Life::Active));
+    check(&s, "reboot", states)?;
+    let task_state = if hard { TaskState::RebootingHard } else { TaskState::Rebooting };
+    begin(ctx, state, s, "reboot", vec![(task_state, Step::Restart { hard })], Some(VmState::Active));
     accepted()
 }
 fn pause(ctx: &Ctx<'_>, state: &mut State, s: Server, _: Fields<'_>) -> Reply {
-    check(&s, "pause", &[Life::Active])?;
-    begin(ctx, state, s, "pause", vec![("pausing", Step::Host(Power::Paused))], Some(Life::Paused));
+    check(&s, "pause", &[VmState::Active])?;
+    begin(
+        ctx,
+        state,
+        s,
+        "pause",
+        vec![(TaskState::Pausing, Step::Host(Power::Paused))],
+        Some(VmState::Paused),
+    );
     accepted()
 }
 fn unpause(ctx: &Ctx<'_>, state: &mut State, s: Server, _: Fields<'_>) -> Reply {
-    check(&s, "unpause", &[Life::Paused])?;
-    begin(ctx, state, s, "unpause", vec![("unpausing", Step::Host(Power::Running))], Some(Life::Active));
+    check(&s, "unpause", &[VmState::Paused])?;
+    begin(
+        ctx,
+        state,
+        s,
+        "unpause",
+        vec![(TaskState::Unpausing, Step::Host(Power::Running))],
+        Some(VmState::Active),
+    );
     accepted()
 }
 /// Its processors stand still. (Stock writes the memory to the host's disk; here it stays in memory.)
 fn suspend(ctx: &Ctx<'_>, state: &mut State, s: Server, _: Fields<'_>) -> Reply {
-    check(&s, "suspend", &[Life::Active])?;
-    begin(ctx, state, s, "suspend", vec![("suspending", Step::Host(Power::Paused))], Some(Life::Suspended));
+    check(&s, "suspend", &[VmState::Active])?;
+    begin(
+        ctx,
+        state,
+        s,
+        "suspend",
+        vec![(TaskState::Suspending, Step::Host(Power::Paused))],
+        Some(VmState::Suspended),
+    );
     accepted()
 }
 fn resume(ctx: &Ctx<'_>, state: &mut State, s: Server, _: Fields<'_>) -> Reply {
-    check(&s, "resume", &[Life::Suspended])?;
-    begin(ctx, state, s, "resume", vec![("resuming", Step::Host(Power::Running))], Some(Life::Active));
+    check(&s, "resume", &[VmState::Suspended])?;
+    begin(
+        ctx,
+        state,
+        s,
+        "resume",
+        vec![(TaskState::Resuming, Step::Host(Power::Running))],
+        Some(VmState::Active),
+    );
     accepted()
 }
 
@@ -237,14 +279,14 @@ fn clone(name: String, from: &str, image: &Image, gib: u64) -> NewDisk {
 
 /// The first disk begins anew as an image, and the fields that come along take the place of the old ones.
 fn rebuild(ctx: &Ctx<'_>, state: &mut State, mut s: Server, f: Fields<'_>) -> Reply {
-    check(&s, "rebuild", &[Life::Active, Life::Stopped, Life::Error])?;
+    check(&s, "rebuild", &[VmState::Active, VmState::Stopped, VmState::Error])?;
     let id = f.need_text("imageRef", 1..=255)?.to_owned();
     let image = others::image(ctx, state, &id)?;
     create::check_image(&s.size, &image, root(&s).is_some())?;
     let Some(name) = root(&s) else {
         return Err(Fault::absent("a rebuild of servers that start from a volume").into());
     };
-    let was_off = s.life == Life::Stopped;
+    let was_off = s.vm_state == VmState::Stopped;
     if let Some(name) = f.text("name", 1..=255)? {
         name.clone_into(&mut s.name);
     }
@@ -276,14 +318,14 @@ fn rebuild(ctx: &Ctx<'_>, state: &mut State, mut s: Server, f: Fields<'_>) -> Re
     guest::add_config_drive(state, &mut s);
     let disk = clone(name, &id, &image, s.size.disk_gib);
     let mut steps: Steps = vec![
-        ("rebuilding", Step::Host(Power::Off)),
-        ("rebuild_block_device_mapping", Step::Disks(DiskOrder::Make(vec![disk]))),
+        (TaskState::Rebuilding, Step::Host(Power::Off)),
+        (TaskState::RebuildBlockDeviceMapping, Step::Disks(DiskOrder::Make(vec![disk]))),
     ];
     // (It tells the guest its new name, keys and data.)
-    steps.extend(guest::write_config_drive(&s).map(|step| ("rebuild_block_device_mapping", step)));
-    let then = if was_off { Life::Stopped } else { Life::Active };
+    steps.extend(guest::write_config_drive(&s).map(|step| (TaskState::RebuildBlockDeviceMapping, step)));
+    let then = if was_off { VmState::Stopped } else { VmState::Active };
     if !was_off {
-        steps.push(("rebuild_spawning", Step::Restart { hard: true }));
+        steps.push((TaskState::RebuildSpawning, Step::Restart { hard: true }));
     }
     hardware::rebuild(ctx, state, &mut s, &mut steps)?;
     let server = s.id.clone();
@@ -315,23 +357,23 @@ fn move_to(ctx: &Ctx<'_>, state: &mut State, mut s: Server, action: &str, need: 
     let need = create::with_group(state, need, s.group.clone().as_deref(), &s.id);
     let host = place(&state.compute, &need, turn).map_err(Fault::bad_request)?;
     let new = s.size.clone();
-    let was_off = s.life == Life::Stopped;
-    let mut steps: Steps = vec![("resize_prep", Step::Host(Power::Off))];
+    let was_off = s.vm_state == VmState::Stopped;
+    let mut steps: Steps = vec![(TaskState::ResizePrep, Step::Host(Power::Off))];
     if s.host.as_ref() != Some(&host) {
         s.next_host = Some(host);
-        steps.push(("resize_migrating", Step::Host(Power::Gone)));
-        steps.push(("resize_migrated", Step::Move));
+        steps.push((TaskState::ResizeMigrating, Step::Host(Power::Gone)));
+        steps.push((TaskState::ResizeMigrated, Step::Move));
     }
     if let Some(name) = root(&s) {
         let bytes = new.disk_gib * GIB;
-        steps.push(("resize_migrated", Step::Disks(DiskOrder::Grow { name, bytes })));
+        steps.push((TaskState::ResizeMigrated, Step::Disks(DiskOrder::Grow { name, bytes })));
     }
-    steps.push(("resize_finish", arrival(was_off)));
-    begin(ctx, state, s, action, steps, Some(Life::Resized));
+    steps.push((TaskState::ResizeFinish, arrival(was_off)));
+    begin(ctx, state, s, action, steps, Some(VmState::Resized));
     Ok(())
 }
 fn resize(ctx: &Ctx<'_>, state: &mut State, mut s: Server, f: Fields<'_>) -> Reply {
-    check(&s, "resize", &[Life::Active, Life::Stopped])?;
+    check(&s, "resize", &[VmState::Active, VmState::Stopped])?;
     let flavor =
         input::id(f, "flavorRef")?.ok_or_else(|| Fault::bad_request("'flavorRef' is a required property"))?;
     let flavor = flavor.rsplit('/').next().unwrap_or_default();
@@ -356,7 +398,7 @@ fn resize(ctx: &Ctx<'_>, state: &mut State, mut s: Server, f: Fields<'_>) -> Rep
     accepted()
 }
 fn migrate(ctx: &Ctx<'_>, state: &mut State, mut s: Server, f: Fields<'_>) -> Reply {
-    check(&s, "migrate", &[Life::Active, Life::Stopped])?;
+    check(&s, "migrate", &[VmState::Active, VmState::Stopped])?;
     let wanted = if ctx.is_from(56) { f.text("host", 1..=255)?.map(str::to_owned) } else { None };
     if let Some(host) = wanted.as_ref().filter(|h| state.compute.hosts.get(h).is_none()) {
         return Err(Fault::bad_request(format!("Compute host {host} could not be found.")).into());
@@ -368,31 +410,34 @@ fn migrate(ctx: &Ctx<'_>, state: &mut State, mut s: Server, f: Fields<'_>) -> Re
     accepted()
 }
 fn confirm(ctx: &Ctx<'_>, state: &mut State, mut s: Server, _: Fields<'_>) -> Reply {
-    check(&s, "confirmResize", &[Life::Resized])?;
+    check(&s, "confirmResize", &[VmState::Resized])?;
     (s.old_size, s.next_host, s.hardware.before_resize) = (None, None, None);
-    let steps = root(&s).map(|name| ("", Step::Disks(DiskOrder::Forget { name }))).into_iter().collect();
-    let then = if s.wish.power == Power::Off { Life::Stopped } else { Life::Active };
+    let steps = root(&s)
+        .map(|name| (TaskState::Hidden, Step::Disks(DiskOrder::Forget { name })))
+        .into_iter()
+        .collect();
+    let then = if s.desired.power == Power::Off { VmState::Stopped } else { VmState::Active };
     begin(ctx, state, s, "confirmResize", steps, Some(then));
     Ok(Answer::empty(204))
 }
 fn revert(ctx: &Ctx<'_>, state: &mut State, s: Server, _: Fields<'_>) -> Reply {
-    check(&s, "revertResize", &[Life::Resized])?;
-    let word = "resize_reverting";
-    let was_off = s.wish.power == Power::Off;
-    let mut steps: Steps = vec![(word, Step::Host(Power::Off))];
+    check(&s, "revertResize", &[VmState::Resized])?;
+    let reverting = TaskState::ResizeReverting;
+    let was_off = s.desired.power == Power::Off;
+    let mut steps: Steps = vec![(reverting, Step::Host(Power::Off))];
     if s.next_host.is_some() {
-        steps.extend([(word, Step::Host(Power::Gone)), (word, Step::Move)]);
+        steps.extend([(reverting, Step::Host(Power::Gone)), (reverting, Step::Move)]);
     }
-    steps.extend(root(&s).map(|name| (word, Step::Disks(DiskOrder::GoBack { name }))));
-    steps.extend(s.old_size.clone().map(|size| (word, Step::Size(size))));
-    steps.push((word, arrival(was_off)));
-    let then = if was_off { Life::Stopped } else { Life::Active };
+    steps.extend(root(&s).map(|name| (reverting, Step::Disks(DiskOrder::GoBack { name }))));
+    steps.extend(s.old_size.clone().map(|size| (reverting, Step::Size(size))));
+    steps.push((reverting, arrival(was_off)));
+    let then = if was_off { VmState::Stopped } else { VmState::Active };
     begin(ctx, state, s, "revertResize", steps, Some(then));
     accepted()
 }
 
 fn rescue(ctx: &Ctx<'_>, state: &mut State, mut s: Server, f: Fields<'_>) -> Reply {
-    check(&s, "rescue", &[Life::Active, Life::Stopped, Life::Error])?;
+    check(&s, "rescue", &[VmState::Active, VmState::Stopped, VmState::Error])?;
     let wanted = f.text("rescue_image_ref", 1..=255)?.map(str::to_owned).or_else(|| s.image.clone());
     let Some(id) = wanted.filter(|_| root(&s).is_some()) else {
         return Err(Fault::bad_request(format!("Cannot rescue a volume-backed instance {}", s.id)).into());
@@ -403,64 +448,71 @@ fn rescue(ctx: &Ctx<'_>, state: &mut State, mut s: Server, f: Fields<'_>) -> Rep
     let password = create::admin_pass(ctx, f)?;
     s.admin_pass = Some(password.clone());
     let mut steps = vec![
-        ("rescuing", Step::Disks(DiskOrder::Make(vec![clone(name.clone(), &id, &image, 0)]))),
-        ("rescuing", Step::Rescue(Some(name))),
+        (TaskState::Rescuing, Step::Disks(DiskOrder::Make(vec![clone(name.clone(), &id, &image, 0)]))),
+        (TaskState::Rescuing, Step::Rescue(Some(name))),
     ];
     // Only the drive has the new password, and the disks have other names now.
     if let Some(step) = guest::write_config_drive(&s) {
-        steps.insert(1, ("rescuing", Step::Host(Power::Off)));
-        steps.push(("rescuing", step));
+        steps.insert(1, (TaskState::Rescuing, Step::Host(Power::Off)));
+        steps.push((TaskState::Rescuing, step));
     }
-    steps.push(("rescuing", Step::Restart { hard: true }));
-    begin(ctx, state, s, "rescue", steps, Some(Life::Rescued));
+    steps.push((TaskState::Rescuing, Step::Restart { hard: true }));
+    begin(ctx, state, s, "rescue", steps, Some(VmState::Rescued));
     Ok(Answer::json(200, &json!({"adminPass": password})))
 }
 fn unrescue(ctx: &Ctx<'_>, state: &mut State, s: Server, _: Fields<'_>) -> Reply {
-    check(&s, "unrescue", &[Life::Rescued])?;
+    check(&s, "unrescue", &[VmState::Rescued])?;
     let disk = s.rescue.clone().into_iter().collect();
     let mut steps = vec![
-        ("unrescuing", Step::Host(Power::Off)),
-        ("unrescuing", Step::Rescue(None)),
-        ("unrescuing", Step::Disks(DiskOrder::Remove(disk))),
+        (TaskState::Unrescuing, Step::Host(Power::Off)),
+        (TaskState::Unrescuing, Step::Rescue(None)),
+        (TaskState::Unrescuing, Step::Disks(DiskOrder::Remove(disk))),
     ];
-    steps.extend(guest::write_config_drive(&s).map(|step| ("unrescuing", step)));
-    steps.push(("unrescuing", Step::Restart { hard: true }));
+    steps.extend(guest::write_config_drive(&s).map(|step| (TaskState::Unrescuing, step)));
+    steps.push((TaskState::Unrescuing, Step::Restart { hard: true }));
     hardware::unrescue(&s, &mut steps);
-    begin(ctx, state, s, "unrescue", steps, Some(Life::Active));
+    begin(ctx, state, s, "unrescue", steps, Some(VmState::Active));
     accepted()
 }
 
 /// Its disks stay as they are in Ceph; only the host gets rid of it. (Stock copies them into an image and
 /// back.)
 fn shelve(ctx: &Ctx<'_>, state: &mut State, s: Server, _: Fields<'_>) -> Reply {
-    check(&s, "shelve", &[Life::Active, Life::Stopped, Life::Paused, Life::Suspended])?;
+    check(&s, "shelve", &[VmState::Active, VmState::Stopped, VmState::Paused, VmState::Suspended])?;
     let steps = vec![
-        ("shelving", Step::Host(Power::Off)),
-        ("shelving_offloading", Step::Host(Power::Gone)),
-        ("shelving_offloading", Step::Leave),
+        (TaskState::Shelving, Step::Host(Power::Off)),
+        (TaskState::ShelvingOffloading, Step::Host(Power::Gone)),
+        (TaskState::ShelvingOffloading, Step::Leave),
     ];
-    begin(ctx, state, s, "shelve", steps, Some(Life::ShelvedOffloaded));
+    begin(ctx, state, s, "shelve", steps, Some(VmState::ShelvedOffloaded));
     accepted()
 }
 fn offload(_: &Ctx<'_>, _: &mut State, s: Server, _: Fields<'_>) -> Reply {
     // (Here a shelved server has left its host already.)
-    check(&s, "shelveOffload", &[Life::Shelved])?;
+    check(&s, "shelveOffload", &[VmState::Shelved])?;
     accepted()
 }
 fn unshelve(ctx: &Ctx<'_>, state: &mut State, mut s: Server, f: Fields<'_>) -> Reply {
-    check(&s, "unshelve", &[Life::Shelved, Life::ShelvedOffloaded])?;
+    check(&s, "unshelve", &[VmState::Shelved, VmState::ShelvedOffloaded])?;
     let zone = if ctx.is_from(77) { f.text("availability_zone", 1..=255)?.map(str::to_owned) } else { None };
     let need = Need { zone: zone.or_else(|| s.zone.clone()), ..Need::of(&s.size) };
     let need = create::with_group(state, need, s.group.clone().as_deref(), &s.id);
     let turn = u64::from_le_bytes(ctx.random()[..8].try_into().unwrap_or_default());
     s.host = Some(place(&state.compute, &need, turn).map_err(Fault::conflict)?);
     others::bind(state, When::from(ctx.now), &s);
-    begin(ctx, state, s, "unshelve", vec![("spawning", Step::Host(Power::Running))], Some(Life::Active));
+    begin(
+        ctx,
+        state,
+        s,
+        "unshelve",
+        vec![(TaskState::Spawning, Step::Host(Power::Running))],
+        Some(VmState::Active),
+    );
     accepted()
 }
 
 fn create_image(ctx: &Ctx<'_>, state: &mut State, s: Server, f: Fields<'_>) -> Reply {
-    check(&s, "createImage", &[Life::Active, Life::Stopped, Life::Paused, Life::Suspended])?;
+    check(&s, "createImage", &[VmState::Active, VmState::Stopped, VmState::Paused, VmState::Suspended])?;
     hardware::check_snapshot(&s)?;
     let name = f.need_text("name", 1..=255)?;
     let metadata = f.get("metadata").map(|m| input::texts("metadata", m)).transpose()?.unwrap_or_default();
@@ -470,20 +522,20 @@ fn create_image(ctx: &Ctx<'_>, state: &mut State, s: Server, f: Fields<'_>) -> R
     let mut inherited = guest::image(state, &s).unwrap_or_default();
     inherited.properties.extend(metadata);
     let image = others::new_image(ctx, state, &s, disk, name, inherited)?;
-    let then = Some(s.life);
-    begin(ctx, state, s, "createImage", vec![("image_uploading", Step::Image(image.clone()))], then);
+    let then = Some(s.vm_state);
+    begin(ctx, state, s, "createImage", vec![(TaskState::ImageUploading, Step::Image(image.clone()))], then);
     if ctx.is_from(45) {
         return Ok(Answer::json(202, &json!({"image_id": image})));
     }
     Ok(Answer::empty(202).with("location", format!("{}/images/{image}", ctx.root)))
 }
 
-/// The administrator's word counts until the next action.
+/// The administrator's state holds until the next action.
 fn reset_state(ctx: &Ctx<'_>, state: &mut State, mut s: Server, f: Fields<'_>) -> Reply {
     let now = When::from(ctx.now);
-    s.life = match f.need_text("state", 1..=255)? {
-        "active" => Life::Active,
-        "error" => Life::Error,
+    s.vm_state = match f.need_text("state", 1..=255)? {
+        "active" => VmState::Active,
+        "error" => VmState::Error,
         other => {
             return Err(input::invalid("state", &other.into(), "It is not one of ['active', 'error']").into());
         }
@@ -494,7 +546,7 @@ fn reset_state(ctx: &Ctx<'_>, state: &mut State, mut s: Server, f: Fields<'_>) -
     if let Some(task) = s.task.take() {
         history::end(state, &task.action, now, Some("An administrator reset the state.".into()));
     }
-    s.trouble = (s.life == Life::Error).then(|| Trouble {
+    s.fault = (s.vm_state == VmState::Error).then(|| ServerFault {
         code: 500,
         message: "An administrator set this state.".into(),
         at: now,

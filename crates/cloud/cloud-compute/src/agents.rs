@@ -5,7 +5,7 @@
 //! leader, and into the log if it is news.
 
 use crate::{guest, others, place, tasks};
-use cloud_state::compute::{Host, Leftover, Life, Plug, Server, Step};
+use cloud_state::compute::{Host, Leftover, Plug, Server, Step, VmState};
 use cloud_state::vault::mac;
 use cloud_state::{Ctx, Halt, Reply, State, When};
 use host_state::{Guest, Power, Seen, Storage, Told, Wanted};
@@ -84,11 +84,11 @@ pub fn wanted(state: &State, s: &Server) -> host_state::Server {
     host_state::Server {
         id: s.id.clone(),
         number: s.number,
-        wish: s.wish.number,
-        power: s.wish.power,
-        start: s.wish.start,
+        wish: s.desired.number,
+        power: s.desired.power,
+        start: s.desired.start,
         started: s.started,
-        hard: s.wish.hard,
+        hard: s.desired.hard,
         vcpus: s.size.vcpus,
         memory_mib: s.size.ram_mib,
         hardware,
@@ -157,9 +157,9 @@ fn version(ctx: &Ctx<'_>, state: &State, host: &str) -> String {
 fn state_of(ctx: &Ctx<'_>, state: &State, host: &str) -> Wanted {
     let all = &state.compute;
     // (A server that no wish sent to the host yet is none of its business.)
-    let is_here = |s: &&Server| s.host.as_deref() == Some(host) && s.wish.number > 0;
+    let is_here = |s: &&Server| s.host.as_deref() == Some(host) && s.desired.number > 0;
     let servers = all.servers.by(&format!("host/{host}")).filter(is_here).map(|s| wanted(state, s));
-    let screen = |s: &cloud_state::compute::Screen| host_state::Screen {
+    let screen = |s: &cloud_state::compute::ConsoleToken| host_state::Screen {
         server: s.server.clone(),
         token: s.token.clone(),
         until: s.until.as_micros(),
@@ -167,7 +167,7 @@ fn state_of(ctx: &Ctx<'_>, state: &State, host: &str) -> Wanted {
     Wanted {
         version: version(ctx, state, host),
         servers: servers.chain(all.leftovers.starting(&format!("{host}/")).map(gone)).collect(),
-        screens: all.screens.by(&format!("host/{host}")).map(screen).collect(),
+        screens: all.consoles.by(&format!("host/{host}")).map(screen).collect(),
         storage: storage(ctx),
         network: others::plan(state, host),
     }
@@ -263,16 +263,16 @@ fn hear(state: &mut State, host: &str, now: When, seen: &Seen) {
         state.compute.touch(host);
     }
     let Some(mut s) = state.compute.servers.get(&seen.id).cloned() else { return };
-    if s.ended.is_some() || s.host.as_deref() != Some(host) || seen.wish > s.wish.number {
+    if s.ended.is_some() || s.host.as_deref() != Some(host) || seen.wish > s.desired.number {
         return;
     }
     devices(state, now, &mut s, seen);
     (s.power, s.started) = (seen.power, s.started.max(seen.started));
-    let is_of_now = seen.wish == s.wish.number;
+    let is_of_now = seen.wish == s.desired.number;
     let waits = s.step().is_some_and(|step| matches!(step, Step::Host(_) | Step::Restart { .. }));
     if is_of_now && seen.ended {
         // (The guest shut down. To start it again would be against its will.)
-        (s.wish.power, s.wish.number) = (Power::Off, s.wish.number + 1);
+        (s.desired.power, s.desired.number) = (Power::Off, s.desired.number + 1);
     }
     let has_arrived = is_of_now && (seen.done || seen.ended);
     if waits {
@@ -285,12 +285,12 @@ fn hear(state: &mut State, host: &str, now: When, seen: &Seen) {
         };
     }
     // (A host that has lost its power passes through states that nobody wished.)
-    let is_stuck = seen.tries >= tasks::TRIES && s.life != Life::Suspended;
+    let is_stuck = seen.tries >= tasks::TRIES && s.vm_state != VmState::Suspended;
     if s.task.is_none() && (has_arrived || is_stuck) {
-        let life = tasks::life(s.life, seen.power);
+        let vm_state = tasks::vm_state(s.vm_state, seen.power);
         // (An administrator may have said that it is in error.)
-        if s.life != Life::Error && life != s.life {
-            (s.life, s.updated) = (life, now);
+        if s.vm_state != VmState::Error && vm_state != s.vm_state {
+            (s.vm_state, s.updated) = (vm_state, now);
         }
     }
     state.compute.save(s);

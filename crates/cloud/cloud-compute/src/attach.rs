@@ -2,23 +2,23 @@
 
 use crate::actions::check;
 use crate::common::{check_lock, find};
-use crate::others::{self, NetWish, Nets, Origin, VolumeWish};
+use crate::others::{self, Nets, NetworkRequest, Origin, VolumeRequest};
 use crate::{hardware, history, input};
-use cloud_state::compute::{Disk, Life, Nic, Plug, Server, Source};
+use cloud_state::compute::{Disk, Nic, Plug, Server, Source, VmState};
 use cloud_state::{Ctx, Reply, State, When};
 use http_core::{Answer, Fault, Fields};
 use serde_json::{Value, json};
 
-const VOLUME_LIVES: &[Life] = &[
-    Life::Active,
-    Life::Paused,
-    Life::Stopped,
-    Life::Resized,
-    Life::Suspended,
-    Life::Shelved,
-    Life::ShelvedOffloaded,
+const VOLUME_LIVES: &[VmState] = &[
+    VmState::Active,
+    VmState::Paused,
+    VmState::Stopped,
+    VmState::Resized,
+    VmState::Suspended,
+    VmState::Shelved,
+    VmState::ShelvedOffloaded,
 ];
-const PORT_LIVES: &[Life] = &[Life::Active, Life::Paused, Life::Stopped];
+const PORT_LIVES: &[VmState] = &[VmState::Active, VmState::Paused, VmState::Stopped];
 
 fn json(ctx: &Ctx<'_>, s: &Server, d: &Disk, is_new: bool) -> Option<Value> {
     let Source::Volume { volume, attachment, dies } = &d.source else { return None };
@@ -78,11 +78,11 @@ pub fn attach(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     }) {
         return Err(Fault::bad_request("The supplied device path is invalid.").into());
     }
-    // (The guest's names follow the bus, so a wish for one is a hint, as in stock with libvirt.)
+    // (The guest's names follow the bus, so a request for one is a hint, as in stock with libvirt.)
     let target = hardware::next_target(&s)?;
-    let wish =
-        VolumeWish { origin: Origin::Volume(id.to_owned()), gib: None, name: String::new(), kind: None };
-    let (volume, attachment) = others::reserve(ctx, state, &s.id, &wish, &target)?;
+    let request =
+        VolumeRequest { origin: Origin::Volume(id.to_owned()), gib: None, name: String::new(), kind: None };
+    let (volume, attachment) = others::reserve(ctx, state, &s.id, &request, &target)?;
     let disk = Disk {
         id: ctx.new_uuid(),
         target,
@@ -102,7 +102,7 @@ pub fn attach(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     history::end(state, &action, When::from(ctx.now), None);
     s.disks.push(disk);
     others::bind(state, When::from(ctx.now), &s);
-    s.wish.number += u64::from(s.wish.number > 0);
+    s.desired.number += u64::from(s.desired.number > 0);
     state.compute.save(s);
     Ok(Answer::json(200, &json!({"volumeAttachment": shown})))
 }
@@ -142,8 +142,8 @@ pub fn detach(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     hardware::check_hot_plug(&s, &s.disks[at])?;
     let action = history::begin(ctx, state, &s, "detach_volume");
     history::end(state, &action, When::from(ctx.now), None);
-    s.wish.number += 1;
-    s.disks[at].plug = Plug::Leaving(s.wish.number);
+    s.desired.number += 1;
+    s.disks[at].plug = Plug::Leaving(s.desired.number);
     others::leaves(state, When::from(ctx.now), &s.disks[at]);
     if s.host.is_none() {
         others::detached(state, When::from(ctx.now), &s.disks[at]);
@@ -189,18 +189,18 @@ pub fn plug(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     }
     check(&s, "attach_interface", PORT_LIVES)?;
     let fixed = f.list("fixed_ips", 1)?.unwrap_or_default().first();
-    let wish = NetWish {
+    let request = NetworkRequest {
         fixed_ip: fixed.and_then(|i| i["ip_address"].as_str()).map(str::to_owned),
         tag: if ctx.is_from(49) { text("tag")? } else { None },
         network,
         port,
     };
-    if wish.fixed_ip.is_some() && wish.network.is_none() {
+    if request.fixed_ip.is_some() && request.network.is_none() {
         return Err(Fault::bad_request("Must input network_id when request IP address").into());
     }
-    let nets = match wish.network.is_none() && wish.port.is_none() {
+    let nets = match request.network.is_none() && request.port.is_none() {
         true => Nets::Auto,
-        false => Nets::These(vec![wish]),
+        false => Nets::These(vec![request]),
     };
     let new = others::ports_for(ctx, state, &s, &nets, &[])?;
     let Some(nic) = new.into_iter().next() else {
@@ -211,7 +211,7 @@ pub fn plug(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     history::end(state, &action, When::from(ctx.now), None);
     s.nics.push(nic);
     others::bind(state, When::from(ctx.now), &s);
-    s.wish.number += 1;
+    s.desired.number += 1;
     state.compute.save(s);
     Ok(Answer::json(200, &json!({"interfaceAttachment": shown})))
 }
@@ -226,8 +226,8 @@ pub fn unplug(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if !matches!(s.nics[at].plug, Plug::Leaving(_)) {
         let action = history::begin(ctx, state, &s, "detach_interface");
         history::end(state, &action, When::from(ctx.now), None);
-        s.wish.number += 1;
-        s.nics[at].plug = Plug::Leaving(s.wish.number);
+        s.desired.number += 1;
+        s.nics[at].plug = Plug::Leaving(s.desired.number);
         state.compute.save(s);
     }
     Ok(Answer::empty(202))

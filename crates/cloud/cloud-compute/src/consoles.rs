@@ -2,7 +2,7 @@
 
 use crate::common::{self, find};
 use crate::input;
-use cloud_state::compute::{Screen, Server};
+use cloud_state::compute::{ConsoleToken, Server};
 use cloud_state::{Ctx, Reply, State, When};
 use host_state::{About, Power};
 use http_core::{Answer, Fault, Fields};
@@ -42,7 +42,7 @@ fn open(ctx: &Ctx<'_>, state: &mut State, s: &Server, protocol: &str, kind: &str
     };
     let token = ctx.new_uuid();
     let name = host.name.clone();
-    state.compute.screens.put(Screen {
+    state.compute.consoles.put(ConsoleToken {
         token: token.clone(),
         server: s.id.clone(),
         host: name.clone(),
@@ -77,7 +77,7 @@ pub fn old(ctx: &Ctx<'_>, state: &mut State, s: Server, f: Fields<'_>) -> Reply 
 /// `GET /os-console-auth-tokens/{token}`: what the page of the screen asks.
 pub fn token(ctx: &Ctx<'_>, state: &State) -> Reply {
     let now = When::from(ctx.now);
-    let found = state.compute.screens.get(ctx.param("token")).filter(|s| s.until > now);
+    let found = state.compute.consoles.get(ctx.param("token")).filter(|s| s.until > now);
     let s = found.ok_or_else(|| Fault::not_found("Token not found"))?;
     let console =
         json!({"instance_uuid": s.server, "host": s.host, "port": null, "internal_access_path": null});

@@ -3,12 +3,13 @@
 
 use crate::common::links;
 use crate::mapping::{self, Mapping, Place};
-use crate::others::{self, Image, NetWish, Nets, Origin, VolumeWish};
+use crate::others::{self, Image, Nets, NetworkRequest, Origin, VolumeRequest};
 use crate::place::{Need, place};
 use crate::tasks::{self, Steps};
 use crate::{flavors, formats, guest, history, hypervisors, input, quotas};
 use cloud_state::compute::{
-    Disk, DiskOrder, KeyPair, Life, NewDisk, Plug, Server, Size, Source, Step, Trouble, Wish,
+    DesiredState, Disk, DiskOrder, KeyPair, NewDisk, Plug, Server, ServerFault, Size, Source, Step,
+    TaskState, VmState,
 };
 use cloud_state::{Ctx, Halt, Reply, State, When};
 use host_state::{Key, Power};
@@ -118,20 +119,20 @@ fn nets(ctx: &Ctx<'_>, f: Fields<'_>) -> Result<Nets, Fault> {
                 let f = Fields(o);
                 let text = |name| Ok::<_, Fault>(f.text(name, 1..=255)?.map(str::to_owned));
                 input::only(f, &["uuid", "port", "fixed_ip", "tag"])?;
-                let wish = NetWish {
+                let request = NetworkRequest {
                     network: text("uuid")?,
                     port: text("port")?,
                     fixed_ip: text("fixed_ip")?,
                     tag: text("tag")?,
                 };
-                for (name, id) in [("uuid", &wish.network), ("port", &wish.port)] {
+                for (name, id) in [("uuid", &request.network), ("port", &request.port)] {
                     if id.as_ref().is_some_and(|id| !input::is_uuid(id)) {
                         return Err(Fault::bad_request(format!("Bad networks format: {name} is no UUID")));
                     }
                 }
-                Ok(wish)
+                Ok(request)
             };
-            let all: Vec<NetWish> = all.iter().map(one).collect::<Result<_, _>>()?;
+            let all: Vec<NetworkRequest> = all.iter().map(one).collect::<Result<_, _>>()?;
             Ok(if all.is_empty() { Nets::Auto } else { Nets::These(all) })
         }
         Some(other) => Err(input::invalid("networks", other, "It is not of type 'array'")),
@@ -295,12 +296,12 @@ fn plan(ctx: &Ctx<'_>, state: &State, f: Fields<'_>, hints: Fields<'_>) -> Resul
         launch_index: 0,
         host: None,
         next_host: None,
-        life: Life::Building,
+        vm_state: VmState::Building,
         power: Power::Gone,
         started: 0,
-        wish: Wish { number: 0, power: Power::Off, start: 0, hard: false },
+        desired: DesiredState { number: 0, power: Power::Off, start: 0, hard: false },
         task: None,
-        trouble: None,
+        fault: None,
         locked: false,
         locked_by_admin: false,
         locked_reason: None,
@@ -376,20 +377,20 @@ fn disks(ctx: &Ctx<'_>, state: &mut State, plan: &Plan, s: &mut Server) -> Resul
             continue;
         }
         let name = if m.origin == Origin::Blank { format!("{}-blank-vol", s.id) } else { String::new() };
-        let wish = VolumeWish { origin: m.origin.clone(), gib: m.gib, name, kind: m.kind.clone() };
+        let request = VolumeRequest { origin: m.origin.clone(), gib: m.gib, name, kind: m.kind.clone() };
         let (target, id) = (target(), ctx.new_uuid());
-        let (volume, attachment) = others::reserve(ctx, state, &s.id, &wish, &target).map_err(named)?;
+        let (volume, attachment) = others::reserve(ctx, state, &s.id, &request, &target).map_err(named)?;
         add(s, Source::Volume { volume, attachment, dies: m.dies }, m.tag.clone(), target, id);
     }
     formats::check_sizes(state, s, &own)?;
     let mut steps: Steps = Vec::new();
     if !own.is_empty() {
-        steps.push(("block_device_mapping", Step::Disks(DiskOrder::Make(own))));
+        steps.push((TaskState::BlockDeviceMapping, Step::Disks(DiskOrder::Make(own))));
     }
     guest::add_config_drive(state, s);
-    steps.extend(guest::write_config_drive(s).map(|step| ("block_device_mapping", step)));
+    steps.extend(guest::write_config_drive(s).map(|step| (TaskState::BlockDeviceMapping, step)));
     if s.volumes().next().is_some() {
-        steps.push(("block_device_mapping", Step::Volumes));
+        steps.push((TaskState::BlockDeviceMapping, Step::Volumes));
     }
     Ok(steps)
 }
@@ -421,8 +422,8 @@ fn make(ctx: &Ctx<'_>, state: &mut State, plan: &Plan, n: u64, count: u64) -> Re
         Err(why) => {
             let now = When::from(ctx.now);
             history::end(state, &action, now, Some(why.clone()));
-            s.life = Life::Error;
-            s.trouble = Some(Trouble { code: 500, message: why, at: now });
+            s.vm_state = VmState::Error;
+            s.fault = Some(ServerFault { code: 500, message: why, at: now });
             state.compute.save(s.clone());
         }
         Ok(host) => {
@@ -432,7 +433,7 @@ fn make(ctx: &Ctx<'_>, state: &mut State, plan: &Plan, n: u64, count: u64) -> Re
             let mut steps = disks(ctx, state, plan, &mut s)?;
             crate::hardware::create(ctx, state, &mut s, &plan.disks, &mut steps)?;
             others::bind(state, When::from(ctx.now), &s);
-            steps.push(("spawning", Step::Host(Power::Running)));
+            steps.push((TaskState::Spawning, Step::Host(Power::Running)));
             tasks::begin(state, s.clone(), When::from(ctx.now), steps, None, action);
         }
     }

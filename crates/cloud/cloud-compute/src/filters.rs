@@ -96,8 +96,8 @@ fn filter(ctx: &Ctx<'_>, key: &str, text: String, is_all: bool) -> Result<Option
         "user_id" => Box::new(move |_, s| s.user == text),
         "project_id" | "tenant_id" if is_all => Box::new(move |_, s| s.project == text),
         "host" if is_admin => Box::new(move |_, s| s.host.as_ref() == Some(&text)),
-        "vm_state" => Box::new(move |_, s| s.life.word() == text),
-        "task_state" => Box::new(move |_, s| s.doing().unwrap_or_default() == text),
+        "vm_state" => Box::new(move |_, s| s.vm_state.word() == text),
+        "task_state" => Box::new(move |_, s| s.task_state().map_or("", |t| t.word()) == text),
         "locked" if ctx.is_from(73) => {
             let wanted = boolean(key, &text)?;
             Box::new(move |_, s| s.locked == wanted)

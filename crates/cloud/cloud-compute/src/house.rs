@@ -27,9 +27,9 @@ pub fn keep_house(state: &mut State, hosts: &Hosts, now: Utime) {
     let now = When::from(now);
     tasks::look_at_the_clock(state, now);
     let over: Vec<String> =
-        state.compute.screens.iter().filter(|s| s.until < now).map(|s| s.token.clone()).collect();
+        state.compute.consoles.iter().filter(|s| s.until < now).map(|s| s.token.clone()).collect();
     for token in over {
-        state.compute.screens.remove(&token);
+        state.compute.consoles.remove(&token);
     }
     forget(state, now);
 }

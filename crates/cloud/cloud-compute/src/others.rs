@@ -35,7 +35,7 @@ pub enum Origin {
 
 /// A volume that a server wants.
 #[derive(Clone, Debug)]
-pub struct VolumeWish {
+pub struct VolumeRequest {
     pub origin: Origin,
     pub gib: Option<u64>,
     pub name: String,
@@ -48,12 +48,12 @@ pub enum Nets {
     /// That of its project, if there is one.
     Auto,
     None,
-    These(Vec<NetWish>),
+    These(Vec<NetworkRequest>),
 }
 
 /// A network card that a server wants.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct NetWish {
+pub struct NetworkRequest {
     pub network: Option<String>,
     pub port: Option<String>,
     pub fixed_ip: Option<String>,
@@ -123,11 +123,11 @@ pub fn reserve(
     ctx: &Ctx<'_>,
     state: &mut State,
     server: &str,
-    wish: &VolumeWish,
+    request: &VolumeRequest,
     target: &str,
 ) -> Result<(String, String), Halt> {
     let device = format!("/dev/{target}");
-    let (image, snapshot) = match &wish.origin {
+    let (image, snapshot) = match &request.origin {
         Origin::Volume(id) => {
             let attachment = volume::reserve(ctx, state, id, server, Some(&device))?;
             check_shared(ctx, state, id)?;
@@ -138,9 +138,9 @@ pub fn reserve(
         Origin::Blank => (None, None),
     };
     let wanted = volume::Wanted {
-        name: Some(wish.name.clone()),
-        size: wish.gib,
-        kind: wish.kind.clone(),
+        name: Some(request.name.clone()),
+        size: request.gib,
+        kind: request.kind.clone(),
         image,
         snapshot,
         ..volume::Wanted::default()
@@ -212,24 +212,24 @@ pub fn ports_for(
     nets: &Nets,
     groups: &[String],
 ) -> Result<Vec<Nic>, Halt> {
-    let wishes = match nets {
+    let requests = match nets {
         Nets::None => Vec::new(),
         Nets::These(all) => all.clone(),
         Nets::Auto => match network::networks_of(state, &s.project).as_slice() {
             [] => Vec::new(),
-            [one] => vec![NetWish { network: Some(one.clone()), ..NetWish::default() }],
+            [one] => vec![NetworkRequest { network: Some(one.clone()), ..NetworkRequest::default() }],
             _ => {
                 let says = "Multiple possible networks found, use a Network ID to be more specific.";
                 return Err(Fault::conflict(says).into());
             }
         },
     };
-    if wishes.is_empty() {
+    if requests.is_empty() {
         return Ok(Vec::new());
     }
     let groups = network::groups_of(ctx, state, &s.project, groups)?;
     let mut nics = Vec::new();
-    for NetWish { network, port, fixed_ip, tag } in wishes {
+    for NetworkRequest { network, port, fixed_ip, tag } in requests {
         let wanted = match (port, network) {
             (Some(port), _) => network::Wanted::Port(port),
             (None, Some(id)) => {

@@ -4,7 +4,7 @@ use crate::common::{self, find};
 use crate::tasks::{self, Steps, own_disks};
 use crate::view::{self, Form};
 use crate::{create, guest, history, input, others};
-use cloud_state::compute::{DiskOrder, Life, Server, Step};
+use cloud_state::compute::{DiskOrder, Server, Step, TaskState, VmState};
 use cloud_state::{Ctx, Reply, State, When};
 use host_state::{About, Power};
 use http_core::{Answer, Fault, Fields};
@@ -55,12 +55,12 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     common::check_lock(ctx, &s)?;
     if !s.is_going() {
         let action = history::begin(ctx, state, &s, "delete");
-        let mut steps: Steps = vec![("deleting", Step::Host(Power::Gone))];
+        let mut steps: Steps = vec![(TaskState::Deleting, Step::Host(Power::Gone))];
         let disks = own_disks(&s);
         if !disks.is_empty() {
-            steps.push(("deleting", Step::Disks(DiskOrder::Remove(disks))));
+            steps.push((TaskState::Deleting, Step::Disks(DiskOrder::Remove(disks))));
         }
-        tasks::begin(state, s, When::from(ctx.now), steps, Some(Life::Deleted), action);
+        tasks::begin(state, s, When::from(ctx.now), steps, Some(VmState::Deleted), action);
     }
     Ok(Answer::empty(204))
 }

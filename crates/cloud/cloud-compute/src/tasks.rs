@@ -7,7 +7,9 @@
 //! takes the place of an older one.
 
 use crate::{agents, formats, history, others};
-use cloud_state::compute::{DiskOrder, Leftover, Life, NewDisk, Server, Source, Step, Task, Trouble};
+use cloud_state::compute::{
+    DiskOrder, Leftover, NewDisk, Server, ServerFault, Source, Step, Task, TaskState, VmState,
+};
 use cloud_state::jobs::{Job, Order, Outcome};
 use cloud_state::{State, When};
 use host_state::Power;
@@ -16,7 +18,7 @@ use std::time::Duration;
 use types::Utime;
 
 /// The steps of a task, each with Nova's `task_state` for it.
-pub type Steps = Vec<(&'static str, Step)>;
+pub type Steps = Vec<(TaskState, Step)>;
 
 /// After so many tries in vain the host's trouble is shown as an error.
 pub const TRIES: u32 = 5;
@@ -30,13 +32,19 @@ fn limit(s: &Server, step: &Step) -> Duration {
     })
 }
 
-/// Begins a task for a server, and stores both. `then` is the server's life at its end; without one it is
+/// Begins a task for a server, and stores both. `then` is the server's state at its end; without one it is
 /// what the host says.
-pub fn begin(state: &mut State, mut s: Server, now: When, steps: Steps, then: Option<Life>, action: String) {
+pub fn begin(
+    state: &mut State,
+    mut s: Server,
+    now: When,
+    steps: Steps,
+    then: Option<VmState>,
+    action: String,
+) {
     if let Some(old) = s.task.take() {
         history::end(state, &old.action, now, Some("Something else was asked for.".into()));
     }
-    let steps = steps.into_iter().map(|(word, step)| (word.to_owned(), step)).collect();
     s.task = Some(Task { steps, then, since: now, action, trouble: None, late: false });
     s.updated = now;
     enter(state, s, now);
@@ -62,12 +70,13 @@ fn enter(state: &mut State, mut s: Server, now: When) {
                 continue;
             }
             Step::Host(power) => {
-                (s.wish.number, s.wish.power, s.wish.hard) = (s.wish.number + 1, power, false);
+                (s.desired.number, s.desired.power, s.desired.hard) = (s.desired.number + 1, power, false);
                 break;
             }
             Step::Restart { hard } => {
-                s.wish.number += 1;
-                (s.wish.power, s.wish.start, s.wish.hard) = (Power::Running, s.wish.start + 1, hard);
+                s.desired.number += 1;
+                (s.desired.power, s.desired.start, s.desired.hard) =
+                    (Power::Running, s.desired.start + 1, hard);
                 break;
             }
             Step::Disks(_) | Step::Volumes | Step::Image(_) => break,
@@ -121,19 +130,22 @@ pub fn advance(state: &mut State, mut s: Server, now: When) {
     enter(state, s, now);
 }
 
-/// The life of a server whose host says this. The user's last action counts more than the processors.
-pub fn life(now: Life, power: Power) -> Life {
+/// The state of a server whose host reports this. The user's last action counts more than the processors.
+pub fn vm_state(now: VmState, power: Power) -> VmState {
     match (now, power) {
-        (Life::Active | Life::Stopped | Life::Paused | Life::Building | Life::Error, Power::Running) => {
-            Life::Active
-        }
-        (Life::Active | Life::Stopped | Life::Paused | Life::Building | Life::Error, Power::Paused) => {
-            Life::Paused
-        }
-        (Life::Active | Life::Paused | Life::Suspended | Life::Building | Life::Error, Power::Off) => {
-            Life::Stopped
-        }
-        (Life::Suspended, Power::Running) => Life::Active,
+        (
+            VmState::Active | VmState::Stopped | VmState::Paused | VmState::Building | VmState::Error,
+            Power::Running,
+        ) => VmState::Active,
+        (
+            VmState::Active | VmState::Stopped | VmState::Paused | VmState::Building | VmState::Error,
+            Power::Paused,
+        ) => VmState::Paused,
+        (
+            VmState::Active | VmState::Paused | VmState::Suspended | VmState::Building | VmState::Error,
+            Power::Off,
+        ) => VmState::Stopped,
+        (VmState::Suspended, Power::Running) => VmState::Active,
         (same, _) => same,
     }
 }
@@ -144,11 +156,11 @@ fn finish(state: &mut State, mut s: Server, now: When) {
         history::end(state, &task.action, now, None);
     }
     s.updated = now;
-    s.life = life(task.then.unwrap_or(s.life), s.power);
-    match s.life {
-        Life::Deleted => return bury(state, s, now),
-        Life::Error => {}
-        _ => s.trouble = None,
+    s.vm_state = vm_state(task.then.unwrap_or(s.vm_state), s.power);
+    match s.vm_state {
+        VmState::Deleted => return bury(state, s, now),
+        VmState::Error => {}
+        _ => s.fault = None,
     }
     if s.power == Power::Running && s.launched.is_none() {
         s.launched = Some(now);
@@ -159,11 +171,11 @@ fn finish(state: &mut State, mut s: Server, now: When) {
 /// Nothing of the server is left but its record. Volumes, ports and quota become free in the same change.
 fn bury(state: &mut State, mut s: Server, now: When) {
     others::release(state, now, &s);
-    (s.ended, s.life, s.power) = (Some(now), Life::Deleted, Power::Gone);
+    (s.ended, s.vm_state, s.power) = (Some(now), VmState::Deleted, Power::Gone);
     (s.user_data, s.admin_pass, s.key, s.rescue, s.next_host) = (None, None, None, None, None);
     (s.disks, s.nics) = (Vec::new(), Vec::new());
     state.compute.guests.remove(&s.id);
-    state.compute.screens.remove_all(|screen| screen.server == s.id);
+    state.compute.consoles.remove_all(|token| token.server == s.id);
     state.compute.save(s);
 }
 
@@ -176,20 +188,21 @@ pub fn fail(state: &mut State, mut s: Server, now: When, why: String) {
     history::end(state, &task.action, now, Some(why.clone()));
     let is_harmless = match task.steps[..] {
         [(_, Step::Image(_))] => true,
-        // (The host's word alone leads to these lives.)
+        // (The host's report alone leads to these states.)
         [(_, Step::Host(_) | Step::Restart { .. })] => {
-            s.life.is_plain() && matches!(task.then, Some(Life::Active | Life::Stopped | Life::Paused))
+            s.vm_state.is_plain()
+                && matches!(task.then, Some(VmState::Active | VmState::Stopped | VmState::Paused))
         }
         _ => false,
     };
     if is_harmless && s.launched.is_some() {
-        // (The wish stays: the host makes it true when it can. Without its image a server is as it was.)
+        // The desired state stays, and the host reaches it when it can. A failed image changes nothing.
         s.task = None;
-        s.life = life(s.life, s.power);
+        s.vm_state = vm_state(s.vm_state, s.power);
     } else {
         task.late = true;
-        s.life = Life::Error;
-        s.trouble = Some(Trouble { code: 500, message: why, at: now });
+        s.vm_state = VmState::Error;
+        s.fault = Some(ServerFault { code: 500, message: why, at: now });
     }
     s.updated = now;
     state.compute.save(s);
@@ -252,7 +265,7 @@ fn order(state: &State, s: &Server) -> Option<DiskOrder> {
         }
         Step::Disks(order) => Some(order.clone()),
         // (The server shows the error already.)
-        Step::Volumes if s.life == Life::Error && ready(state, s).is_err() => None,
+        Step::Volumes if s.vm_state == VmState::Error && ready(state, s).is_err() => None,
         // (There is nothing to do any more: the step ends, or fails.)
         Step::Volumes | Step::Image(_) if ready(state, s) != Ok(false) => Some(DiskOrder::Make(Vec::new())),
         _ => None,

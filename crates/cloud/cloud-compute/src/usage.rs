@@ -3,7 +3,7 @@
 //! A page counts servers, not projects. The sums are those of the page; clients add the pages up.
 
 use crate::query;
-use cloud_state::compute::{Life, Server};
+use cloud_state::compute::{Server, VmState};
 use cloud_state::{Ctx, Reply, State, When};
 use http_core::query::timestamp;
 use http_core::{Answer, Cut, Fault};
@@ -47,7 +47,7 @@ fn server_json(ctx: &Ctx<'_>, period: Period, s: &Server) -> Value {
         "hours": period.hours(s), "flavor": s.size.name, "instance_id": s.id, "name": s.name,
         "tenant_id": s.project, "memory_mb": s.size.ram_mib, "local_gb": disk_gib(s), "vcpus": s.size.vcpus,
         "started_at": s.launched.map(When::micros), "ended_at": s.ended.map(When::micros),
-        "state": if s.life == Life::Deleted { "terminated" } else { s.life.word() }, "uptime": uptime,
+        "state": if s.vm_state == VmState::Deleted { "terminated" } else { s.vm_state.word() }, "uptime": uptime,
     })
 }
 

@@ -2,7 +2,7 @@
 
 use crate::common::{host_id, links};
 use crate::{others, place};
-use cloud_state::compute::{Life, Server, Size, Tables};
+use cloud_state::compute::{Server, Size, Tables, TaskState, VmState};
 use cloud_state::{Ctx, State, When};
 use serde_json::{Map, Value, json};
 
@@ -17,30 +17,28 @@ pub enum Form {
 
 /// Nova's `status`.
 pub fn status(s: &Server) -> &'static str {
-    let doing = s.doing().unwrap_or_default();
-    let is_resize = matches!(doing, "resize_prep" | "resize_migrating" | "resize_migrated" | "resize_finish");
-    let is_rebuild = doing.starts_with("rebuil");
-    match s.life {
-        Life::Active | Life::Stopped | Life::Error if is_rebuild => "REBUILD",
-        Life::Active | Life::Stopped if is_resize => "RESIZE",
-        Life::Active => match doing {
-            "rebooting" | "reboot_pending" | "reboot_started" => "REBOOT",
-            "rebooting_hard" | "reboot_pending_hard" | "reboot_started_hard" => "HARD_REBOOT",
-            "migrating" => "MIGRATING",
-            "updating_password" => "PASSWORD",
-            _ => "ACTIVE",
-        },
-        Life::Building => "BUILD",
-        Life::Stopped => "SHUTOFF",
-        Life::Resized if doing == "resize_reverting" => "REVERT_RESIZE",
-        Life::Resized => "VERIFY_RESIZE",
-        Life::Paused => "PAUSED",
-        Life::Suspended => "SUSPENDED",
-        Life::Rescued => "RESCUE",
-        Life::Error => "ERROR",
-        Life::Deleted => "DELETED",
-        Life::Shelved => "SHELVED",
-        Life::ShelvedOffloaded => "SHELVED_OFFLOADED",
+    use TaskState as T;
+    let task = s.task_state();
+    let is_resize =
+        matches!(task, Some(T::ResizePrep | T::ResizeMigrating | T::ResizeMigrated | T::ResizeFinish));
+    let is_rebuild = matches!(task, Some(T::Rebuilding | T::RebuildBlockDeviceMapping | T::RebuildSpawning));
+    match s.vm_state {
+        VmState::Active | VmState::Stopped | VmState::Error if is_rebuild => "REBUILD",
+        VmState::Active | VmState::Stopped if is_resize => "RESIZE",
+        VmState::Active if task == Some(T::Rebooting) => "REBOOT",
+        VmState::Active if task == Some(T::RebootingHard) => "HARD_REBOOT",
+        VmState::Active => "ACTIVE",
+        VmState::Building => "BUILD",
+        VmState::Stopped => "SHUTOFF",
+        VmState::Resized if task == Some(T::ResizeReverting) => "REVERT_RESIZE",
+        VmState::Resized => "VERIFY_RESIZE",
+        VmState::Paused => "PAUSED",
+        VmState::Suspended => "SUSPENDED",
+        VmState::Rescued => "RESCUE",
+        VmState::Error => "ERROR",
+        VmState::Deleted => "DELETED",
+        VmState::Shelved => "SHELVED",
+        VmState::ShelvedOffloaded => "SHELVED_OFFLOADED",
     }
 }
 
@@ -63,7 +61,7 @@ fn add(all: &mut Map<String, Value>, more: Value) {
 
 /// Fields that only administrators see.
 fn attributes(ctx: &Ctx<'_>, all: &Tables, s: &Server) -> Value {
-    let domain = if s.host.is_none() && s.life == Life::Building { String::new() } else { s.domain() };
+    let domain = if s.host.is_none() && s.vm_state == VmState::Building { String::new() } else { s.domain() };
     let mut one = json!({
         "OS-EXT-SRV-ATTR:host": s.host, "OS-EXT-SRV-ATTR:instance_name": domain,
         "OS-EXT-SRV-ATTR:hypervisor_hostname": s.host,
@@ -106,8 +104,8 @@ fn extended(ctx: &Ctx<'_>, state: &State, s: &Server) -> Value {
     json!({
         "OS-EXT-AZ:availability_zone": zone, "config_drive": if s.config_drive { "True" } else { "" },
         "key_name": s.key.as_ref().map(|k| &k.name), "OS-SRV-USG:launched_at": s.launched.map(When::micros),
-        "OS-SRV-USG:terminated_at": s.ended.map(When::micros), "OS-EXT-STS:task_state": s.doing(),
-        "OS-EXT-STS:vm_state": s.life.word(), "OS-EXT-STS:power_state": s.power_state(),
+        "OS-SRV-USG:terminated_at": s.ended.map(When::micros), "OS-EXT-STS:task_state": s.task_state().map(TaskState::word),
+        "OS-EXT-STS:vm_state": s.vm_state.word(), "OS-EXT-STS:power_state": s.power_state(),
         "os-extended-volumes:volumes_attached": s.disks.iter().filter_map(volume).collect::<Value>(),
     })
 }
@@ -135,7 +133,7 @@ pub fn json(ctx: &Ctx<'_>, state: &State, s: &Server, form: Form) -> Value {
     if matches!(status, "ACTIVE" | "BUILD" | "REBUILD" | "RESIZE" | "VERIFY_RESIZE" | "MIGRATING") {
         all.insert("progress".into(), 0.into());
     }
-    if let Some(t) = s.trouble.as_ref().filter(|_| matches!(status, "ERROR" | "DELETED")) {
+    if let Some(t) = s.fault.as_ref().filter(|_| matches!(status, "ERROR" | "DELETED")) {
         let mut fault = json!({"code": t.code, "created": t.at.seconds(), "message": t.message});
         if is_admin || t.code != 500 {
             fault["details"] = "".into();

@@ -93,7 +93,7 @@ pub fn check_volume(state: &State, s: &Server, d: &Disk) -> Result<(), Fault> {
 
 /// Refuses to attach or detach what QEMU cannot while it runs.
 pub fn check_hot_plug(s: &Server, d: &Disk) -> Result<(), Fault> {
-    let is_off = [s.power, s.wish.power].iter().all(|p| matches!(p, Power::Off | Power::Gone));
+    let is_off = [s.power, s.desired.power].iter().all(|p| matches!(p, Power::Off | Power::Gone));
     let drive = drive(s, d);
     let what = match bus(&s.hardware.profile, drive) {
         _ if is_off => return Ok(()),

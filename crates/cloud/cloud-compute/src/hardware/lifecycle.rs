@@ -8,14 +8,14 @@ use super::{drives, profile};
 use crate::mapping::Mapping;
 use crate::others;
 use cloud_state::compute::hardware::{Bus, Drive, Profile, Properties, Rescue};
-use cloud_state::compute::{Disk, DiskOrder, NewDisk, Plug, Server, Source, Step};
+use cloud_state::compute::{Disk, DiskOrder, NewDisk, Plug, Server, Source, Step, TaskState};
 use cloud_state::{Ctx, State};
 use host_state::Power;
 use host_state::hardware::{Firmware, Hardware};
 use http_core::Fault;
 use levels::CloudLevel;
 
-type Steps = Vec<(&'static str, Step)>;
+type Steps = Vec<(TaskState, Step)>;
 
 /// The image of the pool `vms` with the ISO that a server was made of.
 pub fn iso_name(s: &Server) -> String {
@@ -106,20 +106,20 @@ pub fn create(
 pub fn rebuild(ctx: &Ctx<'_>, state: &mut State, s: &mut Server, steps: &mut Steps) -> Result<(), Fault> {
     let Some(id) = s.image.as_ref().filter(|_| state.level() >= CloudLevel::V2) else { return Ok(()) };
     let (image, bytes) = others::boot_image(ctx, state, id)?;
-    let (word, iso) = (steps[0].0, iso_name(s));
+    let (task_state, iso) = (steps[0].0, iso_name(s));
     let old_iso = s.hardware.drives.remove(&iso);
     s.disks.retain(|d| d.id != iso);
     s.hardware.drives.entry(s.disks[0].id.clone()).or_default().bootable = true;
     if is_iso(&image) {
         insert_iso(s, steps, bytes, old_iso.and_then(|drive| drive.bus));
     } else if old_iso.is_some() {
-        steps.insert(1, (word, Step::Disks(DiskOrder::Remove(vec![iso]))));
+        steps.insert(1, (task_state, Step::Disks(DiskOrder::Remove(vec![iso]))));
     }
     // The old system's boot entries and keys go with the domain.
     if has_uefi(&s.hardware.profile.machine) {
-        steps.insert(1, (word, Step::Host(Power::Gone)));
+        steps.insert(1, (task_state, Step::Host(Power::Gone)));
         if !steps.iter().any(|(_, step)| matches!(step, Step::Restart { .. })) {
-            steps.push((word, Step::Host(Power::Off)));
+            steps.push((task_state, Step::Host(Power::Off)));
         }
     }
     take_image(s, &image)?;

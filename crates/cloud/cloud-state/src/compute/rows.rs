@@ -34,8 +34,8 @@ crate::table::tables! {
         guests: GuestRecord,
         /// Their history.
         actions: Action,
-        /// Screens that somebody may look at.
-        screens: Screen,
+        /// Tokens of consoles.
+        consoles: ConsoleToken,
         /// The last of each kind of number.
         numbers: Number,
     }
@@ -260,16 +260,16 @@ impl Row for Action {
     }
 }
 
-/// Somebody may look at a server's screen.
+/// The right to open a server's console, for a while.
 #[derive(Serialize, Deserialize, Clone, Debug)]
-pub struct Screen {
+pub struct ConsoleToken {
     pub token: String,
     pub server: String,
     pub host: String,
     pub kind: String,
     pub until: When,
 }
-impl Row for Screen {
+impl Row for ConsoleToken {
     const PREFIX: &'static str = "compute/screen/";
     fn key(&self) -> String {
         self.token.clone()

@@ -1,7 +1,7 @@
-//! [`Server`]: a virtual machine, as its user wants it ([`Wish`]), as its host says it is, and the way from
-//! one to the other ([`Task`]).
+//! [`Server`]: a virtual machine, with its [`DesiredState`], the state that its host reports, and the
+//! [`Task`] that leads from one to the other.
 //!
-//! No third place knows either. A client's `status` is made of [`Life`] and the task's word (`view.rs`).
+//! A client's `status` is derived from [`VmState`] and [`TaskState`].
 
 use super::disks::DiskOrder;
 use super::hardware::ServerHardware;
@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 
 crate::words::words! {
     /// Nova's `vm_state`: where a server stands when nothing is going on.
-    Life {
+    VmState {
         Building = "building",
         Active = "active",
         Paused = "paused",
@@ -30,10 +30,42 @@ crate::words::words! {
     }
 }
 
-impl Life {
+impl VmState {
     /// True when it says no more than the state of the processors.
     pub fn is_plain(self) -> bool {
-        matches!(self, Life::Active | Life::Stopped | Life::Paused | Life::Suspended)
+        matches!(self, VmState::Active | VmState::Stopped | VmState::Paused | VmState::Suspended)
+    }
+}
+
+crate::words::words! {
+    /// Nova's `task_state`: what a server is busy with.
+    TaskState {
+        /// A step that clients do not see.
+        Hidden = "",
+        BlockDeviceMapping = "block_device_mapping",
+        Spawning = "spawning",
+        PoweringOn = "powering-on",
+        PoweringOff = "powering-off",
+        Rebooting = "rebooting",
+        RebootingHard = "rebooting_hard",
+        Pausing = "pausing",
+        Unpausing = "unpausing",
+        Suspending = "suspending",
+        Resuming = "resuming",
+        Rebuilding = "rebuilding",
+        RebuildBlockDeviceMapping = "rebuild_block_device_mapping",
+        RebuildSpawning = "rebuild_spawning",
+        ResizePrep = "resize_prep",
+        ResizeMigrating = "resize_migrating",
+        ResizeMigrated = "resize_migrated",
+        ResizeFinish = "resize_finish",
+        ResizeReverting = "resize_reverting",
+        Rescuing = "rescuing",
+        Unrescuing = "unrescuing",
+        Shelving = "shelving",
+        ShelvingOffloading = "shelving_offloading",
+        ImageUploading = "image_uploading",
+        Deleting = "deleting",
     }
 }
 
@@ -52,8 +84,8 @@ pub struct Size {
 
 /// The state that the host should reach. The API owns it; a newer one takes the place of an older one.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
-pub struct Wish {
-    /// Rises with each wish. No host has heard of one with 0.
+pub struct DesiredState {
+    /// Rises with each change. No host has heard of one with 0.
     pub number: u64,
     pub power: Power,
     /// Rises when the guest must begin anew.
@@ -64,7 +96,7 @@ pub struct Wish {
 /// One step of a task. Each has one owner.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// The host makes the wish true.
+    /// The host reaches this power state.
     Host(Power),
     /// The host starts the guest anew.
     Restart { hard: bool },
@@ -88,9 +120,9 @@ pub enum Step {
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct Task {
     /// The steps that are left, each with Nova's `task_state` for it. The first is being done.
-    pub steps: Vec<(String, Step)>,
-    /// The server's life at its end. Without one, it is the host's word that counts.
-    pub then: Option<Life>,
+    pub steps: Vec<(TaskState, Step)>,
+    /// The server's state at its end. Without one, the host's report decides.
+    pub then: Option<VmState>,
     /// When the step began.
     pub since: When,
     /// The row of the history that it belongs to.
@@ -103,7 +135,7 @@ pub struct Task {
 
 /// Why a server is in error, or was.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
-pub struct Trouble {
+pub struct ServerFault {
     pub code: u16,
     pub message: String,
     pub at: When,
@@ -116,7 +148,7 @@ pub enum Plug {
     Coming,
     /// The host says that it is.
     There,
-    /// It shall go. The number is the wish that said so first.
+    /// It shall go. The number is that of the first desired state without it.
     Leaving(u64),
 }
 
@@ -163,7 +195,7 @@ pub struct Nic {
     pub plug: Plug,
 }
 
-/// See the module's documentation.
+/// A virtual machine.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct Server {
     pub id: String,
@@ -200,14 +232,17 @@ pub struct Server {
     pub host: Option<String>,
     /// The host that it moves to, or would go back to.
     pub next_host: Option<String>,
-    pub life: Life,
+    #[serde(rename = "life")]
+    pub vm_state: VmState,
     /// As the host says.
     pub power: Power,
     /// The last start that the host told of.
     pub started: u64,
-    pub wish: Wish,
+    #[serde(rename = "wish")]
+    pub desired: DesiredState,
     pub task: Option<Task>,
-    pub trouble: Option<Trouble>,
+    #[serde(rename = "trouble")]
+    pub fault: Option<ServerFault>,
     pub locked: bool,
     /// The lock is an administrator's: the owner cannot open it.
     #[serde(default)]
@@ -223,14 +258,15 @@ pub struct Server {
 
 impl Server {
     /// Nova's `task_state`.
-    pub fn doing(&self) -> Option<&str> {
+    pub fn task_state(&self) -> Option<TaskState> {
         let task = self.task.as_ref().filter(|t| !t.late)?;
-        task.steps.first().map(|(word, _)| word.as_str()).filter(|w| !w.is_empty())
+        task.steps.first().map(|(state, _)| *state).filter(|state| *state != TaskState::Hidden)
     }
+    /// Nova's `power_state`.
     pub fn power_state(&self) -> u8 {
         match self.power {
             Power::Running => 1,
-            Power::Paused if self.life == Life::Suspended => 4,
+            Power::Paused if self.vm_state == VmState::Suspended => 4,
             Power::Paused => 3,
             Power::Off => 4,
             Power::Gone => 0,
@@ -246,7 +282,7 @@ impl Server {
     }
     /// True from the moment when its user wants it gone.
     pub fn is_going(&self) -> bool {
-        self.task.as_ref().is_some_and(|t| t.then == Some(Life::Deleted)) || self.ended.is_some()
+        self.task.as_ref().is_some_and(|t| t.then == Some(VmState::Deleted)) || self.ended.is_some()
     }
     /// `instance-0000000f`.
     pub fn domain(&self) -> String {
@@ -267,10 +303,10 @@ impl Server {
             launched: None,
             old_size: None,
             tags: Vec::new(),
-            life: Life::Active,
+            vm_state: VmState::Active,
             power: Power::Off,
             task: None,
-            trouble: None,
+            fault: None,
             locked: false,
             locked_by_admin: false,
             locked_reason: None,
