@@ -5,7 +5,7 @@
 //! leader, and into the log if it is news.
 
 use crate::{guest, others, place, tasks};
-use cloud_state::compute::{Host, Leftover, Plug, Server, Step, VmState};
+use cloud_state::compute::{ConsolesBy, Host, Leftover, Plug, Server, ServersBy, Step, VmState};
 use cloud_state::vault::mac;
 use cloud_state::{Ctx, Halt, Reply, State, When};
 use host_state::{Guest, Power, Seen, Storage, Told, Wanted};
@@ -146,7 +146,7 @@ fn word(value: &Value) -> String {
 fn version(ctx: &Ctx<'_>, state: &State, host: &str) -> String {
     let count = state.compute.stamps.get(host).map_or(0, |s| s.count);
     let rest = ctx.here.hosts.word(host, || {
-        let wired = state.compute.servers.by(&format!("host/{host}")).filter(|s| !s.nics.is_empty());
+        let wired = state.compute.servers.by(ServersBy::Host(host)).filter(|s| !s.nics.is_empty());
         let exposures: Vec<_> = wired.map(|s| others::exposure(state, s)).collect();
         word(&json!([others::plan(state, host), storage(ctx), exposures]))
     });
@@ -158,7 +158,7 @@ fn state_of(ctx: &Ctx<'_>, state: &State, host: &str) -> Wanted {
     let all = &state.compute;
     // (A server that no wish sent to the host yet is none of its business.)
     let is_here = |s: &&Server| s.host.as_deref() == Some(host) && s.desired.number > 0;
-    let servers = all.servers.by(&format!("host/{host}")).filter(is_here).map(|s| wanted(state, s));
+    let servers = all.servers.by(ServersBy::Host(host)).filter(is_here).map(|s| wanted(state, s));
     let screen = |s: &cloud_state::compute::ConsoleToken| host_state::Screen {
         server: s.server.clone(),
         token: s.token.clone(),
@@ -167,7 +167,7 @@ fn state_of(ctx: &Ctx<'_>, state: &State, host: &str) -> Wanted {
     Wanted {
         version: version(ctx, state, host),
         servers: servers.chain(all.leftovers.starting(&format!("{host}/")).map(gone)).collect(),
-        screens: all.consoles.by(&format!("host/{host}")).map(screen).collect(),
+        screens: all.consoles.by(ConsolesBy::Host(host)).map(screen).collect(),
         storage: storage(ctx),
         network: others::plan(state, host),
     }

@@ -1,12 +1,11 @@
 //! Aggregates: hosts that belong together. Those with a zone's name in their metadata make the zones.
 
-use crate::input;
-use crate::place::ZONE;
+use crate::{input, place};
 use cloud_state::compute::{Aggregate, Tables};
 use cloud_state::{Ctx, Reply, State, When};
 use http_core::{Answer, Fault, Fields};
 use serde_json::{Value, json};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 fn json(ctx: &Ctx<'_>, a: &Aggregate, is_whole: bool) -> Value {
     let mut all = json!({"id": a.number});
@@ -172,17 +171,11 @@ pub fn act(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 
 /// Zones with their hosts.
 fn zones(all: &Tables) -> BTreeMap<String, Vec<&cloud_state::compute::Host>> {
-    let of_hosts = crate::place::zones(all);
     let mut zones: BTreeMap<String, Vec<_>> = BTreeMap::new();
     for h in all.hosts.iter() {
-        let zone = of_hosts.get(h.name.as_str()).copied().unwrap_or(ZONE);
-        zones.entry(zone.to_owned()).or_default().push(h);
+        zones.entry(place::zone(all, &h.name)).or_default().push(h);
     }
     zones
-}
-/// Names of all zones that have hosts.
-pub fn zone_names(all: &Tables) -> BTreeSet<String> {
-    zones(all).into_keys().collect()
 }
 fn zone_list(state: &State, with_hosts: bool) -> Answer {
     let zone = |(name, hosts): (String, Vec<&cloud_state::compute::Host>)| {

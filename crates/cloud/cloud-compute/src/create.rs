@@ -8,8 +8,8 @@ use crate::place::{Need, place};
 use crate::tasks::{self, Steps};
 use crate::{flavors, formats, guest, history, hypervisors, input, quotas};
 use cloud_state::compute::{
-    DesiredState, Disk, DiskOrder, KeyPair, NewDisk, Plug, Server, ServerFault, Size, Source, Step,
-    TaskState, VmState,
+    DesiredState, Disk, DiskOrder, KeyPair, NewDisk, Plug, Server, ServerFault, ServersBy, Size, Source,
+    Step, TaskState, VmState,
 };
 use cloud_state::{Ctx, Halt, Reply, State, When};
 use host_state::{Key, Power};
@@ -200,7 +200,7 @@ fn need(
 /// Members of a group change with each server that is made.
 pub fn with_group(state: &State, mut need: Need, group: Option<&str>, besides: &str) -> Need {
     let Some(g) = group.and_then(|id| state.compute.groups.get(id)) else { return need };
-    let members = state.compute.servers.by(&format!("group/{}", g.id)).filter(|s| s.id != besides);
+    let members = state.compute.servers.by(ServersBy::Group(&g.id)).filter(|s| s.id != besides);
     need.group =
         Some((g.policy.clone(), g.most.unwrap_or(1), members.filter_map(|s| s.host.clone()).collect()));
     need

@@ -5,7 +5,8 @@
 //! hosts.
 
 use crate::{others, place, query, view};
-use cloud_state::compute::Server;
+use cloud_state::compute::{Server, ServersBy};
+use cloud_state::list::Candidates;
 use cloud_state::{Ctx, State, When};
 use http_core::query::{TagFilter, boolean, invalid, parse_bool, unsigned};
 use http_core::{Fault, time};
@@ -131,8 +132,11 @@ fn statuses(ctx: &Ctx<'_>) -> Result<Option<Vec<String>>, Fault> {
     Ok((!asked.is_empty()).then_some(known))
 }
 
-/// The servers that a request asks for.
-pub fn select<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<Vec<&'s Server>, Fault> {
+/// The servers that a request may list, and a test for its filters.
+pub fn select<'s>(
+    ctx: &Ctx<'_>,
+    state: &'s State,
+) -> Result<(Candidates<'s, Server>, impl Fn(&Server) -> bool + use<'s>), Fault> {
     let (request, is_admin) = (ctx.request, ctx.caller().has("admin"));
     let is_all = request.switch("all_tenants")?;
     if is_all && !is_admin {
@@ -156,18 +160,20 @@ pub fn select<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<Vec<&'s Server>, Fa
         None if changes.is_some() => None,
         _ => Some(false),
     };
-    let (all, own) = (&state.compute.servers, ctx.caller().project().unwrap_or_default());
-    let mut servers: Vec<&Server> = match is_all {
-        true => all.iter().collect(),
-        false => all.by(&format!("project/{own}")).chain(all.by(&format!("ended/{own}"))).collect(),
+    let project = match is_all {
+        true => request.query_all("project_id").pop().or_else(|| request.query_all("tenant_id").pop()),
+        false => Some(ctx.caller().project().unwrap_or_default().to_owned()),
     };
-    servers.retain(|s| {
-        deleted.is_none_or(|deleted| deleted == s.ended.is_some())
-            && statuses.as_ref().is_none_or(|all| all.iter().any(|w| w == view::status(s)))
+    let live = project.as_deref().map_or(ServersBy::All, ServersBy::Project);
+    let gone = project.as_deref().map_or(ServersBy::AllDeleted, ServersBy::Deleted);
+    let keys = [(deleted != Some(true)).then_some(live), (deleted != Some(false)).then_some(gone)];
+    let candidates = Candidates::Ranked(state.compute.servers.select(keys.into_iter().flatten()));
+    let matches = move |s: &Server| {
+        statuses.as_ref().is_none_or(|all| all.iter().any(|w| w == view::status(s)))
             // `updated` is shown without its fraction, and clients send that back.
             && changes.as_ref().is_none_or(|c| *c.start() <= s.updated && s.updated.whole_seconds() <= *c.end())
             && tags.matches(|wanted| s.tags.iter().any(|t| t == wanted))
             && filters.iter().all(|f| f(state, s))
-    });
-    Ok(servers)
+    };
+    Ok((candidates, matches))
 }

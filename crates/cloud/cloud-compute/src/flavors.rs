@@ -3,8 +3,8 @@
 use crate::common::links;
 use crate::input::{self, invalid};
 use crate::query;
-use cloud_state::compute::Flavor;
-use cloud_state::list::page;
+use cloud_state::compute::{Flavor, FlavorsBy};
+use cloud_state::list::{Candidates, page};
 use cloud_state::{Ctx, Reply, State, When};
 use http_core::{Answer, Fault, Fields};
 use serde_json::{Value, json};
@@ -64,7 +64,7 @@ fn listed(ctx: &Ctx<'_>, state: &State, show: fn(&Ctx<'_>, &Flavor) -> Value) ->
         Some(text) if text.eq_ignore_ascii_case("none") => None,
         Some(_) => ctx.request.boolean("is_public")?,
     };
-    let fits = |f: &&Flavor| {
+    let fits = |f: &Flavor| {
         let is_wanted = match is_public {
             None => true,
             Some(true) => f.is_public || f.projects.iter().any(|p| ctx.caller().project() == Some(p)),
@@ -79,7 +79,8 @@ fn listed(ctx: &Ctx<'_>, state: &State, show: fn(&Ctx<'_>, &Flavor) -> Value) ->
         }
     }
     let marker = request.query("marker").and_then(|id| find(ctx, state, &id).ok());
-    let cut = page(&request, state.compute.flavors.iter().filter(fits).collect(), marker, query::PAGE_MAX)?;
+    let all = Candidates::Unordered(state.compute.flavors.iter().collect());
+    let cut = page(&request, &all, fits, marker, query::PAGE_MAX)?;
     let cut = cut.ok_or_else(|| query::unknown_marker(ctx))?;
     let all: Value = cut.items.iter().map(|f| show(ctx, f)).collect();
     let mut body = json!({"flavors": all});
@@ -153,7 +154,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if all.get(&flavor.id).is_some() {
         return Err(Fault::conflict(format!("Flavor with ID {} already exists.", flavor.id)).into());
     }
-    if all.by(&format!("name/{}", flavor.name)).next().is_some() {
+    if all.by(FlavorsBy::Name(&flavor.name)).next().is_some() {
         return Err(Fault::conflict(format!("Flavor with name {} already exists.", flavor.name)).into());
     }
     let answer = Answer::json(200, &json!({"flavor": json(ctx, &flavor)}));

@@ -1,13 +1,13 @@
 //! Server groups: servers that want to be on one host, or on several.
 
 use crate::{input, query, quotas};
-use cloud_state::compute::{Group, Tables};
+use cloud_state::compute::{Group, GroupsBy, ServersBy, Tables};
 use cloud_state::{Ctx, Reply, State, When};
 use http_core::{Answer, Fault, Fields};
 use serde_json::{Value, json};
 
 fn json(ctx: &Ctx<'_>, all: &Tables, g: &Group) -> Value {
-    let members: Value = all.servers.by(&format!("group/{}", g.id)).map(|s| s.id.as_str()).collect();
+    let members: Value = all.servers.by(ServersBy::Group(&g.id)).map(|s| s.id.as_str()).collect();
     let mut one = json!({"id": g.id, "name": g.name});
     if ctx.is_from(64) {
         one["policy"] = g.policy.as_str().into();
@@ -34,10 +34,10 @@ fn find(ctx: &Ctx<'_>, state: &State) -> Result<Group, Fault> {
 /// `GET /os-server-groups`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     let is_all = ctx.caller().has("admin") && ctx.request.query("all_projects").is_some();
-    let own = format!("project/{}", ctx.caller().project().unwrap_or_default());
+    let own = GroupsBy::Project(ctx.caller().project().unwrap_or_default());
     let groups: Vec<&Group> = match is_all {
         true => state.compute.groups.iter().collect(),
-        false => state.compute.groups.by(&own).collect(),
+        false => state.compute.groups.by(own).collect(),
     };
     query::only_keys(ctx, 75, &["all_projects", "limit", "offset"])?;
     let page = query::by_offset(ctx, groups.into_iter())?;
@@ -94,7 +94,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 /// `DELETE /os-server-groups/{id}`. Its servers stay where they are.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let group = find(ctx, state)?;
-    for s in state.compute.servers.by(&format!("group/{}", group.id)).cloned().collect::<Vec<_>>() {
+    for s in state.compute.servers.by(ServersBy::Group(&group.id)).cloned().collect::<Vec<_>>() {
         state.compute.save(cloud_state::compute::Server { group: None, ..s });
     }
     state.compute.groups.remove(&group.id);

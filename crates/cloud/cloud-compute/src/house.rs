@@ -2,7 +2,7 @@
 //! use any more.
 
 use crate::{others, tasks};
-use cloud_state::compute::Hosts;
+use cloud_state::compute::{ConsolesBy, Hosts, Server, ServersBy};
 use cloud_state::table::Row;
 use cloud_state::{State, When};
 use std::time::Duration;
@@ -26,8 +26,13 @@ pub fn keep_house(state: &mut State, hosts: &Hosts, now: Utime) {
     }
     let now = When::from(now);
     tasks::look_at_the_clock(state, now);
-    let over: Vec<String> =
-        state.compute.consoles.iter().filter(|s| s.until < now).map(|s| s.token.clone()).collect();
+    let over: Vec<String> = state
+        .compute
+        .consoles
+        .by(ConsolesBy::Expiry)
+        .take_while(|s| s.until < now)
+        .map(|s| s.token.clone())
+        .collect();
     for token in over {
         state.compute.consoles.remove(&token);
     }
@@ -35,17 +40,11 @@ pub fn keep_house(state: &mut State, hosts: &Hosts, now: Utime) {
 }
 
 fn forget(state: &mut State, now: When) {
-    let mut ended: Vec<(When, String)> =
-        state.compute.servers.by("ended").filter_map(|s| Some((s.ended?, s.id.clone()))).collect();
-    if ended.is_empty() {
-        return;
-    }
-    ended.sort();
-    let too_many = ended.len().saturating_sub(KEPT_MAX);
-    for (n, (at, id)) in ended.into_iter().enumerate() {
-        if n >= too_many && now.since(at) < KEPT {
-            break;
-        }
+    let servers = &state.compute.servers;
+    let too_many = servers.totals(ServersBy::Expiry).count.saturating_sub(KEPT_MAX);
+    let is_old = |s: &Server| s.ended.is_some_and(|at| now.since(at) >= KEPT);
+    let expired = servers.by(ServersBy::Expiry).enumerate().take_while(|(n, s)| *n < too_many || is_old(s));
+    for id in expired.map(|(_, s)| s.id.clone()).collect::<Vec<_>>() {
         state.compute.servers.remove(&id);
         let of_it = state.compute.actions.starting(&format!("{id}/"));
         for key in of_it.map(Row::key).collect::<Vec<_>>() {

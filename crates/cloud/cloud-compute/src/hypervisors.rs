@@ -1,8 +1,8 @@
 //! Hosts as administrators see them: `os-hypervisors` and `os-services`.
 
-use crate::place::{self, Used, used};
-use crate::{aggregates, input, others, query, tasks};
-use cloud_state::compute::{Host, Tables};
+use crate::place::{self, used};
+use crate::{input, others, query, tasks};
+use cloud_state::compute::{AggregatesBy, Host, HostsBy, ServersBy, Tables, Used};
 use cloud_state::{Ctx, Reply, State, When};
 use http_core::{Answer, Fault, Fields};
 use serde_json::{Value, json};
@@ -18,7 +18,7 @@ fn short(ctx: &Ctx<'_>, h: &Host) -> Value {
     })
 }
 fn servers(all: &Tables, h: &Host) -> Value {
-    let of = all.servers.by(&format!("host/{}", h.name));
+    let of = all.servers.by(ServersBy::Host(&h.name));
     of.map(|s| json!({"name": s.domain(), "uuid": s.id})).collect()
 }
 fn add(all: &mut Value, more: Value) {
@@ -121,8 +121,8 @@ pub fn statistics(_: &Ctx<'_>, state: &State) -> Reply {
 }
 fn find<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<&'s Host, Fault> {
     let wanted = ctx.param("id");
-    let word = if ctx.is_from(53) { format!("uuid/{wanted}") } else { format!("number/{wanted}") };
-    let found = state.compute.hosts.by(&word).next();
+    let key = if ctx.is_from(53) { HostsBy::Uuid(wanted) } else { HostsBy::Number(wanted) };
+    let found = state.compute.hosts.by(key).next();
     found.ok_or_else(|| Fault::not_found(format!("Hypervisor with ID '{wanted}' could not be found.")))
 }
 /// `GET /os-hypervisors/{id}`.
@@ -188,7 +188,7 @@ pub fn update_service(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let f = Fields(&whole);
     let missing = |what: &str| Fault::not_found(format!("Service {what} could not be found."));
     if ctx.is_from(53) {
-        let found = state.compute.hosts.by(&format!("service/{id}")).next().cloned();
+        let found = state.compute.hosts.by(HostsBy::Service(id)).next().cloned();
         let mut h = found.ok_or_else(|| missing(id))?;
         input::only(f, &["status", "disabled_reason", "forced_down"])?;
         let status = f.text("status", 1..=255)?;
@@ -233,18 +233,16 @@ pub fn update_service(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 /// `DELETE /os-services/{id}`: the host is no part of the cloud any more.
 pub fn delete_service(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let id = ctx.param("id");
-    let word = if ctx.is_from(53) { format!("service/{id}") } else { format!("number/{id}") };
-    let Some(h) = state.compute.hosts.by(&word).next().cloned() else {
+    let key = if ctx.is_from(53) { HostsBy::Service(id) } else { HostsBy::Number(id) };
+    let Some(h) = state.compute.hosts.by(key).next().cloned() else {
         return Err(Fault::not_found(format!("Service {id} could not be found.")).into());
     };
-    if state.compute.servers.by(&format!("host/{}", h.name)).next().is_some() {
+    if state.compute.servers.by(ServersBy::Host(&h.name)).next().is_some() {
         let says = "Unable to delete compute service that is hosting instances. Migrate or delete the instances \
                     first.";
         return Err(Fault::conflict(says).into());
     }
-    for mut a in
-        state.compute.aggregates.iter().filter(|a| a.hosts.contains(&h.name)).cloned().collect::<Vec<_>>()
-    {
+    for mut a in state.compute.aggregates.by(AggregatesBy::Host(&h.name)).cloned().collect::<Vec<_>>() {
         a.hosts.retain(|name| *name != h.name);
         state.compute.aggregates.put(a);
     }
@@ -256,5 +254,5 @@ pub fn delete_service(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 }
 /// The zones that servers can ask for.
 pub fn has_zone(all: &Tables, zone: &str) -> bool {
-    aggregates::zone_names(all).contains(zone)
+    all.hosts.iter().any(|h| place::zone(all, &h.name) == zone)
 }

@@ -48,7 +48,7 @@ mod view;
 
 pub use cloud_state::compute::{BEFORE_RESIZE, DiskOrder, FileSystem, NewDisk};
 pub use house::keep_house;
-pub use place::{RESERVED_MIB, Used, VCPU_RATIO, taken, used};
+pub use place::{RESERVED_MIB, VCPU_RATIO, used};
 
 use cloud_state::Service;
 use http_core::Form;

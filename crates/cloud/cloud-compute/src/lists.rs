@@ -32,7 +32,8 @@ fn listed(ctx: &Ctx<'_>, state: &State, show: impl Fn(&Server) -> Value) -> Repl
     // The marker may be a server that was deleted since the last page.
     let sees = |s: &&Server| ctx.caller().has("admin") || ctx.caller().project() == Some(&s.project);
     let marker = ctx.request.query("marker").and_then(|id| state.compute.servers.get(&id)).filter(sees);
-    let cut = page(&with_valid_order(ctx)?, filters::select(ctx, state)?, marker, query::PAGE_MAX)?;
+    let (request, (all, matches)) = (with_valid_order(ctx)?, filters::select(ctx, state)?);
+    let cut = page(&request, &all, matches, marker, query::PAGE_MAX)?;
     let cut = cut.ok_or_else(|| query::unknown_marker(ctx))?;
     let mut body = json!({"servers": cut.items.iter().map(|s| show(s)).collect::<Value>()});
     query::link_next(ctx, &mut body, "servers_links", &cut, |s| &s.id);

@@ -5,7 +5,7 @@
 
 use cloud_image as image;
 use cloud_network as network;
-use cloud_state::compute::{Disk, Host, ImageProperties, Nic, Plug, Server, Source};
+use cloud_state::compute::{Disk, Host, ImageProperties, Nic, Plug, Server, ServersBy, Source};
 use cloud_state::jobs::Order;
 use cloud_state::{Ctx, Halt, State, When};
 use cloud_volume as volume;
@@ -186,7 +186,7 @@ pub fn grown(state: &mut State, order: &Order) {
     if state.volume.volumes.get(volume).is_none_or(|v| v.size != *size) {
         return;
     }
-    for mut s in state.compute.servers.by(&format!("volume/{volume}")).cloned().collect::<Vec<_>>() {
+    for mut s in state.compute.servers.by(ServersBy::Volume(volume)).cloned().collect::<Vec<_>>() {
         s.disks.iter_mut().filter(|d| d.volume() == Some(volume)).for_each(|d| d.grown = Some(size << 30));
         state.compute.save(s);
     }
@@ -355,11 +355,7 @@ pub fn exposure(state: &State, s: &Server) -> (Option<String>, Vec<String>) {
 pub fn plan(state: &State, host: &str) -> Value {
     let mut plan = network::plan(state, host);
     let has_queues = |port: &String| {
-        state
-            .compute
-            .servers
-            .by(&format!("port/{port}"))
-            .any(|s| s.hardware.nic_queues(s.rescue.is_some()) > 1)
+        state.compute.servers.by(ServersBy::Port(port)).any(|s| s.hardware.nic_queues(s.rescue.is_some()) > 1)
     };
     plan.multi_queue = plan.ports.iter().map(|p| &p.id).filter(|id| has_queues(id)).cloned().collect();
     json!(plan)

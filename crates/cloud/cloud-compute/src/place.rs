@@ -1,11 +1,10 @@
 //! Where a server goes. Pure: the tables, the need and a number by which equal hosts take turns give a host,
 //! or the reason why there is none.
 //!
-//! Usage is computed from the servers each time and stored nowhere, so it is never wrong. Only hosts that may
-//! be taken are looked at so closely, and of those no more than [`ENOUGH`].
+//! The use of a host is a sum that an index keeps. A search ends when [`ENOUGH`] hosts fit, so it reads all
+//! hosts only when few do.
 
-use cloud_state::compute::{Host, Server, Size, Tables};
-use std::collections::BTreeMap;
+use cloud_state::compute::{Aggregate, AggregatesBy, Host, HostsBy, ServersBy, Size, Tables, Used};
 
 /// The zone of hosts that no aggregate gives another one.
 pub const ZONE: &str = "nova";
@@ -45,41 +44,9 @@ impl Need {
     }
 }
 
-/// Room on a host that servers take.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Used {
-    /// Processors.
-    pub vcpus: u32,
-    /// Memory.
-    pub ram_mib: u64,
-    /// Local disks.
-    pub disk_gib: u64,
-    /// Their number.
-    pub servers: usize,
-}
-
-/// The room that one server takes on each of its hosts. Until a resize is confirmed, both sizes must fit.
-pub fn taken(s: &Server) -> Used {
-    let old = s.old_size.as_ref().unwrap_or(&s.size);
-    let has_disk = s.disks.first().is_none_or(|d| d.volume().is_none());
-    let root = |z: &Size| if has_disk { z.disk_gib } else { 0 };
-    let disk = |z: &Size| root(z) + z.ephemeral_gib + z.swap_mib.div_ceil(1024);
-    Used {
-        vcpus: s.size.vcpus.max(old.vcpus),
-        ram_mib: s.size.ram_mib.max(old.ram_mib),
-        disk_gib: disk(&s.size).max(disk(old)),
-        servers: 1,
-    }
-}
-
 /// The room that its servers take of a host.
 pub fn used(all: &Tables, host: &str) -> Used {
-    all.servers.by(&format!("host/{host}")).map(taken).fold(Used::default(), |a, b| Used {
-        vcpus: a.vcpus + b.vcpus,
-        ram_mib: a.ram_mib + b.ram_mib,
-        disk_gib: a.disk_gib + b.disk_gib,
-        servers: a.servers + 1,
-    })
+    all.servers.totals(ServersBy::Host(host)).into()
 }
 
 /// The room of a host that servers can take.
@@ -93,19 +60,9 @@ pub fn room(host: &Host) -> Used {
     }
 }
 
-/// Zones by hosts; those that are missing are in [`ZONE`].
-pub fn zones(all: &Tables) -> BTreeMap<&str, &str> {
-    let mut zones = BTreeMap::new();
-    for a in all.aggregates.iter() {
-        if let Some(zone) = a.zone() {
-            zones.extend(a.hosts.iter().map(|h| (h.as_str(), zone)));
-        }
-    }
-    zones
-}
 /// The zone of a host.
 pub fn zone(all: &Tables, host: &str) -> String {
-    zones(all).get(host).copied().unwrap_or(ZONE).to_owned()
+    all.aggregates.by(AggregatesBy::Host(host)).find_map(Aggregate::zone).unwrap_or(ZONE).to_owned()
 }
 
 type Fits<'a> = Box<dyn Fn(&Host) -> bool + 'a>;
@@ -119,8 +76,7 @@ fn filters<'a>(all: &'a Tables, need: &'a Need) -> Vec<Filter<'a>> {
         filters.push((format!("called {wanted}"), Box::new(move |h| h.name == *wanted)));
     }
     if let Some(wanted) = &need.zone {
-        let zones = zones(all);
-        let is = move |h: &Host| zones.get(h.name.as_str()).copied().unwrap_or(ZONE) == wanted;
+        let is = move |h: &Host| zone(all, &h.name) == *wanted;
         filters.push((format!("in zone {wanted}"), Box::new(is)));
     }
     if !need.not.is_empty() {
@@ -132,7 +88,7 @@ fn filters<'a>(all: &'a Tables, need: &'a Need) -> Vec<Filter<'a>> {
     }
     if !need.specs.is_empty() {
         let has = |h: &Host| {
-            let own: Vec<_> = all.aggregates.iter().filter(|a| a.hosts.contains(&h.name)).collect();
+            let own: Vec<_> = all.aggregates.by(AggregatesBy::Host(&h.name)).collect();
             need.specs.iter().all(|(k, v)| own.iter().any(|a| a.metadata.get(k) == Some(v)))
         };
         filters.push(("in aggregates with the flavor's specs".into(), Box::new(has)));
@@ -164,28 +120,25 @@ fn weight(need: &Need, host: &Host, room: &Used, used: &Used) -> i64 {
     weight
 }
 
-/// The host for a server. The error names each question and how many hosts it left.
+/// The host for a server. The error names each condition and how many hosts it left.
 pub fn place(all: &Tables, need: &Need, turn: u64) -> Result<String, String> {
-    let mut hosts: Vec<&Host> = all.hosts.iter().collect();
-    let mut story = format!("{} hosts", hosts.len());
-    for (what, fits) in filters(all, need) {
-        hosts.retain(|h| fits(h));
-        story.push_str(&format!(", {} {what}", hosts.len()));
-        if hosts.is_empty() {
-            return Err(format!("No valid host was found. There are {story}."));
-        }
-    }
-    if hosts.is_empty() {
+    let hosts = all.hosts.select([HostsBy::All]);
+    let Some(last) = hosts.seek(None, false).next() else {
         return Err("No valid host was found. There are no hosts.".into());
-    }
-    let first = usize::try_from(turn % hosts.len() as u64).unwrap_or(0);
-    hosts.rotate_left(first);
-    let (mut found, mut enough_vcpus) = (Vec::new(), 0);
-    for h in hosts {
+    };
+    // Each server's search begins at another host, and goes round.
+    let first = turn % u64::from(last.number.max(1)) + 1;
+    let before = hosts.seek(None, true).take_while(|h| u64::from(h.number) < first);
+    let filters = filters(all, need);
+    let (mut passed, mut found, mut enough_vcpus) = (vec![0_usize; filters.len()], Vec::new(), 0);
+    for h in hosts.seek(Some((first, "")), true).chain(before) {
+        let count = filters.iter().take_while(|(_, fits)| fits(h)).count();
+        passed[..count].iter_mut().for_each(|n| *n += 1);
+        if count < filters.len() {
+            continue;
+        }
         let (room, used) = (room(h), used(all, &h.name));
-        // (A server with more processors than the host has would only wait for itself.)
-        let is_small = h.facts.as_ref().is_some_and(|f| need.vcpus <= f.vcpus.saturating_mul(VCPU_RATIO));
-        if !is_small || used.vcpus + need.vcpus > room.vcpus {
+        if used.vcpus.saturating_add(need.vcpus) > room.vcpus {
             continue;
         }
         enough_vcpus += 1;
@@ -196,21 +149,26 @@ pub fn place(all: &Tables, need: &Need, turn: u64) -> Result<String, String> {
             }
         }
     }
-    // (Of equal ones the first: it is another one each time.)
-    let best = found.iter().rev().max_by_key(|(weight, _)| *weight);
-    best.map(|(_, h)| h.name.clone()).ok_or_else(|| {
-        format!(
-            "No valid host was found. There are {story}, {enough_vcpus} with {} free vCPUs, 0 with {} MB of free \
-             memory.",
-            need.vcpus, need.ram_mib
-        )
-    })
+    // Of equal ones the first.
+    if let Some((_, best)) = found.iter().rev().max_by_key(|(weight, _)| *weight) {
+        return Ok(best.name.clone());
+    }
+    let mut story = format!("No valid host was found. There are {} hosts", all.hosts.len());
+    for ((what, _), left) in filters.iter().zip(passed) {
+        story.push_str(&format!(", {left} {what}"));
+        if left == 0 {
+            return Err(story + ".");
+        }
+    }
+    Err(format!(
+        "{story}, {enough_vcpus} with {} free vCPUs, 0 with {} MB of free memory.",
+        need.vcpus, need.ram_mib
+    ))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use cloud_state::compute::Aggregate;
     use host_state::Facts;
 
     fn host(name: &str, vcpus: u32, memory_mib: u64) -> Host {
@@ -218,7 +176,7 @@ mod tests {
             name: name.into(),
             uuid: name.into(),
             service: name.into(),
-            number: 1,
+            number: u32::from(name.as_bytes()[0] - b'a') + 1,
             secret: String::new(),
             facts: Some(Facts { vcpus, memory_mib, ..Facts::default() }),
             enabled: true,

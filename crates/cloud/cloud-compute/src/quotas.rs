@@ -1,10 +1,9 @@
-//! Limits: what a project may have. Its usage is counted from its servers, keys and groups each time, so no
-//! counter is ever wrong.
+//! Limits: what a project may have. Its usage is summed up by the indexes of its servers and groups, so
+//! it is never wrong.
 
 use crate::input;
-use crate::place::taken;
 use crate::query::only_keys;
-use cloud_state::compute::{Quota, Tables};
+use cloud_state::compute::{GroupsBy, Quota, ServersBy, Tables, Used};
 use cloud_state::{Ctx, Reply, State};
 use http_core::{Answer, Fault, Fields};
 use serde_json::{Map, Value, json};
@@ -48,13 +47,13 @@ pub fn limit(all: &Tables, project: &str, user: &str, name: &str) -> Option<i64>
 
 /// Usage of a project, or of one of its users there.
 pub fn used(all: &Tables, project: &str, user: Option<&str>, name: &str) -> i64 {
-    let servers = all.servers.by(&format!("project/{project}"));
-    let servers = servers.filter(|s| user.is_none_or(|u| u == s.user));
+    let key = user.map_or(ServersBy::Project(project), |user| ServersBy::User(project, user));
+    let used = Used::from(all.servers.totals(key));
     let n = match name {
-        "instances" => servers.count() as u64,
-        "cores" => servers.map(|s| u64::from(taken(s).vcpus)).sum(),
-        "ram" => servers.map(|s| taken(s).ram_mib).sum(),
-        "server_groups" => all.groups.by(&format!("project/{project}")).count() as u64,
+        "instances" => used.servers as u64,
+        "cores" => used.vcpus.into(),
+        "ram" => used.ram_mib,
+        "server_groups" => all.groups.totals(GroupsBy::Project(project)).count as u64,
         _ => 0,
     };
     i64::try_from(n).unwrap_or(i64::MAX)

@@ -8,13 +8,13 @@
 
 use crate::{agents, formats, history, others};
 use cloud_state::compute::{
-    DiskOrder, Leftover, NewDisk, Server, ServerFault, Source, Step, Task, TaskState, VmState,
+    ConsolesBy, DiskOrder, Leftover, LeftoversBy, NewDisk, Server, ServerFault, ServersBy, Source, Step,
+    Task, TaskState, VmState,
 };
 use cloud_state::jobs::{Job, Order, Outcome};
 use cloud_state::{State, When};
 use host_state::Power;
 use host_state::metadata::ConfigDrive;
-use std::time::Duration;
 use types::Utime;
 
 /// The steps of a task, each with Nova's `task_state` for it.
@@ -22,15 +22,6 @@ pub type Steps = Vec<(TaskState, Step)>;
 
 /// After so many tries in vain the host's trouble is shown as an error.
 pub const TRIES: u32 = 5;
-
-/// A step that takes longer shows as an error.
-fn limit(s: &Server, step: &Step) -> Duration {
-    Duration::from_secs(match step {
-        Step::Host(_) | Step::Restart { .. } => 240 + s.hardware.profile.machine.shutdown_seconds,
-        Step::Volumes | Step::Image(_) => 6 * 3600,
-        _ => 600,
-    })
-}
 
 /// Begins a task for a server, and stores both. `then` is the server's state at its end; without one it is
 /// what the host says.
@@ -106,13 +97,13 @@ fn is_up(state: &State, s: &Server) -> bool {
 
 /// True while a host has not said that the server's domain is gone.
 fn is_left_over(state: &State, s: &Server) -> bool {
-    state.compute.leftovers.iter().any(|l| l.server == s.id)
+    state.compute.leftovers.totals(LeftoversBy::Server(&s.id)).count > 0
 }
 
 /// A host is down. Servers that shall go do not wait for it.
 pub fn without(state: &mut State, host: &str, now: When) {
     let waits = |s: &&Server| s.is_going() && s.step() == Some(&Step::Host(Power::Gone));
-    let all: Vec<Server> = state.compute.servers.by(&format!("host/{host}")).filter(waits).cloned().collect();
+    let all: Vec<Server> = state.compute.servers.by(ServersBy::Host(host)).filter(waits).cloned().collect();
     all.into_iter().for_each(|s| enter(state, s, now));
 }
 
@@ -175,7 +166,7 @@ fn bury(state: &mut State, mut s: Server, now: When) {
     (s.user_data, s.admin_pass, s.key, s.rescue, s.next_host) = (None, None, None, None, None);
     (s.disks, s.nics) = (Vec::new(), Vec::new());
     state.compute.guests.remove(&s.id);
-    state.compute.consoles.remove_all(|token| token.server == s.id);
+    state.compute.consoles.remove_by(ConsolesBy::Server(&s.id));
     state.compute.save(s);
 }
 
@@ -274,7 +265,7 @@ fn order(state: &State, s: &Server) -> Option<DiskOrder> {
 
 /// Work on disks that servers want.
 pub fn jobs(state: &State, _: Utime) -> Vec<Job> {
-    let work = state.compute.servers.by("work");
+    let work = state.compute.servers.by(ServersBy::Work);
     let job =
         |s: &Server| Some(Job { key: format!("server/{}", s.id), order: Order::Disks(order(state, s)?) });
     work.filter_map(job).collect()
@@ -299,11 +290,9 @@ pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &Outcome) {
 
 /// Steps that take too long.
 pub fn look_at_the_clock(state: &mut State, now: When) {
-    let is_due = |s: &&Server| {
-        let task = s.task.as_ref().filter(|t| !t.late);
-        task.is_some_and(|t| t.steps.first().is_some_and(|(_, step)| now.since(t.since) > limit(s, step)))
-    };
-    let due: Vec<Server> = state.compute.servers.by("busy").filter(is_due).cloned().collect();
+    let is_due = |s: &&Server| s.deadline().is_some_and(|deadline| deadline < now);
+    let due: Vec<Server> =
+        state.compute.servers.by(ServersBy::Deadline).take_while(is_due).cloned().collect();
     for s in due {
         let task = s.task.as_ref();
         let why = task.and_then(|t| t.trouble.clone()).unwrap_or_else(|| match &s.host {

@@ -3,7 +3,7 @@
 //! A page counts servers, not projects. The sums are those of the page; clients add the pages up.
 
 use crate::query;
-use cloud_state::compute::{Server, VmState};
+use cloud_state::compute::{Server, ServersBy, VmState};
 use cloud_state::{Ctx, Reply, State, When};
 use http_core::query::timestamp;
 use http_core::{Answer, Cut, Fault};
@@ -97,7 +97,7 @@ pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
     }
     query::only_keys(ctx, 75, &["start", "end", "limit", "marker"])?;
     let (period, all) = (Period::of(ctx)?, &state.compute.servers);
-    let servers = all.by(&format!("project/{project}")).chain(all.by(&format!("ended/{project}")));
+    let servers = all.by(ServersBy::Project(project)).chain(all.by(ServersBy::Deleted(project)));
     let page = page(ctx, period, servers.collect())?;
     let mut body = json!({"tenant_usage": project_json(ctx, period, &page.items, true)});
     query::link_next(ctx, &mut body, "tenant_usage_links", &page, |s| &s.id);

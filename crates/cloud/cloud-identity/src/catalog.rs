@@ -4,7 +4,7 @@
 //! came, so the catalogue is right behind any name, address or proxy, and at every member.
 
 use crate::lists::collection;
-use cloud_state::identity::{Caller, CatalogService, Endpoint, Region, Scope, Tables};
+use cloud_state::identity::{Caller, CatalogService, Endpoint, EndpointsBy, Region, Scope, Tables};
 use cloud_state::{Ctx, Reply, State};
 use http_core::{Answer, Fault, Fields};
 use serde_json::{Value, json};
@@ -60,7 +60,7 @@ pub fn offered(ctx: &Ctx<'_>, all: &Tables, caller: &Caller) -> Value {
     }
     let services = all.services.iter().filter(|s| s.enabled);
     let services = services.map(|s| {
-        let endpoints = all.endpoints.by(&s.id).filter(|e| e.enabled);
+        let endpoints = all.endpoints.by(EndpointsBy::Service(&s.id)).filter(|e| e.enabled);
         let endpoints = endpoints.filter_map(|e| {
             Some(json!({
                 "id": e.id, "interface": e.interface, "region_id": e.region,

@@ -6,7 +6,9 @@ use crate::passwords::hashed;
 use crate::users;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use cloud_state::identity::{AccessRule, Caller, Credential, Secret, Tables, micros, time};
+use cloud_state::identity::{
+    AccessRule, AccessRulesBy, Caller, Credential, CredentialsBy, RolesBy, Secret, Tables, micros, time,
+};
 use cloud_state::{Ctx, Halt, Reply, State};
 use http_core::time::{parse, plain};
 use http_core::{Answer, Fault, Fields};
@@ -63,7 +65,7 @@ fn roles(all: &Tables, caller: &Caller, f: Fields<'_>) -> Result<Vec<String>, Fa
             r.as_object().map(Fields).ok_or_else(|| Fault::bad_request("Invalid input for field 'roles'"))?;
         let found = match (r.text("id", 0..=64)?, r.text("name", 0..=255)?) {
             (Some(id), _) => all.roles.get(id),
-            (None, Some(name)) => all.roles.by(&cloud_state::identity::Role::named(None, name)).next(),
+            (None, Some(name)) => all.roles.by(RolesBy::Name(None, name)).next(),
             (None, None) => None,
         };
         let found =
@@ -111,7 +113,7 @@ fn access_rules(ctx: &Ctx<'_>, all: &mut Tables, f: Fields<'_>) -> Result<Option
         // (One like it serves all credentials of the user.)
         let same =
             |o: &&AccessRule| (&o.service, &o.path, &o.method) == (&rule.service, &rule.path, &rule.method);
-        if let Some(same) = all.access_rules.by(user).find(same) {
+        if let Some(same) = all.access_rules.by(AccessRulesBy::User(user)).find(same) {
             ids.push(same.id.clone());
             continue;
         }
@@ -144,15 +146,15 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         }
     };
     let user = &caller.token.user;
-    if all.credentials.by(&format!("user/{user}")).count() >= CREDENTIALS_MAX
-        || all.access_rules.iter().filter(|r| r.user == *user).count() >= ACCESS_RULES_MAX
+    if all.credentials.totals(CredentialsBy::User(user)).count >= CREDENTIALS_MAX
+        || all.access_rules.totals(AccessRulesBy::User(user)).count >= ACCESS_RULES_MAX
     {
         return Err(
             Fault::forbidden("This user has too many application credentials or access rules.").into()
         );
     }
     let id = ctx.new_id();
-    if all.credentials.by(&Credential::named(&caller.token.user, &name)).next().is_some() {
+    if all.credentials.by(CredentialsBy::Name(&caller.token.user, &name)).next().is_some() {
         let says = format!(
             "Conflict occurred attempting to store application_credential - Duplicate entry found with name {name}."
         );
@@ -190,8 +192,11 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     let all = &state.identity;
     let user = users::find(all, ctx.param("user_id"))?;
-    let word = format!("user/{}", user.id);
-    let mine = all.credentials.by(&word).map(|c| ctx.linked(&path(c), shown(all, c))).collect();
+    let mine = all
+        .credentials
+        .by(CredentialsBy::User(&user.id))
+        .map(|c| ctx.linked(&path(c), shown(all, c)))
+        .collect();
     collection(ctx, "application_credentials", &["name"], mine)
 }
 /// `GET /v3/users/{user_id}/application_credentials/{credential_id}`.
@@ -214,7 +219,7 @@ fn find_rule<'s>(ctx: &Ctx<'_>, all: &'s Tables) -> Result<&'s AccessRule, Halt>
 }
 /// `GET /v3/users/{user_id}/access_rules`.
 pub fn rules(ctx: &Ctx<'_>, state: &State) -> Reply {
-    let mine = state.identity.access_rules.by(ctx.param("user_id"));
+    let mine = state.identity.access_rules.by(AccessRulesBy::User(ctx.param("user_id")));
     let mine = mine.map(|r| ctx.linked(&format!("/v3/access_rules/{}", r.id), r.json())).collect();
     collection(ctx, "access_rules", &["service", "path", "method"], mine)
 }

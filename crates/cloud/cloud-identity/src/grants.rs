@@ -4,7 +4,7 @@ use crate::lists::collection;
 use crate::projects::{find as find_project, find_domain};
 use crate::tokens::domain_json;
 use crate::{roles, users};
-use cloud_state::identity::{Actor, Assignment, Place, Tables};
+use cloud_state::identity::{Actor, Assignment, MembersBy, Place, Tables};
 use cloud_state::table::Row;
 use cloud_state::{Ctx, Reply, State};
 use http_core::{Answer, Fault};
@@ -81,7 +81,7 @@ struct Line<'s> {
 fn effects<'s>(all: &'s Tables, a: &'s Assignment, user: Option<&str>) -> Vec<Line<'s>> {
     let mut users = match &a.actor {
         Actor::User(u) => vec![u.clone()],
-        Actor::Group(g) => all.members.by(g).map(|m| m.user.clone()).collect(),
+        Actor::Group(g) => all.members.by(MembersBy::Group(g)).map(|m| m.user.clone()).collect(),
     };
     users.retain(|u| user.is_none_or(|wanted| wanted == u));
     let places = if a.inherited && !users.is_empty() {

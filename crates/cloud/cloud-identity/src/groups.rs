@@ -1,9 +1,9 @@
 //! Groups of users.
 
-use crate::lists::collection;
+use crate::lists::{collection, of_table};
 use crate::projects::find_domain;
 use crate::users;
-use cloud_state::identity::{Group, Membership, Tables};
+use cloud_state::identity::{Group, GroupsBy, MembersBy, Membership, Tables};
 use cloud_state::{Ctx, Reply, State};
 use http_core::{Answer, Fault, Fields};
 use serde_json::Value;
@@ -17,7 +17,7 @@ fn shown(ctx: &Ctx<'_>, status: u16, g: &Group) -> Answer {
     ctx.member(status, "group", &format!("/v3/groups/{}", g.id), g.json())
 }
 fn check_name(all: &Tables, g: &Group) -> Result<(), Fault> {
-    if all.groups.by(&Group::named(&g.domain, &g.name)).all(|o| o.id == g.id) {
+    if all.groups.by(GroupsBy::Name(&g.domain, &g.name)).all(|o| o.id == g.id) {
         return Ok(());
     }
     Err(Fault::conflict(format!(
@@ -31,9 +31,10 @@ fn user_path(id: &str) -> String {
 
 /// `GET /v3/groups`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
-    let all = state.identity.groups.iter().filter(|g| ctx.only_domain().is_none_or(|d| d == g.domain));
-    let all = all.map(|g| ctx.linked(&format!("/v3/groups/{}", g.id), g.json())).collect();
-    collection(ctx, "groups", &["name", "domain_id"], all)
+    of_table(ctx, "groups", &["name", "domain_id"], &state.identity.groups, |g| {
+        let is_listed = ctx.only_domain().is_none_or(|d| d == g.domain);
+        is_listed.then(|| ctx.linked(&format!("/v3/groups/{}", g.id), g.json()))
+    })
 }
 /// `GET /v3/users/{user_id}/groups`.
 pub fn of_user(ctx: &Ctx<'_>, state: &State) -> Reply {
@@ -103,7 +104,7 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 pub fn users(ctx: &Ctx<'_>, state: &State) -> Reply {
     let all = &state.identity;
     let group = find(all, ctx.param("group_id"))?;
-    let users = all.members.by(&group.id).filter_map(|m| all.users.get(&m.user));
+    let users = all.members.by(MembersBy::Group(&group.id)).filter_map(|m| all.users.get(&m.user));
     let users = users.map(|u| ctx.linked(&user_path(&u.id), u.json())).collect();
     users::answer_list(ctx, users)
 }

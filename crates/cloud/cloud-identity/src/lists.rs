@@ -1,8 +1,9 @@
 //! Lists as Keystone gives them: exact and inexact filters, and pages.
 
-use cloud_state::{Ctx, Reply};
+use cloud_state::table::Table;
+use cloud_state::{Ctx, Reply, list};
 use http_core::query::parse_bool;
-use http_core::{Answer, Paging};
+use http_core::{Answer, Cut, Fault, Paging};
 use serde_json::{Value, json};
 
 /// One pair of the query: `name=x`, `name__istartswith=x`.
@@ -51,19 +52,46 @@ fn id(item: &Value) -> &str {
 ///
 /// Pages are in the order of the ids, so a marker may have been deleted. Items without ids come in one page.
 pub fn collection(ctx: &Ctx<'_>, name: &str, fields: &[&str], mut items: Vec<Value>) -> Reply {
-    let filters: Vec<_> = ctx.request.queries().filter_map(|(k, v)| Filter::parse(fields, &k, v)).collect();
-    items.retain(|item| filters.iter().all(|f| f.matches(item)));
-    let Paging { limit, marker } = Paging::of(ctx.request, usize::MAX)?;
-    let limit = if limit == 0 { usize::MAX } else { limit };
-    let mut next = None;
-    if (limit < usize::MAX || marker.is_some()) && items.iter().all(|item| !id(item).is_empty()) {
-        items.retain(|item| marker.as_deref().is_none_or(|marker| id(item) > marker));
-        items.sort_by(|a, b| id(a).cmp(id(b)));
-        if items.len() > limit {
-            items.truncate(limit);
-            next = items.last().map(|last| ctx.next_url(id(last)));
-        }
+    let mut paging = paging(ctx)?;
+    if items.iter().any(|item| id(item).is_empty()) {
+        paging = Paging { limit: usize::MAX, marker: None };
     }
+    if paging.limit < usize::MAX || paging.marker.is_some() {
+        items.retain(|item| paging.marker.as_deref().is_none_or(|marker| id(item) > marker));
+        items.sort_by(|a, b| id(a).cmp(id(b)));
+    }
+    respond(ctx, name, fields, items.into_iter(), paging.limit)
+}
+
+/// The same for the records of a table, from the marker on. `render` gives nothing for one that is not listed.
+pub fn of_table<R>(
+    ctx: &Ctx<'_>,
+    name: &str,
+    fields: &[&str],
+    table: &Table<R>,
+    render: impl Fn(&R) -> Option<Value>,
+) -> Reply {
+    let Paging { limit, marker } = paging(ctx)?;
+    let rows = table.select_all().seek(marker.as_deref().map(|id| (0, id)), true);
+    respond(ctx, name, fields, rows.filter_map(render), limit)
+}
+
+/// A limit of 0 is none.
+fn paging(ctx: &Ctx<'_>) -> Result<Paging, Fault> {
+    let paging = Paging::of(ctx.request, usize::MAX)?;
+    Ok(if paging.limit == 0 { Paging { limit: usize::MAX, ..paging } } else { paging })
+}
+
+fn respond(
+    ctx: &Ctx<'_>,
+    name: &str,
+    fields: &[&str],
+    items: impl Iterator<Item = Value>,
+    limit: usize,
+) -> Reply {
+    let filters: Vec<_> = ctx.request.queries().filter_map(|(k, v)| Filter::parse(fields, &k, v)).collect();
+    let Cut { items, more } = list::cut(items.filter(|item| filters.iter().all(|f| f.matches(item))), limit);
+    let next = items.last().filter(|_| more).map(|last| ctx.next_url(id(last)));
     let mut body = json!({});
     body[name] = items.into();
     body["links"] = json!({"next": next, "self": ctx.url(), "previous": null});

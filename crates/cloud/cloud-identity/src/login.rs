@@ -7,7 +7,7 @@ use crate::passwords::is_right;
 use crate::tokens::token_json;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use cloud_state::identity::{Credential, Place, Scope, Secret, Token, User, micros};
+use cloud_state::identity::{CredentialsBy, Place, ProjectsBy, Scope, Secret, Token, User, UsersBy, micros};
 use cloud_state::vault::mac;
 use cloud_state::{Ctx, Halt, Password, Reply, State};
 use http_core::{Answer, Fault, Fields};
@@ -47,7 +47,7 @@ fn domain<'s>(state: &'s State, of: Fields<'_>, place: &str) -> Result<Option<&'
     let all = &state.identity.projects;
     let found = match (d.text("id", 0..=TEXT_MAX)?, d.text("name", 0..=TEXT_MAX)?) {
         (Some(id), _) => all.get(id).filter(|p| p.is_domain()),
-        (None, Some(name)) => all.by(&cloud_state::identity::Project::named(None, name)).next(),
+        (None, Some(name)) => all.by(ProjectsBy::Name(None, name)).next(),
         (None, None) => return Err(expecting("id or name", "domain")),
     };
     Ok(found.map(|p| p.id.as_str()))
@@ -60,7 +60,7 @@ fn user<'s>(state: &'s State, f: Fields<'_>) -> Result<(Option<&'s User>, String
     }
     let Some(name) = f.text("name", 0..=TEXT_MAX)? else { return Err(expecting("id or name", "user")) };
     let domain = domain(state, f, "user")?;
-    let found = domain.and_then(|d| state.identity.users.by(&User::named(d, name)).next());
+    let found = domain.and_then(|d| state.identity.users.by(UsersBy::Name(d, name)).next());
     let word = found.map_or_else(|| format!("?{name}"), |u| u.id.clone());
     Ok((found, word))
 }
@@ -109,7 +109,7 @@ fn by_credential(ctx: &Ctx<'_>, state: &State, f: Fields<'_>) -> Result<Proven, 
                 .text("name", 0..=TEXT_MAX)?
                 .ok_or_else(|| expecting("id or name", "application_credential"))?;
             let (user, _) = user(state, f.need_object("user")?)?;
-            user.and_then(|u| all.by(&Credential::named(&u.id, name)).next())
+            user.and_then(|u| all.by(CredentialsBy::Name(&u.id, name)).next())
         }
     };
     let credential = found.ok_or_else(Fault::unauthorized)?;
@@ -166,8 +166,9 @@ fn wanted(state: &State, auth: Fields<'_>) -> Result<Option<Scope>, Fault> {
             let name =
                 project.text("name", 0..=TEXT_MAX)?.ok_or_else(|| expecting("id or name", "project"))?;
             let domain = domain(state, project, "project")?;
-            let word = domain.map(|d| cloud_state::identity::Project::named(Some(d), name));
-            word.and_then(|w| Some(state.identity.projects.by(&w).next()?.id.clone()))
+            domain.and_then(|d| {
+                Some(state.identity.projects.by(ProjectsBy::Name(Some(d), name)).next()?.id.clone())
+            })
         }
     };
     id.map(|id| Some(Scope::Project(id))).ok_or_else(Fault::unauthorized)

@@ -1,7 +1,7 @@
 //! Domains and projects. A domain is a project without a parent; `/v3/domains` shows it in its own form.
 
-use crate::lists::collection;
-use cloud_state::identity::{DEPTH_MAX, Extra, Project, Tables, micros};
+use crate::lists::{collection, of_table};
+use cloud_state::identity::{DEPTH_MAX, Extra, GroupsBy, Project, ProjectsBy, Tables, UsersBy, micros};
 use cloud_state::{Ctx, Halt, Reply, State};
 use http_core::query::TagFilter;
 use http_core::{Answer, Fault, Fields};
@@ -86,8 +86,8 @@ fn is_tag(t: &str) -> bool {
 }
 
 fn check_name(all: &Tables, p: &Project) -> Result<(), Fault> {
-    let word = Project::named(p.domain.as_deref(), &p.name);
-    let Some(other) = all.projects.by(&word).find(|o| o.id != p.id) else { return Ok(()) };
+    let name = ProjectsBy::Name(p.domain.as_deref(), &p.name);
+    let Some(other) = all.projects.by(name).find(|o| o.id != p.id) else { return Ok(()) };
     let says = if p.is_domain() {
         format!("it is not permitted to have two projects acting as domains with the same name: {}.", p.name)
     } else {
@@ -203,10 +203,10 @@ pub fn delete_domain(ctx: &Ctx<'_>, state: &mut State) -> Reply {
             Fault::forbidden("Cannot delete a domain that is enabled, please disable it first.").into()
         );
     }
-    let word = format!("domain/{id}");
-    let users: Vec<String> = all.users.by(&word).map(|u| u.id.clone()).collect();
-    let groups: Vec<String> = all.groups.by(&word).map(|g| g.id.clone()).collect();
-    let projects: Vec<String> = all.projects.by(&word).map(|p| p.id.clone()).collect();
+
+    let users: Vec<String> = all.users.by(UsersBy::Domain(id)).map(|u| u.id.clone()).collect();
+    let groups: Vec<String> = all.groups.by(GroupsBy::Domain(id)).map(|g| g.id.clone()).collect();
+    let projects: Vec<String> = all.projects.by(ProjectsBy::Domain(id)).map(|p| p.id.clone()).collect();
     let roles: Vec<String> =
         all.roles.iter().filter(|r| r.domain.as_deref() == Some(id)).map(|r| r.id.clone()).collect();
     users.iter().for_each(|u| all.drop_user(u));
@@ -222,14 +222,19 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     let only = ctx.only_domain();
     let domains = ctx.request.flag("is_domain") == Some(true);
     let tags = TagFilter::of(ctx.request);
-    let fits = |p: &&Project| {
+    let fits = |p: &Project| {
         p.is_domain() == domains
             && only.is_none_or(|d| d == p.domain_id())
             && tags.matches(|wanted| p.tags.iter().any(|t| t == wanted))
     };
-    let all = state.identity.projects.iter().filter(fits);
-    let all = all.map(|p| ctx.linked(&format!("/v3/projects/{}", p.id), p.json())).collect();
-    collection(ctx, "projects", &["name", "domain_id", "enabled", "parent_id"], all)
+    let render = |p: &Project| fits(p).then(|| ctx.linked(&format!("/v3/projects/{}", p.id), p.json()));
+    of_table(
+        ctx,
+        "projects",
+        &["name", "domain_id", "enabled", "parent_id"],
+        &state.identity.projects,
+        render,
+    )
 }
 /// `GET /v3/users/{user_id}/projects`.
 pub fn of_user(ctx: &Ctx<'_>, state: &State) -> Reply {
@@ -274,14 +279,14 @@ pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
 }
 fn below<'s>(all: &'s Tables, id: &str, depth: usize) -> Vec<&'s Project> {
     let mut out = Vec::new();
-    for p in all.projects.by(&format!("parent/{id}")).filter(|_| depth <= DEPTH_MAX) {
+    for p in all.projects.by(ProjectsBy::Parent(id)).filter(|_| depth <= DEPTH_MAX) {
         out.push(p);
         out.extend(below(all, &p.id, depth + 1));
     }
     out
 }
 fn ids_below(all: &Tables, id: &str, depth: usize) -> Value {
-    let below = all.projects.by(&format!("parent/{id}")).filter(|_| depth <= DEPTH_MAX);
+    let below = all.projects.by(ProjectsBy::Parent(id)).filter(|_| depth <= DEPTH_MAX);
     let ids: serde_json::Map<String, Value> =
         below.map(|p| (p.id.clone(), ids_below(all, &p.id, depth + 1))).collect();
     if ids.is_empty() { Value::Null } else { Value::Object(ids) }
@@ -308,11 +313,11 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
             );
             return Err(Fault::forbidden(says).into());
         }
-        if all.users.by(&format!("domain/{id}")).next().is_some() {
+        if all.users.by(UsersBy::Domain(id)).next().is_some() {
             return Err(Fault::forbidden("The domain has users: delete it as a domain.").into());
         }
     }
-    if all.projects.by(&format!("parent/{id}")).next().is_some() {
+    if all.projects.by(ProjectsBy::Parent(id)).next().is_some() {
         let says = format!(
             "Cannot delete the project {id} since it is not a leaf in the hierarchy. Use the cascade option if you want to delete a whole subtree."
         );

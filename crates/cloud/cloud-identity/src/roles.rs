@@ -2,7 +2,7 @@
 
 use crate::lists::collection;
 use crate::projects::{check_mutable, find_domain, options};
-use cloud_state::identity::{Extra, Implied, Role, Tables};
+use cloud_state::identity::{Extra, Implied, Role, RolesBy, Tables};
 use cloud_state::{Ctx, Reply, State};
 use http_core::{Answer, Fault, Fields, Method};
 use serde_json::{Value, json};
@@ -17,7 +17,7 @@ fn shown(ctx: &Ctx<'_>, status: u16, r: &Role) -> Answer {
     ctx.member(status, "role", &format!("/v3/roles/{}", r.id), r.json())
 }
 fn check_name(all: &Tables, r: &Role) -> Result<(), Fault> {
-    if all.roles.by(&Role::named(r.domain.as_deref(), &r.name)).all(|o| o.id == r.id) {
+    if all.roles.by(RolesBy::Name(r.domain.as_deref(), &r.name)).all(|o| o.id == r.id) {
         return Ok(());
     }
     let says =

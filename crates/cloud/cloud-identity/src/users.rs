@@ -1,9 +1,9 @@
 //! Users and their passwords.
 
-use crate::lists::collection;
+use crate::lists::{collection, of_table};
 use crate::passwords::{hashed, is_right};
 use crate::projects::find_domain;
-use cloud_state::identity::{Extra, Tables, User, micros};
+use cloud_state::identity::{Extra, Tables, User, UsersBy, micros};
 use cloud_state::{Ctx, Password, Reply, State};
 use http_core::query::Comparison;
 use http_core::{Answer, Fault, Fields};
@@ -44,7 +44,7 @@ fn shown(ctx: &Ctx<'_>, status: u16, value: Value, id: &str) -> Answer {
     ctx.member(status, "user", &format!("/v3/users/{id}"), value)
 }
 fn check_name(all: &Tables, u: &User) -> Result<(), Fault> {
-    if all.users.by(&User::named(&u.domain, &u.name)).all(|o| o.id == u.id) {
+    if all.users.by(UsersBy::Name(&u.domain, &u.name)).all(|o| o.id == u.id) {
         return Ok(());
     }
     Err(Fault::conflict(format!(
@@ -75,18 +75,21 @@ fn check_options(f: Fields<'_>) -> Result<(), Fault> {
 
 /// `GET /v3/users`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
-    let all = state.identity.users.iter().filter(|u| ctx.only_domain().is_none_or(|d| d == u.domain));
-    let all = all.map(|u| ctx.linked(&format!("/v3/users/{}", u.id), u.json())).collect();
-    answer_list(ctx, all)
+    of_table(ctx, "users", filter_fields(ctx)?, &state.identity.users, |u| {
+        let is_listed = ctx.only_domain().is_none_or(|d| d == u.domain);
+        is_listed.then(|| ctx.linked(&format!("/v3/users/{}", u.id), u.json()))
+    })
 }
-/// A list of users. None is federated and no password expires, so filters on these match nobody.
+/// A list of some users.
 pub fn answer_list(ctx: &Ctx<'_>, users: Vec<Value>) -> Reply {
+    collection(ctx, "users", filter_fields(ctx)?, users)
+}
+/// No user is federated and no password expires, so filters on these match nobody.
+fn filter_fields(ctx: &Ctx<'_>) -> Result<&'static [&'static str], Fault> {
     for text in ctx.request.query_all("password_expires_at") {
         Comparison::with_time("password_expires_at", &text)?;
     }
-    let fields =
-        ["name", "domain_id", "enabled", "idp_id", "protocol_id", "unique_id", "password_expires_at"];
-    collection(ctx, "users", &fields, users)
+    Ok(&["name", "domain_id", "enabled", "idp_id", "protocol_id", "unique_id", "password_expires_at"])
 }
 /// `GET /v3/users/{user_id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {

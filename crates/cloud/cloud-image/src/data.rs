@@ -7,7 +7,7 @@
 //! until that is committed, so everybody can see whether the upload still goes on ([`cloud_state::image::Order::Watch`]).
 
 use crate::seen::{find, find_own, is_admin};
-use cloud_state::image::{Content, Image, METHODS, PREFIX, Status, Writer};
+use cloud_state::image::{Content, ImagesBy, METHODS, PREFIX, Status, Writer};
 use cloud_state::{Ctx, Reply, State};
 use http_core::{Answer, Fault, Fields, Method, Request, requested_range};
 use serde::{Deserialize, Serialize};
@@ -124,8 +124,8 @@ pub fn stage(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 pub fn uploaded(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let body = Fields::whole(ctx.request)?;
     let f = Fields(&body);
-    let word = Image::ticket(f.need_text("ticket", 1..=100)?);
-    let Some(mut image) = state.image.images.by(&word).next().cloned() else {
+    let ticket = ImagesBy::Ticket(f.need_text("ticket", 1..=100)?);
+    let Some(mut image) = state.image.images.by(ticket).next().cloned() else {
         return Err(Fault::new(410, "The image was deleted, or its upload was given up.").into());
     };
     image.writer = None;

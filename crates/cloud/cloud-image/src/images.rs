@@ -2,7 +2,7 @@
 
 use crate::seen::{find, find_own, is_admin, is_owner, json, membership};
 use crate::{filters, patch};
-use cloud_state::image::{Consent, Image, METHODS, PREFIX, Status, Visibility, Writer};
+use cloud_state::image::{Consent, Image, ImagesBy, METHODS, PREFIX, Status, Visibility, Writer};
 use cloud_state::volume::status as volume_status;
 use cloud_state::{Ctx, Reply, State, When, list};
 use http_core::{Answer, Cut, Fault, Fields};
@@ -160,7 +160,7 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     let (hidden, matches) = (r.switch("os_hidden")?, filters::parse(r)?);
     // Others' community images are listed only on demand.
     let wants_community = r.query("visibility").is_some();
-    let is_listed = |i: &&Image| {
+    let is_listed = |i: &Image| {
         let shares = || membership(ctx, state, i).is_some_and(|m| consent.is_none_or(|c| m.status == c));
         let sees = is_owner(ctx, i)
             || match i.visibility {
@@ -174,10 +174,10 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
             && sees
             && visibility.is_none_or(|v| i.visibility == v)
     };
-    let found = state.image.images.iter().filter(is_listed).filter(|i| matches(i)).collect();
+    let all = list::Candidates::Ranked(state.image.images.select([ImagesBy::All]));
     let marker = r.query("marker").and_then(|id| find(ctx, state, &id).ok());
     let max = if r.query("limit").is_some_and(|l| !l.is_empty()) { PAGE_MAX } else { PAGE };
-    let Some(Cut { items, more }) = list::page(r, found, marker, max)? else {
+    let Some(Cut { items, more }) = list::page(r, &all, |i| is_listed(i) && matches(i), marker, max)? else {
         let marker = r.query("marker").unwrap_or_default();
         return Err(Fault::bad_request(format!("No image found with ID {marker}")).into());
     };

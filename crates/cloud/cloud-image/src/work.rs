@@ -1,6 +1,6 @@
 //! Work that images want in Ceph.
 
-use cloud_state::image::{BUSY, Content, Image, Order, Status, Writer};
+use cloud_state::image::{Content, Image, ImagesBy, Order, Status, Writer};
 use cloud_state::jobs::{self, Job, Outcome};
 use cloud_state::volume::status as volume_status;
 use cloud_state::{State, When};
@@ -34,7 +34,7 @@ pub fn jobs(state: &State, now: Utime) -> Vec<Job> {
         let order = order(state, i, now.into())?;
         Some(Job { key: format!("image/{}", i.id), order: jobs::Order::Image(order) })
     };
-    state.image.images.by(BUSY).filter_map(job).collect()
+    state.image.images.by(ImagesBy::Busy).filter_map(job).collect()
 }
 
 /// See [`cloud_state::Service::finished`].

@@ -4,7 +4,11 @@
 
 use crate::input::fault;
 use cloud_state::Ctx;
-use cloud_state::network::{Floating, Group, GroupRule, Network, Pool, Port, Router, Scope, Subnet, Tables};
+use cloud_state::index::IndexKey;
+use cloud_state::network::{
+    Floating, Group, GroupRule, Network, NetworksBy, Pool, Port, Router, Scope, Subnet, Tables,
+};
+use cloud_state::table::{Rows, Selection, Table};
 use http_core::{Fault, Fields};
 use serde_json::Value;
 
@@ -28,6 +32,19 @@ impl Eye {
     /// The project that he works for.
     pub fn project(&self) -> &str {
         &self.project
+    }
+
+    /// The records that may be his: all for an administrator, else those under these keys.
+    pub fn select<'t, R, K: IndexKey<R>>(
+        &self,
+        table: &'t Table<R>,
+        keys: impl IntoIterator<Item = K>,
+    ) -> Selection<'t, R> {
+        if self.is_admin { table.select_all() } else { table.select(keys) }
+    }
+    /// The networks of his project.
+    pub fn own_networks<'t>(&self, all: &'t Tables) -> Rows<'t, Network> {
+        all.networks.by(NetworksBy::Project(&self.project))
     }
 
     pub fn network(&self, n: &Network) -> bool {

@@ -7,7 +7,7 @@ use crate::input::{self, address, bad_of, fault};
 use crate::lists::{self, Kind};
 use crate::ports::{self, Taker, Wish, allocate};
 use crate::{networks, quotas, routers};
-use cloud_state::network::{Floating, Meta, Tables, Target};
+use cloud_state::network::{Floating, FloatingBy, Meta, PortsBy, SubnetsBy, Tables, Target};
 use cloud_state::{Ctx, Reply, State};
 use core::net::IpAddr;
 use http_core::{Answer, Fault, Fields};
@@ -66,7 +66,8 @@ fn json(all: &Tables, f: &Floating) -> Value {
 /// `GET /v2.0/floatingips`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     let (all, eye) = (&state.network, Eye::of(ctx));
-    lists::list(ctx, &KIND, all.floating.iter().filter(|f| eye.floating(f)).map(|f| json(all, f)).collect())
+    let rows = eye.select(&all.floating, [FloatingBy::Project(eye.project())]);
+    lists::list_rows(ctx, &KIND, &[], &rows, |f| eye.floating(f).then(|| json(all, f)))
 }
 /// `GET /v2.0/floatingips/{id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
@@ -107,7 +108,7 @@ fn target(
         }
     };
     let others =
-        all.floating.by(&format!("port/{}", port.id)).filter(|o| o.id != of.id && o.network == of.network);
+        all.floating.by(FloatingBy::Port(&port.id)).filter(|o| o.id != of.id && o.network == of.network);
     if others.filter_map(|o| o.target.as_ref()).any(|t| t.fixed == ip.address) {
         let says = format!(
             "Cannot associate floating IP {} ({}) with port {} using fixed IP {}, as that fixed IP already has a floating IP on external network {}.",
@@ -115,7 +116,7 @@ fn target(
         );
         return Err(fault(409, "FloatingIPPortAlreadyAssociated", says));
     }
-    let mut legs = all.ports.by(&format!("subnet/{}", ip.subnet)).filter(|p| p.owner == routers::INTERFACE);
+    let mut legs = all.ports.by(PortsBy::Subnet(&ip.subnet)).filter(|p| p.owner == routers::INTERFACE);
     let leads_out = |id: &str| {
         all.routers.get(id).and_then(|r| r.gateway.as_ref()).is_some_and(|g| g.network == of.network)
     };
@@ -168,7 +169,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
             return Err(fault(409, "IpAddressInUse", says).into());
         }
         let subnet = f.text("subnet_id", 1..=64)?.map(str::to_owned);
-        let v4 = all.subnets.by(&format!("network/{network}")).filter(|s| !s.is_v6()).map(|s| s.id.clone());
+        let v4 = all.subnets.by(SubnetsBy::Network(&network)).filter(|s| !s.is_v6()).map(|s| s.id.clone());
         // (The first subnet that has an address left.)
         let wishes: Vec<Wish> = match (subnet, wanted) {
             (None, None) => v4.map(|s| Wish { subnet: Some(s), address: None }).collect(),

@@ -8,7 +8,7 @@ use crate::ids::uuid;
 use crate::input::{self, bad, fault, switch};
 use crate::lists::{self, Kind};
 use crate::{quotas, rule_match};
-use cloud_state::network::{Group, GroupRule, Meta, Tables};
+use cloud_state::network::{Group, GroupRule, GroupsBy, Meta, PortsBy, RulesBy, Tables};
 use cloud_state::vault::mac;
 use cloud_state::{Ctx, Reply, State};
 use http_core::{Answer, Fault, Fields};
@@ -94,7 +94,7 @@ fn default_of(project: &str, now: Utime) -> (Group, Vec<GroupRule>) {
 }
 /// Stores the group `default` if it is not, and gives its id.
 pub fn ensure_default(all: &mut Tables, project: &str, now: Utime) -> String {
-    if let Some(g) = all.groups.by(&format!("name/{project}/default")).next() {
+    if let Some(g) = all.groups.by(GroupsBy::Name(project, "default")).next() {
         return g.id.clone();
     }
     let (group, rules) = default_of(project, now);
@@ -121,7 +121,7 @@ pub fn find<'s>(all: &'s Tables, eye: &Eye, id: &str) -> Result<&'s Group, Fault
     found.ok_or_else(|| fault(404, "SecurityGroupNotFound", format!("Security group {id} does not exist")))
 }
 pub fn rules<'s>(all: &'s Tables, group: &str) -> impl Iterator<Item = &'s GroupRule> + use<'s> {
-    all.rules.by(&format!("group/{group}"))
+    all.rules.by(RulesBy::Group(group))
 }
 
 fn rule_json(r: &GroupRule) -> Value {
@@ -156,7 +156,8 @@ pub fn json(all: &Tables, g: &Group) -> Value {
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     let eye = Eye::of(ctx);
     let all = seen(ctx, state, &eye);
-    lists::list(ctx, &KIND, all.groups.iter().filter(|g| eye.group(g)).map(|g| json(&all, g)).collect())
+    let rows = eye.select(&all.groups, [GroupsBy::Project(eye.project())]);
+    lists::list_rows(ctx, &KIND, &[], &rows, |g| eye.group(g).then(|| json(&all, g)))
 }
 /// `GET /v2.0/security-groups/{id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
@@ -168,7 +169,9 @@ pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
 pub fn list_rules(ctx: &Ctx<'_>, state: &State) -> Reply {
     let eye = Eye::of(ctx);
     let all = seen(ctx, state, &eye);
-    lists::list(ctx, &RULE, all.rules.iter().filter(|r| eye.rule(&all, r)).map(rule_json).collect())
+    let in_own = all.groups.by(GroupsBy::Project(eye.project())).map(|g| RulesBy::Group(&g.id));
+    let rows = eye.select(&all.rules, in_own.chain([RulesBy::Project(eye.project())]));
+    lists::list_rows(ctx, &RULE, &[], &rows, |r| eye.rule(&all, r).then(|| rule_json(r)))
 }
 fn find_rule<'s>(all: &'s Tables, eye: &Eye, id: &str) -> Result<&'s GroupRule, Fault> {
     let found = all.rules.get(id).filter(|r| eye.rule(all, r));
@@ -254,11 +257,11 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         let says = "Insufficient rights for removing default security group.";
         return Err(fault(409, "SecurityGroupCannotRemoveDefault", says).into());
     }
-    if all.ports.by(&format!("group/{id}")).next().is_some() {
+    if all.ports.by(PortsBy::Group(id)).next().is_some() {
         return Err(fault(409, "SecurityGroupInUse", format!("Security Group {id} in use.")).into());
     }
     // (A rule that let this group in lets nobody in: it goes, too.)
-    let with = rules(all, id).chain(all.rules.by(&format!("remote/{id}"))).map(|r| r.id.clone());
+    let with = rules(all, id).chain(all.rules.by(RulesBy::Remote(id))).map(|r| r.id.clone());
     let with: Vec<String> = with.collect();
     for rule in &with {
         all.rules.remove(rule);

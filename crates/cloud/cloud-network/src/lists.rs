@@ -2,6 +2,7 @@
 
 use crate::filters::Filters;
 use crate::input::{bad, bad_of};
+use cloud_state::table::Selection;
 use cloud_state::{Ctx, Reply};
 use http_core::{Answer, Fault};
 use serde_json::{Map, Value, json};
@@ -91,13 +92,49 @@ pub fn list(ctx: &Ctx<'_>, kind: &Kind, items: Vec<Value>) -> Reply {
 }
 /// The same, of items with attributes that are there for filters alone.
 pub fn list_with_hidden(ctx: &Ctx<'_>, kind: &Kind, hidden: &[&str], items: Vec<Value>) -> Reply {
-    let is_attribute = |key: &str| kind.attributes.contains(&key) || hidden.contains(&key);
-    answer_list(ctx, kind, &Filters::parse(ctx.request, is_attribute, false)?, hidden, items)
+    answer_list(ctx, kind, &filters(ctx, kind, hidden)?, hidden, items)
+}
+/// The same for records in the order of their ids. `render` gives nothing for one that the caller may not see.
+/// Without sort keys, only the page and the rejected records within it are rendered.
+pub fn list_rows<R>(
+    ctx: &Ctx<'_>,
+    kind: &Kind,
+    hidden: &[&str],
+    rows: &Selection<'_, R>,
+    render: impl Fn(&R) -> Option<Value>,
+) -> Reply {
+    let filters = filters(ctx, kind, hidden)?;
+    let (after, ascending, limit) = match values(ctx, "sort_key").is_empty() {
+        true => (ctx.request.query("marker"), !is_reverse(ctx), limit(ctx)?),
+        false => (None, true, 0),
+    };
+    let after = after.filter(|id| rows.table().get(id).and_then(&render).is_some());
+    let marker = ctx.request.query("marker").and_then(|id| render(rows.table().get(&id)?));
+    let found = rows.seek(after.as_deref().map(|id| (0, id)), ascending).filter_map(&render);
+    let found = found.filter(|item| filters.matches(item));
+    let mut items: Vec<Value> =
+        found.take(if limit == 0 { usize::MAX } else { limit }).chain(marker).collect();
+    items.sort_by(|a, b| marker_of(a).cmp(marker_of(b)));
+    items.dedup_by(|a, b| marker_of(a) == marker_of(b));
+    answer_list(ctx, kind, &filters, hidden, items)
 }
 /// The same for the collections at which Neutron ignores unknown filters.
 pub fn list_leniently(ctx: &Ctx<'_>, kind: &Kind, items: Vec<Value>) -> Reply {
     let is_attribute = |key: &str| kind.attributes.contains(&key);
     answer_list(ctx, kind, &Filters::parse(ctx.request, is_attribute, true)?, &[], items)
+}
+
+fn filters(ctx: &Ctx<'_>, kind: &Kind, hidden: &[&str]) -> Result<Filters, Fault> {
+    Filters::parse(ctx.request, |key| kind.attributes.contains(&key) || hidden.contains(&key), false)
+}
+/// 0 for none.
+fn limit(ctx: &Ctx<'_>) -> Result<usize, Fault> {
+    let Some(text) = ctx.request.query("limit").filter(|l| !l.is_empty()) else { return Ok(0) };
+    text.parse()
+        .map_err(|_| bad_of("limit", format!("Limit must be an integer 0 or greater and not '{text}'.")))
+}
+fn is_reverse(ctx: &Ctx<'_>) -> bool {
+    ctx.request.query("page_reverse").is_some_and(|v| v.eq_ignore_ascii_case("true"))
 }
 
 fn answer_list(
@@ -112,13 +149,7 @@ fn answer_list(
     // The marker keeps its place although it may have stopped matching. It is never in the page.
     items.retain(|item| is_marker(item) || filters.matches(item));
     sort(ctx, kind, &mut items)?;
-    let limit = match ctx.request.query("limit").filter(|l| !l.is_empty()) {
-        None => 0,
-        Some(text) => text.parse::<usize>().map_err(|_| {
-            bad_of("limit", format!("Limit must be an integer 0 or greater and not '{text}'."))
-        })?,
-    };
-    let is_back = ctx.request.query("page_reverse").is_some_and(|v| v.eq_ignore_ascii_case("true"));
+    let (limit, is_back) = (limit(ctx)?, is_reverse(ctx));
     // (A marker that is nowhere counts for nothing, as with stock.)
     let at = items.iter().position(is_marker);
     let (from, to) = match (at, is_back) {

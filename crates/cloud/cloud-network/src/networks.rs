@@ -5,7 +5,7 @@ use crate::ids::uuid;
 use crate::input::{self, fault, invalid, switch};
 use crate::lists::{self, Kind};
 use crate::quotas;
-use cloud_state::network::{Meta, Network, Subnet, Tables, Wire};
+use cloud_state::network::{Meta, Network, NetworksBy, PortsBy, Subnet, SubnetsBy, Tables, Wire};
 use cloud_state::{Ctx, Reply, State};
 use http_core::{Answer, Fault, Fields};
 use serde_json::{Map, Value, json};
@@ -58,7 +58,7 @@ pub fn find<'s>(all: &'s Tables, eye: &Eye, id: &str) -> Result<&'s Network, Fau
     found.ok_or_else(|| fault(404, "NetworkNotFound", format!("Network {id} could not be found.")))
 }
 fn subnets<'s>(all: &'s Tables, n: &Network) -> impl Iterator<Item = &'s Subnet> {
-    all.subnets.by(&format!("network/{}", n.id))
+    all.subnets.by(SubnetsBy::Network(&n.id))
 }
 /// The scope that a network's subnets are of.
 fn scope(all: &Tables, n: &Network, v6: bool) -> Option<String> {
@@ -93,8 +93,8 @@ fn json(all: &Tables, eye: &Eye, n: &Network) -> Value {
 /// `GET /v2.0/networks`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     let (all, eye) = (&state.network, Eye::of(ctx));
-    let items = all.networks.iter().filter(|n| eye.network(n)).map(|n| json(all, &eye, n)).collect();
-    lists::list(ctx, &KIND, items)
+    let rows = eye.select(&all.networks, [NetworksBy::Project(eye.project()), NetworksBy::Public]);
+    lists::list_rows(ctx, &KIND, &[], &rows, |n| eye.network(n).then(|| json(all, &eye, n)))
 }
 /// `GET /v2.0/networks/{id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
@@ -107,7 +107,7 @@ fn free_vxlan(ctx: &Ctx<'_>, all: &Tables) -> Result<u32, Fault> {
     for _ in 0..100 {
         let r = ctx.random();
         let n = u32::from_be_bytes([0, r[0], r[1], r[2]]).max(1);
-        if all.networks.by(&format!("vxlan/{n}")).next().is_none() {
+        if all.networks.by(NetworksBy::Vxlan(n)).next().is_none() {
             return Ok(n);
         }
     }
@@ -126,7 +126,7 @@ fn wire(ctx: &Ctx<'_>, all: &Tables, f: Fields<'_>) -> Result<Wire, Fault> {
         (Some("vxlan"), None, Some(n)) => {
             let n = u32::try_from(n).ok().filter(|n| (1..=VXLAN_MAX).contains(n));
             let n = n.ok_or_else(|| invalid("segmentation_id out of range (1 through 16777215)"))?;
-            if all.networks.by(&format!("vxlan/{n}")).next().is_some() {
+            if all.networks.by(NetworksBy::Vxlan(n)).next().is_some() {
                 let says = format!("Unable to create the network. The tunnel ID {n} is in use.");
                 return Err(fault(409, "TunnelIdInUse", says));
             }
@@ -175,7 +175,7 @@ fn set(ctx: &Ctx<'_>, all: &Tables, n: &mut Network, f: Fields<'_>) -> Result<()
             format!("Unable to reconfigure sharing settings for network {}. {what}.", n.id),
         )
     };
-    let ports = || all.ports.by(&format!("network/{}", n.id));
+    let ports = || all.ports.by(PortsBy::Network(&n.id));
     if let Some(shared) = switch(f, "shared")? {
         if n.shared && !shared && ports().any(|p| !p.is_own() && p.project != n.project) {
             return Err(in_use("Multiple tenants are using it"));
@@ -256,7 +256,7 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let all = &mut state.network;
     let id = find(all, &Eye::of(ctx), ctx.param("id"))?.id.clone();
-    let ports: Vec<&str> = all.ports.by(&format!("network/{id}")).map(|p| p.id.as_str()).collect();
+    let ports: Vec<&str> = all.ports.by(PortsBy::Network(&id)).map(|p| p.id.as_str()).collect();
     if !ports.is_empty() {
         let says = format!(
             "Unable to complete operation on network {id}. There are one or more ports still in use on the network, id for these ports is: {}.",
@@ -264,7 +264,7 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         );
         return Err(fault(409, "NetworkInUse", says).into());
     }
-    all.subnets.remove_all(|s| s.network == id);
+    all.subnets.remove_by(SubnetsBy::Network(&id));
     all.networks.remove(&id);
     Ok(Answer::empty(204))
 }
@@ -286,7 +286,7 @@ fn ip_use(all: &Tables, n: &Network, version: Option<&str>) -> Value {
     let subnets: Vec<Value> = subnets
         .map(|s| {
             let total = s.ranges.iter().fold(0_u128, |n, r| n.saturating_add(r.count()));
-            let ports = all.ports.by(&format!("subnet/{}", s.id)).flat_map(|p| &p.ips);
+            let ports = all.ports.by(PortsBy::Subnet(&s.id)).flat_map(|p| &p.ips);
             let used =
                 ports.filter(|f| f.subnet == s.id && s.ranges.iter().any(|r| r.has(f.address))).count();
             (used_all, total_all) = (used_all + used, total_all.saturating_add(total));

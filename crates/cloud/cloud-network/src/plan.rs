@@ -4,7 +4,7 @@
 use crate::groups::rules;
 use crate::routers::{self, INTERFACE};
 use crate::rule_match::protocol_number;
-use cloud_state::network::{Mode, Tables, Wire};
+use cloud_state::network::{FloatingBy, Mode, PortsBy, RoutersBy, SubnetsBy, Tables, Wire};
 use cloud_state::{State, network as rows};
 use core::net::IpAddr;
 use hostnet_core::Plan;
@@ -17,8 +17,8 @@ use std::collections::BTreeSet;
 pub fn plan(state: &State, host: &str) -> Plan {
     let all = &state.network;
     let Some(this) = all.hosts.get(host) else { return Plan::default() };
-    let here: Vec<&rows::Port> = all.ports.by(&format!("host/{host}")).filter(|p| is_mac(&p.mac)).collect();
-    let routers: Vec<&rows::Router> = all.routers.by(&format!("host/{host}")).filter(|r| r.up).collect();
+    let here: Vec<&rows::Port> = all.ports.by(PortsBy::Host(host)).filter(|p| is_mac(&p.mac)).collect();
+    let routers: Vec<&rows::Router> = all.routers.by(RoutersBy::Host(host)).filter(|r| r.up).collect();
     let is_leg = |p: &rows::Port| p.is_own() && routers.iter().any(|r| r.id == p.device);
     let ids: BTreeSet<&str> =
         here.iter().filter(|p| !p.is_own() || is_leg(p)).map(|p| p.network.as_str()).collect();
@@ -75,8 +75,7 @@ fn network(all: &Tables, host: &rows::Host, n: &rows::Network) -> Option<Network
         Wire::Flat(name) => hostnet_core::plan::Wire::Bridge(host.bridges.get(name)?.clone()),
         Wire::Local => hostnet_core::plan::Wire::Local,
     };
-    let elsewhere =
-        all.ports.by(&format!("network/{}", n.id)).filter(|p| p.host != host.name && is_mac(&p.mac));
+    let elsewhere = all.ports.by(PortsBy::Network(&n.id)).filter(|p| p.host != host.name && is_mac(&p.mac));
     let remote = |p: &rows::Port| {
         Some(Remote { mac: p.mac.clone(), ips: ips(p), host: all.hosts.get(&p.host)?.address })
     };
@@ -85,7 +84,7 @@ fn network(all: &Tables, host: &rows::Host, n: &rows::Network) -> Option<Network
         id: n.id.clone(),
         mtu: n.mtu,
         wire,
-        subnets: all.subnets.by(&format!("network/{}", n.id)).map(|s| subnet(all, s)).collect(),
+        subnets: all.subnets.by(SubnetsBy::Network(&n.id)).map(|s| subnet(all, s)).collect(),
         remote: elsewhere.filter(|_| is_vxlan).filter_map(remote).collect(),
     })
 }
@@ -95,7 +94,7 @@ fn subnet(all: &Tables, s: &rows::Subnet) -> Subnet {
     let router = s
         .gateway
         .filter(|_| s.is_v6())
-        .and_then(|g| all.ports.by(&format!("ip/{}/{g}", s.network)).find(|p| p.owner == INTERFACE));
+        .and_then(|g| all.ports.by(PortsBy::Ip(&s.network, g)).find(|p| p.owner == INTERFACE));
     let announce = router.zip(s.ra_mode).map(|(p, mode)| Announce {
         mac: p.mac.clone(),
         auto: mode != Mode::Stateful,
@@ -130,7 +129,7 @@ fn groups(all: &Tables, ports: &[Port]) -> Vec<Group> {
         remote: r.remote.clone(),
     };
     let members = |g: &String| {
-        let ips = all.ports.by(&format!("group/{g}")).flat_map(member_ips).collect::<BTreeSet<IpAddr>>();
+        let ips = all.ports.by(PortsBy::Group(g)).flat_map(member_ips).collect::<BTreeSet<IpAddr>>();
         ips.into_iter().collect()
     };
     let group = |g: &String| Group {
@@ -160,7 +159,7 @@ fn router(all: &Tables, r: &rows::Router) -> Router {
         let via = p.ips.iter().filter_map(|f| all.subnets.get(&f.subnet)?.gateway).collect();
         Some(Exit { leg: leg(all, p), via, snat: g.snat })
     });
-    let floating = all.floating.by(&format!("router/{}", r.id));
+    let floating = all.floating.by(FloatingBy::Router(&r.id));
     Router {
         id: r.id.clone(),
         legs: routers::interfaces(all, &r.id).filter(|p| is_mac(&p.mac)).map(|p| leg(all, p)).collect(),

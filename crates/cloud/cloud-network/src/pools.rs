@@ -6,7 +6,7 @@ use crate::ids::uuid;
 use crate::input::{self, bad, fault, invalid, switch};
 use crate::lists::{self, Kind};
 use crate::quotas;
-use cloud_state::network::{Meta, Pool, Scope, Subnet, Tables};
+use cloud_state::network::{Meta, Pool, PoolsBy, Scope, Subnet, SubnetsBy, Tables};
 use cloud_state::{Ctx, Reply, State};
 use http_core::{Answer, Fault, Fields};
 use ipnet::IpNet;
@@ -152,7 +152,7 @@ fn set(all: &Tables, eye: &Eye, p: &mut Pool, f: Fields<'_>) -> Result<(), Fault
             p.scope = Some(scope.id.clone());
         }
     }
-    let others = p.scope.iter().flat_map(|s| all.pools.by(&format!("scope/{s}"))).filter(|o| o.id != p.id);
+    let others = p.scope.iter().flat_map(|s| all.pools.by(PoolsBy::Scope(s))).filter(|o| o.id != p.id);
     let overlaps = |o: &Pool| o.prefixes.iter().any(|a| p.prefixes.iter().any(|b| overlap(a, b)));
     if let Some(other) = others.into_iter().find(|o| overlaps(o)) {
         let says = format!(
@@ -214,7 +214,7 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let all = &mut state.network;
     let id = find(all, &Eye::of(ctx), ctx.param("id"))?.id.clone();
-    if all.subnets.by(&format!("pool/{id}")).next().is_some() {
+    if all.subnets.by(SubnetsBy::Pool(&id)).next().is_some() {
         let says = format!("Unable to delete subnet pool: Subnet pool has existing allocations: {id}.");
         return Err(fault(409, "SubnetPoolDeleteError", says).into());
     }
@@ -241,7 +241,7 @@ pub fn cut(
 ) -> Result<IpNet, Fault> {
     let failed =
         |why: String| fault(400, "SubnetAllocationError", format!("Failed to allocate subnet: {why}."));
-    let subnets = || all.subnets.by(&format!("pool/{}", pool.id));
+    let subnets = || all.subnets.by(SubnetsBy::Pool(&pool.id));
     let taken: Vec<IpNet> = subnets().map(|s| s.cidr).collect();
     let length = match (wanted, length) {
         (Some(net), _) => net.prefix_len(),
@@ -345,7 +345,7 @@ pub fn update_scope(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 pub fn delete_scope(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let all = &mut state.network;
     let id = find_scope(all, &Eye::of(ctx), ctx.param("id"))?.id.clone();
-    if all.pools.by(&format!("scope/{id}")).next().is_some() {
+    if all.pools.by(PoolsBy::Scope(&id)).next().is_some() {
         let says = format!(
             "Unable to complete operation on address scope {id}. There are one or more subnet pools in use on the address scope."
         );

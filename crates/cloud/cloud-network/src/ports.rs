@@ -6,7 +6,7 @@ use crate::ids::uuid;
 use crate::input::{self, address, fault, invalid, switch};
 use crate::lists::{self, Kind};
 use crate::{groups, networks, quotas};
-use cloud_state::network::{Fixed, Meta, Pair, Port, Subnet, Tables};
+use cloud_state::network::{Fixed, FloatingBy, Meta, Pair, Port, PortsBy, Subnet, SubnetsBy, Tables};
 use cloud_state::{Ctx, Reply, State};
 use core::net::IpAddr;
 use http_core::{Answer, Fault, Fields};
@@ -105,19 +105,17 @@ fn vif(all: &Tables, p: &Port) -> (&'static str, Value) {
 /// `GET /v2.0/ports`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     let (all, eye) = (&state.network, Eye::of(ctx));
-    // (Asked most often: the ports of one server.)
-    let is_one = ctx.request.query_all("device_id").len() == 1 && ctx.request.query("marker").is_none();
-    let device = ctx.request.query("device_id").filter(|d| is_one && !d.is_empty());
-    let items = match device {
-        Some(d) => all
-            .ports
-            .by(&format!("device/{d}"))
-            .filter(|p| eye.port(all, p))
-            .map(|p| json(all, &eye, p))
-            .collect(),
-        None => all.ports.iter().filter(|p| eye.port(all, p)).map(|p| json(all, &eye, p)).collect(),
+    // Asked most often: the ports of some servers, or of some networks.
+    let [devices, networks] = ["device_id", "network_id"].map(|key| ctx.request.query_all(key));
+    let rows = if !devices.is_empty() && devices.iter().all(|id| !id.is_empty()) {
+        all.ports.select(devices.iter().map(|id| PortsBy::Device(id)))
+    } else if !networks.is_empty() {
+        all.ports.select(networks.iter().map(|id| PortsBy::Network(id)))
+    } else {
+        let in_own = eye.own_networks(all).map(|n| PortsBy::Network(&n.id));
+        eye.select(&all.ports, in_own.chain([PortsBy::Project(eye.project())]))
     };
-    lists::list(ctx, &KIND, items)
+    lists::list_rows(ctx, &KIND, &[], &rows, |p| eye.port(all, p).then(|| json(all, &eye, p)))
 }
 /// `GET /v2.0/ports/{id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
@@ -183,7 +181,7 @@ pub fn allocate(
     wishes: Option<&[Wish]>,
 ) -> Result<Vec<Fixed>, Fault> {
     let fits = |s: &&Subnet| s.service_types.is_empty() || s.service_types.iter().any(|t| t == to.owner);
-    let subnets: Vec<&Subnet> = all.subnets.by(&format!("network/{}", to.network)).filter(fits).collect();
+    let subnets: Vec<&Subnet> = all.subnets.by(SubnetsBy::Network(to.network)).filter(fits).collect();
     let is_router = to.owner.starts_with("network:router");
     let mut ips: Vec<Fixed> = Vec::new();
     let full = || {
@@ -292,7 +290,7 @@ pub fn new(ctx: &Ctx<'_>, all: &Tables, project: &str, network: &str, owner: &st
     let mut r = ctx.random();
     let mac = |r: [u8; 32]| format!("fa:16:3e:{:02x}:{:02x}:{:02x}", r[0], r[1], r[2]);
     let mut new = mac(r);
-    while all.ports.by(&format!("mac/{network}/{new}")).next().is_some() {
+    while all.ports.by(PortsBy::Mac(network, &new)).next().is_some() {
         r = ctx.random();
         new = mac(r);
     }
@@ -373,7 +371,7 @@ fn set(ctx: &Ctx<'_>, all: &mut Tables, eye: &Eye, p: &mut Port, f: Fields<'_>) 
     p.up = switch(f, "admin_state_up")?.unwrap_or(p.up);
     if let Some(text) = f.text("mac_address", 1..=17)? {
         let mac = input::mac("mac_address", text)?;
-        if mac != p.mac && all.ports.by(&format!("mac/{}/{mac}", p.network)).next().is_some() {
+        if mac != p.mac && all.ports.by(PortsBy::Mac(&p.network, &mac)).next().is_some() {
             let says = format!(
                 "Unable to complete operation for network {}. The mac address {mac} is in use.",
                 p.network
@@ -515,7 +513,7 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 fn drop_lost_targets(all: &mut Tables, port: &str) {
     let has = |a: IpAddr| all.ports.get(port).is_some_and(|p| p.ips.iter().any(|f| f.address == a));
     let lost =
-        all.floating.by(&format!("port/{port}")).filter(|f| f.target.as_ref().is_some_and(|t| !has(t.fixed)));
+        all.floating.by(FloatingBy::Port(port)).filter(|f| f.target.as_ref().is_some_and(|t| !has(t.fixed)));
     let lost: Vec<_> = lost.cloned().collect();
     for mut f in lost {
         f.target = None;

@@ -1,8 +1,10 @@
-//! Quotas. The use of a project is counted when somebody asks, so it is never wrong.
+//! Quotas. The use of a project is counted by the indexes, so it is never wrong.
 
 use crate::input::{bad, fault, switch};
 use crate::lists::{self, Kind};
-use cloud_state::network::{Quota, Tables};
+use cloud_state::network::{
+    FloatingBy, GroupsBy, NetworksBy, PoolsBy, PortsBy, Quota, RoutersBy, RulesBy, SubnetsBy, Tables,
+};
 use cloud_state::{Ctx, Reply, State};
 use http_core::{Answer, Fault, Fields};
 use serde_json::{Map, Value, json};
@@ -21,16 +23,15 @@ pub const DEFAULTS: &[(&str, i64)] = &[
 ];
 
 fn used(all: &Tables, project: &str, what: &str) -> i64 {
-    let of = format!("project/{project}");
     let n = match what {
-        "network" => all.networks.by(&of).count(),
-        "subnet" => all.subnets.by(&of).count(),
-        "subnetpool" => all.pools.by(&of).count(),
-        "port" => all.ports.by(&of).count(),
-        "router" => all.routers.by(&of).count(),
-        "floatingip" => all.floating.by(&of).count(),
-        "security_group" => all.groups.by(&of).count(),
-        "security_group_rule" => all.rules.by(&of).count(),
+        "network" => all.networks.totals(NetworksBy::Project(project)).count,
+        "subnet" => all.subnets.totals(SubnetsBy::Project(project)).count,
+        "subnetpool" => all.pools.totals(PoolsBy::Project(project)).count,
+        "port" => all.ports.totals(PortsBy::Project(project)).count,
+        "router" => all.routers.totals(RoutersBy::Project(project)).count,
+        "floatingip" => all.floating.totals(FloatingBy::Project(project)).count,
+        "security_group" => all.groups.totals(GroupsBy::Project(project)).count,
+        "security_group_rule" => all.rules.totals(RulesBy::Project(project)).count,
         _ => 0,
     };
     i64::try_from(n).unwrap_or(i64::MAX)

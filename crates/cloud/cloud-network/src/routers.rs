@@ -7,7 +7,9 @@ use crate::input::{self, bad_of, fault, switch};
 use crate::lists::{self, Kind};
 use crate::ports::{self, Taker, Wish, allocate};
 use crate::{networks, quotas, subnets};
-use cloud_state::network::{Gateway, Meta, Port, Router, Subnet, Tables, Way, Wire};
+use cloud_state::network::{
+    FloatingBy, Gateway, Meta, Port, PortsBy, Router, RoutersBy, Subnet, Tables, Way, Wire,
+};
 use cloud_state::{Ctx, Reply, State};
 use http_core::{Answer, Fault, Fields};
 use serde_json::{Map, Value, json};
@@ -45,7 +47,7 @@ pub fn find<'s>(all: &'s Tables, eye: &Eye, id: &str) -> Result<&'s Router, Faul
 }
 /// Its ports in subnets of projects.
 pub fn interfaces<'s>(all: &'s Tables, router: &str) -> impl Iterator<Item = &'s Port> + use<'s> {
-    all.ports.by(&format!("device/{router}")).filter(|p| p.owner == INTERFACE)
+    all.ports.by(PortsBy::Device(router)).filter(|p| p.owner == INTERFACE)
 }
 
 fn json(all: &Tables, eye: &Eye, r: &Router) -> Value {
@@ -69,8 +71,8 @@ fn json(all: &Tables, eye: &Eye, r: &Router) -> Value {
 /// `GET /v2.0/routers`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     let (all, eye) = (&state.network, Eye::of(ctx));
-    let items = all.routers.iter().filter(|r| eye.router(r)).map(|r| json(all, &eye, r)).collect();
-    lists::list(ctx, &KIND, items)
+    let rows = eye.select(&all.routers, [RoutersBy::Project(eye.project())]);
+    lists::list_rows(ctx, &KIND, &[], &rows, |r| eye.router(r).then(|| json(all, &eye, r)))
 }
 /// `GET /v2.0/routers/{id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
@@ -87,14 +89,13 @@ pub fn place(all: &mut Tables) {
         .cloned()
         .collect();
     for mut r in idle {
-        let load = |host: &str| all.routers.by(&format!("host/{host}")).count();
+        let load = |host: &str| all.routers.totals(RoutersBy::Host(host)).count;
         let hosts = all.hosts.iter().filter(|h| h.alive && carries(all, &r, &h.name));
         let host = hosts.min_by_key(|h| load(&h.name)).map(|h| h.name.clone()).unwrap_or_default();
         if host == r.host {
             continue;
         }
-        let own: Vec<Port> =
-            all.ports.by(&format!("device/{}", r.id)).filter(|p| p.is_own()).cloned().collect();
+        let own: Vec<Port> = all.ports.by(PortsBy::Device(&r.id)).filter(|p| p.is_own()).cloned().collect();
         for mut p in own {
             p.host.clone_from(&host);
             all.ports.put(p);
@@ -106,7 +107,7 @@ pub fn place(all: &mut Tables) {
 /// The host has all physical networks that the router's ports are in.
 fn carries(all: &Tables, r: &Router, host: &str) -> bool {
     let Some(host) = all.hosts.get(host) else { return false };
-    let mut ports = all.ports.by(&format!("device/{}", r.id)).filter(|p| p.is_own()).peekable();
+    let mut ports = all.ports.by(PortsBy::Device(&r.id)).filter(|p| p.is_own()).peekable();
     ports.peek().is_some()
         && ports.all(|p| match all.networks.get(&p.network).map(|n| &n.wire) {
             Some(Wire::Flat(name)) => host.bridges.contains_key(name),
@@ -115,7 +116,7 @@ fn carries(all: &Tables, r: &Router, host: &str) -> bool {
 }
 
 fn is_needed(all: &Tables, router: &str) -> bool {
-    all.floating.by(&format!("router/{router}")).next().is_some()
+    all.floating.by(FloatingBy::Router(router)).next().is_some()
 }
 fn drop_gateway(all: &mut Tables, r: &mut Router) -> Result<(), Fault> {
     let Some(g) = &r.gateway else { return Ok(()) };
@@ -188,7 +189,7 @@ fn set_gateway(
 
 /// Each next hop must be a neighbour, and not the router itself.
 fn check_ways(all: &Tables, r: &Router, ways: &[Way]) -> Result<(), Fault> {
-    let own: Vec<&Port> = all.ports.by(&format!("device/{}", r.id)).filter(|p| p.is_own()).collect();
+    let own: Vec<&Port> = all.ports.by(PortsBy::Device(&r.id)).filter(|p| p.is_own()).collect();
     let subnets: Vec<&Subnet> =
         own.iter().flat_map(|p| &p.ips).filter_map(|f| all.subnets.get(&f.subnet)).collect();
     for way in ways {
@@ -311,7 +312,7 @@ fn body(ctx: &Ctx<'_>) -> Result<Map<String, Value>, Fault> {
 
 /// The router's other subnets may not overlap with a new one.
 fn check_overlap(all: &Tables, r: &Router, new: &Subnet) -> Result<(), Fault> {
-    let own = all.ports.by(&format!("device/{}", r.id)).filter(|p| p.is_own());
+    let own = all.ports.by(PortsBy::Device(&r.id)).filter(|p| p.is_own());
     for s in own.flat_map(|p| &p.ips).filter_map(|f| all.subnets.get(&f.subnet)) {
         if s.id == new.id {
             return Err(bad_of("router", format!("Router already has a port on subnet {}", s.id)));
@@ -427,7 +428,7 @@ pub fn remove_interface(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         .filter_map(|f| all.subnets.get(&f.subnet).cloned())
         .collect();
     for s in &goes {
-        let targets = all.floating.by(&format!("router/{}", r.id)).filter_map(|f| f.target.as_ref());
+        let targets = all.floating.by(FloatingBy::Router(&r.id)).filter_map(|f| f.target.as_ref());
         if targets.into_iter().any(|t| s.cidr.contains(&t.fixed)) {
             let says = format!(
                 "Router interface for subnet {} on router {} cannot be deleted, as it is required by one or more floating IPs.",

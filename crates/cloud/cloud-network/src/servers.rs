@@ -4,7 +4,7 @@ use crate::eye::Eye;
 use crate::input::{fault, invalid};
 use crate::ports::{self, Taker, Wish, allocate};
 use crate::{groups, networks, quotas, routers};
-use cloud_state::network::{Host, Port, Tables};
+use cloud_state::network::{FloatingBy, GroupsBy, Host, NetworksBy, Port, PortsBy, SubnetsBy, Tables};
 use cloud_state::{Ctx, State};
 use core::net::IpAddr;
 use http_core::Fault;
@@ -51,13 +51,13 @@ pub struct Interface {
 /// one, compute answers that it is not clear which.
 pub fn networks_of(state: &State, project: &str) -> Vec<String> {
     let all = &state.network;
-    let usable = |id: &&str| all.subnets.by(&format!("network/{id}")).next().is_some();
-    let own = all.networks.by(&format!("project/{project}")).filter(|n| !n.external).map(|n| n.id.as_str());
+    let usable = |id: &&str| all.subnets.by(SubnetsBy::Network(id)).next().is_some();
+    let own = all.networks.by(NetworksBy::Project(project)).filter(|n| !n.external).map(|n| n.id.as_str());
     let own: Vec<String> = own.filter(usable).map(str::to_owned).collect();
     if !own.is_empty() {
         return own;
     }
-    let shared = all.networks.iter().filter(|n| n.shared && !n.external).map(|n| n.id.as_str());
+    let shared = all.networks.by(NetworksBy::Public).filter(|n| !n.external).map(|n| n.id.as_str());
     shared.filter(usable).map(str::to_owned).collect()
 }
 
@@ -73,7 +73,7 @@ pub fn groups_of(
     let mut ids = Vec::new();
     for name in named {
         let by_id = all.groups.get(name).filter(|g| g.project == project).map(|g| g.id.clone());
-        let mut by_name = all.groups.by(&format!("name/{project}/{name}"));
+        let mut by_name = all.groups.by(GroupsBy::Name(project, name));
         let id = by_id.or_else(|| by_name.next().map(|g| g.id.clone()));
         let id = id.ok_or_else(|| {
             fault(404, "SecurityGroupNotFound", format!("Security group {name} not found."))
@@ -117,7 +117,7 @@ pub fn plug(
                 let says = format!("It is not allowed to create an interface on external network {id}");
                 return Err(fault(403, "ExternalNetworkAttachForbidden", says));
             }
-            if all.subnets.by(&format!("network/{id}")).next().is_none() {
+            if all.subnets.by(SubnetsBy::Network(id)).next().is_none() {
                 return Err(invalid(format!("Network {id} requires a subnet in order to boot instances on")));
             }
             quotas::check(all, project, "port", 1)?;
@@ -140,7 +140,7 @@ pub fn plug(
 }
 
 fn of<'s>(all: &'s Tables, server: &str) -> impl Iterator<Item = &'s Port> + use<'s> {
-    all.ports.by(&format!("device/{server}")).filter(|p| p.owner.starts_with("compute:"))
+    all.ports.by(PortsBy::Device(server)).filter(|p| p.owner.starts_with("compute:"))
 }
 
 /// All ports of a server join a security group of its project, or leave it.
@@ -209,7 +209,7 @@ pub fn interfaces(state: &State, server: &str) -> Vec<Interface> {
     ports.sort_by(|a, b| (a.meta.created, &a.id).cmp(&(b.meta.created, &b.id)));
     let one = |p: &&Port| {
         let n = all.networks.get(&p.network)?;
-        let floating = all.floating.by(&format!("port/{}", p.id)).map(|f| f.address);
+        let floating = all.floating.by(FloatingBy::Port(&p.id)).map(|f| f.address);
         Some(Interface {
             port: p.id.clone(),
             network: n.id.clone(),
@@ -229,8 +229,7 @@ pub fn interfaces(state: &State, server: &str) -> Vec<Interface> {
 /// A host says which of its ports are connected. True when that is news.
 pub fn wired(state: &mut State, now: Utime, host: &str, ports: &BTreeSet<String>) -> bool {
     let all = &mut state.network;
-    let news =
-        all.ports.by(&format!("host/{host}")).filter(|p| !p.is_own() && p.wired != ports.contains(&p.id));
+    let news = all.ports.by(PortsBy::Host(host)).filter(|p| !p.is_own() && p.wired != ports.contains(&p.id));
     let news: Vec<Port> = news.cloned().collect();
     for p in &news {
         let mut p = p.clone();

@@ -6,7 +6,7 @@ use crate::ids::uuid;
 use crate::input::{self, address, bad, fault, invalid, switch};
 use crate::lists::{self, Kind};
 use crate::{networks, pools, quotas};
-use cloud_state::network::{Fixed, Meta, Mode, Range, Subnet, Tables, Way};
+use cloud_state::network::{Fixed, Meta, Mode, NetworksBy, PortsBy, Range, Subnet, SubnetsBy, Tables, Way};
 use cloud_state::{Ctx, Reply, State};
 use core::net::IpAddr;
 use http_core::{Answer, Fault, Fields};
@@ -68,12 +68,13 @@ fn json(s: &Subnet) -> Value {
 /// `GET /v2.0/subnets`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     let (all, eye) = (&state.network, Eye::of(ctx));
-    let items = all.subnets.iter().filter(|s| eye.subnet(all, s)).map(|s| {
-        let mut item = json(s);
+    let networks = eye.own_networks(all).chain(all.networks.by(NetworksBy::Public));
+    let keys = networks.map(|n| SubnetsBy::Network(&n.id)).chain([SubnetsBy::Project(eye.project())]);
+    lists::list_rows(ctx, &KIND, &["shared"], &eye.select(&all.subnets, keys), |s| {
+        let mut item = eye.subnet(all, s).then(|| json(s))?;
         item["shared"] = all.networks.get(&s.network).is_some_and(|n| n.shared).into();
-        item
-    });
-    lists::list_with_hidden(ctx, &KIND, &["shared"], items.collect())
+        Some(item)
+    })
 }
 /// `GET /v2.0/subnets/{id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
@@ -246,7 +247,7 @@ fn create_one(ctx: &Ctx<'_>, all: &mut Tables, eye: &Eye, body: &Map<String, Val
     let network = network.id.clone();
     quotas::check(all, &project, "subnet", 1)?;
     let (cidr, pool) = cidr(all, eye, &project, f)?;
-    let beside = || all.subnets.by(&format!("network/{network}"));
+    let beside = || all.subnets.by(SubnetsBy::Network(&network));
     if beside().any(|s| overlap(&s.cidr, &cidr)) {
         return Err(invalid(format!(
             "Requested subnet with cidr: {cidr} for network: {network} overlaps with another subnet"
@@ -327,8 +328,7 @@ fn check_modes(s: &Subnet) -> Result<(), Fault> {
 }
 /// Guests that are there already make themselves an address of the new subnet.
 fn add_auto(ctx: &Ctx<'_>, all: &mut Tables, s: &Subnet) {
-    let ports: Vec<_> =
-        all.ports.by(&format!("network/{}", s.network)).filter(|p| !p.is_own()).cloned().collect();
+    let ports: Vec<_> = all.ports.by(PortsBy::Network(&s.network)).filter(|p| !p.is_own()).cloned().collect();
     for mut p in ports {
         p.ips.push(Fixed { subnet: s.id.clone(), address: addresses::of_mac(&s.cidr, &p.mac) });
         p.meta.touch(ctx.now);
@@ -384,7 +384,7 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     Ok(lists::told(200, &KIND, value))
 }
 fn router_port(all: &Tables, s: &Subnet, address: IpAddr) -> Option<String> {
-    let mut ports = all.ports.by(&format!("ip/{}/{address}", s.network));
+    let mut ports = all.ports.by(PortsBy::Ip(&s.network, address));
     ports.find(|p| p.owner == "network:router_interface").map(|p| p.id.clone())
 }
 
@@ -392,7 +392,7 @@ fn router_port(all: &Tables, s: &Subnet, address: IpAddr) -> Option<String> {
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let all = &mut state.network;
     let s = find(all, &Eye::of(ctx), ctx.param("id"))?.clone();
-    let ports: Vec<_> = all.ports.by(&format!("subnet/{}", s.id)).cloned().collect();
+    let ports: Vec<_> = all.ports.by(PortsBy::Subnet(&s.id)).cloned().collect();
     // (Addresses that guests make themselves hold nobody up.)
     if ports.iter().any(|p| p.is_own() || !s.is_auto()) {
         let says = format!(

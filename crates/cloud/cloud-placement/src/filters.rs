@@ -2,8 +2,7 @@
 
 use crate::resources::{capacity, fits, of, wanted};
 use cloud_compute as compute;
-use cloud_compute::Used;
-use cloud_state::compute::Host;
+use cloud_state::compute::{AggregatesBy, Host, Used};
 use cloud_state::{Ctx, State};
 use http_core::Fault;
 use http_core::query::invalid;
@@ -30,7 +29,7 @@ fn uuid(key: &str, text: &str) -> Result<String, Fault> {
 
 /// Ids of the aggregates that a host is in.
 pub fn aggregates(state: &State, h: &Host) -> BTreeSet<String> {
-    let all = state.compute.aggregates.iter().filter(|a| a.hosts.contains(&h.name));
+    let all = state.compute.aggregates.by(AggregatesBy::Host(&h.name));
     all.map(|a| a.uuid.clone()).collect()
 }
 

@@ -3,8 +3,7 @@
 use crate::filters::{self, aggregates};
 use crate::resources::{CLASSES, TRAITS, amounts, inventory_json};
 use cloud_compute as compute;
-use cloud_compute::Used;
-use cloud_state::compute::{Host, Server};
+use cloud_state::compute::{Host, HostsBy, Server, ServersBy, Used};
 use cloud_state::{Ctx, Reply, State};
 use http_core::{Answer, Fault};
 use serde_json::{Map, Value, json};
@@ -55,7 +54,7 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
 
 fn find<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<&'s Host, Fault> {
     let id = ctx.param("uuid");
-    let found = state.compute.hosts.by(&format!("uuid/{id}")).next().filter(|h| h.facts.is_some());
+    let found = state.compute.hosts.by(HostsBy::Uuid(id)).next().filter(|h| h.facts.is_some());
     found.ok_or_else(|| Fault::not_found(format!("No resource provider with uuid {id} found")))
 }
 /// `GET /resource_providers/{uuid}`.
@@ -105,13 +104,13 @@ pub fn traits(ctx: &Ctx<'_>, state: &State) -> Reply {
 pub fn allocations(ctx: &Ctx<'_>, state: &State) -> Reply {
     let h = find(ctx, state)?;
     let of = |s: &Server| {
-        let mut one = json!({"resources": amounts(&compute::taken(s), false)});
+        let mut one = json!({"resources": amounts(&s.used(), false)});
         if ctx.is_from(28) {
             one["consumer_generation"] = 1.into();
         }
         (s.id.clone(), one)
     };
-    let all: Map<String, Value> = state.compute.servers.by(&format!("host/{}", h.name)).map(of).collect();
+    let all: Map<String, Value> = state.compute.servers.by(ServersBy::Host(&h.name)).map(of).collect();
     Ok(fresh(ctx, &json!({"allocations": all, "resource_provider_generation": h.generation})))
 }
 
@@ -123,7 +122,7 @@ pub fn consumer(ctx: &Ctx<'_>, state: &State) -> Reply {
     };
     let of = |name: &String| {
         let h = state.compute.hosts.get(name)?;
-        let taken = amounts(&compute::taken(s), false);
+        let taken = amounts(&s.used(), false);
         Some((h.uuid.clone(), json!({"resources": taken, "generation": h.generation})))
     };
     let all: Map<String, Value> = s.hosts().filter_map(of).collect();
@@ -144,10 +143,10 @@ pub fn total(ctx: &Ctx<'_>, state: &State) -> Reply {
         return Err(Fault::bad_request("'project_id' is a required property").into());
     };
     let user = ctx.request.query("user_id");
-    let servers = state.compute.servers.by(&format!("project/{project}"));
+    let servers = state.compute.servers.by(ServersBy::Project(&project));
     let servers =
         servers.filter(|s| user.as_ref().is_none_or(|u| *u == s.user) && s.hosts().next().is_some());
-    let sum = servers.map(compute::taken).fold(Used::default(), |a, b| Used {
+    let sum = servers.map(Server::used).fold(Used::default(), |a, b| Used {
         vcpus: a.vcpus + b.vcpus,
         ram_mib: a.ram_mib + b.ram_mib,
         disk_gib: a.disk_gib + b.disk_gib,

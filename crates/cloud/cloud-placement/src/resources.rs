@@ -1,7 +1,7 @@
 //! Classes of resources, what a host has of each, and what a server takes.
 
-use cloud_compute::{RESERVED_MIB, Used, VCPU_RATIO};
-use cloud_state::compute::Host;
+use cloud_compute::{RESERVED_MIB, VCPU_RATIO};
+use cloud_state::compute::{Host, Used};
 use http_core::Fault;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;

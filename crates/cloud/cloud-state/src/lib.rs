@@ -4,7 +4,7 @@
 //! are in a crate for each service, above this one. Not here, on purpose: routes, and the API's JSON.
 //!
 //! - [`identity`], [`image`], [`volume`], [`network`], [`compute`]: each service's records.
-//! - [`table`]: records with their indexes. [`vault`]: their encryption. [`list`]: sorting and pages.
+//! - [`table`], [`index`]: records and their indexes. [`vault`]: their encryption. [`list`]: sorting and pages.
 //! - [`service`]: what a service declares. [`rights`]: its rules. [`jobs`]: its work outside of the state.
 //! - [`Ctx`]: what a handler knows besides the state: the request, the caller, the time and new ids.
 
@@ -14,6 +14,7 @@ mod ctx;
 mod here;
 pub mod identity;
 pub mod image;
+pub mod index;
 pub mod jobs;
 pub mod list;
 pub mod network;

@@ -1,7 +1,11 @@
 //! Lists as clients ask for them: sorted (`sort=name:asc` or `sort_key`, `sort_dir`), and in pages.
 
+use crate::table::{Rows, Selection};
 use http_core::{Cut, Fault, Paging, Request, query};
 use std::collections::BTreeSet;
+
+/// The sort key of the default order.
+const CREATED: &str = "created_at";
 
 /// A value to sort by.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -68,7 +72,7 @@ fn order<T: Listed>(request: &Request) -> Result<Vec<(String, bool)>, Fault> {
             let direction = |i: usize| directions.get(i).unwrap_or(&first).clone();
             order.extend(keys.into_iter().enumerate().map(|(i, k)| (k, direction(i))));
             if order.is_empty() {
-                order.push(("created_at".to_owned(), first));
+                order.push((CREATED.to_owned(), first));
             }
         }
     }
@@ -86,12 +90,10 @@ fn order<T: Listed>(request: &Request) -> Result<Vec<(String, bool)>, Fault> {
     checked.collect()
 }
 
-/// Sorts as the query says; the newest first when it does not.
-fn sort<T: Listed>(request: &Request, all: &mut [&T]) -> Result<(), Fault> {
-    let mut order = order::<T>(request)?;
-    // Ties are broken by age, and then by id: pages must not overlap.
+/// Sorts as `order` says. Ties are broken by age, and then by id: pages must not overlap.
+fn sort<T: Listed>(mut order: Vec<(String, bool)>, all: &mut [&T]) {
     let ascending = order.first().is_some_and(|(_, ascending)| *ascending);
-    order.push(("created_at".to_owned(), ascending));
+    order.push((CREATED.to_owned(), ascending));
     all.sort_by(|a, b| if ascending { a.id().cmp(b.id()) } else { b.id().cmp(a.id()) });
     // A key counts once, so a long query costs no more passes than there are keys.
     let mut seen = BTreeSet::new();
@@ -102,7 +104,6 @@ fn sort<T: Listed>(request: &Request, all: &mut [&T]) -> Result<(), Fault> {
             false => all.sort_by_cached_key(|t| std::cmp::Reverse(t.sort_key(name))),
         }
     }
-    Ok(())
 }
 
 /// The query's `offset`: so many items are left out.
@@ -111,52 +112,123 @@ pub fn offset(request: &Request) -> Result<usize, Fault> {
     Ok(usize::try_from(offset.unwrap_or(0)).unwrap_or(usize::MAX))
 }
 
-/// Sorts, and cuts the page out that the query wants, of `max` at most. `None`: nothing has the marker's id.
+/// The records that a list may have.
+#[derive(Debug)]
+pub enum Candidates<'a, T> {
+    /// From indexes whose rank is the time of creation, in microseconds.
+    Ranked(Selection<'a, T>),
+    /// A few, in any order.
+    Unordered(Vec<&'a T>),
+}
+
+fn rank<T: Listed>(row: &T) -> u64 {
+    if let Key::Number(micros) = row.sort_key(CREATED) { micros } else { 0 }
+}
+
+impl<'a, T: Listed> Candidates<'a, T> {
+    /// All of them.
+    pub fn iter(&self) -> Rows<'a, T> {
+        match self {
+            Candidates::Ranked(rows) => rows.seek(None, true),
+            Candidates::Unordered(rows) => Box::new(rows.clone().into_iter()),
+        }
+    }
+    /// The one with this id.
+    pub fn get(&self, id: &str) -> Option<&'a T> {
+        match self {
+            Candidates::Ranked(rows) => rows.table().get(id).filter(|row| rows.contains(rank(*row), id)),
+            Candidates::Unordered(rows) => rows.iter().copied().find(|row| row.id() == id),
+        }
+    }
+}
+
+/// The first `limit` items, and whether there are more. It takes one more item than that.
+pub fn cut<T>(mut items: impl Iterator<Item = T>, limit: usize) -> Cut<T> {
+    Cut { items: items.by_ref().take(limit).collect(), more: items.next().is_some() }
+}
+
+/// The page that the query wants of the candidates that match, of `max` at most. `None`: nothing has the
+/// marker's id.
 ///
-/// `marker` is the record that the query's marker names, if the caller may see it. It need not pass the
-/// filters: clients change the items of one page before they ask for the next.
+/// `marker` is the record that the query's marker names, if the caller may see it. It need not match: clients
+/// change the items of one page before they ask for the next.
+///
+/// In the order of creation, which is the default, only the page and the rejected records within it are read.
+/// Any other order reads and sorts all candidates.
 pub fn page<'a, T: Listed>(
     request: &Request,
-    mut all: Vec<&'a T>,
+    candidates: &Candidates<'a, T>,
+    matches: impl Fn(&T) -> bool,
     marker: Option<&'a T>,
     max: usize,
 ) -> Result<Option<Cut<&'a T>>, Fault> {
-    all.extend(marker.filter(|m| !all.iter().any(|t| t.id() == m.id())));
-    sort(request, &mut all)?;
-    let (paging, offset) = (Paging::of(request, max)?, offset(request)?);
-    let with_offset = Paging { limit: paging.limit.saturating_add(offset), ..paging };
-    Ok(with_offset.cut(all, |t| t.id()).map(|mut cut| {
-        cut.items.drain(..offset.min(cut.items.len()));
-        cut
-    }))
+    let (order, paging, offset) = (order::<T>(request)?, Paging::of(request, max)?, offset(request)?);
+    if paging.marker.is_some() && marker.is_none() {
+        return Ok(None);
+    }
+    if let (Candidates::Ranked(rows), [(key, ascending)]) = (candidates, &order[..])
+        && key == CREATED
+    {
+        let rest = rows.seek(marker.map(|m| (rank(m), m.id())), *ascending).filter(|row| matches(row));
+        return Ok(Some(cut(rest.skip(offset), paging.limit)));
+    }
+    let is_marker = |row: &T| marker.is_some_and(|m| m.id() == row.id());
+    let mut all: Vec<&T> =
+        candidates.iter().filter(|row| !is_marker(row) && matches(row)).chain(marker).collect();
+    sort(order, &mut all);
+    let from = all.iter().position(|row| is_marker(row)).map_or(0, |at| at + 1);
+    Ok(Some(cut(all.into_iter().skip(from).skip(offset), paging.limit)))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::index::{Entries, IndexKey};
+    use crate::table::{Row, Table};
     use http_core::Method;
 
-    struct Thing(&'static str, u64);
+    #[derive(serde::Serialize, serde::Deserialize, Clone)]
+    struct Thing(String, u64);
+    impl IndexKey<Thing> for () {}
+    impl Row for Thing {
+        const PREFIX: &'static str = "test/thing/";
+        fn key(&self) -> String {
+            self.0.clone()
+        }
+        fn index(&self, entries: &mut Entries<Thing>) {
+            entries.add(()).rank(self.1);
+        }
+    }
     impl Listed for Thing {
         const SORT_KEYS: &'static [&'static str] = &["created_at", "name"];
         fn id(&self) -> &str {
-            self.0
+            &self.0
         }
         fn sort_key(&self, name: &str) -> Key {
-            if name == "name" { self.0.into() } else { self.1.into() }
+            if name == "name" { self.0.as_str().into() } else { self.1.into() }
         }
     }
 
     #[test]
     fn a_list_is_sorted_as_the_query_says() {
-        let things = [Thing("a", 1), Thing("b", 3), Thing("c", 1)];
+        let mut things = Table::default();
+        [("a", 1), ("b", 3), ("c", 1)].into_iter().for_each(|(id, at)| things.put(Thing(id.into(), at)));
         let ids = |query: &str| {
             let r = Request::new(Method::Get, &format!("/x?{query}"));
-            let cut = page(&r, things.iter().collect(), None, 9).map_err(|f| f.status)?;
-            Ok(cut.map(|c| c.items.iter().map(|t| t.0).collect::<String>()))
+            let both =
+                [Candidates::Ranked(things.select([()])), Candidates::Unordered(things.iter().collect())];
+            let [sought, sorted] = both.map(|all| {
+                let marker = r.query("marker").and_then(|id| all.get(&id));
+                let cut = page(&r, &all, |_| true, marker, 9).map_err(|f| f.status)?;
+                Ok(cut.map(|c| c.items.iter().map(|t| t.id()).collect::<String>()))
+            });
+            assert_eq!(sought, sorted, "{query}");
+            sought
         };
         let some = |s: &str| Ok(Some(s.to_owned()));
         assert_eq!(ids(""), some("bca"));
+        assert_eq!(ids("marker=b&limit=1"), some("c"));
+        assert_eq!(ids("sort_dir=asc&marker=a&offset=1"), some("b"));
         assert_eq!(ids("sort_key=name&sort_dir=asc"), some("abc"));
         assert_eq!(ids("sort=created_at:asc,name:desc"), some("cab"));
         assert_eq!(ids("sort_key=name&limit=1&marker=c"), some("b"));

@@ -63,6 +63,11 @@ impl State {
     pub fn faults(&self) -> Vec<String> {
         self.volume.faults()
     }
+    /// For tests: how many records were read from this state and its copies.
+    pub fn visits(&self) -> u64 {
+        let State { identity, image, volume, network, compute, .. } = self;
+        identity.visits() + image.visits() + volume.visits() + network.visits() + compute.visits()
+    }
     /// True when no batch holds what was changed.
     pub fn is_changed(&self) -> bool {
         self.is_level_changed

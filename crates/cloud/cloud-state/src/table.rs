@@ -1,10 +1,11 @@
-//! [`Table`]: the records of one kind, with an index, as a value that is cheap to copy.
+//! [`Table`]: the records of one kind, with their indexes, as a value that is cheap to copy.
 //!
 //! A change works on a copy of the whole state (`tables!`). The copy costs nothing, because both share
 //! their nodes; a change that is refused half way is dropped with its copy; a reader never sees one that is
 //! not committed. The changes of a copy go into the log by [`Table::stage`], record by record, and come back
 //! at every member by [`Table::commit`].
 
+use crate::index::{Entries, Index, IndexKey, Position, Positions, Totals};
 use crate::vault::Vault;
 use levels::CloudLevel;
 use replica::{Batch, Stored};
@@ -12,6 +13,8 @@ use rpds::{RedBlackTreeMap, RedBlackTreeSet};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use std::cell::Cell;
+use std::ops::Bound::{Excluded, Unbounded};
 use std::rc::Rc;
 
 /// A record. Its form in the store is JSON, from the second version on behind `v2 `, `v3 ` and so on.
@@ -27,10 +30,8 @@ pub trait Row: Serialize + DeserializeOwned {
     const MIGRATIONS: &'static [Migration] = &[];
     /// Its name in the table.
     fn key(&self) -> String;
-    /// Words by which [`Table::by`] finds it.
-    fn words(&self) -> Vec<String> {
-        Vec::new()
-    }
+    /// Names its index keys.
+    fn index(&self, _: &mut Entries<Self>) {}
 }
 
 /// The step from one version of a [`Row`] to the next.
@@ -45,46 +46,73 @@ pub struct Migration {
     pub down: fn(&mut Value),
 }
 
-/// See the module's documentation.
+/// Records in some order.
+pub type Rows<'a, R> = Box<dyn Iterator<Item = &'a R> + 'a>;
+
+/// The records of one kind, by their keys and by their indexes.
 #[derive(Debug)]
 pub struct Table<R> {
-    rows: RedBlackTreeMap<String, Rc<R>>,
-    /// Word and key.
-    index: RedBlackTreeSet<(String, String)>,
+    rows: RedBlackTreeMap<Rc<str>, Rc<R>>,
+    index: Index,
     /// Keys that no batch holds yet.
-    changed: RedBlackTreeSet<String>,
+    changed: RedBlackTreeSet<Rc<str>>,
+    /// Shared by all copies.
+    visits: Rc<Cell<u64>>,
 }
 
 impl<R> Clone for Table<R> {
     fn clone(&self) -> Self {
-        Table { rows: self.rows.clone(), index: self.index.clone(), changed: self.changed.clone() }
+        let Table { rows, index, changed, visits } = self;
+        Table { rows: rows.clone(), index: index.clone(), changed: changed.clone(), visits: visits.clone() }
     }
 }
 impl<R> Default for Table<R> {
     fn default() -> Self {
-        Table { rows: RedBlackTreeMap::new(), index: RedBlackTreeSet::new(), changed: RedBlackTreeSet::new() }
+        let (rows, index, changed, visits) = Default::default();
+        Table { rows, index, changed, visits }
     }
 }
 
-impl<R: Row> Table<R> {
+impl<R> Table<R> {
+    fn visit<'a>(&self, row: &'a Rc<R>) -> &'a R {
+        self.visits.set(self.visits.get() + 1);
+        row
+    }
+    /// How many records were read from this table and its copies. Tests of cost count these, not time.
+    pub fn visits(&self) -> u64 {
+        self.visits.get()
+    }
     /// A record.
     pub fn get(&self, key: &str) -> Option<&R> {
-        self.rows.get(key).map(|r| &**r)
+        self.rows.get(key).map(|row| self.visit(row))
     }
     /// All records, by their keys.
     pub fn iter(&self) -> impl Iterator<Item = &R> {
-        self.rows.values().map(|r| &**r)
+        self.rows.values().map(|row| self.visit(row))
     }
     /// The records whose keys begin so.
     pub fn starting<'a>(&'a self, prefix: &str) -> impl Iterator<Item = &'a R> + use<'a, R> {
-        let (from, prefix) = (prefix.to_owned().., prefix.to_owned());
-        self.rows.range::<String, _>(from).take_while(move |(k, _)| k.starts_with(&prefix)).map(|(_, r)| &**r)
+        let prefix = Rc::<str>::from(prefix);
+        let rows = self.rows.range::<Rc<str>, _>(prefix.clone()..);
+        rows.take_while(move |(key, _)| key.starts_with(&*prefix)).map(|(_, row)| self.visit(row))
     }
-    /// The records that have this word.
-    pub fn by<'a>(&'a self, word: &str) -> impl Iterator<Item = &'a R> + use<'a, R> {
-        let (from, word) = ((word.to_owned(), String::new()).., word.to_owned());
-        let found = self.index.range(from).take_while(move |(w, _)| *w == word);
-        found.filter_map(|(_, key)| self.get(key))
+    /// The records under an index key, by their ranks and then by their keys.
+    pub fn by(&self, key: impl IndexKey<R>) -> Rows<'_, R> {
+        let positions = self.index.positions(&key).into_iter().flatten();
+        Box::new(positions.filter_map(|(_, key)| self.get(key)))
+    }
+    /// The count and the sums of the records under an index key. It reads none of them.
+    pub fn totals(&self, key: impl IndexKey<R>) -> Totals {
+        self.index.totals(&key)
+    }
+    /// The records under any of these index keys.
+    pub fn select<K: IndexKey<R>>(&self, keys: impl IntoIterator<Item = K>) -> Selection<'_, R> {
+        let sets = keys.into_iter().filter_map(|key| self.index.positions(&key));
+        Selection { table: self, sets: Some(sets.collect()) }
+    }
+    /// All records, each with rank 0.
+    pub fn select_all(&self) -> Selection<'_, R> {
+        Selection { table: self, sets: None }
     }
     /// How many.
     pub fn len(&self) -> usize {
@@ -94,38 +122,95 @@ impl<R: Row> Table<R> {
     pub fn is_empty(&self) -> bool {
         self.rows.is_empty()
     }
+}
 
-    fn take_out(&mut self, key: &str) -> bool {
-        let Some(old) = self.rows.get(key).cloned() else { return false };
-        for word in old.words() {
-            self.index.remove_mut(&(word, key.to_owned()));
-        }
-        self.rows.remove_mut(key)
+/// Some records of a table, ordered by rank and key. Reading can begin at any of them.
+#[derive(Debug)]
+pub struct Selection<'a, R> {
+    table: &'a Table<R>,
+    /// `None` for the whole table.
+    sets: Option<Vec<&'a Positions>>,
+}
+
+fn directed<'a, T>(
+    items: impl DoubleEndedIterator<Item = T> + 'a,
+    ascending: bool,
+) -> Box<dyn Iterator<Item = T> + 'a> {
+    if ascending { Box::new(items) } else { Box::new(items.rev()) }
+}
+
+impl<'a, R> Selection<'a, R> {
+    /// The table that it is of.
+    pub fn table(&self) -> &'a Table<R> {
+        self.table
     }
-    fn put_in(&mut self, row: R) -> String {
-        let key = row.key();
-        self.take_out(&key);
-        for word in row.words() {
-            self.index.insert_mut((word, key.clone()));
+    /// True if it has a record of this rank and key.
+    pub fn contains(&self, rank: u64, key: &str) -> bool {
+        match &self.sets {
+            None => self.table.rows.contains_key(key),
+            Some(sets) => sets.iter().any(|set| set.contains(&(rank, key.into()))),
         }
-        self.rows.insert_mut(key.clone(), Rc::new(row));
+    }
+    /// The records behind a rank and key, or all. The cost is that of the records that are taken.
+    pub fn seek(&self, after: Option<(u64, &str)>, ascending: bool) -> Rows<'a, R> {
+        let table = self.table;
+        let start = after.map_or(Unbounded, |(rank, key)| Excluded((rank, Rc::<str>::from(key))));
+        let (low, high) = if ascending { (start, Unbounded) } else { (Unbounded, start) };
+        let Some(sets) = &self.sets else {
+            let rows = table.rows.range::<Rc<str>, _>((low.map(|p| p.1), high.map(|p| p.1)));
+            return Box::new(directed(rows, ascending).map(|(_, row)| table.visit(row)));
+        };
+        let run = |set: &'a Positions| directed(set.range((low.clone(), high.clone())), ascending).peekable();
+        let mut runs: Vec<_> = sets.iter().copied().map(run).collect();
+        Box::new(std::iter::from_fn(move || {
+            let heads = runs.iter_mut().filter_map(|run| run.peek().copied());
+            let next: &Position = if ascending { heads.min() } else { heads.max() }?;
+            for run in &mut runs {
+                run.next_if(|head| *head == next);
+            }
+            table.get(&next.1)
+        }))
+    }
+}
+
+impl<R: Row> Table<R> {
+    /// Gives a key its record, or takes it away. Returns the key as the table shares it.
+    fn set(&mut self, key: &str, row: Option<R>) -> Rc<str> {
+        let old = self.rows.get_key_value(key);
+        let key = old.map_or_else(|| key.into(), |(key, _)| key.clone());
+        self.index.update(
+            &key,
+            Entries::of(old.map(|(_, old)| &**old), R::index),
+            Entries::of(row.as_ref(), R::index),
+        );
+        match row {
+            Some(row) => self.rows.insert_mut(key.clone(), Rc::new(row)),
+            None => drop(self.rows.remove_mut(&key)),
+        }
         key
     }
 
     /// Stores a record, in the place of one with its key.
     pub fn put(&mut self, row: R) {
-        let key = self.put_in(row);
+        let key = self.set(&row.key(), Some(row));
         self.changed.insert_mut(key);
     }
     /// Removes a record; false when there is none.
     pub fn remove(&mut self, key: &str) -> bool {
-        let was = self.take_out(key);
+        let was = self.rows.contains_key(key);
         if was {
-            self.changed.insert_mut(key.to_owned());
+            let key = self.set(key, None);
+            self.changed.insert_mut(key);
         }
         was
     }
-    /// Removes those for which this is true.
+    /// Removes the records under an index key.
+    pub fn remove_by(&mut self, key: impl IndexKey<R>) {
+        for key in self.by(key).map(Row::key).collect::<Vec<_>>() {
+            self.remove(&key);
+        }
+    }
+    /// Removes those for which this is true. It reads the whole table.
     pub fn remove_all(&mut self, is: impl Fn(&R) -> bool) {
         let keys: Vec<String> = self.iter().filter(|r| is(r)).map(Row::key).collect();
         for key in keys {
@@ -162,21 +247,14 @@ impl<R: Row> Table<R> {
     pub fn commit(&mut self, vault: &Vault, batch: &Batch) {
         for (place, value) in batch.changes.range(R::PREFIX.to_owned()..) {
             let Some(key) = place.strip_prefix(R::PREFIX) else { break };
-            match value {
-                Some(sealed) => {
-                    self.put_in(read(vault, place, sealed));
-                }
-                None => {
-                    self.take_out(key);
-                }
-            }
+            self.set(key, value.as_ref().map(|sealed| read(vault, place, sealed)));
         }
     }
     /// Takes the table out of all keys of the store. Panics as [`Table::commit`] does.
     pub fn take(vault: &Vault, keys: &mut Stored) -> Table<R> {
         let mut table = Table::default();
         for (key, sealed) in replica::take(keys, R::PREFIX) {
-            table.put_in(read(vault, &format!("{}{key}", R::PREFIX), &sealed));
+            table.set(&key, Some(read(vault, &format!("{}{key}", R::PREFIX), &sealed)));
         }
         table
     }
@@ -233,6 +311,10 @@ macro_rules! tables {
             pub fn is_changed(&self) -> bool {
                 false $(|| self.$field.is_changed())*
             }
+            /// How many records were read.
+            pub fn visits(&self) -> u64 {
+                0 $(+ self.$field.visits())*
+            }
             /// Moves what was changed into a batch.
             pub fn stage(
                 &mut self,
@@ -267,10 +349,14 @@ mod tests {
         fn key(&self) -> String {
             self.id.clone()
         }
-        fn words(&self) -> Vec<String> {
-            vec![self.color.clone()]
+        fn index(&self, entries: &mut Entries<Thing>) {
+            entries.add(Color(&self.color));
         }
     }
+    #[derive(Hash)]
+    struct Color<'a>(&'a str);
+    impl IndexKey<Thing> for Color<'_> {}
+
     fn thing(id: &str, color: &str) -> Thing {
         Thing { id: id.into(), color: color.into() }
     }
@@ -288,7 +374,7 @@ mod tests {
         next.put(thing("1", "blue"));
         assert!(committed.is_empty() && next.is_changed());
         assert_eq!(
-            (ids(next.by("red")), ids(next.by("blue")), ids(next.starting("2"))),
+            (ids(next.by(Color("red"))), ids(next.by(Color("blue"))), ids(next.starting("2"))),
             (vec!["2"], vec!["1"], vec!["2"])
         );
         let mut batch = Batch::default();
@@ -298,15 +384,71 @@ mod tests {
                 && !batch.changes["test/thing/1"].as_ref().unwrap().windows(4).any(|w| w == b"blue")
         );
         committed.commit(&vault, &batch);
-        assert_eq!((ids(committed.iter()), ids(committed.by("blue"))), (vec!["1", "2"], vec!["1"]));
+        assert_eq!((ids(committed.iter()), ids(committed.by(Color("blue")))), (vec!["1", "2"], vec!["1"]));
         let mut stored: Stored = batch.changes.into_iter().filter_map(|(k, v)| Some((k, v?))).collect();
-        assert_eq!(ids(Table::take(&vault, &mut stored).by("red")), ["2"]);
+        assert_eq!(ids(Table::take(&vault, &mut stored).by(Color("red"))), ["2"]);
         let mut batch = Batch::default();
         next.remove_all(|t| t.color == "red");
         assert!(!next.remove("9"));
         next.stage(&vault, CloudLevel::V1, &mut batch);
         committed.commit(&vault, &batch);
-        assert_eq!((batch.changes.len(), ids(committed.by("red")).len(), committed.len()), (1, 0, 1));
+        assert_eq!((batch.changes.len(), ids(committed.by(Color("red"))).len(), committed.len()), (1, 0, 1));
+    }
+
+    #[derive(Serialize, Deserialize, Clone, Debug, PartialEq)]
+    struct Parcel {
+        id: String,
+        shelves: [u64; 2],
+        weight: u64,
+    }
+    #[derive(Hash)]
+    struct Shelf(u64);
+    impl IndexKey<Parcel> for Shelf {}
+    impl Row for Parcel {
+        const PREFIX: &'static str = "test/parcel/";
+        fn key(&self) -> String {
+            self.id.clone()
+        }
+        fn index(&self, entries: &mut Entries<Parcel>) {
+            for shelf in self.shelves {
+                entries.add(Shelf(shelf)).rank(self.weight).sum([self.weight, 1, 0]);
+            }
+        }
+    }
+
+    #[test]
+    fn indexes_sums_and_seeks_agree_with_a_scan_after_any_changes() {
+        let (mut rng, mut table) = (dice::Dice::new(7), Table::<Parcel>::default());
+        for _ in 0..1000 {
+            let [id, a, b, weight, action] = [30, 4, 4, 6, 4].map(|bound| rng.roll() % bound);
+            let id = id.to_string();
+            if action == 0 {
+                table.remove(&id);
+            } else {
+                table.put(Parcel { id: id.clone(), shelves: [a, b], weight });
+            }
+            let scan = |shelves: &[u64]| {
+                let mut all: Vec<_> =
+                    table.iter().filter(|p| p.shelves.iter().any(|s| shelves.contains(s))).collect();
+                all.sort_by_key(|p| (p.weight, &p.id));
+                all
+            };
+            let on_a = scan(&[a]);
+            let amounts = [on_a.iter().map(|p| p.weight).sum(), on_a.len() as u64, 0];
+            assert_eq!(table.totals(Shelf(a)), Totals { count: on_a.len(), amounts });
+            assert!(table.by(Shelf(a)).eq(on_a));
+            let (selection, both, at) =
+                (table.select([Shelf(a), Shelf(b)]), scan(&[a, b]), (weight, id.as_str()));
+            assert!(
+                selection.seek(Some(at), true).eq(both.iter().copied().filter(|p| (p.weight, &*p.id) > at))
+            );
+            assert!(
+                selection
+                    .seek(Some(at), false)
+                    .eq(both.into_iter().rev().filter(|p| (p.weight, &*p.id) < at))
+            );
+            assert!(table.select_all().seek(Some((0, &id)), true).eq(table.iter().filter(|p| p.id > id)));
+        }
     }
 
     /// [`Thing`] in its second version.

@@ -6,7 +6,7 @@ use crate::quotas::{check, check_size, check_type};
 use crate::{find, kinds, volumes};
 use cloud_image as image;
 use cloud_state::volume::status::settle;
-use cloud_state::volume::{Attachment, Bond, CopyStatus, Status, Task, Volume, of_volume};
+use cloud_state::volume::{Attachment, AttachmentsBy, Bond, CopyStatus, SnapshotsBy, Status, Task, Volume};
 use cloud_state::{Ctx, Reply, State};
 use http_core::{Answer, Fault, Fields};
 use serde_json::{Map, Value, json};
@@ -27,7 +27,11 @@ pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         _ => false,
     };
     if touches_bonds {
-        state.volume.attachments.by(&of_volume(&v.id)).try_for_each(|a| check_kept(ctx, state, a))?;
+        state
+            .volume
+            .attachments
+            .by(AttachmentsBy::Volume(&v.id))
+            .try_for_each(|a| check_kept(ctx, state, a))?;
     }
     match name.as_str() {
         "os-extend" => extend(ctx, state, v, f),
@@ -54,7 +58,7 @@ pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
             detach(ctx, state, &v, f)
         }
         "os-initialize_connection" => {
-            let a = state.volume.attachments.by(&of_volume(&v.id)).next();
+            let a = state.volume.attachments.by(AttachmentsBy::Volume(&v.id)).next();
             let a = a.cloned().unwrap_or_else(|| bond(ctx, &v, String::new()));
             let mut data = connection(ctx.here, &state.volume, &v, &a)?;
             let kind = data.as_object_mut().and_then(|d| d.shift_remove("driver_volume_type"));
@@ -140,7 +144,7 @@ fn extend(ctx: &Ctx<'_>, state: &mut State, v: Volume, f: Fields<'_>) -> Reply {
 fn change_bonds(ctx: &Ctx<'_>, state: &mut State, v: &Volume, from: Bond, to: Bond) -> Reply {
     let all = &mut state.volume;
     let bonds: Vec<Attachment> =
-        all.attachments.by(&of_volume(&v.id)).filter(|a| a.status == from).cloned().collect();
+        all.attachments.by(AttachmentsBy::Volume(&v.id)).filter(|a| a.status == from).cloned().collect();
     if bonds.is_empty() && from == Bond::Attached {
         let says = format!(
             "Invalid volume: Unable to detach volume. Volume status must be 'in-use', but it is {}.",
@@ -201,7 +205,7 @@ fn attach(ctx: &Ctx<'_>, state: &mut State, mut v: Volume, f: Fields<'_>) -> Rep
 }
 fn detach(ctx: &Ctx<'_>, state: &mut State, v: &Volume, f: Fields<'_>) -> Reply {
     let wanted = f.text("attachment_id", 0..=255)?;
-    let bonds: Vec<Attachment> = state.volume.attachments.by(&of_volume(&v.id)).cloned().collect();
+    let bonds: Vec<Attachment> = state.volume.attachments.by(AttachmentsBy::Volume(&v.id)).cloned().collect();
     let a = match wanted {
         Some(id) => bonds.iter().find(|a| a.id == id).ok_or_else(|| lost("Volume attachment", id))?,
         None if bonds.len() > 1 => {
@@ -251,7 +255,7 @@ fn reset(ctx: &Ctx<'_>, state: &mut State, mut v: Volume, f: Fields<'_>) -> Repl
         v.task = None;
     }
     if f.text("attach_status", 1..=255)? == Some("detached") {
-        state.volume.attachments.remove_all(|a| a.volume == v.id);
+        state.volume.attachments.remove_by(AttachmentsBy::Volume(&v.id));
     }
     done(ctx, state, v)
 }
@@ -343,7 +347,8 @@ fn upload(ctx: &Ctx<'_>, state: &mut State, v: Volume, f: Fields<'_>) -> Reply {
 fn revert(ctx: &Ctx<'_>, state: &mut State, v: Volume, f: Fields<'_>) -> Reply {
     need_status(&v, &[Status::Available], "revert")?;
     let s = find::snapshot(ctx, state, f.need_text("snapshot_id", 1..=255)?)?.clone();
-    let newest = state.volume.snapshots.by(&of_volume(&v.id)).max_by_key(|s| s.created).map(|s| s.id.clone());
+    let newest =
+        state.volume.snapshots.by(SnapshotsBy::Volume(&v.id)).max_by_key(|s| s.created).map(|s| s.id.clone());
     if s.volume != v.id || s.status != CopyStatus::Available {
         return Err(Fault::bad_request(format!(
             "Invalid snapshot: {} is no available snapshot of volume {}",

@@ -6,8 +6,9 @@
 use crate::common::{answer_list, body, listable, lost, sees, whole};
 use crate::find;
 use cloud_state::identity::Token;
+use cloud_state::list::Candidates;
 use cloud_state::volume::status::settle;
-use cloud_state::volume::{Attachment, Bond, Metadata, Status, Tables, Volume, of_volume};
+use cloud_state::volume::{Attachment, AttachmentsBy, Bond, Metadata, Status, Tables, Volume};
 use cloud_state::{Ctx, Here, Reply, State, When};
 use http_core::{Answer, Fault, Fields};
 use serde_json::{Map, Value, json};
@@ -81,20 +82,17 @@ fn json(a: &Attachment, connection: Value) -> Value {
     }})
 }
 
+fn listed<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<Candidates<'s, Attachment>, Fault> {
+    listable(ctx, &state.volume.attachments, AttachmentsBy::Project, AttachmentsBy::All)
+}
 /// `GET /v3/{project_id}/attachments`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
-    answer_list(
-        ctx,
-        "attachments",
-        "Volume attachment",
-        listable(ctx, &state.volume.attachments)?,
-        short_json,
-    )
+    answer_list(ctx, "attachments", "Volume attachment", listed(ctx, state)?, short_json)
 }
 /// `GET /v3/{project_id}/attachments/detail`.
 pub fn details(ctx: &Ctx<'_>, state: &State) -> Reply {
     let show = |a: &Attachment| json(a, json!({}))["attachment"].take();
-    answer_list(ctx, "attachments", "Volume attachment", listable(ctx, &state.volume.attachments)?, show)
+    answer_list(ctx, "attachments", "Volume attachment", listed(ctx, state)?, show)
 }
 /// `GET /v3/{project_id}/attachments/{attachment_id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
@@ -185,7 +183,7 @@ pub fn complete(a: &mut Attachment, now: When) {
 pub fn end(all: &mut Tables, now: When, id: &str) {
     let Some(a) = all.attachments.get(id).cloned() else { return };
     all.attachments.remove(id);
-    let is_last = all.attachments.by(&of_volume(&a.volume)).next().is_none();
+    let is_last = all.attachments.by(AttachmentsBy::Volume(&a.volume)).next().is_none();
     if let Some(v) =
         all.volumes.get(&a.volume).filter(|v| is_last && v.own_metadata.contains_key("attached_mode"))
     {
@@ -200,7 +198,8 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let a = find(ctx, state)?.clone();
     check_kept(ctx, state, &a)?;
     end(&mut state.volume, ctx.now.into(), &a.id);
-    let left: Vec<Value> = state.volume.attachments.by(&of_volume(&a.volume)).map(short_json).collect();
+    let left: Vec<Value> =
+        state.volume.attachments.by(AttachmentsBy::Volume(&a.volume)).map(short_json).collect();
     let mut body = Map::new();
     body.insert("attachments".into(), left.into());
     Ok(Answer::json(200, &Value::Object(body)))

@@ -6,8 +6,9 @@ use crate::common::{
 };
 use crate::quotas::check;
 use crate::{find, volumes};
+use cloud_state::list::Candidates;
 use cloud_state::volume::status::hold;
-use cloud_state::volume::{Backup, CopyStatus, Status, Tables, Task, Volume, of_volume};
+use cloud_state::volume::{Backup, BackupsBy, CopyStatus, Status, Tables, Task, Volume};
 use cloud_state::{Ctx, Reply, State};
 use http_core::{Answer, Fault, Fields};
 use serde_json::{Value, json};
@@ -16,7 +17,7 @@ use serde_json::{Value, json};
 const CONTAINER: &str = "backups";
 
 fn children<'s>(all: &'s Tables, id: &str) -> impl Iterator<Item = &'s Backup> + use<'s> {
-    all.backups.by(&format!("parent/{id}"))
+    all.backups.by(BackupsBy::Parent(id))
 }
 
 fn short_json(ctx: &Ctx<'_>, b: &Backup) -> Value {
@@ -46,13 +47,16 @@ fn full_json(ctx: &Ctx<'_>, state: &State, b: &Backup) -> Value {
     body
 }
 
+fn listed<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<Candidates<'s, Backup>, Fault> {
+    listable(ctx, &state.volume.backups, BackupsBy::Project, BackupsBy::All)
+}
 /// `GET /v3/{project_id}/backups`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
-    answer_list(ctx, "backups", "Backup", listable(ctx, &state.volume.backups)?, |b| short_json(ctx, b))
+    answer_list(ctx, "backups", "Backup", listed(ctx, state)?, |b| short_json(ctx, b))
 }
 /// `GET /v3/{project_id}/backups/detail`.
 pub fn details(ctx: &Ctx<'_>, state: &State) -> Reply {
-    answer_list(ctx, "backups", "Backup", listable(ctx, &state.volume.backups)?, |b| full_json(ctx, state, b))
+    answer_list(ctx, "backups", "Backup", listed(ctx, state)?, |b| full_json(ctx, state, b))
 }
 /// `GET /v3/{project_id}/backups/{backup_id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
@@ -63,7 +67,7 @@ pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
 /// The newest backup that another one can follow.
 fn newest<'s>(all: &'s Tables, volume: &str) -> Option<&'s Backup> {
     let whole = |b: &&Backup| b.status == CopyStatus::Available && b.snapshot.is_none();
-    all.backups.by(&of_volume(volume)).filter(whole).max_by_key(|b| b.created)
+    all.backups.by(BackupsBy::Volume(volume)).filter(whole).max_by_key(|b| b.created)
 }
 
 /// The facts that stock's service wants to find beside a backup.

@@ -1,8 +1,10 @@
 //! Common to all files of this folder: rights over a thing, bodies, lists, links.
 
-use crate::filters::{Filtered, Selection, select};
-use cloud_state::table::{Row, Table};
-use cloud_state::volume::{Metadata, of_project};
+use crate::filters::{self, Filtered};
+use cloud_state::index::IndexKey;
+use cloud_state::list::Candidates;
+use cloud_state::table::Table;
+use cloud_state::volume::Metadata;
 use cloud_state::{Ctx, Reply, list};
 use http_core::{Answer, Cut, Fault, Fields};
 use serde_json::{Map, Value, json};
@@ -41,12 +43,14 @@ pub fn listed_project<'c>(ctx: &'c Ctx<'_>) -> Result<Option<&'c str>, Fault> {
     let is_all = is_admin(ctx) && ctx.request.switch("all_tenants")?;
     Ok((!is_all).then(|| ctx.caller().project().unwrap_or_default()))
 }
-/// The records of a table that a list may have.
-pub fn listable<'s, R: Row>(ctx: &Ctx<'_>, table: &'s Table<R>) -> Result<Vec<&'s R>, Fault> {
-    Ok(match listed_project(ctx)? {
-        Some(project) => table.by(&of_project(project)).collect(),
-        None => table.iter().collect(),
-    })
+/// The records of a table that a list may have, by the index keys of one project and of all.
+pub fn listable<'c, 's, R, K: IndexKey<R>>(
+    ctx: &'c Ctx<'_>,
+    table: &'s Table<R>,
+    of_project: fn(&'c str) -> K,
+    of_all: K,
+) -> Result<Candidates<'s, R>, Fault> {
+    Ok(Candidates::Ranked(table.select([listed_project(ctx)?.map_or(of_all, of_project)])))
 }
 
 pub fn lost(what: &str, id: &str) -> Fault {
@@ -144,12 +148,12 @@ pub fn answer_list<T: Filtered>(
     ctx: &Ctx<'_>,
     name: &str,
     what: &str,
-    all: Vec<&T>,
+    all: Candidates<'_, T>,
     show: impl Fn(&T) -> Value,
 ) -> Reply {
-    let Selection { records, marker } = select(ctx, all)?;
-    let count = records.len();
-    let Some(Cut { items, more }) = list::page(ctx.request, records, marker, PAGE_MAX)? else {
+    let matches = filters::parse(ctx)?;
+    let marker = ctx.request.query("marker").and_then(|id| all.get(&id));
+    let Some(Cut { items, more }) = list::page(ctx.request, &all, &matches, marker, PAGE_MAX)? else {
         return Err(lost(what, &ctx.request.query("marker").unwrap_or_default()).into());
     };
     let mut body = Map::new();
@@ -158,7 +162,7 @@ pub fn answer_list<T: Filtered>(
         body.insert(format!("{name}_links"), json!([{"rel": "next", "href": ctx.next_url(last.id())}]));
     }
     if ctx.is_from(45) && ctx.request.switch("with_count")? {
-        body.insert("count".into(), count.into());
+        body.insert("count".into(), all.iter().filter(|t| matches(t)).count().into());
     }
     Ok(Answer::json(200, &Value::Object(body)))
 }

@@ -88,24 +88,15 @@ fn filter<T: 'static>(column: Column<T>, key: &str, text: String) -> Result<Filt
     Ok(filter)
 }
 
-/// The records that pass the filters, and the one that the marker names, which need not pass.
-pub struct Selection<'s, T> {
-    pub records: Vec<&'s T>,
-    pub marker: Option<&'s T>,
-}
-
-/// Applies a request's filters to the records that its caller may list.
-pub fn select<'s, T: Filtered>(ctx: &Ctx<'_>, mut records: Vec<&'s T>) -> Result<Selection<'s, T>, Fault> {
-    let marker = ctx.request.query("marker").and_then(|id| records.iter().copied().find(|r| r.id() == id));
+/// A test for all filters of a request.
+pub fn parse<T: Filtered>(ctx: &Ctx<'_>) -> Result<impl Fn(&T) -> bool + use<T>, Fault> {
+    let mut filters: Vec<Filter<T>> = Vec::new();
     let pairs = ctx.request.queries().filter(|(key, _)| !NOT_FILTERS.contains(&key.as_str()));
     for (key, text) in pairs.collect::<BTreeMap<_, _>>() {
         match T::column(key.strip_suffix('~').unwrap_or(&key)) {
-            Some(column) => {
-                let matches = filter(column, &key, text)?;
-                records.retain(|r| matches(r));
-            }
+            Some(column) => filters.push(filter(column, &key, text)?),
             // Cinder hands an administrator's filters to its database, where an unknown one matches nothing.
-            None if is_admin(ctx) => records.clear(),
+            None if is_admin(ctx) => filters.push(Box::new(|_| false)),
             None if ctx.is_from(T::STRICT_FROM) => {
                 return Err(Fault::bad_request(format!(
                     "Invalid filters {key:.100} are found in query options."
@@ -114,7 +105,7 @@ pub fn select<'s, T: Filtered>(ctx: &Ctx<'_>, mut records: Vec<&'s T>) -> Result
             None => {}
         }
     }
-    Ok(Selection { records, marker })
+    Ok(move |record: &T| filters.iter().all(|f| f(record)))
 }
 
 impl Filtered for Volume {

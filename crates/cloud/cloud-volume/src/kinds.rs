@@ -3,8 +3,9 @@
 use crate::common::{
     answer_list, body, checked, flag, invalid, is_admin, lost, metadata, need_admin, whole, words,
 };
+use cloud_state::list::Candidates;
 use cloud_state::vault::mac;
-use cloud_state::volume::{Metadata, Tables, VolumeType};
+use cloud_state::volume::{Metadata, Tables, TypesBy, VolumeType, VolumesBy};
 use cloud_state::{Ctx, Reply, State, When};
 use http_core::{Answer, Fault, Fields};
 use serde_json::{Map, Value, json};
@@ -50,7 +51,7 @@ pub fn begin(all: &mut Tables, now: When, dice: &[u8; 32]) {
 }
 
 fn by_name<'s>(all: &'s Tables, name: &str) -> Option<&'s VolumeType> {
-    all.types.by(&format!("name/{name}")).next()
+    all.types.by(TypesBy::Name(name)).next()
 }
 
 /// The type of a new volume: the one that is asked for, that of its source (by its id), or the usual one.
@@ -104,7 +105,9 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     for t in &mut all {
         t.specs.retain(|key, _| is_admin(ctx) || OPEN_SPECS.contains(&key.as_str()));
     }
-    answer_list(ctx, "volume_types", "Volume type", all.iter().collect(), |t| json(ctx, t))
+    answer_list(ctx, "volume_types", "Volume type", Candidates::Unordered(all.iter().collect()), |t| {
+        json(ctx, t)
+    })
 }
 /// `GET /v3/{project_id}/types/{type_id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
@@ -169,7 +172,7 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let kind = find_own(ctx, state)?;
     let all = &mut state.volume;
-    if all.volumes.by(&format!("type/{}", kind.id)).next().is_some() {
+    if all.volumes.by(VolumesBy::Type(&kind.id)).next().is_some() {
         let says = format!("Target volume type is still in use. Volume Type {} has volumes.", kind.id);
         return Err(Fault::bad_request(says).into());
     }

@@ -2,8 +2,8 @@
 
 use crate::common::{answer_list, links, lost, sees};
 use crate::filters::{Column, Filtered};
-use cloud_state::list::{Key, Listed};
-use cloud_state::volume::{Backup, Snapshot, Volume};
+use cloud_state::list::{Candidates, Key, Listed};
+use cloud_state::volume::{Backup, BackupsBy, Snapshot, SnapshotsBy, Volume, VolumesBy};
 use cloud_state::{Ctx, Reply, State, When};
 use http_core::Answer;
 use serde_json::{Value, json};
@@ -67,10 +67,16 @@ impl Filtered for Message {
 fn visible(ctx: &Ctx<'_>, state: &State) -> Vec<Message> {
     let all = &state.volume;
     // With the number that Cinder gives to the action.
-    let volumes = all.volumes.by("why").map(|v| ("VOLUME", "001", &v.id, &v.project, v.since, &v.why));
-    let snapshots =
-        all.snapshots.by("why").map(|s| ("VOLUME_SNAPSHOT", "009", &s.id, &s.project, s.since, &s.why));
-    let backups = all.backups.by("why").map(|b| ("VOLUME_BACKUP", "013", &b.id, &b.project, b.since, &b.why));
+    let volumes =
+        all.volumes.by(VolumesBy::Failed).map(|v| ("VOLUME", "001", &v.id, &v.project, v.since, &v.why));
+    let snapshots = all
+        .snapshots
+        .by(SnapshotsBy::Failed)
+        .map(|s| ("VOLUME_SNAPSHOT", "009", &s.id, &s.project, s.since, &s.why));
+    let backups = all
+        .backups
+        .by(BackupsBy::Failed)
+        .map(|b| ("VOLUME_BACKUP", "013", &b.id, &b.project, b.since, &b.why));
     let messages =
         volumes.chain(snapshots).chain(backups).map(|(resource_type, action, id, project, created, why)| {
             Message {
@@ -87,7 +93,13 @@ fn visible(ctx: &Ctx<'_>, state: &State) -> Vec<Message> {
 
 /// `GET /v3/{project_id}/messages`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
-    answer_list(ctx, "messages", "Message", visible(ctx, state).iter().collect(), |m| m.json(ctx))
+    answer_list(
+        ctx,
+        "messages",
+        "Message",
+        Candidates::Unordered(visible(ctx, state).iter().collect()),
+        |m| m.json(ctx),
+    )
 }
 /// `GET /v3/{project_id}/messages/{message_id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {

@@ -2,6 +2,7 @@
 //! or `both`, since they get them with the connection.
 
 use crate::common::{body, checked, invalid, links, need_admin, project, whole};
+use cloud_state::list::Candidates;
 use cloud_state::volume::{Qos, VolumeType};
 use cloud_state::{Ctx, Reply, State};
 use http_core::{Answer, Fault, Fields};
@@ -31,7 +32,13 @@ fn consumer(f: Fields<'_>) -> Result<Option<String>, Fault> {
 /// `GET /v3/{project_id}/qos-specs`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     need_admin(ctx, "volume_extension:qos_specs_manage:get_all")?;
-    crate::common::answer_list(ctx, "qos_specs", "QoS spec", state.volume.qos.iter().collect(), qos_json)
+    crate::common::answer_list(
+        ctx,
+        "qos_specs",
+        "QoS spec",
+        Candidates::Unordered(state.volume.qos.iter().collect()),
+        qos_json,
+    )
 }
 /// `GET /v3/{project_id}/qos-specs/{qos_id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {

@@ -10,7 +10,7 @@ use crate::common::lost;
 use crate::find;
 use crate::volumes::{self, Wanted};
 use cloud_state::volume::status::settle;
-use cloud_state::volume::{Attachment, Bond, Metadata, Status, Task, Volume, of_volume};
+use cloud_state::volume::{Attachment, AttachmentsBy, Bond, Metadata, Status, Task, Volume};
 use cloud_state::{Ctx, Here, State, When};
 use http_core::Fault;
 use levels::CloudLevel;
@@ -98,7 +98,8 @@ pub fn reserve(
 ) -> Result<String, Fault> {
     let v = find::volume(ctx, state, volume)?.clone();
     check_free(&v)?;
-    if state.volume.attachments.by(&of_volume(&v.id)).any(|a| a.server.as_deref() == Some(server)) {
+    if state.volume.attachments.by(AttachmentsBy::Volume(&v.id)).any(|a| a.server.as_deref() == Some(server))
+    {
         return Err(Fault::bad_request(format!("Invalid volume: volume {} already attached", v.id)));
     }
     let a = bond(ctx, state, &v, server, device);
@@ -152,7 +153,7 @@ pub fn of_server(state: &State, server: &str) -> Vec<Disk> {
         size: all.volumes.get(&a.volume).map_or(0, |v| v.size),
         is_attached: matches!(a.status, Bond::Attached | Bond::Detaching),
     };
-    all.attachments.by(&format!("server/{server}")).map(disk).collect()
+    all.attachments.by(AttachmentsBy::Server(server)).map(disk).collect()
 }
 
 fn change(
@@ -199,7 +200,9 @@ pub fn detach(state: &mut State, now: When, attachment: &str, delete: bool) {
     let volume = state.volume.attachments.get(attachment).map(|a| a.volume.clone());
     end(&mut state.volume, now, attachment);
     let volume = volume.filter(|_| delete).and_then(|v| state.volume.volumes.get(&v).cloned());
-    if let Some(v) = volume.filter(|v| state.volume.attachments.by(&of_volume(&v.id)).next().is_none()) {
+    if let Some(v) =
+        volume.filter(|v| state.volume.attachments.by(AttachmentsBy::Volume(&v.id)).next().is_none())
+    {
         // (One with snapshots stays: its owner wanted to keep them.)
         let _ = volumes::begin_delete(now, state, &v, false, true);
     }

@@ -2,14 +2,16 @@
 //! from before format level 2. Writers of a shared volume would take an exclusive lock from each other.
 
 use cloud_state::State;
-use cloud_state::volume::{MULTIATTACH, Order, Sharing, Status, Tables, Volume};
+use cloud_state::volume::{Order, Sharing, Status, Tables, Volume, VolumesBy};
 use levels::CloudLevel;
 
 /// The volumes whose features are not known to be right, each with its order.
 pub fn orders(state: &State) -> impl Iterator<Item = (&str, Order)> {
     let all = &state.volume;
-    let to_share =
-        all.volumes.by(MULTIATTACH).filter(|v| all.sharing.get(&v.id).is_none_or(|s| !s.is_applied));
+    let to_share = all
+        .volumes
+        .by(VolumesBy::Multiattach)
+        .filter(|v| all.sharing.get(&v.id).is_none_or(|s| !s.is_applied));
     let to_lock = all.sharing.iter().filter_map(|s| all.volumes.get(&s.volume)).filter(|v| !v.multiattach);
     // A volume has one order at a time, and one in error may have no image.
     let is_ready = |v: &&Volume| {

@@ -3,7 +3,8 @@
 use crate::common::{answer_list, body, flag, listable, metadata, need_admin, whole, words};
 use crate::find;
 use crate::quotas::check;
-use cloud_state::volume::{CopyStatus, Snapshot, Status};
+use cloud_state::list::Candidates;
+use cloud_state::volume::{CopyStatus, Snapshot, SnapshotsBy, Status};
 use cloud_state::{Ctx, Reply, State};
 use http_core::{Answer, Fault, Fields};
 use serde_json::{Value, json};
@@ -32,13 +33,16 @@ fn full_json(ctx: &Ctx<'_>, s: &Snapshot) -> Value {
     body
 }
 
+fn listed<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<Candidates<'s, Snapshot>, Fault> {
+    listable(ctx, &state.volume.snapshots, SnapshotsBy::Project, SnapshotsBy::All)
+}
 /// `GET /v3/{project_id}/snapshots`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
-    answer_list(ctx, "snapshots", "Snapshot", listable(ctx, &state.volume.snapshots)?, |s| json(ctx, s))
+    answer_list(ctx, "snapshots", "Snapshot", listed(ctx, state)?, |s| json(ctx, s))
 }
 /// `GET /v3/{project_id}/snapshots/detail`.
 pub fn details(ctx: &Ctx<'_>, state: &State) -> Reply {
-    answer_list(ctx, "snapshots", "Snapshot", listable(ctx, &state.volume.snapshots)?, |s| full_json(ctx, s))
+    answer_list(ctx, "snapshots", "Snapshot", listed(ctx, state)?, |s| full_json(ctx, s))
 }
 /// `GET /v3/{project_id}/snapshots/{snapshot_id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {

@@ -1,9 +1,10 @@
 //! Transfers: a volume goes to another project. Whoever has the key takes it.
 
-use crate::common::{answer_list, body, flag, links, listed_project, lost, project, words};
+use crate::common::{answer_list, body, flag, links, listable, lost, project, words};
 use crate::find;
 use crate::quotas::check;
-use cloud_state::volume::{Snapshot, Status, Transfer, Volume, of_volume};
+use cloud_state::list::Candidates;
+use cloud_state::volume::{Snapshot, SnapshotsBy, Status, Transfer, TransfersBy, Volume};
 use cloud_state::{Ctx, Reply, State};
 use http_core::{Answer, Fault, Fields};
 use serde_json::{Map, Value, json};
@@ -33,9 +34,8 @@ fn json(ctx: &Ctx<'_>, t: &Transfer) -> Value {
     Value::Object(body)
 }
 
-fn listed<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<Vec<&'s Transfer>, Fault> {
-    let project = listed_project(ctx)?;
-    Ok(state.volume.transfers.iter().filter(|t| project.is_none_or(|p| p == t.from)).collect())
+fn listed<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<Candidates<'s, Transfer>, Fault> {
+    listable(ctx, &state.volume.transfers, TransfersBy::Project, TransfersBy::All)
 }
 /// `GET /v3/{project_id}/os-volume-transfer`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
@@ -110,7 +110,7 @@ pub fn accept(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     }
     let (project, user) = (project(ctx)?, ctx.caller().token.user.clone());
     let v = state.volume.volumes.get(&t.volume).ok_or_else(|| lost("Volume", &t.volume))?.clone();
-    let snapshots: Vec<Snapshot> = state.volume.snapshots.by(&of_volume(&v.id)).cloned().collect();
+    let snapshots: Vec<Snapshot> = state.volume.snapshots.by(SnapshotsBy::Volume(&v.id)).cloned().collect();
     if t.no_snapshots && !snapshots.is_empty() {
         // (Its snapshots lie in the volume itself; they cannot belong to somebody else.)
         return Err(Fault::bad_request("Invalid volume: it has snapshots, which can only go with it").into());

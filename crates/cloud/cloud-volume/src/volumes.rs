@@ -7,8 +7,12 @@ use crate::common::{
 use crate::quotas::{check, check_size};
 use crate::{find, kinds};
 use cloud_image as image;
+use cloud_state::list::Candidates;
 use cloud_state::volume::status::hold;
-use cloud_state::volume::{Attachment, Bond, CopyStatus, Metadata, Origin, Status, Task, Volume, of_volume};
+use cloud_state::volume::{
+    Attachment, AttachmentsBy, Bond, CopyStatus, Metadata, Origin, SnapshotsBy, Status, Task, TransfersBy,
+    Volume, VolumesBy,
+};
 use cloud_state::{Ctx, Reply, State, When};
 use http_core::{Answer, Fault, Fields};
 use serde_json::{Map, Value, json};
@@ -28,7 +32,8 @@ pub fn json(ctx: &Ctx<'_>, state: &State, v: &Volume) -> Map<String, Value> {
     let all = &state.volume;
     let kind = all.types.get(&v.kind).map(|t| t.name.as_str());
     let has = |a: &&Attachment| matches!(a.status, Bond::Attached | Bond::Detaching);
-    let attached: Vec<Value> = all.attachments.by(&of_volume(&v.id)).filter(has).map(attached_json).collect();
+    let attached: Vec<Value> =
+        all.attachments.by(AttachmentsBy::Volume(&v.id)).filter(has).map(attached_json).collect();
     let mut metadata: Metadata = v.metadata.clone();
     metadata.extend(v.own_metadata.clone());
     let body = json!({
@@ -77,19 +82,23 @@ pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
     Ok(Answer::json(200, &json!({"volume": full_json(ctx, state, volume)})))
 }
 
+fn listed<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<Candidates<'s, Volume>, Fault> {
+    listable(ctx, &state.volume.volumes, VolumesBy::Project, VolumesBy::All)
+}
 /// `GET /v3/{project_id}/volumes`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     let show =
         |v: &Volume| json!({"id": v.id, "name": v.name, "links": links(ctx, &v.project, "volumes", &v.id)});
-    answer_list(ctx, "volumes", "Volume", listable(ctx, &state.volume.volumes)?, show)
+    answer_list(ctx, "volumes", "Volume", listed(ctx, state)?, show)
 }
 /// `GET /v3/{project_id}/volumes/detail`.
 pub fn details(ctx: &Ctx<'_>, state: &State) -> Reply {
-    answer_list(ctx, "volumes", "Volume", listable(ctx, &state.volume.volumes)?, |v| full_json(ctx, state, v))
+    answer_list(ctx, "volumes", "Volume", listed(ctx, state)?, |v| full_json(ctx, state, v))
 }
 /// `GET /v3/{project_id}/volumes/summary`.
 pub fn summary(ctx: &Ctx<'_>, state: &State) -> Reply {
-    let all = crate::filters::select(ctx, listable(ctx, &state.volume.volumes)?)?.records;
+    let (candidates, matches) = (listed(ctx, state)?, crate::filters::parse::<Volume>(ctx)?);
+    let all: Vec<&Volume> = candidates.iter().filter(|v| matches(v)).collect();
     let mut body = json!({"total_count": all.len(), "total_size": all.iter().map(|v| v.size).sum::<u64>()});
     if ctx.is_from(36) {
         let mut metadata: Map<String, Value> = Map::new();
@@ -304,8 +313,8 @@ pub fn begin_delete(
             | Status::ErrorExtending
             | Status::ErrorRestoring
     );
-    let attached = all.attachments.by(&of_volume(&v.id)).next().is_some();
-    let snapshots = all.snapshots.by(&of_volume(&v.id)).next().is_some();
+    let attached = all.attachments.by(AttachmentsBy::Volume(&v.id)).next().is_some();
+    let snapshots = all.snapshots.by(SnapshotsBy::Volume(&v.id)).next().is_some();
     if attached || !(has_status || force) || snapshots && !cascade {
         let says = "Invalid volume: Volume status must be available or error or error_restoring or \
                     error_extending or error_managing and must not be migrating, attached, belong to a group, \
@@ -320,7 +329,7 @@ pub fn begin_delete(
         updated: Some(now),
         ..v.clone()
     };
-    all.transfers.remove_all(|t| t.volume == v.id);
+    all.transfers.remove_by(TransfersBy::Volume(&v.id));
     all.save(v);
     Ok(())
 }

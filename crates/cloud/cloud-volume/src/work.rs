@@ -8,7 +8,8 @@ use crate::sharing;
 use cloud_state::jobs::{self, Job, Outcome};
 use cloud_state::volume::status::{free, is_wanted, settle};
 use cloud_state::volume::{
-    BUSY, Backup, CopyStatus, Gone, Order, Origin, Saved, Snapshot, Status, Tables, Task, Volume, of_volume,
+    AttachmentsBy, Backup, BackupsBy, CopyStatus, Gone, Order, Origin, Saved, Snapshot, SnapshotsBy, Status,
+    Tables, Task, TransfersBy, Volume, VolumesBy,
 };
 use cloud_state::{State, When};
 use levels::CloudLevel;
@@ -95,11 +96,13 @@ pub fn jobs(state: &State, now: Utime) -> Vec<Job> {
     let job = |kind: &str, id: &str, order: Option<Order>| {
         Some(Job { key: format!("{kind}/{id}"), order: jobs::Order::Volume(order?) })
     };
-    let volumes = all.volumes.by(BUSY).filter_map(|v| job("volume", &v.id, of_one(state.level(), all, v)));
+    let volumes =
+        all.volumes.by(VolumesBy::Busy).filter_map(|v| job("volume", &v.id, of_one(state.level(), all, v)));
     let volumes =
         volumes.chain(sharing::orders(state).filter_map(|(id, order)| job("volume", id, Some(order))));
-    let snapshots = all.snapshots.by(BUSY).filter_map(|s| job("snapshot", &s.id, of_snapshot(all, s)));
-    let backups = all.backups.by(BUSY).filter_map(|b| job("backup", &b.id, of_backup(all, b)));
+    let snapshots =
+        all.snapshots.by(SnapshotsBy::Busy).filter_map(|s| job("snapshot", &s.id, of_snapshot(all, s)));
+    let backups = all.backups.by(BackupsBy::Busy).filter_map(|b| job("backup", &b.id, of_backup(all, b)));
     let gone = all.gone.iter().filter_map(|g| job("gone", &g.id, of_gone(g, now)));
     let sweep = job("volumes", "sweep", Some(Order::Sweep));
     volumes.chain(snapshots).chain(backups).chain(gone).chain(sweep).collect()
@@ -177,13 +180,15 @@ fn volume_ended(all: &mut Tables, now: When, mut v: Volume, end: End) {
             };
         }
         End::Done if is_delete => {
-            let gone: Vec<String> = all.snapshots.by(&of_volume(&v.id)).map(|s| s.id.clone()).collect();
+            let gone: Vec<String> =
+                all.snapshots.by(SnapshotsBy::Volume(&v.id)).map(|s| s.id.clone()).collect();
             gone.iter().for_each(|s| all.drop_row::<Snapshot>(s));
-            let bonds: Vec<String> = all.attachments.by(&of_volume(&v.id)).map(|a| a.id.clone()).collect();
+            let bonds: Vec<String> =
+                all.attachments.by(AttachmentsBy::Volume(&v.id)).map(|a| a.id.clone()).collect();
             for a in &bonds {
                 all.attachments.remove(a);
             }
-            all.transfers.remove_all(|t| t.volume == v.id);
+            all.transfers.remove_by(TransfersBy::Volume(&v.id));
             all.sharing.remove(&v.id);
             all.drop_row::<Volume>(&v.id);
             all.gone.put(Gone { id: v.id.clone(), volume: v.id, backup: None, since: now });

@@ -1,6 +1,7 @@
-//! [`Host`]: a machine that runs servers, with an agent. Its free room is not here: that is computed from its
-//! servers (`place.rs`).
+//! [`Host`]: a machine that runs servers, with an agent. Its free room is not here: that is summed up by
+//! an index of its servers.
 
+use crate::index::{Entries, IndexKey};
 use crate::table::Row;
 use crate::when::When;
 use host_state::Facts;
@@ -43,14 +44,25 @@ impl Row for Host {
     fn key(&self) -> String {
         self.name.clone()
     }
-    fn words(&self) -> Vec<String> {
-        vec![
-            format!("uuid/{}", self.uuid),
-            format!("service/{}", self.service),
-            format!("number/{}", self.number),
-        ]
+    fn index(&self, entries: &mut Entries<Host>) {
+        entries.add(HostsBy::All).rank(self.number.into());
+        entries.add(HostsBy::Uuid(&self.uuid));
+        entries.add(HostsBy::Service(&self.service));
+        entries.add(HostsBy::Number(&self.number.to_string()));
     }
 }
+
+/// The indexes of [`Host`].
+#[derive(Hash)]
+pub enum HostsBy<'a> {
+    /// Ranked by number.
+    All,
+    Uuid(&'a str),
+    Service(&'a str),
+    /// In decimal, as paths have it.
+    Number(&'a str),
+}
+impl IndexKey<Host> for HostsBy<'_> {}
 
 /// How often something has changed for a host: its agent waits for the next number.
 #[derive(Serialize, Deserialize, Clone, Debug)]
@@ -77,4 +89,14 @@ impl Row for Leftover {
     fn key(&self) -> String {
         format!("{}/{}", self.host, self.server)
     }
+    fn index(&self, entries: &mut Entries<Leftover>) {
+        entries.add(LeftoversBy::Server(&self.server));
+    }
 }
+
+/// The indexes of [`Leftover`].
+#[derive(Hash)]
+pub enum LeftoversBy<'a> {
+    Server(&'a str),
+}
+impl IndexKey<Leftover> for LeftoversBy<'_> {}

@@ -1,8 +1,9 @@
 //! The tables of compute, and the records that are too small for a file of their own.
 
-use super::disks::{DiskOrder, FileSystem};
+use super::disks::FileSystem;
 use super::host::{Host, Leftover, Stamp};
-use super::server::{Server, Size, Step};
+use super::server::{Server, ServersBy, Size};
+use crate::index::{Entries, IndexKey};
 use crate::table::Row;
 use crate::when::When;
 use levels::CloudLevel;
@@ -66,11 +67,7 @@ impl Tables {
     }
     /// True while a server's disk is still to be made of this image.
     pub fn wants_image(&self, image: &str) -> bool {
-        let mut steps = self.servers.by("busy").flat_map(|s| &s.task).flat_map(|t| &t.steps);
-        steps.any(|(_, step)| match step {
-            Step::Disks(DiskOrder::Make(disks)) => disks.iter().any(|d| d.from.as_deref() == Some(image)),
-            _ => false,
-        })
+        self.servers.totals(ServersBy::SourceImage(image)).count > 0
     }
     /// Something has changed for a host.
     pub fn touch(&mut self, host: &str) {
@@ -122,10 +119,17 @@ impl Row for Flavor {
     fn key(&self) -> String {
         self.id.clone()
     }
-    fn words(&self) -> Vec<String> {
-        vec![format!("name/{}", self.name)]
+    fn index(&self, entries: &mut Entries<Flavor>) {
+        entries.add(FlavorsBy::Name(&self.name));
     }
 }
+
+/// The indexes of [`Flavor`].
+#[derive(Hash)]
+pub enum FlavorsBy<'a> {
+    Name(&'a str),
+}
+impl IndexKey<Flavor> for FlavorsBy<'_> {}
 
 /// A user's public key.
 #[derive(Serialize, Deserialize, Clone, Debug)]
@@ -184,7 +188,17 @@ impl Row for Aggregate {
     fn key(&self) -> String {
         format!("{:010}", self.number)
     }
+    fn index(&self, entries: &mut Entries<Aggregate>) {
+        entries.extend(self.hosts.iter().map(|h| AggregatesBy::Host(h)));
+    }
 }
+
+/// The indexes of [`Aggregate`].
+#[derive(Hash)]
+pub enum AggregatesBy<'a> {
+    Host(&'a str),
+}
+impl IndexKey<Aggregate> for AggregatesBy<'_> {}
 
 /// Servers that want to be together, or apart.
 #[derive(Serialize, Deserialize, Clone, Debug)]
@@ -203,10 +217,17 @@ impl Row for Group {
     fn key(&self) -> String {
         self.id.clone()
     }
-    fn words(&self) -> Vec<String> {
-        vec![format!("project/{}", self.project)]
+    fn index(&self, entries: &mut Entries<Group>) {
+        entries.add(GroupsBy::Project(&self.project));
     }
 }
+
+/// The indexes of [`Group`].
+#[derive(Hash)]
+pub enum GroupsBy<'a> {
+    Project(&'a str),
+}
+impl IndexKey<Group> for GroupsBy<'_> {}
 
 /// What a server's guest was given, and has posted.
 /// A server that was made at format level 1 may have none.
@@ -274,10 +295,22 @@ impl Row for ConsoleToken {
     fn key(&self) -> String {
         self.token.clone()
     }
-    fn words(&self) -> Vec<String> {
-        vec![format!("host/{}", self.host)]
+    fn index(&self, entries: &mut Entries<ConsoleToken>) {
+        entries.add(ConsolesBy::Host(&self.host));
+        entries.add(ConsolesBy::Server(&self.server));
+        entries.add(ConsolesBy::Expiry).rank(self.until.as_micros());
     }
 }
+
+/// The indexes of [`ConsoleToken`].
+#[derive(Hash)]
+pub enum ConsolesBy<'a> {
+    Host(&'a str),
+    Server(&'a str),
+    /// All, ranked by their end.
+    Expiry,
+}
+impl IndexKey<ConsoleToken> for ConsolesBy<'_> {}
 
 /// The last number that was given out.
 #[derive(Serialize, Deserialize, Clone, Debug)]

@@ -5,6 +5,7 @@
 
 use super::disks::DiskOrder;
 use super::hardware::ServerHardware;
+use crate::index::{Amounts, Entries, IndexKey, Totals};
 use crate::table::{Migration, Row};
 use crate::when::When;
 use host_state::hardware::is_default;
@@ -12,6 +13,7 @@ use host_state::{Key, Power};
 use levels::CloudLevel;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 crate::words::words! {
     /// Nova's `vm_state`: where a server stands when nothing is going on.
@@ -80,6 +82,26 @@ pub struct Size {
     pub ephemeral_gib: u64,
     pub swap_mib: u64,
     pub specs: BTreeMap<String, String>,
+}
+
+/// Room that servers take.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Used {
+    pub vcpus: u32,
+    pub ram_mib: u64,
+    pub disk_gib: u64,
+    pub servers: usize,
+}
+
+impl Used {
+    fn amounts(self) -> Amounts {
+        [self.vcpus.into(), self.ram_mib, self.disk_gib]
+    }
+}
+impl From<Totals> for Used {
+    fn from(Totals { count, amounts: [vcpus, ram_mib, disk_gib] }: Totals) -> Used {
+        Used { vcpus: u32::try_from(vcpus).unwrap_or(u32::MAX), ram_mib, disk_gib, servers: count }
+    }
 }
 
 /// The state that the host should reach. The API owns it; a newer one takes the place of an older one.
@@ -280,6 +302,29 @@ impl Server {
     pub fn step(&self) -> Option<&Step> {
         self.task.as_ref()?.steps.first().map(|(_, s)| s)
     }
+    /// When the present step shows as an error, unless it does already.
+    pub fn deadline(&self) -> Option<When> {
+        let task = self.task.as_ref().filter(|t| !t.late)?;
+        let seconds = match self.step()? {
+            Step::Host(_) | Step::Restart { .. } => 240 + self.hardware.profile.machine.shutdown_seconds,
+            Step::Volumes | Step::Image(_) => 6 * 3600,
+            _ => 600,
+        };
+        Some((task.since.utime() + Duration::from_secs(seconds)).into())
+    }
+    /// The room that it takes on each of its hosts. Until a resize is confirmed, both sizes must fit.
+    pub fn used(&self) -> Used {
+        let (new, old) = (&self.size, self.old_size.as_ref().unwrap_or(&self.size));
+        let has_disk = self.disks.first().is_none_or(|d| d.volume().is_none());
+        let root = |z: &Size| if has_disk { z.disk_gib } else { 0 };
+        let disk = |z: &Size| root(z) + z.ephemeral_gib + z.swap_mib.div_ceil(1024);
+        Used {
+            vcpus: new.vcpus.max(old.vcpus),
+            ram_mib: new.ram_mib.max(old.ram_mib),
+            disk_gib: disk(new).max(disk(old)),
+            servers: 1,
+        }
+    }
     /// True from the moment when its user wants it gone.
     pub fn is_going(&self) -> bool {
         self.task.as_ref().is_some_and(|t| t.then == Some(VmState::Deleted)) || self.ended.is_some()
@@ -328,21 +373,63 @@ impl Row for Server {
     fn key(&self) -> String {
         self.id.clone()
     }
-    fn words(&self) -> Vec<String> {
-        if self.ended.is_some() {
-            return vec!["ended".into(), format!("ended/{}", self.project)];
+    fn index(&self, entries: &mut Entries<Server>) {
+        let created = self.created.as_micros();
+        if let Some(ended) = self.ended {
+            entries.add(ServersBy::AllDeleted).rank(created);
+            entries.add(ServersBy::Deleted(&self.project)).rank(created);
+            entries.add(ServersBy::Expiry).rank(ended.as_micros());
+            return;
         }
-        let mut words = vec![format!("project/{}", self.project)];
-        words.extend(self.hosts().map(|h| format!("host/{h}")));
-        words.extend(self.group.iter().map(|g| format!("group/{g}")));
-        words.extend(self.nics.iter().map(|n| format!("port/{}", n.port)));
-        words.extend(self.volumes().map(|v| format!("volume/{v}")));
-        if self.task.is_some() {
-            words.push("busy".into());
+        let used = self.used().amounts();
+        entries.add(ServersBy::All).rank(created);
+        entries.add(ServersBy::Project(&self.project)).rank(created).sum(used);
+        entries.add(ServersBy::User(&self.project, &self.user)).sum(used);
+        for host in self.hosts() {
+            entries.add(ServersBy::Host(host)).sum(used);
+        }
+        entries.extend(self.group.as_deref().map(ServersBy::Group));
+        entries.extend(self.nics.iter().map(|n| ServersBy::Port(&n.port)));
+        entries.extend(self.volumes().map(ServersBy::Volume));
+        for (_, step) in self.task.iter().flat_map(|t| &t.steps) {
+            if let Step::Disks(DiskOrder::Make(disks)) = step {
+                entries.extend(disks.iter().filter_map(|d| d.from.as_deref()).map(ServersBy::SourceImage));
+            }
         }
         if matches!(self.step(), Some(Step::Disks(_) | Step::Volumes | Step::Image(_))) {
-            words.push("work".into());
+            entries.add(ServersBy::Work);
         }
-        words
+        if let Some(deadline) = self.deadline() {
+            entries.add(ServersBy::Deadline).rank(deadline.as_micros());
+        }
     }
 }
+
+/// The indexes of [`Server`].
+#[derive(Hash)]
+pub enum ServersBy<'a> {
+    /// Ranked by creation. A deleted server is only under the last three keys.
+    All,
+    /// Ranked by creation, with [`Used`].
+    Project(&'a str),
+    /// Project and user, with [`Used`].
+    User(&'a str, &'a str),
+    /// With [`Used`].
+    Host(&'a str),
+    Group(&'a str),
+    Port(&'a str),
+    Volume(&'a str),
+    /// Those that have a disk still to be made of this image.
+    SourceImage(&'a str),
+    /// Those whose present step is work on disks, volumes or an image.
+    Work,
+    /// Ranked by [`Server::deadline`].
+    Deadline,
+    /// Ranked by creation.
+    AllDeleted,
+    /// Of a project, ranked by creation.
+    Deleted(&'a str),
+    /// Ranked by the time of their deletion.
+    Expiry,
+}
+impl IndexKey<Server> for ServersBy<'_> {}

@@ -1,5 +1,6 @@
 //! The records of identity, with the JSON that clients see of them.
 
+use crate::index::{Entries, IndexKey};
 use crate::table::Row;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
@@ -66,10 +67,6 @@ impl Project {
     pub fn domain_id(&self) -> &str {
         self.domain.as_deref().unwrap_or(&self.id)
     }
-    /// The word under which a name is found.
-    pub fn named(domain: Option<&str>, name: &str) -> String {
-        format!("name/{}/{name}", domain.unwrap_or_default())
-    }
     /// As `/v3/projects` shows it.
     pub fn json(&self) -> Value {
         let mut all = self.extra.clone();
@@ -97,13 +94,22 @@ impl Row for Project {
     fn key(&self) -> String {
         self.id.clone()
     }
-    fn words(&self) -> Vec<String> {
-        let mut words = vec![Project::named(self.domain.as_deref(), &self.name)];
-        words.extend(self.parent.iter().map(|p| format!("parent/{p}")));
-        words.extend(self.domain.iter().map(|d| format!("domain/{d}")));
-        words
+    fn index(&self, entries: &mut Entries<Project>) {
+        entries.add(ProjectsBy::Name(self.domain.as_deref(), &self.name));
+        entries.extend(self.parent.as_deref().map(ProjectsBy::Parent));
+        entries.extend(self.domain.as_deref().map(ProjectsBy::Domain));
     }
 }
+
+/// The indexes of [`Project`].
+#[derive(Hash)]
+pub enum ProjectsBy<'a> {
+    /// The domain, which a domain itself has not, and the name.
+    Name(Option<&'a str>, &'a str),
+    Parent(&'a str),
+    Domain(&'a str),
+}
+impl IndexKey<Project> for ProjectsBy<'_> {}
 
 /// A user.
 #[derive(Serialize, Deserialize, Clone, Debug)]
@@ -121,9 +127,6 @@ pub struct User {
     pub tokens_from: u64,
 }
 impl User {
-    pub fn named(domain: &str, name: &str) -> String {
-        format!("name/{domain}/{name}")
-    }
     pub fn json(&self) -> Value {
         let mut all = self.extra.clone();
         let own = json!({
@@ -142,10 +145,20 @@ impl Row for User {
     fn key(&self) -> String {
         self.id.clone()
     }
-    fn words(&self) -> Vec<String> {
-        vec![User::named(&self.domain, &self.name), format!("domain/{}", self.domain)]
+    fn index(&self, entries: &mut Entries<User>) {
+        entries.add(UsersBy::Name(&self.domain, &self.name));
+        entries.add(UsersBy::Domain(&self.domain));
     }
 }
+
+/// The indexes of [`User`].
+#[derive(Hash)]
+pub enum UsersBy<'a> {
+    /// Domain and name.
+    Name(&'a str, &'a str),
+    Domain(&'a str),
+}
+impl IndexKey<User> for UsersBy<'_> {}
 
 /// A group of users.
 #[derive(Serialize, Deserialize, Clone, Debug)]
@@ -157,9 +170,6 @@ pub struct Group {
     pub extra: Extra,
 }
 impl Group {
-    pub fn named(domain: &str, name: &str) -> String {
-        format!("name/{domain}/{name}")
-    }
     pub fn json(&self) -> Value {
         let mut all = self.extra.clone();
         add(
@@ -176,10 +186,20 @@ impl Row for Group {
     fn key(&self) -> String {
         self.id.clone()
     }
-    fn words(&self) -> Vec<String> {
-        vec![Group::named(&self.domain, &self.name), format!("domain/{}", self.domain)]
+    fn index(&self, entries: &mut Entries<Group>) {
+        entries.add(GroupsBy::Name(&self.domain, &self.name));
+        entries.add(GroupsBy::Domain(&self.domain));
     }
 }
+
+/// The indexes of [`Group`].
+#[derive(Hash)]
+pub enum GroupsBy<'a> {
+    /// Domain and name.
+    Name(&'a str, &'a str),
+    Domain(&'a str),
+}
+impl IndexKey<Group> for GroupsBy<'_> {}
 
 /// A user in a group.
 #[derive(Serialize, Deserialize, Clone, Debug)]
@@ -192,10 +212,17 @@ impl Row for Membership {
     fn key(&self) -> String {
         format!("{}/{}", self.user, self.group)
     }
-    fn words(&self) -> Vec<String> {
-        vec![self.group.clone()]
+    fn index(&self, entries: &mut Entries<Membership>) {
+        entries.add(MembersBy::Group(&self.group));
     }
 }
+
+/// The indexes of [`Membership`].
+#[derive(Hash)]
+pub enum MembersBy<'a> {
+    Group(&'a str),
+}
+impl IndexKey<Membership> for MembersBy<'_> {}
 
 /// A role; one of a domain counts there only.
 #[derive(Serialize, Deserialize, Clone, Debug)]
@@ -208,9 +235,6 @@ pub struct Role {
     pub extra: Extra,
 }
 impl Role {
-    pub fn named(domain: Option<&str>, name: &str) -> String {
-        format!("name/{}/{name}", domain.unwrap_or_default())
-    }
     pub fn json(&self) -> Value {
         let mut all = self.extra.clone();
         add(
@@ -228,10 +252,18 @@ impl Row for Role {
     fn key(&self) -> String {
         self.id.clone()
     }
-    fn words(&self) -> Vec<String> {
-        vec![Role::named(self.domain.as_deref(), &self.name)]
+    fn index(&self, entries: &mut Entries<Role>) {
+        entries.add(RolesBy::Name(self.domain.as_deref(), &self.name));
     }
 }
+
+/// The indexes of [`Role`].
+#[derive(Hash)]
+pub enum RolesBy<'a> {
+    /// The domain, if any, and the name.
+    Name(Option<&'a str>, &'a str),
+}
+impl IndexKey<Role> for RolesBy<'_> {}
 
 /// A role that brings another one along: holders of `prior` also have `implied`.
 #[derive(Serialize, Deserialize, Clone, Debug)]
@@ -361,10 +393,17 @@ impl Row for Endpoint {
     fn key(&self) -> String {
         self.id.clone()
     }
-    fn words(&self) -> Vec<String> {
-        vec![self.service.clone()]
+    fn index(&self, entries: &mut Entries<Endpoint>) {
+        entries.add(EndpointsBy::Service(&self.service));
     }
 }
+
+/// The indexes of [`Endpoint`].
+#[derive(Hash)]
+pub enum EndpointsBy<'a> {
+    Service(&'a str),
+}
+impl IndexKey<Endpoint> for EndpointsBy<'_> {}
 
 /// An application credential: a way to log in for one project, with some of a user's roles.
 #[derive(Serialize, Deserialize, Clone, Debug)]
@@ -383,20 +422,25 @@ pub struct Credential {
     pub access_rules: Option<Vec<String>>,
     pub secret: Secret,
 }
-impl Credential {
-    pub fn named(user: &str, name: &str) -> String {
-        format!("name/{user}/{name}")
-    }
-}
 impl Row for Credential {
     const PREFIX: &'static str = "identity/credential/";
     fn key(&self) -> String {
         self.id.clone()
     }
-    fn words(&self) -> Vec<String> {
-        vec![Credential::named(&self.user, &self.name), format!("user/{}", self.user)]
+    fn index(&self, entries: &mut Entries<Credential>) {
+        entries.add(CredentialsBy::Name(&self.user, &self.name));
+        entries.add(CredentialsBy::User(&self.user));
     }
 }
+
+/// The indexes of [`Credential`].
+#[derive(Hash)]
+pub enum CredentialsBy<'a> {
+    /// User and name.
+    Name(&'a str, &'a str),
+    User(&'a str),
+}
+impl IndexKey<Credential> for CredentialsBy<'_> {}
 
 /// The part of a secret that is kept.
 #[derive(Serialize, Deserialize, Clone, Debug)]
@@ -426,10 +470,17 @@ impl Row for AccessRule {
     fn key(&self) -> String {
         self.id.clone()
     }
-    fn words(&self) -> Vec<String> {
-        vec![self.user.clone()]
+    fn index(&self, entries: &mut Entries<AccessRule>) {
+        entries.add(AccessRulesBy::User(&self.user));
     }
 }
+
+/// The indexes of [`AccessRule`].
+#[derive(Hash)]
+pub enum AccessRulesBy<'a> {
+    User(&'a str),
+}
+impl IndexKey<AccessRule> for AccessRulesBy<'_> {}
 
 /// A key for tokens: half of it signs, half of it encrypts.
 #[derive(Serialize, Deserialize, Clone, Debug)]

@@ -1,5 +1,6 @@
 //! The records of images, with the JSON that clients see of them.
 
+use crate::index::{Entries, IndexKey};
 use crate::list::{Key, Listed};
 use crate::table::Row;
 use crate::when::When;
@@ -118,14 +119,7 @@ pub struct Image {
     pub updated: When,
 }
 
-/// The word of images that want work.
-pub const BUSY: &str = "busy";
-
 impl Image {
-    /// The word by which a ticket leads to its image.
-    pub fn ticket(ticket: &str) -> String {
-        format!("ticket/{ticket}")
-    }
     /// Bytes of the disk in the file, when its format tells them.
     pub fn virtual_size(&self) -> Option<u64> {
         self.content.as_ref().map(|c| c.virtual_size).filter(|_| !self.is_archive())
@@ -153,17 +147,26 @@ impl Row for Image {
     fn key(&self) -> String {
         self.id.clone()
     }
-    fn words(&self) -> Vec<String> {
-        let mut words = Vec::new();
-        if self.writer.is_some() || self.status == Status::Deleted {
-            words.push(BUSY.to_owned());
-        }
+    fn index(&self, entries: &mut Entries<Image>) {
+        entries.add(ImagesBy::All).rank(self.created.as_micros());
+        entries.extend((self.writer.is_some() || self.status == Status::Deleted).then_some(ImagesBy::Busy));
         if let Some(Writer::Client { ticket }) = &self.writer {
-            words.push(Image::ticket(ticket));
+            entries.add(ImagesBy::Ticket(ticket));
         }
-        words
     }
 }
+
+/// The indexes of [`Image`].
+#[derive(Hash)]
+pub enum ImagesBy<'a> {
+    /// Ranked by creation.
+    All,
+    /// Those that want work.
+    Busy,
+    /// The ticket of an upload.
+    Ticket(&'a str),
+}
+impl IndexKey<Image> for ImagesBy<'_> {}
 impl Listed for Image {
     const SORT_KEYS: &'static [&'static str] = &[
         "name",

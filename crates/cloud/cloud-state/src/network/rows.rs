@@ -1,5 +1,6 @@
 //! The records of the network service. Their JSON is beside the handlers of each kind.
 
+use crate::index::{Entries, IndexKey};
 use crate::table::Row;
 use core::net::IpAddr;
 use http_core::time;
@@ -113,14 +114,24 @@ impl Row for Network {
     fn key(&self) -> String {
         self.id.clone()
     }
-    fn words(&self) -> Vec<String> {
-        let mut words = vec![format!("project/{}", self.project)];
-        if let Wire::Vxlan(n) = self.wire {
-            words.push(format!("vxlan/{n}"));
+    fn index(&self, entries: &mut Entries<Network>) {
+        entries.add(NetworksBy::Project(&self.project));
+        entries.extend((self.shared || self.external).then_some(NetworksBy::Public));
+        if let Wire::Vxlan(vni) = self.wire {
+            entries.add(NetworksBy::Vxlan(vni));
         }
-        words
     }
 }
+
+/// The indexes of [`Network`].
+#[derive(Hash)]
+pub enum NetworksBy<'a> {
+    Project(&'a str),
+    Vxlan(u32),
+    /// Those that all projects see: shared or external.
+    Public,
+}
+impl IndexKey<Network> for NetworksBy<'_> {}
 
 /// Addresses from one to another, both included.
 #[derive(Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
@@ -190,12 +201,21 @@ impl Row for Subnet {
     fn key(&self) -> String {
         self.id.clone()
     }
-    fn words(&self) -> Vec<String> {
-        let mut words = vec![format!("project/{}", self.project), format!("network/{}", self.network)];
-        words.extend(self.pool.iter().map(|p| format!("pool/{p}")));
-        words
+    fn index(&self, entries: &mut Entries<Subnet>) {
+        entries.add(SubnetsBy::Project(&self.project));
+        entries.add(SubnetsBy::Network(&self.network));
+        entries.extend(self.pool.as_deref().map(SubnetsBy::Pool));
     }
 }
+
+/// The indexes of [`Subnet`].
+#[derive(Hash)]
+pub enum SubnetsBy<'a> {
+    Project(&'a str),
+    Network(&'a str),
+    Pool(&'a str),
+}
+impl IndexKey<Subnet> for SubnetsBy<'_> {}
 
 #[derive(Serialize, Deserialize, Clone, Debug)]
 pub struct Pool {
@@ -223,12 +243,19 @@ impl Row for Pool {
     fn key(&self) -> String {
         self.id.clone()
     }
-    fn words(&self) -> Vec<String> {
-        let mut words = vec![format!("project/{}", self.project)];
-        words.extend(self.scope.iter().map(|s| format!("scope/{s}")));
-        words
+    fn index(&self, entries: &mut Entries<Pool>) {
+        entries.add(PoolsBy::Project(&self.project));
+        entries.extend(self.scope.as_deref().map(PoolsBy::Scope));
     }
 }
+
+/// The indexes of [`Pool`].
+#[derive(Hash)]
+pub enum PoolsBy<'a> {
+    Project(&'a str),
+    Scope(&'a str),
+}
+impl IndexKey<Pool> for PoolsBy<'_> {}
 
 /// Addresses of one scope do not overlap.
 #[derive(Serialize, Deserialize, Clone, Debug)]
@@ -299,25 +326,34 @@ impl Row for Port {
     fn key(&self) -> String {
         self.id.clone()
     }
-    fn words(&self) -> Vec<String> {
-        let net = &self.network;
-        let mut words = vec![
-            format!("project/{}", self.project),
-            format!("network/{net}"),
-            format!("mac/{net}/{}", self.mac),
-        ];
-        if !self.device.is_empty() {
-            words.push(format!("device/{}", self.device));
-        }
-        if !self.host.is_empty() {
-            words.push(format!("host/{}", self.host));
-        }
-        words.extend(self.ips.iter().map(|f| format!("ip/{net}/{}", f.address)));
-        words.extend(self.ips.iter().map(|f| format!("subnet/{}", f.subnet)));
-        words.extend(self.groups.iter().map(|g| format!("group/{g}")));
-        words
+    fn index(&self, entries: &mut Entries<Port>) {
+        entries.add(PortsBy::Project(&self.project));
+        entries.add(PortsBy::Network(&self.network));
+        entries.add(PortsBy::Mac(&self.network, &self.mac));
+        entries.extend(
+            self.ips.iter().flat_map(|f| [PortsBy::Ip(&self.network, f.address), PortsBy::Subnet(&f.subnet)]),
+        );
+        entries.extend(self.groups.iter().map(|g| PortsBy::Group(g)));
+        entries.extend((!self.device.is_empty()).then_some(PortsBy::Device(&self.device)));
+        entries.extend((!self.host.is_empty()).then_some(PortsBy::Host(&self.host)));
     }
 }
+
+/// The indexes of [`Port`].
+#[derive(Hash)]
+pub enum PortsBy<'a> {
+    Project(&'a str),
+    Network(&'a str),
+    /// Network and MAC address.
+    Mac(&'a str, &'a str),
+    /// Network and IP address.
+    Ip(&'a str, IpAddr),
+    Subnet(&'a str),
+    Group(&'a str),
+    Device(&'a str),
+    Host(&'a str),
+}
+impl IndexKey<Port> for PortsBy<'_> {}
 
 #[derive(Serialize, Deserialize, Clone, Debug)]
 pub struct Group {
@@ -332,10 +368,20 @@ impl Row for Group {
     fn key(&self) -> String {
         self.id.clone()
     }
-    fn words(&self) -> Vec<String> {
-        vec![format!("project/{}", self.project), format!("name/{}/{}", self.project, self.name)]
+    fn index(&self, entries: &mut Entries<Group>) {
+        entries.add(GroupsBy::Project(&self.project));
+        entries.add(GroupsBy::Name(&self.project, &self.name));
     }
 }
+
+/// The indexes of [`Group`].
+#[derive(Hash)]
+pub enum GroupsBy<'a> {
+    Project(&'a str),
+    /// Project and name.
+    Name(&'a str, &'a str),
+}
+impl IndexKey<Group> for GroupsBy<'_> {}
 
 #[derive(Serialize, Deserialize, Clone, Debug)]
 pub struct GroupRule {
@@ -361,12 +407,21 @@ impl Row for GroupRule {
     fn key(&self) -> String {
         self.id.clone()
     }
-    fn words(&self) -> Vec<String> {
-        let mut words = vec![format!("project/{}", self.project), format!("group/{}", self.group)];
-        words.extend(self.remote.iter().map(|g| format!("remote/{g}")));
-        words
+    fn index(&self, entries: &mut Entries<GroupRule>) {
+        entries.add(RulesBy::Project(&self.project));
+        entries.add(RulesBy::Group(&self.group));
+        entries.extend(self.remote.as_deref().map(RulesBy::Remote));
     }
 }
+
+/// The indexes of [`GroupRule`].
+#[derive(Hash)]
+pub enum RulesBy<'a> {
+    Project(&'a str),
+    Group(&'a str),
+    Remote(&'a str),
+}
+impl IndexKey<GroupRule> for RulesBy<'_> {}
 
 /// A router's way out.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
@@ -394,14 +449,19 @@ impl Row for Router {
     fn key(&self) -> String {
         self.id.clone()
     }
-    fn words(&self) -> Vec<String> {
-        let mut words = vec![format!("project/{}", self.project)];
-        if !self.host.is_empty() {
-            words.push(format!("host/{}", self.host));
-        }
-        words
+    fn index(&self, entries: &mut Entries<Router>) {
+        entries.add(RoutersBy::Project(&self.project));
+        entries.extend((!self.host.is_empty()).then_some(RoutersBy::Host(&self.host)));
     }
 }
+
+/// The indexes of [`Router`].
+#[derive(Hash)]
+pub enum RoutersBy<'a> {
+    Project(&'a str),
+    Host(&'a str),
+}
+impl IndexKey<Router> for RoutersBy<'_> {}
 
 /// The port that a floating address leads to.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
@@ -427,15 +487,22 @@ impl Row for Floating {
     fn key(&self) -> String {
         self.id.clone()
     }
-    fn words(&self) -> Vec<String> {
-        let mut words = vec![format!("project/{}", self.project)];
-        if let Some(t) = &self.target {
-            words.push(format!("port/{}", t.port));
-            words.push(format!("router/{}", t.router));
-        }
-        words
+    fn index(&self, entries: &mut Entries<Floating>) {
+        entries.add(FloatingBy::Project(&self.project));
+        entries.extend(
+            self.target.iter().flat_map(|t| [FloatingBy::Port(&t.port), FloatingBy::Router(&t.router)]),
+        );
     }
 }
+
+/// The indexes of [`Floating`].
+#[derive(Hash)]
+pub enum FloatingBy<'a> {
+    Project(&'a str),
+    Port(&'a str),
+    Router(&'a str),
+}
+impl IndexKey<Floating> for FloatingBy<'_> {}
 
 #[derive(Serialize, Deserialize, Clone, Debug)]
 pub struct Quota {

@@ -1,5 +1,6 @@
 //! The records of volumes.
 
+use crate::index::{Entries, IndexKey};
 use crate::table::Row;
 use crate::when::When;
 use levels::CloudLevel;
@@ -321,95 +322,157 @@ pub struct Sharing {
     pub is_applied: bool,
 }
 
-/// The index key of volumes that several servers may have.
-pub const MULTIATTACH: &str = "multiattach";
-
-/// The word of records that want work.
-pub const BUSY: &str = "busy";
-
-/// The words of a record of a project.
-pub fn of_project(project: &str) -> String {
-    format!("project/{project}")
-}
-pub fn of_volume(volume: &str) -> String {
-    format!("volume/{volume}")
-}
-/// Volumes that are being made of a thing.
-pub fn wants(id: &str) -> String {
-    format!("wants/{id}")
-}
-
 impl Row for Volume {
     const PREFIX: &'static str = "volume/volume/";
     fn key(&self) -> String {
         self.id.clone()
     }
-    fn words(&self) -> Vec<String> {
-        let mut words = vec![of_project(&self.project), format!("type/{}", self.kind)];
-        words.extend(self.task.as_ref().map(|_| BUSY.to_owned()));
-        words.extend(self.why.as_ref().map(|_| "why".to_owned()));
-        words.extend(self.multiattach.then(|| MULTIATTACH.to_owned()));
+    fn index(&self, entries: &mut Entries<Volume>) {
+        entries.add(VolumesBy::All).rank(self.created.as_micros());
+        entries.add(VolumesBy::Project(&self.project)).rank(self.created.as_micros());
+        entries.add(VolumesBy::Type(&self.kind));
+        entries.extend(self.task.is_some().then_some(VolumesBy::Busy));
+        entries.extend(self.why.is_some().then_some(VolumesBy::Failed));
+        entries.extend(self.multiattach.then_some(VolumesBy::Multiattach));
         match &self.task {
-            Some(Task::Create(from)) => words.extend(from.id().map(wants)),
-            Some(Task::Revert(id) | Task::Restore(id)) => words.push(wants(id)),
+            Some(Task::Create(from)) => entries.extend(from.id().map(VolumesBy::Source)),
+            Some(Task::Revert(id) | Task::Restore(id)) => entries.extend([VolumesBy::Source(id)]),
             _ => {}
         }
-        // (A volume is wanted together with its snapshot.)
+        // A snapshot needs its volume.
         if let Some(Task::Create(Origin::Snapshot { volume, .. })) = &self.task {
-            words.push(wants(volume));
+            entries.add(VolumesBy::Source(volume));
         }
-        words
     }
 }
+
+/// The indexes of [`Volume`].
+#[derive(Hash)]
+pub enum VolumesBy<'a> {
+    /// Ranked by creation.
+    All,
+    /// Ranked by creation.
+    Project(&'a str),
+    Type(&'a str),
+    /// Those that want work.
+    Busy,
+    /// Those that have the reason of a failure.
+    Failed,
+    Multiattach,
+    /// Those that are being made of this.
+    Source(&'a str),
+}
+impl IndexKey<Volume> for VolumesBy<'_> {}
 impl Row for Snapshot {
     const PREFIX: &'static str = "volume/snapshot/";
     fn key(&self) -> String {
         self.id.clone()
     }
-    fn words(&self) -> Vec<String> {
-        let mut words = vec![of_project(&self.project), of_volume(&self.volume)];
-        words.extend(self.is_busy.then(|| BUSY.to_owned()));
-        words.extend(self.why.as_ref().map(|_| "why".to_owned()));
-        words
+    fn index(&self, entries: &mut Entries<Snapshot>) {
+        entries.add(SnapshotsBy::All).rank(self.created.as_micros());
+        entries.add(SnapshotsBy::Project(&self.project)).rank(self.created.as_micros());
+        entries.add(SnapshotsBy::Volume(&self.volume));
+        entries.extend(self.is_busy.then_some(SnapshotsBy::Busy));
+        entries.extend(self.why.is_some().then_some(SnapshotsBy::Failed));
     }
 }
+
+/// The indexes of [`Snapshot`].
+#[derive(Hash)]
+pub enum SnapshotsBy<'a> {
+    /// Ranked by creation.
+    All,
+    /// Ranked by creation.
+    Project(&'a str),
+    Volume(&'a str),
+    /// Those that want work.
+    Busy,
+    /// Those that have the reason of a failure.
+    Failed,
+}
+impl IndexKey<Snapshot> for SnapshotsBy<'_> {}
 impl Row for Backup {
     const PREFIX: &'static str = "volume/backup/";
     fn key(&self) -> String {
         self.id.clone()
     }
-    fn words(&self) -> Vec<String> {
-        let mut words = vec![of_project(&self.project), of_volume(&self.volume)];
-        words.extend(self.parent.as_ref().map(|p| format!("parent/{p}")));
+    fn index(&self, entries: &mut Entries<Backup>) {
+        entries.add(BackupsBy::All).rank(self.created.as_micros());
+        entries.add(BackupsBy::Project(&self.project)).rank(self.created.as_micros());
+        entries.add(BackupsBy::Volume(&self.volume));
+        entries.extend(self.parent.as_deref().map(BackupsBy::Parent));
+        entries.extend(self.is_busy.then_some(BackupsBy::Busy));
+        entries.extend(self.why.is_some().then_some(BackupsBy::Failed));
         if self.is_busy && self.status == CopyStatus::Creating {
-            words.push(wants(&self.volume));
-            words.extend(self.snapshot.as_deref().map(wants));
+            entries.add(BackupsBy::Source(&self.volume));
+            entries.extend(self.snapshot.as_deref().map(BackupsBy::Source));
         }
-        words.extend(self.is_busy.then(|| BUSY.to_owned()));
-        words.extend(self.why.as_ref().map(|_| "why".to_owned()));
-        words
     }
 }
+
+/// The indexes of [`Backup`].
+#[derive(Hash)]
+pub enum BackupsBy<'a> {
+    /// Ranked by creation.
+    All,
+    /// Ranked by creation.
+    Project(&'a str),
+    Volume(&'a str),
+    Parent(&'a str),
+    /// Those that want work.
+    Busy,
+    /// Those that have the reason of a failure.
+    Failed,
+    /// Those that are being made of this.
+    Source(&'a str),
+}
+impl IndexKey<Backup> for BackupsBy<'_> {}
 impl Row for Attachment {
     const PREFIX: &'static str = "volume/attachment/";
     fn key(&self) -> String {
         self.id.clone()
     }
-    fn words(&self) -> Vec<String> {
-        let mut words = vec![of_project(&self.project), of_volume(&self.volume)];
-        words.extend(self.server.as_ref().map(|s| format!("server/{s}")));
-        words
+    fn index(&self, entries: &mut Entries<Attachment>) {
+        entries.add(AttachmentsBy::All).rank(self.created.as_micros());
+        entries.add(AttachmentsBy::Project(&self.project)).rank(self.created.as_micros());
+        entries.add(AttachmentsBy::Volume(&self.volume));
+        entries.extend(self.server.as_deref().map(AttachmentsBy::Server));
     }
 }
+
+/// The indexes of [`Attachment`].
+#[derive(Hash)]
+pub enum AttachmentsBy<'a> {
+    /// Ranked by creation.
+    All,
+    /// Ranked by creation.
+    Project(&'a str),
+    Volume(&'a str),
+    Server(&'a str),
+}
+impl IndexKey<Attachment> for AttachmentsBy<'_> {}
 impl Row for Transfer {
     const PREFIX: &'static str = "volume/transfer/";
     fn key(&self) -> String {
         self.id.clone()
     }
-    fn words(&self) -> Vec<String> {
-        vec![of_volume(&self.volume), of_project(&self.from)]
+    fn index(&self, entries: &mut Entries<Transfer>) {
+        entries.add(TransfersBy::All).rank(self.created.as_micros());
+        entries.add(TransfersBy::Project(&self.from)).rank(self.created.as_micros());
+        entries.add(TransfersBy::Volume(&self.volume));
     }
 }
+
+/// The indexes of [`Transfer`].
+#[derive(Hash)]
+pub enum TransfersBy<'a> {
+    /// Ranked by creation.
+    All,
+    /// Ranked by creation.
+    Project(&'a str),
+    Volume(&'a str),
+}
+impl IndexKey<Transfer> for TransfersBy<'_> {}
 impl VolumeType {
     /// Several servers may have a volume at a time.
     pub fn is_multiattach(&self) -> bool {
@@ -421,10 +484,17 @@ impl Row for VolumeType {
     fn key(&self) -> String {
         self.id.clone()
     }
-    fn words(&self) -> Vec<String> {
-        vec![format!("name/{}", self.name)]
+    fn index(&self, entries: &mut Entries<VolumeType>) {
+        entries.add(TypesBy::Name(&self.name));
     }
 }
+
+/// The indexes of [`VolumeType`].
+#[derive(Hash)]
+pub enum TypesBy<'a> {
+    Name(&'a str),
+}
+impl IndexKey<VolumeType> for TypesBy<'_> {}
 impl Row for Qos {
     const PREFIX: &'static str = "volume/qos/";
     fn key(&self) -> String {

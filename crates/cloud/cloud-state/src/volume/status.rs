@@ -1,12 +1,12 @@
 //! Statuses that follow from other records.
 
-use super::rows::{Backup, Bond, CopyStatus, Status, Tables, Volume, of_volume, wants};
+use super::rows::{AttachmentsBy, Backup, BackupsBy, Bond, CopyStatus, Status, Tables, Volume, VolumesBy};
 use crate::when::When;
 
 /// The status that a volume has by its attachments. Others, like `extending`, are not touched.
 pub fn settle(all: &mut Tables, now: When, volume: &str) {
     let Some(v) = all.volumes.get(volume) else { return };
-    let has = |bond: Bond| all.attachments.by(&of_volume(volume)).any(|a| a.status == bond);
+    let has = |bond: Bond| all.attachments.by(AttachmentsBy::Volume(volume)).any(|a| a.status == bond);
     let is_bound = matches!(
         v.status,
         Status::Available | Status::Reserved | Status::Attaching | Status::InUse | Status::Detaching
@@ -27,8 +27,7 @@ pub fn settle(all: &mut Tables, now: When, volume: &str) {
 
 /// True while something is being made of this image, snapshot, volume or backup.
 pub fn is_wanted(all: &Tables, id: &str) -> bool {
-    let word = wants(id);
-    all.volumes.by(&word).next().is_some() || all.backups.by(&word).next().is_some()
+    all.volumes.totals(VolumesBy::Source(id)).count + all.backups.totals(BackupsBy::Source(id)).count > 0
 }
 
 /// A volume is not read any more.
