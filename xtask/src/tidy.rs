@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 
 /// Crates by ring; a crate may depend on its own ring and the rings inside it.
 const RINGS: &[(u8, &[&str])] = &[
-    (1, &["dice", "denc", "levels", "crush", "types", "command", "messages", "objstore", "host-state"]),
+    (1, &["dice", "denc", "levels", "crush", "types", "command", "messages", "objstore"]),
     (
         2,
         &[
@@ -40,6 +40,7 @@ const RINGS: &[(u8, &[&str])] = &[
             "http-core",
             "tls-core",
             "hostnet-core",
+            "host-state",
             "agent-core",
             "deploy-core",
         ],

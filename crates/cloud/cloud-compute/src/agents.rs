@@ -1,18 +1,18 @@
-//! Hosts' agents: each proves itself with a secret of its own, waits for all that its host should have, and
-//! tells what the hypervisor says.
+//! Hosts' agents: each proves itself with a secret of its own, and reports what the hypervisor says. `desired`
+//! has what it waits for.
 //!
-//! The paths are loligo's own. A host learns committed state only, from any member. Its news go to the
-//! leader, and into the log if it is news.
+//! The paths are loligo's own, and any member serves them. A host learns committed state only. Its reports go to
+//! the leader, and into the log if they are news.
 
 use crate::{guest, others, place, tasks};
-use cloud_state::compute::{ConsolesBy, Host, Leftover, Plug, Server, ServersBy, Step, VmState};
+use cloud_state::compute::{Host, Plug, Server, Step, VmState};
 use cloud_state::vault::mac;
-use cloud_state::{Ctx, Halt, Reply, State, When};
-use host_state::{Guest, Power, Seen, Storage, Told, Wanted};
+use cloud_state::{Ctx, Reply, State, When};
+use host_state::{Guest, Power, Seen, Told};
 use http_core::{Answer, Fault, Fields};
 use levels::Level;
 use serde::de::DeserializeOwned;
-use serde_json::{Value, json};
+use serde_json::json;
 use subtle::ConstantTimeEq;
 
 fn hash(secret: &str) -> String {
@@ -112,75 +112,12 @@ pub fn wanted(state: &State, s: &Server) -> host_state::Server {
     }
 }
 
-/// A domain that shall go, and of which nothing else is known.
-fn gone(l: &Leftover) -> host_state::Server {
-    host_state::Server {
-        id: l.server.clone(),
-        number: l.number,
-        wish: u64::MAX,
-        power: Power::Gone,
-        start: 0,
-        started: 0,
-        hard: true,
-        vcpus: 0,
-        memory_mib: 0,
-        hardware: Default::default(),
-        disks: Vec::new(),
-        ports: Vec::new(),
-        guest: Guest::default(),
-    }
-}
-
-/// The cluster that has the disks, as this member sees it now.
-fn storage(ctx: &Ctx<'_>) -> Option<Storage> {
-    let ceph = ctx.here.ceph.as_ref()?;
-    let monitors = ceph.monitors.iter().filter_map(|(host, port)| Some((host.clone(), port.parse().ok()?)));
-    Some(Storage { fsid: ceph.fsid.clone(), monitors: monitors.collect(), user: ceph.user.clone() })
-}
-
-/// A short word that changes with a value.
-fn word(value: &Value) -> String {
-    mac(b"version", &[value.to_string().as_bytes()])[..8].iter().map(|b| format!("{b:02x}")).collect()
-}
-/// Names the state of a host: it is another one whenever [`state_of`] would say something else.
-fn version(ctx: &Ctx<'_>, state: &State, host: &str) -> String {
-    let count = state.compute.stamps.get(host).map_or(0, |s| s.count);
-    let rest = ctx.here.hosts.word(host, || {
-        let wired = state.compute.servers.by(ServersBy::Host(host)).filter(|s| !s.nics.is_empty());
-        let exposures: Vec<_> = wired.map(|s| others::exposure(state, s)).collect();
-        word(&json!([others::plan(state, host), storage(ctx), exposures]))
-    });
-    format!("{count}-{rest}")
-}
-
-/// All that a host should have.
-fn state_of(ctx: &Ctx<'_>, state: &State, host: &str) -> Wanted {
-    let all = &state.compute;
-    // (A server that no wish sent to the host yet is none of its business.)
-    let is_here = |s: &&Server| s.host.as_deref() == Some(host) && s.desired.number > 0;
-    let servers = all.servers.by(ServersBy::Host(host)).filter(is_here).map(|s| wanted(state, s));
-    let screen = |s: &cloud_state::compute::ConsoleToken| host_state::Screen {
-        server: s.server.clone(),
-        token: s.token.clone(),
-        until: s.until.as_micros(),
-    };
-    Wanted {
-        version: version(ctx, state, host),
-        servers: servers.chain(all.leftovers.starting(&format!("{host}/")).map(gone)).collect(),
-        screens: all.consoles.by(ConsolesBy::Host(host)).map(screen).collect(),
-        storage: storage(ctx),
-        network: others::plan(state, host),
-    }
-}
-
-/// `GET /agents/{host}/state?version=X`: waits until there is another state than this one.
-pub fn state(ctx: &Ctx<'_>, state: &State) -> Reply {
-    let host = host(ctx, state)?;
-    if ctx.request.query("version") == Some(version(ctx, state, &host.name)) {
-        return Err(Halt::Wait);
-    }
-    let wanted = state_of(ctx, state, &host.name);
-    Ok(Answer::json(200, &serde_json::to_value(wanted).unwrap_or_default()))
+/// The answer to a `told` that only says that a host still lives.
+pub fn heartbeat(ctx: &Ctx<'_>, state: &State) -> Option<Answer> {
+    let host = host(ctx, state).ok().filter(|host| host.up)?;
+    body::<Told>(ctx).ok().filter(|told| *told == Told::default())?;
+    ctx.here.hosts.hear(ctx.now, &host.name);
+    Some(Answer::empty(204))
 }
 
 /// `POST /agents/{host}/told`: what is new there. An empty one is a sign of life.
@@ -208,19 +145,6 @@ pub fn told(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     }
     told.servers.iter().for_each(|seen| hear(state, &host.name, now, seen));
     Ok(Answer::empty(204))
-}
-
-/// `POST /agents/{host}/questions`: answers to the last ones; waits for the next.
-pub fn questions(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let host = host(ctx, state)?;
-    // (A request that runs again tells the same answers again: nobody waits for them any more.)
-    let replies: Vec<host_state::Reply> = body(ctx)?;
-    replies.into_iter().for_each(|r| ctx.here.hosts.answered(&host.name, r));
-    let questions = ctx.here.hosts.questions(&host.name);
-    if questions.is_empty() {
-        return Err(Halt::Wait);
-    }
-    Ok(Answer::json(200, &json!(questions)))
 }
 
 /// A device that the host does not have, though it knows for long enough that it should go.

@@ -1,6 +1,7 @@
 //! Functions that most files of this folder need: the server that a path names, links, questions to hosts.
 
 use cloud_state::compute::{Heard, Server};
+use cloud_state::feed::Topic;
 use cloud_state::{Ctx, Halt, State};
 use host_state::About;
 use http_core::Fault;
@@ -43,7 +44,7 @@ pub fn ask(ctx: &Ctx<'_>, host: &str, server: &str, about: About) -> Result<Valu
     let id = u64::from_le_bytes(ctx.request.dice[..8].try_into().unwrap_or_default());
     match ctx.here.hosts.ask(ctx.now, id, host, server, about) {
         Heard::Said(said) => said.map_err(|why| Fault::conflict(why).into()),
-        Heard::NotYet => Err(Halt::Wait),
+        Heard::NotYet => Err(Halt::Wait(vec![Topic::Reply(id).id()])),
         Heard::Nothing => Err(Fault::busy(format!("Host {host} does not answer.")).into()),
     }
 }

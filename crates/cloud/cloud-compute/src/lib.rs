@@ -5,7 +5,8 @@
 //! - `create`, `mapping`: from a request to servers. `place`: their hosts. `view`, `lists`: how clients see
 //!   them. `filters`, `query`: what a list is asked for. `usage`: what they have used.
 //! - `actions`: all that can be done to a server. `tasks`: how it is done, step by step.
-//! - `agents`: what a host should have, and what it tells.
+//! - `desired`: what a host should have. `agents`: what it reports.
+//!  
 //! - `hardware`: the machine that image, flavor and volumes give a server.
 //! - `guest`, `password`: what a guest is told, and tells. `formats`: its local disks' file systems.
 //! - `others`: all that compute wants of other services.
@@ -18,6 +19,7 @@ mod attach;
 mod common;
 mod consoles;
 mod create;
+mod desired;
 mod filters;
 mod flavors;
 mod formats;

@@ -10,6 +10,7 @@ use cloud_state::jobs::Order;
 use cloud_state::{Ctx, Halt, State, When};
 use cloud_volume as volume;
 use host_state::{Address, HostRoute};
+use hostnet_core::Plan;
 use http_core::Fault;
 use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -345,20 +346,21 @@ pub fn groups(state: &State, s: &Server) -> Vec<String> {
 }
 /// A server's first floating address, and the names of its security groups.
 pub fn exposure(state: &State, s: &Server) -> (Option<String>, Vec<String>) {
-    let all = network::interfaces(state, &s.id);
+    let mut all = network::interfaces(state, &s.id);
+    // A port that only names the server as its device is not on the host, which would miss its changes.
+    all.retain(|i| s.nics.iter().any(|nic| nic.port == i.port));
     let floating = all.iter().find_map(|i| i.floating.first()).map(ToString::to_string);
     let groups: BTreeSet<String> = all.into_iter().flat_map(|i| i.groups).collect();
     (floating, groups.into_iter().collect())
 }
 
-/// Bridges, rules, leases and routers of a host.
-pub fn plan(state: &State, host: &str) -> Value {
-    let mut plan = network::plan(state, host);
+/// A host's plan, with the ports whose cards have several queues.
+pub fn with_queues(state: &State, mut plan: Plan) -> Plan {
     let has_queues = |port: &String| {
         state.compute.servers.by(ServersBy::Port(port)).any(|s| s.hardware.nic_queues(s.rescue.is_some()) > 1)
     };
     plan.multi_queue = plan.ports.iter().map(|p| &p.id).filter(|id| has_queues(id)).cloned().collect();
-    json!(plan)
+    plan
 }
 /// A host has told of itself.
 pub fn host_is(state: &mut State, now: When, h: &Host) {

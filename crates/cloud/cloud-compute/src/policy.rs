@@ -110,6 +110,7 @@ mod tests {
         // (Agents prove themselves in their handlers.)
         let agents = [
             "/agents/{host}/state",
+            "/agents/{host}/sync",
             "/agents/{host}/told",
             "/agents/{host}/questions",
             "/agents/{host}/password",

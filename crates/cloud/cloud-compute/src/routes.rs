@@ -1,8 +1,8 @@
 //! The paths of compute, each with its rule and its handler.
 
 use crate::{
-    actions, agents, aggregates, attach, consoles, create, flavors, groups, history, hypervisors, keys,
-    level, lists, password, quotas, security_groups, servers, usage, versions,
+    actions, agents, aggregates, attach, consoles, create, desired, flavors, groups, history, hypervisors,
+    keys, level, lists, password, quotas, security_groups, servers, usage, versions,
 };
 use cloud_state::rights::Target;
 use cloud_state::service::May::{Everybody, Rule};
@@ -36,6 +36,10 @@ const fn delete(
 ) -> Route<Entry> {
     change(Delete, path, Rule(rule, none), run)
 }
+/// An agent has no token: the handler checks its secret.
+const fn of_agent(path: &'static str, run: Run) -> Route<Entry> {
+    Route { method: Post, path, entry: Entry { may: Everybody, run } }
+}
 
 /// See the module's documentation. The first that fits is taken.
 pub const ROUTES: &[Route<Entry>] = &[
@@ -45,9 +49,10 @@ pub const ROUTES: &[Route<Entry>] = &[
     get("/v2.1/extensions", "extensions", versions::extensions),
     // Hosts' agents.
     post("/agents", "agents:create", agents::create),
-    read("/agents/{host}/state", Everybody, agents::state),
-    change(Post, "/agents/{host}/told", Everybody, agents::told),
-    change(Post, "/agents/{host}/questions", Everybody, agents::questions),
+    read("/agents/{host}/state", Everybody, desired::state),
+    of_agent("/agents/{host}/sync", Run::Leader(desired::sync)),
+    of_agent("/agents/{host}/told", Run::Report(agents::heartbeat, agents::told)),
+    of_agent("/agents/{host}/questions", Run::Leader(desired::questions)),
     change(Post, "/agents/{host}/password", Everybody, password::post),
     // Upgrades.
     change(Get, "/format-level", Rule("format-level:show", none), level::show),

@@ -11,7 +11,10 @@ use cloud_state::compute::{
     ConsolesBy, DiskOrder, Leftover, LeftoversBy, NewDisk, Server, ServerFault, ServersBy, Source, Step,
     Task, TaskState, VmState,
 };
-use cloud_state::jobs::{Job, Order, Outcome};
+use cloud_state::feed::Changes;
+use cloud_state::image::Image;
+use cloud_state::jobs::{Job, JobUpdate, Order, Outcome};
+use cloud_state::volume::Volume;
 use cloud_state::{State, When};
 use host_state::Power;
 use host_state::metadata::ConfigDrive;
@@ -19,6 +22,9 @@ use types::Utime;
 
 /// The steps of a task, each with Nova's `task_state` for it.
 pub type Steps = Vec<(TaskState, Step)>;
+
+/// Stands before a server's id in the key of its job.
+const JOB_PREFIX: &str = "server/";
 
 /// After so many tries in vain the host's trouble is shown as an error.
 pub const TRIES: u32 = 5;
@@ -264,17 +270,27 @@ fn order(state: &State, s: &Server) -> Option<DiskOrder> {
 }
 
 /// Work on disks that servers want.
-pub fn jobs(state: &State, _: Utime) -> Vec<Job> {
-    let work = state.compute.servers.by(ServersBy::Work);
-    let job =
-        |s: &Server| Some(Job { key: format!("server/{}", s.id), order: Order::Disks(order(state, s)?) });
-    work.filter_map(job).collect()
+pub fn jobs(state: &State, _: Utime, changes: &Changes) -> JobUpdate {
+    let (servers, key) = (&state.compute.servers, |id: &str| format!("{JOB_PREFIX}{id}"));
+    if changes.is_all {
+        let job = |s: &Server| Some(Job { key: key(&s.id), order: Order::Disks(order(state, s)?) });
+        return JobUpdate::All(servers.by(ServersBy::Work).filter_map(job).collect());
+    }
+    let of_volumes = changes.of::<Volume>().flat_map(|id| servers.by(ServersBy::Volume(id)));
+    let of_images = changes.of::<Image>().flat_map(|id| servers.by(ServersBy::NewImage(id)));
+    let of_leftovers = changes.of::<Leftover>().filter_map(|key| Some(key.rsplit_once('/')?.1));
+    // An order that has ended may have been out of date: a config drive is made of many records.
+    let ended = changes.ended_jobs.iter().filter_map(|key| key.strip_prefix(JOB_PREFIX));
+    let waiting = of_volumes.chain(of_images).map(|s| s.id.as_str());
+    let ids = changes.of::<Server>().chain(waiting).chain(of_leftovers).chain(ended);
+    let wanted = |id| servers.get(id).and_then(|s| order(state, s)).map(Order::Disks);
+    JobUpdate::Only(ids.map(|id| (key(id), wanted(id))).collect())
 }
 
 /// Takes the result of one of them.
 pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &Outcome) {
     others::grown(state, &job.order);
-    let (Order::Disks(done), Some(id)) = (&job.order, job.key.strip_prefix("server/")) else { return };
+    let (Order::Disks(done), Some(id)) = (&job.order, job.key.strip_prefix(JOB_PREFIX)) else { return };
     let Some(s) = state.compute.servers.get(id).cloned() else { return };
     if order(state, &s).as_ref() != Some(done) {
         return;

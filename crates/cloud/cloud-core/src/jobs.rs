@@ -4,6 +4,7 @@
 //! next begins when it has ended: a volume that is deleted while it is made would else be made behind its
 //! deletion.
 
+use cloud_state::jobs::JobUpdate;
 pub use cloud_state::jobs::{Job, Order, Outcome};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -41,41 +42,76 @@ struct Pause {
     wait: Duration,
 }
 
-/// See the module's documentation.
+/// A service's place among the services, and the key of one of its jobs. Earlier ones start first.
+type Key = (usize, String);
+
+/// The orders that records want, and those that are being carried out.
 #[derive(Debug, Default)]
 pub struct Jobs {
     last: u64,
-    running: BTreeMap<String, Running>,
-    paused: BTreeMap<String, Pause>,
+    wanted: BTreeMap<Key, Order>,
+    /// Those that may be able to start. A key that cannot is put back when its obstacle ends.
+    ready: BTreeSet<Key>,
+    running: BTreeMap<Key, Running>,
+    paused: BTreeMap<Key, Pause>,
+    /// The ends of the pauses.
+    timers: BTreeSet<(Utime, Key)>,
     /// Their results are not committed yet: the records still want what was done.
-    told: BTreeSet<String>,
-    proposed: BTreeSet<String>,
+    told: BTreeSet<Key>,
+    proposed: BTreeSet<Key>,
 }
 
 impl Jobs {
-    /// Compares what is wanted with what is carried out.
-    pub fn update(&mut self, now: Utime, wanted: impl IntoIterator<Item = Job>) -> Vec<Turn> {
-        let mut turns = Vec::new();
-        let mut seen = BTreeSet::new();
-        let mut waiting = Vec::new();
-        for Job { key, order } in wanted {
-            match self.running.get_mut(&key) {
-                Some(r) if r.order != order => end(r, &mut turns),
-                Some(_) => {}
-                None => waiting.push((key.clone(), order)),
+    /// Takes what a service's records want now. Returns the orders that must end.
+    pub fn update(&mut self, service: usize, update: JobUpdate) -> Vec<Turn> {
+        let orders = match update {
+            JobUpdate::Only(orders) => orders,
+            JobUpdate::All(jobs) => {
+                let old = self.wanted.range((service, String::new())..(service + 1, String::new()));
+                let old = old.map(|((_, key), _)| (key.clone(), None));
+                let mut orders: BTreeMap<_, _> = old.collect();
+                orders.extend(jobs.into_iter().map(|job| (job.key, Some(job.order))));
+                orders
             }
-            seen.insert(key);
+        };
+        let mut turns = Vec::new();
+        for (key, order) in orders {
+            let key = (service, key);
+            if self.wanted.get(&key) == order.as_ref() {
+                continue;
+            }
+            if let Some(running) = self.running.get_mut(&key) {
+                end(running, &mut turns);
+            }
+            if let Some(order) = order {
+                self.ready.insert(key.clone());
+                self.wanted.insert(key, order);
+            } else {
+                self.wanted.remove(&key);
+                self.ready.remove(&key);
+                self.paused.remove(&key);
+            }
         }
-        self.paused.retain(|key, _| seen.contains(key));
-        self.running.iter_mut().filter(|(k, _)| !seen.contains(*k)).for_each(|(_, r)| end(r, &mut turns));
-        for (key, order) in waiting {
+        turns
+    }
+
+    /// Starts as many orders as there is room for.
+    pub fn start(&mut self, now: Utime) -> Vec<Turn> {
+        while self.timers.first().is_some_and(|(until, _)| *until <= now) {
+            self.ready.extend(self.timers.pop_first().map(|(_, key)| key));
+        }
+        let mut turns = Vec::new();
+        while self.running.len() < AT_ONCE
+            && let Some(key) = self.ready.pop_first()
+        {
+            let Some(order) = self.wanted.get(&key) else { continue };
             let is_told = self.told.contains(&key) || self.proposed.contains(&key);
-            let is_early = self.paused.get(&key).is_some_and(|p| p.order == order && now < p.until);
-            if !is_told && !is_early && self.running.len() < AT_ONCE {
-                let number = self.last + 1;
-                self.last = number;
-                turns.push(Turn::Begin(number, order.clone()));
-                self.running.insert(key, Running { number, order, is_ending: false });
+            let is_early = self.paused.get(&key).is_some_and(|p| p.order == *order && now < p.until);
+            if !is_told && !is_early && !self.running.contains_key(&key) {
+                self.last += 1;
+                turns.push(Turn::Begin(self.last, order.clone()));
+                self.running
+                    .insert(key, Running { number: self.last, order: order.clone(), is_ending: false });
             }
         }
         turns
@@ -86,23 +122,28 @@ impl Jobs {
         let key = self.running.iter().find(|(_, r)| r.number == number).map(|(key, _)| key.clone())?;
         let Running { order, is_ending, .. } = self.running.remove(&key)?;
         if is_ending {
+            self.ready.insert(key);
             return None;
         }
         match outcome {
             Outcome::Later(wait) => {
-                self.paused.insert(key, Pause { order, until: now + *wait, wait: WAIT });
+                self.pause(key, Pause { order, until: now + *wait, wait: WAIT });
                 return None;
             }
             // (A record may go on wanting an order that has failed for good.)
             Outcome::Failed { .. } => {
                 let before = self.paused.get(&key).filter(|p| p.order == order);
                 let wait = before.map_or(WAIT, |p| (p.wait * 2).min(WAIT_MAX));
-                self.paused.insert(key.clone(), Pause { order: order.clone(), until: now + wait, wait });
+                self.pause(key.clone(), Pause { order: order.clone(), until: now + wait, wait });
             }
             _ => drop(self.paused.remove(&key)),
         }
         self.told.insert(key.clone());
-        Some(Job { key, order })
+        Some(Job { key: key.1, order })
+    }
+    fn pause(&mut self, key: Key, pause: Pause) {
+        self.timers.insert((pause.until, key.clone()));
+        self.paused.insert(key, pause);
     }
 
     /// The results that were told are proposed.
@@ -111,13 +152,13 @@ impl Jobs {
     }
     /// They are committed, or changed nothing.
     pub fn committed(&mut self) {
-        self.proposed.clear();
+        self.ready.extend(std::mem::take(&mut self.proposed));
     }
-    /// This member leads no more, or begins to, or its proposal was refused.
+    /// This member leads no more, or begins to, or its proposal was refused. All that is wanted is forgotten.
     pub fn begin_anew(&mut self) -> Vec<Turn> {
         let mut turns = Vec::new();
         self.running.values_mut().for_each(|r| end(r, &mut turns));
-        (self.paused, self.told, self.proposed) = Default::default();
+        *self = Jobs { last: self.last, running: std::mem::take(&mut self.running), ..Jobs::default() };
         turns
     }
 }
@@ -139,6 +180,11 @@ mod tests {
     fn job(key: &str, n: u32) -> Job {
         Job { key: key.into(), order: order(n) }
     }
+    impl Jobs {
+        fn want(&mut self, now: Utime, all: impl IntoIterator<Item = Job>) -> Vec<Turn> {
+            [self.update(0, JobUpdate::All(all.into_iter().collect())), self.start(now)].concat()
+        }
+    }
     fn at(seconds: u32) -> Utime {
         Utime::from_secs(seconds)
     }
@@ -146,20 +192,20 @@ mod tests {
     #[test]
     fn an_order_runs_once_until_its_result_is_committed() {
         let mut jobs = Jobs::default();
-        assert_eq!(jobs.update(at(1), [job("a", 1)]), [Turn::Begin(1, order(1))]);
-        assert_eq!(jobs.update(at(2), [job("a", 1)]), []);
+        assert_eq!(jobs.want(at(1), [job("a", 1)]), [Turn::Begin(1, order(1))]);
+        assert_eq!(jobs.want(at(2), [job("a", 1)]), []);
         assert_eq!(jobs.done(at(3), 1, &Outcome::Done), Some(job("a", 1)));
         assert_eq!(jobs.done(at(3), 1, &Outcome::Done), None);
-        assert_eq!(jobs.update(at(3), [job("a", 1)]), [], "the committed record does not know yet");
+        assert_eq!(jobs.want(at(3), [job("a", 1)]), [], "the committed record does not know yet");
         jobs.proposed();
-        assert_eq!(jobs.update(at(3), [job("a", 1)]), []);
+        assert_eq!(jobs.want(at(3), [job("a", 1)]), []);
         jobs.committed();
-        assert_eq!(jobs.update(at(4), [job("a", 2)]), [Turn::Begin(2, order(2))]);
-        assert_eq!(jobs.update(at(4), [job("a", 3)]), [Turn::End(2)]);
-        assert_eq!(jobs.update(at(4), [job("a", 3)]), [], "the first has not ended yet");
+        assert_eq!(jobs.want(at(4), [job("a", 2)]), [Turn::Begin(2, order(2))]);
+        assert_eq!(jobs.want(at(4), [job("a", 3)]), [Turn::End(2)]);
+        assert_eq!(jobs.want(at(4), [job("a", 3)]), [], "the first has not ended yet");
         assert_eq!(jobs.done(at(5), 2, &Outcome::Done), None, "nobody wants to know");
-        assert_eq!(jobs.update(at(5), [job("a", 3)]), [Turn::Begin(3, order(3))]);
-        assert_eq!(jobs.update(at(5), []), [Turn::End(3)]);
+        assert_eq!(jobs.want(at(5), [job("a", 3)]), [Turn::Begin(3, order(3))]);
+        assert_eq!(jobs.want(at(5), []), [Turn::End(3)]);
         assert_eq!(jobs.done(at(5), 3, &Outcome::Done), None);
     }
 
@@ -170,7 +216,7 @@ mod tests {
             let failed = Outcome::Failed { why: "no".into(), again: n % 2 == 0 };
             let began = now;
             let number = loop {
-                if let [Turn::Begin(number, _)] = jobs.update(at(now), [job("a", 1)])[..] {
+                if let [Turn::Begin(number, _)] = jobs.want(at(now), [job("a", 1)])[..] {
                     break number;
                 }
                 now += 1;
@@ -182,28 +228,39 @@ mod tests {
         }
         assert_eq!(waits, [0, 1, 2, 4, 8, 16, 32, 60, 60]);
         // Another order of the same record does not wait for it.
-        assert_eq!(jobs.update(at(now), [job("a", 2)]).len(), 1);
+        assert_eq!(jobs.want(at(now), [job("a", 2)]).len(), 1);
     }
 
     #[test]
     fn what_has_nothing_to_tell_is_asked_again_after_its_time() {
         let mut jobs = Jobs::default();
-        jobs.update(at(1), [job("a", 1)]);
+        jobs.want(at(1), [job("a", 1)]);
         assert_eq!(jobs.done(at(1), 1, &Outcome::Later(Duration::from_secs(9))), None);
-        assert_eq!(jobs.update(at(9), [job("a", 1)]), []);
-        assert_eq!(jobs.update(at(10), [job("a", 1)]).len(), 1);
+        assert_eq!(jobs.want(at(9), [job("a", 1)]), []);
+        assert_eq!(jobs.want(at(10), [job("a", 1)]).len(), 1);
+    }
+
+    #[test]
+    fn news_of_one_record_leave_the_other_orders_alone() {
+        let mut jobs = Jobs::default();
+        assert_eq!(jobs.want(at(1), [job("a", 1), job("b", 1)]).len(), 2);
+        assert_eq!(jobs.update(1, JobUpdate::All(Vec::new())), [], "those are another service's");
+        assert_eq!(jobs.update(0, JobUpdate::Only([("b".into(), None)].into())), [Turn::End(2)]);
+        jobs.update(0, JobUpdate::Only([("b".into(), Some(job("b", 1).order))].into()));
+        assert_eq!((jobs.start(at(2)), jobs.done(at(2), 2, &Outcome::Done)), (vec![], None));
+        assert_eq!(jobs.start(at(2)), [Turn::Begin(3, job("b", 1).order)]);
     }
 
     #[test]
     fn only_so_many_run_at_a_time() {
         let mut jobs = Jobs::default();
         let all = || (0..200).map(|n| job(&n.to_string(), n));
-        assert_eq!(jobs.update(at(1), all()).len(), AT_ONCE);
+        assert_eq!(jobs.want(at(1), all()).len(), AT_ONCE);
         jobs.done(at(1), 1, &Outcome::Done).unwrap();
-        assert_eq!(jobs.update(at(1), all()).len(), 1);
+        assert_eq!(jobs.want(at(1), all()).len(), 1);
         assert_eq!(jobs.begin_anew().len(), AT_ONCE);
-        assert_eq!(jobs.update(at(1), all()).len(), 0, "they have not ended yet");
+        assert_eq!(jobs.want(at(1), all()).len(), 0, "they have not ended yet");
         (2..=AT_ONCE as u64 + 1).for_each(|n| assert!(jobs.done(at(1), n, &Outcome::Done).is_none()));
-        assert_eq!(jobs.update(at(1), all()).len(), AT_ONCE);
+        assert_eq!(jobs.want(at(1), all()).len(), AT_ONCE);
     }
 }

@@ -11,13 +11,14 @@
 //!    service's functions, in the same change, so both are committed or neither is;
 //! 3. ids, secrets and times come from [`cloud_state::Ctx`];
 //! 4. work outside of the state (in RBD, at a host) is wanted by a record's state, and ordered by [`jobs`];
-//! 5. a handler that has nothing new to tell waits for the next change ([`cloud_state::Halt::Wait`]).
+//! 5. a handler that has nothing new to tell waits for a change of some topics ([`cloud_state::Halt::Wait`]).
 
 mod conditions;
 pub mod fuzz;
 pub mod jobs;
 mod machine;
 pub mod service;
+mod waiters;
 mod waiting;
 mod wire;
 

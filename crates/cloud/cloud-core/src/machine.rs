@@ -8,10 +8,12 @@
 //!   the change for the first time.
 
 use crate::jobs::{self, Jobs, Turn};
+use crate::waiters::Waiters;
 use crate::waiting::{Ask, Checks, Origin};
 use crate::wire::{Asked, Edge, Told, packed};
 use crate::{compute, conditions, identity, service, volume};
 use bytes::Bytes;
+use cloud_state::feed::{Changes, TopicId};
 use cloud_state::identity::{Caller, authenticate};
 use cloud_state::service::{May, Run};
 use cloud_state::vault::{Vault, mac};
@@ -37,7 +39,10 @@ const SHARE_BYTES_MAX: usize = 8 << 20;
 /// A request that waits for a majority or the leader is given up after so long.
 const PATIENCE: Duration = Duration::from_secs(30);
 /// Requests that wait for news: agents of hosts, above all.
-const PATIENT_MAX: usize = 20_000;
+const WAITERS_MAX: usize = 20_000;
+/// Woken requests that one event answers. A change that concerns thousands of hosts must not hold up clients
+/// and the quorum. Each agent that is answered asks again, and that event goes on with the rest.
+const WAKES_MAX: usize = 32;
 /// The place that remembered answers are sealed for.
 const ANSWER: &str = "answer";
 
@@ -86,6 +91,8 @@ pub struct Cloud {
     state: State,
     /// The state after all changes that the leader has accepted.
     next: State,
+    /// The proposal in flight, with the state behind it. Taking that over shares all records with `next`.
+    proposed: Option<(Batch, State)>,
     answers: Answers,
     proposals: Proposals<Waiting>,
     /// Requests that the leader was handed, by their numbers.
@@ -94,10 +101,10 @@ pub struct Cloud {
     checks: Checks,
     deferred: Deferred<Ask>,
     /// Requests that have nothing new to hear yet.
-    patient: Vec<Ask>,
+    waiters: Waiters<Ask>,
     jobs: Jobs,
-    /// Records may want other work than before.
-    are_jobs_due: bool,
+    /// Since the services were last asked for their jobs.
+    changes: Changes,
     quorum: QuorumInfo,
     readable: bool,
 }
@@ -109,7 +116,7 @@ enum Outcome {
     Changed(replica::Asked, Answer),
     Forward,
     Work(Work),
-    Wait,
+    Wait(Vec<TopicId>),
     /// The same request waits already; its answer goes to who asked last.
     Waits,
 }
@@ -142,6 +149,7 @@ impl Cloud {
         let vault = Vault::new(secret);
         let state = State::take(&vault, &mut keys);
         let mut here = Here::new(options, key);
+        here.generations = state.generations(None);
         here.announced.members = members.iter().map(|name| (name.clone(), levels::FIRST)).collect();
         Cloud {
             members,
@@ -155,9 +163,10 @@ impl Cloud {
             handed_last: 0,
             checks: Checks::default(),
             deferred: Deferred::default(),
-            patient: Vec::new(),
+            waiters: Waiters::default(),
+            proposed: None,
             jobs: Jobs::default(),
-            are_jobs_due: true,
+            changes: Changes::default(),
             quorum: QuorumInfo::default(),
             readable: false,
         }
@@ -174,8 +183,15 @@ impl Cloud {
     }
 
     /// The same member with these tables. The fuzzer has no time to read them from keys.
-    pub(crate) fn with_state(self, state: State) -> Cloud {
-        Cloud { next: state.clone(), state, ..self }
+    pub(crate) fn with_state(mut self, state: State) -> Cloud {
+        self.install(state);
+        self
+    }
+    fn install(&mut self, state: State) {
+        (self.here.generations, self.here.plans) = (state.generations(None), Default::default());
+        (self.next, self.state, self.proposed) = (state.clone(), state, None);
+        self.changes.is_all = true;
+        self.waiters.wake_all();
     }
 
     /// The committed state.
@@ -224,11 +240,9 @@ impl Cloud {
             Outcome::Answer(answer) => self.tell(ask.origin, answer, out),
             Outcome::Changed(asked, answer) => self.proposals.wait(Waiting { ask, asked, answer }),
             Outcome::Waits => {}
-            Outcome::Wait if now.since(ask.since) > PATIENCE / 2 => {
-                self.tell(ask.origin, Answer::empty(304), out);
-            }
-            Outcome::Wait if self.patient.len() >= PATIENT_MAX => self.busy(&ask, out),
-            Outcome::Wait => self.patient.push(ask),
+            Outcome::Wait(_) if has_waited(&ask, now) => self.tell(ask.origin, Answer::empty(304), out),
+            Outcome::Wait(_) if self.waiters.len() >= WAITERS_MAX => self.busy(&ask, out),
+            Outcome::Wait(topics) => self.waiters.add(ask, topics),
             Outcome::Forward => {
                 self.handed_last += 1;
                 let msg = message(&Asked(ask.request.clone())).with_tid(self.handed_last);
@@ -258,7 +272,7 @@ impl Cloud {
         match self.handle(now, ask, service, path, root) {
             Ok(outcome) => outcome,
             Err(Halt::Work(work)) => Outcome::Work(work),
-            Err(Halt::Wait) => Outcome::Wait,
+            Err(Halt::Wait(topics)) => Outcome::Wait(topics),
             Err(Halt::Fault(fault)) => refuse(&fault),
         }
     }
@@ -315,7 +329,7 @@ impl Cloud {
             done,
             draws: Cell::new(0),
         };
-        let is_change = matches!(route.entry.run, Run::Change(_));
+        let is_change = matches!(route.entry.run, Run::Change(_) | Run::Report(..));
         if is_change
             && self.quorum.leads
             && let Some(answer) = self.remembered(&asked(request, None))
@@ -345,13 +359,19 @@ impl Cloud {
             Some((all, one)) => all.mark(one, answer),
             None => answer,
         };
+        if let Run::Report(unchanged, _) = route.entry.run
+            && self.quorum.leads
+            && let Some(answer) = unchanged(&ctx, &self.next)
+        {
+            return Ok(Outcome::Answer(mark(conditions::check(&ctx, service, &self.next, answer)?)));
+        }
         match route.entry.run {
-            Run::Read(read) => {
+            Run::Change(_) | Run::Leader(_) | Run::Report(..) if !self.quorum.leads => Ok(Outcome::Forward),
+            Run::Read(read) | Run::Leader(read) => {
                 let answer = conditions::check(&ctx, service, &self.state, read(&ctx, &self.state)?)?;
                 Ok(Outcome::Answer(mark(answer)))
             }
-            Run::Change(_) if !self.quorum.leads => Ok(Outcome::Forward),
-            Run::Change(change) => {
+            Run::Change(change) | Run::Report(_, change) => {
                 // (The same user may ask the same for another project, or with fewer rights.)
                 let of =
                     |c: &Caller| format!("{} {:?} {:?}", c.token.user, c.token.scope, c.token.credential);
@@ -418,14 +438,34 @@ impl Cloud {
         };
         let answers: Vec<_> = self.proposals.waiting_for_next().iter().map(answer).collect();
         self.answers.remember(answers, &mut batch);
-        out.push(Effect::Propose(self.proposals.propose(batch)));
+        let proposal = self.proposals.propose(batch);
+        self.proposed = Some((proposal.batch.clone(), self.next.clone()));
+        out.push(Effect::Propose(proposal));
+    }
+
+    /// Takes a committed batch into the state, and tells those whom it concerns.
+    fn apply(&mut self, batch: &Batch) {
+        let old = self.state.generations(Some(batch));
+        match self.proposed.take() {
+            Some((proposed, state)) if proposed == *batch => self.state = state,
+            _ => self.state.commit(&self.vault, batch),
+        }
+        for topic in self.here.generations.replace(&old, self.state.generations(Some(batch))) {
+            self.here.plans.forget(topic);
+            self.waiters.wake(topic);
+        }
+        if batch.changes.contains_key(replica::level::KEY) {
+            self.changes.is_all = true;
+            self.waiters.wake_all();
+        }
+        if self.quorum.leads {
+            self.changes.add(batch);
+        }
     }
 
     fn committed(&mut self, now: Utime, p: &Proposal, out: &mut Out) {
-        self.state.commit(&self.vault, &p.batch);
-        if p.batch.changes.keys().any(|k| k.starts_with("network/") || k == replica::level::KEY) {
-            self.here.hosts.forget_words();
-        }
+        self.apply(&p.batch);
+
         self.answers.commit(&p.batch);
         for w in self.proposals.committed(p) {
             self.tell(w.ask.origin, w.answer, out);
@@ -434,38 +474,51 @@ impl Cloud {
             self.next = self.state.clone();
         }
         self.jobs.committed();
-        self.are_jobs_due = true;
         self.run_deferred(now, out);
-        self.run_patient(now, out);
     }
-    fn run_patient(&mut self, now: Utime, out: &mut Out) {
-        for ask in std::mem::take(&mut self.patient) {
+    fn run_woken(&mut self, now: Utime, out: &mut Out) {
+        let enough = out.len() + WAKES_MAX;
+        loop {
+            self.here.hosts.take_news().into_iter().for_each(|topic| self.waiters.wake(topic));
+            let Some(ask) = (out.len() < enough).then(|| self.waiters.next_woken()).flatten() else { return };
             self.run(now, ask, out);
         }
     }
 
     /// The leader has the work done that the committed records want.
     fn order_jobs(&mut self, now: Utime, out: &mut Out) {
-        if self.are_jobs_due && self.quorum.leads && self.can_serve() {
-            self.are_jobs_due = false;
-            let wanted = service::SERVICES.iter().flat_map(|s| (s.jobs)(&self.state, now));
-            out.extend(self.jobs.update(now, wanted).into_iter().map(job));
+        if !self.quorum.leads || !self.can_serve() {
+            return;
         }
+        if !self.changes.is_empty() {
+            let changes = std::mem::take(&mut self.changes);
+            for (n, service) in service::SERVICES.iter().enumerate() {
+                out.extend(
+                    self.jobs.update(n, (service.jobs)(&self.state, now, &changes)).into_iter().map(job),
+                );
+            }
+        }
+        out.extend(self.jobs.start(now).into_iter().map(job));
     }
     fn job_done(&mut self, now: Utime, number: u64, outcome: &jobs::Outcome) {
         if let Some(job) = self.jobs.done(now, number, outcome) {
             // (Each knows its own orders.)
             service::SERVICES.iter().for_each(|s| (s.finished)(&mut self.next, now, &job, outcome));
+            self.changes.ended_jobs.insert(job.key);
         }
-        // (The next order of the record may have waited for the end of this one.)
-        self.are_jobs_due = true;
+    }
+
+    /// Drops what the leader has accepted but not committed.
+    fn discard_next(&mut self, out: &mut Out) {
+        (self.next, self.proposed) = (self.state.clone(), None);
+        out.extend(self.jobs.begin_anew().into_iter().map(job));
+        self.changes.is_all = true;
     }
 
     /// The next state is void. Its requests begin anew, here or at the next leader; those of other members
     /// are asked again by these.
     fn begin_anew(&mut self, out: &mut Out) {
-        self.next = self.state.clone();
-        out.extend(self.jobs.begin_anew().into_iter().map(job));
+        self.discard_next(out);
         for w in self.proposals.give_up() {
             if matches!(w.ask.origin, Origin::Here(_)) {
                 self.park(w.ask, out);
@@ -477,8 +530,7 @@ impl Cloud {
         match why {
             Unproposed::NotNow(_) => self.begin_anew(out),
             Unproposed::TooLarge { .. } => {
-                self.next = self.state.clone();
-                out.extend(self.jobs.begin_anew().into_iter().map(job));
+                self.discard_next(out);
                 for w in self.proposals.give_up() {
                     self.refuse(&w.ask, &Fault::new(413, "The change is too large."), out);
                 }
@@ -500,6 +552,8 @@ impl Cloud {
         }
         if before.leads != self.quorum.leads {
             self.here.announced.forget_agents();
+            // Some wait at the leader only.
+            self.waiters.wake_all();
             self.begin_anew(out);
         }
         if before.leader != self.quorum.leader {
@@ -512,11 +566,19 @@ impl Cloud {
             identity::keep_house(&mut self.next.identity, &self.here.options, now, dice);
             compute::keep_house(&mut self.next, &self.here.hosts, now);
         }
-        self.are_jobs_due = true;
+        self.changes.is_all = true;
         self.handed.retain(|_, ask| now.since(ask.since) <= 2 * PATIENCE);
         self.run_deferred(now, out);
-        self.run_patient(now, out);
+        self.run_woken(now, out);
+        for ask in self.waiters.expire(|ask| has_waited(ask, now)) {
+            self.tell(ask.origin, Answer::empty(304), out);
+        }
     }
+}
+
+/// True when a request has waited long enough for news.
+fn has_waited(ask: &Ask, now: Utime) -> bool {
+    now.since(ask.since) > PATIENCE / 2
 }
 
 fn job(turn: Turn) -> Effect<Edge, CloudEffect> {
@@ -549,9 +611,11 @@ impl Machine for Cloud {
             Event::Own(CloudEvent::Done(number, done)) => self.work_done(now, number, done, &mut out),
             Event::Own(CloudEvent::JobDone(number, outcome)) => self.job_done(now, number, &outcome),
             Event::Own(CloudEvent::Ceph(ceph)) => {
+                let for_hosts = |ceph: &Ceph| Ceph { total_bytes: 0, free_bytes: 0, ..ceph.clone() };
+                if self.here.ceph.as_ref().map(for_hosts) != Some(for_hosts(&ceph)) {
+                    self.waiters.wake_all();
+                }
                 self.here.ceph = Some(ceph);
-                self.here.hosts.forget_words();
-                self.run_patient(now, &mut out);
             }
             Event::Own(CloudEvent::Tick(dice)) => self.tick(now, dice, &mut out),
             Event::Message(session, msg) => match msg.decode::<Asked>() {
@@ -569,9 +633,7 @@ impl Machine for Cloud {
             Event::Committed(p) => self.committed(now, &p, &mut out),
             Event::Refused { why, .. } => self.refused(why, &mut out),
             Event::Installed(mut keys) => {
-                self.state = State::take(&self.vault, &mut keys);
-                self.next = self.state.clone();
-                self.here.hosts.forget_words();
+                self.install(State::take(&self.vault, &mut keys));
                 self.answers = Answers::take(&mut keys);
                 self.proposals = Proposals::load(&keys);
             }
@@ -606,9 +668,7 @@ impl Machine for Cloud {
             | Event::MemberRefused { .. }
             | Event::Expelled => {}
         }
-        if self.here.hosts.has_news() {
-            self.run_patient(now, &mut out);
-        }
+        self.run_woken(now, &mut out);
         self.flush(&mut out);
         self.order_jobs(now, &mut out);
         out

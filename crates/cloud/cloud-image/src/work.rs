@@ -1,7 +1,8 @@
 //! Work that images want in Ceph.
 
+use cloud_state::feed::Changes;
 use cloud_state::image::{Content, Image, ImagesBy, Order, Status, Writer};
-use cloud_state::jobs::{self, Job, Outcome};
+use cloud_state::jobs::{self, Job, JobUpdate, Outcome};
 use cloud_state::volume::status as volume_status;
 use cloud_state::{State, When};
 use std::time::Duration;
@@ -29,12 +30,12 @@ fn order(state: &State, image: &Image, now: When) -> Option<Order> {
 }
 
 /// See [`cloud_state::Service::jobs`].
-pub fn jobs(state: &State, now: Utime) -> Vec<Job> {
+pub fn jobs(state: &State, now: Utime, _: &Changes) -> JobUpdate {
     let job = |i: &Image| {
         let order = order(state, i, now.into())?;
         Some(Job { key: format!("image/{}", i.id), order: jobs::Order::Image(order) })
     };
-    state.image.images.by(ImagesBy::Busy).filter_map(job).collect()
+    JobUpdate::All(state.image.images.by(ImagesBy::Busy).filter_map(job).collect())
 }
 
 /// See [`cloud_state::Service::finished`].

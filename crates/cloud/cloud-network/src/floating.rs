@@ -6,8 +6,8 @@ use crate::ids::uuid;
 use crate::input::{self, address, bad_of, fault};
 use crate::lists::{self, Kind};
 use crate::ports::{self, Taker, Wish, allocate};
-use crate::{networks, quotas, routers};
-use cloud_state::network::{Floating, FloatingBy, Meta, PortsBy, SubnetsBy, Tables, Target};
+use crate::{networks, quotas};
+use cloud_state::network::{Floating, FloatingBy, INTERFACE, Meta, PortsBy, SubnetsBy, Tables, Target};
 use cloud_state::{Ctx, Reply, State};
 use core::net::IpAddr;
 use http_core::{Answer, Fault, Fields};
@@ -116,7 +116,7 @@ fn target(
         );
         return Err(fault(409, "FloatingIPPortAlreadyAssociated", says));
     }
-    let mut legs = all.ports.by(PortsBy::Subnet(&ip.subnet)).filter(|p| p.owner == routers::INTERFACE);
+    let mut legs = all.ports.by(PortsBy::Subnet(&ip.subnet)).filter(|p| p.owner == INTERFACE);
     let leads_out = |id: &str| {
         all.routers.get(id).and_then(|r| r.gateway.as_ref()).is_some_and(|g| g.network == of.network)
     };

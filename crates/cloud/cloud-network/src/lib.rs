@@ -7,7 +7,8 @@
 //! - `input`, `lists`, `addresses`, `ids`: what they share. `rule_match`: the packets that a rule of a group
 //!   matches.
 //! - `filters`: those of the lists. `lookups`: what other code reads of single resources.
-//! - `plan`: what one host shall have of all that, as a [`hostnet_core::Plan`].
+//! - `plan`: what one host shall have of all that, as a [`hostnet_core::Plan`]. `parts`: the same in
+//!   parts with generations.
 //! - `faults`: what of that a host could not set up.
 //! - `servers`: for compute, which makes, binds and removes the ports of servers in its own changes.
 
@@ -23,6 +24,7 @@ mod input;
 mod lists;
 mod lookups;
 mod networks;
+mod parts;
 mod plan;
 mod policy;
 mod pools;
@@ -38,7 +40,8 @@ mod tags;
 pub use cloud_state::network::MtuOptions;
 pub use faults::set_faults;
 pub use lookups::{groups_of_ports, revision};
-pub use plan::plan;
+pub use parts::PlanParts;
+pub use plan::{local_plan, plan};
 pub use servers::{
     Interface, Wanted, bind, groups_of, host_is, host_lives, host_removed, interfaces, networks_of, plug,
     set_group, unplug, unplug_all, wired,

@@ -2,9 +2,12 @@
 //! else.
 
 use crate::groups::rules;
-use crate::routers::{self, INTERFACE};
+use crate::routers;
 use crate::rule_match::protocol_number;
-use cloud_state::network::{FloatingBy, Mode, PortsBy, RoutersBy, SubnetsBy, Tables, Wire};
+use cloud_state::feed::Topic;
+use cloud_state::network::{
+    FloatingBy, GroupUse, INTERFACE, Mode, PlanOutline, PortsBy, RoutersBy, SubnetsBy, Tables, Wire,
+};
 use cloud_state::{State, network as rows};
 use core::net::IpAddr;
 use hostnet_core::Plan;
@@ -13,28 +16,77 @@ use ipnet::IpNet;
 use levels::CloudLevel;
 use std::collections::BTreeSet;
 
-/// See the module's documentation.
+/// A host's whole plan.
 pub fn plan(state: &State, host: &str) -> Plan {
+    let outline = outline(state, host);
+    let networks = outline.networks.iter().map(|(id, _)| network(state, host, id, &remotes(state, id)));
+    Plan {
+        hosts: peers(state, &outline),
+        networks: networks.collect(),
+        groups: outline.groups.iter().map(|g| group(state, g, || members(state, &g.id))).collect(),
+        ..local_plan(state, host)
+    }
+}
+
+/// A host's own ports and routers: its plan without peers, networks and groups.
+pub fn local_plan(state: &State, host: &str) -> Plan {
     let all = &state.network;
     let Some(this) = all.hosts.get(host) else { return Plan::default() };
-    let here: Vec<&rows::Port> = all.ports.by(PortsBy::Host(host)).filter(|p| is_mac(&p.mac)).collect();
-    let routers: Vec<&rows::Router> = all.routers.by(RoutersBy::Host(host)).filter(|r| r.up).collect();
-    let is_leg = |p: &rows::Port| p.is_own() && routers.iter().any(|r| r.id == p.device);
-    let ids: BTreeSet<&str> =
-        here.iter().filter(|p| !p.is_own() || is_leg(p)).map(|p| p.network.as_str()).collect();
-    let ports: Vec<Port> = here.iter().filter(|p| !p.is_own()).map(|p| port(all, p)).collect();
     Plan {
         address: Some(this.address),
         // An agent of level 1 swallows the ARP replies that a flooding host waits for.
         flooding: state.level() >= CloudLevel::V2,
-        hosts: all.hosts.iter().map(|h| h.address).collect(),
-        networks: ids.iter().filter_map(|id| network(all, this, all.networks.get(id)?)).collect(),
-        groups: groups(all, &ports),
-        routers: routers.iter().map(|r| router(all, r)).collect(),
-        ports,
-        // Compute knows the servers' cards, and fills this in.
-        multi_queue: Vec::new(),
+        ports: ports_on(all, host).filter(|p| !p.is_own()).map(|p| port(all, p)).collect(),
+        routers: routers_on(all, host).map(|r| router(all, r)).collect(),
+        // Compute knows the servers' cards, and fills in `multi_queue`.
+        ..Plan::default()
     }
+}
+
+fn ports_on<'t>(all: &'t Tables, host: &str) -> impl Iterator<Item = &'t rows::Port> + use<'t> {
+    all.ports.by(PortsBy::Host(host)).filter(|p| is_mac(&p.mac))
+}
+fn routers_on<'t>(all: &'t Tables, host: &str) -> impl Iterator<Item = &'t rows::Router> + use<'t> {
+    all.routers.by(RoutersBy::Host(host)).filter(|r| r.up)
+}
+
+/// The networks and groups that a host needs. Its topics must cover all that is read here, by [`local_plan`],
+/// and for the ports of the host's servers.
+pub fn outline(state: &State, host: &str) -> PlanOutline {
+    let all = &state.network;
+    let routers: BTreeSet<&str> = routers_on(all, host).map(|r| r.id.as_str()).collect();
+    let ports: Vec<&rows::Port> =
+        ports_on(all, host).filter(|p| !p.is_own() || routers.contains(&*p.device)).collect();
+    let own: BTreeSet<&String> = ports.iter().filter(|p| !p.is_own()).flat_map(|p| &p.groups).collect();
+    let interfaces = routers.iter().flat_map(|id| all.ports.by(PortsBy::Device(id)));
+    let mut topics = BTreeSet::from([Topic::Host(host).id()]);
+    topics.extend(routers.iter().map(|id| Topic::Router(id).id()));
+    topics.extend(own.iter().map(|id| Topic::Group(id).id()));
+    topics.extend(ports.iter().map(|p| Topic::Floating(&p.id).id()));
+    topics.extend(ports.iter().copied().chain(interfaces).map(|p| Topic::Network(&p.network).id()));
+    let topics = topics.into_iter().collect();
+    let Some(this) = all.hosts.get(host) else { return PlanOutline { topics, ..PlanOutline::default() } };
+
+    let ids: BTreeSet<&str> = ports.iter().map(|p| p.network.as_str()).collect();
+    let carried = ids.into_iter().filter_map(|id| all.networks.get(id)).filter(|n| wire(this, n).is_some());
+    let named: BTreeSet<&String> =
+        own.iter().flat_map(|g| rules(all, g)).filter_map(|r| r.remote.as_ref()).collect();
+    let group = |id: &&String| GroupUse {
+        id: (*id).clone(),
+        needs_rules: own.contains(id),
+        needs_members: named.contains(id),
+    };
+    PlanOutline {
+        is_known: true,
+        networks: carried.map(|n| (n.id.clone(), matches!(n.wire, Wire::Vxlan(_)))).collect(),
+        groups: own.union(&named).map(group).collect(),
+        topics,
+    }
+}
+
+/// The tunnel addresses of all hosts.
+pub fn peers(state: &State, outline: &PlanOutline) -> Vec<IpAddr> {
+    if outline.is_known { state.network.hosts.iter().map(|h| h.address).collect() } else { Vec::new() }
 }
 
 /// A store may hold MAC addresses with a `+` for a digit. They would make a host refuse its whole plan.
@@ -69,24 +121,41 @@ fn port(all: &Tables, p: &rows::Port) -> Port {
 }
 
 /// `None`: the host does not know the physical network.
-fn network(all: &Tables, host: &rows::Host, n: &rows::Network) -> Option<Network> {
-    let wire = match &n.wire {
+fn wire(host: &rows::Host, n: &rows::Network) -> Option<hostnet_core::plan::Wire> {
+    Some(match &n.wire {
         Wire::Vxlan(number) => hostnet_core::plan::Wire::Vxlan(*number),
         Wire::Flat(name) => hostnet_core::plan::Wire::Bridge(host.bridges.get(name)?.clone()),
         Wire::Local => hostnet_core::plan::Wire::Local,
-    };
-    let elsewhere = all.ports.by(PortsBy::Network(&n.id)).filter(|p| p.host != host.name && is_mac(&p.mac));
+    })
+}
+
+/// The ports that tunnels lead to, each with the name of its host.
+pub fn remotes(state: &State, network: &str) -> Vec<(String, Remote)> {
+    let all = &state.network;
+    if !all.networks.get(network).is_some_and(|n| matches!(n.wire, Wire::Vxlan(_))) {
+        return Vec::new();
+    }
     let remote = |p: &rows::Port| {
-        Some(Remote { mac: p.mac.clone(), ips: ips(p), host: all.hosts.get(&p.host)?.address })
+        Some((
+            p.host.clone(),
+            Remote { mac: p.mac.clone(), ips: ips(p), host: all.hosts.get(&p.host)?.address },
+        ))
     };
-    let is_vxlan = matches!(n.wire, Wire::Vxlan(_));
-    Some(Network {
+    all.ports.by(PortsBy::Network(network)).filter(|p| is_mac(&p.mac)).filter_map(remote).collect()
+}
+
+/// A network of the host's [`outline`].
+pub fn network(state: &State, host: &str, id: &str, remotes: &[(String, Remote)]) -> Network {
+    let all = &state.network;
+    let carried = all.hosts.get(host).zip(all.networks.get(id)).and_then(|(h, n)| Some((n, wire(h, n)?)));
+    let (n, wire) = carried.expect("an outline has only networks that its host can carry");
+    Network {
         id: n.id.clone(),
         mtu: n.mtu,
         wire,
-        subnets: all.subnets.by(SubnetsBy::Network(&n.id)).map(|s| subnet(all, s)).collect(),
-        remote: elsewhere.filter(|_| is_vxlan).filter_map(remote).collect(),
-    })
+        subnets: all.subnets.by(SubnetsBy::Network(id)).map(|s| subnet(all, s)).collect(),
+        remote: remotes.iter().filter(|(on, _)| on != host).map(|(_, port)| port.clone()).collect(),
+    }
 }
 
 fn subnet(all: &Tables, s: &rows::Subnet) -> Subnet {
@@ -113,11 +182,14 @@ fn subnet(all: &Tables, s: &rows::Subnet) -> Subnet {
     }
 }
 
-/// The groups of these ports, and those that their rules name; only of the latter it matters who is in them.
-fn groups(all: &Tables, ports: &[Port]) -> Vec<Group> {
-    let own: BTreeSet<&String> = ports.iter().flat_map(|p| &p.groups).collect();
-    let named: BTreeSet<&String> =
-        own.iter().flat_map(|g| rules(all, g)).filter_map(|r| r.remote.as_ref()).collect();
+/// The addresses in a group.
+pub fn members(state: &State, group: &str) -> Vec<IpAddr> {
+    let ips: BTreeSet<IpAddr> = state.network.ports.by(PortsBy::Group(group)).flat_map(member_ips).collect();
+    ips.into_iter().collect()
+}
+
+/// As much of a group as a host needs.
+pub fn group(state: &State, group: &GroupUse, members: impl FnOnce() -> Vec<IpAddr>) -> Group {
     let rule = |r: &rows::GroupRule| Rule {
         ingress: r.ingress,
         is_v6: r.is_v6,
@@ -128,16 +200,15 @@ fn groups(all: &Tables, ports: &[Port]) -> Vec<Group> {
         prefix: r.prefix.map(|p| p.trunc()),
         remote: r.remote.clone(),
     };
-    let members = |g: &String| {
-        let ips = all.ports.by(PortsBy::Group(g)).flat_map(member_ips).collect::<BTreeSet<IpAddr>>();
-        ips.into_iter().collect()
-    };
-    let group = |g: &String| Group {
-        id: g.clone(),
-        rules: if own.contains(g) { rules(all, g).map(rule).collect() } else { Vec::new() },
-        members: if named.contains(g) { members(g) } else { Vec::new() },
-    };
-    own.union(&named).map(|g| group(g)).collect()
+    Group {
+        id: group.id.clone(),
+        rules: if group.needs_rules {
+            rules(&state.network, &group.id).map(rule).collect()
+        } else {
+            Vec::new()
+        },
+        members: if group.needs_members { members() } else { Vec::new() },
+    }
 }
 
 fn leg(all: &Tables, p: &rows::Port) -> Leg {

@@ -8,7 +8,7 @@ use crate::lists::{self, Kind};
 use crate::ports::{self, Taker, Wish, allocate};
 use crate::{networks, quotas, subnets};
 use cloud_state::network::{
-    FloatingBy, Gateway, Meta, Port, PortsBy, Router, RoutersBy, Subnet, Tables, Way, Wire,
+    FloatingBy, Gateway, INTERFACE, Meta, Port, PortsBy, Router, RoutersBy, Subnet, Tables, Way, Wire,
 };
 use cloud_state::{Ctx, Reply, State};
 use http_core::{Answer, Fault, Fields};
@@ -38,7 +38,6 @@ pub const KIND: Kind = Kind {
         "revision_number",
     ],
 };
-pub const INTERFACE: &str = "network:router_interface";
 pub const GATEWAY: &str = "network:router_gateway";
 
 pub fn find<'s>(all: &'s Tables, eye: &Eye, id: &str) -> Result<&'s Router, Fault> {

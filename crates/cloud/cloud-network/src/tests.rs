@@ -5,6 +5,7 @@ use crate::{
     subnets, unplug_all, wired,
 };
 use cloud_state::identity::{Caller, Scope, Token};
+use cloud_state::network::INTERFACE;
 use cloud_state::{Ctx, Here, Options, Reply, State};
 use core::net::IpAddr;
 use http_core::{Method, Params, Request};
@@ -129,7 +130,7 @@ fn a_router_leaves_a_host_that_dies() {
     let router = made(&mut state, 3, &json!({"router": {"name": "r"}}), routers::create);
     assert_eq!(state.network.routers.get(&router).unwrap().host, "", "without an interface it is nowhere");
     by_member(4, &Value::Null, |ctx| {
-        let mut p = crate::ports::new(ctx, &state.network, "p", &network, routers::INTERFACE, &router);
+        let mut p = crate::ports::new(ctx, &state.network, "p", &network, INTERFACE, &router);
         p.ips = vec![cloud_state::network::Fixed { subnet, address: [10, 0, 0, 1].into() }];
         state.network.ports.put(p);
     });

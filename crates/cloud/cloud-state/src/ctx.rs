@@ -1,5 +1,6 @@
 //! [`Ctx`]: all that a handler knows besides the state: the request, who asks, the time, and fresh ids.
 
+use crate::feed::TopicId;
 use crate::here::Here;
 use crate::identity::{Caller, Scope};
 use crate::vault::mac;
@@ -16,9 +17,9 @@ pub enum Halt {
     Fault(Fault),
     /// It needs this first, and runs again then.
     Work(Work),
-    /// It has nothing new to tell, and runs again after each change until it has. The client gives up when it
+    /// It has nothing new to tell, and runs again when one of these topics changes. The client gives up when it
     /// likes; after some time the answer is 304.
-    Wait,
+    Wait(Vec<TopicId>),
 }
 impl From<Fault> for Halt {
     fn from(fault: Fault) -> Halt {

@@ -3,8 +3,9 @@
 
 use crate::announced::Announced;
 use crate::compute::Hosts;
+use crate::feed::Generations;
 use crate::identity::Logins;
-use crate::network::MtuOptions;
+use crate::network::{MtuOptions, PlanCache};
 
 /// Options, with the names that they have in stock's `keystone.conf` and Neutron's files.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -62,6 +63,10 @@ pub struct Here {
     pub logins: Logins,
     /// When hosts were heard, and what they are asked.
     pub hosts: Hosts,
+    /// Those of the committed state.
+    pub generations: Generations,
+    /// Parts of hosts' plans.
+    pub plans: PlanCache,
     /// The format levels that members and agents read.
     pub announced: Announced,
     /// Nothing before it was reached.
@@ -75,6 +80,8 @@ impl Here {
             options,
             logins: Logins::new(key),
             hosts: Hosts::default(),
+            generations: Generations::default(),
+            plans: PlanCache::default(),
             announced: Announced::default(),
             ceph: None,
         }

@@ -6,6 +6,7 @@
 //! be carried out twice.
 
 use crate::{compute, image, volume};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// An order. Each service has a kind of its own.
@@ -45,4 +46,18 @@ pub struct Job {
     pub key: String,
     /// The order.
     pub order: Order,
+}
+
+/// The orders that a service's records want.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum JobUpdate {
+    /// These, and no others.
+    All(Vec<Job>),
+    /// News under these keys; the other orders stay.
+    Only(BTreeMap<String, Option<Order>>),
+}
+
+impl JobUpdate {
+    /// All orders stay.
+    pub const NONE: JobUpdate = JobUpdate::Only(BTreeMap::new());
 }

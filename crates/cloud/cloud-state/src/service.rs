@@ -1,10 +1,11 @@
 //! [`Service`]: the parts of a service. [`Entry`]: the end of a route, with the callers that may take it.
 
 use crate::ctx::{Ctx, Reply};
-use crate::jobs::{Job, Outcome};
+use crate::feed::Changes;
+use crate::jobs::{Job, JobUpdate, Outcome};
 use crate::rights::{Rule, Target};
 use crate::state::State;
-use http_core::{Form, Method, Microversions, Route};
+use http_core::{Answer, Form, Method, Microversions, Route};
 use types::Utime;
 
 /// See the module's documentation.
@@ -28,16 +29,16 @@ pub struct Service {
     pub routes: &'static [Route<Entry>],
     /// Its rights, by the names that the routes give.
     pub rules: &'static [Rule],
-    /// Work that its records want, found by an index: this is asked after each change.
-    pub jobs: fn(&State, Utime) -> Vec<Job>,
+    /// Work that its records want after these changes.
+    pub jobs: fn(&State, Utime, &Changes) -> JobUpdate,
     /// Takes the result of one of them into the tables; those of other services are not its business. The
     /// record may have changed meanwhile, or be gone.
     pub finished: fn(&mut State, Utime, &Job, &Outcome),
 }
 
 /// A service without work outside of the state.
-pub fn no_jobs(_: &State, _: Utime) -> Vec<Job> {
-    Vec::new()
+pub fn no_jobs(_: &State, _: Utime, _: &Changes) -> JobUpdate {
+    JobUpdate::NONE
 }
 /// The same.
 pub fn none_finished(_: &mut State, _: Utime, _: &Job, _: &Outcome) {}
@@ -68,6 +69,10 @@ pub enum Run {
     /// Changes the state, at the leader. The answer leaves when the change is durable at a majority. A
     /// handler that refuses has changed nothing, whatever it did before.
     Change(fn(&Ctx<'_>, &mut State) -> Reply),
+    /// Answers from the committed state and from the leader's memory, at the leader.
+    Leader(fn(&Ctx<'_>, &State) -> Reply),
+    /// A change that mostly is none. If the first function has an answer, that leaves at once, past the log.
+    Report(fn(&Ctx<'_>, &State) -> Option<Answer>, fn(&Ctx<'_>, &mut State) -> Reply),
 }
 
 /// A route that reads.

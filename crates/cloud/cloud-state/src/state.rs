@@ -1,5 +1,6 @@
 //! [`State`]: the tables of all services. One change may touch any of them, and becomes visible as a whole.
 
+use crate::feed::Generations;
 use crate::vault::Vault;
 use crate::{compute, identity, image, network, volume};
 use levels::{CloudLevel, Level};
@@ -62,6 +63,16 @@ impl State {
     /// For tests: what is not as it should be, after any change.
     pub fn faults(&self) -> Vec<String> {
         self.volume.faults()
+    }
+    /// The share in the topics' generations of the records that a batch names; without a batch of all.
+    pub fn generations(&self, batch: Option<&Batch>) -> Generations {
+        let mut all = Generations::default();
+        self.identity.topics(batch, &mut all);
+        self.image.topics(batch, &mut all);
+        self.volume.topics(batch, &mut all);
+        self.network.topics(batch, &mut all);
+        self.compute.topics(batch, &mut all);
+        all
     }
     /// For tests: how many records were read from this state and its copies.
     pub fn visits(&self) -> u64 {

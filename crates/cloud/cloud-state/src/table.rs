@@ -5,6 +5,7 @@
 //! not committed. The changes of a copy go into the log by [`Table::stage`], record by record, and come back
 //! at every member by [`Table::commit`].
 
+use crate::feed::Generations;
 use crate::index::{Entries, Index, IndexKey, Position, Positions, Totals};
 use crate::vault::Vault;
 use levels::CloudLevel;
@@ -32,6 +33,8 @@ pub trait Row: Serialize + DeserializeOwned {
     fn key(&self) -> String;
     /// Names its index keys.
     fn index(&self, _: &mut Entries<Self>) {}
+    /// Adds it to the topics that it matters to.
+    fn topics(&self, _: &mut Generations) {}
 }
 
 /// The step from one version of a [`Row`] to the next.
@@ -250,6 +253,13 @@ impl<R: Row> Table<R> {
             self.set(key, value.as_ref().map(|sealed| read(vault, place, sealed)));
         }
     }
+    /// Adds the records that a batch names to their topics; without a batch all.
+    pub fn topics(&self, batch: Option<&Batch>, generations: &mut Generations) {
+        let Some(batch) = batch else { return self.rows.values().for_each(|row| row.topics(generations)) };
+        let keys =
+            batch.changes.range(R::PREFIX.to_owned()..).map_while(|(place, _)| place.strip_prefix(R::PREFIX));
+        keys.filter_map(|key| self.get(key)).for_each(|row| row.topics(generations));
+    }
     /// Takes the table out of all keys of the store. Panics as [`Table::commit`] does.
     pub fn take(vault: &Vault, keys: &mut Stored) -> Table<R> {
         let mut table = Table::default();
@@ -310,6 +320,10 @@ macro_rules! tables {
             /// True when no batch holds what was changed.
             pub fn is_changed(&self) -> bool {
                 false $(|| self.$field.is_changed())*
+            }
+            /// Adds the records that a batch names to their topics; without a batch all.
+            pub fn topics(&self, batch: Option<&::replica::Batch>, all: &mut $crate::feed::Generations) {
+                $(self.$field.topics(batch, all);)*
             }
             /// How many records were read.
             pub fn visits(&self) -> u64 {

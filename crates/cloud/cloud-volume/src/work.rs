@@ -5,7 +5,8 @@
 //! not succeed in its time ends in an error. A deletion goes on until it has succeeded.
 
 use crate::sharing;
-use cloud_state::jobs::{self, Job, Outcome};
+use cloud_state::feed::Changes;
+use cloud_state::jobs::{self, Job, JobUpdate, Outcome};
 use cloud_state::volume::status::{free, is_wanted, settle};
 use cloud_state::volume::{
     AttachmentsBy, Backup, BackupsBy, CopyStatus, Gone, Order, Origin, Saved, Snapshot, SnapshotsBy, Status,
@@ -91,7 +92,11 @@ fn of_gone(g: &Gone, now: When) -> Option<Order> {
 }
 
 /// See [`cloud_state::Service::jobs`].
-pub fn jobs(state: &State, now: Utime) -> Vec<Job> {
+pub fn jobs(state: &State, now: Utime, changes: &Changes) -> JobUpdate {
+    // Its orders depend on each other's records, and on those of no other service.
+    if !changes.is_all && changes.under("volume/").next().is_none() {
+        return JobUpdate::NONE;
+    }
     let (all, now) = (&state.volume, When::from(now));
     let job = |kind: &str, id: &str, order: Option<Order>| {
         Some(Job { key: format!("{kind}/{id}"), order: jobs::Order::Volume(order?) })
@@ -105,7 +110,7 @@ pub fn jobs(state: &State, now: Utime) -> Vec<Job> {
     let backups = all.backups.by(BackupsBy::Busy).filter_map(|b| job("backup", &b.id, of_backup(all, b)));
     let gone = all.gone.iter().filter_map(|g| job("gone", &g.id, of_gone(g, now)));
     let sweep = job("volumes", "sweep", Some(Order::Sweep));
-    volumes.chain(snapshots).chain(backups).chain(gone).chain(sweep).collect()
+    JobUpdate::All(volumes.chain(snapshots).chain(backups).chain(gone).chain(sweep).collect())
 }
 
 /// See [`cloud_state::Service::finished`].

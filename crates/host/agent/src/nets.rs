@@ -2,7 +2,7 @@
 
 use crate::metadata::MetadataService;
 use host_state::Wanted;
-use hostnet::{Applied, Asker, Kernel, Metadata, Plan, Served, Services, Watch};
+use hostnet::{Applied, Asker, Kernel, Metadata, Served, Services, Watch};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use tokio::net::TcpStream;
@@ -62,8 +62,7 @@ impl Nets {
     /// Makes them as they are wanted.
     pub async fn update(&mut self, wanted: &Wanted) -> anyhow::Result<Wiring> {
         self.metadata.update(&wanted.servers);
-        let plan: Option<Plan> = serde_json::from_value(wanted.network.clone())?;
-        let mut plan = plan.unwrap_or_default();
+        let mut plan = wanted.network.clone();
         // No other host can reach this address. A tunnel would only open its UDP port to strangers.
         plan.address.take_if(|address| address.is_loopback());
         self.start().await?;

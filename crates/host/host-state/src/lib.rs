@@ -1,8 +1,8 @@
 //! The words between the cloud and its hosts: all that a host should have ([`Wanted`]), and what it says that
 //! it has ([`Told`]).
 //!
-//! Ring 1. They travel as JSON. A field of a later release gets a default, so a cloud and a host of
-//! neighbouring releases understand each other.
+//! Ring 2. They travel as JSON. A field of a later release gets a default, so a cloud and a host of
+//! neighbouring releases understand each other. [`sync`] brings a host only what has changed.
 //!
 //! [`metadata`] makes the files that a guest reads about itself, from its config drive or from
 //! 169.254.169.254. [`drive`] makes a disk of them.
@@ -10,8 +10,10 @@
 pub mod drive;
 pub mod hardware;
 pub mod metadata;
+pub mod sync;
 
 use hardware::{DiskOptions, Hardware, is_default};
+use hostnet_core::Plan;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -29,9 +31,9 @@ pub struct Wanted {
     /// The cluster that has the disks; nothing before the cloud has reached it.
     #[serde(default)]
     pub storage: Option<Storage>,
-    /// Bridges, rules, leases and routers: a plan of `hostnet-core`.
+    /// Bridges, rules, leases and routers.
     #[serde(default)]
-    pub network: Value,
+    pub network: Plan,
 }
 
 /// The cluster that has the disks.

@@ -14,7 +14,7 @@ pub struct Plan {
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub flooding: bool,
     /// The tunnel addresses of all hosts of the cloud.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub hosts: Vec<IpAddr>,
     /// The networks that anything on this host is in.
     pub networks: Vec<Network>,

@@ -69,6 +69,7 @@ pub fn request_samples() -> Vec<Vec<u8>> {
         "GET /placement/allocation_candidates?resources=VCPU:1&required=A,!B&member_of=in:a,b&limit=1",
         "PUT /image/v2/uploads {\"ticket\":\"t\",\"content\":{\"size\":1,\"checksum\":\"\",\"sha512\":\"\"}}",
         r#"POST /compute/agents/node/told {"host":{"address":"::1","vcpus":1,"memory_mib":1,"disk_gib":1,"hypervisor":"QEMU","version":1},"wired":["$os-interface"],"servers":[{"id":"$servers","wish":2,"done":false,"power":"off","started":1,"ended":true,"tries":9}]}"#,
+        r#"POST /compute/agents/node/sync {"version":"v","generations":[1],"replies":[{"id":1,"said":{"Err":"no"}}]}"#,
         r#"POST /compute/agents/node/questions [{"id":1,"said":{"Ok":"text"}}]"#,
     ];
     let written = samples.into_iter().chain(of_member()).chain(of_admin()).map(str::to_owned);

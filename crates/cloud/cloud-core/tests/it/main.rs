@@ -3,6 +3,7 @@
 mod attacks;
 mod blocks;
 mod conditions;
+mod cost;
 mod ensemble;
 mod golden;
 mod guests;
@@ -15,5 +16,6 @@ mod network_settings;
 mod releases;
 mod routes;
 mod store;
+mod sync;
 mod volumes;
 mod world;

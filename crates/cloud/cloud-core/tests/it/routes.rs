@@ -64,6 +64,7 @@ fn nothing_works_without_a_token() {
 fn a_user_is_no_agent() {
     let lines = [
         "GET /compute/agents/node/state",
+        "POST /compute/agents/node/sync {}",
         "POST /compute/agents/node/told {}",
         "POST /compute/agents/node/questions []",
         "POST /compute/agents/node/password {}",

@@ -1,6 +1,7 @@
 //! [`Host`]: a machine that runs servers, with an agent. Its free room is not here: that is summed up by
 //! an index of its servers.
 
+use crate::feed::{Generations, Topic};
 use crate::index::{Entries, IndexKey};
 use crate::table::Row;
 use crate::when::When;
@@ -74,6 +75,9 @@ impl Row for Stamp {
     const PREFIX: &'static str = "compute/stamp/";
     fn key(&self) -> String {
         self.host.clone()
+    }
+    fn topics(&self, generations: &mut Generations) {
+        generations.add(Topic::Host(&self.host), self);
     }
 }
 

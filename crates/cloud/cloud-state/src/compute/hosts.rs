@@ -4,6 +4,7 @@
 //! That a host is down or up again is in its record. When it was heard last is not: thousands of hosts say
 //! every few seconds that they live.
 
+use crate::feed::{Topic, TopicId};
 use host_state::{About, Question, Reply};
 use serde_json::Value;
 use std::cell::{Cell, RefCell};
@@ -46,15 +47,16 @@ pub struct Hosts {
     heard: RefCell<BTreeMap<String, Utime>>,
     ticked: Cell<Utime>,
     asked: RefCell<BTreeMap<u64, Asked>>,
-    news: Cell<bool>,
-    /// For each host a short word for all that it should have besides servers, until that may have changed.
-    words: RefCell<BTreeMap<String, String>>,
+    news: RefCell<Vec<TopicId>>,
 }
 
 impl Hosts {
-    /// True once, when somebody who waits can go on.
-    pub fn has_news(&self) -> bool {
-        self.news.replace(false)
+    /// The topics of new questions and replies, each once.
+    pub fn take_news(&self) -> Vec<TopicId> {
+        self.news.take()
+    }
+    fn publish(&self, topic: Topic<'_>) {
+        self.news.borrow_mut().push(topic.id());
     }
     /// A host has spoken.
     pub fn hear(&self, now: Utime, host: &str) {
@@ -65,21 +67,14 @@ impl Hosts {
         if now.since(self.ticked.replace(now)) > GAP {
             self.heard.borrow_mut().clear();
         }
-        self.asked.borrow_mut().retain(|_, a| now.since(a.since) < 4 * ANSWER);
+        let mut asked = self.asked.borrow_mut();
+        asked.retain(|_, a| now.since(a.since) < 4 * ANSWER);
+        let overdue = asked.iter().filter(|(_, a)| now.since(a.since) > ANSWER);
+        overdue.for_each(|(id, _)| self.publish(Topic::Reply(*id)));
     }
     /// True for a host that should have spoken. The first look begins the time.
     pub fn is_silent(&self, now: Utime, host: &str) -> bool {
         now.since(*self.heard.borrow_mut().entry(host.to_owned()).or_insert(now)) > SILENCE
-    }
-
-    /// The word for a host's networks and storage. To make it takes a while, and every change of anything
-    /// asks for it.
-    pub fn word(&self, host: &str, make: impl FnOnce() -> String) -> String {
-        self.words.borrow_mut().entry(host.to_owned()).or_insert_with(make).clone()
-    }
-    /// Networks or the way to the disks have changed.
-    pub fn forget_words(&self) {
-        self.words.borrow_mut().clear();
     }
 
     /// Asks a host something. Asked again under the same number, this gives the answer.
@@ -92,7 +87,7 @@ impl Hosts {
             let question = Question { id, server: server.to_owned(), about };
             let new = Asked { host: host.to_owned(), question, since: now, is_given: false, said: None };
             asked.insert(id, new);
-            self.news.set(true);
+            self.publish(Topic::Questions(host));
             return Heard::NotYet;
         };
         let heard = match a.said.take() {
@@ -103,22 +98,21 @@ impl Hosts {
         asked.remove(&id);
         heard
     }
-    /// Questions for a host. It gets each one once.
-    pub fn questions(&self, host: &str) -> Vec<Question> {
+    /// Takes a host's replies, and gives it its questions, each once. A reply that comes again does no harm.
+    pub fn exchange(&self, host: &str, replies: Vec<Reply>) -> Vec<Question> {
         let mut asked = self.asked.borrow_mut();
+        for reply in replies {
+            if let Some(a) = asked.get_mut(&reply.id).filter(|a| a.host == host) {
+                a.said = Some(reply.said);
+                self.publish(Topic::Reply(reply.id));
+            }
+        }
         let new = asked.values_mut().filter(|a| a.host == host && !a.is_given);
         new.map(|a| {
             a.is_given = true;
             a.question.clone()
         })
         .collect()
-    }
-    /// A host answers.
-    pub fn answered(&self, host: &str, reply: Reply) {
-        if let Some(a) = self.asked.borrow_mut().get_mut(&reply.id).filter(|a| a.host == host) {
-            a.said = Some(reply.said);
-            self.news.set(true);
-        }
     }
 }
 

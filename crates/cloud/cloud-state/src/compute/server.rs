@@ -399,6 +399,9 @@ impl Row for Server {
         if matches!(self.step(), Some(Step::Disks(_) | Step::Volumes | Step::Image(_))) {
             entries.add(ServersBy::Work);
         }
+        if let Some(Step::Image(image)) = self.step() {
+            entries.add(ServersBy::NewImage(image));
+        }
         if let Some(deadline) = self.deadline() {
             entries.add(ServersBy::Deadline).rank(deadline.as_micros());
         }
@@ -421,6 +424,8 @@ pub enum ServersBy<'a> {
     Volume(&'a str),
     /// Those that have a disk still to be made of this image.
     SourceImage(&'a str),
+    /// The one that waits for this image of its disk.
+    NewImage(&'a str),
     /// Those whose present step is work on disks, volumes or an image.
     Work,
     /// Ranked by [`Server::deadline`].

@@ -1,5 +1,6 @@
 //! The records of the network service. Their JSON is beside the handlers of each kind.
 
+use crate::feed::{Generations, Topic};
 use crate::index::{Entries, IndexKey};
 use crate::table::Row;
 use core::net::IpAddr;
@@ -121,6 +122,9 @@ impl Row for Network {
             entries.add(NetworksBy::Vxlan(vni));
         }
     }
+    fn topics(&self, generations: &mut Generations) {
+        generations.add(Topic::Network(&self.id), &(&self.id, self.up, self.mtu, &self.wire));
+    }
 }
 
 /// The indexes of [`Network`].
@@ -206,6 +210,9 @@ impl Row for Subnet {
         entries.add(SubnetsBy::Network(&self.network));
         entries.extend(self.pool.as_deref().map(SubnetsBy::Pool));
     }
+    fn topics(&self, generations: &mut Generations) {
+        generations.add(Topic::Network(&self.network), self);
+    }
 }
 
 /// The indexes of [`Subnet`].
@@ -273,6 +280,9 @@ impl Row for Scope {
     }
 }
 
+/// The owner of a router's port in one of its subnets.
+pub const INTERFACE: &str = "network:router_interface";
+
 /// An address of a port.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct Fixed {
@@ -337,6 +347,26 @@ impl Row for Port {
         entries.extend((!self.device.is_empty()).then_some(PortsBy::Device(&self.device)));
         entries.extend((!self.host.is_empty()).then_some(PortsBy::Host(&self.host)));
     }
+    fn topics(&self, generations: &mut Generations) {
+        // Not `wired`, the name or the revision: no host needs them.
+        let Port { id, network, mac, ips, pairs, host, .. } = self;
+        let whole =
+            (id, network, mac, ips, pairs, self.up, &self.device, &self.owner, self.security, &self.groups);
+        if !host.is_empty() {
+            generations.add(Topic::Host(host), &whole);
+            generations.add(Topic::NetworkPorts(network), &(id, mac, ips, host));
+        }
+        if self.is_own() {
+            generations.add(Topic::Router(&self.device), &whole);
+        }
+        // Hosts announce it to guests.
+        if self.owner == INTERFACE {
+            generations.add(Topic::Network(network), &(id, mac, ips));
+        }
+        for group in &self.groups {
+            generations.add(Topic::GroupMembers(group), &(id, ips, pairs));
+        }
+    }
 }
 
 /// The indexes of [`Port`].
@@ -371,6 +401,9 @@ impl Row for Group {
     fn index(&self, entries: &mut Entries<Group>) {
         entries.add(GroupsBy::Project(&self.project));
         entries.add(GroupsBy::Name(&self.project, &self.name));
+    }
+    fn topics(&self, generations: &mut Generations) {
+        generations.add(Topic::Group(&self.id), &(&self.id, &self.name));
     }
 }
 
@@ -411,6 +444,9 @@ impl Row for GroupRule {
         entries.add(RulesBy::Project(&self.project));
         entries.add(RulesBy::Group(&self.group));
         entries.extend(self.remote.as_deref().map(RulesBy::Remote));
+    }
+    fn topics(&self, generations: &mut Generations) {
+        generations.add(Topic::Group(&self.group), self);
     }
 }
 
@@ -453,6 +489,9 @@ impl Row for Router {
         entries.add(RoutersBy::Project(&self.project));
         entries.extend((!self.host.is_empty()).then_some(RoutersBy::Host(&self.host)));
     }
+    fn topics(&self, generations: &mut Generations) {
+        generations.add(Topic::Host(&self.host), self);
+    }
 }
 
 /// The indexes of [`Router`].
@@ -492,6 +531,11 @@ impl Row for Floating {
         entries.extend(
             self.target.iter().flat_map(|t| [FloatingBy::Port(&t.port), FloatingBy::Router(&t.router)]),
         );
+    }
+    fn topics(&self, generations: &mut Generations) {
+        for topic in self.target.iter().flat_map(|t| [Topic::Floating(&t.port), Topic::Router(&t.router)]) {
+            generations.add(topic, &(self.address, &self.target));
+        }
     }
 }
 
@@ -533,6 +577,10 @@ impl Row for Host {
     const PREFIX: &'static str = "network/host/";
     fn key(&self) -> String {
         self.name.clone()
+    }
+    fn topics(&self, generations: &mut Generations) {
+        generations.add(Topic::Host(&self.name), &(&self.name, self.address, &self.bridges));
+        generations.add(Topic::Peers, &(&self.name, self.address));
     }
 }
 

@@ -1,0 +1,128 @@
+//! A host's desired state: whole for agents of release adac8ea, and in parts ([`host_state::sync`]).
+
+use crate::agents::{self, body, host};
+use crate::others;
+use cloud_network::PlanParts;
+use cloud_state::compute::{ConsoleToken, ConsolesBy, Host, Leftover, Server, ServersBy};
+use cloud_state::feed::{Topic, digest};
+use cloud_state::{Ctx, Halt, Reply, State};
+use host_state::sync::{Has, Local, Part, SyncRequest, SyncResponse, Update};
+use host_state::{Guest, Power, Storage, Wanted};
+use http_core::Answer;
+use levels::Level;
+use serde::Serialize;
+
+/// A domain that shall go, and of which nothing else is known.
+fn gone(l: &Leftover) -> host_state::Server {
+    host_state::Server {
+        id: l.server.clone(),
+        number: l.number,
+        wish: u64::MAX,
+        power: Power::Gone,
+        start: 0,
+        started: 0,
+        hard: true,
+        vcpus: 0,
+        memory_mib: 0,
+        hardware: Default::default(),
+        disks: Vec::new(),
+        ports: Vec::new(),
+        guest: Guest::default(),
+    }
+}
+
+/// The cluster that has the disks, as this member sees it now.
+fn storage(ctx: &Ctx<'_>) -> Option<Storage> {
+    let ceph = ctx.here.ceph.as_ref()?;
+    let monitors = ceph.monitors.iter().filter_map(|(host, port)| Some((host.clone(), port.parse().ok()?)));
+    Some(Storage { fsid: ceph.fsid.clone(), monitors: monitors.collect(), user: ceph.user.clone() })
+}
+
+fn servers(state: &State, host: &str) -> impl Iterator<Item = host_state::Server> {
+    let all = &state.compute;
+    // Until its first step on a host, a server waits for its disks.
+    let is_here = move |s: &&Server| s.host.as_deref() == Some(host) && s.desired.number > 0;
+    let servers = all.servers.by(ServersBy::Host(host)).filter(is_here).map(|s| agents::wanted(state, s));
+    servers.chain(all.leftovers.starting(&format!("{host}/")).map(gone))
+}
+
+fn consoles(state: &State, host: &str) -> Vec<host_state::Screen> {
+    let console = |s: &ConsoleToken| host_state::Screen {
+        server: s.server.clone(),
+        token: s.token.clone(),
+        until: s.until.as_micros(),
+    };
+    state.compute.consoles.by(ConsolesBy::Host(host)).map(console).collect()
+}
+
+fn local(state: &State, host: &str, has: Has<'_>) -> Local {
+    Local {
+        servers: servers(state, host).map(|s| Part::new(digest(&s), has, || s)).collect(),
+        consoles: consoles(state, host),
+        plan: others::with_queues(state, cloud_network::local_plan(state, host)),
+    }
+}
+
+/// The desired state, with the contents that the host lacks.
+fn update(ctx: &Ctx<'_>, state: &State, host: &Host, parts: &PlanParts<'_>, has: Has<'_>) -> Update {
+    let generation = digest(&("local", &host.uuid, state.level().number(), parts.local_generation()));
+    let (peers, networks, groups) = (parts.peers(has), parts.networks(has), parts.groups(has));
+    let of_networks: Vec<u64> = networks.iter().map(|part| part.generation).collect();
+    let of_groups: Vec<u64> = groups.iter().map(|part| part.generation).collect();
+    let storage = storage(ctx);
+    let version = digest(&(&storage, generation, peers.generation, of_networks, of_groups));
+    let local = Part::new(generation, has, || local(state, &host.name, has));
+    Update { version: format!("{version:016x}"), storage, local, peers, networks, groups }
+}
+
+fn version(ctx: &Ctx<'_>, state: &State, host: &Host, parts: &PlanParts<'_>) -> String {
+    update(ctx, state, host, parts, &|_| true).version
+}
+
+fn respond(body: &impl Serialize) -> Reply {
+    Ok(Answer::text(200, "application/json", serde_json::to_vec(body).expect("a response is JSON")))
+}
+
+/// `POST /agents/{host}/sync`. It runs at the leader, which has the questions.
+pub fn sync(ctx: &Ctx<'_>, state: &State) -> Reply {
+    let host = host(ctx, state)?;
+    let request: SyncRequest = body(ctx)?;
+    let questions = ctx.here.hosts.exchange(&host.name, request.replies);
+    let parts = PlanParts::new(ctx.here, state, &host.name);
+    let is_current = request.version == version(ctx, state, &host, &parts);
+    if is_current && questions.is_empty() {
+        let mut topics = parts.topics();
+        topics.push(Topic::Questions(&host.name).id());
+        return Err(Halt::Wait(topics));
+    }
+    let has = |generation| request.generations.contains(&generation);
+    let update = (!is_current).then(|| update(ctx, state, &host, &parts, &has));
+    respond(&SyncResponse { update, questions })
+}
+
+/// `GET /agents/{host}/state?version=X`: the whole state, once it has another version.
+pub fn state(ctx: &Ctx<'_>, state: &State) -> Reply {
+    let host = host(ctx, state)?;
+    let parts = PlanParts::new(ctx.here, state, &host.name);
+    let version = version(ctx, state, &host, &parts);
+    if ctx.request.query("version").as_ref() == Some(&version) {
+        return Err(Halt::Wait(parts.topics()));
+    }
+    respond(&Wanted {
+        version,
+        servers: servers(state, &host.name).collect(),
+        screens: consoles(state, &host.name),
+        storage: storage(ctx),
+        network: others::with_queues(state, cloud_network::plan(state, &host.name)),
+    })
+}
+
+/// `POST /agents/{host}/questions`: replies to the last ones; waits for the next.
+pub fn questions(ctx: &Ctx<'_>, state: &State) -> Reply {
+    let host = host(ctx, state)?;
+    let questions = ctx.here.hosts.exchange(&host.name, body(ctx)?);
+    if questions.is_empty() {
+        return Err(Halt::Wait(vec![Topic::Questions(&host.name).id()]));
+    }
+    respond(&questions)
+}

@@ -1,0 +1,87 @@
+//! [`PlanParts`]: a host's plan in parts with generations, so that the host gets only those that it lacks.
+
+use crate::plan;
+use cloud_state::feed::{Topic, TopicId, digest};
+use cloud_state::network::{GroupUse, PlanOutline};
+use cloud_state::{Here, State};
+use core::net::IpAddr;
+use host_state::sync::{Has, Part};
+use hostnet_core::plan::{Group, Network};
+use std::rc::Rc;
+
+/// The parts of one host's plan. Only their contents read records.
+#[derive(Debug)]
+pub struct PlanParts<'a> {
+    here: &'a Here,
+    state: &'a State,
+    host: &'a str,
+    outline: Rc<PlanOutline>,
+}
+
+impl<'a> PlanParts<'a> {
+    /// `state` is the committed one, which the generations of `here` describe.
+    pub fn new(here: &'a Here, state: &'a State, host: &'a str) -> PlanParts<'a> {
+        let generation = |outline: &PlanOutline| here.generations.of(&outline.topics);
+        let outline =
+            here.plans.outlines.get(Topic::Host(host).id(), generation, || plan::outline(state, host));
+        PlanParts { here, state, host, outline }
+    }
+
+    /// All topics that a part depends on.
+    pub fn topics(&self) -> Vec<TopicId> {
+        let PlanOutline { networks, groups, topics, .. } = &*self.outline;
+        let ports =
+            networks.iter().filter(|(_, is_tunnelled)| *is_tunnelled).map(|(id, _)| Topic::NetworkPorts(id));
+        let members = groups.iter().filter(|g| g.needs_members).map(|g| Topic::GroupMembers(&g.id));
+        ports.chain(members).chain([Topic::Peers]).map(Topic::id).chain(topics.iter().copied()).collect()
+    }
+
+    /// The generation of all that is on the host itself.
+    pub fn local_generation(&self) -> u64 {
+        self.here.generations.of(&self.outline.topics)
+    }
+
+    /// The tunnel addresses of all hosts.
+    pub fn peers(&self, has: Has<'_>) -> Part<Vec<IpAddr>> {
+        let generation = digest(&("peers", self.outline.is_known, self.generation(Topic::Peers)));
+        Part::new(generation, has, || plan::peers(self.state, &self.outline))
+    }
+
+    /// Its networks.
+    pub fn networks(&self, has: Has<'_>) -> Vec<Part<Network>> {
+        let bridges = self.state.network.hosts.get(self.host).map(|host| &host.bridges);
+        let part = |(id, is_tunnelled): &(String, bool)| {
+            let ports = Topic::NetworkPorts(id).id();
+            let of_ports =
+                if *is_tunnelled { self.here.generations.of(&[ports, Topic::Peers.id()]) } else { 0 };
+            let generation = digest(&("network", id, self.generation(Topic::Network(id)), of_ports, bridges));
+            Part::new(generation, has, || {
+                let remotes =
+                    self.here.plans.remotes.get(ports, |_| of_ports, || plan::remotes(self.state, id));
+                plan::network(self.state, self.host, id, &remotes)
+            })
+        };
+        self.outline.networks.iter().map(part).collect()
+    }
+
+    /// Its security groups.
+    pub fn groups(&self, has: Has<'_>) -> Vec<Part<Group>> {
+        let part = |group: &GroupUse| {
+            let (id, topic) = (&group.id, Topic::GroupMembers(&group.id));
+            let of_rules = group.needs_rules.then(|| self.generation(Topic::Group(id)));
+            let of_members = group.needs_members.then(|| self.generation(topic));
+            let members = || {
+                let make = || plan::members(self.state, id);
+                self.here.plans.members.get(topic.id(), |_| self.generation(topic), make).to_vec()
+            };
+            Part::new(digest(&("group", id, of_rules, of_members)), has, || {
+                plan::group(self.state, group, members)
+            })
+        };
+        self.outline.groups.iter().map(part).collect()
+    }
+
+    fn generation(&self, topic: Topic<'_>) -> u64 {
+        self.here.generations.of(&[topic.id()])
+    }
+}
