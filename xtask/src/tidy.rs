@@ -79,6 +79,7 @@ const RINGS: &[(u8, &[&str])] = &[
 
 /// The cloud's pure crates; each may depend only on those before it.
 const CLOUD: &[&str] = &[
+    "cloud-api",
     "cloud-state",
     "cloud-identity",
     "cloud-image",

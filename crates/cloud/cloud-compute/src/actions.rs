@@ -1,49 +1,84 @@
 //! `POST /servers/{server_id}/action`: a table of all actions. Most are a list of steps (`tasks.rs`).
 
-use crate::common::{check_lock, find};
+use crate::common::{self, check_lock, find};
 use crate::others::{self, Image};
 use crate::place::{Need, place};
 use crate::tasks::{self, Steps};
-use crate::view::{self, Form};
-use crate::{consoles, create, flavors, guest, hardware, history, input};
+use crate::typed::{self, Act};
+use crate::view::{self, View};
+use crate::{consoles, create, guest, hardware, history};
+use cloud_api::compute::actions::{
+    CreateImage, CreateImageResponse, Lock, Migrate, NoArguments, Reboot, RebootType, Rebuild,
+    RebuildResponse, RebuiltServer, Rescue, RescueResponse, ResetState, ResetTarget, Resize,
+    SecurityGroupChange, Unshelve,
+};
+use cloud_api::compute::fields::DiskConfig;
+use cloud_api::{Accepted, Json, Minor, NoContent, Success, is_offered};
 use cloud_state::compute::{DiskOrder, NewDisk, Server, ServerFault, Source, Step, TaskState, VmState};
 use cloud_state::rights::{self, Target};
+use cloud_state::service::Signature;
 use cloud_state::{Ctx, Halt, Reply, State, When};
 use host_state::Power;
-use http_core::{Answer, Fault, Fields};
-use serde_json::{Map, Value, json};
+use http_core::{Fault, Fields};
 
 const GIB: u64 = 1 << 30;
 
-type Run = fn(&Ctx<'_>, &mut State, Server, Fields<'_>) -> Reply;
+struct Action {
+    name: &'static str,
+    rule: &'static str,
+    when_locked: WhenLocked,
+    is_offered: fn(Minor) -> bool,
+    run: fn(&Ctx<'_>, &mut State, Server, Json) -> Reply,
+    signature: fn(Minor) -> Signature,
+}
 
-/// Name, the rule that it needs, whether a lock keeps users from it, and what it does.
-const ACTIONS: &[(&str, &str, bool, Run)] = &[
-    ("os-start", "servers:start", true, start),
-    ("os-stop", "servers:stop", true, stop),
-    ("reboot", "servers:reboot", true, reboot),
-    ("pause", "os-pause-server:pause", true, pause),
-    ("unpause", "os-pause-server:unpause", true, unpause),
-    ("suspend", "os-suspend-server:suspend", true, suspend),
-    ("resume", "os-suspend-server:resume", true, resume),
-    ("lock", "os-lock-server:lock", false, lock),
-    ("unlock", "os-lock-server:unlock", false, unlock),
-    ("rebuild", "servers:rebuild", true, rebuild),
-    ("resize", "servers:resize", true, resize),
-    ("confirmResize", "servers:confirm_resize", true, confirm),
-    ("revertResize", "servers:revert_resize", true, revert),
-    ("migrate", "os-migrate-server:migrate", true, migrate),
-    ("rescue", "os-rescue", true, rescue),
-    ("unrescue", "os-unrescue", true, unrescue),
-    ("shelve", "os-shelve:shelve", true, shelve),
-    ("shelveOffload", "os-shelve:shelve_offload", true, offload),
-    ("unshelve", "os-shelve:unshelve", true, unshelve),
-    ("createImage", "servers:create_image", true, create_image),
-    ("addSecurityGroup", "os-security-groups:add", false, add_group),
-    ("removeSecurityGroup", "os-security-groups:remove", false, remove_group),
-    ("os-resetState", "os-admin-actions:reset_state", false, reset_state),
-    ("os-getConsoleOutput", "os-console-output", false, consoles::output),
-    ("os-getVNCConsole", "os-remote-consoles", false, consoles::old),
+/// What a user's action on a locked server meets.
+#[derive(PartialEq)]
+enum WhenLocked {
+    Refused,
+    Allowed,
+}
+
+/// `action!("name", "rule", WhenLocked, handler where ..6)`. Without `where` all microversions have it.
+macro_rules! action {
+    ($name:literal, $rule:expr, $when_locked:ident, $handler:path $(where $versions:pat)?) => {
+        Action {
+            name: $name,
+            rule: $rule,
+            when_locked: WhenLocked::$when_locked,
+            is_offered: |_minor| is_offered!(_minor $(, $versions)?),
+            run: |ctx, state, server, arguments| Act($handler).run(ctx, state, server, $name, arguments),
+            signature: |minor| Act($handler).signature($name, minor),
+        }
+    };
+}
+
+const ACTIONS: &[Action] = &[
+    action!("os-start", "servers:start", Refused, start),
+    action!("os-stop", "servers:stop", Refused, stop),
+    action!("reboot", "servers:reboot", Refused, reboot),
+    action!("pause", "os-pause-server:pause", Refused, pause),
+    action!("unpause", "os-pause-server:unpause", Refused, unpause),
+    action!("suspend", "os-suspend-server:suspend", Refused, suspend),
+    action!("resume", "os-suspend-server:resume", Refused, resume),
+    action!("lock", "os-lock-server:lock", Allowed, lock),
+    action!("unlock", "os-lock-server:unlock", Allowed, unlock),
+    action!("rebuild", "servers:rebuild", Refused, rebuild),
+    action!("resize", "servers:resize", Refused, resize),
+    action!("confirmResize", "servers:confirm_resize", Refused, confirm),
+    action!("revertResize", "servers:revert_resize", Refused, revert),
+    action!("migrate", "os-migrate-server:migrate", Refused, migrate),
+    action!("rescue", "os-rescue", Refused, rescue),
+    action!("unrescue", "os-unrescue", Refused, unrescue),
+    action!("shelve", "os-shelve:shelve", Refused, shelve),
+    action!("shelveOffload", "os-shelve:shelve_offload", Refused, offload),
+    action!("unshelve", "os-shelve:unshelve", Refused, unshelve),
+    action!("createImage", "servers:create_image", Refused, create_image),
+    action!("addSecurityGroup", "os-security-groups:add", Allowed, add_group),
+    action!("removeSecurityGroup", "os-security-groups:remove", Allowed, remove_group),
+    action!("os-resetState", "os-admin-actions:reset_state", Allowed, reset_state),
+    action!("os-getConsoleOutput", "os-console-output", Allowed, consoles::output),
+    action!("os-getVNCConsole", "os-remote-consoles", Allowed, consoles::vnc where ..6),
 ];
 /// Stock has these, too. To take them and do nothing would be a promise that is broken.
 const ABSENT: &[&str] = &[
@@ -67,41 +102,45 @@ const ABSENT: &[&str] = &[
 /// The rules that actions need.
 #[cfg(test)]
 pub fn rules() -> impl Iterator<Item = &'static str> {
-    ACTIONS.iter().map(|a| a.1)
+    ACTIONS.iter().map(|action| action.rule)
 }
 
-/// See the module's documentation.
+/// Those of the actions that this microversion has.
+pub fn signatures(minor: Minor) -> Vec<Signature> {
+    ACTIONS
+        .iter()
+        .filter(|action| (action.is_offered)(minor))
+        .map(|action| (action.signature)(minor))
+        .collect()
+}
+
+/// `POST /servers/{server_id}/action`.
 pub fn act(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let s = find(ctx, state)?.clone();
-    let whole = Fields::whole(ctx.request)?;
-    let Some((name, value)) = whole.iter().next().filter(|_| whole.len() == 1) else {
+    let mut fields = Fields::whole(ctx.request)?.into_iter();
+    let (Some((name, arguments)), None) = (fields.next(), fields.next()) else {
         return Err(Fault::bad_request("There is no such action").into());
     };
-    let Some((_, rule, respects_lock, run)) = ACTIONS.iter().find(|a| a.0 == name) else {
+    let Some(action) = ACTIONS.iter().find(|a| a.name == name && (a.is_offered)(typed::minor(ctx))) else {
         return Err(match ABSENT.contains(&name.as_str()) {
             true => Fault::absent(&format!("the action {name}")),
             false => Fault::bad_request(format!("There is no such action: {name}")),
         }
         .into());
     };
+    let rule = action.rule;
     let target = Target { project: Some(s.project.clone()), user: Some(s.user.clone()), ..Target::default() };
     if !rights::allows(crate::policy::RULES, rule, ctx.caller(), &target) {
         let says = format!("Policy doesn't allow os_compute_api:{rule} to be performed.");
         return Err(Fault::forbidden(says).into());
     }
-    if *respects_lock {
+    if action.when_locked == WhenLocked::Refused {
         check_lock(ctx, &s)?;
     }
-    let empty = Map::new();
-    run(ctx, state, s, Fields(value.as_object().unwrap_or(&empty)))
+    (action.run)(ctx, state, s, arguments)
 }
 
-fn accepted() -> Reply {
-    Ok(Answer::empty(202))
-}
-
-/// A server can do this only in one of these states, and when nothing else is going on that must not be broken
-/// off.
+/// Refuses an action unless the server is in one of these states, and its task can be interrupted.
 pub fn check(s: &Server, what: &str, states: &[VmState]) -> Result<(), Fault> {
     let says = |why: &str, is: &str| {
         Err(Fault::conflict(format!("Cannot '{what}' instance {} while it is in {why} {is}", s.id)))
@@ -134,7 +173,7 @@ fn begin(ctx: &Ctx<'_>, state: &mut State, s: Server, action: &str, steps: Steps
     tasks::begin(state, s, When::from(ctx.now), steps, then, action);
 }
 
-fn start(ctx: &Ctx<'_>, state: &mut State, s: Server, _: Fields<'_>) -> Reply {
+fn start(ctx: &Ctx<'_>, state: &mut State, s: Server, _: NoArguments) -> Result<Accepted, Halt> {
     check(&s, "start", &[VmState::Stopped])?;
     begin(
         ctx,
@@ -144,9 +183,9 @@ fn start(ctx: &Ctx<'_>, state: &mut State, s: Server, _: Fields<'_>) -> Reply {
         vec![(TaskState::PoweringOn, Step::Host(Power::Running))],
         Some(VmState::Active),
     );
-    accepted()
+    Ok(Accepted::EMPTY)
 }
-fn stop(ctx: &Ctx<'_>, state: &mut State, s: Server, _: Fields<'_>) -> Reply {
+fn stop(ctx: &Ctx<'_>, state: &mut State, s: Server, _: NoArguments) -> Result<Accepted, Halt> {
     check(&s, "stop", &[VmState::Active, VmState::Error])?;
     begin(
         ctx,
@@ -156,16 +195,10 @@ fn stop(ctx: &Ctx<'_>, state: &mut State, s: Server, _: Fields<'_>) -> Reply {
         vec![(TaskState::PoweringOff, Step::Host(Power::Off))],
         Some(VmState::Stopped),
     );
-    accepted()
+    Ok(Accepted::EMPTY)
 }
-fn reboot(ctx: &Ctx<'_>, state: &mut State, s: Server, f: Fields<'_>) -> Reply {
-    let hard = match f.need_text("type", 1..=255)?.to_uppercase().as_str() {
-        "HARD" => true,
-        "SOFT" => false,
-        other => {
-            return Err(input::invalid("type", &other.into(), "It is not one of ['HARD', 'SOFT']").into());
-        }
-    };
+fn reboot(ctx: &Ctx<'_>, state: &mut State, s: Server, args: Reboot) -> Result<Accepted, Halt> {
+    let hard = args.kind == RebootType::Hard;
     let states: &[VmState] = match hard {
         true => &[VmState::Active, VmState::Stopped, VmState::Paused, VmState::Suspended, VmState::Error],
         false => &[VmState::Active],
@@ -173,9 +206,9 @@ fn reboot(ctx: &Ctx<'_>, state: &mut State, s: Server, f: Fields<'_>) -> Reply {
     check(&s, "reboot", states)?;
     let task_state = if hard { TaskState::RebootingHard } else { TaskState::Rebooting };
     begin(ctx, state, s, "reboot", vec![(task_state, Step::Restart { hard })], Some(VmState::Active));
-    accepted()
+    Ok(Accepted::EMPTY)
 }
-fn pause(ctx: &Ctx<'_>, state: &mut State, s: Server, _: Fields<'_>) -> Reply {
+fn pause(ctx: &Ctx<'_>, state: &mut State, s: Server, _: NoArguments) -> Result<Accepted, Halt> {
     check(&s, "pause", &[VmState::Active])?;
     begin(
         ctx,
@@ -185,9 +218,9 @@ fn pause(ctx: &Ctx<'_>, state: &mut State, s: Server, _: Fields<'_>) -> Reply {
         vec![(TaskState::Pausing, Step::Host(Power::Paused))],
         Some(VmState::Paused),
     );
-    accepted()
+    Ok(Accepted::EMPTY)
 }
-fn unpause(ctx: &Ctx<'_>, state: &mut State, s: Server, _: Fields<'_>) -> Reply {
+fn unpause(ctx: &Ctx<'_>, state: &mut State, s: Server, _: NoArguments) -> Result<Accepted, Halt> {
     check(&s, "unpause", &[VmState::Paused])?;
     begin(
         ctx,
@@ -197,10 +230,10 @@ fn unpause(ctx: &Ctx<'_>, state: &mut State, s: Server, _: Fields<'_>) -> Reply 
         vec![(TaskState::Unpausing, Step::Host(Power::Running))],
         Some(VmState::Active),
     );
-    accepted()
+    Ok(Accepted::EMPTY)
 }
 /// Its processors stand still. (Stock writes the memory to the host's disk; here it stays in memory.)
-fn suspend(ctx: &Ctx<'_>, state: &mut State, s: Server, _: Fields<'_>) -> Reply {
+fn suspend(ctx: &Ctx<'_>, state: &mut State, s: Server, _: NoArguments) -> Result<Accepted, Halt> {
     check(&s, "suspend", &[VmState::Active])?;
     begin(
         ctx,
@@ -210,9 +243,9 @@ fn suspend(ctx: &Ctx<'_>, state: &mut State, s: Server, _: Fields<'_>) -> Reply 
         vec![(TaskState::Suspending, Step::Host(Power::Paused))],
         Some(VmState::Suspended),
     );
-    accepted()
+    Ok(Accepted::EMPTY)
 }
-fn resume(ctx: &Ctx<'_>, state: &mut State, s: Server, _: Fields<'_>) -> Reply {
+fn resume(ctx: &Ctx<'_>, state: &mut State, s: Server, _: NoArguments) -> Result<Accepted, Halt> {
     check(&s, "resume", &[VmState::Suspended])?;
     begin(
         ctx,
@@ -222,31 +255,40 @@ fn resume(ctx: &Ctx<'_>, state: &mut State, s: Server, _: Fields<'_>) -> Reply {
         vec![(TaskState::Resuming, Step::Host(Power::Running))],
         Some(VmState::Active),
     );
-    accepted()
+    Ok(Accepted::EMPTY)
 }
 
-fn add_group(ctx: &Ctx<'_>, state: &mut State, s: Server, f: Fields<'_>) -> Reply {
-    others::set_group(ctx, state, &s, f.need_text("name", 1..=255)?, true)?;
-    accepted()
+fn add_group(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    s: Server,
+    args: SecurityGroupChange,
+) -> Result<Accepted, Halt> {
+    others::set_group(ctx, state, &s, &args.name, true)?;
+    Ok(Accepted::EMPTY)
 }
-fn remove_group(ctx: &Ctx<'_>, state: &mut State, s: Server, f: Fields<'_>) -> Reply {
-    others::set_group(ctx, state, &s, f.need_text("name", 1..=255)?, false)?;
-    accepted()
+fn remove_group(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    s: Server,
+    args: SecurityGroupChange,
+) -> Result<Accepted, Halt> {
+    others::set_group(ctx, state, &s, &args.name, false)?;
+    Ok(Accepted::EMPTY)
 }
 
-fn lock(ctx: &Ctx<'_>, state: &mut State, mut s: Server, f: Fields<'_>) -> Reply {
+fn lock(ctx: &Ctx<'_>, state: &mut State, mut s: Server, args: Lock) -> Result<Accepted, Halt> {
     let is_admin = ctx.caller().has("admin");
     if s.locked_by_admin && !is_admin {
-        return accepted();
+        return Ok(Accepted::EMPTY);
     }
     (s.locked, s.locked_by_admin) = (true, is_admin);
-    s.locked_reason =
-        if ctx.is_from(73) { f.text("locked_reason", 1..=255)?.map(str::to_owned) } else { None };
+    s.locked_reason = args.locked_reason;
     s.updated = When::from(ctx.now);
     state.compute.save(s);
-    accepted()
+    Ok(Accepted::EMPTY)
 }
-fn unlock(ctx: &Ctx<'_>, state: &mut State, mut s: Server, _: Fields<'_>) -> Reply {
+fn unlock(ctx: &Ctx<'_>, state: &mut State, mut s: Server, _: NoArguments) -> Result<Accepted, Halt> {
     if s.locked_by_admin && !ctx.caller().has("admin") {
         let says =
             "Policy doesn't allow os_compute_api:os-lock-server:unlock:unlock_override to be performed.";
@@ -255,7 +297,7 @@ fn unlock(ctx: &Ctx<'_>, state: &mut State, mut s: Server, _: Fields<'_>) -> Rep
     s.locked_by_admin = false;
     (s.locked, s.locked_reason, s.updated) = (false, None, When::from(ctx.now));
     state.compute.save(s);
-    accepted()
+    Ok(Accepted::EMPTY)
 }
 
 /// The image of `vms` that a server starts from, unless that is a volume.
@@ -278,41 +320,35 @@ fn clone(name: String, from: &str, image: &Image, gib: u64) -> NewDisk {
 }
 
 /// The first disk begins anew as an image, and the fields that come along take the place of the old ones.
-fn rebuild(ctx: &Ctx<'_>, state: &mut State, mut s: Server, f: Fields<'_>) -> Reply {
+fn rebuild(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    mut s: Server,
+    args: Rebuild,
+) -> Result<Accepted<RebuildResponse>, Halt> {
     check(&s, "rebuild", &[VmState::Active, VmState::Stopped, VmState::Error])?;
-    let id = f.need_text("imageRef", 1..=255)?.to_owned();
+    let id = args.image;
     let image = others::image(ctx, state, &id)?;
     create::check_image(&s.size, &image, root(&s).is_some())?;
     let Some(name) = root(&s) else {
         return Err(Fault::absent("a rebuild of servers that start from a volume").into());
     };
     let was_off = s.vm_state == VmState::Stopped;
-    if let Some(name) = f.text("name", 1..=255)? {
-        name.clone_into(&mut s.name);
+    if let Some(metadata) = args.metadata {
+        create::check_metadata(ctx, state, metadata.len())?;
+        s.metadata = metadata;
     }
-    if let Some(metadata) = f.get("metadata") {
-        s.metadata = input::texts("metadata", metadata)?;
-        create::check_metadata(ctx, state, s.metadata.len())?;
+    if let Some(name) = args.key_name {
+        s.key = name.map(|name| create::key(ctx, state, &name)).transpose()?;
     }
-    for (name, is_v6) in [("accessIPv4", false), ("accessIPv6", true)] {
-        if let Some(a) = create::address(f, name, is_v6)? {
-            *if is_v6 { &mut s.access_v6 } else { &mut s.access_v4 } = a;
-        }
-    }
-    if ctx.is_from(54) && f.0.contains_key("key_name") {
-        s.key = f.text("key_name", 1..=255)?.map(|name| create::key(ctx, state, name)).transpose()?;
-    }
-    if ctx.is_from(57) && f.0.contains_key("user_data") {
-        s.user_data = guest::user_data(f)?;
-    }
-    if ctx.is_from(90) {
-        s.hostname = guest::hostname(ctx, f)?.unwrap_or(s.hostname);
-    }
-    if ctx.is_from(19) && f.0.contains_key("description") {
-        s.description = f.text("description", 0..=255)?.map(str::to_owned);
-    }
-    s.auto_disk = create::disk_config(f)?.unwrap_or(s.auto_disk);
-    s.admin_pass = Some(create::admin_pass(ctx, f)?);
+    s.name = args.name.unwrap_or(s.name);
+    s.access_v4 = args.access_v4.unwrap_or(s.access_v4);
+    s.access_v6 = args.access_v6.unwrap_or(s.access_v6);
+    s.user_data = args.user_data.unwrap_or(s.user_data).filter(|data| !data.is_empty());
+    s.hostname = args.hostname.unwrap_or(s.hostname);
+    s.description = args.description.unwrap_or(s.description);
+    s.auto_disk = args.disk_config.map_or(s.auto_disk, |config| config == DiskConfig::Auto);
+    s.admin_pass = Some(args.admin_pass.unwrap_or_else(|| create::password(ctx)));
     s.image = Some(id.clone());
     guest::begin(state, &s);
     guest::add_config_drive(state, &mut s);
@@ -328,23 +364,15 @@ fn rebuild(ctx: &Ctx<'_>, state: &mut State, mut s: Server, f: Fields<'_>) -> Re
         steps.push((TaskState::RebuildSpawning, Step::Restart { hard: true }));
     }
     hardware::rebuild(ctx, state, &mut s, &mut steps)?;
-    let server = s.id.clone();
     begin(ctx, state, s, "rebuild", steps, Some(then));
-    let s =
-        state.compute.servers.get(&server).cloned().ok_or_else(|| Fault::new(500, "The server is gone."))?;
-    let mut shown = view::json(ctx, state, &s, Form::Changed);
-    shown["adminPass"] = s.admin_pass.clone().into();
-    if ctx.is_from(57) {
-        if let Value::Object(o) = &mut shown {
-            o.remove("OS-EXT-SRV-ATTR:user_data");
-        }
-        shown["user_data"] = s.user_data.clone().into();
-    }
-    if ctx.is_from(54) {
-        shown["key_name"] = s.key.as_ref().map(|k| k.name.clone()).into();
-    }
-    let location = format!("{}/v2.1/servers/{}", ctx.root, s.id);
-    Ok(Answer::json(202, &json!({"server": shown})).with("location", location))
+    let s = find(ctx, state)?;
+    let server = RebuiltServer {
+        server: view::server(ctx, state, s, View::Rebuild),
+        admin_pass: s.admin_pass.clone(),
+        key_name: s.key.as_ref().map(|key| key.name.clone()),
+        user_data: s.user_data.clone(),
+    };
+    Ok(Accepted::new(RebuildResponse { server }).at(common::url(ctx, "servers", &s.id)))
 }
 
 /// The last step of a move: the new host has the server as the old one had it.
@@ -372,12 +400,9 @@ fn move_to(ctx: &Ctx<'_>, state: &mut State, mut s: Server, action: &str, need: 
     begin(ctx, state, s, action, steps, Some(VmState::Resized));
     Ok(())
 }
-fn resize(ctx: &Ctx<'_>, state: &mut State, mut s: Server, f: Fields<'_>) -> Reply {
+fn resize(ctx: &Ctx<'_>, state: &mut State, mut s: Server, args: Resize) -> Result<Accepted, Halt> {
     check(&s, "resize", &[VmState::Active, VmState::Stopped])?;
-    let flavor =
-        input::id(f, "flavorRef")?.ok_or_else(|| Fault::bad_request("'flavorRef' is a required property"))?;
-    let flavor = flavor.rsplit('/').next().unwrap_or_default();
-    let size = flavors::find(ctx, state, flavor).map_err(|f| Fault { status: 400, ..f })?.size();
+    let size = create::size_of(ctx, state, &args.flavor)?;
     if size.flavor == s.size.flavor {
         return Err(Fault::bad_request("When resizing, instances must change flavor!").into());
     }
@@ -395,21 +420,20 @@ fn resize(ctx: &Ctx<'_>, state: &mut State, mut s: Server, f: Fields<'_>) -> Rep
     s.old_size = Some(std::mem::replace(&mut s.size, size));
     hardware::resize(state, &mut s)?;
     move_to(ctx, state, s, "resize", need)?;
-    accepted()
+    Ok(Accepted::EMPTY)
 }
-fn migrate(ctx: &Ctx<'_>, state: &mut State, mut s: Server, f: Fields<'_>) -> Reply {
+fn migrate(ctx: &Ctx<'_>, state: &mut State, mut s: Server, args: Migrate) -> Result<Accepted, Halt> {
     check(&s, "migrate", &[VmState::Active, VmState::Stopped])?;
-    let wanted = if ctx.is_from(56) { f.text("host", 1..=255)?.map(str::to_owned) } else { None };
-    if let Some(host) = wanted.as_ref().filter(|h| state.compute.hosts.get(h).is_none()) {
+    if let Some(host) = args.host.as_ref().filter(|h| state.compute.hosts.get(h).is_none()) {
         return Err(Fault::bad_request(format!("Compute host {host} could not be found.")).into());
     }
     let not = s.host.iter().cloned().collect();
-    let need = Need { zone: s.zone.clone(), host: wanted, not, ..Need::of(&s.size) };
+    let need = Need { zone: s.zone.clone(), host: args.host, not, ..Need::of(&s.size) };
     (s.old_size, s.hardware.before_resize) = (Some(s.size.clone()), None);
     move_to(ctx, state, s, "migrate", need)?;
-    accepted()
+    Ok(Accepted::EMPTY)
 }
-fn confirm(ctx: &Ctx<'_>, state: &mut State, mut s: Server, _: Fields<'_>) -> Reply {
+fn confirm(ctx: &Ctx<'_>, state: &mut State, mut s: Server, _: NoArguments) -> Result<NoContent, Halt> {
     check(&s, "confirmResize", &[VmState::Resized])?;
     (s.old_size, s.next_host, s.hardware.before_resize) = (None, None, None);
     let steps = root(&s)
@@ -418,9 +442,9 @@ fn confirm(ctx: &Ctx<'_>, state: &mut State, mut s: Server, _: Fields<'_>) -> Re
         .collect();
     let then = if s.desired.power == Power::Off { VmState::Stopped } else { VmState::Active };
     begin(ctx, state, s, "confirmResize", steps, Some(then));
-    Ok(Answer::empty(204))
+    Ok(NoContent::EMPTY)
 }
-fn revert(ctx: &Ctx<'_>, state: &mut State, s: Server, _: Fields<'_>) -> Reply {
+fn revert(ctx: &Ctx<'_>, state: &mut State, s: Server, _: NoArguments) -> Result<Accepted, Halt> {
     check(&s, "revertResize", &[VmState::Resized])?;
     let reverting = TaskState::ResizeReverting;
     let was_off = s.desired.power == Power::Off;
@@ -433,20 +457,25 @@ fn revert(ctx: &Ctx<'_>, state: &mut State, s: Server, _: Fields<'_>) -> Reply {
     steps.push((reverting, arrival(was_off)));
     let then = if was_off { VmState::Stopped } else { VmState::Active };
     begin(ctx, state, s, "revertResize", steps, Some(then));
-    accepted()
+    Ok(Accepted::EMPTY)
 }
 
-fn rescue(ctx: &Ctx<'_>, state: &mut State, mut s: Server, f: Fields<'_>) -> Reply {
+fn rescue(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    mut s: Server,
+    args: Rescue,
+) -> Result<Success<RescueResponse>, Halt> {
     check(&s, "rescue", &[VmState::Active, VmState::Stopped, VmState::Error])?;
-    let wanted = f.text("rescue_image_ref", 1..=255)?.map(str::to_owned).or_else(|| s.image.clone());
+    let wanted = args.image.or_else(|| s.image.clone());
     let Some(id) = wanted.filter(|_| root(&s).is_some()) else {
         return Err(Fault::bad_request(format!("Cannot rescue a volume-backed instance {}", s.id)).into());
     };
     let image = others::image(ctx, state, &id)?;
     let name = format!("{}_disk.rescue", s.id);
     hardware::rescue(ctx, state, &mut s, &id, &name)?;
-    let password = create::admin_pass(ctx, f)?;
-    s.admin_pass = Some(password.clone());
+    let admin_pass = args.admin_pass.unwrap_or_else(|| create::password(ctx));
+    s.admin_pass = Some(admin_pass.clone());
     let mut steps = vec![
         (TaskState::Rescuing, Step::Disks(DiskOrder::Make(vec![clone(name.clone(), &id, &image, 0)]))),
         (TaskState::Rescuing, Step::Rescue(Some(name))),
@@ -458,9 +487,9 @@ fn rescue(ctx: &Ctx<'_>, state: &mut State, mut s: Server, f: Fields<'_>) -> Rep
     }
     steps.push((TaskState::Rescuing, Step::Restart { hard: true }));
     begin(ctx, state, s, "rescue", steps, Some(VmState::Rescued));
-    Ok(Answer::json(200, &json!({"adminPass": password})))
+    Ok(Success::new(RescueResponse { admin_pass }))
 }
-fn unrescue(ctx: &Ctx<'_>, state: &mut State, s: Server, _: Fields<'_>) -> Reply {
+fn unrescue(ctx: &Ctx<'_>, state: &mut State, s: Server, _: NoArguments) -> Result<Accepted, Halt> {
     check(&s, "unrescue", &[VmState::Rescued])?;
     let disk = s.rescue.clone().into_iter().collect();
     let mut steps = vec![
@@ -472,12 +501,12 @@ fn unrescue(ctx: &Ctx<'_>, state: &mut State, s: Server, _: Fields<'_>) -> Reply
     steps.push((TaskState::Unrescuing, Step::Restart { hard: true }));
     hardware::unrescue(&s, &mut steps);
     begin(ctx, state, s, "unrescue", steps, Some(VmState::Active));
-    accepted()
+    Ok(Accepted::EMPTY)
 }
 
 /// Its disks stay as they are in Ceph; only the host gets rid of it. (Stock copies them into an image and
 /// back.)
-fn shelve(ctx: &Ctx<'_>, state: &mut State, s: Server, _: Fields<'_>) -> Reply {
+fn shelve(ctx: &Ctx<'_>, state: &mut State, s: Server, _: NoArguments) -> Result<Accepted, Halt> {
     check(&s, "shelve", &[VmState::Active, VmState::Stopped, VmState::Paused, VmState::Suspended])?;
     let steps = vec![
         (TaskState::Shelving, Step::Host(Power::Off)),
@@ -485,17 +514,16 @@ fn shelve(ctx: &Ctx<'_>, state: &mut State, s: Server, _: Fields<'_>) -> Reply {
         (TaskState::ShelvingOffloading, Step::Leave),
     ];
     begin(ctx, state, s, "shelve", steps, Some(VmState::ShelvedOffloaded));
-    accepted()
+    Ok(Accepted::EMPTY)
 }
-fn offload(_: &Ctx<'_>, _: &mut State, s: Server, _: Fields<'_>) -> Reply {
+fn offload(_: &Ctx<'_>, _: &mut State, s: Server, _: NoArguments) -> Result<Accepted, Halt> {
     // (Here a shelved server has left its host already.)
     check(&s, "shelveOffload", &[VmState::Shelved])?;
-    accepted()
+    Ok(Accepted::EMPTY)
 }
-fn unshelve(ctx: &Ctx<'_>, state: &mut State, mut s: Server, f: Fields<'_>) -> Reply {
+fn unshelve(ctx: &Ctx<'_>, state: &mut State, mut s: Server, args: Unshelve) -> Result<Accepted, Halt> {
     check(&s, "unshelve", &[VmState::Shelved, VmState::ShelvedOffloaded])?;
-    let zone = if ctx.is_from(77) { f.text("availability_zone", 1..=255)?.map(str::to_owned) } else { None };
-    let need = Need { zone: zone.or_else(|| s.zone.clone()), ..Need::of(&s.size) };
+    let need = Need { zone: args.availability_zone.or_else(|| s.zone.clone()), ..Need::of(&s.size) };
     let need = create::with_group(state, need, s.group.clone().as_deref(), &s.id);
     let turn = u64::from_le_bytes(ctx.random()[..8].try_into().unwrap_or_default());
     s.host = Some(place(&state.compute, &need, turn).map_err(Fault::conflict)?);
@@ -508,37 +536,37 @@ fn unshelve(ctx: &Ctx<'_>, state: &mut State, mut s: Server, f: Fields<'_>) -> R
         vec![(TaskState::Spawning, Step::Host(Power::Running))],
         Some(VmState::Active),
     );
-    accepted()
+    Ok(Accepted::EMPTY)
 }
 
-fn create_image(ctx: &Ctx<'_>, state: &mut State, s: Server, f: Fields<'_>) -> Reply {
+fn create_image(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    s: Server,
+    args: CreateImage,
+) -> Result<Accepted<Option<CreateImageResponse>>, Halt> {
     check(&s, "createImage", &[VmState::Active, VmState::Stopped, VmState::Paused, VmState::Suspended])?;
     hardware::check_snapshot(&s)?;
-    let name = f.need_text("name", 1..=255)?;
-    let metadata = f.get("metadata").map(|m| input::texts("metadata", m)).transpose()?.unwrap_or_default();
     let Some(disk) = root(&s) else {
         return Err(Fault::absent("images of servers that start from a volume").into());
     };
     let mut inherited = guest::image(state, &s).unwrap_or_default();
-    inherited.properties.extend(metadata);
-    let image = others::new_image(ctx, state, &s, disk, name, inherited)?;
+    inherited.properties.extend(args.metadata);
+    let image = others::new_image(ctx, state, &s, disk, &args.name, inherited)?;
     let then = Some(s.vm_state);
     begin(ctx, state, s, "createImage", vec![(TaskState::ImageUploading, Step::Image(image.clone()))], then);
     if ctx.is_from(45) {
-        return Ok(Answer::json(202, &json!({"image_id": image})));
+        return Ok(Accepted::new(Some(CreateImageResponse { image_id: image })));
     }
-    Ok(Answer::empty(202).with("location", format!("{}/images/{image}", ctx.root)))
+    Ok(Accepted::new(None).at(common::bookmark(ctx, "images", &image).href))
 }
 
 /// The administrator's state holds until the next action.
-fn reset_state(ctx: &Ctx<'_>, state: &mut State, mut s: Server, f: Fields<'_>) -> Reply {
+fn reset_state(ctx: &Ctx<'_>, state: &mut State, mut s: Server, args: ResetState) -> Result<Accepted, Halt> {
     let now = When::from(ctx.now);
-    s.vm_state = match f.need_text("state", 1..=255)? {
-        "active" => VmState::Active,
-        "error" => VmState::Error,
-        other => {
-            return Err(input::invalid("state", &other.into(), "It is not one of ['active', 'error']").into());
-        }
+    s.vm_state = match args.state {
+        ResetTarget::Active => VmState::Active,
+        ResetTarget::Error => VmState::Error,
     };
     if s.is_going() {
         return Err(Fault::conflict(format!("Instance {} is being deleted.", s.id)).into());
@@ -553,5 +581,5 @@ fn reset_state(ctx: &Ctx<'_>, state: &mut State, mut s: Server, f: Fields<'_>) -
     });
     s.updated = now;
     state.compute.save(s);
-    accepted()
+    Ok(Accepted::EMPTY)
 }

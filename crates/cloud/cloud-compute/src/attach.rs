@@ -2,8 +2,9 @@
 
 use crate::actions::check;
 use crate::common::{check_lock, find};
-use crate::others::{self, Nets, NetworkRequest, Origin, VolumeRequest};
+use crate::others::{self, Origin, VolumeRequest};
 use crate::{hardware, history, input};
+use cloud_api::compute::create::{NetworkRequest, Networks};
 use cloud_state::compute::{Disk, Nic, Plug, Server, Source, VmState};
 use cloud_state::{Ctx, Reply, State, When};
 use http_core::{Answer, Fault, Fields};
@@ -68,7 +69,7 @@ pub fn attach(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     known.extend(ctx.is_from(79).then_some("delete_on_termination"));
     input::only(f, &known)?;
     let id = f.need_text("volumeId", 1..=255)?;
-    if !input::is_uuid(id) {
+    if !cloud_api::is_uuid(id) {
         return Err(input::invalid("volumeId", &id.into(), "It is not a 'uuid'").into());
     }
     check(&s, "attach_volume", VOLUME_LIVES)?;
@@ -199,8 +200,8 @@ pub fn plug(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         return Err(Fault::bad_request("Must input network_id when request IP address").into());
     }
     let nets = match request.network.is_none() && request.port.is_none() {
-        true => Nets::Auto,
-        false => Nets::These(vec![request]),
+        true => Networks::Auto,
+        false => Networks::These(vec![request]),
     };
     let new = others::ports_for(ctx, state, &s, &nets, &[])?;
     let Some(nic) = new.into_iter().next() else {

@@ -1,11 +1,12 @@
-//! Functions that most files of this folder need: the server that a path names, links, questions to hosts.
+//! Functions that most files of this crate need: the server that a path names, links, questions to hosts.
 
+use cloud_api::compute::servers::{Link, Relation};
 use cloud_state::compute::{Heard, Server};
 use cloud_state::feed::Topic;
 use cloud_state::{Ctx, Halt, State};
 use host_state::About;
 use http_core::Fault;
-use serde_json::{Value, json};
+use serde_json::Value;
 use sha2::{Digest, Sha224};
 
 /// The server that the path names. One of another project is not there, but for administrators.
@@ -31,12 +32,19 @@ pub fn host_id(project: &str, host: Option<&str>) -> String {
     Sha224::digest(format!("{project}{host}")).iter().map(|b| format!("{b:02x}")).collect()
 }
 
+/// The URL of a thing.
+pub fn url(ctx: &Ctx<'_>, things: &str, id: &str) -> String {
+    format!("{}/v2.1/{things}/{id}", ctx.root)
+}
+
+/// The link to a thing without the API's version.
+pub fn bookmark(ctx: &Ctx<'_>, things: &str, id: &str) -> Link {
+    Link { rel: Relation::Bookmark, href: format!("{}/{things}/{id}", ctx.root) }
+}
+
 /// Both links of a thing.
-pub fn links(ctx: &Ctx<'_>, things: &str, id: &str) -> Value {
-    json!([
-        {"rel": "self", "href": format!("{}/v2.1/{things}/{id}", ctx.root)},
-        {"rel": "bookmark", "href": format!("{}/{things}/{id}", ctx.root)},
-    ])
+pub fn links(ctx: &Ctx<'_>, things: &str, id: &str) -> Vec<Link> {
+    vec![Link { rel: Relation::Itself, href: url(ctx, things, id) }, bookmark(ctx, things, id)]
 }
 
 /// Asks a host something about a server. The request waits until there is an answer.

@@ -1,36 +1,41 @@
-//! Consoles of a server: the text of its console, and its screen.
+//! Consoles of a server: its serial log, and its graphical console.
 
 use crate::common::{self, find};
-use crate::input;
+use cloud_api::Success;
+use cloud_api::compute::actions::{
+    Console, ConsoleOutput, ConsoleProtocol, ConsoleRequest, CreateRemoteConsole, GetConsoleOutput,
+    GetVncConsole, RemoteConsoleResponse, VncConsoleResponse,
+};
 use cloud_state::compute::{ConsoleToken, Server};
-use cloud_state::{Ctx, Reply, State, When};
+use cloud_state::{Ctx, Halt, Reply, State, When};
 use host_state::{About, Power};
-use http_core::{Answer, Fault, Fields};
+use http_core::{Answer, Fault};
 use serde_json::json;
 use std::time::Duration;
 
 /// Nova's `[consoleauth] token_ttl`.
-const LIFE: Duration = Duration::from_secs(600);
+const TOKEN_TTL: Duration = Duration::from_secs(600);
 
 /// `os-getConsoleOutput`: the host reads it.
-pub fn output(ctx: &Ctx<'_>, _: &mut State, s: Server, f: Fields<'_>) -> Reply {
-    // (-1 and null are all of it.)
-    let lines = input::number(f, "length", -1..=i64::from(i32::MAX))?.and_then(|n| u32::try_from(n).ok());
+pub fn output(
+    ctx: &Ctx<'_>,
+    _: &mut State,
+    s: Server,
+    arguments: GetConsoleOutput,
+) -> Result<Success<ConsoleOutput>, Halt> {
+    let lines = arguments.length.and_then(|n| u32::try_from(n).ok());
     let Some(host) = &s.host else {
         return Err(Fault::conflict(format!("Instance {} is not ready", s.id)).into());
     };
     let text = common::ask(ctx, host, &s.id, About::Console(lines))?;
-    Ok(Answer::json(200, &json!({"output": text})))
+    Ok(Success::new(ConsoleOutput { output: text.as_str().unwrap_or_default().to_owned() }))
 }
 
-/// Lets somebody look at the screen for a while. Gives the address of the page that shows it.
-fn open(ctx: &Ctx<'_>, state: &mut State, s: &Server, protocol: &str, kind: &str) -> Result<String, Fault> {
-    match (protocol, kind) {
-        ("vnc", "novnc") => {}
-        ("vnc" | "spice" | "serial" | "rdp" | "mks", _) => {
-            return Err(Fault::bad_request(format!("Unavailable console type {kind}.")));
-        }
-        _ => return Err(input::invalid("protocol", &protocol.into(), "It is no protocol of consoles")),
+/// Makes a token for the graphical console, and the URL of the page that takes it.
+fn open(ctx: &Ctx<'_>, state: &mut State, s: &Server, request: ConsoleRequest) -> Result<Console, Fault> {
+    let ConsoleRequest { protocol, kind } = request;
+    if (protocol, kind.as_str()) != (ConsoleProtocol::Vnc, "novnc") {
+        return Err(Fault::bad_request(format!("Unavailable console type {kind}.")));
     }
     let host = s.host.as_ref().and_then(|h| state.compute.hosts.get(h)).filter(|_| s.power != Power::Off);
     let Some(host) = host else { return Err(Fault::conflict(format!("Instance {} is not ready", s.id))) };
@@ -46,35 +51,35 @@ fn open(ctx: &Ctx<'_>, state: &mut State, s: &Server, protocol: &str, kind: &str
         token: token.clone(),
         server: s.id.clone(),
         host: name.clone(),
-        kind: kind.to_owned(),
-        until: When::from(ctx.now + LIFE),
+        kind: kind.clone(),
+        until: When::from(ctx.now + TOKEN_TTL),
     });
     state.compute.touch(&name);
-    Ok(format!("{page}/vnc_auto.html?path=%3Ftoken%3D{token}"))
+    Ok(Console { protocol, kind, url: format!("{page}/vnc_auto.html?path=%3Ftoken%3D{token}") })
 }
 
-/// `POST /servers/{server_id}/remote-consoles`, from 2.6.
-pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    if !ctx.is_from(6) {
-        return Err(Fault::not_found("The resource could not be found.").into());
-    }
+/// `POST /servers/{server_id}/remote-consoles`.
+pub fn create(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    body: CreateRemoteConsole,
+) -> Result<Success<RemoteConsoleResponse>, Halt> {
     let s = find(ctx, state)?.clone();
-    let body = input::body(ctx.request, "remote_console")?;
-    let f = Fields(&body);
-    let (protocol, kind) = (f.need_text("protocol", 1..=20)?, f.need_text("type", 1..=20)?);
-    let url = open(ctx, state, &s, protocol, kind)?;
-    Ok(Answer::json(200, &json!({"remote_console": {"protocol": protocol, "type": kind, "url": url}})))
+    Ok(Success::new(RemoteConsoleResponse { remote_console: open(ctx, state, &s, body.remote_console)? }))
 }
-/// `os-getVNCConsole`, until 2.5.
-pub fn old(ctx: &Ctx<'_>, state: &mut State, s: Server, f: Fields<'_>) -> Reply {
-    if ctx.is_from(6) {
-        return Err(Fault::bad_request("There is no such action: os-getVNCConsole").into());
-    }
-    let kind = f.need_text("type", 1..=20)?;
-    let url = open(ctx, state, &s, "vnc", kind)?;
-    Ok(Answer::json(200, &json!({"console": {"type": kind, "url": url}})))
+
+/// `os-getVNCConsole`.
+pub fn vnc(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    s: Server,
+    arguments: GetVncConsole,
+) -> Result<Success<VncConsoleResponse>, Halt> {
+    let request = ConsoleRequest { protocol: ConsoleProtocol::Vnc, kind: arguments.kind };
+    Ok(Success::new(VncConsoleResponse { console: open(ctx, state, &s, request)? }))
 }
-/// `GET /os-console-auth-tokens/{token}`: what the page of the screen asks.
+
+/// `GET /os-console-auth-tokens/{token}`: the server that a console's token is for.
 pub fn token(ctx: &Ctx<'_>, state: &State) -> Reply {
     let now = When::from(ctx.now);
     let found = state.compute.consoles.get(ctx.param("token")).filter(|s| s.until > now);

@@ -1,55 +1,29 @@
 //! `POST /servers`: one change has the servers, their volumes and ports, the hosts that they go to, and the
 //! quota.
 
-use crate::common::links;
+use crate::common::{self, links};
 use crate::mapping::{self, Mapping, Place};
-use crate::others::{self, Image, Nets, NetworkRequest, Origin, VolumeRequest};
+use crate::others::{self, Image, Origin, VolumeRequest};
 use crate::place::{Need, place};
 use crate::tasks::{self, Steps};
-use crate::{flavors, formats, guest, history, hypervisors, input, quotas};
+use crate::{flavors, formats, guest, history, hypervisors, quotas, view};
+use cloud_api::Accepted;
+use cloud_api::compute::create::{
+    CreateServer, CreateServerResponse, CreatedServer, Networks, NewServer, SchedulerHints,
+};
+use cloud_api::compute::fields::DiskConfig;
+use cloud_api::compute::servers::SecurityGroup;
 use cloud_state::compute::{
     DesiredState, Disk, DiskOrder, KeyPair, NewDisk, Plug, Server, ServerFault, ServersBy, Size, Source,
     Step, TaskState, VmState,
 };
-use cloud_state::{Ctx, Halt, Reply, State, When};
+use cloud_state::{Ctx, Halt, State, When};
 use host_state::{Key, Power};
-use http_core::{Answer, Fault, Fields};
-use serde_json::{Map, Value, json};
+use http_core::Fault;
 
 const GIB: u64 = 1 << 30;
 /// Servers that one request may make.
 const COUNT_MAX: u64 = 1000;
-
-/// Fields of all versions, and those that came later.
-const FIELDS: &[&str] = &[
-    "name",
-    "imageRef",
-    "flavorRef",
-    "adminPass",
-    "metadata",
-    "networks",
-    "OS-DCF:diskConfig",
-    "accessIPv4",
-    "accessIPv6",
-    "availability_zone",
-    "block_device_mapping",
-    "block_device_mapping_v2",
-    "config_drive",
-    "key_name",
-    "min_count",
-    "max_count",
-    "return_reservation_id",
-    "security_groups",
-    "user_data",
-];
-const LATER: &[(u16, &str)] = &[
-    (19, "description"),
-    (52, "tags"),
-    (63, "trusted_image_certificates"),
-    (74, "host"),
-    (74, "hypervisor_hostname"),
-    (90, "hostname"),
-];
 
 /// All that is the same for each server of one request.
 struct Plan {
@@ -57,45 +31,17 @@ struct Plan {
     size: Size,
     image: Option<(String, Image)>,
     disks: Vec<Mapping>,
-    nets: Nets,
+    networks: Networks,
     groups: Vec<String>,
     need: Need,
     /// The record without what each server has for itself.
     draft: Server,
 }
 
-fn password(ctx: &Ctx<'_>) -> String {
+/// A new password for a guest's administrator.
+pub fn password(ctx: &Ctx<'_>) -> String {
     const SIGNS: &[u8] = b"abcdefghijkmnopqrstuvwxyzABCDEFGHJKLMNPQRSTUVWXYZ23456789";
     ctx.random().iter().take(12).map(|b| char::from(SIGNS[usize::from(*b) % SIGNS.len()])).collect()
-}
-/// The one that the client sent, or a new one.
-pub fn admin_pass(ctx: &Ctx<'_>, f: Fields<'_>) -> Result<String, Fault> {
-    Ok(f.text("adminPass", 1..=255)?.map_or_else(|| password(ctx), str::to_owned))
-}
-
-/// An IP address of this family, or nothing.
-pub fn address(f: Fields<'_>, name: &str, is_v6: bool) -> Result<Option<String>, Fault> {
-    let Some(text) = f.text(name, 0..=64)? else { return Ok(None) };
-    let fits = match is_v6 {
-        _ if text.is_empty() => return Ok(Some(String::new())),
-        true => text.parse::<core::net::Ipv6Addr>().map(|a| a.to_string()),
-        false => text.parse::<core::net::Ipv4Addr>().map(|a| a.to_string()),
-    };
-    let family = if is_v6 { "ipv6" } else { "ipv4" };
-    fits.map(Some).map_err(|_| input::invalid(name, &text.into(), &format!("'{text}' is not a '{family}'")))
-}
-
-/// Tags: short words, each once.
-pub fn tags(value: &[Value]) -> Result<Vec<String>, Fault> {
-    let mut all: Vec<String> = Vec::new();
-    for v in value {
-        match v.as_str().filter(|t| (1..=60).contains(&t.chars().count()) && !t.contains(['/', ','])) {
-            Some(t) if !all.iter().any(|o| o == t) => all.push(t.to_owned()),
-            Some(_) => {}
-            None => return Err(input::invalid("tags", v, "It is no tag: 1 to 60 signs without / and ,")),
-        }
-    }
-    Ok(all)
 }
 
 /// The key pair with this name, as a server keeps it.
@@ -105,51 +51,17 @@ pub fn key(ctx: &Ctx<'_>, state: &State, name: &str) -> Result<Key, Fault> {
     found.map(key).ok_or_else(|| Fault::bad_request("Invalid key_name provided."))
 }
 
-fn nets(ctx: &Ctx<'_>, f: Fields<'_>) -> Result<Nets, Fault> {
-    match f.get("networks") {
-        None if ctx.is_from(37) => Err(Fault::bad_request("'networks' is a required property")),
-        None => Ok(Nets::Auto),
-        Some(Value::String(s)) if ctx.is_from(37) && s == "auto" => Ok(Nets::Auto),
-        Some(Value::String(s)) if ctx.is_from(37) && s == "none" => Ok(Nets::None),
-        Some(Value::Array(all)) => {
-            let one = |v: &Value| {
-                let Value::Object(o) = v else {
-                    return Err(input::invalid("networks", v, "It is not of type 'object'"));
-                };
-                let f = Fields(o);
-                let text = |name| Ok::<_, Fault>(f.text(name, 1..=255)?.map(str::to_owned));
-                input::only(f, &["uuid", "port", "fixed_ip", "tag"])?;
-                let request = NetworkRequest {
-                    network: text("uuid")?,
-                    port: text("port")?,
-                    fixed_ip: text("fixed_ip")?,
-                    tag: text("tag")?,
-                };
-                for (name, id) in [("uuid", &request.network), ("port", &request.port)] {
-                    if id.as_ref().is_some_and(|id| !input::is_uuid(id)) {
-                        return Err(Fault::bad_request(format!("Bad networks format: {name} is no UUID")));
-                    }
-                }
-                Ok(request)
-            };
-            let all: Vec<NetworkRequest> = all.iter().map(one).collect::<Result<_, _>>()?;
-            Ok(if all.is_empty() { Nets::Auto } else { Nets::These(all) })
-        }
-        Some(other) => Err(input::invalid("networks", other, "It is not of type 'array'")),
-    }
-}
-
 /// Hints, zone and host, for the scheduler.
 fn need(
     ctx: &Ctx<'_>,
     state: &State,
-    f: Fields<'_>,
-    hints: Fields<'_>,
+    request: &NewServer,
+    hints: &SchedulerHints,
     size: &Size,
 ) -> Result<(Need, Option<String>), Fault> {
     let mut need = Need::of(size);
     let is_admin = ctx.caller().has("admin");
-    if let Some(zone) = f.text("availability_zone", 1..=255)? {
+    if let Some(zone) = &request.availability_zone {
         // (`zone:host:node` is for administrators.)
         let mut parts = zone.split(':');
         let (zone, host) = (parts.next().unwrap_or_default(), parts.next().or(parts.next()));
@@ -163,30 +75,20 @@ fn need(
         need.zone = Some(zone.to_owned()).filter(|z| !z.is_empty());
         need.host = host.filter(|h| !h.is_empty()).map(str::to_owned);
     }
-    for name in ["host", "hypervisor_hostname"] {
-        if let Some(host) = f.text(name, 1..=255)? {
-            if !is_admin {
-                let says =
-                    "Policy doesn't allow compute:servers:create:requested_destination to be performed.";
-                return Err(Fault::forbidden(says));
-            }
-            if state.compute.hosts.get(host).is_none() {
-                return Err(Fault::bad_request(format!("Compute host {host} could not be found.")));
-            }
-            need.host = Some(host.to_owned());
+    for host in request.host.iter().chain(&request.hypervisor_hostname) {
+        if !is_admin {
+            let says = "Policy doesn't allow compute:servers:create:requested_destination to be performed.";
+            return Err(Fault::forbidden(says));
         }
+        if state.compute.hosts.get(host).is_none() {
+            return Err(Fault::bad_request(format!("Compute host {host} could not be found.")));
+        }
+        need.host = Some(host.clone());
     }
-    let of_servers = |name: &str| -> Vec<String> {
-        let ids: Vec<&str> = match hints.get(name) {
-            Some(Value::String(id)) => vec![id],
-            Some(Value::Array(ids)) => ids.iter().filter_map(Value::as_str).collect(),
-            _ => Vec::new(),
-        };
-        let host = |id: &str| state.compute.servers.get(id)?.host.clone();
-        ids.into_iter().filter_map(host).collect()
-    };
-    (need.same, need.not) = (of_servers("same_host"), of_servers("different_host"));
-    let group = match hints.text("group", 1..=255)? {
+    let hosts_of =
+        |ids: &[String]| ids.iter().filter_map(|id| state.compute.servers.get(id)?.host.clone()).collect();
+    (need.same, need.not) = (hosts_of(&hints.same_host), hosts_of(&hints.different_host));
+    let group = match &hints.group {
         None => None,
         Some(id) => {
             let own = state.compute.groups.get(id).filter(|g| ctx.caller().project() == Some(&g.project));
@@ -221,29 +123,20 @@ pub fn check_image(size: &Size, image: &Image, has_disk: bool) -> Result<(), Fau
     Ok(())
 }
 
-fn plan(ctx: &Ctx<'_>, state: &State, f: Fields<'_>, hints: Fields<'_>) -> Result<Plan, Halt> {
-    let later = LATER.iter().filter(|(from, _)| ctx.is_from(*from)).map(|(_, name)| *name);
-    input::only(f, &FIELDS.iter().copied().chain(later).collect::<Vec<_>>())?;
-    let name = f.need_text("name", 1..=255)?.trim().to_owned();
-    let nets = nets(ctx, f)?;
-    let flavor =
-        input::id(f, "flavorRef")?.ok_or_else(|| Fault::bad_request("'flavorRef' is a required property"))?;
-    let flavor = flavor.rsplit('/').next().unwrap_or_default();
-    let size = flavors::find(ctx, state, flavor).map_err(|f| Fault { status: 400, ..f })?.size();
-    let image = f.text("imageRef", 0..=1024)?.filter(|i| !i.is_empty());
-    let image = image.map(|i| i.rsplit('/').next().unwrap_or_default());
-    if let Some(id) = image.filter(|i| !input::is_uuid(i)) {
-        return Err(
-            input::invalid("imageRef", &id.into(), "It is not valid under any of the given schemas").into()
-        );
-    }
-    let mut disks = mapping::disks(ctx, f, image)?;
+/// The size of a flavor that a request's body names.
+pub fn size_of(ctx: &Ctx<'_>, state: &State, flavor: &str) -> Result<Size, Fault> {
+    Ok(flavors::find(ctx, state, flavor).map_err(|fault| Fault { status: 400, ..fault })?.size())
+}
+
+fn plan(ctx: &Ctx<'_>, state: &State, request: NewServer, hints: &SchedulerHints) -> Result<Plan, Halt> {
+    let size = size_of(ctx, state, &request.flavor)?;
+    let mut disks = mapping::disks(&request)?;
     mapping::check_sizes(&disks, &size)?;
     mapping::add_flavor_disks(&mut disks, &size);
     // (The first disk may name an image without `imageRef`. The caller must see that one, too.)
     let image = match disks.first() {
         Some(Mapping { origin: Origin::Image(id), place: Place::Own, .. }) => Some(id.as_str()),
-        _ => image,
+        _ => request.image.as_deref(),
     };
     let image = match image {
         Some(id) => Some((id.to_owned(), others::image(ctx, state, id)?)),
@@ -258,20 +151,18 @@ fn plan(ctx: &Ctx<'_>, state: &State, f: Fields<'_>, hints: Fields<'_>) -> Resul
             Fault::forbidden("Only volume-backed servers are allowed for flavors with zero disk.").into()
         );
     }
-    let (need, group) = need(ctx, state, f, hints, &size)?;
-    let groups = f.list("security_groups", 100)?.unwrap_or_default();
-    let groups: Vec<String> = groups.iter().filter_map(|g| Some(g["name"].as_str()?.to_owned())).collect();
-    let metadata = f.get("metadata").map(|m| input::texts("metadata", m)).transpose()?.unwrap_or_default();
+    let (need, group) = need(ctx, state, &request, hints, &size)?;
+    let groups = request.security_groups.into_iter().filter_map(|group| group.name).collect();
     let (user, project) = (&ctx.caller().token.user, ctx.caller().project());
     let project = project.ok_or_else(|| Fault::forbidden("The token is for no project."))?;
-    check_metadata(ctx, state, metadata.len())?;
+    check_metadata(ctx, state, request.metadata.len())?;
     let now = When::from(ctx.now);
     let draft = Server {
         id: String::new(),
         number: 0,
         name: String::new(),
-        description: f.text("description", 0..=255)?.map(str::to_owned),
-        hostname: guest::hostname(ctx, f)?.unwrap_or_default(),
+        description: request.description,
+        hostname: request.hostname.unwrap_or_default(),
         project: project.to_owned(),
         user: user.clone(),
         created: now,
@@ -281,15 +172,15 @@ fn plan(ctx: &Ctx<'_>, state: &State, f: Fields<'_>, hints: Fields<'_>) -> Resul
         size: size.clone(),
         old_size: None,
         image: image.as_ref().map(|(id, _)| id.clone()).filter(|_| has_disk),
-        key: f.text("key_name", 1..=255)?.map(|name| key(ctx, state, name)).transpose()?,
-        user_data: guest::user_data(f)?,
-        metadata,
-        tags: tags(f.list("tags", 50)?.unwrap_or_default())?,
-        access_v4: address(f, "accessIPv4", false)?.unwrap_or_default(),
-        access_v6: address(f, "accessIPv6", true)?.unwrap_or_default(),
-        admin_pass: Some(admin_pass(ctx, f)?),
-        config_drive: input::flag(f, "config_drive")?.unwrap_or(false),
-        auto_disk: disk_config(f)?.unwrap_or(false),
+        key: request.key_name.map(|name| key(ctx, state, &name)).transpose()?,
+        user_data: request.user_data.filter(|data| !data.is_empty()),
+        metadata: request.metadata,
+        tags: request.tags,
+        access_v4: request.access_v4,
+        access_v6: request.access_v6,
+        admin_pass: Some(request.admin_pass.unwrap_or_else(|| password(ctx))),
+        config_drive: request.config_drive,
+        auto_disk: request.disk_config == Some(DiskConfig::Auto),
         zone: need.zone.clone(),
         group,
         reservation: format!("r-{}", &ctx.new_id()[..8]),
@@ -310,20 +201,18 @@ fn plan(ctx: &Ctx<'_>, state: &State, f: Fields<'_>, hints: Fields<'_>) -> Resul
         nics: Vec::new(),
         hardware: Default::default(),
     };
-    Ok(Plan { name, size, image, disks, nets, groups, need, draft })
+    Ok(Plan {
+        name: request.name.trim().to_owned(),
+        size,
+        image,
+        disks,
+        networks: request.networks,
+        groups,
+        need,
+        draft,
+    })
 }
 
-/// `OS-DCF:diskConfig`: true for `AUTO`.
-pub fn disk_config(f: Fields<'_>) -> Result<Option<bool>, Fault> {
-    match f.text("OS-DCF:diskConfig", 1..=255)? {
-        None => Ok(None),
-        Some("AUTO") => Ok(Some(true)),
-        Some("MANUAL") => Ok(Some(false)),
-        Some(other) => {
-            Err(input::invalid("OS-DCF:diskConfig", &other.into(), "It is not one of ['AUTO', 'MANUAL']"))
-        }
-    }
-}
 /// No server has more metadata than its project allows.
 pub fn check_metadata(ctx: &Ctx<'_>, state: &State, count: usize) -> Result<(), Fault> {
     let project = ctx.caller().project().unwrap_or_default();
@@ -428,7 +317,7 @@ fn make(ctx: &Ctx<'_>, state: &mut State, plan: &Plan, n: u64, count: u64) -> Re
         }
         Ok(host) => {
             s.host = Some(host);
-            s.nics = others::ports_for(ctx, state, &s, &plan.nets, &plan.groups).map_err(named)?;
+            s.nics = others::ports_for(ctx, state, &s, &plan.networks, &plan.groups).map_err(named)?;
             guest::begin(state, &s);
             let mut steps = disks(ctx, state, plan, &mut s)?;
             crate::hardware::create(ctx, state, &mut s, &plan.disks, &mut steps)?;
@@ -441,17 +330,15 @@ fn make(ctx: &Ctx<'_>, state: &mut State, plan: &Plan, n: u64, count: u64) -> Re
 }
 
 /// `POST /servers`.
-pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let whole = Fields::whole(ctx.request)?;
-    let empty = Map::new();
-    let hints = ["os:scheduler_hints", "OS-SCH-HNT:scheduler_hints"];
-    input::only(Fields(&whole), &["server", hints[0], hints[1]])?;
-    let hints = hints.iter().find_map(|h| whole.get(*h)?.as_object()).unwrap_or(&empty);
-    let body = input::body(ctx.request, "server")?;
-    let f = Fields(&body);
-    let plan = plan(ctx, state, f, Fields(hints))?;
-    let least = input::count(f, "min_count", 1)?.unwrap_or(1);
-    let most = input::count(f, "max_count", 1)?.unwrap_or(least).min(COUNT_MAX);
+pub fn create(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    body: CreateServer,
+) -> Result<Accepted<CreateServerResponse>, Halt> {
+    let NewServer { min_count, max_count, return_reservation_id, .. } = body.server;
+    let plan = plan(ctx, state, body.server, &body.hints.or(body.legacy_hints).unwrap_or_default())?;
+    let least = min_count.unwrap_or(1);
+    let most = max_count.unwrap_or(least).min(COUNT_MAX);
     if least > most {
         return Err(Fault::bad_request("min_count must be <= max_count").into());
     }
@@ -476,16 +363,17 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         first.get_or_insert(s);
     }
     let Some(s) = first else { return Err(Fault::new(500, "No server was made.").into()) };
-    if input::flag(f, "return_reservation_id")? == Some(true) {
-        return Ok(Answer::json(202, &json!({"reservation_id": s.reservation})));
+    if return_reservation_id {
+        return Ok(Accepted::new(CreateServerResponse { server: None, reservation_id: Some(s.reservation) }));
     }
-    let groups = if plan.groups.is_empty() { vec!["default".to_owned()] } else { plan.groups.clone() };
-    let shown = json!({
-        "id": s.id, "links": links(ctx, "servers", &s.id),
-        "OS-DCF:diskConfig": if s.auto_disk { "AUTO" } else { "MANUAL" },
-        "security_groups": groups.iter().map(|g| json!({"name": g})).collect::<Value>(),
-        "adminPass": s.admin_pass,
-    });
-    let location = format!("{}/v2.1/servers/{}", ctx.root, s.id);
-    Ok(Answer::json(202, &json!({"server": shown})).with("location", location))
+    let groups = if plan.groups.is_empty() { vec!["default".to_owned()] } else { plan.groups };
+    let location = common::url(ctx, "servers", &s.id);
+    let server = CreatedServer {
+        links: links(ctx, "servers", &s.id),
+        disk_config: view::disk_config(&s),
+        security_groups: groups.into_iter().map(|name| SecurityGroup { name }).collect(),
+        admin_pass: s.admin_pass,
+        id: s.id,
+    };
+    Ok(Accepted::new(CreateServerResponse { server: Some(server), reservation_id: None }).at(location))
 }

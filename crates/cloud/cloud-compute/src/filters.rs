@@ -11,7 +11,6 @@ use cloud_state::{Ctx, State, When};
 use http_core::query::{TagFilter, boolean, invalid, parse_bool, unsigned};
 use http_core::{Fault, time};
 use regex_lite::Regex;
-use serde_json::Value;
 use std::collections::BTreeMap;
 
 /// The longest regular expression.
@@ -85,10 +84,9 @@ fn filter(ctx: &Ctx<'_>, key: &str, text: String, is_all: bool) -> Result<Option
         "ip" | "ip6" => {
             let (regex, is_v6) = (regex(key, &text)?, key == "ip6");
             Box::new(move |state, s| {
-                let all = others::addresses(state, s, false);
-                let nets = all.as_object().into_iter().flat_map(|o| o.values()).filter_map(Value::as_array);
-                let mut addresses = nets.flatten().filter_map(|a| a["addr"].as_str());
-                addresses.any(|a| a.contains(':') == is_v6 && regex.is_match(a))
+                let mut addresses =
+                    others::addresses(state, s, false).into_values().flatten().map(|a| a.addr);
+                addresses.any(|a| a.contains(':') == is_v6 && regex.is_match(&a))
             })
         }
         "image" | "image_ref" => Box::new(move |_, s| s.image.as_deref().unwrap_or_default() == text),
@@ -169,7 +167,7 @@ pub fn select<'s>(
     let keys = [(deleted != Some(true)).then_some(live), (deleted != Some(false)).then_some(gone)];
     let candidates = Candidates::Ranked(state.compute.servers.select(keys.into_iter().flatten()));
     let matches = move |s: &Server| {
-        statuses.as_ref().is_none_or(|all| all.iter().any(|w| w == view::status(s)))
+        statuses.as_ref().is_none_or(|all| all.iter().any(|w| w == view::status(s).as_str()))
             // `updated` is shown without its fraction, and clients send that back.
             && changes.as_ref().is_none_or(|c| *c.start() <= s.updated && s.updated.whole_seconds() <= *c.end())
             && tags.matches(|wanted| s.tags.iter().any(|t| t == wanted))

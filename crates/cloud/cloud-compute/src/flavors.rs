@@ -1,8 +1,9 @@
 //! Flavors: the sizes that servers can have, their specs, and who may take them.
 
-use crate::common::links;
 use crate::input::{self, invalid};
-use crate::query;
+use crate::{common, query, typed};
+use cloud_api::Render;
+use cloud_api::compute::servers::Link;
 use cloud_state::compute::{Flavor, FlavorsBy};
 use cloud_state::list::{Candidates, page};
 use cloud_state::{Ctx, Reply, State, When};
@@ -17,13 +18,17 @@ fn is_visible(ctx: &Ctx<'_>, flavor: &Flavor) -> bool {
         || caller.project().is_some_and(|p| flavor.projects.iter().any(|o| o == p))
 }
 
+fn links(ctx: &Ctx<'_>, f: &Flavor) -> Value {
+    Vec::<Link>::render(common::links(ctx, "flavors", &f.id), typed::minor(ctx))
+}
+
 fn json(ctx: &Ctx<'_>, f: &Flavor) -> Value {
     let swap = if f.swap_mib == 0 && !ctx.is_from(75) { json!("") } else { json!(f.swap_mib) };
     let mut all = json!({
         "id": f.id, "name": f.name, "ram": f.ram_mib, "disk": f.disk_gib, "swap": swap,
         "OS-FLV-EXT-DATA:ephemeral": f.ephemeral_gib, "OS-FLV-DISABLED:disabled": false, "vcpus": f.vcpus,
         "os-flavor-access:is_public": f.is_public, "rxtx_factor": f.rxtx_factor,
-        "links": links(ctx, "flavors", &f.id),
+        "links": links(ctx, f),
     });
     if ctx.is_from(55) {
         all["description"] = f.description.clone().into();
@@ -34,7 +39,7 @@ fn json(ctx: &Ctx<'_>, f: &Flavor) -> Value {
     all
 }
 fn short(ctx: &Ctx<'_>, f: &Flavor) -> Value {
-    let mut all = json!({"id": f.id, "name": f.name, "links": links(ctx, "flavors", &f.id)});
+    let mut all = json!({"id": f.id, "name": f.name, "links": links(ctx, f)});
     if ctx.is_from(55) {
         all["description"] = f.description.clone().into();
     }
@@ -59,11 +64,7 @@ fn listed(ctx: &Ctx<'_>, state: &State, show: fn(&Ctx<'_>, &Flavor) -> Value) ->
     )?;
     let least = |name: &str| ctx.request.query(name).map_or(Ok(0), |t| http_core::query::unsigned(name, &t));
     let (ram, disk) = (least("minRam")?, least("minDisk")?);
-    let is_public = match ctx.request.query("is_public").filter(|_| ctx.caller().has("admin")) {
-        None => Some(true),
-        Some(text) if text.eq_ignore_ascii_case("none") => None,
-        Some(_) => ctx.request.boolean("is_public")?,
-    };
+    let is_public = ctx.public_filter()?;
     let fits = |f: &Flavor| {
         let is_wanted = match is_public {
             None => true,

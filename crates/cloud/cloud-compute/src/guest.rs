@@ -1,16 +1,11 @@
-//! What a server's guest is told about itself: its host name, user data, metadata and config drive.
+//! What a server's guest is told about itself: its host name, metadata and config drive.
 
-use crate::{input, others};
-use base64::Engine;
-use base64::engine::general_purpose::{GeneralPurpose, PAD, STANDARD};
+use crate::others;
+use cloud_api::compute::fields::LABEL_MAX;
+use cloud_state::State;
 use cloud_state::compute::{Disk, DiskOrder, GuestRecord, ImageProperties, Plug, Server, Source, Step};
 use cloud_state::table::Row;
-use cloud_state::{Ctx, State};
 use host_state::Guest;
-use http_core::{Fault, Fields};
-
-/// The longest label of a DNS name.
-const HOSTNAME_MAX: usize = 63;
 
 /// The server gets a new root disk. Nothing that the guest on an earlier one knew or posted holds any more.
 pub fn begin(state: &mut State, s: &Server) {
@@ -80,34 +75,9 @@ pub fn default_hostname(name: &str, suffix: &str, id: &str) -> String {
         ' ' | '_' | '.' | '-' => Some('-'),
         c => c.is_ascii_alphanumeric().then(|| c.to_ascii_lowercase()),
     };
-    let name: String = name.chars().filter_map(allowed).take(HOSTNAME_MAX - suffix.len()).collect();
+    let name: String = name.chars().filter_map(allowed).take(LABEL_MAX - suffix.len()).collect();
     match name.trim_matches('-') {
         "" => format!("server-{id}"),
         name => format!("{name}{suffix}"),
     }
-}
-
-/// The field `hostname`: one label of a DNS name, and from version 2.94 on a whole name.
-pub fn hostname(ctx: &Ctx<'_>, f: Fields<'_>) -> Result<Option<String>, Fault> {
-    let Some(name) = f.text("hostname", 1..=255)? else { return Ok(None) };
-    let is_label = |label: &str| {
-        (1..=HOSTNAME_MAX).contains(&label.len())
-            && label.trim_matches('-') == label
-            && label.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-')
-    };
-    if is_label(name) || ctx.is_from(94) && name.split('.').all(is_label) {
-        return Ok(Some(name.to_owned()));
-    }
-    let why = "A host name has at most 63 letters, digits and inner dashes. Dots need version 2.94";
-    Err(input::invalid("hostname", &name.into(), why))
-}
-
-/// The field `user_data`, as canonical base64: encoders break lines, and agents decode strictly.
-pub fn user_data(f: Fields<'_>) -> Result<Option<String>, Fault> {
-    const LENIENT: GeneralPurpose =
-        GeneralPurpose::new(&base64::alphabet::STANDARD, PAD.with_decode_allow_trailing_bits(true));
-    let text: String =
-        f.text("user_data", 0..=65_535)?.unwrap_or_default().split_ascii_whitespace().collect();
-    let data = LENIENT.decode(text).map_err(|_| Fault::bad_request("Userdata content cannot be decoded."))?;
-    Ok((!data.is_empty()).then(|| STANDARD.encode(data)))
 }

@@ -1,12 +1,13 @@
 //! Lists of servers: their order and pages. `filters` chooses the servers.
 
-use crate::view::{self, Form};
+use crate::view::{self, View};
 use crate::{filters, query};
+use cloud_api::Success;
+use cloud_api::compute::servers::{ServerSummaries, Servers};
 use cloud_state::compute::Server;
 use cloud_state::list::page;
-use cloud_state::{Ctx, Reply, State};
-use http_core::{Answer, Fault, Request};
-use serde_json::{Value, json};
+use cloud_state::{Ctx, Halt, State};
+use http_core::{Cut, Fault, Request};
 
 /// Sort keys that Nova ignores before 2.75, and refuses from then on.
 const IGNORED_SORT_KEYS: &str = "architecture cell_name cleaned default_ephemeral_device default_swap_device \
@@ -28,22 +29,25 @@ fn with_valid_order(ctx: &Ctx<'_>) -> Result<Request, Fault> {
     Ok(Request { query: pairs.collect::<Vec<_>>().join("&"), ..ctx.request.clone() })
 }
 
-fn listed(ctx: &Ctx<'_>, state: &State, show: impl Fn(&Server) -> Value) -> Reply {
+fn select_page<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<Cut<&'s Server>, Fault> {
     // The marker may be a server that was deleted since the last page.
     let sees = |s: &&Server| ctx.caller().has("admin") || ctx.caller().project() == Some(&s.project);
     let marker = ctx.request.query("marker").and_then(|id| state.compute.servers.get(&id)).filter(sees);
     let (request, (all, matches)) = (with_valid_order(ctx)?, filters::select(ctx, state)?);
     let cut = page(&request, &all, matches, marker, query::PAGE_MAX)?;
-    let cut = cut.ok_or_else(|| query::unknown_marker(ctx))?;
-    let mut body = json!({"servers": cut.items.iter().map(|s| show(s)).collect::<Value>()});
-    query::link_next(ctx, &mut body, "servers_links", &cut, |s| &s.id);
-    Ok(Answer::json(200, &body))
+    cut.ok_or_else(|| query::unknown_marker(ctx))
 }
+
 /// `GET /servers`.
-pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
-    listed(ctx, state, |s| view::short(ctx, s))
+pub fn list(ctx: &Ctx<'_>, state: &State) -> Result<Success<ServerSummaries>, Halt> {
+    let page = select_page(ctx, state)?;
+    let servers = page.items.iter().map(|s| view::summary(ctx, s)).collect();
+    Ok(Success::new(ServerSummaries { servers, servers_links: query::next_link(ctx, &page, |s| &s.id) }))
 }
+
 /// `GET /servers/detail`.
-pub fn detail(ctx: &Ctx<'_>, state: &State) -> Reply {
-    listed(ctx, state, |s| view::json(ctx, state, s, Form::Detail))
+pub fn detail(ctx: &Ctx<'_>, state: &State) -> Result<Success<Servers>, Halt> {
+    let page = select_page(ctx, state)?;
+    let servers = page.items.iter().map(|s| view::server(ctx, state, s, View::List)).collect();
+    Ok(Success::new(Servers { servers, servers_links: query::next_link(ctx, &page, |s| &s.id) }))
 }

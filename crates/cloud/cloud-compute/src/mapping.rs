@@ -1,16 +1,13 @@
 //! [`Mapping`]: the disks that a request wants, in all forms that clients send: `block_device_mapping_v2`,
 //! the older `block_device_mapping`, and an image alone.
 
-use crate::input;
 use crate::others::Origin;
-use cloud_state::Ctx;
-use cloud_state::compute::hardware::DriveRequest;
+use cloud_api::compute::create::{
+    BlockDevice, DISKS_MAX, DestinationType, LegacyBlockDevice, NewServer, SourceType,
+};
+use cloud_state::compute::hardware::{Bus, DriveRequest};
 use cloud_state::compute::{FileSystem, Size};
-use http_core::{Fault, Fields};
-use serde_json::{Map, Value};
-
-/// The most disks of one server.
-const DISKS_MAX: usize = 20;
+use http_core::Fault;
 
 /// Where the bytes of a disk shall be.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,48 +41,48 @@ fn invalid(why: &str) -> Fault {
     Fault::bad_request(format!("Block Device Mapping is Invalid: {why}"))
 }
 
-/// One of the newer form.
-fn read(ctx: &Ctx<'_>, f: Fields<'_>) -> Result<Mapping, Fault> {
-    let mut known = vec![
-        "source_type",
-        "destination_type",
-        "uuid",
-        "image_id",
-        "volume_id",
-        "snapshot_id",
-        "volume_size",
-        "device_name",
-        "boot_index",
-        "delete_on_termination",
-        "guest_format",
-        "no_device",
-        "disk_bus",
-        "device_type",
-        "connection_info",
-    ];
-    known.extend((ctx.version.is_some_and(|v| v.1 == 32) || ctx.is_from(42)).then_some("tag"));
-    known.extend(ctx.is_from(67).then_some("volume_type"));
-    input::only(f, &known)?;
-    let uuid = f.text("uuid", 1..=255)?.map(str::to_owned);
-    let need = || uuid.clone().ok_or_else(|| invalid("Missing device UUID."));
-    let origin = match f.text("source_type", 1..=255)? {
-        Some("volume") => Origin::Volume(need()?),
-        Some("image") => Origin::Image(need()?),
-        Some("snapshot") => Origin::Snapshot(need()?),
-        Some("blank") if uuid.is_some() => return Err(invalid("Invalid device UUID.")),
-        Some("blank") => Origin::Blank,
-        _ => return Err(invalid("Invalid source_type field.")),
+/// Clients send the empty text for a field that they do not set.
+fn non_empty(text: &Option<String>) -> Option<&str> {
+    text.as_deref().filter(|text| !text.is_empty())
+}
+
+fn drive(device: &BlockDevice) -> Result<DriveRequest, Fault> {
+    let refusal =
+        |name: &str, value: &str, known: &str| invalid(&format!("{name}={value}. It can be {known}."));
+    let bus = |word: &str| {
+        Bus::parse(&word.to_lowercase())
+            .ok_or_else(|| refusal("disk_bus", word, "virtio, scsi, sata, ide, usb"))
     };
-    let place = match (f.text("destination_type", 1..=255)?, &origin) {
-        (Some("local"), Origin::Volume(_) | Origin::Snapshot(_)) => {
+    let cdrom = |word: &str| match word.to_lowercase().as_str() {
+        "disk" => Ok(false),
+        "cdrom" => Ok(true),
+        _ => Err(refusal("device_type", word, "disk, cdrom")),
+    };
+    Ok(DriveRequest {
+        bus: non_empty(&device.disk_bus).map(bus).transpose()?,
+        cdrom: non_empty(&device.device_type).map(cdrom).transpose()?,
+    })
+}
+
+fn mapping(device: &BlockDevice) -> Result<Mapping, Fault> {
+    let origin = match (device.source_type, device.uuid.clone()) {
+        (Some(SourceType::Volume), Some(id)) => Origin::Volume(id),
+        (Some(SourceType::Image), Some(id)) => Origin::Image(id),
+        (Some(SourceType::Snapshot), Some(id)) => Origin::Snapshot(id),
+        (Some(SourceType::Blank), None) => Origin::Blank,
+        (Some(SourceType::Blank), Some(_)) => return Err(invalid("Invalid device UUID.")),
+        (Some(_), None) => return Err(invalid("Missing device UUID.")),
+        (None, _) => return Err(invalid("Invalid source_type field.")),
+    };
+    let place = match (device.destination_type, &origin) {
+        (Some(DestinationType::Local), Origin::Volume(_) | Origin::Snapshot(_)) => {
             return Err(invalid("Mapping a volume or snapshot to local is not supported."));
         }
-        (Some("local"), _) | (None, Origin::Image(_) | Origin::Blank) => Place::Own,
-        (Some("volume") | None, _) => Place::Volume,
-        _ => return Err(invalid("Invalid destination_type field.")),
+        (Some(DestinationType::Local), _) | (None, Origin::Image(_) | Origin::Blank) => Place::Own,
+        (Some(DestinationType::Volume) | None, _) => Place::Volume,
     };
-    let boot = input::number(f, "boot_index", i64::from(i32::MIN)..=i64::from(i32::MAX))?.filter(|n| *n >= 0);
-    let gib = input::count(f, "volume_size", 0)?.filter(|n| *n > 0);
+    let boot = device.boot_index.filter(|n| *n >= 0);
+    let gib = device.volume_size.filter(|n| *n > 0);
     if matches!(origin, Origin::Image(_)) && place == Place::Own && boot != Some(0) {
         return Err(invalid("Mapping image to local is not supported."));
     }
@@ -95,29 +92,28 @@ fn read(ctx: &Ctx<'_>, f: Fields<'_>) -> Result<Mapping, Fault> {
     if origin == Origin::Blank && place == Place::Volume && gib.is_none() {
         return Err(invalid("Blank volumes (source: 'blank', dest: 'volume') need to have non-zero size"));
     }
-    let guest_format = f.text("guest_format", 0..=255)?.filter(|name| !name.is_empty());
+    let guest_format = non_empty(&device.guest_format);
     // Nova formats only blank local disks.
     let format = guest_format.filter(|_| origin == Origin::Blank && place == Place::Own).map(|name| {
         FileSystem::parse(name).ok_or_else(|| invalid(&format!("{name} format is not supported")))
     });
     Ok(Mapping {
-        drive: DriveRequest::read(f)?,
+        drive: drive(device)?,
         origin,
         // (A disk of the host that would outlive its server could be found by nobody.)
-        dies: input::flag(f, "delete_on_termination")?.unwrap_or(false) || place == Place::Own,
+        dies: device.delete_on_termination || place == Place::Own,
         place,
         gib,
         boot,
         is_swap: guest_format == Some("swap"),
         format: format.transpose()?.filter(|format| *format != FileSystem::Swap),
-        tag: f.text("tag", 1..=60)?.map(str::to_owned),
-        kind: f.text("volume_type", 0..=255)?.filter(|t| !t.is_empty()).map(str::to_owned),
+        tag: device.tag.clone(),
+        kind: non_empty(&device.volume_type).map(str::to_owned),
     })
 }
 
-/// One of the older form: a volume, or a snapshot that becomes one.
-fn read_old(f: Fields<'_>, is_first: bool) -> Result<Mapping, Fault> {
-    let origin = match (f.text("volume_id", 1..=255)?, f.text("snapshot_id", 1..=255)?) {
+fn legacy_mapping(device: &LegacyBlockDevice, is_first: bool) -> Result<Mapping, Fault> {
+    let origin = match (&device.volume_id, &device.snapshot_id) {
         (Some(volume), _) => Origin::Volume(volume.to_owned()),
         (_, Some(snapshot)) => Origin::Snapshot(snapshot.to_owned()),
         _ => return Err(invalid("Missing device UUID.")),
@@ -126,9 +122,9 @@ fn read_old(f: Fields<'_>, is_first: bool) -> Result<Mapping, Fault> {
         origin,
         place: Place::Volume,
         drive: DriveRequest::default(),
-        gib: input::count(f, "volume_size", 0)?.filter(|n| *n > 0),
+        gib: device.volume_size.filter(|n| *n > 0),
         boot: is_first.then_some(0),
-        dies: input::flag(f, "delete_on_termination")?.unwrap_or(false),
+        dies: device.delete_on_termination,
         is_swap: false,
         format: None,
         tag: None,
@@ -136,24 +132,19 @@ fn read_old(f: Fields<'_>, is_first: bool) -> Result<Mapping, Fault> {
     })
 }
 
-fn objects<'a>(f: Fields<'a>, name: &str) -> Result<Vec<&'a Map<String, Value>>, Fault> {
-    let all = f.list(name, DISKS_MAX)?.unwrap_or_default().iter();
-    all.map(|v| v.as_object().ok_or_else(|| input::invalid(name, v, "It is not of type 'object'"))).collect()
-}
-
 /// The disks of a new server, the one that it starts from first.
-pub fn disks(ctx: &Ctx<'_>, f: Fields<'_>, image: Option<&str>) -> Result<Vec<Mapping>, Fault> {
-    let (new, old) = (objects(f, "block_device_mapping_v2")?, objects(f, "block_device_mapping")?);
+pub fn disks(request: &NewServer) -> Result<Vec<Mapping>, Fault> {
+    let (new, old, image) = (&request.block_devices, &request.legacy_block_devices, request.image.as_deref());
     if !new.is_empty() && !old.is_empty() {
         let says = "Using different block_device_mapping syntaxes is not allowed in the same request.";
         return Err(Fault::bad_request(says));
     }
     let mut all = Vec::new();
-    for one in new.into_iter().map(Fields).filter(|f| f.get("no_device").is_none()) {
-        all.push(read(ctx, one)?);
+    for device in new.iter().filter(|device| device.no_device.is_none()) {
+        all.push(mapping(device)?);
     }
-    for (n, one) in old.into_iter().map(Fields).enumerate() {
-        all.push(read_old(one, n == 0 && image.is_none())?);
+    for (n, device) in old.iter().enumerate() {
+        all.push(legacy_mapping(device, n == 0 && image.is_none())?);
     }
     if let Some(image) = image {
         let origin = Origin::Image(image.to_owned());
@@ -234,27 +225,14 @@ pub fn add_flavor_disks(disks: &mut Vec<Mapping>, size: &Size) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use cloud_state::{Here, Options};
-    use http_core::{Method, Microversion, Params, Request};
-    use serde_json::json;
-    use std::cell::Cell;
-    use types::Utime;
+    use cloud_api::Parse;
+    use serde_json::{Value, json};
 
     fn of(minor: u16, body: &Value, image: Option<&str>) -> Result<Vec<Mapping>, Fault> {
-        let (request, here) = (Request::new(Method::Post, "/"), Here::new(Options::default(), [0; 32]));
-        let ctx = Ctx {
-            is_new: true,
-            now: Utime::ZERO,
-            request: &request,
-            params: Params::default(),
-            root: String::new(),
-            version: Some(Microversion(2, minor)),
-            here: &here,
-            caller: None,
-            done: &[],
-            draws: Cell::new(0),
-        };
-        disks(&ctx, Fields(body.as_object().unwrap()), image)
+        let mut body = body.clone();
+        (body["name"], body["flavorRef"], body["networks"]) = (json!("s"), json!(1), json!([]));
+        let request = NewServer::parse(&body, minor).map_err(crate::input::refusal)?;
+        disks(&NewServer { image: image.map(str::to_owned), ..request })
     }
 
     #[test]

@@ -3,6 +3,8 @@
 //! Each of these is a part of compute's own change: a server, its volumes and its ports appear together, or
 //! not at all.
 
+use cloud_api::compute::create::{NetworkRequest, Networks};
+use cloud_api::compute::servers::{self as api, AddressType, Addresses};
 use cloud_image as image;
 use cloud_network as network;
 use cloud_state::compute::{Disk, Host, ImageProperties, Nic, Plug, Server, ServersBy, Source};
@@ -41,24 +43,6 @@ pub struct VolumeRequest {
     pub gib: Option<u64>,
     pub name: String,
     pub kind: Option<String>,
-}
-
-/// The networks that a server wants.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Nets {
-    /// That of its project, if there is one.
-    Auto,
-    None,
-    These(Vec<NetworkRequest>),
-}
-
-/// A network card that a server wants.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct NetworkRequest {
-    pub network: Option<String>,
-    pub port: Option<String>,
-    pub fixed_ip: Option<String>,
-    pub tag: Option<String>,
 }
 
 /// An image that the caller may use.
@@ -210,13 +194,13 @@ pub fn ports_for(
     ctx: &Ctx<'_>,
     state: &mut State,
     s: &Server,
-    nets: &Nets,
+    nets: &Networks,
     groups: &[String],
 ) -> Result<Vec<Nic>, Halt> {
     let requests = match nets {
-        Nets::None => Vec::new(),
-        Nets::These(all) => all.clone(),
-        Nets::Auto => match network::networks_of(state, &s.project).as_slice() {
+        Networks::None => Vec::new(),
+        Networks::These(all) => all.clone(),
+        Networks::Auto => match network::networks_of(state, &s.project).as_slice() {
             [] => Vec::new(),
             [one] => vec![NetworkRequest { network: Some(one.clone()), ..NetworkRequest::default() }],
             _ => {
@@ -317,23 +301,21 @@ pub fn interface(state: &State, server: &str, n: &Nic) -> Option<Value> {
         "port_state": if i.is_wired { "ACTIVE" } else { "DOWN" },
     }))
 }
-/// `addresses` of a server: a list for each network. The long form names kinds and hardware.
-pub fn addresses(state: &State, s: &Server, long: bool) -> Value {
-    let mut all: BTreeMap<String, Vec<Value>> = BTreeMap::new();
+/// `addresses` of a server. The long form has their types and MAC addresses.
+pub fn addresses(state: &State, s: &Server, is_long: bool) -> Addresses {
+    let mut all = Addresses::new();
     for i in network::interfaces(state, &s.id) {
-        let fixed = i.fixed.iter().map(|(_, ip)| (ip, "fixed"));
-        let known = fixed.chain(i.floating.iter().map(|ip| (ip, "floating")));
-        let one = |(ip, kind): (&core::net::IpAddr, &str)| {
-            let mut one = json!({"version": if ip.is_ipv4() { 4 } else { 6 }, "addr": ip});
-            if long {
-                one["OS-EXT-IPS:type"] = kind.into();
-                one["OS-EXT-IPS-MAC:mac_addr"] = i.mac.as_str().into();
-            }
-            one
-        };
-        all.entry(i.name.clone()).or_default().extend(known.map(one));
+        let fixed = i.fixed.iter().map(|(_, ip)| (ip, AddressType::Fixed));
+        let floating = i.floating.iter().map(|ip| (ip, AddressType::Floating));
+        let addresses = fixed.chain(floating).map(|(ip, kind)| api::Address {
+            version: if ip.is_ipv4() { 4 } else { 6 },
+            addr: ip.to_string(),
+            kind: is_long.then_some(kind),
+            mac: is_long.then(|| i.mac.clone()),
+        });
+        all.entry(i.name.clone()).or_default().extend(addresses);
     }
-    json!(all)
+    all
 }
 /// All ports of a server join a security group, or leave it.
 pub fn set_group(ctx: &Ctx<'_>, state: &mut State, s: &Server, name: &str, joins: bool) -> Result<(), Fault> {

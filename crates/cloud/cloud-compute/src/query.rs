@@ -1,9 +1,12 @@
 //! Query strings as Nova reads them: unknown keys, spans of time, and pages.
 
+use crate::typed;
+use cloud_api::Render;
+use cloud_api::compute::servers::{Link, Relation};
 use cloud_state::{Ctx, When, list};
 use http_core::query::timestamp;
 use http_core::{Cut, Fault, Paging};
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::ops::RangeInclusive;
 
 /// Items of a page (`[api] max_limit`).
@@ -49,10 +52,16 @@ pub fn unknown_marker(ctx: &Ctx<'_>) -> Fault {
     Fault::bad_request(format!("marker [{}] not found", ctx.request.query("marker").unwrap_or_default()))
 }
 
-/// Puts the link to the next page, if there is one, under `key`.
+/// The link to the next page, if there is one.
+pub fn next_link<T>(ctx: &Ctx<'_>, page: &Cut<T>, id: impl Fn(&T) -> &str) -> Option<Vec<Link>> {
+    let last = page.items.last().filter(|_| page.more)?;
+    Some(vec![Link { rel: Relation::Next, href: ctx.next_url(id(last)) }])
+}
+
+/// Puts that link under `key`.
 pub fn link_next<T>(ctx: &Ctx<'_>, body: &mut Value, key: &str, page: &Cut<T>, id: impl Fn(&T) -> &str) {
-    if let Some(last) = page.items.last().filter(|_| page.more) {
-        body[key] = json!([{"rel": "next", "href": ctx.next_url(id(last))}]);
+    if let Some(links) = next_link(ctx, page, id) {
+        body[key] = Vec::<Link>::render(links, typed::minor(ctx));
     }
 }
 

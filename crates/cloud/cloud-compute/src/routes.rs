@@ -1,5 +1,6 @@
 //! The paths of compute, each with its rule and its handler.
 
+use crate::typed::route;
 use crate::{
     actions, agents, aggregates, attach, consoles, create, desired, flavors, groups, history, hypervisors,
     keys, level, lists, password, quotas, security_groups, servers, usage, versions,
@@ -38,10 +39,15 @@ const fn delete(
 }
 /// An agent has no token: the handler checks its secret.
 const fn of_agent(path: &'static str, run: Run) -> Route<Entry> {
-    Route { method: Post, path, entry: Entry { may: Everybody, run } }
+    Route { method: Post, path, entry: Entry::new(Everybody, run) }
 }
 
-/// See the module's documentation. The first that fits is taken.
+/// The route whose signatures are those of all actions.
+const fn actions(route: Route<Entry>) -> Route<Entry> {
+    Route { entry: Entry { signatures: actions::signatures, ..route.entry }, ..route }
+}
+
+/// All routes. The first that fits is taken.
 pub const ROUTES: &[Route<Entry>] = &[
     read("/", Everybody, versions::list),
     read("/v2", Everybody, versions::show),
@@ -58,36 +64,37 @@ pub const ROUTES: &[Route<Entry>] = &[
     change(Get, "/format-level", Rule("format-level:show", none), level::show),
     post("/format-level/finalize", "format-level:finalize", level::finalize),
     // Servers.
-    get("/v2.1/servers", "servers", lists::list),
-    post("/v2.1/servers", "servers:create", create::create),
-    get("/v2.1/servers/detail", "servers", lists::detail),
-    get("/v2.1/servers/{server_id}", "servers", servers::show),
-    put("/v2.1/servers/{server_id}", "servers", servers::update),
-    delete("/v2.1/servers/{server_id}", "servers", servers::delete),
-    post("/v2.1/servers/{server_id}/action", "servers:action", actions::act),
+    route!(Get, "/v2.1/servers", "servers", lists::list),
+    route!(Post, "/v2.1/servers", "servers:create", create::create),
+    route!(Get, "/v2.1/servers/detail", "servers", lists::detail),
+    route!(Get, "/v2.1/servers/{server_id}", "servers", servers::show),
+    route!(Put, "/v2.1/servers/{server_id}", "servers", servers::update),
+    route!(Delete, "/v2.1/servers/{server_id}", "servers", servers::delete),
+    actions(post("/v2.1/servers/{server_id}/action", "servers:action", actions::act)),
     get("/v2.1/servers/{server_id}/os-security-groups", "servers", security_groups::list),
-    get("/v2.1/servers/{server_id}/ips", "servers", servers::ips),
-    get("/v2.1/servers/{server_id}/ips/{network}", "servers", servers::ips_of),
+    route!(Get, "/v2.1/servers/{server_id}/ips", "servers", servers::ips),
+    route!(Get, "/v2.1/servers/{server_id}/ips/{network}", "servers", servers::ips_of),
     // (It changes nothing, but its answer comes by the leader.)
-    Route {
-        method: Get,
-        path: "/v2.1/servers/{server_id}/diagnostics",
-        entry: Entry { may: Rule("os-server-diagnostics", none), run: Run::Change(servers::diagnostics) },
-    },
-    post("/v2.1/servers/{server_id}/remote-consoles", "servers:action", consoles::create),
+    change(
+        Get,
+        "/v2.1/servers/{server_id}/diagnostics",
+        Rule("os-server-diagnostics", none),
+        servers::diagnostics,
+    ),
+    route!(Post, "/v2.1/servers/{server_id}/remote-consoles", "servers:action", consoles::create where 6..),
     get("/v2.1/os-console-auth-tokens/{token}", "os-console-auth-tokens", consoles::token),
-    get("/v2.1/servers/{server_id}/metadata", "servers", servers::metadata),
-    post("/v2.1/servers/{server_id}/metadata", "servers", servers::add_metadata),
-    put("/v2.1/servers/{server_id}/metadata", "servers", servers::set_metadata),
-    get("/v2.1/servers/{server_id}/metadata/{key}", "servers", servers::metadata_item),
-    put("/v2.1/servers/{server_id}/metadata/{key}", "servers", servers::set_metadata_item),
-    delete("/v2.1/servers/{server_id}/metadata/{key}", "servers", servers::drop_metadata_item),
-    get("/v2.1/servers/{server_id}/tags", "servers", servers::tags),
-    put("/v2.1/servers/{server_id}/tags", "servers", servers::set_tags),
-    delete("/v2.1/servers/{server_id}/tags", "servers", servers::drop_tags),
-    get("/v2.1/servers/{server_id}/tags/{tag}", "servers", servers::tag),
+    route!(Get, "/v2.1/servers/{server_id}/metadata", "servers", servers::metadata),
+    route!(Post, "/v2.1/servers/{server_id}/metadata", "servers", servers::add_metadata),
+    route!(Put, "/v2.1/servers/{server_id}/metadata", "servers", servers::set_metadata),
+    route!(Get, "/v2.1/servers/{server_id}/metadata/{key}", "servers", servers::metadata_item),
+    route!(Put, "/v2.1/servers/{server_id}/metadata/{key}", "servers", servers::set_metadata_item),
+    route!(Delete, "/v2.1/servers/{server_id}/metadata/{key}", "servers", servers::drop_metadata_item),
+    route!(Get, "/v2.1/servers/{server_id}/tags", "servers", servers::tags where 26..),
+    route!(Put, "/v2.1/servers/{server_id}/tags", "servers", servers::set_tags where 26..),
+    route!(Delete, "/v2.1/servers/{server_id}/tags", "servers", servers::drop_tags where 26..),
+    route!(Get, "/v2.1/servers/{server_id}/tags/{tag}", "servers", servers::tag where 26..),
     put("/v2.1/servers/{server_id}/tags/{tag}", "servers", servers::add_tag),
-    delete("/v2.1/servers/{server_id}/tags/{tag}", "servers", servers::drop_tag),
+    route!(Delete, "/v2.1/servers/{server_id}/tags/{tag}", "servers", servers::drop_tag where 26..),
     get("/v2.1/servers/{server_id}/os-server-password", "servers", password::show),
     delete("/v2.1/servers/{server_id}/os-server-password", "servers", password::clear),
     get("/v2.1/servers/{server_id}/os-instance-actions", "servers", history::list),

@@ -1,178 +1,155 @@
-//! A server as clients see it, in the form of each microversion.
+//! A server as clients see it.
 
-use crate::common::{host_id, links};
+use crate::common::{bookmark, host_id, links};
 use crate::{others, place};
-use cloud_state::compute::{Server, Size, Tables, TaskState, VmState};
+use cloud_api::compute::fields::DiskConfig;
+use cloud_api::compute::servers::{self as api, HostStatus, ServerStatus};
+use cloud_state::compute::{Disk, Server, Source, TaskState, VmState};
 use cloud_state::{Ctx, State, When};
-use serde_json::{Map, Value, json};
 
-/// Which answer it is for.
+/// The response that a server is part of.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Form {
+pub enum View {
     Show,
-    Detail,
-    /// To a change. Before 2.75 that has less.
-    Changed,
+    List,
+    Update,
+    Rebuild,
 }
 
 /// Nova's `status`.
-pub fn status(s: &Server) -> &'static str {
-    use TaskState as T;
-    let task = s.task_state();
-    let is_resize =
-        matches!(task, Some(T::ResizePrep | T::ResizeMigrating | T::ResizeMigrated | T::ResizeFinish));
-    let is_rebuild = matches!(task, Some(T::Rebuilding | T::RebuildBlockDeviceMapping | T::RebuildSpawning));
-    match s.vm_state {
-        VmState::Active | VmState::Stopped | VmState::Error if is_rebuild => "REBUILD",
-        VmState::Active | VmState::Stopped if is_resize => "RESIZE",
-        VmState::Active if task == Some(T::Rebooting) => "REBOOT",
-        VmState::Active if task == Some(T::RebootingHard) => "HARD_REBOOT",
-        VmState::Active => "ACTIVE",
-        VmState::Building => "BUILD",
-        VmState::Stopped => "SHUTOFF",
-        VmState::Resized if task == Some(T::ResizeReverting) => "REVERT_RESIZE",
-        VmState::Resized => "VERIFY_RESIZE",
-        VmState::Paused => "PAUSED",
-        VmState::Suspended => "SUSPENDED",
-        VmState::Rescued => "RESCUE",
-        VmState::Error => "ERROR",
-        VmState::Deleted => "DELETED",
-        VmState::Shelved => "SHELVED",
-        VmState::ShelvedOffloaded => "SHELVED_OFFLOADED",
+pub fn status(s: &Server) -> ServerStatus {
+    use {TaskState as Task, VmState as Vm};
+    match (s.vm_state, s.task_state()) {
+        (
+            Vm::Active | Vm::Stopped | Vm::Error,
+            Some(Task::Rebuilding | Task::RebuildBlockDeviceMapping | Task::RebuildSpawning),
+        ) => ServerStatus::Rebuild,
+        (
+            Vm::Active | Vm::Stopped,
+            Some(Task::ResizePrep | Task::ResizeMigrating | Task::ResizeMigrated | Task::ResizeFinish),
+        ) => ServerStatus::Resize,
+        (Vm::Active, Some(Task::Rebooting)) => ServerStatus::Reboot,
+        (Vm::Active, Some(Task::RebootingHard)) => ServerStatus::HardReboot,
+        (Vm::Active, _) => ServerStatus::Active,
+        (Vm::Building, _) => ServerStatus::Build,
+        (Vm::Stopped, _) => ServerStatus::Shutoff,
+        (Vm::Resized, Some(Task::ResizeReverting)) => ServerStatus::RevertResize,
+        (Vm::Resized, _) => ServerStatus::VerifyResize,
+        (Vm::Paused, _) => ServerStatus::Paused,
+        (Vm::Suspended, _) => ServerStatus::Suspended,
+        (Vm::Rescued, _) => ServerStatus::Rescue,
+        (Vm::Error, _) => ServerStatus::Error,
+        (Vm::Deleted, _) => ServerStatus::Deleted,
+        (Vm::Shelved, _) => ServerStatus::Shelved,
+        (Vm::ShelvedOffloaded, _) => ServerStatus::ShelvedOffloaded,
     }
 }
 
-fn flavor(ctx: &Ctx<'_>, size: &Size) -> Value {
-    if !ctx.is_from(47) {
-        let link = links(ctx, "flavors", &size.flavor).as_array_mut().and_then(Vec::pop);
-        return json!({"id": size.flavor, "links": [link]});
-    }
-    json!({
-        "vcpus": size.vcpus, "ram": size.ram_mib, "disk": size.disk_gib, "ephemeral": size.ephemeral_gib,
-        "swap": size.swap_mib, "original_name": size.name, "extra_specs": size.specs,
-    })
+pub fn disk_config(s: &Server) -> DiskConfig {
+    if s.auto_disk { DiskConfig::Auto } else { DiskConfig::Manual }
 }
 
-fn add(all: &mut Map<String, Value>, more: Value) {
-    if let Value::Object(more) = more {
-        all.extend(more);
+fn admin_details(ctx: &Ctx<'_>, state: &State, s: &Server, view: View) -> api::AdminDetails {
+    let is_unplaced = s.host.is_none() && s.vm_state == VmState::Building;
+    api::AdminDetails {
+        host: s.host.clone(),
+        instance_name: if is_unplaced { String::new() } else { s.domain() },
+        hypervisor_hostname: s.host.clone(),
+        reservation_id: s.reservation.clone(),
+        launch_index: s.launch_index.into(),
+        hostname: s.hostname.clone(),
+        kernel_id: String::new(),
+        ramdisk_id: String::new(),
+        root_device_name: s.disks.first().filter(|_| s.host.is_some()).map(|d| format!("/dev/{}", d.target)),
+        user_data: (view != View::Rebuild || !ctx.is_from(57)).then(|| s.user_data.clone()),
+        host_status: match s.host.as_ref().and_then(|host| state.compute.hosts.get(host)) {
+            None => HostStatus::NoHost,
+            Some(host) if !host.enabled => HostStatus::Maintenance,
+            Some(host) if host.is_up() => HostStatus::Up,
+            Some(_) => HostStatus::Down,
+        },
     }
 }
 
-/// Fields that only administrators see.
-fn attributes(ctx: &Ctx<'_>, all: &Tables, s: &Server) -> Value {
-    let domain = if s.host.is_none() && s.vm_state == VmState::Building { String::new() } else { s.domain() };
-    let mut one = json!({
-        "OS-EXT-SRV-ATTR:host": s.host, "OS-EXT-SRV-ATTR:instance_name": domain,
-        "OS-EXT-SRV-ATTR:hypervisor_hostname": s.host,
-    });
-    if ctx.is_from(3) {
-        let root = s.disks.first().filter(|_| s.host.is_some()).map(|d| format!("/dev/{}", d.target));
-        one["OS-EXT-SRV-ATTR:reservation_id"] = s.reservation.as_str().into();
-        one["OS-EXT-SRV-ATTR:launch_index"] = s.launch_index.into();
-        one["OS-EXT-SRV-ATTR:hostname"] = s.hostname.as_str().into();
-        one["OS-EXT-SRV-ATTR:kernel_id"] = "".into();
-        one["OS-EXT-SRV-ATTR:ramdisk_id"] = "".into();
-        one["OS-EXT-SRV-ATTR:root_device_name"] = root.into();
-        one["OS-EXT-SRV-ATTR:user_data"] = s.user_data.clone().into();
-    }
-    if ctx.is_from(16) {
-        let up = s.host.as_ref().and_then(|h| all.hosts.get(h)).map(|h| match h.is_up() {
-            _ if !h.enabled => "MAINTENANCE",
-            true => "UP",
-            false => "DOWN",
-        });
-        one["host_status"] = up.unwrap_or_default().into();
-    }
-    one
+fn attached_volume(disk: &Disk) -> Option<api::AttachedVolume> {
+    let Source::Volume { volume, dies, .. } = &disk.source else { return None };
+    Some(api::AttachedVolume { id: volume.clone(), delete_on_termination: *dies })
 }
 
-/// Fields that answers to changes lack before 2.75.
-fn extended(ctx: &Ctx<'_>, state: &State, s: &Server) -> Value {
-    let zone = match &s.host {
-        Some(h) => place::zone(&state.compute, h),
-        None => s.zone.clone().unwrap_or_default(),
-    };
-    let volume = |d: &cloud_state::compute::Disk| {
-        let cloud_state::compute::Source::Volume { volume, dies, .. } = &d.source else { return None };
-        let mut one = json!({"id": volume});
-        if ctx.is_from(3) {
-            one["delete_on_termination"] = (*dies).into();
-        }
-        Some(one)
-    };
-    json!({
-        "OS-EXT-AZ:availability_zone": zone, "config_drive": if s.config_drive { "True" } else { "" },
-        "key_name": s.key.as_ref().map(|k| &k.name), "OS-SRV-USG:launched_at": s.launched.map(When::micros),
-        "OS-SRV-USG:terminated_at": s.ended.map(When::micros), "OS-EXT-STS:task_state": s.task_state().map(TaskState::word),
-        "OS-EXT-STS:vm_state": s.vm_state.word(), "OS-EXT-STS:power_state": s.power_state(),
-        "os-extended-volumes:volumes_attached": s.disks.iter().filter_map(volume).collect::<Value>(),
-    })
+fn details(ctx: &Ctx<'_>, state: &State, s: &Server, view: View) -> api::ServerDetails {
+    let groups: Vec<_> =
+        others::groups(state, s).into_iter().map(|name| api::SecurityGroup { name }).collect();
+    api::ServerDetails {
+        zone: match &s.host {
+            Some(host) => place::zone(&state.compute, host),
+            None => s.zone.clone().unwrap_or_default(),
+        },
+        config_drive: if s.config_drive { "True" } else { "" }.to_owned(),
+        key_name: s.key.as_ref().map(|key| key.name.clone()),
+        launched_at: s.launched.map(When::micros),
+        terminated_at: s.ended.map(When::micros),
+        task_state: s.task_state().map(|task| task.word().to_owned()),
+        vm_state: s.vm_state.word().to_owned(),
+        power_state: s.power_state().into(),
+        volumes: s.disks.iter().filter_map(attached_volume).collect(),
+        security_groups: (!groups.is_empty()).then_some(groups),
+        admin: ctx.caller().has("admin").then(|| admin_details(ctx, state, s, view)),
+        hostname: s.hostname.clone(),
+        server_groups: (view != View::List).then(|| s.group.iter().cloned().collect()),
+        pinned_availability_zone: s.zone.clone(),
+    }
 }
 
 /// A server in full.
-pub fn json(ctx: &Ctx<'_>, state: &State, s: &Server, form: Form) -> Value {
-    let (is_admin, is_long) = (ctx.caller().has("admin"), form != Form::Changed || ctx.is_from(75));
+pub fn server(ctx: &Ctx<'_>, state: &State, s: &Server, view: View) -> api::Server {
+    use ServerStatus::{Active, Build, Deleted, Error, Rebuild, Resize, VerifyResize};
+    let is_long = matches!(view, View::Show | View::List) || ctx.is_from(75);
+    let reference =
+        |things, id: &String| api::Reference { id: id.clone(), links: vec![bookmark(ctx, things, id)] };
     let status = status(s);
-    let image = s.image.as_ref().map_or_else(
-        || json!(""),
-        |id| json!({"id": id, "links": [{"rel": "bookmark", "href": format!("{}/images/{id}", ctx.root)}]}),
-    );
-    let mut all = Map::new();
-    add(
-        &mut all,
-        json!({
-            "id": s.id, "name": s.name, "status": status, "tenant_id": s.project, "user_id": s.user,
-            "metadata": s.metadata, "hostId": host_id(&s.project, s.host.as_deref()), "image": image,
-            "flavor": flavor(ctx, &s.size), "created": s.created.seconds(), "updated": s.updated.seconds(),
-            "addresses": others::addresses(state, s, is_long), "accessIPv4": s.access_v4,
-            "accessIPv6": s.access_v6, "links": links(ctx, "servers", &s.id),
-            "OS-DCF:diskConfig": if s.auto_disk { "AUTO" } else { "MANUAL" },
+    api::Server {
+        id: s.id.clone(),
+        name: s.name.clone(),
+        status,
+        project: s.project.clone(),
+        user: s.user.clone(),
+        metadata: s.metadata.clone(),
+        host_id: host_id(&s.project, s.host.as_deref()),
+        image: s.image.as_ref().map(|id| reference("images", id)),
+        flavor_link: reference("flavors", &s.size.flavor),
+        flavor: api::ServerFlavor {
+            vcpus: s.size.vcpus.into(),
+            ram_mib: s.size.ram_mib,
+            disk_gib: s.size.disk_gib,
+            ephemeral_gib: s.size.ephemeral_gib,
+            swap_mib: s.size.swap_mib,
+            original_name: s.size.name.clone(),
+            extra_specs: s.size.specs.clone(),
+        },
+        created: s.created.seconds(),
+        updated: s.updated.seconds(),
+        addresses: others::addresses(state, s, is_long),
+        access_v4: s.access_v4.clone(),
+        access_v6: s.access_v6.clone(),
+        links: links(ctx, "servers", &s.id),
+        disk_config: disk_config(s),
+        progress: matches!(status, Active | Build | Rebuild | Resize | VerifyResize).then_some(0),
+        fault: s.fault.as_ref().filter(|_| matches!(status, Error | Deleted)).map(|fault| api::ServerFault {
+            code: fault.code.into(),
+            created: fault.at.seconds(),
+            message: fault.message.clone(),
+            details: (fault.code != 500 || ctx.caller().has("admin")).then(String::new),
         }),
-    );
-    if matches!(status, "ACTIVE" | "BUILD" | "REBUILD" | "RESIZE" | "VERIFY_RESIZE" | "MIGRATING") {
-        all.insert("progress".into(), 0.into());
+        details: is_long.then(|| details(ctx, state, s, view)),
+        locked: s.locked,
+        description: s.description.clone(),
+        tags: s.tags.clone(),
+        trusted_image_certificates: None,
+        locked_reason: s.locked_reason.clone(),
     }
-    if let Some(t) = s.fault.as_ref().filter(|_| matches!(status, "ERROR" | "DELETED")) {
-        let mut fault = json!({"code": t.code, "created": t.at.seconds(), "message": t.message});
-        if is_admin || t.code != 500 {
-            fault["details"] = "".into();
-        }
-        all.insert("fault".into(), fault);
-    }
-    if is_long {
-        add(&mut all, extended(ctx, state, s));
-        let groups = others::groups(state, s);
-        if !groups.is_empty() {
-            all.insert("security_groups".into(), groups.iter().map(|g| json!({"name": g})).collect());
-        }
-        if is_admin {
-            add(&mut all, attributes(ctx, &state.compute, s));
-        } else if ctx.is_from(90) {
-            all.insert("OS-EXT-SRV-ATTR:hostname".into(), s.hostname.as_str().into());
-        }
-        if ctx.is_from(71) && form != Form::Detail {
-            all.insert("server_groups".into(), s.group.iter().map(String::as_str).collect());
-        }
-        if ctx.is_from(96) {
-            all.insert("pinned_availability_zone".into(), s.zone.clone().into());
-        }
-    }
-    for (from, name, value) in [
-        (9, "locked", json!(s.locked)),
-        (19, "description", json!(s.description)),
-        (26, "tags", json!(s.tags)),
-        (63, "trusted_image_certificates", Value::Null),
-        (73, "locked_reason", json!(s.locked_reason)),
-    ] {
-        if ctx.is_from(from) {
-            all.insert(name.into(), value);
-        }
-    }
-    Value::Object(all)
 }
 
 /// Its id, name and links.
-pub fn short(ctx: &Ctx<'_>, s: &Server) -> Value {
-    json!({"id": s.id, "name": s.name, "links": links(ctx, "servers", &s.id)})
+pub fn summary(ctx: &Ctx<'_>, s: &Server) -> api::ServerSummary {
+    api::ServerSummary { id: s.id.clone(), name: s.name.clone(), links: links(ctx, "servers", &s.id) }
 }

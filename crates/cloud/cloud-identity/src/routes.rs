@@ -3,7 +3,7 @@
 use crate::{catalog, credentials, grants, groups, login, projects, roles, tokens, users};
 use cloud_state::rights::Target;
 use cloud_state::service::May::{Everybody, Rule};
-use cloud_state::service::{Entry, Run, change, read};
+use cloud_state::service::{Entry, change, read};
 use cloud_state::{Ctx, Halt, Reply, State};
 use http_core::Method::{Delete, Patch, Post, Put};
 use http_core::{Fault, Route};
@@ -58,11 +58,7 @@ fn absent_change(_: &Ctx<'_>, _: &mut State) -> Reply {
 pub const ROUTES: &[Route<Entry>] = &[
     read("/", Everybody, catalog::versions),
     read("/v3", Everybody, catalog::version),
-    Route {
-        method: Post,
-        path: "/v3/auth/tokens",
-        entry: Entry { may: Everybody, run: Run::Read(login::login) },
-    },
+    Route { method: Post, ..read("/v3/auth/tokens", Everybody, login::login) },
     read("/v3/auth/tokens", Rule("validate_token", subject), tokens::validate),
     change(Delete, "/v3/auth/tokens", Rule("revoke_token", subject), tokens::revoke),
     read("/v3/auth/catalog", Rule("get_auth_catalog", none), tokens::catalog),

@@ -6,6 +6,7 @@ use crate::jobs::{Job, JobUpdate, Outcome};
 use crate::rights::{Rule, Target};
 use crate::state::State;
 use http_core::{Answer, Form, Method, Microversions, Route};
+use serde_json::Value;
 use types::Utime;
 
 /// See the module's documentation.
@@ -50,6 +51,26 @@ pub struct Entry {
     pub may: May,
     /// Its handler.
     pub run: Run,
+    /// What it takes and gives in a minor version. Empty if its handler is not typed.
+    pub signatures: fn(u16) -> Vec<Signature>,
+}
+
+impl Entry {
+    /// With a handler that is not typed.
+    pub const fn new(may: May, run: Run) -> Entry {
+        Entry { may, run, signatures: |_| Vec::new() }
+    }
+}
+
+/// A call's request and successful response, as JSON schemas.
+#[derive(Clone, Debug)]
+pub struct Signature {
+    /// Of the request's body, if it has one.
+    pub request: Option<Value>,
+    /// The response's status.
+    pub status: u16,
+    /// Of the response's body. Null stands for none.
+    pub response: Value,
 }
 
 /// The callers that may take a route.
@@ -77,7 +98,7 @@ pub enum Run {
 
 /// A route that reads.
 pub const fn read(path: &'static str, may: May, run: fn(&Ctx<'_>, &State) -> Reply) -> Route<Entry> {
-    Route { method: Method::Get, path, entry: Entry { may, run: Run::Read(run) } }
+    Route { method: Method::Get, path, entry: Entry::new(may, Run::Read(run)) }
 }
 
 /// A route that changes.
@@ -87,5 +108,5 @@ pub const fn change(
     may: May,
     run: fn(&Ctx<'_>, &mut State) -> Reply,
 ) -> Route<Entry> {
-    Route { method, path, entry: Entry { may, run: Run::Change(run) } }
+    Route { method, path, entry: Entry::new(may, Run::Change(run)) }
 }

@@ -6,6 +6,7 @@ use cloud_state::list::Candidates;
 use cloud_state::table::Table;
 use cloud_state::volume::Metadata;
 use cloud_state::{Ctx, Reply, list};
+use http_core::query::parse_bool;
 use http_core::{Answer, Cut, Fault, Fields};
 use serde_json::{Map, Value, json};
 
@@ -96,11 +97,7 @@ pub fn flag(f: Fields<'_>, name: &str) -> Result<Option<bool>, Fault> {
     match f.get(name) {
         None => Ok(None),
         Some(Value::Bool(b)) => Ok(Some(*b)),
-        Some(Value::String(s)) => match s.to_lowercase().as_str() {
-            "true" | "1" | "yes" | "on" => Ok(Some(true)),
-            "false" | "0" | "no" | "off" => Ok(Some(false)),
-            _ => Err(wrong()),
-        },
+        Some(Value::String(s)) => parse_bool(s).map(Some).ok_or_else(wrong),
         Some(_) => Err(wrong()),
     }
 }

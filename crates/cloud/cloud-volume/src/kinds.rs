@@ -89,12 +89,7 @@ fn find_own(ctx: &Ctx<'_>, state: &State) -> Result<VolumeType, Fault> {
 
 /// `GET /v3/{project_id}/types`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
-    // Members get the types that they may use, whatever they ask for. `None` means all.
-    let is_public = match ctx.request.query("is_public").filter(|_| is_admin(ctx)) {
-        None => Some(true),
-        Some(text) if text.eq_ignore_ascii_case("none") => None,
-        Some(_) => ctx.request.boolean("is_public")?,
-    };
+    let is_public = ctx.public_filter()?;
     let fits = |t: &&VolumeType| match is_public {
         None => true,
         Some(true) => t.is_public || t.projects.iter().any(|p| ctx.caller().project() == Some(p)),

@@ -5,6 +5,7 @@
 
 use cloud_state::compute::hardware::Properties;
 use http_core::Fault;
+use http_core::query::parse_bool;
 use std::collections::BTreeMap;
 
 /// The values that a setting can have.
@@ -159,13 +160,9 @@ impl Owner {
     }
 }
 
-/// The spellings of oslo's `bool_from_string`.
+/// The canonical spelling of a boolean.
 fn flag(text: &str) -> Option<&'static str> {
-    match text {
-        "1" | "t" | "true" | "on" | "y" | "yes" => Some("true"),
-        "0" | "f" | "false" | "off" | "n" | "no" => Some("false"),
-        _ => None,
-    }
+    parse_bool(text).map(|is| if is { "true" } else { "false" })
 }
 
 fn is_machine(text: &str) -> bool {

@@ -1,7 +1,6 @@
 //! [`ServerHardware`]: the hardware that a server was given, as it is stored with the server.
 
 use host_state::hardware::{Hardware, Limits};
-use http_core::{Fault, Fields};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -92,27 +91,4 @@ pub struct DriveRequest {
     pub bus: Option<Bus>,
     /// Without a value, an ISO is a CD and all else a disk.
     pub cdrom: Option<bool>,
-}
-
-impl DriveRequest {
-    /// Reads both fields.
-    pub fn read(f: Fields<'_>) -> Result<DriveRequest, Fault> {
-        let text = |name| Ok::<_, Fault>(f.text(name, 0..=255)?.filter(|t| !t.is_empty()));
-        let refusal = |name: &str, value: &str, known: &str| {
-            Fault::bad_request(format!("Block Device Mapping is Invalid: {name}={value}. It can be {known}."))
-        };
-        let bus = |word: &str| {
-            let bus = Bus::parse(&word.to_lowercase());
-            bus.ok_or_else(|| refusal("disk_bus", word, "virtio, scsi, sata, ide, usb"))
-        };
-        let cdrom = |word: &str| match word.to_lowercase().as_str() {
-            "disk" => Ok(false),
-            "cdrom" => Ok(true),
-            _ => Err(refusal("device_type", word, "disk, cdrom")),
-        };
-        Ok(DriveRequest {
-            bus: text("disk_bus")?.map(bus).transpose()?,
-            cdrom: text("device_type")?.map(cdrom).transpose()?,
-        })
-    }
 }

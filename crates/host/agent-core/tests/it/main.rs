@@ -2,6 +2,7 @@
 
 mod golden;
 mod hardware;
+mod schemas;
 mod servers;
 mod sim;
 mod world;

@@ -1,0 +1,40 @@
+//! The bodies of the cloud's requests and responses, as types.
+//!
+//! Ring 2. A field declares its wire name, bounds and microversions once. Parsing, output and the JSON schema
+//! of each microversion follow from that:
+//!
+//! ```
+//! use cloud_api::{Count, Parse, Text, Wire, request};
+//! use serde_json::json;
+//!
+//! request! {
+//!     /// A made-up body.
+//!     pub struct Rename: Closed {
+//!         name: Text<1, 255>,
+//!         retries: Option<Count<0>> as "maxRetries" where 19..,
+//!     }
+//! }
+//!
+//! let body = json!({"name": "web", "maxRetries": "3"});
+//! let Ok(Rename { name, retries }) = Rename::parse(&body, 19) else { panic!() };
+//! assert_eq!((name.as_str(), retries), ("web", Some(3)));
+//! assert!(Rename::parse(&body, 18).is_err());
+//! assert_eq!(Rename::schema(19)["properties"]["name"]["maxLength"], 255);
+//! ```
+//!
+//! A field's declared type names its form on the wire. The struct holds the plain [`Wire::Value`]: `name` is
+//! a `String`. Not here, on purpose: stored records, checks that need the state, and the wording of errors.
+
+pub mod compute;
+mod containers;
+mod macros;
+pub mod object;
+mod response;
+mod scalars;
+mod wire;
+
+pub use containers::{Defaulted, Flatten, List, Nullable, Omit};
+pub use response::{Accepted, NoContent, Response, Success};
+pub use scalars::{Count, Flag, Id, Ignored, Integer, Text, Uuid, is_uuid, parse_integer};
+pub use serde_json::Value as Json;
+pub use wire::{Invalid, Minor, Parse, Render, Wire};
