@@ -6,7 +6,6 @@
 //!   them. `filters`, `query`: what a list is asked for. `usage`: what they have used.
 //! - `actions`: all that can be done to a server. `tasks`: how it is done, step by step.
 //! - `desired`: what a host should have. `agents`: what it reports.
-//!  
 //! - `hardware`: the machine that image, flavor and volumes give a server.
 //! - `guest`, `password`: what a guest is told, and tells. `formats`: its local disks' file systems.
 //! - `others`: all that compute wants of other services.

@@ -4,7 +4,7 @@
 //! Conditions are checked after the handler has succeeded, and before its change is kept. So a 403 or 404
 //! comes first, as the RFC wants it, and a condition reveals nothing of what the caller may not see.
 
-use crate::network;
+use cloud_network as network;
 use cloud_state::{Ctx, Service, State};
 use http_core::{Answer, Fault, Method};
 

@@ -11,13 +11,16 @@ use crate::jobs::{self, Jobs, Turn};
 use crate::waiters::Waiters;
 use crate::waiting::{Ask, Checks, Origin};
 use crate::wire::{Asked, Edge, Told, packed};
-use crate::{compute, conditions, identity, service, volume};
+use crate::{conditions, service};
 use bytes::Bytes;
+use cloud_compute as compute;
+use cloud_identity as identity;
 use cloud_state::feed::{Changes, TopicId};
-use cloud_state::identity::{Caller, authenticate};
+use cloud_state::identity::Caller;
 use cloud_state::service::{May, Run};
 use cloud_state::vault::{Vault, mac};
 use cloud_state::{Ceph, Ctx, Done, Halt, Here, Options, Service, State, Work, rights};
+use cloud_volume as volume;
 use http_core::{Answer, Fault, Form, Found, Method, Request, find};
 use levels::{CloudLevel, Level};
 use messages::Payload;
@@ -337,7 +340,7 @@ impl Cloud {
             return Ok(Outcome::Answer(answer));
         }
         if let May::Rule(rule, target) = route.entry.may {
-            let caller = authenticate(&ctx, &self.state)?;
+            let caller = identity::authenticate(&ctx, &self.state)?;
             if !caller.may_call(&self.state, service.kind, request.method, path) {
                 return Err(Fault::unauthorized().into());
             }

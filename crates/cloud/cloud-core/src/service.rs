@@ -1,17 +1,16 @@
 //! [`SERVICES`]: the services of this cloud.
 
-use crate::{compute, identity, image, network, placement, volume};
 use cloud_state::Service;
 use http_core::Request;
 
 /// All services of this cloud.
 pub const SERVICES: &[&Service] = &[
-    &identity::SERVICE,
-    &image::SERVICE,
-    &volume::SERVICE,
-    &network::SERVICE,
-    &compute::SERVICE,
-    &placement::SERVICE,
+    &cloud_identity::SERVICE,
+    &cloud_image::SERVICE,
+    &cloud_volume::SERVICE,
+    &cloud_network::SERVICE,
+    &cloud_compute::SERVICE,
+    &cloud_placement::SERVICE,
 ];
 
 /// The service that a request is for, with the rest of its path, and the service's root as the client sees

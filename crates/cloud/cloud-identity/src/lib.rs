@@ -23,6 +23,7 @@ mod users;
 
 pub use first::{First, begin, keep_house};
 pub use passwords::nobodys;
+pub use tokens::authenticate;
 
 use cloud_state::Service;
 use cloud_state::service::{no_jobs, none_finished};

@@ -8,6 +8,13 @@ use http_core::time::zulu;
 use http_core::{Answer, Fault};
 use serde_json::{Value, json};
 
+/// The sender of a request.
+pub fn authenticate(ctx: &Ctx<'_>, state: &State) -> Result<Caller, Fault> {
+    let text = ctx.request.header("x-auth-token").ok_or_else(Fault::unauthorized)?;
+    let token = Token::open(&state.identity.keys, text).ok_or_else(Fault::unauthorized)?;
+    state.identity.caller(&token, ctx.now).ok_or_else(Fault::unauthorized)
+}
+
 /// `{"id", "name"}` of a domain.
 pub fn domain_json(all: &Tables, id: &str) -> Value {
     json!({"id": id, "name": all.projects.get(id).map(|d| &d.name)})

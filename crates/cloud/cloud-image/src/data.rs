@@ -4,7 +4,8 @@
 //!
 //! An upload begins with a ticket, new for each. Whoever has it may say how the upload ended
 //! ([`Flow::ended`]): the user's token may have ended meanwhile. The program keeps the image open in RBD
-//! until that is committed, so everybody can see whether the upload still goes on ([`cloud_state::image::Order::Watch`]).
+//! until that is committed, so everybody can see whether the upload still goes on
+//! ([`crate::Order::Watch`]).
 
 use crate::seen::{find, find_own, is_admin};
 use cloud_state::image::{Content, ImagesBy, METHODS, PREFIX, Status, Writer};

@@ -3,9 +3,8 @@
 
 use super::rows::{Actor, Assignment, Place, Project, Tables, User};
 use super::token::{Scope, Token, micros};
-use crate::ctx::Ctx;
 use crate::state::State;
-use http_core::{Fault, Method};
+use http_core::Method;
 use std::collections::BTreeSet;
 use types::Utime;
 
@@ -203,13 +202,6 @@ impl Tables {
         let role_names = roles.iter().filter_map(|r| Some(self.roles.get(r)?.name.clone())).collect();
         Some(Caller { token: token.clone(), roles, role_names, scope_domain: domain })
     }
-}
-
-/// The sender of a request.
-pub fn authenticate(ctx: &Ctx<'_>, state: &State) -> Result<Caller, Fault> {
-    let text = ctx.request.header("x-auth-token").ok_or_else(Fault::unauthorized)?;
-    let token = Token::open(&state.identity.keys, text).ok_or_else(Fault::unauthorized)?;
-    state.identity.caller(&token, ctx.now).ok_or_else(Fault::unauthorized)
 }
 
 #[cfg(test)]
