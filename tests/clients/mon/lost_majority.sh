@@ -33,7 +33,7 @@ same "$(our rados -p p get o -)" kept
 our ceph config-key set last alone 2>/dev/null
 
 say "the others stop when they return, and stay down without the survivor"
-for name in a b; do expect_fail 1 "removed from the quorum by force" daemon mon.$name -f; done
+for name in a b; do expect_fail 1 "removed from the quorum" daemon mon.$name -f; done
 stop TERM mon.c
 for name in a b; do expect_fail 1 "the cluster has gone on without it" daemon mon.$name -f; done
 expect_fail 1 "its store is outdated" daemon mon.a --inject-monmap "$T/old"
@@ -76,5 +76,5 @@ monmaptool "$T/map" --rm c >/dev/null
 for name in a b; do daemon mon.$name --inject-monmap "$T/map" 2>/dev/null; done
 for name in a b; do daemon mon.$name; done
 wait_for_quorum a,b
-expect_fail 1 "removed from the quorum by force" daemon mon.c -f
+expect_fail 1 "removed from the quorum" daemon mon.c -f
 say ok

@@ -1,14 +1,14 @@
 //! [`MemberKey`]: how members prove to each other that they are some, by a key that all of them hold.
 //!
 //! Both sides prove it, by a ticket that the dialing one seals with the key, and a challenge (cephx, as among
-//! monitors). [`MembersOnly`] is a whole dispatcher for a program whose clients do not come by the same
-//! messenger.
+//! monitors). Their sessions are always encrypted. [`MembersOnly`] is a whole dispatcher for a program whose
+//! clients do not come by the same messenger.
 
 use crate::Ensemble;
 use cephx::proto::SECRET_ID_MON_KEY;
 use cephx::{AuthConfig, CryptoKey, Env, ServiceClientAuth, ServiceSecrets, ServiceServerAuth};
 use messages::Message;
-use msgr::auth::{ClientAuth, MODE_CRC, MODE_SECURE, ServerAuth};
+use msgr::auth::{ClientAuth, MODE_SECURE, ServerAuth};
 use net::{AcceptInfo, Connection, Dispatcher, MsgHold};
 use replica::Machine;
 use std::rc::Rc;
@@ -33,11 +33,12 @@ pub struct MemberKey {
 impl MemberKey {
     /// Round a key.
     pub fn new(key: CryptoKey, env: Rc<dyn Env>) -> MemberKey {
-        MemberKey { secret: Rc::new(Secret(key)), env, config: Rc::new(AuthConfig::default()) }
+        let config = AuthConfig { modes: vec![MODE_SECURE], ..AuthConfig::default() };
+        MemberKey { secret: Rc::new(Secret(key)), env, config: Rc::new(config) }
     }
     /// The side that dials.
     pub fn client_auth(&self) -> Option<Box<dyn ClientAuth>> {
-        match ServiceClientAuth::mon_peer(&self.secret.0, self.env.clone(), &[MODE_SECURE, MODE_CRC]) {
+        match ServiceClientAuth::mon_peer(&self.secret.0, self.env.clone(), &[MODE_SECURE]) {
             Ok(auth) => Some(Box::new(auth)),
             Err(e) => {
                 tracing::warn!("no ticket for another member: {e}");

@@ -15,16 +15,17 @@ pub mod store;
 mod view;
 
 use crate::links::{Ended, Links};
-use crate::store::{Reports, Writer, Written};
+use crate::store::{Reports, Snapshot, Writer, Written};
 use crate::view::{View, Viewed};
-use anyhow::anyhow;
+use anyhow::{Context, anyhow};
 use messages::{Message, Payload};
 use net::{Connection, Messenger};
 use quorum::{Loaded, Moment};
+use redb::ReadableDatabase;
 use replica::wire::Retired;
 use replica::{
     Event, Input, LogLevel, Machine, Member, MemberConfig, Now, Output, QuorumInfo, SessionId, StoreState,
-    message,
+    Write, message,
 };
 use runtime::Turns;
 use runtime::perf::Average;
@@ -32,7 +33,7 @@ use std::cell::{Cell, OnceCell, Ref, RefCell, RefMut};
 use std::path::Path;
 use std::rc::{Rc, Weak};
 use std::time::{Duration, Instant};
-use tokio::sync::{Notify, mpsc};
+use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::{MissedTickBehavior, interval, sleep, sleep_until};
 use types::{AddrVec, Utime};
 
@@ -75,6 +76,9 @@ pub struct Ensemble<M: Machine> {
     turns: Turns<Input<M::Client, M::Event>>,
     writer: RefCell<Option<Writer>>,
     reports: RefCell<Option<Reports>>,
+    /// The index of the last entry that the machine has applied, and of the last that the store has.
+    applied: Cell<u64>,
+    stored: watch::Sender<u64>,
     /// The state as other members fetch it, while one needs it.
     view: RefCell<Option<View>>,
     viewed: mpsc::UnboundedSender<anyhow::Result<Viewed>>,
@@ -105,6 +109,8 @@ impl<M: Machine> Ensemble<M> {
             turns: Turns::default(),
             writer: RefCell::new(Some(writer)),
             reports: RefCell::new(Some(reports)),
+            applied: Cell::new(0),
+            stored: watch::Sender::new(0),
             view: RefCell::default(),
             viewed,
             views: RefCell::new(Some(views)),
@@ -145,6 +151,28 @@ impl<M: Machine> Ensemble<M> {
         for name in self.links.set_members(members, |_| !serves) {
             self.push(Input::Lost(name));
         }
+    }
+    /// Dials these members, and no longer those that are `gone`. Others that were found stay: the list of a
+    /// member that lags may lack the leader.
+    pub fn change_members(&self, members: Vec<(String, AddrVec)>, gone: &[String]) {
+        for name in self.links.set_members(members, |name| !gone.iter().any(|g| g == name)) {
+            self.push(Input::Lost(name));
+        }
+    }
+    /// The quorum, as the machine was told.
+    pub fn info(&self) -> Ref<'_, QuorumInfo> {
+        Ref::map(self.member.borrow(), Member::info)
+    }
+    /// True while this member leads, and no other can have been elected.
+    pub fn holds_lease(&self) -> bool {
+        self.member.borrow().holds_lease(self.steady())
+    }
+    /// The stored state, with at least all that the machine has applied by now.
+    pub async fn snapshot(&self) -> anyhow::Result<Snapshot> {
+        let applied = self.applied.get();
+        self.stored.subscribe().wait_for(|stored| *stored >= applied).await?;
+        let db = self.writer.borrow().as_ref().map(Writer::db).context("the store is closed")?;
+        Ok(Snapshot(db.begin_read()?))
     }
     /// Somebody may be there who knows the members.
     pub fn also_dial(&self, addrs: AddrVec) {
@@ -203,6 +231,9 @@ impl<M: Machine> Ensemble<M> {
     fn carry_out(&self, host: &dyn Host<M>, output: Output<M::Effect>) {
         match output {
             Output::Write(w) => {
+                if let Write::Apply(index, _) = &w {
+                    self.applied.set(*index);
+                }
                 if let Some(writer) = &*self.writer.borrow() {
                     writer.write(w);
                 }
@@ -297,7 +328,10 @@ impl<M: Machine> Ensemble<M> {
             tokio::select! {
                 w = reports.recv() => match w {
                     Some(Ok(Written::Persisted(token))) => self.push(Input::Persisted(token)),
-                    Some(Ok(Written::Applied(index))) => self.push(Input::Applied(index)),
+                    Some(Ok(Written::Applied(index))) => {
+                        self.stored.send_replace(index);
+                        self.push(Input::Applied(index));
+                    }
                     Some(Ok(Written::Staged(transfer, sum))) => self.push(Input::Staged(transfer, sum)),
                     Some(Ok(Written::Restored(keys))) => self.push(Input::Restored(keys)),
                     // What is on disk is unknown after a failed write: nothing may be promised any more.

@@ -43,7 +43,7 @@ const META_KEY: &str = "meta";
 const APPLIED_KEY: &str = "applied";
 /// There while this member may found the quorum (`docs/format/mon-store.md`).
 const SEED_KEY: &str = "seed";
-/// There once this member has learned that it was removed by force.
+/// There once this member has learned that it was removed for good.
 const RETIRED_KEY: &str = "retired";
 /// Page cache; the machine has its records in memory.
 const CACHE_BYTES: usize = 4 << 20;
@@ -58,7 +58,7 @@ pub struct Opened {
     pub loaded: Loaded,
     /// This member may found the quorum.
     pub may_seed: bool,
-    /// The quorum removed this member by force, and has gone on without it.
+    /// The quorum removed this member, and has gone on without it.
     pub is_retired: bool,
 }
 
@@ -257,6 +257,20 @@ pub fn amend(store: &Store, batch: &Batch, meta: Option<&Bytes>) -> anyhow::Resu
         table.remove(RETIRED_KEY)?;
     }
     Ok(t.commit()?)
+}
+
+/// The state as of one moment. The store goes on changing meanwhile.
+pub struct Snapshot(pub(crate) ReadTransaction);
+
+impl Snapshot {
+    /// Reads all keys with their values, in order.
+    pub fn for_each(&self, mut each: impl FnMut(&str, &[u8]) -> std::io::Result<()>) -> anyhow::Result<()> {
+        for entry in self.0.open_table(KV)?.iter()? {
+            let (key, value) = entry?;
+            each(key.value(), value.value())?;
+        }
+        Ok(())
+    }
 }
 
 /// A report that something has become durable. Reports come in the order of the jobs.

@@ -43,9 +43,9 @@ impl Heard {
     pub fn all(&self) -> impl Iterator<Item = &Hello> {
         self.0.values().rev().map(|s| &s.hello)
     }
-    /// The sessions of members that do not read this format level.
-    pub fn below(&self, level: u16) -> Vec<(u64, Hello)> {
-        self.0.iter().filter(|(_, s)| s.hello.reads < level).map(|(n, s)| (*n, s.hello.clone())).collect()
+    /// The sessions of some members.
+    pub fn matching(&self, is: impl Fn(&Hello) -> bool) -> Vec<(u64, Hello)> {
+        self.0.iter().filter(|(_, s)| is(&s.hello)).map(|(n, s)| (*n, s.hello.clone())).collect()
     }
     /// The name of an identity. (Names outlive identities.)
     pub fn name_of(&self, node: NodeId) -> Option<String> {

@@ -24,6 +24,8 @@ mod kv;
 pub mod level;
 mod machine;
 mod member;
+#[cfg(feature = "testing")]
+mod memory_store;
 mod proposals;
 mod proxies;
 mod table;
@@ -37,6 +39,8 @@ pub use machine::{
     Effect, Event, Identity, LogLevel, Machine, QuorumInfo, SessionId, StoreState, Unproposed,
 };
 pub use member::{Input, Member, MemberConfig, Now, Output, Write, message};
+#[cfg(feature = "testing")]
+pub use memory_store::{MemoryStore, MemoryView};
 pub use proposals::Proposals;
 pub use table::{Draft, Staged, Table, encoded};
 pub use transfer::{Offer, PART_BYTES, Packer, Part, Place, Stage, Sum, Want};

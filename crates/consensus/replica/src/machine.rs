@@ -41,7 +41,7 @@ pub trait Machine {
         levels::FIRST
     }
 
-    /// True for a member that was removed by force. Its store is of another history, so it is told to stop.
+    /// True for a member that is gone for good, and is told to stop. Its store may be of another history.
     fn is_retired(&self, _node: u64) -> bool {
         false
     }

@@ -85,7 +85,7 @@ pub struct Standing {
     pub out: bool,
 }
 
-/// The answer to the [`Hello`] of a member that was removed by force ([`quorum::force_members`]). It is the
+/// The answer to the [`Hello`] of a member that is gone for good ([`crate::Machine::is_retired`]). It is the
 /// only message that travels back on a session. Releases that do not know it drop it, so it needs no format
 /// level.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

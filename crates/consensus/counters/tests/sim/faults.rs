@@ -68,7 +68,7 @@ impl World {
 
     /// A store is lost and its member not back yet: one more would be lost data, by anybody's rules.
     fn is_wiped_away(&mut self) -> bool {
-        let back = self.wiped.is_none_or(|s| self.is_whole() && self.nodes[s].disk.has_state());
+        let back = self.wiped.is_none_or(|s| self.is_whole() && self.nodes[s].disk.applied > 0);
         if back {
             self.wiped = None;
         }

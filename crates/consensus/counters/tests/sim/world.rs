@@ -8,13 +8,12 @@
 use crate::client::{Client, Judge};
 use crate::derived::{self, Deriving};
 use crate::transfers::Harm;
-use bytes::Bytes;
 use counters::{Caller, Counters, Nothing};
 use dice::Dice;
 use messages::Message;
-use quorum::{Config, Loaded, Moment, NodeId, Persist, joiner_meta};
+use quorum::{Config, Moment, NodeId};
 use replica::{
-    Batch, Event, Input, Member, MemberConfig, Now, Output, Packer, SessionId, Sum, Want, Write, message,
+    Event, Input, Member, MemberConfig, MemoryStore, MemoryView, Now, Output, SessionId, Want, Write, message,
 };
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use types::{AddrVec, EntityAddr, Fsid, Utime};
@@ -26,75 +25,6 @@ const SILENCE: u64 = 3 * SEC;
 /// Between a client and its member.
 const CLIENT_WAY: u64 = 200;
 
-/// A disk. It survives a crash.
-#[derive(Default)]
-pub struct Disk {
-    meta: Bytes,
-    entries: BTreeMap<u64, Bytes>,
-    applied: u64,
-    may_found: bool,
-    pub keys: BTreeMap<String, Bytes>,
-    /// Another member's state, while it is on its way.
-    staged: BTreeMap<String, Bytes>,
-}
-
-fn sum(keys: &BTreeMap<String, Bytes>) -> Sum {
-    let mut sum = Sum::default();
-    keys.iter().for_each(|(k, v)| sum.add(k, v));
-    sum
-}
-
-impl Disk {
-    fn new(id: NodeId, may_found: bool) -> Disk {
-        Disk { meta: joiner_meta(id), may_found, ..Disk::default() }
-    }
-    /// It was let in, or founded.
-    pub fn has_state(&self) -> bool {
-        self.applied > 0
-    }
-    fn persist(&mut self, p: &Persist) {
-        if let Some(index) = p.snapshot {
-            self.keys = std::mem::take(&mut self.staged);
-            (self.applied, self.may_found) = (index, false);
-            self.entries.clear();
-        }
-        if let Some(from) = p.delete_from {
-            self.entries.retain(|i, _| *i < from);
-        }
-        self.entries.extend(p.put.iter().cloned());
-        if let Some(to) = p.delete_to {
-            self.entries.retain(|i, _| *i > to);
-        }
-        self.meta = p.meta.clone();
-    }
-    fn apply(&mut self, index: u64, batch: &Batch) {
-        for (k, v) in &batch.changes {
-            match v {
-                Some(v) => drop(self.keys.insert(k.clone(), v.clone())),
-                None => drop(self.keys.remove(k)),
-            }
-        }
-        self.applied = index;
-    }
-    fn write(&mut self, w: &Write) {
-        match w {
-            Write::Persist(p) => self.persist(p),
-            Write::Apply(index, batch) => self.apply(*index, batch),
-            Write::Stage(s) => {
-                if s.first {
-                    self.staged.clear();
-                }
-                self.staged.extend(s.records.iter().cloned());
-            }
-            Write::DropStaged => self.staged.clear(),
-            Write::Found(meta) => (self.meta, self.applied, self.may_found) = (meta.clone(), 1, false),
-            Write::GiveUpFounding => self.may_found = false,
-            Write::Retire => unreachable!("nobody is removed by force here"),
-        }
-        derived::check(&self.keys);
-    }
-}
-
 type In = Input<Caller, Nothing>;
 
 /// A member's process with its disk.
@@ -102,12 +32,11 @@ pub struct Node {
     pub member: Option<Member<Deriving>>,
     /// Counts starts; what happens to a former process happens to nobody.
     pub life: u64,
-    pub disk: Disk,
+    pub disk: MemoryStore,
     writes: VecDeque<Write>,
     /// Writes of the queue that are being synced.
     syncing: usize,
-    /// The state as it is offered to others, and the view's number.
-    view: Option<(u64, BTreeMap<String, Bytes>)>,
+    view: Option<MemoryView>,
     pub slow_disk: bool,
     pub paused_until: u64,
     clock_start: u64,
@@ -119,6 +48,11 @@ impl Node {
     fn steady(&self, t: u64) -> Moment {
         let gone = t - self.clock_start;
         Moment(gone + gone * self.clock_ppm / 1_000_000)
+    }
+    fn write(&mut self, w: &Write) -> Vec<In> {
+        let reports = self.disk.write(w);
+        derived::check(&self.disk.keys);
+        reports
     }
     pub fn leads(&self) -> bool {
         self.member.as_ref().is_some_and(|m| m.info().leads)
@@ -213,7 +147,7 @@ impl World {
             w.nodes.push(Node {
                 member: None,
                 life: 0,
-                disk: Disk::new(id, slot == 0),
+                disk: MemoryStore::new(id, BTreeMap::new(), slot == 0),
                 writes: VecDeque::new(),
                 syncing: 0,
                 view: None,
@@ -312,7 +246,6 @@ impl World {
         n.life += 1;
         (n.clock_start, n.clock_ppm, n.timer_at) = (t, ppm, u64::MAX);
         n.view = None;
-        n.disk.staged.clear();
         if forgets {
             n.disk.keys.retain(|k, _| !k.starts_with("done/"));
         }
@@ -325,11 +258,7 @@ impl World {
             may_found: n.disk.may_found,
             quorum,
         };
-        let loaded = Loaded {
-            meta: n.disk.meta.clone(),
-            entries: n.disk.entries.values().cloned().collect(),
-            applied: n.disk.applied,
-        };
+        let loaded = n.disk.open();
         let machine = Deriving(Counters::load(n.disk.keys.clone(), names.clone()));
         let now = Now { wall: Utime::from_secs((t / SEC) as u32), steady: n.steady(t) };
         let life = n.life;
@@ -356,7 +285,7 @@ impl World {
         let keep = self.rng.below(self.nodes[slot].syncing as u64 + 1) as usize;
         let n = &mut self.nodes[slot];
         for w in n.writes.drain(..).take(keep).collect::<Vec<_>>() {
-            n.disk.write(&w);
+            n.write(&w);
         }
         (n.syncing, n.life, n.paused_until) = (0, n.life + 1, 0);
         let dead = self.links.iter().filter(|(_, l)| l.from == slot || l.to == slot).map(|(id, _)| *id);
@@ -428,25 +357,9 @@ impl World {
         let n = &mut self.nodes[slot];
         let done: Vec<Write> = n.writes.drain(..n.syncing).collect();
         n.syncing = 0;
-        let mut reports = Vec::new();
-        for w in done {
-            n.disk.write(&w);
-            match w {
-                Write::Persist(p) => {
-                    if p.snapshot.is_some() {
-                        self.restored += 1;
-                        reports.push(Input::Restored(n.disk.keys.clone()));
-                    }
-                    reports.push(Input::Persisted(p.token));
-                }
-                Write::Apply(index, _) => reports.push(Input::Applied(index)),
-                Write::Stage(s) => {
-                    self.pieces += 1;
-                    reports.push(Input::Staged(s.transfer, s.last.then(|| sum(&n.disk.staged))));
-                }
-                Write::DropStaged | Write::Found(_) | Write::GiveUpFounding | Write::Retire => {}
-            }
-        }
+        let reports: Vec<In> = done.iter().flat_map(|w| n.write(w)).collect();
+        self.restored += reports.iter().filter(|r| matches!(r, Input::Restored(_))).count() as u64;
+        self.pieces += reports.iter().filter(|r| matches!(r, Input::Staged(..))).count() as u64;
         self.start_sync(slot);
         reports.into_iter().for_each(|input| self.input(slot, life, input));
         let pieces = self.pieces;
@@ -459,18 +372,14 @@ impl World {
     fn open_view(&mut self, slot: usize, transfer: u64) {
         let after = self.rng.range(MS, 300 * MS);
         let n = &mut self.nodes[slot];
-        let (index, sum) = (n.disk.applied, sum(&n.disk.keys));
-        n.view = Some((transfer, n.disk.keys.clone()));
+        let (view, report) = n.disk.view(transfer);
+        n.view = Some(view);
         let life = n.life;
-        self.push(after, Ev::Input(slot, life, Input::Viewed { transfer, index, sum }));
+        self.push(after, Ev::Input(slot, life, report));
     }
     fn send_part(&mut self, slot: usize, to: &str, want: Want) {
-        let Some((transfer, keys)) = &self.nodes[slot].view else { return };
-        if *transfer == want.transfer {
-            let from = want.from.key.clone();
-            let mut packer = Packer::new(want, self.part_bytes);
-            let _ = keys.range(from..).all(|(k, v)| packer.add(k, v));
-            self.send_to(slot, to, message(&packer.finish()));
+        if let Some(part) = self.nodes[slot].view.as_ref().and_then(|view| view.part(want, self.part_bytes)) {
+            self.send_to(slot, to, message(&part));
         }
     }
 
@@ -553,7 +462,7 @@ impl World {
         self.crash(slot);
         self.note(|| format!("{} lost its store", name_of(slot)));
         let id = NodeId(self.rng.roll() | 1);
-        self.nodes[slot].disk = Disk::new(id, false);
+        self.nodes[slot].disk = MemoryStore::new(id, BTreeMap::new(), false);
         self.wiped = Some(slot);
     }
 }

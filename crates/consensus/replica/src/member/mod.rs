@@ -74,7 +74,7 @@ pub enum Write {
     Found(Bytes),
     /// A quorum exists already: this member will never found one.
     GiveUpFounding,
-    /// This member was removed by force: its store must not be started again.
+    /// This member was removed for good: its store must not be started again.
     Retire,
 }
 
@@ -206,7 +206,7 @@ pub struct Member<M: Machine> {
     has_history: bool,
     /// Members that were refused for their format level, so that each is logged once.
     outdated: BTreeSet<String>,
-    /// Sessions of members that were removed by force. Nothing on them counts.
+    /// Sessions of members that were removed for good. Nothing on them counts.
     retired_sessions: BTreeSet<u64>,
     queue: VecDeque<Work<M::Client, M::Event>>,
     outputs: Vec<Output<M::Effect>>,
@@ -267,6 +267,10 @@ impl<M: Machine> Member<M> {
     /// The quorum, as the machine was told.
     pub fn info(&self) -> &QuorumInfo {
         &self.info
+    }
+    /// True while this member leads, and no other can have been elected.
+    pub fn holds_lease(&self, now: Moment) -> bool {
+        self.info.leads && self.out.is_none() && self.quorum.readable(now)
     }
     /// For tests of a program: the quorum is taken to be like this.
     #[cfg(feature = "testing")]
@@ -332,7 +336,7 @@ impl<M: Machine> Member<M> {
                 }
             }
             if self.level() > level {
-                for (session, hello) in self.heard.below(self.level()) {
+                for (session, hello) in self.heard.matching(|hello| hello.reads < self.level()) {
                     self.refuse_outdated(session, &hello);
                 }
             }
@@ -406,6 +410,9 @@ impl<M: Machine> Member<M> {
         });
         self.outputs.push(Output::Write(Write::Apply(index, batch)));
         effects.into_iter().for_each(|e| self.machine_effect(e));
+        for (session, hello) in self.heard.matching(|hello| self.machine.is_retired(hello.node)) {
+            self.refuse_retired(session, &hello);
+        }
     }
 
     fn machine_effect(&mut self, effect: Effect<M::Client, M::Effect>) {

@@ -128,10 +128,7 @@ impl<M: Machine> Member<M> {
             });
         }
         if self.machine.is_retired(node.0) {
-            let line = format!("{name} ({}) is back with the store that was removed by force", hello.addrs);
-            self.log(LogLevel::Error, format!("{line}: it is told to stop"));
-            self.retired_sessions.insert(session);
-            self.outputs.push(Output::Reply(session, message(&Retired { node: node.0 })));
+            self.refuse_retired(session, &hello);
             return Ok(());
         }
         if hello.reads < self.level() {
@@ -158,11 +155,23 @@ impl<M: Machine> Member<M> {
         Ok(())
     }
 
+    /// Tells a member that was removed for good to stop, and hears no more of it.
+    pub(super) fn refuse_retired(&mut self, session: u64, hello: &Hello) {
+        let Hello { name, addrs, node, .. } = hello;
+        self.log(
+            LogLevel::Error,
+            format!("{name} ({addrs}) was removed from the quorum: it is told to stop"),
+        );
+        self.left(session);
+        self.retired_sessions.insert(session);
+        self.outputs.push(Output::Reply(session, message(&Retired { node: *node })));
+    }
+
     /// The quorum went on without this member. With others like it, it could serve an outdated state.
     pub(super) fn retire(&mut self, by: &str, notice: Retired) {
         if notice.node == self.quorum.id().0 {
             self.write(Write::Retire);
-            self.broken(format!("{by} says that it was removed from the quorum by force"));
+            self.broken(format!("{by} says that it was removed from the quorum"));
         }
     }
 
