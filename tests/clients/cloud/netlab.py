@@ -60,6 +60,22 @@ def tap(port: Json) -> str:
     return "lot-" + port["id"][:11]
 
 
+def make_wire() -> None:
+    """This process's namespace becomes `wire`, with a bridge at 192.0.2.254."""
+    setup = f"""mkdir -p /run/netns; mount -t tmpfs none /run/netns; ip netns attach wire {os.getpid()}
+        ip link set lo up; ip link add wire type bridge; ip link set wire up
+        ip address add 192.0.2.254/24 dev wire; ip address add 198.51.100.254/24 dev wire"""
+    subprocess.run(["sh", "-ec", setup], check=True)
+
+
+def plug(host: str, number: int) -> None:
+    """Makes a namespace on the bridge."""
+    sh("wire", f"""ip netns add {host}; ip link add name {host} type veth peer name under netns {host}
+        ip link set dev {host} master wire up""")
+    sh(host, f"""ip link set lo up; ip link set under up
+        ip address add 192.0.2.{number}/24 dev under; ip address add 198.51.100.{number}/24 dev under""")
+
+
 class Lab:
     """The cloud is in the namespace `wire`. Host N is `hN`: 192.0.2.N, and 198.51.100.N for its tunnels."""
 
@@ -67,19 +83,13 @@ class Lab:
         self.folder = folder
         self.agents: dict[str, subprocess.Popen[bytes]] = {}
         self.commands: dict[str, list[str]] = {}
-        setup = f"""mkdir -p /run/netns; mount -t tmpfs none /run/netns; ip netns attach wire {os.getpid()}
-            ip link set lo up; ip link add wire type bridge; ip link set wire up
-            ip address add 192.0.2.254/24 dev wire; ip address add 198.51.100.254/24 dev wire"""
-        subprocess.run(["sh", "-ec", setup], check=True)
+        make_wire()
         subprocess.run([LOLIGO, "cloud", "--dir", f"{folder}/cloud", "--listen", "192.0.2.254:5000"], check=True)
         self.cloud = Cloud(f"{folder}/cloud")
 
     def add_host(self, number: int, *flags: str) -> None:
         host = f"h{number}"
-        sh("wire", f"""ip netns add {host}; ip link add {host} type veth peer name under netns {host}
-            ip link set {host} master wire up""")
-        sh(host, f"""ip link set lo up; ip link set under up
-            ip address add 192.0.2.{number}/24 dev under; ip address add 198.51.100.{number}/24 dev under""")
+        plug(host, number)
         folder = f"{self.folder}/{host}"
         os.mkdir(folder)
         with open(f"{folder}/secret", "w") as secret:

@@ -7,8 +7,8 @@ use levels::Status;
 use serde_json::json;
 
 fn status(ctx: &Ctx<'_>, state: &State) -> Status {
-    let announced = &ctx.here.announced;
-    let members = announced.members.iter().map(|(name, reads)| (format!("cloud.{name}"), *reads));
+    let (announced, view) = (&ctx.here.announced, &ctx.here.members);
+    let members = view.in_log.iter().map(|name| (format!("cloud.{name}"), view.level(name)));
     // A host whose agent has never come runs nothing.
     let hosts = state.compute.hosts.iter().filter(|h| h.facts.is_some());
     let agents = hosts.map(|h| (format!("agent.{}", h.name), announced.agent(&h.name)));

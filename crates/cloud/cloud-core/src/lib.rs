@@ -17,6 +17,7 @@ mod conditions;
 pub mod fuzz;
 pub mod jobs;
 mod machine;
+pub mod members;
 pub mod service;
 mod waiters;
 mod waiting;

@@ -8,6 +8,7 @@
 //!   the change for the first time.
 
 use crate::jobs::{self, Jobs, Turn};
+use crate::members::{self, MemberId, Membership};
 use crate::waiters::Waiters;
 use crate::waiting::{Ask, Checks, Origin};
 use crate::wire::{Asked, Edge, Told, packed};
@@ -17,6 +18,7 @@ use cloud_compute as compute;
 use cloud_identity as identity;
 use cloud_state::feed::{Changes, TopicId};
 use cloud_state::identity::Caller;
+use cloud_state::members::View;
 use cloud_state::service::{May, Run};
 use cloud_state::vault::{Vault, mac};
 use cloud_state::{Ceph, Ctx, Done, Halt, Here, Options, Service, State, Work, rights};
@@ -62,6 +64,8 @@ pub enum CloudEvent {
     Ceph(Ceph),
     /// Time passes; with random bytes. Wanted every few seconds.
     Tick([u8; 32]),
+    /// This member has had no leader for long. Requests that wait for one are refused, and never run.
+    CutOff,
 }
 
 /// Orders to the cloud's own program.
@@ -73,6 +77,8 @@ pub enum CloudEffect {
     Work(u64, Work),
     /// Begin or end work outside of the state; [`CloudEvent::JobDone`] brings the result.
     Job(Turn),
+    /// The members, or their shared address, have changed.
+    Membership(Membership),
 }
 
 type Out = Vec<Effect<Edge, CloudEffect>>;
@@ -88,7 +94,8 @@ struct Waiting {
 /// See the module's documentation.
 #[derive(Debug)]
 pub struct Cloud {
-    members: BTreeSet<String>,
+    /// As the program was last told.
+    membership: Membership,
     vault: Vault,
     here: Here,
     state: State,
@@ -101,6 +108,8 @@ pub struct Cloud {
     /// Requests that the leader was handed, by their numbers.
     handed: BTreeMap<u64, Ask>,
     handed_last: u64,
+    /// At the leader: the sessions by which other members forward.
+    sessions: BTreeSet<SessionId>,
     checks: Checks,
     deferred: Deferred<Ask>,
     /// Requests that have nothing new to hear yet.
@@ -141,21 +150,20 @@ fn asked(request: &Request, user: Option<&str>) -> replica::Asked {
 
 impl Cloud {
     /// Of what the store holds. `secret` is the cloud's, the same at all members; `key` is random for each
-    /// start. Only those in `members` are let in.
+    /// start.
     pub fn load(
         mut keys: Stored,
-        members: BTreeSet<String>,
+        own: MemberId,
         secret: &[u8; 32],
         options: Options,
         key: [u8; 32],
     ) -> Cloud {
         let vault = Vault::new(secret);
         let state = State::take(&vault, &mut keys);
-        let mut here = Here::new(options, key);
+        let mut here = Here::new(own, options, key);
         here.generations = state.generations(None);
-        here.announced.members = members.iter().map(|name| (name.clone(), levels::FIRST)).collect();
         Cloud {
-            members,
+            membership: Membership::of(&state.members),
             here,
             next: state.clone(),
             state,
@@ -163,7 +171,9 @@ impl Cloud {
             answers: Answers::take(&mut keys),
             proposals: Proposals::load(&keys),
             handed: BTreeMap::new(),
-            handed_last: 0,
+            // A late answer to this member's last process must fit no request of this one.
+            handed_last: mac(&key, &[b"handed"])[..7].iter().fold(0, |n, b| n << 8 | u64::from(*b)),
+            sessions: BTreeSet::new(),
             checks: Checks::default(),
             deferred: Deferred::default(),
             waiters: Waiters::default(),
@@ -202,6 +212,16 @@ impl Cloud {
         &self.state
     }
 
+    /// The members' records, as committed.
+    pub fn membership(&self) -> &Membership {
+        &self.membership
+    }
+
+    /// This member's view of the others.
+    pub fn view(&self) -> &View {
+        &self.here.members
+    }
+
     fn can_serve(&self) -> bool {
         self.readable && self.quorum.leader.is_some()
     }
@@ -219,8 +239,14 @@ impl Cloud {
     fn busy(&self, ask: &Ask, out: &mut Out) {
         self.refuse(ask, &Fault::busy("The cloud is busy, or has no majority. Ask again later."), out);
     }
+    /// An agent gives up on a report, and sends newer ones to another member. So none waits for an election.
+    fn may_be_overtaken(&self, ask: &Ask) -> bool {
+        self.view().in_log.len() > 1 && ask.request.path.ends_with("/told")
+    }
     fn park(&mut self, ask: Ask, out: &mut Out) {
-        if let Err(ask) = self.deferred.push(ask) {
+        if self.quorum.leader.is_none() && self.may_be_overtaken(&ask) {
+            self.busy(&ask, out);
+        } else if let Err(ask) = self.deferred.push(ask) {
             self.busy(&ask, out);
         }
     }
@@ -233,6 +259,10 @@ impl Cloud {
 
     /// Takes a request as far as it goes.
     fn run(&mut self, now: Utime, ask: Ask, out: &mut Out) {
+        // The member that forwarded it has gone, or asks again.
+        if matches!(ask.origin, Origin::Member(session, _) if !self.sessions.contains(&session)) {
+            return;
+        }
         let next = self.proposals.waiting_for_next();
         let bytes: usize = next.iter().map(|w| w.ask.request.len_bytes() + w.answer.body.len()).sum();
         let is_full = self.quorum.leads && (next.len() >= SHARE_MAX || bytes >= SHARE_BYTES_MAX);
@@ -246,6 +276,7 @@ impl Cloud {
             Outcome::Wait(_) if has_waited(&ask, now) => self.tell(ask.origin, Answer::empty(304), out),
             Outcome::Wait(_) if self.waiters.len() >= WAITERS_MAX => self.busy(&ask, out),
             Outcome::Wait(topics) => self.waiters.add(ask, topics),
+            Outcome::Forward if matches!(ask.origin, Origin::Member(..)) => {}
             Outcome::Forward => {
                 self.handed_last += 1;
                 let msg = message(&Asked(ask.request.clone())).with_tid(self.handed_last);
@@ -544,23 +575,36 @@ impl Cloud {
     /// The leader may never have got what it was handed.
     fn leader_lost(&mut self, out: &mut Out) {
         for ask in std::mem::take(&mut self.handed).into_values() {
-            self.park(ask, out);
+            if self.may_be_overtaken(&ask) { self.busy(&ask, out) } else { self.park(ask, out) }
         }
     }
 
     fn quorum_changed(&mut self, info: QuorumInfo, out: &mut Out) {
         let before = std::mem::replace(&mut self.quorum, info);
-        if let Some(own) = self.quorum.leader.clone().filter(|_| self.quorum.leads) {
-            self.here.announced.members.insert(own, Self::NEWEST_LEVEL);
-        }
+        self.here.members.in_quorum.clone_from(&self.quorum.quorum);
         if before.leads != self.quorum.leads {
             self.here.announced.forget_agents();
             // Some wait at the leader only.
             self.waiters.wake_all();
+            self.here.hosts.restart_timeouts();
             self.begin_anew(out);
         }
-        if before.leader != self.quorum.leader {
+        if (before.leader, before.election_epoch) != (self.quorum.leader.clone(), self.quorum.election_epoch)
+        {
             self.leader_lost(out);
+        }
+    }
+
+    /// The program and, at the leader, the log follow the members' records.
+    fn follow_members(&mut self, out: &mut Out) {
+        let membership = Membership::of(&self.state.members);
+        if membership != self.membership {
+            self.membership = membership.clone();
+            out.push(Effect::Own(CloudEffect::Membership(membership)));
+        }
+        if self.quorum.leads {
+            let leaving = members::reconcile(&self.here.members, &self.state.members, &mut self.next.members);
+            out.extend(leaving.into_iter().map(Effect::Expel));
         }
     }
 
@@ -570,6 +614,7 @@ impl Cloud {
             compute::keep_house(&mut self.next, &self.here.hosts, now);
         }
         self.changes.is_all = true;
+        self.here.members.expire_uploads(now);
         self.handed.retain(|_, ask| now.since(ask.since) <= 2 * PATIENCE);
         self.run_deferred(now, out);
         self.run_woken(now, out);
@@ -604,8 +649,19 @@ impl Machine for Cloud {
         self.state.level().number()
     }
 
+    fn is_retired(&self, node: u64) -> bool {
+        self.state.members.is_retired(node)
+    }
+
     fn handle(&mut self, now: Utime, event: Event<Edge, CloudEvent>) -> Out {
         let mut out = Vec::new();
+        let concerns_members = match &event {
+            Event::Committed(p) => p.batch.changes.keys().any(|key| key.starts_with("members/")),
+            Event::Installed(_) | Event::Members(_) | Event::Quorum(_) | Event::Own(CloudEvent::Tick(_)) => {
+                true
+            }
+            _ => false,
+        };
         match event {
             Event::Own(CloudEvent::Request(number, request)) => {
                 let ask = Ask { origin: Origin::Here(number), request, since: now, done: Vec::new() };
@@ -621,6 +677,11 @@ impl Machine for Cloud {
                 self.here.ceph = Some(ceph);
             }
             Event::Own(CloudEvent::Tick(dice)) => self.tick(now, dice, &mut out),
+            Event::Own(CloudEvent::CutOff) => {
+                while let Some(ask) = self.deferred.pop() {
+                    self.busy(&ask, &mut out);
+                }
+            }
             Event::Message(session, msg) => match msg.decode::<Asked>() {
                 Ok(Asked(request)) => {
                     let origin = Origin::Member(session, msg.header.tid);
@@ -653,23 +714,29 @@ impl Machine for Cloud {
                 self.run_deferred(now, &mut out);
             }
             Event::JoinAsked { name, node, .. } => {
-                if self.quorum.leads && self.members.contains(&name) {
+                if self.quorum.leads
+                    && members::admit(&self.state.members, &mut self.next.members, &name, node)
+                {
                     out.push(Effect::Admit { name, node });
                 }
             }
             Event::Announced { name, reads } => {
-                self.here.announced.members.entry(name).and_modify(|known| *known = reads);
+                // A new session of the leader: its answers on the last one may be lost.
+                if self.quorum.leader.as_ref() == Some(&name) {
+                    self.leader_lost(&mut out);
+                    self.run_deferred(now, &mut out);
+                }
+                self.here.members.levels.insert(name, reads);
             }
-            // (The gate: the leader gave this member's requests up.)
-            Event::Closed(GATE) => {
-                self.leader_lost(&mut out);
-                self.run_deferred(now, &mut out);
-            }
-            Event::Opened(..)
-            | Event::Closed(_)
-            | Event::Members(_)
-            | Event::MemberRefused { .. }
-            | Event::Expelled => {}
+            Event::Members(names) => self.here.members.in_log = names,
+            // The leader leads no more. To ask it again at once would multiply its refusals.
+            Event::Closed(GATE) => self.leader_lost(&mut out),
+            Event::Opened(session, Edge) => drop(self.sessions.insert(session)),
+            Event::Closed(session) => drop(self.sessions.remove(&session)),
+            Event::MemberRefused { .. } | Event::Expelled => {}
+        }
+        if concerns_members {
+            self.follow_members(&mut out);
         }
         self.run_woken(now, &mut out);
         self.flush(&mut out);

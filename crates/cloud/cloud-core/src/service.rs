@@ -1,5 +1,6 @@
 //! [`SERVICES`]: the services of this cloud.
 
+use crate::members;
 use cloud_state::Service;
 use http_core::Request;
 
@@ -16,6 +17,9 @@ pub const SERVICES: &[&Service] = &[
 /// The service that a request is for, with the rest of its path, and the service's root as the client sees
 /// it.
 pub fn find(request: &Request) -> Option<(&'static Service, &str, String)> {
+    if request.port_of == members::SERVICE.kind {
+        return Some((&members::SERVICE, &request.path, String::new()));
+    }
     for s in SERVICES {
         if let Some(rest) = request.path.strip_prefix(s.prefix)
             && (rest.is_empty() || rest.starts_with('/'))

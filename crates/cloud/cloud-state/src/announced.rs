@@ -1,4 +1,4 @@
-//! [`Announced`]: the format levels that the cloud's members and agents read.
+//! [`Announced`]: the format levels that the cloud's agents read.
 //!
 //! It is kept in memory only. A stored announcement would outlive a rollback, because a release that knows no
 //! levels does not withdraw it. Agents announce with each request, so a new leader soon knows all that run.
@@ -6,11 +6,9 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
-/// The newest format level of each member and agent, as this member last heard it.
+/// The newest format level of each agent, as this member last heard it.
 #[derive(Debug, Default)]
 pub struct Announced {
-    /// All members, by name.
-    pub members: BTreeMap<String, u16>,
     agents: RefCell<BTreeMap<String, u16>>,
 }
 

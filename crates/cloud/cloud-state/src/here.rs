@@ -5,6 +5,7 @@ use crate::announced::Announced;
 use crate::compute::Hosts;
 use crate::feed::Generations;
 use crate::identity::Logins;
+use crate::members::{MemberId, View};
 use crate::network::{MtuOptions, PlanCache};
 
 /// Options, with the names that they have in stock's `keystone.conf` and Neutron's files.
@@ -67,7 +68,9 @@ pub struct Here {
     pub generations: Generations,
     /// Parts of hosts' plans.
     pub plans: PlanCache,
-    /// The format levels that members and agents read.
+    /// The other members.
+    pub members: View,
+    /// The format levels that agents read.
     pub announced: Announced,
     /// Nothing before it was reached.
     pub ceph: Option<Ceph>,
@@ -75,13 +78,14 @@ pub struct Here {
 
 impl Here {
     /// `key` is random for each start of the member.
-    pub fn new(options: Options, key: [u8; 32]) -> Here {
+    pub fn new(own: MemberId, options: Options, key: [u8; 32]) -> Here {
         Here {
             options,
             logins: Logins::new(key),
             hosts: Hosts::default(),
             generations: Generations::default(),
             plans: PlanCache::default(),
+            members: View::new(own),
             announced: Announced::default(),
             ceph: None,
         }

@@ -4,6 +4,7 @@
 //! are in a crate for each service, above this one. Not here, on purpose: routes, and the API's JSON.
 //!
 //! - [`identity`], [`image`], [`volume`], [`network`], [`compute`]: each service's records.
+//! - [`members`]: those of the cloud's own members.
 //! - [`table`], [`index`]: records and their indexes. [`vault`]: their encryption. [`list`]: sorting and pages.
 //! - [`feed`]: what a commit has changed, and whom that concerns.
 //! - [`service`]: what a service declares. [`rights`]: its rules. [`jobs`]: its work outside of the state.
@@ -19,6 +20,7 @@ pub mod image;
 pub mod index;
 pub mod jobs;
 pub mod list;
+pub mod members;
 pub mod network;
 pub mod rights;
 pub mod service;

@@ -2,7 +2,7 @@
 
 use crate::feed::Generations;
 use crate::vault::Vault;
-use crate::{compute, identity, image, network, volume};
+use crate::{compute, identity, image, members, network, volume};
 use levels::{CloudLevel, Level};
 use replica::{Batch, Stored};
 
@@ -22,13 +22,24 @@ pub struct State {
     pub network: network::Tables,
     /// Servers and hosts.
     pub compute: compute::Tables,
+    /// The cloud's own members.
+    pub members: members::Tables,
 }
 
 impl Default for State {
     /// A new cloud, at the newest format level.
     fn default() -> State {
-        let (identity, image, volume, network, compute) = Default::default();
-        State { level: CloudLevel::NEWEST, is_level_changed: true, identity, image, volume, network, compute }
+        let (identity, image, volume, network, compute, members) = Default::default();
+        State {
+            level: CloudLevel::NEWEST,
+            is_level_changed: true,
+            identity,
+            image,
+            volume,
+            network,
+            compute,
+            members,
+        }
     }
 }
 
@@ -58,6 +69,7 @@ impl State {
             volume: volume::Tables::take(vault, keys),
             network: network::Tables::take(vault, keys),
             compute: compute::Tables::take(vault, keys),
+            members: members::Tables::take(vault, keys),
         }
     }
     /// For tests: what is not as it should be, after any change.
@@ -87,6 +99,7 @@ impl State {
             || self.volume.is_changed()
             || self.network.is_changed()
             || self.compute.is_changed()
+            || self.members.is_changed()
     }
     /// Moves what was changed into a batch.
     pub fn stage(&mut self, vault: &Vault, batch: &mut Batch) {
@@ -98,6 +111,7 @@ impl State {
         self.image.stage(vault, self.level, batch);
         self.volume.stage(vault, self.level, batch);
         self.compute.stage(vault, self.level, batch);
+        self.members.stage(vault, self.level, batch);
     }
     /// Takes over what a committed batch says.
     pub fn commit(&mut self, vault: &Vault, batch: &Batch) {
@@ -109,5 +123,6 @@ impl State {
         self.image.commit(vault, batch);
         self.volume.commit(vault, batch);
         self.compute.commit(vault, batch);
+        self.members.commit(vault, batch);
     }
 }

@@ -13,6 +13,7 @@ use cloud_core::Ceph as Facts;
 use rados::{Cluster, Conf, Local};
 use rados_core::{Rados, monitors};
 use serde_json::Value;
+use std::cell::Cell;
 use std::future::Future;
 use std::path::PathBuf;
 use tokio::sync::Mutex;
@@ -22,7 +23,7 @@ const VOLUMES: &str = "client.cinder";
 const IMAGES: &str = "client.glance";
 
 /// Whose rights some work needs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum User {
     /// The user that may write volumes and backups, and read images.
     Volumes,
@@ -30,20 +31,58 @@ pub enum User {
     Images,
 }
 
+impl User {
+    pub fn name(self) -> &'static str {
+        match self {
+            User::Volumes => VOLUMES,
+            User::Images => IMAGES,
+        }
+    }
+}
+
+/// A connection to the cluster.
+#[derive(Clone)]
+pub struct Client {
+    pub cluster: Cluster,
+    /// Its address, as the blocklist takes it.
+    pub address: String,
+    /// The address of the folder's last client of the same user, which is blocklisted.
+    pub predecessor: Option<String>,
+    generation: u64,
+}
+
+impl Client {
+    /// Does some work on the client's thread.
+    pub async fn run<T, F>(&self, work: impl FnOnce(Local) -> F + Send + 'static) -> Result<T, Fail>
+    where
+        T: Send + 'static,
+        F: Future<Output = Result<T, Fail>> + 'static,
+    {
+        let done = self.cluster.run(work).await;
+        done.unwrap_or_else(|| Err(Fail::later("the connection to the Ceph cluster ended")))
+    }
+}
+
 /// See the module's documentation.
 pub struct Ceph {
     /// The cloud's folder. No other process runs in it.
     dir: PathBuf,
     conf: Option<PathBuf>,
-    volumes: Mutex<Option<Cluster>>,
-    images: Mutex<Option<Cluster>>,
+    volumes: Mutex<Option<Client>>,
+    images: Mutex<Option<Client>>,
+    /// Clients of an earlier one get no new work.
+    generation: Cell<u64>,
 }
 
 impl Ceph {
     /// The cluster of a ceph.conf. Without a file there is none, and every order that needs one fails with
     /// the reason.
     pub fn new(dir: PathBuf, conf: Option<PathBuf>) -> Ceph {
-        Ceph { dir, conf, volumes: Mutex::default(), images: Mutex::default() }
+        Ceph { dir, conf, volumes: Mutex::default(), images: Mutex::default(), generation: Cell::new(0) }
+    }
+    /// New work gets new clients.
+    pub fn replace_clients(&self) {
+        self.generation.set(self.generation.get() + 1);
     }
 
     fn conf(&self, user: &str) -> Result<Conf, Fail> {
@@ -62,16 +101,14 @@ impl Ceph {
             .await
             .map_err(|e| Fail::later(format!("the Ceph cluster, as {user}: {e}")))
     }
-    async fn cluster(&self, user: User) -> Result<Cluster, Fail> {
-        let (place, name) = match user {
-            User::Volumes => (&self.volumes, VOLUMES),
-            User::Images => (&self.images, IMAGES),
-        };
-        let mut place = place.lock().await;
+    /// The client of a user.
+    pub async fn client(&self, user: User) -> Result<Client, Fail> {
+        let mut place = if user == User::Volumes { &self.volumes } else { &self.images }.lock().await;
+        let (name, generation) = (user.name(), self.generation.get());
         // (A host that took us for dead has shut us out. A new client has a new address.)
-        let is_let_in = |c: &&Cluster| !c.addrs().0.iter().any(|a| c.map().is_blocklisted(a));
-        if let Some(cluster) = place.as_ref().filter(is_let_in) {
-            return Ok(cluster.clone());
+        let is_let_in = |c: &Cluster| !c.addrs().0.iter().any(|a| c.map().is_blocklisted(a));
+        if let Some(client) = place.as_ref().filter(|c| c.generation == generation && is_let_in(&c.cluster)) {
+            return Ok(client.clone());
         }
         let cluster = match self.connect(name).await {
             // (Where there is no such user, the other one may have its rights.)
@@ -80,25 +117,27 @@ impl Ceph {
             }
             done => done?,
         };
-        self.succeed(name, &cluster).await?;
-        Ok(place.insert(cluster).clone())
+        let address = cluster.addrs().0.first().map(rbd_core::blocklist_name).unwrap_or_default();
+        let predecessor = self.succeed(name, &cluster, &address).await?;
+        Ok(place.insert(Client { cluster, address, predecessor, generation }).clone())
     }
-    /// Shuts the last client of a user out, and notes the new one.
-    async fn succeed(&self, user: &str, cluster: &Cluster) -> Result<(), Fail> {
+    /// Shuts the last client of a user out, and notes the new one. Gives the one that was shut out.
+    async fn succeed(&self, user: &str, cluster: &Cluster, own: &str) -> Result<Option<String>, Fail> {
         let path = self.dir.join(format!("{user}.address"));
-        let last = std::fs::read_to_string(&path).unwrap_or_default();
-        if !last.is_empty()
-            && let Err(e) = rbd_core::shut_out(cluster, &last, 0).await
+        let mut last = std::fs::read_to_string(&path).ok().filter(|last| !last.is_empty());
+        if let Some(address) = &last
+            && let Err(e) = rbd_core::shut_out(cluster, address, 0).await
         {
             tracing::warn!(
                 "{user} cannot shut its last client out ({e}); it needs mon 'profile rbd' for that"
             );
+            last = None;
         }
-        let own = cluster.addrs().0.first().map(rbd_core::blocklist_name).unwrap_or_default();
-        std::fs::write(&path, own).map_err(|e| Fail::later(format!("{}: {e}", path.display())))
+        std::fs::write(&path, own).map_err(|e| Fail::later(format!("{}: {e}", path.display())))?;
+        Ok(last)
     }
 
-    /// Does some work on the client's thread.
+    /// Does work that any member may do. Jobs go through `fencing`.
     pub async fn run<T, F>(
         &self,
         user: User,
@@ -108,8 +147,7 @@ impl Ceph {
         T: Send + 'static,
         F: Future<Output = Result<T, Fail>> + 'static,
     {
-        let done = self.cluster(user).await?.run(work).await;
-        done.unwrap_or_else(|| Err(Fail::later("the connection to the Ceph cluster ended")))
+        self.client(user).await?.run(work).await
     }
 
     /// Facts of it for hosts and administrators, as they are now.

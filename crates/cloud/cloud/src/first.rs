@@ -3,23 +3,19 @@
 //! The first start writes the store last, and whole. A start that was cut off before that begins again, with
 //! the same secret and a new password.
 
-use crate::passwords;
+use crate::{folder, passwords};
 use anyhow::{Context, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use cloud_core::identity::First;
 use cloud_core::{Cloud, Options};
 use ensemble::store;
-use quorum::NodeId;
-use replica::Machine;
 use runtime::{System, write_secret};
 use std::fs;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::Path;
 use types::conf::ConfFile;
 
-/// The name of the first member.
-pub const NAME: &str = "a";
 const REGION: &str = "RegionOne";
 
 fn random() -> [u8; 32] {
@@ -30,23 +26,22 @@ fn random() -> [u8; 32] {
 
 /// The cloud's secret. With it the store can be read, and without it the store is worth nothing.
 pub fn secret(dir: &Path) -> anyhow::Result<[u8; 32]> {
-    let path = dir.join("secret");
+    let path = dir.join(folder::SECRET);
     if !path.exists() {
         ensure!(
-            store::look(dir, Cloud::NEWEST_LEVEL) == store::Held::Nothing,
+            !folder::has_store(dir),
             "{} is missing, and the store cannot be read without it: put it back from your backup",
             path.display()
         );
         write_secret(&path, &format!("{}\n", URL_SAFE_NO_PAD.encode(random())))?;
     }
     let text = fs::read_to_string(&path).with_context(|| path.display().to_string())?;
-    let bytes = URL_SAFE_NO_PAD.decode(text.trim()).ok().and_then(|b| b.try_into().ok());
-    bytes.with_context(|| format!("{} holds no secret", path.display()))
+    folder::parse_secret(&text).with_context(|| format!("{} holds no secret", path.display()))
 }
 
 /// `cloud.conf`: options with the names that stock's `keystone.conf`, `neutron.conf` and `ml2_conf.ini` have.
 pub fn options(dir: &Path) -> anyhow::Result<Options> {
-    let path = dir.join("cloud.conf");
+    let path = dir.join(folder::OPTIONS);
     let mut options = Options::default();
     if !path.exists() {
         return Ok(options);
@@ -126,8 +121,8 @@ clouds:
 
 /// Makes a new cloud in the folder, if there is none.
 pub fn begin(dir: &Path, secret: &[u8; 32], options: &Options, url: &str) -> anyhow::Result<()> {
-    if store::look(dir, Cloud::NEWEST_LEVEL) != store::Held::Nothing {
-        return follow(dir, url);
+    if folder::has_store(dir) {
+        return Ok(());
     }
     let password = URL_SAFE_NO_PAD.encode(&random()[..18]);
     write_secret(&dir.join("openrc"), &openrc(url, &password))?;
@@ -135,13 +130,13 @@ pub fn begin(dir: &Path, secret: &[u8; 32], options: &Options, url: &str) -> any
     let salt = random()[..16].try_into().unwrap_or_default();
     let password = passwords::hash(password.as_bytes(), options.password_hash_rounds, salt)?;
     let first = First { now: System::now(), dice: random(), password, region: REGION.into() };
-    store::create(dir, &Cloud::first(secret, &first), NodeId(System::random_u64() | 1), true)?;
+    store::create(dir, &Cloud::first(secret, &first), folder::new_node(), true)?;
     println!("a new cloud is in {0}; to use it: . {0}/openrc; openstack token issue", dir.display());
     Ok(())
 }
 
 /// The cloud listens elsewhere than before: the clients' files say so.
-fn follow(dir: &Path, url: &str) -> anyhow::Result<()> {
+pub fn follow(dir: &Path, url: &str) -> anyhow::Result<()> {
     for (name, before) in [("openrc", "export OS_AUTH_URL="), ("clouds.yaml", "auth_url: ")] {
         let path = dir.join(name);
         // (Somebody may have put it elsewhere.)
@@ -173,6 +168,7 @@ mod tests {
         let read = |name: &str| fs::read_to_string(dir.join(name)).unwrap();
         let (rc, yaml) = (read("openrc"), read("clouds.yaml"));
         begin(dir, &secret(dir).unwrap(), &options, "http://127.0.0.1:2/identity/v3").unwrap();
+        follow(dir, "http://127.0.0.1:2/identity/v3").unwrap();
         assert_eq!(read("openrc"), rc.replace(":1/", ":2/"));
         assert_eq!(read("clouds.yaml"), yaml.replace(":1/", ":2/"));
         for name in ["openrc", "clouds.yaml", "secret"] {

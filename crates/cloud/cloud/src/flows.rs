@@ -6,10 +6,12 @@ use crate::shell::Shell;
 use crate::transfers::Transfer;
 use bytes::Bytes;
 use cloud_core::image::{Content, Flow};
+use cloud_core::members::Command;
 use diskimage::{Format, Inspector};
 use http::{Body, Reply, Source};
-use http_core::{Fault, Form, Request};
+use http_core::{Answer, Fault, Form, Request};
 use runtime::System;
+use std::convert::Infallible;
 use std::ops::Range;
 use std::rc::Rc;
 use std::time::Duration;
@@ -24,19 +26,36 @@ const DISK_MAX: u64 = 16 << 40;
 /// While there is no majority, the end of an upload is told again, so often and in such steps.
 const TELL_AGAIN: u32 = 60;
 const TELL_PAUSE: Duration = Duration::from_secs(5);
+/// Between two reports to the leader that an upload goes on.
+const REPORT: Duration = Duration::from_secs(5);
+
+/// Tells an agent where the members are. They are no secret, but nobody else needs them.
+fn with_members(shell: &Shell, request: &Request, answer: Answer) -> Answer {
+    if !request.path.starts_with("/compute/agents/") || answer.status >= 400 {
+        return answer;
+    }
+    let membership = shell.membership.borrow();
+    let serving = membership.members.iter().filter(|m| m.node.is_some() && !m.is_leaving);
+    let shared = membership.shared_address.filter(|shared| !shared.ip().is_unspecified());
+    let addresses: Vec<String> = serving.map(|m| m.api).chain(shared).map(|at| at.to_string()).collect();
+    answer.with(host_state::MEMBERS_HEADER, addresses.join(","))
+}
 
 /// Answers a request that may come with a file, or want one.
 pub async fn serve(shell: Rc<Shell>, request: Request, body: Option<Body>) -> Reply {
     let asked = Request { body: Default::default(), ..request.clone() };
-    let mut answer = shell.ask(request).await;
+    let mut answer = with_members(&shell, &asked, shell.requests.ask(request).await);
     match (Flow::take(&mut answer), body) {
         (Some(Flow::Store { image, format, ticket, project }), Some(body)) => {
             // (As a task: it has to end well although the client goes away.)
             let stored = spawn_local(async move {
-                shell
+                let work = shell
                     .orders
-                    .upload(&image, store(&shell, image.clone(), &format, &ticket, project, body))
-                    .await
+                    .upload(&image, store(&shell, image.clone(), &format, &ticket, project, body));
+                tokio::select! {
+                    stored = work => stored,
+                    never = report(&shell, &ticket) => match never {},
+                }
             });
             match stored.await {
                 Ok(Ok(())) => answer.into(),
@@ -85,12 +104,34 @@ async fn tell(shell: &Shell, ticket: &str, end: &Result<Content, String>) -> Ver
     for attempt in 0..TELL_AGAIN {
         let mut request = Flow::ended(ticket, end);
         System::random(&mut request.dice);
-        if let Some(verdict) = verdict(attempt, shell.ask(request).await.status) {
+        if let Some(verdict) = verdict(attempt, shell.requests.ask(request).await.status) {
             return verdict;
         }
         sleep(TELL_PAUSE).await;
     }
     Verdict::Unknown
+}
+
+/// Keeps the leader from giving an upload up.
+async fn report(shell: &Shell, ticket: &str) -> Infallible {
+    loop {
+        sleep(REPORT).await;
+        // (The upload's end finds out whether it still counts.)
+        let _ = shell.requests.command(&Command::ReportUpload(ticket.to_owned())).await;
+    }
+}
+
+/// The RBD id of what an earlier upload has left under the image's name. The ticket is checked afterwards: an
+/// upload that was given up must not take the file of a later one for a leftover.
+async fn leftover(shell: &Shell, image: String, ticket: &str) -> Result<Option<String>, Fault> {
+    let found = shell.ceph().run(User::Images, move |local| files::find(local, image)).await;
+    let found = found.map_err(|fail| not_stored(&fail))?;
+    shell.requests.command(&Command::ReportUpload(ticket.to_owned())).await?;
+    Ok(found)
+}
+
+fn not_stored(fail: &Fail) -> Fault {
+    Fault::new(if fail.again { 503 } else { 400 }, format!("The image's file was not stored: {}", fail.why))
 }
 
 /// Passes a file on under the inspector's eyes, and gives the size of the disk in it. The end of a refused
@@ -125,6 +166,10 @@ async fn store(
         Err(fault) => return Err(give_up(shell, ticket, body, fault).await),
     };
     transfer.start().await;
+    let leftover = match leftover(shell, image.clone(), ticket).await {
+        Ok(leftover) => leftover,
+        Err(fault) => return Err(give_up(shell, ticket, body, fault).await),
+    };
     let (length, (to, pieces)) = (body.length(), mpsc::channel(QUEUE));
     let (filled, is_filled) = oneshot::channel::<Result<Content, Fail>>();
     let (stays, does_stay) = oneshot::channel::<bool>();
@@ -135,7 +180,7 @@ async fn store(
     };
     let ceph = shell.ceph();
     let stored = spawn_local(async move {
-        let work = move |local| files::store(local, image, length, pieces, committed);
+        let work = move |local| files::store(local, image, leftover, length, pieces, committed);
         ceph.run(User::Images, work).await
     });
     let passed = pass(&mut body, format, to).await;
@@ -156,10 +201,7 @@ async fn store(
     let _ = stays.send(false);
     let fault = match (passed, filled, stored.await) {
         (Err(fault), ..) => fault,
-        (_, Ok(Err(fail)), _) | (.., Ok(Err(fail))) => {
-            let status = if fail.again { 503 } else { 400 };
-            Fault::new(status, format!("The image's file was not stored: {}", fail.why))
-        }
+        (_, Ok(Err(fail)), _) | (.., Ok(Err(fail))) => not_stored(&fail),
         _ => Fault::busy("The image's file was not stored."),
     };
     Err(give_up(shell, ticket, body, fault).await)

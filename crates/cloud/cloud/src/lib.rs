@@ -4,14 +4,25 @@
 //! Ring 4. `cloud-core` has the logic; this is its shell: the folder and its first start (`first`), threads
 //! for passwords (`passwords`), the Ceph cluster below (`ceph`) with the disks in it (`disks`), the records'
 //! orders for it (`orders`), files on their way there (`flows`), and the loop that holds it together (`run`).
+//!
+//! For several members: the sessions among them (`peers`), the address that moves (`shared_address`), the
+//! blocklisting of former leaders (`fencing`), and the operator's commands (`cli`, `admin`, `backup`).
 
+mod admin;
+mod backup;
 mod ceph;
+mod cli;
 mod disks;
+mod fencing;
 mod first;
 mod flows;
+mod folder;
 mod orders;
 mod passwords;
+mod peers;
+mod requests;
 mod run;
+mod shared_address;
 mod shell;
 mod transfers;
 
@@ -25,23 +36,31 @@ const PROGRAM: Program = Program {
     usage: "usage: loligo cloud --dir DIR [--listen ADDRESS:PORT] [-f|-d]
   --dir DIR          folder of the cloud. The first start makes a new cloud in it, and writes
                      DIR/openrc and DIR/clouds.yaml, with which clients log in as its administrator
-  --listen ADDR      where its services are reached (127.0.0.1:5000)
+  --listen ADDR      where its services are reached (a member's recorded address, else 127.0.0.1:5000)
   --ceph-conf FILE   the Ceph cluster that keeps images, volumes and disks; loligo's or stock's
   -f                 stay in the foreground, -d also log to stderr
-  DIR/cloud.conf     may have options of identity, with the names of stock's keystone.conf",
+  DIR/cloud.conf     may have options of identity, with the names of stock's keystone.conf
+
+commands, each with --dir DIR and its own --help:
+  member list|add|remove   the cloud's members
+  join FILE                make the folder of a new member
+  address set|remove       the address that moves with the leader
+  backup FILE              write the state and the secret of a running cloud into one file
+  restore FILE             make a cloud with one member from a backup
+  recover                  after the loss of a majority: make this member the only one",
 };
 
 /// The cloud's own flags.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Own {
     dir: PathBuf,
-    listen: SocketAddr,
+    listen: Option<SocketAddr>,
     ceph_conf: Option<PathBuf>,
 }
 
 /// Takes the cloud's own flags out of all.
 fn split(args: Vec<String>) -> anyhow::Result<(Own, Vec<String>)> {
-    let (mut dir, mut listen, mut rest) = (None, "127.0.0.1:5000".to_owned(), Vec::new());
+    let (mut dir, mut listen, mut rest) = (None, None, Vec::new());
     let mut ceph_conf = None;
     let mut args = args.into_iter();
     while let Some(arg) = args.next() {
@@ -53,18 +72,23 @@ fn split(args: Vec<String>) -> anyhow::Result<(Own, Vec<String>)> {
             || glued.clone().or_else(|| args.next()).with_context(|| format!("{name} needs a value"));
         match name.as_str() {
             "--dir" => dir = Some(PathBuf::from(value()?)),
-            "--listen" => listen = value()?,
+            "--listen" => listen = Some(value()?),
             "--ceph-conf" => ceph_conf = Some(PathBuf::from(value()?)),
             _ => rest.push(arg),
         }
     }
     let Some(dir) = dir else { bail!("--dir is missing\n{}", PROGRAM.usage) };
-    let listen = listen.parse().with_context(|| format!("--listen {listen}: not an address with a port"))?;
+    let parse =
+        |text: String| text.parse().with_context(|| format!("--listen {text}: not an address with a port"));
+    let listen = listen.map(parse).transpose()?;
     Ok((Own { dir, listen, ceph_conf }, rest))
 }
 
 /// Runs `loligo cloud` with the arguments behind its name.
 pub fn main(args: Vec<String>) -> anyhow::Result<()> {
+    if args.first().is_some_and(|word| cli::NAMES.contains(&word.as_str())) {
+        return cli::run(args);
+    }
     if args.iter().any(|a| a == "-h" || a == "--help") {
         println!("{}", PROGRAM.usage);
         return Ok(());
@@ -73,17 +97,18 @@ pub fn main(args: Vec<String>) -> anyhow::Result<()> {
     std::fs::create_dir_all(&own.dir).with_context(|| own.dir.display().to_string())?;
     own.dir = own.dir.canonicalize()?;
     let file = |name: &str| own.dir.join(name).display().to_string();
+    let member = folder::MemberFile::load(&own.dir)?;
     let flags = [
         "-i".to_owned(),
-        first::NAME.to_owned(),
+        member.name.clone(),
         // (Else each image that is opened would be told.)
         "--debug-rbd=0".to_owned(),
         format!("--log-file={}", file("cloud.log")),
         format!("--pid-file={}", file("cloud.pid")),
-        format!("--admin-socket={}", file("cloud.asok")),
+        format!("--admin-socket={}", file(admin::SOCKET)),
     ];
     let Some(start) = PROGRAM.start(flags.into_iter().chain(rest).collect())? else { return Ok(()) };
-    start.run(|daemon| run::serve(own, daemon))
+    start.run(|daemon| run::serve(own, member, daemon))
 }
 
 #[cfg(test)]
@@ -94,7 +119,7 @@ mod tests {
     fn the_clouds_own_flags_are_taken_out_and_the_others_left() {
         let args = |line: &str| line.split(' ').map(str::to_owned).collect();
         let (own, rest) = split(args("--dir /d -f --listen=0.0.0.0:80 --debug-cloud 5")).unwrap();
-        assert_eq!((own.dir, own.listen), ("/d".into(), "0.0.0.0:80".parse().unwrap()));
+        assert_eq!((own.dir, own.listen), ("/d".into(), "0.0.0.0:80".parse().ok()));
         assert_eq!(rest, ["-f", "--debug-cloud", "5"]);
         assert!(split(args("-f")).is_err() && split(args("--dir")).is_err());
         assert!(split(args("--dir /d --listen here")).is_err());

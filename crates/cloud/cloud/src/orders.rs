@@ -1,11 +1,14 @@
 //! [`Orders`]: carries out what the machine's records want outside of it, each order as a task.
 
-use crate::ceph::{Ceph, User};
+use crate::ceph::User;
 use crate::disks::{Fail, Stop, backups, files, pool, remove, servers, trash, volumes};
+use crate::fencing::{Fencing, Leadership};
+use crate::requests::Requests;
 use cloud_core::image::{self, Content};
 use cloud_core::jobs::{Order, Outcome, Turn};
 use cloud_core::volume;
 use rados::Local;
+use runtime::System;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -28,7 +31,8 @@ static COPIES: Semaphore = Semaphore::const_new(4);
 
 /// See the module's documentation.
 pub struct Orders {
-    ceph: Rc<Ceph>,
+    fencing: Rc<Fencing>,
+    requests: Rc<Requests>,
     running: RefCell<BTreeMap<u64, Stop>>,
     done: mpsc::UnboundedSender<(u64, Outcome)>,
     /// Images whose files this process is storing, once for each upload.
@@ -39,9 +43,14 @@ pub struct Orders {
 
 impl Orders {
     /// Results come out of `done` with their numbers.
-    pub fn new(ceph: Rc<Ceph>, done: mpsc::UnboundedSender<(u64, Outcome)>) -> Rc<Orders> {
+    pub fn new(
+        fencing: Rc<Fencing>,
+        requests: Rc<Requests>,
+        done: mpsc::UnboundedSender<(u64, Outcome)>,
+    ) -> Rc<Orders> {
         Rc::new(Orders {
-            ceph,
+            fencing,
+            requests,
             running: RefCell::default(),
             done,
             uploads: RefCell::default(),
@@ -64,7 +73,25 @@ impl Orders {
         let Order::Image(Delete { image } | Watch { image, .. }) = order else { return false };
         self.uploads.borrow().contains(image)
     }
-    /// Empties the trash of all pools behind each order, for ever.
+    /// An upload that waits for its turn at another member has no file yet, but is reported.
+    fn is_reported(&self, order: &Order) -> bool {
+        let Order::Image(image::Order::Watch { ticket, .. }) = order else { return false };
+        self.requests.ensemble.machine().view().is_uploading(System::now(), ticket)
+    }
+    async fn run(&self, leadership: Option<Leadership>, order: Order, stop: Stop) -> Outcome {
+        let Some(leadership) = leadership.filter(|_| !self.waits_for_upload(&order)) else {
+            return Outcome::Later(SWEEP_AGAIN);
+        };
+        match carry_out(&leadership, order.clone(), stop).await {
+            Ok(_) if self.is_reported(&order) => Outcome::Later(WATCH),
+            outcome => outcome.unwrap_or_else(failed),
+        }
+    }
+    /// Looks into the trash, if this member leads.
+    pub fn sweep_soon(&self) {
+        self.litter.notify_one();
+    }
+    /// The leader empties the trash of all pools behind each order. Never ends.
     pub async fn sweep(&self) {
         let mut before = Ok(());
         loop {
@@ -72,11 +99,15 @@ impl Orders {
                 Ok(()) => self.litter.notified().await,
                 Err(_) => drop(timeout(SWEEP_AGAIN, self.litter.notified()).await),
             }
+            let Some(leadership) = self.fencing.leadership() else {
+                before = Ok(());
+                continue;
+            };
             let (began, mut swept) = (Instant::now(), Ok(()));
             // (Images come last: the others have their clones.)
             for pool in [servers::POOL, "volumes", "backups", "images"] {
                 let user = if pool == "images" { User::Images } else { User::Volumes };
-                swept = swept.and(self.ceph.run(user, move |local| trash::sweep(local, pool)).await);
+                swept = swept.and(leadership.run(user, move |local| trash::sweep(local, pool)).await);
             }
             if let Err(fail) = &swept
                 && swept != before
@@ -94,12 +125,10 @@ impl Orders {
         match turn {
             Turn::Begin(number, order) => {
                 let (this, stop) = (self.clone(), Stop::default());
+                let leadership = self.fencing.leadership();
                 self.running.borrow_mut().insert(number, stop.clone());
                 spawn_local(async move {
-                    let outcome = match this.waits_for_upload(&order) {
-                        true => Outcome::Later(SWEEP_AGAIN),
-                        false => carry_out(&this.ceph, order, stop).await.unwrap_or_else(failed),
-                    };
+                    let outcome = this.run(leadership, order, stop).await;
                     this.litter.notify_one();
                     this.running.borrow_mut().remove(&number);
                     let _ = this.done.send((number, outcome));
@@ -119,7 +148,7 @@ fn failed(Fail { why, again }: Fail) -> Outcome {
     Outcome::Failed { why, again }
 }
 
-async fn carry_out(ceph: &Ceph, order: Order, stop: Stop) -> Result<Outcome, Fail> {
+async fn carry_out(ceph: &Leadership, order: Order, stop: Stop) -> Result<Outcome, Fail> {
     match order {
         Order::Disks(order) => {
             ceph.run(User::Volumes, move |local| servers::carry_out(local, order, stop)).await?;
@@ -156,7 +185,7 @@ async fn for_volume(local: Local, order: volume::Order, stop: Stop) -> Result<()
     }
 }
 
-async fn for_image(ceph: &Ceph, order: image::Order, stop: Stop) -> Result<Outcome, Fail> {
+async fn for_image(ceph: &Leadership, order: image::Order, stop: Stop) -> Result<Outcome, Fail> {
     use image::Order as O;
     match order {
         O::Watch { image, .. } => {
@@ -173,7 +202,12 @@ async fn for_image(ceph: &Ceph, order: image::Order, stop: Stop) -> Result<Outco
 }
 
 /// Makes an image of a disk.
-async fn copy(ceph: &Ceph, image: String, disk: (&'static str, String), stop: Stop) -> Result<Outcome, Fail> {
+async fn copy(
+    ceph: &Leadership,
+    image: String,
+    disk: (&'static str, String),
+    stop: Stop,
+) -> Result<Outcome, Fail> {
     let _turn = COPIES.acquire().await;
     let (to, pieces) = mpsc::channel(QUEUE);
     let load = ceph.run(User::Volumes, move |local| files::load_disk(local, disk, stop, to));

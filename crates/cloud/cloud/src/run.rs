@@ -1,25 +1,34 @@
 //! The daemon's life: start order, the loop, the end.
 
+use crate::admin::Admin;
 use crate::ceph::Ceph;
+use crate::fencing::Fencing;
+use crate::folder::{self, MemberFile};
 use crate::orders::Orders;
 use crate::passwords::Workers;
-use crate::shell::{Shell, stopping};
-use crate::{Own, first, flows};
-use anyhow::Context;
+use crate::peers::Peers;
+use crate::requests::{Requests, unavailable};
+use crate::shell::Shell;
+use crate::{Own, first, flows, shared_address};
+use anyhow::{Context, ensure};
 use cloud_core::image::takes_bytes;
+use cloud_core::members::MemberId;
 use cloud_core::{Cloud, CloudEvent};
 use ensemble::{Ensemble, quorum_config, store};
 use http::{Handler, Limits, Server};
-use quorum::NodeId;
 use replica::{Machine, MemberConfig};
 use runtime::common::Way;
 use runtime::daemon::Ask;
 use runtime::{Daemon, PerfCounters, System};
 use std::cell::OnceCell;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::path::Path;
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 use tokio::sync::mpsc;
 use types::{AddrVec, Fsid};
+
+const DEFAULT_LISTEN: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 5000);
 
 /// How often the machine looks at the time.
 const TICK: Duration = Duration::from_secs(5);
@@ -30,8 +39,11 @@ const LOOK: Duration = Duration::from_secs(60);
 const LOOK_AGAIN: Duration = Duration::from_secs(5);
 
 /// Serves until it is told to stop. An error is a failed start or a failed store.
-pub async fn serve(own: Own, mut daemon: Daemon) -> anyhow::Result<()> {
+pub async fn serve(own: Own, member: MemberFile, mut daemon: Daemon) -> anyhow::Result<()> {
     store::check_level(&own.dir, Cloud::NEWEST_LEVEL)?;
+    let rejoin = "add it anew, with an empty folder (docs/members.md)";
+    let has_lost_store = !member.members.is_empty() && !folder::has_store(&own.dir);
+    ensure!(!has_lost_store, "member {} has no store: remove it, and {rejoin}", member.name);
     let options = first::options(&own.dir)?;
     let secret = first::secret(&own.dir)?;
     // The port comes first: the clients' files name it.
@@ -43,65 +55,82 @@ pub async fn serve(own: Own, mut daemon: Daemon) -> anyhow::Result<()> {
             Box::pin(async move {
                 match shell {
                     Some(shell) => flows::serve(shell, request, file).await,
-                    None => stopping().into(),
+                    None => unavailable("The cloud is starting or stopping.").into(),
                 }
             })
         })
     };
     let (limits, tls) = (Limits { is_agents, ..Limits::default() }, tls::Acceptor::default());
-    let server = Server::listen(own.listen, "identity", limits, takes_bytes, handler, &tls).await;
-    let server = server.with_context(|| format!("cannot listen at {}", own.listen))?;
-    let url = first::url(server.addr());
+    let listen = async |at| Server::listen(at, "identity", limits, takes_bytes, handler.clone(), &tls).await;
+    let at = own.listen.or(member.own().map(|m| m.api)).unwrap_or(DEFAULT_LISTEN);
+    let server = listen(at).await.with_context(|| format!("cannot listen at {at}"))?;
+    let (at, url) = (server.addr(), first::url(server.addr()));
     first::begin(&own.dir, &secret, &options, &url)?;
 
-    let db = store::open(&own.dir, first::NAME, NodeId(System::random_u64() | 1), Cloud::NEWEST_LEVEL)?;
+    let db = store::open(&own.dir, &member.name, folder::new_node(), Cloud::NEWEST_LEVEL)?;
     let opened = store::read_all(&db)?;
+    ensure!(!opened.is_retired, "member {} was removed from the cloud: {rejoin}", member.name);
     let mut key = [0; 32];
     System::random(&mut key);
-    let machine = Cloud::load(opened.keys, [first::NAME.to_owned()].into(), &secret, options, key);
-    let member = MemberConfig {
-        name: first::NAME.to_owned(),
+    let id = MemberId { name: member.name.clone(), node: quorum::meta_id(&opened.loaded.meta)?.0 };
+    let machine = Cloud::load(opened.keys, id, &secret, options, key);
+    let config = MemberConfig {
+        name: member.name.clone(),
         cluster: Fsid::default(),
         addrs: AddrVec::default(),
         may_found: opened.may_seed,
         quorum: quorum_config(System::random_u64()),
     };
-    let ensemble = Rc::new(Ensemble::new(member, machine, db, &opened.loaded)?);
+    let ensemble = Rc::new(Ensemble::new(config, machine, db, &opened.loaded)?);
     let (done, mut results) = mpsc::unbounded_channel();
     let (finished, mut outcomes) = mpsc::unbounded_channel();
     let ceph = Rc::new(Ceph::new(own.dir.clone(), own.ceph_conf));
-    let orders = Orders::new(ceph.clone(), finished);
-    let this = Rc::new(Shell::new(ensemble.clone(), Workers::start(&done)?, orders, ceph.clone()));
+    let requests = Rc::new(Requests::new(ensemble.clone()));
+    let orders = Orders::new(Fencing::new(ceph.clone(), requests.clone()), requests.clone(), finished);
+    let this = Rc::new(Shell::new(requests.clone(), Workers::start(&done)?, orders, ceph.clone()));
     let host: Weak<Shell> = Rc::downgrade(&this);
     let _ = shell.set(host.clone());
     ensemble.set_host(host);
-    ensemble.set_members(vec![(first::NAME.to_owned(), AddrVec::default())]);
+    let peers = Rc::new(Peers::start(own.dir.clone(), member, &secret, ensemble.clone())?);
+    let mut membership = this.membership.subscribe();
+    follow(&own.dir, at, &peers, &this)?;
     ensemble.start();
 
     let process = daemon.process.clone();
     process.register_common(Rc::new(PerfCounters::new), Way::of_table());
+    let admin = Admin { dir: own.dir.clone(), listen: at, shell: this.clone(), peers: peers.clone() };
+    let _operations = admin.register(&process.admin);
     let mut open = daemon.open()?;
     tracing::info!("the cloud is at {url}");
     let mut tick = tokio::time::interval(TICK);
     tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut quorum = std::pin::pin!(ensemble.run());
-    let mut look = std::pin::pin!(look(&ceph, &this));
+    let mut look = std::pin::pin!(look(&ceph, &requests));
     let mut sweep = std::pin::pin!(this.orders.sweep());
+    let mut leader = std::pin::pin!(this.watch_leader());
+    let mut shared = Box::pin(shared_address::hold(&this, at, listen));
     let result = loop {
         tokio::select! {
             why = &mut quorum => break Err(why),
             _ = tick.tick() => this.tick(),
             () = &mut look => {}
             () = &mut sweep => {}
-            Some((number, done)) = results.recv() => this.event(CloudEvent::Done(number, done)),
-            Some((number, outcome)) = outcomes.recv() => this.event(CloudEvent::JobDone(number, outcome)),
+            () = &mut leader => {}
+            () = &mut shared => {}
+            Ok(()) = membership.changed() => {
+                if let Err(e) = follow(&own.dir, at, &peers, &this) {
+                    tracing::error!("{e:#}");
+                }
+            }
+            Some((number, done)) = results.recv() => requests.event(CloudEvent::Done(number, done)),
+            Some((number, outcome)) = outcomes.recv() => requests.event(CloudEvent::JobDone(number, outcome)),
             ask = open.signals.next() => match ask {
                 Ask::Stop => break Ok(()),
                 Ask::Reopen => process.log.reopen(),
             },
         }
     };
-    drop(server);
+    drop((shared, server));
     ensemble.close();
     tracing::info!("the cloud stops");
     result
@@ -113,12 +142,19 @@ fn is_agents(request: &http_core::Request) -> bool {
     rest.and_then(|rest| rest.split_once('/')).is_some_and(|(_, route)| route != "ca-proof")
 }
 
+/// Sessions with other members, and the clients' files, follow the members' records.
+fn follow(dir: &Path, listen: SocketAddr, peers: &Peers, shell: &Shell) -> anyhow::Result<()> {
+    let membership = shell.membership.borrow().clone();
+    peers.follow(&membership.members)?;
+    first::follow(dir, &first::url(membership.shared_address.unwrap_or(listen)))
+}
+
 /// Tells the machine of the Ceph cluster, for ever.
-async fn look(ceph: &Ceph, shell: &Shell) {
+async fn look(ceph: &Ceph, requests: &Requests) {
     loop {
         let pause = match ceph.facts().await {
             Ok(facts) => {
-                shell.event(CloudEvent::Ceph(facts));
+                requests.event(CloudEvent::Ceph(facts));
                 LOOK
             }
             Err(fail) => {

@@ -1,76 +1,72 @@
-//! [`Shell`]: carries out what the machine wants, and brings each answer to who asked.
+//! [`Shell`]: carries out what the machine wants.
 
 use crate::ceph::Ceph;
 use crate::orders::Orders;
 use crate::passwords::Workers;
+use crate::requests::Requests;
 use crate::transfers::Transfers;
+use cloud_core::members::Membership;
 use cloud_core::{Cloud, CloudEffect, CloudEvent};
-use ensemble::{Ensemble, Host};
-use http_core::{Answer, Fault, Form, Request};
+use ensemble::Host;
 use messages::Message;
-use replica::{Event, QuorumInfo, SessionId};
+use replica::{QuorumInfo, SessionId};
 use runtime::System;
-use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::cell::Cell;
 use std::rc::Rc;
-use tokio::sync::oneshot;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::timeout;
 use types::Utime;
 
-/// See the module's documentation.
+/// A member that has no leader for so long is cut off. An election takes one to two seconds.
+const CUT_OFF: Duration = Duration::from_secs(5);
+
+/// The parts of a running member.
 pub struct Shell {
-    pub ensemble: Rc<Ensemble<Cloud>>,
+    pub requests: Rc<Requests>,
     workers: Workers,
     pub orders: Rc<Orders>,
     pub uploads: Transfers,
     pub downloads: Transfers,
     ceph: Rc<Ceph>,
-    asked: RefCell<BTreeMap<u64, oneshot::Sender<Answer>>>,
-    last: Cell<u64>,
-}
-
-/// A client that goes away takes its place with it.
-struct Place<'a>(&'a Shell, u64);
-
-impl Drop for Place<'_> {
-    fn drop(&mut self) {
-        self.0.asked.borrow_mut().remove(&self.1);
-    }
+    /// The records of the members, as committed.
+    pub membership: watch::Sender<Membership>,
+    leader: watch::Sender<Option<String>>,
+    /// The last leader that this member knows of is this member.
+    led_last: Cell<bool>,
 }
 
 impl Shell {
-    pub fn new(ensemble: Rc<Ensemble<Cloud>>, workers: Workers, orders: Rc<Orders>, ceph: Rc<Ceph>) -> Shell {
-        let (uploads, downloads, asked, last) = Default::default();
-        Shell { ensemble, workers, orders, uploads, downloads, ceph, asked, last }
+    pub fn new(requests: Rc<Requests>, workers: Workers, orders: Rc<Orders>, ceph: Rc<Ceph>) -> Shell {
+        let (uploads, downloads, leader, led_last) = Default::default();
+        let membership = watch::Sender::new(requests.ensemble.machine().membership().clone());
+        Shell { requests, workers, orders, uploads, downloads, ceph, membership, leader, led_last }
     }
     /// The cluster below.
     pub fn ceph(&self) -> Rc<Ceph> {
         self.ceph.clone()
     }
-    pub fn event(&self, event: CloudEvent) {
-        self.ensemble.event(Event::Own(event));
-    }
     /// Time passes.
     pub fn tick(&self) {
         let mut dice = [0; 32];
         System::random(&mut dice);
-        self.event(CloudEvent::Tick(dice));
+        self.requests.event(CloudEvent::Tick(dice));
     }
-    /// Asks the machine.
-    pub async fn ask(&self, request: Request) -> Answer {
-        let number = self.last.get() + 1;
-        self.last.set(number);
-        let (to, answer) = oneshot::channel();
-        self.asked.borrow_mut().insert(number, to);
-        let _place = Place(self, number);
-        self.event(CloudEvent::Request(number, request));
-        answer.await.unwrap_or_else(|_| stopping())
+    /// Refuses requests while this member is cut off from the others. Never ends.
+    pub async fn watch_leader(&self) {
+        let mut leader = self.leader.subscribe();
+        loop {
+            drop(leader.wait_for(Option::is_none).await);
+            let is_late = timeout(CUT_OFF, leader.wait_for(Option::is_some)).await.is_err();
+            // (One that is alone only waits for its disk.)
+            if is_late && self.requests.ensemble.machine().view().in_log.len() != 1 {
+                tracing::warn!("no leader for {CUT_OFF:?}: requests are refused until a majority is back");
+                self.requests.set_cut_off(true);
+                drop(leader.wait_for(Option::is_some).await);
+                self.requests.set_cut_off(false);
+            }
+        }
     }
-}
-
-/// The answer of a cloud that begins or ends.
-pub fn stopping() -> Answer {
-    let request = Request::new(http_core::Method::Get, "/");
-    Form::Identity.answer(&Fault::busy("The cloud is starting or stopping."), &request, "")
 }
 
 impl Host<Cloud> for Shell {
@@ -82,16 +78,24 @@ impl Host<Cloud> for Shell {
     fn close(&self, _: SessionId) {}
     fn carry_out(&self, effect: CloudEffect) {
         match effect {
-            CloudEffect::Answer(number, answer) => {
-                if let Some(to) = self.asked.borrow_mut().remove(&number) {
-                    let _ = to.send(answer);
-                }
-            }
+            CloudEffect::Answer(number, answer) => self.requests.answer(number, answer),
             CloudEffect::Work(number, work) => self.workers.order(number, work),
             CloudEffect::Job(turn) => self.orders.turn(turn),
+            CloudEffect::Membership(membership) => drop(self.membership.send_replace(membership)),
         }
     }
     fn quorum_changed(&self, info: &QuorumInfo) {
-        tracing::info!("the leader is {}", info.leader.as_deref().unwrap_or("nobody"));
+        if self.leader.send_replace(info.leader.clone()) != info.leader {
+            tracing::info!("the leader is {}", info.leader.as_deref().unwrap_or("nobody"));
+        }
+        if info.leads {
+            self.led_last.set(true);
+            self.orders.sweep_soon();
+        } else if info.leader.as_ref().is_some_and(|l| *l != self.requests.ensemble.machine().view().own.name)
+            && self.led_last.replace(false)
+        {
+            // The new leader blocklists them. Later transfers shall not find that out by failing.
+            self.ceph.replace_clients();
+        }
     }
 }

@@ -1,44 +1,130 @@
-//! [`Cloud`]: the agent's requests to the cloud.
+//! [`Cloud`]: the agent's requests to the cloud, at whichever member answers.
+//!
+//! The cloud names its members with each answer, and the agent keeps them in its folder. It stays with one
+//! address until that fails, and then takes the first that answers.
 
 use anyhow::{Context, bail};
 use bytes::Bytes;
-use host_state::PostedPassword;
+use futures_util::future::select_ok;
+use host_state::{MEMBERS_HEADER, PostedPassword};
 use http::Client;
 use levels::{CloudLevel, Level};
 use serde_json::Value;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
+use tokio::time::timeout;
 
 /// The cloud holds a request for 15 seconds at most, when it has nothing to say.
 const PATIENCE: Duration = Duration::from_secs(45);
+/// The search for a member that answers outlasts an election.
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// See the module's documentation.
+/// The addresses of the cloud.
+#[derive(Debug)]
+struct Link {
+    /// The URLs of `--cloud`.
+    given: Vec<String>,
+    /// The value of [`MEMBERS_HEADER`] that came last, and the file that keeps it.
+    members: String,
+    file: PathBuf,
+    /// The URL in use, with its client.
+    current: (String, Client),
+}
+
+impl Link {
+    fn client(url: &str) -> anyhow::Result<Client> {
+        let client = Client::new(url, PATIENCE).map(Client::detecting_dead_peers);
+        client.with_context(|| format!("--cloud {url}: the form is http://HOST:PORT/compute"))
+    }
+
+    /// The given URLs, and those of all members.
+    fn urls(&self) -> Vec<String> {
+        let scheme = self.given[0].split_once("://").map_or("http", |(scheme, _)| scheme);
+        let members = self.members.split(',').filter_map(|address| address.trim().parse::<SocketAddr>().ok());
+        let members = members.map(|address| format!("{scheme}://{address}/compute"));
+        self.given.iter().cloned().chain(members.filter(|url| !self.given.contains(url))).collect()
+    }
+
+    fn learn(&mut self, members: &str) {
+        if members != self.members {
+            members.clone_into(&mut self.members);
+            if let Err(e) = runtime::write_secret(&self.file, members) {
+                tracing::warn!("the cloud's members are not kept for the next start: {e:#}");
+            }
+        }
+    }
+}
+
+/// The cloud, as one host's agent reaches it. Clones share the member in use.
 #[derive(Clone, Debug)]
 pub struct Cloud {
-    client: Client,
+    link: Arc<Mutex<Link>>,
+    host: String,
     secret: String,
 }
 
 impl Cloud {
-    pub fn new(url: &str, host: &str, secret: &str) -> anyhow::Result<Cloud> {
-        let client = Client::new(&format!("{}/agents/{host}", url.trim_end_matches('/')), PATIENCE);
-        let client =
-            client.with_context(|| format!("--cloud {url}: the form is http://HOST:PORT/compute"))?;
-        Ok(Cloud { client, secret: secret.to_owned() })
+    /// `urls` has commas between them. `file` keeps the members' addresses.
+    pub fn new(urls: &str, file: PathBuf, host: &str, secret: &str) -> anyhow::Result<Cloud> {
+        let given: Vec<String> = urls.split(',').map(|url| url.trim_end_matches('/').to_owned()).collect();
+        let mut clients = given.iter().map(|url| Link::client(url)).collect::<anyhow::Result<Vec<_>>>()?;
+        let members = std::fs::read_to_string(&file).unwrap_or_default();
+        let link = Link { current: (given[0].clone(), clients.swap_remove(0)), given, members, file };
+        Ok(Cloud { link: Arc::new(Mutex::new(link)), host: host.to_owned(), secret: secret.to_owned() })
+    }
+
+    fn link(&self) -> MutexGuard<'_, Link> {
+        self.link.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Turns from a URL that has failed to the first that answers. Only a member with a majority does.
+    async fn fail_over(&self, failed: &str) {
+        let urls = self.link().urls();
+        if urls == [failed] || self.link().current.0 != failed {
+            return;
+        }
+        let probe = async |url: String| {
+            let client = Link::client(&url)?;
+            match client.ask("GET", "/", &[], Bytes::new()).await?.status {
+                200 => Ok((url, client)),
+                status => bail!("{url} answers {status}"),
+            }
+        };
+        let probes = urls.into_iter().map(|url| Box::pin(probe(url)));
+        let Ok(Ok((found, _))) = timeout(SEARCH_TIMEOUT, select_ok(probes)).await else { return };
+        let mut link = self.link();
+        if link.current.0 == failed && found.0 != failed {
+            tracing::info!("{failed} has failed; the agent turns to {}", found.0);
+            link.current = found;
+        }
     }
 
     /// The address by which this host reaches the cloud. Other hosts reach it there.
     pub async fn own_address(&self) -> anyhow::Result<IpAddr> {
-        self.client.own_address().await.context("the cloud does not answer")
+        let (url, client) = self.link().current.clone();
+        let address = client.own_address().await;
+        if address.is_err() {
+            self.fail_over(&url).await;
+        }
+        address.context("the cloud does not answer")
     }
 
-    /// Asks once, and gives status and body.
+    /// Asks once, and gives status and body. After a failure the next request goes to a member that answers.
     async fn send(&self, method: &str, path: &str, body: Bytes) -> anyhow::Result<(u16, Bytes)> {
         let reads = CloudLevel::NEWEST.to_string();
         let headers =
             [("content-type", "application/json"), ("x-auth-token", &self.secret), (levels::HEADER, &reads)];
-        let answer = self.client.ask(method, path, &headers, body).await;
+        let (url, client) = self.link().current.clone();
+        let answer = client.ask(method, &format!("/agents/{}{path}", self.host), &headers, body).await;
+        if !answer.as_ref().is_ok_and(|answer| answer.status < 500) {
+            self.fail_over(&url).await;
+        }
         let answer = answer.context("the cloud does not answer")?;
+        if let Some(members) = answer.header(MEMBERS_HEADER) {
+            self.link().learn(members);
+        }
         Ok((answer.status, answer.body))
     }
     /// The body of a success. `None`: there is nothing new.

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 
 pub const USAGE: &str = "usage: loligo agent --dir DIR --cloud URL --host NAME [options]
   --dir DIR             folder of the agent: logs, consoles, and the file `secret` with which the cloud lets it in
-  --cloud URL           the cloud's compute service, such as http://10.0.0.1:5000/compute
+  --cloud URL           the cloud's compute service, such as http://10.0.0.1:5000/compute; several with commas
   --host NAME           this host's name in the cloud
   --ceph-conf FILE      the Ceph cluster that has the disks; its keyring has the key of the user cinder
   --connect URI         libvirt's daemon, in the words of virsh (qemu:///system)
@@ -23,6 +23,8 @@ pub const USAGE: &str = "usage: loligo agent --dir DIR --cloud URL --host NAME [
   --novnc DIR           the pages of noVNC (/usr/share/novnc)
   --tag TAG             marks the agent's own devices, rules and key on this host (loligo)
   --fake                no libvirt and no networks: machines exist only in memory, for tests of the cloud
+  --fake-vcpus N        the processors that a fake host reports (this machine's)
+  --fake-memory SIZE    its memory, such as 256G (this machine's)
   -f                    stay in the foreground, -d also log to stderr";
 
 /// The libvirt that the machine itself runs.
@@ -54,6 +56,26 @@ pub struct Flags {
     pub novnc: PathBuf,
     pub tag: String,
     pub is_fake: bool,
+    pub fake_vcpus: Option<u32>,
+    pub fake_memory_mib: Option<u64>,
+}
+
+/// The value of `--fake-vcpus`.
+///
+/// # Errors
+/// For all but a number from 1 to 65,535.
+pub fn parse_fake_vcpus(text: &str) -> anyhow::Result<u32> {
+    let vcpus = text.parse::<u16>().ok().filter(|vcpus| *vcpus > 0);
+    vcpus.map(u32::from).with_context(|| format!("--fake-vcpus {text}: from 1 to 65535"))
+}
+
+/// The value of `--fake-memory`, in MiB.
+///
+/// # Errors
+/// For all but a size from 1 GiB to 1 PiB.
+pub fn parse_fake_memory(text: &str) -> anyhow::Result<u64> {
+    let bytes = runtime::options::parse_size(text).filter(|bytes| (1 << 30..=1 << 50).contains(bytes));
+    bytes.map(|bytes| bytes >> 20).with_context(|| format!("--fake-memory {text}: a size from 1G to 1024T"))
 }
 
 impl Flags {
@@ -106,6 +128,8 @@ impl Flags {
                 "--novnc" => own.novnc = value()?.into(),
                 "--tag" => own.tag = value()?,
                 "--fake" => own.is_fake = true,
+                "--fake-vcpus" => own.fake_vcpus = Some(parse_fake_vcpus(&value()?)?),
+                "--fake-memory" => own.fake_memory_mib = Some(parse_fake_memory(&value()?)?),
                 _ => rest.push(arg),
             }
         }
@@ -113,6 +137,8 @@ impl Flags {
         ensure!(!lacks, "--dir, --cloud and --host are needed\n{USAGE}");
         ensure!(!own.is_fake || own.client_lib.is_none(), "--client-lib: --fake runs no guests");
         ensure!(!own.is_fake || own.nat_bridge.is_none(), "--nat-bridge: --fake makes no networks");
+        let has_size = own.fake_vcpus.is_some() || own.fake_memory_mib.is_some();
+        ensure!(own.is_fake || !has_size, "--fake-vcpus and --fake-memory need --fake");
         Ok((own, rest))
     }
 }
@@ -131,7 +157,8 @@ mod tests {
         assert!(split("--dir /d --host n").is_err());
         let networks = ["--tunnel-address 0.0.0.0", "--tunnel-address eth0", "--nat-bridge br0"];
         let others = ["--dir", "--virt-type xen", "--bridge a", "--screens 80", "--fake --client-lib /l"];
-        for bad in others.into_iter().chain(networks) {
+        let sizes = ["--fake-vcpus 8", "--fake --fake-vcpus 0", "--fake --fake-memory 512"];
+        for bad in others.into_iter().chain(networks).chain(sizes) {
             assert!(split(&format!("--dir /d --cloud c --host n {bad}")).is_err(), "{bad}");
         }
     }

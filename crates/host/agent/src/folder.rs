@@ -22,6 +22,10 @@ impl Folder {
     pub fn filters(&self) -> PathBuf {
         self.0.join("filters.nft")
     }
+    /// The addresses of the cloud's members.
+    pub fn members(&self) -> PathBuf {
+        self.0.join("members")
+    }
     fn server(&self, id: Uuid) -> PathBuf {
         self.servers().join(id.to_string())
     }

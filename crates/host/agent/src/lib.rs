@@ -18,6 +18,7 @@ mod screens;
 mod talk;
 mod vnc;
 
+pub use flags::{parse_fake_memory, parse_fake_vcpus};
 pub use leave::leave;
 
 use anyhow::Context;

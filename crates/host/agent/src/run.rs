@@ -123,8 +123,8 @@ pub async fn serve(flags: Flags, mut daemon: Daemon) -> anyhow::Result<()> {
     let path = flags.dir.join("secret");
     let secret = std::fs::read_to_string(&path)
         .with_context(|| format!("{} must hold the secret from POST /compute/agents", path.display()))?;
-    let cloud = Cloud::new(&flags.cloud, &flags.host, secret.trim())?;
     let folder = Folder(flags.dir.clone());
+    let cloud = Cloud::new(&flags.cloud, folder.members(), &flags.host, secret.trim())?;
     let storage = Storage {
         secret: key::uuid(&flags.tag),
         accelerated: flags.virt_type == VirtType::Kvm,
@@ -146,6 +146,9 @@ pub async fn serve(flags: Flags, mut daemon: Daemon) -> anyhow::Result<()> {
 
     let mut facts = host::facts();
     facts.bridges = flags.bridges;
+    facts.vcpus = flags.fake_vcpus.unwrap_or(facts.vcpus);
+    facts.memory_mib = flags.fake_memory_mib.unwrap_or(facts.memory_mib);
+    facts.cpu["topology"]["cores"] = facts.vcpus.into();
     if let Some(address) = flags.tunnel_address {
         UdpSocket::bind((address, 0))
             .with_context(|| format!("--tunnel-address {address} is not this host's"))?;

@@ -18,6 +18,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
+/// The header by which the cloud tells agents each `IP:PORT` of its members, with commas between them.
+pub const MEMBERS_HEADER: &str = "loligo-members";
+
 /// All that a host should have.
 #[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
 pub struct Wanted {

@@ -16,6 +16,7 @@ mod program;
 mod services;
 mod space;
 mod tool;
+mod virtual_ip;
 
 pub use firewall::Watch;
 pub use hostnet_core::Plan;
@@ -24,3 +25,4 @@ pub use kernel::{Applied, Kernel};
 pub use program::Failure;
 pub use services::{Asker, Metadata, Served, Services};
 pub use tool::run;
+pub use virtual_ip::{VirtualIp, VirtualIpError};

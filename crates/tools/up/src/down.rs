@@ -42,7 +42,7 @@ pub fn status(args: DirArgs) -> anyhow::Result<()> {
     let layout = Layout::open(&args.dir)?;
     let mut dead = Vec::new();
     let cloud = Settings::load(&layout)?;
-    for daemon in cloud.iter().flat_map(up_cloud::daemons).map(str::to_owned).chain(daemons(&layout)) {
+    for daemon in cloud.iter().flat_map(up_cloud::daemons).chain(daemons(&layout)) {
         match process::alive(&layout, &daemon) {
             Some(pid) => {
                 let mib = process::rss_bytes(pid).unwrap_or(0) as f64 / f64::from(1 << 20);

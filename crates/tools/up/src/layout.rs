@@ -98,7 +98,7 @@ impl Layout {
     pub fn data(&self, kind: &str, id: &str) -> PathBuf {
         self.dir.join(kind).join(format!("ceph-{id}"))
     }
-    /// The folder of the daemon `cloud` or `agent`.
+    /// The folder of a member of the cloud, or of an agent.
     pub fn home(&self, daemon: &str) -> PathBuf {
         self.dir.join(daemon)
     }

@@ -7,19 +7,23 @@ use http_core::Answer;
 use hyper::client::conn::http1;
 use hyper::header::HOST;
 use hyper_util::rt::TokioIo;
+use rustix::net::sockopt;
 use std::io::{self, ErrorKind};
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use tls::{Connector, Stream};
 use tls_core::Fingerprint;
-use tokio::net::TcpStream;
+use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
 
 /// Bytes of an answer: all servers of a large host fit, with their user data.
 const BODY_MAX: usize = 64 << 20;
 /// An idle connection is used again within this time, long before the server closes it.
 const IDLE_MAX: Duration = Duration::from_secs(30);
+/// For [`Client::detecting_dead_peers`]: the time between two probes of the kernel, and the longest silence.
+const KEEPALIVE: Duration = Duration::from_secs(1);
+const SILENCE_MAX: Duration = Duration::from_secs(3);
 
 type Sender = http1::SendRequest<Full<Bytes>>;
 
@@ -47,6 +51,7 @@ pub struct Client {
     base: String,
     patience: Duration,
     tls: Option<Arc<Pinned>>,
+    detects_dead_peers: bool,
 }
 
 impl Client {
@@ -55,7 +60,34 @@ impl Client {
         let rest = url.strip_prefix("http://")?.trim_end_matches('/');
         let (authority, base) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
         authority.rsplit_once(':')?.1.parse::<u16>().ok()?;
-        Some(Client { authority: authority.to_owned(), base: base.to_owned(), patience, tls: None })
+        let (authority, base) = (authority.to_owned(), base.to_owned());
+        Some(Client { authority, base, patience, tls: None, detects_dead_peers: false })
+    }
+
+    /// A request fails within seconds when the server's machine falls silent, also one that waits for news.
+    #[must_use]
+    pub fn detecting_dead_peers(self) -> Client {
+        Client { detects_dead_peers: true, ..self }
+    }
+
+    async fn connect(&self) -> io::Result<TcpStream> {
+        let limit = if self.detects_dead_peers { SILENCE_MAX } else { self.patience };
+        let mut tcp = Err(ErrorKind::AddrNotAvailable.into());
+        for address in timeout(self.patience, lookup_host(&self.authority)).await?? {
+            tcp = timeout(limit, TcpStream::connect(address)).await.unwrap_or_else(|late| Err(late.into()));
+            if tcp.is_ok() {
+                break;
+            }
+        }
+        let tcp = tcp?;
+        tcp.set_nodelay(true)?;
+        if self.detects_dead_peers {
+            sockopt::set_socket_keepalive(&tcp, true)?;
+            sockopt::set_tcp_keepidle(&tcp, KEEPALIVE)?;
+            sockopt::set_tcp_keepintvl(&tcp, KEEPALIVE)?;
+            sockopt::set_tcp_user_timeout(&tcp, SILENCE_MAX.as_millis() as u32)?;
+        }
+        Ok(tcp)
     }
 
     /// A client for the same URL that speaks only TLS, and only to a server of this CA.
@@ -66,7 +98,7 @@ impl Client {
 
     /// The address by which this machine reaches the server.
     pub async fn own_address(&self) -> io::Result<IpAddr> {
-        Ok(timeout(self.patience, TcpStream::connect(&self.authority)).await??.local_addr()?.ip())
+        Ok(self.connect().await?.local_addr()?.ip())
     }
 
     /// Sends one request. Each status is an answer; an error means that none came.
@@ -90,8 +122,7 @@ impl Client {
                 return Ok(sender);
             }
         }
-        let tcp = TcpStream::connect(&self.authority).await?;
-        tcp.set_nodelay(true)?;
+        let tcp = self.connect().await?;
         let stream: Box<dyn Stream> = match &self.tls {
             Some(tls) => tls.connector.connect(tcp).await?,
             None => Box::new(tcp),

@@ -24,7 +24,7 @@ use types::Utime;
 pub(super) const NOW: Utime = Utime { sec: 1_800_000_000, nsec: 0 };
 
 fn serving(keys: Stored) -> Cloud {
-    let mut c = Cloud::load(keys, ["a".to_owned()].into(), &[1; 32], Options::default(), [2; 32]);
+    let mut c = Cloud::load(keys, crate::members::MemberId::first(), &[1; 32], Options::default(), [2; 32]);
     c.handle(NOW, Event::Quorum(QuorumInfo::alone("a", 1, NOW)));
     c.handle(NOW, Event::Readable(true));
     c.handle(NOW, Event::Own(CloudEvent::Ceph(Ceph::default())));

@@ -11,6 +11,7 @@ mod images;
 mod levels;
 mod lists;
 mod logins;
+mod members;
 mod network;
 mod network_settings;
 mod releases;

@@ -4,6 +4,7 @@
 use bytes::Bytes;
 use cloud_core::identity::First;
 use cloud_core::jobs::Turn;
+use cloud_core::members::MemberId;
 use cloud_core::{Cloud, CloudEffect, CloudEvent, Done, Edge, Options, Work};
 use http_core::{Answer, Method, Request};
 use replica::{Effect, Event, Machine, QuorumInfo};
@@ -27,6 +28,8 @@ pub struct World {
     pub mute: bool,
     /// Orders of the records, each with the member that gave it (`store`).
     pub turns: Vec<(usize, Turn)>,
+    /// The members that the leader wants in the log (`+b`), or out of it (`-b`).
+    pub log_changes: Vec<String>,
     answers: BTreeMap<u64, Answer>,
     queue: VecDeque<(usize, Event<Edge, CloudEvent>)>,
     last: u64,
@@ -59,8 +62,8 @@ impl World {
             First { now: start(), dice: [5; 32], password: "hash:secret".into(), region: "RegionOne".into() };
         let mut keys = Cloud::first(&[1; 32], &first);
         edit(&mut keys);
-        let names = || NAMES.iter().map(|n| (*n).to_owned()).collect();
-        let member = |n| Cloud::load(keys.clone(), names(), &[1; 32], options.clone(), [n as u8; 32]);
+        let id = |n: usize| MemberId { name: NAMES[n].to_owned(), node: n as u64 + 1 };
+        let member = |n| Cloud::load(keys.clone(), id(n), &[1; 32], options.clone(), [n as u8; 32]);
         let mut w = World {
             members: (0..members).map(member).collect(),
             leader: 0,
@@ -69,11 +72,14 @@ impl World {
             is_hashing_stuck: false,
             mute: false,
             turns: Vec::new(),
+            log_changes: Vec::new(),
             answers: BTreeMap::new(),
             queue: VecDeque::new(),
             last: 0,
             admin: String::new(),
         };
+        let names: Vec<String> = NAMES[..members].iter().map(|n| (*n).to_owned()).collect();
+        (0..members).for_each(|n| w.event(n, Event::Members(names.clone())));
         w.elect(0);
         w.admin = w.token("admin", "secret", Some("admin"));
         w
@@ -86,6 +92,7 @@ impl World {
             let info = QuorumInfo {
                 leads: n == leader,
                 leader: Some(NAMES[leader].to_owned()),
+                quorum: NAMES[..self.members.len()].iter().map(|n| (*n).to_owned()).collect(),
                 ..QuorumInfo::default()
             };
             self.queue.push_back((n, Event::Quorum(info)));
@@ -134,7 +141,9 @@ impl World {
             Effect::Send(session, msg) if !self.mute => {
                 self.queue.push_back(((session - PROXY) as usize, Event::Routed(1, msg)));
             }
-            Effect::Send(..) => {}
+            Effect::Send(..) | Effect::Own(CloudEffect::Membership(_)) => {}
+            Effect::Admit { name, .. } => self.log_changes.push(format!("+{name}")),
+            Effect::Expel(name) => self.log_changes.push(format!("-{name}")),
             other => panic!("nobody expects {other:?}"),
         }
     }

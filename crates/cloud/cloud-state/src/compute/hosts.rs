@@ -62,6 +62,10 @@ impl Hosts {
     pub fn hear(&self, now: Utime, host: &str) {
         self.heard.borrow_mut().insert(host.to_owned(), now);
     }
+    /// Another member may have heard the hosts meanwhile, so each gets its full time again.
+    pub fn restart_timeouts(&self) {
+        self.heard.borrow_mut().clear();
+    }
     /// Time passes, for the leader.
     pub fn tick(&self, now: Utime) {
         if now.since(self.ticked.replace(now)) > GAP {

@@ -40,11 +40,18 @@ async fn fill_open<T>(
     }
 }
 
+/// The RBD id of an image's file, be it half there.
+pub async fn find(local: Local, id: String) -> Result<Option<String>, Fail> {
+    super::id(&pool(&local, "images").await?, &id).await.at(&id)
+}
+
 /// Stores an upload. The image stays open until `committed` has said whether the file may count: whoever
-/// looks sees by that that the upload goes on. A file that surely does not count is removed.
+/// looks sees by that that the upload goes on. A file that surely does not count is removed. Only the file
+/// `leftover` is replaced.
 pub async fn store(
     local: Local,
     id: String,
+    leftover: Option<String>,
     length: Option<u64>,
     pieces: Pieces,
     committed: impl AsyncFnOnce(Result<Content, Fail>) -> bool,
@@ -53,7 +60,7 @@ pub async fn store(
     let begin = async || Draft::new(&images, &id, ORDER, length.unwrap_or(0)).await;
     let draft = match begin().await {
         // An upload that broke off has left something.
-        Err(Errno::EEXIST) => {
+        Err(Errno::EEXIST) if super::id(&images, &id).await.at(&id)? == leftover => {
             remove(&images, &id).await?;
             begin().await
         }

@@ -2,6 +2,7 @@
 
 mod golden;
 mod hardware;
+mod members;
 mod schemas;
 mod servers;
 mod sim;

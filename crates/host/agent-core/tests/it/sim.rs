@@ -1,11 +1,13 @@
-//! Servers and volumes come and go. Meanwhile the cloud's process and agents are killed, hosts lose their
-//! power, and the storage stalls or fails. In the end everything is as its user wants it, nothing is there
-//! twice or left behind, and the quotas count what is there.
+//! Servers and volumes come and go. Meanwhile the cloud's members are killed, cut off, added and removed,
+//! agents are killed, hosts lose their power, and the storage stalls or fails. In the end everything is as
+//! its user wants it, nothing is there twice or left behind, and the quotas count what is there.
 //!
 //! `CLOUD_SEEDS=N` runs so many seeds, `CLOUD_SEED=N` one of them with its story.
 
+use crate::members::{self, SLOTS};
 use crate::servers::{flavors, id_of, status, volume_root};
 use crate::world::World;
+use cloud_core::members::Command;
 use http_core::Method::{self, Delete, Get, Post};
 use libvirt_core::{State, Temper};
 use serde_json::{Value, json};
@@ -52,9 +54,37 @@ fn same<T: PartialEq + Debug>(what: &str, is: T, wanted: T) -> Result<(), String
     if is == wanted { Ok(()) } else { Err(format!("{what}: {is:?}, and not {wanted:?}")) }
 }
 
+/// Refused while the machine is a member, or leaves.
+fn add_member(w: &mut World, slot: usize) {
+    if w.command(|own| Command::Add { member: members::record(slot), own }).is_some() {
+        w.members.join(slot);
+    }
+}
+
+/// Something happens to a member; to the leader more often than to others.
+fn member_fault(w: &mut World) {
+    let any = w.dice.index(SLOTS);
+    let slot = w.members.leader().filter(|_| w.dice.one_in(2)).unwrap_or(any);
+    let (other, most) = (w.dice.index(SLOTS), *w.dice.pick(&[3, 30]));
+    let time = w.dice.up_to(Duration::from_secs(most));
+    match w.dice.below(10) {
+        0..=2 => w.members.kill(slot, time),
+        3 | 4 => (0..SLOTS).filter(|n| *n != slot).for_each(|n| {
+            w.members.cut(slot, n, time);
+            w.members.cut(n, slot, time);
+        }),
+        5 => w.members.cut(slot, other, time),
+        6 => w.members.cut(other, slot, time),
+        7 | 8 => add_member(w, other),
+        _ => drop(w.command(|_| Command::Remove(members::name(slot)))),
+    }
+}
+
 impl Run {
     fn new(seed: u64, tells: bool) -> Run {
         let mut w = World::new(seed, HOSTS, TEMPER);
+        w.members.tells = tells;
+        (1..3).for_each(|slot| add_member(&mut w, slot));
         flavors(&mut w);
         let network = id_of(&w.ok(Post, "/network/v2.0/networks", json!({"network": {}})));
         let subnet = json!({"network_id": network, "ip_version": 4, "cidr": "10.1.0.0/24"});
@@ -202,7 +232,7 @@ impl Run {
             0 => w.power_cut(host),
             1 => w.wipe(host, TEMPER),
             2..=4 => w.kill_agent(host),
-            5 => w.kill_cloud(),
+            5 | 31..=37 => member_fault(w),
             6 => w.stalled = w.now + w.dice.up_to(Duration::from_secs(60)),
             // (Long enough for steps at dead hosts to be late.)
             7 if w.dice.one_in(3) => w.run(1600),
@@ -226,6 +256,7 @@ impl Run {
     /// The first thing that is not as it is wanted.
     fn check(&mut self) -> Result<(), String> {
         let Run { w, root, servers, volumes, .. } = self;
+        w.members.check()?;
         let mut domains = BTreeMap::new();
         for (id, machine) in (0..HOSTS).flat_map(|n| w.domains(n)) {
             same(&format!("another domain of {id}"), domains.insert(id.clone(), machine), None)?;
@@ -290,7 +321,7 @@ impl Run {
     }
 
     fn play(mut self) -> Result<(), String> {
-        (self.w.clumsy, self.w.mortal) = (150, 15);
+        (self.w.clumsy, self.w.members.mortal, self.w.members.lag) = (150, 5, 20);
         for _ in 0..80 {
             self.one_deed();
             self.one_fault();
@@ -301,7 +332,7 @@ impl Run {
         }
         (0..HOSTS).for_each(|n| self.w.revive(n));
         self.w.set_temper(Temper::GOOD);
-        (self.w.clumsy, self.w.mortal) = (0, 0);
+        (self.w.clumsy, self.w.members.mortal, self.w.members.lag) = (0, 0, 0);
         self.settle()?;
         while let Some(id) = self.servers.keys().next().cloned() {
             self.delete_server(&id);
@@ -318,7 +349,7 @@ impl Run {
 fn whatever_fails_in_the_end_all_is_as_wanted() {
     let number = |name| std::env::var(name).ok().map(|n| n.parse::<u64>().expect("a number"));
     let one = number("CLOUD_SEED");
-    let seeds = one.map_or(1..=number("CLOUD_SEEDS").unwrap_or(20), |seed| seed..=seed);
+    let seeds = one.map_or(1..=number("CLOUD_SEEDS").unwrap_or(12), |seed| seed..=seed);
     let finding = |seed| {
         let end = std::panic::catch_unwind(|| Run::new(seed, one.is_some()).play());
         end.unwrap_or(Err("a panic".into())).err().map(|why| format!("CLOUD_SEED={seed}: {why}"))

@@ -1,18 +1,20 @@
-//! [`World`]: one member of the cloud, hosts with agents and fake hypervisors, and the disks of a cluster, on
+//! [`World`]: the cloud's members, hosts with agents and fake hypervisors, and the disks of a cluster, on
 //! one clock that nobody waits for.
 
+use crate::members::{self, Members, News};
 use agent_core::{Agent, Storage};
 use cloud_core::compute::{BEFORE_RESIZE, DiskOrder};
 use cloud_core::identity::First;
 use cloud_core::jobs::{Order as Job, Outcome, Turn};
-use cloud_core::{Cloud, CloudEffect, CloudEvent, Done, Edge, Options, Work, image, volume};
+use cloud_core::members::{Command, Member, Response};
+use cloud_core::{Cloud, CloudEffect, CloudEvent, Done, Work, image, volume};
 use dice::Dice;
 use host_state::{Facts, Seen, Told, Wanted};
 use http_core::{Answer, Method, Request};
 use libvirt_core::{Fake, Hypervisor, Manner, Order, Report, Secret, Temper};
-use replica::{Effect, Event, Machine, QuorumInfo, Stored};
+use replica::Machine;
 use serde_json::{Value, json};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::time::Duration;
 use types::Utime;
 use uuid::Uuid;
@@ -32,17 +34,25 @@ pub struct Host {
     version: String,
     /// The request that waits for another state.
     waits: Option<u64>,
+    /// The request with news that has no answer yet, and those news.
+    tells: Option<(u64, Vec<Seen>)>,
     facts_told: bool,
     /// News that the cloud has not heard, by the server.
     news: BTreeMap<String, Seen>,
 }
 
+/// An order for the storage that a member has given.
+struct Running {
+    ends: Duration,
+    member: usize,
+    number: u64,
+    order: Job,
+    /// A later leader has blocklisted its client.
+    is_fenced: bool,
+}
+
 pub struct World {
-    cloud: Cloud,
-    /// The keys that outlive the cloud's process.
-    durable: Stored,
-    /// Of a thousand proposals so many are the last deed of the cloud's process.
-    pub mortal: u64,
+    pub members: Members,
     /// Images of the pool `volumes`, each with its GiB.
     pub volumes: BTreeMap<String, u64>,
     /// Those without an exclusive lock.
@@ -56,7 +66,6 @@ pub struct World {
     /// Orders that the storage was given.
     pub ordered: u64,
 
-    start: Utime,
     pub now: Duration,
     steps: u32,
     pub dice: Dice,
@@ -65,7 +74,11 @@ pub struct World {
     pub disks: BTreeMap<String, (u64, bool)>,
     /// Of a thousand orders for disks so many fail.
     pub clumsy: u64,
-    jobs: Vec<(Duration, u64, Job)>,
+    jobs: Vec<Running>,
+    /// The term of the last leader that has given an order.
+    jobs_term: u64,
+    /// Requests without an answer, each with its member.
+    pending: BTreeMap<u64, usize>,
     answers: BTreeMap<u64, Answer>,
     last: u64,
     pub admin: String,
@@ -82,40 +95,34 @@ fn storage() -> Storage {
     }
 }
 
-fn load(keys: &Stored) -> Cloud {
-    let options = Options { expiration: 10_000_000, ..Options::default() };
-    Cloud::load(keys.clone(), ["a".to_owned()].into(), &[1; 32], options, [2; 32])
-}
-
 impl World {
     pub fn new(seed: u64, hosts: usize, temper: Temper) -> World {
         let start = Utime::from_secs(1_800_000_000);
         let first = First { now: start, dice: [5; 32], password: "hash".into(), region: "RegionOne".into() };
 
-        let keys = Cloud::first(&[1; 32], &first);
+        let keys = Cloud::first(&members::SECRET, &first);
+        let now = Duration::from_secs(100);
         let mut w = World {
-            cloud: load(&keys),
-            durable: keys,
-            mortal: 0,
+            members: Members::new(seed, start, now, keys),
             volumes: BTreeMap::new(),
             lockless: Default::default(),
             fenced: Default::default(),
             stalled: Duration::ZERO,
             broken: false,
             ordered: 0,
-            start,
-            now: Duration::from_secs(100),
+            now,
             steps: 0,
             dice: Dice::new(seed),
             hosts: Vec::new(),
             disks: BTreeMap::new(),
             clumsy: 0,
             jobs: Vec::new(),
+            jobs_term: 0,
+            pending: BTreeMap::new(),
             answers: BTreeMap::new(),
             last: 0,
             admin: String::new(),
         };
-        w.elect();
         w.login();
         for n in 0..hosts {
             let name = format!("node-{n}");
@@ -131,6 +138,7 @@ impl World {
                 agent,
                 version: String::new(),
                 waits: None,
+                tells: None,
                 facts_told: false,
                 news: BTreeMap::new(),
             });
@@ -138,78 +146,122 @@ impl World {
         w
     }
 
-    fn elect(&mut self) {
-        self.event(Event::Quorum(QuorumInfo::alone("a", 1, self.start)));
-        self.event(Event::Readable(true));
-    }
-
-    /// The cloud's process is killed, and starts again. Its orders may have been carried out.
+    /// The first member's process is killed, and starts again. Its orders may have been carried out.
     pub fn kill_cloud(&mut self) {
-        for (_, _, order) in std::mem::take(&mut self.jobs) {
-            if self.dice.one_in(2) {
-                self.carry_out(&order);
-            }
-        }
-        self.answers.clear();
-        self.hosts.iter_mut().for_each(|h| h.waits = None);
-        self.cloud = load(&self.durable);
-        self.elect();
+        self.members.kill(0, Duration::ZERO);
+        self.members.advance(self.now);
+        self.follow_members();
     }
 
     /// As a cloud that an earlier release has made. Nothing may need level 2 yet.
     pub fn go_back_to_level_1(&mut self) {
-        self.durable.remove(replica::level::KEY);
+        self.members.keys(0).remove(replica::level::KEY);
         self.kill_cloud();
     }
 
-    fn time(&self) -> Utime {
-        self.start + self.now
+    /// An operator's command, which is made of the record of the member that takes it.
+    pub fn command(&mut self, make: impl Fn(Member) -> Command) -> Option<Response> {
+        let mut random = [0; 32];
+        self.dice.fill(&mut random);
+        let answer = self.until_answered(|w, slot| {
+            let node = w.members.get(slot).map(|m| m.machine().view().own.node);
+            make(Member { node, ..members::record(slot) }).request(random)
+        });
+        assert!(matches!(answer.status, 200 | 404 | 409), "{}", answer.value());
+        Response::of(&answer).ok()
     }
 
-    fn event(&mut self, event: Event<Edge, CloudEvent>) {
-        let mut queue = VecDeque::from([event]);
-        while let Some(event) = queue.pop_front() {
-            for effect in self.cloud.handle(self.time(), event) {
-                match effect {
-                    Effect::Propose(p) => {
-                        let dies = self.dice.chance(self.mortal);
-                        if !dies || self.dice.one_in(2) {
-                            for (key, value) in p.batch.changes.clone() {
-                                match value {
-                                    Some(value) => self.durable.insert(key, value),
-                                    None => self.durable.remove(&key),
-                                };
-                            }
-                        }
-                        if dies {
-                            return self.kill_cloud();
-                        }
-                        queue.push_back(Event::Committed(p));
+    fn event(&mut self, member: usize, event: CloudEvent) {
+        self.members.event(member, event);
+        self.follow_members();
+    }
+
+    fn refuse_pending(&mut self, member: usize) {
+        self.answers.extend(
+            self.pending.iter().filter(|(_, m)| **m == member).map(|(n, _)| (*n, Answer::empty(503))),
+        );
+        self.pending.retain(|_, m| *m != member);
+    }
+
+    /// Ends a member's orders half way: each may have done its work.
+    fn break_off_jobs(&mut self, of: impl Fn(usize) -> bool) {
+        for n in 0..self.jobs.len() {
+            if of(self.jobs[n].member)
+                && !std::mem::replace(&mut self.jobs[n].is_fenced, true)
+                && self.dice.one_in(2)
+            {
+                self.carry_out(&self.jobs[n].order.clone());
+            }
+        }
+    }
+
+    /// Does what the members' programs do.
+    fn follow_members(&mut self) {
+        while let Some(news) = self.members.news.pop_front() {
+            match news {
+                News::Effect(_, _, CloudEffect::Answer(number, answer)) => {
+                    self.answers.extend(self.pending.remove(&number).map(|_| (number, answer)));
+                }
+                News::Effect(member, _, CloudEffect::Work(number, Work::Check { .. })) => {
+                    self.members.event(member, CloudEvent::Done(number, Done::Check(true)));
+                }
+                News::Effect(member, term, CloudEffect::Job(Turn::Begin(number, order))) => {
+                    let is_fenced = term < self.jobs_term;
+                    if term > self.jobs_term {
+                        self.jobs_term = term;
+                        self.break_off_jobs(|other| other != member);
                     }
-                    Effect::Own(CloudEffect::Answer(number, answer)) => {
-                        drop(self.answers.insert(number, answer))
-                    }
-                    Effect::Own(CloudEffect::Work(number, Work::Check { .. })) => {
-                        queue.push_back(Event::Own(CloudEvent::Done(number, Done::Check(true))));
-                    }
-                    Effect::Own(CloudEffect::Job(Turn::Begin(number, order))) => {
-                        let at = self.now + self.dice.up_to(Duration::from_secs(2));
-                        self.jobs.push((at, number, order));
-                        self.ordered += 1;
-                    }
-                    // (An order that has begun ends in its own time.)
-                    Effect::Own(CloudEffect::Job(Turn::End(_))) => {}
-                    other => panic!("nobody expects {other:?}"),
+                    let ends = self.now + self.dice.up_to(Duration::from_secs(2));
+                    self.jobs.push(Running { ends, member, number, order, is_fenced });
+                    self.ordered += 1;
+                }
+                // (An order that has begun ends in its own time.)
+                News::Effect(_, _, CloudEffect::Job(Turn::End(_)) | CloudEffect::Membership(_)) => {}
+                News::Effect(..) => panic!("nobody expects {news:?}"),
+                News::CutOff(member) => self.refuse_pending(member),
+                News::Died(member) => {
+                    self.refuse_pending(member);
+                    self.break_off_jobs(|other| other == member);
+                    self.jobs.retain(|job| job.member != member);
                 }
             }
         }
     }
 
-    /// Sends a request; the answer may come later.
+    /// Sends a request to any member; the answer may come later. Its number is the result.
+    fn send_with(&mut self, make: impl FnOnce(&mut World, usize) -> Request) -> u64 {
+        let serving = self.members.serving();
+        let member = serving.get(self.dice.index(serving.len())).copied();
+        let request = member.map(|member| make(self, member));
+        self.last += 1;
+        let number = self.last;
+        match member.zip(request) {
+            Some((member, request)) => {
+                self.pending.insert(number, member);
+                self.event(member, CloudEvent::Request(number, request));
+            }
+            None => drop(self.answers.insert(number, Answer::empty(503))),
+        }
+        number
+    }
     fn send(&mut self, method: Method, target: &str, token: &str, version: &str, body: &Value) -> u64 {
-        let request = self.request(method, target, token, version, body);
-        self.event(Event::Own(CloudEvent::Request(self.last, request)));
-        self.last
+        self.send_with(|w, _| w.request(method, target, token, version, body))
+    }
+    /// Asks again after each 503, while time passes: members may be killed or cut off.
+    fn until_answered(&mut self, make: impl Fn(&mut World, usize) -> Request) -> Answer {
+        let mut number = self.send_with(&make);
+        for _ in 0..5000 {
+            match self.answers.remove(&number) {
+                Some(answer) if answer.status != 503 => return answer,
+                refusal => {
+                    self.run(1);
+                    if refusal.is_some() {
+                        number = self.send_with(&make);
+                    }
+                }
+            }
+        }
+        panic!("the cloud does not answer")
     }
     fn request(&mut self, method: Method, target: &str, token: &str, version: &str, body: &Value) -> Request {
         self.last += 1;
@@ -231,15 +283,11 @@ impl World {
     pub fn ask(&mut self, method: Method, target: &str, body: Value) -> Answer {
         let (token, key) = (self.admin.clone(), self.last.to_string());
         let version = if target.starts_with("/volume") { "volume 3.70" } else { "compute 2.79" };
-        for _ in 0..20 {
-            let mut request = self.request(method, target, &token, version, &body);
+        self.until_answered(|w, _| {
+            let mut request = w.request(method, target, &token, version, &body);
             request.headers.push(("idempotency-key".into(), key.clone()));
-            self.event(Event::Own(CloudEvent::Request(self.last, request)));
-            if let Some(answer) = self.answers.remove(&self.last) {
-                return answer;
-            }
-        }
-        panic!("no answer to {target}")
+            request
+        })
     }
     /// The same with a microversion: its second number.
     pub fn call(&mut self, method: Method, target: &str, service: &str, minor: &str, body: &Value) -> Answer {
@@ -282,6 +330,7 @@ impl World {
         if host.agent.is_none() {
             host.agent = Some(Agent::new(storage()));
             host.news.clear();
+            host.tells = None;
             // (Its request at the cloud waits for nobody any more.)
             (host.version, host.waits, host.facts_told) = (String::new(), None, false);
         }
@@ -300,10 +349,12 @@ impl World {
         for _ in 0..steps {
             self.now += STEP;
             self.steps += 1;
+            self.members.advance(self.now);
+            self.follow_members();
             if self.steps.is_multiple_of(TICK) {
                 let mut dice = [0; 32];
                 self.dice.fill(&mut dice);
-                self.event(Event::Own(CloudEvent::Tick(dice)));
+                (0..members::SLOTS).for_each(|member| self.event(member, CloudEvent::Tick(dice)));
             }
 
             self.work_on_disks();
@@ -313,14 +364,18 @@ impl World {
 
     /// Work in Ceph takes its time, and fails now and then.
     fn work_on_disks(&mut self) {
-        while let Some(due) = self.jobs.iter().position(|(at, ..)| self.stalled.max(*at) <= self.now) {
-            let (_, number, order) = self.jobs.remove(due);
-            let fails = self.broken || self.dice.chance(self.clumsy);
+        while let Some(due) = self.jobs.iter().position(|job| self.stalled.max(job.ends) <= self.now) {
+            let Running { member, number, order, is_fenced, .. } = self.jobs.remove(due);
+            let fails = is_fenced || self.broken || self.dice.chance(self.clumsy);
             // (An order that fails may have done its work.)
-            let done = if !fails || self.dice.one_in(2) { self.carry_out(&order) } else { Outcome::Done };
+            let done = if !fails || !is_fenced && self.dice.one_in(2) {
+                self.carry_out(&order)
+            } else {
+                Outcome::Done
+            };
             let why = "the seed wants it so".to_owned();
             let outcome = if fails { Outcome::Failed { why, again: !self.broken } } else { done };
-            self.event(Event::Own(CloudEvent::JobDone(number, outcome)));
+            self.event(member, CloudEvent::JobDone(number, outcome));
         }
     }
     fn carry_out(&mut self, order: &Job) -> Outcome {
@@ -400,7 +455,8 @@ impl World {
         self.hosts[n].news.extend(agent.poll_news().into_iter().map(|seen| (seen.id.clone(), seen)));
         let servers: Vec<Seen> = self.hosts[n].news.values().cloned().collect();
         let is_time = self.steps.is_multiple_of(TICK);
-        if !servers.is_empty() || is_time || !self.hosts[n].facts_told {
+        let has_news = !servers.is_empty() || is_time || !self.hosts[n].facts_told;
+        if has_news && self.hosts[n].tells.is_none() {
             let facts = Facts {
                 address: "127.0.0.1".into(),
                 vcpus: 4,
@@ -411,15 +467,19 @@ impl World {
                 ..Facts::default()
             };
             let host = (!self.hosts[n].facts_told).then_some(facts);
-            let told = serde_json::to_value(Told { host, servers, ..Told::default() }).unwrap();
+            let told =
+                serde_json::to_value(Told { host, servers: servers.clone(), ..Told::default() }).unwrap();
             let (path, secret) =
                 (format!("/compute/agents/{}/told", self.hosts[n].name), self.hosts[n].secret.clone());
-            let number = self.send(Method::Post, &path, &secret, "", &told);
-            if let Some(answer) = self.answers.remove(&number) {
-                assert_eq!(answer.status, 204, "{}", answer.value());
-                self.hosts[n].facts_told = true;
-                self.hosts[n].news.clear();
-            }
+            self.hosts[n].tells = Some((self.send(Method::Post, &path, &secret, "", &told), servers));
+        }
+        let host = &mut self.hosts[n];
+        if let Some(answer) = host.tells.as_ref().and_then(|(number, _)| self.answers.remove(number))
+            && let Some((_, told)) = host.tells.take().filter(|_| answer.status != 503)
+        {
+            assert_eq!(answer.status, 204, "{}", answer.value());
+            host.facts_told = true;
+            host.news.retain(|_, seen| !told.contains(seen));
         }
         self.hosts[n].agent = Some(agent);
     }
@@ -438,7 +498,7 @@ impl World {
         self.hosts[n].waits = Some(number);
         let Some(answer) = self.answers.remove(&number) else { return };
         self.hosts[n].waits = None;
-        if answer.status == 304 {
+        if matches!(answer.status, 304 | 503) {
             return;
         }
         assert_eq!(answer.status, 200, "{}", answer.value());

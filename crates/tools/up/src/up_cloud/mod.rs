@@ -1,4 +1,4 @@
-//! The cloud of `loligo up --cloud`: its services, one agent, and all that a first server needs.
+//! The cloud of `loligo up --cloud`: its members, its agents, and all that a first server needs.
 //!
 //! Order: pools and users in Ceph; the cloud; libvirt and the external bridge; the agent; flavors, networks
 //! and an image. Every step can be repeated. The last one runs until it has ended well once. From then on
@@ -8,6 +8,7 @@ mod bridge;
 mod furniture;
 mod guest;
 mod libvirtd;
+mod members;
 mod packages;
 mod pools;
 mod settings;
@@ -29,27 +30,40 @@ use std::fs;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-/// The cloud's daemons, in the order in which they stop.
-pub fn daemons(settings: &Settings) -> Vec<&'static str> {
-    let libvirt = libvirtd::DAEMONS.into_iter().filter(|_| settings.hypervisor == Hypervisor::Own);
-    ["agent", "cloud"].into_iter().chain(libvirt).collect()
+/// The name of a host's agent, and of its folder.
+fn agent(n: usize) -> String {
+    if n == 0 { "agent".to_owned() } else { format!("agent.{}", n + 1) }
 }
 
-/// This program as the daemon `cloud` or `agent`.
-fn command(layout: &Layout, daemon: &str) -> anyhow::Result<Command> {
+/// A host's name in the cloud.
+fn host(settings: &Settings, n: usize) -> String {
+    if n == 0 { settings.host.clone() } else { format!("{}-{}", settings.host, n + 1) }
+}
+
+/// The cloud's daemons, in the order in which they stop.
+pub fn daemons(settings: &Settings) -> Vec<String> {
+    let libvirt = libvirtd::DAEMONS.into_iter().filter(|_| settings.hypervisor == Hypervisor::Own);
+    let members = (0..settings.member_count()).map(members::daemon);
+    (0..settings.host_count()).map(agent).chain(members).chain(libvirt.map(str::to_owned)).collect()
+}
+
+/// This program as a daemon of the kind `cloud` or `agent`.
+fn command(layout: &Layout, kind: &str, daemon: &str) -> anyhow::Result<Command> {
     let mut c = process::this_program()?;
-    c.args([daemon, "-f", "--dir"]).arg(layout.home(daemon));
+    c.args([kind, "-f", "--dir"]).arg(layout.home(daemon));
     c.arg("--ceph-conf").arg(pools::conf(layout)).arg("-c").arg(pools::conf(layout));
     c.arg("--pid-file").arg(layout.pid_file(daemon)).arg("--log-file").arg(layout.log(daemon));
     Ok(c)
 }
 
-fn agent_command(layout: &Layout, settings: &Settings) -> anyhow::Result<Command> {
-    let mut c = command(layout, "agent")?;
-    c.args(["--cloud", &format!("http://{}/compute", settings.listen), "--host", &settings.host]);
+fn agent_command(layout: &Layout, settings: &Settings, n: usize) -> anyhow::Result<Command> {
+    let mut c = command(layout, "agent", &agent(n))?;
+    c.args(["--cloud", &format!("http://{}/compute", settings.listen), "--host", &host(settings, n)]);
     c.args(["--tag", &settings.tag, "--bridge", &format!("{}:{}", furniture::PUBLIC, settings.tag)]);
     if settings.hypervisor == Hypervisor::Fake {
         c.arg("--fake");
+        c.args(settings.fake_vcpus.map(|vcpus| format!("--fake-vcpus={vcpus}")));
+        c.args(settings.fake_memory_mib.map(|mib| format!("--fake-memory={mib}M")));
     } else {
         c.args(["--connect", &libvirtd::uri(layout, settings), "--screens", "127.0.0.1:0"]);
         c.args(["--virt-type", if settings.kvm { "kvm" } else { "qemu" }]);
@@ -87,9 +101,31 @@ async fn start_libvirt(layout: &Layout, progress: &Progress, settings: &Settings
     Ok(())
 }
 
-async fn start_agent(layout: &Layout, progress: &Progress, settings: &Settings) -> anyhow::Result<()> {
-    process::start(layout, progress, "agent", agent_command(layout, settings)?)?;
-    wait(layout, "agent", async || tools::listens(&layout.home("agent").join("agent.asok"))).await
+/// Starts the agents that do not run. A new host is let in first, which needs the administrator's login.
+async fn start_agents(layout: &Layout, progress: &Progress, settings: &Settings) -> anyhow::Result<()> {
+    let secret = |n: usize| layout.home(&agent(n)).join("secret");
+    let new: Vec<usize> = (0..settings.host_count()).filter(|n| !secret(*n).exists()).collect();
+    let mut api = None;
+    if !new.is_empty() {
+        let api = api.insert(Api::log_in(settings.listen, &layout.dir.join("openrc")).await?);
+        for n in new.iter().copied() {
+            let made =
+                api.ask("POST", "/compute/agents", json!({"agent": {"host": host(settings, n)}})).await?;
+            fs::create_dir_all(layout.home(&agent(n)))?;
+            write_secret(&secret(n), made["agent"]["secret"].as_str().context("the host got no secret")?)?;
+        }
+    }
+    for n in 0..settings.host_count() {
+        let daemon = agent(n);
+        process::start(layout, progress, &daemon, agent_command(layout, settings, n)?)?;
+        wait(layout, &daemon, async || tools::listens(&layout.home(&daemon).join("agent.asok"))).await?;
+        if let Some(api) = api.as_ref().filter(|_| new.contains(&n)) {
+            let path = format!("/compute/v2.1/os-services?host={}", host(settings, n));
+            let is_up = async || api.get(&path).await.is_ok_and(|s| s["services"][0]["state"] == "up");
+            wait(layout, &daemon, is_up).await?;
+        }
+    }
+    Ok(())
 }
 
 /// Makes the cloud, or starts the parts of it that do not run. Its Ceph cluster is up.
@@ -105,15 +141,20 @@ pub async fn up(layout: &Layout, progress: &Progress, settings: &mut Settings) -
         pools::make(layout, &mon, &cluster).await?;
         progress.step("Ceph has the cloud's pools and users");
     }
-    if Settings::load(layout)?.is_some_and(|saved| saved.client_lib != settings.client_lib) {
-        // The agent stops first, so it never runs with another library than the saved one. Guests run on.
-        process::stop(layout, "agent");
-        settings.save(layout)?;
+    let agents_flags = |s: &Settings| (s.client_lib.clone(), s.fake_vcpus, s.fake_memory_mib);
+    if let Some(saved) = Settings::load(layout)? {
+        let is_changed = agents_flags(&saved) != agents_flags(settings);
+        if is_changed {
+            // Agents stop first, so they never run with other flags than the saved ones. Guests run on.
+            for n in 0..saved.host_count() {
+                process::stop(layout, &agent(n));
+            }
+        }
+        if is_changed || saved.hosts != settings.hosts {
+            settings.save(layout)?;
+        }
     }
-    let mut cloud = command(layout, "cloud")?;
-    cloud.args(["--listen", &settings.listen.to_string()]);
-    process::start(layout, progress, "cloud", cloud)?;
-    wait(layout, "cloud", async || tools::listens(&layout.home("cloud").join("cloud.asok"))).await?;
+    members::up(layout, progress, settings).await?;
     if settings.hypervisor != Hypervisor::Fake {
         packages::ensure(deploy::cloud_needs::COMPUTE_PACKAGES)?;
         if let Err(e) = packages::ensure(deploy::cloud_needs::UEFI_PACKAGES) {
@@ -123,7 +164,7 @@ pub async fn up(layout: &Layout, progress: &Progress, settings: &mut Settings) -
         bridge::make(&settings.tag, settings.public)?;
     }
     if settings.is_furnished {
-        return start_agent(layout, progress, settings).await;
+        return start_agents(layout, progress, settings).await;
     }
     furnish(layout, progress, settings).await?;
     settings.is_furnished = true;
@@ -144,15 +185,7 @@ async fn furnish(layout: &Layout, progress: &Progress, settings: &mut Settings) 
         settings.kvm = libvirtd::kvm_group().is_some() && guest.runs_under_kvm();
         furniture::image(&api, guest.disk()?).await?;
     }
-    let secret = layout.home("agent").join("secret");
-    if !secret.exists() {
-        let made = api.ask("POST", "/compute/agents", json!({"agent": {"host": settings.host}})).await?;
-        write_secret(&secret, made["agent"]["secret"].as_str().context("the host got no secret")?)?;
-    }
-    start_agent(layout, progress, settings).await?;
-    let is_up =
-        async || api.get("/compute/v2.1/os-services").await.is_ok_and(|s| s["services"][0]["state"] == "up");
-    wait(layout, "agent", is_up).await?;
+    start_agents(layout, progress, settings).await?;
     furniture::flavors(&api).await?;
     furniture::networks(&api, settings.public).await?;
     furniture::security_group(&api).await?;
@@ -183,8 +216,8 @@ pub fn say_next(layout: &Layout, settings: &Settings) -> std::io::Result<()> {
 
 /// Shuts the servers down, and stops the cloud. Answers how many daemons were stopped.
 pub async fn down(layout: &Layout, progress: &Progress, settings: &Settings) -> anyhow::Result<usize> {
-    // The agent goes first. So the cloud never hears that its servers are off, and `up` starts them again.
-    let agents = usize::from(process::stop(layout, "agent"));
+    // Agents go first. So the cloud never hears that their servers are off, and `up` starts them again.
+    let agents = (0..settings.host_count()).filter(|n| process::stop(layout, &agent(*n))).count();
     let has_traces = match settings.hypervisor {
         Hypervisor::Fake => false,
         Hypervisor::Own => bridge::is_there(&settings.tag),

@@ -12,6 +12,8 @@ use std::path::{Path, PathBuf};
 
 /// A socket's path has at most 107 bytes, and the longest one below the folder adds 26.
 const DIR_BYTES_MAX: usize = 81;
+const MEMBERS_MAX: i64 = 7;
+const HOSTS_MAX: i64 = 100;
 
 /// The flags of `up` for the cloud.
 #[derive(Debug, clap::Args)]
@@ -29,6 +31,18 @@ pub struct CloudArgs {
     /// Run no guests and make no networks: for tests of programs that use the cloud's API
     #[arg(long, requires = "cloud")]
     fake_hypervisor: bool,
+    /// Members of the cloud, 1 to 7 [default: 1 in a new one]; more than there are adds new ones
+    #[arg(long, requires = "cloud", value_parser = clap::value_parser!(u8).range(1..=MEMBERS_MAX))]
+    members: Option<u8>,
+    /// Compute hosts, 1 to 100 [default: 1 in a new cloud]; more than one need a fake hypervisor
+    #[arg(long, requires = "cloud", value_parser = clap::value_parser!(u8).range(1..=HOSTS_MAX))]
+    hosts: Option<u8>,
+    /// Processors of each fake host; by default this machine's
+    #[arg(long, requires = "cloud", value_name = "N", value_parser = agent::parse_fake_vcpus)]
+    fake_vcpus: Option<u32>,
+    /// Memory of each fake host, such as 256G; by default this machine's
+    #[arg(long, requires = "cloud", value_name = "SIZE", value_parser = agent::parse_fake_memory)]
+    fake_memory: Option<u64>,
     /// Guests that start from now on load loligo's librbd: the installed one, or that in FOLDER
     #[arg(long, requires = "cloud", value_name = "FOLDER")]
     client_lib: Option<Option<PathBuf>>,
@@ -47,6 +61,15 @@ pub enum Hypervisor {
     Own,
     /// None: machines exist in the agent's memory.
     Fake,
+}
+
+/// The addresses of one of several members.
+#[derive(Serialize, Deserialize, Clone, Copy, Debug)]
+pub struct MemberAddresses {
+    /// For clients and agents.
+    pub api: SocketAddr,
+    /// For the other members.
+    pub peer: SocketAddr,
 }
 
 /// See the module's documentation.
@@ -71,14 +94,29 @@ pub struct Settings {
     /// The folder of the librbd that guests load in place of stock's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client_lib: Option<PathBuf>,
+    /// The members, if there are several.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub members: Vec<MemberAddresses>,
+    /// All members, if this `up` adds some.
+    #[serde(skip)]
+    pub more_members: Option<Vec<MemberAddresses>>,
+    /// The number of compute hosts, if there are several.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hosts: Option<usize>,
+    /// The processors of a fake host.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fake_vcpus: Option<u32>,
+    /// The memory of a fake host.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fake_memory_mib: Option<u64>,
 }
 
 /// A free port below those that the kernel hands out, so that no connection takes it while the cloud is down.
-fn free_address() -> anyhow::Result<SocketAddr> {
+fn free_address(taken: &[SocketAddr]) -> anyhow::Result<SocketAddr> {
     let any = |_| SocketAddr::from(([127, 0, 0, 1], 15_000 + (System::random_u64() % 5_000) as u16));
     (0..100)
         .map(any)
-        .find(|at| TcpListener::bind(at).is_ok())
+        .find(|at| taken.iter().all(|t| t.port() != at.port()) && TcpListener::bind(at).is_ok())
         .context("no port is free: name one by --listen")
 }
 
@@ -101,6 +139,7 @@ impl Settings {
     /// The cloud that `up` shall run: the folder's, a new one, or none. Nothing is written.
     pub fn wanted(layout: &Layout, args: &CloudArgs) -> anyhow::Result<Option<Settings>> {
         let Some(mut settings) = Settings::saved_or_new(layout, args)? else { return Ok(None) };
+        settings.grow(layout, args)?;
         if let Some(folder) = &args.client_lib {
             ensure!(
                 settings.hypervisor != Hypervisor::Fake,
@@ -120,6 +159,49 @@ impl Settings {
             }
         }
         Ok(Some(settings))
+    }
+
+    /// The number of members.
+    pub fn member_count(&self) -> usize {
+        self.members.len().max(1)
+    }
+
+    /// The number of compute hosts.
+    pub fn host_count(&self) -> usize {
+        self.hosts.unwrap_or(1)
+    }
+
+    /// Takes the flags for members and hosts.
+    fn grow(&mut self, layout: &Layout, args: &CloudArgs) -> anyhow::Result<()> {
+        let wanted = |flag: &str, given: Option<u8>, there: usize| {
+            let n = given.map_or(there, usize::from);
+            ensure!(n >= there, "{flag} {n}: the cloud has {there}, and `up` takes none away");
+            Ok(n)
+        };
+        let members = wanted("--members", args.members, self.member_count())?;
+        let hosts = wanted("--hosts", args.hosts, self.host_count())?;
+        let is_fake = self.hypervisor == Hypervisor::Fake;
+        ensure!(
+            is_fake || hosts == 1,
+            "--hosts {hosts}: one machine runs one real host; try --fake-hypervisor"
+        );
+        let has_size = args.fake_vcpus.is_some() || args.fake_memory.is_some();
+        ensure!(is_fake || !has_size, "--fake-vcpus and --fake-memory need --fake-hypervisor");
+        self.hosts = Some(hosts).filter(|hosts| *hosts > 1);
+        self.fake_vcpus = args.fake_vcpus.or(self.fake_vcpus);
+        self.fake_memory_mib = args.fake_memory.or(self.fake_memory_mib);
+        if members > self.member_count() {
+            let mut all: Vec<SocketAddr> = self.members.iter().flat_map(|m| [m.api, m.peer]).collect();
+            while all.len() < 2 * members {
+                all.push(free_address(&[&all[..], &[self.listen]].concat())?);
+            }
+            let all = all.chunks(2).map(|pair| MemberAddresses { api: pair[0], peer: pair[1] }).collect();
+            match layout.cloud_settings().exists() {
+                true => self.more_members = Some(all),
+                false => self.members = all,
+            }
+        }
+        Ok(())
     }
 
     fn saved_or_new(layout: &Layout, args: &CloudArgs) -> anyhow::Result<Option<Settings>> {
@@ -170,7 +252,7 @@ impl Settings {
             Some(at) => TcpListener::bind(at)
                 .and_then(|l| l.local_addr())
                 .with_context(|| format!("--listen {at}"))?,
-            None => free_address()?,
+            None => free_address(&[])?,
         };
         Ok(Settings {
             listen,
@@ -182,6 +264,11 @@ impl Settings {
             kvm: false,
             is_furnished: false,
             client_lib: None,
+            members: Vec::new(),
+            more_members: None,
+            hosts: None,
+            fake_vcpus: None,
+            fake_memory_mib: None,
         })
     }
 }

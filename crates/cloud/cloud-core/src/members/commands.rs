@@ -1,0 +1,186 @@
+//! [`Command`]: what a member's own program asks of the leader, for itself or for the operator.
+//!
+//! A command travels as a request, so it is forwarded, repeated and carried out once like any other. It needs
+//! no token: it names a port that no listener has, so no client can send one.
+
+use super::Membership;
+use cloud_state::image::ImagesBy;
+use cloud_state::members::{JobClient, Member, SharedAddress, Tables, View};
+use cloud_state::service::{May, change, no_jobs, none_finished};
+use cloud_state::{Ctx, Reply, Service, State};
+use core::net::SocketAddr;
+use http_core::{Answer, Fault, Form, Method, Request};
+use levels::CloudLevel;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+/// More members make nothing safer, only slower.
+const MEMBERS_MAX: usize = 7;
+const NAME_BYTES_MAX: usize = 63;
+
+pub(crate) const SERVICE: Service = Service {
+    kind: "members",
+    name: "members",
+    endpoint: "",
+    prefix: "",
+    port: 0,
+    form: Form::Identity,
+    microversions: None,
+    routes: &[change(Method::Post, "/", May::Everybody, run)],
+    rules: &[],
+    jobs: no_jobs,
+    finished: none_finished,
+};
+
+/// A request of a member's own program.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub enum Command {
+    /// Lets a member join. It can be repeated until that has joined.
+    Add {
+        /// The new member.
+        member: Member,
+        /// The member that asks. It is recorded so while it is the only one.
+        own: Member,
+    },
+    /// Begins the removal of the member with this name.
+    Remove(String),
+    /// Sets the address at which the leader listens besides its own, or takes it away.
+    ShareAddress(Option<SocketAddr>),
+    /// The leader is about to run jobs by this client. Refused if another member leads.
+    RecordJobClient(JobClient),
+    /// The clients with these addresses are blocklisted.
+    ForgetJobClients(Vec<String>),
+    /// The upload with this ticket goes on. Refused with 410 if it was given up.
+    ReportUpload(String),
+}
+
+/// The result of a [`Command`].
+#[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
+pub struct Response {
+    /// The members afterwards.
+    pub members: Vec<Member>,
+    /// For [`Command::RecordJobClient`]: the addresses of the clients that must be blocklisted first.
+    pub stale_clients: Vec<String>,
+}
+
+impl Command {
+    /// The request for it, with its random bytes.
+    pub fn request(&self, random: [u8; 32]) -> Request {
+        let (port_of, body) = (SERVICE.kind.to_owned(), json!(self).to_string().into());
+        Request { dice: random, port_of, body, ..Request::new(Method::Post, "/") }
+    }
+}
+
+impl Response {
+    /// Reads the answer to a [`Command::request`].
+    pub fn of(answer: &Answer) -> Result<Response, Fault> {
+        let body = answer.value();
+        let refusal = || Fault::new(answer.status, body["error"]["message"].as_str().unwrap_or_default());
+        Response::deserialize(&body).map_err(|_| refusal())
+    }
+}
+
+fn run(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let command = serde_json::from_slice(&ctx.request.body).map_err(|e| Fault::bad_request(e.to_string()))?;
+    let (view, has_tables) = (&ctx.here.members, state.level() >= CloudLevel::V2);
+    let mut stale_clients = Vec::new();
+    match command {
+        Command::ReportUpload(ticket) => {
+            if state.image.images.by(ImagesBy::Ticket(&ticket)).next().is_none() {
+                return Err(Fault::new(410, "The image was deleted, or its upload was given up.").into());
+            }
+            view.hear_upload(ctx.now, &ticket);
+        }
+        // Until then there is one member, and its folder names its last clients.
+        Command::RecordJobClient(_) | Command::ForgetJobClients(_) if !has_tables => {}
+        _ if !has_tables => {
+            return Err(Fault::conflict("That needs format level 2: finalize the upgrade first.").into());
+        }
+        Command::Add { member, own } => add(&mut state.members, member, own)?,
+        Command::Remove(name) => remove(view, &mut state.members, &name)?,
+        Command::ShareAddress(address) => share(&mut state.members, address)?,
+        Command::RecordJobClient(client) => stale_clients = record(view, &mut state.members, client)?,
+        Command::ForgetJobClients(addresses) => {
+            state.members.job_clients.remove_all(|client| addresses.contains(&client.address));
+        }
+    }
+    let members = Membership::of(&state.members).members;
+    Ok(Answer::json(200, &json!(Response { members, stale_clients })))
+}
+
+/// Refuses addresses that collide, or that not all members can reach.
+fn check_addresses(tables: &Tables) -> Result<(), Fault> {
+    let own = || tables.members.iter().flat_map(|m| [m.api, m.peer]);
+    let all: Vec<SocketAddr> = own().chain(tables.shared_address()).collect();
+    if let Some(twice) = all.iter().find(|a| all.iter().filter(|b| b == a).count() > 1) {
+        return Err(Fault::conflict(format!("The address {twice} is in use already.")));
+    }
+    let is_no_host = |a: &SocketAddr| a.ip().is_unspecified() || a.ip().is_multicast() || a.port() == 0;
+    if let Some(bad) = own().find(is_no_host) {
+        return Err(Fault::bad_request(format!("{bad} is not the address and port of one machine.")));
+    }
+    let (local, remote): (Vec<SocketAddr>, Vec<SocketAddr>) = own().partition(|a| a.ip().is_loopback());
+    if let (Some(local), Some(remote)) = (local.first(), remote.first()) {
+        return Err(Fault::bad_request(format!("A member at {remote} cannot reach one at {local}.")));
+    }
+    match tables.shared_address().filter(|shared| remote.iter().any(|a| a.ip() == shared.ip())) {
+        Some(shared) => Err(Fault::conflict(format!("{} cannot move: it is a member's own.", shared.ip()))),
+        None => Ok(()),
+    }
+}
+
+fn add(tables: &mut Tables, member: Member, own: Member) -> Result<(), Fault> {
+    let name = &member.name;
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
+    if !(1..=NAME_BYTES_MAX).contains(&name.len()) || !name.chars().all(is_allowed) {
+        let rule = format!("A member's name has 1 to {NAME_BYTES_MAX} letters, digits, dots and dashes.");
+        return Err(Fault::bad_request(rule));
+    }
+    if tables.members.iter().all(|m| m.name == own.name || m.name == *name && m.node.is_none()) {
+        tables.members.put(own);
+    }
+    if tables.members.get(name).is_some_and(|m| m.node.is_some() || m.is_leaving) {
+        return Err(Fault::conflict(format!(
+            "There is a member {name} already. To replace it, remove it first."
+        )));
+    }
+    tables.members.put(member);
+    if tables.members.len() > MEMBERS_MAX {
+        return Err(Fault::conflict(format!("A cloud has {MEMBERS_MAX} members at most.")));
+    }
+    check_addresses(tables)
+}
+
+fn remove(view: &View, tables: &mut Tables, name: &str) -> Result<(), Fault> {
+    let member =
+        tables.members.get(name).ok_or_else(|| Fault::not_found(format!("There is no member {name}.")))?;
+    tables.members.put(Member { is_leaving: true, ..member.clone() });
+    let stays = |name: &&String| tables.members.get(name).is_some_and(|m| !m.is_leaving);
+    let (all, up) = (view.in_log.iter().filter(stays).count(), view.in_quorum.iter().filter(stays).count());
+    if view.in_quorum.iter().any(|n| n == name) && up <= all / 2 {
+        return Err(Fault::conflict(format!(
+            "Without {name}, {up} of {all} members are up. That is no majority."
+        )));
+    }
+    Ok(())
+}
+
+fn share(tables: &mut Tables, address: Option<SocketAddr>) -> Result<(), Fault> {
+    tables.shared.remove_all(|_| true);
+    let Some(address) = address else { return Ok(()) };
+    if address.port() == 0 {
+        return Err(Fault::bad_request("The shared address needs a port."));
+    }
+    tables.shared.put(SharedAddress { address });
+    check_addresses(tables)
+}
+
+fn record(view: &View, tables: &mut Tables, client: JobClient) -> Result<Vec<String>, Fault> {
+    if client.member != view.own.name {
+        return Err(Fault::conflict(format!("{} leads now.", view.own.name)));
+    }
+    let is_stale = |c: &&JobClient| **c != client && (c.member != client.member || c.user == client.user);
+    let stale = tables.job_clients.iter().filter(is_stale).map(|c| c.address.clone()).collect();
+    tables.job_clients.put(client);
+    Ok(stale)
+}

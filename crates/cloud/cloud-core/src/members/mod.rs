@@ -1,0 +1,101 @@
+//! Membership: the log's members follow the records, which the operator changes by a [`Command`].
+//!
+//! - **Joining.** The operator adds a record. The first store that asks under its name is written into it,
+//!   and only then let into the log.
+//! - **Leaving.** The operator marks the record. The leader takes the member out of the log, and then retires
+//!   its store. Not earlier: its vote may be needed for its own removal.
+//!
+//! Each step follows from committed state, so the next leader goes on where the last one stopped.
+
+mod commands;
+
+pub use cloud_state::members::{JobClient, Member, MemberId};
+pub(crate) use commands::SERVICE;
+pub use commands::{Command, Response};
+
+use cloud_state::members::{Retired, Tables, View};
+use cloud_state::vault::{Vault, mac};
+use core::net::SocketAddr;
+use levels::CloudLevel;
+use replica::{Batch, Stored};
+
+/// What a member's program needs to know of the records.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Membership {
+    /// All members; none in a cloud that has never had a second one.
+    pub members: Vec<Member>,
+    /// The address at which the leader listens besides its own.
+    pub shared_address: Option<SocketAddr>,
+}
+
+impl Membership {
+    pub(crate) fn of(tables: &Tables) -> Membership {
+        Membership {
+            members: tables.members.iter().cloned().collect(),
+            shared_address: tables.shared_address(),
+        }
+    }
+}
+
+/// The key that members prove to each other.
+pub fn key(secret: &[u8; 32]) -> [u8; 32] {
+    mac(secret, &[b"members"])
+}
+
+/// A store asks the leader to be let in. True when it may enter the log.
+pub(crate) fn admit(committed: &Tables, next: &mut Tables, name: &str, node: u64) -> bool {
+    let Some(member) = next.members.get(name).filter(|m| !m.is_leaving) else { return false };
+    if member.node.is_none() {
+        next.members.put(Member { node: Some(node), ..member.clone() });
+        return false;
+    }
+    [committed, next].iter().all(|tables| tables.members.get(name).is_some_and(|m| m.node == Some(node)))
+}
+
+/// The leader's next step for the members that go. Gives those that must leave the log.
+pub(crate) fn reconcile(view: &View, committed: &Tables, next: &mut Tables) -> Vec<String> {
+    let own = &view.own;
+    // A member that was forced to go on alone has a new identity, and has retired all others.
+    if let Some(record) = next.members.get(&own.name).filter(|m| m.node != Some(own.node)) {
+        next.members.put(Member { node: Some(own.node), ..record.clone() });
+    }
+    let is_retired = |m: &Member| m.name != own.name && m.node.is_some_and(|node| committed.is_retired(node));
+    let goes = |m: &Member| m.is_leaving || is_retired(m);
+    for gone in committed.members.iter().filter(|m| goes(m) && !view.in_log.contains(&m.name)) {
+        if next.members.get(&gone.name) == Some(gone) {
+            next.members.remove(&gone.name);
+            gone.node.into_iter().for_each(|node| next.retired.put(Retired { node }));
+        }
+    }
+    // One without a record was removed while it entered the log.
+    let is_stray = |name: &String| *name != own.name && !committed.members.is_empty();
+    let must_leave = |name: &&String| committed.members.get(name).map_or_else(|| is_stray(name), goes);
+    view.in_log.iter().filter(must_leave).cloned().collect()
+}
+
+/// The change of a stopped member's store that retires these stores.
+pub fn retire(secret: &[u8; 32], nodes: impl IntoIterator<Item = u64>) -> Batch {
+    let (mut tables, mut batch) = (Tables::default(), Batch::default());
+    nodes.into_iter().for_each(|node| tables.retired.put(Retired { node }));
+    tables.stage(&Vault::new(secret), CloudLevel::V2, &mut batch);
+    batch
+}
+
+/// Makes the keys of a backup those of a cloud with one new member. Gives what they had before.
+pub fn forget_members(secret: &[u8; 32], keys: &mut Stored) -> Membership {
+    let vault = Vault::new(secret);
+    let mut tables = Tables::take(&vault, &mut keys.clone());
+    let before = Membership::of(&tables);
+    before.members.iter().filter_map(|m| m.node).for_each(|node| tables.retired.put(Retired { node }));
+    tables.members.remove_all(|_| true);
+    tables.shared.remove_all(|_| true);
+    let mut batch = Batch::default();
+    tables.stage(&vault, CloudLevel::V2, &mut batch);
+    for (key, value) in batch.changes {
+        match value {
+            Some(value) => keys.insert(key, value),
+            None => keys.remove(&key),
+        };
+    }
+    before
+}

@@ -1,0 +1,178 @@
+//! The cloud's members: their records, and what each of them knows besides ([`View`]).
+//!
+//! A cloud that has never had a second member has no [`Member`] record.
+
+use crate::table::{Row, tables};
+use core::net::SocketAddr;
+use levels::{CloudLevel, Level};
+use serde::{Deserialize, Serialize};
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::time::Duration;
+use types::Utime;
+
+/// An upload that has not been reported for so long has ended.
+const UPLOAD_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// A member's name, and the identity of its store in the log.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MemberId {
+    /// Its name.
+    pub name: String,
+    /// Drawn at random when the store is made.
+    pub node: u64,
+}
+
+impl MemberId {
+    /// The name of the member that makes or restores a cloud.
+    pub const FIRST_NAME: &str = "a";
+
+    /// That member, for a machine that runs without a log.
+    pub fn first() -> MemberId {
+        MemberId { name: MemberId::FIRST_NAME.to_owned(), node: 1 }
+    }
+}
+
+/// A member, from its admission by the operator until it has left the log.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Member {
+    /// Its name.
+    pub name: String,
+    /// The address at which clients and agents reach it.
+    pub api: SocketAddr,
+    /// The address at which other members reach it.
+    pub peer: SocketAddr,
+    /// The first store that has asked to join under this name. No other one is let in.
+    pub node: Option<u64>,
+    /// The operator has removed it.
+    pub is_leaving: bool,
+}
+
+impl Member {
+    /// One that has not joined yet.
+    pub fn new(name: &str, api: SocketAddr, peer: SocketAddr) -> Member {
+        Member { name: name.to_owned(), api, peer, node: None, is_leaving: false }
+    }
+}
+
+impl Row for Member {
+    const PREFIX: &'static str = "members/member/";
+    const SINCE: CloudLevel = CloudLevel::V2;
+    fn key(&self) -> String {
+        self.name.clone()
+    }
+}
+
+/// The store of a former member. It is told to stop if it comes back.
+#[derive(Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Retired {
+    /// Its identity in the log.
+    pub node: u64,
+}
+
+impl Row for Retired {
+    const PREFIX: &'static str = "members/retired/";
+    const SINCE: CloudLevel = CloudLevel::V2;
+    fn key(&self) -> String {
+        format!("{:x}", self.node)
+    }
+}
+
+/// The address at which the leader listens besides its own. There is one at most.
+#[derive(Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SharedAddress {
+    /// The address.
+    pub address: SocketAddr,
+}
+
+impl Row for SharedAddress {
+    const PREFIX: &'static str = "members/address/";
+    const SINCE: CloudLevel = CloudLevel::V2;
+    fn key(&self) -> String {
+        "shared".to_owned()
+    }
+}
+
+/// A RADOS client by which a leader has run jobs. The next leader blocklists it before its own first job.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct JobClient {
+    /// The member.
+    pub member: String,
+    /// Its Ceph user.
+    pub user: String,
+    /// Its address, as the blocklist takes it.
+    pub address: String,
+}
+
+impl Row for JobClient {
+    const PREFIX: &'static str = "members/client/";
+    const SINCE: CloudLevel = CloudLevel::V2;
+    fn key(&self) -> String {
+        self.address.clone()
+    }
+}
+
+tables! {
+    /// The records of the cloud's members.
+    Tables {
+        /// By name.
+        members: Member,
+        /// By identity.
+        retired: Retired,
+        /// One or none.
+        shared: SharedAddress,
+        /// By address.
+        job_clients: JobClient,
+    }
+}
+
+impl Tables {
+    /// The address at which the leader listens besides its own.
+    pub fn shared_address(&self) -> Option<SocketAddr> {
+        self.shared.iter().next().map(|shared| shared.address)
+    }
+    /// True for the store of a former member.
+    pub fn is_retired(&self, node: u64) -> bool {
+        self.retired.get(&Retired { node }.key()).is_some()
+    }
+}
+
+/// One member's view of the others. Nothing of it is replicated.
+#[derive(Debug)]
+pub struct View {
+    /// This member.
+    pub own: MemberId,
+    /// The names of the members that the log has, with a vote or not yet.
+    pub in_log: Vec<String>,
+    /// Those of them that vote, and that the leader hears.
+    pub in_quorum: Vec<String>,
+    /// The newest format level of each member that has said hello.
+    pub levels: BTreeMap<String, u16>,
+    /// At the leader: when each upload was last reported, by its ticket.
+    uploads: RefCell<BTreeMap<String, Utime>>,
+}
+
+impl View {
+    /// Of a member that has heard of no other.
+    pub fn new(own: MemberId) -> View {
+        let (in_quorum, uploads) = Default::default();
+        let levels = [(own.name.clone(), CloudLevel::NEWEST.number())].into();
+        View { in_log: vec![own.name.clone()], own, in_quorum, levels, uploads }
+    }
+    /// The newest format level that a member is known to read.
+    pub fn level(&self, name: &str) -> u16 {
+        self.levels.get(name).copied().unwrap_or(levels::FIRST)
+    }
+    /// A member reports that it still works on an upload.
+    pub fn hear_upload(&self, now: Utime, ticket: &str) {
+        self.uploads.borrow_mut().insert(ticket.to_owned(), now);
+    }
+    /// True for an upload that was reported lately.
+    pub fn is_uploading(&self, now: Utime, ticket: &str) -> bool {
+        self.uploads.borrow().get(ticket).is_some_and(|heard| now.since(*heard) < UPLOAD_TIMEOUT)
+    }
+    /// Forgets the uploads that have ended.
+    pub fn expire_uploads(&mut self, now: Utime) {
+        self.uploads.get_mut().retain(|_, heard| now.since(*heard) < UPLOAD_TIMEOUT);
+    }
+}

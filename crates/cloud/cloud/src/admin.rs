@@ -1,0 +1,190 @@
+//! The operator's requests to a running member, over its admin socket. Only the folder's owner reaches that.
+
+use crate::folder::CommonFiles;
+use crate::peers::Peers;
+use crate::shell::Shell;
+use crate::{backup, shared_address};
+use anyhow::{Context, anyhow, ensure};
+use cloud_core::members::{Command, Member};
+use http_core::{Method, Request};
+use runtime::System;
+use runtime::asok::{AdminSocket, Lent};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use std::fs::{self, File};
+use std::io::{BufWriter, Read, Write};
+use std::net::{SocketAddr, TcpListener, UdpSocket};
+use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::net::UnixStream;
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+use tokio::task::spawn_blocking;
+
+pub const SOCKET: &str = "cloud.asok";
+const PREFIX: &str = "operate";
+
+/// A request of `loligo cloud SUBCOMMAND`.
+#[derive(Serialize, Deserialize, Debug)]
+pub enum Operation {
+    /// Gives a [`Status`], also without a majority.
+    Status,
+    /// Gives all members. While this member is alone, its own addresses may be named, too.
+    Add {
+        member: Member,
+        own_api: Option<SocketAddr>,
+        own_peer: Option<SocketAddr>,
+    },
+    Remove(String),
+    ShareAddress(Option<SocketAddr>),
+    /// Writes a backup into the folder, and gives its path and the number of its keys.
+    Backup,
+}
+
+/// The members, as one of them sees them.
+#[derive(Serialize, Deserialize, Debug)]
+pub struct Status {
+    /// Name, role, and the addresses for clients and for members.
+    pub members: Vec<(String, String, SocketAddr, Option<SocketAddr>)>,
+    pub shared_address: Option<SocketAddr>,
+    pub has_majority: bool,
+}
+
+/// Asks the member that runs in a folder.
+pub fn call<T: DeserializeOwned>(dir: &Path, operation: &Operation) -> anyhow::Result<T> {
+    let socket = UnixStream::connect(dir.join(SOCKET));
+    let mut socket = socket.with_context(|| format!("no member of a cloud answers in {}", dir.display()))?;
+    socket.write_all(format!("{}\0", json!({"prefix": PREFIX, "operation": operation})).as_bytes())?;
+    let mut answer = String::new();
+    socket
+        .read_exact(&mut [0; 4])
+        .and_then(|()| socket.read_to_string(&mut answer))
+        .context("the member has stopped")?;
+    let result: Result<T, String> =
+        serde_json::from_str(&answer).context("does the member run this program?")?;
+    result.map_err(anyhow::Error::msg)
+}
+
+/// The address for members that goes with one for clients.
+pub fn default_peer(api: SocketAddr) -> anyhow::Result<SocketAddr> {
+    Ok(SocketAddr::new(api.ip(), api.port().checked_add(1).context("no port follows 65535")?))
+}
+
+/// The daemon's side.
+pub struct Admin {
+    pub dir: PathBuf,
+    /// This member's listener.
+    pub listen: SocketAddr,
+    pub shell: Rc<Shell>,
+    pub peers: Rc<Peers>,
+}
+
+impl Admin {
+    /// Serves operations until the result is dropped.
+    pub fn register(self, socket: &AdminSocket) -> Lent {
+        let this = Rc::new(self);
+        socket.lend(PREFIX, "", move |mut request: Value| {
+            let this = this.clone();
+            async move {
+                let result = async { this.run(serde_json::from_value(request["operation"].take())?).await };
+                (0, json!(result.await.map_err(|e| format!("{e:#}"))).to_string())
+            }
+        })
+    }
+
+    async fn command(&self, command: Command) -> anyhow::Result<Value> {
+        let response = self.shell.requests.command(&command).await.map_err(|fault| anyhow!(fault.message))?;
+        tracing::info!("the operator's command is committed: {command:?}");
+        Ok(json!(response.members))
+    }
+
+    async fn run(&self, operation: Operation) -> anyhow::Result<Value> {
+        let id = self.shell.requests.ensemble.machine().view().own.clone();
+        match operation {
+            Operation::Status => Ok(json!(self.status())),
+            Operation::Add { member, own_api, own_peer } => {
+                let own = self.own_record(&id.name, member.peer, own_api, own_peer)?;
+                self.command(Command::Add { member, own: Member { node: Some(id.node), ..own } }).await
+            }
+            Operation::Remove(name) => {
+                ensure!(name != id.name, "{name} is this member: run the command at one that stays");
+                self.command(Command::Remove(name)).await
+            }
+            Operation::ShareAddress(address) => {
+                let is_new = |a: &SocketAddr| self.shell.membership.borrow().shared_address != Some(*a);
+                if let Some(address) = address.filter(is_new)
+                    && shared_address::virtual_ip(self.listen, address)?.is_none()
+                {
+                    TcpListener::bind(address).with_context(|| format!("cannot listen at {address}"))?;
+                }
+                self.command(Command::ShareAddress(address)).await
+            }
+            Operation::Backup => self.backup().await,
+        }
+    }
+
+    fn status(&self) -> Status {
+        let ensemble = &self.shell.requests.ensemble;
+        let (machine, info) = (ensemble.machine(), ensemble.info());
+        let (view, membership) = (machine.view(), machine.membership());
+        let role = |m: &Member| match () {
+            () if m.is_leaving => "leaving",
+            () if !view.in_log.contains(&m.name) => "joining",
+            () if info.leader.is_none() => "unknown",
+            () if info.leader.as_ref() == Some(&m.name) => "leader",
+            () if info.quorum.contains(&m.name) => "follower",
+            () => "down",
+        };
+        let line = |m: &Member| (m.name.clone(), role(m).to_owned(), m.api, Some(m.peer));
+        let mut members: Vec<_> = membership.members.iter().map(line).collect();
+        if members.is_empty() {
+            let own = Member::new(&view.own.name, self.listen, self.listen);
+            members.push((own.name.clone(), role(&own).to_owned(), own.api, None));
+        }
+        Status { members, shared_address: membership.shared_address, has_majority: info.leader.is_some() }
+    }
+
+    /// This member's record. One that is alone begins to listen now, so that a port in use is told.
+    fn own_record(
+        &self,
+        name: &str,
+        towards: SocketAddr,
+        api: Option<SocketAddr>,
+        peer: Option<SocketAddr>,
+    ) -> anyhow::Result<Member> {
+        let members = self.shell.membership.borrow().members.clone();
+        let recorded = members.iter().find(|m| m.name == name);
+        if let Some(own) = recorded.filter(|_| api.is_none() && peer.is_none()) {
+            return Ok(own.clone());
+        }
+        let is_alone = members.iter().all(|m| m.name == name || m.node.is_none() && m.peer == towards);
+        ensure!(is_alone, "this member's addresses can change only while it is the only one");
+        let mut api = api.unwrap_or(self.listen);
+        if api.ip().is_unspecified() {
+            // No packet is sent: the kernel only chooses the route.
+            let socket = UdpSocket::bind((api.ip(), 0))?;
+            socket.connect(towards).with_context(|| format!("no route leads to {towards}"))?;
+            api.set_ip(socket.local_addr()?.ip().to_canonical());
+        }
+        let peer = peer.map_or_else(|| default_peer(api), Ok)?;
+        self.peers.listen(peer)?;
+        Ok(Member::new(name, api, peer))
+    }
+
+    async fn backup(&self) -> anyhow::Result<Value> {
+        // A read is answered only from a state with every change that was acknowledged, at whichever member.
+        let read = self.shell.requests.ask(Request::new(Method::Get, "/identity/v3")).await;
+        ensure!(read.status == 200, "this member reaches no majority, so its state may be outdated");
+        let (state, files) = (self.shell.requests.ensemble.snapshot().await?, CommonFiles::read(&self.dir)?);
+        let path = self.dir.join(format!("backup-{:x}.tmp", System::random_u64()));
+        spawn_blocking(move || {
+            let file = File::options().write(true).create_new(true).mode(0o600).open(&path);
+            let keys = file
+                .map_err(Into::into)
+                .and_then(|file| backup::write(BufWriter::new(file), &files, |sink| state.for_each(sink)));
+            let keys = keys.inspect_err(|_| drop(fs::remove_file(&path)));
+            Ok(json!((&path, keys.with_context(|| format!("cannot write {}", path.display()))?)))
+        })
+        .await?
+    }
+}

@@ -1,0 +1,264 @@
+//! `loligo cloud SUBCOMMAND`: the operator's commands for members, the shared address and backups.
+
+use crate::admin::{Operation, Status, call, default_peer};
+use crate::backup;
+use crate::folder::{self, CommonFiles, MemberFile};
+use anyhow::{Context, bail, ensure};
+use clap::{Args, Parser, Subcommand};
+use cloud_core::Cloud;
+use cloud_core::members::{self, Member};
+use ensemble::store::{self, Held};
+use replica::{Machine, Stored};
+use runtime::{System, say, write_secret};
+use serde::de::IgnoredAny;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::net::{SocketAddr, TcpStream};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+/// The first words of the subcommands. Any other word belongs to the daemon.
+pub const NAMES: [&str; 6] = ["member", "join", "address", "backup", "restore", "recover"];
+const REMOVE_TIMEOUT: Duration = Duration::from_secs(30);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+
+#[derive(Args)]
+struct Folder {
+    /// The folder of a member on this machine
+    #[arg(long)]
+    dir: PathBuf,
+}
+
+#[derive(Parser)]
+#[command(name = "loligo cloud")]
+enum Cli {
+    /// Show, add or remove members
+    #[command(subcommand)]
+    Member(MemberCommand),
+    /// Make the folder of a new member from its join file
+    Join {
+        /// The file of `member add`
+        file: PathBuf,
+        #[command(flatten)]
+        folder: Folder,
+    },
+    /// Set or remove the address that moves with the leader
+    #[command(subcommand)]
+    Address(AddressCommand),
+    /// Write the state and the secret of a running cloud into one file
+    Backup {
+        /// The file; an older one is replaced when the new one is whole
+        file: PathBuf,
+        #[command(flatten)]
+        folder: Folder,
+    },
+    /// Make the folder of a cloud with one member from a backup
+    Restore {
+        /// The file of `backup`
+        file: PathBuf,
+        #[command(flatten)]
+        folder: Folder,
+    },
+    /// After the loss of a majority: make this stopped member the only one
+    Recover {
+        #[command(flatten)]
+        folder: Folder,
+        /// Also if another member answers, or has gone on without this one
+        #[arg(long)]
+        force: bool,
+    },
+}
+
+#[derive(Subcommand)]
+enum MemberCommand {
+    /// Show the members and their roles; fails without a majority
+    List(Folder),
+    /// Let a new member join, and write its join file
+    Add(Add),
+    /// Remove a member, whether it runs or not
+    Remove {
+        /// Its name
+        name: String,
+        #[command(flatten)]
+        folder: Folder,
+    },
+}
+
+#[derive(Args)]
+struct Add {
+    /// Its name
+    name: String,
+    /// IP:PORT at which clients and agents will reach it
+    address: SocketAddr,
+    /// IP:PORT at which other members will reach it [default: the next port]
+    #[arg(long)]
+    peer: Option<SocketAddr>,
+    /// The join file. It holds the cloud's secret
+    #[arg(long)]
+    out: PathBuf,
+    /// While this member is the only one: its own address for clients [default: that of --listen]
+    #[arg(long)]
+    own_address: Option<SocketAddr>,
+    /// While this member is the only one: its own address for members [default: the next port]
+    #[arg(long)]
+    own_peer: Option<SocketAddr>,
+    #[command(flatten)]
+    folder: Folder,
+}
+
+#[derive(Subcommand)]
+enum AddressCommand {
+    /// The leader listens at this address, too
+    Set {
+        /// IP:PORT; a free IPv4 address in the members' subnet
+        address: SocketAddr,
+        #[command(flatten)]
+        folder: Folder,
+    },
+    /// Each member listens at its own address only
+    Remove(Folder),
+}
+
+/// All that a new member needs.
+#[derive(Serialize, Deserialize)]
+struct JoinFile {
+    member: MemberFile,
+    files: CommonFiles,
+}
+
+/// Runs a subcommand.
+pub fn run(args: Vec<String>) -> anyhow::Result<()> {
+    let share = |folder: Folder, address| {
+        call::<IgnoredAny>(&folder.dir, &Operation::ShareAddress(address)).map(drop)
+    };
+    match Cli::parse_from(std::iter::once("loligo cloud".to_owned()).chain(args)) {
+        Cli::Member(MemberCommand::List(folder)) => list(&folder.dir),
+        Cli::Member(MemberCommand::Add(args)) => add(args),
+        Cli::Member(MemberCommand::Remove { name, folder }) => remove(&folder.dir, name),
+        Cli::Join { file, folder } => join(&folder.dir, &file),
+        Cli::Address(AddressCommand::Set { address, folder }) => share(folder, Some(address)),
+        Cli::Address(AddressCommand::Remove(folder)) => share(folder, None),
+        Cli::Backup { file, folder } => back_up(&folder.dir, &file),
+        Cli::Restore { file, folder } => restore(&folder.dir, &file),
+        Cli::Recover { folder, force } => recover(&folder.dir, force),
+    }
+}
+
+fn list(dir: &Path) -> anyhow::Result<()> {
+    let status: Status = call(dir, &Operation::Status)?;
+    let width = status.members.iter().map(|(name, ..)| name.len()).fold(4, usize::max);
+    say::line(&format!("{:width$}  {:8}  {:21}  PEER", "NAME", "ROLE", "ADDRESS"))?;
+    for (name, role, api, peer) in status.members {
+        let peer = peer.map_or("-".to_owned(), |peer| peer.to_string());
+        say::line(&format!("{name:width$}  {role:8}  {api:21}  {peer}"))?;
+    }
+    if let Some(address) = status.shared_address {
+        say::line(&format!("shared address: {address}"))?;
+    }
+    ensure!(status.has_majority, "this member reaches no majority");
+    Ok(())
+}
+
+fn add(Add { name, address, peer, out, own_address, own_peer, folder }: Add) -> anyhow::Result<()> {
+    let files = CommonFiles::read(&folder.dir)?;
+    let member = Member::new(&name, address, peer.map_or_else(|| default_peer(address), Ok)?);
+    let members = call(&folder.dir, &Operation::Add { member, own_api: own_address, own_peer })?;
+    write_secret(
+        &out,
+        &serde_json::to_string_pretty(&JoinFile { member: MemberFile { name, members }, files })?,
+    )?;
+    Ok(say::line(&format!(
+        "{} holds the cloud's secret. Copy it to the new member by ssh, run `loligo cloud join` with it, and \
+         delete both copies",
+        out.display()
+    ))?)
+}
+
+fn remove(dir: &Path, name: String) -> anyhow::Result<()> {
+    call::<IgnoredAny>(dir, &Operation::Remove(name.clone()))?;
+    let deadline = Instant::now() + REMOVE_TIMEOUT;
+    while call::<Status>(dir, &Operation::Status)?.members.iter().any(|member| member.0 == name) {
+        ensure!(
+            Instant::now() < deadline,
+            "{name} is still leaving; that ends when a majority of the others is up"
+        );
+        std::thread::sleep(Duration::from_millis(50));
+    }
+    Ok(say::line(&format!("{name} is no member any more"))?)
+}
+
+fn join(dir: &Path, file: &Path) -> anyhow::Result<()> {
+    let text = fs::read_to_string(file).with_context(|| format!("cannot read {}", file.display()))?;
+    let join: JoinFile =
+        folder::parse_json(&text).with_context(|| format!("{} is no join file", file.display()))?;
+    ensure!(join.member.own().is_some(), "{} lacks the member's own addresses", file.display());
+    join.files.make_folder(dir, Some(&join.member), &Stored::new())?;
+    Ok(say::line(&format!("{} joins when `loligo cloud --dir {}` runs", join.member.name, dir.display()))?)
+}
+
+/// The daemon may write only in its folder, so the file is copied from there.
+fn back_up(dir: &Path, file: &Path) -> anyhow::Result<()> {
+    let cannot = || format!("cannot write {}", file.display());
+    ensure!(!file.exists() || file.is_file(), "{} is no regular file", file.display());
+    let unfinished = runtime::secret::unfinished(file);
+    let _ = fs::remove_file(&unfinished);
+    let mut to =
+        File::options().write(true).create_new(true).mode(0o600).open(&unfinished).with_context(cannot)?;
+    let copied = call(dir, &Operation::Backup).and_then(|(made, keys): (PathBuf, u64)| {
+        let mut from = File::open(&made)?;
+        fs::remove_file(&made)?;
+        std::io::copy(&mut from, &mut to).and_then(|_| to.sync_all()).with_context(cannot)?;
+        Ok(keys)
+    });
+    let keys = copied.inspect_err(|_| drop(fs::remove_file(&unfinished)))?;
+    fs::rename(&unfinished, file).with_context(cannot)?;
+    File::open(std::path::absolute(file)?.with_file_name("."))?.sync_all()?;
+    Ok(say::line(&format!("{} holds {keys} records and the cloud's secret", file.display()))?)
+}
+
+fn restore(dir: &Path, file: &Path) -> anyhow::Result<()> {
+    let read = File::open(file).map_err(Into::into).and_then(backup::read);
+    let (files, mut keys) = read.with_context(|| format!("cannot restore {}", file.display()))?;
+    let (found, newest) = (replica::level::of_state(&keys), Cloud::NEWEST_LEVEL);
+    ensure!(found <= newest, "the backup has format level {found}, and this program reads up to {newest}");
+    let before = members::forget_members(&files.secret()?, &mut keys);
+    files.make_folder(dir, None, &keys)?;
+    say::line(&format!("{} records are restored. Start `loligo cloud --dir {}`", keys.len(), dir.display()))?;
+    for member in before.members {
+        say::line(&format!("the former member {} at {} must not run any more", member.name, member.api))?;
+    }
+    if let Some(address) = before.shared_address {
+        say::line(&format!("to take the shared address again: loligo cloud address set {address}"))?;
+    }
+    Ok(())
+}
+
+fn recover(dir: &Path, force: bool) -> anyhow::Result<()> {
+    match store::look(dir, Cloud::NEWEST_LEVEL) {
+        Held::InUse => bail!("the member in {} runs: stop it first", dir.display()),
+        Held::Nothing | Held::Blank => bail!("{} has no state of a cloud", dir.display()),
+        Held::State => {}
+    }
+    let (file, secret) = (MemberFile::load(dir)?, CommonFiles::read(dir)?.secret()?);
+    let db = store::open(dir, &file.name, folder::new_node(), Cloud::NEWEST_LEVEL)?;
+    let opened = store::read_all(&db)?;
+    if !force {
+        ensure!(
+            !opened.is_retired,
+            "the cloud has gone on without this member, so its state is outdated (--force)"
+        );
+        let answers =
+            |m: &&Member| m.name != file.name && TcpStream::connect_timeout(&m.peer, CONNECT_TIMEOUT).is_ok();
+        if let Some(other) = file.members.iter().find(answers) {
+            bail!("{} answers at {}: stop it for good first (or --force)", other.name, other.peer);
+        }
+    }
+    let forced = quorum::force_members(&opened.loaded, &file.name, &BTreeSet::new(), System::random_u64())?;
+    let forced = forced.with_context(|| format!("{} is the only member already", file.name))?;
+    let nodes = forced.removed.keys().copied().chain([quorum::meta_id(&opened.loaded.meta)?]);
+    store::amend(&db, &members::retire(&secret, nodes.map(|node| node.0)), Some(&forced.meta))?;
+    let removed: Vec<String> = forced.removed.into_values().collect();
+    Ok(say::line(&format!("{} is the only member now; {} must join anew", file.name, removed.join(" and ")))?)
+}

@@ -1,0 +1,116 @@
+//! A member's folder besides its store: who the member is, and what a new folder is made of.
+
+use anyhow::{Context, ensure};
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use cloud_core::Cloud;
+use cloud_core::members::{Member, MemberId};
+use ensemble::store;
+use quorum::NodeId;
+use replica::{Machine, Stored};
+use runtime::{System, write_secret};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use std::fs;
+use std::io::ErrorKind;
+use std::path::Path;
+
+pub const SECRET: &str = "secret";
+pub const OPTIONS: &str = "cloud.conf";
+const MEMBER: &str = "member.json";
+
+/// The text of a file; nothing if there is no such file.
+pub fn read_optional(path: &Path) -> anyhow::Result<Option<String>> {
+    match fs::read_to_string(path) {
+        Err(e) if e.kind() == ErrorKind::NotFound => Ok(None),
+        text => Ok(Some(text.with_context(|| format!("cannot read {}", path.display()))?)),
+    }
+}
+
+/// Parses a file's JSON, also after an editor has put a byte order mark before it.
+pub fn parse_json<T: DeserializeOwned>(text: &str) -> serde_json::Result<T> {
+    serde_json::from_str(text.trim_start_matches('\u{feff}'))
+}
+
+/// The secret in the text of its file.
+pub fn parse_secret(text: &str) -> Option<[u8; 32]> {
+    URL_SAFE_NO_PAD.decode(text.trim()).ok()?.try_into().ok()
+}
+
+/// True if the folder has a store, be it in use or unreadable.
+pub fn has_store(dir: &Path) -> bool {
+    store::look(dir, Cloud::NEWEST_LEVEL) != store::Held::Nothing
+}
+
+/// An identity for a new store.
+pub fn new_node() -> NodeId {
+    NodeId(System::random_u64() | 1)
+}
+
+/// `member.json`: this member's name, and the members that it last knew. They are dialed at a start.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct MemberFile {
+    pub name: String,
+    pub members: Vec<Member>,
+}
+
+impl MemberFile {
+    /// The folder's file. A cloud that has never had a second member has none.
+    pub fn load(dir: &Path) -> anyhow::Result<MemberFile> {
+        let path = dir.join(MEMBER);
+        match read_optional(&path)? {
+            Some(text) => parse_json(&text).with_context(|| format!("cannot read {}", path.display())),
+            None => Ok(MemberFile { name: MemberId::FIRST_NAME.to_owned(), members: Vec::new() }),
+        }
+    }
+    pub fn save(&self, dir: &Path) -> anyhow::Result<()> {
+        write_secret(&dir.join(MEMBER), &serde_json::to_string_pretty(self)?)
+    }
+    /// This member's record.
+    pub fn own(&self) -> Option<&Member> {
+        self.members.iter().find(|m| m.name == self.name)
+    }
+}
+
+/// The files that all members have alike. Join files and backups carry them.
+#[derive(Serialize, Deserialize, Clone, PartialEq, Eq)]
+pub struct CommonFiles {
+    secret: String,
+    options: Option<String>,
+}
+
+impl CommonFiles {
+    pub fn read(dir: &Path) -> anyhow::Result<CommonFiles> {
+        let secret =
+            read_optional(&dir.join(SECRET))?.with_context(|| format!("{} has no cloud", dir.display()))?;
+        Ok(CommonFiles { secret, options: read_optional(&dir.join(OPTIONS))? })
+    }
+    pub fn secret(&self) -> anyhow::Result<[u8; 32]> {
+        parse_secret(&self.secret).context("the cloud's secret is damaged")
+    }
+
+    /// Makes the folder of a member that joins, or without `joins` that of a cloud with these keys. The store
+    /// comes last, so a call that was cut off can be repeated.
+    pub fn make_folder(&self, dir: &Path, joins: Option<&MemberFile>, keys: &Stored) -> anyhow::Result<()> {
+        let secret = self.secret()?;
+        ensure!(
+            !has_store(dir),
+            "{} has a store already: move that folder away, or name another",
+            dir.display()
+        );
+        let is_other =
+            read_optional(&dir.join(SECRET))?.is_some_and(|old| parse_secret(&old) != Some(secret));
+        ensure!(!is_other, "{} has the secret of another cloud: name another folder", dir.display());
+        fs::create_dir_all(dir).with_context(|| format!("cannot create {}", dir.display()))?;
+        match joins {
+            Some(file) => file.save(dir)?,
+            None if dir.join(MEMBER).exists() => fs::remove_file(dir.join(MEMBER))?,
+            None => {}
+        }
+        write_secret(&dir.join(SECRET), &self.secret)?;
+        if let Some(options) = &self.options {
+            write_secret(&dir.join(OPTIONS), options)?;
+        }
+        store::create(dir, keys, new_node(), joins.is_none())
+    }
+}

@@ -1,0 +1,79 @@
+//! [`Peers`]: this member's sessions with the others. They follow the members' records.
+//!
+//! Members speak Ceph's protocol in its encrypted mode. Both sides prove a key that is derived from the
+//! cloud's secret. A cloud that has never had a second member does not listen for any.
+
+use crate::folder::MemberFile;
+use anyhow::Context;
+use cephx::{CryptoKey, KeyType};
+use cloud_core::Cloud;
+use cloud_core::members::Member;
+use ensemble::{Ensemble, MemberKey, MembersOnly};
+use net::{Messenger, MessengerConfig, Policy};
+use runtime::System;
+use std::cell::{Cell, RefCell};
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::rc::Rc;
+use types::{AddrType, AddrVec, EntityAddr, EntityName, EntityType, Utime};
+
+/// The messenger, and whom it dials.
+pub struct Peers {
+    dir: PathBuf,
+    ensemble: Rc<Ensemble<Cloud>>,
+    messenger: Messenger,
+    bound: Cell<Option<SocketAddr>>,
+    known: RefCell<MemberFile>,
+}
+
+fn addrs(at: SocketAddr) -> AddrVec {
+    AddrVec(vec![EntityAddr::new(AddrType::Msgr2, at, 0)])
+}
+
+impl Peers {
+    /// Listens and dials as the folder's file says.
+    pub fn start(
+        dir: PathBuf,
+        file: MemberFile,
+        secret: &[u8; 32],
+        ensemble: Rc<Ensemble<Cloud>>,
+    ) -> anyhow::Result<Peers> {
+        let key = CryptoKey::from_secret(KeyType::Aes256k, Utime::ZERO, &cloud_core::members::key(secret))?;
+        let dispatcher =
+            MembersOnly { ensemble: ensemble.clone(), key: MemberKey::new(key, Rc::new(System)) };
+        let messenger = Messenger::new(MessengerConfig::new(EntityName::mon(0), 0), Rc::new(dispatcher));
+        messenger.set_policy(EntityType::MON, Policy::stateless_registered_server());
+        ensemble.set_messenger(messenger.clone());
+        let members = file.members.clone();
+        let peers = Peers { dir, ensemble, messenger, bound: Cell::new(None), known: RefCell::new(file) };
+        peers.follow(&members)?;
+        Ok(peers)
+    }
+
+    /// Listens for other members at this address, unless it does so already.
+    pub fn listen(&self, at: SocketAddr) -> anyhow::Result<()> {
+        if self.bound.get() != Some(at) {
+            let bound = self.messenger.bind(&addrs(at).0);
+            self.ensemble.set_addrs(bound.with_context(|| format!("cannot listen for members at {at}"))?);
+            self.bound.set(Some(at));
+        }
+        Ok(())
+    }
+
+    /// These are the members now. A member that has not received its own record yet keeps to its file.
+    pub fn follow(&self, members: &[Member]) -> anyhow::Result<()> {
+        let before = self.known.borrow().clone();
+        let file = MemberFile { name: before.name.clone(), members: members.to_vec() };
+        let Some(own) = file.own() else { return Ok(()) };
+        self.listen(own.peer)?;
+        let names = before.members.iter().map(|m| m.name.clone());
+        let gone: Vec<String> = names.filter(|name| members.iter().all(|m| m.name != *name)).collect();
+        self.ensemble
+            .change_members(members.iter().map(|m| (m.name.clone(), addrs(m.peer))).collect(), &gone);
+        if file != before {
+            file.save(&self.dir)?;
+            self.known.replace(file);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,118 @@
+//! The shared address: the leader listens there, so clients keep one address through a change of leader.
+//!
+//! Members on several machines move its IP among them. A leader holds it only under its lease, which ends
+//! before another can be elected. Members on loopback are on one machine, and hand on the port alone.
+
+use crate::shell::Shell;
+use anyhow::{Context, bail};
+use hostnet::VirtualIp;
+use http::Server;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::task::spawn_blocking;
+use tokio::time::sleep;
+
+/// Between two looks at the lease.
+const POLL: Duration = Duration::from_millis(50);
+/// Between two renewals of the IP, and two attempts after a failure.
+const RENEW: Duration = Duration::from_millis(500);
+/// For so long each renewal is announced: a killed holder answers ARP until its IP expires.
+const ANNOUNCE_OFTEN: Duration = VirtualIp::LIFETIME.saturating_mul(2);
+/// Later it does so at this interval.
+const ANNOUNCE: Duration = Duration::from_secs(10);
+
+/// The IP that a member with the listener `own` has to add to its machine, if any.
+pub fn virtual_ip(own: SocketAddr, shared: SocketAddr) -> anyhow::Result<Option<VirtualIp>> {
+    match shared.ip() {
+        _ if own.ip().is_loopback() => Ok(None),
+        IpAddr::V4(ip) => Ok(Some(VirtualIp::new(ip)?)),
+        IpAddr::V6(_) => bail!("only an IPv4 address can move between members"),
+    }
+}
+
+/// The IP, while this machine has it.
+struct HeldIp {
+    ip: Arc<VirtualIp>,
+    since: Instant,
+    announced: Option<Instant>,
+}
+
+impl Drop for HeldIp {
+    fn drop(&mut self) {
+        if let Err(e) = self.ip.remove() {
+            tracing::debug!("the shared address is left to expire: {e}");
+        }
+    }
+}
+
+/// What the leader holds.
+struct Holder {
+    address: SocketAddr,
+    /// It outlasts a lapse of the lease, and so do its connections.
+    server: Option<Server>,
+    ip: Option<HeldIp>,
+    renew_at: Instant,
+    /// The last failure, which is logged once.
+    failure: String,
+}
+
+impl Holder {
+    async fn renew(
+        &mut self,
+        own: SocketAddr,
+        listen: impl AsyncFn(SocketAddr) -> std::io::Result<Server>,
+    ) -> anyhow::Result<()> {
+        let address = self.address;
+        if self.ip.is_none() {
+            let ip = spawn_blocking(move || virtual_ip(own, address)).await??;
+            self.ip = ip.map(|ip| HeldIp { ip: Arc::new(ip), since: Instant::now(), announced: None });
+        }
+        if let Some(ip) = self.ip.as_ref().map(|held| held.ip.clone()) {
+            spawn_blocking(move || ip.renew()).await?.context("that needs CAP_NET_ADMIN")?;
+        }
+        let is_covered = own.ip().is_unspecified() && own.port() == address.port();
+        if self.server.is_none() && !is_covered {
+            self.server = Some(listen(address).await?);
+        }
+        if let Some(held) = &mut self.ip
+            && (held.since.elapsed() < ANNOUNCE_OFTEN
+                || held.announced.is_none_or(|at| at.elapsed() > ANNOUNCE))
+        {
+            held.ip.announce()?;
+            held.announced = Some(Instant::now());
+        }
+        Ok(())
+    }
+}
+
+/// Holds the shared address whenever this member leads. Never ends; dropping it gives the address up.
+pub async fn hold(
+    shell: &Shell,
+    own: SocketAddr,
+    listen: impl AsyncFn(SocketAddr) -> std::io::Result<Server>,
+) {
+    let (ensemble, mut membership) = (&shell.requests.ensemble, shell.membership.subscribe());
+    loop {
+        let shared = membership.wait_for(|m| m.shared_address.is_some()).await.map(|m| m.shared_address);
+        let Ok(Some(address)) = shared else { return };
+        let mut holder =
+            Holder { address, server: None, ip: None, renew_at: Instant::now(), failure: String::new() };
+        while ensemble.info().leads && membership.borrow().shared_address == Some(address) {
+            if !ensemble.holds_lease() {
+                (holder.ip, holder.renew_at) = (None, Instant::now());
+            } else if Instant::now() >= holder.renew_at {
+                holder.renew_at = Instant::now() + RENEW;
+                let failure =
+                    holder.renew(own, &listen).await.err().map(|e| format!("{e:#}")).unwrap_or_default();
+                if !failure.is_empty() && failure != holder.failure {
+                    tracing::error!("cannot take the shared address {address}: {failure}");
+                }
+                holder.failure = failure;
+            }
+            sleep(POLL).await;
+        }
+        drop(holder);
+        sleep(POLL).await;
+    }
+}

@@ -1,0 +1,167 @@
+//! [`VirtualIp`]: an IPv4 address that moves between machines.
+//!
+//! The address has a short lifetime in the kernel, and its holder renews it. So it goes away by itself when
+//! the holder is killed or stands still.
+
+use crate::program::{Failure, run};
+use ipnet::Ipv4Net;
+use serde_json::Value;
+use socket2::{Domain, SockAddr, Socket, Type};
+use std::io;
+use std::net::Ipv4Addr;
+use std::time::Duration;
+
+const ETHERTYPE_ARP: u16 = 0x0806;
+
+/// The reason why this machine cannot hold an address.
+#[derive(Debug, thiserror::Error)]
+pub enum VirtualIpError {
+    /// `ip` failed.
+    #[error(transparent)]
+    Program(#[from] Failure),
+    /// It does not fit the machine's networks.
+    #[error("no Ethernet interface of this machine is in a subnet with {0}")]
+    NoInterface(Ipv4Addr),
+    /// Somebody has configured it for good.
+    #[error("{0} is a permanent address of this machine")]
+    Permanent(Ipv4Addr),
+    /// The neighbours cannot be told.
+    #[error("cannot send ARP (that needs CAP_NET_RAW): {0}")]
+    Arp(#[from] io::Error),
+}
+
+#[derive(Debug, PartialEq, Eq)]
+struct Interface {
+    name: String,
+    index: i32,
+    mac: [u8; 6],
+}
+
+/// An address, with the interface whose subnet has it.
+#[derive(Debug)]
+pub struct VirtualIp {
+    ip: Ipv4Addr,
+    interface: Interface,
+    arp: Socket,
+}
+
+/// Finds the interface in the output of `ip -json address`.
+fn interface_of(ip: Ipv4Addr, links: &[Value]) -> Result<Interface, VirtualIpError> {
+    let addresses = |link: &Value| link["addr_info"].as_array().cloned().unwrap_or_default();
+    let subnet = |a: &Value| {
+        Ipv4Net::new(a["local"].as_str()?.parse().ok()?, a["prefixlen"].as_u64()?.try_into().ok()?).ok()
+    };
+    let is_permanent = |a: Value| a["dynamic"] != true && subnet(&a).is_some_and(|net| net.addr() == ip);
+    if links.iter().flat_map(addresses).any(is_permanent) {
+        return Err(VirtualIpError::Permanent(ip));
+    }
+    let fitting = |link: &Value| {
+        let has_host = |net: &Ipv4Net| net.network() < ip && ip < net.broadcast();
+        addresses(link).iter().filter_map(subnet).find(has_host)?;
+        let bytes = link["address"].as_str()?.split(':').map(|byte| u8::from_str_radix(byte, 16).ok());
+        Some(Interface {
+            name: link["ifname"].as_str()?.to_owned(),
+            index: link["ifindex"].as_i64()?.try_into().ok()?,
+            mac: bytes.collect::<Option<Vec<u8>>>()?.try_into().ok()?,
+        })
+    };
+    links
+        .iter()
+        .filter(|link| link["link_type"] == "ether")
+        .find_map(fitting)
+        .ok_or(VirtualIpError::NoInterface(ip))
+}
+
+/// An ARP announcement (RFC 5227, 2.3): a request whose sender and target are the address itself.
+fn announcement(ip: Ipv4Addr, mac: [u8; 6]) -> Vec<u8> {
+    const REQUEST_FOR_IPV4_ON_ETHERNET: [u8; 8] = [0, 1, 8, 0, 6, 4, 0, 1];
+    [&REQUEST_FOR_IPV4_ON_ETHERNET[..], &mac, &ip.octets(), &[0; 6], &ip.octets()].concat()
+}
+
+fn broadcast_on(index: i32) -> io::Result<SockAddr> {
+    let link = libc::sockaddr_ll {
+        sll_family: libc::AF_PACKET as u16,
+        sll_protocol: ETHERTYPE_ARP.to_be(),
+        sll_ifindex: index,
+        sll_hatype: 0,
+        sll_pkttype: 0,
+        sll_halen: 6,
+        sll_addr: [0xff; 8],
+    };
+    // SAFETY: the storage is large and aligned enough for every kind of address. Family and length are those
+    // of what is written.
+    let ((), address) = unsafe {
+        SockAddr::try_init(|storage, length| {
+            storage.cast::<libc::sockaddr_ll>().write(link);
+            *length = size_of::<libc::sockaddr_ll>() as libc::socklen_t;
+            Ok(())
+        })
+    }?;
+    Ok(address)
+}
+
+impl VirtualIp {
+    /// The kernel removes the address when it is not renewed for so long.
+    pub const LIFETIME: Duration = Duration::from_secs(2);
+
+    /// Finds the address's interface, and changes nothing.
+    pub fn new(ip: Ipv4Addr) -> Result<VirtualIp, VirtualIpError> {
+        let links: Vec<Value> =
+            serde_json::from_str(&run("ip", &["-json", "address"], "", false)?).unwrap_or_default();
+        let interface = interface_of(ip, &links)?;
+        Ok(VirtualIp { ip, interface, arp: Socket::new(Domain::PACKET, Type::DGRAM, None)? })
+    }
+
+    /// A prefix of 32 bits keeps the kernel from taking it as the source of the machine's own connections.
+    fn change(&self, verb: &str, options: &[&str]) -> Result<(), VirtualIpError> {
+        let address = format!("{}/32", self.ip);
+        run("ip", &[&["address", verb, &address, "dev", &self.interface.name], options].concat(), "", false)?;
+        Ok(())
+    }
+
+    /// Adds the address, or renews it.
+    pub fn renew(&self) -> Result<(), VirtualIpError> {
+        let seconds = Self::LIFETIME.as_secs().to_string();
+        self.change("replace", &["valid_lft", &seconds, "preferred_lft", &seconds])
+    }
+
+    /// Tells neighbours and switches that the address is here.
+    pub fn announce(&self) -> Result<(), VirtualIpError> {
+        self.arp.send_to(&announcement(self.ip, self.interface.mac), &broadcast_on(self.interface.index)?)?;
+        Ok(())
+    }
+
+    /// Removes the address.
+    pub fn remove(&self) -> Result<(), VirtualIpError> {
+        self.change("delete", &[])
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn the_interface_is_the_one_whose_subnet_has_the_address() {
+        let link = |index: u8, kind: &str, addresses: Value| {
+            let (name, mac) = (format!("if{index}"), format!("02:00:00:00:00:0{index}"));
+            json!({"ifindex": index, "ifname": name, "link_type": kind, "address": mac, "addr_info": addresses})
+        };
+        let left_over = json!({"local": "192.0.2.9", "prefixlen": 32, "dynamic": true});
+        let links = [
+            link(1, "loopback", json!([{"local": "127.0.0.1", "prefixlen": 8}])),
+            link(2, "ether", json!([left_over, {"local": "fe80::1", "prefixlen": 64}])),
+            link(3, "ether", json!([{"local": "192.0.2.1", "prefixlen": 24}])),
+        ];
+        let find = |ip: &str| interface_of(ip.parse().unwrap(), &links);
+        assert_eq!(
+            find("192.0.2.9").unwrap(),
+            Interface { name: "if3".into(), index: 3, mac: [2, 0, 0, 0, 0, 3] }
+        );
+        assert!(matches!(find("192.0.2.1"), Err(VirtualIpError::Permanent(_))));
+        for ip in ["192.0.2.0", "192.0.2.255", "198.51.100.1", "127.0.0.2"] {
+            assert!(matches!(find(ip), Err(VirtualIpError::NoInterface(_))), "{ip}");
+        }
+    }
+}
