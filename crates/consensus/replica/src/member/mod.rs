@@ -374,8 +374,8 @@ impl<M: Machine> Member<M> {
     }
 
     fn machine_event(&mut self, event: Event<M::Client, M::Event>) {
-        if matches!(event, Event::Message(..)) {
-            // The lease may have run out since anyone looked.
+        if matches!(event, Event::Message(..) | Event::Own(_)) {
+            // The lease may have run out since anyone looked. Own events may carry requests, too.
             let readable = self.is_readable();
             if std::mem::replace(&mut self.readable, readable) != readable {
                 match readable {

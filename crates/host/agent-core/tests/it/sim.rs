@@ -145,7 +145,7 @@ impl Run {
     }
 
     fn act(&mut self, id: &str) -> Option<()> {
-        let before = status(&mut self.w, id);
+        let (began, before) = (self.w.now, status(&mut self.w, id));
         let before = before.split('/').next()?;
         let names: &[&str] = match before {
             "VERIFY_RESIZE" | "REVERT_RESIZE" => &["confirmResize", "revertResize"],
@@ -162,6 +162,13 @@ impl Run {
             _ => Value::Null,
         };
         self.wish(Post, &format!("{SERVERS}/{id}/action"), json!({name: body}))?;
+        let mut was_off = before == "SHUTOFF";
+        // While members failed, the server may have stopped or started.
+        if self.w.now != began {
+            let shown = self.w.ok(Get, &format!("{SERVERS}/{id}"), Value::Null)["server"].take();
+            let (state, is_shut_down) = (&shown["OS-EXT-STS:vm_state"], shown["OS-EXT-STS:power_state"] == 4);
+            was_off = state == "stopped" || state == "resized" && is_shut_down;
+        }
         let s = self.servers.get_mut(id)?;
         match name {
             "resize" => s.cores = 2,
@@ -177,7 +184,7 @@ impl Run {
             "suspend" => ("SUSPENDED", Some(State::Paused)),
             "shelve" => ("SHELVED_OFFLOADED", None),
             "rescue" => ("RESCUE", Some(State::Running)),
-            "migrate" | "resize" if before == "SHUTOFF" => ("VERIFY_RESIZE", Some(State::Off)),
+            "migrate" | "resize" if was_off => ("VERIFY_RESIZE", Some(State::Off)),
             "migrate" | "resize" => ("VERIFY_RESIZE", Some(State::Running)),
             "confirmResize" | "revertResize" if s.domain == Some(State::Off) => ("SHUTOFF", s.domain),
             _ => ("ACTIVE", Some(State::Running)),
@@ -342,6 +349,19 @@ impl Run {
             self.w.ok(Delete, &format!("{}/volumes/{id}", self.root), Value::Null);
         }
         self.settle()
+    }
+}
+
+#[test]
+fn a_follower_whose_lease_has_run_out_answers_no_read() {
+    for seed in 0..6 {
+        let mut w = World::new(seed, 0, Temper::GOOD);
+        (1..3).for_each(|slot| add_member(&mut w, slot));
+        w.run(100);
+        w.members.cut(0, 1, Duration::from_secs(10));
+        w.run(1);
+        let made = id_of(&w.ok(Post, "/network/v2.0/networks", json!({"network": {}})));
+        (0..10).for_each(|_| drop(w.ok(Get, &format!("/network/v2.0/networks/{made}"), Value::Null)));
     }
 }
 
