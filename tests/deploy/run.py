@@ -38,7 +38,7 @@ def tree(admin):
 
 
 def openstack(admin, line):
-    return sh(f". {admin.root}/root/my-cluster/openrc; timeout 120 openstack {line}")
+    return sh(f". {admin.root}/root/my-cluster/openrc; OS_CACERT={admin.root}$OS_CACERT timeout 120 openstack {line}")
 
 
 def store_data(admin):
@@ -330,6 +330,8 @@ def cloud(hosts):
     # The lab's mirror lacks ovmf, as a host without a mirror does.
     ceph1(APPLY, "Storing openrc", *["UEFI guests will not start"] * (not IS_SHORT))
     assert "into the cloud" not in ceph1(APPLY)
+    ceph1("loligo tls status; grep CACERT openrc", "mode: required", "/root/my-cluster/ca.pem")
+    ceph1("(echo 'tls = false'; cat cluster.toml) >plain.toml; loligo deploy apply plain.toml", "cannot be turned off", code=1)
     until("both agents are up", lambda: openstack(ceph1, "compute service list -f value -c State").split() == ["up", "up"])
     sh(f"truncate -s 1M {WORK}/image")
     openstack(ceph1, f"image create --file {WORK}/image blank")

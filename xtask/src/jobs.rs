@@ -64,6 +64,7 @@ const SCRIPTS: &[(&str, &str, Runs, u32, f64)] = &[
     ("cloud/members", "cloud", Both, 20, 0.4),
     ("cloud/networks", "host", Short, 20, 0.3),
     ("cloud/random_networks", "host", Both, 15, 0.9),
+    ("cloud/tls", "cloud", Short, 15, 0.7),
     ("cloud/up_members", "cloud", Long, 25, 0.6),
     ("d_bench", "osd", Long, 35, 1.2),
     ("e_failures", "osd", Short, 175, 0.5),

@@ -6,7 +6,6 @@
 
 use crate::{guest, others, place, tasks};
 use cloud_state::compute::{Host, Plug, Server, Step, VmState};
-use cloud_state::vault::mac;
 use cloud_state::{Ctx, Reply, State, When};
 use host_state::{Guest, Power, Seen, Told};
 use http_core::{Answer, Fault, Fields};
@@ -14,10 +13,7 @@ use levels::Level;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 use subtle::ConstantTimeEq;
-
-fn hash(secret: &str) -> String {
-    mac(b"agent", &[secret.as_bytes()]).iter().map(|b| format!("{b:02x}")).collect()
-}
+use tls_core::token;
 
 /// `POST /agents`: an administrator lets a host in, or gives it a new secret. It is told this once.
 pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
@@ -28,15 +24,17 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         return Err(Fault::bad_request("A host's name has letters, digits, dots and dashes.").into());
     }
     let secret: String = ctx.random().iter().map(|b| format!("{b:02x}")).collect();
+    let ca = state.tls().map(|tls| &tls.cas.fingerprint);
+    let secret = token::new(&secret, ca);
     let all = &mut state.compute;
     let host = match all.hosts.get(&name).cloned() {
-        Some(old) => Host { secret: hash(&secret), ..old },
+        Some(old) => Host { secret: token::hash(&secret), ..old },
         None => Host {
             name: name.clone(),
             uuid: ctx.new_uuid(),
             service: ctx.new_uuid(),
             number: all.number("host"),
-            secret: hash(&secret),
+            secret: token::hash(&secret),
             facts: None,
             enabled: true,
             disabled_reason: None,
@@ -52,7 +50,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 
 /// The host that asks. Its agent must read the format level in use.
 pub fn host(ctx: &Ctx<'_>, state: &State) -> Result<Host, Fault> {
-    let secret = hash(ctx.request.header("x-auth-token").unwrap_or_default());
+    let secret = token::hash(ctx.request.header("x-auth-token").unwrap_or_default());
     let host = state.compute.hosts.get(ctx.param("host"));
     let host = host.filter(|h| h.secret.as_bytes().ct_eq(secret.as_bytes()).into());
     let host = host.ok_or_else(Fault::unauthorized)?;

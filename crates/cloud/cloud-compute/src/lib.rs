@@ -6,6 +6,7 @@
 //!   them. `filters`, `query`: what a list is asked for. `usage`: what they have used.
 //! - `actions`: all that can be done to a server. `tasks`: how it is done, step by step.
 //! - `desired`: what a host should have. `agents`: what it reports.
+//! - `tls`: the settings of TLS, and what agents need of them.
 //! - `hardware`: the machine that image, flavor and volumes give a server.
 //! - `guest`, `password`: what a guest is told, and tells. `formats`: its local disks' file systems.
 //! - `others`: all that compute wants of other services.
@@ -43,11 +44,13 @@ mod routes;
 mod security_groups;
 mod servers;
 mod tasks;
+mod tls;
 mod typed;
 mod usage;
 mod versions;
 mod view;
 
+pub use cloud_state::compute::TlsSettings;
 pub use cloud_state::compute::{BEFORE_RESIZE, DiskOrder, FileSystem, NewDisk};
 pub use house::keep_house;
 pub use place::{RESERVED_MIB, VCPU_RATIO, used};

@@ -15,6 +15,8 @@ pub const RULES: &[Rule] = &[
     ("agents:create", ADMIN),
     ("format-level:show", ADMIN),
     ("format-level:finalize", ADMIN),
+    ("tls:show", ADMIN),
+    ("tls:update", ADMIN),
     ("extensions", ANY),
     ("flavors", ANY),
     ("os-flavor-manage:create", ADMIN),
@@ -114,6 +116,8 @@ mod tests {
             "/agents/{host}/told",
             "/agents/{host}/questions",
             "/agents/{host}/password",
+            "/agents/{host}/ca-proof",
+            "/agents/{host}/console-certificate",
         ];
         assert_eq!(open, [&["/", "/v2", "/v2.1"][..], &agents].concat());
     }

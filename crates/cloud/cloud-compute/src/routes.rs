@@ -3,7 +3,7 @@
 use crate::typed::route;
 use crate::{
     actions, agents, aggregates, attach, consoles, create, desired, flavors, groups, history, hypervisors,
-    keys, level, lists, password, quotas, security_groups, servers, usage, versions,
+    keys, level, lists, password, quotas, security_groups, servers, tls, usage, versions,
 };
 use cloud_state::rights::Target;
 use cloud_state::service::May::{Everybody, Rule};
@@ -60,9 +60,14 @@ pub const ROUTES: &[Route<Entry>] = &[
     of_agent("/agents/{host}/told", Run::Report(agents::heartbeat, agents::told)),
     of_agent("/agents/{host}/questions", Run::Leader(desired::questions)),
     change(Post, "/agents/{host}/password", Everybody, password::post),
+    read("/agents/{host}/ca-proof", Everybody, tls::ca_proof),
+    read("/agents/{host}/console-certificate", Everybody, tls::console_certificate),
     // Upgrades.
     change(Get, "/format-level", Rule("format-level:show", none), level::show),
     post("/format-level/finalize", "format-level:finalize", level::finalize),
+    // TLS.
+    get("/tls", "tls:show", tls::show),
+    put("/tls", "tls:update", tls::update),
     // Servers.
     route!(Get, "/v2.1/servers", "servers", lists::list),
     route!(Post, "/v2.1/servers", "servers:create", create::create),

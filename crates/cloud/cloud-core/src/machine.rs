@@ -187,7 +187,18 @@ impl Cloud {
 
     /// The keys of a new cloud's store.
     pub fn first(secret: &[u8; 32], first: &identity::First) -> Stored {
+        Cloud::first_with_tls(secret, first, None)
+    }
+    /// The same for a cloud that may have TLS from its first request on.
+    pub fn first_with_tls(
+        secret: &[u8; 32],
+        first: &identity::First,
+        tls: Option<compute::TlsSettings>,
+    ) -> Stored {
         let mut state = State::default();
+        if let Some(tls) = tls {
+            state.compute.tls.put(tls);
+        }
         identity::begin(&mut state.identity, first, service::SERVICES);
         volume::begin(&mut state.volume, first.now.into(), &first.dice);
         let mut batch = Batch::default();

@@ -37,6 +37,6 @@ pub fn hashed(ctx: &Ctx<'_>, password: &str) -> Result<String, Halt> {
     let rounds = ctx.here.options.password_hash_rounds;
     match ctx.work(Work::Hash { password: Password::new(password), rounds, salt })? {
         Done::Hash(hash) => Ok(hash),
-        Done::Check(_) => unreachable!("the program hashes what it is told to"),
+        _ => unreachable!("the program hashes what it is told to"),
     }
 }

@@ -53,6 +53,10 @@ impl State {
     pub fn level(&self) -> CloudLevel {
         self.level
     }
+    /// The settings of TLS, if the cloud has it.
+    pub fn tls(&self) -> Option<&compute::TlsSettings> {
+        self.compute.tls.iter().next()
+    }
     /// Raises the format level. All members and agents must read it.
     pub fn raise_level(&mut self, level: CloudLevel) {
         if level > self.level {

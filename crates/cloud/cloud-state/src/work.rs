@@ -45,6 +45,8 @@ pub enum Work {
         /// The hash.
         hash: String,
     },
+    /// Make or check keys and certificates.
+    Tls(tls_core::work::Work),
 }
 
 /// The result of some [`Work`].
@@ -54,4 +56,6 @@ pub enum Done {
     Hash(String),
     /// The password is the right one, or not.
     Check(bool),
+    /// The result, or why there is none.
+    Tls(Result<tls_core::work::Output, String>),
 }

@@ -7,6 +7,7 @@ use crate::{folder, passwords};
 use anyhow::{Context, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use cloud_core::compute::TlsSettings;
 use cloud_core::identity::First;
 use cloud_core::{Cloud, Options};
 use ensemble::store;
@@ -120,7 +121,7 @@ clouds:
 }
 
 /// Makes a new cloud in the folder, if there is none.
-pub fn begin(dir: &Path, secret: &[u8; 32], options: &Options, url: &str) -> anyhow::Result<()> {
+pub fn begin(dir: &Path, secret: &[u8; 32], options: &Options, url: &str, tls: bool) -> anyhow::Result<()> {
     if folder::has_store(dir) {
         return Ok(());
     }
@@ -130,7 +131,9 @@ pub fn begin(dir: &Path, secret: &[u8; 32], options: &Options, url: &str) -> any
     let salt = random()[..16].try_into().unwrap_or_default();
     let password = passwords::hash(password.as_bytes(), options.password_hash_rounds, salt)?;
     let first = First { now: System::now(), dice: random(), password, region: REGION.into() };
-    store::create(dir, &Cloud::first(secret, &first), folder::new_node(), true)?;
+    let cas = tls.then(|| tls::authority::create(tls::now())).transpose()?;
+    let tls = cas.map(|cas| TlsSettings::new(tls_core::Mode::Required, cas));
+    store::create(dir, &Cloud::first_with_tls(secret, &first, tls), folder::new_node(), true)?;
     println!("a new cloud is in {0}; to use it: . {0}/openrc; openstack token issue", dir.display());
     Ok(())
 }
@@ -142,6 +145,9 @@ pub fn follow(dir: &Path, url: &str) -> anyhow::Result<()> {
         // (Somebody may have put it elsewhere.)
         let Ok(text) = fs::read_to_string(&path) else { continue };
         let line = |l: &str| match l.split_once(before) {
+            Some((head, old)) if old.contains("https://") => {
+                format!("{head}{before}{}\n", url.replacen("http", "https", 1))
+            }
             Some((head, _)) => format!("{head}{before}{url}\n"),
             None => format!("{l}\n"),
         };
@@ -164,10 +170,10 @@ mod tests {
         let dir = dir.path();
         let key = secret(dir).unwrap();
         let options = Options { password_hash_rounds: 4, ..Options::default() };
-        begin(dir, &key, &options, "http://127.0.0.1:1/identity/v3").unwrap();
+        begin(dir, &key, &options, "http://127.0.0.1:1/identity/v3", false).unwrap();
         let read = |name: &str| fs::read_to_string(dir.join(name)).unwrap();
         let (rc, yaml) = (read("openrc"), read("clouds.yaml"));
-        begin(dir, &secret(dir).unwrap(), &options, "http://127.0.0.1:2/identity/v3").unwrap();
+        begin(dir, &secret(dir).unwrap(), &options, "http://127.0.0.1:2/identity/v3", false).unwrap();
         follow(dir, "http://127.0.0.1:2/identity/v3").unwrap();
         assert_eq!(read("openrc"), rc.replace(":1/", ":2/"));
         assert_eq!(read("clouds.yaml"), yaml.replace(":1/", ":2/"));

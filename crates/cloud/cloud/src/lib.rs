@@ -11,6 +11,7 @@
 mod admin;
 mod backup;
 mod ceph;
+mod certificates;
 mod cli;
 mod disks;
 mod fencing;
@@ -33,10 +34,11 @@ use std::path::PathBuf;
 
 const PROGRAM: Program = Program {
     kind: "cloud",
-    usage: "usage: loligo cloud --dir DIR [--listen ADDRESS:PORT] [-f|-d]
+    usage: "usage: loligo cloud --dir DIR [--listen ADDRESS:PORT] [--tls] [-f|-d]
   --dir DIR          folder of the cloud. The first start makes a new cloud in it, and writes
                      DIR/openrc and DIR/clouds.yaml, with which clients log in as its administrator
   --listen ADDR      where its services are reached (a member's recorded address, else 127.0.0.1:5000)
+  --tls              a new cloud speaks only TLS, with a CA of its own; `loligo tls` switches an old one
   --ceph-conf FILE   the Ceph cluster that keeps images, volumes and disks; loligo's or stock's
   -f                 stay in the foreground, -d also log to stderr
   DIR/cloud.conf     may have options of identity, with the names of stock's keystone.conf
@@ -56,12 +58,13 @@ struct Own {
     dir: PathBuf,
     listen: Option<SocketAddr>,
     ceph_conf: Option<PathBuf>,
+    tls: bool,
 }
 
 /// Takes the cloud's own flags out of all.
 fn split(args: Vec<String>) -> anyhow::Result<(Own, Vec<String>)> {
     let (mut dir, mut listen, mut rest) = (None, None, Vec::new());
-    let mut ceph_conf = None;
+    let (mut ceph_conf, mut tls) = (None, false);
     let mut args = args.into_iter();
     while let Some(arg) = args.next() {
         let (name, glued) = match arg.split_once('=') {
@@ -74,6 +77,7 @@ fn split(args: Vec<String>) -> anyhow::Result<(Own, Vec<String>)> {
             "--dir" => dir = Some(PathBuf::from(value()?)),
             "--listen" => listen = Some(value()?),
             "--ceph-conf" => ceph_conf = Some(PathBuf::from(value()?)),
+            "--tls" if glued.is_none() => tls = true,
             _ => rest.push(arg),
         }
     }
@@ -81,7 +85,7 @@ fn split(args: Vec<String>) -> anyhow::Result<(Own, Vec<String>)> {
     let parse =
         |text: String| text.parse().with_context(|| format!("--listen {text}: not an address with a port"));
     let listen = listen.map(parse).transpose()?;
-    Ok((Own { dir, listen, ceph_conf }, rest))
+    Ok((Own { dir, listen, ceph_conf, tls }, rest))
 }
 
 /// Runs `loligo cloud` with the arguments behind its name.

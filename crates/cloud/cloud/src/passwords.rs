@@ -1,4 +1,5 @@
-//! Passwords are hashed on threads of their own: one takes a quarter of a second by design.
+//! Passwords are hashed on threads of their own: one takes a quarter of a second by design. Work on
+//! certificates runs there, too.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -41,6 +42,7 @@ fn work(work: &Work) -> Done {
             }
         },
         Work::Check { password, hash, .. } => Done::Check(is_right(password, hash)),
+        Work::Tls(work) => Done::Tls(tls::run(work)),
     }
 }
 

@@ -2,6 +2,7 @@
 
 use crate::admin::Admin;
 use crate::ceph::Ceph;
+use crate::certificates::Certificates;
 use crate::fencing::Fencing;
 use crate::folder::{self, MemberFile};
 use crate::orders::Orders;
@@ -33,6 +34,9 @@ const DEFAULT_LISTEN: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOS
 /// How often the machine looks at the time.
 const TICK: Duration = Duration::from_secs(5);
 
+/// How often the listeners look for new settings of TLS.
+const TLS_POLL: Duration = Duration::from_millis(500);
+
 /// Between two looks at the Ceph cluster: where its monitors are, and how much room there is.
 const LOOK: Duration = Duration::from_secs(60);
 /// The same while it was not reached.
@@ -54,6 +58,11 @@ pub async fn serve(own: Own, member: MemberFile, mut daemon: Daemon) -> anyhow::
             let shell = shell.get().and_then(Weak::upgrade);
             Box::pin(async move {
                 match shell {
+                    Some(shell) if request.path == "/compute/tls" => {
+                        let reply = flows::serve(shell.clone(), request, file).await;
+                        shell.refresh_tls();
+                        reply
+                    }
                     Some(shell) => flows::serve(shell, request, file).await,
                     None => unavailable("The cloud is starting or stopping.").into(),
                 }
@@ -65,7 +74,7 @@ pub async fn serve(own: Own, member: MemberFile, mut daemon: Daemon) -> anyhow::
     let at = own.listen.or(member.own().map(|m| m.api)).unwrap_or(DEFAULT_LISTEN);
     let server = listen(at).await.with_context(|| format!("cannot listen at {at}"))?;
     let (at, url) = (server.addr(), first::url(server.addr()));
-    first::begin(&own.dir, &secret, &options, &url)?;
+    first::begin(&own.dir, &secret, &options, &url, own.tls)?;
 
     let db = store::open(&own.dir, &member.name, folder::new_node(), Cloud::NEWEST_LEVEL)?;
     let opened = store::read_all(&db)?;
@@ -74,6 +83,8 @@ pub async fn serve(own: Own, member: MemberFile, mut daemon: Daemon) -> anyhow::
     System::random(&mut key);
     let id = MemberId { name: member.name.clone(), node: quorum::meta_id(&opened.loaded.meta)?.0 };
     let machine = Cloud::load(opened.keys, id, &secret, options, key);
+    let switch = "--tls is for a new cloud. Start this one without it; `loligo tls enable` switches it";
+    ensure!(!own.tls || machine.state().tls().is_some(), switch);
     let config = MemberConfig {
         name: member.name.clone(),
         cluster: Fsid::default(),
@@ -87,7 +98,9 @@ pub async fn serve(own: Own, member: MemberFile, mut daemon: Daemon) -> anyhow::
     let ceph = Rc::new(Ceph::new(own.dir.clone(), own.ceph_conf));
     let requests = Rc::new(Requests::new(ensemble.clone()));
     let orders = Orders::new(Fencing::new(ceph.clone(), requests.clone()), requests.clone(), finished);
-    let this = Rc::new(Shell::new(requests.clone(), Workers::start(&done)?, orders, ceph.clone()));
+    let certificates = Certificates::new(tls.clone(), own.dir.clone(), at.ip());
+    let this =
+        Rc::new(Shell::new(requests.clone(), Workers::start(&done)?, orders, ceph.clone(), certificates));
     let host: Weak<Shell> = Rc::downgrade(&this);
     let _ = shell.set(host.clone());
     ensemble.set_host(host);
@@ -101,7 +114,12 @@ pub async fn serve(own: Own, member: MemberFile, mut daemon: Daemon) -> anyhow::
     let admin = Admin { dir: own.dir.clone(), listen: at, shell: this.clone(), peers: peers.clone() };
     let _operations = admin.register(&process.admin);
     let mut open = daemon.open()?;
-    tracing::info!("the cloud is at {url}");
+    tracing::info!(
+        "the cloud is at {}",
+        if tls.ca().is_some() { url.replacen("http", "https", 1) } else { url }
+    );
+    let mut tls_poll = tokio::time::interval(TLS_POLL);
+    tls_poll.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut tick = tokio::time::interval(TICK);
     tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut quorum = std::pin::pin!(ensemble.run());
@@ -113,6 +131,7 @@ pub async fn serve(own: Own, member: MemberFile, mut daemon: Daemon) -> anyhow::
         tokio::select! {
             why = &mut quorum => break Err(why),
             _ = tick.tick() => this.tick(),
+            _ = tls_poll.tick() => this.refresh_tls(),
             () = &mut look => {}
             () = &mut sweep => {}
             () = &mut leader => {}
@@ -142,9 +161,10 @@ fn is_agents(request: &http_core::Request) -> bool {
     rest.and_then(|rest| rest.split_once('/')).is_some_and(|(_, route)| route != "ca-proof")
 }
 
-/// Sessions with other members, and the clients' files, follow the members' records.
+/// The certificate, sessions with other members, and the clients' files follow the members' records.
 fn follow(dir: &Path, listen: SocketAddr, peers: &Peers, shell: &Shell) -> anyhow::Result<()> {
     let membership = shell.membership.borrow().clone();
+    shell.refresh_tls();
     peers.follow(&membership.members)?;
     first::follow(dir, &first::url(membership.shared_address.unwrap_or(listen)))
 }

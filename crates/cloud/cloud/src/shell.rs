@@ -1,6 +1,7 @@
 //! [`Shell`]: carries out what the machine wants.
 
 use crate::ceph::Ceph;
+use crate::certificates::Certificates;
 use crate::orders::Orders;
 use crate::passwords::Workers;
 use crate::requests::Requests;
@@ -29,6 +30,7 @@ pub struct Shell {
     pub uploads: Transfers,
     pub downloads: Transfers,
     ceph: Rc<Ceph>,
+    certificates: Certificates,
     /// The records of the members, as committed.
     pub membership: watch::Sender<Membership>,
     leader: watch::Sender<Option<String>>,
@@ -37,14 +39,37 @@ pub struct Shell {
 }
 
 impl Shell {
-    pub fn new(requests: Rc<Requests>, workers: Workers, orders: Rc<Orders>, ceph: Rc<Ceph>) -> Shell {
+    pub fn new(
+        requests: Rc<Requests>,
+        workers: Workers,
+        orders: Rc<Orders>,
+        ceph: Rc<Ceph>,
+        certificates: Certificates,
+    ) -> Shell {
         let (uploads, downloads, leader, led_last) = Default::default();
         let membership = watch::Sender::new(requests.ensemble.machine().membership().clone());
-        Shell { requests, workers, orders, uploads, downloads, ceph, membership, leader, led_last }
+        Shell {
+            requests,
+            workers,
+            orders,
+            uploads,
+            downloads,
+            ceph,
+            certificates,
+            membership,
+            leader,
+            led_last,
+        }
     }
     /// The cluster below.
     pub fn ceph(&self) -> Rc<Ceph> {
         self.ceph.clone()
+    }
+    /// The listeners follow the committed settings of TLS.
+    pub fn refresh_tls(&self) {
+        if let Err(e) = self.certificates.refresh(&self.requests.ensemble.machine(), tls::now()) {
+            tracing::error!("TLS: {e:#}");
+        }
     }
     /// Time passes.
     pub fn tick(&self) {

@@ -3,6 +3,7 @@
 //! The cloud names its members with each answer, and the agent keeps them in its folder. It stays with one
 //! address until that fails, and then takes the first that answers.
 
+use crate::trust::Trust;
 use anyhow::{Context, bail};
 use bytes::Bytes;
 use futures_util::future::select_ok;
@@ -35,8 +36,10 @@ struct Link {
 
 impl Link {
     fn client(url: &str) -> anyhow::Result<Client> {
-        let client = Client::new(url, PATIENCE).map(Client::detecting_dead_peers);
-        client.with_context(|| format!("--cloud {url}: the form is http://HOST:PORT/compute"))
+        // `Trust` adds TLS.
+        let client =
+            Client::new(&url.replacen("https://", "http://", 1), PATIENCE).map(Client::detecting_dead_peers);
+        client.with_context(|| format!("--cloud {url}: the form is http[s]://HOST:PORT/compute"))
     }
 
     /// The given URLs, and those of all members.
@@ -62,17 +65,22 @@ impl Link {
 pub struct Cloud {
     link: Arc<Mutex<Link>>,
     host: String,
-    secret: String,
+    trust: Arc<Trust>,
 }
 
 impl Cloud {
     /// `urls` has commas between them. `file` keeps the members' addresses.
-    pub fn new(urls: &str, file: PathBuf, host: &str, secret: &str) -> anyhow::Result<Cloud> {
+    pub fn new(urls: &str, file: PathBuf, host: &str, trust: Trust) -> anyhow::Result<Cloud> {
         let given: Vec<String> = urls.split(',').map(|url| url.trim_end_matches('/').to_owned()).collect();
         let mut clients = given.iter().map(|url| Link::client(url)).collect::<anyhow::Result<Vec<_>>>()?;
         let members = std::fs::read_to_string(&file).unwrap_or_default();
         let link = Link { current: (given[0].clone(), clients.swap_remove(0)), given, members, file };
-        Ok(Cloud { link: Arc::new(Mutex::new(link)), host: host.to_owned(), secret: secret.to_owned() })
+        Ok(Cloud { link: Arc::new(Mutex::new(link)), host: host.to_owned(), trust: Arc::new(trust) })
+    }
+
+    /// The CA by which the cloud is known.
+    pub fn trust(&self) -> &Trust {
+        &self.trust
     }
 
     fn link(&self) -> MutexGuard<'_, Link> {
@@ -87,8 +95,9 @@ impl Cloud {
         }
         let probe = async |url: String| {
             let client = Link::client(&url)?;
-            match client.ask("GET", "/", &[], Bytes::new()).await?.status {
-                200 => Ok((url, client)),
+            match self.trust.secured(&client).ask("GET", "/", &[], Bytes::new()).await?.status {
+                // A member refuses plain HTTP when it has switched to TLS meanwhile.
+                200 | 400 => Ok((url, client)),
                 status => bail!("{url} answers {status}"),
             }
         };
@@ -114,14 +123,14 @@ impl Cloud {
     /// Asks once, and gives status and body. After a failure the next request goes to a member that answers.
     async fn send(&self, method: &str, path: &str, body: Bytes) -> anyhow::Result<(u16, Bytes)> {
         let reads = CloudLevel::NEWEST.to_string();
-        let headers =
-            [("content-type", "application/json"), ("x-auth-token", &self.secret), (levels::HEADER, &reads)];
+        let headers = [("content-type", "application/json"), (levels::HEADER, &reads)];
         let (url, client) = self.link().current.clone();
-        let answer = client.ask(method, &format!("/agents/{}{path}", self.host), &headers, body).await;
+        let answer =
+            self.trust.ask(&client, method, &format!("/agents/{}{path}", self.host), &headers, body).await;
         if !answer.as_ref().is_ok_and(|answer| answer.status < 500) {
             self.fail_over(&url).await;
         }
-        let answer = answer.context("the cloud does not answer")?;
+        let answer = answer?;
         if let Some(members) = answer.header(MEMBERS_HEADER) {
             self.link().learn(members);
         }

@@ -1,5 +1,6 @@
 //! [`Flags`]: the agent's command line.
 
+use crate::console_tls;
 use anyhow::{Context, anyhow, bail, ensure};
 use hostnet::NatBridge;
 use std::collections::BTreeMap;
@@ -8,7 +9,7 @@ use std::path::PathBuf;
 
 pub const USAGE: &str = "usage: loligo agent --dir DIR --cloud URL --host NAME [options]
   --dir DIR             folder of the agent: logs, consoles, and the file `secret` with which the cloud lets it in
-  --cloud URL           the cloud's compute service, such as http://10.0.0.1:5000/compute; several with commas
+  --cloud URL           the cloud's compute service, such as https://10.0.0.1:5000/compute; several with commas
   --host NAME           this host's name in the cloud
   --ceph-conf FILE      the Ceph cluster that has the disks; its keyring has the key of the user cinder
   --connect URI         libvirt's daemon, in the words of virsh (qemu:///system)
@@ -20,6 +21,8 @@ pub const USAGE: &str = "usage: loligo agent --dir DIR --cloud URL --host NAME [
                         this host is the gateway of that bridge: masquerade it, and keep it from the host's services
   --tunnel-address IP   this host's address for VXLAN (the one by which it reaches the cloud)
   --screens ADDR:PORT   browsers see the servers' screens here (nowhere)
+  --console-cert FILE   your certificate for them, as PEM (one of the cloud's, if that has TLS)
+  --console-key FILE    its key, if that is not in the same file
   --novnc DIR           the pages of noVNC (/usr/share/novnc)
   --tag TAG             marks the agent's own devices, rules and key on this host (loligo)
   --fake                no libvirt and no networks: machines exist only in memory, for tests of the cloud
@@ -53,6 +56,7 @@ pub struct Flags {
     pub nat_bridge: Option<NatBridge>,
     pub tunnel_address: Option<IpAddr>,
     pub screens: Option<SocketAddr>,
+    pub console_files: console_tls::Files,
     pub novnc: PathBuf,
     pub tag: String,
     pub is_fake: bool,
@@ -125,6 +129,8 @@ impl Flags {
                 "--screens" => {
                     own.screens = Some(value()?.parse().context("--screens has the form ADDR:PORT")?)
                 }
+                "--console-cert" => own.console_files.chain = Some(value()?.into()),
+                "--console-key" => own.console_files.key = Some(value()?.into()),
                 "--novnc" => own.novnc = value()?.into(),
                 "--tag" => own.tag = value()?,
                 "--fake" => own.is_fake = true,
@@ -139,6 +145,9 @@ impl Flags {
         ensure!(!own.is_fake || own.nat_bridge.is_none(), "--nat-bridge: --fake makes no networks");
         let has_size = own.fake_vcpus.is_some() || own.fake_memory_mib.is_some();
         ensure!(own.is_fake || !has_size, "--fake-vcpus and --fake-memory need --fake");
+        let (has_chain, has_key) = (own.console_files.chain.is_some(), own.console_files.key.is_some());
+        ensure!(!has_chain || own.screens.is_some(), "--console-cert needs --screens");
+        ensure!(!has_key || has_chain, "--console-key needs --console-cert");
         Ok((own, rest))
     }
 }
@@ -158,7 +167,9 @@ mod tests {
         let networks = ["--tunnel-address 0.0.0.0", "--tunnel-address eth0", "--nat-bridge br0"];
         let others = ["--dir", "--virt-type xen", "--bridge a", "--screens 80", "--fake --client-lib /l"];
         let sizes = ["--fake-vcpus 8", "--fake --fake-vcpus 0", "--fake --fake-memory 512"];
-        for bad in others.into_iter().chain(networks).chain(sizes) {
+        for bad in
+            others.into_iter().chain(networks).chain(sizes).chain(["--console-cert c", "--console-key k"])
+        {
             assert!(split(&format!("--dir /d --cloud c --host n {bad}")).is_err(), "{bad}");
         }
     }

@@ -5,6 +5,7 @@
 
 pub mod client_lib;
 mod cloud;
+mod console_tls;
 mod flags;
 mod folder;
 mod host;
@@ -16,6 +17,7 @@ mod nets;
 mod run;
 mod screens;
 mod talk;
+mod trust;
 mod vnc;
 
 pub use flags::{parse_fake_memory, parse_fake_vcpus};

@@ -1,6 +1,7 @@
 //! The agent's life: one loop between the cloud's wishes, the machine that decides, and the hypervisor.
 
 use crate::cloud::Cloud;
+use crate::console_tls::ConsoleTls;
 use crate::flags::{Flags, VirtType};
 use crate::folder::Folder;
 use crate::machines::Machines;
@@ -8,6 +9,7 @@ use crate::metadata::MetadataService;
 use crate::nets::Nets;
 use crate::screens::{Located, Screens};
 use crate::talk::{self, News};
+use crate::trust::Trust;
 use crate::{client_lib, host, key};
 use agent_core::{Agent, Storage};
 use anyhow::Context;
@@ -124,7 +126,8 @@ pub async fn serve(flags: Flags, mut daemon: Daemon) -> anyhow::Result<()> {
     let secret = std::fs::read_to_string(&path)
         .with_context(|| format!("{} must hold the secret from POST /compute/agents", path.display()))?;
     let folder = Folder(flags.dir.clone());
-    let cloud = Cloud::new(&flags.cloud, folder.members(), &flags.host, secret.trim())?;
+    let trust = Trust::open(&flags.dir, &flags.host, secret.trim(), flags.cloud.contains("https://"))?;
+    let cloud = Cloud::new(&flags.cloud, folder.members(), &flags.host, trust)?;
     let storage = Storage {
         secret: key::uuid(&flags.tag),
         accelerated: flags.virt_type == VirtType::Kvm,
@@ -157,15 +160,16 @@ pub async fn serve(flags: Flags, mut daemon: Daemon) -> anyhow::Result<()> {
     let mut tasks = JoinSet::new();
     let (screens, open) = watch::channel(Vec::new());
     let (locate, mut browsers) = mpsc::channel(1);
+    let news = watch::Sender::new(News::default());
     if let Some(at) = flags.screens {
         let listener = TcpListener::bind(at).await.with_context(|| format!("cannot listen at {at}"))?;
-        facts.screens = Some(format!("http://{}", listener.local_addr()?));
-        tasks.spawn_local(
-            Screens { pages: flags.novnc, libvirt_lib: flags.libvirt_lib, open, locate }.serve(listener),
-        );
+        let renewed = ConsoleTls::new(listener.local_addr()?, flags.console_files, &cloud)?;
+        let (tls, pages, libvirt_lib) = (renewed.acceptor.clone(), flags.novnc, flags.libvirt_lib);
+        facts.screens = Some(renewed.url.clone());
+        tasks.spawn_local(renewed.renew(cloud.clone(), news.clone()));
+        tasks.spawn_local(Screens { pages, libvirt_lib, open, locate, tls }.serve(listener));
     }
     let (wish, mut wishes) = mpsc::channel(1);
-    let news = watch::Sender::new(News::default());
     let kept = Watch { file: Some(folder.filters()), nat_bridge: flags.nat_bridge };
     let nets = Nets::new(&flags.tag, kept, flags.is_fake, MetadataService::new(cloud.clone()));
     tasks.spawn_local(talk::listen(cloud.clone(), nets, wish, news.clone()));

@@ -22,8 +22,9 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 use subtle::ConstantTimeEq;
+use tls::{Acceptor, PLAIN_REFUSED};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 use tokio::task::spawn_local;
 use tokio::time::{sleep, timeout};
@@ -58,6 +59,8 @@ pub struct Screens {
     pub open: watch::Receiver<Vec<Screen>>,
     /// Asks the hypervisor for a server's VNC socket.
     pub locate: mpsc::Sender<(Uuid, Located)>,
+    /// TLS, if the cloud has it or the operator gave a certificate.
+    pub tls: Acceptor,
 }
 
 impl Screens {
@@ -71,22 +74,28 @@ impl Screens {
                 continue;
             };
             let _ = stream.set_nodelay(true);
-            let (this, seat) = (this.clone(), Rc::new(seat));
-            let service = service_fn(move |request: Request<Incoming>| {
-                let (this, seat) = (this.clone(), seat.clone());
-                async move {
-                    let answer = match request.headers().contains_key(header::UPGRADE) {
-                        true => this.show(request, seat).await,
-                        false => this.page(request.uri().path()),
-                    };
-                    Ok::<_, Infallible>(answer.unwrap_or_else(empty))
-                }
-            });
-            let mut http = http1::Builder::new();
-            http.timer(TokioTimer::new()).max_buf_size(BUFFER);
-            let connection = http.serve_connection(TokioIo::new(stream), service).with_upgrades();
-            spawn_local(timeout(CONNECTION, connection));
+            spawn_local(timeout(CONNECTION, this.clone().connection(stream, Arc::new(seat))));
         }
+    }
+
+    async fn connection(self: Rc<Self>, tcp: TcpStream, seat: Arc<OwnedSemaphorePermit>) {
+        let Ok(tls::Connection { stream, is_tls }) = self.tls.accept(tcp, seat.clone()).await else { return };
+        let service = service_fn(move |request: Request<Incoming>| {
+            let (this, seat) = (self.clone(), seat.clone());
+            async move {
+                let answer = if !is_tls && this.tls.refuses_plain() {
+                    Ok(empty(StatusCode::BAD_REQUEST).map(|_| Full::from(PLAIN_REFUSED)))
+                } else if request.headers().contains_key(header::UPGRADE) {
+                    this.show(request, seat).await
+                } else {
+                    this.page(request.uri().path())
+                };
+                Ok::<_, Infallible>(answer.unwrap_or_else(empty))
+            }
+        });
+        let mut http = http1::Builder::new();
+        http.timer(TokioTimer::new()).max_buf_size(BUFFER);
+        drop(http.serve_connection(TokioIo::new(stream), service).with_upgrades().await);
     }
 
     fn page(&self, path: &str) -> Answer {
@@ -118,7 +127,7 @@ impl Screens {
         stream.inspect_err(|e| tracing::warn!("the screen of server {server} cannot be reached: {e}")).ok()
     }
 
-    async fn show(&self, request: Request<Incoming>, seat: Rc<OwnedSemaphorePermit>) -> Answer {
+    async fn show(&self, request: Request<Incoming>, seat: Arc<OwnedSemaphorePermit>) -> Answer {
         let key = request.headers().get(header::SEC_WEBSOCKET_KEY).ok_or(StatusCode::BAD_REQUEST)?;
         let accept = derive_accept_key(key.as_bytes()).try_into().map_err(|_| StatusCode::BAD_REQUEST)?;
         let mut query = request.uri().query().unwrap_or_default().split('&');

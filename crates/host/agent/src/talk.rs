@@ -27,10 +27,12 @@ pub struct News {
     pub servers: BTreeMap<String, Seen>,
     /// All ports and routers.
     wired: Option<Wiring>,
+    /// Where browsers find the consoles now.
+    pub console_url: Option<String>,
 }
 
 /// Repeats a step for ever. It pauses after failures, and logs each reason once.
-async fn for_ever(mut step: impl AsyncFnMut() -> anyhow::Result<()>) {
+pub async fn for_ever(mut step: impl AsyncFnMut() -> anyhow::Result<()>) {
     let (mut pause, mut logged) = (PAUSE, String::new());
     loop {
         let Err(e) = step().await else {
@@ -80,10 +82,15 @@ pub async fn tell(cloud: Cloud, mut facts: Facts, news: watch::Sender<News>) {
     let (mut changes, mut is_known, has_address) = (news.subscribe(), false, !facts.address.is_empty());
     for_ever(async move || {
         if is_known {
-            let any = changes.wait_for(|news| !news.servers.is_empty() || news.wired.is_some());
+            let any = changes.wait_for(|news| {
+                !news.servers.is_empty() || news.wired.is_some() || news.console_url.is_some()
+            });
             drop(timeout(SIGN_OF_LIFE, any).await);
         } else if !has_address {
             facts.address = cloud.own_address().await?.to_string();
+        }
+        if let Some(url) = news.borrow().console_url.clone() {
+            (facts.screens, is_known) = (Some(url), false);
         }
         let wiring = news.borrow().wired.clone();
         let told = Told {
@@ -97,6 +104,7 @@ pub async fn tell(cloud: Cloud, mut facts: Facts, news: watch::Sender<News>) {
         is_known = true;
         news.send_modify(|news| {
             news.servers.retain(|_, seen| !told.servers.contains(seen));
+            news.console_url.take_if(|url| facts.screens.as_ref() == Some(url));
             news.wired.take_if(|wired| wiring.as_ref() == Some(wired));
         });
         Ok(())

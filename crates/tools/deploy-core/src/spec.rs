@@ -76,6 +76,8 @@ pub struct Spec {
     pub public_network: Option<IpNet>,
     /// The network between OSDs.
     pub cluster_network: Option<IpNet>,
+    /// The cloud has TLS. Unless it is set, a new cloud has, and one that exists stays as it is.
+    pub tls: Option<bool>,
     /// All hosts, by their short names.
     pub hosts: BTreeMap<String, HostSpec>,
 }
@@ -110,6 +112,7 @@ impl Spec {
             [0, _, _] => Err("no host has the role \"mon\"".into()),
             [_, (2..), _] => Err("only one host can have the role \"cloud\" so far".into()),
             [_, 0, (1..)] => Err("compute hosts need a host with the role \"cloud\"".into()),
+            [_, 0, _] if spec.tls.is_some() => Err("tls needs a host with the role \"cloud\"".into()),
             _ => Ok(spec),
         }
     }

@@ -95,8 +95,8 @@ pub enum Step {
     CreateMds(String),
     /// Makes the cloud's pools and users.
     CloudPools,
-    /// Starts the cloud's services at an address.
-    StartCloud(SocketAddr),
+    /// Starts the cloud's services at an address, with `tls` of the file.
+    StartCloud(SocketAddr, Option<bool>),
     /// Fetches the login of the cloud's administrator.
     FetchLogin,
     /// Lets a host into the cloud at an address.
@@ -137,7 +137,7 @@ impl Step {
             Step::FoundMon(_) | Step::JoinMon(..) => vec![files::MON.into()],
             Step::Prepare { .. } => vec![files::BOOTSTRAP_OSD.into()],
             Step::CreateMds(_) => vec![files::BOOTSTRAP_MDS.into()],
-            Step::StartCloud(_) => vec![files::GLANCE.into(), files::CINDER.into()],
+            Step::StartCloud(..) => vec![files::GLANCE.into(), files::CINDER.into()],
             Step::Admit(..) | Step::FinalizeCloud => vec![files::OPENRC.into()],
             Step::StartAgent(host, _) => vec![files::CINDER.into(), files::agent_secret(host)],
             _ => vec![],
@@ -185,7 +185,7 @@ impl fmt::Display for Step {
                 write!(f, "create mds.{name} with Debian's ceph-mds (loligo has no MDS yet)")
             }
             Step::CloudPools => write!(f, "make the cloud's pools and users"),
-            Step::StartCloud(at) => write!(f, "run the cloud at {at}"),
+            Step::StartCloud(at, _) => write!(f, "run the cloud at {at}"),
             Step::FetchLogin => write!(f, "fetch the cloud's login"),
             Step::Admit(host, _) => write!(f, "let {host} into the cloud"),
             Step::StartAgent(..) => write!(f, "run the cloud's agent"),

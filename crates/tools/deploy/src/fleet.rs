@@ -9,6 +9,7 @@ use deploy_core::facts::Host;
 use deploy_core::{Failure, Step, Target, files};
 use std::collections::BTreeMap;
 use std::net::ToSocketAddrs;
+use tls::client_files;
 
 fn side_by_side<T: Send, R: Send>(all: impl Iterator<Item = T>, work: impl Fn(T) -> R + Sync) -> Vec<R> {
     std::thread::scope(|scope| {
@@ -84,12 +85,18 @@ fn take_one(link: &mut Link, step: &Step, report: &Report, folder: &Folder) -> a
     let Reply::Done(given) = link.ask(&Request::Take(step.clone(), files), report)? else {
         bail!("it answers out of turn");
     };
-    for name in step.gives() {
-        let text = given.get(&name).with_context(|| format!("it has not sent {name}"))?;
+    // Only a cloud with TLS has them. They come first, since the other files name them.
+    let cas = [client_files::CA, client_files::CONSOLE_CA].map(str::to_owned);
+    let cas = cas.into_iter().filter(|name| *step == Step::FetchLogin && given.contains_key(name));
+    for name in cas.chain(step.gives()) {
+        let mut text = given.get(&name).with_context(|| format!("it has not sent {name}"))?.clone();
         if name == files::OPENRC {
-            files::check_openrc(text).map_err(anyhow::Error::msg)?;
+            files::check_openrc(&text).map_err(anyhow::Error::msg)?;
         }
-        if folder.store(&name, text)? {
+        if [files::OPENRC, files::CLOUDS].contains(&name.as_str()) {
+            text = client_files::moved(&text, &crate::host::cloud_home(), &std::env::current_dir()?);
+        }
+        if folder.store(&name, &text)? {
             report.say(OWN, Level::Info, &format!("Storing {name}"));
         }
     }

@@ -16,6 +16,7 @@ pub mod package;
 mod report;
 mod run;
 mod show;
+pub mod tls_command;
 pub mod volume;
 mod wire;
 mod wish;

@@ -30,6 +30,8 @@ enum Command {
     Finalize(up::FinalizeArgs),
     /// Deploy a cluster on several hosts over ssh (command line of ceph-deploy, and more)
     Deploy(deploy::Args),
+    /// Switch a running cloud to TLS, or give it your certificate
+    Tls(deploy::tls_command::Args),
     /// Make OSDs on this host's disks (command line of ceph-volume, in part)
     Volume(deploy::volume::Args),
     /// Work on the store of a stopped OSD (command line of ceph-objectstore-tool, in part)
@@ -137,6 +139,7 @@ fn run() -> anyhow::Result<()> {
         Command::Status(args) => up::status(args),
         Command::Finalize(args) => block_on(up::finalize(args)),
         Command::Deploy(args) => std::process::exit(deploy::main(args)),
+        Command::Tls(args) => block_on(deploy::tls_command::run(args)),
         Command::Volume(args) => deploy::volume::main(args),
         Command::ObjectstoreTool(args) => osd::tool::main(args),
         Command::Package(args) => package::run(&args, Cli::command()),

@@ -4,6 +4,7 @@
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full, Limited};
 use http_core::Answer;
+use hyper::body::Incoming;
 use hyper::client::conn::http1;
 use hyper::header::HOST;
 use hyper_util::rt::TokioIo;
@@ -25,6 +26,7 @@ const IDLE_MAX: Duration = Duration::from_secs(30);
 const KEEPALIVE: Duration = Duration::from_secs(1);
 const SILENCE_MAX: Duration = Duration::from_secs(3);
 
+type Request = hyper::Request<Full<Bytes>>;
 type Sender = http1::SendRequest<Full<Bytes>>;
 
 /// The TLS of a client and its clones.
@@ -96,6 +98,11 @@ impl Client {
         Client { tls: Some(Arc::new(tls)), ..self.clone() }
     }
 
+    /// `HOST:PORT`.
+    pub fn authority(&self) -> &str {
+        &self.authority
+    }
+
     /// The address by which this machine reaches the server.
     pub async fn own_address(&self) -> io::Result<IpAddr> {
         Ok(self.connect().await?.local_addr()?.ip())
@@ -115,11 +122,14 @@ impl Client {
         timeout(self.patience, self.exchange(request)).await?
     }
 
-    /// An idle connection, or a new one.
-    async fn sender(&self) -> io::Result<Sender> {
+    /// Sends on an idle connection, or on a new one.
+    async fn send(&self, mut request: Request) -> io::Result<(Sender, hyper::Response<Incoming>)> {
         while let Some((mut sender, _)) = self.tls.as_ref().and_then(|tls| tls.idle().pop()) {
-            if sender.ready().await.is_ok() {
-                return Ok(sender);
+            drop(sender.ready().await);
+            // A connection that the server has closed gives the request back unsent.
+            match sender.try_send_request(request).await {
+                Ok(response) => return Ok((sender, response)),
+                Err(mut e) => request = e.take_message().ok_or_else(|| io::Error::other(e.into_error()))?,
             }
         }
         let tcp = self.connect().await?;
@@ -127,15 +137,17 @@ impl Client {
             Some(tls) => tls.connector.connect(tcp).await?,
             None => Box::new(tcp),
         };
-        let (sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
+        let (mut sender, connection) =
+            http1::handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
         // It ends with the sender, or with a request that is given up. The answer tells how.
         tokio::spawn(connection);
-        Ok(sender)
+        let response = sender.send_request(request).await.map_err(io::Error::other)?;
+        Ok((sender, response))
     }
 
-    async fn exchange(&self, request: hyper::Request<Full<Bytes>>) -> io::Result<Answer> {
-        let mut sender = self.sender().await?;
-        let (head, body) = sender.send_request(request).await.map_err(io::Error::other)?.into_parts();
+    async fn exchange(&self, request: Request) -> io::Result<Answer> {
+        let (sender, response) = self.send(request).await?;
+        let (head, body) = response.into_parts();
         let body = Limited::new(body, BODY_MAX).collect().await.map_err(io::Error::other)?.to_bytes();
         let status = head.status.as_u16();
         if let Some(tls) = self.tls.as_ref().filter(|_| status < 400) {

@@ -4,6 +4,7 @@
 
 pub mod api;
 pub mod token;
+pub mod work;
 
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};

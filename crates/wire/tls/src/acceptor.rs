@@ -3,8 +3,10 @@
 //! Handshakes and encryption run on threads of their own, and the server reads and writes a pipe. So they
 //! never hold up the thread that has the state machine.
 
+use crate::connector::INTERNAL_NAME;
+use crate::pem;
+use crate::provider::PROVIDER;
 use crate::x509::Fields;
-use crate::{INTERNAL_NAME, PROVIDER, pem};
 use rustls::ServerConfig;
 use rustls::client::verify_server_name;
 use rustls::pki_types::ServerName;

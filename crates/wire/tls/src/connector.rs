@@ -1,6 +1,7 @@
 //! [`Connector`]: the client's side of TLS. It trusts one CA, which it knows by its fingerprint.
 
-use crate::{INTERNAL_NAME, PROVIDER, Stream};
+use crate::acceptor::Stream;
+use crate::provider::PROVIDER;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::crypto::{verify_tls12_signature, verify_tls13_signature};
@@ -12,6 +13,10 @@ use std::sync::Arc;
 use tls_core::Fingerprint;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
+
+/// Each member's certificate has this name, and our own clients ask for it. So they depend neither on the
+/// address at which they reach a member, nor on the operator's certificate.
+pub const INTERNAL_NAME: &str = "cloud.loligo.internal";
 
 /// Makes TLS 1.3 connections to the members of one cloud. Its clones share their sessions.
 #[derive(Clone, Debug)]

@@ -1,6 +1,6 @@
 //! PEM files, and the checks that an operator's certificate passes before it is served.
 
-use crate::PROVIDER;
+use crate::provider::PROVIDER;
 use crate::x509::Fields;
 use anyhow::{Context, anyhow, bail, ensure};
 use base64::Engine;

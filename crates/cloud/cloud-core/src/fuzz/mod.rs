@@ -110,3 +110,22 @@ mod tests {
         wire_samples().iter().for_each(|s| fuzz_wire(s));
     }
 }
+
+/// Work on certificates where there is no randomness: each is a text, and the operator's is refused.
+pub fn tls_without_keys(work: &tls_core::work::Work) -> crate::Done {
+    use tls_core::work::{Output, Work};
+    let named =
+        |name: &str| tls_core::Identity { chain: format!("{name} chain"), key: format!("{name} key") };
+    crate::Done::Tls(match work {
+        Work::CreateCas => {
+            let fingerprint = tls_core::Fingerprint::of(b"api chain");
+            Ok(Output::Cas(tls_core::Authorities {
+                api: named("api"),
+                fingerprint,
+                console: named("console"),
+            }))
+        }
+        Work::Check(_) => Err("it is no certificate".into()),
+        Work::Issue { ca, address } => Ok(Output::Issued(named(&format!("{address} by {}", ca.chain)))),
+    })
+}

@@ -285,6 +285,7 @@ impl Scene {
                         let done = match work {
                             Work::Hash { .. } => Done::Hash("h".into()),
                             Work::Check { .. } => Done::Check(true),
+                            Work::Tls(work) => super::tls_without_keys(&work),
                         };
                         events.push_back(Event::Own(CloudEvent::Done(number, done)));
                     }

@@ -18,5 +18,6 @@ mod releases;
 mod routes;
 mod store;
 mod sync;
+mod tls;
 mod volumes;
 mod world;

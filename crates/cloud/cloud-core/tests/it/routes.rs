@@ -66,6 +66,7 @@ fn a_user_is_no_agent() {
         "GET /compute/agents/node/state",
         "POST /compute/agents/node/sync {}",
         "POST /compute/agents/node/told {}",
+        "GET /compute/agents/node/console-certificate?address=192.0.2.1",
         "POST /compute/agents/node/questions []",
         "POST /compute/agents/node/password {}",
     ];

@@ -9,9 +9,11 @@ mod hosts;
 mod listed;
 mod rows;
 mod server;
+mod tls;
 
 pub use disks::*;
 pub use host::*;
 pub use hosts::*;
 pub use rows::*;
 pub use server::*;
+pub use tls::TlsSettings;

@@ -39,6 +39,7 @@ crate::table::tables! {
         consoles: ConsoleToken,
         /// The last of each kind of number.
         numbers: Number,
+        tls: super::tls::TlsSettings,
     }
 }
 

@@ -126,7 +126,7 @@ impl Planner<'_> {
         let Some((name, host)) = wanted else { return Ok(()) };
         let at = SocketAddr::new(self.address(name, host.address)?, CLOUD_PORT);
         self.at_monitor(Step::CloudPools)?;
-        self.alone(name, Step::StartCloud(at))?;
+        self.alone(name, Step::StartCloud(at, spec.tls))?;
         // An `openrc` that lies here may have a newer password than the host's.
         if present.is_none() || !self.files.contains(files::OPENRC) {
             self.alone(name, Step::FetchLogin)?;

@@ -12,6 +12,8 @@ use serde_json::json;
 use std::fs::DirBuilder;
 use std::net::SocketAddr;
 use std::os::unix::fs::DirBuilderExt;
+use std::path::PathBuf;
+use tls::client_files::{CA, CONSOLE_CA};
 
 pub fn make_pools() -> anyhow::Result<Files> {
     let ceph = Ceph::admin()?;
@@ -40,18 +42,42 @@ fn run_with(daemon: &Daemon, flags: &str, secret: Option<&str>) -> anyhow::Resul
     units::await_serving(daemon)
 }
 
-pub fn start(at: SocketAddr, keyrings: &Files) -> anyhow::Result<()> {
+/// The cloud's folder on its host.
+pub fn home() -> PathBuf {
+    units::home(&Daemon::Cloud).into()
+}
+
+/// True if the cloud starts with `--tls`. Only its first start decides that.
+fn starts_with_tls(wanted: Option<bool>) -> anyhow::Result<bool> {
+    if !home().join("secret").exists() {
+        return Ok(wanted.unwrap_or(true));
+    }
+    let has_flag = word(home().with_extension("flags")).is_ok_and(|flags| flags.contains("--tls"));
+    match (wanted, has_flag || home().join(CA).exists()) {
+        (Some(true), false) => {
+            Err(Failure::new("its cloud has no TLS, and the file says tls = true", "loligo tls enable")
+                .into())
+        }
+        (Some(false), true) => {
+            let next = "take tls = false out of the file; `loligo tls enable --allow-plain` serves both";
+            Err(Failure::new("its cloud has TLS, which cannot be turned off", next).into())
+        }
+        _ => Ok(has_flag),
+    }
+}
+
+pub fn start(at: SocketAddr, tls: Option<bool>, keyrings: &Files) -> anyhow::Result<()> {
+    let tls = if starts_with_tls(tls)? { " --tls" } else { "" };
     keyrings.iter().try_for_each(|(name, text)| setup::push_key(name, text, "loligo"))?;
-    let home = units::home(&Daemon::Cloud);
-    DirBuilder::new().recursive(true).mode(0o700).create(&home)?;
-    give(home, "loligo")?;
-    run_with(&Daemon::Cloud, &format!("--listen={at}"), None)
+    DirBuilder::new().recursive(true).mode(0o700).create(home())?;
+    give(home(), "loligo")?;
+    run_with(&Daemon::Cloud, &format!("--listen={at}{tls}"), None)
 }
 
 pub fn login() -> anyhow::Result<Files> {
-    let read =
-        |name: &str| Ok((name.to_owned(), word(format!("{}/{name}", units::home(&Daemon::Cloud)))? + "\n"));
-    [files::OPENRC, files::CLOUDS].into_iter().map(read).collect()
+    let read = |name: &str| Ok((name.to_owned(), word(home().join(name))? + "\n"));
+    let cas = [CA, CONSOLE_CA].into_iter().filter(|name| home().join(name).exists());
+    cas.chain([files::OPENRC, files::CLOUDS]).map(read).collect()
 }
 
 /// Does something as the cloud's administrator.
@@ -94,7 +120,12 @@ pub fn start_agent(flags: &[String], keyring: &str, secret: &str) -> anyhow::Res
         }
     }
     setup::push_key(files::CINDER, keyring, "loligo")?;
-    run_with(&Daemon::Agent, &flags.join(" "), Some(secret))
+    let mut flags = flags.join(" ");
+    // A secret that pins a CA means TLS anyway. The flag shall not say otherwise.
+    if tls_core::token::pinned(secret).is_ok_and(|ca| ca.is_some()) {
+        flags = flags.replace("http://", "https://");
+    }
+    run_with(&Daemon::Agent, &flags, Some(secret))
 }
 
 pub fn retire_agent() -> anyhow::Result<()> {

@@ -18,6 +18,8 @@ pub use facts::look;
 pub use osd::prestart;
 pub use system::new_uuid;
 
+pub use cloud::home as cloud_home;
+
 use crate::wire::{self, Files, Reply, Request};
 use anyhow::Context;
 use cluster::Ceph;
@@ -71,7 +73,7 @@ pub fn take(step: &Step, files: &Files) -> anyhow::Result<Files> {
         }
         Step::CreateMds(name) => mds::create(name, file(files::BOOTSTRAP_MDS)?)?,
         Step::CloudPools => given = cloud::make_pools()?,
-        Step::StartCloud(at) => cloud::start(*at, files)?,
+        Step::StartCloud(at, tls) => cloud::start(*at, *tls, files)?,
         Step::FetchLogin => given = cloud::login()?,
         Step::Admit(host, at) => given = cloud::admit(host, *at, file(files::OPENRC)?)?,
         Step::StartAgent(host, flags) => {

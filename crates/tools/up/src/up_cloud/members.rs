@@ -40,6 +40,7 @@ async fn start(layout: &Layout, progress: &Progress, settings: &Settings, n: usi
     let (daemon, listen) = (daemon(n), settings.members.get(n).map_or(settings.listen, |m| m.api));
     let mut cloud = command(layout, "cloud", &daemon)?;
     cloud.args(["--listen", &listen.to_string()]);
+    cloud.args((settings.tls && n == 0).then_some("--tls"));
     process::start(layout, progress, &daemon, cloud)?;
     wait(layout, &daemon, async || tools::listens(&layout.home(&daemon).join("cloud.asok"))).await
 }
@@ -47,7 +48,14 @@ async fn start(layout: &Layout, progress: &Progress, settings: &Settings, n: usi
 /// Only a member with a vote and a majority answers.
 async fn serves(at: SocketAddr) -> bool {
     let Some(client) = http::Client::new(&format!("http://{at}"), ASK_TIMEOUT) else { return false };
-    client.ask("GET", "/identity/v3", &[], bytes::Bytes::new()).await.is_ok_and(|answer| answer.status < 500)
+    let ask =
+        async |client: &http::Client| client.ask("GET", "/identity/v3", &[], bytes::Bytes::new()).await.ok();
+    let mut answer = ask(&client).await;
+    // Nothing secret is sent, so any CA will do.
+    if let Some(ca) = answer.as_ref().and_then(|a| a.header(tls_core::OFFER_HEADER)?.parse().ok()) {
+        answer = ask(&client.pinned(ca)).await;
+    }
+    answer.is_some_and(|answer| answer.status < 500)
 }
 
 /// Lets a member join, and gives its join file.

@@ -24,6 +24,9 @@ pub struct CloudArgs {
     /// Address and port of a new cloud's services; by default a free port of 127.0.0.1
     #[arg(long, requires = "cloud")]
     listen: Option<SocketAddr>,
+    /// A new cloud speaks only TLS, with a CA of its own
+    #[arg(long, requires = "cloud")]
+    tls: bool,
     /// Keep a new cloud's disks in this Ceph cluster, and start none; its administrator's key is needed once
     #[arg(long, requires = "cloud")]
     #[arg(conflicts_with_all = ["mons", "osds", "no_osds", "journal", "osd_size", "port"])]
@@ -94,6 +97,9 @@ pub struct Settings {
     /// The folder of the librbd that guests load in place of stock's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client_lib: Option<PathBuf>,
+    /// The cloud was made with TLS. One that has switched later knows that itself.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub tls: bool,
     /// The members, if there are several.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub members: Vec<MemberAddresses>,
@@ -229,6 +235,11 @@ impl Settings {
             !args.fake_hypervisor || old.hypervisor == Hypervisor::Fake,
             "--fake-hypervisor: the cloud has a real one already"
         );
+        ensure!(
+            !args.tls || old.tls || layout.home("cloud").join(tls::client_files::CA).exists(),
+            "--tls is for a new cloud. To switch this one: loligo tls enable --openrc {}",
+            crate::shell::word(layout.dir.join("openrc"))
+        );
         Ok(Some(old))
     }
 
@@ -264,6 +275,7 @@ impl Settings {
             kvm: false,
             is_furnished: false,
             client_lib: None,
+            tls: args.tls,
             members: Vec::new(),
             more_members: None,
             hosts: None,

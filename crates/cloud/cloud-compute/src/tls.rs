@@ -1,0 +1,100 @@
+//! The cloud's TLS: its settings, and what agents need of it. The paths are loligo's own.
+
+use crate::agents;
+use cloud_state::compute::TlsSettings;
+use cloud_state::{Ctx, Done, Halt, Reply, State, Work};
+use http_core::{Answer, Fault};
+use levels::CloudLevel;
+use serde_json::json;
+use tls_core::api::{Proof, Update};
+use tls_core::work::{Output, Work as TlsWork};
+use tls_core::{Mode, is_server_name, token};
+
+/// Extra names in a member's certificate.
+const NAMES_MAX: usize = 32;
+
+fn enabled(state: &State) -> Result<&TlsSettings, Fault> {
+    state.tls().ok_or_else(|| Fault::not_found("The cloud has no TLS."))
+}
+
+fn require_tls(ctx: &Ctx<'_>) -> Result<(), Fault> {
+    let is_tls = ctx.request.host.starts_with("https://");
+    is_tls.then_some(()).ok_or_else(|| Fault::bad_request("A private key travels only over TLS."))
+}
+
+fn run(ctx: &Ctx<'_>, work: TlsWork) -> Result<Output, Halt> {
+    let status = if matches!(work, TlsWork::Check(_)) { 400 } else { 500 };
+    let Done::Tls(output) = ctx.work(Work::Tls(work))? else { unreachable!("a result fits its work") };
+    Ok(output.map_err(|why| Fault::new(status, format!("Nothing was changed: {why}.")))?)
+}
+
+/// `GET /tls`.
+pub fn show(_: &Ctx<'_>, state: &State) -> Reply {
+    Ok(Answer::json(200, &json!(state.tls().map(TlsSettings::status).unwrap_or_default())))
+}
+
+/// `PUT /tls`. The first one makes the CAs.
+pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let update: Update = agents::body(ctx)?;
+    if update.mode == Some(Mode::Off) {
+        let says = "TLS cannot be turned off: agents that have seen it refuse plain HTTP. The mode \
+                    `optional` serves both.";
+        return Err(Fault::bad_request(says).into());
+    }
+    let names = update.names.as_deref().unwrap_or_default();
+    if names.len() > NAMES_MAX {
+        return Err(
+            Fault::bad_request(format!("A certificate takes {NAMES_MAX} extra names at most.")).into()
+        );
+    }
+    if let Some(bad) = names.iter().find(|name| !is_server_name(name)) {
+        return Err(Fault::bad_request(format!("\"{bad:.80}\" is no DNS name or IP address.")).into());
+    }
+    // From that level on, no agent is too old to follow the switch.
+    if state.level() < CloudLevel::V2 {
+        return Err(Fault::conflict("TLS needs format level 2: finalize the upgrade first.").into());
+    }
+    let mut settings = match (state.tls(), update.mode) {
+        (Some(old), mode) => TlsSettings { mode: mode.unwrap_or(old.mode), ..old.clone() },
+        (None, Some(mode)) => match run(ctx, TlsWork::CreateCas)? {
+            Output::Cas(cas) => TlsSettings::new(mode, cas),
+            _ => unreachable!("a result fits its work"),
+        },
+        (None, None) => return Err(Fault::conflict("The cloud has no TLS yet: `loligo tls enable`.").into()),
+    };
+    settings.names = update.names.unwrap_or(settings.names);
+    match update.certificate {
+        None => {}
+        Some(None) => settings.certificate = None,
+        Some(Some(given)) => {
+            require_tls(ctx)?;
+            let Output::Checked(checked) = run(ctx, TlsWork::Check(given))? else {
+                unreachable!("a result fits its work")
+            };
+            settings.certificate = Some(checked);
+        }
+    }
+    state.compute.tls.put(settings);
+    show(ctx, state)
+}
+
+/// `GET /agents/{host}/ca-proof`: an agent does not send its secret before it has checked this. So anybody
+/// may ask, and an unknown host gets a proof that looks like any other.
+pub fn ca_proof(ctx: &Ctx<'_>, state: &State) -> Reply {
+    let (cas, name) = (&enabled(state)?.cas, ctx.param("host"));
+    let nobodys = || token::hash(&format!("{}{name}", cas.api.key));
+    let hash = state.compute.hosts.get(name).map_or_else(nobodys, |host| host.secret.clone());
+    Ok(Answer::json(200, &json!(Proof { proof: token::proof(&hash, &cas.fingerprint) })))
+}
+
+/// `GET /agents/{host}/console-certificate?address=IP`: a new key and certificate for a host's consoles.
+pub fn console_certificate(ctx: &Ctx<'_>, state: &State) -> Reply {
+    agents::host(ctx, state)?;
+    require_tls(ctx)?;
+    let address = ctx.request.query("address").and_then(|address| address.parse().ok());
+    let address = address.ok_or_else(|| Fault::bad_request("The query's `address` is no IP address."))?;
+    match run(ctx, TlsWork::Issue { ca: enabled(state)?.cas.console.clone(), address })? {
+        Output::Issued(identity) => Ok(Answer::json(200, &json!(identity))),
+        _ => unreachable!("a result fits its work"),
+    }
+}

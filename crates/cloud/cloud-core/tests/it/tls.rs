@@ -1,0 +1,74 @@
+//! The settings of TLS, and what agents get of them. Keys are stand-ins here; `cloud/tls.sh` has real ones.
+
+use crate::world::World;
+use cloud_core::Options;
+use http_core::Answer;
+use http_core::Method::{self, Get, Put};
+use levels::{CloudLevel, HEADER, Level};
+use serde_json::{Value, json};
+use tls_core::{Fingerprint, token};
+
+fn update(w: &mut World, body: Value) -> Answer {
+    w.call(&w.admin.clone(), Put, "/compute/tls", body)
+}
+
+fn admit(w: &mut World, host: &str) -> String {
+    w.post("/compute/agents", json!({"agent": {"host": host}}))["agent"]["secret"].as_str().unwrap().into()
+}
+
+fn ask_by(w: &mut World, scheme: &str, secret: &str, method: Method, target: &str, body: &Value) -> Answer {
+    let level = CloudLevel::NEWEST.to_string();
+    let mut request = w.request(method, target, &[("x-auth-token", secret), (HEADER, &level)], body);
+    request.host = format!("{scheme}://cloud:5000");
+    w.ask(0, request).expect("an answer")
+}
+
+#[track_caller]
+fn assert_refused(answer: &Answer, status: u16, cause: &str) {
+    let said = answer.value().to_string();
+    assert!(answer.status == status && said.contains(cause), "{} {said}", answer.status);
+}
+
+#[test]
+fn tls_waits_for_the_format_level() {
+    let mut w = World::on(1, Options::default(), |keys| drop(keys.remove(replica::level::KEY)));
+    assert_refused(&update(&mut w, json!({"mode": "required"})), 409, "finalize");
+}
+
+#[test]
+fn an_update_reaches_all_members_whole_or_not_at_all_and_shows_no_key() {
+    let mut w = World::new(3);
+    assert_refused(&update(&mut w, json!({"names": ["a"]})), 409, "no TLS yet");
+    let first = update(&mut w, json!({"mode": "optional", "names": ["a"]})).value();
+    assert!(first["ca"]["api"] == "api chain" && !first.to_string().contains("key"), "{first}");
+    assert_refused(&update(&mut w, json!({"mode": "off"})), 400, "cannot be turned off");
+    assert_refused(&update(&mut w, json!({"names": ["*"]})), 400, "no DNS name");
+    assert_refused(&update(&mut w, json!({"names": vec!["a"; 33]})), 400, "at most");
+    assert_refused(&update(&mut w, json!({"mood": "required"})), 400, "unknown field");
+    let (admin, bad) = (w.admin.clone(), json!({"names": [], "certificate": {"chain": "", "key": ""}}));
+    assert_refused(&ask_by(&mut w, "http", &admin, Put, "/compute/tls", &bad), 400, "only over TLS");
+    assert_refused(&ask_by(&mut w, "https", &admin, Put, "/compute/tls", &bad), 400, "it is no certificate");
+    let second = update(&mut w, json!({"mode": "required"})).value();
+    assert_eq!((&second["ca"], &second["names"]), (&first["ca"], &json!(["a"])));
+    assert!(w.members.iter().all(|m| json!(m.state().tls().unwrap().status()) == second));
+}
+
+#[test]
+fn an_old_host_gets_a_proof_and_a_new_one_a_token_that_pins_the_ca() {
+    let (mut w, ca) = (World::new(1), Fingerprint::of(b"api chain"));
+    let old = admit(&mut w, "old");
+    update(&mut w, json!({"mode": "optional"}));
+    let new = admit(&mut w, "new");
+    assert_eq!((token::pinned(&old), token::pinned(&new)), (Ok(None), Ok(Some(ca.clone()))));
+    for (host, is_its) in [("old", true), ("new", false), ("unknown", false)] {
+        let proof = w.ok("", Get, &format!("/compute/agents/{host}/ca-proof"), Value::Null);
+        assert_eq!(token::is_proven(&old, &ca, proof["proof"].as_str().unwrap()), is_its, "{host}");
+    }
+    let mut console = |scheme, address| {
+        let target = format!("/compute/agents/new/console-certificate?address={address}");
+        ask_by(&mut w, scheme, &new, Get, &target, &Value::Null)
+    };
+    assert_eq!(console("https", "192.0.2.1").value()["chain"], "192.0.2.1 by console chain chain");
+    assert_refused(&console("http", "192.0.2.1"), 400, "only over TLS");
+    assert_refused(&console("https", "cloud.example"), 400, "no IP address");
+}

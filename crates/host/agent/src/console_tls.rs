@@ -1,0 +1,120 @@
+//! [`ConsoleTls`]: keeps the certificate of the consoles' listener up to date. It is the operator's, or one
+//! from the cloud once that has TLS.
+
+use crate::cloud::Cloud;
+use crate::talk::{self, News};
+use anyhow::Context;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+use tls::{Acceptor, authority, pem};
+use tls_core::Identity;
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+/// Between two looks at the operator's files.
+const RELOAD: Duration = Duration::from_secs(2);
+
+/// `--console-cert` and `--console-key`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Files {
+    pub chain: Option<PathBuf>,
+    pub key: Option<PathBuf>,
+}
+
+/// The TLS of one listener.
+pub struct ConsoleTls {
+    pub acceptor: Acceptor,
+    /// Where browsers find the listener.
+    pub url: String,
+    at: SocketAddr,
+    files: Files,
+    /// The operator's files as they are served.
+    served: Option<Identity>,
+}
+
+impl ConsoleTls {
+    /// Fails if the operator's certificate cannot be served.
+    pub fn new(at: SocketAddr, files: Files, cloud: &Cloud) -> anyhow::Result<ConsoleTls> {
+        let url = format!("http://{at}");
+        let mut this = ConsoleTls { acceptor: Acceptor::default(), url, at, files, served: None };
+        if cloud.trust().ca().borrow().is_some() {
+            this.require_tls(&at.ip().to_string());
+        }
+        this.reload()?;
+        Ok(this)
+    }
+
+    fn require_tls(&mut self, host: &str) {
+        self.acceptor.refuse_plain(true);
+        self.url = match host.parse() {
+            Ok(address) => format!("https://{}", SocketAddr::new(address, self.at.port())),
+            Err(_) => format!("https://{host}:{}", self.at.port()),
+        };
+    }
+
+    fn reload(&mut self) -> anyhow::Result<()> {
+        let Some(path) = &self.files.chain else { return Ok(()) };
+        let given = pem::read(path, self.files.key.as_deref())?;
+        if self.served.as_ref() != Some(&given) {
+            let checked = pem::check(&given, tls::now());
+            let checked = checked.with_context(|| format!("--console-cert {} is refused", path.display()))?;
+            self.acceptor.serve(&checked.identity, None)?;
+            self.require_tls(&host_name(&checked.validity.names, self.at, &runtime::short_host()));
+            tracing::info!("consoles are at {}, until {}", self.url, pem::expiry(&checked.validity));
+            self.served = Some(given);
+        }
+        Ok(())
+    }
+
+    /// Renews for ever. After a failure the old certificate goes on serving.
+    pub async fn renew(mut self, cloud: Cloud, news: watch::Sender<News>) {
+        let mut announced = self.url.clone();
+        talk::for_ever(async move || {
+            let pause = if self.files.chain.is_some() {
+                self.reload()?;
+                RELOAD
+            } else {
+                cloud.trust().ca().wait_for(Option::is_some).await?;
+                let body = cloud.get(&format!("/console-certificate?address={}", self.at.ip())).await;
+                let body = body.context("the consoles got no certificate")?.unwrap_or_default();
+                self.acceptor.serve(&serde_json::from_slice(&body)?, None)?;
+                self.require_tls(&self.at.ip().to_string());
+                Duration::from_secs(authority::RENEW_AFTER.unsigned_abs())
+            };
+            if announced != self.url {
+                announced.clone_from(&self.url);
+                news.send_modify(|news| news.console_url = Some(self.url.clone()));
+            }
+            sleep(pause).await;
+            Ok(())
+        })
+        .await;
+    }
+}
+
+/// The name of a certificate that goes into URLs: the listener's address or this host's name, or else its
+/// first. A wildcard stands for this host.
+fn host_name(names: &[String], at: SocketAddr, host: &str) -> String {
+    let names: Vec<String> = names.iter().map(|name| name.replacen('*', host, 1)).collect();
+    let address = names.iter().find(|name| **name == at.ip().to_string());
+    let own = || names.iter().find(|name| name.split('.').next() == Some(host));
+    address.or_else(own).or(names.first()).cloned().unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn urls_have_a_name_of_the_certificate_that_leads_to_this_host() {
+        let chosen = |names: &str| {
+            let names: Vec<String> = names.split(' ').map(str::to_owned).collect();
+            host_name(&names, "192.0.2.2:6080".parse().unwrap(), "b")
+        };
+        assert_eq!(chosen("b.example 192.0.2.1 192.0.2.2"), "192.0.2.2");
+        assert_eq!(chosen("a.example b.example"), "b.example");
+        assert_eq!(chosen("example.org *.example.org"), "b.example.org");
+        assert_eq!(chosen("console.example"), "console.example");
+    }
+}

@@ -1,0 +1,233 @@
+//! [`Trust`]: the CA by which the agent knows its cloud.
+//!
+//! With a CA the agent speaks only TLS, for good. Without one it speaks plain HTTP until a response offers a
+//! CA, and the cloud proves over TLS that it is its own (`tls_core::token`).
+
+use anyhow::{Context, anyhow, ensure};
+use bytes::Bytes;
+use http::Client;
+use http_core::Answer;
+use std::collections::BTreeMap;
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Mutex, PoisonError};
+use tls_core::api::Proof;
+use tls_core::{Fingerprint, OFFER_HEADER, token};
+use tokio::sync::watch;
+
+/// The file in the agent's folder that keeps a CA that was offered.
+const FILE: &str = "ca-sha256";
+const SILENT: &str = "the cloud does not answer";
+
+/// All of the agent's requests pass it.
+pub struct Trust {
+    token: String,
+    proof_path: String,
+    file: PathBuf,
+    /// `--cloud` says `https`: the token is never sent in the clear.
+    needs_tls: bool,
+    ca: watch::Sender<Option<Fingerprint>>,
+    /// The last response came from a cloud without TLS.
+    is_cloud_plain: AtomicBool,
+    /// By the server's address.
+    pinned: Mutex<BTreeMap<String, Client>>,
+}
+
+impl std::fmt::Debug for Trust {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_tuple("Trust").field(&*self.ca.borrow()).finish()
+    }
+}
+
+impl Trust {
+    /// The CA of the join token, or else the one that an earlier run kept in `dir`.
+    pub fn open(dir: &Path, host: &str, token: &str, needs_tls: bool) -> anyhow::Result<Trust> {
+        let file = dir.join(FILE);
+        let mut ca = token::pinned(token).map_err(|e| anyhow!("the agent's secret is damaged: {e}"))?;
+        if ca.is_none() {
+            ca = match std::fs::read_to_string(&file) {
+                Ok(text) => Some(text.parse().map_err(|e| anyhow!("{}: {e}", file.display()))?),
+                Err(e) if e.kind() == ErrorKind::NotFound => None,
+                Err(e) => return Err(e).with_context(|| file.display().to_string()),
+            };
+        }
+        let (is_cloud_plain, pinned) = Default::default();
+        let (token, proof_path, ca) =
+            (token.to_owned(), format!("/agents/{host}/ca-proof"), watch::Sender::new(ca));
+        Ok(Trust { token, proof_path, file, needs_tls, ca, is_cloud_plain, pinned })
+    }
+
+    /// The CA, once there is one.
+    pub fn ca(&self) -> watch::Receiver<Option<Fingerprint>> {
+        self.ca.subscribe()
+    }
+
+    /// Sends a request with the agent's token to the server of `client`.
+    pub async fn ask(
+        &self,
+        client: &Client,
+        method: &str,
+        path: &str,
+        headers: &[(&str, &str)],
+        body: Bytes,
+    ) -> anyhow::Result<Answer> {
+        let headers = [headers, &[("x-auth-token", &self.token)]].concat();
+        if self.ca.borrow().is_none() && !self.is_cloud_plain.load(Relaxed) {
+            // The cloud may have switched meanwhile, so this goes without the token.
+            let response = client.ask("GET", &self.proof_path, &[], Bytes::new()).await.context(SILENT)?;
+            if !self.follow_offer(client, &response).await? {
+                ensure!(response.status < 500, "the cloud answers {}", response.status);
+                ensure!(!self.needs_tls, "--cloud says https, but the cloud has no TLS");
+            }
+        }
+        if self.ca.borrow().is_none() {
+            let response = client.ask(method, path, &headers, body.clone()).await;
+            let response =
+                response.inspect_err(|_| self.is_cloud_plain.store(false, Relaxed)).context(SILENT)?;
+            let is_refused = response.status == 400;
+            match self.follow_offer(client, &response).await {
+                Ok(true) if is_refused => {}
+                Err(e) if is_refused => return Err(e),
+                // The request was served. The next one tries the offer again.
+                _ => return Ok(response),
+            }
+        }
+        self.secured(client)
+            .ask(method, path, &headers, body)
+            .await
+            .context("the cloud does not answer by TLS")
+    }
+
+    /// The same client with TLS, if there is a CA.
+    pub fn secured(&self, client: &Client) -> Client {
+        let Some(ca) = self.ca.borrow().clone() else { return client.clone() };
+        let mut pinned = self.pinned.lock().unwrap_or_else(PoisonError::into_inner);
+        pinned.entry(client.authority().to_owned()).or_insert_with(|| client.pinned(ca)).clone()
+    }
+
+    /// Takes the CA that a plain response offers. False if it offers none.
+    async fn follow_offer(&self, client: &Client, response: &Answer) -> anyhow::Result<bool> {
+        let offer = response.header(OFFER_HEADER);
+        self.is_cloud_plain.store(offer.is_none() && response.status < 500 && !self.needs_tls, Relaxed);
+        let Some(offer) = offer else { return Ok(false) };
+        let ca: Fingerprint = offer.parse().map_err(|e| anyhow!("the cloud's offer of TLS: {e}"))?;
+        let response = client.pinned(ca.clone()).ask("GET", &self.proof_path, &[], Bytes::new()).await;
+        let response = response.context("the cloud offers TLS, but does not answer by it")?;
+        let proof: Option<Proof> = serde_json::from_slice(&response.body).ok();
+        let proof = proof.with_context(|| format!("the cloud answers {} for its CA", response.status))?.proof;
+        ensure!(
+            token::is_proven(&self.token, &ca, &proof),
+            "the CA {ca} is not taken: its server does not know this host's secret"
+        );
+        if self.ca.borrow().is_none() {
+            runtime::write_secret(&self.file, &format!("{ca}\n"))?;
+            tracing::info!("the cloud has TLS, and plain HTTP is not used again; its CA is {ca}");
+            self.ca.send_replace(Some(ca));
+        }
+        Ok(true)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use http::{Handler, Limits, Server};
+    use std::cell::RefCell;
+    use std::rc::Rc;
+    use std::time::Duration;
+    use tls::{Acceptor, INTERNAL_NAME, authority};
+
+    const TOKEN: &str = "secret";
+
+    /// A cloud that knows one token. It notes the scheme of each request that brings a token.
+    struct Mock {
+        client: Client,
+        acceptor: Acceptor,
+        schemes: Rc<RefCell<Vec<String>>>,
+        _server: Server,
+    }
+
+    impl Mock {
+        async fn start(known: &'static str) -> Mock {
+            let (acceptor, schemes) = (Acceptor::default(), Rc::<RefCell<Vec<String>>>::default());
+            let (tls, noted) = (acceptor.clone(), schemes.clone());
+            let handler: Handler = Rc::new(move |request, _| {
+                let scheme = request.host.split(':').next().unwrap().to_owned();
+                noted.borrow_mut().extend(request.header("x-auth-token").map(|_| scheme));
+                let proof = tls.ca().map(|ca| token::proof(&token::hash(known), &ca));
+                Box::pin(async move { Answer::json(200, &serde_json::json!({"proof": proof})).into() })
+            });
+            let at = ([127, 0, 0, 1], 0).into();
+            let server =
+                Server::listen(at, "", Limits::default(), |_| false, handler, &acceptor).await.unwrap();
+            let client = Client::new(&format!("http://{}", server.addr()), Duration::from_secs(20)).unwrap();
+            Mock { client, acceptor, schemes, _server: server }
+        }
+
+        fn enable_tls(&self) -> Fingerprint {
+            let cas = authority::create(tls::now()).unwrap();
+            let own = authority::issue(&cas.api, &[INTERNAL_NAME.into()], tls::now()).unwrap();
+            self.acceptor.serve(&own, None).unwrap();
+            cas.fingerprint
+        }
+
+        /// The schemes by which the token came, or the error.
+        async fn asked_by(&self, trust: &Trust) -> String {
+            let result = trust.ask(&self.client, "GET", "/state", &[], Bytes::new()).await;
+            let schemes = self.schemes.take().join(" ");
+            assert!(result.is_ok() || schemes.is_empty(), "the token went by {schemes}");
+            result.map_or_else(|e| format!("{e:#}"), |_| schemes)
+        }
+    }
+
+    fn run(test: impl AsyncFnOnce(&Path)) {
+        let rt = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        tokio::task::LocalSet::new().block_on(&rt, test(tempfile::tempdir().unwrap().path()));
+    }
+
+    #[test]
+    fn a_running_agent_follows_the_switch_without_a_failed_request_and_never_goes_back() {
+        run(async |dir| {
+            let (cloud, trust) = (Mock::start(TOKEN).await, Trust::open(dir, "h", TOKEN, false).unwrap());
+            assert_eq!(cloud.asked_by(&trust).await, "http");
+            cloud.enable_tls();
+            cloud.acceptor.refuse_plain(true);
+            assert_eq!(cloud.asked_by(&trust).await, "https");
+            let (other, restarted) = (Mock::start(TOKEN).await, Trust::open(dir, "h", TOKEN, false).unwrap());
+            assert!(other.asked_by(&restarted).await.contains("by TLS"));
+            other.enable_tls();
+            assert!(other.asked_by(&restarted).await.contains("pinned CA"));
+        });
+    }
+
+    #[test]
+    fn an_agent_that_was_down_takes_only_a_proven_ca_and_sends_no_token_before() {
+        run(async |dir| {
+            let (stranger, cloud) = (Mock::start("another").await, Mock::start(TOKEN).await);
+            let trust = Trust::open(dir, "h", TOKEN, true).unwrap();
+            assert!(cloud.asked_by(&trust).await.contains("has no TLS"));
+            let trust = Trust::open(dir, "h", TOKEN, false).unwrap();
+            stranger.enable_tls();
+            assert!(stranger.asked_by(&trust).await.contains("is not taken"));
+            assert!(!dir.join(FILE).exists());
+            cloud.enable_tls();
+            assert_eq!(cloud.asked_by(&trust).await, "https");
+        });
+    }
+
+    #[test]
+    fn a_join_token_pins_the_ca_from_the_first_request_on() {
+        run(async |dir| {
+            let (plain, cloud) = (Mock::start(TOKEN).await, Mock::start(TOKEN).await);
+            let trust = Trust::open(dir, "h", &token::new(TOKEN, Some(&cloud.enable_tls())), false).unwrap();
+            assert!(plain.asked_by(&trust).await.contains("by TLS"));
+            assert_eq!(cloud.asked_by(&trust).await, "https");
+            std::fs::write(dir.join(FILE), "").unwrap();
+            assert!(
+                Trust::open(dir, "h", TOKEN, false).is_err(),
+                "a damaged file is no way back to plain HTTP"
+            );
+        });
+    }
+}

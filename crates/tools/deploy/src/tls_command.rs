@@ -1,0 +1,130 @@
+//! `loligo tls`: switches a running cloud to TLS, and gives it the operator's certificate.
+
+use crate::api::{Api, Login};
+use anyhow::{Context, ensure};
+use runtime::say;
+use serde_json::json;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+use tls::{client_files, pem};
+use tls_core::Mode;
+use tls_core::api::{Status, Update};
+
+const PATH: &str = "/compute/tls";
+/// Each member serves TLS within this time of the first.
+const SPREAD: Duration = Duration::from_secs(10);
+
+/// The command line.
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// The login of the cloud's administrator
+    #[arg(long, global = true, default_value = "openrc", value_name = "FILE")]
+    openrc: PathBuf,
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum Command {
+    /// Show the mode, the CA's fingerprint and the operator's certificate
+    Status,
+    /// Serve TLS and refuse plain HTTP; write the CAs beside the openrc, and point it and clouds.yaml at them
+    Enable {
+        /// Go on serving plain HTTP, too, until all clients have moved
+        #[arg(long)]
+        allow_plain: bool,
+        /// A further DNS name or IP address of the cloud; may be repeated, and replaces the earlier ones
+        #[arg(long = "name", value_name = "NAME")]
+        names: Vec<String>,
+    },
+    /// Serve your own certificate to the clients that ask for one of its names; repeat it to renew
+    Certificate {
+        /// PEM file with the certificate and its chain
+        #[arg(long, value_name = "FILE", required_unless_present = "remove")]
+        cert: Option<PathBuf>,
+        /// PEM file with its key, if that is not in the same file
+        #[arg(long, value_name = "FILE", requires = "cert")]
+        key: Option<PathBuf>,
+        /// Serve only certificates of the cloud's own CA again
+        #[arg(long, conflicts_with = "cert")]
+        remove: bool,
+    },
+}
+
+async fn show(api: &Api) -> anyhow::Result<Status> {
+    Ok(serde_json::from_value(api.get(PATH).await?)?)
+}
+
+async fn update(api: &Api, update: Update) -> anyhow::Result<Status> {
+    Ok(serde_json::from_value(api.ask("PUT", PATH, json!(update)).await?)?)
+}
+
+/// Plain HTTP is refused last, over TLS. So a run that is cut off locks nobody out, and can be repeated.
+async fn enable(openrc: &Path, mode: Mode, given: Vec<String>) -> anyhow::Result<Status> {
+    let login = Login::read(openrc)?;
+    let api = login.open().await?;
+    let mut status = show(&api).await?;
+    if status.mode == Mode::Off || !given.is_empty() {
+        let mut names = given;
+        names.extend(Some(login.server()?.0.to_owned()).filter(|host| !names.contains(host)));
+        let mode = (status.mode == Mode::Off).then_some(Mode::Optional);
+        status = update(&api, Update { mode, names: Some(names), certificate: None }).await?;
+    }
+    let roots = status.ca.context("the cloud names no CA")?;
+    for (name, text) in [(client_files::CA, &roots.api), (client_files::CONSOLE_CA, &roots.console)] {
+        let path = openrc.with_file_name(name);
+        let is_free = std::fs::read(&path).ok().is_none_or(|old| old == text.as_bytes());
+        ensure!(is_free, "{} holds something else: move it away, and repeat this", path.display());
+    }
+    client_files::secure(openrc, &roots)?;
+    let (login, began) = (Login::read(openrc)?, Instant::now());
+    let api = loop {
+        match login.open().await {
+            Err(_) if began.elapsed() < SPREAD => tokio::time::sleep(Duration::from_millis(200)).await,
+            api => break api.context("the cloud's mode was not set")?,
+        }
+    };
+    update(&api, Update { mode: Some(mode), ..Update::default() }).await
+}
+
+async fn set_certificate(openrc: &Path, chain: Option<&Path>, key: Option<&Path>) -> anyhow::Result<Status> {
+    let login = Login::read(openrc)?;
+    ensure!(login.is_tls(), "{} speaks plain HTTP: run `loligo tls enable` first", openrc.display());
+    let given = chain.map(|chain| pem::read(chain, key)).transpose()?;
+    let checked = given.map(|given| pem::check(&given, tls::now())).transpose();
+    let checked = checked.context("the certificate is refused, and nothing was changed")?;
+    let certificate = Some(checked.map(|checked| checked.identity));
+    update(&login.open().await?, Update { certificate, ..Update::default() }).await
+}
+
+/// Runs the command, and prints the settings that hold after it.
+pub async fn run(Args { openrc, command }: Args) -> anyhow::Result<()> {
+    let status = match command {
+        Command::Status => show(&Login::read(&openrc)?.open().await?).await?,
+        Command::Enable { allow_plain, names } => {
+            enable(&openrc, if allow_plain { Mode::Optional } else { Mode::Required }, names).await?
+        }
+        Command::Certificate { cert, key, .. } => {
+            set_certificate(&openrc, cert.as_deref(), key.as_deref()).await?
+        }
+    };
+    say::line(match status.mode {
+        Mode::Off => "mode: off, only plain HTTP is served",
+        Mode::Optional => "mode: optional, plain HTTP is served too",
+        Mode::Required => "mode: required, plain HTTP is refused",
+    })?;
+    if let Some(roots) = &status.ca {
+        say::line(&format!("CA: SHA-256 {}", roots.fingerprint))?;
+    }
+    if !status.names.is_empty() {
+        say::line(&format!("extra names: {}", status.names.join(", ")))?;
+    }
+    if let Some(validity) = &status.certificate {
+        say::line(&format!(
+            "your certificate: {}; until {}",
+            validity.names.join(", "),
+            pem::expiry(validity)
+        ))?;
+    }
+    Ok(())
+}

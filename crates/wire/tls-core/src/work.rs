@@ -1,0 +1,30 @@
+//! [`Work`]: what the cloud's pure machine has its shell do with keys and certificates.
+
+use crate::{Authorities, Checked, Identity};
+
+/// It needs the system's randomness or clock.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Work {
+    /// Make the cloud's CAs.
+    CreateCas,
+    /// Check an operator's certificate.
+    Check(Identity),
+    /// Make a key and a certificate.
+    Issue {
+        /// It signs.
+        ca: Identity,
+        /// The server's address.
+        address: core::net::IpAddr,
+    },
+}
+
+/// The result of each kind of [`Work`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Output {
+    /// The new CAs.
+    Cas(Authorities),
+    /// The certificate may be served.
+    Checked(Checked),
+    /// The new key and certificate.
+    Issued(Identity),
+}
