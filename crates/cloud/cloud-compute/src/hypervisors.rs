@@ -27,7 +27,7 @@ fn add(all: &mut Value, more: Value) {
     }
 }
 /// Sums, as details and statistics have them.
-fn sums(h: &Host, u: &Used) -> [(&'static str, i64); 11] {
+pub fn sums(h: &Host, u: &Used) -> [(&'static str, i64); 11] {
     let f = h.facts.clone().unwrap_or_default();
     let n = |v: u64| i64::try_from(v).unwrap_or(i64::MAX);
     let ram = u.ram_mib + place::RESERVED_MIB;

@@ -34,6 +34,7 @@ mod keys;
 mod level;
 mod lists;
 mod mapping;
+mod metrics;
 mod others;
 mod password;
 mod place;
@@ -53,6 +54,7 @@ mod view;
 pub use cloud_state::compute::TlsSettings;
 pub use cloud_state::compute::{BEFORE_RESIZE, DiskOrder, FileSystem, NewDisk};
 pub use house::keep_house;
+pub use metrics::GAUGES;
 pub use place::{RESERVED_MIB, VCPU_RATIO, used};
 
 use cloud_state::Service;

@@ -15,6 +15,7 @@ pub const RULES: &[Rule] = &[
     ("agents:create", ADMIN),
     ("format-level:show", ADMIN),
     ("format-level:finalize", ADMIN),
+    ("metrics:show", ADMIN),
     ("tls:show", ADMIN),
     ("tls:update", ADMIN),
     ("extensions", ANY),

@@ -65,6 +65,8 @@ pub const ROUTES: &[Route<Entry>] = &[
     // Upgrades.
     change(Get, "/format-level", Rule("format-level:show", none), level::show),
     post("/format-level/finalize", "format-level:finalize", level::finalize),
+    // Prometheus.
+    get("/metrics", "metrics:show", crate::metrics::admit),
     // TLS.
     get("/tls", "tls:show", tls::show),
     put("/tls", "tls:update", tls::update),

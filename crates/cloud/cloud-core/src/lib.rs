@@ -13,11 +13,13 @@
 //! 4. work outside of the state (in RBD, at a host) is wanted by a record's state, and ordered by [`jobs`];
 //! 5. a handler that has nothing new to tell waits for a change of some topics ([`cloud_state::Halt::Wait`]).
 
+pub mod audit;
 mod conditions;
 pub mod fuzz;
 pub mod jobs;
 mod machine;
 pub mod members;
+pub mod metrics;
 pub mod service;
 mod waiters;
 mod waiting;

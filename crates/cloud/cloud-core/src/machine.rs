@@ -218,6 +218,10 @@ impl Cloud {
         self.waiters.wake_all();
     }
 
+    /// What the metrics are read from.
+    pub fn metrics(&self) -> cloud_state::metrics::Snapshot {
+        cloud_state::metrics::Snapshot { state: self.state.clone(), ceph: self.here.ceph.clone() }
+    }
     /// The committed state.
     pub fn state(&self) -> &State {
         &self.state

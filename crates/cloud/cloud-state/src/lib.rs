@@ -21,6 +21,7 @@ pub mod index;
 pub mod jobs;
 pub mod list;
 pub mod members;
+pub mod metrics;
 pub mod network;
 pub mod rights;
 pub mod service;

@@ -27,6 +27,7 @@ mod kinds;
 mod literal;
 mod messages;
 mod metadata;
+mod metrics;
 mod policy;
 mod qos;
 mod quotas;
@@ -41,6 +42,7 @@ mod work;
 pub use cloud_state::volume::Origin;
 pub use cloud_state::volume::{Order, Saved};
 pub use kinds::begin;
+pub use metrics::GAUGES;
 pub use servers::{
     Access, Disk, Readiness, access, attached, begin_detaching, connect, connection_of, create_for, detach,
     of_server, readiness, reserve, set_device,

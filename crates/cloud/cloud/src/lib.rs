@@ -9,6 +9,7 @@
 //! blocklisting of former leaders (`fencing`), and the operator's commands (`cli`, `admin`, `backup`).
 
 mod admin;
+mod audit;
 mod backup;
 mod ceph;
 mod certificates;
@@ -18,6 +19,7 @@ mod fencing;
 mod first;
 mod flows;
 mod folder;
+mod front;
 mod orders;
 mod passwords;
 mod peers;

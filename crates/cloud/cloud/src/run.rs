@@ -1,6 +1,7 @@
 //! The daemon's life: start order, the loop, the end.
 
 use crate::admin::Admin;
+use crate::audit::AuditLog;
 use crate::ceph::Ceph;
 use crate::certificates::Certificates;
 use crate::fencing::Fencing;
@@ -10,7 +11,7 @@ use crate::passwords::Workers;
 use crate::peers::Peers;
 use crate::requests::{Requests, unavailable};
 use crate::shell::Shell;
-use crate::{Own, first, flows, shared_address};
+use crate::{Own, first, front, shared_address};
 use anyhow::{Context, ensure};
 use cloud_core::image::takes_bytes;
 use cloud_core::members::MemberId;
@@ -52,18 +53,15 @@ pub async fn serve(own: Own, member: MemberFile, mut daemon: Daemon) -> anyhow::
     let secret = first::secret(&own.dir)?;
     // The port comes first: the clients' files name it.
     let shell: Rc<OnceCell<Weak<Shell>>> = Rc::default();
+    let log_file = daemon.process.config.borrow().str("log_file").to_owned();
+    let audit = Rc::new(AuditLog::open(&own.dir, Path::new(&log_file))?);
     let handler: Handler = {
-        let shell = shell.clone();
+        let (shell, audit) = (shell.clone(), audit.clone());
         Rc::new(move |request, file| {
-            let shell = shell.get().and_then(Weak::upgrade);
+            let (shell, audit) = (shell.get().and_then(Weak::upgrade), audit.clone());
             Box::pin(async move {
                 match shell {
-                    Some(shell) if request.path == "/compute/tls" => {
-                        let reply = flows::serve(shell.clone(), request, file).await;
-                        shell.refresh_tls();
-                        reply
-                    }
-                    Some(shell) => flows::serve(shell, request, file).await,
+                    Some(shell) => front::serve(shell, audit, request, file).await,
                     None => unavailable("The cloud is starting or stopping.").into(),
                 }
             })
@@ -129,25 +127,28 @@ pub async fn serve(own: Own, member: MemberFile, mut daemon: Daemon) -> anyhow::
     let mut shared = Box::pin(shared_address::hold(&this, at, listen));
     let result = loop {
         tokio::select! {
-            why = &mut quorum => break Err(why),
-            _ = tick.tick() => this.tick(),
-            _ = tls_poll.tick() => this.refresh_tls(),
-            () = &mut look => {}
-            () = &mut sweep => {}
-            () = &mut leader => {}
-            () = &mut shared => {}
-            Ok(()) = membership.changed() => {
-                if let Err(e) = follow(&own.dir, at, &peers, &this) {
-                    tracing::error!("{e:#}");
-                }
-            }
-            Some((number, done)) = results.recv() => requests.event(CloudEvent::Done(number, done)),
-            Some((number, outcome)) = outcomes.recv() => requests.event(CloudEvent::JobDone(number, outcome)),
-            ask = open.signals.next() => match ask {
-                Ask::Stop => break Ok(()),
-                Ask::Reopen => process.log.reopen(),
-            },
+                   why = &mut quorum => break Err(why),
+                   _ = tick.tick() => this.tick(),
+                   _ = tls_poll.tick() => this.refresh_tls(),
+                   () = &mut look => {}
+                   () = &mut sweep => {}
+                   () = &mut leader => {}
+                   () = &mut shared => {}
+                   Ok(()) = membership.changed() => {
+                       if let Err(e) = follow(&own.dir, at, &peers, &this) {
+                           tracing::error!("{e:#}");
+                       }
+                   }
+                   Some((number, done)) = results.recv() => requests.event(CloudEvent::Done(number, done)),
+                   Some((number, outcome)) = outcomes.recv() => requests.event(CloudEvent::JobDone(number, outcome)),
+                   ask = open.signals.next() => match ask {
+                       Ask::Stop => break Ok(()),
+                       Ask::Reopen => {
+        process.log.reopen();
+        audit.reopen();
         }
+                   },
+               }
     };
     drop((shared, server));
     ensemble.close();

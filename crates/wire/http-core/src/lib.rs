@@ -28,5 +28,5 @@ pub use fields::Fields;
 pub use microversion::{Microversion, Microversions};
 pub use paging::{Cut, Paging};
 pub use range::requested_range;
-pub use request::{KEPT_HEADERS, Method, Request};
+pub use request::{CLIENT_HEADER, KEPT_HEADERS, Method, Request};
 pub use route::{Found, Params, Route, find};

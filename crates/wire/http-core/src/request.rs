@@ -10,6 +10,7 @@ use std::fmt;
 /// them pass (CVE-2026-22797).
 pub const KEPT_HEADERS: &[&str] = &[
     "accept",
+    "authorization",
     "content-range",
     "content-type",
     "idempotency-key",
@@ -27,6 +28,9 @@ pub const KEPT_HEADERS: &[&str] = &[
     "x-subject-token",
     levels::HEADER,
 ];
+
+/// The server puts the client's IP address into this header. It is not kept from a client.
+pub const CLIENT_HEADER: &str = "x-loligo-client";
 
 /// A way to work with a thing. Services know no others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -13,7 +13,7 @@ pub use client::Client;
 pub use stream::{Body, Reply, Source};
 
 use http_body_util::{BodyExt, Limited};
-use http_core::{Fault, Form, KEPT_HEADERS, Method, Request};
+use http_core::{CLIENT_HEADER, Fault, Form, KEPT_HEADERS, Method, Request};
 use hyper::body::Incoming;
 use hyper::header::{CONNECTION, HOST, HeaderName, HeaderValue};
 use hyper::service::service_fn;
@@ -22,7 +22,7 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use runtime::System;
 use std::convert::Infallible;
 use std::future::Future;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -168,11 +168,12 @@ async fn accept(listener: TcpListener, place: Rc<Place>) {
 
 async fn connection(place: Rc<Place>, tcp: TcpStream, permit: Arc<Permit>) {
     let head_time = place.limits.head_time;
+    let Ok(client) = tcp.peer_addr().map(|peer| peer.ip().to_canonical()) else { return };
     let Ok(Ok(accepted)) = timeout(head_time, place.tls.accept(tcp, permit.clone())).await else { return };
     let (place, permit, is_tls) = (&*place, &*permit, accepted.is_tls);
     let service = service_fn(|r| async move {
         let mut response = match is_tls || !place.tls.refuses_plain() {
-            true => serve(place, permit, is_tls, r).await,
+            true => serve(place, permit, client, is_tls, r).await,
             false => refuse_plain(place, r).await,
         };
         if !is_tls && let Some(Ok(ca)) = place.tls.ca().map(|ca| HeaderValue::try_from(ca.to_string())) {
@@ -199,12 +200,19 @@ fn last(mut response: Response<Out>) -> Response<Out> {
     response
 }
 
-async fn serve(place: &Place, permit: &Permit, is_tls: bool, r: hyper::Request<Incoming>) -> Response<Out> {
+async fn serve(
+    place: &Place,
+    permit: &Permit,
+    client: IpAddr,
+    is_tls: bool,
+    r: hyper::Request<Incoming>,
+) -> Response<Out> {
     let began = Instant::now();
     let (method, path) = (r.method().clone(), r.uri().path().to_owned());
     let (mut id, mut is_agents) = (String::new(), false);
     let reply = match request(place, is_tls, r).await {
-        Ok((request, file)) => {
+        Ok((mut request, file)) => {
+            request.headers.push((CLIENT_HEADER.to_owned(), client.to_string()));
             is_agents = (place.limits.is_agents)(&request);
             if is_agents {
                 permit.move_to(&place.agents);

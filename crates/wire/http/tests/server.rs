@@ -98,14 +98,14 @@ fn a_request_becomes_a_value_without_the_headers_that_nobody_may_claim() {
     run(async |server| {
         let said = say(
             &server,
-            "POST /v3/x?a=b HTTP/1.1\r\nhost: h:1\r\nx-roles: admin\r\nX-User-Id: u\r\n\
+            "POST /v3/x?a=b HTTP/1.1\r\nhost: h:1\r\nx-roles: admin\r\nx-loligo-client: c\r\nX-User-Id: u\r\n\
              X-Auth-Token: t\r\nconnection: close\r\ncontent-length: 2\r\n\r\n{}",
         )
         .await;
         let (head, body) = said.split_once("\r\n\r\n").unwrap();
         let body: serde_json::Value = serde_json::from_str(body).unwrap();
         assert!(head.starts_with("HTTP/1.1 201 "), "{head}");
-        assert_eq!(body["headers"], json!(["x-auth-token"]));
+        assert_eq!(body["headers"], json!(["x-auth-token", http_core::CLIENT_HEADER]));
         assert_eq!(
             (&body["path"], &body["query"], &body["body"]),
             (&json!("/v3/x"), &json!("a=b"), &json!(2))

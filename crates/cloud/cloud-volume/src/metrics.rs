@@ -1,0 +1,76 @@
+//! The metrics of volumes.
+
+use crate::common::{HOST, ZONE};
+use cloud_state::Ceph;
+use cloud_state::metrics::{Gauge, Sample, Samples, Snapshot, count, sample};
+use cloud_state::volume::{AttachmentsBy, Bond, Tables, Volume};
+use std::collections::BTreeMap;
+
+const POOL: &[&str] = &["name", "volume_backend_name", "vendor_name"];
+/// The statuses that the exporter counts, also at zero.
+const STATUSES: &str = "creating available reserved attaching detaching in-use maintenance deleting \
+    awaiting-transfer error error_deleting backing-up restoring-backup error_backing-up error_restoring \
+    error_extending downloading uploading retyping extending";
+
+/// Those named `openstack_cinder_*`.
+pub const GAUGES: &[Gauge] = &[
+    Gauge::total("cinder_up", "Always 1: the service answers", |_| count(1)),
+    Gauge::total("cinder_volumes", "Volumes", |s| count(s.state.volume.volumes.len())),
+    Gauge::total("cinder_snapshots", "Snapshots", |s| count(s.state.volume.snapshots.len())),
+    Gauge {
+        name: "cinder_volume_status_counter",
+        help: "Volumes by status",
+        labels: &["status"],
+        samples: statuses,
+    },
+    Gauge {
+        name: "cinder_volume_gb",
+        help: "A volume's size in GiB",
+        labels: &[
+            "id",
+            "name",
+            "status",
+            "availability_zone",
+            "bootable",
+            "tenant_id",
+            "user_id",
+            "volume_type",
+            "server_id",
+        ],
+        samples: |s| Box::new(s.state.volume.volumes.iter().map(|volume| size(&s.state.volume, volume))),
+    },
+    Gauge {
+        name: "cinder_pool_capacity_total_gb",
+        help: "GiB that the pool could hold",
+        labels: POOL,
+        samples: |s| pool(s, |ceph| ceph.total_bytes),
+    },
+    Gauge {
+        name: "cinder_pool_capacity_free_gb",
+        help: "GiB that still go into it",
+        labels: POOL,
+        samples: |s| pool(s, |ceph| ceph.free_bytes),
+    },
+];
+
+fn statuses(snapshot: &Snapshot) -> Samples<'_> {
+    let mut counts: BTreeMap<&str, u32> = STATUSES.split(' ').map(|status| (status, 0)).collect();
+    for volume in snapshot.state.volume.volumes.iter() {
+        *counts.entry(volume.status.word()).or_default() += 1;
+    }
+    Box::new(counts.into_iter().map(|(status, n)| sample(&[status], n)))
+}
+
+fn size(all: &Tables, v: &Volume) -> Sample {
+    let kind = all.types.get(&v.kind).map_or("", |kind| &kind.name);
+    let mut attachments = all.attachments.by(AttachmentsBy::Volume(&v.id));
+    let attached = attachments.find(|a| matches!(a.status, Bond::Attached | Bond::Detaching));
+    let server = attached.and_then(|a| a.server.as_deref()).unwrap_or_default();
+    let (name, bootable) = (v.name.as_deref().unwrap_or_default(), v.bootable.to_string());
+    sample(&[&v.id, name, v.status.word(), ZONE, &bootable, &v.project, &v.user, kind, server], v.size as f64)
+}
+
+fn pool(snapshot: &Snapshot, bytes: fn(&Ceph) -> u64) -> Samples<'_> {
+    let gib = move |ceph| sample(&[HOST, "ceph", "Open Source"], bytes(ceph) as f64 / f64::from(1 << 30));
+    Box::new(snapshot.ceph.iter().map(gib))
+}

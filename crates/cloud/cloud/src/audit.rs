@@ -1,0 +1,56 @@
+//! [`AuditLog`]: the file that tells who changed what through this member.
+
+use anyhow::Context;
+use cloud_core::audit::Entry;
+use std::cell::{Cell, RefCell};
+use std::fs::File;
+use std::io::Write;
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+
+/// One line of JSON for each request.
+pub struct AuditLog {
+    path: PathBuf,
+    file: RefCell<File>,
+    /// The last write failed, and the daemon's log has said so.
+    is_failing: Cell<bool>,
+}
+
+/// A request under way. Its line is written when this is dropped, also if the client has left.
+pub struct Pending<'a> {
+    pub log: &'a AuditLog,
+    pub entry: Entry,
+}
+
+impl Drop for Pending<'_> {
+    fn drop(&mut self) {
+        let Some(line) = self.entry.line() else { return };
+        let written = self.log.file.borrow_mut().write_all(line.as_bytes());
+        if let (false, Err(e)) = (self.log.is_failing.replace(written.is_err()), written) {
+            tracing::error!("changes are not recorded in {}: {e}", self.log.path.display());
+        }
+    }
+}
+
+fn open(path: &Path) -> anyhow::Result<File> {
+    let file = File::options().append(true).create(true).mode(0o600).open(path);
+    file.with_context(|| format!("cannot open {}", path.display()))
+}
+
+impl AuditLog {
+    /// Beside the daemon's log, so that it is rotated with that; else in the cloud's folder.
+    pub fn open(dir: &Path, log_file: &Path) -> anyhow::Result<AuditLog> {
+        let is_beside = log_file.is_file() && !log_file.starts_with("/dev") && !log_file.starts_with("/proc");
+        let path =
+            if is_beside { log_file.to_owned() } else { dir.join("cloud.log") }.with_extension("audit.log");
+        Ok(AuditLog { file: open(&path)?.into(), path, is_failing: Cell::new(false) })
+    }
+
+    /// Opens the file anew, under its name.
+    pub fn reopen(&self) {
+        match open(&self.path) {
+            Ok(file) => drop(self.file.replace(file)),
+            Err(e) => tracing::error!("{e:#}"),
+        }
+    }
+}

@@ -1,0 +1,69 @@
+//! The shell's part in a client's request: the audit log, the page of metrics, and new settings of TLS.
+
+use crate::audit::{AuditLog, Pending};
+use crate::flows;
+use crate::shell::Shell;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use cloud_core::audit::Entry;
+use cloud_core::metrics;
+use http::{Body, Reply};
+use http_core::{Answer, Method, Request};
+use runtime::System;
+use serde_json::json;
+use std::rc::Rc;
+
+/// A scrape lets other work run after so many lines.
+const LINES_AT_ONCE: usize = 64;
+
+/// Answers a client.
+pub async fn serve(shell: Rc<Shell>, log: Rc<AuditLog>, request: Request, file: Option<Body>) -> Reply {
+    if request.path == metrics::PATH && request.method == Method::Get {
+        return scrape(&shell, request).await.into();
+    }
+    let ensemble = &shell.requests.ensemble;
+    let entry = Entry::begin(System::now(), &request, ensemble.machine().state());
+    let mut pending = entry.map(|entry| Pending { log: &log, entry });
+    let is_of_tls = request.path == "/compute/tls";
+    let reply = flows::serve(shell.clone(), request, file).await;
+    if let Some(pending) = &mut pending {
+        pending.entry.answered(System::now(), &reply.answer, ensemble.machine().state());
+    }
+    if is_of_tls {
+        shell.refresh_tls();
+    }
+    reply
+}
+
+/// The login for `Authorization: Basic`, which holds an application credential. Prometheus cannot log in.
+fn login(request: &Request) -> Option<Request> {
+    let pair = STANDARD.decode(request.header("authorization")?.strip_prefix("Basic ")?).ok()?;
+    let (id, secret) = str::from_utf8(&pair).ok()?.split_once(':')?;
+    let identity = json!({"methods": ["application_credential"], "application_credential": {"id": id, "secret": secret}});
+    let mut login = Request::new(Method::Post, "/identity/v3/auth/tokens?nocatalog");
+    System::random(&mut login.dice);
+    login.headers.push(("content-type".into(), "application/json".into()));
+    login.body = json!({"auth": {"identity": identity}}).to_string().into();
+    Some(Request { id: request.id.clone(), host: request.host.clone(), ..login })
+}
+
+async fn scrape(shell: &Shell, mut request: Request) -> Answer {
+    if let Some(login) = login(&request) {
+        let answer = shell.requests.ask(login).await;
+        let Some(token) = answer.header("x-subject-token") else { return answer };
+        request.headers = vec![("x-auth-token".into(), token.to_owned())];
+    }
+    let mut answer = shell.requests.ask(request).await;
+    if answer.status == 200 {
+        let (snapshot, mut page) = (shell.requests.ensemble.machine().metrics(), String::new());
+        for (n, line) in metrics::page(&snapshot).enumerate() {
+            page += &line;
+            if n % LINES_AT_ONCE == 0 {
+                tokio::task::yield_now().await;
+            }
+        }
+        answer.headers.push(("content-type".into(), "text/plain; version=0.0.4; charset=utf-8".into()));
+        answer.body = page.into();
+    }
+    answer
+}
