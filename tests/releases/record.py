@@ -45,7 +45,7 @@ class Source:
 
 
 def routes(source: Source) -> Iterator[str]:
-    route = re.compile(r'\b(?:(read|get|post|put|delete)\(|(Get|Post|Put|Patch|Delete),)\s*"(/[^"]*)"')
+    route = re.compile(r'\b(?:(read|get|post|put|delete|of_agent)\(|(Get|Post|Put|Patch|Delete),)\s*"(/[^"]*)"')
     # A service is a crate; in earlier releases it is a folder of cloud-core.
     files = source.files("cloud-core")
     for crate in source.crates:
@@ -55,7 +55,8 @@ def routes(source: Source) -> Iterator[str]:
         service, _, name = path.partition("/")
         if name == "routes.rs":
             for helper, method, pattern in route.findall(text.partition("pub const ROUTES")[2]):
-                yield f"{(method or helper.replace('read', 'get')).upper()} /{service}{pattern}"
+                verb = method or {"read": "get", "of_agent": "post"}.get(helper, helper)
+                yield f"{verb.upper()} /{service}{pattern}"
 
 
 def c_functions(source: Source) -> list[str]:
