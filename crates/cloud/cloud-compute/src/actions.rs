@@ -3,6 +3,7 @@
 use crate::common::{self, check_lock, find};
 use crate::others::{self, Image};
 use crate::place::{Need, place};
+use crate::policy as rule;
 use crate::tasks::{self, Steps};
 use crate::typed::{self, Act};
 use crate::view::{self, View};
@@ -15,7 +16,7 @@ use cloud_api::compute::actions::{
 use cloud_api::compute::fields::DiskConfig;
 use cloud_api::{Accepted, Json, Minor, NoContent, Success, is_offered};
 use cloud_state::compute::{DiskOrder, NewDisk, Server, ServerFault, Source, Step, TaskState, VmState};
-use cloud_state::rights::{self, Target};
+use cloud_state::rights::{Rule, Target};
 use cloud_state::service::Signature;
 use cloud_state::{Ctx, Halt, Reply, State, When};
 use host_state::Power;
@@ -25,7 +26,7 @@ const GIB: u64 = 1 << 30;
 
 struct Action {
     name: &'static str,
-    rule: &'static str,
+    rule: Rule,
     when_locked: WhenLocked,
     is_offered: fn(Minor) -> bool,
     run: fn(&Ctx<'_>, &mut State, Server, Json) -> Reply,
@@ -39,7 +40,7 @@ enum WhenLocked {
     Allowed,
 }
 
-/// `action!("name", "rule", WhenLocked, handler where ..6)`. Without `where` all microversions have it.
+/// `action!("name", rule::NAME, WhenLocked, handler where ..6)`. Without `where` all microversions have it.
 macro_rules! action {
     ($name:literal, $rule:expr, $when_locked:ident, $handler:path $(where $versions:pat)?) => {
         Action {
@@ -54,31 +55,31 @@ macro_rules! action {
 }
 
 const ACTIONS: &[Action] = &[
-    action!("os-start", "servers:start", Refused, start),
-    action!("os-stop", "servers:stop", Refused, stop),
-    action!("reboot", "servers:reboot", Refused, reboot),
-    action!("pause", "os-pause-server:pause", Refused, pause),
-    action!("unpause", "os-pause-server:unpause", Refused, unpause),
-    action!("suspend", "os-suspend-server:suspend", Refused, suspend),
-    action!("resume", "os-suspend-server:resume", Refused, resume),
-    action!("lock", "os-lock-server:lock", Allowed, lock),
-    action!("unlock", "os-lock-server:unlock", Allowed, unlock),
-    action!("rebuild", "servers:rebuild", Refused, rebuild),
-    action!("resize", "servers:resize", Refused, resize),
-    action!("confirmResize", "servers:confirm_resize", Refused, confirm),
-    action!("revertResize", "servers:revert_resize", Refused, revert),
-    action!("migrate", "os-migrate-server:migrate", Refused, migrate),
-    action!("rescue", "os-rescue", Refused, rescue),
-    action!("unrescue", "os-unrescue", Refused, unrescue),
-    action!("shelve", "os-shelve:shelve", Refused, shelve),
-    action!("shelveOffload", "os-shelve:shelve_offload", Refused, offload),
-    action!("unshelve", "os-shelve:unshelve", Refused, unshelve),
-    action!("createImage", "servers:create_image", Refused, create_image),
-    action!("addSecurityGroup", "os-security-groups:add", Allowed, add_group),
-    action!("removeSecurityGroup", "os-security-groups:remove", Allowed, remove_group),
-    action!("os-resetState", "os-admin-actions:reset_state", Allowed, reset_state),
-    action!("os-getConsoleOutput", "os-console-output", Allowed, consoles::output),
-    action!("os-getVNCConsole", "os-remote-consoles", Allowed, consoles::vnc where ..6),
+    action!("os-start", rule::SERVERS_START, Refused, start),
+    action!("os-stop", rule::SERVERS_STOP, Refused, stop),
+    action!("reboot", rule::SERVERS_REBOOT, Refused, reboot),
+    action!("pause", rule::PAUSE_SERVER_PAUSE, Refused, pause),
+    action!("unpause", rule::PAUSE_SERVER_UNPAUSE, Refused, unpause),
+    action!("suspend", rule::SUSPEND_SERVER_SUSPEND, Refused, suspend),
+    action!("resume", rule::SUSPEND_SERVER_RESUME, Refused, resume),
+    action!("lock", rule::LOCK_SERVER_LOCK, Allowed, lock),
+    action!("unlock", rule::LOCK_SERVER_UNLOCK, Allowed, unlock),
+    action!("rebuild", rule::SERVERS_REBUILD, Refused, rebuild),
+    action!("resize", rule::SERVERS_RESIZE, Refused, resize),
+    action!("confirmResize", rule::SERVERS_CONFIRM_RESIZE, Refused, confirm),
+    action!("revertResize", rule::SERVERS_REVERT_RESIZE, Refused, revert),
+    action!("migrate", rule::MIGRATE_SERVER_MIGRATE, Refused, migrate),
+    action!("rescue", rule::RESCUE, Refused, rescue),
+    action!("unrescue", rule::UNRESCUE, Refused, unrescue),
+    action!("shelve", rule::SHELVE_SHELVE, Refused, shelve),
+    action!("shelveOffload", rule::SHELVE_SHELVE_OFFLOAD, Refused, offload),
+    action!("unshelve", rule::SHELVE_UNSHELVE, Refused, unshelve),
+    action!("createImage", rule::SERVERS_CREATE_IMAGE, Refused, create_image),
+    action!("addSecurityGroup", rule::SECURITY_GROUPS_ADD, Allowed, add_group),
+    action!("removeSecurityGroup", rule::SECURITY_GROUPS_REMOVE, Allowed, remove_group),
+    action!("os-resetState", rule::ADMIN_ACTIONS_RESET_STATE, Allowed, reset_state),
+    action!("os-getConsoleOutput", rule::CONSOLE_OUTPUT, Allowed, consoles::output),
+    action!("os-getVNCConsole", rule::REMOTE_CONSOLES, Allowed, consoles::vnc where ..6),
 ];
 /// Stock has these, too. To take them and do nothing would be a promise that is broken.
 const ABSENT: &[&str] = &[
@@ -102,7 +103,7 @@ const ABSENT: &[&str] = &[
 /// The rules that actions need.
 #[cfg(test)]
 pub fn rules() -> impl Iterator<Item = &'static str> {
-    ACTIONS.iter().map(|action| action.rule)
+    ACTIONS.iter().map(|action| action.rule.0)
 }
 
 /// Those of the actions that this microversion has.
@@ -128,9 +129,9 @@ pub fn act(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         }
         .into());
     };
-    let rule = action.rule;
+    let (rule, grants) = action.rule;
     let target = Target { project: Some(s.project.clone()), user: Some(s.user.clone()), ..Target::default() };
-    if !rights::allows(crate::policy::RULES, rule, ctx.caller(), &target) {
+    if !grants.iter().any(|grant| grant.allows(ctx.caller(), &target)) {
         let says = format!("Policy doesn't allow os_compute_api:{rule} to be performed.");
         return Err(Fault::forbidden(says).into());
     }

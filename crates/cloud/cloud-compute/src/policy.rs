@@ -1,6 +1,6 @@
 //! The rules of compute: who may do what, as in Zed.
 //!
-//! Whose a server is, `find` (`mod.rs`) looks: somebody else's is not there (404). So most rules only say who
+//! `common::find` checks a server's owner: another project's is not there (404). So most rules only say who
 //! may ask at all.
 
 use cloud_state::rights::Grant::{self, Admin, InProject, Token};
@@ -10,86 +10,93 @@ const ADMIN: &[Grant] = &[Admin];
 const ANY: &[Grant] = &[Token];
 const OWN: &[Grant] = &[Admin, InProject];
 
-/// See the module's documentation.
-pub const RULES: &[Rule] = &[
-    ("agents:create", ADMIN),
-    ("format-level:show", ADMIN),
-    ("format-level:finalize", ADMIN),
-    ("metrics:show", ADMIN),
-    ("tls:show", ADMIN),
-    ("tls:update", ADMIN),
-    ("extensions", ANY),
-    ("flavors", ANY),
-    ("os-flavor-manage:create", ADMIN),
-    ("os-flavor-manage:update", ADMIN),
-    ("os-flavor-manage:delete", ADMIN),
-    ("os-flavor-access", ANY),
-    ("os-flavor-access:change", ADMIN),
-    ("os-flavor-extra-specs:index", ANY),
-    ("os-flavor-extra-specs:show", ANY),
-    ("os-flavor-extra-specs:create", ADMIN),
-    ("os-flavor-extra-specs:update", ADMIN),
-    ("os-flavor-extra-specs:delete", ADMIN),
-    ("os-keypairs", ANY),
-    ("limits", ANY),
-    ("os-quota-sets:show", ANY),
-    ("os-quota-sets:defaults", ANY),
-    ("os-quota-sets:update", ADMIN),
-    ("os-quota-sets:delete", ADMIN),
-    ("os-quota-class-sets:show", ADMIN),
-    ("os-quota-class-sets:update", ADMIN),
-    ("os-aggregates:index", ADMIN),
-    ("os-aggregates:show", ADMIN),
-    ("os-aggregates:create", ADMIN),
-    ("os-aggregates:update", ADMIN),
-    ("os-aggregates:delete", ADMIN),
-    ("os-aggregates:action", ADMIN),
-    ("os-availability-zone:list", ANY),
-    ("os-availability-zone:detail", ADMIN),
-    ("os-hypervisors:list", ADMIN),
-    ("os-hypervisors:list-detail", ADMIN),
-    ("os-hypervisors:statistics", ADMIN),
-    ("os-hypervisors:show", ADMIN),
-    ("os-hypervisors:search", ADMIN),
-    ("os-hypervisors:servers", ADMIN),
-    ("os-services:list", ADMIN),
-    ("os-services:update", ADMIN),
-    ("os-services:delete", ADMIN),
-    ("os-server-groups", ANY),
-    ("os-simple-tenant-usage:list", ADMIN),
-    ("os-simple-tenant-usage:show", ANY),
-    ("os-console-auth-tokens", ADMIN),
-    ("servers", ANY),
-    ("servers:create", ANY),
-    ("servers:action", ANY),
-    ("os-server-diagnostics", ADMIN),
+/// Declares each rule as a constant, and [`RULES`] with all of them.
+macro_rules! rules {
+    ($($constant:ident = $name:literal, $grants:expr;)*) => {
+        $(pub const $constant: Rule = ($name, $grants);)*
+        pub const RULES: &[Rule] = &[$($constant),*];
+    };
+}
+
+rules! {
+    AGENTS_CREATE = "agents:create", ADMIN;
+    FORMAT_LEVEL_SHOW = "format-level:show", ADMIN;
+    FORMAT_LEVEL_FINALIZE = "format-level:finalize", ADMIN;
+    METRICS_SHOW = "metrics:show", ADMIN;
+    TLS_SHOW = "tls:show", ADMIN;
+    TLS_UPDATE = "tls:update", ADMIN;
+    EXTENSIONS = "extensions", ANY;
+    FLAVORS = "flavors", ANY;
+    FLAVOR_MANAGE_CREATE = "os-flavor-manage:create", ADMIN;
+    FLAVOR_MANAGE_UPDATE = "os-flavor-manage:update", ADMIN;
+    FLAVOR_MANAGE_DELETE = "os-flavor-manage:delete", ADMIN;
+    FLAVOR_ACCESS = "os-flavor-access", ANY;
+    FLAVOR_ACCESS_CHANGE = "os-flavor-access:change", ADMIN;
+    FLAVOR_EXTRA_SPECS_INDEX = "os-flavor-extra-specs:index", ANY;
+    FLAVOR_EXTRA_SPECS_SHOW = "os-flavor-extra-specs:show", ANY;
+    FLAVOR_EXTRA_SPECS_CREATE = "os-flavor-extra-specs:create", ADMIN;
+    FLAVOR_EXTRA_SPECS_UPDATE = "os-flavor-extra-specs:update", ADMIN;
+    FLAVOR_EXTRA_SPECS_DELETE = "os-flavor-extra-specs:delete", ADMIN;
+    KEYPAIRS = "os-keypairs", ANY;
+    LIMITS = "limits", ANY;
+    QUOTA_SETS_SHOW = "os-quota-sets:show", ANY;
+    QUOTA_SETS_DEFAULTS = "os-quota-sets:defaults", ANY;
+    QUOTA_SETS_UPDATE = "os-quota-sets:update", ADMIN;
+    QUOTA_SETS_DELETE = "os-quota-sets:delete", ADMIN;
+    QUOTA_CLASS_SETS_SHOW = "os-quota-class-sets:show", ADMIN;
+    QUOTA_CLASS_SETS_UPDATE = "os-quota-class-sets:update", ADMIN;
+    AGGREGATES_INDEX = "os-aggregates:index", ADMIN;
+    AGGREGATES_SHOW = "os-aggregates:show", ADMIN;
+    AGGREGATES_CREATE = "os-aggregates:create", ADMIN;
+    AGGREGATES_UPDATE = "os-aggregates:update", ADMIN;
+    AGGREGATES_DELETE = "os-aggregates:delete", ADMIN;
+    AGGREGATES_ACTION = "os-aggregates:action", ADMIN;
+    AVAILABILITY_ZONE_LIST = "os-availability-zone:list", ANY;
+    AVAILABILITY_ZONE_DETAIL = "os-availability-zone:detail", ADMIN;
+    HYPERVISORS_LIST = "os-hypervisors:list", ADMIN;
+    HYPERVISORS_LIST_DETAIL = "os-hypervisors:list-detail", ADMIN;
+    HYPERVISORS_STATISTICS = "os-hypervisors:statistics", ADMIN;
+    HYPERVISORS_SHOW = "os-hypervisors:show", ADMIN;
+    HYPERVISORS_SEARCH = "os-hypervisors:search", ADMIN;
+    HYPERVISORS_SERVERS = "os-hypervisors:servers", ADMIN;
+    SERVICES_LIST = "os-services:list", ADMIN;
+    SERVICES_UPDATE = "os-services:update", ADMIN;
+    SERVICES_DELETE = "os-services:delete", ADMIN;
+    SERVER_GROUPS = "os-server-groups", ANY;
+    SIMPLE_TENANT_USAGE_LIST = "os-simple-tenant-usage:list", ADMIN;
+    SIMPLE_TENANT_USAGE_SHOW = "os-simple-tenant-usage:show", ANY;
+    CONSOLE_AUTH_TOKENS = "os-console-auth-tokens", ADMIN;
+    SERVERS = "servers", ANY;
+    SERVERS_CREATE = "servers:create", ANY;
+    SERVERS_ACTION = "servers:action", ANY;
+    SERVER_DIAGNOSTICS = "os-server-diagnostics", ADMIN;
     // Actions of servers (`actions.rs`). The target is the server's project.
-    ("servers:start", OWN),
-    ("servers:stop", OWN),
-    ("servers:reboot", OWN),
-    ("servers:rebuild", OWN),
-    ("servers:resize", OWN),
-    ("servers:confirm_resize", OWN),
-    ("servers:revert_resize", OWN),
-    ("servers:create_image", OWN),
-    ("os-pause-server:pause", OWN),
-    ("os-pause-server:unpause", OWN),
-    ("os-suspend-server:suspend", OWN),
-    ("os-suspend-server:resume", OWN),
-    ("os-lock-server:lock", OWN),
-    ("os-lock-server:unlock", OWN),
-    ("os-migrate-server:migrate", ADMIN),
-    ("os-rescue", OWN),
-    ("os-security-groups:add", OWN),
-    ("os-security-groups:remove", OWN),
-    ("os-unrescue", OWN),
-    ("os-shelve:shelve", OWN),
-    ("os-shelve:unshelve", OWN),
-    ("os-shelve:shelve_offload", ADMIN),
-    ("os-admin-actions:reset_state", ADMIN),
-    ("os-console-output", OWN),
-    ("os-remote-consoles", OWN),
-];
+    SERVERS_START = "servers:start", OWN;
+    SERVERS_STOP = "servers:stop", OWN;
+    SERVERS_REBOOT = "servers:reboot", OWN;
+    SERVERS_REBUILD = "servers:rebuild", OWN;
+    SERVERS_RESIZE = "servers:resize", OWN;
+    SERVERS_CONFIRM_RESIZE = "servers:confirm_resize", OWN;
+    SERVERS_REVERT_RESIZE = "servers:revert_resize", OWN;
+    SERVERS_CREATE_IMAGE = "servers:create_image", OWN;
+    PAUSE_SERVER_PAUSE = "os-pause-server:pause", OWN;
+    PAUSE_SERVER_UNPAUSE = "os-pause-server:unpause", OWN;
+    SUSPEND_SERVER_SUSPEND = "os-suspend-server:suspend", OWN;
+    SUSPEND_SERVER_RESUME = "os-suspend-server:resume", OWN;
+    LOCK_SERVER_LOCK = "os-lock-server:lock", OWN;
+    LOCK_SERVER_UNLOCK = "os-lock-server:unlock", OWN;
+    MIGRATE_SERVER_MIGRATE = "os-migrate-server:migrate", ADMIN;
+    RESCUE = "os-rescue", OWN;
+    SECURITY_GROUPS_ADD = "os-security-groups:add", OWN;
+    SECURITY_GROUPS_REMOVE = "os-security-groups:remove", OWN;
+    UNRESCUE = "os-unrescue", OWN;
+    SHELVE_SHELVE = "os-shelve:shelve", OWN;
+    SHELVE_UNSHELVE = "os-shelve:unshelve", OWN;
+    SHELVE_SHELVE_OFFLOAD = "os-shelve:shelve_offload", ADMIN;
+    ADMIN_ACTIONS_RESET_STATE = "os-admin-actions:reset_state", ADMIN;
+    CONSOLE_OUTPUT = "os-console-output", OWN;
+    REMOTE_CONSOLES = "os-remote-consoles", OWN;
+}
 
 #[cfg(test)]
 mod tests {

@@ -1,41 +1,30 @@
 //! The paths of compute, each with its rule and its handler.
 
-use crate::typed::route;
+use crate::policy as rule;
+use crate::typed::{route, under};
 use crate::{
     actions, agents, aggregates, attach, consoles, create, desired, flavors, groups, history, hypervisors,
     keys, level, lists, password, quotas, security_groups, servers, tls, usage, versions,
 };
-use cloud_state::rights::Target;
-use cloud_state::service::May::{Everybody, Rule};
+use cloud_state::rights::Rule;
+use cloud_state::service::May::Everybody;
 use cloud_state::service::{Entry, Run, change, read};
 use cloud_state::{Ctx, Reply, State};
 use http_core::Method::{Delete, Get, Post, Put};
 use http_core::Route;
 
-fn none(_: &Ctx<'_>, _: &State) -> Target {
-    Target::default()
-}
-
 /// A route that reads, under a rule that looks at nothing else than who asks.
-const fn get(path: &'static str, rule: &'static str, run: fn(&Ctx<'_>, &State) -> Reply) -> Route<Entry> {
-    read(path, Rule(rule, none), run)
+const fn get(path: &'static str, rule: Rule, run: fn(&Ctx<'_>, &State) -> Reply) -> Route<Entry> {
+    read(path, under(rule), run)
 }
-const fn post(
-    path: &'static str,
-    rule: &'static str,
-    run: fn(&Ctx<'_>, &mut State) -> Reply,
-) -> Route<Entry> {
-    change(Post, path, Rule(rule, none), run)
+const fn post(path: &'static str, rule: Rule, run: fn(&Ctx<'_>, &mut State) -> Reply) -> Route<Entry> {
+    change(Post, path, under(rule), run)
 }
-const fn put(path: &'static str, rule: &'static str, run: fn(&Ctx<'_>, &mut State) -> Reply) -> Route<Entry> {
-    change(Put, path, Rule(rule, none), run)
+const fn put(path: &'static str, rule: Rule, run: fn(&Ctx<'_>, &mut State) -> Reply) -> Route<Entry> {
+    change(Put, path, under(rule), run)
 }
-const fn delete(
-    path: &'static str,
-    rule: &'static str,
-    run: fn(&Ctx<'_>, &mut State) -> Reply,
-) -> Route<Entry> {
-    change(Delete, path, Rule(rule, none), run)
+const fn delete(path: &'static str, rule: Rule, run: fn(&Ctx<'_>, &mut State) -> Reply) -> Route<Entry> {
+    change(Delete, path, under(rule), run)
 }
 /// An agent has no token: the handler checks its secret.
 const fn of_agent(path: &'static str, run: Run) -> Route<Entry> {
@@ -52,9 +41,9 @@ pub const ROUTES: &[Route<Entry>] = &[
     read("/", Everybody, versions::list),
     read("/v2", Everybody, versions::show),
     read("/v2.1", Everybody, versions::show),
-    get("/v2.1/extensions", "extensions", versions::extensions),
+    get("/v2.1/extensions", rule::EXTENSIONS, versions::extensions),
     // Hosts' agents.
-    post("/agents", "agents:create", agents::create),
+    post("/agents", rule::AGENTS_CREATE, agents::create),
     read("/agents/{host}/state", Everybody, desired::state),
     of_agent("/agents/{host}/sync", Run::Leader(desired::sync)),
     of_agent("/agents/{host}/told", Run::Report(agents::heartbeat, agents::told)),
@@ -63,111 +52,115 @@ pub const ROUTES: &[Route<Entry>] = &[
     read("/agents/{host}/ca-proof", Everybody, tls::ca_proof),
     read("/agents/{host}/console-certificate", Everybody, tls::console_certificate),
     // Upgrades.
-    change(Get, "/format-level", Rule("format-level:show", none), level::show),
-    post("/format-level/finalize", "format-level:finalize", level::finalize),
+    change(Get, "/format-level", under(rule::FORMAT_LEVEL_SHOW), level::show),
+    post("/format-level/finalize", rule::FORMAT_LEVEL_FINALIZE, level::finalize),
     // Prometheus.
-    get("/metrics", "metrics:show", crate::metrics::admit),
+    get("/metrics", rule::METRICS_SHOW, crate::metrics::admit),
     // TLS.
-    get("/tls", "tls:show", tls::show),
-    put("/tls", "tls:update", tls::update),
+    get("/tls", rule::TLS_SHOW, tls::show),
+    put("/tls", rule::TLS_UPDATE, tls::update),
     // Servers.
-    route!(Get, "/v2.1/servers", "servers", lists::list),
-    route!(Post, "/v2.1/servers", "servers:create", create::create),
-    route!(Get, "/v2.1/servers/detail", "servers", lists::detail),
-    route!(Get, "/v2.1/servers/{server_id}", "servers", servers::show),
-    route!(Put, "/v2.1/servers/{server_id}", "servers", servers::update),
-    route!(Delete, "/v2.1/servers/{server_id}", "servers", servers::delete),
-    actions(post("/v2.1/servers/{server_id}/action", "servers:action", actions::act)),
-    get("/v2.1/servers/{server_id}/os-security-groups", "servers", security_groups::list),
-    route!(Get, "/v2.1/servers/{server_id}/ips", "servers", servers::ips),
-    route!(Get, "/v2.1/servers/{server_id}/ips/{network}", "servers", servers::ips_of),
+    route!(Get, "/v2.1/servers", rule::SERVERS, lists::list),
+    route!(Post, "/v2.1/servers", rule::SERVERS_CREATE, create::create),
+    route!(Get, "/v2.1/servers/detail", rule::SERVERS, lists::detail),
+    route!(Get, "/v2.1/servers/{server_id}", rule::SERVERS, servers::show),
+    route!(Put, "/v2.1/servers/{server_id}", rule::SERVERS, servers::update),
+    route!(Delete, "/v2.1/servers/{server_id}", rule::SERVERS, servers::delete),
+    actions(post("/v2.1/servers/{server_id}/action", rule::SERVERS_ACTION, actions::act)),
+    get("/v2.1/servers/{server_id}/os-security-groups", rule::SERVERS, security_groups::list),
+    route!(Get, "/v2.1/servers/{server_id}/ips", rule::SERVERS, servers::ips),
+    route!(Get, "/v2.1/servers/{server_id}/ips/{network}", rule::SERVERS, servers::ips_of),
     // (It changes nothing, but its answer comes by the leader.)
     change(
         Get,
         "/v2.1/servers/{server_id}/diagnostics",
-        Rule("os-server-diagnostics", none),
+        under(rule::SERVER_DIAGNOSTICS),
         servers::diagnostics,
     ),
-    route!(Post, "/v2.1/servers/{server_id}/remote-consoles", "servers:action", consoles::create where 6..),
-    get("/v2.1/os-console-auth-tokens/{token}", "os-console-auth-tokens", consoles::token),
-    route!(Get, "/v2.1/servers/{server_id}/metadata", "servers", servers::metadata),
-    route!(Post, "/v2.1/servers/{server_id}/metadata", "servers", servers::add_metadata),
-    route!(Put, "/v2.1/servers/{server_id}/metadata", "servers", servers::set_metadata),
-    route!(Get, "/v2.1/servers/{server_id}/metadata/{key}", "servers", servers::metadata_item),
-    route!(Put, "/v2.1/servers/{server_id}/metadata/{key}", "servers", servers::set_metadata_item),
-    route!(Delete, "/v2.1/servers/{server_id}/metadata/{key}", "servers", servers::drop_metadata_item),
-    route!(Get, "/v2.1/servers/{server_id}/tags", "servers", servers::tags where 26..),
-    route!(Put, "/v2.1/servers/{server_id}/tags", "servers", servers::set_tags where 26..),
-    route!(Delete, "/v2.1/servers/{server_id}/tags", "servers", servers::drop_tags where 26..),
-    route!(Get, "/v2.1/servers/{server_id}/tags/{tag}", "servers", servers::tag where 26..),
-    put("/v2.1/servers/{server_id}/tags/{tag}", "servers", servers::add_tag),
-    route!(Delete, "/v2.1/servers/{server_id}/tags/{tag}", "servers", servers::drop_tag where 26..),
-    get("/v2.1/servers/{server_id}/os-server-password", "servers", password::show),
-    delete("/v2.1/servers/{server_id}/os-server-password", "servers", password::clear),
-    get("/v2.1/servers/{server_id}/os-instance-actions", "servers", history::list),
-    get("/v2.1/servers/{server_id}/os-instance-actions/{request_id}", "servers", history::show),
-    get("/v2.1/servers/{server_id}/os-volume_attachments", "servers", attach::volumes),
-    post("/v2.1/servers/{server_id}/os-volume_attachments", "servers:action", attach::attach),
-    get("/v2.1/servers/{server_id}/os-volume_attachments/{volume_id}", "servers", attach::volume),
-    put("/v2.1/servers/{server_id}/os-volume_attachments/{volume_id}", "servers:action", attach::update),
-    delete("/v2.1/servers/{server_id}/os-volume_attachments/{volume_id}", "servers:action", attach::detach),
-    get("/v2.1/servers/{server_id}/os-interface", "servers", attach::interfaces),
-    post("/v2.1/servers/{server_id}/os-interface", "servers:action", attach::plug),
-    get("/v2.1/servers/{server_id}/os-interface/{port_id}", "servers", attach::interface),
-    delete("/v2.1/servers/{server_id}/os-interface/{port_id}", "servers:action", attach::unplug),
-    get("/v2.1/os-simple-tenant-usage", "os-simple-tenant-usage:list", usage::list),
-    get("/v2.1/os-simple-tenant-usage/{project_id}", "os-simple-tenant-usage:show", usage::show),
+    route!(Post, "/v2.1/servers/{server_id}/remote-consoles", rule::SERVERS_ACTION, consoles::create where 6..),
+    get("/v2.1/os-console-auth-tokens/{token}", rule::CONSOLE_AUTH_TOKENS, consoles::token),
+    route!(Get, "/v2.1/servers/{server_id}/metadata", rule::SERVERS, servers::metadata),
+    route!(Post, "/v2.1/servers/{server_id}/metadata", rule::SERVERS, servers::add_metadata),
+    route!(Put, "/v2.1/servers/{server_id}/metadata", rule::SERVERS, servers::set_metadata),
+    route!(Get, "/v2.1/servers/{server_id}/metadata/{key}", rule::SERVERS, servers::metadata_item),
+    route!(Put, "/v2.1/servers/{server_id}/metadata/{key}", rule::SERVERS, servers::set_metadata_item),
+    route!(Delete, "/v2.1/servers/{server_id}/metadata/{key}", rule::SERVERS, servers::drop_metadata_item),
+    route!(Get, "/v2.1/servers/{server_id}/tags", rule::SERVERS, servers::tags where 26..),
+    route!(Put, "/v2.1/servers/{server_id}/tags", rule::SERVERS, servers::set_tags where 26..),
+    route!(Delete, "/v2.1/servers/{server_id}/tags", rule::SERVERS, servers::drop_tags where 26..),
+    route!(Get, "/v2.1/servers/{server_id}/tags/{tag}", rule::SERVERS, servers::tag where 26..),
+    put("/v2.1/servers/{server_id}/tags/{tag}", rule::SERVERS, servers::add_tag),
+    route!(Delete, "/v2.1/servers/{server_id}/tags/{tag}", rule::SERVERS, servers::drop_tag where 26..),
+    get("/v2.1/servers/{server_id}/os-server-password", rule::SERVERS, password::show),
+    delete("/v2.1/servers/{server_id}/os-server-password", rule::SERVERS, password::clear),
+    get("/v2.1/servers/{server_id}/os-instance-actions", rule::SERVERS, history::list),
+    get("/v2.1/servers/{server_id}/os-instance-actions/{request_id}", rule::SERVERS, history::show),
+    get("/v2.1/servers/{server_id}/os-volume_attachments", rule::SERVERS, attach::volumes),
+    post("/v2.1/servers/{server_id}/os-volume_attachments", rule::SERVERS_ACTION, attach::attach),
+    get("/v2.1/servers/{server_id}/os-volume_attachments/{volume_id}", rule::SERVERS, attach::volume),
+    put("/v2.1/servers/{server_id}/os-volume_attachments/{volume_id}", rule::SERVERS_ACTION, attach::update),
+    delete(
+        "/v2.1/servers/{server_id}/os-volume_attachments/{volume_id}",
+        rule::SERVERS_ACTION,
+        attach::detach,
+    ),
+    get("/v2.1/servers/{server_id}/os-interface", rule::SERVERS, attach::interfaces),
+    post("/v2.1/servers/{server_id}/os-interface", rule::SERVERS_ACTION, attach::plug),
+    get("/v2.1/servers/{server_id}/os-interface/{port_id}", rule::SERVERS, attach::interface),
+    delete("/v2.1/servers/{server_id}/os-interface/{port_id}", rule::SERVERS_ACTION, attach::unplug),
+    get("/v2.1/os-simple-tenant-usage", rule::SIMPLE_TENANT_USAGE_LIST, usage::list),
+    get("/v2.1/os-simple-tenant-usage/{project_id}", rule::SIMPLE_TENANT_USAGE_SHOW, usage::show),
     // Flavors.
-    get("/v2.1/flavors", "flavors", flavors::list),
-    post("/v2.1/flavors", "os-flavor-manage:create", flavors::create),
-    get("/v2.1/flavors/detail", "flavors", flavors::detail),
-    get("/v2.1/flavors/{flavor_id}", "flavors", flavors::show),
-    put("/v2.1/flavors/{flavor_id}", "os-flavor-manage:update", flavors::update),
-    delete("/v2.1/flavors/{flavor_id}", "os-flavor-manage:delete", flavors::delete),
-    post("/v2.1/flavors/{flavor_id}/action", "os-flavor-access:change", flavors::act),
-    get("/v2.1/flavors/{flavor_id}/os-flavor-access", "os-flavor-access", flavors::access),
-    get("/v2.1/flavors/{flavor_id}/os-extra_specs", "os-flavor-extra-specs:index", flavors::specs),
-    post("/v2.1/flavors/{flavor_id}/os-extra_specs", "os-flavor-extra-specs:create", flavors::add_specs),
-    get("/v2.1/flavors/{flavor_id}/os-extra_specs/{key}", "os-flavor-extra-specs:show", flavors::spec),
-    put("/v2.1/flavors/{flavor_id}/os-extra_specs/{key}", "os-flavor-extra-specs:update", flavors::set_spec),
+    get("/v2.1/flavors", rule::FLAVORS, flavors::list),
+    post("/v2.1/flavors", rule::FLAVOR_MANAGE_CREATE, flavors::create),
+    get("/v2.1/flavors/detail", rule::FLAVORS, flavors::detail),
+    get("/v2.1/flavors/{flavor_id}", rule::FLAVORS, flavors::show),
+    put("/v2.1/flavors/{flavor_id}", rule::FLAVOR_MANAGE_UPDATE, flavors::update),
+    delete("/v2.1/flavors/{flavor_id}", rule::FLAVOR_MANAGE_DELETE, flavors::delete),
+    post("/v2.1/flavors/{flavor_id}/action", rule::FLAVOR_ACCESS_CHANGE, flavors::act),
+    get("/v2.1/flavors/{flavor_id}/os-flavor-access", rule::FLAVOR_ACCESS, flavors::access),
+    get("/v2.1/flavors/{flavor_id}/os-extra_specs", rule::FLAVOR_EXTRA_SPECS_INDEX, flavors::specs),
+    post("/v2.1/flavors/{flavor_id}/os-extra_specs", rule::FLAVOR_EXTRA_SPECS_CREATE, flavors::add_specs),
+    get("/v2.1/flavors/{flavor_id}/os-extra_specs/{key}", rule::FLAVOR_EXTRA_SPECS_SHOW, flavors::spec),
+    put("/v2.1/flavors/{flavor_id}/os-extra_specs/{key}", rule::FLAVOR_EXTRA_SPECS_UPDATE, flavors::set_spec),
     delete(
         "/v2.1/flavors/{flavor_id}/os-extra_specs/{key}",
-        "os-flavor-extra-specs:delete",
+        rule::FLAVOR_EXTRA_SPECS_DELETE,
         flavors::drop_spec,
     ),
     // Keys, limits.
-    get("/v2.1/os-keypairs", "os-keypairs", keys::list),
-    post("/v2.1/os-keypairs", "os-keypairs", keys::create),
-    get("/v2.1/os-keypairs/{name}", "os-keypairs", keys::show),
-    delete("/v2.1/os-keypairs/{name}", "os-keypairs", keys::delete),
-    get("/v2.1/limits", "limits", quotas::limits),
-    get("/v2.1/os-quota-sets/{project_id}", "os-quota-sets:show", quotas::show),
-    put("/v2.1/os-quota-sets/{project_id}", "os-quota-sets:update", quotas::update),
-    delete("/v2.1/os-quota-sets/{project_id}", "os-quota-sets:delete", quotas::delete),
-    get("/v2.1/os-quota-sets/{project_id}/detail", "os-quota-sets:show", quotas::detail),
-    get("/v2.1/os-quota-sets/{project_id}/defaults", "os-quota-sets:defaults", quotas::defaults),
-    get("/v2.1/os-quota-class-sets/{id}", "os-quota-class-sets:show", quotas::show_class),
-    put("/v2.1/os-quota-class-sets/{id}", "os-quota-class-sets:update", quotas::update_class),
+    get("/v2.1/os-keypairs", rule::KEYPAIRS, keys::list),
+    post("/v2.1/os-keypairs", rule::KEYPAIRS, keys::create),
+    get("/v2.1/os-keypairs/{name}", rule::KEYPAIRS, keys::show),
+    delete("/v2.1/os-keypairs/{name}", rule::KEYPAIRS, keys::delete),
+    get("/v2.1/limits", rule::LIMITS, quotas::limits),
+    get("/v2.1/os-quota-sets/{project_id}", rule::QUOTA_SETS_SHOW, quotas::show),
+    put("/v2.1/os-quota-sets/{project_id}", rule::QUOTA_SETS_UPDATE, quotas::update),
+    delete("/v2.1/os-quota-sets/{project_id}", rule::QUOTA_SETS_DELETE, quotas::delete),
+    get("/v2.1/os-quota-sets/{project_id}/detail", rule::QUOTA_SETS_SHOW, quotas::detail),
+    get("/v2.1/os-quota-sets/{project_id}/defaults", rule::QUOTA_SETS_DEFAULTS, quotas::defaults),
+    get("/v2.1/os-quota-class-sets/{id}", rule::QUOTA_CLASS_SETS_SHOW, quotas::show_class),
+    put("/v2.1/os-quota-class-sets/{id}", rule::QUOTA_CLASS_SETS_UPDATE, quotas::update_class),
     // Hosts and what belongs together.
-    get("/v2.1/os-aggregates", "os-aggregates:index", aggregates::list),
-    post("/v2.1/os-aggregates", "os-aggregates:create", aggregates::create),
-    get("/v2.1/os-aggregates/{id}", "os-aggregates:show", aggregates::show),
-    put("/v2.1/os-aggregates/{id}", "os-aggregates:update", aggregates::update),
-    delete("/v2.1/os-aggregates/{id}", "os-aggregates:delete", aggregates::delete),
-    post("/v2.1/os-aggregates/{id}/action", "os-aggregates:action", aggregates::act),
-    get("/v2.1/os-availability-zone", "os-availability-zone:list", aggregates::zone_short),
-    get("/v2.1/os-availability-zone/detail", "os-availability-zone:detail", aggregates::zone_detail),
-    get("/v2.1/os-hypervisors", "os-hypervisors:list", hypervisors::list),
-    get("/v2.1/os-hypervisors/detail", "os-hypervisors:list-detail", hypervisors::detail),
-    get("/v2.1/os-hypervisors/statistics", "os-hypervisors:statistics", hypervisors::statistics),
-    get("/v2.1/os-hypervisors/{id}", "os-hypervisors:show", hypervisors::show),
-    get("/v2.1/os-hypervisors/{id}/search", "os-hypervisors:search", hypervisors::search),
-    get("/v2.1/os-hypervisors/{id}/servers", "os-hypervisors:servers", hypervisors::search_servers),
-    get("/v2.1/os-services", "os-services:list", hypervisors::services),
-    put("/v2.1/os-services/{id}", "os-services:update", hypervisors::update_service),
-    delete("/v2.1/os-services/{id}", "os-services:delete", hypervisors::delete_service),
-    get("/v2.1/os-server-groups", "os-server-groups", groups::list),
-    post("/v2.1/os-server-groups", "os-server-groups", groups::create),
-    get("/v2.1/os-server-groups/{id}", "os-server-groups", groups::show),
-    delete("/v2.1/os-server-groups/{id}", "os-server-groups", groups::delete),
+    get("/v2.1/os-aggregates", rule::AGGREGATES_INDEX, aggregates::list),
+    post("/v2.1/os-aggregates", rule::AGGREGATES_CREATE, aggregates::create),
+    get("/v2.1/os-aggregates/{id}", rule::AGGREGATES_SHOW, aggregates::show),
+    put("/v2.1/os-aggregates/{id}", rule::AGGREGATES_UPDATE, aggregates::update),
+    delete("/v2.1/os-aggregates/{id}", rule::AGGREGATES_DELETE, aggregates::delete),
+    post("/v2.1/os-aggregates/{id}/action", rule::AGGREGATES_ACTION, aggregates::act),
+    get("/v2.1/os-availability-zone", rule::AVAILABILITY_ZONE_LIST, aggregates::zone_short),
+    get("/v2.1/os-availability-zone/detail", rule::AVAILABILITY_ZONE_DETAIL, aggregates::zone_detail),
+    get("/v2.1/os-hypervisors", rule::HYPERVISORS_LIST, hypervisors::list),
+    get("/v2.1/os-hypervisors/detail", rule::HYPERVISORS_LIST_DETAIL, hypervisors::detail),
+    get("/v2.1/os-hypervisors/statistics", rule::HYPERVISORS_STATISTICS, hypervisors::statistics),
+    get("/v2.1/os-hypervisors/{id}", rule::HYPERVISORS_SHOW, hypervisors::show),
+    get("/v2.1/os-hypervisors/{id}/search", rule::HYPERVISORS_SEARCH, hypervisors::search),
+    get("/v2.1/os-hypervisors/{id}/servers", rule::HYPERVISORS_SERVERS, hypervisors::search_servers),
+    get("/v2.1/os-services", rule::SERVICES_LIST, hypervisors::services),
+    put("/v2.1/os-services/{id}", rule::SERVICES_UPDATE, hypervisors::update_service),
+    delete("/v2.1/os-services/{id}", rule::SERVICES_DELETE, hypervisors::delete_service),
+    get("/v2.1/os-server-groups", rule::SERVER_GROUPS, groups::list),
+    post("/v2.1/os-server-groups", rule::SERVER_GROUPS, groups::create),
+    get("/v2.1/os-server-groups/{id}", rule::SERVER_GROUPS, groups::show),
+    delete("/v2.1/os-server-groups/{id}", rule::SERVER_GROUPS, groups::delete),
 ];

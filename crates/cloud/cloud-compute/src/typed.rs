@@ -4,7 +4,8 @@ use crate::input;
 use cloud_api::object::{self, Extent, Property};
 use cloud_api::{Json, Minor, Parse, Render, Response, Wire};
 use cloud_state::compute::Server;
-use cloud_state::service::Signature;
+use cloud_state::rights::{Rule, Target};
+use cloud_state::service::{May, Signature};
 use cloud_state::{Ctx, Halt, Reply, State};
 use http_core::{Fault, Fields};
 use serde_json::json;
@@ -79,13 +80,18 @@ impl<B: Parse<Value = B>, const STATUS: u16, R: Render> Act<B, STATUS, R> {
     }
 }
 
+/// The callers that a rule allows, whatever the request is about.
+pub const fn under(rule: Rule) -> May {
+    May::Rule(rule.0, |_, _| Target::default())
+}
+
 /// Nova's answer to a path that this microversion does not have.
 pub fn no_route() -> Halt {
     Fault::not_found("The resource could not be found.").into()
 }
 
-/// `route!(Post, "/path", "rule", handler where 26..)`: a route with a typed handler, under a rule that looks
-/// only at the caller. Without `where` all microversions have it.
+/// `route!(Post, "/path", rule::NAME, handler where 26..)`: a route with a typed handler. Without `where` all
+/// microversions have it.
 macro_rules! route {
     (Get, $($rest:tt)*) => { route!(@ Get, Read, Read, $($rest)*) };
     (Delete, $($rest:tt)*) => { route!(@ Delete, Change, Remove, $($rest)*) };
@@ -95,7 +101,7 @@ macro_rules! route {
             method: http_core::Method::$method,
             path: $path,
             entry: cloud_state::service::Entry {
-                may: cloud_state::service::May::Rule($rule, |_, _| Default::default()),
+                may: $crate::typed::under($rule),
                 run: cloud_state::service::Run::$run(|ctx, state| {
                     match cloud_api::is_offered!($crate::typed::minor(ctx) $(, $versions)?) {
                         true => $crate::typed::$shape($handler).run(ctx, state),
