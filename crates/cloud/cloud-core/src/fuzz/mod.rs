@@ -99,18 +99,6 @@ pub fn wire_samples() -> Vec<Vec<u8>> {
     ]
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_samples_are_what_they_shall_be() {
-        token_samples().iter().for_each(|s| fuzz_token(s));
-        request_samples().iter().for_each(|s| fuzz_request(s));
-        wire_samples().iter().for_each(|s| fuzz_wire(s));
-    }
-}
-
 /// Work on certificates where there is no randomness: each is a text, and the operator's is refused.
 pub fn tls_without_keys(work: &tls_core::work::Work) -> crate::Done {
     use tls_core::work::{Output, Work};
@@ -128,4 +116,16 @@ pub fn tls_without_keys(work: &tls_core::work::Work) -> crate::Done {
         Work::Check(_) => Err("it is no certificate".into()),
         Work::Issue { ca, address } => Ok(Output::Issued(named(&format!("{address} by {}", ca.chain)))),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_samples_are_what_they_shall_be() {
+        token_samples().iter().for_each(|s| fuzz_token(s));
+        request_samples().iter().for_each(|s| fuzz_request(s));
+        wire_samples().iter().for_each(|s| fuzz_wire(s));
+    }
 }
