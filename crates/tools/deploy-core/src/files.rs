@@ -36,7 +36,7 @@ pub fn check_openrc(text: &str) -> Result<(), String> {
     };
     let is_harmless = |line: &str| match line.strip_prefix("export OS_").and_then(|l| l.split_once('=')) {
         Some((name, value)) => {
-            name.chars().all(|c| c.is_ascii_uppercase() || c == '_')
+            name.chars().all(|c| c.is_ascii_uppercase() || c.is_ascii_digit() || c == '_')
                 && (value.chars().all(is_plain)
                     || is_quoted(value, '\'', &[])
                     || is_quoted(value, '"', &['$', '`', '\\']))

@@ -473,7 +473,7 @@ fn a_hosts_words_become_no_options_and_no_commands() {
         hosts[2].daemons[0].0 = Daemon::Mon(name.into());
         assert!(hosts.iter().all(|host| host.check_names().is_err()), "{name}");
     }
-    let openrc = "# why; `x`\nexport OS_AUTH_URL=http://[fd00::1]:5000/v3\nexport OS_PASSWORD='a $b'\n";
+    let openrc = "# why; `x`\nexport OS_AUTH_URL=http://[fd00::1]:5000/v3\nexport OS_SHA256='a $b'\n";
     assert_eq!(files::check_openrc(openrc), Ok(()));
     for line in ["id", "export PATH=.", "export OS_A=1;id", "export OS_A=\"$(id)\"", "export OS_A='';id;''"] {
         has_in_order(&files::check_openrc(&format!("{openrc}{line}\n")).unwrap_err(), &["line 4"]);
