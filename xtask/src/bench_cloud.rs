@@ -43,16 +43,16 @@ const FLOORS: &[(&str, f64)] = &[
 ];
 
 /// A cloud in a folder. Dropping it ends the cloud.
-struct Cloud {
-    dir: PathBuf,
+pub struct Cloud {
+    pub dir: PathBuf,
     program: PathBuf,
-    up: Vec<String>,
+    pub up: Vec<String>,
     down: Vec<String>,
 }
 
 impl Cloud {
     /// Clears the folder `target/<name>`. The word `DIR` among the arguments stands for it.
-    fn new(name: &str, program: &Path, up: &[&str], down: &[&str]) -> anyhow::Result<Cloud> {
+    pub fn new(name: &str, program: &Path, up: &[&str], down: &[&str]) -> anyhow::Result<Cloud> {
         let dir = util::root().join("target").join(name);
         let word = |w: &&str| if *w == "DIR" { dir.display().to_string() } else { (*w).to_owned() };
         let (up, down) = (up.iter().map(word).collect(), down.iter().map(word).collect());
@@ -65,7 +65,8 @@ impl Cloud {
         Ok(cloud)
     }
 
-    fn run(&self, args: &[String]) -> anyhow::Result<()> {
+    /// Runs its program.
+    pub fn run(&self, args: &[String]) -> anyhow::Result<()> {
         let mut command = Command::new(&self.program);
         command.args(args);
         util::run_logged(command, &self.dir.with_extension("log"), LIMIT)

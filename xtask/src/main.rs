@@ -75,7 +75,7 @@ const TASKS: &[Task] = &[
     },
     Task {
         name: "scale",
-        about: "a thousand simulated OSDs on one monitor [--osds N] [--pgs N] [--seconds N] [--stock]",
+        about: "a thousand simulated OSDs on one monitor [--osds N] [--pgs N] [--seconds N] [--stock] | --cloud [--hosts N] [--servers N]",
         run: scale::task,
     },
     Task {

@@ -5,7 +5,9 @@
 //! change puts into its log, how long a change takes to reach the last OSD, how long a command takes
 //! meanwhile. Both processes share this machine, so all figures hold the crowd's own work too. A run of the
 //! full size writes its table to `docs/performance.md`. `--stock` takes stock's monitor and manager, for
-//! comparison.
+//! comparison. `--cloud` measures the cloud instead ([`cloud`]).
+
+mod cloud;
 
 use crate::build::Profile;
 use crate::cluster::{Cluster, Kind};
@@ -32,7 +34,7 @@ const POOL_PGS_MAX: usize = 4096;
 const CLEAN_LIMIT: Duration = Duration::from_secs(240);
 const USAGE: &str = "usage: cargo xtask scale [--osds N] [--pgs N] [--seconds N] [--stock]";
 
-/// The simulated OSDs' process.
+/// The process of the simulated OSDs or hosts.
 struct Crowd {
     child: Child,
     orders: ChildStdin,
@@ -40,9 +42,9 @@ struct Crowd {
 }
 
 impl Crowd {
-    fn start(program: &Path, conf: &Path, log: &Path) -> anyhow::Result<Crowd> {
+    fn start(program: &Path, args: &[&Path], log: &Path) -> anyhow::Result<Crowd> {
         let mut child = Command::new(program)
-            .arg(conf)
+            .args(args)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(fs::File::create(log)?)
@@ -69,7 +71,7 @@ impl Drop for Crowd {
     }
 }
 
-/// What is read of the monitor's process (and of stock's manager's, added).
+/// Memory and CPU of processes.
 #[derive(Clone, Copy, Default)]
 struct Usage {
     rss: u64,
@@ -77,10 +79,8 @@ struct Usage {
     cpu_ms: u64,
 }
 
-fn usage(c: &Cluster) -> anyhow::Result<Usage> {
-    let mut all = Usage::default();
-    for daemon in c.daemons() {
-        let pid = c.pid(&daemon)?;
+impl Usage {
+    fn of(pid: u32) -> anyhow::Result<Usage> {
         let status = fs::read_to_string(format!("/proc/{pid}/status"))?;
         let field = |name: &str| {
             let line = status.lines().find_map(|l| l.strip_prefix(name)).unwrap_or_default();
@@ -90,9 +90,16 @@ fn usage(c: &Cluster) -> anyhow::Result<Usage> {
         // Behind the program's name, which may hold anything: fields 14 and 15, in hundredths of a second.
         let fields: Vec<&str> = stat.rsplit_once(')').map_or("", |(_, r)| r).split_whitespace().collect();
         let ticks = |n: usize| fields.get(n).and_then(|f| f.parse::<u64>().ok()).unwrap_or(0);
-        all.rss += field("VmRSS:");
-        all.peak += field("VmHWM:");
-        all.cpu_ms += (ticks(11) + ticks(12)) * 10;
+        Ok(Usage { rss: field("VmRSS:"), peak: field("VmHWM:"), cpu_ms: (ticks(11) + ticks(12)) * 10 })
+    }
+}
+
+/// The monitor's, and that of stock's manager added.
+fn usage(c: &Cluster) -> anyhow::Result<Usage> {
+    let mut all = Usage::default();
+    for daemon in c.daemons() {
+        let one = Usage::of(c.pid(&daemon)?)?;
+        all = Usage { rss: all.rss + one.rss, peak: all.peak + one.peak, cpu_ms: all.cpu_ms + one.cpu_ms };
     }
     Ok(all)
 }
@@ -180,7 +187,7 @@ fn settle(crowd: &mut Crowd, osds: usize, pgs: usize) -> anyhow::Result<()> {
 }
 
 fn measure(c: &Cluster, program: &Path, osds: usize, pgs: usize, seconds: u64) -> anyhow::Result<Found> {
-    let mut crowd = Crowd::start(program, &c.conf(), &c.dir.join("crowd.log"))?;
+    let mut crowd = Crowd::start(program, &[&c.conf()], &c.dir.join("crowd.log"))?;
     util::progress(&format!("{osds} OSDs get their keys"));
     let create_ms = number(&crowd.tell(&json!({ "do": "create", "osds": osds }))?["ms"]);
     c.quiet("ceph", &["osd", "crush", "rule", "create-replicated", "hosts", "default", "host"])?;
@@ -354,6 +361,9 @@ fn tables(f: &Found) -> (String, Vec<String>) {
 /// The task.
 pub fn task(args: &[String]) -> anyhow::Result<()> {
     let mut args = args.to_vec();
+    if util::take_flag(&mut args, "--cloud") {
+        return cloud::task(args);
+    }
     let mut value = |flag: &str, default: usize| -> anyhow::Result<usize> {
         util::take_value(&mut args, flag)?.map_or(Ok(default), |s| s.parse()).context(USAGE)
     };

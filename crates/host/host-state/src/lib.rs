@@ -334,6 +334,25 @@ pub struct Seen {
     pub tries: u32,
 }
 
+impl Seen {
+    /// The report of a simulated host, on which all that is wanted is true at once.
+    pub fn as_desired(s: &Server) -> Seen {
+        let disks = s.disks.iter().filter(|d| !d.leaves).map(|d| &d.id);
+        let devices = disks.chain(s.ports.iter().filter(|p| !p.leaves).map(|p| &p.id));
+        Seen {
+            id: s.id.clone(),
+            wish: s.wish,
+            done: true,
+            power: s.power,
+            started: s.start,
+            ended: false,
+            devices: devices.cloned().collect(),
+            trouble: None,
+            tries: 0,
+        }
+    }
+}
+
 /// A question that only the host can answer.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct Question {

@@ -57,6 +57,11 @@ pub async fn serve(conf: String) -> anyhow::Result<()> {
         world: Rc::new(World::new(0, placer)),
         osds: Rc::default(),
     };
+    answer_lines(async |order| crowd.obey(order).await).await
+}
+
+/// Answers each line of stdin with one on stdout.
+pub async fn answer_lines(mut obey: impl AsyncFnMut(&Value) -> anyhow::Result<Value>) -> anyhow::Result<()> {
     let (to, mut lines) = tokio::sync::mpsc::unbounded_channel();
     std::thread::spawn(move || {
         for line in std::io::stdin().lock().lines().map_while(Result::ok) {
@@ -67,7 +72,7 @@ pub async fn serve(conf: String) -> anyhow::Result<()> {
     });
     while let Some(line) = lines.recv().await {
         let order: Value = serde_json::from_str(&line).with_context(|| format!("not JSON: {line:?}"))?;
-        let answer = crowd.obey(&order).await.with_context(|| line.clone())?;
+        let answer = obey(&order).await.with_context(|| line.clone())?;
         let mut out = std::io::stdout().lock();
         writeln!(out, "{answer}")?;
         out.flush()?;

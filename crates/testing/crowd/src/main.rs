@@ -4,18 +4,18 @@
 //!
 //! Reads one JSON object a line from stdin and answers each with one on stdout, in order (`control`). Ends
 //! with stdin. What the OSDs hold in common is kept once (`world`): the newest map, and where its PGs are.
+//!
+//! With `--cloud` it is many compute hosts instead, and their tenants (`cloud`).
 
 mod build;
+mod cloud;
 mod control;
 mod osd;
 mod place;
 mod world;
 
-use anyhow::{Context, ensure};
-
 fn run() -> anyhow::Result<()> {
-    let conf = std::env::args().nth(1).context("usage: loligo-crowd CEPH.CONF")?;
-    ensure!(std::env::args().len() == 2, "usage: loligo-crowd CEPH.CONF");
+    let args: Vec<String> = std::env::args().skip(1).collect();
     // (RUST_LOG=debug shows what the sessions do.)
     tracing_subscriber::fmt()
         .with_env_filter(tracing_subscriber::EnvFilter::from_default_env())
@@ -23,7 +23,12 @@ fn run() -> anyhow::Result<()> {
         .init();
     runtime::daemon::raise_file_limit();
     let rt = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    tokio::task::LocalSet::new().block_on(&rt, control::serve(conf))
+    let tasks = tokio::task::LocalSet::new();
+    match &args[..] {
+        [conf] => tasks.block_on(&rt, control::serve(conf.clone())),
+        [flag, openrc] if flag == "--cloud" => tasks.block_on(&rt, cloud::serve(openrc.clone())),
+        _ => anyhow::bail!("usage: loligo-crowd CEPH.CONF | --cloud OPENRC"),
+    }
 }
 
 fn main() -> std::process::ExitCode {

@@ -250,22 +250,8 @@ impl Scene {
     fn obey(&mut self) {
         let answer = self.answer(self.request("admin", "GET /compute/agents/node/state"));
         let Ok(wanted) = serde_json::from_slice::<Wanted>(&answer.body) else { return };
-        let seen = |s: host_state::Server| {
-            let disks = s.disks.into_iter().filter(|d| !d.leaves).map(|d| d.id);
-            let devices = disks.chain(s.ports.into_iter().filter(|p| !p.leaves).map(|p| p.id)).collect();
-            Seen {
-                id: s.id,
-                wish: s.wish,
-                done: true,
-                power: s.power,
-                started: s.start,
-                ended: false,
-                devices,
-                trouble: None,
-                tries: 0,
-            }
-        };
-        let told = json!(Told { servers: wanted.servers.into_iter().map(seen).collect(), ..Told::default() });
+        let told =
+            json!(Told { servers: wanted.servers.iter().map(Seen::as_desired).collect(), ..Told::default() });
         self.answer(self.request("admin", &format!("POST /compute/agents/node/told {told}")));
     }
 

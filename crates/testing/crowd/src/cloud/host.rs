@@ -1,0 +1,128 @@
+//! [`Host`]: an agent as the cloud sees it. Of its desired state it keeps only the generations, and all that is
+//! wanted is true at once.
+
+use super::api::{Api, JSON};
+use anyhow::Context;
+use host_state::sync::{SyncRequest, SyncResponse};
+use host_state::{Facts, Seen, Told};
+use serde_json::json;
+use std::cell::Cell;
+use std::collections::BTreeSet;
+use std::net::Ipv4Addr;
+use std::rc::Rc;
+use std::time::Duration;
+use tokio::time::sleep;
+
+/// As a real agent's.
+const HEARTBEAT: Duration = Duration::from_secs(10);
+const RETRY: Duration = Duration::from_secs(1);
+
+/// Of all hosts together.
+#[derive(Default)]
+pub struct Counters {
+    /// Hosts that have had a state.
+    pub hosts: Cell<usize>,
+    /// Servers that were reported as running.
+    pub servers: Cell<usize>,
+    /// Bytes of updates.
+    pub bytes: Cell<usize>,
+    /// Requests that failed.
+    pub failures: Cell<usize>,
+}
+
+fn add(counter: &Cell<usize>, more: usize) {
+    counter.set(counter.get() + more);
+}
+
+/// One simulated host.
+pub struct Host {
+    api: Api,
+    path: String,
+    counters: Rc<Counters>,
+}
+
+/// What it has of its desired state.
+#[derive(Default)]
+struct Applied {
+    request: SyncRequest,
+    /// The generations of its servers.
+    servers: Vec<u64>,
+    running: BTreeSet<String>,
+}
+
+impl Host {
+    pub async fn register(admin: &Api, number: usize, counters: Rc<Counters>) -> anyhow::Result<Host> {
+        let name = format!("host-{number}");
+        let made = admin.call("POST", "/compute/agents", json!({"agent": {"host": name}})).await?;
+        let api = admin.with_token(made["agent"]["secret"].as_str().context("no secret")?);
+        let host = Host { api, path: format!("/compute/agents/{name}"), counters };
+        // Only plans name the address. Nothing is sent to it.
+        let address = Ipv4Addr::from_bits(Ipv4Addr::new(127, 1, 0, 1).to_bits() + number as u32).to_string();
+        let facts = Facts {
+            address,
+            vcpus: 64,
+            memory_mib: 256 << 10,
+            hypervisor: "QEMU".into(),
+            ..Facts::default()
+        };
+        host.report(&Told { host: Some(facts), ..Told::default() }).await?;
+        Ok(host)
+    }
+
+    async fn report(&self, told: &Told) -> anyhow::Result<()> {
+        self.api.send("POST", &format!("{}/told", self.path), JSON, serde_json::to_vec(told)?).await.map(drop)
+    }
+
+    /// Polls, and sends heartbeats, for ever.
+    pub async fn run(self) {
+        let polls = async {
+            let mut applied = Applied::default();
+            loop {
+                self.note(self.poll(&mut applied).await).await;
+            }
+        };
+        let heartbeats = async {
+            loop {
+                self.note(self.report(&Told::default()).await).await;
+                sleep(HEARTBEAT).await;
+            }
+        };
+        tokio::join!(polls, heartbeats);
+    }
+
+    async fn note(&self, result: anyhow::Result<()>) {
+        if let Err(e) = result {
+            eprintln!("{e:#}");
+            add(&self.counters.failures, 1);
+            sleep(RETRY).await;
+        }
+    }
+
+    async fn poll(&self, applied: &mut Applied) -> anyhow::Result<()> {
+        let body = serde_json::to_vec(&applied.request)?;
+        let answer = self.api.send("POST", &format!("{}/sync", self.path), JSON, body).await?;
+        if answer.status == 304 {
+            return Ok(());
+        }
+        add(&self.counters.bytes, answer.body.len());
+        let Some(update) = serde_json::from_slice::<SyncResponse>(&answer.body)?.update else {
+            return Ok(());
+        };
+        if let Some(local) = &update.local.content {
+            let changed = local.servers.iter().filter_map(|part| part.content.as_ref());
+            let told = Told {
+                servers: changed.map(Seen::as_desired).collect(),
+                wired: Some(local.plan.ports.iter().map(|port| port.id.clone()).collect()),
+                ..Told::default()
+            };
+            self.report(&told).await?;
+            let new = told.servers.into_iter().filter(|server| applied.running.insert(server.id.clone()));
+            add(&self.counters.servers, new.count());
+            applied.servers = local.servers.iter().map(|part| part.generation).collect();
+        }
+        add(&self.counters.hosts, applied.request.version.is_empty().into());
+        let generations = update.generations().chain(applied.servers.iter().copied()).collect();
+        applied.request = SyncRequest { version: update.version, generations, replies: Vec::new() };
+        Ok(())
+    }
+}

@@ -1,0 +1,169 @@
+//! Many compute hosts and their tenants, for `cargo xtask scale --cloud`. The orders:
+//!
+//! - `{"do": "join", "hosts": N}`: N hosts register, and get their first state.
+//! - `{"do": "fill", "projects": N}`: N more projects, each with all its servers running.
+//! - `{"do": "batch"}`: one more project, with most of its servers from one request.
+//! - `{"do": "singles"}`: the rest of that project's servers, one after the other.
+//! - `{"do": "pages"}`: times of some lists.
+
+mod api;
+mod host;
+
+use anyhow::{Context, bail, ensure};
+use api::{Api, Project, SERVERS_PER_PROJECT};
+use futures_util::{StreamExt, TryStreamExt, stream};
+use host::{Counters, Host};
+use serde_json::{Value, json};
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+/// Requests of which the median counts.
+const SAMPLES: usize = 21;
+/// Projects that are filled at a time, and hosts that register at a time.
+const AT_ONCE: usize = 8;
+/// Without any progress for so long, a run has failed.
+const STALL: Duration = Duration::from_secs(120);
+/// The hosts have all news when none has had an update for so long.
+const QUIET: Duration = Duration::from_millis(300);
+const LOOK: Duration = Duration::from_millis(2);
+
+struct Crowd {
+    admin: Api,
+    counters: Rc<Counters>,
+    projects: usize,
+    servers: usize,
+    last: Option<Project>,
+}
+
+/// Reads, does, answers. `openrc` is the administrator's.
+pub async fn serve(openrc: String) -> anyhow::Result<()> {
+    let admin = Api::log_in(&openrc).await?;
+    let mut crowd = Crowd { admin, counters: Rc::default(), projects: 0, servers: 0, last: None };
+    crate::control::answer_lines(async |order| crowd.obey(order).await).await
+}
+
+async fn timed<T>(work: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<f64> {
+    let start = Instant::now();
+    work.await?;
+    Ok(start.elapsed().as_secs_f64() * 1000.0)
+}
+
+fn median(mut times: Vec<f64>) -> f64 {
+    times.sort_by(f64::total_cmp);
+    times[times.len() / 2]
+}
+
+/// Waits until a counter has reached a number.
+async fn reach(what: &str, counter: impl Fn() -> usize, wanted: usize) -> anyhow::Result<()> {
+    let (mut last, mut since) = (counter(), Instant::now());
+    while last < wanted {
+        tokio::time::sleep(LOOK).await;
+        if counter() != last {
+            (last, since) = (counter(), Instant::now());
+        }
+        ensure!(since.elapsed() < STALL, "only {last} of {wanted} {what}");
+    }
+    Ok(())
+}
+
+impl Crowd {
+    async fn obey(&mut self, order: &Value) -> anyhow::Result<Value> {
+        let count = |name: &str| order[name].as_u64().map(|n| n as usize).context("a number is missing");
+        let bytes = self.counters.bytes.get();
+        let mut answer = match order["do"].as_str().unwrap_or_default() {
+            "join" => json!({"ms": timed(self.join(count("hosts")?)).await?}),
+            "fill" => json!({"ms": timed(self.fill(count("projects")?)).await?}),
+            "batch" => self.batch().await?,
+            "singles" => self.singles().await?,
+            "pages" => self.pages().await?,
+            other => bail!("no such order: {other}"),
+        };
+        self.settle().await;
+        answer["bytes"] = (self.counters.bytes.get() - bytes).into();
+        answer["failures"] = self.counters.failures.get().into();
+        Ok(answer)
+    }
+
+    async fn settle(&self) {
+        let mut before = None;
+        while before.replace(self.counters.bytes.get()) != Some(self.counters.bytes.get()) {
+            tokio::time::sleep(QUIET).await;
+        }
+    }
+    async fn running(&self, servers: usize) -> anyhow::Result<()> {
+        reach("servers run", || self.counters.servers.get(), servers).await
+    }
+
+    /// All register before any polls: each new host is news for all others.
+    async fn join(&self, count: usize) -> anyhow::Result<()> {
+        self.admin.prepare().await?;
+        let hosts = stream::iter(0..count).map(|n| Host::register(&self.admin, n, self.counters.clone()));
+        let hosts: Vec<Host> = hosts.buffered(AT_ONCE).try_collect().await?;
+        for (n, host) in hosts.into_iter().enumerate() {
+            tokio::task::spawn_local(host.run());
+            reach("hosts have a state", || self.counters.hosts.get(), n.saturating_sub(AT_ONCE)).await?;
+        }
+        reach("hosts have a state", || self.counters.hosts.get(), count).await
+    }
+
+    async fn fill(&mut self, projects: usize) -> anyhow::Result<()> {
+        let this = &*self;
+        let one = async |n: usize| {
+            let project = this.admin.new_project(this.projects + n).await?;
+            this.running(this.servers + n.saturating_sub(AT_ONCE) * SERVERS_PER_PROJECT).await?;
+            project.create(SERVERS_PER_PROJECT).await
+        };
+        stream::iter(0..projects).map(one).buffer_unordered(AT_ONCE).try_collect::<()>().await?;
+        self.projects += projects;
+        self.servers += projects * SERVERS_PER_PROJECT;
+        self.running(self.servers).await
+    }
+
+    async fn batch(&mut self) -> anyhow::Result<Value> {
+        let (project, count) = (self.admin.new_project(self.projects).await?, SERVERS_PER_PROJECT - SAMPLES);
+        let ms = timed(project.create(count)).await?;
+        (self.projects, self.servers, self.last) = (self.projects + 1, self.servers + count, Some(project));
+        self.running(self.servers).await?;
+        Ok(json!({"ms": ms, "servers": count}))
+    }
+
+    async fn singles(&mut self) -> anyhow::Result<Value> {
+        let (project, mut times) = (self.last.as_ref().context("no batch came before")?, Vec::new());
+        for _ in 0..SAMPLES {
+            times.push(timed(project.create(1)).await?);
+            self.servers += 1;
+            self.running(self.servers).await?;
+        }
+        Ok(json!({"ms": median(times), "servers": SAMPLES}))
+    }
+
+    async fn pages(&self) -> anyhow::Result<Value> {
+        const SERVERS: &str = "/compute/v2.1/servers";
+        let (admin, project) = (&self.admin, self.last.as_ref().context("no batch came before")?);
+        let unready =
+            admin.get(&format!("{SERVERS}?all_tenants=1&status=BUILD&status=ERROR&limit=1")).await?;
+        ensure!(unready["servers"] == json!([]), "a server is not active: {unready}");
+        let mut answer = json!({});
+        for (figure, api, name, path) in [
+            ("project_ms", &project.api, "servers", format!("{SERVERS}/detail?")),
+            ("all_ms", admin, "servers", format!("{SERVERS}/detail?all_tenants=1&")),
+            ("ports_ms", admin, "ports", "/network/v2.0/ports?".to_owned()),
+        ] {
+            let mut path = path + "limit=100";
+            if figure != "project_ms" {
+                let first = api.get(&path).await?;
+                path += &format!("&marker={}", first[name][50]["id"].as_str().context("a short page")?);
+            }
+            ensure!(
+                api.get(&path).await?[name].as_array().map(Vec::len) == Some(100),
+                "{path}: a short page"
+            );
+            let mut times = Vec::new();
+            for _ in 0..SAMPLES {
+                times.push(timed(api.send("GET", &path, api::JSON, Vec::new())).await?);
+            }
+            answer[figure] = median(times).into();
+        }
+        Ok(answer)
+    }
+}

@@ -1,0 +1,156 @@
+//! `cargo xtask scale --cloud`: a real cloud of one member over a real OSD, with simulated hosts
+//! (`crates/testing/crowd`). The same things are measured with few servers and with all.
+//!
+//! A run of the full size is judged, and writes its table to `docs/performance.md`. A smaller one shows only
+//! that all servers come up.
+
+use super::{Crowd, DOC, Usage, number};
+use crate::bench_cloud::Cloud;
+use crate::build::Profile;
+use crate::page::{into_page, machine};
+use crate::util;
+use anyhow::{Context, ensure};
+use serde_json::{Value, json};
+use std::fs;
+use std::time::{Duration, Instant};
+
+const USAGE: &str =
+    "usage: cargo xtask scale --cloud [--hosts N] [--servers N]   (servers in hundreds, from 400)";
+/// The full size: hosts and servers.
+const FULL: (usize, usize) = (5000, 100_000);
+/// Servers at the first measurement.
+const FEW: usize = 1000;
+/// As the crowd has it.
+const SERVERS_PER_PROJECT: usize = 100;
+/// Projects between two lines of progress.
+const STEP: usize = 50;
+/// A cost may grow by this factor from few servers to all.
+const GROWTH_MAX: f64 = 3.0;
+const MEMORY_MAX: u64 = 2 << 30;
+/// Each host has polled again within this time.
+const IDLE: Duration = Duration::from_secs(20);
+
+/// A row of the table.
+struct Figure {
+    what: &'static str,
+    value: f64,
+    is_judged: bool,
+}
+
+struct Run {
+    crowd: Crowd,
+    pid: u32,
+    projects: usize,
+    idle: Duration,
+}
+
+impl Run {
+    /// The crowd's answer, and the milliseconds of CPU that the cloud used meanwhile.
+    fn tell(&mut self, order: Value) -> anyhow::Result<(Value, f64)> {
+        let before = Usage::of(self.pid)?;
+        let answer = self.crowd.tell(&order)?;
+        ensure!(answer["failures"] == 0, "{} requests of hosts have failed", answer["failures"]);
+        Ok((answer, (Usage::of(self.pid)?.cpu_ms - before.cpu_ms) as f64))
+    }
+
+    /// Fills the cloud up to so many servers, and measures the last ones.
+    fn stage(&mut self, servers: usize) -> anyhow::Result<Vec<Figure>> {
+        let (first, last, mut fill_ms) = (self.projects, servers / SERVERS_PER_PROJECT - 1, 0.0);
+        while self.projects < last {
+            let projects = STEP.min(last - self.projects);
+            fill_ms += number(&self.tell(json!({"do": "fill", "projects": projects}))?.0["ms"]);
+            self.projects += projects;
+            util::progress(&format!("{} servers run", self.projects * SERVERS_PER_PROJECT));
+        }
+        let (batch, _) = self.tell(json!({"do": "batch"}))?;
+        let (singles, cpu_ms) = self.tell(json!({"do": "singles"}))?;
+        self.projects += 1;
+        let (pages, _) = self.tell(json!({"do": "pages"}))?;
+        let (before, start) = (Usage::of(self.pid)?, Instant::now());
+        std::thread::sleep(self.idle);
+        let after = Usage::of(self.pid)?;
+        let each = |sum: f64| sum / number(&singles["servers"]);
+        let judged = |what, value| Figure { what, value, is_judged: true };
+        let shown = |what, value| Figure { what, value, is_judged: false };
+        Ok(vec![
+            judged("a create, until its response, ms", number(&singles["ms"])),
+            judged("a create, until it runs and all hosts know: the cloud's CPU, ms", each(cpu_ms)),
+            shown("the same: updates for all hosts, KiB", each(number(&singles["bytes"])) / 1024.0),
+            judged("a page of a project's servers, ms", number(&pages["project_ms"])),
+            judged("a page of all servers, behind a marker, ms", number(&pages["all_ms"])),
+            judged("a page of all ports, behind a marker, ms", number(&pages["ports_ms"])),
+            shown(
+                "servers placed by one request, per second",
+                number(&batch["servers"]) * 1000.0 / number(&batch["ms"]),
+            ),
+            shown(
+                "servers that came to run while filling, per second",
+                ((last - first) * SERVERS_PER_PROJECT) as f64 * 1000.0 / fill_ms,
+            ),
+            shown(
+                "polls and heartbeats alone, % of a core",
+                (after.cpu_ms - before.cpu_ms) as f64 / start.elapsed().as_secs_f64() / 10.0,
+            ),
+            shown("the cloud's memory at its highest, MiB", (after.peak >> 20) as f64),
+        ])
+    }
+}
+
+/// The text for the page, and what does not hold.
+fn measure(run: &mut Run, hosts: usize, servers: usize) -> anyhow::Result<(String, Vec<String>)> {
+    let join_s = number(&run.tell(json!({"do": "join", "hosts": hosts}))?.0["ms"]) / 1000.0;
+    util::progress(&format!("{hosts} hosts have their state"));
+    let few = FEW.min(servers / 2 / SERVERS_PER_PROJECT * SERVERS_PER_PROJECT);
+    let (before, after) = (run.stage(few)?, run.stage(servers)?);
+    let mut text = format!(
+        "Measured on {}. {hosts} hosts registered and had their state in {join_s:.0} s.\n\n\
+         | figure | {few} servers | {servers} servers | factor |\n|---|---|---|---|\n",
+        machine()
+    );
+    let mut missed = Vec::new();
+    for (small, Figure { what, value, is_judged }) in before.iter().map(|f| f.value).zip(after) {
+        let factor = value / small;
+        text += &format!("| {what} | {small:.1} | {value:.1} | {factor:.1} |\n");
+        if is_judged && factor > GROWTH_MAX {
+            missed.push(format!("{what}: {factor:.1} times as much (at most {GROWTH_MAX})"));
+        }
+    }
+    let peak = Usage::of(run.pid)?.peak;
+    if peak > MEMORY_MAX {
+        missed.push(format!("the cloud held {} MiB (at most {})", peak >> 20, MEMORY_MAX >> 20));
+    }
+    Ok((text, missed))
+}
+
+/// The task.
+pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
+    let mut value = |flag: &str, default: usize| -> anyhow::Result<usize> {
+        util::take_value(&mut args, flag)?.map_or(Ok(default), |s| s.parse()).context(USAGE)
+    };
+    let (hosts, servers) = (value("--hosts", FULL.0)?, value("--servers", FULL.1)?);
+    ensure!(args.is_empty() && servers >= 400 && servers.is_multiple_of(SERVERS_PER_PROJECT), USAGE);
+    ensure!(hosts.saturating_mul(256) >= servers, "a simulated host has room for 256 servers");
+    let is_full = (hosts, servers) == FULL;
+    let profile = if is_full { Profile::Release } else { Profile::Dev }.unless_chosen()?;
+    profile.build(&["loligo", "crowd"])?;
+    let port = util::free_ports(2)?.to_string();
+    let up = ["up", "--dir", "DIR", "--cloud", "--fake-hypervisor", "--osds", "1", "--port", &port];
+    let cloud = Cloud::new("scale-cloud", &profile.dir().join("loligo"), &up, &["down", "--dir", "DIR"])?;
+    cloud.run(&cloud.up)?;
+    let (openrc, log) = (cloud.dir.join("openrc"), cloud.dir.join("crowd.log"));
+    let mut run = Run {
+        crowd: Crowd::start(&profile.dir().join("loligo-crowd"), &["--cloud".as_ref(), &openrc], &log)?,
+        pid: fs::read_to_string(cloud.dir.join("run/cloud.pid"))?.trim().parse()?,
+        projects: 0,
+        idle: if is_full { IDLE } else { IDLE / 10 },
+    };
+    let found = measure(&mut run, hosts, servers);
+    let (text, missed) =
+        found.with_context(|| format!("{}logs are in {}", util::tail(&log, 10), cloud.dir.display()))?;
+    println!("{text}");
+    if is_full {
+        fs::write(DOC, into_page(&fs::read_to_string(DOC)?, "scale --cloud", &text))?;
+        ensure!(missed.is_empty(), "{}", missed.join("; "));
+    }
+    Ok(())
+}
