@@ -63,20 +63,16 @@ fn local(state: &State, host: &str, has: Has<'_>) -> Local {
     }
 }
 
-/// The desired state, with the contents that the host lacks.
-fn update(ctx: &Ctx<'_>, state: &State, host: &Host, parts: &PlanParts<'_>, has: Has<'_>) -> Update {
-    let generation = digest(&("local", &host.uuid, state.level().number(), parts.local_generation()));
-    let (peers, networks, groups) = (parts.peers(has), parts.networks(has), parts.groups(has));
-    let of_networks: Vec<u64> = networks.iter().map(|part| part.generation).collect();
-    let of_groups: Vec<u64> = groups.iter().map(|part| part.generation).collect();
-    let storage = storage(ctx);
-    let version = digest(&(&storage, generation, peers.generation, of_networks, of_groups));
-    let local = Part::new(generation, has, || local(state, &host.name, has));
-    Update { version: format!("{version:016x}"), storage, local, peers, networks, groups }
+/// With the host's id, because a host that is removed and added again counts its changes anew.
+fn local_generation(state: &State, host: &Host, parts: &PlanParts<'_>) -> u64 {
+    digest(&("local", &host.uuid, state.level().number(), parts.local_generation()))
 }
 
 fn version(ctx: &Ctx<'_>, state: &State, host: &Host, parts: &PlanParts<'_>) -> String {
-    update(ctx, state, host, parts, &|_| true).version
+    format!(
+        "{:016x}",
+        digest(&(storage(ctx), local_generation(state, host, parts), parts.remote_generation()))
+    )
 }
 
 fn respond(body: &impl Serialize) -> Reply {
@@ -89,14 +85,22 @@ pub fn sync(ctx: &Ctx<'_>, state: &State) -> Reply {
     let request: SyncRequest = body(ctx)?;
     let questions = ctx.here.hosts.exchange(&host.name, request.replies);
     let parts = PlanParts::new(ctx.here, state, &host.name);
-    let is_current = request.version == version(ctx, state, &host, &parts);
+    let version = version(ctx, state, &host, &parts);
+    let is_current = request.version == version;
     if is_current && questions.is_empty() {
         let mut topics = parts.topics();
         topics.push(Topic::Questions(&host.name).id());
         return Err(Halt::Wait(topics));
     }
     let has = |generation| request.generations.contains(&generation);
-    let update = (!is_current).then(|| update(ctx, state, &host, &parts, &has));
+    let update = (!is_current).then(|| Update {
+        version,
+        storage: storage(ctx),
+        local: Part::new(local_generation(state, &host, &parts), &has, || local(state, &host.name, &has)),
+        peers: parts.peers(&has),
+        networks: parts.networks(&has),
+        groups: parts.groups(&has),
+    });
     respond(&SyncResponse { update, questions })
 }
 

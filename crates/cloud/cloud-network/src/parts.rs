@@ -21,7 +21,7 @@ pub struct PlanParts<'a> {
 impl<'a> PlanParts<'a> {
     /// `state` is the committed one, which the generations of `here` describe.
     pub fn new(here: &'a Here, state: &'a State, host: &'a str) -> PlanParts<'a> {
-        let generation = |outline: &PlanOutline| here.generations.of(&outline.topics);
+        let generation = |outline: &PlanOutline| here.generations.of(&outline.local_topics);
         let outline =
             here.plans.outlines.get(Topic::Host(host).id(), generation, || plan::outline(state, host));
         PlanParts { here, state, host, outline }
@@ -29,16 +29,17 @@ impl<'a> PlanParts<'a> {
 
     /// All topics that a part depends on.
     pub fn topics(&self) -> Vec<TopicId> {
-        let PlanOutline { networks, groups, topics, .. } = &*self.outline;
-        let ports =
-            networks.iter().filter(|(_, is_tunnelled)| *is_tunnelled).map(|(id, _)| Topic::NetworkPorts(id));
-        let members = groups.iter().filter(|g| g.needs_members).map(|g| Topic::GroupMembers(&g.id));
-        ports.chain(members).chain([Topic::Peers]).map(Topic::id).chain(topics.iter().copied()).collect()
+        [&self.outline.local_topics[..], &self.outline.remote_topics].concat()
+    }
+
+    /// The generation of all that it has of other hosts.
+    pub fn remote_generation(&self) -> u64 {
+        self.here.generations.of(&self.outline.remote_topics)
     }
 
     /// The generation of all that is on the host itself.
     pub fn local_generation(&self) -> u64 {
-        self.here.generations.of(&self.outline.topics)
+        self.here.generations.of(&self.outline.local_topics)
     }
 
     /// The tunnel addresses of all hosts.

@@ -50,8 +50,8 @@ fn routers_on<'t>(all: &'t Tables, host: &str) -> impl Iterator<Item = &'t rows:
     all.routers.by(RoutersBy::Host(host)).filter(|r| r.up)
 }
 
-/// The networks and groups that a host needs. Its topics must cover all that is read here, by [`local_plan`],
-/// and for the ports of the host's servers.
+/// The networks and groups that a host needs. Its local topics must cover all that is read here, by
+/// [`local_plan`], and for the ports of the host's servers.
 pub fn outline(state: &State, host: &str) -> PlanOutline {
     let all = &state.network;
     let routers: BTreeSet<&str> = routers_on(all, host).map(|r| r.id.as_str()).collect();
@@ -64,8 +64,10 @@ pub fn outline(state: &State, host: &str) -> PlanOutline {
     topics.extend(own.iter().map(|id| Topic::Group(id).id()));
     topics.extend(ports.iter().map(|p| Topic::Floating(&p.id).id()));
     topics.extend(ports.iter().copied().chain(interfaces).map(|p| Topic::Network(&p.network).id()));
-    let topics = topics.into_iter().collect();
-    let Some(this) = all.hosts.get(host) else { return PlanOutline { topics, ..PlanOutline::default() } };
+    let local_topics = topics.into_iter().collect();
+    let Some(this) = all.hosts.get(host) else {
+        return PlanOutline { local_topics, ..PlanOutline::default() };
+    };
 
     let ids: BTreeSet<&str> = ports.iter().map(|p| p.network.as_str()).collect();
     let carried = ids.into_iter().filter_map(|id| all.networks.get(id)).filter(|n| wire(this, n).is_some());
@@ -76,12 +78,12 @@ pub fn outline(state: &State, host: &str) -> PlanOutline {
         needs_rules: own.contains(id),
         needs_members: named.contains(id),
     };
-    PlanOutline {
-        is_known: true,
-        networks: carried.map(|n| (n.id.clone(), matches!(n.wire, Wire::Vxlan(_)))).collect(),
-        groups: own.union(&named).map(group).collect(),
-        topics,
-    }
+    let networks: Vec<_> = carried.map(|n| (n.id.clone(), matches!(n.wire, Wire::Vxlan(_)))).collect();
+    let tunnelled = networks.iter().filter(|(_, is)| *is).map(|(id, _)| Topic::NetworkPorts(id));
+    let remote = tunnelled.chain(named.iter().map(|id| Topic::GroupMembers(id))).chain([Topic::Peers]);
+    let remote_topics = remote.map(Topic::id).collect();
+    let groups = own.union(&named).map(group).collect();
+    PlanOutline { is_known: true, networks, groups, local_topics, remote_topics }
 }
 
 /// The tunnel addresses of all hosts.

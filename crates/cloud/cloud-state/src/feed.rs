@@ -14,7 +14,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::rc::Rc;
 
 /// Something that a request can wait for.
-#[derive(Clone, Copy, Debug, Hash)]
+#[derive(Serialize, Clone, Copy, Debug, Hash)]
 pub enum Topic<'a> {
     /// The servers, consoles, ports and routers on a host.
     Host(&'a str),
@@ -64,7 +64,8 @@ pub struct Generations(BTreeMap<TopicId, u64>);
 impl Generations {
     /// Adds the fields of a record that matter to a topic. They must tell it from other records.
     pub fn add(&mut self, topic: Topic<'_>, fields: &impl Serialize) {
-        self.shift(topic.id(), digest(fields));
+        // With the topic, so that a move from one to another changes their sum too.
+        self.shift(topic.id(), digest(&(topic, fields)));
     }
     fn shift(&mut self, topic: TopicId, by: u64) {
         match self.0.get(&topic).map_or(by, |sum| sum.wrapping_add(by)) {
@@ -148,6 +149,12 @@ mod tests {
         let mut all = Generations::default();
         records.iter().for_each(|(host, content)| all.add(Topic::Host(host), content));
         all
+    }
+
+    #[test]
+    fn a_record_that_moves_between_two_topics_changes_their_common_generation() {
+        let both = ["a", "b"].map(|host| Topic::Host(host).id());
+        assert_ne!(of(&[("a", 1)]).of(&both), of(&[("b", 1)]).of(&both));
     }
 
     #[test]

@@ -120,13 +120,18 @@ impl Site {
     }
 }
 
-/// The costs in a cloud with as many servers as hosts.
+/// The costs in a cloud with as many servers as hosts, for a user who has roles in more and more projects.
 fn costs(hosts: usize) -> Vec<(&'static str, u64)> {
     let mut site = Site::new(1, hosts);
-    let mut network = Value::Null;
+    let (mut network, role, token) = (Value::Null, site.w.role("member"), site.w.admin.clone());
+    let admin = site.w.ok(&token, Get, "/v3/users?name=admin", Value::Null)["users"][0]["id"].take();
+    let admin = admin.as_str().unwrap();
     for _ in 0..hosts / SERVERS_PER_NETWORK {
         network = site.network();
         site.create(&network, SERVERS_PER_NETWORK);
+        let project =
+            site.w.post("/v3/projects", json!({"project": {"name": network}}))["project"]["id"].take();
+        site.w.put(&format!("/v3/projects/{}/users/{admin}/roles/{role}", project.as_str().unwrap()));
     }
     let backlog = site.count(|site| drop(site.create(&network, 1)));
     site.make_disks();

@@ -132,7 +132,16 @@ impl Tables {
 
     /// The roles that a user has at a place.
     pub fn roles_at(&self, user: &str, place: &Place) -> BTreeSet<String> {
-        let here = self.assigned(user).into_iter().filter(|a| self.counts(a, place));
+        // Each request asks this, so it must not read a user's assignments in all other projects.
+        let project = if let Place::Project(id) = place { self.projects.get(id) } else { None };
+        let above = project.into_iter().flat_map(|p| self.above(p));
+        let above = above.flat_map(|p| [Place::Project(p.id.clone()), Place::Domain(p.id.clone())]);
+        let places: Vec<String> = above.chain([place.clone()]).map(|place| place.word()).collect();
+        let actors = self.actors(user);
+        let starts =
+            actors.iter().flat_map(|actor| places.iter().map(|at| format!("{}{at}/", actor.prefix())));
+        let here =
+            starts.flat_map(|start| self.assignments.starting(&start)).filter(|a| self.counts(a, place));
         // (A role of a domain counts only by the roles that it implies.)
         let all = self.with_implied(here.map(|a| a.role.clone()).collect());
         all.into_iter().filter(|r| self.roles.get(r).is_some_and(|r| r.domain.is_none())).collect()

@@ -302,7 +302,7 @@ pub enum Place {
     System,
 }
 impl Place {
-    fn word(&self) -> String {
+    pub(super) fn word(&self) -> String {
         match self {
             Place::Project(id) => format!("p/{id}"),
             Place::Domain(id) => format!("d/{id}"),

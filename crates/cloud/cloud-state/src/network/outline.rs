@@ -13,7 +13,9 @@ pub struct PlanOutline {
     pub networks: Vec<(String, bool)>,
     pub groups: Vec<GroupUse>,
     /// All that this outline, and the host's own ports and routers, are made of.
-    pub topics: Vec<TopicId>,
+    pub local_topics: Vec<TopicId>,
+    /// What the plan has of other hosts is made of these.
+    pub remote_topics: Vec<TopicId>,
 }
 
 /// What a host needs of a security group.
