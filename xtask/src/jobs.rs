@@ -305,6 +305,9 @@ fn long() -> anyhow::Result<Vec<Job>> {
         Job::new("deploy", "tools", "xtask deploy", 1500, 0.7).shipped().in_lab(),
         Job::new("torture", "osd", "xtask torture", 180, 1.0).shipped().isolated(),
         Job::new("torture-cloud", "cloud", "xtask torture --cloud", 245, 0.5).shipped().isolated(),
+        Job::new("scale-cloud", "cloud", "xtask scale --cloud --hosts 200 --servers 1000", 55, 1.0)
+            .built()
+            .isolated(),
         Job::new("guest", "cloud", "xtask guest", 20, 1.0).after(&["packages"]).with_guests(),
         Job::new("fuzz", "testing", "xtask fuzz all 5 --jobs 2", 100, 1.7).built(),
         seeds("sim", "osd", "xtask sim --seeds 500", 500).built(),
