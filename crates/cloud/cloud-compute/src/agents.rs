@@ -1,8 +1,8 @@
-//! Hosts' agents: each proves itself with a secret of its own, and reports what the hypervisor says. `desired`
-//! has what it waits for.
+//! Hosts' agents: each proves itself with a secret of its own, and reports what the hypervisor says.
+//! `desired` has what it waits for.
 //!
-//! The paths are loligo's own, and any member serves them. A host learns committed state only. Its reports go to
-//! the leader, and into the log if they are news.
+//! The paths are loligo's own, and any member serves them. A host learns committed state only. Its reports go
+//! to the leader, and into the log if they are news.
 
 use crate::{guest, others, place, tasks};
 use cloud_state::compute::{Host, Plug, Server, Step, VmState};

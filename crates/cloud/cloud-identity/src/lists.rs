@@ -63,7 +63,8 @@ pub fn collection(ctx: &Ctx<'_>, name: &str, fields: &[&str], mut items: Vec<Val
     respond(ctx, name, fields, items.into_iter(), paging.limit)
 }
 
-/// The same for the records of a table, from the marker on. `render` gives nothing for one that is not listed.
+/// The same for the records of a table, from the marker on. `render` gives nothing for one that is not
+/// listed.
 pub fn of_table<R>(
     ctx: &Ctx<'_>,
     name: &str,

@@ -94,8 +94,8 @@ pub fn list(ctx: &Ctx<'_>, kind: &Kind, items: Vec<Value>) -> Reply {
 pub fn list_with_hidden(ctx: &Ctx<'_>, kind: &Kind, hidden: &[&str], items: Vec<Value>) -> Reply {
     answer_list(ctx, kind, &filters(ctx, kind, hidden)?, hidden, items)
 }
-/// The same for records in the order of their ids. `render` gives nothing for one that the caller may not see.
-/// Without sort keys, only the page and the rejected records within it are rendered.
+/// The same for records in the order of their ids. `render` gives nothing for one that the caller may not
+/// see. Without sort keys, only the page and the rejected records within it are rendered.
 pub fn list_rows<R>(
     ctx: &Ctx<'_>,
     kind: &Kind,

@@ -17,8 +17,8 @@ pub enum Halt {
     Fault(Fault),
     /// It needs this first, and runs again then.
     Work(Work),
-    /// It has nothing new to tell, and runs again when one of these topics changes. The client gives up when it
-    /// likes; after some time the answer is 304.
+    /// It has nothing new to tell, and runs again when one of these topics changes. The client gives up when
+    /// it likes; after some time the answer is 304.
     Wait(Vec<TopicId>),
 }
 impl From<Fault> for Halt {

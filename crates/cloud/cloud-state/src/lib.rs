@@ -5,7 +5,8 @@
 //!
 //! - [`identity`], [`image`], [`volume`], [`network`], [`compute`]: each service's records.
 //! - [`members`]: those of the cloud's own members.
-//! - [`table`], [`index`]: records and their indexes. [`vault`]: their encryption. [`list`]: sorting and pages.
+//! - [`table`], [`index`]: records and their indexes. [`vault`]: their encryption. [`list`]: sorting and
+//!   pages.
 //! - [`feed`]: what a commit has changed, and whom that concerns.
 //! - [`service`]: what a service declares. [`rights`]: its rules. [`jobs`]: its work outside of the state.
 //! - [`Ctx`]: what a handler knows besides the state: the request, the caller, the time and new ids.

@@ -1,5 +1,5 @@
-//! [`Host`]: an agent as the cloud sees it. Of its desired state it keeps only the generations, and all that is
-//! wanted is true at once.
+//! [`Host`]: an agent as the cloud sees it. Of its desired state it keeps only the generations, and all that
+//! is wanted is true at once.
 
 use super::api::{Api, JSON};
 use anyhow::Context;
