@@ -46,8 +46,8 @@ const PATIENCE: Duration = Duration::from_secs(30);
 /// Requests that wait for news: agents of hosts, above all.
 const WAITERS_MAX: usize = 20_000;
 /// Woken requests that one event answers. A change that concerns thousands of hosts must not hold up clients
-/// and the quorum. Each agent that is answered asks again, and that event goes on with the rest.
-const WAKES_MAX: usize = 32;
+/// and the quorum, so the others follow with [`CloudEvent::Resume`].
+const WAKES_MAX: usize = 8;
 /// The place that remembered answers are sealed for.
 const ANSWER: &str = "answer";
 
@@ -64,6 +64,8 @@ pub enum CloudEvent {
     Ceph(Ceph),
     /// Time passes; with random bytes. Wanted every few seconds.
     Tick([u8; 32]),
+    /// As [`CloudEffect::Resume`] has asked.
+    Resume,
     /// This member has had no leader for long. Requests that wait for one are refused, and never run.
     CutOff,
 }
@@ -77,6 +79,8 @@ pub enum CloudEffect {
     Work(u64, Work),
     /// Begin or end work outside of the state; [`CloudEvent::JobDone`] brings the result.
     Job(Turn),
+    /// Send [`CloudEvent::Resume`] when other work has had its turn.
+    Resume,
     /// The members, or their shared address, have changed.
     Membership(Membership),
 }
@@ -114,6 +118,8 @@ pub struct Cloud {
     deferred: Deferred<Ask>,
     /// Requests that have nothing new to hear yet.
     waiters: Waiters<Ask>,
+    /// A [`CloudEvent::Resume`] is on its way.
+    is_resuming: bool,
     jobs: Jobs,
     /// Since the services were last asked for their jobs.
     changes: Changes,
@@ -177,6 +183,7 @@ impl Cloud {
             checks: Checks::default(),
             deferred: Deferred::default(),
             waiters: Waiters::default(),
+            is_resuming: false,
             proposed: None,
             jobs: Jobs::default(),
             changes: Changes::default(),
@@ -525,12 +532,17 @@ impl Cloud {
         self.jobs.committed();
         self.run_deferred(now, out);
     }
+    fn wake_for_news(&mut self) {
+        self.here.hosts.take_news().into_iter().for_each(|topic| self.waiters.wake(topic));
+    }
     fn run_woken(&mut self, now: Utime, out: &mut Out) {
-        let enough = out.len() + WAKES_MAX;
-        loop {
-            self.here.hosts.take_news().into_iter().for_each(|topic| self.waiters.wake(topic));
-            let Some(ask) = (out.len() < enough).then(|| self.waiters.next_woken()).flatten() else { return };
+        for _ in 0..WAKES_MAX {
+            self.wake_for_news();
+            let Some(ask) = self.waiters.next_woken() else { return };
             self.run(now, ask, out);
+        }
+        if !std::mem::replace(&mut self.is_resuming, true) {
+            out.push(Effect::Own(CloudEffect::Resume));
         }
     }
 
@@ -632,7 +644,8 @@ impl Cloud {
         self.here.members.expire_uploads(now);
         self.handed.retain(|_, ask| now.since(ask.since) <= 2 * PATIENCE);
         self.run_deferred(now, out);
-        self.run_woken(now, out);
+        // The sender of a question that is overdue gets an error, not 304.
+        self.wake_for_news();
         for ask in self.waiters.expire(|ask| has_waited(ask, now)) {
             self.tell(ask.origin, Answer::empty(304), out);
         }
@@ -691,6 +704,7 @@ impl Machine for Cloud {
                 }
                 self.here.ceph = Some(ceph);
             }
+            Event::Own(CloudEvent::Resume) => self.is_resuming = false,
             Event::Own(CloudEvent::Tick(dice)) => self.tick(now, dice, &mut out),
             Event::Own(CloudEvent::CutOff) => {
                 while let Some(ask) = self.deferred.pop() {

@@ -10,7 +10,7 @@ use cloud_core::members::Membership;
 use cloud_core::{Cloud, CloudEffect, CloudEvent};
 use ensemble::Host;
 use messages::Message;
-use replica::{QuorumInfo, SessionId};
+use replica::{Event, QuorumInfo, SessionId};
 use runtime::System;
 use std::cell::Cell;
 use std::rc::Rc;
@@ -106,6 +106,10 @@ impl Host<Cloud> for Shell {
             CloudEffect::Answer(number, answer) => self.requests.answer(number, answer),
             CloudEffect::Work(number, work) => self.workers.order(number, work),
             CloudEffect::Job(turn) => self.orders.turn(turn),
+            CloudEffect::Resume => {
+                let ensemble = self.requests.ensemble.clone();
+                tokio::task::spawn_local(async move { ensemble.event(Event::Own(CloudEvent::Resume)) });
+            }
             CloudEffect::Membership(membership) => drop(self.membership.send_replace(membership)),
         }
     }

@@ -266,6 +266,7 @@ impl Scene {
             for effect in self.cloud.handle(now, event) {
                 match effect {
                     Effect::Propose(p) => events.push_back(Event::Committed(p)),
+                    Effect::Own(CloudEffect::Resume) => events.push_back(Event::Own(CloudEvent::Resume)),
                     Effect::Own(CloudEffect::Answer(number, a)) if number == self.count => answer = a,
                     Effect::Own(CloudEffect::Work(number, work)) => {
                         let done = match work {

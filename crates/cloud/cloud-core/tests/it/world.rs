@@ -133,6 +133,7 @@ impl World {
                 self.hashed += 1;
                 self.queue.push_back((n, Event::Own(CloudEvent::Done(number, worked(&work)))));
             }
+            Effect::Own(CloudEffect::Resume) => self.queue.push_back((n, Event::Own(CloudEvent::Resume))),
             Effect::Own(CloudEffect::Job(turn)) => self.turns.push((n, turn)),
             Effect::Forward(_, edge, msg) => {
                 let session = PROXY + n as u64;

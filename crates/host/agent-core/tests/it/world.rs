@@ -205,6 +205,9 @@ impl World {
                 News::Effect(member, _, CloudEffect::Work(number, Work::Check { .. })) => {
                     self.members.event(member, CloudEvent::Done(number, Done::Check(true)));
                 }
+                News::Effect(member, _, CloudEffect::Resume) => {
+                    self.members.event(member, CloudEvent::Resume)
+                }
                 News::Effect(member, term, CloudEffect::Job(Turn::Begin(number, order))) => {
                     let is_fenced = term < self.jobs_term;
                     if term > self.jobs_term {
