@@ -7,6 +7,7 @@ use crate::trust::Trust;
 use anyhow::{Context, bail};
 use bytes::Bytes;
 use futures_util::future::select_ok;
+use host_state::sync::SyncRequest;
 use host_state::{MEMBERS_HEADER, PostedPassword};
 use http::Client;
 use levels::{CloudLevel, Level};
@@ -150,6 +151,13 @@ impl Cloud {
     }
     pub async fn post(&self, path: &str, body: &Value) -> anyhow::Result<Option<Bytes>> {
         Cloud::body(self.send("POST", path, body.to_string().into()).await?)
+    }
+    /// As [`Cloud::post`], or `None` from a cloud that does not have this route.
+    pub async fn sync(&self, request: &SyncRequest) -> anyhow::Result<Option<Option<Bytes>>> {
+        match self.send("POST", "/sync", serde_json::to_vec(request)?.into()).await? {
+            (404, _) => Ok(None),
+            answer => Cloud::body(answer).map(Some),
+        }
     }
     /// False if the server has a password already.
     pub async fn post_password(&self, posted: &PostedPassword) -> anyhow::Result<bool> {

@@ -14,6 +14,7 @@ mod leave;
 mod machines;
 mod metadata;
 mod nets;
+mod poll;
 mod run;
 mod screens;
 mod talk;

@@ -7,6 +7,7 @@ use crate::folder::Folder;
 use crate::machines::Machines;
 use crate::metadata::MetadataService;
 use crate::nets::Nets;
+use crate::poll::Poll;
 use crate::screens::{Located, Screens};
 use crate::talk::{self, News};
 use crate::trust::Trust;
@@ -172,9 +173,11 @@ pub async fn serve(flags: Flags, mut daemon: Daemon) -> anyhow::Result<()> {
     let (wish, mut wishes) = mpsc::channel(1);
     let kept = Watch { file: Some(folder.filters()), nat_bridge: flags.nat_bridge };
     let nets = Nets::new(&flags.tag, kept, flags.is_fake, MetadataService::new(cloud.clone()));
-    tasks.spawn_local(talk::listen(cloud.clone(), nets, wish, news.clone()));
+    let poll = Poll::new(cloud.clone(), folder.clone());
+    let is_legacy = poll.legacy();
+    tasks.spawn_local(talk::listen(poll, nets, wish, news.clone()));
     tasks.spawn_local(talk::tell(cloud.clone(), facts, news.clone()));
-    tasks.spawn_local(talk::answer(cloud, folder));
+    tasks.spawn_local(talk::answer(cloud, folder, is_legacy));
 
     let mut open = daemon.open()?;
     loop {

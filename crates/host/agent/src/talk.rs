@@ -1,12 +1,12 @@
-//! The agent's three talks with the cloud: it listens for wishes, tells news, and answers questions. None of
-//! them ever ends.
+//! The agent's loops towards the cloud: one waits for the desired state, one reports the observed state. A
+//! third answers the questions of a cloud of release adac8ea. None of them ever ends.
 
 use crate::cloud::Cloud;
 use crate::folder::Folder;
-use crate::host;
 use crate::nets::{Nets, Wiring};
+use crate::poll::{self, Desired, Poll};
 use anyhow::Context;
-use host_state::{Facts, Question, Reply, Seen, Told, Wanted};
+use host_state::{Facts, Reply, Seen, Told, Wanted};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
@@ -49,28 +49,31 @@ pub async fn for_ever(mut step: impl AsyncFnMut() -> anyhow::Result<()>) {
 }
 
 /// Waits for new states. Networks become as they are wanted, and then servers follow.
-pub async fn listen(cloud: Cloud, mut nets: Nets, to: mpsc::Sender<Wanted>, news: watch::Sender<News>) {
-    let (mut version, mut is_whole) = (String::new(), true);
+pub async fn listen(mut poll: Poll, mut nets: Nets, to: mpsc::Sender<Wanted>, news: watch::Sender<News>) {
+    let (mut version, mut is_whole, mut reported) = (String::new(), true, None);
     if let Err(e) = nets.start().await {
         tracing::warn!("the guests' filters are not watched: {e:#}");
     }
     for_ever(async move || {
-        let body = cloud.get(&format!("/state?version={version}")).await.context("no wishes came")?;
-        let Some(body) = body else {
+        let desired = poll.next(&version).await.context("no desired state came")?;
+        let Some(Desired { state: wanted, has_local_changes }) = desired else {
             // Nothing has changed for a while. What failed gets another try.
             if !is_whole {
                 version.clear();
             }
             return Ok(());
         };
-        let wanted: Wanted = serde_json::from_slice(&body).context("the cloud's wishes cannot be read")?;
+        // The cloud forgets that a port is wired when it binds the port.
+        reported.take_if(|_| has_local_changes);
         let (new, wired) = (wanted.version.clone(), nets.update(&wanted).await);
         // A broken network must not hold up all servers. The same state is asked for again.
         to.send(wanted).await?;
         version.clear();
         let wired = wired.context("the networks are not as they should be")?;
         is_whole = wired.is_whole;
-        news.send_modify(|news| news.wired = Some(wired));
+        if reported.replace(wired.clone()).as_ref() != Some(&wired) {
+            news.send_modify(|news| news.wired = Some(wired));
+        }
         version = new;
         Ok(())
     })
@@ -112,17 +115,15 @@ pub async fn tell(cloud: Cloud, mut facts: Facts, news: watch::Sender<News>) {
     .await;
 }
 
-/// Answers questions about servers.
-pub async fn answer(cloud: Cloud, folder: Folder) {
+/// Answers questions about servers while they do not come with the desired state.
+pub async fn answer(cloud: Cloud, folder: Folder, mut is_legacy: watch::Receiver<bool>) {
     let mut replies: Vec<Reply> = Vec::new();
     for_ever(async move || {
+        is_legacy.wait_for(|is| *is).await?;
         // Replies are sent once: a body that the cloud refuses must not block all later ones.
         let body = serde_json::to_value(std::mem::take(&mut replies))?;
         if let Some(body) = cloud.post("/questions", &body).await.context("no questions came")? {
-            let questions: Vec<Question> = serde_json::from_slice(&body)?;
-            let share = host::REPLY_BYTES / questions.len().max(1);
-            let reply = |q: Question| Reply { id: q.id, said: host::answer(&folder, &q, share) };
-            replies = questions.into_iter().map(reply).collect();
+            replies = poll::replies(&folder, serde_json::from_slice(&body)?);
         }
         Ok(())
     })

@@ -9,6 +9,7 @@ use cloud_core::jobs::{Order as Job, Outcome, Turn};
 use cloud_core::members::{Command, Member, Response};
 use cloud_core::{Cloud, CloudEffect, CloudEvent, Done, Work, image, volume};
 use dice::Dice;
+use host_state::sync::{Mirror, SyncResponse};
 use host_state::{Facts, Seen, Told, Wanted};
 use http_core::{Answer, Method, Request};
 use libvirt_core::{Fake, Hypervisor, Manner, Order, Report, Secret, Temper};
@@ -32,6 +33,8 @@ pub struct Host {
     /// `None` while it is dead.
     pub agent: Option<Agent>,
     version: String,
+    /// Every second host has none, and polls as an agent of release adac8ea does.
+    mirror: Option<Mirror>,
     /// The request that waits for another state.
     waits: Option<u64>,
     /// The request with news that has no answer yet, and those news.
@@ -137,6 +140,7 @@ impl World {
                 fake,
                 agent,
                 version: String::new(),
+                mirror: (n % 2 == 0).then(Mirror::default),
                 waits: None,
                 tells: None,
                 facts_told: false,
@@ -336,6 +340,7 @@ impl World {
             host.tells = None;
             // (Its request at the cloud waits for nobody any more.)
             (host.version, host.waits, host.facts_told) = (String::new(), None, false);
+            host.mirror.iter_mut().for_each(|mirror| *mirror = Mirror::default());
         }
     }
     pub fn set_temper(&mut self, temper: Temper) {
@@ -493,9 +498,14 @@ impl World {
             Some(number) => number,
             None => {
                 let h = &self.hosts[n];
-                let path = format!("/compute/agents/{}/state?version={}", h.name, h.version);
-                let secret = h.secret.clone();
-                self.send(Method::Get, &path, &secret, "", &Value::Null)
+                let (method, path, body) = match &h.mirror {
+                    Some(mirror) => {
+                        (Method::Post, "sync".to_owned(), json!(mirror.request(&h.version, Vec::new())))
+                    }
+                    None => (Method::Get, format!("state?version={}", h.version), Value::Null),
+                };
+                let (path, secret) = (format!("/compute/agents/{}/{path}", h.name), h.secret.clone());
+                self.send(method, &path, &secret, "", &body)
             }
         };
         self.hosts[n].waits = Some(number);
@@ -505,7 +515,13 @@ impl World {
             return;
         }
         assert_eq!(answer.status, 200, "{}", answer.value());
-        let wanted: Wanted = serde_json::from_slice(&answer.body).unwrap();
+        let wanted: Wanted = match &mut self.hosts[n].mirror {
+            Some(mirror) => {
+                let response: SyncResponse = serde_json::from_slice(&answer.body).unwrap();
+                mirror.apply(response.update.expect("nobody asks questions here")).unwrap()
+            }
+            None => serde_json::from_slice(&answer.body).unwrap(),
+        };
         self.hosts[n].version.clone_from(&wanted.version);
         agent.wanted(self.now, wanted);
     }
