@@ -1,4 +1,4 @@
-"""Deployments on real hosts: cargo xtask deploy [--short] [article|apply|power|day_two|cloud|up_cloud]...
+"""Deployments on real hosts: cargo xtask deploy [--short] [article|apply|power|day_two|cloud|members|up_cloud]...
 
 The short form installs nothing from Debian on the hosts, so it has no MDS, no libvirt and no `up_cloud`.
 It cuts the power at four commands, not at all of them. A failure leaves the hosts' logs in target/lab.
@@ -344,6 +344,40 @@ def cloud(hosts):
         ceph2("cat /proc/$(cat /run/libvirt/qemu/instance-*.pid)/maps", "/usr/lib/loligo/libloligo-client.so")
 
 
+def members(hosts):
+    """Three members from one file. The leader loses its power, and later its role."""
+    ceph1, ceph2, _ = three = hosts.add(*THREE)
+
+    def apply(without=None):
+        roles = {name: "mon" + " cloud" * (name != without) for name in THREE}
+        describe(ceph1, ceph1=(roles["ceph1"] + " admin", "sdb"), ceph2=(roles["ceph2"], "sdb"),
+                 ceph3=(roles["ceph3"] + " compute", "sdb", "hypervisor = 'fake'"))
+        file = ceph1.root / "root/my-cluster/cluster.toml"
+        write(file, "cloud_address = '10.77.0.100'\n" + file.read_text())
+        return ceph1(f"{APPLY} --yes")
+
+    def roles():
+        return sorted(line.split()[1] for line in ceph2("loligo cloud member list --dir /var/lib/loligo/cloud").splitlines()[1:-1])
+
+    apply()
+    ceph1("cat openrc; ! ls *.join", "//10.77.0.100:5000/")
+    assert roles() == ["follower", "follower", "leader"]
+    assert "join the cloud" not in apply()
+    leader = next(host for host in three if host.holds("ip -4 address | grep 10.77.0.100"))
+    leader.cut_power()
+    survivor = next(host for host in three if host != leader)
+    until("another holds the address", lambda: any(h.holds("ip -4 address | grep 10.77.0.100") for h in three if h != leader))
+    assert survivor.holds("loligo cloud member list --dir /var/lib/loligo/cloud")
+    boot(leader)
+    until("the monitors have a quorum", lambda: len(ceph1.ceph("status")["quorum"]) == 3)
+    ceph1("loligo deploy finalize --yes")
+    assert openstack(ceph1, "volume create --size 1 one -f value -c name") == "one"
+    apply(without="ceph1")
+    assert roles() == ["follower", "leader"] and not ceph1.holds("ls /var/lib/loligo/cloud")
+    until("the volume is made", lambda: openstack(ceph1, "volume show one -f value -c status") == "available")
+    assert openstack(ceph1, "compute service list -f value -c State") == "up"
+
+
 def up_cloud(hosts):
     """The README's five minutes on a host whose systemd runs libvirt, beside a domain and rules of somebody else."""
     host, = hosts.add("ceph1")
@@ -367,7 +401,7 @@ def up_cloud(hosts):
     until("the guest has its file", lambda: host.holds(f"{ssh} grep kept /file"))
 
 
-STORIES = {story.__name__: story for story in [article, apply, power, day_two, cloud] + [up_cloud] * (not IS_SHORT)}
+STORIES = {story.__name__: story for story in [article, apply, power, day_two, cloud, members] + [up_cloud] * (not IS_SHORT)}
 LIBVIRT = ["libvirt-daemon-system", "qemu-system-x86", "nftables"]
 DOWNLOADS = LIBVIRT + """ceph-mds qemu-block-extra python3-openstackclient syslinux syslinux-common mtools dosfstools cpio kmod
     dropbear-bin linux-image-cloud-amd64 busybox-static novnc""".split()

@@ -54,6 +54,7 @@ mod view;
 pub use cloud_state::compute::TlsSettings;
 pub use cloud_state::compute::{BEFORE_RESIZE, DiskOrder, FileSystem, NewDisk};
 pub use house::keep_house;
+pub use level::finalize;
 pub use metrics::GAUGES;
 pub use place::{RESERVED_MIB, VCPU_RATIO, used};
 

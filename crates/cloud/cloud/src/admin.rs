@@ -37,6 +37,7 @@ pub enum Operation {
     },
     Remove(String),
     ShareAddress(Option<SocketAddr>),
+    Finalize,
     /// Writes a backup into the folder, and gives its path and the number of its keys.
     Backup,
 }
@@ -119,6 +120,7 @@ impl Admin {
                 }
                 self.command(Command::ShareAddress(address)).await
             }
+            Operation::Finalize => self.command(Command::Finalize).await,
             Operation::Backup => self.backup().await,
         }
     }

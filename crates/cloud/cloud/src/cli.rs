@@ -20,7 +20,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 /// The first words of the subcommands. Any other word belongs to the daemon.
-pub const NAMES: [&str; 6] = ["member", "join", "address", "backup", "restore", "recover"];
+pub const NAMES: [&str; 7] = ["member", "join", "address", "finalize", "backup", "restore", "recover"];
 const REMOVE_TIMEOUT: Duration = Duration::from_secs(30);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -47,6 +47,8 @@ enum Cli {
     /// Set or remove the address that moves with the leader
     #[command(subcommand)]
     Address(AddressCommand),
+    /// End an upgrade: new formats are written, and it cannot be rolled back
+    Finalize(Folder),
     /// Write the state and the secret of a running cloud into one file
     Backup {
         /// The file; an older one is replaced when the new one is whole
@@ -140,6 +142,7 @@ pub fn run(args: Vec<String>) -> anyhow::Result<()> {
         Cli::Join { file, folder } => join(&folder.dir, &file),
         Cli::Address(AddressCommand::Set { address, folder }) => share(folder, Some(address)),
         Cli::Address(AddressCommand::Remove(folder)) => share(folder, None),
+        Cli::Finalize(folder) => call::<IgnoredAny>(&folder.dir, &Operation::Finalize).map(drop),
         Cli::Backup { file, folder } => back_up(&folder.dir, &file),
         Cli::Restore { file, folder } => restore(&folder.dir, &file),
         Cli::Recover { folder, force } => recover(&folder.dir, force),

@@ -49,6 +49,7 @@ commands, each with --dir DIR and its own --help:
   member list|add|remove   the cloud's members
   join FILE                make the folder of a new member
   address set|remove       the address that moves with the leader
+  finalize                 end an upgrade
   backup FILE              write the state and the secret of a running cloud into one file
   restore FILE             make a cloud with one member from a backup
   recover                  after the loss of a majority: make this member the only one",

@@ -58,6 +58,8 @@ pub struct Host {
     pub pushed: Vec<String>,
     /// The daemons that are set up here.
     pub daemons: Vec<(Daemon, State)>,
+    /// The name of its member of the cloud; none in a cloud that has never had a second one.
+    pub cloud_member: Option<String>,
     /// Its OSDs.
     pub osds: Vec<Record>,
     /// OSDs with a disk that is missing.
@@ -86,6 +88,7 @@ impl Host {
             Daemon::Mon(name) | Daemon::Mds(name) => Some(name),
             _ => None,
         });
+        let own = own.chain(&self.cloud_member);
         let mons = self.cluster.iter().flat_map(|c| &c.mons).map(|(name, _)| name);
         let in_crush = |c: &'_ Cluster| {
             let of_osds = c.osds.iter().filter_map(|o| o.host.clone());
@@ -202,17 +205,5 @@ impl World {
         let in_crush = osd.and_then(|o| o.host.as_deref());
         let claims = self.members().filter(|(_, host)| host.osds.iter().any(|r| r.uuid == uuid));
         claims.map(|(name, _)| name).min_by_key(|name| Some(*name) != in_crush)
-    }
-
-    /// The host that runs the cloud. It gets the administrator's login, so a second claim is refused.
-    pub fn cloud_host(&self) -> Result<Option<&str>, Failure> {
-        let mut claims = self.members().filter(|(_, h)| h.state(&Daemon::Cloud).is_some()).map(|(n, _)| n);
-        match (claims.next(), claims.next()) {
-            (Some(one), Some(other)) => {
-                let next = "on the one that should not: systemctl disable --now loligo-cloud, and move its folder away";
-                Err(Failure::new(format!("both {one} and {other} say that they run the cloud"), next))
-            }
-            (one, _) => Ok(one),
-        }
     }
 }

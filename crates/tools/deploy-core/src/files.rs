@@ -27,6 +27,11 @@ pub fn agent_secret(host: &str) -> String {
     format!("agent.{host}.secret")
 }
 
+/// The file by which a host joins the cloud. It holds the cloud's secret, and is deleted after its use.
+pub fn join(host: &str) -> String {
+    format!("cloud.{host}.join")
+}
+
 /// Refuses an `openrc` that does more than set OpenStack's variables. The operator's shell will run it.
 pub fn check_openrc(text: &str) -> Result<(), String> {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "_-+=.,:/@%[]".contains(c);
@@ -52,5 +57,6 @@ pub fn check_openrc(text: &str) -> Result<(), String> {
 /// True for the files that `forgetkeys` deletes.
 pub fn is_key(name: &str) -> bool {
     let is_agents = name.starts_with("agent.") && name.ends_with(".secret");
-    is_agents || GATHERED.contains(&name) || [GLANCE, CINDER].contains(&name)
+    let is_join = name.starts_with("cloud.") && name.ends_with(".join");
+    is_agents || is_join || GATHERED.contains(&name) || [GLANCE, CINDER].contains(&name)
 }

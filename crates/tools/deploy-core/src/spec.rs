@@ -3,7 +3,7 @@
 use crate::disks::Disks;
 use crate::target::Target;
 use crate::text;
-use core::net::IpAddr;
+use core::net::{IpAddr, Ipv4Addr};
 use ipnet::IpNet;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer};
@@ -22,7 +22,7 @@ pub enum Role {
     Admin,
     /// It runs stock's MDS.
     Mds,
-    /// It runs the cloud's services.
+    /// It runs a member of the cloud.
     Cloud,
     /// It runs the cloud's servers.
     Compute,
@@ -78,6 +78,8 @@ pub struct Spec {
     pub cluster_network: Option<IpNet>,
     /// The cloud has TLS. Unless it is set, a new cloud has, and one that exists stays as it is.
     pub tls: Option<bool>,
+    /// The address that moves with the leader of the cloud's members.
+    pub cloud_address: Option<Ipv4Addr>,
     /// All hosts, by their short names.
     pub hosts: BTreeMap<String, HostSpec>,
 }
@@ -110,7 +112,10 @@ impl Spec {
         }
         match [Role::Mon, Role::Cloud, Role::Compute].map(|role| spec.with(role).count()) {
             [0, _, _] => Err("no host has the role \"mon\"".into()),
-            [_, (2..), _] => Err("only one host can have the role \"cloud\" so far".into()),
+            [_, (8..), _] => Err("at most 7 hosts can have the role \"cloud\"".into()),
+            [_, 0, _] if spec.cloud_address.is_some() => {
+                Err("cloud_address needs a host with the role \"cloud\"".into())
+            }
             [_, 0, (1..)] => Err("compute hosts need a host with the role \"cloud\"".into()),
             [_, 0, _] if spec.tls.is_some() => Err("tls needs a host with the role \"cloud\"".into()),
             _ => Ok(spec),

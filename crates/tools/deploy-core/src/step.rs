@@ -97,6 +97,16 @@ pub enum Step {
     CloudPools,
     /// Starts the cloud's services at an address, with `tls` of the file.
     StartCloud(SocketAddr, Option<bool>),
+    /// Removes all members of the cloud but those with these names.
+    KeepMembers(Vec<String>),
+    /// Lets a host join the cloud as a member at an address, and fetches its join file.
+    AddMember(String, SocketAddr),
+    /// Makes a new member's folder from the join file of this host.
+    JoinCloud(String),
+    /// Gives the member the capabilities for the shared address.
+    PermitAddress,
+    /// Sets the address that moves with the cloud's leader, or removes it.
+    ShareAddress(Option<SocketAddr>),
     /// Fetches the login of the cloud's administrator.
     FetchLogin,
     /// Lets a host into the cloud at an address.
@@ -138,7 +148,8 @@ impl Step {
             Step::Prepare { .. } => vec![files::BOOTSTRAP_OSD.into()],
             Step::CreateMds(_) => vec![files::BOOTSTRAP_MDS.into()],
             Step::StartCloud(..) => vec![files::GLANCE.into(), files::CINDER.into()],
-            Step::Admit(..) | Step::FinalizeCloud => vec![files::OPENRC.into()],
+            Step::JoinCloud(host) => vec![files::join(host)],
+            Step::Admit(..) => vec![files::OPENRC.into()],
             Step::StartAgent(host, _) => vec![files::CINDER.into(), files::agent_secret(host)],
             _ => vec![],
         }
@@ -149,6 +160,7 @@ impl Step {
         match self {
             Step::GatherKeys => files::GATHERED.map(String::from).into(),
             Step::CloudPools => vec![files::GLANCE.into(), files::CINDER.into()],
+            Step::AddMember(host, _) => vec![files::join(host)],
             Step::FetchLogin => vec![files::CLOUDS.into(), files::OPENRC.into()],
             Step::Admit(host, _) => vec![files::agent_secret(host)],
             _ => vec![],
@@ -186,6 +198,12 @@ impl fmt::Display for Step {
             }
             Step::CloudPools => write!(f, "make the cloud's pools and users"),
             Step::StartCloud(at, _) => write!(f, "run the cloud at {at}"),
+            Step::KeepMembers(names) => write!(f, "remove the cloud's members but {}", names.join(", ")),
+            Step::AddMember(host, at) => write!(f, "add {host} to the cloud's members at {at}"),
+            Step::JoinCloud(_) => write!(f, "join the cloud"),
+            Step::PermitAddress => write!(f, "permit the cloud to hold its shared address"),
+            Step::ShareAddress(Some(at)) => write!(f, "share the address {at}"),
+            Step::ShareAddress(None) => write!(f, "share no address"),
             Step::FetchLogin => write!(f, "fetch the cloud's login"),
             Step::Admit(host, _) => write!(f, "let {host} into the cloud"),
             Step::StartAgent(..) => write!(f, "run the cloud's agent"),

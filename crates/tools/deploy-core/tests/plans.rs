@@ -291,7 +291,7 @@ fn a_slip_in_the_file_is_an_error() {
         ("osds", "osd"),
         ("'mon'", "'monitor'"),
         ("'mon'", ""),
-        ("'mon'", "'mon', 'cloud'"),
+        ("hosts.a", "cloud_address = '10.0.0.9'\nhosts.a"),
         ("'sdb'", "''"),
         ("hosts.a", "hosts.'-x'"),
     ] {
@@ -451,15 +451,44 @@ fn a_record_of_a_neighbours_osd_does_not_remove_it() {
     assert_eq!(plan(&world, |p| p.remove_osds_of("0", &[0])), "0: retire osd.0; ");
 }
 
-#[test]
-fn the_clouds_login_goes_to_no_host_that_only_claims_the_cloud() {
-    let cloud = (Daemon::Cloud, State::Running);
-    let (mut world, _) = with_outsider(|outsider, _| outsider.daemons.push(cloud.clone()));
+fn runs_member(world: &mut World, name: &str, member: Option<&str>) {
+    host(world, name).daemons.push((Daemon::Cloud, State::Running));
+    host(world, name).cloud_member = member.map(str::to_owned);
     world.files.insert(files::OPENRC.into());
-    host(&mut world, "c").daemons.push(cloud);
-    has_in_order(&plan(&world, |p| p.finalize()), &["refused: both 0 and c"]);
-    world.hosts.insert("c".into(), Err(Failure::new("no route", "")));
-    has_in_order(&plan(&world, |p| p.finalize()), &["refused: no route"]);
+}
+
+#[test]
+fn the_clouds_login_and_secret_go_to_no_host_that_only_claims_the_cloud() {
+    let (mut world, spec) = with_outsider(|_, _| {});
+    runs_member(&mut world, "0", Some("0"));
+    runs_member(&mut world, "c", None);
+    assert!(deploy_core::Step::FinalizeCloud.takes().is_empty());
+    let text = apply(&world, &spec.replace("hosts.c = { roles = [", "hosts.c = { roles = ['cloud', "));
+    let of_outsider: Vec<&str> =
+        text.split(['\n', ';']).map(str::trim).filter(|s| s.starts_with("0:")).collect();
+    assert_eq!(of_outsider, ["0: retire cloud"], "{text}");
+}
+
+#[test]
+fn members_join_one_at_a_time_and_one_always_stays() {
+    let all = format!("cloud_address = '10.0.0.9'\n{}", SPEC.replace("'mon'", "'mon', 'cloud'"));
+    let mut world = running();
+    let steps = ["a: run the cloud", "a: add b", "b: join", "Delete(\"cloud.b.join", "b: run", "a: add c"];
+    let then = ["c: run", "c: permit", "a: share the address 10.0.0.9:5000", "a: fetch the cloud's login"];
+    has_in_order(&apply(&world, &all), &[&steps[..], &then].concat());
+
+    runs_member(&mut world, "c", None);
+    has_in_order(&apply(&world, &all), &["c: run the cloud", "c: add a", "c: add b"]);
+    let without_c = all.replace("hosts.c = { roles = ['mon', 'cloud'", "hosts.c = { roles = ['mon'");
+    has_in_order(&apply(&world, &without_c), &["refused: it runs the cloud, and no member would stay"]);
+
+    runs_member(&mut world, "b", Some("b"));
+    has_in_order(
+        &apply(&world, &without_c),
+        &["b: remove the cloud's members but b;", "c: retire cloud", "b: add a"],
+    );
+    host(&mut world, "b").cloud_member = None;
+    has_in_order(&apply(&world, &all), &["refused: b and c have two clouds"]);
 }
 
 #[test]

@@ -46,6 +46,8 @@ pub enum Command {
     Remove(String),
     /// Sets the address at which the leader listens besides its own, or takes it away.
     ShareAddress(Option<SocketAddr>),
+    /// Finalizes an upgrade, as `POST /compute/format-level/finalize` does.
+    Finalize,
     /// The leader is about to run jobs by this client. Refused if another member leads.
     RecordJobClient(JobClient),
     /// The clients with these addresses are blocklisted.
@@ -91,6 +93,7 @@ fn run(ctx: &Ctx<'_>, state: &mut State) -> Reply {
             }
             view.hear_upload(ctx.now, &ticket);
         }
+        Command::Finalize => drop(cloud_compute::finalize(ctx, state)?),
         // Until then there is one member, and its folder names its last clients.
         Command::RecordJobClient(_) | Command::ForgetJobClients(_) if !has_tables => {}
         _ if !has_tables => {

@@ -89,6 +89,8 @@ fn no_removal_costs_the_majority() {
 fn what_cannot_work_is_refused() {
     let mut old = World::on(1, Options::default(), |keys| drop(keys.remove(replica::level::KEY)));
     refused(&mut old, &add(numbered(2)), "finalize");
+    run(&mut old, 0, &Command::Finalize).unwrap();
+    run(&mut old, 0, &add(numbered(2))).unwrap();
     let mut w = World::new(1);
     refused(&mut w, &add(member("b c", "192.0.2.2:1", "192.0.2.2:2")), "letters");
     refused(&mut w, &add(member("a", "192.0.2.2:1", "192.0.2.2:2")), "already");

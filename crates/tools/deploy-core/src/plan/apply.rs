@@ -8,13 +8,9 @@ use crate::disks::{Disks, Kind, Record};
 use crate::facts::{Host, Osd, Package};
 use crate::failure::Failure;
 use crate::files;
-use crate::spec::{CLIENT_LIB, HostSpec, Hypervisor, Role, Spec};
+use crate::spec::{HostSpec, Role, Spec};
 use crate::step::{Daemon, Step};
-use core::net::SocketAddr;
 use std::collections::BTreeSet;
-
-/// The port of the cloud's services. It is Keystone's.
-const CLOUD_PORT: u16 = 5000;
 
 /// The OSD that a line of the file means. The name that it was made with counts before the disk that has
 /// this name today.
@@ -112,49 +108,6 @@ impl Planner<'_> {
         let has_mds = host.daemons.iter().any(|(d, state)| matches!(d, Daemon::Mds(_)) && state.runs());
         if wanted.roles.contains(&Role::Mds) && !has_mds {
             self.create_mds(name, name)?;
-        }
-        Ok(())
-    }
-
-    fn cloud(&mut self, spec: &Spec) -> Result<(), Failure> {
-        let wanted = spec.with(Role::Cloud).next();
-        let present = self.world.cloud_host()?;
-        if let Some(name) = present.filter(|_| present != wanted.map(|(n, _)| n)) {
-            let why = "it runs the cloud, which cannot move or go yet";
-            return Err(Failure::new(why, "give it the role \"cloud\"").on(name));
-        }
-        let Some((name, host)) = wanted else { return Ok(()) };
-        let at = SocketAddr::new(self.address(name, host.address)?, CLOUD_PORT);
-        self.at_monitor(Step::CloudPools)?;
-        self.alone(name, Step::StartCloud(at, spec.tls))?;
-        // An `openrc` that lies here may have a newer password than the host's.
-        if present.is_none() || !self.files.contains(files::OPENRC) {
-            self.alone(name, Step::FetchLogin)?;
-        }
-        for (agent, _) in spec.with(Role::Compute) {
-            let is_known = present.is_some() && self.world.host(agent)?.state(&Daemon::Agent).is_some();
-            if !is_known || !self.files.contains(&files::agent_secret(agent)) {
-                self.alone(name, Step::Admit(agent.into(), at))?;
-            }
-        }
-        for (agent, host) in spec.with(Role::Compute) {
-            let hypervisor = match host.hypervisor {
-                Hypervisor::Kvm => "--virt-type=kvm",
-                Hypervisor::Qemu => "--virt-type=qemu",
-                Hypervisor::Fake => "--fake",
-            };
-            let mut flags =
-                vec![format!("--cloud=http://{at}/compute"), format!("--host={agent}"), hypervisor.into()];
-            flags.extend(host.bridges.iter().map(|(net, bridge)| format!("--bridge={net}:{bridge}")));
-            flags.extend(host.client_lib.then(|| format!("--client-lib={CLIENT_LIB}")));
-            if let Some(address) = host.tunnel_address {
-                if !self.world.host(agent)?.addresses.contains(&address) {
-                    let next = "give it that address, or correct tunnel_address";
-                    return Err(Failure::new(format!("it has no address {address}"), next).on(agent));
-                }
-                flags.push(format!("--tunnel-address={address}"));
-            }
-            self.step(agent, Step::StartAgent(agent.into(), flags))?;
         }
         Ok(())
     }

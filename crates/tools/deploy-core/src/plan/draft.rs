@@ -56,6 +56,8 @@ pub struct Planner<'w> {
     pub(super) removed: BTreeSet<u32>,
     /// Devices that are wiped, by host and path.
     pub(super) zapped: BTreeSet<(String, String)>,
+    /// Hosts whose members leave the cloud.
+    pub(super) left_cloud: BTreeSet<String>,
 }
 
 fn no_quorum() -> Failure {
@@ -78,6 +80,7 @@ impl<'w> Planner<'w> {
             taken: BTreeMap::new(),
             removed: BTreeSet::new(),
             zapped: BTreeSet::new(),
+            left_cloud: BTreeSet::new(),
         }
     }
 

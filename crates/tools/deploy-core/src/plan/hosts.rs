@@ -151,8 +151,9 @@ impl Planner<'_> {
         let cluster = self.cluster()?;
         let host = self.world.members().find(|(n, _)| *n == name).map(|(_, host)| host);
         let daemons = || host.into_iter().flat_map(|h| &h.daemons).map(|(d, _)| d);
-        if daemons().any(|d| *d == Daemon::Cloud) {
-            return Err(Failure::new("it runs the cloud, which cannot move yet", "keep this host").on(name));
+        if daemons().any(|d| *d == Daemon::Cloud) && !self.left_cloud.contains(name) {
+            let next = "take it out of the file of `loligo deploy apply`, where another member stays";
+            return Err(Failure::new("it runs a member of the cloud", next).on(name));
         }
         let mapped = cluster.osds.iter().filter(|o| o.host.as_deref() == Some(name)).map(|o| o.id);
         let records = host.into_iter().flat_map(|h| &h.osds);

@@ -1,6 +1,7 @@
 //! The planner. `draft` has its state; each other file plans the commands of one subject.
 
 mod apply;
+mod cloud;
 mod draft;
 mod hosts;
 mod monitors;

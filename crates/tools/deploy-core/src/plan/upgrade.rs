@@ -83,9 +83,6 @@ impl Planner<'_> {
         }
         self.plan.losses.push("the way back to an earlier release".into());
         self.at_monitor(Step::FinalizeStorage)?;
-        let Some(cloud) = self.world.cloud_host()? else { return Ok(()) };
-        // While the cloud's own host is silent, another's claim would stand alone.
-        self.world.listed.iter().try_for_each(|name| self.world.host(name).map(drop))?;
-        self.alone(cloud, Step::FinalizeCloud)
+        self.cloud_hosts().into_iter().try_for_each(|(name, _)| self.alone(name, Step::FinalizeCloud))
     }
 }

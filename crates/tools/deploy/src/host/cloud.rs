@@ -94,13 +94,6 @@ fn as_admin<T>(
     })
 }
 
-pub fn finalize(openrc: &str) -> anyhow::Result<()> {
-    let flags = word(format!("{}.flags", units::home(&Daemon::Cloud)))?;
-    let at = flags.split_once("--listen=").and_then(|(_, at)| at.split_whitespace().next()?.parse().ok());
-    let at = at.context("the cloud's flags name no address")?;
-    as_admin(at, openrc, async |api| api.finalize().await.map(drop))
-}
-
 pub fn admit(host: &str, at: SocketAddr, openrc: &str) -> anyhow::Result<Files> {
     let body = json!({"agent": {"host": host}});
     let made = as_admin(at, openrc, async |api| api.ask("POST", "/compute/agents", body).await)?;

@@ -2,7 +2,7 @@
 
 use super::cluster::{Ceph, own_mon};
 use super::system::{exists, wait};
-use super::{devices, places, records, setup, units};
+use super::{devices, members, places, records, setup, units};
 use anyhow::ensure;
 use deploy_core::Daemon;
 use deploy_core::disks::Record;
@@ -38,6 +38,7 @@ pub fn look(paths: Option<Vec<String>>) -> anyhow::Result<Host> {
             .into_iter()
             .map(|d| units::state(&d).map(|s| (d, s)))
             .collect::<anyhow::Result<_>>()?,
+        cloud_member: members::own_name(),
         lost: osds.iter().filter(|r| !r.parts().all(|p| exists(p))).filter_map(Record::ready).collect(),
         places: paths.iter().map(|path| places::look(path, &osds)).collect(),
         osds,

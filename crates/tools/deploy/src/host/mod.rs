@@ -5,6 +5,7 @@ mod cluster;
 mod devices;
 mod facts;
 mod mds;
+mod members;
 mod mon;
 mod osd;
 mod places;
@@ -74,6 +75,11 @@ pub fn take(step: &Step, files: &Files) -> anyhow::Result<Files> {
         Step::CreateMds(name) => mds::create(name, file(files::BOOTSTRAP_MDS)?)?,
         Step::CloudPools => given = cloud::make_pools()?,
         Step::StartCloud(at, tls) => cloud::start(*at, *tls, files)?,
+        Step::KeepMembers(names) => members::keep(names)?,
+        Step::AddMember(host, at) => given = members::add(host, *at)?,
+        Step::JoinCloud(host) => members::join(file(&files::join(host))?)?,
+        Step::PermitAddress => members::permit_address()?,
+        Step::ShareAddress(address) => members::share_address(*address)?,
         Step::FetchLogin => given = cloud::login()?,
         Step::Admit(host, at) => given = cloud::admit(host, *at, file(files::OPENRC)?)?,
         Step::StartAgent(host, flags) => {
@@ -91,7 +97,7 @@ pub fn take(step: &Step, files: &Files) -> anyhow::Result<Files> {
         Step::Health => Ceph::admin()?.tell_health()?,
         Step::TellLevel => Ceph::admin()?.tell_level()?,
         Step::FinalizeStorage => _ = Ceph::admin()?.run(&["format-level", "finalize"])?,
-        Step::FinalizeCloud => cloud::finalize(file(files::OPENRC)?)?,
+        Step::FinalizeCloud => members::operate(&["finalize"])?,
     }
     system::sync()?;
     Ok(given)

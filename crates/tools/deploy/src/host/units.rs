@@ -1,5 +1,6 @@
 //! Daemons under systemd: their units, folders and states.
 
+use super::members;
 use super::system::{self, PATIENCE, ask, entries, exists, name_of, run, say, wait};
 use crate::package::{INSTALLED, THIS_PROGRAM};
 use crate::wire::Level;
@@ -70,7 +71,8 @@ pub fn status(daemon: &Daemon) -> anyhow::Result<Value> {
 pub fn check_serving(daemon: &Daemon) -> anyhow::Result<()> {
     if matches!(daemon, Daemon::Cloud | Daemon::Agent) {
         let socket = UnixStream::connect(format!("{}/{daemon}.asok", home(daemon)));
-        return socket.map(drop).with_context(|| format!("the {daemon} does not answer"));
+        socket.with_context(|| format!("the {daemon} does not answer"))?;
+        return if *daemon == Daemon::Cloud { members::check_voting() } else { Ok(()) };
     }
     let status = status(daemon)?;
     let state = status["state"].as_str().unwrap_or_default();

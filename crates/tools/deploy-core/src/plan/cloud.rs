@@ -1,0 +1,109 @@
+//! The part of `deploy apply` for the cloud: its members, their shared address, and its agents.
+
+use super::draft::{Planner, Stage};
+use crate::facts::Host;
+use crate::failure::Failure;
+use crate::files;
+use crate::spec::{CLIENT_LIB, Hypervisor, Role, Spec};
+use crate::step::{Daemon, Step};
+use core::net::SocketAddr;
+
+/// The port of the cloud's services. It is Keystone's.
+const CLOUD_PORT: u16 = 5000;
+/// The member that has made the cloud. Those that join are named as their hosts.
+const FIRST_MEMBER: &str = "a";
+
+fn member_name(host: &Host) -> &str {
+    host.cloud_member.as_deref().unwrap_or(FIRST_MEMBER)
+}
+
+impl<'w> Planner<'w> {
+    /// The hosts that say that they have a member's folder.
+    pub(super) fn cloud_hosts(&self) -> Vec<(&'w str, &'w Host)> {
+        self.world.members().filter(|(_, host)| host.state(&Daemon::Cloud).is_some()).collect()
+    }
+
+    /// Only hosts with the role get the cloud's secret or login, and have a say in who is a member.
+    pub(super) fn cloud(&mut self, spec: &Spec) -> Result<(), Failure> {
+        let mut wanted = Vec::new();
+        for (name, host) in spec.with(Role::Cloud) {
+            wanted.push((name, SocketAddr::new(self.address(name, host.address)?, CLOUD_PORT)));
+        }
+        let address = |name: &str| wanted.iter().find(|(n, _)| *n == name).map(|(_, at)| *at);
+        let (mut staying, leaving): (Vec<_>, Vec<_>) =
+            self.cloud_hosts().into_iter().partition(|(name, _)| address(name).is_some());
+        if let Some((name, _)) = leaving.first().filter(|_| staying.is_empty()) {
+            let next = "keep its role \"cloud\" until another host has joined";
+            return Err(Failure::new("it runs the cloud, and no member would stay", next).on(name));
+        }
+        staying.sort_by_key(|(_, host)| (member_name(host) != FIRST_MEMBER, member_name(host)));
+        if let Some(pair) = staying.windows(2).find(|pair| member_name(pair[0].1) == member_name(pair[1].1)) {
+            let why = format!("{} and {} have two clouds, or copies of one member", pair[0].0, pair[1].0);
+            let next = "on the wrong one: systemctl disable --now loligo-cloud, and move its folder away";
+            return Err(Failure::new(why, next));
+        }
+        let stays = |name: &str| staying.iter().any(|(n, _)| *n == name);
+        let first = wanted.iter().find(|(name, _)| staying.first().is_none_or(|(n, _)| n == name));
+        let Some((first, at)) = first.copied() else { return Ok(()) };
+
+        self.at_monitor(Step::CloudPools)?;
+        // After a power cut of all, each waits for a majority. So they start side by side.
+        for (name, at) in wanted.iter().filter(|(name, _)| *name == first || stays(name)) {
+            self.step(name, Step::StartCloud(*at, spec.tls.filter(|_| *name == first)))?;
+        }
+        // Dead members go before new ones come: they would count against the majority.
+        if staying.iter().any(|(_, host)| host.cloud_member.is_some()) || !leaving.is_empty() {
+            let names = staying.iter().map(|(_, host)| member_name(host).to_owned()).collect();
+            self.alone(first, Step::KeepMembers(names))?;
+        }
+        for (name, _) in &leaving {
+            self.retire(name, &Daemon::Cloud)?;
+            self.left_cloud.insert((*name).to_owned());
+        }
+        for (name, at) in wanted.iter().filter(|(name, _)| *name != first && !stays(name)) {
+            self.alone(first, Step::AddMember((*name).into(), *at))?;
+            self.alone(name, Step::JoinCloud((*name).into()))?;
+            self.local(Stage::Delete(files::join(name)));
+            self.alone(name, Step::StartCloud(*at, None))?;
+        }
+        if spec.cloud_address.is_some() {
+            wanted.iter().try_for_each(|(name, _)| self.alone(name, Step::PermitAddress))?;
+        }
+        let shared = spec.cloud_address.map(|ip| SocketAddr::new(ip.into(), CLOUD_PORT));
+        self.alone(first, Step::ShareAddress(shared))?;
+        // An `openrc` that lies here may have a newer password than the host's.
+        if staying.is_empty() || !self.files.contains(files::OPENRC) {
+            self.alone(first, Step::FetchLogin)?;
+        }
+        for (agent, _) in spec.with(Role::Compute) {
+            let is_known = !staying.is_empty() && self.world.host(agent)?.state(&Daemon::Agent).is_some();
+            if !is_known || !self.files.contains(&files::agent_secret(agent)) {
+                self.alone(first, Step::Admit(agent.into(), at))?;
+            }
+        }
+        let urls: Vec<String> = wanted.iter().map(|(_, at)| format!("http://{at}/compute")).collect();
+        self.agents(spec, &urls.join(","))
+    }
+
+    fn agents(&mut self, spec: &Spec, urls: &str) -> Result<(), Failure> {
+        for (agent, host) in spec.with(Role::Compute) {
+            let hypervisor = match host.hypervisor {
+                Hypervisor::Kvm => "--virt-type=kvm",
+                Hypervisor::Qemu => "--virt-type=qemu",
+                Hypervisor::Fake => "--fake",
+            };
+            let mut flags = vec![format!("--cloud={urls}"), format!("--host={agent}"), hypervisor.into()];
+            flags.extend(host.bridges.iter().map(|(net, bridge)| format!("--bridge={net}:{bridge}")));
+            flags.extend(host.client_lib.then(|| format!("--client-lib={CLIENT_LIB}")));
+            if let Some(address) = host.tunnel_address {
+                if !self.world.host(agent)?.addresses.contains(&address) {
+                    let next = "give it that address, or correct tunnel_address";
+                    return Err(Failure::new(format!("it has no address {address}"), next).on(agent));
+                }
+                flags.push(format!("--tunnel-address={address}"));
+            }
+            self.step(agent, Step::StartAgent(agent.into(), flags))?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,115 @@
+//! The cloud's members: `loligo cloud member`, `join` and `address` on the package's folder.
+
+use super::system::{PATIENCE, ask, exists, in_memory, put, run, wait, word};
+use super::{setup, units};
+use crate::package::THIS_PROGRAM;
+use crate::wire::Files;
+use anyhow::{Context, ensure};
+use deploy_core::{Daemon, files};
+use serde_json::Value;
+use std::fs;
+use std::net::SocketAddr;
+
+const CAPABILITIES_FILE: &str = "/etc/systemd/system/loligo-cloud.service.d/shared-address.conf";
+const CAPABILITIES: &str = "[Service]\nAmbientCapabilities=CAP_NET_ADMIN CAP_NET_RAW\n";
+
+fn home() -> String {
+    units::home(&Daemon::Cloud)
+}
+
+/// Runs `loligo cloud WORDS` for this host's member.
+pub fn operate(words: &[&str]) -> anyhow::Result<()> {
+    run(&[&[THIS_PROGRAM, "cloud"], words, &["--dir", &home()]].concat()).map(drop)
+}
+
+/// Fails without a majority.
+fn list() -> anyhow::Result<String> {
+    ask(&[THIS_PROGRAM, "cloud", "member", "list", "--dir", &home()])
+}
+
+/// Each member's name and role.
+fn roles() -> anyhow::Result<Vec<(String, String)>> {
+    let role = |line: &str| match line.split_whitespace().collect::<Vec<_>>()[..] {
+        [name, role, _, _] => Some((name.to_owned(), role.to_owned())),
+        _ => None,
+    };
+    Ok(list()?.lines().skip(1).filter_map(role).collect())
+}
+
+/// The name of this host's member; none in a cloud that has never had a second one.
+pub fn own_name() -> Option<String> {
+    let file: Value = serde_json::from_str(&word(home() + "/member.json").ok()?).ok()?;
+    file["name"].as_str().map(str::to_owned)
+}
+
+/// Succeeds unless this host's member lacks its vote, or a majority.
+pub fn check_voting() -> anyhow::Result<()> {
+    let Some(own) = own_name() else { return Ok(()) };
+    let role = roles()?.into_iter().find(|(name, _)| *name == own).map(|(_, role)| role).unwrap_or_default();
+    ensure!(["leader", "follower"].contains(&role.as_str()), "the member {own} is {role}");
+    Ok(())
+}
+
+/// Removes all members but these.
+pub fn keep(names: &[String]) -> anyhow::Result<()> {
+    let all = wait(PATIENCE, roles)?;
+    if let Some(stranger) = names.iter().find(|name| all.iter().all(|(member, _)| member != *name)) {
+        anyhow::bail!(
+            "a host has the folder of {stranger}, which is no member of this cloud: move that away"
+        );
+    }
+    // Those that run go last, since their votes may be needed.
+    let surplus = |all: Vec<(String, String)>| {
+        let surplus = all.into_iter().filter(|(name, _)| !names.contains(name));
+        surplus.min_by_key(|(_, role)| ["leader", "follower"].contains(&role.as_str())).map(|(name, _)| name)
+    };
+    wait(PATIENCE, || {
+        while let Some(name) = surplus(roles()?) {
+            operate(&["member", "remove", &name])?;
+        }
+        Ok(())
+    })
+}
+
+/// Lets a host join, and gives its join file.
+pub fn add(host: &str, at: SocketAddr) -> anyhow::Result<Files> {
+    let out = in_memory("")?;
+    operate(&["member", "add", host, &at.to_string(), "--out", &out.path().to_string_lossy()])?;
+    Ok([(files::join(host), word(out.path())?)].into())
+}
+
+/// Makes the member's folder, whole or not at all.
+pub fn join(text: &str) -> anyhow::Result<()> {
+    let (file, home) = (in_memory(text)?, home());
+    let draft = format!("{home}.joining");
+    if exists(&draft) {
+        fs::remove_dir_all(&draft)?;
+    }
+    run(&[THIS_PROGRAM, "cloud", "join", &file.path().to_string_lossy(), "--dir", &draft])?;
+    run(&["chmod", "700", &draft])?;
+    run(&["chown", "-R", "loligo:loligo", &draft])?;
+    fs::rename(&draft, &home).with_context(|| format!("{home} is in the way: move it aside"))
+}
+
+/// Gives the member what it needs to hold the shared address.
+pub fn permit_address() -> anyhow::Result<()> {
+    setup::apt_install(&["iproute2"])?;
+    if !word(CAPABILITIES_FILE).is_ok_and(|text| text == CAPABILITIES.trim()) {
+        // It stops first, so it never runs without what the file says.
+        units::stop(&Daemon::Cloud)?;
+        put(CAPABILITIES_FILE, CAPABILITIES, 0o644, "root")?;
+        run(&["systemctl", "daemon-reload"])?;
+    }
+    units::start(&Daemon::Cloud)?;
+    units::await_serving(&Daemon::Cloud)
+}
+
+/// Sets the shared address, or removes it.
+pub fn share_address(address: Option<SocketAddr>) -> anyhow::Result<()> {
+    match address {
+        Some(address) => operate(&["address", "set", &address.to_string()]),
+        // (The cloud of an older release has none, and cannot be asked.)
+        None if list().is_ok_and(|list| list.contains("shared address")) => operate(&["address", "remove"]),
+        None => Ok(()),
+    }
+}
