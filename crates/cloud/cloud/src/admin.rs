@@ -19,10 +19,14 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
-use tokio::task::spawn_blocking;
+use std::time::Duration;
+use tokio::task::{spawn_blocking, spawn_local};
+use tokio::time::sleep;
 
 pub const SOCKET: &str = "cloud.asok";
 const PREFIX: &str = "operate";
+/// A backup that its command has not opened after so long is removed.
+const FETCH_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A request of `loligo cloud SUBCOMMAND`.
 #[derive(Serialize, Deserialize, Debug)]
@@ -179,14 +183,20 @@ impl Admin {
         ensure!(read.status == 200, "this member reaches no majority, so its state may be outdated");
         let (state, files) = (self.shell.requests.ensemble.snapshot().await?, CommonFiles::read(&self.dir)?);
         let path = self.dir.join(format!("backup-{:x}.tmp", System::random_u64()));
-        spawn_blocking(move || {
+        let abandoned = path.clone();
+        let written = spawn_blocking(move || {
             let file = File::options().write(true).create_new(true).mode(0o600).open(&path);
             let keys = file
                 .map_err(Into::into)
                 .and_then(|file| backup::write(BufWriter::new(file), &files, |sink| state.for_each(sink)));
             let keys = keys.inspect_err(|_| drop(fs::remove_file(&path)));
             Ok(json!((&path, keys.with_context(|| format!("cannot write {}", path.display()))?)))
-        })
-        .await?
+        });
+        let written = written.await?;
+        spawn_local(async move {
+            sleep(FETCH_TIMEOUT).await;
+            drop(fs::remove_file(abandoned));
+        });
+        written
     }
 }
