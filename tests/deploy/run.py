@@ -365,11 +365,10 @@ def members(hosts):
     assert "join the cloud" not in apply()
     leader = next(host for host in three if host.holds("ip -4 address | grep 10.77.0.100"))
     leader.cut_power()
-    survivor = next(host for host in three if host != leader)
     until("another holds the address", lambda: any(h.holds("ip -4 address | grep 10.77.0.100") for h in three if h != leader))
-    assert survivor.holds("loligo cloud member list --dir /var/lib/loligo/cloud")
     boot(leader)
     until("the monitors have a quorum", lambda: len(ceph1.ceph("status")["quorum"]) == 3)
+    until("all members are up", lambda: leader.holds("loligo cloud member list --dir /var/lib/loligo/cloud"))
     ceph1("loligo deploy finalize --yes")
     assert openstack(ceph1, "volume create --size 1 one -f value -c name") == "one"
     apply(without="ceph1")

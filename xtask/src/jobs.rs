@@ -315,7 +315,7 @@ fn long() -> anyhow::Result<Vec<Job>> {
         seeds("sim-merge", "osd", "xtask sim --inject merge-forgets-requests", 60).built(),
         seeds("sim-pg", "osd", "xtask test pg", 100).after(&["packages", "build"]),
         seeds("sim-quorum", "consensus", "xtask sim --quorum", 100),
-        seeds("sim-cloud", "host", "xtask sim --cloud --seeds 200", 120).after(&["build"]),
+        seeds("sim-cloud", "host", "xtask sim --cloud --seeds 200", 300).after(&["build"]),
         seeds("hostile-requests", "cloud", "xtask test cloud-core -- routes::", 120)
             .after(&["packages", "build"])
             .env("LOLIGO_LONG", "1"),

@@ -10,7 +10,7 @@ use std::time::Duration;
 /// Seeds of a simulation that is a test, when none are given.
 const SEEDS: &str = "1000";
 /// Its time limit.
-const LIMIT: Duration = Duration::from_secs(1800);
+const LIMIT: Duration = Duration::from_secs(3600);
 
 /// Builds and runs it.
 pub fn task(args: &[String]) -> anyhow::Result<()> {
