@@ -3,7 +3,7 @@
 use crate::folder::CommonFiles;
 use crate::peers::Peers;
 use crate::shell::Shell;
-use crate::{backup, shared_address};
+use crate::{backup, first, shared_address};
 use anyhow::{Context, anyhow, ensure};
 use cloud_core::members::{Command, Member};
 use http_core::{Method, Request};
@@ -122,7 +122,10 @@ impl Admin {
                 {
                     TcpListener::bind(address).with_context(|| format!("cannot listen at {address}"))?;
                 }
-                self.command(Command::ShareAddress(address)).await
+                let members = self.command(Command::ShareAddress(address)).await?;
+                // Whoever reads the clients' files next finds the new address.
+                first::follow(&self.dir, &first::url(address.unwrap_or(self.listen)))?;
+                Ok(members)
             }
             Operation::Finalize => self.command(Command::Finalize).await,
             Operation::Backup => self.backup().await,
