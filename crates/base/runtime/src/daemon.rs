@@ -117,6 +117,16 @@ pub fn raise_file_limit() {
     let _ = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, maximum: limit.maximum });
 }
 
+/// Ends the process at any panic. Tokio would catch it, and the daemon would live on with a half-changed
+/// state. If it ends, its peers see that at once.
+pub fn abort_on_panic() {
+    let report = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |info| {
+        report(info);
+        std::process::abort();
+    }));
+}
+
 /// The pid file; removed when this goes, if it is still ours.
 #[derive(Debug)]
 pub struct PidFile {

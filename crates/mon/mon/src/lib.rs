@@ -57,5 +57,6 @@ pub fn main(args: Vec<String>) -> anyhow::Result<()> {
         runtime::daemon::become_user(&start.config)?;
         return monmap::inject(&start.config, path, start.args.has("yes_i_really_mean_it"));
     }
+    runtime::daemon::abort_on_panic();
     start.run(run::serve)
 }

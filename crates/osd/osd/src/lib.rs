@@ -52,16 +52,6 @@ pub fn main(args: Vec<String>) -> anyhow::Result<()> {
         return mkfs::make_key(&start.config, number);
     }
     run::keep_big_buffers();
-    abort_on_panic();
+    runtime::daemon::abort_on_panic();
     start.run(|daemon| run::serve(daemon, number))
-}
-
-/// Tokio would catch a panic, and the process would live on with a half-changed state. If it ends, its peers
-/// see that at once.
-fn abort_on_panic() {
-    let report = std::panic::take_hook();
-    std::panic::set_hook(Box::new(move |info| {
-        report(info);
-        std::process::abort();
-    }));
 }
