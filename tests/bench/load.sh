@@ -3,15 +3,19 @@
 # once before. One line per job: name, IOPS, MiB/s, p50 and p99 in us, CPU us per operation of the OSDs and of fio with its library.
 # With CLIENT_LIB (the folder of our librbd), the libraries are compared instead: names end with "+ours" and "+stock". Writes
 # then run with the libraries' caches, too, as programs have them by default: the name has "-cache".
-# usage: CEPH_CONF=... load.sh "OSD PIDS" [SECONDS]
+# With JOB, only that one runs, on the image of an earlier call if there was one.
+# usage: CEPH_CONF=... load.sh "OSD PIDS" [SECONDS [JOB]]
 set -euo pipefail
-PIDS=$1; T=${2:-10}; IMAGE=1G; unset CEPH_ARGS
+PIDS=$1; T=${2:-10}; ONLY=${3:-}; IMAGE=1G; unset CEPH_ARGS
 export CEPH_ARGS="--rbd_cache=false"
-ceph osd pool create bench 32 --autoscale-mode off >/dev/null 2>&1
-ceph osd pool application enable bench rbd >/dev/null 2>&1
-rbd create bench/img --size $IMAGE --image-feature layering,exclusive-lock,object-map,fast-diff,deep-flatten
-rbd bench --io-type write --io-pattern seq --io-size 4M --io-threads 4 --io-total $IMAGE bench/img >/dev/null 2>&1
-sync
+if [ ! -e image-is-written ]; then
+  ceph osd pool create bench 32 --autoscale-mode off >/dev/null 2>&1
+  ceph osd pool application enable bench rbd >/dev/null 2>&1
+  rbd create bench/img --size $IMAGE --image-feature layering,exclusive-lock,object-map,fast-diff,deep-flatten
+  rbd bench --io-type write --io-pattern seq --io-size 4M --io-threads 4 --io-total $IMAGE bench/img >/dev/null 2>&1
+  touch image-is-written
+  sync
+fi
 # CPU time of the OSDs so far, in clock ticks (user and system).
 ticks() {
   local p sum=0 stat
@@ -20,6 +24,7 @@ ticks() {
 }
 HZ=$(getconf CLK_TCK)
 job() {
+  [ "${ONLY:-$1}" = "$1" ] || return 0
   # Small writes run twice as long: their tail needs several checkpoints to show.
   local seconds=$T; [[ $1 != randwrite* ]] || seconds=$((2 * T))
   if [ -n "${CLIENT_LIB:-}" ]; then libraries "$@"; else with_library "$1" "" "$seconds" "${@:2}"; fi

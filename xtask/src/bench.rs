@@ -6,6 +6,7 @@
 //! comparison with another program of ours (`--baseline`) is only printed.
 
 mod cold;
+mod paired;
 mod recovery;
 pub mod verdict;
 
@@ -20,15 +21,19 @@ use std::time::Duration;
 use verdict::{Bound, Check};
 
 const DOC: &str = "docs/performance.md";
-const USAGE: &str = "usage: cargo xtask bench [--parts clusters,libraries,cold] [--seconds N] [--rounds N] \
+const USAGE: &str = "usage: cargo xtask bench [--parts clusters,libraries,cold,paired] [--seconds N] [--rounds N] \
                      [--only stock|loligo] [--baseline PROGRAM]";
 /// Times the baseline's IOPS. The rest is the noise of a run.
 const BASELINE_FLOOR: f64 = 0.9;
 
 /// Measures one part.
 type Measure = fn(&Run) -> anyhow::Result<Report>;
-const PARTS: &[(&str, Measure)] =
-    &[("clusters", measure_clusters), ("libraries", measure_libraries), ("cold", cold::measure)];
+const PARTS: &[(&str, Measure)] = &[
+    ("clusters", measure_clusters),
+    ("libraries", measure_libraries),
+    ("cold", cold::measure),
+    ("paired", paired::measure),
+];
 
 /// What a cluster is measured as.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -187,17 +192,33 @@ fn run_script(
     Ok(fs::read_to_string(&out)?)
 }
 
+fn osd_pids(cluster: &Cluster) -> anyhow::Result<Vec<u32>> {
+    cluster.osds().iter().map(|osd| cluster.pid(osd)).collect()
+}
+
 /// The warm jobs on a fresh cluster. With `client_lib` they compare the libraries.
 fn one_round(subject: &Subject, seconds: u64, client_lib: Option<&Path>) -> anyhow::Result<Round> {
-    let mut c = Cluster::fresh_of(subject.kind, subject.program.clone(), "bench", 3)?;
-    let pids: Vec<u32> = c.osds().iter().map(|o| c.pid(o)).collect::<anyhow::Result<_>>()?;
-    let shown = pids.iter().map(u32::to_string).collect::<Vec<_>>().join(" ");
+    let mut cluster = Cluster::fresh_of(subject.kind, subject.program.clone(), "bench", 3)?;
+    let jobs = warm_jobs(&mut cluster, subject.role, seconds, None, client_lib)?;
+    Ok((jobs, osd_pids(&cluster)?.into_iter().filter_map(util::rss_bytes).max().unwrap_or(0)))
+}
+
+/// Runs all warm jobs, or only one, and prints their figures.
+fn warm_jobs(
+    cluster: &mut Cluster,
+    role: Role,
+    seconds: u64,
+    only: Option<&str>,
+    client_lib: Option<&Path>,
+) -> anyhow::Result<Vec<(String, Figures)>> {
+    let pids = osd_pids(cluster)?.iter().map(u32::to_string).collect::<Vec<_>>().join(" ");
     let limit = Duration::from_secs(120 + 24 * (seconds + 20));
-    let jobs = parse(&run_script(&mut c, "load.sh", &[&shown, &seconds.to_string()], client_lib, limit)?)?;
+    let args = [&pids, &seconds.to_string(), only.unwrap_or_default()];
+    let jobs = parse(&run_script(cluster, "load.sh", &args, client_lib, limit)?)?;
     for (name, f) in &jobs {
         println!(
             "{:<8} {name:<22} {:>8.0} IOPS {:>7.1} MiB/s  p50 {:>7.0} us  p99 {:>8.0} us  CPU of OSDs {:>6.0}, of the client {:>5.0} us/op",
-            subject.role.name(),
+            role.name(),
             f.iops,
             f.mib_per_s,
             f.p50_us,
@@ -206,7 +227,7 @@ fn one_round(subject: &Subject, seconds: u64, client_lib: Option<&Path>) -> anyh
             f.client_us_per_op
         );
     }
-    Ok((jobs, pids.iter().filter_map(|p| util::rss_bytes(*p)).max().unwrap_or(0)))
+    Ok(jobs)
 }
 
 fn median(mut v: Vec<f64>) -> f64 {
@@ -326,26 +347,6 @@ fn cluster_checks(stock: &[(String, Figures)], ours: &[(String, Figures)]) -> Ve
     all
 }
 
-/// No job may be slower than the baseline's, and no tail of small writes should be longer.
-fn baseline_checks(baseline: &[(String, Figures)], ours: &[(String, Figures)]) -> Vec<Check> {
-    let mut all = Vec::new();
-    for ((job, old), (_, new)) in baseline.iter().zip(ours) {
-        let name = |figure| format!("cluster, {job}: {figure}, times baseline's");
-        let floor = Some(Bound::AtLeast(BASELINE_FLOOR));
-        all.push(Check { name: name("IOPS"), measured: Some(new.iops / old.iops), floor, aim: None });
-        if job.starts_with("randwrite") {
-            let measured = Some(new.p99_us / old.p99_us);
-            all.push(Check {
-                name: name("p99 latency"),
-                measured,
-                floor: None,
-                aim: Some(Bound::AtMost(1.0)),
-            });
-        }
-    }
-    all
-}
-
 /// The floors and aims of the part `libraries`.
 fn library_checks(stock: &[(String, Figures)], ours: &[(String, Figures)]) -> Vec<Check> {
     let mut all: Vec<Check> =
@@ -361,16 +362,12 @@ fn library_checks(stock: &[(String, Figures)], ours: &[(String, Figures)]) -> Ve
 }
 
 fn measure_clusters(run: &Run) -> anyhow::Result<Report> {
-    let mut all: [Vec<Round>; 3] = Default::default();
-    for subject in run.turns(run.rounds) {
+    let mut all: [Vec<Round>; 2] = Default::default();
+    for subject in run.turns(run.rounds).filter(|s| s.role != Role::Baseline) {
         all[subject.role as usize].push(one_round(subject, run.seconds, None)?);
     }
-    let [stock, ours, baseline] = all.each_ref().map(|rounds| medians(rounds));
+    let [stock, ours] = all.each_ref().map(|rounds| medians(rounds));
     let mut report = Report::default();
-    if !ours.is_empty() && !baseline.is_empty() {
-        report.baseline = clusters("baseline", &baseline, &ours);
-        report.baseline_checks = baseline_checks(&baseline, &ours);
-    }
     if !ours.is_empty() && !stock.is_empty() {
         let disk = disk_alone(run.seconds)?;
         let rss = |role: Role| all[role as usize].iter().map(|(_, bytes)| *bytes).max().unwrap_or(0) >> 20;
@@ -441,13 +438,18 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
         util::take_value(&mut args, "--rounds")?.map_or(Ok(2), |s| s.parse()).context(USAGE)?;
     let only = util::take_value(&mut args, "--only")?;
     let baseline = util::take_value(&mut args, "--baseline")?;
-    let parts = match util::take_value(&mut args, "--parts")? {
+    let mut parts: Vec<_> = match util::take_value(&mut args, "--parts")? {
         Some(names) => {
             let find = |name| PARTS.iter().find(|part| part.0 == name).copied().context(USAGE);
             names.split(',').map(find).collect::<anyhow::Result<_>>()?
         }
-        None => PARTS.to_vec(),
+        None => PARTS.iter().filter(|part| part.0 != "paired").copied().collect(),
     };
+    // The warm jobs beside a baseline are those of `paired`.
+    let has = |parts: &[(&str, Measure)], name| parts.iter().any(|part| part.0 == name);
+    if baseline.is_some() && has(&parts, "clusters") && !has(&parts, "paired") {
+        parts.push(("paired", paired::measure));
+    }
     let runs = |role: Role| only.as_deref().is_none_or(|only| only == role.name());
     ensure!(args.is_empty() && rounds > 0 && seconds > 0 && (runs(Role::Stock) || runs(Role::Loligo)), USAGE);
     let baseline = baseline.map(|path| fs::canonicalize(&path).context(path)).transpose()?;
@@ -572,13 +574,6 @@ randwrite-4k-q32-cache+ours 24770 0 334 0 44 16";
             let error = verdict::ensure_floors(&recorded(old, new)).unwrap_err();
             assert_eq!(error.to_string(), format!("floors are missed: {missed}"));
         }
-    }
-
-    #[test]
-    fn a_job_that_is_slower_than_the_baseline_beyond_the_noise_fails() {
-        let job = |iops| [("seqread-4m-q4".to_owned(), figures(iops, 1.0, 1.0))];
-        verdict::ensure_floors(&baseline_checks(&job(100.0), &job(95.0))).unwrap();
-        verdict::ensure_floors(&baseline_checks(&job(100.0), &job(85.0))).unwrap_err();
     }
 
     #[test]

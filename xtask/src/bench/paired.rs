@@ -1,0 +1,96 @@
+//! The part `paired`: the warm jobs beside a baseline, another program of ours.
+//!
+//! Two programs of ours differ by less than a machine drifts in a minute. So both clusters stay up, each job
+//! runs on them in turn, and a figure is the median of the ratios of neighbouring runs.
+
+use super::verdict::{Bound, Check};
+use super::{BASELINE_FLOOR, Figures, Report, Role, Round, Run, clusters, median, medians, warm_jobs};
+use crate::cluster::Cluster;
+use anyhow::Context;
+
+/// The jobs of `tests/bench/load.sh`.
+const JOBS: [&str; 6] = [
+    "randwrite-4k-q32",
+    "randwrite-4k-q1",
+    "randread-4k-q32",
+    "randread-4k-q1",
+    "seqwrite-4m-q4",
+    "seqread-4m-q4",
+];
+/// Pairs of runs of each job, for each of `--rounds`.
+const PAIRS_PER_ROUND: usize = 3;
+
+/// The runs of one cluster, in the order of the other's.
+type Runs = Vec<(String, Figures)>;
+
+/// No job may be slower than the baseline's, and no tail of small writes should be longer.
+fn checks(baseline: &Runs, ours: &Runs) -> Vec<Check> {
+    let mut checks = Vec::new();
+    for job in JOBS {
+        let check = |figure: &str, of: fn(&Figures) -> f64, floor, aim| {
+            let pairs = baseline.iter().zip(ours).filter(|(run, _)| run.0 == job);
+            let ratios: Vec<f64> = pairs.map(|(old, new)| of(&new.1) / of(&old.1)).collect();
+            let least = ratios.iter().copied().fold(f64::INFINITY, f64::min);
+            let most = ratios.iter().copied().fold(0.0, f64::max);
+            let name = format!("{job}: {figure}, times baseline's ({least:.2} to {most:.2})");
+            Check { name, measured: Some(median(ratios)), floor, aim }
+        };
+        checks.push(check("IOPS", |f| f.iops, Some(Bound::AtLeast(BASELINE_FLOOR)), None));
+        if job.starts_with("randwrite") {
+            checks.push(check("p99 latency", |f| f.p99_us, None, Some(Bound::AtMost(1.0))));
+        }
+    }
+    checks
+}
+
+/// Runs the part.
+pub(super) fn measure(run: &Run) -> anyhow::Result<Report> {
+    let start = |role: Role| -> anyhow::Result<(Role, Cluster, Runs)> {
+        let subject = run.subjects.iter().find(|subject| subject.role == role);
+        let subject = subject.context("the part `paired` needs --baseline, and loligo to run")?;
+        let name = format!("bench-{}", role.name());
+        Ok((role, Cluster::fresh_of(subject.kind, subject.program.clone(), &name, 3)?, Runs::new()))
+    };
+    let mut sides = [start(Role::Baseline)?, start(Role::Loligo)?];
+    for job in JOBS {
+        // While one job ran for minutes, the kernel may have reclaimed what the next one reads.
+        if job.contains("read") {
+            for (role, cluster, _) in &mut sides {
+                warm_jobs(cluster, *role, run.seconds, Some("seqread-4m-q4"), None)?;
+            }
+        }
+        for pair in 0..run.rounds * PAIRS_PER_ROUND {
+            for turn in 0..2 {
+                let (role, cluster, runs) = &mut sides[(pair + turn) % 2];
+                runs.extend(warm_jobs(cluster, *role, run.seconds, Some(job), None)?);
+            }
+        }
+    }
+    let [baseline, ours]: [Round; 2] = sides.map(|(_, _, runs)| (runs, 0));
+    let baseline_checks = checks(&baseline.0, &ours.0);
+    let table = clusters("baseline", &medians(&[baseline]), &medians(&[ours]));
+    Ok(Report { baseline: table, baseline_checks, ..Report::default() })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::bench::{parse, verdict};
+
+    fn runs(iops: &[u32]) -> Runs {
+        let lines = JOBS.iter().flat_map(|job| iops.iter().map(move |n| format!("{job} {n} 1 1 1 1 1\n")));
+        parse(&lines.collect::<String>()).unwrap()
+    }
+
+    #[test]
+    fn a_drifting_machine_hides_no_loss_and_feigns_none() {
+        let baseline = runs(&[100, 200, 400]);
+        verdict::ensure_floors(&checks(&baseline, &runs(&[95, 100, 380]))).unwrap();
+        let error = verdict::ensure_floors(&checks(&baseline, &runs(&[85, 200, 340]))).unwrap_err();
+        assert!(
+            error.to_string().contains("seqread-4m-q4: IOPS, times baseline's (0.85 to 1.00)"),
+            "{error}"
+        );
+        verdict::ensure_floors(&checks(&Runs::new(), &Runs::new())).unwrap_err();
+    }
+}
