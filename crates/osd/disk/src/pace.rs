@@ -23,7 +23,7 @@ const KNOWN_MIN: u32 = 16;
 /// So long after a record, clients are taken to be writing.
 const BUSY: Duration = Duration::from_millis(20);
 /// A checkpoint with time to spare pauses for this many times as long as it writes.
-const PAUSE_MAX: f32 = 3.0;
+const PAUSE_MAX: f32 = 20.0;
 /// Percent of the way to blocked commits at which a checkpoint begins, and at which it no longer pauses.
 const PRESSURE_RELAXED: u8 = 50;
 const PRESSURE_URGENT: u8 = 85;
@@ -80,7 +80,7 @@ mod tests {
     fn record(dev: Dev, bytes: usize) -> IoBatch {
         let bufs = vec![Bytes::from(vec![0; bytes])];
         let steps = vec![IoStep::Write { dev, off: 0, bufs, read_soon: false }, IoStep::Sync { dev }];
-        IoBatch { id: 1, lane: Lane::Commit, steps }
+        IoBatch::new(1, Lane::Commit, steps)
     }
 
     #[test]

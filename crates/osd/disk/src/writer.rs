@@ -11,10 +11,11 @@ use crate::device::{self, ALIGN, page_bytes};
 use crate::reader::new_ring;
 use bytes::Bytes;
 use io_uring::{IoUring, opcode, types};
-use rustix::fs::{FallocateFlags, OFlags};
+use rustix::fs::{Advice, FallocateFlags, OFlags};
 use rustix::io::ReadWriteFlags;
 use std::fs::File;
 use std::io::{self, IoSlice};
+use std::num::NonZero;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::{FileExt, FileTypeExt};
 use std::path::Path;
@@ -114,6 +115,10 @@ impl Writer {
 
     /// Runs a batch. Behind each window it pauses for `pause` times as long as the window took.
     pub fn run(&mut self, batch: &IoBatch, pause: f32) -> Result<(), DeviceError> {
+        // The new bytes then get these pages, and push no live data out of the cache.
+        for &(off, len) in &batch.replaced {
+            let _ = rustix::fs::fadvise(&self.data, off, NonZero::new(len), Advice::DontNeed);
+        }
         let mut rest = &batch.steps[..];
         while let Some(step) = rest.first() {
             let steps_done = match step {
@@ -406,7 +411,7 @@ mod tests {
             for write in steps.iter().filter_map(DataWrite::of) {
                 expected[write.off as usize..][..write.len].copy_from_slice(&write.bufs.concat());
             }
-            writer.run(&IoBatch { id: 1, lane: Lane::Background, steps }, 0.5).unwrap();
+            writer.run(&IoBatch::new(1, Lane::Background, steps), 0.5).unwrap();
             assert!(std::fs::read(dir.path().join("data")).unwrap() == expected, "{direct}, {io_uring}");
         }
     }
@@ -429,7 +434,7 @@ mod tests {
         for io_uring in [true, false] {
             let beyond_any_file = (i64::MAX as u64 + 1) / ALIGN as u64;
             let steps = vec![write(0, 1, false), write(beyond_any_file, 1, false), write(4, 1, false), SYNC];
-            let batch = IoBatch { id: 1, lane: Lane::Background, steps };
+            let batch = IoBatch::new(1, Lane::Background, steps);
             let error = open(dir.path(), true, io_uring).run(&batch, 0.0).unwrap_err();
             assert_eq!(error.off, beyond_any_file * ALIGN as u64);
         }
@@ -439,7 +444,7 @@ mod tests {
     fn a_discard_gives_its_range_back_and_no_more() {
         let dir = folder_on_disk();
         let steps = vec![IoStep::Discard { off: 4096, len: 1 << 20 }];
-        open(dir.path(), true, true).run(&IoBatch { id: 1, lane: Lane::Background, steps }, 0.0).unwrap();
+        open(dir.path(), true, true).run(&IoBatch::new(1, Lane::Background, steps), 0.0).unwrap();
         let path = dir.path().join("data");
         assert!(path.metadata().unwrap().blocks() * 512 < 3 << 19);
         let (bytes, end) = (std::fs::read(path).unwrap(), 4096 + (1 << 20));

@@ -13,7 +13,7 @@
 //! only units were overwritten that the journal replaces as a whole.
 
 use crate::device::{Dev, IoBatch, IoStep, Lane, UNIT_BYTES, UnitWrite};
-use crate::index_changes::{IndexChanges, Item};
+use crate::index_changes::{IndexChanges, Item, SliceSize};
 use crate::keys::{self, KeySpace};
 use crate::node::{OmapLayer, Place};
 use crate::state::{Name, State};
@@ -29,6 +29,8 @@ use types::HObject;
 
 /// Freed units (256 MiB) that are worth a checkpoint: new data then goes where old data was.
 const FREED_UNITS_MAX: u64 = 65_536;
+/// From this [`State::checkpoint_pressure`] on, slices are long.
+const PRESSURE_HURRIED: u8 = 70;
 /// Bytes written between syncs, so that the last sync is short.
 const SYNC_BYTES: usize = 8 << 20;
 
@@ -111,6 +113,8 @@ impl State {
             self.deferred_units * UNIT_BYTES * 50 / self.config.deferred_bytes_max,
             self.dirty_cost * 50 / self.config.dirty_bytes_max,
             (self.ring.head - self.ring.tail) * 100 / self.ring.size,
+            // These block no commit, but meanwhile new data cannot go where old data was.
+            self.space.pending_units() * 100 / FREED_UNITS_MAX,
         ];
         if awaited { 100 } else { shares.into_iter().fold(0, u64::max).min(100) as u8 }
     }
@@ -154,7 +158,8 @@ impl State {
             if !self.refs.in_tree {
                 items.push_back(Item::Gone(vec![keys::REFS].into(), vec![keys::REFS + 1].into()));
             }
-            items.extend(self.refs.regions.iter().map(|(region, (e, _))| Item::Region(*region, e.clone())));
+            let regions = self.refs.regions.iter().filter(|_| !planted!(self.config, LoseReferences));
+            items.extend(regions.map(|(region, (extents, _))| Item::Region(*region, extents.clone())));
         }
         self.checkpoint = Some(Box::new(Checkpoint {
             generation,
@@ -267,7 +272,7 @@ impl State {
         let id = self.next_id;
         self.next_id += 1;
         self.background = Some(id);
-        IoBatch { id, lane: Lane::Background, steps }
+        IoBatch::new(id, Lane::Background, steps)
     }
 
     /// The next slice of the checkpoint under way; `None` when there is none, or it waits for the journal or
@@ -277,7 +282,9 @@ impl State {
         let ready = |c: &mut Box<Checkpoint>| {
             c.superblock.journal_seq <= self.durable_seq + 1 && !c.fetch.is_pending()
         };
+        let is_hurried = self.checkpoint.is_some() && self.checkpoint_pressure() >= PRESSURE_HURRIED;
         let mut c = self.checkpoint.take_if(ready)?;
+        c.changes.size = if is_hurried { SliceSize::LONG } else { SliceSize::SHORT };
         let steps = self.slice_steps(&mut c);
         let waits = c.fetch.is_pending();
         self.checkpoint = Some(c);
@@ -351,6 +358,10 @@ impl State {
     }
 
     fn space_map_slice(&mut self, c: &mut Checkpoint, writes: &mut Vec<UnitWrite>) {
+        if planted!(self.config, StaleSpaceMap) && self.space.is_stored() {
+            c.phase = Phase::Superblock;
+            return;
+        }
         let before = writes.len();
         if self.space.map_slice(&mut self.io, &mut c.fetch, writes) {
             let (directory, of_directory) = self.space.directory_writes(self.superblock.space_map);

@@ -22,7 +22,23 @@ pub struct StoreConfig {
     /// Count space, references and sums again at a mount, and panic when that is not what was written down
     /// (tests).
     pub recount: bool,
+    /// A bug that the simulation must find.
+    #[cfg(feature = "testing")]
+    pub planted: Option<Planted>,
 }
+
+/// Bugs that the simulation must find.
+#[cfg(feature = "testing")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Planted {
+    /// A unit is overwritten in place although a clone shares it.
+    OverwriteSharedUnit,
+    /// A checkpoint keeps the space map of the one before it.
+    StaleSpaceMap,
+    /// A checkpoint does not store the references that have changed.
+    LoseReferences,
+}
+
 impl Default for StoreConfig {
     fn default() -> Self {
         StoreConfig::with_memory(256 << 20)
@@ -34,13 +50,15 @@ impl StoreConfig {
     pub fn with_memory(bytes: u64) -> Self {
         StoreConfig {
             big_write_bytes: 64 << 10,
-            deferred_bytes_max: (bytes / 8).clamp(1 << 20, 64 << 20),
+            deferred_bytes_max: (bytes / 8).clamp(1 << 20, 32 << 20),
             in_place_units_per_sec: 500,
             dirty_bytes_max: (bytes / 8).clamp(512 << 10, 64 << 20),
             object_cache_bytes: (bytes / 4).max(256 << 10),
             page_cache_bytes: (bytes / 16 * 3).max(256 << 10) as usize,
             space_cache_bytes: (bytes / 16).max(256 << 10),
             recount: false,
+            #[cfg(feature = "testing")]
+            planted: None,
         }
     }
 }

@@ -168,9 +168,15 @@ pub struct IoBatch {
     pub lane: Lane,
     /// The steps, in order.
     pub steps: Vec<IoStep>,
+    /// Offsets and lengths of data that these writes replace. A hint: no cache needs it any more.
+    pub replaced: Vec<(u64, u64)>,
 }
 
 impl IoBatch {
+    /// A batch without hints.
+    pub fn new(id: u64, lane: Lane, steps: Vec<IoStep>) -> IoBatch {
+        IoBatch { id, lane, steps, replaced: Vec::new() }
+    }
     /// Bytes that the batch writes.
     pub fn bytes(&self) -> u64 {
         let len = |s: &IoStep| match s {

@@ -28,6 +28,13 @@ pub fn fuzz_page(data: &[u8]) {
         assert_eq!(Page::parse(&page.to_bytes()).as_ref(), Ok(&page));
     }
 }
+/// The values in a leaf of the index: samples for [`fuzz_values`].
+pub fn leaf_values(page: &[u8]) -> Vec<Vec<u8>> {
+    match Page::parse(&Bytes::copy_from_slice(page)) {
+        Ok(Page::Leaf(entries)) => entries.iter().map(|(_, value)| value.to_vec()).collect(),
+        Ok(Page::Inner(..)) | Err(_) => Vec::new(),
+    }
+}
 /// The values of the index, and the directory of the space map.
 pub fn fuzz_values(data: &[u8]) {
     let b = Bytes::copy_from_slice(data);

@@ -18,10 +18,21 @@ use std::ops::Bound;
 use std::rc::Rc;
 use types::HObject;
 
-/// Index entries of one slice.
-const SLICE_ITEMS: usize = 256;
-/// Bytes of objects of one slice.
-const SLICE_BYTES: usize = 1 << 20;
+/// The most that one slice of a checkpoint does.
+#[derive(Debug, Clone, Copy)]
+pub struct SliceSize {
+    /// Entries of the index.
+    entries: usize,
+    /// Bytes of these and of objects.
+    bytes: usize,
+}
+
+impl SliceSize {
+    /// Keeps clients waiting for about as long as one of their writes takes.
+    pub const SHORT: SliceSize = SliceSize { entries: 64, bytes: 256 << 10 };
+    /// Keeps up with all that clients can change between two slices.
+    pub const LONG: SliceSize = SliceSize { entries: 256, bytes: 1 << 20 };
+}
 
 /// A change of the index. `None` removes the key.
 pub enum Item {
@@ -67,6 +78,7 @@ pub struct IndexChanges {
     pub homed: Vec<Homed>,
     /// The key that was changed last, or is next.
     pub at: Bytes,
+    pub size: SliceSize,
     /// Entries and bytes of the current slice.
     pub entries: usize,
     bytes: usize,
@@ -81,12 +93,13 @@ fn omap_behind<'l>(
 
 impl IndexChanges {
     pub fn new(items: VecDeque<Item>, writer: TreeWriter) -> IndexChanges {
-        IndexChanges { items, writer, homed: Vec::new(), at: Bytes::new(), entries: 0, bytes: 0 }
+        let size = SliceSize::LONG;
+        IndexChanges { items, writer, homed: Vec::new(), at: Bytes::new(), size, entries: 0, bytes: 0 }
     }
 
-    /// Asks for the pages of the next slice all at once. To be called in an attempt, which notes the misses.
+    /// Asks for the pages of a long slice all at once. To be called in an attempt, which notes the misses.
     pub fn prefetch(&self, cx: &mut Ctx<'_>) {
-        let mut left = SLICE_ITEMS;
+        let mut left = SliceSize::LONG.entries;
         for item in &self.items {
             let keys = match item {
                 Item::Pair(key, _) => vec![key.clone()],
@@ -125,7 +138,7 @@ impl IndexChanges {
         Ok(())
     }
     fn is_full(&self) -> bool {
-        self.entries >= SLICE_ITEMS || self.bytes >= SLICE_BYTES
+        self.entries >= self.size.entries || self.bytes >= self.size.bytes
     }
     fn put(&mut self, cx: &mut Ctx<'_>, key: Bytes, value: Option<Bytes>) -> Result<(), TreeError> {
         let bytes = key.len() + value.as_ref().map_or(0, Bytes::len);

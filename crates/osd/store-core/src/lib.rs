@@ -16,6 +16,17 @@
 //! Not here, on purpose: clocks and threads. A checkpoint starts when the journal or
 //! the memory has filled up, or when the shell asks for it.
 
+/// True when the named bug is planted. Never without the feature `testing`.
+macro_rules! planted {
+    ($config:expr, $bug:ident) => {{
+        #[cfg(feature = "testing")]
+        let is_planted = $config.planted == Some(crate::config::Planted::$bug);
+        #[cfg(not(feature = "testing"))]
+        let is_planted = false;
+        is_planted
+    }};
+}
+
 mod apply;
 mod apply_colls;
 mod bitmap;
@@ -47,12 +58,15 @@ mod space;
 mod space_map;
 mod state;
 mod superblock;
+#[cfg(feature = "testing")]
 pub mod synthetic;
 mod tree;
 mod tree_write;
 mod usage;
 mod walk;
 
+#[cfg(feature = "testing")]
+pub use config::Planted;
 pub use config::StoreConfig;
 pub use device::{
     Dev, DeviceError, IoBatch, IoDone, IoStep, Lane, ReadDevice, ReadDone, ReadRequest, UNIT_BYTES,
@@ -349,6 +363,10 @@ impl State {
             txns.push(w.bytes);
         }
         let runs = data.iter().map(|d| d.unit).collect();
+        let fills_cache = data.iter().any(|d| d.read_soon);
+        let freed =
+            self.space.take_recently_freed().map(|(unit, n)| (unit * UNIT_BYTES, u64::from(n) * UNIT_BYTES));
+        let replaced = freed.filter(|(_, len)| fills_cache && *len >= self.config.big_write_bytes).collect();
         let mut steps = checkpoint::write_steps(data);
         if !steps.is_empty() {
             steps.push(IoStep::Sync { dev: Dev::Data });
@@ -367,7 +385,7 @@ impl State {
         ring.pos += len;
         ring.head += skipped + len;
         ring.seq += 1;
-        IoBatch { id, lane: Lane::Commit, steps }
+        IoBatch { id, lane: Lane::Commit, steps, replaced }
     }
 }
 

@@ -105,6 +105,7 @@ pub fn mkfs(uuid: Fsid, data_bytes: u64, journal_bytes: u64) -> IoBatch {
     let zeros = Bytes::from(vec![0; UNIT_BYTES as usize]);
     let write = |dev, off, b: &Bytes| IoStep::Write { dev, off, bufs: vec![b.clone()], read_soon: false };
     IoBatch {
+        replaced: Vec::new(),
         id: 0,
         lane: Lane::Commit,
         steps: vec![

@@ -70,6 +70,8 @@ pub struct Space {
     /// Freed since the last freeze, and the groups of these units.
     pending: Runs,
     pending_groups: BTreeSet<u32>,
+    /// Those of `pending` that [`Space::take_recently_freed`] has not given out.
+    recently_freed: Vec<Run>,
     /// Released when the running checkpoint is durable.
     on_install: Runs,
     /// Waited for a checkpoint that is durable by now.
@@ -107,6 +109,7 @@ impl Space {
             long_cursor: 0,
             pending: Runs::default(),
             pending_groups: BTreeSet::new(),
+            recently_freed: Vec::new(),
             on_install: Runs::default(),
             releasable: Runs::default(),
             taken: BTreeMap::new(),
@@ -298,6 +301,11 @@ impl Space {
             self.pending_groups.insert(group_of(unit));
         }
         self.pending.push((unit, 1));
+        push_run(&mut self.recently_freed, (unit, 1));
+    }
+    /// The runs that have lost their last owner since the last call, or the last freeze.
+    pub fn take_recently_freed(&mut self) -> std::vec::Drain<'_, Run> {
+        self.recently_freed.drain(..)
     }
     /// Something that the running checkpoint replaces: free when that is durable.
     pub fn free_on_install(&mut self, run: Run) {
@@ -320,6 +328,7 @@ impl Space {
         assert!(self.on_install.units == 0 && self.releasable.units == 0, "one checkpoint at a time");
         self.on_install = std::mem::take(&mut self.pending);
         self.pending_groups.clear();
+        self.recently_freed.clear();
         self.unstored = std::mem::take(&mut self.taken).into_keys().map(|g| (g, Vec::new())).collect();
     }
     /// The device has `units` from the checkpoint on that has just frozen.

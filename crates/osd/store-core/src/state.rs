@@ -399,7 +399,9 @@ impl State {
         let old_mem = chunk.set_mem(i, mem).is_some();
         let old = chunk.place(i);
         let in_place = match old.unit() {
-            Some(at) if new_mem && self.space.is_stored() => old_mem || self.sharers(at)? == 0,
+            Some(at) if new_mem && self.space.is_stored() => {
+                old_mem || self.sharers(at)? == 0 || planted!(self.config, OverwriteSharedUnit)
+            }
             _ => false,
         };
         self.overwrites[0] += u64::from(in_place && !old_mem);

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use common::{World, noise, object, pg, random_txn, seeds, small_config};
 use dice::Dice;
 use levels::StorageLevel;
-use objstore::{CollId, Fetch, ObjectStore, StoreError, Transaction, TxnOp};
+use objstore::{CollId, CommitToken, Fetch, ObjectStore, StoreError, Transaction, TxnOp};
 use store_core::simdev::SimDevice;
 use store_core::{Dev, Fault, ReadDevice, Store, StoreConfig};
 use types::{HObject, PoolId};
@@ -46,6 +46,24 @@ fn device_reads(w: &mut World, n: u64, dice: &mut Dice) -> u64 {
     let (bytes, _) = w.fetch(&mut Fetch::new(pg(0)), dice, |s| s.read(pg(0), &object(n), 0, u64::MAX));
     assert!(bytes.unwrap() == w.now().0[&pg(0)][&object(n)].data);
     w.dev.reads().0 - before
+}
+
+#[test]
+fn a_big_write_through_the_cache_names_the_data_that_it_replaces_unless_a_clone_has_it() {
+    for (read_here, cloned, is_named) in [(true, false, true), (false, false, false), (true, true, false)] {
+        let mut dice = Dice::new(1);
+        let mut w = world(48 * MIB, small_config(), &mut dice);
+        let data = Bytes::from(vec![7; MIB as usize]);
+        w.queue(write(1, 0, data.clone())).unwrap();
+        if cloned {
+            w.queue(vec![TxnOp::Clone { coll: pg(0), src: object(1), dst: object(2) }].into()).unwrap();
+        }
+        w.checkpoint(&mut dice);
+        let old = w.store.locate(pg(0), &object(1)).unwrap().data[0];
+        w.store.queue(Transaction { read_here, ..write(1, 0, data) }, CommitToken(9)).unwrap();
+        let expected = Vec::from_iter(is_named.then_some((old, MIB)));
+        assert_eq!(w.store.poll_io().unwrap().replaced, expected);
+    }
 }
 
 #[test]

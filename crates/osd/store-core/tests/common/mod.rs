@@ -316,6 +316,8 @@ pub fn small_config() -> StoreConfig {
         page_cache_bytes: 32 << 10,
         space_cache_bytes: 8 << 10,
         recount: true,
+        #[cfg(feature = "testing")]
+        planted: None,
     }
 }
 
