@@ -313,6 +313,7 @@ fn long() -> anyhow::Result<Vec<Job>> {
         seeds("sim", "osd", "xtask sim --seeds 500", 500).built(),
         seeds("sim-split", "osd", "xtask sim --inject split-forgets-requests", 10).built(),
         seeds("sim-merge", "osd", "xtask sim --inject merge-forgets-requests", 60).built(),
+        seeds("sim-old-copy", "osd", "xtask sim --inject merge-trusts-old-copy", 40).built(),
         seeds("sim-pg", "osd", "xtask test pg", 100).after(&["packages", "build"]),
         seeds("sim-quorum", "consensus", "xtask sim --quorum", 100),
         seeds("sim-cloud", "host", "xtask sim --cloud --seeds 200", 300).after(&["build"]),

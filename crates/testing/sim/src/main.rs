@@ -17,7 +17,7 @@ Runs N seeds (500), each a whole cluster with faults on one thread, from seed S 
 --inject BUG     puts a bug in on purpose: exits 0 when it is found, 1 when it is not. Bugs: ack-before-sync,
                  serve-without-lease, no-wait-for-leases, replica-shows-uncommitted, replica-without-lease,
                  no-wait-for-replicas, ignore-reservations, leak-reservation,
-                 overtake-fetch,
+                 overtake-fetch, overwrite-shared-unit, stale-space-map, lose-references,
                  scrub-ignores-writes, repair-skips-members,
                  split-forgets-requests, split-forgets-missing, merge-forgets-requests, merge-trusts-old-copy
 --only FAULT     only this kind of fault, named as in the summary

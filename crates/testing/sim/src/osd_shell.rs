@@ -88,7 +88,8 @@ impl World {
         for dev in [Dev::Data, Dev::Journal] {
             node.dev.step(&IoStep::Sync { dev }).expect("the device works");
         }
-        let store = match Store::open(Box::new(node.dev.clone()), store_config()) {
+        let planted = if let Some(Inject::Store(bug)) = self.opts.inject { Some(bug) } else { None };
+        let store = match Store::open(Box::new(node.dev.clone()), StoreConfig { planted, ..store_config() }) {
             Ok(s) => s,
             Err(e) => return self.fail(format!("osd.{i}: the store does not open after a crash: {e}")),
         };
@@ -128,7 +129,7 @@ impl World {
             Some(Inject::IgnoreReservations) => Some(pg::Planted::IgnoreReservations),
             Some(Inject::LeakReservation) => Some(pg::Planted::LeakReservation),
             Some(Inject::OvertakeFetch) => Some(pg::Planted::OvertakeFetch),
-            Some(Inject::AckBeforeSync) | None => None,
+            Some(Inject::AckBeforeSync | Inject::Store(_)) | None => None,
         };
         let mut dice = Dice::stream(self.rng.roll(), 7);
         let random = Box::new(move || dice.roll());

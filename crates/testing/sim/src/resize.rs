@@ -3,6 +3,7 @@
 
 use crate::clock::{MS, SEC};
 use crate::net::Node;
+use crate::osd::OsdRun;
 use crate::world::{Ev, Inject, Options, World};
 use dice::Dice;
 use objstore::{CollId, ObjectStore};
@@ -21,6 +22,8 @@ pub struct Resizer {
     enabled: bool,
     /// The run ends with [`World::long_absence`].
     absence: bool,
+    /// The maps of that absence are trimmed before it ends.
+    gap: bool,
     /// `pg_num` and `pg_num_pending`, as last seen in the monitor's map.
     pg_nums: BTreeMap<PoolId, (u32, u32)>,
 }
@@ -41,9 +44,9 @@ impl Resizer {
         let drawn = rng.chance(333) && !opts.healthy && opts.only.is_none();
         // A disk of a few MiB has no room for the many maps of a resize.
         let enabled = ((drawn || needed) && !crate::tight::is_tight(seed)) || opts.resize;
-        let absence = enabled && rng.chance(20);
-        let absence = absence || opts.long_absence;
-        Resizer { enabled, absence, rng, pg_nums: BTreeMap::new() }
+        let gap = (enabled && rng.chance(20)) || opts.long_absence;
+        let absence = gap || (enabled && Dice::stream(seed, 51).chance(200));
+        Resizer { enabled, absence, gap, rng, pg_nums: BTreeMap::new() }
     }
 }
 
@@ -89,13 +92,14 @@ impl World {
         }
     }
 
-    /// In a settled cluster: an OSD is away while pools are resized, until the monitor has trimmed these
-    /// maps. Then it returns. False when this run has no such phase.
+    /// In a settled cluster: an OSD is away while pools are resized, and in some runs until the monitor has
+    /// trimmed these maps. Then it returns. False when this run has no such phase.
     pub(crate) fn long_absence(&mut self) -> bool {
         if !self.resizer.absence || self.osds.len() < 4 || self.work.large {
             return false;
         }
-        *self.stats.faults.entry("osd returns across a gap").or_default() += 1;
+        let name = if self.resizer.gap { "osd returns across a gap" } else { "osd misses resizes" };
+        *self.stats.faults.entry(name).or_default() += 1;
         let away = self.resizer.rng.below(self.osds.len() as u64) as usize;
         let missed = full_map_oid(self.newest_epoch().next());
         self.crash_osd(away, true);
@@ -106,6 +110,21 @@ impl World {
         self.run_until(self.now + 30 * SEC, |_| false);
         self.work.running = false;
         self.run_until(self.now + 120 * SEC, |w| w.is_resized());
+        if self.resizer.gap {
+            self.trim_maps();
+        }
+        self.start_osd(away);
+        self.command(format!(r#"{{"prefix":"osd in","ids":["{away}"]}}"#));
+        self.run_until(self.now + 10 * SEC, |_| false);
+        let has_missed = |run: &OsdRun| run.store.stat(CollId::Meta, &missed).is_ok();
+        if self.resizer.gap && self.osds[away].run.as_ref().is_some_and(has_missed) {
+            self.fail(format!("osd.{away} has got the maps that the monitor should have trimmed"));
+        }
+        true
+    }
+
+    /// Makes the monitor drop all maps so far.
+    fn trim_maps(&mut self) {
         // The monitor keeps the maps since each PG was last clean, and since each OSD's last beacon that it
         // knows.
         self.crash_mon();
@@ -122,13 +141,6 @@ impl World {
             self.command(format!(r#"{{"prefix":"osd {verb}","key":"noin"}}"#));
         }
         self.run_until(self.now + 600 * SEC, |w| w.mon.commands.is_empty());
-        self.start_osd(away);
-        self.command(format!(r#"{{"prefix":"osd in","ids":["{away}"]}}"#));
-        self.run_until(self.now + 10 * SEC, |_| false);
-        if self.osds[away].run.as_ref().is_some_and(|r| r.store.stat(CollId::Meta, &missed).is_ok()) {
-            self.fail(format!("osd.{away} has got the maps that the monitor should have trimmed"));
-        }
-        true
     }
 
     /// True when every pool has the PGs that the operator wants.

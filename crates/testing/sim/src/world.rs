@@ -76,11 +76,13 @@ pub enum Inject {
     LeakReservation,
     /// An operation overtakes one of its object that waits for the disk.
     OvertakeFetch,
+    /// A bug of the store.
+    Store(store_core::Planted),
 }
 
 impl Inject {
     /// All of them, by name.
-    pub const ALL: [(&'static str, Inject); 15] = [
+    pub const ALL: [(&'static str, Inject); 18] = [
         ("ack-before-sync", Inject::AckBeforeSync),
         ("split-forgets-requests", Inject::SplitForgetsRequests),
         ("split-forgets-missing", Inject::SplitForgetsMissing),
@@ -96,6 +98,9 @@ impl Inject {
         ("ignore-reservations", Inject::IgnoreReservations),
         ("leak-reservation", Inject::LeakReservation),
         ("overtake-fetch", Inject::OvertakeFetch),
+        ("overwrite-shared-unit", Inject::Store(store_core::Planted::OverwriteSharedUnit)),
+        ("stale-space-map", Inject::Store(store_core::Planted::StaleSpaceMap)),
+        ("lose-references", Inject::Store(store_core::Planted::LoseReferences)),
     ];
 }
 

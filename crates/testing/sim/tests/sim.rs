@@ -2,6 +2,7 @@
 
 use sim::nemesis::Kind;
 use sim::{Inject, Options, guard, run};
+use store_core::Planted;
 
 #[test]
 fn the_same_seed_gives_the_same_trace() {
@@ -55,6 +56,14 @@ fn recovery_without_its_reservation_and_a_leaked_reservation_are_found() {
         let opts = Options { inject: Some(bug), ..Options::default() };
         let found = (1..=100).find_map(|seed| guard(seed, opts.clone()).violation);
         assert!(found.as_ref().is_some_and(|(text, _)| text.contains(symptom)), "{bug:?}: {found:?}");
+    }
+}
+
+#[test]
+fn bugs_in_the_stores_references_and_space_map_are_found() {
+    for bug in [Planted::OverwriteSharedUnit, Planted::StaleSpaceMap, Planted::LoseReferences] {
+        let opts = Options { inject: Some(Inject::Store(bug)), ..Options::default() };
+        assert!((1..=40).any(|seed| guard(seed, opts.clone()).violation.is_some()), "{bug:?}");
     }
 }
 
