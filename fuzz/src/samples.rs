@@ -5,6 +5,7 @@ use denc::{Encoder, Features};
 use messages::{OpCode, OsdOp, Payload};
 use objstore::{CollId, CommitToken, ObjectStore, Transaction, TxnOp};
 use replica::{Offer, Part, Place, Sum, Want};
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 use store_core::simdev::SimDevice;
@@ -178,9 +179,8 @@ pub fn class_calls() -> Vec<Vec<u8>> {
 
 /// A few transactions of every kind of op.
 fn some_transactions() -> Vec<Transaction> {
-    let coll = CollId::Pg(SpgId::replicated(PgId { pool: PoolId(1), seed: 2 }));
-    let oid =
-        |n: &'static str| HObject { pool: PoolId(1), name: Bytes::from_static(n.as_bytes()), ..HObject::MIN };
+    let [coll, child] = [2, 6].map(|seed| CollId::Pg(SpgId::replicated(PgId { pool: PoolId(1), seed })));
+    let oid = |name: &'static str| HObject { pool: PoolId(1), hash: 2, name: name.into(), ..HObject::MIN };
     let b = |s: &'static str| Bytes::from_static(s.as_bytes());
     let ops = [
         TxnOp::CreateColl { coll },
@@ -200,6 +200,11 @@ fn some_transactions() -> Vec<Transaction> {
         TxnOp::OmapClear { coll, oid: oid("a") },
         TxnOp::Rename { coll, src: oid("c"), dst: oid("d") },
         TxnOp::Remove { coll, oid: oid("d") },
+        TxnOp::Clone { coll, src: oid("b"), dst: oid("e") },
+        TxnOp::SplitColl { coll, child, bits: 3 },
+        TxnOp::Touch { coll: child, oid: HObject { hash: 6, ..oid("f") } },
+        TxnOp::Touch { coll, oid: oid("g") },
+        TxnOp::MergeColl { coll: child, target: coll, bits: 3 },
     ];
     ops.chunks(3).map(|c| Transaction::from(c.to_vec())).collect()
 }
@@ -238,6 +243,9 @@ pub fn store_writes() -> Vec<Vec<u8>> {
     let config = StoreConfig { dirty_bytes_max: 1, ..StoreConfig::with_memory(64 << 20) };
     let mut store = Store::open(Box::new(device.clone()), config).expect("a fresh store opens");
     for (n, txn) in some_transactions().into_iter().enumerate() {
+        if n == 1 {
+            store.raise_level(levels::StorageLevel::V2);
+        }
         store.queue(txn, CommitToken(n as u64)).expect("a fresh store takes transactions");
         store.request_checkpoint();
         while let Some(batch) = store.poll_io() {
@@ -247,6 +255,14 @@ pub fn store_writes() -> Vec<Vec<u8>> {
         }
     }
     out
+}
+
+/// The values in the index of that store, and its space map's directory among the rest.
+pub fn index_values() -> Vec<Vec<u8>> {
+    let writes = store_writes();
+    let units = writes.iter().flat_map(|write| write.chunks(4096));
+    let values: BTreeSet<Vec<u8>> = units.flat_map(store_core::fuzz::leaf_values).collect();
+    values.into_iter().chain(writes).collect()
 }
 
 /// `MAGIC` of a journal record.

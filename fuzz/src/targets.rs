@@ -151,7 +151,7 @@ pub const ALL: &[Target] = &[
     Target {
         name: "index_values",
         run: Quiet(store_core::fuzz::fuzz_values),
-        samples: samples::store_writes,
+        samples: samples::index_values,
     },
 ];
 
