@@ -12,7 +12,7 @@ pub mod verdict;
 
 use crate::build::Profile;
 use crate::cluster::{Cluster, Kind};
-use crate::page::{into_page, machine, said_by};
+use crate::page::{DOC, into_page, machine, said_by};
 use crate::{client_lib, packages, util};
 use anyhow::{Context, ensure};
 use std::fs;
@@ -20,7 +20,6 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use verdict::{Bound, Check};
 
-const DOC: &str = "docs/performance.md";
 const USAGE: &str = "usage: cargo xtask bench [--parts clusters,libraries,cold,paired] [--seconds N] [--rounds N] \
                      [--only stock|loligo] [--baseline PROGRAM]";
 /// Times the baseline's IOPS. The rest is the noise of a run.

@@ -6,7 +6,7 @@
 
 use crate::bench::verdict::{self, Bound, Check};
 use crate::cluster::{Cluster, Kind};
-use crate::page::{into_page, machine, said_by};
+use crate::page::{DOC, into_page, machine, said_by};
 use crate::util;
 use anyhow::{Context, ensure};
 use std::fs;
@@ -14,7 +14,6 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-const DOC: &str = "docs/performance.md";
 const SCRIPT: &str = "tests/bench/cloud.py";
 const USAGE: &str = "usage: cargo xtask bench --cloud [--stock-script FILE] [--loligo BINARY]";
 const LIMIT: Duration = Duration::from_secs(900);

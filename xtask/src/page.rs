@@ -4,6 +4,9 @@
 use std::fs;
 use std::process::Command;
 
+/// The page with all figures.
+pub const DOC: &str = "docs/performance.md";
+
 /// What a program prints, trimmed; nothing when it cannot run.
 pub fn said_by(program: &str, args: &[&str]) -> String {
     let out = Command::new(program).args(args).output();

@@ -11,7 +11,7 @@ mod cloud;
 
 use crate::build::Profile;
 use crate::cluster::{Cluster, Kind};
-use crate::page::{into_page, machine};
+use crate::page::{DOC, into_page, machine};
 use crate::{packages, util};
 use anyhow::{Context, bail, ensure};
 use serde_json::{Value, json};
@@ -21,7 +21,6 @@ use std::path::Path;
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 use std::time::{Duration, Instant};
 
-const DOC: &str = "docs/performance.md";
 /// The full size: OSDs and PGs.
 const FULL: (usize, usize) = (1000, 30_000);
 /// Within this a change of the map is everywhere.

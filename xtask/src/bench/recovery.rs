@@ -1,11 +1,10 @@
 //! `cargo xtask bench --recovery`: what recovery and backfill cost a client, and how long they take, on stock
 //! Ceph and on loligo in turn.
 
-use super::DOC;
 use super::verdict::{self, Bound, Check};
 use crate::build::Profile;
 use crate::cluster::{Cluster, Kind};
-use crate::page::{into_page, machine};
+use crate::page::{DOC, into_page, machine};
 use crate::{packages, util};
 use anyhow::{Context, ensure};
 use std::fs;

@@ -4,10 +4,10 @@
 //! A run of the full size is judged, and writes its table to `docs/performance.md`. A smaller one shows only
 //! that all servers come up.
 
-use super::{Crowd, DOC, Usage, number};
+use super::{Crowd, Usage, number};
 use crate::bench_cloud::Cloud;
 use crate::build::Profile;
-use crate::page::{into_page, machine};
+use crate::page::{DOC, into_page, machine};
 use crate::util;
 use anyhow::{Context, ensure};
 use serde_json::{Value, json};
