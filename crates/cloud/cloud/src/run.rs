@@ -127,28 +127,28 @@ pub async fn serve(own: Own, member: MemberFile, mut daemon: Daemon) -> anyhow::
     let mut shared = Box::pin(shared_address::hold(&this, at, listen));
     let result = loop {
         tokio::select! {
-                   why = &mut quorum => break Err(why),
-                   _ = tick.tick() => this.tick(),
-                   _ = tls_poll.tick() => this.refresh_tls(),
-                   () = &mut look => {}
-                   () = &mut sweep => {}
-                   () = &mut leader => {}
-                   () = &mut shared => {}
-                   Ok(()) = membership.changed() => {
-                       if let Err(e) = follow(&own.dir, at, &peers, &this) {
-                           tracing::error!("{e:#}");
-                       }
-                   }
-                   Some((number, done)) = results.recv() => requests.event(CloudEvent::Done(number, done)),
-                   Some((number, outcome)) = outcomes.recv() => requests.event(CloudEvent::JobDone(number, outcome)),
-                   ask = open.signals.next() => match ask {
-                       Ask::Stop => break Ok(()),
-                       Ask::Reopen => {
-        process.log.reopen();
-        audit.reopen();
+            why = &mut quorum => break Err(why),
+            _ = tick.tick() => this.tick(),
+            _ = tls_poll.tick() => this.refresh_tls(),
+            () = &mut look => {}
+            () = &mut sweep => {}
+            () = &mut leader => {}
+            () = &mut shared => {}
+            Ok(()) = membership.changed() => {
+                if let Err(e) = follow(&own.dir, at, &peers, &this) {
+                    tracing::error!("{e:#}");
+                }
+            }
+            Some((number, done)) = results.recv() => requests.event(CloudEvent::Done(number, done)),
+            Some((number, outcome)) = outcomes.recv() => requests.event(CloudEvent::JobDone(number, outcome)),
+            ask = open.signals.next() => match ask {
+                Ask::Stop => break Ok(()),
+                Ask::Reopen => {
+                    process.log.reopen();
+                    audit.reopen();
+                }
+            },
         }
-                   },
-               }
     };
     drop((shared, server));
     ensemble.close();
