@@ -64,7 +64,7 @@ pub(crate) fn private_key(text: &str) -> anyhow::Result<PrivateKeyDer<'static>> 
 }
 
 fn signing_key(key: PrivateKeyDer<'static>) -> anyhow::Result<Arc<dyn SigningKey>> {
-    let kinds = "RSA of 2048, 3072 or 4096 bits, ECDSA P-256 or P-384, Ed25519";
+    let kinds = "RSA of 2048 to 8192 bits, ECDSA P-256, P-384 or P-521, Ed25519";
     PROVIDER.key_provider.load_private_key(key).map_err(|_| anyhow!("the key is none of these: {kinds}"))
 }
 
