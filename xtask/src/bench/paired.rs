@@ -19,6 +19,8 @@ const JOBS: [&str; 6] = [
 ];
 /// Pairs of runs of each job, for each of `--rounds`.
 const PAIRS_PER_ROUND: usize = 3;
+/// Enough for several passes over the image: a long read enters the page cache at its second miss.
+const WARM_UP_SECONDS: u64 = 8;
 
 /// The runs of one cluster, in the order of the other's.
 type Runs = Vec<(String, Figures)>;
@@ -43,6 +45,14 @@ fn checks(baseline: &Runs, ours: &Runs) -> Vec<Check> {
     checks
 }
 
+/// Clock ticks of all processors since the boot, and those that a hypervisor gave to others.
+fn processor_ticks() -> anyhow::Result<(f64, f64)> {
+    let stat = std::fs::read_to_string("/proc/stat")?;
+    let ticks: Vec<f64> =
+        stat.split_whitespace().skip(1).take(8).map(str::parse).collect::<Result<_, _>>()?;
+    Ok((ticks.iter().sum(), *ticks.get(7).context("/proc/stat has no steal time")?))
+}
+
 /// Runs the part.
 pub(super) fn measure(run: &Run) -> anyhow::Result<Report> {
     let start = |role: Role| -> anyhow::Result<(Role, Cluster, Runs)> {
@@ -52,11 +62,12 @@ pub(super) fn measure(run: &Run) -> anyhow::Result<Report> {
         Ok((role, Cluster::fresh_of(subject.kind, subject.program.clone(), &name, 3)?, Runs::new()))
     };
     let mut sides = [start(Role::Baseline)?, start(Role::Loligo)?];
+    let before = processor_ticks()?;
     for job in JOBS {
         // While one job ran for minutes, the kernel may have reclaimed what the next one reads.
         if job.contains("read") {
             for (role, cluster, _) in &mut sides {
-                warm_jobs(cluster, *role, run.seconds, Some("seqread-4m-q4"), None)?;
+                warm_jobs(cluster, *role, WARM_UP_SECONDS, Some("seqread-4m-q4"), None)?;
             }
         }
         for pair in 0..run.rounds * PAIRS_PER_ROUND {
@@ -68,7 +79,10 @@ pub(super) fn measure(run: &Run) -> anyhow::Result<Report> {
     }
     let [baseline, ours]: [Round; 2] = sides.map(|(_, _, runs)| (runs, 0));
     let baseline_checks = checks(&baseline.0, &ours.0);
-    let table = clusters("baseline", &medians(&[baseline]), &medians(&[ours]));
+    let after = processor_ticks()?;
+    let stolen = 100.0 * (after.1 - before.1) / (after.0 - before.0);
+    let table = clusters("baseline", &medians(&[baseline]), &medians(&[ours]))
+        + &format!("\nSteal time was {stolen:.0} % of the processors' time.\n");
     Ok(Report { baseline: table, baseline_checks, ..Report::default() })
 }
 
