@@ -5,6 +5,7 @@ import json
 import os
 import pathlib
 import signal
+import socket
 import subprocess
 import sys
 
@@ -27,6 +28,12 @@ def at(address):
     member = copy.copy(shared)
     member.address = address
     return member
+
+
+def is_listening(address):
+    host, port = address.rsplit(":", 1)
+    with socket.socket() as probe:
+        return probe.connect_ex((host, int(port))) == 0
 
 
 def make_volume(cloud, name):
@@ -71,4 +78,6 @@ finally:
     os.kill(pid, signal.SIGCONT)
 wait("the roles", lambda: sorted(role for _, role, *_ in lines()), ["follower", "follower", "leader"])
 same(members[leader].ok("GET", f"{IMAGES}/{upload(members[leader], 'afterwards', file)}/file"), file)
+# On one machine the new leader gets the shared port only when the woken one has closed it.
+wait("the shared address", lambda: is_listening(shared.address), True)
 make_volume(shared, "afterwards")
