@@ -107,6 +107,7 @@ pub fn wanted(state: &State, s: &Server) -> host_state::Server {
             metadata: s.metadata.clone(),
             ..guest::metadata(state, s)
         },
+        migration: None,
     }
 }
 
@@ -123,6 +124,10 @@ pub fn told(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let mut host = host(ctx, state)?;
     let told: Told = body(ctx)?;
     ctx.here.hosts.hear(ctx.now, &host.name);
+    let session = || u64::from_le_bytes(ctx.random()[..8].try_into().unwrap_or_default());
+    if let Some(Err(grant)) = told.sequence.map(|s| ctx.here.hosts.admit(&host.name, s, session)) {
+        return Ok(Answer::json(200, &json!(grant)));
+    }
     let now = When::from(ctx.now);
     let (has_changed, is_back) = (told.host.is_some() && told.host != host.facts, !host.up);
     if has_changed {

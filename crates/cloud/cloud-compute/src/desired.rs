@@ -28,6 +28,7 @@ fn gone(l: &Leftover) -> host_state::Server {
         disks: Vec::new(),
         ports: Vec::new(),
         guest: Guest::default(),
+        migration: None,
     }
 }
 

@@ -407,6 +407,7 @@ impl Place {
             devices: devices(w).filter(has).map(|(id, _)| id.clone()).collect(),
             trouble: self.trouble.as_ref().or(self.stubborn.values().next()).map(|t| t.why.clone()),
             tries: self.trouble.as_ref().map_or(0, |t| t.tries),
+            migration: None,
         }
     }
 }

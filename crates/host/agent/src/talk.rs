@@ -6,6 +6,7 @@ use crate::folder::Folder;
 use crate::nets::{Nets, Wiring};
 use crate::poll::{self, Desired, Poll};
 use anyhow::Context;
+use host_state::sequence::Sequence;
 use host_state::{Facts, Reply, Seen, Told, Wanted};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -83,6 +84,7 @@ pub async fn listen(mut poll: Poll, mut nets: Nets, to: mpsc::Sender<Wanted>, ne
 /// Tells news, and signs of life between them. Facts without an address get the one towards the cloud.
 pub async fn tell(cloud: Cloud, mut facts: Facts, news: watch::Sender<News>) {
     let (mut changes, mut is_known, has_address) = (news.subscribe(), false, !facts.address.is_empty());
+    let mut sequence = Sequence::default();
     for_ever(async move || {
         if is_known {
             let any = changes.wait_for(|news| {
@@ -96,14 +98,19 @@ pub async fn tell(cloud: Cloud, mut facts: Facts, news: watch::Sender<News>) {
             (facts.screens, is_known) = (Some(url), false);
         }
         let wiring = news.borrow().wired.clone();
-        let told = Told {
+        let mut told = Told {
+            sequence: None,
             host: (!is_known).then(|| facts.clone()),
             servers: news.borrow().servers.values().take(SERVERS_MAX).cloned().collect(),
             wired: wiring.as_ref().map(|w| w.wired.clone()),
             faults: wiring.as_ref().map(|w| w.faults.clone()).unwrap_or_default(),
         };
+        told.sequence = (told != Told::default()).then(|| sequence.advance());
         is_known = false;
-        cloud.post("/told", &serde_json::to_value(&told)?).await.context("the news were not told")?;
+        let response = cloud.post("/told", &serde_json::to_value(&told)?).await;
+        if !sequence.acknowledge(&response.context("the news were not told")?.unwrap_or_default()) {
+            return Ok(());
+        }
         is_known = true;
         news.send_modify(|news| {
             news.servers.retain(|_, seen| !told.servers.contains(seen));

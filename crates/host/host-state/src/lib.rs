@@ -10,6 +10,8 @@
 pub mod drive;
 pub mod hardware;
 pub mod metadata;
+pub mod migration;
+pub mod sequence;
 pub mod sync;
 
 use hardware::{DiskOptions, Hardware, is_default};
@@ -80,6 +82,9 @@ pub struct Server {
     pub ports: Vec<Port>,
     /// Facts for the guest, and for tools that read its description.
     pub guest: Guest,
+    /// This host's part in a live migration of it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub migration: Option<migration::Migration>,
 }
 
 /// A state that a server has, or should have.
@@ -264,6 +269,9 @@ pub struct Screen {
 /// News from a host.
 #[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
 pub struct Told {
+    /// Absent in a mere sign of life, and from agents of release adac8ea.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sequence: Option<sequence::Sequence>,
     /// The host itself: at first, and when it has changed.
     #[serde(default)]
     pub host: Option<Facts>,
@@ -305,6 +313,12 @@ pub struct Facts {
     /// Its bridges to physical networks, by the names of these.
     #[serde(default)]
     pub bridges: BTreeMap<String, String>,
+    /// Without it the host takes no part in live migrations.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub migration: Option<migration::Endpoint>,
+    /// The features that guests may use here. A guest moves live only to a host that has them all.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub cpu_features: BTreeSet<String>,
 }
 
 /// A server as it is on its host.
@@ -332,6 +346,9 @@ pub struct Seen {
     /// So often it was tried in vain.
     #[serde(default)]
     pub tries: u32,
+    /// How far the host is with [`Server::migration`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub migration: Option<migration::Report>,
 }
 
 impl Seen {
@@ -349,6 +366,7 @@ impl Seen {
             devices: devices.cloned().collect(),
             trouble: None,
             tries: 0,
+            migration: None,
         }
     }
 }

@@ -3,8 +3,9 @@
 use crate::cost::Site;
 use cloud_core::CloudEvent;
 use cloud_core::fuzz::{Scene, of_admin, of_member};
+use host_state::sequence::Sequence;
 use host_state::sync::{Mirror, SyncResponse};
-use host_state::{Reply, Wanted};
+use host_state::{Power, Reply, Seen, Told, Wanted};
 use http_core::Answer;
 use http_core::Method::Post;
 use replica::{Effect, Event, Machine};
@@ -117,4 +118,35 @@ fn a_heartbeat_does_not_wait_for_the_log() {
     assert!(
         matches!(&heartbeat[..], [Effect::Own(cloud_core::CloudEffect::Answer(_, a))] if a.status == 204)
     );
+}
+
+#[test]
+fn a_delayed_report_does_not_overtake_a_newer_one() {
+    let mut scene = Scene::default();
+    scene.has_agent = false;
+    let wanted: Wanted =
+        serde_json::from_slice(&scene.ask("admin", "GET /compute/agents/node/state").body).unwrap();
+    let server = wanted.servers.iter().find(|s| s.power == Power::Running).unwrap();
+    // Gives the power state that the cloud shows afterwards.
+    let mut report = |sequence: &mut Sequence, power| {
+        let servers = vec![Seen { power, done: false, ..Seen::as_desired(server) }];
+        let told = json!(Told { sequence: Some(sequence.advance()), servers, ..Told::default() });
+        sequence.acknowledge(&scene.ask("admin", &format!("POST /compute/agents/node/told {told}")).body);
+        let shown = scene.ask("admin", &format!("GET /compute/v2.1/servers/{}", server.id)).value();
+        shown["server"]["OS-EXT-STS:power_state"].as_u64().unwrap()
+    };
+    let mut agent = Sequence::default();
+    assert_eq!(report(&mut agent, Power::Off), 1, "the first request only brings a session");
+    let mut delayed = agent;
+    agent.advance();
+    assert_eq!(report(&mut agent, Power::Paused), 3);
+    assert_eq!(report(&mut delayed, Power::Off), 3);
+
+    // The agent starts anew, while a report of its last process is on its way.
+    let mut restarted = Sequence::default();
+    report(&mut restarted, Power::Running);
+    assert_eq!(report(&mut restarted, Power::Running), 1);
+    assert_eq!(report(&mut agent, Power::Off), 1);
+    report(&mut restarted, Power::Paused);
+    assert_eq!(report(&mut restarted, Power::Paused), 3);
 }

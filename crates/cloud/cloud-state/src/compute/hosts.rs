@@ -5,6 +5,7 @@
 //! every few seconds that they live.
 
 use crate::feed::{Topic, TopicId};
+use host_state::sequence::{Grant, Sequence};
 use host_state::{About, Question, Reply};
 use serde_json::Value;
 use std::cell::{Cell, RefCell};
@@ -45,6 +46,8 @@ pub enum Heard {
 #[derive(Debug, Default)]
 pub struct Hosts {
     heard: RefCell<BTreeMap<String, Utime>>,
+    /// The last report that was taken of each host.
+    reports: RefCell<BTreeMap<String, Sequence>>,
     ticked: Cell<Utime>,
     asked: RefCell<BTreeMap<u64, Asked>>,
     news: RefCell<Vec<TopicId>>,
@@ -62,8 +65,24 @@ impl Hosts {
     pub fn hear(&self, now: Utime, host: &str) {
         self.heard.borrow_mut().insert(host.to_owned(), now);
     }
-    /// Another member may have heard the hosts meanwhile, so each gets its full time again.
+    /// Takes a report unless a newer one of its host may have been taken. `random` names a new session.
+    pub fn admit(&self, host: &str, report: Sequence, random: impl FnOnce() -> u64) -> Result<(), Grant> {
+        let mut reports = self.reports.borrow_mut();
+        let Some(last) = reports.get_mut(host).filter(|last| last.session == report.session) else {
+            let session = random().max(1);
+            reports.insert(host.to_owned(), Sequence { session, number: 0 });
+            return Err(Grant { session });
+        };
+        // The same request runs again if its proposal is given up.
+        if report.number < last.number {
+            return Err(Grant { session: last.session });
+        }
+        *last = report;
+        Ok(())
+    }
+    /// Another member may have heard the hosts meanwhile: each gets its full time again, and a new session.
     pub fn restart_timeouts(&self) {
+        self.reports.borrow_mut().clear();
         self.heard.borrow_mut().clear();
     }
     /// Time passes, for the leader.
