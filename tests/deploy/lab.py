@@ -3,13 +3,17 @@
 The lab has namespaces of its own for network, mounts and processes. So its hosts reach no internet, and they end
 with it. A host has no Python. Its root lies on an XFS that loses all unsynced writes at a power cut.
 """
-import glob, json, os, shutil, signal, subprocess, sys, time
+import glob, json, os, shutil, signal, subprocess, sys, time, uuid
 from pathlib import Path
 
 HOME = Path("target/lab").absolute()
-ROOT, WORK = HOME / "root", HOME / "work"
+ROOT, COMPUTE_ROOT, WORK = HOME / "root", HOME / "compute-root", HOME / "work"
+LIBRARY = WORK / "shared/lib/loligo/libloligo-client.so"
 PACKAGES = "systemd,systemd-sysv,dbus,udev,openssh-server,iproute2,xfsprogs,fdisk,sudo,logrotate"
-NAMES = {"ceph1": 1, "ceph2": 2, "ceph3": 3, "ceph4": 4, "store3": 3}
+COMPUTE_PACKAGES = "libvirt-daemon-system qemu-system-x86 qemu-block-extra nftables ovmf netcat-openbsd"
+NAMES = {"ceph1": 1, "ceph2": 2, "ceph3": 3, "ceph4": 4, "store3": 3, "compute1": 11, "compute2": 12, "compute3": 13}
+# The lab's own address in the physical network of the guests. Compute hosts reach that by the bridge br-public.
+PUBLIC_GATEWAY = "10.77.1.254/24"
 DISKS = {"sdb": "4G", "sdc": "4G", "sdd": "3G"}
 ENV = ["env", "-i", "HOME=/root", "PATH=/usr/sbin:/usr/bin:/lab/bin"]
 
@@ -51,7 +55,6 @@ def build_root(downloads):
             chroot . systemctl enable systemd-networkd
             chroot . systemctl mask timers.target getty.target systemd-logind systemd-networkd-wait-online e2scrub_reap
             : >etc/machine-id""")
-        write(ROOT / "etc/hosts", "127.0.0.1 localhost\n" + "".join(f"10.77.0.{n} {name}\n" for name, n in NAMES.items()))
         # /sys stays read-only, so that no host changes this machine. udev works with that.
         for unit in ["udevd.service", "udevd-control.socket", "udevd-kernel.socket"]:
             write(ROOT / f"etc/systemd/system/systemd-{unit}.d/lab.conf", "[Unit]\nConditionPathIsReadWrite=\n")
@@ -61,13 +64,40 @@ def build_root(downloads):
         sh(f"{apt} update; {apt} install --download-only --no-install-recommends {' '.join(downloads)}")
 
 
-def enter(downloads):
+def prepare_libvirt(root):
+    """libvirt cannot make cgroups and device nodes inside a container."""
+    write(root / "etc/libvirt/qemu.conf", "cgroup_controllers = []\nnamespaces = []\n")
+
+
+def build_compute_root():
+    """The same files with libvirt and QEMU, which saves each compute host a minute. Its mirror has only noVNC."""
+    if (COMPUTE_ROOT / "etc/lab-compute").exists():
+        return
+    apt = "chroot . apt-get -qq -oAcquire::Check-Valid-Until=false"
+    sh(f"""rm -rf --one-file-system {COMPUTE_ROOT}; cp -a {ROOT}/. {COMPUTE_ROOT}; cd {COMPUTE_ROOT}; {apt} update
+        export DEBIAN_FRONTEND=noninteractive
+        unshare -m -p -f --mount-proc=proc {apt} -oDpkg::Options::=--force-unsafe-io install --no-install-recommends {COMPUTE_PACKAGES}
+        {apt} download novnc; mkdir srv/mirror; mv novnc_*.deb srv/mirror; (cd srv/mirror; dpkg-scanpackages . >Packages)
+        echo 'deb [trusted=yes] copy:/srv/mirror ./' >etc/apt/sources.list; {apt} update; {apt} clean; rm -f var/lib/dbus/machine-id""")
+    prepare_libvirt(COMPUTE_ROOT)
+    network = COMPUTE_ROOT / "etc/systemd/network"
+    write(network / "20-public.netdev", "[NetDev]\nName=br-public\nKind=bridge\n")
+    write(network / "20-public.network", "[Match]\nName=br-public\n[Network]\nLinkLocalAddressing=no\n")
+    write(network / "20-public0.network", "[Match]\nName=public0\n[Network]\nBridge=br-public\n")
+    write(COMPUTE_ROOT / "etc/lab-compute", "")
+
+
+def enter(downloads, has_compute_hosts):
     """Starts this program again inside the lab's namespaces."""
     if "LAB" not in os.environ:
         build_root(downloads)
+        if has_compute_hosts:
+            build_compute_root()
         os.environ["LAB"] = f"loligo-lab-{os.getpid()}"
         os.execvp("unshare", ["unshare", "-m", "-n", "-p", "-f", "--kill-child", "--mount-proc", sys.executable, "-B", *sys.argv])
-    sh("mount -t tmpfs lab /run; ip link set lo up; ip link add lab0 up type bridge; ip addr add 10.77.0.254/24 dev lab0")
+    sh(f"""mount -t tmpfs lab /run; ip link set lo up
+        ip link add lab0 address 02:77:00:00:00:fe up type bridge; ip addr add 10.77.0.254/24 dev lab0
+        ip link add lab1 address 02:77:00:00:01:fe up type bridge; ip addr add {PUBLIC_GATEWAY} dev lab1""")
 
 
 class Disk:
@@ -87,20 +117,27 @@ class Disk:
 class Host:
     def __init__(self, name):
         self.name, self.dir, self.process = name, WORK / name, None
-        self.root = self.dir / "root"
+        self.root, self.is_compute = self.dir / "root", name.startswith("compute")
+        # The lab's end of each cable, and its bridge.
+        self.cables = {f"vb-{name}": "lab0"} | ({f"vp-{name}": "lab1"} if self.is_compute else {})
         sh(f"mkdir -p {self.root} {self.dir}/fs")
         self.system = Disk(self.dir / "system", "4G")
-        self.disks = {name: Disk(self.dir / name, size) for name, size in DISKS.items()}
+        self.disks = {name: Disk(self.dir / name, size) for name, size in DISKS.items() if not self.is_compute}
         trees = [t for t in ["/sys/fs/cgroup/systemd", "/sys/fs/cgroup/unified", "/sys/fs/cgroup"] if os.path.exists(f"{t}/cgroup.procs")]
         self.groups = " ".join(f"{tree}/{os.environ['LAB']}-{name}" for tree in trees)
         sh(f"mkfs.xfs -q {self.system.node}")
         self.mount()
         write(self.root / "etc/hostname", name + "\n")
+        write(self.root / "etc/hosts", "127.0.0.1 localhost\n" + "".join(f"10.77.0.{n} {host}\n" for host, n in NAMES.items()))
         self.set_address(NAMES[name])
+        if self.is_compute:
+            # libvirt migrates no guest between two hosts with one UUID.
+            write(self.root / "etc/libvirt/libvirtd.conf", f'host_uuid = "{uuid.uuid4()}"\n')
 
     def set_address(self, number):
         """It counts from the next boot on."""
-        text = f"[Match]\nName=host0\n[Network]\nAddress=10.77.0.{number}/24\nLinkLocalAddressing=no\n"
+        self.address = f"10.77.0.{number}"
+        text = f"[Match]\nName=host0\n[Network]\nAddress={self.address}/24\nLinkLocalAddressing=no\n"
         write(self.root / "etc/systemd/network/10-host0.network", text)
 
     def use_mirror(self):
@@ -110,7 +147,7 @@ class Host:
 
     def mount(self):
         sh(f"""cd {self.dir}; mount {self.system.node} fs; mkdir -p fs/up fs/work
-            mount -t overlay lab -o lowerdir={ROOT},upperdir=fs/up,workdir=fs/work root""")
+            mount -t overlay lab -o lowerdir={COMPUTE_ROOT if self.is_compute else ROOT},upperdir=fs/up,workdir=fs/work root""")
 
     def power_on(self):
         # Events of all disks reach all hosts. Each makes nodes for its own only.
@@ -118,9 +155,10 @@ class Host:
 {{ rm -f /dev/%k; mknod -m 660 /dev/%k b %M %m; }}'", SYMLINK+="{link}", GOTO="own"\n'''
                  for name, disk in self.disks.items() for kernel, link in [(disk.name, name), (disk.name + "p*", name + "%n")]]
         write(self.root / "etc/udev/rules.d/00-lab.rules", "".join(rules) + 'ENV{UDEV_DISABLE_PERSISTENT_STORAGE_RULES_FLAG}="1"\nLABEL="own"\n')
-        line = f"""sync -f {self.root}; ip link del vb-{self.name} 2>/dev/null || true
+        public = f"--network-veth-extra=vp-{self.name}:public0" if self.is_compute else ""
+        line = f"""sync -f {self.root}; for cable in {' '.join(self.cables)}; do ip link del $cable 2>/dev/null || true; done
             for g in {self.groups}; do mkdir -p $g; echo $$ >$g/cgroup.procs; done
-            exec systemd-nspawn -D {self.root} -b --register=no --keep-unit -M {self.name} --network-bridge=lab0 \
+            exec systemd-nspawn -D {self.root} -b --register=no --keep-unit -M {self.name} --network-bridge=lab0 {public} \
                 --console=pipe --link-journal=no --resolv-conf=off --bind-ro={WORK}/shared:/lab"""
         with open(self.dir / "console", "w") as log:
             self.process = subprocess.Popen(["sh", "-ec", line], stdin=subprocess.DEVNULL, stdout=log, stderr=log)
@@ -136,6 +174,18 @@ class Host:
         for disk in self.disks.values():
             disk.announce()
         until(f"{self.name} runs sshd", lambda: self.holds("udevadm settle; systemctl is-active ssh; ip -4 addr show host0 | grep inet"))
+        self.restore_link()
+
+    def cut_link(self):
+        """Its packets go nowhere, and nobody is told."""
+        sh("; ".join(f"ip link set {cable} nomaster" for cable in self.cables))
+
+    def restore_link(self):
+        sh("; ".join(f"ip link set {cable} master {bridge} up" for cable, bridge in self.cables.items()))
+
+    def kill(self, unit):
+        """Kills a unit's process. It stays down until the unit is started."""
+        self(f"systemctl kill --kill-whom=main --signal=KILL {unit}; systemctl stop {unit}")
 
     def ended(self):
         self.process.wait(120)
@@ -201,6 +251,10 @@ class Lab:
         sh(f"mkdir -p {WORK}; mount --make-shared -t tmpfs lab {WORK}; mkdir -p {WORK}/shared/bin; ln -s loligo {WORK}/shared/bin/ceph-deploy")
         shutil.copy(program, WORK / "shared/bin/loligo")
 
+    def ship_client_lib(self):
+        """Puts our librbd beside the program, so that the hosts get it."""
+        sh(f'mkdir -p {LIBRARY.parent}; strip -o {LIBRARY} "${{CLIENT_LIB:?}}/{LIBRARY.name}"')
+
     def add(self, *names):
         new = [Host(name) for name in names]
         self.hosts += new
@@ -215,7 +269,8 @@ class Lab:
             if host.process and host.process.poll() is None:
                 host.pid = host.init()
                 if failure:
-                    logs = host.answer("journalctl -q -n60 -u 'ceph*' -u 'loligo*'; tail -n200 /var/log/ceph/*.log *.log")[0]
+                    logs = host.answer("journalctl -q -n200 -u 'ceph*' -u 'loligo*' -u libvirtd; tail -n200 *.log "
+                                       "/var/log/{ceph,loligo,libvirt/qemu}/*.log /var/lib/loligo/agent/servers/*/*.log")[0]
                     write(HOME / f"{host.name}.log", logs)
                 os.kill(int(host.pid), signal.SIGKILL)
                 host.ended()

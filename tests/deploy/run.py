@@ -1,17 +1,18 @@
-"""Deployments on real hosts: cargo xtask deploy [--short] [article|apply|power|day_two|cloud|members|up_cloud]...
+"""Deployments on real hosts: cargo xtask deploy [--short] [STORY]...
 
-The short form installs nothing from Debian on the hosts, so it has no MDS, no libvirt and no `up_cloud`.
+The stories are article, apply, power, day_two, cloud, members, up_cloud, and each file in stories/.
+The short form installs nothing from Debian on the hosts, so it has no MDS, no libvirt, no `up_cloud` and no stories/.
 It cuts the power at four commands, not at all of them. A failure leaves the hosts' logs in target/lab.
-The long form needs the folder of the client library in CLIENT_LIB.
+The long form needs the folder of the client library in CLIENT_LIB, and the guests' disk in GUEST_DISK.
 """
-import re, subprocess, sys, time
+import importlib, re, subprocess, sys, time
+from pathlib import Path
 import lab
-from lab import WORK, boot, sh, shut_down, until, write
+from lab import LIBRARY, WORK, boot, prepare_libvirt, sh, shut_down, until, write
 
 IS_SHORT = "--short" in sys.argv
 THREE = ["ceph1", "ceph2", "ceph3"]
 APPLY = "loligo deploy apply cluster.toml"
-LIBRARY = WORK / "shared/lib/loligo/libloligo-client.so"
 
 
 def describe(admin, **hosts):
@@ -313,17 +314,12 @@ def rare_days(ceph1, store3, ceph4):
     check_data(ceph1)
 
 
-def prepare_libvirt(host):
-    """libvirt cannot make cgroups and device nodes inside a container."""
-    write(host.root / "etc/libvirt/qemu.conf", "cgroup_controllers = []\nnamespaces = []\n")
-
-
 def cloud(hosts):
     ceph1, ceph2, _ = hosts.add(*THREE)
     real = "fake" if IS_SHORT else "qemu"
-    prepare_libvirt(ceph2)
+    prepare_libvirt(ceph2.root)
     if not IS_SHORT:
-        sh(f'mkdir -p {LIBRARY.parent}; strip -o {LIBRARY} "${{CLIENT_LIB:?}}/{LIBRARY.name}"')
+        hosts.ship_client_lib()
     describe(ceph1, ceph1=("mon admin cloud", "sdb"),
              ceph2=("mon compute", "sdb", f"hypervisor = '{real}'", "client_lib = true" * (not IS_SHORT)),
              ceph3=("mon compute", "sdb", "hypervisor = 'fake'"))
@@ -380,7 +376,7 @@ def members(hosts):
 def up_cloud(hosts):
     """The README's five minutes on a host whose systemd runs libvirt, beside a domain and rules of somebody else."""
     host, = hosts.add("ceph1")
-    prepare_libvirt(host)
+    prepare_libvirt(host.root)
     host.use_mirror()
     write(host.root / "other.xml", "<domain type='qemu'><name>other</name><memory>32768</memory><os><type>hvm</type></os></domain>")
     host(f"""DEBIAN_FRONTEND=noninteractive apt-get -qq -oDpkg::Options::=--force-confold install --no-install-recommends {' '.join(LIBVIRT)}
@@ -401,6 +397,8 @@ def up_cloud(hosts):
 
 
 STORIES = {story.__name__: story for story in [article, apply, power, day_two, cloud, members] + [up_cloud] * (not IS_SHORT)}
+FILES = [] if IS_SHORT else sorted(file.stem for file in Path(__file__).parent.glob("stories/*.py"))
+STORIES |= {name: importlib.import_module(f"stories.{name}").story for name in FILES}
 LIBVIRT = ["libvirt-daemon-system", "qemu-system-x86", "nftables"]
 DOWNLOADS = LIBVIRT + """ceph-mds qemu-block-extra python3-openstackclient syslinux syslinux-common mtools dosfstools cpio kmod
     dropbear-bin linux-image-cloud-amd64 busybox-static novnc""".split()
@@ -408,9 +406,10 @@ DOWNLOADS = LIBVIRT + """ceph-mds qemu-block-extra python3-openstackclient sysli
 program, *names = [word for word in sys.argv[1:] if word != "--short"]
 if not set(names) <= set(STORIES):
     sys.exit(__doc__)
-lab.enter([] if IS_SHORT else DOWNLOADS)
+names = names or list(STORIES)
+lab.enter([] if IS_SHORT or set(names) <= set(FILES) else DOWNLOADS, has_compute_hosts=bool(set(names) & set(FILES)))
 failed = []
-for name in names or STORIES:
+for name in names:
     print(f"== {name}{' (short form)' * IS_SHORT}", flush=True)
     began = time.monotonic()
     try:

@@ -1,6 +1,6 @@
 //! `cargo xtask package` and `cargo xtask deploy`: the Debian package, and its tests on hosts with systemd.
 
-use crate::{build, client_lib, packages, util};
+use crate::{build, client_lib, guest, packages, util};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -46,6 +46,7 @@ pub fn test(args: &[String]) -> anyhow::Result<()> {
     let mut script = Command::new("/usr/bin/python3");
     if !args.iter().any(|arg| arg == "--short") {
         script.env("CLIENT_LIB", client_lib::build(client_lib::Profile::Dev.unless_chosen()?)?);
+        script.env("GUEST_DISK", guest::build("lab")?);
     }
     script.args(["-B", "tests/deploy/run.py", stripped(&program, "target/lab/loligo")?]).args(args);
     util::run_limited(&mut script, Duration::from_secs(3600))

@@ -6,6 +6,7 @@ use crate::{packages, util};
 use anyhow::{Context, ensure};
 use std::fs;
 use std::io::{BufRead, BufReader};
+use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
@@ -24,17 +25,24 @@ const QEMU: &str = "300 qemu-system-x86_64 -accel tcg -m 256 -nodefaults -displa
 /// The first line that the guest writes from its root file system.
 const BOOTED: &str = "tiny: Linux";
 
-/// The task.
-pub fn task(args: &[String]) -> anyhow::Result<()> {
-    ensure!(args.is_empty(), "usage: cargo xtask guest");
-    packages::ensure(&[packages::CLIENTS, packages::GUESTS].concat())?;
-    let work = util::root().join("target/guest/work");
+/// Builds the disk in a folder below `target`, and returns its path.
+pub fn build(folder: &str) -> anyhow::Result<PathBuf> {
+    packages::ensure(packages::GUESTS)?;
+    let work = util::root().join("target").join(folder).join("work-guest");
     let _ = fs::remove_dir_all(&work);
     fs::create_dir_all(&work)?;
     let mut build = Command::new("sh");
     build.args(["-ec", BUILD]).arg(util::root().join(SCRIPTS)).current_dir(&work);
     util::with_heartbeat("building", || util::run_limited(&mut build, Duration::from_secs(600)))?;
     fs::remove_dir_all(&work)?;
+    Ok(work.with_file_name("guest.raw"))
+}
+
+/// The task.
+pub fn task(args: &[String]) -> anyhow::Result<()> {
+    ensure!(args.is_empty(), "usage: cargo xtask guest");
+    packages::ensure(packages::CLIENTS)?;
+    build("guest")?;
     let mut qemu =
         Command::new("timeout").args(QEMU.split(' ')).stdin(Stdio::null()).stdout(Stdio::piped()).spawn()?;
     let console =
