@@ -32,6 +32,16 @@ pub const UNDEFINE_ALL: u32 = 0b11_0111;
 pub const STATISTICS_STATE: u32 = 1;
 /// For [`Statistics`]: a domain that is busy is answered for without waiting.
 pub const STATISTICS_AT_ONCE: u32 = 1 << 29;
+/// For migrations: the guest runs while its memory is copied.
+pub const MIGRATE_LIVE: u32 = 1;
+/// For [`MigrateFinish`]: the domain is defined before the guest starts.
+pub const MIGRATE_PERSIST_DEST: u32 = 1 << 3;
+/// For [`MigrateFinish`]: the guest stays paused.
+pub const MIGRATE_PAUSED: u32 = 1 << 5;
+/// For migrations: a guest that writes memory faster than it is copied is slowed down.
+pub const MIGRATE_AUTO_CONVERGE: u32 = 1 << 13;
+/// For [`BaselineCpu`]: all features are listed, except those that prevent a migration.
+pub const BASELINE_EXPANDED: u32 = 0b11;
 
 macro_rules! procedures {
     ($($(#[$meta:meta])* $name:ident = $program:ident $number:literal
@@ -88,6 +98,8 @@ procedures! {
     Capabilities = REMOTE 7 {} -> String;
     /// The kinds of machine that one QEMU can run, as XML.
     DomainCapabilities = REMOTE 342 { emulator: Option<String>, arch: Option<String>, machine: Option<String>, kind: Option<String>, flags: u32 } -> String;
+    /// The processor that all of these can run, as XML.
+    BaselineCpu = REMOTE 394 { emulator: Option<String>, arch: Option<String>, machine: Option<String>, kind: Option<String>, cpus: Vec<String>, flags: u32 } -> String;
 
     /// All domains.
     Domains = REMOTE 273 { need_results: i32, flags: u32 } -> (Vec<DomainRef>, u32);
@@ -97,6 +109,8 @@ procedures! {
     DomainByName = REMOTE 23 { name: String } -> DomainRef;
     /// Keeps a domain's description. One that runs goes on as it is until it stops.
     Define = REMOTE 350 { xml: String, flags: u32 } -> DomainRef;
+    /// 1 if the domain has a definition, 0 if it is forgotten when it ends.
+    IsPersistent = REMOTE 151 { domain: DomainRef } -> i32;
     /// Starts a domain.
     Create = REMOTE 196 { domain: DomainRef, flags: u32 } -> DomainRef;
     /// Forgets a domain's description.
@@ -167,9 +181,17 @@ procedures! {
     /// Tells the guest's agent anything.
     AgentCommand = QEMU 3 { domain: DomainRef, command: String, timeout: i32, flags: u32 } -> Option<String>;
 
-    /// Moves a domain to another host. Answers when it is there.
-    Migrate = REMOTE 305 { domain: DomainRef, to: Option<String>, params: Vec<Param>, cookie: Hidden, flags: u32 } -> Hidden;
-    /// How far that, or a save, is.
+    /// On the source of a migration: answers a cookie and the guest's XML.
+    MigrateBegin = REMOTE 302 { domain: DomainRef, params: Vec<Param>, flags: u32 } -> (String, String);
+    /// On the target: starts QEMU. Answers a cookie, and where it listens if libvirt chose that.
+    MigratePrepare = REMOTE 303 { params: Vec<Param>, cookie: String, flags: u32 } -> (String, Option<String>);
+    /// On the source: answers a cookie when all memory is sent.
+    MigratePerform = REMOTE 305 { domain: DomainRef, to: Option<String>, params: Vec<Param>, cookie: String, flags: u32 } -> String;
+    /// On the target: starts the guest.
+    MigrateFinish = REMOTE 306 { params: Vec<Param>, cookie: String, flags: u32, cancelled: i32 } -> (DomainRef, String);
+    /// On the source: destroys its copy, or resumes it.
+    MigrateConfirm = REMOTE 307 { domain: DomainRef, params: Vec<Param>, cookie: String, flags: u32, cancelled: i32 } -> ();
+    /// How far a migration or a save is.
     JobStatistics = REMOTE 298 { domain: DomainRef, flags: u32 } -> (i32, Vec<Param>);
     /// Ends it.
     AbortJob = REMOTE 164 { domain: DomainRef } -> ();

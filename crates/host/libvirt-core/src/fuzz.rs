@@ -3,6 +3,7 @@
 use crate::calls;
 use crate::jobs::{Jobs, Manner};
 use crate::link::Link;
+use crate::migration::MigrationStep;
 use crate::order::{Order, Secret, Stop};
 use crate::xdr::Hidden;
 use crate::xml::{DeviceName, Element, Seen};
@@ -34,6 +35,9 @@ fn busy() -> Jobs {
         Order::Console(DOMAIN),
         Order::Keep(secret),
         Order::Observe,
+        Order::Migrate(DOMAIN, MigrationStep::Progress),
+        Order::Migrate(DOMAIN, MigrationStep::Discard),
+        Order::CpuFeatures { accelerated: true },
     ];
     for (ticket, order) in (0..).zip(orders) {
         jobs.ask(Duration::ZERO, ticket, order);

@@ -2,13 +2,15 @@
 //!
 //! Every order may be given again: it makes something true, and that it is true already is no error. So the
 //! caller repeats its orders after a restart, a [`Fault::Late`] or a [`Fault::Lost`], and needs no undo
-//! lists.
+//! lists. Only the steps of a migration are different: see [`MigrationStep`].
 
 use crate::event::Event;
 use crate::link::CallError;
+use crate::migration::MigrationStep;
 use crate::refusal::{ErrorNumber, Refusal};
 use crate::xdr::{BadBytes, Hidden};
 use crate::xml::{BadXml, Device, DeviceName, Domain, Vnc};
+use std::collections::BTreeSet;
 use std::time::Duration;
 use uuid::Uuid;
 
@@ -60,6 +62,13 @@ pub enum Order {
     Console(Uuid),
     /// Says which domains there are: [`Outcome::Domains`].
     Observe,
+    /// Takes a step of a live migration.
+    Migrate(Uuid, MigrationStep),
+    /// Says what a guest with the host's model of processor gets: [`Outcome::CpuFeatures`].
+    CpuFeatures {
+        /// Under KVM.
+        accelerated: bool,
+    },
 }
 
 /// How a domain stops.
@@ -94,6 +103,30 @@ pub enum Outcome {
     Console(Console),
     /// Answer to [`Order::Observe`].
     Domains(Vec<Observed>),
+    /// Answer to [`MigrationStep::Begin`].
+    Begun {
+        /// The running guest.
+        xml: String,
+        /// For Prepare.
+        cookie: String,
+    },
+    /// For the next step of a migration.
+    Cookie(String),
+    /// Answer to [`MigrationStep::Discard`]. True: the guest may have run here, and its domain stays.
+    Arrived(bool),
+    /// Answer to [`MigrationStep::Progress`]. All is 0 while no memory is copied.
+    Progress {
+        /// Bytes of memory.
+        total: u64,
+        /// Bytes sent.
+        processed: u64,
+        /// Bytes left in this round.
+        remaining: u64,
+        /// Rounds over the memory that have begun.
+        rounds: u64,
+    },
+    /// Answer to [`Order::CpuFeatures`], by libvirt's names.
+    CpuFeatures(BTreeSet<String>),
 }
 
 /// Screen and console.
@@ -238,8 +271,9 @@ impl Order {
             | Order::Attach(uuid, _)
             | Order::Detach(uuid, _)
             | Order::Grow(uuid, ..)
+            | Order::Migrate(uuid, _)
             | Order::Console(uuid) => Some(*uuid),
-            Order::Keep(_) | Order::Forget(_) | Order::Observe => None,
+            Order::Keep(_) | Order::Forget(_) | Order::Observe | Order::CpuFeatures { .. } => None,
         }
     }
 }

@@ -136,6 +136,7 @@ fn say(result: Result<Outcome, Fault>) -> String {
         Ok(Outcome::Domains(all)) => {
             all.iter().map(|d| format!("{}:{:?}", d.name, d.state)).collect::<Vec<_>>().join(" ")
         }
+        Ok(other) => format!("{other:?}"),
         Err(fault) => format!("no: {fault}"),
     }
 }

@@ -2,17 +2,20 @@
 //!
 //! The connection's owner says when there is one ([`Jobs::connected`]), makes the calls that
 //! [`Jobs::poll_call`] gives, and hands in answers, events and the time. An order whose connection breaks
-//! begins anew on the next one: each of its steps first looks at what is true already.
+//! begins anew on the next one: each of its steps first looks at what is true already. Most steps of a
+//! migration cannot, and end with [`Fault::Lost`].
 
 mod devices;
 mod greet;
 mod hand;
 mod manner;
+mod migration;
 mod power;
 
 use crate::event::Event;
 use crate::frame::Request;
 use crate::link::CallError;
+use crate::migration::MigrationStep;
 use crate::order::{Fault, Order, Outcome, Report, Stop, Ticket};
 use bytes::Bytes;
 use hand::Hand;
@@ -23,6 +26,9 @@ use std::future::Future;
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
+
+/// The caller ends a migration that takes too long, by [`MigrationStep::Abort`].
+const PERFORM_MAX: Duration = Duration::from_secs(30 * 86_400);
 
 /// A call that an order makes. Its number never comes again.
 pub type JobCall = u64;
@@ -93,9 +99,13 @@ impl Jobs {
 
     /// Takes an order.
     pub fn ask(&mut self, now: Duration, ticket: Ticket, order: Order) {
+        if !self.is_open() && !is_repeatable(&order) {
+            return self.reports.push_back(Report::Done(ticket, Err(Fault::Lost)));
+        }
         let guest = match &order {
             Order::Detach(..) => self.manner.ask_again * self.manner.asks,
             Order::Stop(_, Stop::Guest(patience)) => *patience,
+            Order::Migrate(_, MigrationStep::Perform { .. }) => PERFORM_MAX,
             _ => Duration::ZERO,
         };
         self.add(now, now + self.manner.order + guest, Some((ticket, order)));
@@ -121,7 +131,13 @@ impl Jobs {
         self.connection = Connection::None;
         self.asked.clear();
         self.calls.clear();
-        self.jobs.retain(|_, job| job.order.is_some());
+        self.jobs.retain(|_, job| match &job.order {
+            Some((ticket, order)) if !is_repeatable(order) => {
+                self.reports.push_back(Report::Done(*ticket, Err(Fault::Lost)));
+                false
+            }
+            order => order.is_some(),
+        });
         for job in self.jobs.values_mut() {
             (job.steps, job.hand) = (None, Hand::default());
         }
@@ -224,6 +240,10 @@ impl Jobs {
     }
 }
 
+fn is_repeatable(order: &Order) -> bool {
+    !matches!(order, Order::Migrate(_, step) if !step.is_repeatable())
+}
+
 /// The steps of each order.
 fn steps(order: Order, hand: Hand, manner: Manner) -> Steps {
     Box::pin(async move {
@@ -243,6 +263,8 @@ fn steps(order: Order, hand: Hand, manner: Manner) -> Steps {
             Order::Grow(uuid, disk, bytes) => devices::grow(&hand, uuid, disk, bytes).await?,
             Order::Console(uuid) => return devices::console(&hand, uuid).await,
             Order::Observe => return greet::observe(&hand).await,
+            Order::Migrate(uuid, step) => return migration::step(&hand, uuid, step).await,
+            Order::CpuFeatures { accelerated } => return migration::cpu_features(&hand, accelerated).await,
         }
         Ok(Outcome::Done)
     })

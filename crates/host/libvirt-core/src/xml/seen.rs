@@ -50,7 +50,7 @@ impl Seen {
 }
 
 impl SeenDevice {
-    fn of(element: &Element) -> Option<SeenDevice> {
+    pub(super) fn of(element: &Element) -> Option<SeenDevice> {
         let (name, source) = match element.name.as_str() {
             "disk" => {
                 let source = element.child("source");

@@ -1,6 +1,6 @@
 //! Our calls and events against the recorded talk of stock's client and libvirtd 9.0 (`golden/record.py`).
 
-use libvirt_core::calls::{self, BlockResize, Migrate, Open, SetMemory, SetPassword, SetSecret};
+use libvirt_core::calls::{self, BlockResize, MigratePerform, Open, SetMemory, SetPassword, SetSecret};
 use libvirt_core::frame::{MESSAGE, Request};
 use libvirt_core::{
     DomainRef, ErrorNumber, Event, Hidden, Lifecycle, Link, Param, Refusal, SecretRef, Value, xdr,
@@ -87,7 +87,10 @@ fn our_calls_are_stocks_to_the_byte() {
             }),
         ),
         ("set secret", Request::of(&SetSecret { secret, value: hidden("value"), flags: 0 })),
-        ("migrate", Request::of(&Migrate { domain: domain(), to, params, cookie: hidden(""), flags: 3 })),
+        (
+            "migrate",
+            Request::of(&MigratePerform { domain: domain(), to, params, cookie: String::new(), flags: 3 }),
+        ),
     ];
     let recorded = recorded();
     for (name, request) in ours {

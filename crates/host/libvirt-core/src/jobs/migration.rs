@@ -1,0 +1,133 @@
+//! The calls behind each [`MigrationStep`], and the processor's features that decide where a guest can go.
+
+use super::hand::Hand;
+use super::power::{cut, find, look_for};
+use crate::calls::{
+    AbortJob, BASELINE_EXPANDED, BaselineCpu, DomainCapabilities, IsPersistent, JobStatistics,
+    MIGRATE_AUTO_CONVERGE, MIGRATE_LIVE, MIGRATE_PAUSED, MIGRATE_PERSIST_DEST, MigrateBegin, MigrateConfirm,
+    MigrateFinish, MigratePerform, MigratePrepare, MigrationDowntime,
+};
+use crate::migration::MigrationStep;
+use crate::order::{Fault, Outcome};
+use crate::refusal::ErrorNumber;
+use crate::values::{Param, Record, Value};
+use crate::xml::{self, Element};
+use uuid::Uuid;
+
+/// Without `CHANGE_PROTECTION`, so Begin holds no job that somebody would have to end.
+const FLAGS: u32 = MIGRATE_LIVE | MIGRATE_AUTO_CONVERGE;
+
+fn text(field: &str, text: String) -> Param {
+    Param { field: field.to_owned(), value: Value::Text(text) }
+}
+
+fn uri(socket: &str) -> Param {
+    text("migrate_uri", format!("unix://{socket}"))
+}
+
+pub(super) async fn step(hand: &Hand, uuid: Uuid, step: MigrationStep) -> Result<Outcome, Fault> {
+    match step {
+        MigrationStep::Begin => {
+            let domain = find(hand, uuid).await?;
+            let (cookie, xml) = hand.call(MigrateBegin { domain, params: Vec::new(), flags: FLAGS }).await?;
+            return Ok(Outcome::Begun { xml, cookie });
+        }
+        MigrationStep::Prepare { domain, xml, cookie, socket } => {
+            let xml = domain.incoming(Element::parse(&xml)?).map_err(Fault::Precondition)?;
+            let params = vec![text("destination_xml", xml.to_xml()), uri(&socket)];
+            let (cookie, _uri) = hand.call(MigratePrepare { params, cookie, flags: FLAGS }).await?;
+            return Ok(Outcome::Cookie(cookie));
+        }
+        // `PERSIST_DEST` here would send the source's definition along, with the source's paths.
+        MigrationStep::Perform { cookie, socket } => {
+            let (domain, params) = (find(hand, uuid).await?, vec![uri(&socket)]);
+            let perform = MigratePerform { domain, to: None, params, cookie, flags: FLAGS };
+            return hand.call(perform).await.map(Outcome::Cookie);
+        }
+        MigrationStep::Finish { name, cookie, paused } => {
+            let flags = FLAGS | MIGRATE_PERSIST_DEST | if paused { MIGRATE_PAUSED } else { 0 };
+            let params = vec![text("destination_name", name)];
+            hand.call(MigrateFinish { params, cookie, flags, cancelled: 0 }).await?;
+        }
+        MigrationStep::Confirm { cookie, cancelled } => confirm(hand, uuid, cookie, cancelled).await?,
+        MigrationStep::Abort => {
+            let Some(domain) = look_for(hand, uuid).await? else { return Ok(Outcome::Done) };
+            match hand.call(AbortJob { domain }).await {
+                Err(fault) if fault.is(ErrorNumber::OPERATION_INVALID) => {}
+                other => other?,
+            }
+        }
+        MigrationStep::Discard => return discard(hand, uuid).await.map(Outcome::Arrived),
+        MigrationStep::Progress => return progress(hand, uuid).await,
+        MigrationStep::SetDowntime(limit) => {
+            let ms = u64::try_from(limit.as_millis()).unwrap_or(u64::MAX);
+            hand.call(MigrationDowntime { domain: find(hand, uuid).await?, ms, flags: 0 }).await?;
+        }
+    }
+    Ok(Outcome::Done)
+}
+
+async fn confirm(hand: &Hand, uuid: Uuid, cookie: String, cancelled: bool) -> Result<(), Fault> {
+    let Some(domain) = look_for(hand, uuid).await? else { return Ok(()) };
+    let call =
+        MigrateConfirm { domain, params: Vec::new(), cookie, flags: FLAGS, cancelled: cancelled.into() };
+    match hand.call(call).await {
+        // The job has ended with an earlier connection, or Perform has failed.
+        Err(fault) if fault.is(ErrorNumber::OPERATION_INVALID) && cancelled => Ok(()),
+        Err(fault) if fault.is(ErrorNumber::OPERATION_INVALID) => cut(hand, uuid).await,
+        other => other,
+    }
+}
+
+async fn is_persistent(hand: &Hand, uuid: Uuid) -> Result<bool, Fault> {
+    let Some(domain) = look_for(hand, uuid).await? else { return Ok(false) };
+    Ok(hand.call(IsPersistent { domain }).await? != 0)
+}
+
+/// True if the guest may have run here.
+async fn discard(hand: &Hand, uuid: Uuid) -> Result<bool, Fault> {
+    let discarded = async {
+        if is_persistent(hand, uuid).await? {
+            return Ok(true);
+        }
+        cut(hand, uuid).await?;
+        // The Finish of an earlier connection may have overtaken us.
+        is_persistent(hand, uuid).await
+    };
+    match discarded.await {
+        // A domain that is not persistent goes with its QEMU.
+        Err(fault) if fault.is(ErrorNumber::NO_DOMAIN) => Ok(false),
+        other => other,
+    }
+}
+
+async fn progress(hand: &Hand, uuid: Uuid) -> Result<Outcome, Fault> {
+    let domain = find(hand, uuid).await?;
+    let (_kind, params) = hand.call(JobStatistics { domain: domain.clone(), flags: 0 }).await?;
+    let record = Record { domain, params };
+    let count = |field| record.number(field).and_then(|n| u64::try_from(n).ok()).unwrap_or_default();
+    Ok(Outcome::Progress {
+        total: count("memory_total"),
+        processed: count("memory_processed"),
+        remaining: count("memory_remaining"),
+        rounds: count("memory_iteration"),
+    })
+}
+
+pub(super) async fn cpu_features(hand: &Hand, accelerated: bool) -> Result<Outcome, Fault> {
+    let (arch, kind) = (Some("x86_64".to_owned()), Some(if accelerated { "kvm" } else { "qemu" }.to_owned()));
+    let call = DomainCapabilities {
+        emulator: None,
+        arch: arch.clone(),
+        machine: None,
+        kind: kind.clone(),
+        flags: 0,
+    };
+    let model = xml::host_model(&Element::parse(&hand.call(call).await?)?);
+    let model =
+        model.ok_or_else(|| Fault::Precondition("libvirt knows no model of this processor".into()))?;
+    // A model's name implies features, so only expanded lists can be compared.
+    let cpus = vec![model.to_xml()];
+    let call = BaselineCpu { emulator: None, arch, machine: None, kind, cpus, flags: BASELINE_EXPANDED };
+    Ok(Outcome::CpuFeatures(xml::cpu_features(&Element::parse(&hand.call(call).await?)?)))
+}

@@ -1,0 +1,70 @@
+//! The descriptions of a live migration: the guest that comes in, and the processor that a host offers.
+
+use super::{Domain, Element, Seen, SeenDevice};
+use std::collections::BTreeSet;
+
+/// Parts of a domain that belong to its host. libvirt fills in those that the target does not name.
+const HOST_PARTS: [&str; 3] = ["seclabel", "resource", "qemu:commandline"];
+/// The same among its devices.
+const HOST_DEVICES: [&str; 2] = ["emulator", "graphics"];
+
+/// Takes the children with these names from `own`.
+fn replace(element: &mut Element, own: Option<&Element>, names: &[&str]) {
+    let is_named = |child: &Element| names.contains(&child.name.as_str());
+    element.children.retain(|child| !is_named(child));
+    element.children.extend(own.iter().flat_map(|own| &own.children).filter(|c| is_named(c)).cloned());
+}
+
+impl Domain {
+    /// The description of a running guest, as this host must start it to take it over. All that the guest can
+    /// see stays: the machine's version, the processor's features, the devices' addresses. Paths, secrets,
+    /// monitors and libraries become those of `self`.
+    ///
+    /// # Errors
+    /// If it is another guest, or has a disk or a network card that `self` lacks.
+    pub fn incoming(&self, mut running: Element) -> Result<Element, String> {
+        let own = self.element();
+        for part in ["name", "uuid"] {
+            if running.child(part) != own.child(part) {
+                return Err(format!("the incoming guest has another {part} than {}", self.name));
+            }
+        }
+        if running.attribute("type") != own.attribute("type") {
+            return Err("a guest cannot move between KVM and emulation while it runs".to_owned());
+        }
+        running.attributes.retain(|(name, _)| name == "type");
+        replace(&mut running, Some(&own), &HOST_PARTS);
+        let (known, own) = (Seen::of(&own), own.child("devices"));
+        for devices in running.children.iter_mut().filter(|c| c.name == "devices") {
+            replace(devices, own, &HOST_DEVICES);
+            for device in &mut devices.children {
+                if let Some(found) = SeenDevice::of(device) {
+                    let same = known.device(&found.name).filter(|own| own.source == found.source);
+                    let same =
+                        same.ok_or_else(|| format!("the server does not have the guest's {}", found.name))?;
+                    replace(device, Some(&same.element), &["auth", "source"]);
+                } else if matches!(device.name.as_str(), "serial" | "console") {
+                    replace(device, own.and_then(|own| own.child("serial")), &["source", "log"]);
+                } else if device.name == "channel" {
+                    replace(device, None, &["source"]);
+                }
+            }
+        }
+        Ok(running)
+    }
+}
+
+/// The `<cpu>` that `host-model` stands for, out of a host's domain capabilities.
+pub fn host_model(capabilities: &Element) -> Option<Element> {
+    let modes = &capabilities.child("cpu")?.children;
+    let mode = modes.iter().find(|mode| mode.attribute("name") == Some("host-model"))?;
+    mode.child("model")?;
+    let parts = mode.children.iter().filter(|c| matches!(c.name.as_str(), "model" | "vendor" | "feature"));
+    Some(Element::new("cpu").holding(parts.cloned()))
+}
+
+/// The features that a `<cpu>` requires by name.
+pub fn cpu_features(cpu: &Element) -> BTreeSet<String> {
+    let required = cpu.children.iter().filter(|c| c.attribute("policy") == Some("require"));
+    required.filter_map(|feature| feature.attribute("name")).map(str::to_owned).collect()
+}
