@@ -7,15 +7,18 @@ use crate::policy as rule;
 use crate::tasks::{self, Steps};
 use crate::typed::{self, Act};
 use crate::view::{self, View};
-use crate::{consoles, create, guest, hardware, history};
+use crate::{consoles, create, guest, hardware, history, migrations, moves};
 use cloud_api::compute::actions::{
     CreateImage, CreateImageResponse, Lock, Migrate, NoArguments, Reboot, RebootType, Rebuild,
     RebuildResponse, RebuiltServer, Rescue, RescueResponse, ResetState, ResetTarget, Resize,
     SecurityGroupChange, Unshelve,
 };
 use cloud_api::compute::fields::DiskConfig;
+use cloud_api::compute::migrations::MigrateLive;
 use cloud_api::{Accepted, Json, Minor, NoContent, Success, is_offered};
-use cloud_state::compute::{DiskOrder, NewDisk, Server, ServerFault, Source, Step, TaskState, VmState};
+use cloud_state::compute::{
+    DiskOrder, MigrationKind, NewDisk, Server, ServerFault, Source, Step, TaskState, VmState,
+};
 use cloud_state::rights::{Rule, Target};
 use cloud_state::service::Signature;
 use cloud_state::{Ctx, Halt, Reply, State, When};
@@ -69,6 +72,7 @@ const ACTIONS: &[Action] = &[
     action!("confirmResize", rule::SERVERS_CONFIRM_RESIZE, Refused, confirm),
     action!("revertResize", rule::SERVERS_REVERT_RESIZE, Refused, revert),
     action!("migrate", rule::MIGRATE_SERVER_MIGRATE, Refused, migrate),
+    action!("os-migrateLive", rule::MIGRATE_SERVER_MIGRATE_LIVE, Refused, migrate_live),
     action!("rescue", rule::RESCUE, Refused, rescue),
     action!("unrescue", rule::UNRESCUE, Refused, unrescue),
     action!("shelve", rule::SHELVE_SHELVE, Refused, shelve),
@@ -83,7 +87,6 @@ const ACTIONS: &[Action] = &[
 ];
 /// Stock has these, too. To take them and do nothing would be a promise that is broken.
 const ABSENT: &[&str] = &[
-    "os-migrateLive",
     "evacuate",
     "createBackup",
     "changePassword",
@@ -381,10 +384,18 @@ fn arrival(was_off: bool) -> Step {
     if was_off { Step::Host(Power::Off) } else { Step::Restart { hard: true } }
 }
 /// Steps to another size, another host, or both. The old ones stay possible until somebody confirms.
-fn move_to(ctx: &Ctx<'_>, state: &mut State, mut s: Server, action: &str, need: Need) -> Result<(), Halt> {
+fn move_to(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    mut s: Server,
+    kind: MigrationKind,
+    need: Need,
+) -> Result<(), Halt> {
     let turn = u64::from_le_bytes(ctx.random()[..8].try_into().unwrap_or_default());
     let need = create::with_group(state, need, s.group.clone().as_deref(), &s.id);
     let host = place(&state.compute, &need, turn).map_err(Fault::bad_request)?;
+    let by = migrations::initiator(ctx);
+    migrations::record(state, &s, kind, Some(host.clone()), ctx.new_uuid(), by, When::from(ctx.now));
     let new = s.size.clone();
     let was_off = s.vm_state == VmState::Stopped;
     let mut steps: Steps = vec![(TaskState::ResizePrep, Step::Host(Power::Off))];
@@ -398,6 +409,7 @@ fn move_to(ctx: &Ctx<'_>, state: &mut State, mut s: Server, action: &str, need: 
         steps.push((TaskState::ResizeMigrated, Step::Disks(DiskOrder::Grow { name, bytes })));
     }
     steps.push((TaskState::ResizeFinish, arrival(was_off)));
+    let action = if kind == MigrationKind::Resize { "resize" } else { "migrate" };
     begin(ctx, state, s, action, steps, Some(VmState::Resized));
     Ok(())
 }
@@ -420,22 +432,53 @@ fn resize(ctx: &Ctx<'_>, state: &mut State, mut s: Server, args: Resize) -> Resu
     let need = Need { zone: s.zone.clone(), ..Need::of(&size) };
     s.old_size = Some(std::mem::replace(&mut s.size, size));
     hardware::resize(state, &mut s)?;
-    move_to(ctx, state, s, "resize", need)?;
+    move_to(ctx, state, s, MigrationKind::Resize, need)?;
     Ok(Accepted::EMPTY)
 }
 fn migrate(ctx: &Ctx<'_>, state: &mut State, mut s: Server, args: Migrate) -> Result<Accepted, Halt> {
     check(&s, "migrate", &[VmState::Active, VmState::Stopped])?;
-    if let Some(host) = args.host.as_ref().filter(|h| state.compute.hosts.get(h).is_none()) {
-        return Err(Fault::bad_request(format!("Compute host {host} could not be found.")).into());
-    }
-    let not = s.host.iter().cloned().collect();
-    let need = Need { zone: s.zone.clone(), host: args.host, not, ..Need::of(&s.size) };
+    let need = moves::elsewhere(state, &s, known_host(state, args.host)?);
     (s.old_size, s.hardware.before_resize) = (Some(s.size.clone()), None);
-    move_to(ctx, state, s, "migrate", need)?;
+    move_to(ctx, state, s, MigrationKind::Cold, need)?;
+    Ok(Accepted::EMPTY)
+}
+fn known_host(state: &State, host: Option<String>) -> Result<Option<String>, Fault> {
+    match host {
+        Some(host) if state.compute.hosts.get(&host).is_none() => {
+            Err(Fault::bad_request(format!("Compute host {host} could not be found.")))
+        }
+        host => Ok(host),
+    }
+}
+fn migrate_live(ctx: &Ctx<'_>, state: &mut State, s: Server, args: MigrateLive) -> Result<Accepted, Halt> {
+    moves::check_level(state)?;
+    if s.task.is_some() {
+        let task = s.task_state().map_or("late", TaskState::word);
+        let says = format!("Cannot 'os-migrateLive' instance {} while it is in task_state {task}", s.id);
+        return Err(Fault::conflict(says).into());
+    }
+    check(&s, "os-migrateLive", &[VmState::Active, VmState::Paused])?;
+    if args.force && args.host.is_none() {
+        return Err(Fault::bad_request("Can't force to a non-provided destination").into());
+    }
+    let mut need = moves::elsewhere(state, &s, known_host(state, args.host)?);
+    // Before 2.30, to name a host is to force it.
+    if need.host.is_some() && (args.force || !ctx.is_from(30)) {
+        (need.zone, need.group, need.specs) = Default::default();
+    }
+    let target = match args.block_migration {
+        true => Err("Block migration can not be used with shared storage.".to_owned()),
+        false => moves::live_target(ctx, state, &s, need),
+    };
+    match target {
+        Err(why) if !ctx.is_from(34) => return Err(Fault::bad_request(why).into()),
+        target => moves::begin_live(ctx, state, s, target),
+    }
     Ok(Accepted::EMPTY)
 }
 fn confirm(ctx: &Ctx<'_>, state: &mut State, mut s: Server, _: NoArguments) -> Result<NoContent, Halt> {
     check(&s, "confirmResize", &[VmState::Resized])?;
+    migrations::conclude(state, &s.id, When::from(ctx.now), true);
     (s.old_size, s.next_host, s.hardware.before_resize) = (None, None, None);
     let steps = root(&s)
         .map(|name| (TaskState::Hidden, Step::Disks(DiskOrder::Forget { name })))
@@ -447,6 +490,7 @@ fn confirm(ctx: &Ctx<'_>, state: &mut State, mut s: Server, _: NoArguments) -> R
 }
 fn revert(ctx: &Ctx<'_>, state: &mut State, s: Server, _: NoArguments) -> Result<Accepted, Halt> {
     check(&s, "revertResize", &[VmState::Resized])?;
+    migrations::conclude(state, &s.id, When::from(ctx.now), false);
     let reverting = TaskState::ResizeReverting;
     let was_off = s.desired.power == Power::Off;
     let mut steps: Steps = vec![(reverting, Step::Host(Power::Off))];
@@ -572,8 +616,13 @@ fn reset_state(ctx: &Ctx<'_>, state: &mut State, mut s: Server, args: ResetState
     if s.is_going() {
         return Err(Fault::conflict(format!("Instance {} is being deleted.", s.id)).into());
     }
+    if s.step() == Some(&Step::Migration) {
+        return Err(Fault::conflict(format!("Instance {} is migrating. Abort that first.", s.id)).into());
+    }
     if let Some(task) = s.task.take() {
-        history::end(state, &task.action, now, Some("An administrator reset the state.".into()));
+        let why = "An administrator reset the state.";
+        migrations::task_failed(state, &s.id, now, why, true);
+        history::end(state, &task.action, now, Some(why.into()));
     }
     s.fault = (s.vm_state == VmState::Error).then(|| ServerFault {
         code: 500,

@@ -4,8 +4,8 @@
 //! The paths are loligo's own, and any member serves them. A host learns committed state only. Its reports go
 //! to the leader, and into the log if they are news.
 
-use crate::{guest, others, place, tasks};
-use cloud_state::compute::{Host, Plug, Server, Step, VmState};
+use crate::{guest, live, others, place, tasks};
+use cloud_state::compute::{Host, Leftover, Plug, Server, Step, VmState};
 use cloud_state::{Ctx, Reply, State, When};
 use host_state::{Guest, Power, Seen, Told};
 use http_core::{Answer, Fault, Fields};
@@ -142,11 +142,17 @@ pub fn told(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if let Some(ports) = &told.wired {
         others::wired(state, now, &host.name, ports);
         cloud_network::set_faults(state, &host.name, &told.faults);
+        live::hear_port_faults(state, &host.name, &told.faults, now);
     }
     if state.compute.hosts.get(&host.name) != Some(&host) {
         state.compute.hosts.put(host.clone());
     }
-    told.servers.iter().for_each(|seen| hear(state, &host.name, now, seen));
+    for seen in &told.servers {
+        hear(state, &host.name, now, seen);
+        if let Some(report) = &seen.migration {
+            live::hear(state, &host.name, &seen.id, report, now);
+        }
+    }
     Ok(Answer::empty(204))
 }
 
@@ -181,7 +187,7 @@ fn devices(state: &mut State, now: When, s: &mut Server, seen: &Seen) {
 
 /// A host says how one server is.
 fn hear(state: &mut State, host: &str, now: When, seen: &Seen) {
-    let leftover = format!("{host}/{}", seen.id);
+    let leftover = Leftover::key_of(host, &seen.id);
     if seen.power == Power::Gone
         && seen.done
         && seen.wish == u64::MAX

@@ -104,7 +104,7 @@ pub fn with_group(state: &State, mut need: Need, group: Option<&str>, besides: &
     let Some(g) = group.and_then(|id| state.compute.groups.get(id)) else { return need };
     let members = state.compute.servers.by(ServersBy::Group(&g.id)).filter(|s| s.id != besides);
     need.group =
-        Some((g.policy.clone(), g.most.unwrap_or(1), members.filter_map(|s| s.host.clone()).collect()));
+        Some((g.policy.clone(), g.most.unwrap_or(1), members.flat_map(Server::hosts).cloned().collect()));
     need
 }
 

@@ -1,7 +1,7 @@
 //! A host's desired state: whole for agents of release adac8ea, and in parts ([`host_state::sync`]).
 
 use crate::agents::{self, body, host};
-use crate::others;
+use crate::{live, others};
 use cloud_network::PlanParts;
 use cloud_state::compute::{ConsoleToken, ConsolesBy, Host, Leftover, Server, ServersBy};
 use cloud_state::feed::{Topic, digest};
@@ -41,9 +41,15 @@ fn storage(ctx: &Ctx<'_>) -> Option<Storage> {
 
 fn servers(state: &State, host: &str) -> impl Iterator<Item = host_state::Server> {
     let all = &state.compute;
-    // Until its first step on a host, a server waits for its disks.
-    let is_here = move |s: &&Server| s.host.as_deref() == Some(host) && s.desired.number > 0;
-    let servers = all.servers.by(ServersBy::Host(host)).filter(is_here).map(|s| agents::wanted(state, s));
+    let server = move |s: &Server| {
+        let migration = s.next_host.as_ref().and_then(|_| live::part(state, s, host));
+        // Until its first step on a host, a server waits for its disks.
+        let is_here = s.host.as_deref() == Some(host) && s.desired.number > 0 || migration.is_some();
+        // A server that comes back waits until its old copy is gone.
+        let is_clear = all.leftovers.get(&Leftover::key_of(host, &s.id)).is_none();
+        (is_here && is_clear).then(|| host_state::Server { migration, ..agents::wanted(state, s) })
+    };
+    let servers = all.servers.by(ServersBy::Host(host)).filter_map(server);
     servers.chain(all.leftovers.starting(&format!("{host}/")).map(gone))
 }
 

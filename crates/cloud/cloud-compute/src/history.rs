@@ -1,6 +1,6 @@
 //! The history of servers: `os-instance-actions`.
 
-use crate::{common, query};
+use crate::{common, migrations, query};
 use cloud_state::compute::{Action, Server};
 use cloud_state::table::Row;
 use cloud_state::{Ctx, Reply, State, When};
@@ -12,12 +12,15 @@ const MAX: usize = 100;
 
 /// Something begins. Gives the row's key for [`end`].
 pub fn begin(ctx: &Ctx<'_>, state: &mut State, s: &Server, action: &str) -> String {
+    let (user, project) = migrations::initiator(ctx).unwrap_or_default();
+    // An operator's command has no id.
+    let request = if user.is_empty() { format!("req-{}", ctx.new_uuid()) } else { ctx.request.id.clone() };
     let row = Action {
         server: s.id.clone(),
-        request: ctx.request.id.clone(),
+        request,
         action: action.to_owned(),
-        user: ctx.caller().token.user.clone(),
-        project: ctx.caller().project().unwrap_or_default().to_owned(),
+        user,
+        project,
         begun: When::from(ctx.now),
         ended: None,
         failed: None,

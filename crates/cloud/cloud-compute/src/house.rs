@@ -1,8 +1,8 @@
 //! Housekeeping: hosts that are silent, tasks that take too long, records that are of no
 //! use any more.
 
-use crate::{others, tasks};
-use cloud_state::compute::{ConsolesBy, Hosts, Server, ServersBy};
+use crate::{live, others, tasks};
+use cloud_state::compute::{ConsolesBy, Hosts, MigrationsBy, Server, ServersBy};
 use cloud_state::table::Row;
 use cloud_state::{State, When};
 use std::time::Duration;
@@ -26,6 +26,7 @@ pub fn keep_house(state: &mut State, hosts: &Hosts, now: Utime) {
     }
     let now = When::from(now);
     tasks::look_at_the_clock(state, now);
+    live::look_at_the_clock(state, now);
     let over: Vec<String> = state
         .compute
         .consoles
@@ -46,6 +47,7 @@ fn forget(state: &mut State, now: When) {
     let expired = servers.by(ServersBy::Expiry).enumerate().take_while(|(n, s)| *n < too_many || is_old(s));
     for id in expired.map(|(_, s)| s.id.clone()).collect::<Vec<_>>() {
         state.compute.servers.remove(&id);
+        state.compute.migrations.remove_by(MigrationsBy::Server(&id));
         let of_it = state.compute.actions.starting(&format!("{id}/"));
         for key in of_it.map(Row::key).collect::<Vec<_>>() {
             state.compute.actions.remove(&key);

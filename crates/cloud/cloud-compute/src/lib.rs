@@ -5,6 +5,8 @@
 //! - `create`, `mapping`: from a request to servers. `place`: their hosts. `view`, `lists`: how clients see
 //!   them. `filters`, `query`: what a list is asked for. `usage`: what they have used.
 //! - `actions`: all that can be done to a server. `tasks`: how it is done, step by step.
+//! - `moves`: how a move to another host begins. `live`: the phases of a live one. `migrations`: their
+//!   records. `migration_api`: how administrators see them. `drain`: all moves that empty a host.
 //! - `desired`: what a host should have. `agents`: what it reports.
 //! - `tls`: the settings of TLS, and what agents need of them.
 //! - `hardware`: the machine that image, flavor and volumes give a server.
@@ -20,6 +22,7 @@ mod common;
 mod consoles;
 mod create;
 mod desired;
+mod drain;
 mod filters;
 mod flavors;
 mod formats;
@@ -33,8 +36,12 @@ mod input;
 mod keys;
 mod level;
 mod lists;
+mod live;
 mod mapping;
 mod metrics;
+mod migration_api;
+mod migrations;
+mod moves;
 mod others;
 mod password;
 mod place;
@@ -53,8 +60,10 @@ mod view;
 
 pub use cloud_state::compute::TlsSettings;
 pub use cloud_state::compute::{BEFORE_RESIZE, DiskOrder, FileSystem, NewDisk};
+pub use drain::{DrainProgress, DrainReport, drain, enable};
 pub use house::keep_house;
 pub use level::finalize;
+pub use live::host_fenced;
 pub use metrics::GAUGES;
 pub use place::{RESERVED_MIB, VCPU_RATIO, used};
 

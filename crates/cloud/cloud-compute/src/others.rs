@@ -245,6 +245,10 @@ pub fn bind(state: &mut State, now: When, s: &Server) {
         }
     }
 }
+/// The ports of a server are wanted at the target of its live migration, too; without one no longer.
+pub fn bind_target(state: &mut State, now: When, server: &str, target: Option<&str>) {
+    network::bind_target(state, now.utime(), server, target);
+}
 /// The server is gone: volumes and ports are free again, and those that were made for it go.
 pub fn release(state: &mut State, now: When, s: &Server) {
     for d in &s.disks {

@@ -14,6 +14,8 @@ pub const VCPU_RATIO: u32 = 4;
 pub const RESERVED_MIB: u64 = 512;
 /// The best of so many hosts is good enough.
 const ENOUGH: usize = 64;
+/// A refusal names such a condition only if it has ruled a host out: there are a hundred of them.
+const WITH_FEATURE: &str = "with the CPU feature";
 
 /// The needs of a server.
 #[derive(Clone, Debug, Default)]
@@ -32,6 +34,8 @@ pub struct Need {
     pub group: Option<(String, u32, Vec<String>)>,
     /// Specs that an aggregate of the host must have (`aggregate_instance_extra_specs:ssd`).
     pub specs: Vec<(String, String)>,
+    /// It comes by a live migration, and its guest may use these CPU features.
+    pub live: Option<Vec<String>>,
 }
 
 impl Need {
@@ -102,6 +106,14 @@ fn filters<'a>(all: &'a Tables, need: &'a Need) -> Vec<Filter<'a>> {
         };
         filters.extend(fits.map(|f| (format!("right for the group's policy {policy}"), f)));
     }
+    if let Some(features) = &need.live {
+        let takes_part = |h: &Host| h.facts.as_ref().is_some_and(|f| f.migration.is_some());
+        filters.push(("with an agent that takes live migrations".into(), Box::new(takes_part)));
+        for feature in features {
+            let has = move |h: &Host| h.facts.as_ref().is_some_and(|f| f.cpu_features.contains(feature));
+            filters.push((format!("{WITH_FEATURE} {feature}"), Box::new(has)));
+        }
+    }
     filters
 }
 
@@ -154,7 +166,11 @@ pub fn place(all: &Tables, need: &Need, turn: u64) -> Result<String, String> {
         return Ok(best.name.clone());
     }
     let mut story = format!("No valid host was found. There are {} hosts", all.hosts.len());
+    let mut before = 0;
     for ((what, _), left) in filters.iter().zip(passed) {
+        if std::mem::replace(&mut before, left) == left && what.starts_with(WITH_FEATURE) {
+            continue;
+        }
         story.push_str(&format!(", {left} {what}"));
         if left == 0 {
             return Err(story + ".");

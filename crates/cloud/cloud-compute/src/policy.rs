@@ -69,6 +69,11 @@ rules! {
     SERVERS = "servers", ANY;
     SERVERS_CREATE = "servers:create", ANY;
     SERVERS_ACTION = "servers:action", ANY;
+    MIGRATIONS_INDEX = "os-migrations:index", ADMIN;
+    SERVERS_MIGRATIONS_INDEX = "servers:migrations:index", ADMIN;
+    SERVERS_MIGRATIONS_SHOW = "servers:migrations:show", ADMIN;
+    SERVERS_MIGRATIONS_FORCE_COMPLETE = "servers:migrations:force_complete", ADMIN;
+    SERVERS_MIGRATIONS_DELETE = "servers:migrations:delete", ADMIN;
     SERVER_DIAGNOSTICS = "os-server-diagnostics", ADMIN;
     // Actions of servers (`actions.rs`). The target is the server's project.
     SERVERS_START = "servers:start", OWN;
@@ -86,6 +91,7 @@ rules! {
     LOCK_SERVER_LOCK = "os-lock-server:lock", OWN;
     LOCK_SERVER_UNLOCK = "os-lock-server:unlock", OWN;
     MIGRATE_SERVER_MIGRATE = "os-migrate-server:migrate", ADMIN;
+    MIGRATE_SERVER_MIGRATE_LIVE = "os-migrate-server:migrate_live", ADMIN;
     RESCUE = "os-rescue", OWN;
     SECURITY_GROUPS_ADD = "os-security-groups:add", OWN;
     SECURITY_GROUPS_REMOVE = "os-security-groups:remove", OWN;

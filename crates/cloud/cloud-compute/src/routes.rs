@@ -4,7 +4,7 @@ use crate::policy as rule;
 use crate::typed::{route, under};
 use crate::{
     actions, agents, aggregates, attach, consoles, create, desired, flavors, groups, history, hypervisors,
-    keys, level, lists, password, quotas, security_groups, servers, tls, usage, versions,
+    keys, level, lists, migration_api, password, quotas, security_groups, servers, tls, usage, versions,
 };
 use cloud_state::rights::Rule;
 use cloud_state::service::May::Everybody;
@@ -110,6 +110,12 @@ pub const ROUTES: &[Route<Entry>] = &[
     delete("/v2.1/servers/{server_id}/os-interface/{port_id}", rule::SERVERS_ACTION, attach::unplug),
     get("/v2.1/os-simple-tenant-usage", rule::SIMPLE_TENANT_USAGE_LIST, usage::list),
     get("/v2.1/os-simple-tenant-usage/{project_id}", rule::SIMPLE_TENANT_USAGE_SHOW, usage::show),
+    // Migrations.
+    route!(Get, "/v2.1/os-migrations", rule::MIGRATIONS_INDEX, migration_api::history),
+    route!(Get, "/v2.1/servers/{server_id}/migrations", rule::SERVERS_MIGRATIONS_INDEX, migration_api::list where 23..),
+    route!(Get, "/v2.1/servers/{server_id}/migrations/{migration_id}", rule::SERVERS_MIGRATIONS_SHOW, migration_api::show where 23..),
+    route!(Delete, "/v2.1/servers/{server_id}/migrations/{migration_id}", rule::SERVERS_MIGRATIONS_DELETE, migration_api::abort where 24..),
+    route!(Post, "/v2.1/servers/{server_id}/migrations/{migration_id}/action", rule::SERVERS_MIGRATIONS_FORCE_COMPLETE, migration_api::force_complete where 22..),
     // Flavors.
     get("/v2.1/flavors", rule::FLAVORS, flavors::list),
     post("/v2.1/flavors", rule::FLAVOR_MANAGE_CREATE, flavors::create),

@@ -3,14 +3,14 @@
 use crate::common::{self, find};
 use crate::tasks::{self, Steps, own_disks};
 use crate::view::{self, View};
-use crate::{create, history, input, others, typed};
+use crate::{create, history, input, live, migrations, others, typed};
 use cloud_api::compute::fields::{DiskConfig, TAGS_MAX, Tag};
 use cloud_api::compute::servers::{
     Addresses, AddressesResponse, MetadataItemResponse, MetadataResponse, ServerResponse, SetMetadata,
     SetMetadataItem, SetTags, TagsResponse, UpdateServer,
 };
 use cloud_api::{NoContent, Parse, Success};
-use cloud_state::compute::{DiskOrder, Server, Step, TaskState, VmState};
+use cloud_state::compute::{DiskOrder, MigrationStatus, Server, Step, TaskState, VmState};
 use cloud_state::{Ctx, Halt, Reply, State, When};
 use host_state::{About, Power};
 use http_core::{Answer, Fault};
@@ -48,7 +48,18 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
         if !disks.is_empty() {
             steps.push((TaskState::Deleting, Step::Disks(DiskOrder::Remove(disks))));
         }
-        tasks::begin(state, s, When::from(ctx.now), steps, Some(VmState::Deleted), action);
+        let (now, why) = (When::from(ctx.now), "The server was deleted.");
+        migrations::conclude(state, &s.id, now, true);
+        migrations::task_failed(state, &s.id, now, why, true);
+        // Only the end of a live migration says which host has the guest.
+        let live = migrations::active(state, &s.id).cloned();
+        if live.is_some() {
+            steps.insert(0, (TaskState::Deleting, Step::Migration));
+        }
+        tasks::begin(state, s, now, steps, Some(VmState::Deleted), action);
+        if let Some(m) = live {
+            live::abort(state, m, MigrationStatus::Cancelled, why.to_owned(), now);
+        }
     }
     Ok(NoContent::EMPTY)
 }

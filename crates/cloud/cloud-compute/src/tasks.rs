@@ -6,7 +6,7 @@
 //! action has failed. It goes on all the same, so that nothing is stuck when a host comes back. A newer task
 //! takes the place of an older one.
 
-use crate::{agents, formats, history, others};
+use crate::{agents, formats, history, migrations, others};
 use cloud_state::compute::{
     ConsolesBy, DiskOrder, Leftover, LeftoversBy, NewDisk, Server, ServerFault, ServersBy, Source, Step,
     Task, TaskState, VmState,
@@ -63,7 +63,8 @@ fn enter(state: &mut State, mut s: Server, now: When) {
             // (A host that is down cannot say that a domain is gone. It removes it when it comes back.)
             Step::Host(Power::Gone) if s.is_going() && !is_up(state, &s) => {
                 let host = s.host.take().unwrap_or_default();
-                state.compute.leftovers.put(Leftover { host, server: s.id.clone(), number: s.number });
+                let (server, number) = (s.id.clone(), s.number);
+                state.compute.leftovers.put(Leftover { host, server, number, is_inert: false });
                 continue;
             }
             Step::Host(power) => {
@@ -76,7 +77,7 @@ fn enter(state: &mut State, mut s: Server, now: When) {
                     (Power::Running, s.desired.start + 1, hard);
                 break;
             }
-            Step::Disks(_) | Step::Volumes | Step::Image(_) => break,
+            Step::Disks(_) | Step::Volumes | Step::Image(_) | Step::Migration => break,
             Step::Move => {
                 let next = s.next_host.take();
                 s.next_host = std::mem::replace(&mut s.host, next);
@@ -152,6 +153,7 @@ fn finish(state: &mut State, mut s: Server, now: When) {
     if !task.late {
         history::end(state, &task.action, now, None);
     }
+    migrations::task_finished(state, &s.id, now);
     s.updated = now;
     s.vm_state = vm_state(task.then.unwrap_or(s.vm_state), s.power);
     match s.vm_state {
@@ -192,7 +194,9 @@ pub fn fail(state: &mut State, mut s: Server, now: When, why: String) {
         }
         _ => false,
     };
-    if is_harmless && s.launched.is_some() {
+    let is_dropped = is_harmless && s.launched.is_some();
+    migrations::task_failed(state, &s.id, now, &why, is_dropped);
+    if is_dropped {
         // The desired state stays, and the host reaches it when it can. A failed image changes nothing.
         s.task = None;
         s.vm_state = vm_state(s.vm_state, s.power);

@@ -28,6 +28,7 @@ pub fn status(s: &Server) -> ServerStatus {
             Vm::Active | Vm::Stopped,
             Some(Task::ResizePrep | Task::ResizeMigrating | Task::ResizeMigrated | Task::ResizeFinish),
         ) => ServerStatus::Resize,
+        (Vm::Active | Vm::Paused, Some(Task::Migrating)) => ServerStatus::Migrating,
         (Vm::Active, Some(Task::Rebooting)) => ServerStatus::Reboot,
         (Vm::Active, Some(Task::RebootingHard)) => ServerStatus::HardReboot,
         (Vm::Active, _) => ServerStatus::Active,
@@ -102,7 +103,7 @@ fn details(ctx: &Ctx<'_>, state: &State, s: &Server, view: View) -> api::ServerD
 
 /// A server in full.
 pub fn server(ctx: &Ctx<'_>, state: &State, s: &Server, view: View) -> api::Server {
-    use ServerStatus::{Active, Build, Deleted, Error, Rebuild, Resize, VerifyResize};
+    use ServerStatus::{Active, Build, Deleted, Error, Migrating, Rebuild, Resize, VerifyResize};
     let is_long = matches!(view, View::Show | View::List) || ctx.is_from(75);
     let reference =
         |things, id: &String| api::Reference { id: id.clone(), links: vec![bookmark(ctx, things, id)] };
@@ -133,7 +134,7 @@ pub fn server(ctx: &Ctx<'_>, state: &State, s: &Server, view: View) -> api::Serv
         access_v6: s.access_v6.clone(),
         links: links(ctx, "servers", &s.id),
         disk_config: disk_config(s),
-        progress: matches!(status, Active | Build | Rebuild | Resize | VerifyResize).then_some(0),
+        progress: matches!(status, Active | Build | Migrating | Rebuild | Resize | VerifyResize).then_some(0),
         fault: s.fault.as_ref().filter(|_| matches!(status, Error | Deleted)).map(|fault| api::ServerFault {
             code: fault.code.into(),
             created: fault.at.seconds(),

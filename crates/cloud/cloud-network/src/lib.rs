@@ -43,8 +43,8 @@ pub use lookups::{groups_of_ports, revision};
 pub use parts::PlanParts;
 pub use plan::{local_plan, plan};
 pub use servers::{
-    Interface, Wanted, bind, groups_of, host_is, host_lives, host_removed, interfaces, networks_of, plug,
-    set_group, unplug, unplug_all, wired,
+    Interface, Wanted, bind, bind_target, groups_of, host_is, host_lives, host_removed, interfaces,
+    networks_of, plug, set_group, unplug, unplug_all, wired,
 };
 
 use cloud_state::Service;

@@ -131,19 +131,17 @@ fn wire(host: &rows::Host, n: &rows::Network) -> Option<hostnet_core::plan::Wire
     })
 }
 
-/// The ports that tunnels lead to, each with the name of its host.
+/// The ports that tunnels lead to, each with the name of its host. One that moves is there twice.
 pub fn remotes(state: &State, network: &str) -> Vec<(String, Remote)> {
     let all = &state.network;
     if !all.networks.get(network).is_some_and(|n| matches!(n.wire, Wire::Vxlan(_))) {
         return Vec::new();
     }
-    let remote = |p: &rows::Port| {
-        Some((
-            p.host.clone(),
-            Remote { mac: p.mac.clone(), ips: ips(p), host: all.hosts.get(&p.host)?.address },
-        ))
+    let remote = |(p, host): (&rows::Port, &String)| {
+        Some((host.clone(), Remote { mac: p.mac.clone(), ips: ips(p), host: all.hosts.get(host)?.address }))
     };
-    all.ports.by(PortsBy::Network(network)).filter(|p| is_mac(&p.mac)).filter_map(remote).collect()
+    let ports = all.ports.by(PortsBy::Network(network)).filter(|p| is_mac(&p.mac));
+    ports.flat_map(|p| p.hosts().map(move |host| (p, host))).filter_map(remote).collect()
 }
 
 /// A network of the host's [`outline`].

@@ -76,6 +76,9 @@ pub fn json(all: &Tables, eye: &Eye, p: &Port) -> Value {
     if eye.is_admin {
         let (kind, details) = vif(all, p);
         out["binding:profile"] = p.profile.clone().into();
+        if let Some(target) = &p.migrating_to {
+            out["binding:profile"]["migrating_to"] = target.as_str().into();
+        }
         out["binding:host_id"] = p.host.as_str().into();
         out["binding:vif_type"] = kind.into();
         out["binding:vif_details"] = details;
@@ -126,13 +129,14 @@ pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
 pub fn binding(ctx: &Ctx<'_>, state: &State) -> Reply {
     let (all, host) = (&state.network, ctx.param("host"));
     let p = find(all, &Eye::of(ctx), ctx.param("id"))?;
-    if p.host.is_empty() || p.host != host {
+    if p.hosts().all(|bound| bound != host) {
         let says = format!("Binding for port {} for host {host} could not be found.", p.id);
         return Err(fault(404, "PortBindingNotFound", says).into());
     }
     let (kind, details) = vif(all, p);
+    let status = if p.host == host { "ACTIVE" } else { "INACTIVE" };
     let binding = json!({
-        "host": p.host, "vif_type": kind, "vnic_type": p.vnic, "status": "ACTIVE", "profile": p.profile,
+        "host": host, "vif_type": kind, "vnic_type": p.vnic, "status": status, "profile": p.profile,
         "vif_details": details,
     });
     Ok(Answer::json(200, &json!({"binding": binding})))
@@ -308,6 +312,7 @@ pub fn new(ctx: &Ctx<'_>, all: &Tables, project: &str, network: &str, owner: &st
         security: false,
         groups: Vec::new(),
         host: String::new(),
+        migrating_to: None,
         wired: false,
         of_server: false,
         vnic: "normal".to_owned(),

@@ -178,7 +178,19 @@ pub fn bind(state: &mut State, now: Utime, server: &str, host: &str) {
     let all = &mut state.network;
     let ports: Vec<Port> = of(all, server).filter(|p| p.host != host).cloned().collect();
     for mut p in ports {
-        (p.host, p.wired) = (host.to_owned(), false);
+        p.wired &= p.migrating_to.take().is_some_and(|target| target == host);
+        host.clone_into(&mut p.host);
+        p.meta.touch(now);
+        all.ports.put(p);
+    }
+}
+
+/// Gives a server's ports a second binding for its live migration, or takes that away.
+pub fn bind_target(state: &mut State, now: Utime, server: &str, target: Option<&str>) {
+    let all = &mut state.network;
+    let ports: Vec<Port> = of(all, server).filter(|p| p.migrating_to.as_deref() != target).cloned().collect();
+    for mut p in ports {
+        p.migrating_to = target.map(str::to_owned);
         p.meta.touch(now);
         all.ports.put(p);
     }
@@ -192,7 +204,7 @@ pub fn unplug(state: &mut State, now: Utime, port: &str) {
     if p.of_server {
         return ports::remove(all, port);
     }
-    (p.device, p.owner, p.host, p.wired) = Default::default();
+    (p.device, p.owner, p.host, p.migrating_to, p.wired) = Default::default();
     p.meta.touch(now);
     all.ports.put(p);
 }
@@ -229,7 +241,8 @@ pub fn interfaces(state: &State, server: &str) -> Vec<Interface> {
 /// A host says which of its ports are connected. True when that is news.
 pub fn wired(state: &mut State, now: Utime, host: &str, ports: &BTreeSet<String>) -> bool {
     let all = &mut state.network;
-    let news = all.ports.by(PortsBy::Host(host)).filter(|p| !p.is_own() && p.wired != ports.contains(&p.id));
+    let own = all.ports.by(PortsBy::Host(host)).filter(|p| p.host == host && !p.is_own());
+    let news = own.filter(|p| p.wired != ports.contains(&p.id));
     let news: Vec<Port> = news.cloned().collect();
     for p in &news {
         let mut p = p.clone();

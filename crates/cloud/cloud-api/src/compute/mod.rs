@@ -3,6 +3,7 @@
 pub mod actions;
 pub mod create;
 pub mod fields;
+pub mod migrations;
 pub mod servers;
 
 #[cfg(test)]

@@ -211,6 +211,7 @@ choice! {
         Deleted = "DELETED",
         Error = "ERROR",
         HardReboot = "HARD_REBOOT",
+        Migrating = "MIGRATING",
         Paused = "PAUSED",
         Reboot = "REBOOT",
         Rebuild = "REBUILD",

@@ -4,6 +4,7 @@
 //! no token: it names a port that no listener has, so no client can send one.
 
 use super::Membership;
+use cloud_compute::DrainReport;
 use cloud_state::image::ImagesBy;
 use cloud_state::members::{JobClient, Member, SharedAddress, Tables, View};
 use cloud_state::service::{May, change, no_jobs, none_finished};
@@ -48,6 +49,15 @@ pub enum Command {
     ShareAddress(Option<SocketAddr>),
     /// Finalizes an upgrade, as `POST /compute/format-level/finalize` does.
     Finalize,
+    /// Disables a compute host, and moves its servers away. It is repeated until none is pending.
+    Drain {
+        /// Its name.
+        host: String,
+        /// [`DrainReport::since`] of the last response.
+        since: Option<u32>,
+    },
+    /// The compute host with this name takes servers again.
+    EnableHost(String),
     /// The leader is about to run jobs by this client. Refused if another member leads.
     RecordJobClient(JobClient),
     /// The clients with these addresses are blocklisted.
@@ -63,6 +73,8 @@ pub struct Response {
     pub members: Vec<Member>,
     /// For [`Command::RecordJobClient`]: the addresses of the clients that must be blocklisted first.
     pub stale_clients: Vec<String>,
+    /// For [`Command::Drain`].
+    pub drain: Option<DrainReport>,
 }
 
 impl Command {
@@ -85,7 +97,7 @@ impl Response {
 fn run(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let command = serde_json::from_slice(&ctx.request.body).map_err(|e| Fault::bad_request(e.to_string()))?;
     let (view, has_tables) = (&ctx.here.members, state.level() >= CloudLevel::V2);
-    let mut stale_clients = Vec::new();
+    let (mut stale_clients, mut drain) = (Vec::new(), None);
     match command {
         Command::ReportUpload(ticket) => {
             if state.image.images.by(ImagesBy::Ticket(&ticket)).next().is_none() {
@@ -94,6 +106,8 @@ fn run(ctx: &Ctx<'_>, state: &mut State) -> Reply {
             view.hear_upload(ctx.now, &ticket);
         }
         Command::Finalize => drop(cloud_compute::finalize(ctx, state)?),
+        Command::Drain { host, since } => drain = Some(cloud_compute::drain(ctx, state, &host, since)?),
+        Command::EnableHost(host) => cloud_compute::enable(ctx, state, &host)?,
         // Until then there is one member, and its folder names its last clients.
         Command::RecordJobClient(_) | Command::ForgetJobClients(_) if !has_tables => {}
         _ if !has_tables => {
@@ -108,7 +122,7 @@ fn run(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         }
     }
     let members = Membership::of(&state.members).members;
-    Ok(Answer::json(200, &json!(Response { members, stale_clients })))
+    Ok(Answer::json(200, &json!(Response { members, stale_clients, drain })))
 }
 
 /// Refuses addresses that collide, or that not all members can reach.

@@ -48,6 +48,8 @@ fn the_requests_for_all_other_routes_find_their_things() {
         "/agents/k",
         "/os-console-auth-tokens/k",
         "/traits/k",
+        "/migrations/k",
+        "/migrations/k/action",
         "$project/os-services/$os-services",
     ];
     let lines =

@@ -87,20 +87,29 @@ pub struct Leftover {
     pub host: String,
     pub server: String,
     pub number: u32,
+    /// It is the copy that a live migration has given up, and can never write.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub is_inert: bool,
+}
+impl Leftover {
+    pub fn key_of(host: &str, server: &str) -> String {
+        format!("{host}/{server}")
+    }
 }
 impl Row for Leftover {
     const PREFIX: &'static str = "compute/leftover/";
     fn key(&self) -> String {
-        format!("{}/{}", self.host, self.server)
+        Leftover::key_of(&self.host, &self.server)
     }
     fn index(&self, entries: &mut Entries<Leftover>) {
-        entries.add(LeftoversBy::Server(&self.server));
+        entries.extend((!self.is_inert).then_some(LeftoversBy::Server(&self.server)));
     }
 }
 
 /// The indexes of [`Leftover`].
 #[derive(Hash)]
 pub enum LeftoversBy<'a> {
+    /// Those that may still write to its disks.
     Server(&'a str),
 }
 impl IndexKey<Leftover> for LeftoversBy<'_> {}

@@ -35,6 +35,8 @@ crate::table::tables! {
         guests: GuestRecord,
         /// Their history.
         actions: Action,
+        /// Their moves.
+        migrations: super::migration::Migration,
         /// Tokens of consoles.
         consoles: ConsoleToken,
         /// The last of each kind of number.

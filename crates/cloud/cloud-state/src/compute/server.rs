@@ -62,6 +62,7 @@ crate::words::words! {
         ResizeMigrated = "resize_migrated",
         ResizeFinish = "resize_finish",
         ResizeReverting = "resize_reverting",
+        Migrating = "migrating",
         Rescuing = "rescuing",
         Unrescuing = "unrescuing",
         Shelving = "shelving",
@@ -136,6 +137,8 @@ pub enum Step {
     Rescue(Option<String>),
     /// It belongs to no host. That takes no time.
     Leave,
+    /// Its live migration ends. From format level 2 on.
+    Migration,
 }
 
 /// A way from one state to another.
@@ -308,6 +311,8 @@ impl Server {
         let seconds = match self.step()? {
             Step::Host(_) | Step::Restart { .. } => 240 + self.hardware.profile.machine.shutdown_seconds,
             Step::Volumes | Step::Image(_) => 6 * 3600,
+            // It has timeouts of its own.
+            Step::Migration => return None,
             _ => 600,
         };
         Some((task.since.utime() + Duration::from_secs(seconds)).into())

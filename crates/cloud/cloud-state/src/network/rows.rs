@@ -317,6 +317,9 @@ pub struct Port {
     pub groups: Vec<String>,
     /// The host that it is on, or shall be.
     pub host: String,
+    /// A second host that has it, while its server moves there live. From format level 2 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub migrating_to: Option<String>,
     /// Its host has said that it is connected.
     pub wired: bool,
     /// It was made for its server, and goes with it.
@@ -329,6 +332,11 @@ impl Port {
     /// The service has it for itself: routers, floating addresses.
     pub fn is_own(&self) -> bool {
         self.owner.starts_with("network:")
+    }
+    /// The hosts that it is bound to.
+    pub fn hosts(&self) -> impl Iterator<Item = &String> {
+        let second = self.migrating_to.iter().filter(|host| **host != self.host);
+        [&self.host].into_iter().filter(|host| !host.is_empty()).chain(second)
     }
 }
 impl Row for Port {
@@ -345,14 +353,14 @@ impl Row for Port {
         );
         entries.extend(self.groups.iter().map(|g| PortsBy::Group(g)));
         entries.extend((!self.device.is_empty()).then_some(PortsBy::Device(&self.device)));
-        entries.extend((!self.host.is_empty()).then_some(PortsBy::Host(&self.host)));
+        entries.extend(self.hosts().map(|host| PortsBy::Host(host)));
     }
     fn topics(&self, generations: &mut Generations) {
         // Not `wired`, the name or the revision: no host needs them.
-        let Port { id, network, mac, ips, pairs, host, .. } = self;
+        let Port { id, network, mac, ips, pairs, .. } = self;
         let whole =
             (id, network, mac, ips, pairs, self.up, &self.device, &self.owner, self.security, &self.groups);
-        if !host.is_empty() {
+        for host in self.hosts() {
             generations.add(Topic::Host(host), &whole);
             generations.add(Topic::NetworkPorts(network), &(id, mac, ips, host));
         }

@@ -1,0 +1,92 @@
+//! The beginning of a move to another host: which host, and the server's task.
+
+use crate::place::{Need, place};
+use crate::{create, history, live, migrations, tasks};
+use cloud_state::compute::{
+    LiveMigration, Migration, MigrationKind, MigrationStatus, Server, Step, TaskState, VmState,
+};
+use cloud_state::{Ctx, State, When};
+use host_state::Power;
+use host_state::hardware::CpuModel;
+use http_core::Fault;
+use levels::CloudLevel;
+
+/// Of a host's CPU features, those that say whether it emulates. They matter to every guest.
+const ACCELERATORS: [&str; 2] = ["kvm", "tcg"];
+
+/// Refuses while an upgrade can still be rolled back.
+pub fn check_level(state: &State) -> Result<(), Fault> {
+    if state.level() < CloudLevel::V2 {
+        return Err(Fault::conflict("Live migration needs format level 2: finalize the upgrade first."));
+    }
+    Ok(())
+}
+
+/// What a server needs of another host than its own.
+pub fn elsewhere(state: &State, s: &Server, host: Option<String>) -> Need {
+    let not = s.host.iter().cloned().collect();
+    let need = Need { zone: s.zone.clone(), host, not, ..Need::of(&s.size) };
+    create::with_group(state, need, s.group.as_deref(), &s.id)
+}
+
+fn choose(ctx: &Ctx<'_>, state: &State, need: &Need) -> Result<String, String> {
+    place(&state.compute, need, u64::from_le_bytes(ctx.random()[..8].try_into().unwrap_or_default()))
+}
+
+/// The target of a live migration, or the reason why there is none.
+pub fn live_target(ctx: &Ctx<'_>, state: &State, s: &Server, need: Need) -> Result<String, String> {
+    let name = s.host.as_deref().unwrap_or_default();
+    if need.host.as_deref() == Some(name) {
+        return Err(format!("Unable to migrate instance ({}) to current host ({name}).", s.id));
+    }
+    let facts = state.compute.hosts.get(name).filter(|h| h.is_up()).and_then(|h| h.facts.as_ref());
+    let facts = facts.ok_or_else(|| format!("Compute service of {name} is unavailable at this time."))?;
+    if facts.migration.is_none() {
+        return Err(format!("The agent of host {name} takes no part in live migrations. Upgrade it."));
+    }
+    let sees_host_cpu = s.hardware.profile.machine.cpu == CpuModel::Host;
+    let features = facts.cpu_features.iter().filter(|f| sees_host_cpu || ACCELERATORS.contains(&f.as_str()));
+    choose(ctx, state, &Need { live: Some(features.cloned().collect()), ..need })
+}
+
+/// Queues a live migration, or records why it has no target.
+pub fn begin_live(ctx: &Ctx<'_>, state: &mut State, mut s: Server, target: Result<String, String>) {
+    let (now, by) = (When::from(ctx.now), migrations::initiator(ctx));
+    let recorded =
+        migrations::record(state, &s, MigrationKind::Live, target.clone().ok(), ctx.new_uuid(), by, now);
+    let Some(m) = recorded else { return };
+    let action = history::begin(ctx, state, &s, "live-migration");
+    if let Err(why) = target {
+        history::end(state, &action, now, Some(why.clone()));
+        let failed = Migration { status: MigrationStatus::Error, fault: Some(why), ..m };
+        return state.compute.migrations.put(failed);
+    }
+    let (source, then) = (s.host.clone().unwrap_or_default(), s.vm_state);
+    s.next_host.clone_from(&m.target);
+    let secret = ctx.random().iter().map(|b| format!("{b:02x}")).collect();
+    let live = LiveMigration { secret, since: now, ..LiveMigration::default() };
+    state.compute.migrations.put(Migration { live: Some(live), ..m });
+    tasks::begin(state, s, now, vec![(TaskState::Migrating, Step::Migration)], Some(then), action);
+    live::dequeue(state, &source, now);
+}
+
+/// Moves a stopped server. Its disks are not touched, so nobody has to confirm it.
+pub fn begin_stopped(ctx: &Ctx<'_>, state: &mut State, mut s: Server) -> Result<(), String> {
+    let (now, by) = (When::from(ctx.now), migrations::initiator(ctx));
+    s.next_host = Some(choose(ctx, state, &elsewhere(state, &s, None))?);
+    let recorded =
+        migrations::record(state, &s, MigrationKind::Cold, s.next_host.clone(), ctx.new_uuid(), by, now);
+    if let Some(m) = recorded {
+        state.compute.migrations.put(Migration { then: Some(MigrationStatus::Confirmed), ..m });
+    }
+    let steps = vec![
+        (TaskState::ResizeMigrating, Step::Host(Power::Gone)),
+        (TaskState::ResizeMigrated, Step::Move),
+        // It gives up the room on the old host.
+        (TaskState::ResizeMigrated, Step::Size(s.size.clone())),
+        (TaskState::ResizeFinish, Step::Host(Power::Off)),
+    ];
+    let action = history::begin(ctx, state, &s, "migrate");
+    tasks::begin(state, s, now, steps, Some(VmState::Stopped), action);
+    Ok(())
+}
