@@ -7,9 +7,13 @@
 //! - An order that fails is given again, more and more seldom, and the cloud is told why.
 //! - An order that has not ended, or has failed, may have worked. Until a look has shown it, the cloud hears
 //!   neither that a wish is true nor that a disk is free.
+//! - A guest that a live migration holds is neither started nor resumed.
 
 use crate::describe::{Storage, id};
+use crate::migration::{Migration, Side};
 use crate::next::{Known, Next, Plugged, is_done, next, told};
+use crate::transfer::{Action, Lane, View};
+use host_state::migration::{self as wire, PeerRequest, PeerResponse};
 use host_state::{Power, Seen, Server, Wanted};
 
 use libvirt_core::{Event, Fault, Lifecycle, Observed, Order, Outcome, Report, State, Ticket};
@@ -50,6 +54,7 @@ struct Place {
     stubborn: BTreeMap<String, Trouble>,
     /// The last news of it for the cloud.
     told: Option<Seen>,
+    migration: Option<Migration>,
 }
 
 /// The purpose of an order.
@@ -58,6 +63,8 @@ enum Purpose {
     Look,
     Power(Uuid, PowerOrder, u64),
     Device(Uuid, String, Plugged),
+    /// With the migration's id. A request to the target has the main lane.
+    Migration(Uuid, String, Lane),
 }
 /// The effect of a power order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -79,6 +86,8 @@ pub struct Agent {
     tickets: BTreeMap<Ticket, Purpose>,
     last: Ticket,
     orders: VecDeque<(Ticket, Order)>,
+    peer_requests: VecDeque<(Ticket, wire::Migration, PeerRequest)>,
+    peer_responses: VecDeque<(u64, PeerResponse)>,
     /// The time of the next look.
     look_at: Duration,
     is_looking: bool,
@@ -94,6 +103,8 @@ impl Agent {
             tickets: BTreeMap::new(),
             last: 0,
             orders: VecDeque::new(),
+            peer_requests: VecDeque::new(),
+            peer_responses: VecDeque::new(),
             look_at: Duration::ZERO,
             is_looking: false,
         }
@@ -136,6 +147,7 @@ impl Agent {
                         trouble: None,
                         stubborn: BTreeMap::new(),
                         told: None,
+                        migration: None,
                     };
                     self.places.insert(uuid, place);
                 }
@@ -185,6 +197,7 @@ impl Agent {
                 if known.state.is_some_and(State::is_active)
                     && is_done(&place.wanted, known)
                     && !place.was_stopped
+                    && place.migration.as_ref().is_none_or(Migration::has_guest)
                 {
                     known.ended_at = Some(place.wanted.wish);
                 }
@@ -239,7 +252,61 @@ impl Agent {
                     }
                 }
             }
+            Some(Purpose::Migration(uuid, id, lane)) => {
+                let Some(place) = self.places.get_mut(&uuid) else { return };
+                if let Some(migration) = place.migration.as_mut().filter(|m| m.id == id) {
+                    migration.done(now, lane, result);
+                }
+                if lane == Lane::Main {
+                    (place.is_unsure, place.known_at, self.look_at) = (true, self.last, now);
+                }
+            }
             None => {}
+        }
+    }
+
+    /// A request of a migration's source. The shell has checked its secret. The response has the same token.
+    pub fn peer_request(&mut self, now: Duration, token: u64, request: PeerRequest) {
+        let mut migrations = self.places.values_mut().filter_map(|place| place.migration.as_mut());
+        match migrations.find(|m| m.id == request.migration).map(|m| &mut m.side) {
+            Some(Side::Target(target)) => target.request(token, request.step),
+            _ => self.peer_responses.push_back((token, PeerResponse::Unknown)),
+        }
+        self.tick(now);
+    }
+
+    /// The target's response to a request, or the reason why there is none.
+    pub fn peer_response(&mut self, now: Duration, ticket: Ticket, response: Result<PeerResponse, String>) {
+        if let Some(Purpose::Migration(uuid, id, _)) = self.tickets.remove(&ticket)
+            && let Some(migration) = self.places.get_mut(&uuid).and_then(|place| place.migration.as_mut())
+            && migration.id == id
+            && let Side::Source(source) = &mut migration.side
+        {
+            source.response(now, response);
+        }
+        self.tick(now);
+    }
+
+    /// Takes each migration as far as it goes.
+    fn migrate(&mut self, now: Duration) {
+        for (uuid, place) in &mut self.places {
+            while let Some((id, action)) = place.poll_migration(now, &self.storage) {
+                let mut ticket = |lane| {
+                    self.last += 1;
+                    self.tickets.insert(self.last, Purpose::Migration(*uuid, id.clone(), lane));
+                    self.last
+                };
+                match action {
+                    Action::Order(lane, order) => self.orders.push_back((ticket(lane), order)),
+                    Action::Request(step) => {
+                        let part =
+                            place.wanted.migration.clone().expect("a side asks only while it has a part");
+                        let ticket = ticket(Lane::Main);
+                        self.peer_requests.push_back((ticket, part, PeerRequest { migration: id, step }));
+                    }
+                    Action::Respond(token, response) => self.peer_responses.push_back((token, response)),
+                }
+            }
         }
     }
 
@@ -251,6 +318,8 @@ impl Agent {
 
     /// Time passes.
     pub fn tick(&mut self, now: Duration) {
+        // First, so that no look delays a step within the guest's pause.
+        self.migrate(now);
         if now >= self.look_at && !self.is_looking {
             (self.is_looking, self.look_at) = (true, now + LOOK);
             self.order(Purpose::Look, Order::Observe);
@@ -259,7 +328,11 @@ impl Agent {
         let mut all = Vec::new();
         for (uuid, place) in &mut self.places {
             let waits = place.trouble.as_ref().is_some_and(|t| now < t.again);
-            if place.busy || place.is_unsure || waits {
+            if place.busy
+                || place.is_unsure
+                || waits
+                || place.migration.as_ref().is_some_and(Migration::holds)
+            {
                 continue;
             }
             let stubborn = &place.stubborn;
@@ -297,12 +370,28 @@ impl Agent {
         self.orders.pop_front()
     }
 
+    /// A request for the target of this migration. [`Agent::peer_response`] must follow, at worst with a timeout.
+    pub fn poll_peer_request(&mut self) -> Option<(Ticket, wire::Migration, PeerRequest)> {
+        self.peer_requests.pop_front()
+    }
+
+    /// A response for a source, with the token of its request. Not each request gets one.
+    pub fn poll_peer_response(&mut self) -> Option<(u64, PeerResponse)> {
+        self.peer_responses.pop_front()
+    }
+
     /// News for the cloud: servers that are not as it was told last. The caller keeps them until the cloud
     /// has heard them.
     pub fn poll_news(&mut self) -> Vec<Seen> {
         let mut news = Vec::new();
-        for place in self.places.values_mut().filter(|p| !p.is_unsure) {
-            let seen = place.seen();
+        for place in self.places.values_mut() {
+            let migration = place.migration.as_ref().and_then(Migration::report);
+            let seen = match &place.told {
+                _ if !place.is_unsure => Seen { migration, ..place.seen() },
+                // The other host must not wait for a libvirt that is away.
+                Some(told) if told.migration != migration => Seen { migration, ..told.clone() },
+                _ => continue,
+            };
             if place.told.as_ref() != Some(&seen) {
                 place.told = Some(seen.clone());
                 news.push(seen);
@@ -314,7 +403,8 @@ impl Agent {
     /// When [`Agent::tick`] is wanted next, if no report comes before.
     pub fn wake_at(&self, now: Duration) -> Duration {
         let tries = self.places.values().flat_map(|p| p.trouble.iter().chain(p.stubborn.values()));
-        let times = tries.map(|t| t.again).chain([self.look_at]).filter(|at| *at > now);
+        let migrations = self.places.values().filter_map(|p| p.migration.as_ref()).map(Migration::due);
+        let times = tries.map(|t| t.again).chain(migrations).chain([self.look_at]).filter(|at| *at > now);
         times.min().unwrap_or(now + LOOK)
     }
 }
@@ -359,6 +449,30 @@ impl Known {
 }
 
 impl Place {
+    /// The next action of its migration, with the migration's id. One is over before the next begins.
+    fn poll_migration(&mut self, now: Duration, storage: &Storage) -> Option<(String, Action)> {
+        loop {
+            let wanted = self.wanted.migration.as_ref();
+            if self.migration.is_none() {
+                self.migration = Some(Migration::new(wanted?));
+            }
+            let migration = self.migration.as_mut()?;
+            let part = wanted.filter(|part| part.id == migration.id);
+            if part.is_some_and(|part| part.role == wire::Role::Target) {
+                // The source lets only a guest go that has its last start.
+                self.known.started = self.wanted.start;
+            }
+            let known = (!self.is_unsure && !self.busy && !self.busy_device).then_some(&self.known);
+            if let Some(action) = migration.poll(now, &View { storage, server: &self.wanted, part, known }) {
+                return Some((migration.id.clone(), action));
+            }
+            if part.is_some() || !migration.is_over() {
+                return None;
+            }
+            self.migration = None;
+        }
+    }
+
     /// An order was carried out that was given for this wish.
     fn did(&mut self, what: PowerOrder, wish: u64) {
         let known = &mut self.known;

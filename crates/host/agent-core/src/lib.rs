@@ -8,10 +8,15 @@
 //! - `next` compares one server with its domain, and says what comes next. It is a pure function, and
 //!   everything it orders can be ordered again.
 //! - `describe` turns a server into libvirt's description of it.
+//! - `outgoing` and `incoming` are the two sides of a live migration. They talk through the shells.
 
 mod agent;
 mod describe;
+mod incoming;
+mod migration;
 mod next;
+mod outgoing;
+mod transfer;
 
 pub use agent::Agent;
 pub use describe::{CONSOLE, Storage, domain};

@@ -31,7 +31,7 @@ pub mod xdr;
 pub mod xml;
 
 pub use event::{Event, Lifecycle};
-pub use fake::{Fake, Machine, Temper};
+pub use fake::{Fake, Machine, Temper, Writer};
 pub use jobs::{Jobs, Manner};
 pub use link::{Broken, CallError, CallId, Link};
 pub use migration::MigrationStep;

@@ -3,6 +3,8 @@
 //! It keeps descriptions as XML, as libvirt does, and refuses with libvirt's numbers. Its guests do
 //! some things later ([`Act`]): [`super::Fake`] says when.
 
+mod migration;
+
 use crate::calls::{
     Attach, AuthList, BlockResize, BlockSizes, CONFIG, Create, Define, DefineSecret, Destroy, Detach,
     DetachAlias, DomainByUuid, DomainState, DomainXml, LIVE, Open, Procedure, Register, Reset, Resume,
@@ -16,6 +18,8 @@ use crate::values::{BlockInfo, DomainRef, Param, Record, SecretRef, Value};
 use crate::xdr;
 use crate::xml::{DeviceName, Element, Seen};
 use bytes::Bytes;
+use migration::Job;
+pub(super) use migration::SLICE_TIME;
 use std::collections::{BTreeMap, BTreeSet};
 use uuid::Uuid;
 
@@ -32,6 +36,17 @@ pub struct Machine {
     pub disks: BTreeMap<String, Option<u64>>,
 }
 
+/// A QEMU whose guest runs, for tests.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Writer {
+    /// Its domain.
+    pub uuid: Uuid,
+    /// No other QEMU of its host has had this number.
+    pub process: i32,
+    /// The disks that it has open.
+    pub disks: Vec<String>,
+}
+
 /// Something that a guest does after a while.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Act {
@@ -39,6 +54,8 @@ pub(super) enum Act {
     LetGo(Uuid, String),
     /// Has shut down.
     End(Uuid),
+    /// Has sent another slice of its memory.
+    Send(Uuid),
 }
 
 #[derive(Debug)]
@@ -56,6 +73,7 @@ struct Live {
     is_paused: bool,
     /// Aliases that the guest was asked for.
     leaving: BTreeSet<String>,
+    job: Option<Job>,
 }
 
 /// See the module's documentation.
@@ -69,6 +87,8 @@ pub(super) struct Daemon {
     started: i32,
     pub(super) events: Vec<Event>,
     pub(super) acts: Vec<Act>,
+    /// The answers of Performs that have ended.
+    pub(super) performed: Vec<(Uuid, Result<Bytes, Refusal>)>,
 }
 
 fn refuse<T>(number: ErrorNumber, message: &str) -> Result<T, Refusal> {
@@ -88,6 +108,16 @@ fn answer<P: Procedure>(
 
 fn parse(xml: &str) -> Result<Element, Refusal> {
     Element::parse(xml).or_else(|e| refuse(ErrorNumber::XML_ERROR, &e.to_string()))
+}
+
+/// The name and the UUID of a domain.
+fn identity(domain: &Element) -> Result<(String, Uuid), Refusal> {
+    let text = |name| domain.child(name).map(|c| c.text.clone()).unwrap_or_default();
+    let uuid = Uuid::parse_str(&text("uuid"));
+    uuid.map_or_else(
+        |_| refuse(ErrorNumber::XML_ERROR, "malformed uuid element"),
+        |uuid| Ok((text("name"), uuid)),
+    )
 }
 
 fn devices(domain: &mut Element) -> Option<&mut Vec<Element>> {
@@ -150,7 +180,7 @@ impl Daemon {
             }),
             Suspend::NUMBER => answer(request, |call: Suspend| self.halt(call.domain.uuid, true)),
             Resume::NUMBER => answer(request, |call: Resume| {
-                if !self.live(call.domain.uuid)?.is_paused {
+                if !self.idle(call.domain.uuid)?.is_paused {
                     return refuse(ErrorNumber::OPERATION_INVALID, "domain is already running");
                 }
                 self.halt(call.domain.uuid, false)
@@ -212,7 +242,7 @@ impl Daemon {
                 self.sizes.insert(source, call.size);
                 Ok(())
             }),
-            _ => refuse(ErrorNumber::NO_SUPPORT, "this function is not supported by the connection driver"),
+            _ => self.handle_migration(request),
         }
     }
 
@@ -220,6 +250,7 @@ impl Daemon {
     pub(super) fn act(&mut self, act: Act) {
         match act {
             Act::End(uuid) => self.end(uuid),
+            Act::Send(uuid) => self.send(uuid),
             Act::LetGo(uuid, alias) => self.let_go(uuid, &alias),
         }
     }
@@ -240,6 +271,16 @@ impl Daemon {
             (*uuid, Machine { state: State::of(self.state(*uuid).into()), disks })
         };
         self.guests.iter().map(machine).collect()
+    }
+
+    pub(super) fn writers(&self) -> Vec<Writer> {
+        let writer = |(uuid, guest): (&Uuid, &Guest)| {
+            let live = guest.live.as_ref().filter(|live| !live.is_paused)?;
+            let disks =
+                Seen::of(&live.xml).devices.into_iter().filter(|d| matches!(d.name, DeviceName::Disk(_)));
+            Some(Writer { uuid: *uuid, process: live.id, disks: disks.map(|d| d.source).collect() })
+        };
+        self.guests.iter().filter_map(writer).collect()
     }
 
     fn is_config(&self, request: &Request) -> bool {
@@ -284,9 +325,7 @@ impl Daemon {
 
     fn define(&mut self, xml: &str) -> Result<DomainRef, Refusal> {
         let xml = parse(xml)?;
-        let text = |name| xml.child(name).map(|c| c.text.clone()).unwrap_or_default();
-        let (name, uuid) = (text("name"), Uuid::parse_str(&text("uuid")));
-        let Ok(uuid) = uuid else { return refuse(ErrorNumber::XML_ERROR, "malformed uuid element") };
+        let (name, uuid) = identity(&xml)?;
         if self.guests.iter().any(|(other, g)| *other != uuid && g.name == name) {
             return refuse(ErrorNumber::OPERATION_FAILED, &format!("domain '{name}' already exists"));
         }
@@ -317,13 +356,15 @@ impl Daemon {
             };
             screen.attributes.push((name.to_owned(), place));
         }
-        guest.live = Some(Live { id: self.started, xml, is_paused: false, leaving: BTreeSet::new() });
+        guest.live =
+            Some(Live { id: self.started, xml, is_paused: false, leaving: BTreeSet::new(), job: None });
         self.tell(uuid, Lifecycle::Started);
         self.by_uuid(uuid)
     }
 
     fn end(&mut self, uuid: Uuid) {
         if self.live(uuid).is_ok() {
+            self.cancel(uuid);
             if let Some(guest) = self.guests.get_mut(&uuid) {
                 guest.live = None;
             }

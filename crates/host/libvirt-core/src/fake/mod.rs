@@ -6,13 +6,15 @@
 
 mod daemon;
 
+use crate::calls::{MigrateFinish, MigratePerform, MigratePrepare, Procedure};
 use crate::frame::Request;
 use crate::jobs::{JobCall, Jobs, Manner};
 use crate::link::CallError;
 use crate::order::{Hypervisor, Order, Report, Ticket};
 use crate::refusal::{ErrorNumber, Refusal};
-pub use daemon::Machine;
-use daemon::{Act, Daemon};
+use crate::xdr;
+use daemon::{Act, Daemon, SLICE_TIME};
+pub use daemon::{Machine, Writer};
 use dice::Dice;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -64,6 +66,8 @@ pub struct Fake {
     count: u64,
     /// The next connection is on the agenda.
     is_dialling: bool,
+    /// The Perform of each domain that waits for its answer.
+    performing: BTreeMap<Uuid, JobCall>,
 }
 
 impl Fake {
@@ -77,6 +81,7 @@ impl Fake {
             agenda: BTreeMap::new(),
             count: 0,
             is_dialling: true,
+            performing: BTreeMap::new(),
         };
         fake.schedule(Duration::ZERO, Due::Connect);
         fake
@@ -91,6 +96,7 @@ impl Fake {
     pub fn power_cut(&mut self, now: Duration) {
         self.agenda.clear();
         self.daemon.power_cut();
+        self.performing.clear();
         self.jobs.lost("the host lost its power");
         self.is_dialling = false;
         self.dial(now);
@@ -98,10 +104,49 @@ impl Fake {
 
     /// The caller's process is killed, and its orders break off. The machines go on.
     pub fn hang_up(&mut self, now: Duration, manner: Manner) {
+        self.disconnect();
         self.agenda.retain(|_, due| matches!(due, Due::Guest(_)));
         self.jobs = Jobs::new("fake:///", manner);
         self.is_dialling = true;
         self.schedule(now, Due::Connect);
+    }
+
+    /// libvirt's daemon is killed, and starts anew. The machines go on.
+    pub fn restart_daemon(&mut self, now: Duration) {
+        self.disconnect();
+        self.jobs.lost("the daemon was killed");
+        self.dial(now);
+    }
+
+    /// What libvirt does to migrations when their connection closes.
+    fn disconnect(&mut self) {
+        let is_bound = |request: &Request| {
+            matches!(
+                request.procedure().1,
+                MigratePrepare::NUMBER | MigratePerform::NUMBER | MigrateFinish::NUMBER
+            )
+        };
+        for (at, due) in std::mem::take(&mut self.agenda) {
+            match due {
+                Due::Call(_, request) if request.procedure().1 == MigrateFinish::NUMBER => {
+                    match self.dice.below(3) {
+                        0 => drop(self.daemon.handle(&request)),
+                        1 => self.daemon.break_off_finish(&request),
+                        _ => {}
+                    }
+                }
+                Due::Call(_, request) if is_bound(&request) => {}
+                due => drop(self.agenda.insert(at, due)),
+            }
+        }
+        let was_complete = !std::mem::take(&mut self.performing).is_empty() && self.dice.one_in(2);
+        self.daemon.disconnect(was_complete);
+        (self.daemon.events, self.daemon.performed) = Default::default();
+    }
+
+    /// The guests that can write to their disks.
+    pub fn writers(&self) -> Vec<Writer> {
+        self.daemon.writers()
     }
 
     /// All machines, without a call that could fail.
@@ -143,11 +188,21 @@ impl Fake {
                 } else {
                     self.daemon.handle(&request)
                 };
+                let is_long = answer.is_ok() && request.procedure().1 == MigratePerform::NUMBER;
+                if is_long && let Ok(call) = xdr::decode::<MigratePerform>(request.arguments()) {
+                    self.performing.insert(call.domain.uuid, id);
+                }
                 if self.dice.chance(self.temper.lost) {
+                    self.disconnect();
                     self.jobs.lost("the connection broke");
-                } else {
+                } else if !is_long {
                     self.jobs.answer(now, id, answer.map_err(CallError::Refused));
                 }
+            }
+        }
+        for (uuid, answer) in std::mem::take(&mut self.daemon.performed) {
+            if let Some(id) = self.performing.remove(&uuid) {
+                self.jobs.answer(now, id, answer.map_err(CallError::Refused));
             }
         }
         for event in std::mem::take(&mut self.daemon.events) {
@@ -157,7 +212,9 @@ impl Fake {
             }
         }
         for act in std::mem::take(&mut self.daemon.acts) {
-            if !self.dice.chance(self.temper.deaf) {
+            if matches!(act, Act::Send(_)) {
+                self.schedule(now + SLICE_TIME, Due::Guest(act));
+            } else if !self.dice.chance(self.temper.deaf) {
                 let at = now + self.dice.up_to(self.temper.guest);
                 self.schedule(at, Due::Guest(act));
             }
