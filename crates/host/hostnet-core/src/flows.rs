@@ -139,17 +139,26 @@ pub fn taps(plan: &Plan) -> BTreeSet<String> {
     plan.ports.iter().filter(|p| p.up && p.security).map(|p| names::tap(&p.id)).collect()
 }
 
-/// Names and types of a port's sets.
-fn sets(tap: &str) -> Vec<(String, String)> {
-    let mut all = vec![(overflow(tap), "inet_proto . inet_service".to_owned())];
+/// The names of the sets with a port's connections, each with true if they are of IPv6.
+pub fn connection_sets(tap: &str) -> Vec<(String, bool)> {
+    let mut all = Vec::new();
     for side in [FROM, TO] {
-        for (version, _, address) in FAMILIES {
+        for (version, ..) in FAMILIES {
             let Sets { opening, known, closing } = Sets::new(side, version, tap);
-            let kind = format!("inet_proto . {address} . inet_service . {address} . inet_service");
-            all.extend([opening, known, closing].map(|name| (name, kind.clone())));
+            all.extend([opening, known, closing].map(|name| (name, version == "6")));
         }
     }
     all
+}
+
+/// Names and types of a port's sets.
+fn sets(tap: &str) -> Vec<(String, String)> {
+    let typed = |(name, is_v6): (String, bool)| {
+        let (.., address) = FAMILIES[usize::from(is_v6)];
+        (name, format!("inet_proto . {address} . inet_service . {address} . inet_service"))
+    };
+    let overflow = (overflow(tap), "inet_proto . inet_service".to_owned());
+    [overflow].into_iter().chain(connection_sets(tap).into_iter().map(typed)).collect()
 }
 
 fn chain(name: &str, rules: &[String]) -> String {

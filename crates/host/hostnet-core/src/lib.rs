@@ -6,6 +6,7 @@
 //! files, and how the plan came about.
 
 pub mod announce;
+pub mod connections;
 pub mod dhcp;
 pub mod dhcp6;
 pub mod faults;

@@ -17,6 +17,9 @@ use std::fmt::{Display, Write};
 /// Neighbour discovery and what tells routers of groups: it is never filtered, but for lies.
 const NEIGHBOURS: &str = "nd-neighbor-solicit, nd-neighbor-advert, nd-router-solicit, mld-listener-report, mld2-listener-report, mld-listener-done";
 
+/// The EtherType of reverse ARP.
+const RARP: &str = "0x8035";
+
 fn joined(items: impl IntoIterator<Item = impl Display>) -> String {
     let items: Vec<String> = items.into_iter().map(|i| i.to_string()).collect();
     items.join(", ")
@@ -168,6 +171,8 @@ fn from(p: &Port) -> Vec<String> {
         let own = joined(["0.0.0.0".to_owned()].into_iter().chain(own));
         lines.push(format!("ether saddr {mac} arp saddr ether {mac} arp saddr ip {{ {own} }} accept"));
     }
+    // QEMU announces a guest that has migrated by RARP, so that bridges and switches learn its new place.
+    lines.push(format!("ether saddr {} ether daddr ff:ff:ff:ff:ff:ff ether type {RARP} accept", p.mac));
     // (Not ARP any more: that is accepted, or it lies.)
     lines.push("ether type != { ip, ip6 } drop".to_owned());
     let macs = joined(identities.keys());

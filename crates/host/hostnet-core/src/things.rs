@@ -382,6 +382,14 @@ fn bridge_of(n: &Network) -> String {
     }
 }
 
+/// The MAC addresses that are bound on two hosts, because their guests migrate. A tunnel floods and learns
+/// these. With a fixed entry it would drop the guest's frames from its new host until the next plan.
+fn moving<'a>(plan: &'a Plan, n: &'a Network) -> BTreeSet<&'a str> {
+    let local = plan.ports.iter().filter(|p| p.network == n.id).map(|p| p.mac.as_str());
+    let mut bound: BTreeSet<&str> = local.collect();
+    n.remote.iter().map(|r| r.mac.as_str()).filter(|mac| plan.flooding && !bound.insert(mac)).collect()
+}
+
 fn network(plan: &Plan, n: &Network, tag: &str, all: &mut BTreeSet<Thing>) {
     let (bridge, mtu) = (bridge_of(n), n.mtu);
     if !matches!(n.wire, Wire::Bridge(_)) {
@@ -390,9 +398,10 @@ fn network(plan: &Plan, n: &Network, tag: &str, all: &mut BTreeSet<Thing>) {
     if let (Wire::Vxlan(vxlan), Some(local)) = (&n.wire, plan.address) {
         let (name, flooding) = (names::tunnel(&n.id), plan.flooding);
         let has_v6 = n.subnets.iter().any(|s| s.cidr.addr().is_ipv6());
+        let moving = moving(plan, n);
         for r in &n.remote {
             // A tenant can give a port the address that stands for flooding, or that of the services.
-            if ![FLOOD_MAC, SERVICES_MAC].contains(&r.mac.as_str()) {
+            if ![FLOOD_MAC, SERVICES_MAC].contains(&r.mac.as_str()) && !moving.contains(r.mac.as_str()) {
                 all.insert(Thing::Station { device: name.clone(), mac: r.mac.clone(), host: r.host });
             }
             if flooding {
@@ -523,6 +532,21 @@ mod tests {
     fn an_mtu_that_is_too_small_for_ipv6_leaves_it_out() {
         let ipv6 = |mtu| wanted(&plan(mtu, false), "t").iter().filter_map(Thing::ipv6_device).count();
         assert_eq!([ipv6(1280), ipv6(1279)], [5, 0]);
+    }
+
+    #[test]
+    fn a_port_with_two_bindings_is_flooded_to_both_and_pinned_to_neither() {
+        let (before, mut third, mut source) = (plan(1450, true), plan(1450, true), plan(1450, true));
+        let mut binding = before.networks[0].remote[0].clone();
+        binding.host = [192, 0, 2, 3].into();
+        third.networks[0].remote.push(binding.clone());
+        binding.mac.clone_from(&before.ports[0].mac);
+        source.networks[0].remote.push(binding);
+        let flood = vec![format!("fdb append {FLOOD_MAC} dev lov-a dst 192.0.2.3 self permanent")];
+        let [remove, make] = changes(&before, &third);
+        assert!(remove.len() == 2 && remove.iter().all(|l| l.starts_with("fdb delete fa:16:3e:00:00:02")));
+        assert_eq!(make, flood);
+        assert_eq!(changes(&before, &source), [Vec::new(), flood]);
     }
 
     #[test]

@@ -93,7 +93,8 @@ fn removal(family: &str, table: &str) -> String {
     format!("table {family} {table}\ndelete table {family} {table}\n")
 }
 
-fn load(tag: &str, text: &str) -> Result<(), Failure> {
+/// Runs a transaction that the watcher knows for our own.
+pub fn load(tag: &str, text: &str) -> Result<(), Failure> {
     run("nft", &["-f", "-"], &(notices::signature(tag) + text), false).map(drop)
 }
 

@@ -7,6 +7,7 @@
 //! the process ends, everything in the kernel stays, and goes on. Not here, on purpose: where plans come
 //! from, and what they mean (`hostnet-core`).
 
+pub mod connections;
 mod devices;
 mod firewall;
 mod guard;
@@ -19,8 +20,8 @@ mod tool;
 mod virtual_ip;
 
 pub use firewall::Watch;
-pub use hostnet_core::Plan;
 pub use hostnet_core::nat_bridge::NatBridge;
+pub use hostnet_core::{Plan, flows::taps as tracked_taps};
 pub use kernel::{Applied, Kernel};
 pub use program::Failure;
 pub use services::{Asker, Metadata, Served, Services};
