@@ -132,6 +132,7 @@ pub const ALL: &[Target] = &[
         run: Quiet(libvirt_core::fuzz::fuzz_daemon),
         samples: libvirt_core::fuzz::samples,
     },
+    Target { name: "agent_peers", run: Quiet(host_state::peer::fuzz), samples: host_state::peer::samples },
     Target { name: "guest_dhcp", run: Quiet(hostnet_core::dhcp::fuzz), samples: hostnet_core::dhcp::samples },
     Target {
         name: "guest_dhcp6",

@@ -33,6 +33,14 @@ impl Folder {
     pub fn console(&self, id: Uuid) -> PathBuf {
         self.server(id).join(agent_core::CONSOLE)
     }
+    /// The end of that text on the host from which the running guest has come.
+    pub fn earlier_console(&self, id: Uuid) -> PathBuf {
+        self.server(id).join("earlier-console.log")
+    }
+    /// The note that a migrating guest may have run here.
+    pub fn handover(&self, id: Uuid) -> PathBuf {
+        self.server(id).join("handover")
+    }
     /// Makes a server's folder.
     pub fn add(&self, id: Uuid) -> io::Result<()> {
         DirBuilder::new().recursive(true).mode(0o700).create(self.server(id))

@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use std::fs::File;
 use std::io::{ErrorKind, Read, Seek, SeekFrom};
 use std::path::Path;
+use uuid::Uuid;
 
 /// Bytes of JSON for all replies in one request. It is Nova's `MAX_CONSOLE_BYTES`, and the cloud takes a body
 /// of that size.
@@ -30,17 +31,29 @@ pub fn facts() -> Facts {
     }
 }
 
-/// The last lines of a console; all that is kept without a number.
-fn console(path: &Path, lines: Option<u32>) -> std::io::Result<String> {
-    let mut file = File::open(path)?;
+/// The end of a file. It is missing if the guest has never run here.
+fn tail(path: &Path) -> std::io::Result<Vec<u8>> {
+    let mut file = match File::open(path) {
+        Err(e) if e.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
+        other => other?,
+    };
     let len = file.metadata()?.len();
     file.seek(SeekFrom::Start(len.saturating_sub(REPLY_BYTES as u64)))?;
     let mut bytes = Vec::new();
     file.take(REPLY_BYTES as u64).read_to_end(&mut bytes)?;
-    let text = String::from_utf8_lossy(&bytes);
-    let Some(lines) = lines else { return Ok(text.into_owned()) };
+    Ok(bytes)
+}
+
+/// The end of a server's console log, which goes on through live migrations.
+pub fn console(folder: &Folder, server: Uuid) -> std::io::Result<String> {
+    let bytes = [tail(&folder.earlier_console(server))?, tail(&folder.console(server))?].concat();
+    Ok(String::from_utf8_lossy(&bytes[bytes.len().saturating_sub(REPLY_BYTES)..]).into_owned())
+}
+
+/// All lines without a number.
+fn last_lines(text: &str, lines: Option<u32>) -> String {
     let all: Vec<&str> = text.split_inclusive('\n').collect();
-    Ok(all[all.len().saturating_sub(lines as usize)..].concat())
+    all[lines.map_or(0, |lines| all.len().saturating_sub(lines as usize))..].concat()
 }
 
 /// The longest end of a text that has at most so many bytes in JSON. The guest chooses the characters.
@@ -61,10 +74,8 @@ fn fitting(text: &str, bytes: usize) -> &str {
 pub fn answer(folder: &Folder, question: &Question, bytes: usize) -> Result<Value, String> {
     let server = question.server.parse().map_err(|_| "There is no such server.")?;
     match question.about {
-        About::Console(lines) => match console(&folder.console(server), lines) {
-            Ok(text) => Ok(fitting(&text, bytes).into()),
-            // The guest has never run here.
-            Err(e) if e.kind() == ErrorKind::NotFound => Ok("".into()),
+        About::Console(lines) => match console(folder, server) {
+            Ok(text) => Ok(fitting(&last_lines(&text, lines), bytes).into()),
             Err(e) => Err(format!("The console cannot be read: {e}")),
         },
         About::Diagnostics => Err("This host does not count yet what its servers do.".to_owned()),
@@ -74,7 +85,6 @@ pub fn answer(folder: &Folder, question: &Question, bytes: usize) -> Result<Valu
 #[cfg(test)]
 mod tests {
     use super::*;
-    use uuid::Uuid;
 
     #[test]
     fn a_console_is_read_from_its_end() {

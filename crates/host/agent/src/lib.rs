@@ -1,7 +1,8 @@
 //! `loligo agent`: runs the cloud's servers on one host.
 //!
 //! Ring 4. `agent-core` decides. Here are the loop (`run`), the talks with the cloud (`talk`), the hypervisor
-//! (`machines`), the host's networks (`nets`), and servers' screens for browsers (`screens`).
+//! (`machines`), the host's networks (`nets`), servers' screens for browsers (`screens`), and the path of
+//! live migrations (`peers`).
 
 pub mod client_lib;
 mod cloud;
@@ -14,6 +15,7 @@ mod leave;
 mod machines;
 mod metadata;
 mod nets;
+mod peers;
 mod poll;
 mod run;
 mod screens;

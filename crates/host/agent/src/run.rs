@@ -7,6 +7,7 @@ use crate::folder::Folder;
 use crate::machines::Machines;
 use crate::metadata::MetadataService;
 use crate::nets::Nets;
+use crate::peers::{PeerEvent, Peers, Sockets};
 use crate::poll::Poll;
 use crate::screens::{Located, Screens};
 use crate::talk::{self, News};
@@ -16,7 +17,8 @@ use agent_core::{Agent, Storage};
 use anyhow::Context;
 use host_state::Wanted;
 use hostnet::Watch;
-use libvirt::core::{Console, Fault, Order, Outcome, Report, Secret, Ticket};
+use libvirt::Address;
+use libvirt::core::{Console, Fault, MigrationStep, Order, Outcome, Report, Secret, Ticket};
 use runtime::Daemon;
 use runtime::daemon::Ask;
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,9 +29,10 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 use uuid::Uuid;
 
-/// The ticket of the order that gives libvirt the key. Tickets for screens count down from here, and the
-/// machine's count up from zero.
+/// The ticket of the order that gives libvirt the key. The machine's tickets count up from zero.
 const KEY: Ticket = Ticket::MAX;
+/// The ticket of the order that asks for the processor's features. Those for screens count down from here.
+const CPU: Ticket = KEY - 1;
 
 /// The machine, and all that carries out its orders.
 struct Shell {
@@ -44,6 +47,8 @@ struct Shell {
     /// Browsers that wait for the place of a screen.
     locating: BTreeMap<Ticket, Located>,
     last: Ticket,
+    peers: Peers,
+    news: watch::Sender<News>,
 }
 
 impl Shell {
@@ -54,25 +59,49 @@ impl Shell {
         }
     }
 
+    /// Makes what an order needs on this host. With an outcome, the order has ended.
+    fn prepare(&self, ticket: Ticket, order: &mut Order) -> anyhow::Result<Option<Outcome>> {
+        // A domain without its folder does not start, and the cloud hears libvirt's reason.
+        if let Order::Define(domain) | Order::Migrate(_, MigrationStep::Prepare { domain, .. }) = &*order
+            && let Err(e) = self.folder.add(domain.uuid)
+        {
+            tracing::warn!("server {} has no folder: {e}", domain.uuid);
+        }
+        if let Order::Start(server) | Order::Migrate(server, MigrationStep::Prepare { .. }) = &*order {
+            // A new QEMU begins a new log.
+            let _ = std::fs::remove_file(self.folder.earlier_console(*server));
+            // The library may have been removed since the agent started.
+            if let Some(folder) = &self.storage.client_lib {
+                client_lib::check(folder.as_ref())?;
+            }
+        }
+        self.peers.before(ticket, order)
+    }
+
     fn give_orders(&mut self) {
-        while let Some((ticket, order)) = self.agent.poll_order() {
+        while let Some((ticket, mut order)) = self.agent.poll_order() {
             if self.is_key_owed {
                 self.give_key();
             }
-            // A domain without its folder does not start, and the cloud hears libvirt's reason.
-            if let Order::Define(domain) = &order
-                && let Err(e) = self.folder.add(domain.uuid)
-            {
-                tracing::warn!("server {} has no folder: {e}", domain.uuid);
+            match self.prepare(ticket, &mut order) {
+                Ok(None) => self.machines.ask(ticket, order),
+                Ok(Some(outcome)) => self.report(Report::Done(ticket, Ok(outcome))),
+                Err(e) => self.report(Report::Done(ticket, Err(Fault::Precondition(format!("{e:#}"))))),
             }
-            // The library may have been removed since the agent started.
-            if let (Order::Start(_), Some(folder)) = (&order, &self.storage.client_lib)
-                && let Err(e) = client_lib::check(folder.as_ref())
-            {
-                self.report(Report::Done(ticket, Err(Fault::Precondition(format!("{e:#}")))));
-                continue;
-            }
-            self.machines.ask(ticket, order);
+        }
+        while let Some((ticket, migration, request)) = self.agent.poll_peer_request() {
+            self.peers.request(ticket, migration, request);
+        }
+        while let Some((number, response)) = self.agent.poll_peer_response() {
+            self.peers.respond(number, response);
+        }
+    }
+
+    fn peer_event(&mut self, event: PeerEvent) {
+        let now = self.began.elapsed();
+        match event {
+            PeerEvent::Request(number, request) => self.agent.peer_request(now, number, request),
+            PeerEvent::Response(ticket, response) => self.agent.peer_response(now, ticket, response),
         }
     }
 
@@ -92,13 +121,28 @@ impl Shell {
                 tracing::warn!("the folder of server {id} stays: {e}");
             }
         }
+        self.peers.update(&wanted);
         self.agent.wanted(self.began.elapsed(), wanted);
     }
 
-    fn report(&mut self, report: Report) {
+    fn report(&mut self, mut report: Report) {
+        if let Report::Done(ticket, result) = &mut report {
+            self.peers.after(*ticket, result);
+        }
         match &report {
-            // A daemon that began anew has forgotten the key.
-            Report::Connected(_) => self.give_key(),
+            // A daemon that began anew has forgotten the key, and may have a new QEMU.
+            Report::Connected(_) => {
+                self.give_key();
+                if matches!(self.machines, Machines::Libvirt(_)) {
+                    self.machines.ask(CPU, Order::CpuFeatures { accelerated: self.storage.accelerated });
+                }
+            }
+            Report::Done(CPU, Ok(Outcome::CpuFeatures(features))) => {
+                // No guest moves between KVM and emulation, so each is a feature that the other lacks.
+                let kind = if self.storage.accelerated { "kvm" } else { "tcg" };
+                let all = features.iter().cloned().chain([kind.to_owned()]).collect();
+                self.news.send_modify(|news| news.cpu_features = Some(all));
+            }
             Report::Done(KEY, Err(fault)) => {
                 tracing::warn!("libvirt did not take the key: {fault}");
                 self.is_key_owed = true;
@@ -136,16 +180,22 @@ pub async fn serve(flags: Flags, mut daemon: Daemon) -> anyhow::Result<()> {
         client_lib: flags.client_lib.map(|folder| folder.display().to_string()),
         ..Storage::default()
     };
+    let libvirt: Option<Address> = (!flags.is_fake).then(|| flags.connect.parse()).transpose()?;
+    let sockets = libvirt.as_ref().map(|libvirt| Sockets::new(&flags.tag, libvirt, &flags.libvirt_lib));
+    let (peers, mut peer_events) = Peers::new(&flags.tag, folder.clone(), sockets);
+    let news = watch::Sender::new(News::default());
     let mut shell = Shell {
         began: Instant::now(),
         agent: Agent::new(storage.clone()),
-        machines: if flags.is_fake { Machines::fake() } else { Machines::libvirt(flags.connect.parse()?) },
+        machines: libvirt.map_or_else(Machines::fake, Machines::libvirt),
         folder: folder.clone(),
         storage,
         key: flags.ceph_conf.as_deref().map(|conf| key::read(conf, &flags.tag)).transpose()?,
         is_key_owed: false,
         locating: BTreeMap::new(),
-        last: KEY,
+        last: CPU,
+        peers: peers.clone(),
+        news: news.clone(),
     };
 
     let mut facts = host::facts();
@@ -161,7 +211,6 @@ pub async fn serve(flags: Flags, mut daemon: Daemon) -> anyhow::Result<()> {
     let mut tasks = JoinSet::new();
     let (screens, open) = watch::channel(Vec::new());
     let (locate, mut browsers) = mpsc::channel(1);
-    let news = watch::Sender::new(News::default());
     if let Some(at) = flags.screens {
         let listener = TcpListener::bind(at).await.with_context(|| format!("cannot listen at {at}"))?;
         let renewed = ConsoleTls::new(listener.local_addr()?, flags.console_files, &cloud)?;
@@ -176,7 +225,7 @@ pub async fn serve(flags: Flags, mut daemon: Daemon) -> anyhow::Result<()> {
     let poll = Poll::new(cloud.clone(), folder.clone());
     let is_legacy = poll.legacy();
     tasks.spawn_local(talk::listen(poll, nets, wish, news.clone()));
-    tasks.spawn_local(talk::tell(cloud.clone(), facts, news.clone()));
+    tasks.spawn_local(talk::tell(cloud.clone(), facts, peers, news.clone()));
     tasks.spawn_local(talk::answer(cloud, folder, is_legacy));
 
     let mut open = daemon.open()?;
@@ -192,6 +241,7 @@ pub async fn serve(flags: Flags, mut daemon: Daemon) -> anyhow::Result<()> {
                 screens.send_replace(std::mem::take(&mut wanted.screens));
                 shell.wanted(wanted);
             }
+            Some(event) = peer_events.recv() => shell.peer_event(event),
             Some((server, to)) = browsers.recv() => shell.locate(server, to),
             () = sleep_until(wake_at) => shell.agent.tick(shell.began.elapsed()),
             Some(ended) = tasks.join_next() => return ended.context("a task of the agent has failed"),

@@ -4,11 +4,12 @@
 use crate::cloud::Cloud;
 use crate::folder::Folder;
 use crate::nets::{Nets, Wiring};
+use crate::peers::Peers;
 use crate::poll::{self, Desired, Poll};
 use anyhow::Context;
 use host_state::sequence::Sequence;
 use host_state::{Facts, Reply, Seen, Told, Wanted};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{sleep, timeout};
@@ -30,6 +31,8 @@ pub struct News {
     wired: Option<Wiring>,
     /// Where browsers find the consoles now.
     pub console_url: Option<String>,
+    /// As [`Facts::cpu_features`], once libvirt has named them.
+    pub cpu_features: Option<BTreeSet<String>>,
 }
 
 /// Repeats a step for ever. It pauses after failures, and logs each reason once.
@@ -82,13 +85,14 @@ pub async fn listen(mut poll: Poll, mut nets: Nets, to: mpsc::Sender<Wanted>, ne
 }
 
 /// Tells news, and signs of life between them. Facts without an address get the one towards the cloud.
-pub async fn tell(cloud: Cloud, mut facts: Facts, news: watch::Sender<News>) {
+pub async fn tell(cloud: Cloud, mut facts: Facts, peers: Peers, news: watch::Sender<News>) {
     let (mut changes, mut is_known, has_address) = (news.subscribe(), false, !facts.address.is_empty());
     let mut sequence = Sequence::default();
     for_ever(async move || {
         if is_known {
             let any = changes.wait_for(|news| {
-                !news.servers.is_empty() || news.wired.is_some() || news.console_url.is_some()
+                let has_facts = news.console_url.is_some() || news.cpu_features.is_some();
+                !news.servers.is_empty() || news.wired.is_some() || has_facts
             });
             drop(timeout(SIGN_OF_LIFE, any).await);
         } else if !has_address {
@@ -96,6 +100,13 @@ pub async fn tell(cloud: Cloud, mut facts: Facts, news: watch::Sender<News>) {
         }
         if let Some(url) = news.borrow().console_url.clone() {
             (facts.screens, is_known) = (Some(url), false);
+        }
+        if let Some(features) = news.borrow().cpu_features.clone() {
+            (facts.cpu_features, is_known) = (features, false);
+        }
+        if !is_known {
+            let endpoint = peers.listen(facts.address.parse()?);
+            facts.migration = endpoint.inspect_err(|e| tracing::warn!("no guest can migrate: {e:#}")).ok();
         }
         let wiring = news.borrow().wired.clone();
         let mut told = Told {
@@ -115,6 +126,7 @@ pub async fn tell(cloud: Cloud, mut facts: Facts, news: watch::Sender<News>) {
         news.send_modify(|news| {
             news.servers.retain(|_, seen| !told.servers.contains(seen));
             news.console_url.take_if(|url| facts.screens.as_ref() == Some(url));
+            news.cpu_features.take_if(|features| facts.cpu_features == *features);
             news.wired.take_if(|wired| wiring.as_ref() == Some(wired));
         });
         Ok(())

@@ -27,14 +27,17 @@ pub async fn connect(vnc: Vnc, lib: &Path) -> io::Result<Box<dyn Stream>> {
         }
         Vnc::Socket(path) => {
             let below = Path::new(&path).strip_prefix(LIBVIRT_LIB).map_err(io::Error::other)?;
-            // QEMU owns the folder. A link there must not join a browser with a socket that only root may
-            // use.
-            let strict = ResolveFlags::BENEATH | ResolveFlags::NO_SYMLINKS;
-            let socket =
-                openat2(File::open(lib)?, below, OFlags::PATH | OFlags::CLOEXEC, Mode::empty(), strict)?;
-            Ok(Box::new(UnixStream::connect(format!("/proc/self/fd/{}", socket.as_raw_fd())).await?))
+            Ok(Box::new(connect_below(lib, below).await?))
         }
     }
+}
+
+/// Connects to a socket of QEMU. It owns the socket's folder: a link there must not join a stranger with a
+/// socket that only root may use.
+pub async fn connect_below(folder: &Path, below: &Path) -> io::Result<UnixStream> {
+    let strict = ResolveFlags::BENEATH | ResolveFlags::NO_SYMLINKS;
+    let socket = openat2(File::open(folder)?, below, OFlags::PATH | OFlags::CLOEXEC, Mode::empty(), strict)?;
+    UnixStream::connect(format!("/proc/self/fd/{}", socket.as_raw_fd())).await
 }
 
 #[cfg(test)]

@@ -11,6 +11,7 @@ pub mod drive;
 pub mod hardware;
 pub mod metadata;
 pub mod migration;
+pub mod peer;
 pub mod sequence;
 pub mod sync;
 

@@ -282,3 +282,39 @@ fn a_library_path_becomes_a_variable_of_qemu() {
          <qemu:env name='LD_LIBRARY_PATH' value='/usr/lib/loligo'/></qemu:commandline></domain>"
     ));
 }
+
+#[test]
+fn an_incoming_guest_keeps_its_hardware_and_gets_the_targets_paths_and_secrets() {
+    let running = Element::parse(include_str!("../golden/domain-image-and-volume.xml")).expect("it is XML");
+    let mut target = image_and_volume();
+    (target.console_log, target.library_path) = (Some("/here/console".into()), Some("/here/lib".into()));
+    target.vnc = Some(Listen::Socket);
+    for disk in &mut target.disks {
+        let Source::Rbd(rbd) = &mut disk.source else { panic!("{disk:?}") };
+        (rbd.secret, rbd.monitors) = (id(0xbeef), vec![("192.0.2.9".into(), 3300)]);
+    }
+    let incoming = target.incoming(running.clone()).expect("the same guest");
+    let xml = incoming.to_xml();
+    for (part, count) in [("/here/console", 2), ("/here/lib", 1), ("beef", 2), ("192.0.2.9", 2)] {
+        assert_eq!(xml.matches(part).count(), count, "{part} in {xml}");
+    }
+    for gone in ["/var/lib/nova", "<seclabel", "<emulator", "127.0.0.1"] {
+        assert!(!xml.contains(gone), "{gone} in {xml}");
+    }
+    assert_eq!(["os", "cpu"].map(|n| incoming.child(n)), ["os", "cpu"].map(|n| running.child(n)));
+    let addresses = |domain: &Element| -> Vec<Element> {
+        let devices = &domain.child("devices").expect("devices").children;
+        devices.iter().filter_map(|device| device.child("address")).cloned().collect()
+    };
+    assert_eq!(addresses(&incoming), addresses(&running));
+
+    let refusal = |change: fn(&mut Domain)| {
+        let mut other = target.clone();
+        change(&mut other);
+        other.incoming(running.clone()).expect_err("another guest")
+    };
+    assert!(refusal(|d| d.disks[1] = volume("vdb", 9, 4)).contains("disk vdb"));
+    assert!(refusal(|d| d.interfaces.clear()).contains("interface"));
+    assert!(refusal(|d| d.uuid = id(9)).contains("another uuid"));
+    assert!(refusal(|d| d.accelerated ^= true).contains("KVM"));
+}

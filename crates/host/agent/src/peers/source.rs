@@ -1,0 +1,86 @@
+//! The source's side of a migration: requests, and all that the guest takes along.
+
+use super::wire::Wire;
+use super::{Party, Shared};
+use crate::host;
+use anyhow::Context;
+use host_state::migration::{Migration, PeerRequest, PeerResponse, PeerStep};
+use host_state::peer::{CONNECTIONS_MAX, Message};
+use std::rc::Rc;
+use std::time::Duration;
+use tokio::net::UnixListener;
+use tokio::sync::oneshot;
+use tokio::task::spawn_blocking;
+use tokio::time::timeout;
+
+/// Longer than the target's own limit for an order.
+const PREPARE_TIMEOUT: Duration = Duration::from_secs(150);
+const FINISH_TIMEOUT: Duration = Duration::from_secs(30);
+/// The memory waits so long for the connections and the console.
+const STATE_TIMEOUT: Duration = Duration::from_secs(30);
+const UNKNOWN: &str = "the target does not know the migration";
+
+pub async fn request(
+    party: Option<&Party>,
+    migration: &Migration,
+    request: PeerRequest,
+) -> anyhow::Result<PeerResponse> {
+    let limit =
+        if matches!(request.step, PeerStep::Prepare { .. }) { PREPARE_TIMEOUT } else { FINISH_TIMEOUT };
+    let exchange = async {
+        let wire = match party.and_then(|party| party.idle.take()) {
+            None => Wire::open(migration, false).await?,
+            idle => idle,
+        };
+        let Some(mut wire) = wire else { return Ok(PeerResponse::Unknown) };
+        let response = wire.call(&Message::Request(request)).await?;
+        if let Some(party) = party {
+            party.idle.set(Some(wire));
+        }
+        Ok(response)
+    };
+    timeout(limit, exchange).await.context("it does not answer")?
+}
+
+/// Sends the guest's connections and console. The guest can do without them, so a failure is only logged.
+async fn send_state(shared: &Shared, party: &Party, wire: &mut Wire) {
+    let sent = async {
+        let (tag, taps) = (shared.tag.clone(), party.taps.clone());
+        // Before any wait: the cloud may take the server from this host as soon as it has arrived.
+        let console = host::console(&shared.folder, party.server);
+        let connections = spawn_blocking(move || hostnet::connections::export(&tag, &taps)).await??;
+        for chunk in connections.chunks(CONNECTIONS_MAX) {
+            wire.call::<()>(&Message::Connections(chunk.to_vec())).await?;
+        }
+        wire.call::<()>(&Message::Console(console?)).await
+    };
+    if let Err(e) = timeout(STATE_TIMEOUT, sent).await.unwrap_or_else(|late| Err(late.into())) {
+        tracing::warn!("server {} may lose connections or console text: {e:#}", party.server);
+    }
+}
+
+/// Serves one Perform. `succeeded` is dropped if that fails.
+///
+/// The connections go twice. The first time they are there before the guest. The second time brings those
+/// that it has opened during the copy, and the guest does not wait for it.
+pub async fn send(
+    shared: Rc<Shared>,
+    party: Rc<Party>,
+    listener: UnixListener,
+    succeeded: oneshot::Receiver<()>,
+) -> anyhow::Result<()> {
+    let migration = party.migration.borrow().clone();
+    let mut wire = Wire::open(&migration, false).await?.context(UNKNOWN)?;
+    send_state(&shared, &party, &mut wire).await;
+    let memory = async move {
+        let (qemu, _) = listener.accept().await?;
+        Wire::open(&migration, true).await?.context(UNKNOWN)?.relay(qemu).await;
+        Ok(())
+    };
+    let state = async {
+        succeeded.await.context("libvirt has given up")?;
+        send_state(&shared, &party, &mut wire).await;
+        anyhow::Ok(())
+    };
+    tokio::try_join!(memory, state).map(drop)
+}
