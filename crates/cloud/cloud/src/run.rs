@@ -22,11 +22,12 @@ use replica::{Machine, MemberConfig};
 use runtime::common::Way;
 use runtime::daemon::Ask;
 use runtime::{Daemon, PerfCounters, System};
-use std::cell::OnceCell;
+use std::cell::{OnceCell, RefCell};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::rc::{Rc, Weak};
 use std::time::Duration;
+use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use types::{AddrVec, Fsid};
 
@@ -42,6 +43,9 @@ const TLS_POLL: Duration = Duration::from_millis(500);
 const LOOK: Duration = Duration::from_secs(60);
 /// The same while it was not reached.
 const LOOK_AGAIN: Duration = Duration::from_secs(5);
+
+/// A member that is told to stop goes on answering its connected clients for so long at most.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Serves until it is told to stop. An error is a failed start or a failed store.
 pub async fn serve(own: Own, member: MemberFile, mut daemon: Daemon) -> anyhow::Result<()> {
@@ -68,9 +72,9 @@ pub async fn serve(own: Own, member: MemberFile, mut daemon: Daemon) -> anyhow::
         })
     };
     let (limits, tls) = (Limits { is_agents, ..Limits::default() }, tls::Acceptor::default());
-    let listen = async |at| Server::listen(at, "identity", limits, takes_bytes, handler.clone(), &tls).await;
+    let serve = |listener| Server::serve(listener, "identity", limits, takes_bytes, handler.clone(), &tls);
     let at = own.listen.or(member.own().map(|m| m.api)).unwrap_or(DEFAULT_LISTEN);
-    let server = listen(at).await.with_context(|| format!("cannot listen at {at}"))?;
+    let server = serve(TcpListener::bind(at).await.with_context(|| format!("cannot listen at {at}"))?)?;
     let (at, url) = (server.addr(), first::url(server.addr()));
     first::begin(&own.dir, &secret, &options, &url, own.tls)?;
 
@@ -124,7 +128,15 @@ pub async fn serve(own: Own, member: MemberFile, mut daemon: Daemon) -> anyhow::
     let mut look = std::pin::pin!(look(&ceph, &requests));
     let mut sweep = std::pin::pin!(this.orders.sweep());
     let mut leader = std::pin::pin!(this.watch_leader());
-    let mut shared = Box::pin(shared_address::hold(&this, at, listen));
+    let shared_server = RefCell::new(Weak::new());
+    let mut shared = Box::pin(shared_address::hold(&this, at, |listener| {
+        serve(listener).map(Rc::new).inspect(|server| drop(shared_server.replace(Rc::downgrade(server))))
+    }));
+    let mut is_stopping = false;
+    let mut drained = Box::pin(async {
+        let shared = shared_server.borrow().upgrade();
+        drain(&server, shared.as_deref()).await;
+    });
     let result = loop {
         tokio::select! {
             why = &mut quorum => break Err(why),
@@ -134,6 +146,7 @@ pub async fn serve(own: Own, member: MemberFile, mut daemon: Daemon) -> anyhow::
             () = &mut sweep => {}
             () = &mut leader => {}
             () = &mut shared => {}
+            () = &mut drained, if is_stopping => break Ok(()),
             Ok(()) = membership.changed() => {
                 if let Err(e) = follow(&own.dir, at, &peers, &this) {
                     tracing::error!("{e:#}");
@@ -142,7 +155,7 @@ pub async fn serve(own: Own, member: MemberFile, mut daemon: Daemon) -> anyhow::
             Some((number, done)) = results.recv() => requests.event(CloudEvent::Done(number, done)),
             Some((number, outcome)) = outcomes.recv() => requests.event(CloudEvent::JobDone(number, outcome)),
             ask = open.signals.next() => match ask {
-                Ask::Stop => break Ok(()),
+                Ask::Stop => is_stopping = true,
                 Ask::Reopen => {
                     process.log.reopen();
                     audit.reopen();
@@ -150,10 +163,23 @@ pub async fn serve(own: Own, member: MemberFile, mut daemon: Daemon) -> anyhow::
             },
         }
     };
-    drop((shared, server));
+    drop((drained, shared));
+    drop(server);
     ensemble.close();
     tracing::info!("the cloud stops");
     result
+}
+
+/// Lets the clients at both addresses finish, so that a restart fails none of their requests.
+async fn drain(own: &Server, shared: Option<&Server>) {
+    let shared = async {
+        if let Some(server) = shared {
+            server.drain().await;
+        }
+    };
+    if tokio::time::timeout(DRAIN_TIMEOUT, async { tokio::join!(own.drain(), shared) }).await.is_err() {
+        tracing::warn!("requests that are still open after {DRAIN_TIMEOUT:?} are broken off");
+    }
 }
 
 /// True for a request that needs an agent's secret.

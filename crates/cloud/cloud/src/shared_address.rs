@@ -8,8 +8,10 @@ use anyhow::{Context, bail};
 use hostnet::VirtualIp;
 use http::Server;
 use std::net::{IpAddr, SocketAddr};
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use tokio::net::{TcpListener, TcpSocket};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
@@ -31,6 +33,16 @@ pub fn virtual_ip(own: SocketAddr, shared: SocketAddr) -> anyhow::Result<Option<
     }
 }
 
+/// Listens at an address that this machine may not have yet.
+fn listen(address: SocketAddr) -> std::io::Result<TcpListener> {
+    const BACKLOG: u32 = 1024;
+    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+    socket.set_reuseaddr(true)?;
+    rustix::net::sockopt::set_ip_freebind(&socket, true)?;
+    socket.bind(address)?;
+    socket.listen(BACKLOG)
+}
+
 /// The IP, while this machine has it.
 struct HeldIp {
     ip: Arc<VirtualIp>,
@@ -49,9 +61,10 @@ impl Drop for HeldIp {
 /// What the leader holds.
 struct Holder {
     address: SocketAddr,
-    /// It outlasts a lapse of the lease, and so do its connections.
-    server: Option<Server>,
+    /// It comes after the listener and goes before it, so no client finds a closed port.
     ip: Option<HeldIp>,
+    /// It outlasts a lapse of the lease, and so do its connections.
+    server: Option<Rc<Server>>,
     renew_at: Instant,
     /// The last failure, which is logged once.
     failure: String,
@@ -61,19 +74,19 @@ impl Holder {
     async fn renew(
         &mut self,
         own: SocketAddr,
-        listen: impl AsyncFn(SocketAddr) -> std::io::Result<Server>,
+        serve: impl Fn(TcpListener) -> std::io::Result<Rc<Server>>,
     ) -> anyhow::Result<()> {
         let address = self.address;
+        let is_covered = own.ip().is_unspecified() && own.port() == address.port();
+        if self.server.is_none() && !is_covered {
+            self.server = Some(serve(listen(address)?)?);
+        }
         if self.ip.is_none() {
             let ip = spawn_blocking(move || virtual_ip(own, address)).await??;
             self.ip = ip.map(|ip| HeldIp { ip: Arc::new(ip), since: Instant::now(), announced: None });
         }
         if let Some(ip) = self.ip.as_ref().map(|held| held.ip.clone()) {
             spawn_blocking(move || ip.renew()).await?.context("that needs CAP_NET_ADMIN")?;
-        }
-        let is_covered = own.ip().is_unspecified() && own.port() == address.port();
-        if self.server.is_none() && !is_covered {
-            self.server = Some(listen(address).await?);
         }
         if let Some(held) = &mut self.ip
             && (held.since.elapsed() < ANNOUNCE_OFTEN
@@ -90,7 +103,7 @@ impl Holder {
 pub async fn hold(
     shell: &Shell,
     own: SocketAddr,
-    listen: impl AsyncFn(SocketAddr) -> std::io::Result<Server>,
+    serve: impl Fn(TcpListener) -> std::io::Result<Rc<Server>>,
 ) {
     let (ensemble, mut membership) = (&shell.requests.ensemble, shell.membership.subscribe());
     loop {
@@ -104,7 +117,7 @@ pub async fn hold(
             } else if Instant::now() >= holder.renew_at {
                 holder.renew_at = Instant::now() + RENEW;
                 let failure =
-                    holder.renew(own, &listen).await.err().map(|e| format!("{e:#}")).unwrap_or_default();
+                    holder.renew(own, &serve).await.err().map(|e| format!("{e:#}")).unwrap_or_default();
                 if !failure.is_empty() && failure != holder.failure {
                     tracing::error!("cannot take the shared address {address}: {failure}");
                 }

@@ -20,10 +20,11 @@ use hyper::service::service_fn;
 use hyper::{Response, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use runtime::System;
+use socket2::{SockFilter, SockRef};
 use std::convert::Infallible;
 use std::future::Future;
 use std::net::{IpAddr, SocketAddr};
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -31,7 +32,7 @@ use stream::Out;
 use tls::{Acceptor, PLAIN_REFUSED};
 use tls_core::OFFER_HEADER;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{sleep, timeout};
 
@@ -39,6 +40,19 @@ use tokio::time::{sleep, timeout};
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// Longest head of a request. A token has some 250 bytes.
 const HEAD_BYTES_MAX: usize = 64 << 10;
+
+/// A draining server keeps an idle connection for so long. A busy client sends its next request meanwhile,
+/// and is told to reconnect, so that request does not cross the connection's end.
+const DRAIN_GRACE: Duration = Duration::from_millis(250);
+/// Between two checks of a draining server. It outlasts a TCP handshake that is under way in a LAN.
+const DRAIN_POLL: Duration = Duration::from_millis(20);
+/// A classic BPF program that drops TCP segments with SYN.
+const DROP_SYN: [SockFilter; 4] = [
+    SockFilter::new(0x30, 0, 0, 13),       // ldb [13]: the flags
+    SockFilter::new(0x45, 0, 1, 0x02),     // jset SYN
+    SockFilter::new(0x06, 0, 0, 0),        // ret: drop
+    SockFilter::new(0x06, 0, 0, u32::MAX), // ret: keep
+];
 
 /// Bounds of a server.
 #[derive(Clone, Copy, Debug)]
@@ -83,9 +97,9 @@ pub type Handler = Rc<dyn Fn(Request, Option<Body>) -> Pin<Box<dyn Future<Output
 pub type IsFile = fn(&Request) -> bool;
 
 /// A listener and its connections. They end with it.
-#[derive(Debug)]
 pub struct Server {
-    addr: SocketAddr,
+    listener: Rc<TcpListener>,
+    place: Rc<Place>,
     task: AbortHandle,
 }
 
@@ -103,7 +117,9 @@ struct Place {
     is_file: IsFile,
     handler: Handler,
     tls: Acceptor,
+    clients: Arc<Semaphore>,
     agents: Arc<Semaphore>,
+    is_draining: watch::Sender<bool>,
 }
 
 /// A connection's place under one of the two limits. A TLS thread holds it, too.
@@ -131,25 +147,56 @@ impl Server {
         handler: Handler,
         tls: &Acceptor,
     ) -> std::io::Result<Server> {
-        let listener = TcpListener::bind(at).await?;
-        let addr = listener.local_addr()?;
-        let agents = Arc::new(Semaphore::new(limits.agent_connections));
-        let place = Rc::new(Place { limits, port_of, addr, is_file, handler, tls: tls.clone(), agents });
-        let task = tokio::task::spawn_local(accept(listener, place)).abort_handle();
-        Ok(Server { addr, task })
+        Server::serve(TcpListener::bind(at).await?, port_of, limits, is_file, handler, tls)
+    }
+    /// The same, with a listener that exists.
+    pub fn serve(
+        listener: TcpListener,
+        port_of: &'static str,
+        limits: Limits,
+        is_file: IsFile,
+        handler: Handler,
+        tls: &Acceptor,
+    ) -> std::io::Result<Server> {
+        let (addr, tls, is_draining) = (listener.local_addr()?, tls.clone(), watch::Sender::new(false));
+        let [clients, agents] =
+            [limits.connections, limits.agent_connections].map(Semaphore::new).map(Arc::new);
+        let place =
+            Rc::new(Place { limits, port_of, addr, is_file, handler, tls, clients, agents, is_draining });
+        let listener = Rc::new(listener);
+        let task = tokio::task::spawn_local(accept(listener.clone(), place.clone())).abort_handle();
+        Ok(Server { listener, place, task })
     }
     /// Where it listens.
     pub fn addr(&self) -> SocketAddr {
-        self.addr
+        self.place.addr
+    }
+    /// Answers the requests of connected clients, and closes their connections. Agents are not waited for.
+    ///
+    /// New connections are ignored, not refused. So their clients keep trying, and reach whoever has the
+    /// address next.
+    pub async fn drain(&self) {
+        if let Err(e) = SockRef::from(&*self.listener).attach_filter(&DROP_SYN) {
+            tracing::warn!("{} takes new connections until it stops: {e}", self.place.addr);
+        }
+        self.place.is_draining.send_replace(true);
+        // The acceptor holds one permit while it waits.
+        let is_idle = || self.place.clients.available_permits() + 1 >= self.place.limits.connections;
+        loop {
+            let was_idle = is_idle();
+            sleep(DRAIN_POLL).await;
+            if was_idle && is_idle() {
+                return;
+            }
+        }
     }
 }
 
-async fn accept(listener: TcpListener, place: Rc<Place>) {
-    let permits = Arc::new(Semaphore::new(place.limits.connections));
+async fn accept(listener: Rc<TcpListener>, place: Rc<Place>) {
     // (Dropped with this task, and the connections with it.)
     let mut connections = JoinSet::new();
     loop {
-        let Ok(permit) = permits.clone().acquire_owned().await else { return };
+        let Ok(permit) = place.clients.clone().acquire_owned().await else { return };
         while connections.try_join_next().is_some() {}
         let stream = match listener.accept().await {
             Ok((stream, _)) => stream,
@@ -171,7 +218,9 @@ async fn connection(place: Rc<Place>, tcp: TcpStream, permit: Arc<Permit>) {
     let Ok(client) = tcp.peer_addr().map(|peer| peer.ip().to_canonical()) else { return };
     let Ok(Ok(accepted)) = timeout(head_time, place.tls.accept(tcp, permit.clone())).await else { return };
     let (place, permit, is_tls) = (&*place, &*permit, accepted.is_tls);
+    let has_request = &watch::Sender::new(false);
     let service = service_fn(|r| async move {
+        has_request.send_replace(true);
         let mut response = match is_tls || !place.tls.refuses_plain() {
             true => serve(place, permit, client, is_tls, r).await,
             false => refuse_plain(place, r).await,
@@ -179,11 +228,25 @@ async fn connection(place: Rc<Place>, tcp: TcpStream, permit: Arc<Permit>) {
         if !is_tls && let Some(Ok(ca)) = place.tls.ca().map(|ca| HeaderValue::try_from(ca.to_string())) {
             response.headers_mut().insert(OFFER_HEADER, ca);
         }
-        Ok::<_, Infallible>(response)
+        Ok::<_, Infallible>(if *place.is_draining.borrow() { last(response) } else { response })
     });
     let mut http = hyper::server::conn::http1::Builder::new();
     http.timer(TokioTimer::new()).header_read_timeout(head_time).max_buf_size(HEAD_BYTES_MAX);
-    if let Err(e) = http.serve_connection(TokioIo::new(accepted.stream), service).await {
+    let mut serving = pin!(http.serve_connection(TokioIo::new(accepted.stream), service));
+    // A new connection's first request is on its way.
+    let may_close = async {
+        drop(place.is_draining.subscribe().wait_for(|is| *is).await);
+        drop(has_request.subscribe().wait_for(|has| *has).await);
+        sleep(DRAIN_GRACE).await;
+    };
+    let end = tokio::select! {
+        end = &mut serving => end,
+        () = may_close => {
+            serving.as_mut().graceful_shutdown();
+            serving.await
+        }
+    };
+    if let Err(e) = end {
         tracing::debug!("a connection ended: {e}");
     }
 }

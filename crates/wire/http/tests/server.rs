@@ -117,6 +117,30 @@ fn a_request_becomes_a_value_without_the_headers_that_nobody_may_claim() {
 }
 
 #[test]
+fn a_draining_server_answers_its_clients_and_ignores_new_ones() {
+    run_with(Limits::default(), &Acceptor::default(), async |server| {
+        let request = b"GET / HTTP/1.1\r\nhost: h\r\n\r\n";
+        let mut idle = TcpStream::connect(server.addr()).await.unwrap();
+        idle.write_all(request).await.unwrap();
+        idle.readable().await.unwrap();
+        let mut late = TcpStream::connect(server.addr()).await.unwrap();
+        let clients = async {
+            // The idle connection is closed only after the drain has begun.
+            let mut response = String::new();
+            idle.read_to_string(&mut response).await.unwrap();
+            assert!(response.starts_with("HTTP/1.1 201 ") && !response.contains("connection: close"));
+            late.write_all(request).await.unwrap();
+            response.clear();
+            late.read_to_string(&mut response).await.unwrap();
+            assert!(response.starts_with("HTTP/1.1 201 ") && response.contains("connection: close"));
+        };
+        tokio::join!(server.drain(), clients);
+        let new = tokio::time::timeout(Duration::from_millis(100), TcpStream::connect(server.addr())).await;
+        assert!(new.is_err(), "it was accepted or refused: {new:?}");
+    });
+}
+
+#[test]
 fn nobody_can_make_it_wait_or_hold_much() {
     run(async |server| {
         let head = "POST / HTTP/1.1\r\nhost: <b>\r\nconnection: close\r\n";
