@@ -5,10 +5,14 @@ use anyhow::{Context, ensure};
 use bytes::Bytes;
 use replica::Stored;
 use sha2::{Digest, Sha256};
+use std::fs::File;
 use std::io::{self, Read, Write};
+use std::path::Path;
 
 const MAGIC: &[u8] = b"loligo cloud backup 1\n";
 const DIGEST_BYTES: usize = 32;
+/// A restore holds the file in memory, as a member holds all records.
+const BYTES_MAX: u64 = 4 << 30;
 
 /// Takes a key with its value.
 type Sink<'a> = &'a mut dyn FnMut(&str, &[u8]) -> io::Result<()>;
@@ -21,7 +25,11 @@ pub fn write(
 ) -> anyhow::Result<u64> {
     let (mut digest, mut keys) = (Sha256::new_with_prefix(MAGIC), 0);
     to.write_all(MAGIC)?;
+    let mut size = (MAGIC.len() + DIGEST_BYTES) as u64;
     let mut field = |bytes: &[u8]| {
+        // Nobody shall rely on a file that `read` refuses.
+        size += 4 + bytes.len() as u64;
+        check_size(size).map_err(io::Error::other)?;
         let length = u32::try_from(bytes.len()).map_err(io::Error::other)?.to_le_bytes();
         [&length, bytes].into_iter().try_for_each(|part: &[u8]| {
             digest.update(part);
@@ -46,12 +54,26 @@ fn field(rest: &mut Bytes) -> anyhow::Result<Bytes> {
     Ok(rest.split_to(4 + length).split_off(4))
 }
 
+fn check_size(bytes: u64) -> anyhow::Result<()> {
+    ensure!(bytes <= BYTES_MAX, "it has more than {} GiB, the limit of a backup", BYTES_MAX >> 30);
+    Ok(())
+}
+
+/// Reads a backup's file. One that is too large is refused unread.
+pub fn load(path: &Path) -> anyhow::Result<(CommonFiles, Stored)> {
+    let file = File::open(path)?;
+    check_size(file.metadata()?.len())?;
+    read(file)
+}
+
 /// Reads a backup, and checks that it is whole.
-pub fn read(mut from: impl Read) -> anyhow::Result<(CommonFiles, Stored)> {
+fn read(mut from: impl Read) -> anyhow::Result<(CommonFiles, Stored)> {
     let mut all = Vec::new();
     from.by_ref().take(MAGIC.len() as u64).read_to_end(&mut all)?;
     ensure!(all == MAGIC, "it is no backup of a cloud that this program reads");
-    from.read_to_end(&mut all)?;
+    // A pipe has no size to ask for.
+    from.take(BYTES_MAX).read_to_end(&mut all)?;
+    check_size(all.len() as u64)?;
     let digest = all.split_off(all.len().saturating_sub(DIGEST_BYTES).max(MAGIC.len()));
     ensure!(Sha256::digest(&all)[..] == digest[..], "it is cut short or damaged");
     let mut rest = Bytes::from(all).split_off(MAGIC.len());
@@ -65,6 +87,14 @@ pub fn read(mut from: impl Read) -> anyhow::Result<(CommonFiles, Stored)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_file_past_the_limit_is_refused() {
+        let mut file = tempfile::NamedTempFile::new().unwrap();
+        file.write_all(MAGIC).unwrap();
+        file.as_file().set_len(BYTES_MAX + 1).unwrap();
+        assert!(load(file.path()).is_err_and(|e| e.to_string().contains("more than 4 GiB")));
+    }
 
     #[test]
     fn a_backup_is_read_whole_or_not_at_all() {

@@ -14,6 +14,7 @@ use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fs::{self, File};
+use std::io::Read;
 use std::net::{SocketAddr, TcpStream};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
@@ -130,6 +131,21 @@ struct JoinFile {
     files: CommonFiles,
 }
 
+impl JoinFile {
+    /// It has a few addresses, and `cloud.conf`.
+    const BYTES_MAX: u64 = 1 << 20;
+
+    fn read(from: impl Read) -> anyhow::Result<JoinFile> {
+        let mut bytes = Vec::new();
+        from.take(Self::BYTES_MAX + 1).read_to_end(&mut bytes)?;
+        ensure!(bytes.len() as u64 <= Self::BYTES_MAX, "it has more than {} bytes", Self::BYTES_MAX);
+        let join: JoinFile = folder::parse_json(str::from_utf8(&bytes)?)?;
+        ensure!(join.member.own().is_some(), "it lacks the member's own addresses");
+        join.files.secret()?;
+        Ok(join)
+    }
+}
+
 /// Runs a subcommand.
 pub fn run(args: Vec<String>) -> anyhow::Result<()> {
     let share = |folder: Folder, address| {
@@ -193,10 +209,8 @@ fn remove(dir: &Path, name: String) -> anyhow::Result<()> {
 }
 
 fn join(dir: &Path, file: &Path) -> anyhow::Result<()> {
-    let text = fs::read_to_string(file).with_context(|| format!("cannot read {}", file.display()))?;
-    let join: JoinFile =
-        folder::parse_json(&text).with_context(|| format!("{} is no join file", file.display()))?;
-    ensure!(join.member.own().is_some(), "{} lacks the member's own addresses", file.display());
+    let opened = File::open(file).with_context(|| format!("cannot read {}", file.display()))?;
+    let join = JoinFile::read(opened).with_context(|| format!("{} is no join file", file.display()))?;
     join.files.make_folder(dir, Some(&join.member), &Stored::new())?;
     Ok(say::line(&format!("{} joins when `loligo cloud --dir {}` runs", join.member.name, dir.display()))?)
 }
@@ -222,7 +236,7 @@ fn back_up(dir: &Path, file: &Path) -> anyhow::Result<()> {
 }
 
 fn restore(dir: &Path, file: &Path) -> anyhow::Result<()> {
-    let read = File::open(file).map_err(Into::into).and_then(backup::read);
+    let read = backup::load(file);
     let (files, mut keys) = read.with_context(|| format!("cannot restore {}", file.display()))?;
     let (found, newest) = (replica::level::of_state(&keys), Cloud::NEWEST_LEVEL);
     ensure!(found <= newest, "the backup has format level {found}, and this program reads up to {newest}");
@@ -264,4 +278,22 @@ fn recover(dir: &Path, force: bool) -> anyhow::Result<()> {
     store::amend(&db, &members::retire(&secret, nodes.map(|node| node.0)), Some(&forced.meta))?;
     let removed: Vec<String> = forced.removed.into_values().collect();
     Ok(say::line(&format!("{} is the only member now; {} must join anew", file.name, removed.join(" and ")))?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn a_join_file_is_whole_or_refused() {
+        let own = Member::new("b", ([192, 0, 2, 2], 5000).into(), ([192, 0, 2, 2], 5001).into());
+        let files = json!({"secret": "A".repeat(43), "options": null});
+        let text = json!({"member": {"name": "b", "members": [own]}, "files": files}).to_string();
+        let is_read = |text: &str| JoinFile::read(text.as_bytes()).is_ok();
+        assert!(is_read(&text) && is_read(&format!("\u{feff}{text}\r\n")));
+        assert!((0..text.len()).all(|end| !is_read(&text[..end])));
+        assert!(!is_read(&text.replacen("AA", "A", 1)) && !is_read(&text.replacen("\"b\"", "\"c\"", 1)));
+        assert!(JoinFile::read(std::io::repeat(b' ')).is_err_and(|e| e.to_string().contains("more than")));
+    }
 }

@@ -115,6 +115,7 @@ pub fn main(args: Vec<String>) -> anyhow::Result<()> {
         format!("--admin-socket={}", file(admin::SOCKET)),
     ];
     let Some(start) = PROGRAM.start(flags.into_iter().chain(rest).collect())? else { return Ok(()) };
+    runtime::daemon::abort_on_panic();
     start.run(|daemon| run::serve(own, member, daemon))
 }
 
