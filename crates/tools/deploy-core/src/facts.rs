@@ -60,6 +60,8 @@ pub struct Host {
     pub daemons: Vec<(Daemon, State)>,
     /// The name of its member of the cloud; none in a cloud that has never had a second one.
     pub cloud_member: Option<String>,
+    /// Its member of the cloud has TLS.
+    pub cloud_has_tls: bool,
     /// Its OSDs.
     pub osds: Vec<Record>,
     /// OSDs with a disk that is missing.

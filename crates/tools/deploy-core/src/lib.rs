@@ -8,6 +8,7 @@ pub mod disks;
 pub mod facts;
 mod failure;
 pub mod files;
+pub mod initial;
 mod plan;
 pub mod spec;
 mod step;

@@ -1,9 +1,10 @@
 //! [`Spec`]: the file of `deploy apply`, in TOML. `docs/deploying.md` explains it.
 
 use crate::disks::Disks;
+use crate::initial::{Initial, PUBLIC};
 use crate::target::Target;
 use crate::text;
-use core::net::{IpAddr, Ipv4Addr};
+use core::net::{IpAddr, Ipv4Addr, SocketAddr};
 use ipnet::IpNet;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer};
@@ -11,6 +12,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The folder in which the package has loligo's librados and librbd.
 pub const CLIENT_LIB: &str = "/usr/lib/loligo";
+/// The folder into which a compute host with consoles unpacks Debian's `novnc`.
+pub const NOVNC: &str = "/var/lib/loligo/novnc";
 
 /// A host's work beside its OSDs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
@@ -62,6 +65,15 @@ pub struct HostSpec {
     pub tunnel_address: Option<IpAddr>,
     /// A compute host's bridges, by the name of their physical network.
     pub bridges: BTreeMap<String, String>,
+    /// Where a compute host serves consoles. Without it, that is port 6080 at its public address.
+    pub console_address: Option<SocketAddr>,
+}
+
+impl HostSpec {
+    /// True for a compute host with a real hypervisor.
+    pub fn runs_guests(&self) -> bool {
+        self.roles.contains(&Role::Compute) && self.hypervisor != Hypervisor::Fake
+    }
 }
 
 fn disks<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Disks>, D::Error> {
@@ -80,6 +92,11 @@ pub struct Spec {
     pub tls: Option<bool>,
     /// The address that moves with the leader of the cloud's members.
     pub cloud_address: Option<Ipv4Addr>,
+    /// Compute hosts serve their guests' consoles. Unless it is set, they do if the cloud has TLS.
+    pub consoles: Option<bool>,
+    /// See [`Initial`].
+    #[serde(default)]
+    pub initial: Initial,
     /// All hosts, by their short names.
     pub hosts: BTreeMap<String, HostSpec>,
 }
@@ -102,14 +119,8 @@ impl Spec {
         if let Some(bad) = bridges.find(|(net, bridge)| !is_plain(net) || !is_plain(bridge)) {
             return Err(format!("{bad:?} are no names of a network and a bridge"));
         }
-        let has_guests = |h: &HostSpec| h.roles.contains(&Role::Compute) && h.hypervisor != Hypervisor::Fake;
-        if let Some((name, _)) = spec.hosts.iter().find(|(_, h)| h.client_lib && !has_guests(h)) {
-            return Err(format!("{name} has client_lib, but runs no guests"));
-        }
-        let is_idle = |h: &HostSpec| h.tunnel_address.is_some() && !has_guests(h);
-        if let Some((name, _)) = spec.hosts.iter().find(|(_, h)| is_idle(h)) {
-            return Err(format!("{name} has tunnel_address, but runs no guests"));
-        }
+        spec.initial.check()?;
+        spec.hosts.iter().try_for_each(|(name, host)| spec.check_guests(name, host))?;
         match [Role::Mon, Role::Cloud, Role::Compute].map(|role| spec.with(role).count()) {
             [0, _, _] => Err("no host has the role \"mon\"".into()),
             [_, (8..), _] => Err("at most 7 hosts can have the role \"cloud\"".into()),
@@ -118,8 +129,33 @@ impl Spec {
             }
             [_, 0, (1..)] => Err("compute hosts need a host with the role \"cloud\"".into()),
             [_, 0, _] if spec.tls.is_some() => Err("tls needs a host with the role \"cloud\"".into()),
+            [_, 0, _] if !spec.initial.resources().is_empty() => {
+                Err("initial needs a host with the role \"cloud\"".into())
+            }
+            _ if spec.consoles == Some(true) && !spec.hosts.values().any(HostSpec::runs_guests) => {
+                Err("consoles needs a host that runs guests".into())
+            }
             _ => Ok(spec),
         }
+    }
+
+    /// Checks the keys of a host that concern its guests.
+    fn check_guests(&self, name: &str, host: &HostSpec) -> Result<(), String> {
+        let keys = [
+            ("client_lib", host.client_lib),
+            ("tunnel_address", host.tunnel_address.is_some()),
+            ("console_address", host.console_address.is_some()),
+        ];
+        if let Some((key, _)) = keys.iter().find(|(_, is_set)| *is_set && !host.runs_guests()) {
+            return Err(format!("{name} has {key}, but runs no guests"));
+        }
+        if host.console_address.is_some() && self.consoles == Some(false) {
+            return Err(format!("{name} has console_address, but the file says consoles = false"));
+        }
+        if self.initial.networks.is_some() && host.runs_guests() && !host.bridges.contains_key(PUBLIC) {
+            return Err(format!("initial.networks needs bridges = {{ {PUBLIC} = \"BRIDGE\" }} of {name}"));
+        }
+        Ok(())
     }
 
     /// All hosts.

@@ -111,6 +111,8 @@ pub enum Step {
     FetchLogin,
     /// Lets a host into the cloud at an address.
     Admit(String, SocketAddr),
+    /// Fetches noVNC's pages for the consoles at this address.
+    PrepareConsoles(SocketAddr),
     /// Starts a host's agent with these flags.
     StartAgent(String, Vec<String>),
 
@@ -206,6 +208,7 @@ impl fmt::Display for Step {
             Step::ShareAddress(None) => write!(f, "share no address"),
             Step::FetchLogin => write!(f, "fetch the cloud's login"),
             Step::Admit(host, _) => write!(f, "let {host} into the cloud"),
+            Step::PrepareConsoles(at) => write!(f, "prepare the consoles at {at}"),
             Step::StartAgent(..) => write!(f, "run the cloud's agent"),
             Step::Start(daemon) => write!(f, "start {daemon}"),
             Step::Stop(daemon) => write!(f, "stop {daemon}"),

@@ -301,7 +301,8 @@ fn a_slip_in_the_file_is_an_error() {
 
 #[test]
 fn a_hosts_settings_reach_its_agent_alone() {
-    let spec = "hosts.a = { roles = ['mon', 'cloud', 'compute'], osds = ['sdb'], client_lib = true }
+    let spec = "consoles = false
+hosts.a = { roles = ['mon', 'cloud', 'compute'], osds = ['sdb'], client_lib = true }
 hosts.b = { roles = ['mon', 'compute'], osds = ['sdb'], tunnel_address = '10.0.0.1' }
 hosts.c = { roles = ['mon'], osds = ['sdb'] }";
     let world = running();
@@ -489,6 +490,74 @@ fn members_join_one_at_a_time_and_one_always_stays() {
     );
     host(&mut world, "b").cloud_member = None;
     has_in_order(&apply(&world, &all), &["refused: b and c have two clouds"]);
+}
+
+/// `a` has the cloud, and `b` runs guests. `top` goes before the hosts, and `of_b` among the keys of `b`.
+fn with_guests(top: &str, of_b: &str) -> String {
+    let hosts = SPEC.replace("a = { roles = [", "a = { roles = ['cloud', ");
+    format!("{top}\n{}", hosts.replace("b = { roles = [", &format!("b = {{ {of_b} roles = ['compute', ")))
+}
+
+#[test]
+fn consoles_come_with_tls_or_on_request() {
+    let has_consoles = |world: &World, top| {
+        apply(world, &with_guests(top, "")).contains("b: prepare the consoles at 10.0.0.1:6080; b: run")
+    };
+    let mut world = running();
+    assert!(has_consoles(&world, ""));
+    assert!(!has_consoles(&world, "tls = false") && !has_consoles(&world, "consoles = false"));
+    runs_member(&mut world, "a", None);
+    assert!(!has_consoles(&world, "") && has_consoles(&world, "consoles = true"));
+    let at = |address| apply(&world, &with_guests("", &format!("console_address = '{address}',")));
+    has_in_order(&at("10.0.0.1:443"), &["consoles at 10.0.0.1:443"]);
+    has_in_order(&at("10.0.0.7:443"), &["refused: it has no address 10.0.0.7", "console_address"]);
+    host(&mut world, "a").cloud_has_tls = true;
+    assert!(has_consoles(&world, ""));
+
+    // A file that never asked for consoles is not refused for them.
+    let mut world = running();
+    let outside = Host { hostname: "d".into(), package: Package::Same, ..Host::default() };
+    world.hosts.insert("d".into(), Ok(outside));
+    let with_d = |top| apply(&world, &format!("{}\nhosts.d.roles = ['compute']", with_guests(top, "")));
+    has_in_order(&with_d(""), &["d: run the cloud's agent", "it serves no consoles"]);
+    has_in_order(&with_d("consoles = true"), &["refused: none of its addresses"]);
+}
+
+#[test]
+fn initial_resources_are_planned_last_and_a_bad_one_is_named() {
+    let top = "initial.flavors = true\ninitial.images.tiny = 'tiny.raw'
+        initial.networks = { gateway = '192.0.2.1/24', floating = ['192.0.2.10', '192.0.2.99'] }";
+    let good = with_guests(top, "bridges.public = 'br0',");
+    has_in_order(&apply(&running(), &good), &["run the cloud's agent", "Flavors", "Networks", "tiny.raw"]);
+    for (old, new, words) in [
+        ("2.1/24", "2.0/24", "initial.networks.gateway"),
+        ("2.1/24", "2.1", "line 3"),
+        ("2.99", "3.99", "initial.networks.floating"),
+        ("2.99", "2.9", "initial.networks.floating"),
+        ("2.10", "2.1", "includes the gateway"),
+        ("'192.0.2.10', ", "", "two addresses"),
+        (", floating = ['192.0.2.10', '192.0.2.99']", "", "missing field `floating`"),
+        ("192.0.2.", "10.0.0.", "initial.networks.private"),
+        ("{ gateway", "{ private = '10.1.0.1/24', gateway", "initial.networks.private"),
+        ("images.tiny", "images.'a&b'", "initial.images"),
+        ("flavors", "flavours", "unknown field `flavours`"),
+        ("bridges.public", "bridges.other", "needs bridges"),
+    ] {
+        has_in_order(&Spec::parse(&good.replace(old, new)).unwrap_err(), &[words]);
+    }
+    has_in_order(&Spec::parse(&format!("initial.flavors = true\n{SPEC}")).unwrap_err(), &["initial needs"]);
+}
+
+#[test]
+fn an_upgrade_restarts_a_member_only_while_the_others_are_a_majority() {
+    let mut world = running();
+    world.hosts.values_mut().flatten().for_each(|host| host.package = Package::Other);
+    runs_member(&mut world, "a", None);
+    has_in_order(&plan(&world, |p| p.upgrade()), &["a: restart cloud", "the cloud's API is down"]);
+    runs_member(&mut world, "b", Some("b"));
+    runs_member(&mut world, "c", Some("c"));
+    let turn = |host| format!("{host}: wait until cloud may stop; \n{host}: restart cloud");
+    has_in_order(&plan(&world, |p| p.upgrade()), &[&turn("a"), &turn("b"), &turn("c")]);
 }
 
 #[test]

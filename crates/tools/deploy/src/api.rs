@@ -79,7 +79,9 @@ impl Login {
         let answer = client.ask("POST", "/identity/v3/auth/tokens", &headers, body.to_string().into()).await;
         let answer = answer.with_context(silent)?;
         let refused = || format!("the cloud answers {} to the login of {file}", answer.status);
-        Ok(Api { client, token: answer.header("x-subject-token").with_context(refused)?.to_owned() })
+        let token = answer.header("x-subject-token").with_context(refused)?.to_owned();
+        let project = answer.value()["token"]["project"]["id"].as_str().with_context(refused)?.to_owned();
+        Ok(Api { client, token, project })
     }
 }
 
@@ -87,6 +89,8 @@ impl Login {
 pub struct Api {
     client: Client,
     token: String,
+    /// The id of the login's project.
+    pub project: String,
 }
 
 impl Api {

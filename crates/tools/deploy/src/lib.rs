@@ -11,6 +11,7 @@ pub mod cloud_needs;
 mod fleet;
 mod folder;
 mod host;
+pub mod initial;
 mod link;
 pub mod package;
 mod report;

@@ -3,10 +3,10 @@
 use crate::args::{Args, Command};
 use crate::fleet::Fleet;
 use crate::folder::Folder;
-use crate::host;
 use crate::report::{OWN, Report, harmless};
 use crate::wire::{self, Level, Request};
 use crate::wish::{self, Reach, Wish, Work};
+use crate::{host, initial};
 use anyhow::Context;
 use cephx::{AuthName, KeyType, Keyring};
 use clap::CommandFactory;
@@ -145,6 +145,7 @@ fn words(stage: &Stage) -> Vec<(&str, String)> {
         Stage::NewMonKey => format!("write {}", files::MON),
         Stage::Delete(file) => format!("delete {file}"),
         Stage::Forget(host) => format!("forget the host {host}"),
+        Stage::Create(resource) => format!("create {resource}, unless present"),
     };
     vec![(OWN, here)]
 }
@@ -183,6 +184,7 @@ fn carry_out(
             }
             Stage::Delete(file) => std::fs::remove_file(file).with_context(|| file.clone())?,
             Stage::Forget(host) => folder.note_host(host, None)?,
+            Stage::Create(resource) => initial::create(resource)?,
         }
         words(stage).iter().for_each(|(name, step)| report.say(name, Level::Info, step));
     }

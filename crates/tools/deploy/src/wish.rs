@@ -1,7 +1,7 @@
 //! [`Wish`]: a command as the hosts to look at, and a call of the planner.
 
 use crate::args::{Command, Config, Create, Disk, Host, Hosts, Mon, MonAt, NewOsds, Osd, Places};
-use crate::show;
+use crate::{initial, show};
 use deploy_core::disks::{self, Disks};
 use deploy_core::spec::{Role, Spec};
 use deploy_core::{Failure, Networks, Planner, Step, Target, facts};
@@ -121,7 +121,13 @@ fn zap(Places { places: words }: Places) -> Result<Wish, String> {
 
 fn apply(file: &Path) -> Result<Wish, String> {
     let bytes = std::fs::read(file).map_err(|e| e.to_string());
-    let spec = bytes.and_then(|bytes| Spec::read(&bytes)).map_err(|e| format!("{}: {e}", file.display()))?;
+    let mut spec =
+        bytes.and_then(|bytes| Spec::read(&bytes)).map_err(|e| format!("{}: {e}", file.display()))?;
+    for (name, image) in &mut spec.initial.images {
+        *image = file.with_file_name("").join(&image).to_string_lossy().into_owned();
+        initial::open_image(image)
+            .map_err(|e| format!("{}: initial.images.{name}: {e:#}", file.display()))?;
+    }
     let paths = spec.hosts.values().map(|h| h.osds.iter().flat_map(Disks::paths).cloned().collect());
     let named = spec.targets()?.into_iter().zip(paths).collect();
     let mons = spec.with(Role::Mon).map(|(name, _)| name.to_owned()).collect();

@@ -1,7 +1,7 @@
 //! The plan of `deploy apply`: the cluster becomes as its file says. All that is new comes before all that
 //! goes.
 
-use super::draft::Planner;
+use super::draft::{Planner, Stage};
 use super::monitors::Networks;
 use crate::conf::Conf;
 use crate::disks::{Disks, Kind, Record};
@@ -66,6 +66,7 @@ impl Planner<'_> {
         self.cloud(spec)?;
         self.shrink(spec)?;
         self.publish_mons()?;
+        spec.initial.resources().into_iter().for_each(|resource| self.local(Stage::Create(resource)));
         self.at_monitor(Step::Health)
     }
 

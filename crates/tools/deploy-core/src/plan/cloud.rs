@@ -1,15 +1,17 @@
-//! The part of `deploy apply` for the cloud: its members, their shared address, and its agents.
+//! The part of `deploy apply` for the cloud: its members, their shared address, its agents and their consoles.
 
 use super::draft::{Planner, Stage};
 use crate::facts::Host;
 use crate::failure::Failure;
 use crate::files;
-use crate::spec::{CLIENT_LIB, Hypervisor, Role, Spec};
+use crate::spec::{CLIENT_LIB, Hypervisor, NOVNC, Role, Spec};
 use crate::step::{Daemon, Step};
-use core::net::SocketAddr;
+use core::net::{IpAddr, SocketAddr};
 
 /// The port of the cloud's services. It is Keystone's.
 const CLOUD_PORT: u16 = 5000;
+/// The port of Nova's proxy for noVNC.
+const CONSOLE_PORT: u16 = 6080;
 /// The member that has made the cloud. Those that join are named as their hosts.
 const FIRST_MEMBER: &str = "a";
 
@@ -82,10 +84,42 @@ impl<'w> Planner<'w> {
             }
         }
         let urls: Vec<String> = wanted.iter().map(|(_, at)| format!("http://{at}/compute")).collect();
-        self.agents(spec, &urls.join(","))
+        let has_tls = staying.first().map_or(spec.tls != Some(false), |(_, host)| host.cloud_has_tls);
+        self.agents(spec, &urls.join(","), has_tls)
     }
 
-    fn agents(&mut self, spec: &Spec, urls: &str) -> Result<(), Failure> {
+    fn check_address(&self, host: &str, key: &str, address: IpAddr) -> Result<(), Failure> {
+        if self.world.host(host)?.addresses.contains(&address) {
+            return Ok(());
+        }
+        let next = format!("give it that address, or correct {key}");
+        Err(Failure::new(format!("it has no address {address}"), next).on(host))
+    }
+
+    /// Where a compute host serves consoles, if it does.
+    fn console_address(
+        &mut self,
+        spec: &Spec,
+        name: &str,
+        has_tls: bool,
+    ) -> Result<Option<SocketAddr>, Failure> {
+        let host = &spec.hosts[name];
+        if let Some(at) = host.console_address {
+            return self.check_address(name, "console_address", at.ip()).map(|()| Some(at));
+        }
+        if !host.runs_guests() || !spec.consoles.unwrap_or(has_tls) {
+            return Ok(None);
+        }
+        match self.address(name, host.address) {
+            Err(failure) if spec.consoles.is_none() => {
+                self.warn(name, format!("it serves no consoles without console_address: {}", failure.why));
+                Ok(None)
+            }
+            found => Ok(Some(SocketAddr::new(found?, CONSOLE_PORT))),
+        }
+    }
+
+    fn agents(&mut self, spec: &Spec, urls: &str, has_tls: bool) -> Result<(), Failure> {
         for (agent, host) in spec.with(Role::Compute) {
             let hypervisor = match host.hypervisor {
                 Hypervisor::Kvm => "--virt-type=kvm",
@@ -96,11 +130,12 @@ impl<'w> Planner<'w> {
             flags.extend(host.bridges.iter().map(|(net, bridge)| format!("--bridge={net}:{bridge}")));
             flags.extend(host.client_lib.then(|| format!("--client-lib={CLIENT_LIB}")));
             if let Some(address) = host.tunnel_address {
-                if !self.world.host(agent)?.addresses.contains(&address) {
-                    let next = "give it that address, or correct tunnel_address";
-                    return Err(Failure::new(format!("it has no address {address}"), next).on(agent));
-                }
+                self.check_address(agent, "tunnel_address", address)?;
                 flags.push(format!("--tunnel-address={address}"));
+            }
+            if let Some(at) = self.console_address(spec, agent, has_tls)? {
+                flags.extend([format!("--screens={at}"), format!("--novnc={NOVNC}/usr/share/novnc")]);
+                self.step(agent, Step::PrepareConsoles(at))?;
             }
             self.step(agent, Step::StartAgent(agent.into(), flags))?;
         }

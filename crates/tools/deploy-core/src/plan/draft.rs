@@ -4,6 +4,7 @@ use crate::conf::Conf;
 use crate::facts::{Cluster, World};
 use crate::failure::Failure;
 use crate::files;
+use crate::initial::Resource;
 use crate::step::Step;
 use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,6 +22,8 @@ pub enum Stage {
     Delete(String),
     /// Takes a host off the working folder's list.
     Forget(String),
+    /// Creates resources in the cloud, with the working folder's login.
+    Create(Resource),
 }
 
 /// The work of one command.

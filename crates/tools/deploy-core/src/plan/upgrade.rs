@@ -62,6 +62,10 @@ impl Planner<'_> {
                     self.at_monitor(Step::AwaitClean)?;
                     self.at_monitor(Step::AwaitSpare(daemon.clone()))?;
                 }
+                Daemon::Cloud if self.cloud_hosts().len() < 3 => {
+                    self.warn(name, "the cloud's API is down while its member restarts; guests run on");
+                }
+                Daemon::Cloud if serves => self.alone(name, Step::AwaitSpare(Daemon::Cloud))?,
                 _ => {}
             }
             self.install(name)?;

@@ -1,12 +1,13 @@
 //! The cloud's services and its agents.
 
 use super::cluster::Ceph;
-use super::system::{entries, give, in_memory, put, say, word};
+use super::system::{entries, exists, give, in_memory, put, say, word};
 use super::{setup, units};
 use crate::api::Api;
 use crate::cloud_needs::{COMPUTE_PACKAGES, PGS, POOLS, UEFI_PACKAGES, users};
 use crate::wire::{Files, Level};
 use anyhow::Context;
+use deploy_core::spec::NOVNC;
 use deploy_core::{Daemon, Failure, files};
 use serde_json::json;
 use std::fs::DirBuilder;
@@ -47,13 +48,21 @@ pub fn home() -> PathBuf {
     units::home(&Daemon::Cloud).into()
 }
 
+fn has_tls_flag() -> bool {
+    word(home().with_extension("flags")).is_ok_and(|flags| flags.contains("--tls"))
+}
+
+/// True if the cloud began with TLS, or was switched to it.
+pub fn has_tls() -> bool {
+    has_tls_flag() || home().join(CA).exists()
+}
+
 /// True if the cloud starts with `--tls`. Only its first start decides that.
 fn starts_with_tls(wanted: Option<bool>) -> anyhow::Result<bool> {
     if !home().join("secret").exists() {
         return Ok(wanted.unwrap_or(true));
     }
-    let has_flag = word(home().with_extension("flags")).is_ok_and(|flags| flags.contains("--tls"));
-    match (wanted, has_flag || home().join(CA).exists()) {
+    match (wanted, has_tls()) {
         (Some(true), false) => {
             Err(Failure::new("its cloud has no TLS, and the file says tls = true", "loligo tls enable")
                 .into())
@@ -62,7 +71,7 @@ fn starts_with_tls(wanted: Option<bool>) -> anyhow::Result<bool> {
             let next = "take tls = false out of the file; `loligo tls enable --allow-plain` serves both";
             Err(Failure::new("its cloud has TLS, which cannot be turned off", next).into())
         }
-        _ => Ok(has_flag),
+        _ => Ok(has_tls_flag()),
     }
 }
 
@@ -99,6 +108,15 @@ pub fn admit(host: &str, at: SocketAddr, openrc: &str) -> anyhow::Result<Files> 
     let made = as_admin(at, openrc, async |api| api.ask("POST", "/compute/agents", body).await)?;
     let secret = made["agent"]["secret"].as_str().context("the host got no secret")?;
     Ok([(files::agent_secret(host), secret.into())].into())
+}
+
+/// The package is only unpacked: it would install Node.js and NumPy. A host without a mirror goes on.
+pub fn fetch_novnc() {
+    if !exists(NOVNC)
+        && let Err(e) = setup::apt_unpack("novnc", NOVNC)
+    {
+        say(Level::Warning, &format!("consoles will have no page for browsers: {e:#}"));
+    }
 }
 
 pub fn start_agent(flags: &[String], keyring: &str, secret: &str) -> anyhow::Result<()> {

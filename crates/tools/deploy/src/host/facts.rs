@@ -2,7 +2,7 @@
 
 use super::cluster::{Ceph, own_mon};
 use super::system::{exists, wait};
-use super::{devices, members, places, records, setup, units};
+use super::{cloud, devices, members, places, records, setup, units};
 use anyhow::ensure;
 use deploy_core::Daemon;
 use deploy_core::disks::Record;
@@ -39,6 +39,7 @@ pub fn look(paths: Option<Vec<String>>) -> anyhow::Result<Host> {
             .map(|d| units::state(&d).map(|s| (d, s)))
             .collect::<anyhow::Result<_>>()?,
         cloud_member: members::own_name(),
+        cloud_has_tls: cloud::has_tls(),
         lost: osds.iter().filter(|r| !r.parts().all(|p| exists(p))).filter_map(Record::ready).collect(),
         places: paths.iter().map(|path| places::look(path, &osds)).collect(),
         osds,

@@ -36,6 +36,10 @@ fn roles() -> anyhow::Result<Vec<(String, String)>> {
     Ok(list()?.lines().skip(1).filter_map(role).collect())
 }
 
+fn votes(role: &str) -> bool {
+    ["leader", "follower"].contains(&role)
+}
+
 /// The name of this host's member; none in a cloud that has never had a second one.
 pub fn own_name() -> Option<String> {
     let file: Value = serde_json::from_str(&word(home() + "/member.json").ok()?).ok()?;
@@ -46,8 +50,19 @@ pub fn own_name() -> Option<String> {
 pub fn check_voting() -> anyhow::Result<()> {
     let Some(own) = own_name() else { return Ok(()) };
     let role = roles()?.into_iter().find(|(name, _)| *name == own).map(|(_, role)| role).unwrap_or_default();
-    ensure!(["leader", "follower"].contains(&role.as_str()), "the member {own} is {role}");
+    ensure!(votes(&role), "the member {own} is {role}");
     Ok(())
+}
+
+/// Waits until the other members are a majority without this host's.
+pub fn await_spare() -> anyhow::Result<()> {
+    let own = own_name();
+    wait(PATIENCE, || {
+        let all = roles()?;
+        let others = all.iter().filter(|(name, role)| Some(name) != own.as_ref() && votes(role)).count();
+        ensure!(others > all.len() / 2, "only {others} of the cloud's {} members would be up", all.len());
+        Ok(())
+    })
 }
 
 /// Removes all members but these.
@@ -61,7 +76,7 @@ pub fn keep(names: &[String]) -> anyhow::Result<()> {
     // Those that run go last, since their votes may be needed.
     let surplus = |all: Vec<(String, String)>| {
         let surplus = all.into_iter().filter(|(name, _)| !names.contains(name));
-        surplus.min_by_key(|(_, role)| ["leader", "follower"].contains(&role.as_str())).map(|(name, _)| name)
+        surplus.min_by_key(|(_, role)| votes(role)).map(|(name, _)| name)
     };
     wait(PATIENCE, || {
         while let Some(name) = surplus(roles()?) {

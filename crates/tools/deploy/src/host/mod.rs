@@ -82,12 +82,14 @@ pub fn take(step: &Step, files: &Files) -> anyhow::Result<Files> {
         Step::ShareAddress(address) => members::share_address(*address)?,
         Step::FetchLogin => given = cloud::login()?,
         Step::Admit(host, at) => given = cloud::admit(host, *at, file(files::OPENRC)?)?,
+        Step::PrepareConsoles(_) => cloud::fetch_novnc(),
         Step::StartAgent(host, flags) => {
             cloud::start_agent(flags, file(files::CINDER)?, file(&files::agent_secret(host))?)?;
         }
         Step::Start(daemon) => units::start(daemon)?,
         Step::Stop(daemon) => units::stop(daemon)?,
         Step::Await(daemon) => units::await_serving(daemon)?,
+        Step::AwaitSpare(Daemon::Cloud) => members::await_spare()?,
         Step::AwaitSpare(daemon) => Ceph::admin()?.await_spare(daemon)?,
         Step::Restart(daemon) => units::restart(daemon)?,
         Step::Retire(Daemon::Osd(id)) => osd::retire(*id)?,

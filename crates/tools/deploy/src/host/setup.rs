@@ -69,16 +69,33 @@ pub fn install() -> anyhow::Result<()> {
     installed
 }
 
+fn apt(words: &[&str]) -> anyhow::Result<String> {
+    run(&[&["apt-get", "-qq", "-oDPkg::Lock::Timeout=600", "-oDPkg::Options::=--force-confold"], words]
+        .concat())
+}
+
+/// Unpacks one of Debian's packages into a new folder, whole or not at all. Nothing is installed.
+pub fn apt_unpack(package: &str, to: &str) -> anyhow::Result<()> {
+    let draft = format!("{to}.unpacking");
+    if exists(&draft) {
+        fs::remove_dir_all(&draft)?;
+    }
+    fs::create_dir_all(&draft)?;
+    let download = || run(&["env", "-C", &draft, "apt-get", "-qq", "download", package]);
+    download().or_else(|_| apt(&["update"]).and_then(|_| download()))?;
+    let deb = entries(&draft).pop().context("apt-get has fetched no package")?;
+    run(&["dpkg-deb", "--extract", &deb.to_string_lossy(), &draft])?;
+    fs::remove_file(deb)?;
+    system::sync()?;
+    Ok(fs::rename(draft, to)?)
+}
+
 /// Installs those of Debian's packages that are missing.
 pub fn apt_install(packages: &[&str]) -> anyhow::Result<()> {
     if packages.iter().all(|p| status(p) == "installed") {
         return Ok(());
     }
     say(Level::Info, &format!("installing by apt-get: {}", packages.join(" ")));
-    let apt = |words: &[&str]| {
-        run(&[&["apt-get", "-qq", "-oDPkg::Lock::Timeout=600", "-oDPkg::Options::=--force-confold"], words]
-            .concat())
-    };
     let install =
         || apt(&[&["install", "--fix-broken", "--no-install-recommends", "--no-remove"], packages].concat());
     // apt does nothing after a power cut until dpkg has run. dpkg may fail for the packages that apt brings.

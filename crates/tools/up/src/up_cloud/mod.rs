@@ -5,7 +5,6 @@
 //! these things are the user's, and so is the administrator's password.
 
 mod bridge;
-mod furniture;
 mod guest;
 mod libvirtd;
 mod members;
@@ -21,6 +20,7 @@ use crate::monitors;
 use crate::process::{self, PATIENCE};
 use anyhow::{Context, ensure};
 use deploy::api::Api;
+use deploy::initial::{self, FirstNetworks};
 use runtime::say;
 use runtime::say::Progress;
 use runtime::write_secret;
@@ -59,7 +59,7 @@ fn command(layout: &Layout, kind: &str, daemon: &str) -> anyhow::Result<Command>
 fn agent_command(layout: &Layout, settings: &Settings, n: usize) -> anyhow::Result<Command> {
     let mut c = command(layout, "agent", &agent(n))?;
     c.args(["--cloud", &format!("http://{}/compute", settings.listen), "--host", &host(settings, n)]);
-    c.args(["--tag", &settings.tag, "--bridge", &format!("{}:{}", furniture::PUBLIC, settings.tag)]);
+    c.args(["--tag", &settings.tag, "--bridge", &format!("{}:{}", initial::PUBLIC, settings.tag)]);
     if settings.hypervisor == Hypervisor::Fake {
         c.arg("--fake");
         c.args(settings.fake_vcpus.map(|vcpus| format!("--fake-vcpus={vcpus}")));
@@ -183,12 +183,11 @@ async fn furnish(layout: &Layout, progress: &Progress, settings: &mut Settings) 
         progress.step("building a small image of Debian's kernel, busybox and dropbear");
         let guest = guest::Guest::build(&layout.dir.join("guest"))?;
         settings.kvm = libvirtd::kvm_group().is_some() && guest.runs_under_kvm();
-        furniture::image(&api, guest.disk()?).await?;
+        initial::image(&api, "tiny", "disk.raw", || Ok(guest.disk()?)).await?;
     }
     start_agents(layout, progress, settings).await?;
-    furniture::flavors(&api).await?;
-    furniture::networks(&api, settings.public).await?;
-    furniture::security_group(&api).await?;
+    initial::flavors(&api).await?;
+    initial::networks(&api, &FirstNetworks::behind(settings.public)).await?;
     progress.step("the cloud has flavors and networks");
     Ok(())
 }
