@@ -9,13 +9,13 @@ import json
 import os
 import re
 import shlex
+import shutil
 import ssl
 import subprocess
 import time
 import urllib.parse
-from pathlib import Path
 
-from lab import PUBLIC_GATEWAY, ROOT, sh, until, write
+from lab import PUBLIC_GATEWAY, ROOT, WORK, sh, until, write
 
 STORAGE_HOSTS = ["ceph1", "ceph2", "ceph3"]
 SHARED_ADDRESS = "10.77.0.100"
@@ -24,6 +24,12 @@ NETWORK = "/network/v2.0"
 SSH_KEY = ROOT / "root/.ssh/id_ed25519"
 SSH = f"""ssh -F none -i {SSH_KEY} -oBatchMode=yes -oConnectTimeout=10 -oLogLevel=error -oStrictHostKeyChecking=no
     -oUserKnownHostsFile=/dev/null""".split()
+INITIAL = f"""
+[initial]
+flavors = true
+images = {{ tiny = "/lab/tiny.raw" }}
+networks = {{ gateway = "{PUBLIC_GATEWAY}", floating = ["10.77.1.100", "10.77.1.199"] }}
+"""
 
 
 class Api:
@@ -33,7 +39,8 @@ class Api:
         text = (host.root / "root/my-cluster/openrc").read_text()
         rc = {key: value.strip("'") for key, value in re.findall(r"^export (\w+)=(.*)$", text, re.M)}
         self.address, self.token = urllib.parse.urlparse(rc["OS_AUTH_URL"]).netloc, ""
-        self.tls = ssl.create_default_context(cafile=f"{host.root}{rc['OS_CACERT']}") if "OS_CACERT" in rc else None
+        self.ca = f"{host.root}{rc['OS_CACERT']}" if "OS_CACERT" in rc else None
+        self.tls = self.ca and ssl.create_default_context(cafile=self.ca)
         domain = {"name": "Default"}
         user = {"name": rc["OS_USERNAME"], "password": rc["OS_PASSWORD"], "domain": domain}
         scope = {"project": {"name": rc["OS_PROJECT_NAME"], "domain": domain}}
@@ -127,6 +134,10 @@ class Guest:
     def boot_id(self):
         return self("cat /proc/sys/kernel/random/boot_id")
 
+    def identity(self):
+        """It stays the same as long as the guest neither restarts nor moves."""
+        return self.copies(), self.boot_id()
+
     def attach_volume(self, **fields):
         """Attaches a new volume of 1 GiB. Returns its id, and its device in the guest."""
         api, volumes = self.cloud.api, f"/volume/v3/{self.cloud.api.project}/volumes"
@@ -142,17 +153,18 @@ class Guest:
 class Cloud:
     """Boots the hosts, and deploys. `options` are those of `describe`."""
 
-    def __init__(self, lab, computes=2, **options):
+    def __init__(self, lab, computes=2, program="loligo", **options):
         lab.ship_client_lib()
         names = STORAGE_HOSTS + [f"compute{n + 1}" for n in range(computes)]
         self.hosts = dict(zip(names, lab.add(*names), strict=True))
         self.admin, self.options = self.hosts["ceph1"], {}
-        self.apply(**options)
-        self.furnish()
+        shutil.copy(os.environ["GUEST_DISK"], WORK / "shared/tiny.raw")
+        self.apply(program, **options)
 
-    def describe(self, members=3, osds=("sdb",), client_lib=False, compute_keys=""):
+    def describe(self, members=3, osds=("sdb",), client_lib=False, compute_keys="", initial=True):
         """The text of cluster.toml."""
         text = f'cloud_address = "{SHARED_ADDRESS}"\n' if members > 1 else ""
+        text += INITIAL * initial
         for name, host in self.hosts.items():
             if host.is_compute:
                 keys = 'roles = ["compute"]\nhypervisor = "qemu"\nbridges = { public = "br-public" }\n'
@@ -163,11 +175,11 @@ class Cloud:
             text += f"\n[hosts.{name}]\n{keys}\n"
         return text
 
-    def apply(self, **changes):
+    def apply(self, program="loligo", **changes):
         """Applies the file with these options changed, and returns the command's output."""
         self.options |= changes
         write(self.admin.root / "root/my-cluster/cluster.toml", self.describe(**self.options))
-        output = self.admin("loligo deploy apply cluster.toml --yes")
+        output = self.admin(f"{program} deploy apply cluster.toml --yes")
         self.log_in()
         self.await_agents()
         return output
@@ -179,22 +191,6 @@ class Cloud:
         wanted = ["up" for host in self.hosts.values() if host.is_compute]
         path = "/compute/v2.1/os-services"
         until("all agents are up", lambda: [service["state"] for service in self.api("GET", path)["services"]] == wanted)
-
-    def furnish(self):
-        """Makes by the API what a first server needs."""
-        create, gateway = self.api.network, PUBLIC_GATEWAY.split("/")[0]
-        self.api("POST", "/compute/v2.1/flavors", {"flavor": {"id": "1", "name": "m1.tiny", "vcpus": 1, "ram": 512, "disk": 1}})
-        image = self.api("POST", "/image/v2/images", {"name": "tiny", "disk_format": "raw", "container_format": "bare"})
-        self.api("PUT", f"/image/v2/images/{image['id']}/file", Path(os.environ["GUEST_DISK"]).read_bytes())
-        flat = {"router:external": True, "provider:network_type": "flat", "provider:physical_network": "public"}
-        public, private = create("network", name="public", **flat)["id"], create("network", name="private")["id"]
-        create("subnet", network_id=public, ip_version=4, cidr="10.77.1.0/24", gateway_ip=gateway, enable_dhcp=False)
-        subnet = create("subnet", network_id=private, ip_version=4, cidr="10.0.0.0/24")["id"]
-        router = create("router", name="router1", external_gateway_info={"network_id": public})["id"]
-        self.api("PUT", f"{NETWORK}/routers/{router}/add_router_interface", {"subnet_id": subnet})
-        group = create("security_group", name="ssh")["id"]
-        for rule in [{"protocol": "icmp"}, {"protocol": "tcp", "port_range_min": 22, "port_range_max": 22}]:
-            create("security_group_rule", security_group_id=group, direction="ingress", **rule)
 
     def openstack(self, line):
         """The output of stock's client."""

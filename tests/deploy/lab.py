@@ -243,6 +243,12 @@ def shut_down(*hosts):
         host.ended()
 
 
+def another_build(name):
+    """A program with other bytes. Hosts tell builds apart by nothing else."""
+    sh(f"cd {WORK}/shared; cp bin/loligo {name}; echo {name} >>{name}")
+    return f"/lab/{name}"
+
+
 class Lab:
     """Bare hosts. Each sees the program in /lab/bin, as an operator has it after a download."""
 

@@ -4,11 +4,12 @@ The stories are article, apply, power, day_two, cloud, members, up_cloud, and ea
 The short form installs nothing from Debian on the hosts, so it has no MDS, no libvirt, no `up_cloud` and no stories/.
 It cuts the power at four commands, not at all of them. A failure leaves the hosts' logs in target/lab.
 The long form needs the folder of the client library in CLIENT_LIB, and the guests' disk in GUEST_DISK.
+`released_cloud` needs the program of adac8ea in RELEASED.
 """
 import importlib, re, subprocess, sys, time
 from pathlib import Path
 import lab
-from lab import LIBRARY, WORK, boot, prepare_libvirt, sh, shut_down, until, write
+from lab import LIBRARY, WORK, another_build, boot, prepare_libvirt, sh, shut_down, until, write
 
 IS_SHORT = "--short" in sys.argv
 THREE = ["ceph1", "ceph2", "ceph3"]
@@ -128,12 +129,6 @@ def article(hosts):
         ceph3("apt-get -qq install --no-install-recommends ceph-common; test ! -L /usr/bin/ceph; ceph -s; dpkg -r ceph-common")
         ceph3("readlink /usr/bin/ceph", "loligo")
         healthy(ceph3, 5)
-
-
-def another_build(name):
-    """A program with other bytes. Hosts tell builds apart by nothing else."""
-    sh(f"cd {WORK}/shared; cp bin/loligo {name}; echo {name} >>{name}")
-    return f"/lab/{name}"
 
 
 def apply(hosts):
@@ -324,7 +319,7 @@ def cloud(hosts):
              ceph2=("mon compute", "sdb", f"hypervisor = '{real}'", "client_lib = true" * (not IS_SHORT)),
              ceph3=("mon compute", "sdb", "hypervisor = 'fake'"))
     # The lab's mirror lacks ovmf, as a host without a mirror does.
-    ceph1(APPLY, "Storing openrc", *["UEFI guests will not start"] * (not IS_SHORT))
+    ceph1(APPLY, "Storing openrc", *["UEFI guests will not start", "no page for browsers"] * (not IS_SHORT))
     assert "into the cloud" not in ceph1(APPLY)
     ceph1("loligo tls status; grep CACERT openrc", "mode: required", "/root/my-cluster/ca.pem")
     ceph1("(echo 'tls = false'; cat cluster.toml) >plain.toml; loligo deploy apply plain.toml", "cannot be turned off", code=1)

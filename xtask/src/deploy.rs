@@ -47,6 +47,9 @@ pub fn test(args: &[String]) -> anyhow::Result<()> {
     if !args.iter().any(|arg| arg == "--short") {
         script.env("CLIENT_LIB", client_lib::build(client_lib::Profile::Dev.unless_chosen()?)?);
         script.env("GUEST_DISK", guest::build("lab")?);
+        if args.is_empty() || args.iter().any(|story| story == "released_cloud") {
+            script.env("RELEASED", build::released("adac8ea")?);
+        }
     }
     script.args(["-B", "tests/deploy/run.py", stripped(&program, "target/lab/loligo")?]).args(args);
     util::run_limited(&mut script, Duration::from_secs(3600))

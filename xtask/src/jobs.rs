@@ -66,6 +66,7 @@ const SCRIPTS: &[(&str, &str, Runs, u32, f64)] = &[
     ("cloud/networks", "host", Short, 20, 0.3),
     ("cloud/random_networks", "host", Both, 15, 0.9),
     ("cloud/tls", "cloud", Short, 15, 0.7),
+    ("cloud/tls_renewal", "cloud", Long, 10, 0.2),
     ("cloud/up_members", "cloud", Long, 25, 0.6),
     ("d_bench", "osd", Long, 35, 1.2),
     ("e_failures", "osd", Short, 175, 0.5),
@@ -302,7 +303,11 @@ fn long() -> anyhow::Result<Vec<Job>> {
             .after(&["cargo-install"])
             .with_guests()
             .env("PROGRAM", &format!("{root}/target/install/bin/loligo")),
-        Job::new("deploy", "tools", "xtask deploy", 1500, 0.7).shipped().in_lab(),
+        Job::new("deploy", "tools", "xtask deploy", 2200, 0.7)
+            .shipped()
+            .after(&["build-released"])
+            .in_lab()
+            .env("PATIENCE", "6"),
         Job::new("torture", "osd", "xtask torture", 180, 1.0).shipped().isolated(),
         Job::new("torture-cloud", "cloud", "xtask torture --cloud", 245, 0.5).shipped().isolated(),
         Job::new("scale-cloud", "cloud", "xtask scale --cloud --hosts 200 --servers 1000", 55, 1.0)
