@@ -1,4 +1,4 @@
-//! The part of `deploy apply` for the cloud: its members, their shared address, its agents and their consoles.
+//! The part of `deploy apply` for the cloud: members, their shared address, agents and consoles.
 
 use super::draft::{Planner, Stage};
 use crate::facts::Host;
