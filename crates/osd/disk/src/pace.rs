@@ -22,11 +22,8 @@ const KNOWN_MIN: u32 = 16;
 
 /// So long after a record, clients are taken to be writing.
 const BUSY: Duration = Duration::from_millis(20);
-/// A checkpoint with time to spare pauses for this many times as long as it writes.
-const PAUSE_MAX: f32 = 20.0;
-/// Percent of the way to blocked commits at which a checkpoint begins, and at which it no longer pauses.
-const PRESSURE_RELAXED: u8 = 50;
-const PRESSURE_URGENT: u8 = 85;
+/// A checkpoint that is on schedule pauses for this many times as long as it writes.
+const PAUSE: f32 = 20.0;
 
 /// What is known of the journal's speed.
 #[derive(Debug, Default)]
@@ -46,14 +43,10 @@ impl Pace {
         self.rest = if took > LONG { REST } else { self.rest.saturating_sub(1) };
         self.last_record = Some(Instant::now());
     }
-    /// The `pause` of [`crate::writer::Writer::run`] for a checkpoint. It is spread over the time that it
-    /// has, so that each commit waits a little, and none for long.
-    pub fn checkpoint_pause(&self, now: Instant, pressure: u8) -> f32 {
-        if self.last_record.is_none_or(|at| now.duration_since(at) > BUSY) {
-            return 0.0;
-        }
-        let slack = PRESSURE_URGENT - pressure.clamp(PRESSURE_RELAXED, PRESSURE_URGENT);
-        PAUSE_MAX * f32::from(slack) / f32::from(PRESSURE_URGENT - PRESSURE_RELAXED)
+    /// The `pause` of [`crate::writer::Writer::run`] for a checkpoint.
+    pub fn checkpoint_pause(&self, now: Instant, is_behind: bool) -> f32 {
+        let clients_write = self.last_record.is_some_and(|at| now.duration_since(at) <= BUSY);
+        if clients_write && !is_behind { PAUSE } else { 0.0 }
     }
     /// True when the store's thread should write this batch itself.
     pub fn is_here(&self, batch: &IoBatch) -> bool {
@@ -98,11 +91,10 @@ mod tests {
     fn a_checkpoint_pauses_only_for_clients_and_only_while_it_has_time() {
         let mut p = Pace::default();
         let now = Instant::now();
-        assert_eq!(p.checkpoint_pause(now, 50), 0.0);
+        assert_eq!(p.checkpoint_pause(now, false), 0.0);
         p.note(FAST);
-        let pauses = [0, 50, 70, 85, 100].map(|pressure| p.checkpoint_pause(now, pressure));
-        assert!(matches!(pauses, [PAUSE_MAX, PAUSE_MAX, 0.1..PAUSE_MAX, 0.0, 0.0]), "{pauses:?}");
-        assert_eq!(p.checkpoint_pause(Instant::now() + 2 * BUSY, 50), 0.0);
+        assert_eq!([false, true].map(|is_behind| p.checkpoint_pause(now, is_behind)), [PAUSE, 0.0]);
+        assert_eq!(p.checkpoint_pause(Instant::now() + 2 * BUSY, false), 0.0);
     }
 
     #[test]

@@ -300,8 +300,8 @@ impl DiskStore {
                 }
                 store_core::Lane::Commit => self.commit.send(batch, 0.0),
                 store_core::Lane::Background => {
-                    let pressure = self.store.counters().checkpoint_pressure;
-                    self.background.send(batch, self.pace.checkpoint_pause(Instant::now(), pressure));
+                    let is_behind = self.store.counters().is_checkpoint_behind;
+                    self.background.send(batch, self.pace.checkpoint_pause(Instant::now(), is_behind));
                 }
             }
         }

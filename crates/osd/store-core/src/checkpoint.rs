@@ -3,8 +3,9 @@
 //! 1. *Freeze*: all changes are noted by reference, at the boundary of a journal record. This takes a few ms
 //!    at most.
 //! 2. *Slices*: when the journal is durable up to the boundary, bytes in memory are written home, records go
-//!    into the tree, and finished pages are written. A slice is small, and the next one starts when it is
-//!    written. Meanwhile transactions go on, and copy the parts that they change. The space map comes last.
+//!    into the tree, and finished pages are written. A slice is as large as the [`Schedule`] says, and the
+//!    next one starts when it is written. Meanwhile transactions go on, and copy the parts that they change.
+//!    The space map comes last.
 //! 3. *Superblock*: when all of that is synced, the superblock is written and synced.
 //! 4. *Install*: the new tree becomes the durable one. Units freed before the freeze are free now, and the
 //!    journal is trimmed.
@@ -13,9 +14,10 @@
 //! only units were overwritten that the journal replaces as a whole.
 
 use crate::device::{Dev, IoBatch, IoStep, Lane, UNIT_BYTES, UnitWrite};
-use crate::index_changes::{IndexChanges, Item, SliceSize};
+use crate::index_changes::{IndexChanges, Item};
 use crate::keys::{self, KeySpace};
 use crate::node::{OmapLayer, Place};
+use crate::schedule::Schedule;
 use crate::state::{Name, State};
 use crate::superblock::Superblock;
 use crate::tree::TreeError;
@@ -29,8 +31,8 @@ use types::HObject;
 
 /// Freed units (256 MiB) that are worth a checkpoint: new data then goes where old data was.
 const FREED_UNITS_MAX: u64 = 65_536;
-/// From this [`State::checkpoint_pressure`] on, slices are long.
-const PRESSURE_HURRIED: u8 = 70;
+/// From this percentage of the way to commits that wait for it, a checkpoint runs at full speed.
+const URGENT_PERCENT: u64 = 70;
 /// Bytes written between syncs, so that the last sync is short.
 const SYNC_BYTES: usize = 8 << 20;
 
@@ -61,6 +63,7 @@ pub struct Checkpoint {
     journal_head: u64,
     phase: Phase,
     changes: IndexChanges,
+    pub schedule: Schedule,
     fetch: Fetch,
     nids: Vec<u64>,
     gone: Vec<(KeySpace, HObject)>,
@@ -104,19 +107,19 @@ impl State {
             || self.dirty_cost > 2 * self.config.dirty_bytes_max
     }
 
-    /// Percent of the way to commits that wait for the running checkpoint.
-    pub fn checkpoint_pressure(&self) -> u8 {
-        let awaited = self.checkpoint.as_ref().is_some_and(|c| c.holds_journal)
-            || self.want_checkpoint
-            || self.is_tight();
-        let shares = [
+    /// True when somebody waits for the running checkpoint, or commits soon would.
+    fn is_checkpoint_urgent(&self) -> bool {
+        let percentages = [
             self.deferred_units * UNIT_BYTES * 50 / self.config.deferred_bytes_max,
             self.dirty_cost * 50 / self.config.dirty_bytes_max,
             (self.ring.head - self.ring.tail) * 100 / self.ring.size,
             // These block no commit, but meanwhile new data cannot go where old data was.
             self.space.pending_units() * 100 / FREED_UNITS_MAX,
         ];
-        if awaited { 100 } else { shares.into_iter().fold(0, u64::max).min(100) as u8 }
+        self.checkpoint.as_ref().is_some_and(|c| c.holds_journal)
+            || self.want_checkpoint
+            || self.is_tight()
+            || percentages.iter().any(|percent| *percent >= URGENT_PERCENT)
     }
 
     /// Starts a checkpoint of all that was queued. The journal's record in flight may be a part of it;
@@ -131,8 +134,7 @@ impl State {
             absorbed_data.extend(w.data);
         }
         self.waiting_bytes = 0;
-        let too_fast =
-            std::mem::take(&mut self.overwrites).into_iter().max() > Some(self.config.in_place_units_per_sec);
+        let too_fast = self.overwrites.freeze(self.config.in_place_units_per_sec);
         // What never reaches the journal could not be written again after a crash.
         self.give_up_homes(too_fast || !absorbed.is_empty());
         let generation = self.cur;
@@ -161,6 +163,7 @@ impl State {
             let regions = self.refs.regions.iter().filter(|_| !planted!(self.config, LoseReferences));
             items.extend(regions.map(|(region, (extents, _))| Item::Region(*region, extents.clone())));
         }
+        let work = self.deferred_units + items.iter().map(Item::entries).sum::<u64>();
         self.checkpoint = Some(Box::new(Checkpoint {
             generation,
             superblock: Superblock {
@@ -174,6 +177,7 @@ impl State {
             journal_head: self.ring.head,
             phase: Phase::Index,
             changes: IndexChanges::new(items, TreeWriter::new(self.tree.root.clone(), with_map)),
+            schedule: Schedule::new(work, self.ring.head - self.ring.tail),
             fetch: Fetch::new(CollId::Meta),
             nids,
             gone,
@@ -189,7 +193,7 @@ impl State {
     /// Sends bytes in memory to fresh units: `all`, or those whose homes a replay needs as they are.
     fn give_up_homes(&mut self, all: bool) {
         let keep_intact = std::mem::take(&mut self.keep_intact);
-        if !all && keep_intact.is_empty() {
+        if !std::mem::take(&mut self.has_kept_homes) || (!all && keep_intact.is_empty()) {
             return;
         }
         for nid in &self.dirty_nids {
@@ -263,7 +267,7 @@ impl State {
         objects.sort_by(|a, b| (a.0, &a.1).cmp(&(b.0, &b.1)));
         extents.sort_by_key(|(nid, _)| *nid);
         items.extend(omap.into_iter().map(|(_, item)| item));
-        items.extend(objects.into_iter().map(|(space, oid, rec)| Item::Object(space, oid, rec)));
+        items.extend(objects.into_iter().map(|(space, oid, rec)| Item::Object(space, Box::new(oid), rec)));
         items.extend(extents.into_iter().map(|(_, item)| item));
     }
 
@@ -282,9 +286,9 @@ impl State {
         let ready = |c: &mut Box<Checkpoint>| {
             c.superblock.journal_seq <= self.durable_seq + 1 && !c.fetch.is_pending()
         };
-        let is_hurried = self.checkpoint.is_some() && self.checkpoint_pressure() >= PRESSURE_HURRIED;
+        let is_urgent = self.checkpoint.is_some() && self.is_checkpoint_urgent();
         let mut c = self.checkpoint.take_if(ready)?;
-        c.changes.size = if is_hurried { SliceSize::LONG } else { SliceSize::SHORT };
+        c.changes.work_max = c.schedule.next_slice(self.ring.head - c.journal_head, is_urgent);
         let steps = self.slice_steps(&mut c);
         let waits = c.fetch.is_pending();
         self.checkpoint = Some(c);
@@ -336,7 +340,8 @@ impl State {
         if done != Err(WriteError::Tree(TreeError::NotCached)) {
             done?;
         }
-        if c.changes.entries > 0 {
+        c.schedule.advance(c.changes.work());
+        if c.changes.work() > 0 {
             c.fetch = Fetch::new(CollId::Meta);
         }
         let with_map = c.has_space_map();

@@ -4,10 +4,11 @@
 //! came. So it can run again when the page has arrived.
 
 use crate::bitmap::units_of;
-use crate::device::UnitWrite;
+use crate::device::{UNIT_BYTES, UnitWrite};
 use crate::keys::{self, KeySpace};
 use crate::node::{Chunk, OmapLayer, Place, Rec};
 use crate::refs::Extents;
+use crate::schedule::SLICE_MAX;
 use crate::space::Purpose;
 use crate::tree::{TreeError, get, load_range};
 use crate::tree_write::{Ctx, TreeWriter, WriteError};
@@ -17,22 +18,6 @@ use std::collections::VecDeque;
 use std::ops::Bound;
 use std::rc::Rc;
 use types::HObject;
-
-/// The most that one slice of a checkpoint does.
-#[derive(Debug, Clone, Copy)]
-pub struct SliceSize {
-    /// Entries of the index.
-    entries: usize,
-    /// Bytes of these and of objects.
-    bytes: usize,
-}
-
-impl SliceSize {
-    /// Keeps clients waiting for about as long as one of their writes takes.
-    pub const SHORT: SliceSize = SliceSize { entries: 64, bytes: 256 << 10 };
-    /// Keeps up with all that clients can change between two slices.
-    pub const LONG: SliceSize = SliceSize { entries: 256, bytes: 1 << 20 };
-}
 
 /// A change of the index. `None` removes the key.
 pub enum Item {
@@ -45,7 +30,8 @@ pub enum Item {
         /// The last key that is done.
         after: Option<Bytes>,
     },
-    Object(KeySpace, HObject, Option<Rc<Rec>>),
+    /// The name is boxed: a freeze makes thousands of items, and most are chunks.
+    Object(KeySpace, Box<HObject>, Option<Rc<Rec>>),
     Chunk {
         nid: u64,
         idx: u32,
@@ -56,6 +42,13 @@ pub enum Item {
     /// The layout of the space map, if it has to change.
     Layout,
     Region(u64, Rc<Extents>),
+}
+
+impl Item {
+    /// Entries of the index that it changes; a range counts as one.
+    pub fn entries(&self) -> u64 {
+        if let Item::Omap { layer, .. } = self { layer.map.len() as u64 } else { 1 }
+    }
 }
 
 /// A unit whose bytes a slice has written.
@@ -78,9 +71,10 @@ pub struct IndexChanges {
     pub homed: Vec<Homed>,
     /// The key that was changed last, or is next.
     pub at: Bytes,
-    pub size: SliceSize,
+    /// The current slice ends at this much [`IndexChanges::work`].
+    pub work_max: u64,
     /// Entries and bytes of the current slice.
-    pub entries: usize,
+    entries: u64,
     bytes: usize,
 }
 
@@ -93,13 +87,20 @@ fn omap_behind<'l>(
 
 impl IndexChanges {
     pub fn new(items: VecDeque<Item>, writer: TreeWriter) -> IndexChanges {
-        let size = SliceSize::LONG;
-        IndexChanges { items, writer, homed: Vec::new(), at: Bytes::new(), size, entries: 0, bytes: 0 }
+        IndexChanges {
+            items,
+            writer,
+            homed: Vec::new(),
+            at: Bytes::new(),
+            work_max: SLICE_MAX,
+            entries: 0,
+            bytes: 0,
+        }
     }
 
     /// Asks for the pages of a long slice all at once. To be called in an attempt, which notes the misses.
     pub fn prefetch(&self, cx: &mut Ctx<'_>) {
-        let mut left = SliceSize::LONG.entries;
+        let mut left = SLICE_MAX as usize;
         for item in &self.items {
             let keys = match item {
                 Item::Pair(key, _) => vec![key.clone()],
@@ -137,8 +138,12 @@ impl IndexChanges {
         }
         Ok(())
     }
+    /// What the current slice has done, as [`crate::schedule`] counts it.
+    pub fn work(&self) -> u64 {
+        self.entries + self.bytes as u64 / UNIT_BYTES
+    }
     fn is_full(&self) -> bool {
-        self.entries >= self.size.entries || self.bytes >= self.size.bytes
+        self.work() >= self.work_max
     }
     fn put(&mut self, cx: &mut Ctx<'_>, key: Bytes, value: Option<Bytes>) -> Result<(), TreeError> {
         let bytes = key.len() + value.as_ref().map_or(0, Bytes::len);

@@ -45,6 +45,7 @@ mod keys;
 mod list;
 mod node;
 mod open;
+mod overwrites;
 mod page;
 mod prepare;
 mod raise;
@@ -52,6 +53,7 @@ mod read;
 mod reader;
 mod refs;
 mod room;
+mod schedule;
 mod sharing;
 pub mod simdev;
 mod space;
@@ -111,8 +113,8 @@ pub struct StoreCounters {
     pub space_map_bytes: u64,
     /// True while a checkpoint runs.
     pub checkpointing: bool,
-    /// Percent of the way to commits that wait for the running checkpoint.
-    pub checkpoint_pressure: u8,
+    /// True while it must catch up with the clients' writes.
+    pub is_checkpoint_behind: bool,
     /// Bytes that the next checkpoint frees.
     pub freed_bytes: u64,
     /// Reads since the mount for which the owner's thread waited.
@@ -201,7 +203,7 @@ impl Store {
     /// To be called each second: it paces overwrites in place, and the scrub of the index.
     pub fn tick(&mut self) {
         let s = self.state.get_mut();
-        s.overwrites = [0, s.overwrites[0]];
+        s.overwrites.tick(s.config.in_place_units_per_sec);
         s.tick_index_scrub();
     }
     /// Discards space that has been free since the call before this one.
@@ -255,7 +257,7 @@ impl Store {
             checkpoints: s.installed,
             cached_objects: s.nodes.len() as u64,
             page_cache_bytes: s.tree.cache.bytes() as u64,
-            checkpoint_pressure: s.checkpoint_pressure(),
+            is_checkpoint_behind: s.checkpoint.as_ref().is_some_and(|c| c.schedule.is_behind()),
             checkpointing: s.checkpoint.is_some(),
             blocking_reads: s.io.blocking_reads,
             space_map_bytes: s.space.loaded_bytes(),

@@ -6,6 +6,7 @@ use crate::coll::Coll;
 use crate::device::{Dev, DeviceError, IoBatch, IoStep, Lane, ReadDevice, UNIT_BYTES};
 use crate::journal::{JournalError, JournalOp, Replay, Seg};
 use crate::keys;
+use crate::overwrites::Overwrites;
 use crate::reader::Reader;
 use crate::refs::Refs;
 use crate::space::Space;
@@ -180,7 +181,8 @@ pub fn open_checkpoint(
         nodes: BTreeMap::new(),
         next_nid: superblock.next_nid,
         last: [None, None],
-        overwrites: [0, 0],
+        overwrites: Overwrites::default(),
+        has_kept_homes: false,
         cur: superblock.generation + 1,
         installed: superblock.generation,
         dirty_nids: Vec::new(),

@@ -13,6 +13,7 @@ use crate::device::{UNIT_BYTES, UnitWrite};
 use crate::journal::TxnBytes;
 use crate::keys::{self, KeySpace};
 use crate::node::{CHUNK_BYTES, CHUNK_UNITS, Chunk, Node, Place, Rec, Slot};
+use crate::overwrites::Overwrites;
 use crate::reader::{ReadError, Reader, Source};
 use crate::refs::Refs;
 use crate::space::Space;
@@ -126,8 +127,9 @@ pub struct State {
     pub mirror_units: u64,
     /// The units that the transaction being applied has read, or is to find at its replay.
     pub bases: Bases,
-    /// Units that kept their home when they were overwritten: in this second, and in the one before.
-    pub overwrites: [u64; 2],
+    pub overwrites: Overwrites,
+    /// A unit that was written since the freeze has kept its home.
+    pub has_kept_homes: bool,
     /// Units that the next checkpoint must not overwrite, since a replay would share them with a clone.
     pub keep_intact: BTreeSet<u64>,
     /// Extents of transactions that are queued but not written yet, by first unit: reads must see them.
@@ -400,11 +402,12 @@ impl State {
         let old = chunk.place(i);
         let in_place = match old.unit() {
             Some(at) if new_mem && self.space.is_stored() => {
-                old_mem || self.sharers(at)? == 0 || planted!(self.config, OverwriteSharedUnit)
+                let is_own = old_mem || self.sharers(at)? == 0 || planted!(self.config, OverwriteSharedUnit);
+                is_own && (old_mem || self.overwrites.count())
             }
             _ => false,
         };
-        self.overwrites[0] += u64::from(in_place && !old_mem);
+        self.has_kept_homes |= in_place;
         let mut shared = false;
         if !in_place && old != place {
             self.chunk_mut(nid, idx)?.set_place(i, place);

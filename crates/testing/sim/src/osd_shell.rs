@@ -89,7 +89,12 @@ impl World {
             node.dev.step(&IoStep::Sync { dev }).expect("the device works");
         }
         let planted = if let Some(Inject::Store(bug)) = self.opts.inject { Some(bug) } else { None };
-        let store = match Store::open(Box::new(node.dev.clone()), StoreConfig { planted, ..store_config() }) {
+        let mut config = StoreConfig { planted, ..store_config() };
+        // Every other OSD finds the clients' overwrites too fast to write them in place.
+        if i % 2 == 1 {
+            config.in_place_units_per_sec = 2;
+        }
+        let store = match Store::open(Box::new(node.dev.clone()), config) {
             Ok(s) => s,
             Err(e) => return self.fail(format!("osd.{i}: the store does not open after a crash: {e}")),
         };
