@@ -29,7 +29,7 @@ const INFO_BYTES: usize = 512;
 /// Room for a usual log entry with its key.
 const ENTRY_BYTES: usize = 384;
 /// The dups of so many entries share a key: its value fits into a page of the store's index.
-const BATCH_ENTRIES: usize = 25;
+pub(crate) const BATCH_ENTRIES: usize = 25;
 
 /// Why a stored PG could not be loaded.
 #[derive(Debug, Error)]

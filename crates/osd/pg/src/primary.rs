@@ -24,8 +24,8 @@ use objstore::{Fetch, StoreError, Transaction, TxnOp, attempt};
 use std::sync::Arc;
 use types::{EVersion, Epoch, Errno, HObject, OsdId};
 
-/// The log is trimmed by so many entries at a time, as by stock's `osd_pg_log_trim_min`.
-const TRIM_ENTRIES: usize = 100;
+/// The log is trimmed by so many entries at a time: one batch of dups. A client's write waits for it.
+const TRIM_ENTRIES: usize = crate::persist::BATCH_ENTRIES;
 
 /// True for a change that takes objects away and needs nothing of them.
 fn is_plain_removal(o: &Outcome) -> bool {
