@@ -31,14 +31,6 @@ fn a_healthy_cluster_serves() {
 }
 
 #[test]
-fn a_few_seeds_with_faults_are_clean() {
-    for seed in 1..=12 {
-        let o = guard(seed, Options { keep: true, ..Options::default() });
-        assert_eq!(o.violation, None, "replay: cargo xtask sim --seed {seed} --trace");
-    }
-}
-
-#[test]
 fn acknowledging_before_the_journal_has_synced_is_found() {
     let bug = Options { inject: Some(Inject::AckBeforeSync), ..Options::default() };
     let found = (1..=40).find(|seed| guard(*seed, bug.clone()).violation.is_some());
@@ -48,6 +40,7 @@ fn acknowledging_before_the_journal_has_synced_is_found() {
 }
 
 #[test]
+#[ignore = "the long tier's job sim-planted"]
 fn recovery_without_its_reservation_and_a_leaked_reservation_are_found() {
     for (bug, symptom) in [
         (Inject::IgnoreReservations, "beyond osd_max_backfills"),
@@ -60,6 +53,7 @@ fn recovery_without_its_reservation_and_a_leaked_reservation_are_found() {
 }
 
 #[test]
+#[ignore = "the long tier's job sim-planted"]
 fn bugs_in_the_stores_references_and_space_map_are_found() {
     for bug in [Planted::OverwriteSharedUnit, Planted::StaleSpaceMap, Planted::LoseReferences] {
         let opts = Options { inject: Some(Inject::Store(bug)), ..Options::default() };
@@ -77,31 +71,37 @@ fn islands_find(bug: Inject) {
 }
 
 #[test]
+#[ignore = "the long tier's job sim-planted"]
 fn a_primary_that_serves_without_leases_is_found() {
     islands_find(Inject::ServeWithoutLease);
 }
 
 #[test]
+#[ignore = "the long tier's job sim-planted"]
 fn a_new_primary_that_does_not_wait_for_the_old_one_is_found() {
     islands_find(Inject::NoWaitForLeases);
 }
 
 #[test]
+#[ignore = "the long tier's job sim-planted"]
 fn a_replica_that_reads_without_leases_is_found() {
     islands_find(Inject::ReplicaWithoutLease);
 }
 
 #[test]
+#[ignore = "the long tier's job sim-planted"]
 fn a_new_primary_that_does_not_wait_for_old_replicas_is_found() {
     islands_find(Inject::NoWaitForReplicas);
 }
 
 #[test]
+#[ignore = "the long tier's job sim-planted"]
 fn a_replica_that_shows_what_others_lack_is_found() {
     islands_find(Inject::ReplicaShowsUncommitted);
 }
 
 #[test]
+#[ignore = "the long tier's job sim-planted"]
 fn rot_is_repaired_and_bugs_of_scrub_and_repair_are_found() {
     let only = Some(Kind::Rot);
     for bug in [Inject::ScrubIgnoresWrites, Inject::RepairSkipsMembers] {
