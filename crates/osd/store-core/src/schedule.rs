@@ -1,7 +1,7 @@
 //! [`Schedule`]: spreads a checkpoint over the time until the next one is due.
 //!
-//! The journal is its clock. Under a steady load the next checkpoint is due when the journal has taken as many
-//! bytes as this one covers. So each commit pays for a like share, and none for a long slice.
+//! The journal is its clock. Under a steady load the next checkpoint is due when the journal has taken as
+//! many bytes as this one covers. So each commit pays for a like share, and none for a long slice.
 //!
 //! *Work* is counted in entries of the index and in units that are written, which cost about the same.
 
