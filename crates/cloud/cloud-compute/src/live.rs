@@ -84,9 +84,8 @@ fn end(state: &mut State, m: Migration, outcome: Outcome, now: When) {
     let (has_run, goes_on) = (m.status == Running, s.desired.power);
     let (status, fault, steps) = match outcome {
         Outcome::Arrived => (Completed, None, vec![Step::Host(goes_on)]),
-        Outcome::Stayed(status, why) => {
-            (status, Some(why), Vec::from_iter(has_run.then_some(Step::Host(goes_on))))
-        }
+        Outcome::Stayed(status, why) if !has_run && s.power == goes_on => (status, Some(why), Vec::new()),
+        Outcome::Stayed(status, why) => (status, Some(why), vec![Step::Host(goes_on)]),
         Outcome::Lost => {
             let why = "The target was lost during the hand-over, so the server is started anew.";
             (Failed, Some(why.to_owned()), vec![Step::Host(Power::Gone), Step::Host(goes_on)])

@@ -3,7 +3,10 @@
 mod golden;
 mod hardware;
 mod members;
+mod migrations;
+mod peers;
 mod schemas;
 mod servers;
 mod sim;
 mod world;
+mod writers;

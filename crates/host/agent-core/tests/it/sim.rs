@@ -1,10 +1,12 @@
-//! Servers and volumes come and go. Meanwhile the cloud's members are killed, cut off, added and removed,
-//! agents are killed, hosts lose their power, and the storage stalls or fails. In the end everything is as
-//! its user wants it, nothing is there twice or left behind, and the quotas count what is there.
+//! Servers and volumes come and go, and servers move. Meanwhile the cloud's members are killed, cut off, added
+//! and removed, agents and libvirts are killed, hosts lose their power, messages are lost or late, and the
+//! storage stalls or fails. No disk ever has two writers (`writers.rs`). In the end everything is as its user
+//! wants it, nothing is there twice or left behind, and the quotas count what is there.
 //!
-//! `CLOUD_SEEDS=N` runs so many seeds, `CLOUD_SEED=N` one of them with its story.
+//! `CLOUD_SEEDS=N` runs so many seeds, from `CLOUD_START` on. `CLOUD_SEED=N` runs one with its story.
 
 use crate::members::{self, SLOTS};
+use crate::migrations;
 use crate::servers::{flavors, id_of, status, volume_root};
 use crate::world::World;
 use cloud_core::members::Command;
@@ -19,6 +21,11 @@ const SERVERS: &str = "/compute/v2.1/servers";
 const HOSTS: usize = 3;
 /// Much goes wrong, and calls are slow enough for wishes to overtake them.
 const TEMPER: Temper = Temper { call: Duration::from_millis(200), ..Temper::BAD };
+
+/// With fewer faults, more migrations come as far as their hand-over.
+const MILD: Temper = Temper { refused: 10, lost: 5, ..TEMPER };
+/// An agent is cut off from the cloud for up to so long.
+const CUT_MAX: Duration = Duration::from_secs(15);
 
 /// A server, as its user wants it after all that was accepted.
 struct Server {
@@ -49,6 +56,9 @@ struct Run {
     volumes: BTreeMap<String, Volume>,
     tells: bool,
 }
+
+/// How many migrations have ended in each way.
+type Outcomes = BTreeMap<String, u64>;
 
 fn same<T: PartialEq + Debug>(what: &str, is: T, wanted: T) -> Result<(), String> {
     if is == wanted { Ok(()) } else { Err(format!("{what}: {is:?}, and not {wanted:?}")) }
@@ -82,7 +92,7 @@ fn member_fault(w: &mut World) {
 
 impl Run {
     fn new(seed: u64, tells: bool) -> Run {
-        let mut w = World::new(seed, HOSTS, TEMPER);
+        let mut w = World::new(seed, HOSTS, if seed.is_multiple_of(3) { TEMPER } else { MILD });
         w.members.tells = tells;
         (1..3).for_each(|slot| add_member(&mut w, slot));
         flavors(&mut w);
@@ -192,11 +202,62 @@ impl Run {
         Some(())
     }
 
+    /// A live migration, and at any of its steps something that gets in its way.
+    fn migrate_live(&mut self, id: &str) -> Option<()> {
+        let action = json!({"os-migrateLive": {"host": null, "block_migration": "auto"}});
+        self.wish(Post, &format!("{SERVERS}/{id}/action"), action)?;
+        let m = migrations::last(&mut self.w, id);
+        let number = |key: &str| m[key].as_str()?.strip_prefix("node-")?.parse::<usize>().ok();
+        let (source, target) = number("source_compute").zip(number("dest_compute"))?;
+        let path = format!("{SERVERS}/{id}/migrations/{}", m["id"]);
+        // The hand-over is short, and matters most.
+        let is_paused = |w: &World| w.domains(source).get(id).is_none_or(|m| m.state != State::Running);
+        let aims = self.w.dice.one_in(2);
+        for _ in 0..if aims { 60 } else { 0 } {
+            if !is_paused(&self.w) {
+                self.w.run(1);
+            }
+        }
+        for _ in 0..self.w.dice.range(1, 3) {
+            let steps = self.w.dice.below(if aims { 5 } else { 25 });
+            self.w.run(steps as u32);
+            let (host, fault) = (*self.w.dice.pick(&[source, target]), self.w.dice.below(14));
+            if self.tells {
+                println!("{:?} fault {fault} of a migration, host {host}", self.w.now);
+            }
+            let w = &mut self.w;
+            match fault {
+                0..=2 => w.kill_agent(host),
+                3 | 4 => w.hosts[host].fake.restart_daemon(w.now),
+                5 => w.power_cut(host),
+                6 | 7 => w.hosts[host].cut_until = w.now + w.dice.up_to(CUT_MAX),
+                8 => member_fault(w),
+                9 | 10 => drop(self.wish(Delete, &path, Value::Null)),
+                11 => drop(self.wish(Post, &format!("{path}/action"), json!({"force_complete": null}))),
+                _ => {}
+            }
+            if self.w.dice.one_in(2) {
+                self.w.revive(host);
+            }
+        }
+        Some(())
+    }
+
+    /// Queues the moves of all servers of a host.
+    fn drain(&mut self) {
+        let host = format!("node-{}", self.w.dice.index(HOSTS));
+        if self.tells {
+            println!("{:?} drain {host}", self.w.now);
+        }
+        self.w.command(|_| Command::Drain { host: host.clone(), since: None }).expect("the host is there");
+        self.w.command(|_| Command::EnableHost(host.clone())).expect("the host is there");
+    }
+
     fn one_deed(&mut self) -> Option<()> {
         let server = self.servers.keys().nth(self.w.dice.index(self.servers.len())).cloned();
         let volume = self.volumes.keys().nth(self.w.dice.index(self.volumes.len())).cloned();
         let volumes = format!("{}/volumes", self.root);
-        match self.w.dice.below(20) {
+        match self.w.dice.below(29) {
             0..=3 if self.servers.len() < 4 => self.create_server()?,
             4 => self.delete_server(&server?),
             5 | 6 if self.volumes.len() < 6 => {
@@ -224,6 +285,8 @@ impl Run {
                 };
                 self.volumes.get_mut(&id)?.server = holder.is_none().then_some(server);
             }
+            20..=27 => self.migrate_live(&server?)?,
+            28 => self.drain(),
             _ => self.act(&server?)?,
         }
         Some(())
@@ -237,22 +300,28 @@ impl Run {
         }
         match fault {
             0 => w.power_cut(host),
-            1 => w.wipe(host, TEMPER),
+            // A target that loses libvirt's files cannot know whether the guest has run there.
+            1 if !w.hosts[host].is_target() => w.wipe(host, TEMPER),
             2..=4 => w.kill_agent(host),
             5 | 31..=37 => member_fault(w),
             6 => w.stalled = w.now + w.dice.up_to(Duration::from_secs(60)),
             // (Long enough for steps at dead hosts to be late.)
             7 if w.dice.one_in(3) => w.run(1600),
             8..=30 => w.revive(host),
+            38 => w.hosts[host].fake.restart_daemon(w.now),
             _ => {}
         }
     }
 
-    /// At any moment: a server that is wanted runs once at most, and no two of them have one disk open.
+    /// No two servers have one disk open, not even paused ones.
     fn check_disks(&self) -> Result<(), String> {
+        let Some(state) = self.w.state() else { return Ok(()) };
+        let is_at = |id: &str, n: usize| {
+            state.compute.servers.get(id).is_some_and(|s| s.host.as_ref() == Some(&self.w.hosts[n].name))
+        };
         let mut open = BTreeMap::new();
-        let all = (0..HOSTS).flat_map(|n| self.w.domains(n));
-        for (id, machine) in all.filter(|(id, _)| self.servers.contains_key(id)) {
+        let all = (0..HOSTS).flat_map(|n| self.w.domains(n).into_iter().filter(move |(id, _)| is_at(id, n)));
+        for (id, machine) in all {
             for disk in machine.disks.keys() {
                 same(&format!("{id} shares {disk} with"), open.insert(disk.clone(), id.clone()), None)?;
             }
@@ -265,9 +334,23 @@ impl Run {
         let Run { w, root, servers, volumes, .. } = self;
         w.members.check()?;
         let mut domains = BTreeMap::new();
-        for (id, machine) in (0..HOSTS).flat_map(|n| w.domains(n)) {
+        let state = w.state().ok_or("there is no leader")?;
+        for (n, (id, machine)) in (0..HOSTS).flat_map(|n| w.domains(n).into_iter().map(move |d| (n, d))) {
             same(&format!("another domain of {id}"), domains.insert(id.clone(), machine), None)?;
+            let s = state.compute.servers.get(&id).ok_or("a domain has no server")?;
+            same(&format!("the host of {id}"), s.host.as_ref(), Some(&w.hosts[n].name))?;
+            same(
+                &format!("{id} holds room on {:?}", s.next_host),
+                s.next_host.is_some() && s.old_size.is_none(),
+                false,
+            )?;
+            for port in s.nics.iter().filter_map(|nic| state.network.ports.get(&nic.port)) {
+                same(&format!("the bindings of {id}"), port.hosts().collect(), vec![&w.hosts[n].name])?;
+            }
         }
+        same("leftovers", state.compute.leftovers.len(), 0)?;
+        let under_way = state.compute.migrations.iter().find(|m| m.live.is_some() || m.then.is_some());
+        same("a migration that is under way", under_way, None)?;
         for (id, s) in servers.iter() {
             same(id, status(w, id).as_str(), s.status)?;
             let machine = domains.remove(id);
@@ -327,7 +410,8 @@ impl Run {
         self.check().and(Err("it does not come to rest".into()))
     }
 
-    fn play(mut self) -> Result<(), String> {
+    fn play(mut self) -> Result<Outcomes, String> {
+        (self.w.peers.unreliable, self.w.delayed) = (60, 30);
         (self.w.clumsy, self.w.members.mortal, self.w.members.lag) = (150, 5, 20);
         for _ in 0..80 {
             self.one_deed();
@@ -340,6 +424,7 @@ impl Run {
         (0..HOSTS).for_each(|n| self.w.revive(n));
         self.w.set_temper(Temper::GOOD);
         (self.w.clumsy, self.w.members.mortal, self.w.members.lag) = (0, 0, 0);
+        (self.w.peers.unreliable, self.w.delayed) = (0, 0);
         self.settle()?;
         while let Some(id) = self.servers.keys().next().cloned() {
             self.delete_server(&id);
@@ -348,8 +433,24 @@ impl Run {
         while let Some((id, _)) = self.volumes.pop_first() {
             self.w.ok(Delete, &format!("{}/volumes/{id}", self.root), Value::Null);
         }
-        self.settle()
+        self.settle()?;
+        let mut outcomes = Outcomes::new();
+        for m in self.w.state().ok_or("there is no leader")?.compute.migrations.iter() {
+            *outcomes.entry(format!("{} {}", m.kind.word(), m.status.word())).or_default() += 1;
+        }
+        Ok(outcomes)
     }
+}
+
+/// Runs a seed. A panic is a finding, too.
+fn run(seed: u64, tells: bool, plant: fn(&mut World)) -> Result<Outcomes, String> {
+    let end = std::panic::catch_unwind(|| {
+        let mut run = Run::new(seed, tells);
+        plant(&mut run.w);
+        run.play()
+    });
+    let end = end.unwrap_or_else(|panic| Err(panic.downcast_ref().cloned().unwrap_or("a panic".to_owned())));
+    end.map_err(|why| format!("CLOUD_SEED={seed}: {why}"))
 }
 
 #[test]
@@ -369,11 +470,28 @@ fn a_follower_whose_lease_has_run_out_answers_no_read() {
 fn whatever_fails_in_the_end_all_is_as_wanted() {
     let number = |name| std::env::var(name).ok().map(|n| n.parse::<u64>().expect("a number"));
     let one = number("CLOUD_SEED");
-    let seeds = one.map_or(1..=number("CLOUD_SEEDS").unwrap_or(12), |seed| seed..=seed);
-    let finding = |seed| {
-        let end = std::panic::catch_unwind(|| Run::new(seed, one.is_some()).play());
-        end.unwrap_or(Err("a panic".into())).err().map(|why| format!("CLOUD_SEED={seed}: {why}"))
-    };
-    let findings: Vec<String> = seeds.filter_map(finding).take(10).collect();
+    let start = one.or(number("CLOUD_START")).unwrap_or(1);
+    let count = one.map_or(number("CLOUD_SEEDS").unwrap_or(10), |_| 1);
+    let (mut outcomes, mut findings) = (Outcomes::new(), Vec::new());
+    for seed in start..start + count {
+        match run(seed, one.is_some(), |_| {}) {
+            Ok(more) => more.into_iter().for_each(|(outcome, n)| *outcomes.entry(outcome).or_default() += n),
+            Err(finding) if findings.len() < 10 => findings.push(finding),
+            Err(_) => break,
+        }
+    }
+    println!("{outcomes:?}");
     assert!(findings.is_empty(), "{}", findings.join("\n"));
+    assert!(count < 10 || outcomes.contains_key("live-migration completed"), "{outcomes:?}");
+}
+
+#[test]
+#[ignore = "cargo xtask sim --cloud runs it"]
+fn planted_bugs_are_found() {
+    let bugs: [fn(&mut World); 2] = [|w| w.peers.takes_silence_for_no = true, |w| w.forgets_role = true];
+    for (n, plant) in bugs.into_iter().enumerate() {
+        let finding = (1..=300).find_map(|seed| run(seed, false, plant).err()).expect("the bug is not found");
+        println!("bug {n}: {finding}");
+        assert!(finding.contains("two writers"), "{finding}");
+    }
 }

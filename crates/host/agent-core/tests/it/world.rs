@@ -2,6 +2,8 @@
 //! one clock that nobody waits for.
 
 use crate::members::{self, Members, News};
+use crate::peers::{Delivery, Peers};
+use crate::writers::Writers;
 use agent_core::{Agent, Storage};
 use cloud_core::compute::{BEFORE_RESIZE, DiskOrder};
 use cloud_core::identity::First;
@@ -9,6 +11,8 @@ use cloud_core::jobs::{Order as Job, Outcome, Turn};
 use cloud_core::members::{Command, Member, Response};
 use cloud_core::{Cloud, CloudEffect, CloudEvent, Done, Work, image, volume};
 use dice::Dice;
+use host_state::migration::{Endpoint, PeerResponse, Phase, Role};
+use host_state::sequence::Sequence;
 use host_state::sync::{Mirror, SyncResponse};
 use host_state::{Facts, Seen, Told, Wanted};
 use http_core::{Answer, Method, Request};
@@ -32,16 +36,30 @@ pub struct Host {
     pub fake: Fake,
     /// `None` while it is dead.
     pub agent: Option<Agent>,
-    version: String,
+    /// How often its agent was started.
+    starts: u64,
+    /// Its agent does not reach the cloud before this time.
+    pub cut_until: Duration,
+    /// The last desired state that it got. After a restart its version is empty.
+    pub wanted: Wanted,
     /// Every second host has none, and polls as an agent of release adac8ea does.
     mirror: Option<Mirror>,
     /// The request that waits for another state.
     waits: Option<u64>,
     /// The request with news that has no answer yet, and those news.
     tells: Option<(u64, Vec<Seen>)>,
-    facts_told: bool,
+    sequence: Sequence,
+    pub facts: Facts,
+    pub facts_told: bool,
     /// News that the cloud has not heard, by the server.
     news: BTreeMap<String, Seen>,
+}
+
+impl Host {
+    /// True while a guest may be coming here by a live migration.
+    pub fn is_target(&self) -> bool {
+        self.wanted.servers.iter().filter_map(|s| s.migration.as_ref()).any(|m| m.role == Role::Target)
+    }
 }
 
 /// An order for the storage that a member has given.
@@ -73,6 +91,16 @@ pub struct World {
     steps: u32,
     pub dice: Dice,
     pub hosts: Vec<Host>,
+    pub peers: Peers,
+    writers: Writers,
+    /// How often an agent has given the order to start a guest.
+    pub boots: u64,
+    /// Of a thousand reports so many arrive up to a minute after their agent has given them up.
+    pub delayed: u64,
+    /// Those reports, each with its arrival and its host.
+    delayed_reports: Vec<(Duration, usize, Value)>,
+    /// A planted bug: a source whose agent has restarted is not told of its migration.
+    pub forgets_role: bool,
     /// Images of the pool `vms`, each with its size and whether it has the snapshot of a resize.
     pub disks: BTreeMap<String, (u64, bool)>,
     /// Of a thousand orders for disks so many fail.
@@ -117,6 +145,12 @@ impl World {
             steps: 0,
             dice: Dice::new(seed),
             hosts: Vec::new(),
+            peers: Peers::new(seed),
+            writers: Writers::default(),
+            boots: 0,
+            delayed: 0,
+            delayed_reports: Vec::new(),
+            forgets_role: false,
             disks: BTreeMap::new(),
             clumsy: 0,
             jobs: Vec::new(),
@@ -139,10 +173,23 @@ impl World {
                 secret,
                 fake,
                 agent,
-                version: String::new(),
+                starts: 0,
+                cut_until: Duration::ZERO,
+                wanted: Wanted::default(),
                 mirror: (n % 2 == 0).then(Mirror::default),
                 waits: None,
                 tells: None,
+                sequence: Sequence::default(),
+                facts: Facts {
+                    address: "127.0.0.1".into(),
+                    vcpus: 4,
+                    memory_mib: 8192,
+                    disk_gib: 100,
+                    hypervisor: "QEMU".into(),
+                    version: 7_002_022,
+                    migration: Some(Endpoint { address: n.to_string(), certificate: "0".into() }),
+                    ..Facts::default()
+                },
                 facts_told: false,
                 news: BTreeMap::new(),
             });
@@ -326,6 +373,7 @@ impl World {
     /// The host forgets all domains, as one with `--fake` does when its agent ends.
     pub fn wipe(&mut self, n: usize, temper: Temper) {
         self.hosts[n].fake = Fake::new(self.dice.roll(), temper, Manner::default());
+        self.writers.forget(n);
         self.kill_agent(n);
     }
     pub fn kill_agent(&mut self, n: usize) {
@@ -339,12 +387,22 @@ impl World {
             host.news.clear();
             host.tells = None;
             // (Its request at the cloud waits for nobody any more.)
-            (host.version, host.waits, host.facts_told) = (String::new(), None, false);
+            (host.wanted.version, host.waits, host.facts_told) = (String::new(), None, false);
+            (host.starts, host.sequence) = (host.starts + 1, Sequence::default());
+            host.facts
+                .migration
+                .iter_mut()
+                .for_each(|endpoint| endpoint.certificate = host.starts.to_string());
             host.mirror.iter_mut().for_each(|mirror| *mirror = Mirror::default());
         }
     }
     pub fn set_temper(&mut self, temper: Temper) {
         self.hosts.iter_mut().for_each(|h| h.fake.set_temper(temper));
+    }
+
+    /// The committed state at the leader, if there is one.
+    pub fn state(&self) -> Option<&cloud_core::State> {
+        Some(self.members.get(self.members.leader()?)?.machine().state())
     }
 
     /// The state of a host's domains.
@@ -366,7 +424,17 @@ impl World {
             }
 
             self.work_on_disks();
+            let now = self.now;
+            for (_, n, told) in self.delayed_reports.extract_if(.., |r| r.0 <= now).collect::<Vec<_>>() {
+                self.send_report(n, &told);
+            }
+            let will_change = self.hosts.iter().any(|h| h.fake.wake_at().is_some_and(|at| at <= now));
             (0..self.hosts.len()).for_each(|n| self.host(n));
+            if will_change {
+                let hosts = self.hosts.iter().enumerate();
+                self.writers
+                    .check(hosts.flat_map(|(n, h)| h.fake.writers().into_iter().map(move |w| (n, w))));
+            }
         }
     }
 
@@ -436,7 +504,15 @@ impl World {
             DiskOrder::GoBack { name } | DiskOrder::Forget { name } => {
                 self.disks.get_mut(name).unwrap_or_else(|| panic!("{BEFORE_RESIZE} of {name}")).1 = false;
             }
-            DiskOrder::Fence(images) => self.fenced.extend(images.clone()),
+            DiskOrder::Fence(images) => {
+                self.fenced.extend(images.clone());
+                for (n, host) in self.hosts.iter().enumerate() {
+                    let machines = host.fake.machines().into_iter();
+                    let hit =
+                        machines.filter(|(_, m)| images.iter().any(|image| m.disks.contains_key(image)));
+                    self.writers.fenced.extend(hit.map(|(uuid, _)| (n, uuid)));
+                }
+            }
             DiskOrder::Remove(names) => self.disks.retain(|name, _| !names.contains(name)),
         }
     }
@@ -455,41 +531,80 @@ impl World {
         }
         let Some(mut agent) = self.hosts[n].agent.take() else { return };
         reports.into_iter().for_each(|r| agent.report(now, r));
-        self.listen(n, &mut agent);
-        agent.tick(now);
+        let is_connected = self.hosts[n].cut_until <= now;
+        if is_connected {
+            self.listen(n, &mut agent);
+        }
+        self.exchange(n, &mut agent);
         while let Some((ticket, order)) = agent.poll_order() {
+            self.boots += u64::from(matches!(order, Order::Start(_)));
             self.hosts[n].fake.ask(now, ticket, order);
         }
         self.hosts[n].news.extend(agent.poll_news().into_iter().map(|seen| (seen.id.clone(), seen)));
-        let servers: Vec<Seen> = self.hosts[n].news.values().cloned().collect();
-        let is_time = self.steps.is_multiple_of(TICK);
-        let has_news = !servers.is_empty() || is_time || !self.hosts[n].facts_told;
-        if has_news && self.hosts[n].tells.is_none() {
-            let facts = Facts {
-                address: "127.0.0.1".into(),
-                vcpus: 4,
-                memory_mib: 8192,
-                disk_gib: 100,
-                hypervisor: "QEMU".into(),
-                version: 7_002_022,
-                ..Facts::default()
-            };
-            let host = (!self.hosts[n].facts_told).then_some(facts);
-            let told =
-                serde_json::to_value(Told { host, servers: servers.clone(), ..Told::default() }).unwrap();
-            let (path, secret) =
-                (format!("/compute/agents/{}/told", self.hosts[n].name), self.hosts[n].secret.clone());
-            self.hosts[n].tells = Some((self.send(Method::Post, &path, &secret, "", &told), servers));
+        if is_connected && self.report(n) {
+            self.report(n);
+        }
+        self.hosts[n].agent = Some(agent);
+    }
+
+    /// The messages between this agent and others.
+    fn exchange(&mut self, n: usize, agent: &mut Agent) {
+        let (now, process) = (self.now, (n, self.hosts[n].starts));
+        for delivery in self.peers.deliver(now, process) {
+            let mut parts = self.hosts[n].wanted.servers.iter().filter_map(|s| s.migration.as_ref());
+            match delivery {
+                Delivery::Request(token, secret, request) if parts.any(|part| part.secret == secret) => {
+                    agent.peer_request(now, token, request);
+                }
+                Delivery::Request(token, ..) => self.peers.respond(now, token, PeerResponse::Unknown),
+                Delivery::Response(ticket, response) => agent.peer_response(now, ticket, response),
+            }
+        }
+        agent.tick(now);
+        while let Some((ticket, part, request)) = agent.poll_peer_request() {
+            self.peers.request(now, process, ticket, part, request);
+        }
+        while let Some((token, response)) = agent.poll_peer_response() {
+            self.peers.respond(now, token, response);
+        }
+    }
+
+    fn send_report(&mut self, n: usize, told: &Value) -> u64 {
+        let (path, secret) =
+            (format!("/compute/agents/{}/told", self.hosts[n].name), self.hosts[n].secret.clone());
+        self.send(Method::Post, &path, &secret, "", told)
+    }
+
+    /// Tells news, or gives a sign of life. True if the cloud wants it again, in a new session.
+    fn report(&mut self, n: usize) -> bool {
+        let host = &mut self.hosts[n];
+        let has_news = !host.news.is_empty() || !host.facts_told;
+        if (has_news || self.steps.is_multiple_of(TICK)) && host.tells.is_none() {
+            let servers: Vec<Seen> = host.news.values().cloned().collect();
+            let told = json!(Told {
+                sequence: has_news.then(|| host.sequence.advance()),
+                host: (!host.facts_told).then(|| host.facts.clone()),
+                servers: servers.clone(),
+                ..Told::default()
+            });
+            if has_news && self.dice.chance(self.delayed) {
+                self.delayed_reports.push((self.now + self.dice.up_to(Duration::from_secs(60)), n, told));
+                return false;
+            }
+            self.hosts[n].tells = Some((self.send_report(n, &told), servers));
         }
         let host = &mut self.hosts[n];
         if let Some(answer) = host.tells.as_ref().and_then(|(number, _)| self.answers.remove(number))
             && let Some((_, told)) = host.tells.take().filter(|_| answer.status != 503)
         {
-            assert_eq!(answer.status, 204, "{}", answer.value());
+            assert!(answer.status < 300, "{}", answer.value());
+            if !host.sequence.acknowledge(&answer.body) {
+                return true;
+            }
             host.facts_told = true;
             host.news.retain(|_, seen| !told.contains(seen));
         }
-        self.hosts[n].agent = Some(agent);
+        false
     }
 
     /// The long request for another state.
@@ -499,10 +614,12 @@ impl World {
             None => {
                 let h = &self.hosts[n];
                 let (method, path, body) = match &h.mirror {
-                    Some(mirror) => {
-                        (Method::Post, "sync".to_owned(), json!(mirror.request(&h.version, Vec::new())))
-                    }
-                    None => (Method::Get, format!("state?version={}", h.version), Value::Null),
+                    Some(mirror) => (
+                        Method::Post,
+                        "sync".to_owned(),
+                        json!(mirror.request(&h.wanted.version, Vec::new())),
+                    ),
+                    None => (Method::Get, format!("state?version={}", h.wanted.version), Value::Null),
                 };
                 let (path, secret) = (format!("/compute/agents/{}/{path}", h.name), h.secret.clone());
                 self.send(method, &path, &secret, "", &body)
@@ -515,14 +632,19 @@ impl World {
             return;
         }
         assert_eq!(answer.status, 200, "{}", answer.value());
-        let wanted: Wanted = match &mut self.hosts[n].mirror {
+        let mut wanted: Wanted = match &mut self.hosts[n].mirror {
             Some(mirror) => {
                 let response: SyncResponse = serde_json::from_slice(&answer.body).unwrap();
                 mirror.apply(response.update.expect("nobody asks questions here")).unwrap()
             }
             None => serde_json::from_slice(&answer.body).unwrap(),
         };
-        self.hosts[n].version.clone_from(&wanted.version);
+        if self.forgets_role && self.hosts[n].wanted.version.is_empty() {
+            for s in &mut wanted.servers {
+                s.migration.take_if(|m| m.role == Role::Source && m.phase != Phase::Preparing);
+            }
+        }
+        self.hosts[n].wanted.clone_from(&wanted);
         agent.wanted(self.now, wanted);
     }
 }
