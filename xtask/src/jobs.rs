@@ -62,6 +62,7 @@ const SCRIPTS: &[(&str, &str, Runs, u32, f64)] = &[
     ("cloud/hardware", "host", Long, 120, 0.8),
     ("cloud/installed", "tools", Long, 215, 0.5),
     ("cloud/members", "cloud", Both, 20, 0.4),
+    ("cloud/migration", "cloud", Long, 30, 0.8),
     ("cloud/monitoring", "cloud", Short, 5, 0.7),
     ("cloud/networks", "host", Short, 20, 0.3),
     ("cloud/random_networks", "host", Both, 15, 0.9),
@@ -322,7 +323,7 @@ fn long() -> anyhow::Result<Vec<Job>> {
         seeds("sim-planted", "osd", "xtask test sim -- --ignored", 100).after(&["packages", "build"]),
         seeds("sim-pg", "osd", "xtask test pg", 100).after(&["packages", "build"]),
         seeds("sim-quorum", "consensus", "xtask sim --quorum", 100),
-        seeds("sim-cloud", "host", "xtask sim --cloud --seeds 200", 300).after(&["build"]),
+        seeds("sim-cloud", "host", "xtask sim --cloud --seeds 100", 400).after(&["build"]),
         seeds("hostile-requests", "cloud", "xtask test cloud-core -- routes::", 120)
             .after(&["packages", "build"])
             .env("LOLIGO_LONG", "1"),

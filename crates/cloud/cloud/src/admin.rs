@@ -42,6 +42,12 @@ pub enum Operation {
     Remove(String),
     ShareAddress(Option<SocketAddr>),
     Finalize,
+    /// As [`Command::Drain`]. Gives its report.
+    Drain {
+        host: String,
+        since: Option<u32>,
+    },
+    EnableHost(String),
     /// Writes a backup into the folder, and gives its path and the number of its keys.
     Backup,
 }
@@ -128,6 +134,14 @@ impl Admin {
                 Ok(members)
             }
             Operation::Finalize => self.command(Command::Finalize).await,
+            Operation::Drain { host, since } => {
+                if since.is_none() {
+                    tracing::info!("the operator drains host {host}");
+                }
+                let response = self.shell.requests.command(&Command::Drain { host, since }).await;
+                Ok(json!(response.map_err(|fault| anyhow!(fault.message))?.drain))
+            }
+            Operation::EnableHost(host) => self.command(Command::EnableHost(host)).await,
             Operation::Backup => self.backup().await,
         }
     }

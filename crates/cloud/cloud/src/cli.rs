@@ -1,8 +1,8 @@
-//! `loligo cloud SUBCOMMAND`: the operator's commands for members, the shared address and backups.
+//! `loligo cloud SUBCOMMAND`: the operator's commands for members, the shared address, hosts and backups.
 
 use crate::admin::{Operation, Status, call, default_peer};
-use crate::backup;
 use crate::folder::{self, CommonFiles, MemberFile};
+use crate::{backup, hosts};
 use anyhow::{Context, bail, ensure};
 use clap::{Args, Parser, Subcommand};
 use cloud_core::Cloud;
@@ -21,7 +21,8 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 /// The first words of the subcommands. Any other word belongs to the daemon.
-pub const NAMES: [&str; 7] = ["member", "join", "address", "finalize", "backup", "restore", "recover"];
+pub const NAMES: [&str; 8] =
+    ["member", "join", "address", "host", "finalize", "backup", "restore", "recover"];
 const REMOVE_TIMEOUT: Duration = Duration::from_secs(30);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -48,6 +49,9 @@ enum Cli {
     /// Set or remove the address that moves with the leader
     #[command(subcommand)]
     Address(AddressCommand),
+    /// Empty a compute host for maintenance, or bring it back
+    #[command(subcommand)]
+    Host(HostCommand),
     /// End an upgrade: new formats are written, and it cannot be rolled back
     Finalize(Folder),
     /// Write the state and the secret of a running cloud into one file
@@ -124,6 +128,22 @@ enum AddressCommand {
     Remove(Folder),
 }
 
+#[derive(Subcommand)]
+enum HostCommand {
+    /// Disable a host, and move its servers away: running ones live. Fails if one stays
+    Drain(NamedHost),
+    /// Let a host take servers again
+    Enable(NamedHost),
+}
+
+#[derive(Args)]
+struct NamedHost {
+    /// The compute host
+    name: String,
+    #[command(flatten)]
+    folder: Folder,
+}
+
 /// All that a new member needs.
 #[derive(Serialize, Deserialize)]
 struct JoinFile {
@@ -158,6 +178,8 @@ pub fn run(args: Vec<String>) -> anyhow::Result<()> {
         Cli::Join { file, folder } => join(&folder.dir, &file),
         Cli::Address(AddressCommand::Set { address, folder }) => share(folder, Some(address)),
         Cli::Address(AddressCommand::Remove(folder)) => share(folder, None),
+        Cli::Host(HostCommand::Drain(host)) => hosts::drain(&host.folder.dir, &host.name),
+        Cli::Host(HostCommand::Enable(host)) => hosts::enable(&host.folder.dir, &host.name),
         Cli::Finalize(folder) => call::<IgnoredAny>(&folder.dir, &Operation::Finalize).map(drop),
         Cli::Backup { file, folder } => back_up(&folder.dir, &file),
         Cli::Restore { file, folder } => restore(&folder.dir, &file),

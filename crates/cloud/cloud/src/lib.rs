@@ -20,6 +20,7 @@ mod first;
 mod flows;
 mod folder;
 mod front;
+mod hosts;
 mod orders;
 mod passwords;
 mod peers;
@@ -49,6 +50,7 @@ commands, each with --dir DIR and its own --help:
   member list|add|remove   the cloud's members
   join FILE                make the folder of a new member
   address set|remove       the address that moves with the leader
+  host drain|enable NAME   empty a compute host for maintenance, or bring it back
   finalize                 end an upgrade
   backup FILE              write the state and the secret of a running cloud into one file
   restore FILE             make a cloud with one member from a backup

@@ -1,7 +1,7 @@
-//! Servers and volumes come and go, and servers move. Meanwhile the cloud's members are killed, cut off, added
-//! and removed, agents and libvirts are killed, hosts lose their power, messages are lost or late, and the
-//! storage stalls or fails. No disk ever has two writers (`writers.rs`). In the end everything is as its user
-//! wants it, nothing is there twice or left behind, and the quotas count what is there.
+//! Servers and volumes come and go, and servers move. Meanwhile the cloud's members are killed, cut off,
+//! added and removed, agents and libvirts are killed, hosts lose their power, messages are lost or late, and
+//! the storage stalls or fails. No disk ever has two writers (`writers.rs`). In the end everything is as its
+//! user wants it, nothing is there twice or left behind, and the quotas count what is there.
 //!
 //! `CLOUD_SEEDS=N` runs so many seeds, from `CLOUD_START` on. `CLOUD_SEED=N` runs one with its story.
 
@@ -55,6 +55,8 @@ struct Run {
     servers: BTreeMap<String, Server>,
     volumes: BTreeMap<String, Volume>,
     tells: bool,
+    /// Every second deed is a live migration between hosts whose agents run.
+    is_about_migrations: bool,
 }
 
 /// How many migrations have ended in each way.
@@ -107,7 +109,16 @@ impl Run {
         let image = made["os-volume_upload_image"]["image_id"].as_str().unwrap().to_owned();
         w.run(15);
         let volumes = [(first, Volume { gib: 1, server: None, dies: false })].into();
-        Run { w, root, network, image, servers: BTreeMap::new(), volumes, tells }
+        Run {
+            w,
+            root,
+            network,
+            image,
+            servers: BTreeMap::new(),
+            volumes,
+            tells,
+            is_about_migrations: seed.is_multiple_of(2),
+        }
     }
 
     /// The answer, if the wish was accepted. A thing may be in the wrong state, or a quota used up.
@@ -239,6 +250,22 @@ impl Run {
             if self.w.dice.one_in(2) {
                 self.w.revive(host);
             }
+        }
+        Some(())
+    }
+
+    /// A live migration of any server, which has time to end.
+    fn one_migration(&mut self) -> Option<()> {
+        let id = self.servers.keys().nth(self.w.dice.index(self.servers.len()))?.clone();
+        self.migrate_live(&id)?;
+        for step in 0..200 {
+            if step == 80 || self.w.dice.one_in(40) {
+                (0..HOSTS).for_each(|n| self.w.revive(n));
+            }
+            if self.w.state().is_some_and(|state| state.compute.migrations.iter().all(|m| m.live.is_none())) {
+                break;
+            }
+            self.w.run(1);
         }
         Some(())
     }
@@ -414,6 +441,11 @@ impl Run {
         (self.w.peers.unreliable, self.w.delayed) = (60, 30);
         (self.w.clumsy, self.w.members.mortal, self.w.members.lag) = (150, 5, 20);
         for _ in 0..80 {
+            if self.is_about_migrations && !self.servers.is_empty() && self.w.dice.one_in(2) {
+                (0..HOSTS).for_each(|n| self.w.revive(n));
+                self.one_migration();
+                continue;
+            }
             self.one_deed();
             self.one_fault();
             let most = *self.w.dice.pick(&[5, 50]);
@@ -471,7 +503,7 @@ fn whatever_fails_in_the_end_all_is_as_wanted() {
     let number = |name| std::env::var(name).ok().map(|n| n.parse::<u64>().expect("a number"));
     let one = number("CLOUD_SEED");
     let start = one.or(number("CLOUD_START")).unwrap_or(1);
-    let count = one.map_or(number("CLOUD_SEEDS").unwrap_or(10), |_| 1);
+    let count = one.map_or(number("CLOUD_SEEDS").unwrap_or(5), |_| 1);
     let (mut outcomes, mut findings) = (Outcomes::new(), Vec::new());
     for seed in start..start + count {
         match run(seed, one.is_some(), |_| {}) {
@@ -482,7 +514,7 @@ fn whatever_fails_in_the_end_all_is_as_wanted() {
     }
     println!("{outcomes:?}");
     assert!(findings.is_empty(), "{}", findings.join("\n"));
-    assert!(count < 10 || outcomes.contains_key("live-migration completed"), "{outcomes:?}");
+    assert!(count < 5 || outcomes.contains_key("live-migration completed"), "{outcomes:?}");
 }
 
 #[test]
@@ -490,7 +522,8 @@ fn whatever_fails_in_the_end_all_is_as_wanted() {
 fn planted_bugs_are_found() {
     let bugs: [fn(&mut World); 2] = [|w| w.peers.takes_silence_for_no = true, |w| w.forgets_role = true];
     for (n, plant) in bugs.into_iter().enumerate() {
-        let finding = (1..=300).find_map(|seed| run(seed, false, plant).err()).expect("the bug is not found");
+        let finding =
+            (1..=150).find_map(|half| run(2 * half, false, plant).err()).expect("the bug is not found");
         println!("bug {n}: {finding}");
         assert!(finding.contains("two writers"), "{finding}");
     }

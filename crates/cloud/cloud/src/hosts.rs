@@ -1,0 +1,53 @@
+//! `loligo cloud host drain` and `enable`: a compute host goes into maintenance, and comes back.
+
+use crate::admin::{Operation, call};
+use anyhow::{Context, ensure};
+use cloud_core::compute::{DrainProgress, DrainReport};
+use runtime::say;
+use std::path::Path;
+use std::time::Duration;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Moves all servers away, and prints each change. It fails if one stays.
+pub fn drain(dir: &Path, host: &str) -> anyhow::Result<()> {
+    let mut last: Option<DrainReport> = None;
+    let report = loop {
+        let since = last.as_ref().map(|report| report.since);
+        let report = call::<DrainReport>(dir, &Operation::Drain { host: host.to_owned(), since });
+        let report = match since {
+            Some(_) => report.context("the drain was interrupted; run it again")?,
+            None => report?,
+        };
+        for (id, server) in &report.servers {
+            if last.as_ref().and_then(|last| last.servers.get(id)) != Some(server) {
+                let progress = match &server.1 {
+                    DrainProgress::Moved(target) => format!("moved to {target}"),
+                    DrainProgress::Pending(what) => what.clone(),
+                    DrainProgress::Stuck(why) => format!("CANNOT MOVE. {why}"),
+                };
+                // A tenant chooses the name, and must not reach the operator's terminal with it.
+                say::line(&format!("{id} ({}): {progress}", server.0.escape_debug()))?;
+            }
+        }
+        if !report.servers.values().any(|(_, progress)| matches!(progress, DrainProgress::Pending(_))) {
+            break report;
+        }
+        last = Some(report);
+        std::thread::sleep(POLL_INTERVAL);
+    };
+    if report.routers > 0 {
+        say::line(&format!("routers that stay on {host} until it is down: {}", report.routers))?;
+    }
+    let stuck =
+        report.servers.iter().filter(|(_, (_, progress))| matches!(progress, DrainProgress::Stuck(_)));
+    let stuck: Vec<&str> = stuck.map(|(id, _)| id.as_str()).collect();
+    ensure!(stuck.is_empty(), "{host} is disabled, but these servers could not move: {}", stuck.join(", "));
+    Ok(say::line(&format!("{host} is disabled, and has no servers"))?)
+}
+
+/// Lets a host take servers again.
+pub fn enable(dir: &Path, host: &str) -> anyhow::Result<()> {
+    call::<serde::de::IgnoredAny>(dir, &Operation::EnableHost(host.to_owned()))?;
+    Ok(say::line(&format!("{host} takes servers again"))?)
+}
