@@ -62,7 +62,7 @@ const SCRIPTS: &[(&str, &str, Runs, u32, f64)] = &[
     ("cloud/hardware", "host", Long, 120, 0.8),
     ("cloud/installed", "tools", Long, 215, 0.5),
     ("cloud/members", "cloud", Both, 20, 0.4),
-    ("cloud/migration", "cloud", Long, 30, 0.8),
+    ("cloud/migration", "cloud", Long, 35, 0.8),
     ("cloud/monitoring", "cloud", Short, 5, 0.7),
     ("cloud/networks", "host", Short, 20, 0.3),
     ("cloud/random_networks", "host", Both, 15, 0.9),

@@ -19,7 +19,7 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
         return as_test("quorum", &["--release", "--package", "quorum", "--test", "sim"], &args);
     }
     if util::take_flag(&mut args, "--cloud") {
-        let with_planted_bugs = ["--", "--include-ignored", "--show-output"];
+        let with_planted_bugs = ["--", "--include-ignored", "--nocapture"];
         let test = ["--package", "agent-core", "--test", "it", "sim::"];
         let test = [&SAME_FEATURES[..], &test, &with_planted_bugs].concat();
         return as_test("cloud", &test, &args);

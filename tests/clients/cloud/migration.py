@@ -7,7 +7,8 @@ import sys
 from o_http import IMAGES, same, wait
 from o_lib import cloud, get, ok, refused, say, until
 
-NOVA = "--os-compute-api-version 2.80"
+# All commands of this process share the client that the first one makes.
+os.environ["OS_COMPUTE_API_VERSION"] = "2.80"
 
 
 def host_of(name):
@@ -15,11 +16,11 @@ def host_of(name):
 
 
 def newest(name):
-    return get(f"{NOVA} server migration list --server {name}")[0]
+    return get(f"server migration list --server {name}")[0]
 
 
 def migrate(name, host):
-    ok(f"{NOVA} server migrate --live-migration --host {host} {name}")
+    ok(f"server migrate --live-migration --host {host} {name}")
     return newest(name)["Id"]
 
 
@@ -42,7 +43,7 @@ ok("subnet create --network moving --subnet-range 10.9.0.0/24 moving")
 for flavor, mib in [("quick", 128), ("slow", 40960)]:
     ok(f"flavor create --ram {mib} --disk 1 {flavor}")
 for name, flavor in [("large", "slow"), ("small", "quick"), ("stopped", "quick")]:
-    ok(f"{NOVA} server create --image empty --flavor {flavor} --network moving --host {first} {name}")
+    ok(f"server create --image empty --flavor {flavor} --network moving --host {first} {name}")
     same(host_of(name), first)
 
 say("live, to a host that the cloud chooses, and back")
@@ -50,26 +51,31 @@ ok("server migrate --live-migration --wait small")
 assert host_of("small") != first
 migrate("small", first)
 same((host_of("small"), newest("small")["Status"]), (first, "completed"))
-refused(f"--os-compute-api-version 2.30 server migrate --live-migration --host {first} small", "current host")
+migrate("small", first)
+same(newest("small")["Status"], "error")
+subprocess.run(["openstack", "--os-compute-api-version=2.1", "server", "migrate", "--live-migration", "stopped"], check=True)
+assert host_of("stopped") != first
+migrate("stopped", first)
+same(host_of("stopped"), first)
 
 say("progress, and aborts")
 running, queued = migrate("large", second), migrate("small", second)
-wait("the copy", lambda: get(f"{NOVA} server migration show large {running}")["Memory Total Bytes"], 40 << 30)
+wait("the copy", lambda: get(f"server migration show large {running}")["Memory Total Bytes"], 40 << 30)
 same((get("server show large")["status"], newest("small")["Status"]), ("MIGRATING", "queued"))
 refused("server reboot --hard large", "task_state migrating")
 for name, number in [("small", queued), ("large", running)]:
-    ok(f"{NOVA} server migration abort {name} {number}")
+    ok(f"server migration abort {name} {number}")
     await_status(name, "cancelled")
     same(host_of(name), first)
 
 say("forced to complete")
 running = migrate("large", third)
 await_status("large", "running")
-ok(f"{NOVA} server migration force complete large {running}")
+ok(f"server migration force complete large {running}")
 same(host_of("large"), third)
 
 say("cold")
-ok(f"{NOVA} server migrate --host {second} small")
+ok(f"server migrate --host {second} small")
 same(until("server", "small", "VERIFY_RESIZE")["OS-EXT-SRV-ATTR:host"], second)
 ok("server migration revert small")
 same((host_of("small"), newest("small")["Status"]), (first, "reverted"))

@@ -131,8 +131,10 @@ impl Outgoing {
             Stage::HandOver { was_sent: false, .. } if gives_up => self.cancel(ABORTED),
             // The cloud has decided. If the guest may have run elsewhere, it wants this copy gone.
             Stage::HandOver { .. } | Stage::InDoubt if phase.is_none() => match view.server.power {
-                Power::Running | Power::Paused => self.cancel(ABORTED),
-                Power::Off | Power::Gone => self.enter(Stage::Left),
+                Power::Running | Power::Paused if view.server.started >= view.server.start => {
+                    self.cancel(ABORTED)
+                }
+                _ => self.enter(Stage::Left),
             },
             Stage::InDoubt => match view.known.map(|known| known.state) {
                 // It would be paused if it had been handed over.

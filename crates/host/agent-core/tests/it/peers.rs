@@ -38,6 +38,8 @@ pub struct Peers {
     messages: Vec<(Duration, u64, Message)>,
     /// Of a thousand messages so many are lost, and so many take up to twice the timeout.
     pub unreliable: u64,
+    /// All that is sent before this time is lost.
+    pub cut_until: Duration,
     /// A planted bug: a Finish without a response counts as refused.
     pub takes_silence_for_no: bool,
 }
@@ -51,13 +53,14 @@ impl Peers {
             calls,
             messages,
             unreliable: 0,
+            cut_until: Duration::ZERO,
             takes_silence_for_no: false,
         }
     }
 
     fn send(&mut self, now: Duration, token: u64, message: Message) {
         let most = if self.dice.chance(self.unreliable) { 2 * TIMEOUT } else { Duration::ZERO };
-        if !self.dice.chance(self.unreliable) {
+        if self.cut_until <= now && !self.dice.chance(self.unreliable) {
             self.messages.push((now + self.dice.up_to(most), token, message));
         }
     }

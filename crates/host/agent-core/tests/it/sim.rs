@@ -232,7 +232,7 @@ impl Run {
         for _ in 0..self.w.dice.range(1, 3) {
             let steps = self.w.dice.below(if aims { 5 } else { 25 });
             self.w.run(steps as u32);
-            let (host, fault) = (*self.w.dice.pick(&[source, target]), self.w.dice.below(14));
+            let (host, fault) = (*self.w.dice.pick(&[source, target]), self.w.dice.below(17));
             if self.tells {
                 println!("{:?} fault {fault} of a migration, host {host}", self.w.now);
             }
@@ -245,6 +245,11 @@ impl Run {
                 8 => member_fault(w),
                 9 | 10 => drop(self.wish(Delete, &path, Value::Null)),
                 11 => drop(self.wish(Post, &format!("{path}/action"), json!({"force_complete": null}))),
+                // For longer than an agent waits for the other.
+                12..=14 => {
+                    w.peers.cut_until = w.now + Duration::from_secs(w.dice.range(12, 30));
+                    w.hosts[host].cut_until = w.peers.cut_until;
+                }
                 _ => {}
             }
             if self.w.dice.one_in(2) {
@@ -508,7 +513,10 @@ fn whatever_fails_in_the_end_all_is_as_wanted() {
     for seed in start..start + count {
         match run(seed, one.is_some(), |_| {}) {
             Ok(more) => more.into_iter().for_each(|(outcome, n)| *outcomes.entry(outcome).or_default() += n),
-            Err(finding) if findings.len() < 10 => findings.push(finding),
+            Err(finding) if findings.len() < 10 => {
+                println!("{finding}");
+                findings.push(finding);
+            }
             Err(_) => break,
         }
     }
