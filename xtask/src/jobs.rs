@@ -304,7 +304,7 @@ fn long() -> anyhow::Result<Vec<Job>> {
             .after(&["cargo-install"])
             .with_guests()
             .env("PROGRAM", &format!("{root}/target/install/bin/loligo")),
-        Job::new("deploy", "tools", "xtask deploy", 2200, 0.7)
+        Job::new("deploy", "tools", "xtask deploy", 2600, 0.7)
             .shipped()
             .after(&["build-released"])
             .in_lab()

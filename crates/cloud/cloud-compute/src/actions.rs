@@ -7,7 +7,7 @@ use crate::policy as rule;
 use crate::tasks::{self, Steps};
 use crate::typed::{self, Act};
 use crate::view::{self, View};
-use crate::{consoles, create, guest, hardware, history, migrations, moves};
+use crate::{consoles, create, evacuate, guest, hardware, history, migrations, moves};
 use cloud_api::compute::actions::{
     CreateImage, CreateImageResponse, Lock, Migrate, NoArguments, Reboot, RebootType, Rebuild,
     RebuildResponse, RebuiltServer, Rescue, RescueResponse, ResetState, ResetTarget, Resize,
@@ -73,6 +73,7 @@ const ACTIONS: &[Action] = &[
     action!("revertResize", rule::SERVERS_REVERT_RESIZE, Refused, revert),
     action!("migrate", rule::MIGRATE_SERVER_MIGRATE, Refused, migrate),
     action!("os-migrateLive", rule::MIGRATE_SERVER_MIGRATE_LIVE, Refused, migrate_live),
+    action!("evacuate", rule::EVACUATE, Allowed, evacuate::evacuate),
     action!("rescue", rule::RESCUE, Refused, rescue),
     action!("unrescue", rule::UNRESCUE, Refused, unrescue),
     action!("shelve", rule::SHELVE_SHELVE, Refused, shelve),
@@ -87,7 +88,6 @@ const ACTIONS: &[Action] = &[
 ];
 /// Stock has these, too. To take them and do nothing would be a promise that is broken.
 const ABSENT: &[&str] = &[
-    "evacuate",
     "createBackup",
     "changePassword",
     "addFixedIp",

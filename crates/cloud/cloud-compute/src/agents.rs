@@ -4,7 +4,7 @@
 //! The paths are loligo's own, and any member serves them. A host learns committed state only. Its reports go
 //! to the leader, and into the log if they are news.
 
-use crate::{guest, live, others, place, tasks};
+use crate::{evacuate, guest, live, others, place, tasks};
 use cloud_state::compute::{Host, Leftover, Plug, Server, Step, VmState};
 use cloud_state::{Ctx, Reply, State, When};
 use host_state::{Guest, Power, Seen, Told};
@@ -129,17 +129,18 @@ pub fn told(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         return Ok(Answer::json(200, &json!(grant)));
     }
     let now = When::from(ctx.now);
-    let (has_changed, is_back) = (told.host.is_some() && told.host != host.facts, !host.up);
+    let is_fencing = state.compute.is_fencing(&host.name);
+    let (has_changed, is_back) = (told.host.is_some() && told.host != host.facts, !host.up && !is_fencing);
     if has_changed {
         (host.facts, host.generation) = (told.host, host.generation + 1);
     }
     if is_back {
         (host.up, host.since) = (true, now);
     }
-    if has_changed || is_back {
+    if has_changed && !is_fencing || is_back {
         others::host_is(state, now, &host);
     }
-    if let Some(ports) = &told.wired {
+    if let Some(ports) = told.wired.as_ref().filter(|_| !is_fencing) {
         others::wired(state, now, &host.name, ports);
         cloud_network::set_faults(state, &host.name, &told.faults);
         live::hear_port_faults(state, &host.name, &told.faults, now);
@@ -148,6 +149,14 @@ pub fn told(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         state.compute.hosts.put(host.clone());
     }
     for seen in &told.servers {
+        // A fence's job may still look for the clients of the disks. The agent reports again afterwards.
+        if !is_fencing || state.compute.is_fenced(&host.name) {
+            hear_leftover(state, &host.name, seen);
+        }
+        // What a fenced guest does says nothing about its server.
+        if is_fencing {
+            continue;
+        }
         hear(state, &host.name, now, seen);
         if let Some(report) = &seen.migration {
             live::hear(state, &host.name, &seen.id, report, now);
@@ -185,16 +194,17 @@ fn devices(state: &mut State, now: When, s: &mut Server, seen: &Seen) {
     }
 }
 
+/// A host may say that a domain is gone whose server went on without it.
+fn hear_leftover(state: &mut State, host: &str, seen: &Seen) {
+    let is_gone = seen.power == Power::Gone && seen.done && seen.wish == u64::MAX;
+    if is_gone && state.compute.leftovers.remove(&Leftover::key_of(host, &seen.id)) {
+        state.compute.touch(host);
+        evacuate::release(state, &seen.id, host);
+    }
+}
+
 /// A host says how one server is.
 fn hear(state: &mut State, host: &str, now: When, seen: &Seen) {
-    let leftover = Leftover::key_of(host, &seen.id);
-    if seen.power == Power::Gone
-        && seen.done
-        && seen.wish == u64::MAX
-        && state.compute.leftovers.remove(&leftover)
-    {
-        state.compute.touch(host);
-    }
     let Some(mut s) = state.compute.servers.get(&seen.id).cloned() else { return };
     if s.ended.is_some() || s.host.as_deref() != Some(host) || seen.wish > s.desired.number {
         return;

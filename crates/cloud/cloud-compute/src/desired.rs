@@ -47,7 +47,9 @@ fn servers(state: &State, host: &str) -> impl Iterator<Item = host_state::Server
         let is_here = s.host.as_deref() == Some(host) && s.desired.number > 0 || migration.is_some();
         // A server that comes back waits until its old copy is gone.
         let is_clear = all.leftovers.get(&Leftover::key_of(host, &s.id)).is_none();
-        (is_here && is_clear).then(|| host_state::Server { migration, ..agents::wanted(state, s) })
+        let is_withheld = all.is_fenced(host) || all.holds.get(&s.id).is_some();
+        (is_here && is_clear && !is_withheld)
+            .then(|| host_state::Server { migration, ..agents::wanted(state, s) })
     };
     let servers = all.servers.by(ServersBy::Host(host)).filter_map(server);
     servers.chain(all.leftovers.starting(&format!("{host}/")).map(gone))

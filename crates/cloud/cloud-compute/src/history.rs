@@ -12,16 +12,30 @@ const MAX: usize = 100;
 
 /// Something begins. Gives the row's key for [`end`].
 pub fn begin(ctx: &Ctx<'_>, state: &mut State, s: &Server, action: &str) -> String {
-    let (user, project) = migrations::initiator(ctx).unwrap_or_default();
+    let initiator = migrations::initiator(ctx);
     // An operator's command has no id.
-    let request = if user.is_empty() { format!("req-{}", ctx.new_uuid()) } else { ctx.request.id.clone() };
+    let request =
+        if initiator.is_none() { format!("req-{}", ctx.new_uuid()) } else { ctx.request.id.clone() };
+    record(state, s, action, request, initiator, When::from(ctx.now))
+}
+
+/// The same without a request. `initiator` is a user and a project.
+pub fn record(
+    state: &mut State,
+    s: &Server,
+    action: &str,
+    request: String,
+    initiator: Option<(String, String)>,
+    now: When,
+) -> String {
+    let (user, project) = initiator.unwrap_or_default();
     let row = Action {
         server: s.id.clone(),
         request,
         action: action.to_owned(),
         user,
         project,
-        begun: When::from(ctx.now),
+        begun: now,
         ended: None,
         failed: None,
         host: s.host.clone(),

@@ -1,10 +1,11 @@
 //! Housekeeping: hosts that are silent, tasks that take too long, records that are of no
 //! use any more.
 
-use crate::{live, others, tasks};
+use crate::{fence, live, others, tasks};
 use cloud_state::compute::{ConsolesBy, Hosts, MigrationsBy, Server, ServersBy};
 use cloud_state::table::Row;
-use cloud_state::{State, When};
+use cloud_state::{HostFailure, State, When};
+use levels::CloudLevel;
 use std::time::Duration;
 use types::Utime;
 
@@ -14,16 +15,22 @@ const KEPT: Duration = Duration::from_secs(35 * 86_400);
 const KEPT_MAX: usize = 20_000;
 
 /// The leader calls this every few seconds.
-pub fn keep_house(state: &mut State, hosts: &Hosts, now: Utime) {
+pub fn keep_house(state: &mut State, hosts: &Hosts, options: HostFailure, now: Utime) {
     hosts.tick(now);
-    let silent = state.compute.hosts.iter().filter(|h| h.up && hosts.is_silent(now, &h.name));
-    for mut h in silent.cloned().collect::<Vec<_>>() {
+    let census = fence::Census::take(&state.compute, hosts, now);
+    let silent = census.late.iter().filter(|h| h.up && hosts.is_silent(now, &h.name));
+    for mut h in silent.cloned() {
         let name = h.name.clone();
         (h.up, h.since) = (false, When::from(now));
         state.compute.hosts.put(h);
         others::host_lives(state, &name, false);
+        // Format level 1 has no fences.
+        if state.level() < CloudLevel::V2 && options.enabled {
+            cloud_network::move_routers(state, &name);
+        }
         tasks::without(state, &name, When::from(now));
     }
+    fence::tick(state, hosts, &census, options, now);
     let now = When::from(now);
     tasks::look_at_the_clock(state, now);
     live::look_at_the_clock(state, now);

@@ -1,7 +1,7 @@
 //! Hosts as administrators see them: `os-hypervisors` and `os-services`.
 
 use crate::place::{self, used};
-use crate::{input, others, query, tasks};
+use crate::{fence, input, others, query, tasks};
 use cloud_state::compute::{AggregatesBy, Host, HostsBy, ServersBy, Tables, Used};
 use cloud_state::{Ctx, Reply, State, When};
 use http_core::{Answer, Fault, Fields};
@@ -178,6 +178,7 @@ fn changed(ctx: &Ctx<'_>, state: &mut State, h: Host, shown: Value) -> Answer {
     others::host_lives(state, &name, h.is_up());
     state.compute.hosts.put(Host { since: When::from(ctx.now), ..h });
     if is_down {
+        cloud_network::move_routers(state, &name);
         tasks::without(state, &name, When::from(ctx.now));
     }
     Answer::json(200, &json!({"service": shown}))
@@ -242,11 +243,18 @@ pub fn delete_service(ctx: &Ctx<'_>, state: &mut State) -> Reply {
                     first.";
         return Err(Fault::conflict(says).into());
     }
+    if fence::is_awaited(&state.compute, &h.name) {
+        return Err(
+            Fault::conflict("Unable to delete compute service while an evacuation waits for it.").into()
+        );
+    }
     for mut a in state.compute.aggregates.by(AggregatesBy::Host(&h.name)).cloned().collect::<Vec<_>>() {
         a.hosts.retain(|name| *name != h.name);
         state.compute.aggregates.put(a);
     }
     state.compute.leftovers.remove_all(|l| l.host == h.name);
+    state.compute.fences.remove(&h.name);
+    state.compute.ceph_addresses.remove(&h.name);
     state.compute.stamps.remove(&h.name);
     state.compute.hosts.remove(&h.name);
     others::host_removed(state, &h.name);

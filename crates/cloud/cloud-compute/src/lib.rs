@@ -7,6 +7,7 @@
 //! - `actions`: all that can be done to a server. `tasks`: how it is done, step by step.
 //! - `moves`: how a move to another host begins. `live`: the phases of a live one. `migrations`: their
 //!   records. `migration_api`: how administrators see them. `drain`: all moves that empty a host.
+//! - `fence`: what happens to a host that fails. `evacuate`: and to its servers.
 //! - `desired`: what a host should have. `agents`: what it reports.
 //! - `tls`: the settings of TLS, and what agents need of them.
 //! - `hardware`: the machine that image, flavor and volumes give a server.
@@ -23,6 +24,8 @@ mod consoles;
 mod create;
 mod desired;
 mod drain;
+mod evacuate;
+mod fence;
 mod filters;
 mod flavors;
 mod formats;
@@ -59,16 +62,29 @@ mod versions;
 mod view;
 
 pub use cloud_state::compute::TlsSettings;
-pub use cloud_state::compute::{BEFORE_RESIZE, DiskOrder, FileSystem, NewDisk};
+pub use cloud_state::compute::{BEFORE_RESIZE, DiskOrder, FenceOrder, FileSystem, NewDisk};
 pub use drain::{DrainProgress, DrainReport, drain, enable};
 pub use house::keep_house;
 pub use level::finalize;
-pub use live::host_fenced;
 pub use metrics::GAUGES;
 pub use place::{RESERVED_MIB, VCPU_RATIO, used};
 
-use cloud_state::Service;
+use cloud_state::feed::Changes;
+use cloud_state::jobs::{Job, JobUpdate, Outcome};
+use cloud_state::{Service, State};
 use http_core::Form;
+use types::Utime;
+
+fn jobs(state: &State, _: Utime, changes: &Changes) -> JobUpdate {
+    let mut update = tasks::jobs(state, changes);
+    fence::add_jobs(state, changes, &mut update);
+    update
+}
+
+fn finished(state: &mut State, now: Utime, job: &Job, outcome: &Outcome) {
+    tasks::finished(state, now, job, outcome);
+    fence::finished(state, now.into(), job, outcome);
+}
 
 /// Compute, as the catalogue and the paths know it.
 pub const SERVICE: Service = Service {
@@ -81,6 +97,6 @@ pub const SERVICE: Service = Service {
     microversions: Some(versions::VERSIONS),
     routes: routes::ROUTES,
     rules: policy::RULES,
-    jobs: tasks::jobs,
-    finished: tasks::finished,
+    jobs,
+    finished,
 };

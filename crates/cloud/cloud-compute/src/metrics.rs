@@ -2,7 +2,7 @@
 
 use crate::common::host_id;
 use crate::{hypervisors, place, view};
-use cloud_state::compute::{Aggregate, AggregatesBy, Host, Server, ServersBy, Tables};
+use cloud_state::compute::{Aggregate, AggregatesBy, Fence, Host, Server, ServersBy, Tables};
 use cloud_state::metrics::{Gauge, Sample, Samples, Snapshot, count, sample};
 use cloud_state::{Ctx, Reply, State};
 use http_core::Answer;
@@ -39,6 +39,12 @@ pub const GAUGES: &[Gauge] = &[
         help: "1 if a host's agent is up",
         labels: &["id", "hostname", "service", "adminState", "zone", "disabledReason"],
         samples: |s| Box::new(hosts(&s.state.compute).map(|host| agent(&s.state.compute, host))),
+    },
+    Gauge {
+        name: "nova_host_fence",
+        help: "1 for a host that is fenced, or about to be (loligo's own)",
+        labels: &["hostname", "phase", "trouble"],
+        samples: |s| Box::new(s.state.compute.fences.iter().map(fence)),
     },
     Gauge {
         name: "nova_running_vms",
@@ -100,6 +106,10 @@ fn agent(all: &Tables, host: &Host) -> Sample {
     let (state, zone) = (if host.enabled { "enabled" } else { "disabled" }, place::zone(all, &host.name));
     let reason = host.disabled_reason.as_deref().unwrap_or_default();
     sample(&[&host.service, &host.name, "nova-compute", state, &zone, reason], host.is_up())
+}
+
+fn fence(fence: &Fence) -> Sample {
+    sample(&[&fence.host, fence.phase.word(), fence.trouble.as_deref().unwrap_or_default()], 1)
 }
 
 fn running(all: &Tables, host: &Host) -> Vec<Sample> {

@@ -92,6 +92,7 @@ rules! {
     LOCK_SERVER_UNLOCK = "os-lock-server:unlock", OWN;
     MIGRATE_SERVER_MIGRATE = "os-migrate-server:migrate", ADMIN;
     MIGRATE_SERVER_MIGRATE_LIVE = "os-migrate-server:migrate_live", ADMIN;
+    EVACUATE = "os-evacuate", ADMIN;
     RESCUE = "os-rescue", OWN;
     SECURITY_GROUPS_ADD = "os-security-groups:add", OWN;
     SECURITY_GROUPS_REMOVE = "os-security-groups:remove", OWN;

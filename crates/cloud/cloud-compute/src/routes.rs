@@ -3,8 +3,9 @@
 use crate::policy as rule;
 use crate::typed::{route, under};
 use crate::{
-    actions, agents, aggregates, attach, consoles, create, desired, flavors, groups, history, hypervisors,
-    keys, level, lists, migration_api, password, quotas, security_groups, servers, tls, usage, versions,
+    actions, agents, aggregates, attach, consoles, create, desired, fence, flavors, groups, history,
+    hypervisors, keys, level, lists, migration_api, password, quotas, security_groups, servers, tls, usage,
+    versions,
 };
 use cloud_state::rights::Rule;
 use cloud_state::service::May::Everybody;
@@ -48,6 +49,7 @@ pub const ROUTES: &[Route<Entry>] = &[
     of_agent("/agents/{host}/sync", Run::Leader(desired::sync)),
     of_agent("/agents/{host}/told", Run::Report(agents::heartbeat, agents::told)),
     of_agent("/agents/{host}/questions", Run::Leader(desired::questions)),
+    change(Post, "/agents/{host}/ceph-addresses", Everybody, fence::report_addresses),
     change(Post, "/agents/{host}/password", Everybody, password::post),
     read("/agents/{host}/ca-proof", Everybody, tls::ca_proof),
     read("/agents/{host}/console-certificate", Everybody, tls::console_certificate),

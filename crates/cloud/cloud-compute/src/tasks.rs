@@ -194,7 +194,7 @@ pub fn fail(state: &mut State, mut s: Server, now: When, why: String) {
         }
         _ => false,
     };
-    let is_dropped = is_harmless && s.launched.is_some();
+    let is_dropped = is_harmless && s.launched.is_some() && state.compute.holds.get(&s.id).is_none();
     migrations::task_failed(state, &s.id, now, &why, is_dropped);
     if is_dropped {
         // The desired state stays, and the host reaches it when it can. A failed image changes nothing.
@@ -244,6 +244,12 @@ fn ready(state: &State, s: &Server) -> Result<bool, String> {
     }
 }
 
+/// The images whose clients can only be this server's guests, as `pool/name`.
+pub fn unshared_disks(state: &State, s: &Server) -> Vec<String> {
+    let disks = agents::wanted(state, s).disks.into_iter();
+    disks.filter(|d| !others::is_shared(state, &d.id)).map(|d| d.image).collect()
+}
+
 /// The order that a server waits for, if there is one.
 fn order(state: &State, s: &Server) -> Option<DiskOrder> {
     match s.step()? {
@@ -260,9 +266,7 @@ fn order(state: &State, s: &Server) -> Option<DiskOrder> {
             Some(DiskOrder::Make(disks.iter().map(complete).collect()))
         }
         Step::Disks(DiskOrder::Fence(_)) if is_left_over(state, s) => {
-            // (Other guests may have a shared volume open, and nothing tells them from this one.)
-            let own = agents::wanted(state, s).disks.into_iter().filter(|d| !others::is_shared(state, &d.id));
-            Some(DiskOrder::Fence(own.map(|d| d.image).collect()))
+            Some(DiskOrder::Fence(unshared_disks(state, s)))
         }
         Step::Disks(order) => Some(order.clone()),
         // (The server shows the error already.)
@@ -274,7 +278,7 @@ fn order(state: &State, s: &Server) -> Option<DiskOrder> {
 }
 
 /// Work on disks that servers want.
-pub fn jobs(state: &State, _: Utime, changes: &Changes) -> JobUpdate {
+pub fn jobs(state: &State, changes: &Changes) -> JobUpdate {
     let (servers, key) = (&state.compute.servers, |id: &str| format!("{JOB_PREFIX}{id}"));
     if changes.is_all {
         let job = |s: &Server| Some(Job { key: key(&s.id), order: Order::Disks(order(state, s)?) });

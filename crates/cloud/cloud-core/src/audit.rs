@@ -1,13 +1,17 @@
 //! [`Entry`]: a line of the audit log, which tells who changed what.
 //!
 //! It takes only ids, names and the action's name: no header, query or other part of a body. So it holds no
-//! secret.
+//! secret. [`events`] gives the lines of what the cloud does by itself about failed hosts.
 
 use cloud_state::State;
+use cloud_state::compute::{Fence, Migration, MigrationKind};
+use cloud_state::feed::Changes;
 use cloud_state::identity::Token;
+use cloud_state::table::Row;
 use http_core::{Answer, CLIENT_HEADER, Method, Request};
+use replica::Batch;
 use serde::Serialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::fmt::Write;
 use types::Utime;
 
@@ -47,6 +51,35 @@ fn cut(text: &str) -> String {
     text.chars().take(TEXT_MAX).collect()
 }
 
+fn time(now: Utime) -> String {
+    cloud_state::When::from(now).micros() + "Z"
+}
+
+/// False if a commit surely has no [`events`].
+pub(crate) fn has_events(batch: &Batch) -> bool {
+    batch.changes.keys().any(|key| key.starts_with(Fence::PREFIX) || key.starts_with(Migration::PREFIX))
+}
+
+/// The lines for the fences that a commit raises or lifts, and for the servers that it restarts.
+pub(crate) fn events(now: Utime, batch: &Batch, before: &State, after: &State) -> Vec<String> {
+    let (before, after, mut changes) = (&before.compute, &after.compute, Changes::default());
+    changes.add(batch);
+    let fences = changes.of::<Fence>().filter_map(|host| {
+        let (event, fence) = match (before.is_fenced(host), after.is_fenced(host)) {
+            (false, true) => ("fence", after.fences.get(host)?),
+            (true, false) if after.hosts.get(host).is_some() => ("unfence", before.fences.get(host)?),
+            _ => return None,
+        };
+        Some(json!({"time": time(now), "event": event, "host": host, "addresses": fence.addresses}))
+    });
+    let new = changes.of::<Migration>().filter(|key| before.migrations.get(key).is_none());
+    let restarts = new
+        .filter_map(|key| after.migrations.get(key))
+        .filter(|m| m.kind == MigrationKind::Evacuation && m.user.is_none())
+        .map(|m| json!({"time": time(now), "event": "restart", "host": m.source, "id": m.server, "target": m.target}));
+    fences.chain(restarts).map(|event| format!("{event}\n")).collect()
+}
+
 impl Entry {
     /// None for a request that only reads, and for those of agents.
     pub fn begin(now: Utime, request: &Request, state: &State) -> Option<Entry> {
@@ -63,7 +96,7 @@ impl Entry {
             .and_then(Value::as_object)
             .map(|body| cut(&body.keys().map(String::as_str).collect::<Vec<_>>().join(",")));
         let mut entry = Entry {
-            time: cloud_state::When::from(now).micros() + "Z",
+            time: time(now),
             request: request.id.clone(),
             client: request.header(CLIENT_HEADER).map(str::to_owned),
             user: None,

@@ -12,7 +12,7 @@ use crate::members::{self, MemberId, Membership};
 use crate::waiters::Waiters;
 use crate::waiting::{Ask, Checks, Origin};
 use crate::wire::{Asked, Edge, Told, packed};
-use crate::{conditions, service};
+use crate::{audit, conditions, service};
 use bytes::Bytes;
 use cloud_compute as compute;
 use cloud_identity as identity;
@@ -83,6 +83,8 @@ pub enum CloudEffect {
     Resume,
     /// The members, or their shared address, have changed.
     Membership(Membership),
+    /// Write this line into the audit log.
+    Audit(String),
 }
 
 type Out = Vec<Effect<Edge, CloudEffect>>;
@@ -520,8 +522,10 @@ impl Cloud {
     }
 
     fn committed(&mut self, now: Utime, p: &Proposal, out: &mut Out) {
+        let before = (self.quorum.leads && audit::has_events(&p.batch)).then(|| self.state.clone());
         self.apply(&p.batch);
-
+        let events = before.map(|before| audit::events(now, &p.batch, &before, &self.state));
+        out.extend(events.into_iter().flatten().map(|line| Effect::Own(CloudEffect::Audit(line))));
         self.answers.commit(&p.batch);
         for w in self.proposals.committed(p) {
             self.tell(w.ask.origin, w.answer, out);
@@ -638,7 +642,7 @@ impl Cloud {
     fn tick(&mut self, now: Utime, dice: [u8; 32], out: &mut Out) {
         if self.quorum.leads && self.can_serve() {
             identity::keep_house(&mut self.next.identity, &self.here.options, now, dice);
-            compute::keep_house(&mut self.next, &self.here.hosts, now);
+            compute::keep_house(&mut self.next, &self.here.hosts, self.here.options.host_failure, now);
         }
         self.changes.is_all = true;
         self.here.members.expire_uploads(now);

@@ -79,14 +79,25 @@ pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
     lists::show(ctx, &KIND, json(all, &eye, find(all, &eye, ctx.param("id"))?))
 }
 
-/// Gives each router that has anything to do a host that can carry it. One that runs stays where it is.
+/// Gives each router that has anything to do a host that can carry it. One that runs stays where it is, also
+/// if its host is silent: the namespace outlives the agent.
 pub fn place(all: &mut Tables) {
-    let idle: Vec<Router> = all
-        .routers
-        .iter()
-        .filter(|r| !all.hosts.get(&r.host).is_some_and(|h| h.alive && carries(all, r, &h.name)))
-        .cloned()
-        .collect();
+    place_without(all, None);
+}
+/// True if a router of this host could go to another one.
+pub fn can_move_routers(state: &State, host: &str) -> bool {
+    let all = &state.network;
+    let has_room =
+        |r: &Router| all.hosts.iter().any(|h| h.alive && h.name != host && carries(all, r, &h.name));
+    all.routers.by(RoutersBy::Host(host)).any(has_room)
+}
+/// The routers of a host that is not alive move. The caller vouches that they answer there no more.
+pub fn move_routers(state: &mut State, host: &str) {
+    place_without(&mut state.network, Some(host));
+}
+fn place_without(all: &mut Tables, host: Option<&str>) {
+    let is_idle = |r: &&Router| Some(r.host.as_str()) == host || !carries(all, r, &r.host);
+    let idle: Vec<Router> = all.routers.iter().filter(is_idle).cloned().collect();
     for mut r in idle {
         let load = |host: &str| all.routers.totals(RoutersBy::Host(host)).count;
         let hosts = all.hosts.iter().filter(|h| h.alive && carries(all, &r, &h.name));

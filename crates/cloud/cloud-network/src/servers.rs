@@ -269,7 +269,7 @@ pub fn host_is(
         routers::place(all);
     }
 }
-/// A host is gone, or is back. The routers of one that is gone move.
+/// A host is down, or is back. One that is down gets no more routers.
 pub fn host_lives(state: &mut State, name: &str, alive: bool) {
     let all = &mut state.network;
     if let Some(mut host) = all.hosts.get(name).filter(|h| h.alive != alive).cloned() {
@@ -278,7 +278,7 @@ pub fn host_lives(state: &mut State, name: &str, alive: bool) {
         routers::place(all);
     }
 }
-/// A host is no part of the cloud any more.
+/// A host is fenced, or no part of the cloud any more. Its plan is empty, and no host takes its packets.
 pub fn host_removed(state: &mut State, name: &str) {
     crate::set_faults(state, name, &BTreeMap::new());
     if state.network.hosts.remove(name) {

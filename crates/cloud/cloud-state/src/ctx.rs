@@ -54,6 +54,19 @@ pub struct Ctx<'a> {
     pub draws: Cell<u32>,
 }
 
+fn id_of(random: &[u8; 32]) -> String {
+    let mut id: String = random[..16].iter().map(|b| format!("{b:02x}")).collect();
+    id.replace_range(12..13, "4");
+    id.replace_range(16..17, "8");
+    id
+}
+
+/// A UUID of random bytes.
+pub fn uuid_of(random: &[u8; 32]) -> String {
+    let id = id_of(random);
+    [&id[..8], &id[8..12], &id[12..16], &id[16..20], &id[20..]].join("-")
+}
+
 impl Ctx<'_> {
     /// Random bytes of the request. A handler that runs again gets the same ones, in the same order.
     pub fn random(&self) -> [u8; 32] {
@@ -63,15 +76,11 @@ impl Ctx<'_> {
     }
     /// A new id: 32 digits, as identity, projects and users have.
     pub fn new_id(&self) -> String {
-        let mut id: String = self.random()[..16].iter().map(|b| format!("{b:02x}")).collect();
-        id.replace_range(12..13, "4");
-        id.replace_range(16..17, "8");
-        id
+        id_of(&self.random())
     }
     /// A new id with dashes, as all other services have them.
     pub fn new_uuid(&self) -> String {
-        let id = self.new_id();
-        [&id[..8], &id[8..12], &id[12..16], &id[16..20], &id[20..]].join("-")
+        uuid_of(&self.random())
     }
     /// True when the client wants the rules of this minor version, or later ones.
     pub fn is_from(&self, minor: u16) -> bool {

@@ -7,6 +7,7 @@ use crate::feed::Generations;
 use crate::identity::Logins;
 use crate::members::{MemberId, View};
 use crate::network::{MtuOptions, PlanCache};
+use std::time::Duration;
 
 /// Options, with the names that they have in stock's `keystone.conf` and Neutron's files.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,6 +25,22 @@ pub struct Options {
     pub lockout_duration: u64,
     /// What bounds the MTU of networks.
     pub mtu: MtuOptions,
+    /// `[host_failure]`.
+    pub host_failure: HostFailure,
+}
+
+/// What the leader does about a silent host.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct HostFailure {
+    /// It fences the host, and moves its servers and routers.
+    pub enabled: bool,
+    /// After this much silence.
+    pub timeout: Duration,
+}
+
+impl HostFailure {
+    /// A host that is cut off needs this long to notice it, and to stop its routers.
+    pub const TIMEOUT_MIN: Duration = Duration::from_secs(20);
 }
 
 impl Default for Options {
@@ -35,6 +52,7 @@ impl Default for Options {
             lockout_failure_attempts: None,
             lockout_duration: 1800,
             mtu: MtuOptions::default(),
+            host_failure: HostFailure { enabled: true, timeout: HostFailure::TIMEOUT_MIN },
         }
     }
 }

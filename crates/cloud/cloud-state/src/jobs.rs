@@ -14,6 +14,8 @@ use std::time::Duration;
 pub enum Order {
     /// Of compute: disks that go with servers.
     Disks(compute::DiskOrder),
+    /// Of compute: the fence of a host.
+    Fence(compute::FenceOrder),
     /// Of the image service.
     Image(image::Order),
     /// Of the volume service.

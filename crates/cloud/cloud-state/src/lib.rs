@@ -35,8 +35,8 @@ mod words;
 mod work;
 
 pub use announced::Announced;
-pub use ctx::{Ctx, Halt, Reply};
-pub use here::{Ceph, Here, Options};
+pub use ctx::{Ctx, Halt, Reply, uuid_of};
+pub use here::{Ceph, Here, HostFailure, Options};
 pub use service::Service;
 pub use state::State;
 pub use when::When;

@@ -24,10 +24,8 @@ pub struct Pending<'a> {
 
 impl Drop for Pending<'_> {
     fn drop(&mut self) {
-        let Some(line) = self.entry.line() else { return };
-        let written = self.log.file.borrow_mut().write_all(line.as_bytes());
-        if let (false, Err(e)) = (self.log.is_failing.replace(written.is_err()), written) {
-            tracing::error!("changes are not recorded in {}: {e}", self.log.path.display());
+        if let Some(line) = self.entry.line() {
+            self.log.write(&line);
         }
     }
 }
@@ -44,6 +42,14 @@ impl AuditLog {
         let path =
             if is_beside { log_file.to_owned() } else { dir.join("cloud.log") }.with_extension("audit.log");
         Ok(AuditLog { file: open(&path)?.into(), path, is_failing: Cell::new(false) })
+    }
+
+    /// Appends a line.
+    pub fn write(&self, line: &str) {
+        let written = self.file.borrow_mut().write_all(line.as_bytes());
+        if let (false, Err(e)) = (self.is_failing.replace(written.is_err()), written) {
+            tracing::error!("changes are not recorded in {}: {e}", self.path.display());
+        }
     }
 
     /// Opens the file anew, under its name.

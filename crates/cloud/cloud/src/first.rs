@@ -9,12 +9,13 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use cloud_core::compute::TlsSettings;
 use cloud_core::identity::First;
-use cloud_core::{Cloud, Options};
+use cloud_core::{Cloud, HostFailure, Options};
 use ensemble::store;
 use runtime::{System, write_secret};
 use std::fs;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::Path;
+use std::time::Duration;
 use types::conf::ConfFile;
 
 const REGION: &str = "RegionOne";
@@ -69,6 +70,17 @@ pub fn options(dir: &Path) -> anyhow::Result<Options> {
                 | ("ml2", "path_mtu" | "physical_network_mtus" | "overlay_ip_version") => {
                     let set = options.mtu.set(key, value).map_err(anyhow::Error::msg);
                     set.with_context(|| format!("{}: [{section}] {key} = {value}", path.display()))?;
+                }
+                ("host_failure", "enabled") => {
+                    let enabled = http_core::query::parse_bool(value);
+                    options.host_failure.enabled = enabled.with_context(|| {
+                        format!("{}: [{section}] {key} is true or false, not {value}", path.display())
+                    })?;
+                }
+                ("host_failure", "timeout") => {
+                    let (seconds, least) = (number?.into(), HostFailure::TIMEOUT_MIN.as_secs());
+                    ensure!(seconds >= least, "[{section}] {key} is at least {least} seconds, not {seconds}");
+                    options.host_failure.timeout = Duration::from_secs(seconds);
                 }
                 _ => anyhow::bail!("{}: [{section}] {key} is no option of this cloud", path.display()),
             }
@@ -199,6 +211,11 @@ mod tests {
         let o = with("[DEFAULT]\nglobal_physnet_mtu = 9000\n[ml2]\npath_mtu = 1600\n").unwrap();
         assert_eq!((o.mtu.global_physnet_mtu, o.mtu.path_mtu), (9000, Some(1600)));
         assert!(with("[DEFAULT]\nglobal_physnet_mtu = 90000\n").is_err());
+        let o = with("\u{feff}[host_failure]\r\nenabled = False\r\ntimeout = 90").unwrap();
+        assert_eq!(o.host_failure, HostFailure { enabled: false, timeout: Duration::from_secs(90) });
+        assert!(
+            with("[host_failure]\ntimeout = 19").is_err() && with("[host_failure]\nenabled = 2").is_err()
+        );
     }
 
     #[test]

@@ -1,9 +1,10 @@
 //! [`Orders`]: carries out what the machine's records want outside of it, each order as a task.
 
 use crate::ceph::User;
-use crate::disks::{Fail, Stop, backups, files, pool, remove, servers, trash, volumes};
+use crate::disks::{Fail, Stop, backups, files, hosts, pool, remove, servers, trash, volumes};
 use crate::fencing::{Fencing, Leadership};
 use crate::requests::Requests;
+use cloud_core::compute::FenceOrder;
 use cloud_core::image::{self, Content};
 use cloud_core::jobs::{Order, Outcome, Turn};
 use cloud_core::volume;
@@ -154,12 +155,27 @@ async fn carry_out(ceph: &Leadership, order: Order, stop: Stop) -> Result<Outcom
             ceph.run(User::Volumes, move |local| servers::carry_out(local, order, stop)).await?;
             Ok(Outcome::Done)
         }
+        Order::Fence(order) => for_fence(ceph, order).await.map(|()| Outcome::Done),
         Order::Image(order) => for_image(ceph, order, stop).await,
         Order::Volume(order) => {
             let is_sweep = order == volume::Order::Sweep;
             ceph.run(User::Volumes, move |local| for_volume(local, order, stop)).await?;
             Ok(if is_sweep { Outcome::Later(SWEEP) } else { Outcome::Done })
         }
+    }
+}
+
+async fn for_fence(ceph: &Leadership, order: FenceOrder) -> Result<(), Fail> {
+    use FenceOrder::{Lift, Probe, Raise};
+    match order {
+        // A host without real guests has no part in Ceph.
+        Probe { addresses, .. } | Raise(addresses) | Lift(addresses) if addresses.is_empty() => Ok(()),
+        Probe { addresses, spare_if_alive } => {
+            ceph.run(User::Volumes, move |local| hosts::probe(local, addresses, spare_if_alive)).await
+        }
+        Raise(addresses) => ceph.run(User::Volumes, move |local| hosts::raise(local, addresses)).await,
+        // Hosts have the other user's key, and must not be able to lift their own fence.
+        Lift(addresses) => ceph.run(User::Images, move |local| hosts::lift(local, addresses)).await,
     }
 }
 

@@ -101,8 +101,14 @@ pub async fn serve(own: Own, member: MemberFile, mut daemon: Daemon) -> anyhow::
     let requests = Rc::new(Requests::new(ensemble.clone()));
     let orders = Orders::new(Fencing::new(ceph.clone(), requests.clone()), requests.clone(), finished);
     let certificates = Certificates::new(tls.clone(), own.dir.clone(), at.ip());
-    let this =
-        Rc::new(Shell::new(requests.clone(), Workers::start(&done)?, orders, ceph.clone(), certificates));
+    let this = Rc::new(Shell::new(
+        requests.clone(),
+        Workers::start(&done)?,
+        orders,
+        ceph.clone(),
+        certificates,
+        audit.clone(),
+    ));
     let host: Weak<Shell> = Rc::downgrade(&this);
     let _ = shell.set(host.clone());
     ensemble.set_host(host);

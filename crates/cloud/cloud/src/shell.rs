@@ -1,5 +1,6 @@
 //! [`Shell`]: carries out what the machine wants.
 
+use crate::audit::AuditLog;
 use crate::ceph::Ceph;
 use crate::certificates::Certificates;
 use crate::orders::Orders;
@@ -31,6 +32,7 @@ pub struct Shell {
     pub downloads: Transfers,
     ceph: Rc<Ceph>,
     certificates: Certificates,
+    audit: Rc<AuditLog>,
     /// The records of the members, as committed.
     pub membership: watch::Sender<Membership>,
     leader: watch::Sender<Option<String>>,
@@ -45,6 +47,7 @@ impl Shell {
         orders: Rc<Orders>,
         ceph: Rc<Ceph>,
         certificates: Certificates,
+        audit: Rc<AuditLog>,
     ) -> Shell {
         let (uploads, downloads, leader, led_last) = Default::default();
         let membership = watch::Sender::new(requests.ensemble.machine().membership().clone());
@@ -56,6 +59,7 @@ impl Shell {
             downloads,
             ceph,
             certificates,
+            audit,
             membership,
             leader,
             led_last,
@@ -106,6 +110,7 @@ impl Host<Cloud> for Shell {
             CloudEffect::Answer(number, answer) => self.requests.answer(number, answer),
             CloudEffect::Work(number, work) => self.workers.order(number, work),
             CloudEffect::Job(turn) => self.orders.turn(turn),
+            CloudEffect::Audit(line) => self.audit.write(&line),
             CloudEffect::Resume => {
                 let ensemble = self.requests.ensemble.clone();
                 tokio::task::spawn_local(async move { ensemble.event(Event::Own(CloudEvent::Resume)) });

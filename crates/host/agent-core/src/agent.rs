@@ -128,6 +128,8 @@ impl Agent {
                         // (A new wish is tried at once.)
                         (place.trouble, place.stubborn) = (None, BTreeMap::new());
                     }
+                    // The cloud may want a removal confirmed again: for a fence, or it has not listened.
+                    place.told.take_if(|_| s.wish == u64::MAX);
                     let has = |id: &String| devices(&s).any(|(other, _)| other == id);
                     place.known.devices.retain(|id, _| has(id));
                     place.stubborn.retain(|id, _| has(id));
@@ -370,7 +372,8 @@ impl Agent {
         self.orders.pop_front()
     }
 
-    /// A request for the target of this migration. [`Agent::peer_response`] must follow, at worst with a timeout.
+    /// A request for the target of this migration. [`Agent::peer_response`] must follow, at worst with a
+    /// timeout.
     pub fn poll_peer_request(&mut self) -> Option<(Ticket, wire::Migration, PeerRequest)> {
         self.peer_requests.pop_front()
     }

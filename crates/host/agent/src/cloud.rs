@@ -12,6 +12,7 @@ use host_state::{MEMBERS_HEADER, PostedPassword};
 use http::Client;
 use levels::{CloudLevel, Level};
 use serde_json::Value;
+use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -111,6 +112,17 @@ impl Cloud {
         }
     }
 
+    /// `HOST:PORT` of each member.
+    pub fn member_addresses(&self) -> Vec<String> {
+        let link = self.link();
+        let members: Vec<&str> = link.members.split(',').map(str::trim).filter(|m| !m.is_empty()).collect();
+        if !members.is_empty() {
+            return members.into_iter().map(str::to_owned).collect();
+        }
+        let authority = |url: &String| Some(url.split('/').nth(2)?.to_owned());
+        link.given.iter().filter_map(authority).collect()
+    }
+
     /// The address by which this host reaches the cloud. Other hosts reach it there.
     pub async fn own_address(&self) -> anyhow::Result<IpAddr> {
         let (url, client) = self.link().current.clone();
@@ -157,6 +169,13 @@ impl Cloud {
         match self.send("POST", "/sync", serde_json::to_vec(request)?.into()).await? {
             (404, _) => Ok(None),
             answer => Cloud::body(answer).map(Some),
+        }
+    }
+    /// False if the cloud does not keep them: it is of release adac8ea, or at format level 1.
+    pub async fn post_ceph_addresses(&self, addresses: &BTreeSet<IpAddr>) -> anyhow::Result<bool> {
+        match self.send("POST", "/ceph-addresses", serde_json::to_vec(addresses)?.into()).await? {
+            (404 | 409, _) => Ok(false),
+            answer => Cloud::body(answer).map(|_| true),
         }
     }
     /// False if the server has a password already.

@@ -4,12 +4,14 @@
 //! (`machines`), the host's networks (`nets`), servers' screens for browsers (`screens`), and the path of
 //! live migrations (`peers`).
 
+mod addresses;
 pub mod client_lib;
 mod cloud;
 mod console_tls;
 mod flags;
 mod folder;
 mod host;
+mod isolation;
 mod key;
 mod leave;
 mod machines;

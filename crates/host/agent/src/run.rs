@@ -1,9 +1,11 @@
 //! The agent's life: one loop between the cloud's wishes, the machine that decides, and the hypervisor.
 
+use crate::addresses::CephAddresses;
 use crate::cloud::Cloud;
 use crate::console_tls::ConsoleTls;
 use crate::flags::{Flags, VirtType};
 use crate::folder::Folder;
+use crate::isolation::Isolation;
 use crate::machines::Machines;
 use crate::metadata::MetadataService;
 use crate::nets::Nets;
@@ -224,7 +226,8 @@ pub async fn serve(flags: Flags, mut daemon: Daemon) -> anyhow::Result<()> {
     let nets = Nets::new(&flags.tag, kept, flags.is_fake, MetadataService::new(cloud.clone()));
     let poll = Poll::new(cloud.clone(), folder.clone());
     let is_legacy = poll.legacy();
-    tasks.spawn_local(talk::listen(poll, nets, wish, news.clone()));
+    let addresses = CephAddresses::new(cloud.clone(), flags.is_fake);
+    tasks.spawn_local(talk::listen(poll, nets, addresses, Isolation::new(cloud.clone()), wish, news.clone()));
     tasks.spawn_local(talk::tell(cloud.clone(), facts, peers, news.clone()));
     tasks.spawn_local(talk::answer(cloud, folder, is_legacy));
 

@@ -1,8 +1,10 @@
 //! The agent's loops towards the cloud: one waits for the desired state, one reports the observed state. A
 //! third answers the questions of a cloud of release adac8ea. None of them ever ends.
 
+use crate::addresses::CephAddresses;
 use crate::cloud::Cloud;
 use crate::folder::Folder;
+use crate::isolation::Isolation;
 use crate::nets::{Nets, Wiring};
 use crate::peers::Peers;
 use crate::poll::{self, Desired, Poll};
@@ -15,7 +17,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::{sleep, timeout};
 
 /// The cloud hears at least this often that the host lives.
-const SIGN_OF_LIFE: Duration = Duration::from_secs(10);
+const SIGN_OF_LIFE: Duration = Duration::from_secs(5);
 /// The pause after a first failure. It doubles with each further one.
 const PAUSE: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(2);
@@ -53,13 +55,27 @@ pub async fn for_ever(mut step: impl AsyncFnMut() -> anyhow::Result<()>) {
 }
 
 /// Waits for new states. Networks become as they are wanted, and then servers follow.
-pub async fn listen(mut poll: Poll, mut nets: Nets, to: mpsc::Sender<Wanted>, news: watch::Sender<News>) {
+pub async fn listen(
+    mut poll: Poll,
+    mut nets: Nets,
+    mut addresses: CephAddresses,
+    mut isolation: Isolation,
+    to: mpsc::Sender<Wanted>,
+    news: watch::Sender<News>,
+) {
     let (mut version, mut is_whole, mut reported) = (String::new(), true, None);
     if let Err(e) = nets.start().await {
         tracing::warn!("the guests' filters are not watched: {e:#}");
     }
     for_ever(async move || {
-        let desired = poll.next(&version).await.context("no desired state came")?;
+        let desired = poll.next(&version).await;
+        if desired.is_err()
+            && let Some(closed) = isolation.check().await
+        {
+            version.clear();
+            nets.update(&closed).await.context("the routers and ports were not closed")?;
+        }
+        let desired = desired.context("no desired state came")?;
         let Some(Desired { state: wanted, has_local_changes }) = desired else {
             // Nothing has changed for a while. What failed gets another try.
             if !is_whole {
@@ -67,6 +83,8 @@ pub async fn listen(mut poll: Poll, mut nets: Nets, to: mpsc::Sender<Wanted>, ne
             }
             return Ok(());
         };
+        addresses.report(wanted.storage.as_ref()).await?;
+        isolation.follow(&wanted);
         // The cloud forgets that a port is wired when it binds the port.
         reported.take_if(|_| has_local_changes);
         let (new, wired) = (wanted.version.clone(), nets.update(&wanted).await);

@@ -13,6 +13,7 @@ mod firewall;
 mod guard;
 mod kernel;
 mod names;
+pub mod probe;
 mod program;
 mod services;
 mod space;

@@ -9,12 +9,14 @@ pub const PGS: u32 = 32;
 /// Users, with their rights as `auth get-or-create` takes them.
 pub fn users() -> [(&'static str, [String; 4]); 2] {
     // `profile rbd` lets a client shut out the dead owner of an image's lock. `allow r` does not.
-    let caps = |rights| {
+    let caps = |mon: &str, rights| {
         let osd = format!("allow class-read object_prefix rbd_children, {rights}");
-        ["mon".into(), "profile rbd".into(), "osd".into(), osd]
+        ["mon".into(), format!("profile rbd{mon}"), "osd".into(), osd]
     };
     let cinder = "allow rwx pool=volumes, allow rwx pool=vms, allow rwx pool=backups, allow rx pool=images";
-    [("client.glance", caps("allow rwx pool=images")), ("client.cinder", caps(cinder))]
+    // Only the user whose key no compute host has may lift a host's fence.
+    let lift = r#", allow command "osd blocklist" with blocklistop=rm"#;
+    [("client.glance", caps(lift, "allow rwx pool=images")), ("client.cinder", caps("", cinder))]
 }
 
 /// Debian's packages that run guests and their networks. None of them starts a service.

@@ -2,7 +2,7 @@
 
 use super::fields::{AccessIp, Description, DiskConfig, FlavorRef, Hostname, Metadata, Name, UserData};
 use super::servers::Server;
-use crate::{Defaulted, Flatten, Integer, Nullable, Text, choice, request, response};
+use crate::{Defaulted, Flag, Flatten, Integer, Nullable, Text, choice, request, response};
 
 request! {
     /// Of an action that takes none.
@@ -46,6 +46,14 @@ request! {
     /// `migrate`.
     pub struct Migrate: Open {
         host: Option<Name> where 56..,
+    }
+
+    /// `evacuate`.
+    pub struct Evacuate: Open {
+        host: Option<Name>,
+        on_shared_storage: Option<Flag> as "onSharedStorage" where ..14,
+        admin_pass: Option<Name> as "adminPass",
+        force: Option<Flag> where 29..68,
     }
 
     /// `rescue`.
@@ -128,6 +136,11 @@ response! {
         admin_pass: Option<String> as "adminPass",
         key_name: Option<String> where 54..,
         user_data: Option<String> where 57..,
+    }
+
+    /// Of `evacuate`, before 2.14. The disks are kept, so there is no new password.
+    pub struct EvacuateResponse {
+        admin_pass: Option<String> as "adminPass",
     }
 
     /// Of `rescue`.

@@ -109,7 +109,7 @@ impl Store {
                 self.images.remove(image);
             }
             Order::Volume(order) => return self.for_volume(order, late),
-            Order::Disks(order) => panic!("there is no server here: {order:?}"),
+            Order::Disks(_) | Order::Fence(_) => panic!("there is no server here: {order:?}"),
         }
         Outcome::Done
     }
@@ -178,7 +178,7 @@ fn target(order: &Order) -> String {
             | image::Order::Disk { image, .. }
             | image::Order::Delete { image },
         ) => image.clone(),
-        Order::Disks(order) => panic!("there is no server here: {order:?}"),
+        Order::Disks(_) | Order::Fence(_) => panic!("there is no server here: {order:?}"),
         Order::Volume(order) => match order {
             O::Sweep => "sweep".into(),
             O::Snapshot { snapshot, .. } | O::Unsnapshot { snapshot, .. } => snapshot.clone(),

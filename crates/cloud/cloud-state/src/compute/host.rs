@@ -87,7 +87,7 @@ pub struct Leftover {
     pub host: String,
     pub server: String,
     pub number: u32,
-    /// It is the copy that a live migration has given up, and can never write.
+    /// It can never write: a live migration has given it up, or its host is fenced.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub is_inert: bool,
 }

@@ -46,6 +46,10 @@ pub enum Heard {
 #[derive(Debug, Default)]
 pub struct Hosts {
     heard: RefCell<BTreeMap<String, Utime>>,
+    /// When this leader's silences begin for hosts that it has not heard.
+    began: Cell<Option<Utime>>,
+    /// When most hosts were last silent.
+    outage: Cell<Utime>,
     /// The last report that was taken of each host.
     reports: RefCell<BTreeMap<String, Sequence>>,
     ticked: Cell<Utime>,
@@ -83,21 +87,37 @@ impl Hosts {
     /// Another member may have heard the hosts meanwhile: each gets its full time again, and a new session.
     pub fn restart_timeouts(&self) {
         self.reports.borrow_mut().clear();
-        self.heard.borrow_mut().clear();
+        self.began.set(None);
     }
     /// Time passes, for the leader.
     pub fn tick(&self, now: Utime) {
-        if now.since(self.ticked.replace(now)) > GAP {
-            self.heard.borrow_mut().clear();
+        if now.since(self.ticked.replace(now)) > GAP || self.began.get().is_none() {
+            self.began.set(Some(now));
         }
         let mut asked = self.asked.borrow_mut();
         asked.retain(|_, a| now.since(a.since) < 4 * ANSWER);
         let overdue = asked.iter().filter(|(_, a)| now.since(a.since) > ANSWER);
         overdue.for_each(|(id, _)| self.publish(Topic::Reply(*id)));
     }
-    /// True for a host that should have spoken. The first look begins the time.
+    /// For how long a host has not spoken, in this leader's time.
+    pub fn silence(&self, now: Utime, host: &str) -> Duration {
+        let began = self.began.get().unwrap_or(now);
+        now.since(self.heard.borrow().get(host).map_or(began, |heard| began.max(*heard)))
+    }
+    /// True for a host that should have spoken.
     pub fn is_silent(&self, now: Utime, host: &str) -> bool {
-        now.since(*self.heard.borrow_mut().entry(host.to_owned()).or_insert(now)) > SILENCE
+        self.silence(now, host) > SILENCE
+    }
+    /// True if a host has really spoken within this time.
+    pub fn was_heard_within(&self, now: Utime, host: &str, time: Duration) -> bool {
+        self.heard.borrow().get(host).is_some_and(|heard| now.since(*heard) < time)
+    }
+    /// Notes whether most hosts are silent, and gives the time since they last were.
+    pub fn since_outage(&self, now: Utime, is_outage: bool) -> Duration {
+        if is_outage {
+            self.outage.set(now);
+        }
+        now.since(self.outage.get())
     }
 
     /// Asks a host something. Asked again under the same number, this gives the answer.

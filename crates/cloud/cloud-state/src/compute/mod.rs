@@ -3,6 +3,7 @@
 #![allow(missing_docs, reason = "a stored field has a comment where its name does not say enough")]
 
 mod disks;
+mod fence;
 pub mod hardware;
 mod host;
 mod hosts;
@@ -13,6 +14,7 @@ mod server;
 mod tls;
 
 pub use disks::*;
+pub use fence::*;
 pub use host::*;
 pub use hosts::*;
 pub use migration::*;

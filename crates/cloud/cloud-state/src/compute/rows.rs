@@ -1,6 +1,7 @@
 //! The tables of compute, and the records that are too small for a file of their own.
 
 use super::disks::FileSystem;
+use super::fence::{CephAddresses, Fence, Hold};
 use super::host::{Host, Leftover, Stamp};
 use super::server::{Server, ServersBy, Size};
 use crate::index::{Entries, IndexKey};
@@ -29,6 +30,12 @@ crate::table::tables! {
         stamps: Stamp,
         /// Domains that hosts still have to remove.
         leftovers: Leftover,
+        /// From where hosts reach Ceph.
+        ceph_addresses: CephAddresses,
+        /// Hosts that are fenced, or about to be.
+        fences: Fence,
+        /// Evacuated servers that wait for a fence.
+        holds: Hold,
         /// Servers, also some that are deleted.
         servers: Server,
         /// What their guests were given, and have posted.

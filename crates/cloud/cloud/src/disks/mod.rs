@@ -11,6 +11,7 @@ pub mod backups;
 mod fence;
 pub mod files;
 mod flight;
+pub mod hosts;
 mod intake;
 mod mkfs;
 pub mod servers;

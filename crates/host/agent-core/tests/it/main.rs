@@ -1,5 +1,7 @@
 //! Whole hosts: the cloud's machine, agents and hypervisors that exist only in memory, driven by one seed.
 
+mod evacuations;
+mod fences;
 mod golden;
 mod hardware;
 mod members;

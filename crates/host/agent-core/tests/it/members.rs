@@ -78,6 +78,8 @@ pub struct Members {
     pub lag: u64,
     pub news: VecDeque<News>,
     pub tells: bool,
+    /// Of each member that starts.
+    pub options: Options,
 }
 
 pub fn name(slot: usize) -> String {
@@ -111,6 +113,7 @@ impl Members {
             lag: 0,
             news,
             tells: false,
+            options: Options { expiration: 10_000_000, ..Options::default() },
         };
         all.slots[0].store = Some(MemoryStore::new(NodeId(1), keys, true));
         all.advance(now);
@@ -182,7 +185,7 @@ impl Members {
         let Some(store) = self.slots[slot].store.as_mut().filter(|store| !store.is_retired) else { return };
         let loaded = store.open();
         let id = MemberId { name: name(slot), node: quorum::meta_id(&loaded.meta).unwrap().0 };
-        let options = Options { expiration: 10_000_000, ..Options::default() };
+        let options = self.options.clone();
         let cloud = Cloud::load(store.keys.clone(), id, &SECRET, options, key);
         let mut quorum = quorum::Config::new(nonce, nonce);
         (quorum.timing, quorum.limits.keep_entries) = (Timing::with_election(ELECTION), 30);

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 const SERVERS: &str = "/compute/v2.1/servers";
 
 /// Hosts, flavors, and a network. The copy of a `huge` server takes 12 seconds.
-fn site(seed: u64, hosts: usize) -> (World, String) {
+pub fn site(seed: u64, hosts: usize) -> (World, String) {
     let mut w = World::new(seed, hosts, Temper::GOOD);
     flavors(&mut w);
     let flavor = json!({"id": "huge", "name": "huge", "vcpus": 1, "ram": 3072, "disk": 1});
@@ -23,7 +23,7 @@ fn site(seed: u64, hosts: usize) -> (World, String) {
     (w, network)
 }
 
-fn boot_with(w: &mut World, network: &str, flavor: &str, host: usize, hints: Value) -> String {
+pub fn boot_with(w: &mut World, network: &str, flavor: &str, host: usize, hints: Value) -> String {
     let disk =
         json!({"source_type": "blank", "destination_type": "local", "boot_index": 0, "volume_size": 1});
     let server = json!({
@@ -36,17 +36,17 @@ fn boot_with(w: &mut World, network: &str, flavor: &str, host: usize, hints: Val
 }
 
 /// A server on the first host.
-fn boot(w: &mut World, network: &str, flavor: &str) -> String {
+pub fn boot(w: &mut World, network: &str, flavor: &str) -> String {
     boot_with(w, network, flavor, 0, json!({}))
 }
 
-fn act(w: &mut World, id: &str, minor: &str, action: Value) -> (u16, String) {
+pub fn act(w: &mut World, id: &str, minor: &str, action: Value) -> (u16, String) {
     let answer = w.call(Post, &format!("{SERVERS}/{id}/action"), "compute", minor, &action);
     (answer.status, String::from_utf8_lossy(&answer.body).into_owned())
 }
 
 /// Begins a live migration, and gives its path.
-fn migrate(w: &mut World, id: &str, host: usize) -> String {
+pub fn migrate(w: &mut World, id: &str, host: usize) -> String {
     let action = json!({"os-migrateLive": {"host": format!("node-{host}"), "block_migration": "auto"}});
     assert_eq!(act(w, id, "79", action), (202, String::new()));
     format!("{SERVERS}/{id}/migrations/{}", last(w, id)["id"])
@@ -58,7 +58,7 @@ pub fn last(w: &mut World, id: &str) -> Value {
         .clone()
 }
 
-fn until(w: &mut World, is: impl Fn(&mut World) -> bool) {
+pub fn until(w: &mut World, is: impl Fn(&mut World) -> bool) {
     for _ in 0..1500 {
         if is(w) {
             return;
@@ -68,12 +68,12 @@ fn until(w: &mut World, is: impl Fn(&mut World) -> bool) {
     panic!("it never happens");
 }
 
-fn host_of(w: &mut World, id: &str) -> Value {
+pub fn host_of(w: &mut World, id: &str) -> Value {
     w.ok(Get, &format!("{SERVERS}/{id}"), Value::Null)["server"]["OS-EXT-SRV-ATTR:host"].take()
 }
 
 /// The server's domains, each with its host.
-fn copies(w: &World, id: &str) -> Vec<(usize, State)> {
+pub fn copies(w: &World, id: &str) -> Vec<(usize, State)> {
     (0..w.hosts.len()).filter_map(|n| Some((n, w.domains(n).get(id)?.state))).collect()
 }
 

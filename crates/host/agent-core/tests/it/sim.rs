@@ -1,10 +1,12 @@
 //! Servers and volumes come and go, and servers move. Meanwhile the cloud's members are killed, cut off,
-//! added and removed, agents and libvirts are killed, hosts lose their power, messages are lost or late, and
-//! the storage stalls or fails. No disk ever has two writers (`writers.rs`). In the end everything is as its
-//! user wants it, nothing is there twice or left behind, and the quotas count what is there.
+//! added and removed, agents and libvirts are killed, hosts lose their power or are cut off and fenced,
+//! messages are lost or late, and the storage stalls or fails. No disk ever has two writers (`writers.rs`).
+//! In the end everything is as its user wants it, nothing is there twice or left behind, and the quotas count
+//! what is there.
 //!
 //! `CLOUD_SEEDS=N` runs so many seeds, from `CLOUD_START` on. `CLOUD_SEED=N` runs one with its story.
 
+use crate::evacuations::force_down;
 use crate::members::{self, SLOTS};
 use crate::migrations;
 use crate::servers::{flavors, id_of, status, volume_root};
@@ -25,7 +27,7 @@ const TEMPER: Temper = Temper { call: Duration::from_millis(200), ..Temper::BAD 
 /// With fewer faults, more migrations come as far as their hand-over.
 const MILD: Temper = Temper { refused: 10, lost: 5, ..TEMPER };
 /// An agent is cut off from the cloud for up to so long.
-const CUT_MAX: Duration = Duration::from_secs(15);
+const CUT_MAX: Duration = Duration::from_secs(40);
 
 /// A server, as its user wants it after all that was accepted.
 struct Server {
@@ -67,7 +69,7 @@ fn same<T: PartialEq + Debug>(what: &str, is: T, wanted: T) -> Result<(), String
 }
 
 /// Refused while the machine is a member, or leaves.
-fn add_member(w: &mut World, slot: usize) {
+pub fn add_member(w: &mut World, slot: usize) {
     if w.command(|own| Command::Add { member: members::record(slot), own }).is_some() {
         w.members.join(slot);
     }
@@ -140,6 +142,7 @@ impl Run {
         let server = json!({
             "name": "s", "flavorRef": "small", "networks": [{"uuid": self.network}],
             "block_device_mapping_v2": [disk], "config_drive": has_drive,
+            "metadata": {"HA_Enabled": (!self.w.dice.one_in(5)).to_string()},
         });
         let id = id_of(&self.wish(Post, SERVERS, json!({"server": server}))?);
         let shown = self.w.ok(Get, &format!("{SERVERS}/{id}"), Value::Null)["server"].take();
@@ -285,11 +288,30 @@ impl Run {
         self.w.command(|_| Command::EnableHost(host.clone())).expect("the host is there");
     }
 
+    /// Evacuates a server from a host that is down, or is only said to be.
+    fn evacuate(&mut self, id: &str) -> Option<()> {
+        let path = format!("{SERVERS}/{id}");
+        let shown = self.w.ok(Get, &path, Value::Null)["server"].take();
+        let host: usize = shown["OS-EXT-SRV-ATTR:host"].as_str()?.strip_prefix("node-")?.parse().ok()?;
+        if self.w.dice.one_in(2) {
+            self.w.hosts[host].cut_until = self.w.now + self.w.dice.up_to(CUT_MAX);
+        }
+        force_down(&mut self.w, host, true);
+        let is_accepted = self.wish(Post, &format!("{path}/action"), json!({"evacuate": {}})).is_some();
+        // It arrives as the cloud has known it, which may be behind its user's last action.
+        let is_off = self.w.ok(Get, &path, Value::Null)["server"]["OS-EXT-STS:vm_state"] == "stopped";
+        force_down(&mut self.w, host, false);
+        let s = self.servers.get_mut(id).filter(|_| is_accepted)?;
+        (s.status, s.domain) =
+            if is_off { ("SHUTOFF", Some(State::Off)) } else { ("ACTIVE", Some(State::Running)) };
+        Some(())
+    }
+
     fn one_deed(&mut self) -> Option<()> {
         let server = self.servers.keys().nth(self.w.dice.index(self.servers.len())).cloned();
         let volume = self.volumes.keys().nth(self.w.dice.index(self.volumes.len())).cloned();
         let volumes = format!("{}/volumes", self.root);
-        match self.w.dice.below(29) {
+        match self.w.dice.below(31) {
             0..=3 if self.servers.len() < 4 => self.create_server()?,
             4 => self.delete_server(&server?),
             5 | 6 if self.volumes.len() < 6 => {
@@ -319,6 +341,7 @@ impl Run {
             }
             20..=27 => self.migrate_live(&server?)?,
             28 => self.drain(),
+            29 | 30 => self.evacuate(&server?)?,
             _ => self.act(&server?)?,
         }
         Some(())
@@ -340,6 +363,7 @@ impl Run {
             // (Long enough for steps at dead hosts to be late.)
             7 if w.dice.one_in(3) => w.run(1600),
             8..=30 => w.revive(host),
+            39 => w.hosts[host].cut_until = w.now + w.dice.up_to(2 * CUT_MAX),
             38 => w.hosts[host].fake.restart_daemon(w.now),
             _ => {}
         }
@@ -380,6 +404,9 @@ impl Run {
                 same(&format!("the bindings of {id}"), port.hosts().collect(), vec![&w.hosts[n].name])?;
             }
         }
+        same("a fence", state.compute.fences.iter().next(), None)?;
+        same("a hold", state.compute.holds.iter().next(), None)?;
+        same("the blocklist", &w.fences.blocklist, &BTreeSet::new())?;
         same("leftovers", state.compute.leftovers.len(), 0)?;
         let under_way = state.compute.migrations.iter().find(|m| m.live.is_some() || m.then.is_some());
         same("a migration that is under way", under_way, None)?;
@@ -471,7 +498,8 @@ impl Run {
             self.w.ok(Delete, &format!("{}/volumes/{id}", self.root), Value::Null);
         }
         self.settle()?;
-        let mut outcomes = Outcomes::new();
+        let fences = self.w.fences.events.iter().filter(|line| line.contains(r#""fence""#)).count();
+        let mut outcomes = Outcomes::from([("fences".to_owned(), fences as u64)]);
         for m in self.w.state().ok_or("there is no leader")?.compute.migrations.iter() {
             *outcomes.entry(format!("{} {}", m.kind.word(), m.status.word())).or_default() += 1;
         }
@@ -528,7 +556,12 @@ fn whatever_fails_in_the_end_all_is_as_wanted() {
 #[test]
 #[ignore = "cargo xtask sim --cloud runs it"]
 fn planted_bugs_are_found() {
-    let bugs: [fn(&mut World); 2] = [|w| w.peers.takes_silence_for_no = true, |w| w.forgets_role = true];
+    let bugs: [fn(&mut World); 4] = [
+        |w| w.peers.takes_silence_for_no = true,
+        |w| w.forgets_role = true,
+        |w| w.fences.misreports = true,
+        |w| w.fences.confirms_blindly = true,
+    ];
     for (n, plant) in bugs.into_iter().enumerate() {
         let finding =
             (1..=150).find_map(|half| run(2 * half, false, plant).err()).expect("the bug is not found");

@@ -1,6 +1,7 @@
 //! [`World`]: the cloud's members, hosts with agents and fake hypervisors, and the disks of a cluster, on
 //! one clock that nobody waits for.
 
+use crate::fences::{self, AddressReport, Fences};
 use crate::members::{self, Members, News};
 use crate::peers::{Delivery, Peers};
 use crate::writers::Writers;
@@ -20,6 +21,7 @@ use libvirt_core::{Fake, Hypervisor, Manner, Order, Report, Secret, Temper};
 use replica::Machine;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::time::Duration;
 use types::Utime;
 use uuid::Uuid;
@@ -32,7 +34,11 @@ const OWN_TICKET: u64 = u64::MAX;
 
 pub struct Host {
     pub name: String,
-    secret: String,
+    pub secret: String,
+    /// Its guests reach Ceph from here, also while it is cut off from the cloud.
+    pub address: IpAddr,
+    pub address_report: AddressReport,
+    pub has_power: bool,
     pub fake: Fake,
     /// `None` while it is dead.
     pub agent: Option<Agent>,
@@ -92,6 +98,7 @@ pub struct World {
     pub dice: Dice,
     pub hosts: Vec<Host>,
     pub peers: Peers,
+    pub fences: Fences,
     writers: Writers,
     /// How often an agent has given the order to start a guest.
     pub boots: u64,
@@ -110,7 +117,7 @@ pub struct World {
     jobs_term: u64,
     /// Requests without an answer, each with its member.
     pending: BTreeMap<u64, usize>,
-    answers: BTreeMap<u64, Answer>,
+    pub answers: BTreeMap<u64, Answer>,
     last: u64,
     pub admin: String,
 }
@@ -146,6 +153,7 @@ impl World {
             dice: Dice::new(seed),
             hosts: Vec::new(),
             peers: Peers::new(seed),
+            fences: Fences::default(),
             writers: Writers::default(),
             boots: 0,
             delayed: 0,
@@ -171,6 +179,9 @@ impl World {
             w.hosts.push(Host {
                 name,
                 secret,
+                address: fences::address(n),
+                address_report: AddressReport::Due,
+                has_power: true,
                 fake,
                 agent,
                 starts: 0,
@@ -181,7 +192,7 @@ impl World {
                 tells: None,
                 sequence: Sequence::default(),
                 facts: Facts {
-                    address: "127.0.0.1".into(),
+                    address: fences::address(n).to_string(),
                     vcpus: 4,
                     memory_mib: 8192,
                     disk_gib: 100,
@@ -271,6 +282,7 @@ impl World {
                 }
                 // (An order that has begun ends in its own time.)
                 News::Effect(_, _, CloudEffect::Job(Turn::End(_)) | CloudEffect::Membership(_)) => {}
+                News::Effect(_, _, CloudEffect::Audit(line)) => self.fences.events.push(line),
                 News::Effect(..) => panic!("nobody expects {news:?}"),
                 News::CutOff(member) => self.refuse_pending(member),
                 News::Died(member) => {
@@ -298,7 +310,7 @@ impl World {
         }
         number
     }
-    fn send(&mut self, method: Method, target: &str, token: &str, version: &str, body: &Value) -> u64 {
+    pub fn send(&mut self, method: Method, target: &str, token: &str, version: &str, body: &Value) -> u64 {
         self.send_with(|w, _| w.request(method, target, token, version, body))
     }
     /// Asks again after each 503, while time passes: members may be killed or cut off.
@@ -368,6 +380,7 @@ impl World {
     /// The host loses its power, and its agent with it.
     pub fn power_cut(&mut self, n: usize) {
         self.hosts[n].fake.power_cut(self.now);
+        self.hosts[n].has_power = false;
         self.kill_agent(n);
     }
     /// The host forgets all domains, as one with `--fake` does when its agent ends.
@@ -384,6 +397,7 @@ impl World {
         let host = &mut self.hosts[n];
         if host.agent.is_none() {
             host.agent = Some(Agent::new(storage()));
+            (host.has_power, host.address_report) = (true, AddressReport::Due);
             host.news.clear();
             host.tells = None;
             // (Its request at the cloud waits for nobody any more.)
@@ -431,7 +445,11 @@ impl World {
             let will_change = self.hosts.iter().any(|h| h.fake.wake_at().is_some_and(|at| at <= now));
             (0..self.hosts.len()).for_each(|n| self.host(n));
             if will_change {
-                let hosts = self.hosts.iter().enumerate();
+                let hosts = self
+                    .hosts
+                    .iter()
+                    .enumerate()
+                    .filter(|(_, h)| !self.fences.blocklist.contains(&h.address));
                 self.writers
                     .check(hosts.flat_map(|(n, h)| h.fake.writers().into_iter().map(move |w| (n, w))));
             }
@@ -457,6 +475,7 @@ impl World {
     fn carry_out(&mut self, order: &Job) -> Outcome {
         match order {
             Job::Disks(order) => self.work_on(order),
+            Job::Fence(order) => return self.fence(order),
             Job::Volume(volume::Order::Sweep) => return Outcome::Later(Duration::from_secs(300)),
             Job::Image(image::Order::Disk { .. } | image::Order::Copy { .. }) => {
                 let (checksum, sha512) = ("0".repeat(32), "0".repeat(128));
@@ -532,7 +551,7 @@ impl World {
         let Some(mut agent) = self.hosts[n].agent.take() else { return };
         reports.into_iter().for_each(|r| agent.report(now, r));
         let is_connected = self.hosts[n].cut_until <= now;
-        if is_connected {
+        if is_connected && self.report_address(n) {
             self.listen(n, &mut agent);
         }
         self.exchange(n, &mut agent);
@@ -643,6 +662,10 @@ impl World {
             for s in &mut wanted.servers {
                 s.migration.take_if(|m| m.role == Role::Source && m.phase != Phase::Preparing);
             }
+        }
+        if self.fences.confirms_blindly {
+            let removals = wanted.servers.extract_if(.., |s| s.wish == u64::MAX);
+            self.hosts[n].news.extend(removals.map(|s| (s.id.clone(), Seen::as_desired(&s))));
         }
         self.hosts[n].wanted.clone_from(&wanted);
         agent.wanted(self.now, wanted);

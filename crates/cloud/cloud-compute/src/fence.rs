@@ -1,0 +1,327 @@
+//! Fencing of hosts: when a [`Fence`] is raised, what follows from it, and when it is lifted.
+//!
+//! Invariants:
+//! - A server gets a new host only behind a [`Hold`], or when its old host is fenced.
+//! - A fenced host is told only to destroy its domains, and has no ports, routers or tunnels.
+//! - Its addresses stay on the blocklist until it has destroyed them all, and [`DRAIN`] has passed.
+//!
+//! [`Hold`]: cloud_state::compute::Hold
+
+use crate::{agents, evacuate, live, others, tasks};
+use cloud_state::compute::{
+    CephAddresses, CephAddressesBy, DiskOrder, Fence, FenceOrder, FencePhase as Phase, HoldsBy, Host, Hosts,
+    Leftover, MigrationsBy, Server, ServersBy, Step, Tables,
+};
+use cloud_state::feed::Changes;
+use cloud_state::jobs::{Job, JobUpdate, Order, Outcome};
+use cloud_state::{Ctx, HostFailure, Reply, State, When};
+use core::net::IpAddr;
+use http_core::{Answer, Fault};
+use levels::CloudLevel;
+use std::collections::BTreeSet;
+use std::time::Duration;
+use types::Utime;
+
+/// Stands before a host's name in the key of its job.
+const JOB_PREFIX: &str = "fence/";
+/// Two heartbeats are missing. A host has as long to destroy a copy before an evacuation fences it.
+const LATE: Duration = Duration::from_secs(10);
+/// The probe begins so long before the timeout ends.
+const PROBE_LEAD: Duration = Duration::from_secs(8);
+/// A host's kernel goes on sending a killed guest's last writes, at up to 120 s between two tries.
+const DRAIN: Duration = Duration::from_secs(130);
+/// An idle host that is down for so long is no part of a failure that begins now.
+const LONG_DOWN: Duration = Duration::from_secs(600);
+const ADDRESSES_MAX: usize = 64;
+
+/// `POST /agents/{host}/ceph-addresses`. The agent starts no guest before it has the response.
+pub fn report_addresses(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let host = agents::host(ctx, state)?.name;
+    let mut addresses: BTreeSet<IpAddr> = agents::body(ctx)?;
+    if state.level() < CloudLevel::V2 {
+        return Err(Fault::conflict("Format level 1 keeps no Ceph addresses.").into());
+    }
+    let all = &mut state.compute;
+    let stored = all.ceph_addresses.get(&host).map(|row| row.addresses.clone());
+    // A guest keeps the address that it has started with.
+    if has_servers(all, &host) || has_leftovers(all, &host) {
+        addresses.extend(stored.iter().flatten());
+    }
+    if addresses.len() > ADDRESSES_MAX {
+        let message =
+            format!("A host has at most {ADDRESSES_MAX} Ceph addresses, its earlier ones included.");
+        return Err(Fault::bad_request(message).into());
+    }
+    if stored.as_ref() != Some(&addresses) {
+        // Its probe was of other addresses.
+        if !all.is_fencing(&host) {
+            all.fences.remove(&host);
+        }
+        all.ceph_addresses.put(CephAddresses { host, addresses });
+    }
+    Ok(Answer::empty(204))
+}
+
+fn has_servers(all: &Tables, host: &str) -> bool {
+    all.servers.totals(ServersBy::Host(host)).count > 0
+}
+
+fn has_leftovers(all: &Tables, host: &str) -> bool {
+    all.leftovers.starting(&format!("{host}/")).next().is_some()
+}
+
+fn is_migrating(all: &Tables, host: &str) -> bool {
+    [MigrationsBy::Queue(host), MigrationsBy::Incoming(host)]
+        .into_iter()
+        .any(|key| all.migrations.totals(key).count > 0)
+}
+
+/// True while an evacuation waits for this host's fence. So does a live migration, if the host is silent and
+/// forced down.
+pub fn is_awaited(all: &Tables, host: &str) -> bool {
+    all.holds.totals(HoldsBy::Source(host)).count > 0
+        || all.hosts.get(host).is_some_and(|h| h.forced_down && !h.up) && is_migrating(all, host)
+}
+
+/// True if a host's fence would bring a server or a router back. Else it could only harm guests that live.
+fn is_worthwhile(state: &State, host: &str) -> bool {
+    is_migrating(&state.compute, host)
+        || cloud_network::can_move_routers(state, host)
+        || evacuate::can_restart_any(state, host)
+}
+
+/// A host's addresses, if no other host's guests use them.
+fn own_addresses(all: &Tables, host: &str) -> Result<BTreeSet<IpAddr>, String> {
+    let row = all.ceph_addresses.get(host).ok_or("its agent has not reported its Ceph addresses")?;
+    for address in &row.addresses {
+        if let Some(other) =
+            all.ceph_addresses.by(CephAddressesBy::Address(*address)).find(|o| o.host != host)
+        {
+            return Err(format!("it shares the address {address} with host {}", other.host));
+        }
+    }
+    Ok(row.addresses.clone())
+}
+
+/// The hosts that have had an agent, as one pass over them finds them.
+pub struct Census {
+    total: usize,
+    /// Those that have missed two heartbeats.
+    pub late: Vec<Host>,
+}
+
+impl Census {
+    pub fn take(all: &Tables, hosts: &Hosts, now: Utime) -> Census {
+        let mut census = Census { total: 0, late: Vec::new() };
+        for host in all.hosts.iter().filter(|h| h.up || h.facts.is_some()) {
+            census.total += 1;
+            census.late.extend((hosts.silence(now, &host.name) >= LATE).then(|| host.clone()));
+        }
+        census
+    }
+
+    /// Hosts that fall silent together point to the network, or to this member. Fenced ones do not count.
+    fn are_most_silent(&self, all: &Tables, now: When) -> bool {
+        let is_retired = |h: &&Host| !h.up && now.since(h.since) > LONG_DOWN && !has_servers(all, &h.name);
+        let unfenced = self.late.iter().filter(|h| !all.is_fencing(&h.name));
+        let (retired, silent): (Vec<_>, Vec<_>) = unfenced.partition(is_retired);
+        let fenced = all.fences.iter().filter(|fence| fence.phase >= Phase::Raising).count();
+        let silent = silent.iter().filter(|h| !h.forced_down).count();
+        2 * silent > self.total.saturating_sub(fenced + retired.len())
+    }
+}
+
+/// The leader calls this at each tick.
+pub fn tick(state: &mut State, hosts: &Hosts, census: &Census, options: HostFailure, now: Utime) {
+    if state.level() < CloudLevel::V2 {
+        return;
+    }
+    // When the hosts come back one by one, the last ones get their full time.
+    let calm = hosts.since_outage(now, census.are_most_silent(&state.compute, now.into()));
+    let silence =
+        |host: &str| if options.enabled { hosts.silence(now, host).min(calm) } else { Duration::ZERO };
+    let is_late = |host: &str| silence(host) + PROBE_LEAD >= options.timeout;
+    let all = &state.compute;
+    let concerned: BTreeSet<&String> = (census.late.iter().map(|host| &host.name))
+        .chain(all.fences.iter().map(|fence| &fence.host))
+        .chain(all.holds.iter().map(|hold| &hold.source))
+        .collect();
+    for host in concerned.into_iter().filter_map(|name| all.hosts.get(name)).cloned().collect::<Vec<_>>() {
+        let (name, at) = (host.name.as_str(), When::from(now));
+        let has_failed = silence(name) >= options.timeout;
+        match state.compute.fences.get(name).cloned() {
+            Some(mut fence) if fence.phase >= Phase::Raising => {
+                fence.restarts =
+                    options.enabled && (fence.restarts || has_failed && fence.addresses.is_some());
+                let is_back = hosts.was_heard_within(now, name, LATE) && !host.forced_down;
+                follow(state, fence, is_back, at);
+            }
+            _ if is_overdue(&state.compute, &host, at) => request(state, &host, at),
+            _ if !is_late(name) || !is_worthwhile(state, name) => drop(state.compute.fences.remove(name)),
+            Some(fence) if fence.phase == Phase::Unreachable && has_failed => {
+                raise(state, Fence { restarts: true, ..fence }, at);
+            }
+            _ => suspect(state, name, at),
+        }
+    }
+}
+
+/// True when the host's agent has had its time to make a fence needless.
+fn is_overdue(all: &Tables, host: &Host, now: When) -> bool {
+    !host.up && is_awaited(all, &host.name)
+        || all.holds.by(HoldsBy::Source(&host.name)).any(|hold| now.since(hold.since) >= LATE)
+}
+
+fn save(state: &mut State, fence: Fence) {
+    if state.compute.fences.get(&fence.host) != Some(&fence) {
+        state.compute.fences.put(fence);
+    }
+}
+
+fn enter(state: &mut State, fence: Fence, phase: Phase, now: When) {
+    save(state, Fence { phase, since: now, trouble: None, ..fence });
+}
+
+/// Has a host probed, unless that is under way or done.
+fn suspect(state: &mut State, host: &str, now: When) {
+    let own = own_addresses(&state.compute, host);
+    let (addresses, trouble) = (own.clone().ok(), own.err());
+    if state.compute.fences.get(host).is_none_or(|fence| fence.addresses != addresses) {
+        let (host, phase) = (host.to_owned(), Phase::Suspected);
+        save(state, Fence { host, phase, since: now, addresses, restarts: false, trouble });
+    }
+}
+
+/// Fences a host for an evacuation.
+pub fn request(state: &mut State, host: &Host, now: When) {
+    if state.compute.is_fencing(&host.name) {
+        return;
+    }
+    suspect(state, &host.name, now);
+    let Some(fence) = state.compute.fences.get(&host.name).cloned() else { return };
+    if fence.phase == Phase::Unreachable || fence.addresses.is_none() && host.forced_down {
+        raise(state, fence, now);
+    } else if let Some(why) = &fence.trouble {
+        evacuate::explain_wait(state, &host.name, why, now);
+    }
+}
+
+fn raise(state: &mut State, fence: Fence, now: When) {
+    if let Some(host) = state.compute.hosts.get(&fence.host).filter(|host| host.up).cloned() {
+        state.compute.hosts.put(Host { up: false, since: now, ..host });
+    }
+    others::host_lives(state, &fence.host, false);
+    enter(state, fence, Phase::Raising, now);
+}
+
+/// No guest of the host can write any more.
+fn raised(state: &mut State, fence: Fence, now: When) {
+    let (host, restarts) = (fence.host.clone(), fence.restarts);
+    enter(state, fence, Phase::Raised, now);
+    others::host_removed(state, &host);
+    let all = &mut state.compute;
+    let leftover =
+        |s: &Server| Leftover { host: host.clone(), server: s.id.clone(), number: s.number, is_inert: true };
+    for leftover in all.servers.by(ServersBy::Host(&host)).map(leftover).collect::<Vec<_>>() {
+        all.leftovers.put(leftover);
+    }
+    all.touch(&host);
+    for server in all.holds.by(HoldsBy::Source(&host)).map(|hold| hold.server.clone()).collect::<Vec<_>>() {
+        evacuate::release(state, &server, &host);
+    }
+    live::host_fenced(state, &host, now);
+    tasks::without(state, &host, now);
+    if restarts {
+        evacuate::restart_all(state, &host, now);
+    }
+}
+
+/// Takes a fence that can no longer be called off a step further.
+fn follow(state: &mut State, fence: Fence, is_back: bool, now: When) {
+    let host = fence.host.clone();
+    if fence.restarts && fence.phase >= Phase::Raised {
+        evacuate::restart_all(state, &host, now);
+    }
+    let is_clean = is_back && !has_leftovers(&state.compute, &host);
+    let is_drained =
+        fence.addresses.as_ref().is_none_or(BTreeSet::is_empty) || now.since(fence.since) >= DRAIN;
+    match fence.phase {
+        Phase::Raised if is_clean => enter(state, fence, Phase::Draining, now),
+        Phase::Draining if is_clean && is_drained => enter(state, fence, Phase::Lifting, now),
+        _ => save(state, fence),
+    }
+}
+
+fn order(state: &State, fence: &Fence) -> Option<Order> {
+    let order = match (fence.phase, fence.addresses.clone()) {
+        (Phase::Suspected, Some(addresses)) => {
+            let is_members = |ip: IpAddr| addresses.contains(&ip);
+            let has_member =
+                state.members.members.iter().any(|m| is_members(m.api.ip()) || is_members(m.peer.ip()));
+            let spare_if_alive = has_member || !is_awaited(&state.compute, &fence.host);
+            FenceOrder::Probe { addresses, spare_if_alive }
+        }
+        (Phase::Raising, Some(addresses)) => FenceOrder::Raise(addresses),
+        (Phase::Raising, None) => return Some(Order::Disks(DiskOrder::Fence(disks(state, &fence.host)))),
+        (Phase::Lifting, addresses) => FenceOrder::Lift(addresses.unwrap_or_default()),
+        _ => return None,
+    };
+    Some(Order::Fence(order))
+}
+
+/// The disks that only this host's guests may have open.
+fn disks(state: &State, host: &str) -> Vec<String> {
+    let all = &state.compute;
+    let is_only_here = |s: &&Server| s.host.as_deref() == Some(host) && s.step() != Some(&Step::Migration);
+    let own = all.servers.by(ServersBy::Host(host)).filter(is_only_here);
+    let held = all.holds.by(HoldsBy::Source(host)).filter_map(|hold| all.servers.get(&hold.server));
+    own.chain(held).flat_map(|s| tasks::unshared_disks(state, s)).collect()
+}
+
+/// Adds the orders of fences. One that changes with other records than its own follows at the next tick.
+pub fn add_jobs(state: &State, changes: &Changes, update: &mut JobUpdate) {
+    let (fences, key) = (&state.compute.fences, |host: &str| format!("{JOB_PREFIX}{host}"));
+    match update {
+        JobUpdate::All(jobs) => {
+            jobs.extend(
+                fences.iter().filter_map(|f| Some(Job { key: key(&f.host), order: order(state, f)? })),
+            );
+        }
+        JobUpdate::Only(orders) => {
+            let ended = changes.ended_jobs.iter().filter_map(|key| key.strip_prefix(JOB_PREFIX));
+            let hosts = changes.of::<Fence>().chain(ended);
+            orders.extend(hosts.map(|host| (key(host), fences.get(host).and_then(|f| order(state, f)))));
+        }
+    }
+}
+
+/// Takes the result of one of them.
+pub fn finished(state: &mut State, now: When, job: &Job, outcome: &Outcome) {
+    let fence = job.key.strip_prefix(JOB_PREFIX).and_then(|host| state.compute.fences.get(host));
+    let Some(fence) = fence.filter(|fence| order(state, fence).as_ref() == Some(&job.order)).cloned() else {
+        return;
+    };
+    let is_awaited = is_awaited(&state.compute, &fence.host);
+    let is_forced = is_awaited && state.compute.hosts.get(&fence.host).is_some_and(|host| host.forced_down);
+    match (outcome, fence.phase) {
+        // The administrator vouches for the rest.
+        (Outcome::Failed { again: false, .. }, Phase::Suspected) if is_forced => {
+            raise(state, Fence { addresses: None, ..fence }, now);
+        }
+        (Outcome::Failed { why, .. }, _) => {
+            evacuate::explain_wait(state, &fence.host, why, now);
+            save(state, Fence { trouble: Some(why.clone()), ..fence });
+        }
+        (_, Phase::Suspected) if is_awaited => raise(state, fence, now),
+        (_, Phase::Suspected) => enter(state, fence, Phase::Unreachable, now),
+        (_, Phase::Raising) => raised(state, fence, now),
+        _ => {
+            state.compute.fences.remove(&fence.host);
+            state.compute.touch(&fence.host);
+            // Its servers need their ports at once.
+            if let Some(host) = state.compute.hosts.get(&fence.host).cloned() {
+                others::host_is(state, now, &host);
+            }
+        }
+    }
+}

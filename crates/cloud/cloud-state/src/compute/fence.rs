@@ -1,0 +1,122 @@
+//! [`Fence`]: keeps a failed host's guests from their disks, so that their servers can start elsewhere.
+
+use crate::index::{Entries, IndexKey};
+use crate::table::Row;
+use crate::when::When;
+use core::net::IpAddr;
+use levels::CloudLevel;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+
+/// The addresses from which a host's guests may talk to Ceph. A host that runs no real guests has none.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct CephAddresses {
+    pub host: String,
+    pub addresses: BTreeSet<IpAddr>,
+}
+impl Row for CephAddresses {
+    const PREFIX: &'static str = "compute/ceph-addresses/";
+    const SINCE: CloudLevel = CloudLevel::V2;
+    fn key(&self) -> String {
+        self.host.clone()
+    }
+    fn index(&self, entries: &mut Entries<CephAddresses>) {
+        entries.extend(self.addresses.iter().copied().map(CephAddressesBy::Address));
+    }
+}
+
+/// The indexes of [`CephAddresses`].
+#[derive(Hash)]
+pub enum CephAddressesBy {
+    Address(IpAddr),
+}
+impl IndexKey<CephAddresses> for CephAddressesBy {}
+
+crate::words::words! {
+    /// The phases of a [`Fence`], in their order. The first two can be called off; the others cannot.
+    FencePhase {
+        /// The leader probes the host's machine.
+        Suspected = "suspected",
+        /// It did not answer.
+        Unreachable = "unreachable",
+        /// The blocklist may have it.
+        Raising = "raising",
+        /// No guest of the host can write.
+        Raised = "raised",
+        /// The host has destroyed its guests. Their last packets may still be on their way.
+        Draining = "draining",
+        /// The blocklist may no longer have it.
+        Lifting = "lifting",
+    }
+}
+
+/// A host that is fenced, or is about to be.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Fence {
+    pub host: String,
+    pub phase: FencePhase,
+    /// When the phase began.
+    pub since: When,
+    /// The addresses to blocklist. Without them only the clients of the servers' disks are.
+    pub addresses: Option<BTreeSet<IpAddr>>,
+    /// Its servers start elsewhere without a request.
+    pub restarts: bool,
+    /// The reason why the phase does not end.
+    pub trouble: Option<String>,
+}
+impl Row for Fence {
+    const PREFIX: &'static str = "compute/fence/";
+    const SINCE: CloudLevel = CloudLevel::V2;
+    fn key(&self) -> String {
+        self.host.clone()
+    }
+}
+
+/// Withholds an evacuated server from all hosts, while its copy on `source` may still write. It is a record
+/// of its own, so that no newer task of the server can skip it.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Hold {
+    pub server: String,
+    pub source: String,
+    pub since: When,
+}
+impl Row for Hold {
+    const PREFIX: &'static str = "compute/hold/";
+    const SINCE: CloudLevel = CloudLevel::V2;
+    fn key(&self) -> String {
+        self.server.clone()
+    }
+    fn index(&self, entries: &mut Entries<Hold>) {
+        entries.add(HoldsBy::Source(&self.source));
+    }
+}
+
+/// The indexes of [`Hold`].
+#[derive(Hash)]
+pub enum HoldsBy<'a> {
+    Source(&'a str),
+}
+impl IndexKey<Hold> for HoldsBy<'_> {}
+
+/// Work in Ceph for a [`Fence`]. Each order can be carried out twice.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum FenceOrder {
+    /// Succeeds if the addresses can be blocklisted. It fails for good if their machine lives and must be
+    /// spared: with `spare_if_alive`, or because OSDs or the leader have one of them.
+    Probe { addresses: BTreeSet<IpAddr>, spare_if_alive: bool },
+    /// The addresses are blocklisted, and the OSDs know it.
+    Raise(BTreeSet<IpAddr>),
+    /// They are not.
+    Lift(BTreeSet<IpAddr>),
+}
+
+impl super::Tables {
+    /// True from the moment when a host may be blocklisted, until it is not. It counts as down.
+    pub fn is_fencing(&self, host: &str) -> bool {
+        self.fences.get(host).is_some_and(|fence| fence.phase >= FencePhase::Raising)
+    }
+    /// True while no guest of a host can write, and it is given none.
+    pub fn is_fenced(&self, host: &str) -> bool {
+        self.fences.get(host).is_some_and(|fence| fence.phase >= FencePhase::Raised)
+    }
+}

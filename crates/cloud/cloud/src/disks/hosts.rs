@@ -1,0 +1,126 @@
+//! Fences whole hosts in Ceph. A blocklist entry with the nonce 0 stands for all clients at its address.
+
+use super::{At, Fail, pool, servers};
+use bytes::Bytes;
+use futures_util::future::join_all;
+use hostnet::probe;
+use rados::Local;
+use rados_core::{Rados, monitors};
+use rbd_core::shut_out;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
+use types::osdmap::OsdMap;
+use types::{AddrVec, Errno, ObjectLocator};
+
+/// A fence ends when it is lifted, so its entries outlast any host. Ceph cannot prolong one.
+const EXPIRY: Duration = Duration::from_secs(10 * 365 * 86_400);
+/// The OSDs of a dead machine are marked down within so many seconds of the probe.
+const OSD_DOWN_SECONDS: u32 = 20;
+/// An OSD has so long to learn of a fence.
+const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
+
+fn entry(address: IpAddr, nonce: u32) -> String {
+    format!("{}/{nonce}", SocketAddr::new(address, 0))
+}
+
+/// The end of the entry that fences an address, in seconds since 1970.
+fn fenced_until(map: &OsdMap, address: IpAddr) -> Option<u64> {
+    let mut entries = map.blocklist.iter();
+    let found =
+        entries.find(|(entry, _)| entry.nonce == 0 && entry.sock == Some(SocketAddr::new(address, 0)));
+    found.map(|(_, until)| until.sec.into())
+}
+
+/// Succeeds if the addresses can be blocklisted: see `FenceOrder::Probe`.
+pub async fn probe(rados: Local, addresses: BTreeSet<IpAddr>, spare_if_alive: bool) -> Result<(), Fail> {
+    let spare = |why: String| Err(Fail::never(why));
+    let among =
+        |all: &AddrVec| all.0.iter().filter_map(|a| Some(a.sock?.ip())).find(|ip| addresses.contains(ip));
+    if let Some(address) = among(&rados.addrs()).or(addresses.iter().copied().find(IpAddr::is_loopback)) {
+        return spare(format!("it shares the address {address} with the cloud's leader"));
+    }
+    let probes = addresses.iter().map(|address| probe::answers((*address, probe::PORT)));
+    let is_alive = join_all(probes).await.contains(&true);
+    if is_alive && spare_if_alive {
+        return spare("its agent is silent, but its machine answers".into());
+    }
+    for waited in 0.. {
+        rados.await_map(None).await;
+        let map = rados.map();
+        let mut up = map.osds().filter(|osd| map.is_up(*osd));
+        let Some((osd, address)) = up.find_map(|osd| Some((osd, map.addrs(osd).and_then(among)?))) else {
+            break;
+        };
+        if is_alive || waited >= OSD_DOWN_SECONDS {
+            return spare(format!("it shares the address {address} with osd.{}, which is up", osd.0));
+        }
+        rados.sleep(Duration::from_secs(1)).await;
+    }
+    // A fence cannot be called off. So an entry that hits nobody first shows that the monitors take one.
+    match addresses.first() {
+        Some(address) => shut_out(&rados, &entry(*address, 1), 1).await.at("blocklisting"),
+        None => Ok(()),
+    }
+}
+
+/// Blocklists the addresses, and brings the OSDs to the map that says so.
+pub async fn raise(rados: Local, addresses: BTreeSet<IpAddr>) -> Result<(), Fail> {
+    for address in addresses {
+        shut_out(&rados, &entry(address, 0), EXPIRY.as_secs()).await.at("blocklisting")?;
+        let soon = u64::from(rados.now().sec) + 365 * 86_400;
+        if fenced_until(&rados.map(), address).is_none_or(|until| until < soon) {
+            return Err(Fail::later(format!("the blocklist has an entry for {address} that ends too soon")));
+        }
+        tracing::warn!("all Ceph clients at {address} are blocklisted: their host has failed");
+    }
+    barrier(&rados).await
+}
+
+/// An OSD answers a request only when it has the request's map. So each primary is asked for an object.
+///
+/// One that does not answer cannot hold up all servers. It is safe to go on: the requests of their new copies
+/// carry the map, too, so no old write follows them.
+async fn barrier(rados: &Local) -> Result<(), Fail> {
+    let mut objects = BTreeMap::new();
+    for name in [servers::POOL, "volumes"] {
+        let mut pool = pool(rados, name).await?;
+        pool.timeout = Some(BARRIER_TIMEOUT);
+        let (map, locator) = (rados.map(), ObjectLocator::pool(pool.id));
+        let (count, mut pgs) = (map.pool(pool.id).map_or(0, |pool| pool.pg_num as usize), BTreeSet::new());
+        for object in (0..64 * count).map(|n| format!("fence.{n}")) {
+            let pg = map.object_to_pg(&locator, object.as_bytes()).filter(|pg| pgs.insert(*pg));
+            if let Some(osd) = pg.and_then(|pg| map.acting_primary(pg)) {
+                objects.entry(osd).or_insert_with(|| (pool.clone(), object));
+            }
+            if pgs.len() == count {
+                break;
+            }
+        }
+    }
+    let requests = objects.into_iter().map(async |(osd, (pool, object))| match pool.stat(object).await {
+        Ok(_) | Err(Errno::ENOENT) => {}
+        Err(e) => tracing::warn!("osd.{} has not confirmed the fence: {e}", osd.0),
+    });
+    join_all(requests).await;
+    Ok(())
+}
+
+/// Takes the addresses off the blocklist. An operator may have done that.
+pub async fn lift(rados: Local, addresses: BTreeSet<IpAddr>) -> Result<(), Fail> {
+    rados.await_map(None).await;
+    for address in addresses.into_iter().filter(|address| fenced_until(&rados.map(), *address).is_some()) {
+        let addr = entry(address, 0);
+        let command = serde_json::json!({"prefix": "osd blocklist", "blocklistop": "rm", "addr": addr});
+        let response = monitors::command(&rados, &command.to_string(), Bytes::new()).await;
+        if response.code < 0 {
+            return Err(Fail::later(format!(
+                "client.glance cannot lift the fence ({}). Run `ceph osd blocklist rm {addr}`, or give it the \
+                 right (docs/evacuation.md)",
+                response.text
+            )));
+        }
+        tracing::info!("{address} is off the blocklist: its host has destroyed its old guests");
+    }
+    Ok(())
+}

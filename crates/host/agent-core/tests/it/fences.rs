@@ -1,0 +1,75 @@
+//! The hosts' Ceph addresses, and the blocklist, as the [`World`] has them.
+
+use crate::world::World;
+use cloud_core::compute::FenceOrder;
+use cloud_core::jobs::Outcome;
+use http_core::Method::Post;
+use serde_json::json;
+use std::collections::BTreeSet;
+use std::net::{IpAddr, Ipv4Addr};
+
+#[derive(Default)]
+pub struct Fences {
+    pub blocklist: BTreeSet<IpAddr>,
+    /// The lines of the audit log.
+    pub events: Vec<String>,
+    /// A planted bug: agents report another address than their guests use.
+    pub misreports: bool,
+    /// A planted bug: an agent confirms a removal without doing it.
+    pub confirms_blindly: bool,
+}
+
+/// How far an agent is with the report of its address.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum AddressReport {
+    Due,
+    Sent(u64),
+    Answered,
+}
+
+pub fn address(host: usize) -> IpAddr {
+    Ipv4Addr::new(192, 0, 2, 1 + u8::try_from(host).unwrap()).into()
+}
+
+impl World {
+    /// True once the agent may take a desired state.
+    pub fn report_address(&mut self, n: usize) -> bool {
+        if self.hosts[n].address_report == AddressReport::Due {
+            let host = &self.hosts[n];
+            let address = if self.fences.misreports { address(100 + n) } else { host.address };
+            let (path, secret) =
+                (format!("/compute/agents/{}/ceph-addresses", host.name), host.secret.clone());
+            self.hosts[n].address_report =
+                AddressReport::Sent(self.send(Post, &path, &secret, "", &json!([address])));
+        }
+        if let AddressReport::Sent(number) = self.hosts[n].address_report
+            && let Some(answer) = self.answers.remove(&number)
+        {
+            assert!(matches!(answer.status, 204 | 409 | 503), "{}", answer.value());
+            self.hosts[n].address_report =
+                if answer.status == 503 { AddressReport::Due } else { AddressReport::Answered };
+        }
+        self.hosts[n].address_report == AddressReport::Answered
+    }
+
+    pub fn fence(&mut self, order: &FenceOrder) -> Outcome {
+        match order {
+            FenceOrder::Probe { addresses, spare_if_alive } => {
+                let mut hosts = self.hosts.iter().filter(|h| addresses.contains(&h.address));
+                if *spare_if_alive && hosts.any(|h| h.has_power && h.cut_until <= self.now) {
+                    return Outcome::Failed { why: "its machine answers".into(), again: false };
+                }
+            }
+            FenceOrder::Raise(addresses) => self.fences.blocklist.extend(addresses),
+            FenceOrder::Lift(addresses) => {
+                for host in self.hosts.iter().filter(|h| addresses.contains(&h.address)) {
+                    let is_listed = self.fences.blocklist.contains(&host.address);
+                    let is_clean = !is_listed || host.fake.writers().is_empty();
+                    assert!(is_clean, "two writers: {} is let in again with its old guests", host.name);
+                }
+                self.fences.blocklist.retain(|address| !addresses.contains(address));
+            }
+        }
+        Outcome::Done
+    }
+}
