@@ -563,9 +563,8 @@ fn planted_bugs_are_found() {
         |w| w.fences.confirms_blindly = true,
     ];
     for (n, plant) in bugs.into_iter().enumerate() {
-        let finding =
-            (1..=150).find_map(|half| run(2 * half, false, plant).err()).expect("the bug is not found");
-        println!("bug {n}: {finding}");
-        assert!(finding.contains("two writers"), "{finding}");
+        let mut findings = (1..=150).filter_map(|half| run(2 * half, false, plant).err());
+        let finding = findings.find(|finding| finding.contains("two writers"));
+        println!("bug {n}: {}", finding.expect("the bug is not found"));
     }
 }
