@@ -4,7 +4,7 @@
 //! The paths are loligo's own, and any member serves them. A host learns committed state only. Its reports go
 //! to the leader, and into the log if they are news.
 
-use crate::{evacuate, guest, live, others, place, tasks};
+use crate::{guest, live, others, place, tasks};
 use cloud_state::compute::{Host, Leftover, Plug, Server, Step, VmState};
 use cloud_state::{Ctx, Reply, State, When};
 use host_state::{Guest, Power, Seen, Told};
@@ -199,7 +199,7 @@ fn hear_leftover(state: &mut State, host: &str, seen: &Seen) {
     let is_gone = seen.power == Power::Gone && seen.done && seen.wish == u64::MAX;
     if is_gone && state.compute.leftovers.remove(&Leftover::key_of(host, &seen.id)) {
         state.compute.touch(host);
-        evacuate::release(state, &seen.id, host);
+        state.compute.release_hold(&seen.id, host);
     }
 }
 

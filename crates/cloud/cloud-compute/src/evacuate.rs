@@ -100,17 +100,6 @@ fn rehome(state: &mut State, s: &mut Server, target: String, now: When) {
     others::bind(state, now, s);
 }
 
-/// A server's copy on `source` can write no more, so its new host may have it.
-pub fn release(state: &mut State, server: &str, source: &str) {
-    let all = &mut state.compute;
-    if all.holds.get(server).is_some_and(|hold| hold.source == source) {
-        all.holds.remove(server);
-        if let Some(target) = all.servers.get(server).and_then(|s| s.host.clone()) {
-            all.touch(&target);
-        }
-    }
-}
-
 /// Gives the evacuations that wait for a host's fence the reason, which they show when they are late.
 pub fn explain_wait(state: &mut State, source: &str, why: &str, now: When) {
     let all = &state.compute;

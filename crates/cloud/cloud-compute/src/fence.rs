@@ -10,7 +10,7 @@
 use crate::{agents, evacuate, live, others, tasks};
 use cloud_state::compute::{
     CephAddresses, CephAddressesBy, DiskOrder, Fence, FenceOrder, FencePhase as Phase, HoldsBy, Host, Hosts,
-    Leftover, MigrationsBy, Server, ServersBy, Step, Tables,
+    Leftover, Server, ServersBy, Step, Tables,
 };
 use cloud_state::feed::Changes;
 use cloud_state::jobs::{Job, JobUpdate, Order, Outcome};
@@ -70,22 +70,9 @@ fn has_leftovers(all: &Tables, host: &str) -> bool {
     all.leftovers.starting(&format!("{host}/")).next().is_some()
 }
 
-fn is_migrating(all: &Tables, host: &str) -> bool {
-    [MigrationsBy::Queue(host), MigrationsBy::Incoming(host)]
-        .into_iter()
-        .any(|key| all.migrations.totals(key).count > 0)
-}
-
-/// True while an evacuation waits for this host's fence. So does a live migration, if the host is silent and
-/// forced down.
-pub fn is_awaited(all: &Tables, host: &str) -> bool {
-    all.holds.totals(HoldsBy::Source(host)).count > 0
-        || all.hosts.get(host).is_some_and(|h| h.forced_down && !h.up) && is_migrating(all, host)
-}
-
 /// True if a host's fence would bring a server or a router back. Else it could only harm guests that live.
 fn is_worthwhile(state: &State, host: &str) -> bool {
-    is_migrating(&state.compute, host)
+    state.compute.has_live_migrations(host)
         || cloud_network::can_move_routers(state, host)
         || evacuate::can_restart_any(state, host)
 }
@@ -168,7 +155,7 @@ pub fn tick(state: &mut State, hosts: &Hosts, census: &Census, options: HostFail
 
 /// True when the host's agent has had its time to make a fence needless.
 fn is_overdue(all: &Tables, host: &Host, now: When) -> bool {
-    !host.up && is_awaited(all, &host.name)
+    !host.up && all.is_fence_awaited(&host.name)
         || all.holds.by(HoldsBy::Source(&host.name)).any(|hold| now.since(hold.since) >= LATE)
 }
 
@@ -227,7 +214,7 @@ fn raised(state: &mut State, fence: Fence, now: When) {
     }
     all.touch(&host);
     for server in all.holds.by(HoldsBy::Source(&host)).map(|hold| hold.server.clone()).collect::<Vec<_>>() {
-        evacuate::release(state, &server, &host);
+        all.release_hold(&server, &host);
     }
     live::host_fenced(state, &host, now);
     tasks::without(state, &host, now);
@@ -258,7 +245,7 @@ fn order(state: &State, fence: &Fence) -> Option<Order> {
             let is_members = |ip: IpAddr| addresses.contains(&ip);
             let has_member =
                 state.members.members.iter().any(|m| is_members(m.api.ip()) || is_members(m.peer.ip()));
-            let spare_if_alive = has_member || !is_awaited(&state.compute, &fence.host);
+            let spare_if_alive = has_member || !state.compute.is_fence_awaited(&fence.host);
             FenceOrder::Probe { addresses, spare_if_alive }
         }
         (Phase::Raising, Some(addresses)) => FenceOrder::Raise(addresses),
@@ -301,7 +288,7 @@ pub fn finished(state: &mut State, now: When, job: &Job, outcome: &Outcome) {
     let Some(fence) = fence.filter(|fence| order(state, fence).as_ref() == Some(&job.order)).cloned() else {
         return;
     };
-    let is_awaited = is_awaited(&state.compute, &fence.host);
+    let is_awaited = state.compute.is_fence_awaited(&fence.host);
     let is_forced = is_awaited && state.compute.hosts.get(&fence.host).is_some_and(|host| host.forced_down);
     match (outcome, fence.phase) {
         // The administrator vouches for the rest.

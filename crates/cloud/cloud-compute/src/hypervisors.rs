@@ -1,7 +1,7 @@
 //! Hosts as administrators see them: `os-hypervisors` and `os-services`.
 
 use crate::place::{self, used};
-use crate::{fence, input, others, query, tasks};
+use crate::{input, others, query, tasks};
 use cloud_state::compute::{AggregatesBy, Host, HostsBy, ServersBy, Tables, Used};
 use cloud_state::{Ctx, Reply, State, When};
 use http_core::{Answer, Fault, Fields};
@@ -243,7 +243,7 @@ pub fn delete_service(ctx: &Ctx<'_>, state: &mut State) -> Reply {
                     first.";
         return Err(Fault::conflict(says).into());
     }
-    if fence::is_awaited(&state.compute, &h.name) {
+    if state.compute.is_fence_awaited(&h.name) {
         return Err(
             Fault::conflict("Unable to delete compute service while an evacuation waits for it.").into()
         );

@@ -1,5 +1,6 @@
 //! [`Fence`]: keeps a failed host's guests from their disks, so that their servers can start elsewhere.
 
+use super::migration::MigrationsBy;
 use crate::index::{Entries, IndexKey};
 use crate::table::Row;
 use crate::when::When;
@@ -118,5 +119,25 @@ impl super::Tables {
     /// True while no guest of a host can write, and it is given none.
     pub fn is_fenced(&self, host: &str) -> bool {
         self.fences.get(host).is_some_and(|fence| fence.phase >= FencePhase::Raised)
+    }
+    /// True while an evacuation waits for this host's fence. So does a live migration, if the host is silent
+    /// and forced down.
+    pub fn is_fence_awaited(&self, host: &str) -> bool {
+        self.holds.totals(HoldsBy::Source(host)).count > 0
+            || self.hosts.get(host).is_some_and(|h| h.forced_down && !h.up) && self.has_live_migrations(host)
+    }
+    /// True while a host is the source or the target of one.
+    pub fn has_live_migrations(&self, host: &str) -> bool {
+        let keys = [MigrationsBy::Queue(host), MigrationsBy::Incoming(host)];
+        keys.into_iter().any(|key| self.migrations.totals(key).count > 0)
+    }
+    /// A server's copy on `source` can write no more, so its new host may have it.
+    pub fn release_hold(&mut self, server: &str, source: &str) {
+        if self.holds.get(server).is_some_and(|hold| hold.source == source) {
+            self.holds.remove(server);
+            if let Some(target) = self.servers.get(server).and_then(|s| s.host.clone()) {
+                self.touch(&target);
+            }
+        }
     }
 }
