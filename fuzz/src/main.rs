@@ -10,6 +10,7 @@
 
 mod alloc;
 mod class_context;
+mod credentials;
 mod mutate;
 mod rebuild;
 mod samples;

@@ -3,7 +3,7 @@
 //! Where a checksum would turn every changed input away, the target repairs it first, as an attacker would.
 
 use crate::class_context::MemoryObject;
-use crate::{rebuild, samples};
+use crate::{credentials, rebuild, samples};
 use bytes::Bytes;
 use denc::{Decode, Encode, Features};
 use messages::{Message, MsgHeader, Payload};
@@ -106,6 +106,12 @@ pub const ALL: &[Target] = &[
         name: "certificate",
         run: Quiet(tls::fuzz_certificate),
         samples: || samples::golden("wire/tls", ""),
+    },
+    Target { name: "pem", run: Quiet(credentials::pem), samples: credentials::pem_samples },
+    Target {
+        name: "join_token",
+        run: Quiet(credentials::join_token),
+        samples: credentials::join_token_samples,
     },
     Target {
         name: "diskimage",
