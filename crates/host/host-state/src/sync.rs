@@ -34,7 +34,7 @@ pub struct SyncRequest {
 pub struct SyncResponse {
     /// The desired state, if it has another version.
     pub update: Option<Update>,
-    /// New questions.
+    /// The questions that have no reply yet.
     pub questions: Vec<Question>,
 }
 

@@ -27,7 +27,6 @@ struct Asked {
     host: String,
     question: Question,
     since: Utime,
-    is_given: bool,
     said: Option<Result<Value, String>>,
 }
 
@@ -128,7 +127,7 @@ impl Hosts {
                 return Heard::Nothing;
             }
             let question = Question { id, server: server.to_owned(), about };
-            let new = Asked { host: host.to_owned(), question, since: now, is_given: false, said: None };
+            let new = Asked { host: host.to_owned(), question, since: now, said: None };
             asked.insert(id, new);
             self.publish(Topic::Questions(host));
             return Heard::NotYet;
@@ -141,7 +140,9 @@ impl Hosts {
         asked.remove(&id);
         heard
     }
-    /// Takes a host's replies, and gives it its questions, each once. A reply that comes again does no harm.
+    /// Takes a host's replies, and gives it its open questions. A reply that comes again does no harm.
+    ///
+    /// A question is given until it is answered: the poll that takes it may be that of a dead agent.
     pub fn exchange(&self, host: &str, replies: Vec<Reply>) -> Vec<Question> {
         let mut asked = self.asked.borrow_mut();
         for reply in replies {
@@ -150,18 +151,23 @@ impl Hosts {
                 self.publish(Topic::Reply(reply.id));
             }
         }
-        let new = asked.values_mut().filter(|a| a.host == host && !a.is_given);
-        new.map(|a| {
-            a.is_given = true;
-            a.question.clone()
-        })
-        .collect()
+        asked.values().filter(|a| a.host == host && a.said.is_none()).map(|a| a.question.clone()).collect()
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_question_outlives_a_poll_that_nobody_reads() {
+        let (hosts, now) = (Hosts::default(), Utime::from_secs(1));
+        let ask = || hosts.ask(now, 7, "a", "server", About::Console(None));
+        assert_eq!(ask(), Heard::NotYet);
+        assert_eq!([hosts.exchange("a", vec![]).len(), hosts.exchange("a", vec![]).len()], [1, 1]);
+        assert!(hosts.exchange("a", vec![Reply { id: 7, said: Ok("login:".into()) }]).is_empty());
+        assert_eq!(ask(), Heard::Said(Ok("login:".into())));
+    }
 
     #[test]
     fn a_host_is_silent_after_a_minute_of_this_leaders_time() {
