@@ -1,4 +1,4 @@
-"""Opens a guest's consoles as a browser does: noVNC's page, and VNC in a WebSocket, over TLS."""
+"""Opens a guest's consoles as a browser does: noVNC's page, and VNC and the serial port in WebSockets, over TLS."""
 
 import base64
 import os
@@ -15,7 +15,7 @@ RETURN = 0xFF0D
 
 
 class WebSocket:
-    """Short binary frames. The mask is zero."""
+    """Short frames. The mask is zero."""
 
     def __init__(self, url, path, tls):
         self.socket = tls.wrap_socket(socket.create_connection((url.hostname, url.port), 30), server_hostname=url.hostname)
@@ -28,7 +28,8 @@ class WebSocket:
             pass
 
     def send(self, data):
-        self.socket.sendall(bytes([0x82, 0x80 | len(data), 0, 0, 0, 0]) + data)
+        kind, data = (0x81, data.encode()) if isinstance(data, str) else (0x82, data)
+        self.socket.sendall(bytes([kind, 0x80 | len(data), 0, 0, 0, 0]) + data)
 
     def read(self, count):
         while len(self.received) < count:
@@ -40,7 +41,7 @@ class WebSocket:
 
 
 def check_consoles(guest):
-    """Reads its serial log, and types a command at its screen."""
+    """Reads its serial log, and types at its screen and its serial port."""
     until("the serial log has the boot's end", lambda: "is ready" in guest.action({"os-getConsoleOutput": {}})["output"])
     url = urllib.parse.urlparse(guest.cloud.openstack(f"console url show -f value -c url {guest.id}"))
     assert (url.scheme, url.netloc) == ("https", f"{guest.host().address}:6080"), url
@@ -64,3 +65,19 @@ def check_consoles(guest):
         return guest.holds("test -d /tmp/typed")
 
     until("the guest has run the typed command", type_command, 60)
+
+    url = urllib.parse.urlparse(guest.cloud.openstack(f"console url show --serial -f value -c url {guest.id}"))
+    serial = WebSocket(url, f"?{url.query}", tls)
+    assert (url.scheme, serial.status) == ("wss", 101), (url, serial.status)
+
+    def read_until(text):
+        received = b""
+        while not received.endswith(text):
+            received += serial.read(1)
+
+    dialogue = guest.start("exec 3<>/dev/ttyS0; echo name? >&3; read -r name <&3; echo hello $name >&3")
+    read_until(b"name?")
+    serial.send("lab\n")
+    read_until(b"hello lab")
+    assert dialogue.wait(60) == 0
+    assert "hello lab" in guest.action({"os-getConsoleOutput": {}})["output"], "the log goes on beside the console"

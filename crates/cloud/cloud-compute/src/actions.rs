@@ -85,6 +85,7 @@ const ACTIONS: &[Action] = &[
     action!("os-resetState", rule::ADMIN_ACTIONS_RESET_STATE, Allowed, reset_state),
     action!("os-getConsoleOutput", rule::CONSOLE_OUTPUT, Allowed, consoles::output),
     action!("os-getVNCConsole", rule::REMOTE_CONSOLES, Allowed, consoles::vnc where ..6),
+    action!("os-getSerialConsole", rule::REMOTE_CONSOLES, Allowed, consoles::serial where ..6),
 ];
 /// Stock has these, too. To take them and do nothing would be a promise that is broken.
 const ABSENT: &[&str] = &[
@@ -100,7 +101,6 @@ const ABSENT: &[&str] = &[
     "restore",
     "trigger_crash_dump",
     "os-getSPICEConsole",
-    "os-getSerialConsole",
     "os-getRDPConsole",
 ];
 /// The rules that actions need.
@@ -331,6 +331,7 @@ fn rebuild(
     args: Rebuild,
 ) -> Result<Accepted<RebuildResponse>, Halt> {
     check(&s, "rebuild", &[VmState::Active, VmState::Stopped, VmState::Error])?;
+    create::check_certificates(&args.trusted_image_certificates)?;
     let id = args.image;
     let image = others::image(ctx, state, &id)?;
     create::check_image(&s.size, &image, root(&s).is_some())?;
@@ -568,7 +569,11 @@ fn offload(_: &Ctx<'_>, _: &mut State, s: Server, _: NoArguments) -> Result<Acce
 }
 fn unshelve(ctx: &Ctx<'_>, state: &mut State, mut s: Server, args: Unshelve) -> Result<Accepted, Halt> {
     check(&s, "unshelve", &[VmState::Shelved, VmState::ShelvedOffloaded])?;
-    let need = Need { zone: args.availability_zone.or_else(|| s.zone.clone()), ..Need::of(&s.size) };
+    if let Some(host) = &args.host {
+        create::check_destination(ctx, state, host, "os_compute_api:os-shelve:unshelve_to_host")?;
+    }
+    let zone = args.availability_zone.or_else(|| s.zone.clone());
+    let need = Need { zone, host: args.host, ..Need::of(&s.size) };
     let need = create::with_group(state, need, s.group.clone().as_deref(), &s.id);
     let turn = u64::from_le_bytes(ctx.random()[..8].try_into().unwrap_or_default());
     s.host = Some(place(&state.compute, &need, turn).map_err(Fault::conflict)?);

@@ -1,4 +1,4 @@
-//! Consoles of a server: its serial log, and its graphical console.
+//! Consoles of a server: its serial port with its log, and its graphical console.
 
 use crate::common::{self, find};
 use cloud_api::Success;
@@ -10,11 +10,14 @@ use cloud_state::compute::{ConsoleToken, Server};
 use cloud_state::{Ctx, Halt, Reply, State, When};
 use host_state::{About, Power};
 use http_core::{Answer, Fault};
+use levels::CloudLevel;
 use serde_json::json;
 use std::time::Duration;
 
 /// Nova's `[consoleauth] token_ttl`.
 const TOKEN_TTL: Duration = Duration::from_secs(600);
+/// The type of a serial console.
+pub const SERIAL: &str = "serial";
 
 /// `os-getConsoleOutput`: the host reads it.
 pub fn output(
@@ -31,10 +34,15 @@ pub fn output(
     Ok(Success::new(ConsoleOutput { output: text.as_str().unwrap_or_default().to_owned() }))
 }
 
-/// Makes a token for the graphical console, and the URL of the page that takes it.
+/// Makes a token for a console, and the URL that takes it: noVNC's page, or a serial port's WebSocket.
 fn open(ctx: &Ctx<'_>, state: &mut State, s: &Server, request: ConsoleRequest) -> Result<Console, Fault> {
     let ConsoleRequest { protocol, kind } = request;
-    if (protocol, kind.as_str()) != (ConsoleProtocol::Vnc, "novnc") {
+    let is_serial = (protocol, kind.as_str()) == (ConsoleProtocol::Serial, SERIAL);
+    // An older agent would open VNC for its token.
+    if is_serial && state.level() < CloudLevel::V2 {
+        return Err(Fault::conflict("Serial consoles need format level 2: finalize the upgrade first."));
+    }
+    if !is_serial && (protocol, kind.as_str()) != (ConsoleProtocol::Vnc, "novnc") {
         return Err(Fault::bad_request(format!("Unavailable console type {kind}.")));
     }
     let host = s.host.as_ref().and_then(|h| state.compute.hosts.get(h)).filter(|_| s.power != Power::Off);
@@ -55,7 +63,11 @@ fn open(ctx: &Ctx<'_>, state: &mut State, s: &Server, request: ConsoleRequest) -
         until: When::from(ctx.now + TOKEN_TTL),
     });
     state.compute.touch(&name);
-    Ok(Console { protocol, kind, url: format!("{page}/vnc_auto.html?path=%3Ftoken%3D{token}") })
+    let url = match is_serial {
+        true => format!("{}/?token={token}", page.replacen("http", "ws", 1)),
+        false => format!("{page}/vnc_auto.html?path=%3Ftoken%3D{token}"),
+    };
+    Ok(Console { protocol, kind, url })
 }
 
 /// `POST /servers/{server_id}/remote-consoles`.
@@ -76,6 +88,17 @@ pub fn vnc(
     arguments: GetVncConsole,
 ) -> Result<Success<VncConsoleResponse>, Halt> {
     let request = ConsoleRequest { protocol: ConsoleProtocol::Vnc, kind: arguments.kind };
+    Ok(Success::new(VncConsoleResponse { console: open(ctx, state, &s, request)? }))
+}
+
+/// `os-getSerialConsole`. It has the bodies of `os-getVNCConsole`.
+pub fn serial(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    s: Server,
+    arguments: GetVncConsole,
+) -> Result<Success<VncConsoleResponse>, Halt> {
+    let request = ConsoleRequest { protocol: ConsoleProtocol::Serial, kind: arguments.kind };
     Ok(Success::new(VncConsoleResponse { console: open(ctx, state, &s, request)? }))
 }
 

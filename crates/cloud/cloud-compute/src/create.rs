@@ -51,6 +51,23 @@ pub fn key(ctx: &Ctx<'_>, state: &State, name: &str) -> Result<Key, Fault> {
     found.map(key).ok_or_else(|| Fault::bad_request("Invalid key_name provided."))
 }
 
+/// Only administrators choose a host. `rule` is stock's name for that right.
+pub fn check_destination(ctx: &Ctx<'_>, state: &State, host: &str, rule: &str) -> Result<(), Fault> {
+    if !ctx.caller().has("admin") {
+        return Err(Fault::forbidden(format!("Policy doesn't allow {rule} to be performed.")));
+    }
+    if state.compute.hosts.get(host).is_none() {
+        return Err(Fault::bad_request(format!("Compute host {host} could not be found.")));
+    }
+    Ok(())
+}
+
+/// Nothing checks an image's signature, so nobody may believe that it was checked.
+pub fn check_certificates(trusted: &[String]) -> Result<(), Fault> {
+    let absent = || Fault::absent("checks of images' signatures (trusted_image_certificates)");
+    trusted.is_empty().then_some(()).ok_or_else(absent)
+}
+
 /// Hints, zone and host, for the scheduler.
 fn need(
     ctx: &Ctx<'_>,
@@ -76,13 +93,7 @@ fn need(
         need.host = host.filter(|h| !h.is_empty()).map(str::to_owned);
     }
     for host in request.host.iter().chain(&request.hypervisor_hostname) {
-        if !is_admin {
-            let says = "Policy doesn't allow compute:servers:create:requested_destination to be performed.";
-            return Err(Fault::forbidden(says));
-        }
-        if state.compute.hosts.get(host).is_none() {
-            return Err(Fault::bad_request(format!("Compute host {host} could not be found.")));
-        }
+        check_destination(ctx, state, host, "compute:servers:create:requested_destination")?;
         need.host = Some(host.clone());
     }
     let hosts_of =
@@ -129,6 +140,7 @@ pub fn size_of(ctx: &Ctx<'_>, state: &State, flavor: &str) -> Result<Size, Fault
 }
 
 fn plan(ctx: &Ctx<'_>, state: &State, request: NewServer, hints: &SchedulerHints) -> Result<Plan, Halt> {
+    check_certificates(&request.trusted_image_certificates)?;
     let size = size_of(ctx, state, &request.flavor)?;
     let mut disks = mapping::disks(&request)?;
     mapping::check_sizes(&disks, &size)?;

@@ -60,6 +60,7 @@ fn consoles(state: &State, host: &str) -> Vec<host_state::Screen> {
         server: s.server.clone(),
         token: s.token.clone(),
         until: s.until.as_micros(),
+        is_serial: s.kind == crate::consoles::SERIAL,
     };
     state.compute.consoles.by(ConsolesBy::Host(host)).map(console).collect()
 }

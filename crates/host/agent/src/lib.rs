@@ -21,6 +21,7 @@ mod peers;
 mod poll;
 mod run;
 mod screens;
+mod serial;
 mod talk;
 mod trust;
 mod vnc;
@@ -58,5 +59,6 @@ pub fn main(args: Vec<String>) -> anyhow::Result<()> {
         format!("--admin-socket={}", file("agent.asok")),
     ];
     let Some(start) = PROGRAM.start(flags.into_iter().chain(rest).collect())? else { return Ok(()) };
+    runtime::daemon::abort_on_panic();
     start.run(|daemon| run::serve(own, daemon))
 }

@@ -20,7 +20,7 @@ use anyhow::Context;
 use host_state::Wanted;
 use hostnet::Watch;
 use libvirt::Address;
-use libvirt::core::{Console, Fault, MigrationStep, Order, Outcome, Report, Secret, Ticket};
+use libvirt::core::{Fault, MigrationStep, Order, Outcome, Report, Secret, Ticket};
 use runtime::Daemon;
 use runtime::daemon::Ask;
 use std::collections::{BTreeMap, BTreeSet};
@@ -151,7 +151,7 @@ impl Shell {
             }
             Report::Lost(why) => tracing::warn!("libvirt does not answer: {why}"),
             Report::Done(ticket, result) => match (self.locating.remove(ticket), result) {
-                (Some(to), Ok(Outcome::Console(Console { vnc: Some(at), .. }))) => drop(to.send(at.clone())),
+                (Some(to), Ok(Outcome::Console(console))) => drop(to.send(console.clone())),
                 (_, Err(fault)) => tracing::warn!("an order to the hypervisor failed: {fault}"),
                 _ => {}
             },

@@ -1,8 +1,9 @@
 //! [`Screens`]: shows servers' screens to browsers, as Nova's `nova-novncproxy` does.
 //!
-//! It serves noVNC's pages, and joins a WebSocket with QEMU's VNC socket. The WebSocket's address has a
-//! token, which the cloud gave to the user and to this host.
+//! It serves noVNC's pages, and joins a WebSocket with QEMU's VNC socket or a serial port. The WebSocket's
+//! address has a token, which the cloud gave to the user and to this host.
 
+use crate::serial;
 use crate::vnc::{self, Stream};
 use bytes::{Bytes, BytesMut};
 use futures_util::{SinkExt, StreamExt};
@@ -14,7 +15,7 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Request, Response, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
-use libvirt::core::xml::Vnc;
+use libvirt::core::Console;
 use runtime::System;
 use std::convert::Infallible;
 use std::path::{Path, PathBuf};
@@ -45,8 +46,8 @@ const BUFFER: usize = 64 << 10;
 /// Bytes of a browser's message. The longest one is a clipboard.
 const MESSAGE_MAX: usize = 1 << 20;
 
-/// Gets the place of a server's VNC. It is dropped when the server has none.
-pub type Located = oneshot::Sender<Vnc>;
+/// Gets the places of a server's consoles. It is dropped when the server has no domain.
+pub type Located = oneshot::Sender<Console>;
 type Answer = Result<Response<Full<Bytes>>, StatusCode>;
 
 /// See the module's documentation.
@@ -113,18 +114,22 @@ impl Screens {
         Ok(answer)
     }
 
-    async fn server(&self, token: &str) -> Option<Uuid> {
+    async fn server(&self, token: &str) -> Option<(Uuid, bool)> {
         let find = |all: &[Screen]| server_of(all, token, System::now().as_nanos() / 1000);
         let mut open = self.open.clone();
         let all = timeout(TOKEN_DELAY, open.wait_for(|all| find(all).is_some())).await.ok()?.ok()?;
         find(&all)
     }
 
-    async fn connect(&self, server: Uuid) -> Option<Box<dyn Stream>> {
+    async fn connect(&self, server: Uuid, is_serial: bool) -> Option<Box<dyn Stream>> {
         let (located, address) = oneshot::channel();
         self.locate.send((server, located)).await.ok()?;
-        let stream = vnc::connect(address.await.ok()?, &self.libvirt_lib).await;
-        stream.inspect_err(|e| tracing::warn!("the screen of server {server} cannot be reached: {e}")).ok()
+        let console = address.await.ok()?;
+        let stream = match is_serial {
+            true => serial::connect(&console.pty?, &self.libvirt_lib),
+            false => vnc::connect(console.vnc?, &self.libvirt_lib).await,
+        };
+        stream.inspect_err(|e| tracing::warn!("the console of server {server} cannot be reached: {e}")).ok()
     }
 
     async fn show(&self, request: Request<Incoming>, seat: Arc<OwnedSemaphorePermit>) -> Answer {
@@ -132,8 +137,8 @@ impl Screens {
         let accept = derive_accept_key(key.as_bytes()).try_into().map_err(|_| StatusCode::BAD_REQUEST)?;
         let mut query = request.uri().query().unwrap_or_default().split('&');
         let token = query.find_map(|pair| pair.strip_prefix("token=")).ok_or(StatusCode::FORBIDDEN)?;
-        let server = self.server(token).await.ok_or(StatusCode::FORBIDDEN)?;
-        let vnc = self.connect(server).await.ok_or(StatusCode::CONFLICT)?;
+        let (server, is_serial) = self.server(token).await.ok_or(StatusCode::FORBIDDEN)?;
+        let guest = self.connect(server, is_serial).await.ok_or(StatusCode::CONFLICT)?;
         let mut answer = empty(StatusCode::SWITCHING_PROTOCOLS);
         let headers = answer.headers_mut();
         headers.insert(header::CONNECTION, HeaderValue::from_static("Upgrade"));
@@ -146,7 +151,7 @@ impl Screens {
         let upgraded = hyper::upgrade::on(request);
         spawn_local(async move {
             if let Ok(browser) = upgraded.await {
-                relay(TokioIo::new(browser), vnc).await;
+                relay(TokioIo::new(browser), guest).await;
             }
             drop(seat);
         });
@@ -166,14 +171,14 @@ fn page_file(pages: &Path, path: &str) -> Option<PathBuf> {
     path.split('/').all(|name| !name.is_empty() && !name.starts_with('.')).then(|| pages.join(path))
 }
 
-/// The server whose screen a token opens at this time (microseconds since 1970).
-fn server_of(all: &[Screen], token: &str, now: u64) -> Option<Uuid> {
+/// The server whose console a token opens at this time (microseconds since 1970), and if that is serial.
+fn server_of(all: &[Screen], token: &str, now: u64) -> Option<(Uuid, bool)> {
     let screen = all.iter().find(|s| s.token.as_bytes().ct_eq(token.as_bytes()).into())?;
-    screen.server.parse().ok().filter(|_| now < screen.until)
+    Some((screen.server.parse().ok().filter(|_| now < screen.until)?, screen.is_serial))
 }
 
 /// Carries bytes both ways until one side ends.
-async fn relay(browser: impl Stream, mut vnc: impl Stream) {
+async fn relay(browser: impl Stream, mut guest: impl Stream) {
     let bounds = WebSocketConfig::default().max_message_size(Some(MESSAGE_MAX));
     let bounds = bounds.max_frame_size(Some(MESSAGE_MAX)).max_write_buffer_size(MESSAGE_MAX);
     let mut browser = WebSocketStream::from_raw_socket(browser, Role::Server, Some(bounds)).await;
@@ -182,10 +187,12 @@ async fn relay(browser: impl Stream, mut vnc: impl Stream) {
         buffer.reserve(BUFFER);
         let goes_on = tokio::select! {
             message = browser.next() => match message {
-                Some(Ok(Message::Binary(bytes))) => vnc.write_all(&bytes).await.is_ok(),
+                Some(Ok(Message::Binary(bytes))) => guest.write_all(&bytes).await.is_ok(),
+                // Clients of serial consoles send what is typed as text.
+                Some(Ok(Message::Text(text))) => guest.write_all(text.as_bytes()).await.is_ok(),
                 other => matches!(other, Some(Ok(_))),
             },
-            read = vnc.read_buf(&mut buffer) => {
+            read = guest.read_buf(&mut buffer) => {
                 matches!(read, Ok(1..)) && browser.send(Message::Binary(buffer.split().freeze())).await.is_ok()
             }
         };
@@ -213,9 +220,10 @@ mod tests {
             server: Uuid::from_u128(n).to_string(),
             token: token.into(),
             until: 10,
+            is_serial: n == 2,
         };
         let all = [screen(1, "one"), screen(2, "two")];
-        assert_eq!(server_of(&all, "two", 9), Some(Uuid::from_u128(2)));
+        assert_eq!(server_of(&all, "two", 9), Some((Uuid::from_u128(2), true)));
         for (token, now) in [("two", 10), ("tw", 0), ("", 0)] {
             assert_eq!(server_of(&all, token, now), None);
         }

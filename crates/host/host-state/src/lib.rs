@@ -265,6 +265,9 @@ pub struct Screen {
     pub token: String,
     /// Until then (microseconds since 1970).
     pub until: u64,
+    /// The token opens the serial port, not VNC.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub is_serial: bool,
 }
 
 /// News from a host.

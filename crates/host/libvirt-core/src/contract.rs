@@ -69,8 +69,8 @@ pub fn check(stage: &Stage, ask: Ask<'_>) -> Result<(), String> {
     state(ask, uuid, Some(State::Running))?;
     twice(ask, &Order::Define(Box::new(stage.domain.clone())))?;
     match ask(Order::Console(uuid)) {
-        Ok(Outcome::Console(Console { vnc: Some(Vnc::Port(_, port)), log })) if port > 0 && log.is_some() => {
-        }
+        Ok(Outcome::Console(Console { vnc: Some(Vnc::Port(_, port)), log, .. }))
+            if port > 0 && log.is_some() => {}
         other => return Err(format!("screen and console: {other:?}")),
     }
 

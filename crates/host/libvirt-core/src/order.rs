@@ -136,6 +136,8 @@ pub struct Console {
     pub vnc: Option<Vnc>,
     /// The file with what the guest wrote to its serial port.
     pub log: Option<String>,
+    /// The pseudoterminal of that port, while the domain runs.
+    pub pty: Option<String>,
 }
 
 /// A domain as it is.

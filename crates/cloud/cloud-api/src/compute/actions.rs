@@ -2,7 +2,7 @@
 
 use super::fields::{AccessIp, Description, DiskConfig, FlavorRef, Hostname, Metadata, Name, UserData};
 use super::servers::Server;
-use crate::{Defaulted, Flag, Flatten, Integer, Nullable, Text, choice, request, response};
+use crate::{Defaulted, Flag, Flatten, Integer, List, Nullable, Text, choice, request, response};
 
 request! {
     /// Of an action that takes none.
@@ -35,6 +35,7 @@ request! {
         description: Nullable<Description> where 19..,
         key_name: Nullable<Name> where 54..,
         user_data: Nullable<UserData> where 57..,
+        trusted_image_certificates: Defaulted<List<Name, 50>> where 63..,
         hostname: Option<Hostname> where 90..,
     }
 
@@ -65,6 +66,7 @@ request! {
     /// `unshelve`.
     pub struct Unshelve: Open {
         availability_zone: Option<Name> where 77..,
+        host: Option<Name> where 91..,
     }
 
     /// `createImage`.

@@ -43,7 +43,7 @@ request! {
         return_reservation_id: Defaulted<Flag>,
         description: Option<Description> where 19..,
         tags: Defaulted<Tags> where 52..,
-        trusted_image_certificates: Ignored where 63..,
+        trusted_image_certificates: Defaulted<List<Name, 50>> where 63..,
         host: Option<Name> where 74..,
         hypervisor_hostname: Option<Name> where 74..,
         hostname: Option<Hostname> where 90..,

@@ -270,6 +270,26 @@ fn the_first_posted_password_stays_until_it_is_cleared() {
 }
 
 #[test]
+fn certificates_are_refused_and_an_unshelved_server_goes_to_the_named_host() {
+    let mut scene = Scene::default();
+    let id = create(&mut scene, json!({"trusted_image_certificates": null}));
+    assert_eq!(
+        scene.ask("member", &create_request(94, json!({"trusted_image_certificates": ["a"]}))).status,
+        501
+    );
+    let line = |action: Value| format!("POST@94 {SERVERS}/{id}/action {action}");
+    let rebuild = json!({"rebuild": {"imageRef": "$images", "trusted_image_certificates": ["a"]}});
+    assert_eq!(scene.ask("member", &line(rebuild)).status, 501);
+
+    act(&mut scene, &id, json!({"shelve": null}));
+    ok(&mut scene, "admin", r#"POST /compute/agents {"agent": {"host": "silent"}}"#);
+    let tries = [("member", "node"), ("admin", "nowhere"), ("admin", "silent"), ("admin", "node")];
+    let statuses =
+        tries.map(|(user, host)| scene.ask(user, &line(json!({"unshelve": {"host": host}}))).status);
+    assert_eq!(statuses, [403, 400, 409, 202]);
+}
+
+#[test]
 fn a_guest_keeps_its_instance_id_through_an_upgrade() {
     let mut scene = Scene::at_first_level();
     let id = create(&mut scene, ephemeral("ext4"));

@@ -93,5 +93,5 @@ pub(super) async fn grow(hand: &Hand, uuid: Uuid, disk: String, bytes: u64) -> R
 pub(super) async fn console(hand: &Hand, uuid: Uuid) -> Result<Outcome, Fault> {
     let domain = find(hand, uuid).await?;
     let seen = look(hand, &domain, 0).await?;
-    Ok(Outcome::Console(Console { vnc: seen.vnc, log: seen.console_log }))
+    Ok(Outcome::Console(Console { vnc: seen.vnc, log: seen.console_log, pty: seen.serial_pty }))
 }

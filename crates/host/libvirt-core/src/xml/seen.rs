@@ -11,6 +11,8 @@ pub struct Seen {
     pub vnc: Option<Vnc>,
     /// The file that gets what the guest writes to its serial port.
     pub console_log: Option<String>,
+    /// The pseudoterminal of its serial port, while the domain runs.
+    pub serial_pty: Option<String>,
 }
 
 /// A device in a domain.
@@ -36,10 +38,12 @@ impl Seen {
     pub fn of(domain: &Element) -> Seen {
         let devices = domain.child("devices").map_or(&[][..], |d| &d.children);
         let log = |d: &Element| Some(d.inside("log", "file")?.to_owned());
+        let pty = |d: &Element| Some(d.inside("source", "path")?.to_owned());
         Seen {
             devices: devices.iter().filter_map(SeenDevice::of).collect(),
             vnc: devices.iter().find_map(Vnc::of),
             console_log: devices.iter().filter(|d| d.name == "serial").find_map(log),
+            serial_pty: devices.iter().filter(|d| d.name == "serial").find_map(pty),
         }
     }
 

@@ -245,6 +245,7 @@ fn devices_screen_and_console_are_read_back() {
     assert_eq!(find(card), Some(("net0", "tap00000000-00")));
     assert_eq!(find(DeviceName::Disk("vdc".to_owned())), None);
     assert_eq!(seen.vnc, Some(Vnc::Port("127.0.0.1".to_owned(), 5900)));
+    assert!(seen.serial_pty.is_some_and(|path| path.starts_with("/dev/pts/")));
     assert!(seen.console_log.is_some_and(|l| l.ends_with("/console.log")));
 }
 
