@@ -16,8 +16,6 @@ use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{sleep, timeout};
 
-/// The cloud hears at least this often that the host lives.
-const SIGN_OF_LIFE: Duration = Duration::from_secs(5);
 /// The pause after a first failure. It doubles with each further one.
 const PAUSE: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(2);
@@ -112,7 +110,7 @@ pub async fn tell(cloud: Cloud, mut facts: Facts, peers: Peers, news: watch::Sen
                 let has_facts = news.console_url.is_some() || news.cpu_features.is_some();
                 !news.servers.is_empty() || news.wired.is_some() || has_facts
             });
-            drop(timeout(SIGN_OF_LIFE, any).await);
+            drop(timeout(host_state::sync::HEARTBEAT_INTERVAL, any).await);
         } else if !has_address {
             facts.address = cloud.own_address().await?.to_string();
         }

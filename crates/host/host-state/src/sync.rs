@@ -10,7 +10,10 @@ use hostnet_core::Plan;
 use hostnet_core::plan::{Group, Network};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
+/// Beside its poll, an agent reports at least this often that its host lives.
+pub const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
 /// Generations in one request, so that it stays within the cloud's limit for a body. The parts beyond are
 /// sent again.
 const GENERATIONS_MAX: usize = 5000;

@@ -3,7 +3,7 @@
 
 use super::api::{Api, JSON};
 use anyhow::Context;
-use host_state::sync::{SyncRequest, SyncResponse};
+use host_state::sync::{HEARTBEAT_INTERVAL, SyncRequest, SyncResponse};
 use host_state::{Facts, Seen, Told};
 use serde_json::json;
 use std::cell::Cell;
@@ -13,8 +13,6 @@ use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// As a real agent's.
-const HEARTBEAT: Duration = Duration::from_secs(10);
 const RETRY: Duration = Duration::from_secs(1);
 
 /// Of all hosts together.
@@ -84,7 +82,7 @@ impl Host {
         let heartbeats = async {
             loop {
                 self.note(self.report(&Told::default()).await).await;
-                sleep(HEARTBEAT).await;
+                sleep(HEARTBEAT_INTERVAL).await;
             }
         };
         tokio::join!(polls, heartbeats);
