@@ -1,6 +1,7 @@
 //! [`Nets`]: this host's networks as the cloud plans them.
 
 use crate::metadata::MetadataService;
+use crate::peers::Peers;
 use host_state::Wanted;
 use hostnet::{Applied, Asker, Kernel, Metadata, Served, Services, Watch};
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,10 +33,11 @@ pub struct Nets {
     kernel: Option<Kernel>,
     services: Services,
     metadata: Rc<MetadataService>,
+    peers: Peers,
 }
 
 impl Nets {
-    pub fn new(tag: &str, watch: Watch, is_fake: bool, metadata: Rc<MetadataService>) -> Nets {
+    pub fn new(tag: &str, watch: Watch, is_fake: bool, metadata: Rc<MetadataService>, peers: Peers) -> Nets {
         let service = metadata.clone();
         let serve: Metadata = Rc::new(move |asker: Asker, stream: TcpStream| -> Served {
             Box::pin(service.clone().serve(asker.port, stream))
@@ -47,6 +49,7 @@ impl Nets {
             kernel: None,
             services: Services::new(tag, serve),
             metadata,
+            peers,
         }
     }
 
@@ -61,6 +64,7 @@ impl Nets {
 
     /// Makes them as they are wanted.
     pub async fn update(&mut self, wanted: &Wanted) -> anyhow::Result<Wiring> {
+        self.peers.await_exports().await;
         self.metadata.update(&wanted.servers);
         let mut plan = wanted.network.clone();
         // No other host can reach this address. A tunnel would only open its UDP port to strangers.

@@ -223,7 +223,7 @@ pub async fn serve(flags: Flags, mut daemon: Daemon) -> anyhow::Result<()> {
     }
     let (wish, mut wishes) = mpsc::channel(1);
     let kept = Watch { file: Some(folder.filters()), nat_bridge: flags.nat_bridge };
-    let nets = Nets::new(&flags.tag, kept, flags.is_fake, MetadataService::new(cloud.clone()));
+    let nets = Nets::new(&flags.tag, kept, flags.is_fake, MetadataService::new(cloud.clone()), peers.clone());
     let poll = Poll::new(cloud.clone(), folder.clone());
     let is_legacy = poll.legacy();
     let addresses = CephAddresses::new(cloud.clone(), flags.is_fake);

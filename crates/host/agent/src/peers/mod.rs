@@ -27,7 +27,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::rc::Rc;
 use std::time::Duration;
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{Notify, RwLock, mpsc, oneshot, watch};
 use tokio::task::{AbortHandle, spawn_local};
 use uuid::Uuid;
 
@@ -53,6 +53,8 @@ struct Party {
     taps: Vec<String>,
     /// Of the source: the connection of its last request. So no handshake lies in the guest's pause.
     idle: Cell<Option<wire::Wire>>,
+    /// Of the source: the target has responded to Finish, so the pause is over.
+    finished: Notify,
     /// Of the target: the domain that waits for its memory.
     waiting: Cell<Option<String>>,
     is_over: watch::Sender<bool>,
@@ -96,6 +98,8 @@ struct Shared {
     waiters: RefCell<BTreeMap<u64, oneshot::Sender<PeerResponse>>>,
     last: Cell<u64>,
     pending: RefCell<BTreeMap<Ticket, Pending>>,
+    /// Shared by those who still have to read the connections and the console of a guest that has left.
+    exporting: RwLock<()>,
     listener: RefCell<Option<(IpAddr, Endpoint, AbortHandle)>>,
 }
 
@@ -111,9 +115,10 @@ impl Peers {
         sockets: Option<Sockets>,
     ) -> (Peers, mpsc::UnboundedReceiver<PeerEvent>) {
         let (events, receiver) = mpsc::unbounded_channel();
-        let (parties, waiters, last, pending, listener) = Default::default();
+        let (parties, waiters, last, pending, exporting, listener) = Default::default();
         let tag = tag.to_owned();
-        let shared = Shared { tag, folder, sockets, parties, events, waiters, last, pending, listener };
+        let shared =
+            Shared { tag, folder, sockets, parties, events, waiters, last, pending, exporting, listener };
         (Peers(Rc::new(shared)), receiver)
     }
 
@@ -131,6 +136,11 @@ impl Peers {
         Ok(endpoint)
     }
 
+    /// Waits until the ports and the folders of guests that have left may go. That is soon.
+    pub async fn await_exports(&self) {
+        drop(self.0.exporting.write().await);
+    }
+
     /// Follows the desired state.
     pub fn update(&self, wanted: &Wanted) {
         let mut old = self.0.parties.take();
@@ -140,8 +150,16 @@ impl Peers {
                 let tracked = hostnet::tracked_taps(&wanted.network);
                 let taps =
                     s.ports.iter().map(|p| p.tap.clone()).filter(|tap| tracked.contains(tap)).collect();
-                let (idle, waiting, is_over) = Default::default();
-                Rc::new(Party { migration: migration.clone().into(), server, taps, idle, waiting, is_over })
+                let (idle, finished, waiting, is_over) = Default::default();
+                Rc::new(Party {
+                    migration: migration.clone().into(),
+                    server,
+                    taps,
+                    idle,
+                    finished,
+                    waiting,
+                    is_over,
+                })
             });
             party.migration.replace(migration.clone());
             self.0.parties.borrow_mut().insert(migration.id.clone(), party);

@@ -18,6 +18,8 @@ const PREPARE_TIMEOUT: Duration = Duration::from_secs(150);
 const FINISH_TIMEOUT: Duration = Duration::from_secs(30);
 /// The memory waits so long for the connections and the console.
 const STATE_TIMEOUT: Duration = Duration::from_secs(30);
+/// Reading the connections waits so long for the end of the pause, from which it would take processor time.
+const PAUSE_TIMEOUT: Duration = Duration::from_secs(1);
 const UNKNOWN: &str = "the target does not know the migration";
 
 pub async fn request(
@@ -25,8 +27,7 @@ pub async fn request(
     migration: &Migration,
     request: PeerRequest,
 ) -> anyhow::Result<PeerResponse> {
-    let limit =
-        if matches!(request.step, PeerStep::Prepare { .. }) { PREPARE_TIMEOUT } else { FINISH_TIMEOUT };
+    let is_finish = matches!(request.step, PeerStep::Finish { .. });
     let exchange = async {
         let wire = match party.and_then(|party| party.idle.take()) {
             None => Wire::open(migration, false).await?,
@@ -36,23 +37,32 @@ pub async fn request(
         let response = wire.call(&Message::Request(request)).await?;
         if let Some(party) = party {
             party.idle.set(Some(wire));
+            if is_finish {
+                party.finished.notify_one();
+            }
         }
         Ok(response)
     };
-    timeout(limit, exchange).await.context("it does not answer")?
+    timeout(if is_finish { FINISH_TIMEOUT } else { PREPARE_TIMEOUT }, exchange)
+        .await
+        .context("it does not answer")?
 }
 
-/// Sends the guest's connections and console. The guest can do without them, so a failure is only logged.
-async fn send_state(shared: &Shared, party: &Party, wire: &mut Wire) {
+/// The guest's connections and console.
+async fn export(shared: &Shared, party: &Party) -> anyhow::Result<Vec<Message>> {
+    let (tag, taps) = (shared.tag.clone(), party.taps.clone());
+    let connections = spawn_blocking(move || hostnet::connections::export(&tag, &taps)).await??;
+    let chunks = connections.chunks(CONNECTIONS_MAX).map(|chunk| Message::Connections(chunk.to_vec()));
+    Ok(chunks.chain([Message::Console(host::console(&shared.folder, party.server)?)]).collect())
+}
+
+/// The guest can do without these messages, so a failure is only logged.
+async fn send_state(party: &Party, wire: &mut Wire, messages: anyhow::Result<Vec<Message>>) {
     let sent = async {
-        let (tag, taps) = (shared.tag.clone(), party.taps.clone());
-        // Before any wait: the cloud may take the server from this host as soon as it has arrived.
-        let console = host::console(&shared.folder, party.server);
-        let connections = spawn_blocking(move || hostnet::connections::export(&tag, &taps)).await??;
-        for chunk in connections.chunks(CONNECTIONS_MAX) {
-            wire.call::<()>(&Message::Connections(chunk.to_vec())).await?;
+        for message in messages? {
+            wire.call::<()>(&message).await?;
         }
-        wire.call::<()>(&Message::Console(console?)).await
+        anyhow::Ok(())
     };
     if let Err(e) = timeout(STATE_TIMEOUT, sent).await.unwrap_or_else(|late| Err(late.into())) {
         tracing::warn!("server {} may lose connections or console text: {e:#}", party.server);
@@ -71,7 +81,7 @@ pub async fn send(
 ) -> anyhow::Result<()> {
     let migration = party.migration.borrow().clone();
     let mut wire = Wire::open(&migration, false).await?.context(UNKNOWN)?;
-    send_state(&shared, &party, &mut wire).await;
+    send_state(&party, &mut wire, export(&shared, &party).await).await;
     let memory = async move {
         let (qemu, _) = listener.accept().await?;
         Wire::open(&migration, true).await?.context(UNKNOWN)?.relay(qemu).await;
@@ -79,7 +89,11 @@ pub async fn send(
     };
     let state = async {
         succeeded.await.context("libvirt has given up")?;
-        send_state(&shared, &party, &mut wire).await;
+        let exporting = shared.exporting.read().await;
+        let _ = timeout(PAUSE_TIMEOUT, party.finished.notified()).await;
+        let messages = export(&shared, &party).await;
+        drop(exporting);
+        send_state(&party, &mut wire, messages).await;
         anyhow::Ok(())
     };
     tokio::try_join!(memory, state).map(drop)
