@@ -85,7 +85,8 @@ class Mover:
         computes = [host for host in cloud.hosts.values() if host.is_compute]
         [router] = until("a host has the router", lambda: [h for h in computes if h.holds("ip netns | grep router")])
         self.cloud, (self.here, self.there) = cloud, [host for host in computes if host is not router]
-        [self.guest] = cloud.boot(mover=self.here.name)
+        self.guest = cloud.create("mover", self.here.name, config_drive=True)
+        self.guest.await_ssh()
         self.domain = self.guest.show()["OS-EXT-SRV-ATTR:instance_name"]
         card = {"interfaceAttachment": {"net_id": cloud.network_id("public")}}
         card = cloud.api("POST", f"{self.guest.path}/os-interface", card)["interfaceAttachment"]
@@ -215,6 +216,44 @@ def lose_the_target_during_the_copy(mover):
     mover.await_writes()
 
 
+def lose_libvirt_during_the_copy(mover):
+    mover.begin_slowly()
+    mover.here.kill("libvirtd")
+    mover.here("systemctl start libvirtd")
+    mover.await_end("failed")
+    mover.await_one_copy()
+    mover.await_writes()
+
+
+def move_paused(mover):
+    mover.guest.action({"pause": None})
+    mover.await_one_copy("PAUSED")
+    mover.begin()
+    mover.await_end("completed")
+    mover.await_one_copy("PAUSED")
+    assert mover.here(f"virsh domstate {mover.domain}") == "paused"
+    mover.guest.action({"unpause": None})
+    mover.await_one_copy()
+    mover.await_writes()
+
+
+def move_other_hardware(mover):
+    """q35 with UEFI and SCSI. The guest stays in its firmware."""
+    cloud = mover.cloud
+    cloud.api("DELETE", mover.guest.path)
+    image = cloud.api("GET", "/image/v2/images?name=tiny")["images"][0]["id"]
+    cloud.openstack(f"image set {image} --property hw_machine_type=q35 --property hw_firmware_type=uefi "
+                    "--property hw_disk_bus=scsi --property hw_scsi_model=virtio-scsi --property hw_qemu_guest_agent=yes")
+    mover.guest = cloud.create("uefi", mover.here.name)
+    mover.domain = mover.guest.show()["OS-EXT-SRV-ATTR:instance_name"]
+    mover.await_one_copy()
+    for _ in range(2):
+        mover.begin()
+        mover.await_end("completed")
+        mover.await_one_copy()
+        mover.here(f"virsh domstate --reason {mover.domain}; virsh dumpxml {mover.domain}", "running (migrated)", "pc-q35", "OVMF")
+
+
 def lose_the_source_after_finish(mover):
     """The source never confirms. The target's libvirt is held, so that Finish waits in its socket."""
     source, target, boot = mover.here, mover.there, mover.guest.boot_id()
@@ -243,8 +282,8 @@ def stop_writer(guest):
 
 
 def move_cold(mover, action):
-    mover.guest("cat /proc/sys/kernel/random/boot_id >/root/before; sync")
     boot = mover.guest.boot_id()
+    mover.guest(f"echo {boot} >/root/before")
     mover.guest.action(action)
     until("the server has moved", lambda: mover.guest.show()["status"] == "VERIFY_RESIZE")
     mover.guest.action({"confirmResize": None})
@@ -275,7 +314,8 @@ def story(lab):
         mover.move_live()
         assert mover.library() == "libloligo-client"
 
-    for case in (abort, lose_the_target_during_the_copy, force_complete):
+    for case in (abort, lose_the_target_during_the_copy, lose_libvirt_during_the_copy, force_complete, move_paused):
+        print(f"           {case.__name__}", flush=True)
         case(mover)
     assert guest.boot_id() == boot
     count = lose_the_source_after_finish(mover)
@@ -289,3 +329,4 @@ def story(lab):
     cloud.api("POST", "/compute/v2.1/flavors", {"flavor": {"id": "big", "name": "big", "vcpus": 2, "ram": 768, "disk": 2}})
     move_cold(mover, {"resize": {"flavorRef": "big"}})
     assert guest("nproc; cat /sys/block/vda/size").split() == ["2", str(2 << 21)]
+    move_other_hardware(mover)
