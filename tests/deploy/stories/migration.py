@@ -4,8 +4,10 @@ It moves between two hosts, and its router is on a third. So the lab's packets r
 address, and by a flat network at its second card.
 """
 
+import contextlib
 import os
 import re
+import select
 import socket
 import struct
 import threading
@@ -45,15 +47,14 @@ class Pings(threading.Thread):
 
     def run(self):
         while self.is_on:
-            self.socket.send(struct.pack("!BBHI", 8, 0, 0xF7FF, 0))
+            # It cannot send while too many pings wait for ARP.
+            with contextlib.suppress(OSError):
+                self.socket.send(struct.pack("!BBHI", 8, 0, 0xF7FF, 0), socket.MSG_DONTWAIT)
             end = time.monotonic() + 0.01
-            while (left := end - time.monotonic()) > 0:
-                self.socket.settimeout(left)
-                try:
-                    if self.socket.recv(128)[20] == 0:
+            while select.select([self.socket], [], [], max(end - time.monotonic(), 0))[0]:
+                with contextlib.suppress(OSError):
+                    if self.socket.recv(128, socket.MSG_DONTWAIT)[20] == 0:
                         self.replies.append(time.monotonic())
-                except OSError:
-                    pass
 
     def longest_gap_ms(self):
         now = time.monotonic()
