@@ -31,6 +31,9 @@ while [ ! -e /tmp/stop ]; do
 done
 touch /tmp/verified
 """
+# QEMU 7.2's emulation can miss writes to pages that are in its TLB (docs/migration.md). Each switch between these two
+# processes flushes that.
+FLUSHER = "mkfifo /tmp/ball; cat /tmp/ball | while echo && read -r _; do :; done >/tmp/ball"
 
 
 class Pings(threading.Thread):
@@ -58,7 +61,7 @@ class Pings(threading.Thread):
 
     def longest_gap_ms(self):
         now = time.monotonic()
-        until("pings return", lambda: self.replies[-1] > now + 0.5, 20)
+        until("pings return (the console shows whether the guest has crashed)", lambda: self.replies[-1] > now + 0.5, 20)
         self.is_on = False
         self.join()
         return round(1000 * max(b - a for a, b in zip(self.replies, self.replies[1:], strict=False)))
@@ -302,6 +305,7 @@ def story(lab):
     guest = mover.guest
     volume, device = guest.attach_volume()
     guest(f"cat >/tmp/writer <<'END'{WRITER}END\ntouch /tmp/written; setsid sh /tmp/writer {device} </dev/null >/dev/null 2>&1 &")
+    guest(f"setsid nice -n 19 sh -c '{FLUSHER}' </dev/null >/dev/null 2>&1 &")
     boot = guest.boot_id()
 
     assert mover.library() == "librbd"
