@@ -179,8 +179,8 @@ class Mover:
             pings, began = Pings(BY_FLAT, self.flat), time.monotonic()
             source(f"virsh migrate-setmaxdowntime {self.domain} 50; virsh migrate --live {self.domain} "
                    f"qemu+ssh://{target.name}/system tcp://{target.address}")
-            seconds, gap = time.monotonic() - began, pings.longest_gap_ms()
-            print(f"  {seconds:5.1f} s  virsh migrate: pause {self.pause_ms(target)} ms; no ping for {gap} ms by flat", flush=True)
+            seconds, gap, pause = time.monotonic() - began, pings.longest_gap_ms(), self.pause_ms(target)
+            print(f"  {seconds:5.1f} s  virsh migrate: pause {pause} ms; no ping for {gap} ms by flat", flush=True)
         self.there("; ".join(f"ip link delete {tap}" for tap in taps))
         for host in (self.here, self.there):
             host("systemctl start loligo-agent")
@@ -255,7 +255,8 @@ def move_other_hardware(mover):
         mover.begin()
         mover.await_end("completed")
         mover.await_one_copy()
-        mover.here(f"virsh domstate --reason {mover.domain}; virsh dumpxml {mover.domain}", "running (migrated)", "pc-q35", "OVMF")
+        mover.here(f"virsh domstate --reason {mover.domain}", "running (migrated)")
+        mover.here(f"virsh dumpxml {mover.domain}", "pc-q35", "OVMF")
 
 
 def lose_the_source_after_finish(mover):
