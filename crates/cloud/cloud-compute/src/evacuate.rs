@@ -150,7 +150,9 @@ pub fn restart_all(state: &mut State, source: &str, now: When) {
             state.compute.save(s);
         } else {
             let steps = vec![(TaskState::RebuildSpawning, Step::Host(s.desired.power))];
-            tasks::begin(state, s, now, steps, None, action);
+            // A restart that is late shows as an error, and must not lose a state such as suspended.
+            let then = Some(s.vm_state).filter(|state| *state != VmState::Error);
+            tasks::begin(state, s, now, steps, then, action);
         }
     }
 }

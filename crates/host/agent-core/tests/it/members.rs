@@ -363,7 +363,12 @@ impl Members {
             member.machine().membership().members.iter().map(|m| m.name.clone()).collect();
         let mut voting = member.info().quorum.clone();
         voting.sort();
-        let running: Vec<usize> = (0..SLOTS).filter(|n| self.get(*n).is_some()).collect();
+        // One that was removed before it had joined has no state, and goes on waiting.
+        let counts = |n: &usize| {
+            recorded.contains(&name(*n))
+                || self.slots[*n].store.as_ref().is_some_and(|store| store.applied > 0)
+        };
+        let running: Vec<usize> = (0..SLOTS).filter(|n| self.get(*n).is_some()).filter(counts).collect();
         if recorded != voting || !running.iter().map(|n| name(*n)).eq(recorded.iter().cloned()) {
             return Err(format!("the members are {recorded:?}, {voting:?} vote, and {running:?} run"));
         }

@@ -187,8 +187,8 @@ impl Run {
         };
         self.wish(Post, &format!("{SERVERS}/{id}/action"), json!({name: body}))?;
         let mut was_off = before == "SHUTOFF";
-        // While members failed, the server may have stopped or started.
-        if self.w.now != began {
+        // While members failed, the server may have stopped or started. An evacuation hides its state.
+        if self.w.now != began || before == "REBUILD" {
             let shown = self.w.ok(Get, &format!("{SERVERS}/{id}"), Value::Null)["server"].take();
             let (state, is_shut_down) = (&shown["OS-EXT-STS:vm_state"], shown["OS-EXT-STS:power_state"] == 4);
             was_off = state == "stopped" || state == "resized" && is_shut_down;
