@@ -1,5 +1,5 @@
-//! [`Client`]: asks one server of ours. A plain request has a connection of its own; connections with TLS are
-//! used again.
+//! [`Client`]: asks one server of ours. A plain request has a connection of its own, unless the client is
+//! told to keep them. Connections with TLS are used again.
 
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full, Limited};
@@ -29,17 +29,13 @@ const SILENCE_MAX: Duration = Duration::from_secs(3);
 type Request = hyper::Request<Full<Bytes>>;
 type Sender = http1::SendRequest<Full<Bytes>>;
 
-/// The TLS of a client and its clones.
-#[derive(Debug)]
-struct Pinned {
-    connector: Connector,
-    /// Connections between two requests, and since when. They close when they are dropped.
-    idle: Mutex<Vec<(Sender, Instant)>>,
-}
+/// Connections between two requests, and since when. They close when they are dropped.
+#[derive(Debug, Default)]
+struct Pool(Mutex<Vec<(Sender, Instant)>>);
 
-impl Pinned {
+impl Pool {
     fn idle(&self) -> MutexGuard<'_, Vec<(Sender, Instant)>> {
-        let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut idle = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         idle.retain(|(sender, since)| !sender.is_closed() && since.elapsed() < IDLE_MAX);
         idle
     }
@@ -52,7 +48,9 @@ pub struct Client {
     /// Stands before each request's path.
     base: String,
     patience: Duration,
-    tls: Option<Arc<Pinned>>,
+    tls: Option<Arc<Connector>>,
+    /// Clones share it.
+    pool: Option<Arc<Pool>>,
     detects_dead_peers: bool,
 }
 
@@ -63,7 +61,7 @@ impl Client {
         let (authority, base) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
         authority.rsplit_once(':')?.1.parse::<u16>().ok()?;
         let (authority, base) = (authority.to_owned(), base.to_owned());
-        Some(Client { authority, base, patience, tls: None, detects_dead_peers: false })
+        Some(Client { authority, base, patience, tls: None, pool: None, detects_dead_peers: false })
     }
 
     /// A request fails within seconds when the server's machine falls silent, also one that waits for news.
@@ -94,8 +92,12 @@ impl Client {
 
     /// A client for the same URL that speaks only TLS, and only to a server of this CA.
     pub fn pinned(&self, ca: Fingerprint) -> Client {
-        let tls = Pinned { connector: Connector::new(ca), idle: Mutex::default() };
-        Client { tls: Some(Arc::new(tls)), ..self.clone() }
+        Client { tls: Some(Arc::new(Connector::new(ca))), ..self.keeping_connections() }
+    }
+
+    /// A client for the same URL that uses its connections again. It shares none with this one.
+    pub fn keeping_connections(&self) -> Client {
+        Client { pool: Some(Arc::default()), ..self.clone() }
     }
 
     /// `HOST:PORT`.
@@ -124,7 +126,7 @@ impl Client {
 
     /// Sends on an idle connection, or on a new one.
     async fn send(&self, mut request: Request) -> io::Result<(Sender, hyper::Response<Incoming>)> {
-        while let Some((mut sender, _)) = self.tls.as_ref().and_then(|tls| tls.idle().pop()) {
+        while let Some((mut sender, _)) = self.pool.as_ref().and_then(|pool| pool.idle().pop()) {
             drop(sender.ready().await);
             // A connection that the server has closed gives the request back unsent.
             match sender.try_send_request(request).await {
@@ -134,7 +136,7 @@ impl Client {
         }
         let tcp = self.connect().await?;
         let stream: Box<dyn Stream> = match &self.tls {
-            Some(tls) => tls.connector.connect(tcp).await?,
+            Some(tls) => tls.connect(tcp).await?,
             None => Box::new(tcp),
         };
         let (mut sender, connection) =
@@ -150,8 +152,8 @@ impl Client {
         let (head, body) = response.into_parts();
         let body = Limited::new(body, BODY_MAX).collect().await.map_err(io::Error::other)?.to_bytes();
         let status = head.status.as_u16();
-        if let Some(tls) = self.tls.as_ref().filter(|_| status < 400) {
-            tls.idle().push((sender, Instant::now()));
+        if let Some(pool) = self.pool.as_ref().filter(|_| status < 400) {
+            pool.idle().push((sender, Instant::now()));
         }
         let headers = head.headers.iter();
         let headers = headers.filter_map(|(n, v)| Some((n.to_string(), v.to_str().ok()?.to_owned())));

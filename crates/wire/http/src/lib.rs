@@ -158,6 +158,8 @@ impl Server {
         handler: Handler,
         tls: &Acceptor,
     ) -> std::io::Result<Server> {
+        // As long a queue as the kernel allows: all agents of a cloud may connect at once.
+        SockRef::from(&listener).listen(i32::MAX)?;
         let (addr, tls, is_draining) = (listener.local_addr()?, tls.clone(), watch::Sender::new(false));
         let [clients, agents] =
             [limits.connections, limits.agent_connections].map(Semaphore::new).map(Arc::new);

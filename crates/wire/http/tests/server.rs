@@ -269,3 +269,13 @@ fn agents_wait_apart_from_other_clients_and_a_tls_client_keeps_its_connection() 
         }
     });
 }
+
+#[test]
+fn hundreds_connect_while_the_server_is_busy() {
+    run(async |server| {
+        // This blocks the server's thread, so only the kernel's queue takes them.
+        let connect = |_| std::net::TcpStream::connect_timeout(&server.addr(), Duration::from_secs(5));
+        let connections: Result<Vec<_>, _> = (0..400).map(connect).collect();
+        connections.unwrap();
+    });
+}

@@ -52,8 +52,9 @@ impl Api {
         let answer = self.send("POST", "/identity/v3/auth/tokens", JSON, body.into()).await?;
         Ok(self.with_token(answer.header("x-subject-token").context("no token")?))
     }
+    /// It keeps its connections, as an agent with TLS does.
     pub fn with_token(&self, token: &str) -> Api {
-        Api { client: self.client.clone(), token: token.to_owned() }
+        Api { client: self.client.keeping_connections(), token: token.to_owned() }
     }
 
     /// A refusal is an error.
