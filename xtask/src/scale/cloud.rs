@@ -23,7 +23,7 @@ const FEW: usize = 1000;
 /// As the crowd has it.
 const SERVERS_PER_PROJECT: usize = 100;
 /// Projects between two lines of progress.
-const STEP: usize = 50;
+const STEP: usize = 100;
 /// A cost may grow by this factor from few servers to all.
 const GROWTH_MAX: f64 = 3.0;
 const MEMORY_MAX: u64 = 2 << 30;
@@ -63,12 +63,16 @@ impl Run {
             util::progress(&format!("{} servers run", self.projects * SERVERS_PER_PROJECT));
         }
         let (batch, _) = self.tell(json!({"do": "batch"}))?;
+        let start = Instant::now();
         let (singles, cpu_ms) = self.tell(json!({"do": "singles"}))?;
+        let singles_s = start.elapsed().as_secs_f64();
         self.projects += 1;
         let (pages, _) = self.tell(json!({"do": "pages"}))?;
         let (before, start) = (Usage::of(self.pid)?, Instant::now());
         std::thread::sleep(self.idle);
         let after = Usage::of(self.pid)?;
+        let idle_ms_per_s = (after.cpu_ms - before.cpu_ms) as f64 / start.elapsed().as_secs_f64();
+        let cpu_ms = cpu_ms - idle_ms_per_s * singles_s;
         let each = |sum: f64| sum / number(&singles["servers"]);
         let judged = |what, value| Figure { what, value, is_judged: true };
         let shown = |what, value| Figure { what, value, is_judged: false };
@@ -87,10 +91,7 @@ impl Run {
                 "servers that came to run while filling, per second",
                 ((last - first) * SERVERS_PER_PROJECT) as f64 * 1000.0 / fill_ms,
             ),
-            shown(
-                "polls and heartbeats alone, % of a core",
-                (after.cpu_ms - before.cpu_ms) as f64 / start.elapsed().as_secs_f64() / 10.0,
-            ),
+            shown("polls and heartbeats alone, % of a core", idle_ms_per_s / 10.0),
             shown("the cloud's memory at its highest, MiB", (after.peak >> 20) as f64),
         ])
     }

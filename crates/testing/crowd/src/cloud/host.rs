@@ -26,6 +26,8 @@ pub struct Counters {
     pub bytes: Cell<usize>,
     /// Requests that failed.
     pub failures: Cell<usize>,
+    /// The time that a host takes for an update. Meanwhile its news add up to one.
+    pub apply_time: Cell<Duration>,
 }
 
 fn add(counter: &Cell<usize>, more: usize) {
@@ -121,6 +123,9 @@ impl Host {
         add(&self.counters.hosts, applied.request.version.is_empty().into());
         let generations = update.generations().chain(applied.servers.iter().copied()).collect();
         applied.request = SyncRequest { version: update.version, generations, replies: Vec::new() };
+        if !self.counters.apply_time.get().is_zero() {
+            sleep(self.counters.apply_time.get()).await;
+        }
         Ok(())
     }
 }

@@ -19,12 +19,18 @@ use std::time::{Duration, Instant};
 
 /// Requests of which the median counts.
 const SAMPLES: usize = 21;
-/// Projects that are filled at a time, and hosts that register at a time.
+/// Hosts that register at a time.
 const AT_ONCE: usize = 8;
+/// Projects that are filled at a time.
+const FILLED_AT_ONCE: usize = 25;
+/// While the cloud is filled, hosts take so long for an update. Else the filling is mostly their polls.
+const FILL_APPLY_TIME: Duration = Duration::from_secs(1);
 /// Without any progress for so long, a run has failed.
 const STALL: Duration = Duration::from_secs(120);
 /// The hosts have all news when none has had an update for so long.
 const QUIET: Duration = Duration::from_millis(300);
+/// The same between two single creates.
+const BRIEFLY_QUIET: Duration = Duration::from_millis(50);
 const LOOK: Duration = Duration::from_millis(2);
 
 struct Crowd {
@@ -78,16 +84,16 @@ impl Crowd {
             "pages" => self.pages().await?,
             other => bail!("no such order: {other}"),
         };
-        self.settle().await;
+        self.settle(QUIET).await;
         answer["bytes"] = (self.counters.bytes.get() - bytes).into();
         answer["failures"] = self.counters.failures.get().into();
         Ok(answer)
     }
 
-    async fn settle(&self) {
+    async fn settle(&self, quiet: Duration) {
         let mut before = None;
         while before.replace(self.counters.bytes.get()) != Some(self.counters.bytes.get()) {
-            tokio::time::sleep(QUIET).await;
+            tokio::time::sleep(quiet).await;
         }
     }
     async fn running(&self, servers: usize) -> anyhow::Result<()> {
@@ -107,16 +113,19 @@ impl Crowd {
     }
 
     async fn fill(&mut self, projects: usize) -> anyhow::Result<()> {
+        self.counters.apply_time.set(FILL_APPLY_TIME);
         let this = &*self;
         let one = async |n: usize| {
             let project = this.admin.new_project(this.projects + n).await?;
-            this.running(this.servers + n.saturating_sub(AT_ONCE) * SERVERS_PER_PROJECT).await?;
+            this.running(this.servers + n.saturating_sub(FILLED_AT_ONCE) * SERVERS_PER_PROJECT).await?;
             project.create(SERVERS_PER_PROJECT).await
         };
-        stream::iter(0..projects).map(one).buffer_unordered(AT_ONCE).try_collect::<()>().await?;
+        stream::iter(0..projects).map(one).buffer_unordered(FILLED_AT_ONCE).try_collect::<()>().await?;
         self.projects += projects;
         self.servers += projects * SERVERS_PER_PROJECT;
-        self.running(self.servers).await
+        self.running(self.servers).await?;
+        tokio::time::sleep(self.counters.apply_time.take()).await;
+        Ok(())
     }
 
     async fn batch(&mut self) -> anyhow::Result<Value> {
@@ -133,6 +142,8 @@ impl Crowd {
             times.push(timed(project.create(1)).await?);
             self.servers += 1;
             self.running(self.servers).await?;
+            // The hosts share this thread, so their last updates would count as the next create's time.
+            self.settle(BRIEFLY_QUIET).await;
         }
         Ok(json!({"ms": median(times), "servers": SAMPLES}))
     }
