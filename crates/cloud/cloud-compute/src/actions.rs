@@ -17,7 +17,7 @@ use cloud_api::compute::fields::DiskConfig;
 use cloud_api::compute::migrations::MigrateLive;
 use cloud_api::{Accepted, Json, Minor, NoContent, Success, is_offered};
 use cloud_state::compute::{
-    DiskOrder, MigrationKind, NewDisk, Server, ServerFault, Source, Step, TaskState, VmState,
+    DiskOrder, MigrationKind, NewDisk, Plug, Server, ServerFault, Source, Step, TaskState, VmState,
 };
 use cloud_state::rights::{Rule, Target};
 use cloud_state::service::Signature;
@@ -517,6 +517,11 @@ fn rescue(
     let Some(id) = wanted.filter(|_| root(&s).is_some()) else {
         return Err(Fault::bad_request(format!("Cannot rescue a volume-backed instance {}", s.id)).into());
     };
+    // A rescued guest's disks are named in their order, so one that goes would rename those behind it.
+    if let Some(disk) = s.disks.iter().find(|disk| matches!(disk.plug, Plug::Leaving(_))) {
+        let why = format!("Volume {} is being detached. Wait for that, or stop the server first.", disk.id);
+        return Err(Fault::conflict(why).into());
+    }
     let image = others::image(ctx, state, &id)?;
     let name = format!("{}_disk.rescue", s.id);
     hardware::rescue(ctx, state, &mut s, &id, &name)?;

@@ -145,6 +145,16 @@ fn a_server_has_volumes_ports_and_images() {
     let made = w.ok(Post, &format!("/compute/v2.1/servers/{id}/action"), action);
     until(&mut w, &format!("/image/v2/images/{}", made["image_id"].as_str().unwrap()), "/status", "active");
     settle(&mut w, &id, "ACTIVE");
+
+    // No rescue begins while a volume leaves.
+    let attachments = format!("/compute/v2.1/servers/{id}/os-volume_attachments");
+    let rescue = json!({"rescue": {"rescue_image_ref": made["image_id"]}});
+    w.ok(Post, &attachments, json!({"volumeAttachment": {"volumeId": more}}));
+    until(&mut w, &format!("{volumes}/{more}"), "/volume/status", "in-use");
+    w.ok(Delete, &format!("{attachments}/{more}"), Value::Null);
+    assert_eq!(act(&mut w, &id, rescue.clone()), 409);
+    until(&mut w, &format!("{volumes}/{more}"), "/volume/status", "available");
+    assert_eq!(act(&mut w, &id, rescue), 200);
 }
 
 #[test]
