@@ -130,6 +130,7 @@ mod tests {
             "/agents/{host}/sync",
             "/agents/{host}/told",
             "/agents/{host}/questions",
+            "/agents/{host}/ceph-addresses",
             "/agents/{host}/password",
             "/agents/{host}/ca-proof",
             "/agents/{host}/console-certificate",
