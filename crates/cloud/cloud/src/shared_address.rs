@@ -35,6 +35,7 @@ pub fn virtual_ip(own: SocketAddr, shared: SocketAddr) -> anyhow::Result<Option<
 
 /// Listens at an address that this machine may not have yet.
 fn listen(address: SocketAddr) -> std::io::Result<TcpListener> {
+    // `Server::serve` lengthens it.
     const BACKLOG: u32 = 1024;
     let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
     socket.set_reuseaddr(true)?;
