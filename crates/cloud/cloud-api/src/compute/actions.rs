@@ -50,7 +50,7 @@ request! {
     }
 
     /// `evacuate`.
-    pub struct Evacuate: Open {
+    pub struct Evacuate: Closed {
         host: Option<Name>,
         on_shared_storage: Option<Flag> as "onSharedStorage" where ..14,
         admin_pass: Option<Name> as "adminPass",

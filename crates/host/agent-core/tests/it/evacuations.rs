@@ -168,6 +168,8 @@ fn evacuate_follows_its_microversions() {
         ("1", json!({"onSharedStorage": false}), 400),
         ("14", json!({"adminPass": "new"}), 400),
         ("29", json!({"force": true}), 400),
+        ("68", json!({"host": "node-1", "force": true}), 400),
+        ("79", json!({"hots": "node-1"}), 400),
         ("79", json!({"host": "node-0"}), 400),
         ("79", json!({"host": "nowhere"}), 404),
     ] {
