@@ -259,7 +259,9 @@ impl MonCore {
                 self.send_monmap(id);
             }
             MonEvent::Closed(id) => {
-                self.sight.sessions.remove(&id);
+                if let Some(s) = self.sight.sessions.remove(&id) {
+                    self.work.drafts(&self.view).mds.session_closed(s.peer.global_id, id, self.view.now);
+                }
                 self.sight.manager.closed(id);
             }
             MonEvent::Message(id, msg) => self.message(id, msg),

@@ -2,8 +2,8 @@
 //! have.
 
 use super::publish;
-use super::roles::{damaged, erase, human, insert, role, stop, transition_valid};
-use super::state::Draft;
+use super::roles::{LOLIGO_MDS, damaged, erase, human, insert, role, stop, transition_valid};
+use super::state::{Draft, LastBeacon};
 use crate::event::LogLevel;
 use crate::osd;
 use crate::session::Session;
@@ -94,7 +94,7 @@ impl Draft<'_> {
         }
         let seen = Epoch(u32::try_from(b.paxos.version).unwrap_or(u32::MAX));
         let effective = self.effective_epoch(gid);
-        self.note_beacon(v, gid);
+        self.note_beacon(v, s);
         // A daemon that has not seen its newest map may want what that made impossible.
         if seen != effective {
             return Then::Later(reply(s, &b, effective));
@@ -111,8 +111,8 @@ impl Draft<'_> {
         self.update(v, osd, s, b, info)
     }
 
-    fn note_beacon(&mut self, v: &View, gid: u64) {
-        self.beacons.insert(gid, v.now);
+    fn note_beacon(&mut self, v: &View, s: &Session) {
+        self.beacons.insert(s.peer.global_id, LastBeacon { at: v.now, session: Some(s.id), closed: None });
     }
 
     fn boot(&mut self, v: &View, osd: &mut osd::Draft<'_>, s: &Session, b: MMdsBeacon) -> Then {
@@ -134,7 +134,9 @@ impl Draft<'_> {
             self.fail(v, osd, i.global_id);
         }
         let join_fscid = self.join_fscid(&b);
+        let is_loligo = b.sys_info.get("implementation").is_some_and(|name| name == "loligo");
         let info = MdsInfo {
+            flags: if is_loligo { LOLIGO_MDS } else { 0 },
             global_id: b.global_id,
             name: b.name.clone(),
             state_seq: b.seq,
@@ -145,7 +147,7 @@ impl Draft<'_> {
             ..MdsInfo::default()
         };
         insert(self.next(), info);
-        self.note_beacon(v, b.global_id);
+        self.note_beacon(v, s);
         self.metadata.set(b.global_id.to_string(), b.sys_info.clone());
         self.health.set(b.global_id.to_string(), b.health.clone());
         let epoch = self.peek().epoch;

@@ -4,7 +4,27 @@
 use types::Epoch;
 use types::compatset::{CompatSet, FeatureSet};
 use types::fsmap::{FSCID_NONE, Filesystem, FsMap};
-use types::mdsmap::{MdsInfo, state};
+use types::mdsmap::{MdsInfo, MdsMap, state};
+
+/// In [`MdsInfo::flags`], far above stock's bits: the daemon is `loligo mds`, as it said when it booted.
+pub(crate) const LOLIGO_MDS: u64 = 1 << 16;
+
+pub(crate) fn is_loligo(i: &MdsInfo) -> bool {
+    i.flags & LOLIGO_MDS != 0
+}
+
+/// What a file system has that only stock's daemons can serve.
+pub(crate) fn beyond_loligo(m: &MdsMap) -> Option<&'static str> {
+    if m.max_mds > 1 || m.in_ranks.iter().any(|rank| *rank != 0) {
+        return Some("more than one rank");
+    }
+    m.inline_data_enabled.then_some("inline data")
+}
+
+/// False for our daemon and a file system that it cannot serve.
+pub(crate) fn can_serve(i: &MdsInfo, m: &MdsMap) -> bool {
+    !is_loligo(i) || beyond_loligo(m).is_none()
+}
 
 /// `daemon mds.a`: as the cluster log names it.
 pub(crate) fn human(i: &MdsInfo) -> String {
@@ -54,7 +74,7 @@ pub(crate) fn available_standby(m: &FsMap, fscid: i32) -> Option<u64> {
     let f = m.filesystems.get(&fscid)?;
     let mut who = None;
     for (gid, i) in &m.standby_daemons {
-        if i.is_laggy() || i.is_frozen() {
+        if i.is_laggy() || i.is_frozen() || !can_serve(i, &f.mds_map) {
             continue;
         }
         if !writeable(&i.compat, &f.mds_map.compat) && !upgradeable(f) {
@@ -204,7 +224,6 @@ pub(crate) fn transition_valid(prev: i32, next: i32) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use types::mdsmap::MdsMap;
 
     fn map(daemons: u64) -> FsMap {
         let mut m = FsMap::empty(Epoch(5));

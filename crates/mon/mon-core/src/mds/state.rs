@@ -5,6 +5,7 @@
 //! History is a full map of each of the last [`EPOCHS_MAX`] epochs; a store without any has the empty map of
 //! epoch 1.
 
+use crate::event::SessionId;
 use bytes::Bytes;
 use messages::MdsHealth;
 use replica::{Batch, Staged, Stored, Table, encoded, num_key};
@@ -117,12 +118,30 @@ impl State {
     }
 }
 
+/// The last sign of life of a daemon.
+#[derive(Clone, Copy, Debug)]
+pub struct LastBeacon {
+    /// When it came.
+    pub at: Utime,
+    /// The session that brought it.
+    pub session: Option<SessionId>,
+    /// When that session ended.
+    pub closed: Option<Utime>,
+}
+
+impl LastBeacon {
+    /// No beacon came, but the daemon's grace starts now.
+    pub(super) fn assumed(at: Utime) -> LastBeacon {
+        LastBeacon { at, session: None, closed: None }
+    }
+}
+
 /// The leader's: changes that no commit holds yet, and when it heard of the daemons.
 pub struct Work {
     next: Option<FsMap>,
     metadata: Staged<Texts>,
     health: Staged<MdsHealth>,
-    beacons: BTreeMap<u64, Utime>,
+    beacons: BTreeMap<u64, LastBeacon>,
     last_tick: Utime,
 }
 
@@ -133,7 +152,7 @@ impl Work {
             next: None,
             metadata: Staged::default(),
             health: Staged::default(),
-            beacons: is.map.mds_roles.keys().map(|gid| (*gid, now)).collect(),
+            beacons: is.map.mds_roles.keys().map(|gid| (*gid, LastBeacon::assumed(now))).collect(),
             last_tick: now,
         }
     }
@@ -141,7 +160,7 @@ impl Work {
     pub fn follow(&mut self, is: &State, now: Utime) {
         self.beacons.retain(|gid, _| is.map.mds_roles.contains_key(gid));
         for gid in is.map.mds_roles.keys() {
-            self.beacons.entry(*gid).or_insert(now);
+            self.beacons.entry(*gid).or_insert(LastBeacon::assumed(now));
         }
     }
     /// True when something is staged.
@@ -174,8 +193,8 @@ pub struct Draft<'a> {
     pub metadata: replica::Draft<'a, Texts>,
     /// See [`State::health`].
     pub health: replica::Draft<'a, MdsHealth>,
-    /// When the last beacon of each daemon came.
-    pub beacons: &'a mut BTreeMap<u64, Utime>,
+    /// The last beacon of each daemon.
+    pub beacons: &'a mut BTreeMap<u64, LastBeacon>,
     pub(super) last_tick: &'a mut Utime,
 }
 
@@ -200,6 +219,13 @@ impl Draft<'_> {
                 let changes = m.filesystems.get(id) != self.is.map.filesystems.get(id);
                 if changes { m.epoch } else { m.filesystems.get(id).map_or(Epoch(0), |f| f.mds_map.epoch) }
             }
+        }
+    }
+
+    /// A session of the peer with this global id has ended.
+    pub fn session_closed(&mut self, gid: u64, session: SessionId, now: Utime) {
+        if let Some(last) = self.beacons.get_mut(&gid).filter(|last| last.session == Some(session)) {
+            last.closed = Some(now);
         }
     }
 

@@ -1,8 +1,8 @@
 //! What time does to the FSMap: silent daemons are replaced, ranks without a daemon get one, file systems
 //! grow and shrink.
 
-use super::roles::{available_standby, follow, human, promote, replacement_for};
-use super::state::Draft;
+use super::roles::{available_standby, can_serve, follow, human, is_loligo, promote, replacement_for};
+use super::state::{Draft, LastBeacon};
 use crate::event::LogLevel;
 use crate::osd;
 use crate::state::View;
@@ -13,6 +13,10 @@ use types::mdsmap::{flag, state};
 
 /// So long without a tick is never normal.
 const TICK_MISSED: Duration = Duration::from_secs(3);
+/// The kernel closes the sockets of a process that dies, and our MDS, if it lives, is back at once with a
+/// beacon on a new session. So this replaces the grace for it. (Stock's waits for its next beacon's time.) A
+/// mistake costs a failover and no data: a replaced daemon is blocklisted.
+const RECONNECT_GRACE: Duration = Duration::from_secs(1);
 
 impl Draft<'_> {
     pub(crate) fn tick(&mut self, v: &View, osd: &mut osd::Draft<'_>) {
@@ -85,7 +89,8 @@ impl Draft<'_> {
         }
     }
 
-    /// Daemons without a beacon for `mds_beacon_grace` are laggy; who can be replaced is.
+    /// Daemons without a beacon for `mds_beacon_grace` are laggy, and so are ours whose session has ended. Who
+    /// can be replaced is.
     fn silent_mds(&mut self, v: &View, osd: &mut osd::Draft<'_>) {
         let grace = v.cfg.settings.secs("mds_beacon_grace").max(Duration::from_secs(1));
         let interval = v.cfg.settings.secs("mds_beacon_interval");
@@ -95,11 +100,17 @@ impl Draft<'_> {
             // It was this monitor that was away: nobody's silence counts.
             let line = format!("resetting beacon timeouts after a delay of {:.1} s", slept.as_secs_f64());
             v.note(LogLevel::Info, line);
-            self.beacons.values_mut().for_each(|t| *t = v.now);
+            self.beacons
+                .values_mut()
+                .for_each(|last| *last = LastBeacon { at: v.now, closed: None, ..*last });
             return;
         }
+        let is_silent = |gid: u64, last: &LastBeacon| {
+            let has_left = last.closed.is_some_and(|at| v.now.since(at) >= RECONNECT_GRACE);
+            v.now.since(last.at) >= grace || (has_left && self.peek().info(gid).is_some_and(is_loligo))
+        };
         let silent: Vec<u64> =
-            self.beacons.iter().filter(|(_, at)| v.now.since(**at) >= grace).map(|(gid, _)| *gid).collect();
+            self.beacons.iter().filter(|(gid, last)| is_silent(**gid, last)).map(|(gid, _)| *gid).collect();
         for gid in silent {
             if self.peek().info(gid).is_none() {
                 self.beacons.remove(&gid);
@@ -185,8 +196,9 @@ impl Draft<'_> {
         let next = self.peek();
         let Some(f) = next.filesystems.get(&fscid) else { return };
         let m = &f.mds_map;
+        let mut standbys = next.standby_daemons.values();
         let eager =
-            next.standby_daemons.values().find(|i| i.join_fscid == fscid && !i.is_laggy() && !i.is_frozen());
+            standbys.find(|i| i.join_fscid == fscid && !i.is_laggy() && !i.is_frozen() && can_serve(i, m));
         let (Some(eager), true) = (eager, m.is_resizeable() && !m.has_flag(flag::NOT_JOINABLE)) else {
             return;
         };

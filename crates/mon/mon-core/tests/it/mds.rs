@@ -3,7 +3,7 @@
 
 use messages::{MMdsBeacon, MMdsMap, MdsHealth, MdsHealthMetric, PaxosHeader};
 use mon_core::testing::{FSID, World};
-use mon_core::{Role, SessionId};
+use mon_core::{MonEvent, Role, SessionId};
 use types::compatset::{CompatSet, FeatureSet};
 use types::fsmap::{FsMap, MDS_FEATURES};
 use types::mdsmap::{MdsInfo, MdsMap, state};
@@ -17,6 +17,7 @@ struct Mds {
     epoch: u64,
     state: i32,
     fs: String,
+    is_loligo: bool,
 }
 
 fn command(w: &mut World, json: &str) -> (i32, String, String) {
@@ -43,13 +44,24 @@ fn new_fs(w: &mut World) {
 
 impl Mds {
     fn boot(w: &mut World, name: &str) -> Mds {
+        Mds::boot_as(w, name, false)
+    }
+    fn boot_as(w: &mut World, name: &str, is_loligo: bool) -> Mds {
         let caps = r#"["mon","allow profile mds","mds","allow *"]"#;
         ok(w, &format!(r#"{{"prefix":"auth get-or-create","entity":"mds.{name}","caps":{caps}}}"#));
         let port = 7500 + w.core.fsmap().epoch.0 as u16;
         let id = w.open(Role::Mon, &format!("mds.{name}"), port, "profile mds");
         let gid = 4100 + id;
-        let mut m =
-            Mds { id, name: name.to_owned(), gid, seq: 0, epoch: 0, state: state::BOOT, fs: String::new() };
+        let mut m = Mds {
+            id,
+            name: name.to_owned(),
+            gid,
+            seq: 0,
+            epoch: 0,
+            state: state::BOOT,
+            fs: String::new(),
+            is_loligo,
+        };
         w.subscribe(id, "mdsmap", 0);
         m.see(w);
         m.beacon(w).expect("a boot is answered");
@@ -67,7 +79,11 @@ impl Mds {
             seq: self.seq,
             name: self.name.clone(),
             compat: CompatSet { incompat: FeatureSet::new(MDS_FEATURES), ..CompatSet::default() },
-            sys_info: [("hostname".to_owned(), "h".to_owned())].into(),
+            sys_info: [("hostname", "h")]
+                .into_iter()
+                .chain(self.is_loligo.then_some(("implementation", "loligo")))
+                .map(|(key, value)| (key.to_owned(), value.to_owned()))
+                .collect(),
             fs: self.fs.clone(),
             ..MMdsBeacon::default()
         }
@@ -120,11 +136,14 @@ fn stat(w: &mut World) -> String {
 }
 /// Two daemons, the first of which serves.
 fn pair() -> (World, Mds, Mds) {
+    pair_of(false)
+}
+fn pair_of(is_loligo: bool) -> (World, Mds, Mds) {
     let mut w = cluster();
-    let mut a = Mds::boot(&mut w, "a");
+    let mut a = Mds::boot_as(&mut w, "a", is_loligo);
     new_fs(&mut w);
     a.become_state(&mut w, state::ACTIVE);
-    let b = Mds::boot(&mut w, "b");
+    let b = Mds::boot_as(&mut w, "b", is_loligo);
     assert_eq!(stat(&mut w), "f:1 {0=a=up:active} 1 up:standby");
     (w, a, b)
 }
@@ -177,6 +196,64 @@ fn a_silent_daemon_is_replaced_after_the_grace_and_never_heard_again() {
     a.see(&mut w);
     assert_eq!(a.beacon(&mut w), None, "it is told that it is in no map");
     assert!(a.see(&mut w).is_some_and(|m| m.mds_info.is_empty()));
+}
+
+#[test]
+fn a_closed_session_replaces_our_daemon_after_a_second_and_not_stocks() {
+    for (is_loligo, after) in [(true, "f:1/1 {0=b=up:replay}"), (false, "f:1 {0=a=up:active} 1 up:standby")] {
+        let (mut w, a, _) = pair_of(is_loligo);
+        w.event(MonEvent::Closed(a.id));
+        w.advance(0);
+        assert_eq!(info(&w, a.gid).state, state::ACTIVE, "it may be on its way to another monitor");
+        w.advance(1);
+        assert_eq!(stat(&mut w), after);
+        assert_eq!(w.core.osdmap().blocklist.is_empty(), !is_loligo);
+    }
+}
+
+#[test]
+fn our_daemon_keeps_its_rank_by_a_beacon_on_a_new_session() {
+    for old_ends_first in [true, false] {
+        let (mut w, mut a, _) = pair_of(true);
+        a.see(&mut w);
+        let (old, peer) = (a.id, w.core.sessions().find(|(id, _)| **id == a.id).unwrap().1.clone());
+        if old_ends_first {
+            w.event(MonEvent::Closed(old));
+        }
+        a.id = 1000;
+        w.event(MonEvent::Opened(a.id, peer));
+        a.beacon(&mut w).expect("an answer");
+        w.event(MonEvent::Closed(old));
+        w.advance(2);
+        assert_eq!(stat(&mut w), "f:1 {0=a=up:active} 1 up:standby");
+    }
+}
+
+#[test]
+fn our_daemon_never_has_a_rank_of_several_or_inline_data() {
+    let set = |var: &str, val: &str| {
+        format!(
+            r#"{{"prefix":"fs set","fs_name":"f","var":"{var}","val":"{val}","yes_i_really_really_mean_it":true}}"#
+        )
+    };
+    let (mut w, _, _) = pair_of(true);
+    for (var, val, what) in [("max_mds", "2", "more than one rank"), ("inline_data", "true", "inline data")] {
+        let (ret, text, _) = command(&mut w, &set(var, val));
+        assert_eq!((ret, text), (-95, format!("mds.a serves f, and loligo's MDS does not support {what}")));
+    }
+    ok(&mut w, &set("max_mds", "1"));
+
+    let (mut w, _, mut b) = pair();
+    let mut ours = Mds::boot_as(&mut w, "c", true);
+    ok(&mut w, &set("max_mds", "2"));
+    w.advance(1);
+    b.become_state(&mut w, state::ACTIVE);
+    ours.fs = "f".into();
+    ours.alive(&mut w);
+    w.advance(1);
+    ok(&mut w, r#"{"prefix":"mds fail","role_or_gid":"a"}"#);
+    w.advance(1);
+    assert_eq!(info(&w, ours.gid).state, state::STANDBY);
 }
 
 #[test]

@@ -71,6 +71,12 @@ pub(crate) fn set(v: &View, _: &Sight, d: &mut Drafts<'_>, a: &Ask) -> Answer {
         "down" | "cluster_down" | "joinable" => set_state(&mut m, &name, &var, &val)?,
         _ => set_value(&mut m, &var, &val, a)?,
     };
+    if let Some(what) = mds::beyond_loligo(&m)
+        && let Some(ours) = m.mds_info.values().find(|i| mds::is_loligo(i))
+    {
+        let text = format!("mds.{} serves {name}, and loligo's MDS does not support {what}", ours.name);
+        return fail(Errno::EOPNOTSUPP, text);
+    }
     if m != old
         && let Some(f) = d.mds.next().filesystems.get_mut(&fscid)
     {
