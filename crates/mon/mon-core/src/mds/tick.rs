@@ -89,8 +89,8 @@ impl Draft<'_> {
         }
     }
 
-    /// Daemons without a beacon for `mds_beacon_grace` are laggy, and so are ours whose session has ended. Who
-    /// can be replaced is.
+    /// Daemons without a beacon for `mds_beacon_grace` are laggy, and so are ours whose session has ended.
+    /// Who can be replaced is.
     fn silent_mds(&mut self, v: &View, osd: &mut osd::Draft<'_>) {
         let grace = v.cfg.settings.secs("mds_beacon_grace").max(Duration::from_secs(1));
         let interval = v.cfg.settings.secs("mds_beacon_interval");
