@@ -1,0 +1,134 @@
+//! Snapshots and their realms as they are stored (`mds/snap.h`). Clients get [`crate::client::RealmInfo`].
+
+use crate::Metadata;
+use crate::ids::Ino;
+use crate::macros::{flags, record};
+use crate::sparse::NewerFields;
+use bytes::Bytes;
+use denc::{Decode, Decoder, DencError, Encode, Encoder};
+use std::collections::{BTreeMap, BTreeSet};
+use types::{SnapId, Utime};
+
+record! {
+    /// A snapshot.
+    SnapInfo = "SnapInfo", 3/2 {
+        /// Its id.
+        id: SnapId,
+        /// The directory of which it was taken.
+        ino: Ino,
+        /// When.
+        stamp: Utime,
+        /// Its name in that directory's `.snap`.
+        name: Bytes,
+        /// What its creator noted.
+        metadata: Metadata = since 3,
+    }
+
+    /// A realm's former parent, as releases before 13.2 recorded it (`snaplink_t`).
+    #[derive(Copy)]
+    PastParent = "snaplink_t", 2/2 {
+        /// That realm.
+        ino: Ino,
+        /// The first snapshot for which it was the parent.
+        first: SnapId,
+    }
+}
+
+impl SnapInfo {
+    /// Its name in the `.snap` of directories further down: `_NAME_INO`.
+    pub fn long_name(&self) -> Vec<u8> {
+        [b"_", &self.name[..], format!("_{}", self.ino.0).as_bytes()].concat()
+    }
+}
+
+flags! {
+    /// Properties of a realm.
+    #[derive(Debug)]
+    RealmFlags(u32) {
+        /// Its inode has several links, so every snapshot of the file system applies to it.
+        PARENT_GLOBAL = 1,
+        /// `ceph.dir.subvolume`: no snapshots further down, and no links or renames across its border.
+        SUBVOLUME = 2,
+    }
+}
+
+/// The subtree at an inode in which the same snapshots apply (`sr_t`).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Realm {
+    /// The id of its last change.
+    pub seq: SnapId,
+    /// The id at which it was made.
+    pub created: SnapId,
+    /// The last snapshot that was taken here.
+    pub last_created: SnapId,
+    /// The id of the last removal of a snapshot here.
+    pub last_destroyed: SnapId,
+    /// The parent realm's snapshots apply from this id on.
+    pub current_parent_since: SnapId,
+    /// Its own snapshots.
+    pub snaps: BTreeMap<SnapId, SnapInfo>,
+    /// Former parents by their last snapshot. Only file systems from before 13.2 have any.
+    pub past_parents: BTreeMap<SnapId, PastParent>,
+    /// The snapshots that it has from former parents.
+    pub past_parent_snaps: BTreeSet<SnapId>,
+    /// Its properties.
+    pub flags: RealmFlags,
+    /// What a newer release added.
+    pub newer: NewerFields,
+}
+
+impl Default for Realm {
+    fn default() -> Self {
+        Realm {
+            seq: SnapId(0),
+            created: SnapId(0),
+            last_created: SnapId(0),
+            last_destroyed: SnapId(0),
+            current_parent_since: SnapId(1),
+            snaps: BTreeMap::new(),
+            past_parents: BTreeMap::new(),
+            past_parent_snaps: BTreeSet::new(),
+            flags: RealmFlags::NONE,
+            newer: NewerFields::NONE,
+        }
+    }
+}
+
+impl Encode for Realm {
+    fn encode(&self, e: &mut Encoder) {
+        self.newer.encode(e, 6, 4, |e| {
+            for id in
+                [self.seq, self.created, self.last_created, self.last_destroyed, self.current_parent_since]
+            {
+                e.put(&id);
+            }
+            e.put(&self.snaps);
+            e.put(&self.past_parents);
+            e.put(&self.past_parent_snaps);
+            e.put(&self.flags);
+        });
+    }
+}
+
+impl Decode for Realm {
+    const MIN_SIZE: usize = 54;
+    fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
+        // Snapshots' names share their buffer, which should not be that of a whole directory.
+        let own = Bytes::copy_from_slice(d.get::<types::raw::RawStruct>()?.bytes());
+        let (realm, newer) = NewerFields::decode(&mut Decoder::new(&own), "sr_t", (4, 6), |version, d| {
+            Ok(Realm {
+                seq: d.get()?,
+                created: d.get()?,
+                last_created: d.get()?,
+                last_destroyed: d.get()?,
+                current_parent_since: d.get()?,
+                snaps: d.get()?,
+                past_parents: d.get()?,
+                past_parent_snaps: if version >= 5 { d.get()? } else { BTreeSet::new() },
+                flags: if version >= 6 { d.get()? } else { RealmFlags::NONE },
+                newer: NewerFields::NONE,
+            })
+        })?;
+        Ok(Realm { newer, ..realm })
+    }
+}

@@ -1,0 +1,4 @@
+//! Tests of `fs-types`.
+
+mod corpus;
+mod models;
