@@ -1,0 +1,279 @@
+//! Checkpoints: what the oldest segments hold is stored in its place, and then they leave the journal.
+//!
+//! Each write has the cache's present state, not that of the segment. A replay from an earlier point then sets
+//! older values for a while, and ends at the same state.
+
+use crate::cache::FILE_BYTES;
+use crate::directory::{Key, Link};
+use crate::io::{Commit, Purpose, request};
+use crate::output::{Output, Seq};
+use crate::state::{Phase, Store};
+use crate::txn::Txn;
+use bytes::Bytes;
+use denc::{Encode, Features};
+use fs_types::stored::{
+    Backpointer, Backtrace, BaseInode, Dentry, InoTable, Linkage, SessionMapHeader, SnapTable, dentry_key,
+};
+use fs_types::{DirFrag, Ino};
+use rados_core::op::Pairs;
+use rados_core::{Object, Op};
+use std::collections::BTreeSet;
+use types::{Errno, PoolId};
+
+/// Writes in flight.
+const WRITES_MAX: usize = 256;
+/// A fragment's names are written in parts of about this size.
+const WRITE_BYTES: usize = 4 << 20;
+/// Names that one step encodes, so that requests are not held up.
+const NAMES_PER_STEP: usize = 8192;
+/// Fewer dirty bytes are not worth a checkpoint, however small the cache is.
+const DIRTY_BYTES_MIN: u64 = 16 * FILE_BYTES;
+/// Inodes in one event that repeats them.
+const REPEATED_PER_EVENT: usize = 256;
+
+fn encoded(value: &impl Encode) -> Bytes {
+    denc::to_bytes(value, Features::ALL)
+}
+
+impl Store {
+    /// Stores all that the journal holds now, and trims it. [`Output::Trimmed`] follows.
+    pub fn trim_journal(&mut self) {
+        self.propagate_stats();
+        self.start_segment();
+        self.checkpoint.wanted = Some(self.segment());
+    }
+
+    /// True from [`Store::trim_journal`] to its end.
+    pub fn is_trimming(&self) -> bool {
+        self.checkpoint.wanted.is_some()
+    }
+
+    pub(crate) fn step_checkpoint(&mut self) {
+        if self.tables.must_save_sessions() {
+            self.save_sessions();
+        }
+        if self.checkpoint.boundary.is_none()
+            && let Some(boundary) = self.choose_boundary()
+        {
+            self.checkpoint.boundary = Some(boundary);
+            self.repeat_unfinished(boundary);
+            self.save_tables();
+        }
+        if let Some(boundary) = self.checkpoint.boundary
+            && self.write_before(boundary)
+            && self.checkpoint.writes == 0
+        {
+            self.checkpoint.boundary = None;
+            let journal = &mut self.journal;
+            journal.segments.drain(..journal.segments.partition_point(|segment| segment.seq < boundary));
+            journal.log.expire(journal.segments[0].pos);
+        }
+        let logs_stored = self.journal.log.is_header_current() && self.purge.log.is_header_current();
+        if logs_stored
+            && self.checkpoint.wanted.take_if(|wanted| *wanted <= self.journal.segments[0].seq).is_some()
+        {
+            let created = std::mem::replace(&mut self.phase, Phase::Active) == Phase::Creating;
+            self.output(if created { Output::Opened } else { Output::Trimmed });
+        }
+    }
+
+    fn choose_boundary(&mut self) -> Option<Seq> {
+        let limits = self.config.limits;
+        let crowded = self.dirty_bytes() > DIRTY_BYTES_MIN.max(limits.cache_bytes / 2);
+        if crowded && self.journal.segments.len() == 1 {
+            self.start_segment();
+        }
+        let segments = &self.journal.segments;
+        let boundary = if crowded {
+            self.segment()
+        } else if segments.len() > limits.max_segments {
+            // A quarter at a time, so that a busy fragment is not written for each segment.
+            segments[segments.len() - (limits.max_segments - limits.max_segments / 4)].seq
+        } else {
+            self.checkpoint.wanted?
+        };
+        let boundary = self.splits.unfinished.values().map(|split| split.segment).fold(boundary, Seq::min);
+        (boundary > segments[0].seq).then_some(boundary)
+    }
+
+    /// Journals again the files that a successor must know without being asked: those with writers, whose size it
+    /// may have to recover, and those with a truncation. So neither holds the journal up.
+    fn repeat_unfinished(&mut self, boundary: Seq) {
+        let writers = self.cache.writers.iter().filter(|ino| self.cache.cached(**ino).journaled < boundary);
+        let cut =
+            self.jobs.truncations.iter().filter(|(_, segment)| **segment < boundary).map(|(ino, _)| ino);
+        let files: Vec<Ino> = writers.chain(cut).copied().collect::<BTreeSet<_>>().into_iter().collect();
+        for files in files.chunks(REPEATED_PER_EVENT) {
+            // In the present segment: new ones would call for the next checkpoint.
+            let mut txn = Txn::new(self, "repeat", self.now);
+            for ino in files {
+                txn.context.push(*ino);
+                if let Some(segment) =
+                    txn.jobs.truncations.get(ino).copied().filter(|segment| *segment < boundary)
+                {
+                    txn.blob.truncate_finish.insert(*ino, segment.0);
+                    txn.blob.truncate_start.push(*ino);
+                }
+            }
+            txn.commit();
+        }
+    }
+
+    /// Goes on writing what changed before `boundary`. True when nothing is left.
+    fn write_before(&mut self, boundary: Seq) -> bool {
+        let mut names = 0;
+        while self.checkpoint.writes < WRITES_MAX && names < NAMES_PER_STEP {
+            if let Some(&(_, at)) = self.cache.dirty_fragments.first().filter(|(since, _)| *since < boundary)
+            {
+                names += self.write_fragment(at);
+            } else if let Some(&(_, ino)) =
+                self.cache.dirty_backtraces.first().filter(|(seq, _)| *seq < boundary)
+            {
+                self.write_backtrace(ino);
+            } else {
+                return true;
+            }
+        }
+        false
+    }
+
+    pub(crate) fn write(&mut self, commit: Commit, object: Object, op: Op) {
+        self.checkpoint.writes += 1;
+        self.io.send_when_durable(Purpose::Commit(commit), request(object, op));
+    }
+
+    pub(crate) fn write_record(&mut self, name: impl Into<Bytes>, record: &impl Encode) {
+        self.write(Commit::Record, self.metadata_object(name), Op::write().write_full(encoded(record)));
+    }
+
+    /// Writes a fragment's changed names, and its header with the last of them. Returns their number.
+    pub(crate) fn write_fragment(&mut self, at: DirFrag) -> usize {
+        self.cache.cached_mut(at.ino).unstored = false;
+        let unwritten = self.cache.take_unwritten(at);
+        let count = unwritten.len();
+        let mut unwritten = unwritten.into_iter().peekable();
+        loop {
+            let (mut keys, mut set, mut removed, mut bytes) = (Vec::new(), Pairs::new(), BTreeSet::new(), 0);
+            while let Some(key) = unwritten.next_if(|_| bytes < WRITE_BYTES) {
+                let stored_key = Bytes::from(dentry_key(&key.name, key.last));
+                bytes += stored_key.len();
+                match self.stored_value(at.ino, &key) {
+                    Some(value) => {
+                        bytes += value.len();
+                        set.insert(stored_key, value);
+                    }
+                    None => _ = removed.insert(stored_key),
+                }
+                keys.push(key);
+            }
+            let (mut op, header) = (Op::write().create(false), unwritten.peek().is_none());
+            if header {
+                op = op.omap_set_header(encoded(&self.cache.fragment_mut(at.ino, at.frag.first()).fnode));
+            }
+            if !set.is_empty() {
+                op = op.omap_set(&set);
+            }
+            if !removed.is_empty() {
+                op = op.omap_remove(&removed);
+            }
+            let commit = Commit::Fragment { at, keys, header, seq: self.io.last };
+            self.write(commit, self.metadata_object(at.object()), op);
+            if header {
+                return count;
+            }
+        }
+    }
+
+    fn stored_value(&self, dir: Ino, key: &Key) -> Option<Bytes> {
+        let dentry = self.cache.dentry(dir, key)?;
+        let linkage = match dentry.link {
+            Link::Primary(ino, _) => Linkage::Primary(&self.cache.embedded(ino, key.last)?.record),
+            Link::Remote(ino, file_type) => Linkage::Remote(ino, file_type),
+            Link::Null | Link::Damaged => return None,
+        };
+        Some(encoded(&Dentry { first: dentry.first, linkage, alternate_name: dentry.alternate_name() }))
+    }
+
+    /// The pool of a cached inode's backtrace.
+    pub(crate) fn backtrace_pool(&self, ino: Ino) -> PoolId {
+        let inode = self.cache.cached(ino).inode();
+        if inode.mode.is_dir() { self.config.metadata_pool } else { inode.layout.pool }
+    }
+
+    pub(crate) fn write_backtrace(&mut self, ino: Ino) {
+        let node = self.cache.cached_mut(ino);
+        node.unstored = false;
+        let queued = (node.dirty_backtrace, ino);
+        self.cache.dirty_backtraces.remove(&queued);
+        let (pool, inode) = (self.backtrace_pool(ino), self.cache.cached(ino).inode());
+        let ancestors = self.cache.ancestors(ino).filter_map(|node| {
+            let (dir, name) = node.parent()?;
+            Some(Backpointer { dir, name: Bytes::copy_from_slice(name), version: node.inode().version })
+        });
+        let old_pools = inode.rare.old_pools.iter().copied().filter(|old| *old != pool).collect();
+        let backtrace = Backtrace { ino, ancestors: ancestors.collect(), pool, old_pools };
+        let op = Op::write().create(false).set_xattr(Backtrace::XATTR.as_bytes(), &encoded(&backtrace));
+        let with_layout = op.clone().set_xattr(Backtrace::LAYOUT_XATTR.as_bytes(), &encoded(&inode.layout));
+        self.write(
+            Commit::Backtrace { ino, seq: self.io.last },
+            Object::new(pool, ino.object(0)),
+            with_layout,
+        );
+        for old in backtrace.old_pools {
+            self.cache.cached_mut(ino).holds += 1;
+            self.write(Commit::OldBacktrace(ino), Object::new(old, ino.object(0)), op.clone());
+        }
+    }
+
+    fn save_tables(&mut self) {
+        for ino in std::mem::take(&mut self.cache.dirty_bases) {
+            self.write_record(ino.base_object(), &BaseInode(self.cache.cached(ino).record.clone()));
+        }
+        let tables = &mut self.tables;
+        let inos = (tables.saved.inos != tables.inos.version).then(|| tables.inos.clone());
+        let snaps = (tables.saved.snaps != tables.snaps.version).then(|| tables.snaps.clone());
+        (tables.saved.inos, tables.saved.snaps) = (tables.inos.version, tables.snaps.version);
+        inos.inspect(|table| self.write_record(InoTable::OBJECT, table));
+        snaps.inspect(|table| self.write_record(SnapTable::OBJECT, table));
+        if self.tables.saved.sessions != self.tables.sessions_version
+            || !self.tables.dirty_sessions.is_empty()
+        {
+            self.save_sessions();
+        }
+    }
+
+    /// One operation, since stock's replay fails if a session is ahead of the table's version.
+    pub(crate) fn save_sessions(&mut self) {
+        let tables = &mut self.tables;
+        let (mut set, mut removed) = (Pairs::new(), BTreeSet::new());
+        for client in std::mem::take(&mut tables.dirty_sessions) {
+            match tables.sessions.get(&client) {
+                Some(session) => _ = set.insert(client.to_string().into(), encoded(&session.record)),
+                None => _ = removed.insert(client.to_string().into()),
+            }
+        }
+        (tables.saved.sessions, tables.unsaved_requests) = (tables.sessions_version, 0);
+        let header = encoded(&SessionMapHeader { version: tables.sessions_version });
+        let op = Op::write().omap_set_header(header).omap_set(&set).omap_remove(&removed);
+        self.write(Commit::Record, self.metadata_object(SessionMapHeader::OBJECT), op);
+    }
+
+    pub(crate) fn committed(&mut self, commit: Commit, result: Result<(), Errno>) -> Result<(), Errno> {
+        // Somebody has deleted the data pool. Its files must still be removable.
+        let pool_gone = matches!(commit, Commit::Backtrace { .. } | Commit::OldBacktrace(_));
+        result.or_else(|errno| if pool_gone && errno == Errno::ENOENT { Ok(()) } else { Err(errno) })?;
+        self.checkpoint.writes -= 1;
+        match commit {
+            Commit::Fragment { at, keys, header, seq } => {
+                self.cache.names_stored(at.ino, &keys, seq);
+                if header {
+                    self.cache.header_stored(at, seq);
+                }
+            }
+            Commit::Backtrace { ino, seq } => self.cache.backtrace_stored(ino, seq),
+            Commit::OldBacktrace(ino) => self.cache.release(ino),
+            Commit::Record => {}
+        }
+        Ok(())
+    }
+}

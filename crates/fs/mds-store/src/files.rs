@@ -1,0 +1,144 @@
+//! Work on all objects of an inode, a few at a time: cutting them, probing them and removing them.
+
+use crate::io::{Purpose, request};
+use crate::output::{Output, Seq};
+use crate::state::{Job, JobKind, Phase, Store};
+use fs_types::{Ino, Layout};
+use messages::{Extent, OpCode, OsdOp};
+use rados_core::{Answer, Object, Op, op};
+use std::ops::Range;
+use types::{Errno, ObjectLocator, SnapContext, Utime};
+
+/// Operations of one job in flight.
+const WINDOW: usize = 16;
+
+impl Job {
+    pub fn new(kind: JobKind, ino: Ino, layout: Layout, objects: Range<u64>) -> Job {
+        let snap_context = SnapContext::default();
+        Job { kind, ino, layout, snap_context, after: Seq::NONE, objects, others: Vec::new(), in_flight: 0 }
+    }
+
+    /// Its next object with that one's index, and what to do to it.
+    fn next(&mut self) -> Option<(Object, u64, Op)> {
+        let Some(index) = self.objects.next_back() else {
+            let (pool, index) = self.others.pop()?;
+            return Some((Object::new(pool, self.ino.object(index)), index, Op::write().remove()));
+        };
+        let op = match self.kind {
+            JobKind::Cut { truncate_seq, size } => {
+                // The OSD skips this if a client's write has brought the same truncation first.
+                let mut op = OsdOp::new(OpCode::TRIMTRUNC);
+                let truncate_size = self.layout.object_len(index, size);
+                op.set_extent(Extent { offset: 0, length: 0, truncate_size, truncate_seq });
+                Op::write().with(op)
+            }
+            JobKind::Probe { .. } => Op::read().stat(),
+            JobKind::Purge { keep_first: true, .. } if index == 0 => Op::write().truncate(0),
+            JobKind::Purge { .. } => Op::write().remove(),
+        };
+        let locator =
+            ObjectLocator { nspace: self.layout.namespace.clone(), ..ObjectLocator::pool(self.layout.pool) };
+        Some((Object { locator, name: self.ino.object(index).into() }, index, op))
+    }
+}
+
+impl Store {
+    /// Asks a cached file's objects for its size and time, as far as its writers could write. [`Output::Probed`]
+    /// follows, and the inode stays as it is.
+    pub fn probe(&mut self, ino: Ino) {
+        let inode = self.cache.cached(ino).inode();
+        let objects = 0..inode.layout.object_count(inode.size.max(inode.client_ranges.max_size()));
+        let kind = JobKind::Probe { size: 0, mtime: Utime::ZERO };
+        self.start_job(Job::new(kind, ino, (*inode.layout).clone(), objects));
+    }
+
+    /// Notes that `segment` has a file's truncation, and cuts its objects once the last event is durable.
+    pub(crate) fn start_cut(&mut self, ino: Ino, segment: Seq) {
+        if self.jobs.truncations.insert(ino, segment).is_some() || self.phase != Phase::Active {
+            return;
+        }
+        let inode = self.cache.cached(ino).inode();
+        let (layout, size) = ((*inode.layout).clone(), inode.truncate_size);
+        let first = size / layout.period() * u64::from(layout.stripe_count);
+        let objects = first..layout.object_count(inode.rare.truncate_from);
+        let job = Job::new(JobKind::Cut { truncate_seq: inode.truncate_seq, size }, ino, layout, objects);
+        self.start_job(Job { snap_context: self.snap_context(ino), after: self.io.last, ..job });
+    }
+
+    pub(crate) fn resume_truncations(&mut self) {
+        for (ino, segment) in std::mem::take(&mut self.jobs.truncations) {
+            if self.cache.node(ino).is_some_and(|node| node.is_truncating()) {
+                self.start_cut(ino, segment);
+            }
+        }
+    }
+
+    pub(crate) fn start_job(&mut self, job: Job) {
+        self.jobs.last_id += 1;
+        self.jobs.running.insert(self.jobs.last_id, job);
+        self.run_job(self.jobs.last_id);
+    }
+
+    fn run_job(&mut self, id: u64) {
+        let Some(job) = self.jobs.running.get_mut(&id) else { return };
+        while job.in_flight < WINDOW
+            && let Some((object, index, op)) = job.next()
+        {
+            let mut ask = request(object, op);
+            ask.snapc = job.snap_context.clone();
+            self.io.send_after(job.after, Purpose::Job(id, index), ask);
+            job.in_flight += 1;
+            self.purge.in_flight += usize::from(matches!(job.kind, JobKind::Purge { .. }));
+        }
+        if job.in_flight == 0 {
+            self.jobs.finished.push(id);
+        }
+    }
+
+    pub(crate) fn job_answered(
+        &mut self,
+        id: u64,
+        index: u64,
+        answer: Result<Answer, Errno>,
+    ) -> Result<(), Errno> {
+        let Some(job) = self.jobs.running.get_mut(&id) else { return Ok(()) };
+        job.in_flight -= 1;
+        match (&mut job.kind, answer) {
+            // An object that cannot be removed costs space, and must not stop the queue.
+            (JobKind::Purge { .. }, _) => self.purge.in_flight -= 1,
+            (JobKind::Probe { size, mtime }, Ok(answer)) => {
+                let (len, written) = op::stat(&answer.output(0))?;
+                let end = len
+                    .checked_sub(1)
+                    .map_or(0, |last| job.layout.file_offset(index, last).saturating_add(1));
+                (*size, *mtime) = (end.max(*size), written.max(*mtime));
+            }
+            (_, Ok(_) | Err(Errno::ENOENT)) => {}
+            (_, Err(errno)) => return Err(errno),
+        }
+        self.run_job(id);
+        Ok(())
+    }
+
+    pub(crate) fn step_jobs(&mut self) {
+        for id in std::mem::take(&mut self.jobs.finished) {
+            let Some(Job { kind, ino, .. }) = self.jobs.running.remove(&id) else { continue };
+            match kind {
+                JobKind::Cut { .. } => self.finish_truncation(ino),
+                JobKind::Probe { size, mtime } => self.output(Output::Probed { ino, size, mtime }),
+                JobKind::Purge { pos, .. } => _ = self.purge.running.remove(&pos),
+            }
+        }
+    }
+
+    fn finish_truncation(&mut self, ino: Ino) {
+        let Some(segment) = self.jobs.truncations.remove(&ino) else { return };
+        let mut txn = self.begin("truncate finish", self.now);
+        // In place: a snapshot that was taken meanwhile sees the same file.
+        let rare = &mut txn.touch_in_place(ino).record.inode.rare;
+        (rare.truncate_from, rare.truncate_pending) = (0, 0);
+        txn.blob.truncate_finish.insert(ino, segment.0);
+        txn.commit();
+        self.output(Output::Truncated(ino));
+    }
+}

@@ -1,0 +1,57 @@
+//! A CephFS namespace in RADOS, in stock's formats: the cache, the journal and the tables of one rank.
+//!
+//! Ring 2. [`Store`] is a pure machine: it puts out requests for RADOS ([`Store::poll`]) and takes their answers
+//! ([`Store::answer`]). It knows no caps and no client message. `docs/format/fs.md` describes what it stores.
+//!
+//! A read answers from the cache, or starts a load and says [`Miss::Wait`]. A change is a [`Txn`]: it applies to
+//! the cache at once and becomes one event, so the cache is ahead of the journal.
+//!
+//! Invariants:
+//! - Nothing is written to RADOS before the events that it shows are durable.
+//! - A segment leaves the journal only when all its changes are stored in their places.
+//! - Nothing is written before the whole journal has been read and found to be that of a single rank.
+//! - Only [`Store::step`] evicts, so what a caller has found stays until then.
+//!
+//! Absent: several ranks, merging of fragments, and stock's table of open files. The journal keeps the files that
+//! have writers instead.
+
+#![forbid(unsafe_code)]
+
+mod blob;
+mod cache;
+mod checkpoint;
+mod config;
+mod create;
+mod damage;
+mod directory;
+mod evict;
+mod files;
+mod io;
+mod journal;
+mod load;
+mod locate;
+mod log;
+mod node;
+mod open;
+mod output;
+mod purge;
+mod read;
+mod replay;
+mod scrub;
+mod snapshots;
+mod split;
+mod state;
+mod step;
+mod tables;
+pub mod testing;
+mod txn;
+
+pub use config::{Config, Limits};
+pub use damage::{Damage, DamageKind};
+pub use directory::Entry;
+pub use node::{Node, Version};
+pub use output::{Failure, Miss, Output, Seq, Stats, Wait};
+pub use scrub::{ScrubOptions, ScrubStatus};
+pub use snapshots::Edit;
+pub use state::Store;
+pub use txn::{Allocation, NewInode, Txn};

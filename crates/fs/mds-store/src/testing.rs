@@ -1,0 +1,214 @@
+//! [`Rados`]: objects in memory, for tests of a store and of what is built on it.
+//!
+//! It has the operations that a store uses, and no snapshots. Like an OSD, it keeps the order of the requests on one
+//! object, and no other.
+
+use crate::output::Output;
+use crate::state::Store;
+use bytes::Bytes;
+use denc::{Decode, Encode, Features};
+use dice::Dice;
+use messages::osd_op::OpReply;
+use messages::{OpCode, OsdFlags, OsdOp};
+use rados_core::op::Pairs;
+use rados_core::{Answer, Ask, AskId, Object};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::Bound;
+use types::{Errno, PoolId, Utime};
+
+/// An object's contents.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct StoredObject {
+    /// Its bytes.
+    pub data: Vec<u8>,
+    /// Its xattrs.
+    pub xattrs: Pairs,
+    /// Its omap's header.
+    pub header: Bytes,
+    /// Its omap.
+    pub omap: Pairs,
+    /// Its last write.
+    pub mtime: Utime,
+}
+
+/// Pool, namespace and name.
+type Address = (PoolId, Bytes, Bytes);
+
+/// The objects of all pools, and the requests that are not answered.
+#[derive(Clone, Debug, Default)]
+pub struct Rados {
+    objects: BTreeMap<Address, StoredObject>,
+    pending: VecDeque<(AskId, Ask)>,
+    /// Requests that only read, so far.
+    pub reads: u64,
+    /// The others.
+    pub writes: u64,
+}
+
+fn address(object: &Object) -> Address {
+    (object.locator.pool, object.locator.nspace.clone(), object.name.clone())
+}
+
+fn encoded(value: &impl Encode) -> Bytes {
+    denc::to_bytes(value, Features::ALL)
+}
+
+fn decoded<T: Decode>(op: &OsdOp) -> Result<T, Errno> {
+    denc::from_bytes(&op.data).map_err(|_| Errno::EINVAL)
+}
+
+impl Rados {
+    /// Without objects.
+    pub fn new() -> Rados {
+        Rados::default()
+    }
+
+    /// Takes a request, to be answered later.
+    pub fn submit(&mut self, id: AskId, ask: Ask) {
+        self.pending.push_back((id, ask));
+    }
+
+    /// The number of requests that are not answered.
+    pub fn pending(&self) -> usize {
+        self.pending.len()
+    }
+
+    /// Carries out the oldest request.
+    pub fn complete_next(&mut self) -> Option<(AskId, Answer)> {
+        let (id, ask) = self.pending.pop_front()?;
+        Some((id, self.execute(ask)))
+    }
+
+    /// Carries out the oldest request on some object.
+    pub fn complete_one(&mut self, dice: &mut Dice) -> Option<(AskId, Answer)> {
+        let object = &self.pending.get(dice.index(self.pending.len().max(1)))?.1.object;
+        let oldest = self.pending.iter().position(|(_, ask)| ask.object == *object)?;
+        let (id, ask) = self.pending.remove(oldest)?;
+        Some((id, self.execute(ask)))
+    }
+
+    /// The sender dies. Some of its requests are still carried out, and none is answered.
+    pub fn crash(&mut self, dice: &mut Dice) {
+        for _ in 0..dice.index(self.pending.len() + 1) {
+            self.complete_one(dice);
+        }
+        self.pending.clear();
+    }
+
+    /// Runs a store until it asks for nothing more, without a tick. Returns its notices.
+    pub fn settle(&mut self, store: &mut Store, now: Utime) -> Vec<Output> {
+        let mut notices = Vec::new();
+        // A step may call for one more, as when the store opens.
+        let mut idle_steps = 0;
+        while idle_steps < 2 {
+            store.step(now);
+            idle_steps += 1;
+            while let Some(output) = store.poll() {
+                idle_steps = 0;
+                match output {
+                    Output::Rados(id, ask) => self.submit(id, ask),
+                    notice => notices.push(notice),
+                }
+            }
+            while let Some((id, answer)) = self.complete_next() {
+                idle_steps = 0;
+                store.answer(id, answer);
+            }
+        }
+        notices
+    }
+
+    /// An object in a pool's default namespace.
+    pub fn object(&self, pool: PoolId, name: &str) -> Option<&StoredObject> {
+        self.objects.get(&address(&Object::new(pool, name.to_owned())))
+    }
+
+    /// The same, to damage it.
+    pub fn object_mut(&mut self, pool: PoolId, name: &str) -> Option<&mut StoredObject> {
+        self.objects.get_mut(&address(&Object::new(pool, name.to_owned())))
+    }
+
+    /// The names of a pool's objects in all namespaces.
+    pub fn names(&self, pool: PoolId) -> Vec<String> {
+        let names = self.objects.keys().filter(|address| address.0 == pool);
+        names.map(|address| String::from_utf8_lossy(&address.2).into_owned()).collect()
+    }
+
+    /// Carries out a request at once. A write that fails may have changed the object.
+    pub fn execute(&mut self, ask: Ask) -> Answer {
+        let (address, writes) = (address(&ask.object), ask.flags.has(OsdFlags::WRITE));
+        *(if writes { &mut self.writes } else { &mut self.reads }) += 1;
+        let mut object = self.objects.remove(&address);
+        let replies = ask.ops.into_iter().map(|op| {
+            let data =
+                if writes { write(&mut object, &op).map(|()| Bytes::new()) } else { read(&object, &op) }?;
+            Ok(OpReply { op: op.with_data(data), rval: 0 })
+        });
+        let answer = match replies.collect::<Result<_, Errno>>() {
+            Ok(ops) => Answer { ops, ..Answer::default() },
+            Err(errno) => Answer { result: errno.negated(), ..Answer::default() },
+        };
+        if let Some(mut object) = object {
+            object.mtime = ask.mtime.unwrap_or(object.mtime);
+            self.objects.insert(address, object);
+        }
+        answer
+    }
+}
+
+fn read(object: &Option<StoredObject>, op: &OsdOp) -> Result<Bytes, Errno> {
+    let object = object.as_ref().ok_or(Errno::ENOENT)?;
+    Ok(match op.code {
+        OpCode::STAT => encoded(&(object.data.len() as u64, object.mtime)),
+        OpCode::READ => {
+            let rest = object.data.get(op.extent().offset as usize..).unwrap_or_default();
+            let len = Some(op.extent().length as usize).filter(|len| *len > 0).unwrap_or(usize::MAX);
+            Bytes::copy_from_slice(&rest[..len.min(rest.len())])
+        }
+        OpCode::GETXATTR => {
+            op.xattr_parts().and_then(|(name, _)| object.xattrs.get(&name)).ok_or(Errno::ENODATA)?.clone()
+        }
+        OpCode::OMAP_GET_HEADER => object.header.clone(),
+        OpCode::OMAP_GET_VALS => {
+            let (after, max): (Bytes, u64) = decoded(op)?;
+            let mut rest = object.omap.range((Bound::Excluded(after), Bound::Unbounded));
+            let page: BTreeMap<_, _> = rest.by_ref().take(max as usize).collect();
+            encoded(&(page, rest.next().is_some()))
+        }
+        OpCode::OMAP_GET_VALS_BY_KEYS => {
+            let keys: BTreeSet<Bytes> = decoded(op)?;
+            encoded(&keys.iter().filter_map(|key| object.omap.get_key_value(key)).collect::<BTreeMap<_, _>>())
+        }
+        _ => return Err(Errno::EOPNOTSUPP),
+    })
+}
+
+fn write(slot: &mut Option<StoredObject>, op: &OsdOp) -> Result<(), Errno> {
+    match op.code {
+        OpCode::DELETE => return slot.take().map(|_| ()).ok_or(Errno::ENOENT),
+        OpCode::TRUNCATE | OpCode::TRIMTRUNC if slot.is_none() => return Ok(()),
+        OpCode::OMAP_CLEAR | OpCode::OMAP_RM_KEYS if slot.is_none() => return Err(Errno::ENOENT),
+        _ => {}
+    }
+    let object = slot.get_or_insert_default();
+    match op.code {
+        OpCode::CREATE => {}
+        OpCode::WRITE => {
+            let (start, end) = (op.extent().offset as usize, op.extent().offset as usize + op.data.len());
+            object.data.resize(end.max(object.data.len()), 0);
+            object.data[start..end].copy_from_slice(&op.data);
+        }
+        OpCode::WRITEFULL => object.data = op.data.to_vec(),
+        OpCode::TRUNCATE => object.data.resize(op.extent().offset as usize, 0),
+        OpCode::TRIMTRUNC => object.data.resize(op.extent().truncate_size as usize, 0),
+        OpCode::SETXATTR => object.xattrs.extend(op.xattr_parts()),
+        OpCode::OMAP_SET_HEADER => object.header = op.data.clone(),
+        OpCode::OMAP_SET_VALS => object.omap.extend(decoded::<Pairs>(op)?),
+        OpCode::OMAP_RM_KEYS => {
+            decoded::<BTreeSet<Bytes>>(op)?.iter().for_each(|key| _ = object.omap.remove(key))
+        }
+        OpCode::OMAP_CLEAR => (object.header, object.omap) = Default::default(),
+        _ => return Err(Errno::EOPNOTSUPP),
+    }
+    Ok(())
+}

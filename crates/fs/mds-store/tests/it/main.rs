@@ -1,0 +1,6 @@
+//! A store over objects in memory.
+
+mod cases;
+mod lab;
+mod model;
+mod random;
