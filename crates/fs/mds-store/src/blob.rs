@@ -1,7 +1,7 @@
 //! [`BlobWriter`]: copies cached names and inodes into an event, with the context that a replay needs.
 //!
-//! A replay reads no directory, so it must meet a directory's inode before any of its fragments. An inode that the
-//! present segment already has needs no repeating.
+//! A replay reads no directory, so it must meet a directory's inode before any of its fragments. An inode
+//! that the present segment already has needs no repeating.
 
 use crate::cache::Cache;
 use crate::directory::{Key, Link};

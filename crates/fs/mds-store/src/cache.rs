@@ -32,8 +32,8 @@ const DIRTY_BYTES: u64 = in_tree::<Key, ()>() + in_tree::<Seq, Ino>();
 /// What a plain file takes.
 pub(crate) const FILE_BYTES: u64 = NODE_BYTES + DENTRY_BYTES;
 
-/// The least number of ticks of the clock for which something stays after its use. A request that waits for one
-/// load so keeps what it found before.
+/// The least number of ticks of the clock for which something stays after its use. A request that waits for
+/// one load so keeps what it found before.
 pub(crate) const RECENT: u64 = 64;
 
 /// The last few distinct values, so that equal ones share one allocation.
@@ -181,7 +181,8 @@ impl Cache {
         self.directory(at.ino)?.fragment(at.frag.first()).filter(|fragment| fragment.frag == at.frag)
     }
 
-    /// The fragment of a cached directory that holds a hash. If it is not cached, it begins with an empty header.
+    /// The fragment of a cached directory that holds a hash. If it is not cached, it begins with an empty
+    /// header.
     pub fn fragment_mut(&mut self, dir: Ino, hash: u32) -> &mut Fragment {
         self.fragment_and_counts(dir, hash).0
     }
@@ -350,8 +351,8 @@ impl Cache {
         }
     }
 
-    /// Drops the fragments that a directory's tree no longer has. Their dirty names pass to the new ones, whose
-    /// headers the caller must set.
+    /// Drops the fragments that a directory's tree no longer has. Their dirty names pass to the new ones,
+    /// whose headers the caller must set.
     pub fn follow_frag_tree(&mut self, ino: Ino) {
         let node = self.cached_mut(ino);
         let Some(directory) = &mut node.directory else { return };
@@ -404,7 +405,8 @@ impl Cache {
         self.dirty_backtraces.insert((seq, ino));
     }
 
-    /// Takes a cached fragment out of the queue, and returns the names to write. They stay dirty until `stored`.
+    /// Takes a cached fragment out of the queue, and returns the names to write. They stay dirty until
+    /// `stored`.
     pub fn take_unwritten(&mut self, at: DirFrag) -> BTreeSet<Key> {
         let fragment = self.fragment_mut(at.ino, at.frag.first());
         let (since, keys) = (fragment.since.take(), std::mem::take(&mut fragment.unwritten));

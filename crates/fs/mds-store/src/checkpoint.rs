@@ -1,7 +1,7 @@
 //! Checkpoints: what the oldest segments hold is stored in its place, and then they leave the journal.
 //!
-//! Each write has the cache's present state, not that of the segment. A replay from an earlier point then sets
-//! older values for a while, and ends at the same state.
+//! Each write has the cache's present state, not that of the segment. A replay from an earlier point then
+//! sets older values for a while, and ends at the same state.
 
 use crate::cache::FILE_BYTES;
 use crate::directory::{Key, Link};
@@ -96,8 +96,8 @@ impl Store {
         (boundary > segments[0].seq).then_some(boundary)
     }
 
-    /// Journals again the files that a successor must know without being asked: those with writers, whose size it
-    /// may have to recover, and those with a truncation. So neither holds the journal up.
+    /// Journals again the files that a successor must know without being asked: those with writers, whose
+    /// size it may have to recover, and those with a truncation. So neither holds the journal up.
     fn repeat_unfinished(&mut self, boundary: Seq) {
         let writers = self.cache.writers.iter().filter(|ino| self.cache.cached(**ino).journaled < boundary);
         let cut =

@@ -20,7 +20,8 @@ pub struct Limits {
     pub cache_bytes: u64,
     /// Events in a segment of the journal (`mds_log_events_per_segment`).
     pub events_per_segment: u64,
-    /// Segments above which the journal is trimmed (`mds_log_max_segments`). At twice as many it is congested.
+    /// Segments above which the journal is trimmed (`mds_log_max_segments`). At twice as many it is
+    /// congested.
     pub max_segments: usize,
     /// Names, old ones too, above which a fragment splits (`mds_bal_split_size`).
     pub split_size: u64,

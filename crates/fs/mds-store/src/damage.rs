@@ -1,4 +1,5 @@
-//! The table of damage: what a load or a scrub could not read, or found wrong. It lives in memory, as stock's does.
+//! The table of damage: what a load or a scrub could not read, or found wrong. It lives in memory, as stock's
+//! does.
 
 use fs_types::{DirFrag, Frag, Ino};
 use std::collections::BTreeMap;

@@ -1,6 +1,7 @@
 //! [`Directory`]: the cached names of one directory, and the state of its fragments.
 //!
-//! All names are in one map, in the order of readdir. A fragment is a range of that map, so a split moves nothing.
+//! All names are in one map, in the order of readdir. A fragment is a range of that map, so a split moves
+//! nothing.
 
 use crate::output::Seq;
 use bytes::Bytes;
@@ -91,8 +92,8 @@ impl Dentry {
 pub(crate) struct Fragment {
     pub frag: Frag,
     pub fnode: Fnode,
-    /// If all its names were cached once: the hashes of those that were evicted since. Any other name that is not
-    /// cached does not exist, so a create in a large directory needs no read.
+    /// If all its names were cached once: the hashes of those that were evicted since. Any other name that is
+    /// not cached does not exist, so a create in a large directory needs no read.
     pub evicted: Option<BTreeSet<u32>>,
     /// The names that changed since the last write of its object was made.
     pub unwritten: BTreeSet<Key>,

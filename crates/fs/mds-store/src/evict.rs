@@ -1,7 +1,8 @@
-//! Eviction: a hand goes round the inodes in the order of their numbers, and drops what is clean and not used lately.
+//! Eviction: a hand goes round the inodes in the order of their numbers, and drops what is clean and not used
+//! lately.
 //!
-//! That costs no list and no work for a use. The hand's pace follows that of the inserts, so a cache full of pinned
-//! inodes costs a bounded amount of work for each step.
+//! That costs no list and no work for a use. The hand's pace follows that of the inserts, so a cache full of
+//! pinned inodes costs a bounded amount of work for each step.
 
 use crate::cache::{Cache, RECENT};
 use crate::directory::{Dentry, Directory, Key, Link};
@@ -10,15 +11,25 @@ use crate::output::Seq;
 use fs_types::Ino;
 use types::SnapId;
 
-/// Inodes that the hand visits for each tick of the cache's clock.
-const VISITS_PER_TICK: u64 = 16;
+/// Inodes that the hand visits for each insert or use, and for each tick of the store.
+const VISITS_PER_USE: u64 = 16;
+const VISITS_PER_TICK: u64 = 16_384;
 
 impl Cache {
+    /// Lets what was used lately age in an idle cache too: within a few seconds, if it is far above `target`.
+    pub fn age(&mut self, target: u64) {
+        let crowded = self.bytes() / 9 > target / 8;
+        let steps = RECENT / 8 + if crowded { self.counts.dentries / 32 } else { 0 };
+        self.clock.set(self.clock.get() + steps);
+        self.hand.1 += steps;
+        self.spare_visits = VISITS_PER_TICK;
+    }
+
     /// Evicts down to `target` bytes. Only inodes whose last event is before `journaled_before` go.
     pub fn evict(&mut self, target: u64, journaled_before: Seq) {
-        let ticks = self.clock.get() - std::mem::replace(&mut self.hand.1, self.clock.get());
-        let mut visits = (std::mem::take(&mut self.spare_visits) + ticks * VISITS_PER_TICK)
-            .min(2 * self.nodes.len() as u64);
+        let uses = self.clock.get() - std::mem::replace(&mut self.hand.1, self.clock.get());
+        let mut visits =
+            (std::mem::take(&mut self.spare_visits) + uses * VISITS_PER_USE).min(2 * self.nodes.len() as u64);
         // So much stays whatever its size: the cache shrinks by at most half in one round.
         let recent = RECENT.max(self.counts.dentries / 2);
         let used_before = self.clock.get().saturating_sub(recent);

@@ -43,8 +43,8 @@ impl Job {
 }
 
 impl Store {
-    /// Asks a cached file's objects for its size and time, as far as its writers could write. [`Output::Probed`]
-    /// follows, and the inode stays as it is.
+    /// Asks a cached file's objects for its size and time, as far as its writers could write.
+    /// [`Output::Probed`] follows, and the inode stays as it is.
     pub fn probe(&mut self, ino: Ino) {
         let inode = self.cache.cached(ino).inode();
         let objects = 0..inode.layout.object_count(inode.size.max(inode.client_ranges.max_size()));

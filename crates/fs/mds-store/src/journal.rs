@@ -67,8 +67,8 @@ impl Store {
 
     /// Closes a session, if it is open.
     ///
-    /// Its unused inode numbers are not given back. The client may have written objects under one of them for a
-    /// create that a crash undid, and the next file with that number would show those bytes.
+    /// Its unused inode numbers are not given back. The client may have written objects under one of them for
+    /// a create that a crash undid, and the next file with that number would show those bytes.
     pub fn close_session(&mut self, client: ClientId) -> Seq {
         match self.session(client) {
             Some(record) => {

@@ -1,10 +1,11 @@
 //! A CephFS namespace in RADOS, in stock's formats: the cache, the journal and the tables of one rank.
 //!
-//! Ring 2. [`Store`] is a pure machine: it puts out requests for RADOS ([`Store::poll`]) and takes their answers
-//! ([`Store::answer`]). It knows no caps and no client message. `docs/format/fs.md` describes what it stores.
+//! Ring 2. [`Store`] is a pure machine: it puts out requests for RADOS ([`Store::poll`]) and takes their
+//! answers ([`Store::answer`]). It knows no caps and no client message. `docs/format/fs.md` describes what it
+//! stores.
 //!
-//! A read answers from the cache, or starts a load and says [`Miss::Wait`]. A change is a [`Txn`]: it applies to
-//! the cache at once and becomes one event, so the cache is ahead of the journal.
+//! A read answers from the cache, or starts a load and says [`Miss::Wait`]. A change is a [`Txn`]: it applies
+//! to the cache at once and becomes one event, so the cache is ahead of the journal.
 //!
 //! Invariants:
 //! - Nothing is written to RADOS before the events that it shows are durable.
@@ -12,8 +13,8 @@
 //! - Nothing is written before the whole journal has been read and found to be that of a single rank.
 //! - Only [`Store::step`] evicts, so what a caller has found stays until then.
 //!
-//! Absent: several ranks, merging of fragments, and stock's table of open files. The journal keeps the files that
-//! have writers instead.
+//! Absent: several ranks, merging of fragments, and stock's table of open files. The journal keeps the files
+//! that have writers instead.
 
 #![forbid(unsafe_code)]
 

@@ -1,7 +1,7 @@
 //! Finding an inode by its number: its backtrace names its directory, which is found the same way.
 //!
-//! An inode stays cached until its backtrace is stored. So the first step of a backtrace is right for every inode
-//! that is not cached, and the further steps, which a rename above it outdates, are not used.
+//! An inode stays cached until its backtrace is stored. So the first step of a backtrace is right for every
+//! inode that is not cached, and the further steps, which a rename above it outdates, are not used.
 
 use crate::io::{Purpose, request};
 use crate::output::{Miss, Output, Wait};
@@ -11,7 +11,8 @@ use fs_types::stored::Backtrace;
 use rados_core::{Answer, Object, Op};
 use types::{Errno, SnapId};
 
-/// Backtraces that are read at a time. One fragment's load often ends many searches that still wait for their turn.
+/// Backtraces that are read at a time. One fragment's load often ends many searches that still wait for their
+/// turn.
 const READS_MAX: usize = 128;
 /// Reads for one search: two pools, a pointer to a third, and the same again if the inode moved meanwhile.
 const READS_PER_SEARCH: u8 = 8;

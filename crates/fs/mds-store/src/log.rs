@@ -1,8 +1,8 @@
 //! [`Log`]: entries in a row of objects, as stock's `Journaler` keeps them. Journal and purge queue are logs.
 //!
-//! One write of entries is in flight at a time, and takes all that came meanwhile. So a crash leaves no hole, and
-//! at most the last entry torn. A reader goes on until an object is short: the next object is therefore removed
-//! before the present one gets its last byte.
+//! One write of entries is in flight at a time, and takes all that came meanwhile. So a crash leaves no hole,
+//! and at most the last entry torn. A reader goes on until an object is short: the next object is therefore
+//! removed before the present one gets its last byte.
 
 use crate::io::{Io, LogId, LogWrite, Purpose, request};
 use crate::output::Failure;
@@ -86,7 +86,8 @@ impl Log {
         let header: JournalHeader = denc::from_bytes(bytes)
             .map_err(|e| Failure::undecodable(format_args!("the header of {name}"), e))?;
         let layout = &header.layout;
-        let positions = [layout.period(), header.trimmed_pos, header.expire_pos, header.write_pos, 1 << 62];
+        let positions =
+            [layout.object_size.into(), header.trimmed_pos, header.expire_pos, header.write_pos, 1 << 62];
         if header.magic != MAGIC || !positions.is_sorted() || layout.pool != self.header.layout.pool {
             return Err(Failure::Damaged(format!("the header of {name} is damaged: {header:?}")));
         }

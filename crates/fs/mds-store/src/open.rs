@@ -1,4 +1,5 @@
-//! Opening a file system: its tables and journal are read, and what its last daemon left unfinished is taken up.
+//! Opening a file system: its tables and journal are read, and what its last daemon left unfinished is taken
+//! up.
 //!
 //! The journal's header is read before the tables, so those are at least as new as the first event.
 
@@ -35,7 +36,8 @@ impl Store {
         Store::start(config, true, Io::default())
     }
 
-    /// Makes a follower read the journal's end once more, now that its writer is fenced. [`Output::Opened`] follows.
+    /// Makes a follower read the journal's end once more, now that its writer is fenced. [`Output::Opened`]
+    /// follows.
     pub fn take_over(&mut self) {
         self.replay.following = false;
         if self.phase == Phase::Following {

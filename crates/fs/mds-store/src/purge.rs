@@ -1,4 +1,5 @@
-//! Purging: a stray goes into the purge queue, then out of its directory. The queue removes the objects in its time.
+//! Purging: a stray goes into the purge queue, then out of its directory. The queue removes the objects in
+//! its time.
 //!
 //! A crash between the two leaves the stray, which is queued again. Removing an object twice does no harm.
 

@@ -16,8 +16,8 @@ impl Store {
         Some(node)
     }
 
-    /// An inode as a snapshot or the present sees it, if that is cached. A deleted file that only snapshots have
-    /// is cached once its old name is.
+    /// An inode as a snapshot or the present sees it, if that is cached. A deleted file that only snapshots
+    /// have is cached once its old name is.
     pub fn version(&self, ino: Ino, snap: SnapId) -> Option<Version<'_>> {
         self.cache.version(ino, snap)
     }
@@ -83,8 +83,8 @@ impl Store {
         }
     }
 
-    /// The names of a fragment that [`Store::load_fragment`] returned, from a hash on: in the order of readdir, each
-    /// with its hash. The inodes behind hard links may not be cached.
+    /// The names of a fragment that [`Store::load_fragment`] returned, from a hash on: in the order of
+    /// readdir, each with its hash. The inodes behind hard links may not be cached.
     pub fn entries(
         &self,
         dir: Ino,
@@ -169,8 +169,8 @@ impl Store {
         self.cache.node(ino).is_some_and(|node| node.pins > 0)
     }
 
-    /// The cached files that a client may write. They stay cached, and in the journal. One that stock's MDS has
-    /// trimmed from its journal appears when it is loaded.
+    /// The cached files that a client may write. They stay cached, and in the journal. One that stock's MDS
+    /// has trimmed from its journal appears when it is loaded.
     pub fn files_with_writers(&self) -> impl Iterator<Item = Ino> {
         self.cache.writers.iter().copied()
     }

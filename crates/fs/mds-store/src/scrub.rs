@@ -1,8 +1,8 @@
-//! Walks over directories in the background: the scrub, the scan of the strays, and the sweep after a snapshot's
-//! removal.
+//! Walks over directories in the background: the scrub, the scan of the strays, and the sweep after a
+//! snapshot's removal.
 //!
-//! A scrub reads every fragment, compares its sums with its names and the directory's with its fragments', and
-//! reads every backtrace. It repairs sums and backtraces. What cannot be read is for `cephfs-data-scan`.
+//! A scrub reads every fragment, compares its sums with its names and the directory's with its fragments',
+//! and reads every backtrace. It repairs sums and backtraces. What cannot be read is for `cephfs-data-scan`.
 
 use crate::damage::{Damage, DamageKind};
 use crate::directory::Link;
@@ -92,7 +92,8 @@ impl Store {
         self.damage.iter()
     }
 
-    /// Takes an entry out of the table, so that what it names is read again. False if there is none with this id.
+    /// Takes an entry out of the table, so that what it names is read again. False if there is none with this
+    /// id.
     pub fn forget_damage(&mut self, id: u64) -> bool {
         let Some(Damage { kind, ino, frag, name, .. }) = self.damage.remove(id) else { return false };
         self.loads.damaged.remove(&DirFrag { ino, frag });
@@ -202,8 +203,12 @@ impl Store {
             WalkKind::Scrub { recursive, repair } => {
                 self.check_fragment(at, repair);
                 for &ino in inodes.iter().filter(|_| recursive) {
-                    self.check_inode(ino, repair);
-                    self.push_directory(walk, ino);
+                    // A stray that was being purged at a crash may have lost its objects.
+                    let node = self.cache.cached(ino);
+                    if !node.is_stray() || node.inode().nlink > 0 {
+                        self.check_inode(ino, repair);
+                        self.push_directory(walk, ino);
+                    }
                 }
             }
         }

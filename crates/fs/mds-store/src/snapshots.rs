@@ -1,7 +1,8 @@
 //! Snapshots: which of them see an inode, the copies of old versions, and changes of their table.
 //!
-//! As in stock, a plain file's old version goes into an old name of its directory, so the file itself can be purged.
-//! A directory, or a file with several links or a realm, keeps its old versions in itself, and old names link to it.
+//! As in stock, a plain file's old version goes into an old name of its directory, so the file itself can be
+//! purged. A directory, or a file with several links or a realm, keeps its old versions in itself, and old
+//! names link to it.
 
 use crate::directory::{Key, Link};
 use crate::output::Output;
@@ -110,8 +111,8 @@ impl Store {
         }
     }
 
-    /// Asks for the removal of the snapshots that the table no longer has. The pools cannot take that back, so only
-    /// those count whose removal is durable.
+    /// Asks for the removal of the snapshots that the table no longer has. The pools cannot take that back,
+    /// so only those count whose removal is durable.
     pub(crate) fn request_snap_removal(&mut self) {
         let wanted = &self.snap_table().need_to_purge;
         if !wanted.is_empty() && self.tables.last_snap_change <= self.io.durable {
@@ -161,8 +162,8 @@ impl Store {
         }
     }
 
-    /// Drops the old versions in a fragment's cached names that no snapshot sees any more. That needs no event:
-    /// after a crash they are dropped again.
+    /// Drops the old versions in a fragment's cached names that no snapshot sees any more. That needs no
+    /// event: after a crash they are dropped again.
     pub(crate) fn drop_stale_versions(&mut self, at: DirFrag) {
         let (mut of_dir, mut old_names, mut stale) = (None, 0, Vec::new());
         for (hash, dentry) in self.cache.names(at.ino, at.frag) {
@@ -227,7 +228,8 @@ impl Txn<'_> {
         }
     }
 
-    /// Removes a snapshot from the table, if it is there, from the commit on. Returns the id that the removal takes.
+    /// Removes a snapshot from the table, if it is there, from the commit on. Returns the id that the removal
+    /// takes.
     pub fn destroy_snapshot(&mut self, id: SnapId) -> SnapId {
         let ino = self.snap_table().snaps.get(&id).map_or(Ino::NONE, |info| info.ino);
         self.prepare(&SnapMutation::Destroy { ino, id })
@@ -240,11 +242,11 @@ impl Txn<'_> {
         self.snap_table().last_snap
     }
 
-    /// The version of an inode into which a client flushes what it changed after the snapshot `follows`. What that
-    /// snapshot and older ones see stays as it is.
+    /// The version of an inode into which a client flushes what it changed after the snapshot `follows`. What
+    /// that snapshot and older ones see stays as it is.
     ///
-    /// With `to_head` it is the present version. Else it is the one that the next snapshot sees, if there is such a
-    /// snapshot and that version is cached.
+    /// With `to_head` it is the present version. Else it is the one that the next snapshot sees, if there is
+    /// such a snapshot and that version is cached.
     pub fn edit_after(&mut self, ino: Ino, follows: SnapId, to_head: bool) -> Option<Edit<'_>> {
         let follows = follows.min(self.newest_snap());
         let after = SnapId(follows.0.saturating_add(1));
@@ -289,8 +291,8 @@ impl Txn<'_> {
         }
     }
 
-    /// Makes the version of a plain file that ends at `last` begin after `follows`. The snapshots up to there get a
-    /// copy in an old name.
+    /// Makes the version of a plain file that ends at `last` begin after `follows`. The snapshots up to there
+    /// get a copy in an old name.
     fn copy_into_name(&mut self, ino: Ino, last: SnapId, follows: SnapId) {
         let Some(node) = self.cache.embedded(ino, last) else { return };
         let (dir, key, after) = (node.parent, node.key(last), SnapId(follows.0.saturating_add(1)));

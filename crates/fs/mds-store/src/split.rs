@@ -1,7 +1,8 @@
 //! Splitting a fragment in eight, and ending the splits and merges that a replay found unfinished.
 //!
-//! Stock freezes a fragment while it writes the new objects. Here the prepare carries all names as dirty ones, and
-//! the commit follows it at once. So nobody waits, and an ordinary checkpoint writes the new objects.
+//! Stock freezes a fragment while it writes the new objects. Here the prepare carries all names as dirty
+//! ones, and the commit follows it at once. So nobody waits, and an ordinary checkpoint writes the new
+//! objects.
 
 use crate::directory::{Key, Link};
 use crate::io::{Purpose, request};
@@ -203,7 +204,8 @@ impl Store {
         }
     }
 
-    /// Returns the fragments that are gone. The directory did not change since the prepare, so the old headers hold.
+    /// Returns the fragments that are gone. The directory did not change since the prepare, so the old
+    /// headers hold.
     fn roll_back(&mut self, base: DirFrag, refragment: &Refragment, headers: &Bytes) -> Vec<Frag> {
         let Some(directory) = self.cache.directory(base.ino) else { return Vec::new() };
         let version = directory.fragments.iter().map(|fragment| fragment.fnode.version).max().unwrap_or(0);

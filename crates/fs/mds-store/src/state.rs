@@ -18,8 +18,8 @@ use types::{IntervalSet, PoolId, SnapContext, Utime};
 
 /// The namespace of one file system: what is cached of it, its journal and its tables.
 ///
-/// Its owner passes on each [`Output`] of [`Store::poll`], brings back answers, calls [`Store::tick`] ten times a
-/// second, and [`Store::step`] after each batch of events.
+/// Its owner passes on each [`Output`] of [`Store::poll`], brings back answers, calls [`Store::tick`] ten
+/// times a second, and [`Store::step`] after each batch of events.
 pub struct Store {
     pub(crate) config: Config,
     pub(crate) now: Utime,

@@ -1,6 +1,5 @@
 //! Driving a store: answers, steps and ticks go in, and are handed to its parts.
 
-use crate::cache::RECENT;
 use crate::config::Limits;
 use crate::io::{LogId, LogWrite, Purpose};
 use crate::output::{Failure, Output, Seq, Stats};
@@ -11,11 +10,10 @@ use rados_core::{Answer, AskId};
 use std::time::Duration;
 use types::{Errno, PoolId, Utime};
 
-/// How often a follower reads the journal, and the active store writes headers and repeats removals of snapshots.
+/// How often a follower reads the journal, and the active store writes headers and repeats removals of
+/// snapshots.
 const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);
 const HEADER_INTERVAL: Duration = Duration::from_secs(5);
-/// Inodes that eviction may visit for a tick, beyond those that inserts call for.
-const EVICTION_PER_TICK: u64 = 16_384;
 
 /// What an OSD answers a blocklisted client.
 const EBLOCKLISTED: Errno = Errno::ESHUTDOWN;
@@ -86,8 +84,8 @@ impl Store {
         }
     }
 
-    /// Does the work that is due: it evicts, writes the journal, trims it and purges. Call it at the end of a batch of
-    /// events, when the requests that [`Output::Ready`] woke have run.
+    /// Does the work that is due: it evicts, writes the journal, trims it and purges. Call it at the end of a
+    /// batch of events, when the requests that [`Output::Ready`] woke have run.
     pub fn step(&mut self, now: Utime) {
         self.now = now;
         let result = match self.phase {
@@ -116,16 +114,17 @@ impl Store {
     }
 
     fn evict(&mut self, journaled_before: Seq) {
-        let target = self.config.limits.cache_bytes.saturating_sub(self.extra_bytes);
-        self.cache.evict(target, journaled_before);
+        self.cache.evict(self.cache_target(), journaled_before);
+    }
+
+    fn cache_target(&self) -> u64 {
+        self.config.limits.cache_bytes.saturating_sub(self.extra_bytes)
     }
 
     /// Lets time pass. Call it about ten times a second, and [`Store::step`] after it.
     pub fn tick(&mut self, now: Utime) {
         self.now = now;
-        // What was used lately ages in an idle cache too.
-        self.cache.clock.set(self.cache.clock.get() + RECENT / 8);
-        self.cache.spare_visits = EVICTION_PER_TICK;
+        self.cache.age(self.cache_target());
         self.searches.missing.clear();
         let phase = self.phase;
         match phase {

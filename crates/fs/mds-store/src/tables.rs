@@ -1,7 +1,8 @@
 //! [`Tables`]: free inode numbers, sessions and snapshots.
 //!
-//! Each table has a version, which every event that changes it raises by stock's rules. A stored table may be ahead
-//! of where a replay begins, so an event applies only if its version is newer. Live changes take the same path.
+//! Each table has a version, which every event that changes it raises by stock's rules. A stored table may be
+//! ahead of where a replay begins, so an event applies only if its version is newer. Live changes take the
+//! same path.
 
 use crate::output::{Failure, Seq};
 use bytes::Bytes;

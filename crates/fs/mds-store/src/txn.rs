@@ -1,8 +1,9 @@
 //! [`Txn`]: changes of names and inodes that apply at once and become one event.
 //!
-//! Statistics go up as in stock. An inode's `rstat` enters its fragment's header in the same event. A header enters
-//! its directory's inode when a name in it changes, and else with [`Store::propagate_stats`]. Until then the
-//! header's `accounted` fields show the difference, so whoever replays the journal can go on from there.
+//! Statistics go up as in stock. An inode's `rstat` enters its fragment's header in the same event. A header
+//! enters its directory's inode when a name in it changes, and else with [`Store::propagate_stats`]. Until
+//! then the header's `accounted` fields show the difference, so whoever replays the journal can go on from
+//! there.
 
 use crate::blob::BlobWriter;
 use crate::directory::{Key, Link};
@@ -22,11 +23,11 @@ use types::{PoolId, SnapId, Utime, hash};
 
 /// A transaction. It cannot fail, and must be committed. It reads as the store itself.
 ///
-/// Each inode that it is given must be cached, and each name looked up, since the store's last step. Before either
-/// changes, its old version is kept if a snapshot sees it.
+/// Each inode that it is given must be cached, and each name looked up, since the store's last step. Before
+/// either changes, its old version is kept if a snapshot sees it.
 ///
-/// It keeps versions, statistics, former pools and the fields of a truncation, and a directory's times when a name
-/// in it changes. All else is the caller's: link counts, other times, realms.
+/// It keeps versions, statistics, former pools and the fields of a truncation, and a directory's times when a
+/// name in it changes. All else is the caller's: link counts, other times, realms.
 #[must_use]
 pub struct Txn<'a> {
     pub(crate) store: &'a mut Store,
@@ -70,7 +71,8 @@ pub struct NewInode {
 }
 
 impl Store {
-    /// Begins a transaction. `op` names it in the journal; `stamp` is the time for the directories that it changes.
+    /// Begins a transaction. `op` names it in the journal; `stamp` is the time for the directories that it
+    /// changes.
     pub fn begin(&mut self, op: &'static str, stamp: Utime) -> Txn<'_> {
         self.roll_segment();
         Txn::new(self, op, stamp)
@@ -378,8 +380,8 @@ impl<'a> Txn<'a> {
         self.names.insert((dir, key.clone()));
     }
 
-    /// Stock raises the versions of a directory's statistics without its fragments that are not cached. Such a
-    /// fragment is counted whole, whatever its `accounted` fields say.
+    /// Stock raises the versions of a directory's statistics without its fragments that are not cached. Such
+    /// a fragment is counted whole, whatever its `accounted` fields say.
     pub(crate) fn resync(&mut self, dir: Ino, hash: u32) -> DirFrag {
         let inode = self.cache.cached(dir).inode();
         let (dirstat, rstat) = (inode.dirstat.version, inode.rstat.version);
@@ -441,7 +443,8 @@ impl<'a> Txn<'a> {
         let names = std::mem::take(&mut self.names);
         let mut writer = BlobWriter::new(&mut self.store.cache, &mut blob, seq, segment);
         bases.into_iter().for_each(|ino| writer.base(ino));
-        // A replaced inode must reach its stray directory before its name gets another, or stock's replay complains.
+        // A replaced inode must reach its stray directory before its name gets another, or stock's replay
+        // complains.
         for strays in [true, false] {
             for (dir, key) in names.iter().filter(|(dir, _)| dir.is_stray_dir() == strays) {
                 writer.name(*dir, key);
@@ -495,7 +498,8 @@ impl<'a> Txn<'a> {
                 cache.dirty_bases.insert(ino);
                 bases.push(ino);
             } else {
-                // Stock takes an inode as stored when its fragment is stored with a version that is not lower.
+                // Stock takes an inode as stored when its fragment is stored with a version that is not
+                // lower.
                 let fnode = &mut cache.fragment_mut(dir, key.hash).fnode;
                 version = version.max(fnode.version).wrapping_add(1);
                 fnode.version = version;

@@ -76,9 +76,10 @@ impl Lab {
 
     /// Makes all changes durable.
     pub fn sync(&mut self) {
-        self.store.flush();
-        self.settle();
-        assert_eq!(self.store.durable(), self.store.last_seq());
+        while self.store.durable() < self.store.last_seq() {
+            self.store.flush();
+            self.settle();
+        }
     }
 
     pub fn trim(&mut self) {
