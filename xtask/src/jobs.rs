@@ -76,6 +76,7 @@ const SCRIPTS: &[(&str, &str, Runs, u32, f64)] = &[
     ("h_eye", "mon", Long, 95, 0.3),
     ("k_rights", "mon", Short, 20, 0.7),
     ("kernel/cephfs", "wire", Long, 25, 0.7),
+    ("kernel/mds", "fs", Long, 70, 0.9),
     ("kernel/rbd", "wire", Short, 25, 0.8),
     ("kernel/tickets", "wire", Long, 120, 0.4),
     ("l_ceph", "tools", Short, 30, 0.7),

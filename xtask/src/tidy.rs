@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 const RINGS: &[(u8, &[&str])] = &[
     (1, &["dice", "denc", "levels", "crush", "types", "command", "messages", "objstore"]),
     (1, &["fs-types"]),
-    (2, &["mds-store"]),
+    (2, &["mds-store", "mds-core"]),
     (
         2,
         &[

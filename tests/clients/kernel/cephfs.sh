@@ -4,35 +4,10 @@
 # needs-kernel
 # needs-stock-mds
 # limit-seconds: 240
-# shellcheck source=tests/clients/kernel/lib.sh
-. "$(dirname "$0")/lib.sh"
+# shellcheck source=tests/clients/kernel/fs_lib.sh
+. "$(dirname "$0")/fs_lib.sh"
 
-# start_mds NAME
-start_mds() {
-  mkdir "$T/$1"
-  ceph auth get-or-create "mds.$1" mon 'profile mds' mgr 'profile mds' osd 'allow rwx' mds 'allow *' >"$T/$1/keyring"
-  ceph-mds --foreground --id "$1" --keyring "$T/$1/keyring" --mds-data "$T/$1" --log-file "$T/$1/log" \
-    --admin-socket "$T/$1/asok" --mds-cache-memory-limit 134217728 >"$T/$1/out" 2>&1 &
-  STARTED+=($!)
-  disown
-}
-is_active() { ceph mds stat | grep -q "0=$1=up:active"; }
-# mount_fs v1|v2 OPTIONS
-mount_fs() {
-  local monitor
-  monitor=$(grep -o "$1:[0-9.:]*" "$CEPH_CONF" | head -n 1)
-  guest mount -t ceph "${monitor#*:}:/" /mnt -o "name=host,secret=$KEY$2"
-}
-
-up --mons 1
-for pool in meta data; do ceph osd pool create $pool 8 --autoscale-mode off 2>/dev/null; done
-ceph fs new files meta data 2>/dev/null
-start_mds a
-wait_until $((60 * PATIENCE)) "mds.a serves" is_active a
-start_mds b
-ceph fs authorize files client.host / rws >/dev/null
-KEY=$(ceph auth get-key client.host)
-boot host ceph
+boot_with_fs ceph-mds
 
 say "with its defaults: files, a snapshot, the cluster's size"
 mount_fs v1 ""

@@ -1,0 +1,160 @@
+//! Rights: what a client's key allows by file system, network, path and user (stock's `MDSAuthCaps::is_capable`).
+//!
+//! Clients check permission bits themselves. The MDS repeats that check only for a grant that names a `uid`.
+
+use crate::state::State;
+use cephx::caps::MdsGrant;
+use fs_types::client::MClientCaps;
+use fs_types::{Caps, ClientId, Ino, Inode};
+use mds_store::Store;
+use std::cell::LazyCell;
+
+/// The user on whose behalf a client acts.
+#[derive(Clone, Copy)]
+pub(crate) struct Caller<'a> {
+    pub uid: u32,
+    pub gid: u32,
+    pub groups: &'a [u64],
+}
+
+impl Caller<'_> {
+    fn is_in(&self, gid: u32) -> bool {
+        self.gid == gid || self.groups.contains(&gid.into())
+    }
+}
+
+/// What is to be done with an inode. [`Access::NONE`] needs only a grant for its path.
+#[derive(Clone, Copy)]
+pub(crate) struct Access {
+    pub read: bool,
+    pub write: bool,
+    /// Setting a layout or quota: the flag `p`.
+    pub policy: bool,
+    /// Taking or removing a snapshot: the flag `s`.
+    pub snapshot: bool,
+    /// Writing although the metadata pool is full.
+    pub when_full: bool,
+    /// A change of owner.
+    pub new_uid: Option<u32>,
+    /// A change of group.
+    pub new_gid: Option<u32>,
+}
+
+impl Access {
+    pub const NONE: Access = Access {
+        read: false,
+        write: false,
+        policy: false,
+        snapshot: false,
+        when_full: false,
+        new_uid: None,
+        new_gid: None,
+    };
+    pub const READ: Access = Access { read: true, ..Access::NONE };
+    pub const WRITE: Access = Access { write: true, ..Access::NONE };
+    pub const POLICY: Access = Access { policy: true, ..Access::WRITE };
+    pub const SNAPSHOT: Access = Access { snapshot: true, ..Access::WRITE };
+
+    fn fits_flags(&self, grant: &MdsGrant) -> bool {
+        let flags = [
+            (self.read, grant.read),
+            (self.write, grant.write),
+            (self.policy, grant.set_vxattr),
+            (self.snapshot, grant.snapshot),
+            (self.when_full, false),
+        ];
+        grant.all || flags.iter().all(|(needed, granted)| !needed || *granted)
+    }
+
+    fn fits_user(&self, grant: &MdsGrant, caller: Caller, inode: &Inode) -> bool {
+        if grant.root_squash && self.write && (caller.uid == 0 || caller.gid == 0) {
+            return false;
+        }
+        let Some(uid) = grant.uid else { return true };
+        // Only the groups that the grant lists count, whatever the client claims.
+        let is_member = |gid| grant.gids.contains(&gid) && caller.is_in(gid);
+        let owns = inode.uid == uid;
+        let shift = match (owns, is_member(inode.gid)) {
+            (true, _) => 6,
+            (false, true) => 3,
+            (false, false) => 0,
+        };
+        let needed = u32::from(self.read) << 2 | u32::from(self.write) << 1;
+        caller.uid == uid
+            && (grant.gids.is_empty() || grant.gids.iter().any(|gid| caller.is_in(*gid)))
+            && self.new_uid.is_none_or(|new| owns && new == uid)
+            && self.new_gid.is_none_or(|new| owns && is_member(new))
+            && inode.mode.permissions() >> shift & needed == needed
+    }
+}
+
+/// The path by which rights apply. For an unlinked inode it is the last that it had.
+fn path_for_rights(store: &Store, ino: Ino) -> Vec<u8> {
+    match store.node(ino) {
+        Some(node) if node.is_stray() => node.inode().rare.stray_prior_path.to_vec(),
+        _ => store.path(ino),
+    }
+}
+
+/// `/foo` covers `/foo/bar`, but not `/food`.
+fn covers(grant: &MdsGrant, path: &[u8]) -> bool {
+    let rest =
+        path.strip_prefix(b"/").and_then(|p| p.strip_prefix(grant.path.trim_end_matches('/').as_bytes()));
+    rest.is_some_and(|rest| rest.first().is_none_or(|next| *next == b'/'))
+}
+
+impl State {
+    /// Does a grant of `client` for the path of `ino` pass `test`?
+    fn has_grant(&self, client: ClientId, ino: Ino, test: impl Fn(&MdsGrant) -> bool) -> bool {
+        let Some((cap, addr)) = self.sessions.get(client).and_then(|session| session.rights()) else {
+            return false;
+        };
+        let path = LazyCell::new(|| path_for_rights(&self.store, ino));
+        cap.grants.iter().any(|grant| {
+            (matches!(grant.fs_name.as_str(), "" | "*") || grant.fs_name == self.mdsmap.fs_name)
+                && grant.network.as_ref().is_none_or(|network| network.contains(addr))
+                && test(grant)
+                && (grant.path.is_empty() || covers(grant, &path))
+        })
+    }
+
+    /// May the caller do this with `inode`? The path is that of `at`: the inode itself, or for a snapshot's
+    /// version the directory through whose `.snap` it was reached.
+    pub(crate) fn may(
+        &self,
+        client: ClientId,
+        caller: Caller,
+        at: Ino,
+        inode: &Inode,
+        access: Access,
+    ) -> bool {
+        self.has_grant(client, at, |grant| access.fits_flags(grant) && access.fits_user(grant, caller, inode))
+    }
+
+    /// May any user of this client read the inode?
+    pub(crate) fn may_read(&self, client: ClientId, ino: Ino) -> bool {
+        self.has_grant(client, ino, |grant| Access::READ.fits_flags(grant))
+    }
+
+    /// May any user of this client write to it?
+    pub(crate) fn may_write(&self, client: ClientId, ino: Ino) -> bool {
+        self.has_grant(client, ino, |grant| Access::WRITE.fits_flags(grant))
+    }
+
+    /// May the client store the changes that it made under its caps?
+    ///
+    /// The user is not checked against the mode, as stock does: that would drop the size of a file that was
+    /// made read-only while open. But a key with a `uid` cannot give a file away.
+    pub(crate) fn may_flush(&self, client: ClientId, ino: Ino, flush: &MClientCaps) -> bool {
+        let Some(inode) = self.store.node(ino).map(|node| node.inode()) else { return false };
+        let sets_auth = flush.dirty.contains(Caps::AUTH_EXCL);
+        let keeps_auth = (flush.uid, flush.gid, flush.mode) == (inode.uid, inode.gid, inode.mode);
+        self.has_grant(client, ino, |grant| {
+            let as_owner = |uid| {
+                (inode.uid, flush.uid) == (uid, uid)
+                    && (flush.gid == inode.gid || grant.gids.contains(&flush.gid))
+            };
+            Access::WRITE.fits_flags(grant) && (!sets_auth || keeps_auth || grant.uid.is_none_or(as_owner))
+        })
+    }
+}

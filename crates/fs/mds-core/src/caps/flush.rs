@@ -1,0 +1,226 @@
+//! What clients say about their caps and leases: reports, flushes of attributes, and releases.
+
+use super::ranges::set_range;
+use crate::blocked::Blocked;
+use crate::state::State;
+use crate::undurable::Subject;
+use fs_types::client::{
+    CapMessageFlags, CapOp, LeaseAction, MClientCapRelease, MClientCaps, MClientLease, Release,
+};
+use fs_types::{Caps, ClientId, ClientRange, Ino, Inode};
+use mds_store::{Miss, Wait};
+use tracing::Level;
+use types::SnapId;
+
+/// Clients do not know the limit of `mds_max_xattr_pairs_size`, and a flush cannot be refused with an error.
+/// So only xattrs beyond this multiple of it are dropped.
+const XATTR_TOLERANCE: u64 = 16;
+
+impl State {
+    /// Handles a cap message, or names the load for which it must wait.
+    pub(crate) fn cap_message(
+        &mut self,
+        client: ClientId,
+        tid: u64,
+        message: &MClientCaps,
+    ) -> Result<(), Wait> {
+        let ino = message.ino;
+        let is_snapshot = message.op == CapOp::FlushSnap;
+        let is_report = matches!(message.op, CapOp::Update | CapOp::Flush);
+        // A flush for a snapshot names no cap.
+        let has_cap = self.caps.get(ino, client).is_some_and(|cap| is_snapshot || cap.id == message.cap_id);
+        if !(is_snapshot || (is_report && has_cap)) {
+            return Ok(());
+        }
+        if has_cap
+            && self.recovery.unloaded.contains_key(&ino)
+            && let Err(Miss::Wait(wait)) = self.store.load_inode(ino)
+        {
+            return Err(wait);
+        }
+        self.adopt(ino);
+        self.barrier = self.barrier.max(message.osd_epoch_barrier);
+        if message.oldest_flush_tid > 0 {
+            self.store.trim_flushes(client, message.oldest_flush_tid);
+        }
+        if is_report {
+            self.report(client, ino, message.seq, message.issue_seq, message.caps, message.wanted);
+        }
+        if has_cap {
+            self.apply(client, tid, message);
+        }
+        if is_snapshot || !message.dirty.is_empty() {
+            self.acknowledge(client, tid, message);
+        }
+        self.caps_changed(ino);
+        Ok(())
+    }
+
+    fn report(&mut self, client: ClientId, ino: Ino, seq: u32, issue_seq: u32, caps: Caps, mut wanted: Caps) {
+        // A client with a cap opens files without a request, so this is where its right to write is checked.
+        let added = wanted - self.caps.get(ino, client).map_or(Caps::NONE, |cap| cap.wanted);
+        if added.intersects(Caps::ANY_FILE_WR) && !self.may_write(client, ino) {
+            wanted -= Caps::ANY_WR;
+        }
+        self.caps.confirm(ino, client, seq, caps);
+        self.caps.want(ino, client, Some(issue_seq), wanted);
+    }
+
+    /// Journals the changed attributes and the client's new range, as one event.
+    fn apply(&mut self, client: ClientId, tid: u64, message: &MClientCaps) {
+        let ino = message.ino;
+        let Some(inode) = self.store.node(ino).map(|node| node.inode()) else { return };
+        let is_head = message.op != CapOp::FlushSnap;
+        let range = self.range_change(client, inode, message).filter(|_| is_head);
+        let is_repeat =
+            self.store.session(client).is_some_and(|session| session.completed_flushes.contains(&tid));
+        let mut dirty = (message.dirty & Caps::ANY_WR).when(!is_repeat);
+        if !dirty.is_empty()
+            && let Some(reason) = self.flush_refusal(client, inode, message)
+        {
+            self.log(
+                Level::WARN,
+                format!("dropped a flush of {client} for {}: {reason}", self.describe(ino)),
+            );
+            dirty = Caps::NONE;
+        }
+        if dirty.is_empty() && range.is_none() {
+            return;
+        }
+        let mut txn = self.store.begin(if is_head { "cap update" } else { "snap flush" }, self.now);
+        let follows = if dirty.is_empty() { SnapId(0) } else { message.snap_follows };
+        if let Some(mut edit) = txn.edit_after(ino, follows, is_head) {
+            merge(edit.inode(), message, dirty);
+            if let Some(range) = range {
+                set_range(edit.inode(), client, range);
+            }
+            if let Some(xattrs) = message.xattrs.as_ref().filter(|_| dirty.contains(Caps::XATTR_EXCL))
+                && message.xattr_version > edit.inode().xattr_version
+            {
+                edit.inode().xattr_version = message.xattr_version;
+                edit.set_xattrs(xattrs.clone());
+            }
+        }
+        // Clients that send no oldest id number their flushes for each inode.
+        if !dirty.is_empty() && message.oldest_flush_tid > 0 {
+            txn.set_flush(client, tid, message.oldest_flush_tid);
+        }
+        let seq = txn.commit();
+        let has_grown = matches!(range, Some(Some(_)));
+        self.undurable.record(Subject::Inode(ino), seq, (!has_grown).then_some(client));
+        if !dirty.is_empty() {
+            self.undurable.record(Subject::Flush(ino), seq, None);
+        }
+    }
+
+    /// The client's new range, or the end of it. `None` if it stays.
+    fn range_change(
+        &self,
+        client: ClientId,
+        inode: &Inode,
+        message: &MClientCaps,
+    ) -> Option<Option<ClientRange>> {
+        let current = inode.client_ranges.get(client);
+        if !self.needs_range(inode, client) {
+            return current.map(|_| None);
+        }
+        let last = current.map_or(0, |range| range.last);
+        // A client that is not writing repeats the `max_size` that it has.
+        let requested = Some(message.max_size)
+            .filter(|size| *size > last && message.wanted.intersects(Caps::ANY_FILE_WR));
+        let range = self.new_range(&inode.layout, inode.size.max(message.size).max(requested.unwrap_or(0)));
+        (range.last > last).then_some(Some(range))
+    }
+
+    fn flush_refusal(&self, client: ClientId, inode: &Inode, message: &MClientCaps) -> Option<&'static str> {
+        let xattr_bytes = message.xattrs.as_ref().map_or(0, |xattrs| xattrs.as_bytes().len() as u64);
+        if !self.may_flush(client, inode.ino, message) {
+            Some("its key does not allow it")
+        } else if inode.mode.is_file() && message.size > inode.size.max(self.mdsmap.max_file_size) {
+            Some("the size is beyond max_file_size")
+        } else if xattr_bytes > self.settings.max_xattr_pairs_size.saturating_mul(XATTR_TOLERANCE) {
+            Some("the xattrs are far beyond mds_max_xattr_pairs_size")
+        } else {
+            None
+        }
+    }
+
+    fn acknowledge(&mut self, client: ClientId, tid: u64, message: &MClientCaps) {
+        let ack = MClientCaps {
+            op: if message.op == CapOp::FlushSnap { CapOp::FlushSnapAck } else { CapOp::FlushAck },
+            ino: message.ino,
+            cap_id: message.cap_id,
+            seq: message.seq,
+            caps: message.caps,
+            dirty: message.dirty,
+            snap_follows: message.snap_follows,
+            osd_epoch_barrier: self.osd_barrier(),
+            ..MClientCaps::default()
+        };
+        self.send_receipt(client, &ack, tid);
+        if message.op == CapOp::Flush || message.flags.contains(CapMessageFlags::SYNC) {
+            self.store.flush();
+        }
+    }
+
+    pub(crate) fn release_caps(&mut self, client: ClientId, message: &MClientCapRelease) {
+        self.barrier = self.barrier.max(message.osd_epoch_barrier);
+        for release in &message.caps {
+            if self.caps.get(release.ino, client).is_none_or(|cap| cap.id != release.cap_id) {
+                continue;
+            }
+            if self.caps.release(release.ino, client, release.issue_seq) {
+                self.remove_cap(release.ino, client, true);
+            } else {
+                self.caps_changed(release.ino);
+            }
+        }
+    }
+
+    /// What a request gives up. The caller evaluates the inode after the request's first run, so that the bits
+    /// are not granted again in between.
+    pub(crate) fn release_with_request(&mut self, client: ClientId, release: &Release) {
+        if !release.name.is_empty() {
+            self.leases.release(release.ino, &release.name, client, release.name_seq);
+        }
+        if self.caps.get(release.ino, client).is_some_and(|cap| cap.id == release.cap_id) {
+            self.report(client, release.ino, release.seq, release.issue_seq, release.caps, release.wanted);
+        }
+    }
+
+    /// A lease is not renewed: its holder looks the name up again.
+    pub(crate) fn lease_message(&mut self, client: ClientId, message: &MClientLease) {
+        if matches!(message.action, LeaseAction::Release | LeaseAction::RevokeAck)
+            && self.leases.release(message.ino, &message.name, client, message.seq)
+        {
+            self.waiters.wake(Blocked::Caps(message.ino));
+        }
+    }
+}
+
+/// Takes the fields that the client has changed under `dirty`. Without an exclusive bit they only grow, since
+/// several writers report them.
+fn merge(inode: &mut Inode, message: &MClientCaps, dirty: Caps) {
+    if dirty.is_empty() {
+        return;
+    }
+    inode.ctime = inode.ctime.max(message.ctime);
+    inode.change_attr = inode.change_attr.max(message.change_attr);
+    if dirty.intersects(Caps::FILE_EXCL | Caps::FILE_WR) {
+        inode.mtime = inode.mtime.max(message.mtime);
+        if inode.mode.is_file() {
+            inode.size = inode.size.max(message.size);
+        }
+    }
+    if dirty.contains(Caps::FILE_EXCL) {
+        (inode.mtime, inode.atime) = (message.mtime, message.atime);
+        inode.time_warp_seq = inode.time_warp_seq.max(message.time_warp_seq);
+    }
+    if dirty.contains(Caps::AUTH_EXCL) {
+        (inode.uid, inode.gid) = (message.uid, message.gid);
+        inode.mode = inode.mode.with_permissions(message.mode.permissions());
+        if !message.btime.is_zero() {
+            inode.btime = message.btime;
+        }
+    }
+}

@@ -1,0 +1,277 @@
+//! [`CapTable`]: who holds which caps, and which revocations are unconfirmed. It decides nothing.
+//!
+//! Messages cross on the wire. So a bit counts as held until the client reports on a message that came after
+//! the last one with that bit.
+
+use fs_types::{Caps, ClientId, Ino};
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
+use types::Utime;
+
+/// One client's cap on one inode.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Cap {
+    /// Tells it from earlier caps of the same client and inode.
+    pub id: u64,
+    /// The `max_size` that the client was last sent.
+    pub max_size: u64,
+    /// The number of the last message about it.
+    pub seq: u32,
+    /// The number of the last such message that was a reply.
+    pub issue_seq: u32,
+    /// What the client needs for its open files.
+    pub wanted: Caps,
+    /// What it will hold when it has obeyed all messages.
+    pub granted: Caps,
+    /// What it may hold now: `granted`, and bits that are being revoked.
+    pub held: Caps,
+}
+
+impl Cap {
+    /// The bits that the client has yet to give back.
+    pub fn revoking(&self) -> Caps {
+        self.held - self.granted
+    }
+}
+
+/// The grant that was in force before a revocation.
+#[derive(Debug)]
+struct Superseded {
+    caps: Caps,
+    seq: u32,
+    issue_seq: u32,
+}
+
+#[derive(Debug)]
+struct Revocation {
+    since: Utime,
+    /// Those grants that the client may not have reported on yet.
+    grants: Vec<Superseded>,
+}
+
+/// True when the sequence number `a` is later than `b`. They wrap.
+fn is_after(a: u32, b: u32) -> bool {
+    (a.wrapping_sub(b) as i32) > 0
+}
+
+fn of_inode(ino: Ino) -> RangeInclusive<(Ino, ClientId)> {
+    (ino, ClientId(0))..=(ino, ClientId(u64::MAX))
+}
+
+/// All caps of a rank. Their inodes need not be cached.
+#[derive(Debug, Default)]
+pub(crate) struct CapTable {
+    caps: BTreeMap<(Ino, ClientId), Cap>,
+    by_client: BTreeMap<ClientId, BTreeSet<Ino>>,
+    /// Has exactly the caps with bits that are being revoked.
+    revocations: BTreeMap<(Ino, ClientId), Revocation>,
+    last_id: u64,
+}
+
+impl CapTable {
+    /// Number of caps.
+    pub fn len(&self) -> usize {
+        self.caps.len()
+    }
+
+    /// Their memory. Inodes get caps in the order of their numbers, which leaves the trees' nodes half full.
+    pub fn bytes(&self) -> u64 {
+        (self.len() * 2 * size_of::<(Ino, ClientId, Cap, Ino)>()) as u64
+    }
+
+    pub fn get(&self, ino: Ino, client: ClientId) -> Option<&Cap> {
+        self.caps.get(&(ino, client))
+    }
+
+    /// The caps on an inode.
+    pub fn on(&self, ino: Ino) -> impl Iterator<Item = (ClientId, &Cap)> {
+        self.caps.range(of_inode(ino)).map(|((_, client), cap)| (*client, cap))
+    }
+
+    pub fn holders(&self, ino: Ino) -> impl Iterator<Item = ClientId> {
+        self.on(ino).map(|(client, _)| client)
+    }
+
+    /// True when any client has a cap on the inode.
+    pub fn any(&self, ino: Ino) -> bool {
+        self.on(ino).next().is_some()
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = (Ino, ClientId)> {
+        self.caps.keys().copied()
+    }
+
+    /// The inodes on which a client has caps.
+    pub fn of(&self, client: ClientId) -> impl Iterator<Item = Ino> {
+        self.by_client.get(&client).into_iter().flatten().copied()
+    }
+
+    pub fn count_of(&self, client: ClientId) -> usize {
+        self.by_client.get(&client).map_or(0, BTreeSet::len)
+    }
+
+    /// The caps with unconfirmed revocations, and since when.
+    pub fn revocations(&self) -> impl Iterator<Item = (Ino, ClientId, Caps, Utime)> {
+        self.revocations.iter().map(|(key, r)| (key.0, key.1, self.caps[key].revoking(), r.since))
+    }
+
+    /// Gives all revocations their full time again.
+    pub fn restart_timeouts(&mut self, now: Utime) {
+        self.revocations.values_mut().for_each(|revocation| revocation.since = now);
+    }
+
+    /// Adds a cap without bits.
+    pub fn add(&mut self, ino: Ino, client: ClientId) {
+        self.last_id = self.last_id.wrapping_add(1);
+        self.restore(ino, client, Cap { id: self.last_id, ..Cap::default() });
+    }
+
+    /// Adds a cap that an earlier daemon issued. Later ids differ from its id.
+    pub fn restore(&mut self, ino: Ino, client: ClientId, cap: Cap) {
+        self.last_id = self.last_id.max(cap.id);
+        self.revocations.remove(&(ino, client));
+        self.caps.insert((ino, client), cap);
+        self.by_client.entry(client).or_default().insert(ino);
+    }
+
+    pub fn remove(&mut self, ino: Ino, client: ClientId) {
+        self.caps.remove(&(ino, client));
+        self.revocations.remove(&(ino, client));
+        if self.by_client.get_mut(&client).is_some_and(|inos| inos.remove(&ino) && inos.is_empty()) {
+            self.by_client.remove(&client);
+        }
+    }
+
+    /// Records the next message about a cap, which gives it exactly `caps`. Returns the cap as it is then.
+    pub fn issue(
+        &mut self,
+        key: (Ino, ClientId),
+        caps: Caps,
+        max_size: u64,
+        in_reply: bool,
+        now: Utime,
+    ) -> Cap {
+        let cap = self.caps.get_mut(&key).expect("only an existing cap is issued");
+        if !caps.contains(cap.granted) {
+            let revocation =
+                self.revocations.entry(key).or_insert(Revocation { since: now, grants: Vec::new() });
+            revocation.grants.push(Superseded { caps: cap.granted, seq: cap.seq, issue_seq: cap.issue_seq });
+        }
+        cap.seq = cap.seq.wrapping_add(1);
+        if in_reply {
+            cap.issue_seq = cap.seq;
+        }
+        (cap.granted, cap.held, cap.max_size) = (caps, cap.held | caps, max_size);
+        *cap
+    }
+
+    /// The client holds `caps` after it has seen the message `seq`.
+    pub fn confirm(&mut self, ino: Ino, client: ClientId, seq: u32, caps: Caps) {
+        let Some(cap) = self.caps.get_mut(&(ino, client)) else { return };
+        if seq == cap.seq {
+            cap.granted &= caps;
+        }
+        let still_used = caps & cap.held;
+        self.settle((ino, client), still_used, |grant| is_after(grant.seq, seq));
+    }
+
+    /// Counts every revoked bit as given back.
+    pub fn expire_revocation(&mut self, ino: Ino, client: ClientId) {
+        self.settle((ino, client), Caps::NONE, |_| false);
+    }
+
+    /// The client dropped the whole cap when the reply `issue_seq` was the last that it had seen. True if it is
+    /// gone for good; otherwise a later reply has given it a new one with the same id.
+    pub fn release(&mut self, ino: Ino, client: ClientId, issue_seq: u32) -> bool {
+        let key = (ino, client);
+        if self.caps.get(&key).is_none_or(|cap| !is_after(cap.issue_seq, issue_seq)) {
+            return true;
+        }
+        // Releases are sent late. Grants that a report has dealt with since then are not in the list.
+        let is_newer = |grant: &Superseded| is_after(grant.issue_seq, issue_seq);
+        if self.revocations.get(&key).is_some_and(|r| !r.grants.iter().all(is_newer)) {
+            self.settle(key, Caps::NONE, is_newer);
+        }
+        false
+    }
+
+    /// Recomputes `held` from what the client still uses, and from the grants that are still on their way.
+    fn settle(&mut self, key: (Ino, ClientId), still_used: Caps, in_flight: impl Fn(&Superseded) -> bool) {
+        let Some(cap) = self.caps.get_mut(&key) else { return };
+        cap.held = cap.granted;
+        let Some(revocation) = self.revocations.get_mut(&key) else { return };
+        revocation.grants.retain(in_flight);
+        cap.held = revocation.grants.iter().fold(cap.granted | still_used, |held, grant| held | grant.caps);
+        if cap.held == cap.granted {
+            self.revocations.remove(&key);
+        }
+    }
+
+    /// A flush for these bits is waiting to be handled: they count as held until the client's next report.
+    pub fn hold_for_flush(&mut self, ino: Ino, client: ClientId, dirty: Caps, now: Utime) {
+        if let Some(cap) = self.caps.get_mut(&(ino, client)).filter(|cap| !cap.held.contains(dirty)) {
+            cap.held |= dirty;
+            self.revocations.entry((ino, client)).or_insert(Revocation { since: now, grants: Vec::new() });
+        }
+    }
+
+    /// Records what a client wants. It cannot take back what a reply that it has not seen yet has opened.
+    pub fn want(&mut self, ino: Ino, client: ClientId, issue_seq: Option<u32>, wanted: Caps) {
+        if let Some(cap) = self.caps.get_mut(&(ino, client)) {
+            cap.wanted = (wanted & Caps::ANY) | cap.wanted.when(issue_seq != Some(cap.issue_seq));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const KEY: (Ino, ClientId) = (Ino(7), ClientId(1));
+    const READ: Caps = Caps::PIN.union(Caps::FILE_RD);
+    const CACHE: Caps = READ.union(Caps::FILE_CACHE);
+
+    /// A cap that got these grants, the first in a reply.
+    fn table(grants: &[Caps]) -> CapTable {
+        let mut table = CapTable::default();
+        table.add(KEY.0, KEY.1);
+        for (n, caps) in grants.iter().enumerate() {
+            table.issue(KEY, *caps, 0, n == 0, Utime::ZERO);
+        }
+        table
+    }
+
+    fn revoking(table: &CapTable) -> Vec<Caps> {
+        table.revocations().map(|(_, _, caps, _)| caps).collect()
+    }
+
+    #[test]
+    fn a_bit_that_was_dropped_before_its_revocation_arrived_needs_no_second_report() {
+        let mut table = table(&[CACHE, READ]);
+        table.confirm(KEY.0, KEY.1, 1, READ);
+        assert_eq!(revoking(&table), []);
+    }
+
+    #[test]
+    fn an_old_report_does_not_cover_a_grant_on_its_way() {
+        let mut table = table(&[READ, CACHE, READ]);
+        table.confirm(KEY.0, KEY.1, 1, READ);
+        assert_eq!(revoking(&table), [Caps::FILE_CACHE]);
+        table.confirm(KEY.0, KEY.1, 3, CACHE);
+        assert_eq!(revoking(&table), [Caps::FILE_CACHE], "it is still in use");
+        table.confirm(KEY.0, KEY.1, 3, READ);
+        assert_eq!(revoking(&table), []);
+    }
+
+    #[test]
+    fn a_release_that_crosses_a_reply_ends_only_the_older_revocations() {
+        let mut table = table(&[CACHE, READ]);
+        table.issue(KEY, READ, 0, true, Utime::ZERO);
+        assert!(!table.release(KEY.0, KEY.1, 1));
+        assert_eq!(revoking(&table), []);
+        table.issue(KEY, Caps::PIN, 0, false, Utime::ZERO);
+        assert!(!table.release(KEY.0, KEY.1, 1));
+        assert_eq!(revoking(&table), [Caps::FILE_RD]);
+        assert!(table.release(KEY.0, KEY.1, 3));
+    }
+}

@@ -1,0 +1,148 @@
+//! A client's message is handled now, or waits in its connection's inbox for a later state of the rank.
+
+use crate::blocked::{Blocked, Waiter};
+use crate::session::{Outgoing, Status};
+use crate::state::State;
+use denc::DencError;
+use fs_types::ClientId;
+use fs_types::client::{MClientRequest, MClientSession, RequestFlags, SessionOp};
+use mds_store::Seq;
+use messages::{Message, kinds};
+use tracing::Level;
+use types::mdsmap::state;
+
+/// A connection with more waiting messages is closed.
+const INBOX_MAX: usize = 1 << 20;
+
+#[derive(PartialEq)]
+enum Outcome {
+    Handled,
+    Later,
+}
+
+impl State {
+    pub(crate) fn receive(&mut self, id: u64, mut message: Message) {
+        let Some(connection) = self.connections.get(&id).filter(|connection| !connection.is_closing) else {
+            return;
+        };
+        let (client, waiting) = (connection.client(), connection.inbox.len() + self.recovery.replays.len());
+        let outcome = if self.phase < state::RECONNECT || (self.is_serving() && waiting > 0) {
+            Ok(Outcome::Later)
+        } else if self.is_serving() {
+            self.serve(id, client, &message)
+        } else {
+            self.recover(id, client, &mut message)
+        };
+        let complaint = match outcome {
+            Err(error) => format!("a malformed {}: {error}", kinds::name(message.header.kind)),
+            Ok(_) if waiting >= INBOX_MAX => format!("{INBOX_MAX} messages that must wait"),
+            Ok(Outcome::Handled) => return,
+            Ok(Outcome::Later) => {
+                return self.connections.get_mut(&id).map_or((), |c| c.inbox.push_back(message));
+            }
+        };
+        self.log(Level::WARN, format!("closing the connection of {client}: it sent {complaint}"));
+        self.enqueue(id, Seq(0), Outgoing::Close);
+    }
+
+    /// Tries the messages that wait on a connection again.
+    pub(crate) fn retry_inbox(&mut self, id: u64) {
+        let inbox = self.connections.get_mut(&id).map(|connection| std::mem::take(&mut connection.inbox));
+        inbox.into_iter().flatten().for_each(|message| self.receive(id, message));
+    }
+
+    /// From `up:reconnect` until the rank is active.
+    fn recover(&mut self, id: u64, client: ClientId, message: &mut Message) -> Result<Outcome, DencError> {
+        let status = self.sessions.status(client);
+        match message.header.kind {
+            kinds::CLIENT_RECONNECT => self.reconnect(id, &message.decode()?),
+            // A client sends these before its reconnect, on the same connection.
+            kinds::CLIENT_REQUEST if status == Some(Status::Reconnecting) => {
+                let (mut request, tid) = (message.decode::<MClientRequest>()?, message.header.tid);
+                let is_replay = request.flags.contains(RequestFlags::REPLAY);
+                // They are about the caps as the last daemon numbered them.
+                request.releases.clear();
+                if !is_replay && self.completed(client, tid).is_none() {
+                    *message = Message::new(&request, denc::Features::ALL).with_tid(tid);
+                    return Ok(Outcome::Later);
+                }
+                self.recovery.replays.push_back(self.new_request(client, tid, request, is_replay));
+            }
+            kinds::CLIENT_SESSION if status == Some(Status::Open) => {
+                let message: MClientSession = message.decode()?;
+                if message.op != SessionOp::RequestRenewCaps {
+                    return Ok(Outcome::Later);
+                }
+                self.renew_session(client, &message);
+            }
+            kinds::CLIENT_METRICS => {}
+            _ => return Ok(Outcome::Later),
+        }
+        Ok(Outcome::Handled)
+    }
+
+    fn serve(&mut self, id: u64, client: ClientId, message: &Message) -> Result<Outcome, DencError> {
+        let (kind, tid) = (message.header.kind, message.header.tid);
+        let session =
+            if kind == kinds::CLIENT_SESSION { Some(message.decode::<MClientSession>()?) } else { None };
+        match session {
+            Some(MClientSession { op: SessionOp::RequestOpen, metadata, .. }) => {
+                self.open_session(id, metadata)
+            }
+            _ if kind == kinds::CLIENT_RECONNECT => self.reconnect(id, &message.decode()?),
+            _ if kind == kinds::CLIENT_METRICS => {}
+            _ if self.sessions.status(client) != Some(Status::Open) => self.dismiss(id),
+            _ => {
+                if self.bind(id) {
+                    // Revocations may have been lost with its last connection.
+                    self.caps
+                        .of(client)
+                        .collect::<Vec<_>>()
+                        .into_iter()
+                        .for_each(|ino| self.refresh_cap(ino, client));
+                }
+                return match session {
+                    Some(session) => Ok(self.session_message(client, &session)),
+                    None => self.serve_session(id, client, tid, message),
+                };
+            }
+        }
+        Ok(Outcome::Handled)
+    }
+
+    fn session_message(&mut self, client: ClientId, message: &MClientSession) -> Outcome {
+        match message.op {
+            SessionOp::RequestRenewCaps => self.renew_session(client, message),
+            SessionOp::RequestClose => self.close_session(client),
+            SessionOp::RequestFlushMdlog => self.store.flush(),
+            _ => {}
+        }
+        Outcome::Handled
+    }
+
+    /// The messages of an open session. Kinds that a newer client may send are ignored.
+    fn serve_session(
+        &mut self,
+        id: u64,
+        client: ClientId,
+        tid: u64,
+        message: &Message,
+    ) -> Result<Outcome, DencError> {
+        match message.header.kind {
+            kinds::CLIENT_REQUEST => {
+                self.start_request(self.new_request(client, tid, message.decode()?, false))
+            }
+            kinds::CLIENT_CAPS => {
+                if let Err(wait) = self.cap_message(client, tid, &message.decode()?) {
+                    self.waiters.add(Blocked::Store(wait), Waiter::Inbox(id));
+                    return Ok(Outcome::Later);
+                }
+            }
+            kinds::CLIENT_CAPRELEASE => self.release_caps(client, &message.decode()?),
+            kinds::CLIENT_LEASE => self.lease_message(client, &message.decode()?),
+            kinds::CLIENT_RECLAIM => self.reclaim(client, &message.decode()?),
+            _ => {}
+        }
+        Ok(Outcome::Handled)
+    }
+}

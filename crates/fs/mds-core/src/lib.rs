@@ -1,0 +1,39 @@
+//! CephFS's metadata server as a pure machine: [`Rank`] takes time and events, and gives effects.
+//!
+//! Ring 2 (cores): no sockets or clocks. It does the work of stock's `Server` and `Locker` for one rank, over the
+//! namespace of `mds-store`. `docs/design/mds.md` has the reasons for its shape.
+//!
+//! - `dispatch`, `session` and `recovery` take clients' messages, through all states of the rank.
+//! - `requests` runs the handlers of `ops`, which see caps and the journal through `context`.
+//! - `caps` decides what each client may cache, and `undurable` which messages must wait for the journal.
+//!
+//! Absent: several ranks, and caps for asynchronous creates and unlinks.
+
+#![forbid(unsafe_code)]
+
+mod access;
+mod blocked;
+mod caps;
+mod context;
+mod dispatch;
+mod event;
+mod file_locks;
+mod health;
+mod namespace;
+mod ops;
+mod quotas;
+mod rank;
+mod realms;
+mod recovery;
+mod requests;
+mod session;
+mod settings;
+mod state;
+mod strays;
+mod trace;
+mod undurable;
+
+pub use event::{ClientPeer, RankEffect, RankEvent};
+pub use rank::Rank;
+pub use settings::Settings;
+pub use state::Counters;

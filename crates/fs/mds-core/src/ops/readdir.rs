@@ -1,0 +1,153 @@
+//! Listings of a directory and of its `.snap`.
+//!
+//! A directory is listed one fragment at a time, by 24 bits of the names' hashes and then by name. A client
+//! resumes after a name or at a hash, so a split between two requests does no harm.
+
+use super::path::refuse_if;
+use crate::access::Access;
+use crate::blocked::Stop;
+use crate::context::{Context, Reply};
+use crate::realms;
+use crate::trace::AUTH_OF_PARENT;
+use fs_types::client::{
+    DirStat, Lease, ListingFlags, ListingWriter, MClientRequest, ReaddirArgs, ReaddirFlags,
+};
+use fs_types::{Caps, Frag, Ino};
+use mds_store::{Entry, Store};
+use types::{Errno, SnapId};
+
+/// The most bytes and names in a reply. Each name costs a cap.
+const MAX_BYTES: usize = 512 << 10;
+const MAX_ENTRIES: usize = 2048;
+/// More than an entry takes beside its names, xattrs, link target, namespace, fragment tree and snapshot notes.
+const FIXED_ENTRY_BYTES: usize = 448;
+/// More than the listing's header, and the fixed part of the reply around it.
+const HEADER_BYTES: usize = 1024;
+
+/// What is left of a reply. Linux's client has allocated room for just as many names as it asks for.
+struct Room {
+    entries: usize,
+    bytes: usize,
+    is_empty: bool,
+}
+
+impl Room {
+    fn new(args: &ReaddirArgs) -> Room {
+        let within = |wanted: u32, most: usize| if wanted == 0 { most } else { most.min(wanted as usize) };
+        let bytes = within(args.max_bytes, MAX_BYTES).saturating_sub(HEADER_BYTES);
+        Room { entries: within(args.max_entries, MAX_ENTRIES), bytes, is_empty: true }
+    }
+
+    /// The first entry always fits: a client would repeat an empty reply forever.
+    fn take(&mut self, bytes: usize) -> bool {
+        let fits = std::mem::take(&mut self.is_empty) || (self.entries > 0 && bytes <= self.bytes);
+        (self.entries, self.bytes) = (self.entries.saturating_sub(1), self.bytes.saturating_sub(bytes));
+        fits
+    }
+}
+
+fn entry_bytes(store: &Store, ino: Ino, snap: SnapId) -> usize {
+    let tree = store.node(ino).map_or(0, |node| size_of_val(node.frag_tree().splits()));
+    let variable = store.version(ino, snap).map_or(0, |version| {
+        version.xattrs.as_bytes().len() + version.symlink.len() + version.inode.layout.namespace.len()
+    });
+    FIXED_ENTRY_BYTES + tree + variable
+}
+
+/// "Complete" lets a client believe that no other name exists.
+fn end_flags(from_start: bool, to_end: bool) -> ListingFlags {
+    ListingFlags::FRAG_END.when(to_end) | ListingFlags::FRAG_COMPLETE.when(from_start && to_end)
+}
+
+pub(super) fn readdir(cx: &mut Context, request: &MClientRequest, args: &ReaddirArgs) -> Result<Reply, Stop> {
+    let found = cx.resolve(&request.path)?;
+    let (dir, snap) = (cx.checked(request, &found, Access::READ)?, found.snap);
+    refuse_if(!cx.inode_at(dir, snap)?.mode.is_dir(), Errno::ENOTDIR)?;
+    if snap == SnapId::HEAD {
+        cx.read(dir, Caps::FILE_SHARED);
+    }
+    cx.acquire()?;
+
+    let after = &request.path2.path[..];
+    let hash = if after.is_empty() { args.offset_hash } else { cx.state.store.name_hash(dir, after) };
+    // After a fragment's end, clients ask for the next one with the last name that they got.
+    let from = if args.frag.contains(hash) { hash } else { args.frag.first() };
+    let frag = cx.state.store.load_fragment(dir, from)?;
+
+    let mut room = Room::new(args);
+    let rest =
+        cx.state.store.entries(dir, frag, snap, hash).filter(|(h, name, _)| (*h, *name) > (hash, after));
+    let mut names: Vec<(Box<[u8]>, Entry)> = Vec::new();
+    let mut to_end = true;
+    for (_, name, entry) in rest {
+        if !room.take(name.len() + entry.alternate_name.len() + entry_bytes(&cx.state.store, entry.ino, snap))
+        {
+            to_end = false;
+            break;
+        }
+        names.push((name.into(), entry));
+    }
+
+    // The inodes of hard links are loaded side by side. One that is lost is left out, and reported as damage.
+    let mut waiting = None;
+    names.retain(|(name, entry)| match entry.remote.then(|| cx.state.store.lookup(dir, name, snap)) {
+        Some(Err(miss)) => {
+            if let Stop::Blocked(blocked) = miss.into() {
+                waiting.get_or_insert(blocked);
+            }
+            false
+        }
+        _ => true,
+    });
+    if let Some(blocked) = waiting {
+        return Err(blocked.into());
+    }
+    refuse_if(names.is_empty() && !to_end, Errno::EIO)?;
+
+    let mut listing = ListingWriter::new(cx.features, DirStat { frag, auth: AUTH_OF_PARENT });
+    for (name, entry) in &names {
+        if snap == SnapId::HEAD {
+            cx.note_link(dir, name, entry);
+        }
+        cx.dir_entry(dir, name, entry, snap, &mut listing);
+    }
+    let in_hash_order = args.flags.contains(ReaddirFlags::REPLY_BITFLAGS);
+    let flags = end_flags(hash == 0 && after.is_empty(), to_end)
+        | (ListingFlags::HASH_ORDER | ListingFlags::OFFSET_HASH).when(in_hash_order);
+    Ok(Reply { target: Some(dir), snap, extra: listing.finish(flags), ..Reply::default() })
+}
+
+pub(super) fn lssnap(cx: &mut Context, request: &MClientRequest, args: &ReaddirArgs) -> Result<Reply, Stop> {
+    let dir = request.path.ino;
+    cx.load(dir)?;
+    cx.check(request, dir, Access::READ)?;
+    refuse_if(!cx.node(dir)?.inode().mode.is_dir(), Errno::ENOTDIR)?;
+    cx.read_snapshot(dir);
+    cx.acquire()?;
+
+    let store = &cx.state.store;
+    let after = realms::find_snapshot(store, dir, &request.path2.path);
+    let mut room = Room::new(args);
+    let mut to_end = true;
+    let mut snapshots = Vec::new();
+    for snapshot in realms::snapshots_of(store, dir).filter(|snapshot| Some(snapshot.id) > after) {
+        let name = realms::snapshot_name(snapshot, dir);
+        let notes: usize = snapshot.metadata.iter().map(|(key, value)| 8 + key.len() + value.len()).sum();
+        if !room.take(name.len() + notes + entry_bytes(store, dir, snapshot.id)) {
+            to_end = false;
+            break;
+        }
+        snapshots.push((name, snapshot.id));
+    }
+    let mut listing = ListingWriter::new(cx.features, DirStat { frag: Frag::ROOT, auth: AUTH_OF_PARENT });
+    for (name, id) in snapshots {
+        if let Some(stat) = cx.stat(dir, id) {
+            listing.push(&name, &Lease::default(), &stat);
+        }
+    }
+    Ok(Reply {
+        target: Some(dir),
+        extra: listing.finish(end_flags(after.is_none(), to_end)),
+        ..Reply::default()
+    })
+}

@@ -1,0 +1,320 @@
+//! Realms: which snapshots apply where, and how clients learn it (stock's `SnapRealm.cc`).
+//!
+//! A client writes data with the snapshots of the file's realm, and the OSDs keep old data only for those. So
+//! an inode must never lose a snapshot that holds it: when it changes its place, it takes the old place's
+//! snapshots along in a realm of its own. An inode with several names is in the global realm, which has all.
+
+use crate::state::State;
+use bytes::Bytes;
+use fs_types::client::{MClientSnap, RealmInfo, SnapOp, encode_snap_trace};
+use fs_types::{ClientId, Ino, Realm, RealmFlags, SnapInfo};
+use mds_store::{Entry, Store, Txn};
+use std::collections::{BTreeMap, BTreeSet};
+use types::SnapId;
+
+/// So many traces are kept encoded.
+const CACHED_TRACES: usize = 4096;
+/// The most inodes in one message.
+const SPLIT_INODES: usize = 32768;
+
+fn is_global(realm: &Realm) -> bool {
+    realm.flags.contains(RealmFlags::PARENT_GLOBAL)
+}
+
+fn stored_realm(store: &Store, ino: Ino) -> Option<&Realm> {
+    store.node(ino)?.realm()
+}
+
+/// The realm of the directory that holds `ino`.
+fn realm_above(store: &Store, ino: Ino) -> Option<Ino> {
+    Some(store.realm_of(store.node(ino)?.parent()?.0))
+}
+
+/// The directory marked by `ceph.dir.subvolume` at or above `dir`.
+pub(crate) fn subvolume_of(store: &Store, dir: Ino) -> Option<Ino> {
+    let is_subvolume = |realm: &Realm| realm.flags.contains(RealmFlags::SUBVOLUME);
+    std::iter::successors(Some(store.realm_of(dir)), |ino| realm_above(store, *ino))
+        .filter(|ino| stored_realm(store, *ino).is_some_and(is_subvolume))
+        .last()
+}
+
+/// The snapshots in the `.snap` of a directory, oldest first.
+pub(crate) fn snapshots_of(store: &Store, dir: Ino) -> impl Iterator<Item = &SnapInfo> {
+    let oldest = store.node(dir).map_or(SnapId::HEAD, |node| node.oldest_snap());
+    let ids = store.snap_context(dir).snaps.into_iter().rev().filter(move |id| *id >= oldest);
+    ids.filter_map(|id| store.snap_table().snaps.get(&id))
+}
+
+/// A snapshot's name in the `.snap` of `dir`.
+pub(crate) fn snapshot_name(snapshot: &SnapInfo, dir: Ino) -> Bytes {
+    if snapshot.ino == dir { snapshot.name.clone() } else { snapshot.long_name().into() }
+}
+
+/// The snapshot of this name in the `.snap` of `dir`.
+pub(crate) fn find_snapshot(store: &Store, dir: Ino, name: &[u8]) -> Option<SnapId> {
+    snapshots_of(store, dir).find(|snapshot| snapshot_name(snapshot, dir) == name).map(|snapshot| snapshot.id)
+}
+
+/// A copy of the inode's realm, or a new one with the snapshots that apply to it now.
+pub(crate) fn realm_or_new(store: &Store, ino: Ino) -> Realm {
+    let node = store.node(ino);
+    node.and_then(|node| node.realm()).cloned().unwrap_or_else(|| {
+        // A directory can hold files that are older than itself.
+        let file = node.filter(|node| !node.inode().mode.is_dir());
+        let current_parent_since = file.map_or(SnapId(1), |node| node.oldest_snap());
+        let newest = store.newest_snap();
+        Realm { seq: newest, created: newest, current_parent_since, ..Realm::default() }
+    })
+}
+
+/// An inode's new realm after a change of its names. It is computed before that change and stored after it.
+pub(crate) struct RealmChange {
+    ino: Ino,
+    realm: Realm,
+    /// Clients ignore a realm whose `seq` has not risen, and this one had the newest already.
+    needs_fresh_seq: bool,
+    /// Its clients would miss snapshots if they were not told. In the global realm they miss none.
+    pub must_announce: bool,
+}
+
+impl RealmChange {
+    fn begin(store: &Store, ino: Ino) -> RealmChange {
+        let realm = realm_or_new(store, ino);
+        RealmChange { ino, must_announce: !is_global(&realm), realm, needs_fresh_seq: false }
+    }
+
+    /// Keeps the snapshots of `dir` from `first` on, and forgets those that were removed.
+    fn inherit(&mut self, store: &Store, dir: Ino, first: SnapId) {
+        let kept = &mut self.realm.past_parent_snaps;
+        kept.retain(|id| store.snap_table().snaps.contains_key(id));
+        kept.extend(store.snap_context(dir).snaps.into_iter().filter(|id| *id >= first));
+    }
+
+    /// Keeps the snapshots of the directory with the inode's primary name.
+    fn leave_parent(&mut self, store: &Store) {
+        // In the global realm, stock keeps the start of the primary name in `last_destroyed`.
+        let realm = &mut self.realm;
+        let since =
+            if is_global(realm) { &mut realm.last_destroyed } else { &mut realm.current_parent_since };
+        let first = std::mem::replace(since, SnapId(store.newest_snap().0 + 1));
+        if let Some((dir, _)) = store.node(self.ino).and_then(|node| node.parent()) {
+            self.inherit(store, dir, first);
+        }
+        if !is_global(&self.realm) {
+            self.realm.seq = store.newest_snap();
+        }
+    }
+
+    fn leave_name(&mut self, store: &Store, dir: Ino, entry: &Entry) {
+        if entry.remote { self.inherit(store, dir, entry.first) } else { self.leave_parent(store) }
+    }
+
+    fn enter_global(&mut self, store: &Store) {
+        self.leave_parent(store);
+        self.realm.last_destroyed = self.realm.current_parent_since;
+        self.realm.flags |= RealmFlags::PARENT_GLOBAL;
+    }
+
+    fn leave_global(&mut self, store: &Store) {
+        self.leave_parent(store);
+        self.realm.current_parent_since = std::mem::take(&mut self.realm.last_destroyed);
+        self.realm.seq = store.newest_snap();
+        self.realm.flags &= !RealmFlags::PARENT_GLOBAL;
+    }
+
+    /// `ino` gets another name. Within a subvolume, all names have the same snapshots anyway.
+    pub fn for_link(store: &Store, ino: Ino) -> Option<RealmChange> {
+        if stored_realm(store, ino).is_some_and(is_global) || subvolume_of(store, ino).is_some() {
+            return None;
+        }
+        let mut change = RealmChange::begin(store, ino);
+        change.enter_global(store);
+        Some(change)
+    }
+
+    /// This name in `dir` is removed.
+    pub fn for_unlink(store: &Store, dir: Ino, entry: &Entry) -> Option<RealmChange> {
+        let node = store.node(entry.ino)?;
+        let links_left = node.inode().nlink.saturating_sub(1);
+        let mut change = RealmChange::begin(store, entry.ino);
+        if is_global(&change.realm) {
+            change.leave_name(store, dir, entry);
+            if links_left == 0 || (links_left == 1 && entry.remote && !node.is_stray()) {
+                change.leave_global(store);
+            }
+        } else if entry.remote && !node.is_stray() {
+            return None;
+        } else if links_left > 0 && !entry.remote {
+            // In a stray directory it would miss the snapshots of its other names.
+            change.enter_global(store);
+        } else {
+            change.leave_name(store, dir, entry);
+            change.must_announce = false;
+            if node.realm().is_none() && change.realm.past_parent_snaps.is_empty() {
+                return None;
+            }
+        }
+        Some(change)
+    }
+
+    /// This name moves between two directories.
+    pub fn for_rename(store: &Store, from: Ino, entry: &Entry, to: Ino) -> Option<RealmChange> {
+        let node = store.node(entry.ino)?;
+        let global = node.realm().is_some_and(is_global);
+        if !global && (entry.remote || store.realm_of(from) == store.realm_of(to)) {
+            return None;
+        }
+        let mut change = RealmChange::begin(store, entry.ino);
+        change.leave_name(store, from, entry);
+        let has_snapshots =
+            !change.realm.past_parent_snaps.is_empty() || !store.snap_context(to).snaps.is_empty();
+        let newest = store.newest_snap();
+        change.needs_fresh_seq = has_snapshots
+            && node.inode().mode.is_dir()
+            && node.realm().is_some_and(|old| old.seq >= newest && old.current_parent_since <= newest);
+        (has_snapshots || node.realm().is_some()).then_some(change)
+    }
+
+    /// The stray that this link in `dir` names moves there.
+    pub fn for_reintegration(store: &Store, dir: Ino, entry: &Entry) -> RealmChange {
+        let mut change = RealmChange::begin(store, entry.ino);
+        change.inherit(store, dir, entry.first);
+        let only_name = store.node(entry.ino).is_some_and(|node| node.inode().nlink == 1);
+        if is_global(&change.realm) && only_name {
+            change.leave_global(store);
+        } else {
+            change.leave_parent(store);
+        }
+        change
+    }
+
+    /// Call it last: old versions are copied for the snapshots of the old realm.
+    pub fn store(&self, txn: &mut Txn) {
+        let mut realm = self.realm.clone();
+        if self.needs_fresh_seq {
+            // A removal is the only change of the table that takes an id without making a snapshot.
+            let unused = SnapId(txn.newest_snap().0 + 1);
+            realm.seq = txn.destroy_snapshot(unused);
+        }
+        txn.set_realm(self.ino, Some(realm));
+    }
+}
+
+/// A realm and its parents, as clients get them.
+fn realm_chain(store: &Store, mut ino: Ino) -> Vec<RealmInfo> {
+    let live = &store.snap_table().snaps;
+    let mut chain = Vec::new();
+    while let Some(realm) = stored_realm(store, ino) {
+        let parent = if is_global(realm) { Some(Ino::GLOBAL_REALM) } else { realm_above(store, ino) };
+        let prior = realm.past_parent_snaps.range(..realm.current_parent_since);
+        chain.push(RealmInfo {
+            ino,
+            created: realm.created,
+            parent: parent.unwrap_or(Ino::NONE),
+            parent_since: realm.current_parent_since,
+            seq: realm.seq,
+            snaps: realm.snaps.keys().rev().copied().collect(),
+            prior_parent_snaps: prior.rev().filter(|id| live.contains_key(id)).copied().collect(),
+        });
+        ino = parent.unwrap_or(Ino::NONE);
+    }
+    if ino == Ino::GLOBAL_REALM {
+        let snaps = live.keys().rev().copied().collect();
+        chain.push(RealmInfo { ino, seq: store.newest_snap(), snaps, ..RealmInfo::default() });
+    }
+    chain
+}
+
+/// What one client must move into a realm.
+#[derive(Default)]
+struct Split {
+    inodes: Vec<Ino>,
+    realms: BTreeSet<Ino>,
+}
+
+impl State {
+    /// The snap trace of a realm.
+    pub(crate) fn snap_trace(&mut self, realm: Ino) -> Bytes {
+        let traces = &mut self.namespace.traces;
+        if traces.len() >= CACHED_TRACES {
+            traces.clear();
+        }
+        traces.entry(realm).or_insert_with(|| encode_snap_trace(&realm_chain(&self.store, realm))).clone()
+    }
+
+    /// Follows the commit of a change. `informed` learns it from its reply's trace.
+    pub(crate) fn realm_changed(&mut self, change: &RealmChange, informed: Option<ClientId>) {
+        self.namespace.traces.clear();
+        if change.must_announce {
+            self.announce_subtree(change.ino, informed);
+        }
+    }
+
+    /// Tells those with caps at or below `top` in which realm these inodes are now. `informed` has `top` in its
+    /// reply's trace, so it needs a message only for inodes further down.
+    pub(crate) fn announce_subtree(&mut self, top: Ino, informed: Option<ClientId>) {
+        self.namespace.traces.clear();
+        let realm = self.store.realm_of(top);
+        let mut splits = BTreeMap::<ClientId, Split>::new();
+        let mut pending = vec![(top, None)];
+        while let Some((ino, nested)) = pending.pop() {
+            let own = stored_realm(&self.store, ino).filter(|_| ino != realm);
+            if own.is_some_and(is_global) {
+                continue;
+            }
+            let nested = nested.or(own.map(|_| ino));
+            for client in self.caps.holders(ino) {
+                let split = splits.entry(client).or_default();
+                match nested {
+                    Some(nested) => drop(split.realms.insert(nested)),
+                    None => split.inodes.push(ino),
+                }
+            }
+            pending.extend(self.store.cached_children(ino).map(|child| (child, nested)));
+        }
+        for (client, split) in splits {
+            if Some(client) != informed || split.inodes != [top] || !split.realms.is_empty() {
+                self.send_split(client, realm, split);
+            }
+        }
+    }
+
+    fn send_split(&mut self, client: ClientId, realm: Ino, split: Split) {
+        let mut chain = realm_chain(&self.store, realm);
+        let Some(first) = chain.first_mut() else { return };
+        // Clients keep an inode in a realm that was created later, against races between several ranks.
+        first.created = self.store.newest_snap();
+        let trace = encode_snap_trace(&chain);
+        let mut split_realms: Vec<Ino> = split.realms.into_iter().collect();
+        let no_inodes = split.inodes.is_empty().then_some(&[][..]);
+        for inodes in split.inodes.chunks(SPLIT_INODES).chain(no_inodes) {
+            let (split_inos, split_realms) = (inodes.to_vec(), std::mem::take(&mut split_realms));
+            let op = SnapOp::Split;
+            self.send(
+                client,
+                &MClientSnap { op, split: realm, split_inos, split_realms, trace: trace.clone() },
+            );
+        }
+    }
+
+    /// Tells every client that a realm has gained or lost a snapshot.
+    pub(crate) fn announce_snapshots(&mut self, realm: Ino, op: SnapOp) {
+        self.namespace.traces.clear();
+        let update =
+            MClientSnap { op, split: realm, trace: self.snap_trace(realm), ..MClientSnap::default() };
+        for client in self.sessions.clients().collect::<Vec<_>>() {
+            self.send(client, &update);
+        }
+    }
+
+    /// The last daemon may have died before it announced a change, so each realm is sent again with its inodes.
+    pub(crate) fn reconnect_realms(&mut self, client: ClientId) {
+        let mut splits = BTreeMap::<Ino, Split>::new();
+        for ino in self.caps.of(client).filter(|ino| self.store.node(*ino).is_some()) {
+            splits.entry(self.store.realm_of(ino)).or_default().inodes.push(ino);
+        }
+        for (realm, split) in splits {
+            self.send_split(client, realm, split);
+        }
+    }
+}

@@ -1,0 +1,216 @@
+//! After a failover: clients bring back their caps, and repeat the requests that the journal may have lost.
+//!
+//! Caps are valid without their inodes. So the rank serves as soon as the replays are done, and loads the inodes
+//! of millions of caps beside that, a few at a time.
+
+use crate::blocked::{Blocked, Waiter};
+use crate::caps::Cap;
+use crate::session::{Session, Status};
+use crate::state::State;
+use fs_types::client::{CapOp, CapPeer, MClientCaps, MClientReconnect};
+use fs_types::{Caps, ClientId, Ino};
+use mds_store::Miss;
+use messages::kinds;
+use tracing::Level;
+use types::SnapId;
+use types::mdsmap::state;
+
+/// Inodes that are loaded at once. Clients' requests share the OSDs with them.
+const LOADS_MAX: usize = 64;
+/// Inodes that one step looks at.
+const SLICE: usize = 4096;
+
+impl State {
+    /// The store is open: it has the sessions of the last daemon.
+    pub(crate) fn restore_sessions(&mut self) {
+        for (client, record) in self.store.sessions() {
+            self.sessions.insert(client, Session::new(record, Status::Reconnecting, self.now));
+            self.recovery.awaited.insert(client);
+        }
+        self.apply_blocklist();
+    }
+
+    pub(crate) fn reconnect(&mut self, id: u64, message: &MClientReconnect) {
+        let Some(peer) = self.connections.get(&id).map(|connection| connection.peer.clone()) else { return };
+        let client = ClientId(peer.global_id);
+        let refusal = match self.sessions.get(client) {
+            Some(session) if session.status == Status::Reconnecting => self.refusal(&peer, &session.features),
+            Some(session) if session.status == Status::Open => Some("it has lost its connection".into()),
+            _ => Some("it has no session".into()),
+        };
+        if let Some(reason) = refusal {
+            self.log(Level::INFO, format!("refused the reconnect of {client}: {reason}"));
+            // First, or the end of its session would close the connection.
+            self.dismiss(id);
+            if self.sessions.status(client) != Some(Status::Evicting) {
+                self.end_session(client, false);
+            }
+            return;
+        }
+        self.bind(id);
+        for cap in message.caps.iter().filter(|cap| !cap.ino.is_private()) {
+            let (wanted, held) = (cap.wanted & Caps::ANY, (cap.issued & Caps::ANY) | Caps::PIN);
+            self.caps.restore(
+                cap.ino,
+                client,
+                Cap { id: cap.cap_id, wanted, granted: held, held, ..Cap::default() },
+            );
+            self.reconnect_locks(client, cap);
+            let hint = self.recovery.unloaded.entry(cap.ino).or_default();
+            if cap.path_base != Ino::NONE && !cap.path.is_empty() && !cap.path.contains(&b'/') {
+                *hint = Some((cap.path_base, cap.path.clone()));
+            }
+        }
+        if !message.more
+            && let Some(session) = self.sessions.get_mut(client)
+        {
+            (session.status, session.renewed) = (Status::Open, self.now);
+            self.recovery.awaited.remove(&client);
+            self.recovery.outdated.push(client);
+            self.welcome(client, self.store.durable());
+        }
+    }
+
+    /// Evicts the clients that have not come back in time. Those that were long silent before the failover have
+    /// only as much time as the others take.
+    pub(crate) fn enforce_reconnect_timeout(&mut self) {
+        let is_late = self.now.since(self.recovery.since) > self.settings.reconnect_timeout;
+        if self.phase == state::RECONNECT
+            && (is_late || self.recovery.awaited.iter().all(|c| self.is_absent(*c)))
+        {
+            for client in self.recovery.awaited.clone() {
+                self.evict(client, "it has not reconnected", self.settings.blocklist_on_timeout);
+            }
+        }
+    }
+
+    /// Runs the replays one after the other. True when all are done.
+    pub(crate) fn replay_requests(&mut self) -> bool {
+        while self.requests.waiting.is_empty() {
+            let Some(request) = self.recovery.replays.pop_front() else { return true };
+            self.start_request(request);
+        }
+        false
+    }
+
+    /// The rank begins to serve.
+    pub(crate) fn activate(&mut self) {
+        // The barrier is not stored. The newest map has every eviction so far.
+        self.barrier = self.barrier.max(self.osdmap.epoch);
+        self.sessions.restart_timeouts(self.now);
+        // Linux repeats flushes for bits that it has given back. Nobody may get those before they are applied.
+        for connection in self.connections.values() {
+            let messages =
+                connection.inbox.iter().filter(|message| message.header.kind == kinds::CLIENT_CAPS);
+            for flush in messages.filter_map(|message| message.decode::<MClientCaps>().ok()) {
+                if matches!(flush.op, CapOp::Update | CapOp::Flush) {
+                    self.caps.hold_for_flush(
+                        flush.ino,
+                        connection.client(),
+                        flush.dirty & Caps::ANY_WR,
+                        self.now,
+                    );
+                }
+            }
+        }
+        // Writers first: they may be waiting for a grant.
+        let inos = self.recovery.unloaded.keys().copied();
+        let (writing, idle): (Vec<Ino>, Vec<Ino>) = inos.partition(|ino| {
+            self.caps.on(*ino).any(|(_, cap)| (cap.wanted | cap.held).intersects(Caps::ANY_WR))
+        });
+        self.recovery.queue =
+            writing.into_iter().chain(self.store.files_with_writers()).chain(idle).collect();
+        self.store.flush();
+    }
+
+    /// Loads the next inodes with reconnected caps.
+    pub(crate) fn rejoin_step(&mut self) {
+        if !self.is_serving() || self.recovery.is_done {
+            return;
+        }
+        for _ in 0..SLICE {
+            if self.recovery.loads >= LOADS_MAX {
+                return;
+            }
+            let Some(ino) = self.recovery.queue.pop_front() else { break };
+            self.recovery.loads += 1;
+            self.rejoin(ino);
+        }
+        if self.recovery.queue.is_empty() && self.recovery.loads == 0 {
+            self.recovery.is_done = true;
+            for client in std::mem::take(&mut self.recovery.outdated) {
+                self.reconnect_realms(client);
+            }
+            self.waiters.wake(Blocked::Rejoin);
+            self.store.scan_strays();
+        }
+    }
+
+    /// Goes on with the load of one inode.
+    pub(crate) fn rejoin(&mut self, ino: Ino) {
+        match self.find_capped(ino) {
+            Err(Miss::Wait(wait)) => return self.waiters.add(Blocked::Store(wait), Waiter::Rejoin(ino)),
+            Ok(true) => self.evaluate(ino, None),
+            Ok(false) | Err(Miss::Damaged) => {
+                self.caps
+                    .holders(ino)
+                    .collect::<Vec<_>>()
+                    .into_iter()
+                    .for_each(|client| self.withdraw(ino, client));
+            }
+        }
+        self.recovery.loads -= 1;
+    }
+
+    fn find_capped(&mut self, ino: Ino) -> Result<bool, Miss> {
+        let Some(hint) = self.recovery.unloaded.get(&ino).filter(|_| self.store.node(ino).is_none()) else {
+            return Ok(true);
+        };
+        if let Some((dir, name)) = hint.clone() {
+            let is_dir = |state: &State| state.store.node(dir).is_some_and(|node| node.inode().mode.is_dir());
+            let found = match self.store.load_inode(dir) {
+                Ok(true) if is_dir(self) => self.store.lookup(dir, &name, SnapId::HEAD).map(drop),
+                other => other.map(drop),
+            };
+            if let Err(Miss::Wait(wait)) = found {
+                return Err(Miss::Wait(wait));
+            }
+            self.recovery.unloaded.insert(ino, None);
+        }
+        self.store.load_inode(ino)
+    }
+
+    /// Pins a cached inode for its reconnected caps, and checks that their clients may have them.
+    pub(crate) fn adopt(&mut self, ino: Ino) {
+        if !self.recovery.unloaded.contains_key(&ino) || self.store.node(ino).is_none() {
+            return;
+        }
+        self.recovery.unloaded.remove(&ino);
+        self.store.pin(ino);
+        let mut refused = Vec::new();
+        for (client, cap) in self.caps.on(ino).map(|(client, cap)| (client, *cap)).collect::<Vec<_>>() {
+            if !self.may_write(client, ino) {
+                self.caps.want(ino, client, Some(cap.issue_seq), cap.wanted - Caps::ANY_WR);
+            }
+            if !self.may_read(client, ino) {
+                // Without bits, it is sent nothing more before its turn comes.
+                self.caps.restore(ino, client, Cap { id: cap.id, ..Cap::default() });
+                refused.push(client);
+            }
+        }
+        refused.into_iter().for_each(|client| self.withdraw(ino, client));
+    }
+
+    /// Takes away a cap whose inode does not exist, or is none of its client's business.
+    fn withdraw(&mut self, ino: Ino, client: ClientId) {
+        if let Some(cap) = self.caps.get(ino, client) {
+            // An export to no other rank makes the client forget it.
+            let (cap_id, peer) = (cap.id, CapPeer { mds: -1, ..CapPeer::default() });
+            self.send_now(
+                client,
+                &MClientCaps { op: CapOp::Export, ino, cap_id, peer, ..MClientCaps::default() },
+            );
+            self.remove_cap(ino, client, false);
+        }
+    }
+}

@@ -1,0 +1,147 @@
+//! Clients that are in the way. A silent client keeps its session until somebody needs what it holds.
+
+use super::table::{Outgoing, Status};
+use crate::blocked::Blocked;
+use crate::event::RankEffect;
+use crate::state::State;
+use fs_types::{Caps, ClientId, Ino};
+use mds_store::Seq;
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tracing::Level;
+use types::{PoolId, pool};
+
+/// A session that is in nobody's way ends after so long a silence.
+const SILENCE_MAX: Duration = Duration::from_secs(24 * 3600);
+
+impl State {
+    /// Ends a session against its client's will. With `blocklist`, its caps go to others only when the OSDs have
+    /// a map that refuses its writes.
+    pub(crate) fn evict(&mut self, client: ClientId, reason: &str, blocklist: bool) {
+        let name = self.describe_client(client);
+        let Some(session) =
+            self.sessions.get_mut(client).filter(|session| session.status != Status::Evicting)
+        else {
+            return;
+        };
+        session.status = Status::Evicting;
+        let (addr, connection) = (session.addr, session.connection.take());
+        self.counters.evictions += 1;
+        self.log(Level::WARN, format!("evicting {name}: {reason}"));
+        if let Some(id) = connection {
+            self.enqueue(id, Seq(0), Outgoing::Close);
+        }
+        if blocklist && !self.osdmap.is_blocklisted(&addr) {
+            self.abandon_requests(client);
+            return self.effects.push(RankEffect::Blocklist(addr));
+        }
+        self.barrier = self.barrier.max(self.osdmap.epoch);
+        self.end_session(client, false);
+    }
+
+    /// Ends the sessions of all clients on the blocklist, whoever put them there.
+    pub(crate) fn apply_blocklist(&mut self) {
+        for client in self.sessions.select(|_, session| self.osdmap.is_blocklisted(&session.addr)) {
+            self.evict(client, "it is on the blocklist", false);
+            self.barrier = self.barrier.max(self.osdmap.epoch);
+            self.end_session(client, false);
+        }
+    }
+
+    /// Evicts the clients that lack a feature which the file system requires now.
+    pub(crate) fn apply_required_features(&mut self) {
+        let required = &self.mdsmap.required_client_features;
+        for client in self.sessions.select(|_, session| !required.iter().all(|bit| session.features.has(bit)))
+        {
+            self.evict(client, "it lacks a required feature", self.settings.blocklist_on_evict);
+        }
+    }
+
+    fn silence(&self, client: ClientId) -> Duration {
+        self.sessions.get(client).map_or(Duration::ZERO, |session| self.now.since(session.renewed))
+    }
+
+    /// True when the client has not renewed its session in time. It does not trust its own caps then.
+    pub(crate) fn is_silent(&self, client: ClientId) -> bool {
+        let own = self.sessions.get(client).map_or(Duration::ZERO, |session| session.timeout);
+        self.silence(client) > own.max(Duration::from_secs(self.mdsmap.session_timeout.into()))
+    }
+
+    /// Requests and flushes that the session must remember, since the client may send them again.
+    pub(crate) fn remembered(&self, client: ClientId) -> usize {
+        self.store
+            .session(client)
+            .map_or(0, |record| record.completed_requests.len() + record.completed_flushes.len())
+    }
+
+    /// Makes sure that every wait for a client ends. Called once a second.
+    pub(crate) fn enforce_timeouts(&mut self) {
+        let autoclose = Duration::from_secs(self.mdsmap.session_autoclose.into());
+        let mut offenders = self.expire_revocations(autoclose);
+        for blocked in self.waiters.causes() {
+            if let Blocked::FileLock(ino, holder) = blocked
+                && self.is_silent(holder)
+            {
+                offenders.insert(holder, format!("it is silent, and holds a lock on {}", self.describe(ino)));
+            }
+        }
+        let limit = if self.is_under_pressure() { autoclose } else { autoclose.max(SILENCE_MAX) };
+        for client in self.sessions.clients().collect::<Vec<_>>() {
+            let (silence, remembered) = (self.silence(client), self.remembered(client));
+            if silence > limit && self.is_silent(client) {
+                offenders.insert(client, format!("it has been silent for {} seconds", silence.as_secs()));
+            } else if remembered / 4 > self.settings.max_completed_requests {
+                offenders.insert(client, format!("it has not confirmed {remembered} replies"));
+            } else if silence > autoclose && self.is_silent(client) {
+                self.mark_absent(client, true);
+            }
+        }
+        for (client, reason) in offenders {
+            self.evict(client, &reason, self.settings.blocklist_on_timeout);
+        }
+    }
+
+    /// Counts the revocations of silent clients as confirmed where that is safe. Returns the clients that must
+    /// be evicted instead.
+    fn expire_revocations(&mut self, autoclose: Duration) -> BTreeMap<ClientId, String> {
+        let timeout =
+            Some(self.settings.revoke_timeout).filter(|timeout| !timeout.is_zero()).unwrap_or(autoclose);
+        let mut offenders = BTreeMap::new();
+        let mut expired: Vec<(Ino, ClientId)> = Vec::new();
+        for (ino, client, revoking, since) in self.caps.revocations() {
+            let is_dir = self.store.node(ino).is_some_and(|node| node.inode().mode.is_dir());
+            let why = if self.is_silent(client) {
+                // All that a client can change of a directory is its times, which it may as well flush late.
+                if is_dir || !revoking.intersects(Caps::ANY_WR) {
+                    expired.push((ino, client));
+                    continue;
+                }
+                "it is silent, and holds"
+            } else if self.now.since(since) > timeout && !self.has_excuse(client) {
+                "it does not give back"
+            } else {
+                continue;
+            };
+            offenders.entry(client).or_insert_with(|| format!("{why} {revoking} on {}", self.describe(ino)));
+        }
+        for (ino, client) in expired {
+            self.caps.expire_revocation(ino, client);
+            // Its reads should not keep a writer from buffering. It says again what it wants when it confirms.
+            if let Some(cap) =
+                self.caps.get(ino, client).filter(|cap| !cap.held.intersects(Caps::ANY_FILE_WR))
+            {
+                self.caps.want(ino, client, Some(cap.issue_seq), Caps::NONE);
+            }
+            self.caps_changed(ino);
+        }
+        offenders
+    }
+
+    /// True when a revocation may not have left yet, or the client cannot write back its data.
+    fn has_excuse(&self, client: ClientId) -> bool {
+        let is_full =
+            |id: &i64| self.osdmap.pool(PoolId(*id)).is_some_and(|pool| pool.has_flag(pool::flag::FULL));
+        let connection = self.sessions.get(client).and_then(|session| session.connection);
+        connection.is_some_and(|id| self.backlog.contains(&id)) || self.mdsmap.data_pools.iter().any(is_full)
+    }
+}

@@ -1,0 +1,8 @@
+//! Clients' connections and sessions. The store has what a session must keep across a failover.
+
+mod commands;
+mod eviction;
+mod life;
+mod table;
+
+pub(crate) use table::{Connection, Outgoing, Session, Sessions, Status};

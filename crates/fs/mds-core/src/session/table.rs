@@ -1,0 +1,143 @@
+//! [`Connection`] and [`Session`]: what a rank knows of each client.
+
+use crate::event::ClientPeer;
+use cephx::caps::MdsCap;
+use denc::Features;
+use fs_types::ClientId;
+use fs_types::client::MClientReclaimReply;
+use mds_store::Seq;
+use messages::Message;
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+use types::mdsmap::FeatureBits;
+use types::{EntityAddr, Epoch, Utime};
+
+/// An entry of a connection's outbox.
+#[derive(Debug)]
+pub(crate) enum Outgoing {
+    Message(Message),
+    Close,
+}
+
+/// A client's connection. Both queues keep the order of messages.
+#[derive(Debug)]
+pub(crate) struct Connection {
+    pub peer: Arc<ClientPeer>,
+    /// Messages that wait for a later state of the rank, or behind a flush whose inode is being loaded.
+    pub inbox: VecDeque<Message>,
+    /// Each entry waits until the journal is durable up to its number.
+    pub outbox: VecDeque<(Seq, Outgoing)>,
+    /// Its close is on the way; what it sends is ignored.
+    pub is_closing: bool,
+}
+
+impl Connection {
+    pub fn new(peer: ClientPeer) -> Connection {
+        Connection {
+            peer: Arc::new(peer),
+            inbox: VecDeque::new(),
+            outbox: VecDeque::new(),
+            is_closing: false,
+        }
+    }
+
+    pub fn client(&self) -> ClientId {
+        ClientId(self.peer.global_id)
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Status {
+    /// An earlier daemon opened it, and the client has not brought back all its caps yet.
+    Reconnecting,
+    Open,
+    /// It ends as soon as the OSD map has the client on its blocklist.
+    Evicting,
+}
+
+/// One mount of the file system.
+#[derive(Debug)]
+pub(crate) struct Session {
+    pub status: Status,
+    /// The other end of its last connection; none before a reconnect.
+    pub peer: Option<Arc<ClientPeer>>,
+    pub connection: Option<u64>,
+    /// The name of its key, such as `admin`. The journal does not have it, so a reconnect brings it back.
+    pub key_name: String,
+    /// The address that eviction blocklists.
+    pub addr: EntityAddr,
+    /// The client's bits of [`fs_types::client::feature`].
+    pub features: FeatureBits,
+    /// The timeout that the client asked for; it counts if it is longer than the file system's.
+    pub timeout: Duration,
+    pub opened: Utime,
+    /// The client trusts its caps for at most the file system's `session_timeout` from then on.
+    pub renewed: Utime,
+    /// The last barrier that it was sent.
+    pub barrier: Epoch,
+    /// Since when it has been asked to drop caps without effect, and how many it had then.
+    pub recalled: Option<(Utime, usize)>,
+    /// Clients that take over from this one, with the answers that they get when it has ended.
+    pub successors: Vec<(ClientId, MClientReclaimReply)>,
+}
+
+impl Session {
+    /// What its key may do, and from where it connects.
+    pub fn rights(&self) -> Option<(&MdsCap, &EntityAddr)> {
+        self.peer.as_ref().map(|peer| (&peer.rights, &peer.addr))
+    }
+
+    /// The features of its connection.
+    pub fn wire_features(&self) -> Features {
+        Features(self.peer.as_ref().map_or(0, |peer| peer.features))
+    }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Sessions(BTreeMap<ClientId, Session>);
+
+impl Sessions {
+    pub fn get(&self, client: ClientId) -> Option<&Session> {
+        self.0.get(&client)
+    }
+
+    pub fn get_mut(&mut self, client: ClientId) -> Option<&mut Session> {
+        self.0.get_mut(&client)
+    }
+
+    pub fn insert(&mut self, client: ClientId, session: Session) {
+        self.0.insert(client, session);
+    }
+
+    pub fn remove(&mut self, client: ClientId) -> Option<Session> {
+        self.0.remove(&client)
+    }
+
+    pub fn status(&self, client: ClientId) -> Option<Status> {
+        self.get(client).map(|session| session.status)
+    }
+
+    pub fn len(&self) -> usize {
+        self.0.len()
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = (ClientId, &Session)> {
+        self.0.iter().map(|(client, session)| (*client, session))
+    }
+
+    /// The clients whose sessions are open.
+    pub fn clients(&self) -> impl Iterator<Item = ClientId> {
+        self.iter().filter(|(_, session)| session.status == Status::Open).map(|(client, _)| client)
+    }
+
+    /// The clients whose sessions fit, for a caller that goes on to change them.
+    pub fn select(&self, fits: impl Fn(ClientId, &Session) -> bool) -> Vec<ClientId> {
+        self.iter().filter(|(client, session)| fits(*client, session)).map(|(client, _)| client).collect()
+    }
+
+    /// Gives all sessions their full timeout again.
+    pub fn restart_timeouts(&mut self, now: Utime) {
+        self.0.values_mut().for_each(|session| session.renewed = now);
+    }
+}

@@ -1,0 +1,72 @@
+//! Strays: inodes whose primary name was removed (stock's `StrayManager.cc`).
+//!
+//! One without links is purged when no client, request or snapshot needs it. One with links moves back to a
+//! surviving name when a request comes across that name; no index leads from an inode to its other names.
+
+use crate::realms::RealmChange;
+use crate::state::State;
+use fs_types::Ino;
+use mds_store::{Node, Store};
+
+/// True when an old name in some snapshot leads to this inode. A file with one name and no realm of its own was
+/// copied into that old name instead.
+fn is_in_snapshot(store: &Store, node: &Node) -> bool {
+    let inherited =
+        node.realm().into_iter().flat_map(|realm| realm.past_parent_snaps.range(node.oldest_snap()..));
+    (node.inode().mode.is_dir() || node.has_old_versions())
+        && inherited.into_iter().any(|id| store.snap_table().snaps.contains_key(id))
+}
+
+impl State {
+    pub(crate) fn last_cap_removed(&mut self, ino: Ino) {
+        self.namespace.pushed_usage.remove(&ino);
+        self.stray_found(ino);
+    }
+
+    /// Something that kept this inode has ended. If it is a stray without links, the next step looks at it.
+    pub(crate) fn stray_found(&mut self, ino: Ino) {
+        let unlinked = self.store.node(ino).is_some_and(|node| node.is_stray() && node.inode().nlink == 0);
+        if unlinked && !self.caps.any(ino) && self.namespace.strays.insert(ino) {
+            self.store.pin(ino);
+        }
+    }
+
+    /// Purges and reintegrates. It must not run before all clients have reconnected and replayed.
+    pub(crate) fn namespace_step(&mut self) {
+        if self.store.is_congested() {
+            return;
+        }
+        for ino in std::mem::take(&mut self.namespace.strays) {
+            self.store.unpin(ino);
+            self.purge_if_unused(ino);
+        }
+        for (ino, (dir, name)) in std::mem::take(&mut self.namespace.surviving_names) {
+            self.reintegrate(ino, dir, &name);
+        }
+    }
+
+    fn purge_if_unused(&mut self, ino: Ino) {
+        let Some(node) = self.store.node(ino).filter(|_| !self.caps.any(ino)) else { return };
+        if self.store.is_pinned(ino) || node.is_truncating() {
+            // Whoever has it calls `stray_found` at the end.
+            return;
+        }
+        if !is_in_snapshot(&self.store, node) {
+            self.store.purge(ino);
+        } else if node.inode().mode.is_file() {
+            self.store.purge_data(ino);
+        }
+    }
+
+    fn reintegrate(&mut self, ino: Ino, dir: Ino, name: &[u8]) {
+        let is_stray = self.store.node(ino).is_some_and(|node| node.is_stray());
+        let entry = self.store.peek(dir, name, types::SnapId::HEAD);
+        let Some(entry) = entry.filter(|entry| is_stray && entry.ino == ino && entry.remote) else { return };
+        let change = RealmChange::for_reintegration(&self.store, dir, &entry);
+        let mut txn = self.store.begin("reintegrate", self.now);
+        txn.reintegrate(dir, name);
+        change.store(&mut txn);
+        txn.commit();
+        self.realm_changed(&change, None);
+    }
+}

@@ -1,0 +1,120 @@
+//! What a reply tells of inodes and names, with the caps and leases that come with it.
+
+use crate::caps::{Cap, LEASE_TIME};
+use crate::context::{Context, Reply};
+use crate::undurable::Subject;
+use fs_types::client::{
+    DentryTrace, DirStat, InodeStat, Lease, LeaseMask, ListingWriter, MClientReply, Trace,
+};
+use fs_types::{Caps, Frag, Ino};
+use mds_store::Entry;
+use types::SnapId;
+
+/// A fragment is on the rank of its directory.
+pub(crate) const AUTH_OF_PARENT: i32 = -1;
+
+impl Context<'_> {
+    /// An inode without a cap, with all its xattrs.
+    pub fn stat(&mut self, ino: Ino, snap: SnapId) -> Option<InodeStat> {
+        self.show(Subject::Inode(ino));
+        let version = self.state.store.version(ino, snap)?;
+        let mut stat = InodeStat::new(version.record, version.inode, snap);
+        // Clients take the fields of an odd version even if they know that version. What we send is always the
+        // newest, also where a change did not raise the version.
+        stat.version |= 1;
+        (stat.xattrs, stat.xattr_version) = (Some(version.xattrs.clone()), version.inode.xattr_version);
+        if snap != SnapId::HEAD {
+            stat.cap.caps = self.state.snapshot_caps(ino, stat.mode);
+            if let Some(info) = self.state.store.snap_table().snaps.get(&snap) {
+                (stat.snap_btime, stat.snap_metadata) = (info.stamp, info.metadata.clone());
+            }
+        }
+        Some(stat)
+    }
+
+    /// An inode with a cap. A client can only take a new cap in `realm`, which the reply describes.
+    fn stat_with_cap(&mut self, ino: Ino, snap: SnapId, realm: Ino, may_add: bool) -> Option<InodeStat> {
+        if snap != SnapId::HEAD {
+            return self.stat(ino, snap);
+        }
+        let own_realm = self.state.store.realm_of(ino);
+        let has_cap = self.state.caps.get(ino, self.client).is_some();
+        let gets_cap = own_realm == realm && (has_cap || may_add);
+        let cap = if gets_cap { self.state.issue_in_reply(ino, self.client) } else { None };
+        let mut stat = self.stat(ino, snap)?;
+        // Also without a cap in the reply, Linux takes this for one that it has.
+        stat.max_size = self.state.range(ino, self.client);
+        if let Some(Cap { id, seq, wanted, granted, .. }) = cap {
+            (stat.cap.cap_id, stat.cap.seq, stat.cap.realm) = (id, seq, own_realm);
+            (stat.cap.caps, stat.cap.wanted) = (granted, wanted);
+            if stat.mode.is_dir() && granted.contains(Caps::FILE_SHARED) {
+                self.show(Subject::Listing(ino));
+            }
+        }
+        Some(stat)
+    }
+
+    fn granted(&self, ino: Ino) -> Caps {
+        self.state.caps.get(ino, self.client).map_or(Caps::NONE, |cap| cap.granted)
+    }
+
+    /// A lease on a name that exists, unless the directory's `Fs` covers it or a request waits to change one.
+    fn lease(&mut self, dir: Ino, name: &[u8], entry: &Entry, snap: SnapId) -> Lease {
+        let is_useful = snap == SnapId::HEAD
+            && !self.granted(dir).contains(Caps::FILE_SHARED)
+            && !self.state.claims.contains_key(&dir);
+        let seq =
+            is_useful.then(|| self.state.leases.grant(dir, name, self.client, self.state.now)).flatten();
+        Lease {
+            mask: LeaseMask::VALID.when(seq.is_some()),
+            duration_ms: seq.map_or(0, |_| LEASE_TIME.as_millis() as u32),
+            seq: seq.unwrap_or(0),
+            alternate_name: entry.alternate_name.clone(),
+        }
+    }
+
+    /// Adds a name to the listing of `dir`.
+    pub fn dir_entry(
+        &mut self,
+        dir: Ino,
+        name: &[u8],
+        entry: &Entry,
+        snap: SnapId,
+        listing: &mut ListingWriter,
+    ) {
+        let (realm, may_add) = (self.state.store.realm_of(dir), !self.state.has_too_many_caps(self.client));
+        if let Some(stat) = self.stat_with_cap(entry.ino, snap, realm, may_add) {
+            listing.push(name, &self.lease(dir, name, entry, snap), &stat);
+        }
+    }
+
+    /// Puts the trace of a handler's reply into the message.
+    pub fn fill_trace(&mut self, reply: &Reply, message: &mut MClientReply) {
+        let Some(subject) = reply.target.or(reply.dentry.as_ref().map(|(dir, _)| *dir)) else { return };
+        let (snap, realm) = (reply.snap, self.state.store.realm_of(subject));
+        let mut trace = Trace::default();
+        if let Some((dir, name)) = &reply.dentry {
+            self.show(Subject::name(*dir, name));
+            let before = self.granted(*dir);
+            // The client holds on to the directory during its request, and so knows the realm of that cap.
+            let known_realm = if before.is_empty() { realm } else { self.state.store.realm_of(*dir) };
+            let Some(mut stat) = self.stat_with_cap(*dir, snap, known_realm, true) else { return };
+            if before.contains(Caps::XATTR_SHARED) && snap == SnapId::HEAD {
+                (stat.xattrs, stat.xattr_version) = (None, 0);
+            }
+            let is_split = !stat.frag_tree.splits().is_empty();
+            let frag = if is_split {
+                stat.frag_tree.leaf(self.state.store.name_hash(*dir, name))
+            } else {
+                Frag::ROOT
+            };
+            let entry = reply.target.and_then(|_| self.state.store.peek(*dir, name, snap));
+            let lease = entry.map(|entry| self.lease(*dir, name, &entry, snap)).unwrap_or_default();
+            let dir_stat = DirStat { frag, auth: AUTH_OF_PARENT };
+            trace.dentry = Some(DentryTrace { dir: stat, dir_stat, name: name.clone(), lease });
+        }
+        trace.target = reply.target.and_then(|ino| self.stat_with_cap(ino, snap, realm, true));
+        message.set_trace(&trace, self.features);
+        message.snap_trace = self.state.snap_trace(realm);
+    }
+}

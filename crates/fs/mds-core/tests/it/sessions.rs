@@ -1,0 +1,150 @@
+//! Opening and closing, silent and stubborn clients, eviction and reclaim.
+
+use crate::lab::*;
+use fs_types::client::*;
+use fs_types::{Caps, Ino, Mode};
+use mds_core::Settings;
+use types::mdsmap::state;
+
+#[test]
+fn a_session_is_refused_with_the_reason() {
+    let mut lab = Lab::new();
+    let mut reason = |client, rights, metadata: &[(&'static str, &str)]| {
+        lab.blocklist(addr(20));
+        let answer = lab.mount(client, rights, metadata);
+        String::from_utf8_lossy(answer.metadata.get("error_string").unwrap_or_default()).into_owned()
+    };
+    assert_eq!(reason(20, "allow *", &[]), "blocklisted (blacklisted)");
+    assert_eq!(reason(21, "allow rw fsname=other", &[]), "client doesn't have caps for FS \"files\"");
+    assert_eq!(reason(22, "allow rw path=/a", &[("root", "/ab")]), "non-allowable root '/ab'");
+    assert_eq!(
+        reason(23, "allow *", &[("note", &"x".repeat(70_000))]),
+        "session metadata of more than 65536 bytes"
+    );
+    assert_eq!(reason(24, "allow rw path=/a", &[("root", "/a/b"), ("uuid", "u")]), "");
+    assert_eq!(reason(25, "allow *", &[("uuid", "u")]), "duplicated session uuid");
+}
+
+#[test]
+fn a_silent_writer_keeps_its_session_until_somebody_reads_and_is_fenced_before_that() {
+    let mut lab = Lab::new();
+    let file = lab.create(X, "f");
+    lab.write_data(file, 5000);
+    lab.client(X).is_silent = true;
+    lab.wait(400);
+    assert!(lab.has_session(X));
+
+    lab.blocklisting = Some(Vec::new());
+    let stat = lab.submit(Y, &getattr(file));
+    lab.wait(3);
+    assert_eq!((lab.blocklisting.take(), lab.reply(Y, stat)), (Some(vec![addr(X)]), None));
+    lab.blocklist(addr(X));
+    lab.settle();
+    assert_eq!(target(&lab.reply(Y, stat).unwrap()).size, 5000);
+    assert_eq!(lab.take::<MClientCaps>(Y).last().unwrap().osd_epoch_barrier, lab.osdmap.epoch);
+    assert!(!lab.has_session(X) && lab.client(X).is_closed);
+}
+
+#[test]
+fn a_silent_reader_loses_its_caps_and_not_its_session() {
+    let mut lab = Lab::new();
+    let file = lab.create(X, "f");
+    lab.close(X, file);
+    lab.open(X, file, OpenFlags::NONE);
+    lab.client(X).is_silent = true;
+    lab.open(Y, file, OpenFlags::RDWR);
+    let mkdir = lab.submit(Y, &request(Op::Mkdir(Mode(0o755)), Ino::ROOT, "d"));
+    lab.wait(55);
+    assert!(!lab.cap(Y, file).caps.contains(Caps::FILE_WR) && lab.reply(Y, mkdir).is_none());
+    lab.wait(10);
+    assert!(
+        lab.cap(Y, file).caps.contains(Caps::FILE_WR | Caps::FILE_BUFFER) && lab.reply(Y, mkdir).is_some()
+    );
+
+    lab.client(X).is_silent = false;
+    lab.obey_all();
+    assert_eq!(lab.cap(X, file).caps & Caps::FILE, Caps::FILE_RD, "it goes on with its open file");
+}
+
+#[test]
+fn a_client_that_keeps_a_revoked_cap_is_named_with_the_file_and_then_evicted() {
+    let mut lab = Lab::new();
+    let file = lab.create(X, "f");
+    let stat = lab.submit(Y, &getattr(file));
+    lab.wait(31);
+    let late = format!(
+        "Client client.11 (host11:admin) failing to respond to capability release: AxXxFxw on /f ({file}) for 31 s; \
+         1 requests wait, the first from client.12 (host12:admin)"
+    );
+    assert_eq!(lab.health()[0], late);
+    assert!(lab.health()[1].ends_with(&format!("is waiting for caps or leases of /f ({file})")));
+    assert_eq!(lab.rank.ops_json()["num_ops"], 1);
+    lab.wait(271);
+    assert!(lab.reply(Y, stat).is_some() && !lab.has_session(X) && lab.health().is_empty());
+}
+
+#[test]
+fn a_client_that_never_confirms_replies_is_named_and_then_evicted() {
+    let mut lab = Lab::with(Settings { max_completed_requests: 5, ..Settings::default() });
+    (0..5).for_each(|n| _ = lab.create(X, &n.to_string()));
+    assert!(lab.health()[0].starts_with("Client client.11 (host11:admin) failing to advance its oldest"));
+    (5..24).for_each(|n| _ = lab.create(X, &n.to_string()));
+    lab.wait(2);
+    assert!(!lab.has_session(X));
+    lab.create(Y, "y");
+}
+
+#[test]
+fn a_close_frees_the_caps_and_keeps_the_flushed_times() {
+    let mut lab = Lab::new();
+    let file = lab.create(X, "f");
+    lab.write_data(file, 10);
+    let flush =
+        MClientCaps { dirty: Caps::FILE_EXCL, mtime: types::Utime::from_secs(9), ..lab.flush(X, file, 10) };
+    lab.send(X, &flush, 1);
+    lab.send(X, &MClientSession::new(SessionOp::RequestClose, 0), 0);
+    assert_eq!(lab.take::<MClientSession>(X)[0].op, SessionOp::Close);
+    let stat = target(&lab.call(Y, &getattr(file)));
+    assert_eq!((stat.size, stat.mtime.sec, lab.osdmap.blocklist.len()), (10, 9, 0));
+}
+
+#[test]
+fn the_operator_lists_and_evicts_by_filters() {
+    let mut lab = Lab::new();
+    let filter = ["client_metadata.hostname=host12".to_owned()];
+    assert_eq!(lab.rank.sessions_json(&filter).unwrap()[0]["id"], Y);
+    assert!(lab.rank.sessions_json(&["colour=red".into()]).unwrap_err().contains("colour"));
+    let mut effects = Vec::new();
+    let evicted = lab.rank.evict(lab.now, &filter, &mut effects).unwrap();
+    assert!(evicted.len() == 1 && lab.rank.is_evicting(evicted[0]));
+    lab.blocklist(addr(Y));
+    assert!(!lab.rank.is_evicting(evicted[0]) && !lab.has_session(Y) && lab.has_session(X));
+}
+
+#[test]
+fn a_gateway_reclaims_the_session_of_its_predecessor() {
+    let mut lab = Lab::new();
+    lab.mount(20, "allow *", &[("uuid", "gateway")]);
+    lab.send(X, &MClientReclaim { uuid: "gateway".into(), flags: ReclaimFlags::RESET }, 0);
+    let reply = lab.take::<MClientReclaimReply>(X).remove(0);
+    assert_eq!((reply.result, reply.epoch, reply.addrs.0), (0, lab.osdmap.epoch, vec![addr(20)]));
+    assert!(lab.osdmap.is_blocklisted(&addr(20)) && !lab.has_session(20));
+}
+
+#[test]
+fn a_stopping_rank_lets_writers_flush_first() {
+    let mut lab = Lab::new();
+    let file = lab.create(X, "f");
+    lab.set_state(state::STOPPING);
+    lab.wait(2);
+    assert_eq!(lab.state(), state::STOPPING);
+    let flush = lab.flush(X, file, 77);
+    lab.send(X, &flush, 1);
+    lab.obey_all();
+    lab.wait(2);
+    assert_eq!(lab.state(), state::STOPPED);
+
+    lab.fail_over();
+    lab.mount(20, "allow *", &[]);
+    assert_eq!(target(&lab.call(20, &getattr(file))).size, 77);
+}
