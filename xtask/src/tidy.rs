@@ -60,6 +60,7 @@ const RINGS: &[(u8, &[&str])] = &[
         &[
             "mon",
             "osd",
+            "mds",
             "cloud",
             "agent",
             "deploy",

@@ -6,6 +6,7 @@
 //! - `dispatch`, `session` and `recovery` take clients' messages, through all states of the rank.
 //! - `requests` runs the handlers of `ops`, which see caps and the journal through `context`.
 //! - `caps` decides what each client may cache, and `undurable` which messages must wait for the journal.
+//! - [`daemon`] is the process's life around a rank, and `commands` what operators can tell it.
 //!
 //! Absent: several ranks, and caps for asynchronous creates and unlinks.
 
@@ -14,7 +15,9 @@
 mod access;
 mod blocked;
 mod caps;
+mod commands;
 mod context;
+pub mod daemon;
 mod dispatch;
 mod event;
 mod file_locks;

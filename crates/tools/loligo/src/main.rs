@@ -1,8 +1,8 @@
 //! The one binary, `loligo`: `up`, `down`, `status` for a cluster on this machine, `deploy` for several
 //! hosts, the daemons themselves, and the clients `ceph`, `rados` and `rbd`.
 //!
-//! Called as `ceph-mon`, `ceph-osd`, `ceph-deploy`, `ceph-volume`, `ceph-objectstore-tool`, `ceph`, `rados`
-//! or `rbd` (a symlink) it is that program, with its flags.
+//! Called as `ceph-mon`, `ceph-osd`, `ceph-mds`, `ceph-deploy`, `ceph-volume`, `ceph-objectstore-tool`,
+//! `ceph`, `rados` or `rbd` (a symlink) it is that program, with its flags.
 
 mod allocator;
 mod package;
@@ -20,7 +20,7 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Create a cluster on this machine (--cloud: with a cloud on it), or start what of it is not running
+    /// Create a cluster on this machine (--cloud: with a cloud on it; --fs: with a file system), or start what of it is not running
     Up(up::UpArgs),
     /// Stop a cluster's daemons, and the servers of its cloud
     Down(up::DirArgs),
@@ -48,6 +48,13 @@ enum Command {
     /// Run an OSD (flags of ceph-osd)
     #[command(disable_help_flag = true)]
     Osd {
+        /// Flags
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        args: Vec<String>,
+    },
+    /// Run a metadata server of CephFS (flags of ceph-mds)
+    #[command(disable_help_flag = true)]
+    Mds {
         /// Flags
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         args: Vec<String>,
@@ -131,6 +138,7 @@ fn run() -> anyhow::Result<()> {
         Some("ceph-objectstore-tool") => return osd::tool::main(Parser::parse()),
         Some("ceph-mon") => return mon_main(rest_as_text()?),
         Some("ceph-osd") => return osd::main(rest_as_text()?),
+        Some("ceph-mds") => return mds_main(rest_as_text()?),
         _ => {}
     }
     match Cli::parse().command {
@@ -145,6 +153,7 @@ fn run() -> anyhow::Result<()> {
         Command::Package(args) => package::run(&args, Cli::command()),
         Command::Mon { args } => mon_main(args),
         Command::Osd { args } => osd::main(args),
+        Command::Mds { args } => mds_main(args),
         Command::Cloud { args } => {
             allocator::stay_small();
             cloud::main(args)
@@ -160,6 +169,12 @@ fn run() -> anyhow::Result<()> {
 fn block_on(command: impl Future<Output = anyhow::Result<()>>) -> anyhow::Result<()> {
     let rt = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     tokio::task::LocalSet::new().block_on(&rt, command)
+}
+
+fn mds_main(args: Vec<String>) -> anyhow::Result<()> {
+    // Its cache's limit is meant to hold for the process.
+    allocator::give_back_soon();
+    mds::main(args)
 }
 
 /// The monitor, or the one tool of it.
