@@ -15,9 +15,9 @@ pub struct DirArgs {
     dir: PathBuf,
 }
 
-/// OSDs first, so that they can say goodbye to the monitors.
+/// Each kind before those that it needs to say goodbye.
 fn daemons(layout: &Layout) -> Vec<String> {
-    ["osd", "mon"]
+    ["mds", "osd", "mon"]
         .into_iter()
         .flat_map(|kind| layout.ids(kind).into_iter().map(move |id| format!("{kind}.{id}")))
         .collect()

@@ -140,6 +140,20 @@ impl Layout {
         Ok(())
     }
 
+    /// What `up --fs` adds to `ceph.conf`.
+    pub fn mds_section(&self) -> String {
+        let d = self.dir.display();
+        format!(
+            "[mds]
+mds data = {d}/mds/ceph-$id
+keyring = {d}/mds/ceph-$id/keyring
+log file = {d}/log/$name.log
+pid file = {d}/run/$name.pid
+admin socket = {d}/run/$name.asok
+"
+        )
+    }
+
     /// The text of `ceph.conf`.
     pub fn conf_text(&self, fsid: &str, mons: &[(String, u16, u16)], osds: usize) -> String {
         let d = self.dir.display();

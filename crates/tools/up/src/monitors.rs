@@ -38,3 +38,10 @@ pub async fn connect(layout: &Layout, conf: &Path) -> anyhow::Result<Commander> 
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
+
+/// The output of a command that must succeed.
+pub async fn ask(mon: &Commander, command: serde_json::Value) -> anyhow::Result<String> {
+    let answer = mon.command(command.clone(), Vec::new().into()).await?;
+    ensure!(answer.code == 0, "Ceph refuses {command}: {}", answer.outs);
+    Ok(String::from_utf8_lossy(&answer.outbl).into_owned())
+}

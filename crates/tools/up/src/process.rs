@@ -121,6 +121,13 @@ pub fn start(layout: &Layout, progress: &Progress, daemon: &str, mut command: Co
     Ok(())
 }
 
+/// Starts a daemon of the storage unless it runs already.
+pub fn start_daemon(layout: &Layout, progress: &Progress, kind: &str, id: &str) -> anyhow::Result<()> {
+    let mut command = daemon_command(layout, kind, id)?;
+    command.arg("-f");
+    start(layout, progress, &format!("{kind}.{id}"), command)
+}
+
 /// Runs `--mkfs` of a daemon to its end.
 pub fn mkfs(layout: &Layout, kind: &str, id: &str, args: &[&std::ffi::OsStr]) -> anyhow::Result<()> {
     let out = daemon_command(layout, kind, id)?.arg("--mkfs").args(args).stdin(Stdio::null()).output()?;

@@ -8,6 +8,7 @@ use crate::monitors;
 use crate::process::{self, PATIENCE};
 use crate::shell;
 use crate::up_cloud::{self, CloudArgs, Settings};
+use crate::up_fs;
 use anyhow::{Context, bail, ensure};
 use cephx::{CryptoKey, KeyType};
 use monc::Commander;
@@ -43,7 +44,7 @@ pub struct UpArgs {
     #[arg(long)]
     osds: Option<usize>,
     /// Make the monitors alone, for OSDs that join from elsewhere
-    #[arg(long, conflicts_with_all = ["osds", "osd_size", "journal", "cloud"])]
+    #[arg(long, conflicts_with_all = ["osds", "osd_size", "journal", "cloud", "fs"])]
     no_osds: bool,
     /// Journals of new OSDs: a folder (one file per OSD in it), instead of a file beside the data
     #[arg(long)]
@@ -58,6 +59,9 @@ pub struct UpArgs {
     /// Return as soon as the daemons run, without waiting for HEALTH_OK
     #[arg(long)]
     no_wait: bool,
+    /// Also make the file system `cephfs`, with an active and a standby MDS
+    #[arg(long, conflicts_with = "ceph_conf")]
+    fs: bool,
     #[command(flatten)]
     cloud: CloudArgs,
 }
@@ -223,13 +227,6 @@ async fn add_osd(layout: &Layout, args: &UpArgs, mon: &Commander, size_bytes: u6
     Ok(id)
 }
 
-/// Starts a daemon unless it runs already.
-fn start(layout: &Layout, progress: &Progress, kind: &str, id: &str) -> anyhow::Result<()> {
-    let mut command = process::daemon_command(layout, kind, id)?;
-    command.arg("-f");
-    process::start(layout, progress, &format!("{kind}.{id}"), command)
-}
-
 /// Checks that pass as daemons come up. Others (a pool without an application, a flag that was set) are the
 /// operator's.
 const PASSING: &[&str] =
@@ -279,24 +276,31 @@ async fn storage(layout: &Layout, progress: &Progress, args: &UpArgs) -> anyhow:
         args.check_against(layout)?;
     }
     for id in layout.ids("mon") {
-        start(layout, progress, "mon", &id)?;
+        process::start_daemon(layout, progress, "mon", &id)?;
     }
     let mon = monitors::connect(layout, &layout.conf()).await?;
     progress.step("the monitors answer");
     let there = layout.ids("osd").len();
     let wanted = args.wanted_osds().unwrap_or(if is_new { 3 } else { there });
     for id in layout.ids("osd") {
-        start(layout, progress, "osd", &id)?;
+        process::start_daemon(layout, progress, "osd", &id)?;
     }
     if wanted > there {
         let size = osd_size_bytes(args, layout, wanted - there)?;
         for _ in there..wanted {
             let id = add_osd(layout, args, &mon, size).await?;
-            start(layout, progress, "osd", &id)?;
+            process::start_daemon(layout, progress, "osd", &id)?;
         }
+    }
+    if args.fs {
+        up_fs::create(layout, &mon).await?;
+    }
+    for id in layout.ids("mds") {
+        process::start_daemon(layout, progress, "mds", &id)?;
     }
     if !args.no_wait {
         wait_healthy(layout, progress, &mon).await?;
+        up_fs::wait_active(layout, progress, &mon).await?;
     }
     Ok(())
 }
@@ -308,6 +312,7 @@ pub async fn run(args: UpArgs) -> anyhow::Result<()> {
     let layout = Layout::create(&args.dir)?;
     let mut cloud = Settings::wanted(&layout, &args.cloud)?;
     let other_cluster = cloud.as_ref().and_then(|c| c.ceph_conf.clone());
+    ensure!(!args.fs || other_cluster.is_none(), "--fs: this folder has a cloud on another cluster");
     if other_cluster.is_none() {
         storage(&layout, &progress, &args).await?;
     }
@@ -321,6 +326,7 @@ pub async fn run(args: UpArgs) -> anyhow::Result<()> {
         shell::word(other_cluster.unwrap_or_else(|| layout.conf()))
     ))?;
     say::line("  ceph -s")?;
+    up_fs::say_next(&layout)?;
     if let Some(settings) = &cloud {
         up_cloud::say_next(&layout, settings)?;
     }
@@ -375,6 +381,7 @@ mod tests {
             ("--osds 0", "--no-osds"),
             ("--osds 100000", "at most 256"),
             ("--osds 1 --no-osds", "cannot be used with"),
+            ("--fs --no-osds", "cannot be used with"),
             ("--osd-size 10M", "at least 256M"),
             ("--osd-size 0", "at least 256M"),
             ("--osd-size 20Q", "is no size"),

@@ -1,23 +1,16 @@
 //! The cloud's pools and users in Ceph.
 
 use crate::layout::Layout;
-use crate::monitors;
-use anyhow::ensure;
+use crate::monitors::{self, ask};
 use deploy::cloud_needs::{PGS, POOLS, users};
 use monc::Commander;
 use runtime::write_secret;
-use serde_json::{Value, json};
+use serde_json::json;
 use std::path::{Path, PathBuf};
 
 /// The `ceph.conf` of the cloud and its agent. It leads to their own keys, not to the administrator's.
 pub fn conf(layout: &Layout) -> PathBuf {
     layout.home("cloud").join("ceph.conf")
-}
-
-async fn ask(mon: &Commander, command: Value) -> anyhow::Result<String> {
-    let answer = mon.command(command.clone(), Vec::new().into()).await?;
-    ensure!(answer.code == 0, "Ceph refuses {command}: {}", answer.outs);
-    Ok(String::from_utf8_lossy(&answer.outbl).into_owned())
 }
 
 /// Makes the pools and users that a cluster lacks, and then writes [`conf`]. A user that is there keeps its
