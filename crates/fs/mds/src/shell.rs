@@ -11,7 +11,7 @@ use crate::manager::Reporter;
 use crate::options;
 use anyhow::Context;
 use cephx::caps::MdsCap;
-use cephx::{AuthConfig, AuthName, ServiceServerAuth, TicketStore};
+use cephx::{AuthConfig, ServiceServerAuth, TicketStore};
 use dice::Dice;
 use mds_core::ClientPeer;
 use mds_core::daemon::{COMMANDS, Counter, Daemon, Effect, Event, Exit, Identity};
@@ -74,11 +74,10 @@ impl Shell {
     /// Listens, under a new nonce. The first [`Shell::tick`] looks for a monitor.
     pub fn start(process: &Process) -> anyhow::Result<Rc<Shell>> {
         let config = process.config.borrow().clone();
-        let name = AuthName::new(EntityType::MDS, &config.identity().id);
-        let (mons, key) = (monc::conf::monitors(&config)?, monc::conf::load_key(&config, &name)?);
+        let (mons, (name, own)) = (monc::conf::monitors(&config)?, runtime::auth::load_own_key(&config)?);
         runtime::auth::check_modes(&config)?;
         let services = [EntityType::MON, EntityType::MGR, EntityType::OSD, EntityType::MDS];
-        let tickets = TicketStore::new(name, key, &services).shared();
+        let tickets = TicketStore::new(name, own.key, &services).shared();
 
         let (server_side, cluster_side) = (Rc::new(ServerSide::default()), Rc::new(ClusterSide::default()));
         let unnamed = MessengerConfig::new(mds_name(RANK_NONE.into()), System::random_u64() as u32);
