@@ -37,6 +37,7 @@ fn environment(short: bool) -> [(&'static str, &'static str); 3] {
 /// | `needs-client-lib` | loads our librados from `$CLIENT_LIB` |
 /// | `needs-example: CRATE EXAMPLE` | runs it from `$EXAMPLES` |
 /// | `needs-release: COMMIT` | runs that release's program, `$RELEASED` |
+/// | `downloads` | fetches tools, and so has no network of its own |
 /// | `needs-package` | unpacks the Debian package `$PACKAGE` |
 pub struct Script {
     /// Its path below `tests/clients`, without the ending.

@@ -73,6 +73,10 @@ const SCRIPTS: &[(&str, &str, Runs, u32, f64)] = &[
     ("e_failures", "osd", Long, 175, 0.5),
     ("e_luks", "client", Long, 55, 0.9),
     ("f_stock_mds", "mon", Long, 45, 0.6),
+    ("fs/daemon", "fs", Short, 20, 0.3),
+    ("fs/failures", "fs", Long, 60, 0.3),
+    ("fs/load", "fs", Long, 100, 1.5),
+    ("fs/releases", "fs", Long, 90, 0.5),
     ("h_eye", "mon", Long, 95, 0.3),
     ("k_rights", "mon", Short, 20, 0.7),
     ("kernel/cephfs", "wire", Long, 25, 0.7),
@@ -243,6 +247,9 @@ fn script(&(name, subject, _, seconds, cores): &(&str, &'static str, Runs, u32, 
     }
     if !script.values("needs-release").is_empty() {
         job = job.after(&["build-released"]);
+    }
+    if script.says("downloads") {
+        return Ok(job);
     }
     let has_guests = script.says("needs-libvirt") && script.says("needs-openstack");
     Ok(if has_guests { job.with_guests() } else { job.isolated() })

@@ -22,8 +22,8 @@ pub const CLIENTS: &[&str] = &[
 /// The stock daemons and offline tools: peers of the benchmark, oracles of the tests.
 pub const STOCK: &[&str] = &["ceph-mon", "ceph-osd", "ceph-mgr", "ceph-base", "rbd-mirror"];
 
-/// Stock's MDS and its client in user space.
-pub const FILE_SYSTEM: &[&str] = &["ceph-mds", "ceph-fuse"];
+/// Stock's MDS, its client in user space, and tools for the mounts.
+pub const FILE_SYSTEM: &[&str] = &["ceph-mds", "ceph-fuse", "attr"];
 
 /// libvirt, with machines of QEMU and storage pools.
 pub const LIBVIRT: &[&str] =

@@ -6,6 +6,8 @@
 LOLIGO=${LOLIGO:-$(dirname "${BASH_SOURCE[0]}")/../../../target/debug/loligo}
 MDS=${MDS:-loligo}
 FS=cephfs
+# Keeps the tools that a script fetches.
+export DOWNLOADS=${DOWNLOADS:-$(realpath "$(dirname "${BASH_SOURCE[0]}")/../../..")/target/tools}
 # Process ids, by the daemon's name and by the mount point.
 declare -A MDS_PID=() CLIENT_PID=()
 
@@ -15,7 +17,7 @@ ceph() { "$LOLIGO" ceph "$@"; }
 fs_down() {
   local status=$? point pid; set +e
   if [ $status != 0 ]; then
-    tail -n 20 "$T"/mds.*/{out,log} "$T"/*.fuse.log 2>/dev/null
+    tail -n 20 "$T"/mds.*/{out,log} "$T"/c/log/mds.* "$T"/*.fuse.log 2>/dev/null
     timeout 10 "$LOLIGO" ceph health detail; timeout 10 "$LOLIGO" ceph mds stat
     echo "FAILED: $0 (exit $status)"
   fi
