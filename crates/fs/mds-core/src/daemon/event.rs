@@ -40,7 +40,7 @@ pub enum Event {
     Client(u64, Message),
     /// A client's connection ended for good.
     ClientClosed(u64),
-    /// One of [`super::COMMANDS`]; [`Effect::CommandReply`] follows. The shell has checked the caller's rights.
+    /// One of [`super::COMMANDS`]; [`Effect::CommandReply`] follows. The caller's rights are checked.
     Command(u64, Box<command::Ask>),
     /// All events that were ready have been given: what they journaled leaves as one write. Must follow every
     /// batch of events.
