@@ -45,8 +45,8 @@ const SHARE_BYTES_MAX: usize = 8 << 20;
 const PATIENCE: Duration = Duration::from_secs(30);
 /// Requests that wait for news: agents of hosts, above all.
 const WAITERS_MAX: usize = 20_000;
-/// Woken requests that one event answers. A change that concerns thousands of hosts must not hold up clients
-/// and the quorum, so the others follow with [`CloudEvent::Resume`].
+/// Woken requests that one [`CloudEvent::Resume`] answers. A change that concerns thousands of hosts must not
+/// hold up its own response, other clients or the quorum.
 const WAKES_MAX: usize = 8;
 /// The place that remembered answers are sealed for.
 const ANSWER: &str = "answer";
@@ -540,12 +540,16 @@ impl Cloud {
         self.here.hosts.take_news().into_iter().for_each(|topic| self.waiters.wake(topic));
     }
     fn run_woken(&mut self, now: Utime, out: &mut Out) {
+        self.is_resuming = false;
         for _ in 0..WAKES_MAX {
             self.wake_for_news();
             let Some(ask) = self.waiters.next_woken() else { return };
             self.run(now, ask, out);
         }
-        if !std::mem::replace(&mut self.is_resuming, true) {
+    }
+    fn resume_later(&mut self, out: &mut Out) {
+        self.wake_for_news();
+        if self.waiters.has_woken() && !std::mem::replace(&mut self.is_resuming, true) {
             out.push(Effect::Own(CloudEffect::Resume));
         }
     }
@@ -708,7 +712,7 @@ impl Machine for Cloud {
                 }
                 self.here.ceph = Some(ceph);
             }
-            Event::Own(CloudEvent::Resume) => self.is_resuming = false,
+            Event::Own(CloudEvent::Resume) => self.run_woken(now, &mut out),
             Event::Own(CloudEvent::Tick(dice)) => self.tick(now, dice, &mut out),
             Event::Own(CloudEvent::CutOff) => {
                 while let Some(ask) = self.deferred.pop() {
@@ -771,9 +775,9 @@ impl Machine for Cloud {
         if concerns_members {
             self.follow_members(&mut out);
         }
-        self.run_woken(now, &mut out);
         self.flush(&mut out);
         self.order_jobs(now, &mut out);
+        self.resume_later(&mut out);
         out
     }
 }

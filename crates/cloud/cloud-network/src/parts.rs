@@ -16,20 +16,23 @@ pub struct PlanParts<'a> {
     state: &'a State,
     host: &'a str,
     outline: Rc<PlanOutline>,
+    local_generation: u64,
 }
 
 impl<'a> PlanParts<'a> {
     /// `state` is the committed one, which the generations of `here` describe.
     pub fn new(here: &'a Here, state: &'a State, host: &'a str) -> PlanParts<'a> {
         let generation = |outline: &PlanOutline| here.generations.of(&outline.local_topics);
-        let outline =
-            here.plans.outlines.get(Topic::Host(host).id(), generation, || plan::outline(state, host));
-        PlanParts { here, state, host, outline }
+        let (local_generation, outline) =
+            here.plans
+                .outlines
+                .get_with_generation(Topic::Host(host).id(), generation, || plan::outline(state, host));
+        PlanParts { here, state, host, outline, local_generation }
     }
 
-    /// All topics that a part depends on.
+    /// All topics that a part depends on. The host's own comes first.
     pub fn topics(&self) -> Vec<TopicId> {
-        [&self.outline.local_topics[..], &self.outline.remote_topics].concat()
+        [&[Topic::Host(self.host).id()], &self.outline.local_topics[..], &self.outline.remote_topics].concat()
     }
 
     /// The generation of all that it has of other hosts.
@@ -39,7 +42,7 @@ impl<'a> PlanParts<'a> {
 
     /// The generation of all that is on the host itself.
     pub fn local_generation(&self) -> u64 {
-        self.here.generations.of(&self.outline.local_topics)
+        self.local_generation
     }
 
     /// The tunnel addresses of all hosts.

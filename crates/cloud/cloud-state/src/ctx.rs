@@ -18,7 +18,7 @@ pub enum Halt {
     /// It needs this first, and runs again then.
     Work(Work),
     /// It has nothing new to tell, and runs again when one of these topics changes. The client gives up when
-    /// it likes; after some time the answer is 304.
+    /// it likes; after some time the answer is 304. The first topic should be the client's own.
     Wait(Vec<TopicId>),
 }
 impl From<Fault> for Halt {

@@ -39,7 +39,7 @@ pub enum Topic<'a> {
 }
 
 /// A topic's hash. Two topics that share one only wake each other's waiters.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TopicId(u64);
 
 impl Topic<'_> {
@@ -98,12 +98,22 @@ impl<T> Default for Memo<T> {
 impl<T> Memo<T> {
     /// The value for a topic. `generation` covers all that it was made of.
     pub fn get(&self, topic: TopicId, generation: impl Fn(&T) -> u64, make: impl FnOnce() -> T) -> Rc<T> {
-        if let Some((_, value)) = self.0.borrow().get(&topic).filter(|(at, value)| *at == generation(value)) {
-            return value.clone();
+        self.get_with_generation(topic, generation, make).1
+    }
+    /// The same, behind its generation.
+    pub fn get_with_generation(
+        &self,
+        topic: TopicId,
+        generation: impl Fn(&T) -> u64,
+        make: impl FnOnce() -> T,
+    ) -> (u64, Rc<T>) {
+        if let Some(entry) = self.0.borrow().get(&topic).filter(|(at, value)| *at == generation(value)) {
+            return entry.clone();
         }
         let value = Rc::new(make());
-        self.0.borrow_mut().insert(topic, (generation(&value), value.clone()));
-        value
+        let entry = (generation(&value), value);
+        self.0.borrow_mut().insert(topic, entry.clone());
+        entry
     }
     /// Frees the value of a topic that has changed: nobody may ask for it again.
     pub fn forget(&mut self, topic: TopicId) {
