@@ -3,7 +3,8 @@
 //! An index is derived from the records in memory, and changes with them. Nothing of it is stored, so a
 //! release may add one, and a sum cannot disagree with its records.
 
-use rpds::{RedBlackTreeMap, RedBlackTreeSet};
+use crate::lookup::Lookup;
+use rpds::RedBlackTreeSet;
 use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
 use std::marker::PhantomData;
@@ -95,7 +96,7 @@ struct Bucket {
 
 /// All indexes of one table.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Index(RedBlackTreeMap<Rc<[u8]>, Bucket>);
+pub(crate) struct Index(Lookup<Rc<[u8]>, Bucket>);
 
 impl Index {
     pub(crate) fn positions(&self, key: &impl Hash) -> Option<&Positions> {
@@ -121,9 +122,9 @@ impl Index {
         edit(&mut bucket.positions);
         bucket.amounts = std::array::from_fn(|n| bucket.amounts[n].wrapping_add(more[n]));
         if bucket.positions.is_empty() {
-            self.0.remove_mut(key);
+            self.0.remove(key);
         } else {
-            self.0.insert_mut(key.into(), bucket);
+            self.0.insert(key.into(), bucket);
         }
     }
 }

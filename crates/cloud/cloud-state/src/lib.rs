@@ -21,6 +21,7 @@ pub mod image;
 pub mod index;
 pub mod jobs;
 pub mod list;
+mod lookup;
 pub mod members;
 pub mod metrics;
 pub mod network;

@@ -7,10 +7,11 @@
 
 use crate::feed::Generations;
 use crate::index::{Entries, Index, IndexKey, Position, Positions, Totals};
+use crate::lookup::Lookup;
 use crate::vault::Vault;
 use levels::CloudLevel;
 use replica::{Batch, Stored};
-use rpds::{RedBlackTreeMap, RedBlackTreeSet};
+use rpds::RedBlackTreeSet;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -55,7 +56,9 @@ pub type Rows<'a, R> = Box<dyn Iterator<Item = &'a R> + 'a>;
 /// The records of one kind, by their keys and by their indexes.
 #[derive(Debug)]
 pub struct Table<R> {
-    rows: RedBlackTreeMap<Rc<str>, Rc<R>>,
+    rows: Lookup<Rc<str>, R>,
+    /// The keys of `rows`, in order.
+    keys: RedBlackTreeSet<Rc<str>>,
     index: Index,
     /// Keys that no batch holds yet.
     changed: RedBlackTreeSet<Rc<str>>,
@@ -65,39 +68,40 @@ pub struct Table<R> {
 
 impl<R> Clone for Table<R> {
     fn clone(&self) -> Self {
-        let Table { rows, index, changed, visits } = self;
-        Table { rows: rows.clone(), index: index.clone(), changed: changed.clone(), visits: visits.clone() }
+        Table {
+            rows: self.rows.clone(),
+            keys: self.keys.clone(),
+            index: self.index.clone(),
+            changed: self.changed.clone(),
+            visits: self.visits.clone(),
+        }
     }
 }
 impl<R> Default for Table<R> {
     fn default() -> Self {
-        let (rows, index, changed, visits) = Default::default();
-        Table { rows, index, changed, visits }
+        let (rows, keys, index, changed, visits) = Default::default();
+        Table { rows, keys, index, changed, visits }
     }
 }
 
 impl<R> Table<R> {
-    fn visit<'a>(&self, row: &'a Rc<R>) -> &'a R {
-        self.visits.set(self.visits.get() + 1);
-        row
-    }
     /// How many records were read from this table and its copies. Tests of cost count these, not time.
     pub fn visits(&self) -> u64 {
         self.visits.get()
     }
     /// A record.
     pub fn get(&self, key: &str) -> Option<&R> {
-        self.rows.get(key).map(|row| self.visit(row))
+        self.rows.get(key).inspect(|_| self.visits.set(self.visits.get() + 1))
     }
     /// All records, by their keys.
     pub fn iter(&self) -> impl Iterator<Item = &R> {
-        self.rows.values().map(|row| self.visit(row))
+        self.keys.iter().filter_map(|key| self.get(key))
     }
     /// The records whose keys begin so.
     pub fn starting<'a>(&'a self, prefix: &str) -> impl Iterator<Item = &'a R> + use<'a, R> {
         let prefix = Rc::<str>::from(prefix);
-        let rows = self.rows.range::<Rc<str>, _>(prefix.clone()..);
-        rows.take_while(move |(key, _)| key.starts_with(&*prefix)).map(|(_, row)| self.visit(row))
+        let keys = self.keys.range::<Rc<str>, _>(prefix.clone()..);
+        keys.take_while(move |key| key.starts_with(&*prefix)).filter_map(|key| self.get(key))
     }
     /// The records under an index key, by their ranks and then by their keys.
     pub fn by(&self, key: impl IndexKey<R>) -> Rows<'_, R> {
@@ -119,11 +123,11 @@ impl<R> Table<R> {
     }
     /// How many.
     pub fn len(&self) -> usize {
-        self.rows.size()
+        self.keys.size()
     }
     /// True without records.
     pub fn is_empty(&self) -> bool {
-        self.rows.is_empty()
+        self.keys.is_empty()
     }
 }
 
@@ -150,7 +154,7 @@ impl<'a, R> Selection<'a, R> {
     /// True if it has a record of this rank and key.
     pub fn contains(&self, rank: u64, key: &str) -> bool {
         match &self.sets {
-            None => self.table.rows.contains_key(key),
+            None => self.table.keys.contains(key),
             Some(sets) => sets.iter().any(|set| set.contains(&(rank, key.into()))),
         }
     }
@@ -160,8 +164,8 @@ impl<'a, R> Selection<'a, R> {
         let start = after.map_or(Unbounded, |(rank, key)| Excluded((rank, Rc::<str>::from(key))));
         let (low, high) = if ascending { (start, Unbounded) } else { (Unbounded, start) };
         let Some(sets) = &self.sets else {
-            let rows = table.rows.range::<Rc<str>, _>((low.map(|p| p.1), high.map(|p| p.1)));
-            return Box::new(directed(rows, ascending).map(|(_, row)| table.visit(row)));
+            let keys = table.keys.range::<Rc<str>, _>((low.map(|p| p.1), high.map(|p| p.1)));
+            return Box::new(directed(keys, ascending).filter_map(|key| table.get(key)));
         };
         let run = |set: &'a Positions| directed(set.range((low.clone(), high.clone())), ascending).peekable();
         let mut runs: Vec<_> = sets.iter().copied().map(run).collect();
@@ -179,16 +183,20 @@ impl<'a, R> Selection<'a, R> {
 impl<R: Row> Table<R> {
     /// Gives a key its record, or takes it away. Returns the key as the table shares it.
     fn set(&mut self, key: &str, row: Option<R>) -> Rc<str> {
-        let old = self.rows.get_key_value(key);
-        let key = old.map_or_else(|| key.into(), |(key, _)| key.clone());
-        self.index.update(
-            &key,
-            Entries::of(old.map(|(_, old)| &**old), R::index),
-            Entries::of(row.as_ref(), R::index),
-        );
+        let old = self.rows.get(key);
+        let key = self.keys.get(key).map_or_else(|| key.into(), Rc::clone);
+        self.index.update(&key, Entries::of(old, R::index), Entries::of(row.as_ref(), R::index));
         match row {
-            Some(row) => self.rows.insert_mut(key.clone(), Rc::new(row)),
-            None => drop(self.rows.remove_mut(&key)),
+            Some(row) => {
+                if old.is_none() {
+                    self.keys.insert_mut(key.clone());
+                }
+                self.rows.insert(key.clone(), row);
+            }
+            None => {
+                self.keys.remove_mut(&key);
+                self.rows.remove(&key);
+            }
         }
         key
     }
@@ -200,7 +208,7 @@ impl<R: Row> Table<R> {
     }
     /// Removes a record; false when there is none.
     pub fn remove(&mut self, key: &str) -> bool {
-        let was = self.rows.contains_key(key);
+        let was = self.rows.get(key).is_some();
         if was {
             let key = self.set(key, None);
             self.changed.insert_mut(key);
@@ -234,7 +242,7 @@ impl<R: Row> Table<R> {
             let place = format!("{}{key}", R::PREFIX);
             match self.rows.get(key) {
                 Some(row) => {
-                    let sealed = vault.seal(&place, &encode(&**row, level));
+                    let sealed = vault.seal(&place, &encode(row, level));
                     batch.put(place, sealed);
                 }
                 None => batch.delete(place),
@@ -255,7 +263,7 @@ impl<R: Row> Table<R> {
     }
     /// Adds the records that a batch names to their topics; without a batch all.
     pub fn topics(&self, batch: Option<&Batch>, generations: &mut Generations) {
-        let Some(batch) = batch else { return self.rows.values().for_each(|row| row.topics(generations)) };
+        let Some(batch) = batch else { return self.iter().for_each(|row| row.topics(generations)) };
         let keys =
             batch.changes.range(R::PREFIX.to_owned()..).map_while(|(place, _)| place.strip_prefix(R::PREFIX));
         keys.filter_map(|key| self.get(key)).for_each(|row| row.topics(generations));
