@@ -162,7 +162,7 @@ pub fn read_error(dev: Dev, off: u64, error: &io::Error) -> DeviceError {
 }
 
 /// True when the page cache lacks a part of the range. False also when the kernel does not tell (before 6.5).
-fn lacks_pages(file: &File, off: u64, len: usize) -> bool {
+pub fn lacks_pages(file: &File, off: u64, len: usize) -> bool {
     const SYS_CACHESTAT: libc::c_long = 451;
     let range = [off, len as u64];
     // Pages that are cached, dirty, under writeback, evicted, and evicted of late.

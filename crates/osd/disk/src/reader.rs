@@ -4,7 +4,7 @@
 //! more than they ask for.
 
 use crate::admission::Admission;
-use crate::device::{self, ALIGN, append, read_error, stop_readahead};
+use crate::device::{self, ALIGN, append, lacks_pages, read_error, stop_readahead};
 use crate::lane::{Ended, Ending};
 use bytes::Bytes;
 use io_uring::{IoUring, opcode, types};
@@ -80,8 +80,9 @@ impl Read {
 /// Runs the reads of one store.
 pub struct Reader {
     engine: Engine,
-    /// `None` where hits come here, too, since the file system cannot tell them from misses.
-    admission: Option<Admission>,
+    /// With a handle to ask the page cache by. `None` where hits come here, too, since the file system cannot
+    /// tell them from misses.
+    admission: Option<(Admission, File)>,
     /// When each read in flight was started, by its id.
     in_flight: BTreeMap<u64, Instant>,
 }
@@ -98,19 +99,22 @@ impl Reader {
         stop_readahead(&source.buffered);
         let probe = append(&source.buffered, 0, ALIGN, &mut Vec::new(), libc::RWF_NOWAIT);
         let tells_hits = probe.err().and_then(|e| e.raw_os_error()) != Some(libc::EOPNOTSUPP);
+        let admission = tells_hits.then_some((Admission::default(), source.buffered.try_clone()?));
         let refused = |e: &io::Error| tracing::info!("no io_uring ({e}): a pool of threads reads");
         let engine = match io_uring.then(|| new_ring(IN_FLIGHT_MAX).inspect_err(refused).ok()).flatten() {
             Some(ring) => Engine::Ring(Box::new(Ring::new(ring, source))),
             None => Engine::Pool(Pool::new(source, ended)?),
         };
-        Ok(Reader { engine, admission: tells_hits.then(Admission::default), in_flight: BTreeMap::new() })
+        Ok(Reader { engine, admission, in_flight: BTreeMap::new() })
     }
     /// Starts the reads that `next` gives, as far as there is room.
     pub fn start(&mut self, mut next: impl FnMut() -> Option<ReadRequest>) {
         while self.in_flight() < IN_FLIGHT_MAX
             && let Some(mut request) = next()
         {
-            request.direct = request.direct || self.admission.as_mut().is_some_and(|a| !a.admits(&request));
+            if let (false, Some((admission, file))) = (request.direct, &mut self.admission) {
+                request.direct = !admission.admits(&request, |off| !lacks_pages(file, off, ALIGN));
+            }
             let read = Read::new(request);
             self.in_flight.insert(request.id, read.started);
             match &mut self.engine {
