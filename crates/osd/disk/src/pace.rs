@@ -23,7 +23,7 @@ const KNOWN_MIN: u32 = 16;
 /// So long after a record, clients are taken to be writing.
 const BUSY: Duration = Duration::from_millis(20);
 /// A checkpoint that is on schedule pauses for this many times as long as it writes.
-const PAUSE: f32 = 20.0;
+const PAUSE: f32 = 40.0;
 
 /// What is known of the journal's speed.
 #[derive(Debug, Default)]

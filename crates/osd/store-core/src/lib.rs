@@ -92,7 +92,7 @@ use std::collections::BTreeMap;
 use types::{Fsid, HObject, PoolId};
 
 /// Leftovers of a checkpoint that one [`Store::poll_io`] lets go.
-const RETIRE_STEPS: usize = 512;
+const RETIRE_STEPS: usize = 64;
 
 /// Numbers about a store's inside, for a shell to show.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

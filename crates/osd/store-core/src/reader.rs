@@ -258,9 +258,9 @@ impl Reader {
     }
 
     fn find(&self, run: Run, source: Source) -> Option<Rc<Buffer>> {
-        let near = (end(run).saturating_sub(READ_UNITS_MAX.into()), 0)..=(run.0, u64::MAX);
-        let covering =
-            self.buffers.range(near).rev().filter(|((start, _), (n, _))| end((*start, *n)) >= end(run));
+        let before = self.buffers.range(..=(run.0, u64::MAX)).rev();
+        let near = before.take_while(|((start, _), _)| end((*start, READ_UNITS_MAX)) >= end(run));
+        let covering = near.filter(|((start, _), (n, _))| end((*start, *n)) >= end(run));
         covering.filter_map(|(_, (_, buffer))| buffer.upgrade()).find(|buffer| {
             // An error counts only for the very run that has failed.
             let foreign_error =

@@ -6,7 +6,7 @@
 //! *Work* is counted in entries of the index and in units that are written, which cost about the same.
 
 /// The work of a slice that is on schedule: a client waits for less than one of its writes takes.
-const SLICE_MIN: u64 = 32;
+const SLICE_MIN: u64 = 12;
 /// The work of the longest slice, which keeps up with all that clients can change between two.
 pub const SLICE_MAX: u64 = 384;
 /// A checkpoint aims to end at this percentage of the way to the next one.
