@@ -349,7 +349,7 @@ impl InodeStat {
 
     /// Bytes of its versioned encoding, which is the longer one. A listing asks before it grants a cap.
     pub fn encoded_size(&self) -> usize {
-        const FIXED: usize = 335;
+        const FIXED: usize = 322;
         FIXED
             + size_of_val(self.frag_tree.splits())
             + self.symlink.len()

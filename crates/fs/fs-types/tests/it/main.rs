@@ -1,4 +1,6 @@
 //! Tests of `fs-types`.
 
 mod corpus;
+mod golden;
 mod models;
+mod releases;
