@@ -59,6 +59,29 @@ pub fn mon_records() -> Vec<Vec<u8>> {
     own.iter().map(|b| b.to_vec()).chain(mon_core::wire::samples()).collect()
 }
 
+/// CephFS's records and replies' parts, each for every decoder that takes it, or takes what it holds.
+pub fn fs_records() -> Vec<Vec<u8>> {
+    let reply = |sample: &Vec<u8>| {
+        fs_types::fuzz::parse_message(&sample.clone().into())
+            .ok()?
+            .decode::<fs_types::client::MClientReply>()
+            .ok()
+    };
+    let replies = golden("fs/fs-types", "messages/");
+    let parts = replies.iter().filter_map(reply).flat_map(|m| [m.trace, m.extra, m.snap_trace]);
+    let all: Vec<Bytes> =
+        golden("fs/fs-types", "records/").into_iter().map(Bytes::from).chain(parts).collect();
+    let mut samples = Vec::new();
+    for (choice, (_, recode)) in (0u8..).zip(fs_types::fuzz::RECORDS) {
+        let tails = all.iter().flat_map(|bytes| (0..bytes.len().min(200)).map(|at| (at, bytes.slice(at..))));
+        let mut taken: Vec<_> = tails.filter(|(_, bytes)| recode(bytes).is_ok()).take(200).collect();
+        taken.sort_by_key(|(at, _)| *at);
+        samples.extend(taken.iter().take(30).map(|(_, bytes)| [&[choice], &bytes[..]].concat()));
+        samples.push(vec![choice]);
+    }
+    samples
+}
+
 /// Structures of cephx.
 pub fn cephx() -> Vec<Vec<u8>> {
     golden("wire/cephx", "")

@@ -145,6 +145,17 @@ pub const ALL: &[Target] = &[
         run: Quiet(hostnet_core::dhcp6::fuzz),
         samples: hostnet_core::dhcp6::samples,
     },
+    Target {
+        name: "fs_messages",
+        run: Quiet(fs_types::fuzz::fuzz_message),
+        samples: || samples::golden("fs/fs-types", "messages/"),
+    },
+    Target { name: "fs_records", run: Quiet(fs_types::fuzz::fuzz_record), samples: samples::fs_records },
+    Target {
+        name: "fs_subvolume",
+        run: Quiet(fs_volumes::fuzz::fuzz_meta),
+        samples: fs_volumes::fuzz::samples,
+    },
     Target { name: "classes", run: Quiet(classes), samples: samples::class_calls },
     Target { name: "transactions", run: Quiet(transactions), samples: samples::transactions },
     Target { name: "journal", run: Quiet(journal_record), samples: samples::journal_bodies },

@@ -91,6 +91,8 @@ const SCRIPTS: &[(&str, &str, Runs, u32, f64)] = &[
     ("m_stock_mgr", "mon", Long, 165, 0.5),
     ("m_stock_osds", "mon", Long, 95, 0.4),
     ("mixed/released_interfaces", "tools", Short, 10, 0.6),
+    ("fs/volumes", "fs", Long, 45, 0.6),
+    ("fs/volumes_stock", "fs", Long, 60, 0.5),
     ("mixed/saved_stores", "osd", Short, 5, 0.7),
     ("mixed/upgrade", "osd", Long, 60, 0.9),
     ("mon/autoscaler", "mon", Long, 60, 0.8),

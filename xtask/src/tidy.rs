@@ -48,6 +48,7 @@ const RINGS: &[(u8, &[&str])] = &[
         ],
     ),
     (2, CLOUD),
+    (2, &["fs-client", "fs-volumes"]),
     (
         3,
         &[

@@ -22,7 +22,7 @@ mod show;
 
 pub use cluster::Cluster;
 pub use conf::{Conf, ConfError, take_options};
-pub use local::{ConnectError, Local};
+pub use local::{ConnectError, FsEvent, Local};
 pub use messages::OsdFlags;
 pub use rados_core::{
     Answer, Ask, AskId, Cursor, Host, Object, Op, Pool, Rados, WatchEvent, Watched, lock, monitors, op, pool,

@@ -8,10 +8,10 @@ use crate::show::message;
 use bytes::Bytes;
 use cephx::TicketStore;
 use dice::Dice;
-use messages::{MConfig, MMonSubscribe, MOsdMap, Message, Payload, SubItem};
+use messages::{MConfig, MFsMap, MMonSubscribe, MOsdMap, Message, Payload, SubItem};
 use monc::{LinkEvent, Modes, MonLink};
 use msgr::auth::{ClientAuth, ServerAuth};
-use net::{AcceptInfo, Connection, Dispatcher, Messenger, MessengerConfig, MsgHold};
+use net::{AcceptInfo, Connection, Dispatcher, Messenger, MessengerConfig, MsgHold, Policy};
 use rados_core::{
     Answer, Ask, AskId, Client, Effect, Event, Follower, Host, Note, Object, Rados, SessionId, WatchEvent,
     WatchSender, Watched,
@@ -25,7 +25,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use thiserror::Error;
-use tokio::sync::{Notify, oneshot};
+use tokio::sync::{Notify, mpsc, oneshot};
 use types::osdmap::OsdMap;
 use types::{AddrVec, EntityName, EntityType, Epoch, Errno, OsdId, Utime};
 
@@ -94,6 +94,17 @@ impl Facts {
     }
 }
 
+/// What a client that also uses file systems hears of them.
+#[derive(Debug)]
+pub enum FsEvent {
+    /// A new FSMap: an `MFsMap`.
+    Map(Message),
+    /// A message on the connection with this id.
+    Message(u64, Message),
+    /// That connection has ended, or its MDS has forgotten it.
+    Reset(u64),
+}
+
 /// Gets an answer.
 type Then<T> = Box<dyn FnOnce(T)>;
 
@@ -118,6 +129,8 @@ pub(crate) struct Shell {
     facts: Arc<Facts>,
     /// A monitor answered, or refused us.
     settled: Notify,
+    /// Where the news of file systems go, if the client uses any.
+    fs_events: Option<mpsc::UnboundedSender<FsEvent>>,
 }
 
 impl Shell {
@@ -225,6 +238,13 @@ impl Shell {
         }
     }
 
+    fn fs_event(&self, event: FsEvent) {
+        if let Some(events) = &self.fs_events {
+            // The listener may end before the client does.
+            let _ = events.send(event);
+        }
+    }
+
     fn tell_if_denied(&self) {
         if self.link.get().is_some_and(|l| l.is_denied() && !l.is_ready()) {
             self.settled.notify_one();
@@ -239,7 +259,8 @@ impl Shell {
             messenger.set_my_name(EntityName::client(global_id));
             *self.facts.addrs.lock().unwrap_or_else(PoisonError::into_inner) = messenger.my_addrs();
             // Monitors that come later are known then, should this one go.
-            let what = ["config", "monmap"].map(|w| (w.to_owned(), SubItem::default())).into();
+            let maps = ["config", "monmap"].into_iter().chain(self.fs_events.as_ref().map(|_| "fsmap"));
+            let what = maps.map(|w| (w.to_owned(), SubItem::default())).collect();
             let m = MMonSubscribe { what, hostname: runtime::short_host() };
             link.send(Message::new(&m, link.features()));
             let monitor = link.monitor().map(|m| m.to_string()).unwrap_or_default();
@@ -284,7 +305,11 @@ impl Dispatcher for Shell {
         if let Some(id) = session {
             return self.event(Event::Osd(id, msg));
         }
+        if conn.peer_type() == EntityType::MDS {
+            return self.fs_event(FsEvent::Message(conn.id(), msg));
+        }
         match self.link.get().map(|l| l.on_message(conn, &msg)) {
+            Some(LinkEvent::Pass) if msg.header.kind == MFsMap::KIND => self.fs_event(FsEvent::Map(msg)),
             Some(LinkEvent::Pass) if msg.header.kind == MConfig::KIND => {
                 self.admin.central(&msg);
                 self.apply_timeouts();
@@ -297,7 +322,15 @@ impl Dispatcher for Shell {
         // (A login by messages may have been refused.)
         self.tell_if_denied();
     }
+    fn on_remote_reset(&self, conn: &Connection) {
+        if conn.peer_type() == EntityType::MDS {
+            self.fs_event(FsEvent::Reset(conn.id()));
+        }
+    }
     fn on_reset(&self, conn: &Connection) {
+        if conn.peer_type() == EntityType::MDS {
+            return self.fs_event(FsEvent::Reset(conn.id()));
+        }
         let session = self.numbers.borrow_mut().remove(&conn.id());
         if let Some(id) = session {
             if let Some((osd, _)) = self.osds.borrow_mut().remove(&id) {
@@ -344,8 +377,33 @@ impl Local {
         facts: Arc<Facts>,
         log: Option<Log>,
     ) -> Result<Local, ConnectError> {
+        Local::start(conf, facts, log, None).await
+    }
+
+    /// Logs in for file systems too. Their daemons and the OSDs then know the client by one name and one
+    /// address, so that one entry in the blocklist shuts it out of both.
+    pub async fn connect_for_files(
+        conf: &Conf,
+    ) -> Result<(Local, mpsc::UnboundedReceiver<FsEvent>), ConnectError> {
+        let (sender, events) = mpsc::unbounded_channel();
+        Ok((Local::start(conf, Arc::default(), None, Some(sender)).await?, events))
+    }
+
+    /// A lossless connection with an MDS, for a client of [`Local::connect_for_files`].
+    pub fn connect_mds(&self, addrs: &AddrVec) -> Connection {
+        let messenger = self.0.shell.messenger.get().expect("a client that has started has a messenger");
+        messenger.connect_with(EntityType::MDS, addrs, Policy::lossless_client())
+    }
+
+    async fn start(
+        conf: &Conf,
+        facts: Arc<Facts>,
+        log: Option<Log>,
+        fs_events: Option<mpsc::UnboundedSender<FsEvent>>,
+    ) -> Result<Local, ConnectError> {
         let mons = monc::conf::monitors(&conf.config())?;
-        let services = [EntityType::MON, EntityType::MGR, EntityType::OSD];
+        let mut services = vec![EntityType::MON, EntityType::MGR, EntityType::OSD];
+        services.extend(fs_events.as_ref().map(|_| EntityType::MDS));
         let (key, missing_keyring) = conf.login_key()?;
         let tickets = match key {
             Some(key) => TicketStore::new(conf.name.clone(), key, &services),
@@ -367,6 +425,7 @@ impl Local {
             residents: RefCell::default(),
             facts,
             settled: Notify::new(),
+            fs_events,
         });
         let mut nonce = [0; 4];
         System::random(&mut nonce);

@@ -7,7 +7,7 @@
 //! - It changes nothing but its own memory. Changes of the monitors' state are *wishes*: commands for the
 //!   monitors.
 //! - Nothing here is replicated. After a restart the daemons report again within seconds.
-//! - Work with images takes a client of the OSDs. A worker has one: it gets [`Orders::jobs`].
+//! - Work with images and volumes takes a client. Workers have one: they get [`Orders::jobs`].
 //!
 //! Not here: who has the role, which commands a client may give, and checks that follow from the maps alone.
 //! Those are the monitor's.
@@ -39,6 +39,7 @@ pub mod summary;
 #[cfg(test)]
 mod testing;
 pub mod upmaps;
+pub mod volumes;
 
 pub use asked::{Asked, MayUse};
 pub use cluster::{Cluster, Sender, Texts};

@@ -13,6 +13,7 @@ use crate::reports::Daemon;
 use crate::resize::{self, ResizeEvents};
 use crate::services::Services;
 use crate::slowdisks::SlowDisks;
+use crate::volumes::Volumes;
 use crate::{Cluster, Orders};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -40,6 +41,7 @@ pub struct Manager {
     pub(crate) autoscaler: Autoscaler,
     pub(crate) resize_events: ResizeEvents,
     pub(crate) rbd: Support,
+    pub(crate) volumes: Volumes,
     /// When this manager began to listen to reports.
     pub(crate) since: Utime,
     /// Since when it has seen that loligo's OSDs can scrub.
@@ -64,6 +66,7 @@ impl Manager {
         self.autoscaler = Autoscaler::new(c.now);
         self.resize_events = ResizeEvents::default();
         self.rbd.restart();
+        self.volumes = Volumes::default();
         self.progress = progress::load(c);
         self.since = c.now;
         self.follow_map(c);
@@ -103,6 +106,7 @@ impl Manager {
         if may_change {
             balancer::tick(self, c, out);
             self.tick_images(c, out);
+            self.volumes.tick(c, out);
             progress::tick(self, c, out);
             self.services.tick(c.settings.secs("mgr_service_beacon_grace"), c.now);
             autoscaler::tick(self, c, out);

@@ -23,6 +23,8 @@ pub enum Report {
     Ended(JobId, Result<Done, Errno>),
     /// A job has done this part of its work.
     Advanced(JobId, f64),
+    /// News from the worker for volumes.
+    Volumes(mgr_core::volumes::Report),
 }
 
 /// See the module's documentation.
@@ -110,8 +112,8 @@ impl Desk {
                     ends.set(true);
                 }
             }
-            // (The owner drops this worker.)
-            Order::Stop => {}
+            // (The owner drops this worker, or turns to the other one.)
+            Order::Stop | Order::Volumes(_) => {}
         }
     }
 

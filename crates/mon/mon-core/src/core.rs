@@ -291,6 +291,7 @@ impl MonCore {
             MonEvent::PendingKeyUsed(used) => self.pending_key_used(used),
             MonEvent::Ordered(orders) => self.order(orders),
             MonEvent::WorkerAt(addrs) => self.worker_at(addrs),
+            MonEvent::Volumes(report) => self.volumes_reported(report),
             MonEvent::Worked(id, result) => self.worked(id, result),
             MonEvent::Advanced(id, part) => {
                 let manager = &mut self.sight.manager;

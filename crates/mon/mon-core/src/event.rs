@@ -154,6 +154,8 @@ pub enum MonEvent {
     Worked(JobId, Result<Done, Errno>),
     /// A job of the worker has done this part.
     Advanced(JobId, f64),
+    /// News from the worker for volumes.
+    Volumes(mgr_core::volumes::Report),
     /// An option of this process has another value now.
     OptionChanged {
         /// Its name.

@@ -321,7 +321,7 @@ fn likely(name: &str, choices: &[String]) -> u8 {
         "pgid" => "\"1.0\"",
         "id" | "ids" | "osd" | "osdid" | "epoch" | "oid" => "\"0\"",
         "entity" => "\"client.admin\"",
-        "fs_name" | "filesystem" | "fs" => "\"f\"",
+        "fs_name" | "vol_name" | "filesystem" | "fs" => "\"f\"",
         "metadata" => "\"meta\"",
         "role" | "role_or_gid" => "\"0\"",
         "caps" => "[\"mon\",\"allow r\"]",

@@ -42,7 +42,7 @@ pub use event::{
 };
 pub use mkfs::{MkfsConfig, mkfs};
 pub use mon::injection::{InjectError, StoredMonMap};
-pub use office::{WORKER, of_process, rights, table};
+pub use office::{VOLUMES_WORKER, WORKER, of_process, rights, table};
 pub use rebuild::{MapSegment, RebuildConfig, RebuildError, Rebuilt, rebuild, stock_caps};
 pub use replica::{Batch, Proposal};
 pub use state::{MonConfig, View};

@@ -17,6 +17,7 @@ use messages::mgr::{MMgrCommand, MMgrCommandReply};
 use messages::mon::{MMonCommand, MMonCommandAck, MMonSubscribe, SubItem};
 use messages::{MCommand, MCommandReply, MMdsBeacon, MOsdBoot, Message, PaxosHeader, Payload};
 use mgr_core::rbd::{Done, Job, Order};
+use mgr_core::volumes::Report;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use types::features::SUPPORTED;
@@ -316,15 +317,30 @@ impl World {
         let answer = match role {
             Role::Mgr => {
                 self.send(id, &MMgrCommand { fsid: FSID, cmd: vec![json.to_owned()], data });
+                self.finish_volume_commands();
                 self.take::<MMgrCommandReply>(id).pop().map(|r| (r.r, r.rs, r.data))
             }
             _ => {
                 self.send(id, &MMonCommand::new(FSID, json, data));
+                self.finish_volume_commands();
                 self.take::<MMonCommandAck>(id).pop().map(|r| (r.r, r.rs, r.data))
             }
         };
         self.event(MonEvent::Closed(id));
         answer.unwrap_or_else(|| panic!("no answer to {json}"))
+    }
+
+    /// Plays the worker for volumes: each command succeeds without output.
+    fn finish_volume_commands(&mut self) {
+        let orders: Vec<Order> =
+            self.orders.extract_if(.., |order| matches!(order, Order::Volumes(_))).collect();
+        for order in orders {
+            if let Order::Volumes(order) = order
+                && let Some(command) = order.command
+            {
+                self.event(MonEvent::Volumes(Report::Answered(command.token, command::done(""))));
+            }
+        }
     }
 
     /// A command (JSON, or its bare prefix) of someone with these caps, to a service or by tell.

@@ -2,7 +2,7 @@
 //! database.
 //!
 //! The core runs inside an [`Ensemble`], which speaks to the other monitors and keeps the store; here is what
-//! clients and the process see of it. The manager's worker is a thread of its own ([`mgr::Worker`]).
+//! clients and the process see of it. The manager's workers have threads of their own ([`mgr::Worker`]).
 
 use crate::counters::Counters;
 use anyhow::Context;
@@ -12,9 +12,12 @@ use cephx::proto::AuthName;
 use cephx::{Env, MonAuthenticator, MonSecrets, ServiceClientAuth, ServiceServerAuth, V1MonLogin};
 use ensemble::{Ensemble, Host};
 use messages::{MAuth, MAuthReply, Message, kinds};
-use mgr::{Report, Worker};
+use mgr::{Report, VolumeWorker, Worker};
 use mgr_core::rbd::Order;
-use mon_core::{LogLevel, MonCore, MonEffect, MonEvent, Peer, QuorumInfo, Role, SessionId, WORKER};
+use mgr_core::volumes;
+use mon_core::{
+    LogLevel, MonCore, MonEffect, MonEvent, Peer, QuorumInfo, Role, SessionId, VOLUMES_WORKER, WORKER,
+};
 use msgr::auth::{AuthedPeer, ClientAuth, MODE_CRC, ServerAuth, SessionKeys};
 use net::{AcceptInfo, Connection, Dispatcher, Messenger, MsgHold};
 use rados::Conf;
@@ -54,7 +57,8 @@ pub struct Shell {
     /// Bytes sent since the messenger was last asked to write.
     unwritten: Cell<usize>,
     worker: RefCell<Option<Worker>>,
-    /// For the worker's reports.
+    volume_worker: RefCell<Option<VolumeWorker>>,
+    /// For the workers' reports.
     reports: mpsc::UnboundedSender<Report>,
 }
 
@@ -196,6 +200,7 @@ impl Shell {
             counters: Counters::new(&logged),
             unwritten: Cell::new(0),
             worker: RefCell::default(),
+            volume_worker: RefCell::default(),
             reports,
         });
         let host: Weak<Shell> = Rc::downgrade(&shell);
@@ -247,15 +252,18 @@ impl Shell {
     }
     /// Gives the worker an order. One that has ended makes room for another.
     fn work(&self, order: Order) {
-        if order == Order::Stop {
-            return drop(self.worker.take());
-        }
+        let order = match order {
+            Order::Stop => return drop((self.worker.take(), self.volume_worker.take())),
+            Order::Volumes(order) => return self.work_on_volume(order),
+            order => order,
+        };
         let left = match &*self.worker.borrow() {
             Some(worker) => worker.order(order).err(),
             None => Some(order),
         };
         let Some(order) = left else { return };
-        let started = self.worker_conf().and_then(|conf| Ok(Worker::start(conf, self.reports.clone())?));
+        let started =
+            self.worker_conf(WORKER).and_then(|conf| Ok(Worker::start(conf, self.reports.clone())?));
         match started {
             Ok(worker) => {
                 // (It has just begun.)
@@ -271,10 +279,28 @@ impl Shell {
         }
     }
 
-    /// The worker logs in at these monitors, with its own key.
-    fn worker_conf(&self) -> anyhow::Result<Conf> {
+    /// The same for the worker that has the volumes.
+    fn work_on_volume(&self, order: Box<volumes::Order>) {
+        let left = match &*self.volume_worker.borrow() {
+            Some(worker) => worker.order(order).err(),
+            None => Some(order),
+        };
+        let Some(order) = left else { return };
+        let start = |conf| Ok(VolumeWorker::start(conf, order.clone(), self.reports.clone())?);
+        match self.worker_conf(VOLUMES_WORKER).and_then(start) {
+            Ok(worker) => drop(self.volume_worker.replace(Some(worker))),
+            Err(e) => {
+                let why = format!("no worker for the manager: {e}");
+                tracing::warn!("{why}");
+                let _ = self.reports.send(Report::Volumes(order.refuse(Errno::EAGAIN, &why)));
+            }
+        }
+    }
+
+    /// A worker logs in at these monitors, with its own key.
+    fn worker_conf(&self, user: &str) -> anyhow::Result<Conf> {
         let (core, process) = (self.core(), self.process.get().context("the process has just begun")?);
-        let name = AuthName::parse(WORKER).context("its name")?;
+        let name = AuthName::parse(user).context("its name")?;
         let key = core.auth().entity(&name).context("it has no key")?.key;
         let mons: Vec<String> = core.monmap().addrs().iter().map(ToString::to_string).collect();
         let mut config = process.config.borrow().clone();
@@ -289,6 +315,7 @@ impl Shell {
             Report::At(addrs) => MonEvent::WorkerAt(addrs),
             Report::Ended(id, result) => MonEvent::Worked(id, result),
             Report::Advanced(id, part) => MonEvent::Advanced(id, part),
+            Report::Volumes(report) => MonEvent::Volumes(report),
         });
     }
 

@@ -96,8 +96,7 @@ pub fn read_entry(d: &mut Decoder<'_>, position: u64) -> Result<Option<Bytes>, D
         Err(_) => return Ok(None),
     }
     let Ok((entry, start)) = ahead.get::<(Bytes, u64)>() else { return Ok(None) };
-    // Stock's tools write 0 where they splice entries.
-    if start != position && start != 0 {
+    if start != position {
         return Err(DencError::Invalid { what: "journal entry's position", value: start });
     }
     *d = ahead;

@@ -64,7 +64,7 @@ fn pretty_table(head: &[&str], rows: &[Vec<Cell>]) -> String {
 }
 
 /// A number in five characters, the last of them a unit by powers of `base`: `   0 `, `96.0k`, `18.7G`.
-fn short(n: u64, base: f64) -> String {
+pub(crate) fn short(n: u64, base: f64) -> String {
     let units = [" ", "k", "M", "G", "T", "P", "E"];
     let mut v = n as f64;
     let mut unit = 0;

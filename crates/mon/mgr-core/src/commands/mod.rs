@@ -10,7 +10,7 @@ mod config_show;
 pub(crate) mod crash;
 mod devices;
 mod force;
-mod fs_status;
+pub(crate) mod fs_status;
 mod osd_df;
 mod osds;
 mod pg_dump;
@@ -25,7 +25,7 @@ mod services;
 
 pub use run::Run;
 
-const TABLES: [&[(&str, Run)]; 16] = [
+const TABLES: [&[(&str, Run)]; 17] = [
     autoscale::TABLE,
     balancer::TABLE,
     config_show::TABLE,
@@ -42,6 +42,7 @@ const TABLES: [&[(&str, Run)]; 16] = [
     scrub::TABLE,
     services::TABLE,
     crate::rbd::TABLE,
+    crate::volumes::TABLE,
 ];
 
 fn all() -> impl Iterator<Item = &'static (&'static str, Run)> {

@@ -105,6 +105,8 @@ pub enum Order {
     Begin(JobId, Job),
     /// End a job soon; it answers ECANCELED, unless it is done before.
     End(JobId),
+    /// An order to the other worker, which has the volumes of CephFS.
+    Volumes(Box<crate::volumes::Order>),
     /// Drop all jobs and the connection: the role is somebody else's, or begins anew.
     Stop,
 }

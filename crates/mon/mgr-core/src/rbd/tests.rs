@@ -52,7 +52,7 @@ impl Yard {
             match order {
                 Order::Begin(id, job) => self.jobs.push_back((id, job)),
                 Order::End(id) => self.ends.push(id),
-                Order::Stop => {}
+                Order::Stop | Order::Volumes(_) => {}
             }
         }
         for (token, answer) in orders.answers {

@@ -16,4 +16,4 @@ mod term;
 mod tick;
 mod worker;
 
-pub use worker::WORKER;
+pub use worker::{VOLUMES_WORKER, WORKER};

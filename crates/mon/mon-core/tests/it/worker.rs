@@ -3,8 +3,9 @@
 use bytes::Bytes;
 use messages::mgr::{MMgrCommand, MMgrCommandReply};
 use mgr_core::rbd::{Done, Job, JobId, Kept, Order, Seen};
+use mgr_core::volumes::Report;
 use mon_core::testing::{FSID, World};
-use mon_core::{MemberNews, MonEffect, MonEvent, QuorumInfo, Role, SessionId, WORKER};
+use mon_core::{MemberNews, MonEffect, MonEvent, QuorumInfo, Role, SessionId, VOLUMES_WORKER, WORKER};
 use std::net::SocketAddr;
 use types::{AddrType, AddrVec, EntityAddr, Errno, MonState};
 
@@ -108,4 +109,33 @@ fn the_next_manager_shuts_the_worker_out() {
     assert!(w.core.osdmap().is_blocklisted(&at(0).0[0]));
     let (_, _, dump) = w.command(Role::Mon, r#"{"prefix":"mgr dump","format":"json"}"#);
     assert!(String::from_utf8_lossy(&dump).contains(r#""active_clients":[]"#));
+}
+
+#[test]
+fn volumes_have_a_worker_and_a_user_of_their_own_from_the_first_command_on() {
+    let mut w = images();
+    for c in [
+        r#"{"prefix":"osd pool create","pool":"meta","pg_num":1}"#,
+        r#"{"prefix":"osd pool create","pool":"data","pg_num":1}"#,
+        r#"{"prefix":"fs new","fs_name":"v","metadata":"meta","data":"data"}"#,
+    ] {
+        assert_eq!(w.command(Role::Mon, c).0, 0, "{c}");
+    }
+    let user = format!(r#"{{"prefix":"auth get","entity":"{VOLUMES_WORKER}"}}"#);
+    let manila = w.open(Role::Mgr, "client.manila", 9000, "allow module volumes rw");
+    ask(&mut w, manila, r#"{"prefix":"fs subvolume ls","vol_name":"none"}"#);
+    assert_eq!(w.take::<MMgrCommandReply>(manila)[0].rs, "FS 'none' not found");
+    assert_eq!(w.command(Role::Mon, &user).0, Errno::ENOENT.negated());
+
+    ask(&mut w, manila, r#"{"prefix":"fs subvolume ls","vol_name":"v"}"#);
+    let Some(Order::Volumes(order)) = w.orders.pop() else { panic!("no order: {:?}", w.orders) };
+    assert_eq!(w.command(Role::Mon, &user).0, 0);
+    w.event(MonEvent::Volumes(Report::Answered(order.command.unwrap().token, command::text("[]"))));
+    assert_eq!(w.take::<MMgrCommandReply>(manila)[0].data, "[]");
+
+    w.event(MonEvent::WorkerAt(at(1)));
+    w.event(MonEvent::Volumes(Report::At(at(2))));
+    w.event(MonEvent::News(MemberNews { name: "a".into(), mgr_addrs: at(6900), ..MemberNews::default() }));
+    w.advance(1);
+    assert!([1, 2].iter().all(|port| w.core.osdmap().is_blocklisted(&at(*port).0[0])));
 }

@@ -166,6 +166,8 @@ fn every_command_is_asked() {
         .collect();
     // Stock has no answer to our own commands: `tests/it/levels.rs` asks them.
     let of_stock = mon_core::table::prefixes().into_iter().filter(|p| !p.starts_with("format-level "));
+    // Volumes need an MDS: `tests/clients/fs/volumes_stock.sh` compares their commands with stock's.
+    let of_stock = of_stock.filter(|p| mon_core::rights::py_module(p) != Some("volumes"));
     let missing: Vec<&str> = of_stock.filter(|p| !asked.contains(*p)).collect();
     assert!(missing.is_empty(), "no file of golden/words asks {missing:?}");
 }

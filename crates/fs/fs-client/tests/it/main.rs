@@ -1,0 +1,3 @@
+//! Tests of `fs-client`. `tests/clients/fs/volumes.sh` runs it against real daemons.
+
+mod session;
