@@ -53,6 +53,8 @@ pub(crate) struct Footprint {
     /// The reply waits until the journal is durable up to here.
     pub needed: Seq,
     pub has_committed: bool,
+    /// It gets no unsafe reply.
+    pub is_synchronous: bool,
     /// The inode that it made, and whether a replay could make it again with that number.
     pub created: Option<(Ino, bool)>,
 }
@@ -133,6 +135,12 @@ impl<'a> Context<'a> {
         self.claim(dir, Claim::NAMES, Caps::NONE);
         self.show(Subject::name(dir, name));
         self.footprint.names.push((dir, name.to_vec()));
+    }
+
+    /// The client must not trust the names of `dir` that it has cached up to the request's safe reply.
+    pub fn expire_names(&mut self, dir: Ino) {
+        self.claim(dir, Claim { own: Caps::FILE, others: Caps::FILE }, Caps::NONE);
+        self.footprint.is_synchronous = true;
     }
 
     /// Succeeds when no client holds a cap or lease that is in the way of what was named so far. Otherwise all

@@ -247,7 +247,7 @@ fn finish(cx: &mut Context<'_>, request: &Request, reply: &Reply) {
     // A replay could not repeat the id of a snapshot, nor a number that was not set aside.
     let is_repeatable = !matches!(request.message.op, Op::Mksnap | Op::Rmsnap | Op::RenameSnap)
         && footprint.created.is_none_or(|(_, may_reply_early)| may_reply_early);
-    if is_repeatable && footprint.needed < state.store.last_seq() {
+    if is_repeatable && !footprint.is_synchronous && footprint.needed < state.store.last_seq() {
         message.safe = false;
         state.send_after(footprint.needed, client, &message, tid);
         state.send_receipt(client, &state.bare_reply(&request.message, reply.error), tid);

@@ -17,6 +17,10 @@ impl Context<'_> {
     /// An inode without a cap, with all its xattrs.
     pub fn stat(&mut self, ino: Ino, snap: SnapId) -> Option<InodeStat> {
         self.show(Subject::Inode(ino));
+        // A client judges a quota by the usage in the last reply.
+        if self.state.store.node(ino).is_some_and(|node| node.inode().rare.quota.is_set()) {
+            self.state.store.propagate_stats();
+        }
         let version = self.state.store.version(ino, snap)?;
         let mut stat = InodeStat::new(version.record, version.inode, snap);
         // Clients take the fields of an odd version even if they know that version. What we send is always the
@@ -26,7 +30,12 @@ impl Context<'_> {
         if snap != SnapId::HEAD {
             stat.cap.caps = self.state.snapshot_caps(ino, stat.mode);
             if let Some(info) = self.state.store.snap_table().snaps.get(&snap) {
-                (stat.snap_btime, stat.snap_metadata) = (info.stamp, info.metadata.clone());
+                stat.snap_btime = info.stamp;
+            }
+            // Its creator's notes are not in the table, but in the realm of its directory.
+            let realm = self.state.store.node(ino).and_then(|node| node.realm());
+            if let Some(info) = realm.and_then(|realm| realm.snaps.get(&snap)) {
+                stat.snap_metadata = info.metadata.clone();
             }
         }
         Some(stat)

@@ -55,13 +55,11 @@ fn add(cx: &mut Context, request: &MClientRequest, at: &Name, mut inode: Inode) 
 }
 
 pub(super) fn create(cx: &mut Context, request: &MClientRequest, args: &OpenArgs) -> Result<Reply, Stop> {
-    if !args.flags.contains(OpenFlags::EXCL) {
-        let found = cx.resolve(&request.path)?;
-        if found.target.is_some() {
-            return open_existing(cx, request, args, found);
-        }
+    let found = cx.resolve(&request.path)?;
+    if found.target.is_some() && !args.flags.contains(OpenFlags::EXCL) {
+        return open_existing(cx, request, args, found);
     }
-    let at = cx.resolve_name(request, &request.path)?;
+    let at = cx.last_name(request, found)?;
     let mut layout = layout::for_new_file(cx, at.dir);
     let fields = Layout {
         stripe_unit: args.stripe_unit,

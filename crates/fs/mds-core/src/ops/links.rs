@@ -99,6 +99,17 @@ pub(super) fn unlink(cx: &mut Context, request: &MClientRequest, of_dir: bool) -
     Ok(at.reply(None))
 }
 
+/// At the safe reply to a rename, libcephfs drops *all* cached names of the replaced inode. Under a directory's `Fs`
+/// it then takes them for absent. So it loses that bit for the directories in which we know of other names.
+fn protect_other_names(cx: &mut Context, dir: Ino, victim: Ino) -> Result<(), Stop> {
+    let node = cx.node(victim)?;
+    if node.inode().nlink > 1 {
+        let primary = node.parent().filter(|_| !node.is_stray()).map(|(dir, _)| dir);
+        primary.into_iter().chain([dir]).for_each(|dir| cx.expire_names(dir));
+    }
+    Ok(())
+}
+
 pub(super) fn rename(cx: &mut Context, request: &MClientRequest) -> Result<Reply, Stop> {
     let is_dot = |name: &[u8]| matches!(name, b"." | b"..");
     let mut last_names =
@@ -120,6 +131,7 @@ pub(super) fn rename(cx: &mut Context, request: &MClientRequest) -> Result<Reply
         Some(victim) => {
             refuse_if(victim.alternate_name != request.alternate_name, Errno::EINVAL)?;
             cx.check_pool_room(request, to.dir)?;
+            protect_other_names(cx, to.dir, victim.ino)?;
             Some(Removal::prepare(cx, &to, victim, is_dir)?)
         }
         None => cx.check_new_name(request, &to).map(|()| None)?,

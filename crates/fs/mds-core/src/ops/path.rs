@@ -124,8 +124,13 @@ impl Context<'_> {
 
     /// The name that a request changes, if the caller may write to its directory.
     pub(super) fn resolve_name(&mut self, request: &MClientRequest, path: &FilePath) -> Result<Name, Stop> {
-        refuse_if(path.components().next().is_some_and(<[u8]>::is_empty), Errno::EROFS)?;
         let found = self.resolve(path)?;
+        self.last_name(request, found)
+    }
+
+    /// The same for a path that is resolved.
+    pub(super) fn last_name(&self, request: &MClientRequest, found: Resolved) -> Result<Name, Stop> {
+        refuse_if(found.snap != SnapId::HEAD, Errno::EROFS)?;
         let (dir, name) = found.dentry.ok_or(Errno::EINVAL)?;
         self.check(request, dir, Access::WRITE)?;
         refuse_if(self.node(dir)?.is_stray(), Errno::ENOENT)?;

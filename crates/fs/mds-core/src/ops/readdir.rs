@@ -13,7 +13,7 @@ use fs_types::client::{
     DirStat, Lease, ListingFlags, ListingWriter, MClientRequest, ReaddirArgs, ReaddirFlags,
 };
 use fs_types::{Caps, Frag, Ino};
-use mds_store::{Entry, Store};
+use mds_store::{Entry, Miss, Store};
 use types::{Errno, SnapId};
 
 /// The most bytes and names in a reply. Each name costs a cap.
@@ -88,21 +88,21 @@ pub(super) fn readdir(cx: &mut Context, request: &MClientRequest, args: &Readdir
         names.push((name.into(), entry));
     }
 
-    // The inodes of hard links are loaded side by side. One that is lost is left out, and reported as damage.
+    // The inodes of hard links are loaded side by side, and the reply ends before the first that is not there
+    // yet: a small cache may never hold them all. One that is lost is left out, and reported as damage.
     let mut waiting = None;
     names.retain(|(name, entry)| match entry.remote.then(|| cx.state.store.lookup(dir, name, snap)) {
+        Some(Err(Miss::Damaged)) => false,
         Some(Err(miss)) => {
-            if let Stop::Blocked(blocked) = miss.into() {
-                waiting.get_or_insert(blocked);
-            }
+            waiting.get_or_insert(miss);
             false
         }
-        _ => true,
+        _ => waiting.is_none(),
     });
-    if let Some(blocked) = waiting {
-        return Err(blocked.into());
+    to_end &= waiting.is_none();
+    if names.is_empty() && !to_end {
+        return Err(waiting.unwrap_or(Miss::Damaged).into());
     }
-    refuse_if(names.is_empty() && !to_end, Errno::EIO)?;
 
     let mut listing = ListingWriter::new(cx.features, DirStat { frag, auth: AUTH_OF_PARENT });
     for (name, entry) in &names {
@@ -132,7 +132,9 @@ pub(super) fn lssnap(cx: &mut Context, request: &MClientRequest, args: &ReaddirA
     let mut snapshots = Vec::new();
     for snapshot in realms::snapshots_of(store, dir).filter(|snapshot| Some(snapshot.id) > after) {
         let name = realms::snapshot_name(snapshot, dir);
-        let notes: usize = snapshot.metadata.iter().map(|(key, value)| 8 + key.len() + value.len()).sum();
+        let own = cx.node(dir)?.realm().and_then(|realm| realm.snaps.get(&snapshot.id));
+        let notes: usize =
+            own.iter().flat_map(|own| &own.metadata).map(|(key, value)| 8 + key.len() + value.len()).sum();
         if !room.take(name.len() + notes + entry_bytes(store, dir, snapshot.id)) {
             to_end = false;
             break;

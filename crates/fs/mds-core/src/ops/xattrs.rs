@@ -27,7 +27,6 @@ fn mirror_values(value: &[u8]) -> Option<[&[u8]; 2]> {
 pub(super) fn set(cx: &mut Context, request: &MClientRequest, args: &SetxattrArgs) -> Result<Reply, Stop> {
     let removes = args.flags.contains(XattrFlags::REMOVE);
     match Vxattr::parse(&request.path2.path) {
-        // libcephfs marks an empty value as a removal, which is right for the one that can be empty.
         Some(name) if removes => vxattrs::remove(cx, request, name),
         Some(name) => vxattrs::set(cx, request, name, args.osdmap_epoch),
         None => change(cx, request, (!removes).then_some(&request.data), args.flags),

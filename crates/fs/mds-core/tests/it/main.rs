@@ -3,5 +3,11 @@
 mod caps;
 mod failover;
 mod lab;
+mod locks;
+mod names;
+mod paths;
 mod random;
+mod rights;
 mod sessions;
+mod snapshots;
+mod xattrs;

@@ -1,0 +1,131 @@
+//! What a key allows, and what a full pool does.
+
+use crate::lab::*;
+use crate::paths::*;
+use fs_types::client::*;
+use fs_types::{Caps, Ino, Mode};
+use std::sync::Arc;
+use types::{Errno, PoolId};
+
+const TENANT: u64 = 20;
+
+/// A file system with `/home/f`, `/homely/f`, and a client with these rights.
+fn lab_with(rights: &str) -> Lab {
+    let mut lab = Lab::new();
+    lab.mkdirs(&["home", "homely"]);
+    lab.file("home/f", 0);
+    lab.file("homely/f", 0);
+    assert_eq!(lab.mount(TENANT, rights, &[("root", "/home")]).op, SessionOp::Open);
+    lab
+}
+
+fn is_allowed(lab: &mut Lab, request: &MClientRequest) -> bool {
+    match lab.try_as(TENANT, request) {
+        Ok(_) => true,
+        Err(Errno::EACCES) => false,
+        Err(other) => panic!("{other} for {request:?}"),
+    }
+}
+
+fn may(lab: &mut Lab, op: Op, path: &str) -> bool {
+    let request = at(lab, op, path);
+    is_allowed(lab, &request)
+}
+
+#[test]
+fn a_path_confines_every_way_to_an_inode() {
+    let mut lab = lab_with("allow rw path=/home");
+    lab.run(Op::Mksnap, ".snap/s").unwrap();
+    for (dir, inside) in [("home", true), ("homely", false)] {
+        let (path, by_number) = (format!("{dir}/f"), Op::LookupIno(LookupInoArgs::default()));
+        let (ino, home) = (lab.ino(&path), lab.ino("home"));
+        assert_eq!(may(&mut lab, Op::Lookup(Caps::NONE), &path), inside);
+        assert_eq!(may(&mut lab, Op::Lookup(Caps::NONE), &format!("{dir}/.snap/_s_1/f")), inside);
+        assert_eq!(may(&mut lab, Op::Readdir(ReaddirArgs::default()), dir), inside);
+        assert_eq!(may(&mut lab, Op::Mkdir(Mode(0)), &format!("{dir}/new")), inside);
+        assert_eq!(is_allowed(&mut lab, &request(by_number, ino, "")), inside);
+        assert_eq!(is_allowed(&mut lab, &with_path2(request(Op::Link, home, dir), ino, "")), inside);
+        assert_eq!(is_allowed(&mut lab, &set_xattr(ino, "user.a", "", XattrFlags::REMOVE)), inside);
+    }
+    let absent = at(&mut lab, Op::Lookup(Caps::NONE), "homely/absent");
+    assert_eq!(
+        lab.call(TENANT, &absent).decode_trace().unwrap().dentry,
+        None,
+        "no trace of a foreign directory"
+    );
+}
+
+#[test]
+fn an_unlinked_file_keeps_the_rights_of_its_path() {
+    let mut lab = lab_with("allow rw path=/home");
+    for (path, inside) in [("home/f", true), ("homely/f", false)] {
+        let ino = lab.ino(path);
+        lab.run(Op::Unlink, path).unwrap();
+        assert_eq!(is_allowed(&mut lab, &getattr(ino)), inside);
+    }
+}
+
+#[test]
+fn each_flag_allows_its_own() {
+    for (rights, expected) in [
+        ("allow r", [true, false, false, false]),
+        ("allow rw", [true, true, false, false]),
+        ("allow rwp", [true, true, true, false]),
+        ("allow rws", [true, true, false, true]),
+        ("allow rwps root_squash", [true, false, false, false]),
+        ("allow r, allow * fsname=other", [true, false, false, false]),
+        ("allow r, allow * network 10.0.0.0/8", [true, false, false, false]),
+    ] {
+        let mut lab = lab_with(rights);
+        let quota = set_xattr(lab.ino("home"), "ceph.quota.max_files", "9", XattrFlags::NONE);
+        let allowed = [
+            may(&mut lab, Op::Open(open_args(OpenFlags::NONE)), "home/f"),
+            may(&mut lab, Op::Open(open_args(OpenFlags::WRONLY)), "home/f"),
+            is_allowed(&mut lab, &quota),
+            may(&mut lab, Op::Mksnap, "home/.snap/s"),
+        ];
+        assert_eq!(allowed, expected, "{rights}");
+    }
+}
+
+#[test]
+fn a_key_with_a_uid_is_held_to_the_mode() {
+    let mut lab = lab_with("allow rw uid=7 gids=7,8");
+    let owner =
+        |uid, gid| SetattrArgs { mask: SetattrMask::UID | SetattrMask::GID, uid, gid, ..Default::default() };
+    lab.setattr("home/f", owner(7, 7)).unwrap();
+    let write = Op::Open(open_args(OpenFlags::WRONLY));
+    for (caller_uid, op, path, allowed) in [
+        (7, write.clone(), "home/f", true),
+        (0, write.clone(), "home/f", false),
+        (7, write, "homely/f", false),
+        (7, Op::Setattr(owner(0, 7)), "home/f", false),
+        (7, Op::Setattr(owner(7, 9)), "home/f", false),
+        (7, Op::Setattr(owner(7, 8)), "home/f", true),
+    ] {
+        let request =
+            MClientRequest { caller_uid, caller_gid: 7, caller_gids: vec![8, 9], ..at(&mut lab, op, path) };
+        assert_eq!(is_allowed(&mut lab, &request), allowed, "{request:?}");
+    }
+}
+
+#[test]
+fn a_full_pool_still_lets_users_delete() {
+    let mut lab = lab_with("allow rwps");
+    let pool = Arc::make_mut(&mut lab.osdmap.pools).get_mut(&PoolId(1)).unwrap();
+    Arc::make_mut(pool).flags |= types::pool::flag::FULL;
+    lab.blocklist(addr(99));
+    let (home, file) = (lab.ino("home"), lab.ino("home/f"));
+    for request in [
+        create(home, "new"),
+        with_path2(request(Op::Symlink, home, "new"), Ino::NONE, "f"),
+        with_path2(request(Op::Link, home, "new"), home, "f"),
+        with_path2(request(Op::Rename, home, "new"), home, "f"),
+        request(Op::Mksnap, home, "/s"),
+        set_xattr(file, "user.a", "1", XattrFlags::NONE),
+    ] {
+        assert_eq!(lab.try_as(TENANT, &request).err(), Some(Errno::ENOSPC), "{:?}", request.op);
+    }
+    assert!(may(&mut lab, Op::Unlink, "home/f") && may(&mut lab, Op::Rmdir, "home"));
+    lab.file("by the administrator", 0);
+}

@@ -1,0 +1,200 @@
+//! Snapshots: what they show, and with which of them clients write.
+
+use crate::lab::*;
+use fs_types::client::*;
+use fs_types::{Ino, Mode};
+use mds_core::Settings;
+use types::{Errno, SnapId};
+
+fn mksnap(lab: &mut Lab, path: &str) -> SnapId {
+    target(&lab.run(Op::Mksnap, path).unwrap()).snap
+}
+
+/// The snapshots with which a client writes in the first realm of a trace, oldest first.
+fn write_context(trace: &[RealmInfo]) -> Vec<SnapId> {
+    let Some((realm, above)) = trace.split_first() else { return Vec::new() };
+    assert_eq!(realm.parent, above.first().map_or(Ino::NONE, |parent| parent.ino));
+    let mut snaps = write_context(above);
+    snaps.retain(|id| *id >= realm.parent_since);
+    snaps.extend(realm.snaps.iter().chain(&realm.prior_parent_snaps));
+    snaps.sort();
+    snaps
+}
+
+fn realms_of(lab: &mut Lab, path: &str) -> Vec<RealmInfo> {
+    let ino = lab.ino(path);
+    decode_snap_trace(&lab.call(X, &getattr(ino)).snap_trace).unwrap()
+}
+
+fn writes_with(lab: &mut Lab, path: &str) -> Vec<SnapId> {
+    write_context(&realms_of(lab, path))
+}
+
+fn mode(lab: &mut Lab, path: &str) -> Result<u32, Errno> {
+    lab.stat(path).map(|stat| stat.mode.permissions())
+}
+
+#[test]
+fn a_snapshot_shows_its_time_and_cannot_be_changed() {
+    let mut lab = Lab::new();
+    lab.mkdirs(&["d", "d/sub"]);
+    lab.file("d/changed", 0);
+    lab.file("d/sub/gone", 5);
+    mksnap(&mut lab, "d/.snap/s");
+    lab.chmod("d/changed", 0o600);
+    lab.run(Op::Unlink, "d/sub/gone").unwrap();
+    lab.run(Op::Rmdir, "d/sub").unwrap();
+    lab.mkdirs(&["d/later"]);
+    for _ in 0..2 {
+        assert_eq!(lab.ls("d/.snap/s"), ["changed", "sub"]);
+        assert_eq!(
+            (mode(&mut lab, "d/.snap/s/changed"), mode(&mut lab, "d/changed")),
+            (Ok(0o644), Ok(0o600))
+        );
+        assert_eq!(lab.stat("d/.snap/s/sub/gone").unwrap().size, 5);
+        assert_eq!(lab.ls("d/later/.snap"), [""; 0]);
+        lab.restart();
+    }
+    assert_eq!(lab.try_open("d/.snap/s/changed", OpenFlags::RDWR).err(), Some(Errno::EROFS));
+    assert_eq!(lab.run(Op::Unlink, "d/.snap/s/changed").err(), Some(Errno::EROFS));
+    assert_eq!(lab.run(Op::Mkdir(Mode(0)), "d/.snap/s/new").err(), Some(Errno::EROFS));
+    assert_eq!(lab.strays(), 1, "the removed directory");
+    lab.run(Op::Rmsnap, "d/.snap/s").unwrap();
+    lab.drop_caps();
+    assert_eq!((lab.strays(), lab.stat("d/.snap/s").err()), (0, Some(Errno::ENOENT)));
+}
+
+#[test]
+fn snapshots_have_names_and_limits() {
+    let mut lab = Lab::with(Settings { max_snaps_per_dir: 3, ..Settings::default() });
+    lab.mkdirs(&["d"]);
+    mksnap(&mut lab, ".snap/top");
+    mksnap(&mut lab, "d/.snap/a");
+    lab.two(Op::RenameSnap, "d/.snap/a", "d/.snap/b").unwrap();
+    assert_eq!(lab.ls("d/.snap"), ["_top_1", "b"]);
+    for (op, name, errno) in [
+        (Op::Mksnap, "b", Errno::EEXIST),
+        (Op::Mksnap, "_x", Errno::EINVAL),
+        (Op::Mksnap, &"n".repeat(241), Errno::ENAMETOOLONG),
+        (Op::Rmsnap, "a", Errno::ENOENT),
+        (Op::Rmsnap, "_top_1", Errno::EINVAL),
+    ] {
+        assert_eq!(lab.run(op, &format!("d/.snap/{name}")).err(), Some(errno), "{name}");
+    }
+    assert_eq!(lab.run(Op::Rmdir, "d").err(), Some(Errno::ENOTEMPTY));
+    mksnap(&mut lab, "d/.snap/c");
+    assert_eq!(lab.run(Op::Mksnap, "d/.snap/e").err(), Some(Errno::EMLINK));
+    lab.mdsmap.flags = 0;
+    lab.set_state(lab.state());
+    assert_eq!(lab.run(Op::Mksnap, ".snap/off").err(), Some(Errno::EPERM));
+}
+
+#[test]
+fn a_snapshot_keeps_the_notes_of_its_creator() {
+    let mut lab = Lab::new();
+    let payload = SnapPayload { metadata: [("by".into(), "cron".into())].into() };
+    let data = denc::to_bytes(&payload, denc::Features::ALL);
+    lab.try_as(X, &MClientRequest { data, ..request(Op::Mksnap, Ino::ROOT, "/s") }).unwrap();
+    lab.restart();
+    assert_eq!(lab.stat(".snap/s").unwrap().snap_metadata, payload.metadata);
+}
+
+#[test]
+fn the_first_snapshot_moves_the_inodes_below_it_into_a_realm() {
+    let mut lab = Lab::new();
+    lab.mkdirs(&["d", "d/nested"]);
+    let (inside, outside) = (lab.file("d/f", 0), lab.file("f", 0));
+    let (dir, nested) = (lab.ino("d"), lab.ino("d/nested"));
+    mksnap(&mut lab, "d/nested/.snap/s");
+    for ino in [inside, outside, nested] {
+        lab.call(Y, &getattr(ino));
+    }
+    let id = mksnap(&mut lab, "d/.snap/s");
+    let split = lab.take::<MClientSnap>(Y).pop().unwrap();
+    assert_eq!(write_context(&decode_snap_trace(&split.trace).unwrap()), [id]);
+    assert_eq!((split.split, split.split_inos, split.split_realms), (dir, vec![inside], vec![nested]));
+}
+
+#[test]
+fn what_moves_keeps_its_snapshots_and_gets_only_later_ones() {
+    let mut lab = Lab::new();
+    lab.mkdirs(&["a", "a/dir", "b"]);
+    lab.file("a/f", 0);
+    lab.file("a/dir/g", 0);
+    let (of_a, _of_b) = (mksnap(&mut lab, "a/.snap/s"), mksnap(&mut lab, "b/.snap/before"));
+    lab.two(Op::Rename, "a/f", "b/f").unwrap();
+    lab.two(Op::Rename, "a/dir", "b/dir").unwrap();
+    let (_, after) = (mksnap(&mut lab, "a/.snap/too late"), mksnap(&mut lab, "b/.snap/after"));
+    lab.chmod("b/dir/g", 0);
+    lab.restart();
+    assert_eq!([writes_with(&mut lab, "b/f"), writes_with(&mut lab, "b/dir/g")], [[of_a, after]; 2]);
+    assert_eq!(mode(&mut lab, "a/.snap/s/dir/g"), Ok(0o644));
+    assert_eq!((lab.ls("b/.snap/before").len(), lab.ls("b/.snap/after").len()), (0, 2));
+}
+
+#[test]
+fn a_directory_that_is_younger_than_its_files_keeps_their_snapshots() {
+    let mut lab = Lab::new();
+    lab.file("f", 0);
+    let old = mksnap(&mut lab, ".snap/s");
+    lab.mkdirs(&["d"]);
+    lab.two(Op::Rename, "f", "d/f").unwrap();
+    let new = mksnap(&mut lab, "d/.snap/s");
+    assert_eq!(writes_with(&mut lab, "d/f"), [old, new]);
+}
+
+#[test]
+fn a_realm_that_moves_gets_a_seq_that_clients_accept() {
+    let mut lab = Lab::new();
+    lab.mkdirs(&["a", "a/dir", "b"]);
+    let snaps = [mksnap(&mut lab, "a/.snap/s"), mksnap(&mut lab, "a/dir/.snap/s")];
+    lab.two(Op::Rename, "a/dir", "b/dir").unwrap();
+    lab.restart();
+    assert!(realms_of(&mut lab, "b/dir")[0].seq > snaps[1]);
+    let later = mksnap(&mut lab, "b/.snap/s");
+    assert_eq!(writes_with(&mut lab, "b/dir"), [snaps[0], snaps[1], later]);
+}
+
+#[test]
+fn a_file_has_the_snapshots_of_all_its_names() {
+    let mut lab = Lab::new();
+    lab.mkdirs(&["a", "b"]);
+    let ino = lab.file("a/f", 9);
+    lab.two(Op::Link, "a/f", "b/f").unwrap();
+    let of_b = mksnap(&mut lab, "b/.snap/s");
+    assert_eq!(writes_with(&mut lab, "a/f"), [of_b]);
+    lab.run(Op::Unlink, "b/f").unwrap();
+    mksnap(&mut lab, "b/.snap/without");
+    assert_eq!(writes_with(&mut lab, "a/f"), [of_b]);
+    lab.run(Op::Unlink, "a/f").unwrap();
+    lab.restart();
+    assert_eq!(lab.stat("b/.snap/s/f").map(|stat| (stat.ino, stat.size, stat.nlink)), Ok((ino, 9, 2)));
+    lab.run(Op::Rmsnap, "b/.snap/s").unwrap();
+    lab.drop_caps();
+    assert_eq!(lab.strays(), 0);
+}
+
+#[test]
+fn a_link_in_a_subvolume_misses_no_snapshot_while_it_is_a_stray() {
+    let mut lab = Lab::new();
+    lab.mkdirs(&["v"]);
+    lab.setxattr("v", "ceph.dir.subvolume", "1").unwrap();
+    lab.file("v/first", 0);
+    lab.two(Op::Link, "v/first", "v/second").unwrap();
+    lab.run(Op::Unlink, "v/first").unwrap();
+    let id = mksnap(&mut lab, "v/.snap/s");
+    assert_eq!([writes_with(&mut lab, "v/second"), writes_with(&mut lab, "v/second")], [[id]; 2]);
+    assert_eq!(lab.strays(), 0);
+}
+
+#[test]
+fn a_file_handle_finds_a_deleted_file_in_its_snapshot() {
+    let mut lab = Lab::new();
+    let ino = lab.file("f", 3);
+    let snap = mksnap(&mut lab, ".snap/s");
+    lab.run(Op::Unlink, "f").unwrap();
+    lab.restart();
+    let hash = lab.rank.store().name_hash(Ino::ROOT, b"f");
+    let args = LookupInoArgs { snap, parent: Ino::ROOT, hash, ..Default::default() };
+    assert_eq!(target(&lab.call(X, &request(Op::LookupIno(args), ino, ""))).size, 3);
+}
