@@ -2,6 +2,7 @@
 
 mod caps;
 mod failover;
+mod history;
 mod lab;
 mod locks;
 mod names;

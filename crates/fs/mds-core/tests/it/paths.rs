@@ -4,7 +4,7 @@ use crate::lab::{Lab, X, create, open_args, request, target};
 use bytes::Bytes;
 use fs_types::client::*;
 use fs_types::{Caps, Ino, Mode};
-use types::Errno;
+use types::{Errno, SnapId};
 
 /// What a request answers.
 pub type Outcome = Result<MClientReply, Errno>;
@@ -33,6 +33,17 @@ pub fn listing(reply: &MClientReply) -> Listing {
 
 pub fn text(bytes: &Bytes) -> String {
     String::from_utf8(bytes.to_vec()).unwrap()
+}
+
+/// The snapshots with which a client writes in the first realm of a trace, oldest first.
+pub fn write_context(trace: &[RealmInfo]) -> Vec<SnapId> {
+    let Some((realm, above)) = trace.split_first() else { return Vec::new() };
+    assert_eq!(realm.parent, above.first().map_or(Ino::NONE, |parent| parent.ino));
+    let mut snaps = write_context(above);
+    snaps.retain(|id| *id >= realm.parent_since);
+    snaps.extend(realm.snaps.iter().chain(&realm.prior_parent_snaps));
+    snaps.sort();
+    snaps
 }
 
 impl Lab {

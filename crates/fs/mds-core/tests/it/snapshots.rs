@@ -1,6 +1,7 @@
 //! Snapshots: what they show, and with which of them clients write.
 
 use crate::lab::*;
+use crate::paths::write_context;
 use fs_types::client::*;
 use fs_types::{Ino, Mode};
 use mds_core::Settings;
@@ -8,17 +9,6 @@ use types::{Errno, SnapId};
 
 fn mksnap(lab: &mut Lab, path: &str) -> SnapId {
     target(&lab.run(Op::Mksnap, path).unwrap()).snap
-}
-
-/// The snapshots with which a client writes in the first realm of a trace, oldest first.
-fn write_context(trace: &[RealmInfo]) -> Vec<SnapId> {
-    let Some((realm, above)) = trace.split_first() else { return Vec::new() };
-    assert_eq!(realm.parent, above.first().map_or(Ino::NONE, |parent| parent.ino));
-    let mut snaps = write_context(above);
-    snaps.retain(|id| *id >= realm.parent_since);
-    snaps.extend(realm.snaps.iter().chain(&realm.prior_parent_snaps));
-    snaps.sort();
-    snaps
 }
 
 fn realms_of(lab: &mut Lab, path: &str) -> Vec<RealmInfo> {
