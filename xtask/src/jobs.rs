@@ -76,6 +76,8 @@ const SCRIPTS: &[(&str, &str, Runs, u32, f64)] = &[
     ("fs/daemon", "fs", Short, 20, 0.3),
     ("fs/failures", "fs", Long, 60, 0.3),
     ("fs/load", "fs", Long, 100, 1.5),
+    ("fs/namespace", "fs", Long, 20, 0.4),
+    ("fs/posix", "fs", Long, 150, 0.7),
     ("fs/releases", "fs", Long, 90, 0.5),
     ("h_eye", "mon", Long, 95, 0.3),
     ("k_rights", "mon", Short, 20, 0.7),

@@ -73,7 +73,7 @@ pub(crate) struct RealmChange {
     realm: Realm,
     /// Clients ignore a realm whose `seq` has not risen, and this one had the newest already.
     needs_fresh_seq: bool,
-    /// Its clients would miss snapshots if they were not told. In the global realm they miss none.
+    /// Its clients could miss snapshots if they were not told. While it stays in the global realm they miss none.
     pub must_announce: bool,
 }
 
@@ -120,6 +120,8 @@ impl RealmChange {
         self.realm.current_parent_since = std::mem::take(&mut self.realm.last_destroyed);
         self.realm.seq = store.newest_snap();
         self.realm.flags &= !RealmFlags::PARENT_GLOBAL;
+        // A later split above it would give it another parent, without the snapshots that it has just kept.
+        self.must_announce = true;
     }
 
     /// `ino` gets another name. Within a subvolume, all names have the same snapshots anyway.
@@ -141,6 +143,7 @@ impl RealmChange {
             change.leave_name(store, dir, entry);
             if links_left == 0 || (links_left == 1 && entry.remote && !node.is_stray()) {
                 change.leave_global(store);
+                change.must_announce = links_left > 0;
             }
         } else if entry.remote && !node.is_stray() {
             return None;
