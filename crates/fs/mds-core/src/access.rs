@@ -5,7 +5,7 @@
 use crate::state::State;
 use cephx::caps::MdsGrant;
 use fs_types::client::MClientCaps;
-use fs_types::{Caps, ClientId, Ino, Inode};
+use fs_types::{Caps, ClientId, Ino, Inode, Mode};
 use mds_store::Store;
 use std::cell::LazyCell;
 
@@ -34,6 +34,8 @@ pub(crate) struct Access {
     pub snapshot: bool,
     /// Writing although the metadata pool is full.
     pub when_full: bool,
+    /// A change that only the owner may make, whatever the mode says.
+    pub as_owner: bool,
     /// A change of owner.
     pub new_uid: Option<u32>,
     /// A change of group.
@@ -47,6 +49,7 @@ impl Access {
         policy: false,
         snapshot: false,
         when_full: false,
+        as_owner: false,
         new_uid: None,
         new_gid: None,
     };
@@ -84,8 +87,20 @@ impl Access {
             && (grant.gids.is_empty() || grant.gids.iter().any(|gid| caller.is_in(*gid)))
             && self.new_uid.is_none_or(|new| owns && new == uid)
             && self.new_gid.is_none_or(|new| owns && is_member(new))
-            && inode.mode.permissions() >> shift & needed == needed
+            && if self.as_owner { owns } else { inode.mode.permissions() >> shift & needed == needed }
     }
+}
+
+/// Can the user of a grant write to the inode, if need be after a chmod of its own?
+fn user_can_write(grant: &MdsGrant, inode: &Inode) -> bool {
+    let bit = if grant.gids.contains(&inode.gid) { 0o020 } else { 0o002 };
+    grant.uid.is_none_or(|uid| uid == inode.uid || inode.mode.permissions() & bit != 0)
+}
+
+/// Any writer may clear the set-id bits, as a write does. Other changes of a mode are for the owner.
+pub(crate) fn is_chmod(old: Mode, new: Mode) -> bool {
+    let cleared_set_id = old.permissions() & (Mode::SETUID | Mode::SETGID);
+    (old.permissions() ^ new.permissions()) & !cleared_set_id != 0
 }
 
 /// The path by which rights apply. For an unlinked inode it is the last that it had.
@@ -136,25 +151,25 @@ impl State {
         self.has_grant(client, ino, |grant| Access::READ.fits_flags(grant))
     }
 
-    /// May any user of this client write to it?
+    /// May it get write caps without a request? Messages about caps name no user, so the grant's own counts.
     pub(crate) fn may_write(&self, client: ClientId, ino: Ino) -> bool {
-        self.has_grant(client, ino, |grant| Access::WRITE.fits_flags(grant))
+        let Some(inode) = self.store.node(ino).map(|node| node.inode()) else { return false };
+        self.has_grant(client, ino, |grant| Access::WRITE.fits_flags(grant) && user_can_write(grant, inode))
     }
 
     /// May the client store the changes that it made under its caps?
-    ///
-    /// The user is not checked against the mode, as stock does: that would drop the size of a file that was
-    /// made read-only while open. But a key with a `uid` cannot give a file away.
     pub(crate) fn may_flush(&self, client: ClientId, ino: Ino, flush: &MClientCaps) -> bool {
         let Some(inode) = self.store.node(ino).map(|node| node.inode()) else { return false };
-        let sets_auth = flush.dirty.contains(Caps::AUTH_EXCL);
-        let keeps_auth = (flush.uid, flush.gid, flush.mode) == (inode.uid, inode.gid, inode.mode);
+        // A file that was made read-only while it was open can still be written.
+        let is_writer = inode.client_ranges.get(client).is_some() && !flush.dirty.contains(Caps::XATTR_EXCL);
+        let keeps_auth = !flush.dirty.contains(Caps::AUTH_EXCL)
+            || ((flush.uid, flush.gid) == (inode.uid, inode.gid) && !is_chmod(inode.mode, flush.mode));
         self.has_grant(client, ino, |grant| {
-            let as_owner = |uid| {
-                (inode.uid, flush.uid) == (uid, uid)
-                    && (flush.gid == inode.gid || grant.gids.contains(&flush.gid))
-            };
-            Access::WRITE.fits_flags(grant) && (!sets_auth || keeps_auth || grant.uid.is_none_or(as_owner))
+            let keeps_group = flush.gid == inode.gid || grant.gids.contains(&flush.gid);
+            let as_owner = |uid| (inode.uid, flush.uid) == (uid, uid) && keeps_group;
+            Access::WRITE.fits_flags(grant)
+                && (is_writer || user_can_write(grant, inode))
+                && (keeps_auth || grant.uid.is_none_or(as_owner))
         })
     }
 }

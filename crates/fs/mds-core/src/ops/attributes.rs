@@ -2,7 +2,7 @@
 
 use super::lookup::refresh;
 use super::path::{Resolved, refuse_if, touch};
-use crate::access::Access;
+use crate::access::{Access, is_chmod};
 use crate::blocked::Stop;
 use crate::context::{Context, Reply};
 use fs_types::client::{MClientRequest, OpenArgs, OpenFlags, RequestFlags, SetattrArgs, SetattrMask as Mask};
@@ -112,9 +112,18 @@ fn apply(inode: &mut Inode, args: &SetattrArgs, stamp: Utime) {
     touch(inode, stamp);
 }
 
+fn check_setattr(cx: &Context, request: &MClientRequest, ino: Ino, args: &SetattrArgs) -> Result<(), Stop> {
+    let (inode, mask) = (cx.node(ino)?.inode(), args.mask);
+    let new_uid = (mask.contains(Mask::UID) && args.uid != inode.uid).then_some(args.uid);
+    let new_gid = (mask.contains(Mask::GID) && args.gid != inode.gid).then_some(args.gid);
+    let as_owner = request.caller_uid == inode.uid || is_chmod(inode.mode, new_mode(inode.mode, args));
+    cx.check(request, ino, Access { as_owner, new_uid, new_gid, ..Access::WRITE })
+}
+
 pub(super) fn setattr(cx: &mut Context, request: &MClientRequest, args: &SetattrArgs) -> Result<Reply, Stop> {
     let mask = args.mask;
-    let ino = cx.resolve_head(request, Access::WRITE)?;
+    let ino = cx.resolve_head(request, Access::NONE)?;
+    check_setattr(cx, request, ino, args)?;
     refuse_if(mask.intersects(FSCRYPT), Errno::EOPNOTSUPP)?;
     if mask.contains(Mask::SIZE) {
         check_resizable(cx.node(ino)?.inode().mode)?;
@@ -126,10 +135,8 @@ pub(super) fn setattr(cx: &mut Context, request: &MClientRequest, args: &Setattr
     cx.acquire()?;
 
     // Only now are owner and size those of the last flush.
+    check_setattr(cx, request, ino, args)?;
     let inode = cx.node(ino)?.inode();
-    let new_uid = (mask.contains(Mask::UID) && args.uid != inode.uid).then_some(args.uid);
-    let new_gid = (mask.contains(Mask::GID) && args.gid != inode.gid).then_some(args.gid);
-    cx.check(request, ino, Access { new_uid, new_gid, ..Access::WRITE })?;
     let (stamp, client_size) = (cx.stamp(request), plausible_size(cx, args.old_size));
     if mask.contains(Mask::SIZE) && args.size > inode.size.max(client_size) {
         refuse_if(args.size > cx.state.mdsmap.max_file_size, Errno::EFBIG)?;

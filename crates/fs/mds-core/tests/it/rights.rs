@@ -110,6 +110,40 @@ fn a_key_with_a_uid_is_held_to_the_mode() {
 }
 
 #[test]
+fn only_the_owner_changes_a_mode() {
+    let mut lab = lab_with("allow rw uid=7");
+    let chown = SetattrArgs { mask: SetattrMask::UID, uid: 7, ..Default::default() };
+    lab.setattr("home/f", chown).unwrap();
+    lab.chmod("home/f", 0o444);
+    lab.chmod("homely/f", 0o4666);
+    for (path, mode, allowed) in
+        [("home/f", 0o600, true), ("homely/f", 0o4777, false), ("homely/f", 0o666, true)]
+    {
+        let chmod =
+            Op::Setattr(SetattrArgs { mask: SetattrMask::MODE, mode: Mode(mode), ..Default::default() });
+        let request = MClientRequest { caller_uid: 7, ..at(&mut lab, chmod, path) };
+        assert_eq!(is_allowed(&mut lab, &request), allowed, "{path} {mode:o}");
+    }
+}
+
+#[test]
+fn a_cap_from_a_stat_does_not_get_round_the_mode() {
+    for (mode, allowed) in [(0o644, false), (0o664, true)] {
+        let mut lab = lab_with("allow rw uid=7 gids=0");
+        let ino = lab.ino("home/f");
+        lab.chmod("home/f", mode);
+        lab.try_as(TENANT, &MClientRequest { caller_uid: 7, ..getattr(ino) }).unwrap();
+        let report = MClientCaps { wanted: OpenFlags::RDWR.wanted(), ..lab.report(TENANT, ino) };
+        lab.send(TENANT, &report, 0);
+        lab.obey_all();
+        assert_eq!(lab.cap(TENANT, ino).caps.contains(Caps::FILE_WR), allowed);
+        let flush = MClientCaps { truncate_seq: 1, ..lab.flush(TENANT, ino, 5) };
+        lab.send(TENANT, &flush, 1);
+        assert_eq!(lab.stat("home/f").unwrap().size == 5, allowed);
+    }
+}
+
+#[test]
 fn a_full_pool_still_lets_users_delete() {
     let mut lab = lab_with("allow rwps");
     let pool = Arc::make_mut(&mut lab.osdmap.pools).get_mut(&PoolId(1)).unwrap();

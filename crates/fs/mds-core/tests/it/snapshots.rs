@@ -159,6 +159,7 @@ fn a_file_has_the_snapshots_of_all_its_names() {
     assert_eq!((told[0].parent, write_context(&told)), (Ino::ROOT, vec![of_b]));
     mksnap(&mut lab, "b/.snap/without");
     assert_eq!(writes_with(&mut lab, "a/f"), [of_b]);
+    lab.release(Y, ino);
     lab.run(Op::Unlink, "a/f").unwrap();
     lab.restart();
     assert_eq!(lab.stat("b/.snap/s/f").map(|stat| (stat.ino, stat.size, stat.nlink)), Ok((ino, 9, 2)));
