@@ -187,6 +187,9 @@ impl<'a> Context<'a> {
         let stamp = self.stamp(request);
         let mut txn = self.state.store.begin(request.op.name(), stamp);
         txn.set_request(self.client, self.tid, request.oldest_client_tid);
+        if self.replay {
+            txn.set_replayed();
+        }
         txn
     }
 

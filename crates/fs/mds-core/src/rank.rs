@@ -227,9 +227,10 @@ impl Rank {
             Output::Trimmed => {}
             Output::Damage(damage) => {
                 let path = damage.path.escape_ascii();
+                let answer = damage.errno.map_or(String::new(), |errno| format!(": an OSD answered {errno}"));
                 state.log(
                     Level::ERROR,
-                    format!("damaged metadata ({}) at {path}, inode {}", damage.kind, damage.ino),
+                    format!("damaged metadata ({}) at {path}, inode {}{answer}", damage.kind, damage.ino),
                 );
             }
             Output::Failed(failure) => {

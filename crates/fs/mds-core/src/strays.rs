@@ -11,10 +11,11 @@ use mds_store::{Node, Store};
 /// True when an old name in some snapshot leads to this inode. A file with one name and no realm of its own was
 /// copied into that old name instead.
 fn is_in_snapshot(store: &Store, node: &Node) -> bool {
-    let inherited =
-        node.realm().into_iter().flat_map(|realm| realm.past_parent_snaps.range(node.oldest_snap()..));
-    (node.inode().mode.is_dir() || node.has_old_versions())
-        && inherited.into_iter().any(|id| store.snap_table().snaps.contains_key(id))
+    // Stock's MDS forgets a removed directory's oldest snapshot when it replays its own journal.
+    let is_dir = node.inode().mode.is_dir();
+    let oldest = if is_dir { types::SnapId(0) } else { node.oldest_snap() };
+    let mut inherited = node.realm().into_iter().flat_map(|realm| realm.past_parent_snaps.range(oldest..));
+    (is_dir || node.has_old_versions()) && inherited.any(|id| store.snap_table().snaps.contains_key(id))
 }
 
 impl State {

@@ -4,6 +4,7 @@
 //! sets older values for a while, and ends at the same state.
 
 use crate::cache::FILE_BYTES;
+use crate::damage::DamageKind;
 use crate::directory::{Key, Link};
 use crate::io::{Commit, Purpose, request};
 use crate::output::{Output, Seq};
@@ -28,6 +29,8 @@ const WRITE_BYTES: usize = 4 << 20;
 const NAMES_PER_STEP: usize = 8192;
 /// Fewer dirty bytes are not worth a checkpoint, however small the cache is.
 const DIRTY_BYTES_MIN: u64 = 16 * FILE_BYTES;
+/// Steps in a backtrace, which keeps it below 64 KiB. Only `cephfs-data-scan` needs more than the first.
+const ANCESTORS_MAX: usize = 200;
 /// Inodes in one event that repeats them.
 const REPEATED_PER_EVENT: usize = 256;
 
@@ -206,7 +209,7 @@ impl Store {
         let queued = (node.dirty_backtrace, ino);
         self.cache.dirty_backtraces.remove(&queued);
         let (pool, inode) = (self.backtrace_pool(ino), self.cache.cached(ino).inode());
-        let ancestors = self.cache.ancestors(ino).filter_map(|node| {
+        let ancestors = self.cache.ancestors(ino).take(ANCESTORS_MAX).filter_map(|node| {
             let (dir, name) = node.parent()?;
             Some(Backpointer { dir, name: Bytes::copy_from_slice(name), version: node.inode().version })
         });
@@ -259,9 +262,14 @@ impl Store {
     }
 
     pub(crate) fn committed(&mut self, commit: Commit, result: Result<(), Errno>) -> Result<(), Errno> {
-        // Somebody has deleted the data pool. Its files must still be removable.
-        let pool_gone = matches!(commit, Commit::Backtrace { .. } | Commit::OldBacktrace(_));
-        result.or_else(|errno| if pool_gone && errno == Errno::ENOENT { Ok(()) } else { Err(errno) })?;
+        match (&commit, result) {
+            // With ENOENT, somebody has deleted the data pool.
+            (Commit::Backtrace { .. } | Commit::OldBacktrace(_), Ok(()) | Err(Errno::ENOENT)) => {}
+            (Commit::Backtrace { ino, .. } | Commit::OldBacktrace(ino), Err(errno)) => {
+                self.report_refusal(DamageKind::Backtrace, *ino, errno);
+            }
+            (Commit::Fragment { .. } | Commit::Record, result) => result?,
+        }
         self.checkpoint.writes -= 1;
         match commit {
             Commit::Fragment { at, keys, header, seq } => {

@@ -4,6 +4,7 @@
 use fs_types::{DirFrag, Frag, Ino};
 use std::collections::BTreeMap;
 use std::fmt;
+use types::Errno;
 
 /// Stock's `mds_damage_table_max_entries`. Further damage still gives errors, but is not listed.
 const ENTRIES_MAX: usize = 10_000;
@@ -19,6 +20,8 @@ pub enum DamageKind {
     Backtrace,
     /// A directory's sums differ from what it holds.
     Statistics,
+    /// An OSD refused to cut, probe or remove an object of a file.
+    Data,
 }
 
 impl fmt::Display for DamageKind {
@@ -28,6 +31,7 @@ impl fmt::Display for DamageKind {
             DamageKind::Fragment => "dir_frag",
             DamageKind::Backtrace => "backtrace",
             DamageKind::Statistics => "statistics",
+            DamageKind::Data => "data",
         })
     }
 }
@@ -45,8 +49,10 @@ pub struct Damage {
     pub frag: Frag,
     /// The name, for [`DamageKind::Dentry`].
     pub name: Vec<u8>,
-    /// The path at the time.
+    /// The path at the time; empty for an inode that is being purged.
     pub path: Vec<u8>,
+    /// What an OSD answered, if it refused a request.
+    pub errno: Option<Errno>,
 }
 
 #[derive(Default)]
@@ -56,16 +62,14 @@ pub(crate) struct DamageTable {
 }
 
 impl DamageTable {
-    /// Returns the entry if it is new.
-    pub fn add(&mut self, kind: DamageKind, at: DirFrag, name: &[u8], path: Vec<u8>) -> Option<Damage> {
-        let key = (kind, at, name.to_vec());
+    /// Gives an entry its id, and returns it if it is new.
+    pub fn add(&mut self, damage: Damage) -> Option<Damage> {
+        let key = (damage.kind, DirFrag { ino: damage.ino, frag: damage.frag }, damage.name.clone());
         if self.entries.len() >= ENTRIES_MAX || self.entries.contains_key(&key) {
             return None;
         }
         self.last_id += 1;
-        let damage = Damage { id: self.last_id, kind, ino: at.ino, frag: at.frag, name: name.to_vec(), path };
-        self.entries.insert(key, damage.clone());
-        Some(damage)
+        Some(self.entries.entry(key).or_insert(Damage { id: self.last_id, ..damage }).clone())
     }
 
     pub fn repaired(&mut self, kind: DamageKind, at: DirFrag) {

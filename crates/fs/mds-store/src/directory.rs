@@ -103,6 +103,8 @@ pub(crate) struct Fragment {
     pub dirty: Seq,
     /// The cache's clock when it was last needed as a whole.
     pub listed: u64,
+    /// Reads of single names that did not exist, since it was last loaded whole.
+    pub misses: u64,
     /// How many old versions of names it holds, as far as is known.
     pub old_names: u64,
     /// Its object is known to exist.
@@ -235,6 +237,7 @@ impl Directory {
             since: None,
             dirty: Seq::NONE,
             listed: 0,
+            misses: 0,
             old_names: 0,
             stored: false,
         };

@@ -1,5 +1,6 @@
 //! Work on all objects of an inode, a few at a time: cutting them, probing them and removing them.
 
+use crate::damage::DamageKind;
 use crate::io::{Purpose, request};
 use crate::output::{Output, Seq};
 use crate::state::{Job, JobKind, Phase, Store};
@@ -95,29 +96,24 @@ impl Store {
         }
     }
 
-    pub(crate) fn job_answered(
-        &mut self,
-        id: u64,
-        index: u64,
-        answer: Result<Answer, Errno>,
-    ) -> Result<(), Errno> {
-        let Some(job) = self.jobs.running.get_mut(&id) else { return Ok(()) };
+    pub(crate) fn job_answered(&mut self, id: u64, index: u64, answer: Result<Answer, Errno>) {
+        let Some(job) = self.jobs.running.get_mut(&id) else { return };
         job.in_flight -= 1;
-        match (&mut job.kind, answer) {
-            // An object that cannot be removed costs space, and must not stop the queue.
-            (JobKind::Purge { .. }, _) => self.purge.in_flight -= 1,
-            (JobKind::Probe { size, mtime }, Ok(answer)) => {
+        self.purge.in_flight -= usize::from(matches!(job.kind, JobKind::Purge { .. }));
+        let result = answer.and_then(|answer| {
+            if let JobKind::Probe { size, mtime } = &mut job.kind {
                 let (len, written) = op::stat(&answer.output(0))?;
-                let end = len
-                    .checked_sub(1)
-                    .map_or(0, |last| job.layout.file_offset(index, last).saturating_add(1));
-                (*size, *mtime) = (end.max(*size), written.max(*mtime));
+                let last = len.checked_sub(1).map(|last| job.layout.file_offset(index, last));
+                (*size, *mtime) =
+                    (last.map_or(0, |last| last.saturating_add(1)).max(*size), written.max(*mtime));
             }
-            (_, Ok(_) | Err(Errno::ENOENT)) => {}
-            (_, Err(errno)) => return Err(errno),
+            Ok(())
+        });
+        if let Some(errno) = result.err().filter(|errno| *errno != Errno::ENOENT) {
+            let ino = job.ino;
+            self.report_refusal(DamageKind::Data, ino, errno);
         }
         self.run_job(id);
-        Ok(())
     }
 
     pub(crate) fn step_jobs(&mut self) {

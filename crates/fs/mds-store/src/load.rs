@@ -14,6 +14,9 @@ use fs_types::{DirFrag, Fnode, Frag, Ino};
 use rados_core::{Answer, Op, op};
 use types::{Errno, SnapId};
 
+/// One read costs about as much as so many more names in its answer.
+const NAMES_PER_READ: u64 = 64;
+
 impl Load {
     /// The hashes whose names it may bring.
     fn hashes(&self) -> Frag {
@@ -31,12 +34,14 @@ impl Store {
         self.cache.fragment(at).map_or_else(guess, |fragment| fragment.len()).saturating_mul(FILE_BYTES)
     }
 
-    /// True when a lookup may load a whole fragment, because that evicts nothing.
-    pub(crate) fn has_room_for(&self, at: DirFrag) -> bool {
-        let expected =
-            self.loads.expected_bytes.values().fold(self.expected_bytes(at), |sum, n| sum.saturating_add(*n));
-        (self.cache.bytes() + self.extra_bytes).saturating_add(expected)
-            < self.config.limits.cache_bytes / 8 * 7
+    /// True when a lookup should load a whole fragment: if that evicts nothing, or costs about as much as the
+    /// reads for absent names so far. Afterwards those need none.
+    pub(crate) fn is_worth_loading(&self, at: DirFrag) -> bool {
+        let (bytes, limit) = (self.expected_bytes(at), self.config.limits.cache_bytes);
+        let misses = self.cache.fragment(at).map_or(0, |fragment| fragment.misses);
+        let expected = self.loads.expected_bytes.values().fold(bytes, |sum, n| sum.saturating_add(*n));
+        self.cache_bytes().saturating_add(expected) < limit / 8 * 7
+            || bytes <= (misses + 1) * NAMES_PER_READ * FILE_BYTES && expected < limit / 4
     }
 
     /// Starts a load, or joins one that brings as much.
@@ -135,11 +140,14 @@ impl Store {
                 let key = Key { hash, name, last: SnapId::HEAD };
                 if self.cache.dentry(at.ino, &key).is_none() {
                     self.cache.set_name(at.ino, &key, SnapId::HEAD, Link::Null, b"");
+                    self.cache.fragment_mut(at.ino, hash).misses += 1;
                 }
             }
             Scope::Whole => {
                 self.cache.set_complete(at);
-                self.cache.fragment_mut(at.ino, at.frag.first()).listed = self.cache.clock.get();
+                let clock = self.cache.clock.get();
+                let fragment = self.cache.fragment_mut(at.ino, at.frag.first());
+                (fragment.listed, fragment.misses) = (clock, 0);
                 if self.phase == Phase::Active {
                     self.drop_stale_versions(at);
                     self.consider_split(at);

@@ -61,7 +61,7 @@ impl Store {
             }
         }
         let at = self.cache.leaf(dir, hash);
-        let whole = snap != SnapId::HEAD || self.has_room_for(at);
+        let whole = snap != SnapId::HEAD || self.is_worth_loading(at);
         Err(self.load(at, if whole { Scope::Whole } else { Scope::Name(hash, name.into()) }))
     }
 

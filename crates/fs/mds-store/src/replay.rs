@@ -164,6 +164,9 @@ impl Store {
             self.name_replayed(dir, &key, before, dirty.then_some(seq), unlinked);
         }
         for bit in lump.remote {
+            if bit.last != SnapId::HEAD {
+                self.replay.left_behind.insert(bit.ino, (bit.first, bit.last));
+            }
             let (key, link) = (key(&bit.name, bit.last)?, Link::Remote(bit.ino, bit.file_type));
             let before = self.cache.set_name(dir, &key, bit.first, link, &bit.alternate_name);
             self.name_replayed(dir, &key, before, bit.dirty.then_some(seq), unlinked);
@@ -244,6 +247,7 @@ impl Store {
         while let Some(&(_, ino)) = cache.dirty_backtraces.first().filter(|(seq, _)| *seq < boundary) {
             cache.backtrace_stored(ino, stored);
         }
+        self.replay.left_behind.retain(|ino, _| cache.node(*ino).is_some());
         self.splits.unfinished.retain(|_, refragment| refragment.segment >= boundary);
     }
 }

@@ -154,10 +154,30 @@ impl Store {
         while let Some((&tid, _)) = self.tables.snaps.pending.first_key_value() {
             self.submit_snap_step(TableOp::Rollback, tid, Bytes::new());
         }
+        self.restore_old_versions();
         // The replay has brought back the old versions that a sweep had dropped.
         if self.snap_table().last_destroyed >= self.snap_table().realms_v2_since {
             for at in self.cache.dirty_fragments.iter().map(|(_, at)| *at).collect::<Vec<_>>() {
                 self.drop_stale_versions(at);
+            }
+        }
+    }
+
+    /// Stock journals an inode that it moves or unlinks before it keeps the old version, so a replay lacks
+    /// that. Nothing else has changed since, or a later event would have it: the present version can stand
+    /// in.
+    fn restore_old_versions(&mut self) {
+        for (ino, (first, last)) in std::mem::take(&mut self.replay.left_behind) {
+            let Some(node) = self.cache.node(ino).filter(|node| node.is_multiversion()) else { continue };
+            let kept = node.record.rare.old_inodes.keys().next_back();
+            let first = kept.map_or(first, |kept| first.max(SnapId(kept.0.saturating_add(1))));
+            if node.first > last && any_in(&self.realm_snaps(ino).1, first, last) {
+                let mut txn = self.begin("restore_old_version", self.now);
+                txn.store.cache.cached_mut(ino).first = first;
+                if let Some(mut old) = txn.touch(ino).record.rare.old_inodes.last_entry() {
+                    old.get_mut().inode.nlink = old.get().inode.nlink.max(1);
+                }
+                txn.commit();
             }
         }
     }

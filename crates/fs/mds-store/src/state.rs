@@ -2,7 +2,7 @@
 
 use crate::cache::Cache;
 use crate::config::Config;
-use crate::damage::{DamageKind, DamageTable};
+use crate::damage::{Damage, DamageKind, DamageTable};
 use crate::directory::Name;
 use crate::io::{Io, LogId};
 use crate::log::{Log, Reader};
@@ -14,7 +14,7 @@ use fs_types::{DirFrag, Frag, Ino, Layout};
 use rados_core::Object;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
-use types::{IntervalSet, PoolId, SnapContext, Utime};
+use types::{Errno, IntervalSet, PoolId, SnapContext, SnapId, Utime};
 
 /// The namespace of one file system: what is cached of it, its journal and its tables.
 ///
@@ -91,6 +91,8 @@ pub(crate) struct Replay {
     pub events: u64,
     /// Prepared changes of the table of snapshots that an event has used, and that are not acknowledged.
     pub agreed: BTreeSet<u64>,
+    /// Inodes that lost a name which snapshots see, each with the first and the last of those snapshots.
+    pub left_behind: BTreeMap<Ino, (SnapId, SnapId)>,
     /// Numbers under which a dead client of stock's MDS may have written objects.
     pub delegated: IntervalSet,
 }
@@ -325,11 +327,23 @@ impl Store {
 
     /// Enters damage into the table; `name` is empty unless it is that of a dentry.
     pub(crate) fn report(&mut self, kind: DamageKind, at: DirFrag, name: &[u8]) {
-        let mut path = self.cache.path(at.ino);
-        if !name.is_empty() || path.is_empty() {
+        self.add_damage(kind, at, name, None);
+    }
+
+    /// Notes that an OSD refused a request for an inode. Any user can cause that with a layout, and every
+    /// successor would meet it again, so the store goes on.
+    pub(crate) fn report_refusal(&mut self, kind: DamageKind, ino: Ino, errno: Errno) {
+        self.add_damage(kind, DirFrag { ino, frag: Frag::ROOT }, b"", Some(errno));
+    }
+
+    fn add_damage(&mut self, kind: DamageKind, at: DirFrag, name: &[u8], errno: Option<Errno>) {
+        let (DirFrag { ino, frag }, mut path) = (at, self.cache.path(at.ino));
+        if !name.is_empty() || ino == Ino::ROOT {
             path.extend(b"/".iter().chain(name));
         }
-        if let Some(damage) = self.damage.add(kind, at, name, path) {
+        if let Some(damage) =
+            self.damage.add(Damage { id: 0, kind, ino, frag, name: name.into(), path, errno })
+        {
             self.output(Output::Damage(damage));
         }
     }

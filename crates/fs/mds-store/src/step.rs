@@ -71,7 +71,7 @@ impl Store {
             Purpose::Load(wait) => self.page_loaded(wait, answer).map_err(refused)?,
             Purpose::Locate(ino) => self.backtrace_loaded(ino, answer),
             Purpose::Commit(commit) => self.committed(commit, result).map_err(refused)?,
-            Purpose::Job(id, index) => self.job_answered(id, index, answer).map_err(refused)?,
+            Purpose::Job(id, index) => self.job_answered(id, index, answer),
             Purpose::Scrub(ino) => self.backtrace_scrubbed(ino, answer),
         }
         Ok(())

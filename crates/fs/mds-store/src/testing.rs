@@ -39,6 +39,8 @@ type Address = (PoolId, Bytes, Bytes);
 pub struct Rados {
     objects: BTreeMap<Address, StoredObject>,
     pending: VecDeque<(AskId, Ask)>,
+    /// Pools that refuse every request with this error.
+    pub refusing: BTreeMap<PoolId, Errno>,
     /// Requests that only read, so far.
     pub reads: u64,
     /// The others.
@@ -138,6 +140,9 @@ impl Rados {
     pub fn execute(&mut self, ask: Ask) -> Answer {
         let (address, writes) = (address(&ask.object), ask.flags.has(OsdFlags::WRITE));
         *(if writes { &mut self.writes } else { &mut self.reads }) += 1;
+        if let Some(errno) = self.refusing.get(&address.0) {
+            return Answer { result: errno.negated(), ..Answer::default() };
+        }
         let mut object = self.objects.remove(&address);
         let replies = ask.ops.into_iter().map(|op| {
             let data =

@@ -33,6 +33,8 @@ pub struct Txn<'a> {
     pub(crate) store: &'a mut Store,
     op: &'static str,
     stamp: Utime,
+    /// By how much it raises an inode's version.
+    version_step: u64,
     /// The head inodes that changed, each with its pool before.
     inodes: BTreeMap<Ino, PoolId>,
     /// Those of them with a new place.
@@ -120,6 +122,7 @@ impl<'a> Txn<'a> {
             store,
             op,
             stamp,
+            version_step: 1,
             inodes: BTreeMap::new(),
             moved: Vec::new(),
             names: BTreeSet::new(),
@@ -133,6 +136,14 @@ impl<'a> Txn<'a> {
     /// Notes the request that this completes, with the inode that it allocates.
     pub fn set_request(&mut self, client: ClientId, tid: u64, oldest_tid: u64) {
         self.blob.client_requests = vec![(RequestId::new(client, tid), oldest_tid)];
+    }
+
+    /// Notes that this repeats a request whose event a crash has lost.
+    ///
+    /// Its client has seen the versions of that event, and ignores what is said of an inode with a lower one.
+    /// They are not known, and stock's MDS raises them in large steps, so this goes far beyond them.
+    pub fn set_replayed(&mut self) {
+        self.version_step = 1 << 20;
     }
 
     /// Notes the flush of caps that this completes.
@@ -492,17 +503,16 @@ impl<'a> Txn<'a> {
         let (cache, mut bases) = (&mut self.store.cache, Vec::new());
         for (ino, pool_before) in std::mem::take(&mut self.inodes) {
             let node = cache.cached(ino);
-            let (dir, key, mut version) = (node.parent, node.key(SnapId::HEAD), node.inode().version);
+            let (dir, key) = (node.parent, node.key(SnapId::HEAD));
+            let version = node.inode().version.wrapping_add(self.version_step);
             if dir == Ino::NONE {
-                version = version.wrapping_add(1);
                 cache.dirty_bases.insert(ino);
                 bases.push(ino);
             } else {
                 // Stock takes an inode as stored when its fragment is stored with a version that is not
                 // lower.
                 let fnode = &mut cache.fragment_mut(dir, key.hash).fnode;
-                version = version.max(fnode.version).wrapping_add(1);
-                fnode.version = version;
+                fnode.version = fnode.version.max(version);
                 self.names.insert((dir, key));
             }
             let inode = &mut cache.cached_mut(ino).record.inode;

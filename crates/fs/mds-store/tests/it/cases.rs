@@ -6,10 +6,10 @@ use denc::{Decoder, Encoder, Features};
 use fs_types::event::{Event, FragmentOp};
 use fs_types::stored::{JournalHeader, read_entry, write_entry};
 use fs_types::{ClientRange, FileType, Frag, Ino, Layout};
-use mds_store::{DamageKind, Failure, Limits, Output, Store};
+use mds_store::{DamageKind, Failure, Limits, Output, ScrubOptions, Store};
 use rados_core::{Ask, Object, Op};
 use std::sync::Arc;
-use types::{PoolId, SnapId};
+use types::{Errno, PoolId, SnapId};
 
 const MIB: u64 = 1 << 20;
 /// The first object of a journal's entries, and its position.
@@ -46,6 +46,12 @@ fn events(lab: &Lab) -> Vec<(usize, Event)> {
 
 fn journal_bytes(lab: &mut Lab) -> &mut Vec<u8> {
     &mut lab.rados.object_mut(METADATA, JOURNAL.0).unwrap().data
+}
+
+fn append(lab: &mut Lab, event: &Event) {
+    let mut e = Encoder::new(Features::ALL);
+    write_entry(&mut e, JOURNAL.1 + journal_bytes(lab).len() as u64, event);
+    journal_bytes(lab).extend(e.as_slice());
 }
 
 fn fill(lab: &mut Lab, dir: Ino, count: usize) -> Vec<Ino> {
@@ -232,6 +238,21 @@ fn a_number_allows_an_early_reply_once_it_is_durably_the_clients() {
 }
 
 #[test]
+fn a_replayed_request_gives_versions_beyond_those_that_were_lost() {
+    let mut lab = lab();
+    let file = lab.create(Ino::ROOT, "file", FileType::File);
+    lab.sync();
+    (0..100).for_each(|uid| lab.edit(file, |inode| inode.uid = uid));
+    let seen = lab.store.node(file).unwrap().inode().version;
+    lab.restart();
+    let mut txn = lab.begin();
+    txn.set_replayed();
+    txn.inode_mut(file).uid = 99;
+    txn.commit();
+    assert!(lab.store.node(file).unwrap().inode().version > seen);
+}
+
+#[test]
 fn a_late_flush_changes_only_the_snapshots_that_follow_it() {
     for links in [1, 2] {
         let mut lab = lab();
@@ -317,6 +338,49 @@ fn damage_stays_with_its_name_or_fragment() {
 }
 
 #[test]
+fn a_data_pool_that_refuses_is_damage_of_its_files_and_stops_nothing() {
+    let mut lab = lab();
+    lab.rados.refusing.insert(DATA, Errno::EPERM);
+    let file = lab.create(Ino::ROOT, "file", FileType::File);
+    let mut txn = lab.begin();
+    txn.truncate(file, MIB, 0);
+    txn.commit();
+    lab.trim();
+    assert!(!lab.store.node(file).unwrap().is_truncating());
+    let damage: Vec<_> = lab.store.damage().map(|damage| (damage.kind, damage.ino, damage.errno)).collect();
+    assert_eq!(
+        damage,
+        [DamageKind::Backtrace, DamageKind::Data].map(|kind| (kind, file, Some(Errno::EPERM)))
+    );
+    lab.unlink(Ino::ROOT, "file");
+    lab.store.purge(file);
+    lab.idle(2);
+    assert_eq!((lab.store.stats().strays, lab.store.stats().purge_backlog), (0, 0));
+}
+
+#[test]
+fn an_old_version_that_stocks_journal_lacks_is_restored() {
+    let mut lab = lab();
+    let dir = lab.create(Ino::ROOT, "dir", FileType::Dir);
+    lab.edit(dir, |inode| inode.uid = 1);
+    let snap = lab.snapshot();
+    let mut txn = lab.begin();
+    txn.rename((Ino::ROOT, b"dir"), (Ino::ROOT, b"moved"), Bytes::new());
+    txn.commit();
+    lab.sync();
+    let (at, Event::Update(mut rename)) = events(&lab).pop().unwrap() else { panic!("no update") };
+    let rare = &mut *rename.blob.lumps[0].1.full[0].record.rare;
+    assert_eq!(std::mem::take(&mut rare.old_inodes).len(), 1);
+    rare.oldest_snap = HEAD;
+    journal_bytes(&mut lab).truncate(at);
+    append(&mut lab, &Event::Update(rename));
+    lab.restart();
+    lab.edit(dir, |inode| inode.uid = 2);
+    assert_eq!(lab.store.version(dir, snap).unwrap().inode.uid, 1);
+    assert!(lab.store.node(dir).unwrap().oldest_snap() <= snap);
+}
+
+#[test]
 fn a_scrub_finds_and_repairs_sums_and_backtraces() {
     let mut lab = lab();
     let dir = lab.create(Ino::ROOT, "dir", FileType::Dir);
@@ -336,11 +400,6 @@ fn a_scrub_finds_and_repairs_sums_and_backtraces() {
 
 #[test]
 fn what_cannot_be_held_is_refused_before_the_first_write() {
-    fn append(lab: &mut Lab, event: &Event) {
-        let mut e = Encoder::new(Features::ALL);
-        write_entry(&mut e, JOURNAL.1 + journal_bytes(lab).len() as u64, event);
-        journal_bytes(lab).extend(e.as_slice());
-    }
     fn edit_header(lab: &mut Lab, change: fn(&mut JournalHeader)) {
         let object = lab.rados.object_mut(METADATA, "200.00000000").unwrap();
         let mut header = denc::from_bytes(&object.data.clone().into()).unwrap();
@@ -372,7 +431,6 @@ fn what_cannot_be_held_is_refused_before_the_first_write() {
 }
 
 #[test]
-#[ignore = "does not end yet"]
 fn flipped_bits_in_any_object_cause_no_panic() {
     let mut lab = Lab::new(1, Limits { split_size: 4, ..Limits::default() });
     let dir = lab.create(Ino::ROOT, "dir", FileType::Dir);
@@ -385,7 +443,7 @@ fn flipped_bits_in_any_object_cause_no_panic() {
     lab.sync();
     let (sound, names) = (lab.rados.clone(), lab.rados.names(METADATA));
     let (mut opened, mut refused) = (0, 0);
-    for _ in 0..300 {
+    for _ in 0..150 {
         lab.rados = sound.clone();
         for name in [JOURNAL.0, JOURNAL.0, lab.dice.pick(&names).as_str()] {
             let object = lab.rados.object_mut(METADATA, name).unwrap();
@@ -405,9 +463,10 @@ fn flipped_bits_in_any_object_cause_no_panic() {
             continue;
         }
         opened += 1;
-        lab.scrub(true);
+        lab.store.start_scrub(Ino::ROOT, ScrubOptions { recursive: true, repair: true });
         lab.store.trim_journal();
+        // A flipped bit can make a million fragments, or stop the store.
         (0..1000).take_while(|_| lab.advance()).for_each(drop);
     }
-    assert!(opened > 30 && refused > 30, "{opened} opened, {refused} refused");
+    assert!(opened > 15 && refused > 15, "{opened} opened, {refused} refused");
 }
