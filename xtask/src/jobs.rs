@@ -75,6 +75,8 @@ const SCRIPTS: &[(&str, &str, Runs, u32, f64)] = &[
     ("f_stock_mds", "mon", Long, 45, 0.6),
     ("fs/daemon", "fs", Short, 20, 0.3),
     ("fs/failures", "fs", Long, 60, 0.3),
+    ("fs/handover", "fs", Long, 130, 0.6),
+    ("fs/offline_tools", "fs", Long, 70, 0.4),
     ("fs/load", "fs", Long, 100, 1.5),
     ("fs/namespace", "fs", Long, 20, 0.4),
     ("fs/posix", "fs", Long, 150, 0.7),

@@ -8,8 +8,8 @@ use crate::state::State;
 use fs_types::Ino;
 use mds_store::{Node, Store};
 
-/// True when an old name in some snapshot leads to this inode. A file with one name and no realm of its own was
-/// copied into that old name instead.
+/// True when an old name in some snapshot leads to this inode. A file with one name and no realm of its own
+/// was copied into that old name instead.
 fn is_in_snapshot(store: &Store, node: &Node) -> bool {
     // Stock's MDS forgets a removed directory's oldest snapshot when it replays its own journal.
     let is_dir = node.inode().mode.is_dir();
