@@ -9,6 +9,7 @@
 
 use crate::directory::{Dentry, Directory, Fragment, Key, Link};
 use crate::node::{FIRST_SNAP, Node, Version};
+use crate::node_map::NodeMap;
 use crate::output::Seq;
 use fs_types::{DirFrag, Frag, Ino, InodeRecord, Layout, Xattrs};
 use std::cell::Cell;
@@ -21,7 +22,7 @@ const fn in_tree<K, V>() -> u64 {
     2 * (size_of::<K>() + size_of::<V>()) as u64
 }
 
-const NODE_BYTES: u64 = size_of::<Node>() as u64 + in_tree::<Ino, Box<Node>>();
+const NODE_BYTES: u64 = size_of::<Node>() as u64 + NodeMap::ENTRY_BYTES;
 /// With the counts of the shared name, and the allocator's rounding.
 const DENTRY_BYTES: u64 = size_of::<Dentry>() as u64 + in_tree::<u32, Vec<Dentry>>() + 32;
 /// With its directory, and the first node of that one's map.
@@ -81,7 +82,7 @@ impl Counts {
 
 #[derive(Default)]
 pub(crate) struct Cache {
-    pub nodes: BTreeMap<Ino, Box<Node>>,
+    pub nodes: NodeMap,
     /// The old versions of plain files, which lie in old names; by their last snapshot.
     pub snapped: BTreeMap<(Ino, SnapId), Box<Node>>,
     pub counts: Counts,
@@ -125,7 +126,7 @@ impl Cache {
     }
 
     pub fn node(&self, ino: Ino) -> Option<&Node> {
-        self.nodes.get(&ino).map(|node| &**node)
+        self.nodes.get(&ino)
     }
 
     /// An inode that the caller has made sure of.

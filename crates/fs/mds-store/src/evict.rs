@@ -34,7 +34,7 @@ impl Cache {
         let recent = RECENT.max(self.counts.dentries / 2);
         let used_before = self.clock.get().saturating_sub(recent);
         while visits > 0 && self.bytes() > target {
-            let next = self.nodes.range(self.hand.0..).next().or_else(|| self.nodes.first_key_value());
+            let next = self.nodes.next_round(self.hand.0);
             let Some((&ino, _)) = next else { return };
             self.hand.0 = Ino(ino.0.wrapping_add(1));
             visits -= 1;

@@ -33,6 +33,7 @@ mod load;
 mod locate;
 mod log;
 mod node;
+mod node_map;
 mod open;
 mod output;
 mod purge;
