@@ -12,6 +12,20 @@
 
 #![forbid(unsafe_code)]
 
+/// True when the named bug is planted (tests only; nothing in any other build).
+macro_rules! planted {
+    ($state:expr, $bug:ident) => {{
+        #[cfg(feature = "planted")]
+        {
+            $state.settings.planted == Some(crate::settings::Planted::$bug)
+        }
+        #[cfg(not(feature = "planted"))]
+        {
+            false
+        }
+    }};
+}
+
 mod access;
 mod blocked;
 mod caps;
@@ -38,5 +52,7 @@ mod undurable;
 
 pub use event::{ClientPeer, RankEffect, RankEvent};
 pub use rank::Rank;
+#[cfg(feature = "planted")]
+pub use settings::Planted;
 pub use settings::Settings;
 pub use state::Counters;

@@ -123,7 +123,8 @@ impl Rank {
         state.mdsmap = map;
         // A daemon that the monitors have dropped is about to end.
         if phase != before && phase != state::NULL {
-            state.phase = phase;
+            // The daemon forgets what was wanted in the last state.
+            (state.phase, self.wanted) = (phase, phase);
             match phase {
                 state::REPLAY if before == state::STANDBY_REPLAY => state.store.take_over(),
                 state::RECONNECT => state.recovery.since = state.now,

@@ -55,6 +55,12 @@ impl State {
                 client,
                 Cap { id: cap.cap_id, wanted, granted: held, held, ..Cap::default() },
             );
+            if self.may_be_outdated(client) {
+                // Before the client trusts its caps again. Without other bits, it takes no attributes.
+                let seq = self.caps.issue((cap.ino, client), Caps::PIN, 0, false, self.now).seq;
+                let (op, ino, cap_id, caps) = (CapOp::Revoke, cap.ino, cap.cap_id, Caps::PIN);
+                self.send_now(client, &MClientCaps { op, ino, cap_id, seq, caps, ..MClientCaps::default() });
+            }
             self.reconnect_locks(client, cap);
             let hint = self.recovery.unloaded.entry(cap.ino).or_default();
             if cap.path_base != Ino::NONE && !cap.path.is_empty() && !cap.path.contains(&b'/') {
@@ -87,6 +93,9 @@ impl State {
     /// Runs the replays one after the other. True when all are done.
     pub(crate) fn replay_requests(&mut self) -> bool {
         while self.requests.waiting.is_empty() {
+            if planted!(self, ReplayBackwards) {
+                self.recovery.replays.make_contiguous().sort_by_key(|request| std::cmp::Reverse(request.tid));
+            }
             let Some(request) = self.recovery.replays.pop_front() else { return true };
             self.start_request(request);
         }

@@ -11,6 +11,7 @@ use crate::undurable::Subject;
 use bytes::Bytes;
 use fs_types::client::{Created, MClientReply, MClientRequest, Op};
 use fs_types::{Caps, ClientId, Ino};
+use mds_store::Miss;
 use types::Errno;
 
 /// A client with more unanswered requests is evicted. Real ones have one for each thread.
@@ -38,7 +39,12 @@ impl State {
 
     /// The inode that a finished request created, or [`Ino::NONE`].
     pub(crate) fn completed(&self, client: ClientId, tid: u64) -> Option<Ino> {
-        self.store.session(client)?.completed_requests.get(&tid).copied()
+        self.store
+            .session(client)?
+            .completed_requests
+            .get(&tid)
+            .copied()
+            .filter(|_| !planted!(self, ForgetCompleted))
     }
 
     pub(crate) fn start_request(&mut self, mut request: Request) {
@@ -53,19 +59,11 @@ impl State {
         self.counters.requests += 1;
         let releases = std::mem::take(&mut request.message.releases);
         releases.iter().for_each(|release| self.release_with_request(client, release));
-        if let Some(created) = self.completed(client, tid) {
-            // Without a trace, since the namespace has moved on. Clients then look up what they need.
-            let mut reply = self.bare_reply(&request.message, None);
-            reply.extra = self.created_extra(&request, created);
-            self.counters.replies += 1;
-            self.send_after(self.store.last_seq(), client, &reply, tid);
-        } else {
-            if !request.is_replay {
-                self.store.trim_requests(client, request.message.oldest_client_tid);
-            }
-            self.requests.last_number += 1;
-            self.run(self.requests.last_number, request);
+        if !request.is_replay {
+            self.store.trim_requests(client, request.message.oldest_client_tid);
         }
+        self.requests.last_number += 1;
+        self.run(self.requests.last_number, request);
         for release in releases {
             self.waiters.wake(Blocked::Caps(release.ino));
             self.evaluate(release.ino, Some(client));
@@ -105,7 +103,37 @@ impl State {
         }
     }
 
+    /// Answers a request that was done before. The reply has no trace, since the namespace has moved on.
+    fn answer_again(&mut self, number: u64, mut request: Request, created: Ino) {
+        let client = request.client;
+        // A client that missed the first reply has kept its shared bits, and the old fields with them.
+        let inos = [request.message.path.ino, request.message.path2.ino];
+        let is_unanswered = !request.is_replay;
+        for ino in inos.into_iter().filter(|_| is_unanswered) {
+            if self.caps.get(ino, client).is_some()
+                && let Err(Miss::Wait(wait)) = self.store.load_inode(ino)
+            {
+                self.block(number, &mut request, Blocked::Store(wait), &Footprint::default());
+                return self.keep_waiting(number, request);
+            }
+            self.adopt(ino);
+            self.refresh_cap(ino, client);
+        }
+        let mut reply = self.bare_reply(&request.message, None);
+        reply.extra = self.created_extra(&request, created);
+        self.counters.replies += 1;
+        self.send_after(self.store.last_seq(), client, &reply, request.tid);
+    }
+
+    fn keep_waiting(&mut self, number: u64, request: Request) {
+        self.requests.index.entry(request.client).or_default().insert(request.tid, number);
+        self.requests.waiting.insert(number, request);
+    }
+
     fn run(&mut self, number: u64, mut request: Request) {
+        if let Some(created) = self.completed(request.client, request.tid) {
+            return self.answer_again(number, request, created);
+        }
         let op = &request.message.op;
         let adds_to_journal = op.is_write() && !matches!(op, Op::SetFileLock(_));
         let is_held_back = adds_to_journal && self.store.is_congested();
@@ -123,9 +151,7 @@ impl State {
                 let footprint = cx.footprint;
                 assert!(!footprint.has_committed, "a handler stopped after its transaction");
                 self.block(number, &mut request, blocked, &footprint);
-                self.requests.index.entry(request.client).or_default().insert(request.tid, number);
-                self.requests.waiting.insert(number, request);
-                return;
+                return self.keep_waiting(number, request);
             }
         };
         cx.state.drop_claims(number, &request.claimed);

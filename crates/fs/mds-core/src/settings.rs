@@ -26,6 +26,9 @@ pub struct Settings {
     pub blocklist_on_evict: bool,
     /// `mds_session_blocklist_on_timeout`: for clients that the rank evicts.
     pub blocklist_on_timeout: bool,
+    /// A bug that is put in on purpose.
+    #[cfg(feature = "planted")]
+    pub planted: Option<Planted>,
     /// `mds_max_xattr_pairs_size`: bytes in the names and values of one inode's xattrs.
     pub max_xattr_pairs_size: u64,
     /// `mds_max_snaps_per_dir`.
@@ -42,6 +45,24 @@ pub struct Settings {
     pub alternate_name_max: u64,
 }
 
+/// Bugs that the simulation must find.
+#[cfg(feature = "planted")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Planted {
+    /// Bits are granted while another client still holds bits that conflict with them.
+    GrantBeforeRelease,
+    /// A name changes while other clients hold leases on it.
+    IgnoreLeases,
+    /// The size of a dead writer's file is not recovered.
+    SkipSizeRecovery,
+    /// Safe replies and the acknowledgments of flushes do not wait for the journal.
+    AcknowledgeEarly,
+    /// A request that is sent again runs again.
+    ForgetCompleted,
+    /// Replays run newest first.
+    ReplayBackwards,
+}
+
 impl Default for Settings {
     fn default() -> Settings {
         Settings {
@@ -54,6 +75,8 @@ impl Default for Settings {
             max_completed_requests: 100_000,
             blocklist_on_evict: true,
             blocklist_on_timeout: true,
+            #[cfg(feature = "planted")]
+            planted: None,
             max_xattr_pairs_size: 1 << 16,
             max_snaps_per_dir: 100,
             snap_min_uid: 0,

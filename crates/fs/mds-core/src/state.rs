@@ -12,7 +12,7 @@ use bytes::Bytes;
 use fs_types::client::MClientRequest;
 use fs_types::{ClientId, Ino};
 use mds_store::{Seq, Store};
-use messages::{Message, Payload};
+use messages::{Message, Payload, kinds};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use tracing::Level;
@@ -194,7 +194,8 @@ impl State {
     /// Sends a message when all changes so far are durable. It neither hurries the journal nor delays others.
     pub fn send_receipt(&mut self, client: ClientId, payload: &impl Payload, tid: u64) {
         if let Some((connection, message)) = self.address(client, payload, tid) {
-            self.receipts.push_back((self.store.last_seq(), connection, message));
+            let seq = if planted!(self, AcknowledgeEarly) { Seq(0) } else { self.store.last_seq() };
+            self.receipts.push_back((seq, connection, message));
             self.release_receipts();
         }
     }
@@ -235,9 +236,17 @@ impl State {
 
     fn release_receipts(&mut self) {
         while self.receipts.front().is_some_and(|(seq, ..)| *seq <= self.store.durable())
-            && let Some((seq, connection, message)) = self.receipts.pop_front()
+            && let Some((seq, id, message)) = self.receipts.pop_front()
         {
-            self.enqueue(connection, seq, Outgoing::Message(message));
+            let Some(connection) = self.connections.get_mut(&id) else { continue };
+            // A client ignores new values of fields whose flush is not acknowledged. So that comes before the
+            // messages which waited for the flush, or for a later change.
+            let is_flush = message.header.kind == kinds::CLIENT_CAPS;
+            let at = connection.outbox.iter().take_while(|(needed, _)| !is_flush || *needed < seq).count();
+            connection.outbox.insert(at, (seq, Outgoing::Message(message)));
+            if !self.backlog.contains(&id) {
+                self.drain_outbox(id);
+            }
         }
     }
 
@@ -245,9 +254,9 @@ impl State {
     pub fn journal_advanced(&mut self) {
         self.journal_progress = self.now;
         self.undurable.forget(self.store.durable());
+        self.release_receipts();
         let mut backlog = std::mem::take(&mut self.backlog);
         backlog.retain(|id| self.drain_outbox(*id));
         self.backlog = backlog;
-        self.release_receipts();
     }
 }

@@ -108,9 +108,6 @@ impl State {
         let seq = txn.commit();
         let has_grown = matches!(range, Some(Some(_)));
         self.undurable.record(Subject::Inode(ino), seq, (!has_grown).then_some(client));
-        if !dirty.is_empty() {
-            self.undurable.record(Subject::Flush(ino), seq, None);
-        }
     }
 
     /// The client's new range, or the end of it. `None` if it stays.
@@ -157,6 +154,7 @@ impl State {
             osd_epoch_barrier: self.osd_barrier(),
             ..MClientCaps::default()
         };
+        self.undurable.record(Subject::Flush(message.ino), self.store.last_seq(), None);
         self.send_receipt(client, &ack, tid);
         if message.op == CapOp::Flush || message.flags.contains(CapMessageFlags::SYNC) {
             self.store.flush();

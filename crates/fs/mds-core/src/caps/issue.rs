@@ -89,7 +89,9 @@ impl State {
             mode if mode.is_file() => policy::entitlement(cap.wanted, standing.wanted.without(cap.wanted)),
             _ => Caps::ANY_FILE_RD,
         };
-        let taken = policy::conflicts(standing.held.without(cap.held)) | self.forbidden(standing.ino, client);
+        let taken = policy::conflicts(standing.held.without(cap.held))
+            .when(!planted!(self, GrantBeforeRelease))
+            | self.forbidden(standing.ino, client);
         // The file bits come all together, and after those that must go have gone: clients are only correct
         // with the sets that the policy names.
         let excess = cap.revoking() | (cap.granted - self.tolerated(standing, client, cap));
@@ -138,7 +140,8 @@ impl State {
     fn push_cap(&mut self, op: CapOp, ino: Ino, client: ClientId, caps: Caps) {
         let (Some(node), Some(before)) = (self.store.node(ino), self.caps.get(ino, client)) else { return };
         let mut message = MClientCaps::new(op, node.inode());
-        if (caps - before.granted).contains(Caps::XATTR_SHARED) {
+        let is_refresh = caps == before.granted;
+        if (caps - before.granted.when(!is_refresh)).contains(Caps::XATTR_SHARED) {
             (message.xattrs, message.xattr_version) =
                 (Some(node.xattrs().clone()), node.inode().xattr_version);
         }
@@ -205,6 +208,9 @@ impl State {
 
     /// Takes back the leases of all but `author` on a name. True while any is out.
     pub(crate) fn revoke_leases(&mut self, dir: Ino, name: &[u8], author: ClientId) -> bool {
+        if planted!(self, IgnoreLeases) {
+            return false;
+        }
         let mut holders = Vec::new();
         let any = self.leases.revoke(dir, name, author, &mut holders);
         for (client, seq) in holders {

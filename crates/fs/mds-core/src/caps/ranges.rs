@@ -73,7 +73,7 @@ impl State {
         if dead.is_empty() || !self.is_serving() || self.probes.contains_key(&ino) {
             return;
         }
-        if node.is_truncating() {
+        if node.is_truncating() || planted!(self, SkipSizeRecovery) {
             // Nobody has written since the truncation began, and a probe could find the objects uncut.
             return self.set_ranges(ino, &dead.into_iter().map(|client| (client, None)).collect::<Vec<_>>());
         }

@@ -13,6 +13,8 @@ use types::{PoolId, pool};
 
 /// A session that is in nobody's way ends after so long a silence.
 const SILENCE_MAX: Duration = Duration::from_secs(24 * 3600);
+/// The entry in the metadata of a session that has missed a revocation.
+const OUTDATED: &str = "missed_revocation";
 
 impl State {
     /// Ends a session against its client's will. With `blocklist`, its caps go to others only when the OSDs have
@@ -125,6 +127,7 @@ impl State {
             offenders.entry(client).or_insert_with(|| format!("{why} {revoking} on {}", self.describe(ino)));
         }
         for (ino, client) in expired {
+            self.mark_outdated(client);
             self.caps.expire_revocation(ino, client);
             // Its reads should not keep a writer from buffering. It says again what it wants when it confirms.
             if let Some(cap) =
@@ -135,6 +138,22 @@ impl State {
             self.caps_changed(ino);
         }
         offenders
+    }
+
+    /// Notes in a client's stored session that it may hold bits which count as given back. A next daemon
+    /// would not know of those revocations.
+    fn mark_outdated(&mut self, client: ClientId) {
+        if let Some(mut record) =
+            self.store.session(client).filter(|_| !self.may_be_outdated(client)).cloned()
+        {
+            record.metadata.set(OUTDATED, "true");
+            self.floor = self.store.open_session(record);
+        }
+    }
+
+    /// True when the bits that a client brings to a reconnect may have been revoked without its knowledge.
+    pub(crate) fn may_be_outdated(&self, client: ClientId) -> bool {
+        self.store.session(client).is_some_and(|record| record.metadata.get(OUTDATED).is_some())
     }
 
     /// True when a revocation may not have left yet, or the client cannot write back its data.

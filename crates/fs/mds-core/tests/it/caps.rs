@@ -214,3 +214,23 @@ fn an_unknown_op_gets_an_error_and_a_malformed_message_ends_its_connection() {
     assert!(lab.client(X).is_closed);
     target(&lab.call(Y, &getattr(Ino::ROOT)));
 }
+
+#[test]
+fn a_flush_is_acknowledged_before_its_client_gets_the_next_value_of_those_fields() {
+    let mut lab = Lab::new();
+    let file = lab.create(X, "f");
+    lab.wait(1);
+    lab.is_stalled = true;
+    lab.submit(
+        Y,
+        &setattr(file, SetattrArgs { mode: Mode(0o600), mask: SetattrMask::MODE, ..Default::default() }),
+    );
+    lab.take::<MClientCaps>(X);
+    let flush = MClientCaps { dirty: Caps::AUTH_EXCL, mode: Mode(0o100640), ..lab.flush(X, file, 0) };
+    lab.send(X, &flush, 1);
+    lab.is_stalled = false;
+    lab.wait(1);
+    let messages = lab.take::<MClientCaps>(X);
+    let at = |is_it: fn(&MClientCaps) -> bool| messages.iter().position(is_it).unwrap();
+    assert!(at(|m| m.op == CapOp::FlushAck) < at(|m| m.mode.permissions() == 0o600), "{messages:?}");
+}

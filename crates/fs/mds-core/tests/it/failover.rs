@@ -3,6 +3,7 @@
 use crate::lab::*;
 use fs_types::client::*;
 use fs_types::{Caps, Ino, Mode};
+use mds_core::{RankEffect, RankEvent};
 use types::mdsmap::state;
 
 fn replay(request: &MClientRequest, ino: Ino) -> MClientRequest {
@@ -112,4 +113,60 @@ fn a_client_that_was_long_silent_is_not_awaited_unless_it_has_spoken_again() {
     lab.come_back(Y);
     lab.wait(1);
     assert!(lab.state() == state::ACTIVE && lab.has_session(Y) && !lab.has_session(X));
+}
+
+#[test]
+fn a_client_that_missed_the_reply_to_its_change_gets_the_new_fields() {
+    let mut lab = Lab::new();
+    let (path2, data) = (FilePath::new(Ino::NONE, "user.a"), "new".into());
+    let setxattr = MClientRequest { path2, data, ..request(Op::Setxattr(Default::default()), Ino::ROOT, "") };
+    lab.call(X, &setxattr);
+    lab.wait(1);
+    lab.fail_over();
+    lab.take::<MClientCaps>(X);
+    lab.connect(X, "allow *");
+    lab.send(X, &MClientRequest { num_retry: 1, ..setxattr }, 1);
+    lab.reconnect(X);
+    lab.come_back(Y);
+    let xattrs = lab.take::<MClientCaps>(X).into_iter().find_map(|message| message.xattrs);
+    assert_eq!(xattrs.unwrap().get(b"user.a"), Some(&b"new"[..]));
+}
+
+#[test]
+fn a_rank_whose_replays_go_with_their_client_still_asks_to_become_active() {
+    let mut lab = Lab::new();
+    let mkdir = request(Op::Mkdir(Mode(0o755)), Ino::ROOT, "d");
+    lab.fail_over();
+    lab.connect(X, "allow *");
+    lab.send(X, &replay(&mkdir, Ino::FIRST_ALLOCATED), 1);
+    lab.reconnect(X);
+    // The monitors' maps come late from here on.
+    let (now, mut map, mut effects) = (lab.now, lab.mdsmap.clone(), Vec::new());
+    let mut enter = |lab: &mut Lab, next, effects: &mut Vec<RankEffect>| {
+        map.mds_info.get_mut(&1).unwrap().state = next;
+        effects.clear();
+        lab.rank.handle(now, RankEvent::MdsMap(map.clone().into()), effects);
+    };
+    enter(&mut lab, state::REJOIN, &mut effects);
+    lab.rank.evict(now, &[format!("id={X}")], &mut effects).unwrap();
+    enter(&mut lab, state::CLIENTREPLAY, &mut effects);
+    assert!(
+        effects.iter().any(|effect| matches!(effect, RankEffect::WantState(state::ACTIVE))),
+        "{effects:?}"
+    );
+}
+
+#[test]
+fn a_silent_client_does_not_bring_back_bits_that_were_revoked_meanwhile() {
+    let mut lab = Lab::new();
+    lab.call(X, &getattr(Ino::ROOT));
+    lab.client(X).is_silent = true;
+    let before = lab.cap(X, Ino::ROOT);
+    lab.submit(Y, &create(Ino::ROOT, "f"));
+    lab.wait(70);
+    lab.fail_over();
+    // The revocation was lost with the daemon.
+    lab.client(X).caps.insert(Ino::ROOT, before);
+    lab.come_back(X);
+    assert_eq!((before.caps.contains(Caps::FILE_SHARED), lab.bits(X, Ino::ROOT)), (true, "p".into()));
 }
