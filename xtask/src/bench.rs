@@ -6,6 +6,7 @@
 //! comparison with another program of ours (`--baseline`) is only printed.
 
 mod cold;
+mod file_system;
 mod paired;
 mod recovery;
 pub mod verdict;
@@ -427,6 +428,9 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
     let mut args = args.to_vec();
     if util::take_flag(&mut args, "--cloud") {
         return crate::bench_cloud::task(args);
+    }
+    if util::take_flag(&mut args, "--fs") {
+        return file_system::task(args);
     }
     if util::take_flag(&mut args, "--recovery") {
         return recovery::task(args);

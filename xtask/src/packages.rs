@@ -25,6 +25,9 @@ pub const STOCK: &[&str] = &["ceph-mon", "ceph-osd", "ceph-mgr", "ceph-base", "r
 /// Stock's MDS, its client in user space, and tools for the mounts.
 pub const FILE_SYSTEM: &[&str] = &["ceph-mds", "ceph-fuse", "attr"];
 
+/// What builds the load of the file system's benchmark.
+pub const FILE_SYSTEM_LOAD: &[&str] = &["gcc", "libc6-dev", "libcephfs-dev"];
+
 /// libvirt, with machines of QEMU and storage pools.
 pub const LIBVIRT: &[&str] =
     &["libvirt-daemon", "libvirt-daemon-driver-qemu", "libvirt-daemon-driver-storage-rbd", "libvirt-clients"];
