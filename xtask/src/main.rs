@@ -70,7 +70,7 @@ const TASKS: &[Task] = &[
     },
     Task {
         name: "bench",
-        about: "stock Ceph and loligo under the same load, in turn [--parts P,..] [--baseline PROGRAM] [--seconds N] [--rounds N] | --cloud | --recovery",
+        about: "stock Ceph and loligo under the same load, in turn [--parts P,..] [--baseline PROGRAM] [--seconds N] [--rounds N] | --cloud | --recovery | --fs",
         run: bench::task,
     },
     Task {
@@ -85,7 +85,7 @@ const TASKS: &[Task] = &[
     },
     Task {
         name: "sim",
-        about: "a whole cluster from one seed, with faults [--quorum|--cloud] [--seeds N] [--seed S --trace]",
+        about: "a whole cluster from one seed, with faults [--quorum|--cloud|--fs] [--seeds N] [--seed S --trace]",
         run: sim::task,
     },
     Task { name: "package", about: "the Debian package, in target/package", run: deploy::package },

@@ -1,5 +1,6 @@
 //! `cargo xtask sim`: the cluster simulation. Arguments go to `loligo-sim`; without any, 500 seeds.
 //! `--quorum [--seeds N]` is the monitors' alone, `--cloud [--seeds N]` that of the cloud with its hosts.
+//! With `--fs`, arguments go to `loligo-fs-sim`, the simulation of a file system.
 
 use crate::build::{Profile, SAME_FEATURES};
 use crate::util::{self, run};
@@ -25,8 +26,9 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
         return as_test("cloud", &test, &args);
     }
     let profile = Profile::Dev.unless_chosen()?;
-    profile.build(&["sim"])?;
-    let program = profile.dir().join("loligo-sim");
+    let package = if util::take_flag(&mut args, "--fs") { "fs-sim" } else { "sim" };
+    profile.build(&[package])?;
+    let program = profile.dir().join(format!("loligo-{package}"));
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
     run(&program.to_string_lossy(), &args)
 }

@@ -72,6 +72,7 @@ const RINGS: &[(u8, &[&str])] = &[
             "up",
             "capi",
             "sim",
+            "fs-sim",
             "crowd",
             "testkit",
             "workspace-hack",

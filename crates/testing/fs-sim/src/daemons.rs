@@ -1,0 +1,188 @@
+//! The shell of the MDS daemons in the simulation.
+
+use crate::clock;
+use crate::net::{MONITOR, OSD, Process, address};
+use crate::world::{Ev, MdsProcess, World};
+use denc::Features;
+use dice::Dice;
+use mds_core::daemon::{Daemon, Effect, Event, Exit, Identity, Options};
+use messages::{MOsdOp, Message};
+use mon_core::{MonEvent, Peer, Role};
+use rados_core::SessionId;
+use sim::clock::{MS, SEC, US};
+use std::collections::BTreeMap;
+use std::time::Duration;
+use types::features::SUPPORTED;
+use types::mdsmap::state;
+use types::{AddrType, AddrVec, EntityName, EntityType};
+
+/// Longer than a real daemon's, since most of a run is waiting.
+const TICK: u64 = 500 * MS;
+
+/// Most limits are so small that a few dozen files reach them.
+pub fn draw_options(dice: &mut Dice) -> Options {
+    let mut options = Options::default();
+    let (rank, store) = (&mut options.rank, Options::default().rank.store);
+    rank.reconnect_timeout = Duration::from_secs(10);
+    rank.min_caps_per_client = *dice.pick(&[2, 8, 100]);
+    rank.store.cache_bytes = *dice.pick(&[1, 8 << 10, 24 << 10, store.cache_bytes]);
+    rank.store.events_per_segment = *dice.pick(&[2, 5, 20, store.events_per_segment]);
+    rank.store.max_segments = *dice.pick(&[2, 4, 16]);
+    rank.store.split_size = *dice.pick(&[2, 4, store.split_size]);
+    rank.store.preallocated_inos = *dice.pick(&[2, 8, store.preallocated_inos]);
+    rank.store.purge_ops = *dice.pick(&[1, store.purge_ops]);
+    rank.store.keys_per_read = *dice.pick(&[2, store.keys_per_read]);
+    options
+}
+
+impl World {
+    pub fn start_daemon(&mut self, name: &'static str) {
+        let gid = self.new_process();
+        let addrs = AddrVec(vec![address(AddrType::Msgr2, gid)]);
+        let identity = Identity { name: name.into(), addrs, metadata: BTreeMap::new() };
+        let core = Daemon::new(identity, self.daemon_options.clone(), Dice::new(self.dice.roll()));
+        let connections = BTreeMap::new();
+        let process =
+            MdsProcess { name, core, mon_session: 0, osd_session: None, connections, is_flush_due: false };
+        self.daemons.insert(gid, process);
+        self.note(|| format!("mds.{name} starts as {gid}"));
+        self.open_mon_session(gid);
+        self.after(TICK, Ev::Daemon(gid, Event::Tick));
+    }
+
+    fn open_mon_session(&mut self, gid: Process) {
+        // Above those of the operator's commands.
+        let session = 1 << 32 | self.number();
+        let Some(process) = self.daemons.get_mut(&gid) else { return };
+        process.mon_session = session;
+        let peer = Peer {
+            role: Role::Mon,
+            entity: format!("mds.{}", process.name),
+            global_id: gid,
+            name: EntityName::new(EntityType::MDS, gid as i64),
+            addrs: AddrVec(vec![address(AddrType::Msgr2, gid)]),
+            features: SUPPORTED,
+            caps: "profile mds".into(),
+            allow_all: false,
+            authenticated: true,
+        };
+        self.send(gid, MONITOR, Ev::Monitor(MonEvent::Opened(session, peer)));
+        self.send(MONITOR, gid, Ev::Daemon(gid, Event::MonOpened { global_id: gid }));
+    }
+
+    /// Ends a process, and starts another of its name. After a power cut its peers see no end of their
+    /// sessions, and what it had sent to the OSD may be lost.
+    pub fn end_daemon(&mut self, gid: Process, is_power_cut: bool, restart_after: u64) {
+        let Some(process) = self.daemons.remove(&gid) else { return };
+        if !is_power_cut {
+            self.send(gid, MONITOR, Ev::Monitor(MonEvent::Closed(process.mon_session)));
+        }
+        if self.dice.one_in(2) {
+            self.lost_sessions.extend(process.osd_session.map(|session| (gid, session)));
+        }
+        self.after(restart_after, Ev::StartDaemon(process.name));
+    }
+
+    /// The daemon that the monitor has given the rank.
+    pub fn rank_holder(&self) -> Option<Process> {
+        self.mdsmap.up.get(&0).copied().filter(|gid| self.daemons.contains_key(gid))
+    }
+
+    pub fn active_daemon(&self) -> Option<Process> {
+        self.rank_holder().filter(|gid| self.daemons[gid].core.state() == state::ACTIVE)
+    }
+
+    /// Gives an admin command to the daemon that has the rank.
+    pub fn command(&mut self, json: String) {
+        let (id, Some(gid)) = (self.number(), self.rank_holder()) else { return };
+        self.note(|| format!("operator: {json}"));
+        self.commands.insert(id);
+        let command = command::Ask::parse(&[json]).expect("a command in JSON");
+        self.tell_daemon(gid, Event::Command(id, Box::new(command)));
+    }
+
+    pub fn evict(&mut self, client: Process) {
+        self.command(format!(r#"{{"prefix":"client evict","filters":["id={client}"]}}"#));
+    }
+
+    pub fn tell_daemon(&mut self, gid: Process, event: Event) {
+        let Some(process) = self.daemons.get_mut(&gid) else { return };
+        let (is_tick, is_flush) = (matches!(event, Event::Tick), matches!(event, Event::Flush));
+        let was_flush_due = std::mem::replace(&mut process.is_flush_due, !is_flush);
+        let mut effects = Vec::new();
+        process.core.handle(clock::utime(self.now), event, &mut effects);
+        if is_tick {
+            self.after(TICK, Ev::Daemon(gid, Event::Tick));
+        }
+        if !is_flush && !was_flush_due {
+            // What arrives meanwhile is in the same batch.
+            let wait = self.dice.below(300 * US);
+            self.after(wait, Ev::Daemon(gid, Event::Flush));
+        }
+        for effect in effects {
+            self.perform(gid, effect);
+        }
+    }
+
+    fn perform(&mut self, gid: Process, effect: Effect) {
+        let Some(process) = self.daemons.get_mut(&gid) else { return };
+        let mon_session = process.mon_session;
+        match effect {
+            Effect::Mon(message) => {
+                self.send(gid, MONITOR, Ev::Monitor(MonEvent::Message(mon_session, message)))
+            }
+            Effect::ReopenMon => {
+                self.send(gid, MONITOR, Ev::Monitor(MonEvent::Closed(mon_session)));
+                self.tell_daemon(gid, Event::MonClosed);
+                self.open_mon_session(gid);
+            }
+            Effect::ConnectOsd(session, ..) => process.osd_session = Some(session),
+            Effect::CloseOsd(session) => drop(self.lost_sessions.insert((gid, session))),
+            Effect::Osd(session, message) => {
+                let request: MOsdOp = message.decode().expect("an MDS sends only operations to OSDs");
+                let arrival = self.net.arrival(self.now, gid, OSD, &mut self.dice);
+                let turn = self.osd.turn(arrival, &request, &mut self.dice);
+                self.agenda.add(turn, Ev::Osd(gid, session, message.header.tid, Box::new(request)));
+            }
+            Effect::Named(_) => {}
+            Effect::Client(connection, message) => {
+                if let Some(client) = process.connections.get(&connection).copied() {
+                    self.note(|| {
+                        format!("mds {gid} > client.{client}: {}", crate::mounts::describe(&message))
+                    });
+                    self.send(gid, client, Ev::Client(client, connection, Some(message)));
+                }
+            }
+            Effect::CloseClient(connection) => {
+                if let Some(client) = process.connections.remove(&connection) {
+                    self.send(gid, client, Ev::Client(client, connection, None));
+                }
+            }
+            Effect::CommandReply(id, answer) => {
+                self.note(|| format!("mds {gid} answers the operator: {:?}", answer.err()));
+                self.commands.remove(&id);
+            }
+            Effect::Log(level, text) => self.note(|| format!("mds {gid}: {level} {text}")),
+            Effect::Exit(Exit::Respawn(why)) => {
+                self.note(|| format!("mds {gid} respawns: {why}"));
+                let wait = self.dice.below(SEC);
+                self.end_daemon(gid, false, wait);
+            }
+            Effect::Exit(exit) => self.fail(format!("mds {gid} ends: {exit:?}")),
+        }
+    }
+
+    pub fn serve_daemon(&mut self, gid: Process, session: SessionId, tid: u64, request: &MOsdOp) {
+        if self.lost_sessions.contains(&(gid, session)) {
+            return;
+        }
+        let reply = self.osd.serve(gid, tid, request);
+        self.count("operations on objects");
+        self.note(|| {
+            let codes: Vec<_> = request.ops.iter().map(|op| op.code).collect();
+            format!("mds {gid} > osd: {:?} {codes:?} = {}", request.oid, reply.result)
+        });
+        let message = Message::new(&reply, Features(SUPPORTED)).with_tid(tid);
+        self.send(OSD, gid, Ev::Daemon(gid, Event::Osd(session, message)));
+    }
+}

@@ -1,0 +1,143 @@
+//! What goes wrong, and what the operator does meanwhile. Each fault ends by itself.
+
+use crate::client::Client;
+use crate::net::{MONITOR, OSD, Partition, Process};
+use crate::world::{Ev, World};
+use mds_core::daemon::Event;
+use sim::clock::{MS, SEC};
+
+/// A fault, which says whether it could happen.
+type Fault = fn(&mut World) -> Option<()>;
+
+/// Name, weight and action.
+const FAULTS: [(&str, usize, Fault); 11] = [
+    ("MDS killed", 6, World::kill_rank_holder),
+    ("any MDS killed", 1, World::kill_any_daemon),
+    ("mds fail", 2, World::fail_rank_holder),
+    ("MDS cut off", 2, World::cut_off_daemon),
+    ("OSD stalled", 3, World::stall_osd),
+    ("OSD session broken", 1, World::break_osd_session),
+    ("client cut off", 2, World::cut_off_client),
+    ("client killed", 1, World::kill_any_client),
+    ("client evict", 1, World::evict_any_client),
+    ("unmount", 1, World::remount),
+    ("flush journal", 1, World::flush_journal),
+];
+
+impl World {
+    pub fn fault(&mut self) {
+        if self.calls_left == 0 {
+            return;
+        }
+        let weighted: Vec<_> = FAULTS.iter().flat_map(|fault| std::iter::repeat_n(fault, fault.1)).collect();
+        let (name, _, action) = *self.dice.pick(&weighted);
+        self.note(|| format!("FAULT {name}"));
+        if action(self).is_some() {
+            self.count(name);
+        }
+        // Another one, perhaps during the recovery from this one.
+        if self.dice.one_in(3) {
+            let longest = *self.dice.pick(&[50 * MS, 2 * SEC, 5 * SEC]);
+            let wait = self.dice.below(longest);
+            self.after(wait, Ev::Fault);
+        }
+    }
+
+    /// Mostly short; sometimes longer than the timeouts of beacons and sessions.
+    fn duration(&mut self) -> u64 {
+        let longest = *self.dice.pick(&[100 * MS, 3 * SEC, 3 * SEC, 45 * SEC]);
+        self.dice.below(longest)
+    }
+
+    fn kill(&mut self, daemon: Process) {
+        let (is_power_cut, restart_after) = (self.dice.one_in(4), self.dice.below(3 * SEC));
+        self.end_daemon(daemon, is_power_cut, restart_after);
+    }
+
+    fn kill_rank_holder(&mut self) -> Option<()> {
+        self.rank_holder().map(|daemon| self.kill(daemon))
+    }
+
+    fn kill_any_daemon(&mut self) -> Option<()> {
+        let daemon = *self.daemons.keys().nth(self.dice.index(self.daemons.len()))?;
+        self.kill(daemon);
+        Some(())
+    }
+
+    /// The old daemon may not hear of it for a while, and goes on serving.
+    fn fail_rank_holder(&mut self) -> Option<()> {
+        let (daemon, until) = (self.rank_holder()?, self.now + self.dice.below(5 * SEC));
+        self.net.partitions.push(Partition { process: daemon, from: Some(MONITOR), until });
+        self.fail_daemon(daemon);
+        Some(())
+    }
+
+    fn cut_off_daemon(&mut self) -> Option<()> {
+        let (daemon, duration) = (self.rank_holder()?, self.duration());
+        let from = *self.dice.pick(&[None, Some(MONITOR), Some(OSD)]);
+        self.net.partitions.push(Partition { process: daemon, from, until: self.now + duration });
+        // It cannot tell whether it is its clients that are silent.
+        self.mounts
+            .values_mut()
+            .for_each(|mount| mount.may_be_evicted |= from.is_none() && duration > 3 * SEC);
+        Some(())
+    }
+
+    fn stall_osd(&mut self) -> Option<()> {
+        self.osd.stalled_until = self.now + self.dice.below(3 * SEC);
+        Some(())
+    }
+
+    fn break_osd_session(&mut self) -> Option<()> {
+        let daemon = self.rank_holder()?;
+        let session = self.daemons.get_mut(&daemon)?.osd_session.take()?;
+        self.lost_sessions.insert((daemon, session));
+        self.tell_daemon(daemon, Event::OsdClosed(session));
+        Some(())
+    }
+
+    /// A client that the MDS may evict from now on.
+    fn victim(&mut self) -> Option<Process> {
+        let at = self.dice.index(self.mounts.len());
+        let (id, mount) =
+            self.mounts.iter_mut().nth(at).filter(|(_, mount)| !mount.client.is_unmounting())?;
+        mount.may_be_evicted = true;
+        Some(*id)
+    }
+
+    fn cut_off_client(&mut self) -> Option<()> {
+        let (client, until) = (self.victim()?, self.now + self.duration());
+        self.net.partitions.push(Partition { process: client, from: None, until });
+        Some(())
+    }
+
+    /// Often together with the MDS, which loses its unsafe changes.
+    fn kill_any_client(&mut self) -> Option<()> {
+        let client = self.victim()?;
+        self.kill_client(client);
+        if self.dice.one_in(2) {
+            self.kill_rank_holder();
+        }
+        Some(())
+    }
+
+    fn evict_any_client(&mut self) -> Option<()> {
+        self.victim().map(|client| self.evict(client))
+    }
+
+    fn remount(&mut self) -> Option<()> {
+        let at = self.dice.index(self.mounts.len());
+        let (id, mount) = self.mounts.iter().nth(at)?;
+        let is_busy = self.pending.values().any(|pending| pending.client == *id) || mount.locked.is_some();
+        if is_busy || mount.is_evicted || mount.client.is_unmounting() || mount.connection.is_none() {
+            return None;
+        }
+        self.with_client(*id, Client::unmount);
+        self.mount_for_load();
+        Some(())
+    }
+
+    pub fn flush_journal(&mut self) -> Option<()> {
+        self.active_daemon().map(|_| self.command(r#"{"prefix":"flush journal"}"#.into()))
+    }
+}

@@ -1,0 +1,331 @@
+//! [`Model`]: the tree as registers with histories, which say what a read may return.
+//!
+//! The workload never has two changes of one register in flight, so each history has one order, and each
+//! change's result is known beforehand. Reads run beside anything. A read may return the value that was
+//! current when it began, or a later one. The changes of a dead client that were not safe are *in doubt*
+//! until an audit has read the whole tree.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A file or directory. It is stored as the inode's group, so every reply says which one it describes.
+pub type Node = u32;
+/// The root directory. No name leads to it, so 0 also stands for an absent name.
+pub const ROOT: Node = 0;
+/// The names that a directory can have.
+pub const NAMES: u8 = 10;
+/// The snapshots that a directory can have at once.
+pub const SNAPSHOTS: u8 = 2;
+/// The permissions of a new inode.
+pub const FIRST_MODE: u32 = 0o755;
+
+/// Directories have even numbers.
+pub fn is_dir(node: Node) -> bool {
+    node.is_multiple_of(2)
+}
+
+/// The register of its directory that a snapshot with this serial number is in.
+pub fn snapshot_slot(serial: u64) -> u8 {
+    (serial % u64::from(SNAPSHOTS)) as u8
+}
+
+/// A register. It is 0 until it is written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Key {
+    /// The node that a directory's name leads to.
+    Name(Node, u8),
+    /// The serial number of a directory's snapshot.
+    Snapshot(Node, u8),
+    /// The number of names that lead to a node.
+    Links(Node),
+    /// Has no value. Renames of directories take it, so that the model knows which would make a loop.
+    Topology,
+    /// Permission bits.
+    Mode(Node),
+    /// The value of the one extended attribute.
+    Xattr(Node),
+    /// A file's size.
+    Size(Node),
+}
+
+impl Key {
+    /// The inode whose caps cover it.
+    pub fn node(self) -> Option<Node> {
+        match self {
+            Key::Name(node, _) | Key::Snapshot(node, _) => Some(node),
+            Key::Links(node) | Key::Mode(node) | Key::Xattr(node) | Key::Size(node) => Some(node),
+            Key::Topology => None,
+        }
+    }
+
+    /// An attribute is overwritten whatever its value was, so a change need not wait for an unsafe one.
+    fn is_attribute(self) -> bool {
+        matches!(self, Key::Mode(_) | Key::Xattr(_) | Key::Size(_))
+    }
+}
+
+/// Registers with values.
+pub type Values = Vec<(Key, u64)>;
+/// The number of a change.
+pub type ChangeId = usize;
+/// A moment in the order of all beginnings and ends of changes.
+pub type Stamp = u64;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Fate {
+    /// Its author will repeat it if the MDS loses it.
+    Unsafe,
+    Safe,
+    InDoubt,
+    /// It was refused.
+    Void,
+}
+
+#[derive(Debug)]
+struct Change {
+    author: u64,
+    writes: Values,
+    began: Stamp,
+    completed: Option<Stamp>,
+    fate: Fate,
+    /// Even its author's death may not undo it: another client has read it, or it wrote data to the OSD, from
+    /// which the MDS must recover the size.
+    must_survive: bool,
+    /// If the author buffered it: the newest snapshot id that it knew.
+    buffered_after: Option<u64>,
+}
+
+/// See the module's documentation.
+#[derive(Debug, Default)]
+pub struct Model {
+    now: Stamp,
+    changes: Vec<Change>,
+    histories: BTreeMap<Key, Vec<(ChangeId, u64)>>,
+    /// Changes that are unsafe, or in doubt since the last audit.
+    open: BTreeSet<ChangeId>,
+}
+
+impl Model {
+    /// The moment for a read that begins.
+    pub fn now(&self) -> Stamp {
+        self.now
+    }
+
+    /// The value after all changes that have begun.
+    pub fn value(&self, key: Key) -> u64 {
+        self.history(key).next().map_or(0, |(_, value)| value)
+    }
+
+    /// Newest first.
+    fn history(&self, key: Key) -> impl Iterator<Item = (&Change, u64)> {
+        let all = self.histories.get(&key).into_iter().flatten().rev();
+        all.map(|(id, value)| (&self.changes[*id], *value)).filter(|(change, _)| change.fate != Fate::Void)
+    }
+
+    /// Whether this client may begin a change of these registers.
+    pub fn is_free(&self, author: u64, writes: &[(Key, u64)]) -> bool {
+        self.open.iter().map(|id| &self.changes[*id]).all(|other| {
+            let excludes =
+                |key: Key| other.completed.is_none() || (other.author != author && !key.is_attribute());
+            !other.writes.iter().any(|(key, _)| excludes(*key) && writes.iter().any(|w| w.0 == *key))
+        })
+    }
+
+    /// How many changes of this client would be in doubt if it died.
+    pub fn unsafe_changes(&self, author: u64) -> usize {
+        self.open.iter().filter(|id| self.changes[**id].author == author).count()
+    }
+
+    /// A client begins a change.
+    pub fn begin(&mut self, author: u64, writes: Values) -> ChangeId {
+        let id = self.changes.len();
+        for (key, value) in &writes {
+            self.histories.entry(*key).or_default().push((id, *value));
+        }
+        self.now += 1;
+        let (began, fate) = (self.now, Fate::Unsafe);
+        let change = Change {
+            author,
+            writes,
+            began,
+            completed: None,
+            fate,
+            must_survive: false,
+            buffered_after: None,
+        };
+        self.changes.push(change);
+        self.open.insert(id);
+        id
+    }
+
+    /// The author holds the change in its cache, and knows the snapshots up to this id.
+    pub fn buffer(&mut self, id: ChangeId, snap_seq: u64, has_data: bool) {
+        (self.changes[id].buffered_after, self.changes[id].must_survive) = (Some(snap_seq), has_data);
+    }
+
+    /// The author's call has returned. Gives the registers that it wrote.
+    pub fn complete(&mut self, id: ChangeId) -> Vec<Key> {
+        self.now += 1;
+        self.changes[id].completed = Some(self.now);
+        self.changes[id].writes.iter().map(|(key, _)| *key).collect()
+    }
+
+    /// The MDS has acknowledged that the change is durable.
+    pub fn make_safe(&mut self, id: ChangeId) {
+        if self.open.remove(&id) {
+            self.changes[id].fate = Fate::Safe;
+        }
+    }
+
+    /// The change was refused.
+    pub fn cancel(&mut self, id: ChangeId) {
+        self.changes[id].fate = Fate::Void;
+        self.open.remove(&id);
+    }
+
+    /// A client has died or is evicted.
+    pub fn doubt(&mut self, author: u64) {
+        for id in &self.open {
+            if self.changes[*id].author == author {
+                self.changes[*id].fate = Fate::InDoubt;
+            }
+        }
+    }
+
+    /// What a read that began at `since` may return.
+    pub fn allowed(&self, key: Key, since: Stamp) -> Vec<u64> {
+        self.window(key, since, |change| change.fate != Fate::InDoubt || change.must_survive, |_| true)
+    }
+
+    /// Checks a read. A change that another client than its author has read must be durable.
+    pub fn read(&mut self, reader: u64, key: Key, value: u64, since: Stamp) -> Result<(), String> {
+        let allowed = self.allowed(key, since);
+        let mut matches = (0..allowed.len()).filter(|at| allowed[*at] == value);
+        let Some(at) = matches.next() else {
+            return Err(format!("{key:?} is {value}, not one of {allowed:?}{}", self.describe(key)));
+        };
+        let all = self.histories.get(&key).into_iter().flatten().rev();
+        let source = all.map(|(id, _)| *id).filter(|id| self.changes[*id].fate != Fate::Void).nth(at);
+        if let Some(id) = source.filter(|id| matches.next().is_none() && self.changes[*id].author != reader) {
+            self.changes[id].must_survive = true;
+        }
+        Ok(())
+    }
+
+    /// What the snapshot with this id, made by this change, may hold. A client that has not heard of it yet
+    /// still writes into it, and the MDS cannot tell when a dead client wrote.
+    pub fn allowed_in_snapshot(&self, key: Key, made_by: ChangeId, snap_id: u64) -> Vec<u64> {
+        let snapshot = &self.changes[made_by];
+        let is_early = |change: &Change| {
+            snapshot.completed.is_none_or(|end| change.began < end)
+                || change.buffered_after.is_some_and(|seq| seq < snap_id || change.fate == Fate::InDoubt)
+        };
+        self.window(key, snapshot.began, |change| change.fate != Fate::InDoubt, is_early)
+    }
+
+    fn window(
+        &self,
+        key: Key,
+        since: Stamp,
+        is_certain: impl Fn(&Change) -> bool,
+        is_early: impl Fn(&Change) -> bool,
+    ) -> Vec<u64> {
+        let mut values = Vec::new();
+        for (change, value) in self.history(key).filter(|(change, _)| is_early(change)) {
+            values.push(value);
+            if is_certain(change) && change.completed.is_some_and(|end| end <= since) {
+                return values;
+            }
+        }
+        values.push(0);
+        values
+    }
+
+    /// The nodes whose creation was in doubt.
+    pub fn doubtful_nodes(&self) -> impl Iterator<Item = Node> {
+        let was_in_doubt = |history: &[(ChangeId, u64)]| self.changes[history[0].0].fate == Fate::InDoubt;
+        self.histories.iter().filter_map(move |(key, history)| match key {
+            Key::Links(node) if was_in_doubt(history) => Some(*node),
+            _ => None,
+        })
+    }
+
+    /// The newest changes of a register, for a report.
+    pub fn describe(&self, key: Key) -> String {
+        let line = |(c, value): (&Change, u64)| {
+            format!("\n  {value} by client.{} from {} to {:?}, {:?}", c.author, c.began, c.completed, c.fate)
+        };
+        self.history(key).take(5).map(line).collect()
+    }
+
+    /// Takes the whole tree as an audit has read it. Each change in doubt must have happened wholly or not
+    /// at all. Nothing may be in flight.
+    pub fn resolve(&mut self, tree: &BTreeMap<Key, u64>) -> Result<(), String> {
+        let found = |key: &Key| tree.get(key).copied().unwrap_or(0);
+        let open = std::mem::take(&mut self.open);
+        for author in open.iter().map(|id| self.changes[*id].author).collect::<BTreeSet<_>>() {
+            let own = open.iter().copied().filter(|id| self.changes[*id].author == author);
+            let own: Vec<ChangeId> = own.collect();
+            let keys = own.iter().flat_map(|id| &self.changes[*id].writes).map(|(key, _)| *key);
+            let keys: BTreeSet<Key> = keys.filter(|key| !key.is_attribute()).collect();
+            let explains = |subset: u32| {
+                let is_chosen = |id| own.iter().position(|o| *o == id).is_none_or(|at| subset >> at & 1 == 1);
+                let has_happened = |id: &ChangeId| self.changes[*id].must_survive || is_chosen(*id);
+                keys.iter().all(|key| {
+                    let mut history = self.histories[key].iter().rev();
+                    let last =
+                        history.find(|(id, _)| has_happened(id) && self.changes[*id].fate != Fate::Void);
+                    last.map_or(0, |(_, value)| *value) == found(key)
+                })
+            };
+            if !(0..1 << own.len()).any(explains) {
+                let changes: Vec<_> = own.iter().map(|id| &self.changes[*id].writes).collect();
+                let found: Values = keys.iter().map(|key| (*key, found(key))).collect();
+                return Err(format!("no subset of the changes {changes:?} gives {found:?}"));
+            }
+        }
+        let keys = open.iter().flat_map(|id| &self.changes[*id].writes).map(|(key, _)| *key);
+        // The attributes of a file without a name stay in doubt.
+        let known = keys.filter(|key| !key.is_attribute() || tree.contains_key(key));
+        self.set(known.map(|key| (key, found(&key))).collect());
+        Ok(())
+    }
+
+    /// These values hold from now on.
+    pub fn set(&mut self, values: Values) {
+        let id = self.begin(0, values);
+        self.complete(id);
+        self.make_safe(id);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MODE: Key = Key::Mode(1);
+
+    #[test]
+    fn a_read_gets_no_value_that_was_overwritten_before_it_began() {
+        let mut model = Model::default();
+        model.set(vec![(MODE, 5)]);
+        let change = model.begin(7, vec![(MODE, 6)]);
+        let during = model.now();
+        assert!(!model.is_free(8, &[(MODE, 9)]));
+        model.complete(change);
+        assert_eq!((model.allowed(MODE, during), model.allowed(MODE, model.now())), (vec![6, 5], vec![6]));
+        model.doubt(7);
+        assert_eq!(model.allowed(MODE, model.now()), [6, 5]);
+    }
+
+    #[test]
+    fn a_rename_in_doubt_happens_wholly_or_not_at_all() {
+        let (old, new) = (Key::Name(ROOT, 0), Key::Name(ROOT, 1));
+        for (tree, is_valid) in [([3, 0], true), ([0, 3], true), ([3, 3], false), ([0, 0], false)] {
+            let mut model = Model::default();
+            model.set(vec![(old, 3)]);
+            model.begin(7, vec![(old, 0), (new, 3)]);
+            model.doubt(7);
+            assert_eq!(model.resolve(&[(old, tree[0]), (new, tree[1])].into()).is_ok(), is_valid, "{tree:?}");
+        }
+    }
+}

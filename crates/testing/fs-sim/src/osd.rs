@@ -1,0 +1,86 @@
+//! [`Osd`]: the stand-in for all OSDs.
+
+use crate::net::Process;
+use bytes::Bytes;
+use dice::Dice;
+use messages::{MOsdOp, MOsdOpReply, OsdOp};
+use osd_ops::OpOutcome;
+use osd_ops::testing::Harness;
+use sim::clock::{MS, US};
+use std::collections::BTreeMap;
+use types::{Epoch, Errno, HObject, PoolId, SnapContext, SnapId};
+
+pub const METADATA_POOL: PoolId = PoolId(1);
+pub const DATA_POOL: PoolId = PoolId(2);
+/// The answer to a blocklisted process.
+const EBLOCKLISTED: Errno = Errno::ESHUTDOWN;
+
+#[derive(Default)]
+pub struct Osd {
+    metadata: Harness,
+    data: Harness,
+    /// The newest map that a request has named. It learns of no other, which is the worst case for fencing.
+    epoch: Epoch,
+    /// The maps in which processes came onto the blocklist.
+    pub blocklisted: BTreeMap<Process, Epoch>,
+    /// No request ends before.
+    pub stalled_until: u64,
+    /// When each object's last request ends.
+    busy_until: BTreeMap<Bytes, u64>,
+    /// The results of writes, for those that are sent again.
+    written: BTreeMap<(Process, u64), i32>,
+}
+
+impl Osd {
+    /// When a request that arrives now takes effect. Only those of one object keep their order.
+    pub fn turn(&mut self, now: u64, request: &MOsdOp, dice: &mut Dice) -> u64 {
+        let longest = if dice.one_in(20) { 200 * MS } else { 3 * MS };
+        let busy_until = self.busy_until.entry(request.oid.clone()).or_default();
+        *busy_until = (now.max(self.stalled_until) + dice.range(100 * US, longest)).max(*busy_until);
+        *busy_until
+    }
+
+    fn run(&mut self, pool: PoolId, name: &[u8], snapc: SnapContext, ops: &[OsdOp]) -> OpOutcome {
+        let harness = if pool == METADATA_POOL { &mut self.metadata } else { &mut self.data };
+        harness.snapc = snapc;
+        harness.run(&String::from_utf8_lossy(name), ops)
+    }
+
+    pub fn serve(&mut self, from: Process, tid: u64, request: &MOsdOp) -> MOsdOpReply {
+        self.epoch = self.epoch.max(request.epoch);
+        if self.blocklisted.get(&from).is_some_and(|since| *since <= self.epoch) {
+            return MOsdOpReply::to(request, EBLOCKLISTED.negated(), self.epoch);
+        }
+        if let Some(result) = self.written.get(&(from, tid)) {
+            return MOsdOpReply::to(request, *result, self.epoch);
+        }
+        let outcome = self.run(request.locator.pool, &request.oid, request.snapc.clone(), &request.ops);
+        if request.may_write() {
+            self.written.insert((from, tid), outcome.result);
+        }
+        let mut reply = MOsdOpReply::to(request, outcome.result, self.epoch);
+        for (op, result) in reply.ops.iter_mut().zip(outcome.ops) {
+            (op.rval, op.op.data) = (result.rval, result.out);
+        }
+        reply
+    }
+
+    /// A client's write. Gives its result.
+    pub fn write(&mut self, name: &str, snapc: SnapContext, op: OsdOp) -> i32 {
+        self.run(DATA_POOL, name.as_bytes(), snapc, &[op]).result
+    }
+
+    /// The names of a pool's objects, and where the last byte of each ends that is not zero.
+    pub fn objects(&mut self, pool: PoolId) -> Vec<(String, u64)> {
+        let harness = if pool == METADATA_POOL { &mut self.metadata } else { &mut self.data };
+        let heads: Vec<HObject> = harness.objects().into_iter().filter(|o| o.snap == SnapId::HEAD).collect();
+        let describe = |object: HObject| {
+            // The head of a deleted object stays while it has clones.
+            let outcome = harness.run_on(&object, &[OsdOp::read(0, 0)]);
+            let data = &outcome.ops.first().filter(|_| outcome.result >= 0)?.out;
+            let end = data.iter().rposition(|byte| *byte != 0).map_or(0, |at| at as u64 + 1);
+            Some((String::from_utf8_lossy(&object.name).into_owned(), end))
+        };
+        heads.into_iter().filter_map(describe).collect()
+    }
+}

@@ -1,0 +1,22 @@
+//! The simulation itself: repeatable, and not blind.
+
+use fs_sim::{Options, PLANTED, run};
+
+#[test]
+fn a_seed_repeats_its_run() {
+    let report = run(1, &Options::default());
+    assert_eq!(report.violation, None);
+    assert!(report.counts["calls"] > 100 && report.counts["audits"] == 3, "{report:?}");
+    assert_eq!(run(1, &Options::default()), report);
+}
+
+#[test]
+#[ignore = "the long tier's job sim-fs-planted"]
+fn each_planted_bug_is_found_by_a_seed_that_passes_without_it() {
+    for (name, bug) in PLANTED {
+        let options = Options { planted: Some(bug), ..Options::default() };
+        let seed = (1..=100).find(|seed| run(*seed, &options).violation.is_some());
+        let seed = seed.unwrap_or_else(|| panic!("{name} was not found"));
+        assert_eq!(run(seed, &Options::default()).violation, None, "seed {seed}, without {name}");
+    }
+}
