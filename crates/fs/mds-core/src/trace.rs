@@ -1,5 +1,6 @@
 //! What a reply tells of inodes and names, with the caps and leases that come with it.
 
+use crate::blocked::Blocked;
 use crate::caps::{Cap, LEASE_TIME};
 use crate::context::{Context, Reply};
 use crate::undurable::Subject;
@@ -65,6 +66,19 @@ impl Context<'_> {
 
     fn granted(&self, ino: Ino) -> Caps {
         self.state.caps.get(ino, self.client).map_or(Caps::NONE, |cap| cap.granted)
+    }
+
+    /// Grants `Fs` with a listing, also in a busy directory. libcephfs keeps a listing until that bit comes
+    /// or goes, even if it never had it, and aborts when the next one differs.
+    pub fn grant_listing(&mut self, dir: Ino) -> Result<(), Blocked> {
+        // The change that the bit is being revoked for goes first, or readers could starve it.
+        if self.state.caps.on(dir).any(|(_, cap)| cap.revoking().contains(Caps::FILE_SHARED)) {
+            return Err(Blocked::Caps(dir));
+        }
+        self.state.add_cap(dir, self.client);
+        let caps = self.granted(dir) | Caps::FILE_SHARED;
+        self.state.caps.issue((dir, self.client), caps, 0, true, self.state.now);
+        Ok(())
     }
 
     /// A lease on a name that exists, unless the directory's `Fs` covers it or a request waits to change one.

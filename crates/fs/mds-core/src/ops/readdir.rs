@@ -104,6 +104,9 @@ pub(super) fn readdir(cx: &mut Context, request: &MClientRequest, args: &Readdir
         return Err(waiting.unwrap_or(Miss::Damaged).into());
     }
 
+    if snap == SnapId::HEAD {
+        cx.grant_listing(dir)?;
+    }
     let mut listing = ListingWriter::new(cx.features, DirStat { frag, auth: AUTH_OF_PARENT });
     for (name, entry) in &names {
         if snap == SnapId::HEAD {

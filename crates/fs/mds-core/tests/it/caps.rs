@@ -85,6 +85,26 @@ fn writers_of_one_directory_revoke_nothing_from_each_other() {
 }
 
 #[test]
+fn a_listing_of_a_busy_directory_brings_fs_and_starves_no_change() {
+    let mut lab = Lab::new();
+    let readdir = request(Op::Readdir(ReaddirArgs::default()), Ino::ROOT, "");
+    let has_fs = |reply: &MClientReply| target(reply).cap.caps.contains(Caps::FILE_SHARED);
+    lab.create(X, "a");
+    assert!(has_fs(&lab.call(Y, &readdir)));
+
+    let change = lab.submit(X, &create(Ino::ROOT, "b"));
+    lab.mount(13, "allow *", &[]);
+    let listings = [Y, 13].map(|client| (client, lab.submit(client, &readdir)));
+    assert_eq!(lab.reply(X, change), None);
+    lab.obey_all();
+    lab.wait(1);
+    assert!(lab.reply(X, change).is_some());
+    for (client, tid) in listings {
+        assert!(has_fs(&lab.reply(client, tid).unwrap()));
+    }
+}
+
+#[test]
 fn a_name_changes_only_when_its_lease_is_back_or_over() {
     let mut lab = Lab::new();
     for name in ["a", "b"] {
