@@ -69,11 +69,15 @@ def deploy_as_the_article(ceph1, ceph2):
     ceph1("ceph-deploy osd create --data /dev/sdb ceph3")
     ceph1("ceph-deploy admin ceph1 ceph2 ceph3")
     if not IS_SHORT:
-        ceph1("ceph-deploy mds create ceph1 ceph2", "Debian's ceph-mds")
+        ceph1("ceph-deploy mds create ceph1 ceph2")
         # The article's release made a file system by itself.
         ceph1("ceph osd pool create meta 8 --autoscale-mode off; ceph osd pool create files 8 --autoscale-mode off")
         ceph1("ceph fs new cephfs meta files")
     store_data(ceph1)
+
+
+def await_mds_pair(ceph1):
+    until("one MDS is active", lambda: re.search(r"\{0=ceph[12]=up:active\} 1 up:standby", ceph1("ceph mds stat")))
 
 
 def check_as_the_article(ceph1):
@@ -82,7 +86,7 @@ def check_as_the_article(ceph1):
     ceph1("ceph mon_status -f json", '"quorum":[0,1,2]', '"outside_quorum":[]', '"addr":"10.77.0.3:6789/0"')
     assert tree(ceph1) == {"ceph1": [0, 1], "ceph2": [2, 3], "ceph3": [4]}
     if not IS_SHORT:
-        until("one MDS is active", lambda: re.search(r"\{0=ceph[12]=up:active\} 1 up:standby", ceph1("ceph mds stat")))
+        await_mds_pair(ceph1)
     check_data(ceph1)
 
 
@@ -108,6 +112,12 @@ def article(hosts):
     ceph1("ceph-deploy osd create ceph3:sdd:sdc", "Has a FileSystem", "ceph-deploy disk zap ceph3:/dev/sdc", code=1)
     ceph1("ceph-deploy disk list ceph3", "osd.4", "Has a FileSystem, ext4", "3072 MiB: free")
     ceph3("mount /dev/sdc /mnt; cat /mnt/file; umount /mnt", "precious")
+
+    if not IS_SHORT:
+        for flag, is_ours in [("--stock", False), ("", True)]:
+            ceph1(f"ceph-deploy mds switch {flag} ceph1 ceph2")
+            await_mds_pair(ceph1)
+            assert [is_ours] == ["loligo" in version for version in ceph1.ceph("mds versions")]
 
     # All hosts reboot, and two disks swap their names.
     shut_down(*hosts.hosts)

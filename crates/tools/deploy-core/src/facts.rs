@@ -58,6 +58,8 @@ pub struct Host {
     pub pushed: Vec<String>,
     /// The daemons that are set up here.
     pub daemons: Vec<(Daemon, State)>,
+    /// Those of its MDS daemons that run Debian's `ceph-mds`.
+    pub stock_mds: BTreeSet<Daemon>,
     /// The name of its member of the cloud; none in a cloud that has never had a second one.
     pub cloud_member: Option<String>,
     /// Its member of the cloud has TLS.

@@ -18,5 +18,5 @@ mod text;
 pub use facts::World;
 pub use failure::Failure;
 pub use plan::{Networks, Plan, Planner, Stage};
-pub use step::{Daemon, Step};
+pub use step::{Daemon, MdsProgram, Step};
 pub use target::Target;

@@ -23,7 +23,7 @@ pub enum Role {
     Mon,
     /// It has the administrator's key.
     Admin,
-    /// It runs stock's MDS.
+    /// It runs an MDS.
     Mds,
     /// It runs a member of the cloud.
     Cloud,

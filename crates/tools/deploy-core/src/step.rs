@@ -16,7 +16,7 @@ pub enum Daemon {
     Mon(String),
     /// An OSD, by number.
     Osd(u32),
-    /// Stock's MDS, by name.
+    /// An MDS, by name.
     Mds(String),
     /// The cloud's services.
     Cloud,
@@ -34,6 +34,15 @@ impl fmt::Display for Daemon {
             Daemon::Agent => f.write_str("agent"),
         }
     }
+}
+
+/// What an MDS runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum MdsProgram {
+    /// `loligo mds`.
+    Loligo,
+    /// Debian's `ceph-mds`.
+    Stock,
 }
 
 /// See the module's documentation. Steps that ask the cluster run on a host in the quorum.
@@ -91,8 +100,12 @@ pub enum Step {
     /// Renames a host in CRUSH.
     RenameBucket(String, String),
 
-    /// Installs and starts stock's MDS.
+    /// Makes and starts an MDS.
     CreateMds(String),
+    /// Restarts an MDS with this program.
+    SwitchMds(String, MdsProgram),
+    /// Fails if our MDS could not serve one of the file systems.
+    CheckFileSystems,
     /// Makes the cloud's pools and users.
     CloudPools,
     /// Starts the cloud's services at an address, with `tls` of the file.
@@ -195,9 +208,10 @@ impl fmt::Display for Step {
             Step::Weigh(id) => write!(f, "give osd.{id} its weight"),
             Step::DropBucket(name) => write!(f, "remove {name} from CRUSH"),
             Step::RenameBucket(old, new) => write!(f, "rename {old} to {new} in CRUSH"),
-            Step::CreateMds(name) => {
-                write!(f, "create mds.{name} with Debian's ceph-mds (loligo has no MDS yet)")
-            }
+            Step::CreateMds(name) => write!(f, "create mds.{name}"),
+            Step::SwitchMds(name, MdsProgram::Loligo) => write!(f, "switch mds.{name} to loligo's MDS"),
+            Step::SwitchMds(name, MdsProgram::Stock) => write!(f, "switch mds.{name} to Debian's ceph-mds"),
+            Step::CheckFileSystems => write!(f, "check that each file system has one rank"),
             Step::CloudPools => write!(f, "make the cloud's pools and users"),
             Step::StartCloud(at, _) => write!(f, "run the cloud at {at}"),
             Step::KeepMembers(names) => write!(f, "remove the cloud's members but {}", names.join(", ")),

@@ -4,7 +4,7 @@ use deploy_core::conf::Conf;
 use deploy_core::disks::{Kind, Place, Record};
 use deploy_core::facts::{Cluster, Host, Osd, Package, State};
 use deploy_core::spec::Spec;
-use deploy_core::{Daemon, Failure, Networks, Planner, Stage, World, files};
+use deploy_core::{Daemon, Failure, MdsProgram, Networks, Planner, Stage, World, files};
 
 const CONF: &str =
     "[global]\nfsid = F\nmon_initial_members = a, b, c\nmon_host = 10.0.0.0,10.0.0.1,10.0.0.2\n";
@@ -274,6 +274,39 @@ fn an_upgrade_takes_the_failed_then_monitors_then_osds_and_goes_on_where_it_stop
             "restart osd.1",
         ],
     );
+}
+
+/// Host `a` runs our MDS, and `b` stock's.
+fn with_both_kinds_of_mds() -> World {
+    let mut world = running();
+    for name in ["a", "b"] {
+        host(&mut world, name).daemons.push((Daemon::Mds(name.into()), State::Running));
+    }
+    host(&mut world, "b").stock_mds.insert(Daemon::Mds("b".into()));
+    world
+}
+
+#[test]
+fn an_upgrade_restarts_our_mds_after_the_osds_and_leaves_stocks_alone() {
+    let mut world = with_both_kinds_of_mds();
+    world.hosts.values_mut().flatten().for_each(|host| host.package = Package::Other);
+    let text = plan(&world, |p| p.upgrade());
+    has_in_order(&text, &["restart osd.2", "mds.a may stop", "restart mds.a"]);
+    assert!(!text.contains("mds.b"), "{text}");
+}
+
+#[test]
+fn an_mds_changes_its_program_only_by_a_switch() {
+    let mut world = with_both_kinds_of_mds();
+    assert_eq!(apply(&world, &SPEC.replacen("'mon'", "'mon', 'mds'", 2)), IDLE);
+    let switch = |world: &World, name, to| plan(world, |p| p.switch_mds(name, name, to));
+    assert_eq!(switch(&world, "a", MdsProgram::Loligo), "");
+    has_in_order(&switch(&world, "a", MdsProgram::Stock), &["mds.a may stop", "a: switch mds.a to Debian's"]);
+    let to_ours = ["has one rank", "mds.b may stop", "b: switch mds.b to loligo's"];
+    has_in_order(&switch(&world, "b", MdsProgram::Loligo), &to_ours);
+    assert!(switch(&world, "c", MdsProgram::Loligo).starts_with("refused: it has no mds.c"));
+    host(&mut world, "b").package = Package::Other;
+    assert!(switch(&world, "b", MdsProgram::Loligo).ends_with("loligo deploy upgrade"));
 }
 
 #[test]

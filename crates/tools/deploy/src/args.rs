@@ -107,9 +107,9 @@ pub enum Command {
     /// Copy ceph.conf to or from hosts
     #[command(subcommand)]
     Config(Config),
-    /// Install and start Debian's ceph-mds
+    /// Create metadata servers for CephFS, or switch their program
     #[command(subcommand)]
-    Mds(Create),
+    Mds(Mds),
     /// Not needed: the monitors do the manager's work
     #[command(subcommand)]
     Mgr(Create),
@@ -247,6 +247,21 @@ pub enum Create {
         /// HOST[:NAME]
         #[arg(required = true)]
         daemons: Vec<String>,
+    },
+}
+
+#[derive(Subcommand)]
+pub enum Mds {
+    #[command(flatten)]
+    Create(Create),
+    /// Let daemons that run Debian's ceph-mds run loligo's MDS, one after the other
+    Switch {
+        /// HOST[:NAME]
+        #[arg(required = true)]
+        daemons: Vec<String>,
+        /// Switch to Debian's ceph-mds instead, which apt installs
+        #[arg(long)]
+        stock: bool,
     },
 }
 

@@ -30,6 +30,7 @@ const FILES: &[(&str, &str)] = &[
     ("/usr/lib/systemd/system/ceph-osd.target", include_str!("../debian/ceph-osd.target")),
     ("/usr/lib/systemd/system/ceph-mon@.service", include_str!("../debian/ceph-mon@.service")),
     ("/usr/lib/systemd/system/ceph-osd@.service", include_str!("../debian/ceph-osd@.service")),
+    ("/usr/lib/systemd/system/loligo-mds@.service", include_str!("../debian/loligo-mds@.service")),
     ("/usr/lib/systemd/system/loligo-cloud.service", include_str!("../debian/loligo-cloud.service")),
     ("/usr/lib/systemd/system/loligo-agent.service", include_str!("../debian/loligo-agent.service")),
     ("/usr/lib/sysctl.d/30-loligo.conf", include_str!("../debian/sysctl")),

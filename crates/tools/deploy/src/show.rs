@@ -14,6 +14,7 @@ fn state(host: &Host, daemon: &Daemon) -> &'static str {
         }
         (_, Daemon::Mon(_)) if host.cluster.is_none() => "running, without a quorum",
         (Some(State::Outdated), _) => "running an earlier build",
+        (Some(State::Running), _) if host.stock_mds.contains(daemon) => "running Debian's ceph-mds",
         (Some(State::Running), _) => "running",
     }
 }

@@ -1,10 +1,10 @@
 //! [`Wish`]: a command as the hosts to look at, and a call of the planner.
 
-use crate::args::{Command, Config, Create, Disk, Host, Hosts, Mon, MonAt, NewOsds, Osd, Places};
+use crate::args::{Command, Config, Create, Disk, Host, Hosts, Mds, Mon, MonAt, NewOsds, Osd, Places};
 use crate::{initial, show};
 use deploy_core::disks::{self, Disks};
 use deploy_core::spec::{Role, Spec};
-use deploy_core::{Failure, Networks, Planner, Step, Target, facts};
+use deploy_core::{Failure, MdsProgram, Networks, Planner, Step, Target, facts};
 use std::collections::BTreeSet;
 use std::path::Path;
 
@@ -134,14 +134,22 @@ fn apply(file: &Path) -> Result<Wish, String> {
     Ok(Wish { named, mons, ..once(vec![], Reach::All, move |p, _| p.apply(&spec)).with_yes() })
 }
 
-fn mds(words: &[String]) -> Result<Wish, String> {
+fn mds(command: Mds) -> Result<Wish, String> {
+    let (words, to) = match command {
+        Mds::Create(Create::Create { daemons }) => (daemons, None),
+        Mds::Switch { daemons, stock: true } => (daemons, Some(MdsProgram::Stock)),
+        Mds::Switch { daemons, stock: false } => (daemons, Some(MdsProgram::Loligo)),
+    };
     let both = |word: &String| {
         let (host, name) = word.split_once(':').unwrap_or((word, word));
         Ok((host.parse()?, name.parse::<Target>()?.name))
     };
     let (hosts, names): (Vec<Target>, Vec<String>) = words.iter().map(both).collect::<Result<_, String>>()?;
-    Ok(once(hosts, Reach::Named, move |p, hosts| {
-        hosts.iter().zip(names).try_for_each(|(h, n)| p.create_mds(h, &n))
+    Ok(once(hosts, if to.is_some() { Reach::All } else { Reach::Named }, move |p, hosts| {
+        hosts.iter().zip(names).try_for_each(|(host, name)| match to {
+            Some(to) => p.switch_mds(host, &name, to),
+            None => p.create_mds(host, &name),
+        })
     }))
 }
 
@@ -211,7 +219,7 @@ pub fn of(command: Command) -> Result<Wish, String> {
         Command::Config(Config::Pull(hosts)) => {
             once(hosts.hosts, Reach::Named, |p, names| p.pull_conf(names))
         }
-        Command::Mds(Create::Create { daemons }) => mds(&daemons)?,
+        Command::Mds(command) => mds(command)?,
         Command::Mgr(_) => {
             Wish::new(&[], Reach::Named, Work::Nothing("no manager is made: loligo's monitors do its work"))
         }

@@ -5,7 +5,7 @@ use crate::conf::Conf;
 use crate::facts::{Host, Package};
 use crate::failure::Failure;
 use crate::files;
-use crate::step::{Daemon, Step};
+use crate::step::{Daemon, MdsProgram, Step};
 
 fn differs(path: &str, difference: &[String]) -> Failure {
     let head = format!("config file {path} exists with different content; use --overwrite-conf to overwrite");
@@ -131,6 +131,27 @@ impl Planner<'_> {
             Some(state) if state.runs() => Ok(()),
             _ => self.step(host, Step::CreateMds(name.into())),
         }
+    }
+
+    /// `mds switch`: one daemon at a time, so that a standby can take its rank.
+    pub fn switch_mds(&mut self, name: &str, id: &str, to: MdsProgram) -> Result<(), Failure> {
+        let (host, mds) = (self.world.host(name)?, Daemon::Mds(id.into()));
+        let missing =
+            || Failure::new(format!("it has no {mds}"), format!("ceph-deploy mds create {name}")).on(name);
+        let state = host.state(&mds).ok_or_else(missing)?;
+        if state.runs() && host.stock_mds.contains(&mds) == (to == MdsProgram::Stock) {
+            return Ok(());
+        }
+        if to == MdsProgram::Loligo {
+            if host.package != Package::Same {
+                return Err(Failure::new("it has another build of loligo", "loligo deploy upgrade").on(name));
+            }
+            self.at_monitor(Step::CheckFileSystems)?;
+        }
+        if state.runs() {
+            self.at_monitor(Step::AwaitSpare(mds))?;
+        }
+        self.alone(name, Step::SwitchMds(id.into(), to))
     }
 
     /// Refuses a name that the cluster and the working folder know nothing of: it is a slip.

@@ -43,8 +43,9 @@ impl Planner<'_> {
                 let kind = match daemon {
                     Daemon::Mon(_) => 0,
                     Daemon::Osd(id) if !host.lost.contains(id) => 1,
-                    Daemon::Cloud => 2,
-                    Daemon::Agent => 3,
+                    Daemon::Mds(_) if !host.stock_mds.contains(daemon) => 2,
+                    Daemon::Cloud => 3,
+                    Daemon::Agent => 4,
                     Daemon::Osd(_) | Daemon::Mds(_) => continue,
                 };
                 if host.package != Package::Same || *state != State::Running {
@@ -62,6 +63,7 @@ impl Planner<'_> {
                     self.at_monitor(Step::AwaitClean)?;
                     self.at_monitor(Step::AwaitSpare(daemon.clone()))?;
                 }
+                Daemon::Mds(_) if serves => self.at_monitor(Step::AwaitSpare(daemon.clone()))?,
                 Daemon::Cloud if self.cloud_hosts().len() < 3 => {
                     self.warn(name, "the cloud's API is down while its member restarts; guests run on");
                 }

@@ -131,11 +131,33 @@ impl Ceph {
 
     pub fn await_spare(&self, daemon: &Daemon) -> anyhow::Result<()> {
         let name = daemon.to_string();
-        let (kind, id) = name.split_once('.').context("only monitors and OSDs can be spared")?;
+        let (kind, id) = name.split_once('.').context("only monitors, OSDs and MDSs can be spared")?;
         wait(PATIENCE, || {
             self.check_pgs("active", |_| true)?;
-            self.ask(&[kind, "ok-to-stop", id]).map(drop)
+            match self.ask(&[kind, "ok-to-stop", id]) {
+                // (Stock's spelling.) Waiting would bring no standby.
+                Err(e) if e.to_string().contains("insufficent standby") => {
+                    say(
+                        Level::Warning,
+                        &format!("no standby: the file system pauses while {daemon} restarts"),
+                    );
+                    Ok(())
+                }
+                answer => answer.map(drop),
+            }
         })
+    }
+
+    /// Refuses a cluster with a file system that our MDS cannot serve.
+    pub fn check_file_systems(&self) -> anyhow::Result<()> {
+        for fs in list(&self.json(&["fs", "dump"])?["filesystems"]) {
+            let (map, name) = (&fs["mdsmap"], text(&fs["mdsmap"]["fs_name"]));
+            if map["max_mds"].as_i64() > Some(1) || list(&map["in"]).len() > 1 {
+                let why = format!("the file system {name} has several ranks, and loligo's MDS serves one");
+                return Err(Failure::new(why, format!("ceph fs set {name} max_mds 1")).into());
+            }
+        }
+        Ok(())
     }
 
     /// Succeeds when every PG is active, and its state passes a test.

@@ -34,6 +34,7 @@ pub fn look(paths: Option<Vec<String>>) -> anyhow::Result<Host> {
         package: setup::package()?,
         conf: setup::conf_text()?,
         pushed: setup::pushed(),
+        stock_mds: daemons.iter().filter(|d| units::is_stock_mds(d)).cloned().collect(),
         daemons: daemons
             .into_iter()
             .map(|d| units::state(&d).map(|s| (d, s)))

@@ -1,10 +1,25 @@
-//! Stock's MDS, from Debian's package.
+//! MDS daemons: ours, or stock's from Debian's package. Both use the same folder and key.
 
 use super::cluster::Ceph;
-use super::system::{give, put, run};
+use super::system::{self, give, put, run};
 use super::{setup, units};
-use deploy_core::Daemon;
+use deploy_core::{Daemon, MdsProgram};
+use std::fs;
 
+fn mark_as_ours(mds: &Daemon) -> anyhow::Result<()> {
+    put(&format!("{}/{}", units::home(mds), units::OUR_MDS), "", 0o644, "ceph")
+}
+
+fn start(mds: &Daemon) -> anyhow::Result<()> {
+    if units::is_stock_mds(mds) {
+        setup::apt_install(&["ceph-mds"])?;
+        run(&["systemctl", "enable", "ceph-mds.target"])?;
+    }
+    units::start(mds)?;
+    units::await_serving(mds)
+}
+
+/// A new daemon is stock's. One that is set up already keeps its program.
 pub fn create(name: &str, bootstrap: &str) -> anyhow::Result<()> {
     let mds = Daemon::Mds(name.into());
     let caps = ["osd", "allow rwx", "mds", "allow", "mon", "allow profile mds"];
@@ -12,8 +27,25 @@ pub fn create(name: &str, bootstrap: &str) -> anyhow::Result<()> {
     let keyring = ceph.run(&[&["auth", "get-or-create", &mds.to_string()], &caps[..]].concat())?;
     put(&(units::home(&mds) + "/keyring"), &keyring, 0o600, "ceph")?;
     give(units::home(&mds), "ceph")?;
-    setup::apt_install(&["ceph-mds"])?;
-    run(&["systemctl", "enable", "ceph-mds.target"])?;
-    units::start(&mds)?;
-    units::await_serving(&mds)
+    start(&mds)
+}
+
+/// The old unit is disabled before the new one is enabled, so no boot starts both.
+pub fn switch(name: &str, to: MdsProgram) -> anyhow::Result<()> {
+    let mds = Daemon::Mds(name.into());
+    match (units::is_stock_mds(&mds), to) {
+        (true, MdsProgram::Loligo) => {
+            units::stop(&mds)?;
+            mark_as_ours(&mds)?;
+        }
+        (false, MdsProgram::Stock) => {
+            // First, since it may fail.
+            setup::apt_install(&["ceph-mds"])?;
+            units::stop(&mds)?;
+            fs::remove_file(format!("{}/{}", units::home(&mds), units::OUR_MDS))?;
+            system::sync()?;
+        }
+        _ => {}
+    }
+    start(&mds)
 }

@@ -73,6 +73,8 @@ pub fn take(step: &Step, files: &Files) -> anyhow::Result<Files> {
             _ = Ceph::admin()?.run(&["osd", "crush", "rename-bucket", old, new])?
         }
         Step::CreateMds(name) => mds::create(name, file(files::BOOTSTRAP_MDS)?)?,
+        Step::SwitchMds(name, to) => mds::switch(name, *to)?,
+        Step::CheckFileSystems => Ceph::admin()?.check_file_systems()?,
         Step::CloudPools => given = cloud::make_pools()?,
         Step::StartCloud(at, tls) => cloud::start(*at, *tls, files)?,
         Step::KeepMembers(names) => members::keep(names)?,

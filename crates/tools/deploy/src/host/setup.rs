@@ -1,7 +1,7 @@
 //! A host's packages, its `ceph.conf`, its keys and its name.
 
-use super::devices;
 use super::system::{self, PATIENCE, ask, entries, exists, put, run, say, wait, word};
+use super::{devices, units};
 use crate::client_lib;
 use crate::link::SENT_LIBRARY;
 use crate::package::{INSTALLED, THIS_PROGRAM};
@@ -10,6 +10,7 @@ use anyhow::{Context, ensure};
 use deploy_core::conf::Conf;
 use deploy_core::facts::Package;
 use deploy_core::spec::CLIENT_LIB;
+use std::path::PathBuf;
 use std::{env, fs};
 
 const CONF: &str = "/etc/ceph/ceph.conf";
@@ -17,7 +18,7 @@ const CONF: &str = "/etc/ceph/ceph.conf";
 const PUSHED: &str = "/var/lib/loligo/pushed.json";
 /// The package is built here.
 const WORK: &str = "/var/cache/loligo-deploy";
-/// `mds create` brings these. Stock's clients stay, since other programs may need them.
+/// Stock's MDS brings these. Stock's clients stay, since other programs may need them.
 const STOCK_DAEMONS: [&str; 7] =
     ["ceph-mds", "ceph", "ceph-mgr", "ceph-mgr-modules-core", "ceph-mon", "ceph-osd", "ceph-base"];
 
@@ -109,8 +110,9 @@ pub fn uninstall(how: &str) -> anyhow::Result<()> {
         return Ok(());
     }
     let stock: Vec<&str> = STOCK_DAEMONS.into_iter().filter(|p| !status(p).is_empty()).collect();
-    let has_had_mds = !entries("/var/lib/ceph/mds").is_empty() || exists("/var/lib/ceph/mds-removed");
-    if !stock.is_empty() && has_had_mds {
+    let homes = [entries("/var/lib/ceph/mds"), entries("/var/lib/ceph/mds-removed")].concat();
+    let was_stock = |home: &PathBuf| stock.contains(&"ceph-mds") || !home.join(units::OUR_MDS).exists();
+    if !stock.is_empty() && homes.iter().any(was_stock) {
         run(&["systemctl", "stop", "ceph-mds@*.service"])?;
         dpkg(&[&[how], &stock[..]].concat())?;
     }

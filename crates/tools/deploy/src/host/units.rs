@@ -11,8 +11,20 @@ use serde_json::Value;
 use std::fs;
 use std::os::unix::net::UnixStream;
 
+/// An empty file in the folder of an MDS that runs our program.
+pub const OUR_MDS: &str = "loligo";
+
+/// True for an MDS that runs Debian's `ceph-mds`. The deployer of an earlier release may have enabled that
+/// without knowing of [`OUR_MDS`].
+pub fn is_stock_mds(daemon: &Daemon) -> bool {
+    let Daemon::Mds(name) = daemon else { return false };
+    !exists(&format!("{}/{OUR_MDS}", home(daemon)))
+        || exists(&format!("/etc/systemd/system/ceph-mds.target.wants/ceph-mds@{name}.service"))
+}
+
 fn unit(daemon: &Daemon) -> String {
     match daemon {
+        Daemon::Mds(name) if !is_stock_mds(daemon) => format!("loligo-mds@{name}.service"),
         Daemon::Cloud | Daemon::Agent => format!("loligo-{daemon}.service"),
         _ => format!("ceph-{}.service", daemon.to_string().replacen('.', "@", 1)),
     }
@@ -52,7 +64,7 @@ pub fn state(daemon: &Daemon) -> anyhow::Result<State> {
     let value = |key| said.lines().find_map(|l| l.strip_prefix(key)).unwrap_or_default();
     let is_current = system::is_same_file(&format!("/proc/{}/exe", value("MainPID=")), INSTALLED);
     Ok(match value("ActiveState=") {
-        "active" if is_current || matches!(daemon, Daemon::Mds(_)) => State::Running,
+        "active" if is_current || is_stock_mds(daemon) => State::Running,
         "active" => State::Outdated,
         "failed" => State::Failed,
         _ => State::Stopped,
