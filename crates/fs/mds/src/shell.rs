@@ -36,6 +36,9 @@ use types::{AddrVec, EntityName, EntityType, Errno};
 const CONNECTION_KEEP: Duration = Duration::from_secs(3600);
 /// Clients' messages that a paused daemon holds. Then it stops reading.
 const HELD_BYTES_MAX: u64 = 64 << 20;
+/// Messages that one client has not read or not acknowledged. Beyond that its connection ends. A message for
+/// each of a million caps must fit.
+const UNREAD_BYTES_MAX: u64 = 256 << 20;
 
 /// Takes a command's answer to its caller.
 type Reply = Box<dyn FnOnce(command::Answer)>;
@@ -83,6 +86,7 @@ impl Shell {
         let unnamed = MessengerConfig::new(mds_name(RANK_NONE.into()), System::random_u64() as u32);
         let mut listening = MessengerConfig { throttle_bytes_max: HELD_BYTES_MAX, ..unnamed.clone() };
         listening.policies.insert(EntityType::CLIENT, Policy::stateful_server().with_throttle());
+        listening.out_bytes_max = UNREAD_BYTES_MAX;
         listening.timeouts.session_keep = CONNECTION_KEEP;
         let server = Messenger::new(listening, server_side.clone());
         let addrs = bind(&server, &config, &mons)?;
