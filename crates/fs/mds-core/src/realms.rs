@@ -153,6 +153,8 @@ impl RealmChange {
         } else {
             change.leave_name(store, dir, entry);
             change.must_announce = false;
+            // A directory is empty by now, and no snapshot from before its time should keep it.
+            change.realm.past_parent_snaps.retain(|id| *id >= node.oldest_snap());
             if node.realm().is_none() && change.realm.past_parent_snaps.is_empty() {
                 return None;
             }

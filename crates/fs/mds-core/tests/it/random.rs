@@ -3,7 +3,7 @@
 use crate::lab::*;
 use dice::Dice;
 use fs_types::client::*;
-use fs_types::{Caps, Ino, Mode};
+use fs_types::{Caps, Frag, Ino, Layout, Mode};
 use types::{Epoch, SnapId};
 
 fn pick<T: Copy>(rng: &mut Dice, items: &[T]) -> T {
@@ -42,7 +42,51 @@ fn cap_message(rng: &mut Dice, ino: Ino, cap: Held) -> MClientCaps {
     }
 }
 
+/// The operations with the most arguments, at their extremes.
+fn odd_request(rng: &mut Dice, inos: &[Ino]) -> MClientRequest {
+    let [a, b, c] = [(); 3].map(|()| pick(rng, &[0, 1, 65536, 0xffff_0000, 25 << 24, u32::MAX]));
+    let (start, length) = (number(rng), number(rng));
+    let (rule, kind) = (LockRule::from_code(rng.below(6) as u8), LockType::from_code(rng.below(5) as u8));
+    let lock = FileLockArgs { rule, kind, start, length, wait: rng.one_in(2), ..FileLockArgs::default() };
+    let listing = ReaddirArgs { frag: Frag(a), max_bytes: b, offset_hash: c, ..ReaddirArgs::default() };
+    let handle = LookupInoArgs { snap: SnapId(start), parent: pick(rng, inos), hash: a, mask: bits(rng) };
+    let layout = Layout { stripe_unit: a, stripe_count: b, object_size: a, ..Layout::NONE };
+    let set = Op::Setxattr(SetxattrArgs { flags: XattrFlags(a), ..SetxattrArgs::default() });
+    let ops = [
+        Op::SetFileLock(lock),
+        Op::GetFileLock(lock),
+        Op::Readdir(listing),
+        Op::Lssnap(listing),
+        Op::LookupIno(handle),
+        Op::LookupParent(handle),
+        Op::LookupName(handle),
+        Op::SetLayout(layout.clone()),
+        Op::SetDirLayout(layout),
+        Op::Mknod(MknodArgs { mode: Mode(a), rdev: b }),
+        Op::Symlink,
+        Op::RenameSnap,
+        Op::Getvxattr,
+        Op::Rmxattr,
+        set.clone(),
+        set,
+    ];
+    let groups =
+        ["user.", "ceph.dir.layout", "ceph.file.layout", "ceph.quota", "ceph.dir.pin", "ceph.dir.subvolume"];
+    let name = [pick(rng, &groups), pick(rng, &["", "", ".json", ".max_files", ".stripe_count", ".random"])]
+        .concat();
+    let values =
+        ["", "1", "NaN", "=", "4294967295", "max_bytes=7E", "stripe_count=4294967295", "{\"pool_id\":[]}"];
+    MClientRequest {
+        path2: FilePath::new(pick(rng, inos), name),
+        data: pick(rng, &values).into(),
+        ..request(rng.pick(&ops).clone(), pick(rng, inos), pick(rng, &["", "", "", "f", "/", "/s", "d//f"]))
+    }
+}
+
 fn any_request(rng: &mut Dice, inos: &[Ino]) -> MClientRequest {
+    if rng.one_in(3) {
+        return odd_request(rng, inos);
+    }
     let names = ["", "f", "g", "d", "/s", "/s/f"];
     let mask = SetattrMask(rng.below(1 << 10) as u32);
     let ops = [

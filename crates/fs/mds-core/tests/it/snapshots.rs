@@ -48,7 +48,9 @@ fn a_snapshot_shows_its_time_and_cannot_be_changed() {
     assert_eq!(lab.try_open("d/.snap/s/changed", OpenFlags::RDWR).err(), Some(Errno::EROFS));
     assert_eq!(lab.run(Op::Unlink, "d/.snap/s/changed").err(), Some(Errno::EROFS));
     assert_eq!(lab.run(Op::Mkdir(Mode(0)), "d/.snap/s/new").err(), Some(Errno::EROFS));
-    assert_eq!(lab.strays(), 1, "the removed directory");
+    lab.run(Op::Rmdir, "d/later").unwrap();
+    lab.drop_caps();
+    assert_eq!(lab.strays(), 1, "only the removed directory that the snapshot has");
     lab.run(Op::Rmsnap, "d/.snap/s").unwrap();
     lab.drop_caps();
     assert_eq!((lab.strays(), lab.stat("d/.snap/s").err()), (0, Some(Errno::ENOENT)));
