@@ -113,6 +113,16 @@ impl FileLocks {
         self.replace(file, range, false)
     }
 
+    /// Frees all that a client holds of an inode.
+    pub fn unlock_all(&mut self, client: ClientId, ino: Ino) {
+        for file in [(ino, Family::Flock), (ino, Family::Posix)] {
+            let held = self.held.get(&file).into_iter().flat_map(BTreeMap::values).flat_map(Ranges::values);
+            for lock in held.filter(|lock| lock.client == client).copied().collect::<Vec<_>>() {
+                self.unlock(file, lock);
+            }
+        }
+    }
+
     /// Marks the waiters for this lock; their next try answers [`Outcome::Interrupted`].
     pub fn interrupt(&mut self, file: File, lock: Lock) {
         for (_, waiter) in self.waiters.range_mut((lock.client, 0)..=(lock.client, u64::MAX)) {

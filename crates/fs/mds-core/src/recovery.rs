@@ -219,6 +219,8 @@ impl State {
                 client,
                 &MClientCaps { op: CapOp::Export, ino, cap_id, peer, ..MClientCaps::default() },
             );
+            self.locks.unlock_all(client, ino);
+            self.wake_lock_waiters(ino);
             self.remove_cap(ino, client, false);
         }
     }

@@ -386,6 +386,11 @@ impl Dispatcher for ServerSide {
             shell.holds.borrow_mut().push(hold);
         }
     }
+    /// The client has begun anew on the same address, and messages may be lost: that is another connection.
+    fn on_remote_reset(&self, connection: &Connection) {
+        self.on_reset(connection);
+        self.on_accept(connection);
+    }
     fn on_reset(&self, connection: &Connection) {
         let Some(shell) = self.0.borrow().upgrade() else { return };
         shell.clients.borrow_mut().remove(&connection.id());

@@ -115,11 +115,13 @@ impl State {
         self.update_ranges(ino);
         let Some(mut standing) = self.standing(ino) else { return };
         let holders: Vec<(ClientId, Cap)> = self.caps.on(ino).map(|(client, cap)| (client, *cap)).collect();
+        let mut has_expired = false;
         for (client, cap) in holders {
             let kept = cap.granted & self.tolerated(&standing, client, &cap);
             if kept != cap.granted {
                 self.counters.revocations += 1;
                 self.push_cap(CapOp::Revoke, ino, client, kept);
+                has_expired |= self.expire_if_silent(ino, client);
                 continue;
             }
             // Nobody waits for a bit of a directory. With `Ls` a client learns that it may forget an inode.
@@ -133,6 +135,9 @@ impl State {
                 standing.held.add(added);
                 self.push_cap(CapOp::Grant, ino, client, kept | added);
             }
+        }
+        if has_expired {
+            self.evaluate(ino, author);
         }
     }
 

@@ -109,15 +109,13 @@ impl State {
         let timeout =
             Some(self.settings.revoke_timeout).filter(|timeout| !timeout.is_zero()).unwrap_or(autoclose);
         let mut offenders = BTreeMap::new();
-        let mut expired: Vec<(Ino, ClientId)> = Vec::new();
-        for (ino, client, revoking, since) in self.caps.revocations() {
-            let is_dir = self.store.node(ino).is_some_and(|node| node.inode().mode.is_dir());
-            let why = if self.is_silent(client) {
-                // All that a client can change of a directory is its times, which it may as well flush late.
-                if is_dir || !revoking.intersects(Caps::ANY_WR) {
-                    expired.push((ino, client));
-                    continue;
-                }
+        for (ino, client, revoking, since) in self.caps.revocations().collect::<Vec<_>>() {
+            let why = if self.expire_if_silent(ino, client) {
+                self.evaluate(ino, None);
+                continue;
+            } else if self.caps.get(ino, client).is_none_or(|cap| cap.revoking().is_empty()) {
+                continue;
+            } else if self.is_silent(client) {
                 "it is silent, and holds"
             } else if self.now.since(since) > timeout && !self.has_excuse(client) {
                 "it does not give back"
@@ -125,17 +123,6 @@ impl State {
                 continue;
             };
             offenders.entry(client).or_insert_with(|| format!("{why} {revoking} on {}", self.describe(ino)));
-        }
-        for (ino, client) in expired {
-            self.mark_outdated(client);
-            self.caps.expire_revocation(ino, client);
-            // Its reads should not keep a writer from buffering. It says again what it wants when it confirms.
-            if let Some(cap) =
-                self.caps.get(ino, client).filter(|cap| !cap.held.intersects(Caps::ANY_FILE_WR))
-            {
-                self.caps.want(ino, client, Some(cap.issue_seq), Caps::NONE);
-            }
-            self.caps_changed(ino);
         }
         offenders
     }
@@ -154,6 +141,26 @@ impl State {
     /// True when the bits that a client brings to a reconnect may have been revoked without its knowledge.
     pub(crate) fn may_be_outdated(&self, client: ClientId) -> bool {
         self.store.session(client).is_some_and(|record| record.metadata.get(OUTDATED).is_some())
+    }
+
+    /// Counts a revocation as confirmed if its client is silent, and can have nothing to flush under these bits.
+    pub(crate) fn expire_if_silent(&mut self, ino: Ino, client: ClientId) -> bool {
+        let Some(cap) = self.caps.get(ino, client).copied().filter(|_| self.is_silent(client)) else {
+            return false;
+        };
+        // All that a client can change of a directory is its times, which it may as well flush late.
+        let is_dir = self.store.node(ino).is_some_and(|node| node.inode().mode.is_dir());
+        if cap.revoking().is_empty() || (cap.revoking().intersects(Caps::ANY_WR) && !is_dir) {
+            return false;
+        }
+        self.mark_outdated(client);
+        self.caps.expire_revocation(ino, client);
+        // Its reads should not keep a writer from buffering. It says again what it wants when it confirms.
+        if !cap.granted.intersects(Caps::ANY_FILE_WR) {
+            self.caps.want(ino, client, Some(cap.issue_seq), Caps::NONE);
+        }
+        self.waiters.wake(Blocked::Caps(ino));
+        true
     }
 
     /// True when a revocation may not have left yet, or the client cannot write back its data.

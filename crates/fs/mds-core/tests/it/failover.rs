@@ -170,3 +170,25 @@ fn a_silent_client_does_not_bring_back_bits_that_were_revoked_meanwhile() {
     lab.come_back(X);
     assert_eq!((before.caps.contains(Caps::FILE_SHARED), lab.bits(X, Ino::ROOT)), (true, "p".into()));
 }
+
+#[test]
+fn a_reconnect_brings_no_cap_or_lock_outside_the_keys_path() {
+    let mut lab = Lab::new();
+    let file = lab.create(Y, "f");
+    lab.wait(1);
+    lab.fail_over();
+    lab.connect(X, "allow rw path=/other");
+    let lock = FileLock { kind: LockType::Exclusive, ..FileLock::default() };
+    let cap = CapReconnect {
+        ino: file,
+        cap_id: 9,
+        issued: Caps::ANY_RD,
+        flock_locks: vec![lock],
+        ..Default::default()
+    };
+    lab.send(X, &MClientReconnect { caps: vec![cap], ..Default::default() }, 0);
+    lab.come_back(Y);
+    assert!(lab.take::<MClientCaps>(X).iter().all(|m| (m.op, m.ino) == (CapOp::Export, file)));
+    let args = FileLockArgs { rule: LockRule::Flock, kind: LockType::Exclusive, ..FileLockArgs::default() };
+    assert_eq!(lab.call(Y, &request(Op::SetFileLock(args), file, "")).result, 0);
+}

@@ -61,6 +61,10 @@ fn a_silent_reader_loses_its_caps_and_not_its_session() {
         lab.cap(Y, file).caps.contains(Caps::FILE_WR | Caps::FILE_BUFFER) && lab.reply(Y, mkdir).is_some()
     );
 
+    let chmod = SetattrArgs { mask: SetattrMask::MODE, mode: Mode(0o600), ..Default::default() };
+    let chmod = lab.submit(Y, &setattr(Ino::ROOT, chmod));
+    assert!(lab.reply(Y, chmod).is_some(), "once it is silent, nobody waits for it");
+
     lab.client(X).is_silent = false;
     lab.obey_all();
     assert_eq!(lab.cap(X, file).caps & Caps::FILE, Caps::FILE_RD, "it goes on with its open file");
