@@ -1,4 +1,5 @@
-//! Rights: what a client's key allows by file system, network, path and user (stock's `MDSAuthCaps::is_capable`).
+//! Rights: what a client's key allows by file system, network, path and user (stock's
+//! `MDSAuthCaps::is_capable`).
 //!
 //! Clients check permission bits themselves. The MDS repeats that check only for a grant that names a `uid`.
 

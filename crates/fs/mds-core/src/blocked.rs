@@ -13,7 +13,8 @@ pub(crate) enum Blocked {
     Store(Wait),
     /// Room in the journal.
     Journal,
-    /// Clients must give back caps of this inode or leases of its names; or its objects are being cut or probed.
+    /// Clients must give back caps of this inode or leases of its names; or its objects are being cut or
+    /// probed.
     Caps(Ino),
     /// A file lock that this client holds.
     FileLock(Ino, ClientId),

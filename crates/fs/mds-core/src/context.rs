@@ -1,9 +1,9 @@
 //! [`Context`]: what a request's handler sees of caps and of the journal.
 //!
 //! A handler has two phases. First it looks things up, names what it reads and writes, and calls
-//! [`Context::acquire`]. Any of that may end it with [`Blocked`], and it then runs again from the start. After
-//! that it changes everything in one transaction, and cannot stop any more. So there are no locks between
-//! requests, and no deadlocks.
+//! [`Context::acquire`]. Any of that may end it with [`Blocked`], and it then runs again from the start.
+//! After that it changes everything in one transaction, and cannot stop any more. So there are no locks
+//! between requests, and no deadlocks.
 
 use crate::blocked::{Blocked, Stop};
 use crate::caps::Claim;
@@ -99,7 +99,8 @@ impl<'a> Context<'a> {
         self.show(Subject::Inode(ino));
     }
 
-    /// The fields that the shared bits of `mask` cover must be current. For a directory, `Fs` covers its names.
+    /// The fields that the shared bits of `mask` cover must be current. For a directory, `Fs` covers its
+    /// names.
     pub fn read(&mut self, ino: Ino, mask: Caps) {
         self.claim(ino, Claim::read(mask), Caps::NONE);
         if mask.contains(Caps::FILE_SHARED) {
@@ -143,8 +144,8 @@ impl<'a> Context<'a> {
         self.footprint.is_synchronous = true;
     }
 
-    /// Succeeds when no client holds a cap or lease that is in the way of what was named so far. Otherwise all
-    /// of them are revoked at once.
+    /// Succeeds when no client holds a cap or lease that is in the way of what was named so far. Otherwise
+    /// all of them are revoked at once.
     pub fn acquire(&mut self) -> Result<(), Stop> {
         let (state, client) = (&mut *self.state, self.client);
         let mut blocked = None;
@@ -156,7 +157,8 @@ impl<'a> Context<'a> {
             let is_busy = (is_about_size && state.probes.contains_key(&ino))
                 || (written.intersects(Caps::FILE)
                     && state.store.node(ino).is_some_and(|node| node.is_truncating()));
-            // When a replay first ran, it had what it needed. Caps that its author got since are for later changes.
+            // When a replay first ran, it had what it needed. Caps that its author got since are for later
+            // changes.
             let is_held = !self.replay
                 && claim != Claim::default()
                 && state

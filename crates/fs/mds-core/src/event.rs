@@ -25,8 +25,8 @@ pub struct ClientPeer {
 /// Something that happens to a rank. The caller numbers connections, and uses no number twice.
 #[derive(Clone, Debug)]
 pub enum RankEvent {
-    /// A newer map of the file system. The rank does the work of its daemon's state in it, so the caller holds
-    /// back `up:replay` until the OSD map of `last_failure_osd_epoch` is there.
+    /// A newer map of the file system. The rank does the work of its daemon's state in it, so the caller
+    /// holds back `up:replay` until the OSD map of `last_failure_osd_epoch` is there.
     MdsMap(Arc<MdsMap>),
     /// A newer OSD map.
     OsdMap(Arc<OsdMap>),
@@ -64,8 +64,8 @@ pub enum RankEffect {
     WantState(i32),
     /// The stored metadata is damaged, for this reason. The rank does nothing more.
     Damaged(String),
-    /// This daemon cannot hold the rank, though another may: the file system has something that only stock's can
-    /// serve, or the OSDs refuse its requests. The rank does nothing more.
+    /// This daemon cannot hold the rank, though another may: the file system has something that only stock's
+    /// can serve, or the OSDs refuse its requests. The rank does nothing more.
     Refused(String),
     /// A line for the process's log. Operators should also find warnings in the cluster's log.
     Log(tracing::Level, String),

@@ -1,7 +1,7 @@
 //! CephFS's metadata server as a pure machine: [`Rank`] takes time and events, and gives effects.
 //!
-//! Ring 2 (cores): no sockets or clocks. It does the work of stock's `Server` and `Locker` for one rank, over the
-//! namespace of `mds-store`. `docs/design/mds.md` has the reasons for its shape.
+//! Ring 2 (cores): no sockets or clocks. It does the work of stock's `Server` and `Locker` for one rank, over
+//! the namespace of `mds-store`. `docs/design/mds.md` has the reasons for its shape.
 //!
 //! - `dispatch`, `session` and `recovery` take clients' messages, through all states of the rank.
 //! - `requests` runs the handlers of `ops`, which see caps and the journal through `context`.

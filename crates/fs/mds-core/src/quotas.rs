@@ -23,7 +23,8 @@ impl State {
         }
     }
 
-    /// Sends a directory's limits and usage. New limits wait until they are durable; usage is only an estimate.
+    /// Sends a directory's limits and usage. New limits wait until they are durable; usage is only an
+    /// estimate.
     pub(crate) fn push_quota(&mut self, dir: Ino, new_limits: bool) {
         let Some(inode) = self.store.node(dir).map(|node| node.inode()) else { return };
         let usage = inode.rstat;

@@ -282,8 +282,8 @@ fn finish(cx: &mut Context<'_>, request: &Request, reply: &Reply) {
     }
 }
 
-/// The author keeps its shared bits through a change. So it is sent the new fields of those inodes that the trace
-/// does not have, such as the directory that a rename leaves.
+/// The author keeps its shared bits through a change. So it is sent the new fields of those inodes that the
+/// trace does not have, such as the directory that a rename leaves.
 fn refresh_author(cx: &mut Context<'_>, reply: &Reply) {
     for access in &cx.footprint.accesses {
         let is_in_trace =

@@ -10,8 +10,8 @@ pub struct Settings {
     pub store: Limits,
     /// `mds_reconnect_timeout`: how long a new daemon waits for the last clients.
     pub reconnect_timeout: Duration,
-    /// `mds_cap_revoke_eviction_timeout`: a client that keeps a revoked cap for so long is evicted. Zero means
-    /// the file system's `session_autoclose`.
+    /// `mds_cap_revoke_eviction_timeout`: a client that keeps a revoked cap for so long is evicted. Zero
+    /// means the file system's `session_autoclose`.
     pub revoke_timeout: Duration,
     /// `mds_op_complaint_time`: a request that waits for so long is reported as slow.
     pub complaint_time: Duration,

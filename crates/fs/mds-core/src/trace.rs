@@ -24,8 +24,8 @@ impl Context<'_> {
         }
         let version = self.state.store.version(ino, snap)?;
         let mut stat = InodeStat::new(version.record, version.inode, snap);
-        // Clients take the fields of an odd version even if they know that version. What we send is always the
-        // newest, also where a change did not raise the version.
+        // Clients take the fields of an odd version even if they know that version. What we send is always
+        // the newest, also where a change did not raise the version.
         stat.version |= 1;
         (stat.xattrs, stat.xattr_version) = (Some(version.xattrs.clone()), version.inode.xattr_version);
         if snap != SnapId::HEAD {

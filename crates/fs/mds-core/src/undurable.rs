@@ -1,8 +1,8 @@
 //! [`Undurable`]: the changes that the cache has and the journal's objects do not.
 //!
-//! A message that shows such a change must wait for the journal, unless it goes to the change's author: that one
-//! repeats it after a failover. Names are tracked one by one, so that clients which write into one directory do
-//! not wait for each other.
+//! A message that shows such a change must wait for the journal, unless it goes to the change's author: that
+//! one repeats it after a failover. Names are tracked one by one, so that clients which write into one
+//! directory do not wait for each other.
 
 use fs_types::{ClientId, Ino};
 use mds_store::Seq;
@@ -13,8 +13,8 @@ use std::collections::BTreeMap;
 pub(crate) enum Subject {
     /// An inode's own fields.
     Inode(Ino),
-    /// The same, by a cap's flush. Its client's next change of these fields by a request must wait for it, since
-    /// a failover would repeat the two in the wrong order.
+    /// The same, by a cap's flush. Its client's next change of these fields by a request must wait for it,
+    /// since a failover would repeat the two in the wrong order.
     Flush(Ino),
     /// Any name of a directory, and so its times and counts.
     Listing(Ino),

@@ -1,5 +1,5 @@
-//! Grants and revocations. [`State::evaluate`] brings the caps of one inode in line with the policy: it revokes
-//! what is too much, and grants what is missing once nobody holds a bit that conflicts with it.
+//! Grants and revocations. [`State::evaluate`] brings the caps of one inode in line with the policy: it
+//! revokes what is too much, and grants what is missing once nobody holds a bit that conflicts with it.
 
 use super::policy::{self, DATA, SHARED};
 use super::table::Cap;
@@ -59,8 +59,8 @@ impl State {
         })
     }
 
-    /// The bits that requests are waiting for. They stay away from the client until those have run, so no stream
-    /// of other requests or grants can starve one.
+    /// The bits that requests are waiting for. They stay away from the client until those have run, so no
+    /// stream of other requests or grants can starve one.
     fn forbidden(&self, ino: Ino, client: ClientId) -> Caps {
         let claims = self.claims.get(&ino).into_iter().flatten();
         let stopping = Caps::ANY_WR.when(self.phase == state::STOPPING);
@@ -176,7 +176,8 @@ impl State {
         }
     }
 
-    /// The cap for a reply, with all that is available. A reply never revokes: clients would not confirm that.
+    /// The cap for a reply, with all that is available. A reply never revokes: clients would not confirm
+    /// that.
     pub(crate) fn issue_in_reply(&mut self, ino: Ino, client: ClientId) -> Option<Cap> {
         // First, since an old range of this client counts as alive once it has a cap.
         self.recover_size(ino);
@@ -189,8 +190,8 @@ impl State {
         Some(self.caps.issue((ino, client), caps, self.range(ino, client), true, self.now))
     }
 
-    /// The bits for a snapshot's version of an inode. Nobody tracks or revokes them, so they leave out the fields
-    /// that a writer may still flush.
+    /// The bits for a snapshot's version of an inode. Nobody tracks or revokes them, so they leave out the
+    /// fields that a writer may still flush.
     pub(crate) fn snapshot_caps(&self, ino: Ino, mode: Mode) -> Caps {
         let held = self.caps.on(ino).fold(Caps::NONE, |held, (_, cap)| held | cap.held).when(!mode.is_dir());
         (SHARED | Caps::ANY_FILE_RD)
@@ -235,7 +236,8 @@ impl State {
         self.barrier.min(self.osdmap.epoch)
     }
 
-    /// Replies have no field for the barrier. But clients take it from any cap message, also one about no inode.
+    /// Replies have no field for the barrier. But clients take it from any cap message, also one about no
+    /// inode.
     fn announce_barrier(&mut self, client: ClientId) {
         let osd_epoch_barrier = self.osd_barrier();
         if let Some(session) =

@@ -54,8 +54,8 @@ impl Leases {
         Some(seq)
     }
 
-    /// Marks the leases of all but `author` as revoked, and adds those to `fresh` that were not yet. True if any
-    /// is out.
+    /// Marks the leases of all but `author` as revoked, and adds those to `fresh` that were not yet. True if
+    /// any is out.
     pub fn revoke(
         &mut self,
         dir: Ino,

@@ -1,4 +1,5 @@
-//! Which caps go together, and which a client gets. These pure functions take the place of stock's lock tables.
+//! Which caps go together, and which a client gets. These pure functions take the place of stock's lock
+//! tables.
 
 use fs_types::{Caps, Layout};
 
@@ -65,8 +66,8 @@ impl Claim {
         Claim { own: Caps::NONE, others: exclusive | Caps::FILE_WR.when(mask.contains(Caps::FILE_SHARED)) }
     }
 
-    /// These fields change. The author, too, must give up its exclusive bits, or it would ignore the new values;
-    /// and its I/O must not cross a truncation.
+    /// These fields change. The author, too, must give up its exclusive bits, or it would ignore the new
+    /// values; and its I/O must not cross a truncation.
     pub fn write(mask: Caps) -> Claim {
         let parts = [Caps::AUTH, Caps::LINK, Caps::XATTR, Caps::FILE];
         let others = parts.into_iter().filter(|part| mask.intersects(*part)).fold(Caps::NONE, Caps::union);

@@ -180,8 +180,8 @@ impl CapTable {
         self.settle((ino, client), Caps::NONE, |_| false);
     }
 
-    /// The client dropped the whole cap when the reply `issue_seq` was the last that it had seen. True if it is
-    /// gone for good; otherwise a later reply has given it a new one with the same id.
+    /// The client dropped the whole cap when the reply `issue_seq` was the last that it had seen. True if it
+    /// is gone for good; otherwise a later reply has given it a new one with the same id.
     pub fn release(&mut self, ino: Ino, client: ClientId, issue_seq: u32) -> bool {
         let key = (ino, client);
         if self.caps.get(&key).is_none_or(|cap| !is_after(cap.issue_seq, issue_seq)) {

@@ -20,7 +20,8 @@ fn resize(txn: &mut Txn, ino: Ino, size: u64, client_size: u64) {
     if size < written { txn.truncate(ino, written, size) } else { inode.size = size }
 }
 
-/// The client's idea of the size, within what it can have written. A truncation visits each object up to there.
+/// The client's idea of the size, within what it can have written. A truncation visits each object up to
+/// there.
 fn plausible_size(cx: &Context, claimed: u64) -> u64 {
     claimed.min(cx.state.mdsmap.max_file_size)
 }

@@ -99,8 +99,9 @@ pub(super) fn unlink(cx: &mut Context, request: &MClientRequest, of_dir: bool) -
     Ok(at.reply(None))
 }
 
-/// At the safe reply to a rename, libcephfs drops *all* cached names of the replaced inode. Under a directory's `Fs`
-/// it then takes them for absent. So it loses that bit for the directories in which we know of other names.
+/// At the safe reply to a rename, libcephfs drops *all* cached names of the replaced inode. Under a
+/// directory's `Fs` it then takes them for absent. So it loses that bit for the directories in which we know
+/// of other names.
 fn protect_other_names(cx: &mut Context, dir: Ino, victim: Ino) -> Result<(), Stop> {
     let node = cx.node(victim)?;
     if node.inode().nlink > 1 {

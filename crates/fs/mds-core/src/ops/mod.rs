@@ -2,7 +2,8 @@
 //!
 //! Each has two phases. The first finds the inodes, checks the request and takes back caps; it may end in
 //! [`Stop`], and then runs again from the start. The second changes everything in one transaction, and cannot
-//! fail. Rights are checked before any cap is taken back, so a client cannot disturb inodes outside its paths.
+//! fail. Rights are checked before any cap is taken back, so a client cannot disturb inodes outside its
+//! paths.
 
 mod attributes;
 mod create;

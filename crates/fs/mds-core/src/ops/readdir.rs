@@ -19,7 +19,8 @@ use types::{Errno, SnapId};
 /// The most bytes and names in a reply. Each name costs a cap.
 const MAX_BYTES: usize = 512 << 10;
 const MAX_ENTRIES: usize = 2048;
-/// More than an entry takes beside its names, xattrs, link target, namespace, fragment tree and snapshot notes.
+/// More than an entry takes beside its names, xattrs, link target, namespace, fragment tree and snapshot
+/// notes.
 const FIXED_ENTRY_BYTES: usize = 448;
 /// More than the listing's header, and the fixed part of the reply around it.
 const HEADER_BYTES: usize = 1024;

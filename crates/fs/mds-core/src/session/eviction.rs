@@ -17,8 +17,8 @@ const SILENCE_MAX: Duration = Duration::from_secs(24 * 3600);
 const OUTDATED: &str = "missed_revocation";
 
 impl State {
-    /// Ends a session against its client's will. With `blocklist`, its caps go to others only when the OSDs have
-    /// a map that refuses its writes.
+    /// Ends a session against its client's will. With `blocklist`, its caps go to others only when the OSDs
+    /// have a map that refuses its writes.
     pub(crate) fn evict(&mut self, client: ClientId, reason: &str, blocklist: bool) {
         let name = self.describe_client(client);
         let Some(session) =
@@ -103,8 +103,8 @@ impl State {
         }
     }
 
-    /// Counts the revocations of silent clients as confirmed where that is safe. Returns the clients that must
-    /// be evicted instead.
+    /// Counts the revocations of silent clients as confirmed where that is safe. Returns the clients that
+    /// must be evicted instead.
     fn expire_revocations(&mut self, autoclose: Duration) -> BTreeMap<ClientId, String> {
         let timeout =
             Some(self.settings.revoke_timeout).filter(|timeout| !timeout.is_zero()).unwrap_or(autoclose);
@@ -143,7 +143,8 @@ impl State {
         self.store.session(client).is_some_and(|record| record.metadata.get(OUTDATED).is_some())
     }
 
-    /// Counts a revocation as confirmed if its client is silent, and can have nothing to flush under these bits.
+    /// Counts a revocation as confirmed if its client is silent, and can have nothing to flush under these
+    /// bits.
     pub(crate) fn expire_if_silent(&mut self, ino: Ino, client: ClientId) -> bool {
         let Some(cap) = self.caps.get(ino, client).copied().filter(|_| self.is_silent(client)) else {
             return false;

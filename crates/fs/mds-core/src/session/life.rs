@@ -177,8 +177,8 @@ impl State {
         self.send_after(seq, client, &open, 0);
     }
 
-    /// The answer takes its place behind all revocations, so a client that was silent learns of them before it
-    /// trusts its caps again.
+    /// The answer takes its place behind all revocations, so a client that was silent learns of them before
+    /// it trusts its caps again.
     pub(crate) fn renew_session(&mut self, client: ClientId, message: &MClientSession) {
         if let Some(session) = self.sessions.get_mut(client) {
             session.renewed = self.now;
@@ -219,7 +219,8 @@ impl State {
         }
     }
 
-    /// Drops all that a client holds. Unless `is_flushed`, the sizes of the files that it wrote are recovered.
+    /// Drops all that a client holds. Unless `is_flushed`, the sizes of the files that it wrote are
+    /// recovered.
     pub(crate) fn end_session(&mut self, client: ClientId, is_flushed: bool) {
         let Some(session) = self.sessions.remove(client) else { return };
         let seq = self.store.close_session(client);

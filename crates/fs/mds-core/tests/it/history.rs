@@ -1,7 +1,7 @@
 //! Random histories of names and snapshots, against a model of the tree and of the clients' realms.
 //!
-//! Each snapshot must show the tree of its time. And a client must write to a file with every snapshot that holds
-//! it, or the OSDs would overwrite that snapshot's data.
+//! Each snapshot must show the tree of its time. And a client must write to a file with every snapshot that
+//! holds it, or the OSDs would overwrite that snapshot's data.
 
 use crate::lab::*;
 use crate::paths::*;

@@ -9,7 +9,8 @@ use types::{Errno, SnapId};
 /// What a request answers.
 pub type Outcome = Result<MClientReply, Errno>;
 
-/// A request about the last name of a path from the root. As clients do, it begins at the directory of `.snap`.
+/// A request about the last name of a path from the root. As clients do, it begins at the directory of
+/// `.snap`.
 pub fn at(lab: &mut Lab, op: Op, path: &str) -> MClientRequest {
     let (dir, name) = match path.split_once(".snap/") {
         Some((dir, rest)) => (dir.trim_end_matches('/'), format!("/{rest}")),
