@@ -48,13 +48,15 @@ scrub() {
   done
   same "$(ceph tell "mds.$1" damage ls 2>/dev/null | jq -c .)" '[]' "the damage that mds.$1 knows"
 }
-check() { fs_mount "$T/new"; model check "$T/new/x" "$T/x.json"; model check "$T/new/y" "$T/y.json"; fs_umount "$T/new"; }
+# Stock's MDS can leave a snapshot's directory with a negative size, which FUSE answers with EIO.
+mount_at() { fs_mount "$1" --client-dirsize-rbytes=false; }
+check() { mount_at "$T/new"; model check "$T/new/x" "$T/x.json"; model check "$T/new/y" "$T/y.json"; fs_umount "$T/new"; }
 
 fs_up
 start ours; await_active ours; start stock
 declare -A LOAD
 for client in x y; do
-  fs_mount "$T/$client"
+  mount_at "$T/$client"
   model run "$T/$client/$client" "$T/$client.json" "${SEED:-$RANDOM}" >"$T/$client.load" 2>&1 &
   LOAD[$client]=$!
 done

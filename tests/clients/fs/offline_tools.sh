@@ -11,6 +11,13 @@ table_tool() { cephfs-table-tool $FS:0 "$@" 2>>"$T/tools.log"; }
 flush() { ceph tell "mds.$1" flush journal >/dev/null 2>&1; }
 stop() { ceph fs set $FS joinable false 2>/dev/null; mds_kill a; ceph mds fail $FS:0 2>/dev/null; }
 resume() { ceph fs set $FS joinable true 2>/dev/null; mds_start a loligo --mds-bal-split-size 20; await_active a; }
+scrub_is_done() { ceph tell mds.a scrub status 2>/dev/null | grep -q 'no active scrubs'; }
+repair() {
+  for options in recursive,repair recursive; do
+    ceph tell mds.a scrub start / $options >/dev/null 2>&1; await 30 "the scrub ends" scrub_is_done
+  done
+  same "$(ceph tell mds.a damage ls 2>/dev/null | jq -c .)" '[]' "damage after the repair"
+}
 has_sums() { fs_mount "$X"; tree_sums "$X" | diff "$T/sums" - || die "$1"; }
 
 fs_up
@@ -40,13 +47,15 @@ journal_tool event recover_dentries summary >/dev/null
 journal_tool journal reset >/dev/null
 table_tool reset session >/dev/null
 resume
+# The backtraces of those names were still to be written.
+repair
 has_sums "names differ after the journal's reset"
 echo new >"$X/new"; tree_sums "$X" >"$T/sums"
 lost=$(printf '%x.00000000' "$(stat -c %i "$X/a/b")")
 fs_umount "$X"; flush a
 stop
 
-say "a lost directory is damage, and is rebuilt from the backtraces"
+say "an emptied directory object is damage, and is rebuilt from the backtraces"
 rados -p meta clearomap "$lost"
 resume
 fs_mount "$X"
@@ -54,16 +63,12 @@ expect_fail 1 'Input/output error' cat "$X/a/b/long"
 same "$(ceph tell mds.a damage ls 2>/dev/null | jq -r '.[] | .damage_type + " " + .path')" "dir_frag /a/b"
 fs_umount "$X"; flush a
 stop
-for pass in "scan_extents data" "scan_inodes data" scan_links; do
+for pass in "scan_extents data" "scan_inodes --force-corrupt data" scan_links; do
   # shellcheck disable=SC2086
   cephfs-data-scan $pass 2>>"$T/tools.log" || die "cephfs-data-scan $pass: $(tail "$T/tools.log")"
 done
 resume
-scrub_is_done() { ceph tell mds.a scrub status 2>/dev/null | grep -q 'no active scrubs'; }
-for options in recursive,repair recursive; do
-  ceph tell mds.a scrub start / $options >/dev/null 2>&1; await 30 "the scrub ends" scrub_is_done
-done
-same "$(ceph tell mds.a damage ls 2>/dev/null | jq -c .)" '[]' "damage after the repair"
+repair
 # The scan cannot know a file's mode.
 fs_mount "$X"; chmod 644 "$X/a/b/long"; fs_umount "$X"
 has_sums "names differ after the scan"
@@ -75,7 +80,7 @@ mds_start s stock --mds-tick-interval 1; mds_start t stock --mds-tick-interval 1
 ceph fs set $FS max_mds 2
 ranks_are() { [ "$(mds_infos | jq -s '[.[] | select(.rank >= 0)] | length')" = "$1" ] && [ "$(mds_active | wc -l)" = "$1" ]; }
 await 60 "two ranks" ranks_are 2
-fs_mount "$X"; setfattr -n ceph.dir.pin -v 1 "$X/large"
+fs_mount "$X"; setfattr -n ceph.dir.pin -v 1 "$X/large"; ls "$X/large" >/dev/null
 is_exported() { ceph tell "mds.$FS:1" get subtrees 2>/dev/null | grep -q '"/large"'; }
 await 60 "rank 1 has a subtree" is_exported
 fs_umount "$X"
