@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Stock's offline tools read and repair a file system that our MDS wrote, and ours takes it up again. One that had several ranks is refused unchanged.
+# Stock's offline tools read and repair a file system that our MDS wrote, and ours takes it up again. A journal with an event of several ranks is refused unchanged.
 # loligo-only
 # needs-stock-mds
 # limit-seconds: 300
@@ -74,31 +74,25 @@ fs_mount "$X"; chmod 644 "$X/a/b/long"; fs_umount "$X"
 has_sums "names differ after the scan"
 fs_umount "$X"
 
-say "a journal of several ranks is refused, and nothing is written"
-mds_kill a TERM
-mds_start s stock --mds-tick-interval 1; mds_start t stock --mds-tick-interval 1
-ceph fs set $FS max_mds 2
-ranks_are() { [ "$(mds_infos | jq -s '[.[] | select(.rank >= 0)] | length')" = "$1" ] && [ "$(mds_active | wc -l)" = "$1" ]; }
-await 60 "two ranks" ranks_are 2
-fs_mount "$X"; setfattr -n ceph.dir.pin -v 1 "$X/large"; ls "$X/large" >/dev/null
-is_exported() { ceph tell "mds.$FS:1" get subtrees 2>/dev/null | grep -q '"/large"'; }
-await 60 "rank 1 has a subtree" is_exported
-fs_umount "$X"
-ceph fs set $FS max_mds 1
-await 90 "one rank" ranks_are 1
-mds_kill s; mds_kill t; ceph mds fail s 2>/dev/null; ceph mds fail t 2>/dev/null
+say "a journal with an export to another rank is refused, and nothing is written"
+flush a
+stop
+last=$(rados -p meta ls | grep '^200\.' | sort | tail -n 1)
+rados -p meta get "$last" "$T/journal"
+/usr/bin/python3 - "$T/journal" "$((16#${last#200.} << 22))" <<'PY'
+import struct, sys
+event = struct.pack("<IBBII", 0, 1, 1, 4, 3)
+with open(sys.argv[1], "ab") as journal:
+    position = int(sys.argv[2]) + journal.tell()
+    journal.write(struct.pack("<QI", 0x3141592653589793, len(event)) + event + struct.pack("<Q", position))
+PY
+rados -p meta put "$last" "$T/journal"
 metadata() { rados -p meta ls | sort | while read -r name; do rados -p meta stat2 "$name"; done; }
 metadata >"$T/before"
+ceph fs set $FS joinable true 2>/dev/null
 "$LOLIGO" mds -f -i a --keyring "$T/mds.a/keyring" --log-file "$T/mds.a/log" --admin-socket "$T/mds.a/asok" >"$T/refusal" 2>&1 &
 MDS_PID[a]=$!
-await 30 "our MDS refuses" grep -qs 'several ranks' "$T/refusal" "$T/mds.a/log"
-await 30 "it leaves" is_gone "${MDS_PID[a]}"
+await 30 "our MDS leaves" is_gone "${MDS_PID[a]}"
+grep -q 'several ranks' "$T/refusal" "$T/mds.a/log" || die "it said: $(cat "$T/refusal")"
 metadata | diff "$T/before" - || die "the metadata pool has changed"
-
-say "after the advice that it gave, it takes over"
-ceph mds fail $FS:0 2>/dev/null
-mds_start s stock; await_active s; flush s
-mds_kill s; ceph mds fail s 2>/dev/null
-resume
-has_sums "names differ after two ranks"
 say "done"

@@ -11,7 +11,7 @@ use crate::directory::{Dentry, Directory, Fragment, Key, Link};
 use crate::node::{FIRST_SNAP, Node, Version};
 use crate::node_map::NodeMap;
 use crate::output::Seq;
-use fs_types::{DirFrag, Frag, Ino, InodeRecord, Layout, Xattrs};
+use fs_types::{DirFrag, Frag, Ino, InodeRecord, Layout, NestStat, Xattrs};
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -274,6 +274,14 @@ impl Cache {
         let node = if head { self.nodes.get_mut(&ino) } else { self.snapped.get_mut(&(ino, last)) };
         let Some(node) = node else { return };
         let record = &mut node.record;
+        // Stock subtracts later changes from a directory's old versions. FUSE answers a negative size with
+        // EIO.
+        if record.rare.old_inodes.values().any(|old| old.inode.rstat.rbytes < 0) {
+            for old in record.rare.old_inodes.values_mut().filter(|old| old.inode.rstat.rbytes < 0) {
+                let accounted = old.inode.accounted_rstat;
+                old.inode.rstat = NestStat { rbytes: accounted.rbytes.max(0), ..accounted };
+            }
+        }
         record.shrink();
         self.layouts.share(&mut record.inode.layout);
         if !record.xattrs.is_empty() {

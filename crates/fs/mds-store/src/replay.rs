@@ -160,6 +160,9 @@ impl Store {
             if ino == Ino::NONE || ino.is_base() || moves && self.is_ancestor(ino, dir) {
                 return Err(damaged(&format!("puts the inode {ino} into {dir}")));
             }
+            if bit.last != SnapId::HEAD {
+                self.replay.left_behind.insert(ino, (bit.first, bit.last));
+            }
             let before = self.replay_inode(dir, &key, bit, seq);
             self.name_replayed(dir, &key, before, dirty.then_some(seq), unlinked);
         }

@@ -163,22 +163,33 @@ impl Store {
         }
     }
 
-    /// Stock journals an inode that it moves or unlinks before it keeps the old version, so a replay lacks
-    /// that. Nothing else has changed since, or a later event would have it: the present version can stand
+    /// Stock journals an inode that it moves or unlinks before it keeps the old version. So a replay lacks
+    /// that version, or for a plain file the note that snapshots see it, without which a purge takes their
+    /// data. Nothing else has changed since, or a later event would have both: the present version can stand
     /// in.
     fn restore_old_versions(&mut self) {
         for (ino, (first, last)) in std::mem::take(&mut self.replay.left_behind) {
-            let Some(node) = self.cache.node(ino).filter(|node| node.is_multiversion()) else { continue };
+            let Some(node) = self.cache.node(ino) else { continue };
             let kept = node.record.rare.old_inodes.keys().next_back();
-            let first = kept.map_or(first, |kept| first.max(SnapId(kept.0.saturating_add(1))));
-            if node.first > last && any_in(&self.realm_snaps(ino).1, first, last) {
-                let mut txn = self.begin("restore_old_version", self.now);
-                txn.store.cache.cached_mut(ino).first = first;
-                if let Some(mut old) = txn.touch(ino).record.rare.old_inodes.last_entry() {
-                    old.get_mut().inode.nlink = old.get().inode.nlink.max(1);
-                }
-                txn.commit();
+            let missing = kept.map_or(first, |kept| first.max(SnapId(kept.0.saturating_add(1))));
+            let lacks_version = node.is_multiversion()
+                && node.first > last
+                && self.cache.embedded(ino, last).is_none()
+                && any_in(&self.realm_snaps(ino).1, missing, last);
+            if !lacks_version && node.oldest_snap() <= first {
+                continue;
             }
+            let unlinked = u32::from(node.is_stray());
+            let mut txn = self.begin("restore_old_version", self.now);
+            if lacks_version {
+                txn.store.cache.cached_mut(ino).first = missing;
+            }
+            let rare = &mut *txn.touch(ino).record.rare;
+            rare.oldest_snap = rare.oldest_snap.min(first);
+            if let Some(mut old) = rare.old_inodes.last_entry().filter(|_| lacks_version) {
+                old.get_mut().inode.nlink = old.get().inode.nlink.saturating_add(unlinked);
+            }
+            txn.commit();
         }
     }
 

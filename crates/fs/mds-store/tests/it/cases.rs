@@ -359,25 +359,38 @@ fn a_data_pool_that_refuses_is_damage_of_its_files_and_stops_nothing() {
 }
 
 #[test]
-fn an_old_version_that_stocks_journal_lacks_is_restored() {
+fn what_stocks_journal_lacks_of_a_moved_inodes_past_is_restored() {
+    for file_type in [FileType::Dir, FileType::File] {
+        let mut lab = lab();
+        let ino = lab.create(Ino::ROOT, "old", file_type);
+        lab.edit(ino, |inode| inode.uid = 1);
+        let snap = lab.snapshot();
+        let mut txn = lab.begin();
+        txn.rename((Ino::ROOT, b"old"), (Ino::ROOT, b"moved"), Bytes::new());
+        txn.commit();
+        lab.sync();
+        let (at, Event::Update(mut rename)) = events(&lab).pop().unwrap() else { panic!("no update") };
+        let moved = rename.blob.lumps[0].1.full.iter_mut().find(|bit| bit.last == HEAD).unwrap();
+        moved.record.rare = Default::default();
+        journal_bytes(&mut lab).truncate(at);
+        append(&mut lab, &Event::Update(rename));
+        lab.restart();
+        lab.edit(ino, |inode| inode.uid = 2);
+        assert_eq!(lab.store.version(ino, snap).unwrap().inode.uid, 1);
+        assert!(lab.store.node(ino).unwrap().oldest_snap() <= snap);
+    }
+}
+
+#[test]
+fn a_directory_in_a_snapshot_has_no_negative_size() {
     let mut lab = lab();
     let dir = lab.create(Ino::ROOT, "dir", FileType::Dir);
+    let (before, snap) = (lab.store.newest_snap(), lab.snapshot());
     lab.edit(dir, |inode| inode.uid = 1);
-    let snap = lab.snapshot();
     let mut txn = lab.begin();
-    txn.rename((Ino::ROOT, b"dir"), (Ino::ROOT, b"moved"), Bytes::new());
+    txn.edit_after(dir, before, false).unwrap().inode().rstat.rbytes = -5;
     txn.commit();
-    lab.sync();
-    let (at, Event::Update(mut rename)) = events(&lab).pop().unwrap() else { panic!("no update") };
-    let rare = &mut *rename.blob.lumps[0].1.full[0].record.rare;
-    assert_eq!(std::mem::take(&mut rare.old_inodes).len(), 1);
-    rare.oldest_snap = HEAD;
-    journal_bytes(&mut lab).truncate(at);
-    append(&mut lab, &Event::Update(rename));
-    lab.restart();
-    lab.edit(dir, |inode| inode.uid = 2);
-    assert_eq!(lab.store.version(dir, snap).unwrap().inode.uid, 1);
-    assert!(lab.store.node(dir).unwrap().oldest_snap() <= snap);
+    assert_eq!(lab.store.version(dir, snap).unwrap().inode.rstat.rbytes, 0);
 }
 
 #[test]
