@@ -1,7 +1,7 @@
 """Deployments on real hosts: cargo xtask deploy [--short] [STORY]...
 
 The stories are article, apply, power, day_two, cloud, members, up_cloud, and each file in stories/.
-The short form installs nothing from Debian on the hosts, so it has no MDS, no libvirt, no `up_cloud` and no stories/.
+The short form installs nothing from Debian on the hosts, so it has no stock MDS, no libvirt, no `up_cloud` and no stories/.
 It cuts the power at four commands, not at all of them. A failure leaves the hosts' logs in target/lab.
 The long form needs the folder of the client library in CLIENT_LIB, and the guests' disk in GUEST_DISK.
 `released_cloud` needs the program of adac8ea in RELEASED.
@@ -68,11 +68,11 @@ def deploy_as_the_article(ceph1, ceph2):
     ceph1("ceph-deploy osd activate ceph2:sdb1 ceph2:/srv/osd")
     ceph1("ceph-deploy osd create --data /dev/sdb ceph3")
     ceph1("ceph-deploy admin ceph1 ceph2 ceph3")
-    if not IS_SHORT:
-        ceph1("ceph-deploy mds create ceph1 ceph2")
-        # The article's release made a file system by itself.
-        ceph1("ceph osd pool create meta 8 --autoscale-mode off; ceph osd pool create files 8 --autoscale-mode off")
-        ceph1("ceph fs new cephfs meta files")
+    ceph1("ceph-deploy mds create ceph1 ceph2")
+    assert not ceph2.holds("dpkg -s ceph-mds"), "Debian's MDS was installed"
+    # The article's release made a file system by itself.
+    ceph1("ceph osd pool create meta 8 --autoscale-mode off; ceph osd pool create files 8 --autoscale-mode off")
+    ceph1("ceph fs new cephfs meta files")
     store_data(ceph1)
 
 
@@ -85,8 +85,7 @@ def check_as_the_article(ceph1):
     ceph1("ceph -v; ceph -s", "ceph version 16.2.15", "HEALTH_OK", "quorum ceph1,ceph2,ceph3", "5 osds: 5 up")
     ceph1("ceph mon_status -f json", '"quorum":[0,1,2]', '"outside_quorum":[]', '"addr":"10.77.0.3:6789/0"')
     assert tree(ceph1) == {"ceph1": [0, 1], "ceph2": [2, 3], "ceph3": [4]}
-    if not IS_SHORT:
-        await_mds_pair(ceph1)
+    await_mds_pair(ceph1)
     check_data(ceph1)
 
 

@@ -1,7 +1,7 @@
 //! MDS daemons: ours, or stock's from Debian's package. Both use the same folder and key.
 
 use super::cluster::Ceph;
-use super::system::{self, give, put, run};
+use super::system::{self, exists, give, put, run};
 use super::{setup, units};
 use deploy_core::{Daemon, MdsProgram};
 use std::fs;
@@ -19,13 +19,17 @@ fn start(mds: &Daemon) -> anyhow::Result<()> {
     units::await_serving(mds)
 }
 
-/// A new daemon is stock's. One that is set up already keeps its program.
+/// A new daemon is ours. One that is set up already keeps its program.
 pub fn create(name: &str, bootstrap: &str) -> anyhow::Result<()> {
     let mds = Daemon::Mds(name.into());
     let caps = ["osd", "allow rwx", "mds", "allow", "mon", "allow profile mds"];
     let ceph = Ceph::login("client.bootstrap-mds", bootstrap)?;
     let keyring = ceph.run(&[&["auth", "get-or-create", &mds.to_string()], &caps[..]].concat())?;
-    put(&(units::home(&mds) + "/keyring"), &keyring, 0o600, "ceph")?;
+    let path = units::home(&mds) + "/keyring";
+    if !exists(&path) {
+        mark_as_ours(&mds)?;
+    }
+    put(&path, &keyring, 0o600, "ceph")?;
     give(units::home(&mds), "ceph")?;
     start(&mds)
 }
