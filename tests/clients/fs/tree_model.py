@@ -215,6 +215,9 @@ def check(folder: Path, state: Path) -> None:
     wrong = []
     for name, expected in json.loads(state.read_text()).items():
         found = read_listing(folder / name)
+        # Stock's journal omits the old version of an inode that it moves or unlinks, and with it the link count.
+        for fields in [*expected.values(), *found.values()] if name else []:
+            del fields[1]
         paths = sorted(path for path in {*expected, *found} if expected.get(path) != found.get(path))
         wrong += [f"{folder / name / path}: expected {expected.get(path)}, found {found.get(path)}" for path in paths]
     if wrong:
