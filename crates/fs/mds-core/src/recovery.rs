@@ -111,8 +111,10 @@ impl State {
         for connection in self.connections.values() {
             let messages =
                 connection.inbox.iter().filter(|message| message.header.kind == kinds::CLIENT_CAPS);
-            for flush in messages.filter_map(|message| message.decode::<MClientCaps>().ok()) {
-                if matches!(flush.op, CapOp::Update | CapOp::Flush) {
+            for (tid, flush) in messages.filter_map(|m| Some((m.header.tid, m.decode::<MClientCaps>().ok()?)))
+            {
+                if matches!(flush.op, CapOp::Update | CapOp::Flush) && !flush.dirty.is_empty() {
+                    self.recovery.last_flushes.insert((flush.ino, connection.client()), tid);
                     self.caps.hold_for_flush(
                         flush.ino,
                         connection.client(),

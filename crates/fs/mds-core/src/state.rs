@@ -75,6 +75,8 @@ pub(crate) struct Recovery {
     pub unloaded: BTreeMap<Ino, Option<(Ino, Bytes)>>,
     /// The inodes whose loads have not begun.
     pub queue: VecDeque<Ino>,
+    /// The last flush of each cap among those that waited for the rank to become active, until it is handled.
+    pub last_flushes: BTreeMap<(Ino, ClientId), u64>,
     /// Loads under way.
     pub loads: usize,
     /// The clients that have yet to be sent the realms as they are now.

@@ -212,12 +212,18 @@ impl Model {
     }
 
     /// What the snapshot with this id, made by this change, may hold. A client that has not heard of it yet
-    /// still writes into it, and the MDS cannot tell when a dead client wrote.
-    pub fn allowed_in_snapshot(&self, key: Key, made_by: ChangeId, snap_id: u64) -> Vec<u64> {
+    /// still writes into it. A size that `was_recovered` may count any later write.
+    pub fn allowed_in_snapshot(
+        &self,
+        key: Key,
+        made_by: ChangeId,
+        snap_id: u64,
+        was_recovered: bool,
+    ) -> Vec<u64> {
         let snapshot = &self.changes[made_by];
         let is_early = |change: &Change| {
             snapshot.completed.is_none_or(|end| change.began < end)
-                || change.buffered_after.is_some_and(|seq| seq < snap_id || change.fate == Fate::InDoubt)
+                || change.buffered_after.is_some_and(|seq| seq < snap_id || was_recovered)
         };
         self.window(key, snapshot.began, |change| change.fate != Fate::InDoubt, is_early)
     }

@@ -154,7 +154,13 @@ impl World {
         self.snap_ids.insert(outcome.snap_id);
         let mut next_calls = Vec::new();
         for (key, value) in &outcome.values {
-            let allowed = self.model.allowed_in_snapshot(*key, self.snapshots[&path.serial], outcome.snap_id);
+            let was_recovered = matches!(key, Key::Size(node) if self.inos.get(node).is_some_and(|ino| self.osd.was_probed(*ino)));
+            let allowed = self.model.allowed_in_snapshot(
+                *key,
+                self.snapshots[&path.serial],
+                outcome.snap_id,
+                was_recovered,
+            );
             if !allowed.contains(value) {
                 return Err(format!(
                     "{key:?} is {value}, not one of {allowed:?}{}",

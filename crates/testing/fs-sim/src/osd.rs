@@ -3,11 +3,12 @@
 use crate::net::Process;
 use bytes::Bytes;
 use dice::Dice;
-use messages::{MOsdOp, MOsdOpReply, OsdOp};
+use fs_types::Ino;
+use messages::{MOsdOp, MOsdOpReply, OpCode, OsdOp};
 use osd_ops::OpOutcome;
 use osd_ops::testing::Harness;
 use sim::clock::{MS, US};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use types::{Epoch, Errno, HObject, PoolId, SnapContext, SnapId};
 
 pub const METADATA_POOL: PoolId = PoolId(1);
@@ -29,6 +30,8 @@ pub struct Osd {
     busy_until: BTreeMap<Bytes, u64>,
     /// The results of writes, for those that are sent again.
     written: BTreeMap<(Process, u64), i32>,
+    /// The objects of the data pool whose size an MDS has asked for.
+    probed: BTreeSet<Bytes>,
 }
 
 impl Osd {
@@ -58,11 +61,19 @@ impl Osd {
         if request.may_write() {
             self.written.insert((from, tid), outcome.result);
         }
+        if request.locator.pool == DATA_POOL && request.ops.iter().any(|op| op.code == OpCode::STAT) {
+            self.probed.insert(request.oid.clone());
+        }
         let mut reply = MOsdOpReply::to(request, outcome.result, self.epoch);
         for (op, result) in reply.ops.iter_mut().zip(outcome.ops) {
             (op.rval, op.op.data) = (result.rval, result.out);
         }
         reply
+    }
+
+    /// Whether an MDS has recovered this file's size.
+    pub fn was_probed(&self, ino: Ino) -> bool {
+        self.probed.iter().any(|name| name.starts_with(format!("{:x}.", ino.0).as_bytes()))
     }
 
     /// A client's write. Gives its result.

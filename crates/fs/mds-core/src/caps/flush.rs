@@ -27,6 +27,12 @@ impl State {
         let ino = message.ino;
         let is_snapshot = message.op == CapOp::FlushSnap;
         let is_report = matches!(message.op, CapOp::Update | CapOp::Flush);
+        // Bits that are held for repeated flushes stay held until the last of them.
+        let last_flushes = &mut self.recovery.last_flushes;
+        let is_superseded = last_flushes.get(&(ino, client)).is_some_and(|last| *last > tid);
+        if is_report && !is_superseded {
+            last_flushes.remove(&(ino, client));
+        }
         // A flush for a snapshot names no cap.
         let has_cap = self.caps.get(ino, client).is_some_and(|cap| is_snapshot || cap.id == message.cap_id);
         if !(is_snapshot || (is_report && has_cap)) {
@@ -43,7 +49,7 @@ impl State {
         if message.oldest_flush_tid > 0 {
             self.store.trim_flushes(client, message.oldest_flush_tid);
         }
-        if is_report {
+        if is_report && !is_superseded {
             self.report(client, ino, message.seq, message.issue_seq, message.caps, message.wanted);
         }
         if has_cap {

@@ -102,8 +102,10 @@ pub(super) fn remove(cx: &mut Context, request: &MClientRequest) -> Result<Reply
         (realm.seq, realm.last_destroyed) = (seq, seq);
         txn.set_realm(dir, Some(realm));
     });
-    cx.state.announce_snapshots(Ino::GLOBAL_REALM, SnapOp::Destroy);
-    cx.state.announce_snapshots(dir, SnapOp::Destroy);
+    // After a failover this may be the first news of another snapshot, for which libcephfs would flush
+    // nothing if the message said `Destroy`.
+    cx.state.announce_snapshots(Ino::GLOBAL_REALM, SnapOp::Update);
+    cx.state.announce_snapshots(dir, SnapOp::Update);
     // The snapshot may have been the last to keep some of them.
     cx.state.store.scan_strays();
     Ok(Reply::default())

@@ -192,3 +192,23 @@ fn a_reconnect_brings_no_cap_or_lock_outside_the_keys_path() {
     let args = FileLockArgs { rule: LockRule::Flock, kind: LockType::Exclusive, ..FileLockArgs::default() };
     assert_eq!(lab.call(Y, &request(Op::SetFileLock(args), file, "")).result, 0);
 }
+
+#[test]
+fn bits_that_were_given_back_stay_away_from_others_until_the_last_repeated_flush() {
+    let mut lab = Lab::new();
+    let file = lab.create(X, "f");
+    lab.wait(1);
+    lab.fail_over();
+    let cap = lab.client(X).caps.get_mut(&file).unwrap();
+    (cap.caps, cap.wanted, cap.seq, cap.issue_seq) = (Caps::PIN, Caps::NONE, 0, 0);
+    lab.come_back(Y);
+    let stat = lab.submit(Y, &getattr(file));
+    lab.connect(X, "allow *");
+    for (tid, size) in [(1, 42), (2, 43)] {
+        let flush = lab.flush(X, file, size);
+        lab.send(X, &flush, tid);
+    }
+    lab.reconnect(X);
+    lab.obey_all();
+    assert_eq!(target(&lab.reply(Y, stat).unwrap()).size, 43);
+}
