@@ -239,7 +239,7 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
         ensure!(count > 0 && count % (10 * MOUNTS) == 0, "{flag} must be a multiple of {}", 10 * MOUNTS);
         Ok(count)
     };
-    let (files, inodes) = (count("--files", 8000)?, count("--inodes", 1_000_000)?);
+    let (files, inodes) = (count("--files", 6000)?, count("--inodes", 1_000_000)?);
     let only = util::take_value(&mut args, "--only")?;
     let is_wanted = |kind: &Kind| only.as_deref().is_none_or(|name| name == kind.name());
     let kinds: Vec<Kind> = [Kind::Stock, Kind::Loligo].into_iter().filter(is_wanted).collect();
