@@ -69,7 +69,7 @@ pub(super) fn create(cx: &mut Context, request: &MClientRequest, args: &OpenArgs
         ..Layout::NONE
     };
     let wanted = layout::with_fields(&layout, &fields);
-    layout::check(cx, request, &wanted)?;
+    layout::check(cx, request, &wanted, &layout)?;
     if wanted != *layout {
         cx.check(request, at.dir, Access::POLICY)?;
         layout = Arc::new(wanted);

@@ -16,6 +16,8 @@ use types::{Epoch, Errno, PoolId};
 
 /// The longest RADOS namespace, as OSDs take it by default.
 const NAMESPACE_MAX: usize = 256;
+/// The most objects in a set. A writer's range spans a set, and its recovery and purge visit each object.
+const STRIPE_COUNT_MAX: u32 = 4096;
 
 fn default_layout(state: &State) -> Layout {
     Layout::in_pool(PoolId(state.mdsmap.data_pools.first().copied().unwrap_or(-1)))
@@ -50,7 +52,14 @@ pub(super) fn with_fields(base: &Layout, fields: &Layout) -> Layout {
     }
 }
 
-pub(super) fn check(cx: &Context, request: &MClientRequest, layout: &Layout) -> Result<(), Stop> {
+/// Checks a layout that was made from `base`. That may come from stock's MDS, which has no limit on stripes.
+pub(super) fn check(
+    cx: &Context,
+    request: &MClientRequest,
+    layout: &Layout,
+    base: &Layout,
+) -> Result<(), Stop> {
+    refuse_if(layout.stripe_count > STRIPE_COUNT_MAX.max(base.stripe_count), Errno::EINVAL)?;
     refuse_if(!layout.is_valid() || layout.namespace.len() > NAMESPACE_MAX, Errno::EINVAL)?;
     let map = &cx.state.mdsmap;
     if map.data_pools.contains(&layout.pool.0) {
@@ -74,8 +83,9 @@ pub(super) fn change(
 ) -> Result<Reply, Stop> {
     let mode = cx.node(ino)?.inode().mode;
     refuse_if(if of_dir { !mode.is_dir() } else { !mode.is_file() }, Errno::EINVAL)?;
-    let layout = edit(cx.state, &nearest(cx.state, ino).1)?;
-    check(cx, request, &layout)?;
+    let (_, base) = nearest(cx.state, ino);
+    let layout = edit(cx.state, &base)?;
+    check(cx, request, &layout, &base)?;
     cx.write(ino, Caps::FILE_SHARED);
     cx.acquire()?;
     let inode = cx.node(ino)?.inode();

@@ -69,6 +69,7 @@ fn files_inherit_the_nearest_layout_and_keep_it_once_written() {
         ("written", "ceph.file.layout.stripe_count", "2", Some(Errno::ENOTEMPTY)),
         ("written", "ceph.dir.layout.stripe_count", "2", Some(Errno::EINVAL)),
         ("d", "ceph.dir.layout.stripe_unit", "1000", Some(Errno::EINVAL)),
+        ("d", "ceph.dir.layout.stripe_count", "4097", Some(Errno::EINVAL)),
         ("d", "ceph.dir.layout.pool", "meta", Some(Errno::EINVAL)),
         ("d", "ceph.dir.layout.pool", "absent", Some(Errno::EINVAL)),
         ("d", "ceph.dir.layout.colour", "red", Some(Errno::ENODATA)),
