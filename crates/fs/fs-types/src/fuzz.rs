@@ -12,10 +12,12 @@ use std::fmt::Debug;
 /// Decodes bytes that hold one value, and encodes it again.
 pub type Recode = fn(&Bytes) -> Result<Bytes, DencError>;
 
-fn recode<T: Decode + Encode + PartialEq + Debug>(bytes: &Bytes) -> Result<Bytes, DencError> {
+fn recode<T: Decode + Encode + Debug>(bytes: &Bytes) -> Result<Bytes, DencError> {
     let value: T = denc::from_bytes(bytes)?;
     let encoded = denc::to_bytes(&value, Features::ALL);
-    assert_eq!(denc::from_bytes_exact(&encoded), Ok(value));
+    // The first encoding may lose something, as stock's does: a layout's fixed form has no negative pool.
+    let again = denc::from_bytes_exact::<T>(&encoded).map(|again| denc::to_bytes(&again, Features::ALL));
+    assert_eq!(again.as_ref(), Ok(&encoded), "{value:?}");
     Ok(encoded)
 }
 
