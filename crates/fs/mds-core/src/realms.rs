@@ -73,7 +73,7 @@ pub(crate) struct RealmChange {
     realm: Realm,
     /// Clients ignore a realm whose `seq` has not risen, and this one had the newest already.
     needs_fresh_seq: bool,
-    /// Its clients could miss snapshots if they were not told. While it stays in the global realm they miss none.
+    /// Its clients could miss snapshots if they were not told; not while it stays in the global realm.
     pub must_announce: bool,
 }
 
@@ -255,8 +255,8 @@ impl State {
         }
     }
 
-    /// Tells those with caps at or below `top` in which realm these inodes are now. `informed` has `top` in its
-    /// reply's trace, so it needs a message only for inodes further down.
+    /// Tells those with caps at or below `top` in which realm these inodes are now. `informed` has `top` in
+    /// its reply's trace, so it needs a message only for inodes further down.
     pub(crate) fn announce_subtree(&mut self, top: Ino, informed: Option<ClientId>) {
         self.namespace.traces.clear();
         let realm = self.store.realm_of(top);
@@ -312,7 +312,7 @@ impl State {
         }
     }
 
-    /// The last daemon may have died before it announced a change, so each realm is sent again with its inodes.
+    /// The last daemon may have died before it announced a change, so each realm is sent again.
     pub(crate) fn reconnect_realms(&mut self, client: ClientId) {
         let mut splits = BTreeMap::<Ino, Split>::new();
         for ino in self.caps.of(client).filter(|ino| self.store.node(*ino).is_some()) {

@@ -1,7 +1,7 @@
 //! Layouts: their inheritance, their checks, and their text as virtual xattrs.
 //!
-//! A file keeps the layout of its creation, unless it is changed before the first write. A directory's layout is
-//! for the files that are made below it afterwards.
+//! A file keeps the layout of its creation, unless it is changed before the first write. A directory's
+//! layout is for the files that are made below it afterwards.
 
 use super::path::{refuse_if, touch};
 use crate::access::Access;

@@ -49,7 +49,7 @@ fn new_name(realm: &Realm, path: &FilePath) -> Result<Bytes, Stop> {
     Ok(Bytes::copy_from_slice(name))
 }
 
-/// What the client notes with a snapshot. Linux's client sends a new directory's xattrs here; they are ignored.
+/// What the client notes with a snapshot. Linux sends a new directory's xattrs here; they are ignored.
 fn metadata(request: &MClientRequest) -> Metadata {
     let own = Bytes::copy_from_slice(&request.data);
     denc::from_bytes::<SnapPayload>(&own).map(|payload| payload.metadata).unwrap_or_default()
