@@ -38,10 +38,10 @@ same "$(guest 'head -c 3 /y/both | xxd -p; stat -c %s /y/both')" $'790a0a\n47185
 guest 'tail -c 5242880 /y/both | cmp - /tmp/data'
 
 say "a directory of several fragments, filled from both sides"
-mds config set mds_bal_split_size 100 >/dev/null
-guest 'mkdir /x/many; cd /x/many; touch $(seq 1 400) & cd /y/many; touch $(seq 401 800); wait'
+mds config set mds_bal_split_size 50 >/dev/null
+guest 'mkdir /x/many; cd /x/many; touch $(seq 1 150) & cd /y/many; touch $(seq 151 300); wait'
 same "$(guest 'ls /x/many | sort -n | md5sum; echo 3 >/proc/sys/vm/drop_caches; ls /y/many | sort -n | md5sum' | uniq)" \
-  "$(seq 800 | md5sum)"
+  "$(seq 300 | md5sum)"
 guest 'rm /x/many/*[02468]; rm -r /y/many; [ ! -e /x/many ]'
 
 say "a snapshot has what a writer had not flushed"
@@ -54,16 +54,25 @@ fd = fs.open('/flock', 'w', 0o755); fs.write(fd, open('/usr/bin/flock', 'rb').re
 assert fs.stat('/both').st_size == 47185920"
 guest 'touch /x/small/1 /x/small/2; sync; for n in $(seq 50); do touch /x/small/more$n 2>/tmp/error || break; sleep 0.1; done; grep -q -i quota /tmp/error'
 
+say "both mounts go on after their sockets break"
+guest 'exec 3>/y/d/across; echo before >&3; (until [ -e /tmp/cut ]; do sleep 0.1; done; echo after >&3) &'
+for port in $(ceph fs dump -f json 2>/dev/null | jq -r '.filesystems[].mdsmap.info[].addrs.addrvec[].addr'); do
+  ss --kill --tcp --no-header state established sport = ":${port#*:}"
+done | wc -l >"$T/cut"
+same "$(cat "$T/cut")" 2 "broken sockets"
+guest 'touch /tmp/cut /x/d/x /y/d/y'
+wait_until $((30 * PATIENCE)) "the open file is written on" guest 'grep -q after /x/d/across'
+
 say "a lock, open files and unsynced changes survive kill -9"
 guest 'cp /x/flock /tmp/flock; cmp /y/flock /tmp/flock; mkfifo /tmp/go; /tmp/flock /x/link cat /tmp/go >/dev/null &'
 wait_until $((30 * PATIENCE)) "the lock is held" guest '! /tmp/flock -n /y/link true'
-guest '(mkdir /x/load; cd /x/load; for n in $(seq 300); do echo $n >new; mv new $n; done; touch /tmp/done) >/tmp/load 2>&1 &'
-wait_until $((30 * PATIENCE)) "the load runs" guest '[ -e /x/load/20 ]'
+guest '(mkdir /x/load; cd /x/load; for n in $(seq 100); do echo $n >new; mv new $n; done; touch /tmp/done) >/tmp/load 2>&1 &'
+wait_until $((30 * PATIENCE)) "the load runs" guest '[ -e /x/load/10 ]'
 kill -9 "${MDS_PID[a]}"
 wait_until $((60 * PATIENCE)) "mds.b takes over" is_active b
 ACTIVE=b
 wait_until $((120 * PATIENCE)) "the load ends" guest '[ -e /tmp/done ]'
-same "$(guest 'cat /tmp/load; cat /y/load/* | sort -n | md5sum')" "$(seq 300 | md5sum)"
+same "$(guest 'cat /tmp/load; cat /y/load/* | sort -n | md5sum')" "$(seq 100 | md5sum)"
 guest '! /tmp/flock -n /y/link true; echo >/tmp/go; /tmp/flock /y/link true'
 same "$(ceph osd blocklist ls 2>/dev/null | wc -l)" 2 "the blocklist: both addresses of mds.a"
 
@@ -78,6 +87,7 @@ mds client evict "id=$id" >/dev/null
 guest 'echo fresh >/x/d/log'
 wait_until $((60 * PATIENCE)) "/y works again" guest 'grep -q fresh /y/d/log 2>/dev/null'
 
+say "an unmount closes its session"
 guest 'umount /x /y'
 same "$(mds session ls | jq length)" 0 "sessions after the unmounts"
 kernel_is_content

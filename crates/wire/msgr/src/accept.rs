@@ -213,9 +213,11 @@ impl Endpoint {
         Ok(())
     }
 
-    /// A v1 client asks for a session; always a lossy one.
+    /// A v1 client asks for a session. It is lossy unless we are a stateful server for such peers.
     pub(crate) fn v1_connect(&mut self, now: Utime, t: TransportId, c: Connect) -> Result<(), MsgrError> {
-        let policy = Policy { lossy: true, server: true, ..self.cfg.policy(c.peer_type) };
+        let policy = self.cfg.policy(c.peer_type);
+        let policy = Policy { lossy: policy.lossy || !policy.server, server: true, ..policy };
+        let resumes = c.resumes && !policy.lossy;
         let required = self.cfg.features_required | policy.features_required;
         // MSG_ADDR2 is a v2 matter; v1 peers may lack it.
         let missing = required & !features::MSG_ADDR2 & !c.features;
@@ -238,10 +240,16 @@ impl Endpoint {
             if !self.same_entity(sid, &entity) {
                 return Err(MsgrError::Stale);
             }
+            if resumes {
+                return self.v1_resume(now, t, sid, global_seq);
+            }
             self.end_session(sid, MsgrError::Replaced, true);
         }
         let Some(tr) = self.transports.get_mut(&t) else { return Ok(()) };
         let Proto::V1(v) = &mut tr.proto else { return Ok(()) };
+        if resumes {
+            return v.answer(&mut tr.out, Verdict::Reset, supported, required, global_seq);
+        }
         let mut s = Session::new(policy, EntityName::new(c.peer_type, -1), addrs.clone());
         if let Some(p) = &v.peer {
             s.peer_name.num = p.global_id as i64;
@@ -249,7 +257,8 @@ impl Endpoint {
         s.is_v1 = true;
         s.registered = policy.registered && !c.addr.is_blank();
         s.features = c.features & supported;
-        v.answer(&mut tr.out, Verdict::Ready, supported, required, global_seq)?;
+        let verdict = if policy.lossy { Verdict::Ready } else { Verdict::Stateful(0) };
+        v.answer(&mut tr.out, verdict, supported, required, global_seq)?;
         tr.session = Some(t);
         if s.registered {
             self.by_addr.insert(addrs, t);
@@ -257,6 +266,26 @@ impl Endpoint {
         self.sessions.insert(t, s);
         self.ready(now, t, t)?;
         self.events.push_back(Event::Accepted(t));
+        Ok(())
+    }
+
+    /// Gives a v1 session this transport. All that is not acknowledged is sent again at once, and the peer
+    /// skips what it has.
+    fn v1_resume(
+        &mut self,
+        now: Utime,
+        t: TransportId,
+        sid: SessionId,
+        global_seq: u64,
+    ) -> Result<(), MsgrError> {
+        self.detach(sid);
+        let (Some(s), Some(tr)) = (self.sessions.get(&sid), self.transports.get_mut(&t)) else {
+            return Ok(());
+        };
+        let Proto::V1(v) = &mut tr.proto else { return Ok(()) };
+        v.answer(&mut tr.out, Verdict::Stateful(s.in_seq), self.cfg.features_supported, 0, global_seq)?;
+        self.ready(now, sid, t)?;
+        self.events.push_back(Event::Resumed(sid));
         Ok(())
     }
 }

@@ -234,6 +234,11 @@ impl Endpoint {
                 self.ready(now, sid, t)?;
                 self.events.push_back(Event::Connected(sid));
             }
+            V1Event::Ack(seq) => {
+                if let Some(s) = self.session_of(t).and_then(|s| self.sessions.get_mut(&s)) {
+                    s.acked(seq);
+                }
+            }
             V1Event::Keepalive => {}
             V1Event::KeepaliveAck(stamp) => {
                 let Some(sid) = self.session_of(t) else { return Ok(()) };

@@ -236,7 +236,10 @@ impl Endpoint {
         msg.header.seq = s.out_seq;
         let Some(tr) = t.and_then(|t| self.transports.get_mut(&t)) else { return false };
         let ack = s.in_seq;
-        (s.ack_left, s.ack_bytes) = (0, 0);
+        // Only a message of v2 carries the acknowledgement.
+        if !s.is_v1 {
+            (s.ack_left, s.ack_bytes) = (0, 0);
+        }
         let r = match &mut tr.proto {
             Proto::V2(v) => v.message(&mut tr.out, &msg, ack),
             Proto::V1(v) => v.message(&mut tr.out, self.cfg.name, &msg),

@@ -1,7 +1,7 @@
 //! One transport of protocol v1: banners and addresses, connect with authorizer and challenge, then tagged
 //! messages (`ProtocolV1`).
 //!
-//! Sessions over v1 are always lossy here. Stock's stateful v1 peers are other stock daemons, never us. A
+//! Only the clients of an MDS can resume a session over v1; all other sessions are lossy here. A
 //! monitor takes connections without an authorizer, because clients log in by messages 17 and 18 there. All
 //! other daemons want an authorizer, and the `ServerAuth` behind it challenges each one (CVE-2018-1128). With
 //! cephx, both sides must use the new signatures (CEPHX_V2), so a message cannot be replayed or cut
@@ -29,6 +29,7 @@ const FOOTER_LEN: usize = 21;
 const ROUNDS_MAX: u32 = 8;
 
 const TAG_READY: u8 = 1;
+const TAG_RESETSESSION: u8 = 2;
 const TAG_BADPROTOVER: u8 = 10;
 const TAG_BADAUTHORIZER: u8 = 11;
 const TAG_FEATURES: u8 = 12;
@@ -66,6 +67,8 @@ pub enum V1Event {
     },
     /// A message, `src` as its header claims.
     Message(Message),
+    /// The peer has all messages up to this number.
+    Ack(u64),
     /// Answered already where an answer is due.
     Keepalive,
     /// Our time stamp came back.
@@ -81,13 +84,20 @@ pub struct Connect {
     pub peer_type: EntityType,
     /// Its features.
     pub features: u64,
+    /// It had a session, and wants to go on with it.
+    pub resumes: bool,
 }
 
 /// The endpoint's answer to a [`Connect`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict {
-    /// Welcome.
+    /// Welcome to a lossy session.
     Ready,
+    /// Welcome to a session that outlives its transports, and of which we have the messages up to this
+    /// number.
+    Stateful(u64),
+    /// The session that it wants to resume is gone. It may connect again.
+    Reset,
     /// It lacks required features.
     MissingFeatures,
     /// No or a bad authorizer.
@@ -138,7 +148,7 @@ pub struct V1 {
     global_seq: u64,
     features: u64,
     signer: Option<aes::Aes128>,
-    out_seq_acked: u64,
+    is_stateful: bool,
     /// Peer's type.
     pub peer_type: EntityType,
     /// Server side: who the client is; none without authorizer.
@@ -189,7 +199,7 @@ impl V1 {
             global_seq: 0,
             features: 0,
             signer: None,
-            out_seq_acked: 0,
+            is_stateful: false,
             peer_type: EntityType::default(),
             peer: None,
             keys: SessionKeys::default(),
@@ -317,8 +327,11 @@ impl V1 {
                 }
                 Stage::ServerVerdict | Stage::ClientAuth => return Ok(None),
                 Stage::ServerSeq => {
-                    buf.advance(8);
+                    let seq = buf.get_u64_le();
                     self.stage = Stage::Open;
+                    if self.is_stateful {
+                        return Ok(Some(V1Event::Ack(seq)));
+                    }
                 }
                 Stage::ClientBanner => {
                     check_banner(buf)?;
@@ -402,6 +415,7 @@ impl V1 {
             addr: self.peer_addr,
             peer_type: self.peer_type,
             features: self.connect.features,
+            resumes: self.connect.connect_seq > 0,
         })
     }
     fn server_authorize(&mut self, out: &mut OutBuf) -> Result<Option<V1Event>, MsgrError> {
@@ -461,7 +475,13 @@ impl V1 {
                 self.reply_blob = Bytes::new();
                 self.reply(out, TAG_BADAUTHORIZER, 0, 0, 0);
             }
-            Verdict::Ready => {
+            Verdict::Reset => {
+                (self.challenged, self.peer) = (false, None);
+                self.reply(out, TAG_RESETSESSION, supported, 0, 0);
+            }
+            Verdict::Ready | Verdict::Stateful(_) => {
+                let in_seq = if let Verdict::Stateful(seq) = verdict { Some(seq) } else { None };
+                self.is_stateful = in_seq.is_some();
                 self.features = supported & self.connect.features;
                 self.reply(
                     out,
@@ -470,7 +490,7 @@ impl V1 {
                     global_seq as u32,
                     self.connect.connect_seq.wrapping_add(1),
                 );
-                out.put(&0u64.to_le_bytes());
+                out.put(&in_seq.unwrap_or(0).to_le_bytes());
                 self.stage = Stage::ServerSeq;
             }
         }
@@ -485,7 +505,7 @@ impl V1 {
         e.u32(connect_seq);
         e.u32(protocol(self.my_type, self.peer_type, self.my_type));
         e.count(blob.len());
-        e.u8(FLAG_LOSSY);
+        e.u8(if self.is_stateful { 0 } else { FLAG_LOSSY });
         e.raw(&blob);
         out.put(&e.finish());
         self.stage = Stage::ServerConnect;
@@ -564,7 +584,10 @@ impl V1 {
                     word.copy_from_slice(&buf[1..9]);
                     buf.advance(9);
                     match tag {
-                        TAG_ACK => self.out_seq_acked = u64::from_le_bytes(word),
+                        TAG_ACK if self.is_stateful => {
+                            return Ok(Some(V1Event::Ack(u64::from_le_bytes(word))));
+                        }
+                        TAG_ACK => {}
                         TAG_KEEPALIVE2 => {
                             out.put(&[TAG_KEEPALIVE2_ACK]);
                             out.put(&word);

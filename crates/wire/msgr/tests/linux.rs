@@ -8,7 +8,7 @@ mod common;
 use bytes::{Bytes, BytesMut};
 use messages::{MAuth, MMonGetVersion, MMonSubscribe, MOsdOp, MStatfs, Message, kinds};
 use msgr::auth::{AuthedPeer, METHOD_CEPHX, MODE_CRC, ServerAuth, ServerStep, SessionKeys};
-use msgr::{Endpoint, Event, SessionId, TransportId};
+use msgr::{Endpoint, EndpointConfig, Event, Policy, SessionId, TransportId};
 use std::net::SocketAddr;
 use types::{EntityName, EntityType, Epoch, Utime};
 
@@ -142,4 +142,42 @@ fn a_client_with_the_old_signatures_is_refused() {
     stream[FEATURES_AT + 7] &= !CEPHX_V2;
     let server = serve(EntityName::new(EntityType::OSD, 7), &stream);
     assert_eq!((server.session, server.written[9 + 2 * 136]), (None, 12), "the tag FEATURES");
+}
+
+/// A transport to an MDS on which a client sends a connect without authorizer. Returns it, and the reply with
+/// all that follows.
+fn connect_to_mds(endpoint: &mut Endpoint, connect_seq: u32) -> (TransportId, Vec<u8>) {
+    let transport = endpoint.accept(NOW, true, SocketAddr::from(([192, 0, 2, 2], 50000)));
+    endpoint.out(transport).unwrap().take_all();
+    let mut stream = TO_OSD[..FEATURES_AT + 33].to_vec();
+    // Its count of connects, the protocol of an MDS, no method and no authorizer.
+    stream[FEATURES_AT + 16..][..16].copy_from_slice(&[connect_seq, 32, 0, 0].map(u32::to_le_bytes).concat());
+    endpoint.received(NOW, transport, &mut stream[..].into());
+    (transport, endpoint.out(transport).unwrap().take_all())
+}
+
+/// The kernel never opens a lossy connection to an MDS again: its mount would hang after one broken socket.
+#[test]
+fn a_session_with_an_mds_outlives_its_socket() {
+    const REPLY_LEN: usize = 26;
+    let config = common::config(EntityName::new(EntityType::MDS, 0));
+    let config =
+        EndpointConfig { default_policy: Policy::stateful_server(), require_authorizer: false, ..config };
+    let mut endpoint = Endpoint::new(config, Box::new(|| 5));
+    let (_, reply) = connect_to_mds(&mut endpoint, 1);
+    assert_eq!(reply[0], 2, "an unknown session is reset");
+
+    let (first, reply) = connect_to_mds(&mut endpoint, 0);
+    assert_eq!((reply[0], reply[REPLY_LEN - 1]), (13, 0), "ready, and not lossy");
+    let Some(Event::Accepted(session)) = endpoint.poll_event() else { panic!("no session") };
+    (1..=2).for_each(|tid| assert!(endpoint.send(NOW, session, common::msg(tid))));
+    let ack_of_first = [&0u64.to_le_bytes()[..], &[8], &1u64.to_le_bytes()].concat();
+    endpoint.received(NOW, first, &mut ack_of_first[..].into());
+    endpoint.lost(NOW, first);
+
+    let (_, reply) = connect_to_mds(&mut endpoint, 1);
+    let resent = &reply[REPLY_LEN + 8..];
+    assert_eq!((reply[0], resent[0], &resent[1..9]), (13, 7, &2u64.to_le_bytes()[..]));
+    let events: Vec<Event> = std::iter::from_fn(|| endpoint.poll_event()).collect();
+    assert!(matches!(events[..], [Event::Close { .. }, Event::Resumed(resumed)] if resumed == session));
 }
