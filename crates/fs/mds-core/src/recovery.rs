@@ -1,7 +1,7 @@
 //! After a failover: clients bring back their caps, and repeat the requests that the journal may have lost.
 //!
-//! Caps are valid without their inodes. So the rank serves as soon as the replays are done, and loads the inodes
-//! of millions of caps beside that, a few at a time.
+//! Caps are valid without their inodes. So the rank serves as soon as the replays are done, and loads the
+//! inodes of millions of caps beside that, a few at a time.
 
 use crate::blocked::{Blocked, Waiter};
 use crate::caps::Cap;
@@ -77,8 +77,8 @@ impl State {
         }
     }
 
-    /// Evicts the clients that have not come back in time. Those that were long silent before the failover have
-    /// only as much time as the others take.
+    /// Evicts the clients that have not come back in time. Those that were long silent before the failover
+    /// have only as much time as the others take.
     pub(crate) fn enforce_reconnect_timeout(&mut self) {
         let is_late = self.now.since(self.recovery.since) > self.settings.reconnect_timeout;
         if self.phase == state::RECONNECT
@@ -107,7 +107,8 @@ impl State {
         // The barrier is not stored. The newest map has every eviction so far.
         self.barrier = self.barrier.max(self.osdmap.epoch);
         self.sessions.restart_timeouts(self.now);
-        // Linux repeats flushes for bits that it has given back. Nobody may get those before they are applied.
+        // Linux repeats flushes for bits that it has given back. Nobody may get those before they are
+        // applied.
         for connection in self.connections.values() {
             let messages =
                 connection.inbox.iter().filter(|message| message.header.kind == kinds::CLIENT_CAPS);

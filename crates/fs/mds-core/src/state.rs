@@ -1,4 +1,5 @@
-//! [`State`]: all that a rank holds, and the way out for its messages. Other files add the methods of their subject.
+//! [`State`]: all that a rank holds, and the way out for its messages. Other files add the methods of their
+//! subject.
 
 use crate::blocked::{Blocked, Waiters};
 use crate::caps::{Activity, CapTable, Claim, Leases};
@@ -70,8 +71,8 @@ pub(crate) struct Recovery {
     pub awaited: BTreeSet<ClientId>,
     /// The requests that clients repeat, in the order of their arrival.
     pub replays: VecDeque<Request>,
-    /// These inodes are not pinned for their caps yet. The name under which a client last saw one is cheaper to
-    /// try than its backtrace.
+    /// These inodes are not pinned for their caps yet. The name under which a client last saw one is cheaper
+    /// to try than its backtrace.
     pub unloaded: BTreeMap<Ino, Option<(Ino, Bytes)>>,
     /// The inodes whose loads have not begun.
     pub queue: VecDeque<Ino>,

@@ -20,7 +20,7 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Create a cluster on this machine (with --fs CephFS, with --cloud a cloud), or start what is not running
+    /// Create a cluster on this machine (--fs: CephFS, --cloud: a cloud), or start what is not running
     Up(up::UpArgs),
     /// Stop a cluster's daemons, and the servers of its cloud
     Down(up::DirArgs),

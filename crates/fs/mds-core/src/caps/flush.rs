@@ -181,8 +181,8 @@ impl State {
         }
     }
 
-    /// What a request gives up. The caller evaluates the inode after the request's first run, so that the bits
-    /// are not granted again in between.
+    /// What a request gives up. The caller evaluates the inode after the request's first run, so that the
+    /// bits are not granted again in between.
     pub(crate) fn release_with_request(&mut self, client: ClientId, release: &Release) {
         if !release.name.is_empty() {
             self.leases.release(release.ino, &release.name, client, release.name_seq);
