@@ -146,6 +146,11 @@ impl State {
         let (Some(node), Some(before)) = (self.store.node(ino), self.caps.get(ino, client)) else { return };
         let mut message = MClientCaps::new(op, node.inode());
         let is_refresh = caps == before.granted;
+        // A client ignores these fields until its flush of them is acknowledged, also a repeated one.
+        let has_fields = (caps - before.granted).intersects(Caps::AUTH_SHARED | Caps::XATTR_SHARED);
+        let subjects = [Some(Subject::Inode(ino)), has_fields.then_some(Subject::Flush(ino))];
+        let needed =
+            subjects.into_iter().flatten().map(|subject| self.undurable.needed(subject, client)).max();
         if (caps - before.granted.when(!is_refresh)).contains(Caps::XATTR_SHARED) {
             (message.xattrs, message.xattr_version) =
                 (Some(node.xattrs().clone()), node.inode().xattr_version);
@@ -154,7 +159,7 @@ impl State {
         (message.cap_id, message.seq, message.issue_seq) = (cap.id, cap.seq, cap.issue_seq);
         (message.caps, message.wanted, message.max_size) = (caps, cap.wanted, cap.max_size);
         (message.realm, message.osd_epoch_barrier) = (self.store.realm_of(ino), self.osd_barrier());
-        self.send_after(self.undurable.needed(Subject::Inode(ino), client), client, &message, 0);
+        self.send_after(needed.unwrap_or_default(), client, &message, 0);
     }
 
     /// Sends a cap again as it is, with the attributes as they are now.
