@@ -30,7 +30,8 @@ pub fn execute(env: &mut OpEnv<'_>, obc: &ObjectContext, class: &OpClass, ops: &
         ..failed(ops.len(), e.code())
     };
     if !writes && !obc.exists {
-        return refuse(env, Errno::ENOENT);
+        // Without a version, as stock. `cephfs-data-scan` aborts on one.
+        return failed(ops.len(), Errno::ENOENT.code());
     }
     if env.msg_flags.has(OsdFlags::FLUSH) {
         // A cache's own: there is none.

@@ -79,14 +79,14 @@ fn reads_of_an_absent_object_are_enoent() {
 }
 
 #[test]
-fn a_read_that_fails_tells_no_version_but_absence_tells_the_newest() {
+fn a_read_that_fails_tells_no_version() {
     let mut h = Harness::new();
     ok(&h.run("o", &[full("x")]));
     ok(&h.run("p", &[full("x")]));
     let none = h.run("o", &[getxattr("none")]);
     assert_eq!((none.result, none.user_version), (-61, 0));
     let absent = h.run("q", &[getxattr("none")]);
-    assert_eq!((absent.result, absent.user_version), (ENOENT, 2));
+    assert_eq!((absent.result, absent.user_version), (ENOENT, 0));
     let exists = h.run("o", &[getxattr("none"), full("y")]);
     assert_eq!((exists.result, exists.user_version), (-61, 1), "a write tells the object's");
 }
