@@ -56,7 +56,7 @@ fs_umount "$X"; flush a
 stop
 
 say "an emptied directory object is damage, and is rebuilt from the backtraces"
-rados -p meta clearomap "$lost"
+rados -p meta rm "$lost"
 resume
 fs_mount "$X"
 expect_fail 1 'Input/output error' cat "$X/a/b/long"

@@ -1,8 +1,8 @@
 //! [`Waiters`]: requests that wait for a change of some topics.
 //!
-//! A host waits for a hundred topics, and for the same ones again after each response. To index them anew each
-//! time would be most of a poll's cost. So a *subscription* outlives its waiter, and the next waiter with the
-//! same first topic takes it over.
+//! A host waits for a hundred topics, and for the same ones again after each response. To index them anew
+//! would be most of a poll's cost. So a *subscription* outlives its waiter, and the next waiter with the same
+//! first topic takes it over.
 
 use cloud_state::feed::TopicId;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
