@@ -4,8 +4,8 @@
 # needs-kernel
 # needs-stock-mds
 # limit-seconds: 240
-# shellcheck source=tests/clients/kernel/fs_lib.sh
-. "$(dirname "$0")/fs_lib.sh"
+# shellcheck source=tests/clients/kernel/support/lib.sh
+. "$(dirname "$0")/support/lib.sh"
 
 boot_with_fs ceph-mds
 

@@ -5,8 +5,8 @@
 # needs-stock-mds
 # limit-seconds: 400
 # shellcheck disable=SC2016 # the guest expands them
-# shellcheck source=tests/clients/kernel/fs_lib.sh
-. "$(dirname "$0")/fs_lib.sh"
+# shellcheck source=tests/clients/kernel/support/lib.sh
+. "$(dirname "$0")/support/lib.sh"
 
 # outside CODE: runs Python with a mount of libcephfs as `fs`.
 outside() {
