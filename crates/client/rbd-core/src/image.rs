@@ -87,6 +87,7 @@ impl<R: Host> Image<R> {
             owner: Ownership::default(),
             map: ObjectMap::default(),
             news: Signal::default(),
+            updates: Cell::new(0),
             closed: Cell::new(false),
             touched: Cell::default(),
         }));
@@ -125,6 +126,7 @@ impl<R: Host> Image<R> {
         if self.0.closed.replace(true) {
             return Ok(());
         }
+        self.0.news.tell();
         self.release().await;
         let flushed = self.0.cache.flushed();
         self.rados().note(Note::Event, || format!("image {} is closed", self.title()));
@@ -208,6 +210,28 @@ impl<R: Host> Image<R> {
             self.0.stale.set(true);
         }
         taken
+    }
+    /// The number of header updates so far, for [`Image::next_update`].
+    pub fn updates(&self) -> u64 {
+        self.0.updates.get()
+    }
+    /// Waits until the header was updated more than `seen` times, and returns the new count; `None` once the
+    /// image is closed. [`Image::refresh`] then reads the change: a size, a snapshot, metadata. A lost watch
+    /// counts as an update. An image that was opened read-only has no watch, and so no updates.
+    pub async fn next_update(&self, seen: u64) -> Option<u64> {
+        let look = || match self.0.closed.get() {
+            true => Some(None),
+            false => (self.updates() > seen).then(|| Some(self.updates())),
+        };
+        self.0.news.until(look).await
+    }
+    /// The header changed, or may have.
+    pub(crate) fn header_updated(&self) {
+        // (Options are metadata.)
+        self.0.settings_stale.set(true);
+        self.0.stale.set(true);
+        self.0.updates.set(self.updates() + 1);
+        self.0.news.tell();
     }
     /// Reads it in any case.
     pub(crate) async fn reload(&self) -> Result<(), Errno> {
@@ -331,11 +355,14 @@ impl<R: Host> Image<R> {
         while !self.0.closed.get() {
             match self.watch().await {
                 Ok(()) => {
-                    self.0.stale.set(true);
+                    self.header_updated();
                     return self.renew_cookie().await;
                 }
                 // The image is gone, or this client is shut out.
-                Err(Errno::ENOENT | Errno::ESHUTDOWN) => return self.lost(),
+                Err(Errno::ENOENT | Errno::ESHUTDOWN) => {
+                    self.lost();
+                    return self.header_updated();
+                }
                 Err(_) => self.rados().sleep(WATCH_AGAIN).await,
             }
         }

@@ -69,13 +69,16 @@ impl Layout {
 
     /// The pieces of a range, in its order. Those that lie behind each other in one object are one.
     pub fn pieces(&self, offset: u64, length: u64) -> Vec<Extent> {
-        let (mut pieces, mut at) = (Vec::with_capacity(1 + (length / self.object_size()) as usize), 0);
-        while at < length {
-            let piece = Extent { at, ..self.first_piece(offset + at, length - at) };
+        self.extents(offset, length).collect()
+    }
+    /// The same one by one: a range may have billions.
+    pub fn extents(self, offset: u64, length: u64) -> impl Iterator<Item = Extent> {
+        let mut at = 0;
+        std::iter::from_fn(move || {
+            let piece = (at < length).then(|| Extent { at, ..self.first_piece(offset + at, length - at) })?;
             at += piece.length;
-            pieces.push(piece);
-        }
-        pieces
+            Some(piece)
+        })
     }
     /// The piece of a range that lies in one object; none when it lies in several, or is empty.
     pub fn piece(&self, offset: u64, length: u64) -> Option<Extent> {

@@ -266,9 +266,7 @@ impl<R: Host> Image<R> {
         let (me, owner) = (self.client_id(), &self.0.owner);
         let reply = match News::read(payload) {
             Ok(News::HeaderUpdated) => {
-                // (Options are metadata.)
-                self.0.settings_stale.set(true);
-                self.0.stale.set(true);
+                self.header_updated();
                 response(Ok(()))
             }
             Ok(News::Released(who)) if who != me => {

@@ -92,6 +92,8 @@ pub(crate) struct Inner<R: Host> {
     pub map: ObjectMap,
     /// Somebody said something about the lock, or the header.
     pub news: Signal,
+    /// Changes of the header that were announced, or may have been missed.
+    pub updates: Cell<u64>,
     pub closed: Cell<bool>,
     /// When the header was last told of a read, and of a write.
     pub touched: Cell<(Utime, Utime)>,

@@ -5,9 +5,10 @@ use crate::layout::Extent;
 use crate::names;
 use crate::read::Piece;
 use crate::state::Image;
-use crate::sync::{Boxed, all};
+use crate::sync::{AT_ONCE, Boxed, each};
 use bytes::Bytes;
 use rados_core::{Host, Op};
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
@@ -17,6 +18,9 @@ use types::{Errno, SnapContext, SnapId, Utime};
 /// The header is told of reads and writes so often (`rbd_atime_update_interval`,
 /// `rbd_mtime_update_interval`).
 const TOUCH: Duration = Duration::from_secs(60);
+
+/// Extents of one request that are in flight at a time, where they take no memory of their own.
+const EXTENTS_AT_ONCE: usize = 1024;
 
 /// The input of `sparse_copyup`: extents, and their bytes one behind the other.
 fn copyup(pieces: &[Piece]) -> Bytes {
@@ -39,29 +43,30 @@ impl<R: Host> Image<R> {
         self.write_as(offset, bytes, true).await
     }
     async fn write_as(&self, offset: u64, bytes: Bytes, through: bool) -> Result<(), Errno> {
-        let length = bytes.len() as u64;
-        self.change(offset, length, |image, x| {
+        self.change(offset, bytes.len() as u64, EXTENTS_AT_ONCE, |image, x| {
             let part = bytes.slice(x.at as usize..(x.at + x.length) as usize);
-            Box::pin(async move {
-                match image.volume() {
-                    None if !through && image.answers_early() => {
-                        image.hold_extent(x, part).await;
-                        Ok(())
-                    }
-                    None => {
-                        image.settled(x.object).await;
-                        image.write_object(x.object, |op| op.write_at(x.offset, part)).await
-                    }
-                    Some(volume) => image.write_clear(&volume, x, &part, None).await.map_err(|(e, _)| e),
-                }
-            })
+            Box::pin(image.write_extent(x, part, through))
         })
         .await
+    }
+    async fn write_extent(&self, x: Extent, bytes: Bytes, through: bool) -> Result<(), Errno> {
+        match self.volume() {
+            None if !through && self.answers_early() => {
+                self.hold_extent(x, bytes).await;
+                Ok(())
+            }
+            None => {
+                self.settled(x.object).await;
+                self.write_object(x.object, |op| op.write_at(x.offset, bytes)).await
+            }
+            Some(volume) => self.write_clear(&volume, x, &bytes, None).await.map_err(|(e, _)| e),
+        }
     }
 
     /// Writes zeros. Objects that become empty are removed.
     pub async fn write_zeroes(&self, offset: u64, length: u64) -> Result<(), Errno> {
-        self.change(offset, length, |image, x| match image.volume() {
+        let at_once = if self.volume().is_some() { AT_ONCE } else { EXTENTS_AT_ONCE };
+        self.change(offset, length, at_once, |image, x| match image.volume() {
             None => Box::pin(image.zero_extent(x)),
             // (librbd shows noise where an encrypted image was never written.)
             Some(volume) => Box::pin(async move { image.write_clear_zeros(&volume, x).await }),
@@ -73,7 +78,7 @@ impl<R: Host> Image<R> {
     /// `granularity` become zero, and the rest stays.
     pub async fn discard(&self, offset: u64, length: u64, granularity: u64) -> Result<(), Errno> {
         let size = self.0.header.borrow().layout.object_size();
-        self.change(offset, length, |image, mut x| {
+        self.change(offset, length, EXTENTS_AT_ONCE, |image, mut x| {
             if granularity > 1 && x.length < size {
                 let end = x.offset + x.length;
                 let from = x.offset.next_multiple_of(granularity);
@@ -89,13 +94,34 @@ impl<R: Host> Image<R> {
         .await
     }
 
-    /// Writes the same bytes again and again.
+    /// Writes the same bytes again and again. Whatever the length, that takes the memory of a few objects at
+    /// most: the OSDs repeat the pattern where they can.
     pub async fn write_same(&self, offset: u64, length: u64, bytes: Bytes) -> Result<(), Errno> {
         if bytes.is_empty() || !length.is_multiple_of(bytes.len() as u64) {
             return Err(Errno::EINVAL);
         }
-        let repeated = bytes.repeat((length / bytes.len() as u64) as usize);
-        self.write(offset, repeated.into()).await
+        let period = bytes.len() as u64;
+        // All extents share one buffer, which grows with the longest.
+        let buffer = RefCell::new(bytes.clone());
+        let repeated = |x: &Extent, length: u64| {
+            let (start, mut buffer) = ((x.at % period) as usize, buffer.borrow_mut());
+            let end = start + length as usize;
+            if buffer.len() < end {
+                *buffer = bytes.repeat(end.div_ceil(bytes.len())).into();
+            }
+            buffer.slice(start..end)
+        };
+        self.change(offset, length, AT_ONCE, |image, x| {
+            if image.volume().is_some() || !x.length.is_multiple_of(period) {
+                return Box::pin(image.write_extent(x, repeated(&x, x.length), true));
+            }
+            let pattern = repeated(&x, period);
+            Box::pin(async move {
+                image.settled(x.object).await;
+                image.write_object(x.object, |op| op.write_same(x.offset, x.length, pattern)).await
+            })
+        })
+        .await
     }
 
     /// Writes bytes if others are there now. EILSEQ with the first place that differs when they are not.
@@ -136,22 +162,23 @@ impl<R: Host> Image<R> {
         }
     }
 
-    /// Does something with each extent of a range.
+    /// Does something with each extent of a range, `at_once` of them at a time.
     async fn change<'a>(
         &'a self,
         offset: u64,
         length: u64,
+        at_once: usize,
         work: impl Fn(&'a Image<R>, Extent) -> Boxed<'a, Result<(), Errno>>,
     ) -> Result<(), Errno> {
         let _flight = self.0.flights.begin();
         let _pass = self.writing().await?;
         let (offset, length) = self.place(offset, length)?;
         self.touch(true);
-        let extents = self.0.header.borrow().layout.pieces(offset, length);
-        if let [one] = &extents[..] {
-            return work(self, *one).await;
+        let layout = self.0.header.borrow().layout;
+        match layout.piece(offset, length) {
+            Some(one) => work(self, one).await,
+            None => each(at_once, layout.extents(offset, length), |x| work(self, x)).await,
         }
-        all(extents.into_iter().map(|x| work(self, x)).collect()).await.into_iter().collect()
     }
 
     pub(crate) fn object_name(&self, object: u64) -> Bytes {

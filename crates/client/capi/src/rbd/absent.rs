@@ -1,5 +1,5 @@
 //! Functions of `librbd.h` that are not there: each answers EOPNOTSUPP. They are those of migration and
-//! mirroring, and the callbacks for changes of an image.
+//! mirroring, and the callbacks around a snapshot.
 
 use crate::border::Arg;
 use crate::rados::absent;
@@ -69,8 +69,6 @@ absent! {
 absent! {
     rbd_quiesce_unwatch,
     rbd_quiesce_watch,
-    rbd_update_unwatch,
-    rbd_update_watch,
 }
 
 /// Declares functions that take back what the others gave: nothing.

@@ -5,6 +5,7 @@ use crate::completion::Completion;
 use crate::rados::{Client, IoCtx};
 use crate::rbd::completions::Events;
 use crate::rbd::counts::{Counts, Kind, Timed};
+use crate::rbd::update_watchers::UpdateWatchers;
 use ::rados::{Cluster, Errno, Local, Pool, Rados};
 use ::rbd::{Image, LocalImage, Open};
 use std::ffi::c_int;
@@ -19,6 +20,8 @@ pub struct Opened {
     pub image: Image,
     /// Who polls for completions.
     pub events: Events,
+    /// Who is called when the header changes.
+    pub update_watchers: Arc<UpdateWatchers>,
     counts: Option<Counts>,
 }
 
@@ -69,7 +72,7 @@ async fn open_image(
         }
         None => None,
     };
-    Ok(Arc::new(Opened { client, pool, image, events: Events::default(), counts }))
+    Ok(Arc::new(Opened { client, pool, image, events: Events::default(), update_watchers: Arc::default(), counts }))
 }
 
 /// The arguments of all functions that open.
@@ -193,6 +196,7 @@ extern "C" fn rbd_close(image: Handle<Opened>) -> c_int {
             std::mem::forget(opened);
             return Ok(0);
         }
+        opened.update_watchers.clear();
         opened.wait(async |i| i.close().await)?;
         Ok(0)
     })
@@ -201,6 +205,7 @@ extern "C" fn rbd_close(image: Handle<Opened>) -> c_int {
 extern "C" fn rbd_aio_close(image: Handle<Opened>, c: Handle<Completion>) -> c_int {
     answer(|| {
         let (opened, c) = (image.close().ok_or(Errno::EINVAL)?, c.share()?);
+        opened.update_watchers.clear();
         let image = opened.image.clone();
         image.resident().post(move |i| {
             tokio::task::spawn_local(async move {

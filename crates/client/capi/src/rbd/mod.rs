@@ -19,3 +19,5 @@ mod pools;
 mod settings;
 mod snaps;
 mod trash;
+mod update_watchers;
+mod updates;

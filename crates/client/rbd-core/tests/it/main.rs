@@ -92,7 +92,13 @@ async fn live(image: &Image<Sea>, model: &mut Model, dice: &mut Dice) {
                     model.change(from, &bytes);
                 }
             }
-            12..15 => assert_eq!(read_then(image, at, length).await, model.now[from..to], "{step}"),
+            12 => {
+                let pattern = [step as u8, 1, 2, 3, 4, 5][..*dice.pick(&[1, 4, 6])].to_vec();
+                let all = pattern.repeat(bytes.len() / pattern.len());
+                image.write_same(at, all.len() as u64, pattern.into()).await.unwrap();
+                model.change(from, &all);
+            }
+            13..15 => assert_eq!(read_then(image, at, length).await, model.now[from..to], "{step}"),
             15..18 => assert_eq!(image.read(at, length).await.unwrap(), model.now[from..to], "{step}"),
             18 => {
                 image.flush().await.unwrap();
@@ -187,6 +193,19 @@ fn many_small_writes_leave_in_few_requests_and_are_durable_after_a_flush() {
     sea.run(async {
         let image = Image::open(&sea.pool(), "i", &Open::default()).await.unwrap();
         assert_eq!(image.read(199 * 8192, 4096).await.unwrap(), vec![199; 4096]);
+    });
+}
+
+#[test]
+fn a_pattern_is_not_repeated_in_memory_for_its_whole_range() {
+    let sea = Sea::new(1);
+    let pool = sea.pool();
+    sea.run(async {
+        directory::create(&pool, "i", SIZE, &Create { order: 14, ..Create::default() }).await.unwrap();
+        let image = Image::open(&pool, "i", &Open::default()).await.unwrap();
+        // (The range is cut off where the image ends. No machine could hold it.)
+        image.write_same(1, 3 << 60, Bytes::from_static(b"abc")).await.unwrap();
+        assert_eq!(image.read(1, SIZE - 1).await.unwrap(), b"abc".repeat(SIZE as usize / 3));
     });
 }
 
