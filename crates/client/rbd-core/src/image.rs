@@ -191,9 +191,13 @@ impl<R: Host> Image<R> {
 
     // ---- the header ---------------------------------------------------------------------------------------
 
+    /// True when the header is neither out of date nor being read.
+    pub(crate) fn is_current(&self) -> bool {
+        !self.0.stale.get() && !self.0.refreshing.is_taken()
+    }
     /// Reads the header again if it may have changed.
     pub async fn refresh(&self) -> Result<(), Errno> {
-        if !self.0.stale.get() {
+        if self.is_current() {
             return Ok(());
         }
         let _one = self.0.refreshing.enter_alone().await;
@@ -284,7 +288,7 @@ impl<R: Host> Image<R> {
         loop {
             self.refresh().await?;
             let pass = self.0.io.enter().await;
-            if !self.0.stale.get() {
+            if self.is_current() {
                 return Ok(pass);
             }
         }
@@ -325,7 +329,7 @@ impl<R: Host> Image<R> {
         loop {
             self.refresh().await?;
             let alone = self.0.io.enter_alone().await;
-            if self.0.stale.get() {
+            if !self.is_current() {
                 continue;
             }
             if !self.needs_lock() || self.0.owner.is_held() {

@@ -107,7 +107,7 @@ impl<R: Host> Image<R> {
     }
     /// Goes in if the header is new and the gate open.
     fn enter_now(&self, writes: bool) -> Option<Inside<R>> {
-        if self.0.stale.get() || !self.0.io.enter_now() {
+        if !self.is_current() || !self.0.io.enter_now() {
             return None;
         }
         let flight = writes.then(|| self.0.flights.start());

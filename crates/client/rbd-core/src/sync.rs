@@ -69,6 +69,10 @@ impl Gate {
     pub fn enter_again(&self) {
         self.inside.set(self.inside.get() + 1);
     }
+    /// True while somebody is in there alone.
+    pub fn is_taken(&self) -> bool {
+        self.alone.get()
+    }
     /// Goes out again.
     pub fn leave(&self) {
         self.inside.set(self.inside.get() - 1);

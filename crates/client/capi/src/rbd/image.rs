@@ -72,7 +72,14 @@ async fn open_image(
         }
         None => None,
     };
-    Ok(Arc::new(Opened { client, pool, image, events: Events::default(), update_watchers: Arc::default(), counts }))
+    Ok(Arc::new(Opened {
+        client,
+        pool,
+        image,
+        events: Events::default(),
+        update_watchers: Arc::default(),
+        counts,
+    }))
 }
 
 /// The arguments of all functions that open.

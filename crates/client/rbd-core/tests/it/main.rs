@@ -210,6 +210,22 @@ fn a_pattern_is_not_repeated_in_memory_for_its_whole_range() {
 }
 
 #[test]
+fn a_refresh_waits_for_one_that_is_under_way() {
+    let sea = Sea::new(1);
+    let pool = sea.pool();
+    sea.run(async {
+        directory::create(&pool, "i", SIZE, &Create { features: 1, ..Create::default() }).await.unwrap();
+        // (Its first request reads the header again.)
+        let image = Image::open(&pool, "i", &Open::default()).await.unwrap();
+        let other = Image::open(&pool, "i", &Open::default()).await.unwrap();
+        other.resize(2 * SIZE, false, |_, _| ()).await.unwrap();
+        let size = async || image.refresh().await.map(|()| image.size());
+        let sizes = rbd_core::sync::all(vec![Box::pin(size()), Box::pin(size())]).await;
+        assert_eq!(sizes, [Ok(2 * SIZE); 2]);
+    });
+}
+
+#[test]
 fn a_copy_and_a_diff_have_what_was_written_and_not_flushed() {
     const OBJECTS: u64 = 400;
     let sea = Sea::new(3);

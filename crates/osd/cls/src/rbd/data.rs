@@ -53,7 +53,9 @@ pub fn sparse_copyup(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
 pub fn assert_snapc_seq(ctx: &mut dyn ClsContext, input: &Bytes) -> Out {
     let mut d = Decoder::new(input);
     let (seq, mode) = (d.u64()?, d.u8()?);
-    let of_object = if exists(ctx)? { Some(ctx.snapset_seq()?) } else { None };
+    // A removed object that has clones still counts, or a migration would copy its older states again.
+    let of_object =
+        if exists(ctx)? || !ctx.clone_ids()?.is_empty() { Some(ctx.snapset_seq()?) } else { None };
     let holds = match (mode, of_object) {
         (0, None) => true,
         (0, Some(s)) => seq > s,
