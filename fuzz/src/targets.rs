@@ -97,6 +97,8 @@ pub const ALL: &[Target] = &[
     },
     Target { name: "client", run: Quiet(rados_core::fuzz::fuzz_client), samples: rados_core::fuzz::samples },
     Target { name: "image", run: Quiet(rbd_core::fuzz::fuzz_image), samples: rbd_core::fuzz::samples },
+    Target { name: "scsi", run: Telling(scsi::fuzz::fuzz_commands), samples: scsi::fuzz::command_samples },
+    Target { name: "scsi_stored", run: Quiet(scsi::fuzz::fuzz_stored), samples: scsi::fuzz::stored_samples },
     Target {
         name: "luks",
         run: Quiet(luks::fuzz::fuzz_header),

@@ -21,6 +21,7 @@ const RINGS: &[(u8, &[&str])] = &[
             "cephx",
             "luks",
             "diskimage",
+            "scsi",
             "libvirt-core",
             "cls",
             "osd-ops",
