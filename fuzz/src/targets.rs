@@ -140,6 +140,21 @@ pub const ALL: &[Target] = &[
         run: Quiet(libvirt_core::fuzz::fuzz_daemon),
         samples: libvirt_core::fuzz::samples,
     },
+    Target {
+        name: "iscsi_login",
+        run: Quiet(iscsi_core::fuzz::login),
+        samples: iscsi_core::fuzz::login_samples,
+    },
+    Target {
+        name: "iscsi_session",
+        run: Quiet(iscsi_core::fuzz::session),
+        samples: iscsi_core::fuzz::session_samples,
+    },
+    Target {
+        name: "iscsi_records",
+        run: Quiet(iscsi_core::fuzz::records),
+        samples: iscsi_core::fuzz::record_samples,
+    },
     Target { name: "agent_peers", run: Quiet(host_state::peer::fuzz), samples: host_state::peer::samples },
     Target { name: "guest_dhcp", run: Quiet(hostnet_core::dhcp::fuzz), samples: hostnet_core::dhcp::samples },
     Target {

@@ -7,8 +7,10 @@
 
 mod cold;
 mod file_system;
+mod iscsi;
 mod paired;
 mod recovery;
+mod runs;
 pub mod verdict;
 
 use crate::build::Profile;
@@ -16,6 +18,7 @@ use crate::cluster::{Cluster, Kind};
 use crate::page::{DOC, into_page, machine, said_by};
 use crate::{client_lib, packages, util};
 use anyhow::{Context, ensure};
+use runs::{median, run_script};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -171,27 +174,6 @@ fn parse(text: &str) -> anyhow::Result<Vec<(String, Figures)>> {
     text.lines().map(|l| line(l).with_context(|| format!("the load printed {l:?}"))).collect()
 }
 
-/// Runs a script of `tests/bench` on a cluster, and answers what it printed.
-fn run_script(
-    cluster: &mut Cluster,
-    script: &str,
-    args: &[&str],
-    client_lib: Option<&Path>,
-    limit: Duration,
-) -> anyhow::Result<String> {
-    let (out, err) = (cluster.dir.join("load.out"), cluster.dir.join("load.err"));
-    let mut load = cluster.command("bash");
-    load.arg(util::root().join("tests/bench").join(script)).args(args).current_dir(&cluster.dir);
-    load.env("CLIENT_LIB", client_lib.unwrap_or(Path::new("")));
-    load.stdout(fs::File::create(&out)?).stderr(fs::File::create(&err)?);
-    if let Err(e) = util::run_limited(&mut load, limit) {
-        cluster.keep();
-        let (name, said) = (cluster.kind.name(), util::tail(&err, 10));
-        anyhow::bail!("{script} on {name}: {e:#}\n{said}{}", cluster.log_tails(15));
-    }
-    Ok(fs::read_to_string(&out)?)
-}
-
 fn osd_pids(cluster: &Cluster) -> anyhow::Result<Vec<u32>> {
     cluster.osds().iter().map(|osd| cluster.pid(osd)).collect()
 }
@@ -228,15 +210,6 @@ fn warm_jobs(
         );
     }
     Ok(jobs)
-}
-
-fn median(mut v: Vec<f64>) -> f64 {
-    v.sort_by(f64::total_cmp);
-    match v.len() {
-        0 => 0.0,
-        n if n % 2 == 1 => v[n / 2],
-        n => f64::midpoint(v[n / 2 - 1], v[n / 2]),
-    }
 }
 
 /// Per job the median of each figure over all its runs.
@@ -431,6 +404,9 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
     }
     if util::take_flag(&mut args, "--fs") {
         return file_system::task(args);
+    }
+    if util::take_flag(&mut args, "--iscsi") {
+        return iscsi::task(args);
     }
     if util::take_flag(&mut args, "--recovery") {
         return recovery::task(args);

@@ -91,6 +91,8 @@ const SCRIPTS: &[(&str, &str, Runs, u32, f64)] = &[
     ("fs/releases", "fs", Long, 90, 0.5),
     ("fs/sessions", "fs", Long, 6, 0.8),
     ("h_eye", "mon", Long, 95, 0.3),
+    ("iscsi/gateway", "cloud", Short, 20, 0.3),
+    ("iscsi/takeover", "cloud", Long, 50, 0.2),
     ("k_rights", "mon", Short, 20, 0.7),
     ("kernel/cephfs", "wire", Long, 25, 0.7),
     ("kernel/mds", "fs", Long, 65, 0.6),

@@ -70,7 +70,7 @@ const TASKS: &[Task] = &[
     },
     Task {
         name: "bench",
-        about: "stock Ceph and loligo under the same load, in turn [--parts P,..] [--baseline PROGRAM] [--seconds N] [--rounds N] | --cloud | --recovery | --fs",
+        about: "stock Ceph and loligo under the same load, in turn [--parts P,..] [--baseline PROGRAM] [--seconds N] [--rounds N] | --cloud | --recovery | --fs | --iscsi",
         run: bench::task,
     },
     Task {

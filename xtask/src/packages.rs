@@ -28,6 +28,9 @@ pub const FILE_SYSTEM: &[&str] = &["ceph-mds", "ceph-fuse", "attr"];
 /// What builds the load of the file system's benchmark.
 pub const FILE_SYSTEM_LOAD: &[&str] = &["gcc", "libc6-dev", "libcephfs-dev"];
 
+/// The peer of the iSCSI benchmark, and what builds its load.
+pub const ISCSI_LOAD: &[&str] = &["tgt", "tgt-rbd", "gcc", "libc6-dev", "libiscsi-dev"];
+
 /// libvirt, with machines of QEMU and storage pools.
 pub const LIBVIRT: &[&str] =
     &["libvirt-daemon", "libvirt-daemon-driver-qemu", "libvirt-daemon-driver-storage-rbd", "libvirt-clients"];

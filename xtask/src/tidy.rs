@@ -50,6 +50,7 @@ const RINGS: &[(u8, &[&str])] = &[
     ),
     (2, CLOUD),
     (2, &["fs-client", "fs-volumes"]),
+    (2, &["iscsi-core"]),
     (
         3,
         &[
@@ -64,6 +65,7 @@ const RINGS: &[(u8, &[&str])] = &[
             "osd",
             "mds",
             "cloud",
+            "iscsi",
             "agent",
             "deploy",
             "loligo",

@@ -37,8 +37,8 @@ fn shorten_delay(ms: c_long) {
     mi_collect(true);
 }
 
-/// For a monitor, whose work comes in bursts and whose size matters more than a page that is faulted in
-/// again.
+/// For a monitor or a gateway, whose work comes in bursts and whose size matters more than a page that is
+/// faulted in again.
 pub fn give_back_soon() {
     shorten_delay(1000);
 }

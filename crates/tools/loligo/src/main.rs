@@ -36,6 +36,8 @@ enum Command {
     Volume(deploy::volume::Args),
     /// Work on the store of a stopped OSD (command line of ceph-objectstore-tool, in part)
     ObjectstoreTool(osd::tool::Args),
+    /// Serve images by iSCSI: run a gateway, and manage exports and logins
+    Iscsi(iscsi::Args),
     /// Make a Debian package of this program
     Package(package::PackageArgs),
     /// Run a monitor (flags of ceph-mon); `mon rebuild` makes lost stores again from the OSDs
@@ -150,6 +152,10 @@ fn run() -> anyhow::Result<()> {
         Command::Tls(args) => block_on(deploy::tls_command::run(args)),
         Command::Volume(args) => deploy::volume::main(args),
         Command::ObjectstoreTool(args) => osd::tool::main(args),
+        Command::Iscsi(args) => {
+            allocator::give_back_soon();
+            block_on(iscsi::run(args))
+        }
         Command::Package(args) => package::run(&args, Cli::command()),
         Command::Mon { args } => mon_main(args),
         Command::Osd { args } => osd::main(args),

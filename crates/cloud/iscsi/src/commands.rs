@@ -1,0 +1,154 @@
+//! The commands for exports, logins and gateways.
+
+use crate::args::{self, AddLogin, Cluster};
+use crate::secrets;
+use anyhow::{Context, bail, ensure};
+use iscsi_core::{Credentials, Export, Exports, Instance, Iqn, Login};
+use rados::{Local, Pool, Rados};
+use runtime::System;
+use serde_json::{Value, json};
+use std::io::Write;
+use std::path::Path;
+
+async fn connect(cluster: &Cluster) -> anyhow::Result<(Local, Exports<Local>)> {
+    let pool = cluster.connect(&cluster.conf()?).await?;
+    Ok((pool.rados.clone(), Exports::new(pool)))
+}
+
+fn print(text: &str) -> anyhow::Result<()> {
+    match std::io::stdout().write_all(text.as_bytes()) {
+        Err(e) if e.kind() != std::io::ErrorKind::BrokenPipe => Err(e).context("cannot print"),
+        _ => Ok(()),
+    }
+}
+
+/// Prints JSON, or the lines that `text` makes of each item.
+fn print_list(items: Vec<Value>, as_json: bool, text: impl Fn(&Value) -> String) -> anyhow::Result<()> {
+    print(&if as_json { format!("{:#}\n", Value::from(items)) } else { items.iter().map(text).collect() })
+}
+
+fn word(value: &Value) -> &str {
+    value.as_str().unwrap_or("-")
+}
+
+pub async fn export(cluster: &Cluster, command: args::Export) -> anyhow::Result<()> {
+    let (rados, exports) = connect(cluster).await?;
+    match command {
+        args::Export::Add { iqn, image, serial } => add_export(rados, &exports, &iqn, &image, serial).await,
+        args::Export::Rm { iqn } => {
+            ensure!(exports.remove(&iqn).await?, "there is no export {iqn}");
+            Ok(())
+        }
+        args::Export::Ls { json } => {
+            let mut items = Vec::new();
+            for export in exports.list().await? {
+                items.push(describe(&rados, &export, exports.owner(&export.iqn).await?));
+            }
+            print_list(items, json, export_lines)
+        }
+    }
+}
+
+async fn add_export(
+    rados: Local,
+    exports: &Exports<Local>,
+    iqn: &Iqn,
+    image: &str,
+    serial: Option<String>,
+) -> anyhow::Result<()> {
+    let (pool, namespace, name) = match image.split('/').collect::<Vec<_>>()[..] {
+        _ if image.contains('@') => bail!("{image}: a snapshot cannot be exported; export a clone of it"),
+        [pool, name] => (pool, "", name),
+        [pool, namespace, name] => (pool, namespace, name),
+        _ => bail!("{image}: an image is named POOL/IMAGE or POOL/NAMESPACE/IMAGE"),
+    };
+    let pool = Pool::open(rados, pool).await.with_context(|| format!("pool {pool}"))?;
+    // A repeated command finds the serial number of the first.
+    let serial = serial.or(exports.get(iqn).await?.map(|export| export.serial));
+    let serial =
+        serial.unwrap_or_else(|| format!("{:016x}{:016x}", System::random_u64(), System::random_u64()));
+    Ok(exports.add(iqn, &pool.in_namespace(namespace.to_owned()), name, &serial).await?)
+}
+
+fn describe(rados: &Local, export: &Export, owner: Option<Instance>) -> Value {
+    let (map, image) = (rados.map(), &export.image);
+    let pool = map.pool_name(image.pool).map_or_else(|| image.pool.0.to_string(), str::to_owned);
+    let path: Vec<&str> = [&pool, &image.namespace, &image.name].map(String::as_str).into();
+    let login = |login: &Login| {
+        json!({
+            "user": login.chap.user(),
+            "mutual_user": login.mutual.as_ref().map(Credentials::user),
+            "initiator": login.initiator,
+            "read_only": login.read_only,
+        })
+    };
+    json!({
+        "iqn": export.iqn.as_str(),
+        "image": path.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("/"),
+        "image_id": image.id,
+        "serial": export.serial,
+        "owner": owner.map(|owner| owner.portal.to_string()),
+        "logins": export.logins.values().map(login).collect::<Vec<_>>(),
+    })
+}
+
+fn export_lines(export: &Value) -> String {
+    let [iqn, image, serial, owner] = ["iqn", "image", "serial", "owner"].map(|key| word(&export[key]));
+    let mut lines = format!("{iqn}  image {image}  serial {serial}  owner {owner}\n");
+    for login in export["logins"].as_array().into_iter().flatten() {
+        let [user, mutual, initiator] = ["user", "mutual_user", "initiator"].map(|key| word(&login[key]));
+        let access = if login["read_only"] == true { "read-only" } else { "read-write" };
+        lines += &format!("  login {user}  {access}  mutual {mutual}  initiator {initiator}\n");
+    }
+    lines
+}
+
+pub async fn login(cluster: &Cluster, command: args::Login) -> anyhow::Result<()> {
+    match command {
+        args::Login::Add(add) => add_login(cluster, add).await,
+        args::Login::Rm { iqn, user } => {
+            let (_, exports) = connect(cluster).await?;
+            ensure!(exports.remove_login(&iqn, &user).await?, "{iqn} has no login of user {user}");
+            Ok(())
+        }
+    }
+}
+
+async fn add_login(cluster: &Cluster, add: AddLogin) -> anyhow::Result<()> {
+    let mut made = String::new();
+    let mut credentials = |label: &str, user: &str, file: Option<&Path>| -> anyhow::Result<Credentials> {
+        let secret = file.map_or_else(|| Ok(secrets::generate()), secrets::read)?;
+        if file.is_none() {
+            made += &format!("{label}: {secret}\n");
+        }
+        Ok(Credentials::new(user, &secret)?)
+    };
+    let chap = credentials("secret", &add.user, add.secret_file.as_deref())?;
+    let mutual =
+        add.mutual_user.map(|user| credentials("mutual secret", &user, add.mutual_secret_file.as_deref()));
+    let login =
+        Login { chap, mutual: mutual.transpose()?, initiator: add.initiator, read_only: add.read_only };
+    connect(cluster).await?.1.add_login(&add.iqn, &login).await?;
+    print(&made)
+}
+
+pub async fn gateway(cluster: &Cluster, command: args::Gateway) -> anyhow::Result<()> {
+    let (_, exports) = connect(cluster).await?;
+    match command {
+        args::Gateway::Ls { json } => {
+            let mut items = Vec::new();
+            for gateway in exports.gateways().await? {
+                let state = if exports.is_alive(&gateway).await? { "up" } else { "down" };
+                let client = format!("client.{}", gateway.client);
+                items.push(json!({"portal": gateway.portal.to_string(), "state": state, "client": client}));
+            }
+            print_list(items, json, |g| {
+                ["portal", "state", "client"].map(|key| word(&g[key])).join("  ") + "\n"
+            })
+        }
+        args::Gateway::Rm { portal } => {
+            ensure!(exports.remove_gateway(portal).await?, "no gateway has the portal {portal}");
+            Ok(())
+        }
+    }
+}
