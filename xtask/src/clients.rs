@@ -32,6 +32,7 @@ fn environment(short: bool) -> [(&'static str, &'static str); 3] {
 /// | `needs-stock-daemons`, `needs-stock-mds` | starts stock's daemons; mounts file systems of its MDS |
 /// | `needs-libvirt`, `needs-openstack` | starts libvirt's daemon; runs the command `openstack` |
 /// | `needs-kernel` | boots Debian's kernel, which lies unpacked in `$GUEST_KERNEL` |
+/// | `needs-iscsi` | runs libiscsi's tools and `tgtd` |
 /// | `needs-slow-disk` | builds a FUSE server, and puts a loop device on it |
 /// | `needs-power-cuts` | kills processes at a system call, and shuts XFS down under them |
 /// | `needs-client-lib` | loads our librados from `$CLIENT_LIB` |
@@ -101,6 +102,7 @@ impl Script {
             (self.says("needs-stock-mds"), packages::FILE_SYSTEM),
             (self.says("needs-libvirt"), packages::LIBVIRT),
             (self.says("needs-openstack"), packages::OPENSTACK),
+            (self.says("needs-iscsi"), packages::ISCSI),
             (self.says("needs-slow-disk"), packages::SLOW_DISK),
             (self.says("needs-power-cuts"), packages::POWER_CUTS),
         ];

@@ -91,6 +91,7 @@ const SCRIPTS: &[(&str, &str, Runs, u32, f64)] = &[
     ("fs/releases", "fs", Long, 90, 0.5),
     ("fs/sessions", "fs", Long, 6, 0.8),
     ("h_eye", "mon", Long, 95, 0.3),
+    ("iscsi/conformance", "cloud", Long, 130, 0.8),
     ("iscsi/gateway", "cloud", Short, 20, 0.3),
     ("iscsi/takeover", "cloud", Long, 50, 0.2),
     ("k_rights", "mon", Short, 20, 0.7),

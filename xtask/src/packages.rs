@@ -28,6 +28,9 @@ pub const FILE_SYSTEM: &[&str] = &["ceph-mds", "ceph-fuse", "attr"];
 /// What builds the load of the file system's benchmark.
 pub const FILE_SYSTEM_LOAD: &[&str] = &["gcc", "libc6-dev", "libcephfs-dev"];
 
+/// libiscsi's tests of a target, and the target that ours is compared with.
+pub const ISCSI: &[&str] = &["libiscsi-bin", "tgt"];
+
 /// The peer of the iSCSI benchmark, and what builds its load.
 pub const ISCSI_LOAD: &[&str] = &["tgt", "tgt-rbd", "gcc", "libc6-dev", "libiscsi-dev"];
 
@@ -86,6 +89,7 @@ pub const ALL: &[&[&str]] = &[
     GUESTS,
     LAB,
     TOOLS,
+    ISCSI,
     KERNEL_GUEST,
     SLOW_DISK,
     POWER_CUTS,

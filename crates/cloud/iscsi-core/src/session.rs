@@ -211,7 +211,8 @@ impl Session {
         }
         let tag = self.waiting.pop_front()?;
         let task = self.tasks.get_mut(&tag).expect("a waiting task exists");
-        let (header, charge) = (task.header, task.expected().min(scsi::MAX_TRANSFER) as usize);
+        let (header, cdb) = (task.header, task.header.bytes(32));
+        let charge = task.expected().min(scsi::MAX_TRANSFER).max(scsi::footprint(&cdb)) as usize;
         task.charge = Some(charge);
         self.charged += charge;
         let attribute = match header.flags() & 7 {
@@ -221,7 +222,7 @@ impl Session {
             _ => Attribute::Simple,
         };
         let data_out = if header.has(WRITES) { task.expected() } else { 0 };
-        Some(Request::Submit { tag, lun: header.lun(), cdb: header.bytes(32), attribute, data_out })
+        Some(Request::Submit { tag, lun: header.lun(), cdb, attribute, data_out })
     }
 
     // ---- from the initiator -------------------------------------------------------------------------------

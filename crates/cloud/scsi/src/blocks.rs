@@ -8,7 +8,7 @@ use bytes::Bytes;
 use smallvec::smallvec;
 use std::ops::Range;
 
-/// The most blocks of a COMPARE AND WRITE. One block never spans two objects, so an OSD can do it in one step.
+/// The most blocks of a COMPARE AND WRITE. One block lies in one object, so an OSD does it in one step.
 pub(crate) const MAX_COMPARE_AND_WRITE: u64 = 1;
 /// The most blocks of a WRITE SAME.
 pub(crate) const MAX_WRITE_SAME: u64 = 1 << 15;
@@ -19,7 +19,7 @@ pub(crate) const MAX_UNMAP_DESCRIPTORS: usize = 64;
 /// How many blocks one GET LBA STATUS describes at most.
 const STATUS_WINDOW: u64 = 1 << 19;
 /// WRITE SAME writes so many bytes at a time.
-const FILL_CHUNK: u64 = 1 << 20;
+pub(crate) const FILL_CHUNK: u64 = 1 << 20;
 
 const BLOCK_BYTES: u64 = BLOCK as u64;
 

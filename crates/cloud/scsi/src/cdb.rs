@@ -1,6 +1,6 @@
 //! Decodes a command descriptor block. All that can be refused without the disk's state is refused here.
 
-use crate::blocks::{BlockOp, Extent, MAX_COMPARE_AND_WRITE, MAX_WRITE_SAME, Verification};
+use crate::blocks::{BlockOp, Extent, FILL_CHUNK, MAX_COMPARE_AND_WRITE, MAX_WRITE_SAME, Verification};
 use crate::fields::number;
 use crate::interface::{BLOCK, MAX_TRANSFER};
 use crate::modes::ModeSense;
@@ -68,11 +68,13 @@ pub(crate) struct Cdb {
     pub allocation: u32,
     /// The bytes that it takes from the initiator.
     pub data_out: u32,
+    /// It asks for what the disk does not do. Write protection is reported before that.
+    is_unsupported: bool,
 }
 
 impl Cdb {
     fn new(request: Request, access: Access) -> Cdb {
-        Cdb { request, access, allocation: 0, data_out: 0 }
+        Cdb { request, access, allocation: 0, data_out: 0, is_unsupported: false }
     }
 
     fn returning(self, allocation: &[u8]) -> Cdb {
@@ -202,9 +204,24 @@ impl Cdb {
                 // ANCHOR, PBDATA and LBDATA; and NDOB, which only the long form has.
                 require(flags & if size == 16 { 0x16 } else { 0x17 } == 0, 1)?;
                 let op = BlockOp::WriteSame { unmap: flags & 0x08 != 0, zeros: flags & 0x01 != 0 };
-                transfer(op, cdb, size, capacity)?
+                // Only the long form unmaps. Other targets drop the short form's pattern then, and libiscsi
+                // expects that; SBC has it written. A refusal misleads neither kind of initiator.
+                Cdb { is_unsupported: size == 10 && flags & 0x08 != 0, ..transfer(op, cdb, size, capacity)? }
             }
         })
+    }
+}
+
+/// The most bytes of blocks that a command holds in memory at a time, whatever transfer its initiator
+/// expects. A transport bounds its memory by this.
+pub fn footprint(cdb: &[u8; 16]) -> u32 {
+    let Ok(opcode) = Opcode::find(cdb) else { return 0 };
+    match opcode.op {
+        Op::Read | Op::Verify => {
+            (extent(cdb, opcode.size()).0.count * u64::from(BLOCK)).min(u64::from(MAX_TRANSFER)) as u32
+        }
+        Op::WriteSame => FILL_CHUNK as u32,
+        _ => 0,
     }
 }
 
@@ -248,7 +265,7 @@ fn transfer(op: BlockOp, cdb: &[u8; 16], size: usize, capacity: u64) -> Result<C
         BlockOp::WriteSame { zeros, .. } => (Access::Write, 0, if zeros { 0 } else { BLOCK }),
         BlockOp::CompareAndWrite => (Access::Write, 0, 2 * length),
     };
-    Ok(Cdb { request: Request::Blocks(op, extent), access, allocation, data_out })
+    Ok(Cdb { allocation, data_out, ..Cdb::new(Request::Blocks(op, extent), access) })
 }
 
 impl Cdb {
@@ -271,6 +288,7 @@ impl Cdb {
     /// A plain write takes the whole blocks that it gets, and the residual tells the rest. To a command with
     /// a pattern, a wrong length means that both sides would read its data differently.
     pub fn accept(&mut self, offered: u32) -> Result<u32, Sense> {
+        require(!self.is_unsupported, 1)?;
         match &mut self.request {
             Request::Blocks(BlockOp::CompareAndWrite | BlockOp::WriteSame { .. }, _)
                 if offered != self.data_out =>

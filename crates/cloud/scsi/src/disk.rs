@@ -84,7 +84,7 @@ pub struct Disk {
     /// Entries that are in no task set any more. They stay, with their locks, until their I/O completes.
     aborted: BTreeSet<Id>,
     locks: Locks,
-    /// Commands that were enabled or got their lock. A queue, so that one's end does not recurse into the next.
+    /// Commands that were enabled or got their lock. A queue, so that no end recurses into a start.
     runnable: VecDeque<Id>,
     drains: Vec<Drain>,
     ios: usize,
@@ -335,7 +335,7 @@ impl Disk {
         Ok(())
     }
 
-    /// Starts the I/O of a command that has its lock. Reservations and the size may have changed while it waited.
+    /// Starts the I/O of a command that has its lock. Reservations and the size may have changed meanwhile.
     fn start(&mut self, id: Id, cdb: Cdb, locked: Locked) -> Result<(), Failure> {
         let nexus = self.entry(id).command.task.nexus;
         self.unit.permit(nexus, &cdb)?;

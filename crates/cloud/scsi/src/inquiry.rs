@@ -34,8 +34,8 @@ pub(crate) fn inquiry(config: &Config, page: Option<u8>) -> Result<Vec<u8>, Sens
             data[5] = 0x01;
             data
         }
-        // LBPU, LBPWS, LBPWS10 and LBPRZ; thin.
-        0xb2 => vec![0, 0, 0, 0, 0, 0xe4, 0x02, 0],
+        // LBPU, LBPWS and LBPRZ; thin.
+        0xb2 => vec![0, 0, 0, 0, 0, 0xc4, 0x02, 0],
         _ => return Err(Sense::invalid_field(2)),
     };
     data[1] = page;

@@ -29,6 +29,7 @@ mod reservations;
 mod sense;
 mod unit;
 
+pub use cdb::footprint;
 pub use disk::Disk;
 pub use interface::{
     Attribute, BLOCK, Command, Completion, Config, Function, Initiator, Io, IoId, MAX_TASKS, MAX_TRANSFER,

@@ -95,7 +95,7 @@ pub(crate) const OPCODES: &[Opcode] = &[
     plain(0x34, Op::Prefetch, &blocks10(0x02)),
     plain(0x35, Op::SynchronizeCache, &blocks10(0x02)),
     plain(0x37, Op::ReadDefectData, &[0, 0x1f, 0, 0, 0, 0, X, X]),
-    plain(0x41, Op::WriteSame, &blocks10(0x08)),
+    plain(0x41, Op::WriteSame, &blocks10(0)),
     plain(0x42, Op::Unmap, &[0, 0, 0, 0, 0, 0, X, X]),
     plain(0x55, Op::ModeSelect, &[0x10, 0, 0, 0, 0, 0, X, X]),
     plain(0x56, Op::Reserve, &[0; 8]),

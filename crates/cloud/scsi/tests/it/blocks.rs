@@ -83,6 +83,7 @@ fn write_same_unmaps_only_zeros_and_holds_one_mebibyte() {
     }
     assert_eq!(rig.answer_to(task), Some(Answer::Good));
     assert_eq!(rig.bytes.iter().filter(|&&b| b == 7).count(), 5000 * 512);
+    assert_eq!(rig.answer(a, &[0x41, 0x08, 0, 0, 0, 0, 0, 0, 1], &[7; 512]), INVALID_FIELD);
     rig.start(a, &cdb16(0x93, 0x08, BLOCKS - 2, 0), &[0; 512]);
     assert_eq!(rig.ios[0].1, Io::Deallocate { offset: (BLOCKS - 2) * 512, length: 1024 });
 }
@@ -112,6 +113,14 @@ fn lba_status_starts_at_the_block_asked_for_and_rounds_towards_mapped() {
     let data = rig.response(task).unwrap().data;
     let runs: Vec<_> = data[8..].chunks(16).map(|d| (d[7], d[11], d[12])).collect();
     assert_eq!((data[3], runs), (52, vec![(2, 2, 0), (4, 6, 1), (10, 2, 0)]));
+}
+
+#[test]
+fn a_command_without_a_transfer_has_a_footprint() {
+    let footprint =
+        |cdb: Vec<u8>| scsi::footprint(&std::array::from_fn(|i| cdb.get(i).copied().unwrap_or(0)));
+    let cdbs = [cdb16(0x8f, 0, 0, 8), cdb16(0x93, 1, 0, 0), read(0, u32::MAX), TEST_UNIT_READY.to_vec()];
+    assert_eq!(cdbs.map(footprint), [4096, 1 << 20, scsi::MAX_TRANSFER, 0]);
 }
 
 #[test]
