@@ -6,7 +6,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 from support.gateways import PATIENCE, SECRET, Gateway, export, loligo, make_pools, owner, refusal, say, wait_until
-from support.initiator import CONFLICT, GOOD, Libiscsi, Session, read_cdb, write_cdb
+from support.initiator import CHECK_CONDITION, CONFLICT, GOOD, Libiscsi, Session, read_cdb, write_cdb
 
 ROUNDS = 250
 REGISTER, RESERVE, WRITE_EXCLUSIVE = 0, 1, 1
@@ -102,6 +102,8 @@ say("libiscsi goes on when its portal is back, redirected to the new owner")
 newcomer = login(a, other)
 assert newcomer.write(3, block("meanwhile")) == GOOD
 b.start()
+# A new session begins with a unit attention.
+assert stock.test_unit_ready() == CHECK_CONDITION
 assert stock.read(3) == block("meanwhile") and owner(other) == a.portal
 
 say("the removal of a login fences an owner that is frozen")

@@ -186,7 +186,9 @@ class Libiscsi:
         self.lib = lib = ctypes.CDLL("libiscsi.so.7")
         lib.iscsi_create_context.restype = ctypes.c_void_p
         lib.iscsi_get_error.restype = ctypes.c_char_p
-        lib.iscsi_read16_iov_sync.restype = lib.iscsi_compareandwrite_sync.restype = ctypes.POINTER(ctypes.c_int)
+        # A task begins with its status.
+        for command in (lib.iscsi_testunitready_sync, lib.iscsi_read16_iov_sync, lib.iscsi_compareandwrite_sync):
+            command.restype = ctypes.POINTER(ctypes.c_int)
         self.context = ctypes.c_void_p(lib.iscsi_create_context(name.encode()))
         lib.iscsi_set_targetname(self.context, target.encode())
         lib.iscsi_set_session_type(self.context, 2)
@@ -199,6 +201,9 @@ class Libiscsi:
         status = task[0]
         self.lib.scsi_free_scsi_task(task)
         return status
+
+    def test_unit_ready(self):
+        return self.status(self.lib.iscsi_testunitready_sync(self.context, 0))
 
     def read(self, block):
         buffer = ctypes.create_string_buffer(512)
