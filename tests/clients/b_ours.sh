@@ -194,6 +194,6 @@ touch there; table all <<'END'
 22 bench ours3
 22 bench --io-type write --io-size 2G ours3
 END
-expect_fail 95 'migration' ours migration execute ours3; expect_fail 1 "unknown option 'nonsense'" ours nonsense; ours help snap create | grep -q -- --no-progress
+expect_fail 95 'journal' ours journal info ours3; expect_fail 1 "unknown option 'nonsense'" ours nonsense; ours help snap create | grep -q -- --no-progress
 for i in $P $P.d; do ceph osd pool rm $i $i --yes-i-really-really-mean-it >/dev/null 2>&1; done
 say ok

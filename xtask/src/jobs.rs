@@ -101,6 +101,7 @@ const SCRIPTS: &[(&str, &str, Runs, u32, f64)] = &[
     ("kernel/tickets", "wire", Long, 120, 0.4),
     ("l_ceph", "tools", Short, 30, 0.7),
     ("librbd/release_18", "client", Short, 5, 0.7),
+    ("rbd/migration", "client", Long, 90, 0.7),
     ("m_mirror", "osd", Long, 125, 0.3),
     ("m_mixed", "osd", Long, 150, 0.4),
     ("m_onto_stock", "osd", Long, 145, 0.5),
@@ -354,6 +355,9 @@ fn long() -> anyhow::Result<Vec<Job>> {
         seeds("sim-fs-planted", "fs", "xtask test fs-sim -- --ignored", 20).after(&["packages", "build"]),
         seeds("sim-quorum", "consensus", "xtask sim --quorum", 100),
         seeds("sim-cloud", "host", "xtask sim --cloud --seeds 100", 400).after(&["build"]),
+        seeds("rbd-migration", "client", "xtask test rbd-core -- migration::", 100)
+            .after(&["packages", "build"])
+            .env("MIGRATION_SEEDS", "8"),
         seeds("hostile-requests", "cloud", "xtask test cloud-core -- routes::", 120)
             .after(&["packages", "build"])
             .env("LOLIGO_LONG", "1"),

@@ -131,6 +131,7 @@ impl<R: Host> Image<R> {
     pub async fn flatten<P: GoOn>(&self, progress: impl Fn(u64, u64) -> P) -> Result<(), Errno> {
         {
             let _alone = self.alone().await?;
+            self.check_not_migrating()?;
             let header = self.header();
             let Some(parent) = header.parent.clone().filter(|_| header.overlap_at(SnapId::HEAD) > 0) else {
                 return Err(Errno::EINVAL);

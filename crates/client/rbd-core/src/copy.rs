@@ -2,7 +2,7 @@
 
 use crate::diff::differs;
 use crate::directory::{self, Create};
-use crate::header::Snap;
+use crate::header::{Header, Snap};
 use crate::state::{Image, Open};
 use crate::stream::runs;
 use crate::sync::{AT_ONCE, each};
@@ -14,10 +14,9 @@ use types::{Errno, SnapId};
 /// Zeros in pieces of so many bytes are not copied.
 const PIECE: usize = 4096;
 
-impl<R: Host> Image<R> {
-    /// How an image like this one is made.
-    pub fn like(&self) -> Create {
-        let header = self.header();
+impl Create {
+    /// How an image with such a header is made.
+    pub fn like(header: &Header) -> Create {
         let (unit, count) = header.layout.stripe();
         let is_striped = header.has(feature::STRIPINGV2);
         Create {
@@ -27,6 +26,13 @@ impl<R: Host> Image<R> {
             stripe_count: if is_striped { count } else { 0 },
             data_pool: header.data_pool,
         }
+    }
+}
+
+impl<R: Host> Image<R> {
+    /// How an image like this one is made.
+    pub fn like(&self) -> Create {
+        Create::like(&self.header())
     }
 
     /// Makes another image with the state that is read, and the metadata. Zeros in pieces of `piece` bytes
@@ -73,7 +79,7 @@ impl<R: Host> Image<R> {
         self.copy_metadata(to).await
     }
 
-    async fn copy_metadata(&self, to: &Image<R>) -> Result<(), Errno> {
+    pub(crate) async fn copy_metadata(&self, to: &Image<R>) -> Result<(), Errno> {
         for (key, value) in self.metadata().await? {
             to.metadata_set(&key, &value).await?;
         }
@@ -91,6 +97,7 @@ impl<R: Host> Image<R> {
         progress: impl Fn(u64, u64),
     ) -> Result<(), Errno> {
         self.refresh().await?;
+        self.check_not_migrating()?;
         let header = self.header();
         let before = |s: &&Snap| s.info.id <= self.snap() && s.info.namespace.kind == snap_ns::USER;
         let snaps: Vec<Snap> = header.snaps.values().filter(before).cloned().collect();

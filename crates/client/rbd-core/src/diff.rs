@@ -24,7 +24,7 @@ pub struct Changed {
 pub(crate) type Ranges = Vec<(u64, u64, bool)>;
 
 /// An object's content: the bytes that it has, by the clones that lead to them. `None`: not there.
-fn state_at(clones: &[ObjectClone], seq: SnapId, snap: SnapId) -> Option<usize> {
+pub(crate) fn state_at(clones: &[ObjectClone], seq: SnapId, snap: SnapId) -> Option<usize> {
     if snap == SnapId::HEAD {
         return clones.iter().position(|c| c.id == SnapId::HEAD);
     }
@@ -154,6 +154,9 @@ impl<R: Host> Image<R> {
     }
 
     async fn listed_diff(&self, object: u64, from: SnapId) -> Result<Ranges, Errno> {
+        if let Some(ranges) = self.diff_migrating(object, from).await? {
+            return Ok(ranges);
+        }
         let data: Pool<R> = self.0.data.borrow().clone();
         match data.clones(self.object_name(object)).await {
             Ok((clones, seq)) => Ok(object_diff(&clones, seq, from, self.snap())),
@@ -175,7 +178,7 @@ impl<R: Host> Image<R> {
     pub(crate) async fn fast_diff(&self, from: SnapId) -> Result<Option<Vec<Option<bool>>>, Errno> {
         let (header, to) = (self.header(), self.snap());
         let invalid = flag::FAST_DIFF_INVALID | flag::OBJECT_MAP_INVALID;
-        if !header.has(feature::FAST_DIFF) {
+        if !header.has(feature::FAST_DIFF) || self.migration_source().is_some() {
             return Ok(None);
         }
         let snaps = header.snaps.keys().copied().chain([SnapId::HEAD]);

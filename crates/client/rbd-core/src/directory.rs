@@ -4,7 +4,8 @@
 //! still listed, and removing it again ends well.
 
 use crate::header::{Header, Rbd, input};
-use crate::layout::Layout;
+use crate::layout::{Layout, ORDERS};
+use crate::migration::spec::Spec;
 use crate::names;
 use crate::notify::{News, tell_all};
 use crate::state::{Image, Open};
@@ -25,8 +26,6 @@ pub use crate::ids::{id_of, name_of};
 const PAGE: u64 = 1024;
 /// Objects of 4 MiB.
 const ORDER: u8 = 22;
-/// Orders that a new image may have.
-const ORDERS: std::ops::RangeInclusive<u8> = 12..=25;
 /// `RBD_MAX_IMAGE_ID_LENGTH`: the names of data objects have no room for more.
 const ID_MAX: usize = 14;
 /// The text in [`names::INFO`] once the pool has proven that it can hold images.
@@ -39,14 +38,17 @@ pub const DEFAULT_FEATURES: u64 = feature::LAYERING
     | feature::DEEP_FLATTEN;
 
 /// States of an image in the trash.
-mod state {
+pub(crate) mod state {
     pub const NORMAL: u8 = 0;
     pub const MOVING: u8 = 1;
+    pub const REMOVING: u8 = 2;
     pub const RESTORING: u8 = 3;
 }
 
 /// Sources of images in the trash: a user, and a user who removed the last clone.
 const BY_USERS: &[u8] = &[0, 4];
+/// The source of a migration waits there, too.
+pub(crate) const TRASHED_BY_MIGRATION: u8 = 2;
 
 /// How a new image is made.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -141,14 +143,8 @@ pub async fn create<R: Rados>(pool: &Pool<R>, name: &str, size: u64, how: &Creat
     create_as(pool, name, size, how, object_state::NONE).await
 }
 
-/// The same with an object map that shows this `state` for all objects.
-pub(crate) async fn create_as<R: Rados>(
-    pool: &Pool<R>,
-    name: &str,
-    size: u64,
-    how: &Create,
-    state: u8,
-) -> Result<String, Errno> {
+/// Layout, features and data pool of a new image.
+pub(crate) fn plan<R>(pool: &Pool<R>, how: &Create) -> Result<(Layout, u64, Option<PoolId>), Errno> {
     let order = if how.order == 0 { ORDER } else { how.order };
     if !ORDERS.contains(&order) {
         return Err(Errno::EDOM);
@@ -170,22 +166,30 @@ pub(crate) async fn create_as<R: Rados>(
     let needs = |a: u64, b: u64| features & a != 0 && features & b == 0;
     if needs(feature::OBJECT_MAP, feature::EXCLUSIVE_LOCK)
         || needs(feature::JOURNALING, feature::EXCLUSIVE_LOCK)
-        || name.is_empty()
     {
         return Err(Errno::EINVAL);
     }
     if features & (feature::JOURNALING | feature::INTERNAL | feature::DIRTY_CACHE) != 0 {
         return Err(Errno::ENOSYS);
     }
+    Ok((layout, features, data_pool))
+}
+
+/// Makes an image with an object map that shows this `state` for all objects.
+pub(crate) async fn create_as<R: Rados>(
+    pool: &Pool<R>,
+    name: &str,
+    size: u64,
+    how: &Create,
+    state: u8,
+) -> Result<String, Errno> {
+    let (layout, features, data_pool) = plan(pool, how)?;
+    if name.is_empty() {
+        return Err(Errno::EINVAL);
+    }
     validate(&Pool { id: data_pool.unwrap_or(pool.id), ..pool.clone() }).await?;
     let id = new_id(&pool.rados);
-    let mut enter = Op::write();
-    if !pool.nspace.is_empty() {
-        // ENOENT when the namespace was removed.
-        enter = enter.rbd("dir_state_assert", |e| e.u8(0));
-    }
-    let enter = Op { ops: [enter.ops, names_op("dir_add_image", name, &id).ops].concat(), ..Op::write() };
-    pool.operate(names::DIRECTORY, enter).await?;
+    enter(pool, name, &id).await?;
     // The entry leads to all other parts, so they may come in any order.
     let map = async {
         match features & feature::OBJECT_MAP {
@@ -203,6 +207,46 @@ pub(crate) async fn create_as<R: Rados>(
         leave(pool, name, &id).await?;
     }
     Err(e)
+}
+
+async fn enter<R: Rados>(pool: &Pool<R>, name: &str, id: &str) -> Result<(), Errno> {
+    let mut ready = Op::write();
+    if !pool.nspace.is_empty() {
+        // ENOENT when the namespace was removed.
+        ready = ready.rbd("dir_state_assert", |e| e.u8(0));
+    }
+    let ops = [ready.ops, names_op("dir_add_image", name, id).ops].concat();
+    pool.operate(names::DIRECTORY, Op { ops, ..Op::write() }).await.map(drop)
+}
+
+/// Makes an image that nobody finds until [`link`] gives it a name.
+pub(crate) async fn create_unnamed<R: Rados>(
+    pool: &Pool<R>,
+    id: &str,
+    size: u64,
+    how: &Create,
+) -> Result<(), Errno> {
+    let (layout, features, data_pool) = plan(pool, how)?;
+    validate(&Pool { id: data_pool.unwrap_or(pool.id), ..pool.clone() }).await?;
+    if features & feature::OBJECT_MAP != 0 {
+        size_map(pool, id, layout.objects(size), object_state::NONE).await?;
+    }
+    make_header(pool, id, size, &layout, features, data_pool).await
+}
+
+/// Gives such an image its name. That may be repeated. EEXIST when another has the name.
+pub(crate) async fn link<R: Rados>(pool: &Pool<R>, name: &str, id: &str) -> Result<(), Errno> {
+    if name_of(pool, id).await.as_deref() != Ok(name) {
+        enter(pool, name, id).await?;
+    }
+    make_id_object(pool, name, id).await
+}
+
+async fn make_id_object<R: Rados>(pool: &Pool<R>, name: &str, id: &str) -> Result<(), Errno> {
+    match pool.operate(names::id(name), id_op(id)).await.map(drop) {
+        Err(Errno::EEXIST) if id_of(pool, name).await? == id => Ok(()),
+        other => other,
+    }
 }
 
 async fn make_header<R: Rados>(
@@ -269,8 +313,8 @@ pub(crate) async fn remove_parts<R: Rados>(pool: &Pool<R>, name: &str, id: &str)
     Ok(())
 }
 
-/// Removes an image. ENOTEMPTY while it has snapshots, EBUSY while somebody has it open. An error of
-/// `progress` ends it; it can be continued.
+/// Removes an image. ENOTEMPTY while it has snapshots, EBUSY while somebody has it open or it is migrating.
+/// An error of `progress` ends it; it can be continued.
 pub async fn remove<R: Host, P: GoOn>(
     pool: &Pool<R>,
     name: &str,
@@ -310,6 +354,9 @@ async fn remove_content<R: Host, P: GoOn>(
         Err(Errno::ENOENT) => return Ok(()),
         header => header?,
     };
+    if header.migration.is_some() {
+        return Err(Errno::EBUSY);
+    }
     if !header.snaps.is_empty() {
         // A user who may not remove the image hears that first. This write cannot succeed.
         let probe = Op::write().assert_exists().create(true);
@@ -336,7 +383,7 @@ async fn remove_content<R: Host, P: GoOn>(
 }
 
 impl<R: Host> Image<R> {
-    async fn remove_data<P: GoOn>(&self, progress: impl Fn(u64, u64) -> P) -> Result<(), Errno> {
+    pub(crate) async fn remove_data<P: GoOn>(&self, progress: impl Fn(u64, u64) -> P) -> Result<(), Errno> {
         let _alone = self.alone().await?;
         let header = self.header();
         if !header.snaps.is_empty() {
@@ -390,9 +437,14 @@ pub async fn trash<R: Rados>(pool: &Pool<R>) -> Result<BTreeMap<String, TrashIma
     listed(pool, names::TRASH, "trash_list").await
 }
 
-/// Moves an image to the trash. It is not removed before `delay` has passed, unless by force.
+/// Moves an image to the trash. It is not removed before `delay` has passed, unless by force. EBUSY while
+/// it is migrating.
 pub async fn trash_move<R: Rados>(pool: &Pool<R>, name: &str, delay: Duration) -> Result<(), Errno> {
-    trash_move_as(pool, name, &id_of(pool, name).await?, name, delay).await
+    let id = id_of(pool, name).await?;
+    if Spec::load(pool, &id).await?.is_some() {
+        return Err(Errno::EBUSY);
+    }
+    trash_move_as(pool, name, &id, name, delay).await
 }
 
 /// The same for the image with this name and this id, which is called `label` in the trash. It may be half
@@ -404,9 +456,21 @@ pub async fn trash_move_as<R: Rados>(
     label: &str,
     delay: Duration,
 ) -> Result<(), Errno> {
+    trash_move_by(BY_USERS[0], pool, name, id, label, delay).await
+}
+
+/// The same on behalf of `source`.
+pub(crate) async fn trash_move_by<R: Rados>(
+    source: u8,
+    pool: &Pool<R>,
+    name: &str,
+    id: &str,
+    label: &str,
+    delay: Duration,
+) -> Result<(), Errno> {
     let now = pool.rados.now();
     let entry = TrashImage {
-        source: 0,
+        source,
         name: label.to_owned(),
         deletion_time: now,
         deferment_end_time: now + delay,
@@ -423,18 +487,22 @@ pub async fn trash_move_as<R: Rados>(
     ignore(Errno::ENOENT, set_trash_state(pool, id, state::NORMAL, state::MOVING).await)
 }
 
-/// Takes an image out of the trash; an empty name is the one that it had.
+/// Takes an image out of the trash; an empty name is the one that it had. EINVAL for a migration's source.
 pub async fn trash_restore<R: Rados>(pool: &Pool<R>, id: &str, name: &str) -> Result<(), Errno> {
+    if trash_entry(pool, id).await?.source == TRASHED_BY_MIGRATION {
+        return Err(Errno::EINVAL);
+    }
+    restore(pool, id, name).await
+}
+
+/// The same for any image.
+pub(crate) async fn restore<R: Rados>(pool: &Pool<R>, id: &str, name: &str) -> Result<(), Errno> {
     let entry: TrashImage = trash_entry(pool, id).await?;
     let name = if name.is_empty() { &entry.name } else { name };
     if entry.state != state::RESTORING {
         set_trash_state(pool, id, state::RESTORING, state::NORMAL).await?;
     }
-    let made = match pool.operate(names::id(name), id_op(id)).await.map(drop) {
-        Err(Errno::EEXIST) if id_of(pool, name).await? == id => Ok(()),
-        other => other,
-    };
-    if let Err(e) = made {
+    if let Err(e) = make_id_object(pool, name, id).await {
         set_trash_state(pool, id, state::NORMAL, state::RESTORING).await?;
         return Err(e);
     }
@@ -446,6 +514,18 @@ pub async fn trash_restore<R: Rados>(pool: &Pool<R>, id: &str, name: &str) -> Re
 /// An image in the trash; ENOENT without it.
 pub async fn trash_entry<R: Rados>(pool: &Pool<R>, id: &str) -> Result<TrashImage, Errno> {
     decoded(&pool.call(names::TRASH, "rbd", "trash_get", &input(|e| e.put(id))).await?)
+}
+
+/// Notes that an image in the trash will not come back.
+pub(crate) async fn begin_removal<R: Rados>(pool: &Pool<R>, id: &str) -> Result<(), Errno> {
+    set_trash_state(pool, id, state::REMOVING, state::NORMAL).await
+}
+/// True when that was noted, and the image is still there.
+pub(crate) async fn is_being_removed<R: Rados>(pool: &Pool<R>, id: &str) -> Result<bool, Errno> {
+    match trash_entry(pool, id).await {
+        Err(Errno::ENOENT) => Ok(false),
+        entry => Ok(entry?.state == state::REMOVING),
+    }
 }
 
 async fn leave_trash<R: Rados>(pool: &Pool<R>, id: &str) -> Result<(), Errno> {

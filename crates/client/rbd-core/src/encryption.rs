@@ -192,6 +192,11 @@ impl<R: Host> Image<R> {
         if wanted.is_empty() {
             return Ok(Vec::new());
         }
+        if self.migration_source_of(sectors.object).is_some() {
+            // (It may exist, and be half pulled.)
+            self.will_exist(sectors.object..sectors.object + 1).await?;
+            self.copy_up(sectors.object).await?;
+        }
         let read =
             |op: Op, (at, length): &(usize, usize)| op.read_at(sectors.offset + *at as u64, *length as u64);
         let op = wanted.iter().fold(Op::read(), read);

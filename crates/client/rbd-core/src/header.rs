@@ -1,6 +1,7 @@
 //! [`Header`]: an image's description, read by two or three requests.
 
 use crate::layout::Layout;
+use crate::migration::spec::Spec;
 use crate::names;
 use bytes::Bytes;
 use denc::{Decode, Decoder, Encoder, Features};
@@ -83,6 +84,8 @@ pub struct Header {
     pub parent: Option<Parent>,
     /// Its group.
     pub group: Option<GroupRef>,
+    /// Its record of a migration, as source or as target.
+    pub migration: Option<Spec>,
     /// Holders of the lock.
     pub lock: LockInfo,
     /// When it was made.
@@ -142,7 +145,9 @@ impl Header {
             let op = Op::read().rbd("get_stripe_unit_count", |_| {});
             stripe = decoded(&pool.operate(oid.clone(), op).await?, 0, |d| Ok((d.u64()?, d.u64()?)))?;
         }
+        let migration = if features & feature::MIGRATING != 0 { Spec::load(pool, id).await? } else { None };
         Ok(Header {
+            migration,
             size,
             layout: Layout::new(order, stripe.0, stripe.1)?,
             features,

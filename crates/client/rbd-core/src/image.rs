@@ -9,7 +9,7 @@
 
 use crate::header::Header;
 use crate::held::Cache;
-use crate::state::{Image, Inner, ObjectMap, Open, Ownership};
+use crate::state::{Image, Inner, Migrating, ObjectMap, Open, Ownership};
 use crate::sync::{Alone, Boxed, Flights, Gate, Pass, Signal, all};
 use crate::{ids, names};
 use rados_core::{Follower, Host, Note, Pool, WatchEvent, Watched};
@@ -27,18 +27,20 @@ const KNOWN: u64 = feature::LAYERING
     | feature::FAST_DIFF
     | feature::DEEP_FLATTEN
     | feature::DATA_POOL
-    | feature::OPERATIONS;
+    | feature::OPERATIONS
+    | feature::MIGRATING;
 /// Features without which the bytes cannot even be read.
 const KNOWN_TO_READ: u64 = KNOWN | feature::JOURNALING | feature::NON_PRIMARY;
 /// Between two attempts to watch an image again.
 const WATCH_AGAIN: Duration = Duration::from_secs(1);
 
 impl<R: Host> Image<R> {
-    /// Opens an image by its name. ENOENT without it; ENOSYS for features that are not known here.
+    /// Opens an image by its name. ENOENT without it; ENOSYS for features that are not known here. The source
+    /// of a migration can only be read (EROFS), and its target is closed until it is prepared (EBUSY).
     pub async fn open(pool: &Pool<R>, name: &str, how: &Open) -> Result<Image<R>, Errno> {
         let opened = async {
             let id = ids::id_of(pool, name).await?;
-            Image::open_as(pool, &id, name.to_owned(), how).await
+            Image::open_as(pool, &id, name.to_owned(), how, false).await
         };
         opened
             .await
@@ -49,10 +51,21 @@ impl<R: Host> Image<R> {
     pub async fn open_id(pool: &Pool<R>, id: &str, how: &Open) -> Result<Image<R>, Errno> {
         // (Users may open an image without the right to read the directory.)
         let name = ids::name_of(pool, id).await.unwrap_or_default();
-        Image::open_as(pool, id, name, how).await
+        Image::open_as(pool, id, name, how, false).await
     }
 
-    async fn open_as(pool: &Pool<R>, id: &str, name: String, how: &Open) -> Result<Image<R>, Errno> {
+    /// Opens an image for a step of its migration, in any state.
+    pub(crate) async fn open_for_migration(pool: &Pool<R>, id: &str) -> Result<Image<R>, Errno> {
+        Image::open_as(pool, id, String::new(), &Open::default(), true).await
+    }
+
+    async fn open_as(
+        pool: &Pool<R>,
+        id: &str,
+        name: String,
+        how: &Open,
+        for_migration: bool,
+    ) -> Result<Image<R>, Errno> {
         let header = Header::load(pool, id, how.read_only).await?;
         let snap = match (&how.snap, how.snap_id) {
             (Some(name), _) => header.user_snap(name)?.info.id,
@@ -64,15 +77,42 @@ impl<R: Host> Image<R> {
         if header.incompatible & !known != 0 {
             return Err(Errno::ENOSYS);
         }
-        let image = Image(Rc::new(Inner {
+        let image = Image::new(pool, id, name, Rc::new(header.clone()), snap, how);
+        image.0.migration.is_managed.set(for_migration);
+        if !read_only {
+            image.watch().await?;
+            // Changes between the reading and the watching told nobody.
+            image.0.stale.set(true);
+        }
+        let who: Rc<dyn Follower> = image.0.clone();
+        pool.rados.follow_options(Rc::downgrade(&who));
+        if let Err(e) = image.take_all(header, true).await {
+            // (Its watch must not stay: nobody could remove the image.)
+            return image.close().await.and(Err(e));
+        }
+        pool.rados.note(Note::Event, || format!("image {} is open{}", image.title(), image.manner()));
+        Ok(image)
+    }
+    /// A handle that has done nothing yet. [`Image::install`] must follow.
+    pub(crate) fn new(
+        pool: &Pool<R>,
+        id: &str,
+        name: String,
+        header: Rc<Header>,
+        snap: SnapId,
+        how: &Open,
+    ) -> Image<R> {
+        let read_only = how.read_only || snap != SnapId::HEAD;
+        Image(Rc::new(Inner {
             pool: pool.clone(),
             id: id.to_owned(),
             name: RefCell::new(name),
             read_only,
             snap: Cell::new(snap),
             data: RefCell::new(pool.clone()),
-            header: RefCell::new(Rc::new(header.clone())),
+            header: RefCell::new(header),
             parent: RefCell::default(),
+            migration: Migrating::default(),
             volume: RefCell::default(),
             own_options: RefCell::default(),
             settings: RefCell::default(),
@@ -90,20 +130,7 @@ impl<R: Host> Image<R> {
             updates: Cell::new(0),
             closed: Cell::new(false),
             touched: Cell::default(),
-        }));
-        if !read_only {
-            image.watch().await?;
-            // Changes between the reading and the watching told nobody.
-            image.0.stale.set(true);
-        }
-        let who: Rc<dyn Follower> = image.0.clone();
-        pool.rados.follow_options(Rc::downgrade(&who));
-        if let Err(e) = image.take_all(header, true).await {
-            // (Its watch must not stay: nobody could remove the image.)
-            return image.close().await.and(Err(e));
-        }
-        pool.rados.note(Note::Event, || format!("image {} is open{}", image.title(), image.manner()));
-        Ok(image)
+        }))
     }
     /// The header, and the options if they may have changed.
     async fn take_all(&self, header: Header, has_new_options: bool) -> Result<(), Errno> {
@@ -183,10 +210,15 @@ impl<R: Host> Image<R> {
     /// Reads another snapshot from now on; `HEAD` for the present state.
     pub async fn set_snap(&self, snap: SnapId) -> Result<(), Errno> {
         let _alone = self.0.io.enter_alone().await;
-        let header = self.header();
+        let _one = self.0.refreshing.enter_alone().await;
+        let header = match self.migration_source() {
+            // (The source may be gone by now, unknown to an image without a watch.)
+            Some(_) => Header::load(&self.0.pool, &self.0.id, self.0.read_only).await?,
+            None => (*self.header()).clone(),
+        };
         header.size_at(snap)?;
-        self.0.snap.set(snap);
-        self.take((*header).clone()).await
+        let before = self.0.snap.replace(snap);
+        self.take(header).await.inspect_err(|_| self.0.snap.set(before))
     }
 
     // ---- the header ---------------------------------------------------------------------------------------
@@ -243,32 +275,47 @@ impl<R: Host> Image<R> {
         self.refresh().await
     }
 
+    /// Opens the images that a header names. Only then does it count: requests go on meanwhile.
     async fn take(&self, header: Header) -> Result<(), Errno> {
-        let snap = self.snap();
-        {
-            let mut data = self.0.data.borrow_mut();
-            data.id = header.data_pool.unwrap_or(self.0.pool.id);
-            (data.snap, data.snapc) = (snap, header.snapc());
+        let migration = &self.0.migration;
+        if let Some(spec) = header.migration.as_ref().filter(|_| !migration.is_managed.get()) {
+            spec.check_open(self.0.read_only)?;
         }
-        let spec = header.parent.clone().filter(|_| header.overlap_at(snap) > 0);
-        *self.0.header.borrow_mut() = Rc::new(header);
-        let is_same = |p: &Image<R>| {
-            spec.as_ref().is_some_and(|s| {
-                (s.pool, &s.image_id, s.snap) == (p.pool().id.0, &p.0.id, p.snap())
-                    && p.pool().nspace == s.namespace.as_bytes()
-            })
+        let parent = match header.parent.as_ref().filter(|_| header.overlap_at(self.snap()) > 0) {
+            Some(spec) => {
+                let is_same = |p: &Image<R>| {
+                    (spec.pool, &spec.image_id, spec.snap) == (p.pool().id.0, &p.0.id, p.snap())
+                        && p.pool().nspace == spec.namespace.as_bytes()
+                };
+                match self.parent().filter(is_same) {
+                    None => Some(self.open_parent(spec).await?),
+                    same => same,
+                }
+            }
+            None => None,
         };
-        let before = self.0.parent.take();
-        if let Some(p) = before.filter(is_same) {
-            *self.0.parent.borrow_mut() = Some(p);
-        } else if let Some(spec) = spec {
-            let opened = self.open_parent(&spec).await?;
-            *self.0.parent.borrow_mut() = Some(opened);
+        // (Anew each time: the source's parent may have moved, too.)
+        let source = self.open_source(&header).await?;
+        if source.is_none() {
+            migration.complete.take();
         }
+        *migration.source.borrow_mut() = source.map(Rc::new);
+        self.install(Rc::new(header), parent);
         Ok(())
     }
 
-    fn open_parent<'a>(&'a self, spec: &'a Parent) -> Boxed<'a, Result<Image<R>, Errno>> {
+    /// Requests use this header and this parent from now on.
+    pub(crate) fn install(&self, header: Rc<Header>, parent: Option<Image<R>>) {
+        let mut data = self.0.data.borrow_mut();
+        (data.id, data.snap) = (header.data_pool.unwrap_or(self.0.pool.id), self.snap());
+        if !self.0.read_only {
+            data.snapc = header.snapc();
+        }
+        *self.0.header.borrow_mut() = header;
+        *self.0.parent.borrow_mut() = parent;
+    }
+
+    pub(crate) fn open_parent<'a>(&'a self, spec: &'a Parent) -> Boxed<'a, Result<Image<R>, Errno>> {
         Box::pin(async move {
             let pool =
                 Pool { id: PoolId(spec.pool), nspace: spec.namespace.clone().into(), ..self.0.pool.clone() };

@@ -5,6 +5,9 @@
 
 use types::Errno;
 
+/// Orders that a new image may have.
+pub(crate) const ORDERS: std::ops::RangeInclusive<u8> = 12..=25;
+
 /// See the module's documentation. Invariant: `unit` divides the object's size, and nothing is 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Layout {

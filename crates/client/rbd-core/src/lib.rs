@@ -6,8 +6,8 @@
 //!
 //! [`Image`] is an open image; [`directory`] has the images of a pool.
 //!
-//! Not here: journals, mirroring, migration. Each write is durable when it is answered, unless the image is
-//! opened with a cache.
+//! Not here: journals and mirroring. Each write is durable when it is answered, unless the image is opened
+//! with a cache.
 
 #![forbid(unsafe_code)]
 
@@ -29,6 +29,7 @@ pub mod layout;
 mod lock;
 mod locks;
 pub mod metadata;
+pub mod migration;
 mod mirror;
 pub mod names;
 pub mod notify;

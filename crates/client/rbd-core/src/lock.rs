@@ -6,11 +6,12 @@
 
 use crate::header::LOCK;
 use crate::notify::{ClientId, NOTIFY, News, RequestId, Work, read_response, response, tell_all};
-use crate::state::Image;
+use crate::state::{Image, Request};
 use crate::sync::within;
 use bytes::Bytes;
 use rados_core::lock::Lock;
 use rados_core::{AskId, Host, Note, Op, Rados, monitors};
+use std::cell::Cell;
 use std::time::Duration;
 use types::lock::{LockerId, LockerInfo, kind};
 use types::{EntityAddr, Errno};
@@ -56,7 +57,7 @@ impl<R: Host> Image<R> {
         self.0.owner.is_held()
     }
 
-    fn client_id(&self) -> ClientId {
+    pub(crate) fn client_id(&self) -> ClientId {
         let handle = self.0.watch.borrow().as_ref().map_or(0, |w| w.id.0);
         ClientId { gid: self.rados().global_id(), handle }
     }
@@ -282,6 +283,10 @@ impl<R: Host> Image<R> {
                     response(Ok(()))
                 }
             }
+            Ok(News::Progress(id, done, all)) => {
+                self.heard_of(id, |r| Request { progress: (done, all), ..r })
+            }
+            Ok(News::Complete(id, result)) => self.heard_of(id, |r| Request { result: Some(result), ..r }),
             Ok(News::Quiesce(id)) if id.client != me => response(Ok(())),
             Ok(News::Work(id, work)) if owner.held.get() => {
                 match id.filter(|id| id.client != ClientId::default()) {
@@ -291,7 +296,7 @@ impl<R: Host> Image<R> {
                         // An older client: the reply is the result.
                         let image = self.clone();
                         return self.rados().spawn(async move {
-                            let result = image.work(work).await;
+                            let result = image.work(work, |_, _| ()).await;
                             image.reply(me.handle, notify, response(result)).await;
                         });
                     }
@@ -304,6 +309,15 @@ impl<R: Host> Image<R> {
         self.rados().spawn(async move { image.reply(me.handle, notify, reply).await });
     }
 
+    /// Notes news of a request, if it is ours.
+    fn heard_of(&self, id: RequestId, change: impl FnOnce(Request) -> Request) -> Bytes {
+        let request = &self.0.owner.request;
+        if let Some(ours) = request.get().filter(|r| r.id == id) {
+            request.set(Some(change(ours)));
+        }
+        Bytes::new()
+    }
+
     async fn reply(&self, watch: u64, notify: u64, reply: Bytes) {
         // (Without it, the asker waits for its timeout. There is nobody else to tell.)
         let _ = self.0.pool.notify_ack(self.header_name(), notify, AskId(watch), &reply).await;
@@ -313,7 +327,12 @@ impl<R: Host> Image<R> {
     fn take_work(&self, id: RequestId, work: Work) -> Bytes {
         let mut all = self.0.owner.work.borrow_mut();
         match all.get(&id) {
-            Some(Some(0)) | Some(None) => return response(Ok(())),
+            Some(None) => return response(Ok(())),
+            Some(Some(0)) => {
+                // (It has missed the first notify.)
+                self.tell(News::Complete(id, 0));
+                return response(Ok(()));
+            }
             Some(Some(e)) => return response(Err(Errno::new(-e))),
             None => {}
         }
@@ -327,7 +346,14 @@ impl<R: Host> Image<R> {
         all.insert(id, None);
         let image = self.clone();
         self.rados().spawn(async move {
-            let result = image.work(work).await.map_or_else(Errno::negated, |()| 0);
+            let told = Cell::new(0);
+            let progress = |done: u64, all: u64| {
+                let percent = done.saturating_mul(100).checked_div(all).unwrap_or(0);
+                if told.replace(percent) != percent {
+                    image.tell(News::Progress(id, done, all));
+                }
+            };
+            let result = image.work(work, progress).await.map_or_else(Errno::negated, |()| 0);
             image.0.owner.work.borrow_mut().insert(id, Some(result));
             image.tell(News::Complete(id, result));
         });

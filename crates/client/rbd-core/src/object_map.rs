@@ -210,6 +210,42 @@ impl<R: Host> Image<R> {
 
     // ---- maps of snapshots --------------------------------------------------------------------------------
 
+    /// Changes an object's state in a snapshot's map; with `old`, only from that.
+    pub(crate) async fn mark_in_snap(
+        &self,
+        object: u64,
+        snap: SnapId,
+        new: u8,
+        old: Option<u8>,
+    ) -> Result<(), Errno> {
+        let op = Op::write().rbd("object_map_update", |e| {
+            e.u64(object);
+            e.u64(object + 1);
+            e.u8(new);
+            e.put(&old);
+        });
+        match self.0.pool.operate(names::object_map(&self.0.id, snap), op).await {
+            Ok(_) | Err(Errno::ENOENT) => Ok(()),
+            Err(e) => Err(e),
+        }
+    }
+
+    /// A migration is about to bring an object into a state of the image. `CLEAN` never hides a change.
+    pub(crate) async fn mark_pulled(&self, object: u64, snap: SnapId, new: u8) -> Result<(), Errno> {
+        let header = self.header();
+        if !header.has(feature::OBJECT_MAP) || object >= header.layout.objects(header.size_at(snap)?) {
+            return Ok(());
+        }
+        if snap != SnapId::HEAD {
+            return self.mark_in_snap(object, snap, new, (new == CLEAN).then_some(NONE)).await;
+        }
+        match self.changing(object..object + 1, |state| state == NONE || new == EXISTS && state != new).await
+        {
+            Some((range, _)) => self.change_map(range, new, None).await,
+            None => Ok(()),
+        }
+    }
+
     /// A snapshot gets a copy of the map. All that exists is clean in the present map from then on.
     pub(crate) async fn snap_map(&self, snap: SnapId) -> Result<(), Errno> {
         let header = self.header();

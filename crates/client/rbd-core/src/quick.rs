@@ -50,7 +50,7 @@ impl<R: Host> Image<R> {
     }
     fn quick_read(&self, offset: u64, length: u64) -> Option<(Extent, Inside<R>)> {
         let x = self.only_piece(offset, length)?;
-        if self.snap() == SnapId::HEAD && self.is_absent(x.object) {
+        if self.snap() == SnapId::HEAD && self.is_absent(x.object) || self.migration_source().is_some() {
             return None;
         }
         let inside = self.enter_now(false)?;

@@ -98,13 +98,26 @@ impl<R: Host> Image<R> {
         self.read_stored(x).await.map(|stored| held.over(stored))
     }
     async fn read_stored(&self, x: Extent) -> Result<Vec<Piece>, Errno> {
+        if self.migration_source().is_some() {
+            let read: Boxed<'_, _> = Box::pin(self.read_migrating(x));
+            if let Some(pieces) = read.await? {
+                return Ok(pieces);
+            }
+        }
         if self.snap() == SnapId::HEAD && self.is_absent(x.object) {
             return self.read_parent(x).await;
         }
+        match self.read_own(x).await? {
+            Some(pieces) => Ok(pieces),
+            None => self.read_parent(x).await,
+        }
+    }
+    /// An extent as its object has it; `None` without the object.
+    pub(crate) async fn read_own(&self, x: Extent) -> Result<Option<Vec<Piece>>, Errno> {
         match bytes_of(self.rados().ask(self.read_request(&x)).await, x.length) {
-            Ok(bytes) if bytes.is_empty() => Ok(Vec::new()),
-            Ok(bytes) => Ok(vec![Piece { at: x.at, bytes }]),
-            Err(Errno::ENOENT) => self.read_parent(x).await,
+            Ok(bytes) if bytes.is_empty() => Ok(Some(Vec::new())),
+            Ok(bytes) => Ok(Some(vec![Piece { at: x.at, bytes }])),
+            Err(Errno::ENOENT) => Ok(None),
             Err(e) => Err(e),
         }
     }
@@ -112,10 +125,17 @@ impl<R: Host> Image<R> {
     /// The parent's bytes of an extent, as far as the image still shares them.
     async fn read_parent(&self, x: Extent) -> Result<Vec<Piece>, Errno> {
         let Some(parent) = self.parent() else { return Ok(Vec::new()) };
-        let (overlap, layout) = {
-            let header = self.0.header.borrow();
-            (header.overlap_at(self.snap()), header.layout)
-        };
+        let overlap = self.0.header.borrow().overlap_at(self.snap());
+        self.read_through(&parent, overlap, x).await
+    }
+    /// The bytes that another image has in the place of an extent, up to `overlap`.
+    pub(crate) async fn read_through(
+        &self,
+        parent: &Image<R>,
+        overlap: u64,
+        x: Extent,
+    ) -> Result<Vec<Piece>, Errno> {
+        let layout = self.0.header.borrow().layout;
         let mut pieces = Vec::new();
         for (image, inside, length) in layout.ranges(x.object, x.offset, x.length) {
             if image >= overlap {
@@ -138,8 +158,11 @@ impl<R: Host> Image<R> {
         pieces.retain(|p| p.bytes.iter().any(|b| *b != 0));
         Ok(pieces)
     }
-    /// True when an object, or a part of it, could come from the parent.
+    /// True when an object, or a part of it, could come from the parent or from a migration's source.
     pub(crate) fn is_shared(&self, object: u64) -> bool {
+        if self.migration_source_of(object).is_some() {
+            return true;
+        }
         let header = self.0.header.borrow();
         let overlap = header.overlap_at(self.snap());
         overlap > 0 && header.layout.ranges(object, 0, 1).first().is_some_and(|(image, ..)| *image < overlap)

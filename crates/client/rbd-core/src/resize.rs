@@ -35,11 +35,20 @@ impl<R: Host> Image<R> {
         if size == header.size {
             return Ok(());
         }
+        if size < header.size {
+            // Nothing would record it, so the source's bytes would come back with the next growth.
+            self.check_not_migrating()?;
+            self.trim(size, progress).await?;
+        }
+        self.set_size(size).await
+    }
+
+    /// Sets the size in the header and the map. Objects behind it must be gone.
+    pub(crate) async fn set_size(&self, size: u64) -> Result<(), Errno> {
+        let header = self.header();
         let objects = header.layout.objects(size);
         if size > header.size {
             self.resize_map(objects).await?;
-        } else {
-            self.trim(size, progress).await?;
         }
         let op = self.guarded().rbd("set_size", |e| e.u64(size));
         self.0.pool.operate(self.header_name(), op).await?;

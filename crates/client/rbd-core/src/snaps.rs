@@ -2,7 +2,7 @@
 
 use crate::header::{LOCK, Rbd, Snap};
 use crate::names;
-use crate::notify::{ClientId, NOTIFY, News, RequestId, read_response};
+use crate::notify::{NOTIFY, News, RequestId, read_response};
 use crate::state::Image;
 use crate::sync::{AT_ONCE, each};
 use rados_core::{Host, Op, Pool};
@@ -40,9 +40,7 @@ impl<R: Host> Image<R> {
 
     /// Lets file systems and the like come to rest. An error when one of them cannot.
     async fn quiesce(&self) -> Result<RequestId, Errno> {
-        let handle = self.0.watch.borrow().as_ref().map_or(0, |w| w.id.0);
-        let client = ClientId { gid: self.rados().global_id(), handle };
-        let id = RequestId { client, request: u64::from(self.rados().now().nsec) + 1 };
+        let id = RequestId { client: self.client_id(), request: u64::from(self.rados().now().nsec) + 1 };
         let (_, replies) = self.0.pool.notify(self.header_name(), News::Quiesce(id).write(), NOTIFY).await;
         let mut refused = replies.replies.values().filter_map(read_response).filter_map(Result::err);
         match refused.find(|e| *e != Errno::EOPNOTSUPP) {
@@ -232,6 +230,7 @@ impl<R: Host> Image<R> {
     }
     /// The same when nothing else is done with the image.
     pub(crate) async fn rollback_alone(&self, id: SnapId, progress: &impl Fn(u64, u64)) -> Result<(), Errno> {
+        self.check_not_migrating()?;
         let header = self.header();
         let size = header.snap(id)?.info.image_size;
         if size != header.size {

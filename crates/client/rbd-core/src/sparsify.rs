@@ -14,6 +14,7 @@ impl<R: Host> Image<R> {
             return Err(Errno::EINVAL);
         }
         let _alone = self.alone().await?;
+        self.check_not_migrating()?;
         let header = self.header();
         let (done, all) = (Cell::new(0), header.layout.objects(header.size));
         let work = async |object| {

@@ -5,12 +5,13 @@
 
 use crate::header::Header;
 use crate::held::Cache;
+use crate::migration::spec::Spec;
 use crate::notify::RequestId;
 use crate::settings::Settings;
 use crate::sync::{Flights, Gate, Signal};
 use rados_core::{Host, Pool, Watched};
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::rc::Rc;
 use types::rbd::bitvector::BitVector;
@@ -72,6 +73,7 @@ pub(crate) struct Inner<R: Host> {
     /// The data objects: with the snapshot that is read, and those that writes respect.
     pub data: RefCell<Pool<R>>,
     pub parent: RefCell<Option<Image<R>>>,
+    pub migration: Migrating<R>,
     /// Of an encrypted image whose passphrase was given.
     pub volume: RefCell<Option<Rc<luks::Volume>>>,
     /// Options that the pool or the image has for itself.
@@ -99,6 +101,49 @@ pub(crate) struct Inner<R: Host> {
     pub touched: Cell<(Utime, Utime)>,
 }
 
+/// This client's part in the image's migration.
+pub(crate) struct Migrating<R: Host> {
+    /// A step of the migration has opened the image, and may do what users may not.
+    pub is_managed: Cell<bool>,
+    pub source: RefCell<Option<Rc<MigrationSource<R>>>>,
+    /// Objects that are known to need nothing more from the source.
+    pub complete: RefCell<BTreeSet<u64>>,
+    pub pulling: RefCell<BTreeSet<u64>>,
+    pub pulled: Signal,
+}
+
+impl<R: Host> Default for Migrating<R> {
+    fn default() -> Self {
+        Migrating {
+            is_managed: Cell::new(false),
+            source: RefCell::default(),
+            complete: RefCell::default(),
+            pulling: RefCell::default(),
+            pulled: Signal::default(),
+        }
+    }
+}
+
+/// The image that a target is migrating from.
+pub(crate) struct MigrationSource<R: Host> {
+    /// The target's record.
+    pub spec: Spec,
+    /// The source at each of the record's snapshots, oldest first, and then at present.
+    pub states: Vec<Image<R>>,
+    /// The target's objects that the largest of them reaches into.
+    pub objects: u64,
+}
+
+/// Work that this client has asked the lock's owner for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Request {
+    pub id: RequestId,
+    /// Done, of all.
+    pub progress: (u64, u64),
+    /// 0 or a negated errno.
+    pub result: Option<i32>,
+}
+
 /// This client's knowledge of its own hold.
 #[derive(Default)]
 pub struct Ownership {
@@ -109,6 +154,7 @@ pub struct Ownership {
     pub(crate) cookie: RefCell<String>,
     /// The work that others gave us, with its result when there is one.
     pub(crate) work: RefCell<BTreeMap<RequestId, Option<i32>>>,
+    pub(crate) request: Cell<Option<Request>>,
     /// Times that somebody let the lock go.
     pub(crate) releases: Cell<u64>,
 }

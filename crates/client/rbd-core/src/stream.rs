@@ -243,6 +243,21 @@ pub fn runs(bytes: &[u8], piece: usize) -> Vec<(usize, usize, bool)> {
     runs
 }
 
+/// The runs in which a buffer differs from another of its length: start, end, true for zeros. They are few
+/// enough for one request.
+pub(crate) fn changed_runs(old: &[u8], new: &[u8]) -> Vec<(usize, usize, bool)> {
+    let piece = (new.len() / 1024).next_power_of_two().max(4096);
+    let mut runs = Vec::<(usize, usize, bool)>::new();
+    for (i, (_, p)) in old.chunks(piece).zip(new.chunks(piece)).enumerate().filter(|(_, (a, b))| a != b) {
+        let (at, end, is_zero) = (i * piece, i * piece + p.len(), is_zero(p));
+        match runs.last_mut() {
+            Some((_, to, zero)) if *to == at && *zero == is_zero => *to = end,
+            _ => runs.push((at, end, is_zero)),
+        }
+    }
+    runs
+}
+
 /// True when all bytes are zero.
 pub fn is_zero(bytes: &[u8]) -> bool {
     // (Whole words are compared much faster than bytes.)

@@ -1,6 +1,5 @@
 //! Writing: bytes, zeros and discards, with the copy-up of what an object has from the parent.
 
-use crate::header::Rbd;
 use crate::layout::Extent;
 use crate::names;
 use crate::read::Piece;
@@ -193,6 +192,9 @@ impl<R: Host> Image<R> {
     pub(crate) async fn write_object(&self, object: u64, change: impl FnOnce(Op) -> Op) -> Result<(), Errno> {
         let may_be_new = self.will_exist(object..object + 1).await?;
         let op = change(Op::write());
+        if self.migration_source().is_some() && Box::pin(self.write_migrating(object, &op)).await? {
+            return Ok(());
+        }
         if self.is_shared(object) {
             // It is there, or gets the parent's bytes in the same step.
             let guarded =
@@ -215,6 +217,11 @@ impl<R: Host> Image<R> {
 
     /// An object gets the parent's bytes, if it is not there.
     pub(crate) async fn copy_up(&self, object: u64) -> Result<(), Errno> {
+        if self.migration_source().is_some()
+            && Box::pin(self.write_migrating(object, &Op::write().create(false))).await?
+        {
+            return Ok(());
+        }
         self.copy_up_and(object, Op::write()).await
     }
 
@@ -244,16 +251,7 @@ impl<R: Host> Image<R> {
             if object >= header.layout.objects(snap.info.image_size) {
                 continue;
             }
-            let op = Op::write().rbd("object_map_update", |e| {
-                e.u64(object);
-                e.u64(object + 1);
-                e.u8(state);
-                e.put(&None::<u8>);
-            });
-            match self.0.pool.operate(names::object_map(&self.0.id, *id), op).await {
-                Ok(_) | Err(Errno::ENOENT) => {}
-                Err(e) => return Err(e),
-            }
+            self.mark_in_snap(object, *id, state, None).await?;
             // Since the first of them, it did not change.
             if header.has(feature::FAST_DIFF) {
                 state = object_state::CLEAN;

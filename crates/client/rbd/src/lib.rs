@@ -21,8 +21,8 @@ use rados::{Cluster, Errno, Local, Pool, Resident};
 use std::future::Future;
 
 pub use rbd_core::{
-    Create, Header, Mirror, Open, Piece, Snap, diff, directory, family, group, header, metadata, names,
-    notify, overrides, read, removal, stats, stream, sync,
+    Create, Header, Mirror, Open, Piece, Snap, diff, directory, family, group, header, metadata, migration,
+    names, notify, overrides, read, removal, stats, stream, sync,
 };
 
 /// An image on the client's thread.

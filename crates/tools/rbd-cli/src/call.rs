@@ -13,8 +13,16 @@ use tokio::signal::unix::{SignalKind, signal};
 use types::{Errno, PoolId};
 
 /// Commands that also work while the pool is full, as stock's do.
-const FREES_SPACE: &[&str] =
-    &["remove", "snap remove", "snap purge", "snap unprotect", "trash remove", "trash purge"];
+const FREES_SPACE: &[&str] = &[
+    "remove",
+    "snap remove",
+    "snap purge",
+    "snap unprotect",
+    "trash remove",
+    "trash purge",
+    "migration abort",
+    "migration commit",
+];
 
 /// See the module's documentation.
 pub struct Call {

@@ -22,6 +22,7 @@ mod list;
 mod lock;
 mod merge;
 mod meta;
+mod migration;
 mod pool;
 mod print;
 mod settings;
@@ -147,6 +148,10 @@ async fn dispatch(call: &Call) -> Done {
         "lock list" => lock::list(call).await,
         "lock remove" => lock::remove(call).await,
         "merge-diff" => merge::merge_diff(call),
+        "migration abort" => migration::abort(call).await,
+        "migration commit" => migration::commit(call).await,
+        "migration execute" => migration::execute(call).await,
+        "migration prepare" => migration::prepare(call).await,
         "namespace create" => pool::namespace_create(call).await,
         "namespace list" => pool::namespace_list(call).await,
         "namespace remove" => pool::namespace_remove(call).await,

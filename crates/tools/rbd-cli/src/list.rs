@@ -147,24 +147,25 @@ fn show_children(found: &[Relative], all: bool, form: Form) -> Done {
 /// `rbd status`
 pub async fn status(call: &Call) -> Done {
     let (names, form) = (named(call)?, Form::read(&call.args)?);
-    call.with_image(&names, true, async |image| {
-        let header = rbd::names::header(image.id());
-        let watchers = image.pool().watchers(header).await.tried("rbd: show status failed")?;
-        let address = |w: &rados::op::Watcher| command::print::bare(&w.addr);
-        let nodes = watchers.iter().map(|w| {
-            Fields::new()
-                .with("address", address(w))
-                .with("client", w.name.num as u64)
-                .with("cookie", w.cookie)
-        });
-        let plain = || {
-            if watchers.is_empty() {
-                return "Watchers: none\n".to_owned();
-            }
-            let line = |w| format!("\twatcher={} client.{} cookie={}\n", address(w), w.name.num, w.cookie);
-            std::iter::once("Watchers:\n".to_owned()).chain(watchers.iter().map(line)).collect()
-        };
-        form.show("status", Fields::new().with("watchers", Node::array("watcher", nodes)), plain)
-    })
-    .await
+    // (The image is not opened: that is refused in some states of a migration.)
+    let pool = call.pool(&names).await?;
+    let id = directory::id_of(&pool, &names.image).await;
+    let id = id.tried(&format!("rbd: error opening image {}", names.image))?;
+    let watchers = pool.watchers(rbd::names::header(&id)).await.tried("rbd: show status failed")?;
+    let address = |w: &rados::op::Watcher| command::print::bare(&w.addr);
+    let nodes = watchers.iter().map(|w| {
+        Fields::new().with("address", address(w)).with("client", w.name.num as u64).with("cookie", w.cookie)
+    });
+    let mut fields = Fields::new().with("watchers", Node::array("watcher", nodes));
+    let mut text = if watchers.is_empty() { "Watchers: none\n" } else { "Watchers:\n" }.to_owned();
+    text.extend(
+        watchers
+            .iter()
+            .map(|w| format!("\twatcher={} client.{} cookie={}\n", address(w), w.name.num, w.cookie)),
+    );
+    if let Some((more, lines)) = super::migration::describe(&pool, &names.image, &id).await? {
+        fields = fields.with("migration", more);
+        text.push_str(&lines);
+    }
+    form.show("status", fields, || text)
 }

@@ -1,20 +1,11 @@
-//! Functions of `librbd.h` that are not there: each answers EOPNOTSUPP. They are those of migration and
-//! mirroring, and the callbacks around a snapshot.
+//! Functions of `librbd.h` that are not there: each answers EOPNOTSUPP. They are those of mirroring, the
+//! import by migration, and the callbacks around a snapshot.
 
 use crate::border::Arg;
 use crate::rados::absent;
 
 absent! {
-    rbd_get_migration_source_spec,
-    rbd_migration_abort,
-    rbd_migration_abort_with_progress,
-    rbd_migration_commit,
-    rbd_migration_commit_with_progress,
-    rbd_migration_execute,
-    rbd_migration_execute_with_progress,
-    rbd_migration_prepare,
     rbd_migration_prepare_import,
-    rbd_migration_status,
 }
 absent! {
     rbd_aio_mirror_image_create_snapshot,
@@ -82,7 +73,6 @@ macro_rules! nothing {
 }
 
 nothing! {
-    rbd_migration_status_cleanup,
     rbd_mirror_image_get_info_cleanup,
     rbd_mirror_image_global_status_cleanup,
     rbd_mirror_image_global_status_list_cleanup,

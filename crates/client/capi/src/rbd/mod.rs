@@ -14,6 +14,7 @@ mod io;
 mod kinds;
 mod lists;
 mod locks;
+mod migration;
 mod options;
 mod pools;
 mod settings;

@@ -17,7 +17,7 @@ pub struct UpdateWatchers {
 
 #[derive(Default)]
 struct Registry {
-    next_handle: u64,
+    last_handle: u64,
     callbacks: BTreeMap<u64, (UpdateCallback, Arg)>,
 }
 
@@ -32,11 +32,11 @@ impl UpdateWatchers {
         self.registry.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Adds a callback. An image's first handle is 0.
+    /// Adds a callback. An image's first handle is 1: librbd's are pointers, so programs take 0 for none.
     pub fn add(&self, callback: UpdateCallback, arg: Arg) -> u64 {
         let mut registry = self.registry();
-        let handle = registry.next_handle;
-        registry.next_handle += 1;
+        registry.last_handle += 1;
+        let handle = registry.last_handle;
         registry.callbacks.insert(handle, (callback, arg));
         handle
     }

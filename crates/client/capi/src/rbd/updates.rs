@@ -19,7 +19,7 @@ extern "C" fn rbd_update_watch(
         let watchers = image.update_watchers.clone();
         let handle = watchers.add(callback, arg);
         out.set(handle);
-        if handle > 0 {
+        if handle > 1 {
             return Ok(0);
         }
         // One task serves all callbacks, until the image is closed.

@@ -19,13 +19,16 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 use types::osdmap::OsdMap;
-use types::{Epoch, PoolId, Utime};
+use types::{Epoch, PoolId, SnapId, Utime};
 
 type Task = Pin<Box<dyn Future<Output = ()>>>;
+
+const OTHER_POOL: PoolId = PoolId(2);
 
 pub struct Cluster {
     pub osd: Harness,
     pub snaps: u64,
+    pub removed_snaps: Vec<SnapId>,
     pub writes: u32,
 }
 
@@ -46,7 +49,7 @@ pub struct Sea(Rc<Inner>);
 
 impl Sea {
     pub fn new(seed: u64) -> Sea {
-        let cluster = Cluster { osd: Harness::new(), snaps: 0, writes: 0 };
+        let cluster = Cluster { osd: Harness::new(), snaps: 0, removed_snaps: Vec::new(), writes: 0 };
         Sea::client(Rc::new(RefCell::new(cluster)), seed)
     }
     fn client(cluster: Rc<RefCell<Cluster>>, seed: u64) -> Sea {
@@ -68,6 +71,29 @@ impl Sea {
     }
     pub fn pool(&self) -> Pool<Sea> {
         Pool::new(self.clone(), PoolId(1))
+    }
+    pub fn other_pool(&self) -> Pool<Sea> {
+        Pool::new(self.clone(), OTHER_POOL)
+    }
+    /// A client of a copy of the cluster.
+    pub fn fork(&self, seed: u64) -> Sea {
+        let cluster = self.0.cluster.borrow();
+        let Harness { version, last_user_version, .. } = cluster.osd;
+        let osd = Harness { store: cluster.osd.store.clone(), version, last_user_version, ..Harness::new() };
+        let copy = Cluster { osd, removed_snaps: cluster.removed_snaps.clone(), ..*cluster };
+        Sea::client(Rc::new(RefCell::new(copy)), seed)
+    }
+    /// Runs a future until the cluster has seen so many more changes; `None` when it has not ended by then.
+    pub fn run_for<T>(&self, writes: u32, work: impl Future<Output = T>) -> Option<T> {
+        let end = self.writes() + writes;
+        let death =
+            std::future::poll_fn(|_| if self.writes() < end { Poll::Pending } else { Poll::Ready(()) });
+        self.run(rbd_core::sync::within(death, work))
+    }
+    /// Drops the clones that only removed snapshots need.
+    pub fn trim(&self) {
+        let Cluster { osd, removed_snaps, .. } = &mut *self.0.cluster.borrow_mut();
+        removed_snaps.iter().for_each(|snap| osd.trim(*snap, &|s| removed_snaps.contains(&s)));
     }
     /// From now on, changes of data wait for all other requests.
     pub fn slow_down(&self) {
@@ -142,6 +168,8 @@ impl Cluster {
     }
     fn answer(&mut self, ask: Ask) -> Answer {
         let name = std::str::from_utf8(&ask.object.name).expect("names of images are text");
+        let name =
+            &if ask.object.locator.pool == OTHER_POOL { format!("other/{name}") } else { name.to_owned() };
         let lone = self.lone_calls(name, &ask);
         self.osd.snapc = ask.snapc;
         self.osd.flags = ask.flags;
@@ -170,15 +198,19 @@ impl Rados for Sea {
         slot.take().await
     }
     async fn ask_mon(&self, msg: Message) -> Message {
-        let _: MPoolOp = msg.decode().expect("only snapshots are asked for");
+        let op: MPoolOp = msg.decode().expect("only snapshots are asked for");
         let mut cluster = self.0.cluster.borrow_mut();
         cluster.snaps += 1;
+        if op.snapid != SnapId(0) {
+            cluster.removed_snaps.push(op.snapid);
+        }
         let data = Bytes::copy_from_slice(&cluster.snaps.to_le_bytes());
         let reply = MPoolOpReply { response_data: Some(data), ..MPoolOpReply::default() };
         Message::new(&reply, denc::Features::ALL)
     }
     fn map(&self) -> Arc<OsdMap> {
-        Arc::default()
+        let pools = [PoolId(1), OTHER_POOL].map(|id| (id, Arc::default()));
+        Arc::new(OsdMap { pools: Arc::new(pools.into()), ..OsdMap::default() })
     }
     async fn await_map(&self, _: Option<Epoch>) {}
     async fn watch(&self, _: Object, _: Duration) -> Result<Watched, types::Errno> {

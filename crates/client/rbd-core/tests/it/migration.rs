@@ -1,0 +1,401 @@
+//! Migrations against plain bytes: with writes meanwhile, and with a client that dies after each change.
+
+use crate::sea::Sea;
+use dice::Dice;
+use rados_core::Pool;
+use rbd_core::migration::{self, Error, State};
+use rbd_core::sync::{Boxed, all};
+use rbd_core::{Create, Image, Open, directory, group};
+use types::rbd::feature;
+use types::{Errno, SnapId};
+
+const SIZE: u64 = 40_000;
+const READ_ONLY: Open = Open { snap: None, snap_id: None, read_only: true, cache: false };
+
+/// An image as it should be, and the migration that it goes through.
+#[derive(Clone)]
+struct Model {
+    now: Vec<u8>,
+    snaps: Vec<(String, Vec<u8>)>,
+    /// Its clones, which never change.
+    clones: Vec<(String, Vec<u8>)>,
+    /// Snapshots at `prepare`.
+    first_snaps: Vec<(String, Vec<u8>)>,
+    in_group: bool,
+    how: Create,
+    flatten: bool,
+    changes_pool: bool,
+    new_name: &'static str,
+    /// Steps get the source's name, not the target's.
+    by_source: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Step {
+    Prepare,
+    Execute,
+    Commit,
+    Abort,
+}
+
+fn any_layout(dice: &mut Dice) -> Create {
+    let (order, stripe_unit, stripe_count) = *dice.pick(&[(14, 0, 0), (14, 0, 0), (13, 0, 0), (13, 4096, 3)]);
+    Create { order, features: *dice.pick(&[1, 5, 61, 61]), stripe_unit, stripe_count, data_pool: None }
+}
+
+impl Model {
+    /// An image "i" with a history.
+    async fn new(pool: &Pool<Sea>, dice: &mut Dice) -> Model {
+        let changes_pool = dice.one_in(2);
+        let mut model = Model {
+            now: vec![0; SIZE as usize],
+            snaps: Vec::new(),
+            clones: Vec::new(),
+            first_snaps: Vec::new(),
+            in_group: dice.one_in(3),
+            how: any_layout(dice),
+            flatten: dice.one_in(3),
+            changes_pool,
+            new_name: if dice.one_in(2) { "i" } else { "new" },
+            by_source: dice.one_in(3),
+        };
+        if dice.one_in(2) {
+            directory::create(pool, "parent", SIZE, &any_layout(dice)).await.unwrap();
+            let parent = Image::open(pool, "parent", &Open::default()).await.unwrap();
+            parent.write(5000, vec![200; 30_000].into()).await.unwrap();
+            model.now[5000..35_000].fill(200);
+            parent.snap_create("s").await.unwrap();
+            parent.snap_protect("s").await.unwrap();
+            parent.clone_to("s", pool, "i", &any_layout(dice), dice.range(1, 3) as u8).await.unwrap();
+            parent.close().await.unwrap();
+        } else {
+            directory::create(pool, "i", SIZE, &any_layout(dice)).await.unwrap();
+        }
+        let image = Image::open(pool, "i", &Open::default()).await.unwrap();
+        model.change(&image, dice, true).await;
+        for (i, (snap, bytes)) in model.snaps.iter().enumerate().take(dice.index(3)) {
+            let name = format!("clone{i}");
+            image.snap_protect(snap).await.unwrap();
+            image.clone_to(snap, pool, &name, &any_layout(dice), i as u8 + 1).await.unwrap();
+            model.clones.push((name, bytes.clone()));
+        }
+        image.metadata_set("key", b"value").await.unwrap();
+        if model.in_group {
+            group::create(pool, "g").await.unwrap();
+            group::image_add(pool, &group::id_of(pool, "g").await.unwrap(), pool, image.id()).await.unwrap();
+        }
+        image.close().await.unwrap();
+        model.first_snaps.clone_from(&model.snaps);
+        model
+    }
+
+    /// Changes an image at random.
+    async fn change(&mut self, image: &Image<Sea>, dice: &mut Dice, may_shrink: bool) {
+        for _ in 0..dice.range(0, 14) {
+            let size = self.now.len() as u64;
+            let at = if dice.one_in(4) { dice.below(size) / 8192 * 8192 } else { dice.below(size) };
+            let length = (size - at).min(if dice.one_in(3) { 16_384 } else { dice.range(1, 6000) });
+            let (range, byte) = (at as usize..(at + length) as usize, dice.range(1, 199) as u8);
+            let bytes = vec![byte; length as usize];
+            match dice.below(12) {
+                0..4 => {
+                    image.write(at, bytes.into()).await.unwrap();
+                    self.now[range].fill(byte);
+                }
+                4..6 => {
+                    image.write_zeroes(at, length).await.unwrap();
+                    self.now[range].fill(0);
+                }
+                6 => {
+                    let old = vec![self.now[range.start]];
+                    image.compare_and_write(at, old.into(), vec![byte].into()).await.unwrap();
+                    self.now[range.start] = byte;
+                }
+                7 => {
+                    let new = *dice.pick(&[13_000, 24_576, 49_152, 70_001]);
+                    if new >= size || may_shrink {
+                        image.resize(new, true, |_, _| ()).await.unwrap();
+                        self.now.resize(new as usize, 0);
+                    }
+                }
+                8 if self.snaps.len() > self.clones.len() => {
+                    let (name, _) = self.snaps.remove(self.clones.len());
+                    image.snap_remove(image.header().user_snap(&name).unwrap().info.id).await.unwrap();
+                }
+                _ => {
+                    let name = format!("s{}", dice.roll());
+                    image.snap_create(&name).await.unwrap();
+                    self.snaps.push((name, self.now.clone()));
+                }
+            }
+        }
+    }
+
+    fn target_pool(&self, sea: &Sea) -> Pool<Sea> {
+        if self.changes_pool { sea.other_pool() } else { sea.pool() }
+    }
+    async fn open_target(&self, sea: &Sea) -> Image<Sea> {
+        Image::open(&self.target_pool(sea), self.new_name, &Open::default()).await.unwrap()
+    }
+
+    async fn take(&self, sea: &Sea, step: Step) -> Result<(), Error> {
+        let (from, to) = (sea.pool(), self.target_pool(sea));
+        let (pool, name) = if self.by_source { (&from, "i") } else { (&to, self.new_name) };
+        match step {
+            Step::Prepare => {
+                migration::prepare(&from, "i", &to, self.new_name, &self.how, self.flatten).await
+            }
+            Step::Execute => migration::execute(pool, name, |_, _| ()).await,
+            Step::Commit => migration::commit(pool, name, |_, _| ()).await,
+            Step::Abort => migration::abort(pool, name, |_, _| ()).await,
+        }
+    }
+
+    async fn check_clones(&self, sea: &Sea) {
+        for (name, bytes) in &self.clones {
+            let clone = Image::open(&sea.pool(), name, &READ_ONLY).await.unwrap();
+            assert!(clone.read(0, clone.size()).await.unwrap() == *bytes, "{name}");
+        }
+    }
+
+    /// Compares all states of an image, by reads and by differences.
+    async fn check(&self, pool: &Pool<Sea>, name: &str) {
+        let image = Image::open(pool, name, &READ_ONLY).await.unwrap();
+        assert_eq!(image.header().snaps.len(), self.snaps.len());
+        assert_eq!(image.metadata_get("key").await.unwrap(), "value");
+        assert_eq!(image.header().group.is_some(), self.in_group);
+        let (mut before, mut old) = (None, Vec::new());
+        let snaps = self.snaps.iter().map(|(name, bytes)| (Some(name.as_str()), bytes));
+        for (snap, bytes) in snaps.chain([(None, &self.now)]) {
+            let id = snap.map_or(SnapId::HEAD, |name| image.header().user_snap(name).unwrap().info.id);
+            image.set_snap(id).await.unwrap();
+            assert!(image.read(0, image.size()).await.unwrap() == *bytes, "the bytes of {snap:?}");
+            // (A clone's differences leave out what a shrink cut off from the parent.)
+            if image.header().parent.is_none() {
+                old.resize(bytes.len(), 0);
+                let apply = |c: rbd_core::diff::Changed| {
+                    let range = c.offset as usize..(c.offset + c.length) as usize;
+                    old[range.clone()].copy_from_slice(&bytes[range]);
+                    Ok(())
+                };
+                image.diff(before, 0, image.size(), true, true, apply).await.unwrap();
+                assert!(old == *bytes, "the difference from {before:?} to {snap:?}");
+            }
+            before = snap;
+        }
+        self.check_clones(&pool.rados).await;
+    }
+
+    /// Compares the image that is left in the end, and removes all. Nothing may stay.
+    fn check_end(&self, sea: &Sea, last: Step) {
+        let (pool, name, snaps) = match last {
+            Step::Commit => (self.target_pool(sea), self.new_name, &self.snaps),
+            _ => (sea.pool(), "i", &self.first_snaps),
+        };
+        sea.run(async {
+            Model { snaps: snaps.clone(), ..self.clone() }.check(&pool, name).await;
+            let image = Image::open(&pool, name, &Open::default()).await.unwrap();
+            assert_eq!(image.header().migration, None);
+            assert_eq!(image.clones(SnapId::HEAD, false).await.unwrap().len(), self.clones.len());
+            // The lock's owner trusts the object map.
+            image.acquire().await.unwrap();
+            assert!(image.read(0, image.size()).await.unwrap() == self.now);
+            image.close().await.unwrap();
+            if self.in_group {
+                let id = group::id_of(&sea.pool(), "g").await.unwrap();
+                assert_eq!(group::members(&sea.pool(), &id).await.unwrap().len(), 1);
+            }
+            group::remove(&sea.pool(), "g").await.unwrap();
+            for (name, _) in &self.clones {
+                remove(&sea.pool(), name).await;
+            }
+            remove(&pool, name).await;
+            if directory::id_of(&sea.pool(), "parent").await.is_ok() {
+                remove(&sea.pool(), "parent").await;
+            }
+            for pool in [sea.pool(), sea.other_pool()] {
+                assert_eq!(directory::list(&pool).await.unwrap().len(), 0);
+                assert_eq!(directory::trash(&pool).await.unwrap().len(), 0);
+            }
+        });
+        sea.trim();
+        assert_eq!(Vec::from_iter(sea.objects().into_iter().filter(|name| name.contains('.'))), [""; 0]);
+    }
+}
+
+async fn remove(pool: &Pool<Sea>, name: &str) {
+    let image = Image::open(pool, name, &Open::default()).await.unwrap();
+    for snap in image.snaps().await.unwrap() {
+        if snap.protection != 0 {
+            image.snap_unprotect(&snap.info.name).await.unwrap();
+        }
+        image.snap_remove(snap.info.id).await.unwrap();
+    }
+    image.close().await.unwrap();
+    directory::remove(pool, name, |_, _| ()).await.unwrap();
+}
+
+/// `MIGRATION_SEEDS`: it multiplies the runs. Without it, only some points of a crash are tried.
+fn long_form() -> Option<u64> {
+    std::env::var("MIGRATION_SEEDS").ok().map(|n| n.parse().unwrap())
+}
+
+fn for_seeds(count: u64, play: fn(u64)) {
+    for seed in 0..count * long_form().unwrap_or(1) {
+        assert!(std::panic::catch_unwind(|| play(seed)).is_ok(), "seed {seed}");
+    }
+}
+
+#[test]
+fn a_target_is_like_its_source_while_it_is_written_and_copied() {
+    for_seeds(30, |seed| {
+        let (mut sea, mut dice) = (Sea::new(seed), Dice::stream(seed, 1));
+        let mut model = sea.run(Model::new(&sea.pool(), &mut dice));
+        sea.run(model.take(&sea, Step::Prepare)).unwrap();
+        // It hears of nothing, as a clone's parent does not.
+        let how = Open { snap: model.snaps.last().map(|(name, _)| name.clone()), ..READ_ONLY };
+        let unwatched = sea.run(Image::open(&model.target_pool(&sea), model.new_name, &how)).unwrap();
+        let (first, is_executed) = (sea.clone(), !dice.one_in(4));
+        sea = sea.after_a_crash();
+        if sea.run_for(dice.below(12) as u32, model.take(&sea, Step::Execute)).is_none() {
+            sea = sea.after_a_crash();
+        }
+        sea.run(async {
+            model.check(&model.target_pool(&sea), model.new_name).await;
+            let image = model.open_target(&sea).await;
+            // (Without notifies, two clients cannot hand a lock over.)
+            if is_executed && !image.header().has(feature::EXCLUSIVE_LOCK) {
+                let plan = model.clone();
+                let execute: Boxed<'_, ()> =
+                    Box::pin(async { plan.take(&sea, Step::Execute).await.unwrap() });
+                all(vec![execute, Box::pin(model.change(&image, &mut dice, false))]).await;
+            } else {
+                model.change(&image, &mut dice, false).await;
+            }
+            image.close().await.unwrap();
+            model.check(&model.target_pool(&sea), model.new_name).await;
+            if is_executed {
+                model.take(&sea, Step::Execute).await.unwrap();
+                let image = model.open_target(&sea).await;
+                model.change(&image, &mut dice, true).await;
+                image.close().await.unwrap();
+            }
+        });
+        let last = if is_executed && !dice.one_in(3) { Step::Commit } else { Step::Abort };
+        sea.run(model.take(&sea, last)).unwrap();
+        sea.trim();
+        let kept = model.snaps.iter().find(|(name, _)| how.snap.as_ref() == Some(name));
+        if let Some((_, bytes)) = kept.filter(|_| last == Step::Commit) {
+            assert!(first.run(unwatched.read(0, unwatched.size())).unwrap() == *bytes, "without a watch");
+        }
+        model.check_end(&sea, last);
+    });
+}
+
+/// Lets the client of a step die after each of its changes in turn. Then the step is repeated, or the
+/// migration aborted.
+fn crash_in(step: Step, seed: u64) {
+    let (start, mut dice) = (Sea::new(seed), Dice::stream(seed, 2));
+    let mut model = start.run(Model::new(&start.pool(), &mut dice));
+    start.run(async {
+        if step != Step::Prepare {
+            model.take(&start, Step::Prepare).await.unwrap();
+            let is_executed = step == Step::Commit || step == Step::Abort && dice.one_in(2);
+            if is_executed {
+                model.take(&start, Step::Execute).await.unwrap();
+            }
+            let image = model.open_target(&start).await;
+            model.change(&image, &mut dice, is_executed).await;
+            image.close().await.unwrap();
+        }
+    });
+    for writes in (1..).step_by(if long_form().is_some() { 1 } else { 7 }) {
+        let sea = start.fork(1000 + u64::from(writes));
+        if let Some(done) = sea.run_for(writes, model.take(&sea, step)) {
+            done.unwrap();
+            return assert!(writes > 2);
+        }
+        let sea = sea.after_a_crash();
+        let gives_up = step != Step::Commit && dice.one_in(2);
+        let last = sea.run(async {
+            model.check_clones(&sea).await;
+            if step == Step::Execute {
+                model.check(&model.target_pool(&sea), model.new_name).await;
+            }
+            let steps: &[Step] = match step {
+                Step::Prepare if !gives_up => &[Step::Prepare, Step::Execute, Step::Commit],
+                Step::Execute if !gives_up => &[Step::Execute, Step::Commit],
+                Step::Commit => &[Step::Commit],
+                _ => &[Step::Abort],
+            };
+            // (The target has no name before it is made.)
+            let plan = Model { by_source: model.by_source || step == Step::Prepare, ..model.clone() };
+            for next in steps {
+                let done = plan.take(&sea, *next).await.map_err(|e| e.errno);
+                // The dead client may have made its last change, or none that counts.
+                let may_be_over = step != Step::Execute && steps.len() == 1;
+                let is_over = matches!(done, Err(Errno::EINVAL | Errno::ENOENT));
+                assert!(done.is_ok() || may_be_over && is_over, "{next:?} after {writes} changes: {done:?}");
+            }
+            steps[steps.len() - 1]
+        });
+        let checked = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| model.check_end(&sea, last)));
+        assert!(checked.is_ok(), "{last:?} after {writes} changes");
+    }
+}
+
+#[test]
+fn a_prepare_can_be_repeated_or_aborted_wherever_its_client_died() {
+    for_seeds(1, |seed| crash_in(Step::Prepare, seed));
+}
+#[test]
+fn an_execute_can_be_repeated_or_aborted_wherever_its_client_died() {
+    for_seeds(1, |seed| crash_in(Step::Execute, seed));
+}
+#[test]
+fn a_commit_can_be_repeated_wherever_its_client_died() {
+    for_seeds(1, |seed| crash_in(Step::Commit, seed));
+}
+#[test]
+fn an_abort_can_be_repeated_wherever_its_client_died() {
+    for_seeds(1, |seed| crash_in(Step::Abort, seed));
+}
+
+#[test]
+fn what_would_lose_data_is_refused() {
+    let sea = Sea::new(1);
+    let (from, to, how) = (sea.pool(), sea.other_pool(), Create { order: 14, ..Create::default() });
+    let errno = |done: Result<(), Error>| done.unwrap_err().errno;
+    sea.run(async {
+        let id = directory::create(&from, "i", SIZE, &how).await.unwrap();
+        directory::create(&to, "taken", SIZE, &how).await.unwrap();
+        assert_eq!(errno(migration::execute(&from, "i", |_, _| ()).await), Errno::EINVAL);
+        assert_eq!(errno(migration::abort(&from, "none", |_, _| ()).await), Errno::ENOENT);
+        assert_eq!(errno(migration::prepare(&from, "i", &to, "taken", &how, false).await), Errno::EEXIST);
+        migration::prepare(&from, "i", &to, "", &how, false).await.unwrap();
+        assert_eq!(migration::status(&to, "i").await.unwrap().state, State::Prepared);
+        assert_eq!(errno(migration::prepare(&to, "i", &from, "j", &how, false).await), Errno::EBUSY);
+        assert_eq!(errno(migration::commit(&to, "i", |_, _| ()).await), Errno::EINVAL);
+
+        assert_eq!(Image::open_id(&from, &id, &Open::default()).await.err(), Some(Errno::EROFS));
+        assert_eq!(directory::trash_remove(&from, &id, true, |_, _| ()).await, Err(Errno::EBUSY));
+        assert_eq!(directory::trash_restore(&from, &id, "").await, Err(Errno::EINVAL));
+        assert_eq!(directory::remove(&to, "i", |_, _| ()).await, Err(Errno::EBUSY));
+        assert_eq!(directory::trash_move(&to, "i", Default::default()).await, Err(Errno::EBUSY));
+
+        let image = Image::open(&to, "i", &Open::default()).await.unwrap();
+        image.snap_create("s").await.unwrap();
+        assert_eq!(image.resize(1, true, |_, _| ()).await, Err(Errno::EBUSY));
+        assert_eq!(image.snap_rollback("s", |_, _| ()).await, Err(Errno::EBUSY));
+        image.clone_to("s", &to, "clone", &how, 2).await.unwrap();
+        image.close().await.unwrap();
+        assert_eq!(errno(migration::abort(&to, "i", |_, _| ()).await), Errno::EBUSY);
+
+        migration::execute(&to, "i", |_, _| ()).await.unwrap();
+    });
+    assert!(sea.run_for(2, migration::commit(&to, "i", |_, _| ())).is_none());
+    let sea = sea.after_a_crash();
+    for pool in [sea.pool(), sea.other_pool()] {
+        assert_eq!(errno(sea.run(migration::abort(&pool, "i", |_, _| ()))), Errno::EINVAL);
+    }
+}
