@@ -18,7 +18,7 @@ from support.gateways import (
     say,
     wait_until,
 )
-from support.initiator import CHECK_CONDITION, GOOD, UNIT_ATTENTION, Session
+from support.initiator import CHECK_CONDITION, DATA_PROTECT, GOOD, UNIT_ATTENTION, Session, write_cdb
 
 AUTHENTICATION_FAILED = 0x0201
 
@@ -123,6 +123,24 @@ say("an export does not pass to a later image of its name")
 loligo("rbd rm disks/two")
 loligo("rbd create disks/two --size 1M")
 assert refusal(lambda: Session(port).login(two, "alice", SECRET)).status == 0x0204
+
+say("a full pool refuses writes, and still takes logins, reads and UNMAP")
+full = export("full", "alice")
+writer = Session(port).login(full, "alice", SECRET)
+assert writer.write(0, data) == GOOD
+loligo("ceph osd pool set-quota disks max_bytes 1")
+blocks = iter(range(1000, 100_000))
+wait_until("the quota bites", lambda: writer.write(next(blocks), data[:512]) == CHECK_CONDITION, 60)
+status, sense = writer.command(write_cdb(120_000), data[:512])
+assert (status, sense[2], sense[12:14]) == (CHECK_CONDITION, DATA_PROTECT, b"\x27\x07"), sense
+writer.logout()
+wait_until("the image is closed", lambda: owner(full) is None)
+writer = Session(port).login(full, "alice", SECRET)
+assert writer.read(0, 100) == data
+assert writer.unmap(0, 8192) == GOOD and writer.read(0) == bytes(512)
+loligo("ceph osd pool set-quota disks max_bytes 0")
+wait_until("there is room again", lambda: writer.write(120_000, data) == GOOD, 60)
+assert writer.read(120_000, 100) == data
 
 say("logins are limited in number, size and time")
 big = Session(port)

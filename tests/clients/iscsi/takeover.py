@@ -63,7 +63,16 @@ say(f"{2 * ROUNDS} successes, {sum(misses)} miscompares; the longest round took 
 assert [int.from_bytes(disk.read(7), "big") for disk in disks] == [2 * ROUNDS] * 2
 assert sum(misses) > 0 and max(longest) < PATIENCE
 assert (a.log() + b.log()).count("the lock is ours") == 1 and fences() == 0
+
+say("OSDs that peer anew get no gateway fenced")
+other_portal = b if owner(counter) == a.portal else a
+for osd in range(3):
+    loligo(f"ceph osd down {osd}")
+    assert refusal(lambda: login(other_portal, counter)).status == 0x0101
+    assert int.from_bytes(disks[0].read(7), "big") == 2 * ROUNDS
+    wait_until("the OSD is back", lambda: "3 up" in loligo("ceph osd stat"))
 loligo(f"iscsi export rm {counter}")
+assert fences() == 0
 
 say("a frozen gateway is fenced, and nothing of it lands when it thaws")
 disk = export("disk", "user")

@@ -7,6 +7,7 @@ use crate::records::Iqn;
 use crate::store::{Change, Entry, key};
 use crate::target::Target;
 use bytes::Bytes;
+use messages::OsdFlags;
 use rados_core::{Host, Pool};
 use rbd_core::sync::Flights;
 use rbd_core::{Image, Open};
@@ -75,8 +76,9 @@ impl<R: Host> Served<R> {
     /// Opens an export that this gateway owns.
     pub async fn open(node: Rc<Node<R>>, entry: &Entry) -> Result<Rc<Served<R>>, Errno> {
         let export = &entry.export.value;
-        let pool =
-            Pool::new(node.rados().clone(), export.image.pool).in_namespace(export.image.namespace.clone());
+        // A full pool must refuse a write, not hold it: aborts and logins would wait for it, too.
+        let pool = Pool { flags: OsdFlags::FULL_TRY, ..Pool::new(node.rados().clone(), export.image.pool) };
+        let pool = pool.in_namespace(export.image.namespace.clone());
         let image = Image::open_id(&pool, &export.image.id, &Open::default()).await?;
         let updates = image.updates();
         let disk = async {

@@ -7,8 +7,9 @@ use std::fmt::{Display, Write};
 /// The most text of one request, and the most data of a PDU during a login.
 pub const MAX_TEXT: usize = 8192;
 const MAX_KEY: usize = 63;
+const MAX_PAIRS: usize = 128;
 
-/// The pairs of a request, in order; `None` if it is malformed or has a key twice.
+/// The pairs of a request, in order; `None` if it is malformed, or has a key twice or too many.
 pub fn parse(text: &[u8]) -> Option<Vec<(&str, &str)>> {
     let mut pairs: Vec<(&str, &str)> = Vec::new();
     for pair in std::str::from_utf8(text).ok()?.split('\0').filter(|pair| !pair.is_empty()) {
@@ -17,6 +18,9 @@ pub fn parse(text: &[u8]) -> Option<Vec<(&str, &str)>> {
             return None;
         }
         pairs.push((key, value));
+        if pairs.len() > MAX_PAIRS {
+            return None;
+        }
     }
     Some(pairs)
 }
@@ -65,6 +69,7 @@ mod tests {
         for bad in [&b"A\0"[..], b"=1\0", b"A=1\0A=1\0", b"A=\xff\0"] {
             assert_eq!(parse(bad), None);
         }
+        assert_eq!(parse((0..=MAX_PAIRS).map(|n| format!("{n}=\0")).collect::<String>().as_bytes()), None);
     }
 
     #[test]

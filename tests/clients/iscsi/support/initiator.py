@@ -8,7 +8,7 @@ import struct
 
 NO_TAG = 0xFFFFFFFF
 GOOD, CHECK_CONDITION, CONFLICT = 0, 2, 0x18
-UNIT_ATTENTION = 6
+UNIT_ATTENTION, DATA_PROTECT = 6, 7
 
 CRC_TABLE = []
 for _value in range(256):
@@ -152,6 +152,9 @@ class Session:
 
     def write(self, block, data, damage=False):
         return self.command(write_cdb(block, len(data) // 512), data, damage=damage)[0]
+
+    def unmap(self, block, count):
+        return self.command(struct.pack(">B6xH", 0x42, 24), struct.pack(">HH4xQI4x", 22, 16, block, count))[0]
 
     def blocks(self):
         status, data = self.command(b"\x25", length=8)
