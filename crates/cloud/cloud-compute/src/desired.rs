@@ -5,6 +5,7 @@ use crate::{live, others};
 use cloud_network::PlanParts;
 use cloud_state::compute::{ConsoleToken, ConsolesBy, Host, Leftover, Server, ServersBy};
 use cloud_state::feed::{Topic, digest};
+use cloud_state::storage::HOST_USER;
 use cloud_state::{Ctx, Halt, Reply, State};
 use host_state::sync::{Has, Local, Part, SyncRequest, SyncResponse, Update};
 use host_state::{Guest, Power, Storage, Wanted};
@@ -32,11 +33,10 @@ fn gone(l: &Leftover) -> host_state::Server {
     }
 }
 
-/// The cluster that has the disks, as this member sees it now.
+/// The cloud's own cluster, as this member sees it now.
 fn storage(ctx: &Ctx<'_>) -> Option<Storage> {
     let ceph = ctx.here.ceph.as_ref()?;
-    let monitors = ceph.monitors.iter().filter_map(|(host, port)| Some((host.clone(), port.parse().ok()?)));
-    Some(Storage { fsid: ceph.fsid.clone(), monitors: monitors.collect(), user: ceph.user.clone() })
+    Some(Storage { fsid: ceph.fsid.clone(), monitors: ceph.monitors.clone(), user: HOST_USER.to_owned() })
 }
 
 fn servers(state: &State, host: &str) -> impl Iterator<Item = host_state::Server> {

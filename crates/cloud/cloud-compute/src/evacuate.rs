@@ -61,7 +61,7 @@ pub fn evacuate(
         place(&state.compute, &Need { host: args.host, ..need }, turn).map_err(Fault::bad_request)?;
 
     let now = When::from(ctx.now);
-    let is_fenced = state.compute.is_fenced(&source.name);
+    let is_fenced = state.compute.is_fenced_for(&source.name, &s.id);
     // A server that is held already has never reached this host.
     let needs_hold = !is_fenced && state.compute.holds.get(&s.id).is_none();
     if needs_hold {
@@ -131,7 +131,8 @@ pub fn can_restart_any(state: &State, host: &str) -> bool {
 /// and a task that is under way goes on there.
 pub fn restart_all(state: &mut State, source: &str, now: When) {
     for mut s in state.compute.servers.by(ServersBy::Host(source)).cloned().collect::<Vec<_>>() {
-        let Some(target) = restart_target(state, &s, source, now) else { continue };
+        let target = restart_target(state, &s, source, now);
+        let Some(target) = target.filter(|_| state.compute.is_fenced_for(source, &s.id)) else { continue };
         let uuid = uuid_of(&mac(ACTION.as_bytes(), &[s.id.as_bytes(), &now.as_micros().to_le_bytes()]));
         migrations::record(
             state,

@@ -1,7 +1,8 @@
 //! Fencing of hosts: when a [`Fence`] is raised, what follows from it, and when it is lifted.
 //!
 //! Invariants:
-//! - A server gets a new host only behind a [`Hold`], or when its old host is fenced.
+//! - A server gets a new host only behind a [`Hold`], or when its old host is fenced in each cluster
+//!   that has a disk of it.
 //! - A fenced host is told only to destroy its domains, and has no ports, routers or tunnels.
 //! - Its addresses stay on the blocklist until it has destroyed them all, and [`DRAIN`] has passed.
 //!
@@ -9,20 +10,21 @@
 
 use crate::{agents, evacuate, live, others, tasks};
 use cloud_state::compute::{
-    CephAddresses, CephAddressesBy, DiskOrder, Fence, FenceOrder, FencePhase as Phase, HoldsBy, Host, Hosts,
-    Leftover, Server, ServersBy, Step, Tables,
+    CephAddresses, CephAddressesBy, ClusterFence, DiskOrder, Fence, FenceOrder, FencePhase as Phase, HoldsBy,
+    Host, Hosts, Leftover, Server, ServersBy, Step, Tables,
 };
 use cloud_state::feed::Changes;
 use cloud_state::jobs::{Job, JobUpdate, Order, Outcome};
+use cloud_state::storage::{ClusterId, Location};
 use cloud_state::{Ctx, HostFailure, Reply, State, When};
 use core::net::IpAddr;
 use http_core::{Answer, Fault};
 use levels::CloudLevel;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use types::Utime;
 
-/// Stands before a host's name in the key of its job.
+/// Stands before a host's name in the key of its job. That for another cluster has `/FSID` behind it.
 const JOB_PREFIX: &str = "fence/";
 /// Two heartbeats are missing. A host has as long to destroy a copy before an evacuation fences it.
 const LATE: Duration = Duration::from_secs(10);
@@ -174,8 +176,8 @@ fn suspect(state: &mut State, host: &str, now: When) {
     let own = own_addresses(&state.compute, host);
     let (addresses, trouble) = (own.clone().ok(), own.err());
     if state.compute.fences.get(host).is_none_or(|fence| fence.addresses != addresses) {
-        let (host, phase) = (host.to_owned(), Phase::Suspected);
-        save(state, Fence { host, phase, since: now, addresses, restarts: false, trouble });
+        let (host, phase, clusters) = (host.to_owned(), Phase::Suspected, BTreeMap::new());
+        save(state, Fence { host, phase, since: now, addresses, restarts: false, trouble, clusters });
     }
 }
 
@@ -201,25 +203,49 @@ fn raise(state: &mut State, fence: Fence, now: When) {
     enter(state, fence, Phase::Raising, now);
 }
 
-/// No guest of the host can write any more.
-fn raised(state: &mut State, fence: Fence, now: When) {
-    let (host, restarts) = (fence.host.clone(), fence.restarts);
+/// The servers that a host may run, and those that wait elsewhere for its fence.
+fn servers<'s>(all: &'s Tables, host: &str) -> impl Iterator<Item = &'s Server> + use<'s> {
+    let held = all.holds.by(HoldsBy::Source(host)).filter_map(|hold| all.servers.get(&hold.server));
+    all.servers.by(ServersBy::Host(host)).chain(held)
+}
+
+/// No guest of the host can write to the cloud's own cluster any more. The host hears of no further disk, so
+/// the other clusters that need a fence are known now.
+fn raised(state: &mut State, mut fence: Fence, now: When) {
+    let host = fence.host.clone();
+    for s in servers(&state.compute, &host) {
+        for fsid in tasks::images(state, s).into_iter().filter_map(|(at, _)| at.pool.account.cluster) {
+            fence.clusters.entry(fsid).or_default().waiting.insert(s.id.clone());
+        }
+    }
     enter(state, fence, Phase::Raised, now);
     others::host_removed(state, &host);
     let all = &mut state.compute;
-    let leftover =
-        |s: &Server| Leftover { host: host.clone(), server: s.id.clone(), number: s.number, is_inert: true };
+    let leftover = |s: &Server| Leftover {
+        host: host.clone(),
+        server: s.id.clone(),
+        number: s.number,
+        is_inert: all.is_fenced_for(&host, &s.id),
+    };
     for leftover in all.servers.by(ServersBy::Host(&host)).map(leftover).collect::<Vec<_>>() {
         all.leftovers.put(leftover);
     }
     all.touch(&host);
-    for server in all.holds.by(HoldsBy::Source(&host)).map(|hold| hold.server.clone()).collect::<Vec<_>>() {
-        all.release_hold(&server, &host);
+    release(state, &host, now);
+}
+
+/// The servers whose copies on the host can write nowhere go on without it.
+fn release(state: &mut State, host: &str, now: When) {
+    let all = &mut state.compute;
+    for server in all.holds.by(HoldsBy::Source(host)).map(|hold| hold.server.clone()).collect::<Vec<_>>() {
+        if all.is_fenced_for(host, &server) {
+            all.release_hold(&server, host);
+        }
     }
-    live::host_fenced(state, &host, now);
-    tasks::without(state, &host, now);
-    if restarts {
-        evacuate::restart_all(state, &host, now);
+    live::host_fenced(state, host, now);
+    tasks::without(state, host, now);
+    if state.compute.fences.get(host).is_some_and(|fence| fence.restarts) {
+        evacuate::restart_all(state, host, now);
     }
 }
 
@@ -239,8 +265,19 @@ fn follow(state: &mut State, fence: Fence, is_back: bool, now: When) {
     }
 }
 
-fn order(state: &State, fence: &Fence) -> Option<Order> {
-    let order = match (fence.phase, fence.addresses.clone()) {
+/// The order of a fence for one cluster.
+fn order(state: &State, fence: &Fence, cluster: &ClusterId) -> Option<Order> {
+    let phase = match cluster {
+        // The last one, so that the host stays fenced while any blocklist has it.
+        None if fence.phase == Phase::Lifting && !fence.clusters.is_empty() => return None,
+        None => fence.phase,
+        Some(fsid) => match (fence.phase, fence.clusters.get(fsid)?.waiting.is_empty()) {
+            (Phase::Lifting, _) => Phase::Lifting,
+            (_, true) => Phase::Raised,
+            (_, false) => Phase::Raising,
+        },
+    };
+    let order = match (phase, fence.addresses.clone()) {
         (Phase::Suspected, Some(addresses)) => {
             let is_members = |ip: IpAddr| addresses.contains(&ip);
             let has_member =
@@ -248,46 +285,79 @@ fn order(state: &State, fence: &Fence) -> Option<Order> {
             let spare_if_alive = has_member || !state.compute.is_fence_awaited(&fence.host);
             FenceOrder::Probe { addresses, spare_if_alive }
         }
-        (Phase::Raising, Some(addresses)) => FenceOrder::Raise(addresses),
-        (Phase::Raising, None) => return Some(Order::Disks(DiskOrder::Fence(disks(state, &fence.host)))),
-        (Phase::Lifting, addresses) => FenceOrder::Lift(addresses.unwrap_or_default()),
+        (Phase::Raising, Some(addresses)) => FenceOrder::Raise(cluster.clone(), addresses),
+        (Phase::Raising, None) => {
+            return Some(Order::Disks(DiskOrder::Fence(disks(state, &fence.host, cluster))));
+        }
+        (Phase::Lifting, addresses) => FenceOrder::Lift(cluster.clone(), addresses.unwrap_or_default()),
         _ => return None,
     };
     Some(Order::Fence(order))
 }
 
-/// The disks that only this host's guests may have open.
-fn disks(state: &State, host: &str) -> Vec<String> {
-    let all = &state.compute;
-    let is_only_here = |s: &&Server| s.host.as_deref() == Some(host) && s.step() != Some(&Step::Migration);
-    let own = all.servers.by(ServersBy::Host(host)).filter(is_only_here);
-    let held = all.holds.by(HoldsBy::Source(host)).filter_map(|hold| all.servers.get(&hold.server));
-    own.chain(held).flat_map(|s| tasks::unshared_disks(state, s)).collect()
+/// The disks in a cluster that only this host's guests may have open.
+fn disks(state: &State, host: &str, cluster: &ClusterId) -> Vec<Location> {
+    let is_held = |s: &Server| state.compute.holds.get(&s.id).is_some_and(|hold| hold.source == host);
+    let is_only_here = |s: &Server| s.host.as_deref() == Some(host) && s.step() != Some(&Step::Migration);
+    let own = servers(&state.compute, host).filter(|s| is_held(s) || is_only_here(s));
+    own.flat_map(|s| tasks::unshared_disks(state, s)).filter(|at| at.cluster() == cluster).collect()
+}
+
+fn job_key(host: &str, cluster: &ClusterId) -> String {
+    format!("{JOB_PREFIX}{host}{}", cluster.as_ref().map(|fsid| format!("/{fsid}")).unwrap_or_default())
+}
+
+/// The host and the cluster of a fence's job.
+fn parse_job_key(key: &str) -> Option<(&str, ClusterId)> {
+    let rest = key.strip_prefix(JOB_PREFIX)?;
+    Some(rest.split_once('/').map_or((rest, None), |(host, fsid)| (host, Some(fsid.to_owned()))))
 }
 
 /// Adds the orders of fences. One that changes with other records than its own follows at the next tick.
 pub fn add_jobs(state: &State, changes: &Changes, update: &mut JobUpdate) {
-    let (fences, key) = (&state.compute.fences, |host: &str| format!("{JOB_PREFIX}{host}"));
+    let fences = &state.compute.fences;
+    let orders_of = |host: &str| -> Vec<(String, Option<Order>)> {
+        let clusters = state.storage().clusters.keys().cloned().map(Some).chain([None]);
+        clusters.map(|c| (job_key(host, &c), fences.get(host).and_then(|f| order(state, f, &c)))).collect()
+    };
     match update {
         JobUpdate::All(jobs) => {
-            jobs.extend(
-                fences.iter().filter_map(|f| Some(Job { key: key(&f.host), order: order(state, f)? })),
-            );
+            let orders = fences.iter().flat_map(|fence| orders_of(&fence.host));
+            jobs.extend(orders.filter_map(|(key, order)| Some(Job { key, order: order? })));
         }
         JobUpdate::Only(orders) => {
-            let ended = changes.ended_jobs.iter().filter_map(|key| key.strip_prefix(JOB_PREFIX));
-            let hosts = changes.of::<Fence>().chain(ended);
-            orders.extend(hosts.map(|host| (key(host), fences.get(host).and_then(|f| order(state, f)))));
+            let ended = changes.ended_jobs.iter().filter_map(|key| Some(parse_job_key(key)?.0));
+            orders.extend(changes.of::<Fence>().chain(ended).flat_map(orders_of));
         }
     }
 }
 
+/// Takes the result of an order for another cluster than the cloud's own.
+fn cluster_finished(state: &mut State, mut fence: Fence, fsid: String, outcome: &Outcome, now: When) {
+    let host = fence.host.clone();
+    if let Outcome::Failed { why, .. } = outcome {
+        let why = format!("in cluster {fsid}: {why}");
+        evacuate::explain_wait(state, &host, &why, now);
+        return save(state, Fence { trouble: Some(why), ..fence });
+    }
+    fence.trouble = None;
+    if fence.phase == Phase::Lifting {
+        fence.clusters.remove(&fsid);
+        return save(state, fence);
+    }
+    fence.clusters.insert(fsid, ClusterFence::default());
+    save(state, fence);
+    release(state, &host, now);
+}
+
 /// Takes the result of one of them.
 pub fn finished(state: &mut State, now: When, job: &Job, outcome: &Outcome) {
-    let fence = job.key.strip_prefix(JOB_PREFIX).and_then(|host| state.compute.fences.get(host));
-    let Some(fence) = fence.filter(|fence| order(state, fence).as_ref() == Some(&job.order)).cloned() else {
-        return;
-    };
+    let Some((host, cluster)) = parse_job_key(&job.key) else { return };
+    let is_wanted = |fence: &&Fence| order(state, fence, &cluster).as_ref() == Some(&job.order);
+    let Some(fence) = state.compute.fences.get(host).filter(is_wanted).cloned() else { return };
+    if let Some(fsid) = cluster {
+        return cluster_finished(state, fence, fsid, outcome, now);
+    }
     let is_awaited = state.compute.is_fence_awaited(&fence.host);
     let is_forced = is_awaited && state.compute.hosts.get(&fence.host).is_some_and(|host| host.forced_down);
     match (outcome, fence.phase) {

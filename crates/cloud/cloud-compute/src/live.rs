@@ -199,6 +199,9 @@ pub fn host_fenced(state: &mut State, host: &str, now: When) {
         let Some(mut m) = migrations::active(state, &server).cloned() else { continue };
         let Some((role, live)) = role(&m, host).zip(m.live.as_mut()) else { continue };
         let participant = if role == Role::Source { &mut live.source } else { &mut live.target };
+        if participant.is_fenced || !state.compute.is_fenced_for(host, &server) {
+            continue;
+        }
         participant.is_fenced = true;
         state.compute.migrations.put(m.clone());
         abort(state, m.clone(), Failed, format!("Host {host} is down."), now);

@@ -8,7 +8,8 @@ use cloud_api::compute::servers::{self as api, AddressType, Addresses};
 use cloud_image as image;
 use cloud_network as network;
 use cloud_state::compute::{Disk, Host, ImageProperties, Nic, Plug, Server, ServersBy, Source};
-use cloud_state::jobs::Order;
+use cloud_state::jobs::{Job, Order};
+use cloud_state::storage::Location;
 use cloud_state::{Ctx, Halt, State, When};
 use cloud_volume as volume;
 use host_state::{Address, HostRoute};
@@ -166,8 +167,9 @@ pub fn plugged(state: &mut State, now: When, d: &Disk) {
     }
 }
 /// An order has ended. If it made a volume larger, the guests that have the volume are told.
-pub fn grown(state: &mut State, order: &Order) {
-    let Order::Volume(volume::Order::Extend { volume, size }) = order else { return };
+pub fn grown(state: &mut State, job: &Job) {
+    let Order::Volume(volume::Order::Extend { size, .. }) = &job.order else { return };
+    let Some(volume) = job.key.strip_prefix("volume/") else { return };
     if state.volume.volumes.get(volume).is_none_or(|v| v.size != *size) {
         return;
     }
@@ -373,6 +375,13 @@ pub fn wired(state: &mut State, now: When, host: &str, ports: &BTreeSet<String>)
 /// True for a volume that several servers may have at once.
 pub fn is_shared(state: &State, volume: &str) -> bool {
     state.volume.volumes.get(volume).is_some_and(|v| v.multiattach)
+}
+/// A disk's image. `None` for a volume that is gone, or has no backend.
+pub fn location(state: &State, d: &Disk) -> Option<Location> {
+    match &d.source {
+        Source::Own(name) => Some(state.storage().disks.pool.locate(name)),
+        Source::Volume { volume, .. } => state.volume.location(volume),
+    }
 }
 /// How a server may use a disk that is a volume.
 pub fn access(state: &State, d: &Disk) -> volume::Access {

@@ -14,6 +14,7 @@ use cloud_state::compute::{
 use cloud_state::feed::Changes;
 use cloud_state::image::Image;
 use cloud_state::jobs::{Job, JobUpdate, Order, Outcome};
+use cloud_state::storage::Location;
 use cloud_state::volume::Volume;
 use cloud_state::{State, When};
 use host_state::Power;
@@ -244,10 +245,17 @@ fn ready(state: &State, s: &Server) -> Result<bool, String> {
     }
 }
 
-/// The images whose clients can only be this server's guests, as `pool/name`.
-pub fn unshared_disks(state: &State, s: &Server) -> Vec<String> {
-    let disks = agents::wanted(state, s).disks.into_iter();
-    disks.filter(|d| !others::is_shared(state, &d.id)).map(|d| d.image).collect()
+/// All images that a server's guest may have open, each with true if others may have it, too.
+pub fn images(state: &State, s: &Server) -> Vec<(Location, bool)> {
+    let disks = s.disks.iter().filter_map(|d| {
+        Some((others::location(state, d)?, d.volume().is_some_and(|id| others::is_shared(state, id))))
+    });
+    s.rescue.iter().map(|name| (state.storage().disks.pool.locate(name), false)).chain(disks).collect()
+}
+
+/// The images whose clients can only be this server's guests.
+pub fn unshared_disks(state: &State, s: &Server) -> Vec<Location> {
+    images(state, s).into_iter().filter(|(_, is_shared)| !is_shared).map(|(image, _)| image).collect()
 }
 
 /// The order that a server waits for, if there is one.
@@ -297,7 +305,7 @@ pub fn jobs(state: &State, changes: &Changes) -> JobUpdate {
 
 /// Takes the result of one of them.
 pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &Outcome) {
-    others::grown(state, &job.order);
+    others::grown(state, job);
     let (Order::Disks(done), Some(id)) = (&job.order, job.key.strip_prefix(JOB_PREFIX)) else { return };
     let Some(s) = state.compute.servers.get(id).cloned() else { return };
     if order(state, &s).as_ref() != Some(done) {

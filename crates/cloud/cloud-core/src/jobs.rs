@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use types::Utime;
 
-/// Orders that are carried out at a time.
+/// Orders that are carried out at a time in one [`Lane`].
 const AT_ONCE: usize = 64;
 /// Behind a failure an order waits so long, and twice as long behind the next one.
 const WAIT: Duration = Duration::from_secs(1);
@@ -30,6 +30,7 @@ pub enum Turn {
 struct Running {
     number: u64,
     order: Order,
+    lane: Lane,
     /// It was told to end.
     is_ending: bool,
 }
@@ -45,6 +46,9 @@ struct Pause {
 /// A service's place among the services, and the key of one of its jobs. Earlier ones start first.
 type Key = (usize, String);
 
+/// The clusters that some orders need ([`Order::clusters`]). One that does not answer fills only its lanes.
+type Lane = BTreeSet<String>;
+
 /// The orders that records want, and those that are being carried out.
 #[derive(Debug, Default)]
 pub struct Jobs {
@@ -52,6 +56,8 @@ pub struct Jobs {
     wanted: BTreeMap<Key, Order>,
     /// Those that may be able to start. A key that cannot is put back when its obstacle ends.
     ready: BTreeSet<Key>,
+    /// Those of them that wait for room in their lanes.
+    queued: BTreeMap<Lane, BTreeSet<Key>>,
     running: BTreeMap<Key, Running>,
     paused: BTreeMap<Key, Pause>,
     /// The ends of the pauses.
@@ -100,20 +106,29 @@ impl Jobs {
         while self.timers.first().is_some_and(|(until, _)| *until <= now) {
             self.ready.extend(self.timers.pop_first().map(|(_, key)| key));
         }
-        let mut turns = Vec::new();
-        while self.running.len() < AT_ONCE
-            && let Some(key) = self.ready.pop_first()
-        {
-            let Some(order) = self.wanted.get(&key) else { continue };
-            let is_told = self.told.contains(&key) || self.proposed.contains(&key);
-            let is_early = self.paused.get(&key).is_some_and(|p| p.order == *order && now < p.until);
-            if !is_told && !is_early && !self.running.contains_key(&key) {
-                self.last += 1;
-                turns.push(Turn::Begin(self.last, order.clone()));
-                self.running
-                    .insert(key, Running { number: self.last, order: order.clone(), is_ending: false });
+        for key in std::mem::take(&mut self.ready) {
+            if let Some(order) = self.wanted.get(&key) {
+                self.queued.entry(order.clusters()).or_default().insert(key);
             }
         }
+        let mut turns = Vec::new();
+        for (lane, queue) in &mut self.queued {
+            let mut room = AT_ONCE - self.running.values().filter(|r| r.lane == *lane).count();
+            while room > 0
+                && let Some(key) = queue.pop_first()
+            {
+                let Some(order) = self.wanted.get(&key).filter(|o| o.clusters() == *lane) else { continue };
+                let is_told = self.told.contains(&key) || self.proposed.contains(&key);
+                let is_early = self.paused.get(&key).is_some_and(|p| p.order == *order && now < p.until);
+                if !is_told && !is_early && !self.running.contains_key(&key) {
+                    (self.last, room) = (self.last + 1, room - 1);
+                    turns.push(Turn::Begin(self.last, order.clone()));
+                    let (order, lane) = (order.clone(), lane.clone());
+                    self.running.insert(key, Running { number: self.last, order, lane, is_ending: false });
+                }
+            }
+        }
+        self.queued.retain(|_, queue| !queue.is_empty());
         turns
     }
 
@@ -249,6 +264,20 @@ mod tests {
         jobs.update(0, JobUpdate::Only([("b".into(), Some(job("b", 1).order))].into()));
         assert_eq!((jobs.start(at(2)), jobs.done(at(2), 2, &Outcome::Done)), (vec![], None));
         assert_eq!(jobs.start(at(2)), [Turn::Begin(3, job("b", 1).order)]);
+    }
+
+    #[test]
+    fn a_cluster_that_does_not_answer_takes_no_room_from_the_others() {
+        use cloud_state::storage::{Account, CephPool};
+        let account = Account { cluster: Some("silent".into()), user: "u".into() };
+        let pool = CephPool { account, name: "p".into() };
+        let stuck = (0..200).map(|n| {
+            let order = cloud_state::volume::Order::Delete { volume: pool.locate(n.to_string()) };
+            Job { key: n.to_string(), order: Order::Volume(order) }
+        });
+        let mut jobs = Jobs::default();
+        assert_eq!(jobs.want(at(1), stuck.clone()).len(), AT_ONCE);
+        assert_eq!(jobs.want(at(2), stuck.chain([job("z", 1)])), [Turn::Begin(AT_ONCE as u64 + 1, order(1))]);
     }
 
     #[test]

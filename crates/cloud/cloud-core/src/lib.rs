@@ -25,7 +25,7 @@ mod waiters;
 mod waiting;
 mod wire;
 
-pub use cloud_state::{Ceph, Done, HostFailure, Options, Password, State, Work};
+pub use cloud_state::{Ceph, Done, HostFailure, Options, Password, State, Work, storage};
 pub use machine::{Cloud, CloudEffect, CloudEvent};
 pub use wire::{Asked, Edge, Told};
 pub use {

@@ -20,6 +20,7 @@ use cloud_state::feed::{Changes, TopicId};
 use cloud_state::identity::Caller;
 use cloud_state::members::View;
 use cloud_state::service::{May, Run};
+use cloud_state::storage::Health;
 use cloud_state::vault::{Vault, mac};
 use cloud_state::{Ceph, Ctx, Done, Halt, Here, Options, Service, State, Work, rights};
 use cloud_volume as volume;
@@ -60,8 +61,10 @@ pub enum CloudEvent {
     Done(u64, Done),
     /// An order of [`CloudEffect::Job`] was carried out, or failed.
     JobDone(u64, jobs::Outcome),
-    /// News of the Ceph cluster below.
+    /// News of the cloud's own Ceph cluster.
     Ceph(Ceph),
+    /// News of the backend with this name.
+    Backend(String, Health),
     /// Time passes; with random bytes. Wanted every few seconds.
     Tick([u8; 32]),
     /// As [`CloudEffect::Resume`] has asked.
@@ -72,6 +75,7 @@ pub enum CloudEvent {
 
 /// Orders to the cloud's own program.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[allow(clippy::large_enum_variant, reason = "an effect is carried out at once")]
 pub enum CloudEffect {
     /// Answer a client.
     Answer(u64, Answer),
@@ -229,11 +233,16 @@ impl Cloud {
 
     /// What the metrics are read from.
     pub fn metrics(&self) -> cloud_state::metrics::Snapshot {
-        cloud_state::metrics::Snapshot { state: self.state.clone(), ceph: self.here.ceph.clone() }
+        cloud_state::metrics::Snapshot { state: self.state.clone(), backends: self.here.backends.clone() }
     }
     /// The committed state.
     pub fn state(&self) -> &State {
         &self.state
+    }
+
+    /// What this member knows for itself.
+    pub fn here(&self) -> &Here {
+        &self.here
     }
 
     /// The members' records, as committed.
@@ -706,11 +715,14 @@ impl Machine for Cloud {
             Event::Own(CloudEvent::Done(number, done)) => self.work_done(now, number, done, &mut out),
             Event::Own(CloudEvent::JobDone(number, outcome)) => self.job_done(now, number, &outcome),
             Event::Own(CloudEvent::Ceph(ceph)) => {
-                let for_hosts = |ceph: &Ceph| Ceph { total_bytes: 0, free_bytes: 0, ..ceph.clone() };
-                if self.here.ceph.as_ref().map(for_hosts) != Some(for_hosts(&ceph)) {
+                if self.here.ceph.as_ref() != Some(&ceph) {
                     self.waiters.wake_all();
                 }
                 self.here.ceph = Some(ceph);
+            }
+            Event::Own(CloudEvent::Backend(name, health)) => {
+                self.here.backends.insert(name, health);
+                self.here.backends.retain(|name, _| self.state.storage().backends.contains_key(name));
             }
             Event::Own(CloudEvent::Resume) => self.run_woken(now, &mut out),
             Event::Own(CloudEvent::Tick(dice)) => self.tick(now, dice, &mut out),

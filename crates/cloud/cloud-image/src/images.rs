@@ -39,7 +39,7 @@ pub fn root(ctx: &Ctx<'_>, _: &State) -> Reply {
 
 /// `GET /v2/images/{image_id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
-    Ok(Answer::json(200, &json(ctx, find(ctx, state, ctx.param("image_id"))?)))
+    Ok(Answer::json(200, &json(ctx, state, find(ctx, state, ctx.param("image_id"))?)))
 }
 
 /// `POST /v2/images`.
@@ -85,7 +85,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     for (key, value) in body.iter().filter(|(k, _)| *k != "id") {
         patch::set(ctx, &mut image, key, value)?;
     }
-    let answer = Answer::json(201, &json(ctx, &image))
+    let answer = Answer::json(201, &json(ctx, state, &image))
         .with("location", format!("{}/v2/images/{}", ctx.root, image.id))
         .with("openstack-image-import-methods", METHODS.join(","));
     state.image.images.put(image);
@@ -185,7 +185,7 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     let from_root = |path: &str| path.strip_prefix(PREFIX).unwrap_or(path).to_owned();
     let mut body = Map::new();
     let last = items.last().map(|i| i.id.clone()).filter(|_| more);
-    body.insert("images".into(), items.into_iter().map(|i| json(ctx, i)).collect::<Vec<_>>().into());
+    body.insert("images".into(), items.into_iter().map(|i| json(ctx, state, i)).collect::<Vec<_>>().into());
     if let Some(last) = last {
         body.insert("next".into(), from_root(&r.next_page(&last)).into());
     }

@@ -197,7 +197,7 @@ pub fn patch(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         }
     }
     image.updated = ctx.now.into();
-    let answer = Answer::json(200, &json(ctx, &image));
+    let answer = Answer::json(200, &json(ctx, state, &image));
     state.image.images.put(image);
     Ok(answer)
 }

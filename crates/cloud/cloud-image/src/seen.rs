@@ -38,7 +38,7 @@ pub fn find_own(ctx: &Ctx<'_>, state: &State, id: &str) -> Result<Image, Fault> 
 }
 
 /// An image as clients see it.
-pub fn json(ctx: &Ctx<'_>, image: &Image) -> Value {
+pub fn json(ctx: &Ctx<'_>, state: &State, image: &Image) -> Value {
     let path = format!("/v2/images/{}", image.id);
     // (A staged file is not shown before its import, but for its size.)
     let content = image.content.as_ref();
@@ -56,8 +56,10 @@ pub fn json(ctx: &Ctx<'_>, image: &Image) -> Value {
     if let Value::Object(own) = own {
         all.extend(own);
     }
-    if let Some(ceph) = ctx.here.ceph.as_ref().filter(|_| known.is_some()) {
-        all.insert("direct_url".into(), format!("rbd://{}/images/{}/snap", ceph.fsid, image.id).into());
+    let store = &state.storage().images;
+    if let Some(ceph) = ctx.here.ceph.as_ref().filter(|_| known.is_some() && store.show_direct_url) {
+        let url = format!("rbd://{}/{}/{}/snap", ceph.fsid, store.pool.name, image.id);
+        all.insert("direct_url".into(), url.into());
     }
     all.insert("tags".into(), json!(image.tags));
     all.insert("self".into(), path.as_str().into());

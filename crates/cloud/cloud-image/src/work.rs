@@ -23,7 +23,9 @@ fn order(state: &State, image: &Image, now: When) -> Option<Order> {
         }
         Some(Writer::Client { ticket }) => (now.since(image.since) >= UPLOAD_BEGINS)
             .then(|| Order::Watch { image: id, ticket: ticket.clone() }),
-        Some(Writer::Copy { volume }) => Some(Order::Copy { image: id, volume: volume.clone() }),
+        Some(Writer::Copy { volume }) => {
+            Some(Order::Copy { image: id, volume: state.volume.location(volume)? })
+        }
         Some(Writer::Disk { disk }) => Some(Order::Disk { image: id, disk: disk.clone() }),
         None => None,
     }
@@ -50,6 +52,10 @@ pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &Outcome) {
     if order(state, &image, now).as_ref() != Some(done) {
         return;
     }
+    let volume = match &image.writer {
+        Some(Writer::Copy { volume }) => volume.clone(),
+        _ => String::new(),
+    };
     match (done, outcome) {
         (Order::Delete { .. }, Outcome::Done) => {
             state.image.members.remove_all(|m| m.image == image.id);
@@ -60,14 +66,14 @@ pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &Outcome) {
             (image.status, image.writer, image.updated) = (Status::Queued, None, now);
             image.why = Some("The upload broke off.".into());
         }
-        (Order::Copy { volume, .. }, Outcome::Stored(content)) => {
-            volume_status::copied(&mut state.volume, now, volume, None);
+        (Order::Copy { .. }, Outcome::Stored(content)) => {
+            volume_status::copied(&mut state.volume, now, &volume, None);
             stored(&mut image, content, now);
         }
-        (Order::Copy { volume, .. }, Outcome::Failed { why, again })
+        (Order::Copy { .. }, Outcome::Failed { why, again })
             if !again || now.since(image.since) > COPY_PATIENCE =>
         {
-            volume_status::copied(&mut state.volume, now, volume, Some(why));
+            volume_status::copied(&mut state.volume, now, &volume, Some(why));
             (image.status, image.writer, image.since) = (Status::Deleted, None, now);
         }
         (Order::Disk { .. }, Outcome::Stored(content)) => stored(&mut image, content, now),

@@ -7,6 +7,8 @@ use crate::feed::Generations;
 use crate::identity::Logins;
 use crate::members::{MemberId, View};
 use crate::network::{MtuOptions, PlanCache};
+use crate::storage::Health;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Options, with the names that they have in stock's `keystone.conf` and Neutron's files.
@@ -57,20 +59,14 @@ impl Default for Options {
     }
 }
 
-/// The Ceph cluster below, as this member sees it now. Whoever attaches a disk is told this, never a record:
+/// The cloud's own cluster, as this member sees it now. Whoever attaches a disk is told this, never a record:
 /// monitors move.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Ceph {
-    /// Its id. Hosts keep the key of `user` in libvirt under the same id.
+    /// Its id.
     pub fsid: String,
     /// Host and port of each monitor, as QEMU wants them: those of the older protocol.
-    pub monitors: Vec<(String, String)>,
-    /// The user that hosts open disks as, without `client.`.
-    pub user: String,
-    /// Bytes that the pool `volumes` could hold if it were empty.
-    pub total_bytes: u64,
-    /// Bytes that still go into it.
-    pub free_bytes: u64,
+    pub monitors: Vec<(String, u16)>,
 }
 
 /// See the module's documentation.
@@ -92,6 +88,8 @@ pub struct Here {
     pub announced: Announced,
     /// Nothing before it was reached.
     pub ceph: Option<Ceph>,
+    /// By backend; nothing before the first look at it.
+    pub backends: BTreeMap<String, Health>,
 }
 
 impl Here {
@@ -106,6 +104,7 @@ impl Here {
             members: View::new(own),
             announced: Announced::default(),
             ceph: None,
+            backends: BTreeMap::new(),
         }
     }
 }

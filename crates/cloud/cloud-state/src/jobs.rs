@@ -5,12 +5,14 @@
 //! of the list is replicated: the next leader finds the same records, and orders the same. So each order can
 //! be carried out twice.
 
+use crate::storage::CephPool;
 use crate::{compute, image, volume};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// An order. Each service has a kind of its own.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[allow(clippy::large_enum_variant, reason = "few exist at a time")]
 pub enum Order {
     /// Of compute: disks that go with servers.
     Disks(compute::DiskOrder),
@@ -20,6 +22,20 @@ pub enum Order {
     Image(image::Order),
     /// Of the volume service.
     Volume(volume::Order),
+}
+
+impl Order {
+    /// The FSIDs of the clusters that it needs besides the cloud's own.
+    pub fn clusters(&self) -> BTreeSet<String> {
+        let pools: Vec<&CephPool> = match self {
+            Order::Disks(compute::DiskOrder::Fence(images)) => images.iter().map(|at| &at.pool).collect(),
+            Order::Image(image::Order::Copy { volume, .. }) => vec![&volume.pool],
+            Order::Volume(order) => order.pools(),
+            Order::Fence(order) => return order.cluster().into_iter().cloned().collect(),
+            Order::Disks(_) | Order::Image(_) => Vec::new(),
+        };
+        pools.into_iter().filter_map(|pool| pool.account.cluster.clone()).collect()
+    }
 }
 
 /// The result of an order that was carried out.

@@ -4,7 +4,7 @@
 //! are in a crate for each service, above this one. Not here, on purpose: routes, and the API's JSON.
 //!
 //! - [`identity`], [`image`], [`volume`], [`network`], [`compute`]: each service's records.
-//! - [`members`]: those of the cloud's own members.
+//! - [`members`]: those of the cloud's own members. [`storage`]: backends, pools and Ceph's users.
 //! - [`table`], [`index`]: records and their indexes. [`vault`]: their encryption. [`list`]: sorting and
 //!   pages.
 //! - [`feed`]: what a commit has changed, and whom that concerns.
@@ -28,6 +28,7 @@ pub mod network;
 pub mod rights;
 pub mod service;
 mod state;
+pub mod storage;
 pub mod table;
 pub mod vault;
 pub mod volume;

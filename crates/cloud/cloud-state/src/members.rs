@@ -98,6 +98,9 @@ impl Row for SharedAddress {
 pub struct JobClient {
     /// The member.
     pub member: String,
+    /// Its cluster's FSID, unless that is the cloud's own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster: Option<String>,
     /// Its Ceph user.
     pub user: String,
     /// Its address, as the blocklist takes it.

@@ -1,7 +1,9 @@
 //! [`Gauge`]: a metric for Prometheus. Names and labels are those of openstack-exporter, so that its
 //! dashboards and alerts work.
 
-use crate::{Ceph, State};
+use crate::State;
+use crate::storage::Health;
+use std::collections::BTreeMap;
 use std::fmt::Write;
 
 /// What metrics are read from. A copy is cheap, so a scrape can pause while the cloud goes on.
@@ -9,8 +11,8 @@ use std::fmt::Write;
 pub struct Snapshot {
     /// The committed state.
     pub state: State,
-    /// The cluster below, if it was reached.
-    pub ceph: Option<Ceph>,
+    /// By backend.
+    pub backends: BTreeMap<String, Health>,
 }
 
 /// The values of a gauge's labels, in their order, and the number.

@@ -57,6 +57,10 @@ impl State {
     pub fn tls(&self) -> Option<&compute::TlsSettings> {
         self.compute.tls.iter().next()
     }
+    /// Backends, pools and Ceph's users.
+    pub fn storage(&self) -> &crate::storage::Storage {
+        self.volume.storage()
+    }
     /// Raises the format level. All members and agents must read it.
     pub fn raise_level(&mut self, level: CloudLevel) {
         if level > self.level {

@@ -253,6 +253,11 @@ fn reset(ctx: &Ctx<'_>, state: &mut State, mut v: Volume, f: Fields<'_>) -> Repl
         v.status =
             status.ok_or_else(|| Fault::bad_request(format!("Must specify a valid status, not {word}")))?;
         v.task = None;
+        if v.placement.backend.is_none() && v.status != Status::Error {
+            return Err(
+                Fault::bad_request("Invalid volume: It has no backend, and can only be deleted.").into()
+            );
+        }
     }
     if f.text("attach_status", 1..=255)? == Some("detached") {
         state.volume.attachments.remove_by(AttachmentsBy::Volume(&v.id));

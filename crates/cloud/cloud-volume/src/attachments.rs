@@ -21,16 +21,21 @@ pub fn front_end_qos<'s>(all: &'s Tables, v: &Volume) -> Option<&'s Metadata> {
 
 /// The way for a host to open a volume: where the monitors are now, and which secret of libvirt has the key.
 pub fn connection(here: &Here, all: &Tables, v: &Volume, a: &Attachment) -> Result<Value, Fault> {
-    let Some(ceph) = &here.ceph else {
-        return Err(Fault::busy("The Ceph cluster that has the volumes was not reached yet."));
-    };
+    let (backend, image) =
+        all.backend(&v.placement).zip(all.location(&v.id)).ok_or_else(|| lost("Volume", &v.id))?;
+    let (fsid, monitors) = match image.cluster() {
+        Some(fsid) => Some((fsid, &all.storage().clusters[fsid].monitors)),
+        None => here.ceph.as_ref().map(|ceph| (&ceph.fsid, &ceph.monitors)),
+    }
+    .ok_or_else(|| Fault::busy("The Ceph cluster that has the volume was not reached yet."))?;
     let mode = if v.is_read_only() { "ro" } else { a.mode.as_deref().unwrap_or("rw") };
-    let (hosts, ports): (Vec<&String>, Vec<&String>) = ceph.monitors.iter().map(|(h, p)| (h, p)).unzip();
+    let (hosts, ports): (Vec<&String>, Vec<String>) =
+        monitors.iter().map(|(h, p)| (h, p.to_string())).unzip();
     Ok(json!({
-        "name": format!("volumes/volume-{}", v.id), "hosts": hosts, "ports": ports, "cluster_name": "ceph",
-        "auth_enabled": true, "auth_username": ceph.user, "secret_type": "ceph", "secret_uuid": ceph.fsid,
-        "volume_id": v.id, "discard": true, "qos_specs": front_end_qos(all, v),
-        "access_mode": mode, "encrypted": false, "cacheable": false,
+        "name": image.to_string(), "hosts": hosts, "ports": ports, "cluster_name": "ceph",
+        "auth_enabled": true, "auth_username": image.pool.account.user, "secret_type": "ceph",
+        "secret_uuid": backend.secret_for_nova(fsid), "volume_id": v.id, "discard": true,
+        "qos_specs": front_end_qos(all, v), "access_mode": mode, "encrypted": false, "cacheable": false,
         "driver_volume_type": "rbd", "attachment_id": a.id,
     }))
 }
@@ -87,12 +92,12 @@ fn listed<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<Candidates<'s, Attachme
 }
 /// `GET /v3/{project_id}/attachments`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
-    answer_list(ctx, "attachments", "Volume attachment", listed(ctx, state)?, short_json)
+    answer_list(ctx, state, "attachments", "Volume attachment", listed(ctx, state)?, short_json)
 }
 /// `GET /v3/{project_id}/attachments/detail`.
 pub fn details(ctx: &Ctx<'_>, state: &State) -> Reply {
     let show = |a: &Attachment| json(a, json!({}))["attachment"].take();
-    answer_list(ctx, "attachments", "Volume attachment", listed(ctx, state)?, show)
+    answer_list(ctx, state, "attachments", "Volume attachment", listed(ctx, state)?, show)
 }
 /// `GET /v3/{project_id}/attachments/{attachment_id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {

@@ -13,9 +13,6 @@ use cloud_state::{Ctx, Reply, State};
 use http_core::{Answer, Fault, Fields};
 use serde_json::{Value, json};
 
-/// The pool that has them.
-const CONTAINER: &str = "backups";
-
 fn children<'s>(all: &'s Tables, id: &str) -> impl Iterator<Item = &'s Backup> + use<'s> {
     all.backups.by(BackupsBy::Parent(id))
 }
@@ -26,7 +23,7 @@ fn short_json(ctx: &Ctx<'_>, b: &Backup) -> Value {
 fn full_json(ctx: &Ctx<'_>, state: &State, b: &Backup) -> Value {
     let mut body = json!({
         "id": b.id, "status": b.status, "size": b.size, "object_count": 0, "availability_zone": ZONE,
-        "container": CONTAINER, "created_at": b.created.micros(), "updated_at": b.updated.map(|t| t.micros()),
+        "container": state.storage().backups.name, "created_at": b.created.micros(), "updated_at": b.updated.map(|t| t.micros()),
         "name": b.name, "description": b.description, "fail_reason": b.why, "volume_id": b.volume,
         "links": links(ctx, &b.project, "backups", &b.id), "is_incremental": b.parent.is_some(),
         "has_dependent_backups": children(&state.volume, &b.id).next().is_some(), "snapshot_id": b.snapshot,
@@ -52,11 +49,11 @@ fn listed<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<Candidates<'s, Backup>,
 }
 /// `GET /v3/{project_id}/backups`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
-    answer_list(ctx, "backups", "Backup", listed(ctx, state)?, |b| short_json(ctx, b))
+    answer_list(ctx, state, "backups", "Backup", listed(ctx, state)?, |b| short_json(ctx, b))
 }
 /// `GET /v3/{project_id}/backups/detail`.
 pub fn details(ctx: &Ctx<'_>, state: &State) -> Reply {
-    answer_list(ctx, "backups", "Backup", listed(ctx, state)?, |b| full_json(ctx, state, b))
+    answer_list(ctx, state, "backups", "Backup", listed(ctx, state)?, |b| full_json(ctx, state, b))
 }
 /// `GET /v3/{project_id}/backups/{backup_id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
@@ -87,8 +84,9 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let f = Fields(&body);
     let (force, incremental) = (flag(f, "force")?.unwrap_or(false), flag(f, "incremental")?.unwrap_or(false));
     let v = find::volume(ctx, state, f.need_text("volume_id", 1..=255)?)?.clone();
-    if let Some(other) = f.text("container", 0..=255)?.filter(|c| !c.is_empty() && *c != CONTAINER) {
-        return Err(invalid(format!("backups are in the container {CONTAINER}, and not in {other}")).into());
+    let pool = &state.storage().backups.name;
+    if let Some(other) = f.text("container", 0..=255)?.filter(|c| !c.is_empty() && c != pool) {
+        return Err(invalid(format!("backups are in the container {pool}, and not in {other}")).into());
     }
     let snapshot = match f.text("snapshot_id", 1..=255)? {
         None => None,
@@ -225,12 +223,13 @@ pub fn restore(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         None => {
             let name = f.text("name", 1..=255)?.map(str::to_owned);
             let name = name.unwrap_or_else(|| format!("restore_backup_{}", b.id));
-            let backup = Some(b.id.clone());
-            volumes::add(
-                ctx,
-                state,
-                volumes::Wanted { name: Some(name), backup, ..volumes::Wanted::default() },
-            )?
+            let wanted =
+                volumes::Wanted { name: Some(name), backup: Some(b.id.clone()), ..Default::default() };
+            let v = volumes::add(ctx, state, wanted)?;
+            if let Some(why) = v.why {
+                return Err(Fault::bad_request(why).into());
+            }
+            v
         }
         Some(id) => {
             let v = find::volume(ctx, state, id)?.clone();

@@ -1,12 +1,9 @@
-//! The service itself: versions, zones, services, pools.
+//! The service itself: versions, zones, extensions.
 
-use crate::common::{HOST, ZONE, need_admin, whole};
-use cloud_state::{Ctx, Reply, State, When};
-use http_core::{Answer, Fault, Fields};
+use crate::common::ZONE;
+use cloud_state::{Ctx, Reply, State};
+use http_core::{Answer, Fault};
 use serde_json::{Value, json};
-
-const BINARIES: &[(&str, &str)] =
-    &[("cinder-backup", "loligo"), ("cinder-volume", "loligo@ceph"), ("cinder-scheduler", "loligo")];
 
 fn versions_json(ctx: &Ctx<'_>) -> Value {
     let kinds =
@@ -73,88 +70,6 @@ pub fn filters(ctx: &Ctx<'_>, _: &State) -> Reply {
     let all = all
         .map(|(resource, keys)| json!({"resource": resource, "filters": keys.split(' ').collect::<Value>()}));
     Ok(Answer::json(200, &json!({"resource_filters": all.collect::<Value>()})))
-}
-
-/// `GET /v3/{project_id}/os-services`. Whichever answers here is up; there are no others.
-pub fn services(ctx: &Ctx<'_>, _: &State) -> Reply {
-    need_admin(ctx, "volume_extension:services:index")?;
-    let r = ctx.request;
-    let state = if ctx.here.ceph.is_some() { "up" } else { "down" };
-    let fits = |name: &str, value: &str| r.query(name).is_none_or(|w| w == value);
-    let all =
-        BINARIES.iter().filter(|(b, h)| fits("binary", b) && (fits("host", h) || fits("host", "loligo")));
-    let one = |(binary, host): &(&str, &str)| {
-        let mut s = json!({
-            "binary": binary, "host": host, "zone": ZONE, "status": "enabled", "state": state,
-            "updated_at": When::from(ctx.now).micros(), "disabled_reason": null,
-        });
-        if *binary == "cinder-volume" {
-            s["replication_status"] = "disabled".into();
-            s["active_backend_id"] = Value::Null;
-            s["frozen"] = false.into();
-            if ctx.is_from(49) {
-                s["backend_state"] = state.into();
-            }
-        }
-        if ctx.is_from(7) {
-            s["cluster"] = Value::Null;
-        }
-        s
-    };
-    Ok(Answer::json(200, &json!({"services": all.map(one).collect::<Vec<_>>()})))
-}
-/// `PUT /v3/{project_id}/os-services/{what}`. The services are one program: none of them can be off alone.
-pub fn change_service(ctx: &Ctx<'_>, _: &mut State) -> Reply {
-    need_admin(ctx, "volume_extension:services:update")?;
-    let all = whole(ctx)?;
-    let f = Fields(&all);
-    let host = f.need_text("host", 1..=255)?;
-    if matches!(ctx.param("what"), "freeze" | "thaw") {
-        return Err(Fault::bad_request(format!("No service found with host={host}")).into());
-    }
-    let binary = f.text("binary", 1..=255)?.or(f.text("service", 1..=255)?).unwrap_or_default();
-    if !BINARIES.contains(&(binary, host)) {
-        return Err(Fault::not_found(format!("Service {binary} could not be found on host {host}.")).into());
-    }
-    if ctx.param("what") == "disable-log-reason" {
-        f.need_text("disabled_reason", 1..=255)?;
-    }
-    Err(Fault::absent("services that can be switched off").into())
-}
-
-/// `GET /v3/{project_id}/scheduler-stats/get_pools`.
-pub fn pools(ctx: &Ctx<'_>, state: &State) -> Reply {
-    need_admin(ctx, "scheduler_extension:scheduler_stats:get_pools")?;
-    let (mut pool, mut is_wanted) = (json!({"name": HOST}), true);
-    for (key, value) in ctx.request.queries() {
-        // The one pool takes volumes of each type.
-        match key.as_str() {
-            "name" => is_wanted &= value == HOST,
-            "volume_type" => is_wanted &= crate::kinds::choose(ctx, state, Some(&value), None).is_ok(),
-            _ if key == "detail" || !ctx.is_from(31) => {}
-            _ => {
-                return Err(
-                    Fault::bad_request(format!("Invalid filters {key} are found in query options.")).into()
-                );
-            }
-        }
-    }
-    if ctx.request.switch("detail")? {
-        let ceph = ctx.here.ceph.clone().unwrap_or_default();
-        let gib = |bytes: u64| (bytes as f64 / f64::from(1 << 30) * 100.0).round() / 100.0;
-        let allocated: u64 = state.volume.volumes.iter().map(|v| v.size).sum();
-        pool["capabilities"] = json!({
-            "vendor_name": "Open Source", "driver_version": "1.3.0", "storage_protocol": "ceph",
-            "total_capacity_gb": gib(ceph.total_bytes), "free_capacity_gb": gib(ceph.free_bytes),
-            "reserved_percentage": 0, "multiattach": true, "thin_provisioning_support": true,
-            "max_over_subscription_ratio": "20.0",
-            "location_info": format!("ceph:/etc/ceph/ceph.conf:{}:{}:volumes", ceph.fsid, ceph.user),
-            "backend_state": if ctx.here.ceph.is_some() { "up" } else { "down" }, "qos_support": true,
-            "volume_backend_name": "ceph", "replication_enabled": false, "allocated_capacity_gb": allocated,
-            "filter_function": null, "goodness_function": null, "timestamp": When::from(ctx.now).micros(),
-        });
-    }
-    Ok(Answer::json(200, &json!({"pools": is_wanted.then_some(pool).as_slice()})))
 }
 
 /// Stock has these, and this release does not.

@@ -3,23 +3,29 @@
 use crate::filters::{self, Filtered};
 use cloud_state::index::IndexKey;
 use cloud_state::list::Candidates;
+use cloud_state::storage::DEFAULT_BACKEND;
 use cloud_state::table::Table;
+use cloud_state::vault::mac;
 use cloud_state::volume::Metadata;
-use cloud_state::{Ctx, Reply, list};
+use cloud_state::{Ctx, Reply, State, list, uuid_of};
 use http_core::query::parse_bool;
 use http_core::{Answer, Cut, Fault, Fields};
 use serde_json::{Map, Value, json};
 
 /// The one availability zone, with the name that compute's first zone has.
 pub const ZONE: &str = "nova";
-/// The service that has the volumes, as administrators see it: host, backend and pool.
-pub const HOST: &str = "loligo@ceph#ceph";
-/// The id of the one service; compute compares it.
-pub const SERVICE_ID: &str = "6c6f6c69-676f-4000-8000-000000000001";
 /// Items of a page.
 const PAGE_MAX: usize = 1000;
 /// Longest name, description, and value of metadata.
 pub const TEXT_MAX: usize = 255;
+
+/// The id of a backend's service; compute compares it.
+pub fn service_id(backend: &str) -> String {
+    match backend {
+        DEFAULT_BACKEND => "6c6f6c69-676f-4000-8000-000000000001".to_owned(),
+        name => uuid_of(&mac(b"service", &[name.as_bytes()])),
+    }
+}
 
 pub fn is_admin(ctx: &Ctx<'_>) -> bool {
     ctx.caller().has("admin")
@@ -143,12 +149,13 @@ pub fn links(ctx: &Ctx<'_>, project: &str, things: &str, id: &str) -> Value {
 /// `{"volumes": [...]}`: filtered, sorted and in pages. `what` is in the message when the marker is unknown.
 pub fn answer_list<T: Filtered>(
     ctx: &Ctx<'_>,
+    state: &State,
     name: &str,
     what: &str,
     all: Candidates<'_, T>,
     show: impl Fn(&T) -> Value,
 ) -> Reply {
-    let matches = filters::parse(ctx)?;
+    let matches = filters::parse(ctx, &state.volume)?;
     let marker = ctx.request.query("marker").and_then(|id| all.get(&id));
     let Some(Cut { items, more }) = list::page(ctx.request, &all, &matches, marker, PAGE_MAX)? else {
         return Err(lost(what, &ctx.request.query("marker").unwrap_or_default()).into());

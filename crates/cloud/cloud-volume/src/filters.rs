@@ -4,10 +4,13 @@
 //! counts. Cinder lets members use fewer columns than administrators; here all who see a record may filter by
 //! it.
 
-use crate::common::{HOST, SERVICE_ID, ZONE, is_admin};
+use crate::common::{ZONE, is_admin, service_id};
 use crate::literal;
 use cloud_state::list::Listed;
-use cloud_state::volume::{Attachment, Backup, Metadata, Qos, Snapshot, Transfer, Volume, VolumeType};
+use cloud_state::storage::Backend;
+use cloud_state::volume::{
+    Attachment, Backup, Metadata, Qos, Snapshot, Tables, Transfer, Volume, VolumeType,
+};
 use cloud_state::{Ctx, When};
 use http_core::Fault;
 use http_core::query::{Comparison, boolean};
@@ -27,10 +30,12 @@ pub enum Column<T> {
     Bool(fn(&T) -> bool),
     Time(fn(&T) -> Option<When>),
     Map(fn(&T) -> Metadata),
-    /// `host@backend#pool`, of which the end may be left out.
-    Host,
+    /// `host@backend#pool` of the volume with this id. The end may be left out.
+    Host(fn(&T) -> &str),
+    /// The id of that backend's service.
+    Service(fn(&T) -> &str),
 }
-use Column::{Bool, Host, Map, Number, Text, Time, Word};
+use Column::{Bool, Host, Map, Number, Service, Text, Time, Word};
 
 /// A record whose lists have filters.
 pub trait Filtered: Listed + Sized + 'static {
@@ -42,7 +47,16 @@ pub trait Filtered: Listed + Sized + 'static {
 
 type Filter<T> = Box<dyn Fn(&T) -> bool>;
 
-fn filter<T: 'static>(column: Column<T>, key: &str, text: String) -> Result<Filter<T>, Fault> {
+fn by_backend<T: 'static>(
+    all: &Tables,
+    volume: fn(&T) -> &str,
+    is: impl Fn(&Backend) -> bool + 'static,
+) -> Filter<T> {
+    let all = all.clone();
+    Box::new(move |t| all.volumes.get(volume(t)).and_then(|v| all.backend(&v.placement)).is_some_and(&is))
+}
+
+fn filter<T: 'static>(all: &Tables, column: Column<T>, key: &str, text: String) -> Result<Filter<T>, Fault> {
     let alternatives = |text: String| literal::list(&text).unwrap_or_else(|| vec![text]);
     let filter: Filter<T> = match column {
         Text(field) | Word(field) if key.ends_with('~') => {
@@ -79,22 +93,22 @@ fn filter<T: 'static>(column: Column<T>, key: &str, text: String) -> Result<Filt
                 wanted.as_ref().is_some_and(|pairs| pairs.iter().all(|(k, v)| have.get(k) == Some(v)))
             })
         }
-        Host => {
-            let matches =
-                HOST.strip_prefix(&text).is_some_and(|rest| rest.is_empty() || rest.starts_with(['@', '#']));
-            Box::new(move |_| matches)
-        }
+        Host(volume) => by_backend(all, volume, move |backend| {
+            let host = backend.host();
+            host.strip_prefix(&text).is_some_and(|rest| rest.is_empty() || rest.starts_with(['@', '#']))
+        }),
+        Service(volume) => by_backend(all, volume, move |backend| service_id(&backend.name) == text),
     };
     Ok(filter)
 }
 
 /// A test for all filters of a request.
-pub fn parse<T: Filtered>(ctx: &Ctx<'_>) -> Result<impl Fn(&T) -> bool + use<T>, Fault> {
+pub fn parse<T: Filtered>(ctx: &Ctx<'_>, all: &Tables) -> Result<impl Fn(&T) -> bool + use<T>, Fault> {
     let mut filters: Vec<Filter<T>> = Vec::new();
     let pairs = ctx.request.queries().filter(|(key, _)| !NOT_FILTERS.contains(&key.as_str()));
     for (key, text) in pairs.collect::<BTreeMap<_, _>>() {
         match T::column(key.strip_suffix('~').unwrap_or(&key)) {
-            Some(column) => filters.push(filter(column, &key, text)?),
+            Some(column) => filters.push(filter(all, column, &key, text)?),
             // Cinder hands an administrator's filters to its database, where an unknown one matches nothing.
             None if is_admin(ctx) => filters.push(Box::new(|_| false)),
             None if ctx.is_from(T::STRICT_FROM) => {
@@ -121,9 +135,9 @@ impl Filtered for Volume {
             "snapshot_id" => Word(|v| v.snapshot.as_deref()),
             "source_volid" => Word(|v| v.source.as_deref()),
             "availability_zone" => Word(|_| Some(ZONE)),
-            "service_uuid" => Word(|_| Some(SERVICE_ID)),
+            "service_uuid" => Service(|v| &v.id),
             "group_id" | "consistencygroup_id" | "migration_status" | "replication_status" => Word(|_| None),
-            "host" => Host,
+            "host" => Host(|v| &v.id),
             "size" => Number(|v| v.size),
             "bootable" => Bool(|v| v.bootable),
             "multiattach" => Bool(|v| v.multiattach),
@@ -151,7 +165,7 @@ impl Filtered for Snapshot {
             "volume_type_id" => Word(|s| Some(&s.kind)),
             "availability_zone" => Word(|_| Some(ZONE)),
             "group_snapshot_id" | "cgsnapshot_id" => Word(|_| None),
-            "host" => Host,
+            "host" => Host(|s| &s.volume),
             "size" | "volume_size" => Number(|s| s.size),
             "consumes_quota" | "use_quota" => Bool(|_| true),
             "created_at" => Time(|s| Some(s.created)),

@@ -100,7 +100,7 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     for t in &mut all {
         t.specs.retain(|key, _| is_admin(ctx) || OPEN_SPECS.contains(&key.as_str()));
     }
-    answer_list(ctx, "volume_types", "Volume type", Candidates::Unordered(all.iter().collect()), |t| {
+    answer_list(ctx, state, "volume_types", "Volume type", Candidates::Unordered(all.iter().collect()), |t| {
         json(ctx, t)
     })
 }

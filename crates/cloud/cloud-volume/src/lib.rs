@@ -5,14 +5,16 @@
 //! - `volumes`, `actions`, `snapshots`, `backups`, `attachments`, `transfers`, `kinds` (types), `qos`,
 //!   `quotas`: a file for each kind of thing. `metadata` is common to volumes and snapshots; `cloud` tells of
 //!   the service itself.
+//! - [`settings`]: changes of backends and pools. [`scheduler`]: the backend for a volume. `services`:
+//!   backends as Cinder shows them.
 //! - `find`: things by their ids.
 //! - `filters` (with `literal`): what lists are filtered by. `messages`: those for users.
 //! - `work`: the orders of the records, and their ends ([`cloud_state::jobs`]).
 //! - `sharing`: the RBD features of volumes that several servers may have.
 //! - `servers`: what the compute service does with volumes, in its own changes.
 //!
-//! In Ceph everything has the names and shapes that Cinder gives: `volumes/volume-<id>`, its snapshots
-//! `snapshot-<id>`, `backups/volume-<id>.backup.<id>`.
+//! In Ceph everything has the names and shapes that Cinder gives: `volume-<id>`, its snapshots
+//! `snapshot-<id>`, its backups `volume-<id>.backup.<id>`.
 //!
 //! Not here yet: groups, encrypted types, volumes that were made elsewhere (`os-volume-manage`), migration.
 
@@ -32,7 +34,10 @@ mod policy;
 mod qos;
 mod quotas;
 mod routes;
+pub mod scheduler;
 mod servers;
+mod services;
+pub mod settings;
 mod sharing;
 mod snapshots;
 mod transfers;
@@ -40,7 +45,7 @@ mod volumes;
 mod work;
 
 pub use cloud_state::volume::Origin;
-pub use cloud_state::volume::{Order, Saved};
+pub use cloud_state::volume::{Content, Order, Saved};
 pub use kinds::begin;
 pub use metrics::GAUGES;
 pub use servers::{

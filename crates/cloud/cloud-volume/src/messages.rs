@@ -95,6 +95,7 @@ fn visible(ctx: &Ctx<'_>, state: &State) -> Vec<Message> {
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     answer_list(
         ctx,
+        state,
         "messages",
         "Message",
         Candidates::Unordered(visible(ctx, state).iter().collect()),

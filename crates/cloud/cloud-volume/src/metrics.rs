@@ -1,8 +1,8 @@
 //! The metrics of volumes.
 
-use crate::common::{HOST, ZONE};
-use cloud_state::Ceph;
+use crate::common::ZONE;
 use cloud_state::metrics::{Gauge, Sample, Samples, Snapshot, count, sample};
+use cloud_state::storage::Capacity;
 use cloud_state::volume::{AttachmentsBy, Bond, Tables, Volume};
 use std::collections::BTreeMap;
 
@@ -43,13 +43,13 @@ pub const GAUGES: &[Gauge] = &[
         name: "cinder_pool_capacity_total_gb",
         help: "GiB that the pool could hold",
         labels: POOL,
-        samples: |s| pool(s, |ceph| ceph.total_bytes),
+        samples: |s| pool(s, |room| room.total_bytes),
     },
     Gauge {
         name: "cinder_pool_capacity_free_gb",
         help: "GiB that still go into it",
         labels: POOL,
-        samples: |s| pool(s, |ceph| ceph.free_bytes),
+        samples: |s| pool(s, |room| room.free_bytes),
     },
 ];
 
@@ -70,7 +70,9 @@ fn size(all: &Tables, v: &Volume) -> Sample {
     sample(&[&v.id, name, v.status.word(), ZONE, &bootable, &v.project, &v.user, kind, server], v.size as f64)
 }
 
-fn pool(snapshot: &Snapshot, bytes: fn(&Ceph) -> u64) -> Samples<'_> {
-    let gib = move |ceph| sample(&[HOST, "ceph", "Open Source"], bytes(ceph) as f64 / f64::from(1 << 30));
-    Box::new(snapshot.ceph.iter().map(gib))
+fn pool(snapshot: &Snapshot, bytes: fn(Capacity) -> u64) -> Samples<'_> {
+    Box::new(snapshot.state.storage().backends.values().filter_map(move |backend| {
+        let gib = bytes(snapshot.backends.get(&backend.name)?.capacity()?) as f64 / f64::from(1 << 30);
+        Some(sample(&[&backend.host(), &backend.volume_backend_name, "Open Source"], gib))
+    }))
 }

@@ -34,6 +34,7 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     need_admin(ctx, "volume_extension:qos_specs_manage:get_all")?;
     crate::common::answer_list(
         ctx,
+        state,
         "qos_specs",
         "QoS spec",
         Candidates::Unordered(state.volume.qos.iter().collect()),

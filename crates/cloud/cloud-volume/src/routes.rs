@@ -1,8 +1,8 @@
 //! The paths of volumes, each with its rule and its handler.
 
 use crate::{
-    actions, attachments, backups, cloud, kinds, messages, metadata, qos, quotas, snapshots, transfers,
-    volumes,
+    actions, attachments, backups, cloud, kinds, messages, metadata, qos, quotas, services, snapshots,
+    transfers, volumes,
 };
 use cloud_state::rights::Target;
 use cloud_state::service::May::{self, Everybody, Rule};
@@ -130,15 +130,16 @@ pub const ROUTES: &[Route<Entry>] = &[
     get("/v3/{project_id}/os-availability-zone", cloud::zones),
     get("/v3/{project_id}/extensions", cloud::extensions),
     get("/v3/{project_id}/resource_filters", cloud::filters),
-    get("/v3/{project_id}/os-services", cloud::services),
-    set(Put, "/v3/{project_id}/os-services/{what}", cloud::change_service),
-    get("/v3/{project_id}/scheduler-stats/get_pools", cloud::pools),
+    get("/v3/{project_id}/os-services", services::list),
+    set(Put, "/v3/{project_id}/os-services/{what}", services::change),
+    get("/v3/{project_id}/scheduler-stats/get_pools", services::pools),
+    get("/v3/{project_id}/os-hosts", services::hosts),
+    get("/v3/{project_id}/os-hosts/{host}", services::host),
+    get("/v3/{project_id}/capabilities/{host}", services::capabilities),
     get("/v3/{project_id}/messages", messages::list),
     get("/v3/{project_id}/messages/{message_id}", messages::show),
     set(Delete, "/v3/{project_id}/messages/{message_id}", messages::delete),
     // Not here yet: whoever asks is told so.
-    get("/v3/{project_id}/os-hosts", cloud::absent),
-    get("/v3/{project_id}/capabilities/{host}", cloud::absent),
     get("/v3/{project_id}/groups/detail", cloud::absent),
     set(Post, "/v3/{project_id}/groups", cloud::absent_change),
     get("/v3/{project_id}/group_types", cloud::absent),

@@ -20,7 +20,9 @@ pub fn orders(state: &State) -> impl Iterator<Item = (&str, Order)> {
             && !matches!(v.status, Status::Error | Status::ErrorRestoring)
     };
     let ready = to_share.chain(to_lock).filter(is_ready);
-    ready.map(|v| (v.id.as_str(), Order::Share { volume: v.id.clone(), shared: v.multiattach }))
+    ready.filter_map(|v| {
+        Some((v.id.as_str(), Order::Share { volume: all.location(&v.id)?, shared: v.multiattach }))
+    })
 }
 
 /// A volume's `multiattach` changes. An order that is broken off by that leaves its features in any state.

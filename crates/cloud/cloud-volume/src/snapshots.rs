@@ -38,11 +38,11 @@ fn listed<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<Candidates<'s, Snapshot
 }
 /// `GET /v3/{project_id}/snapshots`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
-    answer_list(ctx, "snapshots", "Snapshot", listed(ctx, state)?, |s| json(ctx, s))
+    answer_list(ctx, state, "snapshots", "Snapshot", listed(ctx, state)?, |s| json(ctx, s))
 }
 /// `GET /v3/{project_id}/snapshots/detail`.
 pub fn details(ctx: &Ctx<'_>, state: &State) -> Reply {
-    answer_list(ctx, "snapshots", "Snapshot", listed(ctx, state)?, |s| full_json(ctx, s))
+    answer_list(ctx, state, "snapshots", "Snapshot", listed(ctx, state)?, |s| full_json(ctx, s))
 }
 /// `GET /v3/{project_id}/snapshots/{snapshot_id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {

@@ -39,11 +39,13 @@ fn listed<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<Candidates<'s, Transfer
 }
 /// `GET /v3/{project_id}/os-volume-transfer`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
-    answer_list(ctx, "transfers", "Transfer", listed(ctx, state)?, |t| Value::Object(short_json(ctx, t)))
+    answer_list(ctx, state, "transfers", "Transfer", listed(ctx, state)?, |t| {
+        Value::Object(short_json(ctx, t))
+    })
 }
 /// `GET /v3/{project_id}/os-volume-transfer/detail`.
 pub fn details(ctx: &Ctx<'_>, state: &State) -> Reply {
-    answer_list(ctx, "transfers", "Transfer", listed(ctx, state)?, |t| json(ctx, t))
+    answer_list(ctx, state, "transfers", "Transfer", listed(ctx, state)?, |t| json(ctx, t))
 }
 
 /// The transfer's id is enough to find it: the one that accepts it does not have the volume yet.

@@ -1,17 +1,18 @@
 //! Volumes: making, showing, listing, changing, deleting.
 
 use crate::common::{
-    HOST, SERVICE_ID, ZONE, answer_list, body, flag, invalid, is_admin, links, listable, lost, metadata,
-    number, project, words,
+    ZONE, answer_list, body, flag, invalid, is_admin, links, listable, lost, metadata, number, project,
+    service_id, words,
 };
 use crate::quotas::{check, check_size};
-use crate::{find, kinds};
+use crate::{find, kinds, scheduler, work};
 use cloud_image as image;
 use cloud_state::list::Candidates;
+use cloud_state::storage::Backend;
 use cloud_state::volume::status::hold;
 use cloud_state::volume::{
-    Attachment, AttachmentsBy, Bond, CopyStatus, Metadata, Origin, SnapshotsBy, Status, Task, TransfersBy,
-    Volume, VolumesBy,
+    Attachment, AttachmentsBy, Bond, CopyStatus, Metadata, Origin, Placement, SnapshotsBy, Status, Task,
+    TransfersBy, Volume, VolumesBy,
 };
 use cloud_state::{Ctx, Reply, State, When};
 use http_core::{Answer, Fault, Fields};
@@ -55,7 +56,7 @@ pub fn json(ctx: &Ctx<'_>, state: &State, v: &Volume) -> Map<String, Value> {
     add(ctx.is_from(13), "group_id", Value::Null);
     add(ctx.is_from(21) && admin, "provider_id", Value::Null);
     add(ctx.is_from(48), "shared_targets", false.into());
-    add(ctx.is_from(48), "service_uuid", SERVICE_ID.into());
+    add(ctx.is_from(48), "service_uuid", v.placement.backend.as_deref().map(service_id).into());
     add(ctx.is_from(61) && admin, "cluster_name", Value::Null);
     add(ctx.is_from(63), "volume_type_id", v.kind.as_str().into());
     add(ctx.is_from(65), "consumes_quota", true.into());
@@ -68,7 +69,10 @@ fn full_json(ctx: &Ctx<'_>, state: &State, v: &Volume) -> Value {
     if is_admin(ctx) {
         body.insert("os-vol-mig-status-attr:migstat".into(), Value::Null);
         body.insert("os-vol-mig-status-attr:name_id".into(), Value::Null);
-        body.insert("os-vol-host-attr:host".into(), HOST.into());
+        body.insert(
+            "os-vol-host-attr:host".into(),
+            state.volume.backend(&v.placement).map(Backend::host).into(),
+        );
     }
     if !v.image_metadata.is_empty() {
         body.insert("volume_image_metadata".into(), json!(v.image_metadata));
@@ -89,15 +93,15 @@ fn listed<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<Candidates<'s, Volume>,
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     let show =
         |v: &Volume| json!({"id": v.id, "name": v.name, "links": links(ctx, &v.project, "volumes", &v.id)});
-    answer_list(ctx, "volumes", "Volume", listed(ctx, state)?, show)
+    answer_list(ctx, state, "volumes", "Volume", listed(ctx, state)?, show)
 }
 /// `GET /v3/{project_id}/volumes/detail`.
 pub fn details(ctx: &Ctx<'_>, state: &State) -> Reply {
-    answer_list(ctx, "volumes", "Volume", listed(ctx, state)?, |v| full_json(ctx, state, v))
+    answer_list(ctx, state, "volumes", "Volume", listed(ctx, state)?, |v| full_json(ctx, state, v))
 }
 /// `GET /v3/{project_id}/volumes/summary`.
 pub fn summary(ctx: &Ctx<'_>, state: &State) -> Reply {
-    let (candidates, matches) = (listed(ctx, state)?, crate::filters::parse::<Volume>(ctx)?);
+    let (candidates, matches) = (listed(ctx, state)?, crate::filters::parse::<Volume>(ctx, &state.volume)?);
     let all: Vec<&Volume> = candidates.iter().filter(|v| matches(v)).collect();
     let mut body = json!({"total_count": all.len(), "total_size": all.iter().map(|v| v.size).sum::<u64>()});
     if ctx.is_from(36) {
@@ -155,6 +159,7 @@ pub fn add(ctx: &Ctx<'_>, state: &mut State, wanted: Wanted) -> Result<Volume, F
         since: now,
         why: None,
         kind: String::new(),
+        placement: Placement::default(),
         snapshot: None,
         source: None,
         bootable: false,
@@ -166,7 +171,7 @@ pub fn add(ctx: &Ctx<'_>, state: &mut State, wanted: Wanted) -> Result<Volume, F
         updated: None,
         project,
     };
-    let mut kind = None;
+    let (mut kind, mut near) = (None, None);
     let size = |least: u64| wanted.size.unwrap_or(least);
     if let Some(id) = &wanted.snapshot {
         let s = find::snapshot(ctx, state, id)?;
@@ -182,7 +187,7 @@ pub fn add(ctx: &Ctx<'_>, state: &mut State, wanted: Wanted) -> Result<Volume, F
         }
         let of = state.volume.volumes.get(&s.volume).ok_or_else(|| lost("Volume", &s.volume))?;
         (v.bootable, v.image_metadata) = (of.bootable, of.image_metadata.clone());
-        kind = Some(s.kind.clone());
+        (kind, near) = (Some(s.kind.clone()), of.placement.backend.as_deref());
         v.snapshot = Some(id.clone());
         let origin = Origin::Snapshot { snapshot: id.clone(), volume: s.volume.clone() };
         v.task = Some(Task::Create(origin));
@@ -196,7 +201,7 @@ pub fn add(ctx: &Ctx<'_>, state: &mut State, wanted: Wanted) -> Result<Volume, F
             return Err(too_small(v.size, "original volume size", of.size));
         }
         (v.bootable, v.image_metadata) = (of.bootable, of.image_metadata.clone());
-        kind = Some(of.kind.clone());
+        (kind, near) = (Some(of.kind.clone()), of.placement.backend.as_deref());
         v.source = Some(id.clone());
         v.task = Some(Task::Create(Origin::Volume(id.clone())));
     } else if let Some(id) = &wanted.image {
@@ -232,6 +237,14 @@ pub fn add(ctx: &Ctx<'_>, state: &mut State, wanted: Wanted) -> Result<Volume, F
     (v.kind, v.multiattach) = (kind.id.clone(), kind.is_multiattach());
     check_size(state, &v.project, v.size)?;
     check(state, &v.project, &v.kind, &[("volumes", 1), ("gigabytes", v.size)])?;
+    match scheduler::choose(
+        ctx.here,
+        &state.volume,
+        &scheduler::Request { specs: &kind.specs, gib: v.size, near },
+    ) {
+        Ok(backend) => v.placement.backend = Some(backend.name.clone()),
+        Err(why) => (v.placement.backend, v.status, v.task, v.why) = (None, Status::Error, None, Some(why)),
+    }
     if let Some(Task::Restore(backup)) = &v.task {
         hold(&mut state.volume, backup);
     }
@@ -268,7 +281,8 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         source: id("source_volid")?,
         backup: id("backup_id")?.filter(|_| ctx.is_from(47)),
     };
-    let volume = add(ctx, state, wanted)?;
+    // Cinder schedules after its response, so that shows no failure.
+    let volume = Volume { status: Status::Creating, ..add(ctx, state, wanted)? };
     Ok(Answer::json(202, &json!({"volume": json(ctx, state, &volume)})))
 }
 
@@ -320,6 +334,10 @@ pub fn begin_delete(
                     error_extending or error_managing and must not be migrating, attached, belong to a group, \
                     have snapshots, awaiting a transfer, or be disassociated from snapshots after volume transfer.";
         return Err(Fault::bad_request(says));
+    }
+    if v.placement.backend.is_none() {
+        work::forget(all, &v.id);
+        return Ok(());
     }
     let v = Volume {
         status: Status::Deleting,

@@ -9,8 +9,8 @@ use cloud_state::feed::Changes;
 use cloud_state::jobs::{self, Job, JobUpdate, Outcome};
 use cloud_state::volume::status::{free, is_wanted, settle};
 use cloud_state::volume::{
-    AttachmentsBy, Backup, BackupsBy, CopyStatus, Gone, Order, Origin, Saved, Snapshot, SnapshotsBy, Status,
-    Tables, Task, TransfersBy, Volume, VolumesBy,
+    AttachmentsBy, Backup, BackupsBy, Content, CopyStatus, Gone, Order, Origin, Placement, Saved, Snapshot,
+    SnapshotsBy, Status, Tables, Task, TransfersBy, Volume, VolumesBy,
 };
 use cloud_state::{State, When};
 use levels::CloudLevel;
@@ -25,7 +25,7 @@ const SECOND_LOOK: Duration = Duration::from_secs(600);
 fn saved(all: &Tables, b: &Backup) -> Saved {
     Saved {
         backup: b.id.clone(),
-        volume: b.volume.clone(),
+        pool: all.storage().backups.clone(),
         base: b.base.clone(),
         mark: b.mark.clone(),
         parent: b.parent.as_ref().and_then(|p| all.backups.get(p)).map(|p| p.mark.clone()),
@@ -35,20 +35,32 @@ fn saved(all: &Tables, b: &Backup) -> Saved {
     }
 }
 
+fn content(all: &Tables, origin: &Origin) -> Option<Content> {
+    let file = |image: &String| all.storage().images.pool.locate(image);
+    Some(match origin {
+        Origin::Nothing => Content::Empty,
+        Origin::Image(image) => Content::Image(file(image), None),
+        Origin::Packed { image, format } => Content::Image(file(image), Some(format.clone())),
+        Origin::Snapshot { snapshot, volume } => Content::Snapshot(all.location(volume)?, snapshot.clone()),
+        Origin::Volume(volume) => Content::Volume(all.location(volume)?),
+    })
+}
+
 fn of_one(level: CloudLevel, all: &Tables, v: &Volume) -> Option<Order> {
-    let volume = v.id.clone();
+    let (volume, layout) = (all.locate(&v.id, &v.placement)?, all.backend(&v.placement)?.layout);
     Some(match v.task.as_ref()? {
         Task::Create(origin) => Order::Create {
             volume,
             size: v.size,
-            origin: origin.clone(),
+            content: content(all, origin)?,
+            layout,
             shared: v.multiattach && level >= CloudLevel::V2,
         },
         Task::Extend(size) => Order::Extend { volume, size: *size },
         Task::Revert(snapshot) => Order::Revert { volume, snapshot: snapshot.clone() },
         Task::Restore(backup) => {
             let from = saved(all, all.backups.get(backup)?);
-            Order::Restore { volume, size: v.size, from }
+            Order::Restore { volume, size: v.size, layout, from }
         }
         // (Others are being made of it.)
         Task::Delete if is_wanted(all, &v.id) => return None,
@@ -56,7 +68,7 @@ fn of_one(level: CloudLevel, all: &Tables, v: &Volume) -> Option<Order> {
     })
 }
 fn of_snapshot(all: &Tables, s: &Snapshot) -> Option<Order> {
-    let (volume, snapshot) = (s.volume.clone(), s.id.clone());
+    let (volume, snapshot) = (all.location(&s.volume)?, s.id.clone());
     // (Who deletes a volume removes its snapshots, too.)
     let is_going = all.volumes.get(&s.volume).is_none_or(|v| v.task == Some(Task::Delete));
     match s.status {
@@ -68,18 +80,17 @@ fn of_snapshot(all: &Tables, s: &Snapshot) -> Option<Order> {
 fn of_backup(all: &Tables, b: &Backup) -> Option<Order> {
     match b.status {
         _ if !b.is_busy => None,
-        CopyStatus::Creating => Some(Order::Backup(saved(all, b))),
+        CopyStatus::Creating => Some(Order::Backup(all.location(&b.volume)?, saved(all, b))),
         _ => (!is_wanted(all, &b.id)).then(|| Order::Unbackup(saved(all, b))),
     }
 }
 
-fn of_gone(g: &Gone, now: When) -> Option<Order> {
-    let (volume, id) = (g.volume.clone(), g.id.clone());
+fn of_gone(all: &Tables, g: &Gone, now: When) -> Option<Order> {
     let order = match &g.backup {
-        None => Order::Delete { volume },
+        None => Order::Delete { volume: all.locate(&g.volume, &g.placement)? },
         Some((base, mark)) => Order::Unbackup(Saved {
-            backup: id,
-            volume,
+            backup: g.id.clone(),
+            pool: all.storage().backups.clone(),
             base: base.clone(),
             mark: mark.clone(),
             parent: None,
@@ -108,7 +119,7 @@ pub fn jobs(state: &State, now: Utime, changes: &Changes) -> JobUpdate {
     let snapshots =
         all.snapshots.by(SnapshotsBy::Busy).filter_map(|s| job("snapshot", &s.id, of_snapshot(all, s)));
     let backups = all.backups.by(BackupsBy::Busy).filter_map(|b| job("backup", &b.id, of_backup(all, b)));
-    let gone = all.gone.iter().filter_map(|g| job("gone", &g.id, of_gone(g, now)));
+    let gone = all.gone.iter().filter_map(|g| job("gone", &g.id, of_gone(all, g, now)));
     let sweep = job("volumes", "sweep", Some(Order::Sweep));
     JobUpdate::All(volumes.chain(snapshots).chain(backups).chain(gone).chain(sweep).collect())
 }
@@ -117,15 +128,15 @@ pub fn jobs(state: &State, now: Utime, changes: &Changes) -> JobUpdate {
 pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &Outcome) {
     let jobs::Order::Volume(order) = &job.order else { return };
     let (level, all, now) = (state.level(), &mut state.volume, When::from(now));
-    if let (Order::Share { volume, shared }, Outcome::Done) = (order, outcome) {
-        return sharing::finished(all, volume, *shared);
+    let (kind, id) = job.key.split_once('/').unwrap_or_default();
+    if let (Order::Share { shared, .. }, Outcome::Done) = (order, outcome) {
+        return sharing::finished(all, id, *shared);
     }
     let end = |since: When| match outcome {
         Outcome::Failed { why, again } if *again && now.since(since) <= PATIENCE => End::Waits(why.clone()),
         Outcome::Failed { why, .. } => End::Failed(why.clone()),
         _ => End::Done,
     };
-    let (kind, id) = job.key.split_once('/').unwrap_or_default();
     // (A record that wants something else by now does not hear of this.)
     match kind {
         "volume" => {
@@ -166,6 +177,17 @@ enum End {
     Failed(String),
 }
 
+/// Removes a volume's record, and all that hangs on it.
+pub fn forget(all: &mut Tables, volume: &str) {
+    let snapshots: Vec<String> =
+        all.snapshots.by(SnapshotsBy::Volume(volume)).map(|s| s.id.clone()).collect();
+    snapshots.iter().for_each(|s| all.drop_row::<Snapshot>(s));
+    all.attachments.remove_by(AttachmentsBy::Volume(volume));
+    all.transfers.remove_by(TransfersBy::Volume(volume));
+    all.sharing.remove(volume);
+    all.drop_row::<Volume>(volume);
+}
+
 fn volume_ended(all: &mut Tables, now: When, mut v: Volume, end: End) {
     let Some(task) = v.task.clone() else { return };
     let is_delete = task == Task::Delete;
@@ -185,19 +207,9 @@ fn volume_ended(all: &mut Tables, now: When, mut v: Volume, end: End) {
             };
         }
         End::Done if is_delete => {
-            let gone: Vec<String> =
-                all.snapshots.by(SnapshotsBy::Volume(&v.id)).map(|s| s.id.clone()).collect();
-            gone.iter().for_each(|s| all.drop_row::<Snapshot>(s));
-            let bonds: Vec<String> =
-                all.attachments.by(AttachmentsBy::Volume(&v.id)).map(|a| a.id.clone()).collect();
-            for a in &bonds {
-                all.attachments.remove(a);
-            }
-            all.transfers.remove_by(TransfersBy::Volume(&v.id));
-            all.sharing.remove(&v.id);
-            all.drop_row::<Volume>(&v.id);
-            all.gone.put(Gone { id: v.id.clone(), volume: v.id, backup: None, since: now });
-            return;
+            forget(all, &v.id);
+            let (id, placement) = (v.id, v.placement);
+            return all.gone.put(Gone { id: id.clone(), volume: id, backup: None, placement, since: now });
         }
         End::Done => {
             match &task {
@@ -257,7 +269,8 @@ fn backup_ended(all: &mut Tables, now: When, mut b: Backup, end: End) {
     let (before, was_new) = ((b.why.clone(), b.is_busy), b.status == CopyStatus::Creating);
     let Some((status, is_busy)) = copy_ended(b.status, &mut b.why, end) else {
         all.drop_row::<Backup>(&b.id);
-        return all.gone.put(Gone { id: b.id, volume: b.volume, backup: Some((b.base, b.mark)), since: now });
+        let (backup, placement) = (Some((b.base, b.mark)), Placement::default());
+        return all.gone.put(Gone { id: b.id, volume: b.volume, backup, placement, since: now });
     };
     if (b.why.clone(), is_busy) == before {
         return;

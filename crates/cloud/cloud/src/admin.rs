@@ -3,9 +3,10 @@
 use crate::folder::CommonFiles;
 use crate::peers::Peers;
 use crate::shell::Shell;
-use crate::{backup, first, shared_address};
+use crate::{backends, backup, first, shared_address};
 use anyhow::{Context, anyhow, ensure};
 use cloud_core::members::{Command, Member};
+use cloud_core::volume::settings::Change;
 use http_core::{Method, Request};
 use runtime::System;
 use runtime::asok::{AdminSocket, Lent};
@@ -48,6 +49,13 @@ pub enum Operation {
         since: Option<u32>,
     },
     EnableHost(String),
+    /// Gives a [`backends::Summary`] of each backend.
+    ListBackends,
+    /// Gives warnings.
+    DefineStorage(Box<backends::Definitions>),
+    RemoveBackend(String),
+    /// Gives what the users of all pools lack.
+    CheckStorage,
     /// Writes a backup into the folder, and gives its path and the number of its keys.
     Backup,
 }
@@ -142,6 +150,12 @@ impl Admin {
                 Ok(json!(response.map_err(|fault| anyhow!(fault.message))?.drain))
             }
             Operation::EnableHost(host) => self.command(Command::EnableHost(host)).await,
+            Operation::ListBackends => Ok(json!(backends::summaries(&self.shell.requests))),
+            Operation::DefineStorage(definitions) => {
+                Ok(json!(backends::define(&self.shell.ceph(), &self.shell.requests, *definitions).await?))
+            }
+            Operation::RemoveBackend(name) => self.command(Command::Storage(Change::Remove(name))).await,
+            Operation::CheckStorage => Ok(json!(backends::check(&self.shell.ceph()).await)),
             Operation::Backup => self.backup().await,
         }
     }

@@ -1,135 +1,208 @@
-//! [`Ceph`]: the cluster below the cloud, loligo's or stock's. It is reached at the first need, and again
-//! when that failed.
-//!
-//! Pools and users are those that deployments of OpenStack have: `client.glance` writes the pool `images`,
-//! `client.cinder` all others, and neither needs more rights than that.
+//! [`Ceph`]: the clusters below the cloud, loligo's or stock's, with a client for each user. A client is made
+//! at the first need, and again when that failed.
 //!
 //! A cloud that was killed leaves watches and locks on images, and writes may still be on their way. So each
 //! client notes its address in the cloud's folder, and the next one shuts it out before it does anything.
 
-use crate::disks::Fail;
-use bytes::Bytes;
-use cloud_core::Ceph as Facts;
-use rados::{Cluster, Conf, Local};
-use rados_core::{Rados, monitors};
-use serde_json::Value;
-use std::cell::Cell;
+use crate::disks::{self, Fail, rights};
+use crate::rados_thread::{self, Connection, RadosThread};
+use crate::requests::Requests;
+use cloud_core::storage::{Account, CephPool, HOST_USER, Storage};
+use host_state::source::Credential;
+use rados::{Conf, Local};
+use rados_core::{Pool, Rados};
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::future::Future;
 use std::path::PathBuf;
+use std::rc::Rc;
+use std::time::Duration;
 use tokio::sync::Mutex;
 
-/// The user that hosts, too, open disks as.
-const VOLUMES: &str = "client.cinder";
-const IMAGES: &str = "client.glance";
-
-/// Whose rights some work needs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum User {
-    /// The user that may write volumes and backups, and read images.
-    Volumes,
-    /// The user that may write images.
-    Images,
-}
-
-impl User {
-    pub fn name(self) -> &'static str {
-        match self {
-            User::Volumes => VOLUMES,
-            User::Images => IMAGES,
-        }
-    }
-}
-
-/// A connection to the cluster.
-#[derive(Clone)]
+/// A user's connection to a cluster.
 pub struct Client {
-    pub cluster: Cluster,
+    pub connection: Connection,
     /// Its address, as the blocklist takes it.
     pub address: String,
     /// The address of the folder's last client of the same user, which is blocklisted.
     pub predecessor: Option<String>,
     generation: u64,
+    login: Login,
 }
 
-impl Client {
-    /// Does some work on the client's thread.
-    pub async fn run<T, F>(&self, work: impl FnOnce(Local) -> F + Send + 'static) -> Result<T, Fail>
-    where
-        T: Send + 'static,
-        F: Future<Output = Result<T, Fail>> + 'static,
-    {
-        let done = self.cluster.run(work).await;
-        done.unwrap_or_else(|| Err(Fail::later("the connection to the Ceph cluster ended")))
+/// What the settings say about a user's login.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Login {
+    /// For another cluster than the cloud's own: its options of `ceph.conf`.
+    pub options: Option<BTreeMap<String, String>>,
+    /// Without one, the keyring of the cloud's own cluster has it.
+    pub key: Option<Credential>,
+    /// `rados_connect_timeout`.
+    pub timeout: Option<Duration>,
+}
+
+impl Login {
+    fn of(storage: &Storage, account: &Account) -> Result<Login, Fail> {
+        let options = account.cluster.as_ref().map(|fsid| {
+            let gone = || Fail::later(format!("cluster {fsid} is not configured any more"));
+            storage.clusters.get(fsid).map(|cluster| cluster.options.clone()).ok_or_else(gone)
+        });
+        let backends = storage.backends.values().filter(|backend| backend.pool.account == *account);
+        let seconds = backends.filter_map(|backend| backend.connect_timeout).min();
+        let timeout = seconds.map(|seconds| Duration::from_secs(seconds.into()));
+        Ok(Login { options: options.transpose()?, key: storage.key_of(account).cloned(), timeout })
     }
 }
 
-/// See the module's documentation.
+/// A user's client. It is locked during a login.
+type Slot = Mutex<Option<Rc<Client>>>;
+
+/// The clients of this member.
 pub struct Ceph {
     /// The cloud's folder. No other process runs in it.
     dir: PathBuf,
+    /// The `ceph.conf` of the cloud's own cluster.
     conf: Option<PathBuf>,
-    volumes: Mutex<Option<Client>>,
-    images: Mutex<Option<Client>>,
+    requests: Rc<Requests>,
+    thread: RadosThread,
+    clients: RefCell<BTreeMap<Account, Rc<Slot>>>,
+    /// Users whose work fails at once, with the reason: their cluster did not answer at the last look.
+    silent: RefCell<BTreeMap<Account, Fail>>,
     /// Clients of an earlier one get no new work.
     generation: Cell<u64>,
 }
 
 impl Ceph {
-    /// The cluster of a ceph.conf. Without a file there is none, and every order that needs one fails with
+    /// Without a `ceph.conf` the cloud has no cluster of its own, and each order that needs that fails with
     /// the reason.
-    pub fn new(dir: PathBuf, conf: Option<PathBuf>) -> Ceph {
-        Ceph { dir, conf, volumes: Mutex::default(), images: Mutex::default(), generation: Cell::new(0) }
+    pub fn new(dir: PathBuf, conf: Option<PathBuf>, requests: Rc<Requests>) -> std::io::Result<Ceph> {
+        let (clients, silent, generation) = Default::default();
+        Ok(Ceph { dir, conf, requests, thread: RadosThread::start()?, clients, silent, generation })
+    }
+    /// Reads the committed settings.
+    pub fn storage<T>(&self, read: impl FnOnce(&Storage) -> T) -> T {
+        read(self.requests.ensemble.machine().state().storage())
+    }
+    /// A user's login, by the committed settings.
+    pub fn login(&self, account: &Account) -> Result<Login, Fail> {
+        self.storage(|storage| Login::of(storage, account))
     }
     /// New work gets new clients.
     pub fn replace_clients(&self) {
         self.generation.set(self.generation.get() + 1);
     }
+    /// Ends the clients of all other users.
+    pub fn retain(&self, is_needed: impl Fn(&Account) -> bool) {
+        self.clients.borrow_mut().retain(|account, _| is_needed(account));
+        self.silent.borrow_mut().retain(|account, _| is_needed(account));
+    }
+    /// With a reason, a user's work fails at once from now on. Without one it is done again.
+    pub fn set_silent(&self, account: &Account, why: Option<Fail>) {
+        match why {
+            Some(why) => self.silent.borrow_mut().insert(account.clone(), why),
+            None => self.silent.borrow_mut().remove(account),
+        };
+    }
+    /// Refuses work for a user whose cluster is silent.
+    pub fn check_silent(&self, account: &Account) -> Result<(), Fail> {
+        self.silent.borrow().get(account).cloned().map_or(Ok(()), Err)
+    }
 
-    fn conf(&self, user: &str) -> Result<Conf, Fail> {
+    /// A user's configuration for the cloud's own cluster.
+    pub fn own_conf(&self, user: &str) -> Result<Conf, Fail> {
         let Some(path) = &self.conf else {
             return Err(Fail::later("no Ceph cluster is configured (--ceph-conf)"));
         };
         let said = |e: &dyn std::fmt::Display| {
-            Fail::later(format!("the Ceph cluster of {} as {user}: {e}", path.display()))
+            Fail::later(format!("the Ceph cluster of {} as client.{user}: {e}", path.display()))
         };
-        let conf = Conf::new(user, "ceph").map_err(|e| said(&e))?;
+        let conf = Conf::new(&format!("client.{user}"), "ceph").map_err(|e| said(&e))?;
         conf.read_file(Some(&path.display().to_string())).map_err(|e| said(&e))?;
         Ok(conf)
     }
-    async fn connect(&self, user: &str) -> Result<Cluster, Fail> {
-        Cluster::connect(self.conf(user)?)
-            .await
-            .map_err(|e| Fail::later(format!("the Ceph cluster, as {user}: {e}")))
+    /// Logs in, without a part in the cloud's work. The inner error is the cluster's answer.
+    pub async fn connect(
+        &self,
+        user: &str,
+        login: &Login,
+    ) -> Result<Result<Connection, rados::ConnectError>, Fail> {
+        let said = |e: &dyn std::fmt::Display| Fail::later(format!("the settings of client.{user}: {e}"));
+        let conf = match login.options {
+            None => self.own_conf(user)?,
+            Some(_) => Conf::new(&format!("client.{user}"), "ceph").map_err(|e| said(&e))?,
+        };
+        let key = login.key.iter().map(|key| ("key", key.0.clone()));
+        let timeout = login.timeout.map(|timeout| ("client_mount_timeout", timeout.as_secs().to_string()));
+        let options = login.options.iter().flatten().map(|(name, value)| (name.as_str(), value.clone()));
+        for (name, value) in options.chain(key).chain(timeout) {
+            conf.set(name, &value).map_err(|e| said(&e))?;
+        }
+        Ok(self.thread.connect(conf).await)
     }
+    async fn connect_as(&self, account: &Account, login: &Login) -> Result<Connection, Fail> {
+        use rados::ConnectError::{Conf, Denied};
+        let is_own = account.cluster.is_none();
+        let connected = match self.connect(&account.user, login).await? {
+            // The keyring may have a newer key.
+            Err(Denied(_)) if is_own && login.key.is_some() => {
+                self.connect(&account.user, &Login { key: None, ..login.clone() }).await?
+            }
+            // Where there is no user for images, the other one may have its rights.
+            Err(e @ Conf(_)) if *account == Storage::default().images.pool.account => {
+                self.connect(HOST_USER, login).await?.map_err(|_| e)
+            }
+            connected => connected,
+        };
+        connected.map_err(|e| Fail::later(format!("the Ceph cluster, as {}: {e}", account.entity())))
+    }
+
     /// The client of a user.
-    pub async fn client(&self, user: User) -> Result<Client, Fail> {
-        let mut place = if user == User::Volumes { &self.volumes } else { &self.images }.lock().await;
-        let (name, generation) = (user.name(), self.generation.get());
-        // (A host that took us for dead has shut us out. A new client has a new address.)
-        let is_let_in = |c: &Cluster| !c.addrs().0.iter().any(|a| c.map().is_blocklisted(a));
-        if let Some(client) = place.as_ref().filter(|c| c.generation == generation && is_let_in(&c.cluster)) {
+    pub async fn client(&self, account: &Account) -> Result<Rc<Client>, Fail> {
+        let slot = self.clients.borrow_mut().entry(account.clone()).or_default().clone();
+        let mut slot = slot.lock().await;
+        let (login, generation) = (self.login(account)?, self.generation.get());
+        // A client that works follows its monitors by itself.
+        let has_moved = |c: &Client| c.login.options != login.options && self.check_silent(account).is_err();
+        let is_current =
+            |c: &&Rc<Client>| c.generation == generation && c.login.key == login.key && !has_moved(c);
+        // A host that took us for dead has shut us out. A new client has a new address.
+        let is_let_in =
+            async |local: Local| Ok(!local.addrs().0.iter().any(|a| local.map().is_blocklisted(a)));
+        if let Some(client) = slot.as_ref().filter(is_current)
+            && client.connection.run(is_let_in).await?
+        {
             return Ok(client.clone());
         }
-        let cluster = match self.connect(name).await {
-            // (Where there is no such user, the other one may have its rights.)
-            Err(e) if user == User::Images && !matches!(self.conf(name)?.key(), Ok(Some(_))) => {
-                self.connect(VOLUMES).await.map_err(|_| e)?
-            }
-            done => done?,
+        let connection = self.connect_as(account, &login).await?;
+        let identify = async |local: Local| {
+            let address = local.addrs().0.first().map(rbd_core::blocklist_name).unwrap_or_default();
+            Ok((local.map().fsid.to_string(), address))
         };
-        let address = cluster.addrs().0.first().map(rbd_core::blocklist_name).unwrap_or_default();
-        let predecessor = self.succeed(name, &cluster, &address).await?;
-        Ok(place.insert(Client { cluster, address, predecessor, generation }).clone())
+        let (fsid, address) = connection.run(identify).await?;
+        if let Some(wanted) = account.cluster.as_ref().filter(|wanted| **wanted != fsid) {
+            return Err(Fail::later(format!(
+                "the monitors of cluster {wanted} belong to cluster {fsid} now"
+            )));
+        }
+        let predecessor = self.succeed(account, &connection, &address).await?;
+        Ok(slot.insert(Rc::new(Client { connection, address, predecessor, generation, login })).clone())
     }
     /// Shuts the last client of a user out, and notes the new one. Gives the one that was shut out.
-    async fn succeed(&self, user: &str, cluster: &Cluster, own: &str) -> Result<Option<String>, Fail> {
-        let path = self.dir.join(format!("{user}.address"));
+    async fn succeed(
+        &self,
+        account: &Account,
+        connection: &Connection,
+        own: &str,
+    ) -> Result<Option<String>, Fail> {
+        let cluster = account.cluster.as_ref().map(|fsid| format!("@{fsid}")).unwrap_or_default();
+        let path = self.dir.join(format!("{}{cluster}.address", account.entity()));
         let mut last = std::fs::read_to_string(&path).ok().filter(|last| !last.is_empty());
-        if let Some(address) = &last
-            && let Err(e) = rbd_core::shut_out(cluster, address, 0).await
+        if let Some(address) = last.clone()
+            && let Err(e) =
+                connection.run(async move |local| Ok(rbd_core::shut_out(&local, &address, 0).await)).await?
         {
             tracing::warn!(
-                "{user} cannot shut its last client out ({e}); it needs mon 'profile rbd' for that"
+                "{account} cannot shut its last client out ({e}); it needs mon 'profile rbd' for that"
             );
             last = None;
         }
@@ -137,71 +210,46 @@ impl Ceph {
         Ok(last)
     }
 
-    /// Does work that any member may do. Jobs go through `fencing`.
-    pub async fn run<T, F>(
+    /// Does work in the pool of images that any member may do. Jobs go through `fencing`.
+    pub async fn run_in_images<T, F>(
         &self,
-        user: User,
-        work: impl FnOnce(Local) -> F + Send + 'static,
+        work: impl FnOnce(Pool<Local>) -> F + Send + 'static,
     ) -> Result<T, Fail>
     where
         T: Send + 'static,
         F: Future<Output = Result<T, Fail>> + 'static,
     {
-        self.client(user).await?.run(work).await
+        let images = self.storage(|storage| storage.images.pool.clone());
+        let client = self.client(&images.account).await?;
+        self.run_in([&client], [&images], |[images]| work(images)).await
     }
 
-    /// Facts of it for hosts and administrators, as they are now.
-    pub async fn facts(&self) -> Result<Facts, Fail> {
-        self.run(User::Volumes, |local| async move {
-            let monitors = ask(&local, "mon dump").await?;
-            // (Where the user may not see it, only the room is unknown.)
-            let room = ask(&local, "df").await.unwrap_or_default();
-            Ok(facts(&local.map().fsid.to_string(), &monitors, &room))
+    /// Opens pools, each by its client, and does work in them. A refusal names the right that is missing.
+    pub async fn run_in<const N: usize, T, F>(
+        &self,
+        clients: [&Client; N],
+        pools: [&CephPool; N],
+        work: impl FnOnce([Pool<Local>; N]) -> F + Send + 'static,
+    ) -> Result<T, Fail>
+    where
+        T: Send + 'static,
+        F: Future<Output = Result<T, Fail>> + 'static,
+    {
+        let images = self.storage(|storage| storage.images.pool.clone());
+        let pools = pools.map(|pool| (pool.clone(), *pool == images || !pool.is_same(&images)));
+        rados_thread::run(clients.map(|client| &client.connection), async move |locals| {
+            let mut opened = Vec::new();
+            for (local, (pool, _)) in locals.iter().zip(&pools) {
+                opened.push(disks::pool(local, &pool.name).await?);
+            }
+            match work(std::array::from_fn(|n| opened[n].clone())).await {
+                Err(fail) if fail.is_denied => {
+                    let uses = opened.iter().zip(&pools).map(|(open, (pool, writes))| (open, pool, *writes));
+                    Err(Fail::later(format!("{}: {}", fail.why, rights::explain(uses).await)))
+                }
+                result => result,
+            }
         })
         .await
-    }
-}
-
-async fn ask(local: &Local, prefix: &str) -> Result<Value, Fail> {
-    let command = serde_json::json!({"prefix": prefix, "format": "json"}).to_string();
-    let answer = monitors::command(local, &command, Bytes::new()).await;
-    let value = serde_json::from_slice(&answer.output).ok().filter(|_| answer.code == 0);
-    value.ok_or_else(|| Fail::later(format!("ceph {prefix}: {} ({})", answer.text, answer.code)))
-}
-
-fn facts(fsid: &str, monitors: &Value, room: &Value) -> Facts {
-    let address = |m: &Value| {
-        let all = m["public_addrs"]["addrvec"].as_array()?;
-        // (QEMU's librbd of the older releases knows the first protocol only, and newer ones still speak it.)
-        let old = all.iter().find(|a| a["type"] == "v1").or(all.first())?;
-        let (host, port) = old["addr"].as_str()?.rsplit_once(':')?;
-        Some((host.to_owned(), port.to_owned()))
-    };
-    let monitors = monitors["mons"].as_array().into_iter().flatten().filter_map(address).collect();
-    let mut pools = room["pools"].as_array().into_iter().flatten();
-    let volumes = pools.find(|p| p["name"] == "volumes").map_or(&Value::Null, |p| &p["stats"]);
-    let free_bytes = volumes["max_avail"].as_u64().unwrap_or(0);
-    let used = volumes["stored"].as_u64().unwrap_or(0);
-    let user = VOLUMES.trim_start_matches("client.").to_owned();
-    Facts { fsid: fsid.to_owned(), monitors, user, total_bytes: free_bytes + used, free_bytes }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use serde_json::json;
-
-    #[test]
-    fn monitors_are_told_as_qemu_wants_them() {
-        let mon = |port: u16| {
-            json!({"public_addrs": {"addrvec": [
-                {"type": "v2", "addr": "[::1]:3300", "nonce": 0}, {"type": "v1", "addr": format!("[::1]:{port}"), "nonce": 0},
-            ]}})
-        };
-        let room = json!({"pools": [{"name": "volumes", "stats": {"max_avail": 70, "stored": 30}}]});
-        let f = facts("f", &json!({"mons": [mon(6789), {}, mon(6790)]}), &room);
-        assert_eq!(f.monitors, [("[::1]".into(), "6789".into()), ("[::1]".into(), "6790".into())]);
-        assert_eq!((f.total_bytes, f.free_bytes, f.user.as_str()), (100, 70, "cinder"));
-        assert_eq!(facts("f", &Value::Null, &Value::Null).free_bytes, 0);
     }
 }

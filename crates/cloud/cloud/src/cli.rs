@@ -1,6 +1,7 @@
-//! `loligo cloud SUBCOMMAND`: the operator's commands for members, the shared address, hosts and backups.
+//! `loligo cloud SUBCOMMAND`: the operator's commands for members, the shared address, hosts, backends and backups.
 
 use crate::admin::{Operation, Status, call, default_peer};
+use crate::backend_cli::BackendCommand;
 use crate::folder::{self, CommonFiles, MemberFile};
 use crate::{backup, hosts};
 use anyhow::{Context, bail, ensure};
@@ -21,8 +22,8 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 /// The first words of the subcommands. Any other word belongs to the daemon.
-pub const NAMES: [&str; 8] =
-    ["member", "join", "address", "host", "finalize", "backup", "restore", "recover"];
+pub const NAMES: [&str; 9] =
+    ["member", "join", "address", "host", "backend", "finalize", "backup", "restore", "recover"];
 const REMOVE_TIMEOUT: Duration = Duration::from_secs(30);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -52,6 +53,9 @@ enum Cli {
     /// Empty a compute host for maintenance, or bring it back
     #[command(subcommand)]
     Host(HostCommand),
+    /// Show, add or remove the pools and clusters that keep volumes
+    #[command(subcommand)]
+    Backend(BackendCommand),
     /// End an upgrade: new formats are written, and it cannot be rolled back
     Finalize(Folder),
     /// Write the state and the secret of a running cloud into one file
@@ -180,6 +184,7 @@ pub fn run(args: Vec<String>) -> anyhow::Result<()> {
         Cli::Address(AddressCommand::Remove(folder)) => share(folder, None),
         Cli::Host(HostCommand::Drain(host)) => hosts::drain(&host.folder.dir, &host.name),
         Cli::Host(HostCommand::Enable(host)) => hosts::enable(&host.folder.dir, &host.name),
+        Cli::Backend(command) => command.run(),
         Cli::Finalize(folder) => call::<IgnoredAny>(&folder.dir, &Operation::Finalize).map(drop),
         Cli::Backup { file, folder } => back_up(&folder.dir, &file),
         Cli::Restore { file, folder } => restore(&folder.dir, &file),

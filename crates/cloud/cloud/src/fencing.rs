@@ -4,12 +4,14 @@
 //! a RADOS client before it runs a job by it, and blocklists the clients of all before it. A former leader
 //! cannot go on with a new client either: only the leader can commit one.
 
-use crate::ceph::{Ceph, Client, User};
+use crate::ceph::{Ceph, Client};
 use crate::disks::Fail;
 use crate::requests::Requests;
 use cloud_core::members::{Command, JobClient};
+use cloud_core::storage::{Account, CephPool};
 use rados::Local;
-use rados_core::Rados;
+use rados_core::{Pool, Rados};
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::rc::Rc;
@@ -18,12 +20,14 @@ use tokio::sync::Mutex;
 /// A former leader may stand still for so many seconds. Then the blocklist forgets its clients.
 const BLOCKLIST_SECONDS: u64 = 7 * 86_400;
 
+/// The election epoch and the address of a user's client that is recorded.
+type Recorded = Mutex<Option<(u64, String)>>;
+
 /// The clients that may run jobs.
 pub struct Fencing {
-    ceph: Rc<Ceph>,
+    pub ceph: Rc<Ceph>,
     requests: Rc<Requests>,
-    /// For each user, the election epoch and the address of the client that is recorded.
-    recorded: Mutex<BTreeMap<User, (u64, String)>>,
+    recorded: RefCell<BTreeMap<Account, Rc<Recorded>>>,
 }
 
 /// The right to run jobs, for one time in which this member leads.
@@ -34,7 +38,7 @@ pub struct Leadership {
 
 impl Fencing {
     pub fn new(ceph: Rc<Ceph>, requests: Rc<Requests>) -> Rc<Fencing> {
-        Rc::new(Fencing { ceph, requests, recorded: Mutex::default() })
+        Rc::new(Fencing { ceph, requests, recorded: RefCell::default() })
     }
 
     fn epoch(&self) -> Option<u64> {
@@ -47,26 +51,31 @@ impl Fencing {
         Some(Leadership { fencing: self.clone(), epoch: self.epoch()? })
     }
 
-    async fn fence(&self, user: User, client: &Client) -> Result<(), Fail> {
+    async fn fence(&self, account: &Account, client: &Client) -> Result<(), Fail> {
         let ask = async |command| self.requests.command(&command).await.map_err(|f| Fail::later(f.message));
         let member = self.requests.ensemble.machine().view().own.name.clone();
-        let own = JobClient { member, user: user.name().to_owned(), address: client.address.clone() };
+        let cluster = account.cluster.clone();
+        let own = JobClient { member, cluster, user: account.entity(), address: client.address.clone() };
         let response = ask(Command::RecordJobClient(own)).await?;
         for stale in response.stale_clients.iter().filter(|stale| client.predecessor.as_ref() != Some(stale))
         {
-            let Err(e) = rbd_core::shut_out(&client.cluster, stale, BLOCKLIST_SECONDS).await else {
-                continue;
-            };
-            let name = user.name();
-            let why =
-                format!("{name} cannot blocklist a former leader ({e}); it needs mon 'profile rbd' for that");
+            let stale = stale.clone();
+            let shut_out = async move |local| Ok(rbd_core::shut_out(&local, &stale, BLOCKLIST_SECONDS).await);
+            let Err(e) = client.connection.run(shut_out).await? else { continue };
+            let why = format!(
+                "{account} cannot blocklist a former leader ({e}); it needs mon 'profile rbd' for that"
+            );
             if response.members.len() > 1 {
                 return Err(Fail::later(why));
             }
             tracing::warn!("{why}");
         }
         // An OSD serves this client only when it has the same map, also if another client has changed that.
-        client.cluster.await_map(None).await;
+        let catch_up = async |local: Local| {
+            local.await_map(None).await;
+            Ok(())
+        };
+        client.connection.run(catch_up).await?;
         if !response.stale_clients.is_empty() {
             ask(Command::ForgetJobClients(response.stale_clients)).await?;
         }
@@ -80,26 +89,54 @@ impl Leadership {
         if is_current { Ok(()) } else { Err(Fail::later("the cloud's members have held an election")) }
     }
 
-    /// Does a job's work on a client's thread.
-    pub async fn run<T, F>(
+    /// The clusters.
+    pub fn ceph(&self) -> &Ceph {
+        &self.fencing.ceph
+    }
+
+    /// A user's client, once it is recorded and those of former leaders are shut out.
+    async fn client(&self, account: &Account) -> Result<Rc<Client>, Fail> {
+        self.ceph().check_silent(account)?;
+        let client = self.ceph().client(account).await?;
+        let recorded = self.fencing.recorded.borrow_mut().entry(account.clone()).or_default().clone();
+        let mut recorded = recorded.lock().await;
+        self.check()?;
+        let wanted = Some((self.epoch, client.address.clone()));
+        if *recorded != wanted {
+            self.fencing.fence(account, &client).await?;
+            self.check()?;
+            *recorded = wanted;
+        }
+        Ok(client)
+    }
+
+    /// Does a job's work as a user.
+    pub async fn run_as<T, F>(
         &self,
-        user: User,
+        account: &Account,
         work: impl FnOnce(Local) -> F + Send + 'static,
     ) -> Result<T, Fail>
     where
         T: Send + 'static,
         F: Future<Output = Result<T, Fail>> + 'static,
     {
-        let client = self.fencing.ceph.client(user).await?;
-        let mut recorded = self.fencing.recorded.lock().await;
-        self.check()?;
-        let wanted = (self.epoch, client.address.clone());
-        if recorded.get(&user) != Some(&wanted) {
-            self.fencing.fence(user, &client).await?;
-            self.check()?;
-            recorded.insert(user, wanted);
+        self.client(account).await?.connection.run(work).await
+    }
+
+    /// Does a job's work in some pools, which may be of several clusters.
+    pub async fn run<const N: usize, T, F>(
+        &self,
+        pools: [&CephPool; N],
+        work: impl FnOnce([Pool<Local>; N]) -> F + Send + 'static,
+    ) -> Result<T, Fail>
+    where
+        T: Send + 'static,
+        F: Future<Output = Result<T, Fail>> + 'static,
+    {
+        let mut clients = Vec::new();
+        for pool in pools {
+            clients.push(self.client(&pool.account).await?);
         }
-        drop(recorded);
-        client.run(work).await
+        self.ceph().run_in(std::array::from_fn(|n| &*clients[n]), pools, work).await
     }
 }

@@ -3,12 +3,14 @@
 //! The first start writes the store last, and whole. A start that was cut off before that begins again, with
 //! the same secret and a new password.
 
+use crate::backends::{Definitions, ini};
 use crate::{folder, passwords};
 use anyhow::{Context, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use cloud_core::compute::TlsSettings;
 use cloud_core::identity::First;
+use cloud_core::storage::Owner;
 use cloud_core::{Cloud, HostFailure, Options};
 use ensemble::store;
 use runtime::{System, write_secret};
@@ -16,7 +18,6 @@ use std::fs;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::Path;
 use std::time::Duration;
-use types::conf::ConfFile;
 
 const REGION: &str = "RegionOne";
 
@@ -41,16 +42,19 @@ pub fn secret(dir: &Path) -> anyhow::Result<[u8; 32]> {
     folder::parse_secret(&text).with_context(|| format!("{} holds no secret", path.display()))
 }
 
-/// `cloud.conf`: options with the names that stock's `keystone.conf`, `neutron.conf` and `ml2_conf.ini` have.
-pub fn options(dir: &Path) -> anyhow::Result<Options> {
+/// `cloud.conf`: options with the names that stock's `keystone.conf`, `neutron.conf` and `ml2_conf.ini` have,
+/// and the sections about storage.
+pub fn options(dir: &Path) -> anyhow::Result<(Options, Definitions)> {
     let path = dir.join(folder::OPTIONS);
     let mut options = Options::default();
     if !path.exists() {
-        return Ok(options);
+        return Ok((options, Definitions::default()));
     }
-    let text = fs::read_to_string(&path).with_context(|| path.display().to_string())?;
-    let file = ConfFile::parse(&text).with_context(|| path.display().to_string())?;
-    for (section, values) in &file.sections {
+    let ini::Parsed { definitions: storage, warnings, rest } = ini::read(&path, Owner::CloudConf)?;
+    for warning in warnings {
+        tracing::warn!("{}: {warning}", path.display());
+    }
+    for (section, values) in &rest {
         for (key, value) in values {
             let number: Result<u32, _> = value.parse();
             let number = number.with_context(|| format!("{}: [{section}] {key} = {value}", path.display()));
@@ -82,11 +86,12 @@ pub fn options(dir: &Path) -> anyhow::Result<Options> {
                     ensure!(seconds >= least, "[{section}] {key} is at least {least} seconds, not {seconds}");
                     options.host_failure.timeout = Duration::from_secs(seconds);
                 }
+                ("DEFAULT", _) => tracing::warn!("{}: {}", path.display(), ini::meaningless(section, key)),
                 _ => anyhow::bail!("{}: [{section}] {key} is no option of this cloud", path.display()),
             }
         }
     }
-    Ok(options)
+    Ok((options, storage))
 }
 
 /// Where clients on this machine reach the cloud.
@@ -201,7 +206,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let with = |text: &str| {
             fs::write(dir.path().join("cloud.conf"), text).unwrap();
-            options(dir.path())
+            options(dir.path()).map(|(options, _)| options)
         };
         let o =
             with("[token]\nexpiration = 60\n[security_compliance]\nlockout_failure_attempts = 3\n").unwrap();

@@ -1,6 +1,5 @@
 //! Files of images between a client's socket and Ceph, past the machine (`cloud_core::image::Flow`).
 
-use crate::ceph::User;
 use crate::disks::{Fail, files};
 use crate::shell::Shell;
 use crate::transfers::Transfer;
@@ -124,7 +123,7 @@ async fn report(shell: &Shell, ticket: &str) -> Infallible {
 /// The RBD id of what an earlier upload has left under the image's name. The ticket is checked afterwards: an
 /// upload that was given up must not take the file of a later one for a leftover.
 async fn leftover(shell: &Shell, image: String, ticket: &str) -> Result<Option<String>, Fault> {
-    let found = shell.ceph().run(User::Images, move |local| files::find(local, image)).await;
+    let found = shell.ceph().run_in_images(|images| files::find(images, image)).await;
     let found = found.map_err(|fail| not_stored(&fail))?;
     shell.requests.command(&Command::ReportUpload(ticket.to_owned())).await?;
     Ok(found)
@@ -180,8 +179,9 @@ async fn store(
     };
     let ceph = shell.ceph();
     let stored = spawn_local(async move {
-        let work = move |local| files::store(local, image, leftover, length, pieces, committed);
-        ceph.run(User::Images, work).await
+        let order = ceph.storage(|storage| storage.images.order);
+        let work = move |images| files::store(images, image, order, leftover, length, pieces, committed);
+        ceph.run_in_images(work).await
     });
     let passed = pass(&mut body, format, to).await;
     let filled = is_filled.await;
@@ -222,8 +222,8 @@ fn send(shell: Rc<Shell>, image: String, range: Range<u64>, mut transfer: Transf
             () = transfer.start() => {}
             () = to.closed() => return,
         }
-        let work = move |local| files::load(local, image, range, to);
-        if let Err(Fail { why, .. }) = shell.ceph().run(User::Images, work).await {
+        let work = move |images| files::load(images, image, range, to);
+        if let Err(Fail { why, .. }) = shell.ceph().run_in_images(work).await {
             tracing::warn!("a download broke off: {why}");
         }
     });

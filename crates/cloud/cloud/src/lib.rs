@@ -2,14 +2,17 @@
 //! server beside it.
 //!
 //! Ring 4. `cloud-core` has the logic; this is its shell: the folder and its first start (`first`), threads
-//! for passwords (`passwords`), the Ceph cluster below (`ceph`) with the disks in it (`disks`), the records'
-//! orders for it (`orders`), files on their way there (`flows`), and the loop that holds it together (`run`).
+//! for passwords (`passwords`), the Ceph clusters below (`ceph`, `rados_thread`, `health`) with the disks in
+//! them (`disks`), the settings that name them (`backends`), the records' orders for them (`orders`,
+//! `sweeper`), files on their way there (`flows`), and the loop that holds it together (`run`).
 //!
 //! For several members: the sessions among them (`peers`), the address that moves (`shared_address`), the
 //! blocklisting of former leaders (`fencing`), and the operator's commands (`cli`, `admin`, `backup`).
 
 mod admin;
 mod audit;
+mod backend_cli;
+mod backends;
 mod backup;
 mod ceph;
 mod certificates;
@@ -20,14 +23,17 @@ mod first;
 mod flows;
 mod folder;
 mod front;
+mod health;
 mod hosts;
 mod orders;
 mod passwords;
 mod peers;
+mod rados_thread;
 mod requests;
 mod run;
 mod shared_address;
 mod shell;
+mod sweeper;
 mod transfers;
 
 use anyhow::{Context, bail};
@@ -44,13 +50,15 @@ const PROGRAM: Program = Program {
   --tls              a new cloud speaks only TLS, with a CA of its own; `loligo tls` switches an old one
   --ceph-conf FILE   the Ceph cluster that keeps images, volumes and disks; loligo's or stock's
   -f                 stay in the foreground, -d also log to stderr
-  DIR/cloud.conf     may have options of identity, with the names of stock's keystone.conf
+  DIR/cloud.conf     may have options with stock's names: Keystone's, Glance's, Cinder's and Nova's
 
 commands, each with --dir DIR and its own --help:
   member list|add|remove   the cloud's members
   join FILE                make the folder of a new member
   address set|remove       the address that moves with the leader
   host drain|enable NAME   empty a compute host for maintenance, or bring it back
+  backend list|add|remove  the pools and clusters that keep volumes
+  backend apply FILE|check take Cinder's, Glance's and Nova's settings; look for missing rights
   finalize                 end an upgrade
   backup FILE              write the state and the secret of a running cloud into one file
   restore FILE             make a cloud with one member from a backup

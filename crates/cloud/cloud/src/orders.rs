@@ -1,34 +1,35 @@
 //! [`Orders`]: carries out what the machine's records want outside of it, each order as a task.
 
-use crate::ceph::User;
-use crate::disks::{Fail, Stop, backups, files, hosts, pool, remove, servers, trash, volumes};
+use crate::disks::fence::fence;
+use crate::disks::{Fail, Stop, backups, files, hosts, remove, rights, servers, volumes};
 use crate::fencing::{Fencing, Leadership};
 use crate::requests::Requests;
-use cloud_core::compute::FenceOrder;
-use cloud_core::image::{self, Content};
+use crate::sweeper::Sweeper;
+use cloud_core::compute::{DiskOrder, FenceOrder};
+use cloud_core::image;
 use cloud_core::jobs::{Order, Outcome, Turn};
-use cloud_core::volume;
-use rados::Local;
+use cloud_core::storage::{Account, CephPool, ClusterId, Location, Storage};
+use cloud_core::volume::{self, Content};
+use futures_util::future::join_all;
 use runtime::System;
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::rc::Rc;
 use std::time::Duration;
-use tokio::sync::{Notify, Semaphore, mpsc};
+use tokio::sync::{Semaphore, mpsc};
 use tokio::task::spawn_local;
-use tokio::time::{Instant, sleep, timeout};
 
 /// Between two looks into the trash.
 const SWEEP: Duration = Duration::from_secs(300);
-/// The same while something there is open, or has failed.
-const SWEEP_AGAIN: Duration = Duration::from_secs(3);
+/// An order that cannot begin is given again after so long.
+const RETRY: Duration = Duration::from_secs(3);
 /// Between two looks after an upload.
 const WATCH: Duration = Duration::from_secs(30);
-/// Pieces between two clients of the cluster.
+/// Pieces between the reader of a disk and the writer of its image.
 const QUEUE: usize = 2;
-/// Images that are made of disks at a time. Each holds some MiB.
-static COPIES: Semaphore = Semaphore::const_new(4);
+/// Images that are made of one cluster's disks at a time. Each holds some MiB.
+const COPIES: usize = 4;
 
 /// See the module's documentation.
 pub struct Orders {
@@ -38,8 +39,8 @@ pub struct Orders {
     done: mpsc::UnboundedSender<(u64, Outcome)>,
     /// Images whose files this process is storing, once for each upload.
     uploads: RefCell<Vec<String>>,
-    /// Something may have come into the trash.
-    litter: Notify,
+    copies: RefCell<BTreeMap<ClusterId, Rc<Semaphore>>>,
+    sweeper: Rc<Sweeper>,
 }
 
 impl Orders {
@@ -50,12 +51,13 @@ impl Orders {
         done: mpsc::UnboundedSender<(u64, Outcome)>,
     ) -> Rc<Orders> {
         Rc::new(Orders {
+            sweeper: Sweeper::new(fencing.clone()),
             fencing,
             requests,
             running: RefCell::default(),
             done,
             uploads: RefCell::default(),
-            litter: Notify::new(),
+            copies: RefCell::default(),
         })
     }
     /// Runs an upload. Orders for its image wait meanwhile: it could make the file behind its deletion.
@@ -66,7 +68,7 @@ impl Orders {
         if let Some(at) = uploads.iter().position(|i| i == image) {
             uploads.swap_remove(at);
         }
-        self.litter.notify_one();
+        self.sweeper.wake();
         done
     }
     fn waits_for_upload(&self, order: &Order) -> bool {
@@ -81,44 +83,16 @@ impl Orders {
     }
     async fn run(&self, leadership: Option<Leadership>, order: Order, stop: Stop) -> Outcome {
         let Some(leadership) = leadership.filter(|_| !self.waits_for_upload(&order)) else {
-            return Outcome::Later(SWEEP_AGAIN);
+            return Outcome::Later(RETRY);
         };
-        match carry_out(&leadership, order.clone(), stop).await {
+        match self.carry_out(&leadership, order.clone(), stop).await {
             Ok(_) if self.is_reported(&order) => Outcome::Later(WATCH),
             outcome => outcome.unwrap_or_else(failed),
         }
     }
     /// Looks into the trash, if this member leads.
     pub fn sweep_soon(&self) {
-        self.litter.notify_one();
-    }
-    /// The leader empties the trash of all pools behind each order. Never ends.
-    pub async fn sweep(&self) {
-        let mut before = Ok(());
-        loop {
-            match before {
-                Ok(()) => self.litter.notified().await,
-                Err(_) => drop(timeout(SWEEP_AGAIN, self.litter.notified()).await),
-            }
-            let Some(leadership) = self.fencing.leadership() else {
-                before = Ok(());
-                continue;
-            };
-            let (began, mut swept) = (Instant::now(), Ok(()));
-            // (Images come last: the others have their clones.)
-            for pool in [servers::POOL, "volumes", "backups", "images"] {
-                let user = if pool == "images" { User::Images } else { User::Volumes };
-                swept = swept.and(leadership.run(user, move |local| trash::sweep(local, pool)).await);
-            }
-            if let Err(fail) = &swept
-                && swept != before
-            {
-                tracing::warn!("the trash was not emptied: {}", fail.why);
-            }
-            before = swept;
-            // A trash full of parents must not keep the cluster busy.
-            sleep(began.elapsed().min(SWEEP_AGAIN)).await;
-        }
+        self.sweeper.wake();
     }
     /// Begins or ends one. One that shall end is never cut off: it leaves what it does in order, and then
     /// tells that it has ended.
@@ -130,7 +104,7 @@ impl Orders {
                 self.running.borrow_mut().insert(number, stop.clone());
                 spawn_local(async move {
                     let outcome = this.run(leadership, order, stop).await;
-                    this.litter.notify_one();
+                    this.sweeper.wake();
                     this.running.borrow_mut().remove(&number);
                     let _ = this.done.send((number, outcome));
                 });
@@ -142,101 +116,180 @@ impl Orders {
             }
         }
     }
+
+    async fn carry_out(&self, leader: &Leadership, order: Order, stop: Stop) -> Result<Outcome, Fail> {
+        match order {
+            Order::Disks(order) => for_disks(leader, order, stop).await.map(|()| Outcome::Done),
+            Order::Fence(order) => for_fence(leader, order).await.map(|()| Outcome::Done),
+            Order::Image(order) => self.for_image(leader, order, stop).await,
+            // (The end of any order wakes the sweeper.)
+            Order::Volume(volume::Order::Sweep) => Ok(Outcome::Later(SWEEP)),
+            Order::Volume(order) => for_volume(leader, order, stop).await.map(|()| Outcome::Done),
+        }
+    }
+
+    async fn for_image(&self, leader: &Leadership, order: image::Order, stop: Stop) -> Result<Outcome, Fail> {
+        use image::Order as O;
+        let (store, vms) = leader.ceph().storage(|s| (s.images.clone(), s.disks.pool.clone()));
+        let (image, Location { pool, image: disk }) = match order {
+            O::Watch { image, .. } => {
+                let is_stored = leader.run([&store.pool], |[images]| files::is_stored(images, image)).await?;
+                return Ok(if is_stored { Outcome::Later(WATCH) } else { Outcome::Done });
+            }
+            O::Delete { image } => {
+                leader.run([&store.pool], async move |[images]| remove(&images, &image).await).await?;
+                return Ok(Outcome::Done);
+            }
+            O::Copy { image, volume } => (image, volume),
+            O::Disk { image, disk } => (image, vms.locate(disk)),
+        };
+        let new = || Rc::new(Semaphore::new(COPIES));
+        let turns = self.copies.borrow_mut().entry(pool.account.cluster.clone()).or_insert_with(new).clone();
+        let _turn = turns.acquire().await;
+        let ((to, pieces), order) = (mpsc::channel(QUEUE), store.order);
+        let load = leader.run([&pool], |[disks]| files::load_disk(disks, disk, stop, to));
+        let store =
+            leader.run([&store.pool], move |[images]| files::store_copy(images, image, order, pieces));
+        // Both end, whatever becomes of one. The reason of the first is the better one.
+        let (loaded, stored) = tokio::join!(load, store);
+        loaded.and(stored).map(Outcome::Stored)
+    }
 }
 
-fn failed(Fail { why, again }: Fail) -> Outcome {
+fn failed(Fail { why, again, .. }: Fail) -> Outcome {
     tracing::warn!("an order was not carried out: {why}");
     Outcome::Failed { why, again }
 }
 
-async fn carry_out(ceph: &Leadership, order: Order, stop: Stop) -> Result<Outcome, Fail> {
-    match order {
-        Order::Disks(order) => {
-            ceph.run(User::Volumes, move |local| servers::carry_out(local, order, stop)).await?;
-            Ok(Outcome::Done)
-        }
-        Order::Fence(order) => for_fence(ceph, order).await.map(|()| Outcome::Done),
-        Order::Image(order) => for_image(ceph, order, stop).await,
-        Order::Volume(order) => {
-            let is_sweep = order == volume::Order::Sweep;
-            ceph.run(User::Volumes, move |local| for_volume(local, order, stop)).await?;
-            Ok(if is_sweep { Outcome::Later(SWEEP) } else { Outcome::Done })
-        }
-    }
+/// The pool of images as the user of `to` reaches it, so that disks are clones. If that user is of another
+/// cluster or may not read there, it is Glance's user, and disks are copies.
+async fn images_for(leader: &Leadership, to: &CephPool) -> Result<CephPool, Fail> {
+    let images = leader.ceph().storage(|s| s.images.pool.clone());
+    let near = CephPool { account: to.account.clone(), name: images.name.clone() };
+    let may_clone = near.is_same(&images)
+        && leader.run([&near], async |[pool]| Ok(rights::may_read(&pool).await)).await?;
+    Ok(if may_clone { near } else { images })
 }
 
-async fn for_fence(ceph: &Leadership, order: FenceOrder) -> Result<(), Fail> {
+async fn for_disks(leader: &Leadership, order: DiskOrder, stop: Stop) -> Result<(), Fail> {
+    let vms = leader.ceph().storage(|s| s.disks.pool.clone());
+    let source = match &order {
+        DiskOrder::Fence(images) => {
+            for Location { pool, image } in images {
+                let image = image.clone();
+                leader.run([pool], async move |[pool]| fence(&pool, &image).await).await?;
+            }
+            return Ok(());
+        }
+        DiskOrder::Make(disks) if disks.iter().any(|disk| disk.from.is_some()) => {
+            images_for(leader, &vms).await?
+        }
+        _ => vms.clone(),
+    };
+    leader.run([&vms, &source], |pools| servers::carry_out(pools, order, stop)).await
+}
+
+/// The user that raises fences in a cluster, or lifts them. Hosts have the keys of the users of disks, and
+/// must not be able to lift their own fence.
+fn fence_user(storage: &Storage, cluster: &ClusterId, lifts: bool) -> Result<Account, Fail> {
+    let Some(fsid) = cluster else {
+        return Ok(if lifts { &storage.images.pool } else { &storage.disks.pool }.account.clone());
+    };
+    let named = storage.clusters.get(fsid).and_then(|cluster| cluster.fence_user.clone());
+    let any =
+        || storage.pools().map(|pool| &pool.account).find(|account| account.cluster == *cluster).cloned();
+    let account = named.map(|user| Account { cluster: cluster.clone(), user }).or_else(any);
+    account.ok_or_else(|| Fail::later(format!("cluster {fsid} is not configured any more")))
+}
+
+async fn for_fence(leader: &Leadership, order: FenceOrder) -> Result<(), Fail> {
     use FenceOrder::{Lift, Probe, Raise};
+    let cluster = order.cluster().cloned();
+    let account = leader.ceph().storage(|s| fence_user(s, &cluster, matches!(order, Lift(..))))?;
+    let user = account.entity();
     match order {
         // A host without real guests has no part in Ceph.
-        Probe { addresses, .. } | Raise(addresses) | Lift(addresses) if addresses.is_empty() => Ok(()),
+        Probe { addresses, .. } | Raise(_, addresses) | Lift(_, addresses) if addresses.is_empty() => Ok(()),
         Probe { addresses, spare_if_alive } => {
-            ceph.run(User::Volumes, move |local| hosts::probe(local, addresses, spare_if_alive)).await
+            leader
+                .run_as(&account, async move |local| {
+                    hosts::probe(local, &user, addresses, spare_if_alive).await
+                })
+                .await
         }
-        Raise(addresses) => ceph.run(User::Volumes, move |local| hosts::raise(local, addresses)).await,
-        // Hosts have the other user's key, and must not be able to lift their own fence.
-        Lift(addresses) => ceph.run(User::Images, move |local| hosts::lift(local, addresses)).await,
+        Raise(_, addresses) => {
+            let is_probed = cluster.is_none();
+            leader
+                .run_as(&account, async move |local| hosts::raise(local, &user, addresses, is_probed).await)
+                .await?;
+            let pools: BTreeSet<CephPool> = leader.ceph().storage(|s| {
+                let all = s.backends.values().map(|backend| &backend.pool).chain([&s.disks.pool]);
+                all.filter(|pool| pool.account.cluster == cluster).cloned().collect()
+            });
+            let barriers = pools.iter().map(|pool| leader.run([pool], |[pool]| hosts::barrier(pool)));
+            for fail in join_all(barriers).await.into_iter().filter_map(Result::err) {
+                tracing::warn!("a pool's OSDs have not confirmed the fence: {}", fail.why);
+            }
+            Ok(())
+        }
+        Lift(_, addresses) => {
+            leader.run_as(&account, async move |local| hosts::lift(local, &user, addresses).await).await
+        }
     }
 }
 
-async fn for_volume(local: Local, order: volume::Order, stop: Stop) -> Result<(), Fail> {
+async fn for_volume(leader: &Leadership, order: volume::Order, stop: Stop) -> Result<(), Fail> {
     use volume::Order as O;
-    let at = &local;
     match order {
-        O::Create { volume, size, origin, shared } => {
-            volumes::create(at, &volume, size, &origin, &stop).await?;
-            if shared { volumes::share(at, &volume, true).await } else { Ok(()) }
+        O::Create { volume: Location { pool, image }, size, content, layout, shared } => {
+            let source = match &content {
+                Content::Image(..) => images_for(leader, &pool).await?,
+                Content::Snapshot(at, _) | Content::Volume(at) if !at.pool.is_same(&pool) => at.pool.clone(),
+                _ => pool.clone(),
+            };
+            let create = async move |pools: [_; 2]| {
+                volumes::create(&pools, &image, size, &content, layout, &stop).await?;
+                if shared { volumes::share(&pools[0], &image, true).await } else { Ok(()) }
+            };
+            leader.run([&pool, &source], create).await
         }
-        O::Share { volume, shared } => volumes::share(at, &volume, shared).await,
-        O::Extend { volume, size } => volumes::extend(at, &volume, size).await,
-        O::Revert { volume, snapshot } => volumes::revert(at, &volume, &snapshot).await,
-        O::Restore { volume, size, from } => backups::restore(at, &volume, size, &from, &stop).await,
-        O::Delete { volume } => remove(&pool(at, "volumes").await?, &volumes::name(&volume)).await,
-        O::Snapshot { volume, snapshot } => volumes::snapshot(at, &volume, &snapshot).await,
-        O::Unsnapshot { volume, snapshot } => volumes::unsnapshot(at, &volume, &snapshot).await,
-        O::Backup(copy) => backups::backup(at, &copy, &stop).await,
-        O::Unbackup(copy) => backups::unbackup(at, &copy).await,
-        // (The end of any order wakes the sweeper.)
+        O::Share { volume: Location { pool, image }, shared } => {
+            leader.run([&pool], async move |[pool]| volumes::share(&pool, &image, shared).await).await
+        }
+        O::Extend { volume: Location { pool, image }, size } => {
+            leader.run([&pool], async move |[pool]| volumes::extend(&pool, &image, size).await).await
+        }
+        O::Revert { volume: Location { pool, image }, snapshot } => {
+            leader.run([&pool], async move |[pool]| volumes::revert(&pool, &image, &snapshot).await).await
+        }
+        O::Restore { volume: Location { pool, image }, size, layout, from } => {
+            let of_backups = from.pool.clone();
+            let restore =
+                async move |pools| backups::restore(pools, &image, size, layout, &from, &stop).await;
+            leader.run([&pool, &of_backups], restore).await
+        }
+        O::Delete { volume: Location { pool, image } } => {
+            leader.run([&pool], async move |[pool]| remove(&pool, &image).await).await
+        }
+        O::Snapshot { volume: Location { pool, image }, snapshot } => {
+            leader.run([&pool], async move |[pool]| volumes::snapshot(&pool, &image, &snapshot).await).await
+        }
+        O::Unsnapshot { volume: Location { pool, image }, snapshot } => {
+            leader.run([&pool], async move |[pool]| volumes::unsnapshot(&pool, &image, &snapshot).await).await
+        }
+        O::Backup(Location { pool, image }, backup) => {
+            let of_backups = backup.pool.clone();
+            leader
+                .run([&pool, &of_backups], async move |pools| {
+                    backups::backup(pools, &image, &backup, &stop).await
+                })
+                .await
+        }
+        O::Unbackup(backup) => {
+            leader
+                .run([&backup.pool.clone()], async move |[pool]| backups::unbackup(pool, &backup).await)
+                .await
+        }
         O::Sweep => Ok(()),
     }
-}
-
-async fn for_image(ceph: &Leadership, order: image::Order, stop: Stop) -> Result<Outcome, Fail> {
-    use image::Order as O;
-    match order {
-        O::Watch { image, .. } => {
-            let is_stored = ceph.run(User::Images, move |local| files::is_stored(local, image)).await?;
-            Ok(if is_stored { Outcome::Later(WATCH) } else { Outcome::Done })
-        }
-        O::Delete { image } => {
-            let gone = async move |local: Local| remove(&pool(&local, "images").await?, &image).await;
-            ceph.run(User::Images, gone).await.map(|()| Outcome::Done)
-        }
-        O::Copy { image, volume } => copy(ceph, image, ("volumes", volumes::name(&volume)), stop).await,
-        O::Disk { image, disk } => copy(ceph, image, (servers::POOL, disk), stop).await,
-    }
-}
-
-/// Makes an image of a disk.
-async fn copy(
-    ceph: &Leadership,
-    image: String,
-    disk: (&'static str, String),
-    stop: Stop,
-) -> Result<Outcome, Fail> {
-    let _turn = COPIES.acquire().await;
-    let (to, pieces) = mpsc::channel(QUEUE);
-    let load = ceph.run(User::Volumes, move |local| files::load_disk(local, disk, stop, to));
-    let store = ceph.run(User::Images, move |local| files::store_copy(local, image, pieces));
-    let content: Content = both(load, store).await?;
-    Ok(Outcome::Stored(content))
-}
-
-/// Waits for both, whatever becomes of one. The reason of the first is the better one.
-async fn both<T>(
-    first: impl Future<Output = Result<(), Fail>>,
-    second: impl Future<Output = Result<T, Fail>>,
-) -> Result<T, Fail> {
-    let (first, second) = tokio::join!(first, second);
-    first.and(second)
 }

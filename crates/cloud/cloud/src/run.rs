@@ -11,7 +11,7 @@ use crate::passwords::Workers;
 use crate::peers::Peers;
 use crate::requests::{Requests, unavailable};
 use crate::shell::Shell;
-use crate::{Own, first, front, shared_address};
+use crate::{Own, backends, first, front, health, shared_address};
 use anyhow::{Context, ensure};
 use cloud_core::image::takes_bytes;
 use cloud_core::members::MemberId;
@@ -39,11 +39,6 @@ const TICK: Duration = Duration::from_secs(5);
 /// How often the listeners look for new settings of TLS.
 const TLS_POLL: Duration = Duration::from_millis(500);
 
-/// Between two looks at the Ceph cluster: where its monitors are, and how much room there is.
-const LOOK: Duration = Duration::from_secs(60);
-/// The same while it was not reached.
-const LOOK_AGAIN: Duration = Duration::from_secs(5);
-
 /// A member that is told to stop goes on answering its connected clients for so long at most.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -53,7 +48,7 @@ pub async fn serve(own: Own, member: MemberFile, mut daemon: Daemon) -> anyhow::
     let rejoin = "add it anew, with an empty folder (docs/members.md)";
     let has_lost_store = !member.members.is_empty() && !folder::has_store(&own.dir);
     ensure!(!has_lost_store, "member {} has no store: remove it, and {rejoin}", member.name);
-    let options = first::options(&own.dir)?;
+    let (options, storage) = first::options(&own.dir)?;
     let secret = first::secret(&own.dir)?;
     // The port comes first: the clients' files name it.
     let shell: Rc<OnceCell<Weak<Shell>>> = Rc::default();
@@ -97,8 +92,9 @@ pub async fn serve(own: Own, member: MemberFile, mut daemon: Daemon) -> anyhow::
     let ensemble = Rc::new(Ensemble::new(config, machine, db, &opened.loaded)?);
     let (done, mut results) = mpsc::unbounded_channel();
     let (finished, mut outcomes) = mpsc::unbounded_channel();
-    let ceph = Rc::new(Ceph::new(own.dir.clone(), own.ceph_conf));
     let requests = Rc::new(Requests::new(ensemble.clone()));
+    let ceph_conf = own.ceph_conf.or_else(|| storage.own_ceph_conf());
+    let ceph = Rc::new(Ceph::new(own.dir.clone(), ceph_conf, requests.clone())?);
     let orders = Orders::new(Fencing::new(ceph.clone(), requests.clone()), requests.clone(), finished);
     let certificates = Certificates::new(tls.clone(), own.dir.clone(), at.ip());
     let this = Rc::new(Shell::new(
@@ -110,12 +106,23 @@ pub async fn serve(own: Own, member: MemberFile, mut daemon: Daemon) -> anyhow::
         audit.clone(),
     ));
     let host: Weak<Shell> = Rc::downgrade(&this);
-    let _ = shell.set(host.clone());
-    ensemble.set_host(host);
+    ensemble.set_host(host.clone());
     let peers = Rc::new(Peers::start(own.dir.clone(), member, &secret, ensemble.clone())?);
     let mut membership = this.membership.subscribe();
     follow(&own.dir, at, &peers, &this)?;
     ensemble.start();
+    let mut quorum = std::pin::pin!(ensemble.run());
+    let mut health = std::pin::pin!(health::watch(ceph.clone(), requests.clone()));
+    // No request may put something where the file no longer wants it.
+    tokio::select! {
+        biased;
+        applied = backends::apply_cloud_conf(&ceph, &requests, storage) => {
+            applied.with_context(|| own.dir.join(folder::OPTIONS).display().to_string())?;
+        }
+        why = &mut quorum => return Err(why),
+        never = &mut health => match never {},
+    }
+    let _ = shell.set(host);
 
     let process = daemon.process.clone();
     process.register_common(Rc::new(PerfCounters::new), Way::of_table());
@@ -130,9 +137,6 @@ pub async fn serve(own: Own, member: MemberFile, mut daemon: Daemon) -> anyhow::
     tls_poll.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut tick = tokio::time::interval(TICK);
     tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    let mut quorum = std::pin::pin!(ensemble.run());
-    let mut look = std::pin::pin!(look(&ceph, &requests));
-    let mut sweep = std::pin::pin!(this.orders.sweep());
     let mut leader = std::pin::pin!(this.watch_leader());
     let shared_server = RefCell::new(Weak::new());
     let mut shared = Box::pin(shared_address::hold(&this, at, |listener| {
@@ -148,8 +152,7 @@ pub async fn serve(own: Own, member: MemberFile, mut daemon: Daemon) -> anyhow::
             why = &mut quorum => break Err(why),
             _ = tick.tick() => this.tick(),
             _ = tls_poll.tick() => this.refresh_tls(),
-            () = &mut look => {}
-            () = &mut sweep => {}
+            never = &mut health => match never {},
             () = &mut leader => {}
             () = &mut shared => {}
             () = &mut drained, if is_stopping => break Ok(()),
@@ -200,21 +203,4 @@ fn follow(dir: &Path, listen: SocketAddr, peers: &Peers, shell: &Shell) -> anyho
     shell.refresh_tls();
     peers.follow(&membership.members)?;
     first::follow(dir, &first::url(membership.shared_address.unwrap_or(listen)))
-}
-
-/// Tells the machine of the Ceph cluster, for ever.
-async fn look(ceph: &Ceph, requests: &Requests) {
-    loop {
-        let pause = match ceph.facts().await {
-            Ok(facts) => {
-                requests.event(CloudEvent::Ceph(facts));
-                LOOK
-            }
-            Err(fail) => {
-                tracing::debug!("{}", fail.why);
-                LOOK_AGAIN
-            }
-        };
-        tokio::time::sleep(pause).await;
-    }
 }

@@ -65,7 +65,7 @@ impl Shell {
             led_last,
         }
     }
-    /// The cluster below.
+    /// The clusters below.
     pub fn ceph(&self) -> Rc<Ceph> {
         self.ceph.clone()
     }

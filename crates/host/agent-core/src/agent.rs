@@ -9,9 +9,10 @@
 //!   neither that a wish is true nor that a disk is free.
 //! - A guest that a live migration holds is neither started nor resumed.
 
-use crate::describe::{Storage, id};
+use crate::describe::{Storage, id, secrets};
 use crate::migration::{Migration, Side};
 use crate::next::{Known, Next, Plugged, is_done, next, told};
+use crate::secrets::Secrets;
 use crate::transfer::{Action, Lane, View};
 use host_state::migration::{self as wire, PeerRequest, PeerResponse};
 use host_state::{Power, Seen, Server, Wanted};
@@ -61,6 +62,7 @@ struct Place {
 #[derive(Debug)]
 enum Purpose {
     Look,
+    Secret(Uuid),
     Power(Uuid, PowerOrder, u64),
     Device(Uuid, String, Plugged),
     /// With the migration's id. A request to the target has the main lane.
@@ -82,7 +84,7 @@ enum PowerOrder {
 pub struct Agent {
     storage: Storage,
     places: BTreeMap<Uuid, Place>,
-
+    secrets: Secrets,
     tickets: BTreeMap<Ticket, Purpose>,
     last: Ticket,
     orders: VecDeque<(Ticket, Order)>,
@@ -99,7 +101,7 @@ impl Agent {
         Agent {
             storage,
             places: BTreeMap::new(),
-
+            secrets: Secrets::default(),
             tickets: BTreeMap::new(),
             last: 0,
             orders: VecDeque::new(),
@@ -157,13 +159,17 @@ impl Agent {
         }
         // (The cloud names a server until the host has said that it is gone.)
         self.places.retain(|uuid, place| named.contains(uuid) || place.busy || place.busy_device);
+        self.secrets.update(self.places.values().flat_map(|place| secrets(&self.storage, &place.wanted)));
         self.tick(now);
     }
 
     /// The hypervisor says something.
     pub fn report(&mut self, now: Duration, report: Report) {
         match report {
-            Report::Connected(_) => self.look_at = now,
+            Report::Connected(_) => {
+                self.look_at = now;
+                self.secrets.reconnected();
+            }
             Report::Lost(_) => {}
             Report::News(Event::Lifecycle(domain, what)) => self.lived(domain.uuid, what),
             Report::News(_) => {}
@@ -223,6 +229,7 @@ impl Agent {
                     _ => self.look_at = now + WAIT,
                 }
             }
+            Some(Purpose::Secret(uuid)) => self.secrets.done(now, uuid, result.is_ok()),
             Some(Purpose::Power(uuid, what, wish)) => {
                 let Some(place) = self.places.get_mut(&uuid) else { return };
                 (place.busy, place.known_at) = (false, self.last);
@@ -291,8 +298,9 @@ impl Agent {
 
     /// Takes each migration as far as it goes.
     fn migrate(&mut self, now: Duration) {
+        let lacks_secrets = self.secrets.are_pending();
         for (uuid, place) in &mut self.places {
-            while let Some((id, action)) = place.poll_migration(now, &self.storage) {
+            while let Some((id, action)) = place.poll_migration(now, &self.storage, lacks_secrets) {
                 let mut ticket = |lane| {
                     self.last += 1;
                     self.tickets.insert(self.last, Purpose::Migration(*uuid, id.clone(), lane));
@@ -327,7 +335,9 @@ impl Agent {
             self.order(Purpose::Look, Order::Observe);
         }
 
-        let mut all = Vec::new();
+        let secrets = self.secrets.poll(now).into_iter();
+        let mut all: Vec<_> = secrets.map(|(uuid, order)| (Purpose::Secret(uuid), order)).collect();
+        let lacks_secrets = self.secrets.are_pending();
         for (uuid, place) in &mut self.places {
             let waits = place.trouble.as_ref().is_some_and(|t| now < t.again);
             if place.busy
@@ -341,6 +351,7 @@ impl Agent {
             let skip = |device: &str| stubborn.get(device).is_some_and(|t| now < t.again);
             match next(&self.storage, &place.wanted, &place.known, &skip) {
                 Next::Nothing => {}
+                Next::Power(Order::Start(_)) | Next::Device(_, _, Order::Attach(..)) if lacks_secrets => {}
                 // (An order for a device would change the new definition.)
                 Next::Power(Order::Define(_) | Order::Start(_)) if place.busy_device => {}
                 Next::Power(order) => {
@@ -407,8 +418,9 @@ impl Agent {
     pub fn wake_at(&self, now: Duration) -> Duration {
         let tries = self.places.values().flat_map(|p| p.trouble.iter().chain(p.stubborn.values()));
         let migrations = self.places.values().filter_map(|p| p.migration.as_ref()).map(Migration::due);
-        let times = tries.map(|t| t.again).chain(migrations).chain([self.look_at]).filter(|at| *at > now);
-        times.min().unwrap_or(now + LOOK)
+        let times =
+            tries.map(|t| t.again).chain(migrations).chain(self.secrets.retries()).chain([self.look_at]);
+        times.filter(|at| *at > now).min().unwrap_or(now + LOOK)
     }
 }
 
@@ -453,7 +465,12 @@ impl Known {
 
 impl Place {
     /// The next action of its migration, with the migration's id. One is over before the next begins.
-    fn poll_migration(&mut self, now: Duration, storage: &Storage) -> Option<(String, Action)> {
+    fn poll_migration(
+        &mut self,
+        now: Duration,
+        storage: &Storage,
+        lacks_secrets: bool,
+    ) -> Option<(String, Action)> {
         loop {
             let wanted = self.wanted.migration.as_ref();
             if self.migration.is_none() {
@@ -465,7 +482,10 @@ impl Place {
                 // The source lets only a guest go that has its last start.
                 self.known.started = self.wanted.start;
             }
-            let known = (!self.is_unsure && !self.busy && !self.busy_device).then_some(&self.known);
+            // A target is not ready before libvirt has the keys of the guest's disks.
+            let is_early = lacks_secrets && matches!(migration.side, Side::Target(_));
+            let known =
+                (!self.is_unsure && !self.busy && !self.busy_device && !is_early).then_some(&self.known);
             if let Some(action) = migration.poll(now, &View { storage, server: &self.wanted, part, known }) {
                 return Some((migration.id.clone(), action));
             }

@@ -1,13 +1,19 @@
 //! Descriptions: a server of the cloud as a domain of libvirt, with stock's names.
 
+use crate::secrets::Needed;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use host_state::source::{DiskSource, RbdSource};
 use host_state::{Disk, Port, Server};
 use libvirt_core::xml::{self, About, Domain, Flavor, Interface, Rbd, Source};
+use libvirt_core::{Hidden, Secret};
+use sha2::{Digest, Sha256};
 use uuid::Uuid;
 
 /// The file in a server's folder that gets the text of its console.
 pub const CONSOLE: &str = "console.log";
 
-/// The way to the disks of all servers: the cluster, as the host sees it now.
+/// The way to the disks that name no source: the cloud's own cluster, as the host sees it now.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Storage {
     /// The user that opens them, without `client.`.
@@ -29,19 +35,47 @@ pub fn id(text: &str) -> Uuid {
     Uuid::parse_str(text).unwrap_or_default()
 }
 
+/// The secret of a user of a cluster. Its UUID follows from that of the host's own, so agents that share a
+/// libvirt share no secret.
+fn rbd_secret(storage: &Storage, rbd: &RbdSource) -> Needed {
+    let fsid = rbd.cluster.as_ref().map_or("", |cluster| &cluster.fsid);
+    let named = rbd.secret_uuid.as_deref().map(id);
+    let digest = Sha256::digest(format!("{} {fsid} {}", storage.secret, rbd.user));
+    let derived = uuid::Builder::from_custom_bytes(std::array::from_fn(|n| digest[n])).into_uuid();
+    let uuid = named.unwrap_or(derived);
+    // The cloud has checked the key. Ceph would refuse an empty one.
+    let value = Hidden::new(STANDARD.decode(&rbd.key.0).unwrap_or_default());
+    let usage = format!("client.{} secret {uuid}", rbd.user);
+    Needed { secret: Secret { uuid, usage, value, on_disk: false }, is_named: named.is_some() }
+}
+
+/// The secrets that a server's disks name, besides the host's own.
+pub fn secrets(storage: &Storage, s: &Server) -> Vec<Needed> {
+    let secret = |source: &DiskSource| match source {
+        DiskSource::Rbd(rbd) => rbd_secret(storage, rbd),
+    };
+    s.disk_sources().map(secret).collect()
+}
+
+/// Where an image is, for libvirt.
+pub fn source(storage: &Storage, image: &str, source: Option<&DiskSource>) -> Source {
+    let (user, secret, monitors) = match source {
+        None => (&storage.user, storage.secret, &storage.monitors),
+        Some(DiskSource::Rbd(rbd)) => {
+            let monitors = rbd.cluster.as_ref().map_or(&storage.monitors, |cluster| &cluster.monitors);
+            (&rbd.user, rbd_secret(storage, rbd).secret.uuid, monitors)
+        }
+    };
+    Source::Rbd(Rbd { image: image.to_owned(), user: user.clone(), secret, monitors: monitors.clone() })
+}
+
 /// A disk.
 pub fn disk(storage: &Storage, d: &Disk) -> xml::Disk {
-    let source = Source::Rbd(Rbd {
-        image: d.image.clone(),
-        user: storage.user.clone(),
-        secret: storage.secret,
-        monitors: storage.monitors.clone(),
-    });
     xml::Disk {
         target: d.target.clone(),
         bus: d.bus.clone(),
         cdrom: d.cdrom,
-        source,
+        source: source(storage, &d.image, d.source.as_ref()),
         serial: d.serial.clone(),
         options: d.options.clone(),
     }

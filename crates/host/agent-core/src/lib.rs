@@ -7,7 +7,7 @@
 //!
 //! - `next` compares one server with its domain, and says what comes next. It is a pure function, and
 //!   everything it orders can be ordered again.
-//! - `describe` turns a server into libvirt's description of it.
+//! - `describe` turns a server into libvirt's description of it. `secrets` gives libvirt its disks' keys.
 //! - `outgoing` and `incoming` are the two sides of a live migration. They talk through the shells.
 
 mod agent;
@@ -16,6 +16,7 @@ mod incoming;
 mod migration;
 mod next;
 mod outgoing;
+mod secrets;
 mod transfer;
 
 pub use agent::Agent;

@@ -81,7 +81,7 @@ pub async fn listen(
             }
             return Ok(());
         };
-        addresses.report(wanted.storage.as_ref()).await?;
+        addresses.report(&wanted).await?;
         isolation.follow(&wanted);
         // The cloud forgets that a port is wired when it binds the port.
         reported.take_if(|_| has_local_changes);

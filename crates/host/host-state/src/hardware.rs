@@ -177,6 +177,38 @@ impl Default for Nic {
     }
 }
 
+/// How a host caches a disk.
+#[derive(Serialize, Deserialize, Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[serde(rename_all = "lowercase")]
+pub enum CacheMode {
+    /// Writes stay in the cache until the guest flushes.
+    #[default]
+    Writeback,
+    /// Only reads are cached.
+    Writethrough,
+    /// Nothing is cached.
+    None,
+    /// Nothing is cached, and each write is flushed.
+    Directsync,
+    /// The guest's flushes are ignored.
+    Unsafe,
+}
+
+impl CacheMode {
+    /// Each with libvirt's name for it.
+    pub const ALL: [(CacheMode, &str); 5] = [
+        (CacheMode::Writeback, "writeback"),
+        (CacheMode::Writethrough, "writethrough"),
+        (CacheMode::None, "none"),
+        (CacheMode::Directsync, "directsync"),
+        (CacheMode::Unsafe, "unsafe"),
+    ];
+    /// libvirt's name for it.
+    pub fn name(self) -> &'static str {
+        CacheMode::ALL[self as usize].1
+    }
+}
+
 /// How a guest may use a disk.
 #[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(default)]
@@ -189,4 +221,10 @@ pub struct DiskOptions {
     pub shared: bool,
     /// See [`DISK_LIMITS`].
     pub limits: Limits,
+    /// It does not count for a shared disk.
+    #[serde(skip_serializing_if = "is_default")]
+    pub cache: CacheMode,
+    /// The guest's discards free no room.
+    #[serde(skip_serializing_if = "is_default")]
+    pub ignores_discard: bool,
 }

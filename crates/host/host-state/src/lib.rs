@@ -13,6 +13,7 @@ pub mod metadata;
 pub mod migration;
 pub mod peer;
 pub mod sequence;
+pub mod source;
 pub mod sync;
 
 use hardware::{DiskOptions, Hardware, is_default};
@@ -34,7 +35,7 @@ pub struct Wanted {
     /// Screens that somebody may look at now.
     #[serde(default)]
     pub screens: Vec<Screen>,
-    /// The cluster that has the disks; nothing before the cloud has reached it.
+    /// The cloud's own cluster; nothing before the cloud has reached it.
     #[serde(default)]
     pub storage: Option<Storage>,
     /// Bridges, rules, leases and routers.
@@ -42,7 +43,7 @@ pub struct Wanted {
     pub network: Plan,
 }
 
-/// The cluster that has the disks.
+/// The cloud's own cluster. It has the disks that name no other.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct Storage {
     /// The cluster's FSID.
@@ -88,6 +89,13 @@ pub struct Server {
     pub migration: Option<migration::Migration>,
 }
 
+impl Server {
+    /// The sources that its disks name. The host needs their secrets, and can be fenced in their clusters.
+    pub fn disk_sources(&self) -> impl Iterator<Item = &source::DiskSource> {
+        self.disks.iter().filter_map(|disk| disk.source.as_ref())
+    }
+}
+
 /// A state that a server has, or should have.
 #[derive(Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[serde(rename_all = "snake_case")]
@@ -109,6 +117,9 @@ pub struct Disk {
     pub id: String,
     /// Pool and image: `volumes/volume-...`.
     pub image: String,
+    /// Without one it is in the cloud's own cluster, and the host's own key opens it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source: Option<source::DiskSource>,
     /// `vda`, `sda`, `hda`.
     pub target: String,
     /// `virtio`, `scsi`, `sata`, `ide`, `usb`.

@@ -10,10 +10,6 @@ use host_state::hardware::{DiskOptions, Firmware, Hardware};
 use http_core::Fault;
 use levels::CloudLevel;
 
-/// The pool with the disks that go with servers, and the one with volumes.
-const OWN_POOL: &str = "vms";
-const VOLUME_POOL: &str = "volumes";
-
 /// How a disk is attached.
 pub fn drive(s: &Server, d: &Disk) -> Drive {
     let usual = || Drive { cdrom: d.id.ends_with("_disk.config"), ..Drive::default() };
@@ -127,25 +123,32 @@ pub fn assign_targets(state: &mut State, s: &mut Server, keep: bool) -> Result<(
 }
 
 fn host_disk(state: &State, s: &Server, d: &Disk, drive: Drive, bus: Bus) -> host_state::Disk {
-    let (id, image, serial, options) = match &d.source {
+    let (storage, cache) = (state.storage(), state.storage().disks.cache_mode);
+    let (id, serial, secret_uuid, options) = match &d.source {
         Source::Own(name) => {
-            let options =
-                DiskOptions { limits: s.hardware.profile.disk_limits.clone(), ..Default::default() };
-            (name.clone(), format!("{OWN_POOL}/{name}"), None, options)
+            let (limits, ignores_discard) =
+                (s.hardware.profile.disk_limits.clone(), storage.disks.ignores_discard);
+            let options = DiskOptions { limits, cache, ignores_discard, ..Default::default() };
+            (name.clone(), None, storage.disks.secret_uuid.as_ref(), options)
         }
         Source::Volume { volume, .. } => {
             let access = others::access(state, d);
+            let (read_only, shared) = (access.read_only, access.shared);
             let limits = limits::volume(&access.qos, access.gib).limits;
-            let options =
-                DiskOptions { boot_order: None, read_only: access.read_only, shared: access.shared, limits };
-            (volume.clone(), format!("{VOLUME_POOL}/volume-{volume}"), Some(volume.clone()), options)
+            let options = DiskOptions { read_only, shared, limits, cache, ..Default::default() };
+            let backend = state.volume.volumes.get(volume).and_then(|v| state.volume.backend(&v.placement));
+            (volume.clone(), Some(volume.clone()), backend.and_then(|b| b.secret_uuid.as_ref()), options)
         }
     };
+    // A server whose volume has no backend is in error, and no host can open this name.
+    let at = others::location(state, d);
+    let image = at.as_ref().map_or_else(|| format!("unscheduled/{id}"), ToString::to_string);
     // QEMU cannot resize what it may not write. The guest sees the new size at its next start.
     let bytes = d.grown.filter(|_| !options.read_only && !drive.cdrom);
     host_state::Disk {
         id,
         image,
+        source: at.and_then(|at| storage.source(&at.pool, secret_uuid)),
         target: d.target.clone(),
         bus: bus.word().into(),
         cdrom: drive.cdrom,

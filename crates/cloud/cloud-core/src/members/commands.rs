@@ -9,6 +9,7 @@ use cloud_state::image::ImagesBy;
 use cloud_state::members::{JobClient, Member, SharedAddress, Tables, View};
 use cloud_state::service::{May, change, no_jobs, none_finished};
 use cloud_state::{Ctx, Reply, Service, State};
+use cloud_volume::settings;
 use core::net::SocketAddr;
 use http_core::{Answer, Fault, Form, Method, Request};
 use levels::CloudLevel;
@@ -34,7 +35,7 @@ pub(crate) const SERVICE: Service = Service {
 };
 
 /// A request of a member's own program.
-#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq)]
 pub enum Command {
     /// Lets a member join. It can be repeated until that has joined.
     Add {
@@ -58,6 +59,8 @@ pub enum Command {
     },
     /// The compute host with this name takes servers again.
     EnableHost(String),
+    /// Changes backends, pools and Ceph's users.
+    Storage(settings::Change),
     /// The leader is about to run jobs by this client. Refused if another member leads.
     RecordJobClient(JobClient),
     /// The clients with these addresses are blocklisted.
@@ -75,6 +78,9 @@ pub struct Response {
     pub stale_clients: Vec<String>,
     /// For [`Command::Drain`].
     pub drain: Option<DrainReport>,
+    /// For [`Command::Storage`]: what the operator should know.
+    #[serde(default)]
+    pub warnings: Vec<String>,
 }
 
 impl Command {
@@ -97,7 +103,7 @@ impl Response {
 fn run(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let command = serde_json::from_slice(&ctx.request.body).map_err(|e| Fault::bad_request(e.to_string()))?;
     let (view, has_tables) = (&ctx.here.members, state.level() >= CloudLevel::V2);
-    let (mut stale_clients, mut drain) = (Vec::new(), None);
+    let (mut stale_clients, mut drain, mut warnings) = (Vec::new(), None, Vec::new());
     match command {
         Command::ReportUpload(ticket) => {
             if state.image.images.by(ImagesBy::Ticket(&ticket)).next().is_none() {
@@ -113,6 +119,7 @@ fn run(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         _ if !has_tables => {
             return Err(Fault::conflict("That needs format level 2: finalize the upgrade first.").into());
         }
+        Command::Storage(change) => warnings = settings::apply(state, change)?,
         Command::Add { member, own } => add(&mut state.members, member, own)?,
         Command::Remove(name) => remove(view, &mut state.members, &name)?,
         Command::ShareAddress(address) => share(&mut state.members, address)?,
@@ -122,7 +129,7 @@ fn run(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         }
     }
     let members = Membership::of(&state.members).members;
-    Ok(Answer::json(200, &json!(Response { members, stale_clients, drain })))
+    Ok(Answer::json(200, &json!(Response { members, stale_clients, drain, warnings })))
 }
 
 /// Refuses addresses that collide, or that not all members can reach.
@@ -196,7 +203,9 @@ fn record(view: &View, tables: &mut Tables, client: JobClient) -> Result<Vec<Str
     if client.member != view.own.name {
         return Err(Fault::conflict(format!("{} leads now.", view.own.name)));
     }
-    let is_stale = |c: &&JobClient| **c != client && (c.member != client.member || c.user == client.user);
+    let is_stale = |c: &&JobClient| {
+        **c != client && c.cluster == client.cluster && (c.member != client.member || c.user == client.user)
+    };
     let stale = tables.job_clients.iter().filter(is_stale).map(|c| c.address.clone()).collect();
     tables.job_clients.put(client);
     Ok(stale)

@@ -9,6 +9,7 @@ use crate::images;
 use crate::store::Store;
 use crate::world::World;
 use cloud_core::image::{Content, Flow};
+use cloud_core::storage::{Capacity, Health};
 use cloud_core::{Ceph, CloudEvent};
 use http_core::Method;
 use replica::Event;
@@ -89,7 +90,8 @@ struct Scene {
 impl Scene {
     fn new() -> Scene {
         let (mut w, mut ids) = (World::new(1), BTreeMap::new());
-        let ceph = Ceph { fsid: "f".into(), monitors: vec![("m".into(), "1".into())], ..Ceph::default() };
+        let ceph = Ceph { fsid: "f".into(), monitors: vec![("m".into(), 1)] };
+        w.event(0, Event::Own(CloudEvent::Backend("ceph".into(), Health::Up(Some(Capacity::default())))));
         w.event(0, Event::Own(CloudEvent::Ceph(ceph)));
         let admin = w.admin.clone();
         let projects = w.ok(&admin, Method::Get, "/v3/projects?name=admin", Value::Null);

@@ -1,6 +1,7 @@
 //! The cloud's machine with clients round it, without a network, a disk or a clock.
 
 mod attacks;
+mod backends;
 mod blocks;
 mod conditions;
 mod cost;

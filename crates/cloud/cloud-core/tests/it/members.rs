@@ -24,13 +24,13 @@ fn add(member: Member) -> Command {
     Command::Add { member, own: Member { node: Some(1), ..numbered(1) } }
 }
 
-fn run(w: &mut World, at: usize, command: &Command) -> Result<Response, Fault> {
+pub fn run(w: &mut World, at: usize, command: &Command) -> Result<Response, Fault> {
     let random = w.request(Post, "/", &[], &Value::Null).dice;
     Response::of(&w.ask(at, command.request(random)).expect("an answer"))
 }
 
 #[track_caller]
-fn refused(w: &mut World, command: &Command, why: &str) {
+pub fn refused(w: &mut World, command: &Command, why: &str) {
     let message = run(w, 0, command).unwrap_err().message;
     assert!(message.contains(why), "{message}");
 }
@@ -118,8 +118,12 @@ fn no_client_can_send_a_command() {
 fn a_leader_learns_the_job_clients_of_those_before_it_and_a_former_one_records_none() {
     let mut w = World::new(3);
     let record = |w: &mut World, at: usize, user: &str, address: &str| {
-        let client =
-            JobClient { member: ["a", "b", "c"][at].into(), user: user.into(), address: address.into() };
+        let client = JobClient {
+            cluster: None,
+            member: ["a", "b", "c"][at].into(),
+            user: user.into(),
+            address: address.into(),
+        };
         run(w, at, &Command::RecordJobClient(client)).map(|response| response.stale_clients)
     };
     assert!(record(&mut w, 0, "cinder", "a1").unwrap().is_empty());

@@ -41,13 +41,15 @@ fn the_requests_of_administrators_work() {
 /// A new route that needs a body, or a new kind of thing, fails here until `src/fuzz/*.txt` has it.
 #[test]
 fn the_requests_for_all_other_routes_find_their_things() {
-    // (The scene has no such things, and no service of volumes can be switched off.)
+    // (The scene has no such things.)
     let lacks = [
         "/info/stores",
         "/messages/k",
         "/agents/k",
         "/os-console-auth-tokens/k",
         "/traits/k",
+        "$project/os-hosts/k",
+        "$project/capabilities/k",
         "/migrations/k",
         "/migrations/k/action",
         "$project/os-services/$os-services",

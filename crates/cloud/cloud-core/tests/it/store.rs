@@ -5,7 +5,8 @@ use crate::world::World;
 use cloud_core::CloudEvent;
 use cloud_core::image::{self, Content};
 use cloud_core::jobs::{Order, Outcome, Turn};
-use cloud_core::volume::{self, Origin};
+use cloud_core::storage::Location;
+use cloud_core::volume::{self, Content as Source};
 use dice::Dice;
 use replica::Event;
 use std::collections::{BTreeMap, BTreeSet};
@@ -95,7 +96,7 @@ impl Store {
         match order {
             Order::Image(image::Order::Watch { .. }) => {}
             Order::Image(image::Order::Copy { image, volume }) => {
-                assert!(late || self.volumes.contains_key(volume), "no volume for {order:?}");
+                assert!(late || self.volumes.contains_key(id(volume)), "no volume for {order:?}");
                 self.images.insert(image.clone());
                 return Outcome::Stored(Content {
                     size: 1,
@@ -116,56 +117,62 @@ impl Store {
 
     fn for_volume(&mut self, order: &volume::Order, late: bool) -> Outcome {
         use volume::Order as O;
-        let has_snap =
-            |s: &Store, v: &str, snap: &str| s.volumes.get(v).is_some_and(|v| v.snaps.contains(snap));
+        let has_snap = |s: &Store, v: &Location, snap: &str| {
+            s.volumes.get(id(v)).is_some_and(|v| v.snaps.contains(snap))
+        };
         match order {
             O::Sweep => return Outcome::Later(Duration::from_secs(300)),
-            O::Share { volume, .. } => assert!(late || self.volumes.contains_key(volume), "{order:?}"),
-            O::Create { volume, size, origin, .. } => {
-                let is_there = match origin {
-                    Origin::Nothing => true,
-                    Origin::Image(id) | Origin::Packed { image: id, .. } => self.images.contains(id),
-                    Origin::Volume(id) => self.volumes.contains_key(id),
-                    Origin::Snapshot { snapshot, volume } => has_snap(self, volume, snapshot),
+            O::Share { volume, .. } => assert!(late || self.volumes.contains_key(id(volume)), "{order:?}"),
+            O::Create { volume, size, content, .. } => {
+                let is_there = match content {
+                    Source::Empty => true,
+                    Source::Image(file, _) => self.images.contains(&file.image),
+                    Source::Volume(source) => self.volumes.contains_key(id(source)),
+                    Source::Snapshot(source, snapshot) => has_snap(self, source, snapshot),
                 };
                 assert!(
-                    late || is_there || self.volumes.contains_key(volume),
+                    late || is_there || self.volumes.contains_key(id(volume)),
                     "nothing to make {order:?} of"
                 );
                 if is_there {
-                    self.volumes.entry(volume.clone()).or_default().size = *size;
+                    self.volumes.entry(id(volume).to_owned()).or_default().size = *size;
                 }
             }
-            O::Extend { volume, size } => match self.volumes.get_mut(volume) {
+            O::Extend { volume, size } => match self.volumes.get_mut(id(volume)) {
                 Some(v) => v.size = v.size.max(*size),
                 None => assert!(late, "no volume for {order:?}"),
             },
             O::Revert { volume, snapshot } => assert!(late || has_snap(self, volume, snapshot), "{order:?}"),
-            O::Restore { volume, size, from } => {
+            O::Restore { volume, size, from, .. } => {
                 assert!(late || self.backups.contains_key(&from.mark), "no backup for {order:?}");
-                self.volumes.entry(volume.clone()).or_default().size = *size;
+                self.volumes.entry(id(volume).to_owned()).or_default().size = *size;
             }
-            O::Delete { volume } => drop(self.volumes.remove(volume)),
-            O::Snapshot { volume, snapshot } => match self.volumes.get_mut(volume) {
+            O::Delete { volume } => drop(self.volumes.remove(id(volume))),
+            O::Snapshot { volume, snapshot } => match self.volumes.get_mut(id(volume)) {
                 Some(v) => {
                     v.snaps.insert(snapshot.clone());
                 }
                 None => assert!(late, "no volume for {order:?}"),
             },
             O::Unsnapshot { volume, snapshot } => {
-                if let Some(v) = self.volumes.get_mut(volume) {
+                if let Some(v) = self.volumes.get_mut(id(volume)) {
                     v.snaps.remove(snapshot);
                 }
             }
-            O::Backup(b) => {
+            O::Backup(volume, b) => {
                 let has_parent = b.parent.as_ref().is_none_or(|p| self.backups.get(p) == Some(&b.base));
-                assert!(late || has_parent && self.volumes.contains_key(&b.volume), "nothing for {order:?}");
+                assert!(late || has_parent && self.volumes.contains_key(id(volume)), "nothing for {order:?}");
                 self.backups.insert(b.mark.clone(), b.base.clone());
             }
             O::Unbackup(b) => drop(self.backups.remove(&b.mark)),
         }
         Outcome::Done
     }
+}
+
+/// The id in an image's name.
+fn id(volume: &Location) -> &str {
+    volume.image.trim_start_matches("volume-")
 }
 
 /// The record that an order is of.
@@ -182,13 +189,13 @@ fn target(order: &Order) -> String {
         Order::Volume(order) => match order {
             O::Sweep => "sweep".into(),
             O::Snapshot { snapshot, .. } | O::Unsnapshot { snapshot, .. } => snapshot.clone(),
-            O::Backup(b) | O::Unbackup(b) => b.backup.clone(),
+            O::Backup(_, b) | O::Unbackup(b) => b.backup.clone(),
             O::Create { volume, .. }
             | O::Share { volume, .. }
             | O::Extend { volume, .. }
             | O::Revert { volume, .. }
             | O::Restore { volume, .. }
-            | O::Delete { volume } => volume.clone(),
+            | O::Delete { volume } => volume.image.clone(),
         },
     }
 }

@@ -11,12 +11,12 @@ use serde_json::{Value, json};
 use std::time::Duration;
 
 /// A client of one project.
-struct Client {
+pub struct Client {
     token: String,
     project: String,
 }
 impl Client {
-    fn new(w: &mut World, name: &str) -> Client {
+    pub fn new(w: &mut World, name: &str) -> Client {
         let (_, project) = w.user(name, "member");
         let token = w.token(name, "pw", Some(name));
         Client { token, project }
@@ -24,14 +24,14 @@ impl Client {
     fn path(&self, rest: &str) -> String {
         format!("/volume/v3/{}/{rest}", self.project)
     }
-    fn call(&self, w: &mut World, method: Method, rest: &str, body: Value) -> (u16, Value) {
+    pub fn call(&self, w: &mut World, method: Method, rest: &str, body: Value) -> (u16, Value) {
         let headers = [("x-auth-token", self.token.as_str()), ("openstack-api-version", "volume 3.70")];
         let request = w.request(method, &self.path(rest), &headers, &body);
         let answer = w.ask(0, request).unwrap_or_else(|| panic!("no answer to {rest}"));
         assert!(answer.status < 500, "{rest}: {}", answer.value());
         (answer.status, answer.value())
     }
-    fn ok(&self, w: &mut World, method: Method, rest: &str, body: Value) -> Value {
+    pub fn ok(&self, w: &mut World, method: Method, rest: &str, body: Value) -> Value {
         let (status, value) = self.call(w, method, rest, body);
         assert!(status < 300, "{rest}: {status} {value}");
         value
@@ -41,11 +41,11 @@ impl Client {
         let all = self.ok(w, Get, things, Value::Null);
         all[things].as_array().unwrap().iter().map(|v| v["id"].as_str().unwrap().to_owned()).collect()
     }
-    fn volume(&self, w: &mut World, body: Value) -> String {
+    pub fn volume(&self, w: &mut World, body: Value) -> String {
         let made = self.ok(w, Post, "volumes", json!({"volume": body}));
         made["volume"]["id"].as_str().unwrap().to_owned()
     }
-    fn status(&self, w: &mut World, volume: &str) -> String {
+    pub fn status(&self, w: &mut World, volume: &str) -> String {
         let v = self.ok(w, Get, &format!("volumes/{volume}"), Value::Null);
         v["volume"]["status"].as_str().unwrap().to_owned()
     }
@@ -58,10 +58,10 @@ impl Client {
     }
 }
 
-fn world(members: usize) -> World {
+pub fn world(members: usize) -> World {
     let mut w = World::with(members, Options { expiration: 10_000_000, ..Options::default() });
-    let monitors = vec![("10.0.0.1".to_owned(), "6789".to_owned())];
-    let ceph = Ceph { fsid: "f-s-i-d".into(), monitors, user: "cinder".into(), ..Ceph::default() };
+    let monitors = vec![("10.0.0.1".to_owned(), 6789)];
+    let ceph = Ceph { fsid: "f-s-i-d".into(), monitors };
     (0..members).for_each(|m| w.event(m, Event::Own(CloudEvent::Ceph(ceph.clone()))));
     w
 }

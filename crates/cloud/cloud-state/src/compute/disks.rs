@@ -2,6 +2,7 @@
 //!
 //! Each order can be carried out twice. The program `cloud` does it; `tasks.rs` decides when.
 
+use crate::storage::Location;
 use host_state::metadata::ConfigDrive;
 use serde::{Deserialize, Serialize};
 
@@ -89,7 +90,7 @@ pub enum DiskOrder {
     },
     /// These are gone, with their snapshots.
     Remove(Vec<String>),
-    /// All clients that have these images open or locked are shut out of the cluster. Each is `pool/name`,
-    /// and may be a volume. Records have none: they are looked up when the order is given.
-    Fence(Vec<String>),
+    /// All clients that have these images open or locked are shut out of their clusters. Each may be a
+    /// volume. Records have none: they are looked up when the order is given.
+    Fence(Vec<Location>),
 }

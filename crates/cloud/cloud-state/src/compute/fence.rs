@@ -2,12 +2,13 @@
 
 use super::migration::MigrationsBy;
 use crate::index::{Entries, IndexKey};
+use crate::storage::ClusterId;
 use crate::table::Row;
 use crate::when::When;
 use core::net::IpAddr;
 use levels::CloudLevel;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The addresses from which a host's guests may talk to Ceph. A host that runs no real guests has none.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
@@ -64,7 +65,18 @@ pub struct Fence {
     pub restarts: bool,
     /// The reason why the phase does not end.
     pub trouble: Option<String>,
+    /// From [`FencePhase::Raised`] on, by FSID: the other clusters in which its servers have disks.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub clusters: BTreeMap<String, ClusterFence>,
 }
+
+/// A fence in another cluster than the cloud's own. Only the servers with a disk there wait for it.
+#[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
+pub struct ClusterFence {
+    /// The servers that wait. None once the host is blocklisted there.
+    pub waiting: BTreeSet<String>,
+}
+
 impl Row for Fence {
     const PREFIX: &'static str = "compute/fence/";
     const SINCE: CloudLevel = CloudLevel::V2;
@@ -105,10 +117,20 @@ pub enum FenceOrder {
     /// Succeeds if the addresses can be blocklisted. It fails for good if their machine lives and must be
     /// spared: with `spare_if_alive`, or because OSDs or the leader have one of them.
     Probe { addresses: BTreeSet<IpAddr>, spare_if_alive: bool },
-    /// The addresses are blocklisted, and the OSDs know it.
-    Raise(BTreeSet<IpAddr>),
+    /// The addresses are blocklisted in a cluster, and its OSDs know it.
+    Raise(ClusterId, BTreeSet<IpAddr>),
     /// They are not.
-    Lift(BTreeSet<IpAddr>),
+    Lift(ClusterId, BTreeSet<IpAddr>),
+}
+
+impl FenceOrder {
+    /// The FSID of its cluster, unless that is the cloud's own.
+    pub fn cluster(&self) -> Option<&String> {
+        match self {
+            FenceOrder::Probe { .. } => None,
+            FenceOrder::Raise(cluster, _) | FenceOrder::Lift(cluster, _) => cluster.as_ref(),
+        }
+    }
 }
 
 impl super::Tables {
@@ -116,9 +138,14 @@ impl super::Tables {
     pub fn is_fencing(&self, host: &str) -> bool {
         self.fences.get(host).is_some_and(|fence| fence.phase >= FencePhase::Raising)
     }
-    /// True while no guest of a host can write, and it is given none.
+    /// True while no guest of a host can write to the cloud's own cluster, and it is given none.
     pub fn is_fenced(&self, host: &str) -> bool {
         self.fences.get(host).is_some_and(|fence| fence.phase >= FencePhase::Raised)
+    }
+    /// True while a server's copy on a host can write to no cluster.
+    pub fn is_fenced_for(&self, host: &str, server: &str) -> bool {
+        let mut clusters = self.fences.get(host).into_iter().flat_map(|fence| fence.clusters.values());
+        self.is_fenced(host) && !clusters.any(|cluster| cluster.waiting.contains(server))
     }
     /// True while an evacuation waits for this host's fence. So does a live migration, if the host is silent
     /// and forced down.

@@ -1,6 +1,8 @@
 //! [`Order`]: work that images want in Ceph.
 
-/// Work on `images/<id>`.
+use crate::storage::Location;
+
+/// Work on a file in the pool of images.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Order {
     /// Look whether somebody still sends the file. Done when nobody does.
@@ -15,13 +17,13 @@ pub enum Order {
         /// The image.
         image: String,
         /// The volume.
-        volume: String,
+        volume: Location,
     },
     /// Make it a copy of a server's disk, and tell what is in it.
     Disk {
         /// The image.
         image: String,
-        /// The disk's name in the pool `vms`.
+        /// The disk's name in the pool of servers' disks.
         disk: String,
     },
     /// Remove it. Its clones stay whole.

@@ -1,15 +1,15 @@
 //! [`Order`]: work that volumes, snapshots and backups want in Ceph.
 
-use super::rows::Origin;
+use crate::storage::{CephPool, Layout, Location};
 
 /// A backup, as far as Ceph goes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Saved {
     /// Its id.
     pub backup: String,
-    /// The volume that it is of.
-    pub volume: String,
-    /// The image in pool `backups`.
+    /// The pool of backups.
+    pub pool: CephPool,
+    /// The image in that pool.
     pub base: String,
     /// The snapshot of that image which is this backup. The volume has one of the same name, from which the
     /// next backup finds the differences.
@@ -24,73 +24,122 @@ pub struct Saved {
     pub meta: String,
 }
 
+/// What a new volume begins with. It may be in another pool or cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Content {
+    /// Zeros.
+    Empty,
+    /// An image's file, with its format if it must be unpacked.
+    Image(Location, Option<String>),
+    /// A volume's snapshot, by its id.
+    Snapshot(Location, String),
+    /// A volume, as it is now.
+    Volume(Location),
+}
+
+impl Content {
+    /// Where it is.
+    pub fn location(&self) -> Option<&Location> {
+        match self {
+            Content::Empty => None,
+            Content::Image(at, _) | Content::Snapshot(at, _) | Content::Volume(at) => Some(at),
+        }
+    }
+}
+
 /// The orders. Each can be carried out twice.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Order {
-    /// Make `volumes/volume-<id>`.
+    /// Make a volume's image.
     Create {
         /// The volume.
-        volume: String,
+        volume: Location,
         /// GiB.
         size: u64,
         /// Its beginning.
-        origin: Origin,
+        content: Content,
+        /// Its backend's settings.
+        layout: Layout,
         /// As [`Order::Share`] leaves it.
         shared: bool,
     },
     /// Turn off the RBD features that allow one writer at a time, or turn them on again.
     Share {
         /// The volume.
-        volume: String,
+        volume: Location,
         /// They are off.
         shared: bool,
     },
     /// Make it as large as this.
     Extend {
         /// The volume.
-        volume: String,
+        volume: Location,
         /// GiB.
         size: u64,
     },
     /// Make it as it was in a snapshot.
     Revert {
         /// The volume.
-        volume: String,
+        volume: Location,
         /// The snapshot.
         snapshot: String,
     },
     /// Make it what a backup has; make it first if it is not there.
     Restore {
         /// The volume.
-        volume: String,
+        volume: Location,
         /// GiB.
         size: u64,
+        /// Its backend's settings.
+        layout: Layout,
         /// The backup.
         from: Saved,
     },
     /// Remove it with its snapshots. Volumes that were made of it stay whole.
     Delete {
         /// The volume.
-        volume: String,
+        volume: Location,
     },
     /// Take a snapshot.
     Snapshot {
         /// The volume.
-        volume: String,
+        volume: Location,
         /// The snapshot.
         snapshot: String,
     },
     /// Remove a snapshot. Volumes that were made of it stay whole.
     Unsnapshot {
         /// The volume.
-        volume: String,
+        volume: Location,
         /// The snapshot.
         snapshot: String,
     },
-    /// Make a backup.
-    Backup(Saved),
+    /// Make a backup of a volume.
+    Backup(Location, Saved),
     /// Remove a backup.
     Unbackup(Saved),
     /// Remove for good what was deleted while others shared its bytes, and is free now.
     Sweep,
+}
+
+impl Order {
+    /// The pools that it works in.
+    pub fn pools(&self) -> Vec<&CephPool> {
+        match self {
+            Order::Create { volume, content, .. } => {
+                [volume].into_iter().chain(content.location()).map(|at| &at.pool).collect()
+            }
+            Order::Share { volume, .. }
+            | Order::Extend { volume, .. }
+            | Order::Revert { volume, .. }
+            | Order::Delete { volume }
+            | Order::Snapshot { volume, .. }
+            | Order::Unsnapshot { volume, .. } => vec![&volume.pool],
+            Order::Restore { volume, from: backup, .. } | Order::Backup(volume, backup) => {
+                vec![&volume.pool, &backup.pool]
+            }
+            Order::Unbackup(backup) => vec![&backup.pool],
+            Order::Sweep => Vec::new(),
+        }
+    }
 }

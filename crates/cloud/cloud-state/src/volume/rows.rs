@@ -1,11 +1,13 @@
 //! The records of volumes.
 
 use crate::index::{Entries, IndexKey};
-use crate::table::Row;
+use crate::storage::{Backend, DEFAULT_BACKEND, Location, Storage};
+use crate::table::{Migration, Row};
 use crate::when::When;
 use levels::CloudLevel;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
 
 /// Keys and values that users choose.
 pub type Metadata = BTreeMap<String, String>;
@@ -35,8 +37,53 @@ crate::table::tables! {
         gone: Gone,
         /// The state of the RBD features of volumes that are shared, or were.
         sharing: Sharing,
+        /// One or none: see [`Tables::storage`].
+        settings: Storage,
     }
 }
+
+impl Tables {
+    /// Backends, pools and Ceph's users.
+    pub fn storage(&self) -> &Storage {
+        static DEFAULT: LazyLock<Storage> = LazyLock::new(Storage::default);
+        self.settings.iter().next().unwrap_or_else(|| &DEFAULT)
+    }
+    /// The backend that has a volume or had it. `None` if the scheduler found none.
+    pub fn backend(&self, placement: &Placement) -> Option<&Backend> {
+        self.storage().backends.get(placement.backend.as_ref()?)
+    }
+    /// The image of the volume with this id and placement.
+    pub fn locate(&self, volume: &str, placement: &Placement) -> Option<Location> {
+        let image = placement.image.clone().unwrap_or_else(|| format!("volume-{volume}"));
+        Some(self.backend(placement)?.pool.locate(image))
+    }
+    /// A volume's image.
+    pub fn location(&self, volume: &str) -> Option<Location> {
+        self.locate(volume, &self.volumes.get(volume)?.placement)
+    }
+}
+
+/// Where a volume is, with its snapshots. The default is that of all records of format level 1.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Placement {
+    /// The backend's name. `None` if the scheduler found none: the volume is in error, and has no image.
+    pub backend: Option<String>,
+    /// The image's name, unless it is `volume-<id>`.
+    pub image: Option<String>,
+}
+
+impl Default for Placement {
+    fn default() -> Placement {
+        Placement { backend: Some(DEFAULT_BACKEND.to_owned()), image: None }
+    }
+}
+
+/// From format level 2 on a record may have a `placement`.
+const WITH_PLACEMENT: Migration = Migration {
+    level: CloudLevel::V2,
+    up: |_| {},
+    down: |row| drop(row.as_object_mut().and_then(|fields| fields.shift_remove("placement"))),
+};
 
 crate::words::words! {
     /// A volume's status. Those that end by themselves have a [`Task`].
@@ -145,6 +192,8 @@ pub struct Volume {
     pub why: Option<String>,
     /// Id of its type.
     pub kind: String,
+    #[serde(default, skip_serializing_if = "host_state::hardware::is_default")]
+    pub placement: Placement,
     pub snapshot: Option<String>,
     pub source: Option<String>,
     pub bootable: bool,
@@ -208,7 +257,7 @@ pub struct Backup {
     pub parent: Option<String>,
     /// The volume's snapshot that was backed up, instead of its present state.
     pub snapshot: Option<String>,
-    /// The image in pool `backups`: one for a full backup and all that follow it.
+    /// The image in the pool of backups: one for a full backup and all that follow it.
     pub base: String,
     /// Its own snapshot of that image.
     pub mark: String,
@@ -311,6 +360,9 @@ pub struct Gone {
     pub volume: String,
     /// Of a backup: its image and its mark.
     pub backup: Option<(String, String)>,
+    /// Of a volume.
+    #[serde(default, skip_serializing_if = "host_state::hardware::is_default")]
+    pub placement: Placement,
     pub since: When,
 }
 
@@ -324,6 +376,7 @@ pub struct Sharing {
 
 impl Row for Volume {
     const PREFIX: &'static str = "volume/volume/";
+    const MIGRATIONS: &'static [Migration] = &[WITH_PLACEMENT];
     fn key(&self) -> String {
         self.id.clone()
     }
@@ -331,6 +384,9 @@ impl Row for Volume {
         entries.add(VolumesBy::All).rank(self.created.as_micros());
         entries.add(VolumesBy::Project(&self.project)).rank(self.created.as_micros());
         entries.add(VolumesBy::Type(&self.kind));
+        if let Some(backend) = &self.placement.backend {
+            entries.add(VolumesBy::Backend(backend)).sum([self.size, 0, 0]);
+        }
         entries.extend(self.task.is_some().then_some(VolumesBy::Busy));
         entries.extend(self.why.is_some().then_some(VolumesBy::Failed));
         entries.extend(self.multiattach.then_some(VolumesBy::Multiattach));
@@ -354,6 +410,8 @@ pub enum VolumesBy<'a> {
     /// Ranked by creation.
     Project(&'a str),
     Type(&'a str),
+    /// With the sum of their GiB.
+    Backend(&'a str),
     /// Those that want work.
     Busy,
     /// Those that have the reason of a failure.
@@ -509,6 +567,7 @@ impl Row for Quota {
 }
 impl Row for Gone {
     const PREFIX: &'static str = "volume/gone/";
+    const MIGRATIONS: &'static [Migration] = &[WITH_PLACEMENT];
     fn key(&self) -> String {
         self.id.clone()
     }

@@ -1,4 +1,4 @@
-//! Backups, as Cinder's backup service keeps them in pool `backups`: a full backup and those that follow it
+//! Backups, as Cinder's backup service keeps them in their pool: a full backup and those that follow it
 //! are snapshots of one image, `volume-<id>.backup.<id of the first>@backup.<id>.snap.<time>`. Beside them
 //! lies `backup.<id>.meta`, which stock's service reads.
 //!
@@ -6,9 +6,12 @@
 //! restore compares them, so nobody gets a disk back that is not the one that he saved. They also find the
 //! differences when the volume has lost the snapshot of the backup before.
 
-use super::{At, Fail, GIB, Stop, build, flight, open, open_at, pool, remove, remove_snap, volumes, with};
+use super::flight::Budget;
+use super::unpack::{PIECE, changed};
+use super::{At, Fail, GIB, Stop, build, open, open_at, remove, remove_snap, volumes, with};
 use bytes::Bytes;
-use cloud_core::volume::Saved;
+use cloud_core::storage::Layout;
+use cloud_core::volume::{Content, Saved};
 use rados_core::{Host, Pool};
 use rbd_core::{Create, Image, Open, directory, stream, sync};
 use sha2::{Digest, Sha256};
@@ -17,8 +20,7 @@ use std::collections::BTreeSet;
 use types::Errno;
 use types::rbd::{feature, snap_ns};
 
-/// Bytes of a piece, and pieces that are on their way at a time.
-const PIECE: u64 = 4 << 20;
+/// Pieces that are on their way at a time.
 const AT_ONCE: usize = 8;
 /// Zeros are looked for in parts of a piece.
 const RUN: usize = 64 << 10;
@@ -55,17 +57,6 @@ async fn sums<R: Host>(backups: &Pool<R>, mark: &str, pieces: usize) -> Result<V
     Ok(sums)
 }
 
-/// The pieces of an image that differ between a snapshot, or nothing, and the state that is read.
-async fn changed<R: Host>(image: &Image<R>, from: Option<&str>) -> Result<BTreeSet<u64>, Errno> {
-    let mut pieces = BTreeSet::new();
-    let tell = |c: rbd_core::diff::Changed| {
-        pieces.extend(c.offset / PIECE..(c.offset + c.length).div_ceil(PIECE));
-        Ok(())
-    };
-    image.diff(from, 0, image.size(), true, true, tell).await?;
-    Ok(pieces)
-}
-
 /// Writes a piece: zeros take no room.
 async fn write<R: Host>(to: &Image<R>, offset: u64, bytes: &Bytes) -> Result<(), Errno> {
     for (start, end, is_zero) in stream::runs(bytes, RUN) {
@@ -94,8 +85,12 @@ async fn prepare<R: Host>(base: &Image<R>, c: &Saved) -> Result<(), Fail> {
 }
 
 /// Makes a backup.
-pub async fn backup<R: Host>(rados: &R, c: &Saved, stop: &Stop) -> Result<(), Fail> {
-    let (of_volumes, backups) = (pool(rados, "volumes").await?, pool(rados, "backups").await?);
+pub async fn backup<R: Host>(
+    [of_volumes, backups]: [Pool<R>; 2],
+    volume: &str,
+    c: &Saved,
+    stop: &Stop,
+) -> Result<(), Fail> {
     if c.parent.is_none() {
         let features = directory::DEFAULT_FEATURES & !feature::DEEP_FLATTEN;
         let make = async |new: &str| {
@@ -104,7 +99,6 @@ pub async fn backup<R: Host>(rados: &R, c: &Saved, stop: &Stop) -> Result<(), Fa
         };
         build(&backups, &c.base, make).await?;
     }
-    let volume = volumes::name(&c.volume);
     with(open(&backups, &c.base).await?, async |base: &Image<R>| {
         if base.header().user_snap(&c.mark).is_ok() {
             return Ok(());
@@ -117,11 +111,11 @@ pub async fn backup<R: Host>(rados: &R, c: &Saved, stop: &Stop) -> Result<(), Fa
                     Ok(()) | Err(Errno::EEXIST) => Ok(()),
                     Err(e) => Err(e).at("a snapshot for the backup"),
                 };
-                with(open(&of_volumes, &volume).await?, mark).await?;
+                with(open(&of_volumes, volume).await?, mark).await?;
                 c.mark.clone()
             }
         };
-        let source = open_at(&of_volumes, &volume, &snap).await?;
+        let source = open_at(&of_volumes, volume, &snap).await?;
         let sums =
             with(source, async |source: &Image<R>| copy(source, base, &backups, c, stop).await).await?;
         let sums: Vec<u8> = sums.concat();
@@ -135,8 +129,8 @@ pub async fn backup<R: Host>(rados: &R, c: &Saved, stop: &Stop) -> Result<(), Fa
         return Ok(());
     }
     // The next backup needs this one's snapshot alone.
-    with(open(&of_volumes, &volume).await?, async |v: &Image<R>| {
-        for s in v.snaps().await.at(&volume)? {
+    with(open(&of_volumes, volume).await?, async |v: &Image<R>| {
+        for s in v.snaps().await.at(volume)? {
             let name = &s.info.name;
             let is_old = name.starts_with("backup.") && name.contains(".snap.") && *name != c.mark;
             if is_old && s.info.namespace.kind == snap_ns::USER {
@@ -173,7 +167,7 @@ async fn copy<R: Host>(
     let one = async |piece: u64| {
         stop.check()?;
         let offset = piece * PIECE;
-        let _room = flight::room(PIECE).await;
+        let _room = Budget::between(source.pool(), backups).room(PIECE).await;
         let bytes = source.read(offset, PIECE.min(size - offset)).await?;
         let (new, old) = (sum(&bytes), sums.borrow()[piece as usize]);
         if new != old {
@@ -189,17 +183,18 @@ async fn copy<R: Host>(
 
 /// Makes a volume what a backup has; makes it first if it is not there.
 pub async fn restore<R: Host>(
-    rados: &R,
+    [of_volumes, backups]: [Pool<R>; 2],
     volume: &str,
     size: u64,
+    layout: Layout,
     from: &Saved,
     stop: &Stop,
 ) -> Result<(), Fail> {
     const WHAT: &str = "copying from the backup";
-    volumes::create(rados, volume, size, &cloud_core::volume::Origin::Nothing, stop).await?;
-    let (of_volumes, backups) = (pool(rados, "volumes").await?, pool(rados, "backups").await?);
+    volumes::create(&[of_volumes.clone(), backups.clone()], volume, size, &Content::Empty, layout, stop)
+        .await?;
     let base = open_at(&backups, &from.base, &from.mark).await?;
-    let volume = open(&of_volumes, &volumes::name(volume)).await?;
+    let volume = open(&of_volumes, volume).await?;
     with(base, async |base: &Image<R>| {
         with(volume, async |volume: &Image<R>| {
             let (length, all) = (base.size(), volume.size());
@@ -219,7 +214,7 @@ pub async fn restore<R: Host>(
                     }
                     return volume.write_zeroes(offset, room).await;
                 }
-                let _room = flight::room(PIECE).await;
+                let _room = Budget::between(&backups, &of_volumes).room(PIECE).await;
                 let bytes = base.read(offset, PIECE.min(length - offset)).await?;
                 if saved != UNKNOWN && sum(&bytes) != saved {
                     broken.set(Some(piece));
@@ -242,8 +237,7 @@ pub async fn restore<R: Host>(
 }
 
 /// Removes a backup. Others of the same image stay.
-pub async fn unbackup<R: Host>(rados: &R, c: &Saved) -> Result<(), Fail> {
-    let backups = pool(rados, "backups").await?;
+pub async fn unbackup<R: Host>(backups: Pool<R>, c: &Saved) -> Result<(), Fail> {
     let strip = async |base: &Image<R>| {
         remove_snap(base, &c.mark).await?;
         Ok(base.snaps().await.at(&c.base)?.is_empty())

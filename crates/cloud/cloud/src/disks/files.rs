@@ -1,9 +1,10 @@
-//! Files of images: bytes from somewhere into `images/<id>@snap`, and out of it.
+//! Files of images: bytes from somewhere into `<id>@snap` in the pool of images, and out of it.
 //!
 //! Memory is bounded: a few pieces are on their way at a time, and whoever brings bytes waits for them.
 
+use super::flight::Budget;
 use super::intake::{Pieces, fill};
-use super::{At, Fail, Stop, build, open, open_at, pool, remove, volumes, with};
+use super::{At, Fail, Stop, build, open, open_at, remove, volumes, with};
 use bytes::Bytes;
 use cloud_core::image::Content;
 use rados::Local;
@@ -15,8 +16,6 @@ use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 use types::Errno;
 
-/// log2 of the objects' size: Glance makes them of 8 MiB.
-const ORDER: u8 = 23;
 /// Bytes of one read, and reads that are on their way at a time.
 const READ: u64 = 512 << 10;
 const AT_ONCE: usize = 4;
@@ -33,31 +32,31 @@ async fn fill_open<T>(
     pieces: Pieces,
     then: impl AsyncFnOnce(Result<Content, Fail>) -> Result<T, Fail>,
 ) -> Result<T, Fail> {
-    let (id, how) = (draft.id().to_owned(), Open::default());
-    match tokio::join!(fill(draft, pieces), Image::open_id(images, &id, &how)) {
+    let (id, how, budget) = (draft.id().to_owned(), Open::default(), Budget::between(images, images));
+    match tokio::join!(fill(draft, &budget, pieces), Image::open_id(images, &id, &how)) {
         (filled, Ok(image)) => with(image, async |_: &Image<Local>| then(filled).await).await,
         (_, Err(e)) => then(Err(e).at("opening the new image")).await,
     }
 }
 
 /// The RBD id of an image's file, be it half there.
-pub async fn find(local: Local, id: String) -> Result<Option<String>, Fail> {
-    super::id(&pool(&local, "images").await?, &id).await.at(&id)
+pub async fn find(images: Pool<Local>, id: String) -> Result<Option<String>, Fail> {
+    super::id(&images, &id).await.at(&id)
 }
 
 /// Stores an upload. The image stays open until `committed` has said whether the file may count: whoever
 /// looks sees by that that the upload goes on. A file that surely does not count is removed. Only the file
 /// `leftover` is replaced.
 pub async fn store(
-    local: Local,
+    images: Pool<Local>,
     id: String,
+    order: u8,
     leftover: Option<String>,
     length: Option<u64>,
     pieces: Pieces,
     committed: impl AsyncFnOnce(Result<Content, Fail>) -> bool,
 ) -> Result<(), Fail> {
-    let images = pool(&local, "images").await?;
-    let begin = async || Draft::new(&images, &id, ORDER, length.unwrap_or(0)).await;
+    let begin = async || Draft::new(&images, &id, order, length.unwrap_or(0)).await;
     let draft = match begin().await {
         // An upload that broke off has left something.
         Err(Errno::EEXIST) if super::id(&images, &id).await.at(&id)? == leftover => {
@@ -106,20 +105,24 @@ async fn send<T>(
 }
 
 /// Sends a range of an image's file.
-pub async fn load(local: Local, id: String, range: Range<u64>, to: mpsc::Sender<Bytes>) -> Result<(), Fail> {
-    let image = open_at(&pool(&local, "images").await?, &id, volumes::IMAGE_SNAP).await?;
+pub async fn load(
+    images: Pool<Local>,
+    id: String,
+    range: Range<u64>,
+    to: mpsc::Sender<Bytes>,
+) -> Result<(), Fail> {
+    let image = open_at(&images, &id, volumes::IMAGE_SNAP).await?;
     with(image, async |image: &Image<Local>| send(image, range.clone(), &Stop::default(), &to, |b| b).await)
         .await
 }
 
-/// Sends a disk as it is now: the first half of an image that is made of it. It is named by pool and image.
+/// Sends a disk as it is now: the first half of an image that is made of it.
 pub async fn load_disk(
-    local: Local,
-    (disks, name): (&'static str, String),
+    disks: Pool<Local>,
+    name: String,
     stop: Stop,
     to: mpsc::Sender<Option<Bytes>>,
 ) -> Result<(), Fail> {
-    let disks = pool(&local, disks).await?;
     // (A snapshot, so that a server that writes meanwhile does not tear it.)
     let snap = format!("image-of-{name}");
     let taken = with(open(&disks, &name).await?, async |v: &Image<Local>| {
@@ -136,13 +139,12 @@ pub async fn load_disk(
     to.send(None).await.map_err(|_| Fail::later("nobody stores the image"))
 }
 /// The second half.
-pub async fn store_copy(local: Local, id: String, pieces: Pieces) -> Result<Content, Fail> {
-    let images = pool(&local, "images").await?;
+pub async fn store_copy(images: Pool<Local>, id: String, order: u8, pieces: Pieces) -> Result<Content, Fail> {
     // (The checksums are lost with whoever computed them, so it is always made anew.)
     remove(&images, &id).await?;
     let mut content = None;
     build(&images, &id, async |new: &str| {
-        let draft = Draft::new(&images, new, ORDER, 0).await.at(new)?;
+        let draft = Draft::new(&images, new, order, 0).await.at(new)?;
         content = Some(fill_open(&images, draft, pieces, async |filled| filled).await?);
         Ok(())
     })
@@ -151,8 +153,7 @@ pub async fn store_copy(local: Local, id: String, pieces: Pieces) -> Result<Cont
 }
 
 /// True while somebody stores an upload.
-pub async fn is_stored(local: Local, id: String) -> Result<bool, Fail> {
-    let images = pool(&local, "images").await?;
+pub async fn is_stored(images: Pool<Local>, id: String) -> Result<bool, Fail> {
     for is_last in [false, true] {
         if let Some(rbd_id) = super::id(&images, &id).await.at(&id)? {
             match images.watchers(rbd_core::names::header(&rbd_id)).await {

@@ -1,11 +1,16 @@
-//! Bytes on their way into images. All work of the process shares one bound for them.
+//! Bytes on their way into images. All work between the same clusters shares one bound for them, so a
+//! cluster that does not answer takes no room from the others.
 
 use super::{At, Fail};
 use bytes::Bytes;
-use rados_core::Host;
+use rados_core::{Host, Pool};
 use rbd_core::{Image, stream};
-use tokio::sync::{Semaphore, SemaphorePermit};
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;
+use types::Fsid;
 
 /// Bytes that may be on their way.
 const ROOM: u32 = 16 << 20;
@@ -14,15 +19,28 @@ const PIECE_MIN: u64 = 256 << 10;
 /// Zeros are looked for in parts of a piece.
 const RUN: usize = 64 << 10;
 
-static FREE: Semaphore = Semaphore::const_new(ROOM as usize);
+thread_local! {
+    static BUDGETS: RefCell<BTreeMap<[Fsid; 2], Budget>> = const { RefCell::new(BTreeMap::new()) };
+}
 
-/// The right to hold some bytes. Its holder waits for the cluster only, never for a user.
-pub type Room = SemaphorePermit<'static>;
+/// The right to hold some bytes. Its holder waits for the clusters only, never for a user.
+pub type Room = OwnedSemaphorePermit;
 
-/// Waits until there is room for so many bytes.
-pub async fn room(bytes: u64) -> Room {
-    let bytes = bytes.clamp(PIECE_MIN, ROOM.into()) as u32;
-    FREE.acquire_many(bytes).await.expect("nobody closes the semaphore")
+/// The bound for the bytes between two clusters, or within one.
+#[derive(Clone)]
+pub struct Budget(Arc<Semaphore>);
+
+impl Budget {
+    pub fn between<R: Host>(from: &Pool<R>, to: &Pool<R>) -> Budget {
+        let clusters = [from, to].map(|pool| pool.rados.map().fsid);
+        let new = || Budget(Arc::new(Semaphore::new(ROOM as usize)));
+        BUDGETS.with_borrow_mut(|all| all.entry(clusters).or_insert_with(new).clone())
+    }
+    /// Waits until there is room for so many bytes.
+    pub async fn room(&self, bytes: u64) -> Room {
+        let bytes = bytes.clamp(PIECE_MIN, ROOM.into()) as u32;
+        self.0.clone().acquire_many_owned(bytes).await.expect("nobody closes the semaphore")
+    }
 }
 
 /// The parts of some bytes that a new image needs, with their offsets. It has zeros already.

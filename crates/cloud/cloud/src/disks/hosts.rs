@@ -1,11 +1,11 @@
 //! Fences whole hosts in Ceph. A blocklist entry with the nonce 0 stands for all clients at its address.
 
-use super::{At, Fail, pool, servers};
+use super::Fail;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use hostnet::probe;
 use rados::Local;
-use rados_core::{Rados, monitors};
+use rados_core::{Pool, Rados, monitors};
 use rbd_core::shut_out;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
@@ -32,73 +32,117 @@ fn fenced_until(map: &OsdMap, address: IpAddr) -> Option<u64> {
     found.map(|(_, until)| until.sec.into())
 }
 
-/// Succeeds if the addresses can be blocklisted: see `FenceOrder::Probe`.
-pub async fn probe(rados: Local, addresses: BTreeSet<IpAddr>, spare_if_alive: bool) -> Result<(), Fail> {
-    let spare = |why: String| Err(Fail::never(why));
-    let among =
-        |all: &AddrVec| all.0.iter().filter_map(|a| Some(a.sock?.ip())).find(|ip| addresses.contains(ip));
-    if let Some(address) = among(&rados.addrs()).or(addresses.iter().copied().find(IpAddr::is_loopback)) {
-        return spare(format!("it shares the address {address} with the cloud's leader"));
-    }
-    let probes = addresses.iter().map(|address| probe::answers((*address, probe::PORT)));
-    let is_alive = join_all(probes).await.contains(&true);
-    if is_alive && spare_if_alive {
-        return spare("its agent is silent, but its machine answers".into());
-    }
-    for waited in 0.. {
-        rados.await_map(None).await;
-        let map = rados.map();
-        let mut up = map.osds().filter(|osd| map.is_up(*osd));
-        let Some((osd, address)) = up.find_map(|osd| Some((osd, map.addrs(osd).and_then(among)?))) else {
-            break;
-        };
-        if is_alive || waited >= OSD_DOWN_SECONDS {
-            return spare(format!("it shares the address {address} with osd.{}, which is up", osd.0));
+/// Blocklists an address for some seconds.
+async fn blocklist(rados: &Local, user: &str, entry: &str, seconds: u64) -> Result<(), Fail> {
+    shut_out(rados, entry, seconds).await.map_err(|e| match e {
+        Errno::EPERM | Errno::EACCES => {
+            Fail::later(format!("{user} needs mon 'profile rbd' to blocklist a host"))
         }
-        rados.sleep(Duration::from_secs(1)).await;
-    }
-    // A fence cannot be called off. So an entry that hits nobody first shows that the monitors take one.
-    match addresses.first() {
-        Some(address) => shut_out(&rados, &entry(*address, 1), 1).await.at("blocklisting"),
+        e => Fail::later(format!("blocklisting: {e}")),
+    })
+}
+
+/// Succeeds if the user may blocklist. The entry hits nobody, because no client has that nonce.
+pub async fn try_blocklist(rados: &Local, user: &str, address: IpAddr) -> Result<(), Fail> {
+    blocklist(rados, user, &entry(address, 1), 1).await
+}
+
+fn among(addresses: &BTreeSet<IpAddr>, all: &AddrVec) -> Option<IpAddr> {
+    all.0.iter().filter_map(|a| Some(a.sock?.ip())).find(|ip| addresses.contains(ip))
+}
+
+/// Fails for good if this member has one of the addresses.
+fn check_not_leader(rados: &Local, addresses: &BTreeSet<IpAddr>) -> Result<(), Fail> {
+    match among(addresses, &rados.addrs()).or(addresses.iter().copied().find(IpAddr::is_loopback)) {
+        Some(address) => Err(Fail::never(format!("it shares the address {address} with the cloud's leader"))),
         None => Ok(()),
     }
 }
 
-/// Blocklists the addresses, and brings the OSDs to the map that says so.
-pub async fn raise(rados: Local, addresses: BTreeSet<IpAddr>) -> Result<(), Fail> {
+/// The same for an OSD that is not marked down within some seconds.
+async fn check_no_osd(rados: &Local, addresses: &BTreeSet<IpAddr>, seconds: u32) -> Result<(), Fail> {
+    for waited in 0.. {
+        rados.await_map(None).await;
+        let map = rados.map();
+        let mut up = map.osds().filter(|osd| map.is_up(*osd));
+        let Some((osd, address)) = up.find_map(|osd| Some((osd, among(addresses, map.addrs(osd)?)?))) else {
+            break;
+        };
+        if waited >= seconds {
+            return Err(Fail::never(format!(
+                "it shares the address {address} with osd.{}, which is up",
+                osd.0
+            )));
+        }
+        rados.sleep(Duration::from_secs(1)).await;
+    }
+    Ok(())
+}
+
+/// Succeeds if the addresses can be blocklisted: see `FenceOrder::Probe`.
+pub async fn probe(
+    rados: Local,
+    user: &str,
+    addresses: BTreeSet<IpAddr>,
+    spare_if_alive: bool,
+) -> Result<(), Fail> {
+    check_not_leader(&rados, &addresses)?;
+    let probes = addresses.iter().map(|address| probe::answers((*address, probe::PORT)));
+    let is_alive = join_all(probes).await.contains(&true);
+    if is_alive && spare_if_alive {
+        return Err(Fail::never("its agent is silent, but its machine answers"));
+    }
+    check_no_osd(&rados, &addresses, if is_alive { 0 } else { OSD_DOWN_SECONDS }).await?;
+    // A fence cannot be called off. So it is shown first that the monitors take an entry.
+    match addresses.first() {
+        Some(address) => try_blocklist(&rados, user, *address).await,
+        None => Ok(()),
+    }
+}
+
+/// Blocklists the addresses. Without `is_probed` it makes sure first that they are the host's alone.
+pub async fn raise(
+    rados: Local,
+    user: &str,
+    addresses: BTreeSet<IpAddr>,
+    is_probed: bool,
+) -> Result<(), Fail> {
+    if !is_probed {
+        check_not_leader(&rados, &addresses)?;
+        check_no_osd(&rados, &addresses, 0).await?;
+    }
     for address in addresses {
-        shut_out(&rados, &entry(address, 0), EXPIRY.as_secs()).await.at("blocklisting")?;
+        blocklist(&rados, user, &entry(address, 0), EXPIRY.as_secs()).await?;
         let soon = u64::from(rados.now().sec) + 365 * 86_400;
         if fenced_until(&rados.map(), address).is_none_or(|until| until < soon) {
             return Err(Fail::later(format!("the blocklist has an entry for {address} that ends too soon")));
         }
         tracing::warn!("all Ceph clients at {address} are blocklisted: their host has failed");
     }
-    barrier(&rados).await
+    Ok(())
 }
 
+/// Brings a pool's OSDs to the newest map.
+///
 /// An OSD answers a request only when it has the request's map. So each primary is asked for an object.
 ///
 /// One that does not answer cannot hold up all servers. It is safe to go on: the requests of their new copies
 /// carry the map, too, so no old write follows them.
-async fn barrier(rados: &Local) -> Result<(), Fail> {
-    let mut objects = BTreeMap::new();
-    for name in [servers::POOL, "volumes"] {
-        let mut pool = pool(rados, name).await?;
-        pool.timeout = Some(BARRIER_TIMEOUT);
-        let (map, locator) = (rados.map(), ObjectLocator::pool(pool.id));
-        let (count, mut pgs) = (map.pool(pool.id).map_or(0, |pool| pool.pg_num as usize), BTreeSet::new());
-        for object in (0..64 * count).map(|n| format!("fence.{n}")) {
-            let pg = map.object_to_pg(&locator, object.as_bytes()).filter(|pg| pgs.insert(*pg));
-            if let Some(osd) = pg.and_then(|pg| map.acting_primary(pg)) {
-                objects.entry(osd).or_insert_with(|| (pool.clone(), object));
-            }
-            if pgs.len() == count {
-                break;
-            }
+pub async fn barrier(mut pool: Pool<Local>) -> Result<(), Fail> {
+    pool.timeout = Some(BARRIER_TIMEOUT);
+    pool.rados.await_map(None).await;
+    let (map, locator, mut objects) = (pool.rados.map(), ObjectLocator::pool(pool.id), BTreeMap::new());
+    let (count, mut pgs) = (map.pool(pool.id).map_or(0, |pool| pool.pg_num as usize), BTreeSet::new());
+    for object in (0..64 * count).map(|n| format!("fence.{n}")) {
+        let pg = map.object_to_pg(&locator, object.as_bytes()).filter(|pg| pgs.insert(*pg));
+        if let Some(osd) = pg.and_then(|pg| map.acting_primary(pg)) {
+            objects.entry(osd).or_insert(object);
+        }
+        if pgs.len() == count {
+            break;
         }
     }
-    let requests = objects.into_iter().map(async |(osd, (pool, object))| match pool.stat(object).await {
+    let requests = objects.into_iter().map(async |(osd, object)| match pool.stat(object).await {
         Ok(_) | Err(Errno::ENOENT) => {}
         Err(e) => tracing::warn!("osd.{} has not confirmed the fence: {e}", osd.0),
     });
@@ -107,7 +151,7 @@ async fn barrier(rados: &Local) -> Result<(), Fail> {
 }
 
 /// Takes the addresses off the blocklist. An operator may have done that.
-pub async fn lift(rados: Local, addresses: BTreeSet<IpAddr>) -> Result<(), Fail> {
+pub async fn lift(rados: Local, user: &str, addresses: BTreeSet<IpAddr>) -> Result<(), Fail> {
     rados.await_map(None).await;
     for address in addresses.into_iter().filter(|address| fenced_until(&rados.map(), *address).is_some()) {
         let addr = entry(address, 0);
@@ -115,7 +159,7 @@ pub async fn lift(rados: Local, addresses: BTreeSet<IpAddr>) -> Result<(), Fail>
         let response = monitors::command(&rados, &command.to_string(), Bytes::new()).await;
         if response.code < 0 {
             return Err(Fail::later(format!(
-                "client.glance cannot lift the fence ({}). Run `ceph osd blocklist rm {addr}`, or give it the \
+                "{user} cannot lift the fence ({}). Run `ceph osd blocklist rm {addr}`, or give it the \
                  right (docs/evacuation.md)",
                 response.text
             )));

@@ -1,6 +1,6 @@
 //! [`fill`]: writes a file into a new image, and adds up its checksums. Each checksum has a thread.
 
-use super::flight::{self, Room, Writes};
+use super::flight::{self, Budget, Room, Writes};
 use super::{At, Fail, volumes};
 use aws_lc_rs::digest::{Context, SHA512};
 use bytes::{Bytes, BytesMut};
@@ -51,12 +51,17 @@ impl<T: Send + 'static> Sum<T> {
 }
 
 /// Begins a write for each chunk of a file, and gives its content as that of a raw disk.
-async fn cut(mut pieces: Pieces, draft: &Rc<Draft<Local>>, writes: &mut Writes) -> Result<Content, Fail> {
+async fn cut(
+    mut pieces: Pieces,
+    draft: &Rc<Draft<Local>>,
+    budget: &Budget,
+    writes: &mut Writes,
+) -> Result<Content, Fail> {
     let md5 = Sum::start(Md5::new(), |sum, bytes| sum.update(bytes));
     let sha512 = Sum::start(Context::new(&SHA512), Context::update);
     let mut end = 0;
     let mut pass = async |buffer: BytesMut| {
-        let chunk = Arc::new((buffer.freeze(), flight::room(CHUNK as u64).await));
+        let chunk = Arc::new((buffer.freeze(), budget.room(CHUNK as u64).await));
         md5.add(&chunk);
         sha512.add(&chunk);
         let (draft, offset) = (draft.clone(), end);
@@ -91,9 +96,9 @@ async fn cut(mut pieces: Pieces, draft: &Rc<Draft<Local>>, writes: &mut Writes) 
 
 /// Writes a file, and seals the image if the file is whole. No write is under way afterwards. The sender of
 /// the pieces waits while too many bytes are on their way.
-pub async fn fill(draft: Draft<Local>, pieces: Pieces) -> Result<Content, Fail> {
+pub async fn fill(draft: Draft<Local>, budget: &Budget, pieces: Pieces) -> Result<Content, Fail> {
     let (draft, mut writes) = (Rc::new(draft), Writes::default());
-    let content = cut(pieces, &draft, &mut writes).await;
+    let content = cut(pieces, &draft, budget, &mut writes).await;
     let content = writes.land().await.and(content)?;
     let draft = Rc::into_inner(draft).expect("all writes have ended");
     draft.seal(content.size, volumes::IMAGE_SNAP).await.at(WHAT)?;

@@ -3,7 +3,7 @@
 //! The tool writes into a sparse file in memory, so it needs no privilege, and a crash leaves nothing behind.
 //! Only the file's data reach the image, which stays thin.
 
-use super::flight::{self, Writes};
+use super::flight::{self, Budget, Writes};
 use super::{At, Fail, Stop};
 use bytes::Bytes;
 use cloud_core::compute::FileSystem;
@@ -47,7 +47,7 @@ async fn copy<R: Host>(file: &File, disk: &Image<R>, writes: &mut Writes, stop: 
     let mut from = 0;
     while let Some((at, length)) = next_data(file, from).map_err(failed)? {
         stop.check().at("formatting a disk")?;
-        let (room, disk) = (flight::room(length).await, disk.clone());
+        let (room, disk) = (Budget::between(disk.pool(), disk.pool()).room(length).await, disk.clone());
         let mut data = vec![0; length as usize];
         file.read_exact_at(&mut data, at).map_err(failed)?;
         writes.begin(async move {

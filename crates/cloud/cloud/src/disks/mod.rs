@@ -8,12 +8,13 @@
 //! from there when nobody needs its bytes ([`trash`]).
 
 pub mod backups;
-mod fence;
+pub mod fence;
 pub mod files;
 mod flight;
 pub mod hosts;
 mod intake;
 mod mkfs;
+pub mod rights;
 pub mod servers;
 pub mod trash;
 mod unpack;
@@ -44,15 +45,17 @@ pub struct Fail {
     pub why: String,
     /// It may succeed later.
     pub again: bool,
+    /// Ceph has not permitted it. [`rights`] finds out why.
+    pub is_denied: bool,
 }
 impl Fail {
     /// It may come right by itself.
     pub fn later(why: impl Into<String>) -> Fail {
-        Fail { why: why.into(), again: true }
+        Fail { why: why.into(), again: true, is_denied: false }
     }
     /// It never will.
     pub fn never(why: impl Into<String>) -> Fail {
-        Fail { why: why.into(), again: false }
+        Fail { why: why.into(), again: false, is_denied: false }
     }
 }
 
@@ -70,9 +73,10 @@ pub trait At<T> {
 impl<T> At<T> for Result<T, Errno> {
     fn at(self, what: &str) -> Result<T, Fail> {
         self.map_err(|e| match e {
-            Errno::EPERM | Errno::EACCES => {
-                Fail::later(format!("{what}: the cloud's user has no right to do this in the Ceph cluster"))
-            }
+            Errno::EPERM | Errno::EACCES => Fail {
+                is_denied: true,
+                ..Fail::later(format!("{what}: the Ceph cluster does not permit it"))
+            },
             Errno::ENOSPC => Fail::later(format!("{what}: the Ceph cluster is full")),
             Errno::EDQUOT => {
                 Fail::later(format!("{what}: the pool in the Ceph cluster has reached its quota"))

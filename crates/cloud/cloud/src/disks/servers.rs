@@ -1,8 +1,7 @@
-//! Disks that go with servers: images of the pool `vms`, with the names that Nova gives them.
+//! Disks that go with servers: images of Nova's pool, with the names that Nova gives them.
 
-use super::fence::fence;
-use super::volumes::of_image;
-use super::{At, Fail, Stop, build, mkfs, open, pool, remove, remove_snap, with};
+use super::volumes::NewImage;
+use super::{At, Fail, Stop, build, mkfs, open, remove, remove_snap, with};
 use cloud_core::compute::{BEFORE_RESIZE, DiskOrder, NewDisk};
 use host_state::metadata::{ConfigDrive, RandomSeed};
 use rados_core::{Host, Pool};
@@ -10,16 +9,16 @@ use rbd_core::{Create, Image, directory};
 use runtime::System;
 use types::Errno;
 
-/// Where they are.
-pub const POOL: &str = "vms";
-
-/// Does what a server waits for.
-pub async fn carry_out<R: Host>(rados: R, order: DiskOrder, stop: Stop) -> Result<(), Fail> {
-    let vms = pool(&rados, POOL).await?;
+/// Does what a server waits for. New disks may be made of `images`.
+pub async fn carry_out<R: Host>(
+    [vms, images]: [Pool<R>; 2],
+    order: DiskOrder,
+    stop: Stop,
+) -> Result<(), Fail> {
     match order {
         DiskOrder::Make(disks) => {
             for disk in &disks {
-                make(&vms, disk, &stop).await?;
+                make(&vms, &images, disk, &stop).await?;
             }
             Ok(())
         }
@@ -34,11 +33,8 @@ pub async fn carry_out<R: Host>(rados: R, order: DiskOrder, stop: Stop) -> Resul
             with(open(&vms, &name).await?, async |disk: &Image<R>| remove_snap(disk, BEFORE_RESIZE).await)
                 .await
         }
-        DiskOrder::Fence(images) => {
-            for (of, name) in images.iter().filter_map(|image| image.split_once('/')) {
-                fence(&pool(&rados, of).await?, name).await?;
-            }
-            Ok(())
+        DiskOrder::Fence(_) => {
+            unreachable!("its images are in several pools, so `orders` takes them one by one")
         }
         DiskOrder::Remove(names) => {
             for name in &names {
@@ -49,18 +45,19 @@ pub async fn carry_out<R: Host>(rados: R, order: DiskOrder, stop: Stop) -> Resul
     }
 }
 
-async fn make<R: Host>(vms: &Pool<R>, disk: &NewDisk, stop: &Stop) -> Result<(), Fail> {
+async fn make<R: Host>(vms: &Pool<R>, images: &Pool<R>, disk: &NewDisk, stop: &Stop) -> Result<(), Fail> {
     if disk.anew {
         remove(vms, &disk.name).await?;
     }
     build(vms, &disk.name, async |new: &str| {
+        let image = NewImage { pool: vms, name: new, bytes: disk.bytes, order: 0 };
         let Some(id) = &disk.from else {
-            directory::create(vms, new, disk.bytes, &Create::default()).await.at(new)?;
+            image.empty().await?;
             let Some((file_system, label)) = disk.format.clone() else { return Ok(()) };
             let format = async |image: &Image<R>| mkfs::format(image, file_system, label, stop).await;
             return with(open(vms, new).await?, format).await;
         };
-        of_image(id, disk.packing.as_deref(), vms, new, disk.bytes, stop).await
+        image.of_image(images, id, disk.packing.as_deref(), stop).await
     })
     .await
 }

@@ -1,29 +1,66 @@
-//! Disks that are written from a file: qcow2 and its like. Crate `diskimage` says where their bytes lie.
+//! Disks that are written from another image: from a raw one, or from qcow2 and its like. Crate `diskimage`
+//! says where their bytes lie.
 
-use super::flight::{self, Writes};
-use super::{At, Fail, Stop, open, with};
+use super::flight::{self, Budget, Writes};
+use super::{At, Fail, Stop};
 use bytes::Bytes;
 use diskimage::{Extent, Format, Reader, Source, Step};
-use rados_core::{Host, Pool};
-use rbd_core::{Create, Image, directory};
+use rados_core::Host;
+use rbd_core::Image;
+use std::collections::BTreeSet;
 use tokio::task::spawn_blocking;
+use types::Errno;
 
-/// Makes an image of `size` bytes that begins with the disk in a file.
+/// Bytes of a piece of a raw image.
+pub const PIECE: u64 = 4 << 20;
+
+/// The pieces of an image that differ between a snapshot, or nothing, and the state that is read.
+pub async fn changed<R: Host>(image: &Image<R>, from: Option<&str>) -> Result<BTreeSet<u64>, Errno> {
+    let mut pieces = BTreeSet::new();
+    let tell = |c: rbd_core::diff::Changed| {
+        pieces.extend(c.offset / PIECE..(c.offset + c.length).div_ceil(PIECE));
+        Ok(())
+    };
+    image.diff(from, 0, image.size(), true, true, tell).await?;
+    Ok(pieces)
+}
+
+/// Writes the disk in a file into an image that has only zeros. Without a format the file is the disk.
 pub async fn unpack<R: Host>(
     file: &Image<R>,
-    format: Format,
-    to: &Pool<R>,
-    name: &str,
-    size: u64,
+    format: Option<Format>,
+    disk: &Image<R>,
     stop: &Stop,
 ) -> Result<(), Fail> {
-    directory::create(to, name, size, &Create::default()).await.at(name)?;
-    with(open(to, name).await?, async |disk: &Image<R>| {
-        let mut writes = Writes::default();
-        let begun = walk(file, format, disk, &mut writes, stop).await;
-        begun.and(writes.land().await)
-    })
-    .await
+    let mut writes = Writes::default();
+    let begun = match format {
+        Some(format) => walk(file, format, disk, &mut writes, stop).await,
+        None => walk_raw(file, disk, &mut writes, stop).await,
+    };
+    begun.and(writes.land().await)
+}
+
+/// Begins a write for each piece that is allocated.
+async fn walk_raw<R: Host>(
+    file: &Image<R>,
+    disk: &Image<R>,
+    writes: &mut Writes,
+    stop: &Stop,
+) -> Result<(), Fail> {
+    const WHAT: &str = "copying an image";
+    if file.size() > disk.size() {
+        return Err(refused("the disk in it is too large"));
+    }
+    for offset in changed(file, None).await.at(WHAT)?.into_iter().map(|piece| piece * PIECE) {
+        stop.check().at(WHAT)?;
+        let room = Budget::between(file.pool(), disk.pool()).room(PIECE).await;
+        let (file, disk) = (file.clone(), disk.clone());
+        writes.begin(async move {
+            let _room = room;
+            flight::write(&disk, offset, &read(&file, offset, PIECE.min(file.size() - offset)).await?).await
+        })?;
+    }
+    Ok(())
 }
 
 /// Begins a write for each part of the disk that has data.
@@ -45,7 +82,8 @@ async fn walk<R: Host>(
             Step::Need(need) => reader.give(need, read(file, need.offset, need.length as u64).await?),
             Step::Extent(Extent { source: Source::Zeroes, .. }) => {}
             Step::Extent(extent) => {
-                let (room, file, disk) = (flight::room(2 * extent.length).await, file.clone(), disk.clone());
+                let room = Budget::between(file.pool(), disk.pool()).room(2 * extent.length).await;
+                let (file, disk) = (file.clone(), disk.clone());
                 writes.begin(async move {
                     let _room = room;
                     copy(&file, extent, &disk).await

@@ -1,25 +1,23 @@
-//! Volumes and their snapshots: `volumes/volume-<id>@snapshot-<id>`.
+//! Volumes and their snapshots: `volume-<id>@snapshot-<id>` in their backend's pool.
 
 use super::unpack::unpack;
-use super::{At, CLONE_SNAP, Fail, GIB, Stop, build, open, open_at, pool, remove_snap, with};
-use cloud_core::volume::Origin;
+use super::{At, CLONE_SNAP, Fail, GIB, Stop, build, open, open_at, remove_snap, with};
+use cloud_core::storage::Layout;
+use cloud_core::volume::Content;
 use diskimage::Format;
 use rados_core::{Host, Pool};
 use rbd_core::{Create, Image, directory};
 use types::rbd::{feature, protection};
 use types::{Errno, SnapId};
 
-/// An image's name.
-pub fn name(volume: &str) -> String {
-    format!("volume-{volume}")
-}
 /// A snapshot's name.
 pub fn snap_name(snapshot: &str) -> String {
     format!("snapshot-{snapshot}")
 }
 /// The snapshot that images are cloned from.
 pub const IMAGE_SNAP: &str = "snap";
-/// A disk with so many ancestors is copied, not cloned: each of them makes reads slower.
+/// A disk with so many ancestors is copied, not cloned: each of them makes reads slower. A higher
+/// `rbd_max_clone_depth` raises it.
 const DEPTH_MAX: usize = 6;
 
 /// Takes a snapshot that can be cloned, unless it is there.
@@ -33,96 +31,136 @@ pub async fn take<R: Host>(image: &Image<R>, snap: &str) -> Result<(), Fail> {
     image.snap_protect(snap).await.at(snap)
 }
 
-/// Makes a disk of an image. `packing` is the format of a file that is not the disk itself.
-pub async fn of_image<R: Host>(
-    id: &str,
-    packing: Option<&str>,
-    to: &Pool<R>,
+/// An image that is to be made.
+pub struct NewImage<'a, R: Host> {
+    pub pool: &'a Pool<R>,
+    pub name: &'a str,
+    pub bytes: u64,
+    /// log2 of its objects' size; 0 for its parent's, or the default.
+    pub order: u8,
+}
+
+impl<R: Host> NewImage<'_, R> {
+    /// True if one client reaches both pools, as a clone needs it.
+    fn reaches(&self, other: &Pool<R>) -> bool {
+        let identity = |pool: &Pool<R>| (pool.rados.map().fsid, pool.rados.global_id());
+        identity(self.pool) == identity(other)
+    }
+    fn options(&self) -> Create {
+        Create { order: self.order, ..Create::default() }
+    }
+    /// Makes it of zeros.
+    pub async fn empty(&self) -> Result<(), Fail> {
+        directory::create(self.pool, self.name, self.bytes, &self.options()).await.map(drop).at(self.name)
+    }
+    /// Makes it a copy of the disk in an open image.
+    async fn copy(&self, from: &Image<R>, format: Option<Format>, stop: &Stop) -> Result<(), Fail> {
+        self.empty().await?;
+        with(open(self.pool, self.name).await?, async |to: &Image<R>| unpack(from, format, to, stop).await)
+            .await
+    }
+    /// Makes it a clone of an open snapshot.
+    async fn clone_of(&self, from: &Image<R>, snap: &str) -> Result<(), Fail> {
+        let (name, how) = (self.name, self.options());
+        match from.clone_to(snap, self.pool, name, &how, 2).await {
+            // (Some users may read images, but not enter itself there. The older kind needs no more.)
+            Err(Errno::EPERM | Errno::EACCES) => {
+                from.clone_to(snap, self.pool, name, &how, 1).await.at(name)?
+            }
+            done => done.at(name)?,
+        }
+        let grow = async |clone: &Image<R>| clone.resize(self.bytes, false, |_, _| ()).await.at(name);
+        with(open(self.pool, name).await?, grow).await
+    }
+    /// Makes it of an image. `packing` is the format of a file that is not the disk itself.
+    pub async fn of_image(
+        &self,
+        images: &Pool<R>,
+        id: &str,
+        packing: Option<&str>,
+        stop: &Stop,
+    ) -> Result<(), Fail> {
+        let format = packing.map(str::parse::<Format>).transpose().map_err(|e| Fail::never(e.to_string()))?;
+        with(open_at(images, id, IMAGE_SNAP).await?, async |file: &Image<R>| {
+            match format.is_none() && self.reaches(images) && is_shallow(file, DEPTH_MAX) {
+                true => self.clone_of(file, IMAGE_SNAP).await,
+                false => self.copy(file, format, stop).await,
+            }
+        })
+        .await
+    }
+}
+
+fn ancestors<R: Host>(image: &Image<R>) -> impl Iterator<Item = Image<R>> + use<R> {
+    std::iter::successors(image.parent(), Image::parent)
+}
+
+fn is_shallow<R: Host>(image: &Image<R>, depth_max: usize) -> bool {
+    image.size() > 0 && ancestors(image).count() < depth_max
+}
+
+/// What Cinder counts against `rbd_max_clone_depth`: the nearest ancestors that were cloned as volumes.
+fn clone_depth<R: Host>(image: &Image<R>) -> usize {
+    let is_cloned =
+        |at: &Image<R>| at.header().snap(at.snap()).is_ok_and(|s| s.info.name.ends_with(CLONE_SNAP));
+    ancestors(image).take_while(is_cloned).count()
+}
+
+/// Makes a volume. `from` is the pool of its content, whose bytes it shares where that is possible.
+pub async fn create<R: Host>(
+    [pool, from]: &[Pool<R>; 2],
     name: &str,
     size: u64,
+    content: &Content,
+    layout: Layout,
     stop: &Stop,
 ) -> Result<(), Fail> {
-    let format = packing.map(str::parse::<Format>).transpose().map_err(|e| Fail::never(e.to_string()))?;
-    let file = open_at(&pool(&to.rados, "images").await?, id, IMAGE_SNAP).await?;
-    with(file, async |file: &Image<R>| match format {
-        Some(format) => unpack(file, format, to, name, size, stop).await,
-        None => clone(file, IMAGE_SNAP, to, name, size, stop).await,
+    let depth_max = DEPTH_MAX.max(usize::from(layout.max_clone_depth) + 1);
+    build(pool, name, async |new: &str| {
+        let new = NewImage { pool, name: new, bytes: size * GIB, order: layout.order };
+        // A clone in another pool would tie the two backends together.
+        let may_clone =
+            |source: &Image<R>| new.reaches(from) && from.id == pool.id && is_shallow(source, depth_max);
+        let of_snapshot = async |image: &str, snap: &str, wants_clone: bool| {
+            with(open_at(from, image, snap).await?, async |source: &Image<R>| {
+                match wants_clone && may_clone(source) {
+                    true => new.clone_of(source, snap).await,
+                    false => new.copy(source, None, stop).await,
+                }
+            })
+            .await
+        };
+        match content {
+            Content::Empty => new.empty().await,
+            Content::Image(file, format) => new.of_image(from, &file.image, format.as_deref(), stop).await,
+            Content::Snapshot(source, id) => {
+                of_snapshot(&source.image, &snap_name(id), !layout.flatten_from_snapshot).await
+            }
+            Content::Volume(at) => {
+                let snap = format!("{name}{CLONE_SNAP}");
+                change(from, &at.image, async |source: &Image<R>| {
+                    take(source, &snap).await?;
+                    let is_clone = may_clone(source) && clone_depth(source) < layout.max_clone_depth.into();
+                    let made = of_snapshot(&at.image, &snap, is_clone).await;
+                    if is_clone { made } else { made.and(remove_snap(source, &snap).await) }
+                })
+                .await
+            }
+        }
     })
     .await
 }
 
-/// True when disks that are made of this one share its bytes.
-fn is_shared<R: Host>(from: &Image<R>) -> bool {
-    from.size() > 0 && std::iter::successors(from.parent(), Image::parent).count() < DEPTH_MAX
-}
-
-/// Makes a clone of an open snapshot, and makes it as large as it shall be.
-async fn clone<R: Host>(
-    from: &Image<R>,
-    snap: &str,
-    to: &Pool<R>,
-    name: &str,
-    size: u64,
-    stop: &Stop,
-) -> Result<(), Fail> {
-    if !is_shared(from) {
-        return unpack(from, Format::Raw, to, name, size, stop).await;
-    }
-    let how = Create::default();
-    match from.clone_to(snap, to, name, &how, 2).await {
-        // (Some users may read images, but not enter itself there. The older kind needs no more.)
-        Err(Errno::EPERM | Errno::EACCES) => from.clone_to(snap, to, name, &how, 1).await.at(name)?,
-        done => done.at(name)?,
-    }
-    let clone = open(to, name).await?;
-    with(clone, async |clone: &Image<R>| clone.resize(size, false, |_, _| ()).await.at(name)).await
-}
-
-/// Makes a volume. Bytes of others are shared where that is possible.
-pub async fn create<R: Host>(
-    rados: &R,
-    volume: &str,
-    size: u64,
-    origin: &Origin,
-    stop: &Stop,
-) -> Result<(), Fail> {
-    let (volumes, bytes) = (pool(rados, "volumes").await?, size * GIB);
-    let of_snapshot = async |source: &str, snap: &str, new: &str| {
-        let source = open_at(&volumes, &name(source), snap).await?;
-        with(source, async |source: &Image<R>| clone(source, snap, &volumes, new, bytes, stop).await).await
-    };
-    let make = async |new: &str| match origin {
-        Origin::Nothing => {
-            directory::create(&volumes, new, bytes, &Create::default()).await.at(new)?;
-            Ok(())
-        }
-        Origin::Image(id) => of_image(id, None, &volumes, new, bytes, stop).await,
-        Origin::Packed { image, format } => of_image(image, Some(format), &volumes, new, bytes, stop).await,
-        Origin::Snapshot { snapshot, volume } => of_snapshot(volume, &snap_name(snapshot), new).await,
-        Origin::Volume(id) => {
-            let snap = format!("{}{CLONE_SNAP}", name(volume));
-            let source = open(&volumes, &name(id)).await?;
-            with(source, async |source: &Image<R>| {
-                take(source, &snap).await?;
-                let made = of_snapshot(id, &snap, new).await;
-                if is_shared(source) { made } else { made.and(remove_snap(source, &snap).await) }
-            })
-            .await
-        }
-    };
-    build(&volumes, &name(volume), make).await
-}
-
 async fn change<R: Host>(
-    rados: &R,
+    pool: &Pool<R>,
     volume: &str,
     work: impl AsyncFnOnce(&Image<R>) -> Result<(), Fail>,
 ) -> Result<(), Fail> {
-    with(open(&pool(rados, "volumes").await?, &name(volume)).await?, work).await
+    with(open(pool, volume).await?, work).await
 }
 
 /// Turns off the features that need a single writer, as Cinder does for `multiattach`, or on again.
-pub async fn share<R: Host>(rados: &R, volume: &str, shared: bool) -> Result<(), Fail> {
+pub async fn share<R: Host>(pool: &Pool<R>, volume: &str, shared: bool) -> Result<(), Fail> {
     const SINGLE_WRITER: u64 = feature::EXCLUSIVE_LOCK | feature::OBJECT_MAP | feature::FAST_DIFF;
     const WHAT: &str = "changing the volume's features";
     let update = async |image: &Image<R>| {
@@ -133,34 +171,34 @@ pub async fn share<R: Host>(rados: &R, volume: &str, shared: bool) -> Result<(),
         }
         if shared { Ok(()) } else { image.rebuild_object_map(SnapId::HEAD, |_, _| ()).await.at(WHAT) }
     };
-    change(rados, volume, update).await
+    change(pool, volume, update).await
 }
 
 /// Makes a volume larger.
-pub async fn extend<R: Host>(rados: &R, volume: &str, size: u64) -> Result<(), Fail> {
+pub async fn extend<R: Host>(pool: &Pool<R>, volume: &str, size: u64) -> Result<(), Fail> {
     let grow = async |image: &Image<R>| {
         if image.size() >= size * GIB {
             return Ok(());
         }
         image.resize(size * GIB, false, |_, _| ()).await.at("extending the volume")
     };
-    change(rados, volume, grow).await
+    change(pool, volume, grow).await
 }
 /// Makes a volume as it was in a snapshot.
-pub async fn revert<R: Host>(rados: &R, volume: &str, snapshot: &str) -> Result<(), Fail> {
+pub async fn revert<R: Host>(pool: &Pool<R>, volume: &str, snapshot: &str) -> Result<(), Fail> {
     let back = async |image: &Image<R>| {
         image.snap_rollback(&snap_name(snapshot), |_, _| ()).await.at("going back to the snapshot")
     };
-    change(rados, volume, back).await
+    change(pool, volume, back).await
 }
 /// Takes a snapshot of a volume.
-pub async fn snapshot<R: Host>(rados: &R, volume: &str, snapshot: &str) -> Result<(), Fail> {
-    change(rados, volume, async |image: &Image<R>| take(image, &snap_name(snapshot)).await).await
+pub async fn snapshot<R: Host>(pool: &Pool<R>, volume: &str, snapshot: &str) -> Result<(), Fail> {
+    change(pool, volume, async |image: &Image<R>| take(image, &snap_name(snapshot)).await).await
 }
 /// Removes a snapshot. Volumes that were made of it keep what they share.
-pub async fn unsnapshot<R: Host>(rados: &R, volume: &str, snapshot: &str) -> Result<(), Fail> {
+pub async fn unsnapshot<R: Host>(pool: &Pool<R>, volume: &str, snapshot: &str) -> Result<(), Fail> {
     let gone =
-        change(rados, volume, async |image: &Image<R>| remove_snap(image, &snap_name(snapshot)).await).await;
+        change(pool, volume, async |image: &Image<R>| remove_snap(image, &snap_name(snapshot)).await).await;
     match gone {
         // (Without its volume there is no snapshot.)
         Err(Fail { again: false, .. }) => Ok(()),

@@ -13,15 +13,15 @@ use std::time::Duration;
 
 const SERVERS: &str = "/compute/v2.1/servers";
 
-fn cut(w: &mut World, host: usize) {
+pub fn cut(w: &mut World, host: usize) {
     w.hosts[host].cut_until = Duration::MAX;
 }
 
-fn mend(w: &mut World, host: usize) {
+pub fn mend(w: &mut World, host: usize) {
     w.hosts[host].cut_until = Duration::ZERO;
 }
 
-fn wait(w: &mut World, seconds: u32) {
+pub fn wait(w: &mut World, seconds: u32) {
     w.run(5 * seconds);
 }
 
@@ -32,7 +32,7 @@ fn time(w: &mut World, is: impl Fn(&mut World) -> bool) -> u64 {
     (w.now - began).as_secs()
 }
 
-fn runs_on(id: &str, host: usize) -> impl Fn(&mut World) -> bool {
+pub fn runs_on(id: &str, host: usize) -> impl Fn(&mut World) -> bool {
     move |w| copies(w, id).contains(&(host, Running))
 }
 

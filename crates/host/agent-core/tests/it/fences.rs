@@ -11,6 +11,9 @@ use std::net::{IpAddr, Ipv4Addr};
 #[derive(Default)]
 pub struct Fences {
     pub blocklist: BTreeSet<IpAddr>,
+    /// That of a second cluster.
+    pub other_blocklist: BTreeSet<IpAddr>,
+    pub is_other_silent: bool,
     /// The lines of the audit log.
     pub events: Vec<String>,
     /// A planted bug: agents report another address than their guests use.
@@ -60,8 +63,15 @@ impl World {
                     return Outcome::Failed { why: "its machine answers".into(), again: false };
                 }
             }
-            FenceOrder::Raise(addresses) => self.fences.blocklist.extend(addresses),
-            FenceOrder::Lift(addresses) => {
+            FenceOrder::Raise(Some(_), _) | FenceOrder::Lift(Some(_), _) if self.fences.is_other_silent => {
+                return Outcome::Failed { why: "it does not answer".into(), again: true };
+            }
+            FenceOrder::Raise(Some(_), addresses) => self.fences.other_blocklist.extend(addresses),
+            FenceOrder::Lift(Some(_), addresses) => {
+                self.fences.other_blocklist.retain(|a| !addresses.contains(a))
+            }
+            FenceOrder::Raise(None, addresses) => self.fences.blocklist.extend(addresses),
+            FenceOrder::Lift(None, addresses) => {
                 for host in self.hosts.iter().filter(|h| addresses.contains(&h.address)) {
                     let is_listed = self.fences.blocklist.contains(&host.address);
                     let is_clean = !is_listed || host.fake.writers().is_empty();

@@ -1,5 +1,6 @@
 //! Whole hosts: the cloud's machine, agents and hypervisors that exist only in memory, driven by one seed.
 
+mod backends;
 mod evacuations;
 mod fences;
 mod golden;

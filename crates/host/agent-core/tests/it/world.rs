@@ -487,19 +487,19 @@ impl World {
                 });
             }
             Job::Volume(volume::Order::Create { volume, size, .. }) => {
-                self.volumes.insert(volume.clone(), *size);
+                self.volumes.insert(volume_id(volume).to_owned(), *size);
             }
             Job::Volume(volume::Order::Extend { volume, size }) => {
-                *self.volumes.get_mut(volume).unwrap() = *size
+                *self.volumes.get_mut(volume_id(volume)).unwrap() = *size
             }
             Job::Volume(volume::Order::Share { volume, shared: true }) => {
-                self.lockless.insert(volume.clone());
+                self.lockless.insert(volume_id(volume).to_owned());
             }
             Job::Volume(volume::Order::Share { volume, shared: false }) => {
-                self.lockless.remove(volume);
+                self.lockless.remove(volume_id(volume));
             }
             Job::Volume(volume::Order::Delete { volume }) => {
-                self.volumes.remove(volume);
+                self.volumes.remove(volume_id(volume));
             }
             Job::Volume(_) | Job::Image(_) => {}
         }
@@ -524,6 +524,7 @@ impl World {
                 self.disks.get_mut(name).unwrap_or_else(|| panic!("{BEFORE_RESIZE} of {name}")).1 = false;
             }
             DiskOrder::Fence(images) => {
+                let images: Vec<String> = images.iter().map(ToString::to_string).collect();
                 self.fenced.extend(images.clone());
                 for (n, host) in self.hosts.iter().enumerate() {
                     let machines = host.fake.machines().into_iter();
@@ -670,6 +671,11 @@ impl World {
         self.hosts[n].wanted.clone_from(&wanted);
         agent.wanted(self.now, wanted);
     }
+}
+
+/// The id in an image's name.
+fn volume_id(volume: &cloud_core::storage::Location) -> &str {
+    volume.image.trim_start_matches("volume-")
 }
 
 fn keep_secret(fake: &mut Fake, now: Duration) {

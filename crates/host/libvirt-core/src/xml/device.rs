@@ -139,8 +139,8 @@ impl Disk {
         let driver = Element::new("driver")
             .with("name", "qemu")
             .with("type", "raw")
-            .with("cache", if options.shared { "none" } else { "writeback" })
-            .with("discard", "unmap");
+            .with("cache", if options.shared { "none" } else { options.cache.name() })
+            .with("discard", if options.ignores_discard { "ignore" } else { "unmap" });
         Element::new("disk")
             .with("type", kind)
             .with("device", if self.cdrom { "cdrom" } else { "disk" })

@@ -1,0 +1,177 @@
+//! The scheduler: the backend for a volume, by its type's extra specs and by room. It follows Cinder's
+//! capabilities filter, capacity filter and capacity weigher.
+
+use cloud_state::Here;
+use cloud_state::storage::{Backend, Capacity, Health, Owner};
+use cloud_state::volume::{Metadata, Tables, VolumesBy};
+use http_core::query::parse_bool;
+use serde_json::{Value, json};
+
+/// What a volume needs of its backend.
+#[derive(Clone, Copy, Debug)]
+pub struct Request<'a> {
+    /// Its type's extra specs.
+    pub specs: &'a Metadata,
+    /// Its size.
+    pub gib: u64,
+    /// The backend of its source. That one is taken if it fits, because there a clone copies nothing.
+    pub near: Option<&'a str>,
+}
+
+fn gib(bytes: u64) -> f64 {
+    bytes as f64 / f64::from(1 << 30)
+}
+
+fn allocated_gib(all: &Tables, backend: &Backend) -> u64 {
+    all.volumes.totals(VolumesBy::Backend(&backend.name)).amounts[0]
+}
+
+fn capacity(here: &Here, backend: &Backend) -> Option<Capacity> {
+    here.backends.get(&backend.name)?.capacity()
+}
+
+/// True if the backend's cluster answered at the last look.
+pub fn is_up(here: &Here, backend: &Backend) -> bool {
+    matches!(here.backends.get(&backend.name), Some(Health::Up(_)))
+}
+
+/// The FSID of a backend's cluster. That of the cloud's own is unknown until it was reached.
+pub fn fsid<'a>(here: &'a Here, backend: &'a Backend) -> Option<&'a str> {
+    backend.pool.account.cluster.as_deref().or(here.ceph.as_ref().map(|ceph| ceph.fsid.as_str()))
+}
+
+/// What a backend says of itself. Extra specs are compared with this.
+pub fn capabilities(here: &Here, all: &Tables, backend: &Backend) -> Value {
+    let room = |bytes: fn(Capacity) -> u64| match capacity(here, backend) {
+        Some(capacity) => json!((gib(bytes(capacity)) * 100.0).round() / 100.0),
+        None => json!("unknown"),
+    };
+    let (fsid, pool) = (fsid(here, backend).unwrap_or_default(), &backend.pool);
+    json!({
+        "vendor_name": "Open Source", "driver_version": "1.3.0", "storage_protocol": backend.protocol,
+        "total_capacity_gb": room(|c| c.total_bytes), "free_capacity_gb": room(|c| c.free_bytes),
+        "reserved_percentage": backend.reserved_percentage, "multiattach": true,
+        "thin_provisioning_support": true, "max_over_subscription_ratio": format!("{:?}", backend.over_subscription),
+        "location_info": format!("ceph:/etc/ceph/ceph.conf:{fsid}:{}:{}", pool.account.user, pool.name),
+        "backend_state": if is_up(here, backend) { "up" } else { "down" }, "qos_support": true,
+        "volume_backend_name": backend.volume_backend_name, "replication_enabled": false,
+        "allocated_capacity_gb": allocated_gib(all, backend), "filter_function": null, "goodness_function": null,
+    })
+}
+
+/// True if a capability's value meets an extra spec, which may begin with one of Cinder's operators.
+pub fn satisfies(value: &Value, spec: &str) -> bool {
+    let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    let mut words = spec.split_whitespace();
+    let (operator, operand) = (words.next().unwrap_or_default(), words.clone().next().unwrap_or_default());
+    let by_number = text.parse::<f64>().ok().zip(operand.parse::<f64>().ok());
+    let order = match operator.strip_prefix('s') {
+        Some(_) => Some(text.as_str().cmp(operand)),
+        None => by_number.and_then(|(have, wanted)| have.partial_cmp(&wanted)),
+    };
+    match operator {
+        "<or>" => words.step_by(2).any(|word| word == text),
+        "<in>" => text.contains(operand),
+        "<is>" => parse_bool(&text).unwrap_or(false) == parse_bool(operand).unwrap_or(false),
+        "==" | "s==" => order.is_some_and(|order| order.is_eq()),
+        "!=" | "s!=" => order.is_some_and(|order| order.is_ne()),
+        "=" | ">=" | "s>=" => order.is_some_and(|order| order.is_ge()),
+        "<=" | "s<=" => order.is_some_and(|order| order.is_le()),
+        "s>" => order.is_some_and(|order| order.is_gt()),
+        "s<" => order.is_some_and(|order| order.is_lt()),
+        _ => text == spec || value.is_boolean() && parse_bool(spec) == value.as_bool(),
+    }
+}
+
+/// True while the cloud has only the backend that it came with. That takes volumes of each type and size, as
+/// it did before there were backends.
+fn is_unconfigured(all: &Tables) -> bool {
+    all.storage().backends.values().all(|backend| backend.owner == Owner::Default)
+}
+
+/// Refuses a backend that lacks what a type's extra specs ask for.
+pub fn check_specs(here: &Here, all: &Tables, backend: &Backend, specs: &Metadata) -> Result<(), String> {
+    if is_unconfigured(all) {
+        return Ok(());
+    }
+    let capabilities = capabilities(here, all, backend);
+    for (key, spec) in specs {
+        let name = match key.split_once(':') {
+            None => key,
+            Some(("capabilities", name)) => name,
+            // It is meant for a driver.
+            Some(_) => continue,
+        };
+        let is_met = match (name, capabilities.get(name)) {
+            // Each backend can do both.
+            ("multiattach", _) => true,
+            (_, value) => value.is_some_and(|value| satisfies(value, spec)),
+        };
+        if !is_met {
+            return Err("No backend has the capabilities that the volume's type asks for.".to_owned());
+        }
+    }
+    Ok(())
+}
+
+/// The GiB that may still be promised to volumes. `None` if the room is unknown, as in a cluster whose OSDs
+/// have not reported yet.
+fn virtual_free_gib(here: &Here, all: &Tables, backend: &Backend) -> Option<f64> {
+    let Capacity { total_bytes, free_bytes } = capacity(here, backend).filter(|c| c.total_bytes > 0)?;
+    let reserved = gib(total_bytes) * f64::from(backend.reserved_percentage) / 100.0;
+    let unpromised = gib(total_bytes) * backend.over_subscription - allocated_gib(all, backend) as f64;
+    Some(unpromised.min((gib(free_bytes) - reserved) * backend.over_subscription))
+}
+
+/// Refuses a backend that cannot take one more such volume. The reason is for tenants, and names no backend.
+pub fn check(here: &Here, all: &Tables, backend: &Backend, request: &Request<'_>) -> Result<(), String> {
+    check_specs(here, all, backend, request.specs)?;
+    if backend.disabled.is_some() {
+        return Err("The backends for the volume's type are disabled.".to_owned());
+    }
+    let is_full = virtual_free_gib(here, all, backend).is_some_and(|free| free < request.gib as f64);
+    if is_full && !is_unconfigured(all) {
+        return Err(format!("No backend for the volume's type has room for {} GiB.", request.gib));
+    }
+    Ok(())
+}
+
+/// The backend for a new volume. One that does not answer is taken only if no other fits: the volume waits.
+pub fn choose<'s>(here: &Here, all: &'s Tables, request: &Request<'_>) -> Result<&'s Backend, String> {
+    let backends = || all.storage().backends.values();
+    let rank = |backend: &Backend| {
+        let free = virtual_free_gib(here, all, backend).unwrap_or(0.0) as u64;
+        let fewer = std::cmp::Reverse(allocated_gib(all, backend));
+        (request.near == Some(backend.name.as_str()), is_up(here, backend), free, fewer)
+    };
+    let best = backends().filter(|b| check(here, all, b, request).is_ok()).max_by_key(|b| rank(b));
+    best.ok_or_else(|| {
+        let closest = backends().max_by_key(|b| check_specs(here, all, b, request.specs).is_ok());
+        let why = closest.and_then(|backend| check(here, all, backend, request).err());
+        format!("No valid backend was found. {}", why.as_deref().unwrap_or("The cloud has none."))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn extra_specs_have_cinders_operators() {
+        let cases = [
+            (json!("fast"), "fast", "Fast"),
+            (json!("Open Source"), "Open Source", "Open"),
+            (json!("ssd"), "<or> hdd <or> ssd", "<or> hdd <or> nvme"),
+            (json!("<or>"), "<in> or", "<or> a <or> b"),
+            (json!(true), "<is> True", "<is> False"),
+            (json!(false), "False", "True"),
+            (json!(7.5), "= 7", ">= 8"),
+            (json!("20.0"), "== 20", "!= 20"),
+            (json!("unknown"), "s!= known", "!= 1"),
+            (json!("b"), "s> a", "s<= a"),
+        ];
+        for (value, met, unmet) in cases {
+            assert!(satisfies(&value, met) && !satisfies(&value, unmet), "{value}");
+        }
+    }
+}

@@ -1,0 +1,209 @@
+//! Backends as administrators see Cinder's: services, hosts, pools and capabilities.
+
+use crate::common::{ZONE, need_admin, whole};
+use crate::{kinds, scheduler};
+use cloud_state::storage::{Backend, Storage};
+use cloud_state::table::Row;
+use cloud_state::volume::{SnapshotsBy, VolumesBy};
+use cloud_state::{Ctx, Reply, State, When};
+use http_core::{Answer, Fault, Fields};
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+
+const VOLUME: &str = "cinder-volume";
+
+struct Service<'s> {
+    binary: &'static str,
+    host: String,
+    is_up: bool,
+    backend: Option<&'s Backend>,
+}
+
+impl Service<'_> {
+    fn disabled(&self) -> Option<&String> {
+        self.backend?.disabled.as_ref()
+    }
+}
+
+fn services<'s>(ctx: &Ctx<'_>, state: &'s State) -> Vec<Service<'s>> {
+    let is_up = ctx.here.ceph.is_some();
+    let shared = |binary| Service { binary, host: Backend::MACHINE.to_owned(), is_up, backend: None };
+    let backends = state.storage().backends.values().map(|backend| Service {
+        binary: VOLUME,
+        host: backend.service(),
+        is_up: scheduler::is_up(ctx.here, backend),
+        backend: Some(backend),
+    });
+    [shared("cinder-backup")].into_iter().chain(backends).chain([shared("cinder-scheduler")]).collect()
+}
+
+/// `GET /v3/{project_id}/os-services`.
+pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
+    need_admin(ctx, "volume_extension:services:index")?;
+    let fits = |name: &str, value: &str| ctx.request.query(name).is_none_or(|wanted| wanted == value);
+    let is_wanted = |s: &Service<'_>| {
+        fits("binary", s.binary) && (fits("host", &s.host) || fits("host", Backend::MACHINE))
+    };
+    let show = |s: Service<'_>| {
+        let state = if s.is_up { "up" } else { "down" };
+        let mut body = json!({
+            "binary": s.binary, "host": s.host, "zone": ZONE,
+            "status": if s.disabled().is_some() { "disabled" } else { "enabled" }, "state": state,
+            "updated_at": When::from(ctx.now).micros(), "disabled_reason": s.disabled().filter(|r| !r.is_empty()),
+        });
+        if s.binary == VOLUME {
+            body["replication_status"] = "disabled".into();
+            body["active_backend_id"] = Value::Null;
+            body["frozen"] = false.into();
+            if ctx.is_from(49) {
+                body["backend_state"] = state.into();
+            }
+        }
+        if ctx.is_from(7) {
+            body["cluster"] = Value::Null;
+        }
+        body
+    };
+    let all: Value = services(ctx, state).into_iter().filter(is_wanted).map(show).collect();
+    Ok(Answer::json(200, &json!({"services": all})))
+}
+
+/// `PUT /v3/{project_id}/os-services/{what}`. A disabled backend gets no new volumes, and serves those it has.
+pub fn change(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    need_admin(ctx, "volume_extension:services:update")?;
+    let (all, what) = (whole(ctx)?, ctx.param("what"));
+    let f = Fields(&all);
+    let host = f.need_text("host", 1..=255)?;
+    if matches!(what, "freeze" | "thaw") {
+        let unknown = || Fault::bad_request(format!("No service found with host={host}"));
+        state.storage().backend_at(host).ok_or_else(unknown)?;
+        return Err(Fault::absent("frozen backends").into());
+    }
+    let binary = f.text("binary", 1..=255)?.or(f.text("service", 1..=255)?).unwrap_or_default();
+    let service = services(ctx, state).into_iter().find(|s| s.binary == binary && s.host == host);
+    let unknown = || Fault::not_found(format!("Service {binary} could not be found on host {host}."));
+    let backend = service.ok_or_else(unknown)?.backend;
+    let disabled = match what {
+        "enable" => None,
+        "disable" => Some(String::new()),
+        "disable-log-reason" => Some(f.need_text("disabled_reason", 1..=255)?.trim().to_owned()),
+        _ => return Err(Fault::absent("this action of services").into()),
+    };
+    let backend = backend.ok_or_else(|| Fault::absent("switching off another service than a backend"))?;
+    if state.level() < Storage::SINCE {
+        return Err(Fault::conflict("That needs format level 2: finalize the upgrade first.").into());
+    }
+    let status = if disabled.is_some() { "disabled" } else { "enabled" };
+    let mut body = json!({"host": host, "binary": binary, "service": "", "disabled": disabled.is_some(), "status": status});
+    if what != "disable" {
+        body["disabled_reason"] = json!(disabled);
+    }
+    let mut storage = state.storage().clone();
+    storage.backends.insert(backend.name.clone(), Backend { disabled, ..backend.clone() });
+    state.volume.settings.put(storage);
+    Ok(Answer::json(200, &body))
+}
+
+/// `GET /v3/{project_id}/scheduler-stats/get_pools`.
+pub fn pools(ctx: &Ctx<'_>, state: &State) -> Reply {
+    need_admin(ctx, "scheduler_extension:scheduler_stats:get_pools")?;
+    let all = &state.volume;
+    let mut backends: Vec<&Backend> =
+        all.storage().backends.values().filter(|b| b.disabled.is_none()).collect();
+    for (key, value) in ctx.request.queries() {
+        match key.as_str() {
+            "name" => backends.retain(|backend| backend.host() == value),
+            "volume_type" => {
+                let specs = kinds::choose(ctx, state, Some(&value), None).ok().map(|kind| &kind.specs);
+                backends
+                    .retain(|b| specs.is_some_and(|s| scheduler::check_specs(ctx.here, all, b, s).is_ok()));
+            }
+            _ if key == "detail" || !ctx.is_from(28) => {}
+            _ if ctx.is_from(31) => {
+                let message = format!("Invalid filters {key:.100} are found in query options.");
+                return Err(Fault::bad_request(message).into());
+            }
+            _ => backends.retain(|backend| {
+                let capabilities = scheduler::capabilities(ctx.here, all, backend);
+                capabilities.get(&key).is_some_and(|have| scheduler::satisfies(have, &value))
+            }),
+        }
+    }
+    let is_detailed = ctx.request.switch("detail")?;
+    let show = |backend: &Backend| {
+        let mut pool = json!({"name": backend.host()});
+        if is_detailed {
+            pool["capabilities"] = scheduler::capabilities(ctx.here, all, backend);
+            pool["capabilities"]["timestamp"] = When::from(ctx.now).micros().into();
+        }
+        pool
+    };
+    Ok(Answer::json(200, &json!({"pools": backends.into_iter().map(show).collect::<Value>()})))
+}
+
+/// `GET /v3/{project_id}/os-hosts`.
+pub fn hosts(ctx: &Ctx<'_>, state: &State) -> Reply {
+    need_admin(ctx, "volume_extension:hosts")?;
+    let is_in_zone = ctx.request.query("zone").is_none_or(|zone| zone.is_empty() || zone == ZONE);
+    let all = services(ctx, state).into_iter().filter(|s| is_in_zone && s.disabled().is_none()).map(|s| {
+        json!({
+            "host_name": s.host, "service": s.binary, "zone": ZONE,
+            "service-status": if s.is_up { "available" } else { "unavailable" }, "service-state": "enabled",
+            "last-update": When::from(ctx.now).micros(),
+        })
+    });
+    Ok(Answer::json(200, &json!({"hosts": all.collect::<Value>()})))
+}
+
+fn named<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<&'s Backend, Fault> {
+    let host = ctx.param("host");
+    state
+        .storage()
+        .backend_at(host)
+        .ok_or_else(|| Fault::not_found(format!("Host {host} could not be found.")))
+}
+
+/// `GET /v3/{project_id}/os-hosts/{host}`: what each project has there.
+pub fn host(ctx: &Ctx<'_>, state: &State) -> Reply {
+    need_admin(ctx, "volume_extension:hosts")?;
+    let (all, backend) = (&state.volume, named(ctx, state)?);
+    const TOTAL: &str = "(total)";
+    let mut uses: BTreeMap<&str, [u64; 4]> = [(TOTAL, [0; 4])].into();
+    for v in all.volumes.by(VolumesBy::Backend(&backend.name)) {
+        let snapshots = all.snapshots.by(SnapshotsBy::Volume(&v.id)).map(|s| (&s.project, [0, 0, 1, s.size]));
+        for (project, amounts) in snapshots.chain([(&v.project, [1, v.size, 0, 0])]) {
+            for name in [TOTAL, project] {
+                uses.entry(name).or_default().iter_mut().zip(amounts).for_each(|(sum, n)| *sum += n);
+            }
+        }
+    }
+    let resources = uses.into_iter().map(|(project, amounts)| {
+        let [volumes, volume_gib, snapshots, snapshot_gib] = amounts.map(|n| n.to_string());
+        json!({"resource": {
+            "host": ctx.param("host"), "project": project, "volume_count": volumes, "total_volume_gb": volume_gib,
+            "snapshot_count": snapshots, "total_snapshot_gb": snapshot_gib,
+        }})
+    });
+    Ok(Answer::json(200, &json!({"host": resources.collect::<Value>()})))
+}
+
+/// `GET /v3/{project_id}/capabilities/{host}`.
+pub fn capabilities(ctx: &Ctx<'_>, state: &State) -> Reply {
+    need_admin(ctx, "volume_extension:capabilities")?;
+    let all = scheduler::capabilities(ctx.here, &state.volume, named(ctx, state)?);
+    let property =
+        |title, description| json!({"title": title, "description": description, "type": "boolean"});
+    let body = json!({
+        "namespace": format!("OS::Storage::Capabilities::{}", ctx.param("host")),
+        "vendor_name": all["vendor_name"], "volume_backend_name": all["volume_backend_name"], "pool_name": null,
+        "driver_version": all["driver_version"], "storage_protocol": all["storage_protocol"],
+        "display_name": null, "description": null, "visibility": null, "replication_targets": [],
+        "properties": {
+            "thin_provisioning": property("Thin Provisioning", "Sets thin provisioning."),
+            "compression": property("Compression", "Enables compression."),
+            "qos": property("QoS", "Enables QoS."),
+            "replication_enabled": property("Replication", "Enables replication."),
+        },
+    });
+    Ok(Answer::json(200, &body))
+}

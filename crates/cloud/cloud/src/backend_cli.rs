@@ -1,0 +1,177 @@
+//! `loligo cloud backend`: the operator's commands for backends, pools and Ceph's users.
+
+use crate::admin::{Operation, call};
+use crate::backends::{Definitions, Summary, ini};
+use anyhow::{Context, ensure};
+use clap::{Args, Subcommand};
+use cloud_core::storage::Owner;
+use runtime::say;
+use serde::de::IgnoredAny;
+use std::path::{Path, PathBuf};
+
+#[derive(Subcommand)]
+pub enum BackendCommand {
+    /// Show the backends, with their state and room
+    List {
+        /// All that is known of each, as JSON
+        #[arg(long)]
+        json: bool,
+        /// The folder of a member on this machine
+        #[arg(long)]
+        dir: PathBuf,
+    },
+    /// Add a backend, or replace its settings
+    Add(Add),
+    /// Remove a backend that has no volumes
+    Remove {
+        /// Its name
+        name: String,
+        /// The folder of a member on this machine
+        #[arg(long)]
+        dir: PathBuf,
+    },
+    /// Take the sections about storage of cinder.conf, glance-api.conf or nova.conf
+    Apply {
+        /// One of these files, or one with sections of several
+        file: PathBuf,
+        /// Only print what the file says
+        #[arg(long)]
+        dry_run: bool,
+        /// The file has all backends of `loligo deploy`
+        #[arg(long, hide = true)]
+        deployed: bool,
+        /// The folder of a member on this machine
+        #[arg(long, required_unless_present = "dry_run")]
+        dir: Option<PathBuf>,
+    },
+    /// Try each pool as its user, and name the rights that are missing
+    Check {
+        /// The folder of a member on this machine
+        #[arg(long)]
+        dir: PathBuf,
+    },
+}
+
+#[derive(Args)]
+pub struct Add {
+    /// Its name. Types choose it by volume_backend_name=NAME
+    name: String,
+    /// The Ceph pool
+    #[arg(long)]
+    pool: String,
+    /// The Ceph user, without `client.` [default: cinder]
+    #[arg(long)]
+    user: Option<String>,
+    /// The cluster's ceph.conf [default: the cloud's own cluster]
+    #[arg(long)]
+    ceph_conf: Option<String>,
+    /// The keyring with the user's key [default: those that ceph.conf names]
+    #[arg(long)]
+    keyring: Option<String>,
+    /// One of Cinder's options, such as rbd_max_clone_depth=3; may be repeated
+    #[arg(long, value_name = "KEY=VALUE")]
+    set: Vec<String>,
+    /// The folder of a member on this machine
+    #[arg(long)]
+    dir: PathBuf,
+}
+
+impl BackendCommand {
+    pub fn run(self) -> anyhow::Result<()> {
+        match self {
+            BackendCommand::List { json, dir } => list(&dir, json),
+            BackendCommand::Add(args) => add(args),
+            BackendCommand::Remove { name, dir } => {
+                call::<IgnoredAny>(&dir, &Operation::RemoveBackend(name.clone()))?;
+                Ok(say::line(&format!("{name} is no backend any more"))?)
+            }
+            BackendCommand::Apply { file, dry_run, deployed, dir } => {
+                apply(&file, dir.as_deref().filter(|_| !dry_run), deployed)
+            }
+            BackendCommand::Check { dir } => check(&dir),
+        }
+    }
+}
+
+fn warn(warnings: impl IntoIterator<Item = String>) {
+    warnings.into_iter().for_each(|warning| eprintln!("warning: {warning}"));
+}
+
+fn list(dir: &Path, as_json: bool) -> anyhow::Result<()> {
+    let all: Vec<Summary> = call(dir, &Operation::ListBackends)?;
+    if as_json {
+        return Ok(say::line(&serde_json::to_string_pretty(&all)?)?);
+    }
+    let row = |b: &Summary| {
+        let capability = |name: &str| b.capabilities[name].to_string().trim_matches('"').to_owned();
+        let reason = b.reason.iter().filter(|reason| !reason.is_empty());
+        let state = reason.fold(b.state.clone(), |state, reason| format!("{state}: {reason}"));
+        let (chosen_by, cluster) =
+            (capability("volume_backend_name"), b.cluster.clone().unwrap_or_else(|| "-".into()));
+        let (allocated, free) = (capability("allocated_capacity_gb"), capability("free_capacity_gb"));
+        [b.name.clone(), chosen_by, cluster, b.pool.clone(), b.user.clone(), allocated, free, state]
+    };
+    let head =
+        ["NAME", "VOLUME_BACKEND_NAME", "CLUSTER", "POOL", "USER", "ALLOCATED_GIB", "FREE_GIB", "STATE"];
+    let rows: Vec<[String; 8]> = [head.map(str::to_owned)].into_iter().chain(all.iter().map(row)).collect();
+    let widths: [usize; 8] = std::array::from_fn(|n| rows.iter().map(|row| row[n].len()).max().unwrap_or(0));
+    for row in &rows {
+        let cells: Vec<String> =
+            row.iter().zip(widths).map(|(cell, width)| format!("{cell:width$}")).collect();
+        say::line(cells.join("  ").trim_end())?;
+    }
+    Ok(())
+}
+
+/// The files are read here: the daemon may have no right to them.
+fn define(dir: &Path, mut definitions: Definitions) -> anyhow::Result<()> {
+    definitions.read_files()?;
+    let names: Vec<String> = definitions.parts().into_iter().map(|(name, ..)| name).collect();
+    warn(call::<Vec<String>>(dir, &Operation::DefineStorage(Box::new(definitions)))?);
+    Ok(names.iter().try_for_each(|name| say::line(&format!("{name}: configured")))?)
+}
+
+fn add(Add { name, pool, user, ceph_conf, keyring, set, dir }: Add) -> anyhow::Result<()> {
+    let mut values = ini::Values::new();
+    for pair in &set {
+        let (key, value) =
+            pair.split_once('=').with_context(|| format!("--set {pair}: expected KEY=VALUE"))?;
+        values.insert(key.trim().to_owned(), value.trim().to_owned());
+    }
+    let flags = [
+        ("rbd_pool", Some(pool)),
+        ("rbd_user", user),
+        ("rbd_ceph_conf", ceph_conf),
+        ("rbd_keyring_conf", keyring),
+    ];
+    values.extend(flags.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?))));
+    define(&dir, ini::one_backend(&name, values)?)
+}
+
+/// Without a folder it only prints.
+fn apply(file: &Path, dir: Option<&Path>, is_deployed: bool) -> anyhow::Result<()> {
+    let owner = if is_deployed { Owner::Deploy } else { Owner::Command };
+    let ini::Parsed { mut definitions, warnings, rest } = ini::read(file, owner)?;
+    // In that file an unknown key is an error.
+    ensure!(!is_deployed || warnings.is_empty(), "{}", warnings.join("; "));
+    warn(warnings);
+    warn(rest.iter().flat_map(|(section, values)| values.keys().map(|key| ini::meaningless(section, key))));
+    if is_deployed {
+        definitions.retires = vec![Owner::Deploy];
+    } else {
+        ensure!(!definitions.parts().is_empty(), "{} says nothing about storage", file.display());
+    }
+    match dir {
+        Some(dir) => define(dir, definitions),
+        None => Ok(say::line(&serde_json::to_string_pretty(&definitions)?)?),
+    }
+}
+
+fn check(dir: &Path) -> anyhow::Result<()> {
+    let findings: Vec<(bool, String)> = call(dir, &Operation::CheckStorage)?;
+    for (is_fatal, text) in &findings {
+        say::line(&format!("{}: {text}", if *is_fatal { "error" } else { "warning" }))?;
+    }
+    ensure!(!findings.iter().any(|(is_fatal, _)| *is_fatal), "some pools cannot be used");
+    Ok(say::line("all pools can be used")?)
+}

@@ -1,0 +1,81 @@
+//! [`Sweeper`]: the leader empties the trash of all pools behind each order. Each cluster has a task of its
+//! own, so none waits for another.
+
+use crate::disks::trash;
+use crate::fencing::Fencing;
+use cloud_core::storage::{CephPool, ClusterId};
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+use std::time::Duration;
+use tokio::sync::Notify;
+use tokio::task::spawn_local;
+use tokio::time::{Instant, sleep, timeout};
+
+/// Between two looks into the trash while something there is open, or has failed.
+const RETRY: Duration = Duration::from_secs(3);
+
+/// The tasks that empty the trash.
+pub struct Sweeper {
+    fencing: Rc<Fencing>,
+    tasks: RefCell<BTreeMap<ClusterId, Rc<Notify>>>,
+}
+
+impl Sweeper {
+    pub fn new(fencing: Rc<Fencing>) -> Rc<Sweeper> {
+        Rc::new(Sweeper { fencing, tasks: RefCell::default() })
+    }
+
+    /// Something may have come into the trash.
+    pub fn wake(self: &Rc<Sweeper>) {
+        let this = self.clone();
+        // The machine may be at work now, and cannot be read.
+        spawn_local(async move {
+            let clusters: BTreeSet<ClusterId> =
+                this.fencing.ceph.storage(|s| s.pools().map(|pool| pool.account.cluster.clone()).collect());
+            for cluster in clusters {
+                let start = || {
+                    let litter = Rc::new(Notify::new());
+                    spawn_local(this.clone().sweep(cluster.clone(), litter.clone()));
+                    litter
+                };
+                this.tasks.borrow_mut().entry(cluster.clone()).or_insert_with(start).notify_one();
+            }
+        });
+    }
+
+    /// Ends when the cluster has no pool of the cloud any more.
+    async fn sweep(self: Rc<Sweeper>, cluster: ClusterId, litter: Rc<Notify>) {
+        let mut before = Ok(());
+        loop {
+            match before {
+                Ok(()) => litter.notified().await,
+                Err(_) => drop(timeout(RETRY, litter.notified()).await),
+            }
+            let is_here = |pool: &&CephPool| pool.account.cluster == cluster;
+            let pools: Vec<CephPool> =
+                self.fencing.ceph.storage(|s| s.pools().filter(is_here).cloned().collect());
+            if pools.is_empty() {
+                return drop(self.tasks.borrow_mut().remove(&cluster));
+            }
+            let Some(leadership) = self.fencing.leadership() else {
+                before = Ok(());
+                continue;
+            };
+            let (began, mut swept) = (Instant::now(), Ok(()));
+            for CephPool { account, name } in pools {
+                swept = swept.and(
+                    leadership.run_as(&account, async move |local| trash::sweep(local, &name).await).await,
+                );
+            }
+            if let Err(fail) = &swept
+                && swept != before
+            {
+                tracing::warn!("the trash was not emptied: {}", fail.why);
+            }
+            before = swept;
+            // A trash full of parents must not keep the cluster busy.
+            sleep(began.elapsed().min(RETRY)).await;
+        }
+    }
+}
