@@ -22,6 +22,11 @@ pub const OPENRC: &str = "openrc";
 /// The same for SDKs.
 pub const CLOUDS: &str = "clouds.yaml";
 
+/// The key of a backend's user, without `client.`.
+pub fn keyring(user: &str) -> String {
+    format!("ceph.client.{user}.keyring")
+}
+
 /// The secret with which a compute host speaks to the cloud.
 pub fn agent_secret(host: &str) -> String {
     format!("agent.{host}.secret")
@@ -58,5 +63,6 @@ pub fn check_openrc(text: &str) -> Result<(), String> {
 pub fn is_key(name: &str) -> bool {
     let is_agents = name.starts_with("agent.") && name.ends_with(".secret");
     let is_join = name.starts_with("cloud.") && name.ends_with(".join");
-    is_agents || is_join || GATHERED.contains(&name) || [GLANCE, CINDER].contains(&name)
+    let is_backends = name.starts_with("ceph.client.cinder-") && name.ends_with(".keyring");
+    is_agents || is_join || is_backends || GATHERED.contains(&name) || [GLANCE, CINDER].contains(&name)
 }

@@ -1,5 +1,6 @@
 //! [`Spec`]: the file of `deploy apply`, in TOML. `docs/deploying.md` explains it.
 
+use crate::backends::{self, Backends};
 use crate::disks::Disks;
 use crate::initial::{Initial, PUBLIC};
 use crate::target::Target;
@@ -97,6 +98,9 @@ pub struct Spec {
     /// See [`Initial`].
     #[serde(default)]
     pub initial: Initial,
+    /// Without this table the cloud's backends stay as they are.
+    #[serde(default, deserialize_with = "backends::read")]
+    pub backends: Option<Backends>,
     /// All hosts, by their short names.
     pub hosts: BTreeMap<String, HostSpec>,
 }
@@ -129,6 +133,9 @@ impl Spec {
             }
             [_, 0, (1..)] => Err("compute hosts need a host with the role \"cloud\"".into()),
             [_, 0, _] if spec.tls.is_some() => Err("tls needs a host with the role \"cloud\"".into()),
+            [_, 0, _] if spec.backends.is_some() => {
+                Err("backends need a host with the role \"cloud\"".into())
+            }
             [_, 0, _] if !spec.initial.resources().is_empty() => {
                 Err("initial needs a host with the role \"cloud\"".into())
             }

@@ -3,6 +3,7 @@
 //! Each step can be repeated, also after a power cut in its middle. A step holds no secret, so a plan can be
 //! printed. It names files of the working folder instead, and a host gets only those.
 
+use crate::backends::Backends;
 use crate::disks::Disks;
 use crate::files;
 use core::net::{IpAddr, SocketAddr};
@@ -120,6 +121,10 @@ pub enum Step {
     PermitAddress,
     /// Sets the address that moves with the cloud's leader, or removes it.
     ShareAddress(Option<SocketAddr>),
+    /// Makes pools for backends, and the user with this name for them.
+    BackendPools(String, Vec<String>),
+    /// Gives the cloud these backends, in place of those that an earlier file had.
+    ApplyBackends(Backends),
     /// Fetches the login of the cloud's administrator.
     FetchLogin,
     /// Lets a host into the cloud at an address.
@@ -164,6 +169,7 @@ impl Step {
             Step::CreateMds(_) => vec![files::BOOTSTRAP_MDS.into()],
             Step::StartCloud(..) => vec![files::GLANCE.into(), files::CINDER.into()],
             Step::JoinCloud(host) => vec![files::join(host)],
+            Step::ApplyBackends(backends) => backends.files(),
             Step::Admit(..) => vec![files::OPENRC.into()],
             Step::StartAgent(host, _) => vec![files::CINDER.into(), files::agent_secret(host)],
             _ => vec![],
@@ -176,6 +182,7 @@ impl Step {
             Step::GatherKeys => files::GATHERED.map(String::from).into(),
             Step::CloudPools => vec![files::GLANCE.into(), files::CINDER.into()],
             Step::AddMember(host, _) => vec![files::join(host)],
+            Step::BackendPools(user, _) => vec![files::keyring(user)],
             Step::FetchLogin => vec![files::CLOUDS.into(), files::OPENRC.into()],
             Step::Admit(host, _) => vec![files::agent_secret(host)],
             _ => vec![],
@@ -220,6 +227,10 @@ impl fmt::Display for Step {
             Step::PermitAddress => write!(f, "permit the cloud to hold its shared address"),
             Step::ShareAddress(Some(at)) => write!(f, "share the address {at}"),
             Step::ShareAddress(None) => write!(f, "share no address"),
+            Step::BackendPools(user, pools) => {
+                write!(f, "make client.{user} and its pools {}", pools.join(", "))
+            }
+            Step::ApplyBackends(backends) => write!(f, "configure the backends {:?}", backends.names()),
             Step::FetchLogin => write!(f, "fetch the cloud's login"),
             Step::Admit(host, _) => write!(f, "let {host} into the cloud"),
             Step::PrepareConsoles(at) => write!(f, "prepare the consoles at {at}"),

@@ -1,6 +1,7 @@
-//! The part of `deploy apply` for the cloud: members, their shared address, agents and consoles.
+//! The part of `deploy apply` for the cloud: members, their shared address, backends, agents and consoles.
 
 use super::draft::{Planner, Stage};
+use crate::backends::Backends;
 use crate::facts::Host;
 use crate::failure::Failure;
 use crate::files;
@@ -73,6 +74,9 @@ impl<'w> Planner<'w> {
         }
         let shared = spec.cloud_address.map(|ip| SocketAddr::new(ip.into(), CLOUD_PORT));
         self.alone(first, Step::ShareAddress(shared))?;
+        if let Some(backends) = &spec.backends {
+            self.backends(first, backends)?;
+        }
         // An `openrc` that lies here may have a newer password than the host's.
         if staying.is_empty() || !self.files.contains(files::OPENRC) {
             self.alone(first, Step::FetchLogin)?;
@@ -86,6 +90,17 @@ impl<'w> Planner<'w> {
         let urls: Vec<String> = wanted.iter().map(|(_, at)| format!("http://{at}/compute")).collect();
         let has_tls = staying.first().map_or(spec.tls != Some(false), |(_, host)| host.cloud_has_tls);
         self.agents(spec, &urls.join(","), has_tls)
+    }
+
+    fn backends(&mut self, member: &str, backends: &Backends) -> Result<(), Failure> {
+        for (user, pools) in backends.own_pools() {
+            self.at_monitor(Step::BackendPools(user, pools))?;
+        }
+        if let Some(file) = backends.files().iter().find(|file| !self.files.contains(*file)) {
+            let next = "copy it from the other cluster into the working folder";
+            return Err(Failure::new(format!("a backend names {file}, which is not here"), next));
+        }
+        self.alone(member, Step::ApplyBackends(backends.clone()))
     }
 
     fn check_address(&self, host: &str, key: &str, address: IpAddr) -> Result<(), Failure> {

@@ -16,12 +16,15 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::PathBuf;
 use tls::client_files::{CA, CONSOLE_CA};
 
+/// A pool that is there stays as it is.
+pub fn make_pool(ceph: &Ceph, pool: &str) -> anyhow::Result<()> {
+    ceph.run(&["osd", "pool", "create", pool, &PGS.to_string()])?;
+    ceph.run(&["osd", "pool", "application", "enable", pool, "rbd"]).map(drop)
+}
+
 pub fn make_pools() -> anyhow::Result<Files> {
     let ceph = Ceph::admin()?;
-    for pool in POOLS {
-        ceph.run(&["osd", "pool", "create", pool, &PGS.to_string()])?;
-        ceph.run(&["osd", "pool", "application", "enable", pool, "rbd"])?;
-    }
+    POOLS.iter().try_for_each(|pool| make_pool(&ceph, pool))?;
     let keyring = |(user, caps): &(&str, [String; 4])| {
         Ok((format!("ceph.{user}.keyring"), ceph.keyring(user, &caps.each_ref().map(String::as_str))?))
     };

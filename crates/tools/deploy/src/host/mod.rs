@@ -1,5 +1,6 @@
 //! The host's end: it tells facts and takes steps, as root.
 
+mod backends;
 mod cloud;
 mod cluster;
 mod devices;
@@ -82,6 +83,8 @@ pub fn take(step: &Step, files: &Files) -> anyhow::Result<Files> {
         Step::JoinCloud(host) => members::join(file(&files::join(host))?)?,
         Step::PermitAddress => members::permit_address()?,
         Step::ShareAddress(address) => members::share_address(*address)?,
+        Step::BackendPools(user, pools) => given = backends::make_pools(user, pools)?,
+        Step::ApplyBackends(all) => backends::apply(all, files)?,
         Step::FetchLogin => given = cloud::login()?,
         Step::Admit(host, at) => given = cloud::admit(host, *at, file(files::OPENRC)?)?,
         Step::PrepareConsoles(_) => cloud::fetch_novnc(),

@@ -1,0 +1,138 @@
+//! [`Backends`]: `[backends.NAME]` of the file, each with Cinder's options. The cloud checks those.
+
+use crate::files;
+use serde::de::Error;
+use serde::{Deserialize, Deserializer, Serialize};
+use std::collections::BTreeMap;
+
+const CEPH_CONF: &str = "rbd_ceph_conf";
+const KEYRING: &str = "rbd_keyring_conf";
+const POOL: &str = "rbd_pool";
+const USER: &str = "rbd_user";
+/// The backend that a cloud comes with.
+const DEFAULT: &str = "ceph";
+
+/// The options of each backend, by its name. Each has a pool, a user and a keyring in the working folder.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Backends(BTreeMap<String, BTreeMap<String, String>>);
+
+fn is_name(text: &str) -> bool {
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
+    !text.is_empty() && !text.starts_with(['.', '-']) && text.chars().all(is_allowed)
+}
+
+fn complete(name: &str, table: toml::Table) -> Result<BTreeMap<String, String>, String> {
+    let mut options = BTreeMap::new();
+    for (key, value) in table {
+        let text = match value {
+            toml::Value::String(text) => text,
+            toml::Value::Integer(number) => number.to_string(),
+            toml::Value::Float(number) => number.to_string(),
+            toml::Value::Boolean(flag) => flag.to_string(),
+            _ => return Err(format!("{key} is no text, number, true or false")),
+        };
+        if !is_name(&key) || text.contains(|c: char| c.is_control() || "\"\\".contains(c)) {
+            return Err(format!("{key} has quotes, backslashes or control characters"));
+        }
+        options.insert(key, text);
+    }
+    let has_files = [CEPH_CONF, KEYRING].map(|key| options.contains_key(key));
+    if has_files[0] != has_files[1] {
+        return Err(format!("another cluster needs both {CEPH_CONF} and {KEYRING}, and this one neither"));
+    }
+    let is_usual = name == DEFAULT || has_files[0];
+    options.entry(POOL.into()).or_insert_with(|| if is_usual { "volumes" } else { name }.into());
+    let user = options
+        .entry(USER.into())
+        .or_insert_with(|| if is_usual { "cinder".into() } else { format!("cinder-{name}") });
+    let keyring = files::keyring(user);
+    options.entry(KEYRING.into()).or_insert(keyring);
+    match [POOL, USER, CEPH_CONF, KEYRING]
+        .into_iter()
+        .find(|key| options.get(*key).is_some_and(|v| !is_name(v)))
+    {
+        Some(key) => {
+            Err(format!("{key} has only letters, digits, dots and dashes; files lie in the working folder"))
+        }
+        None => Ok(options),
+    }
+}
+
+/// Reads the file's table.
+pub(crate) fn read<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Backends>, D::Error> {
+    let one = |(name, table): (String, toml::Table)| {
+        let options = if is_name(&name) { complete(&name, table) } else { Err("that is no name".into()) };
+        options
+            .map_err(|why| D::Error::custom(format!("backend {name}: {why}")))
+            .map(|options| (name, options))
+    };
+    BTreeMap::deserialize(from)?.into_iter().map(one).collect::<Result<_, _>>().map(Backends).map(Some)
+}
+
+impl Backends {
+    /// Their names.
+    pub fn names(&self) -> Vec<&str> {
+        self.0.keys().map(String::as_str).collect()
+    }
+
+    /// The pools in the deployed cluster, by their users.
+    pub fn own_pools(&self) -> BTreeMap<String, Vec<String>> {
+        let mut all: BTreeMap<String, Vec<String>> = BTreeMap::new();
+        for options in self.0.values().filter(|options| !options.contains_key(CEPH_CONF)) {
+            all.entry(options[USER].clone()).or_default().push(options[POOL].clone());
+        }
+        all
+    }
+
+    /// The files of the working folder that they name.
+    pub fn files(&self) -> Vec<String> {
+        self.0
+            .values()
+            .flat_map(|options| [CEPH_CONF, KEYRING].map(|key| options.get(key).cloned()))
+            .flatten()
+            .collect()
+    }
+
+    /// As sections of `cinder.conf`.
+    pub fn cinder_conf(&self) -> String {
+        let mut text = format!("[DEFAULT]\nenabled_backends = {}\n", self.names().join(","));
+        for (name, options) in &self.0 {
+            text += &format!("[{name}]\n");
+            text.extend(options.iter().map(|(key, value)| format!("{key} = \"{value}\"\n")));
+        }
+        text
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::spec::Spec;
+
+    fn parse(backends: &str) -> Result<Spec, String> {
+        Spec::parse(&format!("[hosts.a]\nroles = [\"mon\", \"cloud\"]\n{backends}"))
+    }
+
+    #[test]
+    fn a_backend_of_this_cluster_gets_a_pool_and_a_user_of_its_own() {
+        let text = "[backends.fast]\nrbd_max_clone_depth = 3\n\
+                    [backends.old]\nrbd_ceph_conf = \"old.conf\"\nrbd_keyring_conf = \"old.keyring\"\n";
+        let backends = parse(text).unwrap().backends.unwrap();
+        assert_eq!(backends.own_pools(), [("cinder-fast".to_owned(), vec!["fast".to_owned()])].into());
+        assert_eq!(backends.files(), ["ceph.client.cinder-fast.keyring", "old.conf", "old.keyring"]);
+        assert!(backends.cinder_conf().contains("fast,old\n[fast]\n"));
+        assert!(backends.cinder_conf().contains("rbd_max_clone_depth = \"3\"\n"));
+    }
+
+    #[test]
+    fn files_lie_in_the_working_folder_and_values_stay_on_their_lines() {
+        let wrong = [
+            "rbd_ceph_conf = \"old.conf\"",
+            "rbd_ceph_conf = \"/etc/a.conf\"\nrbd_keyring_conf = \"k\"",
+            "volume_backend_name = \"a\\n[b]\"",
+            "rbd_pool = \"--help\"",
+        ];
+        for line in wrong {
+            assert!(parse(&format!("[backends.b]\n{line}")).unwrap_err().contains("backend b: "), "{line}");
+        }
+    }
+}
