@@ -20,9 +20,9 @@ def same(a, b):
     assert a == b, f"FAILED: {a!r:.2000} is not {b!r:.2000}"
 
 
-def wait(what, look, wanted):
+def wait(what, look, wanted, limit=LIMIT):
     """Asks until `look` answers `wanted`."""
-    end = time.monotonic() + LIMIT
+    end = time.monotonic() + limit
     while (seen := look()) != wanted:
         assert time.monotonic() < end, f"FAILED: {what} is {seen}, not {wanted}"
         time.sleep(0.05)

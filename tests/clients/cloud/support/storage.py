@@ -1,0 +1,71 @@
+"""What the scripts about backends and their settings share."""
+
+import json
+import os
+import subprocess
+from typing import Any
+
+from o_http import IMAGES, Cloud, wait
+
+LOLIGO = os.environ["LOLIGO"]
+
+
+def run(*words: str, code: int = 0) -> str:
+    """All that a command prints. It must end with this code."""
+    done = subprocess.run(words, capture_output=True, text=True, check=False, timeout=120)
+    assert done.returncode == code, f"FAILED: {' '.join(words)}: {done.returncode}: {done.stdout}{done.stderr}"
+    return done.stdout + done.stderr
+
+
+def has(text: str, part: str) -> None:
+    assert part in text, f"FAILED: {part!r} is not in {text!r}"
+
+
+class Cluster:
+    """A Ceph cluster, as its administrator sees it by stock's rbd."""
+
+    def __init__(self, conf: str) -> None:
+        self.conf = conf
+
+    def ceph(self, *words: str) -> str:
+        return run(LOLIGO, "ceph", "-c", self.conf, *words)
+
+    def rbd(self, *words: str) -> Any:
+        return json.loads(subprocess.check_output(["rbd", "-c", self.conf, "--format", "json", *words]))
+
+    def head(self, image: str, length: int) -> bytes:
+        with subprocess.Popen(["rbd", "-c", self.conf, "export", "--no-progress", image, "-"], stdout=subprocess.PIPE, stderr=subprocess.DEVNULL) as rbd:
+            data = rbd.stdout.read(length)
+            rbd.kill()
+        return data
+
+
+class Volumes:
+    """The administrator's volumes, each known by its name."""
+
+    def __init__(self, cloud: Cloud) -> None:
+        self.cloud, self.root = cloud, f"/volume/v3/{cloud.project}"
+        cloud.ok("PUT", f"{self.root}/os-quota-sets/{cloud.project}", {"quota_set": {"volumes": -1}})
+
+    def upload(self, name: str, data: bytes) -> str:
+        image = self.cloud.ok("POST", IMAGES, {"name": name, "disk_format": "raw", "container_format": "bare"})["id"]
+        self.cloud.ok("PUT", f"{IMAGES}/{image}/file", data)
+        return image
+
+    def begin(self, name: str, **fields: Any) -> str:
+        return self.cloud.ok("POST", f"{self.root}/volumes", {"volume": {"name": name, "size": 1, **fields}})["volume"]["id"]
+
+    def create(self, name: str, **fields: Any) -> str:
+        return self.cloud.until("volume", self.begin(name, **fields), "available")["id"]
+
+    def copy(self, kind: str, volume: str, **fields: Any) -> str:
+        """Makes a snapshot or a backup."""
+        made = self.cloud.ok("POST", self.cloud.paths[kind], {kind: {"volume_id": volume, **fields}})[kind]["id"]
+        return self.cloud.until(kind, made, "available")["id"]
+
+    def await_message(self, thing: str, part: str) -> None:
+        def look() -> str:
+            said = str(self.cloud.ask("GET", f"{self.root}/messages/{thing}", headers={"openstack-api-version": "volume 3.3"})[1])
+            return part if part in said else said
+
+        wait(f"the message of {thing}", look, part)
