@@ -12,6 +12,8 @@ from o_http import IMAGES, same, wait
 from o_lib import cloud, get, ok, say, until
 from storage import LOLIGO, Cluster, Volumes, has, run
 
+# All commands of this process share the client that the first one makes.
+os.environ["OS_COMPUTE_API_VERSION"] = "2.79"
 D, STOCK, T = map(Path, sys.argv[1:4])
 own, stock, volumes = Cluster(f"{D}/ceph.conf"), Cluster(f"{STOCK}/ceph.conf"), Volumes(cloud)
 PLACES = {"ceph": (own, "volumes"), "fast": (own, "fast"), "stock": (stock, "far")}
@@ -78,8 +80,8 @@ say("Cinder's options, changed while the cloud runs")
 options = ["rbd_store_chunk_size=1", "rbd_flatten_volume_from_snapshot=true", "rbd_max_clone_depth=1"]
 backend("add", *FAST, *[f"--set={option}" for option in options])
 first = volumes.create("first", source_volid=made["fast"])
-same(check("fast", first, "fast")["order"], 20)
-check("fast", volumes.create("second", source_volid=first), None)
+check("fast", first, "fast")
+same(check("fast", volumes.create("second", source_volid=first), None)["order"], 20)
 check("fast", volumes.create("flat", snapshot_id=volumes.copy("snapshot", first)), None)
 
 say("a cluster that does not answer holds up only its own volumes")
@@ -118,12 +120,12 @@ say("a failed host is fenced in both clusters")
 ADDRESS = os.environ["HOST_ADDRESS"]
 hosts = [host["Hypervisor Hostname"] for host in get("hypervisor list")]
 failing = json.loads((D / "cloud.json").read_text())["host"]
-ok(f"--os-compute-api-version 2.79 server create --volume {made['stock']} --flavor m1.tiny --network private --host {failing} one")
+ok(f"server create --volume {made['stock']} --flavor m1.tiny --network private --host {failing} one")
 server = until("server", "one", "ACTIVE")["id"]
 os.kill(int((D / "run/agent.pid").read_text()), signal.SIGKILL)
 agent = {"x-auth-token": (D / "agent/secret").read_text().strip(), "x-loligo-format-level": "2", "content-type": "application/json"}
 same(cloud.ask("POST", f"/compute/agents/{failing}/ceph-addresses", json.dumps([ADDRESS]).encode(), agent)[0], 204)
-ok(f"--os-compute-api-version 2.53 compute service set --down {failing} nova-compute")
+ok(f"compute service set --down {failing} nova-compute")
 same(cloud.ask("POST", f"/compute/v2.1/servers/{server}/action", {"evacuate": {}}, {"openstack-api-version": "compute 2.79"})[0], 200)
 assert until("server", server, "ACTIVE")["OS-EXT-SRV-ATTR:host"] in set(hosts) - {failing}
 for cluster in [own, stock]:
@@ -134,7 +136,7 @@ lifter = stock.ceph("auth", "get-or-create", "client.lifter", "mon", 'profile rb
 (T / "both").write_text((T / "far.keyring").read_text() + lifter)
 backend("add", "stock", "--pool=far", "--user=far", f"--ceph-conf={stock.conf}", f"--keyring={T}/both", "--set=rbd_fence_user=lifter")
 run(LOLIGO, "up", f"--dir={D}")
-ok(f"--os-compute-api-version 2.53 compute service set --up {failing} nova-compute")
+ok(f"compute service set --up {failing} nova-compute")
 
 say("all is deleted, and the backends go")
 ok("server delete --wait one")

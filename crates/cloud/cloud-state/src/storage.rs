@@ -4,7 +4,6 @@
 //! one at format level 1, has [`Storage::default`]: the pools and users of Ceph's guide for OpenStack.
 
 use crate::table::Row;
-use crate::vault::mac;
 use core::net::SocketAddr;
 use host_state::hardware::CacheMode;
 use host_state::source::{Credential, DiskSource, RbdCluster, RbdSource};
@@ -202,15 +201,6 @@ impl Backend {
     /// Its volumes' host, as Cinder names it: `host@section#pool`. That pool is not Ceph's.
     pub fn host(&self) -> String {
         format!("{}#{}", self.service(), self.volume_backend_name)
-    }
-    /// The libvirt secret that stock's Nova looks for. Cinder's default is the FSID, which two users of one
-    /// cluster cannot share.
-    pub fn secret_for_nova(&self, fsid: &str) -> String {
-        match (&self.secret_uuid, self.pool.account.user.as_str()) {
-            (Some(uuid), _) => uuid.clone(),
-            (None, HOST_USER) => fsid.to_owned(),
-            (None, user) => crate::ctx::uuid_of(&mac(b"secret", &[fsid.as_bytes(), user.as_bytes()])),
-        }
     }
 }
 

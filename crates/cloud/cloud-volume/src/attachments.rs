@@ -5,6 +5,7 @@
 
 use crate::common::{answer_list, body, listable, lost, sees, whole};
 use crate::find;
+use crate::scheduler::secret_for_nova;
 use cloud_state::identity::Token;
 use cloud_state::list::Candidates;
 use cloud_state::volume::status::settle;
@@ -34,7 +35,7 @@ pub fn connection(here: &Here, all: &Tables, v: &Volume, a: &Attachment) -> Resu
     Ok(json!({
         "name": image.to_string(), "hosts": hosts, "ports": ports, "cluster_name": "ceph",
         "auth_enabled": true, "auth_username": image.pool.account.user, "secret_type": "ceph",
-        "secret_uuid": backend.secret_for_nova(fsid), "volume_id": v.id, "discard": true,
+        "secret_uuid": secret_for_nova(backend, fsid), "volume_id": v.id, "discard": true,
         "qos_specs": front_end_qos(all, v), "access_mode": mode, "encrypted": false, "cacheable": false,
         "driver_volume_type": "rbd", "attachment_id": a.id,
     }))

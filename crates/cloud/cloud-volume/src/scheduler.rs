@@ -1,9 +1,10 @@
 //! The scheduler: the backend for a volume, by its type's extra specs and by room. It follows Cinder's
 //! capabilities filter, capacity filter and capacity weigher.
 
-use cloud_state::Here;
-use cloud_state::storage::{Backend, Capacity, Health, Owner};
+use cloud_state::storage::{Backend, Capacity, HOST_USER, Health, Owner};
+use cloud_state::vault::mac;
 use cloud_state::volume::{Metadata, Tables, VolumesBy};
+use cloud_state::{Here, uuid_of};
 use http_core::query::parse_bool;
 use serde_json::{Value, json};
 
@@ -38,6 +39,16 @@ pub fn is_up(here: &Here, backend: &Backend) -> bool {
 /// The FSID of a backend's cluster. That of the cloud's own is unknown until it was reached.
 pub fn fsid<'a>(here: &'a Here, backend: &'a Backend) -> Option<&'a str> {
     backend.pool.account.cluster.as_deref().or(here.ceph.as_ref().map(|ceph| ceph.fsid.as_str()))
+}
+
+/// The libvirt secret that stock's Nova looks for. Cinder's default is the FSID, which two users of one
+/// cluster cannot share.
+pub fn secret_for_nova(backend: &Backend, fsid: &str) -> String {
+    match (&backend.secret_uuid, backend.pool.account.user.as_str()) {
+        (Some(uuid), _) => uuid.clone(),
+        (None, HOST_USER) => fsid.to_owned(),
+        (None, user) => uuid_of(&mac(b"secret", &[fsid.as_bytes(), user.as_bytes()])),
+    }
 }
 
 /// What a backend says of itself. Extra specs are compared with this.

@@ -68,7 +68,7 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     Ok(Answer::json(200, &json!({"services": all})))
 }
 
-/// `PUT /v3/{project_id}/os-services/{what}`. A disabled backend gets no new volumes, and serves those it has.
+/// `PUT /v3/{project_id}/os-services/{what}`. A disabled backend gets no new volumes, and serves the rest.
 pub fn change(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     need_admin(ctx, "volume_extension:services:update")?;
     let (all, what) = (whole(ctx)?, ctx.param("what"));

@@ -1,4 +1,5 @@
-//! `loligo cloud SUBCOMMAND`: the operator's commands for members, the shared address, hosts, backends and backups.
+//! `loligo cloud SUBCOMMAND`: the operator's commands for members, the shared address, hosts,
+//! backends and backups.
 
 use crate::admin::{Operation, Status, call, default_peer};
 use crate::backend_cli::BackendCommand;

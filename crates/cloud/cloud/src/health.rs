@@ -1,5 +1,5 @@
-//! [`watch`]: this member's looks at the clusters: whether they answer, where their monitors are, and how much
-//! room the backends have. Each user has a look of its own, so none waits for another cluster.
+//! [`watch`]: this member's looks at the clusters: whether they answer, where their monitors are, and how
+//! much room the backends have. Each user has a look of its own, so none waits for another cluster.
 
 use crate::ceph::Ceph;
 use crate::disks::{self, Fail};

@@ -343,7 +343,7 @@ pub fn summaries(requests: &Requests) -> Vec<Summary> {
             user: backend.pool.account.user.clone(),
             state: state.to_owned(),
             reason,
-            secret_uuid: fsid.map(|fsid| backend.secret_for_nova(fsid)),
+            secret_uuid: fsid.map(|fsid| scheduler::secret_for_nova(backend, fsid)),
             owner: backend.owner,
             capabilities: scheduler::capabilities(here, all, backend),
         }

@@ -46,12 +46,10 @@ impl<R: Host> NewImage<'_, R> {
         let identity = |pool: &Pool<R>| (pool.rados.map().fsid, pool.rados.global_id());
         identity(self.pool) == identity(other)
     }
-    fn options(&self) -> Create {
-        Create { order: self.order, ..Create::default() }
-    }
     /// Makes it of zeros.
     pub async fn empty(&self) -> Result<(), Fail> {
-        directory::create(self.pool, self.name, self.bytes, &self.options()).await.map(drop).at(self.name)
+        let how = Create { order: self.order, ..Create::default() };
+        directory::create(self.pool, self.name, self.bytes, &how).await.map(drop).at(self.name)
     }
     /// Makes it a copy of the disk in an open image.
     async fn copy(&self, from: &Image<R>, format: Option<Format>, stop: &Stop) -> Result<(), Fail> {
@@ -61,7 +59,9 @@ impl<R: Host> NewImage<'_, R> {
     }
     /// Makes it a clone of an open snapshot.
     async fn clone_of(&self, from: &Image<R>, snap: &str) -> Result<(), Fail> {
-        let (name, how) = (self.name, self.options());
+        // As in Cinder, its objects are never smaller than its parent's.
+        let (name, order) = (self.name, self.order.max(from.header().layout.order()));
+        let how = Create { order, ..Create::default() };
         match from.clone_to(snap, self.pool, name, &how, 2).await {
             // (Some users may read images, but not enter itself there. The older kind needs no more.)
             Err(Errno::EPERM | Errno::EACCES) => {
