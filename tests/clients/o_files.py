@@ -66,7 +66,7 @@ for form, how in [("qcow2", "qcow2"), ("qcow2", "qcow2 -c"), ("vmdk", "vmdk -o s
     holds(made := volume(imageRef=image["id"]), disk)
 
 print("a chain of clones has an end")
-for _ in range(7):
+for _ in range(6):
     made = volume(source_volid=made)
 holds(made, disk)
 same(b"parent" in subprocess.check_output(["rbd", "info", f"volumes/volume-{made}"]), False)

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Glance's, Cinder's and Nova's sections in cloud.conf, with the rights of Ceph's classic guide: see settings.py.
 # loligo-only
+# needs-openstack
 # needs-libvirt
 # limit-seconds: 400
 HERE=$(cd "$(dirname "$0")" && pwd)

@@ -172,6 +172,7 @@ impl Reader {
                     sections.entry(current.clone()).or_default();
                 }
                 Statement::Assignment(key, value) => {
+                    let key = key.to_lowercase();
                     let old = sections.entry(current.clone()).or_default().insert(key.clone(), value.clone());
                     if old.is_some_and(|old| old != value) {
                         warnings.push(format!("[{current}] {key} is set twice; line {line} counts"));

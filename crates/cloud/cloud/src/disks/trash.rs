@@ -16,7 +16,12 @@ pub async fn sweep<R: Host>(rados: R, pool: &str) -> Result<(), Fail> {
     };
     loop {
         let (mut result, mut is_less) = (Ok(()), false);
-        for (id, entry) in directory::trash(&pool).await.at("the trash")? {
+        let entries = match directory::trash(&pool).await {
+            // The user has put nothing there either. Work in that pool names the right.
+            Err(Errno::EPERM | Errno::EACCES) => return Ok(()),
+            entries => entries.at("the trash")?,
+        };
+        for (id, entry) in entries {
             let Some(name) = entry.name.strip_suffix(DELETED) else { continue };
             // (Cinder may have put it there for some time.)
             if entry.deferment_end_time > entry.deletion_time.max(pool.rados.now()) {
