@@ -1,6 +1,6 @@
 """Deployments on real hosts: cargo xtask deploy [--short] [STORY]...
 
-The stories are article, apply, power, day_two, cloud, members, up_cloud, and each file in stories/.
+The stories are article, apply, gateways, power, day_two, cloud, members, up_cloud, and each file in stories/.
 The short form installs nothing from Debian on the hosts, so it has no stock MDS, no libvirt, no `up_cloud` and no stories/.
 It cuts the power at four commands, not at all of them. A failure leaves the hosts' logs in target/lab.
 The long form needs the folder of the client library in CLIENT_LIB, and the guests' disk in GUEST_DISK.
@@ -182,6 +182,37 @@ def apply(hosts):
         # The new program has no library beside it, so the hosts keep theirs.
         host("cat /usr/lib/loligo/librados.so.2", "first")
     check_data(ceph1)
+
+
+def gateways(hosts):
+    ceph1, ceph2, _ = hosts.add(*THREE)
+
+    def apply(pools, second="mon iscsi"):
+        describe(ceph1, ceph1=("mon admin iscsi", "sdb"), ceph2=(second, "sdb"), ceph3=("mon", "sdb"))
+        file = ceph1.root / "root/my-cluster/cluster.toml"
+        write(file, f"iscsi_pools = {pools}\n" + file.read_text())
+        ceph1(f"{APPLY} --yes")
+
+    def read(address):
+        return sh(f"timeout 60 qemu-img dd -f raw bs=1M if=iscsi://user%twelve.bytes@{address}/iqn.2025-01.test:data/0 "
+                  f"of={WORK}/copy && cmp {WORK}/copy {ceph1.root}/root/my-cluster/data")
+
+    apply(["other"])
+    store_data(ceph1)
+    ceph1("loligo iscsi export add iqn.2025-01.test:data data/data")
+    ceph1("echo twelve.bytes | loligo iscsi login add iqn.2025-01.test:data user --secret-file -")
+    apply(["data"])
+    ceph1("loligo iscsi gateway ls", "10.77.0.1:3260  up", "10.77.0.2:3260  up")
+    read("10.77.0.2")
+    process = "systemctl show -P MainPID loligo-iscsi"
+    assert ceph2(f"stat -c %U /proc/$({process})") == "loligo-iscsi"
+    before = ceph1(process)
+    apply(["data"], second="mon")
+    assert ceph1(process) == before and "10.77.0.2" not in ceph1("loligo iscsi gateway ls")
+    ceph1.cut_power()
+    boot(ceph1)
+    until("the gateway is back", lambda: ceph1.holds("loligo iscsi gateway ls | grep -w up"))
+    read("10.77.0.1")
 
 
 def with_power_cuts(admin, victim, line, name=None):
@@ -400,7 +431,7 @@ def up_cloud(hosts):
     until("the guest has its file", lambda: host.holds(f"{ssh} grep kept /file"))
 
 
-STORIES = {story.__name__: story for story in [article, apply, power, day_two, cloud, members] + [up_cloud] * (not IS_SHORT)}
+STORIES = {story.__name__: story for story in [article, apply, gateways, power, day_two, cloud, members] + [up_cloud] * (not IS_SHORT)}
 FILES = [] if IS_SHORT else sorted(file.stem for file in Path(__file__).parent.glob("stories/*.py"))
 STORIES |= {name: importlib.import_module(f"stories.{name}").story for name in FILES}
 LIBVIRT = ["libvirt-daemon-system", "qemu-system-x86", "nftables"]

@@ -17,6 +17,8 @@ pub const GATHERED: [&str; 6] =
 pub const GLANCE: &str = "ceph.client.glance.keyring";
 /// The cloud's key for volumes, disks and backups.
 pub const CINDER: &str = "ceph.client.cinder.keyring";
+/// The key of the iSCSI gateways.
+pub const ISCSI: &str = "ceph.client.iscsi.keyring";
 /// The login of the cloud's administrator, for a shell.
 pub const OPENRC: &str = "openrc";
 /// The same for SDKs.
@@ -64,5 +66,5 @@ pub fn is_key(name: &str) -> bool {
     let is_agents = name.starts_with("agent.") && name.ends_with(".secret");
     let is_join = name.starts_with("cloud.") && name.ends_with(".join");
     let is_backends = name.starts_with("ceph.client.cinder-") && name.ends_with(".keyring");
-    is_agents || is_join || is_backends || GATHERED.contains(&name) || [GLANCE, CINDER].contains(&name)
+    is_agents || is_join || is_backends || GATHERED.contains(&name) || [GLANCE, CINDER, ISCSI].contains(&name)
 }

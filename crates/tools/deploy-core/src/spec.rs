@@ -26,6 +26,8 @@ pub enum Role {
     Admin,
     /// It runs an MDS.
     Mds,
+    /// It runs an iSCSI gateway.
+    Iscsi,
     /// It runs a member of the cloud.
     Cloud,
     /// It runs the cloud's servers.
@@ -51,7 +53,7 @@ pub enum Hypervisor {
 pub struct HostSpec {
     /// The destination for ssh, if it is not the name.
     pub ssh: Option<String>,
-    /// The address of its monitor and of its cloud services.
+    /// The address of its monitor, its iSCSI gateway and its cloud services.
     pub address: Option<IpAddr>,
     /// See [`Role`].
     pub roles: BTreeSet<Role>,
@@ -95,6 +97,9 @@ pub struct Spec {
     pub cloud_address: Option<Ipv4Addr>,
     /// Compute hosts serve their guests' consoles. Unless it is set, they do if the cloud has TLS.
     pub consoles: Option<bool>,
+    /// The pools whose images the iSCSI gateways may open.
+    #[serde(default)]
+    pub iscsi_pools: BTreeSet<String>,
     /// See [`Initial`].
     #[serde(default)]
     pub initial: Initial,
@@ -122,6 +127,12 @@ impl Spec {
         let mut bridges = spec.hosts.values().flat_map(|h| &h.bridges);
         if let Some(bad) = bridges.find(|(net, bridge)| !is_plain(net) || !is_plain(bridge)) {
             return Err(format!("{bad:?} are no names of a network and a bridge"));
+        }
+        if let Some(bad) = spec.iscsi_pools.iter().find(|pool| pool.is_empty() || !is_plain(pool)) {
+            return Err(format!("{bad:?} in iscsi_pools is no name of a pool"));
+        }
+        if spec.iscsi_pools.is_empty() != spec.with(Role::Iscsi).next().is_none() {
+            return Err("the role \"iscsi\" and iscsi_pools, the pools of its images, need each other".into());
         }
         spec.initial.check()?;
         spec.hosts.iter().try_for_each(|(name, host)| spec.check_guests(name, host))?;

@@ -19,6 +19,8 @@ pub enum Daemon {
     Osd(u32),
     /// An MDS, by name.
     Mds(String),
+    /// The iSCSI gateway.
+    Iscsi,
     /// The cloud's services.
     Cloud,
     /// The cloud's agent.
@@ -31,6 +33,7 @@ impl fmt::Display for Daemon {
             Daemon::Mon(name) => write!(f, "mon.{name}"),
             Daemon::Osd(id) => write!(f, "osd.{id}"),
             Daemon::Mds(name) => write!(f, "mds.{name}"),
+            Daemon::Iscsi => f.write_str("iscsi"),
             Daemon::Cloud => f.write_str("cloud"),
             Daemon::Agent => f.write_str("agent"),
         }
@@ -107,6 +110,10 @@ pub enum Step {
     SwitchMds(String, MdsProgram),
     /// Fails if our MDS could not serve one of the file systems.
     CheckFileSystems,
+    /// Makes the pool of iSCSI exports, and gives the gateways' user the rights to it and to these pools.
+    IscsiUser(Vec<String>),
+    /// Starts the iSCSI gateway at an address.
+    StartIscsi(IpAddr),
     /// Makes the cloud's pools and users.
     CloudPools,
     /// Starts the cloud's services at an address, with `tls` of the file.
@@ -167,6 +174,7 @@ impl Step {
             Step::FoundMon(_) | Step::JoinMon(..) => vec![files::MON.into()],
             Step::Prepare { .. } => vec![files::BOOTSTRAP_OSD.into()],
             Step::CreateMds(_) => vec![files::BOOTSTRAP_MDS.into()],
+            Step::StartIscsi(_) => vec![files::ISCSI.into()],
             Step::StartCloud(..) => vec![files::GLANCE.into(), files::CINDER.into()],
             Step::JoinCloud(host) => vec![files::join(host)],
             Step::ApplyBackends(backends) => backends.files(),
@@ -180,6 +188,7 @@ impl Step {
     pub fn gives(&self) -> Vec<String> {
         match self {
             Step::GatherKeys => files::GATHERED.map(String::from).into(),
+            Step::IscsiUser(_) => vec![files::ISCSI.into()],
             Step::CloudPools => vec![files::GLANCE.into(), files::CINDER.into()],
             Step::AddMember(host, _) => vec![files::join(host)],
             Step::BackendPools(user, _) => vec![files::keyring(user)],
@@ -219,6 +228,8 @@ impl fmt::Display for Step {
             Step::SwitchMds(name, MdsProgram::Loligo) => write!(f, "switch mds.{name} to loligo's MDS"),
             Step::SwitchMds(name, MdsProgram::Stock) => write!(f, "switch mds.{name} to Debian's ceph-mds"),
             Step::CheckFileSystems => write!(f, "check that each file system has one rank"),
+            Step::IscsiUser(pools) => write!(f, "let iSCSI gateways use the pools {}", pools.join(", ")),
+            Step::StartIscsi(at) => write!(f, "run the iSCSI gateway at {at}"),
             Step::CloudPools => write!(f, "make the cloud's pools and users"),
             Step::StartCloud(at, _) => write!(f, "run the cloud at {at}"),
             Step::KeepMembers(names) => write!(f, "remove the cloud's members but {}", names.join(", ")),

@@ -296,6 +296,26 @@ fn an_upgrade_restarts_our_mds_after_the_osds_and_leaves_stocks_alone() {
 }
 
 #[test]
+fn iscsi_gateways_come_and_go_with_their_role_and_are_upgraded_after_the_osds() {
+    let mut world = running();
+    let with_role = SPEC.replacen("'mon'", "'mon', 'iscsi'", 2);
+    let steps =
+        ["use the pools one, two", "a: run the iSCSI gateway at 10.0.0.0", "b: run the iSCSI gateway"];
+    has_in_order(&apply(&world, &format!("iscsi_pools = ['two', 'one']\n{with_role}")), &steps);
+    for bad in [
+        with_role.clone(),
+        format!("iscsi_pools = ['one']\n{SPEC}"),
+        format!("iscsi_pools = ['a, allow *']\n{with_role}"),
+    ] {
+        assert!(Spec::parse(&bad).unwrap_err().contains("iscsi_pools"), "{bad}");
+    }
+    host(&mut world, "a").daemons.push((Daemon::Iscsi, State::Running));
+    has_in_order(&apply(&world, SPEC), &["a: retire iscsi"]);
+    world.hosts.values_mut().flatten().for_each(|host| host.package = Package::Other);
+    has_in_order(&plan(&world, |p| p.upgrade()), &["restart osd.2", "restart iscsi"]);
+}
+
+#[test]
 fn an_mds_changes_its_program_only_by_a_switch() {
     let mut world = with_both_kinds_of_mds();
     assert_eq!(apply(&world, &SPEC.replacen("'mon'", "'mon', 'mds'", 2)), IDLE);

@@ -63,6 +63,7 @@ impl Planner<'_> {
             self.create_initial()?;
         }
         spec.hosts.iter().try_for_each(|(name, host)| self.grow(name, host))?;
+        self.gateways(spec)?;
         self.cloud(spec)?;
         self.shrink(spec)?;
         self.publish_mons()?;
@@ -113,6 +114,18 @@ impl Planner<'_> {
         Ok(())
     }
 
+    /// One at a time, since new rights restart a gateway.
+    fn gateways(&mut self, spec: &Spec) -> Result<(), Failure> {
+        if !spec.iscsi_pools.is_empty() {
+            self.at_monitor(Step::IscsiUser(spec.iscsi_pools.iter().cloned().collect()))?;
+        }
+        for (name, host) in spec.with(Role::Iscsi) {
+            let address = self.address(name, host.address)?;
+            self.alone(name, Step::StartIscsi(address))?;
+        }
+        Ok(())
+    }
+
     /// All OSDs that go are emptied at once. So no data moves to one of them, and a dead one holds none up.
     fn shed_osds(&mut self, spec: &Spec) -> Result<(), Failure> {
         let Some(cluster) = self.world.cluster() else { return Ok(()) };
@@ -154,6 +167,7 @@ impl Planner<'_> {
             for (daemon, _) in &host.daemons {
                 match daemon {
                     Daemon::Mds(_) if !wanted.roles.contains(&Role::Mds) => self.retire(name, daemon)?,
+                    Daemon::Iscsi if !wanted.roles.contains(&Role::Iscsi) => self.retire(name, daemon)?,
                     Daemon::Agent if !wanted.roles.contains(&Role::Compute) => self.retire(name, daemon)?,
                     _ => {}
                 }

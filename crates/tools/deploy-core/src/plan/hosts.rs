@@ -186,7 +186,7 @@ impl Planner<'_> {
             self.at_monitor(Step::DropBucket(name.into()))?;
         }
         self.destroy_mon(name)?;
-        for daemon in daemons().filter(|d| matches!(d, Daemon::Mds(_) | Daemon::Agent)) {
+        for daemon in daemons().filter(|d| matches!(d, Daemon::Mds(_) | Daemon::Iscsi | Daemon::Agent)) {
             self.retire(name, daemon)?;
         }
         self.local(Stage::Forget(name.into()));

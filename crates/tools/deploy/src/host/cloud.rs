@@ -32,7 +32,7 @@ pub fn make_pools() -> anyhow::Result<Files> {
 }
 
 /// Starts a daemon with these files. It stops before one of them changes, so it never runs with old ones.
-fn run_with(daemon: &Daemon, flags: &str, secret: Option<&str>) -> anyhow::Result<()> {
+pub fn run_with(daemon: &Daemon, flags: &str, secret: Option<&str>) -> anyhow::Result<()> {
     let (home, flags) = (units::home(daemon), format!("FLAGS={flags}"));
     let files =
         [(format!("{home}.flags"), flags.as_str())].into_iter().chain(secret.map(|s| (home + "/secret", s)));

@@ -5,6 +5,7 @@ mod cloud;
 mod cluster;
 mod devices;
 mod facts;
+mod iscsi;
 mod mds;
 mod members;
 mod mon;
@@ -76,6 +77,8 @@ pub fn take(step: &Step, files: &Files) -> anyhow::Result<Files> {
         Step::CreateMds(name) => mds::create(name, file(files::BOOTSTRAP_MDS)?)?,
         Step::SwitchMds(name, to) => mds::switch(name, *to)?,
         Step::CheckFileSystems => Ceph::admin()?.check_file_systems()?,
+        Step::IscsiUser(pools) => given = iscsi::make_user(pools)?,
+        Step::StartIscsi(at) => iscsi::start(*at, file(files::ISCSI)?)?,
         Step::CloudPools => given = cloud::make_pools()?,
         Step::StartCloud(at, tls) => cloud::start(*at, *tls, files)?,
         Step::KeepMembers(names) => members::keep(names)?,
