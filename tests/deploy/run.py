@@ -1,6 +1,6 @@
 """Deployments on real hosts: cargo xtask deploy [--short] [STORY]...
 
-The stories are article, apply, gateways, power, day_two, cloud, members, up_cloud, and each file in stories/.
+The stories are article, apply, gateways, power, day_two, cloud, backends, members, up_cloud, and each file in stories/.
 The short form installs nothing from Debian on the hosts, so it has no stock MDS, no libvirt, no `up_cloud` and no stories/.
 It cuts the power at four commands, not at all of them. A failure leaves the hosts' logs in target/lab.
 The long form needs the folder of the client library in CLIENT_LIB, and the guests' disk in GUEST_DISK.
@@ -375,6 +375,26 @@ def cloud(hosts):
         ceph2("cat /proc/$(cat /run/libvirt/qemu/instance-*.pid)/maps", "/usr/lib/loligo/libloligo-client.so")
 
 
+def backends(hosts):
+    """Backends come with the file, and go with it."""
+    ceph1, *_ = hosts.add(*THREE)
+
+    def apply(tables, *expected, code=0):
+        describe(ceph1, ceph1=("mon admin cloud", "sdb"), ceph2=("", "sdb"), ceph3=("", "sdb"))
+        file = ceph1.root / "root/my-cluster/cluster.toml"
+        write(file, f"{file.read_text()}\n{tables}")
+        ceph1(APPLY, *expected, code=code)
+        return [line.split()[0] for line in ceph1("loligo cloud backend list --dir /var/lib/loligo/cloud").splitlines()[1:]]
+
+    by_files = "[backends.same]\nrbd_ceph_conf = 'ceph.conf'\nrbd_keyring_conf = 'ceph.client.cinder.keyring'\n"
+    assert apply(f"[backends.fast]\nrbd_store_chunk_size = 1\n{by_files}") == ["ceph", "fast", "same"]
+    openstack(ceph1, "volume type create fast --property volume_backend_name=fast")
+    volume = openstack(ceph1, "volume create --size 1 --type fast one -f value -c id")
+    until("the volume is made", lambda: ceph1.holds(f"rbd info fast/volume-{volume} | grep 'order 20'"))
+    assert apply("[backends.fast]\nrbd_chunk_size = 1\n", "rbd_chunk_size means nothing", code=1) == ["ceph", "fast", "same"]
+    assert apply("[backends]\n", "It is disabled, not removed") == ["ceph", "fast"]
+
+
 def members(hosts):
     """Three members from one file. The leader loses its power, and later its role."""
     ceph1, ceph2, _ = three = hosts.add(*THREE)
@@ -431,7 +451,7 @@ def up_cloud(hosts):
     until("the guest has its file", lambda: host.holds(f"{ssh} grep kept /file"))
 
 
-STORIES = {story.__name__: story for story in [article, apply, gateways, power, day_two, cloud, members] + [up_cloud] * (not IS_SHORT)}
+STORIES = {story.__name__: story for story in [article, apply, gateways, power, day_two, cloud, backends, members] + [up_cloud] * (not IS_SHORT)}
 FILES = [] if IS_SHORT else sorted(file.stem for file in Path(__file__).parent.glob("stories/*.py"))
 STORIES |= {name: importlib.import_module(f"stories.{name}").story for name in FILES}
 LIBVIRT = ["libvirt-daemon-system", "qemu-system-x86", "nftables"]

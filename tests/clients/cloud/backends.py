@@ -9,7 +9,7 @@ import sys
 from pathlib import Path
 
 from o_http import IMAGES, same, wait
-from o_lib import cloud, get, ok, say, until
+from o_lib import cloud, get, ok, refused, say, until
 from storage import LOLIGO, Cluster, Volumes, has, run
 
 # All commands of this process share the client that the first one makes.
@@ -45,8 +45,15 @@ def signal_stock(number):
 
 say("backends show as Cinder's")
 wait("the services", states, {f"loligo@{name}": "up" for name in PLACES})
-same([pool["name"] for pool in cloud.ok("GET", f"{volumes.root}/scheduler-stats/get_pools")["pools"]], [f"loligo@{name}#{name}" for name in PLACES])
-wait("the room", lambda: all(b["capabilities"]["free_capacity_gb"] not in (0, "unknown") for b in json.loads(backend("list", "--json"))), True)
+same(
+    [pool["name"] for pool in cloud.ok("GET", f"{volumes.root}/scheduler-stats/get_pools")["pools"]],
+    [f"loligo@{name}#{name}" for name in PLACES],
+)
+wait(
+    "the room",
+    lambda: all(b["capabilities"]["free_capacity_gb"] not in (0, "unknown") for b in json.loads(backend("list", "--json"))),
+    True,
+)
 print(backend("list"), end="")
 has(backend("check"), "all pools can be used")
 
@@ -55,7 +62,10 @@ has(backend("add", "x", "--pool=none", code=1), "no pool none")
 has(backend("add", "x", "--pool=fast", code=1), "client.cinder needs osd 'allow rwx pool=fast'")
 has(backend("add", "x", "--pool=fast", "--user=nobody", code=1), "no keyring has the key of client.nobody")
 (T / "wrong").write_text((T / "fast.keyring").read_text().replace("client.fast", "client.far"))
-has(backend("add", "x", "--pool=far", "--user=far", f"--ceph-conf={stock.conf}", f"--keyring={T}/wrong", code=1), "permission denied")
+has(
+    backend("add", "x", "--pool=far", "--user=far", f"--ceph-conf={stock.conf}", f"--keyring={T}/wrong", code=1),
+    "permission denied",
+)
 same(len(states()), 3)
 
 say("images, snapshots, clones and backups on each backend, and from one to another")
@@ -73,7 +83,10 @@ for source, target in [("ceph", "stock"), ("stock", "fast"), ("fast", "ceph")]:
     cloud.ok("POST", f"{volumes.root}/backups/{backup}/restore", {"restore": {"volume_id": empty}})
     check(target, until("volume", empty, "available")["id"], None)
 cloud.ok("POST", f"{volumes.root}/volumes/{made['stock']}/action", {"os-volume_upload_image": {"image_name": "back"}})
-assert cloud.ask("GET", f"{IMAGES}/{until('image', 'back', 'active')['id']}/file", headers={"range": f"bytes=0-{len(DATA) - 1}"})[1] == DATA
+assert (
+    cloud.ask("GET", f"{IMAGES}/{until('image', 'back', 'active')['id']}/file", headers={"range": f"bytes=0-{len(DATA) - 1}"})[1]
+    == DATA
+)
 has(backend("remove", "stock", code=1), "it has 5 volumes")
 
 say("Cinder's options, changed while the cloud runs")
@@ -92,6 +105,7 @@ check("fast", volumes.create("meanwhile", volume_type="fast", imageRef=volumes.u
 volumes.copy("backup", first)
 wait("the service", lambda: states()["loligo@stock"], "down")
 same({cloud.find("volume", volume)["status"] for volume in waiting[:3]}, {"creating"})
+refused(f"server create --volume {made['stock']} --flavor m1.tiny --network private none", "backend of volume .* is down")
 signal_stock(signal.SIGCONT)
 wait("the volumes", lambda: {v["status"] for v in cloud.all("volume")}, {"available"})
 for volume in waiting:
@@ -123,18 +137,29 @@ failing = json.loads((D / "cloud.json").read_text())["host"]
 ok(f"server create --volume {made['stock']} --flavor m1.tiny --network private --host {failing} one")
 server = until("server", "one", "ACTIVE")["id"]
 os.kill(int((D / "run/agent.pid").read_text()), signal.SIGKILL)
-agent = {"x-auth-token": (D / "agent/secret").read_text().strip(), "x-loligo-format-level": "2", "content-type": "application/json"}
+agent = {
+    "x-auth-token": (D / "agent/secret").read_text().strip(),
+    "x-loligo-format-level": "2",
+    "content-type": "application/json",
+}
 same(cloud.ask("POST", f"/compute/agents/{failing}/ceph-addresses", json.dumps([ADDRESS]).encode(), agent)[0], 204)
 ok(f"compute service set --down {failing} nova-compute")
-same(cloud.ask("POST", f"/compute/v2.1/servers/{server}/action", {"evacuate": {}}, {"openstack-api-version": "compute 2.79"})[0], 200)
+same(
+    cloud.ask("POST", f"/compute/v2.1/servers/{server}/action", {"evacuate": {}}, {"openstack-api-version": "compute 2.79"})[0],
+    200,
+)
 assert until("server", server, "ACTIVE")["OS-EXT-SRV-ATTR:host"] in set(hosts) - {failing}
 for cluster in [own, stock]:
     has(cluster.ceph("osd", "blocklist", "ls"), f"{ADDRESS}:0/0")
 
 say("it returns, once the other cluster has a user that may lift its fence")
-lifter = stock.ceph("auth", "get-or-create", "client.lifter", "mon", 'profile rbd, allow command "osd blocklist" with blocklistop=rm')
+lifter = stock.ceph(
+    "auth", "get-or-create", "client.lifter", "mon", 'profile rbd, allow command "osd blocklist" with blocklistop=rm'
+)
 (T / "both").write_text((T / "far.keyring").read_text() + lifter)
-backend("add", "stock", "--pool=far", "--user=far", f"--ceph-conf={stock.conf}", f"--keyring={T}/both", "--set=rbd_fence_user=lifter")
+backend(
+    "add", "stock", "--pool=far", "--user=far", f"--ceph-conf={stock.conf}", f"--keyring={T}/both", "--set=rbd_fence_user=lifter"
+)
 run(LOLIGO, "up", f"--dir={D}")
 ok(f"compute service set --up {failing} nova-compute")
 

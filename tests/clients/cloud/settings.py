@@ -48,7 +48,13 @@ def boot(cloud, image, volume):
     flavor = cloud.ok("GET", "/compute/v2.1/flavors")["flavors"][0]["id"]
     network = cloud.ok("GET", "/network/v2.0/networks?name=private")["networks"][0]["id"]
     disk = {"uuid": volume, "source_type": "volume", "destination_type": "volume", "boot_index": -1}
-    body = {"name": "one", "imageRef": image, "flavorRef": flavor, "networks": [{"uuid": network}], "block_device_mapping_v2": [disk]}
+    body = {
+        "name": "one",
+        "imageRef": image,
+        "flavorRef": flavor,
+        "networks": [{"uuid": network}],
+        "block_device_mapping_v2": [disk],
+    }
     return cloud.until("server", cloud.ok("POST", SERVERS, {"server": body})["server"]["id"], "ACTIVE")["id"]
 
 
@@ -62,7 +68,15 @@ def disks(uri, server):
 say("the classic sections and rights")
 for pool in ["volumes", "images", "vms"]:
     ceph.ceph("osd", "pool", "create", pool, "8")
-ceph.ceph("auth", "get-or-create", "client.cinder", "mon", "allow r", "osd", f"{CHILDREN}, allow rwx pool=volumes, allow rwx pool=vms, allow rx pool=images")
+ceph.ceph(
+    "auth",
+    "get-or-create",
+    "client.cinder",
+    "mon",
+    "allow r",
+    "osd",
+    f"{CHILDREN}, allow rwx pool=volumes, allow rwx pool=vms, allow rx pool=images",
+)
 ceph.ceph("auth", "get-or-create", "client.glance", "mon", "allow r", "osd", f"{CHILDREN}, allow rwx pool=images")
 cloud, uri = up_with("classic", CLASSIC)
 volumes = Volumes(cloud)
@@ -77,14 +91,19 @@ volume = volumes.create("one", imageRef=image)
 info = ceph.rbd("info", f"volumes/volume-{volume}")
 same((info["order"], info["parent"]["pool"]), (23, "images"))
 same(ceph.rbd("info", f"volumes/volume-{volumes.create('empty')}")["order"], 22)
-children = [volumes.create("of a snapshot", snapshot_id=volumes.copy("snapshot", volume)), volumes.create("clone", source_volid=volume)]
+children = [
+    volumes.create("of a snapshot", snapshot_id=volumes.copy("snapshot", volume)),
+    volumes.create("clone", source_volid=volume),
+]
 same([ceph.head(f"volumes/volume-{child}", len(DATA)) == DATA for child in children], [True, True])
 cloud.ok("POST", f"{volumes.root}/volumes/{children[0]}/action", {"os-extend": {"new_size": 2}})
 cloud.until("volume", children[0], "available")
 server = boot(cloud, image, volume)
 same(disks(uri, server), [[pool, "cinder", UUID, "writeback", "unmap"] for pool in ["vms", "volumes"]])
 attachment = {"attachment": {"volume_uuid": children[1], "connector": {"host": "elsewhere"}}}
-attachment = cloud.ask("POST", f"{volumes.root}/attachments", attachment, {"openstack-api-version": "volume 3.44"})[1]["attachment"]
+attachment = cloud.ask("POST", f"{volumes.root}/attachments", attachment, {"openstack-api-version": "volume 3.44"})[1][
+    "attachment"
+]
 same(attachment["connection_info"]["secret_uuid"], UUID)
 
 say("backups and fences name the rights that they lack")
@@ -99,10 +118,14 @@ wait("the trash", lambda: (cloud.find("volume", "gone")["status"], ceph.rbd("tra
 say("other modes reach a guest at its next start, and a restart of the cloud keeps them")
 (D / "nova.conf").write_text("[libvirt]\ndisk_cachemodes = network=none\nhw_disk_discard = ignore\n")
 backend("classic", "apply", f"{D}/nova.conf")
+run("virsh", "-c", uri, "destroy", server)
+cloud.until("server", server, "SHUTOFF")
 run(LOLIGO, "down", f"--dir={D}/classic")
 cloud, uri = up("classic")
-wait("the guest", lambda: server in run("virsh", "-c", uri, "list", "--uuid"), True)
+cloud.ok("POST", f"{SERVERS}/{server}/action", {"os-start": None})
+cloud.until("server", server, "ACTIVE")
 same([disk[3:] for disk in disks(uri, server)], [["none", "ignore"], ["none", "unmap"]])
+run("virsh", "-c", uri, "destroy", server)
 run(LOLIGO, "down", f"--dir={D}/classic")
 
 say("other pools and users for Glance, Cinder, its backups and Nova")
@@ -149,3 +172,10 @@ for name in [f"c/volume-{volume}", f"n/{server}_disk", f"b/volume-{volume}.backu
 has(backend("renamed", "apply", f"{D}/glance.conf", code=1), "The pool of images stays g")
 cloud.ok("DELETE", f"{SERVERS}/{server}")
 wait("the host's secrets", lambda: [disk[2] for disk in found if disk[2] in run("virsh", "-c", uri, "secret-list")], [])
+
+say("members that join with a copy of cloud.conf do not take a later command back")
+backend("renamed", "add", "one", "--pool=c", "--user=c", "--set=volume_backend_name=later")
+run(LOLIGO, "up", f"--dir={D}/renamed", "--cloud", "--members=3")
+for member in ["cloud", "cloud.b", "cloud.c"]:
+    has(run(LOLIGO, "cloud", "backend", "list", f"--dir={D}/renamed/{member}"), "later")
+    assert "no majority" not in (D / f"renamed/log/{member}.log").read_text(), f"FAILED: {member} has not read its cloud.conf"

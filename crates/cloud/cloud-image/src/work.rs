@@ -23,9 +23,11 @@ fn order(state: &State, image: &Image, now: When) -> Option<Order> {
         }
         Some(Writer::Client { ticket }) => (now.since(image.since) >= UPLOAD_BEGINS)
             .then(|| Order::Watch { image: id, ticket: ticket.clone() }),
-        Some(Writer::Copy { volume }) => {
-            Some(Order::Copy { image: id, volume: state.volume.location(volume)? })
-        }
+        Some(Writer::Copy { volume }) => Some(match state.volume.location(volume) {
+            Some(volume) => Order::Copy { image: id, volume },
+            // The volume was deleted by force, so the image can never be made.
+            None => Order::Delete { image: id },
+        }),
         Some(Writer::Disk { disk }) => Some(Order::Disk { image: id, disk: disk.clone() }),
         None => None,
     }

@@ -9,6 +9,7 @@ use crate::attachments::{check_free, complete, connection, end, front_end_qos};
 use crate::common::lost;
 use crate::find;
 use crate::volumes::{self, Wanted};
+use cloud_state::storage::Health;
 use cloud_state::volume::status::settle;
 use cloud_state::volume::{Attachment, AttachmentsBy, Bond, Metadata, Status, Task, Volume};
 use cloud_state::{Ctx, Here, State, When};
@@ -98,6 +99,11 @@ pub fn reserve(
 ) -> Result<String, Fault> {
     let v = find::volume(ctx, state, volume)?.clone();
     check_free(&v)?;
+    // The host's libvirt would wait for that cluster, and has few calls for all of the host's servers.
+    let backend = state.volume.backend(&v.placement).filter(|backend| backend.pool.account.cluster.is_some());
+    if backend.is_some_and(|backend| matches!(ctx.here.backends.get(&backend.name), Some(Health::Down(_)))) {
+        return Err(Fault::conflict(format!("The backend of volume {} is down. Try again later.", v.id)));
+    }
     if state.volume.attachments.by(AttachmentsBy::Volume(&v.id)).any(|a| a.server.as_deref() == Some(server))
     {
         return Err(Fault::bad_request(format!("Invalid volume: volume {} already attached", v.id)));

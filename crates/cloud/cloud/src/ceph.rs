@@ -7,6 +7,7 @@
 use crate::disks::{self, Fail, rights};
 use crate::rados_thread::{self, Connection, RadosThread};
 use crate::requests::Requests;
+use anyhow::Context;
 use cloud_core::storage::{Account, CephPool, HOST_USER, Storage};
 use host_state::source::Credential;
 use rados::{Conf, Local};
@@ -52,6 +53,11 @@ impl Login {
         let timeout = seconds.map(|seconds| Duration::from_secs(seconds.into()));
         Ok(Login { options: options.transpose()?, key: storage.key_of(account).cloned(), timeout })
     }
+}
+
+/// The user's key in a configuration's keyrings.
+pub fn key_of(conf: &Conf) -> anyhow::Result<Credential> {
+    Ok(Credential(conf.key()?.context("the cluster does not use cephx")?.to_base64()))
 }
 
 /// A user's client. It is locked during a login.
@@ -120,6 +126,10 @@ impl Ceph {
         conf.read_file(Some(&path.display().to_string())).map_err(|e| said(&e))?;
         Ok(conf)
     }
+    /// A user's key in this member's keyrings for the cloud's own cluster.
+    pub fn own_key(&self, user: &str) -> Option<Credential> {
+        key_of(&self.own_conf(user).ok()?).ok()
+    }
     /// Logs in, without a part in the cloud's work. The inner error is the cluster's answer.
     pub async fn connect(
         &self,
@@ -163,8 +173,8 @@ impl Ceph {
         let (login, generation) = (self.login(account)?, self.generation.get());
         // A client that works follows its monitors by itself.
         let has_moved = |c: &Client| c.login.options != login.options && self.check_silent(account).is_err();
-        let is_current =
-            |c: &&Rc<Client>| c.generation == generation && c.login.key == login.key && !has_moved(c);
+        let has_key = |c: &Client| login.key.is_none() || c.login.key == login.key;
+        let is_current = |c: &&Rc<Client>| c.generation == generation && has_key(c) && !has_moved(c);
         // A host that took us for dead has shut us out. A new client has a new address.
         let is_let_in =
             async |local: Local| Ok(!local.addrs().0.iter().any(|a| local.map().is_blocklisted(a)));
@@ -184,6 +194,8 @@ impl Ceph {
                 "the monitors of cluster {wanted} belong to cluster {fsid} now"
             )));
         }
+        // A key that only moves from the keyring into the settings must not end the client's transfers.
+        let login = Login { key: login.key.clone().or_else(|| self.own_key(&account.user)), ..login };
         let predecessor = self.succeed(account, &connection, &address).await?;
         Ok(slot.insert(Rc::new(Client { connection, address, predecessor, generation, login })).clone())
     }

@@ -34,7 +34,9 @@ class Cluster:
         return json.loads(subprocess.check_output(["rbd", "-c", self.conf, "--format", "json", *words]))
 
     def head(self, image: str, length: int) -> bytes:
-        with subprocess.Popen(["rbd", "-c", self.conf, "export", "--no-progress", image, "-"], stdout=subprocess.PIPE, stderr=subprocess.DEVNULL) as rbd:
+        with subprocess.Popen(
+            ["rbd", "-c", self.conf, "export", "--no-progress", image, "-"], stdout=subprocess.PIPE, stderr=subprocess.DEVNULL
+        ) as rbd:
             data = rbd.stdout.read(length)
             rbd.kill()
         return data

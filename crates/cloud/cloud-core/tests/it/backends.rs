@@ -4,6 +4,7 @@ use crate::members::{refused, run};
 use crate::store::Store;
 use crate::volumes::{Client, world};
 use crate::world::World;
+use cloud_core::jobs::{Outcome, Turn};
 use cloud_core::members::Command;
 use cloud_core::storage::{Account, Backend, Capacity, CephPool, Cluster, Health, Owner, Storage};
 use cloud_core::volume::settings::{Change, Update};
@@ -155,4 +156,22 @@ fn format_level_1_has_only_the_default_backend() {
     refused(&mut w, &command(&[backend("a", "a")], Update::default()), "format level 2");
     let volume = Client::new(&mut w, "c").volume(&mut w, json!({"size": 1}));
     assert_eq!(host(&mut w, &volume), "loligo@ceph#ceph");
+}
+
+#[test]
+fn an_image_of_a_volume_that_has_gone_does_not_wait_for_ever() {
+    let (mut w, mut s) = (world(1), Store::new(1));
+    let c = Client::new(&mut w, "c");
+    let volume = c.volume(&mut w, json!({"size": 1}));
+    s.settle(&mut w);
+    let action = format!("volumes/{volume}/action");
+    c.ok(&mut w, Post, &action, json!({"os-volume_upload_image": {"image_name": "i"}}));
+    // The copy never ends by itself.
+    let (member, turn) = w.turns.pop().unwrap();
+    let Turn::Begin(number, _) = turn else { panic!("{turn:?}") };
+    admin(&mut w, Post, &action, json!({"os-force_delete": {}}));
+    s.settle(&mut w);
+    w.event(member, Event::Own(CloudEvent::JobDone(number, Outcome::Done)));
+    s.settle(&mut w);
+    assert!(w.members[0].state().image.images.is_empty());
 }

@@ -1,5 +1,6 @@
 //! [`Definitions`]: settings of storage as the operator gave them, with files in place of clusters and keys.
 
+use crate::ceph::key_of;
 use anyhow::{Context, ensure};
 use cloud_core::storage::{Backend, CephPool, DEFAULT_BACKEND, DiskStore, ImageStore, Owner};
 use host_state::source::Credential;
@@ -33,11 +34,6 @@ pub struct Access {
 /// The FSID in a configuration.
 pub fn fsid_of(conf: &Conf) -> Option<String> {
     conf.get("fsid").map(|fsid| fsid.to_lowercase()).filter(|fsid| fsid.contains(|c| c != '0' && c != '-'))
-}
-
-/// The user's key in a configuration's keyrings.
-pub fn key_of(conf: &Conf) -> anyhow::Result<Credential> {
-    Ok(Credential(conf.key()?.context("the cluster does not use cephx")?.to_base64()))
 }
 
 impl Access {

@@ -190,12 +190,14 @@ impl Reader {
 
     fn cinder(&mut self, default: &mut Section, owner: Owner) -> anyhow::Result<()> {
         let mut shared = self.take(BACKEND_DEFAULTS);
-        let Some(list) = default.values.remove("enabled_backends") else {
+        let Some(list) = default.values.remove("enabled_backends").filter(|list| !list.is_empty()) else {
             // Before there were sections for backends, the one backend stood in [DEFAULT].
             let before = default.values.len();
             let only = backend(DEFAULT_BACKEND, default, owner)?;
-            self.definitions.backends.extend((default.values.len() < before).then_some(only));
-            self.definitions.retires.extend((owner == Owner::CloudConf).then_some(owner));
+            if default.values.len() < before {
+                self.definitions.backends.push(only);
+                self.definitions.retires.extend((owner == Owner::CloudConf).then_some(owner));
+            }
             self.warnings.extend(shared.leftovers());
             return Ok(());
         };
@@ -380,6 +382,14 @@ mod tests {
             matches!(&warnings[..], [a, b] if a.contains("nas_host") && b.contains("[old]")),
             "{warnings:?}"
         );
+    }
+
+    #[test]
+    fn a_file_without_backends_removes_none() {
+        let definitions =
+            parsed("ENABLED_BACKENDS =\n[libvirt]\nhw_disk_discard = ignore").unwrap().definitions;
+        assert!(definitions.retires.is_empty() && definitions.backends.is_empty());
+        assert!(definitions.disks.unwrap().0.ignores_discard);
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! A member's part in a change of the settings: it finds each pool's cluster and key, tries them, and
 //! proposes the change.
 
-use super::definitions::{Access, Definitions, fsid_of, key_of};
+use super::definitions::{Access, Definitions, fsid_of};
 use crate::ceph::{Ceph, Login};
 use crate::disks::{self, Fail, hosts, rights};
 use crate::health::{Monitors, TIMEOUT};
@@ -123,8 +123,7 @@ async fn resolve(
     }
     pool.account.cluster = options.as_ref().and(access.fsid.clone());
     let known_key = |account: &Account| match (&options, &account.cluster) {
-        (None, _) => (ceph.own_conf(&account.user).ok().and_then(|conf| key_of(&conf).ok()))
-            .or_else(|| ceph.storage(|s| s.key_of(account).cloned())),
+        (None, _) => ceph.own_key(&account.user).or_else(|| ceph.storage(|s| s.key_of(account).cloned())),
         (Some(_), Some(_)) => ceph.storage(|s| s.key_of(account).cloned()),
         (Some(_), None) => None,
     };
