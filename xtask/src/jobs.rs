@@ -95,6 +95,7 @@ const SCRIPTS: &[(&str, &str, Runs, u32, f64)] = &[
     ("h_eye", "mon", Long, 95, 0.3),
     ("iscsi/conformance", "cloud", Long, 130, 0.8),
     ("iscsi/gateway", "cloud", Short, 20, 0.3),
+    ("iscsi/linux", "cloud", Long, 60, 0.8),
     ("iscsi/takeover", "cloud", Long, 50, 0.2),
     ("k_rights", "mon", Short, 20, 0.7),
     ("kernel/cephfs", "wire", Long, 25, 0.7),

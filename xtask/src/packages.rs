@@ -133,16 +133,17 @@ pub fn ensure(packages: &[&str]) -> anyhow::Result<()> {
 
 const UNPACK_KERNEL: &str = r#"apt-get -qq update
 kernel=$(apt-cache depends linux-image-cloud-amd64 | sed -n 's/^ *Depends: //p')
-apt-get -qq download "$kernel" busybox-static
+apt-get -qq download "$kernel" busybox-static open-iscsi libopeniscsiusr libisns0
 for deb in *.deb; do dpkg-deb --extract "$deb" .; rm "$deb"; done
 depmod -b . "$(ls lib/modules)""#;
 
-/// The folder with Debian's kernel and a static busybox, unpacked. They are downloaded once, and not
-/// installed: the machine would boot that kernel.
+/// The folder with Debian's kernel, a static busybox and open-iscsi, unpacked. They are downloaded once, and
+/// not installed: the machine would boot that kernel, and run that initiator.
 pub fn guest_kernel() -> anyhow::Result<PathBuf> {
     let folder = util::root().join("target/guest-kernel");
-    if !folder.exists() {
+    if !folder.join("sbin/iscsid").exists() {
         ensure(KERNEL_GUEST)?;
+        let _ = fs::remove_dir_all(&folder);
         let partial = folder.with_extension("partial");
         let _ = fs::remove_dir_all(&partial);
         fs::create_dir_all(&partial)?;

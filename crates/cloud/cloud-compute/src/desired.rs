@@ -1,7 +1,7 @@
 //! A host's desired state: whole for agents of release adac8ea, and in parts ([`host_state::sync`]).
 
 use crate::agents::{self, body, host};
-use crate::{live, others};
+use crate::{live, logins, others};
 use cloud_network::PlanParts;
 use cloud_state::compute::{ConsoleToken, ConsolesBy, Host, Leftover, Server, ServersBy};
 use cloud_state::feed::{Topic, digest};
@@ -48,8 +48,11 @@ fn servers(state: &State, host: &str) -> impl Iterator<Item = host_state::Server
         // A server that comes back waits until its old copy is gone.
         let is_clear = all.leftovers.get(&Leftover::key_of(host, &s.id)).is_none();
         let is_withheld = all.is_fenced(host) || all.holds.get(&s.id).is_some();
-        (is_here && is_clear && !is_withheld)
-            .then(|| host_state::Server { migration, ..agents::wanted(state, s) })
+        (is_here && is_clear && !is_withheld).then(|| {
+            let mut server = host_state::Server { migration, ..agents::wanted(state, s) };
+            logins::add_sources(state, s, host, &mut server.disks);
+            server
+        })
     };
     let servers = all.servers.by(ServersBy::Host(host)).filter_map(server);
     servers.chain(all.leftovers.starting(&format!("{host}/")).map(gone))

@@ -40,6 +40,7 @@ mod keys;
 mod level;
 mod lists;
 mod live;
+mod logins;
 mod mapping;
 mod metrics;
 mod migration_api;
@@ -66,6 +67,7 @@ pub use cloud_state::compute::{BEFORE_RESIZE, DiskOrder, FenceOrder, FileSystem,
 pub use drain::{DrainProgress, DrainReport, drain, enable};
 pub use house::keep_house;
 pub use level::finalize;
+pub use logins::follow as follow_logins;
 pub use metrics::GAUGES;
 pub use place::{RESERVED_MIB, VCPU_RATIO, used};
 

@@ -12,6 +12,7 @@ use cloud_state::jobs::{Job, Order};
 use cloud_state::storage::Location;
 use cloud_state::{Ctx, Halt, State, When};
 use cloud_volume as volume;
+use host_state::source::DiskSource;
 use host_state::{Address, HostRoute};
 use hostnet_core::Plan;
 use http_core::Fault;
@@ -386,6 +387,20 @@ pub fn location(state: &State, d: &Disk) -> Option<Location> {
 /// How a server may use a disk that is a volume.
 pub fn access(state: &State, d: &Disk) -> volume::Access {
     attachment(d).and_then(|a| volume::access(state, a)).unwrap_or_default()
+}
+/// The way for a host to a disk that is attached by iSCSI.
+pub fn iscsi_source(state: &State, d: &Disk, host: &str) -> Option<DiskSource> {
+    volume::exports::source(&state.volume, d.volume()?, attachment(d)?, host)
+}
+/// True for a disk that the guest reaches through an iSCSI gateway.
+pub fn is_exported(state: &State, d: &Disk) -> bool {
+    d.volume().zip(attachment(d)).is_some_and(|(v, a)| volume::exports::grant(&state.volume, v, a).is_some())
+}
+/// These hosts may log in to such a disk, and no others.
+pub fn admit_hosts(state: &mut State, d: &Disk, hosts: &BTreeSet<String>) {
+    if let Some((volume, attachment)) = d.volume().zip(attachment(d)) {
+        volume::exports::set_hosts(&mut state.volume, volume, attachment, hosts);
+    }
 }
 /// A disk has another name in its server.
 pub fn renamed(state: &mut State, d: &Disk) {

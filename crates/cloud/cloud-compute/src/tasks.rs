@@ -245,9 +245,10 @@ fn ready(state: &State, s: &Server) -> Result<bool, String> {
     }
 }
 
-/// All images that a server's guest may have open, each with true if others may have it, too.
+/// All images that a server's guest may have open, each with true if others may have it, too. A gateway, not
+/// the guest, opens one that is attached by iSCSI.
 pub fn images(state: &State, s: &Server) -> Vec<(Location, bool)> {
-    let disks = s.disks.iter().filter_map(|d| {
+    let disks = s.disks.iter().filter(|d| !others::is_exported(state, d)).filter_map(|d| {
         Some((others::location(state, d)?, d.volume().is_some_and(|id| others::is_shared(state, id))))
     });
     s.rescue.iter().map(|name| (state.storage().disks.pool.locate(name), false)).chain(disks).collect()

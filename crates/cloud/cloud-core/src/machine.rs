@@ -141,6 +141,8 @@ enum Outcome {
     Forward,
     Work(Work),
     Wait(Vec<TopicId>),
+    /// Its changes so far are kept, and it waits for a job.
+    Pending(TopicId),
     /// The same request waits already; its answer goes to who asked last.
     Waits,
 }
@@ -306,6 +308,14 @@ impl Cloud {
             Outcome::Answer(answer) => self.tell(ask.origin, answer, out),
             Outcome::Changed(asked, answer) => self.proposals.wait(Waiting { ask, asked, answer }),
             Outcome::Waits => {}
+            Outcome::Pending(_) if has_waited(&ask, now) || self.waiters.len() >= WAITERS_MAX => {
+                self.refuse(
+                    &ask,
+                    &Fault::busy("The change is under way, but not complete. Ask again later."),
+                    out,
+                );
+            }
+            Outcome::Pending(topic) => self.waiters.add(Ask { is_pending: true, ..ask }, vec![topic]),
             Outcome::Wait(_) if has_waited(&ask, now) => self.tell(ask.origin, Answer::empty(304), out),
             Outcome::Wait(_) if self.waiters.len() >= WAITERS_MAX => self.busy(&ask, out),
             Outcome::Wait(topics) => self.waiters.add(ask, topics),
@@ -340,6 +350,7 @@ impl Cloud {
             Ok(outcome) => outcome,
             Err(Halt::Work(work)) => Outcome::Work(work),
             Err(Halt::Wait(topics)) => Outcome::Wait(topics),
+            Err(Halt::Pending(topic)) => Outcome::Pending(topic),
             Err(Halt::Fault(fault)) => refuse(&fault),
         }
     }
@@ -451,7 +462,13 @@ impl Cloud {
                     return Ok(Outcome::Waits);
                 }
                 let mut next = self.next.clone();
-                let answer = mark(conditions::check(&ctx, service, &self.next, change(&ctx, &mut next)?)?);
+                let reply = change(&ctx, &mut next);
+                if let Err(Halt::Pending(topic)) = reply {
+                    conditions::check(&ctx, service, &self.next, Answer::empty(202))?;
+                    self.next = next;
+                    return Ok(Outcome::Pending(topic));
+                }
+                let answer = mark(conditions::check(&ctx, service, &self.next, reply?)?);
                 self.next = next;
                 Ok(Outcome::Changed(asked, answer))
             }
@@ -497,6 +514,8 @@ impl Cloud {
             }
             return;
         }
+        compute::follow_logins(&mut self.next);
+        volume::exports::follow(&mut self.next.volume);
         let mut batch = Batch::default();
         self.next.stage(&self.vault, &mut batch);
         let answer = |w: &Waiting| {
@@ -664,7 +683,11 @@ impl Cloud {
         // The sender of a question that is overdue gets an error, not 304.
         self.wake_for_news();
         for ask in self.waiters.expire(|ask| has_waited(ask, now)) {
-            self.tell(ask.origin, Answer::empty(304), out);
+            if ask.is_pending {
+                self.run(now, ask, out);
+            } else {
+                self.tell(ask.origin, Answer::empty(304), out);
+            }
         }
     }
 }
@@ -709,7 +732,7 @@ impl Machine for Cloud {
         };
         match event {
             Event::Own(CloudEvent::Request(number, request)) => {
-                let ask = Ask { origin: Origin::Here(number), request, since: now, done: Vec::new() };
+                let ask = Ask::new(Origin::Here(number), request, now);
                 self.run(now, ask, &mut out);
             }
             Event::Own(CloudEvent::Done(number, done)) => self.work_done(now, number, done, &mut out),
@@ -734,7 +757,7 @@ impl Machine for Cloud {
             Event::Message(session, msg) => match msg.decode::<Asked>() {
                 Ok(Asked(request)) => {
                     let origin = Origin::Member(session, msg.header.tid);
-                    self.run(now, Ask { origin, request, since: now, done: Vec::new() }, &mut out);
+                    self.run(now, Ask::new(origin, request, now), &mut out);
                 }
                 Err(_) => out.push(Effect::Close(session)),
             },

@@ -24,6 +24,14 @@ pub struct Ask {
     pub since: Utime,
     /// Work that was done for it.
     pub done: Vec<(Work, Done)>,
+    /// It has made a change, and waits for a job.
+    pub is_pending: bool,
+}
+
+impl Ask {
+    pub fn new(origin: Origin, request: Request, since: Utime) -> Ask {
+        Ask { origin, request, since, done: Vec::new(), is_pending: false }
+    }
 }
 
 impl Waits for Ask {
@@ -93,7 +101,7 @@ mod tests {
 
     fn ask(n: u64) -> Ask {
         let request = Request::new(Method::Post, "/");
-        Ask { origin: Origin::Here(n), request, since: Utime::ZERO, done: Vec::new() }
+        Ask::new(Origin::Here(n), request, Utime::ZERO)
     }
     fn check(who: &str) -> Work {
         Work::Check { who: who.into(), password: Password::new("p"), hash: "h".into() }

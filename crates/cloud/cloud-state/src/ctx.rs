@@ -20,6 +20,9 @@ pub enum Halt {
     /// It has nothing new to tell, and runs again when one of these topics changes. The client gives up when
     /// it likes; after some time the answer is 304. The first topic should be the client's own.
     Wait(Vec<TopicId>),
+    /// Its answer must wait for a job. Its changes so far are committed, and it runs again when this topic
+    /// changes. After some time the answer is 503.
+    Pending(TopicId),
 }
 impl From<Fault> for Halt {
     fn from(fault: Fault) -> Halt {

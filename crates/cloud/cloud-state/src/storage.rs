@@ -144,6 +144,17 @@ impl Default for Layout {
     }
 }
 
+/// The iSCSI gateways of a backend.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Gateways {
+    /// Where initiators reach them. There is at least one, and servers use the first.
+    pub portals: Vec<SocketAddr>,
+    /// Their pool of exports, in the backend's cluster.
+    pub pool: String,
+    /// The user that writes that pool, and may open the backend's images. No host gets its key.
+    pub user: String,
+}
+
 /// A place for volumes: what a section of `enabled_backends` is to Cinder.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq)]
 pub struct Backend {
@@ -166,7 +177,7 @@ pub struct Backend {
     /// For volumes whose type names none.
     pub protocol: Protocol,
     /// The iSCSI gateways that serve its pool.
-    pub portals: Vec<SocketAddr>,
+    pub gateways: Option<Gateways>,
     /// It gets no new volumes; with the reason, which may be empty.
     pub disabled: Option<String>,
     /// What has defined it.
@@ -189,10 +200,16 @@ impl Backend {
             over_subscription: 20.0,
             reserved_percentage: 0,
             protocol: Protocol::Rbd,
-            portals: Vec::new(),
+            gateways: None,
             disabled: None,
             owner,
         }
+    }
+    /// The pool in which its gateways find their targets.
+    pub fn exports_pool(&self) -> Option<CephPool> {
+        let gateways = self.gateways.as_ref()?;
+        let account = Account { cluster: self.pool.account.cluster.clone(), user: gateways.user.clone() };
+        Some(CephPool { account, name: gateways.pool.clone() })
     }
     /// Its service, as Cinder names it: `host@section`.
     pub fn service(&self) -> String {

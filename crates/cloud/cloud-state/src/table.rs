@@ -233,6 +233,10 @@ impl<R: Row> Table<R> {
     pub fn is_changed(&self) -> bool {
         !self.changed.is_empty()
     }
+    /// The keys of the records that were put or removed since the last batch.
+    pub fn changed_keys(&self) -> impl Iterator<Item = &str> {
+        self.changed.iter().map(|key| &**key)
+    }
     /// Moves what was changed into a batch, in the form that `level` has.
     ///
     /// # Panics

@@ -3,7 +3,7 @@
 use crate::attachments::{check_free, check_kept, complete, connection, end, is_service};
 use crate::common::{checked, flag, invalid, is_admin, lost, need_admin, number, whole};
 use crate::quotas::{check, check_size, check_type};
-use crate::{find, kinds, volumes};
+use crate::{exports, find, kinds, volumes};
 use cloud_image as image;
 use cloud_state::volume::status::settle;
 use cloud_state::volume::{Attachment, AttachmentsBy, Bond, CopyStatus, SnapshotsBy, Status, Task, Volume};
@@ -55,16 +55,11 @@ pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         "os-detach" => detach(ctx, state, &v, f),
         "os-force_detach" => {
             need_admin(ctx, "volume_extension:volume_admin_actions:force_detach")?;
+            terminate_connection(state, &v, f)?;
             detach(ctx, state, &v, f)
         }
-        "os-initialize_connection" => {
-            let a = state.volume.attachments.by(AttachmentsBy::Volume(&v.id)).next();
-            let a = a.cloned().unwrap_or_else(|| bond(ctx, &v, String::new()));
-            let mut data = connection(ctx.here, &state.volume, &v, &a)?;
-            let kind = data.as_object_mut().and_then(|d| d.shift_remove("driver_volume_type"));
-            Ok(Answer::json(200, &json!({"connection_info": {"driver_volume_type": kind, "data": data}})))
-        }
-        "os-terminate_connection" => Ok(Answer::empty(202)),
+        "os-initialize_connection" => initialize_connection(ctx, state, &v, f),
+        "os-terminate_connection" => terminate_connection(state, &v, f),
         "os-set_bootable" => {
             let bootable = flag(f, "bootable")?.ok_or_else(|| invalid("'bootable' is missing"))?;
             done(ctx, state, Volume { bootable, ..v }).map(|_| Answer::empty(200))
@@ -176,6 +171,32 @@ fn bond(ctx: &Ctx<'_>, v: &Volume, id: String) -> Attachment {
         created: ctx.now.into(),
     }
 }
+fn initialize_connection(ctx: &Ctx<'_>, state: &mut State, v: &Volume, f: Fields<'_>) -> Reply {
+    let a = state.volume.attachments.by(AttachmentsBy::Volume(&v.id)).next();
+    let a = a.cloned().unwrap_or_else(|| bond(ctx, v, String::new()));
+    let mut grant = String::new();
+    if exports::is_chosen(&state.volume, v) {
+        let mut attachments = state.volume.attachments.by(AttachmentsBy::Volume(&v.id));
+        attachments.try_for_each(|a| check_kept(ctx, state, a))?;
+        drop(attachments);
+        grant = exports::connect_bare(ctx, &mut state.volume, v, f.need_object("connector")?)?;
+        exports::wait(&state.volume, &v.id)?;
+    }
+    let mut data = connection(ctx, state, v, &a, &grant)?;
+    let kind = data.as_object_mut().and_then(|d| d.shift_remove("driver_volume_type"));
+    Ok(Answer::json(200, &json!({"connection_info": {"driver_volume_type": kind, "data": data}})))
+}
+/// Without a connector it ends the connections of all.
+fn terminate_connection(state: &mut State, v: &Volume, f: Fields<'_>) -> Reply {
+    if state.volume.exports.get(&v.id).is_some() {
+        match f.object("connector")?.filter(|connector| !connector.0.is_empty()) {
+            Some(connector) => exports::revoke(&mut state.volume, &v.id, &exports::connector_key(connector)?),
+            None => exports::revoke_connectors(&mut state.volume, &v.id),
+        }
+        exports::wait(&state.volume, &v.id)?;
+    }
+    Ok(Answer::empty(202))
+}
 fn attach(ctx: &Ctx<'_>, state: &mut State, mut v: Volume, f: Fields<'_>) -> Reply {
     if v.status != Status::Attaching {
         check_free(&v)?;
@@ -220,6 +241,11 @@ fn detach(ctx: &Ctx<'_>, state: &mut State, v: &Volume, f: Fields<'_>) -> Reply 
         None => &bonds[0],
     };
     check_kept(ctx, state, a)?;
+    exports::revoke(&mut state.volume, &v.id, &a.id);
+    if bonds.len() == 1 {
+        exports::revoke_connectors(&mut state.volume, &v.id);
+    }
+    exports::wait(&state.volume, &v.id)?;
     end(&mut state.volume, ctx.now.into(), &a.id);
     Ok(Answer::empty(202))
 }

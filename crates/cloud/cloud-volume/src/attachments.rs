@@ -4,15 +4,19 @@
 //! ended it here could give the volume to somebody else meanwhile (CVE-2023-2088).
 
 use crate::common::{answer_list, body, listable, lost, sees, whole};
-use crate::find;
 use crate::scheduler::secret_for_nova;
+use crate::{exports, find};
 use cloud_state::identity::Token;
 use cloud_state::list::Candidates;
 use cloud_state::volume::status::settle;
 use cloud_state::volume::{Attachment, AttachmentsBy, Bond, Metadata, Status, Tables, Volume};
-use cloud_state::{Ctx, Here, Reply, State, When};
-use http_core::{Answer, Fault, Fields};
+use cloud_state::{Ctx, Halt, Here, Reply, State, When, rights};
+use http_core::{Answer, Fault, Fields, Form};
 use serde_json::{Map, Value, json};
+use std::time::Duration;
+
+/// A new attachment waits so long for the iSCSI gateways. It is less than a request may wait.
+const GATEWAY_TIMEOUT: Duration = Duration::from_secs(12);
 
 /// The QoS specs that hosts keep to for a volume.
 pub fn front_end_qos<'s>(all: &'s Tables, v: &Volume) -> Option<&'s Metadata> {
@@ -20,8 +24,8 @@ pub fn front_end_qos<'s>(all: &'s Tables, v: &Volume) -> Option<&'s Metadata> {
     (qos.consumer != "back-end" && !qos.specs.is_empty()).then_some(&qos.specs)
 }
 
-/// The way for a host to open a volume: where the monitors are now, and which secret of libvirt has the key.
-pub fn connection(here: &Here, all: &Tables, v: &Volume, a: &Attachment) -> Result<Value, Fault> {
+/// The way to a volume's image: where the monitors are now, and which secret of libvirt has the key.
+fn rbd_connection(here: &Here, all: &Tables, v: &Volume) -> Result<Value, Fault> {
     let (backend, image) =
         all.backend(&v.placement).zip(all.location(&v.id)).ok_or_else(|| lost("Volume", &v.id))?;
     let (fsid, monitors) = match image.cluster() {
@@ -29,16 +33,42 @@ pub fn connection(here: &Here, all: &Tables, v: &Volume, a: &Attachment) -> Resu
         None => here.ceph.as_ref().map(|ceph| (&ceph.fsid, &ceph.monitors)),
     }
     .ok_or_else(|| Fault::busy("The Ceph cluster that has the volume was not reached yet."))?;
-    let mode = if v.is_read_only() { "ro" } else { a.mode.as_deref().unwrap_or("rw") };
     let (hosts, ports): (Vec<&String>, Vec<String>) =
         monitors.iter().map(|(h, p)| (h, p.to_string())).unzip();
     Ok(json!({
         "name": image.to_string(), "hosts": hosts, "ports": ports, "cluster_name": "ceph",
         "auth_enabled": true, "auth_username": image.pool.account.user, "secret_type": "ceph",
-        "secret_uuid": secret_for_nova(backend, fsid), "volume_id": v.id, "discard": true,
-        "qos_specs": front_end_qos(all, v), "access_mode": mode, "encrypted": false, "cacheable": false,
-        "driver_volume_type": "rbd", "attachment_id": a.id,
+        "secret_uuid": secret_for_nova(backend, fsid), "driver_volume_type": "rbd",
     }))
+}
+
+/// The way for a host to open a volume. It goes by iSCSI if there is a grant under the key `grant`.
+pub fn connection(
+    ctx: &Ctx<'_>,
+    state: &State,
+    v: &Volume,
+    a: &Attachment,
+    grant: &str,
+) -> Result<Value, Fault> {
+    let all = &state.volume;
+    // With the secret, a reader could write, and a user could keep what a server has.
+    let may_log_in = !rights::only_reads(ctx.caller()) && check_kept(ctx, state, a).is_ok();
+    let mut info = match exports::connection(all, &v.id, grant, may_log_in) {
+        Some(info) => info,
+        None => rbd_connection(ctx.here, all, v)?,
+    };
+    let mode = if v.is_read_only() { "ro" } else { a.mode.as_deref().unwrap_or("rw") };
+    let common = [
+        ("volume_id", json!(v.id)),
+        ("discard", json!(true)),
+        ("qos_specs", json!(front_end_qos(all, v))),
+        ("access_mode", json!(mode)),
+        ("encrypted", json!(false)),
+        ("cacheable", json!(false)),
+        ("attachment_id", json!(a.id)),
+    ];
+    common.into_iter().for_each(|(name, value)| info[name] = value);
+    Ok(info)
 }
 
 /// Refuses unless somebody else may have the volume.
@@ -105,7 +135,7 @@ pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
     let a = find(ctx, state)?;
     let is_connected = a.host.is_some();
     let volume = state.volume.volumes.get(&a.volume).filter(|_| is_connected);
-    let info = volume.map(|v| connection(ctx.here, &state.volume, v, a)).transpose()?;
+    let info = volume.map(|v| connection(ctx, state, v, a, &a.id)).transpose()?;
     Ok(Answer::json(200, &json(a, info.unwrap_or_else(|| json!({})))))
 }
 
@@ -124,9 +154,14 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let body = body(ctx, "attachment")?;
     let f = Fields(&body);
     let v = find::volume(ctx, state, f.need_text("volume_uuid", 1..=255)?)?.clone();
+    let id = ctx.new_uuid();
+    // The request has made it, and has waited for the gateways.
+    if let Some(a) = state.volume.attachments.get(&id).cloned() {
+        return created(ctx, state, &v, &a);
+    }
     check_free(&v)?;
     let mut a = Attachment {
-        id: ctx.new_uuid(),
+        id,
         volume: v.id.clone(),
         project: v.project.clone(),
         server: f.text("instance_uuid", 1..=255)?.map(str::to_owned),
@@ -141,15 +176,30 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if v.is_read_only() {
         a.mode = Some("ro".into());
     }
-    let mut info = json!({});
     if let Some(connector) = f.object("connector")?.filter(|c| !c.0.is_empty()) {
         connect(&mut a, connector)?;
-        info = connection(ctx.here, &state.volume, &v, &a)?;
+        exports::connect(ctx, &mut state.volume, &v, &a, connector)?;
     }
-    let answer = Answer::json(200, &json(&a, info));
-    state.volume.attachments.put(a);
+    state.volume.attachments.put(a.clone());
     settle(&mut state.volume, ctx.now.into(), &v.id);
-    Ok(answer)
+    created(ctx, state, &v, &a)
+}
+/// The answer to the creation of an attachment. One that the gateways do not take is ended again, because its
+/// client never learns its id.
+fn created(ctx: &Ctx<'_>, state: &mut State, v: &Volume, a: &Attachment) -> Reply {
+    if a.host.is_none() {
+        return Ok(Answer::json(200, &json(a, json!({}))));
+    }
+    let fault = match exports::wait(&state.volume, &v.id) {
+        Ok(()) => return Ok(Answer::json(200, &json(a, connection(ctx, state, v, a, &a.id)?))),
+        Err(Halt::Fault(fault)) => fault,
+        Err(_) if When::from(ctx.now).since(a.created) > GATEWAY_TIMEOUT => {
+            Fault::busy("The volume's iSCSI target was not changed in time.")
+        }
+        Err(pending) => return Err(pending),
+    };
+    end(&mut state.volume, ctx.now.into(), &a.id);
+    Ok(Form::Keyed.answer(&fault, ctx.request, ""))
 }
 /// `PUT /v3/{project_id}/attachments/{attachment_id}`: a host opens the volume.
 pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
@@ -158,11 +208,12 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let body = body(ctx, "attachment")?;
     let connector = Fields(&body).need_object("connector")?;
     connect(&mut a, connector)?;
-    let v = state.volume.volumes.get(&a.volume).ok_or_else(|| lost("Volume", &a.volume))?;
-    let (answer, volume) = (json(&a, connection(ctx.here, &state.volume, v, &a)?), v.id.clone());
-    state.volume.attachments.put(a);
-    settle(&mut state.volume, ctx.now.into(), &volume);
-    Ok(Answer::json(200, &answer))
+    let v = state.volume.volumes.get(&a.volume).ok_or_else(|| lost("Volume", &a.volume))?.clone();
+    exports::connect(ctx, &mut state.volume, &v, &a, connector)?;
+    state.volume.attachments.put(a.clone());
+    settle(&mut state.volume, ctx.now.into(), &v.id);
+    exports::wait(&state.volume, &v.id)?;
+    Ok(Answer::json(200, &json(&a, connection(ctx, state, &v, &a, &a.id)?)))
 }
 /// `POST /v3/{project_id}/attachments/{attachment_id}/action`: the server has it.
 pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
@@ -203,6 +254,8 @@ pub fn end(all: &mut Tables, now: When, id: &str) {
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let a = find(ctx, state)?.clone();
     check_kept(ctx, state, &a)?;
+    exports::revoke(&mut state.volume, &a.volume, &a.id);
+    exports::wait(&state.volume, &a.volume)?;
     end(&mut state.volume, ctx.now.into(), &a.id);
     let left: Vec<Value> =
         state.volume.attachments.by(AttachmentsBy::Volume(&a.volume)).map(short_json).collect();

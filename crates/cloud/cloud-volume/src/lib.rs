@@ -11,6 +11,7 @@
 //! - `filters` (with `literal`): what lists are filtered by. `messages`: those for users.
 //! - `work`: the orders of the records, and their ends ([`cloud_state::jobs`]).
 //! - `sharing`: the RBD features of volumes that several servers may have.
+//! - [`exports`]: attachments by iSCSI.
 //! - `servers`: what the compute service does with volumes, in its own changes.
 //!
 //! In Ceph everything has the names and shapes that Cinder gives: `volume-<id>`, its snapshots
@@ -23,6 +24,7 @@ mod attachments;
 mod backups;
 mod cloud;
 mod common;
+pub mod exports;
 mod filters;
 mod find;
 mod kinds;
@@ -45,12 +47,12 @@ mod volumes;
 mod work;
 
 pub use cloud_state::volume::Origin;
-pub use cloud_state::volume::{Content, Order, Saved};
+pub use cloud_state::volume::{Content, Login, Order, Saved, target_name};
 pub use kinds::begin;
 pub use metrics::GAUGES;
 pub use servers::{
-    Access, Disk, Readiness, access, attached, begin_detaching, connect, connection_of, create_for, detach,
-    of_server, readiness, reserve, set_device,
+    Access, Disk, Readiness, access, attached, begin_detaching, connect, create_for, detach, of_server,
+    readiness, reserve, set_device,
 };
 pub use volumes::Wanted;
 

@@ -1,7 +1,7 @@
 //! The scheduler: the backend for a volume, by its type's extra specs and by room. It follows Cinder's
 //! capabilities filter, capacity filter and capacity weigher.
 
-use cloud_state::storage::{Backend, Capacity, HOST_USER, Health, Owner};
+use cloud_state::storage::{Backend, Capacity, HOST_USER, Health, Owner, Protocol};
 use cloud_state::vault::mac;
 use cloud_state::volume::{Metadata, Tables, VolumesBy};
 use cloud_state::{Here, uuid_of};
@@ -94,6 +94,15 @@ pub fn satisfies(value: &Value, spec: &str) -> bool {
     }
 }
 
+/// The protocol by which a backend serves volumes with these extra specs. `None` if it has none that they
+/// accept.
+pub fn protocol(backend: &Backend, specs: &Metadata) -> Option<Protocol> {
+    let spec = specs.get("storage_protocol").or(specs.get("capabilities:storage_protocol"));
+    let offered = [backend.protocol, Protocol::Rbd].into_iter();
+    let mut offered = offered.chain(backend.gateways.is_some().then_some(Protocol::Iscsi));
+    offered.find(|protocol| spec.is_none_or(|spec| satisfies(&json!(protocol), spec)))
+}
+
 /// True while the cloud has only the backend that it came with. That takes volumes of each type and size, as
 /// it did before there were backends.
 fn is_unconfigured(all: &Tables) -> bool {
@@ -116,6 +125,7 @@ pub fn check_specs(here: &Here, all: &Tables, backend: &Backend, specs: &Metadat
         let is_met = match (name, capabilities.get(name)) {
             // Each backend can do both.
             ("multiattach", _) => true,
+            ("storage_protocol", _) => protocol(backend, specs).is_some(),
             (_, value) => value.is_some_and(|value| satisfies(value, spec)),
         };
         if !is_met {

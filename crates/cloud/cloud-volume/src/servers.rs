@@ -5,17 +5,16 @@
 //! The way of a volume: [`reserve`] or [`create_for`], then [`connect`] when the host opens it, [`attached`]
 //! when the server has it, [`begin_detaching`] when the server is asked to give it up, [`detach`] in the end.
 
-use crate::attachments::{check_free, complete, connection, end, front_end_qos};
+use crate::attachments::{check_free, complete, end, front_end_qos};
 use crate::common::lost;
-use crate::find;
 use crate::volumes::{self, Wanted};
+use crate::{exports, find};
 use cloud_state::storage::Health;
 use cloud_state::volume::status::settle;
 use cloud_state::volume::{Attachment, AttachmentsBy, Bond, Metadata, Status, Task, Volume};
-use cloud_state::{Ctx, Here, State, When};
+use cloud_state::{Ctx, State, When};
 use http_core::Fault;
 use levels::CloudLevel;
-use serde_json::Value;
 
 /// A volume that a server has, or will have.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -109,6 +108,7 @@ pub fn reserve(
         return Err(Fault::bad_request(format!("Invalid volume: volume {} already attached", v.id)));
     }
     let a = bond(ctx, state, &v, server, device);
+    exports::reserve(ctx, &mut state.volume, &v, &a)?;
     let id = a.id.clone();
     state.volume.attachments.put(a);
     settle(&mut state.volume, ctx.now.into(), &v.id);
@@ -124,6 +124,7 @@ pub fn create_for(
 ) -> Result<Disk, Fault> {
     let v = volumes::add(ctx, state, wanted)?;
     let a = bond(ctx, state, &v, server, device);
+    exports::reserve(ctx, &mut state.volume, &v, &a)?;
     let disk = Disk {
         attachment: a.id.clone(),
         volume: v.id,
@@ -176,7 +177,7 @@ fn change(
     settle(&mut state.volume, now, &volume);
     Ok(())
 }
-/// A host opens it. [`connection_of`] tells how, each time anew.
+/// A host opens it.
 pub fn connect(state: &mut State, now: When, attachment: &str, host: &str) -> Result<(), Fault> {
     change(state, now, attachment, |a| {
         a.host = Some(host.to_owned());
@@ -185,13 +186,6 @@ pub fn connect(state: &mut State, now: When, attachment: &str, host: &str) -> Re
             a.status = Bond::Attaching;
         }
     })
-}
-/// The way for a host to open it: monitors, user, secret. Never to be stored: monitors move.
-pub fn connection_of(here: &Here, state: &State, attachment: &str) -> Result<Value, Fault> {
-    let all = &state.volume;
-    let a = all.attachments.get(attachment).ok_or_else(|| lost("Volume attachment", attachment))?;
-    let v = all.volumes.get(&a.volume).ok_or_else(|| lost("Volume", &a.volume))?;
-    connection(here, all, v, a)
 }
 /// The server has it.
 pub fn attached(state: &mut State, now: When, attachment: &str) -> Result<(), Fault> {

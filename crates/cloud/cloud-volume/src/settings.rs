@@ -100,6 +100,7 @@ fn prune(storage: &mut Storage) {
     accounts.extend(storage.clusters.iter().filter_map(|(fsid, cluster)| {
         Some(Account { cluster: Some(fsid.clone()), user: cluster.fence_user.clone()? })
     }));
+    accounts.extend(storage.backends.values().filter_map(|backend| Some(backend.exports_pool()?.account)));
     storage.keys.retain(|(account, _)| accounts.contains(account));
 }
 
@@ -114,6 +115,17 @@ fn check_contents(state: &State, new: &Storage) -> Result<(), String> {
         };
         if let Some(why) = in_use(state, name) {
             return Err(format!("Backend {name} cannot {what}: {why}. Migrate or delete them first."));
+        }
+    }
+    for v in state.volume.exports.iter().filter_map(|export| state.volume.volumes.get(&export.volume)) {
+        let Some(backend) = state.volume.backend(&v.placement) else { continue };
+        let pool = |storage: &Storage| Some(storage.backends.get(&backend.name)?.gateways.clone()?.pool);
+        if pool(new) != pool(old) {
+            let name = &backend.name;
+            return Err(format!(
+                "Backend {name} keeps its gateways' pool while volume {} is attached by iSCSI.",
+                v.id
+            ));
         }
     }
     let stores = [
@@ -149,6 +161,16 @@ fn check_form(storage: &Storage) -> Result<(), String> {
         return Err(format!("The monitors of cluster {fsid} are unknown."));
     }
     let backends = storage.backends.values().map(|backend| (&backend.pool.account, &backend.secret_uuid));
+    let for_hosts = storage.backends.values().map(|backend| &backend.pool).chain([&storage.disks.pool]);
+    for pool in storage.backends.values().filter_map(Backend::exports_pool) {
+        let is_shared = |other: &CephPool| other.account == pool.account || other.is_same(&pool);
+        if pool.account == Account::own(HOST_USER) || for_hosts.clone().any(is_shared) {
+            let (name, user) = (&pool.name, &pool.account);
+            return Err(format!(
+                "Hosts could read the CHAP secrets: pool {name} and {user} must serve only iSCSI."
+            ));
+        }
+    }
     let mut secrets = BTreeMap::new();
     for (account, uuid) in backends.chain([(&storage.disks.pool.account, &storage.disks.secret_uuid)]) {
         if (*account != Account::own(HOST_USER) || uuid.is_some()) && storage.key_of(account).is_none() {

@@ -4,7 +4,7 @@
 //! an order that fails is given again, the reason stands in the record (`GET .../messages`), and what does
 //! not succeed in its time ends in an error. A deletion goes on until it has succeeded.
 
-use crate::sharing;
+use crate::{exports, sharing};
 use cloud_state::feed::Changes;
 use cloud_state::jobs::{self, Job, JobUpdate, Outcome};
 use cloud_state::volume::status::{free, is_wanted, settle};
@@ -49,6 +49,8 @@ fn content(all: &Tables, origin: &Origin) -> Option<Content> {
 fn of_one(level: CloudLevel, all: &Tables, v: &Volume) -> Option<Order> {
     let (volume, layout) = (all.locate(&v.id, &v.placement)?, all.backend(&v.placement)?.layout);
     Some(match v.task.as_ref()? {
+        // A gateway may still write for an attachment that has ended.
+        Task::Revert(_) | Task::Restore(_) | Task::Delete if exports::is_pending(all, &v.id) => return None,
         Task::Create(origin) => Order::Create {
             volume,
             size: v.size,
@@ -116,6 +118,8 @@ pub fn jobs(state: &State, now: Utime, changes: &Changes) -> JobUpdate {
         all.volumes.by(VolumesBy::Busy).filter_map(|v| job("volume", &v.id, of_one(state.level(), all, v)));
     let volumes =
         volumes.chain(sharing::orders(state).filter_map(|(id, order)| job("volume", id, Some(order))));
+    let volumes =
+        volumes.chain(exports::orders(all).filter_map(|(id, order)| job("export", id, Some(order))));
     let snapshots =
         all.snapshots.by(SnapshotsBy::Busy).filter_map(|s| job("snapshot", &s.id, of_snapshot(all, s)));
     let backups = all.backups.by(BackupsBy::Busy).filter_map(|b| job("backup", &b.id, of_backup(all, b)));
@@ -162,6 +166,7 @@ pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &Outcome) {
                 backup_ended(all, now, b, end);
             }
         }
+        "export" => exports::finished(all, id, order, outcome),
         "gone" if *outcome == Outcome::Done => {
             all.gone.remove(id);
         }
@@ -185,6 +190,7 @@ pub fn forget(all: &mut Tables, volume: &str) {
     all.attachments.remove_by(AttachmentsBy::Volume(volume));
     all.transfers.remove_by(TransfersBy::Volume(volume));
     all.sharing.remove(volume);
+    all.exports.remove(volume);
     all.drop_row::<Volume>(volume);
 }
 

@@ -1,7 +1,7 @@
 //! [`Orders`]: carries out what the machine's records want outside of it, each order as a task.
 
 use crate::disks::fence::fence;
-use crate::disks::{Fail, Stop, backups, files, hosts, remove, rights, servers, volumes};
+use crate::disks::{Fail, Stop, backups, exports, files, hosts, remove, rights, servers, volumes};
 use crate::fencing::{Fencing, Leadership};
 use crate::requests::Requests;
 use crate::sweeper::Sweeper;
@@ -276,6 +276,10 @@ async fn for_volume(leader: &Leadership, order: volume::Order, stop: Stop) -> Re
         }
         O::Unsnapshot { volume: Location { pool, image }, snapshot } => {
             leader.run([&pool], async move |[pool]| volumes::unsnapshot(&pool, &image, &snapshot).await).await
+        }
+        O::Export { volume, image, pool, logins } => {
+            let apply = async move |[pool]: [_; 1]| exports::apply(pool, &volume, &image, &logins).await;
+            leader.run([&pool], apply).await
         }
         O::Backup(Location { pool, image }, backup) => {
             let of_backups = backup.pool.clone();

@@ -144,15 +144,22 @@ impl<R: Rados> Exports<R> {
     /// Removes a login; false if there was none. When it returns, its sessions are closed and their I/O has
     /// ended. An owner that is silent for five seconds is fenced, which needs the monitors' `profile rbd`.
     pub async fn remove_login(&self, iqn: &Iqn, user: &str) -> Result<bool, ExportError> {
-        Ok(self.revoke(iqn, |name| name == user).await?.is_some_and(|removed| removed > 0))
+        Ok(self.revoke(iqn, |login| login.chap.user() == user).await?.is_some_and(|removed| removed > 0))
+    }
+
+    /// Removes all other logins, if the export exists. When it returns, no session of a login that is gone is
+    /// left, even if an earlier removal broke off.
+    pub async fn retain_logins(&self, iqn: &Iqn, stays: impl Fn(&Login) -> bool) -> Result<(), ExportError> {
+        self.revoke(iqn, |login| !stays(login)).await.map(drop)
     }
 
     /// Removes some logins, and waits for the owner. Answers their number; `None` without the export.
-    async fn revoke(&self, iqn: &Iqn, ends: impl Fn(&str) -> bool) -> Result<Option<usize>, ExportError> {
+    async fn revoke(&self, iqn: &Iqn, ends: impl Fn(&Login) -> bool) -> Result<Option<usize>, ExportError> {
         let removed = loop {
             let Some(mut export) = self.store.get::<Export>(key::export(iqn)).await? else { return Ok(None) };
-            let users: Vec<String> = export.value.logins.keys().filter(|user| ends(user)).cloned().collect();
-            export.value.logins.retain(|user, _| !ends(user));
+            let ended = export.value.logins.values().filter(|login| ends(login));
+            let users: Vec<String> = ended.map(|login| login.chap.user().to_owned()).collect();
+            export.value.logins.retain(|_, login| !ends(login));
             let change = Change::new()
                 .expect(&key::export(iqn), &export.bytes)
                 .set(key::export(iqn), encode(&export.value));

@@ -15,6 +15,7 @@ use crate::next::{Known, Next, Plugged, is_done, next, told};
 use crate::secrets::Secrets;
 use crate::transfer::{Action, Lane, View};
 use host_state::migration::{self as wire, PeerRequest, PeerResponse};
+use host_state::source::DiskSource;
 use host_state::{Power, Seen, Server, Wanted};
 
 use libvirt_core::{Event, Fault, Lifecycle, Observed, Order, Outcome, Report, State, Ticket};
@@ -482,8 +483,9 @@ impl Place {
                 // The source lets only a guest go that has its last start.
                 self.known.started = self.wanted.start;
             }
-            // A target is not ready before libvirt has the keys of the guest's disks.
-            let is_early = lacks_secrets && matches!(migration.side, Side::Target(_));
+            // A target is not ready before libvirt has the keys of the guest's disks, and they work.
+            let lacks_logins = !self.wanted.disk_sources().all(DiskSource::is_ready);
+            let is_early = (lacks_secrets || lacks_logins) && matches!(migration.side, Side::Target(_));
             let known =
                 (!self.is_unsure && !self.busy && !self.busy_device && !is_early).then_some(&self.known);
             if let Some(action) = migration.poll(now, &View { storage, server: &self.wanted, part, known }) {

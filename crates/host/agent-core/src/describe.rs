@@ -3,10 +3,10 @@
 use crate::secrets::Needed;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use host_state::source::{DiskSource, RbdSource};
+use host_state::source::{DiskSource, IscsiSource, RbdSource};
 use host_state::{Disk, Port, Server};
-use libvirt_core::xml::{self, About, Domain, Flavor, Interface, Rbd, Source};
-use libvirt_core::{Hidden, Secret};
+use libvirt_core::xml::{self, About, Domain, Flavor, Interface, Iscsi, Rbd, Source};
+use libvirt_core::{Hidden, Secret, SecretKind};
 use sha2::{Digest, Sha256};
 use uuid::Uuid;
 
@@ -35,24 +35,39 @@ pub fn id(text: &str) -> Uuid {
     Uuid::parse_str(text).unwrap_or_default()
 }
 
-/// The secret of a user of a cluster. Its UUID follows from that of the host's own, so agents that share a
-/// libvirt share no secret.
+/// A secret's UUID follows from that of the host's own, so agents that share a libvirt share no secret.
+fn secret_uuid(storage: &Storage, service: &str, user: &str) -> Uuid {
+    let digest = Sha256::digest(format!("{} {service} {user}", storage.secret));
+    uuid::Builder::from_custom_bytes(std::array::from_fn(|n| digest[n])).into_uuid()
+}
+
+/// The secret of a login to an iSCSI target.
+fn iscsi_secret(storage: &Storage, iscsi: &IscsiSource) -> Needed {
+    let uuid = secret_uuid(storage, &iscsi.target, &iscsi.user);
+    let (usage, value) =
+        (format!("{} {uuid}", iscsi.target), Hidden::new(iscsi.secret.0.clone().into_bytes()));
+    Needed { secret: Secret { uuid, kind: SecretKind::Iscsi, usage, value, on_disk: false }, is_named: false }
+}
+
+/// The secret of a user of a cluster.
 fn rbd_secret(storage: &Storage, rbd: &RbdSource) -> Needed {
     let fsid = rbd.cluster.as_ref().map_or("", |cluster| &cluster.fsid);
     let named = rbd.secret_uuid.as_deref().map(id);
-    let digest = Sha256::digest(format!("{} {fsid} {}", storage.secret, rbd.user));
-    let derived = uuid::Builder::from_custom_bytes(std::array::from_fn(|n| digest[n])).into_uuid();
-    let uuid = named.unwrap_or(derived);
+    let uuid = named.unwrap_or_else(|| secret_uuid(storage, fsid, &rbd.user));
     // The cloud has checked the key. Ceph would refuse an empty one.
     let value = Hidden::new(STANDARD.decode(&rbd.key.0).unwrap_or_default());
     let usage = format!("client.{} secret {uuid}", rbd.user);
-    Needed { secret: Secret { uuid, usage, value, on_disk: false }, is_named: named.is_some() }
+    Needed {
+        secret: Secret { uuid, kind: SecretKind::Ceph, usage, value, on_disk: false },
+        is_named: named.is_some(),
+    }
 }
 
 /// The secrets that a server's disks name, besides the host's own.
 pub fn secrets(storage: &Storage, s: &Server) -> Vec<Needed> {
     let secret = |source: &DiskSource| match source {
         DiskSource::Rbd(rbd) => rbd_secret(storage, rbd),
+        DiskSource::Iscsi(iscsi) => iscsi_secret(storage, iscsi),
     };
     s.disk_sources().map(secret).collect()
 }
@@ -61,6 +76,10 @@ pub fn secrets(storage: &Storage, s: &Server) -> Vec<Needed> {
 pub fn source(storage: &Storage, image: &str, source: Option<&DiskSource>) -> Source {
     let (user, secret, monitors) = match source {
         None => (&storage.user, storage.secret, &storage.monitors),
+        Some(DiskSource::Iscsi(iscsi)) => {
+            let (name, secret) = (format!("{}/0", iscsi.target), iscsi_secret(storage, iscsi).secret.uuid);
+            return Source::Iscsi(Iscsi { name, portal: iscsi.portal, user: iscsi.user.clone(), secret });
+        }
         Some(DiskSource::Rbd(rbd)) => {
             let monitors = rbd.cluster.as_ref().map_or(&storage.monitors, |cluster| &cluster.monitors);
             (&rbd.user, rbd_secret(storage, rbd).secret.uuid, monitors)

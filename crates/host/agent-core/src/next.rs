@@ -1,6 +1,7 @@
 //! [`next`]: one server as it should be, beside its domain as it is, gives the next order.
 
 use crate::describe::{Storage, disk, domain, id, interface};
+use host_state::source::DiskSource;
 use host_state::{Power, Server};
 use libvirt_core::xml::Device;
 use libvirt_core::{Order, State, Stop};
@@ -63,10 +64,10 @@ fn power(storage: &Storage, s: &Server, k: &Known) -> Option<Order> {
             }
             if !is_active {
                 // (Defined anew before each start: monitors, cards and disks may be others.)
-                return Some(match k.state.is_none() || k.defined != s.wish {
-                    true => Order::Define(Box::new(domain(storage, s))),
-                    false => Order::Start(uuid),
-                });
+                return match k.state.is_none() || k.defined != s.wish {
+                    true => Some(Order::Define(Box::new(domain(storage, s)))),
+                    false => s.disk_sources().all(DiskSource::is_ready).then_some(Order::Start(uuid)),
+                };
             }
             match (s.power, k.state) {
                 (Power::Running, Some(State::Paused)) => Some(Order::Resume(uuid)),
@@ -89,7 +90,8 @@ fn device(storage: &Storage, s: &Server, k: &Known, skip: &dyn Fn(&str) -> bool)
         (_, true) => Some(Next::Device(id.clone(), Plugged::Out, Order::Detach(uuid, device().name()))),
         (_, false) => Some(Next::Device(id.clone(), Plugged::In, Order::Attach(uuid, device()))),
     };
-    let disks = s.disks.iter().filter_map(|d| plug(&d.id, d.leaves, &|| Device::Disk(disk(storage, d))));
+    let ready = s.disks.iter().filter(|d| d.leaves || d.source.as_ref().is_none_or(DiskSource::is_ready));
+    let disks = ready.filter_map(|d| plug(&d.id, d.leaves, &|| Device::Disk(disk(storage, d))));
     let ports = s.ports.iter().filter_map(|p| plug(&p.id, p.leaves, &|| Device::Interface(interface(s, p))));
     let grown = s.disks.iter().filter(|d| !d.leaves && !skip(&d.id)).filter_map(|d| {
         let bytes = d.bytes.filter(|bytes| k.devices.get(&d.id) != Some(&Plugged::Grown(*bytes)))?;

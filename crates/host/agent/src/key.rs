@@ -3,7 +3,7 @@
 use anyhow::Context;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use libvirt::core::{Hidden, Secret};
+use libvirt::core::{Hidden, Secret, SecretKind};
 use sha2::{Digest, Sha256};
 use std::path::Path;
 use uuid::Uuid;
@@ -24,5 +24,11 @@ pub fn read(ceph_conf: &Path, tag: &str) -> anyhow::Result<Secret> {
     conf.read_file(Some(&ceph_conf.display().to_string()))?;
     let key = conf.key()?.with_context(|| format!("{}: no keyring has {USER}", ceph_conf.display()))?;
     let value = Hidden::new(STANDARD.decode(key.to_base64())?);
-    Ok(Secret { uuid: uuid(tag), usage: format!("{USER} secret of {tag}"), value, on_disk: false })
+    Ok(Secret {
+        uuid: uuid(tag),
+        kind: SecretKind::Ceph,
+        usage: format!("{USER} secret of {tag}"),
+        value,
+        on_disk: false,
+    })
 }

@@ -1,5 +1,6 @@
 //! [`DiskSource`]: how a host reaches a disk that its own Ceph key does not open.
 
+use core::net::SocketAddr;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -20,6 +21,24 @@ impl fmt::Debug for Credential {
 pub enum DiskSource {
     /// QEMU opens [`crate::Disk::image`] by librbd.
     Rbd(RbdSource),
+    /// QEMU's initiator logs in to a gateway.
+    Iscsi(IscsiSource),
+}
+
+/// LUN 0 of an iSCSI target, and this host's login to it.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct IscsiSource {
+    /// A gateway.
+    pub portal: SocketAddr,
+    /// The target's name.
+    pub target: String,
+    /// The CHAP user.
+    pub user: String,
+    /// Its secret.
+    pub secret: Credential,
+    /// The login works, and the sessions of the server's former hosts have ended. Until then the host neither
+    /// starts the guest nor gives it the disk.
+    pub is_ready: bool,
 }
 
 /// A Ceph cluster, and a user of it.
@@ -49,6 +68,11 @@ impl DiskSource {
     pub fn monitors(&self) -> &[(String, u16)] {
         match self {
             DiskSource::Rbd(rbd) => rbd.cluster.as_ref().map_or(&[], |cluster| &cluster.monitors),
+            DiskSource::Iscsi(_) => &[],
         }
+    }
+    /// False while QEMU must not open the disk.
+    pub fn is_ready(&self) -> bool {
+        !matches!(self, DiskSource::Iscsi(iscsi) if !iscsi.is_ready)
     }
 }

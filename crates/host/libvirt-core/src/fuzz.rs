@@ -4,7 +4,7 @@ use crate::calls;
 use crate::jobs::{Jobs, Manner};
 use crate::link::Link;
 use crate::migration::MigrationStep;
-use crate::order::{Order, Secret, Stop};
+use crate::order::{Order, Secret, SecretKind, Stop};
 use crate::xdr::Hidden;
 use crate::xml::{DeviceName, Element, Seen};
 use bytes::Bytes;
@@ -27,7 +27,13 @@ pub fn fuzz_daemon(data: &[u8]) {
 
 fn busy() -> Jobs {
     let mut jobs = Jobs::new("qemu:///system", Manner::default());
-    let secret = Secret { uuid: DOMAIN, usage: "a".to_owned(), value: Hidden::new(vec![1]), on_disk: false };
+    let secret = Secret {
+        uuid: DOMAIN,
+        kind: SecretKind::Ceph,
+        usage: "a".to_owned(),
+        value: Hidden::new(vec![1]),
+        on_disk: false,
+    };
     let orders = [
         Order::Detach(DOMAIN, DeviceName::Disk("vdb".to_owned())),
         Order::Stop(DOMAIN, Stop::Guest(Duration::from_secs(60))),

@@ -35,7 +35,9 @@ pub use fake::{Fake, Machine, Temper, Writer};
 pub use jobs::{Jobs, Manner};
 pub use link::{Broken, CallError, CallId, Link};
 pub use migration::MigrationStep;
-pub use order::{Console, Fault, Hypervisor, Observed, Order, Outcome, Report, Secret, State, Stop, Ticket};
+pub use order::{
+    Console, Fault, Hypervisor, Observed, Order, Outcome, Report, Secret, SecretKind, State, Stop, Ticket,
+};
 pub use refusal::{ErrorNumber, Refusal};
 pub use values::{BlockInfo, DomainRef, NodeInfo, Param, Record, SecretRef, Value};
 pub use xdr::Hidden;

@@ -85,6 +85,8 @@ pub enum Stop {
 pub struct Secret {
     /// By custom the cluster's FSID.
     pub uuid: Uuid,
+    /// libvirt gives it only to disks of this kind.
+    pub kind: SecretKind,
     /// Its purpose; no two secrets have the same.
     pub usage: String,
     /// The key's bytes, not its base64.
@@ -92,6 +94,15 @@ pub struct Secret {
     /// True: libvirt keeps it on its disk. False: in memory, so it must be given anew when libvirt has
     /// started.
     pub on_disk: bool,
+}
+
+/// What a [`Secret`] opens.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SecretKind {
+    /// A Ceph cluster.
+    Ceph,
+    /// An iSCSI target, by CHAP.
+    Iscsi,
 }
 
 /// The result of an order.

@@ -10,7 +10,7 @@ use libvirt::core::contract::{self, Stage};
 use libvirt::core::xml::{
     Device, DeviceName, Disk, DiskOptions, Domain, Hardware, Interface, Listen, Nic, Rbd, Source, Vnc,
 };
-use libvirt::core::{Fault, Hidden, Hypervisor, Manner, Order, Outcome, Report, Secret, Stop};
+use libvirt::core::{Fault, Hidden, Hypervisor, Manner, Order, Outcome, Report, Secret, SecretKind, Stop};
 use libvirt::{Address, Libvirt};
 use std::io::BufRead;
 use std::time::Duration;
@@ -76,7 +76,13 @@ impl Host {
 
     fn secret(&self) -> Secret {
         let value = Hidden::new(self.key.clone());
-        Secret { uuid: id(&self.pool), usage: self.pool.clone(), value, on_disk: false }
+        Secret {
+            uuid: id(&self.pool),
+            kind: SecretKind::Ceph,
+            usage: self.pool.clone(),
+            value,
+            on_disk: false,
+        }
     }
 
     async fn ask(&mut self, order: Order) -> Result<Outcome, Fault> {

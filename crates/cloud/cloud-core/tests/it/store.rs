@@ -164,6 +164,7 @@ impl Store {
                 assert!(late || has_parent && self.volumes.contains_key(id(volume)), "nothing for {order:?}");
                 self.backups.insert(b.mark.clone(), b.base.clone());
             }
+            O::Export { .. } => panic!("there is no gateway here: {order:?}"),
             O::Unbackup(b) => drop(self.backups.remove(&b.mark)),
         }
         Outcome::Done
@@ -188,6 +189,7 @@ fn target(order: &Order) -> String {
         Order::Disks(_) | Order::Fence(_) => panic!("there is no server here: {order:?}"),
         Order::Volume(order) => match order {
             O::Sweep => "sweep".into(),
+            O::Export { volume, .. } => format!("export {volume}"),
             O::Snapshot { snapshot, .. } | O::Unsnapshot { snapshot, .. } => snapshot.clone(),
             O::Backup(_, b) | O::Unbackup(b) => b.backup.clone(),
             O::Create { volume, .. }

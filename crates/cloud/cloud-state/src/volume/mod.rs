@@ -2,12 +2,14 @@
 
 #![allow(missing_docs, reason = "a stored field has a comment where its name does not say enough")]
 
+mod exports;
 mod listed;
 mod orders;
 mod rows;
 pub mod status;
 mod usage;
 
+pub use exports::*;
 pub use orders::*;
 pub use rows::*;
 pub use usage::*;

@@ -1,5 +1,6 @@
 //! [`Order`]: work that volumes, snapshots and backups want in Ceph.
 
+use super::exports::Login;
 use crate::storage::{CephPool, Layout, Location};
 
 /// A backup, as far as Ceph goes.
@@ -114,6 +115,17 @@ pub enum Order {
         /// The snapshot.
         snapshot: String,
     },
+    /// Leave a volume's iSCSI target with exactly these logins; remove it if there are none.
+    Export {
+        /// The volume's id.
+        volume: String,
+        /// Its image.
+        image: Location,
+        /// The pool of the gateways. Its user may open the image.
+        pool: CephPool,
+        /// The logins.
+        logins: Vec<Login>,
+    },
     /// Make a backup of a volume.
     Backup(Location, Saved),
     /// Remove a backup.
@@ -138,6 +150,7 @@ impl Order {
             Order::Restore { volume, from: backup, .. } | Order::Backup(volume, backup) => {
                 vec![&volume.pool, &backup.pool]
             }
+            Order::Export { pool, .. } => vec![pool],
             Order::Unbackup(backup) => vec![&backup.pool],
             Order::Sweep => Vec::new(),
         }

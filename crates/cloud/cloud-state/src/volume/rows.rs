@@ -1,5 +1,6 @@
 //! The records of volumes.
 
+use super::exports::Export;
 use crate::index::{Entries, IndexKey};
 use crate::storage::{Backend, DEFAULT_BACKEND, Location, Storage};
 use crate::table::{Migration, Row};
@@ -23,6 +24,8 @@ crate::table::tables! {
         backups: Backup,
         /// Servers and hosts that have them.
         attachments: Attachment,
+        /// Their iSCSI targets.
+        exports: Export,
         /// Volumes on their way to another project.
         transfers: Transfer,
         /// Types of volumes.

@@ -23,6 +23,8 @@ pub struct Access {
     pub cluster_name: Option<String>,
     /// The user that lifts fences.
     pub fence_user: Option<String>,
+    /// The pool of the iSCSI gateways, with their user.
+    pub exports: Option<CephPool>,
     /// From the files: the cluster's id, if they have it.
     pub fsid: Option<String>,
     /// From the files: see [`KEPT_OPTIONS`].
@@ -41,7 +43,8 @@ impl Access {
         if self.ceph_conf.is_none() && self.keyring.is_none() {
             return Ok(());
         }
-        for user in [user.to_owned()].into_iter().chain(self.fence_user.clone()) {
+        let of_gateways = self.exports.as_ref().map(|pool| pool.account.user.clone());
+        for user in [user.to_owned()].into_iter().chain(self.fence_user.clone()).chain(of_gateways) {
             let conf = Conf::new(&format!("client.{user}"), self.cluster_name.as_deref().unwrap_or("ceph"))?;
             if let Some(path) = &self.ceph_conf {
                 conf.read_file(Some(&path.display().to_string()))?;

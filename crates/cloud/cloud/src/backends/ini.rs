@@ -4,11 +4,12 @@
 
 use super::definitions::{Access, Definitions};
 use anyhow::{Context, bail, ensure};
-use cloud_core::storage::{Backend, CephPool, DEFAULT_BACKEND, Owner, Storage};
+use cloud_core::storage::{Backend, CephPool, DEFAULT_BACKEND, Gateways, Owner, Protocol, Storage};
 use cloud_core::volume::settings::BACKENDS_MAX;
 use host_state::hardware::CacheMode;
 use std::collections::BTreeMap;
 use std::io::Read;
+use std::net::SocketAddr;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
@@ -18,6 +19,8 @@ const DEFAULT: &str = "DEFAULT";
 const BACKEND_DEFAULTS: &str = "backend_defaults";
 /// Stock's sample files have some hundred KiB, with all their comments.
 const BYTES_MAX: u64 = 4 << 20;
+const ISCSI_PORT: u16 = 3260;
+const PORTALS_MAX: usize = 16;
 /// Any of these makes a section one of a backend.
 const BACKEND_KEYS: [&str; 5] =
     ["volume_driver", "rbd_pool", "rbd_user", "rbd_ceph_conf", "volume_backend_name"];
@@ -118,11 +121,52 @@ impl Section {
     }
 }
 
+/// An address with an optional port.
+fn portal(text: &str, port: u16) -> Option<SocketAddr> {
+    let bare = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(text);
+    let portal = text.parse().ok().or_else(|| Some(SocketAddr::new(bare.parse().ok()?, port)))?;
+    (!portal.ip().is_unspecified() && portal.port() != 0).then_some(portal)
+}
+
+/// A backend's iSCSI gateways, by the keys of Cinder's LVM driver; and the protocol of types that name none.
+fn gateways(section: &mut Section) -> anyhow::Result<(Protocol, Option<Gateways>)> {
+    let protocol =
+        section.take("target_protocol", "iscsi or rbd", |text| match text.to_lowercase().as_str() {
+            "iscsi" => Some(Protocol::Iscsi),
+            "rbd" => Some(Protocol::Rbd),
+            _ => None,
+        })?;
+    let protocol = protocol.unwrap_or(Protocol::Rbd);
+    if section.values.get("target_ip_address").is_none_or(String::is_empty) {
+        ensure!(
+            protocol == Protocol::Rbd,
+            "[{}] target_protocol = iscsi needs target_ip_address",
+            section.name
+        );
+        return Ok((protocol, None));
+    }
+    let port = section.number("target_port", 1..=u16::MAX)?.unwrap_or(ISCSI_PORT);
+    let first = section.take("target_ip_address", "a gateway's IP address", |text| portal(text, port))?;
+    let expected = format!("at most {} IP addresses of gateways", PORTALS_MAX - 1);
+    let others = section.take("target_secondary_ip_addresses", &expected, |text| {
+        let portals: Vec<_> = text.split(',').map(|one| portal(one.trim(), port)).collect::<Option<_>>()?;
+        (portals.len() < PORTALS_MAX).then_some(portals)
+    })?;
+    let gateways = Gateways {
+        portals: first.into_iter().chain(others.into_iter().flatten()).collect(),
+        pool: section.name("iscsi_pool")?.unwrap_or_else(|| iscsi_core::DEFAULT_POOL.to_owned()),
+        user: section.user("iscsi_user")?.unwrap_or_else(|| "iscsi".to_owned()),
+    };
+    Ok((protocol, Some(gateways)))
+}
+
 fn backend(name: &str, section: &mut Section, owner: Owner) -> anyhow::Result<(Backend, Access)> {
     ensure!(is_name(name), "a backend's name has {NAME}, unlike {name:.100}");
     let mut b = Backend::new(name, Storage::default().backends[DEFAULT_BACKEND].pool.clone(), owner);
     section.fixed("volume_driver", "cinder.volume.drivers.rbd.RBDDriver")?;
+    (b.protocol, b.gateways) = gateways(section)?;
     let access = Access {
+        exports: b.exports_pool(),
         keyring: section.path("rbd_keyring_conf"),
         cluster_name: section.name("rbd_cluster_name")?,
         fence_user: section.user("rbd_fence_user")?,
@@ -393,6 +437,18 @@ mod tests {
     }
 
     #[test]
+    fn a_portal_without_a_port_has_that_of_its_backend() {
+        let text =
+            "target_ip_address = ::1\ntarget_port = 7\ntarget_secondary_ip_addresses = 10.0.0.2:8, [::2]";
+        let (backend, _) = parsed(text).unwrap().definitions.backends.remove(0);
+        let portals = backend.gateways.unwrap().portals.iter().map(ToString::to_string).collect::<Vec<_>>();
+        assert_eq!(
+            (backend.protocol, portals.join(" ")),
+            (Protocol::Rbd, "[::1]:7 10.0.0.2:8 [::2]:7".to_owned())
+        );
+    }
+
+    #[test]
     fn a_wrong_value_is_refused_by_its_name() {
         let wrong = [
             "rbd_store_chunk_size = 3",
@@ -402,6 +458,9 @@ mod tests {
             "max_over_subscription_ratio = nan",
             "volume_driver = cinder.volume.drivers.lvm.LVMVolumeDriver",
             "enabled_backends = missing",
+            "target_protocol = iscsi",
+            "target_ip_address = 0.0.0.0",
+            "target_ip_address = 10.0.0.1\ntarget_secondary_ip_addresses = 10.0.0.2, gateway",
             "[libvirt]\ndisk_cachemodes = \u{201c}network=writeback\u{201d}",
             "[libvirt]\nimages_type = qcow2",
         ];

@@ -158,6 +158,16 @@ async fn resolve(
         }
     }
     resolved.update.keys.push((pool.account.clone(), key));
+    if let Some(exports) = &access.exports {
+        let account = Account { cluster: pool.account.cluster.clone(), ..exports.account.clone() };
+        let login = Login { key: Some(key_for(&account)?), ..login };
+        for name in [&exports.name, &pool.name] {
+            let pool = CephPool { account: account.clone(), name: name.clone() };
+            let findings = try_login(ceph, &pool, &login, None).await?;
+            resolved.obstacle = resolved.obstacle.or(findings.and_then(|findings| findings.obstacle));
+        }
+        resolved.update.keys.extend(login.key.map(|key| (account, key)));
+    }
     match (&pool.account.cluster, &access.fence_user) {
         (Some(fsid), fence_user) => {
             if let Some(user) = fence_user.clone() {
@@ -210,11 +220,13 @@ async fn prepare(
     (update.images, update.disks, update.backups) =
         (images.map(|i| i.0), disks.map(|d| d.0), backups.map(|b| b.0));
     let mut for_hosts = update.backends.iter().map(|b| &b.pool).chain(update.disks.iter().map(|d| &d.pool));
-    if for_hosts.any(|pool| pool.account != Account::own(HOST_USER))
+    let has_gateways = update.backends.iter().any(|backend| backend.gateways.is_some());
+    if (has_gateways || for_hosts.any(|pool| pool.account != Account::own(HOST_USER)))
         && requests.ensemble.machine().state().tls().is_none()
     {
         warnings.push(
-            "the cloud has no TLS, so hosts get Ceph's keys in the clear (`loligo tls enable`)".to_owned(),
+            "the cloud has no TLS, so hosts get their disks' keys in the clear (`loligo tls enable`)"
+                .to_owned(),
         );
     }
     Ok((update, warnings))
@@ -285,6 +297,9 @@ pub async fn check(ceph: &Ceph) -> Vec<(bool, String)> {
         ("images", &storage.images.pool, false),
         ("backups", &storage.backups, false),
     ];
+    let exports: Vec<_> = storage.backends.values().filter_map(|b| Some((b, b.exports_pool()?))).collect();
+    let backends =
+        backends.chain(exports.iter().map(|(b, pool)| (format!("gateways of {}", b.name), pool, false)));
     let parts = backends.chain(others.map(|(name, pool, has_clones)| (name.to_owned(), pool, has_clones)));
     let checks = parts.map(async |(name, pool, has_clones)| {
         let images =

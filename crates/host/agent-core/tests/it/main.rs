@@ -5,6 +5,7 @@ mod evacuations;
 mod fences;
 mod golden;
 mod hardware;
+mod iscsi;
 mod members;
 mod migrations;
 mod peers;

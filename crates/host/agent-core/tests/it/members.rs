@@ -64,7 +64,8 @@ struct Link {
 }
 
 pub struct Members {
-    slots: [Slot; SLOTS],
+    /// On the heap: copies of them would fill a test's stack.
+    slots: Vec<Slot>,
     links: BTreeMap<(usize, usize), Link>,
     /// Links and disks (from a slot to itself) that do nothing in this step.
     slow: BTreeSet<(usize, usize)>,
@@ -99,7 +100,8 @@ pub fn record(slot: usize) -> Record {
 impl Members {
     /// One member, which founds a cloud with these keys.
     pub fn new(seed: u64, start: Utime, now: Duration, keys: Stored) -> Members {
-        let (slots, links, slow, news) = Default::default();
+        let (links, slow, news) = Default::default();
+        let slots = (0..SLOTS).map(|_| Slot::default()).collect();
         let dice = Dice::stream(seed, 1);
         let mut all = Members {
             slots,

@@ -17,7 +17,7 @@ use host_state::sequence::Sequence;
 use host_state::sync::{Mirror, SyncResponse};
 use host_state::{Facts, Seen, Told, Wanted};
 use http_core::{Answer, Method, Request};
-use libvirt_core::{Fake, Hypervisor, Manner, Order, Report, Secret, Temper};
+use libvirt_core::{Fake, Hypervisor, Manner, Order, Report, Secret, SecretKind, Temper};
 use replica::Machine;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -99,6 +99,7 @@ pub struct World {
     pub hosts: Vec<Host>,
     pub peers: Peers,
     pub fences: Fences,
+    pub targets: crate::iscsi::Targets,
     writers: Writers,
     /// How often an agent has given the order to start a guest.
     pub boots: u64,
@@ -154,6 +155,7 @@ impl World {
             hosts: Vec::new(),
             peers: Peers::new(seed),
             fences: Fences::default(),
+            targets: Default::default(),
             writers: Writers::default(),
             boots: 0,
             delayed: 0,
@@ -501,6 +503,9 @@ impl World {
             Job::Volume(volume::Order::Delete { volume }) => {
                 self.volumes.remove(volume_id(volume));
             }
+            Job::Volume(volume::Order::Export { volume, logins, .. }) => {
+                return self.targets.apply(volume, logins);
+            }
             Job::Volume(_) | Job::Image(_) => {}
         }
         Outcome::Done
@@ -680,6 +685,6 @@ fn volume_id(volume: &cloud_core::storage::Location) -> &str {
 
 fn keep_secret(fake: &mut Fake, now: Duration) {
     let value = libvirt_core::Hidden::new(b"key".to_vec());
-    let secret = Secret { uuid: SECRET, usage: "ceph".into(), value, on_disk: true };
+    let secret = Secret { uuid: SECRET, kind: SecretKind::Ceph, usage: "ceph".into(), value, on_disk: true };
     fake.ask(now, OWN_TICKET, Order::Keep(secret));
 }

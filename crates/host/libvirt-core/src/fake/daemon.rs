@@ -435,7 +435,7 @@ impl Daemon {
     fn define_secret(&mut self, xml: &str) -> Result<SecretRef, Refusal> {
         let xml = parse(xml)?;
         let usage =
-            xml.child("usage").and_then(|u| u.child("name")).map(|n| n.text.clone()).unwrap_or_default();
+            xml.child("usage").and_then(|u| u.children.first()).map(|n| n.text.clone()).unwrap_or_default();
         let uuid = xml.child("uuid").and_then(|u| Uuid::parse_str(&u.text).ok());
         let Some(uuid) = uuid else { return refuse(ErrorNumber::XML_ERROR, "malformed uuid element") };
         if self.secrets.iter().any(|(other, (used, _))| (*other == uuid) != (*used == usage)) {

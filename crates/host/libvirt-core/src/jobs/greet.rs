@@ -6,7 +6,7 @@ use crate::calls::{
     Statistics, UndefineSecret,
 };
 use crate::event::WANTED;
-use crate::order::{Fault, Observed, Outcome, Secret, State};
+use crate::order::{Fault, Observed, Outcome, Secret, SecretKind, State};
 use crate::refusal::ErrorNumber;
 use crate::values::Record;
 use crate::xml::Element;
@@ -51,7 +51,11 @@ pub(super) async fn keep(hand: &Hand, secret: Secret) -> Result<(), Fault> {
 
 /// (`private`: libvirt gives the value to QEMU, and to nobody who asks.)
 fn description(secret: &Secret) -> Element {
-    let usage = Element::new("usage").with("type", "ceph").holding([Element::text("name", &secret.usage)]);
+    let (kind, field) = match secret.kind {
+        SecretKind::Ceph => ("ceph", "name"),
+        SecretKind::Iscsi => ("iscsi", "target"),
+    };
+    let usage = Element::new("usage").with("type", kind).holding([Element::text(field, &secret.usage)]);
     Element::new("secret")
         .with("ephemeral", if secret.on_disk { "no" } else { "yes" })
         .with("private", "yes")

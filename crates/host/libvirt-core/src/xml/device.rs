@@ -1,6 +1,7 @@
 //! Devices that can be plugged in and out: [`Disk`] and [`Interface`].
 
 use super::{Element, machine};
+use core::net::SocketAddr;
 use host_state::hardware::{DISK_LIMITS, DiskOptions, Limits, NIC_LIMITS, Nic};
 use std::fmt;
 use uuid::Uuid;
@@ -27,8 +28,23 @@ pub struct Disk {
 pub enum Source {
     /// An image in a Ceph cluster.
     Rbd(Rbd),
+    /// A LUN that QEMU's own initiator logs in to.
+    Iscsi(Iscsi),
     /// A file on the host.
     File(String),
+}
+
+/// A LUN of an iSCSI target, and the way to it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Iscsi {
+    /// Target and LUN: `iqn.2010-10.org.openstack:volume-.../0`.
+    pub name: String,
+    /// Where the target listens.
+    pub portal: SocketAddr,
+    /// The CHAP user.
+    pub user: String,
+    /// The libvirt secret with the user's secret.
+    pub secret: Uuid,
 }
 
 /// An image in a Ceph cluster, and the way to it.
@@ -122,10 +138,11 @@ impl Device {
 }
 
 impl Source {
-    /// Pool and image, or the path.
+    /// Pool and image, target and LUN, or the path.
     pub fn name(&self) -> &str {
         match self {
             Source::Rbd(rbd) => &rbd.image,
+            Source::Iscsi(iscsi) => &iscsi.name,
             Source::File(path) => path,
         }
     }
@@ -133,7 +150,7 @@ impl Source {
 
 impl Disk {
     pub(super) fn element(&self) -> Element {
-        let kind = if matches!(self.source, Source::Rbd(_)) { "network" } else { "file" };
+        let kind = if matches!(self.source, Source::File(_)) { "file" } else { "network" };
         let options = &self.options;
         // (The guest's flushes reach the disk, so nothing that it may rely on stays in the cache.)
         let driver = Element::new("driver")
@@ -171,17 +188,19 @@ impl Disk {
 
 impl Source {
     fn elements(&self) -> Vec<Element> {
-        let rbd = match self {
+        let (protocol, secret_kind, user, secret, hosts) = match self {
             Source::File(path) => return vec![Element::new("source").with("file", path)],
-            Source::Rbd(rbd) => rbd,
+            Source::Rbd(rbd) => ("rbd", "ceph", &rbd.user, rbd.secret, rbd.monitors.clone()),
+            Source::Iscsi(Iscsi { portal, user, secret, .. }) => {
+                ("iscsi", "iscsi", user, *secret, vec![(portal.ip().to_string(), portal.port())])
+            }
         };
-        let secret = Element::new("secret").with("type", "ceph").with("uuid", rbd.secret);
-        let monitor =
-            |(host, port): &(String, u16)| Element::new("host").with("name", host).with("port", port);
-        let source = Element::new("source").with("protocol", "rbd").with("name", &rbd.image);
+        let secret = Element::new("secret").with("type", secret_kind).with("uuid", secret);
+        let host = |(host, port): &(String, u16)| Element::new("host").with("name", host).with("port", port);
+        let source = Element::new("source").with("protocol", protocol).with("name", self.name());
         vec![
-            Element::new("auth").with("username", &rbd.user).holding([secret]),
-            source.holding(rbd.monitors.iter().map(monitor)),
+            Element::new("auth").with("username", user).holding([secret]),
+            source.holding(hosts.iter().map(host)),
         ]
     }
 }

@@ -10,7 +10,7 @@ mod seen;
 mod vnc;
 
 pub use about::{About, Flavor, Port};
-pub use device::{Device, DeviceName, Disk, Interface, Rbd, Source};
+pub use device::{Device, DeviceName, Disk, Interface, Iscsi, Rbd, Source};
 pub use domain::Domain;
 pub use element::{BadXml, Element};
 pub use host_state::hardware::{DiskOptions, Hardware, Nic};

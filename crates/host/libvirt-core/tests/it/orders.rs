@@ -3,7 +3,8 @@
 use libvirt_core::contract::{self, Stage};
 use libvirt_core::xml::{Device, DeviceName, Disk, DiskOptions, Domain, Hardware, Listen, Rbd, Source};
 use libvirt_core::{
-    ErrorNumber, Fake, Fault, Hidden, Hypervisor, Manner, Order, Outcome, Report, Secret, State, Stop, Temper,
+    ErrorNumber, Fake, Fault, Hidden, Hypervisor, Manner, Order, Outcome, Report, Secret, SecretKind, State,
+    Stop, Temper,
 };
 use std::time::Duration;
 use uuid::Uuid;
@@ -90,7 +91,13 @@ fn disk(target: &str, image: &str) -> Disk {
 
 fn secret() -> Secret {
     let value = Hidden::new(b"AQBtheKey".to_vec());
-    Secret { uuid: KEY, usage: "client.cinder secret".to_owned(), value, on_disk: false }
+    Secret {
+        uuid: KEY,
+        kind: SecretKind::Ceph,
+        usage: "client.cinder secret".to_owned(),
+        value,
+        on_disk: false,
+    }
 }
 
 fn domain() -> Domain {
