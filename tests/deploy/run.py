@@ -6,7 +6,7 @@ It cuts the power at four commands, not at all of them. A failure leaves the hos
 The long form needs the folder of the client library in CLIENT_LIB, and the guests' disk in GUEST_DISK.
 `released_cloud` needs the program of adac8ea in RELEASED.
 """
-import importlib, re, subprocess, sys, time
+import importlib, json, re, subprocess, sys, time
 from pathlib import Path
 import lab
 from lab import LIBRARY, WORK, another_build, boot, prepare_libvirt, sh, shut_down, until, write
@@ -187,10 +187,10 @@ def apply(hosts):
 def gateways(hosts):
     ceph1, ceph2, _ = hosts.add(*THREE)
 
-    def apply(pools, second="mon iscsi"):
+    def apply(pools, second="mon iscsi", more=""):
         describe(ceph1, ceph1=("mon admin iscsi", "sdb"), ceph2=(second, "sdb"), ceph3=("mon", "sdb"))
         file = ceph1.root / "root/my-cluster/cluster.toml"
-        write(file, f"iscsi_pools = {pools}\n" + file.read_text())
+        write(file, f"iscsi_pools = {pools}\n" + file.read_text() + more)
         ceph1(f"{APPLY} --yes")
 
     def read(address):
@@ -213,6 +213,20 @@ def gateways(hosts):
     boot(ceph1)
     until("the gateway is back", lambda: ceph1.holds("loligo iscsi gateway ls | grep -w up"))
     read("10.77.0.1")
+
+    apply(["data", "san"], second="mon cloud", more="[backends.san]\ntarget_protocol = 'iscsi'\ntarget_ip_address = '10.77.0.1'\n")
+    openstack(ceph1, "volume type create --property volume_backend_name=san san")
+    volume = openstack(ceph1, "volume create --type san --size 1 -f value -c id one").strip()
+    until("the volume is there", lambda: "available" in openstack(ceph1, "volume list -f value -c Status"))
+    token, project = openstack(ceph1, "token issue -f value -c id -c project_id").split()
+    request = json.dumps({"attachment": {"volume_uuid": volume, "connector": {"host": "elsewhere"}}})
+    attached = sh(f"curl -sS --noproxy '*' --cacert {ceph1.root}/root/my-cluster/ca.pem -H 'X-Auth-Token: {token}' -d '{request}' "
+                  "-H 'Content-Type: application/json' -H 'OpenStack-API-Version: volume 3.54' "
+                  f"https://10.77.0.2:5000/volume/v3/{project}/attachments")
+    assert "connection_info" in attached, attached
+    info = json.loads(attached)["attachment"]["connection_info"]
+    url = "iscsi://{auth_username}%{auth_password}@{target_portal}/{target_iqn}/0".format(**info)
+    assert "1 GiB" in sh(f"timeout 60 qemu-img info -f raw '{url}'")
 
 
 def with_power_cuts(admin, victim, line, name=None):

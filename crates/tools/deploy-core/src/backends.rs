@@ -84,12 +84,23 @@ impl Backends {
         all
     }
 
-    /// The files of the working folder that they name.
+    /// The keyrings of the backends that use the deployed iSCSI gateways. The cloud needs their key, too.
+    pub fn keyrings_for_iscsi(&self) -> impl Iterator<Item = &String> {
+        let uses_ours = |options: &&BTreeMap<String, String>| {
+            options.contains_key("target_ip_address")
+                && !options.contains_key(CEPH_CONF)
+                && !options.contains_key("iscsi_user")
+        };
+        self.0.values().filter(uses_ours).map(|options| &options[KEYRING])
+    }
+
+    /// The files of the working folder that they need.
     pub fn files(&self) -> Vec<String> {
         self.0
             .values()
             .flat_map(|options| [CEPH_CONF, KEYRING].map(|key| options.get(key).cloned()))
             .flatten()
+            .chain(self.keyrings_for_iscsi().next().map(|_| files::ISCSI.to_owned()))
             .collect()
     }
 
@@ -121,6 +132,12 @@ mod tests {
         assert_eq!(backends.files(), ["ceph.client.cinder-fast.keyring", "old.conf", "old.keyring"]);
         assert!(backends.cinder_conf().contains("fast,old\n[fast]\n"));
         assert!(backends.cinder_conf().contains("rbd_max_clone_depth = \"3\"\n"));
+    }
+
+    #[test]
+    fn a_backend_with_gateways_needs_their_key() {
+        let backends = parse("[backends.san]\ntarget_ip_address = \"10.0.0.5\"\n").unwrap().backends.unwrap();
+        assert_eq!(backends.files(), ["ceph.client.cinder-san.keyring", "ceph.client.iscsi.keyring"]);
     }
 
     #[test]

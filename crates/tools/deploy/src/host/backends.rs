@@ -25,7 +25,11 @@ pub fn make_pools(user: &str, pools: &[String]) -> anyhow::Result<Files> {
 /// The keys pass through a folder that reaches no disk. The cloud keeps them sealed.
 pub fn apply(backends: &Backends, files: &Files) -> anyhow::Result<()> {
     let dir = tempfile::Builder::new().permissions(Permissions::from_mode(0o700)).tempdir_in("/run")?;
-    files.iter().try_for_each(|(name, text)| fs::write(dir.path().join(name), text))?;
+    for (name, text) in files {
+        let of_gateways =
+            files.get(files::ISCSI).filter(|_| backends.keyrings_for_iscsi().any(|k| k == name));
+        fs::write(dir.path().join(name), format!("{text}\n{}", of_gateways.map_or("", String::as_str)))?;
+    }
     // No file of the working folder has a name like this.
     let conf = dir.path().join("[backends]");
     fs::write(&conf, backends.cinder_conf())?;
