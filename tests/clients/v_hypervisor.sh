@@ -30,10 +30,10 @@ does() { order "$@"; same "$(ended)" "done" "$*"; }
 # A boot sector that writes a line to the serial port, and lets go of every device that QEMU asks for (ACPI's registers at 0xae00).
 code='fa31c08ed88ed0bc007cbaf803be2a7cac84c07403eeebf8fbf4ba04ae66ed6685c074f5b20866efebef'
 printf "$(sed 's/../\\x&/g' <<<"$code")loligo guest\r\n" >"$T/boot"; truncate -s 510 "$T/boot"; printf '\x55\xaa' >>"$T/boot"; truncate -s 8M "$T/boot"
-rbd import --no-progress "$T/boot" $P/polite; for i in deaf data more; do rbd create $P/$i --size 8M; done
+rbd import --no-progress "$T/boot" $P/polite; for i in deaf data spare more; do rbd create $P/$i --size 8M; done
 
 say "each order does what it should, and does it twice"
-does contract polite data $((8 << 20))
+does contract polite data spare $((8 << 20))
 same "$(virsh -q list --all)" "" "what is left"
 
 say "the guest starts from the cluster, and its console and screen are there"

@@ -1,8 +1,9 @@
 """Kills daemons of a cloud with -9 while things come and go: LOLIGO FOLDER KILLS SEED [FLAGS OF `loligo up`].
 
-Each user builds the same things again and again, and deletes them. A request is repeated only when its answer
-was lost and it had no effect. Behind the last kill the users keep their things. These must be in the API, in
-RBD and in the quotas, and nothing else. Then all is deleted, and no object may be left.
+Each user builds the same things again and again, moves a volume to another pool and back, and deletes them.
+A request is repeated only when its answer was lost and it had no effect. Behind the last kill the users keep
+their things. These must be in the API, in RBD and in the quotas, and nothing else. Then all is deleted, and no
+object may be left.
 """
 
 import http.client
@@ -11,6 +12,7 @@ import os
 import random
 import re
 import select
+import shlex
 import signal
 import subprocess
 import sys
@@ -29,8 +31,13 @@ loligo, folder, kills, seed, *flags = sys.argv[1:]
 IS_FAKE = "--fake-hypervisor" in flags
 USERS = 3 if IS_FAKE else 1
 LOST = 503
+CEPH, FAST = "loligo@ceph#ceph", "loligo@fast#fast"
+# Their pools.
+BACKENDS = {CEPH: "volumes", FAST: "fast"}
 calm = threading.Event()
 done = Counter()
+# The volumes that move now.
+moving = set()
 
 
 class Shaky(Cloud):
@@ -97,17 +104,48 @@ def upload(name, form):
     sys.exit("FAILED: no upload succeeds")
 
 
+def image_of(id):
+    volume = cloud.find("volume", id)
+    return f"{BACKENDS[volume['os-vol-host-attr:host']]}/volume-{volume['os-vol-mig-status-attr:name_id'] or id}"
+
+
+def move(id, action, host):
+    """Retypes or migrates a volume, free or attached. It gets another image."""
+
+    def state():
+        volume = cloud.find("volume", id)
+        return volume["os-vol-host-attr:host"], volume["migration_status"]
+
+    def has_begun():
+        now = state()
+        return now[0] == host or now[1] in ("starting", "migrating", "completing")
+
+    kind = "attached" if cloud.find("volume", id)["attachments"] else "free"
+    change("POST", f"{cloud.paths['volume']}/{id}/action", action, has_begun)
+    moving.add(id)
+    wait(f"the move of volume {id}", state, (host, "success"))
+    moving.remove(id)
+    done[f"{'retypes' if 'os-retype' in action else 'migrations'} ({kind})"] += 1
+
+
+def retype(name):
+    return {"os-retype": {"new_type": name, "migration_policy": "on-demand"}}
+
+
 class Things:
     """One of everything, each made of the one before. `disks` must begin with the image's bytes."""
 
-    def __init__(self, name, dice):
+    def __init__(self, name, dice, moves_while_free):
         self.dice = dice
         self.image = upload(name, dice.choice(["raw", "raw", "qcow2"]))
-        root = make("volume", f"{name}-root", size=1, imageRef=self.image)
+        root = make("volume", f"{name}-root", size=1, imageRef=self.image, volume_type="ceph")
         self.snapshot = make("snapshot", name, volume_id=root)
         self.data = make("volume", f"{name}-data", size=2, **dice.choice([{"snapshot_id": self.snapshot}, {"source_volid": root}]))
         self.backup = make("backup", name, volume_id=self.data)
         self.volumes = [root, self.data]
+        moves = [lambda: move(self.data, retype("fast"), FAST), self.migrate_back]
+        for step in moves[:moves_while_free]:
+            step()
         # (Real guests must boot, or they never give a disk back.)
         boots = self.image if IS_FAKE else cloud.find("image", "tiny")["id"]
         disk = {"boot_index": 0, "destination_type": "volume", "source_type": "volume", "uuid": root}
@@ -118,9 +156,20 @@ class Things:
         self.bonds = f"{cloud.paths['server']}/{self.servers[0]}/os-volume_attachments"
         self.bind("POST", self.bonds, {"volumeAttachment": {"volumeId": self.data}}, "available", "in-use")
         done["attachments"] += 1
-        self.disks = [f"volumes/volume-{v}" for v in self.volumes] + [f"backups/volume-{self.data}.backup.{self.backup}"]
+        for step in moves[moves_while_free:]:
+            step()
+        self.disks = [image_of(v) for v in self.volumes] + [f"backups/volume-{self.data}.backup.{self.backup}"]
         self.names = [*self.disks, f"images/{self.image}", f"vms/{self.servers[0]}_disk"]
         self.disks += self.names[-1:] * IS_FAKE
+
+    def migrate_back(self):
+        """It needs a type that both backends fit."""
+
+        def has_type():
+            return cloud.find("volume", self.data)["volume_type"] == "__DEFAULT__"
+
+        change("POST", f"{cloud.paths['volume']}/{self.data}/action", retype("__DEFAULT__"), has_type)
+        move(self.data, {"os-migrate_volume": {"host": CEPH}}, CEPH)
 
     def bind(self, method, path, body, before, after):
         change(method, path, body, lambda: cloud.find("volume", self.data)["status"] != before)
@@ -148,7 +197,7 @@ def user(number):
     dice = random.Random(f"{seed}/{number}")
     try:
         for turn in itertools.count():
-            things = Things(f"u{number}-{turn}", dice)
+            things = Things(f"u{number}-{turn}", dice, (number + turn) % 3)
             if calm.is_set():
                 return things
             things.check()
@@ -199,6 +248,8 @@ def audit(kept):
     used = {**cloud.ok("GET", "/compute/v2.1/limits")["limits"]["absolute"], **cloud.ok("GET", f"/volume/v3/{cloud.project}/limits")["limits"]["absolute"]}
     each = dict(Instances=2, Cores=2 * flavor["vcpus"], RAM=2 * flavor["ram"], Volumes=2, Snapshots=1, Gigabytes=4, Backups=1, BackupGigabytes=2)
     same({key: used[f"total{key}Used"] for key in each}, {key: n * one for key, one in each.items()})
+    quotas = cloud.ok("GET", f"/volume/v3/{cloud.project}/os-quota-sets/{cloud.project}?usage=true")["quota_set"]
+    same([quotas[f"gigabytes_{kind}"]["in_use"] for kind in ["ceph", "fast", "__DEFAULT__"]], [2 * n, 0, 2 * n])
     names = {name for t in kept for name in t.names} | {f"images/{id}" for id in first_images}
     wait("the difference between RBD and the API", lambda: in_rbd() ^ names, set())
     for things in kept:
@@ -212,7 +263,16 @@ osds = sorted(name[:-4] for name in os.listdir(f"{folder}/run") if re.fullmatch(
 # (Stock's client would wait longer and longer for daemons that die again and again.)
 cluster = rados.Rados(conffile=f"{folder}/ceph.conf", conf={"ms_max_backoff": "0.5", "mon_client_hunt_interval": "0.5", "mon_client_hunt_interval_backoff": "1"})
 cluster.connect()
-pools = {name: cluster.open_ioctx(name) for name in ["images", "volumes", "vms", "backups"]}
+keyring = f"{folder}/fast.keyring"
+for words in [
+    f"ceph -c {folder}/ceph.conf osd pool create fast 8",
+    f"ceph -c {folder}/ceph.conf auth get-or-create client.fast -o {keyring} mon 'profile rbd' osd 'profile rbd'",
+    f"cloud backend add fast --pool fast --user fast --keyring {keyring} --dir {folder}/cloud",
+]:
+    subprocess.run([loligo, *shlex.split(words)], check=True, stdout=subprocess.DEVNULL)
+for name in ["ceph", "fast"]:
+    cloud.ok("POST", f"/volume/v3/{cloud.project}/types", {"volume_type": {"name": name, "extra_specs": {"volume_backend_name": name}}})
+pools = {name: cluster.open_ioctx(name) for name in ["images", "volumes", "fast", "vms", "backups"]}
 first_images, first_objects = [image["id"] for image in cloud.all("image")], objects()
 flavor = next(f for f in cloud.ok("GET", "/compute/v2.1/flavors/detail")["flavors"] if f["name"] == "m1.tiny")
 server = {"flavorRef": flavor["id"], "networks": [{"uuid": cloud.ok("GET", "/network/v2.0/networks?name=private")["networks"][0]["id"]}]}
@@ -232,6 +292,10 @@ with ThreadPoolExecutor(USERS) as threads:
         for number in range(1, int(kills) + 1):
             if calm.wait(dice.uniform(0, 2)):
                 break
+            # On a slow machine the kills would be over before the first move.
+            while number % 5 == 0 and not moving and not calm.wait(0.02):
+                pass
+            done["hits of a move"] += bool(moving)
             kill(dice)
             if number % 20 == 0:
                 print(f"{time.time() - began:.0f} s: {number} kills, {done['servers']} servers", flush=True)

@@ -158,6 +158,7 @@ pub fn told(ctx: &Ctx<'_>, state: &mut State) -> Reply {
             continue;
         }
         hear(state, &host.name, now, seen);
+        others::hear_copies(state, now, &host.name, seen);
         if let Some(report) = &seen.migration {
             live::hear(state, &host.name, &seen.id, report, now);
         }

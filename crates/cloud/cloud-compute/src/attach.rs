@@ -140,6 +140,7 @@ pub fn detach(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if matches!(s.disks[at].plug, Plug::Leaving(_)) {
         return Ok(Answer::empty(202));
     }
+    others::check_not_moving(state, id)?;
     hardware::check_hot_plug(&s, &s.disks[at])?;
     let action = history::begin(ctx, state, &s, "detach_volume");
     history::end(state, &action, When::from(ctx.now), None);

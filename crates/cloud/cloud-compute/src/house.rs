@@ -34,6 +34,7 @@ pub fn keep_house(state: &mut State, hosts: &Hosts, options: HostFailure, now: U
     let now = When::from(now);
     tasks::look_at_the_clock(state, now);
     live::look_at_the_clock(state, now);
+    others::follow_moves(state, now);
     let over: Vec<String> = state
         .compute
         .consoles

@@ -1,7 +1,7 @@
 //! The beginning of a move to another host: which host, and the server's task.
 
 use crate::place::{Need, place};
-use crate::{create, history, live, migrations, tasks};
+use crate::{create, history, live, migrations, others, tasks};
 use cloud_state::compute::{
     LiveMigration, Migration, MigrationKind, MigrationStatus, Server, Step, TaskState, VmState,
 };
@@ -39,6 +39,9 @@ pub fn live_target(ctx: &Ctx<'_>, state: &State, s: &Server, need: Need) -> Resu
     if need.host.as_deref() == Some(name) {
         return Err(format!("Unable to migrate instance ({}) to current host ({name}).", s.id));
     }
+    s.volumes()
+        .try_for_each(|volume| others::check_not_moving(state, volume))
+        .map_err(|fault| fault.message)?;
     let facts = state.compute.hosts.get(name).filter(|h| h.is_up()).and_then(|h| h.facts.as_ref());
     let facts = facts.ok_or_else(|| format!("Compute service of {name} is unavailable at this time."))?;
     if facts.migration.is_none() {

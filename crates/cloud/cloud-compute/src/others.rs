@@ -384,6 +384,25 @@ pub fn location(state: &State, d: &Disk) -> Option<Location> {
         Source::Volume { volume, .. } => state.volume.location(volume),
     }
 }
+/// The part of a server's host in the move of a disk's volume.
+pub fn disk_copy(state: &State, s: &Server, d: &Disk) -> Option<host_state::disk_copy::DiskCopy> {
+    volume::moves::disk_copy(state, d.volume()?, s.host.as_ref()?)
+}
+/// Refuses a volume that moves to another pool.
+pub fn check_not_moving(state: &State, volume: &str) -> Result<(), Fault> {
+    volume::moves::check_idle(state, volume)
+}
+/// The moves of a server's volumes follow what a host says of it.
+pub fn hear_copies(state: &mut State, now: When, host: &str, seen: &host_state::Seen) {
+    let volumes = state.compute.servers.get(&seen.id).into_iter().flat_map(Server::volumes);
+    for id in volumes.map(str::to_owned).collect::<Vec<_>>() {
+        volume::moves::hear(state, now, &id, host, seen);
+    }
+}
+/// The moves of all volumes follow what has become of their servers.
+pub fn follow_moves(state: &mut State, now: When) {
+    volume::moves::follow_servers(state, now);
+}
 /// How a server may use a disk that is a volume.
 pub fn access(state: &State, d: &Disk) -> volume::Access {
     attachment(d).and_then(|a| volume::access(state, a)).unwrap_or_default()

@@ -1,6 +1,8 @@
 //! [`Work`]: what takes too long for the machine's thread. A handler that needs some stops
 //! ([`crate::ctx::Halt::Work`]), and runs again from its beginning when it is done.
 
+use crate::storage::CephPool;
+use crate::volume::FoundImage;
 use std::fmt;
 use zeroize::Zeroizing;
 
@@ -47,6 +49,13 @@ pub enum Work {
     },
     /// Make or check keys and certificates.
     Tls(tls_core::work::Work),
+    /// Read which images a pool has.
+    Inventory {
+        /// The pool.
+        pool: CephPool,
+        /// The one name that matters.
+        only: Option<String>,
+    },
 }
 
 /// The result of some [`Work`].
@@ -58,4 +67,6 @@ pub enum Done {
     Check(bool),
     /// The result, or why there is none.
     Tls(Result<tls_core::work::Output, String>),
+    /// The images, or why they cannot be read.
+    Inventory(Result<Vec<FoundImage>, String>),
 }

@@ -2,14 +2,25 @@
 
 use crate::attachments::{check_free, check_kept, complete, connection, end, is_service};
 use crate::common::{checked, flag, invalid, is_admin, lost, need_admin, number, whole};
-use crate::quotas::{check, check_size, check_type};
-use crate::{exports, find, kinds, volumes};
+use crate::quotas::{check, check_size};
+use crate::{exports, find, manage, moves, retype, volumes};
 use cloud_image as image;
 use cloud_state::volume::status::settle;
 use cloud_state::volume::{Attachment, AttachmentsBy, Bond, CopyStatus, SnapshotsBy, Status, Task, Volume};
 use cloud_state::{Ctx, Reply, State};
 use http_core::{Answer, Fault, Fields};
+use levels::CloudLevel;
 use serde_json::{Map, Value, json};
+
+/// The actions that a volume takes while it moves to another pool.
+const WHILE_MOVING: [&str; 6] = [
+    "os-set_bootable",
+    "os-set_image_metadata",
+    "os-unset_image_metadata",
+    "os-show_image_metadata",
+    "os-reset_status",
+    "os-force_delete",
+];
 
 /// See the module's documentation.
 pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
@@ -32,6 +43,9 @@ pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
             .attachments
             .by(AttachmentsBy::Volume(&v.id))
             .try_for_each(|a| check_kept(ctx, state, a))?;
+    }
+    if !WHILE_MOVING.contains(&name.as_str()) {
+        moves::check_idle(state, &v.id)?;
     }
     match name.as_str() {
         "os-extend" => extend(ctx, state, v, f),
@@ -80,17 +94,12 @@ pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
             volumes::begin_delete(ctx.now.into(), state, &v, false, true)?;
             Ok(Answer::empty(202))
         }
-        "os-retype" => retype(ctx, state, v, f),
+        "os-retype" => retype::retype(ctx, state, v, f),
         "os-volume_upload_image" => upload(ctx, state, v, f),
         "revert" if ctx.is_from(40) => revert(ctx, state, v, f),
-        "os-migrate_volume" => {
-            need_admin(ctx, "volume_extension:volume_admin_actions:migrate_volume")?;
-            let host = f.text("host", 0..=255)?.unwrap_or_default();
-            Err(Fault::bad_request(format!("Invalid host: No available service named '{host}'")).into())
-        }
-        "os-unmanage" | "os-reimage" | "os-migrate_volume_completion" => {
-            Err(Fault::absent("this action of volumes").into())
-        }
+        "os-migrate_volume" => retype::migrate(ctx, state, v, f),
+        "os-unmanage" => manage::unmanage_volume(ctx, state, &v),
+        "os-reimage" | "os-migrate_volume_completion" => Err(Fault::absent("this action of volumes").into()),
         _ => Err(Fault::bad_request(format!("There is no such action: {name:.50}")).into()),
     }
 }
@@ -199,7 +208,7 @@ fn terminate_connection(state: &mut State, v: &Volume, f: Fields<'_>) -> Reply {
 }
 fn attach(ctx: &Ctx<'_>, state: &mut State, mut v: Volume, f: Fields<'_>) -> Reply {
     if v.status != Status::Attaching {
-        check_free(&v)?;
+        check_free(state, &v)?;
     }
     let text = |name: &str| Ok::<_, Fault>(f.text(name, 0..=255)?.map(str::to_owned));
     let mut a = bond(ctx, &v, ctx.new_uuid());
@@ -279,6 +288,9 @@ fn reset(ctx: &Ctx<'_>, state: &mut State, mut v: Volume, f: Fields<'_>) -> Repl
         v.status =
             status.ok_or_else(|| Fault::bad_request(format!("Must specify a valid status, not {word}")))?;
         v.task = None;
+        if v.status == Status::ErrorManaging && state.level() < CloudLevel::V2 {
+            return Err(Fault::conflict("This status needs format level 2.").into());
+        }
         if v.placement.backend.is_none() && v.status != Status::Error {
             return Err(
                 Fault::bad_request("Invalid volume: It has no backend, and can only be deleted.").into()
@@ -286,28 +298,17 @@ fn reset(ctx: &Ctx<'_>, state: &mut State, mut v: Volume, f: Fields<'_>) -> Repl
         }
     }
     if f.text("attach_status", 1..=255)? == Some("detached") {
+        moves::check_idle(state, &v.id)?;
         state.volume.attachments.remove_by(AttachmentsBy::Volume(&v.id));
     }
-    done(ctx, state, v)
-}
-
-fn retype(ctx: &Ctx<'_>, state: &mut State, v: Volume, f: Fields<'_>) -> Reply {
-    let name = f.need_text("new_type", 1..=255)?;
-    let kind = kinds::choose(ctx, state, Some(name), None)?;
-    let (id, multiattach) = (kind.id.clone(), kind.is_multiattach());
-    need_status(&v, &[Status::Available, Status::InUse], "retype")?;
-    if id == v.kind {
-        return Err(invalid(format!("New volume_type same as original: {name}.")).into());
+    let (id, is_cancel) = (v.id.clone(), f.get("status").or(f.get("migration_status")).is_some());
+    let answer = done(ctx, state, v);
+    if state.volume.moves.get(&id).is_some() && is_cancel {
+        moves::cancel(state, ctx.now.into(), &id);
+    } else if let Some(word) = f.text("migration_status", 1..=255)? {
+        moves::reset_result(state, &id, &word.to_lowercase())?;
     }
-    if multiattach != v.multiattach && v.status != Status::Available {
-        return Err(invalid("Changing the 'multiattach' property of an in-use volume is not allowed.").into());
-    }
-    check_type(state, &v.project, &id, &[("volumes", 1), ("gigabytes", v.size)])?;
-    if multiattach != v.multiattach {
-        crate::sharing::changed(state, &v.id);
-    }
-    // (All types lie in the same pool, so there is nothing to move.)
-    done(ctx, state, Volume { kind: id, multiattach, ..v })
+    answer
 }
 
 fn upload(ctx: &Ctx<'_>, state: &mut State, v: Volume, f: Fields<'_>) -> Reply {

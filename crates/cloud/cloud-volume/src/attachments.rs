@@ -72,7 +72,8 @@ pub fn connection(
 }
 
 /// Refuses unless somebody else may have the volume.
-pub fn check_free(v: &Volume) -> Result<(), Fault> {
+pub fn check_free(state: &State, v: &Volume) -> Result<(), Fault> {
+    crate::moves::check_idle(state, &v.id)?;
     let shares = v.multiattach && matches!(v.status, Status::InUse | Status::Reserved | Status::Attaching);
     if v.status == Status::Available || shares {
         return Ok(());
@@ -159,7 +160,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if let Some(a) = state.volume.attachments.get(&id).cloned() {
         return created(ctx, state, &v, &a);
     }
-    check_free(&v)?;
+    check_free(state, &v)?;
     let mut a = Attachment {
         id,
         volume: v.id.clone(),
@@ -205,6 +206,7 @@ fn created(ctx: &Ctx<'_>, state: &mut State, v: &Volume, a: &Attachment) -> Repl
 pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let mut a = find(ctx, state)?.clone();
     check_kept(ctx, state, &a)?;
+    crate::moves::check_idle(state, &a.volume)?;
     let body = body(ctx, "attachment")?;
     let connector = Fields(&body).need_object("connector")?;
     connect(&mut a, connector)?;
@@ -254,6 +256,7 @@ pub fn end(all: &mut Tables, now: When, id: &str) {
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let a = find(ctx, state)?.clone();
     check_kept(ctx, state, &a)?;
+    crate::moves::check_idle(state, &a.volume)?;
     exports::revoke(&mut state.volume, &a.volume, &a.id);
     exports::wait(&state.volume, &a.volume)?;
     end(&mut state.volume, ctx.now.into(), &a.id);

@@ -42,6 +42,10 @@ pub fn extensions(_: &Ctx<'_>, _: &State) -> Reply {
         ("UsedLimits", "os-used-limits", "Limits show what is used."),
         ("Quotas", "os-quota-sets", "Limits of projects."),
         ("VolumeTransfer", "os-volume-transfer", "Volumes go to other projects."),
+        ("VolumeManage", "os-volume-manage", "Images of a backend become volumes."),
+        ("VolumeUnmanage", "os-volume-unmanage", "Volumes go, and their images stay."),
+        ("SnapshotManage", "os-snapshot-manage", "Snapshots of those images become the volumes'."),
+        ("SnapshotUnmanage", "os-snapshot-unmanage", "Snapshots go, and stay in their images."),
         ("Backups", "backups", "Backups of volumes."),
         ("VolumeTypeAccess", "os-volume-type-access", "Types for some projects only."),
     ];

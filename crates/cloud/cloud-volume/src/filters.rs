@@ -34,8 +34,10 @@ pub enum Column<T> {
     Host(fn(&T) -> &str),
     /// The id of that backend's service.
     Service(fn(&T) -> &str),
+    /// The `migration_status` of that volume.
+    Migration(fn(&T) -> &str),
 }
-use Column::{Bool, Host, Map, Number, Service, Text, Time, Word};
+use Column::{Bool, Host, Map, Migration, Number, Service, Text, Time, Word};
 
 /// A record whose lists have filters.
 pub trait Filtered: Listed + Sized + 'static {
@@ -97,6 +99,11 @@ fn filter<T: 'static>(all: &Tables, column: Column<T>, key: &str, text: String) 
             let host = backend.host();
             host.strip_prefix(&text).is_some_and(|rest| rest.is_empty() || rest.starts_with(['@', '#']))
         }),
+        Migration(volume) => {
+            let (all, wanted) = (all.clone(), alternatives(text));
+            let status = move |t: &T| crate::moves::migration_status(&all, volume(t));
+            Box::new(move |t| status(t).is_some_and(|have| wanted.iter().any(|w| w == have)))
+        }
         Service(volume) => by_backend(all, volume, move |backend| service_id(&backend.name) == text),
     };
     Ok(filter)
@@ -136,7 +143,8 @@ impl Filtered for Volume {
             "source_volid" => Word(|v| v.source.as_deref()),
             "availability_zone" => Word(|_| Some(ZONE)),
             "service_uuid" => Service(|v| &v.id),
-            "group_id" | "consistencygroup_id" | "migration_status" | "replication_status" => Word(|_| None),
+            "group_id" | "consistencygroup_id" | "replication_status" => Word(|_| None),
+            "migration_status" => Migration(|v| &v.id),
             "host" => Host(|v| &v.id),
             "size" => Number(|v| v.size),
             "bootable" => Bool(|v| v.bootable),

@@ -167,7 +167,8 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let kind = find_own(ctx, state)?;
     let all = &mut state.volume;
-    if all.volumes.by(VolumesBy::Type(&kind.id)).next().is_some() {
+    let is_awaited = all.moves.iter().any(|m| m.volume_type.as_ref() == Some(&kind.id));
+    if is_awaited || all.volumes.by(VolumesBy::Type(&kind.id)).next().is_some() {
         let says = format!("Target volume type is still in use. Volume Type {} has volumes.", kind.id);
         return Err(Fault::bad_request(says).into());
     }

@@ -7,6 +7,7 @@
 //!   the service itself.
 //! - [`settings`]: changes of backends and pools. [`scheduler`]: the backend for a volume. `services`:
 //!   backends as Cinder shows them.
+//! - `retype`, [`moves`]: a volume goes to another type or backend. `manage`: foreign images.
 //! - `find`: things by their ids.
 //! - `filters` (with `literal`): what lists are filtered by. `messages`: those for users.
 //! - `work`: the orders of the records, and their ends ([`cloud_state::jobs`]).
@@ -17,7 +18,7 @@
 //! In Ceph everything has the names and shapes that Cinder gives: `volume-<id>`, its snapshots
 //! `snapshot-<id>`, its backups `volume-<id>.backup.<id>`.
 //!
-//! Not here yet: groups, encrypted types, volumes that were made elsewhere (`os-volume-manage`), migration.
+//! Not here yet: groups, encrypted types.
 
 mod actions;
 mod attachments;
@@ -29,12 +30,15 @@ mod filters;
 mod find;
 mod kinds;
 mod literal;
+mod manage;
 mod messages;
 mod metadata;
 mod metrics;
+pub mod moves;
 mod policy;
 mod qos;
 mod quotas;
+mod retype;
 mod routes;
 pub mod scheduler;
 mod servers;
@@ -47,7 +51,7 @@ mod volumes;
 mod work;
 
 pub use cloud_state::volume::Origin;
-pub use cloud_state::volume::{Content, Login, Order, Saved, target_name};
+pub use cloud_state::volume::{Content, FoundImage, Login, Order, Saved, is_internal_snapshot, target_name};
 pub use kinds::begin;
 pub use metrics::GAUGES;
 pub use servers::{

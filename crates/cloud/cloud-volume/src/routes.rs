@@ -1,8 +1,8 @@
 //! The paths of volumes, each with its rule and its handler.
 
 use crate::{
-    actions, attachments, backups, cloud, kinds, messages, metadata, qos, quotas, services, snapshots,
-    transfers, volumes,
+    actions, attachments, backups, cloud, kinds, manage, messages, metadata, qos, quotas, services,
+    snapshots, transfers, volumes,
 };
 use cloud_state::rights::Target;
 use cloud_state::service::May::{self, Everybody, Rule};
@@ -92,6 +92,19 @@ pub const ROUTES: &[Route<Entry>] = &[
     get("/v3/{project_id}/volume-transfers/{transfer_id}", transfers::show),
     set(Delete, "/v3/{project_id}/volume-transfers/{transfer_id}", transfers::delete),
     set(Post, "/v3/{project_id}/volume-transfers/{transfer_id}/accept", transfers::accept),
+    // Images that were made elsewhere. (From 3.8 on they have a second path.)
+    get("/v3/{project_id}/os-volume-manage", manage::list_volumes),
+    get("/v3/{project_id}/os-volume-manage/detail", manage::list_volumes),
+    set(Post, "/v3/{project_id}/os-volume-manage", manage::manage_volume),
+    get("/v3/{project_id}/manageable_volumes", manage::list_volumes),
+    get("/v3/{project_id}/manageable_volumes/detail", manage::list_volumes),
+    set(Post, "/v3/{project_id}/manageable_volumes", manage::manage_volume),
+    get("/v3/{project_id}/os-snapshot-manage", manage::list_snapshots),
+    get("/v3/{project_id}/os-snapshot-manage/detail", manage::list_snapshots),
+    set(Post, "/v3/{project_id}/os-snapshot-manage", manage::manage_snapshot),
+    get("/v3/{project_id}/manageable_snapshots", manage::list_snapshots),
+    get("/v3/{project_id}/manageable_snapshots/detail", manage::list_snapshots),
+    set(Post, "/v3/{project_id}/manageable_snapshots", manage::manage_snapshot),
     // Types.
     get("/v3/{project_id}/types", kinds::list),
     set(Post, "/v3/{project_id}/types", kinds::create),
@@ -145,9 +158,6 @@ pub const ROUTES: &[Route<Entry>] = &[
     get("/v3/{project_id}/group_types", cloud::absent),
     set(Post, "/v3/{project_id}/group_types", cloud::absent_change),
     get("/v3/{project_id}/group_snapshots", cloud::absent),
-    set(Post, "/v3/{project_id}/os-volume-manage", cloud::absent_change),
-    set(Post, "/v3/{project_id}/os-snapshot-manage", cloud::absent_change),
-    get("/v3/{project_id}/manageable_volumes/detail", cloud::absent),
 ];
 
 #[cfg(test)]

@@ -24,7 +24,8 @@ fn gib(bytes: u64) -> f64 {
 }
 
 fn allocated_gib(all: &Tables, backend: &Backend) -> u64 {
-    all.volumes.totals(VolumesBy::Backend(&backend.name)).amounts[0]
+    let arriving: u64 = all.moves.iter().filter(|m| m.backend == backend.name).map(|m| m.size).sum();
+    all.volumes.totals(VolumesBy::Backend(&backend.name)).amounts[0] + arriving
 }
 
 fn capacity(here: &Here, backend: &Backend) -> Option<Capacity> {

@@ -97,7 +97,7 @@ pub fn reserve(
     device: Option<&str>,
 ) -> Result<String, Fault> {
     let v = find::volume(ctx, state, volume)?.clone();
-    check_free(&v)?;
+    check_free(state, &v)?;
     // The host's libvirt would wait for that cluster, and has few calls for all of the host's servers.
     let backend = state.volume.backend(&v.placement).filter(|backend| backend.pool.account.cluster.is_some());
     if backend.is_some_and(|backend| matches!(ctx.here.backends.get(&backend.name), Some(Health::Down(_)))) {

@@ -56,6 +56,9 @@ pub struct Update {
 /// Why a backend cannot go, or get another pool.
 fn in_use(state: &State, backend: &str) -> Option<String> {
     let count = state.volume.volumes.totals(VolumesBy::Backend(backend)).count;
+    let (moves, discards) = (state.volume.moves.iter(), state.volume.discards.iter());
+    let count = count
+        + moves.map(|m| &m.backend).chain(discards.map(|d| &d.backend)).filter(|b| *b == backend).count();
     (count > 0).then(|| format!("it has {count} volume{}", if count == 1 { "" } else { "s" }))
 }
 

@@ -1,10 +1,11 @@
 //! Snapshots of volumes.
 
 use crate::common::{answer_list, body, flag, listable, metadata, need_admin, whole, words};
-use crate::find;
 use crate::quotas::check;
+use crate::{find, moves};
 use cloud_state::list::Candidates;
-use cloud_state::volume::{CopyStatus, Snapshot, SnapshotsBy, Status};
+use cloud_state::volume::status::is_wanted;
+use cloud_state::volume::{CopyStatus, Snapshot, SnapshotsBy, Status, Volume};
 use cloud_state::{Ctx, Reply, State};
 use http_core::{Answer, Fault, Fields};
 use serde_json::{Value, json};
@@ -50,44 +51,59 @@ pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
     Ok(Answer::json(200, &json!({"snapshot": full_json(ctx, snapshot)})))
 }
 
-/// `POST /v3/{project_id}/snapshots`.
-pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let body = body(ctx, "snapshot")?;
-    let f = Fields(&body);
-    let v = find::volume(ctx, state, f.text("volume_id", 0..=255)?.unwrap_or("None"))?.clone();
-    // (From 3.66 on nobody has to say that he means it.)
-    let force = flag(f, "force")?.unwrap_or(false) || ctx.is_from(66);
+/// Refuses a volume that cannot get a snapshot now. `force`: it may be in use.
+pub fn check_volume(state: &State, v: &Volume, force: bool) -> Result<(), Fault> {
     if v.status != Status::Available && !(force && v.status == Status::InUse) {
-        let says = format!(
+        return Err(Fault::bad_request(format!(
             "Invalid volume: Volume {} status must be available, but current status is: {}.",
             v.id,
             v.status.word()
-        );
-        return Err(Fault::bad_request(says).into());
+        )));
     }
-    check(state, &v.project, &v.kind, &[("snapshots", 1), ("gigabytes", v.size)])?;
+    moves::check_idle(state, &v.id)
+}
+
+/// The record of a new snapshot, as a request describes it.
+pub fn new(ctx: &Ctx<'_>, v: &Volume, f: Fields<'_>) -> Result<Snapshot, Fault> {
     let now = ctx.now.into();
-    let snapshot = Snapshot {
+    Ok(Snapshot {
         id: ctx.new_uuid(),
-        volume: v.id,
-        project: v.project,
+        volume: v.id.clone(),
+        project: v.project.clone(),
         user: ctx.caller().token.user.clone(),
         name: words(f, "name")?,
         description: words(f, "description")?,
         size: v.size,
-        kind: v.kind,
+        kind: v.kind.clone(),
         status: CopyStatus::Creating,
         since: now,
         why: None,
         is_busy: true,
         metadata: metadata(f, "metadata")?.unwrap_or_default(),
         progress: "0%".into(),
+        found_as: None,
         created: now,
         updated: None,
-    };
-    let answer = Answer::json(202, &json!({"snapshot": json(ctx, &snapshot)}));
-    state.volume.save(snapshot);
+    })
+}
+
+/// Stores it, within the project's limits.
+pub fn add(ctx: &Ctx<'_>, state: &mut State, s: Snapshot) -> Reply {
+    check(state, &s.project, &s.kind, &[("snapshots", 1), ("gigabytes", s.size)])?;
+    let answer = Answer::json(202, &json!({"snapshot": json(ctx, &s)}));
+    state.volume.save(s);
     Ok(answer)
+}
+
+/// `POST /v3/{project_id}/snapshots`.
+pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    let body = body(ctx, "snapshot")?;
+    let f = Fields(&body);
+    let v = find::volume(ctx, state, f.text("volume_id", 0..=255)?.unwrap_or("None"))?;
+    // (From 3.66 on nobody has to say that he means it.)
+    check_volume(state, v, flag(f, "force")?.unwrap_or(false) || ctx.is_from(66))?;
+    let snapshot = new(ctx, v, f)?;
+    add(ctx, state, snapshot)
 }
 
 /// `PUT /v3/{project_id}/snapshots/{snapshot_id}`.
@@ -137,6 +153,9 @@ pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         begin_delete(ctx, state, s, true)?;
         return Ok(Answer::empty(202));
     }
+    if all.contains_key("os-unmanage") {
+        return unmanage(ctx, state, &s);
+    }
     let (reset, told) = (f.object("os-reset_status")?, f.object("os-update_snapshot_status")?);
     let Some(to) = reset.or(told) else {
         return Err(Fault::absent("this action of snapshots").into());
@@ -150,5 +169,18 @@ pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     // (The administrator's word ends what was being done.)
     (s.is_busy, s.updated) = (false, Some(ctx.now.into()));
     state.volume.save(s);
+    Ok(Answer::empty(202))
+}
+
+/// The record goes, and the snapshot stays in its image.
+fn unmanage(ctx: &Ctx<'_>, state: &mut State, s: &Snapshot) -> Reply {
+    need_admin(ctx, "snapshot_extension:snapshot_unmanage")?;
+    let is_at_rest = matches!(s.status, CopyStatus::Available | CopyStatus::Error) && !s.is_busy;
+    if !is_at_rest || is_wanted(&state.volume, &s.id) {
+        let says = "Invalid snapshot: To be unmanaged, a snapshot must be available or in error, and must not \
+                    be the source of a copy.";
+        return Err(Fault::bad_request(says).into());
+    }
+    state.volume.drop_row::<Snapshot>(&s.id);
     Ok(Answer::empty(202))
 }

@@ -70,6 +70,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if v.status != Status::Available {
         return Err(Fault::bad_request("Invalid volume: status must be available").into());
     }
+    crate::moves::check_idle(state, &v.id)?;
     let key: String = ctx.random().iter().map(|b| format!("{b:02x}")).take(KEY_LEN / 2).collect();
     let transfer = Transfer {
         id: ctx.new_uuid(),

@@ -5,7 +5,7 @@ use crate::common::{
     service_id, words,
 };
 use crate::quotas::{check, check_size};
-use crate::{find, kinds, scheduler, work};
+use crate::{find, kinds, moves, scheduler, work};
 use cloud_image as image;
 use cloud_state::list::Candidates;
 use cloud_state::storage::Backend;
@@ -52,7 +52,7 @@ pub fn json(ctx: &Ctx<'_>, state: &State, v: &Volume) -> Map<String, Value> {
         }
     };
     let admin = is_admin(ctx);
-    add(admin, "migration_status", Value::Null);
+    add(admin, "migration_status", moves::migration_status(all, &v.id).into());
     add(ctx.is_from(13), "group_id", Value::Null);
     add(ctx.is_from(21) && admin, "provider_id", Value::Null);
     add(ctx.is_from(48), "shared_targets", false.into());
@@ -67,8 +67,12 @@ fn full_json(ctx: &Ctx<'_>, state: &State, v: &Volume) -> Value {
     let mut body = json(ctx, state, v);
     body.insert("os-vol-tenant-attr:tenant_id".into(), v.project.as_str().into());
     if is_admin(ctx) {
-        body.insert("os-vol-mig-status-attr:migstat".into(), Value::Null);
-        body.insert("os-vol-mig-status-attr:name_id".into(), Value::Null);
+        body.insert(
+            "os-vol-mig-status-attr:migstat".into(),
+            moves::migration_status(&state.volume, &v.id).into(),
+        );
+        let name_id = v.placement.image.as_deref().and_then(|image| image.strip_prefix("volume-"));
+        body.insert("os-vol-mig-status-attr:name_id".into(), name_id.into());
         body.insert(
             "os-vol-host-attr:host".into(),
             state.volume.backend(&v.placement).map(Backend::host).into(),
@@ -144,15 +148,14 @@ fn too_small(size: u64, what: &str, need: u64) -> Fault {
     invalid(format!("Volume size '{size}'GB cannot be smaller than the {what} {need}GB."))
 }
 
-/// Makes a volume's record, within the project's limits. The volume is made by its order.
-pub fn add(ctx: &Ctx<'_>, state: &mut State, wanted: Wanted) -> Result<Volume, Fault> {
-    let project = project(ctx)?;
-    let now = ctx.now.into();
-    let mut v = Volume {
+/// The record of a new volume of the caller, which has no size and no type yet.
+pub fn new(ctx: &Ctx<'_>) -> Result<Volume, Fault> {
+    let (project, now) = (project(ctx)?, ctx.now.into());
+    Ok(Volume {
         id: ctx.new_uuid(),
         user: ctx.caller().token.user.clone(),
-        name: wanted.name,
-        description: wanted.description,
+        name: None,
+        description: None,
         size: 0,
         status: Status::Creating,
         task: Some(Task::Create(Origin::Nothing)),
@@ -164,13 +167,19 @@ pub fn add(ctx: &Ctx<'_>, state: &mut State, wanted: Wanted) -> Result<Volume, F
         source: None,
         bootable: false,
         multiattach: false,
-        metadata: wanted.metadata,
+        metadata: Metadata::new(),
         own_metadata: Metadata::new(),
         image_metadata: Metadata::new(),
         created: now,
         updated: None,
         project,
-    };
+    })
+}
+
+/// Makes a volume's record, within the project's limits. The volume is made by its order.
+pub fn add(ctx: &Ctx<'_>, state: &mut State, wanted: Wanted) -> Result<Volume, Fault> {
+    let mut v =
+        Volume { name: wanted.name, description: wanted.description, metadata: wanted.metadata, ..new(ctx)? };
     let (mut kind, mut near) = (None, None);
     let size = |least: u64| wanted.size.unwrap_or(least);
     if let Some(id) = &wanted.snapshot {
@@ -193,6 +202,7 @@ pub fn add(ctx: &Ctx<'_>, state: &mut State, wanted: Wanted) -> Result<Volume, F
         v.task = Some(Task::Create(origin));
     } else if let Some(id) = &wanted.source {
         let of = find::volume(ctx, state, id)?;
+        moves::check_idle(state, id)?;
         if !matches!(of.status, Status::Available | Status::InUse) {
             return Err(Fault::bad_request(format!("Invalid volume: Volume {id} is {}.", of.status.word())));
         }
@@ -306,6 +316,12 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     Ok(answer)
 }
 
+/// True for the statuses in which a volume may be deleted without force.
+pub fn is_deletable(status: Status) -> bool {
+    use Status::{Available, Error, ErrorDeleting, ErrorExtending, ErrorManaging, ErrorRestoring};
+    matches!(status, Available | Error | ErrorDeleting | ErrorExtending | ErrorManaging | ErrorRestoring)
+}
+
 /// Begins to delete a volume. Volumes that were made of it stay whole. `force`: whatever its status says.
 pub fn begin_delete(
     now: When,
@@ -318,15 +334,8 @@ pub fn begin_delete(
     if v.task == Some(Task::Delete) {
         return Ok(());
     }
-    let all = &mut state.volume;
-    let has_status = matches!(
-        v.status,
-        Status::Available
-            | Status::Error
-            | Status::ErrorDeleting
-            | Status::ErrorExtending
-            | Status::ErrorRestoring
-    );
+    let (all, is_moving) = (&state.volume, state.volume.moves.get(&v.id).is_some());
+    let has_status = is_deletable(v.status) && !is_moving;
     let attached = all.attachments.by(AttachmentsBy::Volume(&v.id)).next().is_some();
     let snapshots = all.snapshots.by(SnapshotsBy::Volume(&v.id)).next().is_some();
     if attached || !(has_status || force) || snapshots && !cascade {
@@ -335,7 +344,11 @@ pub fn begin_delete(
                     have snapshots, awaiting a transfer, or be disassociated from snapshots after volume transfer.";
         return Err(Fault::bad_request(says));
     }
-    if v.placement.backend.is_none() {
+    moves::abandon(state, &v.id);
+    let all = &mut state.volume;
+    // An image that has not become the volume's is still its maker's.
+    let is_unmanaged = matches!(v.task, Some(Task::Manage(_))) || v.status == Status::ErrorManaging;
+    if v.placement.backend.is_none() || is_unmanaged {
         work::forget(all, &v.id);
         return Ok(());
     }

@@ -4,7 +4,7 @@
 //! an order that fails is given again, the reason stands in the record (`GET .../messages`), and what does
 //! not succeed in its time ends in an error. A deletion goes on until it has succeeded.
 
-use crate::{exports, sharing};
+use crate::{exports, moves, sharing};
 use cloud_state::feed::Changes;
 use cloud_state::jobs::{self, Job, JobUpdate, Outcome};
 use cloud_state::volume::status::{free, is_wanted, settle};
@@ -64,6 +64,9 @@ fn of_one(level: CloudLevel, all: &Tables, v: &Volume) -> Option<Order> {
             let from = saved(all, all.backups.get(backup)?);
             Order::Restore { volume, size: v.size, layout, from }
         }
+        Task::Manage(found_as) => {
+            Order::Manage { volume, found_as: found_as.clone(), size: v.size, shared: v.multiattach }
+        }
         // (Others are being made of it.)
         Task::Delete if is_wanted(all, &v.id) => return None,
         Task::Delete => Order::Delete { volume },
@@ -75,7 +78,10 @@ fn of_snapshot(all: &Tables, s: &Snapshot) -> Option<Order> {
     let is_going = all.volumes.get(&s.volume).is_none_or(|v| v.task == Some(Task::Delete));
     match s.status {
         _ if is_going || !s.is_busy => None,
-        CopyStatus::Creating => Some(Order::Snapshot { volume, snapshot }),
+        CopyStatus::Creating => Some(match s.found_as.clone() {
+            Some(found_as) => Order::ManageSnapshot { volume, found_as, snapshot },
+            None => Order::Snapshot { volume, snapshot },
+        }),
         _ => (!is_wanted(all, &s.id)).then_some(Order::Unsnapshot { volume, snapshot }),
     }
 }
@@ -125,12 +131,15 @@ pub fn jobs(state: &State, now: Utime, changes: &Changes) -> JobUpdate {
     let backups = all.backups.by(BackupsBy::Busy).filter_map(|b| job("backup", &b.id, of_backup(all, b)));
     let gone = all.gone.iter().filter_map(|g| job("gone", &g.id, of_gone(all, g, now)));
     let sweep = job("volumes", "sweep", Some(Order::Sweep));
-    JobUpdate::All(volumes.chain(snapshots).chain(backups).chain(gone).chain(sweep).collect())
+    JobUpdate::All(
+        volumes.chain(snapshots).chain(backups).chain(gone).chain(moves::jobs(all)).chain(sweep).collect(),
+    )
 }
 
 /// See [`cloud_state::Service::finished`].
 pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &Outcome) {
     let jobs::Order::Volume(order) = &job.order else { return };
+    moves::finished(state, now.into(), job, outcome);
     let (level, all, now) = (state.level(), &mut state.volume, When::from(now));
     let (kind, id) = job.key.split_once('/').unwrap_or_default();
     if let (Order::Share { shared, .. }, Outcome::Done) = (order, outcome) {
@@ -191,6 +200,7 @@ pub fn forget(all: &mut Tables, volume: &str) {
     all.transfers.remove_by(TransfersBy::Volume(volume));
     all.sharing.remove(volume);
     all.exports.remove(volume);
+    all.move_results.remove(volume);
     all.drop_row::<Volume>(volume);
 }
 
@@ -209,6 +219,7 @@ fn volume_ended(all: &mut Tables, now: When, mut v: Volume, end: End) {
             v.status = match task {
                 Task::Extend(_) => Status::ErrorExtending,
                 Task::Restore(_) => Status::ErrorRestoring,
+                Task::Manage(_) => Status::ErrorManaging,
                 _ => Status::Error,
             };
         }
@@ -266,7 +277,7 @@ fn snapshot_ended(all: &mut Tables, now: When, mut s: Snapshot, end: End) {
         return;
     }
     if !is_busy {
-        s.updated = Some(now);
+        (s.updated, s.found_as) = (Some(now), None);
         s.progress = if status == CopyStatus::Available { "100%".into() } else { s.progress };
     }
     all.save(Snapshot { status, is_busy, ..s });

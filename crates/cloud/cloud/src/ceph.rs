@@ -9,6 +9,7 @@ use crate::rados_thread::{self, Connection, RadosThread};
 use crate::requests::Requests;
 use anyhow::Context;
 use cloud_core::storage::{Account, CephPool, HOST_USER, Storage};
+use cloud_core::volume::FoundImage;
 use host_state::source::Credential;
 use rados::{Conf, Local};
 use rados_core::{Pool, Rados};
@@ -234,6 +235,18 @@ impl Ceph {
         let images = self.storage(|storage| storage.images.pool.clone());
         let client = self.client(&images.account).await?;
         self.run_in([&client], [&images], |[images]| work(images)).await
+    }
+
+    /// The images of a pool, or the one with this name. A request waits for that, so it has a time limit.
+    pub async fn inventory(&self, pool: &CephPool, only: Option<String>) -> Result<Vec<FoundImage>, Fail> {
+        const TIMEOUT: Duration = Duration::from_secs(50);
+        self.check_silent(&pool.account)?;
+        let read = async {
+            let client = self.client(&pool.account).await?;
+            self.run_in([&client], [pool], |[pool]| disks::manage::inventory(pool, only)).await
+        };
+        let late = |_| Fail::later("the Ceph cluster has not answered in time");
+        tokio::time::timeout(TIMEOUT, read).await.map_err(late)?
     }
 
     /// Opens pools, each by its client, and does work in them. A refusal names the right that is missing.

@@ -1,7 +1,9 @@
 //! [`Orders`]: carries out what the machine's records want outside of it, each order as a task.
 
 use crate::disks::fence::fence;
-use crate::disks::{Fail, Stop, backups, exports, files, hosts, remove, rights, servers, volumes};
+use crate::disks::{
+    Fail, Stop, backups, exports, files, hosts, manage, moves, remove, rights, servers, volumes,
+};
 use crate::fencing::{Fencing, Leadership};
 use crate::requests::Requests;
 use crate::sweeper::Sweeper;
@@ -280,6 +282,27 @@ async fn for_volume(leader: &Leadership, order: volume::Order, stop: Stop) -> Re
         O::Export { volume, image, pool, logins } => {
             let apply = async move |[pool]: [_; 1]| exports::apply(pool, &volume, &image, &logins).await;
             leader.run([&pool], apply).await
+        }
+        O::Copy { from, to, layout, shared, with_data } => {
+            let (old, new) = (from.image, to.image);
+            let copy = async move |pools: [_; 2]| {
+                moves::copy(&pools, [&old, &new], layout, (shared, with_data), &stop).await
+            };
+            leader.run([&from.pool, &to.pool], copy).await
+        }
+        O::Manage { volume: Location { pool, image }, found_as, size, shared } => {
+            leader
+                .run([&pool], async move |[pool]| {
+                    manage::manage(&pool, &found_as, &image, size, shared).await
+                })
+                .await
+        }
+        O::ManageSnapshot { volume: Location { pool, image }, found_as, snapshot } => {
+            leader
+                .run([&pool], async move |[pool]| {
+                    manage::manage_snapshot(&pool, &image, &found_as, &snapshot).await
+                })
+                .await
         }
         O::Backup(Location { pool, image }, backup) => {
             let of_backups = backup.pool.clone();

@@ -8,7 +8,7 @@ use crate::passwords::Workers;
 use crate::requests::Requests;
 use crate::transfers::Transfers;
 use cloud_core::members::Membership;
-use cloud_core::{Cloud, CloudEffect, CloudEvent};
+use cloud_core::{Cloud, CloudEffect, CloudEvent, Done, Work};
 use ensemble::Host;
 use messages::Message;
 use replica::{Event, QuorumInfo, SessionId};
@@ -108,6 +108,13 @@ impl Host<Cloud> for Shell {
     fn carry_out(&self, effect: CloudEffect) {
         match effect {
             CloudEffect::Answer(number, answer) => self.requests.answer(number, answer),
+            CloudEffect::Work(number, Work::Inventory { pool, only }) => {
+                let (ceph, requests) = (self.ceph.clone(), self.requests.clone());
+                tokio::task::spawn_local(async move {
+                    let found = ceph.inventory(&pool, only).await.map_err(|fail| fail.why);
+                    requests.event(CloudEvent::Done(number, Done::Inventory(found)));
+                });
+            }
             CloudEffect::Work(number, work) => self.workers.order(number, work),
             CloudEffect::Job(turn) => self.orders.turn(turn),
             CloudEffect::Audit(line) => self.audit.write(&line),

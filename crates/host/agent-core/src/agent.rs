@@ -7,9 +7,11 @@
 //! - An order that fails is given again, more and more seldom, and the cloud is told why.
 //! - An order that has not ended, or has failed, may have worked. Until a look has shown it, the cloud hears
 //!   neither that a wish is true nor that a disk is free.
-//! - A guest that a live migration holds is neither started nor resumed.
+//! - A guest that a live migration holds, or whose disk may have switched to its copy, is neither started
+//!   nor resumed.
 
 use crate::describe::{Storage, id, secrets};
+use crate::disk_copy::Copies;
 use crate::migration::{Migration, Side};
 use crate::next::{Known, Next, Plugged, is_done, next, told};
 use crate::secrets::Secrets;
@@ -57,6 +59,7 @@ struct Place {
     /// The last news of it for the cloud.
     told: Option<Seen>,
     migration: Option<Migration>,
+    copies: Copies,
 }
 
 /// The purpose of an order.
@@ -66,6 +69,8 @@ enum Purpose {
     Secret(Uuid),
     Power(Uuid, PowerOrder, u64),
     Device(Uuid, String, Plugged),
+    /// With the new image.
+    Copy(Uuid, String),
     /// With the migration's id. A request to the target has the main lane.
     Migration(Uuid, String, Lane),
 }
@@ -153,6 +158,7 @@ impl Agent {
                         stubborn: BTreeMap::new(),
                         told: None,
                         migration: None,
+                        copies: Copies::default(),
                     };
                     self.places.insert(uuid, place);
                 }
@@ -173,6 +179,9 @@ impl Agent {
             }
             Report::Lost(_) => {}
             Report::News(Event::Lifecycle(domain, what)) => self.lived(domain.uuid, what),
+            Report::News(Event::BlockJob(domain, ..)) => {
+                self.places.get_mut(&domain.uuid).into_iter().for_each(|place| place.copies.wake());
+            }
             Report::News(_) => {}
             Report::Done(ticket, result) => self.done(now, ticket, result),
         }
@@ -262,6 +271,14 @@ impl Agent {
                     }
                 }
             }
+            Some(Purpose::Copy(uuid, image)) => {
+                let Some(place) = self.places.get_mut(&uuid) else { return };
+                if place.copies.done(now, &image, result) {
+                    // libvirt writes a pivot into the definition, and the cloud may still want the old image.
+                    place.known.defined = 0;
+                    (place.is_unsure, place.known_at, self.look_at) = (true, self.last, now);
+                }
+            }
             Some(Purpose::Migration(uuid, id, lane)) => {
                 let Some(place) = self.places.get_mut(&uuid) else { return };
                 if let Some(migration) = place.migration.as_mut().filter(|m| m.id == id) {
@@ -340,6 +357,7 @@ impl Agent {
         let mut all: Vec<_> = secrets.map(|(uuid, order)| (Purpose::Secret(uuid), order)).collect();
         let lacks_secrets = self.secrets.are_pending();
         for (uuid, place) in &mut self.places {
+            place.copies.follow(&place.wanted, &place.known);
             let waits = place.trouble.as_ref().is_some_and(|t| now < t.again);
             if place.busy
                 || place.is_unsure
@@ -352,6 +370,8 @@ impl Agent {
             let skip = |device: &str| stubborn.get(device).is_some_and(|t| now < t.again);
             match next(&self.storage, &place.wanted, &place.known, &skip) {
                 Next::Nothing => {}
+                Next::Power(order) | Next::Device(_, _, order)
+                    if !place.copies.allows(&order, &place.known) => {}
                 Next::Power(Order::Start(_)) | Next::Device(_, _, Order::Attach(..)) if lacks_secrets => {}
                 // (An order for a device would change the new definition.)
                 Next::Power(Order::Define(_) | Order::Start(_)) if place.busy_device => {}
@@ -374,6 +394,14 @@ impl Agent {
                     place.known.devices.remove(&device);
                     all.push((Purpose::Device(*uuid, device, then), order));
                 }
+            }
+        }
+        // Behind the other orders: a disk must have grown before it is copied.
+        for (uuid, place) in &mut self.places {
+            let is_idle = !place.is_unsure && !place.busy && !place.busy_device && !lacks_secrets;
+            let idle = is_idle.then_some(&place.known);
+            while let Some((image, copy)) = place.copies.poll(now, &self.storage, &place.wanted, idle) {
+                all.push((Purpose::Copy(*uuid, image), Order::Copy(*uuid, Box::new(copy))));
             }
         }
         all.into_iter().for_each(|(purpose, order)| self.order(purpose, order));
@@ -419,8 +447,13 @@ impl Agent {
     pub fn wake_at(&self, now: Duration) -> Duration {
         let tries = self.places.values().flat_map(|p| p.trouble.iter().chain(p.stubborn.values()));
         let migrations = self.places.values().filter_map(|p| p.migration.as_ref()).map(Migration::due);
-        let times =
-            tries.map(|t| t.again).chain(migrations).chain(self.secrets.retries()).chain([self.look_at]);
+        let copies = self.places.values().flat_map(|p| p.copies.due());
+        let times = tries
+            .map(|t| t.again)
+            .chain(migrations)
+            .chain(copies)
+            .chain(self.secrets.retries())
+            .chain([self.look_at]);
         times.filter(|at| *at > now).min().unwrap_or(now + LOOK)
     }
 }
@@ -547,6 +580,7 @@ impl Place {
             trouble: self.trouble.as_ref().or(self.stubborn.values().next()).map(|t| t.why.clone()),
             tries: self.trouble.as_ref().map_or(0, |t| t.tries),
             migration: None,
+            copies: self.copies.reports(),
         }
     }
 }

@@ -8,10 +8,12 @@
 //! - `next` compares one server with its domain, and says what comes next. It is a pure function, and
 //!   everything it orders can be ordered again.
 //! - `describe` turns a server into libvirt's description of it. `secrets` gives libvirt its disks' keys.
+//! - `disk_copy` moves a disk to another image while its guest runs.
 //! - `outgoing` and `incoming` are the two sides of a live migration. They talk through the shells.
 
 mod agent;
 mod describe;
+mod disk_copy;
 mod incoming;
 mod migration;
 mod next;

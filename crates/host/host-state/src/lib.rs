@@ -7,6 +7,7 @@
 //! [`metadata`] makes the files that a guest reads about itself, from its config drive or from
 //! 169.254.169.254. [`drive`] makes a disk of them.
 
+pub mod disk_copy;
 pub mod drive;
 pub mod hardware;
 pub mod metadata;
@@ -92,7 +93,8 @@ pub struct Server {
 impl Server {
     /// The sources that its disks name. The host needs their secrets, and can be fenced in their clusters.
     pub fn disk_sources(&self) -> impl Iterator<Item = &source::DiskSource> {
-        self.disks.iter().filter_map(|disk| disk.source.as_ref())
+        let copies = self.disks.iter().filter_map(|disk| disk.copy.as_ref()?.source.as_ref());
+        self.disks.iter().filter_map(|disk| disk.source.as_ref()).chain(copies)
     }
 }
 
@@ -120,6 +122,9 @@ pub struct Disk {
     /// Without one it is in the cloud's own cluster, and the host's own key opens it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<source::DiskSource>,
+    /// It moves to another image.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub copy: Option<disk_copy::DiskCopy>,
     /// `vda`, `sda`, `hda`.
     pub target: String,
     /// `virtio`, `scsi`, `sata`, `ide`, `usb`.
@@ -364,6 +369,9 @@ pub struct Seen {
     /// How far the host is with [`Server::migration`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub migration: Option<migration::Report>,
+    /// How far the host is with each [`Disk::copy`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub copies: Vec<disk_copy::Report>,
 }
 
 impl Seen {
@@ -382,6 +390,7 @@ impl Seen {
             trouble: None,
             tries: 0,
             migration: None,
+            copies: Vec::new(),
         }
     }
 }

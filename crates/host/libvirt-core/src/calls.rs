@@ -25,6 +25,14 @@ pub const CONFIG: u32 = 2;
 pub const XML_INACTIVE: u32 = 2;
 /// For [`BlockResize`]: the size is in bytes, not in KiB.
 pub const RESIZE_BYTES: u32 = 1;
+/// For [`BlockCopy`]: the target exists.
+pub const COPY_REUSE_EXT: u32 = 1 << 1;
+/// For [`BlockCopy`]: the job ends with the QEMU, and is not taken up at the domain's next start.
+pub const COPY_TRANSIENT_JOB: u32 = 1 << 2;
+/// For [`AbortBlockJob`]: the answer does not wait for the job's end.
+pub const ABORT_ASYNC: u32 = 1;
+/// For [`AbortBlockJob`]: the disk switches to the target of its copy.
+pub const ABORT_PIVOT: u32 = 1 << 1;
 /// For [`Undefine`]: what libvirt keeps beside the definition goes as well (a saved state, snapshots' and
 /// checkpoints' descriptions, firmware variables, the state of a TPM).
 pub const UNDEFINE_ALL: u32 = 0b11_0111;
@@ -154,7 +162,9 @@ procedures! {
     BlockResize = REMOTE 251 { domain: DomainRef, disk: String, size: u64, flags: u32 } -> ();
     /// Limits operations and bytes a second.
     SetBlockLimits = REMOTE 252 { domain: DomainRef, disk: String, params: Vec<Param>, flags: u32 } -> ();
-    /// How far work with a disk is.
+    /// Starts a job that copies a disk to the one that the XML describes, and keeps the two alike.
+    BlockCopy = REMOTE 345 { domain: DomainRef, disk: String, xml: String, params: Vec<Param>, flags: u32 } -> ();
+    /// A disk's block job: whether there is one, its kind, its limit of speed, bytes done, and all bytes.
     BlockJob = REMOTE 238 { domain: DomainRef, disk: String, flags: u32 } -> ((i32, i32), (u64, (u64, u64)));
     /// Ends it.
     AbortBlockJob = REMOTE 237 { domain: DomainRef, disk: String, flags: u32 } -> ();
@@ -180,6 +190,8 @@ procedures! {
     Nmi = REMOTE 210 { domain: DomainRef, flags: u32 } -> ();
     /// Tells the guest's agent anything.
     AgentCommand = QEMU 3 { domain: DomainRef, command: String, timeout: i32, flags: u32 } -> Option<String>;
+    /// Tells QEMU's monitor anything. libvirt logs such a domain as tainted (`custom-monitor`).
+    MonitorCommand = QEMU 1 { domain: DomainRef, command: String, flags: u32 } -> String;
 
     /// On the source of a migration: answers a cookie and the guest's XML.
     MigrateBegin = REMOTE 302 { domain: DomainRef, params: Vec<Param>, flags: u32 } -> (String, String);

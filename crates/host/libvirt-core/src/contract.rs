@@ -3,6 +3,7 @@
 //! It runs on [`Fake`](crate::Fake) in this crate's tests, and on a real libvirt in
 //! `tests/clients/v_hypervisor.sh`. Each order is given twice.
 
+use crate::block_copy::{CopyState, CopyStep, DiskCopy};
 use crate::order::{Console, Fault, Order, Outcome, Secret, State, Stop};
 use crate::refusal::ErrorNumber;
 use crate::xml::{Device, Disk, Domain, Source, Vnc};
@@ -17,7 +18,9 @@ pub struct Stage {
     pub disk: Disk,
     /// Its size.
     pub disk_bytes: u64,
-    /// The key for both disks.
+    /// The same disk with another image of that size.
+    pub spare: Disk,
+    /// The key for all disks.
     pub secret: Secret,
 }
 
@@ -102,4 +105,52 @@ fn live_devices(stage: &Stage, ask: Ask<'_>) -> Result<(), String> {
     twice(ask, &Order::Grow(uuid, target(), stage.disk_bytes * 2))?;
     refused(ask, Order::Grow(uuid, target(), stage.disk_bytes), |f| matches!(f, Fault::Shrinks(..)))?;
     twice(ask, &Order::Detach(uuid, disk.name()))
+}
+
+/// Gives a step again and again, while the job works, until the copy has a state.
+fn copy_until(ask: Ask<'_>, uuid: Uuid, copy: &DiskCopy, wanted: CopyState) -> Result<(), String> {
+    for _ in 0..10_000 {
+        match ask(Order::Copy(uuid, Box::new(copy.clone()))) {
+            Ok(Outcome::Copy(state)) if state == wanted => return Ok(()),
+            Ok(Outcome::Copy(CopyState::Copying | CopyState::Converged)) => {}
+            other => return Err(format!("{copy:?}: {other:?}")),
+        }
+    }
+    Err(format!("{copy:?} never reaches {wanted:?}"))
+}
+
+/// The disk moves to the spare image and back. Each move is cancelled once first. Nothing is left behind.
+pub fn check_copies(stage: &Stage, ask: Ask<'_>) -> Result<(), String> {
+    use CopyState::{Converged, NoJob, Pivoted};
+    use CopyStep::{Cancel, Pivot, Poll, Start};
+    let uuid = stage.domain.uuid;
+    let define = Order::Define(Box::new(stage.domain.clone()));
+    let attach = Order::Attach(uuid, Device::Disk(stage.disk.clone()));
+    for order in [Order::Keep(stage.secret.clone()), define, attach, Order::Start(uuid)] {
+        twice(ask, &order)?;
+    }
+    for (from, to) in [(&stage.disk, &stage.spare), (&stage.spare, &stage.disk)] {
+        for (step, wanted, guest) in [
+            (Pivot, NoJob, State::Running),
+            (Start, Converged, State::Running),
+            (Cancel, NoJob, State::Running),
+            (Start, Converged, State::Running),
+            (Poll, Converged, State::Running),
+            (Pivot, Pivoted, State::Paused),
+            (Cancel, Pivoted, State::Paused),
+        ] {
+            let copy = DiskCopy { from: from.source.name().to_owned(), to: to.clone(), step };
+            copy_until(ask, uuid, &copy, wanted)?;
+            copy_until(ask, uuid, &copy, wanted)?;
+            state(ask, uuid, Some(guest))?;
+        }
+        // libvirt has changed the definition, too.
+        twice(ask, &Order::Attach(uuid, Device::Disk(to.clone())))?;
+        // A paused guest without a job makes the step ask QEMU itself.
+        let back = DiskCopy { from: to.source.name().to_owned(), to: from.clone(), step: Cancel };
+        copy_until(ask, uuid, &back, NoJob)?;
+        twice(ask, &Order::Resume(uuid))?;
+    }
+    twice(ask, &Order::Remove(uuid))?;
+    twice(ask, &Order::Forget(stage.secret.uuid))
 }

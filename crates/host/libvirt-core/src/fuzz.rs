@@ -1,12 +1,13 @@
 //! A hostile daemon: bytes on the connection, answers to orders, calls and descriptions.
 
+use crate::block_copy::{CopyStep, DiskCopy};
 use crate::calls;
 use crate::jobs::{Jobs, Manner};
 use crate::link::Link;
 use crate::migration::MigrationStep;
 use crate::order::{Order, Secret, SecretKind, Stop};
 use crate::xdr::Hidden;
-use crate::xml::{DeviceName, Element, Seen};
+use crate::xml::{DeviceName, Disk, Element, Seen, Source};
 use bytes::Bytes;
 use std::time::Duration;
 use uuid::Uuid;
@@ -34,7 +35,10 @@ fn busy() -> Jobs {
         value: Hidden::new(vec![1]),
         on_disk: false,
     };
+    let (target, bus, source) = ("vdb".to_owned(), "virtio".to_owned(), Source::File("new".to_owned()));
+    let to = Disk { target, bus, cdrom: false, source, serial: None, options: Default::default() };
     let orders = [
+        Order::Copy(DOMAIN, Box::new(DiskCopy { from: String::new(), to, step: CopyStep::Pivot })),
         Order::Detach(DOMAIN, DeviceName::Disk("vdb".to_owned())),
         Order::Stop(DOMAIN, Stop::Guest(Duration::from_secs(60))),
         Order::Grow(DOMAIN, "vda".to_owned(), 1),

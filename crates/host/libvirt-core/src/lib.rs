@@ -14,6 +14,7 @@
 
 #![forbid(unsafe_code)]
 
+mod block_copy;
 #[allow(missing_docs)] // Fields are named as in libvirt's protocol.
 pub mod calls;
 pub mod contract;
@@ -30,6 +31,7 @@ mod values;
 pub mod xdr;
 pub mod xml;
 
+pub use block_copy::{CopyState, CopyStep, DiskCopy};
 pub use event::{Event, Lifecycle};
 pub use fake::{Fake, Machine, Temper, Writer};
 pub use jobs::{Jobs, Manner};

@@ -4,6 +4,7 @@
 //! caller repeats its orders after a restart, a [`Fault::Late`] or a [`Fault::Lost`], and needs no undo
 //! lists. Only the steps of a migration are different: see [`MigrationStep`].
 
+use crate::block_copy::{CopyState, DiskCopy};
 use crate::event::Event;
 use crate::link::CallError;
 use crate::migration::MigrationStep;
@@ -58,6 +59,8 @@ pub enum Order {
     /// The guest knows that its disk (by its target) has so many bytes. They are there already: RBD's images
     /// grow without QEMU. A disk is never made smaller.
     Grow(Uuid, String, u64),
+    /// Takes a step of the copy of a disk: [`Outcome::Copy`].
+    Copy(Uuid, Box<DiskCopy>),
     /// Says where screen and console are: [`Outcome::Console`].
     Console(Uuid),
     /// Says which domains there are: [`Outcome::Domains`].
@@ -110,6 +113,8 @@ pub enum SecretKind {
 pub enum Outcome {
     /// It is true.
     Done,
+    /// Answer to [`Order::Copy`].
+    Copy(CopyState),
     /// Answer to [`Order::Console`].
     Console(Console),
     /// Answer to [`Order::Observe`].
@@ -284,6 +289,7 @@ impl Order {
             | Order::Attach(uuid, _)
             | Order::Detach(uuid, _)
             | Order::Grow(uuid, ..)
+            | Order::Copy(uuid, _)
             | Order::Migrate(uuid, _)
             | Order::Console(uuid) => Some(*uuid),
             Order::Keep(_) | Order::Forget(_) | Order::Observe | Order::CpuFeatures { .. } => None,

@@ -58,6 +58,8 @@ error_numbers! {
     OPERATION_ABORTED = 78;
     /// The domain's disks are not where the other host can see them.
     MIGRATE_UNSAFE = 81;
+    /// The disk has a block job, or that job is not ready.
+    BLOCK_COPY_ACTIVE = 83;
     /// This kind of device cannot do that.
     OPERATION_UNSUPPORTED = 84;
     /// The guest's agent does not answer.

@@ -165,10 +165,13 @@ fn main() -> anyhow::Result<()> {
     for line in std::io::stdin().lock().lines() {
         let line = line?;
         let words: Vec<&str> = line.split_whitespace().collect();
-        if let ["contract", name, image, bytes] = words[..] {
+        if let ["contract", name, image, spare, bytes] = words[..] {
             let (domain, disk, secret) = (host.domain(name), host.disk(image, "vdb"), host.secret());
-            let stage = Stage { domain, disk, disk_bytes: bytes.parse()?, secret };
-            match contract::check(&stage, &mut |order| runtime.block_on(host.ask(order))) {
+            let stage =
+                Stage { domain, disk, disk_bytes: bytes.parse()?, spare: host.disk(spare, "vdb"), secret };
+            // The copies come first: the other walk leaves the disk larger than its spare.
+            let ask = &mut |order| runtime.block_on(host.ask(order));
+            match contract::check_copies(&stage, ask).and_then(|()| contract::check(&stage, ask)) {
                 Ok(()) => println!("done"),
                 Err(why) => println!("no: {why}"),
             }

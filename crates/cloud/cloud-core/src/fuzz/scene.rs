@@ -272,6 +272,14 @@ impl Scene {
                         let done = match work {
                             Work::Hash { .. } => Done::Hash("h".into()),
                             Work::Check { .. } => Done::Check(true),
+                            Work::Inventory { only, .. } => {
+                                let (name, snapshots) = (only.unwrap_or_default(), vec![("s".into(), 1)]);
+                                Done::Inventory(Ok(vec![volume::FoundImage {
+                                    name,
+                                    snapshots,
+                                    ..Default::default()
+                                }]))
+                            }
                             Work::Tls(work) => super::tls_without_keys(&work),
                         };
                         events.push_back(Event::Own(CloudEvent::Done(number, done)));

@@ -121,6 +121,9 @@ impl Store {
             s.volumes.get(id(v)).is_some_and(|v| v.snaps.contains(snap))
         };
         match order {
+            O::Copy { .. } | O::Manage { .. } | O::ManageSnapshot { .. } => {
+                panic!("nothing moves here: {order:?}")
+            }
             O::Sweep => return Outcome::Later(Duration::from_secs(300)),
             O::Share { volume, .. } => assert!(late || self.volumes.contains_key(id(volume)), "{order:?}"),
             O::Create { volume, size, content, .. } => {
@@ -190,9 +193,13 @@ fn target(order: &Order) -> String {
         Order::Volume(order) => match order {
             O::Sweep => "sweep".into(),
             O::Export { volume, .. } => format!("export {volume}"),
-            O::Snapshot { snapshot, .. } | O::Unsnapshot { snapshot, .. } => snapshot.clone(),
+            O::Snapshot { snapshot, .. }
+            | O::Unsnapshot { snapshot, .. }
+            | O::ManageSnapshot { snapshot, .. } => snapshot.clone(),
             O::Backup(_, b) | O::Unbackup(b) => b.backup.clone(),
             O::Create { volume, .. }
+            | O::Copy { to: volume, .. }
+            | O::Manage { volume, .. }
             | O::Share { volume, .. }
             | O::Extend { volume, .. }
             | O::Revert { volume, .. }

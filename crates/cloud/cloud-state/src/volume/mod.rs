@@ -3,13 +3,17 @@
 #![allow(missing_docs, reason = "a stored field has a comment where its name does not say enough")]
 
 mod exports;
+mod found;
 mod listed;
+mod moves;
 mod orders;
 mod rows;
 pub mod status;
 mod usage;
 
 pub use exports::*;
+pub use found::*;
+pub use moves::*;
 pub use orders::*;
 pub use rows::*;
 pub use usage::*;

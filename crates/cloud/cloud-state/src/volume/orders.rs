@@ -126,6 +126,39 @@ pub enum Order {
         /// The logins.
         logins: Vec<Login>,
     },
+    /// Make the image that a volume moves to.
+    Copy {
+        /// The volume's image.
+        from: Location,
+        /// The new one.
+        to: Location,
+        /// Its backend's settings.
+        layout: Layout,
+        /// As [`Order::Share`] leaves it.
+        shared: bool,
+        /// It gets the volume's bytes. Else it stays empty, for QEMU to fill.
+        with_data: bool,
+    },
+    /// Make an image of the same pool a volume's.
+    Manage {
+        /// The volume.
+        volume: Location,
+        /// The image's name so far.
+        found_as: String,
+        /// GiB.
+        size: u64,
+        /// As [`Order::Share`] leaves it.
+        shared: bool,
+    },
+    /// Make a snapshot of its image one of the volume.
+    ManageSnapshot {
+        /// The volume.
+        volume: Location,
+        /// The snapshot's name so far.
+        found_as: String,
+        /// Its id.
+        snapshot: String,
+    },
     /// Make a backup of a volume.
     Backup(Location, Saved),
     /// Remove a backup.
@@ -145,12 +178,15 @@ impl Order {
             | Order::Extend { volume, .. }
             | Order::Revert { volume, .. }
             | Order::Delete { volume }
+            | Order::Manage { volume, .. }
+            | Order::ManageSnapshot { volume, .. }
             | Order::Snapshot { volume, .. }
             | Order::Unsnapshot { volume, .. } => vec![&volume.pool],
             Order::Restore { volume, from: backup, .. } | Order::Backup(volume, backup) => {
                 vec![&volume.pool, &backup.pool]
             }
             Order::Export { pool, .. } => vec![pool],
+            Order::Copy { from, to, .. } => vec![&from.pool, &to.pool],
             Order::Unbackup(backup) => vec![&backup.pool],
             Order::Sweep => Vec::new(),
         }

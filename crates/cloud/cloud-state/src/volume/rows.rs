@@ -1,6 +1,7 @@
 //! The records of volumes.
 
 use super::exports::Export;
+use super::moves::{Discard, Move, MoveResult};
 use crate::index::{Entries, IndexKey};
 use crate::storage::{Backend, DEFAULT_BACKEND, Location, Storage};
 use crate::table::{Migration, Row};
@@ -40,6 +41,12 @@ crate::table::tables! {
         gone: Gone,
         /// The state of the RBD features of volumes that are shared, or were.
         sharing: Sharing,
+        /// Volumes on their way to another pool.
+        moves: Move,
+        /// How the last such way of each has ended.
+        move_results: MoveResult,
+        /// Images that those have left.
+        discards: Discard,
         /// One or none: see [`Tables::storage`].
         settings: Storage,
     }
@@ -110,6 +117,8 @@ crate::words::words! {
         ErrorDeleting = "error_deleting",
         ErrorExtending = "error_extending",
         ErrorRestoring = "error_restoring",
+        /// From format level 2 on.
+        ErrorManaging = "error_managing",
     }
 }
 
@@ -173,6 +182,8 @@ pub enum Task {
     Revert(String),
     /// It becomes what this backup has.
     Restore(String),
+    /// The image with this name becomes its own. From format level 2 on.
+    Manage(String),
     /// It goes.
     Delete,
 }
@@ -237,6 +248,9 @@ pub struct Snapshot {
     pub is_busy: bool,
     pub metadata: Metadata,
     pub progress: String,
+    /// While one that was made in Ceph is taken in: its name there.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub found_as: Option<String>,
     pub created: When,
     pub updated: Option<When>,
 }
@@ -426,6 +440,11 @@ pub enum VolumesBy<'a> {
 impl IndexKey<Volume> for VolumesBy<'_> {}
 impl Row for Snapshot {
     const PREFIX: &'static str = "volume/snapshot/";
+    const MIGRATIONS: &'static [Migration] = &[Migration {
+        level: CloudLevel::V2,
+        up: |_| {},
+        down: |row| drop(row.as_object_mut().and_then(|fields| fields.shift_remove("found_as"))),
+    }];
     fn key(&self) -> String {
         self.id.clone()
     }

@@ -1,9 +1,10 @@
 //! Counters of what projects use.
 //!
 //! Invariant: the counters of a project are the sum over its records ([`Tables::faults`]). So volumes,
-//! snapshots and backups are changed by [`Tables::save`] and [`Tables::drop_row`] alone, which change the
-//! counters with them.
+//! snapshots, backups and moves are changed by [`Tables::save`] and [`Tables::drop_row`] alone, which change
+//! the counters with them.
 
+use super::moves::Move;
 use super::rows::{Backup, Snapshot, Tables, Task, Usage, Volume};
 use crate::table::{Row, Table};
 use std::collections::BTreeMap;
@@ -49,6 +50,18 @@ impl Charged for Snapshot {
             (format!("gigabytes/{}", self.kind), self.size),
         ];
         Charge { project: self.project.clone(), counts }
+    }
+}
+impl Charged for Move {
+    fn table(all: &mut Tables) -> &mut Table<Move> {
+        &mut all.moves
+    }
+    fn charge(&self) -> Charge {
+        let counts = |kind| vec![(format!("volumes/{kind}"), 1), (format!("gigabytes/{kind}"), self.size)];
+        Charge {
+            project: self.project.clone(),
+            counts: self.volume_type.as_ref().map(counts).unwrap_or_default(),
+        }
     }
 }
 impl Charged for Backup {
@@ -105,6 +118,7 @@ impl Tables {
         let mut counted: BTreeMap<String, BTreeMap<String, u64>> = BTreeMap::new();
         let charges = self.volumes.iter().map(Volume::charge);
         let charges = charges.chain(self.snapshots.iter().map(Snapshot::charge));
+        let charges = charges.chain(self.moves.iter().map(Move::charge));
         for c in charges.chain(self.backups.iter().map(Backup::charge)) {
             for (name, n) in c.counts.into_iter().filter(|(_, n)| *n > 0) {
                 *counted.entry(c.project.clone()).or_default().entry(name).or_default() += n;
@@ -118,6 +132,8 @@ impl Tables {
         let lost = |volume: &String| self.volumes.get(volume).is_none();
         let attached = self.attachments.iter().filter(|a| lost(&a.volume));
         faults.extend(attached.map(|a| format!("attachment {} without a volume", a.id)));
+        faults
+            .extend(self.moves.iter().filter(|m| lost(&m.volume)).map(|m| format!("{m:?} without a volume")));
         let cut = self.snapshots.iter().filter(|s| lost(&s.volume));
         faults.extend(cut.map(|s| format!("snapshot {} without a volume", s.id)));
         faults

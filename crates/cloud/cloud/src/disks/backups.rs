@@ -169,6 +169,9 @@ async fn copy<R: Host>(
         let offset = piece * PIECE;
         let _room = Budget::between(source.pool(), backups).room(PIECE).await;
         let bytes = source.read(offset, PIECE.min(size - offset)).await?;
+        // A snapshot that was made elsewhere may end within a piece. The backup has zeros there.
+        let missing = PIECE as usize - bytes.len();
+        let bytes = if missing == 0 { bytes } else { [&bytes[..], &vec![0; missing]].concat().into() };
         let (new, old) = (sum(&bytes), sums.borrow()[piece as usize]);
         if new != old {
             write(base, offset, &bytes).await?;

@@ -52,7 +52,7 @@ impl<R: Host> NewImage<'_, R> {
         directory::create(self.pool, self.name, self.bytes, &how).await.map(drop).at(self.name)
     }
     /// Makes it a copy of the disk in an open image.
-    async fn copy(&self, from: &Image<R>, format: Option<Format>, stop: &Stop) -> Result<(), Fail> {
+    pub async fn copy(&self, from: &Image<R>, format: Option<Format>, stop: &Stop) -> Result<(), Fail> {
         self.empty().await?;
         with(open(self.pool, self.name).await?, async |to: &Image<R>| unpack(from, format, to, stop).await)
             .await
@@ -151,7 +151,8 @@ pub async fn create<R: Host>(
     .await
 }
 
-async fn change<R: Host>(
+/// Opens a volume for some work, and closes it.
+pub async fn change<R: Host>(
     pool: &Pool<R>,
     volume: &str,
     work: impl AsyncFnOnce(&Image<R>) -> Result<(), Fail>,
@@ -187,7 +188,11 @@ pub async fn extend<R: Host>(pool: &Pool<R>, volume: &str, size: u64) -> Result<
 /// Makes a volume as it was in a snapshot.
 pub async fn revert<R: Host>(pool: &Pool<R>, volume: &str, snapshot: &str) -> Result<(), Fail> {
     let back = async |image: &Image<R>| {
-        image.snap_rollback(&snap_name(snapshot), |_, _| ()).await.at("going back to the snapshot")
+        const WHAT: &str = "going back to the snapshot";
+        image.snap_rollback(&snap_name(snapshot), |_, _| ()).await.at(WHAT)?;
+        // A snapshot that was made elsewhere may end within a GiB.
+        let whole = image.size().next_multiple_of(GIB);
+        if image.size() < whole { image.resize(whole, false, |_, _| ()).await.at(WHAT) } else { Ok(()) }
     };
     change(pool, volume, back).await
 }

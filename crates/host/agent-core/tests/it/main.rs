@@ -1,6 +1,7 @@
 //! Whole hosts: the cloud's machine, agents and hypervisors that exist only in memory, driven by one seed.
 
 mod backends;
+mod contents;
 mod evacuations;
 mod fences;
 mod golden;
@@ -12,5 +13,6 @@ mod peers;
 mod schemas;
 mod servers;
 mod sim;
+mod volume_moves;
 mod world;
 mod writers;

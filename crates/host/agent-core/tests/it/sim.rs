@@ -1,8 +1,8 @@
-//! Servers and volumes come and go, and servers move. Meanwhile the cloud's members are killed, cut off,
-//! added and removed, agents and libvirts are killed, hosts lose their power or are cut off and fenced,
-//! messages are lost or late, and the storage stalls or fails. No disk ever has two writers (`writers.rs`).
-//! In the end everything is as its user wants it, nothing is there twice or left behind, and the quotas count
-//! what is there.
+//! Servers and volumes come and go, and both move. Meanwhile the cloud's members are killed, cut off, added
+//! and removed, agents and libvirts are killed, hosts lose their power or are cut off and fenced, messages
+//! are lost or late, and the storage stalls or fails. No disk ever has two writers (`writers.rs`), and no
+//! write is lost (`contents.rs`). In the end everything is as its user wants it, nothing is there twice or
+//! left behind, and the quotas count what is there.
 //!
 //! `CLOUD_SEEDS=N` runs so many seeds, from `CLOUD_START` on. `CLOUD_SEED=N` runs one with its story.
 
@@ -10,8 +10,10 @@ use crate::evacuations::force_down;
 use crate::members::{self, SLOTS};
 use crate::migrations;
 use crate::servers::{flavors, id_of, status, volume_root};
+use crate::volume_moves::{BACKENDS, add_backends, retype};
 use crate::world::World;
 use cloud_core::members::Command;
+use host_state::disk_copy::Phase;
 use http_core::Method::{self, Delete, Get, Post};
 use libvirt_core::{State, Temper};
 use serde_json::{Value, json};
@@ -57,8 +59,10 @@ struct Run {
     servers: BTreeMap<String, Server>,
     volumes: BTreeMap<String, Volume>,
     tells: bool,
-    /// Every second deed is a live migration between hosts whose agents run.
+    /// Every second deed is a live migration between hosts whose agents run. Else every third moves a volume.
     is_about_migrations: bool,
+    /// How moves of volumes have ended.
+    moves: Outcomes,
 }
 
 /// How many migrations have ended in each way.
@@ -110,6 +114,9 @@ impl Run {
         let made = w.ok(Post, &format!("{root}/volumes/{first}/action"), upload);
         let image = made["os-volume_upload_image"]["image_id"].as_str().unwrap().to_owned();
         w.run(15);
+        if !seed.is_multiple_of(2) {
+            add_backends(&mut w);
+        }
         let volumes = [(first, Volume { gib: 1, server: None, dies: false })].into();
         Run {
             w,
@@ -120,6 +127,7 @@ impl Run {
             volumes,
             tells,
             is_about_migrations: seed.is_multiple_of(2),
+            moves: Outcomes::new(),
         }
     }
 
@@ -278,6 +286,74 @@ impl Run {
         Some(())
     }
 
+    /// A retype or a migration of a volume, and at any of its steps something that gets in its way.
+    fn move_volume(&mut self) -> Option<()> {
+        let attached: Vec<_> = self.volumes.iter().filter(|(_, v)| v.server.is_some()).collect();
+        let all = if attached.is_empty() || self.w.dice.one_in(5) {
+            self.volumes.iter().collect()
+        } else {
+            attached
+        };
+        let (id, server) =
+            all.get(self.w.dice.index(all.len())).map(|(id, v)| ((*id).clone(), v.server.clone()))?;
+        let (path, to) = (format!("{}/volumes/{id}/action", self.root), *self.w.dice.pick(&BACKENDS));
+        let action = match self.w.dice.below(6) {
+            0 => retype("__DEFAULT__"),
+            1 | 2 => json!({"os-migrate_volume": {"host": format!("loligo@{to}")}}),
+            _ => retype(to),
+        };
+        self.wish(Post, &path, action)?;
+        let has_ended = |w: &World| w.state().is_some_and(|state| state.volume.moves.get(&id).is_none());
+        let pivots = |w: &World, n: usize| {
+            let mut copies = w.hosts[n].wanted.servers.iter().flat_map(|s| &s.disks).flat_map(|d| &d.copy);
+            copies.any(|copy| copy.phase == Phase::Pivot)
+        };
+        (0..HOSTS).for_each(|n| self.w.revive(n));
+        // The pivot is short, and matters most.
+        let aims = !self.w.dice.one_in(3);
+        for _ in 0..if aims { 100 } else { self.w.dice.below(30) } {
+            if !has_ended(&self.w) && !(0..HOSTS).any(|n| pivots(&self.w, n)) {
+                self.w.run(1);
+            }
+        }
+        let any = self.w.dice.index(HOSTS);
+        let host = (0..HOSTS).find(|n| pivots(&self.w, *n)).unwrap_or(any);
+        for _ in 0..self.w.dice.range(1, 3) {
+            let (steps, fault) = (self.w.dice.below(10), self.w.dice.below(16));
+            self.w.run(steps as u32);
+            if self.tells {
+                println!("{:?} fault {fault} of a volume's move, host {host}", self.w.now);
+            }
+            let (w, server) = (&mut self.w, server.as_ref().filter(|id| self.servers.contains_key(*id)));
+            match (fault, server) {
+                (0..=2, _) => w.kill_agent(host),
+                (3 | 4, _) => w.hosts[host].fake.restart_daemon(w.now),
+                (5, _) => w.power_cut(host),
+                (6 | 7, _) => w.hosts[host].cut_until = w.now + w.dice.up_to(CUT_MAX),
+                (8, _) => member_fault(w),
+                (9, _) => w.hosts[host].fake.fail_copies(),
+                (10, _) => {
+                    drop(self.wish(Post, &path, json!({"os-reset_status": {"migration_status": "error"}})))
+                }
+                (11 | 12, Some(server)) => drop(self.act(server)),
+                (13, Some(server)) => drop(self.evacuate(server)),
+                _ => {}
+            }
+            if self.w.dice.one_in(2) {
+                self.w.revive(host);
+            }
+        }
+        for _ in 0..self.w.dice.below(150) {
+            if !has_ended(&self.w) {
+                self.w.run(1);
+            }
+        }
+        let shown = self.w.ok(Get, path.trim_end_matches("/action"), Value::Null)["volume"].take();
+        let kind = if server.is_some() { "attached" } else { "free" };
+        *self.moves.entry(format!("{kind} volume {}", shown["migration_status"].as_str()?)).or_default() += 1;
+        Some(())
+    }
+
     /// Queues the moves of all servers of a host.
     fn drain(&mut self) {
         let host = format!("node-{}", self.w.dice.index(HOSTS));
@@ -404,6 +480,13 @@ impl Run {
                 same(&format!("the bindings of {id}"), port.hosts().collect(), vec![&w.hosts[n].name])?;
             }
         }
+        same("a volume that moves", state.volume.moves.iter().next(), None)?;
+        same("faults", state.faults(), Vec::new())?;
+        let location = |id: &String| state.volume.location(id).ok_or("a volume has no image");
+        let images = volumes
+            .keys()
+            .map(|id| Ok((id.clone(), location(id)?)))
+            .collect::<Result<BTreeMap<_, _>, &str>>()?;
         same("a fence", state.compute.fences.iter().next(), None)?;
         same("a hold", state.compute.holds.iter().next(), None)?;
         same("the blocklist", &w.fences.blocklist, &BTreeSet::new())?;
@@ -416,7 +499,7 @@ impl Run {
             same(&format!("the domain of {id}"), machine.as_ref().map(|m| m.state), s.domain)?;
             let Some(machine) = machine.filter(|m| m.state.is_active()) else { continue };
             let own = volumes.iter().filter(|(_, v)| v.server.as_ref() == Some(id));
-            let mut disks: BTreeSet<_> = own.map(|(id, _)| format!("volumes/volume-{id}")).collect();
+            let mut disks: BTreeSet<_> = own.map(|(id, _)| images[id].to_string()).collect();
             disks.extend(s.disks.iter().map(|d| format!("vms/{d}")));
             same(&format!("the disks of {id}"), machine.disks.into_keys().collect(), disks)?;
         }
@@ -437,7 +520,9 @@ impl Run {
         for (name, _) in w.disks.iter().filter(|(_, (_, has_snapshot))| *has_snapshot) {
             same(&format!("{name} has a snapshot"), servers[&name[..36]].status, "VERIFY_RESIZE")?;
         }
-        same("the pool volumes", &w.volumes, &volumes.iter().map(|(id, v)| (id.clone(), v.gib)).collect())?;
+        let stored = w.volumes.iter().map(|(id, gib)| (format!("volume-{id}"), *gib));
+        let wanted = volumes.iter().map(|(id, v)| (images[id].image.clone(), v.gib));
+        same("the images of volumes", stored.collect::<BTreeMap<_, _>>(), wanted.collect())?;
         let ports = w.ok(Get, "/network/v2.0/ports?device_owner=compute:nova", Value::Null);
         let placed = servers.values().filter(|s| s.status != "ERROR").count();
         same("ports", ports["ports"].as_array().unwrap().len(), placed)?;
@@ -478,6 +563,9 @@ impl Run {
                 self.one_migration();
                 continue;
             }
+            if !self.is_about_migrations && self.w.dice.one_in(3) {
+                self.move_volume();
+            }
             self.one_deed();
             self.one_fault();
             let most = *self.w.dice.pick(&[5, 50]);
@@ -499,7 +587,8 @@ impl Run {
         }
         self.settle()?;
         let fences = self.w.fences.events.iter().filter(|line| line.contains(r#""fence""#)).count();
-        let mut outcomes = Outcomes::from([("fences".to_owned(), fences as u64)]);
+        let mut outcomes = self.moves;
+        outcomes.insert("fences".to_owned(), fences as u64);
         for m in self.w.state().ok_or("there is no leader")?.compute.migrations.iter() {
             *outcomes.entry(format!("{} {}", m.kind.word(), m.status.word())).or_default() += 1;
         }
@@ -551,6 +640,7 @@ fn whatever_fails_in_the_end_all_is_as_wanted() {
     println!("{outcomes:?}");
     assert!(findings.is_empty(), "{}", findings.join("\n"));
     assert!(count < 5 || outcomes.contains_key("live-migration completed"), "{outcomes:?}");
+    assert!(count < 5 || outcomes.contains_key("attached volume success"), "{outcomes:?}");
 }
 
 #[test]
@@ -567,4 +657,10 @@ fn planted_bugs_are_found() {
         let finding = findings.find(|finding| finding.contains("two writers"));
         println!("bug {n}: {}", finding.expect("the bug is not found"));
     }
+    let mut findings =
+        (0..50).filter_map(|half| run(2 * half + 1, false, |w| w.contents.resumes_early = true).err());
+    println!(
+        "bug 4: {}",
+        findings.find(|finding| finding.contains("lost writes")).expect("the bug is not found")
+    );
 }

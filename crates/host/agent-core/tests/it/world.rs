@@ -1,6 +1,7 @@
 //! [`World`]: the cloud's members, hosts with agents and fake hypervisors, and the disks of a cluster, on
 //! one clock that nobody waits for.
 
+use crate::contents::Contents;
 use crate::fences::{self, AddressReport, Fences};
 use crate::members::{self, Members, News};
 use crate::peers::{Delivery, Peers};
@@ -17,7 +18,7 @@ use host_state::sequence::Sequence;
 use host_state::sync::{Mirror, SyncResponse};
 use host_state::{Facts, Seen, Told, Wanted};
 use http_core::{Answer, Method, Request};
-use libvirt_core::{Fake, Hypervisor, Manner, Order, Report, Secret, SecretKind, Temper};
+use libvirt_core::{CopyState, Fake, Hypervisor, Manner, Order, Report, Secret, SecretKind, Temper};
 use replica::Machine;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -80,7 +81,7 @@ struct Running {
 
 pub struct World {
     pub members: Members,
-    /// Images of the pool `volumes`, each with its GiB.
+    /// The images of volumes by the UUIDs in their names, each with its GiB.
     pub volumes: BTreeMap<String, u64>,
     /// Those without an exclusive lock.
     pub lockless: std::collections::BTreeSet<String>,
@@ -101,6 +102,7 @@ pub struct World {
     pub fences: Fences,
     pub targets: crate::iscsi::Targets,
     writers: Writers,
+    pub contents: Contents,
     /// How often an agent has given the order to start a guest.
     pub boots: u64,
     /// Of a thousand reports so many arrive up to a minute after their agent has given them up.
@@ -157,6 +159,7 @@ impl World {
             fences: Fences::default(),
             targets: Default::default(),
             writers: Writers::default(),
+            contents: Contents::default(),
             boots: 0,
             delayed: 0,
             delayed_reports: Vec::new(),
@@ -277,6 +280,9 @@ impl World {
                     if term > self.jobs_term {
                         self.jobs_term = term;
                         self.break_off_jobs(|other| other != member);
+                    }
+                    if let Job::Volume(volume::Order::Copy { from, to, with_data: true, .. }) = &order {
+                        self.contents.begin_copy(&from.to_string(), to.to_string());
                     }
                     let ends = self.now + self.dice.up_to(Duration::from_secs(2));
                     self.jobs.push(Running { ends, member, number, order, is_fenced });
@@ -446,16 +452,25 @@ impl World {
             }
             let will_change = self.hosts.iter().any(|h| h.fake.wake_at().is_some_and(|at| at <= now));
             (0..self.hosts.len()).for_each(|n| self.host(n));
-            if will_change {
-                let hosts = self
-                    .hosts
-                    .iter()
-                    .enumerate()
-                    .filter(|(_, h)| !self.fences.blocklist.contains(&h.address));
-                self.writers
-                    .check(hosts.flat_map(|(n, h)| h.fake.writers().into_iter().map(move |w| (n, w))));
+            if will_change || self.state().is_some_and(|state| state.volume.moves.iter().next().is_some()) {
+                self.check_writers();
             }
         }
+    }
+
+    /// The guests write, unless they are fenced.
+    fn check_writers(&mut self) {
+        for (from, to) in self.hosts.iter_mut().flat_map(|h| h.fake.take_pivots()) {
+            self.contents.pivot(&from, &to);
+        }
+        let hosts =
+            self.hosts.iter().enumerate().filter(|(_, h)| !self.fences.blocklist.contains(&h.address));
+        let running: Vec<_> =
+            hosts.flat_map(|(n, h)| h.fake.writers().into_iter().map(move |w| (n, w))).collect();
+        self.writers.check(running.iter().cloned());
+        let unfenced = running.iter().filter(|(n, w)| !self.writers.fenced.contains(&(*n, w.uuid)));
+        unfenced.flat_map(|(_, w)| &w.disks).for_each(|image| self.contents.write(image));
+        self.state().into_iter().for_each(|state| self.contents.check(state));
     }
 
     /// Work in Ceph takes its time, and fails now and then.
@@ -490,6 +505,14 @@ impl World {
             }
             Job::Volume(volume::Order::Create { volume, size, .. }) => {
                 self.volumes.insert(volume_id(volume).to_owned(), *size);
+                self.contents.create(volume.to_string());
+            }
+            Job::Volume(volume::Order::Copy { from, to, .. }) => {
+                let Some(size) = self.volumes.get(volume_id(from)).copied() else {
+                    return Outcome::Failed { why: format!("{from} is not there"), again: false };
+                };
+                self.volumes.insert(volume_id(to).to_owned(), size);
+                self.contents.end_copy(to.to_string());
             }
             Job::Volume(volume::Order::Extend { volume, size }) => {
                 *self.volumes.get_mut(volume_id(volume)).unwrap() = *size
@@ -502,6 +525,7 @@ impl World {
             }
             Job::Volume(volume::Order::Delete { volume }) => {
                 self.volumes.remove(volume_id(volume));
+                self.contents.delete(&volume.to_string());
             }
             Job::Volume(volume::Order::Export { volume, logins, .. }) => {
                 return self.targets.apply(volume, logins);
@@ -553,6 +577,14 @@ impl World {
         let is_lost = |r: &Report| matches!(r, Report::Connected(_) | Report::Done(OWN_TICKET, Err(_)));
         if reports.iter().any(is_lost) {
             keep_secret(&mut self.hosts[n].fake, now);
+        }
+        let is_pivot =
+            |r: &Report| matches!(r, Report::Done(_, Ok(libvirt_core::Outcome::Copy(CopyState::Pivoted))));
+        if self.contents.resumes_early && reports.iter().any(is_pivot) {
+            let Host { fake, wanted, .. } = &mut self.hosts[n];
+            for s in wanted.servers.iter().filter(|s| s.disks.iter().any(|d| d.copy.is_some())) {
+                fake.ask(now, OWN_TICKET, Order::Resume(s.id.parse().unwrap()));
+            }
         }
         let Some(mut agent) = self.hosts[n].agent.take() else { return };
         reports.into_iter().for_each(|r| agent.report(now, r));

@@ -3,6 +3,7 @@
 //! It keeps descriptions as XML, as libvirt does, and refuses with libvirt's numbers. Its guests do
 //! some things later ([`Act`]): [`super::Fake`] says when.
 
+mod block_copy;
 mod migration;
 
 use crate::calls::{
@@ -17,6 +18,7 @@ use crate::refusal::{ErrorNumber, Refusal};
 use crate::values::{BlockInfo, DomainRef, Param, Record, SecretRef, Value};
 use crate::xdr;
 use crate::xml::{DeviceName, Element, Seen};
+use block_copy::BlockCopyJob;
 use bytes::Bytes;
 use migration::Job;
 pub(super) use migration::SLICE_TIME;
@@ -56,6 +58,8 @@ pub(super) enum Act {
     End(Uuid),
     /// Has sent another slice of its memory.
     Send(Uuid),
+    /// Its QEMU has copied another slice of the disk with this target.
+    Copy(Uuid, String),
 }
 
 #[derive(Debug)]
@@ -66,7 +70,7 @@ struct Guest {
     live: Option<Live>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Live {
     id: i32,
     xml: Element,
@@ -74,6 +78,10 @@ struct Live {
     /// Aliases that the guest was asked for.
     leaving: BTreeSet<String>,
     job: Option<Job>,
+    /// By the targets of their disks.
+    copies: BTreeMap<String, BlockCopyJob>,
+    /// The image that QEMU has in place of one that the description names.
+    unknown_pivots: BTreeMap<String, String>,
 }
 
 /// See the module's documentation.
@@ -87,6 +95,8 @@ pub(super) struct Daemon {
     started: i32,
     pub(super) events: Vec<Event>,
     pub(super) acts: Vec<Act>,
+    /// The old and the new image of each disk that has switched.
+    pub(super) pivots: Vec<(String, String)>,
     /// The answers of Performs that have ended.
     pub(super) performed: Vec<(Uuid, Result<Bytes, Refusal>)>,
 }
@@ -145,7 +155,7 @@ impl Daemon {
     pub(super) fn handle(&mut self, request: &Request) -> Result<Bytes, Refusal> {
         match request.procedure().1 {
             AuthList::NUMBER => answer(request, |_: AuthList| Ok(vec![0])),
-            Open::NUMBER => answer(request, |_: Open| Ok(())),
+            Open::NUMBER if request.procedure().0 == Open::PROGRAM => answer(request, |_: Open| Ok(())),
             Register::NUMBER => answer(request, |call: Register| Ok(call.event)),
             DefineSecret::NUMBER => answer(request, |call: DefineSecret| self.define_secret(&call.xml)),
             SetSecret::NUMBER => answer(request, |call: SetSecret| {
@@ -242,7 +252,7 @@ impl Daemon {
                 self.sizes.insert(source, call.size);
                 Ok(())
             }),
-            _ => self.handle_migration(request),
+            _ => self.handle_block_copy(request),
         }
     }
 
@@ -251,6 +261,7 @@ impl Daemon {
         match act {
             Act::End(uuid) => self.end(uuid),
             Act::Send(uuid) => self.send(uuid),
+            Act::Copy(uuid, target) => self.copy_slice(uuid, &target),
             Act::LetGo(uuid, alias) => self.let_go(uuid, &alias),
         }
     }
@@ -265,9 +276,8 @@ impl Daemon {
 
     pub(super) fn machines(&self) -> BTreeMap<Uuid, Machine> {
         let machine = |(uuid, guest): (&Uuid, &Guest)| {
-            let devices = guest.live.iter().flat_map(|l| Seen::of(&l.xml).devices);
-            let disks = devices.filter(|d| matches!(d.name, DeviceName::Disk(_)));
-            let disks = disks.map(|d| (d.source.clone(), self.sizes.get(&d.source).copied())).collect();
+            let images = guest.live.iter().flat_map(Live::images);
+            let disks = images.map(|image| (image.clone(), self.sizes.get(&image).copied())).collect();
             (*uuid, Machine { state: State::of(self.state(*uuid).into()), disks })
         };
         self.guests.iter().map(machine).collect()
@@ -276,9 +286,7 @@ impl Daemon {
     pub(super) fn writers(&self) -> Vec<Writer> {
         let writer = |(uuid, guest): (&Uuid, &Guest)| {
             let live = guest.live.as_ref().filter(|live| !live.is_paused)?;
-            let disks =
-                Seen::of(&live.xml).devices.into_iter().filter(|d| matches!(d.name, DeviceName::Disk(_)));
-            Some(Writer { uuid: *uuid, process: live.id, disks: disks.map(|d| d.source).collect() })
+            Some(Writer { uuid: *uuid, process: live.id, disks: live.images() })
         };
         self.guests.iter().filter_map(writer).collect()
     }
@@ -337,16 +345,11 @@ impl Daemon {
 
     fn create(&mut self, uuid: Uuid) -> Result<DomainRef, Refusal> {
         self.by_uuid(uuid)?;
-        let Some(guest) = self.guests.get_mut(&uuid).filter(|g| g.live.is_none()) else {
+        let Some(guest) = self.guests.get(&uuid).filter(|g| g.live.is_none()) else {
             return refuse(ErrorNumber::OPERATION_INVALID, "domain is already running");
         };
         let mut xml = guest.defined.clone().unwrap_or_default();
-        let secret = |d: &Element| Uuid::parse_str(d.child("auth")?.inside("secret", "uuid")?).ok();
-        for uuid in devices(&mut xml).into_iter().flatten().filter_map(|d| secret(d)) {
-            if !self.secrets.get(&uuid).is_some_and(|(_, has_value)| *has_value) {
-                return refuse(ErrorNumber::NO_SECRET, &format!("no secret with matching uuid '{uuid}'"));
-            }
-        }
+        devices(&mut xml).into_iter().flatten().try_for_each(|device| self.check_secret(device))?;
         self.started += 1;
         name_devices(&mut xml);
         for screen in devices(&mut xml).into_iter().flatten().filter(|d| d.name == "graphics") {
@@ -356,8 +359,8 @@ impl Daemon {
             };
             screen.attributes.push((name.to_owned(), place));
         }
-        guest.live =
-            Some(Live { id: self.started, xml, is_paused: false, leaving: BTreeSet::new(), job: None });
+        let live = Live { id: self.started, xml, ..Live::default() };
+        self.guests.entry(uuid).and_modify(|guest| guest.live = Some(live));
         self.tell(uuid, Lifecycle::Started);
         self.by_uuid(uuid)
     }
@@ -423,6 +426,15 @@ impl Daemon {
         let seen = Seen::of(&self.live(uuid)?.xml);
         let found = seen.device(&DeviceName::Disk(disk)).map(|d| d.source.clone());
         found.map_or_else(|| refuse(ErrorNumber::INVALID_ARG, "invalid path, not assigned to domain"), Ok)
+    }
+
+    /// Refuses a disk whose secret has no value.
+    fn check_secret(&self, disk: &Element) -> Result<(), Refusal> {
+        let secret = disk.child("auth").and_then(|auth| Uuid::parse_str(auth.inside("secret", "uuid")?).ok());
+        match secret.filter(|uuid| !self.secrets.get(uuid).is_some_and(|(_, has_value)| *has_value)) {
+            Some(uuid) => refuse(ErrorNumber::NO_SECRET, &format!("no secret with matching uuid '{uuid}'")),
+            None => Ok(()),
+        }
     }
 
     fn secret(&self, uuid: Uuid) -> Result<SecretRef, Refusal> {

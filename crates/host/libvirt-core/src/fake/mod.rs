@@ -113,9 +113,22 @@ impl Fake {
 
     /// libvirt's daemon is killed, and starts anew. The machines go on.
     pub fn restart_daemon(&mut self, now: Duration) {
+        if self.dice.one_in(2) {
+            self.daemon.forget_pivots();
+        }
         self.disconnect();
         self.jobs.lost("the daemon was killed");
         self.dial(now);
+    }
+
+    /// The copies of disks that are under way fail.
+    pub fn fail_copies(&mut self) {
+        self.daemon.fail_copies();
+    }
+
+    /// The old and the new image of each disk that has switched since the last call.
+    pub fn take_pivots(&mut self) -> Vec<(String, String)> {
+        std::mem::take(&mut self.daemon.pivots)
     }
 
     /// What libvirt does to migrations when their connection closes.
@@ -212,7 +225,7 @@ impl Fake {
             }
         }
         for act in std::mem::take(&mut self.daemon.acts) {
-            if matches!(act, Act::Send(_)) {
+            if matches!(act, Act::Send(_) | Act::Copy(..)) {
                 self.schedule(now + SLICE_TIME, Due::Guest(act));
             } else if !self.dice.chance(self.temper.deaf) {
                 let at = now + self.dice.up_to(self.temper.guest);

@@ -5,6 +5,7 @@
 //! begins anew on the next one: each of its steps first looks at what is true already. Most steps of a
 //! migration cannot, and end with [`Fault::Lost`].
 
+mod block_copy;
 mod devices;
 mod greet;
 mod hand;
@@ -261,6 +262,7 @@ fn steps(order: Order, hand: Hand, manner: Manner) -> Steps {
             Order::Attach(uuid, device) => devices::attach(&hand, uuid, &device).await?,
             Order::Detach(uuid, name) => devices::detach(&hand, uuid, &name, &manner).await?,
             Order::Grow(uuid, disk, bytes) => devices::grow(&hand, uuid, disk, bytes).await?,
+            Order::Copy(uuid, copy) => return block_copy::step(&hand, uuid, &copy).await.map(Outcome::Copy),
             Order::Console(uuid) => return devices::console(&hand, uuid).await,
             Order::Observe => return greet::observe(&hand).await,
             Order::Migrate(uuid, step) => return migration::step(&hand, uuid, step).await,

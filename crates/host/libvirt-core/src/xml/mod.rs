@@ -15,5 +15,5 @@ pub use domain::Domain;
 pub use element::{BadXml, Element};
 pub use host_state::hardware::{DiskOptions, Hardware, Nic};
 pub use incoming::{cpu_features, host_model};
-pub use seen::{Seen, SeenDevice};
+pub use seen::{Mirror, Seen, SeenDevice};
 pub use vnc::{Listen, Vnc};

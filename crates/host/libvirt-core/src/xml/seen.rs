@@ -28,6 +28,21 @@ pub struct SeenDevice {
     pub element: Element,
 }
 
+/// The copy of a disk that is under way.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Mirror {
+    /// The pool and image, or the path, that it goes to.
+    pub source: String,
+    /// The disk can switch to it, and was not asked to yet.
+    pub is_ready: bool,
+}
+
+/// The name in the `<source>` of a disk, or of its mirror.
+fn source_of(element: &Element) -> Option<&str> {
+    let source = element.child("source")?;
+    ["name", "file", "dev"].iter().find_map(|kind| source.attribute(kind))
+}
+
 impl Seen {
     /// Reads a description.
     pub fn read(xml: &str) -> Result<Seen, BadXml> {
@@ -54,14 +69,16 @@ impl Seen {
 }
 
 impl SeenDevice {
-    pub(super) fn of(element: &Element) -> Option<SeenDevice> {
+    /// Its copy, if it is a disk that has one.
+    pub fn mirror(&self) -> Option<Mirror> {
+        let mirror = self.element.child("mirror")?;
+        let source = source_of(mirror).unwrap_or_default().to_owned();
+        Some(Mirror { source, is_ready: mirror.attribute("ready") == Some("yes") })
+    }
+
+    pub(crate) fn of(element: &Element) -> Option<SeenDevice> {
         let (name, source) = match element.name.as_str() {
-            "disk" => {
-                let source = element.child("source");
-                let kinds = ["name", "file", "dev"];
-                let source = source.and_then(|s| kinds.iter().find_map(|k| s.attribute(k)));
-                (DeviceName::Disk(element.inside("target", "dev")?.to_owned()), source)
-            }
+            "disk" => (DeviceName::Disk(element.inside("target", "dev")?.to_owned()), source_of(element)),
             "interface" => {
                 let mac = element.inside("mac", "address")?.to_owned();
                 (DeviceName::Interface(mac), element.inside("target", "dev"))

@@ -5,7 +5,7 @@ A proxy stands between both. One line: name, request and answer (or event) in he
 DISK is a small raw file whose boot sector gives devices up (tests/clients/v_hypervisor.sh makes one).
 """
 import os, socket, struct, sys, threading, time
-import libvirt
+import libvirt, libvirt_qemu
 
 SOCKET, DISK, CONSOLE = sys.argv[1:]
 PROXY = f"/tmp/libvirt-proxy-{os.getpid()}"
@@ -123,6 +123,11 @@ record("abort job", d.abortJob)
 record("post-copy", d.migrateStartPostCopy)
 record("migration speed", lambda: d.migrateSetMaxSpeed(100))
 record("migration downtime", lambda: d.migrateSetMaxDowntime(500))
+with open(DISK + ".c", "wb") as f:
+    f.truncate(os.path.getsize(DISK))
+flags = libvirt.VIR_DOMAIN_BLOCK_COPY_REUSE_EXT | libvirt.VIR_DOMAIN_BLOCK_COPY_TRANSIENT_JOB
+record("block copy", lambda: d.blockCopy("vda", DEVICE.replace(".b'", ".c'"), None, flags))
+record("monitor", lambda: libvirt_qemu.qemuMonitorCommand(d, '{"execute":"query-status"}', 0))
 record("block job", lambda: d.blockJobInfo("vda"))
 record("abort block job", lambda: d.blockJobAbort("vda"))
 flags = libvirt.VIR_MIGRATE_PEER2PEER | libvirt.VIR_MIGRATE_LIVE
@@ -139,3 +144,4 @@ record("undefine", lambda: d.undefineFlags(libvirt.VIR_DOMAIN_UNDEFINE_MANAGED_S
 record("close", c.close)
 os.unlink(PROXY)
 os.unlink(DISK + ".b")
+os.unlink(DISK + ".c")

@@ -3,8 +3,8 @@
 use libvirt_core::contract::{self, Stage};
 use libvirt_core::xml::{Device, DeviceName, Disk, DiskOptions, Domain, Hardware, Listen, Rbd, Source};
 use libvirt_core::{
-    ErrorNumber, Fake, Fault, Hidden, Hypervisor, Manner, Order, Outcome, Report, Secret, SecretKind, State,
-    Stop, Temper,
+    CopyState, CopyStep, DiskCopy, ErrorNumber, Fake, Fault, Hidden, Hypervisor, Manner, Order, Outcome,
+    Report, Secret, SecretKind, State, Stop, Temper,
 };
 use std::time::Duration;
 use uuid::Uuid;
@@ -118,7 +118,8 @@ fn domain() -> Domain {
 }
 
 fn stage() -> Stage {
-    Stage { domain: domain(), disk: disk("vdb", "volumes/b"), disk_bytes: 1 << 30, secret: secret() }
+    let (disk, spare) = (disk("vdb", "volumes/b"), disk("vdb", "fast/spare"));
+    Stage { domain: domain(), disk, disk_bytes: 1 << 30, spare, secret: secret() }
 }
 
 /// A host with one domain that runs, and a disk plugged in.
@@ -197,4 +198,51 @@ fn keys_are_in_no_log_and_no_error() {
     let order = format!("{:?}", Order::Keep(secret()));
     let bytes = format!("{:?}", b"AQBtheKey");
     assert!(!order.contains("AQB") && !order.contains(bytes.trim_matches(['[', ']'])), "{order}");
+}
+
+#[test]
+fn the_fake_copies_disks_as_the_contract_says() {
+    for (seed, temper) in [(1, Temper::GOOD), (2, Temper::BAD)] {
+        let mut w = World::new(seed, Temper { call: Duration::from_millis(200), ..temper });
+        assert_eq!(contract::check_copies(&stage(), &mut |order| w.insist(order)), Ok(()));
+    }
+}
+
+fn copy(to: &str, step: CopyStep) -> Order {
+    Order::Copy(ID, Box::new(DiskCopy { from: "volumes/b".to_owned(), to: disk("vdb", to), step }))
+}
+
+#[test]
+fn a_copy_takes_the_place_of_one_that_nobody_has_cancelled() {
+    let mut w = running(Temper::GOOD);
+    w.ask(copy("fast/stale", CopyStep::Start)).unwrap();
+    assert_eq!(w.ask(copy("fast/new", CopyStep::Pivot)).unwrap(), Outcome::Copy(CopyState::NoJob));
+    w.ask(copy("fast/new", CopyStep::Start)).unwrap();
+    while w.ask(copy("fast/new", CopyStep::Pivot)).unwrap() != Outcome::Copy(CopyState::Pivoted) {}
+    assert_eq!(w.fake.take_pivots(), [("volumes/b".to_owned(), "fast/new".to_owned())]);
+}
+
+#[test]
+fn a_guest_whose_pivot_libvirt_has_forgotten_does_not_go_on() {
+    let mut ends = Vec::new();
+    for seed in 0..8 {
+        let mut w = running(Temper::GOOD);
+        while w.ask(copy("fast/new", CopyStep::Start)).unwrap() != Outcome::Copy(CopyState::Converged) {}
+        let ticket = w.give(copy("fast/new", CopyStep::Pivot));
+        // The job is asked to pivot some calls after the pause, and takes its time then.
+        while w.fake.machines()[&ID].state != State::Paused {
+            w.now = w.fake.wake_at().unwrap();
+            while w.fake.poll(w.now).is_some() {}
+        }
+        w.now += Duration::from_millis(200);
+        while w.fake.poll(w.now).is_some() {}
+        (0..=seed).for_each(|_| w.fake.restart_daemon(w.now));
+        ends.push((w.wait(ticket).unwrap(), w.fake.machines()[&ID].state));
+    }
+    let (forgotten, known) =
+        ((Outcome::Copy(CopyState::Off), State::Off), (Outcome::Copy(CopyState::Pivoted), State::Paused));
+    assert!(
+        ends.contains(&forgotten) && ends.iter().all(|end| *end == forgotten || *end == known),
+        "{ends:?}"
+    );
 }

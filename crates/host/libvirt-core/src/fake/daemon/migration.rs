@@ -11,7 +11,6 @@ use crate::refusal::{ErrorNumber, Refusal};
 use crate::values::{DomainRef, Param, Value};
 use crate::xdr;
 use bytes::Bytes;
-use std::collections::BTreeSet;
 use std::time::Duration;
 use uuid::Uuid;
 
@@ -55,7 +54,11 @@ impl Daemon {
                 Ok(self.guests[&call.domain.uuid].defined.is_some().into())
             }),
             MigrateBegin::NUMBER => answer(request, |call: MigrateBegin| {
-                Ok((COOKIE.to_owned(), self.idle(call.domain.uuid)?.xml.to_xml()))
+                let live = self.idle(call.domain.uuid)?;
+                if !live.copies.is_empty() {
+                    return refuse(ErrorNumber::OPERATION_INVALID, "domain has active block job");
+                }
+                Ok((COOKIE.to_owned(), live.xml.to_xml()))
             }),
             MigratePrepare::NUMBER => answer(request, |call: MigratePrepare| {
                 self.prepare(text(&call.params, "destination_xml"))?;
@@ -119,13 +122,8 @@ impl Daemon {
             return refuse(ErrorNumber::OPERATION_INVALID, "domain is already active");
         }
         self.started += 1;
-        let live = Live {
-            id: self.started,
-            xml,
-            is_paused: true,
-            leaving: BTreeSet::new(),
-            job: Some(Job::Incoming),
-        };
+        let live =
+            Live { id: self.started, xml, is_paused: true, job: Some(Job::Incoming), ..Live::default() };
         self.guests.entry(uuid).or_insert(Guest { name, defined: None, live: None }).live = Some(live);
         self.tell(uuid, Lifecycle::Started);
         Ok(())

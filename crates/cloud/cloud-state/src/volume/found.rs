@@ -1,0 +1,21 @@
+//! [`FoundImage`]: an image as it is in a backend's pool, whether a record names it or not.
+
+/// An RBD image.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct FoundImage {
+    pub name: String,
+    pub bytes: u64,
+    /// A client watches it.
+    pub is_open: bool,
+    /// The name and the bytes of each snapshot that a user has made.
+    pub snapshots: Vec<(String, u64)>,
+    /// Why it cannot be opened.
+    pub problem: Option<String>,
+}
+
+/// True for a snapshot that the cloud or Cinder has made for a clone, a backup or an image.
+pub fn is_internal_snapshot(name: &str) -> bool {
+    name.ends_with(".clone_snap")
+        || name.starts_with("backup.") && name.contains(".snap.")
+        || name.starts_with("image-of-")
+}

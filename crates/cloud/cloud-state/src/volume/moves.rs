@@ -1,0 +1,83 @@
+//! The records of volumes that move to another pool, by a retype or a migration. All are of format level 2.
+//!
+//! Invariant: the image that a volume's placement names has every write. A move works on another image, and
+//! the change that completes it swaps the two. So an attempt can be dropped at any time.
+
+use crate::table::Row;
+use crate::when::When;
+use host_state::disk_copy;
+use levels::CloudLevel;
+use serde::{Deserialize, Serialize};
+
+/// A move that is under way.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Move {
+    pub volume: String,
+    /// The volume's project and GiB. They count for a retype's new type, too.
+    pub project: String,
+    pub size: u64,
+    /// The backend that it goes to.
+    pub backend: String,
+    /// Of a retype: the id of the new type.
+    pub volume_type: Option<String>,
+    /// The image of this attempt: `volume-<a new UUID>`.
+    pub image: String,
+    pub phase: MovePhase,
+    /// Attempts that have failed on a host.
+    pub failures: u32,
+    /// Since when the cloud's own work for it fails.
+    pub failing_since: Option<When>,
+}
+
+/// How far an attempt is. A number is that of the desired state of the volume's server: each start of its
+/// guest raises it.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub enum MovePhase {
+    /// The server has a task.
+    Pending,
+    /// Its host must confirm that the guest is off.
+    Quiescing(u64),
+    /// The cloud copies. Without a number the volume is free.
+    Copying(Option<u64>),
+    /// The guest runs on this host, and the cloud makes an empty image. A fake hypervisor neither writes nor
+    /// copies a byte, so for one the cloud fills the image.
+    Preparing { host: String, is_fake: bool },
+    /// This host's QEMU copies.
+    OnHost(String, disk_copy::Phase),
+}
+
+/// The end of a volume's last move.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct MoveResult {
+    pub volume: String,
+    pub is_success: bool,
+}
+
+/// An image that a move has left, until it is in the trash.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Discard {
+    pub backend: String,
+    pub image: String,
+}
+
+impl Row for Move {
+    const PREFIX: &'static str = "volume/move/";
+    const SINCE: CloudLevel = CloudLevel::V2;
+    fn key(&self) -> String {
+        self.volume.clone()
+    }
+}
+impl Row for MoveResult {
+    const PREFIX: &'static str = "volume/moved/";
+    const SINCE: CloudLevel = CloudLevel::V2;
+    fn key(&self) -> String {
+        self.volume.clone()
+    }
+}
+impl Row for Discard {
+    const PREFIX: &'static str = "volume/discard/";
+    const SINCE: CloudLevel = CloudLevel::V2;
+    fn key(&self) -> String {
+        self.image.clone()
+    }
+}

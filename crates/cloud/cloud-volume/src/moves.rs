@@ -1,0 +1,328 @@
+//! The phases of a volume's move to another pool. `retype` begins one; `docs/design/volume-moves.md` has the
+//! reasons.
+//!
+//! An attempt fits one situation: the volume is free, its guest is off, or its guest runs on one host. When
+//! that changes, the attempt's image is discarded, and another attempt begins.
+
+use crate::sharing;
+use cloud_state::compute::{Server, ServersBy};
+use cloud_state::jobs::{self, Job, Outcome};
+use cloud_state::storage::Location;
+use cloud_state::table::Row;
+use cloud_state::vault::mac;
+use cloud_state::volume::status::settle;
+use cloud_state::volume::{
+    Discard, Move, MovePhase, MoveResult, Order, Placement, Snapshot, SnapshotsBy, Status, Tables, Volume,
+    VolumeType,
+};
+use cloud_state::{State, When, uuid_of};
+use host_state::disk_copy::{self, DiskCopy, Phase};
+use host_state::{Power, Seen};
+use http_core::Fault;
+use std::time::Duration;
+
+/// Before an image's name in the key of its job. So its removal waits for the end of the order that makes it.
+const JOB_PREFIX: &str = "image/";
+/// A move ends after so many attempts that have failed on a host.
+const FAILURES_MAX: u32 = 3;
+/// It ends when the cloud's own work for it has failed for so long.
+const TIMEOUT: Duration = Duration::from_secs(600);
+const CANCELLED: &str = "an administrator has cancelled it";
+
+/// Refuses a volume that moves.
+pub fn check_idle(state: &State, volume: &str) -> Result<(), Fault> {
+    match state.volume.moves.get(volume) {
+        Some(_) => Err(Fault::bad_request(format!("Invalid volume: Volume {volume} is being migrated."))),
+        None => Ok(()),
+    }
+}
+
+/// Cinder's `migration_status`.
+pub(crate) fn migration_status(all: &Tables, volume: &str) -> Option<&'static str> {
+    Some(match all.moves.get(volume).map(|m| &m.phase) {
+        Some(MovePhase::Pending | MovePhase::Quiescing(_) | MovePhase::Preparing { .. }) => "starting",
+        Some(MovePhase::OnHost(_, Phase::Pivot)) => "completing",
+        Some(MovePhase::Copying(_) | MovePhase::OnHost(..)) => "migrating",
+        None if all.move_results.get(volume)?.is_success => "success",
+        None => "error",
+    })
+}
+
+/// An administrator's `migration_status` for a volume that does not move.
+pub(crate) fn reset_result(state: &mut State, volume: &str, word: &str) -> Result<(), Fault> {
+    match word {
+        "none" => drop(state.volume.move_results.remove(volume)),
+        "success" | "error" if state.level() >= MoveResult::SINCE => {
+            state
+                .volume
+                .move_results
+                .put(MoveResult { volume: volume.to_owned(), is_success: word == "success" });
+        }
+        _ => {
+            return Err(Fault::bad_request(
+                "migration_status can be reset to none, and from format level 2 on to success or error.",
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// The server that has a volume. One that moves has at most one.
+pub(crate) fn server_of<'s>(state: &'s State, volume: &str) -> Option<&'s Server> {
+    state.compute.servers.by(ServersBy::Volume(volume)).next()
+}
+
+fn target(all: &Tables, m: &Move) -> Option<Location> {
+    Some(all.storage().backends.get(&m.backend)?.pool.locate(&m.image))
+}
+
+/// The part of a host in the move of a volume.
+pub fn disk_copy(state: &State, volume: &str, host: &str) -> Option<DiskCopy> {
+    let m = state.volume.moves.get(volume)?;
+    let MovePhase::OnHost(on, phase) = &m.phase else { return None };
+    let backend = state.storage().backends.get(&m.backend).filter(|_| on == host)?;
+    let source = state.storage().source(&backend.pool, backend.secret_uuid.as_ref());
+    Some(DiskCopy { image: backend.pool.locate(&m.image).to_string(), source, phase: *phase })
+}
+
+/// Has the host of a volume's server report again, and define the domain anew before its next start.
+fn renew_desired_state(state: &mut State, volume: &str) -> Option<u64> {
+    let mut s = server_of(state, volume)?.clone();
+    s.desired.number += u64::from(s.desired.number > 0);
+    let number = s.desired.number;
+    state.compute.save(s);
+    Some(number)
+}
+
+fn enter(state: &mut State, m: Move, phase: MovePhase) {
+    if let MovePhase::OnHost(host, _) = &phase {
+        state.compute.touch(host);
+    }
+    state.volume.save(Move { phase, failing_since: None, ..m });
+}
+
+/// Begins an attempt.
+pub(crate) fn begin(state: &mut State, m: Move) {
+    let phase = match server_of(state, &m.volume) {
+        None => MovePhase::Copying(None),
+        Some(s) if s.task.is_some() => MovePhase::Pending,
+        Some(s) if s.host.is_none() => MovePhase::Copying(Some(s.desired.number)),
+        Some(Server { host: Some(host), desired, .. })
+            if matches!(desired.power, Power::Running | Power::Paused) =>
+        {
+            let is_fake = state.compute.ceph_addresses.get(host).is_some_and(|row| row.addresses.is_empty());
+            MovePhase::Preparing { host: host.clone(), is_fake }
+        }
+        // The record may show a guest as off that a silent host has started since.
+        Some(_) => MovePhase::Quiescing(renew_desired_state(state, &m.volume).unwrap_or_default()),
+    };
+    enter(state, m, phase);
+}
+
+/// Gives up an attempt's image, and takes the attempt from its host.
+fn drop_attempt(state: &mut State, m: &Move) {
+    if let MovePhase::OnHost(host, _) = &m.phase {
+        state.compute.touch(host);
+    }
+    if !matches!(m.phase, MovePhase::Pending | MovePhase::Quiescing(_)) {
+        state.volume.discards.put(Discard { backend: m.backend.clone(), image: m.image.clone() });
+    }
+}
+
+fn restart(state: &mut State, now: When, m: Move) {
+    if matches!(m.phase, MovePhase::OnHost(_, Phase::Cancel)) {
+        return fail(state, now, &m, CANCELLED);
+    }
+    drop_attempt(state, &m);
+    let image = format!("volume-{}", uuid_of(&mac(b"attempt", &[m.image.as_bytes()])));
+    begin(state, Move { image, ..m });
+}
+
+fn end(state: &mut State, now: When, mut v: Volume, why: Option<String>) {
+    let (all, id) = (&mut state.volume, v.id.clone());
+    all.drop_row::<Move>(&id);
+    all.move_results.put(MoveResult { volume: id.clone(), is_success: why.is_none() });
+    if matches!(v.status, Status::Retyping | Status::Maintenance) {
+        v.status = Status::Available;
+    }
+    all.save(Volume { why, updated: Some(now), ..v });
+    settle(all, now, &id);
+}
+
+fn fail(state: &mut State, now: When, m: &Move, why: &str) {
+    drop_attempt(state, m);
+    if let Some(v) = state.volume.volumes.get(&m.volume).cloned() {
+        end(state, now, v, Some(format!("The volume was not moved: {why}")));
+    }
+}
+
+/// Gives a volume another type, and its project's snapshots of it, too. The caller saves the volume.
+pub(crate) fn set_type(state: &mut State, v: &mut Volume, volume_type: &str) {
+    let multiattach = state.volume.types.get(volume_type).is_some_and(VolumeType::is_multiattach);
+    if multiattach != v.multiattach {
+        sharing::changed(state, &v.id);
+    }
+    (v.kind, v.multiattach) = (volume_type.to_owned(), multiattach);
+    for s in own_snapshots(&state.volume, v).cloned().collect::<Vec<_>>() {
+        state.volume.save(Snapshot { kind: v.kind.clone(), ..s });
+    }
+}
+
+/// The snapshots of a volume that count for its project. A transfer may have left others behind.
+pub(crate) fn own_snapshots<'s>(all: &'s Tables, v: &'s Volume) -> impl Iterator<Item = &'s Snapshot> {
+    all.snapshots.by(SnapshotsBy::Volume(&v.id)).filter(|s| s.project == v.project)
+}
+
+/// The volume is at this place from now on, and has this type.
+pub(crate) fn arrive(
+    state: &mut State,
+    now: When,
+    mut v: Volume,
+    placement: Placement,
+    volume_type: Option<&str>,
+) {
+    v.placement = placement;
+    if let Some(volume_type) = volume_type {
+        set_type(state, &mut v, volume_type);
+    }
+    let id = v.id.clone();
+    end(state, now, v, None);
+    // A host's desired state follows the generation of its record.
+    let servers = state.compute.servers.by(ServersBy::Volume(&id));
+    servers.flat_map(Server::hosts).cloned().collect::<Vec<_>>().iter().for_each(|h| state.compute.touch(h));
+}
+
+fn complete(state: &mut State, now: When, m: Move) {
+    let Some(v) = state.volume.volumes.get(&m.volume).cloned() else { return };
+    if let Some((backend, old)) = v.placement.backend.clone().zip(state.volume.location(&v.id)) {
+        state.volume.discards.put(Discard { backend, image: old.image });
+    }
+    let placement = Placement { backend: Some(m.backend), image: Some(m.image) };
+    arrive(state, now, v, placement, m.volume_type.as_deref());
+    renew_desired_state(state, &m.volume);
+}
+
+/// Ends a move, unless the disk has switched already. Only the host that has the guest knows that.
+pub(crate) fn cancel(state: &mut State, now: When, volume: &str) {
+    let Some(m) = follow(state, now, volume) else { return };
+    match m.phase.clone() {
+        MovePhase::OnHost(host, _) => enter(state, m, MovePhase::OnHost(host, Phase::Cancel)),
+        _ => fail(state, now, &m, CANCELLED),
+    }
+}
+
+/// Ends the move of a volume that is deleted. No guest has it any more.
+pub(crate) fn abandon(state: &mut State, volume: &str) {
+    if let Some(m) = state.volume.moves.get(volume).cloned() {
+        drop_attempt(state, &m);
+        state.volume.drop_row::<Move>(volume);
+    }
+}
+
+/// Replaces an attempt that no longer fits the volume's server. Returns the move as it is then.
+fn follow(state: &mut State, now: When, volume: &str) -> Option<Move> {
+    let (m, server) = (state.volume.moves.get(volume)?.clone(), server_of(state, volume));
+    let number = server.map(|s| s.desired.number);
+    let fits = match &m.phase {
+        MovePhase::Pending => server.is_some_and(|s| s.task.is_some()),
+        MovePhase::Quiescing(at) => number == Some(*at),
+        MovePhase::Copying(at) => number == *at,
+        MovePhase::Preparing { host, .. } | MovePhase::OnHost(host, _) => {
+            server.is_some_and(|s| s.host.as_ref() == Some(host))
+        }
+    };
+    if !fits {
+        restart(state, now, m);
+    }
+    state.volume.moves.get(volume).cloned()
+}
+
+/// The leader calls this every few seconds.
+pub fn follow_servers(state: &mut State, now: When) {
+    for volume in state.volume.moves.iter().map(|m| m.volume.clone()).collect::<Vec<_>>() {
+        follow(state, now, &volume);
+    }
+}
+
+/// A host has reported on a server that has this volume.
+pub fn hear(state: &mut State, now: When, volume: &str, host: &str, seen: &Seen) {
+    let Some(m) = follow(state, now, volume) else { return };
+    if server_of(state, volume).is_none_or(|s| s.host.as_deref() != Some(host)) {
+        return;
+    }
+    let image = target(&state.volume, &m).map(|at| at.to_string());
+    let status = seen.copies.iter().find(|report| Some(&report.image) == image.as_ref()).map(|r| &r.status);
+    match (m.phase.clone(), status) {
+        (MovePhase::Quiescing(at), _) if seen.wish == at && seen.done => {
+            enter(state, m, MovePhase::Copying(Some(at)));
+        }
+        (MovePhase::OnHost(host, Phase::Copy), Some(disk_copy::Status::Converged)) => {
+            enter(state, m, MovePhase::OnHost(host, Phase::Pivot));
+        }
+        (MovePhase::OnHost(_, Phase::Pivot | Phase::Cancel), Some(disk_copy::Status::Pivoted)) => {
+            complete(state, now, m);
+        }
+        (MovePhase::OnHost(..), Some(disk_copy::Status::Interrupted)) => restart(state, now, m),
+        (MovePhase::OnHost(..), Some(disk_copy::Status::Failed(why))) => match m.failures + 1 {
+            FAILURES_MAX.. => fail(state, now, &m, why),
+            failures => restart(state, now, Move { failures, ..m }),
+        },
+        _ => {}
+    }
+}
+
+fn order(all: &Tables, m: &Move) -> Option<Order> {
+    let with_data = match m.phase {
+        MovePhase::Copying(_) => true,
+        MovePhase::Preparing { is_fake, .. } => is_fake,
+        _ => return None,
+    };
+    let shared = match &m.volume_type {
+        Some(volume_type) => all.types.get(volume_type)?.is_multiattach(),
+        None => all.volumes.get(&m.volume)?.multiattach,
+    };
+    let layout = all.storage().backends.get(&m.backend)?.layout;
+    Some(Order::Copy { from: all.location(&m.volume)?, to: target(all, m)?, layout, shared, with_data })
+}
+
+/// The work in Ceph that moves want.
+pub(crate) fn jobs(all: &Tables) -> impl Iterator<Item = Job> {
+    let copies = all.moves.iter().filter_map(|m| Some((&m.image, order(all, m)?)));
+    let removals = all.discards.iter().filter_map(|d| {
+        let volume = all.storage().backends.get(&d.backend)?.pool.locate(&d.image);
+        Some((&d.image, Order::Delete { volume }))
+    });
+    let job = |(image, order)| Job { key: format!("{JOB_PREFIX}{image}"), order: jobs::Order::Volume(order) };
+    copies.chain(removals).map(job)
+}
+
+/// Takes the result of one of them.
+pub(crate) fn finished(state: &mut State, now: When, job: &Job, outcome: &Outcome) {
+    let (jobs::Order::Volume(done), Some(image)) = (&job.order, job.key.strip_prefix(JOB_PREFIX)) else {
+        return;
+    };
+    if matches!((done, outcome), (Order::Delete { .. }, Outcome::Done)) {
+        state.volume.discards.remove(image);
+    }
+    let Some(volume) = state.volume.moves.iter().find(|m| m.image == image).map(|m| m.volume.clone()) else {
+        return;
+    };
+    let Some(m) = follow(state, now, &volume).filter(|m| order(&state.volume, m).as_ref() == Some(done))
+    else {
+        return;
+    };
+    match (outcome, m.phase.clone()) {
+        (Outcome::Failed { why, again }, _) => {
+            if !again || m.failing_since.is_some_and(|since| now.since(since) > TIMEOUT) {
+                return fail(state, now, &m, why);
+            }
+            if m.failing_since.is_none() {
+                state.volume.save(Move { failing_since: Some(now), ..m });
+            }
+            let v = state.volume.volumes.get(&volume).filter(|v| v.why.as_ref() != Some(why)).cloned();
+            v.into_iter().for_each(|v| state.volume.save(Volume { why: Some(why.clone()), ..v }));
+        }
+        (_, MovePhase::Preparing { host, .. }) => enter(state, m, MovePhase::OnHost(host, Phase::Copy)),
+        _ => complete(state, now, m),
+    }
+}

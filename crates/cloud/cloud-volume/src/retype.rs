@@ -1,0 +1,168 @@
+//! The actions `os-retype` and `os-migrate_volume`: where a volume goes, and whether it may. `moves` takes it
+//! there.
+
+use crate::common::{flag, invalid, need_admin};
+use crate::moves::{self, own_snapshots};
+use crate::quotas::check_type;
+use crate::{kinds, scheduler};
+use cloud_state::storage::Backend;
+use cloud_state::volume::status::is_wanted;
+use cloud_state::volume::{
+    AttachmentsBy, Bond, Move, MovePhase, Placement, SnapshotsBy, Status, Volume, VolumeType,
+};
+use cloud_state::{Ctx, Reply, State, When};
+use http_core::{Answer, Fault, Fields};
+
+fn refuse(v: &Volume, why: &str) -> Fault {
+    Fault::bad_request(format!("Invalid volume: Volume {} {why}", v.id))
+}
+
+/// The backend of a volume that may move or change its type.
+fn source<'s>(state: &'s State, v: &Volume, what: &str) -> Result<&'s Backend, Fault> {
+    let is_ready = matches!(v.status, Status::Available | Status::InUse) && v.task.is_none();
+    state.volume.backend(&v.placement).filter(|_| is_ready).ok_or_else(|| {
+        let status = v.status.word();
+        refuse(v, &format!("status must be available or in-use to {what}, but current status is {status}."))
+    })
+}
+
+/// Refuses to copy a volume whose writers the cloud cannot follow or stop.
+fn check_attachments(state: &State, v: &Volume) -> Result<(), Fault> {
+    let mut attachments = state.volume.attachments.by(AttachmentsBy::Volume(&v.id));
+    let Some(a) = attachments.next() else { return Ok(()) };
+    if attachments.next().is_some() {
+        return Err(refuse(v, "has several attachments. Detach all but one to move it."));
+    }
+    let Some(s) = moves::server_of(state, &v.id) else {
+        return Err(refuse(v, "is attached outside this cloud's servers. Detach it to move it."));
+    };
+    let is_cd = |disk: &String| s.hardware.drives.get(disk).is_some_and(|drive| drive.cdrom);
+    if a.mode.as_deref() == Some("ro") || s.disks.iter().any(|d| d.volume() == Some(&v.id) && is_cd(&d.id)) {
+        // libvirt would open the copy for writing.
+        return Err(refuse(v, "is attached read-only. Detach it to move it."));
+    }
+    if s.task.is_some() || a.status != Bond::Attached {
+        return Err(Fault::conflict(format!("Instance {} is busy. Move its volume afterwards.", s.id)));
+    }
+    if s.host.as_ref().and_then(|host| state.compute.hosts.get(host)).is_some_and(|host| !host.is_up()) {
+        return Err(Fault::conflict(format!("The host of instance {} is down.", s.id)));
+    }
+    Ok(())
+}
+
+/// Takes a volume to another backend. It has the status `meanwhile` until it is there.
+fn go(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    v: Volume,
+    to: &Backend,
+    kind: Option<String>,
+    meanwhile: Status,
+) -> Reply {
+    let (from, now) = (source(state, &v, "migrate")?, When::from(ctx.now));
+    if state.volume.snapshots.by(SnapshotsBy::Volume(&v.id)).next().is_some() {
+        return Err(refuse(&v, "must not have snapshots to move to another backend.").into());
+    }
+    // The gateways are the backend's, and have the image open.
+    if state.volume.exports.get(&v.id).is_some() {
+        return Err(refuse(&v, "has an iSCSI target. It can move when it is detached.").into());
+    }
+    if from.pool.is_same(&to.pool) {
+        let placement = Placement { backend: Some(to.name.clone()), ..v.placement.clone() };
+        moves::arrive(state, now, v, placement, kind.as_deref());
+        return Ok(Answer::empty(202));
+    }
+    check_attachments(state, &v)?;
+    if is_wanted(&state.volume, &v.id) {
+        return Err(refuse(&v, "is being copied. Move it afterwards.").into());
+    }
+    let m = Move {
+        volume: v.id.clone(),
+        project: v.project.clone(),
+        size: v.size,
+        backend: to.name.clone(),
+        volume_type: kind,
+        image: format!("volume-{}", ctx.new_uuid()),
+        phase: MovePhase::Pending,
+        failures: 0,
+        failing_since: None,
+    };
+    state.volume.save(Volume { status: meanwhile, since: now, why: None, updated: Some(now), ..v });
+    moves::begin(state, m);
+    Ok(Answer::empty(202))
+}
+
+fn check_retype(state: &State, v: &Volume, new: &VolumeType) -> Result<(), Fault> {
+    if new.id == v.kind {
+        return Err(invalid(format!("New volume_type same as original: {}.", new.name)));
+    }
+    if new.is_multiattach() != v.multiattach && v.status != Status::Available {
+        return Err(invalid("Changing the 'multiattach' property of an in-use volume is not allowed."));
+    }
+    let snapshots = own_snapshots(&state.volume, v).filter(|s| s.kind != new.id);
+    let (count, gib) = snapshots.fold((0, v.size), |(count, gib), s| (count + 1, gib + s.size));
+    let more = [("volumes", 1), ("gigabytes", gib), ("snapshots", count)];
+    check_type(state, &v.project, &new.id, &more[..if count > 0 { 3 } else { 2 }])
+}
+
+/// `os-retype`. The volume stays on its backend if that has what the new type asks for.
+pub fn retype(ctx: &Ctx<'_>, state: &mut State, mut v: Volume, f: Fields<'_>) -> Reply {
+    let new = kinds::choose(ctx, state, Some(f.need_text("new_type", 1..=255)?), None)?.clone();
+    let may_move = match f.text("migration_policy", 0..=255)? {
+        None | Some("never") => false,
+        Some("on-demand") => true,
+        Some(_) => return Err(invalid("migration_policy must be 'never' or 'on-demand'.").into()),
+    };
+    let (from, now) = (source(state, &v, "retype")?, When::from(ctx.now));
+    check_retype(state, &v, &new)?;
+    if scheduler::check_specs(ctx.here, &state.volume, from, &new.specs).is_ok() {
+        moves::set_type(state, &mut v, &new.id);
+    } else {
+        let request = scheduler::Request { specs: &new.specs, gib: v.size, near: None };
+        let why = match scheduler::choose(ctx.here, &state.volume, &request).cloned() {
+            Ok(to) if may_move => return go(ctx, state, v, &to, Some(new.id), Status::Retyping),
+            Ok(_) => "It needs another backend, and its migration_policy is 'never'.".to_owned(),
+            Err(why) => why,
+        };
+        // Cinder schedules after its response, so clients expect 202, and look for a message.
+        (v.why, v.since) = (Some(format!("The volume was not retyped to {}. {why}", new.name)), now);
+    }
+    state.volume.save(Volume { updated: Some(now), ..v });
+    Ok(Answer::empty(202))
+}
+
+/// The enabled backend that a request's `host` names.
+pub fn backend_at<'s>(state: &'s State, host: Option<&str>) -> Result<&'s Backend, Fault> {
+    let host = host.ok_or_else(|| invalid("'host' is missing. This cloud has no clusters of services."))?;
+    let backend = state.storage().backend_at(host).filter(|backend| backend.disabled.is_none());
+    backend.ok_or_else(|| Fault::bad_request(format!("Invalid host: No available service named '{host}'")))
+}
+
+/// Refuses a backend that an administrator has named, if the scheduler would not take it.
+pub fn check_backend(ctx: &Ctx<'_>, state: &State, to: &Backend, kind: &str, gib: u64) -> Result<(), Fault> {
+    let specs = state.volume.types.get(kind).map(|t| t.specs.clone()).unwrap_or_default();
+    let fits =
+        scheduler::check(ctx.here, &state.volume, to, &scheduler::Request { specs: &specs, gib, near: None });
+    fits.map_err(|_| {
+        Fault::bad_request(match scheduler::check_specs(ctx.here, &state.volume, to, &specs) {
+            Ok(()) => format!("Invalid host: {} has no room for {gib} GiB.", to.host()),
+            Err(_) => {
+                format!("Invalid host: {} does not meet the extra specs of the volume's type.", to.host())
+            }
+        })
+    })
+}
+
+/// `os-migrate_volume`. `force_host_copy` chooses between Cinder's ways to copy, and there is one here.
+pub fn migrate(ctx: &Ctx<'_>, state: &mut State, v: Volume, f: Fields<'_>) -> Reply {
+    need_admin(ctx, "volume_extension:volume_admin_actions:migrate_volume")?;
+    flag(f, "force_host_copy")?;
+    let is_locked = flag(f, "lock_volume")? == Some(true) && v.status == Status::Available;
+    let to = backend_at(state, f.text("host", 0..=255)?)?.clone();
+    if source(state, &v, "migrate")?.name == to.name {
+        return Err(refuse(&v, "is there already: the destination host must be different.").into());
+    }
+    check_backend(ctx, state, &to, &v.kind, v.size)?;
+    let meanwhile = if is_locked { Status::Maintenance } else { v.status };
+    go(ctx, state, v, &to, None, meanwhile)
+}

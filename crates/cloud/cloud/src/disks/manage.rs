@@ -1,0 +1,87 @@
+//! Images and snapshots that others have made: what a pool has, and taking one in under Cinder's name.
+
+use super::volumes::{change, extend, share, snap_name};
+use super::{At, Fail, forget_name, id};
+use cloud_core::volume::FoundImage;
+use rados_core::{Host, Pool};
+use rbd_core::{Image, Open, directory, names, sync};
+use std::cell::RefCell;
+use types::Errno;
+use types::rbd::{protection, snap_ns};
+
+/// Images that are looked at at a time.
+const AT_ONCE: usize = 16;
+
+async fn inspect<R: Host>(pool: &Pool<R>, name: &str) -> Result<FoundImage, Errno> {
+    let image = Image::open(pool, name, &Open { read_only: true, ..Open::default() }).await?;
+    let (bytes, snaps) = (image.size(), image.snaps().await);
+    let watchers = pool.watchers(names::header(image.id())).await;
+    image.close().await?;
+    let snaps = snaps?.into_iter().map(|snap| snap.info).filter(|snap| snap.namespace.kind == snap_ns::USER);
+    let snapshots = snaps.map(|snap| (snap.name, snap.image_size)).collect();
+    Ok(FoundImage { name: name.to_owned(), bytes, is_open: !watchers?.is_empty(), snapshots, problem: None })
+}
+
+/// The images of a pool, or the one with this name.
+pub async fn inventory<R: Host>(pool: Pool<R>, only: Option<String>) -> Result<Vec<FoundImage>, Fail> {
+    const WHAT: &str = "listing images";
+    let all = match only {
+        Some(name) => Vec::from_iter(id(&pool, &name).await.at(WHAT)?.map(|_| name)),
+        None => directory::list(&pool).await.at(WHAT)?.into_keys().collect(),
+    };
+    let found = RefCell::new(Vec::new());
+    let one = async |name: String| {
+        let image = match inspect(&pool, &name).await {
+            Err(Errno::ENOENT) => return Ok(()),
+            Err(e) => {
+                FoundImage { name, problem: Some(format!("it cannot be opened: {e}")), ..Default::default() }
+            }
+            Ok(image) => image,
+        };
+        found.borrow_mut().push(image);
+        Ok(())
+    };
+    sync::each(AT_ONCE, all, &one).await.at(WHAT)?;
+    Ok(found.into_inner())
+}
+
+/// Renames an image to a volume's name, and gives it the volume's GiB.
+pub async fn manage<R: Host>(
+    pool: &Pool<R>,
+    old: &str,
+    new: &str,
+    size: u64,
+    shared: bool,
+) -> Result<(), Fail> {
+    if id(pool, new).await.at(new)?.is_none() {
+        forget_name(pool, new).await?;
+        match directory::rename(pool, old, new).await {
+            Err(Errno::ENOENT) => return Err(Fail::never(format!("image {old} is not there"))),
+            renamed => renamed.at(old)?,
+        }
+    } else if id(pool, old).await.at(old)?.is_none() {
+        forget_name(pool, old).await?;
+    }
+    extend(pool, new, size).await?;
+    if shared { share(pool, new, true).await } else { Ok(()) }
+}
+
+/// Renames a snapshot to the name of the one with this id, and protects it.
+pub async fn manage_snapshot<R: Host>(pool: &Pool<R>, volume: &str, old: &str, id: &str) -> Result<(), Fail> {
+    let new = snap_name(id);
+    change(pool, volume, async |image: &Image<R>| {
+        let header = image.header();
+        let Ok(snap) = header.user_snap(&new).or_else(|_| header.user_snap(old)).cloned() else {
+            return Err(Fail::never(format!("image {volume} has no snapshot {old}")));
+        };
+        if snap.info.name != new {
+            image.snap_rename(snap.info.id, &new).await.at(old)?;
+        }
+        if snap.protection == protection::PROTECTED {
+            Ok(())
+        } else {
+            image.snap_protect(&new).await.at(&new)
+        }
+    })
+    .await
+}

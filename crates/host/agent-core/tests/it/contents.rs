@@ -1,0 +1,66 @@
+//! [`Contents`]: which images of a volume have all its writes. A guest that runs is taken to write always.
+
+use cloud_core::State;
+use std::collections::BTreeMap;
+
+/// The first image of a volume, and how many of its writes an image has.
+type Content = (String, u64);
+
+#[derive(Default)]
+pub struct Contents {
+    /// By pool and image. An image that QEMU has yet to fill has none.
+    images: BTreeMap<String, Option<Content>>,
+    /// The writes of each volume.
+    writes: BTreeMap<String, u64>,
+    /// What the cloud's copies have read, by their targets.
+    reading: BTreeMap<String, Option<Content>>,
+    /// A planted bug: a host resumes its guest right after the pivot, as Nova does.
+    pub resumes_early: bool,
+}
+
+impl Contents {
+    pub fn create(&mut self, image: String) {
+        self.images.entry(image.clone()).or_insert(Some((image, 0)));
+    }
+    pub fn delete(&mut self, image: &str) {
+        self.images.remove(image);
+    }
+    /// A copy may read all bytes at its very beginning.
+    pub fn begin_copy(&mut self, from: &str, to: String) {
+        self.reading.insert(to, self.images.get(from).cloned().flatten());
+    }
+    pub fn end_copy(&mut self, to: String) {
+        let content = self.reading.get(&to).cloned().flatten();
+        self.images.entry(to).or_insert(content);
+    }
+    pub fn pivot(&mut self, from: &str, to: &str) {
+        let content = self.images.get(from).cloned().flatten();
+        self.images.entry(to.to_owned()).and_modify(|target| *target = content);
+    }
+
+    fn is_current(&self, image: &str) -> bool {
+        let content = self.images.get(image).and_then(Option::as_ref);
+        content.is_some_and(|(first, writes)| self.writes.get(first).unwrap_or(&0) == writes)
+    }
+
+    pub fn write(&mut self, image: &str) {
+        if !image.contains("/volume-") {
+            return;
+        }
+        assert!(self.is_current(image), "lost writes: a guest runs on {image}, which lacks some");
+        if let Some(Some((first, writes))) = self.images.get_mut(image) {
+            *writes += 1;
+            self.writes.insert(first.clone(), *writes);
+        }
+    }
+
+    /// The image that the cloud names for a volume has every write.
+    pub fn check(&self, state: &State) {
+        let has_moved =
+            |id| state.volume.moves.get(id).is_some() || state.volume.move_results.get(id).is_some();
+        for v in state.volume.volumes.iter().filter(|v| v.task.is_none() && has_moved(&v.id)) {
+            let image = state.volume.location(&v.id).expect("it has a backend").to_string();
+            assert!(self.is_current(&image), "lost writes: volume {} is {image}, which lacks some", v.id);
+        }
+    }
+}

@@ -1,0 +1,310 @@
+//! Volumes that move to other backends, one story at a time. `contents.rs` watches their writes.
+
+use crate::evacuations::force_down;
+use crate::migrations::{act, boot, copies, site, until};
+use crate::servers::{id_of, settle, volume_root};
+use crate::world::World;
+use cloud_core::members::Command;
+use cloud_core::storage::{Account, Backend, CephPool, Owner};
+use cloud_core::volume::settings::{Change, Update};
+use host_state::disk_copy::Phase;
+use host_state::source::Credential;
+use http_core::Method::{Delete, Get, Post, Put};
+use libvirt_core::State::{Paused, Running};
+use serde_json::{Value, json};
+use std::time::Duration;
+
+/// Each has a type of its name. `twin` has the pool of `ceph`, and `fast` has a user of its own.
+pub const BACKENDS: [&str; 3] = ["ceph", "twin", "fast"];
+
+pub fn add_backends(w: &mut World) {
+    let pool = |user, name: &str| CephPool { account: Account::own(user), name: name.into() };
+    let backends = vec![
+        Backend::new("twin", pool("cinder", "volumes"), Owner::Command),
+        Backend::new("fast", pool("fast", "fast"), Owner::Command),
+    ];
+    let update = Update {
+        backends,
+        keys: vec![(Account::own("fast"), Credential("a2V5".into()))],
+        ..Update::default()
+    };
+    w.command(|_| Command::Storage(Change::Update(Box::new(update.clone()))))
+        .expect("the backends are taken");
+    let types = format!("{}/types", volume_root(w));
+    for name in BACKENDS {
+        w.ok(
+            Post,
+            &types,
+            json!({"volume_type": {"name": name, "extra_specs": {"volume_backend_name": name}}}),
+        );
+    }
+}
+
+pub fn retype(name: &str) -> Value {
+    json!({"os-retype": {"new_type": name, "migration_policy": "on-demand"}})
+}
+
+/// A server on the first of two hosts, and a volume of the type `ceph`.
+struct Scene {
+    w: World,
+    root: String,
+    server: String,
+    volume: String,
+}
+
+impl Scene {
+    fn free() -> Scene {
+        let (mut w, network) = site(1, 2);
+        add_backends(&mut w);
+        let (root, server) = (volume_root(&mut w), boot(&mut w, &network, "small"));
+        let body = json!({"volume": {"size": 2, "volume_type": "ceph"}});
+        let volume = id_of(&w.ok(Post, &format!("{root}/volumes"), body));
+        let mut scene = Scene { w, root, server, volume };
+        scene.until("status", "available");
+        scene
+    }
+    fn attached() -> Scene {
+        let mut s = Scene::free();
+        s.w.ok(Post, &s.attachments(), json!({"volumeAttachment": {"volumeId": s.volume}}));
+        s.until("status", "in-use");
+        s
+    }
+    fn attachments(&self) -> String {
+        format!("/compute/v2.1/servers/{}/os-volume_attachments", self.server)
+    }
+    fn path(&self) -> String {
+        format!("{}/volumes/{}", self.root, self.volume)
+    }
+    fn show(&mut self, field: &str) -> Value {
+        self.w.ok(Get, &self.path(), Value::Null)["volume"][field].take()
+    }
+    fn until(&mut self, field: &str, wanted: &str) {
+        let path = self.path();
+        until(&mut self.w, |w| w.ok(Get, &path, Value::Null)["volume"][field] == wanted);
+    }
+    fn action(&mut self, body: Value) -> u16 {
+        self.w.ask(Post, &format!("{}/action", self.path()), body).status
+    }
+    fn server_action(&mut self, body: Value) {
+        assert!(act(&mut self.w, &self.server, "79", body).0 < 300);
+    }
+    fn message(&mut self) -> String {
+        self.w.ask(Get, &format!("{}/messages/{}", self.root, self.volume), Value::Null).value().to_string()
+    }
+    fn used(&mut self, quota: &str) -> Value {
+        let path = format!("{0}/os-quota-sets/{1}?usage=true", self.root, &self.root["/volume/v3/".len()..]);
+        self.w.ok(Get, &path, Value::Null)["quota_set"][quota]["in_use"].take()
+    }
+    fn until_phase(&mut self, phase: Phase) {
+        let disks =
+            |w: &World| w.hosts[0].wanted.servers.iter().flat_map(|s| s.disks.clone()).collect::<Vec<_>>();
+        until(&mut self.w, |w| disks(w).iter().any(|d| d.copy.as_ref().is_some_and(|c| c.phase == phase)));
+    }
+    /// Goes on until the disk has switched, and the cloud cannot hear of it.
+    fn until_pivot(&mut self) {
+        self.until_phase(Phase::Pivot);
+        self.w.hosts[0].cut_until = Duration::MAX;
+        let id = self.server.clone();
+        until(&mut self.w, |w| w.domains(0)[&id].disks.keys().any(|image| image.starts_with("fast/")));
+    }
+    /// The move ends so, one image remains, and a guest that runs has it.
+    fn ends(&mut self, status: &str, pool: &str) {
+        self.until("migration_status", status);
+        self.w.run(50);
+        let at = self.w.state().unwrap().volume.location(&self.volume).unwrap();
+        assert_eq!(at.pool.name, pool);
+        assert_eq!(
+            self.w.volumes.keys().map(|id| format!("volume-{id}")).collect::<Vec<_>>(),
+            [at.image.as_str()]
+        );
+        assert_eq!(self.w.state().unwrap().faults(), [""; 0]);
+        if self.show("status") == "in-use" {
+            let writers = self.w.hosts.iter().filter(|h| h.agent.is_some()).flat_map(|h| h.fake.writers());
+            assert!(writers.into_iter().all(|writer| writer.disks.contains(&at.to_string())));
+        }
+    }
+}
+
+#[test]
+fn a_free_volume_moves_and_its_quota_follows_its_type() {
+    let mut s = Scene::free();
+    assert_eq!(s.action(json!({"os-retype": {"new_type": "fast"}})), 202);
+    assert!(s.show("volume_type") == "ceph" && s.message().contains("migration_policy is 'never'"));
+    let quota = format!("{0}/os-quota-sets/{1}", s.root, &s.root["/volume/v3/".len()..]);
+    for (limit, status) in [(1, 413), (2, 202)] {
+        s.w.ok(Put, &quota, json!({"quota_set": {"gigabytes_fast": limit}}));
+        assert_eq!(s.action(retype("fast")), status);
+    }
+    assert_eq!(
+        [s.show("status"), s.used("gigabytes_ceph"), s.used("gigabytes_fast")],
+        [json!("retyping"), json!(2), json!(2)]
+    );
+    s.ends("success", "fast");
+    assert_eq!(["gigabytes", "gigabytes_ceph", "gigabytes_fast"].map(|quota| s.used(quota)), [2, 0, 2]);
+    assert_eq!(
+        ["status", "os-vol-host-attr:host"].map(|field| s.show(field)),
+        ["available", "loligo@fast#fast"]
+    );
+    let name_id = s.show("os-vol-mig-status-attr:name_id");
+    assert!(s.w.volumes.contains_key(name_id.as_str().unwrap()));
+}
+
+#[test]
+fn within_one_pool_only_the_record_changes_and_snapshots_follow_a_new_type() {
+    let mut s = Scene::attached();
+    let (ordered, migrate) = (s.w.ordered, json!({"os-migrate_volume": {"host": "loligo@twin#twin"}}));
+    assert_eq!(s.action(migrate.clone()), 400, "its type names another backend");
+    assert_eq!(s.action(retype("__DEFAULT__")), 202);
+    assert_eq!(s.action(migrate), 202);
+    s.ends("success", "volumes");
+    assert_eq!((s.show("os-vol-host-attr:host"), s.w.ordered), (json!("loligo@twin#twin"), ordered));
+    s.w.ok(Post, &format!("{}/snapshots", s.root), json!({"snapshot": {"volume_id": s.volume}}));
+    assert_eq!([s.action(retype("fast")), s.action(retype("twin"))], [400, 202]);
+    assert_eq!(
+        ["snapshots_twin", "gigabytes_twin", "gigabytes___DEFAULT__"].map(|quota| s.used(quota)),
+        [1, 4, 0]
+    );
+}
+
+#[test]
+fn a_guest_keeps_running_and_has_the_new_image_after_a_hard_reboot() {
+    let mut s = Scene::attached();
+    let boots = s.w.boots;
+    assert_eq!(s.action(retype("fast")), 202);
+    s.ends("success", "fast");
+    assert_eq!((s.w.boots, copies(&s.w, &s.server)), (boots, vec![(0, Running)]));
+    s.server_action(json!({"reboot": {"type": "HARD"}}));
+    s.ends("success", "fast");
+    assert_eq!((s.w.boots, s.show("status")), (boots + 1, json!("in-use")));
+}
+
+#[test]
+fn a_moving_volume_takes_no_other_work() {
+    let mut s = Scene::attached();
+    s.action(retype("__DEFAULT__"));
+    assert_eq!(s.action(json!({"os-migrate_volume": {"host": "loligo@fast"}})), 202);
+    let (root, id) = (s.root.clone(), s.volume.clone());
+    for (method, path, body) in [
+        (Post, format!("{}/action", s.path()), json!({"os-extend": {"new_size": 3}})),
+        (Post, format!("{}/action", s.path()), json!({"os-force_detach": {}})),
+        (Post, format!("{}/action", s.path()), json!({"os-reset_status": {"attach_status": "detached"}})),
+        (Post, format!("{root}/snapshots"), json!({"snapshot": {"volume_id": id}})),
+        (Post, format!("{root}/backups"), json!({"backup": {"volume_id": id, "force": true}})),
+        (Post, format!("{root}/volumes"), json!({"volume": {"source_volid": id}})),
+        (Delete, format!("{}/{id}", s.attachments()), Value::Null),
+    ] {
+        let said = s.w.ask(method, &path, body).value().to_string();
+        assert!(said.contains("is being migrated"), "{path}: {said}");
+    }
+    let live = json!({"os-migrateLive": {"host": null, "block_migration": "auto"}});
+    assert!(act(&mut s.w, &s.server, "30", live).1.contains("is being migrated"));
+    let remove = Change::Remove("fast".into());
+    assert!(s.w.command(|_| Command::Storage(remove.clone())).is_none());
+    s.ends("success", "fast");
+}
+
+#[test]
+fn a_move_follows_its_server_through_each_action() {
+    for (action, then) in [
+        (json!({"os-stop": null}), "SHUTOFF"),
+        (json!({"reboot": {"type": "HARD"}}), "ACTIVE"),
+        (json!({"pause": null}), "PAUSED"),
+        (json!({"migrate": null}), "VERIFY_RESIZE"),
+        (json!({"shelve": null}), "SHELVED_OFFLOADED"),
+    ] {
+        for phase in [Phase::Copy, Phase::Pivot] {
+            let mut s = Scene::attached();
+            s.action(retype("fast"));
+            s.until_phase(phase);
+            s.server_action(action.clone());
+            settle(&mut s.w, &s.server, then);
+            s.ends("success", "fast");
+        }
+    }
+}
+
+#[test]
+fn a_server_that_starts_during_the_clouds_copy_loses_no_write() {
+    let mut s = Scene::attached();
+    s.server_action(json!({"os-stop": null}));
+    settle(&mut s.w, &s.server, "SHUTOFF");
+    s.w.stalled = s.w.now + Duration::from_secs(3);
+    s.action(retype("fast"));
+    s.until("migration_status", "migrating");
+    s.server_action(json!({"os-start": null}));
+    s.ends("success", "fast");
+    assert_eq!(copies(&s.w, &s.server), [(0, Running)]);
+}
+
+#[test]
+fn a_guest_stays_paused_until_the_cloud_has_recorded_the_pivot() {
+    let mut s = Scene::attached();
+    s.action(retype("fast"));
+    s.until_pivot();
+    s.w.kill_agent(0);
+    s.w.kill_cloud();
+    s.w.run(50);
+    assert_eq!((copies(&s.w, &s.server), s.show("volume_type")), (vec![(0, Paused)], json!("ceph")));
+    // The cancellation comes too late.
+    assert_eq!(s.action(json!({"os-reset_status": {"migration_status": "none"}})), 202);
+    s.w.hosts[0].cut_until = Duration::ZERO;
+    s.w.revive(0);
+    s.ends("success", "fast");
+    assert_eq!(copies(&s.w, &s.server), [(0, Running)]);
+}
+
+#[test]
+fn a_host_that_dies_after_the_pivot_leaves_the_old_image_whole() {
+    for is_evacuated in [false, true] {
+        let mut s = Scene::attached();
+        s.action(retype("fast"));
+        s.until_pivot();
+        s.w.power_cut(0);
+        if is_evacuated {
+            force_down(&mut s.w, 0, true);
+            s.server_action(json!({"evacuate": {}}));
+        } else {
+            s.w.hosts[0].cut_until = Duration::ZERO;
+            s.w.revive(0);
+        }
+        s.ends("success", "fast");
+        assert!(copies(&s.w, &s.server).contains(&(is_evacuated.into(), Running)));
+    }
+}
+
+#[test]
+fn a_move_that_fails_or_is_cancelled_leaves_the_volume_where_it_was() {
+    let mut s = Scene::attached();
+    s.action(retype("fast"));
+    while s.show("migration_status") != "error" {
+        s.w.hosts[0].fake.fail_copies();
+        s.w.run(1);
+    }
+    s.ends("error", "volumes");
+    assert!(s.message().contains("QEMU's copy has failed") && s.used("volumes_fast") == 0);
+    s.action(retype("fast"));
+    s.until_phase(Phase::Copy);
+    s.action(json!({"os-reset_status": {"migration_status": "error"}}));
+    s.ends("error", "volumes");
+    assert!(s.message().contains("cancelled") && s.show("status") == "in-use");
+    assert_eq!(copies(&s.w, &s.server), [(0, Running)]);
+}
+
+#[test]
+fn the_volume_of_a_deleted_server_moves_on_or_goes_with_it() {
+    for dies in [false, true] {
+        let mut s = Scene::free();
+        let attachment = json!({"volumeId": s.volume, "delete_on_termination": dies});
+        s.w.ok(Post, &s.attachments(), json!({"volumeAttachment": attachment}));
+        s.until("status", "in-use");
+        s.action(retype("fast"));
+        s.until_phase(Phase::Copy);
+        s.w.ok(Delete, &format!("/compute/v2.1/servers/{}", s.server), Value::Null);
+        if dies {
+            until(&mut s.w, |w| w.volumes.is_empty() && w.state().unwrap().volume.usage.is_empty());
+        } else {
+            s.ends("success", "fast");
+            assert_eq!(s.show("status"), "available");
+        }
+    }
+}

@@ -1,0 +1,123 @@
+//! The calls behind each [`CopyStep`].
+
+use super::hand::Hand;
+use super::power::{cut, look_for, pause, state};
+use crate::block_copy::{CopyState, CopyStep, DiskCopy};
+use crate::calls::{
+    ABORT_ASYNC, ABORT_PIVOT, AbortBlockJob, BlockCopy, BlockJob, COPY_REUSE_EXT, COPY_TRANSIENT_JOB,
+    DomainXml, MonitorCommand,
+};
+use crate::order::{Fault, State};
+use crate::refusal::ErrorNumber;
+use crate::values::DomainRef;
+use crate::xml::{Device, DeviceName, Mirror, Seen};
+use std::time::Duration;
+use uuid::Uuid;
+
+/// A guest is paused for the last bytes, as in a live migration. One that always writes would else never let
+/// the job become ready.
+const CONVERGED_BYTES: u64 = 16 << 20;
+/// Between two looks at a job that is about to end, if no event comes.
+const POLL: Duration = Duration::from_millis(50);
+
+/// The disk in the running domain.
+struct Inspected {
+    domain: DomainRef,
+    is_paused: bool,
+    target: String,
+    mirror: Option<Mirror>,
+}
+
+/// The disk, or the state of a copy that has none to work on. It is found by its image, because a rescue
+/// renames a server's disks before its QEMU ends.
+async fn inspect(hand: &Hand, uuid: Uuid, copy: &DiskCopy) -> Result<Result<Inspected, CopyState>, Fault> {
+    let Some(domain) = look_for(hand, uuid).await? else { return Ok(Err(CopyState::Off)) };
+    let state = state(hand, &domain).await?;
+    if !state.is_active() {
+        return Ok(Err(CopyState::Off));
+    }
+    let seen = Seen::read(&hand.call(DomainXml { domain: domain.clone(), flags: 0 }).await?)?;
+    if seen.devices.iter().any(|d| d.source == copy.to.source.name()) {
+        return Ok(Err(CopyState::Pivoted));
+    }
+    let disk = seen.devices.iter().filter(|d| d.source == copy.from).find_map(|d| match &d.name {
+        DeviceName::Disk(target) => Some((target.clone(), d.mirror())),
+        DeviceName::Interface(_) => None,
+    });
+    let Some((target, mirror)) = disk else { return Ok(Err(CopyState::NoJob)) };
+    Ok(Ok(Inspected { domain, is_paused: state == State::Paused, target, mirror }))
+}
+
+pub(super) async fn step(hand: &Hand, uuid: Uuid, copy: &DiskCopy) -> Result<CopyState, Fault> {
+    loop {
+        let disk = match inspect(hand, uuid, copy).await? {
+            Ok(disk) => disk,
+            Err(state) => return Ok(state),
+        };
+        let own = disk.mirror.as_ref().filter(|mirror| mirror.source == copy.to.source.name());
+        match (copy.step, own) {
+            (CopyStep::Start, None) if disk.mirror.is_some() => abort(hand, &disk, 0).await?,
+            (CopyStep::Start, None) => return start(hand, disk, copy).await,
+            (_, None) => return without_job(hand, &disk, copy).await,
+            (CopyStep::Cancel, Some(_)) => return abort(hand, &disk, 0).await.map(|()| CopyState::Copying),
+            (CopyStep::Pivot, Some(mirror)) if disk.is_paused => {
+                if mirror.is_ready {
+                    abort(hand, &disk, ABORT_PIVOT).await?;
+                }
+            }
+            (step, Some(mirror)) => {
+                let state = progress(hand, &disk, mirror).await?;
+                if (step, state) != (CopyStep::Pivot, CopyState::Converged) {
+                    return Ok(state);
+                }
+                pause(hand, uuid).await?;
+                continue;
+            }
+        }
+        hand.news(hand.now() + POLL).await;
+    }
+}
+
+async fn start(hand: &Hand, disk: Inspected, copy: &DiskCopy) -> Result<CopyState, Fault> {
+    // Without the second flag libvirt copies only the disks of domains that have no definition.
+    let flags = COPY_REUSE_EXT | COPY_TRANSIENT_JOB;
+    let xml = Device::Disk(copy.to.clone()).element().to_xml();
+    hand.call(BlockCopy { domain: disk.domain, disk: disk.target, xml, params: Vec::new(), flags }).await?;
+    Ok(CopyState::Copying)
+}
+
+async fn progress(hand: &Hand, disk: &Inspected, mirror: &Mirror) -> Result<CopyState, Fault> {
+    let job = BlockJob { domain: disk.domain.clone(), disk: disk.target.clone(), flags: 0 };
+    let (_, (_, (done, total))) = hand.call(job).await?;
+    // Both are about 0 while QEMU clears the target and looks for what to copy.
+    let has_begun = mirror.is_ready || done > 0;
+    let is_converged = has_begun && total.saturating_sub(done) <= CONVERGED_BYTES;
+    Ok(if is_converged { CopyState::Converged } else { CopyState::Copying })
+}
+
+/// Asks the job to end. It does not wait: libvirt would lock the domain for as long as the target is silent.
+async fn abort(hand: &Hand, disk: &Inspected, flags: u32) -> Result<(), Fault> {
+    let (domain, disk) = (disk.domain.clone(), disk.target.clone());
+    match hand.call(AbortBlockJob { domain, disk, flags: flags | ABORT_ASYNC }).await {
+        // It is ending, or has just ended.
+        Err(fault) if fault.is(ErrorNumber::OPERATION_INVALID) || fault.is(ErrorNumber::INVALID_ARG) => {
+            Ok(())
+        }
+        other => other,
+    }
+}
+
+/// A libvirt that dies right after it has told QEMU to pivot takes the job's end for a cancellation. It then
+/// shows the old image, while QEMU has the new one. Such a guest must never go on, so QEMU itself is asked.
+async fn without_job(hand: &Hand, disk: &Inspected, copy: &DiskCopy) -> Result<CopyState, Fault> {
+    if !disk.is_paused || copy.step == CopyStep::Poll {
+        return Ok(CopyState::NoJob);
+    }
+    let command = r#"{"execute":"query-block"}"#.to_owned();
+    let devices = hand.call(MonitorCommand { domain: disk.domain.clone(), command, flags: 0 }).await?;
+    let image = copy.to.source.name().rsplit('/').next().unwrap_or_default();
+    if !devices.contains(image) {
+        return Ok(CopyState::NoJob);
+    }
+    cut(hand, disk.domain.uuid).await.map(|()| CopyState::Off)
+}
