@@ -305,7 +305,7 @@ fn short() -> anyhow::Result<Vec<Job>> {
         Job::new("fuzz", "testing", "xtask fuzz --short --jobs 2", 45, 1.0).built(),
         Job::new("scale", "mon", "xtask scale --osds 50 --pgs 1500 --seconds 3", 40, 0.5).built().isolated(),
         Job::new("torture", "osd", "xtask torture --short", 55, 1.0).built().isolated(),
-        Job::new("torture-cloud", "cloud", "xtask torture --cloud --short", 40, 0.7).built().isolated(),
+        Job::new("torture-cloud", "cloud", "xtask torture --cloud --short", 50, 0.7).built().isolated(),
         Job::new("deploy", "tools", "xtask deploy --short power cloud", 165, 0.6).built().in_lab(),
     ]);
     for &(folder, seconds, cores) in UNIT {

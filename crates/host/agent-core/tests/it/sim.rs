@@ -657,10 +657,12 @@ fn planted_bugs_are_found() {
         let finding = findings.find(|finding| finding.contains("two writers"));
         println!("bug {n}: {}", finding.expect("the bug is not found"));
     }
-    let mut findings =
-        (0..50).filter_map(|half| run(2 * half + 1, false, |w| w.contents.resumes_early = true).err());
-    println!(
-        "bug 4: {}",
-        findings.find(|finding| finding.contains("lost writes")).expect("the bug is not found")
-    );
+}
+
+#[test]
+#[ignore = "cargo xtask sim --cloud runs it"]
+fn a_host_that_resumes_its_guest_right_after_the_pivot_is_found() {
+    let plant = |w: &mut World| w.contents.resumes_early = true;
+    let mut findings = (0..50).filter_map(|half| run(2 * half + 1, false, plant).err());
+    println!("{}", findings.find(|finding| finding.contains("lost writes")).expect("the bug is not found"));
 }
