@@ -68,7 +68,7 @@ impl Ended {
 
 /// One thread with its queue. Dropping it lets the thread end after what it was given.
 pub struct Lane {
-    queue: Option<Sender<(IoBatch, f32)>>,
+    queue: Option<Sender<IoBatch>>,
     thread: Option<JoinHandle<()>>,
 }
 impl Lane {
@@ -79,11 +79,10 @@ impl Lane {
             std::thread::Builder::new().name(name.into()).spawn(move || run(&batches, writer, &ended))?;
         Ok(Lane { queue: Some(queue), thread: Some(thread) })
     }
-    /// Hands a batch over, with the `pause` of [`Writer::run`]. Never blocks: the core has one batch a lane
-    /// in flight.
-    pub fn send(&self, batch: IoBatch, pause: f32) {
+    /// Hands a batch over. Never blocks: the core has one batch a lane in flight.
+    pub fn send(&self, batch: IoBatch) {
         // The thread ends only after the queue is dropped, or by a panic that `join` shows.
-        let _ = self.queue.as_ref().map(|q| q.send((batch, pause)));
+        let _ = self.queue.as_ref().map(|q| q.send(batch));
     }
 }
 impl Drop for Lane {
@@ -95,10 +94,10 @@ impl Drop for Lane {
     }
 }
 
-fn run(batches: &Receiver<(IoBatch, f32)>, mut writer: Writer, ended: &Ended) {
-    while let Ok((batch, pause)) = batches.recv() {
+fn run(batches: &Receiver<IoBatch>, mut writer: Writer, ended: &Ended) {
+    while let Ok(batch) = batches.recv() {
         let start = Instant::now();
-        let result = writer.run(&batch, pause);
+        let result = writer.run(&batch);
         let took = start.elapsed();
         let (id, lane) = (batch.id, batch.lane);
         // Payloads are given back here, not on the owner's thread.

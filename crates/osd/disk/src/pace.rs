@@ -1,13 +1,16 @@
-//! [`Pace`]: who writes a journal record, the store's own thread or the journal's, and how much a checkpoint
-//! gives way to the journal.
+//! [`Pace`]: who writes a journal record, the store's own thread or the journal's, and when a checkpoint
+//! may go on.
 //!
 //! Handing a record to the journal's thread and its end back are four switches and two wake-ups: on a fast
 //! device that costs more than the write. So a short record for a device that has been fast is written by
 //! whoever queued it. On a slow device, after a write that took long, and when many transactions wait (the
 //! store's thread is busy then, and the hand-over is shared by many) the journal's thread does it.
+//!
+//! While clients write, a slice of a checkpoint runs right behind the replies of a commit. The next request is
+//! farthest away then.
 
 use std::time::{Duration, Instant};
-use store_core::{Dev, IoBatch, IoStep};
+use store_core::{Dev, IoBatch, IoStep, Urgency};
 
 /// Records of at most this size.
 const BYTES_MAX: u64 = 128 << 10;
@@ -22,8 +25,6 @@ const KNOWN_MIN: u32 = 16;
 
 /// So long after a record, clients are taken to be writing.
 const BUSY: Duration = Duration::from_millis(20);
-/// A checkpoint that is on schedule pauses for this many times as long as it writes.
-const PAUSE: f32 = 40.0;
 
 /// What is known of the journal's speed.
 #[derive(Debug, Default)]
@@ -33,6 +34,8 @@ pub struct Pace {
     known: u32,
     rest: u32,
     last_record: Option<Instant>,
+    /// A commit was reported, and neither a record nor background work has followed.
+    is_lull: bool,
 }
 
 impl Pace {
@@ -42,11 +45,17 @@ impl Pace {
         self.known = self.known.saturating_add(1);
         self.rest = if took > LONG { REST } else { self.rest.saturating_sub(1) };
         self.last_record = Some(Instant::now());
+        self.is_lull = false;
     }
-    /// The `pause` of [`crate::writer::Writer::run`] for a checkpoint.
-    pub fn checkpoint_pause(&self, now: Instant, is_behind: bool) -> f32 {
-        let clients_write = self.last_record.is_some_and(|at| now.duration_since(at) <= BUSY);
-        if clients_write && !is_behind { PAUSE } else { 0.0 }
+    /// Transactions were reported as durable.
+    pub fn committed(&mut self) {
+        self.is_lull = true;
+    }
+    /// True when background work should run now.
+    pub fn admit_background(&mut self, now: Instant, urgency: Urgency) -> bool {
+        let is_lull = std::mem::take(&mut self.is_lull);
+        let is_idle = self.last_record.is_none_or(|at| now.duration_since(at) > BUSY);
+        is_idle || urgency == Urgency::Behind || (urgency == Urgency::Due && is_lull)
     }
     /// True when the store's thread should write this batch itself.
     pub fn is_here(&self, batch: &IoBatch) -> bool {
@@ -88,13 +97,16 @@ mod tests {
     }
 
     #[test]
-    fn a_checkpoint_pauses_only_for_clients_and_only_while_it_has_time() {
-        let mut p = Pace::default();
-        let now = Instant::now();
-        assert_eq!(p.checkpoint_pause(now, false), 0.0);
+    fn while_clients_write_a_checkpoint_that_has_time_gets_one_slice_behind_a_commit() {
+        let (mut p, now) = (Pace::default(), Instant::now());
+        assert!(p.admit_background(now, Urgency::Ahead), "nobody writes");
         p.note(FAST);
-        assert_eq!([false, true].map(|is_behind| p.checkpoint_pause(now, is_behind)), [PAUSE, 0.0]);
-        assert_eq!(p.checkpoint_pause(Instant::now() + 2 * BUSY, false), 0.0);
+        assert_eq!([Urgency::Due, Urgency::Behind].map(|u| p.admit_background(now, u)), [false, true]);
+        p.committed();
+        assert_eq!([Urgency::Due; 2].map(|u| p.admit_background(now, u)), [true, false]);
+        p.committed();
+        assert!(!p.admit_background(now, Urgency::Ahead));
+        assert!(p.admit_background(Instant::now() + 2 * BUSY, Urgency::Ahead));
     }
 
     #[test]

@@ -151,7 +151,7 @@ const FREED_BYTES_MIN: u64 = 4 << 20;
 /// Room is free so many ticks after its object was removed.
 const FREE_AFTER_TICKS: u32 = 5;
 
-/// A mounted store with its threads. Queue, then [`DiskStore::kick`] and [`DiskStore::write_due`]; when the
+/// A mounted store with its threads. Queue, then [`DiskStore::kick`] and [`DiskStore::end_turn`]; when the
 /// wake hook was called, [`DiskStore::poll_commits`].
 pub struct DiskStore {
     store: Store,
@@ -163,11 +163,11 @@ pub struct DiskStore {
     dev: FileDevice,
     pace: Pace,
     times: DeviceTimes,
-    /// A record that is to be written by [`DiskStore::write_due`].
+    /// A record that is to be written by [`DiskStore::end_turn`].
     due: Option<IoBatch>,
     /// Ticks since there was room to free.
     unfreed: u32,
-    /// For [`DiskStore::write_due`].
+    /// For [`DiskStore::end_turn`].
     writer: Writer,
     /// For [`DiskStore::take_fetched`].
     fetched: Vec<CollId>,
@@ -207,7 +207,7 @@ impl DiskStore {
         let mut writer =
             Writer::open(&block, &journal, WriteOptions::default()).map_err(io_error("open", &block))?;
         let batch = store_core::mkfs(uuid, data_bytes, journal_bytes);
-        writer.run(&batch, 0.0).map_err(io::Error::other).map_err(io_error("mkfs", &block))?;
+        writer.run(&batch).map_err(io::Error::other).map_err(io_error("mkfs", &block))?;
         sync_dir(&opts.dir).map_err(io_error("sync", &opts.dir))?;
         let parent = opts.dir.parent().filter(|p| !p.as_os_str().is_empty()).unwrap_or(Path::new("."));
         sync_dir(parent).map_err(io_error("sync", parent))
@@ -285,7 +285,7 @@ impl DiskStore {
             .map_err(|source| DiskError::Open { path: opts.dir.clone(), source })
     }
     /// Starts the writes and reads that wait. To be called once after a round of calls of the store, and
-    /// [`DiskStore::write_due`] after it.
+    /// [`DiskStore::end_turn`] after it.
     pub fn kick(&mut self) {
         self.start_io();
         if !self.fetched.is_empty() {
@@ -293,27 +293,43 @@ impl DiskStore {
         }
     }
     fn start_io(&mut self) {
-        while let Some(batch) = self.store.poll_io() {
-            match batch.lane {
-                store_core::Lane::Commit if self.due.is_none() && self.pace.is_here(&batch) => {
-                    self.due = Some(batch);
-                }
-                store_core::Lane::Commit => self.commit.send(batch, 0.0),
-                store_core::Lane::Background => {
-                    let is_behind = self.store.counters().is_checkpoint_behind;
-                    self.background.send(batch, self.pace.checkpoint_pause(Instant::now(), is_behind));
-                }
-            }
+        match self.store.poll_record() {
+            Some(batch) if self.pace.is_here(&batch) => self.due = Some(batch),
+            Some(batch) => self.commit.send(batch),
+            None => {}
         }
         self.reader.start(|| self.store.poll_read());
         self.fetched.extend(std::iter::from_fn(|| self.store.poll_fetched()));
     }
-    /// Writes the record that the journal's thread need not write, if there is one: blocks for as long as
-    /// that takes. The wake hook is called when it is done.
-    pub fn write_due(&mut self) {
+    /// What takes this thread's time, and so comes behind the turn's sends: a record that the journal's thread
+    /// need not write, and a step of the background work. The wake hook is called when there is news.
+    pub fn end_turn(&mut self) {
+        self.write_due();
+        if self.pace.admit_background(Instant::now(), self.store.urgency()) && self.step_background() {
+            (self.wake)();
+        }
+    }
+    /// True when the step has ended at once, and the next one may follow.
+    fn step_background(&mut self) -> bool {
+        let has_ended = match self.store.poll_background() {
+            // Many slices change only pages in memory.
+            Some(batch) if batch.steps.is_empty() => {
+                self.store.handle_io_done(IoDone { id: batch.id, result: Ok(()) });
+                true
+            }
+            Some(batch) => {
+                self.background.send(batch);
+                false
+            }
+            None => false,
+        };
+        self.reader.start(|| self.store.poll_read());
+        has_ended
+    }
+    fn write_due(&mut self) {
         let Some(batch) = self.due.take() else { return };
         let start = Instant::now();
-        let result = self.writer.run(&batch, 0.0);
+        let result = self.writer.run(&batch);
         let took = start.elapsed();
         self.pace.note(took);
         self.times.journal.note(nanos(took));
@@ -346,6 +362,7 @@ impl DiskStore {
         self.start_io();
         while let Some(token) = self.store.poll_commit() {
             out.push(token);
+            self.pace.committed();
         }
     }
     /// The collections of which a [`Fetch`] is no longer pending, as of [`DiskStore::poll_commits`].
@@ -358,9 +375,10 @@ impl DiskStore {
     pub fn completion_fd(&self) -> Option<BorrowedFd<'_>> {
         self.reader.fd()
     }
-    /// Blocks until a batch or a read has ended, or for less (for tools and tests; the OSD waits for its wake
-    /// hook).
-    pub fn wait(&self, at_most: Duration) {
+    /// Goes on with the background work, and blocks until a batch or a read has ended, or for less (for tools
+    /// and tests; the OSD waits for its wake hook).
+    pub fn wait(&mut self, at_most: Duration) {
+        while self.step_background() {}
         // The ring does not hear of batches, so the wait for it is short.
         if self.due.is_none() && !self.reader.wait(at_most.min(Duration::from_millis(1))) {
             self.ended.wait(at_most);
@@ -405,7 +423,7 @@ impl DiskStore {
             self.store.trim();
         }
         self.kick();
-        self.write_due();
+        self.end_turn();
     }
     /// Asks for a checkpoint soon.
     pub fn request_checkpoint(&mut self) {

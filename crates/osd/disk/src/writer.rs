@@ -19,15 +19,13 @@ use std::num::NonZero;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::{FileExt, FileTypeExt};
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use store_core::{Dev, DeviceError, IoBatch, IoStep, Lane};
 
 /// Writes of a window at most.
 const WINDOW_WRITES: usize = 32;
 /// Bytes of a window at most, unless it has one write.
 const WINDOW_BYTES: usize = 512 << 10;
-/// The longest pause behind a window.
-const PAUSE_MAX: Duration = Duration::from_millis(20);
 /// Without a ring, direct writes run one by one. Shorter ones than this then go through the page cache.
 const DIRECT_BYTES_MIN: usize = 64 << 10;
 /// Bytes of one discard: the kernel keeps reads and writes of the file or device waiting meanwhile.
@@ -113,8 +111,8 @@ impl Writer {
         })
     }
 
-    /// Runs a batch. Behind each window it pauses for `pause` times as long as the window took.
-    pub fn run(&mut self, batch: &IoBatch, pause: f32) -> Result<(), DeviceError> {
+    /// Runs a batch.
+    pub fn run(&mut self, batch: &IoBatch) -> Result<(), DeviceError> {
         // The new bytes then get these pages, and push no live data out of the cache.
         for &(off, len) in &batch.replaced {
             let _ = rustix::fs::fadvise(&self.data, off, NonZero::new(len), Advice::DontNeed);
@@ -122,14 +120,7 @@ impl Writer {
         let mut rest = &batch.steps[..];
         while let Some(step) = rest.first() {
             let steps_done = match step {
-                IoStep::Write { dev: Dev::Data, .. } => {
-                    let start = Instant::now();
-                    let steps_done = self.write_data(rest, batch.lane)?;
-                    if pause > 0.0 {
-                        std::thread::sleep(start.elapsed().mul_f32(pause).min(PAUSE_MAX));
-                    }
-                    steps_done
-                }
+                IoStep::Write { dev: Dev::Data, .. } => self.write_data(rest, batch.lane)?,
                 IoStep::Write { dev: Dev::Journal, off, bufs, .. } => {
                     self.write_journal(*off, bufs).map_err(failed(Dev::Journal, "write", *off))?;
                     1
@@ -411,7 +402,7 @@ mod tests {
             for write in steps.iter().filter_map(DataWrite::of) {
                 expected[write.off as usize..][..write.len].copy_from_slice(&write.bufs.concat());
             }
-            writer.run(&IoBatch::new(1, Lane::Background, steps), 0.5).unwrap();
+            writer.run(&IoBatch::new(1, Lane::Background, steps)).unwrap();
             assert!(std::fs::read(dir.path().join("data")).unwrap() == expected, "{direct}, {io_uring}");
         }
     }
@@ -435,7 +426,7 @@ mod tests {
             let beyond_any_file = (i64::MAX as u64 + 1) / ALIGN as u64;
             let steps = vec![write(0, 1, false), write(beyond_any_file, 1, false), write(4, 1, false), SYNC];
             let batch = IoBatch::new(1, Lane::Background, steps);
-            let error = open(dir.path(), true, io_uring).run(&batch, 0.0).unwrap_err();
+            let error = open(dir.path(), true, io_uring).run(&batch).unwrap_err();
             assert_eq!(error.off, beyond_any_file * ALIGN as u64);
         }
     }
@@ -444,7 +435,7 @@ mod tests {
     fn a_discard_gives_its_range_back_and_no_more() {
         let dir = folder_on_disk();
         let steps = vec![IoStep::Discard { off: 4096, len: 1 << 20 }];
-        open(dir.path(), true, true).run(&IoBatch::new(1, Lane::Background, steps), 0.0).unwrap();
+        open(dir.path(), true, true).run(&IoBatch::new(1, Lane::Background, steps)).unwrap();
         let path = dir.path().join("data");
         assert!(path.metadata().unwrap().blocks() * 512 < 3 << 19);
         let (bytes, end) = (std::fs::read(path).unwrap(), 4096 + (1 << 20));

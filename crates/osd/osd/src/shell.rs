@@ -193,7 +193,7 @@ impl Shell {
             m.flush();
         }
         // Behind the sends: what this waits for, replicas do meanwhile.
-        self.store.borrow_mut().write_due();
+        self.store.borrow_mut().end_turn();
     }
 
     /// Gives the core an event and carries out what it answers; events caused meanwhile follow.

@@ -17,7 +17,7 @@ use crate::device::{Dev, IoBatch, IoStep, Lane, UNIT_BYTES, UnitWrite};
 use crate::index_changes::{IndexChanges, Item};
 use crate::keys::{self, KeySpace};
 use crate::node::{OmapLayer, Place};
-use crate::schedule::Schedule;
+use crate::schedule::{Schedule, Urgency};
 use crate::state::{Name, State};
 use crate::superblock::Superblock;
 use crate::tree::TreeError;
@@ -63,7 +63,7 @@ pub struct Checkpoint {
     journal_head: u64,
     phase: Phase,
     changes: IndexChanges,
-    pub schedule: Schedule,
+    schedule: Schedule,
     fetch: Fetch,
     nids: Vec<u64>,
     gone: Vec<(KeySpace, HObject)>,
@@ -120,6 +120,13 @@ impl State {
             || self.want_checkpoint
             || self.is_tight()
             || percentages.iter().any(|percent| *percent >= URGENT_PERCENT)
+    }
+
+    /// How the running checkpoint stands.
+    pub fn checkpoint_urgency(&self) -> Option<Urgency> {
+        let c = self.checkpoint.as_ref()?;
+        let on_schedule = c.schedule.urgency(self.ring.head - c.journal_head);
+        Some(if self.is_checkpoint_urgent() { Urgency::Behind } else { on_schedule })
     }
 
     /// Starts a checkpoint of all that was queued. The journal's record in flight may be a part of it;

@@ -67,7 +67,6 @@ mod tree_write;
 mod usage;
 mod walk;
 
-#[cfg(feature = "testing")]
 pub use config::Planted;
 pub use config::StoreConfig;
 pub use device::{
@@ -76,6 +75,8 @@ pub use device::{
 pub use fsck::{Fault, Progress, fsck};
 pub use journal::JournalError;
 pub use open::{DATA_BYTES_MIN, JOURNAL_BYTES_MIN, OpenError, mkfs};
+#[cfg(feature = "testing")]
+pub use schedule::Urgency;
 pub use tree::TreeError;
 
 use bytes::Bytes;
@@ -91,8 +92,8 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use types::{Fsid, HObject, PoolId};
 
-/// Leftovers of a checkpoint that one [`Store::poll_io`] lets go.
-const RETIRE_STEPS: usize = 64;
+/// Things that are let go for each transaction, so that the next freeze finds none left.
+const RETIRE_STEPS: usize = 40;
 
 /// Numbers about a store's inside, for a shell to show.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -113,8 +114,6 @@ pub struct StoreCounters {
     pub space_map_bytes: u64,
     /// True while a checkpoint runs.
     pub checkpointing: bool,
-    /// True while it must catch up with the clients' writes.
-    pub is_checkpoint_behind: bool,
     /// Bytes that the next checkpoint frees.
     pub freed_bytes: u64,
     /// Reads since the mount for which the owner's thread waited.
@@ -154,16 +153,33 @@ impl Store {
     /// The next batch to run; to be asked until it answers `None` whenever transactions were queued or a
     /// batch ended.
     pub fn poll_io(&mut self) -> Option<IoBatch> {
+        self.poll_record().or_else(|| self.poll_background())
+    }
+    /// The part of [`Store::poll_io`] that commits wait for: the journal's next record.
+    pub fn poll_record(&mut self) -> Option<IoBatch> {
+        let s = self.state.get_mut();
+        if s.failed.is_some() {
+            return None;
+        }
+        s.space.load_ahead(&mut s.io, s.config.space_cache_bytes);
+        s.commit_batch().inspect(|batch| s.io.invalidate(&batch.steps))
+    }
+    /// Its other part, which takes the processor for some tens of microseconds. An owner may put it off as
+    /// [`Store::urgency`] allows.
+    pub fn poll_background(&mut self) -> Option<IoBatch> {
         let s = self.state.get_mut();
         s.step_index_scrub();
         if s.failed.is_some() {
             return None;
         }
-        s.retire(RETIRE_STEPS);
-        s.space.load_ahead(&mut s.io, s.config.space_cache_bytes);
-        let batch = s.commit_batch().or_else(|| s.next_background_batch())?;
-        s.io.invalidate(&batch.steps);
-        Some(batch)
+        let transactions = std::mem::take(&mut s.committed_since_retire);
+        s.retire(RETIRE_STEPS * transactions.clamp(1, 32));
+        s.next_background_batch().inspect(|batch| s.io.invalidate(&batch.steps))
+    }
+    /// How soon [`Store::poll_background`] should be called.
+    pub fn urgency(&self) -> Urgency {
+        let s = self.state.borrow();
+        if s.is_raising() { Urgency::Behind } else { s.checkpoint_urgency().unwrap_or(Urgency::Due) }
     }
     /// Takes the end of a batch.
     pub fn handle_io_done(&mut self, done: IoDone) {
@@ -180,6 +196,7 @@ impl Store {
             for run in &c.runs {
                 s.unwritten.remove(run);
             }
+            s.committed_since_retire += c.tokens.len();
             s.commits.extend(c.tokens);
         } else if s.background == Some(done.id) {
             s.background = None;
@@ -257,7 +274,6 @@ impl Store {
             checkpoints: s.installed,
             cached_objects: s.nodes.len() as u64,
             page_cache_bytes: s.tree.cache.bytes() as u64,
-            is_checkpoint_behind: s.checkpoint.as_ref().is_some_and(|c| c.schedule.is_behind()),
             checkpointing: s.checkpoint.is_some(),
             blocking_reads: s.io.blocking_reads,
             space_map_bytes: s.space.loaded_bytes(),

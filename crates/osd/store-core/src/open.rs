@@ -211,6 +211,7 @@ pub fn open_checkpoint(
         commits: VecDeque::new(),
         checkpoint: None,
         retired: Default::default(),
+        committed_since_retire: 0,
         background: None,
         want_checkpoint: false,
         hold_journal: false,

@@ -9,8 +9,21 @@
 const SLICE_MIN: u64 = 12;
 /// The work of the longest slice, which keeps up with all that clients can change between two.
 pub const SLICE_MAX: u64 = 384;
+/// With so much work overdue, a checkpoint no longer waits for a good moment.
+const BEHIND: u64 = 8 * SLICE_MIN;
 /// A checkpoint aims to end at this percentage of the way to the next one.
 const COMPLETION_TARGET: u64 = 85;
+
+/// How soon a store's background work should go on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Urgency {
+    /// When the store is idle.
+    Ahead,
+    /// Behind the next commit.
+    Due,
+    /// At once.
+    Behind,
+}
 
 /// How far a checkpoint is, and how far it should be.
 #[derive(Debug)]
@@ -19,29 +32,34 @@ pub struct Schedule {
     done: u64,
     /// Bytes of the journal that the checkpoint covers.
     journal_bytes: u64,
-    is_behind: bool,
 }
 
 impl Schedule {
     /// For a checkpoint of about this much work.
     pub fn new(work: u64, journal_bytes: u64) -> Schedule {
-        Schedule { work, done: 0, journal_bytes, is_behind: false }
+        Schedule { work, done: 0, journal_bytes }
     }
-    /// The work of the next slice, when the journal has taken `journal_bytes` since the freeze.
-    pub fn next_slice(&mut self, journal_bytes: u64, is_urgent: bool) -> u64 {
+    /// The work that is overdue when the journal has taken `journal_bytes` since the freeze.
+    fn debt(&self, journal_bytes: u64) -> u64 {
         let target = (self.journal_bytes * COMPLETION_TARGET / 100).max(1);
-        let debt = (self.work.saturating_mul(journal_bytes) / target).saturating_sub(self.done);
-        let work = if is_urgent { SLICE_MAX } else { debt.clamp(SLICE_MIN, SLICE_MAX) };
-        self.is_behind = work > SLICE_MIN;
-        work
+        // The estimate may be too low, even zero. The journal's progress must still drive the rest.
+        (self.work.max(BEHIND).saturating_mul(journal_bytes) / target).saturating_sub(self.done)
+    }
+    /// The work of the next slice at that point.
+    pub fn next_slice(&self, journal_bytes: u64, is_urgent: bool) -> u64 {
+        if is_urgent { SLICE_MAX } else { self.debt(journal_bytes).clamp(SLICE_MIN, SLICE_MAX) }
+    }
+    /// How soon it is due.
+    pub fn urgency(&self, journal_bytes: u64) -> Urgency {
+        match self.debt(journal_bytes) {
+            ..SLICE_MIN => Urgency::Ahead,
+            SLICE_MIN..BEHIND => Urgency::Due,
+            BEHIND.. => Urgency::Behind,
+        }
     }
     /// A slice has done this much.
     pub fn advance(&mut self, work: u64) {
         self.done += work;
-    }
-    /// True when the last slice had to catch up: the next one should follow without a pause.
-    pub fn is_behind(&self) -> bool {
-        self.is_behind
     }
 }
 
@@ -51,19 +69,20 @@ mod tests {
 
     #[test]
     fn a_steady_load_gets_even_slices_that_end_before_the_next_checkpoint() {
-        let mut schedule = Schedule::new(17_000, 200_000);
-        for turn in 1..=170 {
-            let work = schedule.next_slice(turn * 1000, false);
-            assert!(work == 100 && schedule.is_behind(), "{work} at turn {turn}");
+        let mut schedule = Schedule::new(17_000, 400_000);
+        for turn in 1..=340 {
+            let (work, urgency) = (schedule.next_slice(turn * 1000, false), schedule.urgency(turn * 1000));
+            assert_eq!((work, urgency), (50, Urgency::Due), "at turn {turn}");
             schedule.advance(work);
+            assert_eq!(schedule.urgency(turn * 1000), Urgency::Ahead);
         }
     }
 
     #[test]
     fn a_slice_is_short_without_load_and_bounded_under_any() {
-        let mut schedule = Schedule::new(17_000, 0);
-        assert_eq!((schedule.next_slice(0, false), schedule.is_behind()), (SLICE_MIN, false));
-        assert_eq!((schedule.next_slice(0, true), schedule.is_behind()), (SLICE_MAX, true));
+        let schedule = Schedule::new(17_000, 0);
+        assert_eq!([false, true].map(|is_urgent| schedule.next_slice(0, is_urgent)), [SLICE_MIN, SLICE_MAX]);
         assert_eq!(schedule.next_slice(u64::MAX, false), SLICE_MAX);
+        assert_eq!(Schedule::new(0, 4096).urgency(4096), Urgency::Behind);
     }
 }

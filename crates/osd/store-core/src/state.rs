@@ -146,6 +146,8 @@ pub struct State {
     pub commits: VecDeque<CommitToken>,
     pub checkpoint: Option<Box<Checkpoint>>,
     pub retired: Retired,
+    /// Transactions that became durable since `retired` was last worked on.
+    pub committed_since_retire: usize,
     pub background: Option<u64>,
     pub want_checkpoint: bool,
     /// The next checkpoint holds back the journal until it is durable: no record may precede it.
