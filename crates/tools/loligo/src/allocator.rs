@@ -1,4 +1,4 @@
-//! The allocator of the daemons, and the one option of it that we set.
+//! The allocator of the daemons, and how each kind of daemon sets it.
 
 use std::ffi::{c_int, c_long};
 
@@ -46,6 +46,12 @@ pub fn give_back_soon() {
 /// For a cloud. Its threads come and go with uploads, and each would touch huge pages of its own.
 pub fn stay_small() {
     shorten_delay(20);
+    avoid_huge_pages();
+}
+
+/// A huge page stays whole while a byte of it is in use. Not for an OSD: its long reads would take 1.4 times
+/// the CPU.
+pub fn avoid_huge_pages() {
     // (A kernel that refuses this costs memory, and nothing else.)
     let _ = rustix::thread::disable_transparent_huge_pages(true);
 }

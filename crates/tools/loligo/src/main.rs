@@ -180,6 +180,7 @@ fn block_on(command: impl Future<Output = anyhow::Result<()>>) -> anyhow::Result
 fn mds_main(args: Vec<String>) -> anyhow::Result<()> {
     // Its cache's limit is meant to hold for the process.
     allocator::give_back_soon();
+    allocator::avoid_huge_pages();
     mds::main(args)
 }
 
