@@ -20,6 +20,14 @@ const LIMIT: Duration = Duration::from_secs(1800);
 /// So large that neither MDS drops an inode.
 const CACHE_BYTES: u64 = 16 << 30;
 
+#[derive(Clone, Copy, Debug)]
+struct Sizes {
+    /// The files of each job but the listings.
+    files: u64,
+    /// The files of the tree.
+    inodes: u64,
+}
+
 #[derive(Debug)]
 struct Job {
     name: String,
@@ -134,23 +142,31 @@ impl Drop for Mds<'_> {
     }
 }
 
-fn measure_jobs(cluster: &Cluster, kind: Kind, files: u64) -> anyhow::Result<Vec<Job>> {
-    let (mds, mut jobs) = (Mds::start(cluster, kind)?, Vec::new());
+/// Runs each job once, on a daemon that has `cached` inodes of the tree.
+fn measure_jobs(mds: &Mds<'_>, kind: Kind, sizes: Sizes, cached: u64) -> anyhow::Result<Vec<Job>> {
+    let mut jobs = Vec::new();
     for sharing in ["private", "shared"] {
         for operation in OPERATIONS {
-            let (dir, before) = (format!("/{}-{sharing}", kind.name()), mds.cpu()?);
+            // A listing of `files` names would be over in milliseconds, and would measure the mounts.
+            let (tenth, listed) = tree_parts(sizes.inodes)[0];
+            let (dir, files) = match (operation, sharing) {
+                ("readdir", "private") => (tenth.to_owned(), listed),
+                ("readdir", _) => (tenth.to_owned(), listed / MOUNTS),
+                _ => (format!("/{}-{sharing}", kind.name()), sizes.files),
+            };
+            let before = mds.cpu()?;
             let (operations, seconds) = mds.load(operation, &dir, sharing, files)?;
             mds.settle()?;
             let cpu_us_per_op = mds.cpu()?.saturating_sub(before).as_secs_f64() * 1e6 / operations;
-            let (name, per_second) = (format!("{operation}, {sharing}"), operations / seconds);
-            println!("{:<8} {name:<18} {per_second:>8.0} a second, {cpu_us_per_op:>7.1} us", kind.name());
+            let (name, per_second) = (format!("{cached}: {operation}, {sharing}"), operations / seconds);
+            println!("{:<8} {name:<27} {per_second:>8.0} a second, {cpu_us_per_op:>7.1} us", kind.name());
             jobs.push(Job { name, per_second, cpu_us_per_op });
         }
     }
     Ok(jobs)
 }
 
-/// The tree whose inodes are cached has two parts, so that memory is measured at a tenth and at all of it.
+/// The tree whose inodes are cached has two parts, so that all is measured at a tenth and at all of it.
 fn tree_parts(inodes: u64) -> [(&'static str, u64); 2] {
     [("/tenth", inodes / 10), ("/rest", inodes - inodes / 10)]
 }
@@ -163,23 +179,25 @@ fn make_tree(cluster: &Cluster, kind: Kind, inodes: u64) -> anyhow::Result<()> {
     mds.settle()
 }
 
-fn measure_memory(cluster: &Cluster, kind: Kind, inodes: u64) -> anyhow::Result<Vec<(u64, f64)>> {
+fn measure_mds(cluster: &Cluster, kind: Kind, sizes: Sizes) -> anyhow::Result<Figures> {
     let mds = Mds::start(cluster, kind)?;
-    let (empty, mut cached, mut memory) = (mds.resident_bytes()?, 0, Vec::new());
-    for (dir, files) in tree_parts(inodes) {
+    let (empty, mut cached, mut figures) = (mds.resident_bytes()?, 0, Figures::default());
+    for (dir, files) in tree_parts(sizes.inodes) {
         mds.load("readdir", dir, "private", files)?;
         cached += files;
         let bytes = (mds.resident_bytes()? - empty) / cached as f64;
         println!("{:<8} {cached} inodes, {bytes:.0} bytes for each", kind.name());
-        memory.push((cached, bytes));
+        figures.memory.push((cached, bytes));
+        mds.settle()?;
+        figures.jobs.extend(measure_jobs(&mds, kind, sizes, cached)?);
     }
-    Ok(memory)
+    Ok(figures)
 }
 
 /// The comparison in Markdown, and its floors and aims.
 fn compare(stock: &Figures, ours: &Figures) -> (String, Vec<Check>) {
     let mut text = String::from(
-        "| job | stock, a second | loligo, a second | times | stock's MDS, CPU us/op | ours | times less |\n\
+        "| cached inodes: job | stock, a second | loligo, a second | times | stock's MDS, CPU us/op | ours | times less |\n\
          |---|---|---|---|---|---|---|\n",
     );
     let jobs = || stock.jobs.iter().zip(&ours.jobs);
@@ -219,27 +237,21 @@ fn compare(stock: &Figures, ours: &Figures) -> (String, Vec<Check>) {
     (text + &verdict::table(&checks), checks)
 }
 
-fn measure(cluster: &Cluster, kinds: &[Kind], files: u64, inodes: u64) -> anyhow::Result<Vec<Figures>> {
+fn measure(cluster: &Cluster, kinds: &[Kind], sizes: Sizes) -> anyhow::Result<Vec<Figures>> {
     make_file_system(cluster)?;
-    let mut all = Vec::new();
-    for kind in kinds {
-        all.push(Figures { jobs: measure_jobs(cluster, *kind, files)?, memory: Vec::new() });
-    }
-    make_tree(cluster, kinds[kinds.len() - 1], inodes)?;
-    for (kind, figures) in kinds.iter().zip(&mut all) {
-        figures.memory = measure_memory(cluster, *kind, inodes)?;
-    }
-    Ok(all)
+    make_tree(cluster, kinds[kinds.len() - 1], sizes.inodes)?;
+    kinds.iter().map(|kind| measure_mds(cluster, *kind, sizes)).collect()
 }
 
 /// The task.
 pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
-    let mut count = |flag, default| -> anyhow::Result<u64> {
+    let mut count = |flag, default, step: u64| -> anyhow::Result<u64> {
         let count = util::take_value(&mut args, flag)?.map_or(Ok(default), |n| n.parse()).context(USAGE)?;
-        ensure!(count > 0 && count % (10 * MOUNTS) == 0, "{flag} must be a multiple of {}", 10 * MOUNTS);
+        ensure!(count > 0 && count % step == 0, "{flag} must be a multiple of {step}");
         Ok(count)
     };
-    let (files, inodes) = (count("--files", 6000)?, count("--inodes", 1_000_000)?);
+    let files = count("--files", 6000, MOUNTS)?;
+    let sizes = Sizes { files, inodes: count("--inodes", 1_000_000, 10 * MOUNTS * MOUNTS)? };
     let only = util::take_value(&mut args, "--only")?;
     let is_wanted = |kind: &Kind| only.as_deref().is_none_or(|name| name == kind.name());
     let kinds: Vec<Kind> = [Kind::Stock, Kind::Loligo].into_iter().filter(is_wanted).collect();
@@ -248,7 +260,7 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     let profile = Profile::Dist.unless_chosen()?;
     // One OSD, so that replication takes no processor from the MDS.
     let mut cluster = Cluster::fresh_of(Kind::Loligo, profile.loligo()?, "bench", 1)?;
-    let all = measure(&cluster, &kinds, files, inodes).inspect_err(|_| cluster.keep())?;
+    let all = measure(&cluster, &kinds, sizes).inspect_err(|_| cluster.keep())?;
     let [stock, ours] = &all[..] else { return Ok(()) };
     let (tables, checks) = compare(stock, ours);
     let (machine, build) = (machine(), profile.name());
