@@ -25,8 +25,8 @@ use types::{Errno, PoolId};
 const WRITES_MAX: usize = 256;
 /// A fragment's names are written in parts of about this size.
 const WRITE_BYTES: usize = 4 << 20;
-/// Names that one step encodes, so that requests are not held up.
-const NAMES_PER_STEP: usize = 8192;
+/// With so many names in flight, no more writes begin. That bounds their memory, and the time of a step.
+const NAMES_MAX: usize = 2048;
 /// Fewer dirty bytes are not worth a checkpoint, however small the cache is.
 const DIRTY_BYTES_MIN: u64 = 16 * FILE_BYTES;
 /// Steps in a backtrace, which keeps it below 64 KiB. Only `cephfs-data-scan` needs more than the first.
@@ -124,11 +124,10 @@ impl Store {
 
     /// Goes on writing what changed before `boundary`. True when nothing is left.
     fn write_before(&mut self, boundary: Seq) -> bool {
-        let mut names = 0;
-        while self.checkpoint.writes < WRITES_MAX && names < NAMES_PER_STEP {
+        while self.checkpoint.writes < WRITES_MAX && self.checkpoint.names < NAMES_MAX {
             if let Some(&(_, at)) = self.cache.dirty_fragments.first().filter(|(since, _)| *since < boundary)
             {
-                names += self.write_fragment(at);
+                self.write_fragment(at);
             } else if let Some(&(_, ino)) =
                 self.cache.dirty_backtraces.first().filter(|(seq, _)| *seq < boundary)
             {
@@ -149,11 +148,11 @@ impl Store {
         self.write(Commit::Record, self.metadata_object(name), Op::write().write_full(encoded(record)));
     }
 
-    /// Writes a fragment's changed names, and its header with the last of them. Returns their number.
-    pub(crate) fn write_fragment(&mut self, at: DirFrag) -> usize {
+    /// Writes a fragment's changed names, and its header with the last of them.
+    pub(crate) fn write_fragment(&mut self, at: DirFrag) {
         self.cache.cached_mut(at.ino).unstored = false;
         let unwritten = self.cache.take_unwritten(at);
-        let count = unwritten.len();
+        self.checkpoint.names += unwritten.len();
         let mut unwritten = unwritten.into_iter().peekable();
         loop {
             let (mut keys, mut set, mut removed, mut bytes) = (Vec::new(), Pairs::new(), BTreeSet::new(), 0);
@@ -182,7 +181,7 @@ impl Store {
             let commit = Commit::Fragment { at, keys, header, seq: self.io.last };
             self.write(commit, self.metadata_object(at.object()), op);
             if header {
-                return count;
+                return;
             }
         }
     }
@@ -273,6 +272,7 @@ impl Store {
         self.checkpoint.writes -= 1;
         match commit {
             Commit::Fragment { at, keys, header, seq } => {
+                self.checkpoint.names -= keys.len();
                 self.cache.names_stored(at.ino, &keys, seq);
                 if header {
                     self.cache.header_stored(at, seq);

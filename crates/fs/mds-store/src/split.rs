@@ -4,6 +4,7 @@
 //! ones, and the commit follows it at once. So nobody waits, and an ordinary checkpoint writes the new
 //! objects.
 
+use crate::cache::FILE_BYTES;
 use crate::directory::{Key, Link};
 use crate::io::{Purpose, request};
 use crate::output::{Failure, Miss, Seq};
@@ -18,22 +19,33 @@ use types::SnapId;
 
 /// Stock's `mds_bal_split_bits`.
 const SPLIT_BITS: u32 = 3;
+/// A fragment is loaded and journaled whole, which takes several times its size for a moment. So it may be
+/// only this part of the cache.
+const FRAGMENTS_IN_CACHE: u64 = 32;
+/// No cache is so small that fewer names are worth a split.
+const SPLIT_SIZE_MIN: u64 = 1000;
 
 impl Store {
+    fn split_size(&self) -> u64 {
+        let limits = &self.config.limits;
+        limits.split_size.min(SPLIT_SIZE_MIN.max(limits.cache_bytes / FILE_BYTES / FRAGMENTS_IN_CACHE))
+    }
+
     /// Notes a fragment that has grown too large. Stock's MDS cannot open a root that is split.
     pub(crate) fn consider_split(&mut self, at: DirFrag) {
-        let too_large = self.cache.fragment(at).is_some_and(|f| f.len() > self.config.limits.split_size);
+        let too_large = self.cache.fragment(at).is_some_and(|f| f.len() > self.split_size());
         if too_large && !at.ino.is_base() && at.frag.bits() + SPLIT_BITS <= 24 {
             self.splits.wanted.insert(at);
         }
     }
 
     pub(crate) fn step_splits(&mut self) {
-        for at in std::mem::take(&mut self.splits.wanted) {
+        // One at a time, since siblings become too large together.
+        while self.splits.unfinished.is_empty()
+            && let Some(at) = self.splits.wanted.pop_first()
+        {
             let Some(fragment) = self.cache.fragment(at) else { continue };
-            if self.node(at.ino).is_none_or(|dir| dir.is_stray())
-                || fragment.len() <= self.config.limits.split_size
-            {
+            if self.node(at.ino).is_none_or(|dir| dir.is_stray()) || fragment.len() <= self.split_size() {
                 continue;
             }
             // A rollback goes back to the old object, so there must be one.
@@ -43,7 +55,10 @@ impl Store {
             }
             match self.load_fragment(at.ino, at.frag.first()) {
                 Ok(_) if has_object => self.split(at),
-                Ok(_) | Err(Miss::Wait(_)) => _ = self.splits.wanted.insert(at),
+                Ok(_) | Err(Miss::Wait(_)) => {
+                    self.splits.wanted.insert(at);
+                    break;
+                }
                 Err(Miss::Damaged) => {}
             }
         }

@@ -103,6 +103,8 @@ pub(crate) struct Checkpoint {
     /// The segment that becomes the oldest, while what lies before it is being stored.
     pub boundary: Option<Seq>,
     pub writes: usize,
+    /// The names in those writes.
+    pub names: usize,
     /// The segment up to which the owner wants the journal trimmed.
     pub wanted: Option<Seq>,
 }
