@@ -51,7 +51,7 @@ fn journal_entries(bytes: &Bytes) -> Result<Bytes, DencError> {
 
 fn listing(bytes: &Bytes) -> Result<Bytes, DencError> {
     let listing: Listing = denc::from_bytes(bytes)?;
-    let mut writer = ListingWriter::new(Features::ALL, listing.dir_stat);
+    let mut writer = ListingWriter::new(Features::ALL, listing.dir_stat, listing.entries.len());
     listing.entries.iter().for_each(|entry| writer.push(&entry.name, &entry.lease, &entry.inode));
     Ok(writer.finish(listing.flags))
 }

@@ -114,6 +114,7 @@ impl Layout {
     }
 
     /// Writes the fixed form that messages have (`ceph_file_layout`). It lacks the namespace.
+    #[inline]
     pub(crate) fn encode_legacy(&self, e: &mut Encoder) {
         let pool = self.pool.0.max(0) as u32;
         for field in [self.stripe_unit, self.stripe_count, self.object_size, 0, 0, 0, pool] {

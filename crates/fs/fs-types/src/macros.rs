@@ -186,16 +186,22 @@ macro_rules! codes {
     };
 }
 
-/// Makes a struct's encoding the front of a message.
+/// Makes a struct's encoding the front of a message. A function may tell how many bytes that will take.
 macro_rules! payload {
     ($name:ident = $kind:ident, $text:literal) => {
+        payload!($name = $kind, $text, |_| 64);
+    };
+    ($name:ident = $kind:ident, $text:literal, $bytes:expr) => {
         impl messages::Payload for $name {
             const KIND: u16 = messages::kinds::$kind;
             const NAME: &'static str = $text;
             const VERSION: u16 = 1;
             const COMPAT: u16 = 1;
             fn encode_parts(&self, features: denc::Features) -> (bytes::Bytes, bytes::Bytes, bytes::Bytes) {
-                (denc::to_bytes(self, features), bytes::Bytes::new(), bytes::Bytes::new())
+                let expected_bytes: fn(&$name) -> usize = $bytes;
+                let mut e = denc::Encoder::with_capacity(features, expected_bytes(self));
+                e.put(self);
+                (e.finish(), bytes::Bytes::new(), bytes::Bytes::new())
             }
             fn decode_parts(msg: &messages::Message) -> Result<Self, denc::DencError> {
                 denc::from_bytes(&msg.front)

@@ -18,6 +18,8 @@ pub(crate) enum Blocked {
     Caps(Ino),
     /// A file lock that this client holds.
     FileLock(Ino, ClientId),
+    /// The cache is above its limit with this client's caps. It lasts until the next tick.
+    Recall,
     /// The OSD map of this epoch.
     OsdMap(Epoch),
     /// The MDS map of this epoch.

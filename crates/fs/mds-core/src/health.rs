@@ -171,6 +171,7 @@ impl State {
             Some(Blocked::FileLock(ino, holder)) => {
                 format!("waiting for a lock of {holder} on {}", self.describe(ino))
             }
+            Some(Blocked::Recall) => "waiting for its client to give caps back".into(),
             Some(Blocked::OsdMap(epoch)) => format!("waiting for OSD map {}", epoch.0),
             Some(Blocked::MdsMap(epoch)) => format!("waiting for MDS map {}", epoch.0),
             Some(Blocked::Rejoin) => "waiting for the inodes of reconnected caps".into(),

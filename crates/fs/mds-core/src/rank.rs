@@ -139,7 +139,7 @@ impl Rank {
                 .into_iter()
                 .for_each(|id| state.retry_inbox(id));
             if phase == state::STOPPING {
-                let inos: Vec<_> = state.caps.iter().map(|(ino, _)| ino).collect();
+                let inos: Vec<_> = state.caps.inodes().collect();
                 inos.into_iter().for_each(|ino| state.evaluate(ino, None));
             }
         }
@@ -160,6 +160,7 @@ impl Rank {
         for dir in state.leases.expire(now) {
             state.waiters.wake(Blocked::Caps(dir));
         }
+        state.waiters.wake(Blocked::Recall);
         state.enforce_reconnect_timeout();
         if state.is_serving() && now.since(self.last_sweep) >= SWEEP_INTERVAL {
             self.last_sweep = now;

@@ -50,11 +50,7 @@ impl State {
         self.bind(id);
         for cap in message.caps.iter().filter(|cap| !cap.ino.is_private()) {
             let (wanted, held) = (cap.wanted & Caps::ANY, (cap.issued & Caps::ANY) | Caps::PIN);
-            self.caps.restore(
-                cap.ino,
-                client,
-                Cap { id: cap.cap_id, wanted, granted: held, held, ..Cap::default() },
-            );
+            self.caps.restore(cap.ino, client, Cap::reconnected(cap.cap_id, wanted, held));
             if self.may_be_outdated(client) {
                 // Before the client trusts its caps again. Without other bits, it takes no attributes.
                 let seq = self.caps.issue((cap.ino, client), Caps::PIN, 0, false, self.now).seq;
@@ -206,7 +202,7 @@ impl State {
             }
             if !self.may_read(client, ino) {
                 // Without bits, it is sent nothing more before its turn comes.
-                self.caps.restore(ino, client, Cap { id: cap.id, ..Cap::default() });
+                self.caps.restore(ino, client, Cap::reconnected(cap.id, Caps::NONE, Caps::NONE));
                 refused.push(client);
             }
         }

@@ -63,7 +63,13 @@ impl State {
             self.store.trim_requests(client, request.message.oldest_client_tid);
         }
         self.requests.last_number += 1;
-        self.run(self.requests.last_number, request);
+        let number = self.requests.last_number;
+        if !request.is_replay && self.is_throttled(client, &request.message.op) {
+            self.block(number, &mut request, Blocked::Recall, &Footprint::default());
+            self.keep_waiting(number, request);
+        } else {
+            self.run(number, request);
+        }
         for release in releases {
             self.waiters.wake(Blocked::Caps(release.ino));
             self.evaluate(release.ino, Some(client));

@@ -14,6 +14,16 @@ use types::SnapId;
 /// A fragment is on the rank of its directory.
 pub(crate) const AUTH_OF_PARENT: i32 = -1;
 
+/// What holds for all names of one reply to readdir.
+pub(crate) struct ListedDir {
+    dir: Ino,
+    snap: SnapId,
+    realm: Ino,
+    /// How many more caps the client may get.
+    new_caps: usize,
+    gives_leases: bool,
+}
+
 impl Context<'_> {
     /// An inode without a cap, with all its xattrs.
     pub fn stat(&mut self, ino: Ino, snap: SnapId) -> Option<InodeStat> {
@@ -48,8 +58,7 @@ impl Context<'_> {
             return self.stat(ino, snap);
         }
         let own_realm = self.state.store.realm_of(ino);
-        let has_cap = self.state.caps.get(ino, self.client).is_some();
-        let gets_cap = own_realm == realm && (has_cap || may_add);
+        let gets_cap = own_realm == realm && (may_add || self.state.caps.get(ino, self.client).is_some());
         let cap = if gets_cap { self.state.issue_in_reply(ino, self.client) } else { None };
         let mut stat = self.stat(ino, snap)?;
         // Also without a cap in the reply, Linux takes this for one that it has.
@@ -81,11 +90,15 @@ impl Context<'_> {
         Ok(())
     }
 
-    /// A lease on a name that exists, unless the directory's `Fs` covers it or a request waits to change one.
-    fn lease(&mut self, dir: Ino, name: &[u8], entry: &Entry, snap: SnapId) -> Lease {
-        let is_useful = snap == SnapId::HEAD
+    /// False when the directory's `Fs` covers its names, or a request waits to change one.
+    fn is_lease_useful(&self, dir: Ino, snap: SnapId) -> bool {
+        snap == SnapId::HEAD
             && !self.granted(dir).contains(Caps::FILE_SHARED)
-            && !self.state.claims.contains_key(&dir);
+            && !self.state.claims.contains_key(&dir)
+    }
+
+    /// The lease on a name that exists.
+    fn lease(&mut self, dir: Ino, name: &[u8], entry: &Entry, is_useful: bool) -> Lease {
         let seq =
             is_useful.then(|| self.state.leases.grant(dir, name, self.client, self.state.now)).flatten();
         Lease {
@@ -96,19 +109,24 @@ impl Context<'_> {
         }
     }
 
-    /// Adds a name to the listing of `dir`.
+    pub fn begin_listing(&self, dir: Ino, snap: SnapId) -> ListedDir {
+        let (realm, new_caps) = (self.state.store.realm_of(dir), self.state.room_for_caps(self.client));
+        ListedDir { dir, snap, realm, new_caps, gives_leases: self.is_lease_useful(dir, snap) }
+    }
+
+    /// Adds a name to a listing.
     pub fn dir_entry(
         &mut self,
-        dir: Ino,
+        listed: &mut ListedDir,
         name: &[u8],
         entry: &Entry,
-        snap: SnapId,
         listing: &mut ListingWriter,
     ) {
-        let (realm, may_add) = (self.state.store.realm_of(dir), !self.state.has_too_many_caps(self.client));
-        if let Some(stat) = self.stat_with_cap(entry.ino, snap, realm, may_add) {
-            listing.push(name, &self.lease(dir, name, entry, snap), &stat);
+        let caps_before = self.state.caps.len();
+        if let Some(stat) = &self.stat_with_cap(entry.ino, listed.snap, listed.realm, listed.new_caps > 0) {
+            listing.push(name, &self.lease(listed.dir, name, entry, listed.gives_leases), stat);
         }
+        listed.new_caps -= usize::from(self.state.caps.len() > caps_before);
     }
 
     /// Puts the trace of a handler's reply into the message.
@@ -132,7 +150,9 @@ impl Context<'_> {
                 Frag::ROOT
             };
             let entry = reply.target.and_then(|_| self.state.store.peek(*dir, name, snap));
-            let lease = entry.map(|entry| self.lease(*dir, name, &entry, snap)).unwrap_or_default();
+            let lease = entry
+                .map(|entry| self.lease(*dir, name, &entry, self.is_lease_useful(*dir, snap)))
+                .unwrap_or_default();
             let dir_stat = DirStat { frag, auth: AUTH_OF_PARENT };
             trace.dentry = Some(DentryTrace { dir: stat, dir_stat, name: name.clone(), lease });
         }

@@ -8,8 +8,8 @@
 //! Nothing here journals or keeps statistics: transactions, loads and the replay build on these steps.
 
 use crate::directory::{Dentry, Directory, Fragment, Key, Link};
+use crate::ino_map::InoMap;
 use crate::node::{FIRST_SNAP, Node, Version};
-use crate::node_map::NodeMap;
 use crate::output::Seq;
 use fs_types::{DirFrag, Frag, Ino, InodeRecord, Layout, NestStat, Xattrs};
 use std::cell::Cell;
@@ -22,7 +22,7 @@ const fn in_tree<K, V>() -> u64 {
     2 * (size_of::<K>() + size_of::<V>()) as u64
 }
 
-const NODE_BYTES: u64 = size_of::<Node>() as u64 + NodeMap::ENTRY_BYTES;
+const NODE_BYTES: u64 = size_of::<Node>() as u64;
 /// With the counts of the shared name, and the allocator's rounding.
 const DENTRY_BYTES: u64 = size_of::<Dentry>() as u64 + in_tree::<u32, Vec<Dentry>>() + 32;
 /// With its directory, and the first node of that one's map.
@@ -82,7 +82,7 @@ impl Counts {
 
 #[derive(Default)]
 pub(crate) struct Cache {
-    pub nodes: NodeMap,
+    pub nodes: InoMap<Box<Node>>,
     /// The old versions of plain files, which lie in old names; by their last snapshot.
     pub snapped: BTreeMap<(Ino, SnapId), Box<Node>>,
     pub counts: Counts,
@@ -110,6 +110,7 @@ impl Cache {
     pub fn bytes(&self) -> u64 {
         let counts = &self.counts;
         counts.owned_bytes
+            + self.nodes.bytes()
             + counts.dentries * DENTRY_BYTES
             + counts.dirty_dentries * DIRTY_BYTES
             + counts.fragments * FRAGMENT_BYTES
@@ -117,6 +118,7 @@ impl Cache {
     }
 
     /// The stamp for something that is used now, and was last used at `used`.
+    #[inline]
     pub fn stamp(&self, used: u64) -> u64 {
         if used == 0 || self.clock.get() - used > RECENT / 2 {
             self.clock.set(self.clock.get() + 1);
@@ -125,8 +127,9 @@ impl Cache {
         used
     }
 
+    #[inline]
     pub fn node(&self, ino: Ino) -> Option<&Node> {
-        self.nodes.get(&ino)
+        self.nodes.get(ino).map(|node| &**node)
     }
 
     /// An inode that the caller has made sure of.
@@ -135,7 +138,7 @@ impl Cache {
     }
 
     pub fn cached_mut(&mut self, ino: Ino) -> &mut Node {
-        self.nodes.get_mut(&ino).expect("the inode is cached")
+        self.nodes.get_mut(ino).expect("the inode is cached")
     }
 
     /// The inode in a primary name that ends at `last`.
@@ -145,16 +148,18 @@ impl Cache {
 
     pub fn embedded_mut(&mut self, ino: Ino, last: SnapId) -> Option<&mut Node> {
         let node =
-            if last == SnapId::HEAD { self.nodes.get_mut(&ino) } else { self.snapped.get_mut(&(ino, last)) };
+            if last == SnapId::HEAD { self.nodes.get_mut(ino) } else { self.snapped.get_mut(&(ino, last)) };
         node.map(|node| &mut **node)
     }
 
     /// A plain file's old version that a snapshot sees, with its last snapshot.
+    #[inline]
     pub fn snapped_at(&self, ino: Ino, snap: SnapId) -> Option<(SnapId, &Node)> {
         let ((found, last), node) = self.snapped.range((ino, snap)..).next()?;
         (*found == ino && node.first <= snap).then_some((*last, &**node))
     }
 
+    #[inline]
     pub fn version(&self, ino: Ino, snap: SnapId) -> Option<Version<'_>> {
         let (last, node) = self.snapped_at(ino, snap).or_else(|| Some((SnapId::HEAD, self.node(ino)?)))?;
         node.used.set(self.stamp(node.used.get()));
@@ -189,7 +194,7 @@ impl Cache {
     }
 
     pub fn fragment_and_counts(&mut self, dir: Ino, hash: u32) -> (&mut Fragment, &mut Counts) {
-        let node = &mut **self.nodes.get_mut(&dir).expect("the directory is cached");
+        let node = &mut **self.nodes.get_mut(dir).expect("the directory is cached");
         let directory = node.directory.get_or_insert_default();
         if directory.fragment(hash).is_none() {
             directory.add_fragment(node.record.rare.frag_tree.leaf(hash));
@@ -214,7 +219,7 @@ impl Cache {
         alternate_name: &[u8],
     ) -> Link {
         let used = self.clock.get();
-        let node = self.nodes.get_mut(&dir).expect("the directory is cached");
+        let node = self.nodes.get_mut(dir).expect("the directory is cached");
         let (dentry, new) = node.directory.get_or_insert_default().get_or_insert(key);
         if new {
             self.counts.dentries += 1;
@@ -244,7 +249,11 @@ impl Cache {
         let node = Node::new(record, dir, key, first);
         node.used.set(self.clock.get());
         if key.last == SnapId::HEAD {
-            self.nodes.insert(ino, node);
+            let slot = self.nodes.insert(ino, node);
+            if let Some(dentry) = self.nodes.get_mut(dir).and_then(|dir| dir.directory.as_mut()?.get_mut(key))
+            {
+                dentry.slot = slot;
+            }
         } else {
             self.snapped.insert((ino, key.last), node);
         }
@@ -263,7 +272,7 @@ impl Cache {
 
     /// Takes back one of the store's own pins, if the inode still exists.
     pub fn release(&mut self, ino: Ino) {
-        if let Some(node) = self.nodes.get_mut(&ino) {
+        if let Some(node) = self.nodes.get_mut(ino) {
             node.holds -= 1;
         }
     }
@@ -271,7 +280,7 @@ impl Cache {
     /// Brings sizes and indexes up to date after a change of an inode's record.
     pub fn refresh(&mut self, ino: Ino, last: SnapId) {
         let head = last == SnapId::HEAD;
-        let node = if head { self.nodes.get_mut(&ino) } else { self.snapped.get_mut(&(ino, last)) };
+        let node = if head { self.nodes.get_mut(ino) } else { self.snapped.get_mut(&(ino, last)) };
         let Some(node) = node else { return };
         let record = &mut node.record;
         // Stock subtracts later changes from a directory's old versions. FUSE answers a negative size with
@@ -312,7 +321,7 @@ impl Cache {
         let mut doomed = vec![(ino, last)];
         while let Some((ino, last)) = doomed.pop() {
             let head = last == SnapId::HEAD;
-            let node = if head { self.nodes.remove(&ino) } else { self.snapped.remove(&(ino, last)) };
+            let node = if head { self.nodes.remove(ino) } else { self.snapped.remove(&(ino, last)) };
             let Some(node) = node else { continue };
             self.counts.owned_bytes -= u64::from(node.bytes);
             if head {
@@ -425,7 +434,7 @@ impl Cache {
 
     /// Notes that these names are stored with all their changes up to `seq`.
     pub fn names_stored<'a>(&mut self, dir: Ino, keys: impl IntoIterator<Item = &'a Key>, seq: Seq) {
-        let Some(directory) = self.nodes.get_mut(&dir).and_then(|node| node.directory.as_mut()) else {
+        let Some(directory) = self.nodes.get_mut(dir).and_then(|node| node.directory.as_mut()) else {
             return;
         };
         for key in keys {
@@ -454,7 +463,7 @@ impl Cache {
 
     /// Notes that an inode's backtrace is stored with all its changes up to `seq`.
     pub fn backtrace_stored(&mut self, ino: Ino, seq: Seq) {
-        if let Some(node) = self.nodes.get_mut(&ino).filter(|node| node.dirty_backtrace <= seq) {
+        if let Some(node) = self.nodes.get_mut(ino).filter(|node| node.dirty_backtrace <= seq) {
             self.dirty_backtraces.remove(&(std::mem::take(&mut node.dirty_backtrace), ino));
         }
     }

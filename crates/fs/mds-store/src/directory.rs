@@ -3,6 +3,7 @@
 //! All names are in one map, in the order of readdir. A fragment is a range of that map, so a split moves
 //! nothing.
 
+use crate::ino_map::Slot;
 use crate::output::Seq;
 use bytes::Bytes;
 use fs_types::{FileType, Fnode, Frag, Ino};
@@ -44,6 +45,8 @@ pub(crate) struct Dentry {
     pub dirty: Seq,
     /// The cache's clock at its last use. That of a head inode's primary name is in the inode.
     pub used: u64,
+    /// Where its inode lay in the cache, if it came with this name.
+    pub slot: Slot,
     alternate_name: Option<Box<Bytes>>,
 }
 
@@ -60,6 +63,8 @@ pub struct Entry {
     pub first: SnapId,
     /// The name's long form, which clients with encrypted names keep here.
     pub alternate_name: Bytes,
+    /// For [`crate::Store::focus`].
+    pub slot: Slot,
 }
 
 impl Dentry {
@@ -67,6 +72,7 @@ impl Dentry {
         Key { hash, name: self.name.clone(), last: self.last }
     }
 
+    #[inline]
     pub fn alternate_name(&self) -> Bytes {
         self.alternate_name.as_deref().cloned().unwrap_or_default()
     }
@@ -81,10 +87,12 @@ impl Dentry {
             as u64
     }
 
+    #[inline]
     pub fn entry(&self) -> Option<Entry> {
         let (Link::Primary(ino, file_type) | Link::Remote(ino, file_type)) = self.link else { return None };
         let remote = matches!(self.link, Link::Remote(..));
-        Some(Entry { ino, remote, file_type, first: self.first, alternate_name: self.alternate_name() })
+        let (first, slot) = (self.first, self.slot);
+        Some(Entry { ino, remote, file_type, first, alternate_name: self.alternate_name(), slot })
     }
 }
 
@@ -187,7 +195,19 @@ impl Directory {
                 let (first, link, dirty) = (SnapId(0), Link::Null, Seq::NONE);
                 // Nearly every hash has one name.
                 bucket.reserve_exact(1);
-                bucket.insert(at, Dentry { name, first, last, link, dirty, used: 0, alternate_name: None });
+                bucket.insert(
+                    at,
+                    Dentry {
+                        name,
+                        first,
+                        last,
+                        link,
+                        dirty,
+                        used: 0,
+                        slot: Slot::default(),
+                        alternate_name: None,
+                    },
+                );
                 (&mut bucket[at], true)
             }
         }

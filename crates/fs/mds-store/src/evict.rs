@@ -28,14 +28,14 @@ impl Cache {
     /// Evicts down to `target` bytes. Only inodes whose last event is before `journaled_before` go.
     pub fn evict(&mut self, target: u64, journaled_before: Seq) {
         let uses = self.clock.get() - std::mem::replace(&mut self.hand.1, self.clock.get());
-        let mut visits =
-            (std::mem::take(&mut self.spare_visits) + uses * VISITS_PER_USE).min(2 * self.nodes.len() as u64);
+        let mut visits = (std::mem::take(&mut self.spare_visits) + uses * VISITS_PER_USE)
+            .min(2 * self.nodes.count() as u64);
         // So much stays whatever its size: the cache shrinks by at most half in one round.
         let recent = RECENT.max(self.counts.dentries / 2);
         let used_before = self.clock.get().saturating_sub(recent);
         while visits > 0 && self.bytes() > target {
-            let next = self.nodes.next_round(self.hand.0);
-            let Some((&ino, _)) = next else { return };
+            let next = [self.hand.0, Ino(0)].into_iter().find_map(|from| self.nodes.keys_from(from).next());
+            let Some(ino) = next else { return };
             self.hand.0 = Ino(ino.0.wrapping_add(1));
             visits -= 1;
             self.evict_names(ino, used_before);
@@ -96,7 +96,7 @@ impl Cache {
                 Link::Remote(..) | Link::Damaged => self.evict_name(dir, &key),
             }
         }
-        let Some(directory) = self.nodes.get_mut(&dir).and_then(|node| node.directory.as_mut()) else {
+        let Some(directory) = self.nodes.get_mut(dir).and_then(|node| node.directory.as_mut()) else {
             return;
         };
         if directory.is_empty() {

@@ -114,7 +114,7 @@ impl Store {
     }
 
     fn take_load(&mut self, load: Load, read: bool) {
-        let Load { at, scope, header, values } = load;
+        let Load { at, scope, header, mut values } = load;
         let fnode = match denc::from_bytes::<Fnode>(&header) {
             Ok(fnode) if read => fnode,
             _ => {
@@ -131,6 +131,10 @@ impl Store {
                 self.cache.unsettled.insert(at);
             }
         }
+        // In the order of listings, which then pass through memory in a row.
+        values.sort_by_cached_key(|(key, _)| {
+            parse_dentry_key(key).map(|(name, _)| self.name_hash(at.ino, name))
+        });
         for (key, value) in values {
             self.take_value(at, &key, &value);
         }

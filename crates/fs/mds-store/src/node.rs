@@ -148,12 +148,14 @@ impl Node {
     }
 
     /// The old version in the inode that a snapshot sees, with its last snapshot.
+    #[inline]
     pub(crate) fn old_inode(&self, snap: SnapId) -> Option<(SnapId, &OldInode)> {
         let (last, old) = self.record.rare.old_inodes.range(snap..).next()?;
         (old.first <= snap).then_some((*last, old))
     }
 
     /// What `snap` sees of this inode, whose own version ends at `last`.
+    #[inline]
     pub(crate) fn version(&self, snap: SnapId, last: SnapId) -> Version<'_> {
         let (record, symlink) = (&self.record, self.symlink());
         match self.old_inode(snap) {

@@ -2,6 +2,7 @@
 
 use crate::damage::DamageKind;
 use crate::directory::{Entry, Link};
+use crate::ino_map::Slot;
 use crate::node::{Node, Version};
 use crate::output::Miss;
 use crate::state::{Scope, Store};
@@ -10,14 +11,27 @@ use types::SnapId;
 
 impl Store {
     /// An inode's present version, if it is cached. Then so are all directories above it.
+    #[inline]
     pub fn node(&self, ino: Ino) -> Option<&Node> {
         let node = self.cache.node(ino).filter(|node| !node.purging)?;
         node.used.set(self.cache.stamp(node.used.get()));
         Some(node)
     }
 
+    /// Where an inode lies in the cache.
+    pub fn slot(&self, ino: Ino) -> Slot {
+        self.cache.nodes.slot_of(ino)
+    }
+
+    /// Spares the next calls about an inode their search, if it still lies in this slot.
+    #[inline]
+    pub fn focus(&self, ino: Ino, slot: Slot) {
+        self.cache.nodes.suggest(ino, slot);
+    }
+
     /// An inode as a snapshot or the present sees it, if that is cached. A deleted file that only snapshots
     /// have is cached once its old name is.
+    #[inline]
     pub fn version(&self, ino: Ino, snap: SnapId) -> Option<Version<'_>> {
         self.cache.version(ino, snap)
     }
@@ -151,15 +165,17 @@ impl Store {
     }
 
     /// Keeps a cached inode in the cache, with its cached old versions, until it is unpinned as often.
+    #[inline]
     pub fn pin(&mut self, ino: Ino) {
-        if let Some(node) = self.cache.nodes.get_mut(&ino) {
+        if let Some(node) = self.cache.nodes.get_mut(ino) {
             node.pins += 1;
         }
     }
 
     /// Takes back one pin.
+    #[inline]
     pub fn unpin(&mut self, ino: Ino) {
-        if let Some(node) = self.cache.nodes.get_mut(&ino) {
+        if let Some(node) = self.cache.nodes.get_mut(ino) {
             node.pins = node.pins.saturating_sub(1);
         }
     }

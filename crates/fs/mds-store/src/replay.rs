@@ -81,7 +81,7 @@ impl Store {
         self.tables.apply_blob(&blob);
         for root in blob.roots {
             let ino = root.record.inode.ino;
-            let node = self.cache.nodes.get_mut(&ino).filter(|_| ino.is_base()).ok_or_else(several_ranks)?;
+            let node = self.cache.nodes.get_mut(ino).filter(|_| ino.is_base()).ok_or_else(several_ranks)?;
             node.record = root.record;
             node.set_first(FIRST_SNAP);
             self.cache.follow_frag_tree(ino);
@@ -120,7 +120,7 @@ impl Store {
     ) -> Result<(), Failure> {
         let (dir, damaged) =
             (at.ino, |what: &str| Failure::Damaged(format!("event {} of the journal {what}", seq.0)));
-        let node = match self.cache.nodes.get_mut(&dir) {
+        let node = match self.cache.nodes.get_mut(dir) {
             Some(node) if node.inode().mode.is_dir() => node,
             None if dir.is_private() && !dir.is_stray_dir() => return Err(several_ranks()),
             _ => return Err(damaged(&format!("changes the unknown directory {dir}"))),

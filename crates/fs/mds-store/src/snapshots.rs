@@ -65,6 +65,7 @@ impl Store {
     }
 
     /// The inode itself or the nearest one above it that has a realm.
+    #[inline]
     pub fn realm_of(&self, ino: Ino) -> Ino {
         self.cache
             .ancestors(ino)

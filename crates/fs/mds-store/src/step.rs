@@ -175,7 +175,7 @@ impl Store {
         let strays = strays.flat_map(|dir| &dir.fragments).map(|f| f.fnode.fragstat.entries().max(0) as u64);
         Stats {
             cache_bytes: self.cache_bytes(),
-            inodes: (self.cache.nodes.len() + self.cache.snapped.len()) as u64,
+            inodes: (self.cache.nodes.count() + self.cache.snapped.len()) as u64,
             directories: self.cache.counts.fragments,
             dentries: self.cache.counts.dentries,
             segments: self.journal.segments.len() as u64,

@@ -129,7 +129,10 @@ record! {
         value: Bytes,
     }
 }
-payload!(MClientReply = CLIENT_REPLY, "client_reply");
+payload!(MClientReply = CLIENT_REPLY, "client_reply", |m| 32
+    + m.trace.len()
+    + m.extra.len()
+    + m.snap_trace.len());
 
 impl MClientReply {
     /// Sets the trace and its two flags.
@@ -306,6 +309,7 @@ impl InodeStat {
     /// `inode`, which is the head of `record` or one of its old versions, as seen in `snap`.
     ///
     /// It has no cap, no `max_size`, no xattrs, and nothing of the snapshot.
+    #[inline]
     pub fn new(record: &InodeRecord, inode: &Inode, snap: SnapId) -> InodeStat {
         let rare = &*inode.rare;
         InodeStat {
@@ -345,18 +349,6 @@ impl InodeStat {
             snap_metadata: Metadata::new(),
             fscrypt: rare.fscrypt,
         }
-    }
-
-    /// Bytes of its versioned encoding, which is the longer one. A listing asks before it grants a cap.
-    pub fn encoded_size(&self) -> usize {
-        const FIXED: usize = 322;
-        FIXED
-            + size_of_val(self.frag_tree.splits())
-            + self.symlink.len()
-            + self.xattrs.as_ref().map_or(0, |xattrs| xattrs.as_bytes().len())
-            + self.inline_data.len()
-            + self.layout.namespace.len()
-            + self.snap_metadata.iter().map(|(key, value)| 8 + key.len() + value.len()).sum::<usize>()
     }
 
     fn encode_fields(&self, e: &mut Encoder) {
@@ -494,12 +486,13 @@ pub struct ListingWriter {
 }
 
 impl ListingWriter {
-    /// Bytes that an entry takes at most, beside its name, its alternate name and its inode.
-    pub const ENTRY_OVERHEAD: usize = 24;
+    /// More than an entry takes beside its names, xattrs, link target, namespace, fragment tree and snapshot
+    /// notes.
+    pub const ENTRY_BYTES: usize = 448;
 
-    /// Begins the listing of a fragment.
-    pub fn new(features: Features, dir_stat: DirStat) -> ListingWriter {
-        let mut encoder = Encoder::with_capacity(features, 4096);
+    /// Begins the listing of a fragment, with room for so many names.
+    pub fn new(features: Features, dir_stat: DirStat, names: usize) -> ListingWriter {
+        let mut encoder = Encoder::with_capacity(features, (names + 1) * Self::ENTRY_BYTES);
         encoder.put(&dir_stat);
         let count_at = encoder.reserve_u32();
         encoder.u16(0);
@@ -512,16 +505,6 @@ impl ListingWriter {
         self.encoder.put(lease);
         self.encoder.put(inode);
         self.count += 1;
-    }
-
-    /// Names so far.
-    pub fn count(&self) -> u32 {
-        self.count
-    }
-
-    /// Bytes so far.
-    pub fn size(&self) -> usize {
-        self.encoder.len()
     }
 
     /// The reply's extra part.

@@ -61,7 +61,6 @@ fn a_session_without_versioned_replies_gets_the_bare_fields() {
     let (old, record) = (FeatureBits::default(), InodeRecord::default());
     let stat = InodeStat::new(&record, &record.inode, SnapId::HEAD);
     let versioned = denc::to_bytes(&stat, reply_features(&feature::offered(), Features(0)));
-    assert_eq!(versioned.len(), stat.encoded_size());
     // It lacks the version, and the 25 bytes from the pin on.
     let bare = denc::to_bytes(&stat, reply_features(&old, Features::ALL));
     assert_eq!(bare, versioned[6..versioned.len() - 25]);

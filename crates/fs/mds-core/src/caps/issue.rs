@@ -173,11 +173,8 @@ impl State {
     /// Gives the client a cap without bits on a cached inode, unless it has one.
     pub(crate) fn add_cap(&mut self, ino: Ino, client: ClientId) {
         self.adopt(ino);
-        if self.caps.get(ino, client).is_none() {
-            if !self.caps.any(ino) {
-                self.store.pin(ino);
-            }
-            self.caps.add(ino, client);
+        if self.caps.add(ino, self.store.slot(ino), client) {
+            self.store.pin(ino);
         }
     }
 
@@ -206,15 +203,27 @@ impl State {
 
     /// Removes a cap. `is_flushed`: its client has reported the size of all that it wrote.
     pub(crate) fn remove_cap(&mut self, ino: Ino, client: ClientId, is_flushed: bool) {
-        self.caps.remove(ino, client);
+        let cap = self.caps.remove(ino, client).unwrap_or_default();
+        self.store.focus(ino, cap.slot);
         if !self.caps.any(ino) && self.recovery.unloaded.remove(&ino).is_none() {
             self.store.unpin(ino);
             self.last_cap_removed(ino);
+        }
+        // As after a listing. An unmount ends millions of such caps.
+        if cap.wanted.is_empty() && self.is_unused(ino) {
+            return self.waiters.wake(Blocked::Caps(ino));
         }
         if is_flushed {
             self.end_range(ino, client);
         }
         self.caps_changed(ino);
+    }
+
+    /// True for a linked inode that nobody has open or may write. No grant can be due for it.
+    fn is_unused(&self, ino: Ino) -> bool {
+        let inode = self.store.node(ino).map(|node| node.inode());
+        inode.is_some_and(|inode| inode.nlink > 0 && inode.client_ranges.is_empty())
+            && self.caps.on(ino).all(|(_, cap)| cap.wanted.is_empty())
     }
 
     /// Takes back the leases of all but `author` on a name. True while any is out.

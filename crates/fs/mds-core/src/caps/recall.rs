@@ -2,7 +2,7 @@
 
 use crate::state::State;
 use fs_types::ClientId;
-use fs_types::client::{MClientSession, SessionOp};
+use fs_types::client::{MClientSession, Op, SessionOp};
 
 /// A client is asked for at most so many caps at once: it does nothing else while it looks for them.
 const RECALL_MAX: usize = 30_000;
@@ -14,11 +14,20 @@ impl State {
             && self.caps.len() as u64 >= self.store.stats().inodes / 4 * 3
     }
 
-    /// True when the client should get no caps that it has not asked for.
-    pub(crate) fn has_too_many_caps(&self, client: ClientId) -> bool {
-        let count = self.caps.count_of(client);
-        count >= self.settings.max_caps_per_client
-            || (count > self.settings.min_caps_per_client && self.is_under_pressure())
+    /// How many more caps the client may get without asking for them.
+    pub(crate) fn room_for_caps(&self, client: ClientId) -> usize {
+        let (most, least) = (self.settings.max_caps_per_client, self.settings.min_caps_per_client);
+        let limit = if self.is_under_pressure() { most.min(least) } else { most };
+        limit.saturating_sub(self.caps.count_of(client))
+    }
+
+    /// True when a request would pin one more inode in a cache that is well above its limit, for a client that
+    /// holds at least its share of the caps. It is delayed, not stopped: the client may need its end to drop any.
+    pub(crate) fn is_throttled(&self, client: ClientId, op: &Op) -> bool {
+        let pins = matches!(op, Op::Lookup(_) | Op::Create(_) | Op::Mknod(_) | Op::Mkdir(_) | Op::Symlink);
+        pins && self.store.cache_bytes() / 17 > self.settings.store.cache_bytes / 16
+            && self.room_for_caps(client) == 0
+            && self.caps.count_of(client) * self.sessions.len() >= self.caps.len()
     }
 
     /// Asks clients for a quarter of their caps, or for those beyond the limit. Called once a second.

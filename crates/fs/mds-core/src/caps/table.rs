@@ -4,8 +4,9 @@
 //! the last one with that bit.
 
 use fs_types::{Caps, ClientId, Ino};
-use std::collections::{BTreeMap, BTreeSet};
-use std::ops::RangeInclusive;
+use mds_store::{InoMap, Slot};
+use smallvec::SmallVec;
+use std::collections::BTreeMap;
 use types::Utime;
 
 /// One client's cap on one inode.
@@ -25,9 +26,18 @@ pub(crate) struct Cap {
     pub granted: Caps,
     /// What it may hold now: `granted`, and bits that are being revoked.
     pub held: Caps,
+    /// Its place in its client's list.
+    list_index: u32,
+    /// Where the store had the inode when the cap was added.
+    pub slot: Slot,
 }
 
 impl Cap {
+    /// One that an earlier daemon issued.
+    pub fn reconnected(id: u64, wanted: Caps, held: Caps) -> Cap {
+        Cap { id, wanted, granted: held, held, ..Cap::default() }
+    }
+
     /// The bits that the client has yet to give back.
     pub fn revoking(&self) -> Caps {
         self.held - self.granted
@@ -54,15 +64,25 @@ fn is_after(a: u32, b: u32) -> bool {
     (a.wrapping_sub(b) as i32) > 0
 }
 
-fn of_inode(ino: Ino) -> RangeInclusive<(Ino, ClientId)> {
-    (ino, ClientId(0))..=(ino, ClientId(u64::MAX))
+/// The caps on one inode, by client. Most inodes have one.
+type Holders = SmallVec<[(ClientId, Cap); 1]>;
+
+fn position(holders: &Holders, client: ClientId) -> Result<usize, usize> {
+    holders.binary_search_by_key(&client, |(holder, _)| *holder)
+}
+
+fn find_mut(caps: &mut InoMap<Holders>, (ino, client): (Ino, ClientId)) -> Option<&mut Cap> {
+    let holders = caps.get_mut(ino)?;
+    position(holders, client).ok().map(|at| &mut holders[at].1)
 }
 
 /// All caps of a rank. Their inodes need not be cached.
 #[derive(Debug, Default)]
 pub(crate) struct CapTable {
-    caps: BTreeMap<(Ino, ClientId), Cap>,
-    by_client: BTreeMap<ClientId, BTreeSet<Ino>>,
+    /// No inode is without a holder.
+    caps: InoMap<Holders>,
+    len: usize,
+    by_client: BTreeMap<ClientId, Vec<Ino>>,
     /// Has exactly the caps with bits that are being revoked.
     revocations: BTreeMap<(Ino, ClientId), Revocation>,
     last_id: u64,
@@ -71,21 +91,28 @@ pub(crate) struct CapTable {
 impl CapTable {
     /// Number of caps.
     pub fn len(&self) -> usize {
-        self.caps.len()
+        self.len
     }
 
-    /// Their memory. Inodes get caps in the order of their numbers, which leaves the trees' nodes half full.
+    /// Their memory, with lists half full.
     pub fn bytes(&self) -> u64 {
-        (self.len() * 2 * size_of::<(Ino, ClientId, Cap, Ino)>()) as u64
+        let in_lists = (self.len - self.caps.count()) * size_of::<(ClientId, Cap)>();
+        self.caps.bytes() + 2 * (in_lists + self.len * size_of::<Ino>()) as u64
     }
 
     pub fn get(&self, ino: Ino, client: ClientId) -> Option<&Cap> {
-        self.caps.get(&(ino, client))
+        let holders = self.caps.get(ino)?;
+        position(holders, client).ok().map(|at| &holders[at].1)
+    }
+
+    /// Speeds up the calls about these inodes, which follow.
+    pub fn prefetch(&self, inos: impl Iterator<Item = Ino>) {
+        self.caps.prefetch(inos);
     }
 
     /// The caps on an inode.
     pub fn on(&self, ino: Ino) -> impl Iterator<Item = (ClientId, &Cap)> {
-        self.caps.range(of_inode(ino)).map(|((_, client), cap)| (*client, cap))
+        self.caps.get(ino).into_iter().flatten().map(|(client, cap)| (*client, cap))
     }
 
     pub fn holders(&self, ino: Ino) -> impl Iterator<Item = ClientId> {
@@ -94,25 +121,27 @@ impl CapTable {
 
     /// True when any client has a cap on the inode.
     pub fn any(&self, ino: Ino) -> bool {
-        self.on(ino).next().is_some()
+        self.caps.get(ino).is_some()
     }
 
-    pub fn iter(&self) -> impl Iterator<Item = (Ino, ClientId)> {
-        self.caps.keys().copied()
+    /// The inodes on which any client has a cap.
+    pub fn inodes(&self) -> impl Iterator<Item = Ino> {
+        self.caps.keys_from(Ino(0))
     }
 
-    /// The inodes on which a client has caps.
+    /// The inodes on which a client has caps. To remove them in this order costs least.
     pub fn of(&self, client: ClientId) -> impl Iterator<Item = Ino> {
-        self.by_client.get(&client).into_iter().flatten().copied()
+        self.by_client.get(&client).into_iter().flatten().rev().copied()
     }
 
     pub fn count_of(&self, client: ClientId) -> usize {
-        self.by_client.get(&client).map_or(0, BTreeSet::len)
+        self.by_client.get(&client).map_or(0, Vec::len)
     }
 
     /// The caps with unconfirmed revocations, and since when.
     pub fn revocations(&self) -> impl Iterator<Item = (Ino, ClientId, Caps, Utime)> {
-        self.revocations.iter().map(|(key, r)| (key.0, key.1, self.caps[key].revoking(), r.since))
+        let all = self.revocations.iter();
+        all.filter_map(|(&(ino, client), r)| Some((ino, client, self.get(ino, client)?.revoking(), r.since)))
     }
 
     /// Gives all revocations their full time again.
@@ -120,26 +149,52 @@ impl CapTable {
         self.revocations.values_mut().for_each(|revocation| revocation.since = now);
     }
 
-    /// Adds a cap without bits.
-    pub fn add(&mut self, ino: Ino, client: ClientId) {
+    /// Adds a cap without bits, unless the client has one. True when it is the first on the inode.
+    pub fn add(&mut self, ino: Ino, slot: Slot, client: ClientId) -> bool {
+        let holders = self.caps.get_or_default(ino);
+        let Err(at) = position(holders, client) else { return false };
         self.last_id = self.last_id.wrapping_add(1);
-        self.restore(ino, client, Cap { id: self.last_id, ..Cap::default() });
+        let list = self.by_client.entry(client).or_default();
+        holders.insert(
+            at,
+            (client, Cap { id: self.last_id, slot, list_index: list.len() as u32, ..Cap::default() }),
+        );
+        list.push(ino);
+        self.len += 1;
+        holders.len() == 1
     }
 
-    /// Adds a cap that an earlier daemon issued. Later ids differ from its id.
+    /// Sets a cap that an earlier daemon issued. Later ids differ from its id.
     pub fn restore(&mut self, ino: Ino, client: ClientId, cap: Cap) {
+        self.add(ino, Slot::default(), client);
         self.last_id = self.last_id.max(cap.id);
         self.revocations.remove(&(ino, client));
-        self.caps.insert((ino, client), cap);
-        self.by_client.entry(client).or_default().insert(ino);
+        let added = find_mut(&mut self.caps, (ino, client)).expect("it was just added");
+        *added = Cap { list_index: added.list_index, ..cap };
     }
 
-    pub fn remove(&mut self, ino: Ino, client: ClientId) {
-        self.caps.remove(&(ino, client));
-        self.revocations.remove(&(ino, client));
-        if self.by_client.get_mut(&client).is_some_and(|inos| inos.remove(&ino) && inos.is_empty()) {
-            self.by_client.remove(&client);
+    pub fn remove(&mut self, ino: Ino, client: ClientId) -> Option<Cap> {
+        let holders = self.caps.get_mut(ino)?;
+        let (_, cap) = holders.remove(position(holders, client).ok()?);
+        if holders.is_empty() {
+            self.caps.remove(ino);
+        } else if holders.len() <= holders.capacity() / 4 {
+            holders.shrink_to_fit();
         }
+        self.len -= 1;
+        self.revocations.remove(&(ino, client));
+        let list = self.by_client.get_mut(&client).expect("each cap is in its client's list");
+        list.swap_remove(cap.list_index as usize);
+        if let Some(moved) = list.get(cap.list_index as usize) {
+            find_mut(&mut self.caps, (*moved, client)).expect("the list names caps").list_index =
+                cap.list_index;
+        }
+        if list.is_empty() {
+            self.by_client.remove(&client);
+        } else if list.len() < list.capacity() / 4 {
+            list.shrink_to(2 * list.len());
+        }
+        Some(cap)
     }
 
     /// Records the next message about a cap, which gives it exactly `caps`. Returns the cap as it is then.
@@ -151,7 +206,7 @@ impl CapTable {
         in_reply: bool,
         now: Utime,
     ) -> Cap {
-        let cap = self.caps.get_mut(&key).expect("only an existing cap is issued");
+        let cap = find_mut(&mut self.caps, key).expect("only an existing cap is issued");
         if !caps.contains(cap.granted) {
             let revocation =
                 self.revocations.entry(key).or_insert(Revocation { since: now, grants: Vec::new() });
@@ -167,7 +222,7 @@ impl CapTable {
 
     /// The client holds `caps` after it has seen the message `seq`.
     pub fn confirm(&mut self, ino: Ino, client: ClientId, seq: u32, caps: Caps) {
-        let Some(cap) = self.caps.get_mut(&(ino, client)) else { return };
+        let Some(cap) = find_mut(&mut self.caps, (ino, client)) else { return };
         if seq == cap.seq {
             cap.granted &= caps;
         }
@@ -184,7 +239,7 @@ impl CapTable {
     /// is gone for good; otherwise a later reply has given it a new one with the same id.
     pub fn release(&mut self, ino: Ino, client: ClientId, issue_seq: u32) -> bool {
         let key = (ino, client);
-        if self.caps.get(&key).is_none_or(|cap| !is_after(cap.issue_seq, issue_seq)) {
+        if self.get(ino, client).is_none_or(|cap| !is_after(cap.issue_seq, issue_seq)) {
             return true;
         }
         // Releases are sent late. Grants that a report has dealt with since then are not in the list.
@@ -197,7 +252,7 @@ impl CapTable {
 
     /// Recomputes `held` from what the client still uses, and from the grants that are still on their way.
     fn settle(&mut self, key: (Ino, ClientId), still_used: Caps, in_flight: impl Fn(&Superseded) -> bool) {
-        let Some(cap) = self.caps.get_mut(&key) else { return };
+        let Some(cap) = find_mut(&mut self.caps, key) else { return };
         cap.held = cap.granted;
         let Some(revocation) = self.revocations.get_mut(&key) else { return };
         revocation.grants.retain(in_flight);
@@ -209,7 +264,7 @@ impl CapTable {
 
     /// A flush for these bits is waiting to be handled: they count as held until the client's next report.
     pub fn hold_for_flush(&mut self, ino: Ino, client: ClientId, dirty: Caps, now: Utime) {
-        if let Some(cap) = self.caps.get_mut(&(ino, client)).filter(|cap| !cap.held.contains(dirty)) {
+        if let Some(cap) = find_mut(&mut self.caps, (ino, client)).filter(|cap| !cap.held.contains(dirty)) {
             cap.held |= dirty;
             self.revocations.entry((ino, client)).or_insert(Revocation { since: now, grants: Vec::new() });
         }
@@ -217,7 +272,7 @@ impl CapTable {
 
     /// Records what a client wants. It cannot take back what a reply that it has not seen yet has opened.
     pub fn want(&mut self, ino: Ino, client: ClientId, issue_seq: Option<u32>, wanted: Caps) {
-        if let Some(cap) = self.caps.get_mut(&(ino, client)) {
+        if let Some(cap) = find_mut(&mut self.caps, (ino, client)) {
             cap.wanted = (wanted & Caps::ANY) | cap.wanted.when(issue_seq != Some(cap.issue_seq));
         }
     }
@@ -234,7 +289,7 @@ mod tests {
     /// A cap that got these grants, the first in a reply.
     fn table(grants: &[Caps]) -> CapTable {
         let mut table = CapTable::default();
-        table.add(KEY.0, KEY.1);
+        table.add(KEY.0, Slot::default(), KEY.1);
         for (n, caps) in grants.iter().enumerate() {
             table.issue(KEY, *caps, 0, n == 0, Utime::ZERO);
         }
@@ -250,6 +305,24 @@ mod tests {
         let mut table = table(&[CACHE, READ]);
         table.confirm(KEY.0, KEY.1, 1, READ);
         assert_eq!(revoking(&table), []);
+    }
+
+    #[test]
+    fn a_clients_list_follows_its_caps_in_any_order_of_removal() {
+        let (mut table, mut model) = (CapTable::default(), std::collections::BTreeSet::new());
+        let mut rng = dice::Dice::new(1);
+        for _ in 0..5000 {
+            let (ino, client) = (Ino(rng.below(40)), ClientId(rng.below(3)));
+            match rng.below(4) {
+                0 => _ = (table.add(ino, Slot::default(), client), model.insert((client, ino))),
+                1 => _ = (table.restore(ino, client, Cap::default()), model.insert((client, ino))),
+                _ => assert_eq!(table.remove(ino, client).is_some(), model.remove(&(client, ino))),
+            }
+            let mut listed: Vec<_> = table.of(client).map(|ino| (client, ino)).collect();
+            listed.sort_unstable();
+            assert!(listed.iter().eq(model.iter().filter(|(holder, _)| *holder == client)));
+            assert_eq!(table.len(), model.len());
+        }
     }
 
     #[test]

@@ -19,9 +19,6 @@ use types::{Errno, SnapId};
 /// The most bytes and names in a reply. Each name costs a cap.
 const MAX_BYTES: usize = 512 << 10;
 const MAX_ENTRIES: usize = 2048;
-/// More than an entry takes beside its names, xattrs, link target, namespace, fragment tree and snapshot
-/// notes.
-const FIXED_ENTRY_BYTES: usize = 448;
 /// More than the listing's header, and the fixed part of the reply around it.
 const HEADER_BYTES: usize = 1024;
 
@@ -39,6 +36,10 @@ impl Room {
         Room { entries: within(args.max_entries, MAX_ENTRIES), bytes, is_empty: true }
     }
 
+    fn plain_entries(&self) -> usize {
+        self.entries.min(self.bytes / ListingWriter::ENTRY_BYTES)
+    }
+
     /// The first entry always fits: a client would repeat an empty reply forever.
     fn take(&mut self, bytes: usize) -> bool {
         let fits = std::mem::take(&mut self.is_empty) || (self.entries > 0 && bytes <= self.bytes);
@@ -52,7 +53,7 @@ fn entry_bytes(store: &Store, ino: Ino, snap: SnapId) -> usize {
     let variable = store.version(ino, snap).map_or(0, |version| {
         version.xattrs.as_bytes().len() + version.symlink.len() + version.inode.layout.namespace.len()
     });
-    FIXED_ENTRY_BYTES + tree + variable
+    ListingWriter::ENTRY_BYTES + tree + variable
 }
 
 /// "Complete" lets a client believe that no other name exists.
@@ -75,14 +76,14 @@ pub(super) fn readdir(cx: &mut Context, request: &MClientRequest, args: &Readdir
     let from = if args.frag.contains(hash) { hash } else { args.frag.first() };
     let frag = cx.state.store.load_fragment(dir, from)?;
 
+    // Those that fit if their inodes are plain. Each inode is looked at only once, when its turn comes.
     let mut room = Room::new(args);
     let rest =
         cx.state.store.entries(dir, frag, snap, hash).filter(|(h, name, _)| (*h, *name) > (hash, after));
-    let mut names: Vec<(Box<[u8]>, Entry)> = Vec::new();
+    let mut names: Vec<(Box<[u8]>, Entry)> = Vec::with_capacity(room.plain_entries());
     let mut to_end = true;
     for (_, name, entry) in rest {
-        if !room.take(name.len() + entry.alternate_name.len() + entry_bytes(&cx.state.store, entry.ino, snap))
-        {
+        if !room.take(name.len() + ListingWriter::ENTRY_BYTES) {
             to_end = false;
             break;
         }
@@ -108,12 +109,20 @@ pub(super) fn readdir(cx: &mut Context, request: &MClientRequest, args: &Readdir
     if snap == SnapId::HEAD {
         cx.grant_listing(dir)?;
     }
-    let mut listing = ListingWriter::new(cx.features, DirStat { frag, auth: AUTH_OF_PARENT });
+    let mut listing = ListingWriter::new(cx.features, DirStat { frag, auth: AUTH_OF_PARENT }, names.len());
+    let (mut room, mut listed) = (Room::new(args), cx.begin_listing(dir, snap));
+    cx.state.caps.prefetch(names.iter().map(|(_, entry)| entry.ino));
     for (name, entry) in &names {
+        cx.state.store.focus(entry.ino, entry.slot);
+        if !room.take(name.len() + entry.alternate_name.len() + entry_bytes(&cx.state.store, entry.ino, snap))
+        {
+            to_end = false;
+            break;
+        }
         if snap == SnapId::HEAD {
             cx.note_link(dir, name, entry);
         }
-        cx.dir_entry(dir, name, entry, snap, &mut listing);
+        cx.dir_entry(&mut listed, name, entry, &mut listing);
     }
     let in_hash_order = args.flags.contains(ReaddirFlags::REPLY_BITFLAGS);
     let flags = end_flags(hash == 0 && after.is_empty(), to_end)
@@ -145,7 +154,8 @@ pub(super) fn lssnap(cx: &mut Context, request: &MClientRequest, args: &ReaddirA
         }
         snapshots.push((name, snapshot.id));
     }
-    let mut listing = ListingWriter::new(cx.features, DirStat { frag: Frag::ROOT, auth: AUTH_OF_PARENT });
+    let dir_stat = DirStat { frag: Frag::ROOT, auth: AUTH_OF_PARENT };
+    let mut listing = ListingWriter::new(cx.features, dir_stat, snapshots.len());
     for (name, id) in snapshots {
         if let Some(stat) = cx.stat(dir, id) {
             listing.push(&name, &Lease::default(), &stat);

@@ -225,6 +225,22 @@ fn caps_are_recalled_beyond_the_limit_and_health_names_who_keeps_them() {
 }
 
 #[test]
+fn a_client_whose_caps_overfill_the_cache_is_slowed_and_no_other() {
+    let store = mds_store::Limits { cache_bytes: 256 << 10, ..Default::default() };
+    let mut lab = Lab::with(mds_core::Settings { store, ..Default::default() });
+    let delayed = (0..1000).find_map(|n| {
+        let tid = lab.submit(X, &create(Ino::ROOT, &n.to_string()));
+        let is_full = lab.rank.store().cache_bytes() > store.cache_bytes;
+        (is_full && lab.reply(X, tid).is_none()).then_some(tid)
+    });
+    assert!(lab.rank.store().cache_bytes() < store.cache_bytes / 8 * 9);
+    let tid = lab.submit(Y, &request(Op::Lookup(Caps::NONE), Ino::ROOT, "0"));
+    assert_eq!(lab.reply(Y, tid).map(|reply| reply.result), Some(0));
+    lab.wait(1);
+    assert_eq!(lab.reply(X, delayed.unwrap()).map(|reply| reply.result), Some(0));
+}
+
+#[test]
 fn an_unknown_op_gets_an_error_and_a_malformed_message_ends_its_connection() {
     let mut lab = Lab::new();
     assert_eq!(lab.call(X, &request(Op::Unknown(0x777), Ino::ROOT, "")).result, Errno::EOPNOTSUPP.negated());
