@@ -106,22 +106,18 @@ impl Store {
                 .position(|hashes| *hashes == load.hashes())
                 .map(|index| loading.swap_remove(index));
             if self.cache.cached(at.ino).frag_tree().is_leaf(at.frag) {
-                self.take_load(load, more.is_ok());
+                self.take_load(load, more.map(drop));
             }
         }
         self.end_wait(wait);
         Ok(())
     }
 
-    fn take_load(&mut self, load: Load, read: bool) {
-        let Load { at, scope, header, mut values } = load;
-        let fnode = match denc::from_bytes::<Fnode>(&header) {
-            Ok(fnode) if read => fnode,
-            _ => {
-                self.loads.damaged.insert(at);
-                return self.report(DamageKind::Fragment, at, b"");
-            }
-        };
+    fn is_only_in_journal(&self, at: DirFrag) -> bool {
+        self.cache.fragment(at).is_some_and(|f| !f.stored && f.dirty != Seq::NONE && f.evicted.is_some())
+    }
+
+    fn take_header(&mut self, at: DirFrag, fnode: Fnode) {
         let known = self.cache.fragment(at).is_some();
         let fragment = self.cache.fragment_mut(at.ino, at.frag.first());
         fragment.stored = true;
@@ -129,6 +125,20 @@ impl Store {
             fragment.fnode = fnode;
             if !fragment.is_settled() {
                 self.cache.unsettled.insert(at);
+            }
+        }
+    }
+
+    fn take_load(&mut self, load: Load, read: Result<(), Errno>) {
+        let Load { at, scope, header, mut values } = load;
+        match denc::from_bytes::<Fnode>(&header) {
+            Ok(fnode) if read.is_ok() => self.take_header(at, fnode),
+            // A replay may bring a name that its writer dropped without an event, before a split. Its eviction
+            // makes the new fragment look incomplete, although that has no object yet.
+            _ if read != Err(Errno::EIO) && header.is_empty() && self.is_only_in_journal(at) => {}
+            _ => {
+                self.loads.damaged.insert(at);
+                return self.report(DamageKind::Fragment, at, b"");
             }
         }
         // In the order of listings, which then pass through memory in a row.

@@ -125,6 +125,36 @@ fn entries_cross_objects_and_expired_objects_go() {
 }
 
 #[test]
+fn a_name_that_only_the_follower_still_has_does_not_make_a_new_fragment_damaged() {
+    let mut lab = Lab::new(1, Limits { split_size: 4, ..Limits::default() });
+    let mut follower = Store::follow(lab.config.clone());
+    let catch_up = |lab: &mut Lab, follower: &mut Store| {
+        for _ in 0..100 {
+            lab.idle(1);
+            lab.follow(follower);
+        }
+    };
+    let dir = lab.create(Ino::ROOT, "dir", FileType::Dir);
+    lab.create(dir, "old", FileType::File);
+    let snap = lab.snapshot();
+    lab.unlink(dir, "old");
+    catch_up(&mut lab, &mut follower);
+    lab.remove_snapshot(snap);
+    catch_up(&mut lab, &mut follower);
+    lab.trim();
+    catch_up(&mut lab, &mut follower);
+    lab.restart();
+    assert_eq!(lab.list(dir, HEAD), []);
+    fill(&mut lab, dir, 5);
+    catch_up(&mut lab, &mut follower);
+    follower.set_limits(Limits { cache_bytes: 1, ..lab.config.limits });
+    catch_up(&mut lab, &mut follower);
+    follower.take_over();
+    lab.replace(follower).unwrap();
+    assert_eq!(lab.list(dir, HEAD).len(), 5);
+}
+
+#[test]
 fn a_journal_that_is_torn_anywhere_in_a_split_loses_no_name() {
     let mut lab = Lab::new(1, Limits { split_size: 20, ..Limits::default() });
     let dir = lab.create(Ino::ROOT, "dir", FileType::Dir);

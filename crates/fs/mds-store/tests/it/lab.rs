@@ -101,6 +101,20 @@ impl Lab {
         panic!("the store does not open");
     }
 
+    /// Lets a follower take one step. Its reads are answered at once.
+    pub fn follow(&mut self, follower: &mut Store) {
+        follower.tick(self.now);
+        follower.step(self.now);
+        let mut answers = Vec::new();
+        while let Some(output) = follower.poll() {
+            let Output::Rados(id, ask) = output else { panic!("a follower says {output:?}") };
+            let writes = self.rados.writes;
+            answers.push((id, self.rados.execute(ask)));
+            assert_eq!(self.rados.writes, writes, "a follower writes");
+        }
+        answers.into_iter().for_each(|(id, answer)| follower.answer(id, answer));
+    }
+
     /// Kills the store, and starts another.
     pub fn replace(&mut self, successor: Store) -> Result<(), Failure> {
         self.rados.crash(&mut self.dice);

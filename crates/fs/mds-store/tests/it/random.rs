@@ -144,20 +144,6 @@ impl Run {
         Some(())
     }
 
-    /// Lets the follower take one step. Its reads are answered at once.
-    fn follow(&mut self) {
-        self.follower.tick(self.lab.now);
-        self.follower.step(self.lab.now);
-        let mut answers = Vec::new();
-        while let Some(output) = self.follower.poll() {
-            let Output::Rados(id, ask) = output else { panic!("a follower says {output:?}") };
-            let writes = self.lab.rados.writes;
-            answers.push((id, self.lab.rados.execute(ask)));
-            assert_eq!(self.lab.rados.writes, writes, "a follower writes");
-        }
-        answers.into_iter().for_each(|(id, answer)| self.follower.answer(id, answer));
-    }
-
     /// The successor has every durable request, and of the others the first few.
     fn crash(&mut self) {
         self.check_notices();
@@ -187,7 +173,7 @@ impl Run {
                 match self.lab.dice.below(200) {
                     0..20 => self.lab.tick(),
                     20..40 => self.lab.store.flush(),
-                    40..70 => self.follow(),
+                    40..70 => self.lab.follow(&mut self.follower),
                     70..73 => self.crash(),
                     73 => self.lab.store.trim_journal(),
                     _ => _ = self.lab.advance(),
