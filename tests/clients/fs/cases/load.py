@@ -70,11 +70,22 @@ def keep_open(source, path, ready, proceed):
 
 def hold(folder, count, ready, proceed):
     """Pins each file in the client's cache, and locks the first."""
-    limit = int(count) + 100
+    limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (limit, limit))
-    pinned = [os.open(f"{folder}/{name}", os.O_PATH) for name in names(count)]
-    fcntl.flock(os.open(f"{folder}/f0", os.O_RDWR), fcntl.LOCK_EX)
-    pause(ready, proceed)
+    # A process may hold only so many, so each hands the rest to a child.
+    rest, child = names(count), 0
+    while True:
+        pinned = [os.open(f"{folder}/{name}", os.O_PATH) for name in rest[: limit - 100]]
+        rest = rest[len(pinned) :]
+        if not rest or (child := os.fork()):
+            break
+        for fd in pinned:
+            os.close(fd)
+    if child:
+        assert os.waitpid(child, 0)[1] == 0
+    else:
+        fcntl.flock(os.open(f"{folder}/f0", os.O_RDWR), fcntl.LOCK_EX)
+        pause(ready, proceed)
     for fd in pinned:
         os.fstat(fd)
 

@@ -6,6 +6,7 @@
 # shellcheck source=tests/clients/fs/cases/lib.sh
 . "$(dirname "$0")/lib.sh"
 FILES=${FILES:-100000}
+is_holding() { ! is_gone "$holder" || die "X cannot open its files"; test -e "$T/ready"; }
 # hand_over FROM TO: one takeover, by the process that stood by.
 hand_over() {
   local gid began=$SECONDS
@@ -23,7 +24,7 @@ fs_mount "$X"; fs_mount "$Y"; id=$(client_status "$X" .id); address=$(client_sta
 say "X holds $FILES caps and a lock"
 mkdir "$X/d"; load create "$X/d" "$FILES"
 load hold "$X/d" "$FILES" "$T/ready" "$T/proceed" & holder=$!
-await 300 "X opens its files" test -e "$T/ready"
+await 300 "X opens its files" is_holding
 hand_over a b
 hand_over b a
 touch "$T/proceed"; wait $holder || die "X saw an error"
