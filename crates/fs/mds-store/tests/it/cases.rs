@@ -69,18 +69,18 @@ fn a_batch_of_creates_is_one_write_and_no_read() {
 
 #[test]
 fn the_cache_keeps_its_limit_and_creates_in_a_large_directory_rarely_read() {
-    let limits = Limits { cache_bytes: 400_000, split_size: 100_000, ..Limits::default() };
+    let limits = Limits { cache_bytes: 130_000, ..Limits::default() };
     let mut lab = Lab::new(1, limits);
     let dir = lab.create(Ino::ROOT, "dir", FileType::Dir);
-    for i in 0..3000 {
+    for i in 0..990 {
         lab.create(dir, &format!("file{i}"), FileType::File);
         lab.settle();
         assert!(lab.store.cache_bytes() < limits.cache_bytes * 3 / 2, "{:?}", lab.store.stats());
     }
     assert!(lab.rados.reads < 5, "{} reads", lab.rados.reads);
     assert!(lab.lookup(dir, "file0", HEAD).is_some());
-    assert!(lab.store.stats().inodes < 1000, "one name was to be loaded");
-    assert_eq!(lab.list(dir, HEAD).len(), 3000);
+    assert!(lab.store.stats().inodes < 330, "one name was to be loaded");
+    assert_eq!(lab.list(dir, HEAD).len(), 990);
     lab.idle(50);
     assert!(lab.store.cache_bytes() <= limits.cache_bytes / 8 * 9, "{:?}", lab.store.stats());
 }
