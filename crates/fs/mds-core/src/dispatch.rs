@@ -13,6 +13,7 @@ use types::mdsmap::state;
 
 /// A connection with more waiting messages is closed.
 const INBOX_MAX: usize = 1 << 20;
+const INBOX_BYTES_MAX: usize = 256 << 20;
 
 #[derive(PartialEq)]
 enum Outcome {
@@ -26,6 +27,7 @@ impl State {
             return;
         };
         let (client, waiting) = (connection.client(), connection.inbox.len() + self.recovery.replays.len());
+        let waiting_bytes = connection.inbox_bytes;
         let outcome = if self.phase < state::RECONNECT || (self.is_serving() && waiting > 0) {
             Ok(Outcome::Later)
         } else if self.is_serving() {
@@ -35,9 +37,12 @@ impl State {
         };
         let complaint = match outcome {
             Err(error) => format!("a malformed {}: {error}", kinds::name(message.header.kind)),
-            Ok(_) if waiting >= INBOX_MAX => format!("{INBOX_MAX} messages that must wait"),
+            Ok(_) if waiting >= INBOX_MAX || waiting_bytes >= INBOX_BYTES_MAX => {
+                format!("{waiting} messages of {waiting_bytes} bytes that must wait")
+            }
             Ok(Outcome::Handled) => return,
             Ok(Outcome::Later) => {
+                self.charge_inbox(id, &message);
                 return self.connections.get_mut(&id).map_or((), |c| c.inbox.push_back(message));
             }
         };
@@ -45,10 +50,17 @@ impl State {
         self.enqueue(id, Seq(0), Outgoing::Close);
     }
 
+    fn charge_inbox(&mut self, id: u64, message: &Message) {
+        if let Some(connection) = self.connections.get_mut(&id) {
+            connection.inbox_bytes += message.len();
+        }
+    }
+
     /// Tries the messages that wait on a connection again.
     pub(crate) fn retry_inbox(&mut self, id: u64) {
-        let inbox = self.connections.get_mut(&id).map(|connection| std::mem::take(&mut connection.inbox));
-        inbox.into_iter().flatten().for_each(|message| self.receive(id, message));
+        let Some(connection) = self.connections.get_mut(&id) else { return };
+        connection.inbox_bytes = 0;
+        std::mem::take(&mut connection.inbox).into_iter().for_each(|message| self.receive(id, message));
     }
 
     /// From `up:reconnect` until the rank is active.
@@ -66,7 +78,8 @@ impl State {
                     *message = Message::new(&request, denc::Features::ALL).with_tid(tid);
                     return Ok(Outcome::Later);
                 }
-                self.recovery.replays.push_back(self.new_request(client, tid, request, is_replay));
+                self.charge_inbox(id, message);
+                self.recovery.replays.push_back(self.new_request(client, message, request, is_replay));
             }
             kinds::CLIENT_SESSION if status == Some(Status::Open) => {
                 let message: MClientSession = message.decode()?;
@@ -130,7 +143,7 @@ impl State {
     ) -> Result<Outcome, DencError> {
         match message.header.kind {
             kinds::CLIENT_REQUEST => {
-                self.start_request(self.new_request(client, tid, message.decode()?, false))
+                self.start_request(self.new_request(client, message, message.decode()?, false))
             }
             kinds::CLIENT_CAPS => {
                 if let Err(wait) = self.cap_message(client, tid, &message.decode()?) {

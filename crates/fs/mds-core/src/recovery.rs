@@ -19,6 +19,8 @@ use types::mdsmap::state;
 const LOADS_MAX: usize = 64;
 /// Inodes that one step looks at.
 const SLICE: usize = 4096;
+/// A reconnect may bring twice `mds_max_caps_per_client`, and always so many: open files cannot be recalled.
+const RECONNECT_CAPS_MIN: usize = 1 << 16;
 
 impl State {
     /// The store is open: it has the sessions of the last daemon.
@@ -33,7 +35,10 @@ impl State {
     pub(crate) fn reconnect(&mut self, id: u64, message: &MClientReconnect) {
         let Some(peer) = self.connections.get(&id).map(|connection| connection.peer.clone()) else { return };
         let client = ClientId(peer.global_id);
+        let caps = self.caps.count_of(client) + message.caps.len();
+        let caps_max = self.settings.max_caps_per_client.saturating_mul(2).max(RECONNECT_CAPS_MIN);
         let refusal = match self.sessions.get(client) {
+            Some(_) if caps > caps_max => Some(format!("it brings more than {caps_max} caps")),
             Some(session) if session.status == Status::Reconnecting => self.refusal(&peer, &session.features),
             Some(session) if session.status == Status::Open => Some("it has lost its connection".into()),
             _ => Some("it has no session".into()),

@@ -12,23 +12,26 @@ use bytes::Bytes;
 use fs_types::client::{Created, MClientReply, MClientRequest, Op};
 use fs_types::{Caps, ClientId, Ino};
 use mds_store::Miss;
+use messages::Message;
 use types::Errno;
 
 /// A client with more unanswered requests is evicted. Real ones have one for each thread.
 const WAITING_MAX: usize = 1 << 16;
+const WAITING_BYTES_MAX: usize = 64 << 20;
 
 impl State {
     pub(crate) fn new_request(
         &self,
         client: ClientId,
-        tid: u64,
+        wire: &Message,
         message: MClientRequest,
         is_replay: bool,
     ) -> Request {
         Request {
             client,
-            tid,
+            tid: wire.header.tid,
             message,
+            bytes: wire.len(),
             arrived: self.now,
             is_replay,
             blocked: None,
@@ -50,10 +53,12 @@ impl State {
     pub(crate) fn start_request(&mut self, mut request: Request) {
         let (client, tid) = (request.client, request.tid);
         let own = self.requests.index.get(&client);
-        if own.is_some_and(|own| own.contains_key(&tid)) {
+        if own.is_some_and(|own| own.numbers.contains_key(&tid)) {
             return;
-        } else if own.is_some_and(|own| own.len() >= WAITING_MAX) {
-            let reason = format!("it has {WAITING_MAX} requests waiting");
+        } else if let Some(own) =
+            own.filter(|own| own.numbers.len() >= WAITING_MAX || own.bytes >= WAITING_BYTES_MAX)
+        {
+            let reason = format!("it has {} requests of {} bytes waiting", own.numbers.len(), own.bytes);
             return self.evict(client, &reason, self.settings.blocklist_on_timeout);
         }
         self.counters.requests += 1;
@@ -85,12 +90,12 @@ impl State {
 
     fn take_request(&mut self, number: u64) -> Option<Request> {
         let request = self.requests.waiting.remove(&number)?;
-        let index = &mut self.requests.index;
-        if index
-            .get_mut(&request.client)
-            .is_some_and(|own| own.remove(&request.tid).is_some() && own.is_empty())
-        {
-            index.remove(&request.client);
+        if let Some(own) = self.requests.index.get_mut(&request.client) {
+            own.numbers.remove(&request.tid);
+            own.bytes -= request.bytes;
+            if own.numbers.is_empty() {
+                self.requests.index.remove(&request.client);
+            }
         }
         Some(request)
     }
@@ -98,7 +103,9 @@ impl State {
     /// Forgets the requests of a client whose session is ending.
     pub(crate) fn abandon_requests(&mut self, client: ClientId) {
         self.recovery.replays.retain(|request| request.client != client);
-        for number in self.requests.index.remove(&client).into_iter().flat_map(|own| own.into_values()) {
+        for number in
+            self.requests.index.remove(&client).into_iter().flat_map(|own| own.numbers.into_values())
+        {
             let Some(request) = self.requests.waiting.remove(&number) else { continue };
             if let Some(blocked) = request.blocked {
                 self.waiters.cancel(blocked, Waiter::Request(number));
@@ -132,7 +139,9 @@ impl State {
     }
 
     fn keep_waiting(&mut self, number: u64, request: Request) {
-        self.requests.index.entry(request.client).or_default().insert(request.tid, number);
+        let own = self.requests.index.entry(request.client).or_default();
+        own.numbers.insert(request.tid, number);
+        own.bytes += request.bytes;
         self.requests.waiting.insert(number, request);
     }
 

@@ -43,6 +43,8 @@ pub(crate) struct Request {
     pub client: ClientId,
     pub tid: u64,
     pub message: MClientRequest,
+    /// Its size on the wire.
+    pub bytes: usize,
     pub arrived: Utime,
     /// An earlier daemon gave it an unsafe reply.
     pub is_replay: bool,
@@ -57,9 +59,16 @@ pub(crate) struct Request {
 #[derive(Debug, Default)]
 pub(crate) struct Requests {
     pub waiting: BTreeMap<u64, Request>,
-    /// Their numbers by client and `tid`.
-    pub index: BTreeMap<ClientId, BTreeMap<u64, u64>>,
+    pub index: BTreeMap<ClientId, ClientRequests>,
     pub last_number: u64,
+}
+
+/// The waiting requests of one client.
+#[derive(Debug, Default)]
+pub(crate) struct ClientRequests {
+    /// By `tid`.
+    pub numbers: BTreeMap<u64, u64>,
+    pub bytes: usize,
 }
 
 /// What is left to do after a failover.

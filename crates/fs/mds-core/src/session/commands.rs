@@ -5,7 +5,6 @@ use crate::state::State;
 use fs_types::ClientId;
 use fs_types::stored::SessionRecord;
 use serde_json::{Map, Value, json};
-use std::collections::BTreeMap;
 
 type Filter<'a> = Box<dyn Fn(ClientId, &Session, &SessionRecord) -> bool + 'a>;
 
@@ -67,7 +66,7 @@ impl State {
             "num_leases": self.leases.count_of(client),
             "num_caps": self.caps.count_of(client),
             "uptime": self.now.since(session.opened).as_secs_f64(),
-            "requests_in_flight": self.requests.index.get(&client).map_or(0, BTreeMap::len),
+            "requests_in_flight": self.requests.index.get(&client).map_or(0, |own| own.numbers.len()),
             "num_completed_requests": record.completed_requests.len(),
             "num_completed_flushes": record.completed_flushes.len(),
             "reconnecting": session.status == Status::Reconnecting,

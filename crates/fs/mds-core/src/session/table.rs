@@ -26,6 +26,8 @@ pub(crate) struct Connection {
     pub peer: Arc<ClientPeer>,
     /// Messages that wait for a later state of the rank, or behind a flush whose inode is being loaded.
     pub inbox: VecDeque<Message>,
+    /// The bytes of those messages, and of the requests that it has repeated.
+    pub inbox_bytes: usize,
     /// Each entry waits until the journal is durable up to its number.
     pub outbox: VecDeque<(Seq, Outgoing)>,
     /// Its close is on the way; what it sends is ignored.
@@ -37,6 +39,7 @@ impl Connection {
         Connection {
             peer: Arc::new(peer),
             inbox: VecDeque::new(),
+            inbox_bytes: 0,
             outbox: VecDeque::new(),
             is_closing: false,
         }

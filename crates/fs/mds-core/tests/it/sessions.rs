@@ -152,3 +152,31 @@ fn a_stopping_rank_lets_writers_flush_first() {
     lab.mount(20, "allow *", &[]);
     assert_eq!(target(&lab.call(20, &getattr(file))).size, 77);
 }
+
+#[test]
+fn what_a_client_keeps_waiting_is_bounded_in_bytes() {
+    let mut lab = Lab::new();
+    let file = lab.create(X, "f");
+    let large = MClientRequest { data: vec![0; 8 << 20].into(), ..getattr(file) };
+    (0..8).for_each(|_| _ = lab.submit(Y, &large));
+    assert!(!lab.client(Y).is_closed);
+    lab.submit(Y, &large);
+    assert!(lab.client(Y).is_closed && !lab.client(X).is_closed);
+
+    lab.fail_over();
+    lab.connect(X, "allow *");
+    let large = messages::Message::new(&large, denc::Features::ALL);
+    (0..33).for_each(|_| lab.send_raw(X, large.clone()));
+    assert!(lab.client(X).is_closed);
+}
+
+#[test]
+fn a_reconnect_with_caps_beyond_all_limits_is_refused() {
+    let mut lab = Lab::with(Settings { max_caps_per_client: 5, ..Settings::default() });
+    lab.wait(1);
+    lab.fail_over();
+    lab.connect(X, "allow *");
+    let caps = (0..70_000).map(|n| CapReconnect { ino: Ino((1 << 40) + n), ..CapReconnect::default() });
+    lab.send(X, &MClientReconnect { caps: caps.collect(), ..MClientReconnect::default() }, 0);
+    assert_eq!((lab.has_session(X), lab.rank.counters().caps), (false, 0));
+}
