@@ -28,6 +28,9 @@ use tokio::sync::{Notify, oneshot};
 use types::{AddrVec, EntityAddr, EntityType, OsdId};
 
 const CHORES_INTERVAL: Duration = Duration::from_millis(90);
+/// Freed memory stays for so long after a commit. Writes come in bursts, and each huge page that has to be
+/// faulted in again stops the OSD for up to some milliseconds.
+const KEEP_MEMORY: Duration = Duration::from_secs(30);
 
 /// An answer to an admin command: code, text, output.
 pub type CommandReply = (i32, String, Bytes);
@@ -103,6 +106,7 @@ pub struct Shell {
     turn_end: Rc<Notify>,
     flush_wanted: Cell<bool>,
     idle: RefCell<IdleMemory>,
+    keep_memory_until: Cell<Duration>,
 }
 
 fn session_id(net: Net, conn: &Connection) -> SessionId {
@@ -138,6 +142,7 @@ impl Shell {
             turn_end: Rc::new(Notify::new()),
             flush_wanted: Cell::new(false),
             idle: RefCell::default(),
+            keep_memory_until: Cell::new(Duration::ZERO),
         })
     }
 
@@ -385,6 +390,7 @@ impl Shell {
             (store.take_fetched(), store.failure())
         };
         if !tokens.is_empty() {
+            self.keep_memory_until.set(System::mono() + KEEP_MEMORY);
             self.gather(OsdEvent::Committed(tokens));
         }
         if !fetched.is_empty() {
@@ -415,7 +421,9 @@ impl Shell {
         self.gather(OsdEvent::Tick);
         self.flush();
         if chores_due {
-            self.idle.borrow_mut().tick();
+            if System::mono() >= self.keep_memory_until.get() {
+                self.idle.borrow_mut().tick();
+            }
             self.store.borrow_mut().tick();
         }
         self.wake_in.get()
