@@ -133,8 +133,8 @@ impl Store {
         let Load { at, scope, header, mut values } = load;
         match denc::from_bytes::<Fnode>(&header) {
             Ok(fnode) if read.is_ok() => self.take_header(at, fnode),
-            // A replay may bring a name that its writer dropped without an event, before a split. Its eviction
-            // makes the new fragment look incomplete, although that has no object yet.
+            // A replay may bring a name that its writer dropped without an event, before a split. Its
+            // eviction makes the new fragment look incomplete, although that has no object yet.
             _ if read != Err(Errno::EIO) && header.is_empty() && self.is_only_in_journal(at) => {}
             _ => {
                 self.loads.damaged.insert(at);

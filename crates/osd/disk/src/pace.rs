@@ -6,8 +6,8 @@
 //! whoever queued it. On a slow device, after a write that took long, and when many transactions wait (the
 //! store's thread is busy then, and the hand-over is shared by many) the journal's thread does it.
 //!
-//! While clients write, a slice of a checkpoint runs right behind the replies of a commit. The next request is
-//! farthest away then.
+//! While clients write, a slice of a checkpoint runs right behind the replies of a commit. The next request
+//! is farthest away then.
 
 use std::time::{Duration, Instant};
 use store_core::{Dev, IoBatch, IoStep, Urgency};

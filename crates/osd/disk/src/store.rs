@@ -301,8 +301,8 @@ impl DiskStore {
         self.reader.start(|| self.store.poll_read());
         self.fetched.extend(std::iter::from_fn(|| self.store.poll_fetched()));
     }
-    /// What takes this thread's time, and so comes behind the turn's sends: a record that the journal's thread
-    /// need not write, and a step of the background work. The wake hook is called when there is news.
+    /// What takes this thread's time, and so comes behind the turn's sends: a record that the journal's
+    /// thread need not write, and a step of the background work. The wake hook is called when there is news.
     pub fn end_turn(&mut self) {
         self.write_due();
         if self.pace.admit_background(Instant::now(), self.store.urgency()) && self.step_background() {

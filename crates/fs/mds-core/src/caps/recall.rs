@@ -21,8 +21,9 @@ impl State {
         limit.saturating_sub(self.caps.count_of(client))
     }
 
-    /// True when a request would pin one more inode in a cache that is well above its limit, for a client that
-    /// holds at least its share of the caps. It is delayed, not stopped: the client may need its end to drop any.
+    /// True when a request would pin one more inode in a cache that is well above its limit, for a client
+    /// that holds at least its share of the caps. It is only delayed: the client may need its end to drop
+    /// any.
     pub(crate) fn is_throttled(&self, client: ClientId, op: &Op) -> bool {
         let pins = matches!(op, Op::Lookup(_) | Op::Create(_) | Op::Mknod(_) | Op::Mkdir(_) | Op::Symlink);
         pins && self.store.cache_bytes() / 17 > self.settings.store.cache_bytes / 16
