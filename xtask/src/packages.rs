@@ -41,6 +41,9 @@ pub const LIBVIRT: &[&str] =
 /// The stock client of the cloud's services, and the tools that reach its servers.
 pub const OPENSTACK: &[&str] = &["python3-openstackclient", "openssh-client", "iputils-ping"];
 
+/// OpenStack's own tests of its APIs.
+pub const TEMPEST: &[&str] = &["tempest"];
+
 /// Hosts with systemd and disks, on this machine.
 pub const LAB: &[&str] = &["mmdebstrap", "dpkg-dev", "systemd-container", "xfsprogs", "iproute2", "procps"];
 
@@ -86,6 +89,7 @@ pub const ALL: &[&[&str]] = &[
     FILE_SYSTEM,
     LIBVIRT,
     OPENSTACK,
+    TEMPEST,
     GUESTS,
     LAB,
     TOOLS,

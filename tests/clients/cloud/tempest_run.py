@@ -1,0 +1,294 @@
+"""Runs tempest's API tests against a cloud of `loligo up --cloud`, and judges them by support/tempest_expected.txt.
+
+usage: tempest_run.py CLOUD_DIR (GROUP | FILE | REGEX)...
+
+A group is identity, image, volume, compute or network. A file has a test's or a class's name on each line.
+WORKERS classes run at once (4). Tempest is imported once, and the workers are forks: its own runner imports it in each.
+"""
+
+import collections
+import configparser
+import dataclasses
+import functools
+import http.server
+import importlib
+import multiprocessing
+import os
+import pathlib
+import re
+import sys
+import threading
+import time
+import types
+import unittest
+import warnings
+from collections.abc import Iterator
+
+from o_http import IMAGES, Cloud, openrc
+
+GROUPS = ["identity", "image", "volume", "compute", "network"]
+EXPECTED = pathlib.Path(__file__).parent / "support/tempest_expected.txt"
+DISK = b"no guest" * 131072
+# Tempest's shortest interval between two looks at a status is a second.
+POLL_SECONDS = 0.2
+
+
+@dataclasses.dataclass
+class Verdict:
+    """The end of a test, or of a class's tear-down."""
+
+    name: str
+    result: str  # passed, failed or skipped
+    reason: str = ""
+
+
+@dataclasses.dataclass
+class Expectation:
+    """A line of tempest_expected.txt."""
+
+    kind: str
+    pattern: str
+    reason: str
+
+    def covers(self, name: str) -> bool:
+        return bool(re.search(self.pattern, name))
+
+
+def lines_of(path: pathlib.Path) -> list[str]:
+    return [line.strip() for line in path.read_text().splitlines() if line.strip() and not line.startswith("#")]
+
+
+def flags(on: str, off: str = "") -> dict[str, bool]:
+    return dict.fromkeys(on.split(), True) | dict.fromkeys(off.split(), False)
+
+
+def serve_disk(folder: pathlib.Path) -> str:
+    """The URL of a disk image on a web server of this process."""
+
+    class Quiet(http.server.SimpleHTTPRequestHandler):
+        def log_message(self, *_: object) -> None:
+            pass
+
+    folder.mkdir()
+    (folder / "disk.img").write_bytes(DISK)
+    server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), functools.partial(Quiet, directory=folder))
+    threading.Thread(target=server.serve_forever, daemon=True).start()
+    return f"http://127.0.0.1:{server.server_port}/disk.img"
+
+
+def configure(folder: pathlib.Path) -> None:
+    """Makes the images, flavors and networks that tempest needs, and its configuration."""
+    cloud, login, home = Cloud(folder), openrc(folder), folder / "tempest"
+    home.mkdir(mode=0o700)
+
+    def image(name: str) -> str:
+        body = {"name": name, "disk_format": "raw", "container_format": "bare", "visibility": "public"}
+        made = cloud.ok("POST", IMAGES, body)["id"]
+        cloud.ok("PUT", f"{IMAGES}/{made}/file", DISK)
+        return made
+
+    def flavor(name: str, ram: int) -> str:
+        cloud.ok("POST", "/compute/v2.1/flavors", {"flavor": {"id": name, "name": name, "ram": ram, "disk": 1, "vcpus": 1}})
+        return name
+
+    def network(name: str, cidr: str, more: dict[str, object]) -> str:
+        made = cloud.ok("POST", "/network/v2.0/networks", {"network": {"name": name, **more}})["network"]["id"]
+        subnet = {"name": name, "network_id": made, "ip_version": 4, "cidr": cidr, "enable_dhcp": False}
+        cloud.ok("POST", "/network/v2.0/subnets", {"subnet": subnet})
+        return made
+
+    network("tempest-net", "10.80.0.0/16", {"shared": True})
+    provider = {"router:external": True, "provider:network_type": "flat", "provider:physical_network": "tempest"}
+    extensions = [e["alias"] for e in cloud.ok("GET", "/network/v2.0/extensions")["extensions"]]
+    waits = {"build_timeout": 30 * int(os.environ.get("PATIENCE", "1")), "build_interval": 1}
+    disk_url, config = serve_disk(home / "web"), configparser.ConfigParser(interpolation=None)
+    config.read_dict(
+        {
+            "DEFAULT": {"log_file": folder / "log/tempest.log"},
+            "oslo_concurrency": {"lock_path": home},
+            "auth": {
+                "admin_username": login["OS_USERNAME"],
+                "admin_password": login["OS_PASSWORD"],
+                "admin_project_name": login["OS_PROJECT_NAME"],
+                "admin_domain_name": "Default",
+                "create_isolated_networks": False,
+                "tempest_roles": "member",
+            },
+            "identity": {"uri_v3": login["OS_AUTH_URL"], "region": login["OS_REGION_NAME"], "v3_endpoint_type": "public"},
+            "identity-feature-enabled": flags("access_rules"),
+            "service_available": flags("cinder glance nova neutron", "swift horizon"),
+            "image": {"disk_formats": "raw,qcow2,iso", "container_formats": "bare", "http_image": disk_url} | waits,
+            "image-feature-enabled": flags("import_image"),
+            "volume": {
+                "min_microversion": "3.0",
+                "max_microversion": "3.70",
+                "storage_protocol": "ceph",
+                "backend_names": "ceph",
+                "manage_volume_ref": "source-name,volume-%s",
+                "manage_snapshot_ref": "source-name,snapshot-%s",
+            }
+            | waits,
+            "volume-feature-enabled": flags("manage_volume manage_snapshot extend_attached_volume"),
+            "network": {
+                "public_network_id": network("tempest-ext", "10.81.0.0/16", provider),
+                "floating_network_name": "tempest-ext",
+            }
+            | waits,
+            "network-feature-enabled": flags("ipv6_subnet_attributes") | {"api_extensions": ",".join(extensions)},
+            "compute": {
+                "fixed_network_name": "tempest-net",
+                "image_ref": image("tempest-1"),
+                "image_ref_alt": image("tempest-2"),
+                "flavor_ref": flavor("tempest-1", 128),
+                "flavor_ref_alt": flavor("tempest-2", 160),
+                "min_microversion": "2.1",
+                "max_microversion": "2.93",
+                "hypervisor_type": "QEMU",
+            }
+            | waits,
+            # One host, and no guest to log in to.
+            "compute-feature-enabled": flags(
+                "resize volume_multiattach stable_rescue", "cold_migration live_migration attach_encrypted_volume"
+            ),
+            "validation": flags("", "run_validation"),
+        }
+    )
+    with open(home / "tempest.conf", "w") as file:
+        config.write(file)
+    os.environ["TEMPEST_CONFIG_DIR"] = str(home)
+
+
+def shorten_waits() -> None:
+    """Tempest polls more often, and Debian's patch does not sleep 10 s before each subnet is deleted."""
+    sleeps = {
+        "common.waiters": POLL_SECONDS,
+        "lib.common.rest_client": POLL_SECONDS,
+        "lib.services.network.subnets_client": 0,
+    }
+    for name, most in sleeps.items():
+        clock = vars(time) | {"sleep": lambda seconds, most=most: time.sleep(min(seconds, most))}
+        importlib.import_module(f"tempest.{name}").time = types.SimpleNamespace(**clock)
+
+
+def name_of(test: unittest.TestCase) -> str:
+    return test.id().partition("[")[0]
+
+
+def flatten(suite: unittest.TestSuite) -> Iterator[unittest.TestCase]:
+    for test in suite:
+        yield from flatten(test) if isinstance(test, unittest.TestSuite) else [test]
+
+
+def select(words: list[str]) -> list[unittest.TestCase]:
+    """The tests that these arguments name. Each must name some."""
+    patterns = []
+    for word in words:
+        if word in GROUPS:
+            patterns.append(rf"^tempest\.api\.{word}\.")
+        elif os.path.isfile(word):
+            patterns += [rf"^{re.escape(name)}(\.|$)" for name in lines_of(pathlib.Path(word))]
+        else:
+            patterns.append(word)
+    root, loader = pathlib.Path(importlib.import_module("tempest").__file__).parent, unittest.TestLoader()
+    tests = [test for group in GROUPS for test in flatten(loader.discover(root / "api" / group, top_level_dir=root.parent))]
+    assert not loader.errors, f"FAILED: {loader.errors[0]}"
+    names = [name_of(test) for test in tests]
+    chosen = set()
+    for pattern in patterns:
+        found = set(filter(re.compile(pattern).search, names))
+        assert found, f"FAILED: no test is named {pattern}"
+        chosen |= found
+    return list({name: test for name, test in zip(names, tests, strict=True) if name in chosen}.values())
+
+
+def cause(trace: str) -> str:
+    """A traceback's last line in a test, and its exception."""
+    trace = trace[max(trace.find("Traceback (most recent call last)"), 0) :]
+    places = re.findall(r'File ".*/tempest/(api/.*)", line (\d+)', trace.partition("\n\n")[0])
+    exception = [line for line in trace.splitlines() if line and not line.startswith(("  ", "Traceback", "}}}"))]
+    return " ".join([*map(":".join, places[-1:]), *exception])[:900]
+
+
+# By class. The workers inherit it.
+CLASSES: dict[str, list[unittest.TestCase]] = collections.defaultdict(list)
+
+
+def run_class(name: str) -> tuple[list[Verdict], float]:
+    """The verdicts of a class, and its seconds. Its tests share the fate of its set-up."""
+    began, result = time.monotonic(), unittest.TestResult()
+    verdicts = {name_of(test): Verdict(name_of(test), "passed") for test in CLASSES[name]}
+    unittest.TestSuite(CLASSES[name]).run(result)
+    ends = [(test, "skipped", why) for test, why in result.skipped]
+    ends += [(test, "failed", cause(trace)) for test, trace in result.errors + result.failures + result.expectedFailures]
+    for test, end, why in ends:
+        if test.id().startswith("setUpClass"):
+            concerned = list(verdicts)
+        else:
+            concerned = [f"{name}.tearDownClass" if test.id().startswith("tearDownClass") else name_of(test)]
+        verdicts |= {each: Verdict(each, end, why) for each in concerned}
+    return list(verdicts.values()), time.monotonic() - began
+
+
+def run(tests: list[unittest.TestCase], expected: list[Expectation]) -> list[Verdict]:
+    """Runs the tests, and prints each failure that is not expected."""
+    for test in tests:
+        CLASSES[name_of(test).rpartition(".")[0]].append(test)
+    verdicts = []
+    with multiprocessing.get_context("fork").Pool(int(os.environ.get("WORKERS", "4"))) as pool:
+        for of_class, seconds in pool.imap_unordered(run_class, sorted(CLASSES, key=lambda name: -len(CLASSES[name]))):
+            verdicts += of_class
+            if seconds > 20:
+                print(f"{seconds:.0f} s: {of_class[0].name.rpartition('.')[0]}", flush=True)
+            by_cause = collections.defaultdict(list)
+            for verdict in unexpected(of_class, expected):
+                by_cause[verdict.reason].append(verdict.name)
+            for reason, names in by_cause.items():
+                more = f" and {len(names) - 1} more of its class" if names[1:] else ""
+                print(f"FAILED: {names[0]}{more}\n    {reason}", flush=True)
+    return verdicts
+
+
+def unexpected(verdicts: list[Verdict], expected: list[Expectation]) -> list[Verdict]:
+    return [v for v in verdicts if v.result == "failed" and not any(line.covers(v.name) for line in expected)]
+
+
+def report(verdicts: list[Verdict], expected: list[Expectation]) -> bool:
+    """Prints the counts. True if all went as expected."""
+    for reason, count in collections.Counter(v.reason for v in verdicts if v.result == "skipped").most_common():
+        print(f"skipped {count}: {reason:.140}")
+    is_good = any(v.result == "passed" for v in verdicts)
+    for line in expected:
+        results = [v.result for v in verdicts if line.covers(v.name)]
+        if "failed" in results:
+            print(f"failed as expected {results.count('failed')}: {line.reason}")
+        elif "passed" in results:
+            print(f"FAILED: {line.pattern} passes; remove it from {EXPECTED.name}")
+            is_good = False
+    for group in GROUPS:
+        own = [v for v in verdicts if v.name.startswith(f"tempest.api.{group}.")]
+        counts, bad = collections.Counter(v.result for v in own), len(unexpected(own, expected))
+        if own:
+            known = counts["failed"] - bad
+            print(f"-- {group}: {counts['passed']} passed, {bad} failed, {known} failed as expected, {counts['skipped']} skipped")
+        is_good &= bad == 0
+    return is_good
+
+
+def main() -> None:
+    warnings.simplefilter("ignore")
+    folder, expected = pathlib.Path(sys.argv[1]), [Expectation(*line.split(maxsplit=2)) for line in lines_of(EXPECTED)]
+    configure(folder)
+    shorten_waits()
+    tests = select(sys.argv[2:])
+    for line in expected:
+        left_out = [test for test in tests if line.kind == "unrun" and line.covers(name_of(test))]
+        if left_out:
+            print(f"not run {len(left_out)}: {line.reason}")
+            tests = [test for test in tests if not line.covers(name_of(test))]
+    verdicts = run(tests, expected)
+    (folder / "log/tempest.tsv").write_text("".join(f"{v.result}\t{v.name}\t{v.reason}\n" for v in verdicts))
+    sys.exit(not report(verdicts, expected))
+
+
+if __name__ == "__main__":
+    main()
