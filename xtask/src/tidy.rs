@@ -89,6 +89,7 @@ const RINGS: &[(u8, &[&str])] = &[
 const CLOUD: &[&str] = &[
     "cloud-api",
     "cloud-state",
+    "cloud-route",
     "cloud-identity",
     "cloud-image",
     "cloud-volume",

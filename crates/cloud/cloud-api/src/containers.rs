@@ -1,5 +1,6 @@
 //! Forms around other forms: optional fields, lists and maps.
 
+use crate::object::{Reader, Record};
 use crate::wire::{Invalid, Minor, Parse, Property, Render, Wire};
 use serde_json::{Map, Value as Json, json};
 use std::collections::BTreeMap;
@@ -47,6 +48,27 @@ impl<T: Parse> Parse for Nullable<T> {
     }
 }
 
+/// A field that may be left out, but not be null.
+pub struct NonNull<T>(PhantomData<T>);
+
+impl<T: Wire> Wire for NonNull<T> {
+    type Value = Option<T::Value>;
+    fn schema(minor: Minor) -> Json {
+        T::schema(minor)
+    }
+}
+impl<T: Parse> Parse for NonNull<T> {
+    fn parse(json: &Json, minor: Minor) -> Result<Self::Value, Invalid> {
+        T::parse(json, minor).map(Some)
+    }
+    fn absent(_: Minor) -> Option<Self::Value> {
+        Some(None)
+    }
+    fn null(_: Minor) -> Option<Self::Value> {
+        None
+    }
+}
+
 /// A field that is empty, zero or false if it is left out.
 pub struct Defaulted<T>(PhantomData<T>);
 
@@ -81,6 +103,73 @@ impl<T: Parse, const MAX: usize> Parse for List<T, MAX> {
             return Err(Invalid::because(json, &format!("is too long: the most is {MAX} items")));
         }
         items.iter().map(|item| T::parse(item, minor)).collect()
+    }
+}
+
+/// All values of a query's key, which may come any number of times.
+pub struct Repeated<T>(PhantomData<T>);
+
+impl<T: Wire> Wire for Repeated<T> {
+    type Value = Vec<T::Value>;
+    fn schema(minor: Minor) -> Json {
+        Vec::<T>::schema(minor)
+    }
+}
+impl<T: Parse> Parse for Repeated<T> {
+    fn parse(json: &Json, minor: Minor) -> Result<Self::Value, Invalid> {
+        List::<T, { usize::MAX }>::parse(json, minor)
+    }
+    fn absent(_: Minor) -> Option<Self::Value> {
+        Some(Vec::new())
+    }
+    fn take(reader: &mut Reader<'_>, name: &'static str) -> Result<Self::Value, Invalid> {
+        reader.all_named::<Self>(name)
+    }
+}
+
+/// A map in a request: at most `MAX` values of the form `V`, under keys of the form `K`.
+pub struct MapOf<K, V, const MAX: usize>(PhantomData<(K, V)>);
+
+impl<K: Wire, V: Wire, const MAX: usize> Wire for MapOf<K, V, MAX> {
+    type Value = BTreeMap<String, V::Value>;
+    fn schema(minor: Minor) -> Json {
+        json!({
+            "type": "object", "propertyNames": K::schema(minor), "additionalProperties": V::schema(minor),
+            "maxProperties": MAX,
+        })
+    }
+}
+impl<K: Parse<Value = String>, V: Parse, const MAX: usize> Parse for MapOf<K, V, MAX> {
+    fn parse(json: &Json, minor: Minor) -> Result<Self::Value, Invalid> {
+        let object = json.as_object().ok_or_else(|| Invalid::not_of_type(json, "object"))?;
+        if object.len() > MAX {
+            return Err(Invalid::because(json, &format!("has too many properties: the most is {MAX}")));
+        }
+        let entry = |key: &String| {
+            Ok((K::parse(&key.as_str().into(), minor)?, crate::object::field::<V>(object, key, minor)?))
+        };
+        object.keys().map(entry).collect()
+    }
+}
+
+/// The fields of an `Open` object that it does not declare, as a map of the form `T`. It comes last.
+pub struct Rest<T>(PhantomData<T>);
+
+impl<T: Wire> Wire for Rest<T> {
+    type Value = T::Value;
+    fn schema(minor: Minor) -> Json {
+        T::schema(minor)
+    }
+}
+impl<T: Parse> Parse for Rest<T> {
+    fn parse(json: &Json, minor: Minor) -> Result<T::Value, Invalid> {
+        T::parse(json, minor)
+    }
+    fn take(reader: &mut Reader<'_>, _: &'static str) -> Result<T::Value, Invalid> {
+        T::parse(&reader.rest(), reader.minor())
+    }
+    fn accepted(_: &str, minor: Minor) -> Vec<Property> {
+        vec![Property::others(T::schema(minor)["additionalProperties"].take())]
     }
 }
 
@@ -131,7 +220,7 @@ impl<T: Render> Render for Omit<T> {
     }
 }
 
-/// An object in a response whose fields stand in the object around it.
+/// An object whose fields stand in the object around it. In a response it may also be a map.
 pub struct Flatten<T>(PhantomData<T>);
 
 impl<T: Wire> Wire for Flatten<T> {
@@ -150,12 +239,36 @@ impl<T: Render> Render for Flatten<T> {
         }
     }
     fn properties(_: &str, minor: Minor) -> Vec<Property> {
-        let object = T::schema(minor);
-        let property = |(name, schema): (&String, &Json)| Property {
-            is_required: object["required"].as_array().is_some_and(|all| all.iter().any(|n| n == name)),
-            name: name.clone(),
-            schema: schema.clone(),
-        };
-        object["properties"].as_object().into_iter().flatten().map(property).collect()
+        let mut object = T::schema(minor);
+        let others = Some(object["additionalProperties"].take()).filter(|others| *others != false);
+        Property::all_of(&object).into_iter().chain(others.map(Property::others)).collect()
+    }
+}
+impl<T: Record + Parse> Parse for Flatten<T> {
+    fn parse(json: &Json, minor: Minor) -> Result<T, Invalid> {
+        T::parse(json, minor)
+    }
+    fn take(reader: &mut Reader<'_>, _: &'static str) -> Result<T, Invalid> {
+        T::take_fields(reader)
+    }
+    fn accepted(_: &str, minor: Minor) -> Vec<Property> {
+        Property::all_of(&T::schema(minor))
+    }
+}
+
+/// A rendered `T`, of which the client has selected some fields (`?fields=`).
+pub struct Selected<T>(PhantomData<T>);
+
+impl<T: Wire> Wire for Selected<T> {
+    type Value = Json;
+    fn schema(minor: Minor) -> Json {
+        let mut schema = T::schema(minor);
+        schema["required"] = json!([]);
+        schema
+    }
+}
+impl<T: Wire> Render for Selected<T> {
+    fn render(value: Json, _: Minor) -> Json {
+        value
     }
 }

@@ -27,14 +27,18 @@
 
 pub mod compute;
 mod containers;
+mod links;
 mod macros;
 pub mod object;
 mod response;
 mod scalars;
+mod times;
 mod wire;
 
-pub use containers::{Defaulted, Flatten, List, Nullable, Omit};
-pub use response::{Accepted, NoContent, Response, Success};
-pub use scalars::{Count, Flag, Id, Ignored, Integer, Text, Uuid, is_uuid, parse_integer};
+pub use containers::{Defaulted, Flatten, List, MapOf, NonNull, Nullable, Omit, Repeated, Rest, Selected};
+pub use links::{Link, Relation};
+pub use response::{Accepted, Created, NoContent, Response, Success};
+pub use scalars::{Between, Count, Flag, Id, Ignored, Integer, Switch, Text, Uuid, is_uuid, parse_integer};
 pub use serde_json::Value as Json;
-pub use wire::{Invalid, Minor, Parse, Render, Wire};
+pub use times::{NaiveTimestamp, SecondsTimestamp, Timestamp};
+pub use wire::{Cause, Invalid, Minor, Parse, Render, Wire};

@@ -3,8 +3,8 @@
 //! A field is `name: Form as "wireName" where VERSIONS,`. Without `as` its name is the wire name. `VERSIONS`
 //! is a pattern of minor versions, such as `19..`, `..47` or `32 | 42..`; without `where` it is in all.
 
-/// Declares objects in requests. Each is [`Open` or `Closed`](crate::object::Extent). A field that only some
-/// microversions have must be one that can be left out.
+/// Declares objects in requests, and queries. Each is [`Open` or `Closed`](crate::object::Extent). A field
+/// that only some microversions have must be one that can be left out.
 #[macro_export]
 macro_rules! request {
     ($(
@@ -20,24 +20,29 @@ macro_rules! request {
         impl $crate::Wire for $name {
             type Value = $name;
             fn schema(_minor: $crate::Minor) -> $crate::Json {
-                let properties: &[Option<$crate::object::Property>] = &[$(
+                let properties: &[Option<Vec<$crate::object::Property>>] = &[$(
                     $crate::is_offered!(_minor $(, $versions)?)
-                        .then(|| $crate::object::property::<$form>($crate::wire_name!($field $($wire)?), _minor)),
+                        .then(|| <$form as $crate::Parse>::accepted($crate::wire_name!($field $($wire)?), _minor)),
                 )*];
-                $crate::object::schema(properties.iter().flatten().cloned(), $crate::object::Extent::$extent)
+                $crate::object::schema(properties.iter().flatten().flatten().cloned(), $crate::object::Extent::$extent)
+            }
+        }
+
+        impl $crate::object::Record for $name {
+            const EXTENT: $crate::object::Extent = $crate::object::Extent::$extent;
+            fn take_fields(_reader: &mut $crate::object::Reader<'_>) -> Result<$name, $crate::Invalid> {
+                Ok($name {$(
+                    $field: _reader.field::<$form>(
+                        $crate::wire_name!($field $($wire)?),
+                        $crate::is_offered!(_reader.minor() $(, $versions)?),
+                    )?,
+                )*})
             }
         }
 
         impl $crate::Parse for $name {
             fn parse(json: &$crate::Json, minor: $crate::Minor) -> Result<$name, $crate::Invalid> {
-                let mut reader = $crate::object::Reader::new(json, minor)?;
-                let parsed = $name {$(
-                    $field: reader.field::<$form>(
-                        $crate::wire_name!($field $($wire)?),
-                        $crate::is_offered!(minor $(, $versions)?),
-                    )?,
-                )*};
-                reader.finish($crate::object::Extent::$extent).map(|()| parsed)
+                $crate::object::Reader::new(json, minor)?.record()
             }
         }
     )*};

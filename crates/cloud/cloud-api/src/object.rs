@@ -1,7 +1,7 @@
 //! JSON objects, field by field: the code behind [`request!`](crate::request) and
 //! [`response!`](crate::response!).
 
-use crate::wire::{Invalid, Minor, Parse, shortened};
+use crate::wire::{Cause, Invalid, Minor, Parse, Wire, shortened};
 use serde_json::{Value as Json, json};
 
 pub use crate::wire::Property;
@@ -18,27 +18,61 @@ pub enum Extent {
     Closed,
 }
 
+/// A type that [`request!`](crate::request) has declared.
+pub trait Record: Wire<Value = Self> + Sized {
+    /// What becomes of other fields.
+    const EXTENT: Extent;
+    /// Takes its fields.
+    fn take_fields(reader: &mut Reader<'_>) -> Result<Self, Invalid>;
+}
+
 /// Reads the field `name` of an object.
 pub fn field<T: Parse>(object: &Object, name: &str, minor: Minor) -> Result<T::Value, Invalid> {
-    let value = match object.get(name) {
-        None => T::absent(minor),
-        Some(Json::Null) => T::null(minor),
-        Some(json) => Some(T::parse(json, minor).map_err(|invalid| invalid.within(name))?),
+    value::<T>(object, name, object.get(name), minor)
+}
+
+fn value<T: Parse>(
+    object: &Object,
+    name: &str,
+    json: Option<&Json>,
+    minor: Minor,
+) -> Result<T::Value, Invalid> {
+    let Some(json) = json else {
+        return T::absent(minor).ok_or_else(|| Invalid {
+            cause: Cause::Missing(name.to_owned()),
+            ..Invalid::new(&object.clone().into(), format!("'{name}' is a required property"))
+        });
     };
-    value.ok_or_else(|| Invalid::new(&object.clone().into(), format!("'{name}' is a required property")))
+    match json.is_null().then(|| T::null(minor)).flatten() {
+        Some(value) => Ok(value),
+        None => T::parse(json, minor).map_err(|invalid| invalid.within(name)),
+    }
 }
 
 /// Refuses an object that has other fields than these.
 pub fn check_known(object: &Object, known: &[&str]) -> Result<(), Invalid> {
     let Some(name) = object.keys().find(|name| !known.contains(&name.as_str())) else { return Ok(()) };
-    let reason = format!("Additional properties are not allowed ('{}' was unexpected)", shortened(name));
-    Err(Invalid::new(&object.clone().into(), reason))
+    let name = shortened(name);
+    let reason = format!("Additional properties are not allowed ('{name}' was unexpected)");
+    Err(Invalid { cause: Cause::Unknown(name), ..Invalid::new(&object.clone().into(), reason) })
 }
 
-/// Reads an object, and remembers which fields were asked for.
+/// A query as [`Reader::of_query`] takes it: each key with the list of its values.
+pub fn of_query(pairs: impl Iterator<Item = (String, String)>) -> Object {
+    let mut object = Object::new();
+    for (key, value) in pairs {
+        if let Json::Array(values) = object.entry(key).or_insert_with(|| json!([])) {
+            values.push(value.into());
+        }
+    }
+    object
+}
+
+/// Reads an object or a query, and remembers which fields were taken.
 pub struct Reader<'a> {
     object: &'a Object,
     minor: Minor,
+    is_query: bool,
     known: Vec<&'static str>,
 }
 
@@ -46,43 +80,64 @@ impl<'a> Reader<'a> {
     /// Refuses all but an object.
     pub fn new(json: &'a Json, minor: Minor) -> Result<Reader<'a>, Invalid> {
         let object = json.as_object().ok_or_else(|| Invalid::not_of_type(json, "object"))?;
-        Ok(Reader { object, minor, known: Vec::new() })
+        Ok(Reader { object, minor, is_query: false, known: Vec::new() })
+    }
+    /// Of the result of [`of_query`]. Of a key's values the last one counts, as in WebOb.
+    pub fn of_query(object: &'a Object, minor: Minor) -> Reader<'a> {
+        Reader { object, minor, is_query: true, known: Vec::new() }
+    }
+    /// The client's minor version.
+    pub fn minor(&self) -> Minor {
+        self.minor
+    }
+    /// Reads all of it.
+    pub fn record<T: Record>(mut self) -> Result<T, Invalid> {
+        let record = T::take_fields(&mut self)?;
+        match T::EXTENT {
+            Extent::Open => Ok(record),
+            Extent::Closed => check_known(self.object, &self.known).map(|()| record),
+        }
     }
     /// A field. One that this microversion does not offer counts as left out.
     pub fn field<T: Parse>(&mut self, name: &'static str, is_offered: bool) -> Result<T::Value, Invalid> {
-        if !is_offered {
-            return field::<T>(&Object::new(), name, self.minor);
+        match is_offered {
+            true => T::take(self, name),
+            false => T::take(&mut Reader { object: &Object::new(), known: Vec::new(), ..*self }, name),
         }
+    }
+    pub(crate) fn named<T: Parse>(&mut self, name: &'static str) -> Result<T::Value, Invalid> {
+        self.known.push(name);
+        let json = self.object.get(name);
+        let json = if self.is_query { json.and_then(|values| values.as_array()?.last()) } else { json };
+        value::<T>(self.object, name, json, self.minor)
+    }
+    /// As [`Reader::named`], with the list of all values of a query's key.
+    pub(crate) fn all_named<T: Parse>(&mut self, name: &'static str) -> Result<T::Value, Invalid> {
         self.known.push(name);
         field::<T>(self.object, name, self.minor)
     }
-    /// Deals with the other fields.
-    pub fn finish(&mut self, extent: Extent) -> Result<(), Invalid> {
-        match extent {
-            Extent::Open => Ok(()),
-            Extent::Closed => check_known(self.object, &self.known),
-        }
+    /// The fields that have not been taken yet.
+    pub(crate) fn rest(&self) -> Json {
+        let rest = self.object.iter().filter(|(name, _)| !self.known.contains(&name.as_str()));
+        rest.map(|(name, json)| (name.clone(), json.clone())).collect()
     }
-}
-
-/// A field of a request, for its schema.
-pub fn property<T: Parse>(name: &str, minor: Minor) -> Property {
-    Property { name: name.to_owned(), schema: T::schema(minor), is_required: T::absent(minor).is_none() }
 }
 
 /// The schema of an object.
 pub fn schema(properties: impl IntoIterator<Item = Property>, extent: Extent) -> Json {
     let (mut schemas, mut required) = (Object::new(), Vec::new());
+    let mut others = Json::Bool(extent == Extent::Open);
     for Property { name, schema, is_required } in properties {
+        if name == Property::OTHERS {
+            others = schema;
+            continue;
+        }
         if is_required && !required.contains(&name) {
             required.push(name.clone());
         }
         schemas.insert(name, schema);
     }
-    json!({
-        "type": "object", "properties": schemas, "required": required,
-        "additionalProperties": extent == Extent::Open,
-    })
+    json!({"type": "object", "properties": schemas, "required": required, "additionalProperties": others})
 }
 
 /// The schema of one of these words.

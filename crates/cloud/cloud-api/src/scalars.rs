@@ -1,5 +1,6 @@
 //! Texts, numbers and booleans. Clients write the last two as text, too.
 
+use crate::object::Object;
 use crate::wire::{Invalid, Minor, Parse, Render, Wire};
 use http_core::query::parse_bool;
 use serde_json::{Value as Json, json};
@@ -41,13 +42,32 @@ pub fn parse_integer(json: &Json, range: RangeInclusive<i64>) -> Result<i64, Inv
     }
 }
 
+/// An integer from `MIN` to `MAX`.
+pub struct Between<const MIN: i64, const MAX: i64>;
+
+fn integer_schema(min: i64, max: i64) -> Json {
+    json!({"type": ["integer", "string"], "pattern": "^[-+]?[0-9]+$", "minimum": min, "maximum": max})
+}
+
+impl<const MIN: i64, const MAX: i64> Wire for Between<MIN, MAX> {
+    type Value = i64;
+    fn schema(_: Minor) -> Json {
+        integer_schema(MIN, MAX)
+    }
+}
+impl<const MIN: i64, const MAX: i64> Parse for Between<MIN, MAX> {
+    fn parse(json: &Json, _: Minor) -> Result<i64, Invalid> {
+        parse_integer(json, MIN..=MAX)
+    }
+}
+
 /// An integer from `MIN` to the most that stock's databases hold.
 pub struct Integer<const MIN: i32>;
 
 impl<const MIN: i32> Wire for Integer<MIN> {
     type Value = i64;
     fn schema(_: Minor) -> Json {
-        json!({"type": ["integer", "string"], "pattern": "^[-+]?[0-9]+$", "minimum": MIN, "maximum": i32::MAX})
+        integer_schema(MIN.into(), i32::MAX.into())
     }
 }
 impl<const MIN: i32> Parse for Integer<MIN> {
@@ -90,6 +110,24 @@ impl Parse for Flag {
             _ => None,
         };
         flag.ok_or_else(|| Invalid::not_of_type(json, "boolean"))
+    }
+}
+
+/// A [`Flag`] in a query. Its key alone (`?all_tenants`) is true, and its absence false.
+pub struct Switch;
+
+impl Wire for Switch {
+    type Value = bool;
+    fn schema(minor: Minor) -> Json {
+        Flag::schema(minor)
+    }
+}
+impl Parse for Switch {
+    fn parse(json: &Json, minor: Minor) -> Result<bool, Invalid> {
+        if json == "" { Ok(true) } else { Flag::parse(json, minor) }
+    }
+    fn absent(_: Minor) -> Option<bool> {
+        Some(false)
     }
 }
 
@@ -165,4 +203,48 @@ macro_rules! plain {
     )*};
 }
 
-plain!(() = "null", bool = "boolean", u64 = "integer", String = "string");
+plain!(() = "null", bool = "boolean", f64 = "number", String = "string");
+plain!(u8 = "integer", u16 = "integer", u32 = "integer", u64 = "integer", i64 = "integer");
+
+/// Unlike a [`Flag`], only `true` and `false`.
+impl Parse for bool {
+    fn parse(json: &Json, _: Minor) -> Result<bool, Invalid> {
+        json.as_bool().ok_or_else(|| Invalid::not_of_type(json, "boolean"))
+    }
+}
+
+/// Free-form data.
+impl Wire for Json {
+    type Value = Json;
+    fn schema(_: Minor) -> Json {
+        json!({})
+    }
+}
+impl Parse for Json {
+    fn parse(json: &Json, _: Minor) -> Result<Json, Invalid> {
+        Ok(json.clone())
+    }
+}
+impl Render for Json {
+    fn render(value: Json, _: Minor) -> Json {
+        value
+    }
+}
+
+/// A free-form object.
+impl Wire for Object {
+    type Value = Object;
+    fn schema(_: Minor) -> Json {
+        json!({"type": "object", "additionalProperties": true})
+    }
+}
+impl Parse for Object {
+    fn parse(json: &Json, _: Minor) -> Result<Object, Invalid> {
+        json.as_object().cloned().ok_or_else(|| Invalid::not_of_type(json, "object"))
+    }
+}
+impl Render for Object {
+    fn render(value: Object, _: Minor) -> Json {
+        value.into()
+    }
+}

@@ -1,5 +1,6 @@
 //! [`Wire`]: a form that values have in JSON. [`Parse`] reads it, [`Render`] writes it.
 
+use crate::object::Reader;
 use serde_json::{Map, Value as Json};
 
 /// The minor part of a microversion: 37 of 2.37.
@@ -24,6 +25,18 @@ pub trait Parse: Wire {
     /// The value of a field that is null. Clients send null for what they mean to leave out.
     fn null(minor: Minor) -> Option<Self::Value> {
         Self::absent(minor)
+    }
+    /// Takes the value of the field `name` out of an object or a query.
+    fn take(reader: &mut Reader<'_>, name: &'static str) -> Result<Self::Value, Invalid>
+    where
+        Self: Sized,
+    {
+        reader.named::<Self>(name)
+    }
+    /// What [`Parse::take`] takes.
+    fn accepted(name: &str, minor: Minor) -> Vec<Property> {
+        let is_required = Self::absent(minor).is_none();
+        vec![Property { name: name.to_owned(), schema: Self::schema(minor), is_required }]
     }
 }
 
@@ -52,6 +65,36 @@ pub struct Property {
     pub is_required: bool,
 }
 
+impl Property {
+    /// The name that stands for all fields without a property of their own.
+    pub(crate) const OTHERS: &str = "*";
+
+    /// Those of an object's schema.
+    pub(crate) fn all_of(object: &Json) -> Vec<Property> {
+        let property = |(name, schema): (&String, &Json)| Property {
+            is_required: object["required"].as_array().is_some_and(|all| all.iter().any(|n| n == name)),
+            name: name.clone(),
+            schema: schema.clone(),
+        };
+        object["properties"].as_object().into_iter().flatten().map(property).collect()
+    }
+    /// All other fields, with this schema.
+    pub(crate) fn others(schema: Json) -> Property {
+        Property { name: Property::OTHERS.to_owned(), schema, is_required: false }
+    }
+}
+
+/// What is wrong with a part of a request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Cause {
+    /// Its value.
+    Value,
+    /// It is an object that lacks this field.
+    Missing(String),
+    /// It is an object that must not have this field.
+    Unknown(String),
+}
+
 /// A part of a request that does not fit its form. Each service builds its own message from this.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Invalid {
@@ -61,13 +104,18 @@ pub struct Invalid {
     pub value: String,
     /// In the words of Python's `jsonschema`, which all of OpenStack uses.
     pub reason: String,
+    /// For services that have words of their own.
+    pub cause: Cause,
+    /// The part is of the query, not of the body.
+    pub is_in_query: bool,
 }
 
 impl Invalid {
     /// With a reason that is a sentence of its own.
     pub fn new(json: &Json, reason: impl Into<String>) -> Invalid {
         let value = json.as_str().map_or_else(|| repr(json), str::to_owned);
-        Invalid { field: None, value: shortened(&value), reason: reason.into() }
+        let (value, reason) = (shortened(&value), reason.into());
+        Invalid { field: None, value, reason, cause: Cause::Value, is_in_query: false }
     }
     /// With a reason that goes on from the value: `is too long`.
     pub fn because(json: &Json, predicate: &str) -> Invalid {

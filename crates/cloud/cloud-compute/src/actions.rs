@@ -5,7 +5,6 @@ use crate::others::{self, Image};
 use crate::place::{Need, place};
 use crate::policy as rule;
 use crate::tasks::{self, Steps};
-use crate::typed::{self, Act};
 use crate::view::{self, View};
 use crate::{consoles, create, evacuate, guest, hardware, history, migrations, moves};
 use cloud_api::compute::actions::{
@@ -16,6 +15,7 @@ use cloud_api::compute::actions::{
 use cloud_api::compute::fields::DiskConfig;
 use cloud_api::compute::migrations::MigrateLive;
 use cloud_api::{Accepted, Json, Minor, NoContent, Success, is_offered};
+use cloud_route::Act;
 use cloud_state::compute::{
     DiskOrder, MigrationKind, NewDisk, Plug, Server, ServerFault, Source, Step, TaskState, VmState,
 };
@@ -51,7 +51,9 @@ macro_rules! action {
             rule: $rule,
             when_locked: WhenLocked::$when_locked,
             is_offered: |_minor| is_offered!(_minor $(, $versions)?),
-            run: |ctx, state, server, arguments| Act($handler).run(ctx, state, server, $name, arguments),
+            run: |ctx, state, server, arguments| {
+                Act($handler).run(ctx, state, server, ($name, arguments), crate::input::refusal)
+            },
             signature: |minor| Act($handler).signature($name, minor),
         }
     };
@@ -125,7 +127,7 @@ pub fn act(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let (Some((name, arguments)), None) = (fields.next(), fields.next()) else {
         return Err(Fault::bad_request("There is no such action").into());
     };
-    let Some(action) = ACTIONS.iter().find(|a| a.name == name && (a.is_offered)(typed::minor(ctx))) else {
+    let Some(action) = ACTIONS.iter().find(|a| a.name == name && (a.is_offered)(ctx.minor())) else {
         return Err(match ABSENT.contains(&name.as_str()) {
             true => Fault::absent(&format!("the action {name}")),
             false => Fault::bad_request(format!("There is no such action: {name}")),

@@ -1,7 +1,7 @@
 //! Flavors: the sizes that servers can have, their specs, and who may take them.
 
 use crate::input::{self, invalid};
-use crate::{common, query, typed};
+use crate::{common, query};
 use cloud_api::Render;
 use cloud_api::compute::servers::Link;
 use cloud_state::compute::{Flavor, FlavorsBy};
@@ -19,7 +19,7 @@ fn is_visible(ctx: &Ctx<'_>, flavor: &Flavor) -> bool {
 }
 
 fn links(ctx: &Ctx<'_>, f: &Flavor) -> Value {
-    Vec::<Link>::render(common::links(ctx, "flavors", &f.id), typed::minor(ctx))
+    Vec::<Link>::render(common::links(ctx, "flavors", &f.id), ctx.minor())
 }
 
 fn json(ctx: &Ctx<'_>, f: &Flavor) -> Value {

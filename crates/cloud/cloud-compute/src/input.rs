@@ -6,10 +6,12 @@ use http_core::{Fault, Fields, Request};
 use serde_json::{Map, Value};
 use std::ops::RangeInclusive;
 
-/// The refusal of a part of a body.
-pub fn refusal(Invalid { field, value, reason }: Invalid) -> Fault {
+/// The refusal of a part of a request.
+pub fn refusal(Invalid { field, value, reason, is_in_query, .. }: Invalid) -> Fault {
+    let place = if is_in_query { "query parameters" } else { "field/attribute" };
     Fault::bad_request(match field {
-        Some(field) => format!("Invalid input for field/attribute {field}. Value: {value}. {reason}"),
+        Some(field) => format!("Invalid input for {place} {field}. Value: {value}. {reason}"),
+        None if is_in_query => format!("Invalid input for {place}. {reason}"),
         None => reason,
     })
 }

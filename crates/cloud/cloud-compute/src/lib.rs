@@ -1,7 +1,7 @@
 //! Compute: virtual machines, and the hosts that run them (Nova's API v2.1, microversions to 2.96).
 //!
 //! Ring 2. Its records are in [`cloud_state::compute`].
-//! - `routes`: paths with their rules. `policy`: the rules. `typed`, `input`: how bodies are read.
+//! - `routes`: paths with their rules. `policy`: the rules. `input`: how bodies are read.
 //! - `create`, `mapping`: from a request to servers. `place`: their hosts. `view`, `lists`: how clients see
 //!   them. `filters`, `query`: what a list is asked for. `usage`: what they have used.
 //! - `actions`: all that can be done to a server. `tasks`: how it is done, step by step.
@@ -57,7 +57,6 @@ mod security_groups;
 mod servers;
 mod tasks;
 mod tls;
-mod typed;
 mod usage;
 mod versions;
 mod view;
@@ -98,6 +97,7 @@ pub const SERVICE: Service = Service {
     form: Form::Keyed,
     microversions: Some(versions::VERSIONS),
     routes: routes::ROUTES,
+    absent: &[],
     rules: policy::RULES,
     jobs,
     finished,

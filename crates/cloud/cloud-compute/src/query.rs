@@ -1,6 +1,5 @@
 //! Query strings as Nova reads them: unknown keys, spans of time, and pages.
 
-use crate::typed;
 use cloud_api::Render;
 use cloud_api::compute::servers::{Link, Relation};
 use cloud_state::{Ctx, When, list};
@@ -61,7 +60,7 @@ pub fn next_link<T>(ctx: &Ctx<'_>, page: &Cut<T>, id: impl Fn(&T) -> &str) -> Op
 /// Puts that link under `key`.
 pub fn link_next<T>(ctx: &Ctx<'_>, body: &mut Value, key: &str, page: &Cut<T>, id: impl Fn(&T) -> &str) {
     if let Some(links) = next_link(ctx, page, id) {
-        body[key] = Vec::<Link>::render(links, typed::minor(ctx));
+        body[key] = Vec::<Link>::render(links, ctx.minor());
     }
 }
 

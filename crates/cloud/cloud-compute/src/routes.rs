@@ -1,12 +1,13 @@
 //! The paths of compute, each with its rule and its handler.
 
+use crate::input::refusal;
 use crate::policy as rule;
-use crate::typed::{route, under};
 use crate::{
     actions, agents, aggregates, attach, consoles, create, desired, fence, flavors, groups, history,
     hypervisors, keys, level, lists, migration_api, password, quotas, security_groups, servers, tls, usage,
     versions,
 };
+use cloud_route::{route, under};
 use cloud_state::rights::Rule;
 use cloud_state::service::May::Everybody;
 use cloud_state::service::{Entry, Run, change, read};

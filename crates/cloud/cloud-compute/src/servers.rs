@@ -3,7 +3,7 @@
 use crate::common::{self, find};
 use crate::tasks::{self, Steps, own_disks};
 use crate::view::{self, View};
-use crate::{create, history, input, live, migrations, others, typed};
+use crate::{create, history, input, live, migrations, others};
 use cloud_api::compute::fields::{DiskConfig, TAGS_MAX, Tag};
 use cloud_api::compute::servers::{
     Addresses, AddressesResponse, MetadataItemResponse, MetadataResponse, ServerResponse, SetMetadata,
@@ -201,10 +201,10 @@ pub fn tag(ctx: &Ctx<'_>, state: &State) -> Result<NoContent, Halt> {
 /// `PUT /servers/{server_id}/tags/{tag}`. It has no bodies, and its status says whether the tag is new.
 pub fn add_tag(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if !ctx.is_from(26) {
-        return Err(typed::no_route());
+        return Err(cloud_route::no_route());
     }
     let s = find(ctx, state)?;
-    let tag = Tag::parse(&ctx.param("tag").into(), typed::minor(ctx));
+    let tag = Tag::parse(&ctx.param("tag").into(), ctx.minor());
     let tag = tag.map_err(|invalid| input::refusal(invalid.within("tags")))?;
     if s.tags.contains(&tag) {
         return Ok(Answer::empty(204));

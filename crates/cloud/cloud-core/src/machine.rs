@@ -24,7 +24,7 @@ use cloud_state::storage::Health;
 use cloud_state::vault::{Vault, mac};
 use cloud_state::{Ceph, Ctx, Done, Halt, Here, Options, Service, State, Work, rights};
 use cloud_volume as volume;
-use http_core::{Answer, Fault, Form, Found, Method, Request, find};
+use http_core::{Answer, Fault, Form, Found, Method, Params, Request, find};
 use levels::{CloudLevel, Level};
 use messages::Payload;
 use replica::{
@@ -377,7 +377,26 @@ impl Cloud {
             let body = serde_json::json!({"message": says, "code": "404 Not Found", "title": "Not Found"});
             return Ok(Outcome::Answer(Answer::json(404, &body)));
         }
-        let (route, params) = match find(service.routes, request.method, path) {
+        let found = find(service.routes, request.method, path);
+        let mut ctx = Ctx {
+            now,
+            request,
+            is_new: ask.since == now,
+            params: Params::default(),
+            root,
+            version,
+            here: &self.here,
+            caller: None,
+            done: &ask.done,
+            draws: Cell::new(0),
+        };
+        if !matches!(found, Found::Route(..))
+            && let Some(fault) = service::absent(service, path)
+        {
+            identity::authenticate(&ctx, &self.state)?;
+            return Err(fault.into());
+        }
+        let (route, params) = match found {
             Found::Route(..) if request.method == Method::Head && !has_head => {
                 let status = if service.form == Form::Image { 405 } else { 404 };
                 return Err(Fault::new(status, "The resource has no such method.").into());
@@ -394,19 +413,7 @@ impl Cloud {
             }
             Found::Nothing => return Err(Fault::not_found("The resource could not be found.").into()),
         };
-        let (here, done) = (&self.here, &ask.done[..]);
-        let mut ctx = Ctx {
-            now,
-            request,
-            is_new: ask.since == now,
-            params,
-            root,
-            version,
-            here,
-            caller: None,
-            done,
-            draws: Cell::new(0),
-        };
+        ctx.params = params;
         let is_change = matches!(route.entry.run, Run::Change(_) | Run::Report(..));
         if is_change
             && self.quorum.leads

@@ -2,7 +2,7 @@
 
 use crate::members;
 use cloud_state::Service;
-use http_core::Request;
+use http_core::{Fault, Request};
 
 /// All services of this cloud.
 pub const SERVICES: &[&Service] = &[
@@ -29,4 +29,16 @@ pub fn find(request: &Request) -> Option<(&'static Service, &str, String)> {
     }
     let own = SERVICES.iter().find(|s| s.kind == request.port_of)?;
     Some((own, &request.path, request.host.clone()))
+}
+
+/// The refusal of a path that belongs to something that stock has, and this cloud does not.
+pub fn absent(service: &Service, path: &str) -> Option<Fault> {
+    let is_below = |pattern: &str| {
+        let mut segments = path.split('/');
+        pattern
+            .split('/')
+            .all(|wanted| segments.next().is_some_and(|s| s == wanted || wanted.starts_with('{')))
+    };
+    let (_, what) = service.absent.iter().find(|(pattern, _)| is_below(pattern))?;
+    Some(Fault::absent(what).kind("HTTPNotImplemented"))
 }

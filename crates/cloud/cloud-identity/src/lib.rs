@@ -39,6 +39,7 @@ pub const SERVICE: Service = Service {
     form: Form::Identity,
     microversions: None,
     routes: routes::ROUTES,
+    absent: &[],
     rules: policy::RULES,
     jobs: no_jobs,
     finished: none_finished,

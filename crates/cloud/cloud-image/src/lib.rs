@@ -45,6 +45,7 @@ pub const SERVICE: Service = Service {
     form: Form::Image,
     microversions: None,
     routes: routes::ROUTES,
+    absent: &[],
     rules: policy::RULES,
     jobs: work::jobs,
     finished: work::finished,

@@ -62,6 +62,7 @@ pub const SERVICE: Service = Service {
     form: Form::Network,
     microversions: None,
     routes: routes::ROUTES,
+    absent: &[],
     rules: policy::RULES,
     jobs: no_jobs,
     finished: none_finished,

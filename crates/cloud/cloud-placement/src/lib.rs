@@ -34,6 +34,7 @@ pub const SERVICE: Service = Service {
     form: Form::Placement,
     microversions: Some(VERSIONS),
     routes: routes::ROUTES,
+    absent: &[],
     rules: routes::RULES,
     jobs: no_jobs,
     finished: none_finished,

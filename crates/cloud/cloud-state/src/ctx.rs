@@ -85,6 +85,10 @@ impl Ctx<'_> {
     pub fn new_uuid(&self) -> String {
         uuid_of(&self.random())
     }
+    /// The minor version that the client wants; 0 where a service has no microversions.
+    pub fn minor(&self) -> u16 {
+        self.version.map_or(0, |version| version.1)
+    }
     /// True when the client wants the rules of this minor version, or later ones.
     pub fn is_from(&self, minor: u16) -> bool {
         self.version.is_some_and(|v| v.1 >= minor)

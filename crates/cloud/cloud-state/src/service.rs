@@ -28,6 +28,8 @@ pub struct Service {
     pub microversions: Option<Microversions>,
     /// Paths and handlers; the first that fits is taken.
     pub routes: &'static [Route<Entry>],
+    /// What stock has, and this cloud does not.
+    pub absent: &'static [Absent],
     /// Its rights, by the names that the routes give.
     pub rules: &'static [Rule],
     /// Work that its records want after these changes.
@@ -36,6 +38,10 @@ pub struct Service {
     /// record may have changed meanwhile, or be gone.
     pub finished: fn(&mut State, Utime, &Job, &Outcome),
 }
+
+/// A pattern of paths, and what they are for: `("/v3/OS-OAUTH1", "OAuth1")`. With any method, these paths and
+/// all below them answer 501 unless a route takes the request.
+pub type Absent = (&'static str, &'static str);
 
 /// A service without work outside of the state.
 pub fn no_jobs(_: &State, _: Utime, _: &Changes) -> JobUpdate {
@@ -62,15 +68,36 @@ impl Entry {
     }
 }
 
-/// A call's request and successful response, as JSON schemas.
-#[derive(Clone, Debug)]
+/// A call's request and successful responses, as JSON schemas.
+#[derive(Clone, Debug, Default)]
 pub struct Signature {
-    /// Of the request's body, if it has one.
-    pub request: Option<Value>,
-    /// The response's status.
-    pub status: u16,
-    /// Of the response's body. Null stands for none.
-    pub response: Value,
+    /// Of the query as an object, if it is typed.
+    pub query: Option<Value>,
+    /// The request's body, if it has one.
+    pub request: Option<Content>,
+    /// Each status, with its body if it has one. Empty if the response is not typed.
+    pub responses: Vec<(u16, Option<Content>)>,
+}
+
+/// A body.
+#[derive(Clone, Debug)]
+pub struct Content {
+    /// Its `Content-Type`.
+    pub media_type: &'static str,
+    /// Its JSON schema.
+    pub schema: Value,
+}
+
+impl Content {
+    /// JSON of this schema.
+    pub fn json(schema: Value) -> Content {
+        Content { media_type: "application/json", schema }
+    }
+    /// Any bytes.
+    pub fn bytes() -> Content {
+        let schema = serde_json::json!({"type": "string", "format": "binary"});
+        Content { media_type: "application/octet-stream", schema }
+    }
 }
 
 /// The callers that may take a route.

@@ -78,6 +78,7 @@ pub const SERVICE: Service = Service {
         max: Microversion(3, 70),
     }),
     routes: routes::ROUTES,
+    absent: &[],
     rules: policy::RULES,
     jobs: work::jobs,
     finished: work::finished,

@@ -5,6 +5,8 @@ use crate::{Flatten, Minor, Nullable, Omit, Render, Wire, choice, request, respo
 use serde_json::{Value as Json, json};
 use std::collections::BTreeMap;
 
+pub use crate::{Link, Relation};
+
 request! {
     /// `PUT /servers/{server_id}`.
     pub struct UpdateServer: Open {
@@ -173,12 +175,6 @@ response! {
         links: Vec<Link>,
     }
 
-    /// A URL.
-    pub struct Link {
-        rel: Relation,
-        href: String,
-    }
-
     /// `GET /servers/{server_id}/ips`.
     pub struct AddressesResponse {
         addresses: Addresses,
@@ -237,13 +233,6 @@ choice! {
     pub enum AddressType {
         Fixed = "fixed",
         Floating = "floating",
-    }
-
-    /// What a link leads to.
-    pub enum Relation {
-        Itself = "self",
-        Bookmark = "bookmark",
-        Next = "next",
     }
 }
 

@@ -29,6 +29,7 @@ pub(crate) const SERVICE: Service = Service {
     form: Form::Identity,
     microversions: None,
     routes: &[change(Method::Post, "/", May::Everybody, run)],
+    absent: &[],
     rules: &[],
     jobs: no_jobs,
     finished: none_finished,

@@ -42,8 +42,10 @@ fn signature(method: &str, path: &str, action: &str, minor: u16) -> Option<(Opti
     let Found::Route(route, _) = find(SERVICE.routes, Method::parse(method)?, path) else { return None };
     let mut all = (route.entry.signatures)(minor).into_iter();
     let found =
-        all.find(|s| action.is_empty() || s.request.iter().any(|body| body["required"][0] == action))?;
-    Some((found.request, found.status, found.response))
+        all.find(|s| action.is_empty() || s.request.iter().any(|body| body.schema["required"][0] == action))?;
+    let (status, response) = found.responses.into_iter().next()?;
+    let response = response.map_or_else(|| serde_json::json!({"type": "null"}), |body| body.schema);
+    Some((found.request.map(|body| body.schema), status, response))
 }
 
 #[test]

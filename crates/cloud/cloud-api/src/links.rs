@@ -1,0 +1,21 @@
+//! Links to resources and pages, as compute, volume and network write them.
+
+use crate::{choice, response};
+
+response! {
+    /// A URL.
+    pub struct Link {
+        rel: Relation,
+        href: String,
+    }
+}
+
+choice! {
+    /// What a link leads to.
+    pub enum Relation {
+        Itself = "self",
+        Bookmark = "bookmark",
+        Next = "next",
+        Previous = "previous",
+    }
+}
