@@ -17,6 +17,7 @@ pub mod audit;
 mod conditions;
 pub mod fuzz;
 pub mod jobs;
+mod limits;
 mod machine;
 pub mod members;
 pub mod metrics;

@@ -8,6 +8,7 @@
 //!   the change for the first time.
 
 use crate::jobs::{self, Jobs, Turn};
+use crate::limits::{self, RateLimiter};
 use crate::members::{self, MemberId, Membership};
 use crate::waiters::Waiters;
 use crate::waiting::{Ask, Checks, Origin};
@@ -16,9 +17,11 @@ use crate::{audit, conditions, service};
 use bytes::Bytes;
 use cloud_compute as compute;
 use cloud_identity as identity;
+use cloud_route::openapi;
 use cloud_state::feed::{Changes, TopicId};
 use cloud_state::identity::Caller;
 use cloud_state::members::View;
+use cloud_state::rights::{Grant, Target};
 use cloud_state::service::{May, Run};
 use cloud_state::storage::Health;
 use cloud_state::vault::{Vault, mac};
@@ -121,6 +124,7 @@ pub struct Cloud {
     /// At the leader: the sessions by which other members forward.
     sessions: BTreeSet<SessionId>,
     checks: Checks,
+    rates: RateLimiter,
     deferred: Deferred<Ask>,
     /// Requests that have nothing new to hear yet.
     waiters: Waiters<Ask>,
@@ -162,6 +166,26 @@ fn asked(request: &Request, user: Option<&str>) -> replica::Asked {
     replica::Asked { client: number(&name[..8]), kind: Asked::KIND, tid: number(&name[8..16]) }
 }
 
+/// The caller, if the token is good for this call, and its user is within the rate limit.
+fn admit(
+    ctx: &Ctx<'_>,
+    state: &State,
+    rates: &mut RateLimiter,
+    ask: &Ask,
+    (service, path): (&Service, &str),
+) -> Result<Caller, Halt> {
+    let caller = identity::authenticate(ctx, state)?;
+    if !caller.may_call(state, service.kind, ctx.request.method, path) {
+        return Err(Fault::unauthorized().into());
+    }
+    // A stock service asks on behalf of all its users.
+    let is_exempt = [Grant::Admin, Grant::Service].iter().any(|g| g.allows(&caller, &Target::default()));
+    if !is_exempt && !ask.is_admitted.replace(true) {
+        rates.admit(ctx.now, &caller.token.user, ctx.here.options.rate_limit_per_user)?;
+    }
+    Ok(caller)
+}
+
 impl Cloud {
     /// Of what the store holds. `secret` is the cloud's, the same at all members; `key` is random for each
     /// start.
@@ -189,6 +213,7 @@ impl Cloud {
             handed_last: mac(&key, &[b"handed"])[..7].iter().fold(0, |n, b| n << 8 | u64::from(*b)),
             sessions: BTreeSet::new(),
             checks: Checks::default(),
+            rates: RateLimiter::default(),
             deferred: Deferred::default(),
             waiters: Waiters::default(),
             is_resuming: false,
@@ -268,8 +293,7 @@ impl Cloud {
         });
     }
     fn refuse(&self, ask: &Ask, fault: &Fault, out: &mut Out) {
-        let form = service::find(&ask.request).map_or(Form::Identity, |(s, ..)| s.form);
-        self.tell(ask.origin, form.answer(fault, &ask.request, &login(&ask.request)), out);
+        self.tell(ask.origin, service::refusal(&ask.request, fault), out);
     }
     fn busy(&self, ask: &Ask, out: &mut Out) {
         self.refuse(ask, &Fault::busy("The cloud is busy, or has no majority. Ask again later."), out);
@@ -343,15 +367,14 @@ impl Cloud {
         let request = &ask.request;
         let Some((service, path, root)) = service::find(request) else {
             let says = Fault::not_found("No service of this cloud is there.");
-            return Outcome::Answer(Form::Identity.answer(&says, request, &login(request)));
+            return Outcome::Answer(service::refusal(request, &says));
         };
-        let refuse = |fault: &Fault| Outcome::Answer(service.form.answer(fault, request, &login(request)));
         match self.handle(now, ask, service, path, root) {
             Ok(outcome) => outcome,
             Err(Halt::Work(work)) => Outcome::Work(work),
             Err(Halt::Wait(topics)) => Outcome::Wait(topics),
             Err(Halt::Pending(topic)) => Outcome::Pending(topic),
-            Err(Halt::Fault(fault)) => refuse(&fault),
+            Err(Halt::Fault(fault)) => Outcome::Answer(service::refusal(request, &fault)),
         }
     }
 
@@ -390,10 +413,14 @@ impl Cloud {
             done: &ask.done,
             draws: Cell::new(0),
         };
+        if request.method == Method::Get && path == openapi::PATH {
+            admit(&ctx, &self.state, &mut self.rates, ask, (service, path))?;
+            return Ok(Outcome::Answer(Answer::json(200, &openapi::document(service, &ctx.root, version))));
+        }
         if !matches!(found, Found::Route(..))
             && let Some(fault) = service::absent(service, path)
         {
-            identity::authenticate(&ctx, &self.state)?;
+            admit(&ctx, &self.state, &mut self.rates, ask, (service, path))?;
             return Err(fault.into());
         }
         let (route, params) = match found {
@@ -414,6 +441,7 @@ impl Cloud {
             Found::Nothing => return Err(Fault::not_found("The resource could not be found.").into()),
         };
         ctx.params = params;
+        limits::check_depth(&request.body)?;
         let is_change = matches!(route.entry.run, Run::Change(_) | Run::Report(..));
         if is_change
             && self.quorum.leads
@@ -422,11 +450,7 @@ impl Cloud {
             return Ok(Outcome::Answer(answer));
         }
         if let May::Rule(rule, target) = route.entry.may {
-            let caller = identity::authenticate(&ctx, &self.state)?;
-            if !caller.may_call(&self.state, service.kind, request.method, path) {
-                return Err(Fault::unauthorized().into());
-            }
-            ctx.caller = Some(caller);
+            ctx.caller = Some(admit(&ctx, &self.state, &mut self.rates, ask, (service, path))?);
             let target = target(&ctx, &self.state);
             // (At identity a reader changes things of his own: password, tokens, credentials.)
             let is_barred =
@@ -685,6 +709,7 @@ impl Cloud {
         }
         self.changes.is_all = true;
         self.here.members.expire_uploads(now);
+        self.rates.expire(now);
         self.handed.retain(|_, ask| now.since(ask.since) <= 2 * PATIENCE);
         self.run_deferred(now, out);
         // The sender of a question that is overdue gets an error, not 304.
@@ -706,11 +731,6 @@ fn has_waited(ask: &Ask, now: Utime) -> bool {
 
 fn job(turn: Turn) -> Effect<Edge, CloudEffect> {
     Effect::Own(CloudEffect::Job(turn))
-}
-
-/// Where a client logs in.
-fn login(request: &Request) -> String {
-    format!("{}{}/v3", request.host, identity::SERVICE.prefix)
 }
 
 impl Machine for Cloud {

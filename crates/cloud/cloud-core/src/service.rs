@@ -2,7 +2,7 @@
 
 use crate::members;
 use cloud_state::Service;
-use http_core::{Fault, Request};
+use http_core::{Answer, Fault, Form, Request};
 
 /// All services of this cloud.
 pub const SERVICES: &[&Service] = &[
@@ -41,4 +41,14 @@ pub fn absent(service: &Service, path: &str) -> Option<Fault> {
     };
     let (_, what) = service.absent.iter().find(|(pattern, _)| is_below(pattern))?;
     Some(Fault::absent(what).kind("HTTPNotImplemented"))
+}
+
+/// A fault in the form of the service that the request is for.
+pub fn refusal(request: &Request, fault: &Fault) -> Answer {
+    find(request).map_or(Form::Identity, |(service, ..)| service.form).answer(fault, request, &login(request))
+}
+
+/// Where a client logs in.
+fn login(request: &Request) -> String {
+    format!("{}{}/v3", request.host, cloud_identity::SERVICE.prefix)
 }

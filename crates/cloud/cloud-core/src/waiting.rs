@@ -3,6 +3,7 @@
 use cloud_state::{Done, Work};
 use http_core::Request;
 use replica::{SessionId, Waits};
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use types::Utime;
 
@@ -26,11 +27,13 @@ pub struct Ask {
     pub done: Vec<(Work, Done)>,
     /// It has made a change, and waits for a job.
     pub is_pending: bool,
+    /// It has passed its user's rate limit, and does not count again.
+    pub is_admitted: Cell<bool>,
 }
 
 impl Ask {
     pub fn new(origin: Origin, request: Request, since: Utime) -> Ask {
-        Ask { origin, request, since, done: Vec::new(), is_pending: false }
+        Ask { origin, request, since, done: Vec::new(), is_pending: false, is_admitted: Cell::new(false) }
     }
 }
 

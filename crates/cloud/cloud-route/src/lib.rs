@@ -9,11 +9,13 @@
 //! ```
 //!
 //! - `input`: what a handler may take. `output`: what it may return. `handler`: both together.
+//! - [`openapi`]: the description of a service.
 //!
 //! Not here, on purpose: any service's paths, and the wording of its errors.
 
 mod handler;
 mod input;
+pub mod openapi;
 mod output;
 
 pub use handler::{Act, Guard, Handler, no_route, under};

@@ -29,6 +29,8 @@ pub struct Options {
     pub mtu: MtuOptions,
     /// `[host_failure]`.
     pub host_failure: HostFailure,
+    /// `[api] rate_limit_per_user`: requests a second at each member; 0 for no limit.
+    pub rate_limit_per_user: u32,
 }
 
 /// What the leader does about a silent host.
@@ -55,6 +57,7 @@ impl Default for Options {
             lockout_duration: 1800,
             mtu: MtuOptions::default(),
             host_failure: HostFailure { enabled: true, timeout: HostFailure::TIMEOUT_MIN },
+            rate_limit_per_user: 1000,
         }
     }
 }

@@ -75,6 +75,7 @@ pub fn options(dir: &Path) -> anyhow::Result<(Options, Definitions)> {
                     let set = options.mtu.set(key, value).map_err(anyhow::Error::msg);
                     set.with_context(|| format!("{}: [{section}] {key} = {value}", path.display()))?;
                 }
+                ("api", "rate_limit_per_user") => options.rate_limit_per_user = number?,
                 ("host_failure", "enabled") => {
                     let enabled = http_core::query::parse_bool(value);
                     options.host_failure.enabled = enabled.with_context(|| {
@@ -216,6 +217,7 @@ mod tests {
         let o = with("[DEFAULT]\nglobal_physnet_mtu = 9000\n[ml2]\npath_mtu = 1600\n").unwrap();
         assert_eq!((o.mtu.global_physnet_mtu, o.mtu.path_mtu), (9000, Some(1600)));
         assert!(with("[DEFAULT]\nglobal_physnet_mtu = 90000\n").is_err());
+        assert_eq!(with("[api]\nrate_limit_per_user = 0\n").unwrap().rate_limit_per_user, 0);
         let o = with("\u{feff}[host_failure]\r\nenabled = False\r\ntimeout = 90").unwrap();
         assert_eq!(o.host_failure, HostFailure { enabled: false, timeout: Duration::from_secs(90) });
         assert!(

@@ -66,7 +66,8 @@ pub async fn serve(own: Own, member: MemberFile, mut daemon: Daemon) -> anyhow::
             })
         })
     };
-    let (limits, tls) = (Limits { is_agents, ..Limits::default() }, tls::Acceptor::default());
+    let limits = Limits { is_agents, refusal: cloud_core::service::refusal, ..Limits::default() };
+    let tls = tls::Acceptor::default();
     let serve = |listener| Server::serve(listener, "identity", limits, takes_bytes, handler.clone(), &tls);
     let at = own.listen.or(member.own().map(|m| m.api)).unwrap_or(DEFAULT_LISTEN);
     let server = serve(TcpListener::bind(at).await.with_context(|| format!("cannot listen at {at}"))?)?;

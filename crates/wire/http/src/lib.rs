@@ -13,7 +13,7 @@ pub use client::Client;
 pub use stream::{Body, Reply, Source};
 
 use http_body_util::{BodyExt, Limited};
-use http_core::{CLIENT_HEADER, Fault, Form, KEPT_HEADERS, Method, Request};
+use http_core::{Answer, CLIENT_HEADER, Fault, Form, KEPT_HEADERS, Method, Request};
 use hyper::body::Incoming;
 use hyper::header::{CONNECTION, HOST, HeaderName, HeaderValue};
 use hyper::service::service_fn;
@@ -63,6 +63,8 @@ pub struct Limits {
     pub agent_connections: usize,
     /// True for a request that only an agent may make. Its connection is closed if it is refused.
     pub is_agents: fn(&Request) -> bool,
+    /// Words the refusal of a request that passes a limit.
+    pub refusal: fn(&Request, &Fault) -> Answer,
     /// Bytes of a body.
     pub body_bytes: usize,
     /// From the end of one request to the end of the next one's head. Clients keep connections open between
@@ -80,6 +82,7 @@ impl Default for Limits {
             connections: 4096,
             agent_connections: 32_768,
             is_agents: |_| false,
+            refusal: |request, fault| Form::Identity.answer(fault, request, ""),
             // As much as stock's services take (`oslo_middleware`).
             body_bytes: 114_688,
             head_time: Duration::from_secs(75),
@@ -296,7 +299,7 @@ async fn serve(
             tracing::debug!("{id} ({global}) {method} {path}: {} after {us} us", reply.answer.status);
             reply
         }
-        Err(fault) => refuse(&fault),
+        Err(answer) => answer.into(),
     };
     let is_refused = is_agents && reply.answer.status >= 400;
     if is_refused { last(response(reply, &id)) } else { response(reply, &id) }
@@ -345,9 +348,9 @@ async fn request(
     place: &Place,
     is_tls: bool,
     r: hyper::Request<Incoming>,
-) -> Result<(Request, Option<Body>), Fault> {
+) -> Result<(Request, Option<Body>), Answer> {
     let Some(method) = Method::parse(r.method().as_str()) else {
-        return Err(Fault::new(405, "The method is not allowed for the requested URL."));
+        return Err(refuse(&Fault::new(405, "The method is not allowed for the requested URL.")).answer);
     };
     let header = |name: &&str| {
         let value = r.headers().get(*name)?;
@@ -362,7 +365,7 @@ async fn request(
     let mut random = [0; 48];
     System::random(&mut random);
     let (id, dice) = random.split_at(16);
-    let mut request = Request {
+    let request = Request {
         id: format!("req-{}", uuid(id)),
         dice: dice.try_into().unwrap_or_default(),
         headers,
@@ -376,15 +379,15 @@ async fn request(
         return Ok((request, Some(body)));
     }
     let body = Limited::new(r.into_body(), place.limits.body_bytes).collect();
-    request.body = match timeout(place.limits.body_time, body).await {
-        Ok(Ok(body)) => body.to_bytes(),
+    let fault = match timeout(place.limits.body_time, body).await {
+        Ok(Ok(body)) => return Ok((Request { body: body.to_bytes(), ..request }, None)),
         Ok(Err(e)) if e.is::<http_body_util::LengthLimitError>() => {
-            return Err(Fault::new(413, "Request is too large."));
+            Fault::new(413, format!("Request is too large. Larger than {} bytes.", place.limits.body_bytes))
         }
-        Ok(Err(_)) => return Err(Fault::bad_request("The request's body is not whole.")),
-        Err(_) => return Err(Fault::new(408, "The request's body did not come in time.")),
+        Ok(Err(_)) => Fault::bad_request("The request's body is not whole."),
+        Err(_) => Fault::new(408, "The request's body did not come in time."),
     };
-    Ok((request, None))
+    Err((place.limits.refusal)(&request, &fault).with("x-openstack-request-id", request.id))
 }
 
 /// A random UUID of these 16 bytes.

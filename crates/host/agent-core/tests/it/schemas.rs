@@ -1,9 +1,11 @@
-//! The JSON schemas of compute's typed calls, against what stock's Nova answered and what clients send.
+//! The JSON schemas of typed calls, against what stock's Nova answered, what clients send and what we answer.
 
 use cloud_core::compute::SERVICE;
-use cloud_core::fuzz::of_member;
+use cloud_core::fuzz::{Scene, of_admin, of_member};
+use cloud_core::service::SERVICES;
 use http_core::{Found, Method, find};
 use serde_json::Value;
+use std::collections::BTreeMap;
 
 /// The first place where a value does not fit the structure of a schema. Bounds are not checked.
 fn misfit(schema: &Value, value: &Value, at: &str) -> Option<String> {
@@ -83,4 +85,57 @@ fn requests_that_work_fit_our_schemas() {
         }
     }
     assert!(checked > 20, "{checked}");
+}
+
+/// Where a response to this line is not as its service's OpenAPI document says.
+fn undescribed(documents: &mut BTreeMap<String, Value>, user: &str, line: &str) -> Option<String> {
+    let (call, rest) = line.split_once(' ')?;
+    let (method, version) = call.split_at(call.find('@').unwrap_or(call.len()));
+    let target = rest.split([' ', '?']).next()?;
+    let (service, path) = SERVICES.iter().find_map(|s| Some((s, target.strip_prefix(s.prefix)?)))?;
+    let Found::Route(route, _) = find(service.routes, Method::parse(method)?, path) else { return None };
+    let document = documents
+        .entry(format!("GET{version} {}/openapi.json", service.prefix))
+        .or_insert_with_key(|line| Scene::default().ask("member", line).value());
+    let shape =
+        |path: &str| path.split('/').map(|s| if s.starts_with('{') { "*" } else { s }).collect::<String>();
+    let item = document["paths"].as_object().unwrap().iter().find(|(p, _)| shape(p) == shape(route.path));
+    let answer = Scene::default().ask_with(user, line, &[("accept", "application/json")]);
+    let responses = item.map_or(&Value::Null, |(_, item)| &item[method.to_lowercase()]["responses"]);
+    let keys = [answer.status.to_string(), format!("{}XX", answer.status / 100)];
+    let response = match keys.iter().find_map(|key| responses.get(key)) {
+        _ if answer.status == 304 || answer.status == 404 && responses.is_null() => return None,
+        None => return Some(format!("{line}: status {}", answer.status)),
+        Some(error) if error.get("$ref").is_some() => &document["components"]["responses"]["Error"],
+        Some(response) => response,
+    };
+    match response["content"]["application/json"].get("schema") {
+        Some(_) if answer.body.is_empty() && response["x-may-be-empty"] == true => None,
+        Some(schema) => misfit(schema, &answer.value(), &format!("{user}: {line}: ")),
+        None => {
+            (!answer.body.is_empty() && responses.get("2XX").is_none()).then(|| format!("{line}: a body"))
+        }
+    }
+}
+
+#[test]
+fn our_responses_are_as_the_openapi_documents_say() {
+    let of_admins = of_admin().map(str::to_owned).chain(Scene::default().of_other_routes());
+    let of_members = of_member().flat_map(|line| ["member", "stranger"].map(|user| (user, line.to_owned())));
+    let (lines, mut documents) = (of_members.chain(of_admins.map(|line| ("admin", line))), BTreeMap::new());
+    let wrong: Vec<_> = lines.filter_map(|(user, line)| undescribed(&mut documents, user, &line)).collect();
+    assert!(documents.len() >= 5 && wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+#[test]
+fn a_document_is_that_of_the_callers_microversion() {
+    let mut scene = Scene::default();
+    let mut tags = |minor: u16| {
+        let mut document = scene.ask("member", &format!("GET@{minor} /compute/openapi.json")).value();
+        document["paths"]["/v2.1/servers/{server_id}/tags"]["put"].take()
+    };
+    assert_eq!(tags(25), Value::Null);
+    let body = &tags(26)["requestBody"]["content"]["application/json"]["schema"];
+    assert_eq!(body["properties"]["tags"]["maxItems"], 50);
+    assert_eq!(scene.ask("nobody", "GET /compute/openapi.json").status, 401);
 }
