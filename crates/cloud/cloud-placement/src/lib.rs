@@ -34,7 +34,7 @@ pub const SERVICE: Service = Service {
     form: Form::Placement,
     microversions: Some(VERSIONS),
     routes: routes::ROUTES,
-    absent: &[],
+    absent: routes::ABSENT,
     rules: routes::RULES,
     jobs: no_jobs,
     finished: none_finished,

@@ -6,7 +6,7 @@ use crate::{VERSIONS, candidates, filters};
 use cloud_state::rights::Grant::{Admin, Service, Token};
 use cloud_state::rights::{Rule, Target};
 use cloud_state::service::May::{self, Everybody};
-use cloud_state::service::{Entry, change, read};
+use cloud_state::service::{Absent, Entry, change, read};
 use cloud_state::{Ctx, Halt, Reply, State};
 use http_core::Method::{Delete, Post, Put};
 use http_core::query::invalid;
@@ -27,6 +27,15 @@ const fn get(path: &'static str, run: fn(&Ctx<'_>, &State) -> Reply) -> Route<En
 fn view(_: &Ctx<'_>, _: &mut State) -> Reply {
     Err(Halt::Fault(Fault::absent("a placement that others write: it shows what compute has")))
 }
+
+/// The other calls that write.
+pub const ABSENT: &[Absent] = &[
+    ("/resource_providers/{uuid}/inventories", "inventories that others write"),
+    ("/resource_providers/{uuid}/traits", "traits that others write"),
+    ("/resource_classes", "custom resource classes"),
+    ("/traits", "custom traits"),
+    ("/reshaper", "the reshaper"),
+];
 
 /// `GET /`.
 fn versions(_: &Ctx<'_>, _: &State) -> Reply {

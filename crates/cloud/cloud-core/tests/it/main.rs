@@ -1,5 +1,6 @@
 //! The cloud's machine with clients round it, without a network, a disk or a clock.
 
+mod absent;
 mod attacks;
 mod backends;
 mod blocks;
@@ -10,6 +11,7 @@ mod golden;
 mod guests;
 mod images;
 mod levels;
+mod limits;
 mod lists;
 mod logins;
 mod members;
