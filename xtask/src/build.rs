@@ -155,7 +155,8 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
             packages::ensure(&packages::ALL.concat())?;
             packages::guest_kernel()?;
         }
-        _ => bail!("usage: cargo xtask build [--released COMMIT | --packages]"),
+        [flag] if flag == "--python-tools" => println!("{}", packages::python_tools()?.display()),
+        _ => bail!("usage: cargo xtask build [--released COMMIT | --packages | --python-tools]"),
     }
     Ok(())
 }

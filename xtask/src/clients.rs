@@ -32,6 +32,7 @@ fn environment(short: bool) -> [(&'static str, &'static str); 3] {
 /// | `needs-stock-daemons`, `needs-stock-mds` | starts stock's daemons; mounts file systems of its MDS |
 /// | `needs-libvirt`, `needs-openstack` | starts libvirt's daemon; runs the command `openstack` |
 /// | `needs-tempest` | runs tempest |
+/// | `needs-python-tools` | runs tools of PyPI from `$PYTHON_TOOLS` |
 /// | `needs-kernel` | boots Debian's kernel, which lies unpacked in `$GUEST_KERNEL` |
 /// | `needs-iscsi` | runs libiscsi's tools and `tgtd` |
 /// | `needs-slow-disk` | builds a FUSE server, and puts a loop device on it |
@@ -118,6 +119,9 @@ impl Script {
         }
         if self.says("needs-kernel") {
             variables.push(("GUEST_KERNEL", packages::guest_kernel()?));
+        }
+        if self.says("needs-python-tools") {
+            variables.push(("PYTHON_TOOLS", packages::python_tools()?));
         }
         let examples = self.values("needs-example");
         if !examples.is_empty() {

@@ -55,6 +55,9 @@ const SCRIPTS: &[(&str, &str, Runs, u32, f64)] = &[
     ("b_rbd", "osd", Both, 35, 0.6),
     ("b_steps", "tools", Short, 30, 0.6),
     ("c_commands", "mon", Long, 45, 0.6),
+    ("cloud/api/ansible", "cloud", Long, 240, 0.7),
+    ("cloud/api/schemathesis", "cloud", Long, 400, 1.0),
+    ("cloud/api/sdk", "cloud", Long, 300, 0.8),
     ("cloud/backends", "cloud", Long, 240, 0.4),
     ("cloud/filters", "host", Both, 20, 0.8),
     ("cloud/cloud_init", "cloud", Long, 420, 1.0),
@@ -273,6 +276,9 @@ fn script(&(name, subject, _, seconds, cores): &(&str, &'static str, Runs, u32, 
     if !script.values("needs-release").is_empty() {
         job = job.after(&["build-released"]);
     }
+    if script.says("needs-python-tools") {
+        job = job.after(&["python-tools"]);
+    }
     if script.says("downloads") {
         return Ok(job);
     }
@@ -327,6 +333,7 @@ fn long() -> anyhow::Result<Vec<Job>> {
     let seeds = |name, subject, line, seconds| Job::new(name, subject, line, seconds, 1.0).background();
     let mut jobs = preparations();
     jobs.extend([
+        Job::new("python-tools", "", "xtask build --python-tools", 90, 0.8).after(&["packages"]),
         // Not in the background: nearly all jobs wait for it.
         Job::new("build-dist", "", "xtask build", 700, 0.0)
             .compiles()

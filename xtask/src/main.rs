@@ -45,7 +45,7 @@ const TASKS: &[Task] = &[
     },
     Task {
         name: "build",
-        about: "all that the tests run; says where the program is [--released COMMIT | --packages]",
+        about: "all that the tests run; says where the program is [--released COMMIT | --packages | --python-tools]",
         run: build::task,
     },
     Task {

@@ -141,6 +141,34 @@ apt-get -qq download "$kernel" busybox-static open-iscsi libopeniscsiusr libisns
 for deb in *.deb; do dpkg-deb --extract "$deb" .; rm "$deb"; done
 depmod -b . "$(ls lib/modules)""#;
 
+/// Python environments for tools that Debian lacks, or has only in old releases. Ansible's `openstack.cloud`
+/// 2.5 does not start with the newest SDK.
+const PYTHON_TOOLS: &[(&str, &str)] = &[
+    (
+        "api",
+        "schemathesis==4.32.5 openstacksdk==4.27.0 python-openstackclient==10.5.0 oslotest testscenarios",
+    ),
+    ("ansible", "ansible==12.3.0 openstacksdk==4.8.0"),
+];
+
+/// The folder with those environments. Each is installed from PyPI once.
+pub fn python_tools() -> anyhow::Result<PathBuf> {
+    let tools = util::root().join("target/tools/python");
+    for (name, requirements) in PYTHON_TOOLS {
+        let home = tools.join(name);
+        let stamp = home.join("requirements");
+        if fs::read_to_string(&stamp).is_ok_and(|installed| installed == *requirements) {
+            continue;
+        }
+        ensure(&["python3-venv"])?;
+        util::run("/usr/bin/python3", &["-m", "venv", "--clear", &home.to_string_lossy()])?;
+        let install = ["install", "--quiet", "--no-compile"].into_iter().chain(requirements.split(' '));
+        util::run(&home.join("bin/pip").to_string_lossy(), &install.collect::<Vec<_>>())?;
+        fs::write(stamp, requirements)?;
+    }
+    Ok(tools)
+}
+
 /// The folder with Debian's kernel, a static busybox and open-iscsi, unpacked. They are downloaded once, and
 /// not installed: the machine would boot that kernel, and run that initiator.
 pub fn guest_kernel() -> anyhow::Result<PathBuf> {

@@ -1,0 +1,33 @@
+"""Runs openstacksdk's functional tests of our services, and judges them by sdk_expected.txt.
+
+usage: sdk_run.py CLOUD_DIR [REGEX]
+"""
+
+import importlib
+import os
+import pathlib
+import re
+import sys
+import time
+import types
+import unittest
+
+from suite import flatten, judge, name_of
+from tenants import furnish
+
+PACKAGE = "openstack.tests.functional"
+GROUPS = ["identity", "image", "block_storage", "compute", "network", "placement", "cloud"]
+
+folder, pattern = pathlib.Path(sys.argv[1]), sys.argv[2] if sys.argv[2:] else ""
+os.environ |= {"OS_CLIENT_CONFIG_FILE": str(furnish(folder)), "OS_TEST_TIMEOUT": "300", "OS_LOG_CAPTURE": "1"}
+os.environ |= {"OPENSTACKSDK_FUNC_TEST_TIMEOUT": "60", "PATH": f"{pathlib.Path(sys.executable).parent}:{os.environ['PATH']}"}
+# The SDK polls every two seconds.
+clock = vars(time) | {"sleep": lambda seconds: time.sleep(min(seconds, 0.3))}
+importlib.import_module("openstack.utils").time = types.SimpleNamespace(**clock)
+
+root, loader = pathlib.Path(importlib.import_module(PACKAGE).__file__).parent, unittest.TestLoader()
+tests = [test for group in GROUPS for test in flatten(loader.discover(root / group, top_level_dir=root.parents[2]))]
+assert not loader.errors, f"FAILED: {loader.errors[0]}"
+tests = [test for test in tests if re.search(pattern, name_of(test))]
+expected = pathlib.Path(__file__).parent / "sdk_expected.txt"
+sys.exit(not judge(tests, expected, {group: f"{PACKAGE}.{group}." for group in GROUPS}, folder / "log/sdk.tsv"))

@@ -1,0 +1,131 @@
+"""Runs others' unittest suites in WORKERS forks (4), and judges them by a file of expected failures."""
+
+import collections
+import dataclasses
+import multiprocessing
+import os
+import pathlib
+import re
+import time
+import unittest
+from collections.abc import Iterator
+
+
+@dataclasses.dataclass
+class Verdict:
+    """The end of a test, or of a class's tear-down."""
+
+    name: str
+    result: str  # passed, failed or skipped
+    reason: str = ""
+
+
+@dataclasses.dataclass
+class Expectation:
+    """A line of a file of expected failures: `fails` or `unrun`, a pattern of names, and the reason."""
+
+    kind: str
+    pattern: str
+    reason: str
+
+    def covers(self, name: str) -> bool:
+        return bool(re.search(self.pattern, name))
+
+
+def lines_of(path: pathlib.Path) -> list[str]:
+    return [line.strip() for line in path.read_text().splitlines() if line.strip() and not line.startswith("#")]
+
+
+def name_of(test: unittest.TestCase) -> str:
+    return test.id().partition("[")[0]
+
+
+def flatten(suite: unittest.TestSuite) -> Iterator[unittest.TestCase]:
+    for test in suite:
+        yield from flatten(test) if isinstance(test, unittest.TestSuite) else [test]
+
+
+def cause(trace: str) -> str:
+    """A traceback's last line in a test, and its exception."""
+    trace = trace[max(trace.find("Traceback (most recent call last)"), 0) :]
+    places = re.findall(r'File ".*/(?:tempest/api|tests/functional)/(.*)", line (\d+)', trace.partition("\n\n")[0])
+    exception = [line for line in trace.splitlines() if line and not line.startswith(("  ", "Traceback", "}}}"))]
+    return " ".join([*map(":".join, places[-1:]), *exception])[:900]
+
+
+# By class. The workers inherit it.
+CLASSES: dict[str, list[unittest.TestCase]] = collections.defaultdict(list)
+
+
+def run_class(name: str) -> tuple[list[Verdict], float]:
+    """The verdicts of a class, and its seconds. Its tests share the fate of its set-up."""
+    began, result = time.monotonic(), unittest.TestResult()
+    verdicts = {name_of(test): Verdict(name_of(test), "passed") for test in CLASSES[name]}
+    unittest.TestSuite(CLASSES[name]).run(result)
+    ends = [(test, "skipped", why) for test, why in result.skipped]
+    ends += [(test, "failed", cause(trace)) for test, trace in result.errors + result.failures + result.expectedFailures]
+    for test, end, why in ends:
+        if test.id().startswith("setUpClass"):
+            concerned = list(verdicts)
+        else:
+            concerned = [f"{name}.tearDownClass" if test.id().startswith("tearDownClass") else name_of(test)]
+        verdicts |= {each: Verdict(each, end, why) for each in concerned}
+    return list(verdicts.values()), time.monotonic() - began
+
+
+def run(tests: list[unittest.TestCase], expected: list[Expectation]) -> list[Verdict]:
+    """Runs the tests, and prints each failure that is not expected."""
+    for test in tests:
+        CLASSES[name_of(test).rpartition(".")[0]].append(test)
+    verdicts = []
+    with multiprocessing.get_context("fork").Pool(int(os.environ.get("WORKERS", "4"))) as pool:
+        for of_class, seconds in pool.imap_unordered(run_class, sorted(CLASSES, key=lambda name: -len(CLASSES[name]))):
+            verdicts += of_class
+            if seconds > 20:
+                print(f"{seconds:.0f} s: {of_class[0].name.rpartition('.')[0]}", flush=True)
+            by_cause = collections.defaultdict(list)
+            for verdict in unexpected(of_class, expected):
+                by_cause[verdict.reason].append(verdict.name)
+            for reason, names in by_cause.items():
+                more = f" and {len(names) - 1} more of its class" if names[1:] else ""
+                print(f"FAILED: {names[0]}{more}\n    {reason}", flush=True)
+    return verdicts
+
+
+def unexpected(verdicts: list[Verdict], expected: list[Expectation]) -> list[Verdict]:
+    return [v for v in verdicts if v.result == "failed" and not any(line.covers(v.name) for line in expected)]
+
+
+def report(verdicts: list[Verdict], expected: list[Expectation], groups: dict[str, str]) -> bool:
+    """Prints the counts of each group, whose tests' names have its prefix. True if all went as expected."""
+    for reason, count in collections.Counter(v.reason for v in verdicts if v.result == "skipped").most_common():
+        print(f"skipped {count}: {reason:.140}")
+    is_good = any(v.result == "passed" for v in verdicts)
+    for line in expected:
+        results = [v.result for v in verdicts if line.covers(v.name)]
+        if "failed" in results:
+            print(f"failed as expected {results.count('failed')}: {line.reason}")
+        elif "passed" in results:
+            print(f"FAILED: {line.pattern} passes; remove it from the expected failures")
+            is_good = False
+    for group, prefix in groups.items():
+        own = [v for v in verdicts if v.name.startswith(prefix)]
+        counts, bad = collections.Counter(v.result for v in own), len(unexpected(own, expected))
+        if own:
+            known = counts["failed"] - bad
+            print(f"-- {group}: {counts['passed']} passed, {bad} failed, {known} failed as expected, {counts['skipped']} skipped")
+        is_good &= bad == 0
+    return is_good
+
+
+def judge(tests: list[unittest.TestCase], expectations: pathlib.Path, groups: dict[str, str], table: pathlib.Path) -> bool:
+    """Runs the tests, and writes each verdict into the table. True if all went as expected."""
+    expected = [Expectation(*line.split(maxsplit=2)) for line in lines_of(expectations)]
+    for line in expected:
+        left_out = [test for test in tests if line.kind == "unrun" and line.covers(name_of(test))]
+        if left_out:
+            print(f"not run {len(left_out)}: {line.reason}")
+            tests = [test for test in tests if not line.covers(name_of(test))]
+    verdicts = run(tests, expected)
+    table.write_text("".join(f"{v.result}\t{v.name}\t{v.reason}\n" for v in verdicts))
+    return report(verdicts, expected, groups)
