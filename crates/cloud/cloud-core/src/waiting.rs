@@ -49,6 +49,14 @@ const OF_ONE_MAX: usize = 32;
 /// Requests that wait for any password.
 const ALL_MAX: usize = 200;
 
+/// The user whose work is done one piece at a time, so that nobody keeps the workers from others' logins.
+fn owner(work: &Work) -> Option<&String> {
+    match work {
+        Work::Check { who, .. } | Work::Tls(tls_core::work::Work::KeyPair { user: who, .. }) => Some(who),
+        _ => None,
+    }
+}
+
 /// See the module's documentation. One password of a user is compared at a time: when it was the right one,
 /// the others that wait need no work any more.
 #[derive(Debug, Default)]
@@ -66,7 +74,7 @@ impl Checks {
         if self.count >= ALL_MAX {
             return Err(Box::new(ask));
         }
-        if let Work::Check { who, .. } = work {
+        if let Some(who) = owner(work) {
             if let Some(others) = self.behind.get_mut(who) {
                 if others.len() >= OF_ONE_MAX {
                     return Err(Box::new(ask));
@@ -88,7 +96,7 @@ impl Checks {
         let (mut ask, work) = self.working.remove(&number)?;
         ask.done.push((work.clone(), done));
         let mut all = vec![ask];
-        if let Work::Check { who, .. } = &work {
+        if let Some(who) = owner(&work) {
             all.append(&mut self.behind.remove(who).unwrap_or_default());
         }
         self.count -= all.len();

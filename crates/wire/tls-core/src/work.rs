@@ -16,6 +16,13 @@ pub enum Work {
         /// The server's address.
         address: core::net::IpAddr,
     },
+    /// Make a user's key pair.
+    KeyPair {
+        /// The user's id.
+        user: String,
+        /// Its public half is a certificate, not a line for SSH.
+        is_x509: bool,
+    },
 }
 
 /// The result of each kind of [`Work`].
@@ -27,4 +34,6 @@ pub enum Output {
     Checked(Checked),
     /// The new key and certificate.
     Issued(Identity),
+    /// The new key pair. `chain` is its public half.
+    KeyPair(Identity),
 }

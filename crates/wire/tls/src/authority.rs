@@ -20,7 +20,12 @@ const SERVER_DAYS: u32 = 30;
 pub const RENEW_AFTER: i64 = 86_400;
 
 /// Valid from a day ago, for clients whose clocks are behind.
-fn params(names: &[String], common_name: &str, now: i64, days: u32) -> anyhow::Result<CertificateParams> {
+pub(crate) fn params(
+    names: &[String],
+    common_name: &str,
+    now: i64,
+    days: u32,
+) -> anyhow::Result<CertificateParams> {
     let now = OffsetDateTime::from_unix_timestamp(now)?;
     let mut params = CertificateParams::new(names)?;
     (params.not_before, params.not_after) = (now - DAY, now + DAY * days);
@@ -29,7 +34,7 @@ fn params(names: &[String], common_name: &str, now: i64, days: u32) -> anyhow::R
     Ok(params)
 }
 
-fn identity(certificate: &rcgen::Certificate, key: &KeyPair) -> Identity {
+pub(crate) fn identity(certificate: &rcgen::Certificate, key: &KeyPair) -> Identity {
     let key = pem::encode("PRIVATE KEY", key.serialized_der());
     Identity { chain: pem::encode("CERTIFICATE", certificate.der()), key }
 }

@@ -8,6 +8,7 @@ mod acceptor;
 pub mod authority;
 pub mod client_files;
 mod connector;
+mod key_pair;
 pub mod pem;
 mod provider;
 mod x509;
@@ -31,6 +32,8 @@ pub fn run(work: &Work) -> Result<Output, String> {
         Work::Issue { ca, address } => {
             authority::issue(ca, &[address.to_string()], now()).map(Output::Issued)
         }
+        Work::KeyPair { user, is_x509: true } => key_pair::x509(user, now()).map(Output::KeyPair),
+        Work::KeyPair { .. } => key_pair::ssh().map(Output::KeyPair),
     };
     output.map_err(|e| format!("{e:#}"))
 }

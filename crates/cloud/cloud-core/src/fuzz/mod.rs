@@ -117,6 +117,11 @@ pub fn tls_without_keys(work: &tls_core::work::Work) -> crate::Done {
         }
         Work::Check(_) => Err("it is no certificate".into()),
         Work::Issue { ca, address } => Ok(Output::Issued(named(&format!("{address} by {}", ca.chain)))),
+        Work::KeyPair { is_x509, .. } => {
+            let certificate = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n";
+            let chain = if *is_x509 { certificate } else { "ssh-rsa AAAAB3NzaC1yc2E=" }.to_owned();
+            Ok(Output::KeyPair(tls_core::Identity { chain, ..named("user") }))
+        }
     })
 }
 

@@ -272,6 +272,10 @@ impl World {
                 News::Effect(member, _, CloudEffect::Work(number, Work::Check { .. })) => {
                     self.members.event(member, CloudEvent::Done(number, Done::Check(true)));
                 }
+                News::Effect(member, _, CloudEffect::Work(number, Work::Tls(work))) => {
+                    let done = cloud_core::fuzz::tls_without_keys(&work);
+                    self.members.event(member, CloudEvent::Done(number, done));
+                }
                 News::Effect(member, _, CloudEffect::Resume) => {
                     self.members.event(member, CloudEvent::Resume)
                 }
