@@ -94,6 +94,7 @@ const CLOUD: &[&str] = &[
     "cloud-image",
     "cloud-volume",
     "cloud-network",
+    "cloud-proxies",
     "cloud-compute",
     "cloud-placement",
     "cloud-core",

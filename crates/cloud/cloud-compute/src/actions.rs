@@ -15,6 +15,7 @@ use cloud_api::compute::actions::{
 use cloud_api::compute::fields::DiskConfig;
 use cloud_api::compute::migrations::MigrateLive;
 use cloud_api::{Accepted, Json, Minor, NoContent, Success, is_offered};
+use cloud_proxies::addresses;
 use cloud_route::Act;
 use cloud_state::compute::{
     DiskOrder, MigrationKind, NewDisk, Plug, Server, ServerFault, Source, Step, TaskState, VmState,
@@ -84,6 +85,12 @@ const ACTIONS: &[Action] = &[
     action!("createImage", rule::SERVERS_CREATE_IMAGE, Refused, create_image),
     action!("addSecurityGroup", rule::SECURITY_GROUPS_ADD, Allowed, add_group),
     action!("removeSecurityGroup", rule::SECURITY_GROUPS_REMOVE, Allowed, remove_group),
+    action!("addFloatingIp", rule::FLOATING_IPS_ADD, Allowed, addresses::add_floating where ..44),
+    action!("removeFloatingIp", rule::FLOATING_IPS_REMOVE, Allowed, addresses::remove_floating where ..44),
+    action!("addFixedIp", rule::MULTINIC_ADD, Refused, addresses::add_fixed where ..44),
+    action!("removeFixedIp", rule::MULTINIC_REMOVE, Refused, addresses::remove_fixed where ..44),
+    action!("forceDelete", rule::DEFERRED_DELETE_FORCE, Refused, crate::servers::force_delete),
+    action!("restore", rule::DEFERRED_DELETE_RESTORE, Refused, crate::servers::restore),
     action!("os-resetState", rule::ADMIN_ACTIONS_RESET_STATE, Allowed, reset_state),
     action!("os-getConsoleOutput", rule::CONSOLE_OUTPUT, Allowed, consoles::output),
     action!("os-getVNCConsole", rule::REMOTE_CONSOLES, Allowed, consoles::vnc where ..6),
@@ -93,14 +100,8 @@ const ACTIONS: &[Action] = &[
 const ABSENT: &[&str] = &[
     "createBackup",
     "changePassword",
-    "addFixedIp",
-    "removeFixedIp",
-    "addFloatingIp",
-    "removeFloatingIp",
     "resetNetwork",
     "injectNetworkInfo",
-    "forceDelete",
-    "restore",
     "trigger_crash_dump",
     "os-getSPICEConsole",
     "os-getRDPConsole",
@@ -434,6 +435,7 @@ fn resize(ctx: &Ctx<'_>, state: &mut State, mut s: Server, args: Resize) -> Resu
     crate::quotas::check(&state.compute, &s.project, &s.user, &wants)?;
     let need = Need { zone: s.zone.clone(), ..Need::of(&size) };
     s.old_size = Some(std::mem::replace(&mut s.size, size));
+    s.auto_disk = args.disk_config.map_or(s.auto_disk, |config| config == DiskConfig::Auto);
     hardware::resize(state, &mut s)?;
     move_to(ctx, state, s, MigrationKind::Resize, need)?;
     Ok(Accepted::EMPTY)
@@ -515,8 +517,16 @@ fn rescue(
     args: Rescue,
 ) -> Result<Success<RescueResponse>, Halt> {
     check(&s, "rescue", &[VmState::Active, VmState::Stopped, VmState::Error])?;
-    let wanted = args.image.or_else(|| s.image.clone());
-    let Some(id) = wanted.filter(|_| root(&s).is_some()) else {
+    let wanted = match s.disks.first().and_then(|disk| disk.volume()) {
+        None => args.image.or_else(|| s.image.clone()),
+        // At format level 1 no record would tell a deletion of the rescue disk.
+        Some(volume) if ctx.is_from(87) && state.level() >= levels::CloudLevel::V2 => {
+            let wanted = args.image.or_else(|| others::volume_image(state, volume).remove("image_id"));
+            Some(wanted.ok_or_else(|| Fault::bad_request("Unable to find an image to use for the rescue."))?)
+        }
+        Some(_) => None,
+    };
+    let Some(id) = wanted else {
         return Err(Fault::bad_request(format!("Cannot rescue a volume-backed instance {}", s.id)).into());
     };
     // A rescued guest's disks are named in their order, so one that goes would rename those behind it.

@@ -101,6 +101,10 @@ pub fn attach(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let shown = json(ctx, &s, &disk, true);
     let action = history::begin(ctx, state, &s, "attach_volume");
     history::end(state, &action, When::from(ctx.now), None);
+    // A shelved server has no host that could say so.
+    if s.host.is_none() {
+        others::plugged(state, When::from(ctx.now), &disk);
+    }
     s.disks.push(disk);
     others::bind(state, When::from(ctx.now), &s);
     s.desired.number += u64::from(s.desired.number > 0);

@@ -11,9 +11,18 @@ use sha2::{Digest, Sha224};
 
 /// The server that the path names. One of another project is not there, but for administrators.
 pub fn find<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<&'s Server, Fault> {
+    find_if(ctx, state, |s| s.ended.is_none())
+}
+
+/// The same among all records, also those of deleted servers, that pass a test.
+pub fn find_if<'s>(
+    ctx: &Ctx<'_>,
+    state: &'s State,
+    test: impl Fn(&Server) -> bool,
+) -> Result<&'s Server, Fault> {
     let (id, caller) = (ctx.param("server_id"), ctx.caller());
     let is_admin = caller.has("admin");
-    let sees = |s: &&Server| s.ended.is_none() && (is_admin || caller.project() == Some(&s.project));
+    let sees = |s: &&Server| test(s) && (is_admin || caller.project() == Some(&s.project));
     let found = state.compute.servers.get(id).filter(sees);
     found.ok_or_else(|| Fault::not_found(format!("Instance {id} could not be found.")))
 }

@@ -281,6 +281,10 @@ fn disks(ctx: &Ctx<'_>, state: &mut State, plan: &Plan, s: &mut Server) -> Resul
         let request = VolumeRequest { origin: m.origin.clone(), gib: m.gib, name, kind: m.kind.clone() };
         let (target, id) = (target(), ctx.new_uuid());
         let (volume, attachment) = others::reserve(ctx, state, &s.id, &request, &target).map_err(named)?;
+        let is_bootable = state.volume.volumes.get(&volume).is_some_and(|v| v.bootable);
+        if m.boot == Some(0) && matches!(m.origin, Origin::Volume(_)) && !is_bootable {
+            return Err(Fault::bad_request(format!("Block Device {volume} is not bootable.")).into());
+        }
         add(s, Source::Volume { volume, attachment, dies: m.dies }, m.tag.clone(), target, id);
     }
     formats::check_sizes(state, s, &own)?;

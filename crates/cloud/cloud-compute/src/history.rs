@@ -69,9 +69,14 @@ fn json(ctx: &Ctx<'_>, a: &Action) -> Value {
     all
 }
 
+/// From 2.21 a deleted server still has its history.
+fn find<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<&'s Server, Fault> {
+    common::find_if(ctx, state, |s| s.ended.is_none() || ctx.is_from(21))
+}
+
 /// `GET /servers/{server_id}/os-instance-actions`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
-    let s = common::find(ctx, state)?;
+    let s = find(ctx, state)?;
     let mut rows: Vec<&Action> = state.compute.actions.starting(&format!("{}/", s.id)).collect();
     rows.reverse();
     let mut keys = vec!["limit", "marker", "changes-since"];
@@ -94,7 +99,7 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
 
 /// `GET /servers/{server_id}/os-instance-actions/{request_id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
-    let s = common::find(ctx, state)?;
+    let s = find(ctx, state)?;
     let request = ctx.param("request_id");
     let row = state.compute.actions.starting(&format!("{}/", s.id)).find(|a| a.request == request);
     let Some(a) = row else {

@@ -1,10 +1,14 @@
 //! Hosts as administrators see them: `os-hypervisors` and `os-services`.
 
 use crate::place::{self, used};
-use crate::{input, others, query, tasks};
+use crate::{common, input, others, query, tasks};
+use cloud_api::Success;
+use cloud_api::compute::service::{Uptime, UptimeResponse};
 use cloud_state::compute::{AggregatesBy, Host, HostsBy, ServersBy, Tables, Used};
-use cloud_state::{Ctx, Reply, State, When};
+use cloud_state::{Ctx, Halt, Reply, State, When};
+use host_state::About;
 use http_core::{Answer, Fault, Fields};
+use levels::CloudLevel;
 use serde_json::{Value, json};
 
 /// The number of old versions, or the id of newer ones.
@@ -133,6 +137,28 @@ pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
         one["servers"] = servers(&state.compute, h);
     }
     Ok(Answer::json(200, &json!({"hypervisor": one})))
+}
+/// `GET /os-hypervisors/{id}/uptime`: the host is asked.
+pub fn uptime(ctx: &Ctx<'_>, state: &State) -> Result<Success<UptimeResponse>, Halt> {
+    let h = find(ctx, state)?;
+    // An older agent cannot read the question.
+    if state.level() < CloudLevel::V2 {
+        return Err(
+            Fault::conflict("A host's uptime needs format level 2: finalize the upgrade first.").into()
+        );
+    }
+    if !h.is_up() {
+        return Err(Fault::bad_request(format!("Compute service of {} is unavailable.", h.name)).into());
+    }
+    let hypervisor = Uptime {
+        uptime: common::ask(ctx, &h.name, "", About::Uptime)?.as_str().unwrap_or_default().to_owned(),
+        number: h.number,
+        uuid: h.uuid.clone(),
+        hypervisor_hostname: h.name.clone(),
+        state: "up".to_owned(),
+        status: if h.enabled { "enabled" } else { "disabled" }.to_owned(),
+    };
+    Ok(Success::new(UptimeResponse { hypervisor }))
 }
 /// `GET /os-hypervisors/{id}/search`: `id` is a part of the name.
 pub fn search(ctx: &Ctx<'_>, state: &State) -> Reply {

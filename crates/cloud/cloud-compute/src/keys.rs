@@ -3,14 +3,16 @@
 
 use crate::{input, query, quotas};
 use aws_lc_rs::digest;
-use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair as _};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use cloud_api::compute::keypairs::{self as api, CreateKeyPair, CreateKeyPairResponse, KeyType};
+use cloud_api::{Accepted, Created, NoContent, Response, Success};
+use cloud_route::Either;
 use cloud_state::compute::KeyPair;
-use cloud_state::{Ctx, Reply, State, When};
-use http_core::{Answer, Fault, Fields};
+use cloud_state::{Ctx, Done, Halt, State, When, Work};
+use http_core::Fault;
 use md5::{Digest, Md5};
-use serde_json::{Value, json};
+use tls_core::work::{Output, Work as TlsWork};
 
 fn colons(bytes: &[u8]) -> String {
     bytes.iter().map(|b| format!("{b:02x}")).collect::<Vec<_>>().join(":")
@@ -31,42 +33,14 @@ fn fingerprint(kind: &str, public: &str) -> Option<String> {
     (key.get(4..)?.get(..len)? == name.as_bytes()).then(|| colons(&Md5::digest(&key)))
 }
 
-/// Bytes behind their length.
-fn field(out: &mut Vec<u8>, bytes: &[u8]) {
-    out.extend(u32::try_from(bytes.len()).unwrap_or(0).to_be_bytes());
-    out.extend(bytes);
-}
-
-/// A new pair: the public key, and the private one in OpenSSH's own form.
-fn generate(seed: &[u8; 32]) -> Option<(String, String)> {
-    const KIND: &[u8] = b"ssh-ed25519";
-    const COMMENT: &str = "Generated-by-Nova";
-    let pair = Ed25519KeyPair::from_seed_unchecked(seed).ok()?;
-    let public = pair.public_key().as_ref();
-    let mut blob = Vec::new();
-    field(&mut blob, KIND);
-    field(&mut blob, public);
-    // (Two equal numbers show that a passphrase was right. There is none.)
-    let mut inner = vec![0; 8];
-    field(&mut inner, KIND);
-    field(&mut inner, public);
-    field(&mut inner, &[&seed[..], public].concat());
-    field(&mut inner, COMMENT.as_bytes());
-    inner.extend((1..=8u8).take((8 - inner.len() % 8) % 8));
-    let mut all = b"openssh-key-v1\0".to_vec();
-    field(&mut all, b"none");
-    field(&mut all, b"none");
-    field(&mut all, b"");
-    all.extend(1u32.to_be_bytes());
-    field(&mut all, &blob);
-    field(&mut all, &inner);
-    let text = STANDARD.encode(all);
-    let lines: Vec<&str> = (0..text.len()).step_by(70).map(|n| &text[n..text.len().min(n + 70)]).collect();
-    let private = format!(
-        "-----BEGIN OPENSSH PRIVATE KEY-----\n{}\n-----END OPENSSH PRIVATE KEY-----\n",
-        lines.join("\n")
-    );
-    Some((format!("ssh-ed25519 {} {COMMENT}", STANDARD.encode(blob)), private))
+/// A new pair: the public key, and the private one. RSA takes too long for the machine's thread.
+fn generate(ctx: &Ctx<'_>, user: &str, key_type: KeyType) -> Result<(String, Option<String>), Halt> {
+    let work = TlsWork::KeyPair { user: user.to_owned(), is_x509: key_type == KeyType::X509 };
+    match ctx.work(Work::Tls(work))? {
+        Done::Tls(Ok(Output::KeyPair(pair))) => Ok((pair.chain, Some(pair.key))),
+        Done::Tls(Err(why)) => Err(Fault::new(500, format!("No key could be made: {why}.")).into()),
+        _ => unreachable!("a result fits its work"),
+    }
 }
 
 /// Whose keys the request is about. Administrators may name somebody.
@@ -81,70 +55,62 @@ fn owner(ctx: &Ctx<'_>, named: Option<String>) -> Result<String, Fault> {
     }
 }
 
-fn json(ctx: &Ctx<'_>, k: &KeyPair) -> Value {
-    let mut all = json!({"name": k.name, "public_key": k.public, "fingerprint": k.fingerprint});
-    if ctx.is_from(2) {
-        all["type"] = k.kind.as_str().into();
+fn summary(k: &KeyPair) -> api::KeyPairSummary {
+    api::KeyPairSummary {
+        name: k.name.clone(),
+        public_key: k.public.clone(),
+        fingerprint: k.fingerprint.clone(),
+        key_type: k.kind.clone(),
     }
-    all
 }
 
 /// `GET /os-keypairs`.
-pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
+pub fn list(ctx: &Ctx<'_>, state: &State) -> Result<Success<api::KeyPairs>, Halt> {
     let user = owner(ctx, ctx.request.query("user_id"))?;
     let all: Vec<&KeyPair> = state.compute.keys.starting(&format!("{user}/")).collect();
     query::only_keys(ctx, 75, &["user_id", "limit", "marker"])?;
     let cut = query::paging(ctx, 35)?.cut(all, |k| &k.name).ok_or_else(|| query::unknown_marker(ctx))?;
-    let all: Value = cut.items.iter().map(|k| json!({"keypair": json(ctx, k)})).collect();
-    let mut body = json!({"keypairs": all});
-    query::link_next(ctx, &mut body, "keypairs_links", &cut, |k| &k.name);
-    Ok(Answer::json(200, &body))
+    let keypairs = cut.items.iter().map(|k| api::KeyPairItem { keypair: summary(k) }).collect();
+    Ok(Success::new(api::KeyPairs { keypairs, keypairs_links: query::next_link(ctx, &cut, |k| &k.name) }))
 }
 
-fn missing(name: &str, user: &str) -> Fault {
-    Fault::not_found(format!("Keypair {name} not found for user {user}"))
-}
-/// `GET /os-keypairs/{name}`.
-pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
+/// The key pair that the path names.
+fn find<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<&'s KeyPair, Fault> {
     query::only_keys(ctx, 75, &["user_id"])?;
     let (user, name) = (owner(ctx, ctx.request.query("user_id"))?, ctx.param("name"));
     let found = state.compute.keys.get(&KeyPair::key_of(&user, name));
-    let k = found.ok_or_else(|| missing(name, &user))?;
-    let mut all = json(ctx, k);
-    if let (Value::Object(all), Value::Object(more)) = (
-        &mut all,
-        json!({
-            "user_id": k.user, "created_at": k.created.micros(), "deleted": false, "deleted_at": null,
-            "id": k.number, "updated_at": null,
-        }),
-    ) {
-        all.extend(more);
-    }
-    Ok(Answer::json(200, &json!({"keypair": all})))
+    found.ok_or_else(|| Fault::not_found(format!("Keypair {name} not found for user {user}")))
+}
+
+/// `GET /os-keypairs/{name}`.
+pub fn show(ctx: &Ctx<'_>, state: &State) -> Result<Success<api::KeyPairResponse>, Halt> {
+    let k = find(ctx, state)?;
+    let keypair = api::KeyPair {
+        summary: summary(k),
+        id: k.number.into(),
+        user_id: k.user.clone(),
+        created_at: k.created.micros(),
+        updated_at: (),
+        deleted: false,
+        deleted_at: (),
+    };
+    Ok(Success::new(api::KeyPairResponse { keypair }))
 }
 
 /// `POST /os-keypairs`.
-pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let body = input::body(ctx.request, "keypair")?;
-    let f = Fields(&body);
-    let mut known = vec!["name", "public_key"];
-    known.extend(ctx.is_from(2).then_some("type"));
-    known.extend(ctx.is_from(10).then_some("user_id"));
-    input::only(f, &known)?;
-    let name = f.need_text("name", 1..=255)?.to_owned();
+pub fn create(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    body: CreateKeyPair,
+) -> Result<Either<Created<CreateKeyPairResponse>, Success<CreateKeyPairResponse>>, Halt> {
+    let api::NewKeyPair { name, public_key, key_type, user_id } = body.keypair;
     let more = if ctx.is_from(92) { "@." } else { "" };
     if !input::is_key(&name, more) || name.trim() != name {
         return Err(
             Fault::bad_request("Keypair data is invalid: Keypair name contains unsafe characters").into()
         );
     }
-    let user = owner(ctx, f.text("user_id", 0..=255)?.map(str::to_owned))?;
-    let kind = f.text("type", 0..=255)?.unwrap_or("ssh").to_owned();
-    if !matches!(kind.as_str(), "ssh" | "x509") {
-        return Err(
-            Fault::bad_request(format!("Invalid input for field/attribute type. Value: {kind}.")).into()
-        );
-    }
+    let (user, key_type) = (owner(ctx, user_id)?, key_type.unwrap_or(KeyType::Ssh));
     if state.compute.keys.get(&KeyPair::key_of(&user, &name)).is_some() {
         return Err(Fault::conflict(format!("Key pair '{name}' already exists.")).into());
     }
@@ -153,40 +119,30 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if quotas::limit(&state.compute, project, &user, "key_pairs").is_some_and(|most| count >= most) {
         return Err(Fault::forbidden("Quota exceeded, too many key pairs.").into());
     }
-    let (public, private) = match f.text("public_key", 1..=16_384)? {
-        Some(public) => (public.to_owned(), None),
+    let (public, private_key) = match public_key {
+        Some(public) => (public, None),
         None if ctx.is_from(92) => {
             return Err(Fault::bad_request("'public_key' is a required property").into());
         }
-        None if kind == "x509" => return Err(Fault::absent("certificates that it makes itself").into()),
-        None => {
-            let made = generate(&ctx.random()).ok_or_else(|| Fault::new(500, "No key could be made."))?;
-            (made.0, Some(made.1))
-        }
+        None => generate(ctx, &user, key_type)?,
     };
+    let kind = key_type.as_str().to_owned();
     let Some(fingerprint) = fingerprint(&kind, &public) else {
         return Err(Fault::bad_request("Keypair data is invalid: failed to generate fingerprint").into());
     };
-    let number = state.compute.number("keypair");
-    let created = When::from(ctx.now);
+    let (number, created) = (state.compute.number("keypair"), When::from(ctx.now));
     let key = KeyPair { user, name, kind, public, fingerprint, number, created };
-    let mut all = json(ctx, &key);
-    all["user_id"] = key.user.as_str().into();
-    if let Some(private) = private {
-        all["private_key"] = private.into();
-    }
+    let keypair = api::CreatedKeyPair { summary: summary(&key), user_id: key.user.clone(), private_key };
     state.compute.keys.put(key);
-    let status = if ctx.is_from(2) { 201 } else { 200 };
-    Ok(Answer::json(status, &json!({"keypair": all})))
+    let body = CreateKeyPairResponse { keypair };
+    Ok(if ctx.is_from(2) { Either::Left(Response::new(body)) } else { Either::Right(Response::new(body)) })
 }
+
 /// `DELETE /os-keypairs/{name}`.
-pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    query::only_keys(ctx, 75, &["user_id"])?;
-    let (user, name) = (owner(ctx, ctx.request.query("user_id"))?, ctx.param("name"));
-    if !state.compute.keys.remove(&KeyPair::key_of(&user, name)) {
-        return Err(missing(name, &user).into());
-    }
-    Ok(Answer::empty(if ctx.is_from(2) { 204 } else { 202 }))
+pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<Either<NoContent, Accepted>, Halt> {
+    let key = find(ctx, state).map(|k| KeyPair::key_of(&k.user, &k.name))?;
+    state.compute.keys.remove(&key);
+    Ok(if ctx.is_from(2) { Either::Left(NoContent::EMPTY) } else { Either::Right(Accepted::EMPTY) })
 }
 
 #[cfg(test)]
@@ -204,14 +160,5 @@ mod tests {
             assert_eq!(fingerprint("ssh", no), None, "{no}");
         }
         assert_eq!(fingerprint("x509", key), None);
-    }
-
-    #[test]
-    fn a_private_key_has_openssh_s_form() {
-        let (public, private) = generate(&[7; 32]).unwrap();
-        assert!(fingerprint("ssh", &public).is_some());
-        let body: String = private.lines().filter(|l| !l.starts_with('-')).collect();
-        let bytes = STANDARD.decode(body).unwrap();
-        assert!(bytes.starts_with(b"openssh-key-v1\0") && bytes.windows(32).any(|w| w == [7; 32]));
     }
 }

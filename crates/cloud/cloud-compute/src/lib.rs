@@ -12,7 +12,8 @@
 //! - `tls`: the settings of TLS, and what agents need of them.
 //! - `hardware`: the machine that image, flavor and volumes give a server.
 //! - `guest`, `password`: what a guest is told, and tells. `formats`: its local disks' file systems.
-//! - `others`: all that compute wants of other services.
+//! - `others`: all that compute wants of other services. `events`: what they may tell it. The calls that only
+//!   pass a request on to them are in [`cloud_proxies`].
 //! - `flavors`, `keys`, `quotas`, `aggregates`, `hypervisors`, `groups`: a file for each kind of thing.
 
 mod actions;
@@ -25,6 +26,7 @@ mod create;
 mod desired;
 mod drain;
 mod evacuate;
+mod events;
 mod fence;
 mod filters;
 mod flavors;
@@ -53,7 +55,6 @@ mod policy;
 mod query;
 mod quotas;
 mod routes;
-mod security_groups;
 mod servers;
 mod tasks;
 mod tls;
@@ -69,6 +70,7 @@ pub use level::finalize;
 pub use logins::follow as follow_logins;
 pub use metrics::GAUGES;
 pub use place::{RESERVED_MIB, VCPU_RATIO, used};
+pub use versions::Alias;
 
 use cloud_state::feed::Changes;
 use cloud_state::jobs::{Job, JobUpdate, Outcome};
@@ -97,7 +99,7 @@ pub const SERVICE: Service = Service {
     form: Form::Keyed,
     microversions: Some(versions::VERSIONS),
     routes: routes::ROUTES,
-    absent: &[],
+    absent: routes::ABSENT,
     rules: policy::RULES,
     jobs,
     finished,

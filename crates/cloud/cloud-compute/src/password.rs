@@ -3,13 +3,14 @@
 
 use crate::agents;
 use crate::common::find;
+use cloud_api::compute::service::Password;
+use cloud_api::{NoContent, Success};
 use cloud_state::compute::{GuestRecord, Server};
 use cloud_state::table::Row;
-use cloud_state::{Ctx, Reply, State};
+use cloud_state::{Ctx, Halt, Reply, State};
 use host_state::PostedPassword;
 use host_state::metadata::PASSWORD_BYTES_MAX;
 use http_core::{Answer, Fault};
-use serde_json::json;
 
 fn stored<'s>(state: &'s State, s: &Server) -> Option<&'s str> {
     state.compute.guests.get(&s.id)?.password.as_deref()
@@ -22,18 +23,17 @@ fn store(state: &mut State, s: &Server, password: Option<String>) {
 }
 
 /// `GET /servers/{server_id}/os-server-password`.
-pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
-    let password = stored(state, find(ctx, state)?).unwrap_or_default();
-    Ok(Answer::json(200, &json!({"password": password})))
+pub fn show(ctx: &Ctx<'_>, state: &State) -> Result<Success<Password>, Halt> {
+    Ok(Success::new(Password { password: stored(state, find(ctx, state)?).unwrap_or_default().to_owned() }))
 }
 
 /// `DELETE /servers/{server_id}/os-server-password`. The guest may post another one then.
-pub fn clear(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+pub fn clear(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     let s = find(ctx, state)?.clone();
     if stored(state, &s).is_some() {
         store(state, &s, None);
     }
-    Ok(Answer::empty(204))
+    Ok(NoContent::EMPTY)
 }
 
 /// `POST /agents/{host}/password`: an agent passes on what one of its guests has posted.

@@ -66,6 +66,10 @@ rules! {
     SIMPLE_TENANT_USAGE_LIST = "os-simple-tenant-usage:list", ADMIN;
     SIMPLE_TENANT_USAGE_SHOW = "os-simple-tenant-usage:show", ANY;
     CONSOLE_AUTH_TOKENS = "os-console-auth-tokens", ADMIN;
+    HYPERVISORS_UPTIME = "os-hypervisors:uptime", ADMIN;
+    SERVER_EXTERNAL_EVENTS = "os-server-external-events:create", &[Admin, Grant::Service];
+    // The service behind a proxy checks its own rule, too.
+    PROXIES = "proxies", ANY;
     SERVERS = "servers", ANY;
     SERVERS_CREATE = "servers:create", ANY;
     SERVERS_ACTION = "servers:action", ANY;
@@ -96,6 +100,12 @@ rules! {
     RESCUE = "os-rescue", OWN;
     SECURITY_GROUPS_ADD = "os-security-groups:add", OWN;
     SECURITY_GROUPS_REMOVE = "os-security-groups:remove", OWN;
+    FLOATING_IPS_ADD = "os-floating-ips:add", OWN;
+    FLOATING_IPS_REMOVE = "os-floating-ips:remove", OWN;
+    MULTINIC_ADD = "os-multinic:add", OWN;
+    MULTINIC_REMOVE = "os-multinic:remove", OWN;
+    DEFERRED_DELETE_FORCE = "os-deferred-delete:force", OWN;
+    DEFERRED_DELETE_RESTORE = "os-deferred-delete:restore", OWN;
     UNRESCUE = "os-unrescue", OWN;
     SHELVE_SHELVE = "os-shelve:shelve", OWN;
     SHELVE_UNSHELVE = "os-shelve:unshelve", OWN;

@@ -3,14 +3,14 @@
 use crate::input::refusal;
 use crate::policy as rule;
 use crate::{
-    actions, agents, aggregates, attach, consoles, create, desired, fence, flavors, groups, history,
-    hypervisors, keys, level, lists, migration_api, password, quotas, security_groups, servers, tls, usage,
-    versions,
+    actions, agents, aggregates, attach, consoles, create, desired, events, fence, flavors, groups, history,
+    hypervisors, keys, level, lists, migration_api, password, quotas, servers, tls, usage, versions,
 };
+use cloud_proxies::{addresses, images, networks, security_groups, volumes};
 use cloud_route::{route, under};
 use cloud_state::rights::Rule;
 use cloud_state::service::May::Everybody;
-use cloud_state::service::{Entry, Run, change, read};
+use cloud_state::service::{Absent, Entry, Run, change, read};
 use cloud_state::{Ctx, Reply, State};
 use http_core::Method::{Delete, Get, Post, Put};
 use http_core::Route;
@@ -41,9 +41,10 @@ const fn actions(route: Route<Entry>) -> Route<Entry> {
 /// All routes. The first that fits is taken.
 pub const ROUTES: &[Route<Entry>] = &[
     read("/", Everybody, versions::list),
-    read("/v2", Everybody, versions::show),
+    read("/v2", Everybody, versions::show_legacy),
     read("/v2.1", Everybody, versions::show),
-    get("/v2.1/extensions", rule::EXTENSIONS, versions::extensions),
+    route!(Get, "/v2.1/extensions", rule::EXTENSIONS, versions::extensions),
+    route!(Get, "/v2.1/extensions/{alias}", rule::EXTENSIONS, versions::extension),
     // Hosts' agents.
     post("/agents", rule::AGENTS_CREATE, agents::create),
     read("/agents/{host}/state", Everybody, desired::state),
@@ -70,7 +71,9 @@ pub const ROUTES: &[Route<Entry>] = &[
     route!(Put, "/v2.1/servers/{server_id}", rule::SERVERS, servers::update),
     route!(Delete, "/v2.1/servers/{server_id}", rule::SERVERS, servers::delete),
     actions(post("/v2.1/servers/{server_id}/action", rule::SERVERS_ACTION, actions::act)),
-    get("/v2.1/servers/{server_id}/os-security-groups", rule::SERVERS, security_groups::list),
+    route!(Get, "/v2.1/servers/{server_id}/os-security-groups", rule::SERVERS, servers::security_groups),
+    route!(Get, "/v2.1/servers/{server_id}/topology", rule::SERVERS, servers::topology where 78..),
+    route!(Post as Read, "/v2.1/os-server-external-events", rule::SERVER_EXTERNAL_EVENTS, events::create),
     route!(Get, "/v2.1/servers/{server_id}/ips", rule::SERVERS, servers::ips),
     route!(Get, "/v2.1/servers/{server_id}/ips/{network}", rule::SERVERS, servers::ips_of),
     // (It changes nothing, but its answer comes by the leader.)
@@ -94,8 +97,8 @@ pub const ROUTES: &[Route<Entry>] = &[
     route!(Get, "/v2.1/servers/{server_id}/tags/{tag}", rule::SERVERS, servers::tag where 26..),
     put("/v2.1/servers/{server_id}/tags/{tag}", rule::SERVERS, servers::add_tag),
     route!(Delete, "/v2.1/servers/{server_id}/tags/{tag}", rule::SERVERS, servers::drop_tag where 26..),
-    get("/v2.1/servers/{server_id}/os-server-password", rule::SERVERS, password::show),
-    delete("/v2.1/servers/{server_id}/os-server-password", rule::SERVERS, password::clear),
+    route!(Get, "/v2.1/servers/{server_id}/os-server-password", rule::SERVERS, password::show),
+    route!(Delete, "/v2.1/servers/{server_id}/os-server-password", rule::SERVERS, password::clear),
     get("/v2.1/servers/{server_id}/os-instance-actions", rule::SERVERS, history::list),
     get("/v2.1/servers/{server_id}/os-instance-actions/{request_id}", rule::SERVERS, history::show),
     get("/v2.1/servers/{server_id}/os-volume_attachments", rule::SERVERS, attach::volumes),
@@ -138,10 +141,10 @@ pub const ROUTES: &[Route<Entry>] = &[
         flavors::drop_spec,
     ),
     // Keys, limits.
-    get("/v2.1/os-keypairs", rule::KEYPAIRS, keys::list),
-    post("/v2.1/os-keypairs", rule::KEYPAIRS, keys::create),
-    get("/v2.1/os-keypairs/{name}", rule::KEYPAIRS, keys::show),
-    delete("/v2.1/os-keypairs/{name}", rule::KEYPAIRS, keys::delete),
+    route!(Get, "/v2.1/os-keypairs", rule::KEYPAIRS, keys::list),
+    route!(Post, "/v2.1/os-keypairs", rule::KEYPAIRS, keys::create),
+    route!(Get, "/v2.1/os-keypairs/{name}", rule::KEYPAIRS, keys::show),
+    route!(Delete, "/v2.1/os-keypairs/{name}", rule::KEYPAIRS, keys::delete),
     get("/v2.1/limits", rule::LIMITS, quotas::limits),
     get("/v2.1/os-quota-sets/{project_id}", rule::QUOTA_SETS_SHOW, quotas::show),
     put("/v2.1/os-quota-sets/{project_id}", rule::QUOTA_SETS_UPDATE, quotas::update),
@@ -163,6 +166,7 @@ pub const ROUTES: &[Route<Entry>] = &[
     get("/v2.1/os-hypervisors/detail", rule::HYPERVISORS_LIST_DETAIL, hypervisors::detail),
     get("/v2.1/os-hypervisors/statistics", rule::HYPERVISORS_STATISTICS, hypervisors::statistics),
     get("/v2.1/os-hypervisors/{id}", rule::HYPERVISORS_SHOW, hypervisors::show),
+    route!(Get as Leader, "/v2.1/os-hypervisors/{id}/uptime", rule::HYPERVISORS_UPTIME, hypervisors::uptime where ..88),
     get("/v2.1/os-hypervisors/{id}/search", rule::HYPERVISORS_SEARCH, hypervisors::search),
     get("/v2.1/os-hypervisors/{id}/servers", rule::HYPERVISORS_SERVERS, hypervisors::search_servers),
     get("/v2.1/os-services", rule::SERVICES_LIST, hypervisors::services),
@@ -172,4 +176,65 @@ pub const ROUTES: &[Route<Entry>] = &[
     post("/v2.1/os-server-groups", rule::SERVER_GROUPS, groups::create),
     get("/v2.1/os-server-groups/{id}", rule::SERVER_GROUPS, groups::show),
     delete("/v2.1/os-server-groups/{id}", rule::SERVER_GROUPS, groups::delete),
+    // Proxies.
+    route!(Get, "/v2.1/images", rule::PROXIES, images::list where ..36),
+    route!(Get, "/v2.1/images/detail", rule::PROXIES, images::detail where ..36),
+    route!(Get, "/v2.1/images/{id}", rule::PROXIES, images::show where ..36),
+    route!(Delete, "/v2.1/images/{id}", rule::PROXIES, images::delete where ..36),
+    route!(Get, "/v2.1/images/{id}/metadata", rule::PROXIES, images::metadata where ..39),
+    route!(Post, "/v2.1/images/{id}/metadata", rule::PROXIES, images::add_metadata where ..39),
+    route!(Put, "/v2.1/images/{id}/metadata", rule::PROXIES, images::set_metadata where ..39),
+    route!(Get, "/v2.1/images/{id}/metadata/{key}", rule::PROXIES, images::metadata_item where ..39),
+    route!(Put, "/v2.1/images/{id}/metadata/{key}", rule::PROXIES, images::set_metadata_item where ..39),
+    route!(Delete, "/v2.1/images/{id}/metadata/{key}", rule::PROXIES, images::delete_metadata_item where ..39),
+    route!(Get, "/v2.1/os-security-groups", rule::PROXIES, security_groups::list where ..36),
+    route!(Post, "/v2.1/os-security-groups", rule::PROXIES, security_groups::create where ..36),
+    route!(Get, "/v2.1/os-security-groups/{id}", rule::PROXIES, security_groups::show where ..36),
+    route!(Put, "/v2.1/os-security-groups/{id}", rule::PROXIES, security_groups::update where ..36),
+    route!(Delete, "/v2.1/os-security-groups/{id}", rule::PROXIES, security_groups::delete where ..36),
+    route!(Post, "/v2.1/os-security-group-rules", rule::PROXIES, security_groups::create_rule where ..36),
+    route!(Delete, "/v2.1/os-security-group-rules/{id}", rule::PROXIES, security_groups::delete_rule where ..36),
+    route!(Get, "/v2.1/os-floating-ips", rule::PROXIES, addresses::list where ..36),
+    route!(Post, "/v2.1/os-floating-ips", rule::PROXIES, addresses::create where ..36),
+    route!(Get, "/v2.1/os-floating-ips/{id}", rule::PROXIES, addresses::show where ..36),
+    route!(Delete, "/v2.1/os-floating-ips/{id}", rule::PROXIES, addresses::delete where ..36),
+    route!(Get, "/v2.1/os-floating-ip-pools", rule::PROXIES, networks::pools where ..36),
+    route!(Get, "/v2.1/os-networks", rule::PROXIES, networks::list where ..36),
+    route!(Get, "/v2.1/os-networks/{id}", rule::PROXIES, networks::show where ..36),
+    route!(Get, "/v2.1/os-tenant-networks", rule::PROXIES, networks::list where ..36),
+    route!(Get, "/v2.1/os-tenant-networks/{id}", rule::PROXIES, networks::show where ..36),
+    route!(Get, "/v2.1/os-volumes", rule::PROXIES, volumes::list where ..36),
+    route!(Post, "/v2.1/os-volumes", rule::PROXIES, volumes::create where ..36),
+    route!(Get, "/v2.1/os-volumes/detail", rule::PROXIES, volumes::list where ..36),
+    route!(Get, "/v2.1/os-volumes/{id}", rule::PROXIES, volumes::show where ..36),
+    route!(Delete, "/v2.1/os-volumes/{id}", rule::PROXIES, volumes::delete where ..36),
+    route!(Get, "/v2.1/os-snapshots", rule::PROXIES, volumes::list_snapshots where ..36),
+    route!(Post, "/v2.1/os-snapshots", rule::PROXIES, volumes::create_snapshot where ..36),
+    route!(Get, "/v2.1/os-snapshots/detail", rule::PROXIES, volumes::list_snapshots where ..36),
+    route!(Get, "/v2.1/os-snapshots/{id}", rule::PROXIES, volumes::show_snapshot where ..36),
+    route!(Delete, "/v2.1/os-snapshots/{id}", rule::PROXIES, volumes::delete_snapshot where ..36),
+    route!(Post, "/v2.1/os-volumes_boot", rule::SERVERS_CREATE, create::create),
+];
+
+/// What stock has, or has had, and this cloud does not.
+pub const ABSENT: &[Absent] = &[
+    ("/v2.1/os-hosts", "os-hosts (os-services and os-hypervisors replace it)"),
+    ("/v2.1/os-instance_usage_audit_log", "the usage audit log"),
+    ("/v2.1/os-aggregates/{id}/images", "caches of images on hosts"),
+    ("/v2.1/os-assisted-volume-snapshots", "volumes in files"),
+    ("/v2.1/os-baremetal-nodes", "bare metal"),
+    ("/v2.1/os-volumes_boot", "os-volumes_boot as another name of /servers"),
+    ("/v2.1/os-agents", "Xen's guest agents"),
+    ("/v2.1/servers/{id}/consoles", "Xen's consoles"),
+    ("/v2.1/os-cells", "cells"),
+    ("/v2.1/os-certificates", "nova-cert"),
+    ("/v2.1/os-cloudpipe", "nova-network"),
+    ("/v2.1/os-fixed-ips", "nova-network"),
+    ("/v2.1/os-floating-ip-dns", "nova-network"),
+    ("/v2.1/os-floating-ips-bulk", "nova-network"),
+    ("/v2.1/os-fping", "nova-network"),
+    ("/v2.1/os-networks", "nova-network"),
+    ("/v2.1/os-security-group-default-rules", "nova-network"),
+    ("/v2.1/os-tenant-networks", "nova-network"),
+    ("/v2.1/servers/{id}/os-virtual-interfaces", "nova-network"),
 ];

@@ -4,12 +4,15 @@ use crate::common::{self, find};
 use crate::tasks::{self, Steps, own_disks};
 use crate::view::{self, View};
 use crate::{create, history, input, live, migrations, others};
+use cloud_api::compute::actions::NoArguments;
 use cloud_api::compute::fields::{DiskConfig, TAGS_MAX, Tag};
+use cloud_api::compute::proxies::SecurityGroups;
 use cloud_api::compute::servers::{
     Addresses, AddressesResponse, MetadataItemResponse, MetadataResponse, ServerResponse, SetMetadata,
     SetMetadataItem, SetTags, TagsResponse, UpdateServer,
 };
-use cloud_api::{NoContent, Parse, Success};
+use cloud_api::compute::service::Topology;
+use cloud_api::{Accepted, NoContent, Parse, Success};
 use cloud_state::compute::{DiskOrder, MigrationStatus, Server, Step, TaskState, VmState};
 use cloud_state::{Ctx, Halt, Reply, State, When};
 use host_state::{About, Power};
@@ -62,6 +65,28 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
         }
     }
     Ok(NoContent::EMPTY)
+}
+
+/// `forceDelete`. No deletion waits here, so it is the same as any other.
+pub fn force_delete(ctx: &Ctx<'_>, state: &mut State, _: Server, _: NoArguments) -> Result<Accepted, Halt> {
+    delete(ctx, state).map(|_| Accepted::EMPTY)
+}
+
+/// `restore`. As with Nova's default `reclaim_instance_interval` of 0, no server is ever soft-deleted.
+pub fn restore(_: &Ctx<'_>, _: &mut State, s: Server, _: NoArguments) -> Result<Accepted, Halt> {
+    let says = format!("Cannot 'restore' instance {} while it is in vm_state {}", s.id, s.vm_state.word());
+    Err(Fault::conflict(says).into())
+}
+
+/// `GET /servers/{server_id}/os-security-groups`.
+pub fn security_groups(ctx: &Ctx<'_>, state: &State) -> Result<Success<SecurityGroups>, Halt> {
+    cloud_proxies::security_groups::of_server(ctx, state, find(ctx, state)?)
+}
+
+/// `GET /servers/{server_id}/topology`. No guest is given NUMA nodes or huge pages.
+pub fn topology(ctx: &Ctx<'_>, state: &State) -> Result<Success<Topology>, Halt> {
+    find(ctx, state)?;
+    Ok(Success::new(Topology { nodes: Vec::new(), pagesize_kb: None }))
 }
 
 /// `GET /servers/{server_id}/ips`.

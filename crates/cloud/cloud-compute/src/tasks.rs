@@ -229,7 +229,8 @@ pub fn own_disks(s: &Server) -> Vec<String> {
         Source::Volume { .. } => None,
     });
     // (A disk for a rescue is there before the server has it, and afterwards.)
-    let rescue = s.disks.first().filter(|d| d.volume().is_none()).map(|_| format!("{}_disk.rescue", s.id));
+    let may_have_one = s.disks.first().is_some_and(|d| d.volume().is_none() || s.hardware.rescue.is_some());
+    let rescue = may_have_one.then(|| format!("{}_disk.rescue", s.id));
     // A rebuild that was broken off may have left an ISO that the server no longer lists.
     let iso = rescue.as_ref().map(|_| crate::hardware::iso_name(s));
     let iso = iso.filter(|name| s.disks.iter().all(|d| d.id != *name));

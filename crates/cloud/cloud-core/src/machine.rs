@@ -369,12 +369,15 @@ impl Cloud {
             let says = Fault::not_found("No service of this cloud is there.");
             return Outcome::Answer(service::refusal(request, &says));
         };
+        let named = |answer| service::with_request_id(service, request, answer);
         match self.handle(now, ask, service, path, root) {
+            Ok(Outcome::Answer(answer)) => Outcome::Answer(named(answer)),
+            Ok(Outcome::Changed(asked, answer)) => Outcome::Changed(asked, named(answer)),
             Ok(outcome) => outcome,
             Err(Halt::Work(work)) => Outcome::Work(work),
             Err(Halt::Wait(topics)) => Outcome::Wait(topics),
             Err(Halt::Pending(topic)) => Outcome::Pending(topic),
-            Err(Halt::Fault(fault)) => Outcome::Answer(service::refusal(request, &fault)),
+            Err(Halt::Fault(fault)) => Outcome::Answer(named(service::refusal(request, &fault))),
         }
     }
 
@@ -387,7 +390,10 @@ impl Cloud {
         root: String,
     ) -> Result<Outcome, Halt> {
         let request = &ask.request;
+        let alias = if service.kind == compute::SERVICE.kind { compute::Alias::of(path) } else { None };
+        let path = alias.as_ref().map_or(path, |alias| &alias.path);
         let version = service.microversions.map(|m| m.of(request)).transpose()?;
+        let version = alias.as_ref().and_then(|alias| alias.version).or(version);
         // (Only Keystone and Neutron answer HEAD where there is a GET.)
         let has_head = !matches!(service.form, Form::Keyed | Form::Image);
         // (To them, a path that ends in a slash names a thing without an id.)
@@ -451,6 +457,7 @@ impl Cloud {
         }
         if let May::Rule(rule, target) = route.entry.may {
             ctx.caller = Some(admit(&ctx, &self.state, &mut self.rates, ask, (service, path))?);
+            alias.iter().try_for_each(|alias| alias.check(ctx.caller().project()))?;
             let target = target(&ctx, &self.state);
             // (At identity a reader changes things of his own: password, tokens, credentials.)
             let is_barred =

@@ -251,6 +251,7 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 /// `DELETE /v2.0/security-groups/{id}`.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let (all, eye) = (&mut state.network, Eye::of(ctx));
+    ensure_own(ctx, all, &eye);
     let group = find(all, &eye, ctx.param("id"))?.clone();
     let id = &group.id;
     if group.name == "default" && !eye.is_admin {

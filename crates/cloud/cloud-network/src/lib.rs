@@ -39,7 +39,7 @@ mod tags;
 
 pub use cloud_state::network::MtuOptions;
 pub use faults::set_faults;
-pub use lookups::{groups_of_ports, revision};
+pub use lookups::revision;
 pub use parts::PlanParts;
 pub use plan::{local_plan, plan};
 pub use routers::{can_move_routers, move_routers};

@@ -4,8 +4,6 @@ use crate::eye::Eye;
 use crate::groups;
 use cloud_state::network::Tables;
 use cloud_state::{Ctx, State};
-use serde_json::Value;
-use std::collections::BTreeSet;
 
 fn revision_in(all: &Tables, id: &str) -> Option<u64> {
     let meta = None
@@ -29,11 +27,4 @@ pub fn revision(ctx: &Ctx<'_>, state: &State) -> Option<u64> {
         groups::ensure_default(&mut all, Eye::of(ctx).project(), ctx.now);
         revision_in(&all, id)
     })
-}
-
-/// The security groups of these ports, each once, as this service shows them.
-pub fn groups_of_ports<'a>(state: &State, ports: impl Iterator<Item = &'a str>) -> Vec<Value> {
-    let all = &state.network;
-    let ids: BTreeSet<&String> = ports.filter_map(|id| all.ports.get(id)).flat_map(|p| &p.groups).collect();
-    ids.into_iter().filter_map(|id| all.groups.get(id)).map(|g| groups::json(all, g)).collect()
 }

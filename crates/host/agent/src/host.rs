@@ -70,11 +70,20 @@ fn fitting(text: &str, bytes: usize) -> &str {
     first_too_many.map_or(text, |(at, c)| &text[at + c.len_utf8()..])
 }
 
-/// Answers a question about a server, in at most so many bytes.
+fn uptime() -> Result<Value, String> {
+    match std::process::Command::new("uptime").env("LC_ALL", "C").output() {
+        Ok(output) if output.status.success() => Ok(String::from_utf8_lossy(&output.stdout).into()),
+        Ok(output) => Err(format!("The host's uptime has failed: {}", output.status)),
+        Err(e) => Err(format!("The host cannot run uptime: {e}")),
+    }
+}
+
+/// Answers a question about a server or the host, in at most so many bytes.
 pub fn answer(folder: &Folder, question: &Question, bytes: usize) -> Result<Value, String> {
-    let server = question.server.parse().map_err(|_| "There is no such server.")?;
+    let server = || question.server.parse().map_err(|_| "There is no such server.");
     match question.about {
-        About::Console(lines) => match console(folder, server) {
+        About::Uptime => uptime(),
+        About::Console(lines) => match console(folder, server()?) {
             Ok(text) => Ok(fitting(&last_lines(&text, lines), bytes).into()),
             Err(e) => Err(format!("The console cannot be read: {e}")),
         },

@@ -412,6 +412,8 @@ pub struct Question {
 pub enum About {
     /// The last lines that the guest wrote to its console; all of them without a number.
     Console(Option<u32>),
+    /// The output of `uptime` on the host. The question names no server. From format level 2.
+    Uptime,
     /// Counters of processors, disks and network cards.
     Diagnostics,
 }

@@ -42,6 +42,7 @@ request! {
     /// `resize`.
     pub struct Resize: Open {
         flavor: FlavorRef as "flavorRef",
+        disk_config: Option<DiskConfig> as "OS-DCF:diskConfig",
     }
 
     /// `migrate`.

@@ -3,8 +3,11 @@
 pub mod actions;
 pub mod create;
 pub mod fields;
+pub mod keypairs;
 pub mod migrations;
+pub mod proxies;
 pub mod servers;
+pub mod service;
 
 #[cfg(test)]
 mod tests;

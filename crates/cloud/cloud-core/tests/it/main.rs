@@ -4,6 +4,7 @@ mod absent;
 mod attacks;
 mod backends;
 mod blocks;
+mod compute;
 mod conditions;
 mod cost;
 mod ensemble;

@@ -12,7 +12,6 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Differences that are meant, each with its reason.
 const MEANT: &[(&str, &str)] = &[
     (".image", "the servers of this test start from an empty disk"),
-    (".private_key", "keys that are made are Ed25519, and Nova's RSA; both are text"),
     (".hosts.", "a zone names its hosts"),
     (".cpu_info", "the fake host has no processor"),
 ];
