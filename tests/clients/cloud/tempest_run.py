@@ -63,14 +63,19 @@ def configure(folder: pathlib.Path) -> None:
         cloud.ok("POST", "/compute/v2.1/flavors", {"flavor": {"id": name, "name": name, "ram": ram, "disk": 1, "vcpus": 1}})
         return name
 
-    def network(name: str, cidr: str, more: dict[str, object]) -> str:
-        made = cloud.ok("POST", "/network/v2.0/networks", {"network": {"name": name, **more}})["network"]["id"]
-        subnet = {"name": name, "network_id": made, "ip_version": 4, "cidr": cidr, "enable_dhcp": False}
-        cloud.ok("POST", "/network/v2.0/subnets", {"subnet": subnet})
-        return made
+    def make(kind: str, fields: dict[str, object]) -> str:
+        return cloud.ok("POST", f"/network/v2.0/{kind}s", {kind: fields})[kind]["id"]
 
-    network("tempest-net", "10.80.0.0/16", {"shared": True})
+    def network(name: str, cidr: str, more: dict[str, object]) -> tuple[str, str]:
+        made = make("network", {"name": name, **more})
+        return made, make("subnet", {"name": name, "network_id": made, "ip_version": 4, "cidr": cidr, "enable_dhcp": False})
+
     provider = {"router:external": True, "provider:network_type": "flat", "provider:physical_network": "tempest"}
+    outside, _ = network("tempest-ext", "10.81.0.0/16", provider)
+    _, subnet = network("tempest-net", "10.80.0.0/16", {"shared": True})
+    # Floating addresses reach the servers by it.
+    router = make("router", {"external_gateway_info": {"network_id": outside}})
+    cloud.ok("PUT", f"/network/v2.0/routers/{router}/add_router_interface", {"subnet_id": subnet})
     extensions = [e["alias"] for e in cloud.ok("GET", "/network/v2.0/extensions")["extensions"]]
     waits = {"build_timeout": 30 * int(os.environ.get("PATIENCE", "1")), "build_interval": 1}
     disk_url, config = serve_disk(home / "web"), configparser.ConfigParser(interpolation=None)
@@ -101,11 +106,7 @@ def configure(folder: pathlib.Path) -> None:
             }
             | waits,
             "volume-feature-enabled": flags("manage_volume manage_snapshot extend_attached_volume"),
-            "network": {
-                "public_network_id": network("tempest-ext", "10.81.0.0/16", provider),
-                "floating_network_name": "tempest-ext",
-            }
-            | waits,
+            "network": {"public_network_id": outside, "floating_network_name": "tempest-ext"} | waits,
             "network-feature-enabled": flags("ipv6_subnet_attributes") | {"api_extensions": ",".join(extensions)},
             "compute": {
                 "fixed_network_name": "tempest-net",
