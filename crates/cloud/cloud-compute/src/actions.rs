@@ -1,16 +1,18 @@
 //! `POST /servers/{server_id}/action`: a table of all actions. Most are a list of steps (`tasks.rs`).
 
+use crate::action_steps::{begin, check, root};
 use crate::common::{self, check_lock, find};
 use crate::others::{self, Image};
 use crate::place::{Need, place};
 use crate::policy as rule;
-use crate::tasks::{self, Steps};
+use crate::tasks::Steps;
 use crate::view::{self, View};
-use crate::{consoles, create, evacuate, guest, hardware, history, migrations, moves};
+use crate::{
+    consoles, create, diagnostics, evacuate, guest, hardware, history, migrations, moves, password, snapshots,
+};
 use cloud_api::compute::actions::{
-    CreateImage, CreateImageResponse, Lock, Migrate, NoArguments, Reboot, RebootType, Rebuild,
-    RebuildResponse, RebuiltServer, Rescue, RescueResponse, ResetState, ResetTarget, Resize,
-    SecurityGroupChange, Unshelve,
+    Lock, Migrate, NoArguments, Reboot, RebootType, Rebuild, RebuildResponse, RebuiltServer, Rescue,
+    RescueResponse, ResetState, ResetTarget, Resize, SecurityGroupChange, Unshelve,
 };
 use cloud_api::compute::fields::DiskConfig;
 use cloud_api::compute::migrations::MigrateLive;
@@ -18,13 +20,14 @@ use cloud_api::{Accepted, Json, Minor, NoContent, Success, is_offered};
 use cloud_proxies::addresses;
 use cloud_route::Act;
 use cloud_state::compute::{
-    DiskOrder, MigrationKind, NewDisk, Plug, Server, ServerFault, Source, Step, TaskState, VmState,
+    DiskOrder, MigrationKind, NewDisk, Plug, Server, ServerFault, Step, TaskState, VmState,
 };
 use cloud_state::rights::{Rule, Target};
 use cloud_state::service::Signature;
 use cloud_state::{Ctx, Halt, Reply, State, When};
 use host_state::Power;
 use http_core::{Fault, Fields};
+use levels::CloudLevel;
 
 const GIB: u64 = 1 << 30;
 
@@ -82,7 +85,10 @@ const ACTIONS: &[Action] = &[
     action!("shelve", rule::SHELVE_SHELVE, Refused, shelve),
     action!("shelveOffload", rule::SHELVE_SHELVE_OFFLOAD, Refused, offload),
     action!("unshelve", rule::SHELVE_UNSHELVE, Refused, unshelve),
-    action!("createImage", rule::SERVERS_CREATE_IMAGE, Refused, create_image),
+    action!("createImage", rule::SERVERS_CREATE_IMAGE, Refused, snapshots::create_image),
+    action!("createBackup", rule::CREATE_BACKUP, Allowed, snapshots::create_backup),
+    action!("changePassword", rule::ADMIN_PASSWORD, Refused, password::change),
+    action!("trigger_crash_dump", rule::SERVERS_TRIGGER_CRASH_DUMP, Refused, diagnostics::crash_dump where 17..),
     action!("addSecurityGroup", rule::SECURITY_GROUPS_ADD, Allowed, add_group),
     action!("removeSecurityGroup", rule::SECURITY_GROUPS_REMOVE, Allowed, remove_group),
     action!("addFloatingIp", rule::FLOATING_IPS_ADD, Allowed, addresses::add_floating where ..44),
@@ -97,15 +103,7 @@ const ACTIONS: &[Action] = &[
     action!("os-getSerialConsole", rule::REMOTE_CONSOLES, Allowed, consoles::serial where ..6),
 ];
 /// Stock has these, too. To take them and do nothing would be a promise that is broken.
-const ABSENT: &[&str] = &[
-    "createBackup",
-    "changePassword",
-    "resetNetwork",
-    "injectNetworkInfo",
-    "trigger_crash_dump",
-    "os-getSPICEConsole",
-    "os-getRDPConsole",
-];
+const ABSENT: &[&str] = &["resetNetwork", "injectNetworkInfo", "os-getSPICEConsole", "os-getRDPConsole"];
 /// The rules that actions need.
 #[cfg(test)]
 pub fn rules() -> impl Iterator<Item = &'static str> {
@@ -145,39 +143,6 @@ pub fn act(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         check_lock(ctx, &s)?;
     }
     (action.run)(ctx, state, s, arguments)
-}
-
-/// Refuses an action unless the server is in one of these states, and its task can be interrupted.
-pub fn check(s: &Server, what: &str, states: &[VmState]) -> Result<(), Fault> {
-    let says = |why: &str, is: &str| {
-        Err(Fault::conflict(format!("Cannot '{what}' instance {} while it is in {why} {is}", s.id)))
-    };
-    if s.is_going() {
-        return says("task_state", "deleting");
-    }
-    // (A step of the host alone can be replaced by another one. Work on disks ends first.)
-    let is_light = s.task.as_ref().is_none_or(|t| {
-        t.then.is_none_or(VmState::is_plain)
-            && (s.vm_state.is_plain() || s.vm_state == VmState::Error)
-            && t.steps.len() == 1
-            && matches!(t.steps[0].1, Step::Host(_) | Step::Restart { .. })
-            && s.launched.is_some()
-    });
-    if !is_light {
-        return says("task_state", s.task_state().map_or("late", TaskState::word));
-    }
-    if s.host.is_none() && !matches!(s.vm_state, VmState::Shelved | VmState::ShelvedOffloaded) {
-        return Err(Fault::conflict(format!("Instance {} is not ready", s.id)));
-    }
-    if !states.contains(&s.vm_state) {
-        return says("vm_state", s.vm_state.word());
-    }
-    Ok(())
-}
-
-fn begin(ctx: &Ctx<'_>, state: &mut State, s: Server, action: &str, steps: Steps, then: Option<VmState>) {
-    let action = history::begin(ctx, state, &s, action);
-    tasks::begin(state, s, When::from(ctx.now), steps, then, action);
 }
 
 fn start(ctx: &Ctx<'_>, state: &mut State, s: Server, _: NoArguments) -> Result<Accepted, Halt> {
@@ -239,27 +204,32 @@ fn unpause(ctx: &Ctx<'_>, state: &mut State, s: Server, _: NoArguments) -> Resul
     );
     Ok(Accepted::EMPTY)
 }
-/// Its processors stand still. (Stock writes the memory to the host's disk; here it stays in memory.)
+/// The host saves the guest's memory. Hosts of format level 1 cannot, so there the guest is only paused.
 fn suspend(ctx: &Ctx<'_>, state: &mut State, s: Server, _: NoArguments) -> Result<Accepted, Halt> {
     check(&s, "suspend", &[VmState::Active])?;
-    begin(
-        ctx,
-        state,
-        s,
-        "suspend",
-        vec![(TaskState::Suspending, Step::Host(Power::Paused))],
-        Some(VmState::Suspended),
-    );
+    let saves = state.level() >= CloudLevel::V2;
+    // A guest that has not started since its last suspension would be left with that old memory.
+    if saves && !matches!(s.power, Power::Running | Power::Paused) {
+        return Err(Fault::conflict(format!("Instance {} is not running.", s.id)).into());
+    }
+    let is_moving = s.volumes().try_for_each(|volume| others::check_not_moving(state, volume));
+    is_moving.map_err(|fault| Fault::conflict(fault.message))?;
+    let step = if saves { Step::Save } else { Step::Host(Power::Paused) };
+    begin(ctx, state, s, "suspend", vec![(TaskState::Suspending, step)], Some(VmState::Suspended));
     Ok(Accepted::EMPTY)
 }
 fn resume(ctx: &Ctx<'_>, state: &mut State, s: Server, _: NoArguments) -> Result<Accepted, Halt> {
-    check(&s, "resume", &[VmState::Suspended])?;
+    // It also ends a suspension that has failed.
+    let failed = if s.desired.is_suspended { VmState::Error } else { VmState::Suspended };
+    check(&s, "resume", &[VmState::Suspended, failed])?;
+    let steps =
+        s.desired.is_suspended.then_some(Step::Restore).into_iter().chain([Step::Host(Power::Running)]);
     begin(
         ctx,
         state,
         s,
         "resume",
-        vec![(TaskState::Resuming, Step::Host(Power::Running))],
+        steps.map(|step| (TaskState::Resuming, step)).collect(),
         Some(VmState::Active),
     );
     Ok(Accepted::EMPTY)
@@ -307,13 +277,6 @@ fn unlock(ctx: &Ctx<'_>, state: &mut State, mut s: Server, _: NoArguments) -> Re
     Ok(Accepted::EMPTY)
 }
 
-/// The image of `vms` that a server starts from, unless that is a volume.
-fn root(s: &Server) -> Option<String> {
-    match &s.disks.first()?.source {
-        Source::Own(name) => Some(name.clone()),
-        Source::Volume { .. } => None,
-    }
-}
 /// A clone of an image, as large as the flavor says.
 fn clone(name: String, from: &str, image: &Image, gib: u64) -> NewDisk {
     NewDisk {
@@ -567,15 +530,14 @@ fn unrescue(ctx: &Ctx<'_>, state: &mut State, s: Server, _: NoArguments) -> Resu
     Ok(Accepted::EMPTY)
 }
 
-/// Its disks stay as they are in Ceph; only the host gets rid of it. (Stock copies them into an image and
-/// back.)
+/// The host gets rid of it. Its disks stay in Ceph, so it comes back without its image, and at once.
 fn shelve(ctx: &Ctx<'_>, state: &mut State, s: Server, _: NoArguments) -> Result<Accepted, Halt> {
     check(&s, "shelve", &[VmState::Active, VmState::Stopped, VmState::Paused, VmState::Suspended])?;
-    let steps = vec![
-        (TaskState::Shelving, Step::Host(Power::Off)),
-        (TaskState::ShelvingOffloading, Step::Host(Power::Gone)),
-        (TaskState::ShelvingOffloading, Step::Leave),
-    ];
+    let mut steps = vec![(TaskState::Shelving, Step::Host(Power::Off))];
+    steps.extend(
+        snapshots::shelved_image(ctx, state, &s)?.map(|step| (TaskState::ShelvingImageUploading, step)),
+    );
+    steps.extend([Step::Host(Power::Gone), Step::Leave].map(|step| (TaskState::ShelvingOffloading, step)));
     begin(ctx, state, s, "shelve", steps, Some(VmState::ShelvedOffloaded));
     Ok(Accepted::EMPTY)
 }
@@ -594,6 +556,7 @@ fn unshelve(ctx: &Ctx<'_>, state: &mut State, mut s: Server, args: Unshelve) -> 
     let need = create::with_group(state, need, s.group.clone().as_deref(), &s.id);
     let turn = u64::from_le_bytes(ctx.random()[..8].try_into().unwrap_or_default());
     s.host = Some(place(&state.compute, &need, turn).map_err(Fault::conflict)?);
+    others::delete_shelved_image(state, When::from(ctx.now), &s);
     others::bind(state, When::from(ctx.now), &s);
     begin(
         ctx,
@@ -604,28 +567,6 @@ fn unshelve(ctx: &Ctx<'_>, state: &mut State, mut s: Server, args: Unshelve) -> 
         Some(VmState::Active),
     );
     Ok(Accepted::EMPTY)
-}
-
-fn create_image(
-    ctx: &Ctx<'_>,
-    state: &mut State,
-    s: Server,
-    args: CreateImage,
-) -> Result<Accepted<Option<CreateImageResponse>>, Halt> {
-    check(&s, "createImage", &[VmState::Active, VmState::Stopped, VmState::Paused, VmState::Suspended])?;
-    hardware::check_snapshot(&s)?;
-    let Some(disk) = root(&s) else {
-        return Err(Fault::absent("images of servers that start from a volume").into());
-    };
-    let mut inherited = guest::image(state, &s).unwrap_or_default();
-    inherited.properties.extend(args.metadata);
-    let image = others::new_image(ctx, state, &s, disk, &args.name, inherited)?;
-    let then = Some(s.vm_state);
-    begin(ctx, state, s, "createImage", vec![(TaskState::ImageUploading, Step::Image(image.clone()))], then);
-    if ctx.is_from(45) {
-        return Ok(Accepted::new(Some(CreateImageResponse { image_id: image })));
-    }
-    Ok(Accepted::new(None).at(common::bookmark(ctx, "images", &image).href))
 }
 
 /// The administrator's state holds until the next action.

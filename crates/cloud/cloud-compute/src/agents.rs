@@ -87,6 +87,7 @@ pub fn wanted(state: &State, s: &Server) -> host_state::Server {
         start: s.desired.start,
         started: s.started,
         hard: s.desired.hard,
+        is_suspended: s.desired.is_suspended,
         vcpus: s.size.vcpus,
         memory_mib: s.size.ram_mib,
         hardware,
@@ -213,10 +214,13 @@ fn hear(state: &mut State, host: &str, now: When, seen: &Seen) {
     devices(state, now, &mut s, seen);
     (s.power, s.started) = (seen.power, s.started.max(seen.started));
     let is_of_now = seen.wish == s.desired.number;
-    let waits = s.step().is_some_and(|step| matches!(step, Step::Host(_) | Step::Restart { .. }));
+    let waits = s.step().is_some_and(|step| {
+        matches!(step, Step::Host(_) | Step::Restart { .. } | Step::Save | Step::Restore)
+    });
     if is_of_now && seen.ended {
         // (The guest shut down. To start it again would be against its will.)
         (s.desired.power, s.desired.number) = (Power::Off, s.desired.number + 1);
+        s.desired.is_suspended = false;
     }
     let has_arrived = is_of_now && (seen.done || seen.ended);
     if waits {
@@ -231,7 +235,7 @@ fn hear(state: &mut State, host: &str, now: When, seen: &Seen) {
     // (A host that has lost its power passes through states that nobody wished.)
     let is_stuck = seen.tries >= tasks::TRIES && s.vm_state != VmState::Suspended;
     if s.task.is_none() && (has_arrived || is_stuck) {
-        let vm_state = tasks::vm_state(s.vm_state, seen.power);
+        let vm_state = tasks::vm_state(&s, s.vm_state);
         // (An administrator may have said that it is in error.)
         if s.vm_state != VmState::Error && vm_state != s.vm_state {
             (s.vm_state, s.updated) = (vm_state, now);

@@ -1,6 +1,6 @@
 //! Volumes and ports of servers that are there: `os-volume_attachments` and `os-interface`.
 
-use crate::actions::check;
+use crate::action_steps::check;
 use crate::common::{check_lock, find};
 use crate::others::{self, Origin, VolumeRequest};
 use crate::{hardware, history, input};
@@ -120,7 +120,10 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let new = f.need_text("volumeId", 1..=255)?;
     let flag = input::flag(f, "delete_on_termination")?;
     if new != id || !ctx.is_from(85) {
-        return Err(Fault::absent("a swap of volumes").into());
+        return Err(Fault::absent(
+            "a swap of volumes (a retype moves an attached volume to another backend)",
+        )
+        .into());
     }
     let disk = s.disks.iter_mut().find(|d| d.volume() == Some(id)).ok_or_else(|| missing(id))?;
     if let (Source::Volume { dies, .. }, Some(flag)) = (&mut disk.source, flag) {

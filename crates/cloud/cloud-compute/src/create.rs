@@ -139,9 +139,11 @@ pub fn size_of(ctx: &Ctx<'_>, state: &State, flavor: &str) -> Result<Size, Fault
     Ok(flavors::find(ctx, state, flavor).map_err(|fault| Fault { status: 400, ..fault })?.size())
 }
 
-fn plan(ctx: &Ctx<'_>, state: &State, request: NewServer, hints: &SchedulerHints) -> Result<Plan, Halt> {
+fn plan(ctx: &Ctx<'_>, state: &State, mut request: NewServer, hints: &SchedulerHints) -> Result<Plan, Halt> {
     check_certificates(&request.trusted_image_certificates)?;
     let size = size_of(ctx, state, &request.flavor)?;
+    let min_ram_mib = crate::image_volumes::add(ctx, state, &mut request)?;
+    check_image(&size, &Image { min_ram_mib, ..Image::default() }, false)?;
     let mut disks = mapping::disks(&request)?;
     mapping::check_sizes(&disks, &size)?;
     mapping::add_flavor_disks(&mut disks, &size);
@@ -202,7 +204,7 @@ fn plan(ctx: &Ctx<'_>, state: &State, request: NewServer, hints: &SchedulerHints
         vm_state: VmState::Building,
         power: Power::Gone,
         started: 0,
-        desired: DesiredState { number: 0, power: Power::Off, start: 0, hard: false },
+        desired: DesiredState { number: 0, power: Power::Off, start: 0, hard: false, is_suspended: false },
         task: None,
         fault: None,
         locked: false,

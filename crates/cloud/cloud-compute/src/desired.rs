@@ -23,6 +23,7 @@ fn gone(l: &Leftover) -> host_state::Server {
         start: 0,
         started: 0,
         hard: true,
+        is_suspended: false,
         vcpus: 0,
         memory_mib: 0,
         hardware: Default::default(),

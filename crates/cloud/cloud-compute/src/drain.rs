@@ -63,6 +63,9 @@ fn begin(ctx: &Ctx<'_>, state: &mut State, host: &Host, s: Server) -> DrainProgr
             ));
         }
         VmState::Resized => Err("Its resize or migration must be confirmed or reverted first.".to_owned()),
+        _ if s.is_saved() => {
+            Err("It is suspended, and its memory outlasts a restart here. To move it, resume it.".to_owned())
+        }
         VmState::Stopped => moves::begin_stopped(ctx, state, s),
         _ => moves::live_target(ctx, state, &s, moves::elsewhere(state, &s, None))
             .map(|target| moves::begin_live(ctx, state, s, Ok(target))),

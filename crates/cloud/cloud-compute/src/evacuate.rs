@@ -1,7 +1,7 @@
 //! Evacuation: a server of a failed host starts on another one, with the disks that it has. An administrator
 //! asks for it, or it follows from a fence (`fence.rs`).
 
-use crate::actions::check;
+use crate::action_steps::check;
 use crate::place::{Need, place};
 use crate::{create, fence, history, migrations, others, tasks};
 use cloud_api::Success;
@@ -95,6 +95,14 @@ fn need(state: &State, s: &Server) -> Need {
 }
 
 fn rehome(state: &mut State, s: &mut Server, target: String, now: When) {
+    // The fence has left the domain of a server alone that was suspended then.
+    let all = &mut state.compute;
+    if let Some(host) = s.host.clone().filter(|host| all.is_fenced_for(host, &s.id))
+        && all.leftovers.get(&Leftover::key_of(&host, &s.id)).is_none()
+    {
+        all.touch(&host);
+        all.leftovers.put(Leftover { host, server: s.id.clone(), number: s.number, is_inert: true });
+    }
     (s.host, s.power, s.updated) = (Some(target), Power::Off, now);
     state.compute.consoles.remove_by(ConsolesBy::Server(&s.id));
     others::bind(state, now, s);
@@ -115,7 +123,8 @@ fn restart_target(state: &State, s: &Server, source: &str, now: When) -> Option<
     let is_exempt = s.metadata.get(HA_ENABLED).is_some_and(|value| parse_bool(value) == Some(false));
     // A live migration's other host may have the guest.
     let is_migrating = s.step() == Some(&Step::Migration);
-    if s.host.as_deref() != Some(source) || is_exempt || is_migrating || s.is_going() {
+    // A suspended one runs nowhere, and would lose its memory.
+    if s.host.as_deref() != Some(source) || s.is_saved() || is_exempt || is_migrating || s.is_going() {
         return None;
     }
     place(&state.compute, &need(state, s), digest(&(&s.id, now.as_micros()))).ok()

@@ -227,7 +227,10 @@ fn raised(state: &mut State, mut fence: Fence, now: When) {
         number: s.number,
         is_inert: all.is_fenced_for(&host, &s.id),
     };
-    for leftover in all.servers.by(ServersBy::Host(&host)).map(leftover).collect::<Vec<_>>() {
+    // A suspended server has no QEMU that could write, and its domain keeps its memory.
+    for leftover in
+        all.servers.by(ServersBy::Host(&host)).filter(|s| !s.is_saved()).map(leftover).collect::<Vec<_>>()
+    {
         all.leftovers.put(leftover);
     }
     all.touch(&host);

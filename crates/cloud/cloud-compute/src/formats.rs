@@ -20,12 +20,7 @@ pub fn of_disk(state: &State, s: &Server, name: &str) -> Option<(FileSystem, Opt
 }
 
 fn default(state: &State, s: &Server) -> FileSystem {
-    let os_type = guest::image_property(state, s, "os_type");
-    if os_type.is_some_and(|os| os.eq_ignore_ascii_case("windows")) {
-        FileSystem::Ntfs
-    } else {
-        FileSystem::Ext4
-    }
+    if guest::is_windows(state, s) { FileSystem::Ntfs } else { FileSystem::Ext4 }
 }
 
 /// Records the `guest_format` that a request chose for a disk. The server has its root disk already.

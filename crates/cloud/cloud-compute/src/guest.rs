@@ -35,6 +35,10 @@ pub fn image_property(state: &State, s: &Server, key: &str) -> Option<String> {
     }
 }
 
+pub fn is_windows(state: &State, s: &Server) -> bool {
+    image_property(state, s, "os_type").is_some_and(|os| os.eq_ignore_ascii_case("windows"))
+}
+
 /// The facts that only the metadata have. The host's hypervisor needs none of them.
 pub fn metadata(state: &State, s: &Server) -> Guest {
     let record = state.compute.guests.get(&s.id);

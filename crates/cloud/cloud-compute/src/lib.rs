@@ -4,7 +4,8 @@
 //! - `routes`: paths with their rules. `policy`: the rules. `input`: how bodies are read.
 //! - `create`, `mapping`: from a request to servers. `place`: their hosts. `view`, `lists`: how clients see
 //!   them. `filters`, `query`: what a list is asked for. `usage`: what they have used.
-//! - `actions`: all that can be done to a server. `tasks`: how it is done, step by step.
+//! - `actions`: all that can be done to a server. `action_steps`: how each begins. `tasks`: how it is done.
+//! - `snapshots`: images and backups of a server. `image_volumes`: their way back. `diagnostics`: counters.
 //! - `moves`: how a move to another host begins. `live`: the phases of a live one. `migrations`: their
 //!   records. `migration_api`: how administrators see them. `drain`: all moves that empty a host.
 //! - `fence`: what happens to a host that fails. `evacuate`: and to its servers.
@@ -16,6 +17,7 @@
 //!   pass a request on to them are in [`cloud_proxies`].
 //! - `flavors`, `keys`, `quotas`, `aggregates`, `hypervisors`, `groups`: a file for each kind of thing.
 
+mod action_steps;
 mod actions;
 mod agents;
 mod aggregates;
@@ -24,6 +26,7 @@ mod common;
 mod consoles;
 mod create;
 mod desired;
+mod diagnostics;
 mod drain;
 mod evacuate;
 mod events;
@@ -37,6 +40,7 @@ mod hardware;
 mod history;
 mod house;
 mod hypervisors;
+mod image_volumes;
 mod input;
 mod keys;
 mod level;
@@ -56,6 +60,7 @@ mod query;
 mod quotas;
 mod routes;
 mod servers;
+mod snapshots;
 mod tasks;
 mod tls;
 mod usage;

@@ -9,17 +9,13 @@ use cloud_state::{Ctx, State, When};
 use host_state::Power;
 use host_state::hardware::CpuModel;
 use http_core::Fault;
-use levels::CloudLevel;
 
 /// Of a host's CPU features, those that say whether it emulates. They matter to every guest.
 const ACCELERATORS: [&str; 2] = ["kvm", "tcg"];
 
 /// Refuses while an upgrade can still be rolled back.
 pub fn check_level(state: &State) -> Result<(), Fault> {
-    if state.level() < CloudLevel::V2 {
-        return Err(Fault::conflict("Live migration needs format level 2: finalize the upgrade first."));
-    }
-    Ok(())
+    crate::level::check(state, "Live migration")
 }
 
 /// What a server needs of another host than its own.

@@ -1,11 +1,11 @@
-//! All that compute wants of the image, volume and network services. Nobody else here calls them.
+//! What compute wants of the image, volume and network services.
 //!
 //! Each of these is a part of compute's own change: a server, its volumes and its ports appear together, or
 //! not at all.
 
 use cloud_api::compute::create::{NetworkRequest, Networks};
 use cloud_api::compute::servers::{self as api, AddressType, Addresses};
-use cloud_image as image;
+use cloud_image::{self as image, of_servers};
 use cloud_network as network;
 use cloud_state::compute::{Disk, Host, ImageProperties, Nic, Plug, Server, ServersBy, Source};
 use cloud_state::jobs::{Job, Order};
@@ -16,7 +16,7 @@ use host_state::source::DiskSource;
 use host_state::{Address, HostRoute};
 use hostnet_core::Plan;
 use http_core::Fault;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// An image, as far as a server has to know it.
@@ -53,8 +53,8 @@ pub fn image(ctx: &Ctx<'_>, state: &State, id: &str) -> Result<Image, Halt> {
     let ram = disk.metadata.get("min_ram").and_then(|n| n.parse().ok()).unwrap_or(0);
     Ok(Image { min_disk_gib: disk.min_disk, min_ram_mib: ram, bytes: disk.bytes })
 }
-/// An image's properties, without those that describe its file. Values are cut as Nova cuts them.
-pub fn image_properties(state: &State, id: &str) -> Option<ImageProperties> {
+/// True for a property that an image of a server inherits.
+fn is_inherited(key: &str) -> bool {
     const PREFIXES: &[&str] = &["os_glance", "img_signature", "cinder_encryption_key_"];
     const NAMES: &[&str] = &[
         "cache_in_nova",
@@ -64,43 +64,64 @@ pub fn image_properties(state: &State, id: &str) -> Option<ImageProperties> {
         "img_mappings",
         "img_block_device_mapping",
     ];
+    !NAMES.contains(&key) && !PREFIXES.iter().any(|p| key.starts_with(p))
+}
+/// An image's properties, without those that describe its file. Values are cut as Nova cuts them.
+pub fn image_properties(state: &State, id: &str) -> Option<ImageProperties> {
     let image = state.image.images.get(id)?;
-    let is_inherited = |key: &str| !NAMES.contains(&key) && !PREFIXES.iter().any(|p| key.starts_with(p));
     let inherited = image.properties.iter().filter(|(key, _)| is_inherited(key));
     let properties =
         inherited.filter_map(|(k, v)| Some((k.clone(), format!("{:.255}", v.as_str()?)))).collect();
     Some(ImageProperties { min_disk_gib: image.min_disk, min_ram_mib: image.min_ram, properties })
 }
-/// Begins an image of a server's disk. Gives its id.
+/// The same of the image that a volume began as.
+pub fn volume_properties(state: &State, volume: &str) -> ImageProperties {
+    const OF_FILE: &[&str] =
+        &["image_id", "image_name", "checksum", "container_format", "disk_format", "size"];
+    let mut properties = volume_image(state, volume);
+    let mut take = |key| properties.remove(key).and_then(|n| n.parse().ok()).unwrap_or(0);
+    let (min_disk_gib, min_ram_mib) = (take("min_disk"), take("min_ram"));
+    properties.retain(|key, _| is_inherited(key) && !OF_FILE.contains(&key.as_str()));
+    ImageProperties { min_disk_gib, min_ram_mib, properties }
+}
+/// Begins a private image of the caller. Gives its id.
 pub fn new_image(
     ctx: &Ctx<'_>,
     state: &mut State,
-    s: &Server,
-    disk: String,
+    of: image::Writer,
     name: &str,
-    inherited: ImageProperties,
+    properties: ImageProperties,
 ) -> Result<String, Halt> {
-    let own = [
-        ("image_type", "snapshot"),
-        ("instance_uuid", s.id.as_str()),
-        ("user_id", ctx.caller().token.user.as_str()),
-        ("base_image_ref", s.image.as_deref().unwrap_or_default()),
-    ];
-    let own = own.into_iter().map(|(k, v)| (k.to_owned(), v.to_owned()));
-    let properties: Map<String, Value> =
-        inherited.properties.into_iter().chain(own).map(|(k, v)| (k, v.into())).collect();
     let copied = image::Copied {
-        of: image::Writer::Disk { disk },
+        of,
         name: name.to_owned(),
         visibility: image::Visibility::Private,
         protected: false,
-        min_disk: s.size.disk_gib.max(inherited.min_disk_gib),
-        min_ram: inherited.min_ram_mib,
-        properties,
+        min_disk: properties.min_disk_gib,
+        min_ram: properties.min_ram_mib,
+        properties: properties.properties.into_iter().map(|(k, v)| (k, v.into())).collect(),
     };
     Ok(image::begin_copy(ctx, state, copied)?.id)
 }
-/// Whether such an image is complete; or why it never will be.
+/// Deletes all but the newest backups, with their snapshots. Protected ones stay.
+pub fn rotate_backups(state: &mut State, now: When, s: &Server, project: &str, backup_type: &str, keep: u64) {
+    let backups = of_servers::backups(state, project, &s.id, backup_type).into_iter().rev();
+    let old = backups.skip(usize::try_from(keep).unwrap_or(usize::MAX));
+    for (image, snapshots) in old.map(|i| (i.id.clone(), of_servers::snapshots(i))).collect::<Vec<_>>() {
+        if of_servers::delete(state, now, &image) {
+            snapshots.for_each(|snapshot| volume::delete_snapshot_of(state, now, &s.project, &snapshot));
+        }
+    }
+}
+/// Deletes the image that shelving has made of a server.
+pub fn delete_shelved_image(state: &mut State, now: When, s: &Server) {
+    let mut record = state.compute.guest_record(&s.id);
+    if let Some(image) = record.shelved_image.take() {
+        of_servers::delete(state, now, &image);
+        state.compute.guests.put(record);
+    }
+}
+/// Whether an image of a server is complete; or why it never will be.
 pub fn is_saved(state: &State, id: &str) -> Result<bool, String> {
     image::is_copied(state, id)
 }
@@ -167,17 +188,19 @@ pub fn plugged(state: &mut State, now: When, d: &Disk) {
         let _ = volume::attached(state, now, a);
     }
 }
-/// An order has ended. If it made a volume larger, the guests that have the volume are told.
-pub fn grown(state: &mut State, job: &Job) {
-    let Order::Volume(volume::Order::Extend { size, .. }) = &job.order else { return };
-    let Some(volume) = job.key.strip_prefix("volume/") else { return };
+/// An order has ended. If it made a volume larger, the guests that have it are told. Gives their servers.
+pub fn grown(state: &mut State, job: &Job) -> Vec<Server> {
+    let Order::Volume(volume::Order::Extend { size, .. }) = &job.order else { return Vec::new() };
+    let volume = job.key.strip_prefix("volume/").unwrap_or_default();
     if state.volume.volumes.get(volume).is_none_or(|v| v.size != *size) {
-        return;
+        return Vec::new();
     }
-    for mut s in state.compute.servers.by(ServersBy::Volume(volume)).cloned().collect::<Vec<_>>() {
+    let mut servers: Vec<Server> = state.compute.servers.by(ServersBy::Volume(volume)).cloned().collect();
+    for s in &mut servers {
         s.disks.iter_mut().filter(|d| d.volume() == Some(volume)).for_each(|d| d.grown = Some(size << 30));
-        state.compute.save(s);
+        state.compute.save(s.clone());
     }
+    servers
 }
 /// A volume shall be unplugged.
 pub fn leaves(state: &mut State, now: When, d: &Disk) {

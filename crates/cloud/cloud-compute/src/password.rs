@@ -1,15 +1,19 @@
 //! A server's encrypted password. A guest such as Windows makes one up, encrypts it with its user's public
 //! key, and posts it to the metadata service. The cloud keeps the text, and cannot read it.
+//!
+//! A user may also set the password, by the agent in the guest ([`change`]).
 
-use crate::agents;
-use crate::common::find;
+use crate::common::{self, find};
+use crate::{action_steps, agents, guest, history};
+use cloud_api::compute::actions::ChangePassword;
 use cloud_api::compute::service::Password;
-use cloud_api::{NoContent, Success};
-use cloud_state::compute::{GuestRecord, Server};
+use cloud_api::{Accepted, NoContent, Success};
+use cloud_state::compute::{GuestRecord, Server, VmState};
 use cloud_state::table::Row;
 use cloud_state::{Ctx, Halt, Reply, State};
-use host_state::PostedPassword;
 use host_state::metadata::PASSWORD_BYTES_MAX;
+use host_state::source::Credential;
+use host_state::{About, PostedPassword};
 use http_core::{Answer, Fault};
 
 fn stored<'s>(state: &'s State, s: &Server) -> Option<&'s str> {
@@ -34,6 +38,29 @@ pub fn clear(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
         store(state, &s, None);
     }
     Ok(NoContent::EMPTY)
+}
+
+/// `changePassword`. It is answered when the guest has the password, which the cloud does not store.
+pub fn change(ctx: &Ctx<'_>, state: &mut State, s: Server, args: ChangePassword) -> Result<Accepted, Halt> {
+    const ACTION: &str = "changePassword";
+    action_steps::check(&s, ACTION, &[VmState::Active])?;
+    // No server of format level 1 has an agent, so no old host gets this question.
+    if !s.hardware.profile.machine.guest_agent {
+        let says = "Guest agent is not enabled for the instance: its image lacks hw_qemu_guest_agent=yes.";
+        return Err(Fault::conflict(says).into());
+    }
+    let is_windows = guest::is_windows(state, &s);
+    let user = guest::image_property(state, &s, "os_admin_user");
+    let user = user.unwrap_or_else(|| if is_windows { "Administrator" } else { "root" }.to_owned());
+    let about = About::SetPassword(user, Credential(args.admin_pass));
+    common::ask(ctx, s.host.as_deref().unwrap_or_default(), &s.id, about)?;
+    // The one that the guest has posted is wrong now.
+    if stored(state, &s).is_some() {
+        store(state, &s, None);
+    }
+    let action = history::begin(ctx, state, &s, ACTION);
+    history::end(state, &action, ctx.now.into(), None);
+    Ok(Accepted::EMPTY)
 }
 
 /// `POST /agents/{host}/password`: an agent passes on what one of its guests has posted.

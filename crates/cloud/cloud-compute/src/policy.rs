@@ -88,6 +88,9 @@ rules! {
     SERVERS_CONFIRM_RESIZE = "servers:confirm_resize", OWN;
     SERVERS_REVERT_RESIZE = "servers:revert_resize", OWN;
     SERVERS_CREATE_IMAGE = "servers:create_image", OWN;
+    SERVERS_TRIGGER_CRASH_DUMP = "servers:trigger_crash_dump", OWN;
+    CREATE_BACKUP = "os-create-backup", OWN;
+    ADMIN_PASSWORD = "os-admin-password", OWN;
     PAUSE_SERVER_PAUSE = "os-pause-server:pause", OWN;
     PAUSE_SERVER_UNPAUSE = "os-pause-server:unpause", OWN;
     SUSPEND_SERVER_SUSPEND = "os-suspend-server:suspend", OWN;

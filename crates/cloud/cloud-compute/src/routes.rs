@@ -3,8 +3,9 @@
 use crate::input::refusal;
 use crate::policy as rule;
 use crate::{
-    actions, agents, aggregates, attach, consoles, create, desired, events, fence, flavors, groups, history,
-    hypervisors, keys, level, lists, migration_api, password, quotas, servers, tls, usage, versions,
+    actions, agents, aggregates, attach, consoles, create, desired, diagnostics, events, fence, flavors,
+    groups, history, hypervisors, keys, level, lists, migration_api, password, quotas, servers, tls, usage,
+    versions,
 };
 use cloud_proxies::{addresses, images, networks, security_groups, volumes};
 use cloud_route::{route, under};
@@ -77,11 +78,11 @@ pub const ROUTES: &[Route<Entry>] = &[
     route!(Get, "/v2.1/servers/{server_id}/ips", rule::SERVERS, servers::ips),
     route!(Get, "/v2.1/servers/{server_id}/ips/{network}", rule::SERVERS, servers::ips_of),
     // (It changes nothing, but its answer comes by the leader.)
-    change(
-        Get,
+    route!(
+        Get as Change,
         "/v2.1/servers/{server_id}/diagnostics",
-        under(rule::SERVER_DIAGNOSTICS),
-        servers::diagnostics,
+        rule::SERVER_DIAGNOSTICS,
+        diagnostics::show
     ),
     route!(Post, "/v2.1/servers/{server_id}/remote-consoles", rule::SERVERS_ACTION, consoles::create where 6..),
     get("/v2.1/os-console-auth-tokens/{token}", rule::CONSOLE_AUTH_TOKENS, consoles::token),

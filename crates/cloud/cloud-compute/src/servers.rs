@@ -15,9 +15,8 @@ use cloud_api::compute::service::Topology;
 use cloud_api::{Accepted, NoContent, Parse, Success};
 use cloud_state::compute::{DiskOrder, MigrationStatus, Server, Step, TaskState, VmState};
 use cloud_state::{Ctx, Halt, Reply, State, When};
-use host_state::{About, Power};
+use host_state::Power;
 use http_core::{Answer, Fault};
-use serde_json::Value;
 use std::collections::BTreeMap;
 
 /// `GET /servers/{server_id}`.
@@ -99,18 +98,6 @@ pub fn ips_of(ctx: &Ctx<'_>, state: &State) -> Result<Success<Addresses>, Halt> 
     let found = others::addresses(state, find(ctx, state)?, false).remove_entry(ctx.param("network"));
     let found = found.ok_or_else(|| Fault::not_found("Instance is not a member of specified network"))?;
     Ok(Success::new([found].into()))
-}
-
-/// `GET /servers/{server_id}/diagnostics`: the host counts.
-pub fn diagnostics(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let s = find(ctx, state)?;
-    let Some(host) = s.host.as_deref().filter(|_| s.power == Power::Running) else {
-        return Err(Fault::conflict(format!("Instance {} is not running.", s.id)).into());
-    };
-    let said = common::ask(ctx, host, &s.id, About::Diagnostics)?;
-    // (Before 2.48 it is what libvirt says, in a form of its own.)
-    let part = if ctx.is_from(48) { "new" } else { "old" };
-    Ok(Answer::json(200, said.get(part).unwrap_or(&Value::Null)))
 }
 
 /// Changes the metadata of the server that the path names. Gives the new metadata.

@@ -8,15 +8,16 @@
 
 use crate::{agents, formats, history, migrations, others};
 use cloud_state::compute::{
-    ConsolesBy, DiskOrder, Leftover, LeftoversBy, NewDisk, Server, ServerFault, ServersBy, Source, Step,
-    Task, TaskState, VmState,
+    ConsolesBy, DesiredState, DiskOrder, Leftover, LeftoversBy, NewDisk, Server, ServerFault, ServersBy,
+    Source, Step, Task, TaskState, VmState,
 };
 use cloud_state::feed::Changes;
 use cloud_state::image::Image;
 use cloud_state::jobs::{Job, JobUpdate, Order, Outcome};
 use cloud_state::storage::Location;
+use cloud_state::vault::mac;
 use cloud_state::volume::Volume;
-use cloud_state::{State, When};
+use cloud_state::{State, When, uuid_of};
 use host_state::Power;
 use host_state::metadata::ConfigDrive;
 use types::Utime;
@@ -68,12 +69,11 @@ fn enter(state: &mut State, mut s: Server, now: When) {
                 state.compute.leftovers.put(Leftover { host, server, number, is_inert: false });
                 continue;
             }
-            Step::Host(power) => {
-                (s.desired.number, s.desired.power, s.desired.hard) = (s.desired.number + 1, power, false);
-                break;
-            }
+            Step::Host(power) => break set_power(&mut s, power, false),
+            Step::Save => break set_power(&mut s, Power::Off, true),
+            Step::Restore => break set_power(&mut s, Power::Paused, true),
             Step::Restart { hard } => {
-                s.desired.number += 1;
+                (s.desired.number, s.desired.is_suspended) = (s.desired.number + 1, false);
                 (s.desired.power, s.desired.start, s.desired.hard) =
                     (Power::Running, s.desired.start + 1, hard);
                 break;
@@ -88,6 +88,9 @@ fn enter(state: &mut State, mut s: Server, now: When) {
                 (s.size, s.old_size, s.next_host) = (size, None, None);
                 s.hardware.revert_resize();
             }
+            Step::Rotate { project, backup_type, keep } => {
+                others::rotate_backups(state, now, &s, &project, &backup_type, keep);
+            }
             Step::Rescue(disk) => s.rescue = disk,
             Step::Leave => {
                 s.host = None;
@@ -97,6 +100,10 @@ fn enter(state: &mut State, mut s: Server, now: When) {
         pass(&mut s, now);
     }
     state.compute.save(s);
+}
+
+fn set_power(s: &mut Server, power: Power, is_suspended: bool) {
+    s.desired = DesiredState { number: s.desired.number + 1, power, hard: false, is_suspended, ..s.desired };
 }
 
 fn is_up(state: &State, s: &Server) -> bool {
@@ -129,9 +136,10 @@ pub fn advance(state: &mut State, mut s: Server, now: When) {
     enter(state, s, now);
 }
 
-/// The state of a server whose host reports this. The user's last action counts more than the processors.
-pub fn vm_state(now: VmState, power: Power) -> VmState {
-    match (now, power) {
+/// What the host's report makes of a state. The user's last action counts more than the processors.
+pub fn vm_state(s: &Server, now: VmState) -> VmState {
+    match (now, s.power) {
+        (VmState::Suspended, Power::Off) if s.desired.is_suspended => VmState::Suspended,
         (
             VmState::Active | VmState::Stopped | VmState::Paused | VmState::Building | VmState::Error,
             Power::Running,
@@ -156,7 +164,7 @@ fn finish(state: &mut State, mut s: Server, now: When) {
     }
     migrations::task_finished(state, &s.id, now);
     s.updated = now;
-    s.vm_state = vm_state(task.then.unwrap_or(s.vm_state), s.power);
+    s.vm_state = vm_state(&s, task.then.unwrap_or(s.vm_state));
     match s.vm_state {
         VmState::Deleted => return bury(state, s, now),
         VmState::Error => {}
@@ -171,6 +179,7 @@ fn finish(state: &mut State, mut s: Server, now: When) {
 /// Nothing of the server is left but its record. Volumes, ports and quota become free in the same change.
 fn bury(state: &mut State, mut s: Server, now: When) {
     others::release(state, now, &s);
+    others::delete_shelved_image(state, now, &s);
     (s.ended, s.vm_state, s.power) = (Some(now), VmState::Deleted, Power::Gone);
     (s.user_data, s.admin_pass, s.key, s.rescue, s.next_host) = (None, None, None, None, None);
     (s.disks, s.nics) = (Vec::new(), Vec::new());
@@ -187,7 +196,7 @@ pub fn fail(state: &mut State, mut s: Server, now: When, why: String) {
     }
     history::end(state, &task.action, now, Some(why.clone()));
     let is_harmless = match task.steps[..] {
-        [(_, Step::Image(_))] => true,
+        [(_, Step::Image(_))] | [(_, Step::Image(_)), (_, Step::Rotate { .. })] => true,
         // (The host's report alone leads to these states.)
         [(_, Step::Host(_) | Step::Restart { .. })] => {
             s.vm_state.is_plain()
@@ -200,7 +209,7 @@ pub fn fail(state: &mut State, mut s: Server, now: When, why: String) {
     if is_dropped {
         // The desired state stays, and the host reaches it when it can. A failed image changes nothing.
         s.task = None;
-        s.vm_state = vm_state(s.vm_state, s.power);
+        s.vm_state = vm_state(&s, s.vm_state);
     } else {
         task.late = true;
         s.vm_state = VmState::Error;
@@ -307,7 +316,15 @@ pub fn jobs(state: &State, changes: &Changes) -> JobUpdate {
 
 /// Takes the result of one of them.
 pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &Outcome) {
-    others::grown(state, job);
+    for s in others::grown(state, job) {
+        let request = format!(
+            "req-{}",
+            uuid_of(&mac(b"extend", &[s.id.as_bytes(), &When::from(now).as_micros().to_le_bytes()]))
+        );
+        let owner = Some((s.user.clone(), s.project.clone()));
+        let action = history::record(state, &s, "extend_volume", request, owner, now.into());
+        history::end(state, &action, now.into(), None);
+    }
     let (Order::Disks(done), Some(id)) = (&job.order, job.key.strip_prefix(JOB_PREFIX)) else { return };
     let Some(s) = state.compute.servers.get(id).cloned() else { return };
     if order(state, &s).as_ref() != Some(done) {
@@ -317,6 +334,10 @@ pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &Outcome) {
     match (outcome, ready(state, &s)) {
         (Outcome::Failed { why, again: false }, _) => fail(state, s, now, why.clone()),
         (Outcome::Failed { why, again: true }, _) => trouble(state, s, now, Some(why), 0),
+        // A shelved server keeps its disks, so it does not need the image.
+        (_, Err(_)) if s.task.as_ref().is_some_and(|t| t.then == Some(VmState::ShelvedOffloaded)) => {
+            advance(state, s, now);
+        }
         (_, Err(why)) => fail(state, s, now, why),
         _ => advance(state, s, now),
     }

@@ -32,6 +32,13 @@ pub fn disk(ctx: &Ctx<'_>, state: &State, id: &str) -> Result<Disk, Fault> {
     let Some(content) = image.content.as_ref().filter(|_| image.status == Status::Active) else {
         return Err(Fault::bad_request(format!("Invalid input received: Image {id} is not active.")));
     };
+    if content.size == 0
+        && let Some(snapshot) = crate::of_servers::snapshots(image).next()
+    {
+        let says =
+            format!("Image {id} holds no disk. It stands for volume snapshots, first of all {snapshot}.");
+        return Err(Fault::bad_request(says));
+    }
     let format = image.disk_format.as_deref().unwrap_or_default();
     if image.is_archive() {
         let says =

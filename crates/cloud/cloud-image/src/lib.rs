@@ -9,6 +9,7 @@
 //! - `seen`: the callers that see an image, and its JSON.
 //! - `work`: the orders of the records, and their ends ([`cloud_state::jobs`]).
 //! - `disk`: what other services may know and do.
+//! - [`of_servers`]: backups of servers, and images that stand for snapshots of volumes.
 //! - `schemas`: descriptions of the JSON, which clients ask for at each image.
 //!
 //! In Ceph an image is `images/<id>` with the protected snapshot `snap`, as Glance leaves it, so stock's
@@ -19,6 +20,7 @@ mod disk;
 mod filters;
 mod images;
 mod members;
+pub mod of_servers;
 mod patch;
 mod policy;
 mod routes;

@@ -28,7 +28,9 @@ fn order(state: &State, image: &Image, now: When) -> Option<Order> {
             // The volume was deleted by force, so the image can never be made.
             None => Order::Delete { image: id },
         }),
+        Some(Writer::Disk { .. }) if state.compute.delays_image(&id) => None,
         Some(Writer::Disk { disk }) => Some(Order::Disk { image: id, disk: disk.clone() }),
+        Some(Writer::Snapshots { snapshots }) => crate::of_servers::order(state, id, snapshots),
         None => None,
     }
 }
@@ -48,6 +50,7 @@ pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &Outcome) {
     let (Order::Watch { image: id, .. }
     | Order::Copy { image: id, .. }
     | Order::Disk { image: id, .. }
+    | Order::Empty { image: id }
     | Order::Delete { image: id }) = done;
     let now = When::from(now);
     let Some(mut image) = state.image.images.get(id).cloned() else { return };
@@ -78,8 +81,10 @@ pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &Outcome) {
             volume_status::copied(&mut state.volume, now, &volume, Some(why));
             (image.status, image.writer, image.since) = (Status::Deleted, None, now);
         }
-        (Order::Disk { .. }, Outcome::Stored(content)) => stored(&mut image, content, now),
-        (Order::Disk { .. }, Outcome::Failed { why, again })
+        (Order::Disk { .. } | Order::Empty { .. }, Outcome::Stored(content)) => {
+            stored(&mut image, content, now)
+        }
+        (Order::Disk { .. } | Order::Empty { .. }, Outcome::Failed { why, again })
             if !again || now.since(image.since) > COPY_PATIENCE =>
         {
             (image.status, image.writer, image.since) = (Status::Deleted, None, now);

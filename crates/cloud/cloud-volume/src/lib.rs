@@ -41,6 +41,7 @@ mod quotas;
 mod retype;
 mod routes;
 pub mod scheduler;
+mod server_snapshots;
 mod servers;
 mod services;
 pub mod settings;
@@ -54,6 +55,7 @@ pub use cloud_state::volume::Origin;
 pub use cloud_state::volume::{Content, FoundImage, Login, Order, Saved, is_internal_snapshot, target_name};
 pub use kinds::begin;
 pub use metrics::GAUGES;
+pub use server_snapshots::{delete_snapshot_of, snapshot_for};
 pub use servers::{
     Access, Disk, Readiness, access, attached, begin_detaching, connect, create_for, detach, of_server,
     readiness, reserve, set_device,

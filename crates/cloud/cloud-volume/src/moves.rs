@@ -101,11 +101,16 @@ fn enter(state: &mut State, m: Move, phase: MovePhase) {
     state.volume.save(Move { phase, failing_since: None, ..m });
 }
 
+/// True while a move must wait. A guest's saved memory names the images that it had.
+fn is_busy(s: &Server) -> bool {
+    s.task.is_some() || s.desired.is_suspended
+}
+
 /// Begins an attempt.
 pub(crate) fn begin(state: &mut State, m: Move) {
     let phase = match server_of(state, &m.volume) {
         None => MovePhase::Copying(None),
-        Some(s) if s.task.is_some() => MovePhase::Pending,
+        Some(s) if is_busy(s) => MovePhase::Pending,
         Some(s) if s.host.is_none() => MovePhase::Copying(Some(s.desired.number)),
         Some(Server { host: Some(host), desired, .. })
             if matches!(desired.power, Power::Running | Power::Paused) =>
@@ -224,7 +229,7 @@ fn follow(state: &mut State, now: When, volume: &str) -> Option<Move> {
     let (m, server) = (state.volume.moves.get(volume)?.clone(), server_of(state, volume));
     let number = server.map(|s| s.desired.number);
     let fits = match &m.phase {
-        MovePhase::Pending => server.is_some_and(|s| s.task.is_some()),
+        MovePhase::Pending => server.is_some_and(is_busy),
         MovePhase::Quiescing(at) => number == Some(*at),
         MovePhase::Copying(at) => number == *at,
         MovePhase::Preparing { host, .. } | MovePhase::OnHost(host, _) => {

@@ -142,6 +142,13 @@ impl Orders {
                 leader.run([&store.pool], async move |[images]| remove(&images, &image).await).await?;
                 return Ok(Outcome::Done);
             }
+            O::Empty { image } => {
+                let ((end, pieces), order) = (mpsc::channel(1), store.order);
+                end.try_send(None).expect("the channel is empty");
+                let stored = leader
+                    .run([&store.pool], move |[images]| files::store_copy(images, image, order, pieces));
+                return stored.await.map(Outcome::Stored);
+            }
             O::Copy { image, volume } => (image, volume),
             O::Disk { image, disk } => (image, vms.locate(disk)),
         };

@@ -79,6 +79,7 @@ enum Purpose {
 enum PowerOrder {
     Define,
     Start,
+    Restore,
     Stop,
     Remove,
     Pause,
@@ -372,16 +373,18 @@ impl Agent {
                 Next::Nothing => {}
                 Next::Power(order) | Next::Device(_, _, order)
                     if !place.copies.allows(&order, &place.known) => {}
-                Next::Power(Order::Start(_)) | Next::Device(_, _, Order::Attach(..)) if lacks_secrets => {}
-                // (An order for a device would change the new definition.)
-                Next::Power(Order::Define(_) | Order::Start(_)) if place.busy_device => {}
+                Next::Power(Order::Start(_) | Order::Restore(_)) | Next::Device(_, _, Order::Attach(..))
+                    if lacks_secrets => {}
+                // (An order for a device would change the new definition, or miss the saved guest.)
+                Next::Power(Order::Define(_) | Order::Start(_) | Order::Save(_) | Order::Restore(_))
+                    if place.busy_device => {}
                 Next::Power(order) => {
                     place.busy = true;
                     let what = PowerOrder::of(&order);
                     match what {
                         PowerOrder::Stop => place.was_stopped = true,
                         // (Any guest that runs from now on is a new one.)
-                        PowerOrder::Start => {
+                        PowerOrder::Start | PowerOrder::Restore => {
                             (place.known.started, place.was_stopped) = (place.wanted.start, false)
                         }
                         _ => {}
@@ -476,6 +479,7 @@ impl PowerOrder {
         match order {
             Order::Define(_) => PowerOrder::Define,
             Order::Start(_) => PowerOrder::Start,
+            Order::Restore(_) => PowerOrder::Restore,
             Order::Remove(_) => PowerOrder::Remove,
             Order::Pause(_) => PowerOrder::Pause,
             Order::Resume(_) => PowerOrder::Resume,
@@ -551,6 +555,8 @@ impl Place {
                         devices(&self.wanted).map(|(id, leaves)| (id.clone(), state(leaves))).collect();
                 }
             }
+            // It has the devices that it was saved with, which nobody knows any more.
+            PowerOrder::Restore => (known.state, known.ended_at) = (Some(State::Paused), None),
             PowerOrder::Stop => known.set(Some(State::Off)),
             PowerOrder::Remove => known.set(None),
             PowerOrder::Pause => known.state = Some(State::Paused),
@@ -563,8 +569,8 @@ impl Place {
         let power = told(k.state);
         let is_off = !k.state.is_some_and(State::is_active) && !self.busy && !self.busy_device;
         let has = |(id, leaves): &(&String, bool)| match k.devices.get(*id) {
-            // (A domain that does not run has the devices that it will start with.)
-            _ if is_off => !leaves && power != Power::Gone,
+            // (A domain that does not run has the devices that it will start with, unless it is saved.)
+            _ if is_off && !w.is_suspended => !leaves && power != Power::Gone,
             Some(plugged) => *plugged != Plugged::Out,
             // (In doubt a device has neither come nor gone.)
             None => *leaves,

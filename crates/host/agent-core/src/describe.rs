@@ -3,7 +3,7 @@
 use crate::secrets::Needed;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use host_state::source::{DiskSource, IscsiSource, RbdSource};
+use host_state::source::{Credential, DiskSource, IscsiSource, RbdSource};
 use host_state::{Disk, Port, Server};
 use libvirt_core::xml::{self, About, Domain, Flavor, Interface, Iscsi, Rbd, Source};
 use libvirt_core::{Hidden, Secret, SecretKind};
@@ -63,13 +63,22 @@ fn rbd_secret(storage: &Storage, rbd: &RbdSource) -> Needed {
     }
 }
 
+/// The secret of an encrypted disk.
+fn luks_secret(storage: &Storage, d: &Disk) -> Option<Needed> {
+    let Credential(passphrase) = d.passphrase.as_ref()?;
+    let uuid = secret_uuid(storage, "luks", &d.id);
+    let (usage, value) = (format!("{} {uuid}", d.id), Hidden::new(passphrase.clone().into_bytes()));
+    let secret = Secret { uuid, kind: SecretKind::Luks, usage, value, on_disk: false };
+    Some(Needed { secret, is_named: false })
+}
+
 /// The secrets that a server's disks name, besides the host's own.
 pub fn secrets(storage: &Storage, s: &Server) -> Vec<Needed> {
     let secret = |source: &DiskSource| match source {
         DiskSource::Rbd(rbd) => rbd_secret(storage, rbd),
         DiskSource::Iscsi(iscsi) => iscsi_secret(storage, iscsi),
     };
-    s.disk_sources().map(secret).collect()
+    s.disk_sources().map(secret).chain(s.disks.iter().filter_map(|d| luks_secret(storage, d))).collect()
 }
 
 /// Where an image is, for libvirt.
@@ -95,6 +104,7 @@ pub fn disk(storage: &Storage, d: &Disk) -> xml::Disk {
         bus: d.bus.clone(),
         cdrom: d.cdrom,
         source: source(storage, &d.image, d.source.as_ref()),
+        luks_secret: luks_secret(storage, d).map(|needed| needed.secret.uuid),
         serial: d.serial.clone(),
         options: d.options.clone(),
     }

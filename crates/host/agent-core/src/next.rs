@@ -53,6 +53,7 @@ fn power(storage: &Storage, s: &Server, k: &Known) -> Option<Order> {
     match s.power {
         Power::Gone => k.state.map(|_| Order::Remove(uuid)),
         Power::Off if k.state.is_none() => Some(Order::Define(Box::new(domain(storage, s)))),
+        Power::Off if s.is_suspended => is_active.then_some(Order::Save(uuid)),
         Power::Off => is_active.then(off),
         Power::Running | Power::Paused => {
             if is_active && k.started < s.start {
@@ -63,10 +64,11 @@ fn power(storage: &Storage, s: &Server, k: &Known) -> Option<Order> {
                 return None;
             }
             if !is_active {
+                let start = if s.is_suspended { Order::Restore(uuid) } else { Order::Start(uuid) };
                 // (Defined anew before each start: monitors, cards and disks may be others.)
                 return match k.state.is_none() || k.defined != s.wish {
                     true => Some(Order::Define(Box::new(domain(storage, s)))),
-                    false => s.disk_sources().all(DiskSource::is_ready).then_some(Order::Start(uuid)),
+                    false => s.disk_sources().all(DiskSource::is_ready).then_some(start),
                 };
             }
             match (s.power, k.state) {
@@ -80,7 +82,7 @@ fn power(storage: &Storage, s: &Server, k: &Known) -> Option<Order> {
 
 /// Devices of a guest that is there; the definition has those of others. `skip`: ids that have to wait.
 fn device(storage: &Storage, s: &Server, k: &Known, skip: &dyn Fn(&str) -> bool) -> Option<Next> {
-    if !k.state.is_some_and(State::is_active) {
+    if s.is_suspended || !k.state.is_some_and(State::is_active) {
         return None;
     }
     let uuid = id(&s.id);
@@ -88,7 +90,7 @@ fn device(storage: &Storage, s: &Server, k: &Known, skip: &dyn Fn(&str) -> bool)
         _ if skip(id) => None,
         (Some(Plugged::Out), true) | (Some(Plugged::In | Plugged::Grown(_)), false) => None,
         (_, true) => Some(Next::Device(id.clone(), Plugged::Out, Order::Detach(uuid, device().name()))),
-        (_, false) => Some(Next::Device(id.clone(), Plugged::In, Order::Attach(uuid, device()))),
+        (_, false) => Some(Next::Device(id.clone(), Plugged::In, Order::Attach(uuid, Box::new(device())))),
     };
     let ready = s.disks.iter().filter(|d| d.leaves || d.source.as_ref().is_none_or(DiskSource::is_ready));
     let disks = ready.filter_map(|d| plug(&d.id, d.leaves, &|| Device::Disk(disk(storage, d))));

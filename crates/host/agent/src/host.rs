@@ -87,7 +87,8 @@ pub fn answer(folder: &Folder, question: &Question, bytes: usize) -> Result<Valu
             Ok(text) => Ok(fitting(&last_lines(&text, lines), bytes).into()),
             Err(e) => Err(format!("The console cannot be read: {e}")),
         },
-        About::Diagnostics => Err("This host does not count yet what its servers do.".to_owned()),
+        // Only a cloud of release adac8ea brings such a question here.
+        _ => Err("This needs a newer cloud.".to_owned()),
     }
 }
 

@@ -5,6 +5,7 @@
 //! live migrations (`peers`).
 
 mod addresses;
+mod answers;
 pub mod client_lib;
 mod cloud;
 mod console_tls;

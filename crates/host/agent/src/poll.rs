@@ -1,11 +1,10 @@
 //! [`Poll`]: the agent's one waiting request, which brings changes of the desired state and questions.
 
+use crate::answers::Answers;
 use crate::cloud::Cloud;
-use crate::folder::Folder;
-use crate::host;
 use anyhow::Context;
+use host_state::Wanted;
 use host_state::sync::{Mirror, SyncResponse};
-use host_state::{Question, Reply, Wanted};
 use tokio::sync::watch;
 
 /// A desired state that has come.
@@ -18,17 +17,16 @@ pub struct Desired {
 /// The polling side of [`host_state::sync`].
 pub struct Poll {
     cloud: Cloud,
-    folder: Folder,
     mirror: Mirror,
-    replies: Vec<Reply>,
+    answers: Answers,
     /// The cloud is of release adac8ea: it sends whole states, and questions need a request of their own.
     is_legacy: watch::Sender<bool>,
 }
 
 impl Poll {
-    pub fn new(cloud: Cloud, folder: Folder) -> Poll {
+    pub fn new(cloud: Cloud, answers: Answers) -> Poll {
         let is_legacy = watch::Sender::new(false);
-        Poll { cloud, folder, mirror: Mirror::default(), replies: Vec::new(), is_legacy }
+        Poll { cloud, mirror: Mirror::default(), answers, is_legacy }
     }
 
     /// True while questions do not come with this poll.
@@ -40,7 +38,7 @@ impl Poll {
     pub async fn next(&mut self, version: &str) -> anyhow::Result<Option<Desired>> {
         const UNREADABLE: &str = "the desired state cannot be read";
         // Replies are sent once: a body that the cloud refuses must not block all later ones.
-        let request = self.mirror.request(version, std::mem::take(&mut self.replies));
+        let request = self.mirror.request(version, self.answers.replies().await);
         // It is tried each time, because the cloud may have been upgraded or rolled back.
         let response = self.cloud.sync(&request).await?;
         self.is_legacy.send_replace(response.is_none());
@@ -53,7 +51,7 @@ impl Poll {
         };
         let Some(body) = body else { return Ok(None) };
         let SyncResponse { update, questions } = serde_json::from_slice(&body).context(UNREADABLE)?;
-        self.replies = replies(&self.folder, questions);
+        self.answers.take(questions);
         let Some(update) = update else { return Ok(None) };
         let has_local_changes = update.local.content.is_some();
         let state = self.mirror.apply(update).context("the cloud left out a part that this host lacks")?;
@@ -61,15 +59,10 @@ impl Poll {
     }
 }
 
-/// Answers questions. Together the replies fit into one request.
-pub fn replies(folder: &Folder, questions: Vec<Question>) -> Vec<Reply> {
-    let share = host::REPLY_BYTES / questions.len().max(1);
-    questions.into_iter().map(|q| Reply { id: q.id, said: host::answer(folder, &q, share) }).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::folder::Folder;
     use crate::trust::Trust;
     use serde_json::{Value, json};
     use std::io::{BufRead, BufReader, Read, Write};
@@ -105,7 +98,8 @@ mod tests {
             std::thread::spawn(move || responses.map(|(status, body)| serve(&listener, status, &body)));
         let trust = Trust::open(dir.path(), "h", "secret", false).unwrap();
         let cloud = Cloud::new(&url, dir.path().join("members"), "h", trust).unwrap();
-        let mut poll = Poll::new(cloud, Folder(dir.path().into()));
+        let (hypervisor, _) = tokio::sync::mpsc::channel(1);
+        let mut poll = Poll::new(cloud, Answers::new(Folder(dir.path().into()), hypervisor));
 
         assert_eq!(poll.next("0").await.unwrap().unwrap().state.version, "1-a");
         assert!(*poll.legacy().borrow());

@@ -1,12 +1,13 @@
 //! The agent's life: one loop between the cloud's wishes, the machine that decides, and the hypervisor.
 
 use crate::addresses::CephAddresses;
+use crate::answers::{Answers, Waiter};
 use crate::cloud::Cloud;
 use crate::console_tls::ConsoleTls;
 use crate::flags::{Flags, VirtType};
 use crate::folder::Folder;
 use crate::isolation::Isolation;
-use crate::machines::Machines;
+use crate::machines::{self, Machines};
 use crate::metadata::MetadataService;
 use crate::nets::Nets;
 use crate::peers::{PeerEvent, Peers, Sockets};
@@ -25,6 +26,7 @@ use runtime::Daemon;
 use runtime::daemon::Ask;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::UdpSocket;
+use std::path::PathBuf;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
@@ -33,7 +35,7 @@ use uuid::Uuid;
 
 /// The ticket of the order that gives libvirt the key. The machine's tickets count up from zero.
 const KEY: Ticket = Ticket::MAX;
-/// The ticket of the order that asks for the processor's features. Those for screens count down from here.
+/// The ticket of the order that asks for the processor's features. Those of waiters count down from here.
 const CPU: Ticket = KEY - 1;
 
 /// The machine, and all that carries out its orders.
@@ -48,6 +50,12 @@ struct Shell {
     is_key_owed: bool,
     /// Browsers that wait for the place of a screen.
     locating: BTreeMap<Ticket, Located>,
+    /// Questions of the cloud that wait for an order.
+    waiters: BTreeMap<Ticket, Waiter>,
+    /// Orders that write or consume a guest's saved memory.
+    saving: BTreeSet<Ticket>,
+    /// libvirt's folder of that memory.
+    saved_memory: PathBuf,
     last: Ticket,
     peers: Peers,
     news: watch::Sender<News>,
@@ -69,13 +77,20 @@ impl Shell {
         {
             tracing::warn!("server {} has no folder: {e}", domain.uuid);
         }
-        if let Order::Start(server) | Order::Migrate(server, MigrationStep::Prepare { .. }) = &*order {
+        if let Order::Start(server)
+        | Order::Restore(server)
+        | Order::Migrate(server, MigrationStep::Prepare { .. }) = &*order
+        {
             // A new QEMU begins a new log.
             let _ = std::fs::remove_file(self.folder.earlier_console(*server));
             // The library may have been removed since the agent started.
             if let Some(folder) = &self.storage.client_lib {
                 client_lib::check(folder.as_ref())?;
             }
+        }
+        if let (Order::Start(server), Machines::Fake(..)) = (&*order, &self.machines) {
+            self.folder.add(*server)?;
+            std::fs::write(self.folder.console(*server), machines::fake_console(*server))?;
         }
         self.peers.before(ticket, order)
     }
@@ -84,6 +99,10 @@ impl Shell {
         while let Some((ticket, mut order)) = self.agent.poll_order() {
             if self.is_key_owed {
                 self.give_key();
+            }
+            if matches!((&order, &self.machines), (Order::Save(_) | Order::Restore(_), Machines::Libvirt(_)))
+            {
+                self.saving.insert(ticket);
             }
             match self.prepare(ticket, &mut order) {
                 Ok(None) => self.machines.ask(ticket, order),
@@ -130,6 +149,14 @@ impl Shell {
     fn report(&mut self, mut report: Report) {
         if let Report::Done(ticket, result) = &mut report {
             self.peers.after(*ticket, result);
+            if let Some(waiter) = self.waiters.remove(ticket) {
+                return drop(waiter.send(result.clone()));
+            }
+            if self.saving.remove(ticket)
+                && let Err(e) = machines::sync_saved_memory(&self.saved_memory)
+            {
+                tracing::warn!("{} may not outlast a power loss: {e}", self.saved_memory.display());
+            }
         }
         match &report {
             // A daemon that began anew has forgotten the key, and may have a new QEMU.
@@ -165,6 +192,12 @@ impl Shell {
         self.locating.insert(self.last, to);
         self.machines.ask(self.last, Order::Console(server));
     }
+
+    fn answer(&mut self, order: Order, waiter: Waiter) {
+        self.last -= 1;
+        self.waiters.insert(self.last, waiter);
+        self.machines.ask(self.last, order);
+    }
 }
 
 /// Serves until it is told to stop. Servers run on without the agent.
@@ -195,6 +228,9 @@ pub async fn serve(flags: Flags, mut daemon: Daemon) -> anyhow::Result<()> {
         key: flags.ceph_conf.as_deref().map(|conf| key::read(conf, &flags.tag)).transpose()?,
         is_key_owed: false,
         locating: BTreeMap::new(),
+        waiters: BTreeMap::new(),
+        saving: BTreeSet::new(),
+        saved_memory: flags.libvirt_lib.join("qemu/save"),
         last: CPU,
         peers: peers.clone(),
         news: news.clone(),
@@ -224,7 +260,8 @@ pub async fn serve(flags: Flags, mut daemon: Daemon) -> anyhow::Result<()> {
     let (wish, mut wishes) = mpsc::channel(1);
     let kept = Watch { file: Some(folder.filters()), nat_bridge: flags.nat_bridge };
     let nets = Nets::new(&flags.tag, kept, flags.is_fake, MetadataService::new(cloud.clone()), peers.clone());
-    let poll = Poll::new(cloud.clone(), folder.clone());
+    let (hypervisor, mut questions) = mpsc::channel(1);
+    let poll = Poll::new(cloud.clone(), Answers::new(folder.clone(), hypervisor));
     let is_legacy = poll.legacy();
     let addresses = CephAddresses::new(cloud.clone(), flags.is_fake);
     tasks.spawn_local(talk::listen(poll, nets, addresses, Isolation::new(cloud.clone()), wish, news.clone()));
@@ -246,6 +283,7 @@ pub async fn serve(flags: Flags, mut daemon: Daemon) -> anyhow::Result<()> {
             }
             Some(event) = peer_events.recv() => shell.peer_event(event),
             Some((server, to)) = browsers.recv() => shell.locate(server, to),
+            Some((order, waiter)) = questions.recv() => shell.answer(order, waiter),
             () = sleep_until(wake_at) => shell.agent.tick(shell.began.elapsed()),
             Some(ended) = tasks.join_next() => return ended.context("a task of the agent has failed"),
             ask = open.signals.next() => match ask {

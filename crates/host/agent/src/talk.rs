@@ -2,12 +2,13 @@
 //! third answers the questions of a cloud of release adac8ea. None of them ever ends.
 
 use crate::addresses::CephAddresses;
+use crate::answers;
 use crate::cloud::Cloud;
 use crate::folder::Folder;
 use crate::isolation::Isolation;
 use crate::nets::{Nets, Wiring};
 use crate::peers::Peers;
-use crate::poll::{self, Desired, Poll};
+use crate::poll::{Desired, Poll};
 use anyhow::Context;
 use host_state::sequence::Sequence;
 use host_state::{Facts, Reply, Seen, Told, Wanted};
@@ -158,7 +159,7 @@ pub async fn answer(cloud: Cloud, folder: Folder, mut is_legacy: watch::Receiver
         // Replies are sent once: a body that the cloud refuses must not block all later ones.
         let body = serde_json::to_value(std::mem::take(&mut replies))?;
         if let Some(body) = cloud.post("/questions", &body).await.context("no questions came")? {
-            replies = poll::replies(&folder, serde_json::from_slice(&body)?);
+            replies = answers::from_files(&folder, serde_json::from_slice(&body)?);
         }
         Ok(())
     })

@@ -7,6 +7,7 @@
 //! [`metadata`] makes the files that a guest reads about itself, from its config drive or from
 //! 169.254.169.254. [`drive`] makes a disk of them.
 
+pub mod diagnostics;
 pub mod disk_copy;
 pub mod drive;
 pub mod hardware;
@@ -72,6 +73,10 @@ pub struct Server {
     pub started: u64,
     /// The guest is not asked first when it has to stop.
     pub hard: bool,
+    /// With [`Power::Off`] the host saves the guest's memory to its disk. With [`Power::Paused`] it restores
+    /// that memory. Every other start discards it. From format level 2 on.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_suspended: bool,
     /// Processors.
     pub vcpus: u32,
     /// Memory in MiB.
@@ -122,6 +127,9 @@ pub struct Disk {
     /// Without one it is in the cloud's own cluster, and the host's own key opens it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<source::DiskSource>,
+    /// Opens the LUKS header with which its image begins. From format level 2 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub passphrase: Option<source::Credential>,
     /// It moves to another image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub copy: Option<disk_copy::DiskCopy>,
@@ -407,15 +415,19 @@ pub struct Question {
 }
 
 /// The subject of a [`Question`].
-#[derive(Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "snake_case")]
 pub enum About {
     /// The last lines that the guest wrote to its console; all of them without a number.
     Console(Option<u32>),
     /// The output of `uptime` on the host. The question names no server. From format level 2.
     Uptime,
-    /// Counters of processors, disks and network cards.
+    /// The guest's [`diagnostics::Counters`].
     Diagnostics,
+    /// The guest's agent gives this user this password. From format level 2 on.
+    SetPassword(String, source::Credential),
+    /// The guest gets a non-maskable interrupt. From format level 2 on.
+    CrashDump,
 }
 
 /// The answer to a [`Question`].

@@ -38,6 +38,12 @@ pub const ABORT_PIVOT: u32 = 1 << 1;
 pub const UNDEFINE_ALL: u32 = 0b11_0111;
 /// For [`Statistics`]: the state and its reason.
 pub const STATISTICS_STATE: u32 = 1;
+/// For [`Statistics`]: memory, processors, network cards and disks.
+pub const STATISTICS_COUNTERS: u32 = 0b11_1100;
+/// For [`Create`]: the guest stays paused.
+pub const START_PAUSED: u32 = 1;
+/// For [`Create`]: memory that [`Save`] has written is discarded.
+pub const START_FORCE_BOOT: u32 = 1 << 3;
 /// For [`Statistics`]: a domain that is busy is answered for without waiting.
 pub const STATISTICS_AT_ONCE: u32 = 1 << 29;
 /// For migrations: the guest runs while its memory is copied.

@@ -62,7 +62,7 @@ pub fn check(stage: &Stage, ask: Ask<'_>) -> Result<(), String> {
     }
     twice(ask, &Order::Forget(stage.secret.uuid))?;
     refused(ask, Order::Start(uuid), |f| matches!(f, Fault::NoDomain(id) if *id == uuid))?;
-    refused(ask, Order::Attach(uuid, disk.clone()), |f| matches!(f, Fault::NoDomain(_)))?;
+    refused(ask, Order::Attach(uuid, Box::new(disk.clone())), |f| matches!(f, Fault::NoDomain(_)))?;
 
     twice(ask, &Order::Define(Box::new(stage.domain.clone())))?;
     state(ask, uuid, Some(State::Off))?;
@@ -82,13 +82,22 @@ pub fn check(stage: &Stage, ask: Ask<'_>) -> Result<(), String> {
     twice(ask, &Order::Pause(uuid))?;
     state(ask, uuid, Some(State::Paused))?;
     twice(ask, &Order::Resume(uuid))?;
+    match ask(Order::Count(uuid)) {
+        Ok(Outcome::Counters(counters)) if !counters.cpus.is_empty() && !counters.disks.is_empty() => {}
+        other => return Err(format!("counters: {other:?}")),
+    }
+    twice(ask, &Order::Save(uuid))?;
+    state(ask, uuid, Some(State::Off))?;
+    twice(ask, &Order::Restore(uuid))?;
+    state(ask, uuid, Some(State::Paused))?;
+    twice(ask, &Order::Resume(uuid))?;
     twice(ask, &Order::Reset(uuid))?;
     state(ask, uuid, Some(State::Running))?;
     twice(ask, &Order::Stop(uuid, Stop::Now))?;
     state(ask, uuid, Some(State::Off))?;
 
     // A domain that does not run has devices, too.
-    twice(ask, &Order::Attach(uuid, disk.clone()))?;
+    twice(ask, &Order::Attach(uuid, Box::new(disk.clone())))?;
     twice(ask, &Order::Detach(uuid, disk.name()))?;
     twice(ask, &Order::Remove(uuid))?;
     twice(ask, &Order::Forget(stage.secret.uuid))?;
@@ -98,9 +107,9 @@ pub fn check(stage: &Stage, ask: Ask<'_>) -> Result<(), String> {
 fn live_devices(stage: &Stage, ask: Ask<'_>) -> Result<(), String> {
     let uuid = stage.domain.uuid;
     let disk = Device::Disk(stage.disk.clone());
-    twice(ask, &Order::Attach(uuid, disk.clone()))?;
+    twice(ask, &Order::Attach(uuid, Box::new(disk.clone())))?;
     let other = Disk { source: Source::File("/dev/null".to_owned()), ..stage.disk.clone() };
-    refused(ask, Order::Attach(uuid, Device::Disk(other)), |f| matches!(f, Fault::Taken(_)))?;
+    refused(ask, Order::Attach(uuid, Box::new(Device::Disk(other))), |f| matches!(f, Fault::Taken(_)))?;
     let target = || stage.disk.target.clone();
     twice(ask, &Order::Grow(uuid, target(), stage.disk_bytes * 2))?;
     refused(ask, Order::Grow(uuid, target(), stage.disk_bytes), |f| matches!(f, Fault::Shrinks(..)))?;
@@ -125,7 +134,7 @@ pub fn check_copies(stage: &Stage, ask: Ask<'_>) -> Result<(), String> {
     use CopyStep::{Cancel, Pivot, Poll, Start};
     let uuid = stage.domain.uuid;
     let define = Order::Define(Box::new(stage.domain.clone()));
-    let attach = Order::Attach(uuid, Device::Disk(stage.disk.clone()));
+    let attach = Order::Attach(uuid, Box::new(Device::Disk(stage.disk.clone())));
     for order in [Order::Keep(stage.secret.clone()), define, attach, Order::Start(uuid)] {
         twice(ask, &order)?;
     }
@@ -145,7 +154,7 @@ pub fn check_copies(stage: &Stage, ask: Ask<'_>) -> Result<(), String> {
             state(ask, uuid, Some(guest))?;
         }
         // libvirt has changed the definition, too.
-        twice(ask, &Order::Attach(uuid, Device::Disk(to.clone())))?;
+        twice(ask, &Order::Attach(uuid, Box::new(Device::Disk(to.clone()))))?;
         // A paused guest without a job makes the step ask QEMU itself.
         let back = DiskCopy { from: to.source.name().to_owned(), to: from.clone(), step: Cancel };
         copy_until(ask, uuid, &back, NoJob)?;

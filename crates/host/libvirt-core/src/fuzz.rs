@@ -36,7 +36,15 @@ fn busy() -> Jobs {
         on_disk: false,
     };
     let (target, bus, source) = ("vdb".to_owned(), "virtio".to_owned(), Source::File("new".to_owned()));
-    let to = Disk { target, bus, cdrom: false, source, serial: None, options: Default::default() };
+    let to = Disk {
+        target,
+        bus,
+        cdrom: false,
+        source,
+        luks_secret: None,
+        serial: None,
+        options: Default::default(),
+    };
     let orders = [
         Order::Copy(DOMAIN, Box::new(DiskCopy { from: String::new(), to, step: CopyStep::Pivot })),
         Order::Detach(DOMAIN, DeviceName::Disk("vdb".to_owned())),

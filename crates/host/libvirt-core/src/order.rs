@@ -11,6 +11,7 @@ use crate::migration::MigrationStep;
 use crate::refusal::{ErrorNumber, Refusal};
 use crate::xdr::{BadBytes, Hidden};
 use crate::xml::{BadXml, Device, DeviceName, Domain, Vnc};
+use host_state::diagnostics::Counters;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use uuid::Uuid;
@@ -39,8 +40,12 @@ pub enum Order {
     Forget(Uuid),
     /// The domain is defined like this. One that runs changes when it starts next.
     Define(Box<Domain>),
-    /// The domain runs.
+    /// The domain runs. Memory that was saved is discarded.
     Start(Uuid),
+    /// The domain does not run. If it did, its memory is on the host's disk.
+    Save(Uuid),
+    /// The domain has a QEMU. A new one is paused, and has the saved memory if there is any.
+    Restore(Uuid),
     /// The domain does not run.
     Stop(Uuid, Stop),
     /// The domain's processors stand still.
@@ -52,7 +57,7 @@ pub enum Order {
     /// The domain does not run, and its definition is gone.
     Remove(Uuid),
     /// The device is plugged in: now if the domain runs, and whenever it starts.
-    Attach(Uuid, Device),
+    Attach(Uuid, Box<Device>),
     /// The device is not plugged in. A guest that runs must let go of it, which takes seconds or forever: it
     /// is asked again and again, then the order ends with [`Fault::Kept`].
     Detach(Uuid, DeviceName),
@@ -63,6 +68,12 @@ pub enum Order {
     Copy(Uuid, Box<DiskCopy>),
     /// Says where screen and console are: [`Outcome::Console`].
     Console(Uuid),
+    /// Says what the running guest has used: [`Outcome::Counters`].
+    Count(Uuid),
+    /// The guest's agent has given this user this password.
+    SetPassword(Uuid, String, Hidden),
+    /// The guest has got a non-maskable interrupt.
+    Nmi(Uuid),
     /// Says which domains there are: [`Outcome::Domains`].
     Observe,
     /// Takes a step of a live migration.
@@ -83,7 +94,7 @@ pub enum Stop {
     Guest(Duration),
 }
 
-/// A key for a Ceph user, which domains name by its UUID.
+/// A key or passphrase, which domains name by its UUID.
 #[derive(Clone, Debug)]
 pub struct Secret {
     /// By custom the cluster's FSID.
@@ -106,6 +117,8 @@ pub enum SecretKind {
     Ceph,
     /// An iSCSI target, by CHAP.
     Iscsi,
+    /// A disk's LUKS header.
+    Luks,
 }
 
 /// The result of an order.
@@ -117,6 +130,8 @@ pub enum Outcome {
     Copy(CopyState),
     /// Answer to [`Order::Console`].
     Console(Console),
+    /// Answer to [`Order::Count`].
+    Counters(Counters),
     /// Answer to [`Order::Observe`].
     Domains(Vec<Observed>),
     /// Answer to [`MigrationStep::Begin`].
@@ -281,6 +296,11 @@ impl Order {
         match self {
             Order::Define(domain) => Some(domain.uuid),
             Order::Start(uuid)
+            | Order::Save(uuid)
+            | Order::Restore(uuid)
+            | Order::Count(uuid)
+            | Order::SetPassword(uuid, ..)
+            | Order::Nmi(uuid)
             | Order::Stop(uuid, _)
             | Order::Pause(uuid)
             | Order::Resume(uuid)

@@ -187,6 +187,9 @@ impl Hidden {
     pub fn new(bytes: Vec<u8>) -> Hidden {
         Hidden(Zeroizing::new(bytes))
     }
+    pub(crate) fn bytes(&self) -> &[u8] {
+        &self.0
+    }
 }
 
 impl fmt::Debug for Hidden {

@@ -52,6 +52,7 @@ impl Host {
             bus: "virtio".to_owned(),
             cdrom: false,
             source,
+            luks_secret: None,
             serial: Some(image.to_owned()),
             options: DiskOptions::default(),
         }
@@ -109,14 +110,20 @@ impl Host {
             ["reset", name] => Order::Reset(id(name)),
             ["remove", name] => Order::Remove(id(name)),
             ["attach", name, image, target] => {
-                Order::Attach(id(name), Device::Disk(self.disk(image, target)))
+                Order::Attach(id(name), Box::new(Device::Disk(self.disk(image, target))))
             }
             ["detach", name, target] => Order::Detach(id(name), DeviceName::Disk((*target).to_owned())),
             ["plug", name, mac, tap] => {
                 let (mac, tap) = ((*mac).to_owned(), (*tap).to_owned());
                 Order::Attach(
                     id(name),
-                    Device::Interface(Interface { mac, tap, bridge: None, mtu: 1450, nic: Nic::default() }),
+                    Box::new(Device::Interface(Interface {
+                        mac,
+                        tap,
+                        bridge: None,
+                        mtu: 1450,
+                        nic: Nic::default(),
+                    })),
                 )
             }
             ["unplug", name, mac] => Order::Detach(id(name), DeviceName::Interface((*mac).to_owned())),

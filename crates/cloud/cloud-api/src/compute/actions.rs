@@ -2,7 +2,7 @@
 
 use super::fields::{AccessIp, Description, DiskConfig, FlavorRef, Hostname, Metadata, Name, UserData};
 use super::servers::Server;
-use crate::{Defaulted, Flag, Flatten, Integer, List, Nullable, Text, choice, request, response};
+use crate::{Count, Defaulted, Flag, Flatten, Integer, List, Nullable, Text, choice, request, response};
 
 request! {
     /// Of an action that takes none.
@@ -74,6 +74,21 @@ request! {
     pub struct CreateImage: Open {
         name: Name,
         metadata: Defaulted<Metadata>,
+    }
+
+    /// `createBackup`.
+    pub struct CreateBackup: Closed {
+        name: Name,
+        /// Any word, such as `daily`. Each has its own rotation.
+        backup_type: Text<0, 255>,
+        /// So many backups stay.
+        rotation: Count<0>,
+        metadata: Defaulted<Metadata>,
+    }
+
+    /// `changePassword`.
+    pub struct ChangePassword: Closed {
+        admin_pass: Text<0, 255> as "adminPass",
     }
 
     /// `os-resetState`.
@@ -151,7 +166,7 @@ response! {
         admin_pass: String as "adminPass",
     }
 
-    /// Of `createImage`, from 2.45. Earlier versions have a `Location` and no body.
+    /// Of `createImage` and `createBackup`, from 2.45. Earlier versions have a `Location` and no body.
     pub struct CreateImageResponse {
         image_id: String,
     }

@@ -2,6 +2,7 @@
 
 pub mod actions;
 pub mod create;
+pub mod diagnostics;
 pub mod fields;
 pub mod keypairs;
 pub mod migrations;

@@ -89,7 +89,8 @@ pub fn check_volume(state: &State, s: &Server, d: &Disk) -> Result<(), Fault> {
 
 /// Refuses to attach or detach what QEMU cannot while it runs.
 pub fn check_hot_plug(s: &Server, d: &Disk) -> Result<(), Fault> {
-    let is_off = [s.power, s.desired.power].iter().all(|p| matches!(p, Power::Off | Power::Gone));
+    let is_off = [s.power, s.desired.power].iter().all(|p| matches!(p, Power::Off | Power::Gone))
+        && !s.desired.is_suspended;
     let drive = drive(s, d);
     let what = match bus(&s.hardware.profile, drive) {
         _ if is_off => return Ok(()),
@@ -149,6 +150,7 @@ fn host_disk(state: &State, s: &Server, d: &Disk, drive: Drive, bus: Bus) -> hos
         id,
         image,
         source: at.and_then(|at| storage.source(&at.pool, secret_uuid)),
+        passphrase: None,
         copy: others::disk_copy(state, s, d),
         target: d.target.clone(),
         bus: bus.word().into(),

@@ -14,5 +14,5 @@ mod limits;
 mod profile;
 mod settings;
 
-pub use drives::{check_hot_plug, check_volume, host_disks, next_target};
+pub use drives::{check_hot_plug, check_volume, drive, host_disks, next_target};
 pub use lifecycle::{check_snapshot, create, iso_name, rebuild, rescue, resize, unrescue};

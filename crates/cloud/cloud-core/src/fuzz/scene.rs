@@ -287,9 +287,11 @@ impl Scene {
                     Effect::Own(CloudEffect::Job(Turn::Begin(number, order))) => {
                         let outcome = match order {
                             Order::Volume(volume::Order::Sweep) => continue,
-                            Order::Image(image::Order::Copy { .. } | image::Order::Disk { .. }) => {
-                                Outcome::Stored(content())
-                            }
+                            Order::Image(
+                                image::Order::Copy { .. }
+                                | image::Order::Disk { .. }
+                                | image::Order::Empty { .. },
+                            ) => Outcome::Stored(content()),
                             Order::Disks(order) => {
                                 self.disk_orders.push(order);
                                 Outcome::Done

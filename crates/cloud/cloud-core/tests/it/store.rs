@@ -105,7 +105,9 @@ impl Store {
                     sha512: "s".into(),
                 });
             }
-            Order::Image(image::Order::Disk { .. }) => panic!("there is no server here: {order:?}"),
+            Order::Image(image::Order::Disk { .. } | image::Order::Empty { .. }) => {
+                panic!("there is no server here: {order:?}")
+            }
             Order::Image(image::Order::Delete { image }) => {
                 self.images.remove(image);
             }
@@ -187,6 +189,7 @@ fn target(order: &Order) -> String {
             image::Order::Watch { image, .. }
             | image::Order::Copy { image, .. }
             | image::Order::Disk { image, .. }
+            | image::Order::Empty { image }
             | image::Order::Delete { image },
         ) => image.clone(),
         Order::Disks(_) | Order::Fence(_) => panic!("there is no server here: {order:?}"),

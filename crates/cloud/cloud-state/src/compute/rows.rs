@@ -79,6 +79,10 @@ impl Tables {
     pub fn wants_image(&self, image: &str) -> bool {
         self.servers.totals(ServersBy::SourceImage(image)).count > 0
     }
+    /// True while the disk of which this image shall be made is not ready for that.
+    pub fn delays_image(&self, image: &str) -> bool {
+        self.servers.totals(ServersBy::LaterImage(image)).count > 0
+    }
     /// Something has changed for a host.
     pub fn touch(&mut self, host: &str) {
         let count = self.stamps.get(host).map_or(0, |s| s.count) + 1;
@@ -253,6 +257,8 @@ pub struct GuestRecord {
     pub guest_formats: BTreeMap<String, FileSystem>,
     /// What the guest has posted to the metadata service.
     pub password: Option<String>,
+    /// The image that its shelving has made.
+    pub shelved_image: Option<String>,
 }
 impl Row for GuestRecord {
     const PREFIX: &'static str = "compute/guest/";

@@ -66,8 +66,11 @@ crate::words::words! {
         Rescuing = "rescuing",
         Unrescuing = "unrescuing",
         Shelving = "shelving",
+        ShelvingImageUploading = "shelving_image_uploading",
         ShelvingOffloading = "shelving_offloading",
         ImageUploading = "image_uploading",
+        ImageSnapshot = "image_snapshot",
+        ImageBackup = "image_backup",
         Deleting = "deleting",
     }
 }
@@ -114,6 +117,9 @@ pub struct DesiredState {
     /// Rises when the guest must begin anew.
     pub start: u64,
     pub hard: bool,
+    /// As [`host_state::Server::is_suspended`].
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_suspended: bool,
 }
 
 /// One step of a task. Each has one owner.
@@ -137,8 +143,15 @@ pub enum Step {
     Rescue(Option<String>),
     /// It belongs to no host. That takes no time.
     Leave,
-    /// Its live migration ends. From format level 2 on.
+    /// Its live migration ends. This and the following are from format level 2 on.
     Migration,
+    /// The host saves the guest's memory to its disk.
+    Save,
+    /// The host has the guest in memory again, paused. It runs only when the cloud has committed that this
+    /// memory is used up: restored twice, it would not fit the disks.
+    Restore,
+    /// Of this project's backups of this type, only the newest stay. That takes no time.
+    Rotate { project: String, backup_type: String, keep: u64 },
 }
 
 /// A way from one state to another.
@@ -310,6 +323,8 @@ impl Server {
         let task = self.task.as_ref().filter(|t| !t.late)?;
         let seconds = match self.step()? {
             Step::Host(_) | Step::Restart { .. } => 240 + self.hardware.profile.machine.shutdown_seconds,
+            // A slow disk takes 20 MiB a second.
+            Step::Save | Step::Restore => 240 + self.size.ram_mib / 20,
             Step::Volumes | Step::Image(_) => 6 * 3600,
             // It has timeouts of its own.
             Step::Migration => return None,
@@ -329,6 +344,10 @@ impl Server {
             disk_gib: disk(new).max(disk(old)),
             servers: 1,
         }
+    }
+    /// True while it has no QEMU, and its host keeps its memory on a disk.
+    pub fn is_saved(&self) -> bool {
+        self.desired.is_suspended && self.vm_state == VmState::Suspended && self.task.is_none()
     }
     /// True from the moment when its user wants it gone.
     pub fn is_going(&self) -> bool {
@@ -404,8 +423,10 @@ impl Row for Server {
         if matches!(self.step(), Some(Step::Disks(_) | Step::Volumes | Step::Image(_))) {
             entries.add(ServersBy::Work);
         }
-        if let Some(Step::Image(image)) = self.step() {
-            entries.add(ServersBy::NewImage(image));
+        for (n, (_, step)) in self.task.iter().flat_map(|t| &t.steps).enumerate() {
+            if let Step::Image(image) = step {
+                entries.add(if n == 0 { ServersBy::NewImage(image) } else { ServersBy::LaterImage(image) });
+            }
         }
         if let Some(deadline) = self.deadline() {
             entries.add(ServersBy::Deadline).rank(deadline.as_micros());
@@ -431,6 +452,8 @@ pub enum ServersBy<'a> {
     SourceImage(&'a str),
     /// The one that waits for this image of its disk.
     NewImage(&'a str),
+    /// The one whose guest must stop before this image of its disk is made.
+    LaterImage(&'a str),
     /// Those whose present step is work on disks, volumes or an image.
     Work,
     /// Ranked by [`Server::deadline`].

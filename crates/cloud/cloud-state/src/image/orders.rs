@@ -26,6 +26,11 @@ pub enum Order {
         /// The disk's name in the pool of servers' disks.
         disk: String,
     },
+    /// Make it a file without bytes.
+    Empty {
+        /// The image.
+        image: String,
+    },
     /// Remove it. Its clones stay whole.
     Delete {
         /// The image.

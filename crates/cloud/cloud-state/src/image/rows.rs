@@ -89,6 +89,8 @@ pub enum Writer {
     Copy { volume: String },
     /// It is a copy of a server's disk, an image of the pool `vms`.
     Disk { disk: String },
+    /// It is empty, and stands for these snapshots of a server's volumes. From format level 2 on.
+    Snapshots { snapshots: Vec<String> },
 }
 
 /// An image.
@@ -153,6 +155,9 @@ impl Row for Image {
         if let Some(Writer::Client { ticket }) = &self.writer {
             entries.add(ImagesBy::Ticket(ticket));
         }
+        if let Some(server) = self.properties.get("instance_uuid").and_then(Value::as_str) {
+            entries.add(ImagesBy::Server(&self.owner, server)).rank(self.created.as_micros());
+        }
     }
 }
 
@@ -165,6 +170,8 @@ pub enum ImagesBy<'a> {
     Busy,
     /// The ticket of an upload.
     Ticket(&'a str),
+    /// A project's images of a server, ranked by creation.
+    Server(&'a str, &'a str),
 }
 impl IndexKey<Image> for ImagesBy<'_> {}
 impl Listed for Image {

@@ -355,9 +355,9 @@ fn drain(w: &mut World) -> DrainReport {
 #[test]
 fn a_drain_moves_what_can_move_and_names_the_rest() {
     let (mut w, network) = site(10, 2);
-    let [runs, stopped, suspended, broken] = [(); 4].map(|()| boot(&mut w, &network, "small"));
+    let [runs, stopped, paused, broken] = [(); 4].map(|()| boot(&mut w, &network, "small"));
     act(&mut w, &stopped, "79", json!({"os-stop": null}));
-    act(&mut w, &suspended, "79", json!({"suspend": null}));
+    act(&mut w, &paused, "79", json!({"pause": null}));
     act(&mut w, &broken, "79", json!({"os-resetState": {"state": "error"}}));
     let report = drain(&mut w);
     assert!(matches!(&report.servers[&broken].1, DrainProgress::Stuck(why) if why.contains("in error")));
@@ -365,7 +365,7 @@ fn a_drain_moves_what_can_move_and_names_the_rest() {
     for (id, status, state) in [
         (&runs, "ACTIVE", State::Running),
         (&stopped, "SHUTOFF", State::Off),
-        (&suspended, "SUSPENDED", State::Paused),
+        (&paused, "PAUSED", State::Paused),
     ] {
         assert_eq!(report.servers[id].1, DrainProgress::Moved("node-1".into()));
         settle(&mut w, id, status);

@@ -183,7 +183,8 @@ impl Run {
             "VERIFY_RESIZE" | "REVERT_RESIZE" => &["confirmResize", "revertResize"],
             "SHELVED_OFFLOADED" => &["unshelve"],
             "RESCUE" => &["unrescue"],
-            "PAUSED" | "SUSPENDED" => &["unpause", "resume", "reboot", "shelve"],
+            "PAUSED" => &["unpause", "reboot", "shelve"],
+            "SUSPENDED" => &["resume", "resume", "reboot", "shelve"],
             "SHUTOFF" => &["os-start", "reboot", "migrate", "resize", "shelve"],
             _ => &["os-stop", "reboot", "pause", "suspend", "migrate", "resize", "shelve", "rescue"],
         };
@@ -213,7 +214,7 @@ impl Run {
         (s.status, s.domain) = match name {
             "os-stop" => ("SHUTOFF", Some(State::Off)),
             "pause" => ("PAUSED", Some(State::Paused)),
-            "suspend" => ("SUSPENDED", Some(State::Paused)),
+            "suspend" => ("SUSPENDED", Some(State::Off)),
             "shelve" => ("SHELVED_OFFLOADED", None),
             "rescue" => ("RESCUE", Some(State::Running)),
             "migrate" | "resize" if was_off => ("VERIFY_RESIZE", Some(State::Off)),
@@ -554,6 +555,18 @@ impl Run {
         self.check().and(Err("it does not come to rest".into()))
     }
 
+    fn resume_all(&mut self) {
+        for (id, s) in self.servers.iter_mut().filter(|(_, s)| s.status == "SUSPENDED") {
+            let path = format!("{SERVERS}/{id}/action");
+            let is_resumed = (0..200).any(|_| {
+                self.w.run(25);
+                self.w.ask(Post, &path, json!({"resume": null})).status == 202
+            });
+            assert!(is_resumed, "{id} cannot be resumed: {}", status(&mut self.w, id));
+            (s.status, s.domain) = ("ACTIVE", Some(State::Running));
+        }
+    }
+
     fn play(mut self) -> Result<Outcomes, String> {
         (self.w.peers.unreliable, self.w.delayed) = (60, 30);
         (self.w.clumsy, self.w.members.mortal, self.w.members.lag) = (150, 5, 20);
@@ -577,6 +590,8 @@ impl Run {
         self.w.set_temper(Temper::GOOD);
         (self.w.clumsy, self.w.members.mortal, self.w.members.lag) = (0, 0, 0);
         (self.w.peers.unreliable, self.w.delayed) = (0, 0);
+        // Volumes neither come, go nor move while a guest's memory is saved.
+        self.resume_all();
         self.settle()?;
         while let Some(id) = self.servers.keys().next().cloned() {
             self.delete_server(&id);

@@ -498,7 +498,9 @@ impl World {
             Job::Disks(order) => self.work_on(order),
             Job::Fence(order) => return self.fence(order),
             Job::Volume(volume::Order::Sweep) => return Outcome::Later(Duration::from_secs(300)),
-            Job::Image(image::Order::Disk { .. } | image::Order::Copy { .. }) => {
+            Job::Image(
+                image::Order::Disk { .. } | image::Order::Copy { .. } | image::Order::Empty { .. },
+            ) => {
                 let (checksum, sha512) = ("0".repeat(32), "0".repeat(128));
                 return Outcome::Stored(image::Content {
                     size: 1 << 30,

@@ -4,12 +4,14 @@
 //! some things later ([`Act`]): [`super::Fake`] says when.
 
 mod block_copy;
+mod counters;
 mod migration;
 
 use crate::calls::{
-    Attach, AuthList, BlockResize, BlockSizes, CONFIG, Create, Define, DefineSecret, Destroy, Detach,
-    DetachAlias, DomainByUuid, DomainState, DomainXml, LIVE, Open, Procedure, Register, Reset, Resume,
-    SecretByUuid, SetSecret, Shutdown, Statistics, Suspend, Undefine, UndefineSecret, XML_INACTIVE,
+    AgentCommand, Attach, AuthList, BlockResize, BlockSizes, CONFIG, Create, Define, DefineSecret, Destroy,
+    Detach, DetachAlias, DomainByUuid, DomainState, DomainXml, LIVE, Nmi, Open, Procedure, Register, Reset,
+    Resume, START_FORCE_BOOT, START_PAUSED, Save, SecretByUuid, SetSecret, Shutdown, Statistics, Suspend,
+    Undefine, UndefineSecret, XML_INACTIVE,
 };
 use crate::event::{Event, Lifecycle};
 use crate::frame::Request;
@@ -88,6 +90,10 @@ struct Live {
 #[derive(Debug, Default)]
 pub(super) struct Daemon {
     guests: BTreeMap<Uuid, Guest>,
+    /// The descriptions of the guests whose memory is saved. They outlast a power cut.
+    saved: BTreeMap<Uuid, Element>,
+    /// The guests that have started from saved memory, and not anew since.
+    pub(super) restored: BTreeSet<Uuid>,
     /// Usage, and whether there is a value.
     secrets: BTreeMap<Uuid, (String, bool)>,
     /// Sizes of disks by their source.
@@ -169,7 +175,30 @@ impl Daemon {
                 self.secrets.remove(&call.secret.uuid);
                 Ok(())
             }),
-            Statistics::NUMBER => answer(request, |_: Statistics| Ok(self.records())),
+            Statistics::NUMBER => answer(request, |call: Statistics| match call.domains.first() {
+                Some(domain) => {
+                    let params = counters::of(&self.live(domain.uuid)?.xml);
+                    Ok(vec![Record { domain: domain.clone(), params }])
+                }
+                None => Ok(self.records()),
+            }),
+            Nmi::NUMBER => answer(request, |call: Nmi| self.live(call.domain.uuid).map(drop)),
+            AgentCommand::NUMBER => answer(request, |call: AgentCommand| {
+                match devices(&mut self.live(call.domain.uuid)?.xml)
+                    .into_iter()
+                    .flatten()
+                    .any(|d| d.name == "channel")
+                {
+                    true => Ok(Some(r#"{"return":{}}"#.to_owned())),
+                    false => refuse(ErrorNumber::ARGUMENT_UNSUPPORTED, "QEMU guest agent is not configured"),
+                }
+            }),
+            Save::NUMBER => answer(request, |call: Save| {
+                let xml = self.idle(call.domain.uuid)?.xml.clone();
+                self.saved.insert(call.domain.uuid, xml);
+                self.end(call.domain.uuid);
+                Ok(())
+            }),
             Define::NUMBER => answer(request, |call: Define| self.define(&call.xml)),
             DomainByUuid::NUMBER => answer(request, |call: DomainByUuid| self.by_uuid(call.uuid)),
             DomainXml::NUMBER => answer(request, |call: DomainXml| self.xml(call.domain.uuid, call.flags)),
@@ -177,7 +206,7 @@ impl Daemon {
                 self.by_uuid(call.domain.uuid)?;
                 Ok((self.state(call.domain.uuid), 0))
             }),
-            Create::NUMBER => answer(request, |call: Create| self.create(call.domain.uuid)),
+            Create::NUMBER => answer(request, |call: Create| self.create(call.domain.uuid, call.flags)),
             Destroy::NUMBER => answer(request, |call: Destroy| {
                 self.live(call.domain.uuid)?;
                 self.end(call.domain.uuid);
@@ -206,12 +235,16 @@ impl Daemon {
                 if let Some(guest) = self.guests.get_mut(&call.domain.uuid) {
                     guest.defined = None;
                 }
+                self.saved.remove(&call.domain.uuid);
                 self.tell(call.domain.uuid, Lifecycle::Undefined);
                 self.guests.retain(|_, g| g.defined.is_some() || g.live.is_some());
                 Ok(())
             }),
             Attach::NUMBER => answer(request, |call: Attach| {
                 let device = parse(&call.xml)?;
+                if call.flags & LIVE != 0 {
+                    self.check_passphrase(&device)?;
+                }
                 self.change(call.domain.uuid, call.flags, |devices| match name_of(&device) {
                     Some(name) if devices.iter().any(|d| name_of(d).as_ref() == Some(&name)) => {
                         refuse(ErrorNumber::OPERATION_FAILED, "the device is there already")
@@ -343,13 +376,20 @@ impl Daemon {
         self.by_uuid(uuid)
     }
 
-    fn create(&mut self, uuid: Uuid) -> Result<DomainRef, Refusal> {
+    fn create(&mut self, uuid: Uuid, flags: u32) -> Result<DomainRef, Refusal> {
         self.by_uuid(uuid)?;
         let Some(guest) = self.guests.get(&uuid).filter(|g| g.live.is_none()) else {
             return refuse(ErrorNumber::OPERATION_INVALID, "domain is already running");
         };
-        let mut xml = guest.defined.clone().unwrap_or_default();
+        if flags & START_FORCE_BOOT != 0 {
+            self.saved.remove(&uuid);
+        }
+        let mut xml = self.saved.get(&uuid).or(guest.defined.as_ref()).cloned().unwrap_or_default();
         devices(&mut xml).into_iter().flatten().try_for_each(|device| self.check_secret(device))?;
+        match self.saved.remove(&uuid) {
+            Some(_) => self.restored.insert(uuid),
+            None => self.restored.remove(&uuid),
+        };
         self.started += 1;
         name_devices(&mut xml);
         for screen in devices(&mut xml).into_iter().flatten().filter(|d| d.name == "graphics") {
@@ -357,9 +397,10 @@ impl Daemon {
                 Some(_) => ("port", (VNC_PORT + self.started).to_string()),
                 None => ("socket", format!("/var/lib/libvirt/qemu/{uuid}/vnc.sock")),
             };
+            screen.attributes.retain(|(other, _)| other != name);
             screen.attributes.push((name.to_owned(), place));
         }
-        let live = Live { id: self.started, xml, ..Live::default() };
+        let live = Live { id: self.started, xml, is_paused: flags & START_PAUSED != 0, ..Live::default() };
         self.guests.entry(uuid).and_modify(|guest| guest.live = Some(live));
         self.tell(uuid, Lifecycle::Started);
         self.by_uuid(uuid)
@@ -428,9 +469,19 @@ impl Daemon {
         found.map_or_else(|| refuse(ErrorNumber::INVALID_ARG, "invalid path, not assigned to domain"), Ok)
     }
 
-    /// Refuses a disk whose secret has no value.
+    /// Refuses a disk of whose secrets one has no value.
     fn check_secret(&self, disk: &Element) -> Result<(), Refusal> {
-        let secret = disk.child("auth").and_then(|auth| Uuid::parse_str(auth.inside("secret", "uuid")?).ok());
+        self.check_passphrase(disk)?;
+        self.check_value(disk.child("auth"))
+    }
+
+    fn check_passphrase(&self, disk: &Element) -> Result<(), Refusal> {
+        self.check_value(disk.child("source").and_then(|source| source.child("encryption")))
+    }
+
+    /// `holder` has the `<secret>`.
+    fn check_value(&self, holder: Option<&Element>) -> Result<(), Refusal> {
+        let secret = holder.and_then(|holder| Uuid::parse_str(holder.inside("secret", "uuid")?).ok());
         match secret.filter(|uuid| !self.secrets.get(uuid).is_some_and(|(_, has_value)| *has_value)) {
             Some(uuid) => refuse(ErrorNumber::NO_SECRET, &format!("no secret with matching uuid '{uuid}'")),
             None => Ok(()),

@@ -167,6 +167,11 @@ impl Fake {
         self.daemon.machines()
     }
 
+    /// True if a domain's last start was from saved memory.
+    pub fn was_restored(&self, uuid: Uuid) -> bool {
+        self.daemon.restored.contains(&uuid)
+    }
+
     /// The XML that a domain will start with.
     pub fn definition(&self, uuid: Uuid) -> Option<String> {
         self.daemon.xml(uuid, crate::calls::XML_INACTIVE).ok()

@@ -54,6 +54,7 @@ fn description(secret: &Secret) -> Element {
     let (kind, field) = match secret.kind {
         SecretKind::Ceph => ("ceph", "name"),
         SecretKind::Iscsi => ("iscsi", "target"),
+        SecretKind::Luks => ("volume", "volume"),
     };
     let usage = Element::new("usage").with("type", kind).holding([Element::text(field, &secret.usage)]);
     Element::new("secret")

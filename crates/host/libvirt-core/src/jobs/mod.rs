@@ -8,11 +8,13 @@
 mod block_copy;
 mod devices;
 mod greet;
+mod guest;
 mod hand;
 mod manner;
 mod migration;
 mod power;
 
+use crate::calls::{START_FORCE_BOOT, START_PAUSED};
 use crate::event::Event;
 use crate::frame::Request;
 use crate::link::CallError;
@@ -30,6 +32,8 @@ use std::time::Duration;
 
 /// The caller ends a migration that takes too long, by [`MigrationStep::Abort`].
 const PERFORM_MAX: Duration = Duration::from_secs(30 * 86_400);
+/// The time for writing a guest's memory to the host's disk, or reading it.
+const SAVE_MAX: Duration = Duration::from_secs(3600);
 
 /// A call that an order makes. Its number never comes again.
 pub type JobCall = u64;
@@ -107,6 +111,7 @@ impl Jobs {
             Order::Detach(..) => self.manner.ask_again * self.manner.asks,
             Order::Stop(_, Stop::Guest(patience)) => *patience,
             Order::Migrate(_, MigrationStep::Perform { .. }) => PERFORM_MAX,
+            Order::Save(_) | Order::Restore(_) => SAVE_MAX,
             _ => Duration::ZERO,
         };
         self.add(now, now + self.manner.order + guest, Some((ticket, order)));
@@ -242,7 +247,12 @@ impl Jobs {
 }
 
 fn is_repeatable(order: &Order) -> bool {
-    !matches!(order, Order::Migrate(_, step) if !step.is_repeatable())
+    match order {
+        Order::Migrate(_, step) => step.is_repeatable(),
+        // A client waits for these, and must not be surprised by them later.
+        Order::Count(_) | Order::SetPassword(..) | Order::Nmi(_) => false,
+        _ => true,
+    }
 }
 
 /// The steps of each order.
@@ -252,7 +262,14 @@ fn steps(order: Order, hand: Hand, manner: Manner) -> Steps {
             Order::Keep(secret) => greet::keep(&hand, secret).await?,
             Order::Forget(uuid) => greet::forget(&hand, uuid).await?,
             Order::Define(domain) => power::define(&hand, &domain).await?,
-            Order::Start(uuid) => power::start(&hand, uuid).await?,
+            Order::Start(uuid) => power::start(&hand, uuid, START_FORCE_BOOT).await?,
+            Order::Restore(uuid) => power::start(&hand, uuid, START_PAUSED).await?,
+            Order::Save(uuid) => power::save(&hand, uuid).await?,
+            Order::Count(uuid) => return guest::count(&hand, uuid).await.map(Outcome::Counters),
+            Order::SetPassword(uuid, user, password) => {
+                guest::set_password(&hand, uuid, &user, &password).await?;
+            }
+            Order::Nmi(uuid) => guest::interrupt(&hand, uuid).await?,
             Order::Stop(uuid, Stop::Now) => power::cut(&hand, uuid).await?,
             Order::Stop(uuid, Stop::Guest(patience)) => power::stop(&hand, uuid, patience, &manner).await?,
             Order::Pause(uuid) => power::pause(&hand, uuid).await?,

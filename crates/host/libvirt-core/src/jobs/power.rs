@@ -3,7 +3,7 @@
 use super::hand::Hand;
 use super::manner::Manner;
 use crate::calls::{
-    Create, Define, Destroy, DomainByUuid, DomainState, Reset, Resume, Shutdown, Suspend, UNDEFINE_ALL,
+    Create, Define, Destroy, DomainByUuid, DomainState, Reset, Resume, Save, Shutdown, Suspend, UNDEFINE_ALL,
     Undefine,
 };
 use crate::event::{Event, Lifecycle};
@@ -68,10 +68,16 @@ pub(super) async fn define(hand: &Hand, domain: &Domain) -> Result<(), Fault> {
     hand.call(Define { xml: domain.element().to_xml(), flags: 0 }).await.map(drop).map_err(explain_firmware)
 }
 
-pub(super) async fn start(hand: &Hand, uuid: Uuid) -> Result<(), Fault> {
+pub(super) async fn start(hand: &Hand, uuid: Uuid, flags: u32) -> Result<(), Fault> {
     let domain = find(hand, uuid).await?;
-    let started = hand.call(Create { domain: domain.clone(), flags: 0 }).await.map(drop);
+    let started = hand.call(Create { domain: domain.clone(), flags }).await.map(drop);
     unless(hand, &domain, |s| s.is_active() && s != State::Stopping, started).await.map_err(explain_firmware)
+}
+
+pub(super) async fn save(hand: &Hand, uuid: Uuid) -> Result<(), Fault> {
+    let Some(domain) = look_for(hand, uuid).await? else { return Ok(()) };
+    let saved = hand.call(Save { domain: domain.clone(), flags: 0 }).await;
+    unless(hand, &domain, |s| !s.is_active(), saved).await
 }
 
 pub(super) async fn pause(hand: &Hand, uuid: Uuid) -> Result<(), Fault> {

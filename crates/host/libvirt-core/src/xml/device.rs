@@ -17,6 +17,8 @@ pub struct Disk {
     pub cdrom: bool,
     /// Where its bytes are.
     pub source: Source,
+    /// The libvirt secret with the passphrase, if those bytes are a LUKS container. QEMU decrypts them.
+    pub luks_secret: Option<Uuid>,
     /// The serial number that the guest can read: a volume's id.
     pub serial: Option<String>,
     /// Boot order, access and limits.
@@ -162,7 +164,7 @@ impl Disk {
             .with("type", kind)
             .with("device", if self.cdrom { "cdrom" } else { "disk" })
             .holding([driver])
-            .holding(self.source.elements())
+            .holding(self.source.elements(self.luks_secret))
             .holding([Element::new("target").with("dev", &self.target).with("bus", &self.bus)])
             .holding(self.serial.iter().map(|s| Element::text("serial", s)))
             .holding(machine::tune("iotune", &options.limits, &DISK_LIMITS))
@@ -187,9 +189,14 @@ impl Disk {
 }
 
 impl Source {
-    fn elements(&self) -> Vec<Element> {
+    fn elements(&self, luks_secret: Option<Uuid>) -> Vec<Element> {
+        // Inside `<source>`, so that the target of a migration replaces it with its own.
+        let encryption = luks_secret.map(|uuid| {
+            let secret = Element::new("secret").with("type", "passphrase").with("uuid", uuid);
+            Element::new("encryption").with("format", "luks").holding([secret])
+        });
         let (protocol, secret_kind, user, secret, hosts) = match self {
-            Source::File(path) => return vec![Element::new("source").with("file", path)],
+            Source::File(path) => return vec![Element::new("source").with("file", path).holding(encryption)],
             Source::Rbd(rbd) => ("rbd", "ceph", &rbd.user, rbd.secret, rbd.monitors.clone()),
             Source::Iscsi(Iscsi { portal, user, secret, .. }) => {
                 ("iscsi", "iscsi", user, *secret, vec![(portal.ip().to_string(), portal.port())])
@@ -200,7 +207,7 @@ impl Source {
         let source = Element::new("source").with("protocol", protocol).with("name", self.name());
         vec![
             Element::new("auth").with("username", user).holding([secret]),
-            source.holding(hosts.iter().map(host)),
+            source.holding(hosts.iter().map(host)).holding(encryption),
         ]
     }
 }

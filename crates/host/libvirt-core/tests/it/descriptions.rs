@@ -93,6 +93,7 @@ fn disk(target: &str, image: String, secret: u128) -> Disk {
         bus: "virtio".to_owned(),
         cdrom: false,
         source,
+        luks_secret: None,
         serial: None,
         options: DiskOptions::default(),
     }

@@ -84,6 +84,7 @@ fn disk(target: &str, image: &str) -> Disk {
         bus: "virtio".to_owned(),
         cdrom: false,
         source,
+        luks_secret: None,
         serial: None,
         options: DiskOptions::default(),
     }
@@ -125,7 +126,7 @@ fn stage() -> Stage {
 /// A host with one domain that runs, and a disk plugged in.
 fn running(temper: Temper) -> World {
     let mut w = World::new(7, temper);
-    let attach = Order::Attach(ID, Device::Disk(disk("vdb", "volumes/b")));
+    let attach = Order::Attach(ID, Box::new(Device::Disk(disk("vdb", "volumes/b"))));
     for order in [Order::Keep(secret()), Order::Define(Box::new(domain())), Order::Start(ID), attach] {
         assert!(matches!(w.ask(order.clone()), Ok(Outcome::Done)), "{order:?}");
     }

@@ -1,0 +1,54 @@
+//! The volumes that an image lists in its property `block_device_mapping`, for a new server.
+
+use crate::{input, others};
+use cloud_api::compute::create::{BlockDevice, DestinationType, NewServer, SourceType};
+use cloud_api::{Minor, Parse};
+use cloud_image::of_servers::{self, VolumeMapping};
+use cloud_state::{Ctx, State};
+use http_core::Fault;
+use serde_json::Value;
+
+/// An entry of an image's list, as a request would have it.
+fn block_device(mapping: &VolumeMapping) -> Result<BlockDevice, Fault> {
+    const FIELDS: &[&str] = &[
+        "source_type",
+        "destination_type",
+        "volume_size",
+        "volume_type",
+        "boot_index",
+        "delete_on_termination",
+        "device_type",
+        "disk_bus",
+        "tag",
+    ];
+    let mut device = mapping.clone();
+    device.retain(|name, _| FIELDS.contains(&name.as_str()));
+    let source = mapping.get("source_type").and_then(Value::as_str).unwrap_or_default();
+    device.extend(mapping.get(&format!("{source}_id")).map(|id| ("uuid".to_owned(), id.clone())));
+    BlockDevice::parse(&device.into(), Minor::MAX).map_err(|e| input::refusal(e.within(of_servers::MAPPING)))
+}
+
+/// Adds to a request the volumes that its image lists. The request's own disks keep their boot indexes.
+/// Gives the MiB of memory that the image needs, if one of them takes its place as the root disk.
+pub fn add(ctx: &Ctx<'_>, state: &State, request: &mut NewServer) -> Result<u64, Fault> {
+    let is_root = |d: &BlockDevice| d.boot_index == Some(0);
+    let own = &mut request.block_devices;
+    let image_root = own.iter().position(|d| is_root(d) && d.source_type == Some(SourceType::Image));
+    let Some(id) = image_root.map_or(&request.image, |n| &own[n].uuid).clone() else { return Ok(0) };
+    let listed = of_servers::volume_mappings(ctx, state, &id);
+    let mut listed = listed.iter().map(block_device).collect::<Result<Vec<_>, _>>()?;
+    let mut min_ram_mib = 0;
+    if let Some(root) = listed.iter_mut().find(|d| is_root(d)) {
+        min_ram_mib = others::image_properties(state, &id).map_or(0, |image| image.min_ram_mib);
+        request.image = None;
+        let replaced = image_root.map(|n| own.remove(n));
+        if let Some(wanted) = replaced.filter(|d| d.destination_type == Some(DestinationType::Volume)) {
+            root.volume_size = root.volume_size.max(wanted.volume_size);
+            (root.delete_on_termination, root.volume_type) =
+                (wanted.delete_on_termination, wanted.volume_type);
+        }
+    }
+    listed.retain(|d| d.boot_index.is_none_or(|n| n < 0 || own.iter().all(|own| own.boot_index != Some(n))));
+    own.extend(listed);
+    Ok(min_ram_mib)
+}

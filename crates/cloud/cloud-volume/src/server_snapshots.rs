@@ -1,0 +1,27 @@
+//! The snapshots that an image of a server stands for. Each function is a part of a change of compute.
+
+use crate::{find, quotas, snapshots};
+use cloud_state::volume::{CopyStatus, Snapshot};
+use cloud_state::{Ctx, State, When};
+use http_core::{Fault, Fields};
+use serde_json::Map;
+
+/// Begins a snapshot of a volume that may be in use, within its project's limits.
+pub fn snapshot_for(ctx: &Ctx<'_>, state: &mut State, volume: &str, name: String) -> Result<Snapshot, Fault> {
+    let v = find::volume(ctx, state, volume)?;
+    snapshots::check_volume(state, v, true)?;
+    let s = Snapshot { name: Some(name), ..snapshots::new(ctx, v, Fields(&Map::new()))? };
+    quotas::check(state, &s.project, &s.kind, &[("snapshots", 1), ("gigabytes", s.size)])?;
+    state.volume.save(s.clone());
+    Ok(s)
+}
+
+/// Begins to delete a snapshot, if it is this project's and its owner could do so now.
+pub fn delete_snapshot_of(state: &mut State, now: When, project: &str, id: &str) {
+    let s =
+        state.volume.snapshots.get(id).filter(|s| s.project == project && s.status == CopyStatus::Available);
+    if let Some(s) = s.cloned() {
+        let status = CopyStatus::Deleting;
+        state.volume.save(Snapshot { status, is_busy: true, since: now, why: None, updated: Some(now), ..s });
+    }
+}

@@ -1,0 +1,67 @@
+//! Orders about a running guest that a client waits for: counters, its password, an interrupt.
+
+use super::hand::Hand;
+use super::power::find;
+use crate::calls::{AgentCommand, Nmi, STATISTICS_AT_ONCE, STATISTICS_COUNTERS, Statistics};
+use crate::order::Fault;
+use crate::values::{Record, Value};
+use crate::xdr::Hidden;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use host_state::diagnostics::{Counters, Figures};
+use serde_json::json;
+use std::collections::BTreeMap;
+use uuid::Uuid;
+
+/// Seconds that a guest's agent has for a command.
+const AGENT_TIMEOUT: i32 = 5;
+
+/// The numbers whose names begin with `prefix`, without it.
+fn figures(record: &Record, prefix: &str) -> Figures {
+    let figure = |field: &str| {
+        Some((field.strip_prefix(prefix)?.to_owned(), u64::try_from(record.number(field)?).ok()?))
+    };
+    record.params.iter().filter_map(|param| figure(&param.field)).collect()
+}
+
+/// The figures of each device of a kind, by the devices' names.
+fn devices(record: &Record, kind: &str) -> BTreeMap<String, Figures> {
+    let named = record.params.iter().filter_map(|param| {
+        let prefix = param.field.strip_suffix("name").filter(|prefix| prefix.starts_with(kind))?;
+        let Value::Text(name) = &param.value else { return None };
+        Some((name.clone(), figures(record, prefix)))
+    });
+    named.collect()
+}
+
+pub(super) async fn count(hand: &Hand, uuid: Uuid) -> Result<Counters, Fault> {
+    let domains = vec![find(hand, uuid).await?];
+    let call = Statistics { domains, statistics: STATISTICS_COUNTERS, flags: STATISTICS_AT_ONCE };
+    let record = hand.call(call).await?.pop().ok_or(Fault::NoDomain(uuid))?;
+    let cpus = (0..).map(|n| figures(&record, &format!("vcpu.{n}.")));
+    Ok(Counters {
+        cpus: cpus.take_while(|figures| !figures.is_empty()).collect(),
+        memory: figures(&record, "balloon."),
+        disks: devices(&record, "block."),
+        interfaces: devices(&record, "net."),
+    })
+}
+
+/// libvirt's own call for this has no timeout, so a guest could hold one of libvirt's few workers for ever.
+pub(super) async fn set_password(
+    hand: &Hand,
+    uuid: Uuid,
+    user: &str,
+    password: &Hidden,
+) -> Result<(), Fault> {
+    let domain = find(hand, uuid).await?;
+    let arguments =
+        json!({"username": user, "password": STANDARD.encode(password.bytes()), "crypted": false});
+    let command = json!({"execute": "guest-set-user-password", "arguments": arguments}).to_string();
+    hand.call(AgentCommand { domain, command, timeout: AGENT_TIMEOUT, flags: 0 }).await.map(drop)
+}
+
+pub(super) async fn interrupt(hand: &Hand, uuid: Uuid) -> Result<(), Fault> {
+    let domain = find(hand, uuid).await?;
+    hand.call(Nmi { domain, flags: 0 }).await
+}
