@@ -5,6 +5,7 @@ mod contents;
 mod evacuations;
 mod fences;
 mod golden;
+mod guests;
 mod hardware;
 mod iscsi;
 mod members;
