@@ -156,6 +156,11 @@ pub const ALL: &[Target] = &[
         samples: iscsi_core::fuzz::record_samples,
     },
     Target { name: "agent_peers", run: Quiet(host_state::peer::fuzz), samples: host_state::peer::samples },
+    Target {
+        name: "extra_dhcp_option",
+        run: Quiet(hostnet_core::dhcp_options::fuzz),
+        samples: hostnet_core::dhcp_options::samples,
+    },
     Target { name: "guest_dhcp", run: Quiet(hostnet_core::dhcp::fuzz), samples: hostnet_core::dhcp::samples },
     Target {
         name: "guest_dhcp6",

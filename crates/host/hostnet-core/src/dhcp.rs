@@ -1,11 +1,12 @@
 //! Answers to DHCP, out of the plan: each guest gets what its port has, for ever the same. Nothing is
 //! remembered, so there is no lease to lose.
 
-use crate::plan::{Network, Port, Subnet};
+use crate::dhcp_options::{self, CLASSLESS_ROUTES, NEXT_SERVER, ROUTER};
+use crate::plan::{ExtraOption, Network, Port, Subnet};
 use crate::things::SERVICES;
 use crate::{mac, names};
 use core::net::{IpAddr, Ipv4Addr};
-use dhcproto::v4::{DhcpOption, Flags, Message, MessageType, Opcode, OptionCode};
+use dhcproto::v4::{DhcpOption, Flags, Message, MessageType, Opcode, OptionCode, UnknownOption};
 use dhcproto::{Decodable, Decoder, Encodable, Encoder};
 use ipnet::{IpNet, Ipv4Net};
 
@@ -41,8 +42,11 @@ fn v4(addresses: &[IpAddr]) -> Vec<Ipv4Addr> {
 }
 
 /// All that a guest is told besides its address.
-fn options(network: &Network, ip: Ipv4Addr, net: Ipv4Net, s: &Subnet) -> Vec<DhcpOption> {
-    let gateway = v4(s.gateway.as_slice());
+fn options(network: &Network, port: &Port, ip: Ipv4Addr, net: Ipv4Net, s: &Subnet) -> Vec<DhcpOption> {
+    let gateway = match extra_options(port).find(|option| option.code == ROUTER) {
+        Some(option) => first_address(option).into_iter().collect(),
+        None => v4(s.gateway.as_slice()),
+    };
     let dns = if v4(&s.dns).is_empty() { vec![SERVICES] } else { v4(&s.dns) };
     let mut options = vec![
         DhcpOption::SubnetMask(net.netmask()),
@@ -57,6 +61,34 @@ fn options(network: &Network, ip: Ipv4Addr, net: Ipv4Net, s: &Subnet) -> Vec<Dhc
     }
     options.push(DhcpOption::ClasslessStaticRoute(routes(net, gateway.first().copied(), s)));
     options
+}
+
+fn extra_options(port: &Port) -> impl Iterator<Item = &ExtraOption> {
+    port.dhcp_options.iter().filter(|option| !option.is_v6)
+}
+
+fn first_address(option: &ExtraOption) -> Option<Ipv4Addr> {
+    option.data.first_chunk::<4>().map(|octets| Ipv4Addr::from(*octets))
+}
+
+/// Puts the port's own options in the place of ours.
+fn add_extra_options(reply: &mut Message, port: &Port) {
+    for option in extra_options(port) {
+        let Ok(code) = u8::try_from(option.code).map(OptionCode::from) else { continue };
+        if option.code == NEXT_SERVER {
+            reply.set_siaddr(first_address(option).unwrap_or(Ipv4Addr::UNSPECIFIED));
+            continue;
+        }
+        reply.opts_mut().remove(code);
+        if option.data.is_empty() {
+            continue;
+        }
+        let mut data = option.data.clone();
+        if option.code == CLASSLESS_ROUTES {
+            data.splice(..0, dhcp_options::route(SERVICES.into(), Ipv4Addr::UNSPECIFIED));
+        }
+        reply.opts_mut().insert(DhcpOption::Unknown(UnknownOption::new(code, data)));
+    }
 }
 
 /// The routes of RFC 3442. A client that gets them ignores the router option, so they hold the gateway, too.
@@ -140,10 +172,11 @@ pub fn answer(network: &Network, ports: &[Port], packet: &[u8]) -> Option<Reply>
     opts.insert(DhcpOption::MessageType(kind));
     opts.insert(DhcpOption::ServerIdentifier(SERVICES));
     if !is_nak {
-        options(network, ip, net, subnet).into_iter().for_each(|o| drop(opts.insert(o)));
+        options(network, port, ip, net, subnet).into_iter().for_each(|o| drop(opts.insert(o)));
         if !is_inform {
             opts.insert(DhcpOption::AddressLeaseTime(LEASE));
         }
+        add_extra_options(&mut reply, port);
     }
     let mut bytes = Vec::new();
     reply.encode(&mut Encoder::new(&mut bytes)).ok()?;
@@ -212,6 +245,9 @@ fn sample_network() -> (Network, Vec<Port>) {
         pairs: Vec::new(),
         security: true,
         groups: Vec::new(),
+        dhcp_options: Vec::new(),
+        egress_limit: None,
+        ingress_limit: None,
     };
     (network, vec![port])
 }
@@ -292,6 +328,26 @@ mod tests {
         assert_eq!(ways(&network), ["169.254.169.254/32 0.0.0.0"]);
         network.subnets[0].dhcp = false;
         assert_eq!(answer(&network, &ports, discover), None);
+    }
+
+    #[test]
+    fn a_ports_options_replace_ours_and_its_router_is_the_default_route() {
+        let (network, mut ports) = sample_network();
+        let extra =
+            [("mtu", "1300"), ("router", "10.0.0.9"), ("hostname", ""), ("server-ip-address", "10.0.0.7")];
+        ports[0].dhcp_options =
+            extra.map(|(name, value)| dhcp_options::encode(name, value, false).unwrap()).into();
+        let (_, m) = told(&network, &ports, &samples()[0]).unwrap();
+        let router = Ipv4Addr::new(10, 0, 0, 9);
+        let routes = vec![(SERVICES.into(), Ipv4Addr::UNSPECIFIED), (Ipv4Net::default(), router)];
+        for option in [
+            DhcpOption::InterfaceMtu(1300),
+            DhcpOption::Router(vec![router]),
+            DhcpOption::ClasslessStaticRoute(routes),
+        ] {
+            assert_eq!(m.opts().get((&option).into()), Some(&option));
+        }
+        assert_eq!((m.siaddr(), m.opts().get(OptionCode::Hostname)), (Ipv4Addr::new(10, 0, 0, 7), None));
     }
 
     #[test]

@@ -7,6 +7,7 @@ use crate::things::SERVICES_MAC;
 use core::net::{IpAddr, Ipv6Addr};
 use dhcproto::v6::{
     DhcpOption, DhcpOptions, IAAddr, IANA, Message, MessageType, OptionCode, Status, StatusCode,
+    UnknownOption,
 };
 use dhcproto::{Decodable, Decoder, Encodable, Encoder};
 
@@ -110,8 +111,14 @@ pub fn answer(network: &Network, ports: &[Port], from: Ipv6Addr, packet: &[u8]) 
     let dns = network.subnets.iter().flat_map(|s| &s.dns);
     let dns: Vec<Ipv6Addr> =
         dns.filter_map(|a| if let IpAddr::V6(a) = a { Some(*a) } else { None }).collect();
-    if !dns.is_empty() {
+    let extra = || port.dhcp_options.iter().filter(|option| option.is_v6);
+    if !dns.is_empty()
+        && !extra().any(|option| OptionCode::from(option.code) == OptionCode::DomainNameServers)
+    {
         opts.insert(DhcpOption::DomainNameServers(dns));
+    }
+    for option in extra().filter(|option| !option.data.is_empty()) {
+        opts.insert(DhcpOption::Unknown(UnknownOption::new(option.code.into(), option.data.clone())));
     }
     let mut bytes = Vec::new();
     reply.encode(&mut Encoder::new(&mut bytes)).ok()?;

@@ -6,9 +6,11 @@
 //! files, and how the plan came about.
 
 pub mod announce;
+pub mod bandwidth;
 pub mod connections;
 pub mod dhcp;
 pub mod dhcp6;
+pub mod dhcp_options;
 pub mod faults;
 pub mod flows;
 pub mod guard;

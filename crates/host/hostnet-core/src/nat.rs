@@ -1,7 +1,7 @@
 //! [`nat`]: what a router changes in addresses, and whom it lets in.
 
 use crate::names;
-use crate::plan::Router;
+use crate::plan::{Forwarding, Router};
 use core::net::IpAddr;
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -28,6 +28,10 @@ pub fn nat(tag: &str, r: &Router) -> String {
     line("chain floating {\ntype nat hook prerouting priority -100; policy accept;");
     if let Some(to) = map(r.floating.iter().copied()) {
         line(&format!("dnat ip to ip daddr map {{ {to} }}"));
+    }
+    for Forwarding { protocol, external, internal } in &r.forwardings {
+        let (address, port) = (external.ip(), external.port());
+        line(&format!("ip daddr {address} meta l4proto {protocol} th dport {port} dnat ip to {internal}"));
     }
     line("}\nchain forward {\ntype filter hook forward priority 0; policy accept;");
     // A guest that asks a neighbour by its floating address must get the answer from there, too.

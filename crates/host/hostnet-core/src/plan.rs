@@ -1,6 +1,6 @@
 //! [`Plan`]: what one host shall have. It travels as JSON from the cloud to the host's agent.
 
-use core::net::IpAddr;
+use core::net::{IpAddr, SocketAddrV4};
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
@@ -124,6 +124,35 @@ pub struct Port {
     pub security: bool,
     /// Its security groups.
     pub groups: Vec<String>,
+    /// They replace the options of the same codes in its guest's answers.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub dhcp_options: Vec<ExtraOption>,
+    /// For what its guest sends.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub egress_limit: Option<Limit>,
+    /// For what its guest receives.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ingress_limit: Option<Limit>,
+}
+
+/// A DHCP option that a port's owner has set.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct ExtraOption {
+    /// Of DHCPv6, or of DHCPv4.
+    pub is_v6: bool,
+    /// Its code.
+    pub code: u16,
+    /// Its bytes in a packet. Without any it is not sent at all.
+    pub data: Vec<u8>,
+}
+
+/// A limit of bandwidth.
+#[derive(Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Limit {
+    /// In 1,000 bits a second; never 0.
+    pub kbps: u32,
+    /// What may pass at once beyond one second's worth, in 1,000 bits.
+    pub burst_kbits: u32,
 }
 
 /// A security group.
@@ -169,6 +198,20 @@ pub struct Router {
     pub ways: Vec<Way>,
     /// Floating addresses, each with the address that it leads to.
     pub floating: Vec<(IpAddr, IpAddr)>,
+    /// Single ports of floating addresses.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub forwardings: Vec<Forwarding>,
+}
+
+/// A port of a floating address that leads to a guest's.
+#[derive(Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Forwarding {
+    /// The number of the protocol.
+    pub protocol: u8,
+    /// The floating address and its port.
+    pub external: SocketAddrV4,
+    /// The guest's address and port.
+    pub internal: SocketAddrV4,
 }
 
 /// A router's interface.

@@ -334,8 +334,9 @@ pub fn wanted(plan: &Plan, tag: &str) -> BTreeSet<Thing> {
         let mut routes = BTreeMap::new();
         if let Some(e) = exit {
             let device = names::inner_leg(&e.leg.port);
-            for (address, _) in &r.floating {
-                let address = IpNet::from(*address);
+            let forwarded = r.forwardings.iter().map(|f| IpAddr::V4(*f.external.ip()));
+            for address in r.floating.iter().map(|(address, _)| *address).chain(forwarded) {
+                let address = IpNet::from(address);
                 let (space, device, mac) = (space.clone(), device.clone(), e.leg.mac.clone());
                 all.insert(Thing::Address { space, device, mac, address });
             }

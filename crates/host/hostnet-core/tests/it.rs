@@ -123,6 +123,7 @@ prop_compose! {
         Port {
             id: id(n), network: id(network), mac: format!("fa:16:3e:00:00:{n:02x}"), up, ips,
             pairs: pairs.into_iter().map(pair).collect(), security, groups: groups.into_iter().map(id).collect(),
+            dhcp_options: Vec::new(), egress_limit: None, ingress_limit: None,
         }
     }
 }

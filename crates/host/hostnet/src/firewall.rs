@@ -10,7 +10,7 @@ use hostnet_core::faults::{self, Faults};
 use hostnet_core::nat_bridge::NatBridge;
 use hostnet_core::notices::{self, Notices};
 use hostnet_core::quarantine::Quarantine;
-use hostnet_core::{Plan, flows, guard, isolation, rules, tunnels};
+use hostnet_core::{Plan, bandwidth, flows, guard, isolation, rules, tunnels};
 use rustix::io::Errno;
 use rustix::net::netlink::{self, SocketAddrNetlink};
 use rustix::net::{self, AddressFamily, RecvFlags, SocketFlags, SocketType, sockopt};
@@ -85,7 +85,9 @@ fn lock(loaded: &Mutex<Loaded>) -> MutexGuard<'_, Loaded> {
 }
 
 fn filters(tag: &str, plan: &Plan) -> String {
-    [rules::rules, isolation::rules, tunnels::senders, tunnels::receiver].map(|text| text(tag, plan)).concat()
+    [rules::rules, bandwidth::limits, isolation::rules, tunnels::senders, tunnels::receiver]
+        .map(|text| text(tag, plan))
+        .concat()
 }
 
 /// Removes a table, whether it is there or not.
