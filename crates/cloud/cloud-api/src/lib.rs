@@ -29,6 +29,7 @@ pub mod compute;
 mod containers;
 mod links;
 mod macros;
+pub mod network;
 pub mod object;
 mod response;
 mod scalars;

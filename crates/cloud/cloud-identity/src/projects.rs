@@ -214,6 +214,7 @@ pub fn delete_domain(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     roles.iter().for_each(|r| all.drop_role(r));
     projects.iter().for_each(|p| all.drop_project(p));
     all.drop_project(id);
+    projects.iter().for_each(|p| state.network.drop_project(p));
     Ok(Answer::empty(204))
 }
 
@@ -324,6 +325,7 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         return Err(Fault::forbidden(says).into());
     }
     all.drop_project(id);
+    state.network.drop_project(id);
     Ok(Answer::empty(204))
 }
 

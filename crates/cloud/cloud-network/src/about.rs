@@ -32,6 +32,11 @@ const EXTENSIONS: &[(&str, &str, &str)] = &[
     ("address-scope", "Address scope", "Address scopes extension."),
     ("agent", "agent", "The agent management extension."),
     ("allowed-address-pairs", "Allowed Address Pairs", "Provides allowed address pairs"),
+    (
+        "auto-allocated-topology",
+        "Auto Allocated Topology Services",
+        "A project can ask for a network with a router.",
+    ),
     ("binding", "Port Binding", "Expose port bindings of a virtual port to external application"),
     (
         "default-subnetpools",
@@ -40,11 +45,17 @@ const EXTENSIONS: &[(&str, &str, &str)] = &[
     ),
     ("empty-string-filtering", "Empty String Filtering Extension", "Filters may have an empty value."),
     (
+        "expose-port-forwarding-in-fip",
+        "Expose Port Forwarding in Floating IP",
+        "A floating IP shows its forwarded ports.",
+    ),
+    (
         "ext-gw-mode",
         "Neutron L3 Configurable external gateway mode",
         "Extension of the router abstraction for specifying whether SNAT should occur on the external gateway",
     ),
     ("external-net", "Neutron external network", "Adds external network attribute to network resource."),
+    ("extra_dhcp_opt", "Neutron Extra DHCP options", "A port can have DHCP options of its own."),
     ("extraroute", "Neutron Extra Route", "Extra routes configuration for L3 router"),
     (
         "extraroute-atomic",
@@ -56,6 +67,16 @@ const EXTENSIONS: &[(&str, &str, &str)] = &[
         "fip-port-details",
         "Floating IP Port Details Extension",
         "Add port_details attribute to Floating IP resource",
+    ),
+    (
+        "floating-ip-port-forwarding",
+        "Floating IP Port Forwarding",
+        "Single ports of a floating IP lead to guests.",
+    ),
+    (
+        "floating-ip-port-forwarding-description",
+        "Floating IP Port Forwarding description",
+        "A forwarding has a description.",
     ),
     (
         "ip-substring-filtering",
@@ -77,6 +98,15 @@ const EXTENSIONS: &[(&str, &str, &str)] = &[
     ("port-security", "Port Security", "Provides port security"),
     ("project-id", "project_id field enabled", "Extension that indicates that project_id field is enabled."),
     ("provider", "Provider Network", "Expose mapping of virtual networks to physical networks"),
+    ("qos", "Quality of Service", "Limits of bandwidth for ports and networks."),
+    (
+        "qos-bw-limit-direction",
+        "Direction for QoS bandwidth limit rule",
+        "A limit is for ingress or for egress.",
+    ),
+    ("qos-default", "QoS default policy", "A project's new networks get its default policy."),
+    ("qos-port-network-policy", "QoS port network policy ID", "A port shows the policy of its network."),
+    ("qos-rule-type-details", "Details of QoS rule types", "A rule type shows its parameters."),
     ("quota-check-limit", "Quota engine limit check", "A new limit can be checked against the usage."),
     (
         "quota_details",
@@ -84,6 +114,14 @@ const EXTENSIONS: &[(&str, &str, &str)] = &[
         "Expose functions for quotas usage statistics per project",
     ),
     ("quotas", "Quota management support", "Expose functions for quotas management per project"),
+    (
+        "rbac-address-scope",
+        "Add address_scope type to RBAC",
+        "Address scopes can be shared with single projects.",
+    ),
+    ("rbac-policies", "RBAC Policies", "Resources can be shared with single projects."),
+    ("rbac-security-groups", "Add security_group type to network RBAC", "Security groups can be shared."),
+    ("rbac-subnetpool", "Add subnetpool type to RBAC", "Subnet pools can be shared with single projects."),
     ("revision-if-match", "If-Match constraints based on revision_number", "Changes can be conditional."),
     (
         "router",
@@ -95,6 +133,11 @@ const EXTENSIONS: &[(&str, &str, &str)] = &[
         "security-groups-normalized-cidr",
         "Normalized CIDR field for security group rules",
         "Add new field with normalized remote_ip_prefix cidr in SG rule",
+    ),
+    (
+        "security-groups-shared-filtering",
+        "Security group filtering on the shared field",
+        "A group shows if it is shared.",
     ),
     (
         "service-type",
@@ -177,14 +220,19 @@ fn agent_json(h: &Host) -> Value {
         "configurations": {"bridge_mappings": h.bridges, "tunneling_ip": h.address},
     })
 }
+/// Neutron refuses nobody a list: it leaves out what the caller may not see.
+fn visible_agents<'s>(ctx: &Ctx<'_>, state: &'s State) -> impl Iterator<Item = Value> + use<'s> {
+    let hosts = crate::policy::allows(ctx, "get_agent").then(|| state.network.hosts.iter());
+    hosts.into_iter().flatten().map(agent_json)
+}
 /// `GET /v2.0/agents`: the hosts that carry networks.
 pub fn agents(ctx: &Ctx<'_>, state: &State) -> Reply {
-    lists::list(ctx, &AGENT, state.network.hosts.iter().map(agent_json).collect())
+    lists::list(ctx, &AGENT, visible_agents(ctx, state).collect())
 }
 /// `GET /v2.0/agents/{id}`.
 pub fn agent(ctx: &Ctx<'_>, state: &State) -> Reply {
     let id = ctx.param("id");
-    let found = state.network.hosts.iter().map(agent_json).find(|a| a["id"] == id);
+    let found = visible_agents(ctx, state).find(|a| a["id"] == id);
     let found =
         found.ok_or_else(|| fault(404, "AgentNotFound", format!("Agent {id} could not be found.")))?;
     lists::show(ctx, &AGENT, found)

@@ -3,10 +3,12 @@
 //! A thing that somebody may not see is not there for him: he is told 404, not 403.
 
 use crate::input::fault;
+use crate::sharing;
 use cloud_state::Ctx;
 use cloud_state::index::IndexKey;
 use cloud_state::network::{
-    Floating, Group, GroupRule, Network, NetworksBy, Pool, Port, Router, Scope, Subnet, Tables,
+    Access, Floating, Group, GroupRule, Network, NetworksBy, Pool, Port, QosPolicy, Router, Scope, Subnet,
+    Tables,
 };
 use cloud_state::table::{Rows, Selection, Table};
 use http_core::{Fault, Fields};
@@ -47,25 +49,43 @@ impl Eye {
         all.networks.by(NetworksBy::Project(&self.project))
     }
 
-    pub fn network(&self, n: &Network) -> bool {
-        self.owns(&n.project) || n.shared || n.external
+    /// An RBAC policy shares this resource with his project.
+    pub fn is_granted(&self, all: &Tables, id: &str) -> bool {
+        sharing::grants(all, id, Access::Shared, &self.project)
+    }
+    /// His project may have ports in it.
+    pub fn shares(&self, all: &Tables, n: &Network) -> bool {
+        n.shared || self.is_granted(all, &n.id)
+    }
+    /// His project may have gateways and floating addresses in it.
+    pub fn has_as_external(&self, all: &Tables, n: &Network) -> bool {
+        n.is_external_for_all()
+            || n.external
+                && (self.owns(&n.project) || sharing::grants(all, &n.id, Access::External, &self.project))
+    }
+
+    pub fn network(&self, all: &Tables, n: &Network) -> bool {
+        self.owns(&n.project) || self.shares(all, n) || self.has_as_external(all, n)
     }
     pub fn subnet(&self, all: &Tables, s: &Subnet) -> bool {
         self.owns(&s.project)
-            || all.networks.get(&s.network).is_some_and(|n| n.shared || self.owns(&n.project))
+            || all.networks.get(&s.network).is_some_and(|n| self.shares(all, n) || self.owns(&n.project))
     }
-    pub fn pool(&self, p: &Pool) -> bool {
-        self.owns(&p.project) || p.shared
+    pub fn pool(&self, all: &Tables, p: &Pool) -> bool {
+        self.owns(&p.project) || p.shared || self.is_granted(all, &p.id)
     }
-    pub fn scope(&self, s: &Scope) -> bool {
-        self.owns(&s.project) || s.shared
+    pub fn scope(&self, all: &Tables, s: &Scope) -> bool {
+        self.owns(&s.project) || s.shared || self.is_granted(all, &s.id)
+    }
+    pub fn qos(&self, all: &Tables, q: &QosPolicy) -> bool {
+        self.owns(&q.project) || q.shared || self.is_granted(all, &q.id)
     }
     /// (The owner of a network sees who is in it.)
     pub fn port(&self, all: &Tables, p: &Port) -> bool {
         self.owns(&p.project) || all.networks.get(&p.network).is_some_and(|n| self.owns(&n.project))
     }
-    pub fn group(&self, g: &Group) -> bool {
-        self.owns(&g.project)
+    pub fn group(&self, all: &Tables, g: &Group) -> bool {
+        self.owns(&g.project) || self.is_granted(all, &g.id)
     }
     pub fn rule(&self, all: &Tables, r: &GroupRule) -> bool {
         self.owns(&r.project) || all.groups.get(&r.group).is_some_and(|g| self.owns(&g.project))

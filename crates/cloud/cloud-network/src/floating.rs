@@ -6,8 +6,10 @@ use crate::ids::uuid;
 use crate::input::{self, address, bad_of, fault};
 use crate::lists::{self, Kind};
 use crate::ports::{self, Taker, Wish, allocate};
-use crate::{networks, quotas};
-use cloud_state::network::{Floating, FloatingBy, INTERFACE, Meta, PortsBy, SubnetsBy, Tables, Target};
+use crate::{forwarding, networks, quotas};
+use cloud_state::network::{
+    Floating, FloatingBy, ForwardingsBy, INTERFACE, Meta, PortsBy, SubnetsBy, Tables, Target,
+};
 use cloud_state::{Ctx, Reply, State};
 use core::net::IpAddr;
 use http_core::{Answer, Fault, Fields};
@@ -29,6 +31,7 @@ pub const KIND: Kind = Kind {
         "description",
         "qos_policy_id",
         "port_details",
+        "port_forwardings",
         "tags",
         "created_at",
         "updated_at",
@@ -43,6 +46,12 @@ pub fn find<'s>(all: &'s Tables, eye: &Eye, id: &str) -> Result<&'s Floating, Fa
     found.ok_or_else(|| fault(404, "FloatingIPNotFound", format!("Floating IP {id} could not be found")))
 }
 
+/// The router that has the address, while it leads to a port or has forwardings.
+pub fn router<'t>(all: &'t Tables, f: &'t Floating) -> Option<&'t str> {
+    let forwarding = || all.forwardings.by(ForwardingsBy::Floating(&f.id)).next().map(|first| &first.router);
+    f.target.as_ref().map(|t| &t.router).or_else(forwarding).map(String::as_str)
+}
+
 fn json(all: &Tables, f: &Floating) -> Value {
     let port = f.target.as_ref().and_then(|t| all.ports.get(&t.port));
     let details = port.map(|p| {
@@ -52,13 +61,16 @@ fn json(all: &Tables, f: &Floating) -> Value {
             "device_owner": p.owner,
         })
     });
-    let router = f.target.as_ref().map(|t| t.router.as_str());
+    let router = router(all, f);
+    let forwardings: Vec<Value> =
+        all.forwardings.by(ForwardingsBy::Floating(&f.id)).map(forwarding::json).collect();
     let placed = router.and_then(|r| all.routers.get(r)).filter(|r| r.up && !r.host.is_empty());
     let is_up = placed.is_some_and(|r| crate::faults::reason(all, &r.host, &r.id).is_none());
     let out = json!({
         "id": f.id, "floating_ip_address": f.address, "floating_network_id": f.network, "router_id": router,
         "port_id": f.target.as_ref().map(|t| &t.port), "fixed_ip_address": f.target.as_ref().map(|t| t.fixed),
         "status": if is_up { "ACTIVE" } else { "DOWN" }, "qos_policy_id": null, "port_details": details,
+        "port_forwardings": forwardings,
     });
     f.meta.show(&f.project, out)
 }
@@ -76,7 +88,7 @@ pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
 }
 
 /// The port that an address shall lead to, and the way there.
-fn target(
+pub fn target(
     all: &Tables,
     eye: &Eye,
     of: &Floating,
@@ -132,6 +144,13 @@ fn target(
 }
 
 fn set_target(all: &Tables, eye: &Eye, of: &mut Floating, f: Fields<'_>) -> Result<(), Fault> {
+    if f.get("qos_policy_id").is_some() {
+        return Err(Fault::absent("QoS on floating IPs").kind("HTTPNotImplemented"));
+    }
+    if f.get("port_id").is_some() && all.forwardings.totals(ForwardingsBy::Floating(&of.id)).count > 0 {
+        let says = format!("Floating IP {} in use by Port Forwarding resources.", of.id);
+        return Err(fault(409, "FipInUseByPortForwarding", says));
+    }
     let fixed = f.get("fixed_ip_address").map(|v| address("fixed_ip_address", v)).transpose()?;
     of.target = match (f.0.get("port_id"), fixed) {
         (None | Some(Value::Null), Some(_)) => {
@@ -155,7 +174,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         let project = input::project(ctx, f)?;
         quotas::check(all, &project, "floatingip", 1)?;
         let network = networks::find(all, &eye, f.need_text("floating_network_id", 1..=64)?)?;
-        if !network.external {
+        if !eye.has_as_external(all, network) {
             let says = format!("Network {} is not a valid external network.", network.id);
             return Err(bad_of("floatingip", says).into());
         }
@@ -221,7 +240,12 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let all = &mut state.network;
     let of = find(all, &Eye::of(ctx), ctx.param("id"))?.clone();
-    all.floating.remove(&of.id);
-    ports::remove(all, &of.holder);
+    remove(all, &of);
     Ok(Answer::empty(204))
+}
+/// Removes an address with its forwardings.
+pub fn remove(all: &mut Tables, f: &Floating) {
+    all.forwardings.remove_by(ForwardingsBy::Floating(&f.id));
+    all.floating.remove(&f.id);
+    ports::remove(all, &f.holder);
 }

@@ -7,7 +7,7 @@ use crate::eye::Eye;
 use crate::ids::uuid;
 use crate::input::{self, bad, fault, switch};
 use crate::lists::{self, Kind};
-use crate::{quotas, rule_match};
+use crate::{quotas, rule_match, sharing};
 use cloud_state::network::{Group, GroupRule, GroupsBy, Meta, PortsBy, RulesBy, Tables};
 use cloud_state::vault::mac;
 use cloud_state::{Ctx, Reply, State};
@@ -117,7 +117,7 @@ fn seen(ctx: &Ctx<'_>, state: &State, eye: &Eye) -> Tables {
 }
 
 pub fn find<'s>(all: &'s Tables, eye: &Eye, id: &str) -> Result<&'s Group, Fault> {
-    let found = all.groups.get(id).filter(|g| eye.group(g));
+    let found = all.groups.get(id).filter(|g| eye.group(all, g));
     found.ok_or_else(|| fault(404, "SecurityGroupNotFound", format!("Security group {id} does not exist")))
 }
 pub fn rules<'s>(all: &'s Tables, group: &str) -> impl Iterator<Item = &'s GroupRule> + use<'s> {
@@ -152,18 +152,26 @@ pub fn json(all: &Tables, g: &Group) -> Value {
     g.meta.show(&g.project, out)
 }
 
+fn json_for(all: &Tables, eye: &Eye, g: &Group) -> Value {
+    let mut out = json(all, g);
+    out["shared"] = eye.is_granted(all, &g.id).into();
+    out
+}
+
 /// `GET /v2.0/security-groups`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     let eye = Eye::of(ctx);
     let all = seen(ctx, state, &eye);
-    let rows = eye.select(&all.groups, [GroupsBy::Project(eye.project())]);
-    lists::list_rows(ctx, &KIND, &[], &rows, |g| eye.group(g).then(|| json(&all, g)))
+    let granted = sharing::granted(&all, eye.project()).filter_map(|id| all.groups.get(id));
+    let keys = granted.map(|g| GroupsBy::Name(&g.project, &g.name)).chain([GroupsBy::Project(eye.project())]);
+    let rows = eye.select(&all.groups, keys);
+    lists::list_rows(ctx, &KIND, &[], &rows, |g| eye.group(&all, g).then(|| json_for(&all, &eye, g)))
 }
 /// `GET /v2.0/security-groups/{id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
     let eye = Eye::of(ctx);
     let all = seen(ctx, state, &eye);
-    lists::show(ctx, &KIND, json(&all, find(&all, &eye, ctx.param("id"))?))
+    lists::show(ctx, &KIND, json_for(&all, &eye, find(&all, &eye, ctx.param("id"))?))
 }
 /// `GET /v2.0/security-group-rules`.
 pub fn list_rules(ctx: &Ctx<'_>, state: &State) -> Reply {
@@ -244,7 +252,7 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         d.clone_into(&mut group.meta.description);
     }
     group.meta.touch(ctx.now);
-    let value = json(all, &group);
+    let value = json_for(all, &eye, &group);
     all.groups.put(group);
     Ok(lists::told(200, &KIND, value))
 }
@@ -268,11 +276,15 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         all.rules.remove(rule);
     }
     all.groups.remove(id);
+    sharing::forget(all, id);
     Ok(Answer::empty(204))
 }
 
 fn read_rule(ctx: &Ctx<'_>, all: &Tables, eye: &Eye, f: Fields<'_>) -> Result<GroupRule, Fault> {
     let group = find(all, eye, f.need_text("security_group_id", 1..=64)?)?;
+    if !eye.owns(&group.project) {
+        return Err(input::forbidden("create_security_group_rule"));
+    }
     let ingress = match f.need_text("direction", 1..=16)? {
         "ingress" => true,
         "egress" => false,

@@ -1,10 +1,12 @@
 //! Reads the bodies of this service, and refuses in its words: clients test the names of its exceptions.
 
 use crate::lists::Kind;
-use cloud_state::Ctx;
+use cloud_api::{Cause, Invalid};
+use cloud_state::{Ctx, State};
 use core::net::IpAddr;
 use http_core::{Fault, Fields};
 use ipnet::IpNet;
+use levels::CloudLevel;
 use serde_json::{Map, Value};
 
 /// Things that one request may make.
@@ -23,6 +25,7 @@ const READ_ONLY: &[&str] = &[
     "ipv6_address_scope",
     "security_group_rules",
     "port_details",
+    "port_forwardings",
     "router_id",
     "normalized_cidr",
     "qos_network_policy_id",
@@ -30,6 +33,16 @@ const READ_ONLY: &[&str] = &[
     "binding:vif_type",
     "binding:vif_details",
     "tags",
+];
+
+/// Lists that null empties in an update.
+const NULLABLE_LISTS: &[&str] = &[
+    "routes",
+    "host_routes",
+    "dns_nameservers",
+    "service_types",
+    "allowed_address_pairs",
+    "security_groups",
 ];
 
 /// A refusal with the name of its exception.
@@ -48,8 +61,33 @@ pub fn invalid(says: impl AsRef<str>) -> Fault {
 pub fn bad_of(what: &str, says: impl AsRef<str>) -> Fault {
     fault(400, "BadRequest", format!("Bad {what} request: {}", says.as_ref()))
 }
-fn reason(name: &str, says: impl std::fmt::Display) -> Fault {
+pub fn reason(name: &str, says: impl std::fmt::Display) -> Fault {
     bad(format!("Invalid input for {name}. Reason: {says}."))
+}
+pub fn forbidden(rule: &str) -> Fault {
+    fault(403, "PolicyNotAuthorized", format!("rule:{rule} is disallowed by policy"))
+}
+fn missing(name: &str) -> Fault {
+    bad(format!("Failed to parse request. Required attribute '{name}' not specified"))
+}
+/// A field that only an update may leave out.
+pub fn required<T>(name: &str, value: Option<T>) -> Result<T, Fault> {
+    value.ok_or_else(|| missing(name))
+}
+/// Neutron's words for a typed body that does not fit.
+pub fn refusal(invalid: Invalid) -> Fault {
+    match &invalid.cause {
+        Cause::Missing(name) => missing(name),
+        Cause::Unknown(name) => bad(format!("Unrecognized attribute(s) '{name}'")),
+        Cause::Value => reason(invalid.field.as_deref().unwrap_or("the body"), &invalid.reason),
+    }
+}
+/// Refuses what format level 1 cannot store, and its hosts would ignore.
+pub fn require_level(state: &State, what: &str) -> Result<(), Fault> {
+    if state.level() >= CloudLevel::V2 {
+        return Ok(());
+    }
+    Err(fault(409, "HTTPConflict", format!("{what} need format level 2: finalize the upgrade first.")))
 }
 
 /// All things of a body, and whether the client asked for many.
@@ -71,9 +109,6 @@ pub fn bodies(ctx: &Ctx<'_>, kind: &Kind) -> Result<(Vec<Map<String, Value>>, bo
         if let Some(name) = one.keys().find(|k| READ_ONLY.contains(&k.as_str())) {
             return Err(bad(format!("Attribute '{name}' not allowed in {}", ctx.request.method.name())));
         }
-        if one.get("qos_policy_id").is_some_and(|v| !v.is_null()) {
-            return Err(Fault::absent("QoS policies").kind("HTTPNotImplemented"));
-        }
         if let Some(zone) = one.get("availability_zone_hints").and_then(|z| z.as_array()?.first()) {
             let says = format!("AvailabilityZone {zone} could not be found.");
             return Err(fault(404, "AvailabilityZoneNotFound", says));
@@ -86,7 +121,12 @@ pub fn bodies(ctx: &Ctx<'_>, kind: &Kind) -> Result<(Vec<Map<String, Value>>, bo
 /// The one thing of a change; `fixed` are the fields that never change.
 pub fn change(ctx: &Ctx<'_>, kind: &Kind, fixed: &[&str]) -> Result<Map<String, Value>, Fault> {
     let (mut all, many) = bodies(ctx, kind)?;
-    let one = all.pop().filter(|_| !many).ok_or_else(|| bad("Body contains invalid data"))?;
+    let mut one = all.pop().filter(|_| !many).ok_or_else(|| bad("Body contains invalid data"))?;
+    for (name, value) in one.iter_mut().filter(|(_, value)| value.is_null()) {
+        if NULLABLE_LISTS.contains(&name.as_str()) {
+            *value = Value::Array(Vec::new());
+        }
+    }
     let fixed =
         one.keys().find(|k| fixed.contains(&k.as_str()) || matches!(&***k, "tenant_id" | "project_id"));
     match fixed {
@@ -97,7 +137,10 @@ pub fn change(ctx: &Ctx<'_>, kind: &Kind, fixed: &[&str]) -> Result<Map<String, 
 
 /// The project that shall own it.
 pub fn project(ctx: &Ctx<'_>, f: Fields<'_>) -> Result<String, Fault> {
-    let named = f.text("project_id", 1..=255)?.or(f.text("tenant_id", 1..=255)?);
+    owner(ctx, f.text("project_id", 1..=255)?.or(f.text("tenant_id", 1..=255)?))
+}
+/// The project that is named, or else the caller's.
+pub fn owner(ctx: &Ctx<'_>, named: Option<&str>) -> Result<String, Fault> {
     let own = named.or(ctx.caller().project());
     own.map(str::to_owned)
         .ok_or_else(|| bad("Running without keystone AuthN requires that tenant_id is specified"))

@@ -3,9 +3,9 @@
 //! Ring 2. Its records are in [`cloud_state::network`].
 //! - `routes`: paths with their rules. `policy`: the rules. `eye`: what a caller sees.
 //! - `networks`, `subnets`, `pools`, `ports`, `groups` (security groups), `routers`, `floating`, `quotas`,
-//!   `tags`, `about`: a file for each kind of thing.
+//!   `tags`, `rbac`, `qos`, `forwarding`, `dhcp_options`, `topology`, `about`: a file for each kind of thing.
 //! - `input`, `lists`, `addresses`, `ids`: what they share. `rule_match`: the packets that a rule of a group
-//!   matches.
+//!   matches. `sharing`: what RBAC policies allow. `network_deletion`: what goes with a network.
 //! - `filters`: those of the lists. `lookups`: what other code reads of single resources.
 //! - `plan`: what one host shall have of all that, as a [`hostnet_core::Plan`]. `parts`: the same in
 //!   parts with generations.
@@ -14,28 +14,35 @@
 
 mod about;
 mod addresses;
+mod dhcp_options;
 mod eye;
 mod faults;
 mod filters;
 mod floating;
+mod forwarding;
 mod groups;
 mod ids;
 mod input;
 mod lists;
 mod lookups;
+mod network_deletion;
 mod networks;
 mod parts;
 mod plan;
 mod policy;
 mod pools;
 mod ports;
+mod qos;
 mod quotas;
+mod rbac;
 mod routers;
 mod routes;
 mod rule_match;
 mod servers;
+mod sharing;
 mod subnets;
 mod tags;
+mod topology;
 
 pub use cloud_state::network::MtuOptions;
 pub use faults::set_faults;
@@ -62,7 +69,7 @@ pub const SERVICE: Service = Service {
     form: Form::Network,
     microversions: None,
     routes: routes::ROUTES,
-    absent: &[],
+    absent: routes::ABSENT,
     rules: policy::RULES,
     jobs: no_jobs,
     finished: none_finished,

@@ -2,6 +2,7 @@
 
 use crate::filters::Filters;
 use crate::input::{bad, bad_of};
+use cloud_api::network::Resource;
 use cloud_state::table::Selection;
 use cloud_state::{Ctx, Reply};
 use http_core::{Answer, Fault};
@@ -14,6 +15,13 @@ pub struct Kind {
     pub one: &'static str,
     pub many: &'static str,
     pub attributes: &'static [&'static str],
+}
+
+impl Kind {
+    /// Of a typed resource, with the fields that a list can be filtered and sorted by.
+    pub const fn of<R: Resource>(attributes: &'static [&'static str]) -> Kind {
+        Kind { one: R::ONE, many: R::MANY, attributes }
+    }
 }
 
 fn order(a: &Value, b: &Value) -> Ordering {
@@ -58,7 +66,7 @@ fn sort(ctx: &Ctx<'_>, kind: &Kind, items: &mut [Value]) -> Result<(), Fault> {
 
 /// The marker of an item: its id, or what stands for it in kinds that have none.
 fn marker_of(item: &Value) -> &str {
-    ["id", "alias", "network_id", "project_id", "name"]
+    ["id", "alias", "network_id", "project_id", "name", "type"]
         .iter()
         .find_map(|k| item[k].as_str())
         .unwrap_or_default()
@@ -92,10 +100,13 @@ pub fn list(ctx: &Ctx<'_>, kind: &Kind, items: Vec<Value>) -> Reply {
 }
 /// The same, of items with attributes that are there for filters alone.
 pub fn list_with_hidden(ctx: &Ctx<'_>, kind: &Kind, hidden: &[&str], items: Vec<Value>) -> Reply {
-    answer_list(ctx, kind, &filters(ctx, kind, hidden)?, hidden, items)
+    Ok(Answer::json(200, &body(ctx, kind, &filters(ctx, kind, hidden)?, hidden, items)?))
 }
-/// The same for records in the order of their ids. `render` gives nothing for one that the caller may not
-/// see. Without sort keys, only the page and the rejected records within it are rendered.
+/// The body of [`list`].
+pub fn page_of(ctx: &Ctx<'_>, kind: &Kind, items: Vec<Value>) -> Result<Value, Fault> {
+    body(ctx, kind, &filters(ctx, kind, &[])?, &[], items)
+}
+/// [`page_of_rows`] as a response.
 pub fn list_rows<R>(
     ctx: &Ctx<'_>,
     kind: &Kind,
@@ -103,6 +114,17 @@ pub fn list_rows<R>(
     rows: &Selection<'_, R>,
     render: impl Fn(&R) -> Option<Value>,
 ) -> Reply {
+    Ok(Answer::json(200, &page_of_rows(ctx, kind, hidden, rows, render)?))
+}
+/// A list's body, of records in the order of their ids. `render` gives nothing for one that the caller may
+/// not see. Without sort keys, only the page and the rejected records within it are rendered.
+pub fn page_of_rows<R>(
+    ctx: &Ctx<'_>,
+    kind: &Kind,
+    hidden: &[&str],
+    rows: &Selection<'_, R>,
+    render: impl Fn(&R) -> Option<Value>,
+) -> Result<Value, Fault> {
     let filters = filters(ctx, kind, hidden)?;
     let (after, ascending, limit) = match values(ctx, "sort_key").is_empty() {
         true => (ctx.request.query("marker"), !is_reverse(ctx), limit(ctx)?),
@@ -116,12 +138,16 @@ pub fn list_rows<R>(
         found.take(if limit == 0 { usize::MAX } else { limit }).chain(marker).collect();
     items.sort_by(|a, b| marker_of(a).cmp(marker_of(b)));
     items.dedup_by(|a, b| marker_of(a) == marker_of(b));
-    answer_list(ctx, kind, &filters, hidden, items)
+    body(ctx, kind, &filters, hidden, items)
 }
-/// The same for the collections at which Neutron ignores unknown filters.
+/// [`lenient_page_of`] as a response.
 pub fn list_leniently(ctx: &Ctx<'_>, kind: &Kind, items: Vec<Value>) -> Reply {
+    Ok(Answer::json(200, &lenient_page_of(ctx, kind, items)?))
+}
+/// A list's body, for the collections at which Neutron ignores unknown filters.
+pub fn lenient_page_of(ctx: &Ctx<'_>, kind: &Kind, items: Vec<Value>) -> Result<Value, Fault> {
     let is_attribute = |key: &str| kind.attributes.contains(&key);
-    answer_list(ctx, kind, &Filters::parse(ctx.request, is_attribute, true)?, &[], items)
+    body(ctx, kind, &Filters::parse(ctx.request, is_attribute, true)?, &[], items)
 }
 
 fn filters(ctx: &Ctx<'_>, kind: &Kind, hidden: &[&str]) -> Result<Filters, Fault> {
@@ -137,13 +163,13 @@ fn is_reverse(ctx: &Ctx<'_>) -> bool {
     ctx.request.query("page_reverse").is_some_and(|v| v.eq_ignore_ascii_case("true"))
 }
 
-fn answer_list(
+fn body(
     ctx: &Ctx<'_>,
     kind: &Kind,
     filters: &Filters,
     hidden: &[&str],
     mut items: Vec<Value>,
-) -> Reply {
+) -> Result<Value, Fault> {
     let marker = ctx.request.query("marker");
     let is_marker = |item: &Value| marker.as_deref() == Some(marker_of(item));
     // The marker keeps its place although it may have stopped matching. It is never in the page.
@@ -187,12 +213,17 @@ fn answer_list(
     if !links.is_empty() {
         body.insert(format!("{}_links", kind.many), links.into());
     }
-    Ok(Answer::json(200, &Value::Object(body)))
+    Ok(Value::Object(body))
+}
+
+/// The fields of a resource that the query selects.
+pub fn selected(ctx: &Ctx<'_>, item: Value) -> Value {
+    chosen(&values(ctx, "fields"), item)
 }
 
 /// `{"network": {...}}`.
 pub fn show(ctx: &Ctx<'_>, kind: &Kind, item: Value) -> Reply {
-    Ok(told(200, kind, chosen(&values(ctx, "fields"), item)))
+    Ok(told(200, kind, selected(ctx, item)))
 }
 /// The same after a change.
 pub fn told(status: u16, kind: &Kind, item: Value) -> Answer {

@@ -4,8 +4,10 @@ use crate::eye::Eye;
 use crate::ids::uuid;
 use crate::input::{self, fault, invalid, switch};
 use crate::lists::{self, Kind};
-use crate::quotas;
-use cloud_state::network::{Meta, Network, NetworksBy, PortsBy, Subnet, SubnetsBy, Tables, Wire};
+use crate::{qos, quotas, sharing};
+use cloud_state::network::{
+    Access, Meta, Network, NetworksBy, ObjectType, PortsBy, QosBy, RbacBy, Subnet, SubnetsBy, Tables, Wire,
+};
 use cloud_state::{Ctx, Reply, State};
 use http_core::{Answer, Fault, Fields};
 use serde_json::{Map, Value, json};
@@ -54,7 +56,7 @@ const ADMINS: &[&str] = &[
 const VXLAN_MAX: u32 = (1 << 24) - 1;
 
 pub fn find<'s>(all: &'s Tables, eye: &Eye, id: &str) -> Result<&'s Network, Fault> {
-    let found = all.networks.get(id).filter(|n| eye.network(n));
+    let found = all.networks.get(id).filter(|n| eye.network(all, n));
     found.ok_or_else(|| fault(404, "NetworkNotFound", format!("Network {id} could not be found.")))
 }
 fn subnets<'s>(all: &'s Tables, n: &Network) -> impl Iterator<Item = &'s Subnet> {
@@ -70,9 +72,10 @@ fn json(all: &Tables, eye: &Eye, n: &Network) -> Value {
     let ids: Vec<&str> = subnets(all, n).map(|s| s.id.as_str()).collect();
     let mut out = json!({
         "id": n.id, "name": n.name, "admin_state_up": n.up, "mtu": n.mtu, "status": "ACTIVE", "subnets": ids,
-        "shared": n.shared, "availability_zone_hints": [], "availability_zones": [],
+        "shared": eye.shares(all, n), "availability_zone_hints": [], "availability_zones": [],
         "ipv4_address_scope": scope(all, n, false), "ipv6_address_scope": scope(all, n, true),
-        "router:external": n.external, "port_security_enabled": n.port_security, "qos_policy_id": null,
+        "router:external": n.external, "port_security_enabled": n.port_security,
+        "qos_policy_id": n.qos_policy,
     });
     if n.external {
         out["is_default"] = n.is_default.into();
@@ -93,8 +96,10 @@ fn json(all: &Tables, eye: &Eye, n: &Network) -> Value {
 /// `GET /v2.0/networks`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     let (all, eye) = (&state.network, Eye::of(ctx));
-    let rows = eye.select(&all.networks, [NetworksBy::Project(eye.project()), NetworksBy::Public]);
-    lists::list_rows(ctx, &KIND, &[], &rows, |n| eye.network(n).then(|| json(all, &eye, n)))
+    let granted = sharing::granted(all, eye.project()).filter_map(|id| all.networks.get(id));
+    let owners = granted.map(|n| n.project.as_str()).chain([eye.project()]);
+    let rows = eye.select(&all.networks, owners.map(NetworksBy::Project).chain([NetworksBy::Public]));
+    lists::list_rows(ctx, &KIND, &[], &rows, |n| eye.network(all, n).then(|| json(all, &eye, n)))
 }
 /// `GET /v2.0/networks/{id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
@@ -150,8 +155,21 @@ fn wire(ctx: &Ctx<'_>, all: &Tables, f: Fields<'_>) -> Result<Wire, Fault> {
     }
 }
 
+/// Refuses to make a network internal that routers or floating addresses use.
+pub fn check_no_gateways(all: &Tables, n: &Network) -> Result<(), Fault> {
+    let mut ports = all.ports.by(PortsBy::Network(&n.id));
+    if !ports.any(|p| matches!(&*p.owner, "network:router_gateway" | "network:floatingip")) {
+        return Ok(());
+    }
+    let says = format!(
+        "External network {} cannot be updated to be made non-external, since it has existing gateway ports.",
+        n.id
+    );
+    Err(fault(409, "ExternalNetworkInUse", says))
+}
+
 /// Fields that can also change later.
-fn set(ctx: &Ctx<'_>, all: &Tables, n: &mut Network, f: Fields<'_>) -> Result<(), Fault> {
+fn set(ctx: &Ctx<'_>, all: &mut Tables, eye: &Eye, n: &mut Network, f: Fields<'_>) -> Result<(), Fault> {
     if let Some(name) = input::name(f)? {
         name.clone_into(&mut n.name);
     }
@@ -168,31 +186,23 @@ fn set(ctx: &Ctx<'_>, all: &Tables, n: &mut Network, f: Fields<'_>) -> Result<()
             .filter(|m| (68..=most).contains(m))
             .ok_or_else(|| invalid(format!("Requested MTU is too big, maximum is {most}, minimum 68")))?;
     }
-    let in_use = |what: &str| {
-        fault(
-            409,
-            "InvalidSharedSetting",
-            format!("Unable to reconfigure sharing settings for network {}. {what}.", n.id),
-        )
-    };
-    let ports = || all.ports.by(PortsBy::Network(&n.id));
-    if let Some(shared) = switch(f, "shared")? {
-        if n.shared && !shared && ports().any(|p| !p.is_own() && p.project != n.project) {
-            return Err(in_use("Multiple tenants are using it"));
+    qos::assign(all, eye, f, &mut n.qos_policy)?;
+    if let Some(shared) = switch(f, "shared")?.filter(|shared| *shared != n.shared) {
+        if !shared && sharing::unshare(all, ObjectType::Network, &n.id).is_err() {
+            let says = format!(
+                "Unable to reconfigure sharing settings for network {}. Multiple tenants are using it.",
+                n.id
+            );
+            return Err(fault(409, "InvalidSharedSetting", says));
         }
         n.shared = shared;
     }
-    if let Some(external) = switch(f, "router:external")? {
-        let has_gateways =
-            || ports().any(|p| matches!(&*p.owner, "network:router_gateway" | "network:floatingip"));
-        if n.external && !external && has_gateways() {
-            let says = format!(
-                "External network {} cannot be updated to be made non-external, since it has existing gateway ports.",
-                n.id
-            );
-            return Err(fault(409, "ExternalNetworkInUse", says));
+    if let Some(external) = switch(f, "router:external")?.filter(|external| *external != n.external) {
+        if !external {
+            check_no_gateways(all, n)?;
         }
-        n.external = external;
+        all.rbac.remove_by(RbacBy::Object(&n.id, Access::External));
+        (n.external, n.is_restricted) = (external, false);
     }
     if let Some(is_default) = switch(f, "is_default")? {
         let other = all.networks.iter().find(|o| o.is_default && o.id != n.id);
@@ -205,7 +215,12 @@ fn set(ctx: &Ctx<'_>, all: &Tables, n: &mut Network, f: Fields<'_>) -> Result<()
     Ok(())
 }
 
-fn create_one(ctx: &Ctx<'_>, all: &mut Tables, eye: &Eye, body: &Map<String, Value>) -> Result<Value, Fault> {
+pub fn create_one(
+    ctx: &Ctx<'_>,
+    all: &mut Tables,
+    eye: &Eye,
+    body: &Map<String, Value>,
+) -> Result<Value, Fault> {
     let f = Fields(body);
     eye.only_admin("create_network", f, ADMINS)?;
     let project = input::project(ctx, f)?;
@@ -221,10 +236,12 @@ fn create_one(ctx: &Ctx<'_>, all: &mut Tables, eye: &Eye, body: &Map<String, Val
         port_security: true,
         mtu: ctx.here.options.mtu.max(&wire),
         wire,
+        is_restricted: false,
+        qos_policy: all.qos.by(QosBy::Default(&project)).next().map(|policy| policy.id.clone()),
         meta: Meta::new(ctx.now, ""),
         project,
     };
-    set(ctx, all, &mut n, f)?;
+    set(ctx, all, eye, &mut n, f)?;
     let mut value = json(all, eye, &n);
     value["is_default"] = n.is_default.into();
     all.networks.put(n);
@@ -245,28 +262,11 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let fixed = ["provider:network_type", "provider:physical_network", "provider:segmentation_id"];
     let body = input::change(ctx, &KIND, &fixed)?;
     eye.only_admin("update_network", Fields(&body), ADMINS)?;
-    set(ctx, all, &mut n, Fields(&body))?;
+    set(ctx, all, &eye, &mut n, Fields(&body))?;
     n.meta.touch(ctx.now);
     let value = json(all, &eye, &n);
     all.networks.put(n);
     Ok(lists::told(200, &KIND, value))
-}
-
-/// `DELETE /v2.0/networks/{id}`.
-pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let all = &mut state.network;
-    let id = find(all, &Eye::of(ctx), ctx.param("id"))?.id.clone();
-    let ports: Vec<&str> = all.ports.by(PortsBy::Network(&id)).map(|p| p.id.as_str()).collect();
-    if !ports.is_empty() {
-        let says = format!(
-            "Unable to complete operation on network {id}. There are one or more ports still in use on the network, id for these ports is: {}.",
-            ports.join(",")
-        );
-        return Err(fault(409, "NetworkInUse", says).into());
-    }
-    all.subnets.remove_by(SubnetsBy::Network(&id));
-    all.networks.remove(&id);
-    Ok(Answer::empty(204))
 }
 
 /// `GET /v2.0/networks/{id}/dhcp-agents`: there are none, each host answers its own guests.
@@ -311,7 +311,8 @@ pub fn ip_uses(ctx: &Ctx<'_>, state: &State) -> Reply {
     // With both versions, or none, all subnets count.
     let versions = ctx.request.query_all("ip_version");
     let version = versions.first().filter(|first| versions.iter().all(|v| v == *first));
-    let items = all.networks.iter().map(|n| {
+    let visible = crate::policy::allows(ctx, "get_network_ip_availability").then(|| all.networks.iter());
+    let items = visible.into_iter().flatten().map(|n| {
         let mut item = ip_use(all, n, version.map(String::as_str));
         item["ip_version"] = subnets(all, n).map(|s| if s.is_v6() { 6 } else { 4 }).collect();
         item

@@ -2,16 +2,19 @@
 //! else.
 
 use crate::groups::rules;
-use crate::routers;
 use crate::rule_match::protocol_number;
+use crate::{dhcp_options, qos, routers};
 use cloud_state::feed::Topic;
 use cloud_state::network::{
-    FloatingBy, GroupUse, INTERFACE, Mode, PlanOutline, PortsBy, RoutersBy, SubnetsBy, Tables, Wire,
+    FloatingBy, ForwardingsBy, GroupUse, INTERFACE, Mode, PlanOutline, PortsBy, RoutersBy, SubnetsBy, Tables,
+    Wire,
 };
 use cloud_state::{State, network as rows};
 use core::net::IpAddr;
 use hostnet_core::Plan;
-use hostnet_core::plan::{Announce, Exit, Group, Leg, Network, Port, Remote, Router, Rule, Subnet, Way};
+use hostnet_core::plan::{
+    Announce, Exit, Forwarding, Group, Leg, Network, Port, Remote, Router, Rule, Subnet, Way,
+};
 use ipnet::IpNet;
 use levels::CloudLevel;
 use std::collections::BTreeSet;
@@ -63,6 +66,7 @@ pub fn outline(state: &State, host: &str) -> PlanOutline {
     topics.extend(routers.iter().map(|id| Topic::Router(id).id()));
     topics.extend(own.iter().map(|id| Topic::Group(id).id()));
     topics.extend(ports.iter().map(|p| Topic::Floating(&p.id).id()));
+    topics.extend(ports.iter().filter_map(|p| qos::effective(all, p)).map(|id| Topic::Qos(id).id()));
     topics.extend(ports.iter().copied().chain(interfaces).map(|p| Topic::Network(&p.network).id()));
     let local_topics = topics.into_iter().collect();
     let Some(this) = all.hosts.get(host) else {
@@ -119,6 +123,9 @@ fn port(all: &Tables, p: &rows::Port) -> Port {
         pairs: p.pairs.iter().filter(|a| is_mac(&a.mac)).map(|a| (a.mac.clone(), a.net)).collect(),
         security: p.security,
         groups: p.groups.clone(),
+        dhcp_options: dhcp_options::encoded(&p.dhcp_options),
+        egress_limit: qos::limit(all, p, false),
+        ingress_limit: qos::limit(all, p, true),
     }
 }
 
@@ -224,6 +231,12 @@ fn leg(all: &Tables, p: &rows::Port) -> Leg {
     }
 }
 
+fn forwarding(f: &rows::PortForwarding) -> Forwarding {
+    const TCP: u8 = 6;
+    const UDP: u8 = 17;
+    Forwarding { protocol: if f.is_udp { UDP } else { TCP }, external: f.external, internal: f.internal }
+}
+
 fn router(all: &Tables, r: &rows::Router) -> Router {
     let exit = r.gateway.as_ref().and_then(|g| {
         let p = all.ports.get(&g.port)?;
@@ -237,5 +250,6 @@ fn router(all: &Tables, r: &rows::Router) -> Router {
         exit,
         ways: ways(&r.ways),
         floating: floating.filter_map(|f| Some((f.address, f.target.as_ref()?.fixed))).collect(),
+        forwardings: all.forwardings.by(ForwardingsBy::Router(&r.id)).map(forwarding).collect(),
     }
 }

@@ -1,7 +1,8 @@
 //! The rules of the network service. A list shows its caller what is his, or is shared with him (`eye`).
 
+use cloud_state::Ctx;
 use cloud_state::rights::Grant::{self, Admin, InProject, SystemReader, Token};
-use cloud_state::rights::Rule;
+use cloud_state::rights::{self, Rule, Target};
 
 const ADMIN: &[Grant] = &[Admin];
 const READER: &[Grant] = &[Admin, SystemReader];
@@ -12,9 +13,11 @@ const ANYBODY: &[Grant] = &[Token];
 pub const RULES: &[Rule] = &[
     ("get_resources", ANYBODY),
     ("get_extension", ANYBODY),
+    ("get_agents", ANYBODY),
     ("get_agent", READER),
     ("get_availability_zone", ANYBODY),
     ("get_service_provider", ANYBODY),
+    ("get_network_ip_availabilities", ANYBODY),
     ("get_network_ip_availability", READER),
     ("get_port_binding", ADMIN),
     ("get_network", ANYBODY),
@@ -63,9 +66,31 @@ pub const RULES: &[Rule] = &[
     ("get_tags", ANYBODY),
     ("update_tags", OWNER),
     ("delete_tags", OWNER),
-    ("get_absent", ANYBODY),
-    ("create_absent", ANYBODY),
+    ("get_rbac_policy", ANYBODY),
+    ("create_rbac_policy", OWNER),
+    ("update_rbac_policy", OWNER),
+    ("delete_rbac_policy", OWNER),
+    ("get_policy", ANYBODY),
+    ("create_policy", ADMIN),
+    ("update_policy", ADMIN),
+    ("delete_policy", ADMIN),
+    ("get_policy_bandwidth_limit_rule", ANYBODY),
+    ("create_policy_bandwidth_limit_rule", ADMIN),
+    ("update_policy_bandwidth_limit_rule", ADMIN),
+    ("delete_policy_bandwidth_limit_rule", ADMIN),
+    ("get_rule_type", ANYBODY),
+    ("get_floatingip_port_forwarding", ANYBODY),
+    ("create_floatingip_port_forwarding", OWNER),
+    ("update_floatingip_port_forwarding", OWNER),
+    ("delete_floatingip_port_forwarding", OWNER),
+    ("get_auto_allocated_topology", OWNER),
+    ("delete_auto_allocated_topology", OWNER),
 ];
+
+/// True if the caller passes a rule that is about no project.
+pub fn allows(ctx: &Ctx<'_>, rule: &str) -> bool {
+    rights::allows(RULES, rule, ctx.caller(), &Target::default())
+}
 
 #[cfg(test)]
 mod tests {
@@ -85,7 +110,7 @@ mod tests {
             named.insert(name);
             let ways =
                 RULES.iter().find(|(n, _)| *n == name).unwrap_or_else(|| panic!("{name} has no rule")).1;
-            let is_change = matches!(route.entry.run, Run::Change(_)) && name != "create_absent";
+            let is_change = matches!(route.entry.run, Run::Change(_));
             assert!(!is_change || !ways.contains(&Token), "{name}");
         }
         assert_eq!(RULES.iter().map(|(name, _)| *name).collect::<BTreeSet<_>>(), named);

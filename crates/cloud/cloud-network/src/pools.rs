@@ -5,8 +5,8 @@ use crate::eye::Eye;
 use crate::ids::uuid;
 use crate::input::{self, bad, fault, invalid, switch};
 use crate::lists::{self, Kind};
-use crate::quotas;
-use cloud_state::network::{Meta, Pool, PoolsBy, Scope, Subnet, SubnetsBy, Tables};
+use crate::{quotas, sharing};
+use cloud_state::network::{Meta, ObjectType, Pool, PoolsBy, Scope, Subnet, SubnetsBy, Tables};
 use cloud_state::{Ctx, Reply, State};
 use http_core::{Answer, Fault, Fields};
 use ipnet::IpNet;
@@ -44,7 +44,7 @@ const SCOPE: Kind = Kind {
 const PREFIXES_MAX: usize = 100;
 
 pub fn find<'s>(all: &'s Tables, eye: &Eye, id: &str) -> Result<&'s Pool, Fault> {
-    let found = all.pools.get(id).filter(|p| eye.pool(p));
+    let found = all.pools.get(id).filter(|p| eye.pool(all, p));
     found.ok_or_else(|| fault(404, "SubnetPoolNotFound", format!("Subnet pool {id} could not be found.")))
 }
 
@@ -63,8 +63,8 @@ fn json(p: &Pool, as_text: bool) -> Value {
 
 /// `GET /v2.0/subnetpools`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
-    let eye = Eye::of(ctx);
-    let items = state.network.pools.iter().filter(|p| eye.pool(p)).map(|p| json(p, true)).collect();
+    let (all, eye) = (&state.network, Eye::of(ctx));
+    let items = all.pools.iter().filter(|p| eye.pool(all, p)).map(|p| json(p, true)).collect();
     lists::list(ctx, &KIND, items)
 }
 /// `GET /v2.0/subnetpools/{id}`.
@@ -173,9 +173,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         eye.only_admin("create_subnetpool", f, &["shared", "is_default"])?;
         let project = input::project(ctx, f)?;
         quotas::check(all, &project, "subnetpool", 1)?;
-        if f.get("prefixes").is_none() {
-            return Err(bad("Failed to parse request. Required attribute 'prefixes' not specified"));
-        }
+        input::required("prefixes", f.get("prefixes"))?;
         let mut p = Pool {
             id: uuid(&ctx.random()),
             project,
@@ -219,6 +217,7 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         return Err(fault(409, "SubnetPoolDeleteError", says).into());
     }
     all.pools.remove(&id);
+    sharing::forget(all, &id);
     Ok(Answer::empty(204))
 }
 
@@ -284,7 +283,7 @@ pub fn cut(
 }
 
 fn find_scope<'s>(all: &'s Tables, eye: &Eye, id: &str) -> Result<&'s Scope, Fault> {
-    let found = all.scopes.get(id).filter(|s| eye.scope(s));
+    let found = all.scopes.get(id).filter(|s| eye.scope(all, s));
     found.ok_or_else(|| fault(404, "AddressScopeNotFound", format!("Address scope {id} could not be found.")))
 }
 fn scope_json(s: &Scope) -> Value {
@@ -295,8 +294,8 @@ fn scope_json(s: &Scope) -> Value {
 }
 /// `GET /v2.0/address-scopes`.
 pub fn scopes(ctx: &Ctx<'_>, state: &State) -> Reply {
-    let eye = Eye::of(ctx);
-    lists::list(ctx, &SCOPE, state.network.scopes.iter().filter(|s| eye.scope(s)).map(scope_json).collect())
+    let (all, eye) = (&state.network, Eye::of(ctx));
+    lists::list(ctx, &SCOPE, all.scopes.iter().filter(|s| eye.scope(all, s)).map(scope_json).collect())
 }
 /// `GET /v2.0/address-scopes/{id}`.
 pub fn scope(ctx: &Ctx<'_>, state: &State) -> Reply {
@@ -336,7 +335,11 @@ pub fn update_scope(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if let Some(name) = input::name(f)? {
         name.clone_into(&mut scope.name);
     }
-    scope.shared = switch(f, "shared")?.unwrap_or(scope.shared);
+    let shared = switch(f, "shared")?.unwrap_or(scope.shared);
+    if scope.shared && !shared {
+        sharing::unshare(all, ObjectType::AddressScope, &scope.id)?;
+    }
+    scope.shared = shared;
     let value = scope_json(&scope);
     all.scopes.put(scope);
     Ok(lists::told(200, &SCOPE, value))
@@ -352,5 +355,6 @@ pub fn delete_scope(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         return Err(fault(409, "AddressScopeInUse", says).into());
     }
     all.scopes.remove(&id);
+    sharing::forget(all, &id);
     Ok(Answer::empty(204))
 }

@@ -5,8 +5,10 @@ use crate::eye::Eye;
 use crate::ids::uuid;
 use crate::input::{self, address, fault, invalid, switch};
 use crate::lists::{self, Kind};
-use crate::{groups, networks, quotas};
-use cloud_state::network::{Fixed, FloatingBy, Meta, Pair, Port, PortsBy, Subnet, SubnetsBy, Tables};
+use crate::{dhcp_options, groups, networks, qos, quotas};
+use cloud_state::network::{
+    Fixed, FloatingBy, ForwardingsBy, Meta, Pair, Port, PortsBy, Subnet, SubnetsBy, Tables,
+};
 use cloud_state::{Ctx, Reply, State};
 use core::net::IpAddr;
 use http_core::{Answer, Fault, Fields};
@@ -69,9 +71,11 @@ pub fn json(all: &Tables, eye: &Eye, p: &Port) -> Value {
     let mut out = json!({
         "id": p.id, "name": p.name, "network_id": p.network, "mac_address": p.mac, "admin_state_up": p.up,
         "status": if is_active(all, p) { "ACTIVE" } else { "DOWN" }, "device_id": p.device,
-        "device_owner": p.owner, "fixed_ips": ips, "allowed_address_pairs": pairs, "extra_dhcp_opts": [],
+        "device_owner": p.owner, "fixed_ips": ips, "allowed_address_pairs": pairs,
+        "extra_dhcp_opts": dhcp_options::json(&p.dhcp_options),
         "security_groups": p.groups, "binding:vnic_type": p.vnic, "port_security_enabled": p.security,
-        "qos_policy_id": null, "qos_network_policy_id": null,
+        "qos_policy_id": p.qos_policy,
+        "qos_network_policy_id": all.networks.get(&p.network).and_then(|n| n.qos_policy.as_ref()),
     });
     if eye.is_admin {
         let (kind, details) = vif(all, p);
@@ -317,6 +321,8 @@ pub fn new(ctx: &Ctx<'_>, all: &Tables, project: &str, network: &str, owner: &st
         of_server: false,
         vnic: "normal".to_owned(),
         profile: Map::new(),
+        qos_policy: None,
+        dhcp_options: Vec::new(),
         meta: Meta::new(ctx.now, ""),
     }
 }
@@ -355,9 +361,8 @@ fn set(ctx: &Ctx<'_>, all: &mut Tables, eye: &Eye, p: &mut Port, f: Fields<'_>) 
             "rule:update_port:port_security_enabled is disallowed by policy",
         ));
     }
-    if f.list("extra_dhcp_opts", LIST_MAX)?.is_some_and(|l| !l.is_empty()) {
-        return Err(Fault::absent("extra DHCP options").kind("HTTPNotImplemented"));
-    }
+    dhcp_options::merge(&mut p.dhcp_options, f)?;
+    qos::assign(all, eye, f, &mut p.qos_policy)?;
     for (name, to) in [("device_id", &mut p.device), ("device_owner", &mut p.owner), ("name", &mut p.name)] {
         if let Some(text) = f.text(name, 0..=255)? {
             if name == "device_owner" && text.starts_with("network:") && !owns_network {
@@ -401,6 +406,8 @@ fn set(ctx: &Ctx<'_>, all: &mut Tables, eye: &Eye, p: &mut Port, f: Fields<'_>) 
     }
     if let Some(profile) = f.object("binding:profile")? {
         p.profile = profile.0.clone();
+    } else if eye.is_admin && f.0.contains_key("binding:profile") {
+        p.profile.clear();
     }
     p.security = switch(f, "port_security_enabled")?.unwrap_or(p.security);
     if let Some(ids) = input::texts(f, "security_groups", LIST_MAX)? {
@@ -414,6 +421,9 @@ fn set(ctx: &Ctx<'_>, all: &mut Tables, eye: &Eye, p: &mut Port, f: Fields<'_>) 
     }
     if let Some(pairs) = pairs(f, &p.mac)? {
         p.pairs = pairs;
+    }
+    if p.is_own() && p.qos_policy.is_some() {
+        return Err(Fault::absent("QoS on the ports of routers").kind("HTTPNotImplemented"));
     }
     if !p.security && !p.groups.is_empty() {
         let says =
@@ -442,8 +452,12 @@ pub fn check_wishes<'w>(
     Ok(())
 }
 
-/// A port names no router or server of another project: it would become a part of it (CVE-2014-0056).
-fn check_device(state: &State, eye: &Eye, f: Fields<'_>) -> Result<(), Fault> {
+/// The checks that need more than the network's tables.
+fn check_request(state: &State, eye: &Eye, f: Fields<'_>) -> Result<(), Fault> {
+    if f.get("extra_dhcp_opts").and_then(Value::as_array).is_some_and(|options| !options.is_empty()) {
+        input::require_level(state, "Extra DHCP options")?;
+    }
+    // A port names no router or server of another project: it would become a part of it (CVE-2014-0056).
     let Some(id) = f.text("device_id", 0..=255)? else { return Ok(()) };
     let router = state.network.routers.get(id).map(|r| &r.project);
     let owner = router.or(state.compute.servers.get(id).map(|s| &s.project));
@@ -461,7 +475,7 @@ fn create_one(ctx: &Ctx<'_>, all: &mut Tables, eye: &Eye, body: &Map<String, Val
     let f = Fields(body);
     let project = input::project(ctx, f)?;
     let network = networks::find(all, eye, f.need_text("network_id", 1..=64)?)?.clone();
-    if !eye.owns(&network.project) && !network.shared {
+    if !eye.owns(&network.project) && !eye.shares(all, &network) {
         return Err(fault(403, "PolicyNotAuthorized", "rule:create_port is disallowed by policy"));
     }
     quotas::check(all, &project, "port", 1)?;
@@ -483,7 +497,7 @@ fn create_one(ctx: &Ctx<'_>, all: &mut Tables, eye: &Eye, body: &Map<String, Val
 pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let (bodies, is_many) = input::bodies(ctx, &KIND)?;
     let eye = Eye::of(ctx);
-    bodies.iter().try_for_each(|b| check_device(state, &eye, Fields(b)))?;
+    bodies.iter().try_for_each(|b| check_request(state, &eye, Fields(b)))?;
     let made = bodies.iter().map(|b| create_one(ctx, &mut state.network, &eye, b));
     lists::made(&KIND, is_many, made.collect::<Result<_, Fault>>()?)
 }
@@ -494,7 +508,7 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let mut p = find(&state.network, &eye, ctx.param("id"))?.clone();
     let body = input::change(ctx, &KIND, &["network_id"])?;
     let f = Fields(&body);
-    check_device(state, &eye, f)?;
+    check_request(state, &eye, f)?;
     let (all, mac) = (&mut state.network, p.mac.clone());
     set(ctx, all, &eye, &mut p, f)?;
     let wishes = wishes(f, "fixed_ips")?;
@@ -515,11 +529,17 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 }
 
 /// Floating addresses whose port has gone, or has lost the address that they lead to, lead nowhere.
+/// Such forwardings go.
 fn drop_lost_targets(all: &mut Tables, port: &str) {
     let has = |a: IpAddr| all.ports.get(port).is_some_and(|p| p.ips.iter().any(|f| f.address == a));
     let lost =
         all.floating.by(FloatingBy::Port(port)).filter(|f| f.target.as_ref().is_some_and(|t| !has(t.fixed)));
     let lost: Vec<_> = lost.cloned().collect();
+    let forwardings =
+        all.forwardings.by(ForwardingsBy::Port(port)).filter(|f| !has((*f.internal.ip()).into()));
+    for id in forwardings.map(|f| f.id.clone()).collect::<Vec<_>>() {
+        all.forwardings.remove(&id);
+    }
     for mut f in lost {
         f.target = None;
         all.floating.put(f);

@@ -3,7 +3,7 @@
 use crate::input::{bad, fault, switch};
 use crate::lists::{self, Kind};
 use cloud_state::network::{
-    FloatingBy, GroupsBy, NetworksBy, PoolsBy, PortsBy, Quota, RoutersBy, RulesBy, SubnetsBy, Tables,
+    FloatingBy, GroupsBy, NetworksBy, PoolsBy, PortsBy, Quota, RbacBy, RoutersBy, RulesBy, SubnetsBy, Tables,
 };
 use cloud_state::{Ctx, Reply, State};
 use http_core::{Answer, Fault, Fields};
@@ -30,6 +30,7 @@ fn used(all: &Tables, project: &str, what: &str) -> i64 {
         "port" => all.ports.totals(PortsBy::Project(project)).count,
         "router" => all.routers.totals(RoutersBy::Project(project)).count,
         "floatingip" => all.floating.totals(FloatingBy::Project(project)).count,
+        "rbac_policy" => all.rbac.totals(RbacBy::Project(project)).count,
         "security_group" => all.groups.totals(GroupsBy::Project(project)).count,
         "security_group_rule" => all.rules.totals(RulesBy::Project(project)).count,
         _ => 0,

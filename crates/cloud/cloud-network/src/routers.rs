@@ -8,9 +8,11 @@ use crate::lists::{self, Kind};
 use crate::ports::{self, Taker, Wish, allocate};
 use crate::{networks, quotas, subnets};
 use cloud_state::network::{
-    FloatingBy, Gateway, INTERFACE, Meta, Port, PortsBy, Router, RoutersBy, Subnet, Tables, Way, Wire,
+    FloatingBy, ForwardingsBy, Gateway, INTERFACE, Meta, Port, PortsBy, Router, RoutersBy, Subnet, Tables,
+    Way, Wire,
 };
 use cloud_state::{Ctx, Reply, State};
+use core::net::IpAddr;
 use http_core::{Answer, Fault, Fields};
 use serde_json::{Map, Value, json};
 
@@ -125,12 +127,14 @@ fn carries(all: &Tables, r: &Router, host: &str) -> bool {
         })
 }
 
-fn is_needed(all: &Tables, router: &str) -> bool {
-    all.floating.by(FloatingBy::Router(router)).next().is_some()
+/// The guests' addresses that a router's floating addresses lead to.
+fn floating_targets<'t>(all: &'t Tables, router: &str) -> impl Iterator<Item = IpAddr> + use<'t> {
+    let whole = all.floating.by(FloatingBy::Router(router)).filter_map(|f| Some(f.target.as_ref()?.fixed));
+    whole.chain(all.forwardings.by(ForwardingsBy::Router(router)).map(|f| IpAddr::V4(*f.internal.ip())))
 }
 fn drop_gateway(all: &mut Tables, r: &mut Router) -> Result<(), Fault> {
     let Some(g) = &r.gateway else { return Ok(()) };
-    if is_needed(all, &r.id) {
+    if floating_targets(all, &r.id).next().is_some() {
         let says = format!(
             "Gateway cannot be updated for router {}, since a gateway to external network {} is required by one or more floating IPs.",
             r.id, g.network
@@ -162,7 +166,7 @@ fn set_gateway(
     }
     let snat = switch(info, "enable_snat")?;
     let network = networks::find(all, eye, info.need_text("network_id", 1..=64)?)?.clone();
-    if !network.external {
+    if !eye.has_as_external(all, &network) {
         return Err(bad_of("router", format!("Network {} is not an external network", network.id)));
     }
     let wishes = ports::wishes(info, "external_fixed_ips")?.filter(|w| !w.is_empty());
@@ -258,31 +262,36 @@ fn keep(ctx: &Ctx<'_>, all: &mut Tables, mut r: Router) -> Router {
     all.routers.get(&id).cloned().unwrap_or(r)
 }
 
+pub fn create_one(
+    ctx: &Ctx<'_>,
+    all: &mut Tables,
+    eye: &Eye,
+    body: &Map<String, Value>,
+) -> Result<Value, Fault> {
+    let f = Fields(body);
+    eye.only_admin("create_router", f, &["distributed", "ha"])?;
+    let project = input::project(ctx, f)?;
+    quotas::check(all, &project, "router", 1)?;
+    let mut r = Router {
+        id: uuid(&ctx.random()),
+        project,
+        name: String::new(),
+        up: true,
+        gateway: None,
+        ways: Vec::new(),
+        host: String::new(),
+        meta: Meta::new(ctx.now, ""),
+    };
+    set(ctx, all, eye, &mut r, body)?;
+    let r = keep(ctx, all, r);
+    Ok(json(all, eye, &r))
+}
 /// `POST /v2.0/routers`.
 pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let (bodies, is_many) = input::bodies(ctx, &KIND)?;
-    let (all, eye) = (&mut state.network, Eye::of(ctx));
-    let mut made = Vec::new();
-    for body in &bodies {
-        let f = Fields(body);
-        eye.only_admin("create_router", f, &["distributed", "ha"])?;
-        let project = input::project(ctx, f)?;
-        quotas::check(all, &project, "router", 1)?;
-        let mut r = Router {
-            id: uuid(&ctx.random()),
-            project,
-            name: String::new(),
-            up: true,
-            gateway: None,
-            ways: Vec::new(),
-            host: String::new(),
-            meta: Meta::new(ctx.now, ""),
-        };
-        set(ctx, all, &eye, &mut r, body)?;
-        let r = keep(ctx, all, r);
-        made.push(json(all, &eye, &r));
-    }
-    lists::made(&KIND, is_many, made)
+    let eye = Eye::of(ctx);
+    let made = bodies.iter().map(|b| create_one(ctx, &mut state.network, &eye, b));
+    lists::made(&KIND, is_many, made.collect::<Result<_, Fault>>()?)
 }
 /// `PUT /v2.0/routers/{id}`.
 pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
@@ -295,16 +304,19 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 }
 /// `DELETE /v2.0/routers/{id}`.
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let all = &mut state.network;
-    let mut r = find(all, &Eye::of(ctx), ctx.param("id"))?.clone();
+    remove(&mut state.network, &Eye::of(ctx), ctx.param("id"))?;
+    Ok(Answer::empty(204))
+}
+pub fn remove(all: &mut Tables, eye: &Eye, id: &str) -> Result<(), Fault> {
+    let mut r = find(all, eye, id)?.clone();
     let ports: Vec<&str> = interfaces(all, &r.id).map(|p| p.id.as_str()).collect();
     if !ports.is_empty() {
         let says = format!("Router {} has ports still attached: {}", r.id, ports.join(", "));
-        return Err(fault(409, "RouterInUse", says).into());
+        return Err(fault(409, "RouterInUse", says));
     }
     drop_gateway(all, &mut r)?;
     all.routers.remove(&r.id);
-    Ok(Answer::empty(204))
+    Ok(())
 }
 
 /// The answer of both calls below.
@@ -341,41 +353,46 @@ fn check_overlap(all: &Tables, r: &Router, new: &Subnet) -> Result<(), Fault> {
 /// `PUT /v2.0/routers/{id}/add_router_interface`.
 pub fn add_interface(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let (all, eye) = (&mut state.network, Eye::of(ctx));
-    let r = find(all, &eye, ctx.param("id"))?.clone();
-    let body = body(ctx)?;
-    let f = Fields(&body);
+    let id = find(all, &eye, ctx.param("id"))?.id.clone();
+    Ok(attach(ctx, all, &eye, &id, Fields(&body(ctx)?))?)
+}
+pub fn attach(ctx: &Ctx<'_>, all: &mut Tables, eye: &Eye, id: &str, f: Fields<'_>) -> Result<Answer, Fault> {
+    let r = find(all, eye, id)?.clone();
     let port = match (f.text("subnet_id", 1..=64)?, f.text("port_id", 1..=64)?) {
         (Some(_), Some(_)) => {
-            return Err(bad_of("router", "Cannot specify both subnet-id and port-id").into());
+            return Err(bad_of("router", "Cannot specify both subnet-id and port-id"));
         }
-        (None, None) => return Err(bad_of("router", "Either subnet_id or port_id must be specified").into()),
+        (None, None) => return Err(bad_of("router", "Either subnet_id or port_id must be specified")),
         (None, Some(id)) => {
-            let mut p = ports::find(all, &eye, id)?.clone();
+            let mut p = ports::find(all, eye, id)?.clone();
             if !p.device.is_empty() {
                 let says = format!(
                     "Unable to complete operation on port {} for network {}. Port already has an attached device {}.",
                     p.id, p.network, p.device
                 );
-                return Err(fault(409, "PortInUse", says).into());
+                return Err(fault(409, "PortInUse", says));
             }
             if p.ips.is_empty() {
-                return Err(bad_of("router", "Router port must have at least one fixed IP").into());
+                return Err(bad_of("router", "Router port must have at least one fixed IP"));
             }
             for s in p.ips.iter().filter_map(|f| all.subnets.get(&f.subnet)) {
                 check_overlap(all, &r, s)?;
             }
             (p.device, p.owner) = (r.id.clone(), INTERFACE.to_owned());
+            if p.qos_policy.is_some() {
+                return Err(Fault::absent("QoS on the ports of routers").kind("HTTPNotImplemented"));
+            }
             (p.security, p.groups, p.pairs) = (false, Vec::new(), Vec::new());
             p
         }
         (Some(id), None) => {
-            let s = subnets::find(all, &eye, id)?.clone();
+            let s = subnets::find(all, eye, id)?.clone();
             if !eye.owns(&s.project) {
                 let says = format!("Cannot add interface to router: subnet {id} belongs to another project");
-                return Err(bad_of("router", says).into());
+                return Err(bad_of("router", says));
             }
             let Some(gateway) = s.gateway else {
-                return Err(bad_of("router", "Subnet for router interface must have a gateway IP").into());
+                return Err(bad_of("router", "Subnet for router interface must have a gateway IP"));
             };
             check_overlap(all, &r, &s)?;
             let wish = Wish { subnet: Some(s.id.clone()), address: Some(gateway) };
@@ -407,15 +424,17 @@ pub fn add_interface(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 /// `PUT /v2.0/routers/{id}/remove_router_interface`.
 pub fn remove_interface(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let (all, eye) = (&mut state.network, Eye::of(ctx));
-    let r = find(all, &eye, ctx.param("id"))?.clone();
-    let body = body(ctx)?;
-    let f = Fields(&body);
+    let id = find(all, &eye, ctx.param("id"))?.id.clone();
+    Ok(detach(ctx, all, &eye, &id, Fields(&body(ctx)?))?)
+}
+pub fn detach(ctx: &Ctx<'_>, all: &mut Tables, eye: &Eye, id: &str, f: Fields<'_>) -> Result<Answer, Fault> {
+    let r = find(all, eye, id)?.clone();
     let (subnet, port) = (f.text("subnet_id", 1..=64)?, f.text("port_id", 1..=64)?);
     let has = |p: &&Port| {
         subnet.is_none_or(|s| p.ips.iter().any(|f| f.subnet == s)) && port.is_none_or(|id| p.id == id)
     };
     let found = match (port, subnet) {
-        (None, None) => return Err(bad_of("router", "Either subnet_id or port_id must be specified").into()),
+        (None, None) => return Err(bad_of("router", "Either subnet_id or port_id must be specified")),
         _ => interfaces(all, &r.id).find(has).cloned(),
     };
     let Some(mut p) = found else {
@@ -429,7 +448,7 @@ pub fn remove_interface(ctx: &Ctx<'_>, state: &mut State) -> Reply {
                 format!("Router {} has no interface on subnet {}", r.id, id.unwrap_or_default()),
             ),
         };
-        return Err(fault(404, kind, says).into());
+        return Err(fault(404, kind, says));
     };
     let goes: Vec<Subnet> = p
         .ips
@@ -438,20 +457,19 @@ pub fn remove_interface(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         .filter_map(|f| all.subnets.get(&f.subnet).cloned())
         .collect();
     for s in &goes {
-        let targets = all.floating.by(FloatingBy::Router(&r.id)).filter_map(|f| f.target.as_ref());
-        if targets.into_iter().any(|t| s.cidr.contains(&t.fixed)) {
+        if floating_targets(all, &r.id).any(|address| s.cidr.contains(&address)) {
             let says = format!(
                 "Router interface for subnet {} on router {} cannot be deleted, as it is required by one or more floating IPs.",
                 s.id, r.id
             );
-            return Err(fault(409, "RouterInterfaceInUseByFloatingIP", says).into());
+            return Err(fault(409, "RouterInterfaceInUseByFloatingIP", says));
         }
         if r.ways.iter().any(|w| s.cidr.contains(&w.nexthop)) {
             let says = format!(
                 "Router interface for subnet {} on router {} cannot be deleted, as it is required by one or more routes.",
                 s.id, r.id
             );
-            return Err(fault(409, "RouterInterfaceInUseByRoute", says).into());
+            return Err(fault(409, "RouterInterfaceInUseByRoute", says));
         }
     }
     let mut gone = p.clone();

@@ -1,13 +1,18 @@
 //! The paths of the network service, each with its rule, what the rule looks at, and its handler.
 
 use crate::eye::Eye;
-use crate::{about, floating, groups, networks, pools, ports, quotas, routers, subnets, tags};
+use crate::input::refusal;
+use crate::{
+    about, floating, forwarding, groups, network_deletion, networks, pools, ports, qos, quotas, rbac,
+    routers, subnets, tags, topology,
+};
+use cloud_route::route;
 use cloud_state::rights::Target;
 use cloud_state::service::May::{Everybody, Rule};
-use cloud_state::service::{Entry, change, read};
-use cloud_state::{Ctx, Halt, Reply, State};
+use cloud_state::service::{Absent, Entry, change, read};
+use cloud_state::{Ctx, State};
 use http_core::Method::{Delete, Post, Put};
-use http_core::{Fault, Route};
+use http_core::Route;
 use serde_json::Value;
 
 fn none(_: &Ctx<'_>, _: &State) -> Target {
@@ -33,24 +38,58 @@ fn named(ctx: &Ctx<'_>, state: &State) -> Target {
     let (all, eye, id) = (&state.network, Eye::of(ctx), ctx.param("id"));
     let own = ctx.caller().project();
     let owner = None
-        .or_else(|| all.networks.get(id).filter(|n| eye.network(n)).map(|n| &n.project))
+        .or_else(|| all.networks.get(id).filter(|n| eye.network(all, n)).map(|n| &n.project))
         .or_else(|| all.subnets.get(id).filter(|s| eye.subnet(all, s)).map(|s| &s.project))
-        .or_else(|| all.pools.get(id).filter(|p| eye.pool(p)).map(|p| &p.project))
-        .or_else(|| all.scopes.get(id).filter(|s| eye.scope(s)).map(|s| &s.project));
-    // (Ports, groups, routers and floating addresses are seen by those alone who may change them.)
+        .or_else(|| all.pools.get(id).filter(|p| eye.pool(all, p)).map(|p| &p.project))
+        .or_else(|| all.scopes.get(id).filter(|s| eye.scope(all, s)).map(|s| &s.project))
+        .or_else(|| all.groups.get(id).filter(|g| eye.group(all, g)).map(|g| &g.project))
+        .or_else(|| all.qos.get(id).filter(|q| eye.qos(all, q)).map(|q| &q.project));
+    // (Ports, policies of RBAC, routers and floating addresses are seen by those alone who may change them.)
     of(owner.map(String::as_str).or(own))
 }
 fn project(ctx: &Ctx<'_>, _: &State) -> Target {
     of(Some(ctx.param("project_id")))
 }
+fn project_or_own(ctx: &Ctx<'_>, _: &State) -> Target {
+    of(topology::named_project(ctx))
+}
 
-/// Stock has these, and this release does not. To answer with an empty list would say that there are none.
-fn absent(_: &Ctx<'_>, _: &State) -> Reply {
-    Err(Halt::Fault(Fault::absent("this part of the network API").kind("HTTPNotImplemented")))
-}
-fn absent_change(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    absent(ctx, state)
-}
+/// The families of stock's paths that answer 501.
+pub const ABSENT: &[Absent] = &[
+    ("/v2.0/address-groups", "address groups"),
+    ("/v2.0/agents/{id}", "changes of agents, or the scheduling of networks and routers"),
+    ("/v2.0/bgp-peers", "BGP"),
+    ("/v2.0/bgp-speakers", "BGP"),
+    ("/v2.0/bgpvpn", "BGP VPNs"),
+    ("/v2.0/flavors", "flavors of routers"),
+    ("/v2.0/floatingip_pools", "the list of floating IP pools"),
+    ("/v2.0/fwaas", "firewalls as a service"),
+    ("/v2.0/local_ips", "local IPs"),
+    ("/v2.0/log", "packet logging"),
+    ("/v2.0/metering", "metering"),
+    ("/v2.0/ndp_proxies", "NDP proxies"),
+    ("/v2.0/network_segment_ranges", "segment ranges"),
+    ("/v2.0/ports/{id}/bindings", "explicit port bindings"),
+    ("/v2.0/qos/alias_bandwidth_limit_rules", "aliases of QoS rules"),
+    ("/v2.0/qos/alias_dscp_marking_rules", "aliases of QoS rules"),
+    ("/v2.0/qos/alias_minimum_bandwidth_rules", "aliases of QoS rules"),
+    ("/v2.0/qos/alias_minimum_packet_rate_rules", "aliases of QoS rules"),
+    ("/v2.0/qos/policies/{id}/dscp_marking_rules", "QoS rules other than bandwidth limits"),
+    ("/v2.0/qos/policies/{id}/minimum_bandwidth_rules", "QoS rules other than bandwidth limits"),
+    ("/v2.0/qos/policies/{id}/minimum_packet_rate_rules", "QoS rules other than bandwidth limits"),
+    ("/v2.0/qos/policies/{id}/packet_rate_limit_rules", "QoS rules other than bandwidth limits"),
+    ("/v2.0/routers/{id}/conntrack_helpers", "conntrack helpers"),
+    ("/v2.0/routers/{id}/l3-agents", "the scheduling of routers"),
+    ("/v2.0/segments", "segments"),
+    ("/v2.0/service_profiles", "flavors of routers"),
+    ("/v2.0/sfc", "service function chains"),
+    ("/v2.0/subnetpools/{id}/add_prefixes", "atomic changes of prefixes"),
+    ("/v2.0/subnetpools/{id}/remove_prefixes", "atomic changes of prefixes"),
+    ("/v2.0/subnetpools/{id}/onboard_network_subnets", "the onboarding of subnets"),
+    ("/v2.0/taas", "taps as a service"),
+    ("/v2.0/trunks", "trunks"),
+    ("/v2.0/vpn", "VPNs"),
+];
 
 /// See the module's documentation. The first that fits is taken.
 pub const ROUTES: &[Route<Entry>] = &[
@@ -58,11 +97,11 @@ pub const ROUTES: &[Route<Entry>] = &[
     read("/v2.0", Rule("get_resources", none), about::resources),
     read("/v2.0/extensions", Rule("get_extension", none), about::extensions),
     read("/v2.0/extensions/{alias}", Rule("get_extension", none), about::extension),
-    read("/v2.0/agents", Rule("get_agent", none), about::agents),
-    read("/v2.0/agents/{id}", Rule("get_agent", none), about::agent),
+    read("/v2.0/agents", Rule("get_agents", none), about::agents),
+    read("/v2.0/agents/{id}", Rule("get_agents", none), about::agent),
     read("/v2.0/availability_zones", Rule("get_availability_zone", none), about::zones),
     read("/v2.0/service-providers", Rule("get_service_provider", none), about::providers),
-    read("/v2.0/network-ip-availabilities", Rule("get_network_ip_availability", none), networks::ip_uses),
+    read("/v2.0/network-ip-availabilities", Rule("get_network_ip_availabilities", none), networks::ip_uses),
     read(
         "/v2.0/network-ip-availabilities/{id}",
         Rule("get_network_ip_availability", none),
@@ -72,7 +111,7 @@ pub const ROUTES: &[Route<Entry>] = &[
     change(Post, "/v2.0/networks", Rule("create_network", new), networks::create),
     read("/v2.0/networks/{id}", Rule("get_network", none), networks::show),
     change(Put, "/v2.0/networks/{id}", Rule("update_network", named), networks::update),
-    change(Delete, "/v2.0/networks/{id}", Rule("delete_network", named), networks::delete),
+    change(Delete, "/v2.0/networks/{id}", Rule("delete_network", named), network_deletion::delete),
     read("/v2.0/networks/{id}/dhcp-agents", Rule("get_agent", none), networks::dhcp_agents),
     read("/v2.0/subnets", Rule("get_subnet", none), subnets::list),
     change(Post, "/v2.0/subnets", Rule("create_subnet", new), subnets::create),
@@ -145,10 +184,90 @@ pub const ROUTES: &[Route<Entry>] = &[
     read("/v2.0/quotas/{project_id}/default", Rule("get_quota", project), quotas::defaults),
     read("/v2.0/quotas/{project_id}/details", Rule("get_quota", project), quotas::details),
     read("/v2.0/quotas/{project_id}/details.json", Rule("get_quota", project), quotas::details),
-    read("/v2.0/rbac-policies", Rule("get_absent", none), absent),
-    change(Post, "/v2.0/rbac-policies", Rule("create_absent", none), absent_change),
-    read("/v2.0/qos/policies", Rule("get_absent", none), absent),
-    change(Post, "/v2.0/qos/policies", Rule("create_absent", none), absent_change),
+    route!(
+        Get,
+        "/v2.0/floatingips/{id}/port_forwardings",
+        Rule("get_floatingip_port_forwarding", none),
+        forwarding::list
+    ),
+    route!(
+        Post,
+        "/v2.0/floatingips/{id}/port_forwardings",
+        Rule("create_floatingip_port_forwarding", named),
+        forwarding::create
+    ),
+    route!(
+        Get,
+        "/v2.0/floatingips/{id}/port_forwardings/{forwarding_id}",
+        Rule("get_floatingip_port_forwarding", none),
+        forwarding::show
+    ),
+    route!(
+        Put,
+        "/v2.0/floatingips/{id}/port_forwardings/{forwarding_id}",
+        Rule("update_floatingip_port_forwarding", named),
+        forwarding::update
+    ),
+    route!(
+        Delete,
+        "/v2.0/floatingips/{id}/port_forwardings/{forwarding_id}",
+        Rule("delete_floatingip_port_forwarding", named),
+        forwarding::delete
+    ),
+    route!(Get, "/v2.0/rbac-policies", Rule("get_rbac_policy", none), rbac::list),
+    route!(Post, "/v2.0/rbac-policies", Rule("create_rbac_policy", new), rbac::create),
+    route!(Get, "/v2.0/rbac-policies/{id}", Rule("get_rbac_policy", none), rbac::show),
+    route!(Put, "/v2.0/rbac-policies/{id}", Rule("update_rbac_policy", named), rbac::update),
+    route!(Delete, "/v2.0/rbac-policies/{id}", Rule("delete_rbac_policy", named), rbac::delete),
+    route!(Get, "/v2.0/qos/policies", Rule("get_policy", none), qos::list),
+    route!(Post, "/v2.0/qos/policies", Rule("create_policy", none), qos::create),
+    route!(Get, "/v2.0/qos/policies/{id}", Rule("get_policy", none), qos::show),
+    route!(Put, "/v2.0/qos/policies/{id}", Rule("update_policy", none), qos::update),
+    route!(Delete, "/v2.0/qos/policies/{id}", Rule("delete_policy", none), qos::delete),
+    route!(
+        Get,
+        "/v2.0/qos/policies/{id}/bandwidth_limit_rules",
+        Rule("get_policy_bandwidth_limit_rule", none),
+        qos::list_rules
+    ),
+    route!(
+        Post,
+        "/v2.0/qos/policies/{id}/bandwidth_limit_rules",
+        Rule("create_policy_bandwidth_limit_rule", none),
+        qos::create_rule
+    ),
+    route!(
+        Get,
+        "/v2.0/qos/policies/{id}/bandwidth_limit_rules/{rule_id}",
+        Rule("get_policy_bandwidth_limit_rule", none),
+        qos::show_rule
+    ),
+    route!(
+        Put,
+        "/v2.0/qos/policies/{id}/bandwidth_limit_rules/{rule_id}",
+        Rule("update_policy_bandwidth_limit_rule", none),
+        qos::update_rule
+    ),
+    route!(
+        Delete,
+        "/v2.0/qos/policies/{id}/bandwidth_limit_rules/{rule_id}",
+        Rule("delete_policy_bandwidth_limit_rule", none),
+        qos::delete_rule
+    ),
+    route!(Get, "/v2.0/qos/rule-types", Rule("get_rule_type", none), qos::rule_types),
+    route!(Get, "/v2.0/qos/rule-types/{name}", Rule("get_rule_type", none), qos::rule_type),
+    route!(
+        Get as Change,
+        "/v2.0/auto-allocated-topology/{project_id}",
+        Rule("get_auto_allocated_topology", project_or_own),
+        topology::show
+    ),
+    route!(
+        Delete,
+        "/v2.0/auto-allocated-topology/{project_id}",
+        Rule("delete_auto_allocated_topology", project_or_own),
+        topology::delete
+    ),
     read("/v2.0/{kind}/{id}/tags", Rule("get_tags", named), tags::list),
     change(Put, "/v2.0/{kind}/{id}/tags", Rule("update_tags", named), tags::replace),
     change(Delete, "/v2.0/{kind}/{id}/tags", Rule("delete_tags", named), tags::clear),

@@ -3,8 +3,10 @@
 use crate::eye::Eye;
 use crate::input::{fault, invalid};
 use crate::ports::{self, Taker, Wish, allocate};
-use crate::{groups, networks, quotas, routers};
-use cloud_state::network::{FloatingBy, GroupsBy, Host, NetworksBy, Port, PortsBy, SubnetsBy, Tables};
+use crate::{groups, networks, quotas, routers, sharing};
+use cloud_state::network::{
+    Access, FloatingBy, GroupsBy, Host, NetworksBy, Port, PortsBy, SubnetsBy, Tables,
+};
 use cloud_state::{Ctx, State};
 use core::net::IpAddr;
 use http_core::Fault;
@@ -72,7 +74,10 @@ pub fn groups_of(
     let default = groups::ensure_default(all, project, ctx.now);
     let mut ids = Vec::new();
     for name in named {
-        let by_id = all.groups.get(name).filter(|g| g.project == project).map(|g| g.id.clone());
+        let by_id = all.groups.get(name);
+        let by_id =
+            by_id.filter(|g| g.project == project || sharing::grants(all, &g.id, Access::Shared, project));
+        let by_id = by_id.map(|g| g.id.clone());
         let mut by_name = all.groups.by(GroupsBy::Name(project, name));
         let id = by_id.or_else(|| by_name.next().map(|g| g.id.clone()));
         let id = id.ok_or_else(|| {
@@ -113,7 +118,7 @@ pub fn plug(
         }
         Wanted::Network(id, address) => {
             let n = networks::find(all, &eye, id)?.clone();
-            if n.external && !n.shared && !eye.is_admin {
+            if n.external && !eye.shares(all, &n) && !eye.is_admin {
                 let says = format!("It is not allowed to create an interface on external network {id}");
                 return Err(fault(403, "ExternalNetworkAttachForbidden", says));
             }

@@ -5,7 +5,7 @@ use crate::eye::Eye;
 use crate::ids::uuid;
 use crate::input::{self, address, bad, fault, invalid, switch};
 use crate::lists::{self, Kind};
-use crate::{networks, pools, quotas};
+use crate::{networks, pools, quotas, sharing};
 use cloud_state::network::{Fixed, Meta, Mode, NetworksBy, PortsBy, Range, Subnet, SubnetsBy, Tables, Way};
 use cloud_state::{Ctx, Reply, State};
 use core::net::IpAddr;
@@ -69,10 +69,11 @@ fn json(s: &Subnet) -> Value {
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     let (all, eye) = (&state.network, Eye::of(ctx));
     let networks = eye.own_networks(all).chain(all.networks.by(NetworksBy::Public));
+    let networks = networks.chain(sharing::granted(all, eye.project()).filter_map(|id| all.networks.get(id)));
     let keys = networks.map(|n| SubnetsBy::Network(&n.id)).chain([SubnetsBy::Project(eye.project())]);
     lists::list_rows(ctx, &KIND, &["shared"], &eye.select(&all.subnets, keys), |s| {
         let mut item = eye.subnet(all, s).then(|| json(s))?;
-        item["shared"] = all.networks.get(&s.network).is_some_and(|n| n.shared).into();
+        item["shared"] = all.networks.get(&s.network).is_some_and(|n| eye.shares(all, n)).into();
         Some(item)
     })
 }
@@ -216,7 +217,7 @@ fn cidr(all: &Tables, eye: &Eye, project: &str, f: Fields<'_>) -> Result<(IpNet,
             Some(id) => Some(pools::find(all, eye, id)?),
             None if by_default => {
                 let is_v6 = version == Some(6);
-                let found = all.pools.iter().find(|p| p.is_default && p.is_v6() == is_v6 && eye.pool(p));
+                let found = all.pools.iter().find(|p| p.is_default && p.is_v6() == is_v6 && eye.pool(all, p));
                 Some(found.ok_or_else(|| {
                     bad(format!("No default subnetpool found for IPv{}", version.unwrap_or(4)))
                 })?)
@@ -237,7 +238,12 @@ fn cidr(all: &Tables, eye: &Eye, project: &str, f: Fields<'_>) -> Result<(IpNet,
     Ok((cidr, pool.map(|p| p.id.clone())))
 }
 
-fn create_one(ctx: &Ctx<'_>, all: &mut Tables, eye: &Eye, body: &Map<String, Value>) -> Result<Value, Fault> {
+pub fn create_one(
+    ctx: &Ctx<'_>,
+    all: &mut Tables,
+    eye: &Eye,
+    body: &Map<String, Value>,
+) -> Result<Value, Fault> {
     let f = Fields(body);
     let project = input::project(ctx, f)?;
     let network = networks::find(all, eye, f.need_text("network_id", 1..=64)?)?;

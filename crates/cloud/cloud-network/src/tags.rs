@@ -41,6 +41,7 @@ fn with(
         "floatingips" => row!(crate::floating::find(all, &eye, id)?, floating),
         "subnetpools" => row!(crate::pools::find(all, &eye, id)?, pools),
         "security-groups" => row!(crate::groups::find(all, &eye, id)?, groups),
+        "policies" => row!(crate::qos::find(all, &eye, id)?, qos),
         _ => Err(fault(404, "HTTPNotFound", "The resource could not be found.")),
     }
 }

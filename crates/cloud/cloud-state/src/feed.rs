@@ -32,6 +32,8 @@ pub enum Topic<'a> {
     Router(&'a str),
     /// The floating addresses that lead to a port.
     Floating(&'a str),
+    /// The rules of a QoS policy.
+    Qos(&'a str),
     /// A volume's iSCSI target.
     Export(&'a str),
     /// Questions for a host. They are in the leader's memory, and have no generation.

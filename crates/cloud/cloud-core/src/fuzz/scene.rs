@@ -114,6 +114,9 @@ impl Scene {
             s.play("admin", r#"PUT /network/v2.0/quotas/$project {"quota":{"port":50}}"#, signs);
             s.login(user, user);
             s.play(user, include_str!("project.txt"), signs);
+            if s.state().level() >= levels::CloudLevel::V2 {
+                s.play("admin", include_str!("network_policies.txt"), signs);
+            }
         }
         for user in ["reader", "admin"] {
             s.play("admin", &grant(user, user), "");

@@ -17,6 +17,7 @@ mod lists;
 mod logins;
 mod members;
 mod network;
+mod network_policies;
 mod network_settings;
 mod releases;
 mod routes;

@@ -26,9 +26,13 @@ fn ok(w: &mut World, token: &str, method: &str, target: &str, body: Value) -> Va
     answer.value()
 }
 
-/// Fields that ours has and stock leaves out when they are null, in this one answer.
-const MORE: &[&str] =
-    &[".subnetpool.address_scope_id is one too many", ".subnetpool.default_quota is one too many"];
+/// Fields that stock leaves out when they are null, and those of an extension that it ran without.
+const MORE: &[&str] = &[
+    ".subnetpool.address_scope_id is one too many",
+    ".subnetpool.default_quota is one too many",
+    ".floatingip.port_forwardings is one too many",
+    ".floatingips[].port_forwardings is one too many",
+];
 
 /// The path as the recording calls it.
 fn template(target: &str) -> String {

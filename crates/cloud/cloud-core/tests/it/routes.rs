@@ -46,6 +46,7 @@ fn the_requests_for_all_other_routes_find_their_things() {
         "/info/stores",
         "/messages/k",
         "/agents/k",
+        "/port_forwardings/k",
         "/os-console-auth-tokens/k",
         "/traits/k",
         "$project/os-hosts/k",

@@ -2,12 +2,22 @@
 
 #![allow(missing_docs, reason = "a stored field has a comment where its name does not say enough")]
 
+mod forwarding;
+mod meta;
 mod mtu;
 mod outline;
+mod qos;
 mod ranges;
+mod rbac;
 mod rows;
+mod topology;
 
+pub use forwarding::*;
+pub use meta::*;
 pub use mtu::*;
 pub use outline::*;
+pub use qos::*;
 pub use ranges::*;
+pub use rbac::*;
 pub use rows::*;
+pub use topology::*;

@@ -1,16 +1,19 @@
 //! The records of the network service. Their JSON is beside the handlers of each kind.
 
+use super::forwarding::PortForwarding;
+use super::meta::Meta;
+use super::qos::QosPolicy;
+use super::rbac::{Access, RbacBy, RbacPolicy};
+use super::topology::Topology;
 use crate::feed::{Generations, Topic};
 use crate::index::{Entries, IndexKey};
 use crate::table::Row;
 use core::net::IpAddr;
-use http_core::time;
 use ipnet::IpNet;
 use levels::CloudLevel;
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
 use std::collections::BTreeMap;
-use types::Utime;
 
 crate::table::tables! {
     /// The tables of the network service.
@@ -39,47 +42,26 @@ crate::table::tables! {
         hosts: Host,
         /// Ports and routers that their hosts could not set up.
         faults: HostFault,
+        /// Resources that are shared with other projects.
+        rbac: RbacPolicy,
+        /// QoS policies, with their rules.
+        qos: QosPolicy,
+        /// Forwarded ports of floating addresses.
+        forwardings: PortForwarding,
+        /// Networks that were made for projects, by the projects.
+        topologies: Topology,
     }
 }
 
-/// Fields that nearly every kind of thing has.
-#[derive(Serialize, Deserialize, Clone, Debug)]
-pub struct Meta {
-    pub description: String,
-    pub tags: Vec<String>,
-    /// Seconds since 1970.
-    pub created: u32,
-    pub updated: u32,
-    /// Grows with each change.
-    pub revision: u64,
-}
-
-/// A time as this service writes it.
-fn when(sec: u32) -> String {
-    let text = time::plain(Utime { sec, nsec: 0 });
-    format!("{}Z", text.split('.').next().unwrap_or_default())
-}
-
-impl Meta {
-    pub fn new(now: Utime, description: &str) -> Meta {
-        let tags = Vec::new();
-        Meta { description: description.to_owned(), tags, created: now.sec, updated: now.sec, revision: 0 }
-    }
-    /// Something has changed.
-    pub fn touch(&mut self, now: Utime) {
-        (self.updated, self.revision) = (now.sec, self.revision + 1);
-    }
-    /// Adds its fields, and the owner under both of his names.
-    pub fn show(&self, project: &str, mut thing: Value) -> Value {
-        let own = json!({
-            "description": self.description, "tags": self.tags, "created_at": when(self.created),
-            "updated_at": when(self.updated), "revision_number": self.revision, "tenant_id": project,
-            "project_id": project,
-        });
-        if let (Value::Object(thing), Value::Object(own)) = (&mut thing, own) {
-            thing.extend(own);
+impl Tables {
+    /// A project is deleted, so nothing is shared with it any more. Its resources stay, as with stock, and so
+    /// do the policies that make a network external.
+    pub fn drop_project(&mut self, project: &str) {
+        let shared = self.rbac.by(RbacBy::Target(project)).filter(|policy| policy.access == Access::Shared);
+        for id in shared.map(Row::key).collect::<Vec<_>>() {
+            self.rbac.remove(&id);
         }
-        thing
+        self.topologies.remove(project);
     }
 }
 
@@ -108,7 +90,18 @@ pub struct Network {
     pub port_security: bool,
     pub mtu: u32,
     pub wire: Wire,
+    /// It is external only for the projects that RBAC policies name. From format level 2 on.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub is_restricted: bool,
+    /// For its ports that have none. From format level 2 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub qos_policy: Option<String>,
     pub meta: Meta,
+}
+impl Network {
+    pub fn is_external_for_all(&self) -> bool {
+        self.external && !self.is_restricted
+    }
 }
 impl Row for Network {
     const PREFIX: &'static str = "network/network/";
@@ -117,13 +110,15 @@ impl Row for Network {
     }
     fn index(&self, entries: &mut Entries<Network>) {
         entries.add(NetworksBy::Project(&self.project));
-        entries.extend((self.shared || self.external).then_some(NetworksBy::Public));
+        entries.extend((self.shared || self.is_external_for_all()).then_some(NetworksBy::Public));
+        entries.extend(self.qos_policy.as_deref().map(NetworksBy::Qos));
         if let Wire::Vxlan(vni) = self.wire {
             entries.add(NetworksBy::Vxlan(vni));
         }
     }
     fn topics(&self, generations: &mut Generations) {
-        generations.add(Topic::Network(&self.id), &(&self.id, self.up, self.mtu, &self.wire));
+        generations
+            .add(Topic::Network(&self.id), &(&self.id, self.up, self.mtu, &self.wire, &self.qos_policy));
     }
 }
 
@@ -134,6 +129,7 @@ pub enum NetworksBy<'a> {
     Vxlan(u32),
     /// Those that all projects see: shared or external.
     Public,
+    Qos(&'a str),
 }
 impl IndexKey<Network> for NetworksBy<'_> {}
 
@@ -290,6 +286,14 @@ pub struct Fixed {
     pub address: IpAddr,
 }
 
+/// An extra DHCP option, as its owner wrote it.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct DhcpOption {
+    pub name: String,
+    pub value: String,
+    pub is_v6: bool,
+}
+
 /// More that a port may send as.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct Pair {
@@ -326,6 +330,12 @@ pub struct Port {
     pub of_server: bool,
     pub vnic: String,
     pub profile: Map<String, Value>,
+    /// From format level 2 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub qos_policy: Option<String>,
+    /// From format level 2 on.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub dhcp_options: Vec<DhcpOption>,
     pub meta: Meta,
 }
 impl Port {
@@ -353,6 +363,7 @@ impl Row for Port {
         );
         entries.extend(self.groups.iter().map(|g| PortsBy::Group(g)));
         entries.extend((!self.device.is_empty()).then_some(PortsBy::Device(&self.device)));
+        entries.extend(self.qos_policy.as_deref().map(PortsBy::Qos));
         entries.extend(self.hosts().map(|host| PortsBy::Host(host)));
     }
     fn topics(&self, generations: &mut Generations) {
@@ -361,7 +372,7 @@ impl Row for Port {
         let whole =
             (id, network, mac, ips, pairs, self.up, &self.device, &self.owner, self.security, &self.groups);
         for host in self.hosts() {
-            generations.add(Topic::Host(host), &whole);
+            generations.add(Topic::Host(host), &(whole, &self.qos_policy, &self.dhcp_options));
             generations.add(Topic::NetworkPorts(network), &(id, mac, ips, host));
         }
         if self.is_own() {
@@ -390,6 +401,7 @@ pub enum PortsBy<'a> {
     Group(&'a str),
     Device(&'a str),
     Host(&'a str),
+    Qos(&'a str),
 }
 impl IndexKey<Port> for PortsBy<'_> {}
 

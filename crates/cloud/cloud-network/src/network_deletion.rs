@@ -1,0 +1,42 @@
+//! The deletion of a network, and of what goes with it.
+
+use crate::eye::Eye;
+use crate::input::fault;
+use crate::networks::find;
+use crate::{floating, ports, sharing};
+use cloud_state::network::{Network, PortsBy, SubnetsBy, Tables};
+use cloud_state::{Ctx, Reply, State};
+use http_core::{Answer, Fault};
+
+/// `DELETE /v2.0/networks/{id}`.
+pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+    remove(&mut state.network, &Eye::of(ctx), ctx.param("id"))?;
+    Ok(Answer::empty(204))
+}
+/// Removes a network with its subnets, its unused floating addresses, and the ports of DHCP servers.
+pub fn remove(all: &mut Tables, eye: &Eye, id: &str) -> Result<(), Fault> {
+    let Network { id, project, .. } = find(all, eye, id)?.clone();
+    let own: Vec<_> = all.ports.by(PortsBy::Network(&id)).filter(|p| p.is_own()).cloned().collect();
+    for port in own {
+        match all.floating.get(&port.device).filter(|f| f.holder == port.id).cloned() {
+            Some(f) if floating::router(all, &f).is_none() => floating::remove(all, &f),
+            None if port.owner == "network:dhcp" => ports::remove(all, &port.id),
+            _ => {}
+        }
+    }
+    let ports: Vec<&str> = all.ports.by(PortsBy::Network(&id)).map(|p| p.id.as_str()).collect();
+    if !ports.is_empty() {
+        let says = format!(
+            "Unable to complete operation on network {id}. There are one or more ports still in use on the network, id for these ports is: {}.",
+            ports.join(",")
+        );
+        return Err(fault(409, "NetworkInUse", says));
+    }
+    all.subnets.remove_by(SubnetsBy::Network(&id));
+    all.networks.remove(&id);
+    sharing::forget(all, &id);
+    if all.topologies.get(&project).is_some_and(|topology| topology.network == id) {
+        all.topologies.remove(&project);
+    }
+    Ok(())
+}

@@ -1,0 +1,232 @@
+//! RBAC policies: resources that their owners share with other projects.
+//!
+//! The fields `shared` and `router:external` mean a policy for all projects. Where none is stored, it is
+//! derived from the field, so resources of format level 1 have theirs.
+
+use crate::eye::Eye;
+use crate::ids::uuid;
+use crate::input::{self, fault, forbidden, invalid};
+use crate::lists::{self, Kind};
+use crate::quotas;
+use crate::sharing::{check_unused, is_stored, owner};
+use cloud_api::network::rbac as api;
+use cloud_api::network::{One, Page, Resource};
+use cloud_api::{Created, Json, NoContent, Success};
+use cloud_state::network::{ALL_PROJECTS, Access, NetworksBy, ObjectType, QosBy, RbacBy, RbacPolicy, Tables};
+use cloud_state::vault::mac;
+use cloud_state::{Ctx, Halt, State};
+use http_core::Fault;
+
+const KIND: Kind = Kind::of::<api::RbacPolicy>(&[
+    "id",
+    "project_id",
+    "tenant_id",
+    "object_type",
+    "object_id",
+    "action",
+    "target_tenant",
+]);
+
+/// The policies that the fields of the caller's resources stand for.
+fn derived(all: &Tables, eye: &Eye) -> Vec<RbacPolicy> {
+    let mut policies = Vec::new();
+    let mut add = |object_type, object: &String, project: &String, access| {
+        if !eye.owns(project) || is_stored(all, object, access, ALL_PROJECTS) {
+            return;
+        }
+        // One that has got another target is stored under its id.
+        let id =
+            |n: usize| uuid(&mac(b"rbac policy", &[object.as_bytes(), &[access as u8], &n.to_le_bytes()]));
+        let id = (0..=all.rbac.len()).map(id).find(|id| all.rbac.get(id).is_none()).unwrap_or_default();
+        let (project, object, target) = (project.clone(), object.clone(), ALL_PROJECTS.to_owned());
+        policies.push(RbacPolicy { id, project, object_type, object, access, target });
+    };
+    for n in all.networks.by(NetworksBy::Public) {
+        for (has, access) in [(n.shared, Access::Shared), (n.is_external_for_all(), Access::External)] {
+            if has {
+                add(ObjectType::Network, &n.id, &n.project, access);
+            }
+        }
+    }
+    let qos = all.qos.by(QosBy::Shared).map(|q| (ObjectType::QosPolicy, &q.id, &q.project));
+    let pools = all.pools.iter().filter(|p| p.shared).map(|p| (ObjectType::SubnetPool, &p.id, &p.project));
+    let scopes =
+        all.scopes.iter().filter(|s| s.shared).map(|s| (ObjectType::AddressScope, &s.id, &s.project));
+    for (object_type, id, project) in qos.chain(pools).chain(scopes) {
+        add(object_type, id, project, Access::Shared);
+    }
+    policies
+}
+
+/// The value of the field that stands for a policy for all projects.
+fn is_open(all: &Tables, p: &RbacPolicy) -> bool {
+    let id = &p.object;
+    match (p.object_type, p.access) {
+        (_, Access::External) => all.networks.get(id).is_some_and(|n| n.is_external_for_all()),
+        (ObjectType::Network, _) => all.networks.get(id).is_some_and(|n| n.shared),
+        (ObjectType::QosPolicy, _) => all.qos.get(id).is_some_and(|q| q.shared),
+        (ObjectType::AddressScope, _) => all.scopes.get(id).is_some_and(|s| s.shared),
+        (ObjectType::SubnetPool, _) => all.pools.get(id).is_some_and(|p| p.shared),
+        (ObjectType::SecurityGroup, _) => is_stored(all, id, p.access, ALL_PROJECTS),
+    }
+}
+
+/// Makes the fields of a policy's resource agree with its policies.
+fn set_open(ctx: &Ctx<'_>, all: &mut Tables, p: &RbacPolicy, is_open: bool) {
+    let has_policies = all.rbac.totals(RbacBy::Object(&p.object, p.access)).count > 0;
+    macro_rules! edit {
+        ($table:ident, |$row:ident| $edit:expr) => {
+            if let Some(mut $row) = all.$table.get(&p.object).cloned() {
+                $edit;
+                all.$table.put($row);
+            }
+        };
+    }
+    match p.object_type {
+        ObjectType::Network => edit!(networks, |n| {
+            match p.access {
+                Access::Shared => n.shared = is_open,
+                Access::External => {
+                    (n.external, n.is_restricted) = (is_open || has_policies, !is_open && has_policies)
+                }
+            }
+            n.meta.touch(ctx.now);
+        }),
+        ObjectType::QosPolicy => edit!(qos, |q| q.shared = is_open),
+        ObjectType::AddressScope => edit!(scopes, |s| s.shared = is_open),
+        ObjectType::SubnetPool => edit!(pools, |pool| pool.shared = is_open),
+        ObjectType::SecurityGroup => {}
+    }
+}
+
+/// Takes one policy out, puts another of the same resource in, or both.
+fn replace(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    old: Option<&RbacPolicy>,
+    new: Option<&RbacPolicy>,
+) -> Result<(), Fault> {
+    input::require_level(state, "RBAC policies")?;
+    let (all, Some(policy)) = (&mut state.network, old.or(new)) else { return Ok(()) };
+    let mut open = is_open(all, policy);
+    if let Some(old) = old {
+        all.rbac.remove(&old.id);
+        open &= old.target != ALL_PROJECTS;
+    }
+    if let Some(new) = new {
+        let is_for_all = new.target == ALL_PROJECTS;
+        if (is_for_all || new.access == Access::External) && !Eye::of(ctx).is_admin {
+            return Err(forbidden("create_rbac_policy:target_tenant"));
+        }
+        if is_for_all && open || is_stored(all, &new.object, new.access, &new.target) {
+            return Err(fault(
+                409,
+                "DuplicateRbacPolicy",
+                "An RBAC policy already exists with those values.",
+            ));
+        }
+        all.rbac.put(new.clone());
+        open |= is_for_all;
+    }
+    set_open(ctx, all, policy, open);
+    let Some(old) = old.filter(|_| !open) else { return Ok(()) };
+    check_unused(all, old.object_type, &old.object, old.access, &old.target)?;
+    match all.networks.get(&old.object).filter(|n| old.access == Access::External && !n.external) {
+        Some(network) => crate::networks::check_no_gateways(all, network),
+        None => Ok(()),
+    }
+}
+
+const OBJECT_TYPES: [(api::ObjectType, ObjectType); 5] = [
+    (api::ObjectType::Network, ObjectType::Network),
+    (api::ObjectType::QosPolicy, ObjectType::QosPolicy),
+    (api::ObjectType::SecurityGroup, ObjectType::SecurityGroup),
+    (api::ObjectType::AddressScope, ObjectType::AddressScope),
+    (api::ObjectType::SubnetPool, ObjectType::SubnetPool),
+];
+
+fn json(p: &RbacPolicy) -> Json {
+    let (object_type, _) =
+        OBJECT_TYPES.into_iter().find(|(_, t)| *t == p.object_type).expect("all types are listed");
+    api::RbacPolicy {
+        id: p.id.clone(),
+        project_id: p.project.clone(),
+        tenant_id: p.project.clone(),
+        object_type,
+        object_id: p.object.clone(),
+        action: if p.access == Access::Shared { api::Action::Shared } else { api::Action::External },
+        target_tenant: p.target.clone(),
+    }
+    .json()
+}
+
+fn find(ctx: &Ctx<'_>, all: &Tables) -> Result<RbacPolicy, Fault> {
+    let (eye, id) = (Eye::of(ctx), ctx.param("id"));
+    let stored = all.rbac.get(id).filter(|p| eye.owns(&p.project)).cloned();
+    stored.or_else(|| derived(all, &eye).into_iter().find(|p| p.id == id)).ok_or_else(|| {
+        fault(404, "RbacPolicyNotFound", format!("RBAC policy of type unknown with ID {id} not found"))
+    })
+}
+
+/// `GET /v2.0/rbac-policies`.
+pub fn list(ctx: &Ctx<'_>, state: &State) -> Result<Success<Page<api::RbacPolicy>>, Halt> {
+    let (all, eye) = (&state.network, Eye::of(ctx));
+    let derived = derived(all, &eye);
+    let stored = eye.select(&all.rbac, [RbacBy::Project(eye.project())]);
+    let mut policies: Vec<&RbacPolicy> = stored.seek(None, true).chain(&derived).collect();
+    policies.sort_by_key(|p| &p.id);
+    Ok(Success::new(lists::page_of(ctx, &KIND, policies.into_iter().map(json).collect())?))
+}
+
+/// `GET /v2.0/rbac-policies/{id}`.
+pub fn show(ctx: &Ctx<'_>, state: &State) -> Result<Success<One<api::RbacPolicy>>, Halt> {
+    Ok(Success::new(lists::selected(ctx, json(&find(ctx, &state.network)?))))
+}
+
+/// `POST /v2.0/rbac-policies`.
+pub fn create(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    body: api::CreateRbacPolicy,
+) -> Result<Created<One<api::RbacPolicy>>, Halt> {
+    let (new, all) = (body.rbac_policy, &state.network);
+    let (_, object_type) =
+        OBJECT_TYPES.into_iter().find(|(t, _)| *t == new.object_type).expect("all types are listed");
+    let access = if new.action == api::Action::Shared { Access::Shared } else { Access::External };
+    if access == Access::External && object_type != ObjectType::Network {
+        return Err(invalid("only networks have the action access_as_external").into());
+    }
+    if !owner(all, object_type, &new.object_id).is_some_and(|project| Eye::of(ctx).owns(project)) {
+        let what = new.object_type.as_str();
+        return Err(
+            invalid(format!("{what} {} does not exist, or is another project's", new.object_id)).into()
+        );
+    }
+    let project = input::owner(ctx, new.project_id.or(new.tenant_id).as_deref())?;
+    quotas::check(all, &project, "rbac_policy", 1)?;
+    let (id, object, target) = (ctx.new_uuid(), new.object_id, new.target_tenant);
+    let policy = RbacPolicy { id, project, object_type, object, access, target };
+    replace(ctx, state, None, Some(&policy))?;
+    Ok(Created::new(json(&policy)))
+}
+
+/// `PUT /v2.0/rbac-policies/{id}`.
+pub fn update(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    body: api::UpdateRbacPolicy,
+) -> Result<Success<One<api::RbacPolicy>>, Halt> {
+    let old = find(ctx, &state.network)?;
+    let new = RbacPolicy { target: body.rbac_policy.target_tenant, ..old.clone() };
+    if new.target != old.target {
+        replace(ctx, state, Some(&old), Some(&new))?;
+    }
+    Ok(Success::new(json(&new)))
+}
+
+/// `DELETE /v2.0/rbac-policies/{id}`.
+pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
+    let policy = find(ctx, &state.network)?;
+    replace(ctx, state, Some(&policy), None)?;
+    Ok(NoContent::EMPTY)
+}
