@@ -70,6 +70,8 @@ const SCRIPTS: &[(&str, &str, Runs, u32, f64)] = &[
     ("cloud/monitoring", "cloud", Short, 5, 0.7),
     ("cloud/moves", "cloud", Long, 70, 0.8),
     ("cloud/moves_guest", "cloud", Long, 240, 1.0),
+    ("cloud/network_features", "host", Long, 40, 0.3),
+    ("cloud/network_guest", "cloud", Long, 120, 1.0),
     ("cloud/networks", "host", Short, 20, 0.3),
     ("cloud/random_networks", "host", Both, 15, 0.9),
     ("cloud/settings", "cloud", Long, 75, 0.7),

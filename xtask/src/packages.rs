@@ -68,7 +68,7 @@ pub const GUESTS: &[&str] = &[
 
 /// Small tools of the client scripts, which cannot reach apt from a network of their own.
 pub const TOOLS: &[&str] =
-    &["iproute2", "iputils-ping", "jq", "libfaketime", "keepalived", "nftables", "udhcpc"];
+    &["iproute2", "iputils-ping", "isc-dhcp-client", "jq", "libfaketime", "keepalived", "nftables", "udhcpc"];
 
 /// What makes a guest of [`guest_kernel`].
 pub const KERNEL_GUEST: &[&str] = &["cpio", "kmod", "e2fsprogs"];
