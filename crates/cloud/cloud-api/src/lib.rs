@@ -34,6 +34,7 @@ pub mod object;
 mod response;
 mod scalars;
 mod times;
+pub mod volume;
 mod wire;
 
 pub use containers::{Defaulted, Flatten, List, MapOf, NonNull, Nullable, Omit, Repeated, Rest, Selected};

@@ -554,6 +554,7 @@ impl Cloud {
         }
         compute::follow_logins(&mut self.next);
         volume::exports::follow(&mut self.next.volume);
+        volume::follow_groups(&mut self.next);
         let mut batch = Batch::default();
         self.next.stage(&self.vault, &mut batch);
         let answer = |w: &Waiting| {

@@ -1,15 +1,15 @@
 //! `POST /v3/{project_id}/volumes/{volume_id}/action`: the body's one key says what to do.
 
 use crate::attachments::{check_free, check_kept, complete, connection, end, is_service};
-use crate::common::{checked, flag, invalid, is_admin, lost, need_admin, number, whole};
+use crate::common::{checked, flag, invalid, is_admin, lost, need_admin, need_level, number, refusal, whole};
 use crate::quotas::{check, check_size};
-use crate::{exports, find, manage, moves, retype, volumes};
+use crate::{encryption, exports, find, manage, moves, reimage, retype, volumes};
 use cloud_image as image;
+use cloud_route::Act;
 use cloud_state::volume::status::settle;
 use cloud_state::volume::{Attachment, AttachmentsBy, Bond, CopyStatus, SnapshotsBy, Status, Task, Volume};
 use cloud_state::{Ctx, Reply, State};
 use http_core::{Answer, Fault, Fields};
-use levels::CloudLevel;
 use serde_json::{Map, Value, json};
 
 /// The actions that a volume takes while it moves to another pool.
@@ -99,7 +99,10 @@ pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         "revert" if ctx.is_from(40) => revert(ctx, state, v, f),
         "os-migrate_volume" => retype::migrate(ctx, state, v, f),
         "os-unmanage" => manage::unmanage_volume(ctx, state, &v),
-        "os-reimage" | "os-migrate_volume_completion" => Err(Fault::absent("this action of volumes").into()),
+        "os-reimage" if ctx.is_from(68) => {
+            Act(reimage::action).run(ctx, state, v, (name, value.clone()), refusal)
+        }
+        "os-migrate_volume_completion" => Err(Fault::absent("this action of volumes").into()),
         _ => Err(Fault::bad_request(format!("There is no such action: {name:.50}")).into()),
     }
 }
@@ -181,6 +184,7 @@ fn bond(ctx: &Ctx<'_>, v: &Volume, id: String) -> Attachment {
     }
 }
 fn initialize_connection(ctx: &Ctx<'_>, state: &mut State, v: &Volume, f: Fields<'_>) -> Reply {
+    encryption::check_connectable(v)?;
     let a = state.volume.attachments.by(AttachmentsBy::Volume(&v.id)).next();
     let a = a.cloned().unwrap_or_else(|| bond(ctx, v, String::new()));
     let mut grant = String::new();
@@ -255,6 +259,10 @@ fn detach(ctx: &Ctx<'_>, state: &mut State, v: &Volume, f: Fields<'_>) -> Reply 
         exports::revoke_connectors(&mut state.volume, &v.id);
     }
     exports::wait(&state.volume, &v.id)?;
+    // As in Cinder, this ends an error. One of the cloud's own work has a reason, and stays.
+    if v.status == Status::Error && v.why.is_none() {
+        state.volume.save(Volume { status: Status::InUse, ..v.clone() });
+    }
     end(&mut state.volume, ctx.now.into(), &a.id);
     Ok(Answer::empty(202))
 }
@@ -288,8 +296,8 @@ fn reset(ctx: &Ctx<'_>, state: &mut State, mut v: Volume, f: Fields<'_>) -> Repl
         v.status =
             status.ok_or_else(|| Fault::bad_request(format!("Must specify a valid status, not {word}")))?;
         v.task = None;
-        if v.status == Status::ErrorManaging && state.level() < CloudLevel::V2 {
-            return Err(Fault::conflict("This status needs format level 2.").into());
+        if matches!(v.status, Status::ErrorManaging | Status::Downloading) {
+            need_level(state)?;
         }
         if v.placement.backend.is_none() && v.status != Status::Error {
             return Err(
@@ -312,6 +320,7 @@ fn reset(ctx: &Ctx<'_>, state: &mut State, mut v: Volume, f: Fields<'_>) -> Repl
 }
 
 fn upload(ctx: &Ctx<'_>, state: &mut State, v: Volume, f: Fields<'_>) -> Reply {
+    encryption::need_plain(&v, "become an image, which would hold its data in the clear")?;
     let force = flag(f, "force")?.unwrap_or(false);
     let is_free = v.status == Status::Available || force && v.status == Status::InUse;
     if !is_free {

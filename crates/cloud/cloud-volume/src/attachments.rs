@@ -5,7 +5,7 @@
 
 use crate::common::{answer_list, body, listable, lost, sees, whole};
 use crate::scheduler::secret_for_nova;
-use crate::{exports, find};
+use crate::{encryption, exports, find};
 use cloud_state::identity::Token;
 use cloud_state::list::Candidates;
 use cloud_state::volume::status::settle;
@@ -63,7 +63,7 @@ pub fn connection(
         ("discard", json!(true)),
         ("qos_specs", json!(front_end_qos(all, v))),
         ("access_mode", json!(mode)),
-        ("encrypted", json!(false)),
+        ("encrypted", json!(v.encryption.is_some())),
         ("cacheable", json!(false)),
         ("attachment_id", json!(a.id)),
     ];
@@ -155,6 +155,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let body = body(ctx, "attachment")?;
     let f = Fields(&body);
     let v = find::volume(ctx, state, f.need_text("volume_uuid", 1..=255)?)?.clone();
+    encryption::check_connectable(&v)?;
     let id = ctx.new_uuid();
     // The request has made it, and has waited for the gateways.
     if let Some(a) = state.volume.attachments.get(&id).cloned() {
@@ -211,6 +212,7 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let connector = Fields(&body).need_object("connector")?;
     connect(&mut a, connector)?;
     let v = state.volume.volumes.get(&a.volume).ok_or_else(|| lost("Volume", &a.volume))?.clone();
+    encryption::check_connectable(&v)?;
     exports::connect(ctx, &mut state.volume, &v, &a, connector)?;
     state.volume.attachments.put(a.clone());
     settle(&mut state.volume, ctx.now.into(), &v.id);

@@ -7,8 +7,10 @@ use crate::common::{
 use crate::quotas::check;
 use crate::{find, volumes};
 use cloud_state::list::Candidates;
-use cloud_state::volume::status::hold;
-use cloud_state::volume::{Backup, BackupsBy, CopyStatus, Status, Tables, Task, Volume};
+use cloud_state::volume::status::{hold, is_wanted};
+use cloud_state::volume::{
+    Backup, BackupEncryption, BackupsBy, CopyStatus, SnapshotsBy, Status, Tables, Task, Volume,
+};
 use cloud_state::{Ctx, Reply, State};
 use http_core::{Answer, Fault, Fields};
 use serde_json::{Value, json};
@@ -39,7 +41,7 @@ fn full_json(ctx: &Ctx<'_>, state: &State, b: &Backup) -> Value {
         body["user_id"] = b.user.as_str().into();
     }
     if ctx.is_from(64) {
-        body["encryption_key_id"] = Value::Null;
+        body["encryption_key_id"] = b.encryption.as_ref().map(|e| e.key.id.as_str()).into();
     }
     body
 }
@@ -140,6 +142,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         metadata: metadata(f, "metadata")?.filter(|_| ctx.is_from(43)).unwrap_or_default(),
         meta: meta(&v),
         image_metadata: v.image_metadata.clone(),
+        encryption: v.encryption.clone().map(|key| BackupEncryption { key, volume_type: v.kind.clone() }),
         created: now,
         updated: None,
     };
@@ -181,6 +184,14 @@ fn begin_delete(ctx: &Ctx<'_>, state: &mut State, b: Backup, force: bool) -> Res
     if !matches!(b.status, CopyStatus::Available | CopyStatus::Error | CopyStatus::ErrorDeleting) && !force {
         return Err(Fault::bad_request("Invalid backup: Backup status must be available or error"));
     }
+    // The data go with the last record that names them.
+    if state.volume.backups.totals(BackupsBy::Data(&b.base, &b.mark)).count > 1 {
+        if is_wanted(&state.volume, &b.id) {
+            return Err(Fault::bad_request("Invalid backup: It is being restored."));
+        }
+        state.volume.drop_row::<Backup>(&b.id);
+        return Ok(());
+    }
     let now = ctx.now.into();
     let status = CopyStatus::Deleting;
     state.volume.save(Backup { status, is_busy: true, since: now, why: None, updated: Some(now), ..b });
@@ -209,6 +220,21 @@ pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let status = status.ok_or_else(|| Fault::bad_request("Must specify a valid status"))?;
     state.volume.save(Backup { status, is_busy: false, updated: Some(ctx.now.into()), ..b });
     Ok(Answer::empty(202))
+}
+
+/// A restore writes the bytes as they were stored, so the volume takes the backup's key.
+fn check_keys(all: &Tables, b: &Backup, v: &Volume) -> Result<(), Fault> {
+    let why = match (&b.encryption, &v.encryption) {
+        (Some(_), None) | (None, Some(_)) => "Either both it and the backup must be encrypted, or neither.",
+        (Some(saved), Some(key))
+            if saved.key != *key
+                && (all.snapshots.totals(SnapshotsBy::Volume(&v.id)).count > 0 || is_wanted(all, &v.id)) =>
+        {
+            "It has snapshots or is being copied, and the backup has another key."
+        }
+        _ => return Ok(()),
+    };
+    Err(Fault::bad_request(format!("Invalid volume: {why}")))
 }
 
 /// `POST /v3/{project_id}/backups/{backup_id}/restore`: into a volume, or into a new one.
@@ -247,6 +273,7 @@ pub fn restore(ctx: &Ctx<'_>, state: &mut State) -> Reply {
                 );
                 return Err(Fault::bad_request(says).into());
             }
+            check_keys(&state.volume, &b, &v)?;
             hold(&mut state.volume, &b.id);
             v
         }

@@ -1,8 +1,10 @@
 //! The service itself: versions, zones, extensions.
 
-use crate::common::ZONE;
-use cloud_state::{Ctx, Reply, State};
-use http_core::{Answer, Fault};
+use crate::common::{ZONE, need_admin};
+use cloud_api::Success;
+use cloud_api::volume::volumes::ClusterList;
+use cloud_state::{Ctx, Halt, Reply, State};
+use http_core::Answer;
 use serde_json::{Value, json};
 
 fn versions_json(ctx: &Ctx<'_>) -> Value {
@@ -48,6 +50,29 @@ pub fn extensions(_: &Ctx<'_>, _: &State) -> Reply {
         ("SnapshotUnmanage", "os-snapshot-unmanage", "Snapshots go, and stay in their images."),
         ("Backups", "backups", "Backups of volumes."),
         ("VolumeTypeAccess", "os-volume-type-access", "Types for some projects only."),
+        ("Hosts", "os-hosts", "Backends, and what projects have on them."),
+        ("Services", "os-services", "Backends are enabled and disabled."),
+        ("ExtendedServices", "os-extended-services", "Services show why they are disabled."),
+        ("Capabilities", "capabilities", "What a backend can do."),
+        ("Scheduler_stats", "scheduler-stats", "Pools, and their room."),
+        ("AvailabilityZones", "os-availability-zone", "The zones of volumes."),
+        ("AdminActions", "os-admin-actions", "Administrators reset, migrate and delete by force."),
+        ("VolumeActions", "os-volume-actions", "Volumes are attached, extended, retyped and reimaged."),
+        ("SnapshotActions", "os-snapshot-actions", "Owners report the progress of snapshots."),
+        ("Quota_classes", "os-quota-class-sets", "Default limits."),
+        ("Qos_specs_manage", "qos-specs", "Limits of speed."),
+        ("TypesManage", "os-types-manage", "Types are made, changed and deleted."),
+        ("TypesExtraSpecs", "os-types-extra-specs", "What types ask of backends."),
+        ("VolumeTypeEncryption", "encryption", "Encrypted types."),
+        ("VolumeEncryptionMetadata", "os-volume-encryption-metadata", "How a volume is encrypted."),
+        ("VolumeHostAttribute", "os-vol-host-attr", "Volumes show their backends."),
+        ("VolumeMigStatusAttribute", "os-vol-mig-status-attr", "Volumes show their migrations."),
+        ("VolumeTenantAttribute", "os-vol-tenant-attr", "Volumes show their projects."),
+        (
+            "ExtendedSnapshotAttributes",
+            "os-extended-snapshot-attributes",
+            "Snapshots show project and progress.",
+        ),
     ];
     let one = |(name, alias, says): &(&str, &str, &str)| {
         let updated = "2013-10-03T00:00:00+00:00";
@@ -60,10 +85,12 @@ pub fn filters(ctx: &Ctx<'_>, _: &State) -> Reply {
     const ALL: &[(&str, &str)] = &[
         (
             "volume",
-            "name status metadata bootable availability_zone size created_at updated_at consumes_quota",
+            "name status metadata bootable availability_zone size created_at updated_at consumes_quota group_id",
         ),
         ("backup", "name status volume_id"),
         ("snapshot", "name status volume_id metadata availability_zone consumes_quota"),
+        ("group", "name"),
+        ("group_snapshot", "name status group_id"),
         ("attachment", "volume_id status instance_id attach_status"),
         ("message", "resource_uuid resource_type event_id request_id message_level"),
         ("pool", "name volume_type"),
@@ -76,11 +103,8 @@ pub fn filters(ctx: &Ctx<'_>, _: &State) -> Reply {
     Ok(Answer::json(200, &json!({"resource_filters": all.collect::<Value>()})))
 }
 
-/// Stock has these, and this release does not.
-pub fn absent(_: &Ctx<'_>, _: &State) -> Reply {
-    Err(Fault::absent("this part of the volume API").into())
-}
-/// The same for changes.
-pub fn absent_change(_: &Ctx<'_>, _: &mut State) -> Reply {
-    Err(Fault::absent("this part of the volume API").into())
+/// `GET /v3/{project_id}/clusters`, with or without `/detail`. Each backend is a service of its own.
+pub fn clusters(ctx: &Ctx<'_>, _: &State) -> Result<Success<ClusterList>, Halt> {
+    need_admin(ctx, "clusters:get_all")?;
+    Ok(Success::new(ClusterList { clusters: Vec::new() }))
 }

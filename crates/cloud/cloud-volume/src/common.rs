@@ -1,6 +1,7 @@
 //! Common to all files of this folder: rights over a thing, bodies, lists, links.
 
 use crate::filters::{self, Filtered};
+use cloud_api::{Invalid, Link, Relation, Render};
 use cloud_state::index::IndexKey;
 use cloud_state::list::Candidates;
 use cloud_state::storage::DEFAULT_BACKEND;
@@ -9,8 +10,9 @@ use cloud_state::vault::mac;
 use cloud_state::volume::Metadata;
 use cloud_state::{Ctx, Reply, State, list, uuid_of};
 use http_core::query::parse_bool;
-use http_core::{Answer, Cut, Fault, Fields};
-use serde_json::{Map, Value, json};
+use http_core::{Answer, Cut, Fault, Fields, Paging};
+use levels::CloudLevel;
+use serde_json::{Map, Value};
 
 /// The one availability zone, with the name that compute's first zone has.
 pub const ZONE: &str = "nova";
@@ -65,6 +67,30 @@ pub fn lost(what: &str, id: &str) -> Fault {
 }
 pub fn invalid(what: impl std::fmt::Display) -> Fault {
     Fault::bad_request(format!("Invalid input received: {what}"))
+}
+
+/// Cinder's words for a body or a query that does not fit its form.
+pub fn refusal(Invalid { field, value, reason, .. }: Invalid) -> Fault {
+    match field {
+        Some(field) => {
+            Fault::bad_request(format!("Invalid input for field/attribute {field}. Value: {value}. {reason}"))
+        }
+        None => Fault::bad_request(reason),
+    }
+}
+/// Refuses what the records cannot hold yet.
+pub fn need_level(state: &State) -> Result<(), Fault> {
+    if state.level() < CloudLevel::V2 {
+        return Err(Fault::conflict("This needs format level 2: finalize the upgrade first."));
+    }
+    Ok(())
+}
+/// Refuses another zone than the one that there is.
+pub fn check_zone(zone: Option<&str>) -> Result<(), Fault> {
+    match zone {
+        None | Some(ZONE | "") => Ok(()),
+        Some(zone) => Err(Fault::bad_request(format!("Availability zone '{zone}' is invalid."))),
+    }
 }
 
 /// The object under `name` in the body. It must be there.
@@ -139,14 +165,38 @@ pub fn checked(all: &Map<String, Value>) -> Result<Metadata, Fault> {
 }
 
 /// Links to a thing: `things` is the part of the path.
+pub fn links_of(ctx: &Ctx<'_>, project: &str, things: &str, id: &str) -> Vec<Link> {
+    vec![
+        Link { rel: Relation::Itself, href: format!("{}/v3/{project}/{things}/{id}", ctx.root) },
+        Link { rel: Relation::Bookmark, href: format!("{}/{project}/{things}/{id}", ctx.root) },
+    ]
+}
+/// The same as JSON.
 pub fn links(ctx: &Ctx<'_>, project: &str, things: &str, id: &str) -> Value {
-    json!([
-        {"rel": "self", "href": format!("{}/v3/{project}/{things}/{id}", ctx.root)},
-        {"rel": "bookmark", "href": format!("{}/{project}/{things}/{id}", ctx.root)},
-    ])
+    Vec::<Link>::render(links_of(ctx, project, things, id), ctx.minor())
 }
 
-/// `{"volumes": [...]}`: filtered, sorted and in pages. `what` is in the message when the marker is unknown.
+/// The page that the query wants, filtered and sorted, and the link to the next one. As in Cinder, each full
+/// page has that link, also the last. `what` is in the message when the marker is unknown.
+pub fn page<T: Filtered, V>(
+    ctx: &Ctx<'_>,
+    state: &State,
+    what: &str,
+    all: &Candidates<'_, T>,
+    show: impl Fn(&T) -> V,
+) -> Result<(Vec<V>, Option<Vec<Link>>), Fault> {
+    let matches = filters::parse::<T>(ctx, &state.volume)?;
+    let marker = ctx.request.query("marker").and_then(|id| all.get(&id));
+    let Some(Cut { items, .. }) = list::page(ctx.request, all, &matches, marker, PAGE_MAX)? else {
+        return Err(lost(what, &ctx.request.query("marker").unwrap_or_default()));
+    };
+    let is_full = items.len() == Paging::of(ctx.request, PAGE_MAX)?.limit;
+    let next = |last: &&T| vec![Link { rel: Relation::Next, href: ctx.next_url(last.id()) }];
+    let links = items.last().filter(|_| is_full).map(next);
+    Ok((items.into_iter().map(show).collect(), links))
+}
+
+/// `{"volumes": [...]}`: a [`page`], with the count of all if the query wants it.
 pub fn answer_list<T: Filtered>(
     ctx: &Ctx<'_>,
     state: &State,
@@ -155,17 +205,14 @@ pub fn answer_list<T: Filtered>(
     all: Candidates<'_, T>,
     show: impl Fn(&T) -> Value,
 ) -> Reply {
-    let matches = filters::parse(ctx, &state.volume)?;
-    let marker = ctx.request.query("marker").and_then(|id| all.get(&id));
-    let Some(Cut { items, more }) = list::page(ctx.request, &all, &matches, marker, PAGE_MAX)? else {
-        return Err(lost(what, &ctx.request.query("marker").unwrap_or_default()).into());
-    };
+    let (items, links) = page(ctx, state, what, &all, show)?;
     let mut body = Map::new();
-    body.insert(name.to_owned(), items.iter().map(|t| show(t)).collect::<Vec<_>>().into());
-    if let Some(last) = items.last().filter(|_| more) {
-        body.insert(format!("{name}_links"), json!([{"rel": "next", "href": ctx.next_url(last.id())}]));
+    body.insert(name.to_owned(), items.into());
+    if let Some(links) = links {
+        body.insert(format!("{name}_links"), Vec::<Link>::render(links, ctx.minor()));
     }
     if ctx.is_from(45) && ctx.request.switch("with_count")? {
+        let matches = filters::parse::<T>(ctx, &state.volume)?;
         body.insert("count".into(), all.iter().filter(|t| matches(t)).count().into());
     }
     Ok(Answer::json(200, &Value::Object(body)))

@@ -9,7 +9,8 @@ use crate::literal;
 use cloud_state::list::Listed;
 use cloud_state::storage::Backend;
 use cloud_state::volume::{
-    Attachment, Backup, Metadata, Qos, Snapshot, Tables, Transfer, Volume, VolumeType,
+    Attachment, Backup, Group, GroupSnapshot, GroupType, Metadata, Qos, Snapshot, Tables, Transfer, Volume,
+    VolumeType,
 };
 use cloud_state::{Ctx, When};
 use http_core::Fault;
@@ -17,8 +18,18 @@ use http_core::query::{Comparison, boolean};
 use std::collections::BTreeMap;
 
 /// Keys of a query that are no filters on a column.
-const NOT_FILTERS: &[&str] =
-    &["limit", "marker", "offset", "sort", "sort_key", "sort_dir", "with_count", "all_tenants", "is_public"];
+const NOT_FILTERS: &[&str] = &[
+    "limit",
+    "marker",
+    "offset",
+    "sort",
+    "sort_key",
+    "sort_dir",
+    "with_count",
+    "all_tenants",
+    "is_public",
+    "list_volume",
+];
 
 /// A column of a record, with the way to compare it.
 pub enum Column<T> {
@@ -143,7 +154,9 @@ impl Filtered for Volume {
             "source_volid" => Word(|v| v.source.as_deref()),
             "availability_zone" => Word(|_| Some(ZONE)),
             "service_uuid" => Service(|v| &v.id),
-            "group_id" | "consistencygroup_id" | "replication_status" => Word(|_| None),
+            "group_id" => Word(|v| v.group.as_deref()),
+            "encryption_key_id" => Word(|v| v.encryption.as_ref().map(|key| key.id.as_str())),
+            "consistencygroup_id" | "replication_status" => Word(|_| None),
             "migration_status" => Migration(|v| &v.id),
             "host" => Host(|v| &v.id),
             "size" => Number(|v| v.size),
@@ -172,7 +185,8 @@ impl Filtered for Snapshot {
             "volume_id" => Word(|s| Some(&s.volume)),
             "volume_type_id" => Word(|s| Some(&s.kind)),
             "availability_zone" => Word(|_| Some(ZONE)),
-            "group_snapshot_id" | "cgsnapshot_id" => Word(|_| None),
+            "group_snapshot_id" => Word(|s| s.group_snapshot.as_deref()),
+            "cgsnapshot_id" => Word(|_| None),
             "host" => Host(|s| &s.volume),
             "size" | "volume_size" => Number(|s| s.size),
             "consumes_quota" | "use_quota" => Bool(|_| true),
@@ -261,6 +275,53 @@ impl Filtered for Qos {
             "id" => Word(|q| Some(&q.id)),
             "name" => Text(|q| Some(&q.name)),
             "consumer" => Word(|q| Some(&q.consumer)),
+            _ => return None,
+        };
+        Some(column)
+    }
+}
+
+impl Filtered for Group {
+    fn column(key: &str) -> Option<Column<Group>> {
+        let column: Column<Group> = match key {
+            "id" => Word(|g| Some(&g.id)),
+            "name" => Text(|g| g.name.as_deref()),
+            "description" => Text(|g| g.description.as_deref()),
+            "status" => Word(|g| Some(g.status.word())),
+            "project_id" => Word(|g| Some(&g.project)),
+            "group_type_id" => Word(|g| Some(&g.group_type)),
+            "group_snapshot_id" => Word(|g| g.source_snapshot.as_deref()),
+            "source_group_id" => Word(|g| g.source_group.as_deref()),
+            "availability_zone" => Word(|_| Some(ZONE)),
+            _ => return None,
+        };
+        Some(column)
+    }
+}
+
+impl Filtered for GroupSnapshot {
+    fn column(key: &str) -> Option<Column<GroupSnapshot>> {
+        let column: Column<GroupSnapshot> = match key {
+            "id" => Word(|s| Some(&s.id)),
+            "name" => Text(|s| s.name.as_deref()),
+            "description" => Text(|s| s.description.as_deref()),
+            "status" => Word(|s| Some(s.status.word())),
+            "project_id" => Word(|s| Some(&s.project)),
+            "group_id" => Word(|s| Some(&s.group)),
+            "group_type_id" => Word(|s| Some(&s.group_type)),
+            _ => return None,
+        };
+        Some(column)
+    }
+}
+
+impl Filtered for GroupType {
+    // Cinder refuses no filter here.
+    const STRICT_FROM: u16 = u16::MAX;
+    fn column(key: &str) -> Option<Column<GroupType>> {
+        let column: Column<GroupType> = match key {
+            "id" => Word(|t| Some(&t.id)),
+            "name" => Text(|t| Some(&t.name)),
             _ => return None,
         };
         Some(column)

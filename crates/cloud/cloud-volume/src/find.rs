@@ -1,7 +1,7 @@
-//! Volumes, snapshots and backups by their ids, if the caller may see them.
+//! Volumes, snapshots, backups and groups by their ids, if the caller may see them.
 
 use crate::common::{lost, sees};
-use cloud_state::volume::{Backup, Snapshot, Volume};
+use cloud_state::volume::{Backup, Group, GroupSnapshot, Snapshot, Volume};
 use cloud_state::{Ctx, State};
 use http_core::Fault;
 
@@ -21,4 +21,16 @@ pub fn snapshot<'s>(ctx: &Ctx<'_>, state: &'s State, id: &str) -> Result<&'s Sna
 pub fn backup<'s>(ctx: &Ctx<'_>, state: &'s State, id: &str) -> Result<&'s Backup, Fault> {
     let backup = state.volume.backups.get(id).filter(|b| sees(ctx, &b.project));
     backup.ok_or_else(|| lost("Backup", id))
+}
+
+/// A group that the caller may see.
+pub fn group<'s>(ctx: &Ctx<'_>, state: &'s State, id: &str) -> Result<&'s Group, Fault> {
+    let group = state.volume.groups.get(id).filter(|g| sees(ctx, &g.project));
+    group.ok_or_else(|| lost("Group", id))
+}
+
+/// A group snapshot that the caller may see.
+pub fn group_snapshot<'s>(ctx: &Ctx<'_>, state: &'s State, id: &str) -> Result<&'s GroupSnapshot, Fault> {
+    let snapshot = state.volume.group_snapshots.get(id).filter(|s| sees(ctx, &s.project));
+    snapshot.ok_or_else(|| lost("GroupSnapshot", id))
 }

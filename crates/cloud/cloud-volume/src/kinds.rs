@@ -5,7 +5,7 @@ use crate::common::{
 };
 use cloud_state::list::Candidates;
 use cloud_state::vault::mac;
-use cloud_state::volume::{Metadata, Tables, TypesBy, VolumeType, VolumesBy};
+use cloud_state::volume::{GroupsBy, Metadata, Tables, TypesBy, VolumeType, VolumesBy};
 use cloud_state::{Ctx, Reply, State, When};
 use http_core::{Answer, Fault, Fields};
 use serde_json::{Map, Value, json};
@@ -54,6 +54,18 @@ fn by_name<'s>(all: &'s Tables, name: &str) -> Option<&'s VolumeType> {
     all.types.by(TypesBy::Name(name)).next()
 }
 
+/// The default of the caller's project, or else the cloud's.
+fn default<'s>(ctx: &Ctx<'_>, all: &'s Tables) -> Option<&'s VolumeType> {
+    let own = ctx.caller().project().and_then(|project| all.default_types.get(project));
+    own.map_or_else(|| by_name(all, DEFAULT), |own| all.types.get(&own.volume_type))
+}
+
+/// True if volumes have this type, or are on their way to it.
+pub fn has_volumes(all: &Tables, id: &str) -> bool {
+    all.volumes.totals(VolumesBy::Type(id)).count > 0
+        || all.moves.iter().any(|m| m.volume_type.as_deref() == Some(id))
+}
+
 /// The type of a new volume: the one that is asked for, that of its source (by its id), or the usual one.
 pub fn choose<'s>(
     ctx: &Ctx<'_>,
@@ -72,17 +84,18 @@ pub fn choose<'s>(
             })
         }
         (None, Some(id)) => all.types.get(id).ok_or_else(|| lost("Volume type", id)),
-        (None, None) => by_name(all, DEFAULT).ok_or_else(|| invalid("there is no default volume type")),
+        (None, None) => default(ctx, all).ok_or_else(|| invalid("there is no default volume type")),
     }
 }
 
 fn find<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<&'s VolumeType, Fault> {
     let id = ctx.param("type_id");
     let all = &state.volume;
-    let found = if id == "default" { by_name(all, DEFAULT) } else { all.types.get(id) };
+    let found = if id == "default" { default(ctx, all) } else { all.types.get(id) };
     found.filter(|t| is_open(ctx, t)).ok_or_else(|| lost("Volume type", id))
 }
-fn find_own(ctx: &Ctx<'_>, state: &State) -> Result<VolumeType, Fault> {
+/// The path's type, for an administrator.
+pub fn find_own(ctx: &Ctx<'_>, state: &State) -> Result<VolumeType, Fault> {
     need_admin(ctx, "volume_extension:types_manage")?;
     find(ctx, state).cloned()
 }
@@ -167,14 +180,15 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let kind = find_own(ctx, state)?;
     let all = &mut state.volume;
-    let is_awaited = all.moves.iter().any(|m| m.volume_type.as_ref() == Some(&kind.id));
-    if is_awaited || all.volumes.by(VolumesBy::Type(&kind.id)).next().is_some() {
-        let says = format!("Target volume type is still in use. Volume Type {} has volumes.", kind.id);
+    if has_volumes(all, &kind.id) || all.groups.totals(GroupsBy::VolumeType(&kind.id)).count > 0 {
+        let says =
+            format!("Target volume type is still in use. Volume Type {} has volumes or groups.", kind.id);
         return Err(Fault::bad_request(says).into());
     }
-    if kind.name == DEFAULT {
+    if kind.name == DEFAULT || all.default_types.iter().any(|d| d.volume_type == kind.id) {
         return Err(Fault::bad_request("The volume type that others default to cannot be deleted.").into());
     }
+    all.encryption_specs.remove(&kind.id);
     all.types.remove(&kind.id);
     Ok(Answer::empty(202))
 }
@@ -265,9 +279,4 @@ pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     }
     state.volume.types.put(kind);
     Ok(Answer::empty(202))
-}
-/// `GET .../encryption`: no type has any.
-pub fn encryption(ctx: &Ctx<'_>, state: &State) -> Reply {
-    find_own(ctx, state)?;
-    Ok(Answer::json(200, &json!({})))
 }

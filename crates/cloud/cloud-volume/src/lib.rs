@@ -8,6 +8,8 @@
 //! - [`settings`]: changes of backends and pools. [`scheduler`]: the backend for a volume. `services`:
 //!   backends as Cinder shows them.
 //! - `retype`, [`moves`]: a volume goes to another type or backend. `manage`: foreign images.
+//! - `groups`, with their types and snapshots. `encryption`: encrypted types, and keys. `default_types`.
+//! - `reimage`: an image replaces what a volume holds. `records`: export and import of backups.
 //! - `find`: things by their ids.
 //! - `filters` (with `literal`): what lists are filtered by. `messages`: those for users.
 //! - `work`: the orders of the records, and their ends ([`cloud_state::jobs`]).
@@ -17,17 +19,18 @@
 //!
 //! In Ceph everything has the names and shapes that Cinder gives: `volume-<id>`, its snapshots
 //! `snapshot-<id>`, its backups `volume-<id>.backup.<id>`.
-//!
-//! Not here yet: groups, encrypted types.
 
 mod actions;
 mod attachments;
 mod backups;
 mod cloud;
 mod common;
+mod default_types;
+mod encryption;
 pub mod exports;
 mod filters;
 mod find;
+mod groups;
 mod kinds;
 mod literal;
 mod manage;
@@ -38,6 +41,8 @@ pub mod moves;
 mod policy;
 mod qos;
 mod quotas;
+mod records;
+mod reimage;
 mod retype;
 mod routes;
 pub mod scheduler;
@@ -53,8 +58,12 @@ mod work;
 
 pub use cloud_state::volume::Origin;
 pub use cloud_state::volume::{Content, FoundImage, Login, Order, Saved, is_internal_snapshot, target_name};
+pub use cloud_state::volume::{HEADER_BYTES, VolumeKey, image_bytes};
+pub use encryption::passphrase;
+pub use groups::progress::follow_groups;
 pub use kinds::begin;
 pub use metrics::GAUGES;
+pub use reimage::{begin_reimage, check_reimage};
 pub use server_snapshots::{delete_snapshot_of, snapshot_for};
 pub use servers::{
     Access, Disk, Readiness, access, attached, begin_detaching, connect, create_for, detach, of_server,
@@ -80,7 +89,7 @@ pub const SERVICE: Service = Service {
         max: Microversion(3, 70),
     }),
     routes: routes::ROUTES,
-    absent: &[],
+    absent: routes::ABSENT,
     rules: policy::RULES,
     jobs: work::jobs,
     finished: work::finished,

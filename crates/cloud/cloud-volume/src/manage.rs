@@ -3,10 +3,10 @@
 //!
 //! A request reads the pool before it changes anything, so a wrong name or a full quota is refused at once.
 
-use crate::common::{ZONE, body, flag, invalid, metadata, need_admin, words};
+use crate::common::{body, check_zone, flag, invalid, metadata, need_admin, need_level, words};
 use crate::quotas::{check, check_size};
 use crate::retype::{backend_at, check_backend};
-use crate::{find, kinds, snapshots, volumes, work};
+use crate::{encryption, find, kinds, snapshots, volumes, work};
 use cloud_state::storage::{CephPool, Location};
 use cloud_state::volume::status::is_wanted;
 use cloud_state::volume::{
@@ -15,19 +15,19 @@ use cloud_state::volume::{
 };
 use cloud_state::{Ctx, Done, Halt, Reply, State, Work};
 use http_core::{Answer, Fault, Fields};
-use levels::CloudLevel;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 const MANAGED: &str = "already managed";
 const PAGE_MAX: usize = 1000;
 
-fn gib(bytes: u64) -> u64 {
+/// The whole GiB that hold so many bytes.
+pub fn gib(bytes: u64) -> u64 {
     bytes.div_ceil(1 << 30).max(1)
 }
 
 /// The images of a pool, or the one with this name.
-fn inventory(ctx: &Ctx<'_>, pool: &CephPool, only: Option<&str>) -> Result<Vec<FoundImage>, Halt> {
+pub fn inventory(ctx: &Ctx<'_>, pool: &CephPool, only: Option<&str>) -> Result<Vec<FoundImage>, Halt> {
     match ctx.work(Work::Inventory { pool: pool.clone(), only: only.map(str::to_owned) })? {
         Done::Inventory(Ok(images)) => Ok(images),
         Done::Inventory(Err(why)) => Err(Fault::busy(format!("The pool cannot be read: {why}")).into()),
@@ -190,9 +190,7 @@ pub fn list_snapshots(ctx: &Ctx<'_>, state: &State) -> Reply {
 fn reference<'f>(ctx: &Ctx<'_>, state: &State, f: Fields<'f>, rule: &str) -> Result<&'f str, Fault> {
     check_path(ctx)?;
     need_admin(ctx, rule)?;
-    if state.level() < CloudLevel::V2 {
-        return Err(Fault::conflict("This needs format level 2: finalize the upgrade first."));
-    }
+    need_level(state)?;
     let name = f.get("ref").and_then(|reference| reference.as_str().or(reference["source-name"].as_str()));
     let name = name.filter(|name| (1..=255).contains(&name.len()));
     name.ok_or_else(|| invalid("'ref' must contain a source-name of 1 to 255 bytes."))
@@ -213,10 +211,11 @@ pub fn manage_volume(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let f = Fields(&body);
     let name = reference(ctx, state, f, "volume_extension:volume_manage")?;
     let backend = backend_at(state, f.text("host", 0..=255)?)?;
-    if let Some(zone) = f.text("availability_zone", 0..=255)?.filter(|z| *z != ZONE && !z.is_empty()) {
-        return Err(Fault::bad_request(format!("Availability zone '{zone}' is invalid.")).into());
-    }
+    check_zone(f.text("availability_zone", 0..=255)?)?;
     let kind = kinds::choose(ctx, state, f.text("volume_type", 0..=255)?.filter(|t| !t.is_empty()), None)?;
+    if encryption::is_encrypted(&state.volume, kind)? {
+        return Err(invalid("An image that was made elsewhere cannot get an encrypted type.").into());
+    }
     let mut v = Volume {
         name: words(f, "name")?,
         description: words(f, "description")?,
@@ -250,6 +249,7 @@ pub fn manage_snapshot(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let name = reference(ctx, state, f, "snapshot_extension:snapshot_manage")?;
     let v = find::volume(ctx, state, f.need_text("volume_id", 1..=255)?)?;
     snapshots::check_volume(state, v, true)?;
+    encryption::need_plain(v, "take in a snapshot, which may have another key")?;
     let at = state.volume.location(&v.id).ok_or_else(|| invalid("The volume has no backend."))?;
     let found = find_image(ctx, &at)?.snapshots.into_iter().find(|(other, _)| other == name);
     let size = match found {
@@ -266,6 +266,7 @@ pub fn manage_snapshot(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 /// The action `os-unmanage`: the record goes, and the image stays.
 pub fn unmanage_volume(ctx: &Ctx<'_>, state: &mut State, v: &Volume) -> Reply {
     need_admin(ctx, "volume_extension:volume_unmanage")?;
+    encryption::need_plain(v, "be unmanaged: its key would be lost")?;
     let all = &mut state.volume;
     let is_bound = all.attachments.by(AttachmentsBy::Volume(&v.id)).next().is_some()
         || all.snapshots.by(SnapshotsBy::Volume(&v.id)).next().is_some()

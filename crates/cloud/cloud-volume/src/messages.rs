@@ -26,7 +26,7 @@ impl Message {
         json!({
             "id": self.id, "event_id": self.event, "user_message": self.text, "message_level": "ERROR",
             "created_at": self.created.micros(), "guaranteed_until": When::from(ctx.now + KEPT).micros(),
-            "request_id": null, "links": links(ctx, &self.project, "messages", &self.id),
+            "request_id": "", "links": links(ctx, &self.project, "messages", &self.id),
             "resource_type": self.resource_type, "resource_uuid": self.id,
         })
     }

@@ -17,7 +17,7 @@ const LIMITS: &[(&str, i64)] = &[
     ("backups", 10),
     ("backup_gigabytes", 1000),
 ];
-/// Of groups, which clients expect in the list.
+/// Of groups. It is the last in lists.
 const GROUPS: (&str, i64) = ("groups", 10);
 /// Those that each type has for itself.
 const OF_TYPES: &[&str] = &["volumes", "gigabytes", "snapshots"];
@@ -60,6 +60,7 @@ fn check_one(all: &Tables, project: &str, count: &str, quota: &str, n: u64) -> R
         "snapshots" => {
             format!("SnapshotLimitExceeded: Maximum number of snapshots allowed ({limit}) exceeded")
         }
+        "groups" => format!("GroupLimitExceeded: Maximum number of groups allowed ({limit}) exceeded"),
         _ => format!("BackupLimitExceeded: Maximum number of backups allowed ({limit}) exceeded"),
     }))
 }

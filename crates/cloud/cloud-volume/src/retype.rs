@@ -4,7 +4,7 @@
 use crate::common::{flag, invalid, need_admin};
 use crate::moves::{self, own_snapshots};
 use crate::quotas::check_type;
-use crate::{kinds, scheduler};
+use crate::{encryption, kinds, scheduler};
 use cloud_state::storage::Backend;
 use cloud_state::volume::status::is_wanted;
 use cloud_state::volume::{
@@ -30,6 +30,8 @@ fn source<'s>(state: &'s State, v: &Volume, what: &str) -> Result<&'s Backend, F
 fn check_attachments(state: &State, v: &Volume) -> Result<(), Fault> {
     let mut attachments = state.volume.attachments.by(AttachmentsBy::Volume(&v.id));
     let Some(a) = attachments.next() else { return Ok(()) };
+    // QEMU would write the copy in the clear.
+    encryption::need_plain(v, "move while it is attached")?;
     if attachments.next().is_some() {
         return Err(refuse(v, "has several attachments. Detach all but one to move it."));
     }
@@ -95,6 +97,12 @@ fn go(
 fn check_retype(state: &State, v: &Volume, new: &VolumeType) -> Result<(), Fault> {
     if new.id == v.kind {
         return Err(invalid(format!("New volume_type same as original: {}.", new.name)));
+    }
+    if v.group.is_some() {
+        return Err(refuse(v, "is in a group. Remove it from there to retype it."));
+    }
+    if encryption::is_encrypted(&state.volume, new)? != v.encryption.is_some() {
+        return Err(refuse(v, "cannot gain or lose its encryption by a retype."));
     }
     if new.is_multiattach() != v.multiattach && v.status != Status::Available {
         return Err(invalid("Changing the 'multiattach' property of an in-use volume is not allowed."));

@@ -1,12 +1,15 @@
 //! The paths of volumes, each with its rule and its handler.
 
+use crate::common::refusal;
+use crate::groups::{snapshots as group_snapshots, types as group_types};
 use crate::{
-    actions, attachments, backups, cloud, kinds, manage, messages, metadata, qos, quotas, services,
-    snapshots, transfers, volumes,
+    actions, attachments, backups, cloud, default_types, encryption, groups, kinds, manage, messages,
+    metadata, qos, quotas, records, services, snapshots, transfers, volumes,
 };
+use cloud_route::route;
 use cloud_state::rights::Target;
 use cloud_state::service::May::{self, Everybody, Rule};
-use cloud_state::service::{Entry, change, read};
+use cloud_state::service::{Absent, Entry, Run, change, read};
 use cloud_state::{Ctx, Reply, State};
 use http_core::Method::{self, Delete, Get, Post, Put};
 use http_core::Route;
@@ -19,6 +22,7 @@ fn none(_: &Ctx<'_>, _: &State) -> Target {
     Target::default()
 }
 const OWN: May = Rule("project", named);
+const ADMIN: May = Rule("admin", none);
 
 const fn get(path: &'static str, run: fn(&Ctx<'_>, &State) -> Reply) -> Route<Entry> {
     read(path, OWN, run)
@@ -31,6 +35,11 @@ const fn set(method: Method, path: &'static str, run: fn(&Ctx<'_>, &mut State) -
 pub const ROUTES: &[Route<Entry>] = &[
     read("/", Everybody, cloud::versions),
     read("/v3", Rule("get_version", none), cloud::version),
+    // The default types of projects.
+    route!(Get, "/v3/default-types", ADMIN, default_types::list where 62..),
+    route!(Get, "/v3/default-types/{target_id}", ADMIN, default_types::show where 62..),
+    route!(Put, "/v3/default-types/{target_id}", ADMIN, default_types::set where 62..),
+    route!(Delete, "/v3/default-types/{target_id}", ADMIN, default_types::unset where 62..),
     // Volumes.
     get("/v3/{project_id}/volumes", volumes::list),
     set(Post, "/v3/{project_id}/volumes", volumes::create),
@@ -46,6 +55,8 @@ pub const ROUTES: &[Route<Entry>] = &[
     get("/v3/{project_id}/volumes/{volume_id}/metadata/{key}", metadata::show),
     set(Put, "/v3/{project_id}/volumes/{volume_id}/metadata/{key}", metadata::set_one),
     set(Delete, "/v3/{project_id}/volumes/{volume_id}/metadata/{key}", metadata::remove),
+    route!(Get, "/v3/{project_id}/volumes/{volume_id}/encryption", OWN, encryption::show_volume),
+    route!(Get, "/v3/{project_id}/volumes/{volume_id}/encryption/{key}", OWN, encryption::show_volume_field),
     // Attachments.
     get("/v3/{project_id}/attachments", attachments::list),
     set(Post, "/v3/{project_id}/attachments", attachments::create),
@@ -72,13 +83,13 @@ pub const ROUTES: &[Route<Entry>] = &[
     get("/v3/{project_id}/backups", backups::list),
     set(Post, "/v3/{project_id}/backups", backups::create),
     get("/v3/{project_id}/backups/detail", backups::details),
-    set(Post, "/v3/{project_id}/backups/import_record", cloud::absent_change),
+    route!(Post, "/v3/{project_id}/backups/import_record", OWN, records::import),
     get("/v3/{project_id}/backups/{backup_id}", backups::show),
     set(Put, "/v3/{project_id}/backups/{backup_id}", backups::update),
     set(Delete, "/v3/{project_id}/backups/{backup_id}", backups::delete),
     set(Post, "/v3/{project_id}/backups/{backup_id}/restore", backups::restore),
     set(Post, "/v3/{project_id}/backups/{backup_id}/action", backups::action),
-    get("/v3/{project_id}/backups/{backup_id}/export_record", cloud::absent),
+    route!(Get, "/v3/{project_id}/backups/{backup_id}/export_record", OWN, records::export),
     // To another project. (Newer clients use the second name.)
     get("/v3/{project_id}/os-volume-transfer", transfers::list),
     set(Post, "/v3/{project_id}/os-volume-transfer", transfers::create),
@@ -118,8 +129,11 @@ pub const ROUTES: &[Route<Entry>] = &[
     get("/v3/{project_id}/types/{type_id}/extra_specs/{key}", kinds::spec),
     set(Put, "/v3/{project_id}/types/{type_id}/extra_specs/{key}", kinds::set_spec),
     set(Delete, "/v3/{project_id}/types/{type_id}/extra_specs/{key}", kinds::remove_spec),
-    get("/v3/{project_id}/types/{type_id}/encryption", kinds::encryption),
-    set(Post, "/v3/{project_id}/types/{type_id}/encryption", cloud::absent_change),
+    route!(Get, "/v3/{project_id}/types/{type_id}/encryption", OWN, encryption::show),
+    route!(Post, "/v3/{project_id}/types/{type_id}/encryption", OWN, encryption::create),
+    route!(Get, "/v3/{project_id}/types/{type_id}/encryption/{key}", OWN, encryption::show_field),
+    route!(Put, "/v3/{project_id}/types/{type_id}/encryption/{key}", OWN, encryption::update),
+    route!(Delete, "/v3/{project_id}/types/{type_id}/encryption/{key}", OWN, encryption::delete),
     // Limits of speed. (Three of these change something by `GET`.)
     get("/v3/{project_id}/qos-specs", qos::list),
     set(Post, "/v3/{project_id}/qos-specs", qos::create),
@@ -152,18 +166,62 @@ pub const ROUTES: &[Route<Entry>] = &[
     get("/v3/{project_id}/messages", messages::list),
     get("/v3/{project_id}/messages/{message_id}", messages::show),
     set(Delete, "/v3/{project_id}/messages/{message_id}", messages::delete),
-    // Not here yet: whoever asks is told so.
-    get("/v3/{project_id}/groups/detail", cloud::absent),
-    set(Post, "/v3/{project_id}/groups", cloud::absent_change),
-    get("/v3/{project_id}/group_types", cloud::absent),
-    set(Post, "/v3/{project_id}/group_types", cloud::absent_change),
-    get("/v3/{project_id}/group_snapshots", cloud::absent),
+    route!(Get, "/v3/{project_id}/clusters", OWN, cloud::clusters where 7..),
+    route!(Get, "/v3/{project_id}/clusters/detail", OWN, cloud::clusters where 7..),
+    // Groups.
+    route!(Get, "/v3/{project_id}/group_types", OWN, group_types::list where 11..),
+    route!(Post, "/v3/{project_id}/group_types", OWN, group_types::create where 11..),
+    route!(Get, "/v3/{project_id}/group_types/{group_type_id}", OWN, group_types::show where 11..),
+    route!(Put, "/v3/{project_id}/group_types/{group_type_id}", OWN, group_types::update where 11..),
+    route!(Delete, "/v3/{project_id}/group_types/{group_type_id}", OWN, group_types::delete where 11..),
+    route!(Get, "/v3/{project_id}/group_types/{group_type_id}/group_specs", OWN, group_types::specs where 11..),
+    route!(Post, "/v3/{project_id}/group_types/{group_type_id}/group_specs", OWN, group_types::add_specs where 11..),
+    route!(Get, "/v3/{project_id}/group_types/{group_type_id}/group_specs/{key}", OWN, group_types::spec where 11..),
+    route!(Put, "/v3/{project_id}/group_types/{group_type_id}/group_specs/{key}", OWN, group_types::set_spec where 11..),
+    route!(Delete, "/v3/{project_id}/group_types/{group_type_id}/group_specs/{key}", OWN, group_types::remove_spec where 11..),
+    route!(Get, "/v3/{project_id}/groups", OWN, groups::list where 13..),
+    route!(Post, "/v3/{project_id}/groups", OWN, groups::create where 13..),
+    route!(Get, "/v3/{project_id}/groups/detail", OWN, groups::details where 13..),
+    route!(Post, "/v3/{project_id}/groups/action", OWN, groups::create_from_source where 14..),
+    route!(Get, "/v3/{project_id}/groups/{group_id}", OWN, groups::show where 13..),
+    route!(Put, "/v3/{project_id}/groups/{group_id}", OWN, groups::update where 13..),
+    Route {
+        method: Post,
+        path: "/v3/{project_id}/groups/{group_id}/action",
+        entry: Entry { signatures: groups::signatures, ..Entry::new(OWN, Run::Change(groups::action)) },
+    },
+    route!(Get, "/v3/{project_id}/group_snapshots", OWN, group_snapshots::list where 14..),
+    route!(Post, "/v3/{project_id}/group_snapshots", OWN, group_snapshots::create where 14..),
+    route!(Get, "/v3/{project_id}/group_snapshots/detail", OWN, group_snapshots::details where 14..),
+    route!(Get, "/v3/{project_id}/group_snapshots/{group_snapshot_id}", OWN, group_snapshots::show where 14..),
+    route!(Delete, "/v3/{project_id}/group_snapshots/{group_snapshot_id}", OWN, group_snapshots::delete where 14..),
+    route!(Post, "/v3/{project_id}/group_snapshots/{group_snapshot_id}/action", OWN, group_snapshots::reset_status where 19..),
+];
+
+const NO_PROJECT: &str = "volume paths without a project's id";
+
+/// What Cinder has besides.
+pub const ABSENT: &[Absent] = &[
+    ("/v3/{project_id}/consistencygroups", "consistency groups"),
+    ("/v3/{project_id}/cgsnapshots", "consistency groups"),
+    ("/v3/{project_id}/clusters", "clusters of services"),
+    ("/v3/{project_id}/workers", "the clean-up of workers"),
+    ("/v3/{project_id}/os-hosts", "changes of hosts"),
+    ("/v3/volumes", NO_PROJECT),
+    ("/v3/snapshots", NO_PROJECT),
+    ("/v3/backups", NO_PROJECT),
+    ("/v3/attachments", NO_PROJECT),
+    ("/v3/types", NO_PROJECT),
+    ("/v3/groups", NO_PROJECT),
+    ("/v3/group_types", NO_PROJECT),
+    ("/v3/group_snapshots", NO_PROJECT),
+    ("/v3/limits", NO_PROJECT),
+    ("/v3/messages", NO_PROJECT),
 ];
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use cloud_state::service::Run;
 
     /// A path with a project in it is for those who may act for that project.
     #[test]
@@ -171,6 +229,7 @@ mod tests {
         for r in ROUTES {
             let is_right = match r.entry.may {
                 Rule("project", _) => r.path.starts_with("/v3/{project_id}/"),
+                Rule("admin", _) => r.path.starts_with("/v3/default-types"),
                 Rule(name, _) => (name, r.path) == ("get_version", "/v3"),
                 Everybody => r.path == "/",
             };

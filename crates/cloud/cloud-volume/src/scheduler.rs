@@ -104,17 +104,14 @@ pub fn protocol(backend: &Backend, specs: &Metadata) -> Option<Protocol> {
     offered.find(|protocol| spec.is_none_or(|spec| satisfies(&json!(protocol), spec)))
 }
 
-/// True while the cloud has only the backend that it came with. That takes volumes of each type and size, as
-/// it did before there were backends.
+/// True while the cloud has only the backend that it came with. As before there were backends, that takes
+/// volumes of each size, answers to each name, and ignores specs that name none of its capabilities.
 fn is_unconfigured(all: &Tables) -> bool {
     all.storage().backends.values().all(|backend| backend.owner == Owner::Default)
 }
 
 /// Refuses a backend that lacks what a type's extra specs ask for.
 pub fn check_specs(here: &Here, all: &Tables, backend: &Backend, specs: &Metadata) -> Result<(), String> {
-    if is_unconfigured(all) {
-        return Ok(());
-    }
     let capabilities = capabilities(here, all, backend);
     for (key, spec) in specs {
         let name = match key.split_once(':') {
@@ -126,6 +123,7 @@ pub fn check_specs(here: &Here, all: &Tables, backend: &Backend, specs: &Metadat
         let is_met = match (name, capabilities.get(name)) {
             // Each backend can do both.
             ("multiattach", _) => true,
+            ("volume_backend_name", _) | (_, None) if is_unconfigured(all) => true,
             ("storage_protocol", _) => protocol(backend, specs).is_some(),
             (_, value) => value.is_some_and(|value| satisfies(value, spec)),
         };

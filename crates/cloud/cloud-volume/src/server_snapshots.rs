@@ -20,6 +20,7 @@ pub fn snapshot_for(ctx: &Ctx<'_>, state: &mut State, volume: &str, name: String
 pub fn delete_snapshot_of(state: &mut State, now: When, project: &str, id: &str) {
     let s =
         state.volume.snapshots.get(id).filter(|s| s.project == project && s.status == CopyStatus::Available);
+    let s = s.filter(|s| s.group_snapshot.is_none());
     if let Some(s) = s.cloned() {
         let status = CopyStatus::Deleting;
         state.volume.save(Snapshot { status, is_busy: true, since: now, why: None, updated: Some(now), ..s });

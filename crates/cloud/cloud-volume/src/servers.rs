@@ -141,7 +141,7 @@ pub fn readiness(state: &State, volume: &str) -> Readiness {
         return Readiness::Failed(format!("volume {volume} is gone"));
     };
     match (&v.task, v.status) {
-        (Some(Task::Create(_) | Task::Restore(_)), _) => Readiness::Waits(v.why.clone()),
+        (Some(Task::Create(_) | Task::Restore(_) | Task::Reimage(_)), _) => Readiness::Waits(v.why.clone()),
         (_, Status::Error | Status::Deleting | Status::ErrorRestoring) => {
             let why = v.why.clone().unwrap_or_else(|| v.status.word().to_owned());
             Readiness::Failed(format!("volume {volume}: {why}"))
@@ -200,10 +200,11 @@ pub fn detach(state: &mut State, now: When, attachment: &str, delete: bool) {
     let volume = state.volume.attachments.get(attachment).map(|a| a.volume.clone());
     end(&mut state.volume, now, attachment);
     let volume = volume.filter(|_| delete).and_then(|v| state.volume.volumes.get(&v).cloned());
+    let volume = volume.filter(|v| v.group.is_none());
     if let Some(v) =
         volume.filter(|v| state.volume.attachments.by(AttachmentsBy::Volume(&v.id)).next().is_none())
     {
-        // (One with snapshots stays: its owner wanted to keep them.)
+        // (One with snapshots stays, like one in a group: its owner wanted to keep it.)
         let _ = volumes::begin_delete(now, state, &v, false, true);
     }
 }

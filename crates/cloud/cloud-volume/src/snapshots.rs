@@ -17,7 +17,7 @@ fn json(ctx: &Ctx<'_>, s: &Snapshot) -> Value {
         "metadata": s.metadata,
     });
     if ctx.is_from(14) {
-        body["group_snapshot_id"] = Value::Null;
+        body["group_snapshot_id"] = s.group_snapshot.as_deref().into();
     }
     if ctx.is_from(41) {
         body["user_id"] = s.user.as_str().into();
@@ -82,6 +82,7 @@ pub fn new(ctx: &Ctx<'_>, v: &Volume, f: Fields<'_>) -> Result<Snapshot, Fault> 
         metadata: metadata(f, "metadata")?.unwrap_or_default(),
         progress: "0%".into(),
         found_as: None,
+        group_snapshot: None,
         created: now,
         updated: None,
     })
@@ -122,12 +123,13 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     Ok(answer)
 }
 
-fn begin_delete(ctx: &Ctx<'_>, state: &mut State, s: Snapshot, force: bool) -> Result<(), Fault> {
+/// `force`: whatever its status says, and also out of a group snapshot.
+pub fn begin_delete(ctx: &Ctx<'_>, state: &mut State, s: Snapshot, force: bool) -> Result<(), Fault> {
     if s.status == CopyStatus::Deleting && s.is_busy {
         return Ok(());
     }
     let may = matches!(s.status, CopyStatus::Available | CopyStatus::Error | CopyStatus::ErrorDeleting);
-    if !may && !force {
+    if !(may && s.group_snapshot.is_none() || force) {
         let says = "Invalid snapshot: Snapshot status must be available or error or error_deleting and must not be part of a group.";
         return Err(Fault::bad_request(says));
     }
@@ -160,9 +162,13 @@ pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let Some(to) = reset.or(told) else {
         return Err(Fault::absent("this action of snapshots").into());
     };
-    need_admin(ctx, "volume_extension:snapshot_admin_actions:reset_status")?;
     let status = CopyStatus::parse(to.need_text("status", 1..=255)?);
-    s.status = status.ok_or_else(|| Fault::bad_request("Must specify a valid status"))?;
+    let status = status.ok_or_else(|| Fault::bad_request("Must specify a valid status"))?;
+    match reset {
+        Some(_) => need_admin(ctx, "volume_extension:snapshot_admin_actions:reset_status")?,
+        None => check_reported(&s, status)?,
+    }
+    s.status = status;
     if let Some(progress) = to.text("progress", 1..=10)? {
         progress.clone_into(&mut s.progress);
     }
@@ -172,13 +178,30 @@ pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     Ok(Answer::empty(202))
 }
 
+/// The owner may report the end of work that is done elsewhere, but not of the cloud's own.
+fn check_reported(s: &Snapshot, status: CopyStatus) -> Result<(), Fault> {
+    use CopyStatus::{Available, Creating, Deleting, Error, ErrorDeleting};
+    let follows = matches!(
+        (s.status, status),
+        (Creating, Creating | Available | Error) | (Deleting, Deleting | ErrorDeleting)
+    );
+    if follows && !s.is_busy {
+        return Ok(());
+    }
+    Err(Fault::bad_request(format!(
+        "Provided snapshot status {} not allowed for snapshot with status {}.",
+        status.word(),
+        s.status.word()
+    )))
+}
+
 /// The record goes, and the snapshot stays in its image.
 fn unmanage(ctx: &Ctx<'_>, state: &mut State, s: &Snapshot) -> Reply {
     need_admin(ctx, "snapshot_extension:snapshot_unmanage")?;
     let is_at_rest = matches!(s.status, CopyStatus::Available | CopyStatus::Error) && !s.is_busy;
-    if !is_at_rest || is_wanted(&state.volume, &s.id) {
+    if !is_at_rest || s.group_snapshot.is_some() || is_wanted(&state.volume, &s.id) {
         let says = "Invalid snapshot: To be unmanaged, a snapshot must be available or in error, and must not \
-                    be the source of a copy.";
+                    be part of a group snapshot or the source of a copy.";
         return Err(Fault::bad_request(says).into());
     }
     state.volume.drop_row::<Snapshot>(&s.id);

@@ -70,6 +70,13 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if v.status != Status::Available {
         return Err(Fault::bad_request("Invalid volume: status must be available").into());
     }
+    let mut snapshots = state.volume.snapshots.by(SnapshotsBy::Volume(&v.id));
+    if v.group.is_some() || snapshots.any(|s| s.group_snapshot.is_some()) {
+        return Err(
+            Fault::bad_request("Invalid volume: It is part of a group, or of a group snapshot.").into()
+        );
+    }
+    drop(snapshots);
     crate::moves::check_idle(state, &v.id)?;
     let key: String = ctx.random().iter().map(|b| format!("{b:02x}")).take(KEY_LEN / 2).collect();
     let transfer = Transfer {

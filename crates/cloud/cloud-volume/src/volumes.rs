@@ -1,11 +1,11 @@
 //! Volumes: making, showing, listing, changing, deleting.
 
 use crate::common::{
-    ZONE, answer_list, body, flag, invalid, is_admin, links, listable, lost, metadata, number, project,
-    service_id, words,
+    ZONE, answer_list, body, check_zone, flag, invalid, is_admin, links, listable, lost, metadata, number,
+    project, service_id, words,
 };
 use crate::quotas::{check, check_size};
-use crate::{find, kinds, moves, scheduler, work};
+use crate::{encryption, find, kinds, moves, scheduler, work};
 use cloud_image as image;
 use cloud_state::list::Candidates;
 use cloud_state::storage::Backend;
@@ -16,6 +16,7 @@ use cloud_state::volume::{
 };
 use cloud_state::{Ctx, Reply, State, When};
 use http_core::{Answer, Fault, Fields};
+use levels::CloudLevel;
 use serde_json::{Map, Value, json};
 
 const GIB: u64 = 1 << 30;
@@ -42,7 +43,7 @@ pub fn json(ctx: &Ctx<'_>, state: &State, v: &Volume) -> Map<String, Value> {
         "created_at": v.created.micros(), "updated_at": v.updated.map(|t| t.micros()), "name": v.name,
         "description": v.description, "volume_type": kind, "snapshot_id": v.snapshot, "source_volid": v.source,
         "metadata": metadata, "links": links(ctx, &v.project, "volumes", &v.id), "user_id": v.user,
-        "bootable": if v.bootable { "true" } else { "false" }, "encrypted": false, "replication_status": null,
+        "bootable": if v.bootable { "true" } else { "false" }, "encrypted": v.encryption.is_some(), "replication_status": null,
         "consistencygroup_id": null, "multiattach": v.multiattach, "attachments": attached,
     });
     let mut body = body.as_object().cloned().unwrap_or_default();
@@ -53,12 +54,14 @@ pub fn json(ctx: &Ctx<'_>, state: &State, v: &Volume) -> Map<String, Value> {
     };
     let admin = is_admin(ctx);
     add(admin, "migration_status", moves::migration_status(all, &v.id).into());
-    add(ctx.is_from(13), "group_id", Value::Null);
+    add(ctx.is_from(13), "group_id", v.group.as_deref().into());
     add(ctx.is_from(21) && admin, "provider_id", Value::Null);
     add(ctx.is_from(48), "shared_targets", false.into());
     add(ctx.is_from(48), "service_uuid", v.placement.backend.as_deref().map(service_id).into());
     add(ctx.is_from(61) && admin, "cluster_name", Value::Null);
     add(ctx.is_from(63), "volume_type_id", v.kind.as_str().into());
+    let key = v.encryption.as_ref().map(|key| key.id.as_str());
+    add(ctx.is_from(64) && key.is_some(), "encryption_key_id", key.into());
     add(ctx.is_from(65), "consumes_quota", true.into());
     body
 }
@@ -170,17 +173,42 @@ pub fn new(ctx: &Ctx<'_>) -> Result<Volume, Fault> {
         metadata: Metadata::new(),
         own_metadata: Metadata::new(),
         image_metadata: Metadata::new(),
+        encryption: None,
+        group: None,
         created: now,
         updated: None,
         project,
     })
 }
 
+/// An image as the content of a volume of so many GiB, or of the least that hold it: the origin, the GiB, and
+/// what the volume keeps of the image.
+pub fn of_image(
+    ctx: &Ctx<'_>,
+    state: &State,
+    id: &str,
+    size: Option<u64>,
+) -> Result<(Origin, u64, Metadata), Fault> {
+    let disk = image::disk(ctx, state, id)?;
+    let size = size.unwrap_or(disk.bytes.div_ceil(GIB).max(disk.min_disk).max(1));
+    if size < disk.min_disk {
+        return Err(too_small(size, "image minDisk size", disk.min_disk));
+    }
+    if size * GIB < disk.bytes {
+        return Err(too_small(size, "image size", disk.bytes.div_ceil(GIB)));
+    }
+    let origin = match image::packing(state, id) {
+        Some(format) => Origin::Packed { image: id.to_owned(), format },
+        None => Origin::Image(id.to_owned()),
+    };
+    Ok((origin, size, disk.metadata))
+}
+
 /// Makes a volume's record, within the project's limits. The volume is made by its order.
 pub fn add(ctx: &Ctx<'_>, state: &mut State, wanted: Wanted) -> Result<Volume, Fault> {
     let mut v =
         Volume { name: wanted.name, description: wanted.description, metadata: wanted.metadata, ..new(ctx)? };
-    let (mut kind, mut near) = (None, None);
+    let (mut kind, mut near, mut source_key) = (None, None, None);
     let size = |least: u64| wanted.size.unwrap_or(least);
     if let Some(id) = &wanted.snapshot {
         let s = find::snapshot(ctx, state, id)?;
@@ -197,7 +225,7 @@ pub fn add(ctx: &Ctx<'_>, state: &mut State, wanted: Wanted) -> Result<Volume, F
         let of = state.volume.volumes.get(&s.volume).ok_or_else(|| lost("Volume", &s.volume))?;
         (v.bootable, v.image_metadata) = (of.bootable, of.image_metadata.clone());
         (kind, near) = (Some(s.kind.clone()), of.placement.backend.as_deref());
-        v.snapshot = Some(id.clone());
+        (v.snapshot, source_key) = (Some(id.clone()), Some(of.encryption.clone()));
         let origin = Origin::Snapshot { snapshot: id.clone(), volume: s.volume.clone() };
         v.task = Some(Task::Create(origin));
     } else if let Some(id) = &wanted.source {
@@ -212,22 +240,12 @@ pub fn add(ctx: &Ctx<'_>, state: &mut State, wanted: Wanted) -> Result<Volume, F
         }
         (v.bootable, v.image_metadata) = (of.bootable, of.image_metadata.clone());
         (kind, near) = (Some(of.kind.clone()), of.placement.backend.as_deref());
-        v.source = Some(id.clone());
+        (v.source, source_key) = (Some(id.clone()), Some(of.encryption.clone()));
         v.task = Some(Task::Create(Origin::Volume(id.clone())));
     } else if let Some(id) = &wanted.image {
-        let disk = image::disk(ctx, state, id)?;
-        v.size = size(disk.bytes.div_ceil(GIB).max(disk.min_disk).max(1));
-        if v.size < disk.min_disk {
-            return Err(too_small(v.size, "image minDisk size", disk.min_disk));
-        }
-        if v.size * GIB < disk.bytes {
-            return Err(too_small(v.size, "image size", disk.bytes.div_ceil(GIB)));
-        }
-        v.image_metadata = disk.metadata;
-        v.task = Some(Task::Create(match image::packing(state, id) {
-            Some(format) => Origin::Packed { image: id.clone(), format },
-            None => Origin::Image(id.clone()),
-        }));
+        let origin;
+        (origin, v.size, v.image_metadata) = of_image(ctx, state, id, wanted.size)?;
+        v.task = Some(Task::Create(origin));
     } else if let Some(id) = &wanted.backup {
         let of = find::backup(ctx, state, id)?;
         if of.status != CopyStatus::Available {
@@ -239,12 +257,15 @@ pub fn add(ctx: &Ctx<'_>, state: &mut State, wanted: Wanted) -> Result<Volume, F
         }
         v.image_metadata = of.image_metadata.clone();
         v.bootable = !v.image_metadata.is_empty();
+        kind = of.encryption.as_ref().map(|e| e.volume_type.clone());
+        source_key = Some(of.encryption.as_ref().map(|e| e.key.clone()));
         v.task = Some(Task::Restore(id.clone()));
     } else {
         v.size = wanted.size.ok_or_else(|| invalid("Volume size must be given"))?;
     }
     let kind = kinds::choose(ctx, state, wanted.kind.as_deref(), kind.as_deref())?;
     (v.kind, v.multiattach) = (kind.id.clone(), kind.is_multiattach());
+    v.encryption = encryption::key_for(ctx, &state.volume, kind, source_key)?;
     check_size(state, &v.project, v.size)?;
     check(state, &v.project, &v.kind, &[("volumes", 1), ("gigabytes", v.size)])?;
     match scheduler::choose(
@@ -253,6 +274,8 @@ pub fn add(ctx: &Ctx<'_>, state: &mut State, wanted: Wanted) -> Result<Volume, F
         &scheduler::Request { specs: &kind.specs, gib: v.size, near },
     ) {
         Ok(backend) => v.placement.backend = Some(backend.name.clone()),
+        // No record can say yet that a volume has no backend.
+        Err(why) if state.level() < CloudLevel::V2 => return Err(Fault::bad_request(why)),
         Err(why) => (v.placement.backend, v.status, v.task, v.why) = (None, Status::Error, None, Some(why)),
     }
     if let Some(Task::Restore(backup)) = &v.task {
@@ -267,11 +290,9 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let body = body(ctx, "volume")?;
     let f = Fields(&body);
     let id = |name: &str| Ok::<_, Fault>(f.text(name, 1..=255)?.map(str::to_owned));
-    if let Some(zone) = f.text("availability_zone", 0..=255)?.filter(|z| *z != ZONE && !z.is_empty()) {
-        return Err(Fault::bad_request(format!("Availability zone '{zone}' is invalid.")).into());
-    }
-    if id("group_id")?.or(id("consistencygroup_id")?).is_some() {
-        return Err(Fault::absent("groups of volumes").into());
+    check_zone(f.text("availability_zone", 0..=255)?)?;
+    if id("consistencygroup_id")?.is_some() {
+        return Err(Fault::absent("consistency groups").into());
     }
     // (A type decides it today. Older clients send false.)
     if flag(f, "multiattach")?.unwrap_or(false) {
@@ -291,8 +312,14 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         source: id("source_volid")?,
         backup: id("backup_id")?.filter(|_| ctx.is_from(47)),
     };
+    let mut volume = add(ctx, state, wanted)?;
+    if let Some(group) = id("group_id")? {
+        find::group(ctx, state, &group)?.check_member(&volume).map_err(invalid)?;
+        volume.group = Some(group);
+        state.volume.save(volume.clone());
+    }
     // Cinder schedules after its response, so that shows no failure.
-    let volume = Volume { status: Status::Creating, ..add(ctx, state, wanted)? };
+    volume.status = Status::Creating;
     Ok(Answer::json(202, &json!({"volume": json(ctx, state, &volume)})))
 }
 
@@ -335,7 +362,9 @@ pub fn begin_delete(
         return Ok(());
     }
     let (all, is_moving) = (&state.volume, state.volume.moves.get(&v.id).is_some());
-    let has_status = is_deletable(v.status) && !is_moving;
+    let is_grouped =
+        v.group.is_some() || all.snapshots.by(SnapshotsBy::Volume(&v.id)).any(|s| s.group_snapshot.is_some());
+    let has_status = is_deletable(v.status) && !is_moving && !is_grouped;
     let attached = all.attachments.by(AttachmentsBy::Volume(&v.id)).next().is_some();
     let snapshots = all.snapshots.by(SnapshotsBy::Volume(&v.id)).next().is_some();
     if attached || !(has_status || force) || snapshots && !cascade {

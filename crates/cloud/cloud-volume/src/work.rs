@@ -31,6 +31,7 @@ fn saved(all: &Tables, b: &Backup) -> Saved {
         parent: b.parent.as_ref().and_then(|p| all.backups.get(p)).map(|p| p.mark.clone()),
         snapshot: b.snapshot.clone(),
         size: b.size,
+        is_encrypted: b.encryption.is_some(),
         meta: b.meta.clone(),
     }
 }
@@ -48,18 +49,28 @@ fn content(all: &Tables, origin: &Origin) -> Option<Content> {
 
 fn of_one(level: CloudLevel, all: &Tables, v: &Volume) -> Option<Order> {
     let (volume, layout) = (all.locate(&v.id, &v.placement)?, all.backend(&v.placement)?.layout);
+    let (key, is_encrypted) = (v.encryption.clone(), v.encryption.is_some());
     Some(match v.task.as_ref()? {
         // A gateway may still write for an attachment that has ended.
-        Task::Revert(_) | Task::Restore(_) | Task::Delete if exports::is_pending(all, &v.id) => return None,
+        Task::Revert(_) | Task::Restore(_) | Task::Reimage(_) | Task::Delete
+            if exports::is_pending(all, &v.id) =>
+        {
+            return None;
+        }
         Task::Create(origin) => Order::Create {
             volume,
             size: v.size,
             content: content(all, origin)?,
+            key,
             layout,
             shared: v.multiattach && level >= CloudLevel::V2,
         },
-        Task::Extend(size) => Order::Extend { volume, size: *size },
-        Task::Revert(snapshot) => Order::Revert { volume, snapshot: snapshot.clone() },
+        Task::Reimage(origin) => {
+            let Content::Image(file, packing) = content(all, origin)? else { return None };
+            Order::Reimage { volume, size: v.size, file, packing, key, layout }
+        }
+        Task::Extend(size) => Order::Extend { volume, size: *size, is_encrypted },
+        Task::Revert(snapshot) => Order::Revert { volume, is_encrypted, snapshot: snapshot.clone() },
         Task::Restore(backup) => {
             let from = saved(all, all.backups.get(backup)?);
             Order::Restore { volume, size: v.size, layout, from }
@@ -104,6 +115,7 @@ fn of_gone(all: &Tables, g: &Gone, now: When) -> Option<Order> {
             parent: None,
             snapshot: None,
             size: 0,
+            is_encrypted: false,
             meta: String::new(),
         }),
     };
@@ -231,7 +243,14 @@ fn volume_ended(all: &mut Tables, now: When, mut v: Volume, end: End) {
         End::Done => {
             match &task {
                 Task::Extend(size) => v.size = *size,
-                Task::Create(Origin::Image(_) | Origin::Packed { .. }) => v.bootable = true,
+                Task::Create(Origin::Image(_) | Origin::Packed { .. }) | Task::Reimage(_) => {
+                    v.bootable = true
+                }
+                // Only now: a restore that fails before its first write leaves the old data.
+                Task::Restore(backup) => {
+                    let saved = all.backups.get(backup).and_then(|b| b.encryption.as_ref());
+                    v.encryption = saved.map(|saved| saved.key.clone());
+                }
                 _ => {}
             }
             (v.status, v.task, v.why, v.updated) = (Status::Available, None, None, Some(now));

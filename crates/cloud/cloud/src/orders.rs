@@ -11,7 +11,7 @@ use cloud_core::compute::{DiskOrder, FenceOrder};
 use cloud_core::image;
 use cloud_core::jobs::{Order, Outcome, Turn};
 use cloud_core::storage::{Account, CephPool, ClusterId, Location, Storage};
-use cloud_core::volume::{self, Content};
+use cloud_core::volume::{self, Content, image_bytes};
 use futures_util::future::join_all;
 use runtime::System;
 use std::cell::RefCell;
@@ -250,14 +250,15 @@ async fn for_fence(leader: &Leadership, order: FenceOrder) -> Result<(), Fail> {
 async fn for_volume(leader: &Leadership, order: volume::Order, stop: Stop) -> Result<(), Fail> {
     use volume::Order as O;
     match order {
-        O::Create { volume: Location { pool, image }, size, content, layout, shared } => {
+        O::Create { volume: Location { pool, image }, size, content, key, layout, shared } => {
             let source = match &content {
                 Content::Image(..) => images_for(leader, &pool).await?,
                 Content::Snapshot(at, _) | Content::Volume(at) if !at.pool.is_same(&pool) => at.pool.clone(),
                 _ => pool.clone(),
             };
             let create = async move |pools: [_; 2]| {
-                volumes::create(&pools, &image, size, &content, layout, &stop).await?;
+                let bytes = image_bytes(size, key.is_some());
+                volumes::create(&pools, &image, bytes, &content, key.as_ref(), layout, &stop).await?;
                 if shared { volumes::share(&pools[0], &image, true).await } else { Ok(()) }
             };
             leader.run([&pool, &source], create).await
@@ -265,11 +266,23 @@ async fn for_volume(leader: &Leadership, order: volume::Order, stop: Stop) -> Re
         O::Share { volume: Location { pool, image }, shared } => {
             leader.run([&pool], async move |[pool]| volumes::share(&pool, &image, shared).await).await
         }
-        O::Extend { volume: Location { pool, image }, size } => {
-            leader.run([&pool], async move |[pool]| volumes::extend(&pool, &image, size).await).await
+        O::Reimage { volume: Location { pool, image }, size, file, packing, key, layout } => {
+            let Location { pool: images, image: file } = file;
+            let reimage = async move |pools: [_; 2]| {
+                let (bytes, key) = (image_bytes(size, key.is_some()), key.as_ref());
+                volumes::create(&pools, &image, bytes, &Content::Empty, None, layout, &stop).await?;
+                volumes::reimage(&pools, [&image, &file], packing.as_deref(), key, &stop).await
+            };
+            leader.run([&pool, &images], reimage).await
         }
-        O::Revert { volume: Location { pool, image }, snapshot } => {
-            leader.run([&pool], async move |[pool]| volumes::revert(&pool, &image, &snapshot).await).await
+        O::Extend { volume: Location { pool, image }, size, is_encrypted } => {
+            let bytes = image_bytes(size, is_encrypted);
+            leader.run([&pool], async move |[pool]| volumes::extend(&pool, &image, bytes).await).await
+        }
+        O::Revert { volume: Location { pool, image }, snapshot, is_encrypted } => {
+            let revert =
+                async move |[pool]: [_; 1]| volumes::revert(&pool, &image, &snapshot, is_encrypted).await;
+            leader.run([&pool], revert).await
         }
         O::Restore { volume: Location { pool, image }, size, layout, from } => {
             let of_backups = from.pool.clone();

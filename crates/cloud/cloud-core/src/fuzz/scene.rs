@@ -103,6 +103,10 @@ impl Scene {
             Scene { cloud, names: BTreeMap::new(), has_agent: false, disk_orders: Vec::new(), count: 0 };
         s.login("admin", "admin");
         s.play("admin", include_str!("common.txt"), "$");
+        let is_finalized = s.state().level() >= levels::CloudLevel::V2;
+        if is_finalized {
+            s.play("admin", include_str!("volume_types.txt"), "$");
+        }
         s.has_agent = true;
         let grant =
             |user, role| format!("PUT /identity/v3/projects/$project/users/${user}/roles/$role-{role}");
@@ -114,8 +118,14 @@ impl Scene {
             s.play("admin", r#"PUT /network/v2.0/quotas/$project {"quota":{"port":50}}"#, signs);
             s.login(user, user);
             s.play(user, include_str!("project.txt"), signs);
-            if s.state().level() >= levels::CloudLevel::V2 {
+            if is_finalized {
                 s.play("admin", include_str!("network_policies.txt"), signs);
+                s.play(user, include_str!("volume_groups.txt"), signs);
+                s.play(
+                    "admin",
+                    r#"PUT /volume/v3/default-types/$project {"default_type":{"volume_type":"__DEFAULT__"}}"#,
+                    "",
+                );
             }
         }
         for user in ["reader", "admin"] {

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 const UNPAGED: &str = "/identity /identity/v3/auth/catalog /identity/v3/auth/system /identity/v3/role_assignments \
     /identity/v3/role_inferences /image /image/versions /volume /volume/v3/$project/os-availability-zone \
     /volume/v3/$project/extensions /volume/v3/$project/resource_filters /volume/v3/$project/os-services \
-    /volume/v3/$project/os-hosts \
+    /volume/v3/$project/os-hosts /volume/v3/default-types \
     /volume/v3/$project/scheduler-stats/get_pools /network /network/v2.0 /compute /compute/v2.1/extensions \
     /compute/v2.1/servers/$servers/os-security-groups /compute/v2.1/servers/$servers/os-volume_attachments \
     /compute/v2.1/servers/$servers/os-interface /compute/v2.1/os-aggregates /compute/v2.1/os-availability-zone \

@@ -24,5 +24,6 @@ mod routes;
 mod store;
 mod sync;
 mod tls;
+mod volume_features;
 mod volumes;
 mod world;

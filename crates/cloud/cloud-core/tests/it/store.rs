@@ -143,11 +143,17 @@ impl Store {
                     self.volumes.entry(id(volume).to_owned()).or_default().size = *size;
                 }
             }
-            O::Extend { volume, size } => match self.volumes.get_mut(id(volume)) {
+            O::Reimage { volume, size, file, .. } => {
+                assert!(late || self.images.contains(&file.image), "no image for {order:?}");
+                self.volumes.entry(id(volume).to_owned()).or_default().size = *size;
+            }
+            O::Extend { volume, size, .. } => match self.volumes.get_mut(id(volume)) {
                 Some(v) => v.size = v.size.max(*size),
                 None => assert!(late, "no volume for {order:?}"),
             },
-            O::Revert { volume, snapshot } => assert!(late || has_snap(self, volume, snapshot), "{order:?}"),
+            O::Revert { volume, snapshot, .. } => {
+                assert!(late || has_snap(self, volume, snapshot), "{order:?}")
+            }
             O::Restore { volume, size, from, .. } => {
                 assert!(late || self.backups.contains_key(&from.mark), "no backup for {order:?}");
                 self.volumes.entry(id(volume).to_owned()).or_default().size = *size;
@@ -204,6 +210,7 @@ fn target(order: &Order) -> String {
             | O::Copy { to: volume, .. }
             | O::Manage { volume, .. }
             | O::Share { volume, .. }
+            | O::Reimage { volume, .. }
             | O::Extend { volume, .. }
             | O::Revert { volume, .. }
             | O::Restore { volume, .. }

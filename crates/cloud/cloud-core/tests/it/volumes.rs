@@ -142,7 +142,7 @@ fn anything(w: &mut World, s: &mut Store, c: &Client, image: &str) {
     let mut one = |all: &[String]| all.get(s.dice.index(all.len())).cloned().unwrap_or_else(|| "none".into());
     let (v, snap, b) = (one(&volumes), one(&snapshots), one(&backups));
     let action = format!("volumes/{v}/action");
-    let (method, rest, body) = match s.dice.below(18) {
+    let (method, rest, body) = match s.dice.below(19) {
         0 | 1 => (Post, "volumes".into(), json!({"volume": {"size": 1}})),
         2 => (Post, "volumes".into(), json!({"volume": {"size": 3, "imageRef": image}})),
         3 => (Post, "volumes".into(), json!({"volume": {"snapshot_id": snap}})),
@@ -160,6 +160,7 @@ fn anything(w: &mut World, s: &mut Store, c: &Client, image: &str) {
         14 => (Post, format!("backups/{b}/restore"), json!({"restore": {"volume_id": v}})),
         15 => (Post, action, json!({"revert": {"snapshot_id": snap}})),
         16 => (Post, action, json!({"os-volume_upload_image": {"image_name": "n", "force": true}})),
+        17 => (Post, action, json!({"os-reimage": {"image_id": image}})),
         _ => (Post, "attachments".into(), json!({"attachment": {"volume_uuid": v, "instance_uuid": "s"}})),
     };
     c.call(w, method, &rest, body);

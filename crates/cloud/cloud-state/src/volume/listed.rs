@@ -1,5 +1,6 @@
 //! How lists of volumes and the like are sorted.
 
+use super::groups::{Group, GroupSnapshot, GroupType};
 use super::rows::{Attachment, Backup, Qos, Snapshot, Transfer, Volume, VolumeType};
 use crate::list::{Key, Listed};
 use crate::when::When;
@@ -131,6 +132,47 @@ impl Listed for Qos {
             "name" => self.name.as_str().into(),
             // They have no time, so the ids decide.
             _ => Key::Nothing,
+        }
+    }
+}
+impl Listed for Group {
+    const SORT_KEYS: &'static [&'static str] = &["id", "name", "status", "created_at"];
+    fn id(&self) -> &str {
+        &self.id
+    }
+    fn sort_key(&self, name: &str) -> Key {
+        match name {
+            "id" => self.id.as_str().into(),
+            "name" => (&self.name).into(),
+            "status" => self.status.word().into(),
+            _ => self.created.as_micros().into(),
+        }
+    }
+}
+impl Listed for GroupSnapshot {
+    const SORT_KEYS: &'static [&'static str] = &["id", "name", "status", "created_at"];
+    fn id(&self) -> &str {
+        &self.id
+    }
+    fn sort_key(&self, name: &str) -> Key {
+        match name {
+            "id" => self.id.as_str().into(),
+            "name" => (&self.name).into(),
+            "status" => self.status.word().into(),
+            _ => self.created.as_micros().into(),
+        }
+    }
+}
+impl Listed for GroupType {
+    const SORT_KEYS: &'static [&'static str] = &["id", "name", "created_at"];
+    fn id(&self) -> &str {
+        &self.id
+    }
+    fn sort_key(&self, name: &str) -> Key {
+        match name {
+            "id" => self.id.as_str().into(),
+            "name" => self.name.as_str().into(),
+            _ => self.created.as_micros().into(),
         }
     }
 }

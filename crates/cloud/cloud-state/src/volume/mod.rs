@@ -2,8 +2,10 @@
 
 #![allow(missing_docs, reason = "a stored field has a comment where its name does not say enough")]
 
+mod encryption;
 mod exports;
 mod found;
+mod groups;
 mod listed;
 mod moves;
 mod orders;
@@ -11,8 +13,10 @@ mod rows;
 pub mod status;
 mod usage;
 
+pub use encryption::*;
 pub use exports::*;
 pub use found::*;
+pub use groups::*;
 pub use moves::*;
 pub use orders::*;
 pub use rows::*;

@@ -1,5 +1,6 @@
 //! [`Order`]: work that volumes, snapshots and backups want in Ceph.
 
+use super::encryption::VolumeKey;
 use super::exports::Login;
 use crate::storage::{CephPool, Layout, Location};
 
@@ -21,6 +22,8 @@ pub struct Saved {
     pub snapshot: Option<String>,
     /// GiB.
     pub size: u64,
+    /// It begins with a LUKS header, and has the bytes as they are stored.
+    pub is_encrypted: bool,
     /// Facts that stock's service restores beside the bytes, as JSON.
     pub meta: String,
 }
@@ -59,10 +62,27 @@ pub enum Order {
         size: u64,
         /// Its beginning.
         content: Content,
+        /// Of an encrypted volume. A volume or snapshot that it is made of has the same.
+        key: Option<VolumeKey>,
         /// Its backend's settings.
         layout: Layout,
         /// As [`Order::Share`] leaves it.
         shared: bool,
+    },
+    /// Replace its bytes by those of an image; make it first if it is not there.
+    Reimage {
+        /// The volume.
+        volume: Location,
+        /// GiB.
+        size: u64,
+        /// The image's file.
+        file: Location,
+        /// Its format, if it must be unpacked.
+        packing: Option<String>,
+        /// Of an encrypted volume.
+        key: Option<VolumeKey>,
+        /// Its backend's settings.
+        layout: Layout,
     },
     /// Turn off the RBD features that allow one writer at a time, or turn them on again.
     Share {
@@ -77,11 +97,15 @@ pub enum Order {
         volume: Location,
         /// GiB.
         size: u64,
+        /// Its image begins with a LUKS header.
+        is_encrypted: bool,
     },
     /// Make it as it was in a snapshot.
     Revert {
         /// The volume.
         volume: Location,
+        /// Its image begins with a LUKS header.
+        is_encrypted: bool,
         /// The snapshot.
         snapshot: String,
     },
@@ -185,6 +209,7 @@ impl Order {
             Order::Restore { volume, from: backup, .. } | Order::Backup(volume, backup) => {
                 vec![&volume.pool, &backup.pool]
             }
+            Order::Reimage { volume, file, .. } => vec![&volume.pool, &file.pool],
             Order::Export { pool, .. } => vec![pool],
             Order::Copy { from, to, .. } => vec![&from.pool, &to.pool],
             Order::Unbackup(backup) => vec![&backup.pool],

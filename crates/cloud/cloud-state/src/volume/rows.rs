@@ -1,6 +1,8 @@
 //! The records of volumes.
 
+use super::encryption::{BackupEncryption, EncryptionSpec, VolumeKey};
 use super::exports::Export;
+use super::groups::{Group, GroupSnapshot, GroupStatus, GroupType};
 use super::moves::{Discard, Move, MoveResult};
 use crate::index::{Entries, IndexKey};
 use crate::storage::{Backend, DEFAULT_BACKEND, Location, Storage};
@@ -31,6 +33,16 @@ crate::table::tables! {
         transfers: Transfer,
         /// Types of volumes.
         types: VolumeType,
+        /// The encryption of those that have one.
+        encryption_specs: EncryptionSpec,
+        /// The types that projects default to.
+        default_types: DefaultType,
+        /// Groups of volumes.
+        groups: Group,
+        /// Their types.
+        group_types: GroupType,
+        /// Their snapshots.
+        group_snapshots: GroupSnapshot,
         /// Limits of speed, which types have.
         qos: Qos,
         /// Limits of what projects use.
@@ -88,11 +100,16 @@ impl Default for Placement {
     }
 }
 
-/// From format level 2 on a record may have a `placement`.
-const WITH_PLACEMENT: Migration = Migration {
+/// The fields that a volume, snapshot or backup may have from format level 2 on.
+const LEVEL_2_FIELDS: Migration = Migration {
     level: CloudLevel::V2,
     up: |_| {},
-    down: |row| drop(row.as_object_mut().and_then(|fields| fields.shift_remove("placement"))),
+    down: |row| {
+        const FIELDS: [&str; 5] = ["placement", "found_as", "encryption", "group", "group_snapshot"];
+        row.as_object_mut()
+            .into_iter()
+            .for_each(|row| row.retain(|name, _| !FIELDS.contains(&name.as_str())));
+    },
 };
 
 crate::words::words! {
@@ -119,6 +136,8 @@ crate::words::words! {
         ErrorRestoring = "error_restoring",
         /// From format level 2 on.
         ErrorManaging = "error_managing",
+        /// From format level 2 on.
+        Downloading = "downloading",
     }
 }
 
@@ -171,6 +190,13 @@ impl Origin {
     }
 }
 
+/// An image that has been found fit to replace what a volume holds.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Reimage {
+    pub origin: Origin,
+    pub image_metadata: Metadata,
+}
+
 /// The work that goes on with a volume.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub enum Task {
@@ -184,6 +210,8 @@ pub enum Task {
     Restore(String),
     /// The image with this name becomes its own. From format level 2 on.
     Manage(String),
+    /// An image replaces what it holds. From format level 2 on.
+    Reimage(Origin),
     /// It goes.
     Delete,
 }
@@ -217,6 +245,10 @@ pub struct Volume {
     pub own_metadata: Metadata,
     /// Of the image that it began with.
     pub image_metadata: Metadata,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub encryption: Option<VolumeKey>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub group: Option<String>,
     pub created: When,
     pub updated: Option<When>,
 }
@@ -225,6 +257,30 @@ impl Volume {
     /// True when new attachments can only read it.
     pub fn is_read_only(&self) -> bool {
         self.own_metadata.get("readonly").is_some_and(|flag| flag == "True")
+    }
+}
+
+impl Group {
+    /// Why it cannot be used now.
+    pub fn check_available(&self) -> Result<(), String> {
+        match self.status {
+            GroupStatus::Available => Ok(()),
+            status => Err(format!("Group {} must be available, but is {}.", self.id, status.word())),
+        }
+    }
+    /// Why a volume cannot be in it.
+    pub fn check_member(&self, v: &Volume) -> Result<(), String> {
+        self.check_available()?;
+        let why = if v.project != self.project {
+            "belongs to another project"
+        } else if v.group.as_ref().is_some_and(|other| *other != self.id) {
+            "is in another group"
+        } else if !self.volume_types.contains(&v.kind) {
+            "has none of the group's volume types"
+        } else {
+            return Ok(());
+        };
+        Err(format!("A volume that {why} cannot be added to group {}.", self.id))
     }
 }
 
@@ -251,6 +307,8 @@ pub struct Snapshot {
     /// While one that was made in Ceph is taken in: its name there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub found_as: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub group_snapshot: Option<String>,
     pub created: When,
     pub updated: Option<When>,
 }
@@ -283,6 +341,8 @@ pub struct Backup {
     pub meta: String,
     /// Of the volume, for one that is made of this.
     pub image_metadata: Metadata,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub encryption: Option<BackupEncryption>,
     pub created: When,
     pub updated: Option<When>,
 }
@@ -343,6 +403,13 @@ pub struct VolumeType {
     pub created: When,
 }
 
+/// The type of a project's volumes that name none.
+#[derive(Serialize, Deserialize, Clone, Debug)]
+pub struct DefaultType {
+    pub project: String,
+    pub volume_type: String,
+}
+
 /// Limits of speed.
 #[derive(Serialize, Deserialize, Clone, Debug)]
 pub struct Qos {
@@ -393,7 +460,7 @@ pub struct Sharing {
 
 impl Row for Volume {
     const PREFIX: &'static str = "volume/volume/";
-    const MIGRATIONS: &'static [Migration] = &[WITH_PLACEMENT];
+    const MIGRATIONS: &'static [Migration] = &[LEVEL_2_FIELDS];
     fn key(&self) -> String {
         self.id.clone()
     }
@@ -401,6 +468,7 @@ impl Row for Volume {
         entries.add(VolumesBy::All).rank(self.created.as_micros());
         entries.add(VolumesBy::Project(&self.project)).rank(self.created.as_micros());
         entries.add(VolumesBy::Type(&self.kind));
+        entries.extend(self.group.as_deref().map(VolumesBy::Group));
         if let Some(backend) = &self.placement.backend {
             entries.add(VolumesBy::Backend(backend)).sum([self.size, 0, 0]);
         }
@@ -408,7 +476,9 @@ impl Row for Volume {
         entries.extend(self.why.is_some().then_some(VolumesBy::Failed));
         entries.extend(self.multiattach.then_some(VolumesBy::Multiattach));
         match &self.task {
-            Some(Task::Create(from)) => entries.extend(from.id().map(VolumesBy::Source)),
+            Some(Task::Create(from) | Task::Reimage(from)) => {
+                entries.extend(from.id().map(VolumesBy::Source))
+            }
             Some(Task::Revert(id) | Task::Restore(id)) => entries.extend([VolumesBy::Source(id)]),
             _ => {}
         }
@@ -427,6 +497,7 @@ pub enum VolumesBy<'a> {
     /// Ranked by creation.
     Project(&'a str),
     Type(&'a str),
+    Group(&'a str),
     /// With the sum of their GiB.
     Backend(&'a str),
     /// Those that want work.
@@ -440,11 +511,7 @@ pub enum VolumesBy<'a> {
 impl IndexKey<Volume> for VolumesBy<'_> {}
 impl Row for Snapshot {
     const PREFIX: &'static str = "volume/snapshot/";
-    const MIGRATIONS: &'static [Migration] = &[Migration {
-        level: CloudLevel::V2,
-        up: |_| {},
-        down: |row| drop(row.as_object_mut().and_then(|fields| fields.shift_remove("found_as"))),
-    }];
+    const MIGRATIONS: &'static [Migration] = &[LEVEL_2_FIELDS];
     fn key(&self) -> String {
         self.id.clone()
     }
@@ -452,6 +519,7 @@ impl Row for Snapshot {
         entries.add(SnapshotsBy::All).rank(self.created.as_micros());
         entries.add(SnapshotsBy::Project(&self.project)).rank(self.created.as_micros());
         entries.add(SnapshotsBy::Volume(&self.volume));
+        entries.extend(self.group_snapshot.as_deref().map(SnapshotsBy::GroupSnapshot));
         entries.extend(self.is_busy.then_some(SnapshotsBy::Busy));
         entries.extend(self.why.is_some().then_some(SnapshotsBy::Failed));
     }
@@ -465,6 +533,7 @@ pub enum SnapshotsBy<'a> {
     /// Ranked by creation.
     Project(&'a str),
     Volume(&'a str),
+    GroupSnapshot(&'a str),
     /// Those that want work.
     Busy,
     /// Those that have the reason of a failure.
@@ -473,6 +542,7 @@ pub enum SnapshotsBy<'a> {
 impl IndexKey<Snapshot> for SnapshotsBy<'_> {}
 impl Row for Backup {
     const PREFIX: &'static str = "volume/backup/";
+    const MIGRATIONS: &'static [Migration] = &[LEVEL_2_FIELDS];
     fn key(&self) -> String {
         self.id.clone()
     }
@@ -480,6 +550,7 @@ impl Row for Backup {
         entries.add(BackupsBy::All).rank(self.created.as_micros());
         entries.add(BackupsBy::Project(&self.project)).rank(self.created.as_micros());
         entries.add(BackupsBy::Volume(&self.volume));
+        entries.add(BackupsBy::Data(&self.base, &self.mark));
         entries.extend(self.parent.as_deref().map(BackupsBy::Parent));
         entries.extend(self.is_busy.then_some(BackupsBy::Busy));
         entries.extend(self.why.is_some().then_some(BackupsBy::Failed));
@@ -499,6 +570,8 @@ pub enum BackupsBy<'a> {
     Project(&'a str),
     Volume(&'a str),
     Parent(&'a str),
+    /// By image and snapshot. An imported record may share them with another one.
+    Data(&'a str, &'a str),
     /// Those that want work.
     Busy,
     /// Those that have the reason of a failure.
@@ -575,6 +648,13 @@ pub enum TypesBy<'a> {
     Name(&'a str),
 }
 impl IndexKey<VolumeType> for TypesBy<'_> {}
+impl Row for DefaultType {
+    const PREFIX: &'static str = "volume/default-type/";
+    const SINCE: CloudLevel = CloudLevel::V2;
+    fn key(&self) -> String {
+        self.project.clone()
+    }
+}
 impl Row for Qos {
     const PREFIX: &'static str = "volume/qos/";
     fn key(&self) -> String {
@@ -589,7 +669,7 @@ impl Row for Quota {
 }
 impl Row for Gone {
     const PREFIX: &'static str = "volume/gone/";
-    const MIGRATIONS: &'static [Migration] = &[WITH_PLACEMENT];
+    const MIGRATIONS: &'static [Migration] = &[LEVEL_2_FIELDS];
     fn key(&self) -> String {
         self.id.clone()
     }

@@ -1,9 +1,10 @@
 //! Counters of what projects use.
 //!
 //! Invariant: the counters of a project are the sum over its records ([`Tables::faults`]). So volumes,
-//! snapshots, backups and moves are changed by [`Tables::save`] and [`Tables::drop_row`] alone, which change
-//! the counters with them.
+//! snapshots, backups, groups and moves are changed by [`Tables::save`] and [`Tables::drop_row`] alone, which
+//! change the counters with them.
 
+use super::groups::Group;
 use super::moves::Move;
 use super::rows::{Backup, Snapshot, Tables, Task, Usage, Volume};
 use crate::table::{Row, Table};
@@ -73,6 +74,14 @@ impl Charged for Backup {
         Charge { project: self.project.clone(), counts }
     }
 }
+impl Charged for Group {
+    fn table(all: &mut Tables) -> &mut Table<Group> {
+        &mut all.groups
+    }
+    fn charge(&self) -> Charge {
+        Charge { project: self.project.clone(), counts: vec![("groups".into(), 1)] }
+    }
+}
 
 impl Tables {
     fn count(&mut self, charge: &Charge, add: bool) {
@@ -119,6 +128,7 @@ impl Tables {
         let charges = self.volumes.iter().map(Volume::charge);
         let charges = charges.chain(self.snapshots.iter().map(Snapshot::charge));
         let charges = charges.chain(self.moves.iter().map(Move::charge));
+        let charges = charges.chain(self.groups.iter().map(Group::charge));
         for c in charges.chain(self.backups.iter().map(Backup::charge)) {
             for (name, n) in c.counts.into_iter().filter(|(_, n)| *n > 0) {
                 *counted.entry(c.project.clone()).or_default().entry(name).or_default() += n;
@@ -136,6 +146,9 @@ impl Tables {
             .extend(self.moves.iter().filter(|m| lost(&m.volume)).map(|m| format!("{m:?} without a volume")));
         let cut = self.snapshots.iter().filter(|s| lost(&s.volume));
         faults.extend(cut.map(|s| format!("snapshot {} without a volume", s.id)));
+        let strays =
+            self.volumes.iter().filter(|v| v.group.as_ref().is_some_and(|g| self.groups.get(g).is_none()));
+        faults.extend(strays.map(|v| format!("volume {} without its group", v.id)));
         faults
     }
 }

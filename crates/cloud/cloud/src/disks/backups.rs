@@ -8,10 +8,10 @@
 
 use super::flight::Budget;
 use super::unpack::{PIECE, changed};
-use super::{At, Fail, GIB, Stop, build, open, open_at, remove, remove_snap, volumes, with};
+use super::{At, Fail, Stop, build, open, open_at, remove, remove_snap, volumes, with};
 use bytes::Bytes;
 use cloud_core::storage::Layout;
-use cloud_core::volume::{Content, Saved};
+use cloud_core::volume::{Content, Saved, image_bytes};
 use rados_core::{Host, Pool};
 use rbd_core::{Create, Image, Open, directory, stream, sync};
 use sha2::{Digest, Sha256};
@@ -78,8 +78,8 @@ async fn prepare<R: Host>(base: &Image<R>, c: &Saved) -> Result<(), Fail> {
             base.snap_rollback(parent, |_, _| ()).await.at("the backup before")?;
         }
     }
-    if base.size() < c.size * GIB {
-        base.resize(c.size * GIB, false, |_, _| ()).await.at("the backup's image")?;
+    if base.size() < image_bytes(c.size, c.is_encrypted) {
+        base.resize(image_bytes(c.size, c.is_encrypted), false, |_, _| ()).await.at("the backup's image")?;
     }
     Ok(())
 }
@@ -95,7 +95,10 @@ pub async fn backup<R: Host>(
         let features = directory::DEFAULT_FEATURES & !feature::DEEP_FLATTEN;
         let make = async |new: &str| {
             let how = Create { features, ..Create::default() };
-            directory::create(&backups, new, c.size * GIB, &how).await.map(drop).at(new)
+            directory::create(&backups, new, image_bytes(c.size, c.is_encrypted), &how)
+                .await
+                .map(drop)
+                .at(new)
         };
         build(&backups, &c.base, make).await?;
     }
@@ -194,8 +197,8 @@ pub async fn restore<R: Host>(
     stop: &Stop,
 ) -> Result<(), Fail> {
     const WHAT: &str = "copying from the backup";
-    volumes::create(&[of_volumes.clone(), backups.clone()], volume, size, &Content::Empty, layout, stop)
-        .await?;
+    let (pools, bytes) = ([of_volumes.clone(), backups.clone()], image_bytes(size, from.is_encrypted));
+    volumes::create(&pools, volume, bytes, &Content::Empty, None, layout, stop).await?;
     let base = open_at(&backups, &from.base, &from.mark).await?;
     let volume = open(&of_volumes, volume).await?;
     with(base, async |base: &Image<R>| {

@@ -1,7 +1,7 @@
 //! Images and snapshots that others have made: what a pool has, and taking one in under Cinder's name.
 
 use super::volumes::{change, extend, share, snap_name};
-use super::{At, Fail, forget_name, id};
+use super::{At, Fail, GIB, forget_name, id};
 use cloud_core::volume::FoundImage;
 use rados_core::{Host, Pool};
 use rbd_core::{Image, Open, directory, names, sync};
@@ -62,7 +62,7 @@ pub async fn manage<R: Host>(
     } else if id(pool, old).await.at(old)?.is_none() {
         forget_name(pool, old).await?;
     }
-    extend(pool, new, size).await?;
+    extend(pool, new, size * GIB).await?;
     if shared { share(pool, new, true).await } else { Ok(()) }
 }
 

@@ -8,6 +8,7 @@
 //! from there when nobody needs its bytes ([`trash`]).
 
 pub mod backups;
+mod encryption;
 pub mod exports;
 pub mod fence;
 pub mod files;

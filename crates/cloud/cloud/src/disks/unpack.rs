@@ -25,25 +25,45 @@ pub async fn changed<R: Host>(image: &Image<R>, from: Option<&str>) -> Result<BT
     Ok(pieces)
 }
 
+/// What becomes of a disk's zeros.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Zeros {
+    /// The new image has them already.
+    Skip,
+    /// It is encrypted, and QEMU would decrypt its holes to noise.
+    Write,
+}
+
+impl Zeros {
+    async fn write<R: Host>(self, disk: &Image<R>, offset: u64, bytes: Bytes) -> Result<(), Fail> {
+        match self {
+            Zeros::Skip => flight::write(disk, offset, &bytes).await,
+            Zeros::Write => disk.write(offset, bytes).await.at("writing an image"),
+        }
+    }
+}
+
 /// Writes the disk in a file into an image that has only zeros. Without a format the file is the disk.
 pub async fn unpack<R: Host>(
     file: &Image<R>,
     format: Option<Format>,
     disk: &Image<R>,
+    zeros: Zeros,
     stop: &Stop,
 ) -> Result<(), Fail> {
     let mut writes = Writes::default();
     let begun = match format {
-        Some(format) => walk(file, format, disk, &mut writes, stop).await,
-        None => walk_raw(file, disk, &mut writes, stop).await,
+        Some(format) => walk(file, format, disk, zeros, &mut writes, stop).await,
+        None => walk_raw(file, disk, zeros, &mut writes, stop).await,
     };
     begun.and(writes.land().await)
 }
 
-/// Begins a write for each piece that is allocated.
+/// Begins a write for each piece that needs one.
 async fn walk_raw<R: Host>(
     file: &Image<R>,
     disk: &Image<R>,
+    zeros: Zeros,
     writes: &mut Writes,
     stop: &Stop,
 ) -> Result<(), Fail> {
@@ -51,23 +71,28 @@ async fn walk_raw<R: Host>(
     if file.size() > disk.size() {
         return Err(refused("the disk in it is too large"));
     }
-    for offset in changed(file, None).await.at(WHAT)?.into_iter().map(|piece| piece * PIECE) {
+    let pieces = match zeros {
+        Zeros::Skip => changed(file, None).await.at(WHAT)?,
+        Zeros::Write => (0..file.size().div_ceil(PIECE)).collect(),
+    };
+    for offset in pieces.into_iter().map(|piece| piece * PIECE) {
         stop.check().at(WHAT)?;
         let room = Budget::between(file.pool(), disk.pool()).room(PIECE).await;
         let (file, disk) = (file.clone(), disk.clone());
         writes.begin(async move {
             let _room = room;
-            flight::write(&disk, offset, &read(&file, offset, PIECE.min(file.size() - offset)).await?).await
+            zeros.write(&disk, offset, read(&file, offset, PIECE.min(file.size() - offset)).await?).await
         })?;
     }
     Ok(())
 }
 
-/// Begins a write for each part of the disk that has data.
+/// Begins a write for each part of the disk that needs one.
 async fn walk<R: Host>(
     file: &Image<R>,
     format: Format,
     disk: &Image<R>,
+    zeros: Zeros,
     writes: &mut Writes,
     stop: &Stop,
 ) -> Result<(), Fail> {
@@ -80,23 +105,29 @@ async fn walk<R: Host>(
         }
         match step {
             Step::Need(need) => reader.give(need, read(file, need.offset, need.length as u64).await?),
-            Step::Extent(Extent { source: Source::Zeroes, .. }) => {}
-            Step::Extent(extent) => {
-                let room = Budget::between(file.pool(), disk.pool()).room(2 * extent.length).await;
-                let (file, disk) = (file.clone(), disk.clone());
-                writes.begin(async move {
-                    let _room = room;
-                    copy(&file, extent, &disk).await
-                })?;
+            Step::Extent(Extent { source: Source::Zeroes, .. }) if zeros == Zeros::Skip => {}
+            Step::Extent(whole) => {
+                // Only zeros are longer than this.
+                for done in (0..whole.length).step_by(Extent::DATA_MAX as usize) {
+                    stop.check().at("unpacking an image")?;
+                    let length = Extent::DATA_MAX.min(whole.length - done);
+                    let extent = Extent { at: whole.at + done, length, source: whole.source.clone() };
+                    let room = Budget::between(file.pool(), disk.pool()).room(2 * length).await;
+                    let (file, disk) = (file.clone(), disk.clone());
+                    writes.begin(async move {
+                        let _room = room;
+                        copy(&file, extent, &disk, zeros).await
+                    })?;
+                }
             }
             Step::End(_) => return Ok(()),
         }
     }
 }
 
-async fn copy<R: Host>(file: &Image<R>, extent: Extent, disk: &Image<R>) -> Result<(), Fail> {
+async fn copy<R: Host>(file: &Image<R>, extent: Extent, disk: &Image<R>, zeros: Zeros) -> Result<(), Fail> {
     let bytes = match extent.source {
-        Source::Zeroes => return Ok(()),
+        Source::Zeroes => vec![0; extent.length as usize].into(),
         Source::File(offset) => read(file, offset, extent.length).await?,
         Source::Packed(packed) => {
             let bytes = read(file, packed.offset, packed.length as u64).await?;
@@ -106,7 +137,7 @@ async fn copy<R: Host>(file: &Image<R>, extent: Extent, disk: &Image<R>) -> Resu
             spawn_blocking(move || packed.unpack(&bytes)).await?.map_err(refused)?.into()
         }
     };
-    flight::write(disk, extent.at, &bytes).await
+    zeros.write(disk, extent.at, bytes).await
 }
 
 async fn read<R: Host>(file: &Image<R>, offset: u64, length: u64) -> Result<Bytes, Fail> {

@@ -1,12 +1,12 @@
 //! Volumes and their snapshots: `volume-<id>@snapshot-<id>` in their backend's pool.
 
-use super::unpack::unpack;
-use super::{At, CLONE_SNAP, Fail, GIB, Stop, build, open, open_at, remove_snap, with};
+use super::unpack::{PIECE, Zeros, changed, unpack};
+use super::{At, CLONE_SNAP, Fail, GIB, Stop, build, encryption, open, open_at, remove_snap, with};
 use cloud_core::storage::Layout;
-use cloud_core::volume::Content;
+use cloud_core::volume::{Content, VolumeKey, image_bytes};
 use diskimage::Format;
 use rados_core::{Host, Pool};
-use rbd_core::{Create, Image, directory};
+use rbd_core::{Create, Image, directory, sync};
 use types::rbd::{feature, protection};
 use types::{Errno, SnapId};
 
@@ -54,8 +54,10 @@ impl<R: Host> NewImage<'_, R> {
     /// Makes it a copy of the disk in an open image.
     pub async fn copy(&self, from: &Image<R>, format: Option<Format>, stop: &Stop) -> Result<(), Fail> {
         self.empty().await?;
-        with(open(self.pool, self.name).await?, async |to: &Image<R>| unpack(from, format, to, stop).await)
-            .await
+        with(open(self.pool, self.name).await?, async |to: &Image<R>| {
+            unpack(from, format, to, Zeros::Skip, stop).await
+        })
+        .await
     }
     /// Makes it a clone of an open snapshot.
     async fn clone_of(&self, from: &Image<R>, snap: &str) -> Result<(), Fail> {
@@ -80,7 +82,7 @@ impl<R: Host> NewImage<'_, R> {
         packing: Option<&str>,
         stop: &Stop,
     ) -> Result<(), Fail> {
-        let format = packing.map(str::parse::<Format>).transpose().map_err(|e| Fail::never(e.to_string()))?;
+        let format = format_of(packing)?;
         with(open_at(images, id, IMAGE_SNAP).await?, async |file: &Image<R>| {
             match format.is_none() && self.reaches(images) && is_shallow(file, DEPTH_MAX) {
                 true => self.clone_of(file, IMAGE_SNAP).await,
@@ -89,6 +91,23 @@ impl<R: Host> NewImage<'_, R> {
         })
         .await
     }
+}
+
+fn format_of(packing: Option<&str>) -> Result<Option<Format>, Fail> {
+    packing.map(str::parse::<Format>).transpose().map_err(|e| Fail::never(e.to_string()))
+}
+
+/// Writes the disk in an image's file to a volume of zeros, through a new LUKS header if there is a key.
+async fn fill<R: Host>(
+    volume: &Image<R>,
+    file: &Image<R>,
+    packing: Option<&str>,
+    key: Option<&VolumeKey>,
+    stop: &Stop,
+) -> Result<(), Fail> {
+    let Some(key) = key else { return unpack(file, format_of(packing)?, volume, Zeros::Skip, stop).await };
+    encryption::format(volume, key).await?;
+    unpack(file, format_of(packing)?, volume, Zeros::Write, stop).await
 }
 
 fn ancestors<R: Host>(image: &Image<R>) -> impl Iterator<Item = Image<R>> + use<R> {
@@ -110,14 +129,15 @@ fn clone_depth<R: Host>(image: &Image<R>) -> usize {
 pub async fn create<R: Host>(
     [pool, from]: &[Pool<R>; 2],
     name: &str,
-    size: u64,
+    bytes: u64,
     content: &Content,
+    key: Option<&VolumeKey>,
     layout: Layout,
     stop: &Stop,
 ) -> Result<(), Fail> {
     let depth_max = DEPTH_MAX.max(usize::from(layout.max_clone_depth) + 1);
     build(pool, name, async |new: &str| {
-        let new = NewImage { pool, name: new, bytes: size * GIB, order: layout.order };
+        let new = NewImage { pool, name: new, bytes, order: layout.order };
         // A clone in another pool would tie the two backends together.
         let may_clone =
             |source: &Image<R>| new.reaches(from) && from.id == pool.id && is_shallow(source, depth_max);
@@ -130,13 +150,29 @@ pub async fn create<R: Host>(
             })
             .await
         };
-        match content {
-            Content::Empty => new.empty().await,
-            Content::Image(file, format) => new.of_image(from, &file.image, format.as_deref(), stop).await,
-            Content::Snapshot(source, id) => {
+        match (content, key) {
+            (Content::Empty, None) => new.empty().await,
+            (Content::Empty, Some(key)) => {
+                new.empty().await?;
+                change(pool, new.name, async |volume: &Image<R>| encryption::format(volume, key).await).await
+            }
+            (Content::Image(file, format), None) => {
+                new.of_image(from, &file.image, format.as_deref(), stop).await
+            }
+            (Content::Image(file, format), Some(_)) => {
+                new.empty().await?;
+                with(open_at(from, &file.image, IMAGE_SNAP).await?, async |file: &Image<R>| {
+                    let work =
+                        async |volume: &Image<R>| fill(volume, file, format.as_deref(), key, stop).await;
+                    change(pool, new.name, work).await
+                })
+                .await
+            }
+            // These have the header and the bytes of their source.
+            (Content::Snapshot(source, id), _) => {
                 of_snapshot(&source.image, &snap_name(id), !layout.flatten_from_snapshot).await
             }
-            Content::Volume(at) => {
+            (Content::Volume(at), _) => {
                 let snap = format!("{name}{CLONE_SNAP}");
                 change(from, &at.image, async |source: &Image<R>| {
                     take(source, &snap).await?;
@@ -147,6 +183,31 @@ pub async fn create<R: Host>(
                 .await
             }
         }
+    })
+    .await
+}
+
+/// Replaces the bytes of a volume by those of an image. Its snapshots stay.
+pub async fn reimage<R: Host>(
+    [pool, images]: &[Pool<R>; 2],
+    [name, image]: [&str; 2],
+    packing: Option<&str>,
+    key: Option<&VolumeKey>,
+    stop: &Stop,
+) -> Result<(), Fail> {
+    const WHAT: &str = "erasing the volume";
+    const AT_ONCE: usize = 8;
+    // Nothing is erased unless the image can be read.
+    with(open_at(images, image, IMAGE_SNAP).await?, async |file: &Image<R>| {
+        change(pool, name, async |volume: &Image<R>| {
+            let erase = async |piece: u64| {
+                stop.check()?;
+                volume.write_zeroes(piece * PIECE, PIECE.min(volume.size() - piece * PIECE)).await
+            };
+            sync::each(AT_ONCE, changed(volume, None).await.at(WHAT)?, &erase).await.at(WHAT)?;
+            fill(volume, file, packing, key, stop).await
+        })
+        .await
     })
     .await
 }
@@ -176,22 +237,30 @@ pub async fn share<R: Host>(pool: &Pool<R>, volume: &str, shared: bool) -> Resul
 }
 
 /// Makes a volume larger.
-pub async fn extend<R: Host>(pool: &Pool<R>, volume: &str, size: u64) -> Result<(), Fail> {
+pub async fn extend<R: Host>(pool: &Pool<R>, volume: &str, bytes: u64) -> Result<(), Fail> {
     let grow = async |image: &Image<R>| {
-        if image.size() >= size * GIB {
+        if image.size() >= bytes {
             return Ok(());
         }
-        image.resize(size * GIB, false, |_, _| ()).await.at("extending the volume")
+        image.resize(bytes, false, |_, _| ()).await.at("extending the volume")
     };
     change(pool, volume, grow).await
 }
 /// Makes a volume as it was in a snapshot.
-pub async fn revert<R: Host>(pool: &Pool<R>, volume: &str, snapshot: &str) -> Result<(), Fail> {
+pub async fn revert<R: Host>(
+    pool: &Pool<R>,
+    volume: &str,
+    snapshot: &str,
+    is_encrypted: bool,
+) -> Result<(), Fail> {
     let back = async |image: &Image<R>| {
         const WHAT: &str = "going back to the snapshot";
         image.snap_rollback(&snap_name(snapshot), |_, _| ()).await.at(WHAT)?;
         // A snapshot that was made elsewhere may end within a GiB.
-        let whole = image.size().next_multiple_of(GIB);
+        let whole = image_bytes(
+            image.size().saturating_sub(image_bytes(0, is_encrypted)).div_ceil(GIB),
+            is_encrypted,
+        );
         if image.size() < whole { image.resize(whole, false, |_, _| ()).await.at(WHAT) } else { Ok(()) }
     };
     change(pool, volume, back).await

@@ -520,7 +520,7 @@ impl World {
                 self.volumes.insert(volume_id(to).to_owned(), size);
                 self.contents.end_copy(to.to_string());
             }
-            Job::Volume(volume::Order::Extend { volume, size }) => {
+            Job::Volume(volume::Order::Extend { volume, size, .. }) => {
                 *self.volumes.get_mut(volume_id(volume)).unwrap() = *size
             }
             Job::Volume(volume::Order::Share { volume, shared: true }) => {

@@ -1,0 +1,15 @@
+//! Cinder's API. A microversion 3.x is its minor version x here.
+
+pub mod backups;
+pub mod groups;
+pub mod types;
+pub mod volumes;
+
+use crate::{MapOf, Text};
+
+/// A name or a description.
+pub type Label = Text<0, 255>;
+/// The id or the name of a resource.
+pub type Reference = Text<1, 255>;
+/// Keys and values that a user has chosen.
+pub type Properties = MapOf<Text<1, 255>, Text<0, 255>, 128>;

@@ -1,0 +1,28 @@
+//! Calls about one volume, and about the service.
+
+use super::types::ControlLocation;
+use crate::{Defaulted, Flag, Json, Omit, Uuid, request, response};
+
+request! {
+    /// The action `os-reimage`.
+    pub struct Reimage: Closed {
+        image_id: Uuid,
+        reimage_reserved: Defaulted<Flag>,
+    }
+}
+
+response! {
+    /// How a volume is encrypted. A plain one has only a null key.
+    pub struct VolumeEncryption {
+        encryption_key_id: Option<String>,
+        provider: Omit<String>,
+        cipher: Omit<Option<String>>,
+        key_size: Omit<Option<u64>>,
+        control_location: Omit<ControlLocation>,
+    }
+
+    /// Clusters of Cinder's services.
+    pub struct ClusterList {
+        clusters: Vec<Json>,
+    }
+}
