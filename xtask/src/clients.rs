@@ -31,7 +31,7 @@ fn environment(short: bool) -> [(&'static str, &'static str); 3] {
 /// | `loligo-only` | uses `loligo` itself |
 /// | `needs-stock-daemons`, `needs-stock-mds` | starts stock's daemons; mounts file systems of its MDS |
 /// | `needs-libvirt`, `needs-openstack` | starts libvirt's daemon; runs the command `openstack` |
-/// | `needs-tempest` | runs tempest |
+/// | `needs-tempest`, `needs-horizon` | runs tempest; OpenStack's dashboard |
 /// | `needs-python-tools` | runs tools of PyPI from `$PYTHON_TOOLS` |
 /// | `needs-kernel` | boots Debian's kernel, which lies unpacked in `$GUEST_KERNEL` |
 /// | `needs-iscsi` | runs libiscsi's tools and `tgtd` |
@@ -105,6 +105,7 @@ impl Script {
             (self.says("needs-libvirt"), packages::LIBVIRT),
             (self.says("needs-openstack"), packages::OPENSTACK),
             (self.says("needs-tempest"), packages::TEMPEST),
+            (self.says("needs-horizon"), packages::HORIZON),
             (self.says("needs-iscsi"), packages::ISCSI),
             (self.says("needs-slow-disk"), packages::SLOW_DISK),
             (self.says("needs-power-cuts"), packages::POWER_CUTS),

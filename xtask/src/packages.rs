@@ -44,6 +44,9 @@ pub const OPENSTACK: &[&str] = &["python3-openstackclient", "openssh-client", "i
 /// OpenStack's own tests of its APIs.
 pub const TEMPEST: &[&str] = &["tempest"];
 
+/// OpenStack's dashboard, without a web server.
+pub const HORIZON: &[&str] = &["openstack-dashboard"];
+
 /// Hosts with systemd and disks, on this machine.
 pub const LAB: &[&str] = &["mmdebstrap", "dpkg-dev", "systemd-container", "xfsprogs", "iproute2", "procps"];
 
