@@ -2,12 +2,12 @@
 
 use crate::input::{self, invalid};
 use crate::{common, query};
-use cloud_api::Render;
-use cloud_api::compute::servers::Link;
+use cloud_api::compute::flavors::{self as api, CreateFlavor, FlavorResponse, UpdateFlavor};
+use cloud_api::{Accepted, Success};
 use cloud_state::compute::{Flavor, FlavorsBy};
 use cloud_state::list::{Candidates, page};
-use cloud_state::{Ctx, Reply, State, When};
-use http_core::{Answer, Fault, Fields};
+use cloud_state::{Ctx, Halt, Reply, State, When};
+use http_core::{Answer, Cut, Fault, Fields};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -18,32 +18,26 @@ fn is_visible(ctx: &Ctx<'_>, flavor: &Flavor) -> bool {
         || caller.project().is_some_and(|p| flavor.projects.iter().any(|o| o == p))
 }
 
-fn links(ctx: &Ctx<'_>, f: &Flavor) -> Value {
-    Vec::<Link>::render(common::links(ctx, "flavors", &f.id), ctx.minor())
+fn summary(ctx: &Ctx<'_>, f: &Flavor) -> api::FlavorSummary {
+    let links = common::links(ctx, "flavors", &f.id);
+    api::FlavorSummary { id: f.id.clone(), name: f.name.clone(), links, description: f.description.clone() }
 }
-
-fn json(ctx: &Ctx<'_>, f: &Flavor) -> Value {
-    let swap = if f.swap_mib == 0 && !ctx.is_from(75) { json!("") } else { json!(f.swap_mib) };
-    let mut all = json!({
-        "id": f.id, "name": f.name, "ram": f.ram_mib, "disk": f.disk_gib, "swap": swap,
-        "OS-FLV-EXT-DATA:ephemeral": f.ephemeral_gib, "OS-FLV-DISABLED:disabled": false, "vcpus": f.vcpus,
-        "os-flavor-access:is_public": f.is_public, "rxtx_factor": f.rxtx_factor,
-        "links": links(ctx, f),
-    });
-    if ctx.is_from(55) {
-        all["description"] = f.description.clone().into();
+fn view(ctx: &Ctx<'_>, f: &Flavor) -> api::Flavor {
+    api::Flavor {
+        summary: summary(ctx, f),
+        vcpus: f.vcpus,
+        ram_mib: f.ram_mib,
+        disk_gib: f.disk_gib,
+        ephemeral_gib: f.ephemeral_gib,
+        swap_mib: f.swap_mib,
+        rxtx_factor: f.rxtx_factor,
+        is_public: f.is_public,
+        is_disabled: false,
+        extra_specs: f.specs.clone(),
     }
-    if ctx.is_from(61) {
-        all["extra_specs"] = json!(f.specs);
-    }
-    all
 }
-fn short(ctx: &Ctx<'_>, f: &Flavor) -> Value {
-    let mut all = json!({"id": f.id, "name": f.name, "links": links(ctx, f)});
-    if ctx.is_from(55) {
-        all["description"] = f.description.clone().into();
-    }
-    all
+fn response(ctx: &Ctx<'_>, f: &Flavor) -> Success<FlavorResponse> {
+    Success::new(FlavorResponse { flavor: view(ctx, f) })
 }
 fn missing(id: &str) -> Fault {
     Fault::not_found(format!("Flavor {id} could not be found."))
@@ -56,7 +50,7 @@ fn named(ctx: &Ctx<'_>, state: &State) -> Result<Flavor, Fault> {
     find(ctx, state, ctx.param("flavor_id")).cloned()
 }
 
-fn listed(ctx: &Ctx<'_>, state: &State, show: fn(&Ctx<'_>, &Flavor) -> Value) -> Reply {
+fn select_page<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<Cut<&'s Flavor>, Fault> {
     query::only_keys(
         ctx,
         75,
@@ -82,54 +76,32 @@ fn listed(ctx: &Ctx<'_>, state: &State, show: fn(&Ctx<'_>, &Flavor) -> Value) ->
     let marker = request.query("marker").and_then(|id| find(ctx, state, &id).ok());
     let all = Candidates::Unordered(state.compute.flavors.iter().collect());
     let cut = page(&request, &all, fits, marker, query::PAGE_MAX)?;
-    let cut = cut.ok_or_else(|| query::unknown_marker(ctx))?;
-    let all: Value = cut.items.iter().map(|f| show(ctx, f)).collect();
-    let mut body = json!({"flavors": all});
-    query::link_next(ctx, &mut body, "flavors_links", &cut, |f| &f.id);
-    Ok(Answer::json(200, &body))
+    cut.ok_or_else(|| query::unknown_marker(ctx))
 }
 /// `GET /flavors`.
-pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
-    listed(ctx, state, short)
+pub fn list(ctx: &Ctx<'_>, state: &State) -> Result<Success<api::FlavorSummaries>, Halt> {
+    let page = select_page(ctx, state)?;
+    let flavors = page.items.iter().map(|f| summary(ctx, f)).collect();
+    Ok(Success::new(api::FlavorSummaries { flavors, flavors_links: query::next_link(ctx, &page, |f| &f.id) }))
 }
 /// `GET /flavors/detail`.
-pub fn detail(ctx: &Ctx<'_>, state: &State) -> Reply {
-    listed(ctx, state, json)
+pub fn detail(ctx: &Ctx<'_>, state: &State) -> Result<Success<api::Flavors>, Halt> {
+    let page = select_page(ctx, state)?;
+    let flavors = page.items.iter().map(|f| view(ctx, f)).collect();
+    Ok(Success::new(api::Flavors { flavors, flavors_links: query::next_link(ctx, &page, |f| &f.id) }))
 }
 /// `GET /flavors/{flavor_id}`.
-pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
-    Ok(Answer::json(200, &json!({"flavor": json(ctx, &named(ctx, state)?)})))
+pub fn show(ctx: &Ctx<'_>, state: &State) -> Result<Success<FlavorResponse>, Halt> {
+    Ok(response(ctx, &named(ctx, state)?))
 }
 
 /// `POST /flavors`.
-pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let body = input::body(ctx.request, "flavor")?;
-    let f = Fields(&body);
-    let mut known = vec![
-        "name",
-        "id",
-        "ram",
-        "vcpus",
-        "disk",
-        "swap",
-        "rxtx_factor",
-        "OS-FLV-EXT-DATA:ephemeral",
-        "os-flavor-access:is_public",
-    ];
-    known.extend(ctx.is_from(55).then_some("description"));
-    input::only(f, &known)?;
-    let need = |name: &str, least| {
-        input::count(f, name, least)?
-            .ok_or_else(|| Fault::bad_request(format!("'{name}' is a required property")))
-    };
-    let rxtx_factor = match f.get("rxtx_factor") {
-        None => 1.0,
-        Some(v) => {
-            let number = v.as_f64().or_else(|| v.as_str()?.parse().ok()).filter(|n| *n > 0.0 && *n < 1e6);
-            number.ok_or_else(|| invalid("rxtx_factor", v, "It is no positive number"))?
-        }
-    };
-    let id = match input::id(f, "id")?.filter(|id| id != "auto") {
+pub fn create(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    CreateFlavor { flavor: new }: CreateFlavor,
+) -> Result<Success<FlavorResponse>, Halt> {
+    let id = match new.id.filter(|id| id != "auto") {
         Some(id) if !input::is_key(&id, "") || id.trim() != id => {
             return Err(Fault::bad_request("Invalid input for field/attribute id.").into());
         }
@@ -138,15 +110,15 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     };
     let flavor = Flavor {
         id,
-        name: f.need_text("name", 1..=255)?.trim().to_owned(),
-        description: f.text("description", 0..=65_535)?.map(str::to_owned),
-        vcpus: u32::try_from(need("vcpus", 1)?).unwrap_or(u32::MAX),
-        ram_mib: need("ram", 1)?,
-        disk_gib: need("disk", 0)?,
-        ephemeral_gib: input::count(f, "OS-FLV-EXT-DATA:ephemeral", 0)?.unwrap_or(0),
-        swap_mib: input::count(f, "swap", 0)?.unwrap_or(0),
-        rxtx_factor,
-        is_public: input::flag(f, "os-flavor-access:is_public")?.unwrap_or(true),
+        name: new.name.trim().to_owned(),
+        description: new.description,
+        vcpus: u32::try_from(new.vcpus).unwrap_or(u32::MAX),
+        ram_mib: new.ram_mib,
+        disk_gib: new.disk_gib,
+        ephemeral_gib: new.ephemeral_gib,
+        swap_mib: new.swap_mib,
+        rxtx_factor: new.rxtx_factor.unwrap_or(1.0),
+        is_public: new.is_public.unwrap_or(true),
         specs: BTreeMap::new(),
         projects: Vec::new(),
         created: When::from(ctx.now),
@@ -158,36 +130,29 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if all.by(FlavorsBy::Name(&flavor.name)).next().is_some() {
         return Err(Fault::conflict(format!("Flavor with name {} already exists.", flavor.name)).into());
     }
-    let answer = Answer::json(200, &json!({"flavor": json(ctx, &flavor)}));
+    let response = response(ctx, &flavor);
     all.put(flavor);
-    Ok(answer)
+    Ok(response)
 }
-/// `PUT /flavors/{flavor_id}`: its description, from 2.55.
-pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let mut flavor = named(ctx, state)?;
-    if !ctx.is_from(55) {
-        return Err(Fault::not_found("The resource could not be found.").into());
-    }
-    let body = input::body(ctx.request, "flavor")?;
-    let f = Fields(&body);
-    input::only(f, &["description"])?;
-    flavor.description = f.text("description", 0..=65_535)?.map(str::to_owned);
-    let answer = Answer::json(200, &json!({"flavor": json(ctx, &flavor)}));
+/// `PUT /flavors/{flavor_id}`.
+pub fn update(ctx: &Ctx<'_>, state: &mut State, body: UpdateFlavor) -> Result<Success<FlavorResponse>, Halt> {
+    let flavor = Flavor { description: body.flavor.description, ..named(ctx, state)? };
+    let response = response(ctx, &flavor);
     state.compute.flavors.put(flavor);
-    Ok(answer)
+    Ok(response)
 }
 /// `DELETE /flavors/{flavor_id}`. Servers keep their size.
-pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<Accepted, Halt> {
     let id = ctx.param("flavor_id");
     if !state.compute.flavors.remove(id) {
         return Err(missing(id).into());
     }
-    Ok(Answer::empty(202))
+    Ok(Accepted::EMPTY)
 }
 
 /// `GET /flavors/{flavor_id}/os-extra_specs`.
-pub fn specs(ctx: &Ctx<'_>, state: &State) -> Reply {
-    Ok(Answer::json(200, &json!({"extra_specs": named(ctx, state)?.specs})))
+pub fn specs(ctx: &Ctx<'_>, state: &State) -> Result<Success<api::ExtraSpecs>, Halt> {
+    Ok(Success::new(api::ExtraSpecs { extra_specs: named(ctx, state)?.specs }))
 }
 fn checked(specs: &Value) -> Result<BTreeMap<String, String>, Fault> {
     let Value::Object(map) = specs else {

@@ -1,11 +1,12 @@
 //! The history of servers: `os-instance-actions`.
 
 use crate::{common, migrations, query};
+use cloud_api::Success;
+use cloud_api::compute::history as api;
 use cloud_state::compute::{Action, Server};
 use cloud_state::table::Row;
-use cloud_state::{Ctx, Reply, State, When};
-use http_core::{Answer, Fault};
-use serde_json::{Value, json};
+use cloud_state::{Ctx, Halt, State, When};
+use http_core::Fault;
 
 /// A server's record holds no more than this.
 const MAX: usize = 100;
@@ -57,16 +58,17 @@ pub fn end(state: &mut State, key: &str, now: When, failed: Option<String>) {
     }
 }
 
-fn json(ctx: &Ctx<'_>, a: &Action) -> Value {
-    let mut all = json!({
-        "action": a.action, "instance_uuid": a.server, "request_id": a.request, "user_id": a.user,
-        "project_id": a.project, "start_time": a.begun.micros(),
-        "message": a.failed.as_ref().map(|_| "Error"),
-    });
-    if ctx.is_from(58) {
-        all["updated_at"] = a.ended.unwrap_or(a.begun).micros().into();
+fn summary(a: &Action) -> api::ActionSummary {
+    api::ActionSummary {
+        action: a.action.clone(),
+        instance_uuid: a.server.clone(),
+        request_id: a.request.clone(),
+        user_id: a.user.clone(),
+        project_id: a.project.clone(),
+        start_time: a.begun.micros(),
+        message: a.failed.as_ref().map(|_| "Error".to_owned()),
+        updated_at: a.ended.unwrap_or(a.begun).micros(),
     }
-    all
 }
 
 /// From 2.21 a deleted server still has its history.
@@ -75,7 +77,7 @@ fn find<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<&'s Server, Fault> {
 }
 
 /// `GET /servers/{server_id}/os-instance-actions`.
-pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
+pub fn list(ctx: &Ctx<'_>, state: &State) -> Result<Success<api::Actions>, Halt> {
     let s = find(ctx, state)?;
     let mut rows: Vec<&Action> = state.compute.actions.starting(&format!("{}/", s.id)).collect();
     rows.reverse();
@@ -91,14 +93,12 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
         });
     }
     let cut = paging.cut(rows, |a| &a.request).ok_or_else(|| query::unknown_marker(ctx))?;
-    let all: Value = cut.items.iter().map(|a| json(ctx, a)).collect();
-    let mut body = json!({"instanceActions": all});
-    query::link_next(ctx, &mut body, "links", &cut, |a| &a.request);
-    Ok(Answer::json(200, &body))
+    let actions = cut.items.iter().map(|a| summary(a)).collect();
+    Ok(Success::new(api::Actions { actions, links: query::next_link(ctx, &cut, |a| &a.request) }))
 }
 
 /// `GET /servers/{server_id}/os-instance-actions/{request_id}`.
-pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
+pub fn show(ctx: &Ctx<'_>, state: &State) -> Result<Success<api::ActionResponse>, Halt> {
     let s = find(ctx, state)?;
     let request = ctx.param("request_id");
     let row = state.compute.actions.starting(&format!("{}/", s.id)).find(|a| a.request == request);
@@ -109,27 +109,18 @@ pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
         ))
         .into());
     };
-    let mut all = json(ctx, a);
     let is_admin = ctx.caller().has("admin");
-    if is_admin || ctx.is_from(51) {
-        let result = a.ended.map(|_| if a.failed.is_some() { "Error" } else { "Success" });
-        let mut event = json!({
-            "event": format!("compute_{}", a.action), "start_time": a.begun.micros(),
-            "finish_time": a.ended.map(When::micros), "result": result,
-        });
-        if is_admin {
-            event["traceback"] = a.failed.clone().into();
-        }
-        if ctx.is_from(62) {
-            event["hostId"] = common::host_id(&a.project, a.host.as_deref()).into();
-            if is_admin {
-                event["host"] = a.host.clone().into();
-            }
-        }
-        if ctx.is_from(84) {
-            event["details"] = a.failed.clone().into();
-        }
-        all["events"] = json!([event]);
-    }
-    Ok(Answer::json(200, &json!({"instanceAction": all})))
+    let event = api::ActionEvent {
+        event: format!("compute_{}", a.action),
+        start_time: a.begun.micros(),
+        finish_time: a.ended.map(When::micros),
+        result: a.ended.map(|_| if a.failed.is_some() { "Error" } else { "Success" }.to_owned()),
+        traceback: is_admin.then(|| a.failed.clone()),
+        host_id: common::host_id(&a.project, a.host.as_deref()),
+        host: is_admin.then(|| a.host.clone()),
+        details: a.failed.clone(),
+    };
+    let action =
+        api::Action { summary: summary(a), events: (is_admin || ctx.is_from(51)).then(|| vec![event]) };
+    Ok(Success::new(api::ActionResponse { action }))
 }

@@ -1,7 +1,7 @@
 //! Nova's wording of invalid input, and reads of single fields for handlers that have no typed body.
 
 use cloud_api::compute::fields::Metadata;
-use cloud_api::{Flag, Id, Invalid, Parse, object, parse_integer};
+use cloud_api::{Flag, Invalid, Parse, object, parse_integer};
 use http_core::{Fault, Fields, Request};
 use serde_json::{Map, Value};
 use std::ops::RangeInclusive;
@@ -53,11 +53,6 @@ pub fn count(f: Fields<'_>, name: &str, least: i64) -> Result<Option<u64>, Fault
 /// A [`Flag`].
 pub fn flag(f: Fields<'_>, name: &str) -> Result<Option<bool>, Fault> {
     field::<Flag>(f, name)
-}
-
-/// An [`Id`].
-pub fn id(f: Fields<'_>, name: &str) -> Result<Option<String>, Fault> {
-    field::<Id>(f, name)
 }
 
 /// True for a key of metadata that may also have the characters in `more`.

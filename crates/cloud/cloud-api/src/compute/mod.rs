@@ -4,6 +4,8 @@ pub mod actions;
 pub mod create;
 pub mod diagnostics;
 pub mod fields;
+pub mod flavors;
+pub mod history;
 pub mod keypairs;
 pub mod migrations;
 pub mod proxies;
