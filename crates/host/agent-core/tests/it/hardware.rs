@@ -43,6 +43,7 @@ fn volume_type(w: &mut World, name: &str, specs: Value) -> String {
 fn boot_volume(w: &mut World, properties: Value) -> String {
     let volume = volume(w, None);
     volume_action(w, &volume, json!({"os-set_image_metadata": {"metadata": properties}}));
+    volume_action(w, &volume, json!({"os-set_bootable": {"bootable": true}}));
     volume
 }
 

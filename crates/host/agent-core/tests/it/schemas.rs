@@ -3,6 +3,7 @@
 use cloud_core::compute::SERVICE;
 use cloud_core::fuzz::{Scene, of_admin, of_member};
 use cloud_core::service::SERVICES;
+use cloud_state::service::Signature;
 use http_core::{Found, Method, find};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -39,15 +40,11 @@ fn misfit(schema: &Value, value: &Value, at: &str) -> Option<String> {
     }
 }
 
-/// The request's schema, the status and the response's schema of a typed call.
-fn signature(method: &str, path: &str, action: &str, minor: u16) -> Option<(Option<Value>, u16, Value)> {
+/// The signature of a typed call.
+fn signature(method: &str, path: &str, action: &str, minor: u16) -> Option<Signature> {
     let Found::Route(route, _) = find(SERVICE.routes, Method::parse(method)?, path) else { return None };
     let mut all = (route.entry.signatures)(minor).into_iter();
-    let found =
-        all.find(|s| action.is_empty() || s.request.iter().any(|body| body.schema["required"][0] == action))?;
-    let (status, response) = found.responses.into_iter().next()?;
-    let response = response.map_or_else(|| serde_json::json!({"type": "null"}), |body| body.schema);
-    Some((found.request.map(|body| body.schema), status, response))
+    all.find(|s| action.is_empty() || s.request.iter().any(|body| body.schema["required"][0] == action))
 }
 
 #[test]
@@ -60,8 +57,10 @@ fn stocks_responses_fit_our_schemas() {
         let minor = recorded["minor"].as_u64().unwrap().try_into().unwrap();
         let found =
             signature(method, path, action, minor).filter(|_| recorded["status"].as_u64() < Some(300));
-        if let Some((_, status, schema)) = found {
-            assert_eq!(recorded["status"], status, "{call} {action}");
+        if let Some(Signature { responses, .. }) = found.filter(|s| !s.responses.is_empty()) {
+            let response = responses.into_iter().find(|(status, _)| recorded["status"] == *status);
+            let (_, body) = response.unwrap_or_else(|| panic!("{call} {action}: {}", recorded["status"]));
+            let schema = body.map_or_else(|| serde_json::json!({"type": "null"}), |body| body.schema);
             wrong.extend(misfit(&schema, &recorded["body"], &format!("{call} {action} 2.{minor}: ")));
             checked += 1;
         }
@@ -77,7 +76,8 @@ fn requests_that_work_fit_our_schemas() {
         let Some(path) = path.strip_prefix("/compute") else { continue };
         let body: Value = serde_json::from_str(body).unwrap();
         let action = body.as_object().unwrap().keys().next().filter(|_| path.ends_with("/action"));
-        if let Some((Some(schema), ..)) = signature(method, path, action.map_or("", String::as_str), 96) {
+        let found = signature(method, path, action.map_or("", String::as_str), 96);
+        if let Some(schema) = found.and_then(|s| Some(s.request?.schema)) {
             assert_eq!(misfit(&schema, &body, ""), None, "{line}");
             let misspelt = serde_json::json!({"sever": body});
             assert!(misfit(&schema, &misspelt, "").is_some(), "{line}");

@@ -112,6 +112,7 @@ fn a_server_has_volumes_ports_and_images() {
         until(&mut w, &format!("{volumes}/{id}"), "/volume/status", "available");
         id
     });
+    w.ok(Post, &format!("{volumes}/{root}/action"), json!({"os-set_bootable": {"bootable": true}}));
     let disk =
         json!({"uuid": root, "source_type": "volume", "destination_type": "volume", "boot_index": "0"});
     let server = json!({
