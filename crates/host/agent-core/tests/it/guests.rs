@@ -196,7 +196,10 @@ fn backups_rotate_by_type_with_their_snapshots_and_only_behind_a_complete_one() 
     until(&mut w, |w| snapshots(w) == 3);
     assert_eq!(names(&mut w, "image_type=backup&status=active"), ["a", "c", "d"]);
     w.broken = true;
-    perform(&mut w, &id, backup("e", "daily"), "ACTIVE");
+    assert_eq!(act(&mut w, &id, "93", backup("e", "daily")).0, 202);
+    wait(&mut w, 5);
+    w.broken = false;
+    settle(&mut w, &id, "ACTIVE");
     assert_eq!(names(&mut w, "image_type=backup&status=active"), ["a", "c", "d"]);
 }
 
