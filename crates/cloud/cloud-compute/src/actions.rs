@@ -289,6 +289,24 @@ fn clone(name: String, from: &str, image: &Image, gib: u64) -> NewDisk {
     }
 }
 
+/// The steps of a rebuild that write an image to the root disk. Before 2.93 a volume stays as it is.
+fn write_root(ctx: &Ctx<'_>, state: &State, s: &Server, id: &str, image: &Image) -> Result<Vec<Step>, Fault> {
+    if let Some(name) = root(s) {
+        return Ok(vec![Step::Disks(DiskOrder::Make(vec![clone(name, id, image, s.size.disk_gib)]))]);
+    }
+    let volume = s.volumes().next().unwrap_or_default();
+    if ctx.is_from(93) {
+        crate::level::check(state, "A rebuild of a server's root volume")?;
+        return Ok(vec![Step::Reimage(others::check_reimage(ctx, state, volume, id)?), Step::Volumes]);
+    }
+    if others::volume_image(state, volume).get("image_id").is_none_or(|first| first != id) {
+        let says =
+            "Unable to rebuild with a different image for a volume-backed server. It needs version 2.93.";
+        return Err(Fault::bad_request(says));
+    }
+    Ok(Vec::new())
+}
+
 /// The first disk begins anew as an image, and the fields that come along take the place of the old ones.
 fn rebuild(
     ctx: &Ctx<'_>,
@@ -301,9 +319,8 @@ fn rebuild(
     let id = args.image;
     let image = others::image(ctx, state, &id)?;
     create::check_image(&s.size, &image, root(&s).is_some())?;
-    let Some(name) = root(&s) else {
-        return Err(Fault::absent("a rebuild of servers that start from a volume").into());
-    };
+    let writes = write_root(ctx, state, &s, &id, &image)?;
+    let is_written = !writes.is_empty();
     let was_off = s.vm_state == VmState::Stopped;
     if let Some(metadata) = args.metadata {
         create::check_metadata(ctx, state, metadata.len())?;
@@ -320,21 +337,24 @@ fn rebuild(
     s.description = args.description.unwrap_or(s.description);
     s.auto_disk = args.disk_config.map_or(s.auto_disk, |config| config == DiskConfig::Auto);
     s.admin_pass = Some(args.admin_pass.unwrap_or_else(|| create::password(ctx)));
-    s.image = Some(id.clone());
-    guest::begin(state, &s);
+    s.image = root(&s).map(|_| id.clone());
+    if is_written {
+        guest::begin(state, &s);
+        let properties = others::image_properties(state, &id).unwrap_or_default().properties;
+        s.config_drive |= guest::needs_config_drive(properties.get(guest::CONFIG_DRIVE));
+    }
     guest::add_config_drive(state, &mut s);
-    let disk = clone(name, &id, &image, s.size.disk_gib);
-    let mut steps: Steps = vec![
-        (TaskState::Rebuilding, Step::Host(Power::Off)),
-        (TaskState::RebuildBlockDeviceMapping, Step::Disks(DiskOrder::Make(vec![disk]))),
-    ];
+    let mut steps: Steps = vec![(TaskState::Rebuilding, Step::Host(Power::Off))];
+    steps.extend(writes.into_iter().map(|step| (TaskState::RebuildBlockDeviceMapping, step)));
     // (It tells the guest its new name, keys and data.)
     steps.extend(guest::write_config_drive(&s).map(|step| (TaskState::RebuildBlockDeviceMapping, step)));
     let then = if was_off { VmState::Stopped } else { VmState::Active };
     if !was_off {
         steps.push((TaskState::RebuildSpawning, Step::Restart { hard: true }));
     }
-    hardware::rebuild(ctx, state, &mut s, &mut steps)?;
+    if is_written {
+        hardware::rebuild(ctx, state, &mut s, &id, &mut steps)?;
+    }
     begin(ctx, state, s, "rebuild", steps, Some(then));
     let s = find(ctx, state)?;
     let server = RebuiltServer {

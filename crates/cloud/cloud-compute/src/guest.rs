@@ -53,13 +53,21 @@ pub fn metadata(state: &State, s: &Server) -> Guest {
     }
 }
 
+/// The property by which an image asks for a config drive.
+pub const CONFIG_DRIVE: &str = "img_config_drive";
+
+/// By the value of that property.
+pub fn needs_config_drive(property: Option<&String>) -> bool {
+    property.is_some_and(|value| value == "mandatory")
+}
+
 fn config_drive_name(s: &Server) -> String {
     format!("{}_disk.config", s.id)
 }
 
 /// Gives a server that has its root disk the config drive that its user or its image wants.
 pub fn add_config_drive(state: &State, s: &mut Server) {
-    s.config_drive |= image_property(state, s, "img_config_drive").is_some_and(|v| v == "mandatory");
+    s.config_drive |= needs_config_drive(image_property(state, s, CONFIG_DRIVE).as_ref());
     let id = config_drive_name(s);
     if s.config_drive && !s.disks.iter().any(|d| d.id == id) {
         let source = Source::Own(id.clone());

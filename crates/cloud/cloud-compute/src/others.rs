@@ -10,9 +10,10 @@ use cloud_network as network;
 use cloud_state::compute::{Disk, Host, ImageProperties, Nic, Plug, Server, ServersBy, Source};
 use cloud_state::jobs::{Job, Order};
 use cloud_state::storage::Location;
+use cloud_state::volume::Reimage;
 use cloud_state::{Ctx, Halt, State, When};
 use cloud_volume as volume;
-use host_state::source::DiskSource;
+use host_state::source::{Credential, DiskSource};
 use host_state::{Address, HostRoute};
 use hostnet_core::Plan;
 use http_core::Fault;
@@ -425,6 +426,21 @@ pub fn hear_copies(state: &mut State, now: When, host: &str, seen: &host_state::
 /// The moves of all volumes follow what has become of their servers.
 pub fn follow_moves(state: &mut State, now: When) {
     volume::moves::follow_servers(state, now);
+}
+/// What opens a disk that is an encrypted volume.
+pub fn passphrase(state: &State, d: &Disk) -> Option<Credential> {
+    volume::passphrase(state, d.volume()?)
+}
+/// Checks that the caller may write an image to a volume.
+pub fn check_reimage(ctx: &Ctx<'_>, state: &State, volume: &str, image: &str) -> Result<Reimage, Fault> {
+    if is_shared(state, volume) {
+        return Err(Fault::bad_request(format!("Volume {volume} is multiattach: other servers may use it.")));
+    }
+    volume::check_reimage(ctx, state, volume, image)
+}
+/// Begins that with a server's root volume. Its guest is off.
+pub fn begin_reimage(state: &mut State, now: When, s: &Server, reimage: Reimage) -> Result<(), Fault> {
+    volume::begin_reimage(state, now, s.volumes().next().unwrap_or_default(), reimage)
 }
 /// How a server may use a disk that is a volume.
 pub fn access(state: &State, d: &Disk) -> volume::Access {

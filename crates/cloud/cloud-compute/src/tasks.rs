@@ -88,6 +88,11 @@ fn enter(state: &mut State, mut s: Server, now: When) {
                 (s.size, s.old_size, s.next_host) = (size, None, None);
                 s.hardware.revert_resize();
             }
+            Step::Reimage(reimage) => {
+                if let Err(fault) = others::begin_reimage(state, now, &s, reimage) {
+                    return give_up(state, s, now, fault.message);
+                }
+            }
             Step::Rotate { project, backup_type, keep } => {
                 others::rotate_backups(state, now, &s, &project, &backup_type, keep);
             }
@@ -100,6 +105,15 @@ fn enter(state: &mut State, mut s: Server, now: When) {
         pass(&mut s, now);
     }
     state.compute.save(s);
+}
+
+/// Ends a task that cannot go on. The server is in error, and takes other actions.
+fn give_up(state: &mut State, mut s: Server, now: When, why: String) {
+    if let Some(task) = s.task.take() {
+        history::end(state, &task.action, now, Some(why.clone()));
+    }
+    s.fault = Some(ServerFault { code: 500, message: why, at: now });
+    state.compute.save(Server { vm_state: VmState::Error, updated: now, ..s });
 }
 
 fn set_power(s: &mut Server, power: Power, is_suspended: bool) {

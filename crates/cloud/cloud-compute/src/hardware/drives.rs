@@ -150,7 +150,7 @@ fn host_disk(state: &State, s: &Server, d: &Disk, drive: Drive, bus: Bus) -> hos
         id,
         image,
         source: at.and_then(|at| storage.source(&at.pool, secret_uuid)),
-        passphrase: None,
+        passphrase: others::passphrase(state, d),
         copy: others::disk_copy(state, s, d),
         target: d.target.clone(),
         bus: bus.word().into(),

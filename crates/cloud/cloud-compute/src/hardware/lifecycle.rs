@@ -103,14 +103,25 @@ pub fn create(
 }
 
 /// Gives a server the hardware of its new image. `steps` are those of the rebuild: the first stops the guest.
-pub fn rebuild(ctx: &Ctx<'_>, state: &mut State, s: &mut Server, steps: &mut Steps) -> Result<(), Fault> {
-    let Some(id) = s.image.as_ref().filter(|_| state.level() >= CloudLevel::V2) else { return Ok(()) };
+pub fn rebuild(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    s: &mut Server,
+    id: &str,
+    steps: &mut Steps,
+) -> Result<(), Fault> {
+    if state.level() < CloudLevel::V2 {
+        return Ok(());
+    }
     let (image, bytes) = others::boot_image(ctx, state, id)?;
     let (task_state, iso) = (steps[0].0, iso_name(s));
     let old_iso = s.hardware.drives.remove(&iso);
     s.disks.retain(|d| d.id != iso);
-    s.hardware.drives.entry(s.disks[0].id.clone()).or_default().bootable = true;
-    if is_iso(&image) {
+    let root = s.hardware.drives.entry(s.disks[0].id.clone()).or_default();
+    root.bootable = true;
+    if s.disks[0].volume().is_some() {
+        root.cdrom = is_iso(&image);
+    } else if is_iso(&image) {
         insert_iso(s, steps, bytes, old_iso.and_then(|drive| drive.bus));
     } else if old_iso.is_some() {
         steps.insert(1, (task_state, Step::Disks(DiskOrder::Remove(vec![iso]))));

@@ -7,6 +7,7 @@ use super::disks::DiskOrder;
 use super::hardware::ServerHardware;
 use crate::index::{Amounts, Entries, IndexKey, Totals};
 use crate::table::{Migration, Row};
+use crate::volume::Reimage;
 use crate::when::When;
 use host_state::hardware::is_default;
 use host_state::{Key, Power};
@@ -150,6 +151,8 @@ pub enum Step {
     /// The host has the guest in memory again, paused. It runs only when the cloud has committed that this
     /// memory is used up: restored twice, it would not fit the disks.
     Restore,
+    /// The volume service begins to write an image to the root volume. That takes no time.
+    Reimage(Reimage),
     /// Of this project's backups of this type, only the newest stay. That takes no time.
     Rotate { project: String, backup_type: String, keep: u64 },
 }

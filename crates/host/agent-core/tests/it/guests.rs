@@ -225,3 +225,56 @@ fn a_server_gets_the_volumes_that_its_image_lists() {
         assert!(s.disks.len() == 2 && volumes.iter().all(|v| v.snapshot.is_some()));
     }
 }
+
+#[test]
+fn a_root_volume_is_written_anew_from_version_2_93_on_and_only_while_its_guest_is_off() {
+    let (mut w, network) = site(9, 1);
+    let (id, first) = on_volume(&mut w, &network);
+    let other = boot(&mut w, &network, "small");
+    let second = image_of(&mut w, &other);
+    let origin = |w: &World| {
+        let state = w.state().unwrap();
+        let root = state.compute.servers.get(&id).unwrap().volumes().next().unwrap();
+        state.volume.volumes.get(root).unwrap().image_metadata["image_id"].clone()
+    };
+    assert_eq!(act(&mut w, &id, "92", json!({"rebuild": {"imageRef": second}})).0, 400);
+    assert_eq!(act(&mut w, &id, "92", json!({"rebuild": {"imageRef": first}})).0, 202);
+    settle(&mut w, &id, "ACTIVE");
+    w.kill_agent(0);
+    assert_eq!(act(&mut w, &id, "93", json!({"rebuild": {"imageRef": second}})).0, 202);
+    wait(&mut w, 10);
+    w.kill_cloud();
+    assert_eq!(origin(&w), first);
+    w.revive(0);
+    settle(&mut w, &id, "ACTIVE");
+    assert_eq!(origin(&w), second);
+
+    // The image goes while the guest stops.
+    assert_eq!(act(&mut w, &id, "93", json!({"rebuild": {"imageRef": first}})).0, 202);
+    w.ok(Delete, &format!("{IMAGES}/{first}"), Value::Null);
+    settle(&mut w, &id, "ERROR");
+    perform(&mut w, &id, json!({"reboot": {"type": "HARD"}}), "ACTIVE");
+}
+
+#[test]
+fn the_passphrase_of_a_volume_follows_its_guest_from_host_to_host() {
+    let (mut w, network) = site(10, 2);
+    let types = format!("{}/types", volume_root(&mut w));
+    let luks = id_of(&w.ok(Post, &types, json!({"volume_type": {"name": "luks"}})));
+    let encryption = json!({"provider": "luks", "control_location": "front-end"});
+    w.ok(Post, &format!("{types}/{luks}/encryption"), json!({"encryption": encryption}));
+    let (id, volume) =
+        (boot(&mut w, &network, "small"), new_volume(&mut w, json!({"size": 1, "volume_type": luks})));
+    let has_passphrase = |w: &World, host: usize| {
+        w.hosts[host].wanted.servers.iter().flat_map(|s| &s.disks).any(|d| d.passphrase.is_some())
+    };
+    attach(&mut w, &id, &volume);
+    await_volume(&mut w, &volume, "in-use");
+    assert_eq!([0, 1].map(|host| has_passphrase(&w, host)), [true, false]);
+    crate::migrations::migrate(&mut w, &id, 1);
+    until(&mut w, |w| copies(w, &id) == [(1, Running)] && !has_passphrase(w, 0));
+    w.power_cut(1);
+    w.revive(1);
+    until(&mut w, runs_on(&id, 1));
+    assert!(w.hosts[1].fake.definition(id.parse().unwrap()).unwrap().contains("luks"));
+}
