@@ -60,7 +60,7 @@ def dhclient(name, flags):
     out = T / f"{name}.out"
     out.write_text("")
     sh(name, f"""timeout {30 * PATIENCE} {DHCLIENT} {flags} -1 -e OUT={out} -sf {T}/script -cf {T}/conf \
-        -lf {T}/{name}.leases -pf {T}/{name}.pid eth0 >{T}/{name}.log 2>&1; rm -f {T}/{name}.leases""")
+        -lf {T}/{name}.leases -pf {T}/{name}.pid eth0 >{T}/{name}.log 2>&1""")
     wait(f"the answer to {name}", lambda: "new_" in out.read_text(), True)
     sh(name, f"[ ! -s {T}/{name}.pid ] || kill $(cat {T}/{name}.pid) || :; rm -f {T}/{name}.pid")
     return dict(line.removeprefix("new_").split("=", 1) for line in out.read_text().splitlines())
@@ -111,6 +111,10 @@ for number, (mode, port) in enumerate(zip(MODES, six, strict=True), 1):
     assert (lease["dhcp6_name_servers"], lease["dhcp6_bootfile_url"]) == (f"fd00:{number}::53", url), lease
     if mode == "dhcpv6-stateful":
         assert lease["ip6_address"] == port["ip"], lease
+        # As on a disk that is a copy of another server's.
+        leases = T / f"{name}.leases"
+        leases.write_text(leases.read_text().replace(port["ip"], f"fd00:{number}::bad"))
+        assert dhclient(name, "-6")["ip6_address"] == port["ip"]
         sh(name, f"ip address add {port['ip']}/128 dev eth0 nodad")
 
 say("IPv6: the router connects them, and the outside")

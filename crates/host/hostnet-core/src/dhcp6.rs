@@ -34,22 +34,49 @@ fn leases(network: &Network, port: &Port) -> Vec<Ipv6Addr> {
         .collect()
 }
 
+/// The codes and values of options that follow each other.
+fn options(mut rest: &[u8]) -> Option<Vec<(OptionCode, &[u8])>> {
+    let mut all = Vec::new();
+    while let Some((&[a, b, high, low], behind)) = rest.split_first_chunk() {
+        let (value, behind) = behind.split_at_checked(u16::from_be_bytes([high, low]).into())?;
+        all.push((OptionCode::from(u16::from_be_bytes([a, b])), value));
+        rest = behind;
+    }
+    Some(all)
+}
+
+/// The answer to a Confirm: whether the addresses in a packet are all among the leases. A disk that was copied
+/// from another server remembers that one's.
+fn confirmation(packet: &[u8], leases: &[Ipv6Addr]) -> Option<Status> {
+    let mut addresses = Vec::new();
+    for (_, association) in
+        options(packet.get(4..)?)?.into_iter().filter(|(code, _)| *code == OptionCode::IANA)
+    {
+        for (_, value) in
+            options(association.get(12..)?)?.into_iter().filter(|(code, _)| *code == OptionCode::IAAddr)
+        {
+            addresses.push(Ipv6Addr::from(*value.first_chunk::<16>()?));
+        }
+    }
+    let is_own = addresses.iter().all(|address| leases.contains(address));
+    (!addresses.is_empty()).then_some(if is_own { Status::Success } else { Status::NotOnLink })
+}
+
 /// A packet with only those options that are read here. `dhcproto` panics at wrong lengths of some others,
 /// and follows options in options without a limit.
 fn sifted(packet: &[u8]) -> Option<Vec<u8>> {
-    let (head, mut rest) = packet.split_at_checked(4)?;
+    let (head, rest) = packet.split_at_checked(4)?;
     let mut kept = head.to_vec();
-    while let Some((&[a, b, high, low], behind)) = rest.split_first_chunk() {
-        let (value, behind) = behind.split_at_checked(u16::from_be_bytes([high, low]).into())?;
-        rest = behind;
-        let value = match OptionCode::from(u16::from_be_bytes([a, b])) {
+    for (code, value) in options(rest)? {
+        let value = match code {
             OptionCode::ClientId | OptionCode::ServerId => value,
             OptionCode::RapidCommit => &[],
             // (Its id and two times, without the options in it.)
             OptionCode::IANA => value.get(..12)?,
             _ => continue,
         };
-        kept.extend([a, b, 0, u8::try_from(value.len()).ok()?]);
+        kept.extend(u16::from(code).to_be_bytes());
+        kept.extend([0, u8::try_from(value.len()).ok()?]);
         kept.extend(value);
     }
     Some(kept)
@@ -74,6 +101,7 @@ pub fn answer(network: &Network, ports: &[Port], from: Ipv6Addr, packet: &[u8]) 
         MessageType::Solicit if !rapid => MessageType::Advertise,
         MessageType::Solicit
         | MessageType::Request
+        | MessageType::Confirm
         | MessageType::Renew
         | MessageType::Rebind
         | MessageType::InformationRequest
@@ -90,7 +118,10 @@ pub fn answer(network: &Network, ports: &[Port], from: Ipv6Addr, packet: &[u8]) 
     if rapid && asked.msg_type() == MessageType::Solicit {
         opts.insert(DhcpOption::RapidCommit);
     }
-    if let Some(DhcpOption::IANA(wanted)) = asked.opts().get(OptionCode::IANA) {
+    if asked.msg_type() == MessageType::Confirm {
+        let status = confirmation(packet, &leases(network, port))?;
+        opts.insert(DhcpOption::StatusCode(StatusCode { status, msg: String::new() }));
+    } else if let Some(DhcpOption::IANA(wanted)) = asked.opts().get(OptionCode::IANA) {
         let mut inner = DhcpOptions::new();
         let leases = leases(network, port);
         for addr in &leases {
@@ -142,7 +173,11 @@ pub fn samples() -> Vec<Vec<u8>> {
         m.encode(&mut Encoder::new(&mut bytes)).expect("a sample can be encoded");
         bytes
     };
-    [MessageType::Solicit, MessageType::Request, MessageType::InformationRequest].map(one).into()
+    let kinds = [MessageType::Solicit, MessageType::Request, MessageType::InformationRequest];
+    kinds.map(one).into_iter().chain([confirm(Ipv6Addr::LOCALHOST)]).collect()
+}
+fn confirm(address: Ipv6Addr) -> Vec<u8> {
+    [&[4, 1, 2, 3, 0, 3, 0, 40][..], &[0; 12], &[0, 5, 0, 24], &address.octets(), &[0; 8]].concat()
 }
 fn sample() -> (Network, Vec<Port>, Ipv6Addr) {
     let mac = "fa:16:3e:00:00:01";
@@ -170,6 +205,17 @@ mod tests {
     fn no_length_of_an_option_causes_a_panic() {
         for (code, len) in (0..=255).flat_map(|code| (0..6).map(move |len| (code, len))) {
             fuzz(&[&[1, 0, 0, 7, 0, code, 0, len][..], &vec![0; usize::from(len) + 8]].concat());
+        }
+    }
+
+    #[test]
+    fn only_the_ports_own_address_is_confirmed() {
+        let (network, ports, from) = sample();
+        for (address, status) in [("fd00::5", Status::Success), ("fd00::6", Status::NotOnLink)] {
+            let bytes = answer(&network, &ports, from, &confirm(address.parse().unwrap())).unwrap();
+            let reply = Message::decode(&mut Decoder::new(&bytes)).unwrap();
+            let expected = DhcpOption::StatusCode(StatusCode { status, msg: String::new() });
+            assert_eq!(reply.opts().get(OptionCode::StatusCode), Some(&expected));
         }
     }
 

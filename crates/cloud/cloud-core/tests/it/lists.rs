@@ -38,7 +38,7 @@ fn next_link(answer: &Answer) -> Option<String> {
 }
 
 fn marker(item: &Value) -> &str {
-    let keys = ["id", "instance_id", "request_id", "alias", "network_id", "project_id", "name"];
+    let keys = ["id", "instance_id", "request_id", "alias", "network_id", "project_id", "name", "type"];
     keys.iter().find_map(|key| item[key].as_str()).unwrap_or_else(|| panic!("no id in {item}"))
 }
 
