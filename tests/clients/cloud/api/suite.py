@@ -2,10 +2,12 @@
 
 import collections
 import dataclasses
+import logging
 import multiprocessing
 import os
 import pathlib
 import re
+import threading
 import time
 import unittest
 from collections.abc import Iterator
@@ -78,6 +80,9 @@ def run(tests: list[unittest.TestCase], expected: list[Expectation]) -> list[Ver
     for test in tests:
         CLASSES[name_of(test).rpartition(".")[0]].append(test)
     verdicts = []
+    # oslo.log gives its handlers a lock of eventlet's. Forked workers would share its pipe, and lose wake-ups.
+    for handler in logging.getLogger().handlers:
+        handler.lock = threading.RLock()
     with multiprocessing.get_context("fork").Pool(int(os.environ.get("WORKERS", "4"))) as pool:
         for of_class, seconds in pool.imap_unordered(run_class, sorted(CLASSES, key=lambda name: -len(CLASSES[name]))):
             verdicts += of_class
