@@ -27,6 +27,8 @@
 
 pub mod compute;
 mod containers;
+pub mod identity;
+pub mod image;
 mod links;
 mod macros;
 pub mod network;

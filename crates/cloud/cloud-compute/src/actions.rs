@@ -415,7 +415,7 @@ fn resize(ctx: &Ctx<'_>, state: &mut State, mut s: Server, args: Resize) -> Resu
         ("ram", more(size.ram_mib, s.size.ram_mib)),
     ];
     let wants: Vec<(&str, u64)> = wants.into_iter().filter(|(_, n)| *n > 0).collect();
-    crate::quotas::check(&state.compute, &s.project, &s.user, &wants)?;
+    crate::quotas::check(state, &s.project, &s.user, &wants)?;
     let need = Need { zone: s.zone.clone(), ..Need::of(&size) };
     s.old_size = Some(std::mem::replace(&mut s.size, size));
     s.auto_disk = args.disk_config.map_or(s.auto_disk, |config| config == DiskConfig::Auto);

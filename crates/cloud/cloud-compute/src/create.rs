@@ -368,7 +368,7 @@ pub fn create(
     let wants = |n: u64| {
         let wants =
             [("instances", n), ("cores", n * u64::from(plan.size.vcpus)), ("ram", n * plan.size.ram_mib)];
-        quotas::check(&state.compute, project, user, &wants)
+        quotas::check(state, project, user, &wants)
     };
     let count = (least..=most).rev().find(|n| wants(*n).is_ok());
     let count = match count {

@@ -75,7 +75,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     }
     let project = ctx.caller().project().unwrap_or_default().to_owned();
     let user = ctx.caller().token.user.clone();
-    if quotas::check(&state.compute, &project, &user, &[("server_groups", 1)]).is_err() {
+    if quotas::check(state, &project, &user, &[("server_groups", 1)]).is_err() {
         return Err(Fault::forbidden("Quota exceeded, too many server groups.").into());
     }
     let group = Group {

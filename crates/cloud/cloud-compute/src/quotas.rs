@@ -45,6 +45,17 @@ pub fn limit(all: &Tables, project: &str, user: &str, name: &str) -> Option<i64>
     Some(value(all, project, Some(user), name)).filter(|v| *v >= 0)
 }
 
+/// The identity service's limit. It counts beside the quota.
+fn unified(state: &State, project: &str, name: &str) -> Option<i64> {
+    let resource = match name {
+        "instances" => "servers",
+        "cores" => "class:VCPU",
+        "ram" => "class:MEMORY_MB",
+        _ => return None,
+    };
+    state.identity.limit("compute", project, resource)?.try_into().ok()
+}
+
 /// Usage of a project, or of one of its users there.
 pub fn used(all: &Tables, project: &str, user: Option<&str>, name: &str) -> i64 {
     let key = user.map_or(ServersBy::Project(project), |user| ServersBy::User(project, user));
@@ -60,13 +71,17 @@ pub fn used(all: &Tables, project: &str, user: Option<&str>, name: &str) -> i64 
 }
 
 /// Refuses what would be more than allowed. `wants`: names with what comes on top.
-pub fn check(all: &Tables, project: &str, user: &str, wants: &[(&str, u64)]) -> Result<(), Fault> {
+pub fn check(state: &State, project: &str, user: &str, wants: &[(&str, u64)]) -> Result<(), Fault> {
+    let all = &state.compute;
     for (name, more) in wants {
         let more = i64::try_from(*more).unwrap_or(i64::MAX);
         let is_of_user = stored(all, &format!("{project}/{user}"), name).is_some();
         let of_project = Some(value(all, project, None, name)).filter(|v| *v >= 0);
-        let limits =
-            [(limit(all, project, user, name).filter(|_| is_of_user), Some(user)), (of_project, None)];
+        let limits = [
+            (limit(all, project, user, name).filter(|_| is_of_user), Some(user)),
+            (of_project, None),
+            (unified(state, project, name), None),
+        ];
         for (most, whose) in limits {
             let Some(most) = most else { continue };
             let now = used(all, project, whose, name);

@@ -34,6 +34,11 @@ pub struct Entry {
     project: Option<Named>,
     #[serde(skip_serializing_if = "Option::is_none")]
     application_credential: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    trust: Option<String>,
+    /// Who really acts, if the token impersonates `user`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    trustee: Option<String>,
     method: &'static str,
     path: String,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -102,6 +107,8 @@ impl Entry {
             user: None,
             project: None,
             application_credential: None,
+            trust: None,
+            trustee: None,
             method: request.method.name(),
             path: cut(&request.path),
             action,
@@ -121,7 +128,10 @@ impl Entry {
         let named = |id: &str, name: Option<&String>| Named { id: id.to_owned(), name: name.cloned() };
         self.user = Some(named(&caller.token.user, all.users.get(&caller.token.user).map(|u| &u.name)));
         self.project = caller.project().map(|id| named(id, all.projects.get(id).map(|p| &p.name)));
-        (self.application_credential, self.token) = (caller.token.credential, None);
+        let trust = caller.token.trust.as_ref().and_then(|id| all.trusts.get(id));
+        self.trustee = trust.filter(|trust| trust.impersonation).map(|trust| trust.trustee.clone());
+        (self.application_credential, self.trust, self.token) =
+            (caller.token.credential, caller.token.trust, None);
     }
 
     /// Notes the response.

@@ -448,7 +448,8 @@ impl Cloud {
         };
         ctx.params = params;
         limits::check_depth(&request.body)?;
-        let is_change = matches!(route.entry.run, Run::Change(_) | Run::Report(..));
+        let run = route.entry.run.chosen(&ctx, &self.state);
+        let is_change = matches!(run, Run::Change(_) | Run::Report(..));
         if is_change
             && self.quorum.leads
             && let Some(answer) = self.remembered(&asked(request, None))
@@ -460,8 +461,8 @@ impl Cloud {
             alias.iter().try_for_each(|alias| alias.check(ctx.caller().project()))?;
             let target = target(&ctx, &self.state);
             // (At identity a reader changes things of his own: password, tokens, credentials.)
-            let is_barred =
-                is_change && service.kind != identity::SERVICE.kind && rights::only_reads(ctx.caller());
+            let is_barred = service.kind != identity::SERVICE.kind
+                && ctx.here.options.roles.bars(ctx.caller(), is_change);
             if is_barred || !rights::allows(service.rules, rule, ctx.caller(), &target) {
                 let says = format!(
                     "You are not authorized to perform the requested action: {}:{rule}.",
@@ -475,22 +476,24 @@ impl Cloud {
             Some((all, one)) => all.mark(one, answer),
             None => answer,
         };
-        if let Run::Report(unchanged, _) = route.entry.run
+        if let Run::Report(unchanged, _) = run
             && self.quorum.leads
             && let Some(answer) = unchanged(&ctx, &self.next)
         {
             return Ok(Outcome::Answer(mark(conditions::check(&ctx, service, &self.next, answer)?)));
         }
-        match route.entry.run {
+        match run {
             Run::Change(_) | Run::Leader(_) | Run::Report(..) if !self.quorum.leads => Ok(Outcome::Forward),
-            Run::Read(read) | Run::Leader(read) => {
+            Run::Read(read) | Run::Leader(read) | Run::MostlyRead(read, _) => {
                 let answer = conditions::check(&ctx, service, &self.state, read(&ctx, &self.state)?)?;
                 Ok(Outcome::Answer(mark(answer)))
             }
             Run::Change(change) | Run::Report(_, change) => {
                 // (The same user may ask the same for another project, or with fewer rights.)
-                let of =
-                    |c: &Caller| format!("{} {:?} {:?}", c.token.user, c.token.scope, c.token.credential);
+                let of = |Caller { token, .. }: &Caller| {
+                    let trust = token.trust.as_deref().unwrap_or_default();
+                    format!("{} {:?} {:?}{trust}", token.user, token.scope, token.credential)
+                };
                 let asked = asked(request, ctx.caller.as_ref().map(of).as_deref());
                 if let Some(answer) = self.remembered(&asked) {
                     return Ok(Outcome::Answer(answer));
@@ -529,8 +532,8 @@ impl Cloud {
         if let (Work::Check { who, password, hash }, Done::Check(right)) = (&work, &done) {
             // (A lock-out ends although somebody goes on guessing. Invented users are not remembered.)
             let is_somebodys = *hash != identity::nobodys(&self.here.options);
-            if is_somebodys && !self.here.logins.is_locked(&self.here.options, now, who) {
-                self.here.logins.checked(now, who, password, hash, *right);
+            if is_somebodys {
+                self.here.logins.checked(&self.here.options.passwords, now, who, password, hash, *right);
             }
         }
         for ask in asks {

@@ -4,7 +4,9 @@
 //! came, so the catalogue is right behind any name, address or proxy, and at every member.
 
 use crate::lists::collection;
-use cloud_state::identity::{Caller, CatalogService, Endpoint, EndpointsBy, Region, Scope, Tables};
+use cloud_state::identity::{
+    Caller, CatalogService, Endpoint, EndpointsBy, Region, RegisteredLimitsBy, Scope, Tables,
+};
 use cloud_state::{Ctx, Reply, State};
 use http_core::{Answer, Fault, Fields};
 use serde_json::{Value, json};
@@ -154,6 +156,7 @@ pub fn delete_region(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         );
         return Err(Fault::forbidden(says).into());
     }
+    crate::limits::remove_registered(all, RegisteredLimitsBy::Region(id));
     all.regions.remove(id);
     Ok(Answer::empty(204))
 }
@@ -216,6 +219,7 @@ pub fn delete_service(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let id = ctx.param("service_id");
     find_service(&state.identity, id)?;
     state.identity.endpoints.remove_all(|e| e.service == id);
+    crate::limits::remove_registered(&mut state.identity, RegisteredLimitsBy::Service(id));
     state.identity.services.remove(id);
     Ok(Answer::empty(204))
 }

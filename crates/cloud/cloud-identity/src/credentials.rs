@@ -45,7 +45,10 @@ const ACCESS_RULES_MAX: usize = 1000;
 
 /// An application credential may not make or remove others, unless it says so. A program that is broken into
 /// would make itself at home (CVE-2026-33551 was of that kind).
-fn check_unrestricted(all: &Tables, caller: &Caller) -> Result<(), Fault> {
+pub fn check_unrestricted(all: &Tables, caller: &Caller) -> Result<(), Fault> {
+    if caller.token.trust.is_some() {
+        return Err(Fault::forbidden("A token of a trust cannot manage trusts or application credentials."));
+    }
     let Some(id) = &caller.token.credential else { return Ok(()) };
     if all.credentials.get(id).is_some_and(|c| c.unrestricted == Some(true)) {
         return Ok(());

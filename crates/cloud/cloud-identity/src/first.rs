@@ -4,8 +4,8 @@ use crate::catalog::CLOUD;
 use cloud_state::Options;
 use cloud_state::Service;
 use cloud_state::identity::{
-    Actor, Assignment, CatalogService, Endpoint, Extra, GRACE_US, Implied, Key, Place, Project, Region, Role,
-    Tables, User, micros,
+    Actor, Assignment, CatalogService, Endpoint, Extra, GRACE_US, Implied, Key, PasswordState, Place,
+    Project, Region, Role, Tables, Trust, TrustsBy, User, micros,
 };
 use cloud_state::vault::mac;
 use serde_json::json;
@@ -81,6 +81,7 @@ pub fn begin(all: &mut Tables, first: &First, services: &[&Service]) {
         enabled: true,
         default_project: None,
         password: Some(first.password.clone()),
+        password_state: PasswordState::default(),
         options: Extra::new(),
         extra: Extra::new(),
         tokens_from: 0,
@@ -121,6 +122,11 @@ pub fn keep_house(all: &mut Tables, options: &Options, now: Utime, dice: [u8; 32
     let now = micros(now);
     // (An expired token can still be looked at for a while, and must not seem to be good then.)
     all.revoked.remove_all(|r| r.until + GRACE_US <= now);
+    let is_over = |trust: &&Trust| trust.expires.is_some_and(|end| end.as_micros() + GRACE_US <= now);
+    let expired: Vec<_> = all.trusts.by(TrustsBy::Expiry).take_while(is_over).map(|t| t.id.clone()).collect();
+    for id in expired {
+        all.trusts.remove(&id);
+    }
     // (A key must open tokens for as long as they live, after others have taken its place.)
     let life = KEY_LIFE_US.max(options.expiration * 2_000_000);
     let Some((number, since)) = all.keys.iter().last().map(|k| (k.number, k.since)) else { return };

@@ -96,7 +96,9 @@ fn effects<'s>(all: &'s Tables, a: &'s Assignment, user: Option<&str>) -> Vec<Li
             if lines.len() > LINES_MAX {
                 return lines;
             }
-            for role in all.with_implied([a.role.clone()].into()) {
+            // A role of a domain counts only by the roles that it implies.
+            let is_global = |role: &String| all.roles.get(role).is_some_and(|role| role.domain.is_none());
+            for role in all.with_implied([a.role.clone()].into()).into_iter().filter(is_global) {
                 let (user, place) = (Some(user.clone()), place.clone());
                 lines.push(Line { from: a, user, place, role });
             }

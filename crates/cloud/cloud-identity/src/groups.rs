@@ -25,9 +25,6 @@ fn check_name(all: &Tables, g: &Group) -> Result<(), Fault> {
         g.name, g.domain
     )))
 }
-fn user_path(id: &str) -> String {
-    format!("/v3/users/{id}")
-}
 
 /// `GET /v3/groups`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
@@ -105,7 +102,6 @@ pub fn users(ctx: &Ctx<'_>, state: &State) -> Reply {
     let all = &state.identity;
     let group = find(all, ctx.param("group_id"))?;
     let users = all.members.by(MembersBy::Group(&group.id)).filter_map(|m| all.users.get(&m.user));
-    let users = users.map(|u| ctx.linked(&user_path(&u.id), u.json())).collect();
     users::answer_list(ctx, users)
 }
 /// `GET /v3/groups/{group_id}/users/{user_id}`.

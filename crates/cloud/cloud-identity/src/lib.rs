@@ -2,15 +2,18 @@
 //!
 //! Ring 2. Its records, tokens and callers are in [`cloud_state::identity`].
 //! - `routes`: paths with their rules. `policy`: the rules. `first`: the records of a new cloud.
-//! - `login`, `tokens`: from a password to a token. `passwords` says whether one is right.
+//! - `login`, `tokens`: from a password to a token. `passwords` checks and sets them.
 //! - `users`, `groups`, `projects` (domains, too), `roles`, `grants`, `catalog`, `credentials`: a file for
 //!   each kind of thing. `lists`: their filters and pages.
+//! - `trusts`: roles that users lend. `user_credentials`, `ec2`: their secrets. `limits`: unified limits.
 
 mod catalog;
 mod credentials;
+mod ec2;
 mod first;
 mod grants;
 mod groups;
+mod limits;
 mod lists;
 mod login;
 mod passwords;
@@ -19,6 +22,8 @@ mod projects;
 mod roles;
 mod routes;
 mod tokens;
+mod trusts;
+mod user_credentials;
 mod users;
 
 pub use first::{First, begin, keep_house};
@@ -39,7 +44,7 @@ pub const SERVICE: Service = Service {
     form: Form::Identity,
     microversions: None,
     routes: routes::ROUTES,
-    absent: &[],
+    absent: routes::ABSENT,
     rules: policy::RULES,
     jobs: no_jobs,
     finished: none_finished,

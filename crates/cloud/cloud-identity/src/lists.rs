@@ -1,5 +1,7 @@
 //! Lists as Keystone gives them: exact and inexact filters, and pages.
 
+use cloud_api::Render;
+use cloud_api::identity::{ListLinks, SelfLink};
 use cloud_state::table::Table;
 use cloud_state::{Ctx, Reply, list};
 use http_core::query::parse_bool;
@@ -51,7 +53,33 @@ fn id(item: &Value) -> &str {
 /// `{"users": [...], "links": ...}` of the items that the query asks for by these fields.
 ///
 /// Pages are in the order of the ids, so a marker may have been deleted. Items without ids come in one page.
-pub fn collection(ctx: &Ctx<'_>, name: &str, fields: &[&str], mut items: Vec<Value>) -> Reply {
+pub fn collection(ctx: &Ctx<'_>, name: &str, fields: &[&str], items: Vec<Value>) -> Reply {
+    respond(name, page_of_values(ctx, fields, items)?)
+}
+
+/// The page of a typed list, by the same rules.
+pub fn page<T: Render<Value = T>>(
+    ctx: &Ctx<'_>,
+    fields: &[&str],
+    items: impl Iterator<Item = T>,
+) -> Result<Page, Fault> {
+    page_of_values(ctx, fields, items.map(|item| T::render(item, 0)).collect())
+}
+
+/// The items of a page, and its links.
+type Page = (Vec<Value>, ListLinks);
+
+/// The link to a thing at this path of the service.
+pub fn link(ctx: &Ctx<'_>, path: &str) -> SelfLink {
+    SelfLink { url: format!("{}{path}", ctx.root) }
+}
+
+/// The links of a list that has one page.
+pub fn only_page(url: String) -> ListLinks {
+    ListLinks { next: None, url, previous: () }
+}
+
+fn page_of_values(ctx: &Ctx<'_>, fields: &[&str], mut items: Vec<Value>) -> Result<Page, Fault> {
     let mut paging = paging(ctx)?;
     if items.iter().any(|item| id(item).is_empty()) {
         paging = Paging { limit: usize::MAX, marker: None };
@@ -60,7 +88,7 @@ pub fn collection(ctx: &Ctx<'_>, name: &str, fields: &[&str], mut items: Vec<Val
         items.retain(|item| paging.marker.as_deref().is_none_or(|marker| id(item) > marker));
         items.sort_by(|a, b| id(a).cmp(id(b)));
     }
-    respond(ctx, name, fields, items.into_iter(), paging.limit)
+    Ok(filtered(ctx, fields, items.into_iter(), paging.limit))
 }
 
 /// The same for the records of a table, from the marker on. `render` gives nothing for one that is not
@@ -74,7 +102,7 @@ pub fn of_table<R>(
 ) -> Reply {
     let Paging { limit, marker } = paging(ctx)?;
     let rows = table.select_all().seek(marker.as_deref().map(|id| (0, id)), true);
-    respond(ctx, name, fields, rows.filter_map(render), limit)
+    respond(name, filtered(ctx, fields, rows.filter_map(render), limit))
 }
 
 /// A limit of 0 is none.
@@ -83,18 +111,16 @@ fn paging(ctx: &Ctx<'_>) -> Result<Paging, Fault> {
     Ok(if paging.limit == 0 { Paging { limit: usize::MAX, ..paging } } else { paging })
 }
 
-fn respond(
-    ctx: &Ctx<'_>,
-    name: &str,
-    fields: &[&str],
-    items: impl Iterator<Item = Value>,
-    limit: usize,
-) -> Reply {
+fn filtered(ctx: &Ctx<'_>, fields: &[&str], items: impl Iterator<Item = Value>, limit: usize) -> Page {
     let filters: Vec<_> = ctx.request.queries().filter_map(|(k, v)| Filter::parse(fields, &k, v)).collect();
     let Cut { items, more } = list::cut(items.filter(|item| filters.iter().all(|f| f.matches(item))), limit);
     let next = items.last().filter(|_| more).map(|last| ctx.next_url(id(last)));
+    (items, ListLinks { next, ..only_page(ctx.url()) })
+}
+
+fn respond(name: &str, (items, links): Page) -> Reply {
     let mut body = json!({});
     body[name] = items.into();
-    body["links"] = json!({"next": next, "self": ctx.url(), "previous": null});
+    body["links"] = ListLinks::render(links, 0);
     Ok(Answer::json(200, &body))
 }

@@ -1,15 +1,19 @@
 //! `POST /v3/auth/tokens`: from a password, a token or an application credential to a token.
 //!
 //! A wrong user, password or scope gets the same 401. A token that cannot be read gets 404. A login
-//! changes nothing that is replicated: any member can do it.
+//! changes nothing that is replicated, so any member can do it. Only a trust that counts its uses needs the
+//! leader.
 
-use crate::passwords::is_right;
+use crate::passwords::{is_expired, is_right};
 use crate::tokens::token_json;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use cloud_state::identity::{CredentialsBy, Place, ProjectsBy, Scope, Secret, Token, User, UsersBy, micros};
+use cloud_state::identity::{
+    CredentialsBy, Place, ProjectsBy, Scope, Secret, Token, Trust, User, UsersBy, micros,
+};
+use cloud_state::service::Run;
 use cloud_state::vault::mac;
-use cloud_state::{Ctx, Halt, Password, Reply, State};
+use cloud_state::{Ctx, Halt, Password, Reply, State, When};
 use http_core::{Answer, Fault, Fields};
 use serde_json::{Value, json};
 use subtle::ConstantTimeEq;
@@ -70,10 +74,14 @@ fn by_password(ctx: &Ctx<'_>, state: &State, f: Fields<'_>) -> Result<Proven, Ha
     let password = Password::new(f.need_text("password", 0..=TEXT_MAX)?);
     let (user, word) = user(state, f)?;
     let hash = user.and_then(|u| u.password.as_deref());
-    let right = is_right(ctx, &word, hash, &password)?;
+    let right = is_right(ctx, &word, user, hash, &password)?;
     let Some(user) = user.filter(|u| right && state.identity.active_user(&u.id).is_some()) else {
         return Err(Fault::unauthorized().into());
     };
+    if is_expired(ctx, user) {
+        let says = format!("The password is expired and needs to be changed for user: {}.", user.id);
+        return Err(Fault::new(401, says).into());
+    }
     let methods = vec!["password".to_owned()];
     Ok(Proven { user: user.id.clone(), methods, until: None, parent: None, only: None, credential: None })
 }
@@ -87,6 +95,9 @@ fn by_token(ctx: &Ctx<'_>, state: &State, f: Fields<'_>) -> Result<Proven, Halt>
         .caller(&token, ctx.now)
         .ok_or_else(|| Fault::not_found("Failed to validate token"))?
         .token;
+    if token.trust.is_some() {
+        return Err(Fault::forbidden("A token of a trust cannot be exchanged for another token.").into());
+    }
     let mut methods = token.methods.clone();
     if !methods.iter().any(|m| m == "token") {
         methods.push("token".to_owned());
@@ -119,7 +130,7 @@ fn by_credential(ctx: &Ctx<'_>, state: &State, f: Fields<'_>) -> Result<Proven, 
         }
         Secret::Chosen(hash) => {
             let word = format!("credential/{}", credential.id);
-            is_right(ctx, &word, Some(hash), &Password::new(secret))?
+            is_right(ctx, &word, None, Some(hash), &Password::new(secret))?
         }
     };
     if !right || state.identity.active_user(&credential.user).is_none() {
@@ -143,9 +154,6 @@ fn wanted(state: &State, auth: Fields<'_>) -> Result<Option<Scope>, Fault> {
         _ => {}
     }
     let scope = auth.need_object("scope")?;
-    if scope.get("OS-TRUST:trust").is_some() {
-        return Err(Fault::absent("trusts"));
-    }
     if scope.0.contains_key("unscoped") {
         return Ok(Some(Scope::None));
     }
@@ -184,6 +192,46 @@ fn home(state: &State, user: &str) -> Scope {
     project.map_or(Scope::None, Scope::Project)
 }
 
+/// The id of the trust in a login's scope.
+fn trust_id(auth: Fields<'_>) -> Result<Option<&str>, Fault> {
+    let Some(scope) = auth.get("scope").and_then(Value::as_object) else { return Ok(None) };
+    Fields(scope).object("OS-TRUST:trust")?.map(|trust| trust.need_text("id", 0..=TEXT_MAX)).transpose()
+}
+
+/// A trust that gives this user a token now.
+fn usable_trust<'s>(ctx: &Ctx<'_>, state: &'s State, id: &str, proven: &Proven) -> Result<&'s Trust, Fault> {
+    let is_usable = |trust: &&Trust| {
+        trust.remaining_uses != Some(0) && trust.expires.is_none_or(|end| end > When::from(ctx.now))
+    };
+    let trust = state.identity.trusts.get(id).filter(is_usable).ok_or_else(Fault::unauthorized)?;
+    if trust.trustee != proven.user || proven.credential.is_some() {
+        return Err(Fault::forbidden("Only the trustee uses a trust, and not by an application credential."));
+    }
+    Ok(trust)
+}
+
+/// The trust of a login, if it counts its uses.
+fn counted_trust<'s>(ctx: &Ctx<'_>, state: &'s State) -> Option<&'s Trust> {
+    if state.identity.trusts.is_empty() {
+        return None;
+    }
+    let auth = Fields::body(ctx.request, "auth").ok()?;
+    state.identity.trusts.get(trust_id(Fields(&auth)).ok()??).filter(|trust| trust.remaining_uses.is_some())
+}
+
+/// The handler of a login that uses up a trust. Its token leaves when the new count is durable.
+pub fn counting(ctx: &Ctx<'_>, state: &State) -> Option<Run> {
+    counted_trust(ctx, state)?;
+    Some(Run::Change(|ctx, state| {
+        let answer = login(ctx, state)?;
+        if let Some(trust) = counted_trust(ctx, state).cloned() {
+            let remaining_uses = trust.remaining_uses.map(|uses| uses - 1);
+            state.identity.trusts.put(Trust { remaining_uses, ..trust });
+        }
+        Ok(answer)
+    }))
+}
+
 /// The handler.
 pub fn login(ctx: &Ctx<'_>, state: &State) -> Reply {
     let auth = Fields::body(ctx.request, "auth")?;
@@ -203,7 +251,11 @@ pub fn login(ctx: &Ctx<'_>, state: &State) -> Reply {
         [] => return Err(Fault::unauthorized().into()),
         _ => return Err(Fault::absent("logins by several methods at once").into()),
     };
-    let wanted = wanted(state, auth)?;
+    let trust = trust_id(auth)?.map(|id| usable_trust(ctx, state, id, &proven)).transpose()?;
+    let wanted = match trust {
+        Some(trust) => Some(trust.project.clone().map_or(Scope::None, Scope::Project)),
+        None => wanted(state, auth)?,
+    };
     let scope = match (&proven.only, wanted) {
         (Some(only), Some(wanted)) if *only != wanted => return Err(Fault::unauthorized().into()),
         (Some(only), _) => only.clone(),
@@ -215,13 +267,18 @@ pub fn login(ctx: &Ctx<'_>, state: &State) -> Reply {
     let random = ctx.random();
     let audit = [Some(URL_SAFE_NO_PAD.encode(&random[..16])), proven.parent].into_iter().flatten().collect();
     let token = Token {
-        user: proven.user,
+        user: trust.filter(|trust| trust.impersonation).map_or(proven.user, |trust| trust.trustor.clone()),
         scope,
         methods: proven.methods,
         issued,
-        expires: proven.until.map_or(expires, |u| u.min(expires)),
+        expires: proven
+            .until
+            .into_iter()
+            .chain(trust.and_then(|t| t.expires).map(When::as_micros))
+            .fold(expires, u64::min),
         audit,
         credential: proven.credential,
+        trust: trust.map(|trust| trust.id.clone()),
     };
     // (Whether he may go there, the token's own check tells.)
     let caller = state.identity.caller(&token, ctx.now).ok_or_else(Fault::unauthorized)?;

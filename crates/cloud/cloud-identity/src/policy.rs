@@ -92,6 +92,14 @@ pub const RULES: &[Rule] = &[
     ("list_access_rules", &[SystemReader, Owner]),
     ("get_access_rule", &[SystemReader, Owner]),
     ("delete_access_rule", &[SystemAdmin, Owner]),
+    ("use_trusts", &[Token]),
+    ("use_credentials", &[Token]),
+    ("use_ec2_keys", &[Admin, Owner]),
+    // (Whoever has seen one signed URL must not learn more by it: CVE-2025-65073.)
+    ("s3tokens_validate", &[Admin, Service]),
+    ("list_limits", &[Token]),
+    ("get_limit", &[Admin, SystemReader, Service, DomainReader, InProject]),
+    ("modify_limits", ADMIN),
 ];
 
 #[cfg(test)]
@@ -117,6 +125,7 @@ mod tests {
             expires: 0,
             audit: Vec::new(),
             credential: None,
+            trust: None,
         };
         let names: &[&str] = match role {
             "admin" => &["admin", "member", "reader"],

@@ -1,10 +1,15 @@
 //! The paths of identity, each with its rule, what the rule looks at, and its handler.
 
-use crate::{catalog, credentials, grants, groups, login, projects, roles, tokens, users};
+use crate::{
+    catalog, credentials, ec2, grants, groups, limits, login, projects, roles, tokens, trusts,
+    user_credentials, users,
+};
+use cloud_api::Invalid;
+use cloud_route::route;
 use cloud_state::rights::Target;
 use cloud_state::service::May::{Everybody, Rule};
-use cloud_state::service::{Entry, change, read};
-use cloud_state::{Ctx, Halt, Reply, State};
+use cloud_state::service::{Absent, Entry, Run, change, read};
+use cloud_state::{Ctx, State};
 use http_core::Method::{Delete, Patch, Post, Put};
 use http_core::{Fault, Route};
 
@@ -46,19 +51,40 @@ fn access_rule(ctx: &Ctx<'_>, state: &State) -> Target {
     Target { user: user.or_else(|| Some(ctx.param("user_id").to_owned())), ..Target::default() }
 }
 
-/// Stock has these, and this release does not. To answer with an empty list would say that there are none.
-fn absent(_: &Ctx<'_>, _: &State) -> Reply {
-    Err(Halt::Fault(Fault::absent("this part of the identity API")))
+fn refusal(Invalid { field, reason, .. }: Invalid) -> Fault {
+    Fault::bad_request(match field {
+        Some(field) => format!("Invalid input for field '{field}': {reason}"),
+        None => reason,
+    })
 }
-fn absent_change(_: &Ctx<'_>, _: &mut State) -> Reply {
-    Err(Halt::Fault(Fault::absent("this part of the identity API")))
-}
+
+/// The parts of Keystone's API that this cloud lacks. An empty list would say that there are none.
+pub const ABSENT: &[Absent] = &[
+    ("/v3/OS-OAUTH1", "OAuth1"),
+    ("/v3/users/{user_id}/OS-OAUTH1", "OAuth1"),
+    ("/v3/OS-OAUTH2", "OAuth2"),
+    ("/v3/OS-FEDERATION", "federation"),
+    ("/v3/auth/OS-FEDERATION", "federation"),
+    ("/v3/OS-EP-FILTER", "endpoint groups and filters"),
+    ("/v3/policies", "policies"),
+    ("/v3/endpoints/{endpoint_id}/OS-ENDPOINT-POLICY", "policies"),
+    ("/v3/domains/config", "configuration of domains (LDAP)"),
+    ("/v3/domains/{domain_id}/config", "configuration of domains (LDAP)"),
+    ("/v3/ec2tokens", "logins by an EC2 signature"),
+    ("/v3/OS-REVOKE", "a list of revocations"),
+    ("/v3/auth/tokens/OS-PKI", "PKI tokens"),
+    ("/v3/OS-SIMPLE-CERT", "PKI tokens"),
+];
 
 /// See the module's documentation. The first that fits is taken.
 pub const ROUTES: &[Route<Entry>] = &[
     read("/", Everybody, catalog::versions),
     read("/v3", Everybody, catalog::version),
-    Route { method: Post, ..read("/v3/auth/tokens", Everybody, login::login) },
+    Route {
+        method: Post,
+        path: "/v3/auth/tokens",
+        entry: Entry::new(Everybody, Run::MostlyRead(login::login, login::counting)),
+    },
     read("/v3/auth/tokens", Rule("validate_token", subject), tokens::validate),
     change(Delete, "/v3/auth/tokens", Rule("revoke_token", subject), tokens::revoke),
     read("/v3/auth/catalog", Rule("get_auth_catalog", none), tokens::catalog),
@@ -363,20 +389,48 @@ pub const ROUTES: &[Route<Entry>] = &[
         Rule("delete_access_rule", access_rule),
         credentials::delete_rule,
     ),
-    // Not there yet.
-    read("/v3/credentials", Rule("get_auth_catalog", none), absent),
-    change(Post, "/v3/credentials", Rule("get_auth_catalog", none), absent_change),
-    read("/v3/users/{user_id}/credentials/OS-EC2", Rule("get_auth_catalog", none), absent),
-    change(Post, "/v3/users/{user_id}/credentials/OS-EC2", Rule("get_auth_catalog", none), absent_change),
-    change(Post, "/v3/ec2tokens", Rule("get_auth_catalog", none), absent_change),
-    change(Post, "/v3/s3tokens", Rule("get_auth_catalog", none), absent_change),
-    read("/v3/OS-TRUST/trusts", Rule("get_auth_catalog", none), absent),
-    change(Post, "/v3/OS-TRUST/trusts", Rule("get_auth_catalog", none), absent_change),
-    read("/v3/OS-OAUTH1/consumers", Rule("get_auth_catalog", none), absent),
-    read("/v3/OS-FEDERATION/identity_providers", Rule("get_auth_catalog", none), absent),
-    read("/v3/OS-EP-FILTER/endpoint_groups", Rule("get_auth_catalog", none), absent),
-    read("/v3/policies", Rule("get_auth_catalog", none), absent),
-    read("/v3/limits", Rule("get_auth_catalog", none), absent),
-    read("/v3/registered_limits", Rule("get_auth_catalog", none), absent),
-    read("/v3/domains/{domain_id}/config", Rule("get_auth_catalog", none), absent),
+    // Trusts and credentials. Their handlers check who takes part in one.
+    route!(Get, "/v3/OS-TRUST/trusts", Rule("use_trusts", none), trusts::list),
+    route!(Post, "/v3/OS-TRUST/trusts", Rule("use_trusts", none), trusts::create),
+    route!(Get, "/v3/OS-TRUST/trusts/{trust_id}", Rule("use_trusts", none), trusts::show),
+    route!(Delete, "/v3/OS-TRUST/trusts/{trust_id}", Rule("use_trusts", none), trusts::delete),
+    route!(Get, "/v3/OS-TRUST/trusts/{trust_id}/roles", Rule("use_trusts", none), trusts::roles),
+    route!(Get, "/v3/OS-TRUST/trusts/{trust_id}/roles/{role_id}", Rule("use_trusts", none), trusts::role),
+    route!(Get, "/v3/credentials", Rule("use_credentials", none), user_credentials::list),
+    route!(Post, "/v3/credentials", Rule("use_credentials", none), user_credentials::create),
+    route!(Get, "/v3/credentials/{credential_id}", Rule("use_credentials", none), user_credentials::show),
+    route!(Patch, "/v3/credentials/{credential_id}", Rule("use_credentials", none), user_credentials::update),
+    route!(
+        Delete,
+        "/v3/credentials/{credential_id}",
+        Rule("use_credentials", none),
+        user_credentials::delete
+    ),
+    route!(Get, "/v3/users/{user_id}/credentials/OS-EC2", Rule("use_ec2_keys", named), ec2::list),
+    route!(Post, "/v3/users/{user_id}/credentials/OS-EC2", Rule("use_ec2_keys", named), ec2::create),
+    route!(Get, "/v3/users/{user_id}/credentials/OS-EC2/{access}", Rule("use_ec2_keys", named), ec2::show),
+    route!(
+        Delete,
+        "/v3/users/{user_id}/credentials/OS-EC2/{access}",
+        Rule("use_ec2_keys", named),
+        ec2::delete
+    ),
+    route!(Post as Read, "/v3/s3tokens", Rule("s3tokens_validate", none), ec2::check_signature),
+    // Limits.
+    route!(Get, "/v3/registered_limits", Rule("list_limits", none), limits::list_registered),
+    route!(Post, "/v3/registered_limits", Rule("modify_limits", none), limits::register),
+    route!(Get, "/v3/registered_limits/{limit_id}", Rule("list_limits", none), limits::show_registered),
+    route!(Patch, "/v3/registered_limits/{limit_id}", Rule("modify_limits", none), limits::update_registered),
+    route!(
+        Delete,
+        "/v3/registered_limits/{limit_id}",
+        Rule("modify_limits", none),
+        limits::delete_registered
+    ),
+    route!(Get, "/v3/limits/model", Rule("list_limits", none), limits::model),
+    route!(Get, "/v3/limits", Rule("list_limits", none), limits::list),
+    route!(Post, "/v3/limits", Rule("modify_limits", none), limits::create),
+    route!(Patch, "/v3/limits/{limit_id}", Rule("modify_limits", none), limits::update),
+    route!(Delete, "/v3/limits/{limit_id}", Rule("modify_limits", none), limits::delete),
+    route!(Get, "/v3/limits/{limit_id}", Rule("get_limit", limits::holder), limits::show),
 ];

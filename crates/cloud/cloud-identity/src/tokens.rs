@@ -3,7 +3,7 @@
 use crate::catalog::offered;
 use crate::lists::collection;
 use cloud_state::identity::{Caller, GRACE_US, Place, Revoked, Scope, Tables, Token, micros, time};
-use cloud_state::{Ctx, Reply, State};
+use cloud_state::{Ctx, Reply, State, When};
 use http_core::time::zulu;
 use http_core::{Answer, Fault};
 use serde_json::{Value, json};
@@ -12,7 +12,8 @@ use serde_json::{Value, json};
 pub fn authenticate(ctx: &Ctx<'_>, state: &State) -> Result<Caller, Fault> {
     let text = ctx.request.header("x-auth-token").ok_or_else(Fault::unauthorized)?;
     let token = Token::open(&state.identity.keys, text).ok_or_else(Fault::unauthorized)?;
-    state.identity.caller(&token, ctx.now).ok_or_else(Fault::unauthorized)
+    let caller = state.identity.caller(&token, ctx.now).ok_or_else(Fault::unauthorized)?;
+    Ok(ctx.here.options.roles.confine(&state.identity, caller))
 }
 
 /// `{"id", "name"}` of a domain.
@@ -28,12 +29,18 @@ pub fn token_json(ctx: &Ctx<'_>, state: &State, caller: &Caller, with_catalog: b
         "methods": token.methods,
         "user": {
             "domain": user.map(|u| domain_json(all, &u.domain)), "id": token.user,
-            "name": user.map(|u| &u.name), "password_expires_at": null,
+            "name": user.map(|u| &u.name), "password_expires_at": user.and_then(|u| u.password_expiry()).map(When::micros),
         },
         "audit_ids": token.audit,
         "expires_at": zulu(time(token.expires)),
         "issued_at": zulu(time(token.issued)),
     });
+    if let Some(trust) = token.trust.as_ref().and_then(|id| all.trusts.get(id)) {
+        out["OS-TRUST:trust"] = json!({
+            "id": trust.id, "impersonation": trust.impersonation,
+            "trustor_user": {"id": trust.trustor}, "trustee_user": {"id": trust.trustee},
+        });
+    }
     match &token.scope {
         Scope::None => return out,
         Scope::System => out["system"] = json!({"all": true}),
@@ -43,6 +50,10 @@ pub fn token_json(ctx: &Ctx<'_>, state: &State, caller: &Caller, with_catalog: b
             let domain = p.map(|p| domain_json(all, p.domain_id()));
             out["project"] = json!({"domain": domain, "id": id, "name": p.map(|p| &p.name)});
             out["is_domain"] = false.into();
+            let roles = &ctx.here.options.roles;
+            if roles.are_scoped {
+                out["is_admin_project"] = roles.is_admin_project(all, caller).into();
+            }
         }
     }
     let roles = caller.roles.iter().filter_map(|r| all.roles.get(r));

@@ -1,12 +1,13 @@
 //! Users and their passwords.
 
 use crate::lists::{collection, of_table};
-use crate::passwords::{hashed, is_right};
+use crate::passwords::{self, SetBy, is_right};
 use crate::projects::find_domain;
-use cloud_state::identity::{Extra, Tables, User, UsersBy, micros};
+use cloud_state::identity::{Extra, PasswordState, Tables, User, UsersBy, micros};
 use cloud_state::{Ctx, Password, Reply, State};
 use http_core::query::Comparison;
 use http_core::{Answer, Fault, Fields};
+use levels::CloudLevel;
 use serde_json::Value;
 
 const KNOWN: &[&str] = &[
@@ -22,16 +23,13 @@ const KNOWN: &[&str] = &[
     "password_expires_at",
     "original_password",
 ];
-/// Options of users that stock knows. None of them has an effect here yet, so only what changes nothing is
-/// taken.
+/// The options of users. Nobody is disabled for inactivity here, so the last one always holds.
 const OPTIONS: &[&str] = &[
     "ignore_change_password_upon_first_use",
     "ignore_password_expiry",
     "ignore_lockout_failure_attempts",
     "lock_password",
     "ignore_user_inactivity",
-    "multi_factor_auth_rules",
-    "multi_factor_auth_enabled",
 ];
 /// Longest password (`[identity] max_password_length`).
 const PASSWORD_MAX: usize = 4096;
@@ -52,44 +50,54 @@ fn check_name(all: &Tables, u: &User) -> Result<(), Fault> {
         u.name, u.domain
     )))
 }
-/// Options that would have an effect are refused: to keep them without it would be a promise that is broken.
-fn check_options(f: Fields<'_>) -> Result<(), Fault> {
+/// Takes the request's options. Null removes one.
+fn set_options(state: &State, user: &mut User, f: Fields<'_>) -> Result<(), Fault> {
     let Some(options) = f.object("options")? else { return Ok(()) };
     for (name, value) in options.0 {
-        let is_off = match value {
-            Value::Null | Value::Bool(false) => true,
-            Value::Array(a) => a.is_empty(),
-            _ => false,
-        };
-        if !OPTIONS.contains(&name.as_str()) {
-            return Err(Fault::bad_request(format!(
-                "Invalid input for field 'options': {name} is no option of users"
-            )));
-        }
-        if !is_off {
-            return Err(Fault::absent(&format!("the user option {name}")));
+        if matches!(name.as_str(), "multi_factor_auth_rules" | "multi_factor_auth_enabled") {
+            if !(value.is_null() || *value == false || value.as_array().is_some_and(Vec::is_empty)) {
+                return Err(Fault::absent("logins with several factors"));
+            }
+        } else if !OPTIONS.contains(&name.as_str()) {
+            let says = format!("Invalid input for field 'options': {name:.255} is no option of users");
+            return Err(Fault::bad_request(says));
+        } else if let Some(is_on) = options.flag(name)? {
+            if is_on {
+                state.check_level(CloudLevel::V2, "options of users")?;
+            }
+            user.options.insert(name.clone(), is_on.into());
+        } else {
+            user.options.shift_remove(name);
         }
     }
     Ok(())
 }
 
+/// No user is federated, so filters on the last three match nobody.
+const FILTERS: &[&str] = &["name", "domain_id", "enabled", "idp_id", "protocol_id", "unique_id"];
+
+/// Renders the users that pass the query's `password_expires_at`.
+fn renderer<'c>(ctx: &'c Ctx<'_>) -> Result<impl Fn(&User) -> Option<Value> + 'c, Fault> {
+    let texts = ctx.request.query_all("password_expires_at");
+    let bounds = texts.iter().map(|text| Comparison::with_time("password_expires_at", text));
+    let bounds = bounds.collect::<Result<Vec<_>, _>>()?;
+    Ok(move |user: &User| {
+        let expiry = user.password_expiry().map(|expiry| expiry.whole_seconds().utime());
+        let passes = bounds.iter().all(|(comparison, at)| expiry.is_some_and(|e| comparison.holds(e, *at)));
+        passes.then(|| ctx.linked(&format!("/v3/users/{}", user.id), user.json()))
+    })
+}
+
 /// `GET /v3/users`.
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
-    of_table(ctx, "users", filter_fields(ctx)?, &state.identity.users, |u| {
-        let is_listed = ctx.only_domain().is_none_or(|d| d == u.domain);
-        is_listed.then(|| ctx.linked(&format!("/v3/users/{}", u.id), u.json()))
+    let render = renderer(ctx)?;
+    of_table(ctx, "users", FILTERS, &state.identity.users, |u| {
+        Some(u).filter(|u| ctx.only_domain().is_none_or(|d| d == u.domain)).and_then(&render)
     })
 }
 /// A list of some users.
-pub fn answer_list(ctx: &Ctx<'_>, users: Vec<Value>) -> Reply {
-    collection(ctx, "users", filter_fields(ctx)?, users)
-}
-/// No user is federated and no password expires, so filters on these match nobody.
-fn filter_fields(ctx: &Ctx<'_>) -> Result<&'static [&'static str], Fault> {
-    for text in ctx.request.query_all("password_expires_at") {
-        Comparison::with_time("password_expires_at", &text)?;
-    }
-    Ok(&["name", "domain_id", "enabled", "idp_id", "protocol_id", "unique_id", "password_expires_at"])
+pub fn answer_list<'s>(ctx: &Ctx<'_>, users: impl Iterator<Item = &'s User>) -> Reply {
+    collection(ctx, "users", FILTERS, users.filter_map(renderer(ctx)?).collect())
 }
 /// `GET /v3/users/{user_id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
@@ -100,11 +108,10 @@ pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
 pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let body = Fields::body(ctx.request, "user")?;
     let f = Fields(&body);
-    let all = &mut state.identity;
+    let all = &state.identity;
     let name = f.need_text("name", 1..=255)?.to_owned();
     let own = ctx.only_domain().unwrap_or("default");
     let domain = find_domain(all, f.text("domain_id", 0..=64)?.unwrap_or(own))?.id.clone();
-    check_options(f)?;
     let mut user = User {
         id: ctx.new_id(),
         name,
@@ -112,26 +119,28 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         enabled: f.flag("enabled")?.unwrap_or(true),
         default_project: f.text("default_project_id", 0..=64)?.map(str::to_owned),
         password: None,
+        password_state: PasswordState::default(),
         options: Extra::new(),
         extra: f.others(KNOWN),
         tokens_from: 0,
     };
     check_name(all, &user)?;
+    set_options(state, &mut user, f)?;
     // (Last, since it takes long.)
     if let Some(password) = f.text("password", 0..=PASSWORD_MAX)? {
-        user.password = Some(hashed(ctx, password)?);
+        passwords::set(ctx, state, &mut user, password, SetBy::Administrator)?;
     }
     let answer = shown(ctx, 201, user.json(), &user.id);
-    all.users.put(user);
+    state.identity.users.put(user);
     Ok(answer)
 }
 /// `PATCH /v3/users/{user_id}`.
 pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let all = &mut state.identity;
+    let all = &state.identity;
     let mut user = find(all, ctx.param("user_id"))?.clone();
     let body = Fields::body(ctx.request, "user")?;
     let f = Fields(&body);
-    check_options(f)?;
+    set_options(state, &mut user, f)?;
     for (field, now) in [("id", &user.id), ("domain_id", &user.domain)] {
         if f.text(field, 0..=64)?.is_some_and(|v| v != now) {
             return Err(Fault::bad_request(format!("Cannot change {field}")).into());
@@ -149,15 +158,20 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     check_name(all, &user)?;
     let password = f.text("password", 0..=PASSWORD_MAX)?;
     if let Some(password) = password {
-        user.password = Some(hashed(ctx, password)?);
+        passwords::set(ctx, state, &mut user, password, SetBy::Administrator)?;
     }
-    if is_disabled || password.is_some() {
+    if is_disabled {
         user.tokens_from = micros(ctx.now);
+    }
+    let can_lock =
+        ctx.here.options.passwords.lockout_failure_attempts.is_some() && state.level() >= CloudLevel::V2;
+    if can_lock && (password.is_some() || f.flag("enabled")? == Some(true)) {
+        user.password_state.unlocked = Some(ctx.now.into());
     }
     let mut value = user.json();
     value["extra"] = Value::Object(user.extra.clone());
     let answer = shown(ctx, 200, value, &user.id);
-    all.users.put(user);
+    state.identity.users.put(user);
     Ok(answer)
 }
 /// `DELETE /v3/users/{user_id}`.
@@ -175,15 +189,13 @@ pub fn change_password(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let f = Fields(&body);
     let old = Password::new(f.need_text("original_password", 0..=PASSWORD_MAX)?);
     let new = f.need_text("password", 0..=PASSWORD_MAX)?;
-    let (id, all) = (ctx.param("user_id"), &mut state.identity);
-    let hash = all.users.get(id).and_then(|u| u.password.clone());
-    if !is_right(ctx, id, hash.as_deref(), &old)? || all.active_user(id).is_none() {
+    let (id, all) = (ctx.param("user_id"), &state.identity);
+    let user = all.users.get(id);
+    if !is_right(ctx, id, user, user.and_then(|u| u.password.as_deref()), &old)? {
         return Err(Fault::unauthorized().into());
     }
-    let hash = hashed(ctx, new)?;
-    let mut user = find(all, id)?.clone();
-    user.password = Some(hash);
-    user.tokens_from = micros(ctx.now);
-    all.users.put(user);
+    let mut user = all.active_user(id).ok_or_else(Fault::unauthorized)?.clone();
+    passwords::set(ctx, state, &mut user, new, SetBy::User)?;
+    state.identity.users.put(user);
     Ok(Answer::empty(204))
 }

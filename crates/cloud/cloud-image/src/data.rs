@@ -7,12 +7,14 @@
 //! until that is committed, so everybody can see whether the upload still goes on
 //! ([`crate::Order::Watch`]).
 
+use crate::limits::{self, Resource};
 use crate::seen::{find, find_own, is_admin};
-use cloud_state::image::{Content, ImagesBy, METHODS, PREFIX, Status, Writer};
+use cloud_state::image::{Content, Image, ImagesBy, PREFIX, Status, Writer};
 use cloud_state::{Ctx, Reply, State};
 use http_core::{Answer, Fault, Fields, Method, Request, requested_range};
+use levels::CloudLevel;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::json;
 use std::ops::Range;
 
 /// The header by which a flow travels with its answer. It never leaves the program.
@@ -28,6 +30,8 @@ pub enum Flow {
         image: String,
         /// The format that the file must have.
         format: String,
+        /// A file that has not is stored all the same.
+        stores_mismatch: bool,
         /// The right to say how it ended.
         ticket: String,
         /// The caller's project. It may transfer only a few files at a time.
@@ -76,6 +80,20 @@ pub fn takes_bytes(request: &Request) -> bool {
     request.method == Method::Put && matches!(parts[..], ["v2", "images", _, "file" | "stage"])
 }
 
+/// Refuses a file for an image that is not ready for one, or whose project is at a limit.
+pub fn admit(state: &State, image: &Image, status: Status) -> Result<(), Fault> {
+    if image.status != Status::Queued {
+        let (from, to) = (image.status.word(), status.word());
+        return Err(Fault::conflict(format!("Image status transition from {from} to {to} is not allowed")));
+    }
+    if image.disk_format.is_none() || image.container_format.is_none() {
+        let says = "Properties disk_format, container_format must be set prior to saving data.";
+        return Err(Fault::bad_request(says));
+    }
+    let space = if status == Status::Uploading { Resource::Staged } else { Resource::Size };
+    limits::check(state, &image.owner, &[Resource::Uploading, space])
+}
+
 fn begin(ctx: &Ctx<'_>, state: &mut State, status: Status) -> Reply {
     let mut image = find_own(ctx, state, ctx.param("image_id"))?;
     let kind = ctx.request.header("content-type").unwrap_or_default();
@@ -89,20 +107,13 @@ fn begin(ctx: &Ctx<'_>, state: &mut State, status: Status) -> Reply {
     if ctx.request.header("content-range").is_some() {
         return Err(Fault::bad_request("A file is uploaded whole: Content-Range is not supported.").into());
     }
-    if image.status != Status::Queued {
-        let (from, to) = (image.status.word(), status.word());
-        return Err(
-            Fault::conflict(format!("Image status transition from {from} to {to} is not allowed")).into()
-        );
-    }
-    if image.disk_format.is_none() || image.container_format.is_none() {
-        let says = "Properties disk_format, container_format must be set prior to saving data.";
-        return Err(Fault::bad_request(says).into());
-    }
+    admit(state, &image, status)?;
     let ticket = ctx.new_id() + &ctx.new_id();
     let flow = Flow::Store {
         image: image.id.clone(),
         format: image.file_format().to_owned(),
+        stores_mismatch: !ctx.here.options.images.require_image_format_match
+            && state.level() >= CloudLevel::V2,
         ticket: ticket.clone(),
         project: ctx.caller().project().unwrap_or_default().to_owned(),
     };
@@ -132,6 +143,9 @@ pub fn uploaded(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     image.writer = None;
     match body.get("content").cloned().map(serde_json::from_value::<Content>) {
         Some(Ok(content)) => {
+            if content.refusal.is_some() {
+                state.check_level(CloudLevel::V2, "files that are not what they claim")?;
+            }
             image.content = Some(content);
             if image.status == Status::Saving {
                 image.status = Status::Active;
@@ -146,25 +160,6 @@ pub fn uploaded(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     image.updated = ctx.now.into();
     state.image.images.put(image);
     Ok(Answer::empty(204))
-}
-
-/// `POST /v2/images/{image_id}/import`. The file lies where it shall lie already; now it counts.
-pub fn import(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let body = Fields::whole(ctx.request)?;
-    let method = Fields(&body).need_object("method")?.need_text("name", 1..=255)?;
-    if !METHODS.contains(&method) {
-        return Err(Fault::bad_request(format!("Import method {method} is not one of {METHODS:?}.")).into());
-    }
-    let mut image = find_own(ctx, state, ctx.param("image_id"))?;
-    if image.status != Status::Uploading || image.writer.is_some() {
-        return Err(Fault::conflict(
-            "Only images with status 'uploading' and a staged file can be imported.",
-        )
-        .into());
-    }
-    (image.status, image.updated) = (Status::Active, ctx.now.into());
-    state.image.images.put(image);
-    Ok(Answer::empty(202))
 }
 
 /// `GET /v2/images/{image_id}/file`.
@@ -195,18 +190,9 @@ pub fn download(ctx: &Ctx<'_>, state: &State) -> Reply {
     Ok(Flow::Send { image: image.id.clone(), range: range.unwrap_or(0..size), project }.with(answer))
 }
 
-/// `GET /v2/info/import`.
-pub fn methods(_: &Ctx<'_>, _: &State) -> Reply {
-    let methods = json!({"description": "Import methods available.", "type": "array", "value": METHODS});
-    Ok(Answer::json(200, &json!({"import-methods": methods})))
-}
 /// `GET /v2/info/stores`.
 pub fn stores(_: &Ctx<'_>, _: &State) -> Reply {
     Err(Fault::not_found("Multi backend is not supported at this site.").into())
-}
-/// `GET /v2/info/usage`: of quotas, which images do not have.
-pub fn usage(_: &Ctx<'_>, _: &State) -> Reply {
-    Ok(Answer::json(200, &json!({"usage": Value::Object(serde_json::Map::new())})))
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! For other services: disks made of images, and images of disks.
 
+use crate::limits::{self, Resource};
 use crate::seen::{find, is_admin};
 use cloud_state::image::{Image, Status, Visibility, Writer};
 use cloud_state::{Ctx, State};
@@ -21,7 +22,9 @@ pub struct Disk {
 /// The format of an image's file, unless the file is the disk itself, byte for byte. The record says it: a
 /// guest can write any header into a disk that becomes an image.
 pub fn packing(state: &State, id: &str) -> Option<String> {
-    let format = state.image.images.get(id)?.file_format();
+    let image = state.image.images.get(id)?;
+    // `disk` refuses such an image. Should a record name one all the same, no reader knows this format.
+    let format = if image.refusal().is_some() { "mismatched" } else { image.file_format() };
     (!matches!(format, "raw" | "iso")).then(|| format.to_owned())
 }
 
@@ -38,6 +41,9 @@ pub fn disk(ctx: &Ctx<'_>, state: &State, id: &str) -> Result<Disk, Fault> {
         let says =
             format!("Image {id} holds no disk. It stands for volume snapshots, first of all {snapshot}.");
         return Err(Fault::bad_request(says));
+    }
+    if let Some(why) = image.refusal() {
+        return Err(Fault::bad_request(format!("No disk can be made of image {id}: {why}")));
     }
     let format = image.disk_format.as_deref().unwrap_or_default();
     if image.is_archive() {
@@ -96,6 +102,7 @@ pub fn begin_copy(ctx: &Ctx<'_>, state: &mut State, from: Copied) -> Result<Imag
     if from.visibility == Visibility::Public && !is_admin(ctx) {
         return Err(Fault::forbidden("You are not authorized to complete publicize_image action."));
     }
+    limits::check(state, &owner, &[Resource::Count, Resource::Uploading, Resource::Size])?;
     let now = ctx.now.into();
     let image = Image {
         id: ctx.new_uuid(),
@@ -113,6 +120,7 @@ pub fn begin_copy(ctx: &Ctx<'_>, state: &mut State, from: Copied) -> Result<Imag
         properties: from.properties,
         content: None,
         writer: Some(from.of),
+        import: None,
         why: None,
         since: now,
         created: now,

@@ -1,8 +1,9 @@
 //! Images: making, showing, listing and deleting them.
 
+use crate::limits::{self, Resource};
 use crate::seen::{find, find_own, is_admin, is_owner, json, membership};
-use crate::{filters, patch};
-use cloud_state::image::{Consent, Image, ImagesBy, METHODS, PREFIX, Status, Visibility, Writer};
+use crate::{filters, imports, patch};
+use cloud_state::image::{Consent, Image, ImagesBy, PREFIX, Status, Visibility, Writer};
 use cloud_state::volume::status as volume_status;
 use cloud_state::{Ctx, Reply, State, When, list};
 use http_core::{Answer, Cut, Fault, Fields};
@@ -77,6 +78,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         properties: Map::new(),
         content: None,
         writer: None,
+        import: None,
         why: None,
         since: now,
         created: now,
@@ -85,9 +87,11 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     for (key, value) in body.iter().filter(|(k, _)| *k != "id") {
         patch::set(ctx, &mut image, key, value)?;
     }
+    limits::check(state, &image.owner, &[Resource::Count])?;
+    let methods: Vec<_> = imports::methods(ctx).into_iter().map(|method| method.as_str()).collect();
     let answer = Answer::json(201, &json(ctx, state, &image))
         .with("location", format!("{}/v2/images/{}", ctx.root, image.id))
-        .with("openstack-image-import-methods", METHODS.join(","));
+        .with("openstack-image-import-methods", methods.join(","));
     state.image.images.put(image);
     Ok(answer)
 }
@@ -120,7 +124,7 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 }
 
 fn change_status(ctx: &Ctx<'_>, state: &mut State, to: Status) -> Reply {
-    let mut image = find(ctx, state, ctx.param("image_id"))?.clone();
+    let mut image = find_own(ctx, state, ctx.param("image_id"))?;
     if !image.has_file() {
         let says =
             format!("Not allowed to change an image that is {} to {}.", image.status.word(), to.word());

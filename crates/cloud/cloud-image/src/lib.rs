@@ -6,6 +6,8 @@
 //! - `filters`: those of the list.
 //! - `data`: the way of a file: who may write or read it is decided here, its bytes never come here
 //!   ([`Flow`]).
+//! - `imports`: staged and downloaded files. `limits`: what a project may have.
+//! - `metadefs`: the catalog of properties.
 //! - `seen`: the callers that see an image, and its JSON.
 //! - `work`: the orders of the records, and their ends ([`cloud_state::jobs`]).
 //! - `disk`: what other services may know and do.
@@ -19,7 +21,10 @@ mod data;
 mod disk;
 mod filters;
 mod images;
+mod imports;
+mod limits;
 mod members;
+mod metadefs;
 pub mod of_servers;
 mod patch;
 mod policy;
@@ -30,7 +35,7 @@ mod work;
 
 pub use cloud_state::image::Content;
 pub use cloud_state::image::Order;
-pub use cloud_state::image::{Visibility, Writer};
+pub use cloud_state::image::{Host, ImageOptions, Url, Visibility, Writer};
 pub use data::{Flow, takes_bytes};
 pub use disk::{Copied, begin_copy, disk, is_copied, packing};
 
@@ -47,7 +52,7 @@ pub const SERVICE: Service = Service {
     form: Form::Image,
     microversions: None,
     routes: routes::ROUTES,
-    absent: &[],
+    absent: routes::ABSENT,
     rules: policy::RULES,
     jobs: work::jobs,
     finished: work::finished,

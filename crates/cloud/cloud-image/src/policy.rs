@@ -15,12 +15,13 @@ pub const RULES: &[Rule] = &[
     ("delete_image", &[Token]),
     ("upload_image", &[Token]),
     ("download_image", &[Token]),
-    ("deactivate", &[Admin]),
-    ("reactivate", &[Admin]),
+    ("deactivate", &[Token]),
+    ("reactivate", &[Token]),
     ("get_members", &[Token]),
     ("add_member", &[Token]),
     ("modify_member", &[Token]),
     ("delete_member", &[Token]),
-    ("metadefs", &[Token]),
-    ("tasks", &[Token]),
+    ("get_metadefs", &[Token]),
+    // All projects share the names of namespaces (OSSN-0088).
+    ("modify_metadefs", &[Admin]),
 ];

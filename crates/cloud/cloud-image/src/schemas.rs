@@ -1,7 +1,12 @@
 //! Descriptions of the JSON of images. Clients ask for them to learn which keys there are, and that others
 //! are allowed.
 
-use cloud_state::{Ctx, Reply, State};
+use cloud_api::image::imports::{Task, Tasks};
+use cloud_api::image::metadefs::{
+    AssociationRequest, NamespaceRequest, ObjectRequest, PropertyRequest, TagRequest,
+};
+use cloud_api::{Success, Wire};
+use cloud_state::{Ctx, Halt, Reply, State};
 use http_core::{Answer, Fault};
 use serde_json::{Map, Value, json};
 
@@ -126,6 +131,8 @@ pub fn show(ctx: &Ctx<'_>, _: &State) -> Reply {
     let body = match ctx.param("name") {
         "image" => image(),
         "member" => member(),
+        "task" => named("task", Task::schema(0)),
+        "tasks" => named("tasks", Tasks::schema(0)),
         "images" => json!({
             "name": "images",
             "properties": {"images": {"type": "array", "items": image()}, "first": text, "next": text, "schema": text},
@@ -141,4 +148,31 @@ pub fn show(ctx: &Ctx<'_>, _: &State) -> Reply {
         _ => return Err(Fault::not_found("The resource could not be found.").into()),
     };
     Ok(Answer::json(200, &body))
+}
+
+fn named(name: &str, mut schema: Value) -> Value {
+    schema["name"] = name.into();
+    schema
+}
+
+/// `GET /v2/schemas/metadefs/{name}`. Clients check their requests and our responses by the same schema, so
+/// it is that of the request, which allows further fields.
+pub fn of_metadefs(ctx: &Ctx<'_>, _: &State) -> Result<Success<Value>, Halt> {
+    let list = |name: &str, items: Value| json!({"name": name, "properties": {name: {"type": "array", "items": items}}});
+    Ok(Success::new(match ctx.param("name") {
+        "namespace" => named("namespace", NamespaceRequest::schema(0)),
+        "namespaces" => list("namespaces", NamespaceRequest::schema(0)),
+        "resource_type" => named("resource_type_association", AssociationRequest::schema(0)),
+        "resource_types" => list("resource_type_associations", AssociationRequest::schema(0)),
+        "object" => named("object", ObjectRequest::schema(0)),
+        "objects" => list("objects", ObjectRequest::schema(0)),
+        "tag" => named("tag", TagRequest::schema(0)),
+        "tags" => list("tags", TagRequest::schema(0)),
+        "property" => named("property", PropertyRequest::schema(0)),
+        "properties" => json!({
+            "name": "properties",
+            "properties": {"properties": {"type": "object", "additionalProperties": PropertyRequest::schema(0)}},
+        }),
+        _ => return Err(Fault::not_found("The resource could not be found.").into()),
+    }))
 }

@@ -57,7 +57,16 @@ pub fn json(ctx: &Ctx<'_>, state: &State, image: &Image) -> Value {
         all.extend(own);
     }
     let store = &state.storage().images;
-    if let Some(ceph) = ctx.here.ceph.as_ref().filter(|_| known.is_some() && store.show_direct_url) {
+    if let Some(why) = image.refusal() {
+        all.insert("os_glance_format_mismatch".into(), why.into());
+    }
+    if image.status == Status::Queued && image.import.as_ref().is_some_and(|import| import.failure.is_some())
+    {
+        all.insert("os_glance_failed_import".into(), "rbd".into());
+    }
+    // Stock's services would clone the file by its URL.
+    let has_url = known.is_some() && image.refusal().is_none() && store.show_direct_url;
+    if let Some(ceph) = ctx.here.ceph.as_ref().filter(|_| has_url) {
         let url = format!("rbd://{}/{}/{}/snap", ceph.fsid, store.pool.name, image.id);
         all.insert("direct_url".into(), url.into());
     }

@@ -31,6 +31,10 @@ fn order(state: &State, image: &Image, now: When) -> Option<Order> {
         Some(Writer::Disk { .. }) if state.compute.delays_image(&id) => None,
         Some(Writer::Disk { disk }) => Some(Order::Disk { image: id, disk: disk.clone() }),
         Some(Writer::Snapshots { snapshots }) => crate::of_servers::order(state, id, snapshots),
+        Some(Writer::Download { uri }) => {
+            let (format, project) = (image.file_format().to_owned(), image.owner.clone());
+            Some(Order::Download { image: id, uri: uri.clone(), format, project })
+        }
         None => None,
     }
 }
@@ -51,6 +55,7 @@ pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &Outcome) {
     | Order::Copy { image: id, .. }
     | Order::Disk { image: id, .. }
     | Order::Empty { image: id }
+    | Order::Download { image: id, .. }
     | Order::Delete { image: id }) = done;
     let now = When::from(now);
     let Some(mut image) = state.image.images.get(id).cloned() else { return };
@@ -90,10 +95,26 @@ pub fn finished(state: &mut State, now: Utime, job: &Job, outcome: &Outcome) {
             (image.status, image.writer, image.since) = (Status::Deleted, None, now);
             image.why = Some(why.clone());
         }
+        (Order::Download { .. }, Outcome::Stored(content)) => {
+            stored(&mut image, content, now);
+            end_import(&mut image, None, now);
+        }
+        (Order::Download { .. }, Outcome::Failed { why, again })
+            if !again || now.since(image.since) > COPY_PATIENCE =>
+        {
+            (image.status, image.writer, image.why, image.updated) = (Status::Queued, None, None, now);
+            end_import(&mut image, Some(why.clone()), now);
+        }
         (_, Outcome::Failed { why, .. }) if image.why.as_ref() != Some(why) => image.why = Some(why.clone()),
         _ => return,
     }
     state.image.images.put(image);
+}
+
+fn end_import(image: &mut Image, failure: Option<String>, now: When) {
+    if let Some(import) = &mut image.import {
+        (import.ended, import.failure) = (Some(now), failure);
+    }
 }
 
 fn stored(image: &mut Image, content: &Content, now: When) {

@@ -29,6 +29,7 @@ fn by_member<T>(dice: u8, body: &Value, work: impl FnOnce(&Ctx<'_>) -> T) -> T {
         expires: 0,
         audit: Vec::new(),
         credential: None,
+        trust: None,
     };
     let roles: BTreeSet<String> = ["member".to_owned()].into();
     let caller = Caller { token, roles: roles.clone(), role_names: roles, scope_domain: None };

@@ -4,9 +4,11 @@
 use crate::announced::Announced;
 use crate::compute::Hosts;
 use crate::feed::Generations;
-use crate::identity::Logins;
+use crate::identity::{Logins, PasswordRules};
+use crate::image::ImageOptions;
 use crate::members::{MemberId, View};
 use crate::network::{MtuOptions, PlanCache};
+use crate::rights::RoleOptions;
 use crate::storage::Health;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,11 +22,12 @@ pub struct Options {
     pub expiration: u64,
     /// `[fernet_tokens] max_active_keys`.
     pub max_active_keys: usize,
-    /// `[security_compliance] lockout_failure_attempts`: a user is locked out after so many wrong passwords.
-    /// Nobody is, when it is not set.
-    pub lockout_failure_attempts: Option<u32>,
-    /// `[security_compliance] lockout_duration`, in seconds.
-    pub lockout_duration: u64,
+    /// `[security_compliance]`.
+    pub passwords: PasswordRules,
+    /// Where the role `admin` counts.
+    pub roles: RoleOptions,
+    /// Which files become images.
+    pub images: ImageOptions,
     /// What bounds the MTU of networks.
     pub mtu: MtuOptions,
     /// `[host_failure]`.
@@ -53,8 +56,9 @@ impl Default for Options {
             password_hash_rounds: 12,
             expiration: 3600,
             max_active_keys: 3,
-            lockout_failure_attempts: None,
-            lockout_duration: 1800,
+            passwords: PasswordRules::default(),
+            roles: RoleOptions::default(),
+            images: ImageOptions::default(),
             mtu: MtuOptions::default(),
             host_failure: HostFailure { enabled: true, timeout: HostFailure::TIMEOUT_MIN },
             rate_limit_per_user: 1000,

@@ -3,8 +3,65 @@
 //!
 //! The rules are those of stock's Zed as it comes, where the older rules still count beside the newer ones
 //! (`enforce_new_defaults` is off): whoever has the role `admin` anywhere is an administrator everywhere.
+//! [`RoleOptions`] can confine that role.
 
-use crate::identity::{Caller, Scope};
+use crate::identity::{Caller, Scope, Tables};
+use http_core::query::parse_bool;
+
+/// The options of scoped roles.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RoleOptions {
+    /// `[oslo_policy] enforce_new_defaults`: the role `admin` rules the cloud only in a token for the system
+    /// or for the administrators' project, and the services ask for `reader` or `member`.
+    pub are_scoped: bool,
+    /// `[resource] admin_project_name`.
+    pub admin_project: String,
+    /// `[resource] admin_project_domain_name`.
+    pub admin_domain: String,
+}
+
+impl Default for RoleOptions {
+    fn default() -> RoleOptions {
+        RoleOptions { are_scoped: false, admin_project: "admin".into(), admin_domain: "Default".into() }
+    }
+}
+
+impl RoleOptions {
+    /// Takes one option of `cloud.conf`.
+    pub fn set(&mut self, section: &str, key: &str, value: &str) -> Result<(), String> {
+        match (section, key) {
+            ("oslo_policy", "enforce_new_defaults") => {
+                self.are_scoped = parse_bool(value).ok_or("expected true or false")?;
+            }
+            ("resource", "admin_project_name") => value.clone_into(&mut self.admin_project),
+            ("resource", "admin_project_domain_name") => value.clone_into(&mut self.admin_domain),
+            _ => return Err("this cloud has no such option".into()),
+        }
+        Ok(())
+    }
+    /// True for a token of the administrators' project.
+    pub fn is_admin_project(&self, all: &Tables, caller: &Caller) -> bool {
+        let name = |id: Option<&str>| all.projects.get(id?).map(|project| &project.name);
+        name(caller.project()) == Some(&self.admin_project)
+            && name(caller.scope_domain.as_deref()) == Some(&self.admin_domain)
+    }
+    /// Makes the `admin` of any other project or domain a member there. All rules and handlers ask
+    /// [`Caller::has`], so none of them needs to know this option.
+    pub fn confine(&self, all: &Tables, mut caller: Caller) -> Caller {
+        if self.are_scoped
+            && caller.token.scope != Scope::System
+            && !self.is_admin_project(all, &caller)
+            && caller.role_names.remove("admin")
+        {
+            caller.role_names.extend(["member".to_owned(), "reader".to_owned()]);
+        }
+        caller
+    }
+    /// True if the caller's roles do not reach for a request to a service other than identity.
+    pub fn bars(&self, caller: &Caller, is_change: bool) -> bool {
+        if only_reads(caller) { is_change } else { self.are_scoped && !may_change(caller) }
+    }
+}
 
 /// The things that a request is about, as far as rights go.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -66,10 +123,14 @@ impl Grant {
     }
 }
 
+fn may_change(caller: &Caller) -> bool {
+    ["member", "_member_", "admin", "service"].iter().any(|role| caller.has(role))
+}
+
 /// True for a caller whose highest role is `reader`. Zed lets such a one change all things of the project.
 /// Later releases do not, and neither do we.
 pub fn only_reads(caller: &Caller) -> bool {
-    caller.has("reader") && !["member", "_member_", "admin", "service"].iter().any(|role| caller.has(role))
+    caller.has("reader") && !may_change(caller)
 }
 
 /// True when one way of this rule allows it. A rule that is not there allows nothing.

@@ -121,6 +121,18 @@ pub enum Run {
     Leader(fn(&Ctx<'_>, &State) -> Reply),
     /// A change that mostly is none. If the first function has an answer, that leaves at once, past the log.
     Report(fn(&Ctx<'_>, &State) -> Option<Answer>, fn(&Ctx<'_>, &mut State) -> Reply),
+    /// A read, unless the second function names another handler for this request.
+    MostlyRead(fn(&Ctx<'_>, &State) -> Reply, fn(&Ctx<'_>, &State) -> Option<Run>),
+}
+
+impl Run {
+    /// The handler of one request.
+    pub fn chosen(self, ctx: &Ctx<'_>, state: &State) -> Run {
+        match self {
+            Run::MostlyRead(_, other) => other(ctx, state).unwrap_or(self),
+            _ => self,
+        }
+    }
 }
 
 /// A route that reads.

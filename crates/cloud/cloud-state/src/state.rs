@@ -53,6 +53,14 @@ impl State {
     pub fn level(&self) -> CloudLevel {
         self.level
     }
+    /// Refuses a feature whose records the format level in use cannot hold.
+    pub fn check_level(&self, level: CloudLevel, feature: &str) -> Result<(), http_core::Fault> {
+        if self.level >= level {
+            return Ok(());
+        }
+        let says = format!("Format level {level} is needed for {feature}: finalize the upgrade first.");
+        Err(http_core::Fault::conflict(says))
+    }
     /// The settings of TLS, if the cloud has it.
     pub fn tls(&self) -> Option<&compute::TlsSettings> {
         self.compute.tls.iter().next()

@@ -58,6 +58,7 @@ pub fn options(dir: &Path) -> anyhow::Result<(Options, Definitions)> {
         for (key, value) in values {
             let number: Result<u32, _> = value.parse();
             let number = number.with_context(|| format!("{}: [{section}] {key} = {value}", path.display()));
+            let wrong = |why| anyhow::anyhow!("{}: [{section}] {key} = {value}: {why}", path.display());
             match (section.as_str(), key.as_str()) {
                 ("identity", "password_hash_rounds") => {
                     let rounds = number?;
@@ -66,10 +67,11 @@ pub fn options(dir: &Path) -> anyhow::Result<(Options, Definitions)> {
                 }
                 ("token", "expiration") => options.expiration = number?.max(1).into(),
                 ("fernet_tokens", "max_active_keys") => options.max_active_keys = number?.max(2) as usize,
-                ("security_compliance", "lockout_failure_attempts") => {
-                    options.lockout_failure_attempts = Some(number?.max(1));
+                ("security_compliance", _) => options.passwords.set(key, value).map_err(wrong)?,
+                ("oslo_policy" | "resource", _) => options.roles.set(section, key, value).map_err(wrong)?,
+                ("image_format" | "import_filtering_opts", _) => {
+                    options.images.set(section, key, value).map_err(wrong)?;
                 }
-                ("security_compliance", "lockout_duration") => options.lockout_duration = number?.into(),
                 ("DEFAULT", "global_physnet_mtu")
                 | ("ml2", "path_mtu" | "physical_network_mtus" | "overlay_ip_version") => {
                     let set = options.mtu.set(key, value).map_err(anyhow::Error::msg);
@@ -211,7 +213,9 @@ mod tests {
         };
         let o =
             with("[token]\nexpiration = 60\n[security_compliance]\nlockout_failure_attempts = 3\n").unwrap();
-        assert_eq!((o.expiration, o.lockout_failure_attempts), (60, Some(3)));
+        assert_eq!((o.expiration, o.passwords.lockout_failure_attempts), (60, Some(3)));
+        let o = with("[security_compliance]\npassword_regex = ^(?=.*\\d)(?=.*[#;]).{7,}$\n").unwrap();
+        assert_eq!(["abcdef#1", "abcdefg1"].map(|p| o.passwords.check_strength(p).is_ok()), [true, false]);
         assert!(with("[token]\nexpiration = soon\n").is_err() && with("[token]\nprovider = uuid\n").is_err());
         assert!(with("[identity]\npassword_hash_rounds = 31\n").is_err());
         let o = with("[DEFAULT]\nglobal_physnet_mtu = 9000\n[ml2]\npath_mtu = 1600\n").unwrap();

@@ -1,12 +1,11 @@
 //! Files of images between a client's socket and Ceph, past the machine (`cloud_core::image::Flow`).
 
-use crate::disks::{Fail, files};
+use crate::disks::{Fail, Stop, files};
+use crate::inspection::{Claim, pass};
 use crate::shell::Shell;
 use crate::transfers::Transfer;
-use bytes::Bytes;
 use cloud_core::image::{Content, Flow};
 use cloud_core::members::Command;
-use diskimage::{Format, Inspector};
 use http::{Body, Reply, Source};
 use http_core::{Answer, Fault, Form, Request};
 use runtime::System;
@@ -20,8 +19,6 @@ use tokio::time::sleep;
 
 /// Pieces between the socket and the cluster's client. A piece has 512 KiB at most.
 const QUEUE: usize = 2;
-/// Largest disk in a file.
-const DISK_MAX: u64 = 16 << 40;
 /// While there is no majority, the end of an upload is told again, so often and in such steps.
 const TELL_AGAIN: u32 = 60;
 const TELL_PAUSE: Duration = Duration::from_secs(5);
@@ -45,12 +42,12 @@ pub async fn serve(shell: Rc<Shell>, request: Request, body: Option<Body>) -> Re
     let asked = Request { body: Default::default(), ..request.clone() };
     let mut answer = with_members(&shell, &asked, shell.requests.ask(request).await);
     match (Flow::take(&mut answer), body) {
-        (Some(Flow::Store { image, format, ticket, project }), Some(body)) => {
+        (Some(Flow::Store { image, format, stores_mismatch, ticket, project }), Some(body)) => {
             // (As a task: it has to end well although the client goes away.)
             let stored = spawn_local(async move {
-                let work = shell
-                    .orders
-                    .upload(&image, store(&shell, image.clone(), &format, &ticket, project, body));
+                let claim = Claim { format: &format, is_enforced: !stores_mismatch };
+                let work =
+                    shell.orders.upload(&image, store(&shell, image.clone(), claim, &ticket, project, body));
                 tokio::select! {
                     stored = work => stored,
                     never = report(&shell, &ticket) => match never {},
@@ -133,29 +130,10 @@ fn not_stored(fail: &Fail) -> Fault {
     Fault::new(if fail.again { 503 } else { 400 }, format!("The image's file was not stored: {}", fail.why))
 }
 
-/// Passes a file on under the inspector's eyes, and gives the size of the disk in it. The end of a refused
-/// file is never passed on. Nothing when the receiver has failed: it knows the reason.
-async fn pass(body: &mut Body, format: &str, to: mpsc::Sender<Option<Bytes>>) -> Result<Option<u64>, Fault> {
-    let refused =
-        |why: &dyn std::fmt::Display| Fault::new(415, format!("The image's file is refused: {why}"));
-    let mut inspector = Inspector::new(Some(format.parse::<Format>().map_err(|e| refused(&e))?));
-    while let Some(piece) = body.next().await? {
-        inspector.feed(&piece).map_err(|e| refused(&e))?;
-        if to.send(Some(piece)).await.is_err() {
-            return Ok(None);
-        }
-    }
-    let size = inspector.finish().map_err(|e| refused(&e))?.virtual_size;
-    if size > DISK_MAX {
-        return Err(Fault::new(413, format!("The image's disk has more than {} TiB.", DISK_MAX >> 40)));
-    }
-    Ok(to.send(None).await.ok().map(|()| size))
-}
-
 async fn store(
     shell: &Shell,
     image: String,
-    format: &str,
+    claim: Claim<'_>,
     ticket: &str,
     project: String,
     mut body: Body,
@@ -183,10 +161,10 @@ async fn store(
         let work = move |images| files::store(images, image, order, leftover, length, pieces, committed);
         ceph.run_in_images(work).await
     });
-    let passed = pass(&mut body, format, to).await;
+    let passed = pass(&mut body, claim, &Stop::default(), to).await;
     let filled = is_filled.await;
-    if let (Ok(Some(size)), Ok(Ok(content))) = (&passed, &filled) {
-        let verdict = tell(shell, ticket, &Ok(Content { virtual_size: *size, ..content.clone() })).await;
+    if let (Ok(Some(finding)), Ok(Ok(content))) = (&passed, &filled) {
+        let verdict = tell(shell, ticket, &Ok(finding.applied_to(content.clone()))).await;
         let _ = stays.send(verdict != Verdict::Void);
         // (For a file that counts, only the closing of its image is left.)
         if verdict != Verdict::Taken {

@@ -4,7 +4,8 @@
 //! Ring 4. `cloud-core` has the logic; this is its shell: the folder and its first start (`first`), threads
 //! for passwords (`passwords`), the Ceph clusters below (`ceph`, `rados_thread`, `health`) with the disks in
 //! them (`disks`), the settings that name them (`backends`), the records' orders for them (`orders`,
-//! `sweeper`), files on their way there (`flows`), and the loop that holds it together (`run`).
+//! `sweeper`), files on their way there (`flows`, `downloads`, `inspection`), and the loop that holds it
+//! together (`run`).
 //!
 //! For several members: the sessions among them (`peers`), the address that moves (`shared_address`), the
 //! blocklisting of former leaders (`fencing`), and the operator's commands (`cli`, `admin`, `backup`).
@@ -18,6 +19,7 @@ mod ceph;
 mod certificates;
 mod cli;
 mod disks;
+mod downloads;
 mod fencing;
 mod first;
 mod flows;
@@ -25,6 +27,7 @@ mod folder;
 mod front;
 mod health;
 mod hosts;
+mod inspection;
 mod orders;
 mod passwords;
 mod peers;

@@ -4,6 +4,7 @@ use crate::disks::fence::fence;
 use crate::disks::{
     Fail, Stop, backups, exports, files, hosts, manage, moves, remove, rights, servers, volumes,
 };
+use crate::downloads::{Downloads, download};
 use crate::fencing::{Fencing, Leadership};
 use crate::requests::Requests;
 use crate::sweeper::Sweeper;
@@ -42,6 +43,7 @@ pub struct Orders {
     /// Images whose files this process is storing, once for each upload.
     uploads: RefCell<Vec<String>>,
     copies: RefCell<BTreeMap<ClusterId, Rc<Semaphore>>>,
+    downloads: Downloads,
     sweeper: Rc<Sweeper>,
 }
 
@@ -60,6 +62,7 @@ impl Orders {
             done,
             uploads: RefCell::default(),
             copies: RefCell::default(),
+            downloads: Downloads::default(),
         })
     }
     /// Runs an upload. Orders for its image wait meanwhile: it could make the file behind its deletion.
@@ -74,8 +77,10 @@ impl Orders {
         done
     }
     fn waits_for_upload(&self, order: &Order) -> bool {
-        use image::Order::{Delete, Watch};
-        let Order::Image(Delete { image } | Watch { image, .. }) = order else { return false };
+        use image::Order::{Delete, Download, Watch};
+        let Order::Image(Delete { image } | Watch { image, .. } | Download { image, .. }) = order else {
+            return false;
+        };
         self.uploads.borrow().contains(image)
     }
     /// An upload that waits for its turn at another member has no file yet, but is reported.
@@ -148,6 +153,12 @@ impl Orders {
                 let stored = leader
                     .run([&store.pool], move |[images]| files::store_copy(images, image, order, pieces));
                 return stored.await.map(Outcome::Stored);
+            }
+            O::Download { image, uri, format, project } => {
+                let options = self.requests.ensemble.machine().here().options.images.clone();
+                let download = download(leader, &options, [image, uri, format], stop);
+                let content = self.downloads.admit(&project, download).await.transpose()?;
+                return Ok(content.map_or(Outcome::Later(RETRY), Outcome::Stored));
             }
             O::Copy { image, volume } => (image, volume),
             O::Disk { image, disk } => (image, vms.locate(disk)),

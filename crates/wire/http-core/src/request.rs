@@ -22,6 +22,7 @@ pub const KEPT_HEADERS: &[&str] = &[
     "openstack-identity-access-rules",
     "range",
     "x-auth-token",
+    "x-openstack-append",
     "x-openstack-nova-api-version",
     "x-openstack-request-id",
     "x-service-token",

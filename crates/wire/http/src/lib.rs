@@ -7,6 +7,7 @@
 //! (`http-core`). TLS is in `tls`.
 
 mod client;
+pub mod download;
 mod stream;
 
 pub use client::Client;

@@ -1,10 +1,12 @@
 //! [`Connector`]: the client's side of TLS. It trusts one CA, which it knows by its fingerprint.
+//! [`connect_foreign`] is for others' servers.
 
 use crate::acceptor::Stream;
 use crate::provider::PROVIDER;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::crypto::{verify_tls12_signature, verify_tls13_signature};
+use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
@@ -37,6 +39,20 @@ impl Connector {
         let name = ServerName::try_from(INTERNAL_NAME).map_err(io::Error::other)?;
         Ok(Box::new(TlsConnector::from(self.0.clone()).connect(name, tcp).await?))
     }
+}
+
+/// Shakes hands with a server that is not ours. Its certificate must be for `host`, and come from one of the
+/// CAs in the PEM file.
+pub async fn connect_foreign(tcp: TcpStream, host: &str, ca_file: &str) -> io::Result<Box<dyn Stream>> {
+    let unreadable = |e| io::Error::other(format!("cannot read {ca_file}: {e}"));
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(CertificateDer::pem_file_iter(ca_file).map_err(unreadable)?.flatten());
+    let config = ClientConfig::builder_with_provider(PROVIDER.clone())
+        .with_safe_default_protocol_versions()
+        .map_err(io::Error::other)?;
+    let config = Arc::new(config.with_root_certificates(roots).with_no_client_auth());
+    let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
+    Ok(Box::new(TlsConnector::from(config).connect(name, tcp).await?))
 }
 
 /// Finds the root in the server's chain by its fingerprint, and then verifies as usual.

@@ -14,7 +14,7 @@ mod provider;
 mod x509;
 
 pub use acceptor::{Acceptor, Connection, PLAIN_REFUSED, Stream};
-pub use connector::{Connector, INTERNAL_NAME};
+pub use connector::{Connector, INTERNAL_NAME, connect_foreign};
 pub use x509::fuzz_certificate;
 
 use tls_core::work::{Output, Work};

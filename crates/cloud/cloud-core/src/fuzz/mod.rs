@@ -32,6 +32,7 @@ pub fn token_samples() -> Vec<Vec<u8>> {
         expires: 2,
         audit: vec!["a".into()],
         credential: None,
+        trust: None,
     };
     let sealed = token.seal(&cloud().state().identity.keys, [1; 16]);
     vec![sealed.into_bytes(), denc::to_bytes(&token, denc::Features::ALL).to_vec()]

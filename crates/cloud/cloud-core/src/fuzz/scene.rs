@@ -24,7 +24,11 @@ use types::Utime;
 pub(super) const NOW: Utime = Utime { sec: 1_800_000_000, nsec: 0 };
 
 fn serving(keys: Stored) -> Cloud {
-    let mut c = Cloud::load(keys, crate::members::MemberId::first(), &[1; 32], Options::default(), [2; 32]);
+    serving_with(keys, Options::default())
+}
+
+fn serving_with(keys: Stored, options: Options) -> Cloud {
+    let mut c = Cloud::load(keys, crate::members::MemberId::first(), &[1; 32], options, [2; 32]);
     c.handle(NOW, Event::Quorum(QuorumInfo::alone("a", 1, NOW)));
     c.handle(NOW, Event::Readable(true));
     c.handle(NOW, Event::Own(CloudEvent::Ceph(Ceph::default())));
@@ -62,7 +66,13 @@ fn parts(line: &str) -> (Method, Option<&str>, &str, &str) {
 }
 
 fn content() -> Content {
-    Content { size: 1 << 20, virtual_size: 1 << 20, checksum: "0".repeat(32), sha512: "0".repeat(128) }
+    Content {
+        size: 1 << 20,
+        virtual_size: 1 << 20,
+        checksum: "0".repeat(32),
+        sha512: "0".repeat(128),
+        refusal: None,
+    }
 }
 
 /// See the module's documentation.
@@ -75,16 +85,19 @@ pub struct Scene {
     pub has_agent: bool,
     /// The orders for servers' disks that were carried out.
     pub disk_orders: Vec<DiskOrder>,
+    /// What the inspector says of each upload.
+    pub refusal: Option<String>,
     count: u64,
 }
 
 impl Default for Scene {
     fn default() -> Scene {
-        thread_local!(static FIRST: Scene = Scene::furnish(cloud()));
+        thread_local!(static FIRST: Scene = Scene::furnish(cloud()).with_namespace());
         FIRST.with(|first| Scene {
             cloud: serving(Stored::new()).with_state(first.state().clone()),
             names: first.names.clone(),
             disk_orders: Vec::new(),
+            refusal: None,
             ..*first
         })
     }
@@ -98,9 +111,30 @@ impl Scene {
         Scene::furnish(serving(keys))
     }
 
+    /// Metadata definitions, which format level 1 cannot hold.
+    fn with_namespace(mut self) -> Scene {
+        let namespace = json!({
+            "namespace": "k", "visibility": "public", "resource_type_associations": [{"name": "k", "prefix": "x:"}],
+            "properties": {"k": {"title": "K", "type": "string"}}, "objects": [{"name": "k"}], "tags": [{"name": "k"}],
+        });
+        self.play("admin", &format!("POST /image/v2/metadefs/namespaces {namespace}"), "");
+        self
+    }
+
+    /// The same things after a restart with these options.
+    pub fn with_options(self, options: Options) -> Scene {
+        Scene { cloud: serving_with(Stored::new(), options).with_state(self.state().clone()), ..self }
+    }
+
     fn furnish(cloud: Cloud) -> Scene {
-        let mut s =
-            Scene { cloud, names: BTreeMap::new(), has_agent: false, disk_orders: Vec::new(), count: 0 };
+        let mut s = Scene {
+            cloud,
+            names: BTreeMap::new(),
+            has_agent: false,
+            disk_orders: Vec::new(),
+            refusal: None,
+            count: 0,
+        };
         s.login("admin", "admin");
         s.play("admin", include_str!("common.txt"), "$");
         let is_finalized = s.state().level() >= levels::CloudLevel::V2;
@@ -215,7 +249,7 @@ impl Scene {
         let is_read = request.method == Method::Get;
         let mut answer = self.answer(request);
         if let Some(Flow::Store { ticket, .. }) = Flow::take(&mut answer) {
-            self.answer(Flow::ended(&ticket, &Ok(content())));
+            self.answer(Flow::ended(&ticket, &Ok(Content { refusal: self.refusal.clone(), ..content() })));
         }
         if answer.status < 300 && !is_read && self.has_agent {
             self.obey();
@@ -303,7 +337,8 @@ impl Scene {
                             Order::Image(
                                 image::Order::Copy { .. }
                                 | image::Order::Disk { .. }
-                                | image::Order::Empty { .. },
+                                | image::Order::Empty { .. }
+                                | image::Order::Download { .. },
                             ) => Outcome::Stored(content()),
                             Order::Disks(order) => {
                                 self.disk_orders.push(order);

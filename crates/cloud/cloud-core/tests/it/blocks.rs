@@ -170,7 +170,8 @@ fn compare(root: &str, word: &str, recording: &str, scenario: &str) {
         let request = w.request(Method::parse(method).unwrap(), &path, &headers, &body);
         let mut answer = w.ask(0, request).unwrap();
         if let Some(Flow::Store { ticket, .. }) = Flow::take(&mut answer) {
-            let content = Content { size: 1, virtual_size: 1, checksum: "c".into(), sha512: "s".into() };
+            let content =
+                Content { size: 1, virtual_size: 1, checksum: "c".into(), sha512: "s".into(), refusal: None };
             let mut end = Flow::ended(&ticket, &Ok(content));
             end.dice = w.request(Method::Get, "/", &[], &Value::Null).dice;
             assert_eq!(w.ask(0, end).unwrap().status, 204);

@@ -2,14 +2,21 @@
 
 use crate::store::Store;
 use crate::world::World;
-use cloud_core::image::{Content, Flow};
+use cloud_core::fuzz::Scene;
+use cloud_core::image::{Content, Flow, packing};
 use http_core::Answer;
 use http_core::Method::{Delete, Get, Patch, Post, Put};
 use serde_json::{Value, json};
 use std::time::Duration;
 
 fn content() -> Content {
-    Content { size: 3 << 30, virtual_size: 3 << 30, checksum: "c".repeat(32), sha512: "5".repeat(128) }
+    Content {
+        size: 3 << 30,
+        virtual_size: 3 << 30,
+        checksum: "c".repeat(32),
+        sha512: "5".repeat(128),
+        refusal: None,
+    }
 }
 fn id(v: &Value) -> String {
     v["id"].as_str().unwrap().to_owned()
@@ -56,8 +63,13 @@ fn an_upload_counts_when_its_ticket_says_so_and_once() {
         "somebody else sends already"
     );
     let flow = flow.unwrap();
-    let stolen =
-        Flow::Store { image: id.clone(), format: "raw".into(), ticket: "x".into(), project: String::new() };
+    let stolen = Flow::Store {
+        image: id.clone(),
+        format: "raw".into(),
+        stores_mismatch: false,
+        ticket: "x".into(),
+        project: String::new(),
+    };
     assert_eq!(end(&mut w, &stolen, Ok(content())), 410);
     // The first attempt breaks off, the next one succeeds.
     assert_eq!(end(&mut w, &flow, Err("the client went away".into())), 204);
@@ -149,4 +161,66 @@ fn an_image_is_seen_by_those_that_it_is_for() {
     assert_eq!(w.call(&u, Get, &format!("{path}/file"), Value::Null).status, 403);
     w.ok(&u, Delete, &path, Value::Null);
     assert_eq!(w.call(&u, Get, &path, Value::Null).status, 404);
+}
+
+#[test]
+fn a_mismatched_file_is_stored_only_by_option_and_at_level_2() {
+    for (is_required, is_finalized, is_stored) in
+        [(true, true, false), (false, false, false), (false, true, true)]
+    {
+        let mut options = cloud_core::Options::default();
+        options.images.require_image_format_match = is_required;
+        let mut w =
+            World::on(1, options, |keys| keys.retain(|key, _| is_finalized || key != replica::level::KEY));
+        let admin = w.admin.clone();
+        let id = id(&w.post("/image/v2/images", json!({"disk_format": "raw", "container_format": "bare"})));
+        let flow = put_file(&mut w, &admin, &format!("/image/v2/images/{id}/file")).1.unwrap();
+        assert!(matches!(flow, Flow::Store { stores_mismatch, .. } if stores_mismatch == is_stored));
+        let status = end(&mut w, &flow, Ok(Content { refusal: Some("it is a qcow2".into()), ..content() }));
+        assert_eq!(status, if is_finalized { 204 } else { 409 });
+    }
+}
+
+/// Each request of the scene that makes a disk of an image is sent with a mismatched one.
+#[test]
+fn no_request_makes_a_disk_of_a_mismatched_file() {
+    let makes_disk = |line: &&str| {
+        let keys = [
+            r#""imageRef":"$images""#,
+            r#""uuid":"$images""#,
+            r#"_ref":"$images""#,
+            r#""image_id":"$images""#,
+        ];
+        !line.contains(" /image/") && keys.iter().any(|key| line.contains(key))
+    };
+    let lines: Vec<&str> = cloud_core::fuzz::of_member().filter(makes_disk).collect();
+    assert!(lines.len() >= 6, "{lines:?}");
+    for line in lines {
+        let mut scene = Scene::default();
+        scene.refusal = Some("it is a qcow2".into());
+        assert_eq!(scene.ask("member", "PUT /image/v2/images/$queued/file").status, 204);
+        let answer = scene.ask("member", &line.replace("$images", "$queued"));
+        assert_eq!(answer.status, 400, "{line}");
+        assert!(answer.value().to_string().contains("it is a qcow2"), "{line}: {}", answer.value());
+        assert_eq!(packing(scene.state(), &scene.names["$queued"]).as_deref(), Some("mismatched"));
+        let shown = scene.ask("member", "GET /image/v2/images/$queued").value();
+        assert_eq!((&shown["status"], shown.get("direct_url")), (&json!("active"), None));
+    }
+}
+
+#[test]
+fn definitions_get_the_prefix_of_a_type_and_private_ones_stay_hidden() {
+    let (mut scene, path) = (Scene::default(), "/image/v2/metadefs/namespaces");
+    let shown = scene.ask("member", &format!("GET {path}/k?resource_type=k")).value();
+    assert_eq!(shown["properties"], json!({"x:k": {"title": "K", "type": "string"}}));
+    let mut tags_after = |headers| {
+        let line = format!(r#"POST {path}/k/tags {{"tags":[{{"name":"t"}}]}}"#);
+        assert_eq!(scene.ask_with("admin", &line, headers).status, 201);
+        scene.ask("member", &format!("GET {path}/k/tags")).value()["tags"].as_array().unwrap().len()
+    };
+    assert_eq!([tags_after(&[("x-openstack-append", "True")]), tags_after(&[])], [2, 1]);
+    scene.ask("admin", &format!(r#"PUT {path}/k {{"namespace":"k","protected":true}}"#));
+    assert_eq!(scene.ask("stranger", &format!("GET {path}/k/tags")).status, 404);
+    assert_eq!(scene.ask("stranger", &format!("GET {path}")).value()["namespaces"], json!([]));
+    assert_eq!(scene.ask("admin", &format!("DELETE {path}/k/objects/k")).status, 403);
 }

@@ -44,7 +44,9 @@ fn a_full_queue_of_hashes_tells_no_guess_from_the_right_password() {
 
 #[test]
 fn whatever_is_wrong_sounds_and_costs_the_same() {
-    let mut w = World::with(1, Options { lockout_failure_attempts: Some(3), ..Options::default() });
+    let mut options = Options::default();
+    options.passwords.lockout_failure_attempts = Some(3);
+    let mut w = World::with(1, options);
     let (user, _) = w.user("u", "member");
     w.user("off", "member");
     let off = w.ok(&w.admin.clone(), Get, "/v3/users?name=off", Value::Null)["users"][0]["id"].clone();

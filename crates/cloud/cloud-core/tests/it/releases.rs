@@ -4,6 +4,17 @@ use cloud_core::service::SERVICES;
 use http_core::{Found, find};
 use std::fs;
 
+/// These only ever answered 501. They still do, as parts of absent families.
+const ABSENT: &[&str] = &[
+    "GET /identity/v3/OS-OAUTH1/consumers",
+    "GET /identity/v3/OS-FEDERATION/identity_providers",
+    "GET /identity/v3/OS-EP-FILTER/endpoint_groups",
+    "GET /identity/v3/policies",
+    "GET /identity/v3/domains/{domain_id}/config",
+    "POST /identity/v3/ec2tokens",
+    "GET /image/v2/tasks",
+];
+
 /// A path's segments, with `None` for each parameter: its name is no part of the API.
 fn shape(pattern: &str) -> Vec<Option<&str>> {
     pattern.split('/').map(|segment| Some(segment).filter(|s| !s.starts_with('{'))).collect()
@@ -26,6 +37,8 @@ fn no_route_of_a_release_is_lost() {
     let lists = folders.map(|folder| folder.unwrap().path().join("routes.txt")).filter(|list| list.exists());
     let released: String = lists.map(|list| fs::read_to_string(list).unwrap()).collect();
     assert!(!released.is_empty(), "no release has a list of routes");
-    let lost: Vec<&str> = released.lines().filter(|line| !is_served(line)).collect();
+    let lost: Vec<&str> =
+        released.lines().filter(|line| !is_served(line) && !ABSENT.contains(line)).collect();
+    crate::routes::expect("admin", ABSENT, |status| status == 501);
     assert!(lost.is_empty(), "a release has these routes, and this cloud does not: {lost:#?}");
 }

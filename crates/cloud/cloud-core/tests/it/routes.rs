@@ -4,7 +4,7 @@
 use cloud_core::fuzz::{Scene, fuzz_request, of_admin, of_member, request_samples};
 use serde_json::{Value, json};
 
-fn all() -> Vec<String> {
+pub fn all() -> Vec<String> {
     of_member().chain(of_admin()).map(str::to_owned).chain(Scene::default().of_other_routes()).collect()
 }
 
@@ -44,6 +44,7 @@ fn the_requests_for_all_other_routes_find_their_things() {
     // (The scene has no such things.)
     let lacks = [
         "/info/stores",
+        "/info/stores/detail",
         "/messages/k",
         "/agents/k",
         "/port_forwardings/k",

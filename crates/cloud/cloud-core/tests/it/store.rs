@@ -95,6 +95,7 @@ impl Store {
     fn carry_out(&mut self, order: &Order, late: bool) -> Outcome {
         match order {
             Order::Image(image::Order::Watch { .. }) => {}
+            Order::Image(image::Order::Download { .. }) => panic!("there is no source here: {order:?}"),
             Order::Image(image::Order::Copy { image, volume }) => {
                 assert!(late || self.volumes.contains_key(id(volume)), "no volume for {order:?}");
                 self.images.insert(image.clone());
@@ -103,6 +104,7 @@ impl Store {
                     virtual_size: 1,
                     checksum: "c".into(),
                     sha512: "s".into(),
+                    refusal: None,
                 });
             }
             Order::Image(image::Order::Disk { .. } | image::Order::Empty { .. }) => {
@@ -196,6 +198,7 @@ fn target(order: &Order) -> String {
             | image::Order::Copy { image, .. }
             | image::Order::Disk { image, .. }
             | image::Order::Empty { image }
+            | image::Order::Download { image, .. }
             | image::Order::Delete { image },
         ) => image.clone(),
         Order::Disks(_) | Order::Fence(_) => panic!("there is no server here: {order:?}"),

@@ -169,6 +169,18 @@ impl Tables {
         self.projects.iter().filter(is_place).collect()
     }
 
+    /// The roles that a trust gives to one of its tokens. `None` once the trust is gone, one of its users is
+    /// disabled or has a new password, or the trustor lacks any of the roles.
+    fn trusted_roles(&self, trust: &str, token: &Token) -> Option<BTreeSet<String>> {
+        let trust = self.trusts.get(trust)?;
+        for user in [&trust.trustor, &trust.trustee] {
+            self.active_user(user).filter(|user| user.tokens_from <= token.issued)?;
+        }
+        let Some(project) = &trust.project else { return Some(BTreeSet::new()) };
+        let held = self.roles_at(&trust.trustor, &Place::Project(project.clone()));
+        trust.roles.is_subset(&held).then(|| &self.with_implied(trust.roles.clone()) & &held)
+    }
+
     /// The caller that a token stands for. `None`: it does not count, for whatever reason.
     pub fn caller(&self, token: &Token, now: Utime) -> Option<Caller> {
         let now = micros(now);
@@ -193,9 +205,12 @@ impl Tables {
                 (Some(place), Some(p.domain_id().to_owned()))
             }
         };
-        let mut roles = BTreeSet::new();
-        if let Some(place) = &place {
-            roles = self.roles_at(&token.user, place);
+        let mut roles = match (&token.trust, &place) {
+            (Some(trust), _) => self.trusted_roles(trust, token)?,
+            (None, Some(place)) => self.roles_at(&token.user, place),
+            (None, None) => BTreeSet::new(),
+        };
+        if place.is_some() {
             if let Some(id) = &token.credential {
                 let c = self.credentials.get(id)?;
                 if c.expires.is_some_and(|e| e <= now) {

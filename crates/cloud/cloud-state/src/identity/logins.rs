@@ -1,8 +1,9 @@
 //! [`Logins`]: a member's memory of passwords. A hash costs a quarter of a second by design, and clients log
 //! in for every command: so a password that was right once is known again by a keyed hash, until it changes.
 
-use crate::here::Options;
+use super::password_rules::PasswordRules;
 use crate::vault::mac;
+use crate::when::When;
 use crate::work::Password;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -45,7 +46,15 @@ impl Logins {
         self.right.remove(who);
     }
     /// A password was compared.
-    pub fn checked(&mut self, now: Utime, who: &str, password: &Password, hash: &str, right: bool) {
+    pub fn checked(
+        &mut self,
+        rules: &PasswordRules,
+        now: Utime,
+        who: &str,
+        password: &Password,
+        hash: &str,
+        right: bool,
+    ) {
         if self.right.len() >= USERS_MAX {
             self.right.clear();
         }
@@ -57,14 +66,22 @@ impl Logins {
             self.right.insert(who.to_owned(), self.mark(password, hash));
         } else {
             let (count, last) = self.wrong.entry(who.to_owned()).or_insert((0, now));
+            if let Some(max) = rules.lockout_failure_attempts {
+                // No password is compared during a lock-out, so at the limit one has ended.
+                *count %= max;
+                // Only a hash resets the count.
+                self.right.remove(who);
+            }
             (*count, *last) = (count.saturating_add(1), now);
         }
     }
-    /// True for a user who gave too many wrong passwords, until some time after the last one.
-    pub fn is_locked(&self, options: &Options, now: Utime, who: &str) -> bool {
-        let Some(max) = options.lockout_failure_attempts else { return false };
-        let wrong = self.wrong.get(who);
-        wrong.is_some_and(|(n, last)| *n >= max && now.since(*last).as_secs() < options.lockout_duration)
+    /// True for a user who gave too many wrong passwords, until some time after the last one, or until the
+    /// lock-out was `lifted`.
+    pub fn is_locked(&self, rules: &PasswordRules, now: Utime, who: &str, lifted: Option<When>) -> bool {
+        let Some((max, (count, last))) = rules.lockout_failure_attempts.zip(self.wrong.get(who)) else {
+            return false;
+        };
+        *count >= max && now.since(*last).as_secs() < rules.lockout_duration && lifted < Some((*last).into())
     }
 }
 
@@ -76,7 +93,7 @@ mod tests {
     fn a_password_is_known_until_it_changes() {
         let mut l = Logins::new([1; 32]);
         let (now, p) = (Utime { sec: 10, nsec: 0 }, Password::new("p"));
-        l.checked(now, "u", &p, "hash", true);
+        l.checked(&PasswordRules::default(), now, "u", &p, "hash", true);
         assert!(l.is_known("u", &p, "hash"));
         assert!(!l.is_known("u", &p, "other") && !l.is_known("v", &p, "hash"));
         assert!(!l.is_known("u", &Password::new("q"), "hash"));
@@ -85,16 +102,16 @@ mod tests {
     #[test]
     fn too_many_wrong_ones_lock_a_user_out_for_a_while_if_the_option_says_so() {
         let mut l = Logins::new([1; 32]);
-        let mut o = Options::default();
+        let mut o = PasswordRules::default();
         let at = |sec| Utime { sec, nsec: 0 };
         for n in 0..5 {
-            l.checked(at(n), "u", &Password::new("x"), "hash", false);
+            l.checked(&o, at(n), "u", &Password::new("x"), "hash", false);
         }
-        assert!(!l.is_locked(&o, at(5), "u"));
+        assert!(!l.is_locked(&o, at(5), "u", None));
         o.lockout_failure_attempts = Some(5);
-        assert!(l.is_locked(&o, at(5), "u") && !l.is_locked(&o, at(5), "v"));
-        assert!(!l.is_locked(&o, at(4 + 1800), "u"));
-        l.checked(at(6), "u", &Password::new("p"), "hash", true);
-        assert!(!l.is_locked(&o, at(6), "u"));
+        assert!(l.is_locked(&o, at(5), "u", None) && !l.is_locked(&o, at(5), "v", None));
+        assert!(!l.is_locked(&o, at(4 + 1800), "u", None));
+        l.checked(&o, at(6), "u", &Password::new("p"), "hash", true);
+        assert!(!l.is_locked(&o, at(6), "u", None));
     }
 }

@@ -1,5 +1,7 @@
 //! Removal of identity's records, with those that refer to them.
 
+use super::delegation::{TrustsBy, UserCredentialsBy};
+use super::limits::LimitsBy;
 use super::rows::{Actor, Place, Tables};
 
 impl Tables {
@@ -10,6 +12,9 @@ impl Tables {
         self.members.remove_all(|m| m.user == id);
         self.credentials.remove_all(|c| c.user == id);
         self.access_rules.remove_all(|r| r.user == id);
+        self.trusts.remove_by(TrustsBy::Trustor(id));
+        self.trusts.remove_by(TrustsBy::Trustee(id));
+        self.user_credentials.remove_by(UserCredentialsBy::User(id));
         self.users.remove(id);
     }
     /// Removes a group, with its members' places in it and its roles.
@@ -23,6 +28,7 @@ impl Tables {
     pub fn drop_role(&mut self, id: &str) {
         self.assignments.remove_all(|a| a.role == id);
         self.implied.remove_all(|i| i.prior == id || i.implied == id);
+        self.trusts.remove_by(TrustsBy::Role(id));
         self.roles.remove(id);
     }
     /// Removes a project or domain, with all that only makes sense in it.
@@ -30,6 +36,9 @@ impl Tables {
         let (project, domain) = (Place::Project(id.to_owned()), Place::Domain(id.to_owned()));
         self.assignments.remove_all(|a| a.place == project || a.place == domain);
         self.credentials.remove_all(|c| c.project == id);
+        self.trusts.remove_by(TrustsBy::Project(id));
+        self.user_credentials.remove_by(UserCredentialsBy::Project(id));
+        self.limits.remove_by(LimitsBy::Holder(id));
         let homeless: Vec<_> =
             self.users.iter().filter(|u| u.default_project.as_deref() == Some(id)).cloned().collect();
         for mut user in homeless {

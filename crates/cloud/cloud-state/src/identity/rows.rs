@@ -1,7 +1,12 @@
 //! The records of identity, with the JSON that clients see of them.
 
+use super::delegation::{Trust, UserCredential};
+use super::limits::{Limit, RegisteredLimit};
+use super::password_rules::PasswordState;
 use crate::index::{Entries, IndexKey};
-use crate::table::Row;
+use crate::table::{Migration, Row};
+use crate::when::When;
+use levels::CloudLevel;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
@@ -39,6 +44,14 @@ crate::table::tables! {
         keys: Key,
         /// Tokens that were taken back before their end.
         revoked: Revoked,
+        /// Roles that users lend to others.
+        trusts: Trust,
+        /// Secrets that users keep here, such as EC2 keys.
+        user_credentials: UserCredential,
+        /// The default limits of resources.
+        registered_limits: RegisteredLimit,
+        /// The limits of single projects and domains.
+        limits: Limit,
     }
 }
 
@@ -121,17 +134,27 @@ pub struct User {
     pub default_project: Option<String>,
     /// Hash of the password.
     pub password: Option<String>,
+    #[serde(default, skip_serializing_if = "PasswordState::is_empty")]
+    pub password_state: PasswordState,
     pub options: Extra,
     pub extra: Extra,
     /// Tokens from before this time are void (microseconds).
     pub tokens_from: u64,
 }
 impl User {
+    /// True if this option is on.
+    pub fn has_option(&self, name: &str) -> bool {
+        self.options.get(name) == Some(&Value::Bool(true))
+    }
+    /// The end of the password.
+    pub fn password_expiry(&self) -> Option<When> {
+        self.password_state.expires.filter(|_| !self.has_option("ignore_password_expiry"))
+    }
     pub fn json(&self) -> Value {
         let mut all = self.extra.clone();
         let own = json!({
             "id": self.id, "name": self.name, "domain_id": self.domain, "enabled": self.enabled,
-            "password_expires_at": null, "options": self.options,
+            "password_expires_at": self.password_expiry().map(When::micros), "options": self.options,
         });
         add(&mut all, own);
         if let Some(p) = &self.default_project {
@@ -142,6 +165,11 @@ impl User {
 }
 impl Row for User {
     const PREFIX: &'static str = "identity/user/";
+    const MIGRATIONS: &'static [Migration] = &[Migration {
+        level: CloudLevel::V2,
+        up: |_| {},
+        down: |user| drop(user.as_object_mut().and_then(|fields| fields.shift_remove("password_state"))),
+    }];
     fn key(&self) -> String {
         self.id.clone()
     }

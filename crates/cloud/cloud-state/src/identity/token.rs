@@ -59,6 +59,8 @@ pub struct Token {
     pub audit: Vec<String>,
     /// The application credential that it was got with.
     pub credential: Option<String>,
+    /// The trust that it was got with.
+    pub trust: Option<String>,
 }
 
 /// Microseconds since 1970.
@@ -73,7 +75,9 @@ pub fn time(micros: u64) -> Utime {
 
 impl Encode for Token {
     fn encode(&self, e: &mut Encoder) {
-        e.versioned(1, 1, |e| {
+        // A program that knows no trusts must not take such a token for one with all of the user's roles.
+        let version = if self.trust.is_some() { 2 } else { 1 };
+        e.versioned(version, version, |e| {
             e.put(&self.user);
             let (kind, id) = match &self.scope {
                 Scope::None => (0, ""),
@@ -88,12 +92,13 @@ impl Encode for Token {
             e.u64(self.expires);
             e.put(&self.audit);
             e.put(&self.credential);
+            self.trust.iter().for_each(|trust| e.put(trust));
         });
     }
 }
 impl Decode for Token {
     fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
-        let (_, mut d) = d.open("token", 1)?;
+        let (version, mut d) = d.open("token", 2)?;
         let user = d.get()?;
         let (kind, id) = (d.u8()?, d.get::<String>()?);
         let scope = match kind {
@@ -104,7 +109,9 @@ impl Decode for Token {
             n => return Err(DencError::Invalid { what: "scope of a token", value: n.into() }),
         };
         let (methods, issued, expires) = (d.get()?, d.u64()?, d.u64()?);
-        Ok(Token { user, scope, methods, issued, expires, audit: d.get()?, credential: d.get()? })
+        let (audit, credential) = (d.get()?, d.get()?);
+        let trust = if version >= 2 { Some(d.get()?) } else { None };
+        Ok(Token { user, scope, methods, issued, expires, audit, credential, trust })
     }
 }
 
@@ -173,6 +180,7 @@ mod tests {
             expires: issued + 1,
             audit: vec!["a".repeat(22)],
             credential: None,
+            trust: None,
         }
     }
 

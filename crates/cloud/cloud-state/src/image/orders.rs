@@ -31,6 +31,17 @@ pub enum Order {
         /// The image.
         image: String,
     },
+    /// Download its file, and tell what is in it.
+    Download {
+        /// The image.
+        image: String,
+        /// The source.
+        uri: String,
+        /// The format that the file must have.
+        format: String,
+        /// The image's project. Only a few of its downloads run at a time.
+        project: String,
+    },
     /// Remove it. Its clones stay whole.
     Delete {
         /// The image.

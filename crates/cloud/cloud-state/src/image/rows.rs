@@ -1,17 +1,17 @@
 //! The records of images, with the JSON that clients see of them.
 
+use super::metadefs::Namespace;
 use crate::index::{Entries, IndexKey};
 use crate::list::{Key, Listed};
-use crate::table::Row;
+use crate::table::{Migration, Row};
 use crate::when::When;
+use levels::CloudLevel;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeSet;
 
 /// Where the paths of images begin on the port that all services share.
 pub const PREFIX: &str = "/image";
-/// Ways to import a file.
-pub const METHODS: &[&str] = &["glance-direct"];
 
 crate::table::tables! {
     /// The tables of images.
@@ -20,6 +20,8 @@ crate::table::tables! {
         images: Image,
         /// Projects that images are shared with.
         members: Member,
+        /// Metadata definitions.
+        namespaces: Namespace,
     }
 }
 
@@ -32,6 +34,8 @@ crate::words::words! {
         Saving = "saving",
         /// A client sends, or has sent, a file that is to be imported.
         Uploading = "uploading",
+        /// The cloud downloads the file.
+        Importing = "importing",
         /// The file can be used.
         Active = "active",
         /// Nobody but an administrator may read the file.
@@ -78,6 +82,22 @@ pub struct Content {
     pub checksum: String,
     /// Its SHA-512, in hex.
     pub sha512: String,
+    /// Why the file is not what it claims. No disk is ever made of such a file.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub refusal: Option<String>,
+}
+
+/// An image's last import. Clients see it as a task.
+#[derive(Serialize, Deserialize, Clone, Debug)]
+pub struct Import {
+    pub id: String,
+    /// The source of a `web-download`. It may hold a signature, so only the image's project sees it.
+    pub uri: Option<String>,
+    pub user: String,
+    pub request: String,
+    pub failure: Option<String>,
+    pub created: When,
+    pub ended: Option<When>,
 }
 
 /// The one that writes an image's file.
@@ -91,6 +111,8 @@ pub enum Writer {
     Disk { disk: String },
     /// It is empty, and stands for these snapshots of a server's volumes. From format level 2 on.
     Snapshots { snapshots: Vec<String> },
+    /// The leader, which downloads it.
+    Download { uri: String },
 }
 
 /// An image.
@@ -113,6 +135,8 @@ pub struct Image {
     pub properties: Map<String, Value>,
     pub content: Option<Content>,
     pub writer: Option<Writer>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub import: Option<Import>,
     /// Why its work does not go on.
     pub why: Option<String>,
     /// When the work began.
@@ -124,7 +148,14 @@ pub struct Image {
 impl Image {
     /// Bytes of the disk in the file, when its format tells them.
     pub fn virtual_size(&self) -> Option<u64> {
-        self.content.as_ref().map(|c| c.virtual_size).filter(|_| !self.is_archive())
+        self.content
+            .as_ref()
+            .map(|c| c.virtual_size)
+            .filter(|_| !self.is_archive() && self.refusal().is_none())
+    }
+    /// Why its file is not what it claims.
+    pub fn refusal(&self) -> Option<&str> {
+        self.content.as_ref()?.refusal.as_deref()
     }
     /// The file is an archive. Nothing here looks into one.
     pub fn is_archive(&self) -> bool {
@@ -146,6 +177,14 @@ impl Image {
 }
 impl Row for Image {
     const PREFIX: &'static str = "image/image/";
+    const MIGRATIONS: &'static [Migration] = &[Migration {
+        level: CloudLevel::V2,
+        up: |_| {},
+        down: |image| {
+            image["content"].as_object_mut().and_then(|content| content.shift_remove("refusal"));
+            image.as_object_mut().and_then(|fields| fields.shift_remove("import"));
+        },
+    }];
     fn key(&self) -> String {
         self.id.clone()
     }
@@ -158,6 +197,13 @@ impl Row for Image {
         if let Some(server) = self.properties.get("instance_uuid").and_then(Value::as_str) {
             entries.add(ImagesBy::Server(&self.owner, server)).rank(self.created.as_micros());
         }
+        if self.status != Status::Deleted {
+            let bytes = self.content.as_ref().map_or(0, |content| content.size);
+            let staged = if self.status == Status::Uploading { bytes } else { 0 };
+            let is_arriving = matches!(self.status, Status::Saving | Status::Uploading | Status::Importing);
+            entries.add(ImagesBy::Owner(&self.owner)).sum([bytes - staged, staged, is_arriving.into()]);
+        }
+        entries.extend((self.status == Status::Importing).then_some(ImagesBy::Importing(&self.owner)));
     }
 }
 
@@ -172,6 +218,10 @@ pub enum ImagesBy<'a> {
     Ticket(&'a str),
     /// A project's images of a server, ranked by creation.
     Server(&'a str, &'a str),
+    /// A project's. The sums: bytes stored, bytes staged, and images whose files are arriving.
+    Owner(&'a str),
+    /// Those of a project that the cloud downloads.
+    Importing(&'a str),
 }
 impl IndexKey<Image> for ImagesBy<'_> {}
 impl Listed for Image {

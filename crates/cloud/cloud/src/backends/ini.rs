@@ -205,6 +205,13 @@ struct Reader {
     warnings: Vec<String>,
 }
 
+/// The value in a line as oslo.config reads it: a pattern keeps its backslashes, `#` and `;`.
+fn verbatim(text: &str, line: usize) -> &str {
+    let assignment = text.lines().flat_map(|line| line.split('\r')).nth(line - 1).unwrap_or_default();
+    let value = assignment.split_once('=').map_or("", |(_, value)| value.trim());
+    ['"', '\''].into_iter().find_map(|quote| value.strip_prefix(quote)?.strip_suffix(quote)).unwrap_or(value)
+}
+
 impl Reader {
     fn new(text: &str, dir: &Path) -> anyhow::Result<Reader> {
         let (mut sections, mut warnings) = (BTreeMap::<String, Values>::new(), Vec::new());
@@ -217,6 +224,7 @@ impl Reader {
                 }
                 Statement::Assignment(key, value) => {
                     let key = key.to_lowercase();
+                    let value = if key == "password_regex" { verbatim(text, line).to_owned() } else { value };
                     let old = sections.entry(current.clone()).or_default().insert(key.clone(), value.clone());
                     if old.is_some_and(|old| old != value) {
                         warnings.push(format!("[{current}] {key} is set twice; line {line} counts"));

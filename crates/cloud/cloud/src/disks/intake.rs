@@ -91,7 +91,7 @@ async fn cut(
     pass(buffer).await?;
     let hex = |bytes: &[u8]| bytes.iter().map(|b| format!("{b:02x}")).collect();
     let (checksum, sha512) = (hex(&md5.end().await?.finalize()), hex(sha512.end().await?.finish().as_ref()));
-    Ok(Content { size, virtual_size: size, checksum, sha512 })
+    Ok(Content { size, virtual_size: size, checksum, sha512, refusal: None })
 }
 
 /// Writes a file, and seals the image if the file is whole. No write is under way afterwards. The sender of

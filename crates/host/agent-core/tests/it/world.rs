@@ -507,6 +507,7 @@ impl World {
                     virtual_size: 1 << 30,
                     checksum,
                     sha512,
+                    refusal: None,
                 });
             }
             Job::Volume(volume::Order::Create { volume, size, .. }) => {

@@ -1,0 +1,89 @@
+//! Credentials that users keep in the identity service, and EC2 keys, which are one type of them.
+
+use super::{ListLinks, Reference, SelfLink};
+use crate::{Json, Nullable, Selected, Text, request, response};
+
+type Blob = Text<0, 16_384>;
+
+request! {
+    /// `POST /v3/credentials`.
+    pub struct CreateCredential: Open {
+        credential: NewCredential,
+    }
+    /// A new credential.
+    pub struct NewCredential: Open {
+        user_id: Reference,
+        project_id: Option<Reference>,
+        credential_type: Text<1, 255> as "type",
+        blob: Blob,
+    }
+    /// `PATCH /v3/credentials/{credential_id}`.
+    pub struct UpdateCredential: Open {
+        credential: CredentialUpdate,
+    }
+    /// Its fields.
+    pub struct CredentialUpdate: Open {
+        user_id: Option<Reference>,
+        project_id: Nullable<Reference>,
+        credential_type: Option<Text<1, 255>> as "type",
+        blob: Option<Blob>,
+    }
+    /// `POST /v3/users/{user_id}/credentials/OS-EC2`.
+    pub struct CreateEc2Key: Open {
+        tenant_id: Reference,
+    }
+    /// `POST /v3/s3tokens`.
+    pub struct CheckS3Signature: Open {
+        credentials: S3Signature,
+    }
+    /// A signed request to an object store.
+    pub struct S3Signature: Open {
+        access: Text<1, 255>,
+        /// The string that was signed, in base64.
+        token: Text<1, 65_535>,
+        signature: Text<1, 255>,
+    }
+}
+
+response! {
+    /// A credential.
+    pub struct CredentialView {
+        id: String,
+        user_id: String,
+        project_id: Option<String>,
+        credential_type: String as "type",
+        blob: String,
+        links: SelfLink,
+    }
+    /// One credential.
+    pub struct CredentialResponse {
+        credential: CredentialView,
+    }
+    /// A list of them.
+    pub struct Credentials {
+        credentials: Vec<Selected<CredentialView>>,
+        links: ListLinks,
+    }
+    /// A pair of EC2 keys.
+    pub struct Ec2Key {
+        user_id: String,
+        tenant_id: String,
+        access: String,
+        secret: String,
+        trust_id: (),
+        links: SelfLink,
+    }
+    /// One pair.
+    pub struct Ec2KeyResponse {
+        credential: Ec2Key,
+    }
+    /// A list of them.
+    pub struct Ec2Keys {
+        credentials: Vec<Ec2Key>,
+        links: ListLinks,
+    }
+    /// The user, project and roles behind a signature, in the form of a token's body.
+    pub struct Signer {
+        token: Json,
+    }
+}

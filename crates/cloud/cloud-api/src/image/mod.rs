@@ -1,0 +1,4 @@
+//! The bodies of the image service.
+
+pub mod imports;
+pub mod metadefs;

@@ -1,0 +1,83 @@
+//! With scoped roles the `admin` of a project is its member, on every route of every service.
+
+use cloud_core::Options;
+use cloud_core::fuzz::Scene;
+use cloud_core::identity::SERVICE;
+use serde_json::json;
+
+fn scoped() -> Scene {
+    let mut options = Options::default();
+    options.roles.are_scoped = true;
+    Scene::default().with_options(options)
+}
+
+/// Identity's routes, about the other project and its user.
+fn of_identity() -> impl Iterator<Item = String> {
+    let routes = SERVICE.routes.iter().filter(|route| route.path != "/v3/auth/tokens");
+    routes.map(|route| {
+        let names =
+            [("project", "^project"), ("user", "^user"), ("domain", "default"), ("role", "$role-admin")];
+        let path = names
+            .iter()
+            .fold(route.path.to_owned(), |path, (kind, id)| path.replace(&format!("{{{kind}_id}}"), id));
+        format!("{} /identity{path}", route.method.name())
+    })
+}
+
+#[test]
+fn a_projects_admin_gets_what_a_member_gets() {
+    // The scene leads administrators to the agents' routes with an agent's secret.
+    let own: Vec<String> = crate::routes::all().into_iter().filter(|l| !l.contains("/agents/")).collect();
+    let foreign = own.iter().filter(|line| line.contains("/$")).map(|line| {
+        let names = Scene::default().names;
+        let others = names.keys().filter_map(|name| name.strip_prefix('^')).filter(|name| *name != "project");
+        others.fold(line.clone(), |line, name| line.replace(&format!("/${name}"), &format!("/^{name}")))
+    });
+    let mut refused = 0;
+    for line in own.iter().cloned().chain(foreign).chain(of_identity()) {
+        let [admin, member] = ["admin", "member"].map(|user| scoped().ask(user, &line).status);
+        // Key pairs and a user's own quota belong to the user who made them.
+        assert!(admin == member || admin >= 400 && member < 400, "{line}: {admin}, not {member}");
+        refused += usize::from(admin == 403);
+    }
+    assert!(refused > 150, "{refused}");
+}
+
+#[test]
+fn its_lists_show_no_other_project() {
+    let mut scene = scoped();
+    let foreign = scene.names["^project"].clone();
+    for line in crate::routes::all().iter().filter(|l| l.starts_with("GET") && !l.contains("/agents/")) {
+        let line = format!("{}?all_tenants=1&all_projects=1", line.split('?').next().unwrap());
+        assert!(!scene.ask("admin", &line).value().to_string().contains(&foreign), "{line}");
+    }
+}
+
+#[test]
+fn the_administrators_project_and_the_system_rule_the_cloud() {
+    let mut scene = scoped();
+    let calls =
+        ["GET /identity/v3/users", "GET /compute/v2.1/os-hypervisors", "GET /image/v2/images/^images"];
+    assert_eq!(calls.map(|line| scene.ask("admin", line).status), [403, 403, 404]);
+    assert_eq!(scene.ask("admin", "DELETE /image/v2/images/$queued").status, 204);
+    scene.login("admin", "admin");
+    assert_eq!(calls.map(|line| scene.ask("admin", line).status), [200; 3]);
+    let identity = json!({"methods": ["token"], "token": {"id": scene.names["admin"]}});
+    let login = json!({"auth": {"identity": identity, "scope": {"system": {"all": true}}}});
+    let answer = scene.ask("nobody", &format!("POST /identity/v3/auth/tokens {login}"));
+    scene.names.insert("admin".into(), answer.header("x-subject-token").unwrap().into());
+    assert_eq!(calls.map(|line| scene.ask("admin", line).status), [200; 3]);
+}
+
+#[test]
+fn a_role_without_meaning_opens_nothing() {
+    for (are_scoped, status) in [(false, 200), (true, 403)] {
+        let mut options = Options::default();
+        options.roles.are_scoped = are_scoped;
+        let mut w = crate::world::World::with(1, options);
+        w.post("/v3/roles", json!({"role": {"name": "other"}}));
+        w.user("u", "other");
+        let token = w.token("u", "pw", Some("u"));
+        assert_eq!(w.call(&token, http_core::Method::Get, "/image/v2/images", json!(null)).status, status);
+    }
+}

@@ -1,0 +1,139 @@
+//! EC2 keys, and the check of S3 signatures by which an object store uses them.
+
+use crate::lists::{link, only_page};
+use crate::tokens::token_json;
+use crate::user_credentials::{self, EC2, check_access, ec2_id, ec2_keys};
+use crate::users;
+use base64::Engine;
+use base64::engine::general_purpose::{STANDARD, URL_SAFE, URL_SAFE_NO_PAD};
+use cloud_api::identity::credentials::{
+    CheckS3Signature, CreateEc2Key, Ec2Key, Ec2KeyResponse, Ec2Keys, Signer,
+};
+use cloud_api::{Created, NoContent, Success};
+use cloud_state::identity::{Scope, Token, UserCredential, UserCredentialsBy, micros};
+use cloud_state::{Ctx, Halt, State};
+use hmac::digest::{KeyInit, Output};
+use hmac::{Hmac, Mac};
+use http_core::Fault;
+use serde_json::json;
+use sha1::Sha1;
+use sha2::Sha256;
+use subtle::ConstantTimeEq;
+
+fn view(ctx: &Ctx<'_>, credential: &UserCredential) -> Option<Ec2Key> {
+    let ((access, secret), user_id) = (ec2_keys(credential)?, credential.user.clone());
+    let links = link(ctx, &format!("/v3/users/{user_id}/credentials/OS-EC2/{access}"));
+    Some(Ec2Key { user_id, tenant_id: credential.project.clone()?, access, secret, trust_id: (), links })
+}
+
+/// The keys of the user in the path.
+fn find(ctx: &Ctx<'_>, state: &State, access: &str) -> Result<Ec2KeyResponse, Fault> {
+    let found = user_credentials::find(ctx, &state.identity, &ec2_id(access))?;
+    let key = view(ctx, found).filter(|key| key.user_id == ctx.param("user_id"));
+    Ok(Ec2KeyResponse { credential: key.ok_or_else(|| Fault::not_found("EC2 access key not found."))? })
+}
+
+/// `POST /v3/users/{user_id}/credentials/OS-EC2`.
+pub fn create(ctx: &Ctx<'_>, state: &mut State, body: CreateEc2Key) -> Result<Created<Ec2KeyResponse>, Halt> {
+    let access = ctx.new_id();
+    let credential = UserCredential {
+        id: ec2_id(&access),
+        user: ctx.param("user_id").to_owned(),
+        project: Some(body.tenant_id),
+        credential_type: EC2.into(),
+        blob: json!({"access": access, "secret": ctx.new_id(), "trust_id": null}).to_string(),
+    };
+    user_credentials::add(ctx, state, credential)?;
+    Ok(Created::new(find(ctx, state, &access)?))
+}
+
+/// `GET /v3/users/{user_id}/credentials/OS-EC2`.
+pub fn list(ctx: &Ctx<'_>, state: &State) -> Result<Success<Ec2Keys>, Halt> {
+    let user = users::find(&state.identity, ctx.param("user_id"))?;
+    check_access(ctx, &user.id)?;
+    let all = state.identity.user_credentials.by(UserCredentialsBy::User(&user.id));
+    Ok(Success::new(Ec2Keys {
+        credentials: all.filter_map(|c| view(ctx, c)).collect(),
+        links: only_page(ctx.url()),
+    }))
+}
+
+/// `GET /v3/users/{user_id}/credentials/OS-EC2/{access}`.
+pub fn show(ctx: &Ctx<'_>, state: &State) -> Result<Success<Ec2KeyResponse>, Halt> {
+    Ok(Success::new(find(ctx, state, ctx.param("access"))?))
+}
+
+/// `DELETE /v3/users/{user_id}/credentials/OS-EC2/{access}`.
+pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
+    find(ctx, state, ctx.param("access"))?;
+    state.identity.user_credentials.remove(&ec2_id(ctx.param("access")));
+    Ok(NoContent::EMPTY)
+}
+
+fn hmac<M: Mac + KeyInit>(key: &[u8], text: &str) -> Output<M> {
+    <M as Mac>::new_from_slice(key).expect("any length is a key").chain_update(text).finalize().into_bytes()
+}
+
+/// AWS's signature of a string: version 4 if the string says so, otherwise version 2.
+fn signature(secret: &str, text: &str) -> Option<String> {
+    let Some(rest) = text.strip_prefix("AWS4-HMAC-SHA256\n") else {
+        return Some(STANDARD.encode(hmac::<Hmac<Sha1>>(secret.as_bytes(), text)));
+    };
+    let scope: Vec<&str> = rest.split('\n').nth(1)?.split('/').collect();
+    let [date, region, service @ ("s3" | "iam" | "sts"), end @ "aws4_request"] = scope[..] else {
+        return None;
+    };
+    let first = hmac::<Hmac<Sha256>>(format!("AWS4{secret}").as_bytes(), date);
+    let last =
+        [region, service, end, text].into_iter().fold(first, |key, part| hmac::<Hmac<Sha256>>(&key, part));
+    Some(format!("{last:x}"))
+}
+
+/// `POST /v3/s3tokens`: an object store asks who has signed a request. No token is issued.
+pub fn check_signature(
+    ctx: &Ctx<'_>,
+    state: &State,
+    body: CheckS3Signature,
+) -> Result<Success<Signer>, Halt> {
+    let (all, signed) = (&state.identity, body.credentials);
+    let signer = || {
+        let credential = all.user_credentials.get(&ec2_id(&signed.access))?;
+        let text = STANDARD.decode(&signed.token).or_else(|_| URL_SAFE.decode(&signed.token)).ok()?;
+        let expected = signature(&ec2_keys(credential)?.1, str::from_utf8(&text).ok()?)?;
+        let token = Token {
+            user: credential.user.clone(),
+            scope: Scope::Project(credential.project.clone()?),
+            methods: vec!["ec2credential".into()],
+            issued: micros(ctx.now),
+            expires: micros(ctx.now) + ctx.here.options.expiration * 1_000_000,
+            audit: vec![URL_SAFE_NO_PAD.encode(&ctx.random()[..16])],
+            credential: None,
+            trust: None,
+        };
+        all.caller(&token, ctx.now).filter(|_| expected.as_bytes().ct_eq(signed.signature.as_bytes()).into())
+    };
+    // RADOS Gateway tells an unknown key from a wrong signature by the status.
+    if all.user_credentials.get(&ec2_id(&signed.access)).is_none() {
+        return Err(Fault::not_found("EC2 access key not found.").into());
+    }
+    let caller = signer().ok_or_else(Fault::unauthorized)?;
+    Ok(Success::new(Signer { token: token_json(ctx, state, &caller, true) }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The examples of Amazon's guide to S3.
+    #[test]
+    fn signatures_are_those_of_aws() {
+        let secret = "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY";
+        let v2 = "GET\n\n\nTue, 27 Mar 2007 19:36:42 +0000\n/johnsmith/photos/puppy.jpg";
+        assert_eq!(signature(secret, v2).unwrap(), "bWq2s1WEIj+Ydj0vQ697zp+IXMU=");
+        let v4 = "AWS4-HMAC-SHA256\n20130524T000000Z\n20130524/us-east-1/s3/aws4_request\n\
+                  7344ae5b7ee6c3e7e6b0fe0640412a37625d1fbfff95c48bbb2dc43964946972";
+        let expected = "f0e8bdb87c964420e857bd35b5d6ed310bd44f0170aba48dd91039c6036bdb41";
+        assert_eq!(signature(secret, v4).unwrap(), expected);
+        assert_eq!(signature(secret, &v4.replace("/s3/", "/ec2/")), None);
+    }
+}

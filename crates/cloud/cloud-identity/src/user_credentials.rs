@@ -1,0 +1,161 @@
+//! `/v3/credentials`: secrets that a user keeps here. Only the user and administrators see them.
+
+use crate::lists::{link, page};
+use crate::{projects, users};
+use cloud_api::identity::credentials::{
+    CreateCredential, CredentialResponse, CredentialView, Credentials, UpdateCredential,
+};
+use cloud_api::{Created, Json, NoContent, Success};
+use cloud_state::identity::{Tables, UserCredential, UserCredentialsBy};
+use cloud_state::{Ctx, Halt, State};
+use http_core::Fault;
+use levels::CloudLevel;
+use sha2::{Digest, Sha256};
+
+/// The type of EC2 keys.
+pub const EC2: &str = "ec2";
+/// Credentials of one user.
+const CREDENTIALS_MAX: usize = 100;
+
+/// The id of the credential that has this access key, as in Keystone.
+pub fn ec2_id(access: &str) -> String {
+    format!("{:x}", Sha256::digest(access))
+}
+
+/// The access key and the secret key of a credential of the type `ec2`.
+pub fn ec2_keys(credential: &UserCredential) -> Option<(String, String)> {
+    let blob: Json =
+        serde_json::from_str(&credential.blob).ok().filter(|_| credential.credential_type == EC2)?;
+    let key = |name: &str| blob[name].as_str().filter(|key| !key.is_empty()).map(str::to_owned);
+    key("access").zip(key("secret"))
+}
+
+/// Refuses all but the user and administrators. EC2 keys have all of their user's roles, so a token of a
+/// trust or of an application credential, which has fewer, must neither read nor make them.
+pub fn check_access(ctx: &Ctx<'_>, user: &str) -> Result<(), Fault> {
+    let caller = ctx.caller();
+    let is_delegated = caller.token.trust.is_some() || caller.token.credential.is_some();
+    if caller.has("admin") || caller.token.user == user && !is_delegated {
+        return Ok(());
+    }
+    Err(Fault::forbidden("Credentials are for their user's own login, and for administrators."))
+}
+
+fn check(all: &Tables, credential: &UserCredential) -> Result<(), Fault> {
+    if let Some(project) = &credential.project {
+        projects::find(all, project)?;
+    }
+    let is_whole =
+        |(access, _): (String, String)| ec2_id(&access) == credential.id && credential.project.is_some();
+    if credential.credential_type == EC2 && !ec2_keys(credential).is_some_and(is_whole) {
+        return Err(Fault::bad_request(
+            "A credential of the type ec2 needs a project_id, and a blob with 'access' and 'secret'. \
+             Its access key cannot be changed.",
+        ));
+    }
+    Ok(())
+}
+
+/// Stores a new credential.
+pub fn add(ctx: &Ctx<'_>, state: &mut State, credential: UserCredential) -> Result<(), Fault> {
+    check_access(ctx, &credential.user)?;
+    state.check_level(CloudLevel::V2, "credentials")?;
+    let all = &mut state.identity;
+    users::find(all, &credential.user)?;
+    check(all, &credential)?;
+    if all.user_credentials.totals(UserCredentialsBy::User(&credential.user)).count >= CREDENTIALS_MAX {
+        return Err(Fault::forbidden(format!(
+            "This user has {CREDENTIALS_MAX} credentials, which is the limit."
+        )));
+    }
+    if all.user_credentials.get(&credential.id).is_some() {
+        return Err(Fault::conflict("Conflict occurred attempting to store credential - Duplicate entry."));
+    }
+    all.user_credentials.put(credential);
+    Ok(())
+}
+
+/// A credential that the caller may use.
+pub fn find<'s>(ctx: &Ctx<'_>, all: &'s Tables, id: &str) -> Result<&'s UserCredential, Fault> {
+    let found = all.user_credentials.get(id);
+    let found = found.ok_or_else(|| Fault::not_found(format!("Could not find credential: {id}.")))?;
+    check_access(ctx, &found.user).map(|()| found)
+}
+
+fn view(ctx: &Ctx<'_>, credential: &UserCredential) -> CredentialView {
+    let UserCredential { id, user, project, credential_type, blob } = credential.clone();
+    let links = link(ctx, &format!("/v3/credentials/{id}"));
+    CredentialView { id, user_id: user, project_id: project, credential_type, blob, links }
+}
+
+/// `POST /v3/credentials`.
+pub fn create(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    body: CreateCredential,
+) -> Result<Created<CredentialResponse>, Halt> {
+    let new = body.credential;
+    let mut credential = UserCredential {
+        id: ctx.new_id(),
+        user: new.user_id,
+        project: new.project_id,
+        credential_type: new.credential_type,
+        blob: new.blob,
+    };
+    if let Some((access, _)) = ec2_keys(&credential) {
+        credential.id = ec2_id(&access);
+    }
+    let response = CredentialResponse { credential: view(ctx, &credential) };
+    add(ctx, state, credential)?;
+    Ok(Created::new(response))
+}
+
+/// `GET /v3/credentials`.
+pub fn list(ctx: &Ctx<'_>, state: &State) -> Result<Success<Credentials>, Halt> {
+    let (all, caller) = (&state.identity.user_credentials, ctx.caller());
+    check_access(ctx, &caller.token.user)?;
+    let user =
+        if caller.has("admin") { ctx.request.query("user_id") } else { Some(caller.token.user.clone()) };
+    let candidates =
+        user.map_or_else(|| all.select_all(), |user| all.select([UserCredentialsBy::User(&user)]));
+    let (credentials, links) =
+        page(ctx, &["user_id", "type"], candidates.seek(None, true).map(|c| view(ctx, c)))?;
+    Ok(Success::new(Credentials { credentials, links }))
+}
+
+/// `GET /v3/credentials/{credential_id}`.
+pub fn show(ctx: &Ctx<'_>, state: &State) -> Result<Success<CredentialResponse>, Halt> {
+    let credential = view(ctx, find(ctx, &state.identity, ctx.param("credential_id"))?);
+    Ok(Success::new(CredentialResponse { credential }))
+}
+
+/// `PATCH /v3/credentials/{credential_id}`.
+pub fn update(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    body: UpdateCredential,
+) -> Result<Success<CredentialResponse>, Halt> {
+    let (old, new) = (find(ctx, &state.identity, ctx.param("credential_id"))?.clone(), body.credential);
+    // Its keys would sign as another user (CVE-2020-12691).
+    if new.user_id.is_some_and(|user| user != old.user) {
+        return Err(Fault::bad_request("The user of a credential cannot be changed.").into());
+    }
+    let credential = UserCredential {
+        project: new.project_id.unwrap_or(old.project),
+        credential_type: new.credential_type.unwrap_or(old.credential_type),
+        blob: new.blob.unwrap_or(old.blob),
+        ..old
+    };
+    check(&state.identity, &credential)?;
+    let response = CredentialResponse { credential: view(ctx, &credential) };
+    state.identity.user_credentials.put(credential);
+    Ok(Success::new(response))
+}
+
+/// `DELETE /v3/credentials/{credential_id}`.
+pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
+    let id = ctx.param("credential_id");
+    find(ctx, &state.identity, id)?;
+    state.identity.user_credentials.remove(id);
+    Ok(NoContent::EMPTY)
+}

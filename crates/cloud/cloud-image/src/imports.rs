@@ -1,0 +1,119 @@
+//! Imports: a staged file begins to count, or the cloud downloads one ([`crate::Order::Download`]).
+
+use crate::data;
+use crate::limits::{self, Resource};
+use crate::seen::find_own;
+use cloud_api::image::imports::{
+    ImportImage, ImportInfo, ImportMethod, ImportMethods, Task, TaskInput, TaskMethod, TaskRequest,
+    TaskStatus, Tasks,
+};
+use cloud_api::{Accepted, Success};
+use cloud_state::image::{Image, ImagesBy, Import, Status, Writer};
+use cloud_state::{Ctx, Halt, State};
+use http_core::Fault;
+use levels::CloudLevel;
+
+/// Downloads of one project that run or wait.
+const DOWNLOADS_MAX: usize = 128;
+
+/// The methods that are switched on.
+pub fn methods(ctx: &Ctx<'_>) -> Vec<ImportMethod> {
+    let download = ctx.here.options.images.allows_downloads().then_some(ImportMethod::Download);
+    [ImportMethod::Staged].into_iter().chain(download).collect()
+}
+
+/// `GET /v2/info/import`.
+pub fn info(ctx: &Ctx<'_>, _: &State) -> Result<Success<ImportInfo>, Halt> {
+    let (description, value_type) = ("Import methods available.".into(), "array".into());
+    Ok(Success::new(ImportInfo { methods: ImportMethods { description, value_type, value: methods(ctx) } }))
+}
+
+fn begin_download(
+    ctx: &Ctx<'_>,
+    state: &State,
+    image: &mut Image,
+    uri: Option<String>,
+) -> Result<String, Fault> {
+    let options = &ctx.here.options.images;
+    if !options.allows_downloads() {
+        return Err(Fault::bad_request(
+            "The import method web-download is off: the operator allows no source.",
+        ));
+    }
+    let uri = uri.ok_or_else(|| Fault::bad_request("The import method web-download needs a 'uri'."))?;
+    let url = options
+        .source(None, &uri)
+        .map_err(|why| Fault::bad_request(format!("URI for web-download does not pass filtering: {why}.")))?;
+    state.check_level(CloudLevel::V2, "web-download")?;
+    data::admit(state, image, Status::Importing)?;
+    if state.image.images.totals(ImagesBy::Importing(&image.owner)).count >= DOWNLOADS_MAX {
+        let says = format!("This project has {DOWNLOADS_MAX} downloads that run or wait.");
+        return Err(Fault::new(429, says).with("retry-after", "5"));
+    }
+    image.writer = Some(Writer::Download { uri: url.to_string() });
+    (image.status, image.why, image.since) = (Status::Importing, None, ctx.now.into());
+    Ok(uri)
+}
+
+/// `POST /v2/images/{image_id}/import`.
+pub fn import(ctx: &Ctx<'_>, state: &mut State, body: ImportImage) -> Result<Accepted, Halt> {
+    let (mut image, now) = (find_own(ctx, state, ctx.param("image_id"))?, ctx.now.into());
+    if !body.stores.is_empty() {
+        return Err(Fault::conflict("Multi backend is not supported at this site.").into());
+    }
+    let uri = match body.method.name {
+        ImportMethod::Download => Some(begin_download(ctx, state, &mut image, body.method.uri)?),
+        ImportMethod::Staged if image.status != Status::Uploading || image.writer.is_some() => {
+            let says = "Only images with status 'uploading' and a staged file can be imported.";
+            return Err(Fault::conflict(says).into());
+        }
+        // The file is in its place already.
+        ImportMethod::Staged => {
+            limits::check(state, &image.owner, &[Resource::Size])?;
+            image.status = Status::Active;
+            None
+        }
+    };
+    image.import = (state.level() >= CloudLevel::V2).then(|| Import {
+        id: ctx.new_uuid(),
+        ended: uri.is_none().then_some(now),
+        uri,
+        user: ctx.caller().token.user.clone(),
+        request: ctx.request.id.clone(),
+        failure: None,
+        created: now,
+    });
+    image.updated = now;
+    state.image.images.put(image);
+    Ok(Accepted::EMPTY)
+}
+
+/// `GET /v2/images/{image_id}/tasks`: the last import.
+pub fn tasks(ctx: &Ctx<'_>, state: &State) -> Result<Success<Tasks>, Halt> {
+    let Image { id, owner, import, why, .. } = find_own(ctx, state, ctx.param("image_id"))?;
+    let task = import.map(|import| {
+        let (status, message) = match (import.ended, import.failure) {
+            (None, _) => (TaskStatus::Processing, why),
+            (Some(_), None) => (TaskStatus::Success, None),
+            (Some(_), failure) => (TaskStatus::Failure, failure),
+        };
+        let name = if import.uri.is_some() { ImportMethod::Download } else { ImportMethod::Staged };
+        let import_req = TaskRequest { method: TaskMethod { name, uri: import.uri } };
+        Task {
+            id: import.id,
+            task_type: "api_image_import".into(),
+            status,
+            owner,
+            image_id: id.clone(),
+            user_id: import.user,
+            request_id: import.request,
+            input: TaskInput { image_id: id, import_req },
+            result: (),
+            message: message.unwrap_or_default(),
+            expires_at: (),
+            created_at: import.created.utime(),
+            updated_at: import.ended.unwrap_or(import.created).utime(),
+        }
+    });
+    Ok(Success::new(Tasks { tasks: task.into_iter().collect() }))
+}
