@@ -66,6 +66,7 @@ const SCRIPTS: &[(&str, &str, Runs, u32, f64)] = &[
     ("cloud/full_storage", "cloud", Short, 20, 0.5),
     ("cloud/guest_life", "host", Long, 180, 1.0),
     ("cloud/hardware", "host", Long, 120, 0.8),
+    ("cloud/imports", "cloud", Long, 20, 0.4),
     ("cloud/installed", "tools", Long, 215, 0.5),
     ("cloud/members", "cloud", Both, 20, 0.4),
     ("cloud/migration", "cloud", Long, 35, 0.8),
