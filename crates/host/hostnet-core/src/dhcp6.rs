@@ -45,8 +45,8 @@ fn options(mut rest: &[u8]) -> Option<Vec<(OptionCode, &[u8])>> {
     Some(all)
 }
 
-/// The answer to a Confirm: whether the addresses in a packet are all among the leases. A disk that was copied
-/// from another server remembers that one's.
+/// The answer to a Confirm: whether the addresses in a packet are all among the leases. A disk that was
+/// copied from another server remembers that one's.
 fn confirmation(packet: &[u8], leases: &[Ipv6Addr]) -> Option<Status> {
     let mut addresses = Vec::new();
     for (_, association) in
