@@ -5,7 +5,7 @@ use crate::common::{
     words,
 };
 use crate::quotas::check;
-use crate::{find, volumes};
+use crate::{find, snapshots, volumes};
 use cloud_state::list::Candidates;
 use cloud_state::volume::status::{hold, is_wanted};
 use cloud_state::volume::{
@@ -99,6 +99,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
                 let says = format!("Invalid snapshot: {id} is no available snapshot of volume {}", v.id);
                 return Err(Fault::bad_request(says).into());
             }
+            snapshots::check_kept_by(&v)?;
             if incremental {
                 return Err(Fault::absent("incremental backups of snapshots").into());
             }

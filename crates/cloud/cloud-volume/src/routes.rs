@@ -204,6 +204,7 @@ const NO_PROJECT: &str = "volume paths without a project's id";
 pub const ABSENT: &[Absent] = &[
     ("/v3/{project_id}/consistencygroups", "consistency groups"),
     ("/v3/{project_id}/cgsnapshots", "consistency groups"),
+    ("/v3/{project_id}/groups", "other calls of groups (an action deletes one)"),
     ("/v3/{project_id}/clusters", "clusters of services"),
     ("/v3/{project_id}/workers", "the clean-up of workers"),
     ("/v3/{project_id}/os-hosts", "changes of hosts"),

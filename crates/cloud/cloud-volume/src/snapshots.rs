@@ -1,11 +1,11 @@
 //! Snapshots of volumes.
 
-use crate::common::{answer_list, body, flag, listable, metadata, need_admin, whole, words};
+use crate::common::{answer_list, body, flag, is_admin, listable, metadata, need_admin, whole, words};
 use crate::quotas::check;
 use crate::{find, moves};
 use cloud_state::list::Candidates;
 use cloud_state::volume::status::is_wanted;
-use cloud_state::volume::{CopyStatus, Snapshot, SnapshotsBy, Status, Volume};
+use cloud_state::volume::{CopyStatus, Snapshot, SnapshotsBy, Status, Task, Volume};
 use cloud_state::{Ctx, Reply, State};
 use http_core::{Answer, Fault, Fields};
 use serde_json::{Value, json};
@@ -61,6 +61,16 @@ pub fn check_volume(state: &State, v: &Volume, force: bool) -> Result<(), Fault>
         )));
     }
     moves::check_idle(state, &v.id)
+}
+
+/// Refuses to copy a snapshot of this volume if it goes, and takes its snapshots along.
+pub fn check_kept_by(v: &Volume) -> Result<(), Fault> {
+    match v.task {
+        Some(Task::Delete) => {
+            Err(Fault::bad_request("Invalid snapshot: It is being deleted with its volume."))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// The record of a new snapshot, as a request describes it.
@@ -166,6 +176,7 @@ pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let status = status.ok_or_else(|| Fault::bad_request("Must specify a valid status"))?;
     match reset {
         Some(_) => need_admin(ctx, "volume_extension:snapshot_admin_actions:reset_status")?,
+        None if is_admin(ctx) => {}
         None => check_reported(&s, status)?,
     }
     s.status = status;

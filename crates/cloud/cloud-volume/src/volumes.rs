@@ -5,7 +5,7 @@ use crate::common::{
     project, service_id, words,
 };
 use crate::quotas::{check, check_size};
-use crate::{encryption, find, kinds, moves, scheduler, work};
+use crate::{encryption, find, kinds, moves, scheduler, snapshots, work};
 use cloud_image as image;
 use cloud_state::list::Candidates;
 use cloud_state::storage::Backend;
@@ -223,6 +223,7 @@ pub fn add(ctx: &Ctx<'_>, state: &mut State, wanted: Wanted) -> Result<Volume, F
             return Err(too_small(v.size, "snapshot size", s.size));
         }
         let of = state.volume.volumes.get(&s.volume).ok_or_else(|| lost("Volume", &s.volume))?;
+        snapshots::check_kept_by(of)?;
         (v.bootable, v.image_metadata) = (of.bootable, of.image_metadata.clone());
         (kind, near) = (Some(s.kind.clone()), of.placement.backend.as_deref());
         (v.snapshot, source_key) = (Some(id.clone()), Some(of.encryption.clone()));

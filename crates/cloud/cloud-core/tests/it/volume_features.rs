@@ -158,6 +158,20 @@ fn a_volume_at_a_server_is_reimaged_by_the_compute_service_alone() {
 }
 
 #[test]
+fn an_owner_reports_only_the_end_of_a_snapshots_work() {
+    let mut s = Scene::default();
+    let report = r#"POST /snapshots/$snapshots/action {"os-update_snapshot_status":{"status":"error"}}"#;
+    ask(&mut s, "member", report, 400);
+    ask(
+        &mut s,
+        "admin",
+        r#"POST /snapshots/$snapshots/action {"os-reset_status":{"status":"creating"}}"#,
+        202,
+    );
+    ask(&mut s, "member", report, 202);
+}
+
+#[test]
 fn the_first_format_level_refuses_what_it_cannot_hold() {
     let mut s = Scene::at_first_level();
     for line in [
