@@ -6,6 +6,7 @@ message that would become a banner is seen, however it is delivered. An error or
 
 import contextlib
 import html.parser
+import json
 import re
 import sys
 import threading
@@ -16,6 +17,12 @@ from horizon_server import horizon
 from o_http import Cloud, openrc, same, wait
 
 problems = []
+
+
+def check(holds, problem):
+    if not holds:
+        problems.append(problem)
+        print(problem, flush=True)
 
 
 class Forms(html.parser.HTMLParser):
@@ -61,7 +68,7 @@ class Browser:
     def page(self, path, *parts):
         text = self.send("GET", path).text
         for part in parts:
-            assert part in text, f"FAILED: {path} does not show {part}"
+            check(part in text, f"{path} does not show {part}")
         return text
 
     def form(self, path, **values):
@@ -69,7 +76,7 @@ class Browser:
         action, fields = next(form for form in Forms(self.page(path)).forms if values.keys() & form[1].keys())
         answer = self.send("POST", action or path, data={**fields, **values})
         complaints = re.findall(r"(?:alert-danger|help-block alert)[^>]*>(.*?)</", answer.text, re.S)
-        assert answer.history, f"FAILED: {path} did not take its form: {complaints}"
+        check(answer.history, f"{path} did not take its form: {complaints}")
 
     def act(self, path, table, action, thing):
         """Presses a button in a table's row."""
@@ -87,7 +94,7 @@ class Browser:
             item = self.item(path, name)
             return item.get("OS-EXT-STS:task_state") or item["status"]
 
-        wait(name, look, status, limit=60)
+        wait(name, look, status, limit=40)
         return self.item(path, name).get("id")
 
 
@@ -118,8 +125,8 @@ IMAGES, VOLUMES, SNAPSHOTS = "glance/images/", "cinder/volumes/", "cinder/volume
 NETWORKS, SERVERS = "neutron/networks/", "nova/servers/"
 # What the dialogs "Create Image" and "Launch Instance" load.
 DIALOGS = """settings/ keystone/user-session/ keystone/svc-catalog/ glance/version/ glance/metadefs/resourcetypes/
-    glance/metadefs/namespaces/?resource_types=OS::Glance::Image&properties_target=
-    glance/metadefs/namespaces/?resource_types=OS::Nova::Server&properties_target=metadata
+    glance/metadefs/namespaces/?resource_type=OS::Glance::Image&properties_target=
+    glance/metadefs/namespaces/?resource_type=OS::Nova::Server&properties_target=metadata
     glance/images/?status=active nova/availzones/ nova/limits/?reserved=true nova/flavors/?get_extras=true&is_public=true
     nova/keypairs/ nova/servergroups/ network/securitygroups/ neutron/extensions/ cinder/extensions/ cinder/availzones/
     cinder/tenantabsolutelimits/ cinder/volumetypes/ cinder/volumetypes/default/ cinder/volumes/?status=available&bootable=1
@@ -149,7 +156,7 @@ def day(b, public):
         "min_disk": 0,
         "min_ram": 0,
     }
-    b.api("POST", IMAGES, data=fields, files={"data": ("disk.raw", b"no guest" * 131072)})
+    b.api("POST", IMAGES, data={"$$originalJSON": json.dumps(fields)}, files={"data": ("disk.raw", b"no guest" * 131072)})
     image = b.until(IMAGES, "disk", "active")
     b.api("GET", f"{IMAGES}{image}/properties/")
 
@@ -232,7 +239,7 @@ def day(b, public):
     b.until(SNAPSHOTS, "monday", "gone")
     for thing in [volume, system]:
         b.act("/project/volumes/", "volumes", "delete", thing)
-    wait("the volumes", lambda: b.api("GET", VOLUMES)["items"], [], limit=60)
+    wait("the volumes", lambda: b.api("GET", VOLUMES)["items"], [], limit=40)
     for thing in [of_one, image]:
         b.api("DELETE", f"{IMAGES}{thing}/")
     b.act("/project/routers/", "routers", "delete", router)

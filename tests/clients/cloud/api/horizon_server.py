@@ -3,6 +3,7 @@
 import os
 import socketserver
 import sys
+import warnings
 from wsgiref import simple_server
 
 from o_http import openrc
@@ -19,6 +20,8 @@ class QuietHandler(simple_server.WSGIRequestHandler):
 
 def horizon(folder: str, port: int = 0) -> simple_server.WSGIServer:
     """Its settings are Debian's, but for the cloud's address."""
+    # Its policy files bring hundreds of warnings, and its settings switch filters off.
+    warnings.showwarning = lambda *_: None
     os.environ["DJANGO_SETTINGS_MODULE"] = "openstack_dashboard.settings"
     from django.conf import settings
     from django.contrib.staticfiles.handlers import StaticFilesHandler
