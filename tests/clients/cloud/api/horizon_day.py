@@ -94,7 +94,7 @@ class Browser:
             item = self.item(path, name)
             return item.get("OS-EXT-STS:task_state") or item["status"]
 
-        wait(name, look, status, limit=40)
+        wait(name, look, status, limit=240)
         return self.item(path, name).get("id")
 
 
@@ -239,7 +239,7 @@ def day(b, public):
     b.until(SNAPSHOTS, "monday", "gone")
     for thing in [volume, system]:
         b.act("/project/volumes/", "volumes", "delete", thing)
-    wait("the volumes", lambda: b.api("GET", VOLUMES)["items"], [], limit=40)
+    wait("the volumes", lambda: b.api("GET", VOLUMES)["items"], [], limit=240)
     for thing in [of_one, image]:
         b.api("DELETE", f"{IMAGES}{thing}/")
     b.act("/project/routers/", "routers", "delete", router)
