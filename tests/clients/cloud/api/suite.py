@@ -75,8 +75,8 @@ def run_class(name: str) -> tuple[list[Verdict], float]:
     return list(verdicts.values()), time.monotonic() - began
 
 
-def run(tests: list[unittest.TestCase], expected: list[Expectation]) -> list[Verdict]:
-    """Runs the tests, and prints each failure that is not expected."""
+def run(tests: list[unittest.TestCase], expected: list[Expectation], table: pathlib.Path) -> list[Verdict]:
+    """Runs the tests, and prints each failure that is not expected. The table grows with each class."""
     for test in tests:
         CLASSES[name_of(test).rpartition(".")[0]].append(test)
     verdicts = []
@@ -86,6 +86,7 @@ def run(tests: list[unittest.TestCase], expected: list[Expectation]) -> list[Ver
     with multiprocessing.get_context("fork").Pool(int(os.environ.get("WORKERS", "4"))) as pool:
         for of_class, seconds in pool.imap_unordered(run_class, sorted(CLASSES, key=lambda name: -len(CLASSES[name]))):
             verdicts += of_class
+            table.write_text("".join(f"{v.result}\t{v.name}\t{v.reason}\n" for v in verdicts))
             if seconds > 20:
                 print(f"{seconds:.0f} s: {of_class[0].name.rpartition('.')[0]}", flush=True)
             by_cause = collections.defaultdict(list)
@@ -131,6 +132,4 @@ def judge(tests: list[unittest.TestCase], expectations: pathlib.Path, groups: di
         if left_out:
             print(f"not run {len(left_out)}: {line.reason}")
             tests = [test for test in tests if not line.covers(name_of(test))]
-    verdicts = run(tests, expected)
-    table.write_text("".join(f"{v.result}\t{v.name}\t{v.reason}\n" for v in verdicts))
-    return report(verdicts, expected, groups)
+    return report(run(tests, expected, table), expected, groups)
