@@ -14,7 +14,7 @@ const UNPAGED: &str = "/identity /identity/v3/auth/catalog /identity/v3/auth/sys
     /compute/v2.1/servers/$servers/os-security-groups /compute/v2.1/servers/$servers/os-volume_attachments \
     /compute/v2.1/servers/$servers/os-interface /compute/v2.1/os-aggregates /compute/v2.1/os-availability-zone \
     /compute/v2.1/os-availability-zone/detail /compute/v2.1/os-services /compute/v2.1/os-server-groups \
-    /placement /placement/resource_providers /placement/resource_classes";
+    /placement /placement/resource_providers /placement/resource_classes /image/v2/metadefs/resource_types";
 
 /// The items of a list, if the answer is one.
 fn items(answer: &Answer) -> Option<Vec<Value>> {
@@ -38,7 +38,8 @@ fn next_link(answer: &Answer) -> Option<String> {
 }
 
 fn marker(item: &Value) -> &str {
-    let keys = ["id", "instance_id", "request_id", "alias", "network_id", "project_id", "name", "type"];
+    let keys =
+        ["id", "instance_id", "request_id", "alias", "network_id", "project_id", "name", "type", "namespace"];
     keys.iter().find_map(|key| item[key].as_str()).unwrap_or_else(|| panic!("no id in {item}"))
 }
 
