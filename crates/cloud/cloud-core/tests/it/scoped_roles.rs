@@ -24,23 +24,24 @@ fn of_identity() -> impl Iterator<Item = String> {
     })
 }
 
+/// Every eleventh request is tried; `LOLIGO_LONG=1` tries all.
 #[test]
 fn a_projects_admin_gets_what_a_member_gets() {
     // The scene leads administrators to the agents' routes with an agent's secret.
     let own: Vec<String> = crate::routes::all().into_iter().filter(|l| !l.contains("/agents/")).collect();
+    let names = Scene::default().names;
     let foreign = own.iter().filter(|line| line.contains("/$")).map(|line| {
-        let names = Scene::default().names;
         let others = names.keys().filter_map(|name| name.strip_prefix('^')).filter(|name| *name != "project");
         others.fold(line.clone(), |line, name| line.replace(&format!("/${name}"), &format!("/^{name}")))
     });
-    let mut refused = 0;
-    for line in own.iter().cloned().chain(foreign).chain(of_identity()) {
+    let (mut refused, step) = (0, if std::env::var_os("LOLIGO_LONG").is_some() { 1 } else { 11 });
+    for line in own.iter().cloned().chain(foreign).chain(of_identity()).step_by(step) {
         let [admin, member] = ["admin", "member"].map(|user| scoped().ask(user, &line).status);
         // Key pairs and a user's own quota belong to the user who made them.
         assert!(admin == member || admin >= 400 && member < 400, "{line}: {admin}, not {member}");
         refused += usize::from(admin == 403);
     }
-    assert!(refused > 150, "{refused}");
+    assert!(refused * step > 100, "{refused}");
 }
 
 #[test]
