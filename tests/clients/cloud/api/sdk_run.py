@@ -13,7 +13,7 @@ import types
 import unittest
 
 from suite import flatten, judge, name_of
-from tenants import furnish
+from tenants import add_private_network, furnish
 
 PACKAGE = "openstack.tests.functional"
 GROUPS = ["identity", "image", "block_storage", "compute", "network", "placement", "cloud"]
@@ -21,6 +21,11 @@ GROUPS = ["identity", "image", "block_storage", "compute", "network", "placement
 folder, pattern = pathlib.Path(sys.argv[1]), sys.argv[2] if sys.argv[2:] else ""
 os.environ |= {"OS_CLIENT_CONFIG_FILE": str(furnish(folder)), "OS_TEST_TIMEOUT": "300", "OS_LOG_CAPTURE": "1"}
 os.environ |= {"OPENSTACKSDK_FUNC_TEST_TIMEOUT": "60", "PATH": f"{pathlib.Path(sys.executable).parent}:{os.environ['PATH']}"}
+add_private_network(folder)
+# The tests share their projects, and one uploads a file of the SDK's repository.
+os.environ["WORKERS"] = "1"
+os.chdir(folder)
+pathlib.Path("CONTRIBUTING.rst").write_text("no guest" * 512)
 # The SDK polls every two seconds.
 clock = vars(time) | {"sleep": lambda seconds: time.sleep(min(seconds, 0.3))}
 importlib.import_module("openstack.utils").time = types.SimpleNamespace(**clock)

@@ -11,7 +11,7 @@
     - openstack.cloud.router: {name: site, network: public, interfaces: [site]}
     - openstack.cloud.security_group: {name: site, description: Web servers}
     - openstack.cloud.security_group_rule: {security_group: site, protocol: tcp, port_range_min: 443, port_range_max: 443, remote_ip_prefix: 0.0.0.0/0}
-    - openstack.cloud.port: {name: site, network: site, security_groups: [site], fixed_ips: [{ip_address: 10.7.0.10}]}
+    - openstack.cloud.port: {name: site, network: site, security_groups: [site]}
     - openstack.cloud.server_group: {name: site, policy: soft-anti-affinity}
     - openstack.cloud.server: {name: web, image: site, flavor: m1.tiny, key_name: site, nics: [{port-name: site}], auto_ip: false, metadata: {role: web}, security_groups: [site]}
     - openstack.cloud.server: {name: db, image: site, flavor: m1.tiny, network: site, auto_ip: false, boot_from_volume: true, volume_size: 1, terminate_volume: true, security_groups: [site]}

@@ -1,4 +1,4 @@
-"""Gives a cloud what DevStack gives its own: two members with their projects, a flavor, an image and networks.
+"""Gives a cloud what DevStack gives its own: two members with their projects, a flavor, an image, and `block-storage`.
 
 usage: tenants.py CLOUD_DIR. It writes the logins to CLOUD_DIR/tenants.yaml, under DevStack's names.
 """
@@ -35,16 +35,26 @@ def furnish(folder):
         cloud.ok("PUT", f"/identity/v3/projects/{projects[user]}/users/{admin}/roles/{roles['admin']}")
         logins[name] = login(user, user)
 
-    if not cloud.ok("GET", "/compute/v2.1/flavors")["flavors"]:
-        create(cloud, "/compute/v2.1/flavors", "flavor", name="m1.tiny", ram=512, vcpus=1, disk=1)
+    create(cloud, "/compute/v2.1/flavors", "flavor", name="m1.xlarge", ram=16384, vcpus=8, disk=160)
     image = cloud.ok("POST", IMAGES, {"name": "cirros-uec", "disk_format": "raw", "container_format": "bare", "visibility": "public"})
     cloud.ok("PUT", f"{IMAGES}/{image['id']}/file", b"no guest" * 131072)
-    if not cloud.ok("GET", "/network/v2.0/networks?name=public")["networks"]:
-        public = create(cloud, "/network/v2.0/networks", "network", name="public", **{"router:external": True})
-        create(cloud, "/network/v2.0/subnets", "subnet", name="public-subnet", network_id=public, ip_version=4, cidr="198.51.100.0/24")
+    alias = create(cloud, "/identity/v3/services", "service", type="block-storage", name="cinder")
+    url = rc["OS_AUTH_URL"].replace("/identity/v3", "/volume/v3/$(project_id)s")
+    create(cloud, "/identity/v3/endpoints", "endpoint", service_id=alias, interface="public", url=url, region_id=rc["OS_REGION_NAME"])
     path = pathlib.Path(folder, "tenants.yaml")
     path.write_text(json.dumps({"clouds": logins}))
     return path
+
+
+def add_private_network(folder):
+    """DevStack's project `demo` has one, with a router."""
+    cloud = Cloud(folder)
+    demo = cloud.ok("GET", "/identity/v3/projects?name=demo")["projects"][0]["id"]
+    public = cloud.ok("GET", "/network/v2.0/networks?name=public")["networks"][0]["id"]
+    network = create(cloud, "/network/v2.0/networks", "network", name="demo", project_id=demo)
+    subnet = create(cloud, "/network/v2.0/subnets", "subnet", network_id=network, project_id=demo, ip_version=4, cidr="10.90.0.0/24")
+    router = create(cloud, "/network/v2.0/routers", "router", name="demo", project_id=demo, external_gateway_info={"network_id": public})
+    cloud.ok("PUT", f"/network/v2.0/routers/{router}/add_router_interface", {"subnet_id": subnet})
 
 
 if __name__ == "__main__":
