@@ -46,3 +46,6 @@ pub use scalars::{Between, Count, Flag, Id, Ignored, Integer, Switch, Text, Uuid
 pub use serde_json::Value as Json;
 pub use times::{NaiveTimestamp, SecondsTimestamp, Timestamp};
 pub use wire::{Cause, Invalid, Minor, Parse, Render, Wire};
+
+#[cfg(test)]
+mod tests;

@@ -25,7 +25,7 @@ const fn get(path: &'static str, run: fn(&Ctx<'_>, &State) -> Reply) -> Route<En
 }
 /// Allocations and inventories follow from servers and hosts. To take others would be a lie.
 fn view(_: &Ctx<'_>, _: &mut State) -> Reply {
-    Err(Halt::Fault(Fault::absent("a placement that others write: it shows what compute has")))
+    Err(Halt::Fault(Fault::absent("providers and allocations that others write")))
 }
 
 /// The other calls that write.

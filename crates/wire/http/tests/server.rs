@@ -68,6 +68,7 @@ fn limits() -> Limits {
         head_time: soon,
         body_time: soon,
         answer_time: soon,
+        refusal: |request, fault| Answer::text(fault.status, "text/plain", format!("at {}", request.path)),
         ..Limits::default()
     }
 }
@@ -145,7 +146,8 @@ fn nobody_can_make_it_wait_or_hold_much() {
     run(async |server| {
         let head = "POST / HTTP/1.1\r\nhost: <b>\r\nconnection: close\r\n";
         let large = format!("{head}content-length: 101\r\n\r\n{}", "x".repeat(101));
-        assert!(say(&server, &large).await.starts_with("HTTP/1.1 413 "));
+        let refusal = say(&server, &large).await;
+        assert!(refusal.starts_with("HTTP/1.1 413 ") && refusal.ends_with("at /"), "{refusal}");
         assert!(
             say(&server, &format!("{head}content-length: 9\r\n\r\n1")).await.starts_with("HTTP/1.1 408 ")
         );

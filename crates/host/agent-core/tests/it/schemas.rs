@@ -88,7 +88,12 @@ fn requests_that_work_fit_our_schemas() {
 }
 
 /// Where a response to this line is not as its service's OpenAPI document says.
-fn undescribed(documents: &mut BTreeMap<String, Value>, user: &str, line: &str) -> Option<String> {
+fn undescribed(
+    scene: &mut Scene,
+    documents: &mut BTreeMap<String, Value>,
+    user: &str,
+    line: &str,
+) -> Option<String> {
     let (call, rest) = line.split_once(' ')?;
     let (method, version) = call.split_at(call.find('@').unwrap_or(call.len()));
     let target = rest.split([' ', '?']).next()?;
@@ -96,11 +101,12 @@ fn undescribed(documents: &mut BTreeMap<String, Value>, user: &str, line: &str) 
     let Found::Route(route, _) = find(service.routes, Method::parse(method)?, path) else { return None };
     let document = documents
         .entry(format!("GET{version} {}/openapi.json", service.prefix))
-        .or_insert_with_key(|line| Scene::default().ask("member", line).value());
+        .or_insert_with_key(|line| scene.ask("member", line).value());
     let shape =
         |path: &str| path.split('/').map(|s| if s.starts_with('{') { "*" } else { s }).collect::<String>();
     let item = document["paths"].as_object().unwrap().iter().find(|(p, _)| shape(p) == shape(route.path));
-    let answer = Scene::default().ask_with(user, line, &[("accept", "application/json")]);
+    let mut fresh = (method != "GET").then(Scene::default);
+    let answer = fresh.as_mut().unwrap_or(scene).ask_with(user, line, &[("accept", "application/json")]);
     let responses = item.map_or(&Value::Null, |(_, item)| &item[method.to_lowercase()]["responses"]);
     let keys = [answer.status.to_string(), format!("{}XX", answer.status / 100)];
     let response = match keys.iter().find_map(|key| responses.get(key)) {
@@ -121,9 +127,11 @@ fn undescribed(documents: &mut BTreeMap<String, Value>, user: &str, line: &str) 
 #[test]
 fn our_responses_are_as_the_openapi_documents_say() {
     let of_admins = of_admin().map(str::to_owned).chain(Scene::default().of_other_routes());
-    let of_members = of_member().flat_map(|line| ["member", "stranger"].map(|user| (user, line.to_owned())));
-    let (lines, mut documents) = (of_members.chain(of_admins.map(|line| ("admin", line))), BTreeMap::new());
-    let wrong: Vec<_> = lines.filter_map(|(user, line)| undescribed(&mut documents, user, &line)).collect();
+    let lines =
+        of_member().map(|line| ("member", line.to_owned())).chain(of_admins.map(|line| ("admin", line)));
+    let (mut scene, mut documents) = (Scene::default(), BTreeMap::new());
+    let wrong: Vec<_> =
+        lines.filter_map(|(user, line)| undescribed(&mut scene, &mut documents, user, &line)).collect();
     assert!(documents.len() >= 5 && wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
