@@ -106,27 +106,6 @@ impl<T: Parse, const MAX: usize> Parse for List<T, MAX> {
     }
 }
 
-/// All values of a query's key, which may come any number of times.
-pub struct Repeated<T>(PhantomData<T>);
-
-impl<T: Wire> Wire for Repeated<T> {
-    type Value = Vec<T::Value>;
-    fn schema(minor: Minor) -> Json {
-        Vec::<T>::schema(minor)
-    }
-}
-impl<T: Parse> Parse for Repeated<T> {
-    fn parse(json: &Json, minor: Minor) -> Result<Self::Value, Invalid> {
-        List::<T, { usize::MAX }>::parse(json, minor)
-    }
-    fn absent(_: Minor) -> Option<Self::Value> {
-        Some(Vec::new())
-    }
-    fn take(reader: &mut Reader<'_>, name: &'static str) -> Result<Self::Value, Invalid> {
-        reader.all_named::<Self>(name)
-    }
-}
-
 /// A map in a request: at most `MAX` values of the form `V`, under keys of the form `K`.
 pub struct MapOf<K, V, const MAX: usize>(PhantomData<(K, V)>);
 

@@ -39,7 +39,7 @@ mod times;
 pub mod volume;
 mod wire;
 
-pub use containers::{Defaulted, Flatten, List, MapOf, NonNull, Nullable, Omit, Repeated, Rest, Selected};
+pub use containers::{Defaulted, Flatten, List, MapOf, NonNull, Nullable, Omit, Rest, Selected};
 pub use links::{Link, Relation};
 pub use response::{Accepted, Created, NoContent, Response, Success};
 pub use scalars::{Between, Count, Flag, Id, Ignored, Integer, Switch, Text, Uuid, is_uuid, parse_integer};

@@ -16,6 +16,5 @@ choice! {
         Itself = "self",
         Bookmark = "bookmark",
         Next = "next",
-        Previous = "previous",
     }
 }

@@ -28,16 +28,7 @@ pub trait Record: Wire<Value = Self> + Sized {
 
 /// Reads the field `name` of an object.
 pub fn field<T: Parse>(object: &Object, name: &str, minor: Minor) -> Result<T::Value, Invalid> {
-    value::<T>(object, name, object.get(name), minor)
-}
-
-fn value<T: Parse>(
-    object: &Object,
-    name: &str,
-    json: Option<&Json>,
-    minor: Minor,
-) -> Result<T::Value, Invalid> {
-    let Some(json) = json else {
+    let Some(json) = object.get(name) else {
         return T::absent(minor).ok_or_else(|| Invalid {
             cause: Cause::Missing(name.to_owned()),
             ..Invalid::new(&object.clone().into(), format!("'{name}' is a required property"))
@@ -57,22 +48,10 @@ pub fn check_known(object: &Object, known: &[&str]) -> Result<(), Invalid> {
     Err(Invalid { cause: Cause::Unknown(name), ..Invalid::new(&object.clone().into(), reason) })
 }
 
-/// A query as [`Reader::of_query`] takes it: each key with the list of its values.
-pub fn of_query(pairs: impl Iterator<Item = (String, String)>) -> Object {
-    let mut object = Object::new();
-    for (key, value) in pairs {
-        if let Json::Array(values) = object.entry(key).or_insert_with(|| json!([])) {
-            values.push(value.into());
-        }
-    }
-    object
-}
-
-/// Reads an object or a query, and remembers which fields were taken.
+/// Reads an object, and remembers which fields were taken.
 pub struct Reader<'a> {
     object: &'a Object,
     minor: Minor,
-    is_query: bool,
     known: Vec<&'static str>,
 }
 
@@ -80,11 +59,7 @@ impl<'a> Reader<'a> {
     /// Refuses all but an object.
     pub fn new(json: &'a Json, minor: Minor) -> Result<Reader<'a>, Invalid> {
         let object = json.as_object().ok_or_else(|| Invalid::not_of_type(json, "object"))?;
-        Ok(Reader { object, minor, is_query: false, known: Vec::new() })
-    }
-    /// Of the result of [`of_query`]. Of a key's values the last one counts, as in WebOb.
-    pub fn of_query(object: &'a Object, minor: Minor) -> Reader<'a> {
-        Reader { object, minor, is_query: true, known: Vec::new() }
+        Ok(Reader { object, minor, known: Vec::new() })
     }
     /// The client's minor version.
     pub fn minor(&self) -> Minor {
@@ -106,13 +81,6 @@ impl<'a> Reader<'a> {
         }
     }
     pub(crate) fn named<T: Parse>(&mut self, name: &'static str) -> Result<T::Value, Invalid> {
-        self.known.push(name);
-        let json = self.object.get(name);
-        let json = if self.is_query { json.and_then(|values| values.as_array()?.last()) } else { json };
-        value::<T>(self.object, name, json, self.minor)
-    }
-    /// As [`Reader::named`], with the list of all values of a query's key.
-    pub(crate) fn all_named<T: Parse>(&mut self, name: &'static str) -> Result<T::Value, Invalid> {
         self.known.push(name);
         field::<T>(self.object, name, self.minor)
     }

@@ -1,7 +1,7 @@
-//! The forms that span several fields, and queries.
+//! The forms that span several fields.
 
-use crate::object::{self, Object, Reader};
-use crate::{Cause, Count, Flatten, NonNull, Parse, Repeated, Rest, Switch, Text, Wire, request};
+use crate::object::Object;
+use crate::{Cause, Count, Flatten, NonNull, Parse, Rest, Switch, Text, Wire, request};
 use serde_json::json;
 
 request! {
@@ -11,7 +11,6 @@ request! {
 
     pub struct Filters: Closed {
         page: Flatten<Page>,
-        tags: Repeated<Text<1, 9>> as "tag",
         all: Switch where 2..,
     }
 
@@ -21,20 +20,13 @@ request! {
     }
 }
 
-fn filters(pairs: &[(&str, &str)], minor: u16) -> Result<Filters, crate::Invalid> {
-    let pairs = pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
-    Reader::of_query(&object::of_query(pairs), minor).record()
-}
-
 #[test]
-fn the_last_value_of_a_key_counts_unless_it_is_repeated() {
-    let query = [("limit", "x"), ("tag", "a"), ("limit", "2"), ("tag", "b"), ("all", "")];
-    let Filters { page, tags, all } = filters(&query, 2).unwrap();
-    assert_eq!((page.limit, tags, all), (Some(2), vec!["a".to_owned(), "b".to_owned()], true));
-    assert_eq!(filters(&query, 1).err().unwrap().cause, Cause::Unknown("all".into()));
-    assert_eq!(filters(&[("limit", "-1")], 1).err().unwrap().field.as_deref(), Some("limit"));
-    let schema = Filters::schema(1);
-    assert_eq!(schema["properties"].as_object().unwrap().keys().collect::<Vec<_>>(), ["limit", "tag"]);
+fn a_flattened_object_shares_the_fields_of_the_one_around_it() {
+    let query = json!({"limit": "2", "all": ""});
+    let Filters { page, all } = Filters::parse(&query, 2).unwrap();
+    assert_eq!((page.limit, all), (Some(2), true));
+    assert_eq!(Filters::parse(&query, 1).err().unwrap().cause, Cause::Unknown("all".into()));
+    assert_eq!(Filters::schema(1)["properties"].as_object().unwrap().keys().collect::<Vec<_>>(), ["limit"]);
 }
 
 #[test]

@@ -26,7 +26,7 @@ pub trait Parse: Wire {
     fn null(minor: Minor) -> Option<Self::Value> {
         Self::absent(minor)
     }
-    /// Takes the value of the field `name` out of an object or a query.
+    /// Takes the value of the field `name` out of an object.
     fn take(reader: &mut Reader<'_>, name: &'static str) -> Result<Self::Value, Invalid>
     where
         Self: Sized,

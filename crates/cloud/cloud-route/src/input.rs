@@ -1,7 +1,6 @@
 //! [`Input`]: the parts of a request that a handler takes as arguments.
 
-use cloud_api::object::{Reader, Record};
-use cloud_api::{Invalid, Json, Minor, Parse, object};
+use cloud_api::{Invalid, Minor, Parse};
 use cloud_state::Ctx;
 use cloud_state::service::{Content, Signature};
 use http_core::{Fault, Fields};
@@ -30,43 +29,15 @@ impl<B: Parse<Value = B>> Input for B {
     }
 }
 
-/// The query's parameters, declared by `request!`.
+/// The query's parameters, declared by `request!`. Of a key's values the last one counts, as in WebOb.
 pub struct Query<Q>(pub Q);
 
-impl<Q: Record> Input for Query<Q> {
+impl<Q: Parse<Value = Q>> Input for Query<Q> {
     fn read(ctx: &Ctx<'_>, refusal: Refusal) -> Result<Query<Q>, Fault> {
-        let parameters = object::of_query(ctx.request.queries());
-        let query = Reader::of_query(&parameters, ctx.minor()).record();
+        let query = Q::parse(&ctx.request.queries().collect(), ctx.minor());
         query.map(Query).map_err(|invalid| refusal(Invalid { is_in_query: true, ..invalid }))
     }
     fn describe(minor: Minor, signature: &mut Signature) {
         signature.query = Some(Q::schema(minor));
-    }
-}
-
-/// The body of an image's update: a list of operations. The handler checks the media type.
-pub struct JsonPatch<T: Parse>(pub T::Value);
-
-impl<T: Parse> Input for JsonPatch<T> {
-    fn read(ctx: &Ctx<'_>, refusal: Refusal) -> Result<JsonPatch<T>, Fault> {
-        let json: Json = serde_json::from_slice(&ctx.request.body)
-            .map_err(|_| Fault::bad_request("Malformed JSON in request body."))?;
-        T::parse(&json, ctx.minor()).map(JsonPatch).map_err(refusal)
-    }
-    fn describe(minor: Minor, signature: &mut Signature) {
-        let media_type = "application/openstack-images-v2.1-json-patch";
-        signature.request = Some(Content { media_type, schema: T::schema(minor) });
-    }
-}
-
-/// A body of bytes, which the shell streams past the handler.
-pub struct Upload;
-
-impl Input for Upload {
-    fn read(_: &Ctx<'_>, _: Refusal) -> Result<Upload, Fault> {
-        Ok(Upload)
-    }
-    fn describe(_: Minor, signature: &mut Signature) {
-        signature.request = Some(Content::bytes());
     }
 }

@@ -19,8 +19,8 @@ pub mod openapi;
 mod output;
 
 pub use handler::{Act, Guard, Handler, no_route, under};
-pub use input::{Input, JsonPatch, Query, Refusal, Upload};
-pub use output::{Either, Output, Raw};
+pub use input::{Input, Query, Refusal};
+pub use output::{Either, Output};
 
 /// What [`route!`] expands to.
 #[doc(hidden)]

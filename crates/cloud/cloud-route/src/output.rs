@@ -42,18 +42,6 @@ impl<A: Output, B: Output> Output for Either<A, B> {
     }
 }
 
-/// A response that the shell completes. The client gets this status with bytes, or with nothing for 204.
-pub struct Raw<const STATUS: u16>(pub Answer);
-
-impl<const STATUS: u16> Output for Raw<STATUS> {
-    fn into_answer(self, _: Minor) -> Answer {
-        self.0
-    }
-    fn describe(_: Minor, signature: &mut Signature) {
-        signature.responses.push((STATUS, (STATUS != 204).then(Content::bytes)));
-    }
-}
-
 /// A response without a type: it is described as free-form.
 impl Output for Answer {
     fn into_answer(self, _: Minor) -> Answer {

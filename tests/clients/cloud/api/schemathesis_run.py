@@ -18,6 +18,7 @@ from o_http import Cloud
 
 HERE = pathlib.Path(__file__).parent
 SCENE = HERE.parents[3] / "crates/cloud/cloud-core/src/fuzz"
+SCENE_FILES = ["common", "volume_types", "project", "network_policies", "volume_groups"]
 SERVICES = ["identity", "image", "volume", "network", "compute", "placement"]
 # So that no request changes or deletes the administrator's own records.
 IDENTITY = """
@@ -54,7 +55,7 @@ def first_id(body):
 def furnish(cloud):
     """Makes one thing of each kind, by the fuzzer's lines. Returns their ids, by the segment before them in a path."""
     ids = {"project": cloud.project}
-    for line in (IDENTITY + (SCENE / "common.txt").read_text() + (SCENE / "project.txt").read_text()).splitlines():
+    for line in (IDENTITY + "".join((SCENE / f"{name}.txt").read_text() for name in SCENE_FILES)).splitlines():
         if not line or line.startswith("#") or "/agents" in line:
             continue
         call, _, name = line.partition(" => ")
