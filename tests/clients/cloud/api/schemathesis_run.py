@@ -36,6 +36,10 @@ POST /identity/v3/registered_limits {"registered_limits":[{"service_id":"$servic
 POST /identity/v3/limits {"limits":[{"service_id":"$services","project_id":"$projects","resource_name":"k","resource_limit":1}]}
 POST /identity/v3/credentials {"credential":{"user_id":"$users","type":"cert","blob":"k"}}
 """
+METADEFS = """
+POST /image/v2/metadefs/namespaces {"namespace":"k","objects":[{"name":"k"}],"tags":[{"name":"k"}]}
+POST /image/v2/metadefs/namespaces/k/properties {"name":"k","title":"k","type":"string"}
+"""
 CONFIG = """
 [checks]
 enabled = false
@@ -55,7 +59,7 @@ def first_id(body):
 def furnish(cloud):
     """Makes one thing of each kind, by the fuzzer's lines. Returns their ids, by the segment before them in a path."""
     ids = {"project": cloud.project}
-    for line in (IDENTITY + "".join((SCENE / f"{name}.txt").read_text() for name in SCENE_FILES)).splitlines():
+    for line in (IDENTITY + METADEFS + "".join((SCENE / f"{name}.txt").read_text() for name in SCENE_FILES)).splitlines():
         if not line or line.startswith("#") or "/agents" in line:
             continue
         call, _, name = line.partition(" => ")
