@@ -23,7 +23,7 @@ play() {
   sed -n 's/.* changed=\([0-9]*\) .*/\1/p' "$T/play"
 }
 tasks() { grep -c '^    - openstack' "$HERE/$1"; }
-is_empty() { "$PYTHON_TOOLS/api/bin/python" "$HERE/leftovers.py" "$D" "$@"; }
+is_empty() { "$PYTHON_TOOLS/api/bin/python" "$HERE/leftovers.py" "$D"; }
 
 changed=$(play site.yml)
 same "$changed" "$(tasks site.yml)" "tasks that made something"

@@ -23,7 +23,7 @@ os.environ |= {"OS_CLIENT_CONFIG_FILE": str(furnish(folder)), "OS_TEST_TIMEOUT":
 os.environ |= {"OPENSTACKSDK_FUNC_TEST_TIMEOUT": "60", "PATH": f"{pathlib.Path(sys.executable).parent}:{os.environ['PATH']}"}
 add_private_network(folder)
 # The tests share their projects, and one uploads a file of the SDK's repository.
-os.environ["WORKERS"] = "1"
+os.environ.setdefault("WORKERS", "1")
 os.chdir(folder)
 pathlib.Path("CONTRIBUTING.rst").write_text("no guest" * 512)
 # The SDK polls every two seconds.
