@@ -75,11 +75,12 @@ fn begin_image(
         }
     };
     let own = [
-        ("image_type", image_type),
         ("instance_uuid", s.id.as_str()),
         ("user_id", ctx.caller().token.user.as_str()),
         ("base_image_ref", s.image.as_deref().unwrap_or_default()),
     ];
+    // As in Nova, the request may name another type.
+    image.properties.insert("image_type".to_owned(), image_type.to_owned());
     image.properties.extend(metadata);
     image.properties.extend(own.map(|(key, value)| (key.to_owned(), value.to_owned())));
     others::new_image(ctx, state, writer, name, image)

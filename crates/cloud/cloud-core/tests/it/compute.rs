@@ -185,3 +185,12 @@ fn a_volume_of_a_shelved_server_is_in_use() {
     assert_eq!(volume["status"], "in-use");
     assert_eq!(volume["attachments"][0]["serverId"], scene.names["$servers"]);
 }
+
+#[test]
+fn a_request_may_name_the_type_of_its_image() {
+    let mut scene = Scene::default();
+    let action = r#"servers/$servers/action {"createImage":{"name":"i","metadata":{"image_type":"test"}}}"#;
+    let id = call(&mut scene, "POST", action, 202)["image_id"].as_str().unwrap().to_owned();
+    let image = call(&mut scene, "GET@1", &format!("images/{id}/metadata"), 200);
+    assert_eq!(image["metadata"]["image_type"], "test");
+}
