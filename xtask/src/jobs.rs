@@ -78,7 +78,7 @@ const SCRIPTS: &[(&str, &str, Runs, u32, f64)] = &[
     ("cloud/networks", "host", Short, 20, 0.3),
     ("cloud/random_networks", "host", Both, 15, 0.9),
     ("cloud/settings", "cloud", Long, 75, 0.7),
-    ("cloud/tempest", "cloud", Both, 60, 0.6),
+    ("cloud/tempest", "cloud", Both, 40, 0.7),
     ("cloud/tls", "cloud", Short, 15, 0.7),
     ("cloud/tls_renewal", "cloud", Long, 10, 0.2),
     ("cloud/volume_data", "cloud", Long, 40, 0.8),
