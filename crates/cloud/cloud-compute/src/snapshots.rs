@@ -81,8 +81,8 @@ fn begin_image(
     ];
     // As in Nova, the request may name another type.
     image.properties.insert("image_type".to_owned(), image_type.to_owned());
-    image.properties.extend(metadata);
     image.properties.extend(own.map(|(key, value)| (key.to_owned(), value.to_owned())));
+    image.properties.extend(metadata);
     others::new_image(ctx, state, writer, name, image)
 }
 
@@ -110,6 +110,8 @@ pub fn create_backup(ctx: &Ctx<'_>, state: &mut State, s: Server, args: CreateBa
     check(&s, "createBackup", STATES)?;
     level::check(state, "A backup of a server")?;
     hardware::check_snapshot(&s)?;
+    // The rotation finds its images by these.
+    metadata.retain(|key, _| key != "image_type" && key != "instance_uuid");
     metadata.insert("backup_type".to_owned(), backup_type.clone());
     let image = begin_image(ctx, state, &s, &name, "backup", metadata)?;
     let project = ctx.caller().project().unwrap_or_default().to_owned();
