@@ -75,6 +75,9 @@ impl OsdCore {
         };
         slot.pg.handle(&mut ctx, event);
         let removed = slot.pg.state() == pg::PgState::Gone;
+        if removed {
+            self.held.extend(slot.pg.take_held());
+        }
         self.pg_done(pgid, before, effects);
         if removed && self.pgs.get(&pgid).is_some_and(|s| s.gone_at.is_some_and(|t| !s.pg.has_pending(t))) {
             self.pgs.remove(&pgid);

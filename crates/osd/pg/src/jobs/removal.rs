@@ -102,15 +102,12 @@ impl Pg {
         }
     }
 
-    /// The copy takes part in nothing any more.
+    /// The copy takes part in nothing any more. Messages that wait stay for [`Pg::take_held`]: a primary
+    /// that has queried this copy waits until somebody answers.
     fn retire(&mut self, ctx: &mut PgCtx<'_>) {
         self.primary = Primary::default();
         self.waiting_for_active.clear();
         self.jobs.aside.clear();
-        self.release_stalled();
-        for (from, _, msg) in std::mem::take(&mut self.held) {
-            ctx.rooms.arrived_with(from, &msg);
-        }
         self.set_engine_active(ctx, false);
         self.drop_reservations(ctx);
         self.state = PgState::Gone;

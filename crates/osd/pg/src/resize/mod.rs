@@ -29,7 +29,7 @@ impl Pg {
         self.pool.as_ref().map(|p| p.pg_num)
     }
 
-    /// The messages that wait for a newer map. They outlive a split or merge.
+    /// The messages that wait for a newer map. They outlive a split, a merge and the copy's removal.
     pub fn take_held(&mut self) -> Vec<(OsdId, PgMessage)> {
         let pgid = self.pgid;
         self.release_stalled();

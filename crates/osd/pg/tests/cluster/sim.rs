@@ -298,7 +298,12 @@ impl Sim {
                 }
             }
             PgEffect::NeedBudget(request) => self.jobs.budgets[n].enqueue(PGID, request),
-            PgEffect::Gone(_) => self.nodes[n].pg = None,
+            PgEffect::Gone(_) => {
+                let held = self.nodes[n].pg.take().map(|mut pg| pg.take_held());
+                for (from, m) in held.into_iter().flatten() {
+                    self.deliver(from, n, m.epoch, m.body);
+                }
+            }
             PgEffect::StoreFailed(why) => panic!("osd.{n}: {why}"),
             PgEffect::ClusterLog { error, text } => {
                 if self.trace {

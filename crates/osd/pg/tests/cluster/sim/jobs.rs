@@ -2,7 +2,7 @@
 
 use super::{Ask, COLL, Opts, PGID, Sim};
 use objstore::ObjectStore;
-use pg::{Budget, Pacing, PgEvent, PgMsg, Reservations, state};
+use pg::{Budget, ClusterMap, Pacing, PgEvent, PgMsg, Reservations, state};
 use std::time::Duration;
 use types::{HObject, OsdId};
 
@@ -292,6 +292,17 @@ fn a_half_removed_copy_that_is_wanted_again_is_backfilled_without_waiting_for_it
     sim.jobs.set_pacing(|p| p.delete_sleep.any = Duration::ZERO);
     sim.finish();
     assert_eq!(sim.jobs.starts(2).len(), OBJECTS - left);
+}
+
+#[test]
+fn a_query_that_waits_for_its_map_outlives_the_removal() {
+    let mut sim = Sim::half_removed();
+    let primary = sim.map(sim.newest()).placement(PGID.pg).acting_primary.unwrap();
+    let query = PgMsg::QueryInfo(Default::default());
+    sim.deliver(primary, 2, sim.newest().next(), query);
+    sim.jobs.set_pacing(|p| p.delete_sleep.any = Duration::ZERO);
+    sim.until("the end", |sim| sim.nodes[2].pg.is_none());
+    assert!(sim.nodes[2].held.iter().any(|(_, _, msg)| matches!(msg, PgMsg::QueryInfo(_))));
 }
 
 #[test]
