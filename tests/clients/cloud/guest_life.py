@@ -27,7 +27,9 @@ def say(text):
 
 
 def output(*words):
-    return subprocess.run(words, check=True, stdout=subprocess.PIPE, env={**os.environ, "CEPH_CONF": f"{folder}/ceph.conf"}).stdout
+    return subprocess.run(
+        words, check=True, stdout=subprocess.PIPE, env={**os.environ, "CEPH_CONF": f"{folder}/ceph.conf"}
+    ).stdout
 
 
 def compute(method, path, body=None, version="2.93", status=None):
@@ -43,7 +45,12 @@ def act(server, action, then):
 
 
 def await_boot(server):
-    wait("whether the guest has booted", lambda: "is ready" in act(server, {"os-getConsoleOutput": {}}, "ACTIVE")["output"], True, 300)
+    wait(
+        "whether the guest has booted",
+        lambda: "is ready" in act(server, {"os-getConsoleOutput": {}}, "ACTIVE")["output"],
+        True,
+        300,
+    )
 
 
 def boot(**fields):
@@ -97,7 +104,14 @@ tiny = cloud.find("image", "tiny")["id"]
 luks = cloud.ok("POST", TYPES, {"volume_type": {"name": "luks"}})["volume_type"]["id"]
 encryption = {"provider": "luks", "cipher": "aes-xts-plain64", "key_size": 256, "control_location": "front-end"}
 cloud.ok("POST", f"{TYPES}/{luks}/encryption", {"encryption": encryption})
-root = {"source_type": "image", "uuid": tiny, "destination_type": "volume", "volume_size": 1, "volume_type": luks, "boot_index": 0}
+root = {
+    "source_type": "image",
+    "uuid": tiny,
+    "destination_type": "volume",
+    "volume_size": 1,
+    "volume_type": luks,
+    "boot_index": 0,
+}
 one = boot(block_device_mapping_v2=[root])
 data = cloud.ok("POST", VOLUMES, {"volume": {"size": 1, "volume_type": luks}})["volume"]["id"]
 cloud.until("volume", data, "available")

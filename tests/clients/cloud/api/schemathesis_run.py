@@ -53,7 +53,9 @@ response_schema_conformance.enabled = true
 
 def first_id(body):
     things = [body, *(v[0] if isinstance(v, list) and v else v for v in body.values())] if isinstance(body, dict) else []
-    return next((str(t[key]) for t in things if isinstance(t, dict) for key in ["id", "uuid", "alias", "namespace"] if key in t), None)
+    return next(
+        (str(t[key]) for t in things if isinstance(t, dict) for key in ["id", "uuid", "alias", "namespace"] if key in t), None
+    )
 
 
 def furnish(cloud):
@@ -119,7 +121,8 @@ def run(cloud, ids, folder, service, version, selection):
     result = subprocess.run(command, env=environment, cwd=folder, capture_output=True, text=True, check=False)
     operations = [op for item in document["paths"].values() for method, op in item.items() if method != "parameters"]
     typed, cases = sum(op["x-typed"] for op in operations), re.search(r"\d+ generated.*", result.stdout)
-    print(f"-- {service} {document['info']['version']} {' '.join(selection)}: {typed} of {len(operations)} typed; {cases and cases[0]}")
+    title = " ".join([service, document["info"]["version"], *selection])
+    print(f"-- {title}: {typed} of {len(operations)} typed; {cases and cases[0]}")
     if result.returncode:
         print(f"FAILED: {service}\n{result.stdout}{result.stderr}")
     sys.stdout.flush()
@@ -131,9 +134,13 @@ def main():
     cloud, first = Cloud(folder), {"volume": "3.0", "compute": "2.1", "placement": "1.0"}
     (folder / "schemathesis.toml").write_text(CONFIG)
     ids = furnish(cloud)
-    runs = [(service, version) for service in services for version in (["latest", first[service]] if service in first else [None])]
+    runs = [
+        (service, version) for service in services for version in (["latest", first[service]] if service in first else [None])
+    ]
     # Deletions come last, or the other requests would find nothing.
-    results = [run(cloud, ids, folder, *each, [which, "DELETE"]) for which in ["--exclude-method", "--include-method"] for each in runs]
+    results = [
+        run(cloud, ids, folder, *each, [which, "DELETE"]) for which in ["--exclude-method", "--include-method"] for each in runs
+    ]
     sys.exit(not all(results))
 
 

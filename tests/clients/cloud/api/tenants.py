@@ -23,7 +23,10 @@ def furnish(folder):
 
     def login(user, password, **scope):
         auth = {"auth_url": rc["OS_AUTH_URL"], "username": user, "password": password, "user_domain_id": "default"}
-        return {"auth": auth | (scope or {"project_name": user, "project_domain_id": "default"}), "region_name": rc["OS_REGION_NAME"]}
+        return {
+            "auth": auth | (scope or {"project_name": user, "project_domain_id": "default"}),
+            "region_name": rc["OS_REGION_NAME"],
+        }
 
     password = rc["OS_PASSWORD"]
     logins = {"devstack-admin": login("admin", password), "devstack-system-admin": login("admin", password, system_scope="all")}
@@ -36,11 +39,15 @@ def furnish(folder):
         logins[name] = login(user, user)
 
     create(cloud, "/compute/v2.1/flavors", "flavor", name="m1.xlarge", ram=16384, vcpus=8, disk=160)
-    image = cloud.ok("POST", IMAGES, {"name": "cirros-uec", "disk_format": "raw", "container_format": "bare", "visibility": "public"})
+    image = cloud.ok(
+        "POST", IMAGES, {"name": "cirros-uec", "disk_format": "raw", "container_format": "bare", "visibility": "public"}
+    )
     cloud.ok("PUT", f"{IMAGES}/{image['id']}/file", b"no guest" * 131072)
     alias = create(cloud, "/identity/v3/services", "service", type="block-storage", name="cinder")
     url = rc["OS_AUTH_URL"].replace("/identity/v3", "/volume/v3/$(project_id)s")
-    create(cloud, "/identity/v3/endpoints", "endpoint", service_id=alias, interface="public", url=url, region_id=rc["OS_REGION_NAME"])
+    create(
+        cloud, "/identity/v3/endpoints", "endpoint", service_id=alias, interface="public", url=url, region_id=rc["OS_REGION_NAME"]
+    )
     path = pathlib.Path(folder, "tenants.yaml")
     path.write_text(json.dumps({"clouds": logins}))
     return path
@@ -52,8 +59,12 @@ def add_private_network(folder):
     demo = cloud.ok("GET", "/identity/v3/projects?name=demo")["projects"][0]["id"]
     public = cloud.ok("GET", "/network/v2.0/networks?name=public")["networks"][0]["id"]
     network = create(cloud, "/network/v2.0/networks", "network", name="demo", project_id=demo)
-    subnet = create(cloud, "/network/v2.0/subnets", "subnet", network_id=network, project_id=demo, ip_version=4, cidr="10.90.0.0/24")
-    router = create(cloud, "/network/v2.0/routers", "router", name="demo", project_id=demo, external_gateway_info={"network_id": public})
+    subnet = create(
+        cloud, "/network/v2.0/subnets", "subnet", network_id=network, project_id=demo, ip_version=4, cidr="10.90.0.0/24"
+    )
+    router = create(
+        cloud, "/network/v2.0/routers", "router", name="demo", project_id=demo, external_gateway_info={"network_id": public}
+    )
     cloud.ok("PUT", f"/network/v2.0/routers/{router}/add_router_interface", {"subnet_id": subnet})
 
 
