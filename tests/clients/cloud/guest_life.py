@@ -67,7 +67,8 @@ def shell(server, command):
     """The output of a command in the shell of the guest's serial console."""
     console = compute("POST", f"/{server}/remote-consoles", {"remote_console": {"protocol": "serial", "type": "serial"}})
     url = urllib.parse.urlparse(console["remote_console"]["url"])
-    upgrade = "Connection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n"
+    upgrade = "Connection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\n"
+    upgrade += "Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n"
 
     def connect():
         line = socket.create_connection((url.hostname, url.port), LIMIT).makefile("rwb")
