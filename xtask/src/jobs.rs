@@ -377,7 +377,7 @@ fn long() -> anyhow::Result<Vec<Job>> {
         seeds("rbd-migration", "client", "xtask test rbd-core -- migration::", 100)
             .after(&["packages", "build"])
             .env("MIGRATION_SEEDS", "8"),
-        seeds("hostile-requests", "cloud", "xtask test cloud-core -- routes::", 120)
+        seeds("hostile-requests", "cloud", "xtask test cloud-core -- routes:: scoped_roles::", 180)
             .after(&["packages", "build"])
             .env("LOLIGO_LONG", "1"),
     ]);
