@@ -13,6 +13,7 @@ import re
 import subprocess
 import sys
 import time
+import urllib.parse
 
 from o_http import Cloud
 
@@ -98,7 +99,7 @@ def parameters(cloud, ids, service, template, headers):
                 value = ids.get(f"{service}-{before}") or ids.get(before)
                 value = value or first_id(cloud.ask("GET", "/".join(path), None, headers)[1]) or "k"
             segment = values[name] = value
-        path.append(segment.replace(" ", "%20"))
+        path.append(urllib.parse.quote(segment, safe=""))
     return values
 
 
