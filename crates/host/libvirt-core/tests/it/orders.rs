@@ -59,7 +59,9 @@ impl World {
     fn insist(&mut self, order: Order) -> Result<Outcome, Fault> {
         for _ in 0..100 {
             match self.ask(order.clone()) {
-                Err(Fault::Late | Fault::Lost | Fault::Kept(_)) => {}
+                // Some orders do not wait for the connection. This one does.
+                Err(Fault::Lost) => drop(self.ask(Order::Observe)),
+                Err(Fault::Late | Fault::Kept(_)) => {}
                 Err(fault) if fault.is(ErrorNumber::SYSTEM_ERROR) => {}
                 other => return other,
             }
