@@ -50,10 +50,10 @@ pub fn console(folder: &Folder, server: Uuid) -> std::io::Result<String> {
     Ok(String::from_utf8_lossy(&bytes[bytes.len().saturating_sub(REPLY_BYTES)..]).into_owned())
 }
 
-/// All lines without a number.
+/// All lines without a number. As in Nova, the empty text after a last newline counts as a line.
 fn last_lines(text: &str, lines: Option<u32>) -> String {
-    let all: Vec<&str> = text.split_inclusive('\n').collect();
-    all[lines.map_or(0, |lines| all.len().saturating_sub(lines as usize))..].concat()
+    let all: Vec<&str> = text.split('\n').collect();
+    all[lines.map_or(0, |lines| all.len().saturating_sub(lines as usize))..].join("\n")
 }
 
 /// The longest end of a text that has at most so many bytes in JSON. The guest chooses the characters.
@@ -107,6 +107,9 @@ mod tests {
         assert_eq!(of(id.to_string(), Some(2)), Ok("two\nthree".into()));
         assert_eq!(of(id.to_string(), None), Ok("one\ntwo\nthree".into()));
         assert!(of(format!("../servers/{id}"), None).is_err());
+        std::fs::write(folder.console(id), "one\ntwo\nthree\n").unwrap();
+        assert_eq!(of(id.to_string(), Some(3)), Ok("two\nthree\n".into()));
+        assert_eq!(of(id.to_string(), Some(0)), Ok("".into()));
         for byte in [0, b'"', b'a', 0xff] {
             std::fs::write(folder.console(id), [byte; 1000]).unwrap();
             let json = of(id.to_string(), None).unwrap().to_string();
