@@ -76,7 +76,10 @@ fn add_extra_options(reply: &mut Message, port: &Port) {
     for option in extra_options(port) {
         let Ok(code) = u8::try_from(option.code).map(OptionCode::from) else { continue };
         if option.code == NEXT_SERVER {
-            reply.set_siaddr(first_address(option).unwrap_or(Ipv4Addr::UNSPECIFIED));
+            match <[u8; 16]>::try_from(&option.data[..]) {
+                Ok(octets) => reply.set_sname_str(core::net::Ipv6Addr::from(octets).to_string()),
+                Err(_) => reply.set_siaddr(first_address(option).unwrap_or(Ipv4Addr::UNSPECIFIED)),
+            };
             continue;
         }
         reply.opts_mut().remove(code);
@@ -348,6 +351,10 @@ mod tests {
             assert_eq!(m.opts().get((&option).into()), Some(&option));
         }
         assert_eq!((m.siaddr(), m.opts().get(OptionCode::Hostname)), (Ipv4Addr::new(10, 0, 0, 7), None));
+        ports[0].dhcp_options =
+            vec![dhcp_options::encode("server-ip-address", "2001:db8::7", false).unwrap()];
+        let (_, m) = told(&network, &ports, &samples()[0]).unwrap();
+        assert_eq!(m.sname().and_then(|name| name.split(|b| *b == 0).next()), Some(&b"2001:db8::7"[..]));
     }
 
     #[test]

@@ -3,14 +3,14 @@
 //! The cloud encodes them, so a host never parses a user's text, and text is sent as it is.
 
 use crate::plan::ExtraOption;
-use core::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use core::net::{Ipv4Addr, Ipv6Addr};
 use ipnet::Ipv4Net;
 
 /// The code of DHCPv4's option for the default router.
 pub const ROUTER: u16 = 3;
 /// That for the routes of RFC 3442.
 pub const CLASSLESS_ROUTES: u16 = 121;
-/// dnsmasq's code for `siaddr`, which is a field of the header.
+/// dnsmasq's code for `siaddr`, which is a field of the header. An IPv6 address goes into `sname`, as text.
 pub const NEXT_SERVER: u16 = 255;
 
 #[derive(Clone, Copy)]
@@ -143,8 +143,8 @@ fn data(format: Format, value: &str, is_v6: bool) -> Option<Vec<u8>> {
             let pair = |pair: &[&str]| Some(route(pair[0].parse().ok()?, pair.get(1)?.parse().ok()?));
             Some(words.chunks(2).map(pair).collect::<Option<Vec<_>>>()?.concat())
         }
-        // Tempest sends an IPv6 address here. The header has no room for one.
-        NextServer => value.parse::<IpAddr>().ok().map(|_| address(value, false).unwrap_or_default()),
+        // Tempest wants an IPv6 address to be accepted here.
+        NextServer => address(value, false).or_else(|| address(value, true)),
         Guessed => {
             let byte = |text: &str| u8::from_str_radix(text, 16).ok().filter(|_| text.len() == 2);
             let hex = || value.split(':').map(byte).collect::<Option<Vec<u8>>>().filter(|all| all.len() > 1);
