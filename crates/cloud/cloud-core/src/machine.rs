@@ -406,7 +406,10 @@ impl Cloud {
             let body = serde_json::json!({"message": says, "code": "404 Not Found", "title": "Not Found"});
             return Ok(Outcome::Answer(Answer::json(404, &body)));
         }
-        let found = find(service.routes, request.method, path);
+        // Access rules see the path as it came.
+        let completed = if service.kind == volume::SERVICE.kind { volume::with_project(path) } else { None };
+        let routed = completed.as_deref().unwrap_or(path);
+        let found = find(service.routes, request.method, routed);
         let mut ctx = Ctx {
             now,
             request,
@@ -424,7 +427,7 @@ impl Cloud {
             return Ok(Outcome::Answer(Answer::json(200, &openapi::document(service, &ctx.root, version))));
         }
         if !matches!(found, Found::Route(..))
-            && let Some(fault) = service::absent(service, path)
+            && let Some(fault) = service::absent(service, routed)
         {
             admit(&ctx, &self.state, &mut self.rates, ask, (service, path))?;
             return Err(fault.into());
@@ -459,7 +462,10 @@ impl Cloud {
         if let May::Rule(rule, target) = route.entry.may {
             ctx.caller = Some(admit(&ctx, &self.state, &mut self.rates, ask, (service, path))?);
             alias.iter().try_for_each(|alias| alias.check(ctx.caller().project()))?;
-            let target = target(&ctx, &self.state);
+            let mut target = target(&ctx, &self.state);
+            if completed.is_some() {
+                target.project = ctx.caller().project().map(str::to_owned);
+            }
             // (At identity a reader changes things of his own: password, tokens, credentials.)
             let is_barred = service.kind != identity::SERVICE.kind
                 && ctx.here.options.roles.bars(ctx.caller(), is_change);

@@ -64,6 +64,7 @@ pub use groups::progress::follow_groups;
 pub use kinds::begin;
 pub use metrics::GAUGES;
 pub use reimage::{begin_reimage, check_reimage};
+pub use routes::with_project;
 pub use server_snapshots::{delete_snapshot_of, snapshot_for};
 pub use servers::{
     Access, Disk, Readiness, access, attached, begin_detaching, connect, create_for, detach, of_server,

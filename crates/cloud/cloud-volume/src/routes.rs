@@ -14,6 +14,16 @@ use cloud_state::{Ctx, Reply, State};
 use http_core::Method::{self, Delete, Get, Post, Put};
 use http_core::Route;
 
+/// The path as the routes have it, if this one leaves out the project's id (3.67). Like Cinder, this takes
+/// such a path in any microversion. The id is a filler: the request's target is the caller's project.
+pub fn with_project(path: &str) -> Option<String> {
+    let rest = path.strip_prefix("/v3/")?;
+    let collection = rest.split('/').next();
+    let patterns = ROUTES.iter().map(|route| route.path).chain(ABSENT.iter().map(|(path, _)| *path));
+    let mut below_project = patterns.filter_map(|pattern| pattern.strip_prefix("/v3/{project_id}/"));
+    below_project.any(|rest| rest.split('/').next() == collection).then(|| format!("/v3/-/{rest}"))
+}
+
 /// The project that the path names.
 fn named(ctx: &Ctx<'_>, _: &State) -> Target {
     Target { project: Some(ctx.param("project_id").to_owned()), ..Target::default() }
@@ -198,8 +208,6 @@ pub const ROUTES: &[Route<Entry>] = &[
     route!(Post, "/v3/{project_id}/group_snapshots/{group_snapshot_id}/action", OWN, group_snapshots::reset_status where 19..),
 ];
 
-const NO_PROJECT: &str = "volume paths without a project's id";
-
 /// What Cinder has besides.
 pub const ABSENT: &[Absent] = &[
     ("/v3/{project_id}/consistencygroups", "consistency groups"),
@@ -208,16 +216,6 @@ pub const ABSENT: &[Absent] = &[
     ("/v3/{project_id}/clusters", "clusters of services"),
     ("/v3/{project_id}/workers", "the clean-up of workers"),
     ("/v3/{project_id}/os-hosts", "changes of hosts"),
-    ("/v3/volumes", NO_PROJECT),
-    ("/v3/snapshots", NO_PROJECT),
-    ("/v3/backups", NO_PROJECT),
-    ("/v3/attachments", NO_PROJECT),
-    ("/v3/types", NO_PROJECT),
-    ("/v3/groups", NO_PROJECT),
-    ("/v3/group_types", NO_PROJECT),
-    ("/v3/group_snapshots", NO_PROJECT),
-    ("/v3/limits", NO_PROJECT),
-    ("/v3/messages", NO_PROJECT),
 ];
 
 #[cfg(test)]
