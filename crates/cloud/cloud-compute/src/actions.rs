@@ -133,12 +133,8 @@ pub fn act(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         }
         .into());
     };
-    let (rule, grants) = action.rule;
     let target = Target { project: Some(s.project.clone()), user: Some(s.user.clone()), ..Target::default() };
-    if !grants.iter().any(|grant| grant.allows(ctx.caller(), &target)) {
-        let says = format!("Policy doesn't allow os_compute_api:{rule} to be performed.");
-        return Err(Fault::forbidden(says).into());
-    }
+    rule::enforce(ctx, action.rule, &target)?;
     if action.when_locked == WhenLocked::Refused {
         check_lock(ctx, &s)?;
     }

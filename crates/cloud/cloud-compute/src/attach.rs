@@ -3,9 +3,10 @@
 use crate::action_steps::check;
 use crate::common::{check_lock, find};
 use crate::others::{self, Origin, VolumeRequest};
-use crate::{hardware, history, input};
+use crate::{hardware, history, input, policy};
 use cloud_api::compute::create::{NetworkRequest, Networks};
 use cloud_state::compute::{Disk, Nic, Plug, Server, Source, VmState};
+use cloud_state::rights::Target;
 use cloud_state::{Ctx, Reply, State, When};
 use http_core::{Answer, Fault, Fields};
 use serde_json::{Value, json};
@@ -112,6 +113,7 @@ pub fn attach(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     Ok(Answer::json(200, &json!({"volumeAttachment": shown})))
 }
 /// `PUT /servers/{server_id}/os-volume_attachments/{volume_id}`: whether it goes with the server, from 2.85.
+/// Any other request is for a swap.
 pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let (mut s, id) = (find(ctx, state)?.clone(), ctx.param("volume_id"));
     check_lock(ctx, &s)?;
@@ -120,12 +122,22 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let new = f.need_text("volumeId", 1..=255)?;
     let flag = input::flag(f, "delete_on_termination")?;
     if new != id || !ctx.is_from(85) {
-        return Err(Fault::absent(
-            "a swap of volumes (a retype moves an attached volume to another backend)",
-        )
-        .into());
+        policy::enforce(ctx, policy::VOLUMES_ATTACHMENTS_SWAP, &Target::default())?;
+        cloud_volume::check_swap(ctx, state, &s.id, id, new)?;
+        let what = "a swap of volumes (a retype moves an attached volume to another backend)";
+        return Err(Fault::absent(what).into());
     }
+    input::only(f, &["volumeId", "delete_on_termination", "id", "serverId", "device", "tag"])?;
     let disk = s.disks.iter_mut().find(|d| d.volume() == Some(id)).ok_or_else(|| missing(id))?;
+    let fixed = [
+        ("id", json!(id)),
+        ("serverId", json!(s.id)),
+        ("device", json!(format!("/dev/{}", disk.target))),
+        ("tag", json!(disk.tag)),
+    ];
+    if let Some((name, _)) = fixed.iter().find(|(name, old)| body.get(*name).is_some_and(|new| new != old)) {
+        return Err(Fault::bad_request(format!("The {name} property is not mutable")).into());
+    }
     if let (Source::Volume { dies, .. }, Some(flag)) = (&mut disk.source, flag) {
         *dies = flag;
     }

@@ -3,12 +3,22 @@
 //! `common::find` checks a server's owner: another project's is not there (404). So most rules only say who
 //! may ask at all.
 
+use cloud_state::Ctx;
 use cloud_state::rights::Grant::{self, Admin, InProject, Token};
-use cloud_state::rights::Rule;
+use cloud_state::rights::{Rule, Target};
+use http_core::Fault;
 
 const ADMIN: &[Grant] = &[Admin];
 const ANY: &[Grant] = &[Token];
 const OWN: &[Grant] = &[Admin, InProject];
+
+/// Checks a rule that depends on the request's body, so that no route can name it.
+pub fn enforce(ctx: &Ctx<'_>, (name, grants): Rule, target: &Target) -> Result<(), Fault> {
+    if grants.iter().any(|grant| grant.allows(ctx.caller(), target)) {
+        return Ok(());
+    }
+    Err(Fault::forbidden(format!("Policy doesn't allow os_compute_api:{name} to be performed.")))
+}
 
 /// Declares each rule as a constant, and [`RULES`] with all of them.
 macro_rules! rules {
@@ -78,6 +88,7 @@ rules! {
     SERVERS_MIGRATIONS_SHOW = "servers:migrations:show", ADMIN;
     SERVERS_MIGRATIONS_FORCE_COMPLETE = "servers:migrations:force_complete", ADMIN;
     SERVERS_MIGRATIONS_DELETE = "servers:migrations:delete", ADMIN;
+    VOLUMES_ATTACHMENTS_SWAP = "os-volumes-attachments:swap", ADMIN;
     SERVER_DIAGNOSTICS = "os-server-diagnostics", ADMIN;
     // Actions of servers (`actions.rs`). The target is the server's project.
     SERVERS_START = "servers:start", OWN;
@@ -132,7 +143,8 @@ mod tests {
             May::Rule(name, _) => Some(name),
             May::Everybody => None,
         });
-        let used: BTreeSet<&str> = of_routes.chain(actions::rules()).collect();
+        let used: BTreeSet<&str> =
+            of_routes.chain(actions::rules()).chain([VOLUMES_ATTACHMENTS_SWAP.0]).collect();
         assert_eq!(RULES.iter().map(|(name, _)| *name).collect::<BTreeSet<_>>(), used);
         let open = ROUTES.iter().filter(|r| matches!(r.entry.may, May::Everybody)).map(|r| r.path);
         let mut open: Vec<&str> = open.collect();

@@ -67,8 +67,8 @@ pub use reimage::{begin_reimage, check_reimage};
 pub use routes::with_project;
 pub use server_snapshots::{delete_snapshot_of, snapshot_for};
 pub use servers::{
-    Access, Disk, Readiness, access, attached, begin_detaching, connect, create_for, detach, of_server,
-    readiness, reserve, set_device,
+    Access, Disk, Readiness, access, attached, begin_detaching, check_swap, connect, create_for, detach,
+    of_server, readiness, reserve, set_device,
 };
 pub use volumes::Wanted;
 

@@ -114,6 +114,25 @@ pub fn reserve(
     settle(&mut state.volume, ctx.now.into(), &v.id);
     Ok(id)
 }
+/// Nova's checks of a request to swap a server's volume `old` for `new`.
+pub fn check_swap(ctx: &Ctx<'_>, state: &State, server: &str, old: &str, new: &str) -> Result<(), Fault> {
+    let old = find::volume(ctx, state, old)?;
+    // This id is in the body, so it gets 400.
+    let new = find::volume(ctx, state, new).map_err(|fault| Fault::bad_request(fault.message))?;
+    let attachments = |v: &Volume| state.volume.attachments.by(AttachmentsBy::Volume(&v.id));
+    let why = if !attachments(old).any(|a| a.server.as_deref() == Some(server)) {
+        "Old volume is attached to a different instance."
+    } else if attachments(new).next().is_some() {
+        "New volume must be detached in order to swap."
+    } else if new.size < old.size {
+        "New volume must be the same size or larger."
+    } else if attachments(old).filter(|a| a.mode.as_deref() != Some("ro")).count() > 1 {
+        "A volume with more than one read-write attachment cannot be swapped."
+    } else {
+        return Ok(());
+    };
+    Err(Fault::bad_request(format!("Invalid volume: {why}")))
+}
 /// Makes a volume for a server (`block_device_mapping_v2`), within the project's limits, and keeps it for it.
 pub fn create_for(
     ctx: &Ctx<'_>,
