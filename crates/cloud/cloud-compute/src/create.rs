@@ -284,7 +284,9 @@ fn disks(ctx: &Ctx<'_>, state: &mut State, plan: &Plan, s: &mut Server) -> Resul
         let (target, id) = (target(), ctx.new_uuid());
         let (volume, attachment) = others::reserve(ctx, state, &s.id, &request, &target).map_err(named)?;
         let is_bootable = state.volume.volumes.get(&volume).is_some_and(|v| v.bootable);
-        if m.boot == Some(0) && matches!(m.origin, Origin::Volume(_)) && !is_bootable {
+        // Nova looks at the flag only if the request names no image.
+        if m.boot == Some(0) && matches!(m.origin, Origin::Volume(_)) && !is_bootable && plan.image.is_none()
+        {
             return Err(Fault::bad_request(format!("Block Device {volume} is not bootable.")).into());
         }
         add(s, Source::Volume { volume, attachment, dies: m.dies }, m.tag.clone(), target, id);
