@@ -100,6 +100,20 @@ fn an_external_network_can_be_kept_for_single_projects() {
 }
 
 #[test]
+fn a_deleted_project_is_the_target_of_no_policy() {
+    let script = format!(
+        r#"admin 201 POST networks {{"network":{{"project_id":"another"}}}} => outside
+        admin 201 {} => grant
+        stranger 200 GET networks/$outside
+        admin 204 DELETE /identity/v3/projects/^project
+        admin 404 GET rbac-policies/$grant
+        member 404 GET networks/$outside"#,
+        share("network", "$outside", "external", "^project"),
+    );
+    play(&mut Scene::default(), &script);
+}
+
+#[test]
 fn a_ports_policy_goes_before_its_networks_and_an_imposed_one_stays() {
     let s = &mut Scene::default();
     let limits = |s: &Scene| {

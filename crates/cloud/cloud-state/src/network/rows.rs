@@ -3,7 +3,7 @@
 use super::forwarding::PortForwarding;
 use super::meta::Meta;
 use super::qos::QosPolicy;
-use super::rbac::{Access, RbacBy, RbacPolicy};
+use super::rbac::{RbacBy, RbacPolicy};
 use super::topology::Topology;
 use crate::feed::{Generations, Topic};
 use crate::index::{Entries, IndexKey};
@@ -54,13 +54,11 @@ crate::table::tables! {
 }
 
 impl Tables {
-    /// A project is deleted, so nothing is shared with it any more. Its resources stay, as with stock, and so
-    /// do the policies that make a network external.
+    /// A project is deleted, so nothing is shared with it any more. Its resources stay, as with stock, and
+    /// other projects may use them by its policies. A network that was external for it alone stays external
+    /// for nobody: its routers may still have their gateways there.
     pub fn drop_project(&mut self, project: &str) {
-        let shared = self.rbac.by(RbacBy::Target(project)).filter(|policy| policy.access == Access::Shared);
-        for id in shared.map(Row::key).collect::<Vec<_>>() {
-            self.rbac.remove(&id);
-        }
+        self.rbac.remove_by(RbacBy::Target(project));
         self.topologies.remove(project);
     }
 }
