@@ -8,7 +8,8 @@ use crate::ids::uuid;
 use crate::input::{self, bad, fault, switch};
 use crate::lists::{self, Kind};
 use crate::{quotas, rule_match, sharing};
-use cloud_state::network::{Group, GroupRule, GroupsBy, Meta, PortsBy, RulesBy, Tables};
+use cloud_state::compute::Server;
+use cloud_state::network::{Group, GroupRule, GroupsBy, Meta, Port, PortsBy, RulesBy, Tables};
 use cloud_state::vault::mac;
 use cloud_state::{Ctx, Reply, State};
 use http_core::{Answer, Fault, Fields};
@@ -266,8 +267,17 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         let says = "Insufficient rights for removing default security group.";
         return Err(fault(409, "SecurityGroupCannotRemoveDefault", says).into());
     }
-    if all.ports.by(PortsBy::Group(id)).next().is_some() {
+    // A port that goes with a deleted server holds no group: clients do not wait for the host. Without the
+    // group it only lets less through.
+    let servers = &state.compute.servers;
+    let is_going = |p: &Port| p.of_server && servers.get(&p.device).is_some_and(Server::is_going);
+    if !all.ports.by(PortsBy::Group(id)).all(is_going) {
         return Err(fault(409, "SecurityGroupInUse", format!("Security Group {id} in use.")).into());
+    }
+    for mut p in all.ports.by(PortsBy::Group(id)).cloned().collect::<Vec<_>>() {
+        p.groups.retain(|g| g != id);
+        p.meta.touch(ctx.now);
+        all.ports.put(p);
     }
     // (A rule that let this group in lets nobody in: it goes, too.)
     let with = rules(all, id).chain(all.rules.by(RulesBy::Remote(id))).map(|r| r.id.clone());

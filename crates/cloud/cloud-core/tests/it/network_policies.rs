@@ -114,6 +114,27 @@ fn a_deleted_project_is_the_target_of_no_policy() {
 }
 
 #[test]
+fn a_group_is_not_held_by_a_server_that_is_being_deleted() {
+    let s = &mut Scene::default();
+    let script = r#"member 201 POST security-groups {"security_group":{"name":"a"}} => first
+        member 201 POST security-groups {"security_group":{"name":"b"}} => second
+        member 201 POST ports {"port":{"network_id":"$networks","security_groups":["$second"]}} => kept-port
+        member 202 POST /compute/v2.1/servers {"server":{"name":"s","flavorRef":"$flavors","imageRef":"$images","networks":[{"uuid":"$networks"},{"port":"$kept-port"}],"security_groups":[{"name":"a"}]}} => going
+        member 409 DELETE security-groups/$first"#;
+    play(s, script);
+    s.has_agent = false;
+    let script = "member 204 DELETE /compute/v2.1/servers/$going
+        member 204 DELETE security-groups/$first
+        member 409 DELETE security-groups/$second
+        member 200 GET ports?device_id=$going&security_groups=$first";
+    assert_eq!(play(s, script)["ports"], serde_json::json!([]));
+    assert_eq!(
+        play(s, "member 200 GET /compute/v2.1/servers/$going")["server"]["OS-EXT-STS:task_state"],
+        "deleting"
+    );
+}
+
+#[test]
 fn a_ports_policy_goes_before_its_networks_and_an_imposed_one_stays() {
     let s = &mut Scene::default();
     let limits = |s: &Scene| {
