@@ -323,8 +323,8 @@ pub fn remove(all: &mut Tables, eye: &Eye, id: &str) -> Result<(), Fault> {
 fn interface(r: &Router, p: &Port) -> Answer {
     let subnets: Vec<&str> = p.ips.iter().map(|f| f.subnet.as_str()).collect();
     let body = json!({
-        "id": r.id, "tenant_id": r.project, "port_id": p.id, "network_id": p.network,
-        "subnet_id": subnets.last(), "subnet_ids": subnets,
+        "id": r.id, "project_id": r.project, "tenant_id": r.project, "port_id": p.id,
+        "network_id": p.network, "subnet_id": subnets.last(), "subnet_ids": subnets,
     });
     Answer::json(200, &body)
 }

@@ -26,8 +26,10 @@ fn ok(w: &mut World, token: &str, method: &str, target: &str, body: Value) -> Va
     answer.value()
 }
 
-/// Fields that stock leaves out when they are null, and those of an extension that it ran without.
+/// Fields that stock leaves out when they are null, those of an extension that it ran without, and the
+/// project of a router's interface, which today's SDK looks for.
 const MORE: &[&str] = &[
+    ".project_id is one too many",
     ".subnetpool.address_scope_id is one too many",
     ".subnetpool.default_quota is one too many",
     ".floatingip.port_forwardings is one too many",
