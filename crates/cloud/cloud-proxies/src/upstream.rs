@@ -44,6 +44,12 @@ fn as_novas(halt: Halt) -> Halt {
     Fault::new(status, fault.message).into()
 }
 
+/// The other service lacks the route, or has one of another sort. That is our fault, not the caller's.
+fn no_route(request: &Request) -> Halt {
+    Fault::new(500, format!("The proxy finds no route for {} {}.", request.method.name(), request.path))
+        .into()
+}
+
 /// A response's body.
 pub struct Body(Value);
 
@@ -109,7 +115,7 @@ impl Call {
         (request.id, request.host) = (ctx.request.id.clone(), ctx.request.host.clone());
         request.dice = ctx.random();
         let Found::Route(route, params) = find(service.routes, request.method, &request.path) else {
-            unreachable!("{} has no route {}", service.kind, request.path)
+            return Err(no_route(&request));
         };
         let inner = Ctx {
             request: &request,
@@ -133,7 +139,7 @@ impl Call {
     pub fn read(self, ctx: &Ctx<'_>, state: &State) -> Result<Body, Halt> {
         self.run(ctx, state, |ctx, run| match run {
             Run::Read(read) => read(ctx, state),
-            _ => unreachable!("{} does not only read", ctx.request.path),
+            _ => Err(no_route(ctx.request)),
         })
     }
 
@@ -142,7 +148,7 @@ impl Call {
         let mut next = state.clone();
         let body = self.run(ctx, state, |ctx, run| match run {
             Run::Change(change) => change(ctx, &mut next),
-            _ => unreachable!("{} is no change", ctx.request.path),
+            _ => Err(no_route(ctx.request)),
         })?;
         *state = next;
         Ok(body)
