@@ -292,7 +292,7 @@ fn write_root(ctx: &Ctx<'_>, state: &State, s: &Server, id: &str, image: &Image)
     }
     let volume = s.volumes().next().unwrap_or_default();
     if ctx.is_from(93) {
-        crate::level::check(state, "A rebuild of a server's root volume")?;
+        state.check_level(CloudLevel::V2, "a rebuild of a server's root volume")?;
         return Ok(vec![Step::Reimage(others::check_reimage(ctx, state, volume, id)?), Step::Volumes]);
     }
     if others::volume_image(state, volume).get("image_id").is_none_or(|first| first != id) {
@@ -435,7 +435,7 @@ fn known_host(state: &State, host: Option<String>) -> Result<Option<String>, Fau
     }
 }
 fn migrate_live(ctx: &Ctx<'_>, state: &mut State, s: Server, args: MigrateLive) -> Result<Accepted, Halt> {
-    moves::check_level(state)?;
+    state.check_level(CloudLevel::V2, "live migration")?;
     if s.task.is_some() {
         let task = s.task_state().map_or("late", TaskState::word);
         let says = format!("Cannot 'os-migrateLive' instance {} while it is in task_state {task}", s.id);

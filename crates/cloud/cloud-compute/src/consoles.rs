@@ -39,8 +39,8 @@ fn open(ctx: &Ctx<'_>, state: &mut State, s: &Server, request: ConsoleRequest) -
     let ConsoleRequest { protocol, kind } = request;
     let is_serial = (protocol, kind.as_str()) == (ConsoleProtocol::Serial, SERIAL);
     // An older agent would open VNC for its token.
-    if is_serial && state.level() < CloudLevel::V2 {
-        return Err(Fault::conflict("Serial consoles need format level 2: finalize the upgrade first."));
+    if is_serial {
+        state.check_level(CloudLevel::V2, "serial consoles")?;
     }
     if !is_serial && (protocol, kind.as_str()) != (ConsoleProtocol::Vnc, "novnc") {
         return Err(Fault::bad_request(format!("Unavailable console type {kind}.")));

@@ -2,7 +2,7 @@
 
 use crate::action_steps::check;
 use crate::common::{self, find};
-use crate::{history, level, others};
+use crate::{history, others};
 use cloud_api::compute::actions::NoArguments;
 use cloud_api::compute::diagnostics::{
     CpuDetails, Details, Diagnostics, DiskDetails, MemoryDetails, NicDetails,
@@ -13,6 +13,7 @@ use cloud_state::{Ctx, Halt, State, When};
 use host_state::diagnostics::{Counters, Figures};
 use host_state::{About, Power};
 use http_core::Fault;
+use levels::CloudLevel;
 use std::collections::BTreeMap;
 
 /// Nova's suffixes before 2.48, each with libvirt's name.
@@ -120,7 +121,7 @@ pub fn crash_dump(ctx: &Ctx<'_>, state: &mut State, s: Server, _: NoArguments) -
     use VmState::{Active, Error, Paused, Rescued, Resized};
     const ACTION: &str = "trigger_crash_dump";
     check(&s, ACTION, &[Active, Paused, Rescued, Resized, Error])?;
-    level::check(state, "A crash dump")?;
+    state.check_level(CloudLevel::V2, "a crash dump")?;
     common::ask(ctx, s.host.as_deref().unwrap_or_default(), &s.id, About::CrashDump)?;
     let action = history::begin(ctx, state, &s, ACTION);
     history::end(state, &action, ctx.now.into(), None);

@@ -8,6 +8,7 @@ use cloud_state::compute::{
 use cloud_state::network::RoutersBy;
 use cloud_state::{Ctx, State, When};
 use http_core::Fault;
+use levels::CloudLevel;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -94,7 +95,7 @@ fn progress(state: &State, host: &Host, m: &Migration) -> DrainProgress {
 
 /// Disables a host, and begins to move each of its servers that can move and has had no try.
 pub fn drain(ctx: &Ctx<'_>, state: &mut State, name: &str, since: Option<u32>) -> Result<DrainReport, Fault> {
-    moves::check_level(state)?;
+    state.check_level(CloudLevel::V2, "live migration")?;
     let host = set_enabled(state, name, false, When::from(ctx.now))?;
     let all = &state.compute;
     let since = since.unwrap_or_else(|| all.numbers.get("migration").map_or(0, |n| n.last));

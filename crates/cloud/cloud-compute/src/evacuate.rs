@@ -50,9 +50,7 @@ pub fn evacuate(
     if source.is_up() {
         return refuse(format!("Compute service of {} is still in use.", source.name));
     }
-    if state.level() < CloudLevel::V2 {
-        return Err(Fault::conflict("An evacuation needs format level 2: finalize the upgrade.").into());
-    }
+    state.check_level(CloudLevel::V2, "an evacuation")?;
     // Before 2.29 a host that is named passes the scheduler by.
     let is_forced = args.host.is_some() && args.force.unwrap_or(!ctx.is_from(29));
     let need = if is_forced { Need { specs: Vec::new(), ..Need::of(&s.size) } } else { need(state, &s) };

@@ -142,11 +142,7 @@ pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
 pub fn uptime(ctx: &Ctx<'_>, state: &State) -> Result<Success<UptimeResponse>, Halt> {
     let h = find(ctx, state)?;
     // An older agent cannot read the question.
-    if state.level() < CloudLevel::V2 {
-        return Err(
-            Fault::conflict("A host's uptime needs format level 2: finalize the upgrade first.").into()
-        );
-    }
+    state.check_level(CloudLevel::V2, "a host's uptime")?;
     if !h.is_up() {
         return Err(Fault::bad_request(format!("Compute service of {} is unavailable.", h.name)).into());
     }

@@ -3,16 +3,8 @@
 
 use cloud_state::{Ctx, Reply, State};
 use http_core::{Answer, Fault};
-use levels::{CloudLevel, Status};
+use levels::Status;
 use serde_json::json;
-
-/// Refuses something that needs level 2 while an upgrade can still be rolled back.
-pub fn check(state: &State, what: &str) -> Result<(), Fault> {
-    if state.level() < CloudLevel::V2 {
-        return Err(Fault::conflict(format!("{what} needs format level 2: finalize the upgrade first.")));
-    }
-    Ok(())
-}
 
 fn status(ctx: &Ctx<'_>, state: &State) -> Status {
     let (announced, view) = (&ctx.here.announced, &ctx.here.members);

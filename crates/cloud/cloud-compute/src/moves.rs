@@ -8,15 +8,9 @@ use cloud_state::compute::{
 use cloud_state::{Ctx, State, When};
 use host_state::Power;
 use host_state::hardware::CpuModel;
-use http_core::Fault;
 
 /// Of a host's CPU features, those that say whether it emulates. They matter to every guest.
 const ACCELERATORS: [&str; 2] = ["kvm", "tcg"];
-
-/// Refuses while an upgrade can still be rolled back.
-pub fn check_level(state: &State) -> Result<(), Fault> {
-    crate::level::check(state, "Live migration")
-}
 
 /// What a server needs of another host than its own.
 pub fn elsewhere(state: &State, s: &Server, host: Option<String>) -> Need {

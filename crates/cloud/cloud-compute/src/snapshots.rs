@@ -4,7 +4,7 @@
 //! an empty image that lists them. `image_volumes` makes volumes of that list again.
 
 use crate::action_steps::{begin, check, root};
-use crate::{common, guest, hardware, level, others};
+use crate::{common, guest, hardware, others};
 use cloud_api::Accepted;
 use cloud_api::compute::actions::{CreateBackup, CreateImage, CreateImageResponse};
 use cloud_image::{Writer, of_servers};
@@ -12,6 +12,7 @@ use cloud_state::compute::{GuestRecord, ImageProperties, Plug, Server, Source, S
 use cloud_state::table::Row;
 use cloud_state::{Ctx, Halt, State};
 use http_core::Fault;
+use levels::CloudLevel;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -26,7 +27,7 @@ fn snapshot_volumes(
     s: &Server,
     name: &str,
 ) -> Result<(Vec<String>, ImageProperties), Halt> {
-    level::check(state, "An image of a server that starts from a volume")?;
+    state.check_level(CloudLevel::V2, "an image of a server that starts from a volume")?;
     let (mut snapshots, mut mappings, mut boot_indexes) = (Vec::new(), Vec::new(), 0..);
     for (n, d) in s.disks.iter().enumerate().filter(|(_, d)| !matches!(d.plug, Plug::Leaving(_))) {
         let Source::Volume { volume, dies, .. } = &d.source else { continue };
@@ -108,7 +109,7 @@ pub fn create_image(ctx: &Ctx<'_>, state: &mut State, s: Server, args: CreateIma
 pub fn create_backup(ctx: &Ctx<'_>, state: &mut State, s: Server, args: CreateBackup) -> Response {
     let CreateBackup { name, backup_type, rotation, mut metadata } = args;
     check(&s, "createBackup", STATES)?;
-    level::check(state, "A backup of a server")?;
+    state.check_level(CloudLevel::V2, "a backup of a server")?;
     hardware::check_snapshot(&s)?;
     // The rotation finds its images by these.
     metadata.retain(|key, _| key != "image_type" && key != "instance_uuid");

@@ -51,9 +51,7 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         return Err(Fault::bad_request(format!("\"{bad:.80}\" is no DNS name or IP address.")).into());
     }
     // From that level on, no agent is too old to follow the switch.
-    if state.level() < CloudLevel::V2 {
-        return Err(Fault::conflict("TLS needs format level 2: finalize the upgrade first.").into());
-    }
+    state.check_level(CloudLevel::V2, "TLS")?;
     let mut settings = match (state.tls(), update.mode) {
         (Some(old), mode) => TlsSettings { mode: mode.unwrap_or(old.mode), ..old.clone() },
         (None, Some(mode)) => match run(ctx, TlsWork::CreateCas)? {

@@ -11,6 +11,7 @@ use cloud_state::network::{Floating, FloatingBy, ForwardingsBy, PortForwarding, 
 use cloud_state::{Ctx, Halt, State};
 use core::net::{IpAddr, SocketAddrV4};
 use http_core::Fault;
+use levels::CloudLevel;
 
 const KIND: Kind = Kind::of::<api::PortForwarding>(&[
     "id",
@@ -146,7 +147,7 @@ pub fn create(
     state: &mut State,
     body: api::SetPortForwarding,
 ) -> Result<Created<One<api::PortForwarding>>, Halt> {
-    input::require_level(state, "Port forwardings")?;
+    state.check_level(CloudLevel::V2, "port forwardings")?;
     Ok(Created::new(store(ctx, &mut state.network, None, body.port_forwarding)?))
 }
 

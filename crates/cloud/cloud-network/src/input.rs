@@ -2,11 +2,10 @@
 
 use crate::lists::Kind;
 use cloud_api::{Cause, Invalid};
-use cloud_state::{Ctx, State};
+use cloud_state::Ctx;
 use core::net::IpAddr;
 use http_core::{Fault, Fields};
 use ipnet::IpNet;
-use levels::CloudLevel;
 use serde_json::{Map, Value};
 
 /// Things that one request may make.
@@ -81,13 +80,6 @@ pub fn refusal(invalid: Invalid) -> Fault {
         Cause::Unknown(name) => bad(format!("Unrecognized attribute(s) '{name}'")),
         Cause::Value => reason(invalid.field.as_deref().unwrap_or("the body"), &invalid.reason),
     }
-}
-/// Refuses what format level 1 cannot store, and its hosts would ignore.
-pub fn require_level(state: &State, what: &str) -> Result<(), Fault> {
-    if state.level() >= CloudLevel::V2 {
-        return Ok(());
-    }
-    Err(fault(409, "HTTPConflict", format!("{what} need format level 2: finalize the upgrade first.")))
 }
 
 /// All things of a body, and whether the client asked for many.

@@ -13,6 +13,7 @@ use cloud_state::{Ctx, Reply, State};
 use core::net::IpAddr;
 use http_core::{Answer, Fault, Fields};
 use ipnet::IpNet;
+use levels::CloudLevel;
 use serde_json::{Map, Value, json};
 
 pub const KIND: Kind = Kind {
@@ -455,7 +456,7 @@ pub fn check_wishes<'w>(
 /// The checks that need more than the network's tables.
 fn check_request(state: &State, eye: &Eye, f: Fields<'_>) -> Result<(), Fault> {
     if f.get("extra_dhcp_opts").and_then(Value::as_array).is_some_and(|options| !options.is_empty()) {
-        input::require_level(state, "Extra DHCP options")?;
+        state.check_level(CloudLevel::V2, "extra DHCP options")?;
     }
     // A port names no router or server of another project: it would become a part of it (CVE-2014-0056).
     let Some(id) = f.text("device_id", 0..=255)? else { return Ok(()) };

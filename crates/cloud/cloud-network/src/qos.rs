@@ -13,6 +13,7 @@ use cloud_state::network::{
 use cloud_state::{Ctx, Halt, State};
 use hostnet_core::plan::Limit;
 use http_core::{Fault, Fields};
+use levels::CloudLevel;
 use serde_json::json;
 use types::Utime;
 
@@ -134,7 +135,7 @@ pub fn create(
     state: &mut State,
     body: api::CreatePolicy,
 ) -> Result<Created<One<api::Policy>>, Halt> {
-    input::require_level(state, "QoS policies")?;
+    state.check_level(CloudLevel::V2, "QoS policies")?;
     let api::NewPolicy { settings, project_id, tenant_id } = body.policy;
     let policy = QosPolicy {
         id: ctx.new_uuid(),

@@ -16,6 +16,7 @@ use cloud_state::network::{ALL_PROJECTS, Access, NetworksBy, ObjectType, QosBy, 
 use cloud_state::vault::mac;
 use cloud_state::{Ctx, Halt, State};
 use http_core::Fault;
+use levels::CloudLevel;
 
 const KIND: Kind = Kind::of::<api::RbacPolicy>(&[
     "id",
@@ -106,7 +107,7 @@ fn replace(
     old: Option<&RbacPolicy>,
     new: Option<&RbacPolicy>,
 ) -> Result<(), Fault> {
-    input::require_level(state, "RBAC policies")?;
+    state.check_level(CloudLevel::V2, "RBAC policies")?;
     let (all, Some(policy)) = (&mut state.network, old.or(new)) else { return Ok(()) };
     let mut open = is_open(all, policy);
     if let Some(old) = old {

@@ -10,6 +10,7 @@ use cloud_api::{NoContent, Success};
 use cloud_state::network::{NetworksBy, Tables, Topology};
 use cloud_state::{Ctx, Halt, State};
 use http_core::{Fault, Fields};
+use levels::CloudLevel;
 use serde_json::{Map, Value, json};
 
 /// Stock's first client sent the word `None` for the caller's own project.
@@ -68,7 +69,7 @@ pub fn show(ctx: &Ctx<'_>, state: &mut State) -> Result<Success<One<api::Topolog
         (Some(_), _) => return Err(bad_of("auto_allocate", "Unrecognized field").into()),
         (None, Some(topology)) => topology.network.clone(),
         (None, None) => {
-            input::require_level(state, "Auto-allocated topologies")?;
+            state.check_level(CloudLevel::V2, "auto-allocated topologies")?;
             allocate(ctx, &mut state.network, &eye, &project)?
         }
     };

@@ -58,8 +58,8 @@ impl State {
         if self.level >= level {
             return Ok(());
         }
-        let says = format!("Format level {level} is needed for {feature}: finalize the upgrade first.");
-        Err(http_core::Fault::conflict(says))
+        let says = format!("The cloud needs format level {level} for {feature}: finalize the upgrade first.");
+        Err(http_core::Fault::conflict(says).kind("HTTPConflict"))
     }
     /// The settings of TLS, if the cloud has it.
     pub fn tls(&self) -> Option<&compute::TlsSettings> {

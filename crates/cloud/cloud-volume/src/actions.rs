@@ -1,7 +1,7 @@
 //! `POST /v3/{project_id}/volumes/{volume_id}/action`: the body's one key says what to do.
 
 use crate::attachments::{check_free, check_kept, complete, connection, end, is_service};
-use crate::common::{checked, flag, invalid, is_admin, lost, need_admin, need_level, number, refusal, whole};
+use crate::common::{checked, flag, invalid, is_admin, lost, need_admin, number, refusal, whole};
 use crate::quotas::{check, check_size};
 use crate::{encryption, exports, find, manage, moves, reimage, retype, volumes};
 use cloud_image as image;
@@ -10,6 +10,7 @@ use cloud_state::volume::status::settle;
 use cloud_state::volume::{Attachment, AttachmentsBy, Bond, CopyStatus, SnapshotsBy, Status, Task, Volume};
 use cloud_state::{Ctx, Reply, State};
 use http_core::{Answer, Fault, Fields};
+use levels::CloudLevel;
 use serde_json::{Map, Value, json};
 
 /// The actions that a volume takes while it moves to another pool.
@@ -297,7 +298,7 @@ fn reset(ctx: &Ctx<'_>, state: &mut State, mut v: Volume, f: Fields<'_>) -> Repl
             status.ok_or_else(|| Fault::bad_request(format!("Must specify a valid status, not {word}")))?;
         v.task = None;
         if matches!(v.status, Status::ErrorManaging | Status::Downloading) {
-            need_level(state)?;
+            state.check_level(CloudLevel::V2, "this status")?;
         }
         if v.placement.backend.is_none() && v.status != Status::Error {
             return Err(

@@ -11,7 +11,6 @@ use cloud_state::volume::Metadata;
 use cloud_state::{Ctx, Reply, State, list, uuid_of};
 use http_core::query::parse_bool;
 use http_core::{Answer, Cut, Fault, Fields, Paging};
-use levels::CloudLevel;
 use serde_json::{Map, Value};
 
 /// The one availability zone, with the name that compute's first zone has.
@@ -77,13 +76,6 @@ pub fn refusal(Invalid { field, value, reason, .. }: Invalid) -> Fault {
         }
         None => Fault::bad_request(reason),
     }
-}
-/// Refuses what the records cannot hold yet.
-pub fn need_level(state: &State) -> Result<(), Fault> {
-    if state.level() < CloudLevel::V2 {
-        return Err(Fault::conflict("This needs format level 2: finalize the upgrade first."));
-    }
-    Ok(())
 }
 /// Refuses another zone than the one that there is.
 pub fn check_zone(zone: Option<&str>) -> Result<(), Fault> {

@@ -1,12 +1,13 @@
 //! The type that a project's volumes get if they name none (from 3.62 on).
 
-use crate::common::{lost, need_admin, need_level};
+use crate::common::{lost, need_admin};
 use crate::kinds;
 use cloud_api::volume::types::{self as api, DefaultTypeList, DefaultTypeResponse, SetDefaultType};
 use cloud_api::{NoContent, Success};
 use cloud_state::volume::DefaultType;
 use cloud_state::{Ctx, Halt, State};
 use http_core::Fault;
+use levels::CloudLevel;
 
 fn view(row: &DefaultType) -> api::DefaultType {
     api::DefaultType { project_id: row.project.clone(), volume_type_id: row.volume_type.clone() }
@@ -39,7 +40,7 @@ pub fn set(
     body: SetDefaultType,
 ) -> Result<Success<DefaultTypeResponse>, Halt> {
     let project = project(ctx, state, "volume_extension:default_set_or_update")?.to_owned();
-    need_level(state)?;
+    state.check_level(CloudLevel::V2, "default types")?;
     let name = &body.default_type.volume_type;
     let unknown = |_| Fault::bad_request(format!("Volume type {name} could not be found."));
     let volume_type = kinds::choose(ctx, state, Some(name), None).map_err(unknown)?.id.clone();

@@ -5,7 +5,7 @@
 //! - Only the cloud and the hosts of its servers get a key. Nobody else may open the image: they could only
 //!   write plain data to it.
 
-use crate::common::{invalid, need_level};
+use crate::common::invalid;
 use crate::{find, kinds};
 use cloud_api::volume::types::{
     ControlLocation, CreateEncryption, Encryption, EncryptionCreated, EncryptionDetail, EncryptionOfType,
@@ -17,6 +17,7 @@ use cloud_state::volume::{EncryptionSpec, Tables, Volume, VolumeKey, VolumeType}
 use cloud_state::{Ctx, Halt, State, When};
 use host_state::source::Credential;
 use http_core::Fault;
+use levels::CloudLevel;
 use std::collections::BTreeMap;
 
 const CIPHER: &str = "aes-xts-plain64";
@@ -158,7 +159,7 @@ pub fn create(
     CreateEncryption { encryption: new }: CreateEncryption,
 ) -> Result<Success<EncryptionCreated>, Halt> {
     let volume_type = unused_type(ctx, state)?;
-    need_level(state)?;
+    state.check_level(CloudLevel::V2, "encrypted types")?;
     if state.volume.encryption_specs.get(&volume_type).is_some() {
         let message = format!("Volume type encryption for type {volume_type} already exists.");
         return Err(Fault::bad_request(message).into());

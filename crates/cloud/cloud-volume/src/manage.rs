@@ -3,7 +3,7 @@
 //!
 //! A request reads the pool before it changes anything, so a wrong name or a full quota is refused at once.
 
-use crate::common::{body, check_zone, flag, invalid, metadata, need_admin, need_level, words};
+use crate::common::{body, check_zone, flag, invalid, metadata, need_admin, words};
 use crate::quotas::{check, check_size};
 use crate::retype::{backend_at, check_backend};
 use crate::{encryption, find, kinds, snapshots, volumes, work};
@@ -15,6 +15,7 @@ use cloud_state::volume::{
 };
 use cloud_state::{Ctx, Done, Halt, Reply, State, Work};
 use http_core::{Answer, Fault, Fields};
+use levels::CloudLevel;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -190,7 +191,7 @@ pub fn list_snapshots(ctx: &Ctx<'_>, state: &State) -> Reply {
 fn reference<'f>(ctx: &Ctx<'_>, state: &State, f: Fields<'f>, rule: &str) -> Result<&'f str, Fault> {
     check_path(ctx)?;
     need_admin(ctx, rule)?;
-    need_level(state)?;
+    state.check_level(CloudLevel::V2, "managing images")?;
     let name = f.get("ref").and_then(|reference| reference.as_str().or(reference["source-name"].as_str()));
     let name = name.filter(|name| (1..=255).contains(&name.len()));
     name.ok_or_else(|| invalid("'ref' must contain a source-name of 1 to 255 bytes."))

@@ -1,6 +1,6 @@
 //! Export and import of a backup's record. With it, another cloud on the same pool restores the backup.
 
-use crate::common::{invalid, links_of, need_admin, need_level, project, refusal};
+use crate::common::{invalid, links_of, need_admin, project, refusal};
 use crate::find;
 use crate::manage::{gib, inventory};
 use crate::quotas::check;
@@ -13,6 +13,7 @@ use cloud_api::{Created, Parse, Success};
 use cloud_state::volume::{Backup, BackupsBy, CopyStatus};
 use cloud_state::{Ctx, Halt, State, When};
 use http_core::Fault;
+use levels::CloudLevel;
 use serde_json::{Value, json};
 
 /// Cinder's driver whose layout our backups have. Older releases name only its module.
@@ -81,7 +82,7 @@ fn locate(ctx: &Ctx<'_>, state: &State, record: &BackupRecord) -> Result<(String
 /// `POST .../backups/import_record`. The backup belongs to the caller's project.
 pub fn import(ctx: &Ctx<'_>, state: &mut State, body: ImportRecord) -> Result<Created<ImportResponse>, Halt> {
     need_admin(ctx, "backup:backup-import")?;
-    need_level(state)?;
+    state.check_level(CloudLevel::V2, "importing backups")?;
     if ![DRIVER, DRIVER_MODULE].contains(&body.record.backup_service.as_str()) {
         return Err(refuse(format!("Only records of {DRIVER} can be imported.")));
     }

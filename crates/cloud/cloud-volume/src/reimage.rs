@@ -1,7 +1,7 @@
 //! Reimage: an image replaces what a volume holds. Its RBD image, snapshots, attachments and key stay.
 
 use crate::attachments::check_kept;
-use crate::common::{lost, need_level};
+use crate::common::lost;
 use crate::{find, moves, volumes};
 use cloud_api::Accepted;
 use cloud_api::volume::volumes as api;
@@ -9,9 +9,10 @@ use cloud_state::volume::status::is_wanted;
 use cloud_state::volume::{AttachmentsBy, Reimage, SnapshotsBy, Status, Task, Volume};
 use cloud_state::{Ctx, Halt, State, When};
 use http_core::Fault;
+use levels::CloudLevel;
 
 fn check_volume(state: &State, v: &Volume) -> Result<(), Fault> {
-    need_level(state)?;
+    state.check_level(CloudLevel::V2, "reimaging")?;
     moves::check_idle(state, &v.id)?;
     let all = &state.volume;
     let is_at_rest = matches!(v.status, Status::Available | Status::Reserved | Status::InUse | Status::Error);

@@ -90,9 +90,7 @@ pub fn change(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         _ => return Err(Fault::absent("this action of services").into()),
     };
     let backend = backend.ok_or_else(|| Fault::absent("switching off another service than a backend"))?;
-    if state.level() < Storage::SINCE {
-        return Err(Fault::conflict("That needs format level 2: finalize the upgrade first.").into());
-    }
+    state.check_level(Storage::SINCE, "switching a backend on or off")?;
     let status = if disabled.is_some() { "disabled" } else { "enabled" };
     let mut body = json!({"host": host, "binary": binary, "service": "", "disabled": disabled.is_some(), "status": status});
     if what != "disable" {

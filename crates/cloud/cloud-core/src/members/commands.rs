@@ -117,9 +117,7 @@ fn run(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         Command::EnableHost(host) => cloud_compute::enable(ctx, state, &host)?,
         // Until then there is one member, and its folder names its last clients.
         Command::RecordJobClient(_) | Command::ForgetJobClients(_) if !has_tables => {}
-        _ if !has_tables => {
-            return Err(Fault::conflict("That needs format level 2: finalize the upgrade first.").into());
-        }
+        _ if !has_tables => state.check_level(CloudLevel::V2, "this command")?,
         Command::Storage(change) => warnings = settings::apply(state, change)?,
         Command::Add { member, own } => add(&mut state.members, member, own)?,
         Command::Remove(name) => remove(view, &mut state.members, &name)?,

@@ -7,7 +7,7 @@ pub mod snapshots;
 pub mod types;
 
 use crate::common::{
-    ZONE, check_zone, invalid, is_admin, listable, need_admin, need_level, page, project, refusal, whole,
+    ZONE, check_zone, invalid, is_admin, listable, need_admin, page, project, refusal, whole,
 };
 use crate::quotas::check;
 use crate::volumes::{self, Wanted};
@@ -25,6 +25,7 @@ use cloud_state::volume::{
 };
 use cloud_state::{Ctx, Halt, Reply, State};
 use http_core::Fault;
+use levels::CloudLevel;
 use std::collections::BTreeSet;
 
 const STATUSES: [(GroupStatus, api::GroupStatus); 7] = [
@@ -146,7 +147,7 @@ pub fn create(
     state: &mut State,
     CreateGroup { group: body }: CreateGroup,
 ) -> Result<Accepted<GroupCreated>, Halt> {
-    need_level(state)?;
+    state.check_level(CloudLevel::V2, "groups")?;
     check_zone(body.availability_zone.as_deref())?;
     let group_type = types::named(ctx, state, &body.group_type)?;
     types::check_specs(group_type)?;

@@ -1,6 +1,6 @@
 //! Types of groups, and their specs (from 3.11 on).
 
-use crate::common::{invalid, is_admin, lost, need_admin, need_level, page};
+use crate::common::{invalid, is_admin, lost, need_admin, page};
 use crate::scheduler::satisfies;
 use cloud_api::volume::groups::{
     self as api, AddGroupSpecs, CreateGroupType, GroupSpecs, GroupTypeList, GroupTypeResponse, SetGroupSpec,
@@ -11,6 +11,7 @@ use cloud_state::list::Candidates;
 use cloud_state::volume::{Group, GroupType, GroupTypesBy, GroupsBy, Metadata};
 use cloud_state::{Ctx, Halt, State};
 use http_core::Fault;
+use levels::CloudLevel;
 
 /// Specs by which a type asks for what no backend does.
 const UNSUPPORTED: [&str; 3] = [
@@ -94,7 +95,7 @@ pub fn create(
     CreateGroupType { group_type: body }: CreateGroupType,
 ) -> Result<Accepted<GroupTypeResponse>, Halt> {
     need_admin(ctx, "group:group_types:create")?;
-    need_level(state)?;
+    state.check_level(CloudLevel::V2, "group types")?;
     let group_type = GroupType {
         id: ctx.new_uuid(),
         name: body.name,
