@@ -92,7 +92,7 @@ def configure(folder: pathlib.Path) -> None:
                 "tempest_roles": "member",
             },
             "identity": {"uri_v3": login["OS_AUTH_URL"], "region": login["OS_REGION_NAME"], "v3_endpoint_type": "public"},
-            "identity-feature-enabled": flags("access_rules"),
+            "identity-feature-enabled": flags("access_rules security_compliance"),
             "service_available": flags("cinder glance nova neutron", "swift horizon"),
             "image": {"disk_formats": "raw,qcow2,iso", "container_formats": "bare", "http_image": disk_url} | waits,
             "image-feature-enabled": flags("import_image"),
