@@ -9,6 +9,8 @@ import schemathesis
 PARAMETERS = json.loads(os.environ["PATH_PARAMETERS"])
 COUNT = itertools.count()
 
+schemathesis.serializer.alias("application/openstack-images-v2.1-json-patch", "application/json")
+
 
 @schemathesis.hook
 def before_call(_context, case, **_):
