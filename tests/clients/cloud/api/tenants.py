@@ -44,7 +44,7 @@ def furnish(folder):
     )
     cloud.ok("PUT", f"{IMAGES}/{image['id']}/file", b"no guest" * 131072)
     alias = create(cloud, "/identity/v3/services", "service", type="block-storage", name="cinder")
-    url = rc["OS_AUTH_URL"].replace("/identity/v3", "/volume/v3/$(project_id)s")
+    url = rc["OS_AUTH_URL"].replace("/identity/v3", "/volume/v3")
     create(
         cloud, "/identity/v3/endpoints", "endpoint", service_id=alias, interface="public", url=url, region_id=rc["OS_REGION_NAME"]
     )
@@ -54,10 +54,13 @@ def furnish(folder):
 
 
 def add_private_network(folder):
-    """DevStack's project `demo` has one, with a router."""
+    """DevStack's project `demo` has one, with a router. DevStack also has the defaults for auto-allocation."""
     cloud = Cloud(folder)
     demo = cloud.ok("GET", "/identity/v3/projects?name=demo")["projects"][0]["id"]
     public = cloud.ok("GET", "/network/v2.0/networks?name=public")["networks"][0]["id"]
+    cloud.ok("PUT", f"/network/v2.0/networks/{public}", {"network": {"is_default": True}})
+    pool = {"name": "shared", "prefixes": ["10.91.0.0/16"], "default_prefixlen": 26, "shared": True, "is_default": True}
+    create(cloud, "/network/v2.0/subnetpools", "subnetpool", **pool)
     network = create(cloud, "/network/v2.0/networks", "network", name="demo", project_id=demo)
     subnet = create(
         cloud, "/network/v2.0/subnets", "subnet", network_id=network, project_id=demo, ip_version=4, cidr="10.90.0.0/24"
