@@ -2,6 +2,7 @@
 
 use crate::table::{Rows, Selection};
 use http_core::{Cut, Fault, Paging, Request, query};
+use std::cmp::Ordering;
 use std::collections::BTreeSet;
 
 /// The sort key of the default order.
@@ -90,20 +91,38 @@ fn order<T: Listed>(request: &Request) -> Result<Vec<(String, bool)>, Fault> {
     checked.collect()
 }
 
-/// Sorts as `order` says. Ties are broken by age, and then by id: pages must not overlap.
-fn sort<T: Listed>(mut order: Vec<(String, bool)>, all: &mut [&T]) {
+/// The first `count` records behind the marker, as `order` says. Only those are sorted.
+///
+/// Ties are broken by age, and then by id: pages must not overlap.
+fn first<'a, T: Listed>(
+    mut order: Vec<(String, bool)>,
+    rows: impl Iterator<Item = &'a T>,
+    marker: Option<&'a T>,
+    count: usize,
+) -> Vec<&'a T> {
     let ascending = order.first().is_some_and(|(_, ascending)| *ascending);
     order.push((CREATED.to_owned(), ascending));
-    all.sort_by(|a, b| if ascending { a.id().cmp(b.id()) } else { b.id().cmp(a.id()) });
-    // A key counts once, so a long query costs no more passes than there are keys.
+    // A key counts once, so a long query costs no more than there are keys.
     let mut seen = BTreeSet::new();
     order.retain(|(name, _)| seen.insert(name.clone()));
-    for (name, ascending) in order.iter().rev() {
-        match ascending {
-            true => all.sort_by_cached_key(|t| t.sort_key(name)),
-            false => all.sort_by_cached_key(|t| std::cmp::Reverse(t.sort_key(name))),
-        }
+    let keyed = |row: &'a T| (order.iter().map(|(name, _)| row.sort_key(name)).collect::<Vec<_>>(), row);
+    let directed =
+        |ordering: Ordering, ascending: bool| if ascending { ordering } else { ordering.reverse() };
+    let compare = |a: &(Vec<Key>, &T), b: &(Vec<Key>, &T)| {
+        let mut by_keys = a.0.iter().zip(&b.0).zip(&order).map(|((a, b), (_, up))| directed(a.cmp(b), *up));
+        by_keys
+            .find(|ordering| ordering.is_ne())
+            .unwrap_or_else(|| directed(a.1.id().cmp(b.1.id()), ascending))
+    };
+    let marker = marker.map(keyed);
+    let mut all: Vec<_> =
+        rows.map(keyed).filter(|row| marker.as_ref().is_none_or(|m| compare(m, row).is_lt())).collect();
+    if count < all.len() {
+        all.select_nth_unstable_by(count, compare);
+        all.truncate(count);
     }
+    all.sort_unstable_by(compare);
+    all.into_iter().map(|(_, row)| row).collect()
 }
 
 /// The query's `offset`: so many items are left out.
@@ -154,7 +173,7 @@ pub fn cut<T>(mut items: impl Iterator<Item = T>, limit: usize) -> Cut<T> {
 /// change the items of one page before they ask for the next.
 ///
 /// In the order of creation, which is the default, only the page and the rejected records within it are read.
-/// Any other order reads and sorts all candidates.
+/// Any other order reads all candidates.
 pub fn page<'a, T: Listed>(
     request: &Request,
     candidates: &Candidates<'a, T>,
@@ -172,12 +191,9 @@ pub fn page<'a, T: Listed>(
         let rest = rows.seek(marker.map(|m| (rank(m), m.id())), *ascending).filter(|row| matches(row));
         return Ok(Some(cut(rest.skip(offset), paging.limit)));
     }
-    let is_marker = |row: &T| marker.is_some_and(|m| m.id() == row.id());
-    let mut all: Vec<&T> =
-        candidates.iter().filter(|row| !is_marker(row) && matches(row)).chain(marker).collect();
-    sort(order, &mut all);
-    let from = all.iter().position(|row| is_marker(row)).map_or(0, |at| at + 1);
-    Ok(Some(cut(all.into_iter().skip(from).skip(offset), paging.limit)))
+    let count = offset.saturating_add(paging.limit).saturating_add(1);
+    let sorted = first(order, candidates.iter().filter(|row| matches(row)), marker, count);
+    Ok(Some(cut(sorted.into_iter().skip(offset), paging.limit)))
 }
 
 #[cfg(test)]

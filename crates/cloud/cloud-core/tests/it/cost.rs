@@ -159,6 +159,12 @@ fn costs(hosts: usize) -> Vec<(&'static str, u64)> {
             "pages of all servers",
             site.count(|site| site.pages("/compute/v2.1/servers?all_tenants=1&", "servers")),
         ),
+        (
+            "a list of failed servers",
+            site.count(|site| {
+                drop(site.w.ok(&token, Get, "/compute/v2.1/servers?status=ERROR", Value::Null))
+            }),
+        ),
         ("pages of ports", site.count(|site| site.pages("/network/v2.0/ports?", "ports"))),
     ]
 }

@@ -411,6 +411,9 @@ impl Row for Server {
         let used = self.used().amounts();
         entries.add(ServersBy::All).rank(created);
         entries.add(ServersBy::Project(&self.project)).rank(created).sum(used);
+        if matches!(self.vm_state, VmState::Building | VmState::Error) || self.task_state().is_some() {
+            entries.add(ServersBy::Unsettled(&self.project)).rank(created);
+        }
         entries.add(ServersBy::User(&self.project, &self.user)).sum(used);
         for host in self.hosts() {
             entries.add(ServersBy::Host(host)).sum(used);
@@ -444,6 +447,8 @@ pub enum ServersBy<'a> {
     All,
     /// Ranked by creation, with [`Used`].
     Project(&'a str),
+    /// Those of a project that are being built, have a task, or have failed. Ranked by creation.
+    Unsettled(&'a str),
     /// Project and user, with [`Used`].
     User(&'a str, &'a str),
     /// With [`Used`].
