@@ -66,6 +66,8 @@ pub struct Limits {
     pub is_agents: fn(&Request) -> bool,
     /// Words the refusal of a request that passes a limit.
     pub refusal: fn(&Request, &Fault) -> Answer,
+    /// The headers that a request for this path keeps besides [`KEPT_HEADERS`].
+    pub more_headers: fn(&str) -> &'static [&'static str],
     /// Bytes of a body.
     pub body_bytes: usize,
     /// From the end of one request to the end of the next one's head. Clients keep connections open between
@@ -83,6 +85,7 @@ impl Default for Limits {
             connections: 4096,
             agent_connections: 32_768,
             is_agents: |_| false,
+            more_headers: |_| &[],
             refusal: |request, fault| Form::Identity.answer(fault, request, ""),
             // As much as stock's services take (`oslo_middleware`).
             body_bytes: 114_688,
@@ -360,9 +363,14 @@ async fn request(
             let lines = r.headers().get_all(*name).iter().map(|v| String::from_utf8_lossy(v.as_bytes()));
             return Some(((*name).to_owned(), lines.collect::<Vec<_>>().join(", ")));
         }
+        // Other programs on this host may have set cookies with any bytes.
+        if *name == "cookie" {
+            return Some(((*name).to_owned(), String::from_utf8_lossy(value.as_bytes()).into_owned()));
+        }
         Some(((*name).to_owned(), value.to_str().ok()?.to_owned()))
     };
-    let headers = KEPT_HEADERS.iter().filter_map(header).collect();
+    let headers =
+        KEPT_HEADERS.iter().chain((place.limits.more_headers)(r.uri().path())).filter_map(header).collect();
     let mut random = [0; 48];
     System::random(&mut random);
     let (id, dice) = random.split_at(16);

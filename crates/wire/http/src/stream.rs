@@ -73,6 +73,11 @@ pub struct Source {
     pub pieces: mpsc::Receiver<Bytes>,
 }
 
+impl Source {
+    /// The length of a stream that ends when its sender is dropped.
+    pub const UNKNOWN_LENGTH: u64 = u64::MAX;
+}
+
 /// An answer, and a file behind it, if there is one.
 #[derive(Debug)]
 pub struct Reply {
@@ -109,6 +114,7 @@ impl hyper::body::Body for Out {
             return Poll::Ready(None);
         }
         file.pieces.poll_recv(cx).map(|piece| match piece {
+            _ if file.length == Source::UNKNOWN_LENGTH => piece.map(|piece| Ok(Frame::data(piece))),
             Some(piece) if piece.len() as u64 <= file.length => {
                 file.length -= piece.len() as u64;
                 Some(Ok(Frame::data(piece)))
@@ -124,6 +130,7 @@ impl hyper::body::Body for Out {
     }
     fn size_hint(&self) -> SizeHint {
         SizeHint::with_exact(match self {
+            Out::File(file) if file.length == Source::UNKNOWN_LENGTH => return SizeHint::default(),
             Out::Value(bytes) => bytes.as_ref().map_or(0, |b| b.len() as u64),
             Out::File(file) => file.length,
         })

@@ -18,6 +18,12 @@ fn mirror() -> Handler {
             if r.path.ends_with("/hangs") {
                 std::future::pending::<()>().await;
             }
+            if r.path == "/events" {
+                let (to, pieces) = tokio::sync::mpsc::channel(2);
+                ["one", "two"].into_iter().for_each(|piece| to.try_send(piece.into()).unwrap());
+                let source = Source { length: Source::UNKNOWN_LENGTH, pieces };
+                return Reply { answer: Answer::empty(200), file: Some(source) };
+            }
             if let Some(mut file) = file {
                 return match r.path.as_str() {
                     "/file/refused" => {
@@ -114,6 +120,27 @@ fn a_request_becomes_a_value_without_the_headers_that_nobody_may_claim() {
         assert_eq!((&body["host"], &body["dice"]), (&json!("http://h:1"), &json!(true)));
         let id = body["id"].as_str().unwrap();
         assert!(id.len() == 40 && head.contains(&format!("x-openstack-request-id: {id}")), "{head}");
+    });
+}
+
+#[test]
+fn a_stream_of_unknown_length_ends_with_its_sender() {
+    run(async |server| {
+        let response = say(&server, "GET /events HTTP/1.1\r\nhost: h\r\nconnection: close\r\n\r\n").await;
+        assert!(response.ends_with("\r\n\r\n3\r\none\r\n3\r\ntwo\r\n0\r\n\r\n"), "{response}");
+    });
+}
+
+#[test]
+fn a_cookie_reaches_only_the_paths_that_want_it() {
+    let more_headers =
+        |path: &str| -> &'static [&'static str] { if path == "/page" { &["cookie"] } else { &[] } };
+    run_with(Limits { more_headers, ..limits() }, &Acceptor::default(), async |server| {
+        for (path, is_kept) in [("/page", true), ("/api", false)] {
+            let request =
+                format!("GET {path} HTTP/1.1\r\nhost: h\r\ncookie: a=é\r\nconnection: close\r\n\r\n");
+            assert_eq!(say(&server, &request).await.contains("\"cookie\""), is_kept, "{path}");
+        }
     });
 }
 
