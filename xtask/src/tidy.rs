@@ -55,7 +55,7 @@ const RINGS: &[(u8, &[&str])] = &[
         3,
         &[
             "net", "disk", "runtime", "monc", "ensemble", "rados", "rbd", "mgr", "libvirt", "http", "tls",
-            "hostnet",
+            "hostnet", "web",
         ],
     ),
     (

@@ -135,6 +135,7 @@ pub struct Cloud {
     changes: Changes,
     quorum: QuorumInfo,
     readable: bool,
+    commits: u64,
 }
 
 /// The end of one step of a request.
@@ -222,6 +223,7 @@ impl Cloud {
             changes: Changes::default(),
             quorum: QuorumInfo::default(),
             readable: false,
+            commits: 0,
         }
     }
 
@@ -254,6 +256,7 @@ impl Cloud {
     fn install(&mut self, state: State) {
         (self.here.generations, self.here.plans) = (state.generations(None), Default::default());
         (self.next, self.state, self.proposed) = (state.clone(), state, None);
+        self.commits += 1;
         self.changes.is_all = true;
         self.waiters.wake_all();
     }
@@ -265,6 +268,11 @@ impl Cloud {
     /// The committed state.
     pub fn state(&self) -> &State {
         &self.state
+    }
+
+    /// How often the committed state has changed since this member started.
+    pub fn commits(&self) -> u64 {
+        self.commits
     }
 
     /// What this member knows for itself.
@@ -579,6 +587,7 @@ impl Cloud {
 
     /// Takes a committed batch into the state, and tells those whom it concerns.
     fn apply(&mut self, batch: &Batch) {
+        self.commits += 1;
         let old = self.state.generations(Some(batch));
         match self.proposed.take() {
             Some((proposed, state)) if proposed == *batch => self.state = state,

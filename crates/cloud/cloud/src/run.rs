@@ -11,7 +11,7 @@ use crate::passwords::Workers;
 use crate::peers::Peers;
 use crate::requests::{Requests, unavailable};
 use crate::shell::Shell;
-use crate::{Own, backends, first, front, health, shared_address};
+use crate::{Own, backends, dashboard, first, front, health, shared_address};
 use anyhow::{Context, ensure};
 use cloud_core::image::takes_bytes;
 use cloud_core::members::MemberId;
@@ -66,9 +66,15 @@ pub async fn serve(own: Own, member: MemberFile, mut daemon: Daemon) -> anyhow::
             })
         })
     };
-    let limits = Limits { is_agents, refusal: cloud_core::service::refusal, ..Limits::default() };
-    let tls = tls::Acceptor::default();
-    let serve = |listener| Server::serve(listener, "identity", limits, takes_bytes, handler.clone(), &tls);
+    let running = shell.clone();
+    let page = dashboard::new(handler.clone(), move || {
+        running.get().and_then(Weak::upgrade).map_or(0, |shell| shell.requests.ensemble.machine().commits())
+    });
+    let handler = dashboard::beside(page.clone(), handler);
+    let (refusal, more_headers) = (cloud_core::service::refusal, web::browser_headers);
+    let limits = Limits { is_agents, refusal, more_headers, ..Limits::default() };
+    let (is_file, tls) = (|r: &_| takes_bytes(r) || web::is_upload(r), tls::Acceptor::default());
+    let serve = |listener| Server::serve(listener, "identity", limits, is_file, handler.clone(), &tls);
     let at = own.listen.or(member.own().map(|m| m.api)).unwrap_or(DEFAULT_LISTEN);
     let server = serve(TcpListener::bind(at).await.with_context(|| format!("cannot listen at {at}"))?)?;
     let (at, url) = (server.addr(), first::url(server.addr()));
@@ -145,6 +151,7 @@ pub async fn serve(own: Own, member: MemberFile, mut daemon: Daemon) -> anyhow::
     }));
     let mut is_stopping = false;
     let mut drained = Box::pin(async {
+        page.close();
         let shared = shared_server.borrow().upgrade();
         drain(&server, shared.as_deref()).await;
     });

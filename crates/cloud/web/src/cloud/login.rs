@@ -1,0 +1,79 @@
+//! Login, logout, and the choice of a project. The session's cookie holds a token of the identity service.
+
+use super::json::Json;
+use super::resource::{Outcome, choices};
+use super::session::{Session, TOKENS};
+use crate::{Field, Form, Page, ROOT, Response, Visit};
+use http_core::{Fault, Method};
+use serde_json::{Value, json};
+
+async fn issue(s: &Session, auth: Value) -> Result<String, Fault> {
+    let answer = s.call(Method::Post, TOKENS, &json!({"auth": auth}), None).await?;
+    Ok(answer.header("x-subject-token").unwrap_or_default().to_owned())
+}
+
+async fn projects(s: &Session) -> Result<Vec<Value>, Fault> {
+    let mut projects = s.list("/identity/v3/auth/projects", "projects").await?;
+    projects.retain(|project| project["enabled"] != false);
+    projects.sort_by_cached_key(|project| project.name().to_lowercase());
+    Ok(projects)
+}
+
+async fn rescope(s: &Session, project: &str) -> Result<String, Fault> {
+    let identity = json!({"methods": ["token"], "token": {"id": s.token}});
+    issue(s, json!({"identity": identity, "scope": {"project": {"id": project}}})).await
+}
+
+/// A token for the user's default project, or else for the first.
+async fn authenticate(client: &Session, form: &Form) -> Result<String, Fault> {
+    let user = json!({
+        "name": form.get("user"), "password": form.get("password"), "domain": {"name": form.get("domain")},
+    });
+    let explain = |fault: Fault| match fault == Fault::unauthorized() {
+        true => Fault::new(401, "The user, the password or the domain is wrong."),
+        false => fault,
+    };
+    let auth = json!({"identity": {"methods": ["password"], "password": {"user": user}}});
+    let s = client.resume(&issue(client, auth).await.map_err(explain)?).await?;
+    if !s.project_id.is_empty() {
+        return Ok(s.token);
+    }
+    match projects(&s).await?.first() {
+        Some(project) => rescope(&s, project.id()).await,
+        None => Err(Fault::new(401, "You have no role in any project. Ask an administrator for one.")),
+    }
+}
+
+pub async fn login(client: &Session, visit: &Visit) -> Outcome {
+    let fields = [
+        Field::text("user", "User"),
+        Field::password("password", "Password"),
+        Field::text("domain", "Domain").value("Default"),
+    ];
+    let mut form = Form::new(visit, "Log in", fields);
+    if form.is_valid() {
+        match authenticate(client, &form).await {
+            Ok(token) => return Ok(Response::Login(token, visit.next())),
+            Err(fault) => form = form.refused(&fault),
+        }
+    }
+    Ok(Page::new("Log in").with(form).into())
+}
+
+/// Revokes the token, so a copy of the cookie is of no use.
+pub async fn logout(s: &Session) -> Outcome {
+    s.send(Method::Delete, TOKENS, Value::Null).await?;
+    Ok(Response::Logout)
+}
+
+pub async fn switch(s: &Session, visit: &Visit) -> Outcome {
+    let field = Field::select("project", "Project", choices(&projects(s).await?)).value(&s.project_id);
+    let form = Form::new(visit, "Switch", [field]).cancel(ROOT);
+    if form.is_valid() {
+        let token = rescope(s, form.get("project")).await?;
+        // The logout will know only the new one.
+        s.send(Method::Delete, TOKENS, Value::Null).await?;
+        return Ok(Response::Login(token, ROOT.to_owned()));
+    }
+    Ok(Page::new("Switch project").with(form).into())
+}

@@ -1,0 +1,112 @@
+//! The pages of a project's member.
+//!
+//! They are a client of the cloud's API: every read and action is a request with the session's token. So
+//! they have no rights of their own, and know nothing of the cloud's records.
+
+mod access;
+mod images;
+mod json;
+mod login;
+mod networks;
+mod overview;
+mod resource;
+mod server_forms;
+mod servers;
+mod session;
+mod topology;
+mod volumes;
+
+pub use json::Json;
+pub use resource::{no_page, status, submit};
+pub use session::{Api, Session};
+
+use crate::{Chrome, LocalFuture, NavGroup, Response, Site, Visit};
+use http_core::Fault;
+use std::rc::Rc;
+
+/// The operator's pages, below `admin/` and `storage/`. Only users with the role `admin` reach them.
+pub trait Extension {
+    /// Its links in the side bar.
+    fn nav(&self, session: &Session) -> Vec<NavGroup>;
+    /// As [`Site::handle`].
+    fn handle<'a>(
+        &'a self,
+        session: &'a Session,
+        visit: &'a Visit,
+    ) -> LocalFuture<'a, Result<Response, Fault>>;
+}
+
+/// The site of a cloud.
+pub struct Dashboard {
+    api: Rc<dyn Api>,
+    extension: Option<Rc<dyn Extension>>,
+}
+
+impl Dashboard {
+    /// Without an extension it has the member's pages alone.
+    pub fn new(api: Rc<dyn Api>, extension: Option<Rc<dyn Extension>>) -> Dashboard {
+        Dashboard { api, extension }
+    }
+}
+
+fn nav() -> Vec<NavGroup> {
+    let group = |title, resources: &[&resource::Resource]| NavGroup {
+        title,
+        links: resources.iter().map(|r| (r.title, r.url)).collect(),
+    };
+    vec![
+        NavGroup { title: "", links: vec![("Overview", crate::ROOT)] },
+        group("Compute", &[&servers::SERVERS, &images::IMAGES, &access::KEYS]),
+        group("Disks", &[&volumes::VOLUMES, &volumes::SNAPSHOTS, &volumes::BACKUPS]),
+        group("Network", &[&networks::NETWORKS, &networks::ROUTERS, &access::GROUPS, &access::FLOATING]),
+    ]
+}
+
+impl Site for Dashboard {
+    async fn handle(&self, visit: &mut Visit) -> Result<Response, Fault> {
+        let path = visit.path();
+        let path: Vec<&str> = path.iter().map(String::as_str).collect();
+        let client = Session::anonymous(self.api.clone(), &visit.request);
+        if path == ["login"] {
+            return login::login(&client, visit).await;
+        }
+        let mut session = client.resume(visit.session.as_deref().ok_or_else(Fault::unauthorized)?).await?;
+        let extension = self.extension.as_ref().filter(|_| session.is_admin);
+        session.is_operator = extension.is_some();
+        let s = &session;
+        visit.chrome = Chrome {
+            user: s.user.clone(),
+            user_id: s.user_id.clone(),
+            project: Some((s.project.clone(), "/dashboard/projects")),
+            nav: nav().into_iter().chain(extension.into_iter().flat_map(|e| e.nav(s))).collect(),
+            work: Vec::new(),
+        };
+        let pages: LocalFuture<'_, _> = match (path.split_first(), extension) {
+            (None, _) => Box::pin(overview::page(s)),
+            (Some((&"logout", [])), _) if visit.is_post() => Box::pin(login::logout(s)),
+            (Some((&"projects", [])), _) => Box::pin(login::switch(s, visit)),
+            (Some((&"servers", rest)), _) => Box::pin(servers::route(s, visit, rest)),
+            (Some((&"images", rest)), _) => Box::pin(images::route(s, visit, rest)),
+            (Some((&"volumes" | &"snapshots" | &"backups", _)), _) => {
+                Box::pin(volumes::route(s, visit, &path))
+            }
+            (Some((&"networks", [])), _) => Box::pin(topology::page(s, visit)),
+            (Some((&"networks" | &"routers", _)), _) => Box::pin(networks::route(s, visit, &path)),
+            (Some((&"groups" | &"floating" | &"keys", _)), _) => Box::pin(access::route(s, visit, &path)),
+            (Some((&"admin" | &"storage", _)), Some(extension)) => extension.handle(s, visit),
+            (Some((&"admin" | &"storage", _)), None) if !s.is_admin => {
+                return Err(Fault::forbidden("This page is for administrators."));
+            }
+            _ => return Err(resource::no_page()),
+        };
+        let response = pages.await;
+        if matches!(&response, Ok(Response::Page(page)) if page.live != crate::Live::No) {
+            visit.chrome.work = overview::work(s).await;
+        }
+        response
+    }
+
+    fn revision(&self) -> u64 {
+        self.api.revision()
+    }
+}

@@ -1,0 +1,46 @@
+//! Numbers and names as people read them, and as URLs hold them.
+
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+
+const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_');
+
+/// Text as one segment of a path, or as one value of a query.
+pub fn escape(text: &str) -> String {
+    utf8_percent_encode(text, RESERVED).to_string()
+}
+
+/// A size in binary units: `1.5 GiB`.
+pub fn bytes(n: u64) -> String {
+    const UNITS: [&str; 7] = ["B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"];
+    let power = n.checked_ilog2().unwrap_or(0) / 10;
+    let number = format!("{:.1}", n as f64 / (1u64 << (10 * power)) as f64);
+    format!("{} {}", number.trim_end_matches(".0"), UNITS[power as usize])
+}
+
+/// A number with separators: `10,000`.
+pub fn count(n: u64) -> String {
+    match n / 1000 {
+        0 => n.to_string(),
+        thousands => format!("{},{:03}", count(thousands), n % 1000),
+    }
+}
+
+/// A constant of an API as words: `VERIFY_RESIZE` becomes `Verify resize`.
+pub fn words(constant: &str) -> String {
+    let text = constant.to_lowercase().replace(['_', '-'], " ");
+    let mut letters = text.chars();
+    letters.next().map(|first| first.to_uppercase().chain(letters).collect()).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers_and_names_are_readable() {
+        assert_eq!([0, 1023, 1536, 10 << 30].map(bytes), ["0 B", "1023 B", "1.5 KiB", "10 GiB"]);
+        assert_eq!([7, 10_000, 1_002_003].map(count), ["7", "10,000", "1,002,003"]);
+        assert_eq!(["VERIFY_RESIZE", "in-use", ""].map(words), ["Verify resize", "In use", ""]);
+        assert_eq!(escape("../a?b#é"), "%2E%2E%2Fa%3Fb%23%C3%A9");
+    }
+}

@@ -1,0 +1,157 @@
+// Adds live updates, uploads and shortcuts to pages that work as plain links and forms.
+"use strict";
+
+const page = document.getElementById("page");
+const all = (selector, root = document) => [...root.querySelectorAll(selector)];
+const parse = (html) => new DOMParser().parseFromString(html, "text/html");
+const times = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "short" });
+
+function localize(root) {
+  for (const time of all("time[datetime]", root)) {
+    const date = new Date(time.dateTime);
+    if (!isNaN(date)) time.textContent = times.format(date);
+    time.title = time.dateTime;
+  }
+}
+
+// Makes `old` like `fresh` in place, so that focus, typed text, ticked rows and open menus stay.
+function morph(old, fresh) {
+  const identity = (node) => `${node.nodeName} ${node.dataset?.key ?? ""}`;
+  const spare = Map.groupBy(old.childNodes, identity);
+  const pairs = [...fresh.childNodes].map((node) => [spare.get(identity(node))?.shift(), node]);
+  for (const unused of [...spare.values()].flat()) unused.remove();
+  let next = old.firstChild;
+  for (const [kept, node] of pairs) {
+    if (kept && kept === next) next = next.nextSibling;
+    else old.insertBefore(kept ?? node, next);
+    if (!kept || kept.isEqualNode(node)) continue;
+    if (kept.nodeType !== Node.ELEMENT_NODE) {
+      kept.nodeValue = node.nodeValue;
+      continue;
+    }
+    for (const name of kept.getAttributeNames()) {
+      if (name !== "open" && !node.hasAttribute(name)) kept.removeAttribute(name);
+    }
+    for (const { name, value } of node.attributes) {
+      if (kept.getAttribute(name) !== value) kept.setAttribute(name, value);
+    }
+    morph(kept, node);
+  }
+}
+
+// An action on many rows needs at least one.
+function updateSelection() {
+  for (const table of all(".table")) {
+    const boxes = all("[name=id]", table);
+    const ticked = boxes.filter((box) => box.checked).length;
+    for (const button of all(".bulk button", table)) button.disabled = !ticked;
+    for (const box of all("[data-all]", table)) {
+      box.checked = ticked > 0 && ticked === boxes.length;
+      box.indeterminate = ticked > 0 && !box.checked;
+    }
+  }
+}
+
+function show(fresh) {
+  const followed = all(".log").filter((log) => log.scrollTop + log.clientHeight >= log.scrollHeight - 4);
+  localize(fresh);
+  morph(page, fresh);
+  updateSelection();
+  for (const log of followed) log.scrollTop = log.scrollHeight;
+}
+
+// Only a visible page has a stream: a browser opens just six connections to a host.
+let stream, retry, warning;
+function follow() {
+  stream?.close();
+  [retry, warning].forEach(clearTimeout);
+  warning = undefined;
+  if (!document.hidden && page.hasAttribute("data-live")) connect();
+}
+
+function connect() {
+  const offline = document.getElementById("offline");
+  stream = new EventSource(location.href);
+  stream.addEventListener("reload", () => location.reload());
+  stream.addEventListener("page", ({ data }) => {
+    clearTimeout(warning);
+    warning = undefined;
+    offline.hidden = true;
+    show(parse(data).body);
+  });
+  stream.addEventListener("error", () => {
+    warning ??= setTimeout(() => (offline.hidden = false), 20000);
+    if (stream.readyState === EventSource.CLOSED) retry = setTimeout(connect, 3000);
+  });
+}
+
+// The file is the whole body, so the server can stream it. The other fields go into the query.
+function upload(form) {
+  const fields = new FormData(form);
+  const [input, progress, button, alert] = ["[type=file]", "progress", "button", "[role=alert]"].map(
+    (selector) => form.querySelector(selector),
+  );
+  const query = new URLSearchParams([...fields].filter(([name]) => name !== "csrf" && name !== input.name));
+  const request = new XMLHttpRequest();
+  const stay = (event) => event.preventDefault();
+  request.open("PUT", `${location.pathname}?${query}`);
+  request.setRequestHeader("x-csrf-token", fields.get("csrf"));
+  request.upload.onprogress = ({ loaded, total }) => (progress.value = total ? loaded / total : 1);
+  request.onloadend = () => {
+    removeEventListener("beforeunload", stay);
+    [progress.hidden, button.disabled] = [true, false];
+    if (!request.status) {
+      [alert.textContent, alert.hidden] = ["The connection broke during the upload.", false];
+    } else if (new URL(request.responseURL).pathname !== location.pathname) {
+      location.assign(request.responseURL);
+    } else {
+      show(parse(request.responseText).getElementById("page"));
+    }
+  };
+  addEventListener("beforeunload", stay);
+  [progress.hidden, progress.value, button.disabled] = [false, 0, true];
+  request.send(input.files[0]);
+}
+
+// A double click must not create two servers.
+let submitted = -Infinity;
+addEventListener("submit", (event) => {
+  if (event.target.hasAttribute("data-upload")) {
+    event.preventDefault();
+    upload(event.target);
+  } else if (event.target.getAttribute("method") === "post") {
+    if (event.timeStamp - submitted < 3000) event.preventDefault();
+    else submitted = event.timeStamp;
+  }
+});
+
+addEventListener("change", ({ target }) => {
+  if (target.hasAttribute("data-all")) {
+    for (const box of all("[name=id]", target.form)) box.checked = target.checked;
+  }
+  updateSelection();
+});
+
+addEventListener("click", ({ target }) => {
+  for (const menu of all(".menu[open]")) menu.open = menu.contains(target);
+});
+
+addEventListener("keydown", (event) => {
+  const search = document.querySelector("[type=search]");
+  if (event.key === "/" && search && !event.target.matches("input:not([type=checkbox]), textarea, select")) {
+    event.preventDefault();
+    search.focus();
+  } else if (event.key === "Escape") {
+    for (const menu of all(".menu[open]")) {
+      menu.open = false;
+      menu.querySelector("summary").focus();
+    }
+  }
+});
+
+addEventListener("pageshow", follow);
+addEventListener("pagehide", () => stream?.close());
+document.addEventListener("visibilitychange", follow);
+localize(page);
+updateSelection();
+for (const log of all(".log")) log.scrollTop = log.scrollHeight;
