@@ -154,6 +154,7 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
         [flag] if flag == "--packages" => {
             packages::ensure(&packages::ALL.concat())?;
             packages::guest_kernel()?;
+            packages::browser_python()?;
         }
         [flag] if flag == "--python-tools" => println!("{}", packages::python_tools()?.display()),
         _ => bail!("usage: cargo xtask build [--released COMMIT | --packages | --python-tools]"),

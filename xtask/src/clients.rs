@@ -33,6 +33,7 @@ fn environment(short: bool) -> [(&'static str, &'static str); 3] {
 /// | `needs-libvirt`, `needs-openstack` | starts libvirt's daemon; runs the command `openstack` |
 /// | `needs-tempest`, `needs-horizon` | runs tempest; OpenStack's dashboard |
 /// | `needs-python-tools` | runs tools of PyPI from `$PYTHON_TOOLS` |
+/// | `needs-browser` | drives Chromium with `$BROWSER_PYTHON` |
 /// | `needs-kernel` | boots Debian's kernel, which lies unpacked in `$GUEST_KERNEL` |
 /// | `needs-iscsi` | runs libiscsi's tools and `tgtd` |
 /// | `needs-slow-disk` | builds a FUSE server, and puts a loop device on it |
@@ -106,6 +107,7 @@ impl Script {
             (self.says("needs-openstack"), packages::OPENSTACK),
             (self.says("needs-tempest"), packages::TEMPEST),
             (self.says("needs-horizon"), packages::HORIZON),
+            (self.says("needs-browser"), packages::BROWSER),
             (self.says("needs-iscsi"), packages::ISCSI),
             (self.says("needs-slow-disk"), packages::SLOW_DISK),
             (self.says("needs-power-cuts"), packages::POWER_CUTS),
@@ -120,6 +122,9 @@ impl Script {
         }
         if self.says("needs-kernel") {
             variables.push(("GUEST_KERNEL", packages::guest_kernel()?));
+        }
+        if self.says("needs-browser") {
+            variables.push(("BROWSER_PYTHON", packages::browser_python()?));
         }
         if self.says("needs-python-tools") {
             variables.push(("PYTHON_TOOLS", packages::python_tools()?));

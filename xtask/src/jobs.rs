@@ -165,6 +165,9 @@ const SCRIPTS: &[(&str, &str, Runs, u32, f64)] = &[
     ("v_libvirt", "client", Long, 15, 0.5),
     ("v_version", "osd", Long, 30, 0.7),
     ("w_dead_clients", "osd", Long, 40, 0.2),
+    ("web/console", "cloud", Long, 60, 0.9),
+    ("web/lists", "cloud", Long, 60, 0.9),
+    ("web/member", "cloud", Both, 40, 0.8),
     ("x_refusals", "mon", Short, 10, 0.6),
     ("z_words", "mon", Long, 10, 0.5),
 ];

@@ -47,6 +47,9 @@ pub const TEMPEST: &[&str] = &["tempest"];
 /// OpenStack's dashboard, without a web server.
 pub const HORIZON: &[&str] = &["openstack-dashboard"];
 
+/// The browser for the web page's tests.
+pub const BROWSER: &[&str] = &["chromium", "fonts-dejavu-core"];
+
 /// Hosts with systemd and disks, on this machine.
 pub const LAB: &[&str] = &["mmdebstrap", "dpkg-dev", "systemd-container", "xfsprogs", "iproute2", "procps"];
 
@@ -93,6 +96,7 @@ pub const ALL: &[&[&str]] = &[
     LIBVIRT,
     OPENSTACK,
     TEMPEST,
+    BROWSER,
     GUESTS,
     LAB,
     TOOLS,
@@ -158,18 +162,28 @@ const PYTHON_TOOLS: &[(&str, &str)] = &[
 pub fn python_tools() -> anyhow::Result<PathBuf> {
     let tools = util::root().join("target/tools/python");
     for (name, requirements) in PYTHON_TOOLS {
-        let home = tools.join(name);
-        let stamp = home.join("requirements");
-        if fs::read_to_string(&stamp).is_ok_and(|installed| installed == *requirements) {
-            continue;
-        }
-        ensure(&["python3-venv"])?;
-        util::run("/usr/bin/python3", &["-m", "venv", "--clear", &home.to_string_lossy()])?;
-        let install = ["install", "--quiet", "--no-compile"].into_iter().chain(requirements.split(' '));
-        util::run(&home.join("bin/pip").to_string_lossy(), &install.collect::<Vec<_>>())?;
-        fs::write(stamp, requirements)?;
+        python_environment(&tools.join(name), requirements)?;
     }
     Ok(tools)
+}
+
+/// A Python with Playwright and axe-core.
+pub fn browser_python() -> anyhow::Result<PathBuf> {
+    let home = util::root().join("target/tools/python/browser");
+    python_environment(&home, "playwright==1.66.1 axe-playwright-python==0.1.8")?;
+    Ok(home.join("bin/python"))
+}
+
+fn python_environment(home: &std::path::Path, requirements: &str) -> anyhow::Result<()> {
+    let stamp = home.join("requirements");
+    if fs::read_to_string(&stamp).is_ok_and(|installed| installed == requirements) {
+        return Ok(());
+    }
+    ensure(&["python3-venv"])?;
+    util::run("/usr/bin/python3", &["-m", "venv", "--clear", &home.to_string_lossy()])?;
+    let install = ["install", "--quiet", "--no-compile"].into_iter().chain(requirements.split(' '));
+    util::run(&home.join("bin/pip").to_string_lossy(), &install.collect::<Vec<_>>())?;
+    Ok(fs::write(stamp, requirements)?)
 }
 
 /// The folder with Debian's kernel, a static busybox and open-iscsi, unpacked. They are downloaded once, and

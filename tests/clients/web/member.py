@@ -1,0 +1,226 @@
+"""A member's day on the web page, by clicks alone. usage: member.py CLOUD_DIR SCRATCH_DIR"""
+
+import html
+import os
+import pathlib
+import re
+import sys
+
+from browser import DESK, PHONE, Browser, chromium
+from members import PASSWORD, Client, add_member, address, links
+from o_http import Cloud, same
+
+IS_LONG = bool(os.environ.get("LOLIGO_LONG"))
+# Markup, quotes, a template's braces and right-to-left text.
+ODD = "<img src=x onerror=alert(1)>\"'&amp;{{7}}{project} \u202eשלום"
+ID = r"[0-9a-f]{8}-[0-9a-f-]{27}"
+LISTS = ["servers", "images", "keys", "volumes", "snapshots", "backups", "networks", "routers", "groups", "floating"]
+
+
+def log_in(b: Browser, host: str) -> None:
+    b.page.goto(f"http://{host}/dashboard/")
+    b.submit({"User": "alice", "Password": "wrong"})
+    b.sees("[role=alert]", "is wrong")
+    b.shot("login")
+    b.submit({"Password": PASSWORD})
+    b.sees(".empty", "Upload an image")
+    sizes = b.page.evaluate("performance.getEntries().map(entry => entry.encodedBodySize ?? 0)")
+    print(f"-- the first page has {sum(sizes)} bytes")
+    assert 10_000 < sum(sizes) < 100_000
+
+
+def build(b: Browser, disk: pathlib.Path) -> None:
+    b.go("Images")
+    b.click("Upload image")
+    b.fill({"Name": f"image {ODD}"})
+    b.page.get_by_label("File").set_input_files(disk)
+    b.page.locator(".form button").click()
+    b.sees(".form .error", "refused")
+    b.submit({"Format": "raw"})
+    b.sees(".title .badge", "Active")
+
+    b.go("Networks")
+    b.click("Create network")
+    b.submit({"Name": f"network {ODD}", "Address range": "10.0.0.0/33"})
+    same(b.page.locator("[aria-invalid]:focus").input_value(), "10.0.0.0/33")
+    same(b.page.get_by_label("Name", exact=True).input_value(), f"network {ODD}")
+    b.shot("wrong")
+    b.submit({"Address range": "10.9.0.0/24"})
+
+    b.go("Overview")
+    b.click("Create server")
+    b.audit()
+    b.submit({"Name": f"server {ODD}", "Image": "image", "Flavor": "m1.tiny"})
+    b.sees(".title .badge", "Active")
+    same(b.page.locator("h1").text_content(), f"server {ODD}")
+
+    b.go("Volumes")
+    b.click("Create volume")
+    b.submit({"Name": f"volume {ODD}"})
+    b.sees(".title .badge", "Available")
+    b.go("Servers")
+    b.click("server <")
+    b.click("Attach volume")
+    b.submit()
+    b.sees("td .badge", "In use")
+    b.shot("server")
+    b.click("volume <")
+    b.click("Take snapshot")
+    b.submit({"Name": f"snapshot {ODD}"})
+    b.sees("td .badge", "Available")
+
+
+def build_more(b: Browser) -> None:
+    b.click("Back up")
+    b.submit({"Name": f"backup {ODD}"})
+    b.sees("tr:has-text('backup') .badge", "Available")
+    b.go("Routers")
+    b.click("Create router")
+    b.submit({"Name": f"router {ODD}"})
+    b.click("Connect subnet")
+    b.submit()
+    b.go("Security groups")
+    b.click("Create security group")
+    b.submit({"Name": f"group {ODD}", "Description": ODD})
+    b.click("Add rule")
+    b.submit({"Ports": "8000-8080"})
+    b.sees("td", "8000-8080")
+    b.go("Keys")
+    b.click("Add key")
+    b.submit({"Name": "new"})
+    b.sees(".log", "PRIVATE KEY")
+    b.go("Servers")
+    b.click("server <")
+    b.more("Add floating address")
+    b.submit()
+    same(b.page.locator(".facts dd").first.locator("code").count(), 2)
+    b.more("Set security groups")
+    b.page.get_by_label("group <").check()
+    b.submit()
+    b.sees(".facts", "group <")
+    for action, state in [("Stop", "Shutoff"), ("Start", "Active")]:
+        b.more(action)
+        b.submit()
+        b.sees(".title .badge", state)
+
+
+def follows_changes(b: Browser, admin: Cloud) -> None:
+    """A change by another client shows without a reload, and the selection stays."""
+    b.go("Servers")
+    b.page.get_by_label("Select server").check()
+    server = admin.ok("GET", "/compute/v2.1/servers?all_tenants=1")["servers"][0]["id"]
+    admin.ok("POST", f"/compute/v2.1/servers/{server}/action", {"os-resetState": {"state": "error"}})
+    b.sees("td .badge", "Error")
+    b.sees(".strip", f"server {ODD}")
+    assert b.page.get_by_label("Select server").is_checked()
+    b.audit()
+    b.shot("failed")
+    admin.ok("POST", f"/compute/v2.1/servers/{server}/action", {"os-resetState": {"state": "active"}})
+    b.sees("td .badge", "Active")
+
+
+def crawl(alice: Client) -> dict[str, str]:
+    """Every page that links lead to. Names are text on each."""
+    pages, todo = {}, {"/dashboard/"}
+    while todo:
+        url = todo.pop()
+        status, pages[url] = alice.ask(url)
+        same((url, status), (url, 200))
+        assert "<img src=x" not in pages[url] and "\"'&" not in pages[url], url
+        assert "default-src 'none'" in alice.headers["content-security-policy"]
+        todo |= links(pages[url]) - pages.keys()
+    return pages
+
+
+def keeps_strangers_out(bob: Client, pages: dict[str, str], public: set[str]) -> None:
+    own = [url for url in pages if (ids := re.findall(ID, url)) and ids[0] not in public and "/new?" not in url]
+    assert len(own) > 20, own
+    for url in own:
+        for form in [None, {"name": "taken", "size": "9"}]:
+            status, text = bob.ask(url, form)
+            same((url, status, "onerror" in text), (url, 404, False))
+    for url in ["", *LISTS, "servers/new", "volumes/new"]:
+        status, text = bob.ask(f"/dashboard/{url}?all_tenants=1&q=o%26all_tenants=1")
+        same((url, status, "onerror" in text, "/admin/" in text), (url, 200, False, False))
+        assert "onerror" not in bob.ask(f"/dashboard/{url}")[1], url
+    for url in ["admin/", "admin/hosts", "storage/", "%61dmin/"]:
+        same(bob.ask(f"/dashboard/{url}")[0], 403)
+
+
+def guards_the_session(alice: Client, bob: Client, projects: list[str]) -> None:
+    form = {"name": "forged"}
+    for token in ["", bob.csrf]:
+        same(alice.ask("/dashboard/groups/new", form | {"csrf": token})[0], 403)
+    same(alice.ask("/dashboard/groups/new", form, {"sec-fetch-site": "same-site"})[0], 403)
+    assert "forged" not in alice.ask("/dashboard/groups")[1]
+    bob.ask("/dashboard/projects", {"project": projects[0]})
+    assert "set-cookie" not in bob.headers
+    former = bob.cookie
+    same(bob.ask("/dashboard/projects", {"project": projects[2]})[0], 303)
+    assert "HttpOnly" in bob.headers["set-cookie"]
+    same(bob.ask("/dashboard/", headers={"cookie": former})[0], 303)
+    assert "<bdi>second</bdi>" in bob.ask("/dashboard/")[1]
+    cookie = bob.cookie
+    same(bob.ask("/dashboard/logout", {})[0], 303)
+    bob.cookie = cookie
+    same((bob.ask("/dashboard/keys")[0], bob.headers["location"]), (303, "/dashboard/login?next=%2Fdashboard%2Fkeys"))
+    bob.ask("/dashboard/login")
+    bob.ask("/dashboard/login?next=//example.org/", {"user": "bob", "password": PASSWORD, "domain": "Default"})
+    same(bob.headers["location"], "/dashboard/")
+
+
+def tour(b: Browser, host: str, pages: dict[str, str]) -> None:
+    """axe-core on one page of each form: light at a desk, and dark on a phone."""
+    for shape, url in sorted({re.sub(ID, "ID", url): url for url in pages}.items()):
+        b.page.goto(f"http://{host}{url}")
+        for size, colors in [(PHONE, "dark"), (DESK, "light")]:
+            b.page.set_viewport_size(size)
+            b.page.emulate_media(color_scheme=colors)
+            b.audit()
+            b.shot(colors + re.sub(r"\W+", "-", shape))
+
+
+def delete_all(b: Browser, title: str, name: str) -> None:
+    b.go(title)
+    b.page.locator("tbody tr", has_text=name).get_by_role("checkbox").check()
+    b.click("Delete")
+    assert name in b.page.locator(".subjects").text_content()
+    b.submit()
+    same(b.page.locator("h1").text_content(), title)
+    b.page.locator("tbody tr", has_text=name).wait_for(state="detached")
+
+
+def main(folder: str, scratch: pathlib.Path) -> None:
+    admin = Cloud(folder)
+    host = address(admin)
+    projects = [add_member(admin, "alice", f"p {ODD}"), add_member(admin, "bob"), add_member(admin, "bob", "second")]
+    public = {network["id"] for network in admin.ok("GET", "/network/v2.0/networks")["networks"]}
+    (scratch / "disk.raw").write_bytes(b"no guest" * 131072)
+    with chromium() as b:
+        log_in(b, host)
+        build(b, scratch / "disk.raw")
+        if IS_LONG:
+            build_more(b)
+        follows_changes(b, admin)
+        alice, bob = Client(host, "alice"), Client(host, "bob")
+        pages = crawl(alice)
+        assert f"snapshot {ODD}" in html.unescape(pages["/dashboard/snapshots"])
+        print(f"-- {len(pages)} pages")
+        keeps_strangers_out(bob, pages, public)
+        guards_the_session(alice, bob, projects)
+        if IS_LONG:
+            tour(b, host, pages)
+            for title, name in [("Floating addresses", "."), ("Keys", "new"), ("Backups", "backup <")]:
+                delete_all(b, title, name)
+            b.go("Routers")
+            b.click("router <")
+            b.click("Disconnect")
+            b.submit()
+            delete_all(b, "Routers", "router <")
+        for name in ["server", "snapshot", "volume", "network", "image"]:
+            delete_all(b, f"{name.title()}s", f"{name} <")
+        b.click("Log out", b.page.locator("nav"))
+        b.audit()
+
+
+main(sys.argv[1], pathlib.Path(sys.argv[2]))
