@@ -52,6 +52,7 @@ mod metrics;
 mod migration_api;
 mod migrations;
 mod moves;
+mod operator;
 mod others;
 mod password;
 mod place;
@@ -67,13 +68,14 @@ mod usage;
 mod versions;
 mod view;
 
-pub use cloud_state::compute::TlsSettings;
 pub use cloud_state::compute::{BEFORE_RESIZE, DiskOrder, FenceOrder, FileSystem, NewDisk};
+pub use cloud_state::compute::{Server as ServerRecord, TlsSettings};
 pub use drain::{DrainProgress, DrainReport, drain, enable};
 pub use house::keep_house;
 pub use level::finalize;
 pub use logins::follow as follow_logins;
 pub use metrics::GAUGES;
+pub use operator::images;
 pub use place::{RESERVED_MIB, VCPU_RATIO, used};
 pub use versions::Alias;
 

@@ -61,6 +61,9 @@ pub const ROUTES: &[Route<Entry>] = &[
     post("/format-level/finalize", rule::FORMAT_LEVEL_FINALIZE, level::finalize),
     // Prometheus.
     get("/metrics", rule::METRICS_SHOW, crate::metrics::admit),
+    // The operator's web pages.
+    route!(Get, "/operator", rule::OPERATOR_SHOW, crate::operator::admit),
+    route!(Post, "/hosts/{host}/drain", rule::HOSTS_DRAIN, crate::operator::drain),
     // TLS.
     get("/tls", rule::TLS_SHOW, tls::show),
     put("/tls", rule::TLS_UPDATE, tls::update),

@@ -8,6 +8,7 @@ pub mod flavors;
 pub mod history;
 pub mod keypairs;
 pub mod migrations;
+pub mod operator;
 pub mod proxies;
 pub mod servers;
 pub mod service;

@@ -1,0 +1,35 @@
+//! What the operator's web pages need beside stock's API.
+
+use crate::{DrainProgress, others};
+use cloud_api::compute::operator::{Drain, DrainedServer};
+use cloud_api::{NoContent, Success};
+use cloud_state::compute::Server;
+use cloud_state::storage::Location;
+use cloud_state::{Ctx, Halt, State};
+
+/// `GET /operator`: its rule says who may see the clusters and the log of changes. The shell reads those.
+pub fn admit(_: &Ctx<'_>, _: &State) -> Result<NoContent, Halt> {
+    Ok(NoContent::EMPTY)
+}
+
+/// `POST /hosts/{host}/drain`: disables the host, and gives each of its servers that is not busy one try.
+pub fn drain(ctx: &Ctx<'_>, state: &mut State) -> Result<Success<Drain>, Halt> {
+    let report = crate::drain(ctx, state, ctx.param("host"), None)?;
+    let server = |(id, (name, progress))| match progress {
+        DrainProgress::Stuck(why) => DrainedServer { id, name, stuck: Some(why) },
+        _ => DrainedServer { id, name, stuck: None },
+    };
+    Ok(Success::new(Drain { servers: report.servers.into_iter().map(server).collect() }))
+}
+
+/// A server's RBD images, each with its device and the id of its volume.
+pub fn images<'s>(
+    state: &'s State,
+    s: &'s Server,
+) -> impl Iterator<Item = (&'s str, Option<&'s str>, Location)> {
+    let rescue = s.rescue.iter().map(|name| ("rescue", None, state.storage().disks.pool.locate(name)));
+    s.disks
+        .iter()
+        .filter_map(|d| Some((d.target.as_str(), d.volume(), others::location(state, d)?)))
+        .chain(rescue)
+}
