@@ -51,6 +51,8 @@ const RINGS: &[(u8, &[&str])] = &[
     (2, CLOUD),
     (2, &["fs-client", "fs-volumes"]),
     (2, &["iscsi-core"]),
+    (3, &["observer", "web-ops"]),
+    (4, &["dashboard"]),
     (
         3,
         &[

@@ -4,7 +4,7 @@ use anyhow::Context;
 use cloud_core::audit::Entry;
 use std::cell::{Cell, RefCell};
 use std::fs::File;
-use std::io::Write;
+use std::io::{Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
@@ -50,6 +50,19 @@ impl AuditLog {
         if let (false, Err(e)) = (self.is_failing.replace(written.is_err()), written) {
             tracing::error!("changes are not recorded in {}: {e}", self.path.display());
         }
+    }
+
+    /// The whole lines in the file's last bytes. The file is read on another thread.
+    pub fn tail(&self, bytes: u64) -> impl Future<Output = std::io::Result<String>> + use<> {
+        let path = self.path.clone();
+        let read = move || {
+            let (mut file, mut tail) = (File::open(path)?, Vec::new());
+            let start = file.seek(SeekFrom::Start(file.metadata()?.len().saturating_sub(bytes)))?;
+            file.take(bytes).read_to_end(&mut tail)?;
+            let tail = String::from_utf8_lossy(&tail);
+            Ok(if start == 0 { &tail } else { tail.split_once('\n').unwrap_or_default().1 }.to_owned())
+        };
+        async { tokio::task::spawn_blocking(read).await? }
     }
 
     /// Opens the file anew, under its name.

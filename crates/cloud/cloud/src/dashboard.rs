@@ -1,14 +1,28 @@
 //! The web page at `/dashboard/`. Its requests to the API take the way of any client's.
 
+use crate::shell::Shell;
 use http::{Body, Handler};
 use http_core::{Answer, Request};
-use std::rc::Rc;
+use observer::Server;
+use std::cell::OnceCell;
+use std::io;
+use std::rc::{Rc, Weak};
 use web::cloud::{Api, Dashboard};
 use web::{Frame, LocalFuture};
+use web_ops::storage::Cluster;
+use web_ops::{Backend, Operator};
 
+#[derive(Clone)]
 struct InProcess {
     handler: Handler,
-    commits: Box<dyn Fn() -> u64>,
+    shell: Rc<OnceCell<Weak<Shell>>>,
+}
+
+impl InProcess {
+    /// `None` while the member starts or stops. The API refuses everything then.
+    fn shell(&self) -> Option<Rc<Shell>> {
+        self.shell.get()?.upgrade()
+    }
 }
 
 impl Api for InProcess {
@@ -16,14 +30,27 @@ impl Api for InProcess {
         Box::pin(async move { (self.handler)(request, file).await.answer })
     }
     fn revision(&self) -> u64 {
-        (self.commits)()
+        self.shell().map_or(0, |shell| shell.requests.ensemble.machine().commits())
     }
 }
 
-/// The page on top of the API's handler. `commits` counts the changes that this member has applied.
-pub fn new(handler: Handler, commits: impl Fn() -> u64 + 'static) -> Rc<Frame<Dashboard>> {
-    let api = Rc::new(InProcess { handler, commits: Box::new(commits) });
-    Frame::new(Dashboard::new(api, None), "loligo")
+impl Backend for InProcess {
+    fn clusters(&self) -> Vec<Cluster> {
+        self.shell().map(|shell| shell.clusters.all()).unwrap_or_default()
+    }
+    fn server(&self, id: &str) -> Option<Server> {
+        self.shell()?.clusters.servers.get(id)
+    }
+    fn audit_log(&self, bytes: u64) -> LocalFuture<'static, io::Result<String>> {
+        let tail = self.shell().map(|shell| shell.audit.tail(bytes));
+        Box::pin(async { tail.ok_or_else(|| io::Error::other("the member stops"))?.await })
+    }
+}
+
+/// The page on top of the API's handler.
+pub fn new(handler: Handler, shell: Rc<OnceCell<Weak<Shell>>>) -> Rc<Frame<Dashboard>> {
+    let member = InProcess { handler, shell };
+    Frame::new(Dashboard::new(Rc::new(member.clone()), Some(Rc::new(Operator(member)))), "loligo")
 }
 
 /// A handler for both the page and the API.

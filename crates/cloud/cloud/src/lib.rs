@@ -18,6 +18,7 @@ mod backup;
 mod ceph;
 mod certificates;
 mod cli;
+mod clusters;
 mod dashboard;
 mod disks;
 mod downloads;

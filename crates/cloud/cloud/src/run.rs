@@ -66,10 +66,7 @@ pub async fn serve(own: Own, member: MemberFile, mut daemon: Daemon) -> anyhow::
             })
         })
     };
-    let running = shell.clone();
-    let page = dashboard::new(handler.clone(), move || {
-        running.get().and_then(Weak::upgrade).map_or(0, |shell| shell.requests.ensemble.machine().commits())
-    });
+    let page = dashboard::new(handler.clone(), shell.clone());
     let handler = dashboard::beside(page.clone(), handler);
     let (refusal, more_headers) = (cloud_core::service::refusal, web::browser_headers);
     let limits = Limits { is_agents, refusal, more_headers, ..Limits::default() };

@@ -3,6 +3,7 @@
 use crate::audit::AuditLog;
 use crate::ceph::Ceph;
 use crate::certificates::Certificates;
+use crate::clusters::Clusters;
 use crate::orders::Orders;
 use crate::passwords::Workers;
 use crate::requests::Requests;
@@ -31,8 +32,9 @@ pub struct Shell {
     pub uploads: Transfers,
     pub downloads: Transfers,
     ceph: Rc<Ceph>,
+    pub clusters: Clusters,
     certificates: Certificates,
-    audit: Rc<AuditLog>,
+    pub audit: Rc<AuditLog>,
     /// The records of the members, as committed.
     pub membership: watch::Sender<Membership>,
     leader: watch::Sender<Option<String>>,
@@ -52,6 +54,7 @@ impl Shell {
         let (uploads, downloads, leader, led_last) = Default::default();
         let membership = watch::Sender::new(requests.ensemble.machine().membership().clone());
         Shell {
+            clusters: Clusters::new(ceph.clone(), requests.clone()),
             requests,
             workers,
             orders,
@@ -80,6 +83,8 @@ impl Shell {
         let mut dice = [0; 32];
         System::random(&mut dice);
         self.requests.event(CloudEvent::Tick(dice));
+        // Plots have their history before anybody looks.
+        self.clusters.all();
     }
     /// Refuses requests while this member is cut off from the others. Never ends.
     pub async fn watch_leader(&self) {

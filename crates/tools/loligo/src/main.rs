@@ -38,6 +38,8 @@ enum Command {
     ObjectstoreTool(osd::tool::Args),
     /// Serve images by iSCSI: run a gateway, and manage exports and logins
     Iscsi(iscsi::Args),
+    /// Serve the web page of a cluster without a cloud
+    Dashboard(dashboard::Args),
     /// Make a Debian package of this program
     Package(package::PackageArgs),
     /// Run a monitor (flags of ceph-mon); `mon rebuild` makes lost stores again from the OSDs
@@ -155,6 +157,10 @@ fn run() -> anyhow::Result<()> {
         Command::Iscsi(args) => {
             allocator::give_back_soon();
             block_on(iscsi::run(args))
+        }
+        Command::Dashboard(args) => {
+            allocator::stay_small();
+            block_on(dashboard::run(args))
         }
         Command::Package(args) => package::run(&args, Cli::command()),
         Command::Mon { args } => mon_main(args),

@@ -1,0 +1,82 @@
+//! `loligo dashboard`: the web page of a cluster without a cloud.
+//!
+//! Ring 4. It is a process of its own, so that no monitor parses HTTP or gets heavier, and it holds no key
+//! but those of the users who are logged in. Beyond loopback it speaks only TLS.
+
+mod certificate;
+mod logins;
+mod site;
+
+use anyhow::{Context, ensure};
+use http::{Handler, Limits, Server};
+use http_core::Request;
+use logins::Logins;
+use runtime::Log;
+use site::{Shared, StorageSite};
+use std::fs::{self, DirBuilder};
+use std::net::SocketAddr;
+use std::os::unix::fs::DirBuilderExt;
+use std::path::PathBuf;
+use std::rc::Rc;
+use std::time::Duration;
+use tokio::time::{Instant, interval, interval_at};
+use web::{Frame, ROOT};
+
+const CONNECTIONS_MAX: usize = 768;
+/// Between two looks for sessions that have ended.
+const EXPIRY: Duration = Duration::from_secs(60);
+
+/// The command line.
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// Folder for its certificates, and for the file `url`
+    #[arg(long)]
+    dir: PathBuf,
+    /// The cluster's ceph.conf [default: the usual places]
+    #[arg(long, short)]
+    conf: Option<String>,
+    /// Address and port; with any address but loopback it speaks TLS
+    #[arg(long, default_value = "127.0.0.1:8443")]
+    listen: SocketAddr,
+}
+
+/// Serves until it is killed; inside a `LocalSet`. It stores nothing that a kill could spoil.
+pub async fn run(Args { dir, conf, listen }: Args) -> anyhow::Result<()> {
+    ensure!(!listen.ip().is_unspecified(), "--listen {listen}: name one address, for the certificate");
+    let logins = Logins::new(conf)?;
+    let logging = rados::Conf::new("client.dashboard", "ceph")?;
+    logging.set("log_to_stderr", "true")?;
+    logging.set("log_file", "")?;
+    let _log = Log::start(&logging.config());
+    DirBuilder::new().recursive(true).mode(0o700).create(&dir).with_context(|| dir.display().to_string())?;
+    let (acceptor, has_tls) = (tls::Acceptor::default(), !listen.ip().is_loopback());
+    if has_tls {
+        certificate::refresh(&acceptor, &dir, listen.ip())?;
+    }
+
+    let site = StorageSite::new(logins);
+    let frame = Frame::new(Shared(site.clone()), "loligo-storage");
+    let handler: Handler =
+        Rc::new(move |request: Request, file| Box::pin(frame.clone().serve(request, file)));
+    let limits =
+        Limits { connections: CONNECTIONS_MAX, more_headers: web::browser_headers, ..Limits::default() };
+    let server = Server::listen(listen, "", limits, |_| false, handler, &acceptor).await;
+    let server = server.with_context(|| format!("cannot listen at {listen}"))?;
+    let url = format!("http{}://{}{ROOT}", if has_tls { "s" } else { "" }, server.addr());
+    fs::write(dir.join("url"), format!("{url}\n"))
+        .with_context(|| format!("cannot write into {}", dir.display()))?;
+    tracing::info!("the web page is at {url}");
+
+    let day = Duration::from_secs(tls::authority::RENEW_AFTER.unsigned_abs());
+    let (mut renewal, mut expiry) = (interval_at(Instant::now() + day, day), interval(EXPIRY));
+    loop {
+        tokio::select! {
+            _ = expiry.tick() => site.expire(),
+            _ = renewal.tick(), if has_tls => {
+                if let Err(e) = certificate::refresh(&acceptor, &dir, listen.ip()) {
+                    tracing::error!("TLS: {e:#}");
+                }
+            }
+        }
+    }
+}

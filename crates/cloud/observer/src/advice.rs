@@ -1,0 +1,119 @@
+//! What to do about each health check. Text between backticks is a command.
+
+const SEE_DETAIL: &str = "This check has no advice here. Its details, and the log, say what it is about.";
+
+/// The advice for a check's code.
+pub fn advice(code: &str) -> &'static str {
+    match code {
+        "MON_DOWN" => {
+            "Start the monitor, and check that its ports can be reached. Without a majority of monitors the \
+             cluster stops. Replace one that is lost for good."
+        }
+        "MON_CLOCK_SKEW" => {
+            "Synchronize the monitors' clocks. `ceph time-sync-status` shows the differences."
+        }
+        "MON_DISK_LOW" | "MON_DISK_CRIT" => "Free space on the monitor's file system. A full one stops it.",
+        "MON_DISK_BIG" => {
+            "Monitors keep old maps while PGs are not clean. Mend those, and the store shrinks."
+        }
+        "MON_SLOW" => "Check the monitor's disk and network. Give it a disk that no OSD keeps busy.",
+        "MGR_DOWN" => "Start a manager. Data is served without one, but statistics stand still.",
+        "AUTH_BAD_CAPS" => "Give the named user valid caps by `ceph auth caps`.",
+        "OSD_DOWN" => {
+            "Read the OSD's log, and start it again. If its disk has failed: `loligo deploy osd replace ID \
+             HOST:DISK`. An OSD that stays down is marked out, and its data is copied to others if they can \
+             take it."
+        }
+        "OSD_FULL" | "POOL_FULL" => {
+            "Writes wait. Delete data, or add OSDs. If a pool has reached its quota: `ceph osd pool \
+             set-quota`. A little more room for the moment: `ceph osd set-full-ratio 0.97`."
+        }
+        "OSD_NEARFULL" | "POOL_NEARFULL" | "POOL_NEAR_FULL" | "OSD_BACKFILLFULL" | "POOL_BACKFILLFULL"
+        | "PG_BACKFILL_FULL" | "PG_RECOVERY_FULL" => {
+            "Add OSDs or delete data, before writes and recovery stop. If only some OSDs are full: `ceph \
+             balancer on`."
+        }
+        "OSD_OUT_OF_ORDER_FULL" => "Set the ratios in rising order: nearfull, backfillfull, full.",
+        "OSDMAP_FLAGS" => "When the maintenance is over: `ceph osd unset FLAG`.",
+        "OSD_FLAGS" => "When the maintenance is over: `ceph osd unset-group FLAG NAME`.",
+        "OSD_NO_DOWN_OUT_INTERVAL" => {
+            "No failed OSD is marked out. To change that: `ceph config rm mon mon_osd_down_out_interval`."
+        }
+        "OSD_SLOW_DISK" | "SLOW_OPS" => {
+            "Compare the OSDs' latencies, and read the kernel's log on the slow one's host. To move its \
+             data away: `ceph osd out ID`."
+        }
+        "OSD_TOO_MANY_REPAIRS" | "BLUESTORE_SPURIOUS_READ_ERRORS" => {
+            "The disk returns bad data. Replace it: `loligo deploy osd replace ID HOST:DISK`."
+        }
+        "TOO_FEW_OSDS" => "Add OSDs: pools cannot get all their copies.",
+        "PG_AVAILABILITY" => {
+            "Clients of these PGs wait. Start the OSDs that are down. `ceph pg PG query` names those that a \
+             PG waits for."
+        }
+        "PG_DEGRADED" => {
+            "Data is served, with fewer copies. Start the OSDs that are down, or let recovery finish. Stop \
+             no other OSD meanwhile."
+        }
+        "PG_DAMAGED" | "OSD_SCRUB_ERRORS" => {
+            "`rados list-inconsistent-obj PG` shows the bad copies, and `ceph pg repair PG` replaces them. \
+             Then check their disks."
+        }
+        "OBJECT_UNFOUND" => {
+            "Start the OSDs that `ceph pg PG list_unfound` names. Only if they are lost for good: `ceph pg \
+             PG mark_unfound_lost revert`, which gives data up."
+        }
+        "PG_NOT_SCRUBBED" | "PG_NOT_DEEP_SCRUBBED" => {
+            "Check that no flag forbids scrubs, and that the PGs are clean. To begin one: `ceph pg \
+             deep-scrub PG`."
+        }
+        "POOL_SCRUB_FLAGS" => {
+            "To scrub the pool again: `ceph osd pool set POOL noscrub false`, and `nodeep-scrub`."
+        }
+        "LARGE_OMAP_OBJECTS" => {
+            "The log names the objects. Have their application spread its keys, then `ceph pg deep-scrub \
+             PG`."
+        }
+        "POOL_APP_NOT_ENABLED" => "Say what the pool is for: `ceph osd pool application enable POOL rbd`.",
+        "POOL_NO_REDUNDANCY" => {
+            "One failed disk loses this pool. Give it copies: `ceph osd pool set POOL size 3`."
+        }
+        "POOL_MIXED_OSDS" => "Give the pool a CRUSH rule that reaches only stock's OSDs, or only loligo's.",
+        "POOL_TOO_FEW_PGS" | "POOL_TOO_MANY_PGS" | "TOO_FEW_PGS" | "TOO_MANY_PGS" => {
+            "`ceph osd pool autoscale-status` has better numbers. To follow them: `ceph osd pool set POOL \
+             pg_autoscale_mode on`."
+        }
+        "SMALLER_PGP_NUM" => "Set the pool's `pgp_num` to its `pg_num`, so that its data is spread.",
+        "POOL_TARGET_SIZE_BYTES_OVERCOMMITTED" | "POOL_HAS_TARGET_SIZE_BYTES_AND_RATIO" => {
+            "Lower or remove the pool's expected size: `ceph osd pool set POOL target_size_bytes 0`."
+        }
+        "RECENT_CRASH" => "Read `ceph crash ls-new` and `ceph crash info ID`. Then `ceph crash archive-all`.",
+        "FS_DEGRADED" | "FS_WITH_FAILED_MDS" | "MDS_ALL_DOWN" | "MDS_UP_LESS_THAN_MAX" => {
+            "Clients of the file system may wait. Start an MDS, or let the one that takes over finish. \
+             `ceph fs status` shows it."
+        }
+        "MDS_INSUFFICIENT_STANDBY" => "Start another MDS, which can take over.",
+        "MDS_DAMAGE" | "MDS_READ_ONLY" => {
+            "Read the MDS's log and `ceph tell mds.NAME damage ls`. Save the metadata pool before any \
+             repair."
+        }
+        "MDS_CACHE_OVERSIZED" => {
+            "Raise `mds_cache_memory_limit`, or find the clients that keep too many caps."
+        }
+        "MDS_SLOW_METADATA_IO" | "MDS_SLOW_REQUEST" | "MDS_TRIM" => {
+            "Check the PGs and OSDs of the metadata pool. `ceph tell mds.NAME ops` shows what waits."
+        }
+        "FS_INLINE_DATA_DEPRECATED" => "Turn it off: `ceph fs set FS inline_data false`.",
+        code if code.starts_with("MDS_CLIENT") => {
+            "Check the named client's host and network. If it is dead: `ceph tell mds.NAME client evict \
+             id=ID`."
+        }
+        code if code.starts_with("OSD_") && code.ends_with("_DOWN") => {
+            "All OSDs of this part of the CRUSH tree are down. Check its power and its network."
+        }
+        code if code.starts_with("BLUE") => {
+            "This is about the store of a stock OSD. Make the OSD anew to end it."
+        }
+        _ => SEE_DETAIL,
+    }
+}

@@ -1,0 +1,66 @@
+//! The pages of a cluster, below `/dashboard/storage/`. What it does not tell shows as such, and the rest
+//! stays.
+
+pub(crate) mod cluster;
+mod lists;
+mod osds;
+mod overview;
+mod plots;
+pub(crate) mod servers;
+
+pub use cluster::Cluster;
+
+use http_core::Fault;
+use std::time::Duration;
+use types::OsdId;
+use web::{Action, Live, NavGroup, Page, Visit};
+
+/// The first page.
+pub const ROOT: &str = "/dashboard/storage/";
+/// Clusters announce no changes, so pages follow the clock.
+pub(crate) const LIVE: Live = Live::Every(Duration::from_secs(2));
+
+/// The side bar's links.
+pub fn nav() -> NavGroup {
+    let links = vec![
+        ("Health", ROOT),
+        ("OSDs", "/dashboard/storage/osds"),
+        ("Monitors", "/dashboard/storage/monitors"),
+        ("Pools", "/dashboard/storage/pools"),
+        ("PGs", "/dashboard/storage/pgs"),
+        ("File systems", "/dashboard/storage/filesystems"),
+        ("Cluster log", "/dashboard/storage/log"),
+    ];
+    NavGroup { title: "Storage", links }
+}
+
+/// The page at a path below [`ROOT`]. The caller has checked who may see it.
+pub async fn page(clusters: &[Cluster], visit: &Visit, path: &[&str]) -> Result<Page, Fault> {
+    let missing = || Fault::not_found("There is no such page.");
+    let (fsid, path) = match path {
+        ["clusters", fsid, rest @ ..] => (Some(*fsid), rest),
+        _ => (None, path),
+    };
+    let cluster = clusters.iter().find(|cluster| cluster.fsid.as_deref() == fsid).ok_or_else(missing)?;
+    let osd = |id: &str| id.parse::<u16>().map(|id| OsdId(id.into())).map_err(|_| missing());
+    let (title, page) = match path {
+        [] => ("Storage", Ok(overview::page(cluster, clusters, visit).await)),
+        ["osds"] => ("OSDs", osds::tree(cluster, visit).await),
+        ["osds", id] => ("OSD", osds::one(cluster, visit, osd(id)?).await),
+        ["osds", id, "pgs"] => ("PGs", lists::pgs(cluster, visit, Some(osd(id)?)).await),
+        ["servers"] if cluster.impact.is_some() => ("Servers", servers::of_down_osds(cluster, visit).await),
+        ["monitors"] => ("Monitors", lists::monitors(cluster).await),
+        ["pools"] => ("Pools", lists::pools(cluster, visit).await),
+        ["pgs"] => ("PGs", lists::pgs(cluster, visit, None).await),
+        ["filesystems"] => ("File systems", lists::file_systems(cluster).await),
+        ["log"] => ("Cluster log", lists::log(cluster, visit, observer::Channel::Cluster).await),
+        ["log", "commands"] => ("Commands", lists::log(cluster, visit, observer::Channel::Audit).await),
+        _ => return Err(missing()),
+    };
+    let page = page.unwrap_or_else(|e| Page::new(title).with(cluster::unknown(&e))).live(LIVE);
+    let Some(fsid) = fsid else { return Ok(page) };
+    // The side bar leads to the cloud's own cluster.
+    let links =
+        nav().links.into_iter().map(|(label, url)| Action::link(label, cluster.url(&url[ROOT.len()..])));
+    Ok(page.under(format!("Cluster {fsid}"), cluster.url("")).menu(links))
+}
