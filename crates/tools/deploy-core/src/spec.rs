@@ -97,6 +97,8 @@ pub struct Spec {
     pub cloud_address: Option<Ipv4Addr>,
     /// Compute hosts serve their guests' consoles. Unless it is set, they do if the cloud has TLS.
     pub consoles: Option<bool>,
+    /// The monitors' hosts serve the storage's web page. By default they begin to if there is no cloud.
+    pub dashboard: Option<bool>,
     /// The pools whose images the iSCSI gateways may open.
     #[serde(default)]
     pub iscsi_pools: BTreeSet<String>,

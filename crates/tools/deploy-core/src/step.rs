@@ -114,6 +114,10 @@ pub enum Step {
     IscsiUser(Vec<String>),
     /// Starts the iSCSI gateway at an address.
     StartIscsi(IpAddr),
+    /// Serves the storage's web page beside the monitor of this name.
+    StartDashboard(String, SocketAddr),
+    /// Ends that, if it was begun.
+    StopDashboard(String),
     /// Makes the cloud's pools and users.
     CloudPools,
     /// Starts the cloud's services at an address, with `tls` of the file.
@@ -230,6 +234,8 @@ impl fmt::Display for Step {
             Step::CheckFileSystems => write!(f, "check that each file system has one rank"),
             Step::IscsiUser(pools) => write!(f, "let iSCSI gateways use the pools {}", pools.join(", ")),
             Step::StartIscsi(at) => write!(f, "run the iSCSI gateway at {at}"),
+            Step::StartDashboard(_, at) => write!(f, "serve the web page at {at}"),
+            Step::StopDashboard(_) => write!(f, "serve no web page"),
             Step::CloudPools => write!(f, "make the cloud's pools and users"),
             Step::StartCloud(at, _) => write!(f, "run the cloud at {at}"),
             Step::KeepMembers(names) => write!(f, "remove the cloud's members but {}", names.join(", ")),

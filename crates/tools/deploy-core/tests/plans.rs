@@ -103,7 +103,18 @@ fn has_in_order(text: &str, parts: &[&str]) {
     }
 }
 
-const IDLE: &str = "a: gather keys; \na: check the cluster's health; ";
+const IDLE: &str = "a: gather keys; \na: serve the web page at 10.0.0.0:8443; \
+    b: serve the web page at 10.0.0.1:8443; c: serve the web page at 10.0.0.2:8443; \n\
+    a: check the cluster's health; ";
+
+#[test]
+fn monitors_hosts_serve_the_web_page_unless_the_cloud_does_or_the_file_forbids_it() {
+    let off = apply(&running(), &format!("dashboard = false\n{SPEC}"));
+    assert!(off.contains("c: serve no web page") && !off.contains("8443"), "{off}");
+    let with_cloud = SPEC.replacen("'mon'", "'mon', 'cloud'", 1);
+    assert!(!apply(&running(), &with_cloud).contains("web page"));
+    assert!(apply(&running(), &format!("dashboard = true\n{with_cloud}")).contains("10.0.0.2:8443"));
+}
 
 #[test]
 fn hosts_work_side_by_side_and_a_second_run_has_no_work() {
@@ -499,7 +510,7 @@ fn only_the_operators_monitors_speak_for_the_cluster() {
 #[test]
 fn a_record_of_a_neighbours_osd_does_not_remove_it() {
     let (mut world, spec) = with_outsider(|outsider, a| outsider.osds = a.osds.clone());
-    assert_eq!(apply(&world, &spec), IDLE.replace('\n', "\n0: retire osd.0; \n"));
+    assert_eq!(apply(&world, &spec), IDLE.replacen('\n', "\n0: retire osd.0; \n", 1));
     has_in_order(&plan(&world, |p| p.remove_osds(&[0])), &["a: stop osd.0", "a: retire osd.0"]);
     world.hosts.insert("a".into(), Err(Failure::new("no route", "")));
     assert_eq!(plan(&world, |p| p.remove_osds_of("0", &[0])), "0: retire osd.0; ");

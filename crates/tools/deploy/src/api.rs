@@ -47,6 +47,11 @@ impl Login {
         Ok((host.trim_matches(['[', ']']), authority))
     }
 
+    /// The URL of the cloud's web page.
+    pub fn dashboard(&self) -> anyhow::Result<String> {
+        Ok(format!("http{}://{}/dashboard/", if self.is_tls() { "s" } else { "" }, self.server()?.1))
+    }
+
     /// Logs in at its URL.
     pub async fn open(&self) -> anyhow::Result<Api> {
         self.open_at(self.server()?.1).await

@@ -34,6 +34,10 @@ const FILES: &[(&str, &str)] = &[
     ("/usr/lib/systemd/system/loligo-cloud.service", include_str!("../debian/loligo-cloud.service")),
     ("/usr/lib/systemd/system/loligo-agent.service", include_str!("../debian/loligo-agent.service")),
     ("/usr/lib/systemd/system/loligo-iscsi.service", include_str!("../debian/loligo-iscsi.service")),
+    (
+        "/usr/lib/systemd/system/loligo-dashboard@.service",
+        include_str!("../debian/loligo-dashboard@.service"),
+    ),
     ("/usr/lib/sysctl.d/30-loligo.conf", include_str!("../debian/sysctl")),
     ("/usr/lib/sysusers.d/loligo.conf", include_str!("../debian/sysusers")),
     ("/usr/lib/tmpfiles.d/loligo.conf", include_str!("../debian/tmpfiles")),

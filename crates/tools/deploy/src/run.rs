@@ -1,5 +1,6 @@
 //! One command from its beginning to its end: look, plan, ask, do.
 
+use crate::api::Login;
 use crate::args::{Args, Command};
 use crate::fleet::Fleet;
 use crate::folder::Folder;
@@ -100,7 +101,14 @@ fn fulfil(args: &Args, wish: Wish, new_fsid: String, report: &Report) -> anyhow:
     if !plan.losses.is_empty() && !args.yes {
         confirm(wish.needs_yes)?;
     }
-    carry_out(&plan, &mut fleet, &folder, report)
+    let failures = carry_out(&plan, &mut fleet, &folder, report)?;
+    if failures.is_empty()
+        && plan.runs_cloud()
+        && let Ok(url) = Login::read(files::OPENRC.as_ref()).and_then(|login| login.dashboard())
+    {
+        report.say(OWN, Level::Info, &format!("the web page is at {url}; the login is in {}", files::OPENRC));
+    }
+    Ok(failures)
 }
 
 /// The hosts that a wish needs, and that were not asked yet.

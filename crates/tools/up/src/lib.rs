@@ -10,6 +10,7 @@ pub mod rebuild;
 mod shell;
 mod up;
 mod up_cloud;
+mod up_dashboard;
 mod up_fs;
 
 pub use down::{DirArgs, down, status};

@@ -8,7 +8,7 @@ use crate::monitors;
 use crate::process::{self, PATIENCE};
 use crate::shell;
 use crate::up_cloud::{self, CloudArgs, Settings};
-use crate::up_fs;
+use crate::{up_dashboard, up_fs};
 use anyhow::{Context, bail, ensure};
 use cephx::{CryptoKey, KeyType};
 use monc::Commander;
@@ -319,6 +319,8 @@ pub async fn run(args: UpArgs) -> anyhow::Result<()> {
     if let Some(settings) = &mut cloud {
         up_cloud::up(&layout, &progress, settings).await?;
     }
+    let has_page = cloud.is_none() || up_dashboard::exists(&layout);
+    let page = if has_page { Some(up_dashboard::start(&layout, &progress).await?) } else { None };
     let whole = if cloud.is_some() { "cloud" } else { "cluster" };
     say::line(&format!("the {whole} is up in {:.1} s. Next:", progress.start.elapsed().as_secs_f64()))?;
     say::line(&format!(
@@ -329,6 +331,9 @@ pub async fn run(args: UpArgs) -> anyhow::Result<()> {
     up_fs::say_next(&layout)?;
     if let Some(settings) = &cloud {
         up_cloud::say_next(&layout, settings)?;
+    } else if let Some(url) = page {
+        say::line(&format!("  # in a browser: {url} as client.admin, with the key that this prints:"))?;
+        say::line("  ceph auth get-key client.admin")?;
     }
     say::line(&format!("  loligo down --dir {}", shell::word(relative(&layout.dir))))?;
     Ok(())

@@ -12,6 +12,9 @@ use crate::spec::{HostSpec, Role, Spec};
 use crate::step::{Daemon, Step};
 use std::collections::BTreeSet;
 
+/// As that of stock's dashboard.
+const DASHBOARD_PORT: u16 = 8443;
+
 /// The OSD that a line of the file means. The name that it was made with counts before the disk that has
 /// this name today.
 fn meant(host: &Host, disks: &Disks) -> Option<Record> {
@@ -68,7 +71,24 @@ impl Planner<'_> {
         self.shrink(spec)?;
         self.publish_mons()?;
         spec.initial.resources().into_iter().for_each(|resource| self.local(Stage::Create(resource)));
+        self.dashboards(spec)?;
         self.at_monitor(Step::Health)
+    }
+
+    fn dashboards(&mut self, spec: &Spec) -> Result<(), Failure> {
+        let has_cloud = spec.with(Role::Cloud).next().is_some();
+        let Some(is_wanted) = spec.dashboard.or((!has_cloud).then_some(true)) else { return Ok(()) };
+        self.barrier();
+        for (name, host) in spec.with(Role::Mon) {
+            if !is_wanted {
+                self.step(name, Step::StopDashboard(name.into()))?;
+            } else if self.world.host(name)?.package != Package::Other {
+                // Another build may lack the unit.
+                let ip = self.mon_address(name).map_or_else(|| self.address(name, host.address), Ok)?;
+                self.step(name, Step::StartDashboard(name.into(), (ip, DASHBOARD_PORT).into()))?;
+            }
+        }
+        Ok(())
     }
 
     fn grow(&mut self, name: &str, wanted: &HostSpec) -> Result<(), Failure> {

@@ -67,6 +67,16 @@ fn no_quorum() -> Failure {
     Failure::new("no monitor with a quorum can be asked", "ceph-deploy status")
 }
 
+impl Plan {
+    /// True if it brings a cloud into its desired state.
+    pub fn runs_cloud(&self) -> bool {
+        let is_of_cloud = |step: &Step| matches!(step, Step::ShareAddress(_));
+        self.stages
+            .iter()
+            .any(|stage| matches!(stage, Stage::Hosts(all) if all.values().flatten().any(is_of_cloud)))
+    }
+}
+
 impl<'w> Planner<'w> {
     /// An empty plan.
     pub fn new(world: &'w World) -> Planner<'w> {

@@ -3,6 +3,7 @@
 mod backends;
 mod cloud;
 mod cluster;
+mod dashboard;
 mod devices;
 mod facts;
 mod iscsi;
@@ -79,6 +80,8 @@ pub fn take(step: &Step, files: &Files) -> anyhow::Result<Files> {
         Step::CheckFileSystems => Ceph::admin()?.check_file_systems()?,
         Step::IscsiUser(pools) => given = iscsi::make_user(pools)?,
         Step::StartIscsi(at) => iscsi::start(*at, file(files::ISCSI)?)?,
+        Step::StartDashboard(monitor, at) => dashboard::start(monitor, *at)?,
+        Step::StopDashboard(monitor) => dashboard::stop(monitor)?,
         Step::CloudPools => given = cloud::make_pools()?,
         Step::StartCloud(at, tls) => cloud::start(*at, *tls, files)?,
         Step::KeepMembers(names) => members::keep(names)?,

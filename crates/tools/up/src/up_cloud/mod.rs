@@ -194,7 +194,11 @@ async fn furnish(layout: &Layout, progress: &Progress, settings: &mut Settings) 
 
 /// Prints the commands that lead to a first server.
 pub fn say_next(layout: &Layout, settings: &Settings) -> std::io::Result<()> {
-    say::line(&format!("  . {}", crate::shell::word(layout.dir.join("openrc"))))?;
+    let openrc = layout.dir.join("openrc");
+    if let Ok(url) = deploy::api::Login::read(&openrc).and_then(|login| login.dashboard()) {
+        say::line(&format!("  # in a browser: {url} as admin, with the password in openrc"))?;
+    }
+    say::line(&format!("  . {}", crate::shell::word(openrc)))?;
     if settings.hypervisor == Hypervisor::Fake {
         return say::line("  openstack catalog list");
     }
