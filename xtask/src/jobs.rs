@@ -168,6 +168,8 @@ const SCRIPTS: &[(&str, &str, Runs, u32, f64)] = &[
     ("web/console", "cloud", Long, 60, 0.9),
     ("web/lists", "cloud", Long, 60, 0.9),
     ("web/member", "cloud", Both, 40, 0.8),
+    ("web/operators", "cloud", Long, 120, 0.9),
+    ("web/storage", "cloud", Long, 100, 0.6),
     ("x_refusals", "mon", Short, 10, 0.6),
     ("z_words", "mon", Long, 10, 0.5),
 ];
