@@ -15,7 +15,7 @@ expect_fail 1 'at least 256M' "$LOLIGO" up --dir "$C" --osd-size 10M; expect_fai
 say "up without a reader starts the whole cluster"
 deaf "$LOLIGO" up --dir "$C" --osds 1 --osd-size 1G
 "$LOLIGO" status --dir "$C" > "$T/status"
-same "$(grep -c running "$T/status")" 3 "daemons that run"
+same "$(grep -c running "$T/status")" 2 "daemons that run"
 say "the commands that it prints run as they stand, and one OSD takes a pool"
 ( eval "$("$LOLIGO" up --dir "$C" | grep '^  export')"; same "$CEPH_CONF" "$C/ceph.conf"; "$LOLIGO" ceph osd pool create p 8; rados -p p put o "$0" )
 expect_fail 1 "cannot name a path with '#'" "$LOLIGO" up --dir "$T/c#1"
@@ -27,5 +27,5 @@ expect_fail 1 'the cluster has 1 already' "$LOLIGO" up --dir "$C" --mons 3
 say "down without a reader stops them all"
 deaf "$LOLIGO" down --dir "$C"
 ! "$LOLIGO" status --dir "$C" > "$T/status" 2>&1
-same "$(grep -c stopped "$T/status")" 3 "daemons that stopped"
+same "$(grep -c stopped "$T/status")" 2 "daemons that stopped"
 say "ok"

@@ -52,6 +52,18 @@ def check_data(admin):
     admin("timeout 120 loligo rbd export --no-progress data/data - | cmp - data")
 
 
+def check_web_page(host, address):
+    """Over TLS and as a user of its own, it shows the OSDs, but only after a login."""
+    assert host("stat -c %U /proc/$(systemctl show -P MainPID 'loligo-dashboard@*')") == "loligo-dashboard"
+    curl = f"curl -sSL --noproxy '*' -b {WORK}/cookies -c {WORK}/cookies --cacert {host.root}/var/lib/loligo/dashboard/ca.pem"
+    login = sh(f"{curl} https://{address}/dashboard/storage/osds")
+    assert "Ceph user" in login and "osd.0" not in login
+    key = host("loligo ceph -n mon. -k /var/lib/ceph/mon/*/keyring auth get-or-create-key client.viewer mon 'allow r'")
+    token = re.search('name="csrf" value="([^"]+)"', login)[1]
+    sh(f"{curl} -d csrf={token} -d user=viewer --data-urlencode key={key} https://{address}/dashboard/login")
+    until("the page shows the OSDs", lambda: "osd.0" in sh(f"{curl} https://{address}/dashboard/storage/osds"))
+
+
 def deploy_as_the_article(ceph1, ceph2):
     ceph1("ceph-deploy install ceph{1,2,3}")
     ceph1("ceph-deploy new ceph{1,2,3}")
@@ -150,13 +162,14 @@ def apply(hosts):
     assert ceph1("ls") == "cluster.toml" and not ceph3.holds("ls -d /etc/ceph || ls /usr/bin/loligo")
     # The client library travels with the program. No guest loads it here, so any bytes do.
     write(LIBRARY, "first")
-    ceph1(APPLY, "HEALTH_OK")
+    ceph1(APPLY, "HEALTH_OK", "the web page is at https://10.77.0.2:8443/dashboard/")
     write(LIBRARY, "second")
     ceph1("/lab/bin/ceph-deploy install ceph2", "install loligo")
     assert [host("cat /usr/lib/loligo/librbd.so.1") for host in hosts.hosts] == ["first", "second", "first"]
     ceph1("/usr/bin/ceph-deploy install ceph2")
     store_data(ceph1)
     healthy(ceph1, 6)
+    check_web_page(ceph2, "10.77.0.2:8443")
     assert not re.search("install|prepare|start|mon\\.|ceph.conf", ceph1(APPLY)), "the second run has work"
 
     # Stock's fio writes and verifies, from before the upgrade until after it.
@@ -182,6 +195,21 @@ def apply(hosts):
         # The new program has no library beside it, so the hosts keep theirs.
         host("cat /usr/lib/loligo/librados.so.2", "first")
     check_data(ceph1)
+
+    # The web page follows its monitor through an upgrade and a power cut, and the file moves and ends it.
+    ceph2(f"cmp /proc/$(systemctl show -P MainPID loligo-dashboard@ceph2)/exe {new}")
+    ceph2.cut_power()
+    boot(ceph2)
+    until("the page is back", lambda: ceph2.holds("ss -ltn | grep :8443"))
+    healthy(ceph1, 6)
+    file = folder / "cluster.toml"
+    hosts_text = file.read_text()
+    write(file, f"dashboard_port = 9443\n{hosts_text}")
+    ceph1(APPLY)
+    check_web_page(ceph2, "10.77.0.2:9443")
+    write(file, f"dashboard = false\n{hosts_text}")
+    ceph1(APPLY)
+    assert not ceph2.holds("ss -ltn | grep 443") and not ceph2.holds("systemctl is-enabled loligo-dashboard@ceph2")
 
 
 def gateways(hosts):
@@ -373,7 +401,7 @@ def cloud(hosts):
              ceph2=("mon compute", "sdb", f"hypervisor = '{real}'", "client_lib = true" * (not IS_SHORT)),
              ceph3=("mon compute", "sdb", "hypervisor = 'fake'"))
     # The lab's mirror lacks ovmf, as a host without a mirror does.
-    ceph1(APPLY, "Storing openrc", *["UEFI guests will not start", "no page for browsers"] * (not IS_SHORT))
+    ceph1(APPLY, "Storing openrc", "https://10.77.0.1:5000/dashboard/", *["UEFI guests will not start", "no page for browsers"] * (not IS_SHORT))
     assert "into the cloud" not in ceph1(APPLY)
     ceph1("loligo tls status; grep CACERT openrc", "mode: required", "/root/my-cluster/ca.pem")
     ceph1("(echo 'tls = false'; cat cluster.toml) >plain.toml; loligo deploy apply plain.toml", "cannot be turned off", code=1)

@@ -29,7 +29,7 @@ mkdir -p "$X/home/u"; head -c 5M /dev/urandom >"$X/home/big"; ln "$X/home/big" "
 tree_sums "$X" >"$T/sums"
 fs_umount "$X"
 same "$("$LOLIGO" status --dir "$T/c" | grep -c '^mds\.[ab] *running')" 2
-same "$("$LOLIGO" down --dir "$T/c")" "5 daemons stopped"
+same "$("$LOLIGO" down --dir "$T/c")" "4 daemons stopped"
 cluster_up
 fs_mount "$X"
 tree_sums "$X" | cmp - "$T/sums"

@@ -26,6 +26,8 @@ const STATUSES: &str = "ACTIVE BUILD DELETED ERROR HARD_REBOOT MIGRATING PASSWOR
     RESIZE REVERT_RESIZE SHELVED SHELVED_OFFLOADED SHUTOFF SOFT_DELETED SUSPENDED VERIFY_RESIZE";
 /// The statuses that only servers under [`ServersBy::Unsettled`] have.
 const UNSETTLED: &str = "BUILD ERROR HARD_REBOOT MIGRATING REBOOT REBUILD RESIZE REVERT_RESIZE";
+/// As `task_state`, it finds the servers that have any task. Nova has no such value.
+const ANY_TASK: &str = "*";
 
 type Filter = Box<dyn Fn(&State, &Server) -> bool>;
 
@@ -98,6 +100,7 @@ fn filter(ctx: &Ctx<'_>, key: &str, text: String, is_all: bool) -> Result<Option
         "project_id" | "tenant_id" if is_all => Box::new(move |_, s| s.project == text),
         "host" if is_admin => Box::new(move |_, s| s.host.as_ref() == Some(&text)),
         "vm_state" => Box::new(move |_, s| s.vm_state.word() == text),
+        "task_state" if text == ANY_TASK => Box::new(|_, s| s.task_state().is_some()),
         "task_state" => Box::new(move |_, s| s.task_state().map_or("", |t| t.word()) == text),
         "locked" if ctx.is_from(73) => {
             let wanted = boolean(key, &text)?;
@@ -164,7 +167,8 @@ pub fn select<'s>(
         true => request.query_all("project_id").pop().or_else(|| request.query_all("tenant_id").pop()),
         false => Some(ctx.caller().project().unwrap_or_default().to_owned()),
     };
-    let is_unsettled = statuses.as_ref().is_some_and(|all| all.iter().all(|s| is_among(UNSETTLED, s)));
+    let is_unsettled = statuses.as_ref().is_some_and(|all| all.iter().all(|s| is_among(UNSETTLED, s)))
+        || request.query_all("task_state").last().is_some_and(|task| task == ANY_TASK);
     let of_project = if is_unsettled { ServersBy::Unsettled } else { ServersBy::Project };
     let live = project.as_deref().map_or(ServersBy::All, of_project);
     let gone = project.as_deref().map_or(ServersBy::AllDeleted, ServersBy::Deleted);

@@ -16,15 +16,15 @@ use site::{Shared, StorageSite};
 use std::fs::{self, DirBuilder};
 use std::net::SocketAddr;
 use std::os::unix::fs::DirBuilderExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::{Instant, interval, interval_at};
 use web::{Frame, ROOT};
 
 const CONNECTIONS_MAX: usize = 768;
-/// Between two looks for sessions that have ended.
-const EXPIRY: Duration = Duration::from_secs(60);
+/// Between two looks for sessions and daemons that have ended.
+const TICK: Duration = Duration::from_secs(1);
 
 /// The command line.
 #[derive(Debug, clap::Args)]
@@ -38,10 +38,21 @@ pub struct Args {
     /// Address and port; with any address but loopback it speaks TLS
     #[arg(long, default_value = "127.0.0.1:8443")]
     listen: SocketAddr,
+    /// End when no pid file in this folder names a process that runs
+    #[arg(long, value_name = "DIR")]
+    end_with: Option<PathBuf>,
+}
+
+/// True if a pid file in the folder names a process that has not ended.
+fn has_daemons(folder: &Path) -> bool {
+    let files = fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
+    let pid_files = files.filter(|path| path.extension().is_some_and(|extension| extension == "pid"));
+    let mut pids = pid_files.filter_map(|path| fs::read_to_string(path).ok()?.trim().parse::<u32>().ok());
+    pids.any(|pid| fs::read(format!("/proc/{pid}/cmdline")).is_ok_and(|command| !command.is_empty()))
 }
 
 /// Serves until it is killed; inside a `LocalSet`. It stores nothing that a kill could spoil.
-pub async fn run(Args { dir, conf, listen }: Args) -> anyhow::Result<()> {
+pub async fn run(Args { dir, conf, listen, end_with }: Args) -> anyhow::Result<()> {
     ensure!(!listen.ip().is_unspecified(), "--listen {listen}: name one address, for the certificate");
     let logins = Logins::new(conf)?;
     let logging = rados::Conf::new("client.dashboard", "ceph")?;
@@ -68,10 +79,15 @@ pub async fn run(Args { dir, conf, listen }: Args) -> anyhow::Result<()> {
     tracing::info!("the web page is at {url}");
 
     let day = Duration::from_secs(tls::authority::RENEW_AFTER.unsigned_abs());
-    let (mut renewal, mut expiry) = (interval_at(Instant::now() + day, day), interval(EXPIRY));
+    let (mut renewal, mut tick) = (interval_at(Instant::now() + day, day), interval(TICK));
     loop {
         tokio::select! {
-            _ = expiry.tick() => site.expire(),
+            _ = tick.tick() => {
+                site.expire();
+                if end_with.as_deref().is_some_and(|folder| !has_daemons(folder)) {
+                    return Ok(());
+                }
+            }
             _ = renewal.tick(), if has_tls => {
                 if let Err(e) = certificate::refresh(&acceptor, &dir, listen.ip()) {
                     tracing::error!("TLS: {e:#}");

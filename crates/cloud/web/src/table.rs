@@ -73,6 +73,7 @@ pub struct Table {
     columns: Vec<Column>,
     rows: Vec<Row>,
     query: Option<ListQuery>,
+    previous: Option<String>,
     next: Option<String>,
     bulk: Vec<Action>,
     empty: String,
@@ -82,11 +83,11 @@ impl Table {
     /// All of a few rows. `name` is a plural, such as `servers`.
     pub fn new(name: &'static str, columns: &[Column], rows: impl IntoIterator<Item = Row>) -> Table {
         let (columns, rows, empty) = (columns.to_vec(), rows.into_iter().collect(), format!("No {name}."));
-        Table { name, columns, rows, query: None, next: None, bulk: Vec::new(), empty }
+        Table { name, columns, rows, query: None, previous: None, next: None, bulk: Vec::new(), empty }
     }
-    /// The rows are the page that `query` asks for. `next` is the marker of the following page.
-    pub fn page_of(self, query: ListQuery, next: Option<String>) -> Table {
-        Table { query: Some(query), next, ..self }
+    /// The rows are the page that `query` asks for, between the pages with these markers.
+    pub fn page_of(self, query: ListQuery, previous: Option<String>, next: Option<String>) -> Table {
+        Table { query: Some(query), previous, next, ..self }
     }
     /// Searches, sorts and pages the rows as the visit asks.
     pub fn paged(mut self, visit: &Visit) -> Table {
@@ -102,7 +103,7 @@ impl Table {
         let from = query.marker.parse().unwrap_or(0).min(self.rows.len());
         let next = (self.rows.len() - from > PAGE_ROWS).then(|| (from + PAGE_ROWS).to_string());
         self.rows = self.rows.into_iter().skip(from).take(PAGE_ROWS).collect();
-        self.page_of(query, next)
+        self.page_of(query, (from > 0).then(|| from.saturating_sub(PAGE_ROWS).to_string()), next)
     }
     /// With an action on the selected rows. Its URL gets a GET with each `id`, and should ask before it acts.
     pub fn bulk(mut self, action: Action) -> Table {

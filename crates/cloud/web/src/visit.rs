@@ -38,6 +38,8 @@ pub struct Chrome {
     pub user: String,
     /// The user's id. Live pages are limited by it.
     pub user_id: String,
+    /// Where the user's name leads.
+    pub account: Option<&'static str>,
     /// The name of the current project, and the URL that switches to another.
     pub project: Option<(String, &'static str)>,
     /// The side bar.

@@ -99,6 +99,8 @@ pub struct Spec {
     pub consoles: Option<bool>,
     /// The monitors' hosts serve the storage's web page. By default they begin to if there is no cloud.
     pub dashboard: Option<bool>,
+    /// Its port, if not 8443.
+    pub dashboard_port: Option<std::num::NonZeroU16>,
     /// The pools whose images the iSCSI gateways may open.
     #[serde(default)]
     pub iscsi_pools: BTreeSet<String>,

@@ -111,6 +111,7 @@ const IDLE: &str = "a: gather keys; \na: serve the web page at 10.0.0.0:8443; \
 fn monitors_hosts_serve_the_web_page_unless_the_cloud_does_or_the_file_forbids_it() {
     let off = apply(&running(), &format!("dashboard = false\n{SPEC}"));
     assert!(off.contains("c: serve no web page") && !off.contains("8443"), "{off}");
+    assert!(apply(&running(), &format!("dashboard_port = 9443\n{SPEC}")).contains("10.0.0.2:9443"));
     let with_cloud = SPEC.replacen("'mon'", "'mon', 'cloud'", 1);
     assert!(!apply(&running(), &with_cloud).contains("web page"));
     assert!(apply(&running(), &format!("dashboard = true\n{with_cloud}")).contains("10.0.0.2:8443"));

@@ -1,9 +1,8 @@
 //! `loligo down` and `loligo status`: stopping and looking at a cluster of `loligo up`.
 
-use crate::layout::Layout;
+use crate::layout::{DASHBOARD, Layout};
 use crate::process;
 use crate::up_cloud::{self, Settings};
-use crate::up_dashboard;
 use runtime::say;
 use runtime::say::Progress;
 use std::path::PathBuf;
@@ -18,14 +17,16 @@ pub struct DirArgs {
 
 /// Each kind before those that it needs to say goodbye.
 fn daemons(layout: &Layout) -> Vec<String> {
-    let of_kind = |kind| layout.ids(kind).into_iter().map(move |id| format!("{kind}.{id}"));
-    let page = up_dashboard::exists(layout).then(|| up_dashboard::DAEMON.to_owned());
-    page.into_iter().chain(["mds", "osd", "mon"].into_iter().flat_map(of_kind)).collect()
+    ["mds", "osd", "mon"]
+        .into_iter()
+        .flat_map(|kind| layout.ids(kind).into_iter().map(move |id| format!("{kind}.{id}")))
+        .collect()
 }
 
 /// Shuts down the servers of a cloud, and stops every daemon.
 pub async fn down(args: DirArgs) -> anyhow::Result<()> {
     let layout = Layout::open(&args.dir)?;
+    process::stop(&layout, DASHBOARD);
     let mut stopped = match Settings::load(&layout)? {
         Some(cloud) => up_cloud::down(&layout, &Progress::start(), &cloud).await?,
         None => 0,
@@ -46,10 +47,10 @@ pub fn status(args: DirArgs) -> anyhow::Result<()> {
         match process::alive(&layout, &daemon) {
             Some(pid) => {
                 let mib = process::rss_bytes(pid).unwrap_or(0) as f64 / f64::from(1 << 20);
-                say::line(&format!("{daemon:<9} running   pid {pid:<8} {mib:6.1} MiB"))?;
+                say::line(&format!("{daemon:<8} running   pid {pid:<8} {mib:6.1} MiB"))?;
             }
             None => {
-                say::line(&format!("{daemon:<9} stopped"))?;
+                say::line(&format!("{daemon:<8} stopped"))?;
                 dead.push(daemon);
             }
         }

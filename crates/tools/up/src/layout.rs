@@ -12,6 +12,10 @@ const FOLDERS: [&str; 5] = ["mon", "osd", "run", "log", "crash"];
 /// The configuration while it is written.
 const CONF_NEW: &str = "ceph.conf.new";
 
+/// The process of the storage's web page. It is no daemon of the cluster: scripts and earlier releases count
+/// those, and take each pid file in `run` for one.
+pub const DASHBOARD: &str = "dashboard";
+
 /// A cluster's folder.
 #[derive(Debug, Clone)]
 pub struct Layout {
@@ -108,7 +112,10 @@ impl Layout {
     }
     /// A daemon's pid file.
     pub fn pid_file(&self, daemon: &str) -> PathBuf {
-        self.dir.join("run").join(format!("{daemon}.pid"))
+        match daemon {
+            DASHBOARD => self.home(daemon).join("pid"),
+            _ => self.dir.join("run").join(format!("{daemon}.pid")),
+        }
     }
     /// A daemon's log.
     pub fn log(&self, daemon: &str) -> PathBuf {

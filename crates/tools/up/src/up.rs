@@ -319,8 +319,12 @@ pub async fn run(args: UpArgs) -> anyhow::Result<()> {
     if let Some(settings) = &mut cloud {
         up_cloud::up(&layout, &progress, settings).await?;
     }
-    let has_page = cloud.is_none() || up_dashboard::exists(&layout);
-    let page = if has_page { Some(up_dashboard::start(&layout, &progress).await?) } else { None };
+    let mut page = None;
+    if cloud.is_none() {
+        // The storage does not need its page.
+        let started = up_dashboard::start(&layout, &progress).await;
+        page = started.inspect_err(|e| progress.step(&format!("no web page: {e:#}"))).ok();
+    }
     let whole = if cloud.is_some() { "cloud" } else { "cluster" };
     say::line(&format!("the {whole} is up in {:.1} s. Next:", progress.start.elapsed().as_secs_f64()))?;
     say::line(&format!(
@@ -332,8 +336,8 @@ pub async fn run(args: UpArgs) -> anyhow::Result<()> {
     if let Some(settings) = &cloud {
         up_cloud::say_next(&layout, settings)?;
     } else if let Some(url) = page {
-        say::line(&format!("  # in a browser: {url} as client.admin, with the key that this prints:"))?;
-        say::line("  ceph auth get-key client.admin")?;
+        let login = "as client.admin, with the key of `ceph auth get-key client.admin`";
+        say::line(&format!("  # in a browser: {url} {login}"))?;
     }
     say::line(&format!("  loligo down --dir {}", shell::word(relative(&layout.dir))))?;
     Ok(())

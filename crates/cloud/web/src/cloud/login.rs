@@ -1,8 +1,9 @@
-//! Login, logout, and the choice of a project. The session's cookie holds a token of the identity service.
+//! Login, logout, password and project. The session's cookie holds a token of the identity service.
 
 use super::json::Json;
 use super::resource::{Outcome, choices};
 use super::session::{Session, TOKENS};
+use crate::format::escape;
 use crate::{Field, Form, Page, ROOT, Response, Visit};
 use http_core::{Fault, Method};
 use serde_json::{Value, json};
@@ -76,4 +77,25 @@ pub async fn switch(s: &Session, visit: &Visit) -> Outcome {
         return Ok(Response::Login(token, ROOT.to_owned()));
     }
     Ok(Page::new("Switch project").with(form).into())
+}
+
+/// The change ends all of the user's tokens, so a login follows.
+pub async fn change_password(s: &Session, visit: &Visit) -> Outcome {
+    let fields = [
+        Field::password("original", "Present password").about(&["present"]),
+        Field::password("password", "New password").hint("All your sessions end. Log in again afterwards."),
+    ];
+    let mut form = Form::new(visit, "Change password", fields).cancel(ROOT);
+    if form.is_valid() {
+        let path = format!("/identity/v3/users/{}/password", escape(&s.user_id));
+        let user = json!({"original_password": form.get("original"), "password": form.get("password")});
+        form = match s.send(Method::Post, &path, json!({"user": user})).await {
+            Ok(_) => return Ok(Response::Logout),
+            Err(fault) if fault.status == 401 => {
+                form.refused(&Fault::bad_request("The present password is wrong."))
+            }
+            Err(fault) => form.refused(&fault),
+        };
+    }
+    Ok(Page::new("Change password").with(form).into())
 }

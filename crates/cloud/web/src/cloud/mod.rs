@@ -78,6 +78,7 @@ impl Site for Dashboard {
             user: s.user.clone(),
             user_id: s.user_id.clone(),
             project: Some((s.project.clone(), "/dashboard/projects")),
+            account: Some("/dashboard/password"),
             nav: nav().into_iter().chain(extension.into_iter().flat_map(|e| e.nav(s))).collect(),
             work: Vec::new(),
         };
@@ -85,6 +86,7 @@ impl Site for Dashboard {
             (None, _) => Box::pin(overview::page(s)),
             (Some((&"logout", [])), _) if visit.is_post() => Box::pin(login::logout(s)),
             (Some((&"projects", [])), _) => Box::pin(login::switch(s, visit)),
+            (Some((&"password", [])), _) => Box::pin(login::change_password(s, visit)),
             (Some((&"servers", rest)), _) => Box::pin(servers::route(s, visit, rest)),
             (Some((&"images", rest)), _) => Box::pin(images::route(s, visit, rest)),
             (Some((&"volumes" | &"snapshots" | &"backups", _)), _) => {

@@ -16,7 +16,6 @@ use std::collections::BTreeSet;
 const NEWEST_SERVERS: usize = 6;
 /// Entries of the strip.
 const WORK_MAX: usize = 8;
-const UNSETTLED: [&str; 7] = ["BUILD", "ERROR", "REBOOT", "HARD_REBOOT", "REBUILD", "RESIZE", "MIGRATING"];
 
 /// A negative limit is none.
 fn meter(label: &str, of: &Resource, used: &Value, limit: &Value, format: fn(u64) -> String) -> Meter {
@@ -61,10 +60,10 @@ pub async fn page(s: &Session) -> Outcome {
 
 /// Failed work comes first. A service that refuses adds nothing: the page itself matters more.
 pub async fn work(s: &Session) -> Vec<Work> {
-    let statuses = UNSETTLED.map(|status| format!("status={status}")).join("&");
     let latest = "sort_key=updated_at&sort_dir=desc";
     let own_latest = format!("owner={{project}}&{latest}");
-    let mut lists = vec![(&SERVERS, &*statuses), (&IMAGES, &*own_latest)];
+    let mut lists =
+        vec![(&SERVERS, "task_state=*"), (&SERVERS, "status=BUILD&status=ERROR"), (&IMAGES, &*own_latest)];
     // The volume service gives no time of update to what it is still creating.
     lists.extend(
         [&VOLUMES, &SNAPSHOTS, &BACKUPS].into_iter().flat_map(|of| [(of, "status=creating"), (of, latest)]),

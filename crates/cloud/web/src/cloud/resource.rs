@@ -17,6 +17,8 @@ pub type Outcome = Result<Response, Fault>;
 const API_PAGE: usize = 1000;
 /// A list that the API cannot search is read up to here.
 const ITEMS_MAX: usize = 10_000;
+/// Begins the marker of a page that ends before an item.
+const BACKWARDS: &str = "before-";
 
 /// Who searches, sorts and pages a list.
 #[derive(Clone, Copy)]
@@ -217,28 +219,42 @@ impl Resource {
     pub fn table(&self, items: &[Value]) -> Table {
         Table::new(self.noun.1, self.columns, items.iter().map(self.row))
     }
+    /// One page as the API cuts it. A marker with [`BACKWARDS`] gets the page before that item.
+    async fn api_page(
+        &self,
+        s: &Session,
+        wanted: ListQuery,
+        search: fn(&str) -> String,
+    ) -> Result<Table, Fault> {
+        let before = wanted.marker.strip_prefix(BACKWARDS);
+        let (key, is_descending) = match wanted.sort.as_str() {
+            "" => ("created_at", true),
+            key => (key, wanted.is_descending),
+        };
+        let direction = if is_descending == before.is_none() { "desc" } else { "asc" };
+        let mut query = format!("limit={}&sort_key={}&sort_dir={direction}", PAGE_ROWS + 1, escape(key));
+        if !wanted.search.is_empty() {
+            query += &format!("&{}", search(&wanted.search));
+        }
+        if !wanted.marker.is_empty() {
+            query += &format!("&marker={}", escape(before.unwrap_or(&wanted.marker)));
+        }
+        let mut items = self.query(s, &query).await?;
+        let (mut has_previous, mut has_next) = (!wanted.marker.is_empty(), items.len() > PAGE_ROWS);
+        items.truncate(PAGE_ROWS);
+        if before.is_some() {
+            items.reverse();
+            (has_previous, has_next) = (has_next, has_previous);
+        }
+        let previous = items.first().filter(|_| has_previous).map(|item| format!("{BACKWARDS}{}", item.id()));
+        let next = items.last().filter(|_| has_next).map(|item| item.id().to_owned());
+        Ok(self.table(&items).page_of(wanted, previous, next))
+    }
     /// The table of the list's page.
     pub async fn list_table(&self, s: &Session, visit: &Visit) -> Result<Table, Fault> {
         let table = match self.listing {
             Listing::Here(..) => self.table(&self.all(s).await?).paged(visit),
-            Listing::Api(search) => {
-                let wanted = ListQuery::of(visit);
-                let mut query = format!("limit={}", PAGE_ROWS + 1);
-                if !wanted.search.is_empty() {
-                    query += &format!("&{}", search(&wanted.search));
-                }
-                if !wanted.sort.is_empty() {
-                    let direction = if wanted.is_descending { "desc" } else { "asc" };
-                    query += &format!("&sort_key={}&sort_dir={direction}", escape(&wanted.sort));
-                }
-                if !wanted.marker.is_empty() {
-                    query += &format!("&marker={}", escape(&wanted.marker));
-                }
-                let mut items = self.query(s, &query).await?;
-                let next = (items.len() > PAGE_ROWS).then(|| items[PAGE_ROWS - 1].id().to_owned());
-                items.truncate(PAGE_ROWS);
-                self.table(&items).page_of(wanted, next)
-            }
+            Listing::Api(search) => self.api_page(s, ListQuery::of(visit), search).await?,
         };
         let buttons = self.operations.iter().map(|op| op.button(format!("{}/{}", self.url, op.name)));
         Ok(buttons.fold(table.empty(self.empty), Table::bulk))

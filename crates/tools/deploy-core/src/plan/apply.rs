@@ -78,6 +78,7 @@ impl Planner<'_> {
     fn dashboards(&mut self, spec: &Spec) -> Result<(), Failure> {
         let has_cloud = spec.with(Role::Cloud).next().is_some();
         let Some(is_wanted) = spec.dashboard.or((!has_cloud).then_some(true)) else { return Ok(()) };
+        let port = spec.dashboard_port.map_or(DASHBOARD_PORT, u16::from);
         self.barrier();
         for (name, host) in spec.with(Role::Mon) {
             if !is_wanted {
@@ -85,7 +86,7 @@ impl Planner<'_> {
             } else if self.world.host(name)?.package != Package::Other {
                 // Another build may lack the unit.
                 let ip = self.mon_address(name).map_or_else(|| self.address(name, host.address), Ok)?;
-                self.step(name, Step::StartDashboard(name.into(), (ip, DASHBOARD_PORT).into()))?;
+                self.step(name, Step::StartDashboard(name.into(), (ip, port).into()))?;
             }
         }
         Ok(())
