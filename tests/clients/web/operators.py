@@ -74,7 +74,7 @@ with chromium() as browser:
     log_in("admin", openrc(FOLDER)["OS_PASSWORD"])
 
     print("-- a project, its quota, and a user with a role")
-    click("Projects", "Create project")
+    click("Operator", "Projects", "Create project")
     browser.submit({"Name": ODD})
     project = page.url.rsplit("/", 1)[1]
     click("Set quotas")

@@ -50,7 +50,7 @@ impl Backend for InProcess {
 /// The page on top of the API's handler.
 pub fn new(handler: Handler, shell: Rc<OnceCell<Weak<Shell>>>) -> Rc<Frame<Dashboard>> {
     let member = InProcess { handler, shell };
-    Frame::new(Dashboard::new(Rc::new(member.clone()), Some(Rc::new(Operator(member)))), "loligo")
+    Frame::new(Dashboard::new(Rc::new(member.clone()), Rc::new(Operator(member))), "loligo")
 }
 
 /// A handler for both the page and the API.

@@ -42,6 +42,8 @@ pub struct Chrome {
     pub account: Option<&'static str>,
     /// The name of the current project, and the URL that switches to another.
     pub project: Option<(String, &'static str)>,
+    /// The tabs above the side bar: label, URL, and whether the page is in that one.
+    pub areas: Vec<(&'static str, &'static str, bool)>,
     /// The side bar.
     pub nav: Vec<NavGroup>,
     /// The strip.

@@ -46,14 +46,18 @@ impl<B: Backend> Operator<B> {
 }
 
 impl<B: Backend> Extension for Operator<B> {
-    fn nav(&self, _: &Session) -> Vec<NavGroup> {
+    fn home(&self) -> &'static str {
+        storage::ROOT
+    }
+
+    fn nav(&self) -> Vec<NavGroup> {
         let links = vec![
             ("Hosts", hosts::URL),
             ("Users", users::URL),
             ("Projects", projects::URL),
             ("Changes", "/dashboard/admin/changes"),
         ];
-        vec![NavGroup { title: "Operator", links }, storage::nav()]
+        vec![storage::nav(), NavGroup { title: "Cloud", links }]
     }
 
     fn handle<'a>(

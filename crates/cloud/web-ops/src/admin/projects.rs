@@ -52,7 +52,7 @@ const SERVICES: [Service; 3] = [
             ("subnet", "Subnets"),
             ("port", "Ports"),
             ("router", "Routers"),
-            ("floatingip", "Floating IPs"),
+            ("floatingip", "Floating addresses"),
             ("security_group", "Security groups"),
             ("security_group_rule", "Security group rules"),
         ],

@@ -44,7 +44,7 @@ pub async fn page(clusters: &[Cluster], visit: &Visit, path: &[&str]) -> Result<
     let cluster = clusters.iter().find(|cluster| cluster.fsid.as_deref() == fsid).ok_or_else(missing)?;
     let osd = |id: &str| id.parse::<u16>().map(|id| OsdId(id.into())).map_err(|_| missing());
     let (title, page) = match path {
-        [] => ("Storage", Ok(overview::page(cluster, clusters, visit).await)),
+        [] => ("Health", Ok(overview::page(cluster, clusters, visit).await)),
         ["osds"] => ("OSDs", osds::tree(cluster, visit).await),
         ["osds", id] => ("OSD", osds::one(cluster, visit, osd(id)?).await),
         ["osds", id, "pgs"] => ("PGs", lists::pgs(cluster, visit, Some(osd(id)?)).await),

@@ -10,8 +10,8 @@ use runtime::System;
 use std::rc::Rc;
 use web::{Action, Block, Cell, Column, Html, Meter, Page, Row, Section, Table, Tone, Visit, format};
 
-/// Lines of a check's details.
-const DETAILS_MAX: usize = 5;
+/// Lines of a check's details, and of work under way.
+const DETAILS_MAX: usize = 10;
 /// What plots can show: seconds, and the same in words.
 const SPANS: [(u64, &str); 3] = [(600, "10 minutes"), (3600, "1 hour"), (HISTORY_SPAN.as_secs(), "6 hours")];
 
@@ -134,7 +134,7 @@ pub async fn page(cluster: &Cluster, clusters: &[Cluster], visit: &Visit) -> Pag
     };
     let (status, health, df, servers, others) =
         tokio::join!(observer.status(), observer.health(), observer.df(), servers::summary(cluster), others);
-    let mut page = Page::new("Storage")
+    let mut page = Page::new("Health")
         .state(verdict(&status))
         .with(health.map_or_else(|e| unknown(&e), |h| checks(&h)));
     if let Some(servers) = servers {

@@ -113,7 +113,7 @@ pub async fn summary(cluster: &Cluster) -> Option<Section> {
 
 pub async fn of_down_osds(cluster: &Cluster, visit: &Visit) -> Result<Page, Error> {
     let (sets, names) = former_pgs(cluster, &down(&*cluster.observer.map().await?)).await;
-    let page = Page::new(format!("Servers on {names}")).under("Storage", cluster.url(""));
+    let page = Page::new(format!("Servers on {names}")).under("Health", cluster.url(""));
     Ok(list(cluster, &sets?, visit).await.into_iter().fold(page, Page::with))
 }
 

@@ -26,8 +26,10 @@ use std::rc::Rc;
 
 /// The operator's pages, below `admin/` and `storage/`. Only users with the role `admin` reach them.
 pub trait Extension {
-    /// Its links in the side bar.
-    fn nav(&self, session: &Session) -> Vec<NavGroup>;
+    /// The URL of its first page.
+    fn home(&self) -> &'static str;
+    /// The side bar of its pages.
+    fn nav(&self) -> Vec<NavGroup>;
     /// As [`Site::handle`].
     fn handle<'a>(
         &'a self,
@@ -39,12 +41,12 @@ pub trait Extension {
 /// The site of a cloud.
 pub struct Dashboard {
     api: Rc<dyn Api>,
-    extension: Option<Rc<dyn Extension>>,
+    extension: Rc<dyn Extension>,
 }
 
 impl Dashboard {
-    /// Without an extension it has the member's pages alone.
-    pub fn new(api: Rc<dyn Api>, extension: Option<Rc<dyn Extension>>) -> Dashboard {
+    /// The member's pages, and the operator's.
+    pub fn new(api: Rc<dyn Api>, extension: Rc<dyn Extension>) -> Dashboard {
         Dashboard { api, extension }
     }
 }
@@ -70,16 +72,20 @@ impl Site for Dashboard {
         if path == ["login"] {
             return login::login(&client, visit).await;
         }
-        let mut session = client.resume(visit.session.as_deref().ok_or_else(Fault::unauthorized)?).await?;
-        let extension = self.extension.as_ref().filter(|_| session.is_admin);
-        session.is_operator = extension.is_some();
+        let session = client.resume(visit.session.as_deref().ok_or_else(Fault::unauthorized)?).await?;
+        let extension = session.is_admin.then_some(&self.extension);
         let s = &session;
+        let operator = extension.filter(|_| matches!(path.first(), Some(&"admin" | &"storage")));
+        let areas = |e: &Rc<dyn Extension>| {
+            vec![("Project", crate::ROOT, operator.is_none()), ("Operator", e.home(), operator.is_some())]
+        };
         visit.chrome = Chrome {
             user: s.user.clone(),
             user_id: s.user_id.clone(),
-            project: Some((s.project.clone(), "/dashboard/projects")),
             account: Some("/dashboard/password"),
-            nav: nav().into_iter().chain(extension.into_iter().flat_map(|e| e.nav(s))).collect(),
+            project: operator.is_none().then(|| (s.project.clone(), "/dashboard/projects")),
+            areas: extension.map(areas).unwrap_or_default(),
+            nav: operator.map_or_else(nav, |e| e.nav()),
             work: Vec::new(),
         };
         let pages: LocalFuture<'_, _> = match (path.split_first(), extension) {
@@ -96,7 +102,7 @@ impl Site for Dashboard {
             (Some((&"networks" | &"routers", _)), _) => Box::pin(networks::route(s, visit, &path)),
             (Some((&"groups" | &"floating" | &"keys", _)), _) => Box::pin(access::route(s, visit, &path)),
             (Some((&"admin" | &"storage", _)), Some(extension)) => extension.handle(s, visit),
-            (Some((&"admin" | &"storage", _)), None) if !s.is_admin => {
+            (Some((&"admin" | &"storage", _)), None) => {
                 return Err(Fault::forbidden("This page is for administrators."));
             }
             _ => return Err(resource::no_page()),

@@ -34,7 +34,7 @@ pub async fn page(s: &Session) -> Outcome {
     let (mib, gib) = (|n: u64| bytes(n.saturating_mul(1 << 20)), |n: u64| bytes(n.saturating_mul(1 << 30)));
     let meters = vec![
         meter("Servers", &SERVERS, &compute["totalInstancesUsed"], &compute["maxTotalInstances"], count),
-        meter("Processors", &SERVERS, &compute["totalCoresUsed"], &compute["maxTotalCores"], count),
+        meter("vCPUs", &SERVERS, &compute["totalCoresUsed"], &compute["maxTotalCores"], count),
         meter("Memory", &SERVERS, &compute["totalRAMUsed"], &compute["maxTotalRAMSize"], mib),
         meter("Disk space", &VOLUMES, &volume["totalGigabytesUsed"], &volume["maxTotalVolumeGigabytes"], gib),
         meter("Volumes", &VOLUMES, &volume["totalVolumesUsed"], &volume["maxTotalVolumes"], count),

@@ -321,7 +321,9 @@ impl Resource {
             [_] => (self.noun.0.to_owned(), self.url.to_owned()),
             _ => (format!("{} {}", items.len(), self.noun.1), self.url.to_owned()),
         };
-        let page = Page::new(format!("{}: {title}", operation.label)).under(self.title, self.url);
+        let label = operation.label;
+        let title = if label.contains(' ') { label.to_owned() } else { format!("{label} {title}") };
+        let page = Page::new(title).under(self.title, self.url);
         if !visit.is_post() {
             let names = items.iter().map(|item| Cell::text(item.name())).collect();
             let form = Form::new(visit, operation.label, []).confirm(operation.warning, names).cancel(back);

@@ -141,7 +141,7 @@ async fn show(s: &Session, server: &Value) -> Outcome {
         page = page.action(Action::post("Console", format!("{}/console", SERVERS.url_of(id))).primary());
     }
     page = page.action(form("Log", "log"));
-    if s.is_operator {
+    if s.is_admin {
         page =
             page.action(Action::link("Host and storage", format!("/dashboard/admin/servers/{}", escape(id))));
     }

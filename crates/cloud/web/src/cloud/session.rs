@@ -34,8 +34,6 @@ pub struct Session {
     pub project_id: String,
     /// The user has the role `admin`.
     pub is_admin: bool,
-    /// The user has the operator's pages.
-    pub(super) is_operator: bool,
 }
 
 impl Session {
@@ -56,7 +54,6 @@ impl Session {
             project,
             project_id,
             is_admin: false,
-            is_operator: false,
         }
     }
 
