@@ -101,7 +101,12 @@ impl Screens {
 
     fn page(&self, path: &str) -> Answer {
         let file = page_file(&self.pages, path).ok_or(StatusCode::NOT_FOUND)?;
-        let bytes = std::fs::read(&file).map_err(|_| StatusCode::NOT_FOUND)?;
+        let bytes = match std::fs::read(&file) {
+            Ok(bytes) => bytes,
+            // Debian's noVNC lacks the file with its version, and logs an error for that.
+            Err(_) if path == "/package.json" => br#"{"version": ""}"#.to_vec(),
+            Err(_) => return Err(StatusCode::NOT_FOUND),
+        };
         let kind = match file.extension().and_then(|e| e.to_str()) {
             Some("html") => "text/html; charset=utf-8",
             Some("js") => "text/javascript",
