@@ -24,8 +24,6 @@ const JOINED: &str =
     "block_device_mapping info_cache metadata pci_devices security_groups services system_metadata";
 const STATUSES: &str = "ACTIVE BUILD DELETED ERROR HARD_REBOOT MIGRATING PASSWORD PAUSED REBOOT REBUILD RESCUE \
     RESIZE REVERT_RESIZE SHELVED SHELVED_OFFLOADED SHUTOFF SOFT_DELETED SUSPENDED VERIFY_RESIZE";
-/// The statuses that only servers under [`ServersBy::Unsettled`] have.
-const UNSETTLED: &str = "BUILD ERROR HARD_REBOOT MIGRATING REBOOT REBUILD RESIZE REVERT_RESIZE";
 /// As `task_state`, it finds the servers that have any task. Nova has no such value.
 const ANY_TASK: &str = "*";
 
@@ -167,10 +165,14 @@ pub fn select<'s>(
         true => request.query_all("project_id").pop().or_else(|| request.query_all("tenant_id").pop()),
         false => Some(ctx.caller().project().unwrap_or_default().to_owned()),
     };
-    let is_unsettled = statuses.as_ref().is_some_and(|all| all.iter().all(|s| is_among(UNSETTLED, s)))
-        || request.query_all("task_state").last().is_some_and(|task| task == ANY_TASK);
-    let of_project = if is_unsettled { ServersBy::Unsettled } else { ServersBy::Project };
-    let live = project.as_deref().map_or(ServersBy::All, of_project);
+    let has_failed = statuses.as_ref().is_some_and(|all| all == &["ERROR"]);
+    let has_task = request.query_all("task_state").last().is_some_and(|task| task == ANY_TASK);
+    let live = match project.as_deref() {
+        None => ServersBy::All,
+        Some(project) if has_task => ServersBy::Busy(project),
+        Some(project) if has_failed => ServersBy::Failed(project),
+        Some(project) => ServersBy::Project(project),
+    };
     let gone = project.as_deref().map_or(ServersBy::AllDeleted, ServersBy::Deleted);
     let keys = [(deleted != Some(true)).then_some(live), (deleted != Some(false)).then_some(gone)];
     let candidates = Candidates::Ranked(state.compute.servers.select(keys.into_iter().flatten()));

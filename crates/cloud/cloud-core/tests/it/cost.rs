@@ -160,9 +160,12 @@ fn costs(hosts: usize) -> Vec<(&'static str, u64)> {
             site.count(|site| site.pages("/compute/v2.1/servers?all_tenants=1&", "servers")),
         ),
         (
-            "a list of failed servers",
+            "lists of failed and of busy servers",
             site.count(|site| {
-                drop(site.w.ok(&token, Get, "/compute/v2.1/servers?status=ERROR", Value::Null))
+                for (query, length) in [("status=ERROR", 0), ("task_state=*&limit=1", 1)] {
+                    let list = site.w.ok(&token, Get, &format!("/compute/v2.1/servers?{query}"), Value::Null);
+                    assert_eq!(list["servers"].as_array().unwrap().len(), length, "{query}");
+                }
             }),
         ),
         ("pages of ports", site.count(|site| site.pages("/network/v2.0/ports?", "ports"))),

@@ -411,8 +411,11 @@ impl Row for Server {
         let used = self.used().amounts();
         entries.add(ServersBy::All).rank(created);
         entries.add(ServersBy::Project(&self.project)).rank(created).sum(used);
-        if matches!(self.vm_state, VmState::Building | VmState::Error) || self.task_state().is_some() {
-            entries.add(ServersBy::Unsettled(&self.project)).rank(created);
+        if self.task_state().is_some() {
+            entries.add(ServersBy::Busy(&self.project)).rank(created);
+        }
+        if self.vm_state == VmState::Error {
+            entries.add(ServersBy::Failed(&self.project)).rank(created);
         }
         entries.add(ServersBy::User(&self.project, &self.user)).sum(used);
         for host in self.hosts() {
@@ -447,8 +450,10 @@ pub enum ServersBy<'a> {
     All,
     /// Ranked by creation, with [`Used`].
     Project(&'a str),
-    /// Those of a project that are being built, have a task, or have failed. Ranked by creation.
-    Unsettled(&'a str),
+    /// Those of a project that show a task. Ranked by creation.
+    Busy(&'a str),
+    /// Those of a project that have failed. Ranked by creation.
+    Failed(&'a str),
     /// Project and user, with [`Used`].
     User(&'a str, &'a str),
     /// With [`Used`].

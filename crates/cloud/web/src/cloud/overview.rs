@@ -62,8 +62,7 @@ pub async fn page(s: &Session) -> Outcome {
 pub async fn work(s: &Session) -> Vec<Work> {
     let latest = "sort_key=updated_at&sort_dir=desc";
     let own_latest = format!("owner={{project}}&{latest}");
-    let mut lists =
-        vec![(&SERVERS, "task_state=*"), (&SERVERS, "status=BUILD&status=ERROR"), (&IMAGES, &*own_latest)];
+    let mut lists = vec![(&SERVERS, "task_state=*"), (&SERVERS, "status=ERROR"), (&IMAGES, &*own_latest)];
     // The volume service gives no time of update to what it is still creating.
     lists.extend(
         [&VOLUMES, &SNAPSHOTS, &BACKUPS].into_iter().flat_map(|of| [(of, "status=creating"), (of, latest)]),
