@@ -113,6 +113,13 @@ function upload(form) {
   request.send(input.files[0]);
 }
 
+// Distributions name qcow2 files `.img`, so their first bytes count before their ending.
+async function guessFormat(file, select) {
+  const ending = file.name.split(".").pop().toLowerCase();
+  if ((await file.slice(0, 3).text()) === "QFI") select.value = "qcow2";
+  else select.value = [...select.options].some(({ value }) => value === ending) ? ending : "raw";
+}
+
 // A double click must not create two servers.
 let submitted = -Infinity;
 addEventListener("submit", (event) => {
@@ -128,6 +135,8 @@ addEventListener("submit", (event) => {
 addEventListener("change", ({ target }) => {
   if (target.hasAttribute("data-all")) {
     for (const box of all("[name=id]", target.form)) box.checked = target.checked;
+  } else if (target.files?.length) {
+    guessFormat(target.files[0], target.form.elements.format);
   }
   updateSelection();
 });

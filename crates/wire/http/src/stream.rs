@@ -25,11 +25,17 @@ pub struct Body {
     incoming: Incoming,
     /// For one piece.
     time: Duration,
+    drains_fully: bool,
 }
 
 impl Body {
     pub(crate) fn new(incoming: Incoming, time: Duration) -> Body {
-        Body { incoming, time }
+        Body { incoming, time, drains_fully: false }
+    }
+    /// Makes [`Body::refuse`] read all of it: a browser shows no response to an upload that was cut short.
+    /// Only for a client that has logged in.
+    pub fn draining_fully(self) -> Body {
+        Body { drains_fully: true, ..self }
     }
     /// Its length, if the client said it.
     pub fn length(&self) -> Option<u64> {
@@ -54,7 +60,7 @@ impl Body {
     /// Reads a part of what nobody wants, so that the client hears why.
     pub async fn refuse(mut self) {
         let (began, mut read) = (Instant::now(), 0);
-        while read < UNWANTED_BYTES && began.elapsed() < UNWANTED_TIME {
+        while self.drains_fully || read < UNWANTED_BYTES && began.elapsed() < UNWANTED_TIME {
             match timeout(UNWANTED_TIME, self.next()).await {
                 Ok(Ok(Some(bytes))) => read += bytes.len(),
                 _ => return,

@@ -134,9 +134,8 @@ pub async fn page(cluster: &Cluster, clusters: &[Cluster], visit: &Visit) -> Pag
     };
     let (status, health, df, servers, others) =
         tokio::join!(observer.status(), observer.health(), observer.df(), servers::summary(cluster), others);
-    let mut page = Page::new("Health")
-        .state(verdict(&status))
-        .with(health.map_or_else(|e| unknown(&e), |h| checks(&h)));
+    let mut page =
+        Page::new("Health").state(verdict(&status)).with(health.map_or_else(|e| unknown(&e), |h| checks(&h)));
     if let Some(servers) = servers {
         page = page.with(servers);
     }

@@ -5,6 +5,7 @@ use super::resource::{Listing, Operation, Outcome, Resource, name_field, status,
 use super::session::Session;
 use crate::format::{escape, words};
 use crate::{Action, Block, Cell, Column, Field, Row, Visit};
+use http::Body;
 use http_core::{Fault, Method};
 use serde_json::{Value, json};
 
@@ -88,6 +89,7 @@ async fn upload(s: &Session, visit: &mut Visit) -> Outcome {
     ];
     let (page, form) = IMAGES.create_form(visit, fields);
     let file = &mut visit.file;
+    *file = file.take().map(Body::draining_fully);
     submit(page, form, async |f| {
         let fields =
             json!({"name": f.get("name"), "disk_format": f.get("format"), "container_format": "bare"});

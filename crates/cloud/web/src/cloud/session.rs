@@ -45,16 +45,7 @@ impl Session {
             ..Request::new(Method::Get, "/")
         };
         let (token, user, user_id, project, project_id) = Default::default();
-        Session {
-            api,
-            origin,
-            token,
-            user,
-            user_id,
-            project,
-            project_id,
-            is_admin: false,
-        }
+        Session { api, origin, token, user, user_id, project, project_id, is_admin: false }
     }
 
     /// The session of a token, if the API takes it.
