@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
-# The web page with a real guest: its console and its log. See console.py.
+# A member's day on the web page with a real guest, its console and its log: see member.py.
 # loligo-only
 # needs-browser
 # needs-libvirt
+# needs-openstack
 # limit-seconds: 900
 HERE=$(cd "$(dirname "$0")" && pwd)
 # shellcheck source=tests/clients/lib.sh
@@ -12,6 +13,9 @@ HERE=$(cd "$(dirname "$0")" && pwd)
 
 trap fake_cloud_down EXIT
 unset CEPH_CONF
-"$LOLIGO" up --dir "$D" --osds 1 --cloud >/dev/null
-PATIENCE=$((4 * PATIENCE)) "$BROWSER_PYTHON" -B "$HERE/console.py" "$D"
+"$LOLIGO" up --dir "$D" --osds 1 --osd-size 4G --cloud >/dev/null
+# The member uploads this image anew.
+# shellcheck source=/dev/null
+(. "$D/openrc" && openstack image save --file "$T/disk.raw" tiny)
+LOLIGO_LONG='' PATIENCE=$((4 * PATIENCE)) "$BROWSER_PYTHON" -B "$HERE/member.py" "$D" "$T" "$T/disk.raw"
 say ok

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# The web page's list with SERVERS servers (10,000): see lists.py. It prints times, and judges none.
+# The web page's list with SERVERS servers (10,000), beside Horizon's: see lists.py. It judges no time.
 # loligo-only
+# needs-horizon
 # limit-seconds: 900
 HERE=$(cd "$(dirname "$0")" && pwd)
 # shellcheck source=tests/clients/lib.sh

@@ -1,4 +1,7 @@
-"""A member's day on the web page, by clicks alone. usage: member.py CLOUD_DIR SCRATCH_DIR"""
+"""A member's day on the web page, by clicks alone. usage: member.py CLOUD_DIR SCRATCH_DIR [GUEST_DISK]
+
+With a disk that boots, the day includes the guest's console and log.
+"""
 
 import html
 import os
@@ -6,9 +9,10 @@ import pathlib
 import re
 import sys
 
-from browser import DESK, PHONE, Browser, chromium
+from browser import DESK, PHONE, TIMEOUT_MS, Browser, chromium
 from members import PASSWORD, Client, add_member, address, links
-from o_http import Cloud, same
+from o_http import Cloud, same, wait
+from playwright.sync_api import expect
 
 IS_LONG = bool(os.environ.get("LOLIGO_LONG"))
 # Markup, quotes, a template's braces and right-to-left text.
@@ -29,11 +33,13 @@ def log_in(b: Browser, host: str) -> None:
     assert 10_000 < sum(sizes) < 100_000
 
 
-def build(b: Browser, disk: pathlib.Path) -> None:
+def boot(b: Browser, disk: pathlib.Path) -> None:
     b.go("Images")
     b.click("Upload image")
     b.fill({"Name": f"image {ODD}"})
     b.page.get_by_label("File").set_input_files(disk)
+    expect(b.page.get_by_label("Format")).to_have_value("raw", timeout=TIMEOUT_MS)
+    b.fill({"Format": "qcow2"})
     b.page.locator(".form button").click()
     b.sees(".form .error", "refused")
     b.submit({"Format": "raw"})
@@ -54,6 +60,22 @@ def build(b: Browser, disk: pathlib.Path) -> None:
     b.sees(".title .badge", "Active")
     same(b.page.locator("h1").text_content(), f"server {ODD}")
 
+
+def watch_guest(b: Browser) -> None:
+    b.click("Log")
+    b.sees(".log", "is ready")
+    b.audit()
+    b.shot("log")
+    b.click("server <")
+    b.click("Console")
+    screen = b.page.frame_locator("iframe").locator("html.noVNC_connected canvas")
+    is_lit = "c => c.width > 0 && c.getContext('2d').getImageData(0, 0, c.width, c.height).data.some((v, i) => i % 4 < 3 && v)"
+    wait("the guest's screen", lambda: screen.evaluate(is_lit), True)
+    b.audit()
+    b.shot("console")
+
+
+def add_volume(b: Browser) -> None:
     b.go("Volumes")
     b.click("Create volume")
     b.submit({"Name": f"volume {ODD}"})
@@ -190,15 +212,22 @@ def delete_all(b: Browser, title: str, name: str) -> None:
     b.page.locator("tbody tr", has_text=name).wait_for(state="detached")
 
 
-def main(folder: str, scratch: pathlib.Path) -> None:
+def main(folder: str, scratch: str, guest: str = "") -> None:
     admin = Cloud(folder)
     host = address(admin)
     projects = [add_member(admin, "alice", f"p {ODD}"), add_member(admin, "bob"), add_member(admin, "bob", "second")]
     public = {network["id"] for network in admin.ok("GET", "/network/v2.0/networks")["networks"]}
-    (scratch / "disk.raw").write_bytes(b"no guest" * 131072)
+    public |= {image["id"] for image in admin.all("image")}
+    disk = pathlib.Path(guest or f"{scratch}/disk.raw")
+    if not guest:
+        # More than the API reads of a file that it refuses.
+        disk.write_bytes(b"no guest".ljust(32 << 20, b"\0"))
     with chromium() as b:
         log_in(b, host)
-        build(b, scratch / "disk.raw")
+        boot(b, disk)
+        if guest:
+            watch_guest(b)
+        add_volume(b)
         if IS_LONG:
             build_more(b)
         follows_changes(b, admin)
@@ -223,4 +252,4 @@ def main(folder: str, scratch: pathlib.Path) -> None:
         b.audit()
 
 
-main(sys.argv[1], pathlib.Path(sys.argv[2]))
+main(*sys.argv[1:])

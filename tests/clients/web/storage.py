@@ -20,7 +20,9 @@ def key_of(user, caps):
 
 
 ceph("osd", "pool", "create", ODD, "4")
-ceph("log", ODD)
+# The command takes only ASCII. The pool's name reaches the log of commands.
+MARKUP = ODD.rsplit(" ", 1)[0]
+ceph("log", MARKUP)
 
 with chromium() as browser:
     page, main = browser.page, browser.page.locator("main")
@@ -59,8 +61,8 @@ with chromium() as browser:
     print("-- names stay text, and all pages are accessible")
     for path in STORAGE_PAGES:
         page.goto(f"{URL}storage/{path}")
-        if path in ("", "pools", "pgs", "log"):
-            expect(main).to_contain_text(ODD)
+        if text := {"": ODD, "pools": ODD, "pgs": ODD, "log": MARKUP, "log/commands": "<img src=x"}.get(path):
+            expect(main).to_contain_text(text)
         expect(main.locator(".notice.bad, .notice.busy")).to_have_count(0)
         check(browser, f"storage-{path.replace('/', '-')}")
 
