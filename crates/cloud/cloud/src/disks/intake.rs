@@ -5,7 +5,7 @@ use super::{At, Fail, volumes};
 use aws_lc_rs::digest::{Context, SHA512};
 use bytes::{Bytes, BytesMut};
 use cloud_core::image::Content;
-use md5::{Digest, Md5};
+use diskimage::Checksum;
 use rados::Local;
 use rbd_core::Draft;
 use std::rc::Rc;
@@ -57,7 +57,7 @@ async fn cut(
     budget: &Budget,
     writes: &mut Writes,
 ) -> Result<Content, Fail> {
-    let md5 = Sum::start(Md5::new(), |sum, bytes| sum.update(bytes));
+    let md5 = Sum::start(Checksum::default(), Checksum::update);
     let sha512 = Sum::start(Context::new(&SHA512), Context::update);
     let mut end = 0;
     let mut pass = async |buffer: BytesMut| {
@@ -90,7 +90,7 @@ async fn cut(
     }
     pass(buffer).await?;
     let hex = |bytes: &[u8]| bytes.iter().map(|b| format!("{b:02x}")).collect();
-    let (checksum, sha512) = (hex(&md5.end().await?.finalize()), hex(sha512.end().await?.finish().as_ref()));
+    let (checksum, sha512) = (hex(&md5.end().await?.finish()), hex(sha512.end().await?.finish().as_ref()));
     Ok(Content { size, virtual_size: size, checksum, sha512, refusal: None })
 }
 
