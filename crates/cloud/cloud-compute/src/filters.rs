@@ -38,9 +38,36 @@ fn regex(key: &str, text: &str) -> Result<Regex, Fault> {
     regex.ok_or_else(|| invalid(key, text, "a regular expression"))
 }
 
+/// The text that a pattern stands for, if it has no operator.
+fn literal(pattern: &str) -> Option<String> {
+    let is_operator = |c: &char| r"\.+*?()|[]{}^$".contains(*c);
+    let (mut chars, mut text) = (pattern.chars(), String::new());
+    while let Some(c) = chars.next() {
+        text.push(match c {
+            '\\' => chars.next().filter(is_operator)?,
+            _ if is_operator(&c) => return None,
+            _ => c,
+        });
+    }
+    Some(text)
+}
+
+/// A search reads every server, and most are for plain text. regex-lite has no fast path for that.
+fn matcher(regex: Regex) -> impl Fn(String) -> bool {
+    let caseless = regex.as_str().strip_prefix("(?i)").map(str::to_ascii_lowercase);
+    let literal = literal(caseless.as_deref().unwrap_or(regex.as_str()));
+    move |mut text| {
+        let Some(literal) = &literal else { return regex.is_match(&text) };
+        if caseless.is_some() {
+            text.make_ascii_lowercase();
+        }
+        text.contains(literal)
+    }
+}
+
 fn pattern(key: &str, text: &str, field: fn(&State, &Server) -> Option<String>) -> Result<Filter, Fault> {
-    let regex = regex(key, text)?;
-    Ok(Box::new(move |state, s| field(state, s).is_some_and(|have| regex.is_match(&have))))
+    let is_match = matcher(regex(key, text)?);
+    Ok(Box::new(move |state, s| field(state, s).is_some_and(&is_match)))
 }
 
 /// A time of day to the second, or a pattern for the form that Nova's database prints: `2026-01-02 03:04:05`.
@@ -184,4 +211,24 @@ pub fn select<'s>(
             && filters.iter().all(|f| f(state, s))
     };
     Ok((candidates, matches))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_search_for_plain_text_agrees_with_the_regular_expression() {
+        let patterns =
+            ["", "web", "Web", r"b\.1", "b.1", r"\\", r"\d", r"\W", "^w", "x|1", "Ä", "ä", "b 1", "#"];
+        let texts = ["", "web.1", "WEB-1", "aWeb 1", r"a\b", "Ä", "ä#"];
+        for pattern in patterns.iter().flat_map(|p| [p.to_string(), format!("(?i){p}")]) {
+            let regex = Regex::new(&pattern).unwrap();
+            let is_match = matcher(regex.clone());
+            for text in texts {
+                assert_eq!(is_match(text.into()), regex.is_match(text), "{pattern} in {text}");
+            }
+        }
+        assert_eq!(literal(r"web\.1").as_deref(), Some("web.1"));
+    }
 }
