@@ -23,14 +23,15 @@ def boot(name: str, flavor: str, networks: object) -> None:
     assert status == 202, body
 
 
-def names(query: str) -> list[str]:
-    """Those of all pages."""
+def pages(query: str, direction: str) -> tuple[list[list[str]], str]:
+    """The names on each page in one direction, and the last page's query."""
     found = []
-    while query:
+    while True:
         page = client.ask(f"/dashboard/servers{query}")[1]
-        found += re.findall(r'aria-label="Select ((?:App|Web)[^"]*)"', page)
-        query = html.unescape("".join(re.findall(r'rel="next" href="([^"]*)"', page)))
-    return found
+        found.append(re.findall(r'aria-label="Select ((?:App|Web)[^"]*)"', page))
+        if not (link := re.search(f'rel="{direction}" href="([^"]*)"', page)):
+            return found, query
+        query = html.unescape(link[1])
 
 
 def measure(label: str, rows: int, get: Callable[[], str]) -> None:
@@ -60,8 +61,10 @@ wait("the servers", lambda: {server["status"] for server in admin.ok("GET", newe
 
 client = Client(address(admin), login["OS_USERNAME"], login["OS_PASSWORD"])
 expected = [f"Web.{batch:02}-{n + 1}" for batch in range(min(10, count // BATCH - 1)) for n in range(BATCH)]
-same(names("?q=web.0&sort=display_name&dir=desc"), sorted(expected, reverse=True))
-same(names("?q=web..1"), [])
+forwards, last = pages("?q=web.0&sort=display_name&dir=desc", "next")
+same([name for page in forwards for name in page], sorted(expected, reverse=True))
+same(pages(last, "prev")[0][::-1], forwards)
+same(pages("?q=web..1", "next")[0], [[]])
 for query, rows in [("", PAGE), ("?sort=display_name", PAGE), ("?sort=vm_state", PAGE), ("?q=app", PAGE), ("?q=absent", 0)]:
     path = f"/dashboard/servers{query}"
     measure(path, rows, lambda path=path: client.ask(path)[1])

@@ -141,6 +141,25 @@ def follows_changes(b: Browser, admin: Cloud) -> None:
     b.sees("td .badge", "Active")
 
 
+def uses_keyboard(b: Browser) -> None:
+    """Searches, ticks a row, and asks for its deletion."""
+    keys = b.page.keyboard
+    b.go("Volumes")
+    keys.press("/")
+    keys.type("VOLUME <")
+    with b.page.expect_navigation():
+        keys.press("Enter")
+    for key, target, press in [("Tab", "Skip to", "Enter"), ("Tab", "Select volume", "Space"), ("Shift+Tab", "Delete", "Enter")]:
+        for _ in range(20):
+            keys.press(key)
+            if b.page.evaluate("document.activeElement.ariaLabel ?? document.activeElement.textContent").startswith(target):
+                break
+        else:
+            raise AssertionError(f"FAILED: the keyboard does not reach {target}")
+        keys.press(press)
+    b.sees(".subjects", f"volume {ODD}")
+
+
 def crawl(alice: Client) -> dict[str, str]:
     """Every page that links lead to. Names are text on each."""
     pages, todo = {}, {"/dashboard/"}
@@ -189,6 +208,10 @@ def guards_the_session(alice: Client, bob: Client, projects: list[str]) -> None:
     bob.ask("/dashboard/login")
     bob.ask("/dashboard/login?next=//example.org/", {"user": "bob", "password": PASSWORD, "domain": "Default"})
     same(bob.headers["location"], "/dashboard/")
+    bob.ask("/dashboard/password")
+    assert "present password is wrong" in bob.ask("/dashboard/password", {"original": "wrong", "password": ODD})[1]
+    same(bob.ask("/dashboard/password", {"original": PASSWORD, "password": ODD})[0], 303)
+    Client(bob.host, "bob", ODD)
 
 
 def tour(b: Browser, host: str, pages: dict[str, str]) -> None:
@@ -230,6 +253,7 @@ def main(folder: str, scratch: str, guest: str = "") -> None:
         add_volume(b)
         if IS_LONG:
             build_more(b)
+            uses_keyboard(b)
         follows_changes(b, admin)
         alice, bob = Client(host, "alice"), Client(host, "bob")
         pages = crawl(alice)

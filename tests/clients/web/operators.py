@@ -1,6 +1,7 @@
-"""The operator's pages of a cloud with four OSDs and two hosts."""
+"""The operator's pages of a cloud with four OSDs and two hosts. The long form adds a drain, axe-core and an outage."""
 
 import json
+import os
 import signal
 
 from browser import TIMEOUT_MS, chromium
@@ -10,6 +11,7 @@ from o_http import Cloud, openrc, wait
 from playwright.sync_api import expect
 
 expect.set_options(timeout=TIMEOUT_MS)
+IS_LONG = bool(os.environ.get("LOLIGO_LONG"))
 URL = printed_url()
 admin = Cloud(FOLDER)
 
@@ -78,7 +80,8 @@ with chromium() as browser:
     browser.submit({"Name": ODD})
     project = page.url.rsplit("/", 1)[1]
     click("Set quotas")
-    check(browser, "operator-quotas")
+    if IS_LONG:
+        check(browser, "operator-quotas")
     browser.submit({"Servers": "3", "Backups' space (GiB)": "7", "Routers": "-1"})
     for label, limit in [("Servers", "of 3"), ("Backups' space", "of 7"), ("Routers", "no limit")]:
         expect(main.locator(".meter", has_text=label)).to_contain_text(limit)
@@ -90,21 +93,23 @@ with chromium() as browser:
     browser.submit()
     expect(row(ODD)).to_contain_text("member")
 
-    print("-- a host is drained, and a server migrates back")
     host = server(clone)["OS-EXT-SRV-ATTR:host"]
-    click("Hosts", host, "Drain")
-    browser.submit()
-    expect(main).to_contain_text("No servers.")
-    browser.click("Enable")
-    expect(main.locator("header")).to_contain_text("Up")
-    admin.until("server", clone, "ACTIVE")
-    page.goto(f"{URL}admin/servers/{clone}")
-    click("Migrate")
-    main.get_by_label("Target host").select_option(host)
-    browser.submit()
-    expect(main.locator(".facts")).to_contain_text(host)
+    if IS_LONG:
+        print("-- a host is drained, and a server migrates back")
+        click("Hosts", host, "Drain")
+        browser.submit()
+        expect(main).to_contain_text("No servers.")
+        browser.click("Enable")
+        expect(main.locator("header")).to_contain_text("Up")
+        admin.until("server", clone, "ACTIVE")
+        page.goto(f"{URL}admin/servers/{clone}")
+        click("Migrate")
+        main.get_by_label("Target host").select_option(host)
+        browser.submit()
+        expect(main.locator(".facts")).to_contain_text(host)
 
     print("-- a server's page agrees with the objects in RADOS")
+    page.goto(f"{URL}admin/servers/{clone}")
     acting = {}
     for pool, name in [("vms", f"{clone}_disk"), ("images", image)]:
         objects, pgs = placement(pool, name)
@@ -140,21 +145,23 @@ with chromium() as browser:
         page.goto(URL + path)
         if path in named:
             expect(main).to_contain_text(ODD)
-        check(browser, f"operator-{number}")
+        if IS_LONG:
+            check(browser, f"operator-{number}")
     # The cloud's Ceph user may read all that the pages show.
     for path in STORAGE_PAGES:
         page.goto(f"{URL}storage/{path}")
         expect(main.locator(".notice.bad, .notice.busy")).to_have_count(0)
     click("Changes")
-    expect(row(f"/compute/hosts/{host}/drain")).to_contain_text("admin")
+    expect(row(f"/compute/hosts/{host}/drain" if IS_LONG else "/os-quota-sets/")).to_contain_text("admin")
 
-    print("-- a cluster that does not answer shows as such, and holds up no other page")
-    click("Health")
-    send("mon.a", signal.SIGSTOP)
-    expect(main).to_contain_text("The cluster does not answer.")
-    page.goto(f"{URL}admin/servers/{clone}")
-    expect(main.locator("header")).to_contain_text("Active")
-    send("mon.a", signal.SIGCONT)
+    if IS_LONG:
+        print("-- a cluster that does not answer shows as such, and holds up no other page")
+        click("Health")
+        send("mon.a", signal.SIGSTOP)
+        expect(main).to_contain_text("The cluster does not answer.")
+        page.goto(f"{URL}admin/servers/{clone}")
+        expect(main.locator("header")).to_contain_text("Active")
+        send("mon.a", signal.SIGCONT)
 
     print("-- a member reaches nothing of the operator's")
     browser.go("Log out")
