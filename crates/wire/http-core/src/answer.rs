@@ -30,8 +30,8 @@ impl Answer {
     }
     /// JSON.
     pub fn json(status: u16, body: &Value) -> Answer {
-        Answer { body: body.to_string().into(), ..Answer::empty(status) }
-            .with("content-type", "application/json")
+        // `to_string` would pass each small piece through a formatter.
+        Answer::text(status, "application/json", serde_json::to_vec(body).expect("a value is JSON"))
     }
     /// Text of this type.
     pub fn text(status: u16, kind: &str, body: impl Into<Bytes>) -> Answer {
