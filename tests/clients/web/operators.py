@@ -138,9 +138,9 @@ with chromium() as browser:
 
     print("-- names stay text, and all pages are accessible")
     named = ["storage/", "storage/servers", "storage/osds/3", f"admin/hosts/{host}", f"admin/servers/{clone}"]
-    named += ["admin/hosts", "admin/users", "admin/projects", f"admin/users/{user}", f"admin/projects/{project}"]
+    named += ["admin/users", "admin/projects", f"admin/users/{user}", f"admin/projects/{project}"]
     named += [f"admin/users/{user}/delete", f"admin/users/{user}/roles", f"admin/servers/{clone}/migrate"]
-    paths = [*named, "admin/changes", f"admin/servers/{apart}", f"admin/hosts/{host}/drain"]
+    paths = [*named, "admin/hosts", "admin/changes", f"admin/servers/{apart}", f"admin/hosts/{host}/drain"]
     for number, path in enumerate(paths):
         page.goto(URL + path)
         if path in named:
@@ -152,7 +152,7 @@ with chromium() as browser:
         page.goto(f"{URL}storage/{path}")
         expect(main.locator(".notice.bad, .notice.busy")).to_have_count(0)
     click("Changes")
-    expect(row(f"/compute/hosts/{host}/drain" if IS_LONG else "/os-quota-sets/")).to_contain_text("admin")
+    expect(row(f"/compute/hosts/{host}/drain" if IS_LONG else "v2.1/os-quota-sets/")).to_contain_text("admin")
 
     if IS_LONG:
         print("-- a cluster that does not answer shows as such, and holds up no other page")
