@@ -26,6 +26,7 @@ pub(crate) struct ListedDir {
 
 impl Context<'_> {
     /// An inode without a cap, with all its xattrs.
+    #[inline(always)]
     pub fn stat(&mut self, ino: Ino, snap: SnapId) -> Option<InodeStat> {
         self.show(Subject::Inode(ino));
         // A client judges a quota by the usage in the last reply.
@@ -53,6 +54,8 @@ impl Context<'_> {
     }
 
     /// An inode with a cap. A client can only take a new cap in `realm`, which the reply describes.
+    // Inlined, since each return would copy the large result.
+    #[inline(always)]
     fn stat_with_cap(&mut self, ino: Ino, snap: SnapId, realm: Ino, may_add: bool) -> Option<InodeStat> {
         if snap != SnapId::HEAD {
             return self.stat(ino, snap);

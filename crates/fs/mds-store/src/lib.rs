@@ -51,7 +51,7 @@ mod txn;
 pub use config::{Config, Limits};
 pub use damage::{Damage, DamageKind};
 pub use directory::Entry;
-pub use ino_map::{InoMap, Slot};
+pub use ino_map::{InoMap, PREFETCH_BATCH, Slot};
 pub use node::{Node, Version};
 pub use output::{Failure, Miss, Output, Seq, Stats, Wait};
 pub use scrub::{ScrubOptions, ScrubStatus};

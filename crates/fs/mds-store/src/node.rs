@@ -173,6 +173,15 @@ impl Node {
         }
     }
 
+    /// Reads fields all over it, to have its memory fetched.
+    pub(crate) fn sample(&self) -> u64 {
+        let inode = self.inode();
+        let small = u64::from(self.pins ^ inode.nlink ^ inode.ctime.sec);
+        let flags = u64::from(self.record.xattrs.is_empty() ^ inode.client_ranges.is_empty());
+        let stats = (inode.dirstat.files ^ inode.rstat.rbytes) as u64;
+        small ^ flags ^ stats ^ inode.ino.0 ^ inode.size ^ self.parent.0 ^ self.used.get()
+    }
+
     /// The key of its primary name.
     pub(crate) fn key(&self, last: SnapId) -> Key {
         Key { hash: self.hash, name: self.name.clone(), last }

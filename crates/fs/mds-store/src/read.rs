@@ -29,6 +29,12 @@ impl Store {
         self.cache.nodes.suggest(ino, slot);
     }
 
+    /// Has the inodes in these slots fetched into the processor's cache.
+    pub fn prefetch(&self, slots: impl Iterator<Item = Slot>) {
+        let nodes = slots.filter_map(|slot| self.cache.nodes.in_slot(slot)).map(|node| &**node);
+        crate::ino_map::prefetch(nodes, Node::sample);
+    }
+
     /// An inode as a snapshot or the present sees it, if that is cached. A deleted file that only snapshots
     /// have is cached once its old name is.
     #[inline]

@@ -105,7 +105,7 @@ impl CapTable {
         position(holders, client).ok().map(|at| &holders[at].1)
     }
 
-    /// Speeds up the calls about these inodes, which follow.
+    /// Speeds up the calls about a batch of inodes, which follow.
     pub fn prefetch(&self, inos: impl Iterator<Item = Ino>) {
         self.caps.prefetch(inos);
     }
@@ -155,10 +155,8 @@ impl CapTable {
         let Err(at) = position(holders, client) else { return false };
         self.last_id = self.last_id.wrapping_add(1);
         let list = self.by_client.entry(client).or_default();
-        holders.insert(
-            at,
-            (client, Cap { id: self.last_id, slot, list_index: list.len() as u32, ..Cap::default() }),
-        );
+        let cap = Cap { id: self.last_id, slot, list_index: list.len() as u32, ..Cap::default() };
+        holders.insert(at, (client, cap));
         list.push(ino);
         self.len += 1;
         holders.len() == 1

@@ -13,7 +13,7 @@ use fs_types::client::{
     DirStat, Lease, ListingFlags, ListingWriter, MClientRequest, ReaddirArgs, ReaddirFlags,
 };
 use fs_types::{Caps, Frag, Ino};
-use mds_store::{Entry, Miss, Store};
+use mds_store::{Entry, Miss, PREFETCH_BATCH, Store};
 use types::{Errno, SnapId};
 
 /// The most bytes and names in a reply. Each name costs a cap.
@@ -56,6 +56,19 @@ fn entry_bytes(store: &Store, ino: Ino, snap: SnapId) -> usize {
     ListingWriter::ENTRY_BYTES + tree + variable
 }
 
+/// Moves the names into one buffer, so that they no longer borrow the store.
+fn copy_names<'b>(entries: Vec<(&[u8], Entry)>, buffer: &'b mut Vec<u8>) -> Vec<(&'b [u8], Entry)> {
+    buffer.reserve_exact(entries.iter().map(|(name, _)| name.len()).sum());
+    entries.iter().for_each(|(name, _)| buffer.extend_from_slice(name));
+    let mut rest = &buffer[..];
+    let copy = |(name, entry): (&[u8], Entry)| {
+        let copied;
+        (copied, rest) = rest.split_at(name.len());
+        (copied, entry)
+    };
+    entries.into_iter().map(copy).collect()
+}
+
 /// "Complete" lets a client believe that no other name exists.
 fn end_flags(from_start: bool, to_end: bool) -> ListingFlags {
     ListingFlags::FRAG_END.when(to_end) | ListingFlags::FRAG_COMPLETE.when(from_start && to_end)
@@ -80,15 +93,17 @@ pub(super) fn readdir(cx: &mut Context, request: &MClientRequest, args: &Readdir
     let mut room = Room::new(args);
     let rest =
         cx.state.store.entries(dir, frag, snap, hash).filter(|(h, name, _)| (*h, *name) > (hash, after));
-    let mut names: Vec<(Box<[u8]>, Entry)> = Vec::with_capacity(room.plain_entries());
+    let mut cached = Vec::with_capacity(room.plain_entries());
     let mut to_end = true;
     for (_, name, entry) in rest {
         if !room.take(name.len() + ListingWriter::ENTRY_BYTES) {
             to_end = false;
             break;
         }
-        names.push((name.into(), entry));
+        cached.push((name, entry));
     }
+    let mut buffer = Vec::new();
+    let mut names = copy_names(cached, &mut buffer);
 
     // The inodes of hard links are loaded side by side, and the reply ends before the first that is not there
     // yet: a small cache may never hold them all. One that is lost is left out, and reported as damage.
@@ -111,8 +126,12 @@ pub(super) fn readdir(cx: &mut Context, request: &MClientRequest, args: &Readdir
     }
     let mut listing = ListingWriter::new(cx.features, DirStat { frag, auth: AUTH_OF_PARENT }, names.len());
     let (mut room, mut listed) = (Room::new(args), cx.begin_listing(dir, snap));
-    cx.state.caps.prefetch(names.iter().map(|(_, entry)| entry.ino));
-    for (name, entry) in &names {
+    for (index, (name, entry)) in names.iter().enumerate() {
+        if index % PREFETCH_BATCH == 0 {
+            let batch = names[index..].iter().take(PREFETCH_BATCH).map(|(_, entry)| entry);
+            cx.state.caps.prefetch(batch.clone().map(|entry| entry.ino));
+            cx.state.store.prefetch(batch.map(|entry| entry.slot));
+        }
         cx.state.store.focus(entry.ino, entry.slot);
         if !room.take(name.len() + entry.alternate_name.len() + entry_bytes(&cx.state.store, entry.ino, snap))
         {

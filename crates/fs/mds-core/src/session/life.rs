@@ -237,8 +237,10 @@ impl State {
         for dir in self.leases.release_all(client) {
             self.waiters.wake(Blocked::Caps(dir));
         }
-        for ino in self.caps.of(client).collect::<Vec<_>>() {
-            self.remove_cap(ino, client, is_flushed);
+        for batch in self.caps.of(client).collect::<Vec<_>>().chunks(mds_store::PREFETCH_BATCH) {
+            self.caps.prefetch(batch.iter().copied());
+            self.store.prefetch(batch.iter().filter_map(|ino| Some(self.caps.get(*ino, client)?.slot)));
+            batch.iter().for_each(|ino| self.remove_cap(*ino, client, is_flushed));
         }
         for (successor, reply) in session.successors {
             self.send(successor, &MClientReclaimReply { epoch: self.osdmap.epoch, ..reply });
