@@ -34,6 +34,8 @@ use types::{AddrVec, EntityName, EntityType, Errno};
 
 /// A client whose network is out for so long finds its connection as it was.
 const CONNECTION_KEEP: Duration = Duration::from_secs(3600);
+/// The longest that a client's acknowledgment or keepalive waits for its next request.
+const ACK_READ_DELAY: Duration = Duration::from_millis(100);
 /// Clients' messages that a paused daemon holds. Then it stops reading.
 const HELD_BYTES_MAX: u64 = 64 << 20;
 /// Messages that one client has not read or not acknowledged. Beyond that its connection ends. A message for
@@ -87,6 +89,7 @@ impl Shell {
         let mut listening = MessengerConfig { throttle_bytes_max: HELD_BYTES_MAX, ..unnamed.clone() };
         listening.policies.insert(EntityType::CLIENT, Policy::stateful_server().with_throttle());
         listening.out_bytes_max = UNREAD_BYTES_MAX;
+        listening.ack_read_delay = ACK_READ_DELAY;
         listening.timeouts.session_keep = CONNECTION_KEEP;
         let server = Messenger::new(listening, server_side.clone());
         let addrs = bind(&server, &config, &mons)?;

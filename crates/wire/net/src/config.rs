@@ -64,6 +64,9 @@ pub struct MessengerConfig {
     /// A peer that is silent costs no buffer: one is made when it sends. For a daemon with very many peers
     /// that say little.
     pub lean: bool,
+    /// A peer's acknowledgments and keepalives wait unread for up to this long, unless a message follows.
+    /// For a server of lossless sessions, which they would wake twice for each request. Not with `lean`.
+    pub ack_read_delay: Duration,
     /// Bytes held for one peer that does not read or acknowledge before its session is ended.
     pub out_bytes_max: u64,
     /// Time limits.
@@ -107,6 +110,7 @@ impl MessengerConfig {
             data_bytes_max: 512 << 20,
             connections_max: 100_000,
             lean: false,
+            ack_read_delay: Duration::ZERO,
             out_bytes_max: 1 << 30,
             timeouts: Timeouts::default(),
         }

@@ -5,6 +5,7 @@
 //! each. Then it writes everything that was queued anywhere, with one vectored write for each socket. A
 //! writer task exists only while a socket is full.
 
+use crate::low_water::{Arrival, LowWater};
 use crate::shared::{MsgrInner, Sock};
 use crate::spares::Spares;
 use crate::{AcceptInfo, Connection, MsgHold};
@@ -14,7 +15,6 @@ use std::io::{ErrorKind, IoSlice};
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::Duration;
-use tokio::io::AsyncReadExt;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::spawn_local;
@@ -115,6 +115,8 @@ async fn read_loop(m: Rc<MsgrInner>, t: TransportId, mut read: OwnedReadHalf) {
     let mut room = READ_BYTES_MIN;
     // `buf` was made for one big frame.
     let mut is_own = false;
+    // A lean reader waits outside of `LowWater::read`, so nothing would lower its mark.
+    let mut low_water = LowWater::new(if m.lean { Duration::ZERO } else { m.ack_read_delay });
     loop {
         if is_own && buf.is_empty() {
             is_own = false;
@@ -149,7 +151,7 @@ async fn read_loop(m: Rc<MsgrInner>, t: TransportId, mut read: OwnedReadHalf) {
         }
         // The buffer of a big frame takes nothing of the next one: it lives as long as the frame's data.
         let space = if big { missing } else { buf.capacity() - buf.len() };
-        let n = read.read_buf(&mut (&mut buf).limit(space)).await.unwrap_or_default();
+        let n = low_water.read(&mut read, &mut (&mut buf).limit(space)).await;
         if !big && n == space {
             room = (room * 2).min(READ_BYTES_MAX);
         } else if n < READ_BYTES_MIN / 2 {
@@ -159,7 +161,7 @@ async fn read_loop(m: Rc<MsgrInner>, t: TransportId, mut read: OwnedReadHalf) {
             c.reads += 1;
             c.bytes_in += n as u64;
         });
-        let now = m.now();
+        let (now, messages_before) = (m.now(), m.stats.get().messages_in);
         if n == 0 {
             m.ep.borrow_mut().lost(now, t);
         } else {
@@ -181,6 +183,8 @@ async fn read_loop(m: Rc<MsgrInner>, t: TransportId, mut read: OwnedReadHalf) {
             m.kick();
             return;
         }
+        let has_messages = m.stats.get().messages_in > messages_before;
+        low_water.adjust(&read, Arrival { bytes: n, has_messages, ends_within_frame: !buf.is_empty() });
         if big {
             // A socket that never runs dry would keep the thread for many frames, and their answers would
             // wait.

@@ -13,6 +13,7 @@ mod config;
 mod connection;
 mod dispatcher;
 mod driver;
+mod low_water;
 mod messenger;
 mod shared;
 mod spares;

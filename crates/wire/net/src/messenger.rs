@@ -37,6 +37,7 @@ impl Messenger {
             stats: Cell::new(MessengerStats::default()),
             connections_max: cfg.connections_max,
             lean: cfg.lean,
+            ack_read_delay: cfg.ack_read_delay,
             spares: Rc::default(),
             pumping: Cell::new(false),
             resumed: Cell::new(false),

@@ -51,6 +51,7 @@ pub(crate) struct MsgrInner {
     pub(crate) stats: Cell<MessengerStats>,
     pub(crate) connections_max: usize,
     pub(crate) lean: bool,
+    pub(crate) ack_read_delay: std::time::Duration,
     pub(crate) spares: Rc<Spares>,
     pub(crate) pumping: Cell<bool>,
     pub(crate) resumed: Cell<bool>,

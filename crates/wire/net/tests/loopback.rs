@@ -246,3 +246,63 @@ fn a_batch_costs_one_write() {
         sm.shutdown();
     });
 }
+
+/// A client whose first keepalive has raised the low-water mark of a server that reads them late.
+async fn behind_low_water_mark(delay: Duration) -> (Rc<Node>, Connection, [Messenger; 2]) {
+    let name = EntityName::new(EntityType::MDS, 0);
+    let config = MessengerConfig { ack_read_delay: delay, ..MessengerConfig::new(name, 99) };
+    let server = Messenger::new(config, Node::new(name, true));
+    let (node, client) = client();
+    let conn = client.connect(EntityType::MDS, &server.bind(&[any(AddrType::Msgr2)]).unwrap());
+    conn.send(msg(0, 0));
+    node.until(|node| node.got.borrow().len() == 1).await;
+    keepalive_is_answered(&conn).await;
+    (node, conn, [server, client])
+}
+
+async fn keepalive_is_answered(conn: &Connection) {
+    let before = conn.last_keepalive_ack();
+    conn.keepalive();
+    let answer = async {
+        while conn.last_keepalive_ack() == before {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(20), answer).await.expect("the keepalive is answered");
+}
+
+#[test]
+fn a_short_frame_is_read_together_with_the_next_message() {
+    run(async {
+        let (node, conn, [server, client]) = behind_low_water_mark(Duration::from_secs(3600)).await;
+        let (reads, before) = (server.stats().reads, conn.last_keepalive_ack());
+        conn.keepalive();
+        client.flush();
+        // Time for the server to do what it must not.
+        tokio::time::sleep(Duration::from_millis(20)).await;
+        conn.send(msg(1, 0));
+        node.until(|node| node.got.borrow().len() == 2).await;
+        assert_eq!(server.stats().reads, reads + 1);
+        assert!(conn.last_keepalive_ack() > before);
+    });
+}
+
+#[test]
+fn a_short_frame_is_read_when_no_message_follows() {
+    run(async {
+        let (_node, conn, _messengers) = behind_low_water_mark(Duration::from_millis(20)).await;
+        for _ in 0..4 {
+            keepalive_is_answered(&conn).await;
+        }
+    });
+}
+
+#[test]
+fn a_frame_in_pieces_lowers_the_mark() {
+    run(async {
+        let (node, conn, _messengers) = behind_low_water_mark(Duration::from_secs(3600)).await;
+        conn.send(msg(1, 1 << 20));
+        node.until(|node| node.got.borrow().len() == 2).await;
+        keepalive_is_answered(&conn).await;
+    });
+}
