@@ -17,6 +17,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Runs of this many units (1 MiB) are long enough for any write.
 const LONG_UNITS: u32 = 256;
+/// Units (4 MiB) between a page and its mirror at least, while there is room so far away.
+const MIRROR_DISTANCE: u64 = 1024;
 /// Groups are loaded ahead while fewer free units (256 MiB) than this are known.
 const KNOWN_FREE_MIN: u64 = 65_536;
 /// Groups that are loaded together.
@@ -258,9 +260,22 @@ impl Space {
         }
         Some(runs)
     }
+    fn find(&mut self, want: u32, purpose: Purpose) -> Run {
+        let (mut run, units) = (self.next_fit(want, purpose), self.units());
+        // Pages come with data, so their cursor overtakes the mirrors'. The two would then take turns: one
+        // bad spot could have both copies, and no two pages could be written together.
+        for ahead in [units / 2, 4 * MIRROR_DISTANCE] {
+            if purpose != Purpose::Mirror || run.0.abs_diff(self.cursor) > MIRROR_DISTANCE {
+                break;
+            }
+            self.mirror_cursor = (self.cursor + ahead) % units;
+            run = self.next_fit(want, purpose);
+        }
+        run
+    }
     /// Long writes go to the lowest long run: there the file system has allocated blocks before. Others go
     /// behind the last one, so that neighbours are written together.
-    fn find(&mut self, want: u32, purpose: Purpose) -> Run {
+    fn next_fit(&mut self, want: u32, purpose: Purpose) -> Run {
         let cursor = match purpose {
             Purpose::Mirror => &mut self.mirror_cursor,
             _ if want >= LONG_UNITS => &mut self.long_cursor,
@@ -458,5 +473,46 @@ impl Space {
         for run in std::mem::take(&mut self.discarding).list {
             self.map.fill(run, false);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const UNITS: u64 = 16 * GROUP_UNITS;
+
+    /// The first units of so many pages and of their mirrors, with some data between two pages.
+    fn pages(used: &[Run], count: usize) -> Vec<(u64, u64)> {
+        let mut space = Space::from_walk(Bitmap::new(UNITS), Layout::default());
+        used.iter().for_each(|run| _ = space.map.fill(*run, true));
+        let mut take = |units, purpose| {
+            let run = space.find(units, purpose);
+            space.map.fill(run, true);
+            run.0
+        };
+        let page = |_| {
+            take(6, Purpose::Checkpoint);
+            (take(1, Purpose::Checkpoint), take(1, Purpose::Mirror))
+        };
+        (0..count).map(page).collect()
+    }
+
+    #[test]
+    fn mirrors_stay_away_from_their_pages_and_together() {
+        let half = (UNITS / 2) as u32;
+        for (used, count) in [(vec![], 60_000), (vec![(0, half)], 25_000), (vec![(UNITS / 2, half)], 25_000)]
+        {
+            let pages = pages(&used, count);
+            let nearest = pages.iter().map(|(page, mirror)| page.abs_diff(*mirror)).min().unwrap();
+            assert!(nearest >= MIRROR_DISTANCE, "{nearest} units apart, with {used:?} in use");
+            let jumps = pages.windows(2).filter(|pair| pair[1].1 != pair[0].1 + 1).count();
+            assert!(jumps < count / 100, "{jumps} jumps, with {used:?} in use");
+        }
+    }
+
+    #[test]
+    fn a_mirror_takes_the_last_unit_wherever_it_is() {
+        assert_eq!(pages(&[(8, UNITS as u32 - 8)], 1), [(6, 7)]);
     }
 }
