@@ -50,7 +50,7 @@ impl StoreConfig {
     pub fn with_memory(bytes: u64) -> Self {
         StoreConfig {
             big_write_bytes: 64 << 10,
-            deferred_bytes_max: (bytes / 8).clamp(1 << 20, 32 << 20),
+            deferred_bytes_max: (bytes / 8).clamp(1 << 20, 64 << 20),
             in_place_units_per_sec: 500,
             dirty_bytes_max: (bytes / 8).clamp(512 << 10, 64 << 20),
             object_cache_bytes: (bytes / 4).max(256 << 10),
