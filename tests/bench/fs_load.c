@@ -1,6 +1,6 @@
 /* The load of `cargo xtask bench --fs`: one job on metadata, by several fresh mounts of stock's libcephfs.
  *
- * usage: fs_load JOB DIRECTORY private|shared FILES MOUNTS
+ * usage: fs_load FILE_SYSTEM JOB DIRECTORY private|shared FILES MOUNTS
  *
  * JOB is create, mknod, stat, readdir, rename or unlink.
  * Each mount has a thread and its share of the FILES, in DIRECTORY or in a private directory below it.
@@ -22,7 +22,7 @@ enum { MOUNTS_MAX = 64 };
 
 static const char *const job_names[JOBS] = {"create", "mknod", "stat", "readdir", "rename", "unlink"};
 static enum job job;
-static const char *directory;
+static const char *file_system, *directory;
 static int is_shared;
 static long share, mounts, operations[MOUNTS_MAX];
 static pthread_barrier_t start, end;
@@ -44,6 +44,7 @@ static struct ceph_mount_info *mount_at_directory(long id) {
     check(ceph_conf_set(fs, "debug_client", "0/0"), "debug_client");
     check(ceph_conf_set(fs, "client_permissions", "false"), "client_permissions");
     check(ceph_conf_set(fs, "admin_socket", ""), "admin_socket");
+    check(ceph_select_filesystem(fs, file_system), file_system);
     check(ceph_mount(fs, "/"), "mount");
     snprintf(path, sizeof path, "%s/%ld", directory, is_shared ? 0 : id);
     if (job == CREATE || job == MKNOD) {
@@ -109,16 +110,17 @@ static double seconds_at(pthread_barrier_t *barrier) {
 int main(int argc, char **argv) {
     pthread_t threads[MOUNTS_MAX];
     long total = 0;
-    while (argc == 6 && job < JOBS && strcmp(argv[1], job_names[job]) != 0)
+    while (argc == 7 && job < JOBS && strcmp(argv[2], job_names[job]) != 0)
         job++;
-    mounts = argc == 6 ? atol(argv[5]) : 0;
+    mounts = argc == 7 ? atol(argv[6]) : 0;
     if (job == JOBS || mounts < 1 || mounts > MOUNTS_MAX) {
-        fputs("usage: fs_load JOB DIRECTORY private|shared FILES MOUNTS\n", stderr);
+        fputs("usage: fs_load FILE_SYSTEM JOB DIRECTORY private|shared FILES MOUNTS\n", stderr);
         return 2;
     }
-    directory = argv[2];
-    is_shared = strcmp(argv[3], "shared") == 0;
-    share = atol(argv[4]) / mounts;
+    file_system = argv[1];
+    directory = argv[3];
+    is_shared = strcmp(argv[4], "shared") == 0;
+    share = atol(argv[5]) / mounts;
     pthread_barrier_init(&start, NULL, (unsigned)mounts + 1);
     pthread_barrier_init(&end, NULL, (unsigned)mounts + 1);
     for (long id = 0; id < mounts; id++)

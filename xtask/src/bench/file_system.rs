@@ -1,6 +1,10 @@
-//! `cargo xtask bench --fs`: stock's MDS and ours hold the rank of one file system in turn, under the load of
+//! `cargo xtask bench --fs`: stock's MDS and ours hold a file system each, on one cluster, under the load of
 //! `tests/bench/fs_load.c`.
+//!
+//! A shared machine drifts within a minute. So each job runs on the two in turn, and a figure is the median
+//! of the ratios of neighbouring runs.
 
+use super::median;
 use super::verdict::{self, Bound, Check};
 use crate::build::Profile;
 use crate::cluster::{Cluster, Kind};
@@ -8,17 +12,21 @@ use crate::page::{DOC, into_page, machine};
 use crate::{packages, util};
 use anyhow::{Context, ensure};
 use std::fs;
+use std::path::PathBuf;
 use std::process::{Child, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-const USAGE: &str = "usage: cargo xtask bench --fs [--files N] [--inodes N] [--only stock|loligo]";
+const USAGE: &str =
+    "usage: cargo xtask bench --fs [--files N] [--inodes N] [--rounds N] [--only stock|loligo]";
 const OPERATIONS: [&str; 5] = ["create", "stat", "readdir", "rename", "unlink"];
 const MOUNTS: u64 = 4;
 /// Of each step.
 const LIMIT: Duration = Duration::from_secs(1800);
 /// So large that neither MDS drops an inode.
 const CACHE_BYTES: u64 = 16 << 30;
+/// The OSD's room for each file of a tree.
+const OSD_BYTES_PER_INODE: u64 = 5 << 10;
 
 #[derive(Clone, Copy, Debug)]
 struct Sizes {
@@ -26,13 +34,32 @@ struct Sizes {
     files: u64,
     /// The files of the tree.
     inodes: u64,
+    /// The runs of each job.
+    rounds: u64,
+}
+
+/// One run of a job.
+#[derive(Clone, Copy, Debug)]
+struct Sample {
+    per_second: f64,
+    cpu_us_per_op: f64,
 }
 
 #[derive(Debug)]
 struct Job {
     name: String,
-    per_second: f64,
-    cpu_us_per_op: f64,
+    samples: Vec<Sample>,
+}
+
+impl Job {
+    fn median(&self, of: fn(&Sample) -> f64) -> f64 {
+        median(self.samples.iter().map(of).collect())
+    }
+
+    /// The median of the ratios of its runs to those of `other`.
+    fn ratio(&self, other: &Job, of: fn(&Sample) -> f64) -> f64 {
+        median(self.samples.iter().zip(&other.samples).map(|(own, other)| of(own) / of(other)).collect())
+    }
 }
 
 /// What was measured of one MDS.
@@ -46,6 +73,8 @@ struct Figures {
 /// A running MDS. It is killed when this is dropped.
 struct Mds<'a> {
     cluster: &'a Cluster,
+    /// Of the daemon, and of its file system.
+    name: &'static str,
     process: Child,
 }
 
@@ -54,38 +83,56 @@ fn ceph(cluster: &Cluster, line: &str) -> anyhow::Result<()> {
     cluster.quiet(&cluster.loligo.to_string_lossy(), &args)
 }
 
-fn make_file_system(cluster: &Cluster) -> anyhow::Result<()> {
+fn build_load(cluster: &Cluster) -> anyhow::Result<()> {
     let program = cluster.dir.join("fs_load").to_string_lossy().into_owned();
     let source = "tests/bench/fs_load.c";
-    util::run("gcc", &["-O2", "-Wall", "-Werror", "-pthread", "-o", &program, source, "-lcephfs"])?;
-    for line in ["osd pool create meta 16", "osd pool create data 16", "fs new bench meta data"] {
-        ceph(cluster, line)?;
+    util::run("gcc", &["-O2", "-Wall", "-Werror", "-pthread", "-o", &program, source, "-lcephfs"])
+}
+
+/// Makes a file system with the tree, and leaves it without an MDS. Ours writes each tree, being faster.
+fn make_file_system(cluster: &Cluster, name: &'static str, inodes: u64) -> anyhow::Result<()> {
+    for pool in ["meta", "data"] {
+        ceph(cluster, &format!("osd pool create {name}-{pool} 16"))?;
     }
+    ceph(cluster, &format!("fs new {name} {name}-meta {name}-data"))?;
     let mut key = cluster.command(&cluster.loligo.to_string_lossy());
-    key.args(["ceph", "auth", "get-or-create", "mds.a", "mon", "profile mds", "mgr", "profile mds"]);
-    key.args(["osd", "allow rwx", "mds", "allow *", "-o"]).arg(cluster.dir.join("mds.keyring"));
-    cluster.logged(key, "setup.log", LIMIT)
+    key.args(["ceph", "auth", "get-or-create", &format!("mds.{name}")]);
+    key.args(["mon", "profile mds", "mgr", "profile mds", "osd", "allow rwx", "mds", "allow *"]);
+    key.arg("-o").arg(mds_file(cluster, name, "keyring"));
+    cluster.logged(key, "setup.log", LIMIT)?;
+    let mds = Mds::start(cluster, Kind::Loligo, name)?;
+    for (dir, files) in tree_parts(inodes) {
+        mds.load("mknod", dir, "private", files)?;
+    }
+    mds.settle()?;
+    drop(mds);
+    ceph(cluster, &format!("mds fail {name}"))
+}
+
+fn mds_file(cluster: &Cluster, name: &str, extension: &str) -> PathBuf {
+    cluster.dir.join(format!("mds.{name}.{extension}"))
 }
 
 impl<'a> Mds<'a> {
-    /// Starts a daemon with an empty cache, and waits until it is active.
-    fn start(cluster: &'a Cluster, kind: Kind) -> anyhow::Result<Mds<'a>> {
-        ceph(cluster, "mds fail a")?;
+    /// Starts a daemon with an empty cache, and waits until it is active. Only the file system `name` may
+    /// lack an MDS.
+    fn start(cluster: &'a Cluster, kind: Kind, name: &'static str) -> anyhow::Result<Mds<'a>> {
         let mut command = match kind {
             Kind::Stock => cluster.command("ceph-mds"),
             Kind::Loligo => cluster.command(&cluster.loligo.to_string_lossy()),
         };
-        command.args((kind == Kind::Loligo).then_some("mds")).args(["--foreground", "--id", "a"]);
+        command.args((kind == Kind::Loligo).then_some("mds")).args(["--foreground", "--id", name]);
         for (flag, file) in [("--keyring", "keyring"), ("--log-file", "log"), ("--admin-socket", "asok")] {
-            command.arg(flag).arg(cluster.dir.join(format!("mds.{file}")));
+            command.arg(flag).arg(mds_file(cluster, name, file));
         }
         command.args(["--mds-cache-memory-limit", &CACHE_BYTES.to_string()]);
-        command.stdout(Stdio::null()).stderr(fs::File::create(cluster.dir.join("mds.err"))?);
-        let mut mds = Mds { cluster, process: command.spawn()? };
+        let errors = mds_file(cluster, name, "err");
+        command.stdout(Stdio::null()).stderr(fs::File::create(&errors)?);
+        let mut mds = Mds { cluster, name, process: command.spawn()? };
         let deadline = Instant::now() + LIMIT;
-        while !cluster.ask(&["mds", "stat"])?.to_string().contains("\"up:active\"") {
+        while !cluster.ask(&["fs", "get", name])?.to_string().contains("\"up:active\"") {
             let is_starting = mds.process.try_wait()?.is_none() && Instant::now() < deadline;
-            ensure!(is_starting, "the MDS is not active:\n{}", util::tail(&cluster.dir.join("mds.err"), 10));
+            ensure!(is_starting, "the MDS is not active:\n{}", util::tail(&errors, 10));
         }
         mds.settle()?;
         Ok(mds)
@@ -109,7 +156,7 @@ impl<'a> Mds<'a> {
     fn settle(&self) -> anyhow::Result<()> {
         const WINDOW: Duration = Duration::from_millis(250);
         let mut flush = self.cluster.command("ceph");
-        flush.arg("--admin-daemon").arg(self.cluster.dir.join("mds.asok")).args(["flush", "journal"]);
+        flush.arg("--admin-daemon").arg(mds_file(self.cluster, self.name, "asok")).args(["flush", "journal"]);
         self.cluster.logged(flush, "flush.log", LIMIT)?;
         let deadline = Instant::now() + LIMIT;
         loop {
@@ -126,12 +173,28 @@ impl<'a> Mds<'a> {
     fn load(&self, operation: &str, dir: &str, sharing: &str, files: u64) -> anyhow::Result<(f64, f64)> {
         let (out, err) = (self.cluster.dir.join("load.out"), self.cluster.dir.join("load.err"));
         let mut load = self.cluster.command(&self.cluster.dir.join("fs_load").to_string_lossy());
-        load.args([operation, dir, sharing, &files.to_string(), &MOUNTS.to_string()]);
+        load.args([self.name, operation, dir, sharing, &files.to_string(), &MOUNTS.to_string()]);
         load.stdout(fs::File::create(&out)?).stderr(fs::File::create(&err)?);
         util::run_limited(&mut load, LIMIT).with_context(|| util::tail(&err, 10))?;
         let text = fs::read_to_string(&out)?;
         let (operations, seconds) = text.trim().split_once(' ').context("the load printed no figures")?;
         Ok((operations.parse()?, seconds.parse()?))
+    }
+
+    /// Runs a job once.
+    fn sample(&self, operation: &str, sharing: &str, sizes: Sizes) -> anyhow::Result<Sample> {
+        // A listing of `files` names would be over in milliseconds, and would measure the mounts.
+        let (tenth, listed) = tree_parts(sizes.inodes)[0];
+        let (dir, files) = match (operation, sharing) {
+            ("readdir", "private") => (tenth.to_owned(), listed),
+            ("readdir", _) => (tenth.to_owned(), listed / MOUNTS),
+            _ => (format!("/{sharing}"), sizes.files),
+        };
+        let before = self.cpu()?;
+        let (operations, seconds) = self.load(operation, &dir, sharing, files)?;
+        self.settle()?;
+        let cpu_us_per_op = self.cpu()?.saturating_sub(before).as_secs_f64() * 1e6 / operations;
+        Ok(Sample { per_second: operations / seconds, cpu_us_per_op })
     }
 }
 
@@ -142,28 +205,27 @@ impl Drop for Mds<'_> {
     }
 }
 
-/// Runs each job once, on a daemon that has `cached` inodes of the tree.
-fn measure_jobs(mds: &Mds<'_>, kind: Kind, sizes: Sizes, cached: u64) -> anyhow::Result<Vec<Job>> {
-    let mut jobs = Vec::new();
-    for sharing in ["private", "shared"] {
-        for operation in OPERATIONS {
-            // A listing of `files` names would be over in milliseconds, and would measure the mounts.
-            let (tenth, listed) = tree_parts(sizes.inodes)[0];
-            let (dir, files) = match (operation, sharing) {
-                ("readdir", "private") => (tenth.to_owned(), listed),
-                ("readdir", _) => (tenth.to_owned(), listed / MOUNTS),
-                _ => (format!("/{}-{sharing}", kind.name()), sizes.files),
-            };
-            let before = mds.cpu()?;
-            let (operations, seconds) = mds.load(operation, &dir, sharing, files)?;
-            mds.settle()?;
-            let cpu_us_per_op = mds.cpu()?.saturating_sub(before).as_secs_f64() * 1e6 / operations;
-            let (name, per_second) = (format!("{cached}: {operation}, {sharing}"), operations / seconds);
-            println!("{:<8} {name:<27} {per_second:>8.0} a second, {cpu_us_per_op:>7.1} us", kind.name());
-            jobs.push(Job { name, per_second, cpu_us_per_op });
+/// An MDS, with what was measured of it so far.
+type Side<'a> = (Mds<'a>, Figures);
+
+/// Runs each job on daemons that have `cached` inodes of the tree.
+fn measure_jobs(sides: &mut [Side<'_>], sizes: Sizes, cached: u64) -> anyhow::Result<()> {
+    for round in 0..sizes.rounds as usize {
+        for (sharing, operation) in ["private", "shared"].iter().flat_map(|s| OPERATIONS.map(|o| (s, o))) {
+            let name = format!("{cached}: {operation}, {sharing}");
+            for turn in 0..sides.len() {
+                let (mds, Figures { jobs, .. }) = &mut sides[(round + turn) % sides.len()];
+                let sample = mds.sample(operation, sharing, sizes)?;
+                let Sample { per_second, cpu_us_per_op } = sample;
+                println!("{:<8} {name:<27} {per_second:>8.0} a second, {cpu_us_per_op:>7.1} us", mds.name);
+                match jobs.iter_mut().find(|job| job.name == name) {
+                    Some(job) => job.samples.push(sample),
+                    None => jobs.push(Job { name: name.clone(), samples: vec![sample] }),
+                }
+            }
         }
     }
-    Ok(jobs)
+    Ok(())
 }
 
 /// The tree whose inodes are cached has two parts, so that all is measured at a tenth and at all of it.
@@ -171,27 +233,31 @@ fn tree_parts(inodes: u64) -> [(&'static str, u64); 2] {
     [("/tenth", inodes / 10), ("/rest", inodes - inodes / 10)]
 }
 
-fn make_tree(cluster: &Cluster, kind: Kind, inodes: u64) -> anyhow::Result<()> {
-    let mds = Mds::start(cluster, kind)?;
-    for (dir, files) in tree_parts(inodes) {
-        mds.load("mknod", dir, "private", files)?;
+fn measure(cluster: &Cluster, kinds: &[Kind], sizes: Sizes) -> anyhow::Result<Vec<Figures>> {
+    build_load(cluster)?;
+    // The OSD notices that its file has grown.
+    let block = fs::File::options().write(true).open(cluster.dir.join("osd/ceph-0/block"))?;
+    block.set_len(block.metadata()?.len() + kinds.len() as u64 * sizes.inodes * OSD_BYTES_PER_INODE)?;
+    let (mut sides, mut empty_bytes) = (Vec::new(), Vec::new());
+    for kind in kinds {
+        make_file_system(cluster, kind.name(), sizes.inodes)?;
+        let mds = Mds::start(cluster, *kind, kind.name())?;
+        empty_bytes.push(mds.resident_bytes()?);
+        sides.push((mds, Figures::default()));
     }
-    mds.settle()
-}
-
-fn measure_mds(cluster: &Cluster, kind: Kind, sizes: Sizes) -> anyhow::Result<Figures> {
-    let mds = Mds::start(cluster, kind)?;
-    let (empty, mut cached, mut figures) = (mds.resident_bytes()?, 0, Figures::default());
+    let mut cached = 0;
     for (dir, files) in tree_parts(sizes.inodes) {
-        mds.load("readdir", dir, "private", files)?;
         cached += files;
-        let bytes = (mds.resident_bytes()? - empty) / cached as f64;
-        println!("{:<8} {cached} inodes, {bytes:.0} bytes for each", kind.name());
-        figures.memory.push((cached, bytes));
-        mds.settle()?;
-        figures.jobs.extend(measure_jobs(&mds, kind, sizes, cached)?);
+        for ((mds, figures), empty) in sides.iter_mut().zip(&empty_bytes) {
+            mds.load("readdir", dir, "private", files)?;
+            let bytes = (mds.resident_bytes()? - empty) / cached as f64;
+            println!("{:<8} {cached} inodes, {bytes:.0} bytes for each", mds.name);
+            figures.memory.push((cached, bytes));
+            mds.settle()?;
+        }
+        measure_jobs(&mut sides, sizes, cached)?;
     }
-    Ok(figures)
+    Ok(sides.into_iter().map(|(_, figures)| figures).collect())
 }
 
 /// The comparison in Markdown, and its floors and aims.
@@ -200,23 +266,23 @@ fn compare(stock: &Figures, ours: &Figures) -> (String, Vec<Check>) {
         "| cached inodes: job | stock, a second | loligo, a second | times | stock's MDS, CPU us/op | ours | times less |\n\
          |---|---|---|---|---|---|---|\n",
     );
+    let (rate, cpu) = (|sample: &Sample| sample.per_second, |sample: &Sample| sample.cpu_us_per_op);
     let jobs = || stock.jobs.iter().zip(&ours.jobs);
     for (s, o) in jobs() {
         text += &format!(
             "| {} | {:.0} | {:.0} | {:.2} | {:.1} | {:.1} | {:.1} |\n",
             s.name,
-            s.per_second,
-            o.per_second,
-            o.per_second / s.per_second,
-            s.cpu_us_per_op,
-            o.cpu_us_per_op,
-            s.cpu_us_per_op / o.cpu_us_per_op
+            s.median(rate),
+            o.median(rate),
+            o.ratio(s, rate),
+            s.median(cpu),
+            o.median(cpu),
+            s.ratio(o, cpu)
         );
     }
-    let worst = |ratio: fn((&Job, &Job)) -> f64| jobs().map(ratio).min_by(f64::total_cmp);
+    let rate = jobs().map(|(s, o)| o.ratio(s, rate)).min_by(f64::total_cmp);
+    let cpu = jobs().map(|(s, o)| s.ratio(o, cpu)).min_by(f64::total_cmp);
     let check = |name: &str, measured, floor, aim| Check { name: name.to_owned(), measured, floor, aim };
-    let rate = worst(|(s, o)| o.per_second / s.per_second);
-    let cpu = worst(|(s, o)| s.cpu_us_per_op / o.cpu_us_per_op);
     let at_least = |bound| Some(Bound::AtLeast(bound));
     let mut checks = vec![
         check("the worst job's rate, times stock's", rate, at_least(1.0), None),
@@ -237,12 +303,6 @@ fn compare(stock: &Figures, ours: &Figures) -> (String, Vec<Check>) {
     (text + &verdict::table(&checks), checks)
 }
 
-fn measure(cluster: &Cluster, kinds: &[Kind], sizes: Sizes) -> anyhow::Result<Vec<Figures>> {
-    make_file_system(cluster)?;
-    make_tree(cluster, kinds[kinds.len() - 1], sizes.inodes)?;
-    kinds.iter().map(|kind| measure_mds(cluster, *kind, sizes)).collect()
-}
-
 /// The task.
 pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     let mut count = |flag, default, step: u64| -> anyhow::Result<u64> {
@@ -250,8 +310,8 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
         ensure!(count > 0 && count % step == 0, "{flag} must be a multiple of {step}");
         Ok(count)
     };
-    let files = count("--files", 6000, MOUNTS)?;
-    let sizes = Sizes { files, inodes: count("--inodes", 1_000_000, 10 * MOUNTS * MOUNTS)? };
+    let (files, rounds) = (count("--files", 6000, MOUNTS)?, count("--rounds", 3, 1)?);
+    let sizes = Sizes { files, rounds, inodes: count("--inodes", 1_000_000, 10 * MOUNTS * MOUNTS)? };
     let only = util::take_value(&mut args, "--only")?;
     let is_wanted = |kind: &Kind| only.as_deref().is_none_or(|name| name == kind.name());
     let kinds: Vec<Kind> = [Kind::Stock, Kind::Loligo].into_iter().filter(is_wanted).collect();
@@ -264,7 +324,8 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     let [stock, ours] = &all[..] else { return Ok(()) };
     let (tables, checks) = compare(stock, ours);
     let (machine, build) = (machine(), profile.name());
-    let text = format!("Measured on {machine}. loligo's `{build}` build, `--files {files}`.\n\n{tables}");
+    let flags = format!("--files {files} --rounds {rounds}");
+    let text = format!("Measured on {machine}. loligo's `{build}` build, `{flags}`.\n\n{tables}");
     println!("\n{text}");
     fs::write(DOC, into_page(&fs::read_to_string(DOC)?, "bench --fs", &text))?;
     verdict::ensure_floors(&checks)
@@ -274,9 +335,20 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
 mod tests {
     use super::*;
 
+    fn job(samples: &[(f64, f64)]) -> Job {
+        let samples = samples.iter().map(|&(per_second, cpu_us_per_op)| Sample { per_second, cpu_us_per_op });
+        Job { name: "stat".to_owned(), samples: samples.collect() }
+    }
+
     fn figures(jobs: [(f64, f64); 2], bytes: f64) -> Figures {
-        let job = |(per_second, cpu_us_per_op)| Job { name: "stat".to_owned(), per_second, cpu_us_per_op };
-        Figures { jobs: jobs.map(job).into(), memory: vec![(1000, bytes)] }
+        Figures { jobs: jobs.map(|sample| job(&[sample])).into(), memory: vec![(1000, bytes)] }
+    }
+
+    #[test]
+    fn a_run_is_compared_with_its_neighbour() {
+        let stock = job(&[(1.0, 100.0), (1.0, 200.0), (1.0, 400.0)]);
+        let ours = job(&[(1.0, 25.0), (1.0, 200.0), (1.0, 100.0)]);
+        assert_eq!(stock.ratio(&ours, |sample| sample.cpu_us_per_op), 4.0);
     }
 
     #[test]
