@@ -1,12 +1,11 @@
 //! A client's message is handled now, or waits in its connection's inbox for a later state of the rank.
 
 use crate::blocked::{Blocked, Waiter};
-use crate::session::{Outgoing, Status};
+use crate::session::Status;
 use crate::state::State;
 use denc::DencError;
 use fs_types::ClientId;
 use fs_types::client::{MClientRequest, MClientSession, RequestFlags, SessionOp};
-use mds_store::Seq;
 use messages::{Message, kinds};
 use tracing::Level;
 use types::mdsmap::state;
@@ -47,7 +46,7 @@ impl State {
             }
         };
         self.log(Level::WARN, format!("closing the connection of {client}: it sent {complaint}"));
-        self.enqueue(id, Seq(0), Outgoing::Close);
+        self.close(id);
     }
 
     fn charge_inbox(&mut self, id: u64, message: &Message) {

@@ -166,6 +166,7 @@ impl Rank {
             self.last_sweep = now;
             state.activity.expire(now);
             state.enforce_timeouts();
+            state.close_lingering();
             state.recall();
         }
         state.store.tick(now);

@@ -1,11 +1,10 @@
 //! Clients that are in the way. A silent client keeps its session until somebody needs what it holds.
 
-use super::table::{Outgoing, Status};
+use super::table::Status;
 use crate::blocked::Blocked;
 use crate::event::RankEffect;
 use crate::state::State;
 use fs_types::{Caps, ClientId, Ino};
-use mds_store::Seq;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tracing::Level;
@@ -31,7 +30,7 @@ impl State {
         self.counters.evictions += 1;
         self.log(Level::WARN, format!("evicting {name}: {reason}"));
         if let Some(id) = connection {
-            self.enqueue(id, Seq(0), Outgoing::Close);
+            self.close(id);
         }
         if blocklist && !self.osdmap.is_blocklisted(&addr) {
             self.abandon_requests(client);

@@ -22,6 +22,9 @@ use types::{AddrVec, Epoch, Errno, Utime};
 /// Bytes in what a client says of itself. It is stored with every write of its session.
 const METADATA_MAX: usize = 1 << 16;
 
+/// The seconds that a client has to read the last message of a connection.
+const LINGER: u8 = 5;
+
 /// The entry in a session's stored metadata by which a next daemon knows not to wait for its reconnect.
 const ABSENT: &str = "presumed_dead";
 
@@ -69,27 +72,42 @@ impl State {
         (session.peer, session.addr) = (Some(connection.peer.clone()), connection.peer.addr);
         session.key_name = AuthName::parse(&connection.peer.entity).unwrap_or_default().id;
         if let Some(old) = session.connection.replace(id) {
-            self.enqueue(old, Seq(0), Outgoing::Close);
+            self.close(old);
         }
         true
     }
 
-    /// Sends a message to a client that has no session.
-    fn tell(&mut self, id: u64, seq: Seq, message: &MClientSession) {
-        if let Some(connection) = self.connections.get(&id) {
-            self.enqueue(
-                id,
-                seq,
-                Outgoing::Message(Message::new(message, Features(connection.peer.features))),
-            );
+    /// Closes a connection behind what is in its outbox. One that lingers keeps its time.
+    pub(crate) fn close(&mut self, id: u64) {
+        if self.connections.get(&id).is_some_and(|connection| connection.linger == 0) {
+            self.enqueue(id, Seq(0), Outgoing::Close);
         }
+    }
+
+    /// Sends the last message to a client that has no session.
+    ///
+    /// The connection lingers. Linux drops what it has not read from a closed socket, and would ask again
+    /// without end.
+    fn send_last(&mut self, id: u64, seq: Seq, message: &MClientSession) {
+        let Some(connection) = self.connections.get_mut(&id) else { return };
+        (connection.is_closing, connection.linger) = (true, LINGER);
+        let message = Message::new(message, Features(connection.peer.features));
+        self.enqueue(id, seq, Outgoing::Message(message));
+    }
+
+    /// Closes the connections that have lingered long enough. Called once a second.
+    pub(crate) fn close_lingering(&mut self) {
+        let mut due = Vec::new();
+        for (id, connection) in self.connections.iter_mut().filter(|(_, connection)| connection.linger > 0) {
+            connection.linger -= 1;
+            due.extend((connection.linger == 0).then_some(*id));
+        }
+        due.into_iter().for_each(|id| self.close(id));
     }
 
     /// Tells a client that it has no session, so that it drops its caps and may open a new one.
     pub(crate) fn dismiss(&mut self, id: u64) {
-        let seq = self.store.last_seq();
-        self.tell(id, seq, &MClientSession::new(SessionOp::Close, 0));
-        self.enqueue(id, seq, Outgoing::Close);
+        self.send_last(id, self.store.last_seq(), &MClientSession::new(SessionOp::Close, 0));
     }
 
     /// Why a client may not use the file system.
@@ -151,8 +169,7 @@ impl State {
                 reject.metadata.set("error_string", reason);
                 reject.flags = SessionFlags::BLOCKLISTED.when(self.osdmap.is_blocklisted(&peer.addr));
             }
-            self.tell(id, Seq(0), &reject);
-            return self.enqueue(id, Seq(0), Outgoing::Close);
+            return self.send_last(id, Seq(0), &reject);
         }
         let (inst, auth_name) =
             (ClientInst { name: client.name(), addr: peer.addr }, AuthName::parse(&peer.entity));
@@ -229,7 +246,7 @@ impl State {
             self.floor = seq;
         }
         if let Some(id) = session.connection {
-            self.enqueue(id, Seq(0), Outgoing::Close);
+            self.close(id);
         }
         self.recovery.awaited.remove(&client);
         self.abandon_requests(client);

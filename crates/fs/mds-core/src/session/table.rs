@@ -32,6 +32,8 @@ pub(crate) struct Connection {
     pub outbox: VecDeque<(Seq, Outgoing)>,
     /// Its close is on the way; what it sends is ignored.
     pub is_closing: bool,
+    /// The seconds that it stays open after its last message.
+    pub linger: u8,
 }
 
 impl Connection {
@@ -42,6 +44,7 @@ impl Connection {
             inbox_bytes: 0,
             outbox: VecDeque::new(),
             is_closing: false,
+            linger: 0,
         }
     }
 

@@ -7,6 +7,22 @@ use mds_core::Settings;
 use types::mdsmap::state;
 
 #[test]
+fn a_connection_outlasts_its_last_message() {
+    let mut lab = Lab::new();
+    lab.send(X, &MClientSession::new(SessionOp::RequestClose, 0), 0);
+    lab.send(Y, &MClientReconnect::default(), 0);
+    for client in [X, Y] {
+        assert_eq!(lab.take::<MClientSession>(client)[0].op, SessionOp::Close);
+    }
+    lab.blocklist(addr(20));
+    assert_eq!(lab.mount(20, "allow *", &[]).op, SessionOp::Reject);
+    for (seconds, is_closed) in [(3, false), (3, true)] {
+        lab.wait(seconds);
+        assert_eq!([X, Y, 20].map(|client| lab.client(client).is_closed), [is_closed; 3]);
+    }
+}
+
+#[test]
 fn a_session_is_refused_with_the_reason() {
     let mut lab = Lab::new();
     let mut reason = |client, rights, metadata: &[(&'static str, &str)]| {
