@@ -140,8 +140,9 @@ impl<T> InoMap<T> {
         Slot(self.slot(ino).map_or(VACANT, |slot| slot as u32))
     }
 
-    /// Has the slots that these inodes have, or would get, fetched into the processor's cache.
-    pub fn prefetch(&self, mut inos: impl Iterator<Item = Ino>) {
+    /// Has the slots that these inodes have, or would get, fetched into the processor's cache. `read` reads
+    /// from what a value points to.
+    pub fn prefetch(&self, mut inos: impl Iterator<Item = Ino>, read: impl Fn(&T) -> u64) {
         let entries: [Option<&u32>; PREFETCH_BATCH] = std::array::from_fn(|_| {
             let (group, at) = place(inos.next()?);
             Some(self.index.get(group).map_or(&VACANT, |group| &group.slots[at]))
@@ -153,7 +154,7 @@ impl<T> InoMap<T> {
             slot => Some(slot),
         });
         prefetch(slots.map(|slot| &self.slots[slot as usize]), |slot| {
-            slot.as_ref().map_or(0, |(ino, _)| ino.0)
+            slot.as_ref().map_or(0, |(ino, value)| ino.0 ^ read(value))
         });
     }
 
@@ -270,7 +271,7 @@ mod tests {
                 _ => assert_eq!(map.remove(ino), model.remove(&ino)),
             }
             map.suggest(ino, last_slot);
-            map.prefetch((0..40).map(|n| Ino(ino.0.wrapping_add(n))));
+            map.prefetch((0..40).map(|n| Ino(ino.0.wrapping_add(n))), |_| 0);
             assert_eq!((map.get(ino), map.count()), (model.get(&ino), model.len()));
             assert!(map.keys_from(ino).take(20).eq(model.range(ino..).take(20).map(|(ino, _)| *ino)));
         }

@@ -67,6 +67,9 @@ fn is_after(a: u32, b: u32) -> bool {
 /// The caps on one inode, by client. Most inodes have one.
 type Holders = SmallVec<[(ClientId, Cap); 1]>;
 
+/// The room that a second holder brings. More tend to follow, and each move of the list costs an allocation.
+const SHARED_ROOM: usize = 4;
+
 fn position(holders: &Holders, client: ClientId) -> Result<usize, usize> {
     holders.binary_search_by_key(&client, |(holder, _)| *holder)
 }
@@ -94,10 +97,10 @@ impl CapTable {
         self.len
     }
 
-    /// Their memory, with lists half full.
+    /// Their memory, with lists as empty as they are after growing.
     pub fn bytes(&self) -> u64 {
-        let in_lists = (self.len - self.caps.count()) * size_of::<(ClientId, Cap)>();
-        self.caps.bytes() + 2 * (in_lists + self.len * size_of::<Ino>()) as u64
+        let shared = (self.len - self.caps.count()) * SHARED_ROOM * size_of::<(ClientId, Cap)>();
+        self.caps.bytes() + (shared + 2 * self.len * size_of::<Ino>()) as u64
     }
 
     pub fn get(&self, ino: Ino, client: ClientId) -> Option<&Cap> {
@@ -107,7 +110,8 @@ impl CapTable {
 
     /// Speeds up the calls about a batch of inodes, which follow.
     pub fn prefetch(&self, inos: impl Iterator<Item = Ino>) {
-        self.caps.prefetch(inos);
+        let clients = |holders: &Holders| holders.iter().take(SHARED_ROOM).fold(0, |all, (of, _)| all ^ of.0);
+        self.caps.prefetch(inos, clients);
     }
 
     /// The caps on an inode.
@@ -156,6 +160,9 @@ impl CapTable {
         self.last_id = self.last_id.wrapping_add(1);
         let list = self.by_client.entry(client).or_default();
         let cap = Cap { id: self.last_id, slot, list_index: list.len() as u32, ..Cap::default() };
+        if holders.len() == 1 {
+            holders.reserve_exact(SHARED_ROOM - 1);
+        }
         holders.insert(at, (client, cap));
         list.push(ino);
         self.len += 1;
