@@ -33,6 +33,9 @@ use types::HObject;
 const FREED_UNITS_MAX: u64 = 65_536;
 /// From this percentage of the way to commits that wait for it, a checkpoint runs at full speed.
 const URGENT_PERCENT: u64 = 70;
+/// The percentage of the journal that starts a checkpoint. While that runs on schedule the journal takes
+/// nearly as much again, which must not make it urgent.
+const JOURNAL_PERCENT: u64 = URGENT_PERCENT / 2;
 /// Bytes written between syncs, so that the last sync is short.
 const SYNC_BYTES: usize = 8 << 20;
 
@@ -93,7 +96,7 @@ impl State {
     /// True when memory or the journal ask for a checkpoint.
     pub fn checkpoint_due(&self) -> bool {
         self.want_checkpoint
-            || (self.ring.head - self.ring.tail) > self.ring.size / 2
+            || (self.ring.head - self.ring.tail) * 100 > self.ring.size * JOURNAL_PERCENT
             || self.deferred_units * UNIT_BYTES > self.config.deferred_bytes_max
             || self.dirty_cost > self.config.dirty_bytes_max
             || self.space.pending_units() > FREED_UNITS_MAX
