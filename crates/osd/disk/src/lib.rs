@@ -17,6 +17,7 @@ mod lane;
 mod pace;
 mod reader;
 mod store;
+mod trim_clock;
 mod writer;
 
 pub use device::sync_dir;

@@ -4,6 +4,7 @@ use crate::device::{FileDevice, create_file, sync_dir};
 use crate::lane::{Ended, Ending, Lane};
 use crate::pace::Pace;
 use crate::reader::Reader;
+use crate::trim_clock::TrimClock;
 use crate::writer::{WriteOptions, Writer};
 use bytes::Bytes;
 use levels::StorageLevel;
@@ -91,7 +92,7 @@ pub struct DiskOptions {
     pub direct_journal: bool,
     /// Give freed space back to the file system or the disk (`bdev_enable_discard`).
     pub discard: bool,
-    /// Space is given back when it has been free for one to two of these.
+    /// Space is given back when it has been free for one to two of these; later while much is written.
     pub trim_interval: Duration,
     /// Use io_uring where the kernel allows it (`bdev_ioring`).
     pub io_uring: bool,
@@ -172,8 +173,7 @@ pub struct DiskStore {
     /// For [`DiskStore::take_fetched`].
     fetched: Vec<CollId>,
     discard: bool,
-    trim_interval: Duration,
-    last_trim: Instant,
+    trim_clock: TrimClock,
     /// When [`Store::tick`] is due, which counts seconds.
     next_second: Instant,
 }
@@ -255,8 +255,7 @@ impl DiskStore {
             writer: writer(false)?,
             fetched: Vec::new(),
             discard: opts.discard,
-            trim_interval: opts.trim_interval,
-            last_trim: Instant::now(),
+            trim_clock: TrimClock::new(opts.trim_interval, Instant::now()),
             next_second: Instant::now(),
         })
     }
@@ -293,7 +292,7 @@ impl DiskStore {
         }
     }
     fn start_io(&mut self) {
-        match self.store.poll_record() {
+        match self.store.poll_record().inspect(|batch| self.trim_clock.note(batch.bytes())) {
             Some(batch) if self.pace.is_here(&batch) => self.due = Some(batch),
             Some(batch) => self.commit.send(batch),
             None => {}
@@ -418,8 +417,7 @@ impl DiskStore {
             self.store.grow(bytes);
         }
         // A discard waits for the reads under way, and all later ones wait for it.
-        if self.discard && self.last_trim.elapsed() >= self.trim_interval && !self.reader.is_stalled() {
-            self.last_trim = Instant::now();
+        if self.discard && !self.reader.is_stalled() && self.trim_clock.poll(now) {
             self.store.trim();
         }
         self.kick();
