@@ -25,17 +25,19 @@ pub struct Body {
     incoming: Incoming,
     /// For one piece.
     time: Duration,
-    drains_fully: bool,
+    /// How much of it [`Body::refuse`] reads, and for how long.
+    unwanted_bytes: usize,
+    unwanted_time: Duration,
 }
 
 impl Body {
     pub(crate) fn new(incoming: Incoming, time: Duration) -> Body {
-        Body { incoming, time, drains_fully: false }
+        Body { incoming, time, unwanted_bytes: UNWANTED_BYTES, unwanted_time: UNWANTED_TIME }
     }
-    /// Makes [`Body::refuse`] read all of it: a browser shows no response to an upload that was cut short.
-    /// Only for a client that has logged in.
-    pub fn draining_fully(self) -> Body {
-        Body { drains_fully: true, ..self }
+    /// Makes [`Body::refuse`] read all that comes in this time: a browser shows no response to an upload that
+    /// was cut short. Only for a client that has logged in.
+    pub fn draining_for(self, time: Duration) -> Body {
+        Body { unwanted_bytes: usize::MAX, unwanted_time: time, ..self }
     }
     /// Its length, if the client said it.
     pub fn length(&self) -> Option<u64> {
@@ -60,7 +62,7 @@ impl Body {
     /// Reads a part of what nobody wants, so that the client hears why.
     pub async fn refuse(mut self) {
         let (began, mut read) = (Instant::now(), 0);
-        while self.drains_fully || read < UNWANTED_BYTES && began.elapsed() < UNWANTED_TIME {
+        while read < self.unwanted_bytes && began.elapsed() < self.unwanted_time {
             match timeout(UNWANTED_TIME, self.next()).await {
                 Ok(Ok(Some(bytes))) => read += bytes.len(),
                 _ => return,

@@ -30,6 +30,10 @@ fn mirror() -> Handler {
                         file.refuse().await;
                         Answer::empty(403).into()
                     }
+                    "/file/drained" => {
+                        file.draining_for(Duration::from_millis(r.query.parse().unwrap())).refuse().await;
+                        Answer::empty(403).into()
+                    }
                     _ => echo(&mut file).await,
                 };
             }
@@ -306,5 +310,23 @@ fn hundreds_connect_while_the_server_is_busy() {
         let connect = |_| std::net::TcpStream::connect_timeout(&server.addr(), Duration::from_secs(5));
         let connections: Result<Vec<_>, _> = (0..400).map(connect).collect();
         connections.unwrap();
+    });
+}
+
+#[test]
+fn a_refused_file_is_drained_whatever_its_size_but_not_for_ever() {
+    run(async |server| {
+        let head = |millis: u32, length: u64| {
+            format!(
+                "PUT /file/drained?{millis} HTTP/1.1\r\nhost: h\r\nconnection: close\r\ncontent-length: {length}\r\n\r\n"
+            )
+        };
+        let large = head(600_000, 64 << 20) + &"x".repeat(64 << 20);
+        assert!(say(&server, &large).await.starts_with("HTTP/1.1 403 "));
+
+        let mut endless = TcpStream::connect(server.addr()).await.unwrap();
+        endless.write_all(head(100, 1 << 50).as_bytes()).await.unwrap();
+        let sending = async { while endless.write_all(&[0; 4096]).await.is_ok() {} };
+        tokio::time::timeout(Duration::from_secs(60), sending).await.expect("the server hangs up");
     });
 }
