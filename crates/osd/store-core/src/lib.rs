@@ -67,6 +67,7 @@ mod tree_write;
 mod usage;
 mod walk;
 
+#[cfg(feature = "testing")]
 pub use config::Planted;
 pub use config::StoreConfig;
 pub use device::{
@@ -75,7 +76,6 @@ pub use device::{
 pub use fsck::{Fault, Progress, fsck};
 pub use journal::JournalError;
 pub use open::{DATA_BYTES_MIN, JOURNAL_BYTES_MIN, OpenError, mkfs};
-#[cfg(feature = "testing")]
 pub use schedule::Urgency;
 pub use tree::TreeError;
 
