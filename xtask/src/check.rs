@@ -2,6 +2,10 @@
 
 use crate::{lint, tidy, util::run};
 
+/// Crates with a feature for tests, which a build of the workspace turns on and the shipped program has not.
+/// Those that need `raft` would take minutes more: the long tier builds them as shipped.
+const WITH_TEST_FEATURES: [&str; 4] = ["mds-core", "osd-ops", "pg", "store-core"];
+
 fn house_rules() -> anyhow::Result<()> {
     run("cargo", &["fmt", "--all", "--check"])?;
     let problems = tidy::problems();
@@ -13,10 +17,12 @@ fn house_rules() -> anyhow::Result<()> {
 }
 
 fn clippy() -> anyhow::Result<()> {
-    run("cargo", &["clippy", "--workspace", "--all-targets", "--locked", "--", "-D", "warnings"])
+    run("cargo", &["clippy", "--workspace", "--all-targets", "--locked", "--", "-D", "warnings"])?;
+    let packages = WITH_TEST_FEATURES.iter().flat_map(|name| ["--package", name]);
+    run("cargo", &["check", "--locked"].into_iter().chain(packages).collect::<Vec<_>>())
 }
 
-/// Formatting, tidy rules, lints of scripts, and clippy with warnings denied.
+/// Formatting, tidy rules, lints of scripts, clippy with warnings denied, and a check without test features.
 pub fn check(args: &[String]) -> anyhow::Result<()> {
     match args.join(" ").as_str() {
         "" => house_rules().and_then(|()| clippy()),
