@@ -5,12 +5,13 @@
 //!
 //! *Work* is counted in entries of the index and in units that are written, which cost about the same.
 
-/// The work of a slice that is on schedule: a client waits for less than one of its writes takes.
-const SLICE_MIN: u64 = 12;
+/// The work of a slice that is on schedule. A client waits for less than one of its writes takes. Smaller
+/// ones cost more in all: each is handed to a thread, and slows the journal's next flush.
+const SLICE_MIN: u64 = 32;
 /// The work of the longest slice, which keeps up with all that clients can change between two.
 pub const SLICE_MAX: u64 = 384;
 /// With so much work overdue, a checkpoint no longer waits for a good moment.
-const BEHIND: u64 = 8 * SLICE_MIN;
+const BEHIND: u64 = 4 * SLICE_MIN;
 /// A checkpoint aims to end at this percentage of the way to the next one.
 const COMPLETION_TARGET: u64 = 85;
 
