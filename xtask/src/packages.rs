@@ -73,8 +73,17 @@ pub const GUESTS: &[&str] = &[
 ];
 
 /// Small tools of the client scripts, which cannot reach apt from a network of their own.
-pub const TOOLS: &[&str] =
-    &["iproute2", "iputils-ping", "isc-dhcp-client", "jq", "libfaketime", "keepalived", "nftables", "udhcpc"];
+pub const TOOLS: &[&str] = &[
+    "iproute2",
+    "iputils-ping",
+    "isc-dhcp-client",
+    "jq",
+    "libfaketime",
+    "keepalived",
+    "nftables",
+    "strace",
+    "udhcpc",
+];
 
 /// What makes a guest of [`guest_kernel`].
 pub const KERNEL_GUEST: &[&str] = &["cpio", "kmod", "e2fsprogs"];
@@ -82,8 +91,8 @@ pub const KERNEL_GUEST: &[&str] = &["cpio", "kmod", "e2fsprogs"];
 /// What builds and mounts the disk whose reads take time.
 pub const SLOW_DISK: &[&str] = &["gcc", "libc6-dev", "pkgconf", "libfuse3-dev", "fuse3"];
 
-/// What cuts the power of an OSD at a chosen step.
-pub const POWER_CUTS: &[&str] = &["strace", "xfsprogs"];
+/// What cuts the power of an OSD.
+pub const POWER_CUTS: &[&str] = &["xfsprogs"];
 
 /// shellcheck, and the way to ruff.
 pub const LINTS: &[&str] = &["shellcheck", "python3-pip"];

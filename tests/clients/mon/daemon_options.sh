@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Daemons obey a flag or refuse it, and obey the options that choose protocols and encryption.
+# Daemons obey a flag or refuse it, and obey the options that choose protocols, encryption and polling.
 # loligo-only
 # limit-seconds: 180
 # shellcheck source=tests/clients/mon/support/lib.sh
@@ -48,4 +48,20 @@ stop TERM osd.0
 our ceph osd dump | grep -q "^osd.0 down" || die "osd.0 is not down"
 our ceph log last 50 | grep "osd.0 marked down" | tail -n 1 | grep -q "it said so" || die "its goodbye was ignored"
 echo two | our rados -p p put o -
+
+say "an OSD polls after a lone write, unless told not to"
+stop TERM osd.1 osd.2
+daemon osd.1 --osd-idle-poll-us 0; daemon osd.2 --osd-idle-poll-us 500000
+wait_for_osds osd.1 osd.2
+tracers=()
+for name in osd.1 osd.2; do
+  strace -o "$T/$name.calls" -e trace=sched_yield -p "$(cat "$D/run/$name.pid")" 2>"$T/$name.strace" & tracers+=($!)
+  wait_until $((60 * PATIENCE)) "strace does not attach" grep -qs attached "$T/$name.strace"
+done
+# A lock that is contended yields too, but only a few times.
+has_polled() { [ "$(grep -c sched_yield "$T/$1.calls")" -ge 100 ]; }
+polls_after_write() { echo three | our rados -p p put o - && has_polled osd.2; }
+wait_until $((60 * PATIENCE)) "osd.2 does not poll" polls_after_write
+kill "${tracers[@]}"; wait "${tracers[@]}" || :
+has_polled osd.1 && die "osd.1 polls"
 say ok

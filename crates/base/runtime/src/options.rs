@@ -372,6 +372,7 @@ options! {
     "osd_backoff_on_peering" Bool "false" kept "The same while peering";
     "osd_op_history_slow_op_size" Uint "20" live "Slow operations remembered";
     "osd_op_history_slow_op_threshold" Float "10" live "Seconds that make a finished operation worth remembering there";
+    "osd_idle_poll_us" Uint "200" start "Microseconds of polling before an OSD sleeps, while writes come one by one (not by `ceph config set`)";
     "osd_journal_inject_delay" Float "0" start "Seconds that each write of the journal is held up (tests)";
     "bdev_enable_discard" Bool "true" live "Freed space goes back to the file system or the disk";
     "bdev_ioring" Bool "true" start "Use io_uring where the kernel allows it; else a pool of threads";

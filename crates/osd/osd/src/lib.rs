@@ -5,6 +5,7 @@
 
 mod auth;
 mod host;
+mod idle_poll;
 mod location;
 mod mkfs;
 pub mod offline;

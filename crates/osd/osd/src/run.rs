@@ -1,6 +1,7 @@
 //! The daemon's life: start order, the loop, the end.
 
 use crate::auth::Authenticator;
+use crate::idle_poll::IdlePoll;
 use crate::location;
 use crate::mkfs::disk_options;
 use crate::shell::{Messengers, Shell, Side, Stopped};
@@ -136,7 +137,9 @@ fn listen(config: &Config, number: i32, wake: &Arc<Notify>) -> anyhow::Result<Rc
     let wanted = [EntityType::MON, EntityType::MGR, EntityType::OSD];
     let tickets = TicketStore::new(name, key, &wanted).shared();
     let nonce = System::random_u64() as u32;
-    let shell = Shell::new(store, env.clone(), Authenticator::new(config, tickets.clone(), env.clone()));
+    let authenticator = Authenticator::new(config, tickets.clone(), env.clone());
+    let idle_poll = IdlePoll::new(Duration::from_micros(config.uint("osd_idle_poll_us")));
+    let shell = Shell::new(store, env.clone(), authenticator, idle_poll);
     let make = |net| messenger(&shell, net, number, nonce, config);
     let nets = Messengers {
         public: make(Net::Public),

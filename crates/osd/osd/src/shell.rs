@@ -5,6 +5,7 @@
 //! in a queue: the core is never re-entered.
 
 use crate::auth::Authenticator;
+use crate::idle_poll::IdlePoll;
 use crate::mkfs::disk_options;
 use bytes::Bytes;
 use cephx::Env;
@@ -105,6 +106,7 @@ pub struct Shell {
     /// Wakes [`Shell::flush_turns`].
     turn_end: Rc<Notify>,
     flush_wanted: Cell<bool>,
+    idle_poll: RefCell<IdlePoll>,
     idle: RefCell<IdleMemory>,
     keep_memory_until: Cell<Duration>,
 }
@@ -116,7 +118,12 @@ fn session_id(net: Net, conn: &Connection) -> SessionId {
 
 impl Shell {
     /// Round a mounted store; [`Shell::start`] completes it.
-    pub fn new(store: DiskStore, env: Rc<dyn Env>, authenticator: Authenticator) -> Rc<Shell> {
+    pub fn new(
+        store: DiskStore,
+        env: Rc<dyn Env>,
+        authenticator: Authenticator,
+        idle_poll: IdlePoll,
+    ) -> Rc<Shell> {
         Rc::new(Shell {
             nets: OnceCell::new(),
             link: OnceCell::new(),
@@ -141,6 +148,7 @@ impl Shell {
             changed: Notify::new(),
             turn_end: Rc::new(Notify::new()),
             flush_wanted: Cell::new(false),
+            idle_poll: RefCell::new(idle_poll),
             idle: RefCell::default(),
             keep_memory_until: Cell::new(Duration::ZERO),
         })
@@ -185,6 +193,23 @@ impl Shell {
             turn_end.notified().await;
             let Some(shell) = shell.upgrade() else { return };
             shell.flush();
+            shell.poll_idle().await;
+        }
+    }
+
+    /// Keeps the thread awake until the next turn wants its flush, if [`IdlePoll`] expects that soon.
+    async fn poll_idle(&self) {
+        let Some(until) = self.idle_poll.borrow_mut().start(System::mono()) else { return };
+        loop {
+            // The runtime looks at its sockets and timers, and runs their tasks.
+            tokio::task::yield_now().await;
+            let now = System::mono();
+            if self.flush_wanted.get() || now >= until {
+                return;
+            }
+            // Whoever we wait for may need this processor.
+            std::thread::yield_now();
+            self.idle_poll.borrow_mut().yielded(now, System::mono());
         }
     }
 
@@ -390,7 +415,9 @@ impl Shell {
             (store.take_fetched(), store.failure())
         };
         if !tokens.is_empty() {
-            self.keep_memory_until.set(System::mono() + KEEP_MEMORY);
+            let now = System::mono();
+            self.keep_memory_until.set(now + KEEP_MEMORY);
+            self.idle_poll.borrow_mut().committed(now, tokens.len());
             self.gather(OsdEvent::Committed(tokens));
         }
         if !fetched.is_empty() {

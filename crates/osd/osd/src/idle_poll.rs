@@ -1,0 +1,101 @@
+//! [`IdlePoll`]: when the OSD's thread looks for its next message without sleeping.
+//!
+//! A write that is alone in the cluster wakes a sleeping thread at each hop. Now and then such a wake-up
+//! takes milliseconds, most of all in a virtual machine, and that makes the tail of small writes. Under
+//! more load the thread hardly sleeps, and polling would only cost.
+//!
+//! Times are those of a monotonic clock.
+
+use std::time::Duration;
+
+/// A commit of so many transactions is still one write: the PG log's trim has its own.
+const LONE_TRANSACTIONS: usize = 2;
+/// For so long after a lone write, its replicas' answers or the next write are expected.
+const EXPECTING: Duration = Duration::from_millis(2);
+/// A poll is *preempted* when it gives way, and gets the processor back later than this.
+const PREEMPTED: Duration = Duration::from_millis(1);
+/// With so many of the last eight polls preempted, the processor is not idle. A message then wakes a
+/// sleeping thread at once, while one that gave way waits for its turn.
+const PREEMPTIONS_MAX: u32 = 3;
+/// No poll starts for so long then.
+const BACKOFF: Duration = Duration::from_secs(2);
+
+/// See the module's documentation.
+#[derive(Debug, Default)]
+pub struct IdlePoll {
+    window: Duration,
+    expecting_until: Duration,
+    /// A bit for each of the last polls, set if it was preempted.
+    history: u8,
+    backoff_until: Duration,
+}
+
+impl IdlePoll {
+    /// A poll lasts `window` at most (`osd_idle_poll_us`). With zero there is none.
+    pub fn new(window: Duration) -> IdlePoll {
+        IdlePoll { window, ..IdlePoll::default() }
+    }
+
+    /// So many transactions became durable together.
+    pub fn committed(&mut self, now: Duration, transactions: usize) {
+        self.expecting_until = if transactions <= LONE_TRANSACTIONS { now + EXPECTING } else { now };
+    }
+
+    /// The thread has nothing to do. Answers until when it should poll, if at all.
+    pub fn start(&mut self, now: Duration) -> Option<Duration> {
+        if self.window.is_zero() || now >= self.expecting_until || now < self.backoff_until {
+            return None;
+        }
+        self.history <<= 1;
+        Some(now + self.window)
+    }
+
+    /// The poll gave way to other threads from `since` until `now`.
+    pub fn yielded(&mut self, since: Duration, now: Duration) {
+        self.history |= u8::from(now.saturating_sub(since) > PREEMPTED);
+        if self.history.count_ones() >= PREEMPTIONS_MAX {
+            (self.history, self.backoff_until) = (0, now + BACKOFF);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const WINDOW: Duration = Duration::from_micros(100);
+    const START: Duration = Duration::from_secs(1000);
+
+    /// Writes each 10 ms for 10 s, and counts the polls. Every `nth` is preempted.
+    fn polls_of_1000_writes(nth: u32) -> u32 {
+        let (mut poll, mut polls) = (IdlePoll::new(WINDOW), 0u32);
+        for now in (0..1000).map(|i| START + i * Duration::from_millis(10)) {
+            poll.committed(now, 1);
+            if poll.start(now).is_some() {
+                polls += 1;
+                poll.yielded(now, now + if polls.is_multiple_of(nth) { 3 * PREEMPTED } else { WINDOW });
+            }
+        }
+        polls
+    }
+
+    #[test]
+    fn only_a_lone_write_is_followed_by_polls() {
+        let mut poll = IdlePoll::new(WINDOW);
+        assert_eq!(poll.start(START), None, "nothing was written");
+        poll.committed(START, 1);
+        assert_eq!(poll.start(START + WINDOW), Some(START + 2 * WINDOW));
+        assert_eq!(poll.start(START + EXPECTING), None, "the writer has gone");
+        poll.committed(START, LONE_TRANSACTIONS + 1);
+        assert_eq!(poll.start(START), None, "under load");
+        let mut poll = IdlePoll::new(Duration::ZERO);
+        poll.committed(START, 1);
+        assert_eq!(poll.start(START), None, "turned off");
+    }
+
+    #[test]
+    fn a_busy_processor_ends_the_polls_and_a_rare_preemption_does_not() {
+        assert_eq!(polls_of_1000_writes(1), 5 * PREEMPTIONS_MAX);
+        assert_eq!(polls_of_1000_writes(4), 1000);
+    }
+}
