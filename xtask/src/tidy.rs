@@ -285,7 +285,7 @@ fn check_tests(root: &Path, problems: &mut Vec<String>) {
 /// Options of which the table says that a change has an effect at once, and that no code reads: to set them
 /// would be a success that is none.
 fn check_options(root: &Path, problems: &mut Vec<String>) {
-    const TABLE: &str = "crates/base/runtime/src/options.rs";
+    const TABLE: &str = "crates/wire/runtime/src/options.rs";
     let Ok(table) = fs::read_to_string(root.join(TABLE)) else {
         return problems.push(format!("{TABLE} is not there"));
     };

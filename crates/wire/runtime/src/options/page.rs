@@ -8,7 +8,7 @@ const PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/options.m
 const HEAD: &str = "\
 # Options
 
-<!-- Generated from crates/base/runtime/src/options.rs: LOLIGO_RECORD=1 cargo test -p runtime options::page -->
+<!-- Generated from crates/wire/runtime/src/options.rs: LOLIGO_RECORD=1 cargo test -p runtime options::page -->
 
 Options have the names and types of Ceph 16.2. Set one in `ceph.conf`, with `ceph config set`, or as a flag such as
 `--osd-heartbeat-grace 20`. `debug_SUBSYSTEM` sets a log level.
