@@ -80,20 +80,24 @@ macro_rules! levels {
 levels! {
     /// A level of the monitors and OSDs: their stores, and the messages between them.
     StorageLevel {
-        /// What releases 48a512d and adac8ea write.
+        /// What releases 0.1 and 0.2 write.
         V1 = 1,
-        /// Stores name their level, and so do messages between the copies of a PG.
+        /// Release 0.3. Stores name their level, and so do messages between the copies of a PG.
         V2 = 2,
+        /// Release 0.4. The OSD map blocklists ranges of addresses.
+        V3 = 3,
     }
 }
 
 levels! {
     /// A level of the cloud: its store, and the messages between its members and to its agents.
     CloudLevel {
-        /// What release adac8ea writes.
+        /// What release 0.2 writes.
         V1 = 1,
-        /// The store names its level.
+        /// Release 0.3. The store names its level.
         V2 = 2,
+        /// Release 0.4.
+        V3 = 3,
     }
 }
 
