@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # A mixed cluster: three loligo monitors lead three stock OSDs and three of loligo's, kept apart by CRUSH roots. Objects and images (snapshots, a clone)
-# move from the stock OSDs to loligo's, back, and again; then the stock OSDs are drained and removed. As docs/moving-from-ceph.md tells it.
+# move from the stock OSDs to loligo's, back, and again; then the stock OSDs are drained and removed. As docs/operate/moving-from-ceph.md tells it.
 # A cluster of its own; LOLIGO names the program.
 # limit-seconds: 400
 # loligo-only

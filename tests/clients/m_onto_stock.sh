@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # A live stock cluster (stock monitor, manager and OSDs): its data goes to a loligo cluster next to it; it takes in three loligo OSDs under a CRUSH root of
-# their own, and objects and images move onto them; loligo's monitors take it over; images move back. As docs/moving-from-ceph.md tells it. A cluster of its own; LOLIGO names the program.
+# their own, and objects and images move onto them; loligo's monitors take it over; images move back. As docs/operate/moving-from-ceph.md tells it. A cluster of its own; LOLIGO names the program.
 # limit-seconds: 300
 # loligo-only
 # needs-stock-daemons

@@ -2,8 +2,8 @@
 //!
 //! Machines are noisy, so only ratios of one session count: each round runs both, one after the other and
 //! never at once, and a figure is the median over the rounds. Each part's tables and floors go to
-//! `docs/performance.md`, between two marks; what stands around them is written by hand and stays. A
-//! comparison with another program of ours (`--baseline`) is only printed.
+//! `docs/reference/performance.md`, between two marks; what stands around them is written by hand and stays.
+//! A comparison with another program of ours (`--baseline`) is only printed.
 
 mod cold;
 mod file_system;

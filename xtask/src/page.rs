@@ -5,7 +5,7 @@ use std::fs;
 use std::process::Command;
 
 /// The page with all figures.
-pub const DOC: &str = "docs/performance.md";
+pub const DOC: &str = "docs/reference/performance.md";
 
 /// What a program prints, trimmed; nothing when it cannot run.
 pub fn said_by(program: &str, args: &[&str]) -> String {

@@ -1,7 +1,7 @@
 //! House rules as a test: rings point inward, inner rings stay pure, files have headers and stay readable,
 //! licences are allowed ones.
 //!
-//! The rules are those of `docs/architecture.md`; a rule changes there and here together.
+//! The rules are those of `docs/design/architecture.md`; a rule changes there and here together.
 
 use crate::workspace::{self, Package};
 use crate::{circles, util::root};

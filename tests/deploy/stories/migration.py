@@ -31,7 +31,7 @@ while [ ! -e /tmp/stop ]; do
 done
 touch /tmp/verified
 """
-# QEMU 7.2's emulation can miss writes to pages that are in its TLB (docs/migration.md). Each switch between these two
+# QEMU 7.2's emulation can miss writes to pages that are in its TLB (docs/cloud/migration.md). Each switch between these two
 # processes flushes that.
 FLUSHER = "mkfifo /tmp/ball; cat /tmp/ball | while echo && read -r _; do :; done >/tmp/ball"
 

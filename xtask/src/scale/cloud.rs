@@ -1,8 +1,8 @@
 //! `cargo xtask scale --cloud`: a real cloud of one member over a real OSD, with simulated hosts
 //! (`crates/testing/crowd`). The same things are measured with few servers and with all.
 //!
-//! A run of the full size is judged, and writes its table to `docs/performance.md`. A smaller one shows only
-//! that all servers come up.
+//! A run of the full size is judged, and writes its table to `docs/reference/performance.md`. A smaller one
+//! shows only that all servers come up.
 
 use super::{Crowd, Usage, number};
 use crate::bench_cloud::Cloud;

@@ -1,4 +1,4 @@
-//! The backup file: a cloud's secret, options and stored keys (`docs/format/cloud-store.md`).
+//! The backup file: a cloud's secret, options and stored keys (`docs/design/formats/cloud-store.md`).
 
 use crate::folder::CommonFiles;
 use anyhow::{Context, ensure};

@@ -45,7 +45,7 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
 /// Serves until it is told to stop. An error is a failed start or a failed store.
 pub async fn serve(own: Own, member: MemberFile, mut daemon: Daemon) -> anyhow::Result<()> {
     store::check_level(&own.dir, Cloud::NEWEST_LEVEL)?;
-    let rejoin = "add it anew, with an empty folder (docs/members.md)";
+    let rejoin = "add it anew, with an empty folder (docs/cloud/high-availability.md)";
     let has_lost_store = !member.members.is_empty() && !folder::has_store(&own.dir);
     ensure!(!has_lost_store, "member {} has no store: remove it, and {rejoin}", member.name);
     let (options, storage) = first::options(&own.dir)?;

@@ -1,9 +1,10 @@
 //! A member's store: one `redb` database, written by a thread of its own.
 //!
-//! Tables: `kv` is the state machine's keys; `quorum` holds the members' log (`docs/format/mon-store.md`).
-//! The thread takes all jobs that wait, in order, into one transaction and one sync, and reports each of them
-//! after it. The applied index is in the transaction that applies the batch, so neither is ever there without
-//! the other. A failed write stops the member: what is on disk is then unknown.
+//! Tables: `kv` is the state machine's keys; `quorum` holds the members' log
+//! (`docs/design/formats/mon-store.md`). The thread takes all jobs that wait, in order, into one transaction
+//! and one sync, and reports each of them after it. The applied index is in the transaction that applies the
+//! batch, so neither is ever there without the other. A failed write stops the member: what is on disk is
+//! then unknown.
 //!
 //! A state that comes from another member is gathered in a table of its own. The transaction that takes it
 //! over gives that table the name of the old one. So a crash leaves the one or the other, and what was
@@ -41,7 +42,7 @@ const LOG: TableDefinition<u64, &[u8]> = TableDefinition::new("quorum_log");
 const META: TableDefinition<&str, &[u8]> = TableDefinition::new("quorum");
 const META_KEY: &str = "meta";
 const APPLIED_KEY: &str = "applied";
-/// There while this member may found the quorum (`docs/format/mon-store.md`).
+/// There while this member may found the quorum (`docs/design/formats/mon-store.md`).
 const SEED_KEY: &str = "seed";
 /// There once this member has learned that it was removed for good.
 const RETIRED_KEY: &str = "retired";

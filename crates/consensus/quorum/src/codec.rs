@@ -1,9 +1,10 @@
 //! Our own encoding of the messages between members and of the log's entries.
 //!
-//! Raft's library would use protobuf, whose parser has a known weakness (`docs/dependencies.md`). So that
-//! parser never sees a byte from outside. An [`Envelope`], an entry and a change of membership are decoded
-//! here, within bounds, and turned into the library's structs field by field. Kinds of messages that we do
-//! not use (forwarded proposals, read index, leader transfer) have no encoding, so no peer can send them.
+//! Raft's library would use protobuf, whose parser has a known weakness (`docs/develop/dependencies.md`). So
+//! that parser never sees a byte from outside. An [`Envelope`], an entry and a change of membership are
+//! decoded here, within bounds, and turned into the library's structs field by field. Kinds of messages that
+//! we do not use (forwarded proposals, read index, leader transfer) have no encoding, so no peer can send
+//! them.
 //!
 //! Invariants: decoding never panics. Counts and lengths are checked before memory is taken. Numbers stay
 //! below 2^62, so the library's arithmetic on them cannot overflow.

@@ -42,8 +42,8 @@
 //!
 //! The shell stores a meta record ([`Persist::meta`]) and one record per entry under its index
 //! ([`Persist::put`], `delete_from`, `delete_to`). The state holds the index of the last applied entry,
-//! written in **the same transaction that applies the entry's batch**. (`docs/format/mon-store.md` shows the
-//! monitor's store.)
+//! written in **the same transaction that applies the entry's batch**. (`docs/design/formats/mon-store.md`
+//! shows the monitor's store.)
 //!
 //! Contract:
 //! - One [`Effect::Persist`] is one transaction. These transactions, and those that apply entries, become

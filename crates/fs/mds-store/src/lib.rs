@@ -1,8 +1,8 @@
 //! A CephFS namespace in RADOS, in stock's formats: the cache, the journal and the tables of one rank.
 //!
 //! Ring 2. [`Store`] is a pure machine: it puts out requests for RADOS ([`Store::poll`]) and takes their
-//! answers ([`Store::answer`]). It knows no caps and no client message. `docs/format/fs.md` describes what it
-//! stores.
+//! answers ([`Store::answer`]). It knows no caps and no client message. `docs/design/formats/fs.md` describes
+//! what it stores.
 //!
 //! A read answers from the cache, or starts a load and says [`Miss::Wait`]. A change is a [`Txn`]: it applies
 //! to the cache at once and becomes one event, so the cache is ahead of the journal.

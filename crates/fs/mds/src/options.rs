@@ -115,9 +115,9 @@ mod tests {
 
     #[test]
     fn every_option_is_documented_and_one_of_stocks_and_takes_its_default() {
-        let page = include_str!("../../../../docs/filesystem.md");
+        let page = include_str!("../../../../docs/storage/cephfs.md");
         for name in Options::names() {
-            assert!(page.contains(&format!("`{name}`")), "docs/filesystem.md lacks {name}");
+            assert!(page.contains(&format!("`{name}`")), "docs/storage/cephfs.md lacks {name}");
             let option = stock::find(name).unwrap_or_else(|| panic!("stock has no {name}"));
             assert_eq!(Options::default().set(name, &stock::check(&option, option.default).unwrap()), Ok(()));
         }

@@ -1,4 +1,4 @@
-//! What is stored about exports, logins and gateways, and its encoding (`docs/format/iscsi.md`).
+//! What is stored about exports, logins and gateways, and its encoding (`docs/design/formats/iscsi.md`).
 
 use core::net::SocketAddr;
 use denc::{Decode, Decoder, DencError, Encode, Encoder};

@@ -1,4 +1,5 @@
-//! The one object that holds all exports, and the atomic changes of its keys (`docs/format/iscsi.md`).
+//! The one object that holds all exports, and the atomic changes of its keys
+//! (`docs/design/formats/iscsi.md`).
 //!
 //! Every change is guarded by the values that it was decided on, so no lock is needed. A guard that does not
 //! hold makes the change answer `false`.

@@ -31,7 +31,7 @@ const PROGRAM: Program = Program {
   --fsid UUID        id of the new cluster
   --extract-monmap FILE   write the map of the stopped monitor to FILE, and exit
   --inject-monmap FILE    give the stopped monitor the map in FILE, and exit. Monitors that
-                          the map lacks are removed by force (see docs/recovery.md)
+                          the map lacks are removed by force (see docs/operate/recovery.md)
   --mon-data DIR     folder of the monitor
   any option of ceph.conf as --option-name VALUE",
 };

@@ -5,7 +5,7 @@
 //! transactions have become durable. Reads that must not wait leave by [`Store::poll_read`].
 //!
 //! The same code runs in `sim` on [`simdev::SimDevice`], which forgets and tears writes that were not synced.
-//! `docs/format/store.md` describes the format, and why a crash between any two writes is safe.
+//! `docs/design/formats/store.md` describes the format, and why a crash between any two writes is safe.
 //!
 //! Invariants:
 //! - Data that the last durable checkpoint or a journal record behind it refers to is overwritten only when

@@ -170,7 +170,7 @@ fn units_that_a_checkpoint_or_the_journal_can_reach_are_not_reused() {
 /// The bytes of a superblock that its checksum covers.
 const SUPERBLOCK_BODY: usize = 4092;
 
-/// The levels of the whole superblocks, read as `docs/format/store.md` describes them.
+/// The levels of the whole superblocks, read as `docs/design/formats/store.md` describes them.
 fn superblock_levels(dev: &SimDevice) -> Vec<u16> {
     let units = (0..2).map(|unit| dev.read_at(Dev::Data, unit * 4096, 4096).unwrap());
     let whole = units.filter(|b| crc32c::crc32c(&b[..SUPERBLOCK_BODY]).to_le_bytes() == b[SUPERBLOCK_BODY..]);

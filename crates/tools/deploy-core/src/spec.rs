@@ -1,4 +1,4 @@
-//! [`Spec`]: the file of `deploy apply`, in TOML. `docs/deploying.md` explains it.
+//! [`Spec`]: the file of `deploy apply`, in TOML. `docs/operate/deploying.md` explains it.
 
 use crate::backends::{self, Backends};
 use crate::disks::Disks;

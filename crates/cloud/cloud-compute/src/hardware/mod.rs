@@ -1,5 +1,5 @@
 //! A server's virtual hardware: what image properties, flavor specs, block device mappings and QoS specs make
-//! of it. `docs/hardware.md` is the manual.
+//! of it. `docs/cloud/servers.md` is the manual.
 //!
 //! - `settings`: the table of all keys and values that are accepted. `limits`: the rules of limits.
 //! - `profile`: from settings to a machine. A server keeps that as its `ServerHardware`.

@@ -159,7 +159,7 @@ mod tests {
 
     #[test]
     fn the_manual_lists_exactly_the_table() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/hardware.md");
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/cloud/servers.md");
         let page = std::fs::read_to_string(path).unwrap();
         let section = |title: &str| page.split("\n## ").find(|s| s.starts_with(title)).unwrap();
         let rows = |title: &str| -> BTreeSet<String> {

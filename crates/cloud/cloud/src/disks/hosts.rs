@@ -160,7 +160,7 @@ pub async fn lift(rados: Local, user: &str, addresses: BTreeSet<IpAddr>) -> Resu
         if response.code < 0 {
             return Err(Fail::later(format!(
                 "{user} cannot lift the fence ({}). Run `ceph osd blocklist rm {addr}`, or give it the \
-                 right (docs/evacuation.md)",
+                 right (docs/cloud/host-failure.md)",
                 response.text
             )));
         }

@@ -1,4 +1,5 @@
-//! The file that holds an exported PG (docs/format/export.md): a magic, a version, and checksummed records.
+//! The file that holds an exported PG (docs/design/formats/export.md): a magic, a version, and checksummed
+//! records.
 //!
 //! [`ExportReader`] gives out only records that are whole, in their order, and consistent with the header.
 

@@ -2,8 +2,8 @@
 //! command.
 //!
 //! The OSDs are read while they are stopped (their stores stay locked until the end, so that none starts
-//! meanwhile), then everything is checked, and only then is anything written. `docs/recovery.md` is the
-//! operator's page.
+//! meanwhile), then everything is checked, and only then is anything written. `docs/operate/recovery.md` is
+//! the operator's page.
 
 mod keys;
 mod report;

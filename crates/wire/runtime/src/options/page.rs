@@ -1,9 +1,9 @@
-//! Generates `docs/options.md` from [`OPTIONS`].
+//! Generates `docs/reference/options.md` from [`OPTIONS`].
 
 use super::{Kind, OPTIONS, OptionDef, parse_bool, parse_secs, parse_size};
 use crate::config::{Config, Identity};
 
-const PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/options.md");
+const PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/reference/options.md");
 
 const HEAD: &str = "\
 # Options
@@ -77,5 +77,5 @@ fn the_page_is_current() {
         std::fs::write(PATH, page()).unwrap();
     }
     let is_current = std::fs::read_to_string(PATH).is_ok_and(|text| text == page());
-    assert!(is_current, "docs/options.md is stale: LOLIGO_RECORD=1 writes it");
+    assert!(is_current, "docs/reference/options.md is stale: LOLIGO_RECORD=1 writes it");
 }
