@@ -3,7 +3,10 @@
 use crate::layout::Layout;
 use anyhow::{Context, bail};
 use runtime::say::Progress;
+use runtime::{ProcessId, ProcessState};
+use rustix::process::Signal;
 use std::fs;
+use std::io::Read;
 use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
@@ -12,73 +15,100 @@ use std::time::{Duration, Instant};
 pub const PATIENCE: Duration = Duration::from_secs(60);
 /// A daemon that is asked to stop is killed after so long.
 const GRACE: Duration = Duration::from_secs(10);
+/// A process shows no command line for at most so long during an `exec`.
+const EXEC_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Where a process is in its life.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Life {
-    /// It serves.
-    Runs,
-    /// It was killed or is on its way out (or, for a moment, not quite there yet), and may still hold its
-    /// files and their locks: a disk that is slow to sync keeps a killed process for seconds.
-    Ends,
-    /// It is no more, or the number is another program's by now.
-    Gone,
+/// What `up` records of a process that it has started.
+#[derive(serde::Serialize, serde::Deserialize)]
+struct StartRecord {
+    pid: u32,
+    start_ticks: u64,
+    /// Start times count from the boot.
+    boot_id: String,
+    /// A copy of the folder does not own the original's processes.
+    dir: String,
 }
 
-fn recorded_pid(layout: &Layout, daemon: &str) -> Option<u32> {
-    fs::read_to_string(layout.pid_file(daemon)).ok()?.trim().parse().ok()
-}
+impl StartRecord {
+    fn new(layout: &Layout, ProcessId { pid, start_ticks }: ProcessId) -> StartRecord {
+        StartRecord { pid, start_ticks, boot_id: boot_id(), dir: layout.dir.display().to_string() }
+    }
 
-/// The process behind a pid file, if it runs and is a loligo daemon.
-pub fn alive(layout: &Layout, daemon: &str) -> Option<u32> {
-    recorded_pid(layout, daemon).filter(|pid| life(layout, daemon, *pid) == Life::Runs)
-}
+    fn load(layout: &Layout, daemon: &str) -> Option<StartRecord> {
+        let record: StartRecord =
+            serde_json::from_slice(&fs::read(layout.start_record(daemon)).ok()?).ok()?;
+        (record.dir == layout.dir.display().to_string()).then_some(record)
+    }
 
-/// True when the recorded process is no more. Not the opposite of [`alive`]: a process that is just starting
-/// (between `exec` and its command line being there) or ending is neither.
-pub fn gone(layout: &Layout, daemon: &str) -> bool {
-    match fs::read_to_string(layout.pid_file(daemon)) {
-        // Without a number it is just being written.
-        Ok(text) => text.trim().parse().is_ok_and(|pid| life(layout, daemon, pid) == Life::Gone),
-        Err(_) => true,
+    fn save(&self, layout: &Layout, daemon: &str) -> anyhow::Result<()> {
+        Ok(fs::write(layout.start_record(daemon), serde_json::to_vec(self)?)?)
+    }
+
+    /// The process, unless it is gone.
+    fn process(&self) -> Option<ProcessId> {
+        let process = ProcessId { pid: self.pid, start_ticks: self.start_ticks };
+        (self.boot_id == boot_id() && process.state() != ProcessState::Gone).then_some(process)
     }
 }
 
-/// Waits until a daemon that was killed a moment ago has let go of its files; at most `patience`.
-pub fn wait_for_end(layout: &Layout, daemon: &str, patience: Duration) {
-    let Some(pid) = recorded_pid(layout, daemon) else { return };
-    let deadline = Instant::now() + patience;
-    while life(layout, daemon, pid) == Life::Ends && Instant::now() < deadline {
-        std::thread::sleep(Duration::from_millis(5));
-    }
+fn boot_id() -> String {
+    fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default().trim().to_owned()
 }
 
-fn life(layout: &Layout, daemon: &str, pid: u32) -> Life {
-    let Ok(cmdline) = fs::read(format!("/proc/{pid}/cmdline")) else { return Life::Gone };
-    let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
-    let tasks = fs::read_dir(format!("/proc/{pid}/task")).map_or(0, Iterator::count);
+/// The process of a daemon, unless it is gone.
+fn find(layout: &Layout, daemon: &str) -> Option<ProcessId> {
+    let record = StartRecord::load(layout, daemon);
+    record.as_ref().and_then(StartRecord::process).or_else(|| {
+        let pid = fs::read_to_string(layout.pid_file(daemon)).ok()?.trim().parse().ok()?;
+        let process = ProcessId::of(pid).filter(|_| record.is_none_or(|record| record.pid != pid))?;
+        is_unrecorded_daemon(layout, daemon, process).then_some(process)
+    })
+}
+
+/// Recognizes a daemon that was started by hand or by release 0.3: its command line names the cluster's
+/// `ceph.conf` or its pid file.
+fn is_unrecorded_daemon(layout: &Layout, daemon: &str, process: ProcessId) -> bool {
     let marks = [layout.conf(), layout.pid_file(daemon)];
     let is_mark = |arg: &[u8]| marks.iter().any(|mark| arg == mark.as_os_str().as_encoded_bytes());
-    life_of(cmdline.split(|b| *b == 0).any(is_mark), &cmdline, &status, tasks)
+    let deadline = Instant::now() + EXEC_TIMEOUT;
+    loop {
+        let line = command_line(process.pid).unwrap_or_default();
+        match process.state() {
+            ProcessState::Gone => return false,
+            _ if !line.is_empty() => return line.split(|b| *b == 0).any(is_mark),
+            // Its memory is gone already, but it may hold the daemon's files.
+            ProcessState::Exiting => return true,
+            ProcessState::Running if Instant::now() > deadline => return false,
+            ProcessState::Running => std::thread::sleep(Duration::from_millis(1)),
+        }
+    }
 }
 
-/// From what `/proc` says: `ours` when the command line names this cluster.
-fn life_of(ours: bool, cmdline: &[u8], status: &str, tasks: usize) -> Life {
-    const SIGKILL_BIT: u64 = 1 << (9 - 1);
-    let field = |name: &str| status.lines().find_map(|l| l.strip_prefix(name)).map_or("", str::trim);
-    let killed = ["SigPnd:", "ShdPnd:"]
-        .iter()
-        .any(|f| u64::from_str_radix(field(f), 16).is_ok_and(|bits| bits & SIGKILL_BIT != 0));
-    let dead = field("State:").starts_with(['Z', 'X']);
-    match (ours, cmdline.is_empty()) {
-        (true, _) if killed => Life::Ends,
-        (true, _) => Life::Runs,
-        // Its memory is gone already. Its files are open until the last thread is.
-        (false, true) if (dead && tasks <= 1) || status.is_empty() => Life::Gone,
-        // A kernel thread has no command line either; it sleeps and is nobody's child.
-        (false, true) if field("PPid:") == "2" => Life::Gone,
-        (false, true) => Life::Ends,
-        (false, false) => Life::Gone,
+/// Takes one `read`: an `exec` between two would join parts of two lines.
+fn command_line(pid: u32) -> std::io::Result<Vec<u8>> {
+    let mut line = vec![0; 128 << 10];
+    let len = fs::File::open(format!("/proc/{pid}/cmdline"))?.read(&mut line)?;
+    line.truncate(len);
+    Ok(line)
+}
+
+/// The pid of a daemon that runs. One that has removed its pid file is about to exit.
+pub fn alive(layout: &Layout, daemon: &str) -> Option<u32> {
+    let process = find(layout, daemon)?;
+    (process.state() == ProcessState::Running && layout.pid_file(daemon).exists()).then_some(process.pid)
+}
+
+/// True when the daemon's process is no more. Not the opposite of [`alive`]: one that exits is neither.
+pub fn gone(layout: &Layout, daemon: &str) -> bool {
+    let is_being_written = || fs::metadata(layout.pid_file(daemon)).is_ok_and(|file| file.len() == 0);
+    find(layout, daemon).is_none() && !is_being_written()
+}
+
+/// Waits until a daemon that was killed a moment ago has let go of its files; at most `timeout`.
+pub fn wait_for_end(layout: &Layout, daemon: &str, timeout: Duration) {
+    let deadline = Instant::now() + timeout;
+    while find(layout, daemon).is_some() && alive(layout, daemon).is_none() && Instant::now() < deadline {
+        std::thread::sleep(Duration::from_millis(5));
     }
 }
 
@@ -105,7 +135,7 @@ pub fn daemon_command(layout: &Layout, kind: &str, id: &str) -> anyhow::Result<C
 
 /// Starts a daemon unless it runs already. Its standard output and error go to a file beside its log.
 ///
-/// The command must name the cluster's `ceph.conf` or the daemon's pid file: the process is known by that.
+/// The command must name the cluster's `ceph.conf` or the daemon's pid file: release 0.3 knows it by that.
 pub fn start(layout: &Layout, progress: &Progress, daemon: &str, mut command: Command) -> anyhow::Result<()> {
     if let Some(pid) = alive(layout, daemon) {
         progress.step(&format!("{daemon} runs already (pid {pid})"));
@@ -117,6 +147,9 @@ pub fn start(layout: &Layout, progress: &Progress, daemon: &str, mut command: Co
     command.stdin(Stdio::null()).stdout(out.try_clone()?).stderr(out).process_group(0);
     let pid = command.spawn().with_context(|| format!("cannot start {daemon}"))?.id();
     fs::write(layout.pid_file(daemon), format!("{pid}\n"))?;
+    // The child is never reaped, so the pid is still its own, even if it has ended already.
+    let process = ProcessId::of(pid).with_context(|| format!("/proc does not show {daemon} (pid {pid})"))?;
+    StartRecord::new(layout, process).save(layout, daemon)?;
     progress.step(&format!("{daemon} started (pid {pid})"));
     Ok(())
 }
@@ -149,74 +182,99 @@ pub fn last_words(layout: &Layout, daemon: &str) -> String {
         .unwrap_or_else(|| "(it left no log)".to_owned())
 }
 
-/// Sends `signal` (`TERM`, `KILL`).
-fn signal(pid: u32, signal: rustix::process::Signal) {
-    if let Some(pid) = i32::try_from(pid).ok().and_then(rustix::process::Pid::from_raw) {
-        let _ = rustix::process::kill_process(pid, signal);
-    }
-}
-
 /// Stops a daemon: SIGTERM, and after [`GRACE`] SIGKILL. Answers whether one was running.
 pub fn stop(layout: &Layout, daemon: &str) -> bool {
-    let Some(pid) = alive(layout, daemon) else { return false };
-    signal(pid, rustix::process::Signal::TERM);
+    let running = find(layout, daemon).filter(|process| process.state() == ProcessState::Running);
+    let Some(process) = running else { return false };
+    process.signal(Signal::TERM);
     let deadline = Instant::now() + GRACE;
     // The process itself, not its pid file, which goes a little earlier: it holds its device until it is
     // gone.
-    while life(layout, daemon, pid) != Life::Gone {
+    while process.state() != ProcessState::Gone {
         if Instant::now() > deadline {
-            signal(pid, rustix::process::Signal::KILL);
+            process.signal(Signal::KILL);
         }
         std::thread::sleep(Duration::from_millis(10));
     }
     let _ = fs::remove_file(layout.pid_file(daemon));
+    let _ = fs::remove_file(layout.start_record(daemon));
     true
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::process::Child;
 
-    const RUNNING: &str =
-        "State:\tS (sleeping)\nPPid:\t1\nSigPnd:\t0000000000000000\nShdPnd:\t0000000000000000\n";
-    const ZOMBIE: &str =
-        "State:\tZ (zombie)\nPPid:\t1\nSigPnd:\t0000000000000000\nShdPnd:\t0000000000000000\n";
+    const OSD: &str = "osd.0";
+
+    fn folder() -> (tempfile::TempDir, Layout) {
+        let dir = tempfile::tempdir().unwrap();
+        let layout = Layout::create(dir.path()).unwrap();
+        layout.make_folders().unwrap();
+        (dir, layout)
+    }
+
+    /// A process with only a pid file, whose command line has `word`. It ends with its standard input.
+    fn unrecorded(layout: &Layout, word: &std::path::Path) -> Child {
+        let child =
+            Command::new("sh").args(["-c", "read line"]).arg(word).stdin(Stdio::piped()).spawn().unwrap();
+        fs::write(layout.pid_file(OSD), format!("{}\n", child.id())).unwrap();
+        child
+    }
 
     #[test]
     fn a_daemon_whose_number_is_just_being_written_is_not_gone() {
-        let dir = tempfile::tempdir().unwrap();
-        let layout = Layout::create(dir.path()).unwrap();
-        let path = layout.pid_file("osd.0");
-        fs::create_dir_all(path.parent().unwrap()).unwrap();
-        assert!(gone(&layout, "osd.0"), "no file");
-        fs::write(&path, "").unwrap();
-        assert!(!gone(&layout, "osd.0"));
+        let (_dir, layout) = folder();
+        assert!(gone(&layout, OSD), "no file");
+        fs::write(layout.pid_file(OSD), "").unwrap();
+        assert!(!gone(&layout, OSD));
         // (No process has this number: it is above the kernel's bound.)
-        fs::write(&path, "4194305\n").unwrap();
-        assert!(gone(&layout, "osd.0"));
+        fs::write(layout.pid_file(OSD), "4194305\n").unwrap();
+        assert!(gone(&layout, OSD));
     }
+
     #[test]
-    fn a_daemon_that_serves_runs() {
-        assert_eq!(life_of(true, b"loligo\0", RUNNING, 2), Life::Runs);
+    fn a_started_daemon_is_known_through_every_exec() {
+        let (_dir, layout) = folder();
+        let mut command = Command::new("env");
+        command.args(["env"; 20]).args(["sleep", "600"]);
+        start(&layout, &Progress::start(), OSD, command).unwrap();
+        let pid = alive(&layout, OSD).unwrap();
+        while !command_line(pid).unwrap().starts_with(b"sleep") {
+            assert_eq!((alive(&layout, OSD), gone(&layout, OSD)), (Some(pid), false));
+        }
+        let (_copy_dir, copy) = folder();
+        fs::copy(layout.pid_file(OSD), copy.pid_file(OSD)).unwrap();
+        fs::copy(layout.start_record(OSD), copy.start_record(OSD)).unwrap();
+        assert!(!stop(&copy, OSD), "a copy of the folder stops the original's daemon");
+        assert!(stop(&layout, OSD));
+        assert!(gone(&layout, OSD));
     }
+
     #[test]
-    fn a_killed_daemon_that_waits_for_its_disk_is_ending() {
-        let killed = RUNNING.replace("ShdPnd:\t0000000000000000", "ShdPnd:\t0000000000000100");
-        assert_eq!(life_of(true, b"loligo\0", &killed, 2), Life::Ends);
-        assert_eq!(life_of(false, b"", RUNNING, 2), Life::Ends);
-        assert_eq!(life_of(false, b"", ZOMBIE, 2), Life::Ends);
+    fn a_daemon_without_a_record_is_known_by_its_command_line() {
+        let (_dir, layout) = folder();
+        for (word, is_ours) in [(layout.conf(), true), (layout.pid_file(OSD), true), ("other".into(), false)]
+        {
+            let mut child = unrecorded(&layout, &word);
+            assert_eq!(stop(&layout, OSD), is_ours, "{word:?}");
+            assert_eq!(child.try_wait().unwrap().is_some(), is_ours, "{word:?}");
+            child.wait().unwrap();
+        }
     }
+
     #[test]
-    fn one_that_is_just_being_started_is_not_gone() {
-        // Between the moment when `exec` lets the parent go on and the new command line there is none.
-        let starting = RUNNING.replace("S (sleeping)", "R (running)");
-        assert_eq!(life_of(false, b"", &starting, 1), Life::Ends);
-    }
-    #[test]
-    fn a_dead_one_a_stranger_and_a_kernel_thread_are_gone() {
-        assert_eq!(life_of(false, b"", ZOMBIE, 1), Life::Gone);
-        assert_eq!(life_of(false, b"", "", 0), Life::Gone);
-        assert_eq!(life_of(false, b"vi\0", RUNNING, 1), Life::Gone);
-        assert_eq!(life_of(false, b"", &RUNNING.replace("PPid:\t1", "PPid:\t2"), 1), Life::Gone);
+    fn a_pid_that_another_daemon_of_the_cluster_has_by_now_is_gone() {
+        let (_dir, layout) = folder();
+        let mut other = unrecorded(&layout, &layout.conf());
+        let record = || StartRecord::new(&layout, ProcessId::of(other.id()).unwrap());
+        for stale in
+            [StartRecord { start_ticks: 0, ..record() }, StartRecord { boot_id: "x".into(), ..record() }]
+        {
+            stale.save(&layout, OSD).unwrap();
+            assert!(gone(&layout, OSD) && !stop(&layout, OSD));
+        }
+        other.wait().unwrap();
     }
 }

@@ -47,8 +47,8 @@ pub struct Args {
 fn has_daemons(folder: &Path) -> bool {
     let files = fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
     let pid_files = files.filter(|path| path.extension().is_some_and(|extension| extension == "pid"));
-    let mut pids = pid_files.filter_map(|path| fs::read_to_string(path).ok()?.trim().parse::<u32>().ok());
-    pids.any(|pid| fs::read(format!("/proc/{pid}/cmdline")).is_ok_and(|command| !command.is_empty()))
+    let pids = pid_files.filter_map(|path| fs::read_to_string(path).ok()?.trim().parse::<u32>().ok());
+    pids.filter_map(runtime::ProcessId::of).any(|process| process.state() == runtime::ProcessState::Running)
 }
 
 /// Serves until it is killed; inside a `LocalSet`. It stores nothing that a kill could spoil.

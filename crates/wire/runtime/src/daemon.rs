@@ -131,14 +131,15 @@ pub fn abort_on_panic() {
 #[derive(Debug)]
 pub struct PidFile {
     path: PathBuf,
+    /// Kept open, which tells its owner from a later process with the same pid.
+    _file: std::fs::File,
 }
 impl PidFile {
     /// Writes the process id, unless a living process holds the file.
     pub fn create(path: &Path) -> Result<PidFile, StartError> {
         if let Some(pid) = read_pid(path)
             && pid != std::process::id()
-            && Path::new(&format!("/proc/{pid}")).exists()
-            && same_program(pid)
+            && holds(pid, path)
         {
             return Err(StartError::Running(pid));
         }
@@ -150,7 +151,8 @@ impl PidFile {
             std::fs::write(path, format!("{}\n", std::process::id()))
                 .map_err(io_err("cannot write the pid file"))?;
         }
-        Ok(PidFile { path: path.to_owned() })
+        let file = std::fs::File::open(path).map_err(io_err("cannot open the pid file"))?;
+        Ok(PidFile { path: path.to_owned(), _file: file })
     }
 }
 impl Drop for PidFile {
@@ -165,10 +167,13 @@ fn read_pid(path: &Path) -> Option<u32> {
     std::fs::read_to_string(path).ok()?.trim().parse().ok()
 }
 
-/// After a crash the number may be another program's by now.
-fn same_program(pid: u32) -> bool {
-    let exe = |p: &str| std::fs::read_link(format!("/proc/{p}/exe")).ok();
-    exe(&pid.to_string()) == exe("self")
+/// True if the process runs and has the file open. After a crash or a reboot, the pid may be that of another
+/// daemon of this same program, or of one of its threads.
+fn holds(pid: u32, path: &Path) -> bool {
+    let Ok(path) = path.canonicalize() else { return false };
+    let mut open = std::fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
+    open.any(|fd| std::fs::read_link(fd.path()).is_ok_and(|target| target == path))
+        && crate::ProcessId::of(pid).is_some_and(|process| process.state() == crate::ProcessState::Running)
 }
 
 /// Third and fourth field of an entry of passwd or group.
@@ -265,6 +270,20 @@ mod tests {
         assert_eq!(read_pid(&path), Some(std::process::id()));
         drop(p);
         assert!(!path.exists());
+    }
+
+    #[test]
+    fn a_pid_counts_only_while_its_process_holds_the_file() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("pid");
+        // A thread's id looks like another process of this program.
+        let check = || {
+            std::fs::write(&path, format!("{}\n", rustix::thread::gettid().as_raw_nonzero())).unwrap();
+            PidFile::create(&path)
+        };
+        let in_thread = || std::thread::scope(|scope| scope.spawn(check).join().unwrap());
+        let _held = in_thread().expect("a stale file is taken over");
+        assert!(matches!(in_thread(), Err(StartError::Running(_))));
     }
 
     #[test]
