@@ -26,6 +26,6 @@ expect_fail 1 'has 1, and .up. takes none away' "$LOLIGO" up --dir "$C" --no-osd
 expect_fail 1 'the cluster has 1 already' "$LOLIGO" up --dir "$C" --mons 3
 say "down without a reader stops them all"
 deaf "$LOLIGO" down --dir "$C"
-! "$LOLIGO" status --dir "$C" > "$T/status" 2>&1
-same "$(grep -c stopped "$T/status")" 2 "daemons that stopped"
+expect_fail 1 'not running: osd.0 mon.a' "$LOLIGO" status --dir "$C"
+same "$("$LOLIGO" status --dir "$C" 2>&1 | grep -c stopped)" 2 "daemons that stopped"
 say "ok"

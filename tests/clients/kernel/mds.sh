@@ -73,7 +73,8 @@ wait_until $((60 * PATIENCE)) "mds.b takes over" is_active b
 ACTIVE=b
 wait_until $((120 * PATIENCE)) "the load ends" guest '[ -e /tmp/done ]'
 same "$(guest 'cat /tmp/load; cat /y/load/* | sort -n | md5sum')" "$(seq 100 | md5sum)"
-guest '! /tmp/flock -n /y/link true; echo >/tmp/go; /tmp/flock /y/link true'
+guest '! /tmp/flock -n /y/link true' || die "the lock was lost in the failover"
+guest 'echo >/tmp/go; /tmp/flock /y/link true'
 same "$(ceph osd blocklist ls 2>/dev/null | wc -l)" 2 "the blocklist: both addresses of mds.a"
 
 say "a removed file's objects go"
