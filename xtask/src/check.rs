@@ -1,6 +1,6 @@
 //! `cargo xtask check` (read-only) and `cargo xtask fix` (writes).
 
-use crate::{lint, tidy, util::run};
+use crate::{lint, manual, tidy, util::run};
 
 /// Crates with a feature for tests, which a build of the workspace turns on and the shipped program has not.
 /// Those that need `raft` would take minutes more: the long tier builds them as shipped.
@@ -13,6 +13,7 @@ fn house_rules() -> anyhow::Result<()> {
         eprintln!("tidy: {p}");
     }
     anyhow::ensure!(problems.is_empty(), "{} tidy problems", problems.len());
+    manual::check()?;
     lint::scripts()
 }
 
@@ -22,7 +23,7 @@ fn clippy() -> anyhow::Result<()> {
     run("cargo", &["check", "--locked"].into_iter().chain(packages).collect::<Vec<_>>())
 }
 
-/// Formatting, tidy rules, lints of scripts, clippy with warnings denied, and a check without test features.
+/// Formatting, tidy rules, the manual, lints of scripts, clippy, and a check without test features.
 pub fn check(args: &[String]) -> anyhow::Result<()> {
     match args.join(" ").as_str() {
         "" => house_rules().and_then(|()| clippy()),

@@ -17,6 +17,7 @@ mod fuzz;
 mod guest;
 mod jobs;
 mod lint;
+mod manual;
 mod packages;
 mod page;
 mod queue;

@@ -1,0 +1,249 @@
+//! Checks of the manual: word budgets by folder, links and their anchors, the index, and the pages that code
+//! names.
+
+use anyhow::Context;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::process::Command;
+
+const INDEX: &str = "docs/README.md";
+
+/// The most words that the pages at or below each path may have together. Every page needs a budget.
+const BUDGETS: &[(&str, usize)] = &[
+    ("README.md", 600),
+    ("SECURITY.md", 150),
+    (INDEX, 350),
+    ("docs/start/", 1_400),
+    ("docs/operate/", 8_800),
+    ("docs/storage/", 3_500),
+    ("docs/cloud/", 7_500),
+    ("docs/reference/", 18_000),
+    ("docs/design/", 17_200),
+    ("docs/develop/", 2_500),
+];
+
+/// Paths that code names in other projects' trees.
+const FOREIGN: &[&str] = &["docs/interop/"];
+
+/// The files of the repository with their text, by path. A binary file has no text.
+type Tree = BTreeMap<String, String>;
+
+/// Prints what is wrong with the manual, and fails if anything is.
+pub fn check() -> anyhow::Result<()> {
+    let problems = problems(&read_tree(&crate::util::root())?, BUDGETS);
+    for problem in &problems {
+        eprintln!("manual: {problem}");
+    }
+    anyhow::ensure!(problems.is_empty(), "{} problems in the manual", problems.len());
+    Ok(())
+}
+
+fn read_tree(root: &Path) -> anyhow::Result<Tree> {
+    let listed = Command::new("git")
+        .args(["ls-files", "-z", "--cached", "--others", "--exclude-standard"])
+        .current_dir(root)
+        .output()
+        .context("cannot run git")?;
+    anyhow::ensure!(listed.status.success(), "git ls-files: {}", String::from_utf8_lossy(&listed.stderr));
+    let mut tree = Tree::new();
+    for path in String::from_utf8(listed.stdout)?.split('\0').filter(|path| root.join(path).is_file()) {
+        let bytes = std::fs::read(root.join(path)).with_context(|| format!("cannot read {path}"))?;
+        tree.insert(path.to_owned(), String::from_utf8(bytes).unwrap_or_default());
+    }
+    Ok(tree)
+}
+
+fn problems(tree: &Tree, budgets: &[(&str, usize)]) -> Vec<String> {
+    let mut problems = Vec::new();
+    check_budgets(tree, budgets, &mut problems);
+    check_links(tree, &mut problems);
+    check_index(tree, &mut problems);
+    check_named_paths(tree, &mut problems);
+    problems
+}
+
+/// The Markdown files at the root and below `docs`.
+fn pages(tree: &Tree) -> impl Iterator<Item = (&String, &String)> {
+    tree.iter()
+        .filter(|(path, _)| path.ends_with(".md") && (path.starts_with("docs/") || !path.contains('/')))
+}
+
+/// Counts as `wc -w` does, but without bare punctuation such as a table's bars.
+fn words(text: &str) -> usize {
+    text.split_whitespace().filter(|word| word.chars().any(char::is_alphanumeric)).count()
+}
+
+fn check_budgets(tree: &Tree, budgets: &[(&str, usize)], problems: &mut Vec<String>) {
+    for (prefix, budget) in budgets {
+        let covered = pages(tree).filter(|(path, _)| path.starts_with(prefix));
+        let total: usize = covered.map(|(_, text)| words(text)).sum();
+        if total > *budget {
+            problems.push(format!("{prefix} has {total} words, and a budget of {budget}"));
+        }
+    }
+    for (path, _) in pages(tree) {
+        if !budgets.iter().any(|(prefix, _)| path.starts_with(prefix)) {
+            problems.push(format!("{path} is in no folder that has a budget"));
+        }
+    }
+}
+
+/// The lines outside fenced code.
+fn prose(text: &str) -> impl Iterator<Item = &str> {
+    let mut in_code = false;
+    text.lines().filter(move |line| {
+        let is_fence = line.trim_start().starts_with("```");
+        in_code ^= is_fence;
+        !in_code && !is_fence
+    })
+}
+
+/// The targets of a page's links and images within the repository.
+fn links(text: &str) -> impl Iterator<Item = &str> {
+    let outside_code_spans = prose(text).flat_map(|line| line.split('`').step_by(2));
+    outside_code_spans
+        .flat_map(|part| part.split("](").skip(1))
+        .filter_map(|rest| rest.split(')').next())
+        .filter(|target| !target.contains("://"))
+}
+
+/// The anchors of a page's headings, as GitHub forms them.
+fn anchors(text: &str) -> BTreeSet<String> {
+    let mut anchors = BTreeSet::new();
+    for heading in prose(text).filter(|line| line.starts_with('#')) {
+        let title = heading.trim_start_matches('#').trim().to_lowercase().replace(' ', "-");
+        let base: String = title.chars().filter(|c| c.is_alphanumeric() || matches!(c, '-' | '_')).collect();
+        let mut anchor = base.clone();
+        let mut repeats = 0;
+        while !anchors.insert(anchor) {
+            repeats += 1;
+            anchor = format!("{base}-{repeats}");
+        }
+    }
+    anchors
+}
+
+/// The path and the anchor that a link on `page` leads to.
+fn resolve<'a>(page: &str, link: &'a str) -> (String, Option<&'a str>) {
+    let (relative, anchor) = link.split_once('#').map_or((link, None), |(path, anchor)| (path, Some(anchor)));
+    if relative.is_empty() {
+        return (page.to_owned(), anchor);
+    }
+    let mut parts: Vec<&str> = page.split('/').collect();
+    parts.pop();
+    for part in relative.split('/') {
+        match part {
+            "" | "." => {}
+            ".." if parts.last().is_some_and(|last| *last != "..") => parts.truncate(parts.len() - 1),
+            _ => parts.push(part),
+        }
+    }
+    (parts.join("/"), anchor)
+}
+
+/// Whether the path names a file or a folder.
+fn exists(tree: &Tree, path: &str) -> bool {
+    let folder = format!("{}/", path.trim_end_matches('/'));
+    tree.contains_key(path) || tree.keys().any(|file| file.starts_with(&folder))
+}
+
+fn leads_somewhere(tree: &Tree, path: &str, anchor: Option<&str>) -> bool {
+    match anchor {
+        Some(anchor) => tree.get(path).is_some_and(|text| anchors(text).contains(anchor)),
+        None => exists(tree, path),
+    }
+}
+
+fn check_links(tree: &Tree, problems: &mut Vec<String>) {
+    for (page, text) in pages(tree) {
+        for link in links(text) {
+            let (path, anchor) = resolve(page, link);
+            if !leads_somewhere(tree, &path, anchor) {
+                problems.push(format!("{page} has a broken link: {link}"));
+            }
+        }
+    }
+}
+
+fn check_index(tree: &Tree, problems: &mut Vec<String>) {
+    let index = tree.get(INDEX).map_or("", String::as_str);
+    let listed: BTreeSet<String> = links(index).map(|link| resolve(INDEX, link).0).collect();
+    for (page, _) in pages(tree) {
+        if page.starts_with("docs/") && page != INDEX && !listed.contains(page) {
+            problems.push(format!("{page} is not in {INDEX}"));
+        }
+    }
+}
+
+/// Each `docs/...` in a text, unless it is a part of a longer path or of a URL.
+fn named_paths(text: &str) -> impl Iterator<Item = &str> {
+    let is_path = |c: char| c.is_ascii_alphanumeric() || "/._-#".contains(c);
+    let lines = text.lines().filter(|line| line.contains("docs/"));
+    lines
+        .flat_map(move |line| line.split(move |c| !is_path(c)))
+        .map(|word| word.trim_start_matches(['.', '/']).trim_end_matches('.'))
+        .filter(|word| word.starts_with("docs/") && !FOREIGN.iter().any(|prefix| word.starts_with(prefix)))
+}
+
+fn check_named_paths(tree: &Tree, problems: &mut Vec<String>) {
+    // This file's tests name pages that do not exist, and a release's records name that release's pages.
+    let is_exempt = |file: &str| file == file!() || file.starts_with("tests/releases/");
+    for (file, text) in tree.iter().filter(|(file, _)| !is_exempt(file)) {
+        for named in named_paths(text) {
+            let (path, anchor) = resolve("", named);
+            if !leads_somewhere(tree, &path, anchor) {
+                problems.push(format!("{file} names {named}, which does not exist"));
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const GUIDE: &str = "docs/use/guide.md";
+
+    /// The problems of a small, sound manual after `text` is appended to `file`.
+    fn after_adding(file: &str, text: &str) -> Vec<String> {
+        let sound = [
+            (INDEX, "[guide](use/guide.md#steps), [all](use/), [Ceph](https://ceph.io/docs/x.md)\n"),
+            (GUIDE, "# A `guide`, short\n## Steps\n## Steps\n```\n# code\n[a](b)\n```\n`[c](d)` | - |\n"),
+            ("src/lib.rs", "//! See docs/use/guide.md. QEMU has `docs/interop/qcow2.txt`.\n"),
+        ];
+        let mut tree: Tree = sound.iter().map(|(path, text)| (path.to_string(), text.to_string())).collect();
+        tree.entry(file.to_owned()).or_default().push_str(text);
+        problems(&tree, &[(INDEX, 10), ("docs/use/", 12)])
+    }
+
+    #[test]
+    fn sound_links_pass() {
+        let links = "[a](#a-guide-short) [b](guide.md#steps-1) [c](../../src/lib.rs) [d](../README.md)";
+        assert_eq!(after_adding(GUIDE, links), Vec::<String>::new());
+    }
+
+    #[test]
+    fn each_planted_fault_is_found() {
+        let faults = [
+            (GUIDE, "one two three four five", "docs/use/ has 13 words"),
+            (GUIDE, "[a](gone.md)", "broken link: gone.md"),
+            (GUIDE, "[`a`](#steps-2)", "broken link: #steps-2"),
+            (GUIDE, "[a](#code)", "broken link: #code"),
+            (GUIDE, "![a](../../../src/lib.rs)", "broken link"),
+            (INDEX, "[a](use/guide.md#gone)", "broken link: use/guide.md#gone"),
+            ("docs/use/new.md", "# New", "docs/use/new.md is not in"),
+            ("NOTES.md", "# Notes", "NOTES.md is in no folder"),
+            ("src/lib.rs", "include_str!(\"../docs/guide.md\")", "names docs/guide.md"),
+            ("run.sh", "# (docs/use/guide.md#gone)", "names docs/use/guide.md#gone"),
+        ];
+        for (file, text, expected) in faults {
+            let found = after_adding(file, text);
+            assert!(found.len() == 1 && found[0].contains(expected), "{text}: {found:?}");
+        }
+    }
+
+    #[test]
+    fn the_manual_has_no_problems() {
+        assert_eq!(problems(&read_tree(&crate::util::root()).unwrap(), BUDGETS), Vec::<String>::new());
+    }
+}
