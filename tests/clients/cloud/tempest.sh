@@ -10,6 +10,9 @@ HERE=$(cd "$(dirname "$0")" && pwd)
 # shellcheck source=tests/clients/cloud/api/lib.sh
 . "$HERE/api/lib.sh"
 
+say "the judge fails on planted faults"
+/usr/bin/python3 -B "$HERE/api/suite_test.py"
+
 fake_cloud_up <"$HERE/support/tempest_cloud.conf"
 if [ $# = 0 ]; then
   if [ -n "${LOLIGO_LONG:-}" ]; then set -- identity image volume compute network; else set -- "$HERE/support/tempest_short.txt"; fi

@@ -21,9 +21,11 @@ import unittest
 import warnings
 
 from o_http import IMAGES, Cloud, openrc
-from suite import flatten, judge, lines_of, name_of
+from suite import Group, flatten, judge, lines_of, name_of
 
-GROUPS = ["identity", "image", "volume", "compute", "network"]
+# The least passes of each group: when it runs whole, and in the classes of SHORT.
+GROUPS = {"identity": (125, 16), "image": (62, 15), "volume": (207, 86), "compute": (472, 44), "network": (244, 79)}
+SHORT = pathlib.Path(__file__).parent / "support/tempest_short.txt"
 EXPECTED = pathlib.Path(__file__).parent / "support/tempest_expected.txt"
 DISK = b"no guest" * 131072
 # Tempest's shortest interval between two looks at a status is a second.
@@ -165,13 +167,22 @@ def select(words: list[str]) -> list[unittest.TestCase]:
     return list({name: test for name, test in zip(names, tests, strict=True) if name in chosen}.values())
 
 
+def groups(words: list[str]) -> list[Group]:
+    """The groups, with the passes that these arguments must give. Other files and patterns have no count."""
+    has_short = any(os.path.isfile(word) and SHORT.samefile(word) for word in words)
+    return [
+        Group(name, f"tempest.api.{name}.", whole if name in words else short if has_short else 0)
+        for name, (whole, short) in GROUPS.items()
+    ]
+
+
 def main() -> None:
     warnings.simplefilter("ignore")
     folder = pathlib.Path(sys.argv[1])
     configure(folder)
     shorten_waits()
     tests = select(sys.argv[2:])
-    sys.exit(not judge(tests, EXPECTED, {group: f"tempest.api.{group}." for group in GROUPS}, folder / "log/tempest.tsv"))
+    sys.exit(not judge(tests, EXPECTED, groups(sys.argv[2:]), folder / "log/tempest.tsv"))
 
 
 if __name__ == "__main__":

@@ -12,11 +12,12 @@ import time
 import types
 import unittest
 
-from suite import flatten, judge, name_of
+from suite import Group, flatten, judge, name_of
 from tenants import add_private_network, furnish
 
 PACKAGE = "openstack.tests.functional"
-GROUPS = ["identity", "image", "block_storage", "compute", "network", "placement", "cloud"]
+# The least passes of each group, in a run without a pattern.
+GROUPS = {"identity": 16, "image": 22, "block_storage": 20, "compute": 16, "network": 101, "placement": 1, "cloud": 147}
 
 folder, pattern = pathlib.Path(sys.argv[1]), sys.argv[2] if sys.argv[2:] else ""
 os.environ |= {"OS_CLIENT_CONFIG_FILE": str(furnish(folder)), "OS_TEST_TIMEOUT": "300", "OS_LOG_CAPTURE": "1"}
@@ -35,4 +36,5 @@ tests = [test for group in GROUPS for test in flatten(loader.discover(root / gro
 assert not loader.errors, f"FAILED: {loader.errors[0]}"
 tests = [test for test in tests if re.search(pattern, name_of(test))]
 expected = pathlib.Path(__file__).parent / "sdk_expected.txt"
-sys.exit(not judge(tests, expected, {group: f"{PACKAGE}.{group}." for group in GROUPS}, folder / "log/sdk.tsv"))
+groups = [Group(name, f"{PACKAGE}.{name}.", 0 if pattern else least) for name, least in GROUPS.items()]
+sys.exit(not judge(tests, expected, groups, folder / "log/sdk.tsv"))

@@ -1,4 +1,4 @@
-"""Runs others' unittest suites in WORKERS forks (4), and judges them by a file of expected failures."""
+"""Runs others' unittest suites in WORKERS forks (4), and judges them by expected failures and least counts of passes."""
 
 import collections
 import dataclasses
@@ -32,6 +32,15 @@ class Expectation:
 
     def covers(self, name: str) -> bool:
         return bool(re.search(self.pattern, name))
+
+
+@dataclasses.dataclass
+class Group:
+    """The tests whose names have a prefix. Fewer passes than `least_passed` fail the run, so skips cannot hide a loss."""
+
+    name: str
+    prefix: str
+    least_passed: int
 
 
 def lines_of(path: pathlib.Path) -> list[str]:
@@ -102,11 +111,13 @@ def unexpected(verdicts: list[Verdict], expected: list[Expectation]) -> list[Ver
     return [v for v in verdicts if v.result == "failed" and not any(line.covers(v.name) for line in expected)]
 
 
-def report(verdicts: list[Verdict], expected: list[Expectation], groups: dict[str, str]) -> bool:
-    """Prints the counts of each group, whose tests' names have its prefix. True if all went as expected."""
+def report(verdicts: list[Verdict], expected: list[Expectation], groups: list[Group]) -> bool:
+    """Prints the counts of each group. True if all went as expected."""
     for reason, count in collections.Counter(v.reason for v in verdicts if v.result == "skipped").most_common():
         print(f"skipped {count}: {reason:.140}")
     is_good = any(v.result == "passed" for v in verdicts)
+    if not is_good:
+        print("FAILED: no test has passed")
     for line in expected:
         results = [v.result for v in verdicts if line.covers(v.name)]
         if "failed" in results:
@@ -114,17 +125,19 @@ def report(verdicts: list[Verdict], expected: list[Expectation], groups: dict[st
         elif "passed" in results:
             print(f"FAILED: {line.pattern} passes; remove it from the expected failures")
             is_good = False
-    for group, prefix in groups.items():
-        own = [v for v in verdicts if v.name.startswith(prefix)]
+    for group in groups:
+        own = [v for v in verdicts if v.name.startswith(group.prefix)]
         counts, bad = collections.Counter(v.result for v in own), len(unexpected(own, expected))
+        passed, known = counts["passed"], counts["failed"] - bad
         if own:
-            known = counts["failed"] - bad
-            print(f"-- {group}: {counts['passed']} passed, {bad} failed, {known} failed as expected, {counts['skipped']} skipped")
-        is_good &= bad == 0
+            print(f"-- {group.name}: {passed} passed, {bad} failed, {known} failed as expected, {counts['skipped']} skipped")
+        if passed < group.least_passed:
+            print(f"FAILED: {group.name} has {passed} passes, and must have at least {group.least_passed}")
+        is_good &= bad == 0 and passed >= group.least_passed
     return is_good
 
 
-def judge(tests: list[unittest.TestCase], expectations: pathlib.Path, groups: dict[str, str], table: pathlib.Path) -> bool:
+def judge(tests: list[unittest.TestCase], expectations: pathlib.Path, groups: list[Group], table: pathlib.Path) -> bool:
     """Runs the tests, and writes each verdict into the table. True if all went as expected."""
     expected = [Expectation(*line.split(maxsplit=2)) for line in lines_of(expectations)]
     for line in expected:
