@@ -1,12 +1,11 @@
 """The cloud's leader loses its power and its unsynced writes under load, and comes back. Then all members do."""
 
-import os
-
 from cloudlab import SHARED_ADDRESS, Cloud
 from lab import boot, until
 from load import ApiLoad
 
-PAUSE_MAX = 5 * int(os.environ.get("PATIENCE", 1))
+# The promised seconds. A busy machine does not stretch them, so this story must run alone.
+PAUSE_MAX = 5
 CANARY = "/var/lib/loligo/unsynced"
 
 
@@ -35,7 +34,7 @@ def story(lab):
         cut_power([leader])
         pause = load.longest_pause()
         print(f"  {leader.name} lost its power: changes paused for {pause:.1f} s", flush=True)
-        assert pause < PAUSE_MAX
+        assert pause < PAUSE_MAX, f"changes paused for {pause:.1f} s, and {PAUSE_MAX} s are promised"
         boot(leader)
         await_members()
 
