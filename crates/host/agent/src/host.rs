@@ -31,6 +31,11 @@ pub fn facts() -> Facts {
     }
 }
 
+/// True if the processors are shared out by cgroup v2. In a hybrid hierarchy, version 1 has them.
+pub fn has_cgroup_v2() -> bool {
+    Path::new("/sys/fs/cgroup/cgroup.controllers").exists()
+}
+
 /// The end of a file. It is missing if the guest has never run here.
 fn tail(path: &Path) -> std::io::Result<Vec<u8>> {
     let mut file = match File::open(path) {

@@ -71,6 +71,11 @@ impl Shell {
 
     /// Makes what an order needs on this host. With an outcome, the order has ended.
     fn prepare(&self, ticket: Ticket, order: &mut Order) -> anyhow::Result<Option<Outcome>> {
+        if let Order::Define(domain) | Order::Migrate(_, MigrationStep::Prepare { domain, .. }) = order
+            && host::has_cgroup_v2()
+        {
+            domain.hardware.fit_cgroup_v2();
+        }
         // A domain without its folder does not start, and the cloud hears libvirt's reason.
         if let Order::Define(domain) | Order::Migrate(_, MigrationStep::Prepare { domain, .. }) = &*order
             && let Err(e) = self.folder.add(domain.uuid)

@@ -113,6 +113,15 @@ impl Hardware {
     pub fn is_q35(&self) -> bool {
         self.machine.contains("q35")
     }
+
+    /// Lowers the shares to the largest `cpu.weight`, as which libvirt writes them under cgroup v2. The
+    /// ranges of period and quota are the same in both versions.
+    pub fn fit_cgroup_v2(&mut self) {
+        const WEIGHT_MAX: u64 = 10_000;
+        if let Some(shares) = self.cpu_limits.get_mut("shares") {
+            *shares = WEIGHT_MAX.min(*shares);
+        }
+    }
 }
 
 /// The processor that a guest sees.

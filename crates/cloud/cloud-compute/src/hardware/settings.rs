@@ -67,6 +67,7 @@ pub const SETTINGS: &[(&str, &str, Values)] = &[
     ("", "hw_rng:allowed", Flag),
     ("", "hw_rng:rate_bytes", LIMIT),
     ("", "hw_rng:rate_period", LIMIT),
+    // The range of cgroup v1. A host with v2 lowers the value: see `Hardware::fit_cgroup_v2`.
     ("", "quota:cpu_shares", Number(2, 262_144)),
     ("", "quota:cpu_period", Number(1000, 1_000_000)),
     ("", "quota:cpu_quota", Number(1000, u32::MAX as u64)),

@@ -4,7 +4,8 @@ use super::{Domain, Element, Seen, SeenDevice};
 use std::collections::BTreeSet;
 
 /// Parts of a domain that belong to its host. libvirt fills in those that the target does not name.
-const HOST_PARTS: [&str; 3] = ["seclabel", "resource", "qemu:commandline"];
+/// `cputune` must fit the host's version of cgroups.
+const HOST_PARTS: [&str; 4] = ["seclabel", "resource", "cputune", "qemu:commandline"];
 /// The same among its devices.
 const HOST_DEVICES: [&str; 2] = ["emulator", "graphics"];
 

@@ -275,6 +275,25 @@ fn what_only_kvm_or_a_full_host_can_run_is_described() {
 }
 
 #[test]
+fn shares_fit_the_cgroups_of_each_host() {
+    let with = |shares: u64, is_v2: bool| {
+        let mut domain = image_and_volume();
+        domain.hardware.cpu_limits = [("shares".to_owned(), shares), ("quota".to_owned(), 50_000)].into();
+        if is_v2 {
+            domain.hardware.fit_cgroup_v2();
+        }
+        domain
+    };
+    let tune = |domain: Element| domain.child("cputune").unwrap().to_xml();
+    for (shares, weight) in [(2, 2), (10_000, 10_000), (10_001, 10_000), (262_144, 10_000)] {
+        let expected = tune(with(weight, false).element());
+        assert_eq!(tune(with(shares, true).element()), expected);
+        // Also for a guest that comes from a host with cgroup v1.
+        assert_eq!(tune(with(shares, true).incoming(with(shares, false).element()).unwrap()), expected);
+    }
+}
+
+#[test]
 fn a_library_path_becomes_a_variable_of_qemu() {
     let plain = boot_from_volume();
     assert!(!plain.element().to_xml().contains("qemu:"));
