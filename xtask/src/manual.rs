@@ -14,11 +14,11 @@ const BUDGETS: &[(&str, usize)] = &[
     ("SECURITY.md", 150),
     (INDEX, 350),
     ("docs/start/", 1_400),
-    ("docs/operate/", 8_800),
-    ("docs/storage/", 3_500),
+    ("docs/operate/", 8_600),
+    ("docs/storage/", 3_900),
     ("docs/cloud/", 7_500),
     ("docs/reference/", 18_000),
-    ("docs/design/", 17_200),
+    ("docs/design/", 17_000),
     ("docs/develop/", 2_500),
 ];
 
