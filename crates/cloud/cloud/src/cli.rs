@@ -4,6 +4,7 @@
 use crate::admin::{Operation, Status, call, default_peer};
 use crate::backend_cli::BackendCommand;
 use crate::folder::{self, CommonFiles, MemberFile};
+use crate::join_file::JoinFile;
 use crate::{backup, hosts};
 use anyhow::{Context, bail, ensure};
 use clap::{Args, Parser, Subcommand};
@@ -13,10 +14,8 @@ use ensemble::store::{self, Held};
 use replica::{Machine, Stored};
 use runtime::{System, say, write_secret};
 use serde::de::IgnoredAny;
-use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fs::{self, File};
-use std::io::Read;
 use std::net::{SocketAddr, TcpStream};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
@@ -147,28 +146,6 @@ struct NamedHost {
     name: String,
     #[command(flatten)]
     folder: Folder,
-}
-
-/// All that a new member needs.
-#[derive(Serialize, Deserialize)]
-struct JoinFile {
-    member: MemberFile,
-    files: CommonFiles,
-}
-
-impl JoinFile {
-    /// It has a few addresses, and `cloud.conf`.
-    const BYTES_MAX: u64 = 1 << 20;
-
-    fn read(from: impl Read) -> anyhow::Result<JoinFile> {
-        let mut bytes = Vec::new();
-        from.take(Self::BYTES_MAX + 1).read_to_end(&mut bytes)?;
-        ensure!(bytes.len() as u64 <= Self::BYTES_MAX, "it has more than {} bytes", Self::BYTES_MAX);
-        let join: JoinFile = folder::parse_json(str::from_utf8(&bytes)?)?;
-        ensure!(join.member.own().is_some(), "it lacks the member's own addresses");
-        join.files.secret()?;
-        Ok(join)
-    }
 }
 
 /// Runs a subcommand.
@@ -306,22 +283,4 @@ fn recover(dir: &Path, force: bool) -> anyhow::Result<()> {
     store::amend(&db, &members::retire(&secret, nodes.map(|node| node.0)), Some(&forced.meta))?;
     let removed: Vec<String> = forced.removed.into_values().collect();
     Ok(say::line(&format!("{} is the only member now; {} must join anew", file.name, removed.join(" and ")))?)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use serde_json::json;
-
-    #[test]
-    fn a_join_file_is_whole_or_refused() {
-        let own = Member::new("b", ([192, 0, 2, 2], 5000).into(), ([192, 0, 2, 2], 5001).into());
-        let files = json!({"secret": "A".repeat(43), "options": null});
-        let text = json!({"member": {"name": "b", "members": [own]}, "files": files}).to_string();
-        let is_read = |text: &str| JoinFile::read(text.as_bytes()).is_ok();
-        assert!(is_read(&text) && is_read(&format!("\u{feff}{text}\r\n")));
-        assert!((0..text.len()).all(|end| !is_read(&text[..end])));
-        assert!(!is_read(&text.replacen("AA", "A", 1)) && !is_read(&text.replacen("\"b\"", "\"c\"", 1)));
-        assert!(JoinFile::read(std::io::repeat(b' ')).is_err_and(|e| e.to_string().contains("more than")));
-    }
 }

@@ -30,6 +30,7 @@ mod front;
 mod health;
 mod hosts;
 mod inspection;
+pub mod join_file;
 mod orders;
 mod passwords;
 mod peers;
