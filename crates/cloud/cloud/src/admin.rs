@@ -2,6 +2,7 @@
 
 use crate::folder::CommonFiles;
 use crate::peers::Peers;
+use crate::requests::Requests;
 use crate::shell::Shell;
 use crate::{backends, backup, first, shared_address};
 use anyhow::{Context, anyhow, ensure};
@@ -89,6 +90,19 @@ pub fn default_peer(api: SocketAddr) -> anyhow::Result<SocketAddr> {
     Ok(SocketAddr::new(api.ip(), api.port().checked_add(1).context("no port follows 65535")?))
 }
 
+/// The role of the member with this name, as this member sees it.
+pub fn role(requests: &Requests, name: &str) -> &'static str {
+    let (machine, info) = (requests.ensemble.machine(), requests.ensemble.info());
+    match info.leader.as_deref() {
+        _ if machine.membership().members.iter().any(|m| m.name == name && m.is_leaving) => "leaving",
+        _ if !machine.view().in_log.iter().any(|member| member == name) => "joining",
+        None => "unknown",
+        Some(leader) if leader == name => "leader",
+        _ if info.quorum.iter().any(|member| member == name) => "follower",
+        _ => "down",
+    }
+}
+
 /// The daemon's side.
 pub struct Admin {
     pub dir: PathBuf,
@@ -164,14 +178,7 @@ impl Admin {
         let ensemble = &self.shell.requests.ensemble;
         let (machine, info) = (ensemble.machine(), ensemble.info());
         let (view, membership) = (machine.view(), machine.membership());
-        let role = |m: &Member| match () {
-            () if m.is_leaving => "leaving",
-            () if !view.in_log.contains(&m.name) => "joining",
-            () if info.leader.is_none() => "unknown",
-            () if info.leader.as_ref() == Some(&m.name) => "leader",
-            () if info.quorum.contains(&m.name) => "follower",
-            () => "down",
-        };
+        let role = |m: &Member| role(&self.shell.requests, &m.name);
         let line = |m: &Member| (m.name.clone(), role(m).to_owned(), m.api, Some(m.peer));
         let mut members: Vec<_> = membership.members.iter().map(line).collect();
         if members.is_empty() {

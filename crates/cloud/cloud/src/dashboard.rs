@@ -1,5 +1,6 @@
 //! The web page at `/dashboard/`. Its requests to the API take the way of any client's.
 
+use crate::admin::role;
 use crate::shell::Shell;
 use http::{Body, Handler};
 use http_core::{Answer, Request};
@@ -10,7 +11,7 @@ use std::rc::{Rc, Weak};
 use web::cloud::{Api, Dashboard};
 use web::{Frame, LocalFuture};
 use web_ops::storage::Cluster;
-use web_ops::{Backend, Operator};
+use web_ops::{Backend, Member, Members, Operator};
 
 #[derive(Clone)]
 struct InProcess {
@@ -37,6 +38,21 @@ impl Api for InProcess {
 impl Backend for InProcess {
     fn clusters(&self) -> Vec<Cluster> {
         self.shell().map(|shell| shell.clusters.all()).unwrap_or_default()
+    }
+    fn members(&self) -> Members {
+        let Some(shell) = self.shell() else { return Members::default() };
+        let member = |name: &str, addresses| Member {
+            name: name.to_owned(),
+            role: role(&shell.requests, name),
+            addresses,
+        };
+        let machine = shell.requests.ensemble.machine();
+        let membership = machine.membership();
+        let all = match &membership.members[..] {
+            [] => vec![member(&machine.view().own.name, None)],
+            recorded => recorded.iter().map(|m| member(&m.name, Some([m.api, m.peer]))).collect(),
+        };
+        Members { all, shared_address: membership.shared_address }
     }
     fn server(&self, id: &str) -> Option<Server> {
         self.shell()?.clusters.servers.get(id)

@@ -92,7 +92,7 @@ impl Site for Shared {
             }
             ["storage", rest @ ..] => {
                 let cluster = Cluster { fsid: None, observer: user.observer.clone(), impact: None };
-                Ok(storage::page(&[cluster], visit, rest).await?.into())
+                Ok(storage::page(&[cluster], Vec::new(), visit, rest).await?.into())
             }
             _ => Err(Fault::not_found("There is no such page.")),
         }

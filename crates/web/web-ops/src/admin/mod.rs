@@ -3,8 +3,11 @@
 mod changes;
 mod common;
 mod hosts;
+mod members;
 mod projects;
 mod users;
+
+pub use members::{Member, Members};
 
 use crate::storage::{self, Cluster};
 use http_core::Fault;
@@ -16,6 +19,8 @@ use web::{LocalFuture, NavGroup, Response, Visit};
 pub trait Backend {
     /// The cloud's clusters, its own first.
     fn clusters(&self) -> Vec<Cluster>;
+    /// The cloud's members.
+    fn members(&self) -> Members;
     /// A server with its disks.
     fn server(&self, id: &str) -> Option<Server>;
     /// The whole lines in the last bytes of this member's audit log.
@@ -31,7 +36,11 @@ impl<B: Backend> Operator<B> {
         session.get("/compute/operator").await?;
         let path = visit.path();
         match Vec::from_iter(path.iter().map(String::as_str)).as_slice() {
-            ["storage", rest @ ..] => Ok(storage::page(&self.0.clusters(), visit, rest).await?.into()),
+            ["storage", rest @ ..] => {
+                let checks = Vec::from_iter(self.0.members().check());
+                Ok(storage::page(&self.0.clusters(), checks, visit, rest).await?.into())
+            }
+            ["admin", "members"] => Ok(self.0.members().page().into()),
             ["admin", "hosts"] => hosts::list(session, visit).await,
             ["admin", "hosts", name] => hosts::show(session, visit, name).await,
             ["admin", "hosts", name, action] => hosts::act(session, visit, name, action).await,
@@ -52,6 +61,7 @@ impl<B: Backend> Extension for Operator<B> {
 
     fn nav(&self) -> Vec<NavGroup> {
         let links = vec![
+            ("Members", members::URL),
             ("Hosts", hosts::URL),
             ("Users", users::URL),
             ("Projects", projects::URL),

@@ -9,6 +9,7 @@ mod plots;
 pub(crate) mod servers;
 
 pub use cluster::Cluster;
+pub use overview::Check;
 
 use http_core::Fault;
 use std::time::Duration;
@@ -35,16 +36,24 @@ pub fn nav() -> NavGroup {
 }
 
 /// The page at a path below [`ROOT`]. The caller has checked who may see it.
-pub async fn page(clusters: &[Cluster], visit: &Visit, path: &[&str]) -> Result<Page, Fault> {
+///
+/// The first page shows `cloud_checks` beside the cluster's own health checks.
+pub async fn page(
+    clusters: &[Cluster],
+    cloud_checks: Vec<Check>,
+    visit: &Visit,
+    path: &[&str],
+) -> Result<Page, Fault> {
     let missing = || Fault::not_found("There is no such page.");
     let (fsid, path) = match path {
         ["clusters", fsid, rest @ ..] => (Some(*fsid), rest),
         _ => (None, path),
     };
     let cluster = clusters.iter().find(|cluster| cluster.fsid.as_deref() == fsid).ok_or_else(missing)?;
+    let cloud_checks = if fsid.is_none() { cloud_checks } else { Vec::new() };
     let osd = |id: &str| id.parse::<u16>().map(|id| OsdId(id.into())).map_err(|_| missing());
     let (title, page) = match path {
-        [] => ("Health", Ok(overview::page(cluster, clusters, visit).await)),
+        [] => ("Health", Ok(overview::page(cluster, clusters, cloud_checks, visit).await)),
         ["osds"] => ("OSDs", osds::tree(cluster, visit).await),
         ["osds", id] => ("OSD", osds::one(cluster, visit, osd(id)?).await),
         ["osds", id, "pgs"] => ("PGs", lists::pgs(cluster, visit, Some(osd(id)?)).await),

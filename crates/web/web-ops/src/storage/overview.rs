@@ -15,11 +15,14 @@ const DETAILS_MAX: usize = 10;
 /// What plots can show: seconds, and the same in words.
 const SPANS: [(u64, &str); 3] = [(600, "10 minutes"), (3600, "1 hour"), (HISTORY_SPAN.as_secs(), "6 hours")];
 
-struct Check {
-    badge: Cell,
-    summary: String,
-    advice: &'static str,
-    details: Vec<String>,
+/// A health check that fails.
+#[derive(Debug)]
+pub struct Check {
+    pub(crate) badge: Cell,
+    pub(crate) summary: String,
+    /// What to do. Commands stand between backticks.
+    pub(crate) advice: &'static str,
+    pub(crate) details: Vec<String>,
 }
 
 #[derive(Template)]
@@ -28,10 +31,7 @@ struct Checks {
     checks: Vec<Check>,
 }
 
-fn checks(health: &Health) -> Block {
-    if health.checks.is_empty() {
-        return Block::Notice(Tone::Ok, "All health checks pass.".into());
-    }
+fn cluster_checks(health: &Health) -> Vec<Check> {
     let mut all = Vec::from_iter(&health.checks);
     all.sort_by_key(|(_, check)| (check.muted, check.severity != "HEALTH_ERR"));
     let checks = all.into_iter().map(|(code, check)| {
@@ -46,7 +46,7 @@ fn checks(health: &Health) -> Block {
         };
         Check { badge, summary: check.summary.message.clone(), advice: observer::advice(code), details }
     });
-    Html::of(&Checks { checks: checks.collect() }).into()
+    checks.collect()
 }
 
 fn verdict(status: &Result<Rc<Status>, Error>) -> Cell {
@@ -127,15 +127,30 @@ async fn others(clusters: &[Cluster]) -> Section {
     ))
 }
 
-pub async fn page(cluster: &Cluster, clusters: &[Cluster], visit: &Visit) -> Page {
+pub async fn page(cluster: &Cluster, clusters: &[Cluster], cloud_checks: Vec<Check>, visit: &Visit) -> Page {
     let observer = &cluster.observer;
     let others = async {
         if cluster.fsid.is_none() && clusters.len() > 1 { Some(others(clusters).await) } else { None }
     };
     let (status, health, df, servers, others) =
         tokio::join!(observer.status(), observer.health(), observer.df(), servers::summary(cluster), others);
-    let mut page =
-        Page::new("Health").state(verdict(&status)).with(health.map_or_else(|e| unknown(&e), |h| checks(&h)));
+    let state = match verdict(&status) {
+        Cell::Badge(_, Tone::Ok) if !cloud_checks.is_empty() => Cell::badge("Warning", Tone::Warn),
+        state => state,
+    };
+    let mut page = Page::new("Health").state(state);
+    let mut checks = health.as_ref().map(|health| cluster_checks(health)).unwrap_or_default();
+    checks.extend(cloud_checks);
+    match health {
+        Ok(_) if checks.is_empty() => {
+            page = page.with(Block::Notice(Tone::Ok, "All health checks pass.".into()))
+        }
+        Ok(_) => {}
+        Err(e) => page = page.with(unknown(&e)),
+    }
+    if !checks.is_empty() {
+        page = page.with(Html::of(&Checks { checks }));
+    }
     if let Some(servers) = servers {
         page = page.with(servers);
     }

@@ -1,0 +1,93 @@
+//! The cloud's members, and the health check about them.
+
+use crate::storage::{self, Check};
+use std::net::SocketAddr;
+use web::format::words;
+use web::{Block, Cell, Column, Page, Row, Table, Tone};
+
+pub const URL: &str = "/dashboard/admin/members";
+
+/// A member of the cloud.
+#[derive(Clone, Debug)]
+pub struct Member {
+    /// Its name.
+    pub name: String,
+    /// Its role, as `loligo cloud member list` prints it.
+    pub role: &'static str,
+    /// Its addresses for clients and for members. A cloud that never had a second member records none.
+    pub addresses: Option<[SocketAddr; 2]>,
+}
+
+/// The members, as the one that serves the page sees them.
+#[derive(Clone, Debug, Default)]
+pub struct Members {
+    /// All of them.
+    pub all: Vec<Member>,
+    /// The address that moves with the leader.
+    pub shared_address: Option<SocketAddr>,
+}
+
+impl Members {
+    /// The warning about those that are down.
+    pub(super) fn check(&self) -> Option<Check> {
+        let down = Vec::from_iter(self.all.iter().filter(|member| member.role == "down"));
+        let names = Vec::from_iter(down.iter().map(|member| member.name.as_str())).join(", ");
+        let verb = if down.len() == 1 { "is" } else { "are" };
+        let place = |member: &&Member| Some(format!("{} at {}", member.name, member.addresses?[0]));
+        (!down.is_empty()).then(|| Check {
+            badge: Cell::badge("CLOUD_MEMBER_DOWN", Tone::Warn),
+            summary: format!("{} of the cloud's {} members {verb} down: {names}", down.len(), self.all.len()),
+            advice: "The API works only while more than half of them are up. Start the member again, or, if it \
+                     is lost for good, run `loligo cloud member remove NAME` and add a new one.",
+            details: down.iter().filter_map(place).collect(),
+        })
+    }
+
+    pub(super) fn page(&self) -> Page {
+        let columns = ["Name", "Role", "Address", "Peer address"].map(|name| Column(name, ""));
+        let mut page = Page::new("Members")
+            .live(storage::LIVE)
+            .with(Block::Text(
+                "The processes that serve the cloud's API. Each has all of its records.".into(),
+            ))
+            .with(Table::new("members", &columns, self.all.iter().map(row)));
+        if let Some(address) = self.shared_address {
+            page = page.with(Block::Facts(vec![("Shared address", Cell::code(address.to_string()))]));
+        }
+        page
+    }
+}
+
+fn row(member: &Member) -> Row {
+    let tone = match member.role {
+        "leader" | "follower" => Tone::Ok,
+        "joining" | "leaving" => Tone::Busy,
+        _ => Tone::Bad,
+    };
+    let [api, peer] = member.addresses.map(|both| both.map(|at| at.to_string())).unwrap_or_default();
+    let role = Cell::badge(words(member.role), tone);
+    Row::new(&member.name, [Cell::text(&member.name), role, Cell::code(api), Cell::code(peer)])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn warning(roles: &[&'static str]) -> Option<String> {
+        let member =
+            |(role, name): (&&'static str, char)| Member { name: name.into(), role, addresses: None };
+        let all = roles.iter().zip('a'..).map(member).collect();
+        Members { all, shared_address: None }.check().map(|check| check.summary)
+    }
+
+    #[test]
+    fn only_a_member_that_is_down_is_a_warning() {
+        assert_eq!(warning(&["leader", "follower", "joining", "leaving"]), None);
+        assert_eq!(
+            warning(&["down", "leader", "follower"]).unwrap(),
+            "1 of the cloud's 3 members is down: a"
+        );
+        let two = warning(&["follower", "leader", "down", "follower", "down"]);
+        assert_eq!(two.unwrap(), "2 of the cloud's 5 members are down: c, e");
+    }
+}
