@@ -140,7 +140,7 @@ with chromium() as browser:
     named = ["storage/", "storage/servers", "storage/osds/3", f"admin/hosts/{host}", f"admin/servers/{clone}"]
     named += ["admin/users", "admin/projects", f"admin/users/{user}", f"admin/projects/{project}"]
     named += [f"admin/users/{user}/delete", f"admin/users/{user}/roles", f"admin/servers/{clone}/migrate"]
-    paths = [*named, "admin/hosts", "admin/changes", f"admin/servers/{apart}", f"admin/hosts/{host}/drain"]
+    paths = [*named, "admin/hosts", "admin/changes", "admin/members", f"admin/servers/{apart}", f"admin/hosts/{host}/drain"]
     for number, path in enumerate(paths):
         page.goto(URL + path)
         if path in named:
@@ -151,7 +151,18 @@ with chromium() as browser:
     for path in STORAGE_PAGES:
         page.goto(f"{URL}storage/{path}")
         expect(main.locator(".notice.bad, .notice.busy")).to_have_count(0)
+
+    print("-- changes read as sentences, and their table fits the window")
+    long_name = "w" * 200
+    network = admin.ok("POST", "/network/v2.0/networks", {"network": {"name": long_name}})["network"]["id"]
+    admin.ok("DELETE", f"/network/v2.0/networks/{network}")
+    admin.ask("POST", f"/compute/v2.1/servers/{apart}/action", {"os-start": None})
     click("Changes")
+    assert main.locator(".scroll").evaluate("e => e.scrollWidth <= e.clientWidth"), "FAILED: a column is cut off"
+    sentences = [f"created network {long_name}", f"deleted network {long_name}", "tried to start server apart"]
+    for sentence in [*sentences, "created server apart", f"created user {ODD}", f"changed the roles of project {ODD}"]:
+        expect(row(sentence)).to_contain_text("admin")
+    browser.shot("changes")
     expect(row(f"/compute/hosts/{host}/drain" if IS_LONG else "v2.1/os-quota-sets/")).to_contain_text("admin")
 
     if IS_LONG:

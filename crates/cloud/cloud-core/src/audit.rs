@@ -48,6 +48,9 @@ pub struct Entry {
     /// Of the thing in the response.
     #[serde(skip_serializing_if = "Option::is_none")]
     id: Option<String>,
+    /// Of the first resource in the path, before the change; or else of the thing in the response.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    name: Option<String>,
     #[serde(skip)]
     token: Option<String>,
 }
@@ -58,6 +61,42 @@ fn cut(text: &str) -> String {
 
 fn time(now: Utime) -> String {
     cloud_state::When::from(now).micros() + "Z"
+}
+
+/// The name of the first resource in a path: empty if it is gone or has none. `None` if the path has no
+/// resource of these types.
+fn name_in_path(state: &State, path: &str) -> Option<String> {
+    let State { identity, image, volume, network, compute, .. } = state;
+    let segments = Vec::from_iter(path.split('/').filter(|segment| !segment.is_empty()));
+    let name = segments.windows(2).find_map(|pair| {
+        let id = pair[1];
+        Some(match pair[0] {
+            "projects" | "domains" | "quotas" | "os-quota-sets" => {
+                identity.projects.get(id).map(|p| p.name.clone())
+            }
+            "users" => identity.users.get(id).map(|u| u.name.clone()),
+            "groups" => identity.groups.get(id).map(|g| g.name.clone()),
+            "roles" => identity.roles.get(id).map(|r| r.name.clone()),
+            "images" => image.images.get(id).and_then(|i| i.name.clone()),
+            "volumes" => volume.volumes.get(id).and_then(|v| v.name.clone()),
+            "snapshots" => volume.snapshots.get(id).and_then(|s| s.name.clone()),
+            "backups" => volume.backups.get(id).and_then(|b| b.name.clone()),
+            "types" => volume.types.get(id).map(|t| t.name.clone()),
+            "networks" => network.networks.get(id).map(|n| n.name.clone()),
+            "subnets" => network
+                .subnets
+                .get(id)
+                .map(|s| if s.name.is_empty() { s.cidr.to_string() } else { s.name.clone() }),
+            "ports" => network.ports.get(id).map(|p| p.name.clone()),
+            "routers" => network.routers.get(id).map(|r| r.name.clone()),
+            "security-groups" => network.groups.get(id).map(|g| g.name.clone()),
+            "floatingips" => network.floating.get(id).map(|f| f.address.to_string()),
+            "servers" => compute.servers.get(id).map(|s| s.name.clone()),
+            "flavors" => compute.flavors.get(id).map(|f| f.name.clone()),
+            _ => return None,
+        })
+    });
+    name.map(|name| cut(&name.unwrap_or_default()))
 }
 
 /// False if a commit surely has no [`events`].
@@ -114,6 +153,7 @@ impl Entry {
             action,
             status: None,
             id: None,
+            name: name_in_path(state, &request.path).filter(|name| !name.is_empty()),
             token: request.header("x-auth-token").map(str::to_owned),
         };
         entry.identify(now, state);
@@ -141,7 +181,15 @@ impl Entry {
         if self.method == "POST" && answer.status < 300 {
             let body: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
             let things = body.as_object().into_iter().flat_map(|body| body.values());
-            self.id = std::iter::once(&body).chain(things).find_map(|thing| thing["id"].as_str()).map(cut);
+            let things = std::iter::once(&body).chain(things);
+            let field = |key: &str| things.clone().find_map(|thing| thing[key].as_str()).map(cut);
+            self.id = field("id");
+            if name_in_path(state, &self.path).is_none() {
+                // A new server's response has no name.
+                let made =
+                    self.id.as_ref().and_then(|id| name_in_path(state, &format!("{}/{id}", self.path)));
+                self.name = made.or_else(|| field("name")).filter(|name| !name.is_empty());
+            }
         }
     }
 

@@ -5,6 +5,7 @@ mod common;
 mod hosts;
 mod members;
 mod projects;
+mod sentence;
 mod users;
 
 pub use members::{Member, Members};
