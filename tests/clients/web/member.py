@@ -11,7 +11,7 @@ import sys
 
 from browser import DESK, PHONE, TIMEOUT_MS, Browser, chromium
 from members import PASSWORD, Client, add_member, address, links
-from o_http import Cloud, same, wait
+from o_http import IMAGES, Cloud, same, wait
 from playwright.sync_api import expect
 
 IS_LONG = bool(os.environ.get("LOLIGO_LONG"))
@@ -173,6 +173,35 @@ def crawl(alice: Client) -> dict[str, str]:
     return pages
 
 
+def shows_what_is_not_its_own(alice: Client, admin: Cloud) -> None:
+    """Another project's network and image have no buttons that would be refused."""
+    public = admin.ok("GET", "/network/v2.0/networks?router:external=true")["networks"][0]["id"]
+    page = alice.ask(f"/dashboard/networks/{public}")[1]
+    assert "subnets are hidden" in page and "No subnets" not in page, "FAILED: hidden subnets show as none"
+    same({url for url in links(page) if public in url}, set())
+    image = admin.ok("POST", IMAGES, {"name": "for all", "visibility": "public"})["id"]
+    status, page = alice.ask(f"/dashboard/images/{image}")
+    same((status, "images/delete" in page), (200, False))
+    admin.ok("DELETE", f"{IMAGES}/{image}")
+
+
+def shows_port_forwardings(bob: Client, admin: Cloud, project: str) -> None:
+    def make(kind: str, **fields: object) -> dict:
+        return admin.ok("POST", f"/network/v2.0/{kind}s", {kind: {"project_id": project, **fields}})[kind]
+
+    public = admin.ok("GET", "/network/v2.0/networks?router:external=true")["networks"][0]["id"]
+    network = make("network")["id"]
+    subnet = make("subnet", network_id=network, ip_version=4, cidr="10.7.0.0/24")["id"]
+    router = make("router", external_gateway_info={"network_id": public})["id"]
+    admin.ok("PUT", f"/network/v2.0/routers/{router}/add_router_interface", {"subnet_id": subnet})
+    port = make("port", network_id=network, fixed_ips=[{"ip_address": "10.7.0.9"}])["id"]
+    address = make("floatingip", floating_network_id=public)["id"]
+    rule = {"protocol": "tcp", "external_port": 2222, "internal_port": 22}
+    rule |= {"internal_port_id": port, "internal_ip_address": "10.7.0.9"}
+    admin.ok("POST", f"/network/v2.0/floatingips/{address}/port_forwardings", {"port_forwarding": rule})
+    assert "TCP 2222 → 10.7.0.9:22" in bob.ask("/dashboard/floating")[1], "FAILED: a port forwarding does not show"
+
+
 def keeps_strangers_out(bob: Client, pages: dict[str, str], public: set[str]) -> None:
     own = [url for url in pages if (ids := re.findall(ID, url)) and ids[0] not in public and "/new?" not in url]
     assert len(own) > 20, own
@@ -243,8 +272,8 @@ def main(folder: str, scratch: str, guest: str = "") -> None:
     public |= {image["id"] for image in admin.all("image")}
     disk = pathlib.Path(guest or f"{scratch}/disk.raw")
     if not guest:
-        # More than the API reads of a file that it refuses.
-        disk.write_bytes(b"no guest".ljust(32 << 20, b"\0"))
+        # More than the server reads of a stranger's file that it refuses.
+        disk.write_bytes(b"no guest".ljust(80 << 20, b"\0"))
     with chromium() as b:
         log_in(b, host)
         boot(b, disk)
@@ -260,6 +289,8 @@ def main(folder: str, scratch: str, guest: str = "") -> None:
         assert f"snapshot {ODD}" in html.unescape(pages["/dashboard/snapshots"])
         print(f"-- {len(pages)} pages")
         keeps_strangers_out(bob, pages, public)
+        shows_what_is_not_its_own(alice, admin)
+        shows_port_forwardings(bob, admin, projects[1])
         guards_the_session(alice, bob, projects)
         if IS_LONG:
             tour(b, host, pages)

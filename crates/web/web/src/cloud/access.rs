@@ -37,8 +37,7 @@ pub static FLOATING: Resource = Resource {
     listing: OWN,
     columns: &[Column("Address", "address"), Column("Status", "status"), Column("Leads to", "target")],
     row: |address| {
-        let cells =
-            [Cell::code(address.name()), status(address), Cell::code(address.text("fixed_ip_address"))];
+        let cells = [Cell::code(address.name()), status(address), targets(address)];
         match address["port_id"].is_null() {
             true => Row::new(address.id(), cells),
             false => Row::new(address.id(), cells).action(FLOATING.form_button(
@@ -71,6 +70,18 @@ pub static KEYS: Resource = Resource {
     empty: "No keys yet. Add your public SSH key, to log in to new servers.",
     operations: &[Operation::delete("Servers that have the key keep it.")],
 };
+
+/// Where a floating address leads: to one address, or port by port.
+fn targets(address: &Value) -> Cell {
+    let forwarding = |f: &Value| {
+        let (protocol, target) = (f.text("protocol").to_uppercase(), f.text("internal_ip_address"));
+        Cell::code(format!("{protocol} {} → {target}:{}", f["external_port"], f["internal_port"]))
+    };
+    match address.items("port_forwardings") {
+        [] => Cell::code(address.text("fixed_ip_address")),
+        forwardings => Cell::list(forwardings.iter().map(forwarding)),
+    }
+}
 
 pub fn external_hint(external: &[Value]) -> &'static str {
     if external.is_empty() { "There is no external network. An administrator makes one." } else { "" }

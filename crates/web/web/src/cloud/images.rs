@@ -58,12 +58,12 @@ pub async fn bootable(s: &Session) -> Result<Vec<Value>, Fault> {
 pub async fn route(s: &Session, visit: &mut Visit, path: &[&str]) -> Outcome {
     match path {
         ["new"] => upload(s, visit).await,
-        [id] if !IMAGES.has(path) => Ok(show(&IMAGES.get(s, id).await?).into()),
+        [id] if !IMAGES.has(path) => Ok(show(s, &IMAGES.get(s, id).await?).into()),
         _ => IMAGES.serve(s, visit, path).await,
     }
 }
 
-fn show(image: &Value) -> crate::Page {
+fn show(s: &Session, image: &Value) -> crate::Page {
     let facts = vec![
         ("Format", Cell::text(image.text("disk_format"))),
         ("Size of the file", size(image, "size")),
@@ -75,12 +75,12 @@ fn show(image: &Value) -> crate::Page {
     ];
     let create =
         |label, what| Action::link(label, format!("/dashboard/{what}/new?image={}", escape(image.id())));
-    IMAGES
+    let page = IMAGES
         .item_page(image)
         .action(create("Create server", "servers").primary())
         .action(create("Create volume", "volumes"))
-        .action(IMAGES.delete_button(image.id()))
-        .with(Block::Facts(facts))
+        .with(Block::Facts(facts));
+    if s.may_change(image.text("owner")) { page.action(IMAGES.delete_button(image.id())) } else { page }
 }
 
 async fn upload(s: &Session, visit: &mut Visit) -> Outcome {

@@ -170,7 +170,8 @@ async fn show_network(s: &Session, network: &Value) -> Outcome {
         let cells =
             [Cell::code(subnet.text("cidr")), Cell::code(subnet.text("gateway_ip")), Cell::list(servers)];
         let delete = NETWORKS.form_button("Delete", network, &format!("subnet/{}", escape(subnet.id())));
-        Row::new(subnet.id(), cells).action(delete.danger())
+        let row = Row::new(subnet.id(), cells);
+        if s.may_change(subnet.text("project_id")) { row.action(delete.danger()) } else { row }
     };
     let port = |port: &Value| {
         let cells = [
@@ -184,11 +185,13 @@ async fn show_network(s: &Session, network: &Value) -> Outcome {
     let (subnets, ports) = (subnets(s, &query).await?, ports(s, &query).await?);
     let title =
         if ports.len() < PAGE_ROWS { "Ports".to_owned() } else { format!("The first {PAGE_ROWS} ports") };
-    let subnets = Table::new(
-        "subnets",
-        &["Range", "Gateway", "Name servers"].map(|c| Column(c, "")),
-        subnets.iter().map(subnet),
-    );
+    let columns = ["Range", "Gateway", "Name servers"].map(|c| Column(c, ""));
+    let mut table = Table::new("subnets", &columns, subnets.iter().map(subnet));
+    let is_changeable = s.may_change(network.text("project_id"));
+    // An external network names its subnets to all projects, but shows them only if it is shared.
+    if !is_changeable && !network.items("subnets").is_empty() {
+        table = table.empty("Its subnets are hidden: the network belongs to another project.");
+    }
     let ports = Table::new(
         "ports",
         &["Address", "Status", "Used by", "MAC"].map(|c| Column(c, "")),
@@ -199,17 +202,14 @@ async fn show_network(s: &Session, network: &Value) -> Outcome {
         ("MTU", Cell::text(network["mtu"].to_string())),
         ("ID", Cell::code(network.id())),
     ];
-    let page = NETWORKS
-        .item_page(network)
-        .menu([NETWORKS.form_button("Rename", network, "rename"), NETWORKS.delete_button(network.id())])
-        .with(Block::Facts(facts))
-        .with(
-            Section::new("Subnets")
-                .action(NETWORKS.form_button("Add subnet", network, "subnet"))
-                .with(subnets),
-        )
-        .with(Section::new(title).with(ports));
-    Ok(page.into())
+    let mut page = NETWORKS.item_page(network).with(Block::Facts(facts));
+    let mut subnets = Section::new("Subnets").with(table);
+    if is_changeable {
+        let rename = NETWORKS.form_button("Rename", network, "rename");
+        page = page.menu([rename, NETWORKS.delete_button(network.id())]);
+        subnets = subnets.action(NETWORKS.form_button("Add subnet", network, "subnet"));
+    }
+    Ok(page.with(subnets).with(Section::new(title).with(ports)).into())
 }
 
 async fn create_router(s: &Session, visit: &Visit) -> Outcome {

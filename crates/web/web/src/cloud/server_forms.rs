@@ -163,7 +163,7 @@ pub async fn groups(s: &Session, visit: &Visit, server: &Value) -> Outcome {
 pub async fn floating(s: &Session, visit: &Visit, server: &Value) -> Outcome {
     let ports = networks::ports(s, &format!("device_id={}", escape(server.id()))).await?;
     let (mut free, external) = (FLOATING.all(s).await?, networks::external(s).await?);
-    free.retain(|address| address["port_id"].is_null());
+    free.retain(|address| address["port_id"].is_null() && address.items("port_forwardings").is_empty());
     let sources = (free.iter().map(|address| (address.id(), address.name().to_owned())))
         .chain(external.iter().map(|network| (network.id(), format!("A new one from {}", network.name()))));
     let fields = [

@@ -65,6 +65,12 @@ impl Session {
         })
     }
 
+    /// False for a resource of another project, unless the user is an administrator. It only hides buttons:
+    /// the API decides.
+    pub(super) fn may_change(&self, owner: &str) -> bool {
+        self.is_admin || owner == self.project_id
+    }
+
     fn request(&self, method: Method, path: &str, has_file: bool) -> Request {
         let Request { path, query, .. } = Request::new(method, &path.replace("{project}", &self.project_id));
         let mut request = Request { method, path, query, ..self.origin.clone() };
