@@ -32,10 +32,12 @@ stands_by() { mds_is "$1" up:standby || mds_is "$1" up:standby-replay; }
 hand_over() {
   await 30 "mds.$2 stands by" stands_by "$2"
   goes_on $((50 + RANDOM % 150))
+  [ "$2" = ours ] || { touch "$T"/{x,y}.stock; goes_on 30; }
   [ "$3" = fail ] || mds_kill "$1"
   # The monitors would wait 15 s for stock's.
   [ "$3 $1" = "kill ours" ] || ceph mds fail "$1" 2>/dev/null
   await_active "$2"
+  [ "$2" = stock ] || rm "$T"/{x,y}.stock
   [ "$3" = fail ] || start "$1"
 }
 asok() { command ceph daemon "$T/mds.$1/asok" "${@:2}"; }
@@ -52,6 +54,7 @@ scrub() {
 mount_at() { fs_mount "$1" --client-dirsize-rbytes=false; }
 check() { mount_at "$T/new"; model check "$T/new/x" "$T/x.json"; model check "$T/new/y" "$T/y.json"; fs_umount "$T/new"; }
 
+/usr/bin/python3 -B "$(dirname "$0")/support/tree_model_test.py"
 fs_up
 start ours; await_active ours; start stock
 declare -A LOAD

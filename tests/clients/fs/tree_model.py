@@ -4,6 +4,9 @@
     tree_model.py check FOLDER STATE       compares FOLDER and its snapshots with that model
 
 Every call must succeed. STATE.count has the number of changes so far.
+
+STATE.stock must exist while stock's MDS may have the rank, and for 20 changes before. Its journal omits the old
+version of an inode that it moves or unlinks. So such a file's link count may be off by one in snapshots.
 """
 
 import hashlib
@@ -18,6 +21,7 @@ from pathlib import Path
 
 # A path's mode, links, checksum or target, and xattr.
 Listing = dict[str, list[object]]
+LINKS = 1
 NAMES_MAX = 600
 CROWD = 150
 
@@ -28,7 +32,18 @@ class Inode:
     data: bytes = b""
     xattr: str = ""
     links: int = 1
+    moved_by_stock: bool = False
     names: dict[str, "Inode"] = field(default_factory=dict)
+
+
+@dataclass
+class Snapshot:
+    expected: Listing
+    inodes: list[tuple[str, Inode]]
+
+    def inexact(self) -> list[str]:
+        """The paths whose link counts may be off by one."""
+        return [path for path, inode in self.inodes if inode.moved_by_stock]
 
 
 def describe(mode: int, links: int, data: bytes, xattr: str) -> list[object]:
@@ -64,8 +79,8 @@ class Load:
     def __init__(self, folder: Path, seed: int) -> None:
         self.folder, self.rng, self.serial = folder, random.Random(seed), 0
         self.root = Inode(stat.S_IFDIR | 0o755)
-        self.snapshots: dict[str, Listing] = {}
-        self.filling = True
+        self.snapshots: dict[str, Snapshot] = {}
+        self.filling, self.under_stock = True, False
         os.umask(0o022)
         folder.mkdir()
         self.mkdir("crowd")
@@ -83,7 +98,18 @@ class Load:
         self.find(os.path.dirname(path)).names[os.path.basename(path)] = inode
 
     def take(self, path: str) -> Inode:
-        return self.find(os.path.dirname(path)).names.pop(os.path.basename(path))
+        inode = self.find(os.path.dirname(path)).names.pop(os.path.basename(path))
+        inode.moved_by_stock |= self.under_stock and not stat.S_ISDIR(inode.mode)
+        return inode
+
+    def set_under_stock(self, under_stock: bool) -> None:
+        if under_stock and not self.under_stock:
+            # Once a later request is safe, no earlier one is replayed to stock's MDS.
+            folder = os.open(self.folder, os.O_RDONLY)
+            os.fchmod(folder, 0o755)
+            os.fsync(folder)
+            os.close(folder)
+        self.under_stock = under_stock
 
     def pick(self, kind: int) -> str | None:
         fixed = ("log", "crowd")
@@ -111,6 +137,8 @@ class Load:
 
     def rename(self, old: str, new: str) -> None:
         os.rename(self.folder / old, self.folder / new)
+        if os.path.basename(new) in self.find(os.path.dirname(new)).names:
+            self.take(new).links -= 1
         self.put(new, self.take(old))
 
     def crowd(self) -> None:
@@ -168,7 +196,7 @@ class Load:
             del self.snapshots[oldest]
         self.serial += 1
         (self.folder / ".snap" / f"s{self.serial}").mkdir()
-        self.snapshots[f"s{self.serial}"] = listing(self.root)
+        self.snapshots[f"s{self.serial}"] = Snapshot(listing(self.root), walk(self.root))
 
     def step(self) -> None:
         dice, room = self.rng.randrange(200), len(walk(self.root)) < NAMES_MAX
@@ -198,6 +226,7 @@ class Load:
 def run(folder: Path, state: Path, seed: int) -> None:
     load, count = Load(folder, seed), 0
     while not state.with_suffix(".stop").exists():
+        load.set_under_stock(state.with_suffix(".stock").exists())
         for _ in range(10):
             load.step()
         count += 10
@@ -207,17 +236,22 @@ def run(folder: Path, state: Path, seed: int) -> None:
         time.sleep(0.05)
     os.fsync(load.log)
     os.close(load.log)
-    trees = {f".snap/{name}": tree for name, tree in load.snapshots.items()}
-    state.write_text(json.dumps({"": listing(load.root), **trees}))
+    save(load, state)
+
+
+def save(load: Load, state: Path) -> None:
+    trees = {f".snap/{name}": [s.expected, s.inexact()] for name, s in load.snapshots.items()}
+    state.write_text(json.dumps({"": [listing(load.root), []], **trees}))
 
 
 def check(folder: Path, state: Path) -> None:
     wrong = []
-    for name, expected in json.loads(state.read_text()).items():
+    for name, (expected, inexact) in json.loads(state.read_text()).items():
         found = read_listing(folder / name)
-        # Stock's journal omits the old version of an inode that it moves or unlinks, and with it the link count.
-        for fields in [*expected.values(), *found.values()] if name else []:
-            del fields[1]
+        for path in inexact:
+            links = expected[path][LINKS]
+            if path in found and found[path][LINKS] in (links - 1, links + 1):
+                found[path][LINKS] = links
         paths = sorted(path for path in {*expected, *found} if expected.get(path) != found.get(path))
         wrong += [f"{folder / name / path}: expected {expected.get(path)}, found {found.get(path)}" for path in paths]
     if wrong:
