@@ -4,7 +4,7 @@ The stories are article, apply, gateways, power, day_two, cloud, backends, membe
 The short form installs nothing from Debian on the hosts, so it has no stock MDS, no libvirt, no `up_cloud` and no stories/.
 It cuts the power at four commands, not at all of them. A failure leaves the hosts' logs in target/lab.
 The long form needs the folder of the client library in CLIENT_LIB, and the guests' disk in GUEST_DISK.
-`released_cloud` needs the program of adac8ea in RELEASED.
+`released_cloud` needs the program of release 0.2 in RELEASED.
 """
 import importlib, json, re, subprocess, sys, time
 from pathlib import Path

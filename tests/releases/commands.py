@@ -24,7 +24,7 @@ Commands = dict[str, set[str]]
 FLAG = re.compile(r"(?<![\w-])--?[A-Za-z][\w.-]*\b")
 # A parser that gets past the word before these stops at them, so no daemon starts and no command runs.
 STOP = ["--no-such-flag"] * 2
-DAEMONS = ["loligo mon", "loligo osd", "loligo cloud", "loligo agent"]
+DAEMONS = ["loligo mon", "loligo osd", "loligo mds", "loligo cloud", "loligo agent"]
 # These have parsers of their own. All other commands are clap's.
 HAND_PARSED = [*DAEMONS, "loligo hostnet", "loligo ceph", "loligo rados", "loligo rbd"]
 LINKS = "links to loligo"
@@ -80,8 +80,8 @@ class Program:
         with rados.Rados(conffile=str(self.conf)) as cluster:
             yield from described("ceph", cluster.mon_command(request, b"", timeout=60)[1])
             yield from described("ceph tell osd", cluster.osd_command(0, request, b"", timeout=60)[1])
-        for kind in ("mon", "osd"):
-            (path,) = self.folder.glob(f"run/*{kind}.*.asok")
+        for kind in ("mon", "osd", "mds"):
+            path = min(self.folder.glob(f"run/*{kind}.*.asok"))
             with socket.socket(socket.AF_UNIX) as admin:
                 admin.connect(str(path))
                 admin.sendall(request.encode() + b"\0")
@@ -92,6 +92,9 @@ class Program:
         """All that the program tells of itself."""
         found = [*self.clap_commands("loligo"), *self.clap_commands("loligo mon rebuild")]
         found += [*self.client_commands(), *self.service_commands()]
+        usage = self.says("loligo", "cloud", "--help").partition("\ncommands")[2]
+        for name in sorted(set(re.findall(r"^  (\w+)", usage, re.MULTILINE))):
+            found += self.clap_commands(f"loligo cloud {name}")
         # Its parser has one answer for all errors, and its flags change the host's network. So its usage must do.
         found.append(("loligo hostnet", flags_of(self.says("loligo", "hostnet", *STOP))))
         commands: Commands = {}
@@ -124,7 +127,7 @@ def started(path: Path) -> Iterator[Program]:
     path = path.resolve()
     with tempfile.TemporaryDirectory() as folder:
         try:
-            up = [path, "up", "--dir", folder, "--osds", "1", "--osd-size", "1G"]
+            up = [path, "up", "--dir", folder, "--osds", "1", "--osd-size", "1G", "--fs"]
             subprocess.run(up, stdout=subprocess.DEVNULL, check=True)
             yield Program(path, Path(folder))
         finally:
@@ -161,8 +164,6 @@ def record(path: Path, sources: dict[str, dict[str, str]]) -> list[str]:
     """The lines of `commands.txt`. `sources` has the files of each of the release's crates."""
     with started(path) as program:
         commands = program.listed()
-        if "hostnet" not in commands["loligo"]:
-            del commands["loligo hostnet"]
         for command, words in candidates(program, commands, sources).items():
             commands.setdefault(command, set()).update(word for word in words if program.accepts(command, word))
     return [" ".join([f"{command}:", *sorted(words)]) for command, words in sorted(commands.items())]

@@ -10,31 +10,26 @@ HERE=$(cd "$(dirname "$0")" && pwd)
 # shellcheck source=tests/clients/mixed/support/lib.sh
 . "$HERE/../clients/mixed/support/lib.sh"
 RELEASE=$1 PROGRAM=$2 D=/tmp/loligo-saved
+export LOLIGO=$PROGRAM CEPH_CONF=$D/ceph.conf
 mkdir "$D"
 trap '"$PROGRAM" down --dir "$D"; rm -rf "$D" "$T"' EXIT
 
-if [ "$RELEASE" = 48a512d ]; then
-  small_cluster "$PROGRAM" 1 --port 16789 --osds 0
-  "$PROGRAM" up --dir "$D" --osds 1 --osd-size 256M
-  daemons=(osd.0 mon.a)
-else
-  small_cluster "$PROGRAM" 1 --port 16789 --no-osds
-  "$PROGRAM" up --dir "$D" --osds 1 --osd-size 256M
-  small_cloud "$PROGRAM"
-  daemons=(agent cloud osd.0 mon.a)
-fi
+small_cluster "$PROGRAM" 1 --port 16789 --no-osds
+"$PROGRAM" up --dir "$D" --osds 1 --osd-size 256M --fs
+small_cloud "$PROGRAM"
 python contents.py fill "$D"
+python services.py fill "$D"
 # A clean stop writes a checkpoint. What follows stays in the journal, because the daemons are killed.
 stop TERM osd.0
+"$PROGRAM" objectstore-tool --data-path "$D/osd/ceph-0" --op export --pgid "$(exported_pg)" --file "$D/pg.export"
 "$PROGRAM" up --dir "$D"
-python contents.py append "$D"
-python contents.py show "$D" >"$D/contents.json"
-if [ -e "$D/cloud.json" ]; then
-  curl -fsS -H "x-auth-token: $(cat "$D/agent/secret")" -H "x-loligo-format-level: 65535" \
-    http://127.0.0.1:15000/compute/agents/saved/state | /usr/bin/python3 -m json.tool \
-    >"$HERE/../../crates/host/host-state/tests/saved/$RELEASE-wanted.json"
-fi
-stop KILL "${daemons[@]}"
+for script in contents services; do python $script.py append "$D"; done
+for script in contents services; do python $script.py show "$D" >"$D/$script.json"; done
+"$PROGRAM" cloud backup "$D/cloud.backup" --dir "$D/cloud"
+curl -fsS -H "x-auth-token: $(cat "$D/agent/secret")" -H "x-loligo-format-level: 65535" \
+  http://127.0.0.1:15000/compute/agents/saved/state | /usr/bin/python3 -m json.tool >"$HERE/$RELEASE/desired-state.json"
+stop KILL agent cloud mds.a mds.b osd.0 mon.a
+"$PROGRAM" down --dir "$D"
 find "$D/log" "$D/run" "$D/crash" -mindepth 1 -delete
 find "$D" -type s -delete
 tar -C "$D" --sparse --hole-detection=raw --owner=0 --group=0 --numeric-owner -c . | xz -9e >"$HERE/$RELEASE/stores.tar.xz"

@@ -1,8 +1,8 @@
 #!/usr/bin/python3
-"""Records what a release offers: record.py COMMIT PROGRAM, where PROGRAM is that commit's build of loligo.
+"""Records what a release offers: record.py NUMBER COMMIT PROGRAM LIBRARY, with that commit's builds.
 
-Commands and flags are asked of the program. Routes, C functions, Rust items and xtask's tasks are read from the
-commit's source. The lists go to the folder COMMIT beside this script, and never change afterwards.
+Commands and flags are asked of the program, and C functions of the client library. Routes, Rust items and xtask's tasks
+are read from the commit's source. The lists go to the folder NUMBER beside this script, and never change afterwards.
 """
 
 import re
@@ -45,45 +45,40 @@ class Source:
 
 
 def routes(source: Source) -> Iterator[str]:
-    route = re.compile(r'\b(?:(read|get|post|put|delete|of_agent)\(|(Get|Post|Put|Patch|Delete),)\s*"(/[^"]*)"')
-    # A service is a crate; in earlier releases it is a folder of cloud-core.
-    files = source.files("cloud-core")
+    route = re.compile(r'\b(?:(read|get|post|put|delete|of_agent)\(|(Get|Post|Put|Patch|Delete)(?: as \w+)?,)\s*"(/[^"]*)"')
     for crate in source.crates:
-        if crate.startswith("cloud-"):
-            files |= {f"{crate.removeprefix('cloud-')}/{path}": text for path, text in source.files(crate).items()}
-    for path, text in files.items():
-        service, _, name = path.partition("/")
-        if name == "routes.rs":
-            for helper, method, pattern in route.findall(text.partition("pub const ROUTES")[2]):
-                verb = method or {"read": "get", "of_agent": "post"}.get(helper, helper)
-                yield f"{verb.upper()} /{service}{pattern}"
+        text = source.files(crate).get("routes.rs", "") if crate.startswith("cloud-") else ""
+        for helper, method, pattern in route.findall(text.partition("pub const ROUTES")[2]):
+            verb = method or {"read": "get", "of_agent": "post"}.get(helper, helper)
+            yield f"{verb.upper()} /{crate.removeprefix('cloud-')}{pattern}"
 
 
-def c_functions(source: Source) -> list[str]:
-    """As `nm -D` prints them. A name alone on its line is the argument of a macro that defines the function."""
-    text = "".join(source.files("capi").values())
-    names = re.findall(r'(?:extern "C" fn |^    (?=\w+,$))((?:rados|rbd)_\w+)', text, re.MULTILINE)
-    return sorted(name + "@@LIBRADOS_14.2.0" * name.startswith("rados_") for name in names)
+def c_functions(library: str) -> list[str]:
+    symbols = subprocess.check_output(["nm", "--dynamic", "--defined-only", "--format=just-symbols", library], text=True)
+    return sorted(name for name in symbols.split() if name.startswith(("rados_", "rbd_")))
 
 
 def main() -> None:
-    if len(sys.argv) != 3:
+    if len(sys.argv) != 5:
         sys.exit(__doc__)
-    commit, program = sys.argv[1:]
+    number, commit, program, library = sys.argv[1:]
     source = Source(commit)
     sources = {crate: source.files(crate) for crate in source.crates}
     lists = {
         "commands.txt": commands.record(Path(program), sources),
         "routes.txt": list(routes(source)),
-        "c-functions.txt": c_functions(source),
+        "c-functions.txt": c_functions(library),
         "rust-api.txt": rust_api.record(sources),
         "xtask.txt": re.findall(r'Task \{\s*name: "([\w-]+)"', sources["xtask"]["main.rs"]),
     }
-    (HERE / commit).mkdir(exist_ok=True)
+    (HERE / number).mkdir(exist_ok=True)
     for name, lines in lists.items():
         print(f"{name}: {len(lines)} lines")
-        if lines:
-            (HERE / commit / name).write_text("".join(f"{line}\n" for line in lines))
+        if not lines:
+            sys.exit(f"nothing was found for {name}: has the form of the source changed?")
+        (HERE / number / name).write_text("".join(f"{line}\n" for line in lines))
+    compiled = sorted(path.relative_to(HERE) for path in HERE.glob("*/rust-api.txt"))
+    (HERE / "rust-api.txt").write_text("".join(f'include!("{path}");\n' for path in compiled))
 
 
 if __name__ == "__main__":

@@ -75,22 +75,28 @@ class Api:
         self.sources = {name.replace("-", "_"): files for name, files in sources.items()}
         self.seen: set[tuple[str, str, str]] = set()
 
+    def child(self, crate: str, file: str, name: str) -> str | None:
+        """The file of the module that `file` knows as `name`: one of its own, or else one of the crate's."""
+        folder = file.removesuffix("lib.rs").removesuffix("/mod.rs").removesuffix(".rs")
+        places = [f"{below}{name}{end}" for below in (f"{folder}/", "") for end in (".rs", "/mod.rs")]
+        return next((place for place in places if place in self.sources[crate]), None)
+
     def exports(self, crate: str, file: str) -> Iterator[tuple[str, str, str]]:
         """Each public name of a module, with the crate and the file that it comes from."""
         text = self.sources[crate][file]
         yield from ((name, crate, file) for _, name in ITEM.findall(text))
         yield from ((name, crate, file) for name in re.findall(r"^pub mod (\w+);", text, re.MULTILINE))
         for origin, names in re.findall(r"^pub use (?:crate::)?(\w+)::\{?([\w,\s]+)\}?;", text, re.MULTILINE):
-            is_local = f"{origin}.rs" in self.sources[crate]
-            inner = self.exports(crate, f"{origin}.rs") if is_local else self.exports(origin, "lib.rs")
-            homes = {name: home for name, *home in inner} if is_local or origin.endswith("_core") else {}
+            local = self.child(crate, file, origin)
+            inner = self.exports(crate, local) if local else self.exports(origin, "lib.rs")
+            homes = {name: home for name, *home in inner} if local or origin.endswith("_core") else {}
             yield from ((name, *homes.get(name, (crate, file))) for name in split(names))
 
     def module(self, path: str, crate: str, file: str) -> Iterator[str]:
         for name, home_crate, home in self.exports(crate, file):
             files = self.sources[home_crate]
             if f"pub mod {name};" in files[home]:
-                yield from self.module(f"{path}::{name}", home_crate, f"{name}.rs")
+                yield from self.module(f"{path}::{name}", home_crate, self.child(home_crate, home, name))
             else:
                 yield f"item!({path}::{name});"
                 if (name, home_crate, home) not in self.seen:
@@ -99,8 +105,6 @@ class Api:
 
 
 def record(sources: dict[str, dict[str, str]]) -> list[str]:
-    if "rbd" not in sources:
-        return []
     api = Api(sources)
     # `LocalImage` is an alias, so its methods are those of another name.
     local_image = members("rbd::LocalImage", "Image", "state.rs", sources["rbd-core"])

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# A cloud of release adac8ea grows to three members and three hosts, and each member does all work.
+# A cloud of release 0.2 grows to three members and three hosts, and each member does all work.
 # loligo-only
 # limit-seconds: 240
 HERE=$(cd "$(dirname "$0")" && pwd)
@@ -20,12 +20,9 @@ up() { "$LOLIGO" up --dir "$D" "$@" >/dev/null; }
 can_finalize() { ! "$LOLIGO" finalize --dir "$D" --dry-run | grep -q "waits for"; }
 running() { "$LOLIGO" status --dir "$D" | awk '/^(agent|cloud)/ && $2 == "running" {print $1}' | xargs; }
 ALL="agent agent.2 agent.3 cloud cloud.b cloud.c"
-export CEPH_CONF=$D/ceph.conf
 
-say "the cloud of adac8ea gets members only when it is finalized"
-mkdir "$D"
-tar -C "$D" -xf "$HERE/../../releases/adac8ea/stores.tar.xz"
-find "$D" -name ceph.conf -exec sed -i "s|/tmp/loligo-saved|$D|" {} +
+say "the cloud of 0.2 gets members only when it is finalized"
+unpack 0.2
 cp "$D/cloud.json" "$T/cloud.json"
 expect_fail 1 "finalize the upgrade first" up --cloud --members 3
 cmp "$D/cloud.json" "$T/cloud.json"

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # The stores that each release wrote open with all their contents: as they are, finalized, and after a crash.
+# So do its exported PG and the backup of its cloud.
 # limit-seconds: 180
 # loligo-only
 HERE=$(cd "$(dirname "$0")" && pwd)
@@ -17,28 +18,46 @@ clean_up() {
 trap clean_up EXIT
 up() { "$LOLIGO" up --dir "$D" >/dev/null; }
 can_finalize() { ! "$LOLIGO" finalize --dir "$D" --dry-run | grep -q "waits for"; }
+check() {
+  python contents.py check "$D"
+  [ ! -e "$D/services.json" ] || python services.py check "$D"
+}
+tool() { "$LOLIGO" objectstore-tool --data-path "$D/osd/ceph-0" "$@" >/dev/null; }
 
-for release in 48a512d adac8ea; do
+mapfile -t releases < <(awk '!/^#/ {print $1}' "$HERE/../../releases/releases.txt")
+((${#releases[@]} > 0)) || die "no release is listed"
+for release in "${releases[@]}"; do
   say "the stores of $release"
   D=$T/$release
-  export CEPH_CONF=$D/ceph.conf
-  mkdir "$D"
-  tar -C "$D" -xf "$HERE/../../releases/$release/stores.tar.xz"
-  find "$D" -name ceph.conf -exec sed -i "s|/tmp/loligo-saved|$D|" {} +
+  unpack "$release"
+  levels=$(superblock_levels 0)
   up
-  python contents.py check "$D"
-  same "$(storage_level in_use) $(superblock_levels 0)" "1 1 1" "the levels before finalizing"
+  check
+  same "$(storage_level in_use) $(superblock_levels 0)" "${levels% *} $levels" "the levels before finalizing"
 
   say "finalized, killed, and started again"
   soon "all daemons have announced their level" can_finalize
   "$LOLIGO" finalize --dir "$D"
   [ ! -e "$D/cloud.json" ] || stop KILL agent cloud
+  [ ! -e "$D/services.json" ] || stop KILL mds.a mds.b
   stop KILL mon.a osd.0
   up
-  python contents.py check "$D"
+  check
   newest=$(storage_level newest)
   same "$("$LOLIGO" finalize --dir "$D" | grep -vc "there is nothing to finalize")" 0 "parts that are not finalized"
   soon "the OSD's store is at level $newest" osd_is_at 0 "$newest"
+
+  if [ -e "$D/pg.export" ]; then
+    say "its exported PG is imported, and its cloud is restored from its backup"
+    pg=$(exported_pg)
+    "$LOLIGO" down --dir "$D" >/dev/null
+    tool --op export-remove --pgid "$pg" --file "$T/removed.$release"
+    tool --op import --file "$D/pg.export"
+    mv "$D/cloud" "$D/cloud.old"
+    "$LOLIGO" cloud restore "$D/cloud.backup" --dir "$D/cloud" >/dev/null
+    up
+    check
+  fi
   "$LOLIGO" down --dir "$D" >/dev/null
 done
 say "ok"

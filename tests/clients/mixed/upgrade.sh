@@ -3,7 +3,7 @@
 # finalized. Then the release does not start on their stores, and changes nothing in them.
 # limit-seconds: 600
 # loligo-only
-# needs-release: adac8ea
+# needs-release: 0.2..
 HERE=$(cd "$(dirname "$0")" && pwd)
 # shellcheck source=tests/clients/lib.sh
 . "$HERE/../lib.sh"
@@ -99,6 +99,7 @@ say "a cluster and a cloud of the release, under load"
 small_cluster "$RELEASED" 3 --mons 3 --no-osds --port 16789
 "$RELEASED" up --dir "$D" --osds 3 --osd-size 256M >/dev/null
 small_cloud "$RELEASED"
+old=$(superblock_levels 0 | cut -d" " -f1)
 python contents.py fill "$D"
 python contents.py show "$D" | jq '{storage, cloud: (.cloud | {image, volume, snapshot, file})}' >"$D/contents.json"
 "$LOLIGO" ceph osd pool create load 8 2>/dev/null
@@ -139,8 +140,8 @@ stop TERM mon.b
 soon "two monitors have a quorum" has_quorum_of 2
 expect_fail 16 "not been announced by mon.b:" "$LOLIGO" ceph format-level finalize
 start "$LOLIGO"
-soon "the storage can be finalized" levels_say "^storage: format level 1 .* can be finalized"
-soon "the cloud can be finalized" levels_say "^cloud: format level 1 .* can be finalized"
+soon "the storage can be finalized" levels_say "^storage: format level $old .* can be finalized"
+soon "the cloud can be finalized" levels_say "^cloud: format level $old .* can be finalized"
 
 say "finalize, while osd.3 is down"
 stop TERM osd.3
@@ -148,7 +149,7 @@ stop TERM osd.3
 ceph format-level finalize
 level=$(storage_level newest)
 for id in 0 1 2; do soon "the store of osd.$id is at level $level" osd_is_at $id "$level"; done
-same "$(superblock_levels 3)" "1 1" "the store of osd.3"
+same "$(superblock_levels 3)" "$old $old" "the store of osd.3"
 loads_go_on
 
 say "an OSD, a monitor and an agent of the release are refused"
@@ -165,7 +166,7 @@ start "$LOLIGO"
 soon "the store of osd.3 is at level $level" osd_is_at 3 "$level"
 stop TERM agent
 "$RELEASED" up --dir "$D" >/dev/null
-soon "the agent is told why" logs agent "is in use, and this agent reads up to level 1"
+soon "the agent is told why" logs agent "is in use, and this agent reads up to level $old"
 switch "$LOLIGO" agent
 loads_go_on
 touch "$T/stop"
@@ -176,17 +177,22 @@ say "fio verified $(wc -l <"$T/passes") passes, the cloud made $(wc -l <"$T/roun
 say "the release does not start on the stores, and changes nothing"
 "$LOLIGO" down --dir "$D" >/dev/null
 before=$(store_sums)
-newer="Expected file format version <= 3, found 10"
+# Stores of level 1 name no level, so release 0.2 is stopped by redb's.
+if ((old == 1)); then
+  newer="Expected file format version <= 3, found 10" newer_osd="store format version.* $level"
+else
+  newer="format level $level is in use" newer_osd=$newer
+fi
 for id in a b c; do expect_fail 1 "$newer" timeout 20 "$RELEASED" mon -i $id -c "$CEPH_CONF" -f; done
 for id in 0 1 2 3; do
-  expect_fail 1 "store format version.* $level" timeout 20 "$RELEASED" osd -i $id -c "$CEPH_CONF" -f
+  expect_fail 1 "$newer_osd" timeout 20 "$RELEASED" osd -i $id -c "$CEPH_CONF" -f
 done
 expect_fail 1 "$newer" timeout 20 "$RELEASED" cloud --dir "$D/cloud" --listen 127.0.0.1:15000 -f
 expect_fail 1 "$newer" "$RELEASED" up --dir "$D"
 expect_fail 1 "there is a store already" \
   "$RELEASED" mon -i a -c "$CEPH_CONF" --mkfs --monmap "$D/monmap" --keyring "$D/ceph.mon.keyring"
 expect_fail 1 "mkfs does not overwrite" "$RELEASED" osd -i 0 -c "$CEPH_CONF" --mkfs
-expect_fail 1 "store format version" "$RELEASED" mon rebuild --dir "$D" --set-aside
+expect_fail 1 "$newer_osd" "$RELEASED" mon rebuild --dir "$D" --set-aside
 same "$(store_sums)" "$before" "the stores"
 
 say "all is there"

@@ -4,7 +4,7 @@
 # Each OSD has an XFS of its own, which forgets unsynced writes when it is shut down. strace picks the step.
 # limit-seconds: 1500
 # loligo-only
-# needs-release: adac8ea
+# needs-release: 0.2
 # needs-power-cuts
 HERE=$(cd "$(dirname "$0")" && pwd)
 # shellcheck source=tests/clients/lib.sh

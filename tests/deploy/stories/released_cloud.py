@@ -1,4 +1,4 @@
-"""A cloud of adac8ea with running guests upgrades, grows to three members, and switches to TLS. No guest restarts."""
+"""A cloud of release 0.2 with running guests upgrades, grows to three members, and switches to TLS. No guest restarts."""
 
 import os
 
@@ -25,8 +25,8 @@ def create_first_resources(api):
 
 
 def story(lab):
-    sh(f'strip -o {WORK}/shared/adac8ea "{os.environ["RELEASED"]}"')
-    cloud = Cloud(lab, program="/lab/adac8ea", members=1, initial=False)
+    sh(f'strip -o {WORK}/shared/released "{os.environ["RELEASED"]}"')
+    cloud = Cloud(lab, program="/lab/released", members=1, initial=False)
     admin = cloud.admin
     create_first_resources(cloud.api)
     one, two = guests = cloud.boot(one="compute1", two="compute2")

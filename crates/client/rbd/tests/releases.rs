@@ -33,19 +33,15 @@ macro_rules! field {
     };
 }
 
-macro_rules! releases {
-    ($($commit:literal),*) => {
-        const RELEASES: &[&str] = &[$($commit),*];
-        $(include!(concat!("../../../../tests/releases/", $commit, "/rust-api.txt"));)*
-    };
-}
-
-releases!("adac8ea");
+include!("../../../../tests/releases/rust-api.txt");
 
 #[test]
 fn the_list_of_each_release_is_compiled() {
-    let folders = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/releases")).unwrap();
-    let with_list = folders.map(Result::unwrap).filter(|folder| folder.path().join("rust-api.txt").exists());
-    let commits: Vec<_> = with_list.map(|folder| folder.file_name().into_string().unwrap()).collect();
-    assert_eq!(commits.len(), RELEASES.len(), "{commits:?} have lists, and {RELEASES:?} are compiled");
+    let compiled = include_str!("../../../../tests/releases/rust-api.txt");
+    let releases =
+        include_str!("../../../../tests/releases/releases.txt").lines().filter(|l| !l.starts_with('#'));
+    // The first release had no such crates.
+    for number in releases.skip(1).filter_map(|line| line.split(' ').next()) {
+        assert!(compiled.contains(&format!("\"{number}/rust-api.txt\"")), "{number} is not compiled");
+    }
 }

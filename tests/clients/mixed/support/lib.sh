@@ -37,6 +37,17 @@ osd_is_at() { [ "$(superblock_levels "$1")" = "$2 $2" ]; }
 # storage_level FIELD: a field of the monitors' status.
 storage_level() { "$LOLIGO" ceph format-level status -f json | json "d['$1']"; }
 
+# The only PG of the pool that services.py fills for an export.
+exported_pg() { "$LOLIGO" ceph osd map exported object -f json | jq -r .pgid; }
+
+# unpack RELEASE: makes D the saved cluster of that release.
+unpack() {
+  mkdir "$D"
+  tar -C "$D" -xf "$SUPPORT/../../../releases/$1/stores.tar.xz"
+  find "$D" -name ceph.conf -exec sed -i "s|/tmp/loligo-saved|$D|" {} +
+  export CEPH_CONF=$D/ceph.conf
+}
+
 # A cluster whose OSDs will have small journals. small_cluster PROGRAM COPIES FLAG...
 small_cluster() {
   "$1" up --dir "$D" "${@:3}" >/dev/null
