@@ -3,6 +3,7 @@
 # monitor is killed while they serve I/O.
 # A cluster of its own; LOLIGO names the program.
 # limit-seconds: 400
+# runs-alone
 # loligo-only
 # needs-stock-daemons
 . "$(dirname "$0")/lib.sh"

@@ -3,6 +3,7 @@
 # within 5 s, the one that is cut off says so, and all are one again afterwards. Needs root. LOLIGO names the program.
 # limit-seconds: 240
 # loligo-only
+# runs-alone
 . "$(dirname "$0")/lib.sh"
 L=${LOLIGO:-$(dirname "$0")/../../target/release/loligo}; D=$T/c; B=lgb$$; NET=10.213.$(( $$ % 250 ))
 end() { local m; for m in a b c; do ip netns pids "lg$$$m" 2>/dev/null | xargs -r kill -9; done; for m in a b c; do ip netns del "lg$$$m" 2>/dev/null; done

@@ -3,6 +3,7 @@
 # made twice, commands go on within 5 s, I/O never stops. A cluster of its own; LOLIGO names the program.
 # limit-seconds: 300
 # loligo-only
+# runs-alone
 . "$(dirname "$0")/lib.sh"
 L=${LOLIGO:-$(dirname "$0")/../../target/release/loligo}; D=$T/c
 BG=()

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Clients that die of kill -9: the watch ends by its timeout, the image's lock is broken and its owner blocklisted.
 # limit-seconds: 240
+# runs-alone
 . "$(dirname "$0")/lib.sh"
 P=wp$$; ceph osd pool create $P 16 >/dev/null 2>&1; rbd pool init $P
 wait_for() { local n; for n in $(seq "$1"); do if "${@:2}"; then return 0; fi; sleep 1; done; return 1; }

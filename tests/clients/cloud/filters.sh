@@ -2,6 +2,7 @@
 # Real agents' filters: connection tracking, tunnels, ports and routers that fail, and rules that vanish.
 # With LOLIGO_LONG=1 it also floods a port.
 # loligo-only
+# runs-alone
 # limit-seconds: 180
 # shellcheck source=tests/clients/lib.sh
 . "$(dirname "$0")/../lib.sh"

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Three members on machines of their own, with one address: see members.py.
 # loligo-only
+# runs-alone
 # limit-seconds: 180
 # shellcheck source=tests/clients/lib.sh
 . "$(dirname "$0")/../lib.sh"

@@ -2,6 +2,7 @@
 # `up --cloud` and `down` succeed $ROUNDS times in a row, with libvirt's daemons, beside $BUSY busy programs.
 # loligo-only
 # limit-seconds: 3600
+# runs-alone
 # needs-openstack
 # needs-libvirt
 # shellcheck source=tests/clients/lib.sh

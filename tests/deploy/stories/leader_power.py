@@ -1,4 +1,5 @@
 """The cloud's leader loses its power and its unsynced writes under load, and comes back. Then all members do."""
+# runs-alone
 
 from cloudlab import SHARED_ADDRESS, Cloud
 from lab import boot, until
