@@ -4,14 +4,14 @@
 //! of `cargo xtask test` builds everything first and sets `LOLIGO_BUILT`: its jobs must not wait for cargo's
 //! lock, which the build of the unit tests holds meanwhile.
 
-use crate::{client_lib, packages, util};
+use crate::{client_lib, packages, releases, util, workspace};
 use anyhow::{Context, bail, ensure};
 use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
 /// With this package among those that a cargo command names, features are those of the whole workspace.
-pub const SAME_FEATURES: [&str; 2] = ["--package", "workspace-hack"];
+pub const SAME_FEATURES: [&str; 2] = ["--package", workspace::HACK];
 
 /// For the README's two commands, which build once: it saves a third of the time that our crates take.
 pub const NOT_INCREMENTAL: (&str, &str) = ("CARGO_INCREMENTAL", "0");
@@ -56,7 +56,11 @@ impl Profile {
     /// Where cargo puts what it builds.
     pub fn dir(self) -> PathBuf {
         let target = util::root().join(std::env::var_os("CARGO_TARGET_DIR").unwrap_or("target".into()));
-        target.join(if self == Profile::Dev { "debug" } else { self.name() })
+        target.join(self.folder_name())
+    }
+
+    fn folder_name(self) -> &'static str {
+        if self == Profile::Dev { "debug" } else { self.name() }
     }
 
     /// Builds these packages' libraries and programs, and in the dev profile their examples.
@@ -108,10 +112,11 @@ pub fn loligo_once() -> anyhow::Result<PathBuf> {
     Ok(profile.dir().join("loligo"))
 }
 
-/// The program of an earlier release, built from this repository's history the first time.
-pub fn released(commit: &str) -> anyhow::Result<PathBuf> {
+/// The program of an earlier commit, built from this repository's history the first time.
+pub fn released(commit: &str, profile: Profile) -> anyhow::Result<PathBuf> {
     let home = util::root().join("target/released");
-    let program = home.join(format!("loligo-{commit}"));
+    let ending = if profile == Profile::Dev { String::new() } else { format!("-{}", profile.name()) };
+    let program = home.join(format!("loligo-{commit}{ending}"));
     if program.exists() {
         return Ok(program);
     }
@@ -127,7 +132,18 @@ pub fn released(commit: &str) -> anyhow::Result<PathBuf> {
         &["--extract", "--touch", "--file", &archive, "--directory", &source.to_string_lossy()],
     )?;
     let mut cargo = Command::new("cargo");
-    cargo.args(["build", "--locked", "--workspace", "--bin", "loligo", "--target-dir", "../build"]);
+    cargo.args([
+        "build",
+        "--locked",
+        "--bin",
+        "loligo",
+        "--target-dir",
+        "../build",
+        "--profile",
+        profile.name(),
+    ]);
+    // Up to release 0.2 the program is no default member. Later, the workspace has the features of the tests.
+    cargo.args((profile == Profile::Dev).then_some("--workspace"));
     for setting in ["debug=false", "incremental=false", "opt-level=0", "package.'*'.opt-level=0"] {
         cargo.args(["--config", &format!("profile.dev.{setting}")]);
     }
@@ -136,7 +152,7 @@ pub fn released(commit: &str) -> anyhow::Result<PathBuf> {
     }
     let status = util::with_heartbeat("building", || cargo.current_dir(&source).status())?;
     ensure!(status.success(), "release {commit} does not build: {status}");
-    fs::rename(home.join("build/debug/loligo"), &program)?;
+    fs::rename(home.join("build").join(profile.folder_name()).join("loligo"), &program)?;
     Ok(program)
 }
 
@@ -150,14 +166,25 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
             client_lib::build(profile)?;
             println!("{}", profile.dir().join("loligo").display());
         }
-        [flag, commit] if flag == "--released" => println!("{}", released(commit)?.display()),
+        [flag, word, rest @ ..] if flag == "--released" && (rest.is_empty() || rest == ["--dist"]) => {
+            let profile = if rest.is_empty() { Profile::Dev } else { Profile::Dist };
+            let commits = match releases::find(word.trim_end_matches(".."))? {
+                Some(_) => releases::select(word)?.into_iter().map(|release| release.commit).collect(),
+                None => vec![word.clone()],
+            };
+            for commit in commits {
+                println!("{}", released(&commit, profile)?.display());
+            }
+        }
         [flag] if flag == "--packages" => {
             packages::ensure(&packages::ALL.concat())?;
             packages::guest_kernel()?;
             packages::browser_python()?;
         }
         [flag] if flag == "--python-tools" => println!("{}", packages::python_tools()?.display()),
-        _ => bail!("usage: cargo xtask build [--released COMMIT | --packages | --python-tools]"),
+        _ => bail!(
+            "usage: cargo xtask build [--released RELEASE|COMMIT [--dist] | --packages | --python-tools]"
+        ),
     }
     Ok(())
 }

@@ -5,6 +5,7 @@
 
 use crate::build::{self, Profile};
 use crate::cluster::{Cluster, Kind};
+use crate::releases::{self, Release};
 use crate::{client_lib, deploy, packages, util};
 use anyhow::{Context, ensure};
 use std::ffi::OsString;
@@ -40,7 +41,8 @@ fn environment(short: bool) -> [(&'static str, &'static str); 3] {
 /// | `needs-power-cuts` | kills processes at a system call, and shuts XFS down under them |
 /// | `needs-client-lib` | loads our librados from `$CLIENT_LIB` |
 /// | `needs-example: CRATE EXAMPLE` | runs it from `$EXAMPLES` |
-/// | `needs-release: COMMIT` | runs that release's program, `$RELEASED` |
+/// | `needs-release: 0.2`, `needs-release: 0.2..` | runs that release's program, `$RELEASED`; runs once for each release from that one on |
+/// | `runs-alone` | holds a promised time: the long tier runs it on an idle machine, with `PATIENCE=1` |
 /// | `downloads` | fetches tools, and so has no network of its own |
 /// | `needs-package` | unpacks the Debian package `$PACKAGE` |
 pub struct Script {
@@ -91,13 +93,30 @@ impl Script {
             .collect()
     }
 
+    /// The first sentence of its first comment.
+    pub fn summary(&self) -> String {
+        let is_prose = |line: &&str| !line.starts_with("shellcheck ");
+        let line =
+            self.text.lines().filter_map(|line| line.strip_prefix("# ")).find(is_prose).unwrap_or_default();
+        line.split_inclusive(". ").next().unwrap_or_default().trim_end().to_owned()
+    }
+
+    /// The releases whose programs it runs, one in each run.
+    pub fn releases(&self) -> anyhow::Result<Vec<Release>> {
+        self.values("needs-release").first().map_or(Ok(Vec::new()), |words| releases::select(words))
+    }
+
     fn limit(&self) -> anyhow::Result<Duration> {
         let seconds = self.values("limit-seconds").first().map_or(Ok(LIMIT_SECONDS), |s| s.trim().parse());
         Ok(Duration::from_secs(seconds.with_context(|| format!("{}: limit-seconds", self.name))?))
     }
 
     /// Installs and builds what it needs, and answers the variables that lead there.
-    fn prepare(&self, kind: Kind) -> anyhow::Result<Vec<(&'static str, OsString)>> {
+    fn prepare(
+        &self,
+        kind: Kind,
+        release: Option<&Release>,
+    ) -> anyhow::Result<Vec<(&'static str, OsString)>> {
         let needed = [
             (true, packages::CLIENTS),
             (true, packages::TOOLS),
@@ -134,8 +153,8 @@ impl Script {
             Profile::Dev.build(&examples.iter().filter_map(|e| e.split(' ').next()).collect::<Vec<_>>())?;
             variables.push(("EXAMPLES", Profile::Dev.dir().join("examples")));
         }
-        if let Some(commit) = self.values("needs-release").first() {
-            variables.push(("RELEASED", build::released(commit)?));
+        if let Some(release) = release {
+            variables.push(("RELEASED", build::released(&release.commit, Profile::Dev)?));
         }
         if self.says("needs-package") && std::env::var_os("PROGRAM").is_none() {
             variables.push(("PACKAGE", deploy::build_package(&loligo, &client_lib::build(profile)?)?));
@@ -145,8 +164,9 @@ impl Script {
     }
 
     /// Runs it on a fresh cluster. False when it failed, which was told then.
-    fn run(&self, kind: Kind, short: bool) -> anyhow::Result<bool> {
-        let (name, variables) = (&self.name, self.prepare(kind)?);
+    fn run(&self, kind: Kind, short: bool, release: Option<&Release>) -> anyhow::Result<bool> {
+        let name = release.map_or(self.name.clone(), |release| format!("{}@{}", self.name, release.number));
+        let variables = self.prepare(kind, release)?;
         // Sockets lie below this folder, so its path is short.
         let mut cluster = Cluster::fresh(kind, &format!("c/{}", name.replace('/', "-")), 3)?;
         let start = Instant::now();
@@ -155,7 +175,7 @@ impl Script {
         fs::create_dir_all(&place)?;
         let mut command = cluster.command("bash");
         command
-            .arg(Script::path(name))
+            .arg(Script::path(&self.name))
             .current_dir(&place)
             .envs(environment(short).into_iter().filter(|(name, _)| std::env::var_os(name).is_none()))
             .envs(variables)
@@ -230,13 +250,26 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
     let mut args = args.to_vec();
     let kind = if util::take_flag(&mut args, "--stock") { Kind::Stock } else { Kind::Loligo };
     let short = util::take_flag(&mut args, "--ci");
+    let only = util::take_value(&mut args, "--release")?.map(|word| releases::select(&word)).transpose()?;
     let scripts = select(Script::all()?, &args)?;
     let mut failed = Vec::new();
     for script in &scripts {
         if kind == Kind::Stock && script.says("loligo-only") {
             println!("-      {:<16} uses loligo itself", script.name);
-        } else if !script.run(kind, short)? {
-            failed.push(script.name.as_str());
+            continue;
+        }
+        let mut runs: Vec<Option<Release>> = script.releases()?.into_iter().map(Some).collect();
+        if runs.is_empty() {
+            runs.push(None);
+        }
+        runs.retain(|run| {
+            run.as_ref().zip(only.as_ref()).is_none_or(|(release, only)| only.contains(release))
+        });
+        ensure!(!runs.is_empty(), "{} does not run that release", script.name);
+        for release in &runs {
+            if !script.run(kind, short, release.as_ref())? && !failed.contains(&script.name.as_str()) {
+                failed.push(script.name.as_str());
+            }
         }
     }
     let count = scripts.len();

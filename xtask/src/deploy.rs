@@ -1,6 +1,7 @@
 //! `cargo xtask package` and `cargo xtask deploy`: the Debian package, and its tests on hosts with systemd.
 
-use crate::{build, client_lib, guest, packages, util};
+use crate::{build, client_lib, guest, packages, releases, util};
+use anyhow::Context;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -48,7 +49,8 @@ pub fn test(args: &[String]) -> anyhow::Result<()> {
         script.env("CLIENT_LIB", client_lib::build(client_lib::Profile::Dev.unless_chosen()?)?);
         script.env("GUEST_DISK", guest::build("lab")?);
         if args.is_empty() || args.iter().any(|story| story == "released_cloud") {
-            script.env("RELEASED", build::released("adac8ea")?);
+            let release = releases::find("0.2")?.context("0.2 is no release")?;
+            script.env("RELEASED", build::released(&release.commit, build::Profile::Dev)?);
         }
     }
     script.args(["-B", "tests/deploy/run.py", stripped(&program, "target/lab/loligo")?]).args(args);

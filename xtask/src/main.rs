@@ -4,54 +4,49 @@
 //! to the tree, `fix` does.
 
 mod bench;
-mod bench_cloud;
 mod build;
 mod check;
-mod circles;
 mod client_lib;
 mod clients;
 mod cluster;
 mod demo;
 mod deploy;
 mod fuzz;
+mod git;
 mod guest;
-mod jobs;
-mod lint;
-mod manual;
 mod packages;
 mod page;
-mod queue;
+mod release;
+mod releases;
 mod scale;
-mod schedule;
 mod sim;
-mod supervise;
 mod test;
-mod tidy;
 mod torture;
 mod util;
 mod workspace;
 
+use test::supervise;
 use util::Task;
 
 const TASKS: &[Task] = &[
     Task {
         name: "check",
-        about: "read-only checks: formatting, clippy, tidy rules, licences, lints of scripts",
+        about: "read-only checks: formatting, clippy, tidy rules, licences, lints of scripts [--advisories]",
         run: check::check,
     },
     Task {
         name: "test",
-        about: "the short tier; --long: the long one; FOLDER: its unit tests [--list] [--job NAME]",
+        about: "the short tier; --long, --gate: the others; FOLDER: its unit tests [--since REV] [--resume] [--part N/M] [--job NAME] [--list]",
         run: test::task,
     },
     Task {
         name: "build",
-        about: "all that the tests run; says where the program is [--released COMMIT | --packages | --python-tools]",
+        about: "all that the tests run; says where the program is [--released RELEASE [--dist] | --packages | --python-tools]",
         run: build::task,
     },
     Task {
         name: "clients",
-        about: "stock clients against a fresh cluster [script...] [--stock] [--ci]",
+        about: "stock clients against a fresh cluster [script...] [--stock] [--ci] [--release N]",
         run: clients::task,
     },
     Task {
@@ -71,7 +66,7 @@ const TASKS: &[Task] = &[
     },
     Task {
         name: "bench",
-        about: "stock Ceph and loligo under the same load, in turn [--parts P,..] [--baseline PROGRAM] [--seconds N] [--rounds N] | --cloud | --recovery | --fs | --iscsi",
+        about: "stock Ceph and loligo under the same load, in turn [--parts P,..] [--baseline PROGRAM|RELEASE] [--seconds N] [--rounds N] | --cloud | --recovery | --fs | --iscsi",
         run: bench::task,
     },
     Task {
@@ -96,6 +91,11 @@ const TASKS: &[Task] = &[
         run: deploy::test,
     },
     Task { name: "guest", about: "build the demo's disk, and boot it from a file", run: guest::task },
+    Task {
+        name: "release",
+        about: "refuses until every job has passed on this code, then records the release [--dry-run | --save]",
+        run: release::task,
+    },
     Task { name: "fix", about: "format the tree", run: check::fix },
 ];
 
@@ -137,8 +137,7 @@ mod tests {
 
     #[test]
     fn no_task_of_a_release_is_lost() {
-        let folders = fs::read_dir(util::root().join("tests/releases")).unwrap().map(|f| f.unwrap().path());
-        let lists = folders.filter(|f| f.join("commands.txt").exists()).map(|f| f.join("xtask.txt"));
+        let lists = releases::all().unwrap().into_iter().map(|release| release.folder().join("xtask.txt"));
         let released: String = lists.map(|list| fs::read_to_string(list).unwrap()).collect();
         let lost: Vec<&str> =
             released.lines().filter(|name| !TASKS.iter().any(|t| t.name == *name)).collect();

@@ -3,8 +3,12 @@
 use crate::util;
 use anyhow::{Context, ensure};
 use serde_json::Value;
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+
+/// The crate without code that unifies features.
+pub const HACK: &str = "workspace-hack";
 
 /// A member of the workspace.
 pub struct Package {
@@ -16,19 +20,31 @@ pub struct Package {
     pub dir: PathBuf,
     /// What its library and programs depend on; not what only its tests need.
     pub dependencies: Vec<String>,
+    /// What its tests and examples need beside that.
+    pub dev_dependencies: Vec<String>,
     /// Whether it has test programs beside the tests in its source.
     pub has_integration_tests: bool,
 }
 
 impl Package {
+    /// Its folder as git names it.
+    pub fn folder(&self) -> String {
+        self.dir.to_string_lossy().into_owned()
+    }
+
     fn parse(package: &Value, root: &Path) -> Option<Package> {
         let dir = Path::new(package["manifest_path"].as_str()?).parent()?.strip_prefix(root).ok()?;
-        let normal = package["dependencies"].as_array()?.iter().filter(|d| d["kind"].is_null());
+        let all = package["dependencies"].as_array()?;
+        let named = |kind: Option<&str>| {
+            let of_kind = all.iter().filter(|d| d["kind"].as_str() == kind);
+            of_kind.filter_map(|d| Some(d["name"].as_str()?.to_owned())).collect()
+        };
         Some(Package {
             name: package["name"].as_str()?.to_owned(),
             id: package["id"].as_str()?.to_owned(),
             dir: dir.to_owned(),
-            dependencies: normal.filter_map(|d| Some(d["name"].as_str()?.to_owned())).collect(),
+            dependencies: named(None),
+            dev_dependencies: named(Some("dev")),
             has_integration_tests: package["targets"].as_array()?.iter().any(|t| t["kind"][0] == "test"),
         })
     }
@@ -47,4 +63,58 @@ pub fn packages() -> anyhow::Result<Vec<Package>> {
     let root = Path::new(metadata["workspace_root"].as_str().unwrap_or_default());
     let packages = metadata["packages"].as_array().into_iter().flatten();
     packages.map(|p| Package::parse(p, root).context("cargo metadata has an unknown form")).collect()
+}
+
+/// A folder of `crates` or a crate, as a shell completes it or by its bare name.
+pub fn bare(folder: &str) -> &str {
+    folder.trim_start_matches("./").trim_start_matches("crates/").trim_end_matches('/')
+}
+
+/// The crates that a word names. A folder goes before a crate of the same name: that is `mon/mon`.
+pub fn select<'a>(all: &'a [Package], word: &str) -> anyhow::Result<Vec<&'a Package>> {
+    let folder = Path::new("crates").join(bare(word));
+    let mut found: Vec<&Package> = all.iter().filter(|p| p.dir.starts_with(&folder)).collect();
+    if found.is_empty() {
+        found.extend(all.iter().find(|p| p.name == bare(word)));
+    }
+    ensure!(!found.is_empty(), "no folder of crates/ and no crate is called {word:?}");
+    Ok(found)
+}
+
+/// The crates that some words name.
+pub fn select_all<'a>(all: &'a [Package], words: &[String]) -> anyhow::Result<Vec<&'a Package>> {
+    let selected: Vec<Vec<&Package>> = words.iter().map(|w| select(all, w)).collect::<anyhow::Result<_>>()?;
+    // It is among them anyway, and its dependencies would be built for a test of nothing.
+    Ok(selected.into_iter().flatten().filter(|p| p.name != HACK).collect())
+}
+
+/// All Rust files below a folder, in order.
+pub fn sources(dir: &Path, out: &mut Vec<PathBuf>) {
+    let Ok(entries) = fs::read_dir(dir) else { return };
+    let mut paths: Vec<_> = entries.flatten().map(|e| e.path()).collect();
+    paths.sort();
+    for p in paths {
+        if p.is_dir() {
+            if p.file_name().is_some_and(|n| n != "target" && n != "golden") {
+                sources(&p, out);
+            }
+        } else if p.extension().is_some_and(|e| e == "rs") {
+            out.push(p);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_word_names_a_folder_before_a_crate() {
+        let all = packages().unwrap();
+        let names = |word| select(&all, word).unwrap().iter().map(|p| p.name.clone()).collect::<Vec<_>>();
+        assert!(names("mon").contains(&"mgr-core".to_owned()));
+        assert_eq!(names("./crates/mon/"), names("mon"));
+        assert_eq!([names("mon/mon"), names("pg"), names("xtask")], [["mon"], ["pg"], ["xtask"]]);
+        assert!(select(&all, "nothing").is_err());
+    }
 }

@@ -1,14 +1,13 @@
 //! The part `cold`: reads that miss every cache, and the time of a mount (`tests/bench/cold.sh`).
 
 use super::verdict::{Bound, Check};
-use super::{BASELINE_FLOOR, Report, Run, Subject, median, run_script};
+use super::{Report, Run, Subject, floors, median, run_script};
 use crate::cluster::{Cluster, Kind};
 use crate::packages;
 use anyhow::Context;
 use std::time::Duration;
 
-/// The jobs, and their floors in times stock's IOPS.
-const JOBS: &[(&str, f64)] = &[(RANDOM, 1.5), ("seqread-4m-q4", 1.0), ("aged-seqread-4m-q4", 0.8)];
+const JOBS: &[&str] = &[RANDOM, "seqread-4m-q4", "aged-seqread-4m-q4"];
 const RANDOM: &str = "randread-4k-q32";
 /// The same job on the bare device.
 const DEVICE: &str = "device-randread-4k-q32";
@@ -53,7 +52,7 @@ fn table(name: &str, other: &Lines, ours: &Lines) -> String {
     let mut text = format!(
         "| cold job | IOPS {name} | IOPS loligo | times | p99 us {name} | p99 us loligo | loligo's device reads per operation | its bytes, times those asked for |\n|---|---|---|---|---|---|---|---|\n"
     );
-    for (job, _) in JOBS {
+    for job in JOBS {
         let ([other_iops, other_p99], [iops, p99, reads, bytes]) = (other.of(job), ours.of(job));
         let times = iops / other_iops;
         text += &format!(
@@ -68,11 +67,11 @@ fn table(name: &str, other: &Lines, ours: &Lines) -> String {
     text + &format!("\nThe bare device does {:.0} random reads a second at depth 32.\n", ours.iops(DEVICE))
 }
 
-fn checks(name: &str, other: &Lines, ours: &Lines, floor: Option<f64>) -> Vec<Check> {
-    let check = |&(job, own_floor): &(&str, f64)| Check {
+fn checks(name: &str, other: &Lines, ours: &Lines, floor: Option<Bound>) -> Vec<Check> {
+    let check = |job: &&str| Check {
         name: format!("cold, {job}: IOPS, times {name}'s"),
         measured: Some(ours.iops(job) / other.iops(job)),
-        floor: Some(Bound::AtLeast(floor.unwrap_or(own_floor))),
+        floor: Some(floor.unwrap_or_else(|| floors::of(&format!("cold, {job}: IOPS")))),
         aim: None,
     };
     JOBS.iter().map(check).collect()
@@ -82,7 +81,7 @@ fn checks(name: &str, other: &Lines, ours: &Lines, floor: Option<f64>) -> Vec<Ch
 pub(super) fn measure(run: &Run) -> anyhow::Result<Report> {
     packages::ensure(packages::SLOW_DISK)?;
     let mut all: [Lines; 3] = Default::default();
-    for subject in run.turns(run.rounds.div_ceil(2)) {
+    for subject in run.turns(run.rounds) {
         let said = one_round(subject, run.seconds)?;
         said.lines().for_each(|line| println!("{:<8} cold {line}", subject.role.name()));
         all[subject.role as usize].add(&said)?;
@@ -91,7 +90,7 @@ pub(super) fn measure(run: &Run) -> anyhow::Result<Report> {
     let mut report = Report::default();
     if !ours.0.is_empty() && !baseline.0.is_empty() {
         report.baseline = table("baseline", baseline, ours);
-        report.baseline_checks = checks("baseline", baseline, ours, Some(BASELINE_FLOOR));
+        report.baseline_checks = checks("baseline", baseline, ours, Some(floors::of("baseline: IOPS")));
     }
     if !ours.0.is_empty() && !stock.0.is_empty() {
         report.tables = table("stock", stock, ours);

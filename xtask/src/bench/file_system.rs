@@ -6,9 +6,10 @@
 
 use super::median;
 use super::verdict::{self, Bound, Check};
+use super::{ROUNDS, floors, write_page};
 use crate::build::Profile;
 use crate::cluster::{Cluster, Kind};
-use crate::page::{DOC, into_page, machine};
+use crate::page::machine;
 use crate::{packages, util};
 use anyhow::{Context, ensure};
 use std::fs;
@@ -283,10 +284,10 @@ fn compare(stock: &Figures, ours: &Figures) -> (String, Vec<Check>) {
     let rate = jobs().map(|(s, o)| o.ratio(s, rate)).min_by(f64::total_cmp);
     let cpu = jobs().map(|(s, o)| s.ratio(o, cpu)).min_by(f64::total_cmp);
     let check = |name: &str, measured, floor, aim| Check { name: name.to_owned(), measured, floor, aim };
-    let at_least = |bound| Some(Bound::AtLeast(bound));
+    let floor = |name| Some(floors::of(name));
     let mut checks = vec![
-        check("the worst job's rate, times stock's", rate, at_least(1.0), None),
-        check("the worst job's CPU, times less", cpu, at_least(3.0), at_least(10.0)),
+        check("the worst job's rate, times stock's", rate, floor("fs: rate"), None),
+        check("the worst job's CPU, times less", cpu, floor("fs: CPU"), Some(Bound::AtLeast(10.0))),
     ];
     text += "\n| cached inodes | stock, bytes for each | loligo |\n|---|---|---|\n";
     for ((inodes, s), (_, o)) in stock.memory.iter().zip(&ours.memory) {
@@ -294,7 +295,7 @@ fn compare(stock: &Figures, ours: &Figures) -> (String, Vec<Check>) {
         checks.push(check(
             &format!("memory at {inodes} inodes, times less"),
             Some(s / o),
-            at_least(2.0),
+            floor("fs: memory"),
             None,
         ));
     }
@@ -310,7 +311,7 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
         ensure!(count > 0 && count % step == 0, "{flag} must be a multiple of {step}");
         Ok(count)
     };
-    let (files, rounds) = (count("--files", 6000, MOUNTS)?, count("--rounds", 3, 1)?);
+    let (files, rounds) = (count("--files", 6000, MOUNTS)?, count("--rounds", ROUNDS as u64, 1)?);
     let sizes = Sizes { files, rounds, inodes: count("--inodes", 1_000_000, 10 * MOUNTS * MOUNTS)? };
     let only = util::take_value(&mut args, "--only")?;
     let is_wanted = |kind: &Kind| only.as_deref().is_none_or(|name| name == kind.name());
@@ -327,7 +328,7 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     let flags = format!("--files {files} --rounds {rounds}");
     let text = format!("Measured on {machine}. loligo's `{build}` build, `{flags}`.\n\n{tables}");
     println!("\n{text}");
-    fs::write(DOC, into_page(&fs::read_to_string(DOC)?, "bench --fs", &text))?;
+    write_page("bench --fs", &text, rounds as usize)?;
     verdict::ensure_floors(&checks)
 }
 

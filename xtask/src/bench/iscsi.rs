@@ -2,12 +2,12 @@
 
 use super::runs::{median, run_script};
 use super::verdict::{self, Bound, Check};
+use super::{ROUNDS, floors, write_page};
 use crate::build::Profile;
 use crate::cluster::{Cluster, Kind};
-use crate::page::{DOC, into_page, machine, said_by};
+use crate::page::{machine, said_by};
 use crate::{packages, util};
 use anyhow::{Context, ensure};
-use std::fs;
 use std::time::Duration;
 
 const USAGE: &str = "usage: cargo xtask bench --iscsi [--seconds N] [--rounds N]";
@@ -55,7 +55,7 @@ fn report(jobs: &[Job]) -> (String, Vec<Check>) {
         checks.push(Check {
             name: format!("{name}: IOPS, times tgt's"),
             measured: Some(ours[0] / tgt[0]),
-            floor: Some(Bound::AtLeast(1.0)),
+            floor: Some(floors::of("iscsi: IOPS")),
             aim: name.contains("-4k-").then_some(Bound::AtLeast(2.0)),
         });
     }
@@ -72,7 +72,7 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     let mut number = |flag, default| -> anyhow::Result<u64> {
         util::take_value(&mut args, flag)?.map_or(Ok(default), |n| n.parse()).context(USAGE)
     };
-    let (seconds, rounds) = (number("--seconds", 2)?, number("--rounds", 2)?);
+    let (seconds, rounds) = (number("--seconds", 2)?, number("--rounds", ROUNDS as u64)?);
     ensure!(args.is_empty() && seconds > 0 && rounds > 0, USAGE);
     packages::ensure(&[packages::CLIENTS, packages::ISCSI_LOAD].concat())?;
     let profile = Profile::Dist.unless_chosen()?;
@@ -95,7 +95,7 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
         profile.name()
     );
     println!("\n{text}");
-    fs::write(DOC, into_page(&fs::read_to_string(DOC)?, "bench --iscsi", &text))?;
+    write_page("bench --iscsi", &text, rounds as usize)?;
     verdict::ensure_floors(&checks)
 }
 

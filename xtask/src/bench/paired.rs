@@ -4,7 +4,7 @@
 //! runs on them in turn, and a figure is the median of the ratios of neighbouring runs.
 
 use super::verdict::{Bound, Check};
-use super::{BASELINE_FLOOR, Figures, Report, Role, Round, Run, clusters, median, medians, warm_jobs};
+use super::{Figures, Report, Role, Round, Run, clusters, floors, median, medians, warm_jobs};
 use crate::cluster::Cluster;
 use anyhow::Context;
 
@@ -25,7 +25,7 @@ const WARM_UP_SECONDS: u64 = 8;
 /// The runs of one cluster, in the order of the other's.
 type Runs = Vec<(String, Figures)>;
 
-/// No job may be slower than the baseline's, and no tail of small writes should be longer.
+/// No job may be slower or dearer than the baseline's, and no tail of small writes should be longer.
 fn checks(baseline: &Runs, ours: &Runs) -> Vec<Check> {
     let mut checks = Vec::new();
     for job in JOBS {
@@ -37,7 +37,9 @@ fn checks(baseline: &Runs, ours: &Runs) -> Vec<Check> {
             let name = format!("{job}: {figure}, times baseline's ({least:.2} to {most:.2})");
             Check { name, measured: Some(median(ratios)), floor, aim }
         };
-        checks.push(check("IOPS", |f| f.iops, Some(Bound::AtLeast(BASELINE_FLOOR)), None));
+        checks.push(check("IOPS", |f| f.iops, Some(floors::of("baseline: IOPS")), None));
+        let cpu = "OSD CPU per operation";
+        checks.push(check(cpu, |f| f.cpu_us_per_op, Some(floors::of(&format!("baseline: {cpu}"))), None));
         if job.starts_with("randwrite") {
             checks.push(check("p99 latency", |f| f.p99_us, None, Some(Bound::AtMost(1.0))));
         }
@@ -94,6 +96,14 @@ mod tests {
     fn runs(iops: &[u32]) -> Runs {
         let lines = JOBS.iter().flat_map(|job| iops.iter().map(move |n| format!("{job} {n} 1 1 1 1 1\n")));
         parse(&lines.collect::<String>()).unwrap()
+    }
+
+    #[test]
+    fn the_same_speed_for_more_cpu_time_is_a_regression() {
+        let (baseline, mut ours) = (runs(&[100]), runs(&[100]));
+        ours[1].1.cpu_us_per_op = 1.2;
+        let error = verdict::ensure_floors(&checks(&baseline, &ours)).unwrap_err().to_string();
+        assert!(error.contains("randwrite-4k-q1: OSD CPU per operation") && !error.contains(';'), "{error}");
     }
 
     #[test]

@@ -5,7 +5,7 @@
 //! shows only that all servers come up.
 
 use super::{Crowd, Usage, number};
-use crate::bench_cloud::Cloud;
+use crate::bench::cloud::Cloud;
 use crate::build::Profile;
 use crate::page::{DOC, into_page, machine};
 use crate::util;

@@ -1,10 +1,11 @@
-//! House rules as a test: rings point inward, inner rings stay pure, files have headers and stay readable,
+//! House rules: rings point inward, inner rings stay pure, files have headers and stay readable,
 //! licences are allowed ones.
 //!
 //! The rules are those of `docs/design/architecture.md`; a rule changes there and here together.
 
-use crate::workspace::{self, Package};
-use crate::{circles, util::root};
+use super::circles;
+use crate::util::root;
+use crate::workspace::{self, Package, sources};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -152,26 +153,10 @@ fn ring_of(name: &str) -> Option<u8> {
     RINGS.iter().find(|(_, names)| names.contains(&name)).map(|(ring, _)| *ring)
 }
 
-/// All Rust files below a folder, in order.
-pub fn sources(dir: &Path, out: &mut Vec<PathBuf>) {
-    let Ok(entries) = fs::read_dir(dir) else { return };
-    let mut paths: Vec<_> = entries.flatten().map(|e| e.path()).collect();
-    paths.sort();
-    for p in paths {
-        if p.is_dir() {
-            if p.file_name().is_some_and(|n| n != "target" && n != "golden") {
-                sources(&p, out);
-            }
-        } else if p.extension().is_some_and(|e| e == "rs") {
-            out.push(p);
-        }
-    }
-}
-
 fn check_manifests(packages: &[Package], problems: &mut Vec<String>) {
     for Package { name, dependencies, .. } in packages {
         let Some(ring) = ring_of(name) else {
-            problems.push(format!("crate {name} is in no ring (xtask/src/tidy.rs)"));
+            problems.push(format!("crate {name} is in no ring (xtask/src/check/tidy.rs)"));
             continue;
         };
         for dep in dependencies {
@@ -192,7 +177,7 @@ fn check_manifests(packages: &[Package], problems: &mut Vec<String>) {
     }
     for name in RINGS.iter().flat_map(|(_, names)| *names) {
         if !packages.iter().any(|p| p.name == *name) {
-            problems.push(format!("{name} has a ring (xtask/src/tidy.rs), but is no crate"));
+            problems.push(format!("{name} has a ring (xtask/src/check/tidy.rs), but is no crate"));
         }
     }
 }
@@ -372,7 +357,7 @@ pub fn problems() -> Vec<String> {
     check_manifests(&packages, &mut problems);
     check_sources(&root, &packages, &mut problems);
     for (folder, ..) in WHOLE.iter().filter(|(folder, ..)| !root.join(folder).is_dir()) {
-        problems.push(format!("{folder} is not there (xtask/src/tidy.rs)"));
+        problems.push(format!("{folder} is not there (xtask/src/check/tidy.rs)"));
     }
     check_options(&root, &mut problems);
     circles::check(&root, &mut problems);
@@ -385,12 +370,6 @@ pub fn problems() -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn the_tree_keeps_the_house_rules() {
-        let found = problems();
-        assert!(found.is_empty(), "{}", found.join("\n"));
-    }
 
     #[test]
     fn an_outward_arrow_is_seen() {

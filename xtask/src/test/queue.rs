@@ -1,9 +1,9 @@
 //! Runs jobs side by side, in the order of a [`Schedule`]. Each writes to `target/test/<job>.log`.
 
-use crate::build::NOT_INCREMENTAL;
-use crate::jobs::Job;
-use crate::schedule::{Capacity, Schedule, Step};
-use crate::{supervise, util};
+use super::jobs::Job;
+use super::schedule::{Capacity, Schedule, Step};
+use super::supervise;
+use crate::util;
 use anyhow::Context;
 use std::collections::BTreeMap;
 use std::fs;
@@ -17,7 +17,7 @@ const ISOLATE: &str = r#"ip link set lo up; mkdir -p /run/netns; mount -t tmpfs 
 
 /// How a job has ended.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Verdict {
+pub enum Ending {
     /// Well.
     Passed,
     /// With an error.
@@ -33,7 +33,7 @@ pub struct Outcome {
     /// The job's name.
     pub name: String,
     /// How.
-    pub verdict: Verdict,
+    pub ending: Ending,
     /// When it started, from the queue's start.
     pub start: Duration,
     /// How long it ran.
@@ -44,18 +44,18 @@ pub struct Outcome {
 
 impl Outcome {
     /// The head of a table of outcomes.
-    pub const HEAD: &str = "result   job                       start s  wall s   CPU s";
+    pub const HEAD: &str = "result   job                          start s  wall s   CPU s";
 
     /// Its line in that table.
     pub fn row(&self) -> String {
-        let verdict = match self.verdict {
-            Verdict::Passed => "ok",
-            Verdict::Failed => "FAILED",
-            Verdict::TimedOut => "TIMEOUT",
-            Verdict::NotRun => "NOT RUN",
+        let ending = match self.ending {
+            Ending::Passed => "ok",
+            Ending::Failed => "FAILED",
+            Ending::TimedOut => "TIMEOUT",
+            Ending::NotRun => "NOT RUN",
         };
         let [start, wall, cpu] = [self.start, self.wall, self.cpu].map(|d| d.as_secs_f64());
-        format!("{verdict:<8} {:<25} {start:7.0} {wall:7.0} {cpu:7.0}", self.name)
+        format!("{ending:<8} {:<28} {start:7.0} {wall:7.0} {cpu:7.0}", self.name)
     }
 }
 
@@ -81,13 +81,15 @@ fn spawn(xtask: &Path, job: &Job) -> anyhow::Result<Child> {
     }
     let (program, args) = job.command.split_first().context("a job without a command")?;
     command.arg(if program == "xtask" { xtask } else { Path::new(program) }).args(args);
-    command.env(NOT_INCREMENTAL.0, NOT_INCREMENTAL.1);
     command.envs(job.env.iter().cloned()).stdin(Stdio::piped()).stdout(Stdio::piped());
     Ok(command.stderr(fs::File::create(log(&job.name))?).spawn()?)
 }
 
 /// Runs all jobs, also after one has failed, and prints a line as each ends.
-pub fn run(jobs: &[Job]) -> anyhow::Result<Vec<Outcome>> {
+pub fn run(
+    jobs: &[Job],
+    mut on_end: impl FnMut(&Job, &Outcome) -> anyhow::Result<()>,
+) -> anyhow::Result<Vec<Outcome>> {
     fs::create_dir_all(util::root().join("target/test"))?;
     let xtask = std::env::current_exe()?;
     let mut schedule = Schedule::new(capacity()?, jobs.iter().map(|j| (j.name.clone(), j.needs.clone())));
@@ -101,7 +103,7 @@ pub fn run(jobs: &[Job]) -> anyhow::Result<Vec<Outcome>> {
         while let Some(step) = schedule.poll() {
             match step {
                 Step::Start(index) => drop(running.insert(index, (spawn(&xtask, &jobs[index])?, now))),
-                Step::Abandon(index) => ended.push((index, Verdict::NotRun, now, Duration::ZERO)),
+                Step::Abandon(index) => ended.push((index, Ending::NotRun, now, Duration::ZERO)),
             }
         }
         assert!(!running.is_empty() || !ended.is_empty(), "jobs wait for each other");
@@ -111,20 +113,21 @@ pub fn run(jobs: &[Job]) -> anyhow::Result<Vec<Outcome>> {
                 child.stdin.take_if(|_| now - *start > jobs[index].limit);
                 continue;
             };
-            let verdict = match (was_stopped, status.success()) {
-                (true, _) => Verdict::TimedOut,
-                (false, true) => Verdict::Passed,
-                (false, false) => Verdict::Failed,
+            let ending = match (was_stopped, status.success()) {
+                (true, _) => Ending::TimedOut,
+                (false, true) => Ending::Passed,
+                (false, false) => Ending::Failed,
             };
             let said = std::io::read_to_string(child.stdout.take().context("no pipe")?)?;
-            ended.push((index, verdict, *start, Duration::from_secs_f64(said.trim().parse().unwrap_or(0.0))));
+            ended.push((index, ending, *start, Duration::from_secs_f64(said.trim().parse().unwrap_or(0.0))));
         }
-        for (index, verdict, start, cpu) in ended {
+        for (index, ending, start, cpu) in ended {
             running.remove(&index);
-            schedule.handle_end(index, verdict == Verdict::Passed);
-            let outcome = Outcome { name: jobs[index].name.clone(), verdict, start, wall: now - start, cpu };
+            schedule.handle_end(index, ending == Ending::Passed);
+            let outcome = Outcome { name: jobs[index].name.clone(), ending, start, wall: now - start, cpu };
             show_status("");
             println!("{}", outcome.row());
+            on_end(&jobs[index], &outcome)?;
             outcomes.push(outcome);
         }
         if std::mem::replace(&mut shown_second, now.as_secs()) != now.as_secs() {

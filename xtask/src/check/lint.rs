@@ -9,7 +9,7 @@ use std::process::Command;
 /// Debian 12 has no ruff. Its makers publish it on PyPI.
 const RUFF_VERSION: &str = "0.17.8";
 
-const OLD_SCRIPTS: &str = include_str!("../old-scripts.txt");
+const OLD_SCRIPTS: &str = include_str!("../../old-scripts.txt");
 
 fn old_scripts() -> impl Iterator<Item = &'static str> {
     OLD_SCRIPTS.lines().filter(|l| !l.starts_with('#'))

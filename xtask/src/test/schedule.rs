@@ -1,8 +1,9 @@
-//! Which job starts next. Pure: [`crate::queue`] runs the jobs.
+//! Which job starts next. Pure: [`super::queue`] runs the jobs.
 //!
 //! The longest job starts first, as long as its cores, memory and exclusive resource are free. Most jobs wait
 //! more than they compute, so they declare a part of a core. Background jobs have no deadline of their own
 //! and run at the lowest priority. They have the cores once more, and use the time that the others leave.
+//! Jobs that need the machine for themselves come last, one after the other.
 
 use std::cmp::Reverse;
 
@@ -17,6 +18,8 @@ pub struct Needs {
     pub memory_mib: u64,
     /// Whether it only computes, so that it may wait for the processor without end.
     pub is_background: bool,
+    /// Whether it measures, or holds a promise of some seconds, so that nothing may run beside it.
+    pub is_alone: bool,
     /// A resource that one job has at a time.
     pub exclusive: Option<&'static str>,
     /// Jobs that must have passed before.
@@ -87,7 +90,10 @@ impl Schedule {
             (0..self.jobs.len()).filter(|i| self.jobs[*i].2 == State::Waiting).collect();
         // A job that others wait for goes before all that nobody waits for.
         let is_awaited = |name: &str| self.jobs.iter().any(|(_, needs, _)| needs.after.contains(&name));
-        waiting.sort_by_key(|i| Reverse((is_awaited(&self.jobs[*i].0), self.jobs[*i].1.seconds)));
+        waiting.sort_by_key(|i| {
+            let (name, needs, _) = &self.jobs[*i];
+            (needs.is_alone, Reverse((is_awaited(name), needs.seconds)))
+        });
         // Shorter jobs do not overtake one that waits for room: it would be left for the end.
         let mut is_full = [false; 2];
         for index in waiting {
@@ -101,7 +107,10 @@ impl Schedule {
             };
             let is_ready = job.after.iter().all(|name| self.state(name) == State::Passed)
                 && !self.jobs.iter().any(is_ahead);
-            let is_taken = job.exclusive.is_some() && self.running().any(|r| r.exclusive == job.exclusive);
+            let is_rival = |r: &Needs| {
+                job.is_alone || r.is_alone || job.exclusive.is_some() && r.exclusive == job.exclusive
+            };
+            let is_taken = self.running().any(is_rival);
             let is_full = &mut is_full[usize::from(job.is_background)];
             if !is_ready || is_taken || *is_full {
                 continue;
@@ -132,6 +141,7 @@ mod tests {
             cores,
             memory_mib: 100,
             is_background: false,
+            is_alone: false,
             exclusive: None,
             after: Vec::new(),
             behind: None,
@@ -169,6 +179,17 @@ mod tests {
         let mut s = schedule(&[Needs { memory_mib: 5000, ..job(9, 8.0) }, job(1, 0.1)]);
         assert_eq!(steps(&mut s), [Start(0)]);
         s.handle_end(0, true);
+        assert_eq!(steps(&mut s), [Start(1)]);
+    }
+
+    #[test]
+    fn a_job_that_needs_the_machine_comes_last_and_shares_it_with_nobody() {
+        let alone = |seconds| Needs { is_alone: true, ..job(seconds, 0.1) };
+        let mut s = schedule(&[alone(99), alone(50), Needs { is_background: true, ..job(1, 0.1) }]);
+        assert_eq!(steps(&mut s), [Start(2)]);
+        s.handle_end(2, true);
+        assert_eq!(steps(&mut s), [Start(0)]);
+        s.handle_end(0, false);
         assert_eq!(steps(&mut s), [Start(1)]);
     }
 

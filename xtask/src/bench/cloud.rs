@@ -4,7 +4,8 @@
 //! by a script from outside the repository. It takes `install`, `up CEPH_CONF DIR PORT` and `down DIR`, and
 //! writes `DIR/openrc` and `DIR/run/*.pid`.
 
-use crate::bench::verdict::{self, Bound, Check};
+use super::floors;
+use super::verdict::{self, Bound, Check};
 use crate::cluster::{Cluster, Kind};
 use crate::page::{DOC, into_page, machine, said_by};
 use crate::util;
@@ -22,24 +23,6 @@ const OPTIONS: &str = "[identity]\npassword_hash_rounds = 4\n";
 
 /// Names with their units, and values. Less is better.
 type Figures = Vec<(String, f64)>;
-
-/// Upper bounds of our own figures, by the start of their names.
-const LIMITS: &[(&str, f64)] = &[
-    ("from the command to the first token, s", 10.0),
-    ("memory of the cloud (PSS) after all this, MiB", 100.0),
-];
-
-/// Floors, as times better than stock.
-const FLOORS: &[(&str, f64)] = &[
-    ("token issue", 10.0),
-    ("server list", 10.0),
-    ("volume create, until available", 10.0),
-    ("volume create from an image", 10.0),
-    // Work that no cloud can avoid takes most of these times.
-    ("image upload, 1 MiB", 3.5),
-    ("image upload, 128 MiB", 1.3),
-    ("boot from volume", 3.5),
-];
 
 /// A cloud in a folder. Dropping it ends the cloud.
 pub struct Cloud {
@@ -159,13 +142,14 @@ fn table(stock: &Figures, ours: &Figures) -> String {
 fn checks(stock: Option<&Figures>, ours: &Figures) -> Vec<Check> {
     let find = |all: &Figures, name| all.iter().find(|(n, _)| n.starts_with(name)).map(|(_, value)| *value);
     let check = |name, measured, floor| Check { name, measured, floor: Some(floor), aim: None };
-    let limits =
-        LIMITS.iter().map(|&(name, most)| check(name.to_owned(), find(ours, name), Bound::AtMost(most)));
-    let floors = FLOORS.iter().filter_map(|&(name, least)| {
-        let ratio = find(stock?, name).zip(find(ours, name)).map(|(stock, ours)| stock / ours);
-        Some(check(format!("{name}, times better"), ratio, Bound::AtLeast(least)))
+    let floors = floors::starting("cloud: ").filter_map(|(name, floor)| match floor {
+        Bound::AtMost(_) => Some(check(name.to_owned(), find(ours, name), floor)),
+        Bound::AtLeast(_) => {
+            let ratio = find(stock?, name).zip(find(ours, name)).map(|(stock, ours)| stock / ours);
+            Some(check(format!("{name}, times better"), ratio, floor))
+        }
     });
-    limits.chain(floors).collect()
+    floors.collect()
 }
 
 /// The task. Without stock's script it measures our cloud alone, and writes no page.

@@ -5,7 +5,8 @@
 //! `lib.rs` only re-exports belong to the file that defines them. The scanner reads words, not Rust: it does
 //! not see methods, macros and what `#[cfg(test)]` guards at the end of a file.
 
-use crate::tidy::{code_lines, sources};
+use super::tidy::code_lines;
+use crate::workspace::sources;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;

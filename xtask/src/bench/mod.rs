@@ -5,18 +5,20 @@
 //! `docs/reference/performance.md`, between two marks; what stands around them is written by hand and stays.
 //! A comparison with another program of ours (`--baseline`) is only printed.
 
+pub mod cloud;
 mod cold;
 mod file_system;
+pub mod floors;
 mod iscsi;
 mod paired;
 mod recovery;
 mod runs;
 pub mod verdict;
 
-use crate::build::Profile;
+use crate::build::{self, Profile};
 use crate::cluster::{Cluster, Kind};
 use crate::page::{DOC, into_page, machine, said_by};
-use crate::{client_lib, packages, util};
+use crate::{client_lib, packages, releases, util};
 use anyhow::{Context, ensure};
 use runs::{median, run_script};
 use std::fs;
@@ -25,9 +27,9 @@ use std::time::Duration;
 use verdict::{Bound, Check};
 
 const USAGE: &str = "usage: cargo xtask bench [--parts clusters,libraries,cold,paired] [--seconds N] [--rounds N] \
-                     [--only stock|loligo] [--baseline PROGRAM]";
-/// Times the baseline's IOPS. The rest is the noise of a run.
-const BASELINE_FLOOR: f64 = 0.9;
+                     [--only stock|loligo] [--baseline PROGRAM|RELEASE]";
+/// Fewer give no median worth the name, so their figures do not go into the page.
+const ROUNDS: usize = 3;
 
 /// Measures one part.
 type Measure = fn(&Run) -> anyhow::Result<Report>;
@@ -105,19 +107,18 @@ struct Figures {
 const OURS: &str = "+ours";
 const STOCKS: &str = "+stock";
 
-/// A job, its figure, the floor and the aim. Both say how many times better than stock loligo is.
-type Target = (&'static str, Of, f64, Option<f64>);
+/// A job, its figure, and the aim. Aim and [floor](floors) say how many times better than stock loligo is.
+type Target = (&'static str, Of, Option<f64>);
 
 /// Our library beside stock's, on loligo.
 const LIBRARY_TARGETS: &[Target] = &[
-    ("randread-4k-q32", Of::Iops, 2.0, None),
-    ("randread-4k-q32", Of::ClientCpu, 4.0, None),
-    ("randread-4k-q1", Of::Latency, 1.43, None),
-    ("randwrite-4k-q32", Of::ClientCpu, 2.4, Some(3.0)),
-    ("randwrite-4k-q32-cache", Of::ClientCpu, 3.0, None),
-    // The disk and the copies bound these two, whichever library runs them.
-    ("seqwrite-4m-q4", Of::Iops, 0.75, None),
-    ("seqread-4m-q4", Of::Iops, 0.75, None),
+    ("randread-4k-q32", Of::Iops, None),
+    ("randread-4k-q32", Of::ClientCpu, None),
+    ("randread-4k-q1", Of::Latency, None),
+    ("randwrite-4k-q32", Of::ClientCpu, Some(3.0)),
+    ("randwrite-4k-q32-cache", Of::ClientCpu, None),
+    ("seqwrite-4m-q4", Of::Iops, None),
+    ("seqread-4m-q4", Of::Iops, None),
 ];
 
 /// What one cluster did in one round: jobs in order, and the OSDs' memory in bytes after it.
@@ -132,26 +133,25 @@ enum Of {
     Latency,
 }
 impl Of {
-    fn text(self) -> &'static str {
-        match self {
-            Of::Iops => "IOPS, times stock's",
-            Of::CpuPerOp => "OSD CPU per operation, times less",
-            Of::ClientCpu => "client CPU per operation, times less",
-            Of::Latency => "p50 latency, times less",
-        }
+    fn name(self) -> &'static str {
+        ["IOPS", "OSD CPU per operation", "client CPU per operation", "p50 latency"][self as usize]
+    }
+
+    fn text(self) -> String {
+        format!("{}, times {}", self.name(), if self == Of::Iops { "stock's" } else { "less" })
     }
 }
 
 /// loligo's cluster beside stock's, both with stock's library.
 const CLUSTER_TARGETS: &[Target] = &[
-    ("randwrite-4k-q32", Of::Iops, 3.0, Some(4.0)),
-    ("randwrite-4k-q32", Of::CpuPerOp, 6.0, None),
-    ("randwrite-4k-q1", Of::Latency, 2.0, None),
-    ("randread-4k-q32", Of::Iops, 1.8, None),
-    ("randread-4k-q32", Of::CpuPerOp, 4.0, None),
-    ("seqwrite-4m-q4", Of::Iops, 1.5, None),
-    ("seqread-4m-q4", Of::Iops, 1.5, None),
-    ("seqread-4m-q4", Of::CpuPerOp, 1.7, Some(2.27)),
+    ("randwrite-4k-q32", Of::Iops, Some(4.0)),
+    ("randwrite-4k-q32", Of::CpuPerOp, None),
+    ("randwrite-4k-q1", Of::Latency, None),
+    ("randread-4k-q32", Of::Iops, None),
+    ("randread-4k-q32", Of::CpuPerOp, None),
+    ("seqwrite-4m-q4", Of::Iops, None),
+    ("seqread-4m-q4", Of::Iops, None),
+    ("seqread-4m-q4", Of::CpuPerOp, Some(2.27)),
 ];
 
 fn ratio(of: Of, ours: Figures, stock: Figures) -> f64 {
@@ -296,11 +296,11 @@ fn libraries(cluster: &str, jobs: &[(String, Figures)]) -> String {
 }
 
 /// A target's check, from the figures of stock and ours.
-fn check(subject: &str, &(job, of, floor, aim): &Target, pair: Option<(Figures, Figures)>) -> Check {
+fn check(subject: &str, &(job, of, aim): &Target, pair: Option<(Figures, Figures)>) -> Check {
     Check {
         name: format!("{subject}, {job}: {}", of.text()),
         measured: pair.map(|(stock, ours)| ratio(of, ours, stock)),
-        floor: Some(Bound::AtLeast(floor)),
+        floor: Some(floors::of(&format!("{subject}, {job}: {}", of.name()))),
         aim: aim.map(Bound::AtLeast),
     }
 }
@@ -328,7 +328,7 @@ fn library_checks(stock: &[(String, Figures)], ours: &[(String, Figures)]) -> Ve
     all.push(Check {
         name: format!("library on stock Ceph, its worst job: {}", Of::Iops.text()),
         measured: on_stock.map(|(stock, ours)| ratio(Of::Iops, ours, stock)).min_by(f64::total_cmp),
-        floor: Some(Bound::AtLeast(0.75)),
+        floor: Some(floors::of("library on stock Ceph: IOPS")),
         aim: Some(Bound::AtLeast(1.0)),
     });
     all
@@ -360,8 +360,7 @@ fn measure_clusters(run: &Run) -> anyhow::Result<Report> {
 fn measure_libraries(run: &Run) -> anyhow::Result<Report> {
     let library = client_lib::build(run.profile)?;
     let mut all: [Vec<Round>; 2] = Default::default();
-    // On one cluster each library runs twice.
-    for subject in run.turns(run.rounds.div_ceil(2)).filter(|s| s.role != Role::Baseline) {
+    for subject in run.turns(run.rounds).filter(|s| s.role != Role::Baseline) {
         all[subject.role as usize].push(one_round(subject, run.seconds, Some(&library))?);
     }
     let [stock, ours] = all.map(|rounds| medians(&rounds));
@@ -371,6 +370,15 @@ fn measure_libraries(run: &Run) -> anyhow::Result<Report> {
         report.checks = library_checks(&stock, &ours);
     }
     Ok(report)
+}
+
+/// Puts a task's figures into the page, if they are of enough rounds.
+fn write_page(task: &str, text: &str, rounds: usize) -> anyhow::Result<()> {
+    if rounds < ROUNDS {
+        println!("{DOC} stays as it is: its figures need {ROUNDS} rounds.");
+        return Ok(());
+    }
+    Ok(fs::write(DOC, into_page(&fs::read_to_string(DOC)?, task, text))?)
 }
 
 /// Prints a part's report, and writes its comparison with stock into the page.
@@ -387,8 +395,7 @@ fn publish(part: &str, run: &Run, report: &Report) -> anyhow::Result<()> {
             verdict::table(&report.checks)
         );
         println!("\n{text}");
-        let page = fs::read_to_string(DOC).unwrap_or_else(|_| "# Performance\n".to_owned());
-        fs::write(DOC, into_page(&page, &format!("bench --parts {part}"), &text))?;
+        write_page(&format!("bench --parts {part}"), &text, run.rounds)?;
     }
     if !report.baseline.is_empty() {
         println!("\n{}{}", report.baseline, verdict::table(&report.baseline_checks));
@@ -400,7 +407,7 @@ fn publish(part: &str, run: &Run, report: &Report) -> anyhow::Result<()> {
 pub fn task(args: &[String]) -> anyhow::Result<()> {
     let mut args = args.to_vec();
     if util::take_flag(&mut args, "--cloud") {
-        return crate::bench_cloud::task(args);
+        return cloud::task(args);
     }
     if util::take_flag(&mut args, "--fs") {
         return file_system::task(args);
@@ -414,7 +421,7 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
     let seconds: u64 =
         util::take_value(&mut args, "--seconds")?.map_or(Ok(4), |s| s.parse()).context(USAGE)?;
     let rounds: usize =
-        util::take_value(&mut args, "--rounds")?.map_or(Ok(2), |s| s.parse()).context(USAGE)?;
+        util::take_value(&mut args, "--rounds")?.map_or(Ok(ROUNDS), |s| s.parse()).context(USAGE)?;
     let only = util::take_value(&mut args, "--only")?;
     let baseline = util::take_value(&mut args, "--baseline")?;
     let mut parts: Vec<_> = match util::take_value(&mut args, "--parts")? {
@@ -431,9 +438,13 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
     }
     let runs = |role: Role| only.as_deref().is_none_or(|only| only == role.name());
     ensure!(args.is_empty() && rounds > 0 && seconds > 0 && (runs(Role::Stock) || runs(Role::Loligo)), USAGE);
-    let baseline = baseline.map(|path| fs::canonicalize(&path).context(path)).transpose()?;
     packages::ensure(&[packages::CLIENTS, packages::STOCK].concat())?;
     let profile = Profile::Dist.unless_chosen()?;
+    let program_of = |word: String| match releases::find(&word)? {
+        Some(release) => build::released(&release.commit, profile),
+        None => fs::canonicalize(&word).context(word),
+    };
+    let baseline = baseline.map(program_of).transpose()?;
     let mut subjects = Vec::new();
     if runs(Role::Stock) {
         subjects.push(Subject { role: Role::Stock, kind: Kind::Stock, program: PathBuf::new() });

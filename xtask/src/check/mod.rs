@@ -1,0 +1,57 @@
+//! `cargo xtask check` (read-only) and `cargo xtask fix` (writes).
+
+mod advisories;
+mod circles;
+mod lint;
+mod manual;
+mod tidy;
+
+use crate::bench::floors;
+use crate::build::SAME_FEATURES;
+use crate::util::run;
+use crate::workspace;
+
+/// Crates with a feature for tests, which a build of the workspace turns on and the shipped program has not.
+/// Those that need `raft` would take minutes more: the long tier builds them as shipped.
+const WITH_TEST_FEATURES: [&str; 4] = ["mds-core", "osd-ops", "pg", "store-core"];
+
+fn house_rules() -> anyhow::Result<()> {
+    run("cargo", &["fmt", "--all", "--check"])?;
+    let problems = [tidy::problems(), floors::problems()?].concat();
+    for p in &problems {
+        eprintln!("tidy: {p}");
+    }
+    anyhow::ensure!(problems.is_empty(), "{} tidy problems", problems.len());
+    manual::check()?;
+    lint::scripts()
+}
+
+/// Of the crates that the words name, or else of all.
+fn clippy(words: &[String]) -> anyhow::Result<()> {
+    let all = workspace::packages()?;
+    let named = workspace::select_all(&all, words)?;
+    let mut args = vec!["clippy", "--all-targets", "--locked"];
+    args.extend(if named.is_empty() { &["--workspace"][..] } else { &SAME_FEATURES });
+    args.extend(named.iter().flat_map(|package| ["--package", &package.id]));
+    run("cargo", &[&args[..], &["--", "-D", "warnings"]].concat())?;
+    let is_wanted = |name: &&&str| named.is_empty() || named.iter().any(|package| package.name == **name);
+    let packages: Vec<&str> =
+        WITH_TEST_FEATURES.iter().filter(is_wanted).flat_map(|n| ["--package", n]).collect();
+    if packages.is_empty() { Ok(()) } else { run("cargo", &[&["check", "--locked"], &packages[..]].concat()) }
+}
+
+/// Formatting, tidy rules, the manual, lints of scripts, clippy, and a check without test features.
+pub fn check(args: &[String]) -> anyhow::Result<()> {
+    match args {
+        [] => house_rules().and_then(|()| clippy(&[])),
+        [flag] if flag == "--no-clippy" => house_rules(),
+        [flag] if flag == "--advisories" => advisories::check(),
+        [flag, crates @ ..] if flag == "--clippy" => clippy(crates),
+        _ => anyhow::bail!("usage: cargo xtask check [--clippy [CRATE]... | --no-clippy | --advisories]"),
+    }
+}
+
+/// Formats the tree.
+pub fn fix(_args: &[String]) -> anyhow::Result<()> {
+    run("cargo", &["fmt", "--all"])
+}

@@ -1,0 +1,275 @@
+//! What a set of changed files touches: the choice behind `--since`, `--resume` and `cargo xtask release`.
+//!
+//! A wrong choice may cost time, but must never leave a job out. So a path that no rule knows touches
+//! everything.
+
+use crate::workspace::{self, Package};
+use crate::{git, util};
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::Path;
+
+/// Subjects that every program is made of.
+const FOUNDATIONS: [&str; 2] = ["crates/base", "crates/wire"];
+
+/// Files that only the lints read, beside the pages.
+const LINTED_ONLY: [&str; 6] =
+    [".gitignore", "ruff.toml", "rustfmt.toml", "tests/cephfs", "tests/terraform", super::verdicts::SAVED];
+
+/// The rows of the scripts decide when a job runs, never whether it passes.
+const SCRIPT_ROWS: &str = "xtask/src/test/scripts.rs";
+
+/// Folders of `tests` whose jobs name them, or a file in them, as an input.
+const TASK_FOLDERS: [&str; 3] = ["tests/bench", "tests/deploy", "tests/torture"];
+
+/// Something that a job's result depends on.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Input {
+    /// The source of the crates in this folder of `crates`, or of one crate: for jobs that run the program.
+    Subject(&'static str),
+    /// The crates at this path with their tests, and all that they depend on: for jobs that cargo builds.
+    Crates(String),
+    /// A file or folder of `tests`, and the files that its scripts name.
+    Files(String),
+    /// Any file at all.
+    Tree,
+}
+
+/// What has to be tested again.
+#[derive(Debug, Default)]
+pub struct Changes {
+    /// A file that touches everything, if there is one.
+    pub everything: Option<String>,
+    /// The folders of the crates whose unit tests are touched.
+    pub crates: BTreeSet<String>,
+    /// The folders of the crates whose own source has changed.
+    sources: BTreeSet<String>,
+    /// Changed scripts, data and pages, and the scripts that name them.
+    files: BTreeSet<String>,
+    has_any: bool,
+}
+
+fn is_within(path: &str, folder: &str) -> bool {
+    Path::new(path).starts_with(folder)
+}
+
+impl Changes {
+    /// Whether a job with these inputs may end otherwise than before.
+    pub fn touch(&self, inputs: &[Input]) -> bool {
+        inputs.iter().any(|input| {
+            self.everything.is_some()
+                || match input {
+                    Input::Subject(name) => {
+                        self.sources.iter().any(|s| is_within(s, &format!("crates/{name}")))
+                    }
+                    Input::Crates(folder) => self.crates.iter().any(|c| is_within(c, folder)),
+                    Input::Files(folder) => self.files.iter().any(|f| is_within(f, folder)),
+                    Input::Tree => self.has_any,
+                }
+        })
+    }
+}
+
+/// A file of `tests` without its comments.
+struct Script {
+    path: String,
+    code: String,
+}
+
+impl Script {
+    fn imports(&self, module: &str) -> bool {
+        let names_it =
+            |line: &str| line.split(|c: char| !c.is_alphanumeric() && c != '_').any(|w| w == module);
+        self.code.lines().any(|line| line.contains("import ") && names_it(line))
+    }
+
+    /// Whether it may read a file. A name that several files have, as `lib.sh`, needs a folder before it, unless
+    /// the file lies beside or above the script.
+    fn names(&self, file: &str, is_ambiguous: bool) -> bool {
+        let (folder, name) = file.rsplit_once('/').unwrap_or(("", file));
+        let qualified = format!("{}/{name}", folder.rsplit('/').next().unwrap_or_default());
+        self.code.contains(&qualified)
+            || self.code.contains(name) && (!is_ambiguous || is_within(&self.path, folder))
+            || name.strip_suffix(".py").is_some_and(|module| self.imports(module))
+    }
+}
+
+/// Who depends on what in this checkout.
+pub struct Dependencies {
+    packages: Vec<Package>,
+    scripts: Vec<Script>,
+    /// A crate's folder, and the end of a path outside it that its code reads.
+    reads: Vec<(String, String)>,
+}
+
+/// The ends of the paths in a text that lead out of a crate, as `tests/a.txt` of `"../../../tests/a.txt"`.
+fn outside_paths(source: &str) -> impl Iterator<Item = &str> {
+    source
+        .split("../../../")
+        .skip(1)
+        .filter_map(|rest| Some(rest.split_once('"')?.0.trim_start_matches("../")))
+}
+
+impl Dependencies {
+    /// Reads manifests, sources and scripts.
+    pub fn read() -> anyhow::Result<Dependencies> {
+        let (root, packages) = (util::root(), workspace::packages()?);
+        let mut reads = Vec::new();
+        for package in packages.iter().filter(|p| p.name != "xtask") {
+            let mut files = Vec::new();
+            workspace::sources(&root.join(&package.dir), &mut files);
+            for text in files.iter().filter_map(|file| fs::read_to_string(file).ok()) {
+                reads.extend(outside_paths(&text).map(|path| (package.folder(), path.to_owned())));
+            }
+        }
+        let script = |path: &str| {
+            let text = fs::read_to_string(root.join(path)).unwrap_or_default();
+            let code: Vec<&str> = text.lines().filter(|line| !line.trim_start().starts_with('#')).collect();
+            Script { path: path.to_owned(), code: code.join("\n") }
+        };
+        let listed =
+            git::output(&["ls-files", "-z", "-co", "--exclude-standard", "tests/*.sh", "tests/*.py"])?;
+        Ok(Dependencies { packages, scripts: listed.split_terminator('\0').map(script).collect(), reads })
+    }
+
+    /// What differs between a commit and the work tree.
+    pub fn since(&self, revision: &str) -> anyhow::Result<Changes> {
+        Ok(self.of(&git::changed_since(revision)?))
+    }
+
+    /// A file, the scripts that name it, and those that name them.
+    fn users(&self, file: &str) -> Vec<String> {
+        let mut found = vec![file.to_owned()];
+        let mut next = 0;
+        while let Some(file) = found.get(next).cloned() {
+            let name = Path::new(&file).file_name();
+            let is_ambiguous =
+                self.scripts.iter().any(|s| s.path != file && Path::new(&s.path).file_name() == name);
+            for script in &self.scripts {
+                if !found.contains(&script.path) && script.names(&file, is_ambiguous) {
+                    found.push(script.path.clone());
+                }
+            }
+            next += 1;
+        }
+        found
+    }
+
+    /// The crates whose tests are built from one of these.
+    fn dependents(&self, sources: &BTreeSet<String>) -> impl Iterator<Item = String> {
+        let mut built: Vec<&Package> =
+            self.packages.iter().filter(|p| sources.contains(&p.folder())).collect();
+        let mut next = 0;
+        while let Some(name) = built.get(next).map(|package| &package.name) {
+            for package in self.packages.iter().filter(|p| p.dependencies.contains(name)) {
+                if !built.iter().any(|b| b.name == package.name) {
+                    built.push(package);
+                }
+            }
+            next += 1;
+        }
+        let is_touched = move |p: &&Package| {
+            built.iter().any(|b| b.name == p.name || p.dev_dependencies.contains(&b.name))
+        };
+        self.packages.iter().filter(is_touched).map(Package::folder)
+    }
+
+    /// Notes one file. False if no rule limits what it touches.
+    fn add(&self, path: &str, changes: &mut Changes) -> bool {
+        let readers = self.reads.iter().filter(|(_, read)| Path::new(path).ends_with(read));
+        changes.crates.extend(readers.map(|(folder, _)| folder.clone()));
+        if path == SCRIPT_ROWS {
+            changes.crates.insert("xtask".to_owned());
+            return true;
+        }
+        if let Some(package) = self.packages.iter().find(|p| is_within(path, &p.folder())) {
+            let is_test = Path::new(path).starts_with(package.dir.join("tests"));
+            let folders = if is_test { &mut changes.crates } else { &mut changes.sources };
+            folders.insert(package.folder());
+            return is_test || package.name != "xtask" && !FOUNDATIONS.iter().any(|f| is_within(path, f));
+        }
+        if LINTED_ONLY.iter().any(|place| is_within(path, place)) {
+            return true;
+        }
+        let users = self.users(path);
+        let is_job =
+            |f: &String| is_within(f, "tests/clients") && f.ends_with(".sh") && !f.ends_with("lib.sh");
+        let is_known = path.ends_with(".md")
+            || is_within(path, "docs")
+            || TASK_FOLDERS.iter().any(|folder| is_within(path, folder))
+            || is_within(path, "tests/clients") && users.iter().any(is_job);
+        changes.files.extend(users);
+        is_known
+    }
+
+    /// What these files touch.
+    pub fn of(&self, paths: &[String]) -> Changes {
+        let mut changes = Changes { has_any: !paths.is_empty(), ..Changes::default() };
+        changes.everything = paths.iter().find(|path| !self.add(path, &mut changes)).cloned();
+        let dependents: Vec<String> = self.dependents(&changes.sources).collect();
+        changes.crates.extend(dependents);
+        changes
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::test::jobs::{self, Tier};
+    use std::sync::LazyLock;
+
+    static DEPENDENCIES: LazyLock<Dependencies> = LazyLock::new(|| Dependencies::read().unwrap());
+
+    /// Checks which jobs of the short and the long tier one file touches.
+    #[track_caller]
+    fn check(path: &str, touched: &[&str], untouched: &[&str]) {
+        let changes = DEPENDENCIES.of(&[path.to_owned()]);
+        let all: Vec<_> = [Tier::Short, Tier::Long].into_iter().flat_map(|t| jobs::of(t).unwrap()).collect();
+        for (names, expected) in [(touched, true), (untouched, false)] {
+            for name in names {
+                let job = all.iter().find(|job| job.name == *name).expect(name);
+                assert_eq!(changes.touch(&job.inputs), expected, "{path} and {name}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_crate_touches_its_dependents_and_the_jobs_of_its_subject() {
+        let cloud = ["unit/cloud", "unit/host", "clippy", "o_servers", "web/member", "sim-cloud", "demo"];
+        check("crates/cloud/cloud-compute/src/lib.rs", &cloud, &["unit/osd", "r_rados", "sim", "fs/daemon"]);
+        check("crates/osd/pg/src/lib.rs", &["unit/osd", "sim", "r_rados", "o_servers"], &["unit/gateway"]);
+        check("crates/fs/mds-core/src/lib.rs", &["fs/daemon", "sim-fs"], &["o_servers", "unit/cloud"]);
+    }
+
+    #[test]
+    fn a_crates_tests_touch_nothing_that_runs_the_program() {
+        check("crates/osd/pg/tests/export.rs", &["unit/osd", "sim-pg"], &["r_rados", "unit/testing"]);
+        check("crates/base/crush/tests/edit.rs", &["unit/base"], &["r_rados", "unit/osd"]);
+    }
+
+    #[test]
+    fn a_script_touches_those_that_name_it() {
+        check("tests/clients/r_rados.sh", &["r_rados", "lint"], &["b_rbd", "unit/osd", "clippy"]);
+        check("tests/clients/fs/tree_model.py", &["fs/handover"], &["r_rados"]);
+        check("tests/clients/fs/lib.sh", &["fs/daemon", "fs/cases/many_caps"], &["r_rados", "cloud/tls"]);
+        check("tests/clients/lib.sh", &["fs/daemon", "r_rados", "cloud/tls"], &["sim"]);
+        check("tests/clients/o_http.py", &["o_servers", "mixed/saved_stores"], &["r_rados"]);
+        check("tests/deploy/stories/iscsi.py", &["deploy/iscsi"], &["deploy/guests"]);
+        check("tests/deploy/cloudlab.py", &["deploy/iscsi", "deploy/guests"], &["r_rados"]);
+    }
+
+    #[test]
+    fn a_page_touches_the_lints_and_the_tests_that_read_it() {
+        check("docs/reference/options.md", &["lint", "unit/wire"], &["unit/osd", "r_rados"]);
+    }
+
+    #[test]
+    fn foundations_and_unknown_paths_touch_everything() {
+        let paths = ["crates/base/denc/src/lib.rs", "crates/wire/net/Cargo.toml", "xtask/src/main.rs"];
+        let unknown = ["Cargo.lock", "new/file", "crates/gone/src/lib.rs", "tests/clients/unnamed.bin"];
+        for path in paths.iter().chain(&unknown).chain(&["tests/releases/0.1/xtask.txt"]) {
+            assert_eq!(DEPENDENCIES.of(&[path.to_string()]).everything.as_deref(), Some(*path));
+        }
+        assert!(!DEPENDENCIES.of(&[]).touch(&[Input::Tree]));
+    }
+}
