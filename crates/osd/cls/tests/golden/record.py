@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Records what a stock 16.2 cluster answers to class calls: the golden files that tests/golden.rs replays.
+"""Records what a stock 16.2 cluster answers to class calls: the golden files that tests/it/golden.rs replays.
 
 usage: CEPH_CONF=... record.py POOL > calls.txt             (POOL: an empty replicated pool with one PG)
        CEPH_CONF=... record.py POOL small > calls_small.txt   (the small classes: refcount, version, log ...)

@@ -1,7 +1,6 @@
 //! Two sessions against each other: loss of the connection at every byte, races, resets, signatures, nonces.
 
-mod common;
-use common::*;
+use crate::common::*;
 use msgr::Policy;
 use std::time::Duration;
 use types::{EntityName, EntityType};

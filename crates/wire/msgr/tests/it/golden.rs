@@ -94,8 +94,8 @@ fn frames(bytes: &[u8]) -> BTreeMap<u8, Frame> {
     all
 }
 
-const C2S: &[u8] = include_bytes!("golden/stock_v2_none.c2s");
-const S2C: &[u8] = include_bytes!("golden/stock_v2_none.s2c");
+const C2S: &[u8] = include_bytes!("../golden/stock_v2_none.c2s");
+const S2C: &[u8] = include_bytes!("../golden/stock_v2_none.s2c");
 
 #[test]
 fn a_stock_client_gets_its_session_and_the_same_bytes_as_from_stock() {
@@ -146,7 +146,8 @@ fn a_stock_monitor_is_understood_and_gets_the_same_bytes_as_from_stock() {
 
 #[test]
 fn v1_bootstraps_are_understood_on_both_sides() {
-    let (c2s, s2c) = (include_bytes!("golden/stock_v1_none.c2s"), include_bytes!("golden/stock_v1_none.s2c"));
+    let (c2s, s2c) =
+        (include_bytes!("../golden/stock_v1_none.c2s"), include_bytes!("../golden/stock_v1_none.s2c"));
     let mut ep = endpoint(EntityName::mon(0), Policy::stateless_server());
     ep.my_addrs = mon_addrs();
     let t = ep.accept(NOW, true, local(52262));

@@ -1,8 +1,6 @@
 //! Checkpoints beside a steady load keep to their schedule.
 
-mod common;
-
-use common::{World, noise, object, pg};
+use crate::common::{World, noise, object, pg};
 use dice::Dice;
 use objstore::{CommitToken, ObjectStore, TxnOp};
 use store_core::{StoreConfig, Urgency};

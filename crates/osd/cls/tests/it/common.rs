@@ -1,5 +1,4 @@
 //! Reading of the recorded calls (golden/record.py).
-#![allow(dead_code)] // each test uses its part
 
 use bytes::Bytes;
 

@@ -1,9 +1,7 @@
 //! Crash tests: random transactions against a model, a power loss at every step of the devices, and going on
 //! from there.
 
-mod common;
-
-use common::{World, random_txn, seeds, small_config};
+use crate::common::{World, random_txn, seeds, small_config};
 use dice::Dice;
 use levels::{Level, StorageLevel};
 use objstore::{CommitToken, ObjectStore, StoreError, Transaction, TxnOp};
@@ -31,8 +29,10 @@ fn run(seed: u64, txns: u64, crash_every_step: bool) {
                         // Make room, then go on.
                         w.settle(&mut dice);
                         let n = dice.below(9);
-                        let ops =
-                            (0..2).map(|p| TxnOp::Remove { coll: common::pg(p), oid: common::object(n) });
+                        let ops = (0..2).map(|p| TxnOp::Remove {
+                            coll: crate::common::pg(p),
+                            oid: crate::common::object(n),
+                        });
                         w.queue(ops.collect::<Vec<_>>().into()).unwrap();
                     }
                     Err(e) => panic!("seed {seed}: {e}"),
@@ -108,7 +108,7 @@ fn after_a_failed_step_the_store_stops_and_the_next_mount_has_all_that_was_durab
         assert!(failed && w.store.failure().is_some());
         assert!(w.store.poll_io().is_none());
         assert!(matches!(
-            w.store.stat(objstore::CollId::Meta, &common::counter()),
+            w.store.stat(objstore::CollId::Meta, &crate::common::counter()),
             Err(StoreError::Device(_))
         ));
         assert!(matches!(w.store.queue(Transaction::new(), CommitToken(0)), Err(StoreError::Device(_))));
@@ -146,9 +146,9 @@ fn units_that_a_checkpoint_or_the_journal_can_reach_are_not_reused() {
             let off = dice.below(60) * 4096;
             let (off, len) =
                 if i % 3 == 0 { (off + dice.below(4000), 50) } else { (off, 65_536 + 4096 * dice.below(30)) };
-            let data = common::noise(&mut dice, len);
-            let oid = common::object(dice.below(2));
-            let t = Transaction::from(vec![TxnOp::Write { coll: common::pg(0), oid, off, data }]);
+            let data = crate::common::noise(&mut dice, len);
+            let oid = crate::common::object(dice.below(2));
+            let t = Transaction::from(vec![TxnOp::Write { coll: crate::common::pg(0), oid, off, data }]);
             match w.queue(t) {
                 Ok(()) | Err(StoreError::Full) => {}
                 Err(e) => panic!("{e}"),

@@ -1,10 +1,8 @@
 //! A larger index: three levels, splits, joins, whole subtrees removed; compared with the model and counted
 //! at each mount.
 
-mod common;
-
+use crate::common::{World, noise, object, pg, small_config};
 use bytes::Bytes;
-use common::{World, noise, object, pg, small_config};
 use dice::Dice;
 use objstore::{ObjectStore, Transaction, TxnOp};
 

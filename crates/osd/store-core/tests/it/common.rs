@@ -1,6 +1,5 @@
 //! A plain model of an object store, random transactions, and a world that runs a store on a [`SimDevice`]
 //! step by step.
-#![allow(dead_code)]
 
 use bytes::Bytes;
 use dice::Dice;

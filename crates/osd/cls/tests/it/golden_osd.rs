@@ -1,9 +1,7 @@
 //! The calls of golden.rs once more, through the op interpreter (`osd-ops`) and its object context: return
 //! codes, and outputs where they have neither the caller's address nor random bytes in them.
 
-mod common;
-
-use common::{Limits, unhex};
+use crate::common::{Limits, unhex};
 use messages::{OpCode, OsdOp};
 use osd_ops::testing::Harness;
 use types::{EntityName, Utime};
@@ -22,7 +20,7 @@ fn the_op_interpreter_answers_class_calls_as_stock() {
     let mut calls = 0;
     let mut limits = Limits::default();
     let mut unlike = std::collections::BTreeSet::new();
-    let recorded = [include_str!("golden/calls.txt"), include_str!("golden/calls_small.txt")];
+    let recorded = [include_str!("../golden/calls.txt"), include_str!("../golden/calls_small.txt")];
     for (n, line) in recorded.iter().flat_map(|text| text.lines().enumerate()) {
         let w: Vec<&str> = line.split(' ').collect();
         let prepared = |h: &mut Harness, o: &str, op: OsdOp| {
@@ -36,7 +34,9 @@ fn the_op_interpreter_answers_class_calls_as_stock() {
             ["remove", o] => prepared(&mut h, o, OsdOp::new(OpCode::DELETE)),
             ["write", o, data] => prepared(&mut h, o, OsdOp::write_full(unhex(data))),
             ["omap", o, k, v] => prepared(&mut h, o, set_omap(vec![(unhex(k), unhex(v))])),
-            ["omaps", o, prefix, n, v] => prepared(&mut h, o, set_omap(common::many_pairs(prefix, n, v))),
+            ["omaps", o, prefix, n, v] => {
+                prepared(&mut h, o, set_omap(crate::common::many_pairs(prefix, n, v)))
+            }
             ["xattr", o, k, v] => {
                 prepared(&mut h, o, OsdOp::xattr_op(OpCode::SETXATTR, &unhex(k), &unhex(v), (0, 0)))
             }

@@ -1,10 +1,8 @@
 //! Small disks that fill up: data that fits is taken, deletion always works, and no crash leaves a store that
 //! cannot go on.
 
-mod common;
-
+use crate::common::{World, noise, object, pg, small_config};
 use bytes::Bytes;
-use common::{World, noise, object, pg, small_config};
 use dice::Dice;
 use objstore::{ObjectStore, StoreError, Transaction, TxnOp};
 
@@ -37,7 +35,7 @@ fn step(w: &mut World, dice: &mut Dice) {
 
 #[test]
 fn data_that_fits_is_taken_deletion_always_is_and_every_mount_goes_on() {
-    for seed in common::seeds(0..8) {
+    for seed in crate::common::seeds(0..8) {
         let mut dice = Dice::new(seed * 31 + 5);
         let size = [12, 20, 32, 48][seed as usize % 4] * MIB;
         let mut w = World::new(size, 2 * MIB, small_config()).at_level_of(seed + seed / 4, &mut dice);

@@ -1,9 +1,7 @@
 //! What format level 2 and reads in flight bring: each with a power loss where it matters.
 
-mod common;
-
+use crate::common::{World, noise, object, pg, random_txn, seeds, small_config};
 use bytes::Bytes;
-use common::{World, noise, object, pg, random_txn, seeds, small_config};
 use dice::Dice;
 use levels::StorageLevel;
 use objstore::{CollId, CommitToken, Fetch, ObjectStore, StoreError, Transaction, TxnOp};
@@ -82,7 +80,7 @@ fn prepared_transactions_reads_and_checkpoints_never_wait_for_the_device() {
             txn.ops.truncate(1);
             txn.ops.retain(|op| !matches!(op, TxnOp::CloneRange { .. } | TxnOp::RemoveColl { .. }));
             let (mut fetch, mut whole) = (Fetch::new(pg(0)), txn.clone());
-            whole.push(common::counter_op(0));
+            whole.push(crate::common::counter_op(0));
             missed += w.fetch(&mut fetch, &mut dice, |s| s.prepare(&whole)).1 - 1;
             w.queue(txn).unwrap();
             let oid = object(dice.below(9));
@@ -317,7 +315,7 @@ fn a_repair_cuts_a_damaged_journal_and_its_rest_never_comes_back() {
     w.dev.flip_bit(Dev::Journal, journal.windows(8).position(|b| b == b"record 2").unwrap() as u64);
     assert!(matches!(faults(&w.dev)[..], [Fault::Journal(_)]));
     w.store = Store::open_to_repair(Box::new(w.dev.clone()), StoreConfig::default()).unwrap();
-    w.durable = common::counted(&w.store);
+    w.durable = crate::common::counted(&w.store);
     w.models.truncate(w.durable as usize + 1);
     assert_eq!(w.now().0[&pg(0)].len(), 2);
     for n in 10..20 {
@@ -325,7 +323,7 @@ fn a_repair_cuts_a_damaged_journal_and_its_rest_never_comes_back() {
         while w.step(&mut dice) {
             // A repair that the power cuts short can be repeated.
             let again = Store::open_to_repair(Box::new(w.dev.crashed(&mut dice)), StoreConfig::default());
-            assert!(common::counted(&again.unwrap()) >= w.durable);
+            assert!(crate::common::counted(&again.unwrap()) >= w.durable);
         }
         w.check_crash(&mut dice);
     }

@@ -1,11 +1,9 @@
 //! Replays what a stock 16.2.15 cluster answered (golden/record.py) and compares return codes, outputs and
 //! stored bytes.
 
-mod common;
-
+use crate::common::{Limits, crc32, plain_hex, unhex};
 use bytes::Bytes;
 use cls::mem::{Content, MemObject};
-use common::{Limits, crc32, plain_hex, unhex};
 use std::collections::BTreeMap;
 use types::{EntityAddr, EntityName, Utime};
 
@@ -83,7 +81,7 @@ impl Replay {
             }
             ["omaps", o, prefix, n, v] => {
                 let c = self.object(o).content.get_or_insert_default();
-                c.omap.extend(common::many_pairs(prefix, n, v));
+                c.omap.extend(crate::common::many_pairs(prefix, n, v));
             }
             ["xattr", o, k, v] => {
                 self.object(o).content.get_or_insert_default().xattrs.insert(unhex(k), unhex(v));
@@ -131,8 +129,8 @@ fn stock_answers_and_stores_the_same() {
     if !path.is_empty() {
         return replay(&std::fs::read_to_string(path).expect("CLS_GOLDEN"));
     }
-    replay(include_str!("golden/calls.txt"));
-    replay(include_str!("golden/calls_small.txt"));
+    replay(include_str!("../golden/calls.txt"));
+    replay(include_str!("../golden/calls_small.txt"));
 }
 
 fn replay(text: &str) {

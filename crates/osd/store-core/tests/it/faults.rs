@@ -1,9 +1,7 @@
 //! Full stores, bad units, damaged journals and indexes, and decoders under random bytes.
 
-mod common;
-
+use crate::common::{World, noise, object, pg, small_config};
 use bytes::Bytes;
-use common::{World, noise, object, pg, small_config};
 use dice::Dice;
 use objstore::{CollId, ObjectStore, StoreError, Transaction, TxnOp};
 use store_core::{Dev, JournalError, OpenError, ReadDevice, Store, StoreConfig, fuzz};
@@ -111,9 +109,9 @@ fn a_broken_last_record_ends_the_journal_and_one_before_it_is_an_error() {
     let mut dice = Dice::new(4);
     let (w, at) = with_records(6, &mut dice);
     let open = |w: &World| Store::open(Box::new(w.dev.clone()), StoreConfig::default());
-    assert_eq!(common::counted(&open(&w).unwrap()), 7);
+    assert_eq!(crate::common::counted(&open(&w).unwrap()), 7);
     w.dev.flip_bit(Dev::Journal, at[5] + 4096 + 7);
-    assert_eq!(common::counted(&open(&w).unwrap()), 6);
+    assert_eq!(crate::common::counted(&open(&w).unwrap()), 6);
     let (w, at) = with_records(6, &mut dice);
     w.dev.flip_bit(Dev::Journal, at[3] + 4096 + 7);
     assert!(matches!(open(&w), Err(OpenError::Journal(JournalError::Lost { seq: 5, later: 6, .. }))));
@@ -128,7 +126,7 @@ fn a_damaged_index_is_an_error_at_mount_or_at_use_never_wrong_data() {
     let mut dice = Dice::new(8);
     let mut w = World::new(16 << 20, 1 << 20, small_config());
     for _ in 0..80 {
-        let t = common::random_txn(&mut dice, w.now());
+        let t = crate::common::random_txn(&mut dice, w.now());
         let _ = w.queue(t);
         w.settle(&mut dice);
     }
@@ -195,7 +193,7 @@ fn growth_of_the_osds_own_metadata_is_taken_when_data_is_refused() {
             Err(e) => panic!("{e}"),
         }
     }
-    let oid = common::counter();
+    let oid = crate::common::counter();
     let data = noise(&mut dice, 5000);
     w.queue(Transaction::from(vec![TxnOp::Write { coll: CollId::Meta, oid, off: 0, data }])).unwrap();
     w.settle(&mut dice);
@@ -208,7 +206,7 @@ fn decoders_take_any_bytes() {
     // Seeds: what is on a real device, then cut and with bytes changed.
     let mut w = World::new(16 << 20, 1 << 20, small_config());
     for _ in 0..60 {
-        let t = common::random_txn(&mut dice, w.now());
+        let t = crate::common::random_txn(&mut dice, w.now());
         let _ = w.queue(t);
         w.settle(&mut dice);
     }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 #[test]
 fn methods_are_stocks() {
-    let mut stock: BTreeMap<&str, u32> = include_str!("golden/methods.txt")
+    let mut stock: BTreeMap<&str, u32> = include_str!("../golden/methods.txt")
         .lines()
         .filter(|l| !l.starts_with('#'))
         .map(|l| l.split_once(' ').expect("name and flags"))

@@ -3,8 +3,6 @@
 //! `golden/linux_v1_*.c2s` are what it sent to a monitor while it mapped an image, to one while it mounted a
 //! file system, and its first requests to an OSD.
 
-mod common;
-
 use bytes::{Bytes, BytesMut};
 use messages::{MAuth, MMonGetVersion, MMonSubscribe, MOsdOp, MStatfs, Message, kinds};
 use msgr::auth::{AuthedPeer, METHOD_CEPHX, MODE_CRC, ServerAuth, ServerStep, SessionKeys};
@@ -13,7 +11,7 @@ use std::net::SocketAddr;
 use types::{EntityName, EntityType, Epoch, Utime};
 
 const NOW: Utime = Utime::from_secs(1_000_000);
-const TO_OSD: &[u8] = include_bytes!("golden/linux_v1_osd.c2s");
+const TO_OSD: &[u8] = include_bytes!("../golden/linux_v1_osd.c2s");
 /// Where the features stand in a client's stream: behind its banner and its address.
 const FEATURES_AT: usize = 9 + 136;
 
@@ -53,7 +51,7 @@ struct Server {
 
 /// A daemon that has read `stream`, byte by byte.
 fn serve(name: EntityName, stream: &[u8]) -> Server {
-    let mut endpoint = Endpoint::new(common::config(name), Box::new(|| 5));
+    let mut endpoint = Endpoint::new(crate::common::config(name), Box::new(|| 5));
     let transport = endpoint.accept(NOW, true, SocketAddr::from(([192, 0, 2, 2], 50000)));
     let (mut session, mut received, mut buf) = (None, Vec::new(), BytesMut::new());
     for byte in stream {
@@ -99,9 +97,9 @@ fn read_by_monitor(stream: &[u8]) -> Vec<String> {
 
 #[test]
 fn a_monitor_reads_the_kernels_login_and_requests() {
-    let rbd = read_by_monitor(include_bytes!("golden/linux_v1_rbd_mon.c2s"));
+    let rbd = read_by_monitor(include_bytes!("../golden/linux_v1_rbd_mon.c2s"));
     assert_eq!(rbd, ["auth 0", "auth 2", "monmap osdmap", "monmap osdmap", "version osdmap"]);
-    let cephfs = read_by_monitor(include_bytes!("golden/linux_v1_cephfs_mon.c2s"));
+    let cephfs = read_by_monitor(include_bytes!("../golden/linux_v1_cephfs_mon.c2s"));
     assert_eq!(cephfs, ["auth 0", "auth 2", "mdsmap monmap osdmap", "statfs true"]);
 }
 
@@ -113,7 +111,7 @@ fn an_osd_takes_the_kernels_features_and_names_itself_in_replies() {
     assert_eq!(requests.len(), 4);
     assert!(requests.iter().all(|request| request.oid.starts_with(b"rbd_")), "{requests:?}");
 
-    server.endpoint.send(NOW, server.session.unwrap(), common::msg(1));
+    server.endpoint.send(NOW, server.session.unwrap(), crate::common::msg(1));
     let reply = server.endpoint.out(server.transport).unwrap().take_all();
     // Behind the tag, two numbers, type, priority, version, three lengths and the data's offset.
     let sender = Bytes::copy_from_slice(&reply[1 + 16 + 6 + 12 + 2..][..9]);
@@ -160,7 +158,7 @@ fn connect_to_mds(endpoint: &mut Endpoint, connect_seq: u32) -> (TransportId, Ve
 #[test]
 fn a_session_with_an_mds_outlives_its_socket() {
     const REPLY_LEN: usize = 26;
-    let config = common::config(EntityName::new(EntityType::MDS, 0));
+    let config = crate::common::config(EntityName::new(EntityType::MDS, 0));
     let config =
         EndpointConfig { default_policy: Policy::stateful_server(), require_authorizer: false, ..config };
     let mut endpoint = Endpoint::new(config, Box::new(|| 5));
@@ -170,7 +168,7 @@ fn a_session_with_an_mds_outlives_its_socket() {
     let (first, reply) = connect_to_mds(&mut endpoint, 0);
     assert_eq!((reply[0], reply[REPLY_LEN - 1]), (13, 0), "ready, and not lossy");
     let Some(Event::Accepted(session)) = endpoint.poll_event() else { panic!("no session") };
-    (1..=2).for_each(|tid| assert!(endpoint.send(NOW, session, common::msg(tid))));
+    (1..=2).for_each(|tid| assert!(endpoint.send(NOW, session, crate::common::msg(tid))));
     let ack_of_first = [&0u64.to_le_bytes()[..], &[8], &1u64.to_le_bytes()].concat();
     endpoint.received(NOW, first, &mut ack_of_first[..].into());
     endpoint.lost(NOW, first);

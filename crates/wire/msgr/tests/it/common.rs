@@ -1,5 +1,4 @@
 //! `Pair`: two endpoints, a virtual clock, and links that can be cut at any byte.
-#![allow(dead_code, missing_docs)]
 
 use bytes::{Bytes, BytesMut};
 use messages::{Message, MsgHeader};

@@ -1,7 +1,6 @@
 //! The fuzz targets over recorded handshakes: cut, changed and extended, from a fixed seed; and over noise.
 
-mod common;
-use common::*;
+use crate::common::*;
 use dice::Dice;
 use msgr::fuzz;
 use std::time::Duration;

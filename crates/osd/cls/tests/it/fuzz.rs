@@ -1,7 +1,5 @@
 //! Hostile input for every method, made from a fixed seed and from recorded calls.
 
-mod common;
-
 use bytes::Bytes;
 use cls::mem::{Content, MemObject};
 use dice::Dice;
@@ -30,11 +28,11 @@ fn random_calls_on_random_objects_only_answer() {
 fn recorded_calls_with_changed_or_cut_input_only_answer() {
     let mut rng = Dice::new(2);
     let mut objects = std::collections::BTreeMap::<&str, MemObject>::new();
-    let recorded = [include_str!("golden/calls.txt"), include_str!("golden/calls_small.txt")];
+    let recorded = [include_str!("../golden/calls.txt"), include_str!("../golden/calls_small.txt")];
     for line in recorded.iter().flat_map(|text| text.lines()) {
         let w: Vec<&str> = line.split(' ').collect();
         let ["call", o, class, method, input, ..] = w[..] else { continue };
-        let input = common::unhex(input);
+        let input = crate::common::unhex(input);
         if input.len() > 1000 {
             continue;
         }

@@ -1,0 +1,9 @@
+//! The store on devices in memory. One program, since each compiles the store again with optimization.
+
+mod common;
+mod crash;
+mod faults;
+mod index;
+mod large_disks;
+mod pacing;
+mod room;
