@@ -1,7 +1,7 @@
 //! `cargo xtask fuzz`: the fuzz targets of `fuzz/`, each in a process of its own so that an abort is a
 //! finding as well.
 //!
-//! `--short` is CI's form: a fixed seed, two seconds a target. The long form is `cargo xtask fuzz all 600`;
+//! `--short` is CI's form: a fixed seed, one second a target. The long form is `cargo xtask fuzz all 600`;
 //! without a seed it takes one from the clock and prints it.
 
 use crate::build::Profile;
@@ -13,7 +13,7 @@ use std::process::{Command, Stdio};
 use std::sync::Mutex;
 use std::time::{Duration, SystemTime};
 
-const SHORT_SECONDS: u64 = 2;
+const SHORT_SECONDS: u64 = 1;
 const USAGE: &str = "usage: cargo xtask fuzz [TARGET|all] [SECONDS] [--seed N] [--jobs N] | TARGET --replay FILE | --short | --list";
 
 /// Runs one target; answers what it printed and whether all was well.

@@ -325,10 +325,9 @@ fn short() -> anyhow::Result<Vec<Job>> {
         seeds("sim", "osd", "testing/sim", "xtask sim --seeds 20 --threads 1", 20).built(),
         seeds("sim-fs", "fs", "testing/fs-sim", "xtask sim --fs --seeds 15", 6).built(),
         Job::new("fuzz", "testing", "xtask fuzz --short --jobs 2", 45, 1.0).of_crates("fuzz").built(),
-        scale("scale", "mon", "xtask scale --osds 50 --pgs 1500 --seconds 3", 40, 0.5),
         torture("torture", "osd", "xtask torture --short", 55, 1.0).built(),
         torture("torture-cloud", "cloud host", "xtask torture --cloud --short", 50, 0.7).built(),
-        Job::new("deploy", "tools", "xtask deploy --short power cloud", 165, 0.6)
+        Job::new("deploy", "tools", "xtask deploy --short cloud", 90, 0.6)
             .running(PROGRAM)
             .reading("tests/deploy/run.py")
             .built()
@@ -339,7 +338,9 @@ fn short() -> anyhow::Result<Vec<Job>> {
             if util::root().join(folder).is_dir() { folder.to_owned() } else { format!("crates/{folder}") };
         let job =
             Job::new(&format!("unit/{folder}"), folder, &format!("xtask test {folder}"), seconds, cores);
-        jobs.push(job.of_crates(&path).after(&["packages", "build-tests"]).env("PG_SEEDS", "20"));
+        let job = job.of_crates(&path).after(&["packages", "build-tests"]);
+        // The long tier has more seeds of each.
+        jobs.push(job.env("PG_SEEDS", "20").env("QUORUM_SEEDS", "30").env("COUNTERS_SEEDS", "30"));
     }
     for row in SCRIPTS.iter().filter(|row| row.2 != Runs::Long) {
         jobs.extend(script(row, Tier::Short)?.into_iter().map(|job| job.built().args(&["--ci"])));
@@ -373,6 +374,7 @@ fn long() -> anyhow::Result<Vec<Job>> {
             .env("PROGRAM", &format!("{root}/target/install/bin/loligo")),
         torture("torture", "osd", "xtask torture", 180, 1.0).shipped(),
         torture("torture-cloud", "cloud host", "xtask torture --cloud", 245, 0.5).shipped(),
+        scale("scale", "mon", "xtask scale --osds 50 --pgs 1500 --seconds 3", 40, 0.5),
         scale("scale-cloud", "cloud host", "xtask scale --cloud --hosts 200 --servers 1000", 55, 1.0),
         Job::new("guest", "cloud", "xtask guest", 20, 1.0).running("").shipped().with_guests(),
         Job::new("fuzz", "testing", "xtask fuzz all 5 --jobs 2", 100, 1.7).of_crates("fuzz").built(),
@@ -385,6 +387,8 @@ fn long() -> anyhow::Result<Vec<Job>> {
         seeds("sim-fs", "fs", "testing/fs-sim", "xtask sim --fs", 400).built(),
         tests("sim-fs-planted", "fs", "testing/fs-sim", "xtask test fs-sim -- --ignored", 20),
         seeds("sim-quorum", "consensus", "consensus/quorum", "xtask sim --quorum", 100),
+        tests("sim-counters", "consensus", "consensus/counters", "xtask test counters", 100)
+            .env("COUNTERS_SEEDS", "300"),
         tests("sim-cloud", "host", "host/agent-core", "xtask sim --cloud --seeds 100", 400),
         tests("rbd-migration", "client", "client/rbd-core", "xtask test rbd-core -- migration::", 100)
             .env("MIGRATION_SEEDS", "8"),
