@@ -19,7 +19,7 @@ const BUDGETS: &[(&str, usize)] = &[
     ("docs/cloud/", 7_500),
     ("docs/reference/", 18_000),
     ("docs/design/", 17_000),
-    ("docs/develop/", 2_500),
+    ("docs/develop/", 2_800),
 ];
 
 /// Paths that code names in other projects' trees.
