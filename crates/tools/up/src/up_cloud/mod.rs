@@ -18,7 +18,7 @@ pub use settings::{CloudArgs, Settings};
 use crate::layout::Layout;
 use crate::monitors;
 use crate::process::{self, PATIENCE};
-use anyhow::{Context, ensure};
+use anyhow::{Context, anyhow, ensure};
 use deploy::api::Api;
 use deploy::initial::{self, FirstNetworks};
 use runtime::say;
@@ -130,6 +130,18 @@ async fn start_agents(layout: &Layout, progress: &Progress, settings: &Settings)
 
 /// Makes the cloud, or starts the parts of it that do not run. Its Ceph cluster is up.
 pub async fn up(layout: &Layout, progress: &Progress, settings: &mut Settings) -> anyhow::Result<()> {
+    start(layout, progress, settings).await.map_err(|e| match e.is::<packages::DownloadFailed>() {
+        true => anyhow!(
+            "{e:#}\nThe first `up --cloud` needs Debian's mirror, for its packages and for the image `tiny`. The \
+             cloud is not ready yet, but some daemons run. When `apt-get update` works, the same `up` finishes \
+             it. To stop them: loligo down --dir {}",
+            crate::shell::word(&layout.dir)
+        ),
+        false => e,
+    })
+}
+
+async fn start(layout: &Layout, progress: &Progress, settings: &mut Settings) -> anyhow::Result<()> {
     if !pools::conf(layout).exists() {
         let cluster = settings.ceph_conf.clone().unwrap_or_else(|| layout.conf());
         // The login comes first: a wrong `--ceph-conf` must not become the folder's choice.

@@ -4,6 +4,7 @@ use super::tools::{run, run_line};
 use crate::layout::Layout;
 use anyhow::Context;
 use runtime::say;
+use std::fmt;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -21,6 +22,16 @@ pub const FIRST_START: &[&str] = &[
     "kmod",
     "dropbear-bin",
 ];
+
+/// The context of an error of apt: a package was not downloaded.
+#[derive(Debug)]
+pub struct DownloadFailed(String);
+
+impl fmt::Display for DownloadFailed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "cannot download {} from Debian's mirror", self.0)
+    }
+}
 
 fn apt_get(action: &str) -> Command {
     let mut c = Command::new("apt-get");
@@ -42,9 +53,11 @@ pub fn ensure(packages: &[&str]) -> anyhow::Result<()> {
     let missing: Vec<&str> = packages.iter().copied().filter(|p| !is_there(p)).collect();
     if !missing.is_empty() {
         say::aside(&format!("installing by apt-get: {}", missing.join(" ")));
-        let install =
-            || run(apt_get("install").args(["--no-install-recommends", "--no-remove"]).args(&missing));
-        with_lists(install).with_context(|| format!("cannot install {}", missing.join(" ")))?;
+        let install = |flag: Option<&str>| {
+            run(apt_get("install").args(["--no-install-recommends", "--no-remove"]).args(flag).args(&missing))
+        };
+        with_lists(|| install(Some("--download-only"))).with_context(|| DownloadFailed(missing.join(" ")))?;
+        install(None).with_context(|| format!("cannot install {}", missing.join(" ")))?;
     }
     Ok(())
 }
@@ -55,7 +68,8 @@ pub fn unpack(name: impl Fn() -> anyhow::Result<String>, to: &Path) -> anyhow::R
     let work = runtime::secret::unfinished(to);
     let _ = fs::remove_dir_all(&work);
     fs::create_dir_all(&work)?;
-    with_lists(|| run(apt_get("download").arg(name()?).current_dir(&work)))?;
+    with_lists(|| run(apt_get("download").arg(name()?).current_dir(&work)))
+        .with_context(|| DownloadFailed(name().unwrap_or_else(|_| "a package".to_owned())))?;
     let deb = fs::read_dir(&work)?.next().context("apt-get has fetched no package")??.path();
     run(Command::new("dpkg-deb").arg("--extract").arg(&deb).arg(&work))?;
     fs::remove_file(deb)?;
