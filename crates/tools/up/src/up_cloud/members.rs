@@ -3,9 +3,10 @@
 use super::settings::{MemberAddresses, Settings};
 use super::{command, tools, wait};
 use crate::layout::Layout;
-use crate::process;
-use anyhow::{Context, ensure};
+use crate::{process, shell};
+use anyhow::{Context, bail, ensure};
 use runtime::say::Progress;
+use serde::Deserialize;
 use std::ffi::OsStr;
 use std::fs;
 use std::net::SocketAddr;
@@ -34,6 +35,71 @@ fn operate(layout: &Layout, n: usize, words: &[&OsStr]) -> anyhow::Result<()> {
 
 fn has_joined(layout: &Layout, n: usize) -> bool {
     n == 0 || layout.home(&daemon(n)).join("store.db/kv.redb").exists()
+}
+
+/// The members that one of them last knew, from its `member.json`.
+#[derive(Deserialize, Default)]
+struct MemberList {
+    members: Vec<ListedMember>,
+}
+
+#[derive(Deserialize)]
+struct ListedMember {
+    name: String,
+    /// The identity of its store, once it has joined.
+    node: Option<u64>,
+}
+
+impl MemberList {
+    /// A new or restored cloud has no such file.
+    fn load(layout: &Layout, n: usize) -> anyhow::Result<MemberList> {
+        let path = layout.home(&daemon(n)).join("member.json");
+        let named = || format!("cannot read {}", path.display());
+        match fs::read_to_string(&path) {
+            Err(e) if e.kind() == std::io::ErrorKind::NotFound => Ok(MemberList::default()),
+            text => serde_json::from_str(text.with_context(named)?.trim_start_matches('\u{feff}'))
+                .with_context(named),
+        }
+    }
+
+    fn get(&self, n: usize) -> Option<&ListedMember> {
+        self.members.iter().find(|member| member.name == name(n))
+    }
+}
+
+/// The members with a store that the first one does not list, as after a restore, a recovery or a removal.
+fn former_members(layout: &Layout, count: usize) -> anyhow::Result<Vec<usize>> {
+    let (first, mut former) = (MemberList::load(layout, 0)?, Vec::new());
+    for n in (1..count).filter(|n| has_joined(layout, *n)) {
+        let own = MemberList::load(layout, n)?;
+        let stores = first.get(n).and_then(|listed| listed.node).zip(own.get(n).and_then(|own| own.node));
+        if first.get(n).is_none() || stores.is_some_and(|(listed, own)| listed != own) {
+            former.push(n);
+        } else if own.get(0).is_none() {
+            let [survivor, first] = [n, 0].map(|n| shell::word(layout.home(&daemon(n))));
+            bail!(
+                "{survivor} has gone on without the first member, which `up` needs. Run it by `loligo cloud`, \
+                 back it up, and restore that in place of {first}"
+            );
+        }
+    }
+    Ok(former)
+}
+
+/// Stops former members, and refuses to go on beside their folders: together they could form a second cloud.
+fn refuse_former_members(layout: &Layout, count: usize) -> anyhow::Result<()> {
+    let former = former_members(layout, count)?;
+    for n in &former {
+        process::stop(layout, &daemon(*n));
+    }
+    let folders: Vec<String> = former.iter().map(|n| shell::word(layout.home(&daemon(*n)))).collect();
+    ensure!(
+        folders.is_empty(),
+        "the cloud no longer lists some members, whose folders are still there. Delete them, and run `up` \
+         again, which adds new members:\n  rm -r {}",
+        folders.join(" ")
+    );
+    Ok(())
 }
 
 async fn start(layout: &Layout, progress: &Progress, settings: &Settings, n: usize) -> anyhow::Result<()> {
@@ -73,6 +139,7 @@ fn add(layout: &Layout, members: &[MemberAddresses], n: usize) -> anyhow::Result
 
 /// Starts the members that do not run, and lets new ones join.
 pub async fn up(layout: &Layout, progress: &Progress, settings: &mut Settings) -> anyhow::Result<()> {
+    refuse_former_members(layout, settings.member_count())?;
     for n in (0..settings.member_count()).filter(|n| has_joined(layout, *n)) {
         start(layout, progress, settings, n).await?;
     }
@@ -102,4 +169,44 @@ pub async fn up(layout: &Layout, progress: &Progress, settings: &mut Settings) -
         progress.step(&format!("{} members serve at {}", settings.members.len(), settings.listen));
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn only_members_that_the_first_one_lists_may_start() {
+        let dir = tempfile::tempdir().unwrap();
+        let layout = Layout::create(dir.path()).unwrap();
+        let lists = |n: usize, members: &[(&str, Option<u64>)]| {
+            let home = layout.home(&daemon(n));
+            fs::create_dir_all(home.join("store.db")).unwrap();
+            fs::write(home.join("store.db/kv.redb"), "").unwrap();
+            let members: Vec<_> =
+                members.iter().map(|(name, node)| json!({"name": name, "node": node})).collect();
+            fs::write(home.join("member.json"), json!({"members": members}).to_string()).unwrap();
+        };
+        let all = [("a", Some(1)), ("b", Some(2)), ("c", Some(3))];
+        lists(0, &all);
+        lists(1, &all);
+        lists(2, &[("a", Some(1)), ("b", Some(2)), ("c", None)]);
+        assert!(former_members(&layout, 4).unwrap().is_empty(), "c joins, and d has no folder yet");
+
+        lists(0, &[("a", Some(1)), ("b", Some(9)), ("c", Some(3))]);
+        assert_eq!(former_members(&layout, 3).unwrap(), [1], "another store has b's name");
+        lists(0, &all[..1]);
+        assert_eq!(former_members(&layout, 3).unwrap(), [1, 2], "recovered");
+        fs::remove_file(layout.home("cloud").join("member.json")).unwrap();
+        let refusal = refuse_former_members(&layout, 3).unwrap_err().to_string();
+        assert!(
+            refusal.ends_with(&format!("rm -r {0}/cloud.b {0}/cloud.c", layout.dir.display())),
+            "{refusal}"
+        );
+
+        lists(0, &all);
+        lists(1, &all[1..2]);
+        assert!(former_members(&layout, 3).unwrap_err().to_string().contains("cloud.b has gone on without"));
+    }
 }
