@@ -1,6 +1,8 @@
 //! The cloud's format level: its status, and finalizing an upgrade. The paths are loligo's own. They lie
 //! beside those of the agents, whose levels they go by.
 
+use cloud_state::members::Incarnation;
+use cloud_state::table::Row;
 use cloud_state::{Ctx, Reply, State};
 use http_core::{Answer, Fault};
 use levels::Status;
@@ -24,5 +26,8 @@ pub fn show(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 pub fn finalize(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let level = status(ctx, state).finalize().map_err(|lagging| Fault::conflict(lagging.to_string()))?;
     state.raise_level(level);
+    if level >= Incarnation::SINCE && state.members.incarnation().is_none() {
+        state.members.incarnation.put(Incarnation::first(ctx.random()));
+    }
     show(ctx, state)
 }

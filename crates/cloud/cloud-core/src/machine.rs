@@ -241,6 +241,7 @@ impl Cloud {
         if let Some(tls) = tls {
             state.compute.tls.put(tls);
         }
+        state.members.incarnation.put(members::Incarnation::first(mac(&first.dice, &[b"incarnation"])));
         identity::begin(&mut state.identity, first, service::SERVICES);
         volume::begin(&mut state.volume, first.now.into(), &first.dice);
         let mut batch = Batch::default();

@@ -4,6 +4,7 @@
 
 use crate::table::{Row, tables};
 use core::net::SocketAddr;
+pub use host_state::incarnation::Incarnation;
 use levels::{CloudLevel, Level};
 use serde::{Deserialize, Serialize};
 use std::cell::RefCell;
@@ -115,6 +116,14 @@ impl Row for JobClient {
     }
 }
 
+impl Row for Incarnation {
+    const PREFIX: &'static str = "members/incarnation/";
+    const SINCE: CloudLevel = CloudLevel::V3;
+    fn key(&self) -> String {
+        "current".to_owned()
+    }
+}
+
 tables! {
     /// The records of the cloud's members.
     Tables {
@@ -126,6 +135,8 @@ tables! {
         shared: SharedAddress,
         /// By address.
         job_clients: JobClient,
+        /// One, from format level 3 on.
+        incarnation: Incarnation,
     }
 }
 
@@ -133,6 +144,10 @@ impl Tables {
     /// The address at which the leader listens besides its own.
     pub fn shared_address(&self) -> Option<SocketAddr> {
         self.shared.iter().next().map(|shared| shared.address)
+    }
+    /// Which life of the cloud this is.
+    pub fn incarnation(&self) -> Option<&Incarnation> {
+        self.incarnation.iter().next()
     }
     /// True for the store of a former member.
     pub fn is_retired(&self, node: u64) -> bool {

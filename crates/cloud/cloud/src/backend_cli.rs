@@ -2,6 +2,7 @@
 
 use crate::admin::{Operation, call};
 use crate::backends::{Definitions, Summary, ini};
+use crate::folder::dir_parser;
 use anyhow::{Context, ensure};
 use clap::{Args, Subcommand};
 use cloud_core::storage::Owner;
@@ -16,8 +17,8 @@ pub enum BackendCommand {
         /// All that is known of each, as JSON
         #[arg(long)]
         json: bool,
-        /// The folder of a member on this machine
-        #[arg(long)]
+        /// The folder of a member on this machine, or of `loligo up`
+        #[arg(long, value_parser = dir_parser())]
         dir: PathBuf,
     },
     /// Add a backend, or replace its settings
@@ -26,8 +27,8 @@ pub enum BackendCommand {
     Remove {
         /// Its name
         name: String,
-        /// The folder of a member on this machine
-        #[arg(long)]
+        /// The folder of a member on this machine, or of `loligo up`
+        #[arg(long, value_parser = dir_parser())]
         dir: PathBuf,
     },
     /// Take the sections about storage of cinder.conf, glance-api.conf or nova.conf
@@ -40,14 +41,14 @@ pub enum BackendCommand {
         /// The file has all backends of `loligo deploy`
         #[arg(long, hide = true)]
         deployed: bool,
-        /// The folder of a member on this machine
-        #[arg(long, required_unless_present = "dry_run")]
+        /// The folder of a member on this machine, or of `loligo up`
+        #[arg(long, required_unless_present = "dry_run", value_parser = dir_parser())]
         dir: Option<PathBuf>,
     },
     /// Try each pool as its user, and name the rights that are missing
     Check {
-        /// The folder of a member on this machine
-        #[arg(long)]
+        /// The folder of a member on this machine, or of `loligo up`
+        #[arg(long, value_parser = dir_parser())]
         dir: PathBuf,
     },
 }
@@ -71,8 +72,8 @@ pub struct Add {
     /// One of Cinder's options, such as rbd_max_clone_depth=3; may be repeated
     #[arg(long, value_name = "KEY=VALUE")]
     set: Vec<String>,
-    /// The folder of a member on this machine
-    #[arg(long)]
+    /// The folder of a member on this machine, or of `loligo up`
+    #[arg(long, value_parser = dir_parser())]
     dir: PathBuf,
 }
 

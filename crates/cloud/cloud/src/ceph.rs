@@ -115,6 +115,10 @@ impl Ceph {
         self.silent.borrow().get(account).cloned().map_or(Ok(()), Err)
     }
 
+    /// False for a cloud without a `ceph.conf`.
+    pub fn has_own_cluster(&self) -> bool {
+        self.conf.is_some()
+    }
     /// A user's configuration for the cloud's own cluster.
     pub fn own_conf(&self, user: &str) -> Result<Conf, Fail> {
         let Some(path) = &self.conf else {
@@ -221,20 +225,6 @@ impl Ceph {
         }
         std::fs::write(&path, own).map_err(|e| Fail::later(format!("{}: {e}", path.display())))?;
         Ok(last)
-    }
-
-    /// Does work in the pool of images that any member may do. Jobs go through `fencing`.
-    pub async fn run_in_images<T, F>(
-        &self,
-        work: impl FnOnce(Pool<Local>) -> F + Send + 'static,
-    ) -> Result<T, Fail>
-    where
-        T: Send + 'static,
-        F: Future<Output = Result<T, Fail>> + 'static,
-    {
-        let images = self.storage(|storage| storage.images.pool.clone());
-        let client = self.client(&images.account).await?;
-        self.run_in([&client], [&images], |[images]| work(images)).await
     }
 
     /// The images of a pool, or the one with this name. A request waits for that, so it has a time limit.

@@ -3,6 +3,7 @@
 
 use crate::admin::{Operation, Status, call, default_peer};
 use crate::backend_cli::BackendCommand;
+use crate::first::random;
 use crate::folder::{self, CommonFiles, MemberFile};
 use crate::join_file::JoinFile;
 use crate::{backup, hosts};
@@ -29,8 +30,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Args)]
 struct Folder {
-    /// The folder of a member on this machine
-    #[arg(long)]
+    /// The folder of a member on this machine, or of `loligo up`
+    #[arg(long, value_parser = folder::dir_parser())]
     dir: PathBuf,
 }
 
@@ -76,7 +77,7 @@ enum Cli {
     Recover {
         #[command(flatten)]
         folder: Folder,
-        /// Also if another member answers, or has gone on without this one
+        /// Also if another member answers, or a cloud has gone on without this one
         #[arg(long)]
         force: bool,
     },
@@ -240,17 +241,31 @@ fn back_up(dir: &Path, file: &Path) -> anyhow::Result<()> {
     Ok(say::line(&format!("{} holds {keys} records and the cloud's secret", file.display()))?)
 }
 
+/// Says what becomes of the former members.
+fn say_fencing(is_fencing: bool) -> std::io::Result<()> {
+    say::line(if is_fencing {
+        "at its start, this cloud shuts all former members out of the storage and the hosts"
+    } else {
+        "below format level 3 nothing shuts the former members out: make sure that none of them runs again"
+    })
+}
+
 fn restore(dir: &Path, file: &Path) -> anyhow::Result<()> {
     let read = backup::load(file);
     let (files, mut keys) = read.with_context(|| format!("cannot restore {}", file.display()))?;
     let (found, newest) = (replica::level::of_state(&keys), Cloud::NEWEST_LEVEL);
     ensure!(found <= newest, "the backup has format level {found}, and this program reads up to {newest}");
     let before = members::forget_members(&files.secret()?, &mut keys);
+    let is_fencing = members::reincarnate(&files.secret()?, &mut keys, random()).is_some();
     files.make_folder(dir, None, &keys)?;
     say::line(&format!("{} records are restored. Start `loligo cloud --dir {}`", keys.len(), dir.display()))?;
     for member in before.members {
-        say::line(&format!("the former member {} at {} must not run any more", member.name, member.api))?;
+        say::line(&format!(
+            "the former member {} at {} must join anew, with an empty folder",
+            member.name, member.api
+        ))?;
     }
+    say_fencing(is_fencing)?;
     if let Some(address) = before.shared_address {
         say::line(&format!("to take the shared address again: loligo cloud address set {address}"))?;
     }
@@ -265,8 +280,9 @@ fn recover(dir: &Path, force: bool) -> anyhow::Result<()> {
     }
     let (file, secret) = (MemberFile::load(dir)?, CommonFiles::read(dir)?.secret()?);
     let db = store::open(dir, &file.name, folder::new_node(), Cloud::NEWEST_LEVEL)?;
-    let opened = store::read_all(&db)?;
+    let mut opened = store::read_all(&db)?;
     if !force {
+        folder::check_not_superseded(dir)?;
         ensure!(
             !opened.is_retired,
             "the cloud has gone on without this member, so its state is outdated (--force)"
@@ -278,9 +294,24 @@ fn recover(dir: &Path, force: bool) -> anyhow::Result<()> {
         }
     }
     let forced = quorum::force_members(&opened.loaded, &file.name, &BTreeSet::new(), System::random_u64())?;
-    let forced = forced.with_context(|| format!("{} is the only member already", file.name))?;
-    let nodes = forced.removed.keys().copied().chain([quorum::meta_id(&opened.loaded.meta)?]);
-    store::amend(&db, &members::retire(&secret, nodes.map(|node| node.0)), Some(&forced.meta))?;
-    let removed: Vec<String> = forced.removed.into_values().collect();
-    Ok(say::line(&format!("{} is the only member now; {} must join anew", file.name, removed.join(" and ")))?)
+    let incarnation = members::reincarnate(&secret, &mut opened.keys, random());
+    let is_fencing = incarnation.is_some();
+    // A lone member may take the storage back from a restored copy.
+    ensure!(forced.is_some() || force && is_fencing, "{} is the only member already", file.name);
+    let mut batch = incarnation.unwrap_or_default();
+    if let Some(forced) = &forced {
+        let nodes = forced.removed.keys().copied().chain([quorum::meta_id(&opened.loaded.meta)?]);
+        let nodes: Vec<u64> = nodes.map(|node| node.0).collect();
+        batch.changes.extend(members::retire(&secret, &opened.keys, &file.name, &nodes).changes);
+    }
+    store::amend(&db, &batch, forced.as_ref().map(|forced| &forced.meta))?;
+    folder::unmark_superseded(dir)?;
+    say::line(&format!("{} is the only member now", file.name))?;
+    if let Some(forced) = forced {
+        MemberFile { name: file.name.clone(), members: file.own().cloned().into_iter().collect() }
+            .save(dir)?;
+        let removed: Vec<String> = forced.removed.into_values().collect();
+        say::line(&format!("{} must join anew, with empty folders", removed.join(" and ")))?;
+    }
+    Ok(say_fencing(is_fencing)?)
 }

@@ -3,11 +3,14 @@
 //! A former leader may stand still, or be cut off, in the middle of a job. So a leader commits the address of
 //! a RADOS client before it runs a job by it, and blocklists the clients of all before it. A former leader
 //! cannot go on with a new client either: only the leader can commit one.
+//!
+//! That orders the leaders of one log. `ownership` does the same between a cloud and its restored copy.
 
 use crate::ceph::{Ceph, Client};
 use crate::disks::Fail;
+use crate::ownership::Ownership;
 use crate::requests::Requests;
-use cloud_core::members::{Command, JobClient};
+use cloud_core::members::Command;
 use cloud_core::storage::{Account, CephPool};
 use rados::Local;
 use rados_core::{Pool, Rados};
@@ -26,6 +29,7 @@ type Recorded = Mutex<Option<(u64, String)>>;
 /// The clients that may run jobs.
 pub struct Fencing {
     pub ceph: Rc<Ceph>,
+    ownership: Rc<Ownership>,
     requests: Rc<Requests>,
     recorded: RefCell<BTreeMap<Account, Rc<Recorded>>>,
 }
@@ -37,8 +41,8 @@ pub struct Leadership {
 }
 
 impl Fencing {
-    pub fn new(ceph: Rc<Ceph>, requests: Rc<Requests>) -> Rc<Fencing> {
-        Rc::new(Fencing { ceph, requests, recorded: RefCell::default() })
+    pub fn new(ownership: Rc<Ownership>, requests: Rc<Requests>) -> Rc<Fencing> {
+        Rc::new(Fencing { ceph: ownership.ceph.clone(), ownership, requests, recorded: RefCell::default() })
     }
 
     fn epoch(&self) -> Option<u64> {
@@ -53,10 +57,7 @@ impl Fencing {
 
     async fn fence(&self, account: &Account, client: &Client) -> Result<(), Fail> {
         let ask = async |command| self.requests.command(&command).await.map_err(|f| Fail::later(f.message));
-        let member = self.requests.ensemble.machine().view().own.name.clone();
-        let cluster = account.cluster.clone();
-        let own = JobClient { member, cluster, user: account.entity(), address: client.address.clone() };
-        let response = ask(Command::RecordJobClient(own)).await?;
+        let response = ask(Command::RecordJobClient(self.ownership.entry(account, client))).await?;
         for stale in response.stale_clients.iter().filter(|stale| client.predecessor.as_ref() != Some(stale))
         {
             let stale = stale.clone();
@@ -95,9 +96,9 @@ impl Leadership {
     }
 
     /// A user's client, once it is recorded and those of former leaders are shut out.
-    async fn client(&self, account: &Account) -> Result<Rc<Client>, Fail> {
+    pub async fn client(&self, account: &Account) -> Result<Rc<Client>, Fail> {
         self.ceph().check_silent(account)?;
-        let client = self.ceph().client(account).await?;
+        let client = self.fencing.ownership.client(account).await?;
         let recorded = self.fencing.recorded.borrow_mut().entry(account.clone()).or_default().clone();
         let mut recorded = recorded.lock().await;
         self.check()?;
@@ -110,7 +111,8 @@ impl Leadership {
         Ok(client)
     }
 
-    /// Does a job's work as a user.
+    /// Does a job's work as a user, such as changing the blocklist. The monitors take that from a blocklisted
+    /// client, too. So the storage must first confirm that this cloud is not superseded.
     pub async fn run_as<T, F>(
         &self,
         account: &Account,
@@ -120,6 +122,7 @@ impl Leadership {
         T: Send + 'static,
         F: Future<Output = Result<T, Fail>> + 'static,
     {
+        self.fencing.ownership.confirm().await?;
         self.client(account).await?.connection.run(work).await
     }
 

@@ -21,7 +21,7 @@ use std::time::Duration;
 
 const REGION: &str = "RegionOne";
 
-fn random() -> [u8; 32] {
+pub fn random() -> [u8; 32] {
     let mut bytes = [0; 32];
     System::random(&mut bytes);
     bytes

@@ -6,6 +6,7 @@ use crate::shell::Shell;
 use crate::transfers::Transfer;
 use cloud_core::image::{Content, Flow};
 use cloud_core::members::Command;
+use host_state::incarnation::INCARNATION_HEADER;
 use http::{Body, Reply, Source};
 use http_core::{Answer, Fault, Form, Request};
 use runtime::System;
@@ -37,10 +38,27 @@ fn with_members(shell: &Shell, request: &Request, answer: Answer) -> Answer {
     answer.with(host_state::MEMBERS_HEADER, addresses.join(","))
 }
 
+/// Tells an agent which incarnation answers, also while it looks for a member.
+async fn with_incarnation(shell: &Shell, request: &Request, answer: Answer) -> Answer {
+    let is_agents = request.path.starts_with("/compute/agents/");
+    if !is_agents && request.path != "/compute/" {
+        return answer;
+    }
+    // Only such a response can command an agent.
+    if is_agents && answer.status == 200 {
+        shell.ownership.checked().await;
+    }
+    match shell.ownership.incarnation() {
+        Some(incarnation) => answer.with(INCARNATION_HEADER, incarnation.to_string()),
+        None => answer,
+    }
+}
+
 /// Answers a request that may come with a file, or want one.
 pub async fn serve(shell: Rc<Shell>, request: Request, body: Option<Body>) -> Reply {
     let asked = Request { body: Default::default(), ..request.clone() };
-    let mut answer = with_members(&shell, &asked, shell.requests.ask(request).await);
+    let answer = with_members(&shell, &asked, shell.requests.ask(request).await);
+    let mut answer = with_incarnation(&shell, &asked, answer).await;
     match (Flow::take(&mut answer), body) {
         (Some(Flow::Store { image, format, stores_mismatch, ticket, project }), Some(body)) => {
             // (As a task: it has to end well although the client goes away.)
@@ -120,7 +138,7 @@ async fn report(shell: &Shell, ticket: &str) -> Infallible {
 /// The RBD id of what an earlier upload has left under the image's name. The ticket is checked afterwards: an
 /// upload that was given up must not take the file of a later one for a leftover.
 async fn leftover(shell: &Shell, image: String, ticket: &str) -> Result<Option<String>, Fault> {
-    let found = shell.ceph().run_in_images(|images| files::find(images, image)).await;
+    let found = shell.ownership.run_in_images(|images| files::find(images, image)).await;
     let found = found.map_err(|fail| not_stored(&fail))?;
     shell.requests.command(&Command::ReportUpload(ticket.to_owned())).await?;
     Ok(found)
@@ -155,11 +173,11 @@ async fn store(
         // (A cloud that stops says nothing, although the commit may be made.)
         does_stay.await.unwrap_or(true)
     };
-    let ceph = shell.ceph();
+    let ownership = shell.ownership.clone();
     let stored = spawn_local(async move {
-        let order = ceph.storage(|storage| storage.images.order);
+        let order = ownership.ceph.storage(|storage| storage.images.order);
         let work = move |images| files::store(images, image, order, leftover, length, pieces, committed);
-        ceph.run_in_images(work).await
+        ownership.run_in_images(work).await
     });
     let passed = pass(&mut body, claim, &Stop::default(), to).await;
     let filled = is_filled.await;
@@ -201,7 +219,7 @@ fn send(shell: Rc<Shell>, image: String, range: Range<u64>, mut transfer: Transf
             () = to.closed() => return,
         }
         let work = move |images| files::load(images, image, range, to);
-        if let Err(Fail { why, .. }) = shell.ceph().run_in_images(work).await {
+        if let Err(Fail { why, .. }) = shell.ownership.run_in_images(work).await {
             tracing::warn!("a download broke off: {why}");
         }
     });

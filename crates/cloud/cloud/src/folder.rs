@@ -1,9 +1,11 @@
 //! A member's folder besides its store: who the member is, and what a new folder is made of.
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, anyhow, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use clap::builder::{PathBufValueParser, TypedValueParser};
 use cloud_core::Cloud;
+use cloud_core::members::ownership::Superseded;
 use cloud_core::members::{Member, MemberId};
 use ensemble::store;
 use quorum::NodeId;
@@ -13,11 +15,53 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::fs;
 use std::io::ErrorKind;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 pub const SECRET: &str = "secret";
 pub const OPTIONS: &str = "cloud.conf";
 const MEMBER: &str = "member.json";
+/// Keeps a superseded member from starting, also while it cannot reach the storage. It holds the reason.
+const SUPERSEDED: &str = "superseded";
+
+/// The folder of a member: `dir` itself, or the first member's if `dir` is a folder of `loligo up`.
+pub fn member_folder(dir: PathBuf) -> PathBuf {
+    let is_of_up = dir.join("cloud.json").is_file() && !dir.join(SECRET).exists();
+    if is_of_up { dir.join("cloud") } else { dir }
+}
+
+/// Parses `--dir` into a [`member_folder`].
+pub fn dir_parser() -> impl TypedValueParser<Value = PathBuf> {
+    PathBufValueParser::new().map(member_folder)
+}
+
+fn superseded_error(dir: &Path, why: &str) -> anyhow::Error {
+    anyhow!(
+        "this member is superseded: {why}. Delete {}, and add the member to that cloud anew. To go on with \
+         this one instead, and shut that cloud out: loligo cloud recover --force",
+        dir.display()
+    )
+}
+
+/// Notes in the folder that its member must not serve again. Gives the error with which it stops.
+pub fn mark_superseded(dir: &Path, why: &Superseded) -> anyhow::Error {
+    if let Err(e) = write_secret(&dir.join(SUPERSEDED), &format!("{why}\n")) {
+        tracing::error!("{e:#}");
+    }
+    superseded_error(dir, &why.to_string())
+}
+
+/// Refuses a folder that [`mark_superseded`] has marked.
+pub fn check_not_superseded(dir: &Path) -> anyhow::Result<()> {
+    read_optional(&dir.join(SUPERSEDED))?.map_or(Ok(()), |why| Err(superseded_error(dir, why.trim())))
+}
+
+/// The folder's store is that of another incarnation now.
+pub fn unmark_superseded(dir: &Path) -> anyhow::Result<()> {
+    match fs::remove_file(dir.join(SUPERSEDED)) {
+        Err(e) if e.kind() == ErrorKind::NotFound => Ok(()),
+        removed => removed.with_context(|| format!("cannot remove {}", dir.join(SUPERSEDED).display())),
+    }
+}
 
 /// The text of a file; nothing if there is no such file.
 pub fn read_optional(path: &Path) -> anyhow::Result<Option<String>> {
@@ -102,6 +146,7 @@ impl CommonFiles {
             read_optional(&dir.join(SECRET))?.is_some_and(|old| parse_secret(&old) != Some(secret));
         ensure!(!is_other, "{} has the secret of another cloud: name another folder", dir.display());
         fs::create_dir_all(dir).with_context(|| format!("cannot create {}", dir.display()))?;
+        unmark_superseded(dir)?;
         match joins {
             Some(file) => file.save(dir)?,
             None if dir.join(MEMBER).exists() => fs::remove_file(dir.join(MEMBER))?,
@@ -112,5 +157,21 @@ impl CommonFiles {
             write_secret(&dir.join(OPTIONS), options)?;
         }
         store::create(dir, keys, new_node(), joins.is_none())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_folder_of_up_stands_for_that_of_its_first_member() {
+        let dir = tempfile::tempdir().unwrap();
+        let dir = dir.path();
+        assert_eq!(member_folder(dir.into()), dir);
+        fs::write(dir.join("cloud.json"), "{}").unwrap();
+        assert_eq!(member_folder(dir.into()), dir.join("cloud"));
+        fs::write(dir.join(SECRET), "").unwrap();
+        assert_eq!(member_folder(dir.into()), dir, "a member's own folder, with a file of that name");
     }
 }

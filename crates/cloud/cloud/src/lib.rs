@@ -8,7 +8,8 @@
 //! together (`run`).
 //!
 //! For several members: the sessions among them (`peers`), the address that moves (`shared_address`), the
-//! blocklisting of former leaders (`fencing`), and the operator's commands (`cli`, `admin`, `backup`).
+//! blocklisting of former leaders (`fencing`) and of former clouds (`ownership`), and the operator's commands
+//! (`cli`, `admin`, `backup`).
 
 mod admin;
 mod audit;
@@ -32,6 +33,7 @@ mod hosts;
 mod inspection;
 pub mod join_file;
 mod orders;
+mod ownership;
 mod passwords;
 mod peers;
 mod rados_thread;
@@ -42,7 +44,7 @@ mod shell;
 mod sweeper;
 mod transfers;
 
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
 use runtime::Program;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -58,7 +60,7 @@ const PROGRAM: Program = Program {
   -f                 stay in the foreground, -d also log to stderr
   DIR/cloud.conf     may have options with stock's names: Keystone's, Glance's, Cinder's and Nova's
 
-commands, each with --dir DIR and its own --help:
+commands, each with --dir DIR (or the folder of `loligo up`) and its own --help:
   member list|add|remove   the cloud's members
   join FILE                make the folder of a new member
   address set|remove       the address that moves with the leader
@@ -117,6 +119,13 @@ pub fn main(args: Vec<String>) -> anyhow::Result<()> {
         return Ok(());
     }
     let (mut own, rest) = split(args)?;
+    let inner = folder::member_folder(own.dir.clone());
+    ensure!(
+        inner == own.dir,
+        "{} is a folder of `loligo up`: its cloud is in {}",
+        own.dir.display(),
+        inner.display()
+    );
     std::fs::create_dir_all(&own.dir).with_context(|| own.dir.display().to_string())?;
     own.dir = own.dir.canonicalize()?;
     let file = |name: &str| own.dir.join(name).display().to_string();

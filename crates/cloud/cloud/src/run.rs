@@ -7,6 +7,7 @@ use crate::certificates::Certificates;
 use crate::fencing::Fencing;
 use crate::folder::{self, MemberFile};
 use crate::orders::Orders;
+use crate::ownership::Ownership;
 use crate::passwords::Workers;
 use crate::peers::Peers;
 use crate::requests::{Requests, unavailable};
@@ -42,9 +43,13 @@ const TLS_POLL: Duration = Duration::from_millis(500);
 /// A member that is told to stop goes on answering its connected clients for so long at most.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// A member that starts waits so long at most to learn whether it is superseded.
+const FIRST_CHECK_TIMEOUT: Duration = Duration::from_secs(3);
+
 /// Serves until it is told to stop. An error is a failed start or a failed store.
 pub async fn serve(own: Own, member: MemberFile, mut daemon: Daemon) -> anyhow::Result<()> {
     store::check_level(&own.dir, Cloud::NEWEST_LEVEL)?;
+    folder::check_not_superseded(&own.dir)?;
     let rejoin = "add it anew, with an empty folder (docs/cloud/high-availability.md)";
     let has_lost_store = !member.members.is_empty() && !folder::has_store(&own.dir);
     ensure!(!has_lost_store, "member {} has no store: remove it, and {rejoin}", member.name);
@@ -99,13 +104,14 @@ pub async fn serve(own: Own, member: MemberFile, mut daemon: Daemon) -> anyhow::
     let requests = Rc::new(Requests::new(ensemble.clone()));
     let ceph_conf = own.ceph_conf.or_else(|| storage.own_ceph_conf());
     let ceph = Rc::new(Ceph::new(own.dir.clone(), ceph_conf, requests.clone())?);
-    let orders = Orders::new(Fencing::new(ceph.clone(), requests.clone()), requests.clone(), finished);
+    let ownership = Rc::new(Ownership::new(ceph.clone(), requests.clone(), &secret));
+    let orders = Orders::new(Fencing::new(ownership.clone(), requests.clone()), requests.clone(), finished);
     let certificates = Certificates::new(tls.clone(), own.dir.clone(), at.ip());
     let this = Rc::new(Shell::new(
         requests.clone(),
         Workers::start(&done)?,
         orders,
-        ceph.clone(),
+        ownership.clone(),
         certificates,
         audit.clone(),
     ));
@@ -117,12 +123,17 @@ pub async fn serve(own: Own, member: MemberFile, mut daemon: Daemon) -> anyhow::
     ensemble.start();
     let mut quorum = std::pin::pin!(ensemble.run());
     let mut health = std::pin::pin!(health::watch(ceph.clone(), requests.clone()));
-    // No request may put something where the file no longer wants it.
+    let mut superseded =
+        std::pin::pin!(async { folder::mark_superseded(&own.dir, &ownership.watch().await) });
+    let prepare = async {
+        drop(tokio::time::timeout(FIRST_CHECK_TIMEOUT, ownership.checked()).await);
+        // No request may put something where the file no longer wants it.
+        backends::apply_cloud_conf(&ceph, &requests, storage).await
+    };
     tokio::select! {
         biased;
-        applied = backends::apply_cloud_conf(&ceph, &requests, storage) => {
-            applied.with_context(|| own.dir.join(folder::OPTIONS).display().to_string())?;
-        }
+        why = &mut superseded => return Err(why),
+        applied = prepare => applied.with_context(|| own.dir.join(folder::OPTIONS).display().to_string())?,
         why = &mut quorum => return Err(why),
         never = &mut health => match never {},
     }
@@ -155,6 +166,7 @@ pub async fn serve(own: Own, member: MemberFile, mut daemon: Daemon) -> anyhow::
     let result = loop {
         tokio::select! {
             why = &mut quorum => break Err(why),
+            why = &mut superseded => break Err(why),
             _ = tick.tick() => this.tick(),
             _ = tls_poll.tick() => this.refresh_tls(),
             never = &mut health => match never {},

@@ -5,6 +5,7 @@ use crate::ceph::Ceph;
 use crate::certificates::Certificates;
 use crate::clusters::Clusters;
 use crate::orders::Orders;
+use crate::ownership::Ownership;
 use crate::passwords::Workers;
 use crate::requests::Requests;
 use crate::transfers::Transfers;
@@ -31,7 +32,7 @@ pub struct Shell {
     pub orders: Rc<Orders>,
     pub uploads: Transfers,
     pub downloads: Transfers,
-    ceph: Rc<Ceph>,
+    pub ownership: Rc<Ownership>,
     pub clusters: Clusters,
     certificates: Certificates,
     pub audit: Rc<AuditLog>,
@@ -47,20 +48,20 @@ impl Shell {
         requests: Rc<Requests>,
         workers: Workers,
         orders: Rc<Orders>,
-        ceph: Rc<Ceph>,
+        ownership: Rc<Ownership>,
         certificates: Certificates,
         audit: Rc<AuditLog>,
     ) -> Shell {
         let (uploads, downloads, leader, led_last) = Default::default();
         let membership = watch::Sender::new(requests.ensemble.machine().membership().clone());
         Shell {
-            clusters: Clusters::new(ceph.clone(), requests.clone()),
+            clusters: Clusters::new(ownership.ceph.clone(), requests.clone()),
             requests,
             workers,
             orders,
             uploads,
             downloads,
-            ceph,
+            ownership,
             certificates,
             audit,
             membership,
@@ -70,7 +71,7 @@ impl Shell {
     }
     /// The clusters below.
     pub fn ceph(&self) -> Rc<Ceph> {
-        self.ceph.clone()
+        self.ownership.ceph.clone()
     }
     /// The listeners follow the committed settings of TLS.
     pub fn refresh_tls(&self) {
@@ -114,7 +115,7 @@ impl Host<Cloud> for Shell {
         match effect {
             CloudEffect::Answer(number, answer) => self.requests.answer(number, answer),
             CloudEffect::Work(number, Work::Inventory { pool, only }) => {
-                let (ceph, requests) = (self.ceph.clone(), self.requests.clone());
+                let (ceph, requests) = (self.ceph(), self.requests.clone());
                 tokio::task::spawn_local(async move {
                     let found = ceph.inventory(&pool, only).await.map_err(|fail| fail.why);
                     requests.event(CloudEvent::Done(number, Done::Inventory(found)));
@@ -141,7 +142,7 @@ impl Host<Cloud> for Shell {
             && self.led_last.replace(false)
         {
             // The new leader blocklists them. Later transfers shall not find that out by failing.
-            self.ceph.replace_clients();
+            self.ownership.ceph.replace_clients();
         }
     }
 }

@@ -64,9 +64,9 @@ impl Sweeper {
             };
             let (began, mut swept) = (Instant::now(), Ok(()));
             for CephPool { account, name } in pools {
-                swept = swept.and(
-                    leadership.run_as(&account, async move |local| trash::sweep(local, &name).await).await,
-                );
+                let sweep = async move |local| trash::sweep(local, &name).await;
+                swept =
+                    swept.and(async { leadership.client(&account).await?.connection.run(sweep).await }.await);
             }
             if let Err(fail) = &swept
                 && swept != before

@@ -1,15 +1,19 @@
 //! [`Cloud`]: the agent's requests to the cloud, at whichever member answers.
 //!
 //! The cloud names its members with each answer, and the agent keeps them in its folder. It stays with one
-//! address until that fails, and then takes the first that answers.
+//! address until that fails, and then takes the first that answers. A member of a superseded cloud counts as
+//! failed.
 
+use crate::superseded::SupersededClouds;
 use crate::trust::Trust;
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
 use bytes::Bytes;
 use futures_util::future::select_ok;
+use host_state::incarnation::{INCARNATION_HEADER, Incarnation};
 use host_state::sync::SyncRequest;
 use host_state::{MEMBERS_HEADER, PostedPassword};
 use http::Client;
+use http_core::Answer;
 use levels::{CloudLevel, Level};
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -34,6 +38,7 @@ struct Link {
     file: PathBuf,
     /// The URL in use, with its client.
     current: (String, Client),
+    superseded: SupersededClouds,
 }
 
 impl Link {
@@ -50,6 +55,17 @@ impl Link {
         let members = self.members.split(',').filter_map(|address| address.trim().parse::<SocketAddr>().ok());
         let members = members.map(|address| format!("{scheme}://{address}/compute"));
         self.given.iter().cloned().chain(members.filter(|url| !self.given.contains(url))).collect()
+    }
+
+    /// The incarnation that has sent a response, unless that is superseded. Below format level 3 there is none.
+    fn sender(&self, url: &str, answer: &Answer) -> anyhow::Result<Option<Incarnation>> {
+        let Some(header) = answer.header(INCARNATION_HEADER) else { return Ok(None) };
+        let sender = Incarnation::parse(header).with_context(|| format!("{url} names no incarnation"))?;
+        ensure!(
+            !self.superseded.contains(&sender),
+            "{url} is not obeyed: a restored or recovered cloud has superseded it"
+        );
+        Ok(Some(sender))
     }
 
     fn learn(&mut self, members: &str) {
@@ -71,12 +87,15 @@ pub struct Cloud {
 }
 
 impl Cloud {
-    /// `urls` has commas between them. `file` keeps the members' addresses.
+    /// `urls` has commas between them. `file` keeps the members' addresses, and one beside it the superseded
+    /// clouds.
     pub fn new(urls: &str, file: PathBuf, host: &str, trust: Trust) -> anyhow::Result<Cloud> {
         let given: Vec<String> = urls.split(',').map(|url| url.trim_end_matches('/').to_owned()).collect();
         let mut clients = given.iter().map(|url| Link::client(url)).collect::<anyhow::Result<Vec<_>>>()?;
         let members = std::fs::read_to_string(&file).unwrap_or_default();
-        let link = Link { current: (given[0].clone(), clients.swap_remove(0)), given, members, file };
+        let superseded = SupersededClouds::load(file.with_file_name("superseded-clouds"));
+        let link =
+            Link { current: (given[0].clone(), clients.swap_remove(0)), given, members, file, superseded };
         Ok(Cloud { link: Arc::new(Mutex::new(link)), host: host.to_owned(), trust: Arc::new(trust) })
     }
 
@@ -97,7 +116,9 @@ impl Cloud {
         }
         let probe = async |url: String| {
             let client = Link::client(&url)?;
-            match self.trust.secured(&client).ask("GET", "/", &[], Bytes::new()).await?.status {
+            let answer = self.trust.secured(&client).ask("GET", "/", &[], Bytes::new()).await?;
+            self.link().sender(&url, &answer)?;
+            match answer.status {
                 // A member refuses plain HTTP when it has switched to TLS meanwhile.
                 200 | 400 => Ok((url, client)),
                 status => bail!("{url} answers {status}"),
@@ -140,10 +161,15 @@ impl Cloud {
         let (url, client) = self.link().current.clone();
         let answer =
             self.trust.ask(&client, method, &format!("/agents/{}{path}", self.host), &headers, body).await;
-        if !answer.as_ref().is_ok_and(|answer| answer.status < 500) {
+        let answer = answer.and_then(|answer| Ok((self.link().sender(&url, &answer)?, answer)));
+        if !answer.as_ref().is_ok_and(|(_, answer)| answer.status < 500) {
             self.fail_over(&url).await;
         }
-        let answer = answer?;
+        let (sender, answer) = answer?;
+        // Only a cloud that knows this host is believed.
+        if let Some(sender) = sender.filter(|_| answer.status < 400) {
+            self.link().superseded.learn(&sender);
+        }
         if let Some(members) = answer.header(MEMBERS_HEADER) {
             self.link().learn(members);
         }
@@ -184,5 +210,55 @@ impl Cloud {
             (409, _) => Ok(false),
             answer => Cloud::body(answer).map(|_| true),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use http::{Handler, Limits, Server};
+    use std::cell::Cell;
+    use std::rc::Rc;
+    use tokio::net::TcpListener;
+
+    /// A member that answers each request with `name`, as the incarnation in the cell.
+    async fn member(name: &'static str, incarnation: Rc<Cell<&'static str>>) -> (Server, String) {
+        let handler: Handler = Rc::new(move |_, _| {
+            let answer = Answer::json(200, &name.into()).with(INCARNATION_HEADER, incarnation.get());
+            Box::pin(async move { answer.into() })
+        });
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let plain = tls::Acceptor::default();
+        let server =
+            Server::serve(listener, "compute", Limits::default(), |_| false, handler, &plain).unwrap();
+        let url = format!("http://{}/compute", server.addr());
+        (server, url)
+    }
+
+    #[tokio::test]
+    async fn a_superseded_cloud_is_not_obeyed_and_its_successor_is_found() {
+        let test = async {
+            let dir = tempfile::tempdir().unwrap();
+            let agent = |urls: &str| {
+                let trust = Trust::open(dir.path(), "h", "secret", false).unwrap();
+                Cloud::new(urls, dir.path().join("members"), "h", trust).unwrap()
+            };
+            let obeyed = async |cloud: &Cloud| cloud.get("/state").await.map(Option::unwrap);
+            let at_old_address = Rc::new(Cell::new("a"));
+            let (_old, old) = member("old", at_old_address.clone()).await;
+            let (_new, new) = member("new", Rc::new(Cell::new("b,a"))).await;
+            assert_eq!(obeyed(&agent(&old)).await.unwrap(), "\"old\"");
+            assert_eq!(obeyed(&agent(&new)).await.unwrap(), "\"new\"");
+
+            let restarted = agent(&format!("{old},{new}"));
+            assert!(obeyed(&restarted).await.unwrap_err().to_string().contains("superseded"));
+            assert_eq!(obeyed(&restarted).await.unwrap(), "\"new\"");
+
+            // The same backup is restored again.
+            at_old_address.set("c,a,b");
+            assert_eq!(obeyed(&agent(&old)).await.unwrap(), "\"old\"");
+            assert!(obeyed(&agent(&new)).await.is_err());
+        };
+        tokio::task::LocalSet::new().run_until(test).await;
     }
 }

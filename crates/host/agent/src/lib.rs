@@ -23,6 +23,7 @@ mod poll;
 mod run;
 mod screens;
 mod serial;
+mod superseded;
 mod talk;
 mod trust;
 mod vnc;

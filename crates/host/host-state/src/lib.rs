@@ -11,6 +11,7 @@ pub mod diagnostics;
 pub mod disk_copy;
 pub mod drive;
 pub mod hardware;
+pub mod incarnation;
 pub mod metadata;
 pub mod migration;
 pub mod peer;

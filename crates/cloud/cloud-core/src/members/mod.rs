@@ -8,15 +8,17 @@
 //! Each step follows from committed state, so the next leader goes on where the last one stopped.
 
 mod commands;
+pub mod ownership;
 
-pub use cloud_state::members::{JobClient, Member, MemberId};
+pub use cloud_state::members::{Incarnation, JobClient, Member, MemberId};
 pub(crate) use commands::SERVICE;
 pub use commands::{Command, Response};
 
 use cloud_state::members::{Retired, Tables, View};
+use cloud_state::table::Row;
 use cloud_state::vault::{Vault, mac};
 use core::net::SocketAddr;
-use levels::CloudLevel;
+use levels::{CloudLevel, Level};
 use replica::{Batch, Stored};
 
 /// What a member's program needs to know of the records.
@@ -73,11 +75,13 @@ pub(crate) fn reconcile(view: &View, committed: &Tables, next: &mut Tables) -> V
     view.in_log.iter().filter(must_leave).cloned().collect()
 }
 
-/// The change of a stopped member's store that retires these stores.
-pub fn retire(secret: &[u8; 32], nodes: impl IntoIterator<Item = u64>) -> Batch {
-    let (mut tables, mut batch) = (Tables::default(), Batch::default());
-    nodes.into_iter().for_each(|node| tables.retired.put(Retired { node }));
-    tables.stage(&Vault::new(secret), CloudLevel::V2, &mut batch);
+/// The change of a stopped member's store that retires these stores, and removes their members but for `own`.
+pub fn retire(secret: &[u8; 32], keys: &Stored, own: &str, nodes: &[u64]) -> Batch {
+    let (vault, mut batch) = (Vault::new(secret), Batch::default());
+    let mut tables = Tables::take(&vault, &mut keys.clone());
+    nodes.iter().for_each(|&node| tables.retired.put(Retired { node }));
+    tables.members.remove_all(|m| m.name != own && m.node.is_some_and(|node| nodes.contains(&node)));
+    tables.stage(&vault, CloudLevel::V2, &mut batch);
     batch
 }
 
@@ -91,11 +95,31 @@ pub fn forget_members(secret: &[u8; 32], keys: &mut Stored) -> Membership {
     tables.shared.remove_all(|_| true);
     let mut batch = Batch::default();
     tables.stage(&vault, CloudLevel::V2, &mut batch);
+    apply(keys, batch);
+    before
+}
+
+/// Makes these keys those of a new [`Incarnation`], which supersedes the one that they had. Gives that change.
+/// Nothing if their format level has no incarnations.
+pub fn reincarnate(secret: &[u8; 32], keys: &mut Stored, random: [u8; 32]) -> Option<Batch> {
+    let level = CloudLevel::from_number(replica::level::of_state(keys)).ok();
+    let level = level.filter(|level| *level >= Incarnation::SINCE)?;
+    let (vault, mut new, mut batch) = (Vault::new(secret), Incarnation::first(random), Batch::default());
+    let mut tables = Tables::take(&vault, &mut keys.clone());
+    if let Some(old) = tables.incarnation() {
+        new.supersede(old);
+    }
+    tables.incarnation.put(new);
+    tables.stage(&vault, level, &mut batch);
+    apply(keys, batch.clone());
+    Some(batch)
+}
+
+fn apply(keys: &mut Stored, batch: Batch) {
     for (key, value) in batch.changes {
         match value {
             Some(value) => keys.insert(key, value),
             None => keys.remove(&key),
         };
     }
-    before
 }

@@ -4,7 +4,7 @@
 use crate::world::World;
 use cloud_core::Options;
 use cloud_core::image::Flow;
-use cloud_core::members::{Command, JobClient, Member, Response};
+use cloud_core::members::{Command, Incarnation, JobClient, Member, Response, reincarnate};
 use http_core::Method::{Post, Put};
 use http_core::{Fault, Request};
 use replica::{Event, Machine, QuorumInfo};
@@ -165,4 +165,34 @@ fn an_agents_report_does_not_outlive_its_leader() {
     assert!(w.ask(1, request).is_none());
     w.elect(2);
     assert_eq!(w.late().unwrap().status, 503);
+}
+
+fn incarnation(w: &World) -> Option<Incarnation> {
+    w.members[0].state().members.incarnation().cloned()
+}
+
+#[test]
+fn each_restore_is_a_new_incarnation_that_supersedes_its_ancestors() {
+    let restored = |randoms: &[u8]| {
+        let restore = |keys: &mut _| randoms.iter().for_each(|n| drop(reincarnate(&[1; 32], keys, [*n; 32])));
+        incarnation(&World::on(1, Options::default(), restore)).unwrap()
+    };
+    let (original, first, second) = (restored(&[]), restored(&[7]), restored(&[8]));
+    assert!(original.former.is_empty() && first.id != second.id);
+    assert_eq!([&first.former, &second.former], [&[original.id].into(); 2]);
+    assert_eq!(restored(&[7, 9]).former, [original.id, first.id].into());
+}
+
+#[test]
+fn a_cloud_gets_its_incarnation_when_it_is_finalized() {
+    let mut w = World::on(1, Options::default(), |keys| {
+        keys.retain(|key, _| key != replica::level::KEY && !key.starts_with("members/incarnation/"));
+        let before = keys.clone();
+        assert!(reincarnate(&[1; 32], keys, [7; 32]).is_none() && *keys == before);
+    });
+    assert_eq!(incarnation(&w), None);
+    run(&mut w, 0, &Command::Finalize).unwrap();
+    let first = incarnation(&w).unwrap();
+    run(&mut w, 0, &Command::Finalize).unwrap();
+    assert_eq!(incarnation(&w), Some(first));
 }
