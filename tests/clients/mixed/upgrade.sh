@@ -154,9 +154,11 @@ loads_go_on
 
 say "an OSD, a monitor and an agent of the release are refused"
 by_hand "$RELEASED" osd 3
-soon "osd.3 is told why" logs osd.3 "osd.3 may not boot: format level $level is in use"
+soon "osd.3 is told why" logs osd.3 "osd.3 (may not boot|stops): format level $level is in use"
 same "$("$LOLIGO" ceph osd dump -f json | jq '.osds[3].up')" 0 "osd.3 is up"
-stop TERM osd.3 mon.c
+# Since release 0.3 it knows of levels, and ends by itself.
+if ((old == 1)); then stop TERM osd.3; else soon "osd.3 has ended" has_ended "$(cat "$D/run/osd.3.pid")"; fi
+stop TERM mon.c
 new_store "$RELEASED"
 by_hand "$RELEASED" mon c
 soon "the others refuse mon.c" logs mon "member c is refused: format level $level is in use"
