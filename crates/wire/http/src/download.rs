@@ -1,6 +1,6 @@
 //! [`get`]: one `GET` to a server that is not ours, whose response is read piece by piece.
 
-use crate::stream::Body;
+use crate::stream::{Body, Unread};
 use bytes::Bytes;
 use http_body_util::Empty;
 use hyper::client::conn::http1;
@@ -47,6 +47,6 @@ pub async fn get(
             Some(coding) => coding.eq_ignore_ascii_case("chunked"),
             None => header(CONTENT_LENGTH).is_some(),
         },
-        body: Body::new(body, idle),
+        body: Body::new(body, idle, Unread::default()),
     })
 }

@@ -8,18 +8,21 @@
 
 mod client;
 pub mod download;
+mod linger;
 mod stream;
 
 pub use client::Client;
+pub use linger::DiscardLimit;
 pub use stream::{Body, Reply, Source};
 
 use http_body_util::{BodyExt, Limited};
 use http_core::{Answer, CLIENT_HEADER, Fault, Form, KEPT_HEADERS, Method, Request};
-use hyper::body::Incoming;
+use hyper::body::{Body as _, Incoming};
 use hyper::header::{CONNECTION, HOST, HeaderName, HeaderValue};
 use hyper::service::service_fn;
 use hyper::{Response, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
+use linger::KeepOpen;
 use runtime::System;
 use socket2::{SockFilter, SockRef};
 use std::convert::Infallible;
@@ -29,7 +32,7 @@ use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
-use stream::Out;
+use stream::{Out, Unread};
 use tls::{Acceptor, PLAIN_REFUSED};
 use tls_core::OFFER_HEADER;
 use tokio::net::{TcpListener, TcpStream};
@@ -77,6 +80,8 @@ pub struct Limits {
     pub body_time: Duration,
     /// For an answer. One to a file comes when it comes.
     pub answer_time: Duration,
+    /// What is still read of a request that was answered before its end, so that the response arrives.
+    pub linger: DiscardLimit,
 }
 
 impl Default for Limits {
@@ -92,6 +97,7 @@ impl Default for Limits {
             head_time: Duration::from_secs(75),
             body_time: Duration::from_secs(30),
             answer_time: Duration::from_secs(60),
+            linger: DiscardLimit { bytes: 64 << 20, time: Duration::from_secs(10) },
         }
     }
 }
@@ -225,44 +231,53 @@ async fn accept(listener: Rc<TcpListener>, place: Rc<Place>) {
 async fn connection(place: Rc<Place>, tcp: TcpStream, permit: Arc<Permit>) {
     let head_time = place.limits.head_time;
     let Ok(client) = tcp.peer_addr().map(|peer| peer.ip().to_canonical()) else { return };
-    let Ok(Ok(accepted)) = timeout(head_time, place.tls.accept(tcp, permit.clone())).await else { return };
+    let Ok(Ok(mut accepted)) = timeout(head_time, place.tls.accept(tcp, permit.clone())).await else {
+        return;
+    };
     let (place, permit, is_tls) = (&*place, &*permit, accepted.is_tls);
-    let has_request = &watch::Sender::new(false);
-    let service = service_fn(|r| async move {
+    let (has_request, unread) = (&watch::Sender::new(false), &Unread::default());
+    let service = service_fn(|r: hyper::Request<Incoming>| async move {
         has_request.send_replace(true);
+        unread.set(!r.body().is_end_stream());
         let mut response = match is_tls || !place.tls.refuses_plain() {
-            true => serve(place, permit, client, is_tls, r).await,
-            false => refuse_plain(place, r).await,
+            true => serve(place, permit, client, is_tls, unread, r).await,
+            false => refuse_plain(),
         };
         if !is_tls && let Some(Ok(ca)) = place.tls.ca().map(|ca| HeaderValue::try_from(ca.to_string())) {
             response.headers_mut().insert(OFFER_HEADER, ca);
         }
-        Ok::<_, Infallible>(if *place.is_draining.borrow() { last(response) } else { response })
+        let is_last = unread.get() || *place.is_draining.borrow();
+        Ok::<_, Infallible>(if is_last { last(response) } else { response })
     });
     let mut http = hyper::server::conn::http1::Builder::new();
     http.timer(TokioTimer::new()).header_read_timeout(head_time).max_buf_size(HEAD_BYTES_MAX);
-    let mut serving = pin!(http.serve_connection(TokioIo::new(accepted.stream), service));
     // A new connection's first request is on its way.
     let may_close = async {
         drop(place.is_draining.subscribe().wait_for(|is| *is).await);
         drop(has_request.subscribe().wait_for(|has| *has).await);
         sleep(DRAIN_GRACE).await;
     };
-    let end = tokio::select! {
-        end = &mut serving => end,
-        () = may_close => {
-            serving.as_mut().graceful_shutdown();
-            serving.await
+    let end = {
+        let mut serving = pin!(http.serve_connection(TokioIo::new(KeepOpen(&mut *accepted.stream)), service));
+        tokio::select! {
+            end = &mut serving => end,
+            () = may_close => {
+                serving.as_mut().graceful_shutdown();
+                serving.await
+            }
         }
     };
-    if let Err(e) = end {
+    if let Err(e) = &end {
         tracing::debug!("a connection ended: {e}");
+    }
+    // Hyper itself answers a head that is too large or malformed.
+    if unread.get() || end.is_err_and(|e| e.is_parse()) {
+        linger::close(accepted, place.limits.linger).await;
     }
 }
 
 /// Not a redirect: the client would follow it, and nobody would notice that its token was sent in the clear.
-async fn refuse_plain(place: &Place, r: hyper::Request<Incoming>) -> Response<Out> {
-    Body::new(r.into_body(), place.limits.body_time).refuse().await;
+fn refuse_plain() -> Response<Out> {
     last(response(refuse(&Fault::bad_request(PLAIN_REFUSED)), ""))
 }
 
@@ -277,12 +292,13 @@ async fn serve(
     permit: &Permit,
     client: IpAddr,
     is_tls: bool,
+    unread: &Unread,
     r: hyper::Request<Incoming>,
 ) -> Response<Out> {
     let began = Instant::now();
     let (method, path) = (r.method().clone(), r.uri().path().to_owned());
     let (mut id, mut is_agents) = (String::new(), false);
-    let reply = match request(place, is_tls, r).await {
+    let reply = match request(place, is_tls, unread, r).await {
         Ok((mut request, file)) => {
             request.headers.push((CLIENT_HEADER.to_owned(), client.to_string()));
             is_agents = (place.limits.is_agents)(&request);
@@ -351,6 +367,7 @@ fn host(place: &Place, is_tls: bool, r: &hyper::Request<Incoming>) -> String {
 async fn request(
     place: &Place,
     is_tls: bool,
+    unread: &Unread,
     r: hyper::Request<Incoming>,
 ) -> Result<(Request, Option<Body>), Answer> {
     let Some(method) = Method::parse(r.method().as_str()) else {
@@ -384,12 +401,15 @@ async fn request(
         ..Request::new(method, r.uri().path())
     };
     if (place.is_file)(&request) {
-        let body = Body::new(r.into_body(), place.limits.body_time);
+        let body = Body::new(r.into_body(), place.limits.body_time, unread.clone());
         return Ok((request, Some(body)));
     }
     let body = Limited::new(r.into_body(), place.limits.body_bytes).collect();
     let fault = match timeout(place.limits.body_time, body).await {
-        Ok(Ok(body)) => return Ok((Request { body: body.to_bytes(), ..request }, None)),
+        Ok(Ok(body)) => {
+            unread.set(false);
+            return Ok((Request { body: body.to_bytes(), ..request }, None));
+        }
         Ok(Err(e)) if e.is::<http_body_util::LengthLimitError>() => {
             Fault::new(413, format!("Request is too large. Larger than {} bytes.", place.limits.body_bytes))
         }

@@ -4,40 +4,52 @@
 //! Neither is ever held whole. Whoever reads slower than the client sends makes the client wait, and the
 //! other way round.
 
+use crate::linger::DiscardLimit;
 use bytes::Bytes;
 use http_body_util::BodyExt;
 use http_core::{Answer, Fault};
 use hyper::body::{Body as _, Frame, Incoming, SizeHint};
 use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-/// So much of a body that nobody wants is read all the same, and for so long: a client that sends hears no
-/// answer before it has finished, and many never do when the connection ends under them.
-const UNWANTED_BYTES: usize = 16 << 20;
-const UNWANTED_TIME: Duration = Duration::from_secs(5);
+/// Set while a connection's request has a body that was not read to its end.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Unread(Arc<AtomicBool>);
 
-/// A body that comes in piece by piece.
+impl Unread {
+    pub(crate) fn set(&self, is_unread: bool) {
+        self.0.store(is_unread, Ordering::Relaxed);
+    }
+    pub(crate) fn get(&self) -> bool {
+        self.0.load(Ordering::Relaxed)
+    }
+}
+
+/// A body that comes in piece by piece. If it is dropped before its end, its connection is closed after the
+/// response, within [`crate::Limits::linger`].
 #[derive(Debug)]
 pub struct Body {
     incoming: Incoming,
     /// For one piece.
     time: Duration,
-    /// How much of it [`Body::refuse`] reads, and for how long.
-    unwanted_bytes: usize,
-    unwanted_time: Duration,
+    unread: Unread,
+    /// What [`Body::refuse`] may read.
+    drain: Option<DiscardLimit>,
 }
 
 impl Body {
-    pub(crate) fn new(incoming: Incoming, time: Duration) -> Body {
-        Body { incoming, time, unwanted_bytes: UNWANTED_BYTES, unwanted_time: UNWANTED_TIME }
+    pub(crate) fn new(incoming: Incoming, time: Duration, unread: Unread) -> Body {
+        Body { incoming, time, unread, drain: None }
     }
-    /// Makes [`Body::refuse`] read all that comes in this time: a browser shows no response to an upload that
-    /// was cut short. Only for a client that has logged in.
-    pub fn draining_for(self, time: Duration) -> Body {
-        Body { unwanted_bytes: usize::MAX, unwanted_time: time, ..self }
+    /// Lets [`Body::refuse`] read on within this limit: a browser shows no response to an upload that was cut
+    /// short. Only for a client that has logged in.
+    pub fn draining(self, limit: DiscardLimit) -> Body {
+        Body { drain: Some(limit), ..self }
     }
     /// Its length, if the client said it.
     pub fn length(&self) -> Option<u64> {
@@ -47,7 +59,10 @@ impl Body {
     pub async fn next(&mut self) -> Result<Option<Bytes>, Fault> {
         loop {
             match timeout(self.time, self.incoming.frame()).await {
-                Ok(None) => return Ok(None),
+                Ok(None) => {
+                    self.unread.set(false);
+                    return Ok(None);
+                }
                 Ok(Some(Ok(frame))) => {
                     // (Trailers tell nothing that a service wants to know.)
                     if let Ok(bytes) = frame.into_data() {
@@ -59,15 +74,19 @@ impl Body {
             }
         }
     }
-    /// Reads a part of what nobody wants, so that the client hears why.
+    /// Gives the body up. One that is [`Body::draining`] is read first, unless it cannot fit the limit.
     pub async fn refuse(mut self) {
-        let (began, mut read) = (Instant::now(), 0);
-        while read < self.unwanted_bytes && began.elapsed() < self.unwanted_time {
-            match timeout(UNWANTED_TIME, self.next()).await {
-                Ok(Ok(Some(bytes))) => read += bytes.len(),
-                _ => return,
+        let fits = |limit: &DiscardLimit| self.length().is_none_or(|rest| rest <= limit.bytes);
+        let Some(DiscardLimit { bytes, time }) = self.drain.filter(fits) else { return };
+        let discard = async {
+            let mut read = 0;
+            while read <= bytes
+                && let Ok(Some(piece)) = self.next().await
+            {
+                read += piece.len() as u64;
             }
-        }
+        };
+        let _ = timeout(time, discard).await;
     }
 }
 

@@ -1,12 +1,12 @@
 //! The server against raw sockets: what a client can do wrong, and what it is told.
 
 use bytes::Bytes;
-use http::{Client, Handler, Limits, Reply, Server, Source};
+use http::{Client, DiscardLimit, Handler, Limits, Reply, Server, Source};
 use http_core::Answer;
 use serde_json::json;
 use std::rc::Rc;
 use std::time::Duration;
-use tls::{Acceptor, INTERNAL_NAME, authority};
+use tls::{Acceptor, Connector, INTERNAL_NAME, Stream, authority};
 use tls_core::{Fingerprint, OFFER_HEADER};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -30,8 +30,13 @@ fn mirror() -> Handler {
                         file.refuse().await;
                         Answer::empty(403).into()
                     }
+                    "/file/dropped" => Answer::empty(403).into(),
                     "/file/drained" => {
-                        file.draining_for(Duration::from_millis(r.query.parse().unwrap())).refuse().await;
+                        let [bytes, millis] =
+                            ["bytes", "ms"].map(|key| r.query(key).unwrap().parse().unwrap());
+                        file.draining(DiscardLimit { bytes, time: Duration::from_millis(millis) })
+                            .refuse()
+                            .await;
                         Answer::empty(403).into()
                     }
                     _ => echo(&mut file).await,
@@ -313,20 +318,115 @@ fn hundreds_connect_while_the_server_is_busy() {
     });
 }
 
-#[test]
-fn a_refused_file_is_drained_whatever_its_size_but_not_for_ever() {
-    run(async |server| {
-        let head = |millis: u32, length: u64| {
-            format!(
-                "PUT /file/drained?{millis} HTTP/1.1\r\nhost: h\r\nconnection: close\r\ncontent-length: {length}\r\n\r\n"
-            )
-        };
-        let large = head(600_000, 64 << 20) + &"x".repeat(64 << 20);
-        assert!(say(&server, &large).await.starts_with("HTTP/1.1 403 "));
+/// More than the sockets' buffers hold, so that a client can send it only if the server reads.
+const LARGE: usize = 20 << 20;
+const HOUR: Duration = Duration::from_secs(3600);
+/// Only ends a test that hangs.
+const TIMEOUT: Duration = Duration::from_secs(120);
 
-        let mut endless = TcpStream::connect(server.addr()).await.unwrap();
-        endless.write_all(head(100, 1 << 50).as_bytes()).await.unwrap();
-        let sending = async { while endless.write_all(&[0; 4096]).await.is_ok() {} };
-        tokio::time::timeout(Duration::from_secs(60), sending).await.expect("the server hangs up");
+async fn connect(server: &Server, ca: Option<&Fingerprint>) -> Box<dyn Stream> {
+    let tcp = TcpStream::connect(server.addr()).await.unwrap();
+    match ca {
+        Some(ca) => Connector::new(ca.clone()).connect(tcp).await.unwrap(),
+        None => Box::new(tcp),
+    }
+}
+
+/// The head of the response, for a client that reads only after it has sent everything, as Python's do.
+async fn send_then_read(mut stream: &mut dyn Stream, start: &str, length: usize) -> std::io::Result<String> {
+    stream.write_all(format!("{start}\r\nhost: h\r\ncontent-length: {length}\r\n\r\n").as_bytes()).await?;
+    stream.write_all(&vec![0; length]).await?;
+    stream.flush().await?;
+    let mut head = String::new();
+    while !head.ends_with("\r\n\r\n") {
+        head.push(AsyncReadExt::read_u8(&mut stream).await?.into());
+    }
+    Ok(head)
+}
+
+/// Sends chunks without an end, with a pause after each. Gives the bytes sent until the server hung up.
+async fn flood(mut stream: Box<dyn Stream>, start: &str, chunk_bytes: usize, pause: Duration) -> usize {
+    let head = format!("{start} HTTP/1.1\r\nhost: h\r\ntransfer-encoding: chunked\r\n\r\n");
+    stream.write_all(head.as_bytes()).await.unwrap();
+    let (chunk, mut sent) = (format!("{chunk_bytes:x}\r\n{}\r\n", "x".repeat(chunk_bytes)), 0);
+    let sending = async {
+        while stream.write_all(chunk.as_bytes()).await.is_ok() {
+            sent += chunk_bytes;
+            tokio::time::sleep(pause).await;
+        }
+    };
+    tokio::time::timeout(TIMEOUT, sending).await.unwrap_or_else(|_| panic!("{start}: no end"));
+    sent
+}
+
+fn lingering(bytes: u64, time: Duration) -> Limits {
+    Limits { body_bytes: 100, body_time: HOUR, linger: DiscardLimit { bytes, time }, ..Limits::default() }
+}
+
+#[test]
+fn a_refusal_reaches_a_client_that_is_still_sending() {
+    let (tls, ca) = with_certificate();
+    let long_head = format!("POST / HTTP/1.1\r\nx: {}", "x".repeat(200 << 10));
+    run_with(lingering(Limits::default().linger.bytes, HOUR), &tls, async |server| {
+        tls.refuse_plain(true);
+        for (start, ca, status) in [
+            ("POST / HTTP/1.1", Some(&ca), 413),
+            ("PUT /file/refused HTTP/1.1", Some(&ca), 403),
+            ("PUT /file/dropped HTTP/1.1", Some(&ca), 403),
+            ("BREW / HTTP/1.1", Some(&ca), 405),
+            ("POST / HTTP/1.1", None, 400),
+            (long_head.as_str(), None, 431),
+        ] {
+            let head = send_then_read(&mut *connect(&server, ca).await, start, LARGE).await;
+            let head = head.unwrap_or_else(|e| panic!("{status} is lost: {e}"));
+            assert!(head.starts_with(&format!("HTTP/1.1 {status} ")), "{head}");
+            assert!(head.contains("connection: close"), "{head}");
+        }
+    });
+}
+
+#[test]
+fn a_refused_body_is_read_within_bounds_of_bytes_and_time() {
+    let (tls, ca) = with_certificate();
+    let drained =
+        |bytes: u64, time: Duration| format!("PUT /file/drained?bytes={bytes}&ms={}", time.as_millis());
+    // In each round only one of the two bounds can end it.
+    let rounds = [(1 << 20, HOUR, 1 << 20), (u64::MAX, Duration::from_millis(100), 101)];
+    for (bytes, time, chunk_bytes) in rounds {
+        run_with(lingering(bytes, time), &tls, async |server| {
+            for start in ["POST /", "PUT /file/refused", "PUT /file/dropped", &drained(bytes, time)] {
+                for ca in [None, Some(&ca)] {
+                    let stream = connect(&server, ca).await;
+                    let sent = flood(stream, start, chunk_bytes, Duration::from_millis(5)).await;
+                    assert!(sent < 64 << 20, "{start}: {sent} bytes");
+                }
+            }
+        });
+    }
+}
+
+#[test]
+fn a_file_that_was_read_whole_keeps_its_connection() {
+    run_with(lingering(0, HOUR), &Acceptor::default(), async |server| {
+        let mut stream = connect(&server, None).await;
+        let start = format!("PUT /file/drained?bytes={LARGE}&ms=3600000 HTTP/1.1");
+        for (start, length, status) in [(&*start, LARGE, 403), ("POST / HTTP/1.1", 100, 201)] {
+            let head = send_then_read(&mut *stream, start, length).await.unwrap();
+            assert!(head.starts_with(&format!("HTTP/1.1 {status} ")), "{head}");
+            assert!(!head.contains("connection: close"), "{head}");
+        }
+    });
+}
+
+#[test]
+fn a_refused_file_that_cannot_be_drained_is_not_waited_for() {
+    run_with(lingering(0, HOUR), &Acceptor::default(), async |server| {
+        for target in ["/file/refused", "/file/drained?bytes=100&ms=3600000"] {
+            let head = format!(
+                "PUT {target} HTTP/1.1\r\nhost: h\r\nexpect: 100-continue\r\ncontent-length: 101\r\n\r\n"
+            );
+            let response = tokio::time::timeout(TIMEOUT, say(&server, &head)).await.unwrap();
+            assert!(response.starts_with("HTTP/1.1 403 "), "{response}");
+        }
     });
 }

@@ -5,12 +5,13 @@ use super::resource::{Listing, Operation, Outcome, Resource, name_field, status,
 use super::session::Session;
 use crate::format::{escape, words};
 use crate::{Action, Block, Cell, Column, Field, Row, Visit};
+use http::DiscardLimit;
 use http_core::{Fault, Method};
 use serde_json::{Value, json};
 use std::time::Duration;
 
-/// So long a refused upload may go on, and its sender still learns why it was refused.
-const REFUSED_UPLOAD_TIME: Duration = Duration::from_secs(300);
+/// So far a refused upload may go on, and its sender still learns why it was refused.
+const REFUSED_UPLOAD: DiscardLimit = DiscardLimit { bytes: 8 << 30, time: Duration::from_secs(300) };
 
 pub static IMAGES: Resource = Resource {
     title: "Images",
@@ -92,7 +93,7 @@ async fn upload(s: &Session, visit: &mut Visit) -> Outcome {
     ];
     let (page, form) = IMAGES.create_form(visit, fields);
     let file = &mut visit.file;
-    *file = file.take().map(|body| body.draining_for(REFUSED_UPLOAD_TIME));
+    *file = file.take().map(|body| body.draining(REFUSED_UPLOAD));
     submit(page, form, async |f| {
         let fields =
             json!({"name": f.get("name"), "disk_format": f.get("format"), "container_format": "bare"});
