@@ -137,7 +137,7 @@ impl<S: Site> Frame<S> {
         if !visit.is_post() && visit.request.header("accept") == Some("text/event-stream") {
             return self.stream(visit);
         }
-        let response = match check_csrf(&visit) {
+        let response = match check_encoding(&visit.request).and_then(|()| check_csrf(&visit)) {
             Ok(()) => self.site.handle(&mut visit).await,
             Err(fault) => Err(fault),
         };
@@ -252,6 +252,15 @@ fn visit(request: Request, cookie: &str, file: Option<Body>) -> Visit {
         request,
         file,
     }
+}
+
+/// Read as pairs of names and values, a multipart body would give fields that nobody has filled in.
+fn check_encoding(request: &Request) -> Result<(), Fault> {
+    let media_type = request.header("content-type").unwrap_or_default().to_ascii_lowercase();
+    if request.method == Method::Post && media_type.starts_with("multipart/") {
+        return Err(Fault::new(415, "Send the form as application/x-www-form-urlencoded, not as multipart."));
+    }
+    Ok(())
 }
 
 fn check_csrf(visit: &Visit) -> Result<(), Fault> {
