@@ -70,6 +70,15 @@ impl Section {
             .map(Some)
             .with_context(|| format!("[{}] {key} = {text:.100}: expected {expected}", self.name))
     }
+    /// A value of enumerated words, whose case does not count. `parse` gets it in lower case.
+    fn word<T>(
+        &mut self,
+        key: &str,
+        expected: &str,
+        parse: impl FnOnce(&str) -> Option<T>,
+    ) -> anyhow::Result<Option<T>> {
+        self.take(key, expected, |text| parse(&text.to_ascii_lowercase()))
+    }
     fn name(&mut self, key: &str) -> anyhow::Result<Option<String>> {
         self.take(key, NAME, |text| is_name(text).then(|| text.to_owned()))
     }
@@ -104,8 +113,8 @@ impl Section {
     }
     /// A key that has only one value here.
     fn fixed(&mut self, key: &str, only: &str) -> anyhow::Result<()> {
-        self.take(key, &format!("{only}, as all is stored in RBD"), |text| (text == only).then_some(()))
-            .map(drop)
+        let is_it = |text: &str| text.eq_ignore_ascii_case(only).then_some(());
+        self.take(key, &format!("{only}, as all is stored in RBD"), is_it).map(drop)
     }
     /// Takes a pool's name and user, and the way there. The keys are those for these three.
     fn pool(&mut self, pool: &mut CephPool, [name, user, ceph_conf]: [&str; 3]) -> anyhow::Result<Access> {
@@ -130,12 +139,11 @@ fn portal(text: &str, port: u16) -> Option<SocketAddr> {
 
 /// A backend's iSCSI gateways, by the keys of Cinder's LVM driver; and the protocol of types that name none.
 fn gateways(section: &mut Section) -> anyhow::Result<(Protocol, Option<Gateways>)> {
-    let protocol =
-        section.take("target_protocol", "iscsi or rbd", |text| match text.to_lowercase().as_str() {
-            "iscsi" => Some(Protocol::Iscsi),
-            "rbd" => Some(Protocol::Rbd),
-            _ => None,
-        })?;
+    let protocol = section.word("target_protocol", "iscsi or rbd", |text| match text {
+        "iscsi" => Some(Protocol::Iscsi),
+        "rbd" => Some(Protocol::Rbd),
+        _ => None,
+    })?;
     let protocol = protocol.unwrap_or(Protocol::Rbd);
     if section.values.get("target_ip_address").is_none_or(String::is_empty) {
         ensure!(
@@ -278,7 +286,7 @@ impl Reader {
     fn backups(&mut self, default: &mut Section) -> anyhow::Result<()> {
         const KEYS: [&str; 3] = ["backup_ceph_pool", "backup_ceph_user", "backup_ceph_conf"];
         let is_ceph = |driver: &str| driver.starts_with("cinder.backup.drivers.ceph").then_some(());
-        default.take("backup_driver", "cinder.backup.drivers.ceph, as all is stored in RBD", is_ceph)?;
+        default.word("backup_driver", "cinder.backup.drivers.ceph, as all is stored in RBD", is_ceph)?;
         if default.has_any(&KEYS) {
             let mut pool = Storage::default().backups;
             let access = default.pool(&mut pool, KEYS)?;
@@ -296,7 +304,8 @@ impl Reader {
         }
         section.fixed("default_store", "rbd")?;
         section.values.retain(|key, value| {
-            key != "stores" || !matches!(value.as_str(), "rbd" | "glance.store.rbd.Store")
+            key != "stores"
+                || !matches!(value.to_ascii_lowercase().as_str(), "rbd" | "glance.store.rbd.store")
         });
         let access =
             section.pool(&mut store.pool, ["rbd_store_pool", "rbd_store_user", "rbd_store_ceph_conf"])?;
@@ -319,12 +328,12 @@ impl Reader {
         let is_ignored =
             |text: &str| [("unmap", false), ("ignore", true)].into_iter().find(|m| m.0 == text).map(|m| m.1);
         store.ignores_discard =
-            section.take("hw_disk_discard", "unmap or ignore", is_ignored)?.unwrap_or(false);
+            section.word("hw_disk_discard", "unmap or ignore", is_ignored)?.unwrap_or(false);
         let expected = format!(
             "such as network=writeback; the modes are default, {}",
             CacheMode::ALL.map(|(_, name)| name).join(", ")
         );
-        for (kind, mode) in section.take("disk_cachemodes", &expected, cache_modes)?.unwrap_or_default() {
+        for (kind, mode) in section.word("disk_cachemodes", &expected, cache_modes)?.unwrap_or_default() {
             match kind.as_str() {
                 "network" => store.cache_mode = mode,
                 _ => self.warnings.push(meaningless(&section.name, &format!("disk_cachemodes for {kind}"))),
@@ -442,6 +451,21 @@ mod tests {
             parsed("ENABLED_BACKENDS =\n[libvirt]\nhw_disk_discard = ignore").unwrap().definitions;
         assert!(definitions.retires.is_empty() && definitions.backends.is_empty());
         assert!(definitions.disks.unwrap().0.ignores_discard);
+    }
+
+    #[test]
+    fn the_case_of_an_enumerated_word_does_not_count() {
+        let text = "default_store = RBD\nvolume_driver = cinder.volume.drivers.rbd.RbdDriver\ntarget_protocol = Rbd\n\
+                    backup_driver = Cinder.Backup.Drivers.Ceph\nrbd_pool = Fast\n\
+                    [glance_store]\ndefault_store = Rbd\nstores = RBD\n\
+                    [libvirt]\nimages_type = RBD\nhw_disk_discard = Ignore\ndisk_cachemodes = Network=WriteBack";
+        let Parsed { definitions, warnings, .. } = parsed(text).unwrap();
+        let (disks, _) = definitions.disks.unwrap();
+        assert_eq!(
+            (disks.ignores_discard, disks.cache_mode, warnings),
+            (true, CacheMode::Writeback, Vec::new())
+        );
+        assert_eq!(definitions.backends[0].0.pool.name, "Fast");
     }
 
     #[test]
