@@ -1,10 +1,9 @@
 //! Key pairs: public keys by which users get into their servers. A private key is made only if its user sent
 //! no public one, and is told once.
 
+use crate::public_keys::{self, KeyError};
 use crate::{input, query, quotas};
 use aws_lc_rs::digest;
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use cloud_api::compute::keypairs::{self as api, CreateKeyPair, CreateKeyPairResponse, KeyType};
 use cloud_api::{Accepted, Created, NoContent, Response, Success};
 use cloud_route::Either;
@@ -19,18 +18,18 @@ fn colons(bytes: &[u8]) -> String {
 }
 
 /// The fingerprint of a public key, as Nova writes it: MD5 for SSH, SHA-1 for certificates.
-fn fingerprint(kind: &str, public: &str) -> Option<String> {
-    if kind == "x509" {
-        let (_, rest) = public.split_once("-----BEGIN CERTIFICATE-----")?;
-        let (body, _) = rest.split_once("-----END CERTIFICATE-----")?;
-        let der = STANDARD.decode(body.split_whitespace().collect::<String>()).ok()?;
-        return Some(colons(digest::digest(&digest::SHA1_FOR_LEGACY_USE_ONLY, &der).as_ref()));
-    }
-    let mut words = public.split_whitespace();
-    let (name, key) = (words.next()?, STANDARD.decode(words.next()?).ok()?);
-    // (The key says its own kind, behind a length of four bytes.)
-    let len = u32::from_be_bytes(key.get(..4)?.try_into().ok()?) as usize;
-    (key.get(4..)?.get(..len)? == name.as_bytes()).then(|| colons(&Md5::digest(&key)))
+fn fingerprint(key_type: KeyType, public: &str) -> Result<String, KeyError> {
+    Ok(match key_type {
+        KeyType::X509 => {
+            let der = public_keys::x509_bytes(public)?;
+            colons(digest::digest(&digest::SHA1_FOR_LEGACY_USE_ONLY, &der).as_ref())
+        }
+        KeyType::Ssh => colons(&Md5::digest(public_keys::ssh_bytes(public)?)),
+    })
+}
+
+fn invalid_key(why: KeyError) -> Fault {
+    Fault::bad_request(format!("Keypair data is invalid: failed to generate fingerprint: {why}."))
 }
 
 /// A new pair: the public key, and the private one. RSA takes too long for the machine's thread.
@@ -120,16 +119,19 @@ pub fn create(
         return Err(Fault::forbidden("Quota exceeded, too many key pairs.").into());
     }
     let (public, private_key) = match public_key {
-        Some(public) => (public, None),
+        Some(public) => {
+            let check =
+                if key_type == KeyType::X509 { public_keys::check_x509 } else { public_keys::check_ssh };
+            check(&public).map_err(invalid_key)?;
+            (public, None)
+        }
         None if ctx.is_from(92) => {
             return Err(Fault::bad_request("'public_key' is a required property").into());
         }
         None => generate(ctx, &user, key_type)?,
     };
     let kind = key_type.as_str().to_owned();
-    let Some(fingerprint) = fingerprint(&kind, &public) else {
-        return Err(Fault::bad_request("Keypair data is invalid: failed to generate fingerprint").into());
-    };
+    let fingerprint = fingerprint(key_type, &public).map_err(invalid_key)?;
     let (number, created) = (state.compute.number("keypair"), When::from(ctx.now));
     let key = KeyPair { user, name, kind, public, fingerprint, number, created };
     let keypair = api::CreatedKeyPair { summary: summary(&key), user_id: key.user.clone(), private_key };
@@ -153,12 +155,9 @@ mod tests {
     fn fingerprints_are_novas() {
         let key = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAABAgMEBQYHCAkKCwwNDg8QERITFBUWFxgZGhscHR4f wk\n";
         assert_eq!(
-            fingerprint("ssh", key).as_deref(),
-            Some("0f:a2:0a:d7:38:3e:65:45:08:6b:63:84:1c:ff:dc:ba")
+            fingerprint(KeyType::Ssh, key).unwrap(),
+            "0f:a2:0a:d7:38:3e:65:45:08:6b:63:84:1c:ff:dc:ba"
         );
-        for no in ["", "ssh-rsa", "ssh-rsa !!", "ssh-rsa AAAA", &key.replace("ssh-ed25519", "ssh-rsa")] {
-            assert_eq!(fingerprint("ssh", no), None, "{no}");
-        }
-        assert_eq!(fingerprint("x509", key), None);
+        assert_eq!(fingerprint(KeyType::X509, key), Err(KeyError::Certificate));
     }
 }

@@ -16,6 +16,7 @@
 //! - `others`: all that compute wants of other services. `events`: what they may tell it. The calls that only
 //!   pass a request on to them are in [`cloud_proxies`].
 //! - `flavors`, `keys`, `quotas`, `aggregates`, `hypervisors`, `groups`: a file for each kind of thing.
+//!   `public_keys`: the check of an imported key.
 
 mod action_steps;
 mod actions;
@@ -57,6 +58,7 @@ mod others;
 mod password;
 mod place;
 mod policy;
+mod public_keys;
 mod query;
 mod quotas;
 mod routes;
