@@ -44,6 +44,12 @@ fn missing(volume: &str) -> Fault {
     Fault::not_found(format!("volume_id not found: {volume}"))
 }
 
+/// True for such names as `vdb`, `sdaa` and `xvdc1`.
+fn is_disk_name(name: &str) -> bool {
+    let rest = ["vd", "sd", "hd", "xvd"].iter().find_map(|prefix| name.strip_prefix(prefix));
+    rest.is_some_and(|rest| !rest.is_empty() && rest.bytes().all(|b| b.is_ascii_alphanumeric()))
+}
+
 /// `GET /servers/{server_id}/os-volume_attachments`.
 pub fn volumes(ctx: &Ctx<'_>, state: &State) -> Reply {
     let s = find(ctx, state)?;
@@ -75,13 +81,11 @@ pub fn attach(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     }
     check(&s, "attach_volume", VOLUME_LIVES)?;
     let device = f.text("device", 0..=255)?.map(|d| d.trim_start_matches("/dev/")).filter(|d| !d.is_empty());
-    if device.is_some_and(|d| {
-        !(d.len() == 3 && (d.starts_with("vd") || d.starts_with("sd") || d.starts_with("hd")))
-    }) {
+    if device.is_some_and(|name| !is_disk_name(name)) {
         return Err(Fault::bad_request("The supplied device path is invalid.").into());
     }
     // (The guest's names follow the bus, so a request for one is a hint, as in stock with libvirt.)
-    let target = hardware::next_target(&s)?;
+    let target = hardware::next_target(state, &s)?;
     let request =
         VolumeRequest { origin: Origin::Volume(id.to_owned()), gib: None, name: String::new(), kind: None };
     let (volume, attachment) = others::reserve(ctx, state, &s.id, &request, &target)?;

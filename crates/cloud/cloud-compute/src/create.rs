@@ -242,6 +242,10 @@ pub fn check_metadata(ctx: &Ctx<'_>, state: &State, count: usize) -> Result<(), 
 /// The disks of one server, and the steps that make them.
 fn disks(ctx: &Ctx<'_>, state: &mut State, plan: &Plan, s: &mut Server) -> Result<Steps, Halt> {
     let mut own = Vec::new();
+    // From format level 2 on, `hardware::create` renames the disks for their buses.
+    if plan.disks.len() > 26 {
+        state.check_level(levels::CloudLevel::V2, "more than 26 disks")?;
+    }
     let mut letters = ('a'..='z').map(|c| format!("vd{c}"));
     let mut target = || letters.next().unwrap_or_default();
     let add = |s: &mut Server, source: Source, tag: Option<String>, target: String, id: String| {

@@ -9,6 +9,9 @@ use cloud_state::compute::hardware::{Bus, DriveRequest};
 use cloud_state::compute::{FileSystem, Size};
 use http_core::Fault;
 
+/// The most disks of one server that are no volumes.
+const LOCAL_DISKS_MAX: usize = 20;
+
 /// Where the bytes of a disk shall be.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Place {
@@ -174,7 +177,7 @@ pub fn disks(request: &NewServer) -> Result<Vec<Mapping>, Fault> {
             "Boot sequence for the instance and image/block device mapping combination is not valid.",
         ));
     }
-    if all.len() > DISKS_MAX {
+    if all.len() > DISKS_MAX || all.iter().filter(|m| m.place == Place::Own).count() > LOCAL_DISKS_MAX {
         return Err(invalid("You specified more local devices than the limit allows"));
     }
     Ok(all)

@@ -8,8 +8,8 @@ use crate::{Count, Defaulted, Flag, Ignored, Integer, Invalid, List, Minor, Omit
 use crate::{choice, is_uuid, request, response};
 use serde_json::{Value as Json, json};
 
-/// The most disks of one server.
-pub const DISKS_MAX: usize = 20;
+/// The most disks of one server. Only virtio-scsi takes so many; each bus has a limit of its own.
+pub const DISKS_MAX: usize = 255;
 
 request! {
     /// The body.

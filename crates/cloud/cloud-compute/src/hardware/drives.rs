@@ -9,6 +9,8 @@ use host_state::Power;
 use host_state::hardware::{DiskOptions, Firmware, Hardware};
 use http_core::Fault;
 use levels::CloudLevel;
+use std::collections::BTreeSet;
+use std::iter::once;
 
 /// How a disk is attached.
 pub fn drive(s: &Server, d: &Disk) -> Drive {
@@ -25,27 +27,49 @@ pub fn has_scsi(s: &Server) -> bool {
     s.disks.iter().any(|d| bus(&s.hardware.profile, drive(s, d)) == Bus::Scsi)
 }
 
-/// All names on a bus.
-fn targets(machine: &Hardware, bus: Bus) -> impl Iterator<Item = String> + use<> {
-    let (prefix, last) = match bus {
-        Bus::Virtio => ("vd", 'z'),
-        Bus::Ide => ("hd", 'd'),
-        Bus::Scsi if machine.scsi_model.as_deref() == Some("lsilogic") => ("sd", 'g'),
-        Bus::Scsi | Bus::Sata | Bus::Usb => ("sd", 'z'),
-    };
-    ('a'..=last).map(move |letter| format!("{prefix}{letter}"))
+/// How many disks a bus takes.
+fn capacity(level: CloudLevel, machine: &Hardware, bus: Bus) -> usize {
+    match bus {
+        Bus::Ide => 4,
+        Bus::Scsi if machine.scsi_model.as_deref() == Some("lsilogic") => 7,
+        // Units 0 to 255, less the controller's own. Older agents give no unit to a disk behind `sdz`.
+        Bus::Scsi if level >= CloudLevel::V3 => 255,
+        Bus::Virtio | Bus::Scsi | Bus::Sata | Bus::Usb => 26,
+    }
 }
 
-fn free_target(machine: &Hardware, bus: Bus, taken: &[String]) -> Result<String, Fault> {
-    targets(machine, bus).find(|name| !taken.contains(name)).ok_or_else(|| {
-        Fault::forbidden(format!("The server has as many disks as it can have on the bus {}.", bus.word()))
+/// All names on a bus: `sda` to `sdz`, then `sdaa` and so on.
+fn targets(level: CloudLevel, machine: &Hardware, bus: Bus) -> impl Iterator<Item = String> + use<> {
+    let prefix = match bus {
+        Bus::Virtio => "vd",
+        Bus::Ide => "hd",
+        Bus::Scsi | Bus::Sata | Bus::Usb => "sd",
+    };
+    let stems = once(prefix.to_owned()).chain(('a'..='z').map(move |letter| format!("{prefix}{letter}")));
+    let names = stems.flat_map(|stem| ('a'..='z').map(move |letter| format!("{stem}{letter}")));
+    names.take(capacity(level, machine, bus))
+}
+
+fn free_target(
+    state: &State,
+    machine: &Hardware,
+    bus: Bus,
+    taken: &BTreeSet<String>,
+) -> Result<String, Fault> {
+    targets(state.level(), machine, bus).find(|name| !taken.contains(name)).ok_or_else(|| {
+        let (most, later) = (capacity(state.level(), machine, bus), capacity(CloudLevel::V3, machine, bus));
+        let hint = if later > most { " Finalize the upgrade for more." } else { "" };
+        let bus = bus.word();
+        Fault::forbidden(format!(
+            "The server has as many disks as it can have on the bus {bus}: {most}.{hint}"
+        ))
     })
 }
 
 /// The name for a volume that is attached now.
-pub fn next_target(s: &Server) -> Result<String, Fault> {
+pub fn next_target(state: &State, s: &Server) -> Result<String, Fault> {
     let (profile, taken) = (&s.hardware.profile, s.disks.iter().map(|d| d.target.clone()));
-    free_target(&profile.machine, profile.disk_bus, &taken.collect::<Vec<_>>())
+    free_target(state, &profile.machine, profile.disk_bus, &taken.collect())
 }
 
 /// Refuses a drive that QEMU does not have.
@@ -106,16 +130,17 @@ pub fn check_hot_plug(s: &Server, d: &Disk) -> Result<(), Fault> {
 
 /// Names the disks for their buses, in their order. `keep`: a name that fits its bus stays.
 pub fn assign_targets(state: &mut State, s: &mut Server, keep: bool) -> Result<(), Fault> {
-    let profile = &s.hardware.profile;
-    let fits = |d: &Disk| keep && targets(&profile.machine, bus(profile, drive(s, d))).any(|t| t == d.target);
-    let mut taken: Vec<String> = s.disks.iter().filter(|d| fits(d)).map(|d| d.target.clone()).collect();
+    let (profile, level) = (&s.hardware.profile, state.level());
+    let fits =
+        |d: &Disk| keep && targets(level, &profile.machine, bus(profile, drive(s, d))).any(|t| t == d.target);
+    let mut taken: BTreeSet<String> = s.disks.iter().filter(|d| fits(d)).map(|d| d.target.clone()).collect();
     let mut disks = s.disks.clone();
     for d in &mut disks {
         check_drive(profile, drive(s, d))?;
         check_access(state, s, d)?;
         if !fits(d) {
-            d.target = free_target(&profile.machine, bus(profile, drive(s, d)), &taken)?;
-            taken.push(d.target.clone());
+            d.target = free_target(state, &profile.machine, bus(profile, drive(s, d)), &taken)?;
+            taken.insert(d.target.clone());
             others::renamed(state, d);
         }
     }
@@ -188,10 +213,10 @@ pub fn with_rescue(
         let model = machine.scsi_model.or_else(|| own.machine.scsi_model.clone());
         machine.scsi_model = Some(model.unwrap_or_else(|| super::profile::SCSI_MODEL.into()));
     }
-    let (mut taken, mut disks) = (Vec::new(), Vec::new());
+    let (mut taken, mut disks) = (BTreeSet::new(), Vec::new());
     for (d, drive, bus) in all {
-        let target = free_target(&machine, bus, &taken)?;
-        taken.push(target.clone());
+        let target = free_target(state, &machine, bus, &taken)?;
+        taken.insert(target.clone());
         let mut disk = host_state::Disk { target, ..host_disk(state, s, d, drive, bus) };
         disk.options.boot_order = drive.bootable.then_some(1);
         disks.push(disk);

@@ -308,3 +308,27 @@ fn a_guest_has_as_long_to_shut_down_as_its_image_says() {
     assert_eq!(status(&mut w, &id), "ACTIVE/powering-off");
     settle(&mut w, &id, "SHUTOFF");
 }
+
+#[test]
+fn a_scsi_bus_has_disks_behind_sdz_and_virtio_has_not() {
+    let mut w = world();
+    let project = w.state().unwrap().identity.projects.iter().find(|p| p.name == "admin").unwrap().id.clone();
+    let quota = json!({"quota_set": {"volumes": 40}});
+    w.ok(http_core::Method::Put, &format!("/volume/v3/any/os-quota-sets/{project}"), quota);
+    let blank = json!({"source_type": "blank", "destination_type": "volume", "volume_size": 1});
+    let [virtio, scsi] = ["virtio", "scsi"].map(|bus| {
+        let image = image(&mut w, json!({"hw_disk_bus": bus}));
+        json!({"imageRef": image, "block_device_mapping_v2": vec![&blank; 26]})
+    });
+    let refusal = request(&mut w, virtio);
+    assert!(refusal.status == 403 && refusal.value().to_string().contains("on the bus virtio: 26."));
+    let (id, more) = (server(&mut w, scsi), volume(&mut w, None));
+    let body = json!({"volumeAttachment": {"volumeId": more, "device": "/dev/sdab"}});
+    let attached = w.ok(Post, &format!("{SERVERS}/{id}/os-volume_attachments"), body);
+    assert_eq!(attached["volumeAttachment"]["device"], "/dev/sdab");
+    w.run(30);
+    let seen = libvirt_core::xml::Seen::read(&xml(&w, &id)).unwrap();
+    let units = seen.devices.iter().filter_map(|d| d.element.inside("address", "unit")?.parse::<u32>().ok());
+    assert_eq!(Vec::from_iter(units), Vec::from_iter((0..7).chain(8..29)));
+    assert_eq!(disks(&w, &id)[25..], ["sdz:scsi", "sdaa:scsi", "sdab:scsi"]);
+}

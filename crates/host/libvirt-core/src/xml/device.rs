@@ -177,13 +177,16 @@ impl Disk {
     /// Left to itself, libvirt would put the eighth disk on a further controller, of another model.
     fn scsi_address(&self) -> Option<Element> {
         /// libvirt keeps this unit for the controller itself.
-        const RESERVED: u8 = 7;
-        let (b"scsi", [b's', b'd', letter @ b'a'..=b'z']) = (self.bus.as_bytes(), self.target.as_bytes())
-        else {
-            return None;
+        const RESERVED: u32 = 7;
+        let place = |letter: &u8| u32::from(letter - b'a');
+        let index = match (self.bus.as_str(), self.target.as_bytes()) {
+            ("scsi", [b's', b'd', only @ b'a'..=b'z']) => place(only),
+            ("scsi", [b's', b'd', high @ b'a'..=b'z', low @ b'a'..=b'z']) => {
+                (place(high) + 1) * 26 + place(low)
+            }
+            _ => return None,
         };
-        let index = letter - b'a';
-        let unit = index + u8::from(index >= RESERVED);
+        let unit = index + u32::from(index >= RESERVED);
         Some(Element::new("address").with("type", "drive").with("controller", 0).with("unit", unit))
     }
 }
