@@ -6,7 +6,7 @@ use cloud_api::identity::credentials::{
     CreateCredential, CredentialResponse, CredentialView, Credentials, UpdateCredential,
 };
 use cloud_api::{Created, Json, NoContent, Success};
-use cloud_state::identity::{Tables, UserCredential, UserCredentialsBy};
+use cloud_state::identity::{Place, Tables, UserCredential, UserCredentialsBy};
 use cloud_state::{Ctx, Halt, State};
 use http_core::Fault;
 use levels::CloudLevel;
@@ -56,6 +56,20 @@ fn check(all: &Tables, credential: &UserCredential) -> Result<(), Fault> {
     Ok(())
 }
 
+/// Refuses EC2 keys for a project in which their user has no role: they would sign there as soon as the user
+/// gets one. An administrator may make them in advance, as in Keystone.
+fn check_role(ctx: &Ctx<'_>, all: &Tables, credential: &UserCredential) -> Result<(), Fault> {
+    let Some(project) = credential.project.as_ref().filter(|_| credential.credential_type == EC2) else {
+        return Ok(());
+    };
+    if ctx.caller().has("admin")
+        || !all.roles_at(&credential.user, &Place::Project(project.clone())).is_empty()
+    {
+        return Ok(());
+    }
+    Err(Fault::forbidden(format!("User {} has no role in project {project}.", credential.user)))
+}
+
 /// Stores a new credential.
 pub fn add(ctx: &Ctx<'_>, state: &mut State, credential: UserCredential) -> Result<(), Fault> {
     check_access(ctx, &credential.user)?;
@@ -63,6 +77,7 @@ pub fn add(ctx: &Ctx<'_>, state: &mut State, credential: UserCredential) -> Resu
     let all = &mut state.identity;
     users::find(all, &credential.user)?;
     check(all, &credential)?;
+    check_role(ctx, all, &credential)?;
     if all.user_credentials.totals(UserCredentialsBy::User(&credential.user)).count >= CREDENTIALS_MAX {
         return Err(Fault::forbidden(format!(
             "This user has {CREDENTIALS_MAX} credentials, which is the limit."
@@ -147,6 +162,7 @@ pub fn update(
         ..old
     };
     check(&state.identity, &credential)?;
+    check_role(ctx, &state.identity, &credential)?;
     let response = CredentialResponse { credential: view(ctx, &credential) };
     state.identity.user_credentials.put(credential);
     Ok(Success::new(response))

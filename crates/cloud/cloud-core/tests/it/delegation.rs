@@ -181,3 +181,25 @@ fn ec2_keys_sign_for_their_user_and_nobody_else_reads_them() {
     rig.w.ok(&admin, Delete, &format!("/v3/users/{}", rig.alice), Value::Null);
     assert_eq!(rig.w.call(&admin, Post, "/v3/s3tokens", right).status, 404);
 }
+
+#[test]
+fn only_an_administrator_makes_ec2_keys_for_a_project_in_which_their_user_has_no_role() {
+    let mut rig = Rig::new(1);
+    let ((_, other), admin) = (rig.w.user("carol", "member"), rig.w.admin.clone());
+    let keys = format!("/v3/users/{}/credentials/OS-EC2", rig.alice);
+    let blob = json!({"access": "a", "secret": "s"}).to_string();
+    let of = |project: &str| json!({"credential": {"user_id": rig.alice, "project_id": project, "type": "ec2", "blob": blob}});
+    let own = rig.w.ok(&rig.token, Post, "/v3/credentials", of(&rig.project))["credential"]["id"].take();
+    for (method, path, body) in [
+        (Post, keys.clone(), json!({"tenant_id": other})),
+        (Post, "/v3/credentials".to_owned(), of(&other)),
+        (
+            Patch,
+            format!("/v3/credentials/{}", own.as_str().unwrap()),
+            json!({"credential": {"project_id": other}}),
+        ),
+    ] {
+        assert_eq!(rig.w.call(&rig.token, method, &path, body).status, 403, "{path}");
+    }
+    assert_eq!(rig.w.call(&admin, Post, &keys, json!({"tenant_id": other})).status, 201);
+}
