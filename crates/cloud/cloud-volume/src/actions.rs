@@ -1,6 +1,6 @@
 //! `POST /v3/{project_id}/volumes/{volume_id}/action`: the body's one key says what to do.
 
-use crate::attachments::{check_free, check_kept, complete, connection, end, is_service};
+use crate::attachments::{check_free, check_kept, complete, connection, end, is_service, named_server};
 use crate::common::{checked, flag, invalid, is_admin, lost, need_admin, number, refusal, whole};
 use crate::quotas::{check, check_size};
 use crate::{encryption, exports, find, manage, moves, reimage, retype, volumes};
@@ -217,7 +217,8 @@ fn attach(ctx: &Ctx<'_>, state: &mut State, mut v: Volume, f: Fields<'_>) -> Rep
     }
     let text = |name: &str| Ok::<_, Fault>(f.text(name, 0..=255)?.map(str::to_owned));
     let mut a = bond(ctx, &v, ctx.new_uuid());
-    (a.server, a.host, a.device) = (text("instance_uuid")?, text("host_name")?, text("mountpoint")?);
+    a.server = named_server(ctx, state, f.text("instance_uuid", 0..=255)?)?;
+    (a.host, a.device) = (text("host_name")?, text("mountpoint")?);
     if a.server.is_none() && a.host.is_none() {
         return Err(Fault::bad_request("Invalid request to attach volume to an invalid target").into());
     }

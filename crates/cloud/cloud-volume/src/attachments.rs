@@ -102,6 +102,15 @@ pub fn check_kept(ctx: &Ctx<'_>, state: &State, a: &Attachment) -> Result<(), Fa
     Err(Fault::conflict(format!("Detach volume from instance {server} using the Compute API")))
 }
 
+/// The server that a request for an attachment names. One of another project is refused. An unknown one may
+/// belong to a compute service outside this cloud.
+pub fn named_server(ctx: &Ctx<'_>, state: &State, id: Option<&str>) -> Result<Option<String>, Fault> {
+    match id.and_then(|id| state.compute.servers.get(&id.to_ascii_lowercase())) {
+        Some(server) if !sees(ctx, &server.project) => Err(lost("Instance", &server.id)),
+        _ => Ok(id.map(str::to_owned)),
+    }
+}
+
 fn find<'s>(ctx: &Ctx<'_>, state: &'s State) -> Result<&'s Attachment, Fault> {
     let id = ctx.param("attachment_id");
     let found = state.volume.attachments.get(id).filter(|a| sees(ctx, &a.project));
@@ -166,7 +175,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         id,
         volume: v.id.clone(),
         project: v.project.clone(),
-        server: f.text("instance_uuid", 1..=255)?.map(str::to_owned),
+        server: named_server(ctx, state, f.text("instance_uuid", 1..=255)?)?,
         host: None,
         device: None,
         status: Bond::Reserved,

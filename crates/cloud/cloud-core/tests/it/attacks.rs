@@ -314,3 +314,21 @@ fn an_administrators_lock_holds_against_the_owner() {
         assert_eq!(s.ask(who, &line).status, status, "{who}: {line}");
     }
 }
+
+#[test]
+fn an_attachment_cannot_name_the_server_of_another_project() {
+    const OUTSIDE: &str = "00000000-0000-4000-8000-00000000dead";
+    for (server, statuses) in [("^servers", [404, 404]), ("$servers", [200, 202]), (OUTSIDE, [200, 202])] {
+        let lines = [
+            format!(
+                "POST /volume/v3/attachments {}",
+                json!({"attachment": {"volume_uuid": "$volumes", "instance_uuid": server}})
+            ),
+            format!(
+                "POST /volume/v3/volumes/$volumes/action {}",
+                json!({"os-attach": {"instance_uuid": server}})
+            ),
+        ];
+        assert_eq!(lines.map(|line| Scene::default().ask("member", &line).status), statuses, "{server}");
+    }
+}
