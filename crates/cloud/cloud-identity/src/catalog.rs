@@ -125,8 +125,8 @@ pub fn update_region(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let body = Fields::body(ctx.request, "region")?;
     let f = Fields(&body);
     let mut region = find_region(&state.identity, ctx.param("region_id"))?.clone();
-    if let Some(d) = f.text("description", 0..=65_535)? {
-        region.description = d.to_owned();
+    if f.0.contains_key("description") {
+        region.description = f.text("description", 0..=65_535)?.unwrap_or_default().to_owned();
     }
     if let Some(p) = f.text("parent_region_id", 0..=255)? {
         let mut above = Some(find_region(&state.identity, p)?);

@@ -16,6 +16,8 @@ use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
 const RULES_MAX: usize = 100;
+/// The methods that an access rule may name.
+const METHODS: [&str; 6] = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE"];
 
 fn shown(all: &Tables, c: &Credential) -> Value {
     let roles = c.roles.iter().filter_map(|r| all.roles.get(r)).map(|r| r.json());
@@ -59,9 +61,14 @@ pub fn check_unrestricted(all: &Tables, caller: &Caller) -> Result<(), Fault> {
     ))
 }
 
+/// A list of a new credential. As in Keystone, an empty one counts as absent.
+fn non_empty<'a>(f: Fields<'a>, name: &str, max: usize) -> Result<Option<&'a [Value]>, Fault> {
+    Ok(f.list(name, max)?.filter(|list| !list.is_empty()))
+}
+
 /// The roles that the new one gets: those that are named, or all; never one that the caller has not here.
 fn roles(all: &Tables, caller: &Caller, f: Fields<'_>) -> Result<Vec<String>, Fault> {
-    let Some(list) = f.list("roles", 100)? else { return Ok(caller.roles.iter().cloned().collect()) };
+    let Some(list) = non_empty(f, "roles", 100)? else { return Ok(caller.roles.iter().cloned().collect()) };
     let mut roles = BTreeSet::new();
     for r in list {
         let r =
@@ -87,15 +94,36 @@ fn roles(all: &Tables, caller: &Caller, f: Fields<'_>) -> Result<Vec<String>, Fa
     Ok(roles.into_iter().collect())
 }
 
+fn invalid_rule(why: impl std::fmt::Display) -> Fault {
+    Fault::bad_request(format!("Invalid input for field 'access_rules': {why}."))
+}
+
+/// A new access rule. One that no request could match is refused.
+fn new_rule(ctx: &Ctx<'_>, f: Fields<'_>) -> Result<AccessRule, Fault> {
+    let service = f.need_text("service", 1..=64)?.to_owned();
+    let path = f.need_text("path", 1..=225)?.to_owned();
+    let method = f.need_text("method", 1..=16)?.to_owned();
+    if !service.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-') {
+        return Err(invalid_rule(format!("'{service}' is no type of a service, such as 'compute'")));
+    }
+    if !path.starts_with('/') {
+        return Err(invalid_rule(format!("the path '{path}' does not begin with '/'")));
+    }
+    if !METHODS.contains(&method.as_str()) {
+        return Err(invalid_rule(format!("the method '{method}' is not one of {}", METHODS.join(", "))));
+    }
+    Ok(AccessRule { id: ctx.new_id(), user: ctx.param("user_id").to_owned(), service, path, method })
+}
+
 fn access_rules(ctx: &Ctx<'_>, all: &mut Tables, f: Fields<'_>) -> Result<Option<Vec<String>>, Fault> {
-    let Some(list) = f.list("access_rules", RULES_MAX)? else { return Ok(None) };
+    let Some(list) = non_empty(f, "access_rules", RULES_MAX)? else { return Ok(None) };
     let user = ctx.param("user_id");
     let mut ids = Vec::new();
     for r in list {
-        let r = r
-            .as_object()
-            .map(Fields)
-            .ok_or_else(|| Fault::bad_request("Invalid input for field 'access_rules'"))?;
+        let r = r.as_object().map(Fields).ok_or_else(|| invalid_rule("a rule is an object"))?;
+        if let Some(name) = r.others(&["id", "service", "path", "method"]).keys().next() {
+            return Err(invalid_rule(format!("a rule has no field '{name:.50}'")));
+        }
         if let Some(id) = r.text("id", 0..=64)? {
             let found = all.access_rules.get(id).filter(|r| r.user == user);
             ids.push(
@@ -106,13 +134,7 @@ fn access_rules(ctx: &Ctx<'_>, all: &mut Tables, f: Fields<'_>) -> Result<Option
             );
             continue;
         }
-        let rule = AccessRule {
-            id: ctx.new_id(),
-            user: user.to_owned(),
-            service: r.need_text("service", 1..=64)?.to_owned(),
-            path: r.need_text("path", 1..=128)?.to_owned(),
-            method: r.need_text("method", 1..=16)?.to_owned(),
-        };
+        let rule = new_rule(ctx, r)?;
         // (One like it serves all credentials of the user.)
         let same =
             |o: &&AccessRule| (&o.service, &o.path, &o.method) == (&rule.service, &rule.path, &rule.method);
@@ -136,7 +158,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let body = Fields::body(ctx.request, "application_credential")?;
     let f = Fields(&body);
     let name = f.need_text("name", 1..=255)?.to_owned();
-    let expires = match f.text("expires_at", 0..=64)? {
+    let expires = match f.text("expires_at", 0..=64)?.filter(|t| !t.is_empty()) {
         None => None,
         Some(t) => {
             let at = parse(t).filter(|at| *at > ctx.now);
@@ -165,7 +187,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     }
     let roles = roles(all, caller, f)?;
     let access_rules = access_rules(ctx, all, f)?;
-    let (secret, kept) = match f.text("secret", 0..=255)? {
+    let (secret, kept) = match f.text("secret", 0..=255)?.filter(|secret| !secret.is_empty()) {
         Some(chosen) => (chosen.to_owned(), Secret::Chosen(hashed(ctx, chosen)?)),
         None => {
             let secret = URL_SAFE_NO_PAD.encode([ctx.random(), ctx.random()].concat());

@@ -80,8 +80,8 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if let Some(name) = f.text("name", 1..=64)? {
         name.clone_into(&mut group.name);
     }
-    if let Some(d) = f.text("description", 0..=65_535)? {
-        d.clone_into(&mut group.description);
+    if f.0.contains_key("description") {
+        group.description = f.text("description", 0..=65_535)?.unwrap_or_default().to_owned();
     }
     group.extra.extend(f.others(KNOWN));
     check_name(all, &group)?;

@@ -149,8 +149,8 @@ fn set(ctx: &Ctx<'_>, all: &mut Tables, id: &str, f: Fields<'_>) -> Result<Proje
     if let Some(name) = f.text("name", 1..=64)? {
         name.clone_into(&mut p.name);
     }
-    if let Some(d) = f.text("description", 0..=65_535)? {
-        d.clone_into(&mut p.description);
+    if f.0.contains_key("description") {
+        p.description = f.text("description", 0..=65_535)?.unwrap_or_default().to_owned();
     }
     if let Some(enabled) = f.flag("enabled")? {
         if p.enabled && !enabled {

@@ -71,8 +71,8 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if let Some(name) = f.text("name", 1..=255)? {
         name.clone_into(&mut role.name);
     }
-    if let Some(d) = f.text("description", 0..=65_535)? {
-        role.description = Some(d.to_owned());
+    if f.0.contains_key("description") {
+        role.description = f.text("description", 0..=65_535)?.map(str::to_owned);
     }
     role.options = options(f, &role.options)?;
     role.extra.extend(f.others(KNOWN));

@@ -1,8 +1,8 @@
 //! Backups of volumes: full ones, and ones that have only the differences to the one before.
 
 use crate::common::{
-    ZONE, answer_list, body, flag, invalid, is_admin, links, listable, metadata, need_admin, project, whole,
-    words,
+    ZONE, answer_list, body, flag, invalid, is_admin, links, listable, metadata, need_admin, project,
+    updated_words, whole, words,
 };
 use crate::quotas::check;
 use crate::{find, snapshots, volumes};
@@ -163,8 +163,8 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let mut b = find::backup(ctx, state, ctx.param("backup_id"))?.clone();
     let body = body(ctx, "backup")?;
     let f = Fields(&body);
-    b.name = words(f, "name")?.or(b.name);
-    b.description = words(f, "description")?.or(b.description);
+    b.name = updated_words(f, "name", b.name)?;
+    b.description = updated_words(f, "description", b.description)?;
     if let Some(metadata) = metadata(f, "metadata")?.filter(|_| ctx.is_from(43)) {
         b.metadata = metadata;
     }

@@ -134,6 +134,11 @@ pub fn words(f: Fields<'_>, name: &str) -> Result<Option<String>, Fault> {
     };
     Ok(text.map(|t| t.trim().to_owned()))
 }
+/// A name or description after an update: null clears it, and an absent field keeps it.
+pub fn updated_words(f: Fields<'_>, name: &str, old: Option<String>) -> Result<Option<String>, Fault> {
+    let is_named = f.0.contains_key(name) || f.0.contains_key(&format!("display_{name}"));
+    if is_named { words(f, name) } else { Ok(old) }
+}
 /// Metadata: text under names.
 pub fn metadata(f: Fields<'_>, name: &str) -> Result<Option<Metadata>, Fault> {
     let Some(all) = f.object(name)? else { return Ok(None) };

@@ -1,6 +1,8 @@
 //! Snapshots of volumes.
 
-use crate::common::{answer_list, body, flag, is_admin, listable, metadata, need_admin, whole, words};
+use crate::common::{
+    answer_list, body, flag, is_admin, listable, metadata, need_admin, updated_words, whole, words,
+};
 use crate::quotas::check;
 use crate::{find, moves};
 use cloud_state::list::Candidates;
@@ -125,8 +127,8 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if body.is_empty() {
         return Err(Fault::bad_request("Invalid input for field/attribute snapshot: it is empty").into());
     }
-    s.name = words(f, "name")?.or(s.name);
-    s.description = words(f, "description")?.or(s.description);
+    s.name = updated_words(f, "name", s.name)?;
+    s.description = updated_words(f, "description", s.description)?;
     s.updated = Some(ctx.now.into());
     let answer = Answer::json(200, &json!({"snapshot": json(ctx, &s)}));
     state.volume.save(s);

@@ -2,7 +2,7 @@
 
 use crate::common::{
     ZONE, answer_list, body, check_zone, flag, invalid, is_admin, links, listable, lost, metadata, number,
-    project, service_id, words,
+    project, service_id, updated_words, words,
 };
 use crate::quotas::{check, check_size};
 use crate::{encryption, find, kinds, moves, scheduler, snapshots, work};
@@ -332,9 +332,8 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if body.is_empty() {
         return Err(Fault::bad_request("Invalid input for field/attribute volume: it is empty").into());
     }
-    let (name, description) = (words(f, "name")?, words(f, "description")?);
-    v.name = name.or(v.name);
-    v.description = description.or(v.description);
+    v.name = updated_words(f, "name", v.name)?;
+    v.description = updated_words(f, "description", v.description)?;
     if let Some(metadata) = metadata(f, "metadata")? {
         v.metadata = metadata;
     }

@@ -8,6 +8,7 @@ mod compute;
 mod conditions;
 mod cost;
 mod delegation;
+mod empty_fields;
 mod ensemble;
 mod golden;
 mod guests;

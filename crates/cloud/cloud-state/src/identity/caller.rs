@@ -41,10 +41,8 @@ impl Caller {
         let credential = self.token.credential.as_ref().and_then(|c| state.identity.credentials.get(c));
         let Some(rules) = credential.and_then(|c| c.access_rules.as_ref()) else { return true };
         let rules = rules.iter().filter_map(|id| state.identity.access_rules.get(id));
-        let method = if method == Method::Head { Method::Get } else { method };
-        rules
-            .into_iter()
-            .any(|r| r.service == service && r.method == method.name() && path_fits(&r.path, path))
+        let allows = |named: &str| named == method.name() || method == Method::Head && named == "GET";
+        rules.into_iter().any(|r| r.service == service && allows(&r.method) && path_fits(&r.path, path))
     }
 }
 
