@@ -116,22 +116,33 @@ pub fn attach(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     state.compute.save(s);
     Ok(Answer::json(200, &json!({"volumeAttachment": shown})))
 }
-/// `PUT /servers/{server_id}/os-volume_attachments/{volume_id}`: whether it goes with the server, from 2.85.
-/// Any other request is for a swap.
+/// `PUT /servers/{server_id}/os-volume_attachments/{volume_id}`: a swap for another volume; from 2.85 also
+/// whether it goes with the server.
 pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let (mut s, id) = (find(ctx, state)?.clone(), ctx.param("volume_id"));
     check_lock(ctx, &s)?;
     let body = input::body(ctx.request, "volumeAttachment")?;
     let f = Fields(&body);
     let new = f.need_text("volumeId", 1..=255)?;
-    let flag = input::flag(f, "delete_on_termination")?;
-    if new != id || !ctx.is_from(85) {
+    let is_swap = new != id || !ctx.is_from(85);
+    if is_swap {
         policy::enforce(ctx, policy::VOLUMES_ATTACHMENTS_SWAP, &Target::default())?;
-        cloud_volume::check_swap(ctx, state, &s.id, id, new)?;
-        let what = "a swap of volumes (a retype moves an attached volume to another backend)";
-        return Err(Fault::absent(what).into());
     }
+    if ctx.is_from(85) {
+        set_fields(&mut s, id, f)?;
+        state.compute.save(s.clone());
+    } else {
+        input::only(f, &["volumeId"])?;
+    }
+    if is_swap {
+        swap(ctx, state, &s, id, new)?;
+    }
+    Ok(Answer::empty(202))
+}
+/// Sets `delete_on_termination`. The other fields of an attachment may only be repeated.
+fn set_fields(s: &mut Server, id: &str, f: Fields<'_>) -> Result<(), Fault> {
     input::only(f, &["volumeId", "delete_on_termination", "id", "serverId", "device", "tag"])?;
+    let flag = input::flag(f, "delete_on_termination")?;
     let disk = s.disks.iter_mut().find(|d| d.volume() == Some(id)).ok_or_else(|| missing(id))?;
     let fixed = [
         ("id", json!(id)),
@@ -139,14 +150,22 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         ("device", json!(format!("/dev/{}", disk.target))),
         ("tag", json!(disk.tag)),
     ];
-    if let Some((name, _)) = fixed.iter().find(|(name, old)| body.get(*name).is_some_and(|new| new != old)) {
-        return Err(Fault::bad_request(format!("The {name} property is not mutable")).into());
+    if let Some((name, _)) = fixed.iter().find(|(name, old)| f.0.get(*name).is_some_and(|new| new != old)) {
+        return Err(Fault::bad_request(format!("The {name} property is not mutable")));
     }
     if let (Source::Volume { dies, .. }, Some(flag)) = (&mut disk.source, flag) {
         *dies = flag;
     }
-    state.compute.save(s);
-    Ok(Answer::empty(202))
+    Ok(())
+}
+/// Begins a swap. The volume service ends it, and changes the server's disk then.
+fn swap(ctx: &Ctx<'_>, state: &mut State, s: &Server, old: &str, new: &str) -> Result<(), Fault> {
+    check(s, "swap_volume", &[VmState::Active, VmState::Paused, VmState::Resized])?;
+    let action = history::begin(ctx, state, s, "swap_volume");
+    let attachment = cloud_volume::begin_swap(ctx, state, &s.id, [old, new], action)?;
+    let disk = s.disks.iter().find(|d| d.volume() == Some(old)).ok_or_else(|| missing(old))?;
+    let source = Source::Volume { volume: new.to_owned(), attachment, dies: false };
+    hardware::check_volume(state, s, &Disk { source, ..disk.clone() })
 }
 /// `DELETE /servers/{server_id}/os-volume_attachments/{volume_id}`. May be asked again while the guest keeps
 /// it.

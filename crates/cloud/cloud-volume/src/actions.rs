@@ -313,8 +313,9 @@ fn reset(ctx: &Ctx<'_>, state: &mut State, mut v: Volume, f: Fields<'_>) -> Repl
     }
     let (id, is_cancel) = (v.id.clone(), f.get("status").or(f.get("migration_status")).is_some());
     let answer = done(ctx, state, v);
-    if state.volume.moves.get(&id).is_some() && is_cancel {
-        moves::cancel(state, ctx.now.into(), &id);
+    if let Some(moving) = moves::of_volume(&state.volume, &id).filter(|_| is_cancel).map(|m| m.volume.clone())
+    {
+        moves::cancel(state, ctx.now.into(), &moving);
     } else if let Some(word) = f.text("migration_status", 1..=255)? {
         moves::reset_result(state, &id, &word.to_lowercase())?;
     }

@@ -7,7 +7,8 @@
 //!   the service itself.
 //! - [`settings`]: changes of backends and pools. [`scheduler`]: the backend for a volume. `services`:
 //!   backends as Cinder shows them.
-//! - `retype`, [`moves`]: a volume goes to another type or backend. `manage`: foreign images.
+//! - `retype`, [`moves`]: a volume goes to another type or backend. `swaps`: another takes its place at a
+//!   server. `manage`: foreign images.
 //! - `groups`, with their types and snapshots. `encryption`: encrypted types, and keys. `default_types`.
 //! - `reimage`: an image replaces what a volume holds. `records`: export and import of backups.
 //! - `find`: things by their ids.
@@ -52,12 +53,15 @@ mod services;
 pub mod settings;
 mod sharing;
 mod snapshots;
+mod swaps;
 mod transfers;
 mod volumes;
 mod work;
 
 pub use cloud_state::volume::Origin;
-pub use cloud_state::volume::{Content, FoundImage, Login, Order, Saved, is_internal_snapshot, target_name};
+pub use cloud_state::volume::{
+    Content, CopyPurpose, FoundImage, Login, Order, Saved, is_internal_snapshot, target_name,
+};
 pub use cloud_state::volume::{HEADER_BYTES, VolumeKey, image_bytes};
 pub use encryption::passphrase;
 pub use groups::progress::follow_groups;
@@ -67,9 +71,10 @@ pub use reimage::{begin_reimage, check_reimage};
 pub use routes::with_project;
 pub use server_snapshots::{delete_snapshot_of, snapshot_for};
 pub use servers::{
-    Access, Disk, Readiness, access, attached, begin_detaching, check_swap, connect, create_for, detach,
-    of_server, readiness, reserve, set_device,
+    Access, Disk, Readiness, access, attached, begin_detaching, connect, create_for, detach, of_server,
+    readiness, reserve, set_device,
 };
+pub use swaps::begin_swap;
 pub use volumes::Wanted;
 
 use cloud_state::Service;

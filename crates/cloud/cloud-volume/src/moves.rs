@@ -1,10 +1,10 @@
-//! The phases of a volume's move to another pool. `retype` begins one; `docs/design/volume-moves.md` has the
+//! The phases of a volume's move to another pool. `retype` or `swaps` begins one; `docs/design/volume-moves.md` has the
 //! reasons.
 //!
 //! An attempt fits one situation: the volume is free, its guest is off, or its guest runs on one host. When
 //! that changes, the attempt's image is discarded, and another attempt begins.
 
-use crate::sharing;
+use crate::{sharing, swaps};
 use cloud_state::compute::{Server, ServersBy};
 use cloud_state::jobs::{self, Job, Outcome};
 use cloud_state::storage::Location;
@@ -12,8 +12,8 @@ use cloud_state::table::Row;
 use cloud_state::vault::mac;
 use cloud_state::volume::status::settle;
 use cloud_state::volume::{
-    Discard, Move, MovePhase, MoveResult, Order, Placement, Snapshot, SnapshotsBy, Status, Tables, Volume,
-    VolumeType,
+    CopyPurpose, Discard, Move, MovePhase, MoveResult, Order, Placement, Snapshot, SnapshotsBy, Status,
+    SwapsBy, Tables, Volume, VolumeType,
 };
 use cloud_state::{State, When, uuid_of};
 use host_state::disk_copy::{self, DiskCopy, Phase};
@@ -29,17 +29,29 @@ const FAILURES_MAX: u32 = 3;
 const TIMEOUT: Duration = Duration::from_secs(600);
 const CANCELLED: &str = "an administrator has cancelled it";
 
-/// Refuses a volume that moves.
+/// The move that a volume takes part in, also as the new volume of a swap.
+pub(crate) fn of_volume<'s>(all: &'s Tables, volume: &str) -> Option<&'s Move> {
+    let swap = all.swaps.by(SwapsBy::NewVolume(volume)).next();
+    all.moves.get(swap.map_or(volume, |swap| &swap.volume))
+}
+
+/// True while a volume is on its way to another image. One that is swapped keeps its own.
+pub(crate) fn is_moving(all: &Tables, volume: &str) -> bool {
+    all.moves.get(volume).is_some() && all.swaps.get(volume).is_none()
+}
+
+/// Refuses a volume that moves, and both volumes of a swap.
 pub fn check_idle(state: &State, volume: &str) -> Result<(), Fault> {
-    match state.volume.moves.get(volume) {
-        Some(_) => Err(Fault::bad_request(format!("Invalid volume: Volume {volume} is being migrated."))),
-        None => Ok(()),
+    if of_volume(&state.volume, volume).is_none() {
+        return Ok(());
     }
+    let what = if is_moving(&state.volume, volume) { "migrated" } else { "swapped" };
+    Err(Fault::bad_request(format!("Invalid volume: Volume {volume} is being {what}.")))
 }
 
 /// Cinder's `migration_status`.
 pub(crate) fn migration_status(all: &Tables, volume: &str) -> Option<&'static str> {
-    Some(match all.moves.get(volume).map(|m| &m.phase) {
+    Some(match all.moves.get(volume).filter(|_| is_moving(all, volume)).map(|m| &m.phase) {
         Some(MovePhase::Pending | MovePhase::Quiescing(_) | MovePhase::Preparing { .. }) => "starting",
         Some(MovePhase::OnHost(_, Phase::Pivot)) => "completing",
         Some(MovePhase::Copying(_) | MovePhase::OnHost(..)) => "migrating",
@@ -86,7 +98,7 @@ pub fn disk_copy(state: &State, volume: &str, host: &str) -> Option<DiskCopy> {
 }
 
 /// Has the host of a volume's server report again, and define the domain anew before its next start.
-fn renew_desired_state(state: &mut State, volume: &str) -> Option<u64> {
+pub(crate) fn renew_desired_state(state: &mut State, volume: &str) -> Option<u64> {
     let mut s = server_of(state, volume)?.clone();
     s.desired.number += u64::from(s.desired.number > 0);
     let number = s.desired.number;
@@ -154,9 +166,12 @@ fn end(state: &mut State, now: When, mut v: Volume, why: Option<String>) {
     settle(all, now, &id);
 }
 
-fn fail(state: &mut State, now: When, m: &Move, why: &str) {
+/// Ends a move or swap without effect. Its guest must not have switched to the attempt's image and run on.
+pub(crate) fn fail(state: &mut State, now: When, m: &Move, why: &str) {
     drop_attempt(state, m);
-    if let Some(v) = state.volume.volumes.get(&m.volume).cloned() {
+    if let Some(swap) = state.volume.swaps.get(&m.volume).cloned() {
+        swaps::fail(state, now, &swap, why);
+    } else if let Some(v) = state.volume.volumes.get(&m.volume).cloned() {
         end(state, now, v, Some(format!("The volume was not moved: {why}")));
     }
 }
@@ -198,6 +213,9 @@ pub(crate) fn arrive(
 }
 
 fn complete(state: &mut State, now: When, m: Move) {
+    if let Some(swap) = state.volume.swaps.get(&m.volume).cloned() {
+        return swaps::switch(state, now, &swap, m);
+    }
     let Some(v) = state.volume.volumes.get(&m.volume).cloned() else { return };
     if let Some((backend, old)) = v.placement.backend.clone().zip(state.volume.location(&v.id)) {
         state.volume.discards.put(Discard { backend, image: old.image });
@@ -221,6 +239,13 @@ pub(crate) fn abandon(state: &mut State, volume: &str) {
     if let Some(m) = state.volume.moves.get(volume).cloned() {
         drop_attempt(state, &m);
         state.volume.drop_row::<Move>(volume);
+    }
+}
+
+/// Ends the swap of a volume whose server is gone.
+pub(crate) fn abandon_swap(state: &mut State, now: When, volume: &str) {
+    if let Some(m) = state.volume.swaps.get(volume).and(state.volume.moves.get(volume)).cloned() {
+        fail(state, now, &m, "its server was deleted");
     }
 }
 
@@ -282,12 +307,28 @@ fn order(all: &Tables, m: &Move) -> Option<Order> {
         MovePhase::Preparing { is_fake, .. } => is_fake,
         _ => return None,
     };
+    let (owner, purpose) = match all.swaps.get(&m.volume) {
+        Some(swap) => {
+            (&swap.new_volume, CopyPurpose::Swap { replaces: all.location(&swap.new_volume)?.image })
+        }
+        None => {
+            let snapshots = all.snapshots.by(SnapshotsBy::Volume(&m.volume)).map(|s| s.id.clone()).collect();
+            (&m.volume, CopyPurpose::Move { snapshots })
+        }
+    };
     let shared = match &m.volume_type {
         Some(volume_type) => all.types.get(volume_type)?.is_multiattach(),
-        None => all.volumes.get(&m.volume)?.multiattach,
+        None => all.volumes.get(owner)?.multiattach,
     };
     let layout = all.storage().backends.get(&m.backend)?.layout;
-    Some(Order::Copy { from: all.location(&m.volume)?, to: target(all, m)?, layout, shared, with_data })
+    Some(Order::Copy {
+        from: all.location(&m.volume)?,
+        to: target(all, m)?,
+        layout,
+        shared,
+        with_data,
+        purpose,
+    })
 }
 
 /// The work in Ceph that moves want.

@@ -12,13 +12,15 @@ use cloud_state::volume::{
 };
 use cloud_state::{Ctx, Reply, State, When};
 use http_core::{Answer, Fault, Fields};
+use levels::CloudLevel;
 
-fn refuse(v: &Volume, why: &str) -> Fault {
+/// Refuses a request because of a volume. `why` continues the sentence.
+pub fn refuse(v: &Volume, why: &str) -> Fault {
     Fault::bad_request(format!("Invalid volume: Volume {} {why}", v.id))
 }
 
 /// The backend of a volume that may move or change its type.
-fn source<'s>(state: &'s State, v: &Volume, what: &str) -> Result<&'s Backend, Fault> {
+pub fn source<'s>(state: &'s State, v: &Volume, what: &str) -> Result<&'s Backend, Fault> {
     let is_ready = matches!(v.status, Status::Available | Status::InUse) && v.task.is_none();
     state.volume.backend(&v.placement).filter(|_| is_ready).ok_or_else(|| {
         let status = v.status.word();
@@ -26,30 +28,48 @@ fn source<'s>(state: &'s State, v: &Volume, what: &str) -> Result<&'s Backend, F
     })
 }
 
-/// Refuses to copy a volume whose writers the cloud cannot follow or stop.
-fn check_attachments(state: &State, v: &Volume) -> Result<(), Fault> {
+/// Refuses to copy a volume whose writers the cloud cannot follow or stop. `verb` is `move` or `swap`.
+pub fn check_attachments(state: &State, v: &Volume, verb: &str) -> Result<(), Fault> {
     let mut attachments = state.volume.attachments.by(AttachmentsBy::Volume(&v.id));
     let Some(a) = attachments.next() else { return Ok(()) };
     // QEMU would write the copy in the clear.
-    encryption::need_plain(v, "move while it is attached")?;
+    encryption::need_plain(v, &format!("{verb} while it is attached"))?;
     if attachments.next().is_some() {
-        return Err(refuse(v, "has several attachments. Detach all but one to move it."));
+        return Err(refuse(v, &format!("has several attachments. Detach all but one to {verb} it.")));
     }
     let Some(s) = moves::server_of(state, &v.id) else {
-        return Err(refuse(v, "is attached outside this cloud's servers. Detach it to move it."));
+        return Err(refuse(v, "is attached outside this cloud's servers. Detach it first."));
     };
     let is_cd = |disk: &String| s.hardware.drives.get(disk).is_some_and(|drive| drive.cdrom);
     if a.mode.as_deref() == Some("ro") || s.disks.iter().any(|d| d.volume() == Some(&v.id) && is_cd(&d.id)) {
         // libvirt would open the copy for writing.
-        return Err(refuse(v, "is attached read-only. Detach it to move it."));
+        return Err(refuse(v, "is attached read-only, so its guest cannot copy it. Detach it first."));
     }
     if s.task.is_some() || a.status != Bond::Attached {
-        return Err(Fault::conflict(format!("Instance {} is busy. Move its volume afterwards.", s.id)));
+        return Err(Fault::conflict(format!("Instance {} is busy. Try again afterwards.", s.id)));
     }
     if s.host.as_ref().and_then(|host| state.compute.hosts.get(host)).is_some_and(|host| !host.is_up()) {
         return Err(Fault::conflict(format!("The host of instance {} is down.", s.id)));
     }
     Ok(())
+}
+
+/// Refuses snapshots that cannot go to another pool with their volume.
+fn check_snapshots(state: &State, v: &Volume) -> Result<(), Fault> {
+    let snapshots = || state.volume.snapshots.by(SnapshotsBy::Volume(&v.id));
+    // An older leader would not keep them from changing during the move.
+    if snapshots().next().is_some() && state.level() < CloudLevel::V3 {
+        return Err(refuse(
+            v,
+            "has snapshots. To move it, delete them, or finalize the upgrade to format level 3.",
+        ));
+    }
+    match snapshots().find(|s| s.is_busy) {
+        Some(s) => {
+            Err(refuse(v, &format!("can move when its snapshot {} is no longer {}.", s.id, s.status.word())))
+        }
+        None => Ok(()),
+    }
 }
 
 /// Takes a volume to another backend. It has the status `meanwhile` until it is there.
@@ -62,9 +82,6 @@ fn go(
     meanwhile: Status,
 ) -> Reply {
     let (from, now) = (source(state, &v, "migrate")?, When::from(ctx.now));
-    if state.volume.snapshots.by(SnapshotsBy::Volume(&v.id)).next().is_some() {
-        return Err(refuse(&v, "must not have snapshots to move to another backend.").into());
-    }
     // The gateways are the backend's, and have the image open.
     if state.volume.exports.get(&v.id).is_some() {
         return Err(refuse(&v, "has an iSCSI target. It can move when it is detached.").into());
@@ -74,7 +91,8 @@ fn go(
         moves::arrive(state, now, v, placement, kind.as_deref());
         return Ok(Answer::empty(202));
     }
-    check_attachments(state, &v)?;
+    check_attachments(state, &v, "move")?;
+    check_snapshots(state, &v)?;
     if is_wanted(&state.volume, &v.id) {
         return Err(refuse(&v, "is being copied. Move it afterwards.").into());
     }

@@ -8,7 +8,7 @@
 use crate::attachments::{check_free, complete, end, front_end_qos};
 use crate::common::lost;
 use crate::volumes::{self, Wanted};
-use crate::{exports, find};
+use crate::{exports, find, moves};
 use cloud_state::storage::Health;
 use cloud_state::volume::status::settle;
 use cloud_state::volume::{Attachment, AttachmentsBy, Bond, Metadata, Status, Task, Volume};
@@ -114,25 +114,6 @@ pub fn reserve(
     settle(&mut state.volume, ctx.now.into(), &v.id);
     Ok(id)
 }
-/// Nova's checks of a request to swap a server's volume `old` for `new`.
-pub fn check_swap(ctx: &Ctx<'_>, state: &State, server: &str, old: &str, new: &str) -> Result<(), Fault> {
-    let old = find::volume(ctx, state, old)?;
-    // This id is in the body, so it gets 400.
-    let new = find::volume(ctx, state, new).map_err(|fault| Fault::bad_request(fault.message))?;
-    let attachments = |v: &Volume| state.volume.attachments.by(AttachmentsBy::Volume(&v.id));
-    let why = if !attachments(old).any(|a| a.server.as_deref() == Some(server)) {
-        "Old volume is attached to a different instance."
-    } else if attachments(new).next().is_some() {
-        "New volume must be detached in order to swap."
-    } else if new.size < old.size {
-        "New volume must be the same size or larger."
-    } else if attachments(old).filter(|a| a.mode.as_deref() != Some("ro")).count() > 1 {
-        "A volume with more than one read-write attachment cannot be swapped."
-    } else {
-        return Ok(());
-    };
-    Err(Fault::bad_request(format!("Invalid volume: {why}")))
-}
 /// Makes a volume for a server (`block_device_mapping_v2`), within the project's limits, and keeps it for it.
 pub fn create_for(
     ctx: &Ctx<'_>,
@@ -217,6 +198,9 @@ pub fn begin_detaching(state: &mut State, now: When, attachment: &str) -> Result
 /// The server does not have it (any more). `delete`: the volume goes with it (`delete_on_termination`).
 pub fn detach(state: &mut State, now: When, attachment: &str, delete: bool) {
     let volume = state.volume.attachments.get(attachment).map(|a| a.volume.clone());
+    if let Some(volume) = &volume {
+        moves::abandon_swap(state, now, volume);
+    }
     end(&mut state.volume, now, attachment);
     let volume = volume.filter(|_| delete).and_then(|v| state.volume.volumes.get(&v).cloned());
     let volume = volume.filter(|v| v.group.is_none());

@@ -224,6 +224,8 @@ pub fn add(ctx: &Ctx<'_>, state: &mut State, wanted: Wanted) -> Result<Volume, F
         }
         let of = state.volume.volumes.get(&s.volume).ok_or_else(|| lost("Volume", &s.volume))?;
         snapshots::check_kept_by(of)?;
+        // The image that has the snapshot now may be gone before the copy ends.
+        moves::check_idle(state, &of.id)?;
         (v.bootable, v.image_metadata) = (of.bootable, of.image_metadata.clone());
         (kind, near) = (Some(s.kind.clone()), of.placement.backend.as_deref());
         (v.snapshot, source_key) = (Some(id.clone()), Some(of.encryption.clone()));

@@ -88,7 +88,8 @@ fn of_snapshot(all: &Tables, s: &Snapshot) -> Option<Order> {
     // (Who deletes a volume removes its snapshots, too.)
     let is_going = all.volumes.get(&s.volume).is_none_or(|v| v.task == Some(Task::Delete));
     match s.status {
-        _ if is_going || !s.is_busy => None,
+        // A deletion waits for the image that the volume ends up in.
+        _ if is_going || !s.is_busy || moves::is_moving(all, &s.volume) => None,
         CopyStatus::Creating => Some(match s.found_as.clone() {
             Some(found_as) => Order::ManageSnapshot { volume, found_as, snapshot },
             None => Order::Snapshot { volume, snapshot },

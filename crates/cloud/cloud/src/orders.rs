@@ -314,10 +314,10 @@ async fn for_volume(leader: &Leadership, order: volume::Order, stop: Stop) -> Re
             let apply = async move |[pool]: [_; 1]| exports::apply(pool, &volume, &image, &logins).await;
             leader.run([&pool], apply).await
         }
-        O::Copy { from, to, layout, shared, with_data } => {
+        O::Copy { from, to, layout, shared, with_data, purpose } => {
             let (old, new) = (from.image, to.image);
             let copy = async move |pools: [_; 2]| {
-                moves::copy(&pools, [&old, &new], layout, (shared, with_data), &stop).await
+                moves::copy(&pools, [&old, &new], layout, (shared, with_data), &purpose, &stop).await
             };
             leader.run([&from.pool, &to.pool], copy).await
         }

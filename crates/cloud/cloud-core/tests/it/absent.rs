@@ -50,23 +50,3 @@ fn volume_paths_need_no_project() {
         .map(|id| Scene::default().ask("member", &format!("GET /volume/v3/{id}/volumes")).status);
     assert!(filler == other && other >= 400, "{filler}, {other}");
 }
-
-#[test]
-fn a_swap_of_volumes_is_checked_before_it_is_refused() {
-    const ATTACHED: &str = "$os-volume_attachments";
-    const UNKNOWN: &str = "00000000-0000-4000-8000-00000000dead";
-    for (user, old, new, more, status) in [
-        ("member", ATTACHED, "$volumes", "", 403),
-        ("admin", UNKNOWN, "$volumes", "", 404),
-        ("admin", ATTACHED, UNKNOWN, "", 400),
-        ("admin", "$volumes", ATTACHED, "", 400),
-        ("admin", ATTACHED, "^os-volume_attachments", "", 400),
-        ("admin", ATTACHED, "$volumes", "", 501),
-        ("member", ATTACHED, ATTACHED, r#","tag":"new""#, 400),
-        ("member", ATTACHED, ATTACHED, r#","serverId":"$servers""#, 202),
-    ] {
-        let body = format!(r#"{{"volumeAttachment":{{"volumeId":"{new}"{more}}}}}"#);
-        let line = format!("PUT /compute/v2.1/servers/$servers/os-volume_attachments/{old} {body}");
-        assert_eq!(Scene::default().ask(user, &line).status, status, "{user}: {line}");
-    }
-}

@@ -30,5 +30,6 @@ mod sync;
 mod tls;
 mod unified_limits;
 mod volume_features;
+mod volume_swaps;
 mod volumes;
 mod world;

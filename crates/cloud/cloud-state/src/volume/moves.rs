@@ -1,8 +1,9 @@
-//! The records of volumes that move to another pool, by a retype or a migration. All are of format level 2.
+//! The records of volumes that move to another pool, by a retype or a migration, or that are swapped.
 //!
 //! Invariant: the image that a volume's placement names has every write. A move works on another image, and
 //! the change that completes it swaps the two. So an attempt can be dropped at any time.
 
+use crate::index::{Entries, IndexKey};
 use crate::table::Row;
 use crate::when::When;
 use host_state::disk_copy;
@@ -46,6 +47,25 @@ pub enum MovePhase {
     OnHost(String, disk_copy::Phase),
 }
 
+/// Makes the [`Move`] of a volume a swap: its image becomes that of another volume, which the server gets.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Swap {
+    /// The volume that the server has so far.
+    pub volume: String,
+    pub new_volume: String,
+    /// Reserves the new volume for the server.
+    pub attachment: String,
+    /// The key of its row in the server's history.
+    pub action: String,
+}
+
+/// The indexes of [`Swap`].
+#[derive(Hash)]
+pub enum SwapsBy<'a> {
+    NewVolume(&'a str),
+}
+impl IndexKey<Swap> for SwapsBy<'_> {}
+
 /// The end of a volume's last move.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct MoveResult {
@@ -65,6 +85,16 @@ impl Row for Move {
     const SINCE: CloudLevel = CloudLevel::V2;
     fn key(&self) -> String {
         self.volume.clone()
+    }
+}
+impl Row for Swap {
+    const PREFIX: &'static str = "volume/swap/";
+    const SINCE: CloudLevel = CloudLevel::V3;
+    fn key(&self) -> String {
+        self.volume.clone()
+    }
+    fn index(&self, entries: &mut Entries<Swap>) {
+        entries.add(SwapsBy::NewVolume(&self.new_volume));
     }
 }
 impl Row for MoveResult {

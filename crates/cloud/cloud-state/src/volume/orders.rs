@@ -51,6 +51,21 @@ impl Content {
     }
 }
 
+/// What the image of an [`Order::Copy`] is for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum CopyPurpose {
+    /// It replaces the image that it is a copy of.
+    Move {
+        /// The ids of the volume's snapshots, which it gets, too.
+        snapshots: Vec<String>,
+    },
+    /// It replaces the image of another volume.
+    Swap {
+        /// That image, in the same pool.
+        replaces: String,
+    },
+}
+
 /// The orders. Each can be carried out twice.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Order {
@@ -162,6 +177,8 @@ pub enum Order {
         shared: bool,
         /// It gets the volume's bytes. Else it stays empty, for QEMU to fill.
         with_data: bool,
+        /// Which image it replaces.
+        purpose: CopyPurpose,
     },
     /// Make an image of the same pool a volume's.
     Manage {

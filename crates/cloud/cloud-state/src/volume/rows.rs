@@ -3,7 +3,7 @@
 use super::encryption::{BackupEncryption, EncryptionSpec, VolumeKey};
 use super::exports::Export;
 use super::groups::{Group, GroupSnapshot, GroupStatus, GroupType};
-use super::moves::{Discard, Move, MoveResult};
+use super::moves::{Discard, Move, MoveResult, Swap};
 use crate::index::{Entries, IndexKey};
 use crate::storage::{Backend, DEFAULT_BACKEND, Location, Storage};
 use crate::table::{Migration, Row};
@@ -59,6 +59,8 @@ crate::table::tables! {
         move_results: MoveResult,
         /// Images that those have left.
         discards: Discard,
+        /// The moves that are swaps.
+        swaps: Swap,
         /// One or none: see [`Tables::storage`].
         settings: Storage,
     }

@@ -144,6 +144,11 @@ impl Tables {
         faults.extend(attached.map(|a| format!("attachment {} without a volume", a.id)));
         faults
             .extend(self.moves.iter().filter(|m| lost(&m.volume)).map(|m| format!("{m:?} without a volume")));
+        let stray = self
+            .swaps
+            .iter()
+            .filter(|s| self.moves.get(&s.volume).is_none() || self.attachments.get(&s.attachment).is_none());
+        faults.extend(stray.map(|s| format!("{s:?} without its move or attachment")));
         let cut = self.snapshots.iter().filter(|s| lost(&s.volume));
         faults.extend(cut.map(|s| format!("snapshot {} without a volume", s.id)));
         let strays =

@@ -58,7 +58,7 @@ async fn sums<R: Host>(backups: &Pool<R>, mark: &str, pieces: usize) -> Result<V
 }
 
 /// Writes a piece: zeros take no room.
-async fn write<R: Host>(to: &Image<R>, offset: u64, bytes: &Bytes) -> Result<(), Errno> {
+pub(super) async fn write<R: Host>(to: &Image<R>, offset: u64, bytes: &Bytes) -> Result<(), Errno> {
     for (start, end, is_zero) in stream::runs(bytes, RUN) {
         let at = offset + start as u64;
         match is_zero {

@@ -1,18 +1,87 @@
-//! The image that a volume moves to: a copy, or an empty one for QEMU to fill.
+//! The image that a volume moves to: a copy, or an empty one for QEMU to fill. It has the volume's snapshots.
 
-use super::volumes::{NewImage, share};
-use super::{At, Fail, Stop, build, with};
+use super::flight::Budget;
+use super::unpack::{PIECE, changed};
+use super::volumes::{NewImage, change, share, snap_name, take};
+use super::{At, Fail, Stop, backups, build, open_at, with};
 use cloud_core::storage::Layout;
-use cloud_core::volume::is_internal_snapshot;
+use cloud_core::volume::{CopyPurpose, is_internal_snapshot};
 use rados_core::{Host, Pool};
-use rbd_core::{Image, Open, names};
+use rbd_core::{Image, Open, names, sync};
 use types::Errno;
 use types::rbd::snap_ns;
+
+/// Pieces that are on their way at a time.
+const AT_ONCE: usize = 4;
 
 /// Fails while any client has the image open for writing. A dead one's watch ends within a minute.
 async fn check_closed<R: Host>(image: &Image<R>, name: &str) -> Result<(), Fail> {
     let watchers = image.pool().watchers(names::header(image.id())).await.at(name)?;
     if watchers.is_empty() { Ok(()) } else { Err(Fail::later(format!("a client has image {name} open"))) }
+}
+
+async fn open_to_read<R: Host>(pool: &Pool<R>, name: &str) -> Result<Image<R>, Fail> {
+    match Image::open(pool, name, &Open { read_only: true, ..Open::default() }).await {
+        Err(Errno::ENOENT) => Err(Fail::never(format!("image {name} is not there"))),
+        image => image.at(name),
+    }
+}
+
+/// The snapshots of an image that will be discarded, oldest first. Fails for one that has none of these ids.
+async fn known_snapshots<R: Host>(image: &Image<R>, name: &str, ids: &[String]) -> Result<Vec<String>, Fail> {
+    let mut snaps: Vec<_> = image.snaps().await.at(name)?.into_iter().map(|snap| snap.info).collect();
+    snaps.retain(|snap| snap.namespace.kind == snap_ns::USER && !is_internal_snapshot(&snap.name));
+    snaps.sort_by_key(|snap| snap.id);
+    match snaps.iter().find(|snap| !ids.iter().any(|id| snap_name(id) == snap.name)) {
+        Some(snap) => Err(Fail::never(format!(
+            "image {name} has the snapshot {}, which would be lost. Manage or remove it first",
+            snap.name
+        ))),
+        None => Ok(snaps.into_iter().map(|snap| snap.name).collect()),
+    }
+}
+
+/// Gives `to` the size and bytes of `from`, and writes only the pieces that differ, so that its snapshots share
+/// the others. It compares bytes, and so relies on no diff across a rollback or a resize.
+async fn make_equal<R: Host>(from: &Image<R>, to: &Image<R>, stop: &Stop) -> Result<(), Errno> {
+    let size = from.size();
+    to.resize(size, true, |_, _| ()).await?;
+    let pieces = &changed(from, None).await? | &changed(to, None).await?;
+    let one = async |piece: u64| {
+        stop.check()?;
+        let (offset, len) = (piece * PIECE, PIECE.min(size - piece * PIECE));
+        let _reserved = Budget::between(from.pool(), to.pool()).room(2 * PIECE).await;
+        let bytes = from.read(offset, len).await?;
+        if bytes == to.read(offset, len).await? { Ok(()) } else { backups::write(to, offset, &bytes).await }
+    };
+    sync::each(AT_ONCE, pieces, &one).await?;
+    to.flush().await
+}
+
+/// Takes these snapshots of the image `old` anew in `to`.
+async fn copy_snapshots<R: Host>(
+    pool: &Pool<R>,
+    old: &str,
+    snapshots: &[String],
+    to: &Image<R>,
+    stop: &Stop,
+) -> Result<(), Fail> {
+    for snap in snapshots {
+        let copy = async |from: &Image<R>| make_equal(from, to, stop).await.at(snap);
+        with(open_at(pool, old, snap).await?, copy).await?;
+        take(to, snap).await?;
+    }
+    Ok(())
+}
+
+/// Leaves an image of this size with only zeros. Its snapshots stay.
+async fn clear<R: Host>(image: &Image<R>, size: u64, stop: &Stop) -> Result<(), Errno> {
+    image.resize(size, true, |_, _| ()).await?;
+    let erase = async |piece: u64| {
+        stop.check()?;
+        image.write_zeroes(piece * PIECE, PIECE.min(size - piece * PIECE)).await
+    };
+    sync::each(AT_ONCE, changed(image, None).await?, &erase).await
 }
 
 /// Makes the image `new` as large as `old`. `with_data`: nobody may write to `old`, and `new` gets its bytes.
@@ -21,30 +90,38 @@ pub async fn copy<R: Host>(
     [old, new]: [&str; 2],
     layout: Layout,
     (shared, with_data): (bool, bool),
+    purpose: &CopyPurpose,
     stop: &Stop,
 ) -> Result<(), Fail> {
-    let source = match Image::open(from, old, &Open { read_only: true, ..Open::default() }).await {
-        Err(Errno::ENOENT) => return Err(Fail::never(format!("image {old} is not there"))),
-        image => image.at(old)?,
-    };
-    with(source, async |source: &Image<R>| {
-        let snaps = source.snaps().await.at(old)?.into_iter().map(|snap| snap.info);
-        let mut foreign =
-            snaps.filter(|s| s.namespace.kind == snap_ns::USER && !is_internal_snapshot(&s.name));
-        if let Some(snap) = foreign.next() {
-            return Err(Fail::never(format!(
-                "its image has the snapshot {}, which would be lost",
-                snap.name
-            )));
-        }
+    with(open_to_read(from, old).await?, async |source: &Image<R>| {
+        let snapshots = match purpose {
+            CopyPurpose::Move { snapshots } => known_snapshots(source, old, snapshots).await?,
+            CopyPurpose::Swap { replaces } => {
+                let check = async |image: &Image<R>| known_snapshots(image, replaces, &[]).await;
+                with(open_to_read(to, replaces).await?, check).await?
+            }
+        };
         build(to, new, async |name: &str| {
             let target = NewImage { pool: to, name, bytes: source.size(), order: layout.order };
-            if !with_data {
-                return target.empty().await;
+            if with_data {
+                check_closed(source, old).await?;
             }
-            check_closed(source, old).await?;
-            target.copy(source, None, stop).await?;
-            check_closed(source, old).await
+            if with_data && snapshots.is_empty() {
+                target.copy(source, None, stop).await?;
+            } else {
+                target.empty().await?;
+            }
+            if !snapshots.is_empty() {
+                change(to, name, async |image: &Image<R>| {
+                    copy_snapshots(from, old, &snapshots, image, stop).await?;
+                    match with_data {
+                        true => make_equal(source, image, stop).await.at(name),
+                        false => clear(image, source.size(), stop).await.at(name),
+                    }
+                })
+                .await?;
+            }
+            if with_data { check_closed(source, old).await } else { Ok(()) }
         })
         .await
     })

@@ -15,5 +15,6 @@ mod schemas;
 mod servers;
 mod sim;
 mod volume_moves;
+mod volume_swaps;
 mod world;
 mod writers;

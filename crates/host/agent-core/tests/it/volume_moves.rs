@@ -45,11 +45,11 @@ pub fn retype(name: &str) -> Value {
 }
 
 /// A server on the first of two hosts, and a volume of the type `ceph`.
-struct Scene {
-    w: World,
-    root: String,
-    server: String,
-    volume: String,
+pub struct Scene {
+    pub w: World,
+    pub root: String,
+    pub server: String,
+    pub volume: String,
 }
 
 impl Scene {
@@ -63,19 +63,19 @@ impl Scene {
         scene.until("status", "available");
         scene
     }
-    fn attached() -> Scene {
+    pub fn attached() -> Scene {
         let mut s = Scene::free();
         s.w.ok(Post, &s.attachments(), json!({"volumeAttachment": {"volumeId": s.volume}}));
         s.until("status", "in-use");
         s
     }
-    fn attachments(&self) -> String {
+    pub fn attachments(&self) -> String {
         format!("/compute/v2.1/servers/{}/os-volume_attachments", self.server)
     }
     fn path(&self) -> String {
         format!("{}/volumes/{}", self.root, self.volume)
     }
-    fn show(&mut self, field: &str) -> Value {
+    pub fn show(&mut self, field: &str) -> Value {
         self.w.ok(Get, &self.path(), Value::Null)["volume"][field].take()
     }
     fn until(&mut self, field: &str, wanted: &str) {
@@ -85,23 +85,23 @@ impl Scene {
     fn action(&mut self, body: Value) -> u16 {
         self.w.ask(Post, &format!("{}/action", self.path()), body).status
     }
-    fn server_action(&mut self, body: Value) {
+    pub fn server_action(&mut self, body: Value) {
         assert!(act(&mut self.w, &self.server, "79", body).0 < 300);
     }
-    fn message(&mut self) -> String {
+    pub fn message(&mut self) -> String {
         self.w.ask(Get, &format!("{}/messages/{}", self.root, self.volume), Value::Null).value().to_string()
     }
-    fn used(&mut self, quota: &str) -> Value {
+    pub fn used(&mut self, quota: &str) -> Value {
         let path = format!("{0}/os-quota-sets/{1}?usage=true", self.root, &self.root["/volume/v3/".len()..]);
         self.w.ok(Get, &path, Value::Null)["quota_set"][quota]["in_use"].take()
     }
-    fn until_phase(&mut self, phase: Phase) {
+    pub fn until_phase(&mut self, phase: Phase) {
         let disks =
             |w: &World| w.hosts[0].wanted.servers.iter().flat_map(|s| s.disks.clone()).collect::<Vec<_>>();
         until(&mut self.w, |w| disks(w).iter().any(|d| d.copy.as_ref().is_some_and(|c| c.phase == phase)));
     }
     /// Goes on until the disk has switched, and the cloud cannot hear of it.
-    fn until_pivot(&mut self) {
+    pub fn until_pivot(&mut self) {
         self.until_phase(Phase::Pivot);
         self.w.hosts[0].cut_until = Duration::MAX;
         let id = self.server.clone();
@@ -159,11 +159,32 @@ fn within_one_pool_only_the_record_changes_and_snapshots_follow_a_new_type() {
     s.ends("success", "volumes");
     assert_eq!((s.show("os-vol-host-attr:host"), s.w.ordered), (json!("loligo@twin#twin"), ordered));
     s.w.ok(Post, &format!("{}/snapshots", s.root), json!({"snapshot": {"volume_id": s.volume}}));
-    assert_eq!([s.action(retype("fast")), s.action(retype("twin"))], [400, 202]);
+    assert_eq!(s.action(retype("fast")), 400, "the snapshot is still being made");
+    assert_eq!([s.action(retype("ceph")), s.action(retype("twin"))], [202, 202]);
     assert_eq!(
         ["snapshots_twin", "gigabytes_twin", "gigabytes___DEFAULT__"].map(|quota| s.used(quota)),
         [1, 4, 0]
     );
+}
+
+#[test]
+fn snapshots_move_with_their_volume_and_do_not_change_meanwhile() {
+    let mut s = Scene::attached();
+    let snapshots = format!("{}/snapshots", s.root);
+    let [kept, deleted] =
+        [(); 2].map(|()| id_of(&s.w.ok(Post, &snapshots, json!({"snapshot": {"volume_id": s.volume}}))));
+    s.w.run(50);
+    assert_eq!(s.action(retype("fast")), 202);
+    let clone = json!({"volume": {"snapshot_id": kept}});
+    let said = s.w.ask(Post, &format!("{}/volumes", s.root), clone).value().to_string();
+    assert!(said.contains("is being migrated"), "{said}");
+    s.w.ok(Delete, &format!("{snapshots}/{deleted}"), Value::Null);
+    s.until_pivot();
+    s.w.run(50);
+    assert_eq!(s.w.ok(Get, &format!("{snapshots}/{deleted}"), Value::Null)["snapshot"]["status"], "deleting");
+    s.w.hosts[0].cut_until = Duration::ZERO;
+    s.ends("success", "fast");
+    assert_eq!(["snapshots_fast", "gigabytes_fast", "gigabytes_ceph"].map(|quota| s.used(quota)), [1, 4, 0]);
 }
 
 #[test]
