@@ -252,6 +252,33 @@ def bandwidth():
     delete(one)
 
 
+def cpu_models():
+    """A guest starts with the CPU model that the operator has chosen, if QEMU can run it."""
+
+    def cpu(*words):
+        return subprocess.run([loligo, "cloud", "cpu", *words, "--dir", f"{folder}/cloud"], capture_output=True, text=True)
+
+    def report():
+        return json.loads(cpu("show", "--json").stdout)
+
+    wait("the host's processor", lambda: report()["unreported"], [])
+    [proposal] = report()["proposals"]
+    capabilities = ET.fromstring(output("virsh", "domcapabilities", "--virttype", "qemu"))
+    assert proposal["choice"]["models"][0] in [m.text for m in capabilities.findall("cpu/mode/model[@usable='yes']")]
+    # The emulator lacks spec-ctrl, which this model has.
+    for refused in ["--cpu-models=Westmere-IBRS"], ["--cpu-models=Westmare"], ["--cpu-model-extra-flags=avx512f"]:
+        assert "None of the hosts" in cpu("set", *refused).stderr, refused
+    chosen = cpu("set", "--cpu-models=Skylake-Server,westmere-ibrs", "--cpu-model-extra-flags=-spec-ctrl,pdpe1gb,-unknown")
+    assert "no host has the CPU feature unknown" in chosen.stdout, chosen
+    one = server(image({}))
+    has(one, "cpu[model='Westmere-IBRS']", "cpu/feature[@policy='require'][@name='pdpe1gb']")
+    has(one, "cpu/feature[@policy='disable'][@name='spec-ctrl']")
+    cpu("set", "--cpu-mode=host-model").check_returncode()
+    act(one, {"reboot": {"type": "HARD"}}, "ACTIVE")
+    has(one, "cpu[model='Opteron_G3']")
+    delete(one)
+
+
 def cpu_shares():
     """Shares of the processor reach the cgroup. The libvirt that `up` starts has none: the server fails, and says so."""
     with open(f"{folder}/cloud.json") as f:
@@ -264,7 +291,7 @@ def cpu_shares():
     delete(one)
 
 
-for step in models, scsi, iso, uefi, shared, guest, bandwidth, cpu_shares:
+for step in models, scsi, iso, uefi, shared, guest, bandwidth, cpu_models, cpu_shares:
     if step.__name__ in sys.argv[3:] or not sys.argv[3:]:
         print("--", step.__doc__, flush=True)
         step()

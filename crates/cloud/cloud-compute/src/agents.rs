@@ -4,8 +4,9 @@
 //! The paths are loligo's own, and any member serves them. A host learns committed state only. Its reports go
 //! to the leader, and into the log if they are news.
 
+use crate::hardware::cpu;
 use crate::{guest, live, others, place, tasks};
-use cloud_state::compute::{Host, Leftover, Plug, Server, Step, VmState};
+use cloud_state::compute::{Host, Leftover, Plug, Reserved, Server, Step, VmState};
 use cloud_state::{Ctx, Reply, State, When};
 use host_state::{Guest, Power, Seen, Told};
 use http_core::{Answer, Fault, Fields};
@@ -42,6 +43,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
             up: false,
             since: When::from(ctx.now),
             generation: 0,
+            reserved: Reserved::default(),
         },
     };
     all.hosts.put(host);
@@ -129,6 +131,7 @@ pub fn told(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if let Some(Err(grant)) = told.sequence.map(|s| ctx.here.hosts.admit(&host.name, s, session)) {
         return Ok(Answer::json(200, &json!(grant)));
     }
+    cpu::hear(state, &host.name, &told);
     let now = When::from(ctx.now);
     let is_fencing = state.compute.is_fencing(&host.name);
     let (has_changed, is_back) = (told.host.is_some() && told.host != host.facts, !host.up && !is_fencing);

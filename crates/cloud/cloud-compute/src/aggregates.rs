@@ -1,5 +1,6 @@
 //! Aggregates: hosts that belong together. Those with a zone's name in their metadata make the zones.
 
+use crate::hardware::cpu;
 use crate::{input, place};
 use cloud_state::compute::{Aggregate, Tables};
 use cloud_state::{Ctx, Reply, State, When};
@@ -164,6 +165,7 @@ pub fn act(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         }
         other => return Err(Fault::bad_request(format!("There is no such action: {other}")).into()),
     }
+    cpu::check_aggregate(state, &a)?;
     let answer = shown(ctx, &a, true);
     state.compute.aggregates.put(a);
     Ok(answer)

@@ -1,6 +1,7 @@
 //! A host's desired state: whole for agents of release adac8ea, and in parts ([`host_state::sync`]).
 
 use crate::agents::{self, body, host};
+use crate::hardware::cpu;
 use crate::{live, logins, others};
 use cloud_network::PlanParts;
 use cloud_state::compute::{ConsoleToken, ConsolesBy, Host, Leftover, Server, ServersBy};
@@ -10,7 +11,7 @@ use cloud_state::{Ctx, Halt, Reply, State};
 use host_state::sync::{Has, Local, Part, SyncRequest, SyncResponse, Update};
 use host_state::{Guest, Power, Storage, Wanted};
 use http_core::Answer;
-use levels::Level;
+use levels::{CloudLevel, Level};
 use serde::Serialize;
 
 /// A domain that shall go, and of which nothing else is known.
@@ -42,6 +43,7 @@ fn storage(ctx: &Ctx<'_>) -> Option<Storage> {
 
 fn servers(state: &State, host: &str) -> impl Iterator<Item = host_state::Server> {
     let all = &state.compute;
+    let custom_cpu = cpu::of_host(all, host);
     let server = move |s: &Server| {
         let migration = s.next_host.as_ref().and_then(|_| live::part(state, s, host));
         // Until its first step on a host, a server waits for its disks.
@@ -51,6 +53,7 @@ fn servers(state: &State, host: &str) -> impl Iterator<Item = host_state::Server
         let is_withheld = all.is_fenced(host) || all.holds.get(&s.id).is_some();
         (is_here && is_clear && !is_withheld).then(|| {
             let mut server = host_state::Server { migration, ..agents::wanted(state, s) };
+            cpu::customize(&mut server.hardware, custom_cpu.as_ref());
             logins::add_sources(state, s, host, &mut server.disks);
             server
         })
@@ -74,6 +77,7 @@ fn local(state: &State, host: &str, has: Has<'_>) -> Local {
         servers: servers(state, host).map(|s| Part::new(digest(&s), has, || s)).collect(),
         consoles: consoles(state, host),
         plan: others::with_queues(state, cloud_network::local_plan(state, host)),
+        reports_cpus: state.level() >= CloudLevel::V3,
     }
 }
 
@@ -132,6 +136,7 @@ pub fn state(ctx: &Ctx<'_>, state: &State) -> Reply {
         screens: consoles(state, &host.name),
         storage: storage(ctx),
         network: others::with_queues(state, cloud_network::plan(state, &host.name)),
+        reports_cpus: state.level() >= CloudLevel::V3,
     })
 }
 

@@ -34,12 +34,12 @@ fn add(all: &mut Value, more: Value) {
 pub fn sums(h: &Host, u: &Used) -> [(&'static str, i64); 11] {
     let f = h.facts.clone().unwrap_or_default();
     let n = |v: u64| i64::try_from(v).unwrap_or(i64::MAX);
-    let ram = u.ram_mib + place::RESERVED_MIB;
+    let ram = u.ram_mib.saturating_add(h.reserved.memory_mib);
     [
         ("vcpus", f.vcpus.into()),
         ("memory_mb", n(f.memory_mib)),
         ("local_gb", n(f.disk_gib)),
-        ("vcpus_used", u.vcpus.into()),
+        ("vcpus_used", i64::from(u.vcpus) + i64::from(h.reserved.cpus)),
         ("memory_mb_used", n(ram)),
         ("local_gb_used", n(u.disk_gib)),
         ("free_ram_mb", n(f.memory_mib) - n(ram)),
@@ -278,6 +278,7 @@ pub fn delete_service(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     state.compute.fences.remove(&h.name);
     state.compute.ceph_addresses.remove(&h.name);
     state.compute.stamps.remove(&h.name);
+    state.compute.host_cpus.remove(&h.name);
     state.compute.hosts.remove(&h.name);
     others::host_removed(state, &h.name);
     Ok(Answer::empty(204))

@@ -73,12 +73,14 @@ mod view;
 pub use cloud_state::compute::{BEFORE_RESIZE, DiskOrder, FenceOrder, FileSystem, NewDisk};
 pub use cloud_state::compute::{Server as ServerRecord, TlsSettings};
 pub use drain::{DrainProgress, DrainReport, drain, enable};
+pub use hardware::cpu::follow_cloud_conf;
+pub use hardware::{HostSettings, HostsReport};
 pub use house::keep_house;
 pub use level::finalize;
 pub use logins::follow as follow_logins;
 pub use metrics::GAUGES;
 pub use operator::images;
-pub use place::{RESERVED_MIB, VCPU_RATIO, used};
+pub use place::{VCPU_RATIO, used};
 pub use versions::Alias;
 
 use cloud_state::feed::Changes;

@@ -1,5 +1,6 @@
 //! The beginning of a move to another host: which host, and the server's task.
 
+use crate::hardware::cpu::GuestCpu;
 use crate::place::{Need, place};
 use crate::{create, history, live, migrations, others, tasks};
 use cloud_state::compute::{
@@ -7,10 +8,6 @@ use cloud_state::compute::{
 };
 use cloud_state::{Ctx, State, When};
 use host_state::Power;
-use host_state::hardware::CpuModel;
-
-/// Of a host's CPU features, those that say whether it emulates. They matter to every guest.
-const ACCELERATORS: [&str; 2] = ["kvm", "tcg"];
 
 /// What a server needs of another host than its own.
 pub fn elsewhere(state: &State, s: &Server, host: Option<String>) -> Need {
@@ -37,9 +34,7 @@ pub fn live_target(ctx: &Ctx<'_>, state: &State, s: &Server, need: Need) -> Resu
     if facts.migration.is_none() {
         return Err(format!("The agent of host {name} takes no part in live migrations. Upgrade it."));
     }
-    let sees_host_cpu = s.hardware.profile.machine.cpu == CpuModel::Host;
-    let features = facts.cpu_features.iter().filter(|f| sees_host_cpu || ACCELERATORS.contains(&f.as_str()));
-    choose(ctx, state, &Need { live: Some(features.cloned().collect()), ..need })
+    choose(ctx, state, &Need { live: Some(GuestCpu::of(&state.compute, s, facts)), ..need })
 }
 
 /// Queues a live migration, or records why it has no target.

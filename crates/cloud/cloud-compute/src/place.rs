@@ -4,18 +4,17 @@
 //! The use of a host is a sum that an index keeps. A search ends when [`ENOUGH`] hosts fit, so it reads all
 //! hosts only when few do.
 
+use crate::hardware::cpu::{self, GuestCpu};
 use cloud_state::compute::{Aggregate, AggregatesBy, Host, HostsBy, ServersBy, Size, Tables, Used};
 
 /// The zone of hosts that no aggregate gives another one.
 pub const ZONE: &str = "nova";
 /// Virtual processors for each real one, Nova's `cpu_allocation_ratio`.
 pub const VCPU_RATIO: u32 = 4;
-/// Memory that the host keeps for itself in MiB, Nova's `reserved_host_memory_mb`.
-pub const RESERVED_MIB: u64 = 512;
 /// The best of so many hosts is good enough.
 const ENOUGH: usize = 64;
 /// A refusal names such a condition only if it has ruled a host out: there are a hundred of them.
-const WITH_FEATURE: &str = "with the CPU feature";
+const WITH_CPU: &str = "with the CPU";
 
 /// The needs of a server.
 #[derive(Clone, Debug, Default)]
@@ -34,8 +33,8 @@ pub struct Need {
     pub group: Option<(String, u32, Vec<String>)>,
     /// Specs that an aggregate of the host must have (`aggregate_instance_extra_specs:ssd`).
     pub specs: Vec<(String, String)>,
-    /// It comes by a live migration, and its guest may use these CPU features.
-    pub live: Option<Vec<String>>,
+    /// It comes by a live migration, with this processor.
+    pub live: Option<GuestCpu>,
 }
 
 impl Need {
@@ -57,8 +56,8 @@ pub fn used(all: &Tables, host: &str) -> Used {
 pub fn room(host: &Host) -> Used {
     let Some(f) = &host.facts else { return Used::default() };
     Used {
-        vcpus: f.vcpus.saturating_mul(VCPU_RATIO),
-        ram_mib: f.memory_mib.saturating_sub(RESERVED_MIB),
+        vcpus: f.vcpus.saturating_sub(host.reserved.cpus).saturating_mul(VCPU_RATIO),
+        ram_mib: f.memory_mib.saturating_sub(host.reserved.memory_mib),
         disk_gib: f.disk_gib,
         servers: 0,
     }
@@ -106,12 +105,20 @@ fn filters<'a>(all: &'a Tables, need: &'a Need) -> Vec<Filter<'a>> {
         };
         filters.extend(fits.map(|f| (format!("right for the group's policy {policy}"), f)));
     }
-    if let Some(features) = &need.live {
+    filters.push((
+        format!("{WITH_CPU} model that is chosen for them"),
+        Box::new(|h| cpu::is_usable(all, &h.name)),
+    ));
+    if let Some(guest) = &need.live {
         let takes_part = |h: &Host| h.facts.as_ref().is_some_and(|f| f.migration.is_some());
         filters.push(("with an agent that takes live migrations".into(), Box::new(takes_part)));
-        for feature in features {
-            let has = move |h: &Host| h.facts.as_ref().is_some_and(|f| f.cpu_features.contains(feature));
-            filters.push((format!("{WITH_FEATURE} {feature}"), Box::new(has)));
+        if let Some(vendor) = &guest.vendor {
+            let has = move |h: &Host| cpu::has_vendor(all, &h.name, vendor);
+            filters.push((format!("{WITH_CPU} vendor {vendor}"), Box::new(has)));
+        }
+        for feature in &guest.features {
+            let has = move |h: &Host| h.facts.as_ref().is_some_and(|f| cpu::has_feature(f, feature));
+            filters.push((format!("{WITH_CPU} feature {feature}"), Box::new(has)));
         }
     }
     filters
@@ -168,7 +175,7 @@ pub fn place(all: &Tables, need: &Need, turn: u64) -> Result<String, String> {
     let mut story = format!("No valid host was found. There are {} hosts", all.hosts.len());
     let mut before = 0;
     for ((what, _), left) in filters.iter().zip(passed) {
-        if std::mem::replace(&mut before, left) == left && what.starts_with(WITH_FEATURE) {
+        if std::mem::replace(&mut before, left) == left && what.starts_with(WITH_CPU) {
             continue;
         }
         story.push_str(&format!(", {left} {what}"));
@@ -201,6 +208,7 @@ mod tests {
             up: true,
             since: cloud_state::When::default(),
             generation: 0,
+            reserved: Default::default(),
         }
     }
     fn tables(hosts: &[Host]) -> Tables {

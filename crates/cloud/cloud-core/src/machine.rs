@@ -732,6 +732,7 @@ impl Cloud {
     fn tick(&mut self, now: Utime, dice: [u8; 32], out: &mut Out) {
         if self.quorum.leads && self.can_serve() {
             identity::keep_house(&mut self.next.identity, &self.here.options, now, dice);
+            compute::follow_cloud_conf(&mut self.next, self.here.options.cpu.as_ref());
             compute::keep_house(&mut self.next, &self.here.hosts, self.here.options.host_failure, now);
         }
         self.changes.is_all = true;

@@ -10,6 +10,7 @@ use crate::members::{MemberId, View};
 use crate::network::{MtuOptions, PlanCache};
 use crate::rights::RoleOptions;
 use crate::storage::Health;
+use host_state::cpu::CpuChoice;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -34,6 +35,8 @@ pub struct Options {
     pub host_failure: HostFailure,
     /// `[api] rate_limit_per_user`: requests a second at each member; 0 for no limit.
     pub rate_limit_per_user: u32,
+    /// `[libvirt] cpu_mode`, `cpu_models` and `cpu_model_extra_flags`. The leader makes it the cloud's.
+    pub cpu: Option<CpuChoice>,
 }
 
 /// What the leader does about a silent host.
@@ -62,6 +65,7 @@ impl Default for Options {
             mtu: MtuOptions::default(),
             host_failure: HostFailure { enabled: true, timeout: HostFailure::TIMEOUT_MIN },
             rate_limit_per_user: 1000,
+            cpu: None,
         }
     }
 }

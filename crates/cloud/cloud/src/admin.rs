@@ -6,6 +6,7 @@ use crate::requests::Requests;
 use crate::shell::Shell;
 use crate::{backends, backup, first, shared_address};
 use anyhow::{Context, anyhow, ensure};
+use cloud_core::compute::HostSettings;
 use cloud_core::members::{Command, Member};
 use cloud_core::volume::settings::Change;
 use http_core::{Method, Request};
@@ -50,6 +51,8 @@ pub enum Operation {
         since: Option<u32>,
     },
     EnableHost(String),
+    /// As [`Command::Hosts`]. Gives its report.
+    Hosts(HostSettings),
     /// Gives a [`backends::Summary`] of each backend.
     ListBackends,
     /// Gives warnings.
@@ -164,6 +167,14 @@ impl Admin {
                 Ok(json!(response.map_err(|fault| anyhow!(fault.message))?.drain))
             }
             Operation::EnableHost(host) => self.command(Command::EnableHost(host)).await,
+            Operation::Hosts(settings) => {
+                let response = self.shell.requests.command(&Command::Hosts(settings.clone())).await;
+                let report = response.map_err(|fault| anyhow!(fault.message))?.hosts;
+                if settings != HostSettings::ShowCpu {
+                    tracing::info!("the operator's command is committed: {settings:?}");
+                }
+                Ok(json!(report))
+            }
             Operation::ListBackends => Ok(json!(backends::summaries(&self.shell.requests))),
             Operation::DefineStorage(definitions) => {
                 Ok(json!(backends::define(&self.shell.ceph(), &self.shell.requests, *definitions).await?))

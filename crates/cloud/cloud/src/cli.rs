@@ -5,6 +5,7 @@ use crate::admin::{Operation, Status, call, default_peer};
 use crate::backend_cli::BackendCommand;
 use crate::first::random;
 use crate::folder::{self, CommonFiles, MemberFile};
+use crate::host_settings::{CpuCommand, Reserve};
 use crate::join_file::JoinFile;
 use crate::{backup, hosts};
 use anyhow::{Context, bail, ensure};
@@ -23,8 +24,8 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 /// The first words of the subcommands. Any other word belongs to the daemon.
-pub const NAMES: [&str; 9] =
-    ["member", "join", "address", "host", "backend", "finalize", "backup", "restore", "recover"];
+pub const NAMES: [&str; 10] =
+    ["member", "join", "address", "host", "cpu", "backend", "finalize", "backup", "restore", "recover"];
 const REMOVE_TIMEOUT: Duration = Duration::from_secs(30);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -51,9 +52,12 @@ enum Cli {
     /// Set or remove the address that moves with the leader
     #[command(subcommand)]
     Address(AddressCommand),
-    /// Empty a compute host for maintenance, or bring it back
+    /// Empty a compute host for maintenance, bring it back, or reserve room on it
     #[command(subcommand)]
     Host(HostCommand),
+    /// Show or choose the CPU model of guests
+    #[command(subcommand)]
+    Cpu(CpuCommand),
     /// Show, add or remove the pools and clusters that keep volumes
     #[command(subcommand)]
     Backend(BackendCommand),
@@ -139,6 +143,8 @@ enum HostCommand {
     Drain(NamedHost),
     /// Let a host take servers again
     Enable(NamedHost),
+    /// Show or set the memory and processors that a host keeps from its servers
+    Reserve(Reserve),
 }
 
 #[derive(Args)]
@@ -163,6 +169,8 @@ pub fn run(args: Vec<String>) -> anyhow::Result<()> {
         Cli::Address(AddressCommand::Remove(folder)) => share(folder, None),
         Cli::Host(HostCommand::Drain(host)) => hosts::drain(&host.folder.dir, &host.name),
         Cli::Host(HostCommand::Enable(host)) => hosts::enable(&host.folder.dir, &host.name),
+        Cli::Host(HostCommand::Reserve(command)) => command.run(),
+        Cli::Cpu(command) => command.run(),
         Cli::Backend(command) => command.run(),
         Cli::Finalize(folder) => call::<IgnoredAny>(&folder.dir, &Operation::Finalize).map(drop),
         Cli::Backup { file, folder } => back_up(&folder.dir, &file),

@@ -4,6 +4,7 @@
 //! the same secret and a new password.
 
 use crate::backends::{Definitions, ini};
+use crate::host_settings::{cpu_choice, cpu_keys};
 use crate::{folder, passwords};
 use anyhow::{Context, ensure};
 use base64::Engine;
@@ -18,6 +19,7 @@ use std::fs;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::Path;
 use std::time::Duration;
+use types::conf::ConfFile;
 
 const REGION: &str = "RegionOne";
 
@@ -51,8 +53,14 @@ pub fn options(dir: &Path) -> anyhow::Result<(Options, Definitions)> {
         return Ok((options, Definitions::default()));
     }
     let ini::Parsed { definitions: storage, warnings, rest } = ini::read(&path, Owner::CloudConf)?;
-    for warning in warnings {
+    let is_about_cpu = |warning: &String| cpu_keys().any(|key| *warning == ini::meaningless("libvirt", key));
+    for warning in warnings.iter().filter(|warning| !is_about_cpu(warning)) {
         tracing::warn!("{}: {warning}", path.display());
+    }
+    // Earlier releases start with any value of these keys, so a wrong one only gets a warning.
+    match cpu_choice(&ConfFile::from_bytes(&fs::read(&path)?)?) {
+        Ok(choice) => options.cpu = choice,
+        Err(e) => tracing::warn!("{}: [libvirt] {e}: the CPU model stays as it is", path.display()),
     }
     for (section, values) in &rest {
         for (key, value) in values {
@@ -221,6 +229,11 @@ mod tests {
         let o = with("[DEFAULT]\nglobal_physnet_mtu = 9000\n[ml2]\npath_mtu = 1600\n").unwrap();
         assert_eq!((o.mtu.global_physnet_mtu, o.mtu.path_mtu), (9000, Some(1600)));
         assert!(with("[DEFAULT]\nglobal_physnet_mtu = 90000\n").is_err());
+        let cpu = |keys: &str| with(&format!("[libvirt]\n{keys}")).unwrap().cpu.map(|cpu| cpu.to_string());
+        let custom = "cpu_mode = custom\ncpu_models = EPYC, Haswell\ncpu_model_extra_flags = -mpx, pcid\n";
+        assert_eq!(cpu(custom).unwrap(), "EPYC or Haswell with -mpx,+pcid");
+        assert_eq!(cpu("rbd_user = nova\ncpu_mode = \"custom\"\ncpu_model = EPYC\n").unwrap(), "EPYC");
+        assert_eq!([cpu("cpu_mode = host-passthrough\n"), cpu("cpu_mode =\n")], [None, None]);
         assert_eq!(with("[api]\nrate_limit_per_user = 0\n").unwrap().rate_limit_per_user, 0);
         let o = with("\u{feff}[host_failure]\r\nenabled = False\r\ntimeout = 90").unwrap();
         assert_eq!(o.host_failure, HostFailure { enabled: false, timeout: Duration::from_secs(90) });

@@ -29,6 +29,7 @@ mod flows;
 mod folder;
 mod front;
 mod health;
+mod host_settings;
 mod hosts;
 mod inspection;
 pub mod join_file;
@@ -65,6 +66,8 @@ commands, each with --dir DIR (or the folder of `loligo up`) and its own --help:
   join FILE                make the folder of a new member
   address set|remove       the address that moves with the leader
   host drain|enable NAME   empty a compute host for maintenance, or bring it back
+  host reserve NAME        the memory and processors that a compute host keeps from its servers
+  cpu show|set             the CPU model of guests
   backend list|add|remove  the pools and clusters that keep volumes
   backend apply FILE|check take Cinder's, Glance's and Nova's settings; look for missing rights
   finalize                 end an upgrade

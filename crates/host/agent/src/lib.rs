@@ -9,6 +9,7 @@ mod answers;
 pub mod client_lib;
 mod cloud;
 mod console_tls;
+mod cpus;
 mod flags;
 mod folder;
 mod host;

@@ -4,6 +4,7 @@ use crate::addresses::CephAddresses;
 use crate::answers::{Answers, Waiter};
 use crate::cloud::Cloud;
 use crate::console_tls::ConsoleTls;
+use crate::cpus::CpuWatch;
 use crate::flags::{Flags, VirtType};
 use crate::folder::Folder;
 use crate::isolation::Isolation;
@@ -19,6 +20,7 @@ use crate::{client_lib, host, key};
 use agent_core::{Agent, Storage};
 use anyhow::Context;
 use host_state::Wanted;
+use host_state::cpu::Processor;
 use hostnet::Watch;
 use libvirt::Address;
 use libvirt::core::{Fault, MigrationStep, Order, Outcome, Report, Secret, Ticket};
@@ -35,8 +37,10 @@ use uuid::Uuid;
 
 /// The ticket of the order that gives libvirt the key. The machine's tickets count up from zero.
 const KEY: Ticket = Ticket::MAX;
-/// The ticket of the order that asks for the processor's features. Those of waiters count down from here.
+/// The ticket of the order that asks for the processor's features.
 const CPU: Ticket = KEY - 1;
+/// The ticket of the order that asks for its models. Those of waiters count down from here.
+const CPU_MODELS: Ticket = CPU - 1;
 
 /// The machine, and all that carries out its orders.
 struct Shell {
@@ -57,6 +61,7 @@ struct Shell {
     /// libvirt's folder of that memory.
     saved_memory: PathBuf,
     last: Ticket,
+    cpus: CpuWatch,
     peers: Peers,
     news: watch::Sender<News>,
 }
@@ -123,6 +128,24 @@ impl Shell {
         }
     }
 
+    fn ask_for_cpus(&mut self) {
+        let is_fake = matches!(self.machines, Machines::Fake(..));
+        if self.cpus.poll_processor(self.began.elapsed()) {
+            match is_fake {
+                true => self.news.send_modify(|news| news.processor = Some(Processor::default())),
+                false => {
+                    self.machines.ask(CPU_MODELS, Order::Processor { accelerated: self.storage.accelerated })
+                }
+            }
+        }
+        while let Some(server) = self.cpus.poll_guest() {
+            if !is_fake {
+                self.last -= 1;
+                self.machines.ask(self.last, Order::GuestCpu(server));
+            }
+        }
+    }
+
     fn peer_event(&mut self, event: PeerEvent) {
         let now = self.began.elapsed();
         match event {
@@ -132,6 +155,7 @@ impl Shell {
     }
 
     fn wanted(&mut self, wanted: Wanted) {
+        self.cpus.wanted(&wanted);
         if let Some(new) = &wanted.storage {
             (self.storage.user, self.storage.monitors) = (new.user.clone(), new.monitors.clone());
             self.agent.set_storage(self.storage.clone());
@@ -163,6 +187,7 @@ impl Shell {
                 tracing::warn!("{} may not outlast a power loss: {e}", self.saved_memory.display());
             }
         }
+        self.cpus.report(&report);
         match &report {
             // A daemon that began anew has forgotten the key, and may have a new QEMU.
             Report::Connected(_) => {
@@ -176,6 +201,17 @@ impl Shell {
                 let kind = if self.storage.accelerated { "kvm" } else { "tcg" };
                 let all = features.iter().cloned().chain([kind.to_owned()]).collect();
                 self.news.send_modify(|news| news.cpu_features = Some(all));
+            }
+            Report::Done(_, Ok(Outcome::Processor(processor))) => {
+                self.news.send_modify(|news| news.processor = Some(processor.clone()));
+            }
+            Report::Done(_, Ok(Outcome::GuestCpu(server, features))) => {
+                self.news
+                    .send_modify(|news| drop(news.guest_cpus.insert(server.to_string(), features.clone())));
+            }
+            Report::Done(CPU_MODELS, Err(fault)) => {
+                tracing::warn!("libvirt did not name the CPU models: {fault}");
+                self.cpus.failed(self.began.elapsed());
             }
             Report::Done(KEY, Err(fault)) => {
                 tracing::warn!("libvirt did not take the key: {fault}");
@@ -236,7 +272,8 @@ pub async fn serve(flags: Flags, mut daemon: Daemon) -> anyhow::Result<()> {
         waiters: BTreeMap::new(),
         saving: BTreeSet::new(),
         saved_memory: flags.libvirt_lib.join("qemu/save"),
-        last: CPU,
+        last: CPU_MODELS,
+        cpus: CpuWatch::default(),
         peers: peers.clone(),
         news: news.clone(),
     };
@@ -276,6 +313,7 @@ pub async fn serve(flags: Flags, mut daemon: Daemon) -> anyhow::Result<()> {
     let mut open = daemon.open()?;
     loop {
         shell.give_orders();
+        shell.ask_for_cpus();
         for seen in shell.agent.poll_news() {
             news.send_modify(|news| drop(news.servers.insert(seen.id.clone(), seen)));
         }

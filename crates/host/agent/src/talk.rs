@@ -10,6 +10,7 @@ use crate::nets::{Nets, Wiring};
 use crate::peers::Peers;
 use crate::poll::{Desired, Poll};
 use anyhow::Context;
+use host_state::cpu::Processor;
 use host_state::sequence::Sequence;
 use host_state::{Facts, Reply, Seen, Told, Wanted};
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,6 +23,8 @@ const PAUSE: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(2);
 /// Servers in one request: the cloud bounds the size of a body.
 const SERVERS_MAX: usize = 50;
+/// The same for guests' CPU features, of which each has up to 4 KiB.
+const GUEST_CPUS_MAX: usize = 8;
 
 /// News that the cloud has not heard. Newer news of a server take the place of older ones.
 #[derive(Default)]
@@ -34,6 +37,10 @@ pub struct News {
     pub console_url: Option<String>,
     /// As [`Facts::cpu_features`], once libvirt has named them.
     pub cpu_features: Option<BTreeSet<String>>,
+    /// As [`Told::processor`].
+    pub processor: Option<Processor>,
+    /// As [`Told::guest_cpus`].
+    pub guest_cpus: BTreeMap<String, BTreeSet<String>>,
 }
 
 /// Repeats a step for ever. It pauses after failures, and logs each reason once.
@@ -109,7 +116,8 @@ pub async fn tell(cloud: Cloud, mut facts: Facts, peers: Peers, news: watch::Sen
         if is_known {
             let any = changes.wait_for(|news| {
                 let has_facts = news.console_url.is_some() || news.cpu_features.is_some();
-                !news.servers.is_empty() || news.wired.is_some() || has_facts
+                let has_cpus = news.processor.is_some() || !news.guest_cpus.is_empty();
+                !news.servers.is_empty() || news.wired.is_some() || has_facts || has_cpus
             });
             drop(timeout(host_state::sync::HEARTBEAT_INTERVAL, any).await);
         } else if !has_address {
@@ -132,6 +140,10 @@ pub async fn tell(cloud: Cloud, mut facts: Facts, peers: Peers, news: watch::Sen
             servers: news.borrow().servers.values().take(SERVERS_MAX).cloned().collect(),
             wired: wiring.as_ref().map(|w| w.wired.clone()),
             faults: wiring.as_ref().map(|w| w.faults.clone()).unwrap_or_default(),
+            processor: news.borrow().processor.clone(),
+            guest_cpus: (news.borrow().guest_cpus.iter().take(GUEST_CPUS_MAX))
+                .map(|(server, features)| (server.clone(), features.clone()))
+                .collect(),
         };
         told.sequence = (told != Told::default()).then(|| sequence.advance());
         is_known = false;
@@ -144,6 +156,8 @@ pub async fn tell(cloud: Cloud, mut facts: Facts, peers: Peers, news: watch::Sen
             news.servers.retain(|_, seen| !told.servers.contains(seen));
             news.console_url.take_if(|url| facts.screens.as_ref() == Some(url));
             news.cpu_features.take_if(|features| facts.cpu_features == *features);
+            news.processor.take_if(|processor| told.processor.as_ref() == Some(processor));
+            news.guest_cpus.retain(|server, features| told.guest_cpus.get(server) != Some(features));
             news.wired.take_if(|wired| wiring.as_ref() == Some(wired));
         });
         Ok(())

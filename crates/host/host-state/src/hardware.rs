@@ -3,6 +3,7 @@
 //! Each default is the hardware of format level 1, and is left out of the JSON. So defaults never change:
 //! servers that exist have them.
 
+use crate::cpu::CustomCpu;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -41,6 +42,10 @@ pub fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 pub struct Hardware {
     /// The processor.
     pub cpu: CpuModel,
+    /// What the operator has chosen in place of [`CpuModel::Host`]. It follows the host, so it is only sent,
+    /// and never stored with a server.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub custom_cpu: Option<CustomCpu>,
     /// Without one, each processor is a socket.
     pub topology: Option<Topology>,
     /// See [`CPU_LIMITS`].
@@ -85,6 +90,7 @@ impl Default for Hardware {
     fn default() -> Hardware {
         Hardware {
             cpu: CpuModel::Qemu64,
+            custom_cpu: None,
             topology: None,
             cpu_limits: Limits::new(),
             pmu: None,

@@ -7,6 +7,7 @@
 //! [`metadata`] makes the files that a guest reads about itself, from its config drive or from
 //! 169.254.169.254. [`drive`] makes a disk of them.
 
+pub mod cpu;
 pub mod diagnostics;
 pub mod disk_copy;
 pub mod drive;
@@ -44,6 +45,9 @@ pub struct Wanted {
     /// Bridges, rules, leases and routers.
     #[serde(default)]
     pub network: Plan,
+    /// The host reports [`Told::processor`] and [`Told::guest_cpus`]. From format level 3 on.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub reports_cpus: bool,
 }
 
 /// The cloud's own cluster. It has the disks that name no other.
@@ -313,6 +317,12 @@ pub struct Told {
     /// With [`Told::wired`]: all ports and routers that it could not set up, by their ids, with the reasons.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub faults: BTreeMap<String, String>,
+    /// The CPU models that it can run: at first, and when libvirt has started anew.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub processor: Option<cpu::Processor>,
+    /// The CPU features of guests that have started, by their servers' ids.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub guest_cpus: BTreeMap<String, BTreeSet<String>>,
 }
 
 /// A host.
@@ -345,7 +355,7 @@ pub struct Facts {
     /// Without it the host takes no part in live migrations.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub migration: Option<migration::Endpoint>,
-    /// The features that guests may use here. A guest moves live only to a host that has them all.
+    /// The features that guests may use here. A guest moves live only to a host that has all of its own.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub cpu_features: BTreeSet<String>,
 }

@@ -87,6 +87,9 @@ pub struct Local {
     pub consoles: Vec<Screen>,
     /// The plan without peers, networks and groups.
     pub plan: Plan,
+    /// As [`Wanted::reports_cpus`].
+    #[serde(default, skip_serializing_if = "crate::hardware::is_default")]
+    pub reports_cpus: bool,
 }
 
 impl Update {
@@ -138,6 +141,7 @@ impl Update {
                 groups: contents(&self.groups)?,
                 ..local.plan.clone()
             },
+            reports_cpus: local.reports_cpus,
         })
     }
 }
@@ -177,7 +181,12 @@ mod tests {
         Update {
             version: String::new(),
             storage: None,
-            local: Part::new(1, has, || Local { servers: vec![], consoles: vec![], plan: Plan::default() }),
+            local: Part::new(1, has, || Local {
+                servers: vec![],
+                consoles: vec![],
+                plan: Plan::default(),
+                reports_cpus: false,
+            }),
             peers: Part::new(2, has, Vec::new),
             networks: Vec::new(),
             groups: groups.iter().map(group).collect(),

@@ -54,7 +54,7 @@ pub const MIGRATE_PERSIST_DEST: u32 = 1 << 3;
 pub const MIGRATE_PAUSED: u32 = 1 << 5;
 /// For migrations: a guest that writes memory faster than it is copied is slowed down.
 pub const MIGRATE_AUTO_CONVERGE: u32 = 1 << 13;
-/// For [`BaselineCpu`]: all features are listed, except those that prevent a migration.
+/// For [`BaselineCpu`] and [`BaselineHostCpu`]: all features are listed, except those that prevent a migration.
 pub const BASELINE_EXPANDED: u32 = 0b11;
 
 macro_rules! procedures {
@@ -114,6 +114,8 @@ procedures! {
     DomainCapabilities = REMOTE 342 { emulator: Option<String>, arch: Option<String>, machine: Option<String>, kind: Option<String>, flags: u32 } -> String;
     /// The processor that all of these can run, as XML.
     BaselineCpu = REMOTE 394 { emulator: Option<String>, arch: Option<String>, machine: Option<String>, kind: Option<String>, cpus: Vec<String>, flags: u32 } -> String;
+    /// The same by libvirt's own definitions of models, whatever this host's QEMU can run.
+    BaselineHostCpu = REMOTE 162 { cpus: Vec<String>, flags: u32 } -> String;
 
     /// All domains.
     Domains = REMOTE 273 { need_results: i32, flags: u32 } -> (Vec<DomainRef>, u32);

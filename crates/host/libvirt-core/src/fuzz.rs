@@ -56,6 +56,8 @@ fn busy() -> Jobs {
         Order::Migrate(DOMAIN, MigrationStep::Progress),
         Order::Migrate(DOMAIN, MigrationStep::Discard),
         Order::CpuFeatures { accelerated: true },
+        Order::Processor { accelerated: true },
+        Order::GuestCpu(DOMAIN),
     ];
     for (ticket, order) in (0..).zip(orders) {
         jobs.ask(Duration::ZERO, ticket, order);

@@ -11,6 +11,7 @@ use crate::migration::MigrationStep;
 use crate::refusal::{ErrorNumber, Refusal};
 use crate::xdr::{BadBytes, Hidden};
 use crate::xml::{BadXml, Device, DeviceName, Domain, Vnc};
+use host_state::cpu::Processor;
 use host_state::diagnostics::Counters;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -83,6 +84,13 @@ pub enum Order {
         /// Under KVM.
         accelerated: bool,
     },
+    /// Says which CPU models the host can run: [`Outcome::Processor`].
+    Processor {
+        /// Under KVM.
+        accelerated: bool,
+    },
+    /// Says which CPU features a guest has, if it runs: [`Outcome::GuestCpu`].
+    GuestCpu(Uuid),
 }
 
 /// How a domain stops.
@@ -158,6 +166,10 @@ pub enum Outcome {
     },
     /// Answer to [`Order::CpuFeatures`], by libvirt's names.
     CpuFeatures(BTreeSet<String>),
+    /// Answer to [`Order::Processor`].
+    Processor(Processor),
+    /// Answer to [`Order::GuestCpu`].
+    GuestCpu(Uuid, BTreeSet<String>),
 }
 
 /// Screen and console.
@@ -311,8 +323,13 @@ impl Order {
             | Order::Grow(uuid, ..)
             | Order::Copy(uuid, _)
             | Order::Migrate(uuid, _)
+            | Order::GuestCpu(uuid)
             | Order::Console(uuid) => Some(*uuid),
-            Order::Keep(_) | Order::Forget(_) | Order::Observe | Order::CpuFeatures { .. } => None,
+            Order::Keep(_)
+            | Order::Forget(_)
+            | Order::Observe
+            | Order::CpuFeatures { .. }
+            | Order::Processor { .. } => None,
         }
     }
 }

@@ -39,6 +39,7 @@ pub fn resolve(image: &Properties, specs: &Properties, vcpus: u32) -> Result<Pro
     };
     let mut machine = Hardware {
         cpu: CpuModel::Host,
+        custom_cpu: None,
         topology: topology(&settings, vcpus)?,
         cpu_limits: limits::of_flavor(&settings, "quota:cpu_", &CPU_LIMITS),
         pmu: settings.agreed("hw_pmu", "hw:pmu")?.map(|is| is == "true"),

@@ -4,7 +4,7 @@
 //! no token: it names a port that no listener has, so no client can send one.
 
 use super::Membership;
-use cloud_compute::DrainReport;
+use cloud_compute::{DrainReport, HostSettings, HostsReport};
 use cloud_state::image::ImagesBy;
 use cloud_state::members::{JobClient, Member, SharedAddress, Tables, View};
 use cloud_state::service::{May, change, no_jobs, none_finished};
@@ -60,6 +60,8 @@ pub enum Command {
     },
     /// The compute host with this name takes servers again.
     EnableHost(String),
+    /// Shows or sets the CPU model, or what a compute host reserves.
+    Hosts(HostSettings),
     /// Changes backends, pools and Ceph's users.
     Storage(settings::Change),
     /// The leader is about to run jobs by this client. Refused if another member leads.
@@ -82,6 +84,9 @@ pub struct Response {
     /// For [`Command::Storage`]: what the operator should know.
     #[serde(default)]
     pub warnings: Vec<String>,
+    /// For [`Command::Hosts`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hosts: Option<HostsReport>,
 }
 
 impl Command {
@@ -105,6 +110,7 @@ fn run(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let command = serde_json::from_slice(&ctx.request.body).map_err(|e| Fault::bad_request(e.to_string()))?;
     let (view, has_tables) = (&ctx.here.members, state.level() >= CloudLevel::V2);
     let (mut stale_clients, mut drain, mut warnings) = (Vec::new(), None, Vec::new());
+    let mut hosts = None;
     match command {
         Command::ReportUpload(ticket) => {
             if state.image.images.by(ImagesBy::Ticket(&ticket)).next().is_none() {
@@ -115,6 +121,7 @@ fn run(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         Command::Finalize => drop(cloud_compute::finalize(ctx, state)?),
         Command::Drain { host, since } => drain = Some(cloud_compute::drain(ctx, state, &host, since)?),
         Command::EnableHost(host) => cloud_compute::enable(ctx, state, &host)?,
+        Command::Hosts(settings) => hosts = Some(settings.apply(state)?),
         // Until then there is one member, and its folder names its last clients.
         Command::RecordJobClient(_) | Command::ForgetJobClients(_) if !has_tables => {}
         _ if !has_tables => state.check_level(CloudLevel::V2, "this command")?,
@@ -128,7 +135,7 @@ fn run(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         }
     }
     let members = Membership::of(&state.members).members;
-    Ok(Answer::json(200, &json!(Response { members, stale_clients, drain, warnings })))
+    Ok(Answer::json(200, &json!(Response { members, stale_clients, drain, warnings, hosts })))
 }
 
 /// Refuses addresses that collide, or that not all members can reach.

@@ -3,9 +3,11 @@
 
 use crate::feed::{Generations, Topic};
 use crate::index::{Entries, IndexKey};
-use crate::table::Row;
+use crate::table::{Migration, Row};
 use crate::when::When;
 use host_state::Facts;
+use host_state::hardware::is_default;
+use levels::CloudLevel;
 use serde::{Deserialize, Serialize};
 
 /// See the module's documentation.
@@ -31,6 +33,24 @@ pub struct Host {
     pub since: When,
     /// Rises with the facts: placement's `generation`.
     pub generation: u64,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub reserved: Reserved,
+}
+
+/// What a host keeps from its servers: for the system, and for other daemons.
+#[derive(Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Reserved {
+    /// Nova's `reserved_host_memory_mb`.
+    pub memory_mib: u64,
+    /// Nova's `reserved_host_cpus`.
+    pub cpus: u32,
+}
+
+impl Default for Reserved {
+    /// Nova's. Stored hosts rely on it.
+    fn default() -> Reserved {
+        Reserved { memory_mib: 512, cpus: 0 }
+    }
 }
 
 impl Host {
@@ -42,6 +62,11 @@ impl Host {
 
 impl Row for Host {
     const PREFIX: &'static str = "compute/host/";
+    const MIGRATIONS: &'static [Migration] = &[Migration {
+        level: CloudLevel::V3,
+        up: |_| {},
+        down: |host| drop(host.as_object_mut().and_then(|fields| fields.shift_remove("reserved"))),
+    }];
     fn key(&self) -> String {
         self.name.clone()
     }

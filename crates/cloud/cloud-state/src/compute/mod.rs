@@ -2,6 +2,7 @@
 
 #![allow(missing_docs, reason = "a stored field has a comment where its name does not say enough")]
 
+mod cpu;
 mod disks;
 mod fence;
 pub mod hardware;
@@ -13,6 +14,7 @@ mod rows;
 mod server;
 mod tls;
 
+pub use cpu::*;
 pub use disks::*;
 pub use fence::*;
 pub use host::*;

@@ -5,7 +5,7 @@ use super::fence::{CephAddresses, Fence, Hold};
 use super::host::{Host, Leftover, Stamp};
 use super::server::{Server, ServersBy, Size};
 use crate::index::{Entries, IndexKey};
-use crate::table::Row;
+use crate::table::{Migration, Row};
 use crate::when::When;
 use levels::CloudLevel;
 use serde::{Deserialize, Serialize};
@@ -26,6 +26,10 @@ crate::table::tables! {
         groups: Group,
         /// Hosts.
         hosts: Host,
+        /// Their processors.
+        host_cpus: super::cpu::HostCpu,
+        /// The CPU model that the operator has chosen.
+        cloud_cpu: super::cpu::CloudCpu,
         /// How often something changed for a host.
         stamps: Stamp,
         /// Domains that hosts still have to remove.
@@ -259,10 +263,19 @@ pub struct GuestRecord {
     pub password: Option<String>,
     /// The image that its shelving has made.
     pub shelved_image: Option<String>,
+    /// The CPU features that the guest has got at its last start, with spaces between them: as a set they
+    /// would take several times the memory.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cpu_features: Option<String>,
 }
 impl Row for GuestRecord {
     const PREFIX: &'static str = "compute/guest/";
     const SINCE: CloudLevel = CloudLevel::V2;
+    const MIGRATIONS: &'static [Migration] = &[Migration {
+        level: CloudLevel::V3,
+        up: |_| {},
+        down: |guest| drop(guest.as_object_mut().and_then(|fields| fields.shift_remove("cpu_features"))),
+    }];
     fn key(&self) -> String {
         self.server.clone()
     }

@@ -1,5 +1,7 @@
 //! Servers that move to other hosts, one story at a time.
 
+mod cpu_models;
+
 use crate::servers::{flavors, id_of, settle, status, volume_root};
 use crate::world::World;
 use cloud_core::compute::{DrainProgress, DrainReport};

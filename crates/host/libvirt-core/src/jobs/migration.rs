@@ -1,17 +1,17 @@
-//! The calls behind each [`MigrationStep`], and the processor's features that decide where a guest can go.
+//! The calls behind each [`MigrationStep`].
 
 use super::hand::Hand;
 use super::power::{cut, find, look_for};
 use crate::calls::{
-    AbortJob, BASELINE_EXPANDED, BaselineCpu, DomainCapabilities, IsPersistent, JobStatistics,
-    MIGRATE_AUTO_CONVERGE, MIGRATE_LIVE, MIGRATE_PAUSED, MIGRATE_PERSIST_DEST, MigrateBegin, MigrateConfirm,
-    MigrateFinish, MigratePerform, MigratePrepare, MigrationDowntime,
+    AbortJob, IsPersistent, JobStatistics, MIGRATE_AUTO_CONVERGE, MIGRATE_LIVE, MIGRATE_PAUSED,
+    MIGRATE_PERSIST_DEST, MigrateBegin, MigrateConfirm, MigrateFinish, MigratePerform, MigratePrepare,
+    MigrationDowntime,
 };
 use crate::migration::MigrationStep;
 use crate::order::{Fault, Outcome};
 use crate::refusal::ErrorNumber;
 use crate::values::{Param, Record, Value};
-use crate::xml::{self, Element};
+use crate::xml::Element;
 use uuid::Uuid;
 
 /// Without `CHANGE_PROTECTION`, so Begin holds no job that somebody would have to end.
@@ -112,22 +112,4 @@ async fn progress(hand: &Hand, uuid: Uuid) -> Result<Outcome, Fault> {
         remaining: count("memory_remaining"),
         rounds: count("memory_iteration"),
     })
-}
-
-pub(super) async fn cpu_features(hand: &Hand, accelerated: bool) -> Result<Outcome, Fault> {
-    let (arch, kind) = (Some("x86_64".to_owned()), Some(if accelerated { "kvm" } else { "qemu" }.to_owned()));
-    let call = DomainCapabilities {
-        emulator: None,
-        arch: arch.clone(),
-        machine: None,
-        kind: kind.clone(),
-        flags: 0,
-    };
-    let model = xml::host_model(&Element::parse(&hand.call(call).await?)?);
-    let model =
-        model.ok_or_else(|| Fault::Precondition("libvirt knows no model of this processor".into()))?;
-    // A model's name implies features, so only expanded lists can be compared.
-    let cpus = vec![model.to_xml()];
-    let call = BaselineCpu { emulator: None, arch, machine: None, kind, cpus, flags: BASELINE_EXPANDED };
-    Ok(Outcome::CpuFeatures(xml::cpu_features(&Element::parse(&hand.call(call).await?)?)))
 }

@@ -6,6 +6,7 @@
 //! migration cannot, and end with [`Fault::Lost`].
 
 mod block_copy;
+mod cpu;
 mod devices;
 mod greet;
 mod guest;
@@ -283,7 +284,9 @@ fn steps(order: Order, hand: Hand, manner: Manner) -> Steps {
             Order::Console(uuid) => return devices::console(&hand, uuid).await,
             Order::Observe => return greet::observe(&hand).await,
             Order::Migrate(uuid, step) => return migration::step(&hand, uuid, step).await,
-            Order::CpuFeatures { accelerated } => return migration::cpu_features(&hand, accelerated).await,
+            Order::CpuFeatures { accelerated } => return cpu::host_features(&hand, accelerated).await,
+            Order::Processor { accelerated } => return cpu::processor(&hand, accelerated).await,
+            Order::GuestCpu(uuid) => return cpu::guest_features(&hand, uuid).await,
         }
         Ok(Outcome::Done)
     })

@@ -2,8 +2,8 @@
 //!
 //! libvirt fills in the rest: addresses on buses, controllers, aliases, the path of QEMU.
 
-use super::{About, Disk, Element, Interface, Listen, machine};
-use host_state::hardware::{CpuModel, Hardware, Topology};
+use super::{About, Disk, Element, Interface, Listen, cpu, machine};
+use host_state::hardware::{Hardware, Topology};
 use uuid::Uuid;
 
 /// See the module's documentation.
@@ -69,20 +69,7 @@ impl Domain {
     }
 
     fn cpu(&self) -> Element {
-        let cpu = Element::new("cpu");
-        let cpu = match self.hardware.cpu {
-            CpuModel::Qemu64 => cpu,
-            CpuModel::Host if self.accelerated => cpu.with("mode", "host-model"),
-            // x86-64-v2 and no more: AVX is slow to emulate. So is the page table isolation that guests turn
-            // on for Intel's models.
-            CpuModel::Host => {
-                let feature = |name| Element::new("feature").with("policy", "require").with("name", name);
-                cpu.with("mode", "custom")
-                    .with("check", "none")
-                    .holding([Element::text("model", "Opteron_G3")])
-                    .holding(["ssse3", "sse4.1", "sse4.2"].map(feature))
-            }
-        };
+        let cpu = cpu::of_domain(&self.hardware, self.accelerated);
         let Topology { sockets, cores, threads } =
             self.hardware.topology.unwrap_or(Topology { sockets: self.vcpus, cores: 1, threads: 1 });
         let topology = Element::new("topology").with("sockets", sockets);

@@ -1,7 +1,6 @@
-//! The descriptions of a live migration: the guest that comes in, and the processor that a host offers.
+//! The description of a guest that comes in by a live migration.
 
 use super::{Domain, Element, Seen, SeenDevice};
-use std::collections::BTreeSet;
 
 /// Parts of a domain that belong to its host. libvirt fills in those that the target does not name.
 /// `cputune` must fit the host's version of cgroups.
@@ -53,19 +52,4 @@ impl Domain {
         }
         Ok(running)
     }
-}
-
-/// The `<cpu>` that `host-model` stands for, out of a host's domain capabilities.
-pub fn host_model(capabilities: &Element) -> Option<Element> {
-    let modes = &capabilities.child("cpu")?.children;
-    let mode = modes.iter().find(|mode| mode.attribute("name") == Some("host-model"))?;
-    mode.child("model")?;
-    let parts = mode.children.iter().filter(|c| matches!(c.name.as_str(), "model" | "vendor" | "feature"));
-    Some(Element::new("cpu").holding(parts.cloned()))
-}
-
-/// The features that a `<cpu>` requires by name.
-pub fn cpu_features(cpu: &Element) -> BTreeSet<String> {
-    let required = cpu.children.iter().filter(|c| c.attribute("policy") == Some("require"));
-    required.filter_map(|feature| feature.attribute("name")).map(str::to_owned).collect()
 }

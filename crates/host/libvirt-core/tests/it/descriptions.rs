@@ -275,6 +275,25 @@ fn what_only_kvm_or_a_full_host_can_run_is_described() {
 }
 
 #[test]
+fn a_chosen_cpu_model_is_described_with_its_flags() {
+    use host_state::cpu::CustomCpu;
+    let xml = |accelerated, model: Option<&str>| {
+        let flags = [("pcid".to_owned(), true), ("sse4.2".to_owned(), false)].into();
+        let custom_cpu = Some(CustomCpu { model: model.map(str::to_owned), flags });
+        let hardware =
+            Hardware { cpu: host_state::hardware::CpuModel::Host, custom_cpu, ..Hardware::default() };
+        Domain { accelerated, hardware, ..image_and_volume() }.element().child("cpu").unwrap().to_xml()
+    };
+    let flags = "<feature policy='require' name='pcid'/><feature policy='disable' name='sse4.2'/>";
+    let custom = format!("<cpu mode='custom' check='none'><model>EPYC</model>{flags}<topology");
+    assert!(xml(true, Some("EPYC")).starts_with(&custom) && xml(false, Some("EPYC")).starts_with(&custom));
+    assert!(xml(true, None).starts_with(&format!("<cpu mode='host-model'>{flags}<topology")));
+    // libvirt refuses a feature that is named twice.
+    let emulated = xml(false, None);
+    assert!(emulated.contains("Opteron_G3") && emulated.matches("sse4.2").count() == 1, "{emulated}");
+}
+
+#[test]
 fn shares_fit_the_cgroups_of_each_host() {
     let with = |shares: u64, is_v2: bool| {
         let mut domain = image_and_volume();

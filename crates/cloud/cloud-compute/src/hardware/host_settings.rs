@@ -1,0 +1,86 @@
+//! [`HostSettings`]: the operator's commands about what compute hosts offer to servers.
+
+use super::cpu;
+use crate::place;
+use cloud_state::State;
+use cloud_state::compute::{Host, Reserved};
+use host_state::cpu::{CpuChoice, CpuReport};
+use http_core::Fault;
+use levels::CloudLevel;
+use serde::{Deserialize, Serialize};
+
+/// A command about hosts. Each can be repeated.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub enum HostSettings {
+    /// Changes nothing.
+    ShowCpu,
+    /// Sets the cloud's CPU model.
+    ChooseCpu(CpuChoice),
+    /// Sets what a host keeps for itself. A part without a value stays as it is.
+    Reserve {
+        /// Its name.
+        host: String,
+        /// Nova's `reserved_host_memory_mb`.
+        memory_mib: Option<u64>,
+        /// Nova's `reserved_host_cpus`.
+        cpus: Option<u32>,
+    },
+}
+
+/// The result of [`HostSettings`].
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub enum HostsReport {
+    /// Of the commands about CPU models.
+    Cpu(CpuReport),
+    /// Of [`HostSettings::Reserve`].
+    Reserved {
+        /// What the host keeps now.
+        reserved: Reserved,
+        /// Its servers take more than is left. They stay, and it gets no more.
+        is_overcommitted: bool,
+    },
+}
+
+impl HostSettings {
+    /// Carries it out.
+    pub fn apply(self, state: &mut State) -> Result<HostsReport, Fault> {
+        if let HostSettings::Reserve { host, memory_mib, cpus } = self {
+            return reserve(state, &host, memory_mib, cpus);
+        }
+        state.check_level(CloudLevel::V3, cpu::FEATURE)?;
+        if let HostSettings::ChooseCpu(choice) = self {
+            cpu::choose(&mut state.compute, choice)?;
+        }
+        Ok(HostsReport::Cpu(cpu::report(&state.compute)))
+    }
+}
+
+fn reserve(
+    state: &mut State,
+    name: &str,
+    memory_mib: Option<u64>,
+    cpus: Option<u32>,
+) -> Result<HostsReport, Fault> {
+    let old = state.compute.hosts.get(name).cloned();
+    let old = old.ok_or_else(|| Fault::not_found(format!("There is no host {name}.")))?;
+    let reserved = Reserved {
+        memory_mib: memory_mib.unwrap_or(old.reserved.memory_mib),
+        cpus: cpus.unwrap_or(old.reserved.cpus),
+    };
+    let host = Host { reserved, generation: old.generation + 1, ..old.clone() };
+    if reserved != old.reserved {
+        state.check_level(CloudLevel::V3, "a host's reserved memory and processors")?;
+        if let Some(facts) = &host.facts
+            && (reserved.memory_mib > facts.memory_mib || reserved.cpus > facts.vcpus)
+        {
+            let (memory, cpus) = (facts.memory_mib, facts.vcpus);
+            return Err(Fault::bad_request(format!(
+                "Host {name} has only {memory} MiB and {cpus} processors."
+            )));
+        }
+        state.compute.hosts.put(host.clone());
+    }
+    let (room, used) = (place::room(&host), place::used(&state.compute, name));
+    let is_overcommitted = used.ram_mib > room.ram_mib || used.vcpus > room.vcpus;
+    Ok(HostsReport::Reserved { reserved, is_overcommitted })
+}

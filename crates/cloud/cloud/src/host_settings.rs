@@ -1,0 +1,129 @@
+//! The operator's settings for compute hosts: `loligo cloud cpu`, `loligo cloud host reserve`, and the CPU
+//! model in `cloud.conf`.
+
+use crate::admin::{Operation, call};
+use crate::folder::dir_parser;
+use anyhow::bail;
+use clap::{Args, Subcommand};
+use cloud_core::compute::{HostSettings, HostsReport};
+use host_state::cpu::{BadCpuChoice, CPU_KEYS, CpuChoice, CpuReport};
+use runtime::say;
+use std::path::{Path, PathBuf};
+use types::conf::ConfFile;
+
+/// Nova's former name for `cpu_models`.
+const OLD_MODELS_KEY: &str = "cpu_model";
+
+/// The keys of `[libvirt]` that choose a CPU model.
+pub fn cpu_keys() -> impl Iterator<Item = &'static str> {
+    CPU_KEYS.into_iter().chain([OLD_MODELS_KEY])
+}
+
+/// The choice in a file's `[libvirt]`, if it has one. The case of sections and keys does not count.
+pub fn cpu_choice(file: &ConfFile) -> Result<Option<CpuChoice>, BadCpuChoice> {
+    let get = |key: &str| {
+        let sections = file.sections.iter().filter(|(name, _)| name.eq_ignore_ascii_case("libvirt"));
+        let mut values = sections.flat_map(|(_, values)| values).filter(|(_, value)| !value.is_empty());
+        values.find(|(name, _)| name.eq_ignore_ascii_case(key)).map(|(_, value)| value.as_str())
+    };
+    let [mode, models, flags] = CPU_KEYS.map(get);
+    let values = [mode, models.or(get(OLD_MODELS_KEY)), flags];
+    let is_set = values.iter().any(Option::is_some);
+    is_set.then(|| CpuChoice::parse(values.map(Option::unwrap_or_default))).transpose()
+}
+
+#[derive(Subcommand)]
+pub enum CpuCommand {
+    /// Show the model of each host, and the best one that the hosts have in common
+    Show {
+        /// As JSON
+        #[arg(long)]
+        json: bool,
+        /// The folder of a member on this machine, or of `loligo up`
+        #[arg(long, value_parser = dir_parser())]
+        dir: PathBuf,
+    },
+    /// Choose the model for all hosts whose aggregates name none. A guest gets it at its next start
+    Set {
+        /// host-model or custom
+        #[arg(long, required_unless_present_any = ["cpu_models", "cpu_model_extra_flags"])]
+        cpu_mode: Option<String>,
+        /// libvirt's names, with commas. A host takes the first that it can run
+        #[arg(long)]
+        cpu_models: Option<String>,
+        /// Features to turn on or off, such as +pcid,-mpx
+        #[arg(long, allow_hyphen_values = true)]
+        cpu_model_extra_flags: Option<String>,
+        /// The folder of a member on this machine, or of `loligo up`
+        #[arg(long, value_parser = dir_parser())]
+        dir: PathBuf,
+    },
+}
+
+fn cpu_report(dir: &Path, command: HostSettings) -> anyhow::Result<CpuReport> {
+    match call(dir, &Operation::Hosts(command))? {
+        HostsReport::Cpu(report) => Ok(report),
+        other => bail!("the member answers {other:?}"),
+    }
+}
+
+fn print(report: &CpuReport) -> anyhow::Result<()> {
+    say::line(&format!("the cloud's CPU model: {}", report.choice))?;
+    for (cpu, hosts) in &report.in_use {
+        say::line(&format!("guests start with {cpu} on: {}", hosts.join(" ")))?;
+    }
+    if !report.unreported.is_empty() {
+        say::line(&format!("no processor is reported by: {}", report.unreported.join(" ")))?;
+    }
+    for proposal in &report.proposals {
+        say::line(&format!("the best model is {} for: {}", proposal.choice, proposal.hosts.join(" ")))?;
+    }
+    Ok(report.warnings.iter().try_for_each(|warning| say::line(&format!("warning: {warning}")))?)
+}
+
+impl CpuCommand {
+    pub fn run(self) -> anyhow::Result<()> {
+        match self {
+            CpuCommand::Show { json: false, dir } => print(&cpu_report(&dir, HostSettings::ShowCpu)?),
+            CpuCommand::Show { json: true, dir } => {
+                Ok(say::line(&serde_json::to_string(&cpu_report(&dir, HostSettings::ShowCpu)?)?)?)
+            }
+            CpuCommand::Set { cpu_mode, cpu_models, cpu_model_extra_flags, dir } => {
+                let values = [&cpu_mode, &cpu_models, &cpu_model_extra_flags];
+                let choice = CpuChoice::parse(values.map(|value| value.as_deref().unwrap_or_default()))?;
+                print(&cpu_report(&dir, HostSettings::ChooseCpu(choice))?)
+            }
+        }
+    }
+}
+
+#[derive(Args)]
+pub struct Reserve {
+    /// The compute host
+    name: String,
+    /// MiB that no server gets (Nova's reserved_host_memory_mb); 512 at first
+    #[arg(long)]
+    memory_mb: Option<u64>,
+    /// Processors that no server gets (Nova's reserved_host_cpus); none at first
+    #[arg(long)]
+    cpus: Option<u32>,
+    /// The folder of a member on this machine, or of `loligo up`
+    #[arg(long, value_parser = dir_parser())]
+    dir: PathBuf,
+}
+
+impl Reserve {
+    pub fn run(self) -> anyhow::Result<()> {
+        let Reserve { name, memory_mb, cpus, dir } = self;
+        let command = HostSettings::Reserve { host: name.clone(), memory_mib: memory_mb, cpus };
+        let report = call(&dir, &Operation::Hosts(command))?;
+        let HostsReport::Reserved { reserved, is_overcommitted } = report else {
+            bail!("the member answers {report:?}");
+        };
+        say::line(&format!("{name} keeps {} MiB and {} processors", reserved.memory_mib, reserved.cpus))?;
+        if is_overcommitted {
+            say::line(&format!("warning: the servers of {name} take more than is left: move some away"))?;
+        }
+        Ok(())
+    }
+}
