@@ -30,6 +30,11 @@ impl Conf {
         self.file.get(kind, "", key)
     }
 
+    /// An option as the daemon `kind.id` sees it.
+    pub fn of_daemon(&self, kind: &str, id: &str, key: &str) -> Option<&str> {
+        self.file.get(kind, id, key)
+    }
+
     /// The cluster's id.
     pub fn fsid(&self) -> Option<&str> {
         self.get("mon", "fsid")

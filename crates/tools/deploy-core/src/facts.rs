@@ -50,6 +50,10 @@ pub struct Host {
     pub addresses: Vec<IpAddr>,
     /// The addresses that its name has on the deploying machine.
     pub resolved: Vec<IpAddr>,
+    /// Its memory.
+    pub memory_mib: u64,
+    /// Its processors.
+    pub cpus: u32,
     /// See [`Package`].
     pub package: Package,
     /// The text of `/etc/ceph/ceph.conf`.
@@ -129,6 +133,19 @@ pub struct Osd {
     pub is_up: bool,
 }
 
+/// An option in the monitors' database, as `ceph config dump` has it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ConfigEntry {
+    /// `global`, `osd`, `osd.3`.
+    pub section: String,
+    /// `host:a`, `class:ssd`, both with a slash between them, or nothing.
+    pub mask: String,
+    /// The option.
+    pub name: String,
+    /// Its value.
+    pub value: String,
+}
+
 /// A cluster with a quorum.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cluster {
@@ -142,6 +159,8 @@ pub struct Cluster {
     pub buckets: BTreeSet<String>,
     /// Its OSDs.
     pub osds: Vec<Osd>,
+    /// Its entries for [`crate::reserved::MEMORY_OPTIONS`].
+    pub memory_options: Vec<ConfigEntry>,
 }
 
 /// See the module's documentation.

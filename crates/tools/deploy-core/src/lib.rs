@@ -5,12 +5,14 @@
 
 pub mod backends;
 pub mod conf;
+pub mod cpu;
 pub mod disks;
 pub mod facts;
 mod failure;
 pub mod files;
 pub mod initial;
 mod plan;
+pub mod reserved;
 pub mod spec;
 mod step;
 mod target;

@@ -1,11 +1,13 @@
 //! [`Spec`]: the file of `deploy apply`, in TOML. `docs/operate/deploying.md` explains it.
 
 use crate::backends::{self, Backends};
+use crate::cpu::{self, CpuChoice};
 use crate::disks::Disks;
 use crate::initial::{Initial, PUBLIC};
 use crate::target::Target;
 use crate::text;
 use core::net::{IpAddr, Ipv4Addr, SocketAddr};
+use host_state::cpu::BadCpuChoice;
 use ipnet::IpNet;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer};
@@ -70,6 +72,10 @@ pub struct HostSpec {
     pub bridges: BTreeMap<String, String>,
     /// Where a compute host serves consoles. Without it, that is port 6080 at its public address.
     pub console_address: Option<SocketAddr>,
+    /// The MiB that a compute host keeps from its servers. Without it, that follows from its daemons.
+    pub reserved_host_memory_mb: Option<u64>,
+    /// The same for processors.
+    pub reserved_host_cpus: Option<u32>,
 }
 
 impl HostSpec {
@@ -97,6 +103,12 @@ pub struct Spec {
     pub cloud_address: Option<Ipv4Addr>,
     /// Compute hosts serve their guests' consoles. Unless it is set, they do if the cloud has TLS.
     pub consoles: Option<bool>,
+    /// Nova's. Without this key and the next two, the cloud's CPU model stays as it is.
+    cpu_mode: Option<String>,
+    #[serde(default, deserialize_with = "cpu::names")]
+    cpu_models: Option<String>,
+    #[serde(default, deserialize_with = "cpu::names")]
+    cpu_model_extra_flags: Option<String>,
     /// The monitors' hosts serve the storage's web page. By default they begin to if there is no cloud.
     pub dashboard: Option<bool>,
     /// Its port, if not 8443.
@@ -139,6 +151,9 @@ impl Spec {
             return Err("the role \"iscsi\" and iscsi_pools, the pools of its images, need each other".into());
         }
         spec.initial.check()?;
+        if spec.cpu().map_err(|e| e.to_string())?.is_some() && spec.with(Role::Compute).next().is_none() {
+            return Err("a CPU model needs a host with the role \"compute\"".into());
+        }
         spec.hosts.iter().try_for_each(|(name, host)| spec.check_guests(name, host))?;
         match [Role::Mon, Role::Cloud, Role::Compute].map(|role| spec.with(role).count()) {
             [0, _, _] => Err("no host has the role \"mon\"".into()),
@@ -161,6 +176,13 @@ impl Spec {
         }
     }
 
+    /// The CPU model of the cloud's guests, if the file chooses one.
+    pub fn cpu(&self) -> Result<Option<CpuChoice>, BadCpuChoice> {
+        let values = [&self.cpu_mode, &self.cpu_models, &self.cpu_model_extra_flags].map(Option::as_deref);
+        let is_set = values.iter().any(Option::is_some);
+        is_set.then(|| CpuChoice::parse(values.map(Option::unwrap_or_default))).transpose()
+    }
+
     /// Checks the keys of a host that concern its guests.
     fn check_guests(&self, name: &str, host: &HostSpec) -> Result<(), String> {
         let keys = [
@@ -170,6 +192,10 @@ impl Spec {
         ];
         if let Some((key, _)) = keys.iter().find(|(_, is_set)| *is_set && !host.runs_guests()) {
             return Err(format!("{name} has {key}, but runs no guests"));
+        }
+        let reserves = host.reserved_host_memory_mb.is_some() || host.reserved_host_cpus.is_some();
+        if reserves && !host.roles.contains(&Role::Compute) {
+            return Err(format!("{name} reserves memory or processors, but lacks the role \"compute\""));
         }
         if host.console_address.is_some() && self.consoles == Some(false) {
             return Err(format!("{name} has console_address, but the file says consoles = false"));

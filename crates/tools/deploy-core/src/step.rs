@@ -4,8 +4,10 @@
 //! printed. It names files of the working folder instead, and a host gets only those.
 
 use crate::backends::Backends;
+use crate::cpu::CpuChoice;
 use crate::disks::Disks;
 use crate::files;
+use crate::reserved::Reservation;
 use core::net::{IpAddr, SocketAddr};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -140,6 +142,10 @@ pub enum Step {
     FetchLogin,
     /// Lets a host into the cloud at an address.
     Admit(String, SocketAddr),
+    /// Tells the cloud what compute hosts keep from their servers.
+    Reserve(Vec<Reservation>),
+    /// Waits for the processors of these hosts. Then it sets the cloud's CPU model, or proposes one.
+    ChooseCpu(Option<CpuChoice>, Vec<String>),
     /// Fetches noVNC's pages for the consoles at this address.
     PrepareConsoles(SocketAddr),
     /// Starts a host's agent with these flags.
@@ -250,6 +256,13 @@ impl fmt::Display for Step {
             Step::ApplyBackends(backends) => write!(f, "configure the backends {:?}", backends.names()),
             Step::FetchLogin => write!(f, "fetch the cloud's login"),
             Step::Admit(host, _) => write!(f, "let {host} into the cloud"),
+            Step::Reserve(all) => {
+                let one =
+                    |r: &Reservation| format!("{} MiB and {} processors of {}", r.memory_mib, r.cpus, r.host);
+                write!(f, "reserve {}", all.iter().map(one).collect::<Vec<_>>().join(", "))
+            }
+            Step::ChooseCpu(Some(choice), _) => write!(f, "give guests the CPU model {choice}"),
+            Step::ChooseCpu(None, _) => write!(f, "compare the compute hosts' processors"),
             Step::PrepareConsoles(at) => write!(f, "prepare the consoles at {at}"),
             Step::StartAgent(..) => write!(f, "run the cloud's agent"),
             Step::Start(daemon) => write!(f, "start {daemon}"),

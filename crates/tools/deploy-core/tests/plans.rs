@@ -1,8 +1,9 @@
 //! Plans and refusals for a cluster of three hosts. `tests/deploy` runs such plans on real ones.
 
 use deploy_core::conf::Conf;
+use deploy_core::cpu::{CpuChoice, CpuProposal, CpuReport, advice};
 use deploy_core::disks::{Kind, Place, Record};
-use deploy_core::facts::{Cluster, Host, Osd, Package, State};
+use deploy_core::facts::{Cluster, ConfigEntry, Host, Osd, Package, State};
 use deploy_core::spec::Spec;
 use deploy_core::{Daemon, Failure, MdsProgram, Networks, Planner, Stage, World, files};
 
@@ -36,6 +37,8 @@ fn running() -> World {
         let host = Host {
             hostname: name.clone(),
             addresses: vec![ip],
+            memory_mib: 65_536,
+            cpus: 16,
             package: Package::Same,
             conf: Some(CONF.into()),
             pushed: vec![CONF.into()],
@@ -56,8 +59,15 @@ fn running() -> World {
 fn bare() -> World {
     let mut world = World { conf: None, files: [].into(), ..running() };
     for host in world.hosts.values_mut().flatten() {
-        let Host { hostname, addresses, .. } = host.clone();
-        *host = Host { hostname, addresses, places: vec![blank("/dev/sdb")], ..Host::default() };
+        let Host { hostname, addresses, memory_mib, cpus, .. } = host.clone();
+        *host = Host {
+            hostname,
+            addresses,
+            memory_mib,
+            cpus,
+            places: vec![blank("/dev/sdb")],
+            ..Host::default()
+        };
     }
     world
 }
@@ -640,5 +650,86 @@ fn a_hosts_words_become_no_options_and_no_commands() {
     assert_eq!(files::check_openrc(openrc), Ok(()));
     for line in ["id", "export PATH=.", "export OS_A=1;id", "export OS_A=\"$(id)\"", "export OS_A='';id;''"] {
         has_in_order(&files::check_openrc(&format!("{openrc}{line}\n")).unwrap_err(), &["line 4"]);
+    }
+}
+
+const CONVERGED: &str = "hosts.a = { roles = ['mon', 'cloud', 'compute'], osds = ['sdb', 'sdc'] }
+hosts.b = { roles = ['mon', 'mds', 'compute'], osds = ['sdb'] }
+hosts.c = { roles = ['mon'], osds = ['sdb'] }";
+
+#[test]
+fn a_compute_host_keeps_room_for_its_daemons() {
+    let mut world = running();
+    let both = "reserve 10240 MiB and 3 processors of a, 11264 MiB and 3 processors of b";
+    has_in_order(&apply(&world, CONVERGED), &["let b into the cloud", both, "run the cloud's agent"]);
+
+    // osd.0 is on a, and osd.1 on b. The other OSD of a has no number yet.
+    let entry = |section: &str, mask: &str, value: &str| ConfigEntry {
+        section: section.into(),
+        mask: mask.into(),
+        name: "osd_memory_target".into(),
+        value: value.into(),
+    };
+    let mut set = |entries: &[ConfigEntry]| {
+        let clusters = world.hosts.values_mut().flatten().flat_map(|h| &mut h.cluster);
+        clusters.for_each(|c| c.memory_options = entries.to_vec());
+        apply(&world, CONVERGED)
+    };
+    let plain = [entry("global", "", "8G"), entry("osd", "", "2147483648"), entry("osd.0", "", "1G")];
+    has_in_order(&set(&plain), &["reserve 5120 MiB", "9216 MiB"]);
+    has_in_order(
+        &set(&[entry("osd", "", "2G"), entry("osd", "host:b", "1G")]),
+        &["reserve 6144 MiB", "8192 MiB"],
+    );
+    has_in_order(&set(&[entry("osd", "class:ssd/host:a", "6G")]), &["reserve 14336 MiB", "11264 MiB"]);
+    world.conf =
+        Conf::parse(&format!("{CONF}osd memory target = 3G\n[mds]\nmds_cache_memory_limit = 1G\n")).ok();
+    has_in_order(&apply(&world, CONVERGED), &["reserve 8192 MiB", "5632 MiB"]);
+}
+
+#[test]
+fn the_file_overrides_a_reservation_and_a_small_host_keeps_room_for_servers() {
+    let mut world = running();
+    (host(&mut world, "a").memory_mib, host(&mut world, "a").cpus) = (8192, 2);
+    let capped =
+        ["reserve 6144 MiB and 1 processors of a", "may take 10240 MiB of 8192", "3 processors of 2"];
+    has_in_order(&apply(&world, CONVERGED), &capped);
+    let with = |keys: &str| apply(&world, &CONVERGED.replace("'sdc']", &format!("'sdc'], {keys}")));
+    let own = with("reserved_host_memory_mb = 7000, reserved_host_cpus = 0");
+    assert!(own.contains("reserve 7000 MiB and 0 processors of a") && !own.contains("may take"), "{own}");
+    has_in_order(&with("reserved_host_memory_mb = 9000"), &["refused", "more than its 8192 MiB"]);
+    has_in_order(&with("reserved_host_cpus = 3"), &["refused", "more than its 2 processors"]);
+    has_in_order(&with("hypervisor = 'fake'"), &["reserve 512 MiB and 0 processors of a"]);
+    let idle = Spec::parse(&SPEC.replacen("osds", "reserved_host_cpus = 1, osds", 1));
+    assert!(idle.unwrap_err().contains("lacks the role"));
+}
+
+#[test]
+fn a_cpu_model_is_proposed_in_a_form_that_the_file_takes() {
+    let world = running();
+    has_in_order(
+        &apply(&world, CONVERGED),
+        &["run the cloud's agent", "compare the compute hosts' processors"],
+    );
+    let choice = CpuChoice::parse(["custom", "Skylake-Server", "-mpx,pcid"]).unwrap();
+    let proposal = CpuProposal { hosts: vec!["a".into(), "b".into()], choice, hosts_differ: true };
+    let report = CpuReport { proposals: vec![proposal], ..CpuReport::default() };
+    let lines = advice(&report, false);
+    assert!(
+        lines[0].0 && lines[0].1.contains("a, b differ") && advice(&report, true).is_empty(),
+        "{lines:?}"
+    );
+    let proposed: String = lines[1..].iter().map(|(_, line)| line.clone() + "\n").collect();
+    for keys in [&proposed, "cpu_models = ['Skylake-Server']\ncpu_model_extra_flags = ['+pcid', '-mpx']\n"] {
+        let chosen = "give guests the CPU model Skylake-Server with -mpx,+pcid";
+        has_in_order(&apply(&world, &format!("{keys}{CONVERGED}")), &["run the cloud's agent", chosen]);
+    }
+    for (keys, spec, cause) in [
+        ("cpu_mode = 'custom'", CONVERGED, "needs cpu_models"),
+        ("cpu_models = 486", CONVERGED, "a list of names"),
+        ("cpu_models = 'EPYC'", SPEC, "needs a host with the role"),
+    ] {
+        let refusal = Spec::parse(&format!("{keys}\n{spec}")).unwrap_err();
+        assert!(refusal.contains(cause), "{refusal}");
     }
 }

@@ -17,7 +17,7 @@ const DASHBOARD_PORT: u16 = 8443;
 
 /// The OSD that a line of the file means. The name that it was made with counts before the disk that has
 /// this name today.
-fn meant(host: &Host, disks: &Disks) -> Option<Record> {
+pub(super) fn meant(host: &Host, disks: &Disks) -> Option<Record> {
     let named = host.osds.iter().find(|r| r.is_ready && r.asked.data == disks.data);
     named.cloned().or(host.place(&disks.data).osd)
 }

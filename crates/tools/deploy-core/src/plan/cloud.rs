@@ -1,10 +1,12 @@
 //! The part of `deploy apply` for the cloud: members, their shared address, backends, agents and consoles.
 
+use super::apply::meant;
 use super::draft::{Planner, Stage};
 use crate::backends::Backends;
 use crate::facts::Host;
 use crate::failure::Failure;
 use crate::files;
+use crate::reserved::{Config, reservation};
 use crate::spec::{CLIENT_LIB, Hypervisor, NOVNC, Role, Spec};
 use crate::step::{Daemon, Step};
 use core::net::{IpAddr, SocketAddr};
@@ -89,7 +91,39 @@ impl<'w> Planner<'w> {
         }
         let urls: Vec<String> = wanted.iter().map(|(_, at)| format!("http://{at}/compute")).collect();
         let has_tls = staying.first().map_or(spec.tls != Some(false), |(_, host)| host.cloud_has_tls);
-        self.agents(spec, &urls.join(","), has_tls)
+        let computes: Vec<String> = spec.with(Role::Compute).map(|(name, _)| name.to_owned()).collect();
+        if computes.is_empty() {
+            return Ok(());
+        }
+        // Before a new host's agent runs, so that no server takes the room.
+        self.reserve(spec, first)?;
+        self.agents(spec, &urls.join(","), has_tls)?;
+        let choice = spec.cpu().map_err(|e| Failure::new(e.to_string(), "correct the file"))?;
+        self.alone(first, Step::ChooseCpu(choice, computes))
+    }
+
+    fn reserve(&mut self, spec: &Spec, member: &str) -> Result<(), Failure> {
+        let mut all = Vec::new();
+        for (name, wanted) in spec.with(Role::Compute) {
+            let host = self.world.host(name)?;
+            let osds: Vec<_> = wanted.osds.iter().map(|disks| meant(host, disks)?.id).collect();
+            let database = self.world.cluster().map_or(&[][..], |cluster| &cluster.memory_options);
+            let (reserved, warnings) =
+                reservation(name, wanted, host, &osds, Config { file: self.conf()?, database });
+            let is_too_much = |key, has| {
+                let next = format!("lower {key}");
+                Err(Failure::new(format!("{key} is more than its {has}"), next).on(name))
+            };
+            if wanted.runs_guests() && wanted.reserved_host_memory_mb > Some(host.memory_mib) {
+                return is_too_much("reserved_host_memory_mb", format!("{} MiB", host.memory_mib));
+            }
+            if wanted.runs_guests() && wanted.reserved_host_cpus > Some(host.cpus) {
+                return is_too_much("reserved_host_cpus", format!("{} processors", host.cpus));
+            }
+            warnings.into_iter().for_each(|warning| self.warn(name, warning));
+            all.push(reserved);
+        }
+        self.alone(member, Step::Reserve(all))
     }
 
     fn backends(&mut self, member: &str, backends: &Backends) -> Result<(), Failure> {

@@ -5,7 +5,8 @@ use super::units;
 use crate::package::THIS_PROGRAM;
 use crate::wire::Level;
 use anyhow::{Context, ensure};
-use deploy_core::facts::{Cluster, Osd};
+use deploy_core::facts::{Cluster, ConfigEntry, Osd};
+use deploy_core::reserved::MEMORY_OPTIONS;
 use deploy_core::{Daemon, Failure};
 use serde_json::Value;
 use std::net::SocketAddr;
@@ -106,7 +107,18 @@ impl Ceph {
             })
         };
         let mut addresses = list(&mons["mons"]).iter().flat_map(|m| list(&m["public_addrs"]["addrvec"]));
+        let config = self.json(&["config", "dump"])?;
+        let entry = |e: &Value| {
+            let [section, mask, name, value] =
+                ["section", "mask", "name", "value"].map(|key| text(&e[key]).into());
+            ConfigEntry { section, mask, name, value }
+        };
         Ok(Cluster {
+            memory_options: list(&config)
+                .iter()
+                .map(entry)
+                .filter(|e| MEMORY_OPTIONS.contains(&&*e.name))
+                .collect(),
             has_own_ports: addresses
                 .any(|a| ![":3300", ":6789"].iter().any(|port| text(&a["addr"]).ends_with(port))),
             fsid: text(&mons["fsid"]).into(),

@@ -3,7 +3,7 @@
 use super::cluster::{Ceph, own_mon};
 use super::system::{exists, wait};
 use super::{cloud, devices, members, places, records, setup, units};
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 use deploy_core::Daemon;
 use deploy_core::disks::Record;
 use deploy_core::facts::{Cluster, Host};
@@ -15,6 +15,12 @@ const ELECTION: Duration = Duration::from_secs(4);
 fn cluster() -> anyhow::Result<Option<Cluster>> {
     let is_in_quorum = own_mon().is_ok_and(|mon| wait(ELECTION, || units::check_serving(&mon)).is_ok());
     is_in_quorum.then(|| Ceph::monitor()?.facts()).transpose()
+}
+
+fn memory_mib() -> anyhow::Result<u64> {
+    let text = std::fs::read_to_string("/proc/meminfo")?;
+    let total = text.lines().find_map(|line| line.strip_prefix("MemTotal:")?.split_whitespace().next());
+    Ok(total.context("/proc/meminfo has no MemTotal")?.parse::<u64>()? / 1024)
 }
 
 /// Looks at this host, and at some paths. `None` means all disks and partitions.
@@ -31,6 +37,8 @@ pub fn look(paths: Option<Vec<String>>) -> anyhow::Result<Host> {
         hostname: runtime::short_host(),
         addresses: runtime::listen::own_addresses()?.into_iter().filter(|ip| !ip.is_loopback()).collect(),
         resolved: vec![],
+        memory_mib: memory_mib()?,
+        cpus: std::thread::available_parallelism()?.get().try_into()?,
         package: setup::package()?,
         conf: setup::conf_text()?,
         pushed: setup::pushed(),

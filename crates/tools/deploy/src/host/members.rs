@@ -17,14 +17,24 @@ fn home() -> String {
     units::home(&Daemon::Cloud)
 }
 
-/// Runs `loligo cloud WORDS` for this host's member.
+/// Runs `loligo cloud WORDS` for this host's member, and gives its output.
+pub fn run_at_member(words: &[&str]) -> anyhow::Result<String> {
+    run(&[&[THIS_PROGRAM, "cloud"], words, &["--dir", &home()]].concat())
+}
+
+/// The same, where the output does not count.
 pub fn operate(words: &[&str]) -> anyhow::Result<()> {
-    run(&[&[THIS_PROGRAM, "cloud"], words, &["--dir", &home()]].concat()).map(drop)
+    run_at_member(words).map(drop)
+}
+
+/// The output of such a command that changes nothing.
+pub fn query(words: &[&str]) -> anyhow::Result<String> {
+    ask(&[&[THIS_PROGRAM, "cloud"], words, &["--dir", &home()]].concat())
 }
 
 /// Fails without a majority.
 fn list() -> anyhow::Result<String> {
-    ask(&[THIS_PROGRAM, "cloud", "member", "list", "--dir", &home()])
+    query(&["member", "list"])
 }
 
 /// Each member's name and role.

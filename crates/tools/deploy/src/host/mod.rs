@@ -3,6 +3,7 @@
 mod backends;
 mod cloud;
 mod cluster;
+mod compute;
 mod dashboard;
 mod devices;
 mod facts;
@@ -93,6 +94,8 @@ pub fn take(step: &Step, files: &Files) -> anyhow::Result<Files> {
         Step::ApplyBackends(all) => backends::apply(all, files)?,
         Step::FetchLogin => given = cloud::login()?,
         Step::Admit(host, at) => given = cloud::admit(host, *at, file(files::OPENRC)?)?,
+        Step::Reserve(all) => compute::reserve(all)?,
+        Step::ChooseCpu(choice, hosts) => compute::choose_cpu(choice.as_ref(), hosts)?,
         Step::PrepareConsoles(_) => cloud::fetch_novnc(),
         Step::StartAgent(host, flags) => {
             cloud::start_agent(flags, file(files::CINDER)?, file(&files::agent_secret(host))?)?;
