@@ -2,7 +2,7 @@
 
 use crate::history;
 use crate::tasks::{self, Steps};
-use cloud_state::compute::{Server, Source, Step, TaskState, VmState};
+use cloud_state::compute::{Server, Source, Step, Task, TaskState, VmState};
 use cloud_state::{Ctx, State, When};
 use http_core::Fault;
 
@@ -25,11 +25,16 @@ pub fn check(s: &Server, what: &str, states: &[VmState]) -> Result<(), Fault> {
     // A guest that cannot be saved or restored must not be stuck.
     let is_stuck =
         s.task.as_ref().is_some_and(|t| t.late) && matches!(s.step(), Some(Step::Save | Step::Restore));
-    if !is_light && !is_stuck {
+    if !is_light && !is_stuck && !s.task.as_ref().is_some_and(Task::is_cleanup) {
         return says("task_state", s.task_state().map_or("late", TaskState::word));
     }
     if s.host.is_none() && !matches!(s.vm_state, VmState::Shelved | VmState::ShelvedOffloaded) {
-        return Err(Fault::conflict(format!("Instance {} is not ready", s.id)));
+        let advice = if s.disks.is_empty() { "" } else { ". It has no host: unshelve it." };
+        return Err(Fault::conflict(format!("Instance {} is not ready{advice}", s.id)));
+    }
+    // A rescued guest's disks are named in their order, also after a reset of its state.
+    if s.rescue.is_some() && what.ends_with("_volume") {
+        return says("vm_state", VmState::Rescued.word());
     }
     if !states.contains(&s.vm_state) {
         return says("vm_state", s.vm_state.word());

@@ -8,20 +8,19 @@ use crate::policy as rule;
 use crate::tasks::Steps;
 use crate::view::{self, View};
 use crate::{
-    consoles, create, diagnostics, evacuate, guest, hardware, history, migrations, moves, password, snapshots,
+    consoles, create, diagnostics, evacuate, guest, hardware, hypervisors, moves, password, reset, resize,
+    snapshots,
 };
 use cloud_api::compute::actions::{
-    Lock, Migrate, NoArguments, Reboot, RebootType, Rebuild, RebuildResponse, RebuiltServer, Rescue,
-    RescueResponse, ResetState, ResetTarget, Resize, SecurityGroupChange, Unshelve,
+    Lock, NoArguments, Reboot, RebootType, Rebuild, RebuildResponse, RebuiltServer, Rescue, RescueResponse,
+    SecurityGroupChange, Unshelve,
 };
 use cloud_api::compute::fields::DiskConfig;
 use cloud_api::compute::migrations::MigrateLive;
-use cloud_api::{Accepted, Json, Minor, NoContent, Success, is_offered};
+use cloud_api::{Accepted, Json, Minor, Success, is_offered};
 use cloud_proxies::addresses;
 use cloud_route::Act;
-use cloud_state::compute::{
-    DiskOrder, MigrationKind, NewDisk, Plug, Server, ServerFault, Step, TaskState, VmState,
-};
+use cloud_state::compute::{DiskOrder, NewDisk, Plug, Server, Step, TaskState, VmState};
 use cloud_state::rights::{Rule, Target};
 use cloud_state::service::Signature;
 use cloud_state::{Ctx, Halt, Reply, State, When};
@@ -74,10 +73,10 @@ const ACTIONS: &[Action] = &[
     action!("lock", rule::LOCK_SERVER_LOCK, Allowed, lock),
     action!("unlock", rule::LOCK_SERVER_UNLOCK, Allowed, unlock),
     action!("rebuild", rule::SERVERS_REBUILD, Refused, rebuild),
-    action!("resize", rule::SERVERS_RESIZE, Refused, resize),
-    action!("confirmResize", rule::SERVERS_CONFIRM_RESIZE, Refused, confirm),
-    action!("revertResize", rule::SERVERS_REVERT_RESIZE, Refused, revert),
-    action!("migrate", rule::MIGRATE_SERVER_MIGRATE, Refused, migrate),
+    action!("resize", rule::SERVERS_RESIZE, Refused, resize::resize),
+    action!("confirmResize", rule::SERVERS_CONFIRM_RESIZE, Refused, resize::confirm),
+    action!("revertResize", rule::SERVERS_REVERT_RESIZE, Refused, resize::revert),
+    action!("migrate", rule::MIGRATE_SERVER_MIGRATE, Refused, resize::migrate),
     action!("os-migrateLive", rule::MIGRATE_SERVER_MIGRATE_LIVE, Refused, migrate_live),
     action!("evacuate", rule::EVACUATE, Allowed, evacuate::evacuate),
     action!("rescue", rule::RESCUE, Refused, rescue),
@@ -97,7 +96,7 @@ const ACTIONS: &[Action] = &[
     action!("removeFixedIp", rule::MULTINIC_REMOVE, Refused, addresses::remove_fixed where ..44),
     action!("forceDelete", rule::DEFERRED_DELETE_FORCE, Refused, crate::servers::force_delete),
     action!("restore", rule::DEFERRED_DELETE_RESTORE, Refused, crate::servers::restore),
-    action!("os-resetState", rule::ADMIN_ACTIONS_RESET_STATE, Allowed, reset_state),
+    action!("os-resetState", rule::ADMIN_ACTIONS_RESET_STATE, Allowed, reset::reset_state),
     action!("os-getConsoleOutput", rule::CONSOLE_OUTPUT, Allowed, consoles::output),
     action!("os-getVNCConsole", rule::REMOTE_CONSOLES, Allowed, consoles::vnc where ..6),
     action!("os-getSerialConsole", rule::REMOTE_CONSOLES, Allowed, consoles::serial where ..6),
@@ -215,9 +214,8 @@ fn suspend(ctx: &Ctx<'_>, state: &mut State, s: Server, _: NoArguments) -> Resul
     Ok(Accepted::EMPTY)
 }
 fn resume(ctx: &Ctx<'_>, state: &mut State, s: Server, _: NoArguments) -> Result<Accepted, Halt> {
-    // It also ends a suspension that has failed.
-    let failed = if s.desired.is_suspended { VmState::Error } else { VmState::Suspended };
-    check(&s, "resume", &[VmState::Suspended, failed])?;
+    // It also ends a suspension that has failed, or whose state was reset.
+    check(&s, "resume", &[if s.desired.is_suspended { s.vm_state } else { VmState::Suspended }])?;
     let steps =
         s.desired.is_suspended.then_some(Step::Restore).into_iter().chain([Step::Host(Power::Running)]);
     begin(
@@ -362,78 +360,6 @@ fn rebuild(
     Ok(Accepted::new(RebuildResponse { server }).at(common::url(ctx, "servers", &s.id)))
 }
 
-/// The last step of a move: the new host has the server as the old one had it.
-fn arrival(was_off: bool) -> Step {
-    if was_off { Step::Host(Power::Off) } else { Step::Restart { hard: true } }
-}
-/// Steps to another size, another host, or both. The old ones stay possible until somebody confirms.
-fn move_to(
-    ctx: &Ctx<'_>,
-    state: &mut State,
-    mut s: Server,
-    kind: MigrationKind,
-    need: Need,
-) -> Result<(), Halt> {
-    let turn = u64::from_le_bytes(ctx.random()[..8].try_into().unwrap_or_default());
-    let need = create::with_group(state, need, s.group.clone().as_deref(), &s.id);
-    let host = place(&state.compute, &need, turn).map_err(Fault::bad_request)?;
-    let by = migrations::initiator(ctx);
-    migrations::record(state, &s, kind, Some(host.clone()), ctx.new_uuid(), by, When::from(ctx.now));
-    let new = s.size.clone();
-    let was_off = s.vm_state == VmState::Stopped;
-    let mut steps: Steps = vec![(TaskState::ResizePrep, Step::Host(Power::Off))];
-    if s.host.as_ref() != Some(&host) {
-        s.next_host = Some(host);
-        steps.push((TaskState::ResizeMigrating, Step::Host(Power::Gone)));
-        steps.push((TaskState::ResizeMigrated, Step::Move));
-    }
-    if let Some(name) = root(&s) {
-        let bytes = new.disk_gib * GIB;
-        steps.push((TaskState::ResizeMigrated, Step::Disks(DiskOrder::Grow { name, bytes })));
-    }
-    steps.push((TaskState::ResizeFinish, arrival(was_off)));
-    let action = if kind == MigrationKind::Resize { "resize" } else { "migrate" };
-    begin(ctx, state, s, action, steps, Some(VmState::Resized));
-    Ok(())
-}
-fn resize(ctx: &Ctx<'_>, state: &mut State, mut s: Server, args: Resize) -> Result<Accepted, Halt> {
-    check(&s, "resize", &[VmState::Active, VmState::Stopped])?;
-    let size = create::size_of(ctx, state, &args.flavor)?;
-    if size.flavor == s.size.flavor {
-        return Err(Fault::bad_request("When resizing, instances must change flavor!").into());
-    }
-    if root(&s).is_some() && size.disk_gib < s.size.disk_gib {
-        return Err(Fault::bad_request("Resize error: Unable to resize disk down.").into());
-    }
-    let more = |new: u64, old: u64| new.saturating_sub(old);
-    let wants = [
-        ("cores", more(size.vcpus.into(), s.size.vcpus.into())),
-        ("ram", more(size.ram_mib, s.size.ram_mib)),
-    ];
-    let wants: Vec<(&str, u64)> = wants.into_iter().filter(|(_, n)| *n > 0).collect();
-    crate::quotas::check(state, &s.project, &s.user, &wants)?;
-    let need = Need { zone: s.zone.clone(), ..Need::of(&size) };
-    s.old_size = Some(std::mem::replace(&mut s.size, size));
-    s.auto_disk = args.disk_config.map_or(s.auto_disk, |config| config == DiskConfig::Auto);
-    hardware::resize(state, &mut s)?;
-    move_to(ctx, state, s, MigrationKind::Resize, need)?;
-    Ok(Accepted::EMPTY)
-}
-fn migrate(ctx: &Ctx<'_>, state: &mut State, mut s: Server, args: Migrate) -> Result<Accepted, Halt> {
-    check(&s, "migrate", &[VmState::Active, VmState::Stopped])?;
-    let need = moves::elsewhere(state, &s, known_host(state, args.host)?);
-    (s.old_size, s.hardware.before_resize) = (Some(s.size.clone()), None);
-    move_to(ctx, state, s, MigrationKind::Cold, need)?;
-    Ok(Accepted::EMPTY)
-}
-fn known_host(state: &State, host: Option<String>) -> Result<Option<String>, Fault> {
-    match host {
-        Some(host) if state.compute.hosts.get(&host).is_none() => {
-            Err(Fault::bad_request(format!("Compute host {host} could not be found.")))
-        }
-        host => Ok(host),
-    }
-}
 fn migrate_live(ctx: &Ctx<'_>, state: &mut State, s: Server, args: MigrateLive) -> Result<Accepted, Halt> {
     state.check_level(CloudLevel::V2, "live migration")?;
     if s.task.is_some() {
@@ -442,10 +368,14 @@ fn migrate_live(ctx: &Ctx<'_>, state: &mut State, s: Server, args: MigrateLive) 
         return Err(Fault::conflict(says).into());
     }
     check(&s, "os-migrateLive", &[VmState::Active, VmState::Paused])?;
+    // A reset of the state may have called it active.
+    if !matches!(s.desired.power, Power::Running | Power::Paused) || s.desired.is_suspended {
+        return Err(Fault::conflict(format!("Instance {} is not running.", s.id)).into());
+    }
     if args.force && args.host.is_none() {
         return Err(Fault::bad_request("Can't force to a non-provided destination").into());
     }
-    let mut need = moves::elsewhere(state, &s, known_host(state, args.host)?);
+    let mut need = moves::elsewhere(state, &s, resize::known_host(state, args.host)?);
     // Before 2.30, to name a host is to force it.
     if need.host.is_some() && (args.force || !ctx.is_from(30)) {
         (need.zone, need.group, need.specs) = Default::default();
@@ -458,34 +388,6 @@ fn migrate_live(ctx: &Ctx<'_>, state: &mut State, s: Server, args: MigrateLive) 
         Err(why) if !ctx.is_from(34) => return Err(Fault::bad_request(why).into()),
         target => moves::begin_live(ctx, state, s, target),
     }
-    Ok(Accepted::EMPTY)
-}
-fn confirm(ctx: &Ctx<'_>, state: &mut State, mut s: Server, _: NoArguments) -> Result<NoContent, Halt> {
-    check(&s, "confirmResize", &[VmState::Resized])?;
-    migrations::conclude(state, &s.id, When::from(ctx.now), true);
-    (s.old_size, s.next_host, s.hardware.before_resize) = (None, None, None);
-    let steps = root(&s)
-        .map(|name| (TaskState::Hidden, Step::Disks(DiskOrder::Forget { name })))
-        .into_iter()
-        .collect();
-    let then = if s.desired.power == Power::Off { VmState::Stopped } else { VmState::Active };
-    begin(ctx, state, s, "confirmResize", steps, Some(then));
-    Ok(NoContent::EMPTY)
-}
-fn revert(ctx: &Ctx<'_>, state: &mut State, s: Server, _: NoArguments) -> Result<Accepted, Halt> {
-    check(&s, "revertResize", &[VmState::Resized])?;
-    migrations::conclude(state, &s.id, When::from(ctx.now), false);
-    let reverting = TaskState::ResizeReverting;
-    let was_off = s.desired.power == Power::Off;
-    let mut steps: Steps = vec![(reverting, Step::Host(Power::Off))];
-    if s.next_host.is_some() {
-        steps.extend([(reverting, Step::Host(Power::Gone)), (reverting, Step::Move)]);
-    }
-    steps.extend(root(&s).map(|name| (reverting, Step::Disks(DiskOrder::GoBack { name }))));
-    steps.extend(s.old_size.clone().map(|size| (reverting, Step::Size(size))));
-    steps.push((reverting, arrival(was_off)));
-    let then = if was_off { VmState::Stopped } else { VmState::Active };
-    begin(ctx, state, s, "revertResize", steps, Some(then));
     Ok(Accepted::EMPTY)
 }
 
@@ -531,17 +433,11 @@ fn rescue(
     begin(ctx, state, s, "rescue", steps, Some(VmState::Rescued));
     Ok(Success::new(RescueResponse { admin_pass }))
 }
+/// [`tasks::begin`](crate::tasks::begin) adds the steps that end the rescue.
 fn unrescue(ctx: &Ctx<'_>, state: &mut State, s: Server, _: NoArguments) -> Result<Accepted, Halt> {
-    check(&s, "unrescue", &[VmState::Rescued])?;
-    let disk = s.rescue.clone().into_iter().collect();
-    let mut steps = vec![
-        (TaskState::Unrescuing, Step::Host(Power::Off)),
-        (TaskState::Unrescuing, Step::Rescue(None)),
-        (TaskState::Unrescuing, Step::Disks(DiskOrder::Remove(disk))),
-    ];
-    steps.extend(guest::write_config_drive(&s).map(|step| (TaskState::Unrescuing, step)));
-    steps.push((TaskState::Unrescuing, Step::Restart { hard: true }));
-    hardware::unrescue(&s, &mut steps);
+    // A reset of the state leaves the guest on its rescue disk.
+    check(&s, "unrescue", &[if s.rescue.is_some() { s.vm_state } else { VmState::Rescued }])?;
+    let steps = vec![(TaskState::Unrescuing, Step::Restart { hard: true })];
     begin(ctx, state, s, "unrescue", steps, Some(VmState::Active));
     Ok(Accepted::EMPTY)
 }
@@ -563,12 +459,19 @@ fn offload(_: &Ctx<'_>, _: &mut State, s: Server, _: NoArguments) -> Result<Acce
     Ok(Accepted::EMPTY)
 }
 fn unshelve(ctx: &Ctx<'_>, state: &mut State, mut s: Server, args: Unshelve) -> Result<Accepted, Halt> {
+    // After a reset of its state, too, this is the only way back to a host.
+    if s.host.is_none() && !s.disks.is_empty() {
+        s.vm_state = VmState::ShelvedOffloaded;
+    }
     check(&s, "unshelve", &[VmState::Shelved, VmState::ShelvedOffloaded])?;
     if let Some(host) = &args.host {
         create::check_destination(ctx, state, host, "os_compute_api:os-shelve:unshelve_to_host")?;
     }
-    let zone = args.availability_zone.or_else(|| s.zone.clone());
-    let need = Need { zone, host: args.host, ..Need::of(&s.size) };
+    if args.availability_zone.as_ref().is_some_and(|zone| !hypervisors::has_zone(&state.compute, zone)) {
+        return Err(Fault::bad_request("The requested availability zone is not available").into());
+    }
+    s.zone = args.availability_zone.or(s.zone);
+    let need = Need { zone: s.zone.clone(), host: args.host, ..Need::of(&s.size) };
     let need = create::with_group(state, need, s.group.clone().as_deref(), &s.id);
     let turn = u64::from_le_bytes(ctx.random()[..8].try_into().unwrap_or_default());
     s.host = Some(place(&state.compute, &need, turn).map_err(Fault::conflict)?);
@@ -582,33 +485,5 @@ fn unshelve(ctx: &Ctx<'_>, state: &mut State, mut s: Server, args: Unshelve) -> 
         vec![(TaskState::Spawning, Step::Host(Power::Running))],
         Some(VmState::Active),
     );
-    Ok(Accepted::EMPTY)
-}
-
-/// The administrator's state holds until the next action.
-fn reset_state(ctx: &Ctx<'_>, state: &mut State, mut s: Server, args: ResetState) -> Result<Accepted, Halt> {
-    let now = When::from(ctx.now);
-    s.vm_state = match args.state {
-        ResetTarget::Active => VmState::Active,
-        ResetTarget::Error => VmState::Error,
-    };
-    if s.is_going() {
-        return Err(Fault::conflict(format!("Instance {} is being deleted.", s.id)).into());
-    }
-    if s.step() == Some(&Step::Migration) {
-        return Err(Fault::conflict(format!("Instance {} is migrating. Abort that first.", s.id)).into());
-    }
-    if let Some(task) = s.task.take() {
-        let why = "An administrator reset the state.";
-        migrations::task_failed(state, &s.id, now, why, true);
-        history::end(state, &task.action, now, Some(why.into()));
-    }
-    s.fault = (s.vm_state == VmState::Error).then(|| ServerFault {
-        code: 500,
-        message: "An administrator set this state.".into(),
-        at: now,
-    });
-    s.updated = now;
-    state.compute.save(s);
     Ok(Accepted::EMPTY)
 }

@@ -10,6 +10,7 @@ use http_core::Fault;
 pub fn of_disk(state: &State, s: &Server, name: &str) -> Option<(FileSystem, Option<String>)> {
     match name.split_once("_disk.")?.1 {
         "swap" => Some((FileSystem::Swap, None)),
+        "local" => Some((default(state, s), Some("ephemeral0".to_owned()))),
         suffix => {
             // cloud-init looks for this label.
             let label = format!("ephemeral{}", suffix.strip_prefix("eph")?);

@@ -7,9 +7,13 @@ use cloud_state::compute::{Action, Server};
 use cloud_state::table::Row;
 use cloud_state::{Ctx, Halt, State, When};
 use http_core::Fault;
+use std::time::Duration;
+use types::Utime;
 
 /// A server's record holds no more than this.
 const MAX: usize = 100;
+/// The clock of an OSD, which dates snapshots, may be so far behind the cloud's.
+const CLOCK_SKEW: Duration = Duration::from_secs(600);
 
 /// Something begins. Gives the row's key for [`end`].
 pub fn begin(ctx: &Ctx<'_>, state: &mut State, s: &Server, action: &str) -> String {
@@ -55,6 +59,26 @@ pub fn record(
 pub fn end(state: &mut State, key: &str, now: When, failed: Option<String>) {
     if let Some(row) = state.compute.actions.get(key).cloned() {
         state.compute.actions.put(Action { ended: Some(now), failed, ..row });
+    }
+}
+
+/// The time before which a snapshot is too old for a server's last revert.
+///
+/// Release 0.3 could begin a resize with the snapshot of an earlier move that nobody had confirmed. After
+/// such a move, no skew is allowed for: a disk that is wrongly not rolled back loses nothing.
+pub fn revert_limit(state: &State, server: &str) -> When {
+    let prefix = format!("{server}/");
+    let rows: Vec<&Action> = state.compute.actions.starting(&prefix).collect();
+    let is_move = |row: &Action| matches!(row.action.as_str(), "resize" | "migrate");
+    let is_end = |row: &Action| matches!(row.action.as_str(), "create" | "confirmResize" | "revertResize");
+    let mut earlier = rows.into_iter().rev().skip_while(|row| row.action != "revertResize");
+    let Some(resize) = earlier.find(|row| is_move(row)) else { return When::MAX };
+    match earlier.find(|row| is_move(row) || is_end(row)) {
+        Some(row) if is_end(row) && row.failed.is_none() => {
+            let begun = Duration::from_micros(resize.begun.as_micros());
+            (Utime::default() + begun.saturating_sub(CLOCK_SKEW)).into()
+        }
+        _ => resize.begun,
     }
 }
 

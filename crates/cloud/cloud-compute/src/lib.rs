@@ -5,6 +5,8 @@
 //! - `create`, `mapping`: from a request to servers. `place`: their hosts. `view`, `lists`: how clients see
 //!   them. `filters`, `query`: what a list is asked for. `usage`: what they have used.
 //! - `actions`: all that can be done to a server. `action_steps`: how each begins. `tasks`: how it is done.
+//! - `resize`: another size or host, and back. `local_disks`: what that does to disks. `reset`: how a task is
+//!   broken off.
 //! - `snapshots`: images and backups of a server. `image_volumes`: their way back. `diagnostics`: counters.
 //! - `moves`: how a move to another host begins. `live`: the phases of a live one. `migrations`: their
 //!   records. `migration_api`: how administrators see them. `drain`: all moves that empty a host.
@@ -47,6 +49,7 @@ mod keys;
 mod level;
 mod lists;
 mod live;
+mod local_disks;
 mod logins;
 mod mapping;
 mod metrics;
@@ -61,6 +64,8 @@ mod policy;
 mod public_keys;
 mod query;
 mod quotas;
+mod reset;
+mod resize;
 mod routes;
 mod servers;
 mod snapshots;

@@ -67,6 +67,8 @@ pub fn begin_stopped(ctx: &Ctx<'_>, state: &mut State, mut s: Server) -> Result<
     if let Some(m) = recorded {
         state.compute.migrations.put(Migration { then: Some(MigrationStatus::Confirmed), ..m });
     }
+    // Release 0.3 kept it when a resize's state was reset, and `Step::Size` would bring it back.
+    s.hardware.before_resize = None;
     let steps = vec![
         (TaskState::ResizeMigrating, Step::Host(Power::Gone)),
         (TaskState::ResizeMigrated, Step::Move),

@@ -4,9 +4,9 @@
 //! Each step has one owner, who says that it has ended: the host (`agents.rs`), or whoever carries out orders
 //! ([`jobs`], [`finished`]). A step that takes too long, or fails, shows: the server is in error, or the
 //! action has failed. It goes on all the same, so that nothing is stuck when a host comes back. A newer task
-//! takes the place of an older one.
+//! takes the place of an older one, but first does what a reset of the state has left to do (`reset.rs`).
 
-use crate::{agents, formats, history, migrations, others};
+use crate::{agents, formats, guest, hardware, history, migrations, others};
 use cloud_state::compute::{
     ConsolesBy, DesiredState, DiskOrder, Leftover, LeftoversBy, NewDisk, Server, ServerFault, ServersBy,
     Source, Step, Task, TaskState, VmState,
@@ -37,16 +37,42 @@ pub fn begin(
     state: &mut State,
     mut s: Server,
     now: When,
-    steps: Steps,
+    mut steps: Steps,
     then: Option<VmState>,
     action: String,
 ) {
-    if let Some(old) = s.task.take() {
-        history::end(state, &old.action, now, Some("Something else was asked for.".into()));
+    let mut first = Vec::new();
+    match s.task.take() {
+        Some(old) if old.is_cleanup() => first.extend(old.steps.into_iter().map(|(_, step)| step)),
+        Some(old) => history::end(state, &old.action, now, Some("Something else was asked for.".into())),
+        None => {}
+    }
+    if then != Some(VmState::Deleted) {
+        first.extend(end_of_rescue(&s, &steps, then));
+        let task_state = steps.first().map_or(TaskState::Hidden, |(task_state, _)| *task_state);
+        steps.splice(..0, first.into_iter().map(|step| (task_state, step)));
     }
     s.task = Some(Task { steps, then, since: now, action, trouble: None, late: false });
     s.updated = now;
     enter(state, s, now);
+}
+
+/// The steps that take a server off its rescue disk, if a task stops or boots its guest. Else the guest's
+/// owner would write to that disk, and the next rescue would replace it.
+fn end_of_rescue(s: &Server, steps: &Steps, then: Option<VmState>) -> Vec<Step> {
+    let is_off = [s.power, s.desired.power].iter().any(|power| matches!(power, Power::Off | Power::Gone));
+    let boots = is_off && matches!(steps.first(), Some((_, Step::Host(_))));
+    let stops =
+        |(_, step): &(_, Step)| matches!(step, Step::Restart { .. } | Step::Host(Power::Off | Power::Gone));
+    let stays = s.vm_state == VmState::Rescued && then == Some(VmState::Rescued);
+    let Some(disk) = s.rescue.clone().filter(|_| !stays && (boots || steps.iter().any(stops))) else {
+        return Vec::new();
+    };
+    let mut steps = vec![Step::Host(Power::Off)];
+    steps.extend(hardware::unrescue(s));
+    steps.extend([Step::Rescue(None), Step::Disks(DiskOrder::Remove(vec![disk]))]);
+    steps.extend(guest::write_config_drive(s));
+    steps
 }
 
 /// Enters the first step that takes time, and stores the server.
@@ -84,10 +110,7 @@ fn enter(state: &mut State, mut s: Server, now: When) {
                 s.next_host = std::mem::replace(&mut s.host, next);
                 others::bind(state, now, &s);
             }
-            Step::Size(size) => {
-                (s.size, s.old_size, s.next_host) = (size, None, None);
-                s.hardware.revert_resize();
-            }
+            Step::Size(size) => s.go_back_to(size),
             Step::Reimage(reimage) => {
                 if let Err(fault) = others::begin_reimage(state, now, &s, reimage) {
                     return give_up(state, s, now, fault.message);
@@ -178,7 +201,11 @@ fn finish(state: &mut State, mut s: Server, now: When) {
     }
     migrations::task_finished(state, &s.id, now);
     s.updated = now;
-    s.vm_state = vm_state(&s, task.then.unwrap_or(s.vm_state));
+    s.vm_state = match task.then {
+        // An administrator has said so.
+        Some(VmState::Error) => VmState::Error,
+        then => vm_state(&s, then.unwrap_or(s.vm_state)),
+    };
     match s.vm_state {
         VmState::Deleted => return bury(state, s, now),
         VmState::Error => {}
@@ -255,9 +282,17 @@ pub fn own_disks(s: &Server) -> Vec<String> {
     let may_have_one = s.disks.first().is_some_and(|d| d.volume().is_none() || s.hardware.rescue.is_some());
     let rescue = may_have_one.then(|| format!("{}_disk.rescue", s.id));
     // A rebuild that was broken off may have left an ISO that the server no longer lists.
-    let iso = rescue.as_ref().map(|_| crate::hardware::iso_name(s));
+    let iso = rescue.as_ref().map(|_| hardware::iso_name(s));
     let iso = iso.filter(|name| s.disks.iter().all(|d| d.id != *name));
-    own.chain(rescue).chain(iso).collect()
+    let mut names: Vec<String> = own.chain(rescue).chain(iso).collect();
+    // Nor does it list a disk that its task has yet to remove.
+    for (_, step) in s.task.iter().flat_map(|task| &task.steps) {
+        if let Step::Disks(DiskOrder::Remove(leaving)) = step {
+            names.retain(|name| !leaving.contains(name));
+            names.extend(leaving.iter().cloned());
+        }
+    }
+    names
 }
 
 /// Whether another service is ready with what a server waits for; or why it never will be.
@@ -298,12 +333,15 @@ fn order(state: &State, s: &Server) -> Option<DiskOrder> {
             };
             Some(DiskOrder::Make(disks.iter().map(complete).collect()))
         }
+        Step::Disks(DiskOrder::GoBack { name, .. }) => {
+            Some(DiskOrder::GoBack { name: name.clone(), not_before: history::revert_limit(state, &s.id) })
+        }
         Step::Disks(DiskOrder::Fence(_)) if is_left_over(state, s) => {
             Some(DiskOrder::Fence(unshared_disks(state, s)))
         }
         Step::Disks(order) => Some(order.clone()),
         // (The server shows the error already.)
-        Step::Volumes if s.vm_state == VmState::Error && ready(state, s).is_err() => None,
+        Step::Volumes if s.task.as_ref()?.late && ready(state, s).is_err() => None,
         // (There is nothing to do any more: the step ends, or fails.)
         Step::Volumes | Step::Image(_) if ready(state, s) != Ok(false) => Some(DiskOrder::Make(Vec::new())),
         _ => None,

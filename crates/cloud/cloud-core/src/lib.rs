@@ -26,7 +26,7 @@ mod waiters;
 mod waiting;
 mod wire;
 
-pub use cloud_state::{Ceph, Done, HostFailure, Options, Password, State, Work, storage};
+pub use cloud_state::{Ceph, Done, HostFailure, Options, Password, State, When, Work, storage};
 pub use machine::{Cloud, CloudEffect, CloudEvent};
 pub use wire::{Asked, Edge, Told};
 pub use {

@@ -167,7 +167,8 @@ impl Orders {
         let turns = self.copies.borrow_mut().entry(pool.account.cluster.clone()).or_insert_with(new).clone();
         let _turn = turns.acquire().await;
         let ((to, pieces), order) = (mpsc::channel(QUEUE), store.order);
-        let load = leader.run([&pool], |[disks]| files::load_disk(disks, disk, stop, to));
+        let names = [disk, image.clone()];
+        let load = leader.run([&pool], |[disks]| files::load_disk(disks, names, stop, to));
         let store =
             leader.run([&store.pool], move |[images]| files::store_copy(images, image, order, pieces));
         // Both end, whatever becomes of one. The reason of the first is the better one.

@@ -181,15 +181,10 @@ pub fn rescue(ctx: &Ctx<'_>, state: &State, s: &mut Server, id: &str, name: &str
     drives::with_rescue(state, s, name).map(drop)
 }
 
-/// Adds to the steps of an unrescue, of which the first stops the guest, one that drops UEFI variables that
-/// only the rescue image needed.
-pub fn unrescue(s: &Server, steps: &mut Steps) {
-    let hardware = &s.hardware;
-    if hardware.rescue.as_ref().is_some_and(|r| has_uefi(&r.profile.machine))
-        && !has_uefi(&hardware.profile.machine)
-    {
-        steps.insert(1, (steps[0].0, Step::Host(Power::Gone)));
-    }
+/// The step of an unrescue that drops UEFI variables that only the rescue image needed.
+pub fn unrescue(s: &Server) -> Option<Step> {
+    let had_uefi = s.hardware.rescue.as_ref().is_some_and(|r| has_uefi(&r.profile.machine));
+    (had_uefi && !has_uefi(&s.hardware.profile.machine)).then_some(Step::Host(Power::Gone))
 }
 
 /// Refuses a snapshot that the image wants quiesced: no guest's file systems are frozen here.

@@ -3,6 +3,7 @@
 //! Each order can be carried out twice. The program `cloud` does it; `tasks.rs` decides when.
 
 use crate::storage::Location;
+use crate::when::When;
 use host_state::metadata::ConfigDrive;
 use serde::{Deserialize, Serialize};
 
@@ -82,6 +83,10 @@ pub enum DiskOrder {
     GoBack {
         /// Its name.
         name: String,
+        /// An older snapshot is of an earlier resize, and is only removed. Records have none: it is looked up
+        /// when the order is given.
+        #[serde(skip)]
+        not_before: When,
     },
     /// The snapshot [`BEFORE_RESIZE`] is gone.
     Forget {

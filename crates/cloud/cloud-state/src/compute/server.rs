@@ -174,6 +174,13 @@ pub struct Task {
     pub late: bool,
 }
 
+impl Task {
+    /// True if it only ends what an action had begun when the server's state was reset.
+    pub fn is_cleanup(&self) -> bool {
+        self.action.is_empty() && self.steps.iter().all(|(state, _)| *state == TaskState::Hidden)
+    }
+}
+
 /// Why a server is in error, or was.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 pub struct ServerFault {
@@ -347,6 +354,11 @@ impl Server {
             disk_gib: disk(new).max(disk(old)),
             servers: 1,
         }
+    }
+    /// It has the size and hardware from before its resize again, and room on one host.
+    pub fn go_back_to(&mut self, size: Size) {
+        (self.size, self.old_size, self.next_host) = (size, None, None);
+        self.hardware.revert_resize();
     }
     /// True while it has no QEMU, and its host keeps its memory on a disk.
     pub fn is_saved(&self) -> bool {

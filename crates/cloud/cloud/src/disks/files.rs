@@ -116,16 +116,19 @@ pub async fn load(
         .await
 }
 
-/// Sends a disk as it is now: the first half of an image that is made of it.
+/// Sends a disk as it is now: the first half of the image `id`.
 pub async fn load_disk(
     disks: Pool<Local>,
-    name: String,
+    [name, id]: [String; 2],
     stop: Stop,
     to: mpsc::Sender<Option<Bytes>>,
 ) -> Result<(), Fail> {
-    // (A snapshot, so that a server that writes meanwhile does not tear it.)
-    let snap = format!("image-of-{name}");
+    // A snapshot, so that a server that writes meanwhile does not tear it. Each image has its own: after a
+    // reset of the state, the next one may begin before this one has ended.
+    let snap = format!("image-of-{id}");
     let taken = with(open(&disks, &name).await?, async |v: &Image<Local>| {
+        // Release 0.3 named it after the disk.
+        super::remove_snap(v, &format!("image-of-{name}")).await?;
         super::remove_snap(v, &snap).await?;
         v.snap_create(&snap).await.at(&snap)
     });

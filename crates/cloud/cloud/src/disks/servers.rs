@@ -2,10 +2,11 @@
 
 use super::volumes::NewImage;
 use super::{At, Fail, Stop, build, mkfs, open, remove, remove_snap, with};
+use cloud_core::When;
 use cloud_core::compute::{BEFORE_RESIZE, DiskOrder, NewDisk};
 use host_state::metadata::{ConfigDrive, RandomSeed};
 use rados_core::{Host, Pool};
-use rbd_core::{Create, Image, directory};
+use rbd_core::{Create, Image, Open, directory};
 use runtime::System;
 use types::Errno;
 
@@ -28,11 +29,17 @@ pub async fn carry_out<R: Host>(
         DiskOrder::Grow { name, bytes } => {
             with(open(&vms, &name).await?, async |disk: &Image<R>| grow(disk, bytes).await).await
         }
-        DiskOrder::GoBack { name } => with(open(&vms, &name).await?, go_back).await,
-        DiskOrder::Forget { name } => {
-            with(open(&vms, &name).await?, async |disk: &Image<R>| remove_snap(disk, BEFORE_RESIZE).await)
-                .await
+        DiskOrder::GoBack { name, not_before } => {
+            let go_back = async |disk: &Image<R>| go_back(disk, &name, not_before).await;
+            with(open(&vms, &name).await?, go_back).await
         }
+        DiskOrder::Forget { name } => match Image::open(&vms, &name, &Open::default()).await {
+            // A rebuild that has failed may have left no disk.
+            Err(Errno::ENOENT) => Ok(()),
+            disk => {
+                with(disk.at(&name)?, async |disk: &Image<R>| remove_snap(disk, BEFORE_RESIZE).await).await
+            }
+        },
         DiskOrder::Fence(_) => {
             unreachable!("its images are in several pools, so `orders` takes them one by one")
         }
@@ -87,11 +94,15 @@ async fn grow<R: Host>(disk: &Image<R>, bytes: u64) -> Result<(), Fail> {
     disk.resize(bytes, false, |_, _| ()).await.at("the server's disk grows")
 }
 
-async fn go_back<R: Host>(disk: &Image<R>) -> Result<(), Fail> {
-    match disk.snap_rollback(BEFORE_RESIZE, |_, _| ()).await {
-        // (It was done before.)
-        Err(Errno::ENOENT) => return Ok(()),
-        done => done.at("the server's disk goes back")?,
+async fn go_back<R: Host>(disk: &Image<R>, name: &str, not_before: When) -> Result<(), Fail> {
+    // Without a snapshot it was done before.
+    let Ok(taken) = disk.header().user_snap(BEFORE_RESIZE).map(|snap| snap.info.timestamp) else {
+        return Ok(());
+    };
+    if When::from(taken) < not_before {
+        tracing::warn!("{name} is not rolled back: its snapshot {BEFORE_RESIZE} is older than the resize");
+    } else {
+        disk.snap_rollback(BEFORE_RESIZE, |_, _| ()).await.at("the server's disk goes back")?;
     }
     remove_snap(disk, BEFORE_RESIZE).await
 }
