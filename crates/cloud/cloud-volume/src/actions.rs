@@ -3,14 +3,13 @@
 use crate::attachments::{check_free, check_kept, complete, connection, end, is_service, named_server};
 use crate::common::{checked, flag, invalid, is_admin, lost, need_admin, number, refusal, whole};
 use crate::quotas::{check, check_size};
-use crate::{encryption, exports, find, manage, moves, reimage, retype, volumes};
+use crate::{encryption, exports, find, manage, moves, reimage, reset, retype, volumes, writers};
 use cloud_image as image;
 use cloud_route::Act;
 use cloud_state::volume::status::settle;
 use cloud_state::volume::{Attachment, AttachmentsBy, Bond, CopyStatus, SnapshotsBy, Status, Task, Volume};
 use cloud_state::{Ctx, Reply, State};
 use http_core::{Answer, Fault, Fields};
-use levels::CloudLevel;
 use serde_json::{Map, Value, json};
 
 /// The actions that a volume takes while it moves to another pool.
@@ -58,6 +57,7 @@ pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
                 );
                 return Err(Fault::bad_request(says).into());
             }
+            writers::check_settled(&v)?;
             status(ctx, state, v, Status::Attaching)
         }
         "os-unreserve" => {
@@ -89,7 +89,7 @@ pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         "os-set_image_metadata" | "os-unset_image_metadata" | "os-show_image_metadata" => {
             image_metadata(ctx, state, v, name, f)
         }
-        "os-reset_status" => reset(ctx, state, v, f),
+        "os-reset_status" => reset::reset_status(ctx, state, v, f),
         "os-force_delete" => {
             need_admin(ctx, "volume_extension:volume_admin_actions:force_delete")?;
             volumes::begin_delete(ctx.now.into(), state, &v, false, true)?;
@@ -186,6 +186,7 @@ fn bond(ctx: &Ctx<'_>, v: &Volume, id: String) -> Attachment {
 }
 fn initialize_connection(ctx: &Ctx<'_>, state: &mut State, v: &Volume, f: Fields<'_>) -> Reply {
     encryption::check_connectable(v)?;
+    writers::check_settled(v)?;
     let a = state.volume.attachments.by(AttachmentsBy::Volume(&v.id)).next();
     let a = a.cloned().unwrap_or_else(|| bond(ctx, v, String::new()));
     let mut grant = String::new();
@@ -285,43 +286,6 @@ fn image_metadata(ctx: &Ctx<'_>, state: &mut State, mut v: Volume, name: &str, f
     Ok(answer)
 }
 
-/// An administrator's word about the status. It ends what was being done, too: nothing of a volume is lost by
-/// that, and a deletion can be asked for again.
-fn reset(ctx: &Ctx<'_>, state: &mut State, mut v: Volume, f: Fields<'_>) -> Reply {
-    need_admin(ctx, "volume_extension:volume_admin_actions:reset_status")?;
-    let fields = ["status", "attach_status", "migration_status"];
-    if fields.iter().all(|name| f.get(name).is_none()) {
-        return Err(Fault::bad_request("Must specify 'status', 'attach_status' or 'migration_status'").into());
-    }
-    if let Some(word) = f.text("status", 1..=255)? {
-        let status = Status::parse(&word.to_lowercase());
-        v.status =
-            status.ok_or_else(|| Fault::bad_request(format!("Must specify a valid status, not {word}")))?;
-        v.task = None;
-        if matches!(v.status, Status::ErrorManaging | Status::Downloading) {
-            state.check_level(CloudLevel::V2, "this status")?;
-        }
-        if v.placement.backend.is_none() && v.status != Status::Error {
-            return Err(
-                Fault::bad_request("Invalid volume: It has no backend, and can only be deleted.").into()
-            );
-        }
-    }
-    if f.text("attach_status", 1..=255)? == Some("detached") {
-        moves::check_idle(state, &v.id)?;
-        state.volume.attachments.remove_by(AttachmentsBy::Volume(&v.id));
-    }
-    let (id, is_cancel) = (v.id.clone(), f.get("status").or(f.get("migration_status")).is_some());
-    let answer = done(ctx, state, v);
-    if let Some(moving) = moves::of_volume(&state.volume, &id).filter(|_| is_cancel).map(|m| m.volume.clone())
-    {
-        moves::cancel(state, ctx.now.into(), &moving);
-    } else if let Some(word) = f.text("migration_status", 1..=255)? {
-        moves::reset_result(state, &id, &word.to_lowercase())?;
-    }
-    answer
-}
-
 fn upload(ctx: &Ctx<'_>, state: &mut State, v: Volume, f: Fields<'_>) -> Reply {
     encryption::need_plain(&v, "become an image, which would hold its data in the clear")?;
     let force = flag(f, "force")?.unwrap_or(false);
@@ -390,6 +354,7 @@ fn upload(ctx: &Ctx<'_>, state: &mut State, v: Volume, f: Fields<'_>) -> Reply {
 
 fn revert(ctx: &Ctx<'_>, state: &mut State, v: Volume, f: Fields<'_>) -> Reply {
     need_status(&v, &[Status::Available], "revert")?;
+    writers::check_unused(state, &v.id)?;
     let s = find::snapshot(ctx, state, f.need_text("snapshot_id", 1..=255)?)?.clone();
     let newest =
         state.volume.snapshots.by(SnapshotsBy::Volume(&v.id)).max_by_key(|s| s.created).map(|s| s.id.clone());

@@ -5,7 +5,7 @@
 
 use crate::common::{answer_list, body, listable, lost, sees, whole};
 use crate::scheduler::secret_for_nova;
-use crate::{encryption, exports, find};
+use crate::{encryption, exports, find, writers};
 use cloud_state::identity::Token;
 use cloud_state::list::Candidates;
 use cloud_state::volume::status::settle;
@@ -76,7 +76,11 @@ pub fn check_free(state: &State, v: &Volume) -> Result<(), Fault> {
     crate::moves::check_idle(state, &v.id)?;
     let shares = v.multiattach && matches!(v.status, Status::InUse | Status::Reserved | Status::Attaching);
     if v.status == Status::Available || shares {
-        return Ok(());
+        // Release 0.3 let an administrator call a volume available that a server has.
+        if !v.multiattach {
+            writers::check_unused(state, &v.id)?;
+        }
+        return writers::check_settled(v);
     }
     Err(Fault::bad_request(format!(
         "Invalid volume: Volume {} status must be available or in-use or downloading to reserve, but the current \

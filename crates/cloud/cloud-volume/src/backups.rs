@@ -5,9 +5,9 @@ use crate::common::{
     updated_words, whole, words,
 };
 use crate::quotas::check;
-use crate::{find, snapshots, volumes};
+use crate::{find, snapshots, volumes, writers};
 use cloud_state::list::Candidates;
-use cloud_state::volume::status::{hold, is_wanted};
+use cloud_state::volume::status::{free, hold, is_wanted};
 use cloud_state::volume::{
     Backup, BackupEncryption, BackupsBy, CopyStatus, SnapshotsBy, Status, Tables, Task, Volume,
 };
@@ -121,6 +121,12 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     if incremental {
         let none = || Fault::bad_request("Invalid backup: No backups available to do an incremental backup.");
         let before = newest(&state.volume, &v.id).ok_or_else(none)?;
+        // After a reset of the volume's status: both would write to one image.
+        if state.volume.backups.by(BackupsBy::Source(&v.id)).any(|b| b.base == before.base) {
+            return Err(
+                Fault::bad_request("Invalid backup: The backup before it is still being made.").into()
+            );
+        }
         (parent, base) = (Some(before.id.clone()), before.base.clone());
     }
     let now = ctx.now.into();
@@ -174,6 +180,13 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     Ok(answer)
 }
 
+/// A backup that is broken off holds its volume no longer.
+fn release_volume(ctx: &Ctx<'_>, state: &mut State, b: &Backup) {
+    if b.is_busy && b.status == CopyStatus::Creating && b.snapshot.is_none() {
+        free(&mut state.volume, ctx.now.into(), &b.volume, Status::BackingUp, None);
+    }
+}
+
 fn begin_delete(ctx: &Ctx<'_>, state: &mut State, b: Backup, force: bool) -> Result<(), Fault> {
     if b.status == CopyStatus::Deleting && b.is_busy {
         return Ok(());
@@ -194,6 +207,7 @@ fn begin_delete(ctx: &Ctx<'_>, state: &mut State, b: Backup, force: bool) -> Res
         return Ok(());
     }
     let now = ctx.now.into();
+    release_volume(ctx, state, &b);
     let status = CopyStatus::Deleting;
     state.volume.save(Backup { status, is_busy: true, since: now, why: None, updated: Some(now), ..b });
     Ok(())
@@ -219,6 +233,7 @@ pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     };
     let status = CopyStatus::parse(to.need_text("status", 1..=255)?);
     let status = status.ok_or_else(|| Fault::bad_request("Must specify a valid status"))?;
+    release_volume(ctx, state, &b);
     state.volume.save(Backup { status, is_busy: false, updated: Some(ctx.now.into()), ..b });
     Ok(Answer::empty(202))
 }
@@ -274,6 +289,7 @@ pub fn restore(ctx: &Ctx<'_>, state: &mut State) -> Reply {
                 );
                 return Err(Fault::bad_request(says).into());
             }
+            writers::check_unused(state, id)?;
             check_keys(&state.volume, &b, &v)?;
             hold(&mut state.volume, &b.id);
             v

@@ -44,6 +44,7 @@ mod qos;
 mod quotas;
 mod records;
 mod reimage;
+mod reset;
 mod retype;
 mod routes;
 pub mod scheduler;
@@ -57,6 +58,7 @@ mod swaps;
 mod transfers;
 mod volumes;
 mod work;
+mod writers;
 
 pub use cloud_state::volume::Origin;
 pub use cloud_state::volume::{

@@ -142,6 +142,7 @@ pub fn readiness(state: &State, volume: &str) -> Readiness {
     };
     match (&v.task, v.status) {
         (Some(Task::Create(_) | Task::Restore(_) | Task::Reimage(_)), _) => Readiness::Waits(v.why.clone()),
+        _ if v.is_settling() => Readiness::Waits(v.why.clone()),
         (_, Status::Error | Status::Deleting | Status::ErrorRestoring) => {
             let why = v.why.clone().unwrap_or_else(|| v.status.word().to_owned());
             Readiness::Failed(format!("volume {volume}: {why}"))

@@ -219,7 +219,7 @@ pub fn forget(all: &mut Tables, volume: &str) {
 
 fn volume_ended(all: &mut Tables, now: When, mut v: Volume, end: End) {
     let Some(task) = v.task.clone() else { return };
-    let is_delete = task == Task::Delete;
+    let (is_delete, is_settling) = (task == Task::Delete, v.is_settling());
     match end {
         // (Nothing is told twice: each change goes to all members.)
         End::Waits(why) if v.why.as_ref() == Some(&why) => return,
@@ -230,7 +230,7 @@ fn volume_ended(all: &mut Tables, now: When, mut v: Volume, end: End) {
         End::Failed(why) => {
             (v.why, v.task, v.updated) = (Some(why), None, Some(now));
             v.status = match task {
-                Task::Extend(_) => Status::ErrorExtending,
+                Task::Extend(_) if !is_settling => Status::ErrorExtending,
                 Task::Restore(_) => Status::ErrorRestoring,
                 Task::Manage(_) => Status::ErrorManaging,
                 _ => Status::Error,
@@ -241,6 +241,8 @@ fn volume_ended(all: &mut Tables, now: When, mut v: Volume, end: End) {
             let (id, placement) = (v.id, v.placement);
             return all.gone.put(Gone { id: id.clone(), volume: id, backup: None, placement, since: now });
         }
+        // It keeps the administrator's status.
+        End::Done if is_settling => (v.task, v.why) = (None, None),
         End::Done => {
             match &task {
                 Task::Extend(size) => v.size = *size,
@@ -261,12 +263,17 @@ fn volume_ended(all: &mut Tables, now: When, mut v: Volume, end: End) {
     all.save(v);
     if is_over {
         settle(all, now, &id);
-        if let Task::Restore(backup) = &task
-            && !is_wanted(all, backup)
-            && let Some(b) = all.backups.get(backup).filter(|b| b.status == CopyStatus::Restoring).cloned()
-        {
-            all.save(Backup { status: CopyStatus::Available, ..b });
+        if let Task::Restore(backup) = &task {
+            release_backup(all, backup);
         }
+    }
+}
+
+/// A restore has ended. Its backup is available again, unless another one reads it.
+pub(crate) fn release_backup(all: &mut Tables, backup: &str) {
+    let is_free = |b: &&Backup| b.status == CopyStatus::Restoring && !is_wanted(all, backup);
+    if let Some(b) = all.backups.get(backup).filter(is_free).cloned() {
+        all.save(Backup { status: CopyStatus::Available, ..b });
     }
 }
 

@@ -256,6 +256,11 @@ pub struct Volume {
 }
 
 impl Volume {
+    /// True while it waits for the end of work that a reset of its status has broken off. Its task is then
+    /// to grow to the size that it has: a volume has one order at a time, and this one changes nothing.
+    pub fn is_settling(&self) -> bool {
+        self.task == Some(Task::Extend(self.size))
+    }
     /// True when new attachments can only read it.
     pub fn is_read_only(&self) -> bool {
         self.own_metadata.get("readonly").is_some_and(|flag| flag == "True")

@@ -1,0 +1,68 @@
+//! `os-reset_status` of a volume: an administrator's word about its status.
+//!
+//! It ends the volume's task, whose order may still be writing. So nobody gets the volume before that order
+//! has ended ([`Volume::is_settling`]), nor while a server of this cloud has it.
+
+use crate::common::need_admin;
+use crate::writers::check_unused;
+use crate::{moves, work};
+use cloud_state::volume::{AttachmentsBy, Status, Task, Volume};
+use cloud_state::{Ctx, Reply, State, When};
+use http_core::{Answer, Fault, Fields};
+use levels::CloudLevel;
+
+fn end_task(state: &mut State, v: &mut Volume, now: When) {
+    let (is_settling, task) = (v.is_settling(), v.task.take());
+    let writes = matches!(
+        task,
+        Some(Task::Create(_) | Task::Revert(_) | Task::Restore(_) | Task::Reimage(_) | Task::Delete)
+    );
+    if writes || is_settling {
+        (v.task, v.since) = (Some(Task::Extend(v.size)), now);
+    }
+    state.volume.save(v.clone());
+    if let Some(Task::Restore(backup)) = task {
+        work::release_backup(&mut state.volume, &backup);
+    }
+}
+
+/// The action.
+pub(crate) fn reset_status(ctx: &Ctx<'_>, state: &mut State, mut v: Volume, f: Fields<'_>) -> Reply {
+    need_admin(ctx, "volume_extension:volume_admin_actions:reset_status")?;
+    let fields = ["status", "attach_status", "migration_status"];
+    if fields.iter().all(|name| f.get(name).is_none()) {
+        return Err(Fault::bad_request("Must specify 'status', 'attach_status' or 'migration_status'").into());
+    }
+    let now = When::from(ctx.now);
+    if let Some(word) = f.text("status", 1..=255)? {
+        let status = Status::parse(&word.to_lowercase());
+        v.status =
+            status.ok_or_else(|| Fault::bad_request(format!("Must specify a valid status, not {word}")))?;
+        if matches!(v.status, Status::ErrorManaging | Status::Downloading) {
+            state.check_level(CloudLevel::V2, "this status")?;
+        }
+        if v.placement.backend.is_none() && v.status != Status::Error {
+            return Err(
+                Fault::bad_request("Invalid volume: It has no backend, and can only be deleted.").into()
+            );
+        }
+        if v.status == Status::Available {
+            check_unused(state, &v.id)?;
+        }
+        end_task(state, &mut v, now);
+    }
+    if f.text("attach_status", 1..=255)? == Some("detached") {
+        moves::check_idle(state, &v.id)?;
+        check_unused(state, &v.id)?;
+        state.volume.attachments.remove_by(AttachmentsBy::Volume(&v.id));
+    }
+    let (id, is_cancel) = (v.id.clone(), f.get("status").or(f.get("migration_status")).is_some());
+    state.volume.save(Volume { updated: Some(now), ..v });
+    let moving = moves::of_volume(&state.volume, &id).filter(|_| is_cancel).map(|m| m.volume.clone());
+    if let Some(moving) = moving {
+        moves::cancel(state, now, &moving);
+    } else if let Some(word) = f.text("migration_status", 1..=255)? {
+        moves::reset_result(state, &id, &word.to_lowercase())?;
+    }
+    Ok(Answer::empty(202))
+}
