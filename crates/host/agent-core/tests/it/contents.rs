@@ -1,6 +1,7 @@
 //! [`Contents`]: which images of a volume have all its writes. A guest that runs is taken to write always.
 
 use cloud_core::State;
+use cloud_state::volume::Status;
 use std::collections::BTreeMap;
 
 /// The first image of a volume, and how many of its writes an image has.
@@ -38,6 +39,17 @@ impl Contents {
         self.images.entry(to.to_owned()).and_modify(|target| *target = content);
     }
 
+    /// The first image of the volume that an image is of.
+    pub fn first_image(&self, image: &str) -> Option<&str> {
+        self.images.get(image)?.as_ref().map(|(first, _)| first.as_str())
+    }
+    /// True if no other image has all writes of this one's volume.
+    pub fn is_only_copy(&self, image: &str) -> bool {
+        let is_copy =
+            |other: &&String| self.is_current(other) && self.first_image(other) == self.first_image(image);
+        self.images.keys().filter(is_copy).eq([image])
+    }
+
     fn is_current(&self, image: &str) -> bool {
         let content = self.images.get(image).and_then(Option::as_ref);
         content.is_some_and(|(first, writes)| self.writes.get(first).unwrap_or(&0) == writes)
@@ -58,7 +70,9 @@ impl Contents {
     pub fn check(&self, state: &State) {
         let has_moved =
             |id| state.volume.moves.get(id).is_some() || state.volume.move_results.get(id).is_some();
-        for v in state.volume.volumes.iter().filter(|v| v.task.is_none() && has_moved(&v.id)) {
+        // One in error may have been deleted before its status was reset.
+        let at_rest = state.volume.volumes.iter().filter(|v| v.task.is_none() && v.status != Status::Error);
+        for v in at_rest.filter(|v| has_moved(&v.id)) {
             let image = state.volume.location(&v.id).expect("it has a backend").to_string();
             assert!(self.is_current(&image), "lost writes: volume {} is {image}, which lacks some", v.id);
         }

@@ -4,7 +4,11 @@
 //! write is lost (`contents.rs`). In the end everything is as its user wants it, nothing is there twice or
 //! left behind, and the quotas count what is there.
 //!
+//! [`interruptions`] breaks long actions off.
+//!
 //! `CLOUD_SEEDS=N` runs so many seeds, from `CLOUD_START` on. `CLOUD_SEED=N` runs one with its story.
+
+mod interruptions;
 
 use crate::evacuations::force_down;
 use crate::members::{self, SLOTS};

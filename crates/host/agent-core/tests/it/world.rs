@@ -3,11 +3,12 @@
 
 use crate::contents::Contents;
 use crate::fences::{self, AddressReport, Fences};
+use crate::ledger::Ledger;
 use crate::members::{self, Members, News};
 use crate::peers::{Delivery, Peers};
 use crate::writers::Writers;
 use agent_core::{Agent, Storage};
-use cloud_core::compute::{BEFORE_RESIZE, DiskOrder};
+use cloud_core::compute::DiskOrder;
 use cloud_core::identity::First;
 use cloud_core::jobs::{Order as Job, Outcome, Turn};
 use cloud_core::members::{Command, Member, Response};
@@ -28,6 +29,8 @@ use types::Utime;
 use uuid::Uuid;
 
 const STEP: Duration = Duration::from_millis(200);
+/// The wall clock when [`World::now`] is zero.
+pub const START: Utime = Utime::from_secs(1_800_000_000);
 const TICK: u32 = 25;
 const SECRET: Uuid = Uuid::from_u128(7);
 /// A ticket that no agent uses.
@@ -103,8 +106,12 @@ pub struct World {
     pub targets: crate::iscsi::Targets,
     writers: Writers,
     pub contents: Contents,
+    /// Only for tests that tell it what owners ask for.
+    pub ledger: Option<Ledger>,
     /// How often an agent has given the order to start a guest.
     pub boots: u64,
+    /// How often the ledger has seen a server's disk go back to its snapshot.
+    pub rollbacks: u64,
     /// Of a thousand reports so many arrive up to a minute after their agent has given them up.
     pub delayed: u64,
     /// Those reports, each with its arrival and its host.
@@ -138,13 +145,12 @@ fn storage() -> Storage {
 
 impl World {
     pub fn new(seed: u64, hosts: usize, temper: Temper) -> World {
-        let start = Utime::from_secs(1_800_000_000);
-        let first = First { now: start, dice: [5; 32], password: "hash".into(), region: "RegionOne".into() };
+        let first = First { now: START, dice: [5; 32], password: "hash".into(), region: "RegionOne".into() };
 
         let keys = Cloud::first(&members::SECRET, &first);
         let now = Duration::from_secs(100);
         let mut w = World {
-            members: Members::new(seed, start, now, keys),
+            members: Members::new(seed, START, now, keys),
             volumes: BTreeMap::new(),
             lockless: Default::default(),
             fenced: Default::default(),
@@ -160,7 +166,9 @@ impl World {
             targets: Default::default(),
             writers: Writers::default(),
             contents: Contents::default(),
+            ledger: None,
             boots: 0,
+            rollbacks: 0,
             delayed: 0,
             delayed_reports: Vec::new(),
             forgets_role: false,
@@ -359,8 +367,12 @@ impl World {
     }
     /// Asks until there is an answer: the cloud may be killed before it gives one.
     pub fn ask(&mut self, method: Method, target: &str, body: Value) -> Answer {
-        let (token, key) = (self.admin.clone(), self.last.to_string());
         let version = if target.starts_with("/volume") { "volume 3.70" } else { "compute 2.79" };
+        self.ask_at(version, method, target, body)
+    }
+    /// The same with this header of a microversion.
+    pub fn ask_at(&mut self, version: &str, method: Method, target: &str, body: Value) -> Answer {
+        let (token, key) = (self.admin.clone(), self.last.to_string());
         self.until_answered(|w, _| {
             let mut request = w.request(method, target, &token, version, &body);
             request.headers.push(("idempotency-key".into(), key.clone()));
@@ -462,8 +474,8 @@ impl World {
         }
     }
 
-    /// The guests write, unless they are fenced.
-    fn check_writers(&mut self) {
+    /// The guests write, unless they are fenced. Gives the images that they have written to.
+    pub fn check_writers(&mut self) -> Vec<String> {
         for (from, to) in self.hosts.iter_mut().flat_map(|h| h.fake.take_pivots()) {
             self.contents.pivot(&from, &to);
         }
@@ -473,8 +485,15 @@ impl World {
             hosts.flat_map(|(n, h)| h.fake.writers().into_iter().map(move |w| (n, w))).collect();
         self.writers.check(running.iter().cloned());
         let unfenced = running.iter().filter(|(n, w)| !self.writers.fenced.contains(&(*n, w.uuid)));
-        unfenced.flat_map(|(_, w)| &w.disks).for_each(|image| self.contents.write(image));
+        let images: Vec<String> = unfenced.flat_map(|(_, w)| w.disks.iter().cloned()).collect();
+        for image in &images {
+            self.contents.write(image);
+            if let Some(ledger) = &mut self.ledger {
+                ledger.write(self.contents.first_image(image).unwrap_or(image));
+            }
+        }
         self.state().into_iter().for_each(|state| self.contents.check(state));
+        images
     }
 
     /// Work in Ceph takes its time, and fails now and then.
@@ -494,6 +513,7 @@ impl World {
         }
     }
     fn carry_out(&mut self, order: &Job) -> Outcome {
+        self.check_order(order);
         match order {
             Job::Disks(order) => self.work_on(order),
             Job::Fence(order) => return self.fence(order),
@@ -522,7 +542,10 @@ impl World {
                 self.contents.end_copy(to.to_string());
             }
             Job::Volume(volume::Order::Extend { volume, size, .. }) => {
-                *self.volumes.get_mut(volume_id(volume)).unwrap() = *size
+                let Some(gib) = self.volumes.get_mut(volume_id(volume)) else {
+                    return Outcome::Failed { why: format!("{volume} is not there"), again: false };
+                };
+                *gib = *size;
             }
             Job::Volume(volume::Order::Share { volume, shared: true }) => {
                 self.lockless.insert(volume_id(volume).to_owned());
@@ -545,6 +568,9 @@ impl World {
         match order {
             DiskOrder::Make(all) => {
                 for d in all {
+                    if d.anew {
+                        self.disks.remove(&d.name);
+                    }
                     self.disks.entry(d.name.clone()).or_insert((d.bytes, false));
                 }
             }
@@ -556,8 +582,8 @@ impl World {
                 let disk = self.disks.get_mut(name).unwrap_or_else(|| panic!("{name}: no such disk"));
                 *disk = (disk.0.max(*bytes), true);
             }
-            DiskOrder::GoBack { name } | DiskOrder::Forget { name } => {
-                self.disks.get_mut(name).unwrap_or_else(|| panic!("{BEFORE_RESIZE} of {name}")).1 = false;
+            DiskOrder::GoBack { name, .. } | DiskOrder::Forget { name } => {
+                self.disks.get_mut(name).unwrap_or_else(|| panic!("{name}: no such disk")).1 = false;
             }
             DiskOrder::Fence(images) => {
                 let images: Vec<String> = images.iter().map(ToString::to_string).collect();
