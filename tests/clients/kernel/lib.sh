@@ -28,6 +28,8 @@ ip link set guest up
 # The cluster listens on 127.0.0.1 only, so the guest reaches that address through its network card.
 echo 1 >/proc/sys/net/ipv4/conf/guest/route_localnet
 
+# More flags for QEMU.
+GUEST_FLAGS=()
 # boot USER MODULE...: the guest has this user's key, and can load these modules.
 boot() {
   local user=$1 root=$T/root version modules
@@ -78,7 +80,7 @@ END
     -kernel "$GUEST_KERNEL/boot/vmlinuz-$version" -initrd "$T/initrd" \
     -append 'console=ttyS0 quiet loglevel=5 panic=-1 no_timer_check cryptomgr.notests mitigations=off' \
     -serial "file:$T/console" -serial "pipe:$T/shell" -drive "file=$T/disk,format=raw,if=virtio,readonly=on" \
-    -nic tap,ifname=guest,script=no,downscript=no,model=virtio-net-pci &
+    -nic tap,ifname=guest,script=no,downscript=no,model=virtio-net-pci "${GUEST_FLAGS[@]}" &
   STARTED+=($!)
   disown
   guest_output

@@ -1,11 +1,15 @@
-//! Files and block devices: making, opening, locking, and the reads that the store's own thread does.
+//! Files and block devices: making, opening, and the reads that the store's own thread does.
 //!
 //! The kernel's page cache is the cache for objects' data. A hit is copied at once
 //! ([`ReadDevice::read_cached`]); a miss goes to [`crate::reader`].
 
 use crate::admission::LONG_READ_BYTES;
+use crate::claim::Claim;
+use crate::error::{DiskError, io_error};
+use crate::handle::ALIGN;
+use crate::watch::{IoWatch, Operation, Tracker};
 use bytes::Bytes;
-use rustix::fs::{Advice, FallocateFlags, FlockOperation, Mode, OFlags};
+use rustix::fs::{Advice, FallocateFlags, Mode};
 use std::cell::Cell;
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -15,8 +19,6 @@ use std::path::Path;
 use std::rc::Rc;
 use store_core::{Dev, DeviceError, ReadDevice};
 
-/// The alignment of direct I/O that every device takes, and the size of a unit.
-pub const ALIGN: usize = 4096;
 /// Long reads are copied, and checked, in pieces that fit into a core's cache.
 const PIECE_BYTES: usize = 256 << 10;
 /// Short reads in a row that must hit before the next ones no longer ask `cachestat` first.
@@ -28,14 +30,17 @@ pub struct FileDevice(Rc<Files>);
 
 #[derive(Debug)]
 struct Files {
-    data: File,
+    data: Claim,
     data_bytes: Cell<u64>,
-    journal: File,
+    journal: Claim,
     journal_bytes: u64,
     /// The data lies in tmpfs, which knows no `RWF_NOWAIT` and has no device to wait for.
     in_memory: bool,
     /// Hits since the last miss.
     hits: Cell<u32>,
+    watch: IoWatch,
+    /// For the calls of this handle.
+    tracker: Tracker,
 }
 
 /// Size of a file or a block device. (`lseek` on a device would wait for every buffered read under way.)
@@ -52,57 +57,76 @@ fn size_of(file: &File) -> io::Result<u64> {
     Ok(bytes)
 }
 
-/// Opens a file or a block device for reads and writes.
-pub fn open(path: &Path, flags: OFlags) -> io::Result<File> {
-    OpenOptions::new().read(true).write(true).custom_flags(flags.bits() as i32).open(path)
-}
-
 /// Makes the kernel read no more through this handle than is asked for.
 pub fn stop_readahead(file: &File) {
     // A hint, which a file system may refuse.
     let _ = rustix::fs::fadvise(file, 0, None, Advice::Random);
 }
 
+/// Takes a file or a device for a store, and answers its size.
+fn take(path: &Path) -> Result<(Claim, u64), DiskError> {
+    let claim = Claim::take(path)?;
+    if claim.exclusive.is_some() {
+        let sector = rustix::fs::ioctl_blksszget(&claim.file).map_err(io::Error::from);
+        let bytes = sector.map_err(io_error("open", path))?;
+        if bytes as usize > ALIGN {
+            return Err(DiskError::LargeSectors { path: path.into(), bytes });
+        }
+    }
+    let bytes = size_of(&claim.file).map_err(io_error("open", path))?;
+    Ok((claim, bytes))
+}
+
 impl FileDevice {
     /// Opens and locks both.
-    pub fn open(data: &Path, journal: &Path) -> io::Result<FileDevice> {
-        let lock = |path: &Path| -> io::Result<File> {
-            let file = open(path, OFlags::empty())?;
-            rustix::fs::flock(&file, FlockOperation::NonBlockingLockExclusive)?;
-            Ok(file)
-        };
-        let (data, journal) = (lock(data)?, lock(journal)?);
+    pub fn open(data: &Path, journal: &Path) -> Result<FileDevice, DiskError> {
+        let ((data, data_bytes), (journal, journal_bytes)) = (take(data)?, take(journal)?);
         // (The node of a block device lies in a tmpfs, too.)
-        let in_memory = data.metadata()?.is_file()
-            && rustix::fs::fstatfs(&data).is_ok_and(|fs| fs.f_type == libc::TMPFS_MAGIC);
+        let in_memory = data.exclusive.is_none()
+            && rustix::fs::fstatfs(&data.file).is_ok_and(|fs| fs.f_type == libc::TMPFS_MAGIC);
+        let watch = IoWatch::default();
         Ok(FileDevice(Rc::new(Files {
-            data_bytes: Cell::new(size_of(&data)?),
-            journal_bytes: size_of(&journal)?,
             data,
+            data_bytes: Cell::new(data_bytes),
             journal,
+            journal_bytes,
             in_memory,
             hits: Cell::new(0),
+            tracker: watch.tracker(),
+            watch,
         })))
+    }
+    /// The store's operations that have not ended.
+    pub fn watch(&self) -> &IoWatch {
+        &self.0.watch
+    }
+    /// A copy of the handle that has claimed the data device. `None` for a file.
+    pub fn exclusive_data(&self) -> io::Result<Option<File>> {
+        self.0.data.exclusive.as_ref().map(File::try_clone).transpose()
+    }
+    fn reading<T>(&self, dev: Dev, read: impl FnOnce(&File) -> T) -> T {
+        self.0.tracker.during(dev, Operation::Read, || read(self.file(dev)))
     }
     /// Makes everything durable that was written through any handle.
     pub fn sync_all(&self) -> io::Result<()> {
-        self.0.journal.sync_data()?;
-        self.0.data.sync_data()
+        self.file(Dev::Journal).sync_data()?;
+        self.file(Dev::Data).sync_data()
     }
     /// Ends the kernel's readahead, which only the start profits from.
     pub fn end_readahead(&self) {
-        stop_readahead(&self.0.data);
+        stop_readahead(self.file(Dev::Data));
     }
     /// The size of the data device, if it has grown since the last call.
     pub fn grown(&self) -> Option<u64> {
-        let bytes = size_of(&self.0.data).ok().filter(|bytes| *bytes > self.0.data_bytes.get())?;
+        // A file system may ask its server.
+        let bytes = self.reading(Dev::Data, size_of).ok().filter(|bytes| *bytes > self.0.data_bytes.get())?;
         self.0.data_bytes.set(bytes);
         Some(bytes)
     }
     fn file(&self, dev: Dev) -> &File {
         match dev {
-            Dev::Data => &self.0.data,
-            Dev::Journal => &self.0.journal,
+            Dev::Data => &self.0.data.file,
+            Dev::Journal => &self.0.journal.file,
         }
     }
 }
@@ -120,7 +144,7 @@ impl ReadDevice for FileDevice {
         Ok(buf.into())
     }
     fn read_into(&self, dev: Dev, off: u64, len: usize, out: &mut Vec<u8>) -> Result<(), DeviceError> {
-        append(self.file(dev), off, len, out, 0).map_err(|e| read_error(dev, off, &e))
+        self.reading(dev, |file| append(file, off, len, out, 0)).map_err(|e| read_error(dev, off, &e))
     }
     fn read_checked(
         &self,
@@ -130,7 +154,8 @@ impl ReadDevice for FileDevice {
         out: &mut Vec<u8>,
         check: &mut dyn FnMut(&[u8]) -> bool,
     ) -> Result<bool, DeviceError> {
-        append_checked(self.file(dev), off, len, out, 0, check).map_err(|e| read_error(dev, off, &e))
+        self.reading(dev, |file| append_checked(file, off, len, out, 0, check))
+            .map_err(|e| read_error(dev, off, &e))
     }
     fn read_cached(
         &self,
@@ -139,7 +164,7 @@ impl ReadDevice for FileDevice {
         out: &mut Vec<u8>,
         check: &mut dyn FnMut(&[u8]) -> bool,
     ) -> Option<bool> {
-        let Files { data, in_memory, hits, .. } = &*self.0;
+        let (data, Files { in_memory, hits, .. }) = (self.file(Dev::Data), &*self.0);
         if *in_memory {
             return append_checked(data, off, len, out, 0, check).ok();
         }
@@ -149,7 +174,7 @@ impl ReadDevice for FileDevice {
         let checked = if asks_first && lacks_pages(data, off, len) {
             None
         } else {
-            append_checked(data, off, len, out, libc::RWF_NOWAIT, check).ok()
+            self.reading(Dev::Data, |data| append_checked(data, off, len, out, libc::RWF_NOWAIT, check)).ok()
         };
         hits.set(if checked.is_some() { hits.get().saturating_add(1) } else { 0 });
         checked

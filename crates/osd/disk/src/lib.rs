@@ -9,17 +9,24 @@
 //! [`DiskStore::open`] was called, and when [`DiskStore::completion_fd`] is readable.
 //!
 //! An OSD's folder has `block` (file, or link to a block device) and `journal` (likewise). Both are locked
-//! while mounted.
+//! while mounted, and block devices are claimed (`claim`). [`DiskStore::watch`] shows another thread which
+//! operations have not ended.
 
 mod admission;
+mod claim;
 mod device;
+mod error;
+mod handle;
 mod lane;
 mod pace;
 mod reader;
 mod store;
 mod trim_clock;
+mod watch;
 mod writer;
 
 pub use device::sync_dir;
-pub use store::{DiskError, DiskOptions, DiskStore, WakeHook, is_device};
-pub use store_core::{Fault, Progress, StoreConfig};
+pub use error::DiskError;
+pub use store::{DiskOptions, DiskStore, WakeHook, is_device};
+pub use store_core::{Dev, Fault, Progress, StoreConfig};
+pub use watch::{IoWatch, Operation, Pending};

@@ -4,8 +4,10 @@
 //! more than they ask for.
 
 use crate::admission::Admission;
-use crate::device::{self, ALIGN, append, lacks_pages, read_error, stop_readahead};
+use crate::device::{append, lacks_pages, read_error, stop_readahead};
+use crate::handle::{ALIGN, open_direct};
 use crate::lane::{Ended, Ending};
+use crate::watch::{IoWatch, Operation, Tracker};
 use bytes::Bytes;
 use io_uring::{IoUring, opcode, types};
 use rustix::fs::OFlags;
@@ -85,6 +87,8 @@ pub struct Reader {
     admission: Option<(Admission, File)>,
     /// When each read in flight was started, by its id.
     in_flight: BTreeMap<u64, Instant>,
+    /// For the oldest of these.
+    oldest: Tracker,
 }
 
 enum Engine {
@@ -94,18 +98,18 @@ enum Engine {
 
 impl Reader {
     /// For the device at `path`. A pool reports to `ended`, a ring by [`Reader::reap`].
-    pub fn open(path: &Path, io_uring: bool, ended: Arc<Ended>) -> io::Result<Reader> {
-        let source = Source { buffered: File::open(path)?, direct: device::open(path, OFlags::DIRECT).ok() };
+    pub fn open(path: &Path, io_uring: bool, ended: Arc<Ended>, watch: &IoWatch) -> io::Result<Reader> {
+        let source = Source { buffered: File::open(path)?, direct: open_direct(path, OFlags::empty()) };
         stop_readahead(&source.buffered);
         let probe = append(&source.buffered, 0, ALIGN, &mut Vec::new(), libc::RWF_NOWAIT);
         let tells_hits = probe.err().and_then(|e| e.raw_os_error()) != Some(libc::EOPNOTSUPP);
         let admission = tells_hits.then_some((Admission::default(), source.buffered.try_clone()?));
         let refused = |e: &io::Error| tracing::info!("no io_uring ({e}): a pool of threads reads");
         let engine = match io_uring.then(|| new_ring(IN_FLIGHT_MAX).inspect_err(refused).ok()).flatten() {
-            Some(ring) => Engine::Ring(Box::new(Ring::new(ring, source))),
+            Some(ring) => Engine::Ring(Box::new(Ring::new(ring, source, watch.tracker()))),
             None => Engine::Pool(Pool::new(source, ended)?),
         };
-        Ok(Reader { engine, admission, in_flight: BTreeMap::new() })
+        Ok(Reader { engine, admission, in_flight: BTreeMap::new(), oldest: watch.tracker() })
     }
     /// Starts the reads that `next` gives, as far as there is room.
     pub fn start(&mut self, mut next: impl FnMut() -> Option<ReadRequest>) {
@@ -135,6 +139,10 @@ impl Reader {
             if let Ending::Read { done, .. } = ending {
                 self.in_flight.remove(&done.id);
             }
+        }
+        match self.in_flight.values().min() {
+            Some(started) => self.oldest.read_in_flight(*started),
+            None => self.oldest.end(),
         }
     }
     /// True when a read has been in flight for long.
@@ -169,14 +177,16 @@ struct Ring {
     /// By `user_data`. The kernel may write to the spare capacity of each buffer here.
     slots: Vec<Option<Read>>,
     free: Vec<usize>,
+    /// Starting reads waits while the device's queue is full.
+    submitting: Tracker,
 }
 
 impl Ring {
-    fn new(ring: IoUring, source: Source) -> Ring {
+    fn new(ring: IoUring, source: Source, submitting: Tracker) -> Ring {
         // The default is four for each processor. Kernels before 5.15 keep it.
         let _ = ring.submitter().register_iowq_max_workers(&mut [THREADS_MAX, 0]);
         let slots = (0..IN_FLIGHT_MAX).map(|_| None).collect();
-        Ring { ring, source, slots, free: (0..IN_FLIGHT_MAX).collect() }
+        Ring { ring, source, slots, free: (0..IN_FLIGHT_MAX).collect(), submitting }
     }
     /// Queues what is missing of a read.
     fn push(&mut self, read: Read) {
@@ -195,7 +205,7 @@ impl Ring {
     fn submit(&mut self) {
         if !self.ring.submission().is_empty() {
             // What the kernel has no memory for stays queued until the next call.
-            let _ = self.ring.submit();
+            let _ = self.submitting.during(Dev::Data, Operation::Read, || self.ring.submit());
         }
     }
     fn reap(&mut self, endings: &mut Vec<Ending>) {
@@ -323,7 +333,7 @@ mod tests {
 
     fn open(path: &Path, io_uring: bool) -> (Reader, Arc<Ended>) {
         let ended = Arc::new(Ended::new(Arc::new(|| ())));
-        let reader = Reader::open(path, io_uring, ended.clone()).unwrap();
+        let reader = Reader::open(path, io_uring, ended.clone(), &IoWatch::default()).unwrap();
         assert_eq!(reader.fd().is_some(), io_uring && new_ring(1).is_ok());
         (reader, ended)
     }

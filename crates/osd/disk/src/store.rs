@@ -1,10 +1,12 @@
 //! [`DiskStore`]: the store for the OSD program.
 
 use crate::device::{FileDevice, create_file, sync_dir};
+use crate::error::{DiskError, io_error};
 use crate::lane::{Ended, Ending, Lane};
 use crate::pace::Pace;
 use crate::reader::Reader;
 use crate::trim_clock::TrimClock;
+use crate::watch::IoWatch;
 use crate::writer::{WriteOptions, Writer};
 use bytes::Bytes;
 use levels::StorageLevel;
@@ -18,59 +20,15 @@ use std::os::fd::BorrowedFd;
 use std::os::unix::fs::{FileTypeExt, symlink};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use store_core::{
     DATA_BYTES_MIN, Dev, Fault, IoBatch, IoDone, JOURNAL_BYTES_MIN, OpenError, Progress, ReadDevice, Store,
     StoreConfig, StoreCounters,
 };
-use thiserror::Error;
 use types::{Fsid, HObject, PoolId};
 
 pub use crate::lane::WakeHook;
-
-/// Why a store could not be made or opened.
-#[derive(Debug, Error)]
-pub enum DiskError {
-    /// The operating system refused.
-    #[error("{what} {path}")]
-    Io {
-        /// What was tried.
-        what: &'static str,
-        /// On what.
-        path: PathBuf,
-        /// The cause.
-        #[source]
-        source: io::Error,
-    },
-    /// There is a store already.
-    #[error("{0} exists: mkfs does not overwrite a store")]
-    Exists(PathBuf),
-    /// A device or file for a new store begins with data.
-    #[error("{0} holds data: mkfs does not overwrite it")]
-    NotBlank(PathBuf),
-    /// Another process has it mounted.
-    #[error("{0} is in use by another process")]
-    Busy(PathBuf),
-    /// A device is too small.
-    #[error("{path} has {have} bytes, at least {need} are needed")]
-    TooSmall {
-        /// The device.
-        path: PathBuf,
-        /// Its size.
-        have: u64,
-        /// What is needed.
-        need: u64,
-    },
-    /// The store on the devices cannot be mounted.
-    #[error("mount of {path}")]
-    Open {
-        /// The OSD's folder.
-        path: PathBuf,
-        /// The cause.
-        #[source]
-        source: OpenError,
-    },
-}
 
 /// Where a store is and what it may take.
 #[derive(Debug, Clone)]
@@ -124,13 +82,6 @@ impl DiskOptions {
     }
 }
 
-fn io_error<'p>(what: &'static str, path: &'p Path) -> impl FnOnce(io::Error) -> DiskError + 'p {
-    move |source| match source.kind() {
-        io::ErrorKind::WouldBlock => DiskError::Busy(path.into()),
-        _ => DiskError::Io { what, path: path.into(), source },
-    }
-}
-
 /// True when a path leads to a block device.
 pub fn is_device(path: &Path) -> bool {
     path.metadata().is_ok_and(|m| m.file_type().is_block_device())
@@ -173,6 +124,8 @@ pub struct DiskStore {
     /// For [`DiskStore::take_fetched`].
     fetched: Vec<CollId>,
     discard: bool,
+    /// Shared with the writers.
+    inject_delay_ns: Arc<AtomicU64>,
     trim_clock: TrimClock,
     /// When [`Store::tick`] is due, which counts seconds.
     next_second: Instant,
@@ -195,7 +148,7 @@ impl DiskStore {
         std::fs::create_dir_all(&opts.dir).map_err(io_error("create", &opts.dir))?;
         place(&journal, opts.journal.as_deref(), opts.journal_bytes, true)?;
         place(&block, opts.data.as_deref(), opts.data_bytes, false)?;
-        let dev = FileDevice::open(&block, &journal).map_err(io_error("open", &block))?;
+        let dev = FileDevice::open(&block, &journal)?;
         let (data_bytes, journal_bytes) = (dev.size(Dev::Data), dev.size(Dev::Journal));
         for (path, have, need) in
             [(&block, data_bytes, DATA_BYTES_MIN), (&journal, journal_bytes, JOURNAL_BYTES_MIN)]
@@ -226,15 +179,21 @@ impl DiskStore {
         open: fn(Box<dyn ReadDevice>, StoreConfig) -> Result<Store, OpenError>,
     ) -> Result<DiskStore, DiskError> {
         let (block, journal) = (opts.block(), opts.journal());
-        let dev = FileDevice::open(&block, &journal).map_err(io_error("open", &block))?;
+        let dev = FileDevice::open(&block, &journal)?;
         // After a crash of the process alone, records may be in the system's cache only.
         dev.sync_all().map_err(io_error("sync", &block))?;
         let store = open(Box::new(dev.clone()), opts.config.clone())
             .map_err(|source| DiskError::Open { path: opts.dir.clone(), source })?;
         let ended = Arc::new(Ended::new(wake.clone()));
+        let inject_delay_ns = Arc::new(AtomicU64::new(nanos(opts.inject_delay)));
         let writer = |io_uring| {
-            let options =
-                WriteOptions { direct: opts.direct_journal, io_uring, inject_delay: opts.inject_delay };
+            let options = WriteOptions {
+                direct: opts.direct_journal,
+                io_uring,
+                inject_delay_ns: inject_delay_ns.clone(),
+                watch: dev.watch().clone(),
+                exclusive: dev.exclusive_data().map_err(io_error("open", &block))?,
+            };
             Writer::open(&block, &journal, options).map_err(io_error("open", &block))
         };
         let lane = |name: &str| {
@@ -244,7 +203,10 @@ impl DiskStore {
             store,
             commit: lane("store-journal")?,
             background: lane("store-ckpt")?,
-            reader: Reader::open(&block, opts.io_uring, ended.clone()).map_err(io_error("open", &block))?,
+            reader: Reader::open(&block, opts.io_uring, ended.clone(), dev.watch())
+                .map_err(io_error("open", &block))?,
+            writer: writer(false)?,
+            inject_delay_ns,
             ended,
             wake,
             dev,
@@ -252,15 +214,15 @@ impl DiskStore {
             times: DeviceTimes::default(),
             due: None,
             unfreed: 0,
-            writer: writer(false)?,
             fetched: Vec::new(),
             discard: opts.discard,
             trim_clock: TrimClock::new(opts.trim_interval, Instant::now()),
             next_second: Instant::now(),
         })
     }
-    /// Takes the options that may change while the store is mounted: `config` and `discard`.
+    /// Takes the options that may change while the store is mounted: `config`, `discard` and `inject_delay`.
     pub fn reconfigure(&mut self, opts: &DiskOptions) {
+        self.inject_delay_ns.store(nanos(opts.inject_delay), Ordering::Relaxed);
         self.discard = opts.discard;
         self.store.set_config(opts.config.clone());
     }
@@ -268,7 +230,7 @@ impl DiskStore {
     /// holds, but nothing is ever written to it.
     pub fn open_to_read(opts: &DiskOptions) -> Result<impl ObjectStore + use<>, DiskError> {
         let (block, journal) = (opts.block(), opts.journal());
-        let dev = FileDevice::open(&block, &journal).map_err(io_error("open", &block))?;
+        let dev = FileDevice::open(&block, &journal)?;
         Store::open(Box::new(dev), opts.config.clone())
             .map_err(|source| DiskError::Open { path: opts.dir.clone(), source })
     }
@@ -278,8 +240,7 @@ impl DiskStore {
         deep: bool,
         progress: &mut dyn FnMut(Progress),
     ) -> Result<Vec<Fault>, DiskError> {
-        let dev =
-            FileDevice::open(&opts.block(), &opts.journal()).map_err(io_error("open", &opts.block()))?;
+        let dev = FileDevice::open(&opts.block(), &opts.journal())?;
         store_core::fsck(Box::new(dev), opts.config.clone(), deep, progress)
             .map_err(|source| DiskError::Open { path: opts.dir.clone(), source })
     }
@@ -443,6 +404,10 @@ impl DiskStore {
             self.poll_commits(&mut out);
         }
         out
+    }
+    /// The operations on its devices that have not ended. Reads age only by [`DiskStore::poll_commits`].
+    pub fn watch(&self) -> IoWatch {
+        self.dev.watch().clone()
     }
     /// How the store is doing.
     pub fn counters(&self) -> StoreCounters {

@@ -7,8 +7,10 @@
 //! of the journal ends with a flush of the disk's cache, which waits for all that was written before. So a
 //! checkpoint must never leave the disk more than a window to do.
 
-use crate::device::{self, ALIGN, page_bytes};
+use crate::device::page_bytes;
+use crate::handle::{self, ALIGN, is_aligned, open_direct};
 use crate::reader::new_ring;
+use crate::watch::{IoWatch, Operation, Tracker};
 use bytes::Bytes;
 use io_uring::{IoUring, opcode, types};
 use rustix::fs::{Advice, FallocateFlags, OFlags};
@@ -17,8 +19,10 @@ use std::fs::File;
 use std::io::{self, IoSlice};
 use std::num::NonZero;
 use std::os::fd::AsRawFd;
-use std::os::unix::fs::{FileExt, FileTypeExt};
+use std::os::unix::fs::FileExt;
 use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use store_core::{Dev, DeviceError, IoBatch, IoStep, Lane};
 
@@ -34,18 +38,20 @@ const DISCARD_BYTES: u64 = 8 << 20;
 const IOV_MAX: usize = 1024;
 /// Bytes that are gathered for one write, and kept for the next.
 const GATHER_BYTES: usize = 4 << 20;
-/// Memory's alignment that every device takes.
-const MEMORY_ALIGN: usize = 512;
 
 /// How a [`Writer`] writes.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Default)]
 pub struct WriteOptions {
     /// Past the page cache, where the file system can.
     pub direct: bool,
     /// By io_uring, where the kernel allows it.
     pub io_uring: bool,
     /// For tests: each write of the journal is held up for so long.
-    pub inject_delay: Duration,
+    pub inject_delay_ns: Arc<AtomicU64>,
+    /// Where its operations show.
+    pub watch: IoWatch,
+    /// The handle that has claimed the data device, if that is a block device.
+    pub exclusive: Option<File>,
 }
 
 /// One thread's access to both devices. It has handles of its own: the kernel reports a failed writeback once
@@ -60,7 +66,10 @@ pub struct Writer {
     scratch: Aligned,
     /// Data was written since its last sync.
     unsynced: bool,
-    inject_delay: Duration,
+    inject_delay_ns: Arc<AtomicU64>,
+    /// Discards go through this: the kernel may refuse those of a claimed device to other handles.
+    exclusive: Option<File>,
+    tracker: Tracker,
 }
 
 /// An [`IoStep::Write`] of the data device.
@@ -96,25 +105,35 @@ fn failed(dev: Dev, what: &'static str, off: u64) -> impl FnOnce(io::Error) -> D
 impl Writer {
     /// Opens both devices. The caller holds their locks.
     pub fn open(data: &Path, journal: &Path, options: WriteOptions) -> io::Result<Writer> {
-        let direct = |path, flags| options.direct.then(|| device::open(path, OFlags::DIRECT | flags).ok())?;
+        let direct = |path, flags| options.direct.then(|| open_direct(path, flags))?;
         let journal_direct = direct(journal, OFlags::DSYNC);
         Ok(Writer {
-            data: device::open(data, OFlags::empty())?,
+            data: handle::open(data, OFlags::empty())?,
             // A larger page could be read into the cache while a part of it is written past the cache.
             data_direct: direct(data, OFlags::empty()).filter(|_| page_bytes() == ALIGN as u64),
             is_journal_direct: journal_direct.is_some(),
-            journal: journal_direct.map_or_else(|| device::open(journal, OFlags::empty()), Ok)?,
+            journal: journal_direct.map_or_else(|| handle::open(journal, OFlags::empty()), Ok)?,
             ring: options.io_uring.then(|| new_ring(WINDOW_WRITES).ok()).flatten(),
             scratch: Aligned::default(),
             unsynced: false,
-            inject_delay: options.inject_delay,
+            inject_delay_ns: options.inject_delay_ns,
+            exclusive: options.exclusive,
+            tracker: options.watch.tracker(),
         })
     }
 
     /// Runs a batch.
     pub fn run(&mut self, batch: &IoBatch) -> Result<(), DeviceError> {
+        let result = self.run_steps(batch);
+        self.tracker.end();
+        result
+    }
+
+    /// Each step is an operation of its own for the tracker: a long batch on a slow disk is no stall.
+    fn run_steps(&mut self, batch: &IoBatch) -> Result<(), DeviceError> {
         // The new bytes then get these pages, and push no live data out of the cache.
         for &(off, len) in &batch.replaced {
+            self.tracker.begin(Dev::Data, Operation::Write);
             let _ = rustix::fs::fadvise(&self.data, off, NonZero::new(len), Advice::DontNeed);
         }
         let mut rest = &batch.steps[..];
@@ -131,7 +150,7 @@ impl Writer {
                 }
                 IoStep::Discard { off, len } => {
                     // A device that cannot discard keeps the bytes, which does no harm.
-                    let _ = discard(&self.data, *off, *len);
+                    let _ = self.discard(*off, *len);
                     1
                 }
             };
@@ -142,8 +161,10 @@ impl Writer {
     }
 
     fn write_journal(&mut self, off: u64, bufs: &[Bytes]) -> io::Result<()> {
-        if !self.inject_delay.is_zero() {
-            std::thread::sleep(self.inject_delay);
+        self.tracker.begin(Dev::Journal, Operation::Write);
+        let delay = Duration::from_nanos(self.inject_delay_ns.load(Ordering::Relaxed));
+        if !delay.is_zero() {
+            std::thread::sleep(delay);
         }
         if self.is_journal_direct {
             return self.journal.write_all_at(self.scratch.gather(bufs.iter()), off);
@@ -152,6 +173,7 @@ impl Writer {
     }
 
     fn sync(&mut self, dev: Dev) -> io::Result<()> {
+        self.tracker.begin(dev, Operation::Sync);
         match dev {
             Dev::Journal if self.is_journal_direct => Ok(()),
             Dev::Journal => self.journal.sync_data(),
@@ -162,8 +184,28 @@ impl Writer {
         }
     }
 
+    /// Punches a hole into a file, or discards a range of a block device.
+    fn discard(&self, off: u64, len: u64) -> io::Result<()> {
+        const BLKDISCARD: libc::Ioctl = 0x1277;
+        for done in (0..len).step_by(DISCARD_BYTES as usize) {
+            self.tracker.begin(Dev::Data, Operation::Discard);
+            let range = [off + done, (len - done).min(DISCARD_BYTES)];
+            let Some(device) = &self.exclusive else {
+                let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
+                rustix::fs::fallocate(&self.data, flags, range[0], range[1])?;
+                continue;
+            };
+            // SAFETY: this request reads two numbers of 64 bits.
+            if unsafe { libc::ioctl(device.as_raw_fd(), BLKDISCARD, range.as_ptr()) } != 0 {
+                return Err(io::Error::last_os_error());
+            }
+        }
+        Ok(())
+    }
+
     /// Writes the window that `steps` begin with. Answers how many steps are done.
     fn write_data(&mut self, steps: &[IoStep], lane: Lane) -> Result<usize, DeviceError> {
+        self.tracker.begin(Dev::Data, Operation::Write);
         let writes = window(steps);
         let is_direct = |write: &&DataWrite<'_>| {
             let is_worth_it = self.ring.is_some() || write.len >= DIRECT_BYTES_MIN;
@@ -261,25 +303,6 @@ fn write_back(file: &File, writes: &[&DataWrite<'_>]) -> Result<(), DeviceError>
     }
 }
 
-/// Punches a hole into a file, or discards a range of a block device.
-fn discard(file: &File, off: u64, len: u64) -> io::Result<()> {
-    const BLKDISCARD: libc::Ioctl = 0x1277;
-    let is_device = file.metadata()?.file_type().is_block_device();
-    for done in (0..len).step_by(DISCARD_BYTES as usize) {
-        let range = [off + done, (len - done).min(DISCARD_BYTES)];
-        if !is_device {
-            let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
-            rustix::fs::fallocate(file, flags, range[0], range[1])?;
-            continue;
-        }
-        // SAFETY: this request reads two numbers of 64 bits.
-        if unsafe { libc::ioctl(file.as_raw_fd(), BLKDISCARD, range.as_ptr()) } != 0 {
-            return Err(io::Error::last_os_error());
-        }
-    }
-    Ok(())
-}
-
 /// A buffer whose bytes start at a multiple of 4 KiB in memory.
 #[derive(Debug, Default)]
 struct Aligned {
@@ -316,8 +339,7 @@ fn write_direct(
     flags: ReadWriteFlags,
     scratch: &mut Aligned,
 ) -> io::Result<()> {
-    let fits = |b: &Bytes| b.as_ptr().align_offset(MEMORY_ALIGN) == 0 && b.len().is_multiple_of(ALIGN);
-    if write.bufs.iter().all(fits) {
+    if write.bufs.iter().all(|buf| is_aligned(buf)) {
         return write_vectored(file, write.off, write.bufs, flags);
     }
     let (mut at, mut rest) = (write.off, write.bufs);
