@@ -1,7 +1,7 @@
 //! All configuration options of release 16.2, with name, type, level, default and bounds. So `config set`
 //! refuses the same values as stock.
 //!
-//! Options that mean something here also have a description.
+//! Options that mean something here also have a description. The table also has those that loligo adds.
 
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
@@ -39,6 +39,10 @@ impl Opt {
     /// Its type as stock names it.
     pub fn type_name(&self) -> &'static str {
         if self.kind == "debug" { "str" } else { self.kind }
+    }
+    /// True for an option that loligo adds, and tags so that daemons hold it to its bounds.
+    pub fn is_own(&self) -> bool {
+        self.tags.split(',').any(|tag| tag == "loligo")
     }
     /// Its meaning in a line, and more about it.
     pub fn texts(&self) -> (String, String) {

@@ -1,6 +1,7 @@
 //! From configuration to cephx: the process's own key, the methods and modes of listeners and of connections.
 
 use crate::config::Config;
+use crate::escaped;
 use crate::search::{self, SearchError};
 use cephx::{AuthConfig, AuthName, CryptoKey, EntityAuth, Keyring};
 use msgr::auth::{METHOD_CEPHX, METHOD_NONE, MODE_CRC, MODE_SECURE};
@@ -43,24 +44,28 @@ pub fn load_keyring(config: &Config) -> Result<(Keyring, PathBuf), KeyError> {
     Ok((Keyring::from_bytes(&content).map_err(|e| bad(&path, e.to_string()))?, path))
 }
 
+/// The key of the option `key`, else that of `keyfile`. Both go before any keyring.
+pub fn given_key(config: &Config) -> Result<Option<CryptoKey>, KeyError> {
+    let bad = |path: &str, what: String| KeyError::Bad { path: escaped::display(path), what };
+    let (key, file) = (config.str("key"), config.str("keyfile"));
+    let (text, from) = if !key.is_empty() {
+        (key, "option key")
+    } else if !file.is_empty() {
+        let text = std::fs::read_to_string(escaped::to_path(&file)).map_err(|e| bad(&file, e.to_string()))?;
+        (text, file.as_str())
+    } else {
+        return Ok(None);
+    };
+    CryptoKey::from_base64(&text).map(Some).map_err(|_| bad(from, "malformed key".into()))
+}
+
 /// The process's own entry, from `key`, `keyfile` or a keyring. Monitors share the entry `mon.`.
 pub fn load_own_key(config: &Config) -> Result<(AuthName, EntityAuth), KeyError> {
     let i = config.identity();
     let kind = EntityType::parse(&i.kind).unwrap_or(EntityType::CLIENT);
     let name = AuthName::new(kind, if kind == EntityType::MON { "" } else { i.id.as_str() });
-    let from_text = |text: &str, path: &str| {
-        let key = CryptoKey::from_base64(text)
-            .map_err(|_| KeyError::Bad { path: path.into(), what: "malformed key".into() })?;
-        Ok(EntityAuth { key, ..EntityAuth::default() })
-    };
-    let (key, file) = (config.str("key"), config.str("keyfile"));
-    if !key.is_empty() {
-        return Ok((name, from_text(&key, "option key")?));
-    }
-    if !file.is_empty() {
-        let text = std::fs::read_to_string(&file)
-            .map_err(|e| KeyError::Bad { path: file.clone(), what: e.to_string() })?;
-        return Ok((name, from_text(&text, &file)?));
+    if let Some(key) = given_key(config)? {
+        return Ok((name, EntityAuth { key, ..EntityAuth::default() }));
     }
     let (ring, path) = load_keyring(config)?;
     match ring.get(&name) {

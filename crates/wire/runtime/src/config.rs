@@ -69,6 +69,14 @@ pub enum SetError {
         /// Its type.
         kind: &'static str,
     },
+    /// Beyond the bounds of an option that is loligo's own.
+    #[error("option '{name}': {why}")]
+    OutOfBounds {
+        /// Option.
+        name: String,
+        /// The value, and the bound that it breaks.
+        why: String,
+    },
 }
 
 /// Who this process is.
@@ -149,7 +157,7 @@ impl Config {
         for section in ["global".to_owned(), self.identity.kind.clone(), self.identity.name()] {
             for (k, v) in file.sections.get(&section).into_iter().flatten() {
                 if let Err(e) = self.set(Source::File, k, v)
-                    && matches!(e, SetError::Invalid { .. })
+                    && !matches!(e, SetError::Unknown(_))
                 {
                     bad.push(e);
                 }
@@ -196,7 +204,14 @@ impl Config {
         let has_variables = value.contains('$');
         let kept = match options::find(&name) {
             Some(o) if !has_variables && !o.kind.admits(value) => return Err(invalid(o.kind.name())),
-            Some(_) => value.to_owned(),
+            Some(_) => {
+                // Stock's options may be set below stock's bounds in a file, as for small machines.
+                if let Some(own) = stock::find(&name).filter(stock::Opt::is_own) {
+                    let refusal = |why| SetError::OutOfBounds { name: name.clone(), why };
+                    stock::check(&own, &self.expand(value)).map_err(refusal)?;
+                }
+                value.to_owned()
+            }
             None => match stock::find(&name) {
                 Some(o) if !has_variables => stock::check(&o, value).map_err(|_| invalid(o.type_name()))?,
                 None if !name.starts_with("debug_") => {
@@ -320,7 +335,9 @@ impl Config {
             "type" => i.kind.clone(),
             "id" | "num" => i.id.clone(),
             "name" => i.name(),
-            "host" => i.host.clone(),
+            "host" => {
+                self.raw("host").map(|(_, host)| host).filter(|h| !h.is_empty()).unwrap_or(&i.host).to_owned()
+            }
             "pid" => std::process::id().to_string(),
             "cctid" => self.number.to_string(),
             "home" => escaped::env("HOME").unwrap_or_default(),
@@ -429,6 +446,8 @@ mod tests {
         assert_eq!(c.str("admin_socket"), "/var/run/ceph/ceph-osd.3.asok");
         c.set(Source::CmdLine, "run_dir", "/tmp/${name}/$host/$nothing").unwrap();
         assert_eq!(c.str("admin_socket"), "/tmp/osd.3/h1/$nothing/ceph-osd.3.asok");
+        c.set(Source::File, "host", "named").unwrap();
+        assert_eq!(c.expand("$host"), "named");
         c.set(Source::CmdLine, "run_dir", "$pid_file").unwrap();
         c.set(Source::CmdLine, "pid_file", "$run_dir").unwrap();
         c.str("pid_file");
@@ -460,6 +479,20 @@ mod tests {
         assert_eq!(c.str("mon_host"), "");
         let other = Config::new(Identity::new("client", "x"));
         assert_ne!(c.expand("$cctid"), other.expand("$cctid"), "clients of a process have different sockets");
+    }
+
+    #[test]
+    fn an_option_of_our_own_keeps_its_bounds_from_every_source() {
+        let mut c = osd();
+        let refusal = c.set(Source::CmdLine, "osd_idle_poll_us", "10001").unwrap_err().to_string();
+        assert!(
+            refusal.contains("osd_idle_poll_us") && refusal.ends_with("exceeds maximum 10000"),
+            "{refusal}"
+        );
+        assert_eq!(c.load_text("osd idle poll us = 1G\n").unwrap().len(), 1);
+        let central = |value: &str| BTreeMap::from([("osd_idle_poll_us".to_owned(), value.to_owned())]);
+        assert!(c.set_mon_values(&central("99999")).is_empty());
+        assert_eq!(c.set_mon_values(&central("10000")), ["osd_idle_poll_us"]);
     }
 
     #[test]

@@ -22,7 +22,12 @@ pub(crate) fn has_no_effect(name: &str, value: &str) -> bool {
 /// Those of `names` that someone has set in vain.
 fn set_in_vain<'a>(config: &Config, names: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
     let is_set = |name: &str| config.source(name).is_some_and(|source| source != Source::Default);
-    names.filter(|name| is_set(name) && has_no_effect(name, &config.get(name).unwrap_or_default())).collect()
+    let always_cephx = matches!(config.identity().kind.as_str(), "osd" | "mds");
+    let is_in_vain = |name: &str, value: &str| {
+        let is_method = matches!(name, "auth_cluster_required" | "auth_service_required" | "auth_supported");
+        has_no_effect(name, value) || (always_cephx && is_method && value.trim() == "none")
+    };
+    names.filter(|name| is_set(name) && is_in_vain(name, &config.get(name).unwrap_or_default())).collect()
 }
 
 /// Logs a warning for those of `names` that someone has set in vain.
@@ -42,9 +47,10 @@ mod tests {
     fn only_options_that_are_set_and_not_obeyed_are_named() {
         let mut config = Config::new(Identity::new("osd", "0"));
         let text = "[global]\ncephx require signatures = true\ncephx require version = 3\n\
-                    ms bind msgr1 = false\nosd class load list = rbd\nosd heartbeat grace = 5\n";
+                    ms bind msgr1 = false\nosd class load list = rbd\nosd heartbeat grace = 5\n\
+                    auth cluster required = cephx\nauth service required = none\n";
         assert_eq!(config.load_text(text).unwrap(), []);
         let names = set_in_vain(&config, options::OPTIONS.iter().map(|o| o.name));
-        assert_eq!(names, ["cephx_require_version", "osd_class_load_list"]);
+        assert_eq!(names, ["auth_service_required", "cephx_require_version", "osd_class_load_list"]);
     }
 }

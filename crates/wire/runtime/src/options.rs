@@ -147,11 +147,11 @@ macro_rules! options {
 options! {
     // who and where
     "fsid" Uuid "" start "Identity of the cluster";
-    "host" Str "" start "Short name of this machine; found out when empty";
+    "host" Str "" start "What `$host` stands for; when empty, the short name of this machine";
     "cluster" Str "ceph" start "Name of the cluster in paths";
     "keyring" Str "/etc/ceph/$cluster.$name.keyring,/etc/ceph/$cluster.keyring,/etc/ceph/keyring,/etc/ceph/keyring.bin" start "Keyring files, first that exists";
-    "key" Str "" start "The key itself";
-    "keyfile" Str "" start "File with the key itself";
+    "key" Str "" start "The key of an OSD, an MDS or a client; it goes before `keyfile` and `keyring`";
+    "keyfile" Str "" start "File with that key; it goes before `keyring`";
     "mon_host" Str "" start "Addresses of monitors";
     "mon_host_override" Str "" start "Addresses of the monitors to contact first, in place of all others";
     "monmap" Str "" start "File with a monitor map, in place of `mon_host`";
@@ -180,8 +180,8 @@ options! {
     "mon_cluster_log_to_file" Bool "true" kept "Write the cluster log to files";
     "heartbeat_file" Str "" kept "File touched while healthy";
     // authentication
-    "auth_cluster_required" Str "cephx" start "Methods for daemons";
-    "auth_service_required" Str "cephx" start "Methods for clients of daemons";
+    "auth_cluster_required" Str "cephx" start "Methods that monitors allow to daemons; OSDs and MDSs always use cephx";
+    "auth_service_required" Str "cephx" start "Methods that monitors allow to clients; OSDs and MDSs always demand cephx";
     "auth_client_required" Str "cephx, none" start "Methods that clients insist on";
     "auth_supported" Str "" start "All three of them (old)";
     "auth_mon_ticket_ttl" Float "259200" start "Seconds that an AUTH ticket holds";
@@ -367,13 +367,14 @@ options! {
     "osd_scrub_auto_repair_num_errors" Uint "5" live "Objects that one scheduled scrub repairs at most";
     "osd_class_load_list" Str "cephfs hello journal lock log numops otp rbd refcount rgw rgw_gc timeindex user version cas cmpomap queue 2pc_queue fifo" kept "Classes that may be loaded";
     "osd_class_default_list" Str "cephfs hello journal lock log numops otp rbd refcount rgw rgw_gc timeindex user version cas cmpomap queue 2pc_queue fifo" kept "Classes that class-read and class-write cover";
-    "osd_failsafe_full_ratio" Float "0.97" live "Fullness at which the OSD itself refuses writes";
+    "osd_failsafe_full_ratio" Float "0.97" live "Health reports a full ratio above this. OSDs do not read it: they reserve space before each write";
     "osd_backoff_on_down" Bool "true" kept "Tell clients to hold operations on down PGs";
     "osd_backoff_on_peering" Bool "false" kept "The same while peering";
     "osd_op_history_slow_op_size" Uint "20" live "Slow operations remembered";
     "osd_op_history_slow_op_threshold" Float "10" live "Seconds that make a finished operation worth remembering there";
-    "osd_idle_poll_us" Uint "200" start "Microseconds of polling before an OSD sleeps, while writes come one by one (not by `ceph config set`)";
-    "osd_journal_inject_delay" Float "0" start "Seconds that each write of the journal is held up (tests)";
+    "osd_op_thread_timeout" Int "15" live "Seconds that an operation on an OSD's device may take before the OSD is marked down; 0 for no limit";
+    "osd_idle_poll_us" Uint "200" live "Microseconds of polling before an OSD sleeps, while writes come one by one; at most 10000";
+    "osd_journal_inject_delay" Float "0" live "Seconds that each write of the journal is held up (tests); at most 600";
     "bdev_enable_discard" Bool "true" live "Freed space goes back to the file system or the disk";
     "bdev_ioring" Bool "true" start "Use io_uring where the kernel allows it; else a pool of threads";
     "bluestore_block_size" Size "107374182400" start "Size of a new data file";
@@ -411,6 +412,16 @@ mod tests {
             assert!(o.kind.admits(o.default), "{}", o.name);
             assert!(names.insert(o.name), "{}", o.name);
             assert_eq!(crate::conf::normalize_key(o.name), o.name);
+        }
+    }
+
+    #[test]
+    fn the_monitors_know_each_option_that_is_read_and_our_own_change_while_running() {
+        // The cluster's name is a flag, and no option of stock's.
+        for o in OPTIONS.iter().filter(|o| o.is_read && o.name != "cluster") {
+            let known = types::options::find(o.name).unwrap_or_else(|| panic!("{}", o.name));
+            // A daemon hears from the monitors only after its start.
+            assert!(!known.is_own() || (o.runtime && known.default == o.default), "{}", o.name);
         }
     }
 

@@ -45,3 +45,16 @@ fn json_gives_the_types_that_stock_gives() {
     let (ret, _, _) = w.command(Role::Mon, r#"{"prefix":"config help","key":"nosuch"}"#);
     assert_eq!(ret, -2);
 }
+
+#[test]
+fn an_option_of_our_own_can_be_set_within_its_bounds() {
+    let mut w = World::new(0);
+    let mut set = |value: &str| {
+        let json =
+            format!(r#"{{"prefix":"config set","who":"osd","name":"osd_idle_poll_us","value":"{value}"}}"#);
+        let (ret, text, _) = w.command(Role::Mon, &json);
+        (ret, text)
+    };
+    assert_eq!(set("0"), (0, String::new()));
+    assert_eq!(set("10001"), (-22, "error parsing value: Value '10001' exceeds maximum 10000".to_owned()));
+}
