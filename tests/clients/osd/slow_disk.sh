@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# An OSD on a block device: a sector that does not answer delays its own read alone, with io_uring and with the pool
-# of threads. Small reads bring no neighbours. The device grows while the OSD runs, and gets freed space back.
+# An OSD on a block device: until its deadline, a sector that does not answer delays its own read alone, with io_uring
+# and with the pool of threads. Small reads bring no neighbours. The device grows while the OSD runs, and gets freed space back.
 # loligo-only
 # needs-slow-disk
 # shellcheck source=tests/clients/mon/support/lib.sh
@@ -30,7 +30,7 @@ rings() { find "/proc/$(cat "$D/run/$OSD.pid")/fd" -lname '*io_uring*' | wc -l; 
 
 for io_uring in false true; do
   say "a stalled sector, bdev_ioring=$io_uring"
-  daemon "$OSD" --bdev-ioring $io_uring
+  daemon "$OSD" --bdev-ioring $io_uring --osd-op-thread-timeout 0
   wait_until $((60 * PATIENCE)) "$OSD does not lead" is_primary
   grep "mounted the store" "$D/log/$OSD.log" | tail -n 1 | grep -q "replayed 0 bytes" || die "a clean stop made no checkpoint"
   [ $io_uring = true ] || same "$(rings)" 0 "rings of an OSD that may have none"
@@ -78,6 +78,15 @@ if [ -n "${LOLIGO_LONG:-}" ]; then
   full=$(allocated_mib)
   our rados -p p rm large
   wait_until $((120 * PATIENCE)) "the device got nothing back" is_below $((full - 80))
+
+  say "past its deadline, the read of a stalled sector is answered by another OSD"
+  our ceph daemon "$D/run/$OSD.asok" config set osd_op_thread_timeout 3 >/dev/null
+  slow_disk_drop_cache
+  echo "$SECTOR" >"$T/stall"
+  timeout $((60 * PATIENCE)) "$LOLIGO" rados -p p get slow - | cmp - "$T/slow"
+  our ceph health detail | grep -q "$OSD: a read of its data device has not ended" || die "health does not name the read"
+  rm "$T/stall"
+  wait_until $((60 * PATIENCE)) "$OSD does not come back" is_primary
 fi
 our rados -p p get other - | cmp - "$T/other"
 say ok

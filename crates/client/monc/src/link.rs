@@ -197,6 +197,11 @@ impl MonLink {
         self.conn.borrow().as_ref().filter(|_| self.ready.get()).map(Connection::peer_addrs)
     }
 
+    /// Addresses of all monitors, by the newest map.
+    pub fn monitors(&self) -> Vec<AddrVec> {
+        self.mons.borrow().clone()
+    }
+
     /// For the dispatcher: authentication towards a monitor or a service.
     pub fn client_auth(&self, peer: EntityType) -> Option<Box<dyn ClientAuth>> {
         match peer {

@@ -120,6 +120,7 @@ impl MonCore {
         let sight = Sight {
             manager: mgr_core::Manager::new(),
             looks: Looks::default(),
+            stalls: Default::default(),
             announced: BTreeMap::new(),
             sessions: BTreeMap::new(),
             unproposed: None,

@@ -2,6 +2,7 @@
 
 use crate::event::SessionId;
 use crate::mon::looks::Looks;
+use crate::osd::Stalls;
 use crate::session::Session;
 use crate::state::View;
 use mgr_core::Manager;
@@ -17,6 +18,8 @@ pub struct Sight {
     pub manager: Manager,
     /// The members of the quorum, as the leader sees them.
     pub(crate) looks: Looks,
+    /// OSDs whose disks do not answer.
+    pub(crate) stalls: Stalls,
     /// The newest format level that each other monitor read when it last connected.
     pub(crate) announced: BTreeMap<String, u16>,
     /// Sessions with this monitor.

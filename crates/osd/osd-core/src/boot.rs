@@ -94,6 +94,9 @@ impl OsdCore {
     }
 
     fn send_boot(&mut self) {
+        if self.is_held_down() {
+            return;
+        }
         self.phase = Phase::Booting { sent: self.now };
         let a = self.cfg.addrs.clone();
         let superblock = OsdSuperblock {

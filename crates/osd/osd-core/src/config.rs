@@ -2,6 +2,7 @@
 
 pub use crate::bench::plan::BenchLimits;
 use crate::heartbeat::HbConfig;
+use crate::tracker::HistoryConfig;
 use osd_ops::Limits;
 use pg::PgConfig;
 use std::collections::BTreeMap;
@@ -73,6 +74,8 @@ pub struct OsdConfig {
     pub waiting_ops_max: usize,
     /// `osd_op_complaint_time`.
     pub complaint_time: Duration,
+    /// Which ended ops are remembered, as it is at the start.
+    pub op_history: HistoryConfig,
 }
 
 impl OsdConfig {
@@ -99,6 +102,7 @@ impl OsdConfig {
             map_message_max: 40,
             waiting_ops_max: 10_000,
             complaint_time: Duration::from_secs(30),
+            op_history: HistoryConfig::default(),
         }
     }
 }

@@ -90,6 +90,7 @@ pub struct OsdCore {
     pub(crate) pgs: BTreeMap<SpgId, PgSlot>,
     pub(crate) sessions: BTreeMap<SessionId, Session>,
     pub(crate) hb: Heartbeats,
+    pub(crate) stalls: crate::stall::Stalls,
     pub(crate) leases: Leases,
     pub(crate) lease_work: LeaseWork,
     pub(crate) rooms: pg::Rooms,
@@ -243,6 +244,7 @@ impl OsdCore {
             store_repairs: 0,
             clog: Default::default(),
             hb: Heartbeats::new(cfg.heartbeat),
+            stalls: Default::default(),
             cfg,
             sb,
             level: store.level(),
@@ -276,6 +278,7 @@ impl OsdCore {
             last_tick: Utime::ZERO,
             stopped: false,
         };
+        core.tracker.history = core.cfg.op_history;
         core.remove_bench_leftovers(store);
         core.remove_partial_imports(store);
         core.load_pgs(store)?;
@@ -386,6 +389,8 @@ impl OsdCore {
             }
             OsdEvent::Refused { osd } => self.on_refused(osd),
             OsdEvent::StoreFailed(why) => self.stop(format!("the object store failed: {why}"), true),
+            OsdEvent::DiskStalled(stall) => self.on_disk_stalled(stall),
+            OsdEvent::DiskRecovered => self.on_disk_recovered(store),
             OsdEvent::Tick => self.on_tick(store),
             OsdEvent::Host(sample) => self.scrubs.observe(sample, self.mono),
             OsdEvent::Configured(config) => self.configured(config),
@@ -482,6 +487,7 @@ impl OsdCore {
             self.tick_scrubs(store);
             self.send_cluster_log();
             self.tick_boot();
+            self.tick_stalls(store);
             self.tick_fullness(store);
             self.trim_maps(store);
         }

@@ -5,6 +5,7 @@
 
 use bytes::Bytes;
 use messages::Message;
+use messages::stall::DiskStall;
 use objstore::{CollId, CommitToken};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -93,6 +94,10 @@ pub enum OsdEvent {
     Fetched(Vec<CollId>),
     /// The store's device failed.
     StoreFailed(String),
+    /// An operation on a device is past its deadline.
+    DiskStalled(DiskStall),
+    /// The devices answer again, after [`OsdEvent::DiskStalled`].
+    DiskRecovered,
     /// Time passed; about every 100 ms while there is work, at least once a second.
     Tick,
     /// The state of the host; every few seconds.

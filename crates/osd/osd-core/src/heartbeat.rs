@@ -245,6 +245,13 @@ impl Heartbeats {
         self.peers.iter().filter(|(_, p)| p.reported.is_some()).map(|(osd, _)| *osd)
     }
 
+    /// Forgets the pings that have no answer: each peer has its whole grace again.
+    pub fn forget_pings(&mut self) {
+        for side in self.peers.values_mut().flat_map(|p| &mut p.sides) {
+            side.unanswered.clear();
+        }
+    }
+
     /// Forgets that failures were reported, so that the next judgement repeats them (the monitor session is
     /// new).
     pub fn forget_reports(&mut self) {
@@ -300,6 +307,14 @@ mod tests {
         assert!(!run(&mut hb, 100..125, &[HbNet::Back]).is_empty());
         let seen = run(&mut hb, 125..140, &HbNet::BOTH);
         assert!(seen.contains(&HbAction::ReportAlive { osd: OsdId(1) }));
+    }
+
+    #[test]
+    fn forgotten_pings_are_not_held_against_a_peer() {
+        let mut hb = one_peer();
+        run(&mut hb, 100..120, &[]);
+        hb.forget_pings();
+        assert_eq!(run(&mut hb, 120..140, &[]), []);
     }
 
     #[test]

@@ -151,6 +151,7 @@ impl OsdCore {
             _ => return,
         };
         match m.op {
+            ping_op::PING if self.is_silent() => return,
             ping_op::PING => {
                 // With this answer goes our word to wait for it (see `pg::lease`). Stock has no use for the
                 // field in it.
@@ -289,6 +290,10 @@ impl OsdCore {
     }
 
     fn hb_actions(&mut self, actions: Vec<HbAction>) {
+        // Its own pings would earn it leases, which the primaries after it had to wait for.
+        if self.is_silent() {
+            return;
+        }
         for a in actions {
             match a {
                 HbAction::Ping { osd, net, addrs, stamp } => {

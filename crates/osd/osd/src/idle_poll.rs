@@ -31,9 +31,9 @@ pub struct IdlePoll {
 }
 
 impl IdlePoll {
-    /// A poll lasts `window` at most (`osd_idle_poll_us`). With zero there is none.
-    pub fn new(window: Duration) -> IdlePoll {
-        IdlePoll { window, ..IdlePoll::default() }
+    /// A poll lasts `window` at most (`osd_idle_poll_us`). With zero, as at first, there is none.
+    pub fn set_window(&mut self, window: Duration) {
+        self.window = window;
     }
 
     /// So many transactions became durable together.
@@ -68,7 +68,7 @@ mod tests {
 
     /// Writes each 10 ms for 10 s, and counts the polls. Every `nth` is preempted.
     fn polls_of_1000_writes(nth: u32) -> u32 {
-        let (mut poll, mut polls) = (IdlePoll::new(WINDOW), 0u32);
+        let (mut poll, mut polls) = (IdlePoll { window: WINDOW, ..IdlePoll::default() }, 0u32);
         for now in (0..1000).map(|i| START + i * Duration::from_millis(10)) {
             poll.committed(now, 1);
             if poll.start(now).is_some() {
@@ -81,14 +81,15 @@ mod tests {
 
     #[test]
     fn only_a_lone_write_is_followed_by_polls() {
-        let mut poll = IdlePoll::new(WINDOW);
+        let mut poll = IdlePoll::default();
+        poll.set_window(WINDOW);
         assert_eq!(poll.start(START), None, "nothing was written");
         poll.committed(START, 1);
         assert_eq!(poll.start(START + WINDOW), Some(START + 2 * WINDOW));
         assert_eq!(poll.start(START + EXPECTING), None, "the writer has gone");
         poll.committed(START, LONE_TRANSACTIONS + 1);
         assert_eq!(poll.start(START), None, "under load");
-        let mut poll = IdlePoll::new(Duration::ZERO);
+        poll.set_window(Duration::ZERO);
         poll.committed(START, 1);
         assert_eq!(poll.start(START), None, "turned off");
     }

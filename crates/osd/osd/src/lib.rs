@@ -12,6 +12,7 @@ pub mod offline;
 mod run;
 mod shell;
 pub mod tool;
+mod watchdog;
 
 use anyhow::Context;
 use runtime::{Action, Program};
@@ -28,6 +29,7 @@ const PROGRAM: Program = Program {
   --osd-data DIR       folder of the OSD
   --osd-journal PATH   journal of the new store: a file or a device
   --keyring FILE       keyring with the key of osd.ID
+  --keyfile FILE       file with the key itself, in place of a keyring; --key KEY gives it directly
   any option of ceph.conf as --option-name VALUE",
 };
 

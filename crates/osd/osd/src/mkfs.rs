@@ -115,7 +115,7 @@ fn journal_bytes(config: &Config) -> u64 {
     }
 }
 
-/// `--mkkey`: a key of its own, when the keyring has none.
+/// `--mkkey`: puts a key into a keyring that has none: that of `key` or `keyfile`, or a new one.
 pub fn make_key(config: &Config, number: i32) -> anyhow::Result<()> {
     let name = AuthName::new(EntityType::OSD, number.to_string());
     if monc::conf::load_key(config, &name).is_ok() {
@@ -125,6 +125,6 @@ pub fn make_key(config: &Config, number: i32) -> anyhow::Result<()> {
     let path = PathBuf::from(list.split([',', ';']).next().unwrap_or_default().trim());
     let has_content = fs::metadata(&path).is_ok_and(|file| file.len() > 0);
     ensure!(!has_content, "{} has no key for {name}, and --mkkey does not overwrite it", path.display());
-    let key = CryptoKey::generate(KeyType::Aes, &System);
+    let key = runtime::auth::given_key(config)?.unwrap_or_else(|| CryptoKey::generate(KeyType::Aes, &System));
     write_new(&path, &format!("[{name}]\n\tkey = {}\n", key.to_base64()), 0o600)
 }

@@ -1,17 +1,17 @@
 //! The daemon's life: start order, the loop, the end.
 
 use crate::auth::Authenticator;
-use crate::idle_poll::IdlePoll;
 use crate::location;
 use crate::mkfs::disk_options;
 use crate::shell::{Messengers, Shell, Side, Stopped};
+use crate::watchdog::{Login, Watchdog};
 use anyhow::{Context, bail};
 use cephx::{AuthName, TicketStore};
 use disk::DiskStore;
 use monc::{Modes, MonLink};
 use net::{Messenger, MessengerConfig};
 use objstore::ObjectStore;
-use osd_core::{Net, OsdAddrs, OsdConfig, OsdCore, OsdEvent};
+use osd_core::{HistoryConfig, Net, OsdAddrs, OsdConfig, OsdCore, OsdEvent};
 use runtime::common::Way;
 use runtime::daemon::Ask;
 use runtime::program::Open;
@@ -91,6 +91,16 @@ fn osd_config(config: &Config, number: i32, size_bytes: u64) -> anyhow::Result<O
     }
     c.heartbeat.interval = config.secs("osd_heartbeat_interval");
     c.heartbeat.grace = config.secs("osd_heartbeat_grace");
+    c.beacon_interval = config.secs("osd_beacon_report_interval");
+    c.complaint_time = config.secs("osd_op_complaint_time");
+    c.map_cache = config.int("osd_map_cache_size").max(1) as usize;
+    c.map_message_max = config.int("osd_map_message_max").clamp(1, 1000) as usize;
+    c.op_history = HistoryConfig {
+        size: config.uint("osd_op_history_size") as usize,
+        duration: config.secs("osd_op_history_duration"),
+        slow_size: config.uint("osd_op_history_slow_op_size") as usize,
+        slow_threshold: config.secs("osd_op_history_slow_op_threshold"),
+    };
     Ok(c)
 }
 
@@ -118,7 +128,10 @@ fn listen(config: &Config, number: i32, wake: &Arc<Notify>) -> anyhow::Result<Rc
     let name = AuthName::new(EntityType::OSD, number.to_string());
     let mons = monc::conf::monitors(config)?;
     runtime::auth::check_modes(config)?;
-    let key = monc::conf::load_key(config, &name)?;
+    let key = match runtime::auth::given_key(config)? {
+        Some(key) => key,
+        None => monc::conf::load_key(config, &name)?,
+    };
     let hook = wake.clone();
     let mounting = Instant::now();
     let mut store = DiskStore::open(&disk_options(config), Arc::new(move || hook.notify_one()))?;
@@ -135,11 +148,11 @@ fn listen(config: &Config, number: i32, wake: &Arc<Notify>) -> anyhow::Result<Rc
     )?;
 
     let wanted = [EntityType::MON, EntityType::MGR, EntityType::OSD];
-    let tickets = TicketStore::new(name, key, &wanted).shared();
+    let tickets = TicketStore::new(name, key.clone(), &wanted).shared();
     let nonce = System::random_u64() as u32;
     let authenticator = Authenticator::new(config, tickets.clone(), env.clone());
-    let idle_poll = IdlePoll::new(Duration::from_micros(config.uint("osd_idle_poll_us")));
-    let shell = Shell::new(store, env.clone(), authenticator, idle_poll);
+    let (watchdog, io_watch) = (Watchdog::default(), store.watch());
+    let shell = Shell::new(store, env.clone(), authenticator, watchdog.clone());
     let make = |net| messenger(&shell, net, number, nonce, config);
     let nets = Messengers {
         public: make(Net::Public),
@@ -148,16 +161,22 @@ fn listen(config: &Config, number: i32, wake: &Arc<Notify>) -> anyhow::Result<Rc
         hb_front: make(Net::HbFront),
     };
     let (public_ip, cluster_ip) = listen_ips(config, &mons)?;
+    let public = bind(config, &nets.public, public_ip)?;
     core.set_addrs(OsdAddrs {
-        public: bind(config, &nets.public, public_ip)?,
+        public: public.clone(),
         cluster: bind(config, &nets.cluster, cluster_ip)?,
         hb_back: bind(config, &nets.hb_back, cluster_ip)?,
         hb_front: bind(config, &nets.hb_front, public_ip)?,
     });
+    watchdog.set_monitors(mons.clone());
+    let login = Login { osd: OsdId(number), key, modes: Modes::of(config) };
+    let stalls =
+        watchdog.start(io_watch, login, core.map().fsid, public).context("cannot start the watchdog")?;
     let link = MonLink::new(nets.public.clone(), tickets, env, mons, true).with_modes(Modes::of(config));
     shell.start(core, nets, link);
     drop(tokio::task::spawn_local(crate::host::watch(Rc::downgrade(&shell))));
     drop(tokio::task::spawn_local(Shell::flush_turns(Rc::downgrade(&shell))));
+    drop(tokio::task::spawn_local(Shell::watch_stalls(Rc::downgrade(&shell), stalls)));
     if let Some(ring) = ring {
         drop(tokio::task::spawn_local(Shell::watch_reads(Rc::downgrade(&shell), ring)));
     }
@@ -248,5 +267,43 @@ fn ask(shell: &Shell, cmd: serde_json::Value) -> (i32, String) {
         Ok((0, _, out)) => (0, String::from_utf8_lossy(&out).into_owned()),
         Ok((code, text, _)) => (-code, text),
         Err(_) => (11, "busy".to_owned()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use objstore::CommitToken;
+    use osd_core::{OsdEffect, Superblock};
+    use types::{Fsid, Utime};
+
+    /// The core's answer to `config show`, after a start with this `ceph.conf`.
+    fn options_in_force(conf: &str) -> serde_json::Map<String, serde_json::Value> {
+        let mut config = Config::new(runtime::Identity::new("osd", "0"));
+        assert_eq!(config.load_text(conf).unwrap(), []);
+        let mut store = osd_ops::testing::MemStore::default();
+        store.queue(Superblock::mkfs(Fsid([1; 16]), Fsid([2; 16]), OsdId(0)), CommitToken(0)).unwrap();
+        let now = (Utime::ZERO, Duration::ZERO);
+        let mut core =
+            OsdCore::load(osd_config(&config, 0, 0).unwrap(), now, Box::new(|| 7), &mut store).unwrap();
+        let (cmd, mut effects) = (Box::new(serde_json::json!({ "prefix": "config show" })), Vec::new());
+        core.handle(now, OsdEvent::Command { id: 1, cmd }, &mut store, &mut effects);
+        let Some(OsdEffect::CommandReply { outbl, .. }) = effects.first() else { panic!("{effects:?}") };
+        serde_json::from_slice(outbl).unwrap()
+    }
+
+    #[test]
+    fn each_option_of_the_core_is_read_at_the_start() {
+        let defaults = options_in_force("");
+        assert!(defaults.len() > 50);
+        for (name, default) in &defaults {
+            let other = match default.as_str().unwrap() {
+                "true" => "false",
+                "false" => "true",
+                "1" => "2",
+                _ => "1",
+            };
+            assert_ne!(options_in_force(&format!("[osd]\n{name} = {other}\n"))[name], *default, "{name}");
+        }
     }
 }

@@ -7,10 +7,11 @@
 use crate::auth::Authenticator;
 use crate::idle_poll::IdlePoll;
 use crate::mkfs::disk_options;
+use crate::watchdog::Watchdog;
 use bytes::Bytes;
 use cephx::Env;
 use disk::DiskStore;
-use messages::Message;
+use messages::{MMonMap, Message, Payload};
 use monc::{LinkEvent, MonLink};
 use msgr::auth::{ClientAuth, ServerAuth};
 use net::{AcceptInfo, Connection, Dispatcher, Messenger, MsgHold};
@@ -25,6 +26,7 @@ use std::os::fd::OwnedFd;
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 use tokio::io::unix::AsyncFd;
+use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::sync::{Notify, oneshot};
 use types::{AddrVec, EntityAddr, EntityType, OsdId};
 
@@ -107,6 +109,7 @@ pub struct Shell {
     turn_end: Rc<Notify>,
     flush_wanted: Cell<bool>,
     idle_poll: RefCell<IdlePoll>,
+    watchdog: Watchdog,
     idle: RefCell<IdleMemory>,
     keep_memory_until: Cell<Duration>,
 }
@@ -122,7 +125,7 @@ impl Shell {
         store: DiskStore,
         env: Rc<dyn Env>,
         authenticator: Authenticator,
-        idle_poll: IdlePoll,
+        watchdog: Watchdog,
     ) -> Rc<Shell> {
         Rc::new(Shell {
             nets: OnceCell::new(),
@@ -148,7 +151,8 @@ impl Shell {
             changed: Notify::new(),
             turn_end: Rc::new(Notify::new()),
             flush_wanted: Cell::new(false),
-            idle_poll: RefCell::new(idle_poll),
+            idle_poll: RefCell::default(),
+            watchdog,
             idle: RefCell::default(),
             keep_memory_until: Cell::new(Duration::ZERO),
         })
@@ -263,10 +267,13 @@ impl Shell {
         self.tell_config();
     }
 
-    /// Tells the store and the core what the process is configured to.
+    /// Tells the store, the watchdog and the core what the process is configured to.
     pub fn tell_config(&self) {
         let Some(p) = self.process.get() else { return };
         self.store.borrow_mut().reconfigure(&disk_options(&p.config.borrow()));
+        let window = Duration::from_micros(p.config.borrow().uint("osd_idle_poll_us"));
+        self.idle_poll.borrow_mut().set_window(window);
+        self.watchdog.set_timeout(p.config.borrow().secs("osd_op_thread_timeout"));
         let mut e = denc::Encoder::new(denc::Features::ALL);
         e.put(&p.config.borrow().layers());
         // Nothing of the central configuration is ignored.
@@ -406,6 +413,14 @@ impl Shell {
         }
     }
 
+    /// The task that passes the watchdog's events on.
+    pub async fn watch_stalls(shell: Weak<Shell>, mut events: UnboundedReceiver<OsdEvent>) {
+        while let Some(event) = events.recv().await {
+            let Some(shell) = shell.upgrade() else { return };
+            shell.event(event);
+        }
+    }
+
     /// Tells the core of transactions that became durable, and of reads that have arrived.
     pub fn poll_store(&self) {
         let mut tokens = Vec::new();
@@ -444,6 +459,8 @@ impl Shell {
         if chores_due {
             self.next_chores.set(System::mono() + CHORES_INTERVAL);
             self.retry_mgr();
+            // A read that hangs wakes nobody, and the watchdog must learn that it is still in flight.
+            self.poll_store();
         }
         self.gather(OsdEvent::Tick);
         self.flush();
@@ -562,6 +579,9 @@ impl Dispatcher for Side {
         let s = &self.shell;
         if self.net == Net::Public && conn.peer_type() == EntityType::MON {
             let taken = s.link.get().is_some_and(|l| s.link_event(l.on_message(conn, &msg)));
+            if let Some(link) = s.link.get().filter(|_| msg.header.kind == MMonMap::KIND) {
+                s.watchdog.set_monitors(link.monitors());
+            }
             if !taken {
                 s.gather(OsdEvent::MonMessage(msg));
             }

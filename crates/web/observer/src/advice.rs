@@ -39,6 +39,10 @@ pub fn advice(code: &str) -> &'static str {
         "OSD_NO_DOWN_OUT_INTERVAL" => {
             "No failed OSD is marked out. To change that: `ceph config rm mon mon_osd_down_out_interval`."
         }
+        "OSD_DISK_STALLED" => {
+            "Read the kernel's log on the OSD's host, and check the disk, its controller and its paths. The OSD \
+             comes back when the disk answers. If it never does: `loligo deploy osd replace ID HOST:DISK`."
+        }
         "OSD_SLOW_DISK" | "SLOW_OPS" => {
             "Compare the OSDs' latencies, and read the kernel's log on the slow one's host. To move its \
              data away: `ceph osd out ID`."

@@ -13,6 +13,7 @@ pub(crate) fn checks(v: &View, sight: &Sight) -> HealthCheckMap {
     mon::checks(v, &mut b);
     sight.looks.checks(v, &mut b);
     osd::health::checks(v, &sight.manager.pgmap, &mut b);
+    sight.stalls.checks(v, &mut b);
     slow_ops(v, sight, &mut b);
     mds::checks(v, &mut b);
     if let Some(severity) = mgr::mgr_down(v) {

@@ -13,7 +13,7 @@ use crate::then::Then;
 use denc::DencError;
 use messages::{
     MGetPoolStats, MGetPoolStatsReply, MLog, MLogAck, MMonGetVersion, MMonGetVersionReply, MMonMgrReport,
-    MPing, MStatfs, MStatfsReply, Message, PaxosHeader, Payload, kinds,
+    MOsdFailure, MPing, MStatfs, MStatfsReply, Message, PaxosHeader, Payload, kinds,
 };
 use mgr_core::pgmap::PgMap;
 use mgr_core::{Orders, Sender, space};
@@ -147,6 +147,7 @@ impl MonCore {
             kinds::COMMAND => self.tell_command(id, msg.decode()?, msg.header.tid),
             kinds::MGR_COMMAND => self.mgr_command(id, msg.decode()?, msg.header.tid),
             kinds::POOLOP => self.pool_op(id, msg)?,
+            kinds::OSD_FAILURE => return Ok(self.failure_report(id, msg.decode()?)),
             kinds::MGR_OPEN | kinds::MGR_REPORT | kinds::MGR_CLOSE | kinds::PG_STATS => {
                 return self.for_manager(id, msg);
             }
@@ -156,7 +157,6 @@ impl MonCore {
                 return match kind {
                     kinds::OSD_BOOT
                     | kinds::OSD_ALIVE
-                    | kinds::OSD_FAILURE
                     | kinds::OSD_MARK_ME_DOWN
                     | kinds::OSD_MARK_ME_DEAD
                     | kinds::OSD_FULL
@@ -173,6 +173,19 @@ impl MonCore {
             }
         }
         Ok(Then::Nothing)
+    }
+
+    /// An OSD's report on another one, or on its own disk.
+    fn failure_report(&mut self, id: SessionId, m: MOsdFailure) -> Then {
+        let Some(from) = self.sight.sessions.get(&id).and_then(Session::osd_id).map(OsdId) else {
+            return Then::Nothing;
+        };
+        let mut osd = self.work.drafts(&self.view).osd;
+        if m.target_osd != from {
+            return osd.failure(&self.view, from, m);
+        }
+        self.sight.stalls.report(&self.view, &mut osd, &m);
+        Then::Nothing
     }
 
     /// A message for the built-in manager.
@@ -225,7 +238,6 @@ fn of_osd(v: &View, work: &mut Work, s: &Session, msg: &Message) -> Result<Then,
     Ok(match msg.header.kind {
         kinds::OSD_BOOT => osd.boot(v, mon.level(), s, from, msg.decode()?),
         kinds::OSD_ALIVE => osd.alive(v, s, from, msg.decode()?),
-        kinds::OSD_FAILURE => osd.failure(v, from, msg.decode()?),
         kinds::OSD_MARK_ME_DOWN => osd.mark_me_down(v, s, from, msg.decode()?),
         kinds::OSD_MARK_ME_DEAD => osd.mark_me_dead(v, from, msg.decode()?),
         kinds::OSD_FULL => osd.full(v, s, from, msg.decode()?),

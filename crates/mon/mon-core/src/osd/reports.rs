@@ -36,7 +36,7 @@ impl Draft<'_> {
 
     pub(crate) fn failure(&mut self, v: &View, reporter: OsdId, m: MOsdFailure) -> Then {
         let target = m.target_osd;
-        if m.fsid != v.fsid() || !v.osd.map.is_up(reporter) || target == reporter {
+        if m.fsid != v.fsid() || !v.osd.map.is_up(reporter) {
             return Then::Nothing;
         }
         let map = &v.osd.map;

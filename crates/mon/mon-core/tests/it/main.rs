@@ -16,6 +16,7 @@ mod crush_names;
 mod daemon_reports;
 mod dead_epoch;
 mod df_bounds;
+mod disk_stalls;
 mod down_out;
 mod dropped_messages;
 mod external_mgr;

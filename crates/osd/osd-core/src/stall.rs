@@ -1,0 +1,117 @@
+//! An OSD whose device does not answer: it falls silent, and stays down until the device is back.
+//!
+//! The shell finds a stall and tells the monitors, since this thread may be the one that hangs. Silence makes
+//! the peers report the OSD as well, which is all that stock's monitors and older ones go by.
+
+use crate::core::OsdCore;
+use crate::event::LogLevel;
+use messages::stall::DiskStall;
+use objstore::ObjectStore;
+use std::time::Duration;
+use types::osdmap::{flag, state};
+
+/// A stall that begins within this time after the OSD could come back is a repeat.
+const REPEAT_WITHIN: Duration = Duration::from_secs(600);
+/// Each return costs a peering, and each stall a wait of the clients. So after a repeat the OSD stays down
+/// for this long, and for twice as long after each further one.
+const BACKOFF_MIN: Duration = Duration::from_secs(30);
+const BACKOFF_MAX: Duration = Duration::from_secs(480);
+
+/// The stalls of this process. Times are monotonic.
+#[derive(Debug, Default)]
+pub(crate) struct Stalls {
+    is_stalled: bool,
+    /// How long the OSD stays down after the current or the last stall.
+    backoff: Duration,
+    /// When that time ends. `None` before the end of the first stall.
+    down_until: Option<Duration>,
+}
+
+impl Stalls {
+    fn begin(&mut self, now: Duration) {
+        let is_repeat = self.down_until.is_some_and(|at| now < at + REPEAT_WITHIN);
+        self.backoff =
+            if is_repeat { (2 * self.backoff).clamp(BACKOFF_MIN, BACKOFF_MAX) } else { Duration::ZERO };
+        self.is_stalled = true;
+    }
+    fn end(&mut self, now: Duration) {
+        self.is_stalled = false;
+        self.down_until = Some(now + self.backoff);
+    }
+    fn backs_off(&self, now: Duration) -> bool {
+        self.down_until.is_some_and(|at| now < at)
+    }
+}
+
+impl OsdCore {
+    pub(crate) fn on_disk_stalled(&mut self, stall: DiskStall) {
+        self.stalls.begin(self.mono);
+        self.log(LogLevel::Error, format!("the OSD's disk has stalled: {stall}"));
+    }
+
+    pub(crate) fn on_disk_recovered(&mut self, store: &mut dyn ObjectStore) {
+        self.stalls.end(self.mono);
+        // Pings that were not sent, or whose answers were not read, say nothing of the peers.
+        self.hb.forget_pings();
+        let me = self.cfg.whoami;
+        let text = match self.stalls.backoff.as_secs() {
+            0 => format!("the disk of osd.{me} answers again"),
+            secs => format!(
+                "the disk of osd.{me} answers again, but keeps stalling: the OSD does not boot for {secs} s, \
+                 unless a PG needs it"
+            ),
+        };
+        self.cluster_log(LogLevel::Warn, text);
+        self.maybe_boot(store);
+    }
+
+    /// Each second: a backoff ends by time alone.
+    pub(crate) fn tick_stalls(&mut self, store: &mut dyn ObjectStore) {
+        if self.stalls.down_until.is_some() {
+            self.maybe_boot(store);
+        }
+    }
+
+    /// True when the OSD takes no part in heartbeats. Under `nodown` that would only end the read leases of
+    /// its peers.
+    pub(crate) fn is_silent(&self) -> bool {
+        let map = self.arriving.back().unwrap_or(&self.map);
+        self.stalls.is_stalled
+            && !map.has_flag(flag::NODOWN)
+            && map.state_of(self.cfg.whoami) & state::NODOWN == 0
+    }
+
+    /// True when the OSD must not ask to be marked up.
+    pub(crate) fn is_held_down(&self) -> bool {
+        self.stalls.is_stalled || (self.stalls.backs_off(self.mono) && !self.is_needed())
+    }
+
+    /// True when a PG that has a copy here has too few members to serve.
+    fn is_needed(&self) -> bool {
+        self.pgs.iter().any(|(id, slot)| {
+            let min_size = self.map.pool(id.pg.pool).map_or(0, |pool| usize::from(pool.min_size));
+            slot.pg.placement().acting.len() < min_size
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn repeated_stalls_keep_the_osd_down_ever_longer_and_a_calm_time_ends_that() {
+        let (mut stalls, mut now) = (Stalls::default(), Duration::from_secs(1000));
+        let mut down_after = |calm_secs| {
+            now += Duration::from_secs(calm_secs);
+            stalls.begin(now);
+            now += Duration::from_secs(20);
+            stalls.end(now);
+            let secs = (0..).find(|secs| !stalls.backs_off(now + Duration::from_secs(*secs))).unwrap();
+            now += Duration::from_secs(secs);
+            secs
+        };
+        assert_eq!([60; 7].map(&mut down_after), [0, 30, 60, 120, 240, 480, 480]);
+        assert_eq!([600, 599].map(&mut down_after), [0, 30]);
+    }
+}
