@@ -5,6 +5,7 @@ use crate::core::{OsdCore, WaitingOp};
 use crate::event::{LogLevel, OsdEffect, SessionId};
 use cephx::caps::{ClassCall, OsdOpInfo};
 use denc::Features;
+use messages::osd_op::OpReply;
 use messages::{MOsdOp, MOsdOpReply, Message};
 use objstore::ObjectStore;
 use pg::{ClientOp, ClusterMap, PgEvent};
@@ -29,9 +30,6 @@ impl OsdCore {
         let Some(s) = self.sessions.get(&session) else { return }; // gone: nobody to answer
         let pgid = m.pgid;
         let addr = s.peer.addr;
-        if self.map.is_blocklisted(&addr) && s.peer.name.kind == EntityType::CLIENT {
-            return self.refuse(session, msg.header.tid, &m, Errno::ESHUTDOWN);
-        }
         let oid = HObject {
             key: if m.locator.key == m.oid { Default::default() } else { m.locator.key.clone() },
             name: m.oid.clone(),
@@ -66,6 +64,12 @@ impl OsdCore {
 
     /// An op that came at `since`, on a map that we have.
     fn run_op(&mut self, pgid: SpgId, op: Arc<ClientOp>, since: Utime, store: &mut dyn ObjectStore) {
+        // The blocklist also fences a replaced MDS or manager. OSDs read from each other whatever it says.
+        let is_from_osd =
+            || self.sessions.get(&op.session).is_some_and(|s| s.peer.name.kind == EntityType::OSD);
+        if self.map.is_blocklisted(&op.addr) && !is_from_osd() {
+            return self.refuse_op(pgid, &op, Errno::ESHUTDOWN);
+        }
         if op.oid.pool != pgid.pg.pool {
             return self.refuse_op(pgid, &op, Errno::EINVAL);
         }
@@ -198,14 +202,16 @@ impl OsdCore {
     }
 
     fn refuse_op(&mut self, pgid: SpgId, op: &ClientOp, errno: Errno) {
+        // Linux takes a reply with another number of ops for EIO, whatever its result.
+        let echo = |op: &messages::OsdOp| OpReply { op: op.clone().with_data(bytes::Bytes::new()), rval: 0 };
         let m = MOsdOpReply {
             oid: op.oid.name.clone(),
             pgid: pgid.pg,
-            flags: messages::OsdFlags(op.flags),
+            flags: messages::OsdFlags(op.flags) | messages::OsdFlags::ONDISK,
             result: errno.negated(),
             bad_replay_version: Default::default(),
             epoch: self.map.epoch,
-            ops: Vec::new(),
+            ops: op.ops.iter().map(echo).collect(),
             retry_attempt: op.retry_attempt,
             replay_version: Default::default(),
             user_version: 0,
@@ -232,12 +238,6 @@ impl OsdCore {
         };
         let reply = Message::new(&m, self.session_features(session)).with_tid(msg.header.tid);
         self.send(session, reply);
-    }
-
-    fn refuse(&mut self, session: SessionId, tid: u64, m: &MOsdOp, errno: Errno) {
-        let reply = MOsdOpReply::to(m, errno.negated(), self.map.epoch);
-        let msg = Message::new(&reply, self.session_features(session)).with_tid(tid);
-        self.send(session, msg);
     }
 }
 

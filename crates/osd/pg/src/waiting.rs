@@ -22,6 +22,10 @@ const PREFETCH_OPS: usize = 64;
 impl Pg {
     /// Runs an operation, or queues it. The caller has made sure that clients may be answered.
     pub(crate) fn do_op(&mut self, ctx: &mut PgCtx<'_>, op: Arc<ClientOp>) {
+        // It may have waited for peering or for a lease since the OSD looked.
+        if self.is_blocklisted(&op) {
+            return self.refuse(ctx, &op, Errno::ESHUTDOWN);
+        }
         let class = match self.engine.classify(&op) {
             Ok(c) => c,
             Err(e) => return self.refuse(ctx, &op, e),
@@ -45,6 +49,10 @@ impl Pg {
             queue.push_back(request);
         }
         self.park(ctx, &head, queue);
+    }
+
+    fn is_blocklisted(&self, op: &ClientOp) -> bool {
+        op.reqid.name.kind != EntityType::OSD && self.map.is_blocklisted(&op.addr)
     }
 
     /// Runs a request whose turn it is. True when it waits.
@@ -93,7 +101,7 @@ impl Pg {
         let mut at = 0;
         while at < queue.len() && (at == 0 || queue[at].may_pass(&queue[at - 1])) {
             let op = &queue[at].op;
-            if op.reqid.name.kind == EntityType::CLIENT && self.map.is_blocklisted(&op.addr) {
+            if self.is_blocklisted(op) {
                 self.refuse(ctx, op, Errno::ESHUTDOWN);
             } else if self.step(ctx, head, &mut queue[at]) {
                 at += 1;
