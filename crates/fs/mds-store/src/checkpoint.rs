@@ -15,7 +15,7 @@ use denc::{Encode, Features};
 use fs_types::stored::{
     Backpointer, Backtrace, BaseInode, Dentry, InoTable, Linkage, SessionMapHeader, SnapTable, dentry_key,
 };
-use fs_types::{DirFrag, Ino};
+use fs_types::{DirFrag, Frag, Ino};
 use rados_core::op::Pairs;
 use rados_core::{Object, Op};
 use std::collections::BTreeSet;
@@ -33,6 +33,8 @@ const DIRTY_BYTES_MIN: u64 = 16 * FILE_BYTES;
 const ANCESTORS_MAX: usize = 200;
 /// Inodes in one event that repeats them.
 const REPEATED_PER_EVENT: usize = 256;
+/// Refused backtraces that are retried. Each keeps its inode cached, so a scrub must repair further ones.
+const REFUSED_BACKTRACES_MAX: u64 = 4096;
 
 fn encoded(value: &impl Encode) -> Bytes {
     denc::to_bytes(value, Features::ALL)
@@ -261,27 +263,69 @@ impl Store {
     }
 
     pub(crate) fn committed(&mut self, commit: Commit, result: Result<(), Errno>) -> Result<(), Errno> {
-        match (&commit, result) {
-            // With ENOENT, somebody has deleted the data pool.
-            (Commit::Backtrace { .. } | Commit::OldBacktrace(_), Ok(()) | Err(Errno::ENOENT)) => {}
-            (Commit::Backtrace { ino, .. } | Commit::OldBacktrace(ino), Err(errno)) => {
-                self.report_refusal(DamageKind::Backtrace, *ino, errno);
-            }
-            (Commit::Fragment { .. } | Commit::Record, result) => result?,
-        }
+        // With ENOENT, somebody has deleted the data pool.
+        let refusal = result.err().filter(|errno| *errno != Errno::ENOENT);
         self.checkpoint.writes -= 1;
         match commit {
             Commit::Fragment { at, keys, header, seq } => {
+                result?;
                 self.checkpoint.names -= keys.len();
                 self.cache.names_stored(at.ino, &keys, seq);
                 if header {
                     self.cache.header_stored(at, seq);
                 }
             }
-            Commit::Backtrace { ino, seq } => self.cache.backtrace_stored(ino, seq),
-            Commit::OldBacktrace(ino) => self.cache.release(ino),
-            Commit::Record => {}
+            Commit::Backtrace { ino, seq } => {
+                if !refusal.is_some_and(|errno| self.keep_refused_backtrace(ino, errno)) {
+                    self.cache.backtrace_stored(ino, seq);
+                }
+            }
+            Commit::OldBacktrace(ino) => {
+                if let Some(errno) = refusal {
+                    self.keep_refused_backtrace(ino, errno);
+                }
+                self.cache.release(ino);
+            }
+            Commit::Record => result?,
         }
         Ok(())
+    }
+
+    /// Reports a refused backtrace, and keeps it dirty for a retry. False if it is given up.
+    fn keep_refused_backtrace(&mut self, ino: Ino, errno: Errno) -> bool {
+        if self.node(ino).is_none() {
+            return false;
+        }
+        self.report_refusal(DamageKind::Backtrace, ino, errno);
+        let limit = REFUSED_BACKTRACES_MAX.min(self.config.limits.cache_bytes / 4 / FILE_BYTES);
+        let refused = &mut self.checkpoint.refused_backtraces;
+        if ino.is_base() || (refused.len() as u64 >= limit && !refused.contains(&ino)) {
+            return false;
+        }
+        refused.insert(ino);
+        // A new event marks it, for a successor and so that the old one can expire. During a checkpoint, a
+        // new segment would call for the next one.
+        if self.checkpoint.boundary.is_none() {
+            self.roll_segment();
+        }
+        self.cache.dirty_backtrace(ino, self.io.last.next());
+        let mut txn = Txn::new(self, "repeat", self.now);
+        txn.context.push(ino);
+        txn.commit();
+        true
+    }
+
+    pub(crate) fn retry_refused_backtraces(&mut self) {
+        if self.checkpoint.writes > 0 {
+            return;
+        }
+        for ino in std::mem::take(&mut self.checkpoint.refused_backtraces) {
+            if self.node(ino).is_some_and(|node| node.dirty_backtrace != Seq::NONE) {
+                self.checkpoint.refused_backtraces.insert(ino);
+                self.write_backtrace(ino);
+            } else {
+                self.damage.repaired(DamageKind::Backtrace, DirFrag { ino, frag: Frag::ROOT });
+            }
+        }
     }
 }

@@ -20,7 +20,7 @@ pub enum DamageKind {
     Backtrace,
     /// A directory's sums differ from what it holds.
     Statistics,
-    /// An OSD refused to cut, probe or remove an object of a file.
+    /// An OSD refused to cut, probe or remove an object of a file. The entry goes when a retry succeeds.
     Data,
 }
 

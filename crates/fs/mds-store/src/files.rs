@@ -1,10 +1,15 @@
 //! Work on all objects of an inode, a few at a time: cutting them, probing them and removing them.
+//!
+//! A job ends only when the OSDs have done all of it. After a refusal it runs again every few seconds: a cut
+//! that is given up shows old data when the file grows, a probe loses a dead writer's data, and a purge
+//! leaks.
 
 use crate::damage::DamageKind;
 use crate::io::{Purpose, request};
 use crate::output::{Output, Seq};
 use crate::state::{Job, JobKind, Phase, Store};
-use fs_types::{Ino, Layout};
+use fs_types::stored::PurgeAction;
+use fs_types::{DirFrag, Frag, Ino, Layout};
 use messages::{Extent, OpCode, OsdOp};
 use rados_core::{Answer, Object, Op, op};
 use std::ops::Range;
@@ -15,16 +20,28 @@ const WINDOW: usize = 16;
 
 impl Job {
     pub fn new(kind: JobKind, ino: Ino, layout: Layout, objects: Range<u64>) -> Job {
-        let snap_context = SnapContext::default();
-        Job { kind, ino, layout, snap_context, after: Seq::NONE, objects, others: Vec::new(), in_flight: 0 }
+        let (snap_context, after, others) = (SnapContext::default(), Seq::NONE, Vec::new());
+        Job {
+            kind,
+            ino,
+            layout,
+            snap_context,
+            after,
+            objects,
+            others,
+            sent: 0,
+            in_flight: 0,
+            is_refused: false,
+        }
     }
 
     /// Its next object with that one's index, and what to do to it.
-    fn next(&mut self) -> Option<(Object, u64, Op)> {
-        let Some(index) = self.objects.next_back() else {
-            let (pool, index) = self.others.pop()?;
+    fn next(&self) -> Option<(Object, u64, Op)> {
+        if let Some(other) = self.sent.checked_sub(self.objects.end.saturating_sub(self.objects.start)) {
+            let &(pool, index) = self.others.iter().nth_back(other as usize)?;
             return Some((Object::new(pool, self.ino.object(index)), index, Op::write().remove()));
-        };
+        }
+        let index = self.objects.end - 1 - self.sent;
         let op = match self.kind {
             JobKind::Cut { truncate_seq, size } => {
                 // The OSD skips this if a client's write has brought the same truncation first.
@@ -34,7 +51,9 @@ impl Job {
                 Op::write().with(op)
             }
             JobKind::Probe { .. } => Op::read().stat(),
-            JobKind::Purge { keep_first: true, .. } if index == 0 => Op::write().truncate(0),
+            JobKind::Purge { ref item, .. } if item.action == PurgeAction::TruncateFile && index == 0 => {
+                Op::write().truncate(0)
+            }
             JobKind::Purge { .. } => Op::write().remove(),
         };
         let locator =
@@ -83,11 +102,13 @@ impl Store {
     fn run_job(&mut self, id: u64) {
         let Some(job) = self.jobs.running.get_mut(&id) else { return };
         while job.in_flight < WINDOW
+            && !job.is_refused
             && let Some((object, index, op)) = job.next()
         {
             let mut ask = request(object, op);
             ask.snapc = job.snap_context.clone();
             self.io.send_after(job.after, Purpose::Job(id, index), ask);
+            job.sent += 1;
             job.in_flight += 1;
             self.purge.in_flight += usize::from(matches!(job.kind, JobKind::Purge { .. }));
         }
@@ -109,8 +130,10 @@ impl Store {
             }
             Ok(())
         });
-        if let Some(errno) = result.err().filter(|errno| *errno != Errno::ENOENT) {
+        // EFBIG: the cut lies beyond the largest object that OSDs store, so there is nothing behind it.
+        if let Some(errno) = result.err().filter(|errno| !matches!(*errno, Errno::ENOENT | Errno::EFBIG)) {
             let ino = job.ino;
+            job.is_refused = true;
             self.report_refusal(DamageKind::Data, ino, errno);
         }
         self.run_job(id);
@@ -118,11 +141,26 @@ impl Store {
 
     pub(crate) fn step_jobs(&mut self) {
         for id in std::mem::take(&mut self.jobs.finished) {
-            let Some(Job { kind, ino, .. }) = self.jobs.running.remove(&id) else { continue };
-            match kind {
+            let Some(job) = self.jobs.running.remove(&id) else { continue };
+            if job.is_refused {
+                self.jobs.refused.push(job);
+                continue;
+            }
+            let ino = job.ino;
+            self.damage.repaired(DamageKind::Data, DirFrag { ino, frag: Frag::ROOT });
+            match job.kind {
                 JobKind::Cut { .. } => self.finish_truncation(ino),
                 JobKind::Probe { size, mtime } => self.output(Output::Probed { ino, size, mtime }),
                 JobKind::Purge { pos, .. } => _ = self.purge.running.remove(&pos),
+            }
+        }
+    }
+
+    pub(crate) fn retry_refused_jobs(&mut self) {
+        for job in std::mem::take(&mut self.jobs.refused) {
+            match job.kind {
+                JobKind::Purge { pos, item } => self.requeue_purge(pos, &item),
+                _ => self.start_job(Job { sent: 0, is_refused: false, ..job }),
             }
         }
     }

@@ -79,6 +79,12 @@ impl Store {
         self.purge.queued.push_back((self.purge.log.write_pos, item.ino, item.action));
     }
 
+    /// Moves an item that the OSDs refused to the tail, so that the queue can be trimmed behind it.
+    pub(crate) fn requeue_purge(&mut self, pos: u64, item: &PurgeItem) {
+        self.purge.log.append(item);
+        self.purge.requeued.push_back((self.purge.log.write_pos, pos));
+    }
+
     /// Queues the first objects of the numbers that stock's MDS had delegated to clients that died.
     pub(crate) fn purge_delegated(&mut self) {
         let layout = Layout::in_pool(self.default_pool());
@@ -113,6 +119,10 @@ impl Store {
         purge.log.written(write);
         let durable = purge.queued.partition_point(|(end, ..)| *end <= purge.log.safe_pos);
         purge.accepted.extend(purge.queued.drain(..durable).map(|(_, ino, action)| (ino, action)));
+        let durable = purge.requeued.partition_point(|(end, _)| *end <= purge.log.safe_pos);
+        for (_, pos) in purge.requeued.drain(..durable) {
+            purge.running.remove(&pos);
+        }
     }
 
     /// Journals the end of the strays that the queue has taken.
@@ -151,7 +161,8 @@ impl Store {
     }
 
     fn start_purge(&mut self, pos: u64, item: PurgeItem) {
-        let PurgeItem { action, ino, size, layout, old_pools, mut snap_context, frag_tree, .. } = item;
+        let PurgeItem { action, ino, size, layout, old_pools, mut snap_context, frag_tree, .. } =
+            item.clone();
         let (mut objects, mut others) = (0..layout.object_count(size), Vec::new());
         match action {
             PurgeAction::PurgeFile => {
@@ -168,7 +179,7 @@ impl Store {
             _ => return,
         }
         self.purge.running.insert(pos);
-        let kind = JobKind::Purge { pos, keep_first: action == PurgeAction::TruncateFile };
+        let kind = JobKind::Purge { pos, item: Box::new(item) };
         self.start_job(Job { snap_context, others, ..Job::new(kind, ino, layout, objects) });
     }
 }

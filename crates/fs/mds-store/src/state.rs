@@ -9,7 +9,7 @@ use crate::log::{Log, Reader};
 use crate::output::{Output, Seq, Wait};
 use crate::tables::Tables;
 use bytes::Bytes;
-use fs_types::stored::PurgeAction;
+use fs_types::stored::{PurgeAction, PurgeItem};
 use fs_types::{DirFrag, Frag, Ino, Layout};
 use rados_core::Object;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -107,6 +107,8 @@ pub(crate) struct Checkpoint {
     pub names: usize,
     /// The segment up to which the owner wants the journal trimmed.
     pub wanted: Option<Seq>,
+    /// Inodes whose backtraces the OSDs refused. They stay dirty, and are written again every few seconds.
+    pub refused_backtraces: BTreeSet<Ino>,
 }
 
 /// What a load reads of a fragment, beside its header.
@@ -192,11 +194,11 @@ pub(crate) enum JobKind {
     /// The item at `pos` of the purge queue.
     Purge {
         pos: u64,
-        keep_first: bool,
+        item: Box<PurgeItem>,
     },
 }
 
-/// One operation on each of an inode's objects, a few at a time.
+/// One operation on each of an inode's objects, a few at a time. It may run any number of times.
 pub(crate) struct Job {
     pub kind: JobKind,
     pub ino: Ino,
@@ -204,11 +206,15 @@ pub(crate) struct Job {
     pub snap_context: SnapContext,
     /// The event that must be durable first.
     pub after: Seq,
-    /// The indexes of its data's objects that are still to do.
+    /// The indexes of its data's objects.
     pub objects: Range<u64>,
     /// Further objects, in their pools' default namespaces.
     pub others: Vec<(PoolId, u64)>,
+    /// The requests that this run has sent.
+    pub sent: u64,
     pub in_flight: usize,
+    /// An OSD refused one of them, which ends this run.
+    pub is_refused: bool,
 }
 
 /// `files.rs`.
@@ -218,6 +224,8 @@ pub(crate) struct Jobs {
     pub running: BTreeMap<u64, Job>,
     /// Those whose last answer has come.
     pub finished: Vec<u64>,
+    /// Those that were refused, and wait for their next run.
+    pub refused: Vec<Job>,
     /// Unfinished truncations, each with the segment that notes its start.
     pub truncations: BTreeMap<Ino, Seq>,
 }
@@ -234,6 +242,8 @@ pub(crate) struct Purge {
     pub emptying: BTreeSet<Ino>,
     /// The positions of the items whose objects are being removed.
     pub running: BTreeSet<u64>,
+    /// Refused items whose copies at the queue's tail are not durable: the copy's end, and the old position.
+    pub requeued: VecDeque<(u64, u64)>,
     pub in_flight: usize,
 }
 
@@ -302,6 +312,7 @@ impl Store {
                 accepted: Vec::new(),
                 emptying: BTreeSet::new(),
                 running: BTreeSet::new(),
+                requeued: VecDeque::new(),
                 in_flight: 0,
             },
             scrub: Scrub::default(),
@@ -333,7 +344,7 @@ impl Store {
     }
 
     /// Notes that an OSD refused a request for an inode. Any user can cause that with a layout, and every
-    /// successor would meet it again, so the store goes on.
+    /// successor would meet it again, so the store goes on with other inodes.
     pub(crate) fn report_refusal(&mut self, kind: DamageKind, ino: Ino, errno: Errno) {
         self.add_damage(kind, DirFrag { ino, frag: Frag::ROOT }, b"", Some(errno));
     }

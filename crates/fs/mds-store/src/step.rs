@@ -10,8 +10,8 @@ use rados_core::{Answer, AskId};
 use std::time::Duration;
 use types::{Errno, PoolId, Utime};
 
-/// How often a follower reads the journal, and the active store writes headers and repeats removals of
-/// snapshots.
+/// How often a follower reads the journal, and the active store writes headers, repeats removals of
+/// snapshots and retries what the OSDs refused.
 const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);
 const HEADER_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -138,6 +138,8 @@ impl Store {
                     self.journal.log.refresh_header(None);
                     self.purge.log.refresh_header(Some(self.purged_up_to()));
                     self.request_snap_removal();
+                    self.retry_refused_jobs();
+                    self.retry_refused_backtraces();
                 }
             }
             _ => {}

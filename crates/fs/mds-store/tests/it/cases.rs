@@ -9,7 +9,7 @@ use fs_types::{ClientRange, FileType, Frag, Ino, Layout};
 use mds_store::{DamageKind, Failure, Limits, Output, ScrubOptions, Store};
 use rados_core::{Ask, Object, Op};
 use std::sync::Arc;
-use types::{Errno, PoolId, SnapId};
+use types::{PoolId, SnapId};
 
 const MIB: u64 = 1 << 20;
 /// The first object of a journal's entries, and its position.
@@ -23,11 +23,11 @@ fn execute(lab: &mut Lab, pool: PoolId, name: String, op: Op) {
     assert_eq!(lab.rados.execute(Ask::new(Object::new(pool, name), op.flags, op.ops)).result, 0);
 }
 
-fn write_object(lab: &mut Lab, ino: Ino, index: u64, len: u64) {
+pub fn write_object(lab: &mut Lab, ino: Ino, index: u64, len: u64) {
     execute(lab, DATA, ino.object(index), Op::write().write_full(vec![1; len as usize].into()));
 }
 
-fn object_len(lab: &Lab, ino: Ino, index: u64) -> Option<u64> {
+pub fn object_len(lab: &Lab, ino: Ino, index: u64) -> Option<u64> {
     lab.rados.object(DATA, &ino.object(index)).map(|object| object.data.len() as u64)
 }
 
@@ -365,27 +365,6 @@ fn damage_stays_with_its_name_or_fragment() {
     lab.rados.object_mut(METADATA, &dir.object(0)).unwrap().omap.insert("file1_head".into(), sound);
     assert!(lab.store.forget_damage(1));
     assert!(lab.lookup(dir, "file1", HEAD).is_some());
-}
-
-#[test]
-fn a_data_pool_that_refuses_is_damage_of_its_files_and_stops_nothing() {
-    let mut lab = lab();
-    lab.rados.refusing.insert(DATA, Errno::EPERM);
-    let file = lab.create(Ino::ROOT, "file", FileType::File);
-    let mut txn = lab.begin();
-    txn.truncate(file, MIB, 0);
-    txn.commit();
-    lab.trim();
-    assert!(!lab.store.node(file).unwrap().is_truncating());
-    let damage: Vec<_> = lab.store.damage().map(|damage| (damage.kind, damage.ino, damage.errno)).collect();
-    assert_eq!(
-        damage,
-        [DamageKind::Backtrace, DamageKind::Data].map(|kind| (kind, file, Some(Errno::EPERM)))
-    );
-    lab.unlink(Ino::ROOT, "file");
-    lab.store.purge(file);
-    lab.idle(2);
-    assert_eq!((lab.store.stats().strays, lab.store.stats().purge_backlog), (0, 0));
 }
 
 #[test]

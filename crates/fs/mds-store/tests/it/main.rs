@@ -4,3 +4,4 @@ mod cases;
 mod lab;
 mod model;
 mod random;
+mod refusals;
