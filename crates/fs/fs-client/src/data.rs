@@ -6,16 +6,26 @@ use crate::client::{Client, Mount, Node, request};
 use bytes::Bytes;
 use fs_types::client::{Op, OpenArgs, RealmInfo, SetattrArgs, SetattrMask, decode_snap_trace};
 use fs_types::{Caps, INLINE_NONE, Layout};
-use messages::{Extent, OsdOp};
+use messages::{Extent, OsdFlags, OsdOp};
 use rados_core::Pool;
 use std::collections::BTreeSet;
 use types::{Errno, SnapContext, SnapId};
+
+/// What a write does while its pool is full or at its quota.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WhenFull {
+    /// It gets ENOSPC or EDQUOT.
+    Fail,
+    /// It uses the space that OSDs keep beyond their full ratio. For the small records that a removal needs.
+    Force,
+}
 
 /// A file that has its size, and takes its data.
 #[derive(Debug)]
 pub struct NewFile {
     node: Node,
     size: u64,
+    when_full: WhenFull,
     snap_context: SnapContext,
 }
 
@@ -84,14 +94,14 @@ impl<M: Mount> Client<M> {
     }
 
     /// Gives a new, empty file its size. It reads as zeros until [`Client::write`] fills it.
-    pub async fn allocate(&self, node: &Node, size: u64) -> Result<NewFile, Errno> {
+    pub async fn allocate(&self, node: &Node, size: u64, when_full: WhenFull) -> Result<NewFile, Errno> {
         let args = SetattrArgs { size, mask: SetattrMask::SIZE, ..SetattrArgs::default() };
         let mut reply = self.send(request(Op::Setattr(args), node.path.clone())).await?;
         if reply.target.is_none() {
             reply = self.send(request(Op::Getattr(Caps::PIN), node.path.clone())).await?;
         }
         let realms = decode_snap_trace(&reply.snap_trace).map_err(|_| Errno::EIO)?;
-        Ok(NewFile { node: node.clone(), size, snap_context: snap_context(&realms) })
+        Ok(NewFile { node: node.clone(), size, when_full, snap_context: snap_context(&realms) })
     }
 
     /// Writes bytes durably. EFBIG beyond the file's size.
@@ -102,8 +112,10 @@ impl<M: Mount> Client<M> {
         let stat = &file.node.stat;
         let mut pool = self.pool(&stat.layout);
         pool.snapc.clone_from(&file.snap_context);
-        // A full pool should fail the write, not hold it.
-        pool.flags = messages::OsdFlags::FULL_TRY;
+        pool.flags = match file.when_full {
+            WhenFull::Fail => OsdFlags::FULL_TRY,
+            WhenFull::Force => OsdFlags::FULL_FORCE,
+        };
         while !bytes.is_empty() {
             let place = stat.layout.locate(offset);
             let part = bytes.split_to(bytes.len().min(place.len as usize));

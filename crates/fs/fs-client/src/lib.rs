@@ -16,5 +16,5 @@ mod data;
 mod session;
 
 pub use client::{Client, Cursor, Mount, Node};
-pub use data::NewFile;
+pub use data::{NewFile, WhenFull};
 pub use session::{Call, Effect, Reply, Session};

@@ -13,7 +13,7 @@ use crate::subvolume::{Subvolume, allowing};
 use crate::volume::Volume;
 use command::Ask;
 use command::print::python;
-use fs_client::{Mount, Node};
+use fs_client::{Mount, Node, WhenFull};
 use serde_json::{Map, Value, json};
 use types::Errno;
 
@@ -57,7 +57,7 @@ impl<M: Mount> Volume<M> {
         Ok(Record { file, list, members, entries })
     }
 
-    async fn store_record(&self, base: &Node, record: &Record) -> Result<()> {
+    async fn store_record(&self, base: &Node, record: &Record, when_full: WhenFull) -> Result<()> {
         let mut all = Value::Object(record.members.clone());
         let is_users = record.list == "subvolumes";
         if is_users && record.entries.is_empty() {
@@ -69,7 +69,7 @@ impl<M: Mount> Volume<M> {
         all[record.list] = Value::Object(record.entries.clone());
         all["compat_version"] = if is_users { VERSION } else { 1 }.into();
         all["version"] = VERSION.into();
-        self.write_file(base, &record.file, python(&all)).await
+        self.write_file(base, &record.file, python(&all), when_full).await
     }
 
     /// `/volumes`, the user's file and the subvolume's.
@@ -149,15 +149,15 @@ impl<M: Mount> Volume<M> {
         caps.allow(&target, &level);
 
         of_user.set(&key_of(subvolume), &level, true);
-        self.store_record(&base, &of_user).await?;
+        self.store_record(&base, &of_user, WhenFull::Fail).await?;
         of_subvolume.set(&user, &level, true);
-        self.store_record(&base, &of_subvolume).await?;
+        self.store_record(&base, &of_subvolume, WhenFull::Fail).await?;
         mon_command(self.rados(), json!({"prefix": prefix, "entity": entity, "caps": caps.arguments()}))
             .await?;
         of_subvolume.set(&user, &level, false);
-        self.store_record(&base, &of_subvolume).await?;
+        self.store_record(&base, &of_subvolume, WhenFull::Fail).await?;
         of_user.set(&key_of(subvolume), &level, false);
-        self.store_record(&base, &of_user).await?;
+        self.store_record(&base, &of_user, WhenFull::Fail).await?;
 
         let key = if tenant.is_some() { self.user(&entity).await? } else { None };
         Ok(key.map(|(key, _)| key).unwrap_or_default())
@@ -174,7 +174,7 @@ impl<M: Mount> Volume<M> {
         if of_user.entries.shift_remove(&key_of(subvolume)).is_none() {
             return Ok(());
         }
-        // The rights go first. So a crash leaves no rights without their record, and a full pool keeps none.
+        // The rights go first. So a crash leaves no rights without their record.
         let entity = format!("client.{user}");
         if let Some((_, mut caps)) = self.user(&entity).await? {
             caps.deny(&self.target(subvolume).await?);
@@ -185,8 +185,8 @@ impl<M: Mount> Volume<M> {
             mon_command(self.rados(), command).await?;
         }
         of_subvolume.entries.shift_remove(&user);
-        self.store_record(&base, &of_subvolume).await?;
-        self.store_record(&base, &of_user).await
+        self.store_record(&base, &of_subvolume, WhenFull::Force).await?;
+        self.store_record(&base, &of_user, WhenFull::Force).await
     }
 
     pub(crate) async fn authorized_list(&self, subvolume: &Subvolume) -> Result<Value> {

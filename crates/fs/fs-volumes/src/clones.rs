@@ -14,7 +14,7 @@ use crate::subvolume::{State, Subvolume};
 use crate::subvolumes::{CLONE_FAILURE, Plan, SOURCE};
 use crate::volume::{Volume, link_target};
 use command::Ask;
-use fs_client::{Mount, Node};
+use fs_client::{Mount, Node, WhenFull};
 use rados_core::Rados;
 use serde_json::{Value, json};
 use std::cell::Cell;
@@ -79,15 +79,17 @@ impl<M: Mount> Volume<M> {
         let index = self.ensure_dir(CLONE_INDEX, 0o700).await?;
         self.ensure_link(&index, &entry, id.path()).await?;
         source.meta.set(CLONE_SNAPS, &entry, snapshot);
-        self.store(&source).await?;
         if id == *source_id {
             plan.retained = Some(source.clone());
         }
-        let built = self.build(plan, &staging).await;
+        let built = match self.store(&source, WhenFull::Fail).await {
+            Ok(()) => self.build(plan, &staging).await,
+            refused => refused,
+        };
         // After a transient error the clone may exist.
         if built.as_ref().is_err_and(|(errno, _)| !is_transient(*errno)) {
             source.meta.remove(CLONE_SNAPS, &entry);
-            self.store(&source).await?;
+            self.store(&source, WhenFull::Force).await?;
             self.remove_file(&index, &entry).await?;
         }
         built
@@ -102,7 +104,7 @@ impl<M: Mount> Volume<M> {
                 return fail(Errno::EINVAL, "cannot cancel -- clone finished (check clone status)");
             }
             set_failure(&mut clone, &(Errno::EINTR, INTERRUPTED.to_owned()));
-            self.store(&clone).await?;
+            self.store(&clone, WhenFull::Force).await?;
         }
         for (entry, _) in
             self.clone_index().await?.into_iter().filter(|(_, link)| link_target(link) == id.path())
@@ -180,7 +182,8 @@ impl<M: Mount> Volume<M> {
             return Ok(None);
         };
         change(&mut clone);
-        self.store(&clone).await?;
+        // In a full pool the job is tried again, so the clone waits for space and does not fail.
+        self.store(&clone, WhenFull::Fail).await?;
         Ok(Some(clone))
     }
 
@@ -233,14 +236,14 @@ impl<M: Mount> Volume<M> {
             if let Some(mut source) = self.load_if_present(&source_id).await?
                 && source.meta.remove(CLONE_SNAPS, entry)
             {
-                self.store(&source).await?;
+                self.store(&source, WhenFull::Force).await?;
             }
             // A clone that failed keeps its source, for `clone status`.
             if let Some(mut clone) =
                 self.load_if_present(id).await?.filter(|clone| clone.state == State::Complete)
                 && clone.meta.remove_section(SOURCE)
             {
-                self.store(&clone).await?;
+                self.store(&clone, WhenFull::Force).await?;
             }
         }
         match self.find_dir(CLONE_INDEX).await? {

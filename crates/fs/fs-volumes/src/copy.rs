@@ -5,7 +5,7 @@
 
 use crate::failure::FsResult;
 use bytes::Bytes;
-use fs_client::{Client, Cursor, Mount, NewFile, Node};
+use fs_client::{Client, Cursor, Mount, NewFile, Node, WhenFull};
 use fs_types::client::{SetattrArgs, SetattrMask};
 use fs_types::{Caps, FileType};
 use futures_util::lock::Mutex;
@@ -151,7 +151,7 @@ impl<M: Mount> TreeCopy<'_, M> {
         if self.room.get() < 0 {
             return Err(Errno::EDQUOT);
         }
-        let file = self.fs.allocate(target, size).await?;
+        let file = self.fs.allocate(target, size, WhenFull::Fail).await?;
         let _turn = if size > SMALL_FILE { Some(self.state.large_file.lock().await) } else { None };
         let starts =
             (0..size.div_ceil(PIECE)).map(|index| index * PIECE).take_while(|_| self.check().is_ok());

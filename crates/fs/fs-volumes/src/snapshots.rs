@@ -5,7 +5,7 @@ use crate::failure::{Failure, FsResult, Result, fail};
 use crate::names::{self, CLONE_INDEX, SubvolumeId};
 use crate::subvolume::Subvolume;
 use crate::volume::{Volume, link_target};
-use fs_client::{Mount, Node};
+use fs_client::{Mount, Node, WhenFull};
 use serde_json::{Value, json};
 use types::Errno;
 
@@ -54,7 +54,7 @@ impl<M: Mount> Volume<M> {
         }
         // A namesake that was removed by hand has left its metadata.
         if subvolume.meta.remove_section(&metadata_section(name)) {
-            self.store(&subvolume).await?;
+            self.store(&subvolume, WhenFull::Fail).await?;
         }
         // Old subvolumes lack the mark.
         self.mark_subvolume(&dir).await?;
@@ -96,7 +96,7 @@ impl<M: Mount> Volume<M> {
             subvolume.meta.remove(CLONE_SNAPS, orphan);
         }
         if subvolume.meta != before {
-            self.store(&subvolume).await?;
+            self.store(&subvolume, WhenFull::Force).await?;
         }
         self.remove_if_spent(&subvolume).await?;
         removed

@@ -8,7 +8,7 @@ use crate::failure::{FsResult, Result, fail};
 use crate::ini::Ini;
 use crate::names::{LEGACY, SubvolumeId};
 use crate::volume::Volume;
-use fs_client::{Mount, Node};
+use fs_client::{Mount, Node, WhenFull};
 use md5::{Digest, Md5};
 use types::Errno;
 
@@ -187,15 +187,16 @@ impl<M: Mount> Volume<M> {
     }
 
     /// The same under its lock. An old subvolume gets the newest form that it can have, as with stock.
+    /// Removals begin with this, so it works in a full pool.
     pub(crate) async fn load(&self, id: &SubvolumeId) -> Result<Option<Subvolume>> {
         let Some(mut subvolume) = self.read(id).await? else { return Ok(None) };
         let is_whole = subvolume.state == State::Complete && subvolume.data.is_some();
         let may_upgrade = is_whole && !subvolume.is_legacy && !subvolume.is_v2();
         if may_upgrade && self.snapshots(subvolume.data()?).await?.is_empty() {
             subvolume.meta.set(GLOBAL, "version", "2");
-            self.store(&subvolume).await?;
+            self.store(&subvolume, WhenFull::Force).await?;
         } else if subvolume.is_unrecorded {
-            self.store(&subvolume).await?;
+            self.store(&subvolume, WhenFull::Force).await?;
         }
         Ok(Some(subvolume))
     }
@@ -206,17 +207,16 @@ impl<M: Mount> Volume<M> {
     }
 
     /// Writes its state.
-    pub(crate) async fn store(&self, subvolume: &Subvolume) -> Result<()> {
+    pub(crate) async fn store(&self, subvolume: &Subvolume, when_full: WhenFull) -> Result<()> {
         if !subvolume.meta.is_representable() {
             return fail(Errno::EINVAL, "the subvolume's metadata cannot hold this name or value");
         }
         let text = subvolume.meta.to_string();
         if subvolume.is_legacy {
-            return self
-                .write_file(&self.ensure_dir(LEGACY, 0o700).await?, &legacy_file(&subvolume.id), text)
-                .await;
+            let dir = self.ensure_dir(LEGACY, 0o700).await?;
+            return self.write_file(&dir, &legacy_file(&subvolume.id), text, when_full).await;
         }
-        self.write_file(&subvolume.base, META, text).await
+        self.write_file(&subvolume.base, META, text, when_full).await
     }
 
     /// The snapshots that were taken of this very directory.

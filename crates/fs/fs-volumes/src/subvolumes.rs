@@ -8,7 +8,7 @@ use crate::names::{self, BASE, LEGACY, SubvolumeId};
 use crate::subvolume::{GLOBAL, META, State, Subvolume, USER_METADATA, describe_data, legacy_file};
 use crate::volume::Volume;
 use command::Ask;
-use fs_client::{Mount, Node};
+use fs_client::{Mount, Node, WhenFull};
 use serde_json::{Value, json};
 use types::Errno;
 
@@ -91,14 +91,14 @@ impl<M: Mount> Volume<M> {
             let data = self.ensure_child(&subvolume.base, &data_name, attrs.permissions).await?;
             self.apply(&data, &attrs, &id.group, Owner::Subvolume).await?;
             subvolume.meta = meta;
-            self.store(&subvolume).await?;
+            self.store(&subvolume, WhenFull::Fail).await?;
             return self.remove_file(&trash, staging).await;
         }
         let base = self.ensure_child(&trash, staging, attrs.permissions).await?;
         self.mark_subvolume(&base).await?;
         let data = self.ensure_child(&base, &data_name, attrs.permissions).await?;
         self.apply(&data, &attrs, &id.group, Owner::Subvolume).await?;
-        self.write_file(&base, META, meta.to_string()).await?;
+        self.write_file(&base, META, meta.to_string(), WhenFull::Fail).await?;
         // A crash during the removal of a namesake may have left these.
         self.remove_records(id).await?;
         let moved = self.fs.rename((&trash, staging.as_bytes()), (&group_dir, id.name.as_bytes())).await;
@@ -157,7 +157,7 @@ impl<M: Mount> Volume<M> {
             subvolume.meta.remove_section(USER_METADATA);
             subvolume.meta.set(GLOBAL, "path", "");
             subvolume.set_state(State::Retained);
-            self.store(&subvolume).await?;
+            self.store(&subvolume, WhenFull::Force).await?;
             self.discard_data(&subvolume, &data_name).await?;
         }
         self.remove_records(&id).await
@@ -224,6 +224,7 @@ impl<M: Mount> Volume<M> {
             }
             _ => meta.remove(section, &key).then_some(()).ok_or_else(no_key)?,
         }
-        self.store(&subvolume).await.map(|()| String::new())
+        let when_full = if verb == "set" { WhenFull::Fail } else { WhenFull::Force };
+        self.store(&subvolume, when_full).await.map(|()| String::new())
     }
 }

@@ -4,7 +4,7 @@ use crate::failure::{FsResult, Result, fail};
 use crate::jobs::{CloneEvent, Jobs, Settings};
 use crate::locks::Locks;
 use crate::names::TRASH;
-use fs_client::{Client, Cursor, Mount, Node};
+use fs_client::{Client, Cursor, Mount, Node, WhenFull};
 use fs_types::{Caps, FileType, Mode, Xattrs};
 use rados_core::Rados;
 use std::cell::Cell;
@@ -118,7 +118,13 @@ impl<M: Mount> Volume<M> {
     }
 
     /// Replaces a small file in one step.
-    pub(crate) async fn write_file(&self, dir: &Node, name: &str, text: String) -> Result<()> {
+    pub(crate) async fn write_file(
+        &self,
+        dir: &Node,
+        name: &str,
+        text: String,
+        when_full: WhenFull,
+    ) -> Result<()> {
         if text.len() as u64 > FILE_MAX {
             return fail(Errno::EFBIG, format!("{name} would have more than {FILE_MAX} bytes"));
         }
@@ -133,11 +139,16 @@ impl<M: Mount> Volume<M> {
                     make().await?
                 }
             };
-            let file = self.fs.allocate(&node, text.len() as u64).await?;
+            let file = self.fs.allocate(&node, text.len() as u64, when_full).await?;
             self.fs.write(&file, 0, text.into()).await?;
             self.fs.rename((dir, temporary), (dir, name.as_bytes())).await
         };
-        written.await.during(format!("write {name}"))
+        let written = written.await;
+        if matches!(written, Err(Errno::ENOSPC | Errno::EDQUOT)) {
+            // The first error is the one to tell. The next write replaces a file that stays.
+            let _ = self.fs.unlink(dir, temporary).await;
+        }
+        written.during(format!("write {name}"))
     }
 
     /// Removes a file or a link, if it is there.
