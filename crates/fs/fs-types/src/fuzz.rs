@@ -8,17 +8,42 @@ use bytes::Bytes;
 use denc::{Decode, Decoder, DencError, Encode, Features};
 use messages::{Message, MsgHeader, Payload};
 use std::fmt::Debug;
+use std::sync::Arc;
+use types::PoolId;
 
 /// Decodes bytes that hold one value, and encodes it again.
 pub type Recode = fn(&Bytes) -> Result<Bytes, DencError>;
 
-fn recode<T: Decode + Encode + Debug>(bytes: &Bytes) -> Result<Bytes, DencError> {
-    let value: T = denc::from_bytes(bytes)?;
+fn recode<T: Decode + Encode + PartialEq + Debug>(bytes: &Bytes) -> Result<Bytes, DencError> {
+    recode_normalized::<T>(bytes, |_| {})
+}
+
+/// The value must come back equal, but for what `normalize` changes in it.
+fn recode_normalized<T: Decode + Encode + PartialEq + Debug>(
+    bytes: &Bytes,
+    normalize: fn(&mut T),
+) -> Result<Bytes, DencError> {
+    let mut value: T = denc::from_bytes(bytes)?;
     let encoded = denc::to_bytes(&value, Features::ALL);
-    // The first encoding may lose something, as stock's does: a layout's fixed form has no negative pool.
-    let again = denc::from_bytes_exact::<T>(&encoded).map(|again| denc::to_bytes(&again, Features::ALL));
-    assert_eq!(again.as_ref(), Ok(&encoded), "{value:?}");
+    normalize(&mut value);
+    assert_eq!(denc::from_bytes_exact(&encoded), Ok(value), "a round trip has changed the value");
     Ok(encoded)
+}
+
+/// A layout's fixed form writes a negative pool as 0, as stock's does. All zeros stand for no layout.
+fn normalize_fixed_layout(layout: &mut Layout) {
+    if layout.pool.0 < 0 {
+        let has_sizes = (layout.stripe_unit, layout.stripe_count, layout.object_size) != (0, 0, 0);
+        layout.pool = if has_sizes { PoolId(0) } else { Layout::NONE.pool };
+    }
+}
+
+fn journal_header(bytes: &Bytes) -> Result<Bytes, DencError> {
+    recode_normalized::<JournalHeader>(bytes, |header| normalize_fixed_layout(&mut header.layout))
+}
+
+fn inode_stat(bytes: &Bytes) -> Result<Bytes, DencError> {
+    recode_normalized::<InodeStat>(bytes, |stat| normalize_fixed_layout(Arc::make_mut(&mut stat.layout)))
 }
 
 fn layout(bytes: &Bytes) -> Result<Bytes, DencError> {
@@ -76,7 +101,7 @@ pub const RECORDS: &[(&str, Recode)] = &[
     ("base_inode", recode::<BaseInode>),
     ("inode_backtrace_t", recode::<Backtrace>),
     ("JournalPointer", recode::<JournalPointer>),
-    ("Journaler::Header", recode::<JournalHeader>),
+    ("Journaler::Header", journal_header),
     ("journal_entries", journal_entries),
     ("PurgeItem", recode::<PurgeItem>),
     ("sessionmap_header", recode::<SessionMapHeader>),
@@ -105,7 +130,7 @@ pub const RECORDS: &[(&str, Recode)] = &[
     ("MClientRequest::Release", recode::<Release>),
     ("SnapPayload", recode::<SnapPayload>),
     ("SnapRealmInfo", |bytes| decode_snap_trace(bytes).map(|realms| encode_snap_trace(&realms))),
-    ("InodeStat", recode::<InodeStat>),
+    ("InodeStat", inode_stat),
     ("listing", listing),
     ("openc_response_t", recode::<Created>),
     ("getvxattr", recode::<VxattrValue>),
@@ -161,4 +186,43 @@ pub fn fuzz_message(bytes: &[u8]) {
     let Ok(msg) = parse_message(&Bytes::copy_from_slice(bytes)) else { return };
     let Some(Ok(once)) = recode_message(&msg) else { return };
     assert_eq!(recode_message(&once), Some(Ok(once)));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Its encoder loses the value. The bytes are the same from the first encoding on.
+    #[derive(Debug, PartialEq)]
+    struct Lossy(u32);
+
+    impl Encode for Lossy {
+        fn encode(&self, e: &mut denc::Encoder) {
+            e.u32(0);
+        }
+    }
+
+    impl Decode for Lossy {
+        fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
+            d.u32().map(Lossy)
+        }
+    }
+
+    #[test]
+    #[should_panic(expected = "a round trip has changed the value")]
+    fn an_encoder_that_loses_a_field_is_found() {
+        let _ = recode::<Lossy>(&Bytes::from_static(&[7, 0, 0, 0]));
+    }
+
+    #[test]
+    fn a_negative_pool_in_the_fixed_form_is_excused() {
+        for layout in [Layout::in_pool(PoolId(1)), Layout::NONE] {
+            let header = JournalHeader { layout, ..JournalHeader::default() };
+            let mut bytes = denc::to_bytes(&header, Features::ALL).to_vec();
+            // The pool's last byte lies before the stream's format.
+            *bytes.iter_mut().nth_back(1).unwrap() = 0xff;
+            assert!(denc::from_bytes::<JournalHeader>(&bytes.clone().into()).unwrap().layout.pool.0 < -1);
+            journal_header(&bytes.into()).unwrap();
+        }
+    }
 }

@@ -47,6 +47,22 @@ fn every_record_is_written_as_it_was_read_and_refused_when_cut() {
 }
 
 #[test]
+fn a_record_with_a_damaged_byte_is_refused_or_survives_a_round_trip() {
+    let mut kinds = BTreeSet::new();
+    for (kind, bytes) in samples("records").into_iter().filter(|(kind, _)| kinds.insert(kind.clone())) {
+        let (_, recode) = RECORDS.iter().find(|(name, _)| *name == kind).unwrap();
+        for at in 0..bytes.len().min(2000) {
+            for flipped in [0x01, 0x80] {
+                let mut damaged = bytes.to_vec();
+                damaged[at] ^= flipped;
+                // It panics if the value does not come back.
+                let _ = recode(&damaged.into());
+            }
+        }
+    }
+}
+
+#[test]
 fn every_message_is_written_as_it_was_read_and_refused_when_cut() {
     for (kind, bytes) in samples("messages") {
         let msg = parse_message(&bytes).unwrap();
