@@ -5,7 +5,7 @@
 
 use crate::state::State;
 use cephx::caps::MdsGrant;
-use fs_types::client::MClientCaps;
+use fs_types::client::{CapAuth, CapMatch, MClientCaps};
 use fs_types::{Caps, ClientId, Ino, Inode, Mode};
 use mds_store::Store;
 use std::cell::LazyCell;
@@ -119,19 +119,67 @@ fn covers(grant: &MdsGrant, path: &[u8]) -> bool {
     rest.is_some_and(|rest| rest.first().is_none_or(|next| *next == b'/'))
 }
 
+/// True for a grant under which some users may write and others may not.
+fn depends_on_user(grant: &MdsGrant) -> bool {
+    grant.root_squash || grant.uid.is_some()
+}
+
 impl State {
+    /// The grants of `client` that hold in this file system and at its address.
+    fn grants(&self, client: ClientId) -> impl Iterator<Item = &MdsGrant> {
+        let rights = self.sessions.get(client).and_then(|session| session.rights());
+        rights.into_iter().flat_map(move |(cap, addr)| {
+            cap.grants.iter().filter(move |grant| {
+                (matches!(grant.fs_name.as_str(), "" | "*") || grant.fs_name == self.mdsmap.fs_name)
+                    && grant.network.as_ref().is_none_or(|network| network.contains(addr))
+            })
+        })
+    }
+
     /// Does a grant of `client` for the path of `ino` pass `test`?
     fn has_grant(&self, client: ClientId, ino: Ino, test: impl Fn(&MdsGrant) -> bool) -> bool {
-        let Some((cap, addr)) = self.sessions.get(client).and_then(|session| session.rights()) else {
-            return false;
-        };
         let path = LazyCell::new(|| path_for_rights(&self.store, ino));
-        cap.grants.iter().any(|grant| {
-            (matches!(grant.fs_name.as_str(), "" | "*") || grant.fs_name == self.mdsmap.fs_name)
-                && grant.network.as_ref().is_none_or(|network| network.contains(addr))
-                && test(grant)
-                && (grant.path.is_empty() || covers(grant, &path))
-        })
+        self.grants(client).any(|grant| test(grant) && (grant.path.is_empty() || covers(grant, &path)))
+    }
+
+    /// `caps` without the exclusive bits, if the client's right to write depends on the user.
+    ///
+    /// Under those bits it would change owner, mode, times and xattrs by itself. Its flush does not say for
+    /// which user (Linux always names root), and cannot be refused with an error. Without them it sends
+    /// requests.
+    pub(crate) fn within_rights(&self, client: ClientId, ino: Ino, caps: Caps) -> Caps {
+        let for_anybody = |grant: &MdsGrant| Access::WRITE.fits_flags(grant) && !depends_on_user(grant);
+        let is_restricted = caps.intersects(Caps::ANY_EXCL)
+            && self.grants(client).any(depends_on_user)
+            && !self.has_grant(client, ino, for_anybody);
+        caps - Caps::ANY_EXCL.when(is_restricted)
+    }
+
+    /// The grants by which a client enforces `root_squash` itself: Linux opens a cached file without a
+    /// request.
+    ///
+    /// The last grant that matches decides there, and any grant here. So those that allow more come later,
+    /// and those that allow no writing are left out.
+    pub(crate) fn cap_auths(&self, client: ClientId) -> Vec<CapAuth> {
+        if !self.grants(client).any(|grant| grant.root_squash) {
+            return Vec::new();
+        }
+        let writers = self.grants(client).filter(|grant| Access::WRITE.fits_flags(grant));
+        let mut auths: Vec<CapAuth> = writers
+            .map(|grant| CapAuth {
+                scope: CapMatch {
+                    uid: grant.uid.map_or(-1, i64::from),
+                    gids: grant.gids.clone(),
+                    path: grant.path.trim_end_matches('/').to_owned(),
+                    fs_name: String::new(),
+                    root_squash: grant.root_squash,
+                },
+                readable: true,
+                writeable: true,
+            })
+            .collect();
+        auths.sort_by_key(|auth| !auth.scope.root_squash);
+        auths
     }
 
     /// May the caller do this with `inode`? The path is that of `at`: the inode itself, or for a snapshot's

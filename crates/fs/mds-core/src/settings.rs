@@ -26,6 +26,10 @@ pub struct Settings {
     pub blocklist_on_evict: bool,
     /// `mds_session_blocklist_on_timeout`: for clients that the rank evicts.
     pub blocklist_on_timeout: bool,
+    /// `mds_idmapped_mounts`, which stock lacks: clients may name the owner of a new inode. The MDS of
+    /// 16.2.15 cannot read the requests that such clients repeat after a failover, so the operator must ask
+    /// for it.
+    pub idmapped_mounts: bool,
     /// A bug that is put in on purpose.
     #[cfg(feature = "planted")]
     pub planted: Option<Planted>,
@@ -75,6 +79,7 @@ impl Default for Settings {
             max_completed_requests: 100_000,
             blocklist_on_evict: true,
             blocklist_on_timeout: true,
+            idmapped_mounts: false,
             #[cfg(feature = "planted")]
             planted: None,
             max_xattr_pairs_size: 1 << 16,
@@ -98,6 +103,7 @@ impl Settings {
         "mds_cap_revoke_eviction_timeout",
         "mds_client_prealloc_inos",
         "mds_dir_max_entries",
+        "mds_idmapped_mounts",
         "mds_log_events_per_segment",
         "mds_log_max_segments",
         "mds_max_caps_per_client",
@@ -133,6 +139,7 @@ impl Settings {
             "mds_cap_revoke_eviction_timeout" => self.revoke_timeout = seconds()?,
             "mds_client_prealloc_inos" => self.store.preallocated_inos = number()?,
             "mds_dir_max_entries" => self.dir_max_entries = any_number()?,
+            "mds_idmapped_mounts" => self.idmapped_mounts = flag()?,
             "mds_log_events_per_segment" => self.store.events_per_segment = number()?,
             "mds_log_max_segments" => self.store.max_segments = count()?,
             "mds_max_caps_per_client" => self.max_caps_per_client = count()?,

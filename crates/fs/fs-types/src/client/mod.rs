@@ -27,7 +27,7 @@ pub use reply::{
 };
 pub use request::{FilePath, MClientRequest, Release, RequestFlags, SnapPayload};
 pub use session::{
-    ClientMetadata, MClientReclaim, MClientReclaimReply, MClientSession, MetricSpec, ReclaimFlags,
-    SessionFlags, SessionOp, feature,
+    CapAuth, CapMatch, ClientMetadata, MClientReclaim, MClientReclaimReply, MClientSession, MetricSpec,
+    ReclaimFlags, SessionFlags, SessionOp, feature,
 };
 pub use snap::{MClientSnap, RealmInfo, SnapOp, decode_snap_trace, encode_snap_trace};

@@ -14,6 +14,10 @@ use types::{Epoch, Utime};
 const ARGS_SIZE: usize = 56;
 /// The same in a head without a version, which lacks the birth time.
 const LEGACY_ARGS_SIZE: usize = 48;
+/// Bytes of a head of version 3.
+const HEAD_V3_SIZE: u32 = 118;
+/// In place of a user or group: none is named.
+const NO_ID: u32 = u32::MAX;
 
 flags! {
     /// Flags of a request.
@@ -96,7 +100,8 @@ impl Decode for FilePath {
     }
 }
 
-/// A request. All heads are read; the one that every MDS since 12.2 reads is written.
+/// A request. All heads are read. The one that every MDS since 12.2 reads is written, unless there is an
+/// owner.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MClientRequest {
     /// What it asks for.
@@ -115,6 +120,8 @@ pub struct MClientRequest {
     pub caller_gid: u32,
     /// That user's other groups.
     pub caller_gids: Vec<u64>,
+    /// The user and group of a new inode. Through an idmapped mount they are not the caller's.
+    pub owner: Option<(u32, u32)>,
     /// For a replay or an asynchronous create: the number of the new inode.
     pub ino: Ino,
     /// What it works on.
@@ -140,7 +147,7 @@ impl Payload for MClientRequest {
     fn encode_parts(&self, features: Features) -> (Bytes, Bytes, Bytes) {
         let mut e = Encoder::with_capacity(features, 256);
         let releases = &self.releases[..self.releases.len().min(u16::MAX.into())];
-        e.u16(1);
+        e.u16(if self.owner.is_some() { 3 } else { 1 });
         e.u64(self.oldest_client_tid);
         e.put(&self.mdsmap_epoch);
         e.put(&self.flags);
@@ -154,6 +161,12 @@ impl Payload for MClientRequest {
         let args = e.len();
         self.op.encode_args(&mut e);
         e.raw(&[0; ARGS_SIZE][e.len() - args..]);
+        if let Some(owner) = self.owner {
+            e.u32(self.num_retry);
+            e.u32(0); // forwards
+            e.u32(HEAD_V3_SIZE);
+            e.put(&owner);
+        }
         e.put(&self.path);
         e.put(&self.path2);
         releases.iter().for_each(|release| e.put(release));
@@ -190,8 +203,9 @@ impl Payload for MClientRequest {
             (m.num_retry, _) = d.get::<(u32, u32)>()?;
         }
         if head_version >= 3 {
-            // From here on the head has its length. Its owner's ids need a feature that we do not offer.
+            // From here on the head has its length.
             let len = d.u32()? as usize;
+            m.owner = Some(d.get::<(u32, u32)>()?).filter(|(uid, gid)| *uid != NO_ID && *gid != NO_ID);
             d.skip(len.saturating_sub(d.position()))?;
         }
         (m.path, m.path2, m.releases) = (d.get()?, d.get()?, repeat(&mut d, releases.into())?);

@@ -40,8 +40,13 @@ pub mod feature {
     pub const OP_GETVXATTR: usize = 17;
     /// A request's head has 32 bits for the count of retries.
     pub const WIDE_RETRY_COUNT: usize = 18;
+    /// A request's head names the owner of a new inode, which an idmapped mount needs. It does not depend on
+    /// bit 19, which would change the encoding of realms.
+    pub const HAS_OWNER_UIDGID: usize = 20;
+    /// The client checks opens that it does not send against [`super::CapAuth`]s.
+    pub const MDS_AUTH_CAPS_CHECK: usize = 21;
 
-    /// What our MDS offers: all up to here, as 16.2.15 does.
+    /// What our MDS always offers: all up to [`WIDE_RETRY_COUNT`], as 16.2.15 does.
     pub fn offered() -> FeatureBits {
         FeatureBits(vec![(2 << WIDE_RETRY_COUNT) - 1])
     }
@@ -104,6 +109,30 @@ record! {
         /// Its metrics.
         metrics: MetricSpec = since 3,
     }
+
+    /// Whom and what a grant covers (`MDSCapMatch`).
+    CapMatch = "MDSCapMatch", 1/1 {
+        /// The user; -1 for any.
+        uid: i64,
+        /// The caller must be in one of these groups, if there are any.
+        gids: Vec<u32>,
+        /// The directory, without a slash in front; empty for any.
+        path: String,
+        /// The file system; empty for any.
+        fs_name: String,
+        /// User 0 and group 0 may not write.
+        root_squash: bool,
+    }
+
+    /// A grant of the client's key, for the client to check (`MDSCapAuth`). The last that matches decides.
+    CapAuth = "MDSCapAuth", 1/1 {
+        /// Whom and what it covers.
+        scope: CapMatch,
+        /// It allows reading.
+        readable: bool,
+        /// It allows writing.
+        writeable: bool,
+    }
 }
 
 impl ClientMetadata {
@@ -135,6 +164,8 @@ pub struct MClientSession {
     pub metadata: ClientMetadata,
     /// For a reject. They are only sent together with metadata.
     pub flags: SessionFlags,
+    /// For an open, to a client with [`feature::MDS_AUTH_CAPS_CHECK`]. They, too, need metadata.
+    pub cap_auths: Vec<CapAuth>,
     /// The client has all safe replies below this id; 0 if it does not say. Read, never written.
     pub oldest_client_tid: u64,
 }
@@ -149,12 +180,18 @@ impl MClientSession {
 impl Payload for MClientSession {
     const KIND: u16 = kinds::CLIENT_SESSION;
     const NAME: &'static str = "client_session";
-    const VERSION: u16 = 5;
+    const VERSION: u16 = 6;
     const COMPAT: u16 = 1;
 
     /// Old kernels refuse a message that is longer than its head.
     fn version(&self, _: Features) -> u16 {
-        if self.metadata.entries.is_empty() && self.metadata.features.is_empty() { 1 } else { Self::VERSION }
+        if self.metadata.entries.is_empty() && self.metadata.features.is_empty() {
+            1
+        } else if self.cap_auths.is_empty() {
+            5
+        } else {
+            Self::VERSION
+        }
     }
 
     fn encode_parts(&self, features: Features) -> (Bytes, Bytes, Bytes) {
@@ -169,6 +206,9 @@ impl Payload for MClientSession {
             e.put(&self.metadata.features);
             e.put(&self.metadata.metrics);
             e.put(&self.flags);
+        }
+        if self.version(features) > 5 {
+            e.put(&self.cap_auths);
         }
         (e.finish(), Bytes::new(), Bytes::new())
     }
@@ -189,8 +229,10 @@ impl Payload for MClientSession {
         if version >= 5 {
             m.flags = d.get()?;
         }
-        // Between the two lies a list of rights, which only an MDS fills.
-        if version >= 7 && d.u32()? == 0 {
+        if version >= 6 {
+            m.cap_auths = d.get()?;
+        }
+        if version >= 7 {
             m.oldest_client_tid = d.u64()?;
         }
         Ok(m)

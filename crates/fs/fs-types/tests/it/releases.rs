@@ -19,10 +19,15 @@ fn every_head_of_a_request_gives_the_same_request() {
         // After the head's version: 40 bytes of fields, 48 of arguments, 8 more of those, and 8 of counters.
         let (head, counters, rest) = (&msg.front[2..98], &msg.front[98..106], &msg.front[106..]);
         let of_14_2 = with(&msg, 4, &[&[1, 0], head, rest]);
-        let owner = [122u32, 1, 2, 3].map(u32::to_le_bytes).concat();
-        let of_18_2_and_later = with(&msg, 6, &[&[3, 0], head, counters, &owner, rest, &[0; 8]]);
         assert_eq!(of_14_2.decode(), Ok(request.clone()));
-        assert_eq!(of_18_2_and_later.decode(), Ok(request.clone()));
+        // From 18.2 on: the head's length, the owner, and whatever a later release adds.
+        for (tail, owner) in [(vec![118, u32::MAX, u32::MAX], None), (vec![122, 1, 2, 3], Some((1, 2)))] {
+            let tail: Vec<u8> = tail.into_iter().flat_map(u32::to_le_bytes).collect();
+            let newer = with(&msg, 6, &[&[3, 0], head, counters, &tail, rest, &[0; 8]]);
+            let expected = MClientRequest { owner, ..request.clone() };
+            assert_eq!(newer.decode(), Ok(expected.clone()));
+            assert_eq!(Message::new(&expected, Features::ALL).decode(), Ok(expected));
+        }
 
         let mut old = MClientRequest { caller_gids: Vec::new(), ..request };
         match &mut old.op {

@@ -79,7 +79,7 @@ impl State {
         } else {
             SHARED | policy::entitlement(cap.wanted, others)
         };
-        limit - self.forbidden(standing.ino, client)
+        self.within_rights(client, standing.ino, limit) - self.forbidden(standing.ino, client)
     }
 
     /// What the client may be given now.
@@ -89,6 +89,7 @@ impl State {
             mode if mode.is_file() => policy::entitlement(cap.wanted, standing.wanted.without(cap.wanted)),
             _ => Caps::ANY_FILE_RD,
         };
+        let entitled = self.within_rights(client, standing.ino, entitled);
         let taken = policy::conflicts(standing.held.without(cap.held))
             .when(!planted!(self, GrantBeforeRelease))
             | self.forbidden(standing.ino, client);

@@ -5,7 +5,7 @@
 use super::attributes::open_existing;
 use super::layout;
 use super::path::{Name, refuse_if};
-use crate::access::Access;
+use crate::access::{Access, Caller};
 use crate::blocked::Stop;
 use crate::context::{Context, Reply};
 use bytes::Bytes;
@@ -18,9 +18,19 @@ use types::{Errno, PoolId};
 /// The longest target of a symbolic link.
 const PATH_MAX: usize = 4096;
 
+/// The user and group of a new inode in `dir`. The key must allow that owner to create it, too: else a key
+/// that is bound to a user, or squashes root, could make set-id files of root's.
+fn owner(cx: &Context, request: &MClientRequest, dir: Ino) -> Result<(u32, u32), Stop> {
+    let Some((uid, gid)) = request.owner else { return Ok((request.caller_uid, request.caller_gid)) };
+    let owner = Caller { uid, gid, groups: &request.caller_gids };
+    refuse_if(!cx.state.may(cx.client, owner, dir, cx.node(dir)?.inode(), Access::WRITE), Errno::EACCES)?;
+    Ok((uid, gid))
+}
+
 /// Adds `inode`, of which the caller has set what depends on its type.
 fn add(cx: &mut Context, request: &MClientRequest, at: &Name, mut inode: Inode) -> Result<Ino, Stop> {
     cx.check_new_name(request, at)?;
+    let (uid, gid) = owner(cx, request, at.dir)?;
     let xattrs: Xattrs = match request.data.is_empty() {
         true => Xattrs::default(),
         false => denc::from_bytes(&request.data).map_err(|_| Errno::EINVAL)?,
@@ -35,7 +45,7 @@ fn add(cx: &mut Context, request: &MClientRequest, at: &Name, mut inode: Inode) 
     if inherits_group && inode.mode.is_dir() {
         inode.mode.0 |= Mode::SETGID;
     }
-    (inode.uid, inode.gid) = (request.caller_uid, if inherits_group { dir.gid } else { request.caller_gid });
+    (inode.uid, inode.gid) = (uid, if inherits_group { dir.gid } else { gid });
     [inode.btime, inode.ctime, inode.mtime, inode.atime] = [cx.stamp(request); 4];
     (inode.nlink, inode.xattr_version) = (1, 1);
     (inode.truncate_seq, inode.truncate_size) = (1, u64::MAX);

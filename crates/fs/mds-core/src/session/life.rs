@@ -188,8 +188,15 @@ impl State {
     /// Answers an open or a reconnect.
     pub(crate) fn welcome(&mut self, client: ClientId, seq: Seq) {
         let mut open = MClientSession::new(SessionOp::Open, 0);
-        if self.sessions.get(client).is_some_and(|session| session.features.has(feature::MIMIC)) {
+        let has = |bit| self.sessions.get(client).is_some_and(|session| session.features.has(bit));
+        if has(feature::MIMIC) {
             open.metadata.features = feature::offered();
+            if self.settings.idmapped_mounts {
+                open.metadata.features.insert(feature::HAS_OWNER_UIDGID);
+            }
+        }
+        if has(feature::MDS_AUTH_CAPS_CHECK) {
+            open.cap_auths = self.cap_auths(client);
         }
         self.send_after(seq, client, &open, 0);
     }

@@ -158,7 +158,9 @@ impl Lab {
     }
 
     pub fn blocklist(&mut self, addr: EntityAddr) {
-        Arc::make_mut(&mut self.osdmap.blocklist).insert(addr, self.now + Duration::from_secs(3600));
+        let map = &mut self.osdmap;
+        let list = if addr.kind == AddrType::Cidr { &mut map.range_blocklist } else { &mut map.blocklist };
+        Arc::make_mut(list).insert(addr, self.now + Duration::from_secs(3600));
         self.osdmap.epoch.0 += 1;
         self.feed(RankEvent::OsdMap(self.osdmap.clone().into()));
     }

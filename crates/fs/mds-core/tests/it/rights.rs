@@ -4,6 +4,7 @@ use crate::lab::*;
 use crate::paths::*;
 use fs_types::client::*;
 use fs_types::{Caps, Ino, Mode};
+use mds_core::Settings;
 use std::sync::Arc;
 use types::{Errno, PoolId};
 
@@ -140,6 +141,98 @@ fn a_cap_from_a_stat_does_not_get_round_the_mode() {
         let flush = MClientCaps { truncate_seq: 1, ..lab.flush(TENANT, ino, 5) };
         lab.send(TENANT, &flush, 1);
         assert_eq!(lab.stat("home/f").unwrap().size == 5, allowed);
+    }
+}
+
+#[test]
+fn a_client_whose_rights_depend_on_the_user_changes_no_attribute_by_itself() {
+    for (rights, bits) in [
+        ("allow rw", "pAsxLsXsxFsxcrwb"),
+        ("allow rw root_squash", "pAsLsXsFscrwb"),
+        ("allow rw uid=7", "pAsLsXsFscrwb"),
+        ("allow rw root_squash, allow rw path=/homely", "pAsLsXsFscrwb"),
+        ("allow rw root_squash, allow rw path=/home", "pAsxLsXsxFsxcrwb"),
+    ] {
+        let mut lab = lab_with(rights);
+        lab.chmod("home", 0o777);
+        let create = MClientRequest { caller_uid: 7, caller_gid: 7, ..create(lab.ino("home"), "new") };
+        let ino = target(&lab.call(TENANT, &create)).ino;
+        assert_eq!(lab.bits(TENANT, ino), bits, "{rights}");
+        // Linux names root in every flush.
+        let flush = MClientCaps { truncate_seq: 1, caller_uid: 0, ..lab.flush(TENANT, ino, 5) };
+        lab.send(TENANT, &flush, 1);
+        assert_eq!(lab.stat("home/new").unwrap().size, 5, "{rights}");
+    }
+}
+
+#[test]
+fn exclusive_bits_from_an_earlier_daemon_are_revoked_under_root_squash() {
+    let mut lab = Lab::new();
+    let ino = lab.create(X, "f");
+    lab.wait(1);
+    lab.fail_over();
+    lab.connect(X, "allow rw root_squash");
+    lab.reconnect(X);
+    lab.come_back(Y);
+    lab.obey_all();
+    assert_eq!(lab.bits(X, ino), "pAsLsXsFscrwb");
+}
+
+#[test]
+fn a_client_that_can_check_root_squash_is_told_its_grants() {
+    let told = |rights: &str, can_check: bool| {
+        let mut lab = Lab::new();
+        let mut open = MClientSession::new(SessionOp::RequestOpen, 0);
+        open.metadata.features = feature::offered();
+        if can_check {
+            open.metadata.features.insert(feature::MDS_AUTH_CAPS_CHECK);
+        }
+        lab.connect(TENANT, rights);
+        lab.send(TENANT, &open, 0);
+        let auths = lab.take::<MClientSession>(TENANT).remove(0).cap_auths;
+        auths.into_iter().map(|auth| (auth.scope.path, auth.scope.root_squash)).collect::<Vec<_>>()
+    };
+    let mixed = "allow rw path=/a/, allow rw root_squash, allow r path=/b, allow rw fsname=other";
+    assert_eq!(told(mixed, true), [(String::new(), true), ("a".to_owned(), false)]);
+    assert_eq!(told(mixed, false), []);
+    assert_eq!(told("allow rw path=/a", true), []);
+}
+
+#[test]
+fn owners_are_offered_only_where_the_operator_allows_idmapped_mounts() {
+    for idmapped_mounts in [false, true] {
+        let mut lab = Lab::with(Settings { idmapped_mounts, ..Settings::default() });
+        let offered = lab.mount(TENANT, "allow rw", &[]).metadata.features;
+        assert_eq!((offered.has(19), offered.has(feature::HAS_OWNER_UIDGID)), (false, idmapped_mounts));
+    }
+}
+
+#[test]
+fn a_new_inode_gets_the_owner_that_the_request_names_if_the_key_allows_that_owner() {
+    for (rights, owner, expected) in [
+        ("allow rw", None, Ok((7, 7))),
+        ("allow rw", Some((0, 9)), Ok((0, 9))),
+        ("allow rw root_squash", Some((8, 9)), Ok((8, 9))),
+        ("allow rw root_squash", Some((0, 9)), Err(Errno::EACCES)),
+        ("allow rw uid=7 gids=7", Some((7, 7)), Ok((7, 7))),
+        ("allow rw uid=7 gids=7", Some((0, 7)), Err(Errno::EACCES)),
+    ] {
+        let mut lab = lab_with(rights);
+        lab.chmod("home", 0o777);
+        let home = lab.ino("home");
+        for request in [
+            create(home, "file"),
+            request(Op::Mkdir(Mode(0o755)), home, "dir"),
+            request(Op::Mknod(MknodArgs::default()), home, "node"),
+            with_path2(request(Op::Symlink, home, "link"), Ino::NONE, "f"),
+        ] {
+            let reply = lab.call(TENANT, &MClientRequest { caller_uid: 7, caller_gid: 7, owner, ..request });
+            let found = match reply.result {
+                0 => Ok((target(&reply).uid, target(&reply).gid)),
+                error => Err(error),
+            };
+            assert_eq!(found, expected.map_err(Errno::negated), "{rights}, {owner:?}");
+        }
     }
 }
 

@@ -196,3 +196,15 @@ fn a_reconnect_with_caps_beyond_all_limits_is_refused() {
     lab.send(X, &MClientReconnect { caps: caps.collect(), ..MClientReconnect::default() }, 0);
     assert_eq!((lab.has_session(X), lab.rank.counters().caps), (false, 0));
 }
+
+#[test]
+fn a_range_on_the_blocklist_ends_the_sessions_in_it_and_admits_no_new_one() {
+    let network = |first: &str| types::EntityAddr::new(types::AddrType::Cidr, first.parse().unwrap(), 24);
+    let mut lab = Lab::new();
+    lab.blocklist(network("192.0.3.0:0"));
+    assert!(lab.has_session(X));
+    lab.blocklist(network("192.0.2.0:0"));
+    lab.wait(1);
+    assert!(!lab.has_session(X) && !lab.has_session(Y));
+    assert_eq!(lab.mount(30, "allow *", &[]).flags, SessionFlags::BLOCKLISTED);
+}
