@@ -3,7 +3,7 @@
 use crate::event::MonEffect;
 use crate::sight::Sight;
 use crate::state::{Drafts, Keys, View};
-use crate::{auth, config, health, log, mds, mgr, mon, osd};
+use crate::{auth, config, health, log, mds, mon, osd};
 use command::{Answer, Ask};
 
 /// See the module's documentation. Those that get a draft may change that service.
@@ -19,7 +19,6 @@ pub(crate) enum Run {
     Config(fn(&View, &mut config::Draft<'_>, &Ask) -> Answer),
     Keys(fn(&View, &mut Keys<'_>, &Ask) -> Answer),
     Mon(fn(&View, &mut mon::Draft<'_>, &Ask) -> Answer),
-    Mgr(fn(&View, &mut mgr::Draft<'_>, &Ask) -> Answer),
     Health(fn(&View, &mut health::Draft<'_>, &Ask) -> Answer),
     Log(fn(&View, &mut log::Draft<'_>, &Ask) -> Answer),
     /// Changes several services together.

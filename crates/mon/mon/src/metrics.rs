@@ -1,5 +1,5 @@
 //! The listener for Prometheus: `GET /metrics` of the monitor that leads, where `mgr/prometheus/server_port`
-//! says so (`ceph config set mgr mgr/prometheus/server_port 9283`); `mgr/prometheus/server_addr` is the
+//! says so (`ceph mgr module enable prometheus` sets it to 9283); `mgr/prometheus/server_addr` is the
 //! monitor's own address by default.
 //!
 //! Reads only, no authentication, as stock's module: whoever reaches the port sees names, sizes and states,
@@ -85,7 +85,9 @@ async fn listen(shell: Weak<Shell>, at: SocketAddr) {
 }
 
 async fn answer<B>(shell: Weak<Shell>, r: Request<B>) -> Result<Response<Full<Bytes>>, Infallible> {
-    let (status, kind, text) = match (r.method(), r.uri().path(), shell.upgrade()) {
+    // Rook probes the page with HEAD. hyper leaves the body out.
+    let method = if r.method() == Method::HEAD { &Method::GET } else { r.method() };
+    let (status, kind, text) = match (method, r.uri().path(), shell.upgrade()) {
         (_, _, None) => (StatusCode::SERVICE_UNAVAILABLE, "text/plain", "stopping\n".to_owned()),
         (&Method::GET, "/metrics", Some(s)) => {
             (StatusCode::OK, "text/plain; version=0.0.4; charset=utf-8", s.metrics())
@@ -96,7 +98,7 @@ async fn answer<B>(shell: Weak<Shell>, r: Request<B>) -> Result<Response<Full<By
         (&Method::GET, _, _) => {
             (StatusCode::NOT_FOUND, "text/plain", "not found: /metrics is here\n".to_owned())
         }
-        _ => (StatusCode::METHOD_NOT_ALLOWED, "text/plain", "GET only\n".to_owned()),
+        _ => (StatusCode::METHOD_NOT_ALLOWED, "text/plain", "GET and HEAD only\n".to_owned()),
     };
     let mut response = Response::new(Full::new(Bytes::from(text)));
     *response.status_mut() = status;

@@ -2,6 +2,7 @@
 
 use crate::health::checks;
 use crate::health::commands::{health_json, muted_text, status_name};
+use crate::mgr::commands::{enabled_modules, service_urls};
 use crate::run::Run::{self, Report};
 use crate::sight::Sight;
 use crate::state::View;
@@ -78,7 +79,7 @@ fn status(v: &View, sight: &Sight, a: &Ask) -> Answer {
         },
         "osdmap": osd_summary_json(v), "pgmap": pgmap_json(&sight.manager.pgmap, &v.osd.map),
         "fsmap": files::summary_json(&v.mds.map),
-        "mgrmap": {"available": mgr.available, "num_standbys": mgr.standbys.len(), "modules": mgr.modules, "services": mgr.services},
+        "mgrmap": {"available": mgr.available, "num_standbys": mgr.standbys.len(), "modules": enabled_modules(v), "services": service_urls(v)},
         "servicemap": services::json(&sight.service_map(v)), "progress_events": progress_json(v, sight),
     });
     render(a, &out, || plain(v, sight, &checks))

@@ -1,7 +1,7 @@
 //! `mgr dump|stat|services|module|metadata|versions|fail`: the MgrMap, whoever has the manager's role.
 
-use crate::mgr;
-use crate::run::Run::{self, Across, Mgr, Read};
+use crate::mgr::{self, prometheus};
+use crate::run::Run::{self, Across, Read};
 use crate::sight::Sight;
 use crate::state::{Drafts, View};
 use command::print::{addrvec, legacy};
@@ -16,8 +16,8 @@ pub(crate) const COMMANDS: &[(&str, Run)] = &[
     ("mgr stat", Read(stat)),
     ("mgr services", Read(services)),
     ("mgr module ls", Read(module_ls)),
-    ("mgr module enable", Mgr(module_enable)),
-    ("mgr module disable", Mgr(module_disable)),
+    ("mgr module enable", Across(module_enable)),
+    ("mgr module disable", Across(module_disable)),
     ("mgr metadata", Read(metadata)),
     ("mgr versions", Read(versions)),
     ("mgr count-metadata", Read(count_metadata)),
@@ -39,6 +39,18 @@ fn external_only(mgr: &mgr::Draft<'_>) -> Result<(), (Errno, String)> {
     let text = "the monitors have the manager's role: it has no modules and moves with the leader \
                 (`ceph config set mon mon_mgr_builtin false` gives the role to external managers)";
     Err((Errno::EOPNOTSUPP, text.to_owned()))
+}
+
+/// The modules that are turned on.
+pub(crate) fn enabled_modules(v: &View) -> BTreeSet<String> {
+    let built_in = prometheus::url(v).map(|_| prometheus::MODULE.to_owned());
+    v.mgr.map.modules.iter().cloned().chain(built_in).collect()
+}
+
+/// The URLs of those that listen.
+pub(crate) fn service_urls(v: &View) -> BTreeMap<String, String> {
+    let built_in = prometheus::url(v).map(|url| (prometheus::MODULE.to_owned(), url));
+    v.mgr.map.services.clone().into_iter().chain(built_in).collect()
 }
 
 fn option_json(o: &ModuleOption) -> Value {
@@ -90,8 +102,8 @@ fn dump(v: &View, a: &Ask) -> Answer {
     let out = json!({
         "epoch": m.epoch.0, "active_gid": m.active_gid, "active_name": m.active_name, "active_addrs": addrvec(&m.active_addrs),
         "active_addr": active_addr, "active_change": m.active_change.to_string(), "active_mgr_features": m.active_mgr_features,
-        "available": m.available, "standbys": standbys, "modules": m.modules, "available_modules": modules,
-        "services": m.services, "always_on_modules": always, "last_failure_osd_epoch": m.last_failure_osd_epoch.0,
+        "available": m.available, "standbys": standbys, "modules": enabled_modules(v), "available_modules": modules,
+        "services": service_urls(v), "always_on_modules": always, "last_failure_osd_epoch": m.last_failure_osd_epoch.0,
         "active_clients": clients,
     });
     as_json(a, &out)
@@ -106,7 +118,7 @@ fn stat(v: &View, a: &Ask) -> Answer {
 }
 
 fn services(v: &View, a: &Ask) -> Answer {
-    as_json(a, &json!(v.mgr.map.services))
+    as_json(a, &json!(service_urls(v)))
 }
 
 /// Modules that cannot be turned off.
@@ -120,7 +132,7 @@ fn always_on(external: bool, m: &MgrMap) -> BTreeSet<String> {
 fn module_ls(v: &View, a: &Ask) -> Answer {
     let m = &v.mgr.map;
     let always = always_on(v.mgr.external, m);
-    let enabled: Vec<&String> = m.modules.iter().filter(|n| !always.contains(*n)).collect();
+    let enabled: Vec<String> = enabled_modules(v).difference(&always).cloned().collect();
     let off =
         m.available_modules.iter().filter(|i| !m.modules.contains(&i.name) && !always.contains(&i.name));
     let disabled: Vec<Value> = off.map(module_json).collect();
@@ -138,8 +150,12 @@ fn support(m: &MgrMap, module: &str) -> (bool, Option<String>) {
     (all, active.filter(|i| !i.can_run).map(|i| i.error_string.clone()))
 }
 
-fn module_enable(_: &View, mgr: &mut mgr::Draft<'_>, a: &Ask) -> Answer {
-    let module = need(a, "module")?;
+fn module_enable(v: &View, _: &Sight, d: &mut Drafts<'_>, a: &Ask) -> Answer {
+    let (module, mgr) = (need(a, "module")?, &mut d.mgr);
+    if module == prometheus::MODULE && !mgr.peek_external() {
+        let is_new = prometheus::enable(v, &mut d.config);
+        return done(if is_new { String::new() } else { format!("module '{module}' is already enabled") });
+    }
     if always_on(mgr.peek_external(), mgr.peek()).contains(&module) {
         return done(format!("module '{module}' is already enabled (always-on)"));
     }
@@ -166,8 +182,12 @@ fn module_enable(_: &View, mgr: &mut mgr::Draft<'_>, a: &Ask) -> Answer {
     done("")
 }
 
-fn module_disable(_: &View, mgr: &mut mgr::Draft<'_>, a: &Ask) -> Answer {
-    let module = need(a, "module")?;
+fn module_disable(v: &View, _: &Sight, d: &mut Drafts<'_>, a: &Ask) -> Answer {
+    let (module, mgr) = (need(a, "module")?, &mut d.mgr);
+    if module == prometheus::MODULE && !mgr.peek_external() {
+        let is_new = prometheus::disable(v, &mut d.config);
+        return done(if is_new { String::new() } else { format!("module '{module}' is already disabled") });
+    }
     if always_on(mgr.peek_external(), mgr.peek()).contains(&module) {
         return fail(Errno::EINVAL, format!("module '{module}' cannot be disabled (always-on)"));
     }

@@ -7,6 +7,7 @@
 
 mod beacon;
 pub(crate) mod commands;
+pub(crate) mod prometheus;
 mod report;
 mod state;
 pub(crate) mod subs;

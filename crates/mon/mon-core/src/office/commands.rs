@@ -313,7 +313,6 @@ impl MonCore {
             Run::Config(f) => f(v, &mut d.config, a),
             Run::Keys(f) => f(v, &mut d.keys, a),
             Run::Mon(f) => f(v, &mut d.mon, a),
-            Run::Mgr(f) => f(v, &mut d.mgr, a),
             Run::Health(f) => f(v, &mut d.health, a),
             Run::Log(f) => f(v, &mut d.log, a),
             Run::Across(f) => f(v, &self.sight, d, a),

@@ -1,8 +1,8 @@
 //! The cluster in numbers, for the group `cluster` of a monitor's `perf dump`, with stock's names.
 
-use crate::config::Place;
 use crate::core::MonCore;
 use crate::health::{checks, overall};
+use crate::mgr::prometheus;
 use core::net::SocketAddr;
 use types::pgstat::pg_state;
 use types::servicemap::HealthCheckMap;
@@ -11,21 +11,10 @@ use types::servicemap::HealthCheckMap;
 pub type Number = (&'static str, &'static str, u64);
 
 impl MonCore {
-    /// Where the page for Prometheus is to be had: `mgr/prometheus/server_port` of the central configuration,
-    /// at this monitor's own address unless `mgr/prometheus/server_addr` names another. The leader's only;
-    /// nowhere without a port.
+    /// Where this monitor serves the page for Prometheus. Only the leader does, and only if it has a port.
     pub fn metrics_at(&self) -> Option<SocketAddr> {
         let v = &self.view;
-        // An external manager has a page of its own.
-        if !v.quorum.leads || v.mgr.external {
-            return None;
-        }
-        let options = v.config.values_for(&format!("mgr.{}", v.cfg.name), &Place::default());
-        let get = |name: &str| options.get(name).map(|v| v.trim().to_owned()).filter(|v| !v.is_empty());
-        let port: u16 = get("mgr/prometheus/server_port")?.parse().ok().filter(|p| *p != 0)?;
-        let own = || v.monmap().mons.get(&v.cfg.name)?.public_addrs.legacy_or_front().sock.map(|s| s.ip());
-        let ip = get("mgr/prometheus/server_addr").and_then(|a| a.parse().ok()).or_else(own)?;
-        Some(SocketAddr::new(ip, port))
+        v.quorum.leads.then(|| prometheus::listen_address(v, &v.cfg.name))?
     }
 
     /// Everything that is wrong now, muted or not.

@@ -13,13 +13,18 @@ use std::rc::Rc;
 
 /// A command's arguments as capabilities see them: `caps` becomes one argument for each service, as with
 /// stock.
+///
+/// A range of the blocklist is `cidr`, not `addr`. Its text passes for an address with a nonce, so otherwise
+/// `profile rbd` would let any hypervisor shut out all clients with one command.
 fn cap_args(a: &Ask) -> BTreeMap<String, String> {
     let mut out = BTreeMap::new();
     for k in a.map.keys().filter(|k| *k != "prefix") {
         let list = if k == "caps" { a.list(k) } else { Vec::new() };
         if !list.is_empty() && list.len().is_multiple_of(2) {
             out.extend(list.chunks(2).map(|p| (format!("caps_{}", p[0]), p[1].clone())));
-        } else {
+        } else if k == "addr" && a.has("range") {
+            out.insert("cidr".to_owned(), a.text(k));
+        } else if k != "cidr" {
             out.insert(k.clone(), a.text(k));
         }
     }

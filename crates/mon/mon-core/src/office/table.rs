@@ -53,6 +53,7 @@ fn handlers() -> BTreeMap<&'static str, Run> {
         mon::level::COMMANDS,
         mon::told::COMMANDS,
         osd::commands::map::COMMANDS,
+        osd::commands::blocklist::COMMANDS,
         osd::commands::life::COMMANDS,
         osd::commands::tree::COMMANDS,
         osd::commands::crush::COMMANDS,

@@ -4,6 +4,7 @@ use super::state::Draft;
 use crate::state::View;
 use std::sync::Arc;
 use std::time::Duration;
+use types::osdmap::Blocklist;
 use types::{AddrType, AddrVec, EntityAddr, Epoch};
 
 impl Draft<'_> {
@@ -23,15 +24,14 @@ impl Draft<'_> {
 
     /// Entries whose time is over go.
     pub(super) fn end_blocklist(&mut self, v: &View) {
-        let now = v.now;
-        let over: Vec<EntityAddr> =
-            v.osd.map.blocklist.iter().filter(|(_, until)| **until < now).map(|(a, _)| *a).collect();
-        if over.is_empty() {
-            return;
+        let expired = |list: &Blocklist| -> Vec<EntityAddr> {
+            list.iter().filter(|(_, until)| **until < v.now).map(|(entry, _)| *entry).collect()
+        };
+        for addr in expired(&v.osd.map.blocklist) {
+            Arc::make_mut(&mut self.next().blocklist).remove(&addr);
         }
-        let list = Arc::make_mut(&mut self.next().blocklist);
-        for a in over {
-            list.remove(&a);
+        for range in expired(&v.osd.map.range_blocklist) {
+            Arc::make_mut(&mut self.next().range_blocklist).remove(&range);
         }
     }
 }

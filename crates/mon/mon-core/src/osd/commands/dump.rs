@@ -226,7 +226,7 @@ pub(crate) fn map_json(m: &OsdMap) -> Value {
         })
         .collect();
     let block = |l: &types::osdmap::Blocklist| -> Map<String, Value> {
-        l.iter().map(|(a, t)| (command::print::bare(a), Value::from(t.to_string()))).collect()
+        l.iter().map(|(a, t)| (super::blocklist::show(a), Value::from(t.to_string()))).collect()
     };
     let snaps = |l: &types::osdmap::PoolSnaps| -> Vec<Value> {
         l.iter()
@@ -332,6 +332,9 @@ pub(crate) fn map_text(m: &OsdMap) -> String {
     }
     for (a, t) in m.blocklist.iter() {
         s += &format!("blocklist {} expires {t}\n", command::print::bare(a));
+    }
+    for (range, t) in m.range_blocklist.iter() {
+        s += &format!("range blocklist {range} expires {t}\n");
     }
     s
 }

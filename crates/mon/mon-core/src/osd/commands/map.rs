@@ -13,9 +13,8 @@ use command::{
 };
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use types::osdmap::{OsdMap, flag, release};
-use types::{AddrType, EntityAddr, Errno, ObjectLocator, OsdId, PgId, PoolId, Utime};
+use types::{Errno, ObjectLocator, OsdId, PgId, PoolId};
 
 pub(crate) const COMMANDS: &[(&str, Run)] = &[
     ("osd last-stat-seq", Report(last_stat_seq)),
@@ -39,12 +38,6 @@ pub(crate) const COMMANDS: &[(&str, Run)] = &[
     ("osd unset", Osd(unset)),
     ("osd pause", Osd(pause)),
     ("osd unpause", Osd(unpause)),
-    ("osd blocklist", Osd(blocklist)),
-    ("osd blacklist", Osd(blocklist)),
-    ("osd blocklist ls", Read(blocklist_ls)),
-    ("osd blacklist ls", Read(blocklist_ls)),
-    ("osd blocklist clear", Osd(blocklist_clear)),
-    ("osd blacklist clear", Osd(blocklist_clear)),
     ("osd set-full-ratio", Osd(set_ratio)),
     ("osd set-nearfull-ratio", Osd(set_ratio)),
     ("osd set-backfillfull-ratio", Osd(set_ratio)),
@@ -358,86 +351,6 @@ fn pause(_: &View, osd: &mut osd::Draft<'_>, _: &Ask) -> Answer {
 }
 fn unpause(_: &View, osd: &mut osd::Draft<'_>, _: &Ask) -> Answer {
     set_flags(osd, flag::PAUSERD | flag::PAUSEWR, false)
-}
-
-/// Parses `1.2.3.4:0/123`, `v1:…`, `[::1]:0/1`; without a type it is "any", as stock blocklists.
-pub(crate) fn parse_addr(text: &str) -> Option<EntityAddr> {
-    let mut t = text.trim();
-    let mut kind = AddrType::Any;
-    for (p, k) in [("v1:", AddrType::Legacy), ("v2:", AddrType::Msgr2), ("any:", AddrType::Any)] {
-        if let Some(rest) = t.strip_prefix(p) {
-            (t, kind) = (rest, k);
-            break;
-        }
-    }
-    let (host, nonce) = match t.split_once('/') {
-        Some((h, n)) => (h, n.parse().ok()?),
-        None => (t, 0),
-    };
-    let sock = host.parse::<core::net::SocketAddr>().ok().or_else(|| {
-        host.trim_matches(['[', ']']).parse::<core::net::IpAddr>().ok().map(|ip| (ip, 0).into())
-    })?;
-    // Blocklist entries of librados name the v1 form of the client's address.
-    Some(EntityAddr { kind, nonce, sock: Some(sock) })
-}
-
-fn blocklist(v: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
-    let op = a.str("blocklistop").or_else(|| a.str("blacklistop")).unwrap_or_default();
-    if a.has("range") {
-        return fail(Errno::EOPNOTSUPP, "blocklisting ranges is not supported");
-    }
-    let t = need(a, "addr")?;
-    let Some(addr) = parse_addr(&t) else {
-        return fail(Errno::EINVAL, format!("unable to parse address {t}"));
-    };
-    let shown = command::print::bare(&addr);
-    match op.as_str() {
-        "add" => {
-            let secs =
-                a.float("expire").unwrap_or_else(|| v.cfg.settings.num("mon_osd_blocklist_default_expire"));
-            if !(0.0..=1e9).contains(&secs) {
-                return fail(Errno::EINVAL, "invalid expiry");
-            }
-            let until = v.now + std::time::Duration::from_secs_f64(secs);
-            let m = osd.next();
-            Arc::make_mut(&mut m.blocklist).insert(addr, until);
-            // Clients with mappings to it must not be served by temporary primaries any more: nothing else to
-            // do here.
-            done(format!("blocklisting {shown} until {until} ({} sec)", fmt_g(secs, 6)))
-        }
-        "rm" => {
-            if !osd.peek().blocklist.contains_key(&addr) {
-                return text_outs("", format!("{shown} isn't blocklisted"));
-            }
-            Arc::make_mut(&mut osd.next().blocklist).remove(&addr);
-            done(format!("un-blocklisting {shown}"))
-        }
-        _ => fail(Errno::EINVAL, ""),
-    }
-}
-
-fn blocklist_ls(v: &View, a: &Ask) -> Answer {
-    let m = &v.osd.map;
-    let bare = command::print::bare;
-    let row = |(x, t): (&EntityAddr, &Utime)| (bare(x), t.to_string());
-    let list: Vec<(String, String)> = m.blocklist.iter().map(row).collect();
-    let outs = format!("listed {} entries", list.len() + m.range_blocklist.len());
-    let out: Vec<Value> = list.iter().map(|(x, t)| json!({"addr": x, "until": t})).collect();
-    let mut o = render(a, &Value::Array(out), || list.iter().map(|(x, t)| format!("{x} {t}\n")).collect())?;
-    if a.format() == command::Format::JsonPretty {
-        o.data.extend_from_slice(b"[]\n");
-    }
-    if a.format() == command::Format::Json {
-        // Stock appends the list of ranges as a second document.
-        o.data.extend_from_slice(b"[]");
-    }
-    o.outs = outs;
-    Ok(o)
-}
-
-fn blocklist_clear(_: &View, osd: &mut osd::Draft<'_>, _: &Ask) -> Answer {
-    Arc::make_mut(&mut osd.next().blocklist).clear();
-    done(" removed all blocklist entries")
 }
 
 fn set_ratio(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {

@@ -1,5 +1,6 @@
 //! Commands about OSDs, pools and CRUSH.
 
+pub(crate) mod blocklist;
 pub(crate) mod crush;
 pub(crate) mod crush_edit;
 pub(crate) mod dump;
