@@ -9,9 +9,13 @@
 //! mutated further, or one of which the target itself says something new ([`targets::Run`]).
 
 mod alloc;
+mod browser;
 mod class_context;
+mod cluster_file;
 mod credentials;
+mod metadata;
 mod mutate;
+mod range;
 mod rebuild;
 mod samples;
 mod targets;
@@ -43,6 +47,13 @@ fn bound_bytes(target: &Target, len: usize) -> usize {
     // PGs as a pool may have (80 MB with the monitor that opens the store).
     let maps = if target.name == "rebuild" { 128 << 20 } else { 0 };
     (16 << 20) + maps + 64 * len
+}
+
+/// How long a target runs. In a run as short as CI's, those that parse a short text get a quarter of the
+/// time.
+fn run_time(target: &Target, seconds: u64) -> Duration {
+    const QUICK: [&str; 6] = ["cookie", "form", "range", "join_file", "metadata_path", "cluster_file"];
+    Duration::from_secs(seconds) / if seconds <= 2 && QUICK.contains(&target.name) { 4 } else { 1 }
 }
 
 /// What the last panic said.
@@ -184,7 +195,7 @@ fn fuzz(target: &Target, seconds: u64, seed: u64, dir: &Path) -> bool {
     let mut next = 0;
     let mut slowest = Duration::ZERO;
     let mut most_bytes = 0;
-    while epoch.elapsed() < Duration::from_secs(seconds) || runs < 200 {
+    while epoch.elapsed() < run_time(target, seconds) || runs < 200 {
         // First the samples as they are, then changed ones; the given samples more often than what was found
         // on the way.
         let input = if next < given {

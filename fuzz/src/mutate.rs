@@ -98,6 +98,19 @@ fn step(data: &mut Vec<u8>, other: &[u8], dice: &mut Dice) {
     }
 }
 
+/// An input as text, in which each byte beyond ASCII stands for one of `words`. So one changed byte can make
+/// a keyword.
+pub fn with_words(data: &[u8], words: &[&str]) -> String {
+    let mut text = String::new();
+    for &byte in data {
+        match byte.is_ascii() {
+            true => text.push(byte.into()),
+            false => text.push_str(words[usize::from(byte) % words.len()]),
+        }
+    }
+    text
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

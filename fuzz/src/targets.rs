@@ -3,7 +3,7 @@
 //! Where a checksum would turn every changed input away, the target repairs it first, as an attacker would.
 
 use crate::class_context::MemoryObject;
-use crate::{credentials, rebuild, samples};
+use crate::{browser, cluster_file, credentials, metadata, range, rebuild, samples};
 use bytes::Bytes;
 use denc::{Decode, Encode, Features};
 use messages::{Message, MsgHeader, Payload};
@@ -135,6 +135,12 @@ pub const ALL: &[Target] = &[
         run: Quiet(cloud_core::fuzz::fuzz_wire),
         samples: cloud_core::fuzz::wire_samples,
     },
+    Target { name: "cookie", run: Quiet(browser::cookie), samples: browser::cookie_samples },
+    Target { name: "form", run: Quiet(browser::form), samples: browser::form_samples },
+    Target { name: "range", run: Quiet(range::run), samples: range::samples },
+    Target { name: "join_file", run: Quiet(cloud::join_file::fuzz), samples: cloud::join_file::samples },
+    Target { name: "cluster_file", run: Quiet(cluster_file::run), samples: cluster_file::samples },
+    Target { name: "metadata_path", run: Quiet(metadata::run), samples: metadata::samples },
     Target {
         name: "libvirt",
         run: Quiet(libvirt_core::fuzz::fuzz_daemon),
