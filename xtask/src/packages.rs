@@ -74,6 +74,8 @@ pub const GUESTS: &[&str] = &[
 
 /// Small tools of the client scripts, which cannot reach apt from a network of their own.
 pub const TOOLS: &[&str] = &[
+    "e2fsprogs",
+    "fdisk",
     "iproute2",
     "iputils-ping",
     "isc-dhcp-client",
