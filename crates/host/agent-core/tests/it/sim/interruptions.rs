@@ -488,6 +488,14 @@ fn each_long_action_is_broken_off_at_each_step() {
 #[ignore = "cargo xtask sim --cloud runs it"]
 fn a_revert_to_the_snapshot_of_an_earlier_move_is_found() {
     let plant = |ledger: &mut Ledger| (ledger.keeps_snapshots, ledger.trusts_snapshots) = (true, true);
-    let mut findings = (1..=300).filter_map(|seed| tell(draw(seed), false, plant).err());
+    // Only these stories begin by leaving a snapshot. The seed still chooses all that follows.
+    let leaves_snapshot = |plot: &Plot| {
+        matches!(plot.actions, ["resize" | "migrate"])
+            && plot.steps > 4
+            && plot.interruption != Interruption::ForceDelete
+            && !plot.has_root_volume
+    };
+    let plots = (1..).map(draw).filter(leaves_snapshot).take(100);
+    let mut findings = plots.filter_map(|plot| tell(plot, false, plant).err());
     println!("{}", findings.find(|finding| finding.contains("_disk loses")).expect("the bug is not found"));
 }
