@@ -69,7 +69,7 @@ fn check(spec: &Spec) {
     assert!(spec.initial.images.keys().all(|name| is_word(name)), "{:?}", spec.initial.images);
     for host in spec.hosts.values() {
         assert!(
-            host.bridges.iter().all(|(net, bridge)| is_plain(net) && is_plain(bridge)),
+            host.bridges.iter().all(|(net, bridge)| is_word(net) && is_word(bridge)),
             "{:?}",
             host.bridges
         );

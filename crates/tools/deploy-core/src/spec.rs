@@ -141,7 +141,8 @@ impl Spec {
         spec.targets()?;
         let is_plain = |n: &String| n.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c));
         let mut bridges = spec.hosts.values().flat_map(|h| &h.bridges);
-        if let Some(bad) = bridges.find(|(net, bridge)| !is_plain(net) || !is_plain(bridge)) {
+        let is_name = |name: &String| !name.is_empty() && !name.starts_with('-') && is_plain(name);
+        if let Some(bad) = bridges.find(|(net, bridge)| !is_name(net) || !is_name(bridge)) {
             return Err(format!("{bad:?} are no names of a network and a bridge"));
         }
         if let Some(bad) = spec.iscsi_pools.iter().find(|pool| pool.is_empty() || !is_plain(pool)) {

@@ -617,6 +617,8 @@ fn initial_resources_are_planned_last_and_a_bad_one_is_named() {
         ("images.tiny", "images.'a&b'", "initial.images"),
         ("flavors", "flavours", "unknown field `flavours`"),
         ("bridges.public", "bridges.other", "needs bridges"),
+        ("'br0'", "''", "no names of a network and a bridge"),
+        ("'br0'", "'-br0'", "no names of a network and a bridge"),
     ] {
         has_in_order(&Spec::parse(&good.replace(old, new)).unwrap_err(), &[words]);
     }
