@@ -3,6 +3,7 @@
 //! Each reader takes the keys that it knows out of its section. What is left there gets a warning.
 
 use super::definitions::{Access, Definitions};
+use crate::host_settings::cpu_keys;
 use anyhow::{Context, bail, ensure};
 use cloud_core::storage::{Backend, CephPool, DEFAULT_BACKEND, Gateways, Owner, Protocol, Storage};
 use cloud_core::volume::settings::BACKENDS_MAX;
@@ -318,7 +319,9 @@ impl Reader {
 
     fn nova(&mut self) -> anyhow::Result<()> {
         let (mut section, mut store) = (self.take("libvirt"), Storage::default().disks);
-        if section.values.is_empty() {
+        // A CPU model alone must not move the servers' disks back to the default pool.
+        if section.values.keys().all(|key| cpu_keys().any(|cpu| cpu == key)) {
+            self.warnings.extend(section.leftovers());
             return Ok(());
         }
         section.fixed("images_type", "rbd")?;
@@ -427,6 +430,13 @@ mod tests {
             assert_eq!(warnings, [meaningless("libvirt", "live_migration_flag")]);
             assert_eq!(Vec::from_iter(rest[DEFAULT].keys()), ["glance_api_version"]);
         }
+    }
+
+    #[test]
+    fn a_cpu_model_alone_says_nothing_about_the_servers_disks() {
+        let disks =
+            |more: &str| parsed(&format!("[libvirt]\ncpu_mode = custom\n{more}")).unwrap().definitions.disks;
+        assert!(disks("cpu_models = EPYC").is_none() && disks("images_rbd_pool = fast").is_some());
     }
 
     #[test]
