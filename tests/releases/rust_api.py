@@ -13,7 +13,12 @@ TYPE_ARGUMENTS = {"Pool": "<Local>", "Resident": "<()>", "Slot": "<()>"}
 IMPLEMENTORS = {"Rados": "Local", "Host": "Local", "Rbd": "rados::Op", "GoOn": "()"}
 # Type parameters that no argument determines.
 TURBOFISH = {"<T: Decode>": "::<u8>", "<R: Rados>": "::<Local>"}
-RESULTS = {"F": "async { Ok::<(), rados::Errno>(()) }", "Option<T>": "Some(())", "Result<(), Errno>": "Ok(())"}
+RESULTS = {
+    "F": "async { Ok::<(), rados::Errno>(()) }",
+    "Option<T>": "Some(())",
+    "Result<(), Errno>": "Ok(())",
+    "Result<SnapId, Errno>": "any()",
+}
 
 
 def split(text: str) -> list[str]:
