@@ -41,7 +41,7 @@ fn environment(short: bool) -> [(&'static str, &'static str); 3] {
 /// | `needs-power-cuts` | kills processes at a system call, and shuts XFS down under them |
 /// | `needs-client-lib` | loads our librados from `$CLIENT_LIB` |
 /// | `needs-example: CRATE EXAMPLE` | runs it from `$EXAMPLES` |
-/// | `needs-release: 0.2`, `needs-release: 0.2..` | runs that release's program, `$RELEASED`; runs once for each release from that one on |
+/// | `needs-release: 0.2` | runs that release's program, `$RELEASED`; with `0.2..` each later one, too |
 /// | `runs-alone` | holds a promised time: the long tier runs it on an idle machine, with `PATIENCE=1` |
 /// | `downloads` | fetches tools, and so has no network of its own |
 /// | `needs-package` | unpacks the Debian package `$PACKAGE` |

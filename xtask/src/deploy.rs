@@ -31,7 +31,7 @@ pub fn package(args: &[String]) -> anyhow::Result<()> {
     anyhow::ensure!(args.is_empty(), "usage: cargo xtask package [--loligo BINARY] [--client-lib FOLDER]");
     // (The library first: its build links the program side by side with it.)
     let library = library.map_or_else(|| client_lib::build(client_lib::Profile::Dist), |at| Ok(at.into()))?;
-    let program = program.map_or_else(util::build_dist, |path| Ok(path.into()))?;
+    let program = program.map_or_else(|| build::Profile::Dist.loligo(), |path| Ok(path.into()))?;
     println!("{}", build_package(&program, &library)?.display());
     Ok(())
 }

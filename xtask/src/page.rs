@@ -7,6 +7,9 @@ use std::process::Command;
 /// The page with all figures.
 pub const DOC: &str = "docs/reference/performance.md";
 
+/// Rounds of a benchmark. Fewer give no median worth the name, so their figures do not go into the page.
+pub const ROUNDS: usize = 3;
+
 /// What a program prints, trimmed; nothing when it cannot run.
 pub fn said_by(program: &str, args: &[&str]) -> String {
     let out = Command::new(program).args(args).output();
@@ -39,6 +42,15 @@ pub fn into_page(page: &str, task: &str, text: &str) -> String {
         (Some(a), Some(b)) if a < b => format!("{}{block}{}", &page[..a], &page[b + end.len()..]),
         _ => format!("{}\n\n{block}\n", page.trim_end()),
     }
+}
+
+/// Puts a task's figures into the page, if they are of enough rounds.
+pub fn write_page(task: &str, text: &str, rounds: usize) -> anyhow::Result<()> {
+    if rounds < ROUNDS {
+        println!("{DOC} stays as it is: its figures need {ROUNDS} rounds.");
+        return Ok(());
+    }
+    Ok(fs::write(DOC, into_page(&fs::read_to_string(DOC)?, task, text))?)
 }
 
 #[cfg(test)]

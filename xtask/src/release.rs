@@ -39,8 +39,8 @@ fn record(release: &Release, holding: &[Verdict]) -> anyhow::Result<()> {
     util::run("tests/releases/record.py", &[&release.number, &release.commit, &program, &library])?;
     util::run("tests/releases/record-stores.sh", &[&release.number, &program])?;
     verdicts::write(&release.folder().join("verdicts.tsv"), holding)?;
-    if util::root().join(verdicts::SAVED).exists() {
-        fs::remove_file(util::root().join(verdicts::SAVED))?;
+    if util::root().join(releases::SAVED_VERDICTS).exists() {
+        fs::remove_file(util::root().join(releases::SAVED_VERDICTS))?;
     }
     release.append()
 }
@@ -51,8 +51,13 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
     ensure!(matches!(flag.as_str(), "" | "--dry-run" | "--save"), USAGE);
     let (holding, open) = review()?;
     if flag == "--save" {
-        verdicts::write(&util::root().join(verdicts::SAVED), &holding)?;
-        println!("{} has {} verdicts; {} jobs have none", verdicts::SAVED, holding.len(), open.len());
+        verdicts::write(&util::root().join(releases::SAVED_VERDICTS), &holding)?;
+        println!(
+            "{} has {} verdicts; {} jobs have none",
+            releases::SAVED_VERDICTS,
+            holding.len(),
+            open.len()
+        );
         return Ok(());
     }
     if !open.is_empty() {

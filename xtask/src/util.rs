@@ -36,11 +36,6 @@ pub fn run(program: &str, args: &[&str]) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Builds the binary that is meant to be installed (profile `dist`) and answers where it is.
-pub fn build_dist() -> anyhow::Result<PathBuf> {
-    crate::build::Profile::Dist.loligo()
-}
-
 /// Does work that may be silent for long. A terminal is told every few seconds that it goes on.
 pub fn with_heartbeat<T>(doing: &str, work: impl FnOnce() -> T) -> T {
     const INTERVAL: Duration = Duration::from_secs(10);

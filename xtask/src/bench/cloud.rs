@@ -6,6 +6,7 @@
 
 use super::floors;
 use super::verdict::{self, Bound, Check};
+use crate::build::Profile;
 use crate::cluster::{Cluster, Kind};
 use crate::page::{DOC, into_page, machine, said_by};
 use crate::util;
@@ -159,7 +160,7 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     };
     let (script, loligo) = (path("--stock-script")?, path("--loligo")?);
     ensure!(args.is_empty(), USAGE);
-    let loligo = loligo.map_or_else(util::build_dist, Ok)?;
+    let loligo = loligo.map_or_else(|| Profile::Dist.loligo(), Ok)?;
     let ours = ours(&loligo)?;
     for (name, value) in &ours {
         println!("loligo {value:9.2}  {name}");

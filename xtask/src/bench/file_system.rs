@@ -4,12 +4,12 @@
 //! A shared machine drifts within a minute. So each job runs on the two in turn, and a figure is the median
 //! of the ratios of neighbouring runs.
 
+use super::floors;
 use super::median;
 use super::verdict::{self, Bound, Check};
-use super::{ROUNDS, floors, write_page};
 use crate::build::Profile;
 use crate::cluster::{Cluster, Kind};
-use crate::page::machine;
+use crate::page::{ROUNDS, machine, write_page};
 use crate::{packages, util};
 use anyhow::{Context, ensure};
 use std::fs;

@@ -1,11 +1,11 @@
 //! `cargo xtask bench --iscsi`: our gateway beside `tgt` with its RBD store, on one image of one cluster.
 
+use super::floors;
 use super::runs::{median, run_script};
 use super::verdict::{self, Bound, Check};
-use super::{ROUNDS, floors, write_page};
 use crate::build::Profile;
 use crate::cluster::{Cluster, Kind};
-use crate::page::{machine, said_by};
+use crate::page::{ROUNDS, machine, said_by, write_page};
 use crate::{packages, util};
 use anyhow::{Context, ensure};
 use std::time::Duration;

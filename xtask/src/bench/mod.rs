@@ -17,7 +17,7 @@ pub mod verdict;
 
 use crate::build::{self, Profile};
 use crate::cluster::{Cluster, Kind};
-use crate::page::{DOC, into_page, machine, said_by};
+use crate::page::{ROUNDS, machine, said_by, write_page};
 use crate::{client_lib, packages, releases, util};
 use anyhow::{Context, ensure};
 use runs::{median, run_script};
@@ -28,8 +28,6 @@ use verdict::{Bound, Check};
 
 const USAGE: &str = "usage: cargo xtask bench [--parts clusters,libraries,cold,paired] [--seconds N] [--rounds N] \
                      [--only stock|loligo] [--baseline PROGRAM|RELEASE]";
-/// Fewer give no median worth the name, so their figures do not go into the page.
-const ROUNDS: usize = 3;
 
 /// Measures one part.
 type Measure = fn(&Run) -> anyhow::Result<Report>;
@@ -370,15 +368,6 @@ fn measure_libraries(run: &Run) -> anyhow::Result<Report> {
         report.checks = library_checks(&stock, &ours);
     }
     Ok(report)
-}
-
-/// Puts a task's figures into the page, if they are of enough rounds.
-fn write_page(task: &str, text: &str, rounds: usize) -> anyhow::Result<()> {
-    if rounds < ROUNDS {
-        println!("{DOC} stays as it is: its figures need {ROUNDS} rounds.");
-        return Ok(());
-    }
-    Ok(fs::write(DOC, into_page(&fs::read_to_string(DOC)?, task, text))?)
 }
 
 /// Prints a part's report, and writes its comparison with stock into the page.

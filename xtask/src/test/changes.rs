@@ -13,8 +13,14 @@ use std::path::Path;
 const FOUNDATIONS: [&str; 2] = ["crates/base", "crates/wire"];
 
 /// Files that only the lints read, beside the pages.
-const LINTED_ONLY: [&str; 6] =
-    [".gitignore", "ruff.toml", "rustfmt.toml", "tests/cephfs", "tests/terraform", super::verdicts::SAVED];
+const LINTED_ONLY: [&str; 6] = [
+    ".gitignore",
+    "ruff.toml",
+    "rustfmt.toml",
+    "tests/cephfs",
+    "tests/terraform",
+    crate::releases::SAVED_VERDICTS,
+];
 
 /// The rows of the scripts decide when a job runs, never whether it passes.
 const SCRIPT_ROWS: &str = "xtask/src/test/scripts.rs";
@@ -83,8 +89,8 @@ impl Script {
         self.code.lines().any(|line| line.contains("import ") && names_it(line))
     }
 
-    /// Whether it may read a file. A name that several files have, as `lib.sh`, needs a folder before it, unless
-    /// the file lies beside or above the script.
+    /// Whether it may read a file. A name that several files have, as `lib.sh`, needs a folder before it,
+    /// unless the file lies beside or above the script.
     fn names(&self, file: &str, is_ambiguous: bool) -> bool {
         let (folder, name) = file.rsplit_once('/').unwrap_or(("", file));
         let qualified = format!("{}/{name}", folder.rsplit('/').next().unwrap_or_default());

@@ -155,7 +155,8 @@ impl Job {
         self
     }
 
-    /// On shared processors a script waits longer. One that holds a promised time gets the machine in place of that.
+    /// On shared processors a script waits longer. One that holds a promised time gets the machine in place
+    /// of that.
     fn sharing(self, may_share: bool) -> Job {
         if may_share { self.env("PATIENCE", "6") } else { self.alone() }
     }

@@ -1,7 +1,7 @@
 //! `cargo xtask test`: the tiers, and the edit loop.
 //!
-//! The jobs of a tier ([`jobs`]) run from one queue. All run even when one has failed, and the end tells of each
-//! failure, and of each job that was left out.
+//! The jobs of a tier ([`jobs`]) run from one queue. All run even when one has failed, and the end tells of
+//! each failure, and of each job that was left out.
 
 mod changes;
 pub mod jobs;

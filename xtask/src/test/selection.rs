@@ -21,7 +21,8 @@ pub fn with_prerequisites(all: Vec<Job>, is_wanted: impl Fn(&Job) -> bool) -> Ve
     all.into_iter().filter(|job| names.contains(&job.name)).collect()
 }
 
-/// The names of the jobs in part `N/M` of a tier. The parts take about equally long, and depend on the tier alone.
+/// The names of the jobs in part `N/M` of a tier. The parts take about equally long, and depend on the tier
+/// alone.
 pub fn part(all: &[Job], part: &str) -> anyhow::Result<Vec<String>> {
     let numbers = part.split_once('/').and_then(|(n, m)| n.parse::<usize>().ok().zip(m.parse().ok()));
     let (number, count) = numbers.with_context(|| format!("--part {part}: not N/M, as in 2/3"))?;
@@ -37,7 +38,8 @@ pub fn part(all: &[Job], part: &str) -> anyhow::Result<Vec<String>> {
     Ok(parts.swap_remove(number - 1).1)
 }
 
-/// Limits clippy, the unit tests and their build to the crates that are touched. False if the job stays whole.
+/// Limits clippy, the unit tests and their build to the crates that are touched. False if the job stays
+/// whole.
 pub fn narrow(job: &mut Job, changes: &Changes, packages: &[Package]) -> bool {
     let folder = match (job.name.as_str(), &job.inputs[..]) {
         _ if changes.everything.is_some() => return false,

@@ -1,11 +1,12 @@
 //! How each job has ended, and on which commit. A verdict holds until a change touches its job.
 //!
-//! Runs append to a file in `target`. `cargo xtask release --save` copies what holds to [`SAVED`], which can be
-//! committed, so that another machine goes on from there.
+//! Runs append to a file in `target`. `cargo xtask release --save` copies what holds to [`SAVED_VERDICTS`], which can
+//! be committed, so that another machine goes on from there.
 
 use super::changes::{Changes, Dependencies};
 use super::jobs::{Job, Tier};
 use super::queue::{Ending, Outcome};
+use crate::releases::SAVED_VERDICTS;
 use crate::{git, util};
 use anyhow::Context;
 use std::collections::BTreeMap;
@@ -15,8 +16,6 @@ use std::io::Write;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
-/// The verdicts that are kept in the repository.
-pub const SAVED: &str = "tests/releases/verdicts.tsv";
 const LOCAL: &str = "target/test/verdicts.tsv";
 const HEAD: &str = "# tier\tjob\tresult\tcommit\tended, Unix time\twall s\tCPU s";
 
@@ -111,7 +110,7 @@ impl Verdicts {
     /// Reads the saved ones, and those of this checkout.
     pub fn read() -> anyhow::Result<Verdicts> {
         let mut all = Vec::new();
-        for file in [SAVED, LOCAL] {
+        for file in [SAVED_VERDICTS, LOCAL] {
             let text = fs::read_to_string(util::root().join(file)).unwrap_or_default();
             for line in text.lines().filter(|line| !line.starts_with('#')) {
                 all.push(Verdict::parse(line).with_context(|| format!("{file} has the line {line:?}"))?);

@@ -414,7 +414,7 @@ pub fn disk_copy(state: &State, s: &Server, d: &Disk) -> Option<host_state::disk
 }
 /// Refuses a volume that moves to another pool.
 pub fn check_not_moving(state: &State, volume: &str) -> Result<(), Fault> {
-    volume::moves::check_idle(state, volume)
+    volume::move_status::check_idle(state, volume)
 }
 /// The moves of a server's volumes follow what a host says of it.
 pub fn hear_copies(state: &mut State, now: When, host: &str, seen: &host_state::Seen) {

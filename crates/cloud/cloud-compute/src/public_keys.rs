@@ -1,6 +1,7 @@
 //! Checks that an imported public key is whole. A guest ignores a damaged one, and its user is locked out.
 //!
-//! SSH's formats are those of RFC 4253 (6.6), 5656, 8709, and OpenSSH's `PROTOCOL.u2f` and `PROTOCOL.certkeys`.
+//! SSH's formats are those of RFC 4253 (6.6), 5656, 8709, and OpenSSH's `PROTOCOL.u2f` and
+//! `PROTOCOL.certkeys`.
 
 use aws_lc_rs::signature::{self, EcdsaVerificationAlgorithm, ParsedPublicKey};
 use base64::Engine;
@@ -124,7 +125,8 @@ fn check_ssh_line(line: &str) -> Result<(), KeyError> {
     // A token's application.
     reader.skip_strings(is_security_key.into())?;
     if is_certificate {
-        // Serial and type; id and principals; two times; options, extensions, a reserve, signer and signature.
+        // Serial and type; id and principals; two times; options, extensions, a reserve, signer and
+        // signature.
         reader.bytes(12)?;
         reader.skip_strings(2)?;
         reader.bytes(16)?;

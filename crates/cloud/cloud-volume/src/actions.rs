@@ -3,7 +3,7 @@
 use crate::attachments::{check_free, check_kept, complete, connection, end, is_service, named_server};
 use crate::common::{checked, flag, invalid, is_admin, lost, need_admin, number, refusal, whole};
 use crate::quotas::{check, check_size};
-use crate::{encryption, exports, find, manage, moves, reimage, reset, retype, volumes, writers};
+use crate::{encryption, exports, find, manage, move_status, reimage, reset, retype, volumes, writers};
 use cloud_image as image;
 use cloud_route::Act;
 use cloud_state::volume::status::settle;
@@ -45,7 +45,7 @@ pub fn action(ctx: &Ctx<'_>, state: &mut State) -> Reply {
             .try_for_each(|a| check_kept(ctx, state, a))?;
     }
     if !WHILE_MOVING.contains(&name.as_str()) {
-        moves::check_idle(state, &v.id)?;
+        move_status::check_idle(state, &v.id)?;
     }
     match name.as_str() {
         "os-extend" => extend(ctx, state, v, f),

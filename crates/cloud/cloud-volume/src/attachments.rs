@@ -73,7 +73,7 @@ pub fn connection(
 
 /// Refuses unless somebody else may have the volume.
 pub fn check_free(state: &State, v: &Volume) -> Result<(), Fault> {
-    crate::moves::check_idle(state, &v.id)?;
+    crate::move_status::check_idle(state, &v.id)?;
     let shares = v.multiattach && matches!(v.status, Status::InUse | Status::Reserved | Status::Attaching);
     if v.status == Status::Available || shares {
         // Release 0.3 let an administrator call a volume available that a server has.
@@ -220,7 +220,7 @@ fn created(ctx: &Ctx<'_>, state: &mut State, v: &Volume, a: &Attachment) -> Repl
 pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let mut a = find(ctx, state)?.clone();
     check_kept(ctx, state, &a)?;
-    crate::moves::check_idle(state, &a.volume)?;
+    crate::move_status::check_idle(state, &a.volume)?;
     let body = body(ctx, "attachment")?;
     let connector = Fields(&body).need_object("connector")?;
     connect(&mut a, connector)?;
@@ -271,7 +271,7 @@ pub fn end(all: &mut Tables, now: When, id: &str) {
 pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let a = find(ctx, state)?.clone();
     check_kept(ctx, state, &a)?;
-    crate::moves::check_idle(state, &a.volume)?;
+    crate::move_status::check_idle(state, &a.volume)?;
     exports::revoke(&mut state.volume, &a.volume, &a.id);
     exports::wait(&state.volume, &a.volume)?;
     end(&mut state.volume, ctx.now.into(), &a.id);

@@ -86,7 +86,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let f = Fields(&body);
     let (force, incremental) = (flag(f, "force")?.unwrap_or(false), flag(f, "incremental")?.unwrap_or(false));
     let v = find::volume(ctx, state, f.need_text("volume_id", 1..=255)?)?.clone();
-    crate::moves::check_idle(state, &v.id)?;
+    crate::move_status::check_idle(state, &v.id)?;
     let pool = &state.storage().backups.name;
     if let Some(other) = f.text("container", 0..=255)?.filter(|c| !c.is_empty() && c != pool) {
         return Err(invalid(format!("backups are in the container {pool}, and not in {other}")).into());
@@ -276,7 +276,7 @@ pub fn restore(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         }
         Some(id) => {
             let v = find::volume(ctx, state, id)?.clone();
-            crate::moves::check_idle(state, id)?;
+            crate::move_status::check_idle(state, id)?;
             if v.status != Status::Available {
                 return Err(
                     Fault::bad_request("Invalid volume: Volume to be restored to must be available").into()

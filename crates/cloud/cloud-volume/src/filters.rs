@@ -112,7 +112,7 @@ fn filter<T: 'static>(all: &Tables, column: Column<T>, key: &str, text: String) 
         }),
         Migration(volume) => {
             let (all, wanted) = (all.clone(), alternatives(text));
-            let status = move |t: &T| crate::moves::migration_status(&all, volume(t));
+            let status = move |t: &T| crate::move_status::migration_status(&all, volume(t));
             Box::new(move |t| status(t).is_some_and(|have| wanted.iter().any(|w| w == have)))
         }
         Service(volume) => by_backend(all, volume, move |backend| service_id(&backend.name) == text),

@@ -1,10 +1,10 @@
-//! The phases of a volume's move to another pool. `retype` or `swaps` begins one; `docs/design/volume-moves.md` has the
-//! reasons.
+//! The phases of a volume's move to another pool. `retype` or `swaps` begins one;
+//! `docs/design/volume-moves.md` has the reasons.
 //!
 //! An attempt fits one situation: the volume is free, its guest is off, or its guest runs on one host. When
 //! that changes, the attempt's image is discarded, and another attempt begins.
 
-use crate::{sharing, swaps};
+use crate::{sharing, swap_end};
 use cloud_state::compute::{Server, ServersBy};
 use cloud_state::jobs::{self, Job, Outcome};
 use cloud_state::storage::Location;
@@ -13,7 +13,7 @@ use cloud_state::vault::mac;
 use cloud_state::volume::status::settle;
 use cloud_state::volume::{
     CopyPurpose, Discard, Move, MovePhase, MoveResult, Order, Placement, Snapshot, SnapshotsBy, Status,
-    SwapsBy, Tables, Volume, VolumeType,
+    Tables, Volume, VolumeType,
 };
 use cloud_state::{State, When, uuid_of};
 use host_state::disk_copy::{self, DiskCopy, Phase};
@@ -28,37 +28,6 @@ const FAILURES_MAX: u32 = 3;
 /// It ends when the cloud's own work for it has failed for so long.
 const TIMEOUT: Duration = Duration::from_secs(600);
 const CANCELLED: &str = "an administrator has cancelled it";
-
-/// The move that a volume takes part in, also as the new volume of a swap.
-pub(crate) fn of_volume<'s>(all: &'s Tables, volume: &str) -> Option<&'s Move> {
-    let swap = all.swaps.by(SwapsBy::NewVolume(volume)).next();
-    all.moves.get(swap.map_or(volume, |swap| &swap.volume))
-}
-
-/// True while a volume is on its way to another image. One that is swapped keeps its own.
-pub(crate) fn is_moving(all: &Tables, volume: &str) -> bool {
-    all.moves.get(volume).is_some() && all.swaps.get(volume).is_none()
-}
-
-/// Refuses a volume that moves, and both volumes of a swap.
-pub fn check_idle(state: &State, volume: &str) -> Result<(), Fault> {
-    if of_volume(&state.volume, volume).is_none() {
-        return Ok(());
-    }
-    let what = if is_moving(&state.volume, volume) { "migrated" } else { "swapped" };
-    Err(Fault::bad_request(format!("Invalid volume: Volume {volume} is being {what}.")))
-}
-
-/// Cinder's `migration_status`.
-pub(crate) fn migration_status(all: &Tables, volume: &str) -> Option<&'static str> {
-    Some(match all.moves.get(volume).filter(|_| is_moving(all, volume)).map(|m| &m.phase) {
-        Some(MovePhase::Pending | MovePhase::Quiescing(_) | MovePhase::Preparing { .. }) => "starting",
-        Some(MovePhase::OnHost(_, Phase::Pivot)) => "completing",
-        Some(MovePhase::Copying(_) | MovePhase::OnHost(..)) => "migrating",
-        None if all.move_results.get(volume)?.is_success => "success",
-        None => "error",
-    })
-}
 
 /// An administrator's `migration_status` for a volume that does not move.
 pub(crate) fn reset_result(state: &mut State, volume: &str, word: &str) -> Result<(), Fault> {
@@ -170,7 +139,7 @@ fn end(state: &mut State, now: When, mut v: Volume, why: Option<String>) {
 pub(crate) fn fail(state: &mut State, now: When, m: &Move, why: &str) {
     drop_attempt(state, m);
     if let Some(swap) = state.volume.swaps.get(&m.volume).cloned() {
-        swaps::fail(state, now, &swap, why);
+        swap_end::fail(state, now, &swap, why);
     } else if let Some(v) = state.volume.volumes.get(&m.volume).cloned() {
         end(state, now, v, Some(format!("The volume was not moved: {why}")));
     }
@@ -214,7 +183,7 @@ pub(crate) fn arrive(
 
 fn complete(state: &mut State, now: When, m: Move) {
     if let Some(swap) = state.volume.swaps.get(&m.volume).cloned() {
-        return swaps::switch(state, now, &swap, m);
+        return swap_end::switch(state, now, &swap, m);
     }
     let Some(v) = state.volume.volumes.get(&m.volume).cloned() else { return };
     if let Some((backend, old)) = v.placement.backend.clone().zip(state.volume.location(&v.id)) {

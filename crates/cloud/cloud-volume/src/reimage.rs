@@ -2,7 +2,7 @@
 
 use crate::attachments::check_kept;
 use crate::common::lost;
-use crate::{find, moves, volumes};
+use crate::{find, move_status, volumes};
 use cloud_api::Accepted;
 use cloud_api::volume::volumes as api;
 use cloud_state::volume::status::is_wanted;
@@ -13,7 +13,7 @@ use levels::CloudLevel;
 
 fn check_volume(state: &State, v: &Volume) -> Result<(), Fault> {
     state.check_level(CloudLevel::V2, "reimaging")?;
-    moves::check_idle(state, &v.id)?;
+    move_status::check_idle(state, &v.id)?;
     let all = &state.volume;
     let is_at_rest = matches!(v.status, Status::Available | Status::Reserved | Status::InUse | Status::Error);
     let why = if !is_at_rest || v.task.is_some() {

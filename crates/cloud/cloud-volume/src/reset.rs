@@ -5,7 +5,7 @@
 
 use crate::common::need_admin;
 use crate::writers::check_unused;
-use crate::{moves, work};
+use crate::{move_status, moves, work};
 use cloud_state::volume::{AttachmentsBy, Status, Task, Volume};
 use cloud_state::{Ctx, Reply, State, When};
 use http_core::{Answer, Fault, Fields};
@@ -52,13 +52,13 @@ pub(crate) fn reset_status(ctx: &Ctx<'_>, state: &mut State, mut v: Volume, f: F
         end_task(state, &mut v, now);
     }
     if f.text("attach_status", 1..=255)? == Some("detached") {
-        moves::check_idle(state, &v.id)?;
+        move_status::check_idle(state, &v.id)?;
         check_unused(state, &v.id)?;
         state.volume.attachments.remove_by(AttachmentsBy::Volume(&v.id));
     }
     let (id, is_cancel) = (v.id.clone(), f.get("status").or(f.get("migration_status")).is_some());
     state.volume.save(Volume { updated: Some(now), ..v });
-    let moving = moves::of_volume(&state.volume, &id).filter(|_| is_cancel).map(|m| m.volume.clone());
+    let moving = move_status::of_volume(&state.volume, &id).filter(|_| is_cancel).map(|m| m.volume.clone());
     if let Some(moving) = moving {
         moves::cancel(state, now, &moving);
     } else if let Some(word) = f.text("migration_status", 1..=255)? {

@@ -4,7 +4,7 @@ use crate::common::{
     answer_list, body, flag, is_admin, listable, metadata, need_admin, updated_words, whole, words,
 };
 use crate::quotas::check;
-use crate::{find, moves};
+use crate::{find, move_status};
 use cloud_state::list::Candidates;
 use cloud_state::volume::status::is_wanted;
 use cloud_state::volume::{CopyStatus, Snapshot, SnapshotsBy, Status, Task, Volume};
@@ -62,7 +62,7 @@ pub fn check_volume(state: &State, v: &Volume, force: bool) -> Result<(), Fault>
             v.status.word()
         )));
     }
-    moves::check_idle(state, &v.id)
+    move_status::check_idle(state, &v.id)
 }
 
 /// Refuses to copy a snapshot of this volume if it goes, and takes its snapshots along.

@@ -4,15 +4,12 @@
 //! volume's pool, and one change makes that the new volume's image and gives the server the new volume. So a
 //! swap that fails leaves both volumes as they were.
 
-use crate::attachments::{complete, end};
 use crate::retype::{check_attachments, refuse, source};
-use crate::{encryption, exports, find, moves, servers};
-use cloud_state::compute::{Action, Source};
-use cloud_state::volume::status::{is_wanted, settle};
-use cloud_state::volume::{
-    Attachment, AttachmentsBy, Bond, Discard, Move, MovePhase, SnapshotsBy, Status, Swap, Task, Volume,
-};
-use cloud_state::{Ctx, State, When};
+use crate::swap_end::set_bond;
+use crate::{encryption, exports, find, move_status, moves, servers};
+use cloud_state::volume::status::is_wanted;
+use cloud_state::volume::{AttachmentsBy, Bond, Move, MovePhase, SnapshotsBy, Swap, Volume};
+use cloud_state::{Ctx, State};
 use http_core::Fault;
 use levels::CloudLevel;
 
@@ -66,7 +63,7 @@ pub fn begin_swap(
     let new = find::volume(ctx, state, new).map_err(|fault| Fault::bad_request(fault.message))?.clone();
     check_request(state, server, &old, &new)?;
     state.check_level(CloudLevel::V3, "a swap of volumes")?;
-    moves::check_idle(state, &old.id)?;
+    move_status::check_idle(state, &old.id)?;
     source(state, &old, "swap")?;
     check_attachments(state, &old, "swap")?;
     if state.volume.exports.get(&old.id).is_some() {
@@ -92,79 +89,4 @@ pub fn begin_swap(
     };
     moves::begin(state, m);
     Ok(attachment)
-}
-
-/// The old volume has one attachment as long as it is swapped.
-fn attachment_of(state: &State, volume: &str) -> Option<Attachment> {
-    state.volume.attachments.by(AttachmentsBy::Volume(volume)).next().cloned()
-}
-
-fn set_bond(state: &mut State, now: When, volume: &str, status: Bond) {
-    if let Some(a) = attachment_of(state, volume) {
-        state.volume.attachments.put(Attachment { status, ..a });
-        settle(&mut state.volume, now, volume);
-    }
-}
-
-fn forget(state: &mut State, now: When, swap: &Swap, failed: Option<String>) {
-    state.volume.swaps.remove(&swap.volume);
-    state.volume.drop_row::<Move>(&swap.volume);
-    if let Some(action) = state.compute.actions.get(&swap.action).cloned() {
-        state.compute.actions.put(Action { ended: Some(now), failed, ..action });
-    }
-}
-
-/// The server keeps the old volume, and the new one is free again.
-pub(crate) fn fail(state: &mut State, now: When, swap: &Swap, why: &str) {
-    let why = Some(format!("The volume was not swapped for {}: {why}", swap.new_volume));
-    if let Some(v) = state.volume.volumes.get(&swap.volume).cloned() {
-        state.volume.save(Volume { why: why.clone(), since: now, updated: Some(now), ..v });
-    }
-    forget(state, now, swap, why);
-    end(&mut state.volume, now, &swap.attachment);
-    set_bond(state, now, &swap.volume, Bond::Attached);
-}
-
-/// The copy becomes the new volume's image, and that volume the server's disk.
-pub(crate) fn switch(state: &mut State, now: When, swap: &Swap, m: Move) {
-    let parts = || {
-        let (all, server) = (&state.volume, moves::server_of(state, &swap.volume)?.clone());
-        let attachments =
-            [attachment_of(state, &swap.volume)?, all.attachments.get(&swap.attachment)?.clone()];
-        Some((
-            server,
-            attachments,
-            all.volumes.get(&swap.new_volume)?.clone(),
-            all.location(&swap.new_volume)?,
-        ))
-    };
-    let Some((mut server, [old, mut new], mut v, replaced)) = parts() else {
-        return moves::fail(state, now, &m, "its server or the new volume is gone");
-    };
-    forget(state, now, swap, None);
-    state.volume.discards.put(Discard { backend: m.backend, image: replaced.image });
-    v.placement.image = Some(m.image);
-    // QEMU copies only to an image of the same size, so a larger volume grows back afterwards.
-    if v.size > m.size {
-        (v.task, v.status, v.since) = (Some(Task::Extend(v.size)), Status::Extending, now);
-        v.size = m.size;
-    }
-    state.volume.save(Volume { why: None, updated: Some(now), ..v });
-    if let Some(v) = state.volume.volumes.get(&swap.volume).cloned() {
-        state.volume.save(Volume { why: None, ..v });
-    }
-    end(&mut state.volume, now, &old.id);
-    (new.host, new.device) = (old.host, old.device);
-    complete(&mut new, now);
-    state.volume.attachments.put(new);
-    settle(&mut state.volume, now, &swap.new_volume);
-    for disk in &mut server.disks {
-        if let Source::Volume { volume, attachment, .. } = &mut disk.source
-            && *volume == swap.volume
-        {
-            (*volume, *attachment, disk.grown) = (swap.new_volume.clone(), swap.attachment.clone(), None);
-        }
-    }
-    state.compute.save(server);
-    moves::renew_desired_state(state, &swap.new_volume);
 }

@@ -77,7 +77,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         );
     }
     drop(snapshots);
-    crate::moves::check_idle(state, &v.id)?;
+    crate::move_status::check_idle(state, &v.id)?;
     let key: String = ctx.random().iter().map(|b| format!("{b:02x}")).take(KEY_LEN / 2).collect();
     let transfer = Transfer {
         id: ctx.new_uuid(),

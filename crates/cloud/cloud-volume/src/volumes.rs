@@ -5,7 +5,7 @@ use crate::common::{
     project, service_id, updated_words, words,
 };
 use crate::quotas::{check, check_size};
-use crate::{encryption, find, kinds, moves, scheduler, snapshots, work};
+use crate::{encryption, find, kinds, move_status, moves, scheduler, snapshots, work};
 use cloud_image as image;
 use cloud_state::list::Candidates;
 use cloud_state::storage::Backend;
@@ -53,7 +53,7 @@ pub fn json(ctx: &Ctx<'_>, state: &State, v: &Volume) -> Map<String, Value> {
         }
     };
     let admin = is_admin(ctx);
-    add(admin, "migration_status", moves::migration_status(all, &v.id).into());
+    add(admin, "migration_status", move_status::migration_status(all, &v.id).into());
     add(ctx.is_from(13), "group_id", v.group.as_deref().into());
     add(ctx.is_from(21) && admin, "provider_id", Value::Null);
     add(ctx.is_from(48), "shared_targets", false.into());
@@ -72,7 +72,7 @@ fn full_json(ctx: &Ctx<'_>, state: &State, v: &Volume) -> Value {
     if is_admin(ctx) {
         body.insert(
             "os-vol-mig-status-attr:migstat".into(),
-            moves::migration_status(&state.volume, &v.id).into(),
+            move_status::migration_status(&state.volume, &v.id).into(),
         );
         let name_id = v.placement.image.as_deref().and_then(|image| image.strip_prefix("volume-"));
         body.insert("os-vol-mig-status-attr:name_id".into(), name_id.into());
@@ -225,7 +225,7 @@ pub fn add(ctx: &Ctx<'_>, state: &mut State, wanted: Wanted) -> Result<Volume, F
         let of = state.volume.volumes.get(&s.volume).ok_or_else(|| lost("Volume", &s.volume))?;
         snapshots::check_kept_by(of)?;
         // The image that has the snapshot now may be gone before the copy ends.
-        moves::check_idle(state, &of.id)?;
+        move_status::check_idle(state, &of.id)?;
         (v.bootable, v.image_metadata) = (of.bootable, of.image_metadata.clone());
         (kind, near) = (Some(s.kind.clone()), of.placement.backend.as_deref());
         (v.snapshot, source_key) = (Some(id.clone()), Some(of.encryption.clone()));
@@ -233,7 +233,7 @@ pub fn add(ctx: &Ctx<'_>, state: &mut State, wanted: Wanted) -> Result<Volume, F
         v.task = Some(Task::Create(origin));
     } else if let Some(id) = &wanted.source {
         let of = find::volume(ctx, state, id)?;
-        moves::check_idle(state, id)?;
+        move_status::check_idle(state, id)?;
         if !matches!(of.status, Status::Available | Status::InUse) {
             return Err(Fault::bad_request(format!("Invalid volume: Volume {id} is {}.", of.status.word())));
         }

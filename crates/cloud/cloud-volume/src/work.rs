@@ -4,7 +4,7 @@
 //! an order that fails is given again, the reason stands in the record (`GET .../messages`), and what does
 //! not succeed in its time ends in an error. A deletion goes on until it has succeeded.
 
-use crate::{exports, moves, sharing};
+use crate::{exports, move_status, moves, sharing};
 use cloud_state::feed::Changes;
 use cloud_state::jobs::{self, Job, JobUpdate, Outcome};
 use cloud_state::volume::status::{free, is_wanted, settle};
@@ -89,7 +89,7 @@ fn of_snapshot(all: &Tables, s: &Snapshot) -> Option<Order> {
     let is_going = all.volumes.get(&s.volume).is_none_or(|v| v.task == Some(Task::Delete));
     match s.status {
         // A deletion waits for the image that the volume ends up in.
-        _ if is_going || !s.is_busy || moves::is_moving(all, &s.volume) => None,
+        _ if is_going || !s.is_busy || move_status::is_moving(all, &s.volume) => None,
         CopyStatus::Creating => Some(match s.found_as.clone() {
             Some(found_as) => Order::ManageSnapshot { volume, found_as, snapshot },
             None => Order::Snapshot { volume, snapshot },

@@ -57,7 +57,8 @@ impl Link {
         self.given.iter().cloned().chain(members.filter(|url| !self.given.contains(url))).collect()
     }
 
-    /// The incarnation that has sent a response, unless that is superseded. Below format level 3 there is none.
+    /// The incarnation that has sent a response, unless that is superseded. Below format level 3 there is
+    /// none.
     fn sender(&self, url: &str, answer: &Answer) -> anyhow::Result<Option<Incarnation>> {
         let Some(header) = answer.header(INCARNATION_HEADER) else { return Ok(None) };
         let sender = Incarnation::parse(header).with_context(|| format!("{url} names no incarnation"))?;

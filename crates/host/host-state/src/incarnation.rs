@@ -1,8 +1,8 @@
 //! [`Incarnation`]: tells a restored or recovered cloud from the one that it replaces.
 //!
-//! Both have the same secret, and know the same hosts. So each response to an agent names the incarnation that
-//! sends it, and those that it has superseded. An agent that has heard of a successor obeys the former cloud
-//! no more.
+//! Both have the same secret, and know the same hosts. So each response to an agent names the incarnation
+//! that sends it, and those that it has superseded. An agent that has heard of a successor obeys the former
+//! cloud no more.
 
 use core::fmt;
 use serde::{Deserialize, Serialize};

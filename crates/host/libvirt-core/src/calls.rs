@@ -54,7 +54,8 @@ pub const MIGRATE_PERSIST_DEST: u32 = 1 << 3;
 pub const MIGRATE_PAUSED: u32 = 1 << 5;
 /// For migrations: a guest that writes memory faster than it is copied is slowed down.
 pub const MIGRATE_AUTO_CONVERGE: u32 = 1 << 13;
-/// For [`BaselineCpu`] and [`BaselineHostCpu`]: all features are listed, except those that prevent a migration.
+/// For [`BaselineCpu`] and [`BaselineHostCpu`]: all features are listed, except those that prevent a
+/// migration.
 pub const BASELINE_EXPANDED: u32 = 0b11;
 
 macro_rules! procedures {

@@ -90,7 +90,7 @@ pub struct OsdCore {
     pub(crate) pgs: BTreeMap<SpgId, PgSlot>,
     pub(crate) sessions: BTreeMap<SessionId, Session>,
     pub(crate) hb: Heartbeats,
-    pub(crate) stalls: crate::stall::Stalls,
+    pub(crate) stalls: crate::stall_backoff::Stalls,
     pub(crate) leases: Leases,
     pub(crate) lease_work: LeaseWork,
     pub(crate) rooms: pg::Rooms,

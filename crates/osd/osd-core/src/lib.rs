@@ -32,6 +32,7 @@ mod resize;
 mod scrubs;
 mod session;
 mod stall;
+mod stall_backoff;
 pub mod superblock;
 mod tracker;
 pub mod unfound;

@@ -7,41 +7,7 @@ use crate::core::OsdCore;
 use crate::event::LogLevel;
 use messages::stall::DiskStall;
 use objstore::ObjectStore;
-use std::time::Duration;
 use types::osdmap::{flag, state};
-
-/// A stall that begins within this time after the OSD could come back is a repeat.
-const REPEAT_WITHIN: Duration = Duration::from_secs(600);
-/// Each return costs a peering, and each stall a wait of the clients. So after a repeat the OSD stays down
-/// for this long, and for twice as long after each further one.
-const BACKOFF_MIN: Duration = Duration::from_secs(30);
-const BACKOFF_MAX: Duration = Duration::from_secs(480);
-
-/// The stalls of this process. Times are monotonic.
-#[derive(Debug, Default)]
-pub(crate) struct Stalls {
-    is_stalled: bool,
-    /// How long the OSD stays down after the current or the last stall.
-    backoff: Duration,
-    /// When that time ends. `None` before the end of the first stall.
-    down_until: Option<Duration>,
-}
-
-impl Stalls {
-    fn begin(&mut self, now: Duration) {
-        let is_repeat = self.down_until.is_some_and(|at| now < at + REPEAT_WITHIN);
-        self.backoff =
-            if is_repeat { (2 * self.backoff).clamp(BACKOFF_MIN, BACKOFF_MAX) } else { Duration::ZERO };
-        self.is_stalled = true;
-    }
-    fn end(&mut self, now: Duration) {
-        self.is_stalled = false;
-        self.down_until = Some(now + self.backoff);
-    }
-    fn backs_off(&self, now: Duration) -> bool {
-        self.down_until.is_some_and(|at| now < at)
-    }
-}
 
 impl OsdCore {
     pub(crate) fn on_disk_stalled(&mut self, stall: DiskStall) {
@@ -92,26 +58,5 @@ impl OsdCore {
             let min_size = self.map.pool(id.pg.pool).map_or(0, |pool| usize::from(pool.min_size));
             slot.pg.placement().acting.len() < min_size
         })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn repeated_stalls_keep_the_osd_down_ever_longer_and_a_calm_time_ends_that() {
-        let (mut stalls, mut now) = (Stalls::default(), Duration::from_secs(1000));
-        let mut down_after = |calm_secs| {
-            now += Duration::from_secs(calm_secs);
-            stalls.begin(now);
-            now += Duration::from_secs(20);
-            stalls.end(now);
-            let secs = (0..).find(|secs| !stalls.backs_off(now + Duration::from_secs(*secs))).unwrap();
-            now += Duration::from_secs(secs);
-            secs
-        };
-        assert_eq!([60; 7].map(&mut down_after), [0, 30, 60, 120, 240, 480, 480]);
-        assert_eq!([600, 599].map(&mut down_after), [0, 30]);
     }
 }

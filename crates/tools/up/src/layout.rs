@@ -117,7 +117,8 @@ impl Layout {
             _ => self.dir.join("run").join(format!("{daemon}.pid")),
         }
     }
-    /// Which process `up` has last started as this daemon. The pid file is the daemon's own, and has only a pid.
+    /// Which process `up` has last started as this daemon. The pid file is the daemon's own, and has only a
+    /// pid.
     pub fn start_record(&self, daemon: &str) -> PathBuf {
         self.pid_file(daemon).with_extension("start")
     }

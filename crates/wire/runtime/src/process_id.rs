@@ -1,6 +1,7 @@
 //! [`ProcessId`]: recognizes a process by its pid and start time.
 //!
-//! A pid alone may be another process's by now. A command line changes at each `exec`, and is empty meanwhile.
+//! A pid alone may be another process's by now. A command line changes at each `exec`, and is empty
+//! meanwhile.
 
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs;
@@ -23,8 +24,8 @@ pub struct ProcessId {
 pub enum ProcessState {
     /// It runs, sleeps or is paused.
     Running,
-    /// It was killed or exits, and may still hold its files and their locks: a disk that is slow to sync keeps
-    /// a killed process for seconds.
+    /// It was killed or exits, and may still hold its files and their locks: a disk that is slow to sync
+    /// keeps a killed process for seconds.
     Exiting,
     /// It has ended, even if its parent has not reaped it yet.
     Gone,

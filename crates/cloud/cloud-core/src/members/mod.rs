@@ -99,8 +99,8 @@ pub fn forget_members(secret: &[u8; 32], keys: &mut Stored) -> Membership {
     before
 }
 
-/// Makes these keys those of a new [`Incarnation`], which supersedes the one that they had. Gives that change.
-/// Nothing if their format level has no incarnations.
+/// Makes these keys those of a new [`Incarnation`], which supersedes the one that they had. Gives that
+/// change. Nothing if their format level has no incarnations.
 pub fn reincarnate(secret: &[u8; 32], keys: &mut Stored, random: [u8; 32]) -> Option<Batch> {
     let level = CloudLevel::from_number(replica::level::of_state(keys)).ok();
     let level = level.filter(|level| *level >= Incarnation::SINCE)?;

@@ -11,7 +11,7 @@ use crate::common::{
 };
 use crate::quotas::check;
 use crate::volumes::{self, Wanted};
-use crate::{find, kinds, moves};
+use crate::{find, kinds, move_status};
 use cloud_api::volume::groups::{
     self as api, CreateGroup, CreateGroupFromSource, DeleteGroup, GroupCreated, GroupDetails, GroupList,
     GroupQuery, GroupResponse, ResetStatus, Summary, UpdateGroup,
@@ -224,7 +224,7 @@ pub fn update(
     let updated = Some(ctx.now.into());
     for id in added {
         let v = find::volume(ctx, state, id)?.clone();
-        moves::check_idle(state, id)?;
+        move_status::check_idle(state, id)?;
         group.check_member(&v).map_err(refuse)?;
         if !matches!(v.status, Status::Available | Status::InUse) {
             return Err(refuse(format!("Volume {id} cannot be added: it is {}.", v.status.word())).into());

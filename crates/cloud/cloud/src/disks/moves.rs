@@ -41,8 +41,8 @@ async fn known_snapshots<R: Host>(image: &Image<R>, name: &str, ids: &[String]) 
     }
 }
 
-/// Gives `to` the size and bytes of `from`, and writes only the pieces that differ, so that its snapshots share
-/// the others. It compares bytes, and so relies on no diff across a rollback or a resize.
+/// Gives `to` the size and bytes of `from`, and writes only the pieces that differ, so that its snapshots
+/// share the others. It compares bytes, and so relies on no diff across a rollback or a resize.
 async fn make_equal<R: Host>(from: &Image<R>, to: &Image<R>, stop: &Stop) -> Result<(), Errno> {
     let size = from.size();
     to.resize(size, true, |_, _| ()).await?;

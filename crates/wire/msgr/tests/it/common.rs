@@ -16,7 +16,6 @@ use types::{AddrType, AddrVec, EntityAddr, EntityName, EntityType, Errno, Utime,
 /// An auth with a challenge and keys, so that signatures and secure mode are exercised without cephx.
 pub struct KeyedClient {
     pub modes: Vec<u32>,
-    pub secret_seed: u8,
 }
 fn keys(seed: u8) -> SessionKeys {
     let session_key = Bytes::from(vec![seed; 16]);
@@ -239,8 +238,8 @@ impl Pair {
                 global_id: 0,
                 to_mon: kind == EntityType::MON,
             }),
-            AuthKind::Crc => Box::new(KeyedClient { modes: vec![MODE_CRC], secret_seed: 0 }),
-            AuthKind::Secure => Box::new(KeyedClient { modes: vec![MODE_SECURE, MODE_CRC], secret_seed: 0 }),
+            AuthKind::Crc => Box::new(KeyedClient { modes: vec![MODE_CRC] }),
+            AuthKind::Secure => Box::new(KeyedClient { modes: vec![MODE_SECURE, MODE_CRC] }),
         }
     }
     fn server_auth(&mut self, peer: usize) -> Box<dyn ServerAuth> {
