@@ -1,7 +1,7 @@
 //! How each job has ended, and on which commit. A verdict holds until a change touches its job.
 //!
-//! Runs append to a file in `target`. `cargo xtask release --save` copies what holds to [`SAVED_VERDICTS`], which can
-//! be committed, so that another machine goes on from there.
+//! Runs append to a file in `target`. `cargo xtask release --save` copies what holds to [`SAVED_VERDICTS`],
+//! which can be committed, so that another machine goes on from there.
 
 use super::changes::{Changes, Dependencies};
 use super::jobs::{Job, Tier};

@@ -4,7 +4,7 @@
 //! the same secret and a new password.
 
 use crate::backends::{Definitions, ini};
-use crate::host_settings::{cpu_choice, cpu_keys};
+use crate::host_settings::cpu_choice;
 use crate::{folder, passwords};
 use anyhow::{Context, ensure};
 use base64::Engine;
@@ -53,7 +53,8 @@ pub fn options(dir: &Path) -> anyhow::Result<(Options, Definitions)> {
         return Ok((options, Definitions::default()));
     }
     let ini::Parsed { definitions: storage, warnings, rest } = ini::read(&path, Owner::CloudConf)?;
-    let is_about_cpu = |warning: &String| cpu_keys().any(|key| *warning == ini::meaningless("libvirt", key));
+    let is_about_cpu =
+        |warning: &String| ini::cpu_keys().any(|key| *warning == ini::meaningless("libvirt", key));
     for warning in warnings.iter().filter(|warning| !is_about_cpu(warning)) {
         tracing::warn!("{}: {warning}", path.display());
     }

@@ -2,6 +2,7 @@
 //! model in `cloud.conf`.
 
 use crate::admin::{Operation, call};
+use crate::backends::ini::OLD_MODELS_KEY;
 use crate::folder::dir_parser;
 use anyhow::bail;
 use clap::{Args, Subcommand};
@@ -10,14 +11,6 @@ use host_state::cpu::{BadCpuChoice, CPU_KEYS, CpuChoice, CpuReport};
 use runtime::say;
 use std::path::{Path, PathBuf};
 use types::conf::ConfFile;
-
-/// Nova's former name for `cpu_models`.
-const OLD_MODELS_KEY: &str = "cpu_model";
-
-/// The keys of `[libvirt]` that choose a CPU model.
-pub fn cpu_keys() -> impl Iterator<Item = &'static str> {
-    CPU_KEYS.into_iter().chain([OLD_MODELS_KEY])
-}
 
 /// The choice in a file's `[libvirt]`, if it has one. The case of sections and keys does not count.
 pub fn cpu_choice(file: &ConfFile) -> Result<Option<CpuChoice>, BadCpuChoice> {

@@ -3,10 +3,10 @@
 //! Each reader takes the keys that it knows out of its section. What is left there gets a warning.
 
 use super::definitions::{Access, Definitions};
-use crate::host_settings::cpu_keys;
 use anyhow::{Context, bail, ensure};
 use cloud_core::storage::{Backend, CephPool, DEFAULT_BACKEND, Gateways, Owner, Protocol, Storage};
 use cloud_core::volume::settings::BACKENDS_MAX;
+use host_state::cpu::CPU_KEYS;
 use host_state::hardware::CacheMode;
 use std::collections::BTreeMap;
 use std::io::Read;
@@ -352,6 +352,14 @@ impl Reader {
         self.definitions.disks = Some((store, access));
         Ok(())
     }
+}
+
+/// Nova's former name for `cpu_models`.
+pub const OLD_MODELS_KEY: &str = "cpu_model";
+
+/// The keys of `[libvirt]` that choose a CPU model.
+pub fn cpu_keys() -> impl Iterator<Item = &'static str> {
+    CPU_KEYS.into_iter().chain([OLD_MODELS_KEY])
 }
 
 /// As in stock's files, the case of a section's name does not count.
