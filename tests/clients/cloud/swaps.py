@@ -47,7 +47,7 @@ def image(volume, **how):
 
 def write(volume, *values):
     with image(volume) as disk:
-        for at, value in zip(OFFSETS, values):
+        for at, value in zip(OFFSETS, values, strict=False):
             disk.write(bytes([value]) * MIB, at) if value else disk.discard(at - at % (4 * MIB), 4 * MIB)
 
 

@@ -28,7 +28,7 @@ READ_KEYS, READ_RESERVATION = 0, 1
 
 
 def loligo(line, stdin=""):
-    return subprocess.run([os.environ["LOLIGO"], *line.split()], input=stdin, stdout=subprocess.PIPE, text=True, check=True).stdout
+    return subprocess.check_output([os.environ["LOLIGO"], *line.split()], input=stdin, text=True)
 
 
 def write(fs, path, data):
@@ -112,7 +112,8 @@ def show_iscsi(folder):
         keys, reservation = (disk.command(struct.pack(">BB5xH", 0x5E, n, 64), length=64) for n in (READ_KEYS, READ_RESERVATION))
         serial = disk.command(b"\x12\x01\x80\x00\x40", length=64)
         same([keys[0], reservation[0], serial[0]], [GOOD] * 3)
-        return {"data": digest(disk.read(0, 8)), "keys": keys[1].hex(), "reservation": reservation[1].hex(), "serial": serial[1].hex()}
+        data = digest(disk.read(0, 8))
+        return {"data": data, "keys": keys[1].hex(), "reservation": reservation[1].hex(), "serial": serial[1].hex()}
 
 
 def fill_pg(cluster):
