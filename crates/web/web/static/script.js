@@ -72,7 +72,8 @@ function follow() {
 function connect() {
   const offline = document.getElementById("offline");
   stream = new EventSource(location.href);
-  stream.addEventListener("reload", () => location.reload());
+  // A form that is on its way, as for a logout, may be the cause. A reload would abort its navigation.
+  stream.addEventListener("reload", () => setTimeout(() => location.reload(), submitted + 10000 - performance.now()));
   stream.addEventListener("page", ({ data }) => {
     clearTimeout(warning);
     warning = undefined;
