@@ -141,22 +141,34 @@ pub struct Recorder {
     dependencies: Dependencies,
     /// All files that differed from the commit at some time of the run.
     edited: Vec<String>,
+    /// What they touch.
+    changes: Changes,
 }
 
 impl Recorder {
     /// For a run that starts now.
     pub fn new(tier: Tier) -> anyhow::Result<Recorder> {
-        let (commit, edited) = (git::head()?, git::changed_since("HEAD")?);
-        Ok(Recorder { tier, commit, dependencies: Dependencies::read()?, edited })
+        let (commit, dependencies) = (git::head()?, Dependencies::read()?);
+        let mut recorder =
+            Recorder { tier, commit, dependencies, edited: Vec::new(), changes: Changes::default() };
+        recorder.note_edits()?;
+        Ok(recorder)
+    }
+
+    fn note_edits(&mut self) -> anyhow::Result<()> {
+        let mut new = git::changed_since(&self.commit)?;
+        new.retain(|path| !self.edited.contains(path));
+        if !new.is_empty() {
+            self.edited.extend(new);
+            self.changes = self.dependencies.of(&self.edited);
+        }
+        Ok(())
     }
 
     /// Notes how a job has ended. A job that uncommitted changes touch says nothing about the commit.
     pub fn record(&mut self, job: &Job, outcome: &Outcome) -> anyhow::Result<()> {
-        self.edited.extend(git::changed_since(&self.commit)?);
-        self.edited.sort();
-        self.edited.dedup();
-        let is_of_commit = !self.dependencies.of(&self.edited).touch(&job.inputs);
-        if job.is_preparation() || outcome.ending == Ending::NotRun || !is_of_commit {
+        self.note_edits()?;
+        if job.is_preparation() || outcome.ending == Ending::NotRun || self.changes.touch(&job.inputs) {
             return Ok(());
         }
         let verdict = Verdict {
