@@ -139,7 +139,7 @@ server = until("server", "one", "ACTIVE")["id"]
 os.kill(int((D / "run/agent.pid").read_text()), signal.SIGKILL)
 agent = {
     "x-auth-token": (D / "agent/secret").read_text().strip(),
-    "x-loligo-format-level": "2",
+    "x-loligo-format-level": "65535",
     "content-type": "application/json",
 }
 same(cloud.ask("POST", f"/compute/agents/{failing}/ceph-addresses", json.dumps([ADDRESS]).encode(), agent)[0], 204)

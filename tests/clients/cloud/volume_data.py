@@ -41,7 +41,7 @@ def passphrase(volume):
     cloud.ok("POST", attachments, {"volumeAttachment": {"volumeId": volume}})
     cloud.until("volume", volume, "in-use")
     secret = next(FOLDER.glob("agent*/secret")).read_text().strip()
-    headers = {"x-auth-token": secret, "x-loligo-format-level": "2"}
+    headers = {"x-auth-token": secret, "x-loligo-format-level": "65535"}
     state = cloud.ask("GET", f"/compute/agents/{server['OS-EXT-SRV-ATTR:host']}/state", headers=headers)[1]
     cloud.ok("DELETE", f"{attachments}/{volume}")
     cloud.until("volume", volume, "available")

@@ -51,7 +51,7 @@ echo two | our rados -p p put o -
 
 say "an OSD polls after a lone write, unless told not to"
 stop TERM osd.1 osd.2
-daemon osd.1 --osd-idle-poll-us 0; daemon osd.2 --osd-idle-poll-us 500000
+daemon osd.1 --osd-idle-poll-us 0; daemon osd.2 --osd-idle-poll-us 10000
 wait_for_osds osd.1 osd.2
 tracers=()
 for name in osd.1 osd.2; do
