@@ -110,13 +110,21 @@ fn user_data_may_be_broken_into_lines() {
     assert_eq!(scene.ask("member", &create_request(94, json!({"user_data": "#!/bin/sh"}))).status, 400);
 }
 
+/// A scene with the flavor `plain`, which has neither swap nor an ephemeral disk.
+fn with_plain_flavor() -> Scene {
+    let mut scene = Scene::default();
+    let flavor = json!({"flavor": {"id": "plain", "name": "plain", "ram": 128, "vcpus": 2, "disk": 2}});
+    assert_eq!(scene.ask("admin", &format!("POST /compute/v2.1/flavors {flavor}")).status, 200);
+    scene
+}
+
 #[test]
 fn an_image_named_beside_a_boot_volume_adds_no_disk() {
-    let mut scene = Scene::default();
+    let mut scene = with_plain_flavor();
     let root = json!({
         "boot_index": 0, "source_type": "image", "destination_type": "volume", "uuid": "$images", "volume_size": 1,
     });
-    let id = create(&mut scene, json!({"flavorRef": "$large", "block_device_mapping_v2": [root]}));
+    let id = create(&mut scene, json!({"flavorRef": "plain", "block_device_mapping_v2": [root]}));
     let disks = on_host(&mut scene, &id).disks;
     assert!(matches!(&disks[..], [disk] if disk.image.starts_with("volumes/")), "{disks:?}");
 }
@@ -201,10 +209,10 @@ fn an_image_can_demand_a_config_drive() {
 
 #[test]
 fn uefi_is_made_to_enable_the_config_drives_ide_controller() {
-    let mut scene = Scene::default();
+    let mut scene = with_plain_flavor();
     for (firmware, expected) in [("bios", [Some(1), None]), ("uefi", [Some(1), Some(2)])] {
         set_image_field(&mut scene, "hw_firmware_type", json!(firmware));
-        let id = create(&mut scene, json!({"flavorRef": "$large", "config_drive": true}));
+        let id = create(&mut scene, json!({"flavorRef": "plain", "config_drive": true}));
         let orders: Vec<_> = on_host(&mut scene, &id).disks.iter().map(|d| d.options.boot_order).collect();
         assert_eq!(orders, expected, "{firmware}");
     }
