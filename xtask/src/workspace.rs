@@ -24,6 +24,8 @@ pub struct Package {
     pub dev_dependencies: Vec<String>,
     /// Whether it has test programs beside the tests in its source.
     pub has_integration_tests: bool,
+    /// Whether cargo builds a test program from its source. `test = false` saves that where it has no test.
+    pub runs_unit_tests: bool,
 }
 
 impl Package {
@@ -35,6 +37,8 @@ impl Package {
     fn parse(package: &Value, root: &Path) -> Option<Package> {
         let dir = Path::new(package["manifest_path"].as_str()?).parent()?.strip_prefix(root).ok()?;
         let all = package["dependencies"].as_array()?;
+        let targets = package["targets"].as_array()?;
+        let is_integration = |t: &Value| t["kind"][0] == "test";
         let named = |kind: Option<&str>| {
             let of_kind = all.iter().filter(|d| d["kind"].as_str() == kind);
             of_kind.filter_map(|d| Some(d["name"].as_str()?.to_owned())).collect()
@@ -45,7 +49,8 @@ impl Package {
             dir: dir.to_owned(),
             dependencies: named(None),
             dev_dependencies: named(Some("dev")),
-            has_integration_tests: package["targets"].as_array()?.iter().any(|t| t["kind"][0] == "test"),
+            has_integration_tests: targets.iter().any(is_integration),
+            runs_unit_tests: targets.iter().any(|t| t["test"] == true && !is_integration(t)),
         })
     }
 }

@@ -30,7 +30,8 @@ fn house_rules() -> anyhow::Result<()> {
 fn clippy(words: &[String]) -> anyhow::Result<()> {
     let all = workspace::packages()?;
     let named = workspace::select_all(&all, words)?;
-    let mut args = vec!["clippy", "--all-targets", "--locked"];
+    // Not `--all-targets`: for benches, which we have none of, it would check crates without tests twice.
+    let mut args = vec!["clippy", "--lib", "--bins", "--tests", "--examples", "--locked"];
     args.extend(if named.is_empty() { &["--workspace"][..] } else { &SAME_FEATURES });
     args.extend(named.iter().flat_map(|package| ["--package", &package.id]));
     run("cargo", &[&args[..], &["--", "-D", "warnings"]].concat())?;

@@ -267,6 +267,19 @@ fn check_tests(root: &Path, problems: &mut Vec<String>) {
     }
 }
 
+/// Tests in the source of a crate that says `test = false`: they would never run either.
+fn check_unit_tests(root: &Path, packages: &[Package], problems: &mut Vec<String>) {
+    let mut files = Vec::new();
+    for package in packages.iter().filter(|p| !p.runs_unit_tests) {
+        sources(&root.join(&package.dir).join("src"), &mut files);
+    }
+    let has_test =
+        |text: String| ["#[test]", "::test]", "::test(", "cfg(test)"].iter().any(|w| text.contains(w));
+    for file in files.iter().filter(|file| fs::read_to_string(file).is_ok_and(has_test)) {
+        problems.push(format!("{}: has tests, but its Cargo.toml says `test = false`", file.display()));
+    }
+}
+
 /// Options of which the table says that a change has an effect at once, and that no code reads: to set them
 /// would be a success that is none.
 fn check_options(root: &Path, problems: &mut Vec<String>) {
@@ -362,6 +375,7 @@ pub fn problems() -> Vec<String> {
     check_options(&root, &mut problems);
     circles::check(&root, &mut problems);
     check_tests(&root, &mut problems);
+    check_unit_tests(&root, &packages, &mut problems);
     check_licences(&mut problems);
     check_features(&mut problems);
     problems
@@ -378,6 +392,18 @@ mod tests {
         let mut problems = Vec::new();
         check_manifests(&packages, &mut problems);
         assert_eq!(problems, ["pg (ring 2) depends outward on net (ring 3)"]);
+    }
+
+    #[test]
+    fn tests_that_cargo_would_not_build_are_seen() {
+        let mut packages = workspace::packages().unwrap();
+        packages.iter_mut().find(|p| p.name == "testkit").unwrap().runs_unit_tests = false;
+        let mut problems = Vec::new();
+        check_unit_tests(&root(), &packages, &mut problems);
+        assert!(
+            matches!(&problems[..], [only] if only.contains("testkit/src/lib.rs: has tests")),
+            "{problems:?}"
+        );
     }
 
     #[test]
