@@ -15,6 +15,7 @@ mod cluster_file;
 mod credentials;
 mod metadata;
 mod mutate;
+mod public_keys;
 mod range;
 mod rebuild;
 mod samples;
@@ -49,12 +50,9 @@ fn bound_bytes(target: &Target, len: usize) -> usize {
     (16 << 20) + maps + 64 * len
 }
 
-/// How long a target runs. In a run as short as CI's, those that parse a short text get a quarter of the
-/// time.
-fn run_time(target: &Target, seconds: u64) -> Duration {
-    const QUICK: [&str; 6] = ["cookie", "form", "range", "join_file", "metadata_path", "cluster_file"];
-    Duration::from_secs(seconds) / if seconds <= 2 && QUICK.contains(&target.name) { 4 } else { 1 }
-}
+/// How many changed inputs follow the samples, however short the time. A run of no seconds is thus the same
+/// on every machine.
+const MUTATIONS_MIN: u64 = 300;
 
 /// What the last panic said.
 static SAID: Mutex<String> = Mutex::new(String::new());
@@ -195,7 +193,7 @@ fn fuzz(target: &Target, seconds: u64, seed: u64, dir: &Path) -> bool {
     let mut next = 0;
     let mut slowest = Duration::ZERO;
     let mut most_bytes = 0;
-    while epoch.elapsed() < run_time(target, seconds) || runs < 200 {
+    while epoch.elapsed() < Duration::from_secs(seconds) || runs < given as u64 + MUTATIONS_MIN {
         // First the samples as they are, then changed ones; the given samples more often than what was found
         // on the way.
         let input = if next < given {

@@ -3,7 +3,7 @@
 //! Where a checksum would turn every changed input away, the target repairs it first, as an attacker would.
 
 use crate::class_context::MemoryObject;
-use crate::{browser, cluster_file, credentials, metadata, range, rebuild, samples};
+use crate::{browser, cluster_file, credentials, metadata, public_keys, range, rebuild, samples};
 use bytes::Bytes;
 use denc::{Decode, Encode, Features};
 use messages::{Message, MsgHeader, Payload};
@@ -138,6 +138,7 @@ pub const ALL: &[Target] = &[
     Target { name: "cookie", run: Quiet(browser::cookie), samples: browser::cookie_samples },
     Target { name: "form", run: Quiet(browser::form), samples: browser::form_samples },
     Target { name: "range", run: Quiet(range::run), samples: range::samples },
+    Target { name: "public_keys", run: Quiet(public_keys::run), samples: public_keys::samples },
     Target { name: "join_file", run: Quiet(cloud::join_file::fuzz), samples: cloud::join_file::samples },
     Target { name: "cluster_file", run: Quiet(cluster_file::run), samples: cluster_file::samples },
     Target { name: "metadata_path", run: Quiet(metadata::run), samples: metadata::samples },

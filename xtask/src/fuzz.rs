@@ -1,8 +1,8 @@
 //! `cargo xtask fuzz`: the fuzz targets of `fuzz/`, each in a process of its own so that an abort is a
 //! finding as well.
 //!
-//! `--short` is CI's form: a fixed seed, one second a target. The long form is `cargo xtask fuzz all 600`;
-//! without a seed it takes one from the clock and prints it.
+//! `--short` is CI's form: a fixed seed, and only the least count of inputs. The long form is
+//! `cargo xtask fuzz all 600`; without a seed it takes one from the clock and prints it.
 
 use crate::build::Profile;
 use crate::util;
@@ -13,7 +13,6 @@ use std::process::{Command, Stdio};
 use std::sync::Mutex;
 use std::time::{Duration, SystemTime};
 
-const SHORT_SECONDS: u64 = 1;
 const USAGE: &str = "usage: cargo xtask fuzz [TARGET|all] [SECONDS] [--seed N] [--jobs N] | TARGET --replay FILE | --short | --list";
 
 /// Runs one target; answers what it printed and whether all was well.
@@ -71,7 +70,7 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
     }
     let seconds = match args.get(1) {
         Some(s) => s.parse().context(USAGE)?,
-        None if short => SHORT_SECONDS,
+        None if short => 0,
         None => 10,
     };
     let clock = || SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).map_or(1, |d| d.as_secs());

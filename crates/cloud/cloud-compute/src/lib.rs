@@ -61,7 +61,7 @@ mod others;
 mod password;
 mod place;
 mod policy;
-mod public_keys;
+pub mod public_keys;
 mod query;
 mod quotas;
 mod reset;
