@@ -2,6 +2,7 @@
 # A host's filters hold against its own firewall's reload, and against a port that the kernel refuses.
 # loligo-only
 # limit-seconds: 60
+# runs-alone
 # shellcheck source=tests/clients/lib.sh
 . "$(dirname "$0")/../lib.sh"
 

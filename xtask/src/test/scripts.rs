@@ -35,7 +35,7 @@ pub const SCRIPTS: &[Row] = &[
     ("cloud/backends", "cloud host gateway", Long, 240, 0.4),
     ("cloud/cloud_init", "cloud host", Long, 420, 1.0),
     ("cloud/filters", "host cloud", Both, 20, 0.8),
-    ("cloud/firewall", "host", Short, 10, 0.5),
+    ("cloud/firewall", "host", Both, 10, 0.5),
     ("cloud/full_storage", "cloud host", Short, 20, 0.5),
     ("cloud/guest_life", "host cloud", Long, 180, 1.0),
     ("cloud/hardware", "host cloud", Long, 120, 0.8),

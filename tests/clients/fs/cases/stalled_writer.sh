@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # A client stops while it holds the caps to write a file. A reader gets all bytes soon after the session timeout.
 # limit-seconds: 180
+# runs-alone
 # loligo-only
 # needs-stock-mds
 # shellcheck source=tests/clients/fs/cases/lib.sh
