@@ -256,7 +256,7 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
     let is_cloud = kind == Kind::Loligo && util::take_flag(&mut args, "--cloud");
     let is_real = is_cloud && util::take_flag(&mut args, "--real-hypervisor");
     let form = if is_short {
-        Form { rolling: Duration::from_secs(30), blackouts: 1, load: Duration::from_secs(3) }
+        Form { rolling: Duration::from_secs(20), blackouts: 1, load: Duration::from_secs(3) }
     } else {
         Form { rolling: Duration::from_secs(120), blackouts: 3, load: Duration::from_secs(8) }
     };
@@ -276,7 +276,7 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
     };
     let mut dice = Dice::new(seed);
     let result = if is_cloud {
-        cloud(&c, if is_short { 15 } else { 200 }, seed, is_real)
+        cloud(&c, if is_short { 10 } else { 200 }, seed, is_real)
     } else {
         idle(&c)
             .and_then(|()| make_pool(&c))

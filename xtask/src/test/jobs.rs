@@ -323,9 +323,9 @@ fn short() -> anyhow::Result<Vec<Job>> {
             .after(&["build"])
             .behind("clippy"),
         Job::new("demo", "cloud", "xtask demo", 70, 0.7).running("cloud host").built().with_guests(),
-        seeds("sim", "osd", "testing/sim", "xtask sim --seeds 20 --threads 1", 20).built(),
+        seeds("sim", "osd", "testing/sim", "xtask sim --seeds 8 --threads 1", 20).built(),
         seeds("sim-fs", "fs", "testing/fs-sim", "xtask sim --fs --seeds 15", 6).built(),
-        Job::new("fuzz", "testing", "xtask fuzz --short --jobs 2", 45, 1.0).of_crates("fuzz").built(),
+        Job::new("fuzz", "testing", "xtask fuzz --short --jobs 2", 20, 1.0).of_crates("fuzz").built(),
         torture("torture", "osd", "xtask torture --short", 55, 1.0).built(),
         torture("torture-cloud", "cloud host", "xtask torture --cloud --short", 50, 0.7).built(),
         Job::new("deploy", "tools", "xtask deploy --short cloud", 90, 0.6)
@@ -341,7 +341,8 @@ fn short() -> anyhow::Result<Vec<Job>> {
             Job::new(&format!("unit/{folder}"), folder, &format!("xtask test {folder}"), seconds, cores);
         let job = job.of_crates(&path).after(&["packages", "build-tests"]);
         // The long tier has more seeds of each.
-        jobs.push(job.env("PG_SEEDS", "20").env("QUORUM_SEEDS", "30").env("COUNTERS_SEEDS", "30"));
+        let job = job.env("PG_SEEDS", "8").env("STORE_SEEDS", "0..4");
+        jobs.push(job.env("QUORUM_SEEDS", "15").env("COUNTERS_SEEDS", "15"));
     }
     for row in SCRIPTS.iter().filter(|row| row.2 != Runs::Long) {
         jobs.extend(script(row, Tier::Short)?.into_iter().map(|job| job.built().args(&["--ci"])));
@@ -384,7 +385,8 @@ fn long() -> anyhow::Result<Vec<Job>> {
         sim("sim-merge", "--inject merge-forgets-requests", 60),
         sim("sim-old-copy", "--inject merge-trusts-old-copy", 40),
         tests("sim-planted", "osd", "testing/sim", "xtask test sim -- --ignored", 100),
-        tests("sim-pg", "osd", "osd/pg", "xtask test pg", 100),
+        tests("sim-pg", "osd", "osd/pg", "xtask test pg -- --include-ignored", 100),
+        tests("sim-store", "osd", "osd/store-core", "xtask test store-core", 60),
         seeds("sim-fs", "fs", "testing/fs-sim", "xtask sim --fs", 400).built(),
         tests("sim-fs-planted", "fs", "testing/fs-sim", "xtask test fs-sim -- --ignored", 20),
         seeds("sim-quorum", "consensus", "consensus/quorum", "xtask sim --quorum", 100),

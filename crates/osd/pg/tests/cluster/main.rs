@@ -115,6 +115,7 @@ fn wild_weather() {
 /// The tests above are worth something: each planted bug is seen by some seed. (`SpeakOfUndurable`, `NoFlush`
 /// and `StaleCommitCounts` need a crash in a window of a few steps: 300 seeds do not meet it.)
 #[test]
+#[ignore = "the long tier runs it"]
 fn planted_bugs_are_seen() {
     use pg::Planted::*;
     std::panic::set_hook(Box::new(|_| {})); // hundreds of expected panics
