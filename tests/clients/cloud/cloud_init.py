@@ -82,7 +82,8 @@ cloud.until("server", server, "ACTIVE")
 port = cloud.ok("GET", f"{NETWORK}/ports?device_id={server}")["ports"][0]
 address = make(NETWORK, "floatingip", floating_network_id=public, port_id=port["id"])["floating_ip_address"]
 console = Path(f"{folder}/agent/servers/{server}/console.log")
-wait("cloud-init's end", lambda: bool(re.search(rb"Cloud-init v\. \S+ finished", console.read_bytes())), True)
+finished = re.compile(rb"Cloud-init v\. \S+ finished")
+wait("cloud-init's end", lambda: bool(finished.search(console.read_bytes())), True, o_http.LIMIT)
 assert b"DataSourceNone" not in console.read_bytes(), "FAILED: cloud-init found no metadata"
 
 result = json.loads(guest("cat /run/cloud-init/result.json"))["v1"]
