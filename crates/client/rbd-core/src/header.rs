@@ -110,6 +110,22 @@ fn get<T: Decode>(answer: &Answer, at: usize) -> Result<T, Errno> {
 impl Header {
     /// Reads an image's header.
     pub async fn load<R: Rados>(pool: &Pool<R>, id: &str, read_only: bool) -> Result<Header, Errno> {
+        let mut failed = None;
+        loop {
+            let (header, snap_ids) = Header::load_without_snaps(pool, id, read_only).await?;
+            match load_snaps(pool, &names::header(id), &snap_ids).await {
+                // One was removed between the two reads, unless the list has not changed.
+                Err(Errno::ENOENT) if failed.as_ref() != Some(&snap_ids) => failed = Some(snap_ids),
+                snaps => return Ok(Header { snaps: snaps?, ..header }),
+            }
+        }
+    }
+
+    async fn load_without_snaps<R: Rados>(
+        pool: &Pool<R>,
+        id: &str,
+        read_only: bool,
+    ) -> Result<(Header, Vec<SnapId>), Errno> {
         let (oid, head) = (names::header(id), |e: &mut Encoder| e.put(&SnapId::HEAD));
         let op = Op::read()
             .rbd("get_size", head)
@@ -143,10 +159,10 @@ impl Header {
         let mut stripe = (0, 0);
         if features & feature::STRIPINGV2 != 0 {
             let op = Op::read().rbd("get_stripe_unit_count", |_| {});
-            stripe = decoded(&pool.operate(oid.clone(), op).await?, 0, |d| Ok((d.u64()?, d.u64()?)))?;
+            stripe = decoded(&pool.operate(oid, op).await?, 0, |d| Ok((d.u64()?, d.u64()?)))?;
         }
         let migration = if features & feature::MIGRATING != 0 { Spec::load(pool, id).await? } else { None };
-        Ok(Header {
+        let header = Header {
             migration,
             size,
             layout: Layout::new(order, stripe.0, stripe.1)?,
@@ -157,14 +173,15 @@ impl Header {
             prefix: get(&a, 2)?,
             data_pool: (data_pool >= 0).then_some(PoolId(data_pool)),
             snap_seq,
-            snaps: load_snaps(pool, &oid, &snap_ids).await?,
+            snaps: BTreeMap::new(),
             parent: parent.exists().then_some(parent),
             group: (group.pool >= 0).then_some(group),
             lock: lock::info(&a.output(8))?,
             created: get(&a, 9)?,
             accessed: get(&a, 10)?,
             modified: get(&a, 11)?,
-        })
+        };
+        Ok((header, snap_ids))
     }
 
     /// True when the image has all these features.

@@ -134,11 +134,25 @@ impl<R: Host> Image<R> {
     }
     /// The header, and the options if they may have changed.
     async fn take_all(&self, header: Header, has_new_options: bool) -> Result<(), Errno> {
-        let mut work: Vec<Boxed<'_, Result<(), Errno>>> = vec![Box::pin(self.take(header))];
+        let mut work: Vec<Boxed<'_, Result<(), Errno>>> = vec![Box::pin(self.take_or_newer(header))];
         if has_new_options {
             work.push(Box::pin(self.load_settings()));
         }
         all(work).await.into_iter().collect()
+    }
+    /// The parent that a header names can be gone before it is opened: the image was flattened meanwhile.
+    async fn take_or_newer(&self, mut header: Header) -> Result<(), Errno> {
+        loop {
+            let parent = header.parent.clone();
+            match self.take(header).await {
+                Err(Errno::ENOENT) if parent.is_some() => {}
+                taken => return taken,
+            }
+            header = Header::load(&self.0.pool, &self.0.id, self.0.read_only).await?;
+            if header.parent == parent {
+                return Err(Errno::ENOENT);
+            }
+        }
     }
     /// The image for people.
     pub(crate) fn title(&self) -> String {

@@ -227,6 +227,40 @@ fn a_refresh_waits_for_one_that_is_under_way() {
 }
 
 #[test]
+fn an_image_opens_whenever_it_loses_a_snapshot_and_its_parent() {
+    for steps in 0.. {
+        let sea = Sea::new(1);
+        let (pool, how) =
+            (sea.pool(), Create { features: types::rbd::feature::LAYERING, ..Create::default() });
+        let was_open = sea.run(async {
+            directory::create(&pool, "i", SIZE, &how).await.unwrap();
+            let parent = Image::open(&pool, "i", &Open::default()).await.unwrap();
+            parent.snap_create("s").await.unwrap();
+            parent.clone_to("s", &pool, "c", &how, 2).await.unwrap();
+            let clone = Image::open(&pool, "c", &Open::default()).await.unwrap();
+            clone.snap_create("s").await.unwrap();
+
+            let reading = Open { read_only: true, ..Open::default() };
+            let mut opening = std::pin::pin!(Image::open(&pool, "c", &reading));
+            let mut polls = 0..steps;
+            let pause = std::future::poll_fn(|_| polls.next().map_or(Poll::Ready(()), |_| Poll::Pending));
+            if within(pause, &mut opening).await.is_some() {
+                return true;
+            }
+            clone.flatten(|_, _| ()).await.unwrap();
+            for image in [clone, parent] {
+                image.snap_remove(image.header().user_snap("s").unwrap().info.id).await.unwrap();
+            }
+            assert_eq!(opening.await.map(|image| image.size()), Ok(SIZE), "after {steps} steps");
+            false
+        });
+        if was_open {
+            return assert!(steps > 5);
+        }
+    }
+}
+
+#[test]
 fn a_copy_and_a_diff_have_what_was_written_and_not_flushed() {
     const OBJECTS: u64 = 400;
     let sea = Sea::new(3);
