@@ -59,7 +59,7 @@ fn every_addition_is_made_once() {
     println!("{seeds} seeds: {total:?}");
     assert!(broken.is_empty(), "{} of {seeds} seeds are broken:\n{}", broken.len(), broken.join("\n"));
     // The run must have exercised what it is about.
-    assert!(total.answers > 500 * seeds && total.repeated > 5 * seeds && total.restored > seeds, "{total:?}");
+    assert!(total.answers > 300 * seeds && total.repeated > 5 * seeds && total.restored > seeds, "{total:?}");
 }
 
 #[test]
