@@ -13,6 +13,7 @@ has_written() { [ "$(written)" -gt "$1" ]; }
 # (A client needs 30 s to give up a monitor that hangs.)
 goes_on() { await 45 "the client goes on" has_written $(($(written) + 3)); }
 has_quorum() { [ "$(timeout 5 "$LOLIGO" ceph quorum_status | jq '.quorum | length')" = 3 ]; }
+is_settled() { ceph mds stat | grep -q "=up:active} 1 up:standby"; }
 has_stopped() { ceph mds stat | grep -q "^$FS:0 2 up:standby"; }
 
 cluster_up --mons 3 --osds 1
@@ -50,18 +51,21 @@ await 20 "mds.a stands by" mds_is a up:standby
 ceph config rm global mds_beacon_grace
 
 say "the operator blocklists the active daemon"
+gid=$(mds_gid b)
 ceph osd blocklist add "$(mds_infos | jq -r 'select(.name == "b").addr')" 2>/dev/null
-await_active a; goes_on
-await 20 "mds.b stands by" mds_is b up:standby
+await 20 "mds.b starts anew" mds_has_booted b "$gid"
+await 20 "one daemon is active, and one stands by" is_settled; goes_on
+# Back at once, mds.b may get its own rank again.
+active=$(mds_active); standby=$(tr ab ba <<<"$active")
 
 say "mds_join_fs: the daemon that prefers the file system gets it"
-ceph config set mds.b mds_join_fs $FS
-await_active b; goes_on
+ceph config set "mds.$standby" mds_join_fs $FS
+await_active "$standby"; goes_on
 
 say "the only daemon dies, and comes back"
-await 20 "mds.a stands by" mds_is a up:standby
-mds_kill a TERM; mds_kill b
-mds_start b; await_active b; goes_on; mds_start a
+await 20 "mds.$active stands by" mds_is "$active" up:standby
+mds_kill "$active" TERM; mds_kill "$standby"
+mds_start "$standby"; await_active "$standby"; goes_on; mds_start "$active"
 
 touch "$T/stop"; wait $writer || die "the client saw an error"
 fs_umount "$X"
@@ -70,7 +74,7 @@ say "the file system is taken down, and comes up"
 ceph fs set $FS down true 2>/dev/null
 await 30 "the rank stops" has_stopped
 ceph fs set $FS down false 2>/dev/null
-await_active b
+await_active "$standby"
 fs_mount "$X"
 (cd "$X" && xargs cat <"$T/written") | cmp - "$T/written"
 say ok
