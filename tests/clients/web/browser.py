@@ -13,6 +13,11 @@ AXE = (pathlib.Path(axe.__file__).parent / "axe.min.js").read_text()
 FLAGS = ["--disable-gpu", "--disable-quic", "--disable-background-networking", "--disable-component-update"]
 TIMEOUT_MS = 30_000 * int(os.environ.get("PATIENCE", "1"))
 DESK, PHONE = {"width": 1280, "height": 800}, {"width": 375, "height": 700}
+# Nothing if the page fits its window; else the widths, and the last elements that reach beyond it.
+TOO_WIDE = """document.documentElement.scrollWidth <= innerWidth ? null : [
+    document.documentElement.scrollWidth, innerWidth,
+    ...[...document.querySelectorAll("body *")]
+        .filter(e => e.getBoundingClientRect().right > innerWidth).slice(-5).map(e => e.outerHTML.slice(0, 200))]"""
 
 
 class Browser:
@@ -64,7 +69,7 @@ class Browser:
         found = self.page.evaluate("options => axe.run(options).then(result => result.violations)", options)
         serious = [(v["id"], v["nodes"][0]["html"]) for v in found if v["impact"] in ("serious", "critical")]
         assert not serious, f"FAILED: {self.page.url}: {serious}"
-        assert self.page.evaluate("document.documentElement.scrollWidth <= innerWidth"), f"FAILED: {self.page.url} is too wide"
+        assert not (wide := self.page.evaluate(TOO_WIDE)), f"FAILED: {self.page.url} is too wide: {wide}"
 
     def shot(self, name: str) -> None:
         """Saves a screenshot, if SCREENSHOTS names a folder."""
