@@ -201,7 +201,7 @@ settled(members)
 load.goes_on()
 made = load.stop()
 for name in members:
-    same(regions(ADDRESS[name]), made)
+    same(sorted(regions(ADDRESS[name]).items() ^ made.items()), [])
 say(f"each member has each of {len(made)} changes once")
 operate(leader, "-f", fails="was removed from the cloud")
 operate("d", "backup", f"{T}/backup")

@@ -9,7 +9,13 @@ use runtime::System;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
+
+/// Two ticks. A member that misses them has hung.
+const HUNG: Duration = Duration::from_secs(10);
+/// Enough to read what has waited in the sockets meanwhile.
+const BACKLOG: Duration = Duration::from_secs(2);
 
 /// The requests that wait for the machine.
 pub struct Requests {
@@ -18,6 +24,9 @@ pub struct Requests {
     last: Cell<u64>,
     /// This member has had no leader for longer than an election takes.
     is_cut_off: Cell<bool>,
+    last_run: Cell<Instant>,
+    /// When it last woke from a hang.
+    woken: Cell<Option<Instant>>,
 }
 
 /// A client that goes away takes its entry with it.
@@ -36,8 +45,22 @@ pub fn unavailable(why: &str) -> Answer {
 
 impl Requests {
     pub fn new(ensemble: Rc<Ensemble<Cloud>>) -> Requests {
-        let (waiting, last, is_cut_off) = Default::default();
-        Requests { ensemble, waiting, last, is_cut_off }
+        let (waiting, last, is_cut_off, woken) = Default::default();
+        Requests { ensemble, waiting, last, is_cut_off, last_run: Cell::new(Instant::now()), woken }
+    }
+    /// Notes that this member runs.
+    pub fn note_run(&self) {
+        let now = Instant::now();
+        if now - self.last_run.replace(now) > HUNG {
+            self.woken.set(Some(now));
+        }
+    }
+    /// The client of a request that waited through a hang has turned to another member, so long ago that the
+    /// answer may be forgotten. To run it could make its change twice.
+    fn may_be_stale(&self) -> bool {
+        self.note_run();
+        self.woken.get().is_some_and(|at| at.elapsed() < BACKLOG)
+            && self.ensemble.machine().view().in_log.len() > 1
     }
     pub fn event(&self, event: CloudEvent) {
         self.ensemble.event(Event::Own(event));
@@ -48,6 +71,9 @@ impl Requests {
             || unavailable("This member of the cloud reaches no majority. Ask another, or later.");
         if self.is_cut_off.get() {
             return no_majority();
+        }
+        if self.may_be_stale() {
+            return unavailable("This member of the cloud has hung. Ask again.");
         }
         let number = self.last.get() + 1;
         self.last.set(number);

@@ -83,6 +83,7 @@ impl Shell {
     pub fn tick(&self) {
         let mut dice = [0; 32];
         System::random(&mut dice);
+        self.requests.note_run();
         self.requests.event(CloudEvent::Tick(dice));
         // Plots have their history before anybody looks.
         self.clusters.all();
