@@ -96,11 +96,13 @@ pub fn run(
     let mut running: BTreeMap<usize, (Child, Duration)> = BTreeMap::new();
     let mut outcomes = Vec::new();
     let (began, mut shown_second) = (Instant::now(), 0);
+    // Only a job's end changes the schedule, which is costly to poll.
+    let mut has_changed = true;
     println!("{}", Outcome::HEAD);
     while outcomes.len() < jobs.len() {
         let now = began.elapsed();
         let mut ended = Vec::new();
-        while let Some(step) = schedule.poll() {
+        while has_changed && let Some(step) = schedule.poll() {
             match step {
                 Step::Start(index) => drop(running.insert(index, (spawn(&xtask, &jobs[index])?, now))),
                 Step::Abandon(index) => ended.push((index, Ending::NotRun, now, Duration::ZERO)),
@@ -121,6 +123,7 @@ pub fn run(
             let said = std::io::read_to_string(child.stdout.take().context("no pipe")?)?;
             ended.push((index, ending, *start, Duration::from_secs_f64(said.trim().parse().unwrap_or(0.0))));
         }
+        has_changed = !ended.is_empty();
         for (index, ending, start, cpu) in ended {
             running.remove(&index);
             schedule.handle_end(index, ending == Ending::Passed);
