@@ -163,8 +163,8 @@ impl Script {
         Ok(variables.into_iter().map(|(name, path)| (name, path.into())).chain([code]).collect())
     }
 
-    /// Runs it on a fresh cluster. False when it failed, which was told then.
-    fn run(&self, kind: Kind, short: bool, release: Option<&Release>) -> anyhow::Result<bool> {
+    /// Runs it on a fresh cluster. Returns why it failed, if it did.
+    fn run(&self, kind: Kind, short: bool, release: Option<&Release>) -> anyhow::Result<Option<String>> {
         let name = release.map_or(self.name.clone(), |release| format!("{}@{}", self.name, release.number));
         let variables = self.prepare(kind, release)?;
         // Sockets lie below this folder, so its path is short.
@@ -195,11 +195,11 @@ impl Script {
             // Its steps with their times, for whoever wants to make it faster.
             said.lines().filter(|l| build::is_built() && l.starts_with("-- ")).for_each(|l| println!("{l}"));
             println!("ok     {name:<16} {seconds:6.1} s");
-            return Ok(true);
+            return Ok(None);
         };
-        println!("FAILED {name:<16} {seconds:6.1} s {}\n{e:#}\n{}", reason(&said), cluster.log_tails(15));
+        println!("FAILED {name:<16} {seconds:6.1} s\n{e:#}\n{}", cluster.log_tails(15));
         cluster.keep();
-        Ok(false)
+        Ok(Some(format!("{name}: {}", reason(&said))))
     }
 }
 
@@ -267,13 +267,11 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
         });
         ensure!(!runs.is_empty(), "{} does not run that release", script.name);
         for release in &runs {
-            if !script.run(kind, short, release.as_ref())? && !failed.contains(&script.name.as_str()) {
-                failed.push(script.name.as_str());
-            }
+            failed.extend(script.run(kind, short, release.as_ref())?);
         }
     }
-    let count = scripts.len();
-    ensure!(failed.is_empty(), "{} of {count} client scripts failed: {}", failed.len(), failed.join(" "));
+    // The reasons come last, since a log is often cut to its end.
+    ensure!(failed.is_empty(), "client scripts failed:\n{}", failed.join("\n"));
     Ok(())
 }
 
