@@ -7,8 +7,9 @@ from lab import until
 
 WRITER = """setsid sh -c 'n=0; while n=$((n + 1)); echo $n | dd of={device} conv=sync,fsync; do sleep 0.1; done
     echo the write was refused >/dev/console' >/dev/null 2>&1 </dev/null &"""
-# The API's port, and that of the probe.
+# The API's port both ways, since an answer to the agent's last poll may still come; and the port of the probe.
 CUT_API = """nft 'add table inet cut; add chain inet cut out { type filter hook output priority 0; }
+    add chain inet cut in { type filter hook input priority 0; }; add rule inet cut in tcp sport 5000 drop
     add rule inet cut out tcp dport 5000 drop; add rule inet cut out tcp sport 9 drop'"""
 
 
