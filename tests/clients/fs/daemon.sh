@@ -9,6 +9,7 @@ X=$T/x Y=$T/y
 tell() { ceph tell "mds.$1" "${@:2}"; }
 has_clients() { ceph fs status | grep -q "^$FS - $1 clients"; }
 has_option() { [ "$(tell "$1" config get "$2" | jq -r ".$2")" = "$3" ]; }
+has_no_ops() { [ "$(tell "$1" ops | jq .num_ops)" = 0 ]; }
 has_no_scrub() { tell "$1" scrub status | grep -q "no active scrubs"; }
 # fail_over SECONDS cmd...: after the command, a client's next change must be durable within so long.
 fail_over() {
@@ -39,7 +40,7 @@ active=$(mds_active); standby=$(tr ab ba <<<"$active")
 same "$(command ceph tell mds.$FS:0 status 2>/dev/null | jq -r .state)" up:active "stock's ceph, by rank"
 same "$(ceph daemon "$T/c/run/mds.$standby.asok" status | jq -r .state)" up:standby
 same "$(tell "$active" session ls | jq -r '.[].client_metadata.mount_point')" "$X"
-same "$(tell "$active" ops | jq .num_ops)" 0
+await 10 "no request is in flight" has_no_ops "$active"
 [ "$(tell "$active" cache status | jq .pool.bytes)" -gt 0 ] || die "the cache is empty"
 same "$(tell "$active" flush journal | jq .return_code)" 0
 same "$(tell "$active" scrub start / recursive | jq .return_code)" 0

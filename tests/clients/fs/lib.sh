@@ -95,7 +95,8 @@ is_mounted() {
   grep -q " $1 fuse" /proc/mounts
 }
 fs_umount() {
-  umount "$1"
+  # ceph-fuse remounts to drop the kernel's names, and the mount is busy meanwhile.
+  await 10 "$1 is unmounted" umount "$1"
   await 30 "the client of $1 ends" is_gone "${CLIENT_PID[$1]}"
   unset "CLIENT_PID[$1]"
 }
