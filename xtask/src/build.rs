@@ -181,9 +181,10 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
             packages::guest_kernel()?;
             packages::browser_python()?;
         }
+        [flag] if flag == "--horizon" => packages::ensure(packages::HORIZON)?,
         [flag] if flag == "--python-tools" => println!("{}", packages::python_tools()?.display()),
         _ => bail!(
-            "usage: cargo xtask build [--released RELEASE|COMMIT [--dist] | --packages | --python-tools]"
+            "usage: cargo xtask build [--released RELEASE|COMMIT [--dist] | --packages | --horizon | --python-tools]"
         ),
     }
     Ok(())

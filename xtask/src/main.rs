@@ -41,7 +41,7 @@ const TASKS: &[Task] = &[
     },
     Task {
         name: "build",
-        about: "all that the tests run; says where the program is [--released RELEASE [--dist] | --packages | --python-tools]",
+        about: "all that the tests run; says where the program is [--released RELEASE [--dist] | --packages | --horizon | --python-tools]",
         run: build::task,
     },
     Task {

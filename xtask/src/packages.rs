@@ -99,7 +99,7 @@ pub const POWER_CUTS: &[&str] = &["xfsprogs"];
 /// shellcheck, and the way to ruff.
 pub const LINTS: &[&str] = &["shellcheck", "python3-pip"];
 
-/// All that the tests need.
+/// All that the short tier needs.
 pub const ALL: &[&[&str]] = &[
     CLIENTS,
     STOCK,

@@ -3,6 +3,7 @@
 # loligo-only
 # limit-seconds: 600
 # needs-libvirt
+# boots-guests
 # shellcheck source=tests/clients/lib.sh
 . "$(dirname "$0")/../lib.sh"
 HERE=$(cd "$(dirname "$0")" && pwd)

@@ -250,10 +250,14 @@ fn script(&(name, subjects, _, seconds, cores): &Row, tier: Tier) -> anyhow::Res
         if script.says("needs-python-tools") {
             job = job.after(&["python-tools"]);
         }
+        if script.says("needs-horizon") {
+            job = job.after(&["horizon"]);
+        }
         if script.says("downloads") {
             return job;
         }
-        let has_guests = script.says("needs-libvirt") && script.says("needs-openstack");
+        let has_guests =
+            script.says("boots-guests") || (script.says("needs-libvirt") && script.says("needs-openstack"));
         if has_guests { job.with_guests() } else { job.isolated() }
     };
     let of_release = |number: &str| job(&format!("{name}@{number}")).args(&["--release", number]);
@@ -364,6 +368,7 @@ fn long() -> anyhow::Result<Vec<Job>> {
         packages(),
         build_dev(),
         Job::new("python-tools", "", "xtask build --python-tools", 90, 0.8).after(&["packages"]),
+        Job::new("horizon", "", "xtask build --horizon", 60, 0.8).after(&["packages"]),
         build_dist(),
         build("build-released", "xtask build --released 0.2..", 400),
         install.args(&[&format!("file://{root}"), "loligo"]),
