@@ -43,7 +43,7 @@ fn environment(short: bool) -> [(&'static str, &'static str); 3] {
 /// | `needs-example: CRATE EXAMPLE` | runs it from `$EXAMPLES` |
 /// | `needs-release: 0.2` | runs that release's program, `$RELEASED`; with `0.2..` each later one, too |
 /// | `runs-alone` | holds a promised time: the long tier runs it on an idle machine, with `PATIENCE=1` |
-/// | `boots-guests` | runs `up --cloud`, which fetches a kernel; so does one that needs libvirt and OpenStack |
+/// | `boots-guests` | runs `up --cloud`, which fetches a kernel; so does one with libvirt and OpenStack |
 /// | `downloads` | fetches tools, and so has no network of its own |
 /// | `needs-package` | unpacks the Debian package `$PACKAGE` |
 pub struct Script {
