@@ -127,6 +127,9 @@ fn new(_: &View, _: &Sight, d: &mut Drafts<'_>, a: &Ask) -> Answer {
     if key.is_none() && lockbox.is_some() {
         return fail(Errno::EINVAL, "requires a cephx secret.");
     }
+    let Ok(lockbox) = lockbox.as_deref().map(CryptoKey::from_base64).transpose() else {
+        return fail(Errno::EINVAL, "invalid lockbox secret");
+    };
     let m = d.osd.peek();
     let have = by_uuid(m, uuid);
     let o = match (have, wanted) {
@@ -155,13 +158,23 @@ fn new(_: &View, _: &Sight, d: &mut Drafts<'_>, a: &Ask) -> Answer {
     {
         return fail(Errno::EEXIST, format!("key for {name} exists but does not match"));
     }
+    let (lockbox_name, luks_name) =
+        (format!("client.osd-lockbox.{uuid}"), format!("dm-crypt/osd/{uuid}/luks"));
     // An OSD that is there already is given no key afterwards: who asks again must ask for the same.
     let unknown = |entity: &str| d.auth.entities.get(entity).is_none();
-    if have.is_some()
-        && (key.is_some() && unknown(&name)
-            || lockbox.is_some() && unknown(&format!("client.osd-lockbox.{uuid}")))
-    {
+    if have.is_some() && (key.is_some() && unknown(&name) || lockbox.is_some() && unknown(&lockbox_name)) {
         return fail(Errno::EEXIST, format!("osd.{o} exists without the given secrets"));
+    }
+    // Another passphrase would lock the OSD's disks for good.
+    if let (Some(given), Some(known)) = (secrets.get("dmcrypt_key"), d.keys.get(&luks_name))
+        && known != given.as_bytes()
+    {
+        return fail(Errno::EEXIST, "dm-crypt key already exists and does not match");
+    }
+    if let (Some(k), Some(e)) = (&lockbox, d.auth.entities.get(&lockbox_name))
+        && !k.same_secret(&e.key)
+    {
+        return fail(Errno::EEXIST, format!("key for {lockbox_name} exists but does not match"));
     }
     if have.is_none() {
         let m = d.osd.next();
@@ -177,15 +190,11 @@ fn new(_: &View, _: &Sight, d: &mut Drafts<'_>, a: &Ask) -> Answer {
         let caps = caps.iter().map(|(s, c)| ((*s).to_owned(), (*c).to_owned())).collect();
         d.auth.entities.set(name, make_entity(k, &caps));
     }
-    if let Some(s) = lockbox {
-        let Ok(k) = CryptoKey::from_base64(&s) else { return fail(Errno::EINVAL, "invalid lockbox secret") };
-        let caps = [(
-            "mon".to_owned(),
-            format!("allow command \"config-key get\" with key=\"dm-crypt/osd/{uuid}/luks\""),
-        )];
-        d.auth.entities.set(format!("client.osd-lockbox.{uuid}"), make_entity(k, &caps.into()));
+    if let Some(k) = lockbox {
+        let caps = [("mon".to_owned(), format!("allow command \"config-key get\" with key=\"{luks_name}\""))];
+        d.auth.entities.set(lockbox_name, make_entity(k, &caps.into()));
         if let Some(secret) = secrets.get("dmcrypt_key") {
-            d.keys.set(format!("dm-crypt/osd/{uuid}/luks"), bytes::Bytes::from(secret.clone()));
+            d.keys.set(luks_name, bytes::Bytes::from(secret.clone()));
         }
     }
     if let Some(class) = secrets.get("crush_device_class") {
