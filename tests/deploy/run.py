@@ -3,53 +3,28 @@
 The stories are article, apply, gateways, power, day_two, cloud, backends, members, up_cloud, and each file in stories/.
 The short form installs nothing from Debian on the hosts, so it has no stock MDS, no libvirt, no `up_cloud` and no stories/.
 It cuts the power at four commands, not at all of them. A failure leaves the hosts' logs in target/lab.
-The long form needs the folder of the client library in CLIENT_LIB, and the guests' disk in GUEST_DISK.
+The long form needs the folder of the client library in CLIENT_LIB, the guests' disk in GUEST_DISK,
+and Debian's kernel in GUEST_KERNEL.
 `released_cloud` needs the program of release 0.2 in RELEASED.
 """
 import importlib, json, re, subprocess, sys, time
 from pathlib import Path
 import lab
 from lab import LIBRARY, WORK, another_build, boot, prepare_libvirt, sh, shut_down, until, write
+from storagelab import APPLY, THREE, check_data, healthy, store_data, tree, write_file
 
 IS_SHORT = "--short" in sys.argv
-THREE = ["ceph1", "ceph2", "ceph3"]
-APPLY = "loligo deploy apply cluster.toml"
 
 
 def describe(admin, **hosts):
     """Writes cluster.toml. A host is its roles, its OSDs, and more lines."""
     text = "".join(f"[hosts.{name}]\nroles = {roles.split()}\nosds = {osds.split()}\n" + "".join(m + "\n" for m in more)
                    for name, (roles, osds, *more) in hosts.items())
-    write(admin.root / "root/my-cluster/cluster.toml", text)
-
-
-def healthy(admin, osds, mons=THREE):
-    def holds():
-        s = admin.ceph("status")
-        counts = {s["osdmap"][key] for key in ["num_osds", "num_up_osds", "num_in_osds"]}
-        is_clean = all(p["state_name"] == "active+clean" for p in s["pgmap"]["pgs_by_state"])
-        return s["health"]["status"] == "HEALTH_OK" and counts == {osds} and sorted(s["quorum_names"]) == mons and is_clean
-    try:
-        until(f"HEALTH_OK with {osds} OSDs and {mons}", holds)
-    except AssertionError as e:
-        raise AssertionError(f"{e}\n{admin('loligo ceph -s; loligo ceph osd tree')}") from None
-
-
-def tree(admin):
-    return {n["name"]: sorted(n["children"]) for n in admin.ceph("osd tree")["nodes"] if n["type"] == "host"}
+    write_file(admin, text)
 
 
 def openstack(admin, line):
     return sh(f". {admin.root}/root/my-cluster/openrc; OS_CACERT={admin.root}$OS_CACERT timeout 120 openstack {line}")
-
-
-def store_data(admin):
-    admin("""loligo ceph osd pool create data 32; loligo rbd pool init data; head -c 16M /dev/urandom >data
-        loligo rbd import --no-progress --object-size 128K data data/data""")
-
-
-def check_data(admin):
-    admin("timeout 120 loligo rbd export --no-progress data/data - | cmp - data")
 
 
 def check_web_page(host, address):
@@ -495,7 +470,8 @@ def up_cloud(hosts):
 
 STORIES = {story.__name__: story for story in [article, apply, gateways, power, day_two, cloud, backends, members] + [up_cloud] * (not IS_SHORT)}
 FILES = [] if IS_SHORT else sorted(file.stem for file in Path(__file__).parent.glob("stories/*.py"))
-STORIES |= {name: importlib.import_module(f"stories.{name}").story for name in FILES}
+MODULES = {name: importlib.import_module(f"stories.{name}") for name in FILES}
+STORIES |= {name: module.story for name, module in MODULES.items()}
 LIBVIRT = ["libvirt-daemon-system", "qemu-system-x86", "nftables"]
 DOWNLOADS = LIBVIRT + """ceph-mds qemu-block-extra python3-openstackclient syslinux syslinux-common mtools dosfstools cpio kmod
     dropbear-bin linux-image-cloud-amd64 busybox-static novnc""".split()
@@ -504,7 +480,11 @@ program, *names = [word for word in sys.argv[1:] if word != "--short"]
 if not set(names) <= set(STORIES):
     sys.exit(__doc__)
 names = names or list(STORIES)
-lab.enter([] if IS_SHORT or set(names) <= set(FILES) else DOWNLOADS, has_compute_hosts=bool(set(names) & set(FILES)))
+modules = [MODULES[name] for name in names if name in MODULES]
+downloads = [] if IS_SHORT or len(modules) == len(names) else DOWNLOADS
+# A file may name the packages that its hosts install, and say that it needs no compute host.
+lab.enter(downloads + [package for module in modules for package in getattr(module, "DOWNLOADS", [])],
+          has_compute_hosts=any(getattr(module, "HAS_COMPUTE_HOSTS", True) for module in modules))
 failed = []
 for name in names:
     print(f"== {name}{' (short form)' * IS_SHORT}", flush=True)

@@ -47,6 +47,7 @@ pub fn test(args: &[String]) -> anyhow::Result<()> {
     let mut script = Command::new("/usr/bin/python3");
     if !args.iter().any(|arg| arg == "--short") {
         script.env("CLIENT_LIB", client_lib::build(client_lib::Profile::Dev.unless_chosen()?)?);
+        script.env("GUEST_KERNEL", packages::guest_kernel()?);
         script.env("GUEST_DISK", guest::build("lab")?);
         if args.is_empty() || args.iter().any(|story| story == "released_cloud") {
             let release = releases::find("0.2")?.context("0.2 is no release")?;

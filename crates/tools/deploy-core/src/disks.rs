@@ -1,27 +1,37 @@
-//! The places of an OSD's data and journal, and the rules that say whether a place may be written.
-//!
-//! The planner applies these rules before the first change. The host applies them again just before it
-//! writes.
+//! [`Disks`]: the places that the operator names for OSDs. [`Record`]: those that an OSD has got.
 
-use crate::failure::Failure;
-use serde::{Deserialize, Serialize};
+use serde::de::value::MapAccessDeserializer;
+use serde::de::{Error, MapAccess, Unexpected, Visitor};
+use serde::{Deserialize, Deserializer, Serialize};
 use std::fmt;
+use std::ops::Range;
 use std::str::FromStr;
 
-/// The least size of a device for data.
-const DATA_BYTES_MIN: u64 = 2 << 30;
-/// The least size of a device for a journal.
-const JOURNAL_BYTES_MIN: u64 = 128 << 20;
-/// The OSD's unit hides these folders, or shows them for reading only.
-const CLOSED: [&str; 8] = ["/tmp/", "/var/tmp/", "/home/", "/root/", "/usr/", "/etc/", "/boot/", "/run/"];
+/// Each OSD takes up to three of a disk's partitions.
+pub const OSDS_PER_DEVICE_MAX: u32 = 16;
+/// The links in an OSD's folder that lead to its data, its journal and its index.
+pub const LINKS: [&str; 3] = ["block", "journal", "block.db"];
 
-/// `DATA[:JOURNAL]`, as absolute paths.
+/// `DATA[:JOURNAL]` as absolute paths, with the flags that go with it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Disks {
     /// A disk, a partition or a folder.
     pub data: String,
     /// A disk that gets one more partition, a partition, or a new file. `None`: beside the data.
     pub journal: Option<String>,
+    /// For the index: a disk that gets one more partition, or a partition. `None`: with the data.
+    #[serde(default)]
+    pub db: Option<String>,
+    /// All places lie behind LUKS.
+    #[serde(default)]
+    pub is_encrypted: bool,
+    /// So many OSDs get equal shares of the data's disk.
+    #[serde(default = "one")]
+    pub osds_per_device: u32,
+}
+
+fn one() -> u32 {
+    1
 }
 
 /// True for several devices in one word. A folder may have any name.
@@ -44,10 +54,26 @@ pub fn path(name: &str) -> Result<String, String> {
     }
 }
 
+/// Reads a number of OSDs for one device.
+pub fn osds_per_device(text: &str) -> Result<u32, String> {
+    let count = text.parse().ok().filter(|count| (1..=OSDS_PER_DEVICE_MAX).contains(count));
+    count.ok_or_else(|| format!("a device takes 1 to {OSDS_PER_DEVICE_MAX} OSDs, not {text}"))
+}
+
 impl Disks {
-    /// The data's path, then the journal's.
+    /// One plain OSD, with all its parts at one path.
+    pub fn on(data: String) -> Disks {
+        Disks { data, journal: None, db: None, is_encrypted: false, osds_per_device: 1 }
+    }
+
+    /// The data's path, then the journal's and the index's.
     pub fn paths(&self) -> impl Iterator<Item = &String> {
-        [&self.data].into_iter().chain(&self.journal)
+        [&self.data].into_iter().chain(&self.journal).chain(&self.db)
+    }
+
+    /// The values of [`Record::share`] for its OSDs.
+    pub fn shares(&self) -> Range<u32> {
+        0..self.osds_per_device
     }
 }
 
@@ -59,14 +85,82 @@ impl FromStr for Disks {
         let colon = if text.starts_with("/dev/disk/") { text.find(":/") } else { text.find(':') };
         let data = path(&text[..colon.unwrap_or(text.len())])?;
         let journal = colon.map(|at| path(&text[at + 1..])).transpose()?;
-        Ok(Disks { journal: journal.filter(|j| *j != data), data })
+        Ok(Disks { journal: journal.filter(|j| *j != data), ..Disks::on(data) })
     }
 }
 
+/// As the command line has it.
 impl fmt::Display for Disks {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.data)?;
-        self.journal.iter().try_for_each(|j| write!(f, ":{j}"))
+        self.journal.iter().try_for_each(|j| write!(f, ":{j}"))?;
+        self.db.iter().try_for_each(|db| write!(f, " --block-db {db}"))?;
+        if self.is_encrypted {
+            f.write_str(" --dmcrypt")?;
+        }
+        if self.osds_per_device > 1 {
+            write!(f, " --osds-per-device {}", self.osds_per_device)?;
+        }
+        Ok(())
+    }
+}
+
+/// An item of `osds` in `cluster.toml`: `"DATA[:JOURNAL]"`, or a table with the names of the flags.
+pub(crate) struct Item(pub Disks);
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Table {
+    data: String,
+    journal: Option<String>,
+    block_db: Option<String>,
+    #[serde(default)]
+    dmcrypt: bool,
+    osds_per_device: Option<i64>,
+}
+
+impl Table {
+    fn disks(self) -> Result<Disks, String> {
+        let Disks { data, journal, .. } = self.data.parse()?;
+        if journal.is_some() && self.journal.is_some() {
+            return Err(format!("data = {:?} names a journal, and so does the key journal", self.data));
+        }
+        Ok(Disks {
+            journal: self.journal.as_deref().map(path).transpose()?.or(journal).filter(|j| *j != data),
+            db: self.block_db.as_deref().map(path).transpose()?,
+            is_encrypted: self.dmcrypt,
+            osds_per_device: osds_per_device(&self.osds_per_device.unwrap_or(1).to_string())?,
+            data,
+        })
+    }
+}
+
+/// An untagged enum would hide the name of a wrong key.
+struct ItemVisitor;
+
+impl<'de> Visitor<'de> for ItemVisitor {
+    type Value = Disks;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("\"DATA[:JOURNAL]\", or a table such as { data = \"sdb\", dmcrypt = true }")
+    }
+
+    fn visit_str<E: Error>(self, text: &str) -> Result<Disks, E> {
+        // Flags that were copied from a command line.
+        if text.contains(" --") && is_list(text) {
+            return Err(E::invalid_value(Unexpected::Str(text), &self));
+        }
+        text.parse().map_err(E::custom)
+    }
+
+    fn visit_map<M: MapAccess<'de>>(self, map: M) -> Result<Disks, M::Error> {
+        Table::deserialize(MapAccessDeserializer::new(map))?.disks().map_err(M::Error::custom)
+    }
+}
+
+impl<'de> Deserialize<'de> for Item {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Item, D::Error> {
+        from.deserialize_any(ItemVisitor).map(Item)
     }
 }
 
@@ -81,137 +175,34 @@ pub struct Record {
     pub is_ready: bool,
     /// The names that the operator gave. They may mean other disks after a boot.
     pub asked: Disks,
+    /// Its share of the data's disk, counted from 0.
+    #[serde(default)]
+    pub share: u32,
     /// Its folder, or its file system below `/dev/disk/by-partuuid`.
     pub home: String,
     /// The raw partition for data, if it has a whole disk.
     pub block: Option<String>,
     /// The journal's partition or file, unless that is a file in `home`.
     pub journal: Option<String>,
+    /// The index's partition, if it has one.
+    #[serde(default)]
+    pub db: Option<String>,
 }
 
 impl Record {
     /// The lasting names of all its places.
     pub fn parts(&self) -> impl Iterator<Item = &String> {
-        [&self.home].into_iter().chain(&self.block).chain(&self.journal)
+        [&self.home].into_iter().chain(self.links().map(|(_, part)| part))
+    }
+
+    /// The places outside its home, each with the name of its link there.
+    pub fn links(&self) -> impl Iterator<Item = (&'static str, &String)> {
+        let all = LINKS.into_iter().zip([&self.block, &self.journal, &self.db]);
+        all.filter_map(|(name, part)| Some((name, part.as_ref()?)))
     }
 
     /// Its number, if it is ready.
     pub fn ready(&self) -> Option<u32> {
         self.id.filter(|_| self.is_ready)
-    }
-}
-
-/// The kind of thing that a path leads to.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Kind {
-    /// Nothing.
-    #[default]
-    Missing,
-    /// Nothing, but a file can be made there.
-    NewFile,
-    /// A whole disk.
-    Disk,
-    /// A partition.
-    Partition,
-    /// A folder.
-    Folder,
-    /// A file, a logical volume, or anything else.
-    Other,
-}
-
-/// The findings at one path of a host.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Place {
-    /// The path that was asked for.
-    pub path: String,
-    /// The same without links.
-    pub real: String,
-    /// See [`Kind`].
-    pub kind: Kind,
-    /// A device's size.
-    pub bytes: u64,
-    /// Its user at this moment, in words: `mounted on /`.
-    pub user: Option<String>,
-    /// Its content in words, unless it is blank: `Has a FileSystem`.
-    pub content: Option<String>,
-    /// It is a disk with a GPT that has no partitions but journals.
-    pub is_for_journals: bool,
-    /// The ids of its partitions; a partition's own.
-    pub guids: Vec<String>,
-    /// The OSD whose home is here.
-    pub osd: Option<Record>,
-    /// All OSDs with a part here.
-    pub owners: Vec<Record>,
-}
-
-impl Place {
-    /// True for disks and partitions.
-    pub fn is_device(&self) -> bool {
-        matches!(self.kind, Kind::Disk | Kind::Partition)
-    }
-
-    fn wrong(&self, why: &str) -> Result<(), Failure> {
-        Err(Failure::new(format!("{} {why}", self.path), format!("ceph-deploy disk list {}", Failure::HOST)))
-    }
-
-    fn check_unused(&self) -> Result<(), Failure> {
-        if let Some(id) = self.owners.iter().find_map(Record::ready) {
-            let next = format!("take another disk, or: ceph-deploy osd remove {id}");
-            return Err(Failure::new(format!("{} is in use by osd.{id}", self.path), next));
-        }
-        self.user.as_ref().map_or(Ok(()), |user| self.wrong(&format!("is in use: {user}")))
-    }
-
-    fn check_blank(&self, bytes_min: u64) -> Result<(), Failure> {
-        self.check_unused()?;
-        let path = &self.path;
-        if self.is_device() && self.bytes < bytes_min {
-            return self.wrong(&format!("has insufficient space (<{} MiB)", bytes_min >> 20));
-        }
-        if let Some(closed) = CLOSED.iter().find(|c| format!("{}/", self.real).starts_with(**c)) {
-            return Err(Failure::new(
-                format!("{path}: an OSD cannot write in {closed}"),
-                "take a path in /srv",
-            ));
-        }
-        let begun = self.owners.first().map(|r| format!("an OSD on {} is half made", r.asked));
-        let Some(content) = begun.or(self.content.clone()) else { return Ok(()) };
-        let next = match self.is_device() {
-            true => format!("if its data may go: ceph-deploy disk zap {}:{path}", Failure::HOST),
-            false => "empty it, or take another path".into(),
-        };
-        Err(Failure::new(format!("{path} is not empty: {content}"), next))
-    }
-
-    /// Refuses to wipe anything but an idle device.
-    pub fn check_zap(&self) -> Result<(), Failure> {
-        if self.is_device() { self.check_unused() } else { self.wrong("is no disk and no partition") }
-    }
-
-    /// The place as it will be after a zap.
-    pub fn zapped(&self) -> Place {
-        let Place { path, real, kind, bytes, .. } = self.clone();
-        Place { path, real, kind, bytes, ..Place::default() }
-    }
-}
-
-/// Refuses to make an OSD, or to finish one, where that would overwrite anything but its own beginnings.
-pub fn check_new(asked: &Disks, data: &Place, journal: Option<&Place>) -> Result<(), Failure> {
-    let is_same =
-        |r: &&Record| r.asked.journal == asked.journal && r.block.is_some() == (data.kind == Kind::Disk);
-    let begun = data.osd.as_ref().filter(|r| !r.is_ready).filter(is_same);
-    match data.kind {
-        Kind::Missing | Kind::NewFile => data.wrong("does not exist")?,
-        Kind::Other => data.wrong("is no disk, no partition and no folder")?,
-        _ if begun.is_some() => {}
-        _ => data.check_blank(DATA_BYTES_MIN)?,
-    }
-    let Some(journal) = journal else { return Ok(()) };
-    match journal.kind {
-        _ if journal.real == data.real => journal.wrong("is the place of the data, too"),
-        _ if begun.is_some_and(|r| journal.owners.contains(r)) || journal.is_for_journals => Ok(()),
-        Kind::Missing => journal.wrong("does not exist"),
-        Kind::Folder | Kind::Other => journal.wrong("is no disk, no partition and no new file"),
-        _ => journal.check_blank(JOURNAL_BYTES_MIN),
     }
 }

@@ -1,8 +1,9 @@
 //! [`World`]: all that the planner knows. It is gathered once, before the first change.
 
 use crate::conf::Conf;
-use crate::disks::{Place, Record};
+use crate::disks::Record;
 use crate::failure::Failure;
+use crate::places::Place;
 use crate::step::Daemon;
 use crate::target::is_word;
 use core::net::IpAddr;

@@ -11,6 +11,8 @@ pub mod facts;
 mod failure;
 pub mod files;
 pub mod initial;
+pub mod layout;
+pub mod places;
 mod plan;
 pub mod reserved;
 pub mod spec;

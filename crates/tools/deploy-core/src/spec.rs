@@ -2,14 +2,13 @@
 
 use crate::backends::{self, Backends};
 use crate::cpu::{self, CpuChoice};
-use crate::disks::Disks;
+use crate::disks::{Disks, Item};
 use crate::initial::{Initial, PUBLIC};
 use crate::target::Target;
 use crate::text;
 use core::net::{IpAddr, Ipv4Addr, SocketAddr};
 use host_state::cpu::BadCpuChoice;
 use ipnet::IpNet;
-use serde::de::Error;
 use serde::{Deserialize, Deserializer};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -59,7 +58,7 @@ pub struct HostSpec {
     pub address: Option<IpAddr>,
     /// See [`Role`].
     pub roles: BTreeSet<Role>,
-    /// Its OSDs.
+    /// Its OSDs, by their data's places.
     #[serde(deserialize_with = "disks")]
     pub osds: Vec<Disks>,
     /// See [`Hypervisor`].
@@ -86,7 +85,7 @@ impl HostSpec {
 }
 
 fn disks<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Disks>, D::Error> {
-    Vec::<String>::deserialize(from)?.iter().map(|text| text.parse().map_err(D::Error::custom)).collect()
+    Ok(Vec::<Item>::deserialize(from)?.into_iter().map(|item| item.0).collect())
 }
 
 /// The whole file.

@@ -80,16 +80,23 @@ pub enum Step {
 
     /// Wipes a device.
     Zap(String),
+    /// Installs cryptsetup if it is missing. It fails on a host that cannot encrypt.
+    RequireLuks,
     /// Makes an OSD.
     Prepare {
         /// Its places.
         disks: Disks,
+        /// Its share of the data's disk.
+        #[serde(default)]
+        share: u32,
         /// The number of a destroyed OSD that it takes over.
         id: Option<u32>,
         /// `--fs-type`.
         fs_type: Option<String>,
     },
-    /// Starts the OSD that lies at a path, now and at each boot.
+    /// Gives an OSD that is stopped a blank partition for its index, at a path.
+    ReplaceDb(u32, String),
+    /// Starts the OSDs that lie at a path, now and at each boot.
     Activate(String),
     /// Moves all data away from OSDs. For one that is down, it checks that the others serve all data.
     Drain(Vec<u32>),
@@ -224,8 +231,15 @@ impl fmt::Display for Step {
             Step::DropMon(name) => write!(f, "remove mon.{name} from the cluster"),
             Step::GatherKeys => write!(f, "gather keys"),
             Step::Zap(path) => write!(f, "wipe {path}"),
-            Step::Prepare { disks, id: None, .. } => write!(f, "prepare an OSD on {disks}"),
-            Step::Prepare { disks, id: Some(id), .. } => write!(f, "prepare osd.{id} on {disks}"),
+            Step::RequireLuks => write!(f, "see to cryptsetup and dm-crypt"),
+            Step::Prepare { disks, share, id, .. } => {
+                let osd = id.map_or("an OSD".into(), |id| format!("osd.{id}"));
+                match disks.osds_per_device {
+                    1 => write!(f, "prepare {osd} on {disks}"),
+                    _ => write!(f, "prepare {osd} on share {} of {disks}", share + 1),
+                }
+            }
+            Step::ReplaceDb(id, path) => write!(f, "give osd.{id} a new index on {path}"),
             Step::Activate(path) => write!(f, "activate the OSD on {path}"),
             Step::Drain(ids) => write!(f, "move all data away from the OSDs {ids:?}"),
             Step::AwaitDown(id) => write!(f, "wait until osd.{id} is down"),

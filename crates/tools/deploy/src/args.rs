@@ -1,7 +1,7 @@
 //! The command line: that of ceph-deploy 1.5 and 2.x, and the commands that they lack.
 
 use clap::{Parser, Subcommand};
-use deploy_core::Target;
+use deploy_core::{Target, disks};
 use ipnet::IpNet;
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -160,6 +160,20 @@ pub enum Mon {
     Destroy(Hosts),
 }
 
+/// The flags that hold for each OSD of a command.
+#[derive(clap::Args)]
+pub struct OsdFlags {
+    /// For the index: a partition, or a disk that gets one more
+    #[arg(long, value_name = "DEVICE", value_parser = disks::path)]
+    pub block_db: Option<String>,
+    /// Encrypt data, journal and index. The monitors keep the passphrase
+    #[arg(long)]
+    pub dmcrypt: bool,
+    /// Divide the data's disk among so many OSDs
+    #[arg(long, value_name = "N", default_value = "1", value_parser = disks::osds_per_device)]
+    pub osds_per_device: u32,
+}
+
 #[derive(clap::Args)]
 pub struct NewOsds {
     /// HOST:DATA[:JOURNAL]; with --data, one HOST
@@ -171,6 +185,8 @@ pub struct NewOsds {
     /// A disk, a partition or a new file
     #[arg(long, alias = "block-wal", requires = "data")]
     pub journal: Option<String>,
+    #[command(flatten)]
+    pub flags: OsdFlags,
     /// Wipe the data's device first
     #[arg(long)]
     pub zap_disk: bool,
@@ -205,9 +221,18 @@ pub enum Osd {
         id: u32,
         /// HOST:DATA[:JOURNAL]
         place: String,
-        /// Wipe the journal's partition, to use the old one again
+        #[command(flatten)]
+        flags: OsdFlags,
+        /// Wipe the partitions for journal and index, to use the old ones again
         #[arg(long)]
         zap_journal: bool,
+    },
+    /// Give an OSD a blank partition for its index; no data moves
+    ReplaceDb {
+        /// The OSD's number
+        id: u32,
+        /// HOST:DEVICE: a partition, or a disk that gets one more
+        place: String,
     },
     /// Move all data away from OSDs, and remove them
     Remove {

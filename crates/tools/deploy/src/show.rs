@@ -1,8 +1,9 @@
 //! The lines of `status`, `osd list` and `disk list` for one host.
 
 use deploy_core::Daemon;
-use deploy_core::disks::{Kind, Place, Record};
+use deploy_core::disks::Record;
 use deploy_core::facts::{Host, Package, State};
+use deploy_core::places::{Kind, Place};
 
 fn state(host: &Host, daemon: &Daemon) -> &'static str {
     match (host.state(daemon), daemon) {

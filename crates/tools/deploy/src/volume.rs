@@ -26,11 +26,21 @@ enum Command {
     /// The commands of stock's `lvm`. They make GPT partitions, not logical volumes
     #[command(subcommand)]
     Lvm(Lvm),
-    /// Wait for an OSD's disks, and mount them. Its unit calls this
+    /// Wait for an OSD's disks, unlock them, and mount them. Its unit calls this
     Prestart {
         /// The OSD's number
         id: u32,
     },
+}
+
+#[derive(clap::Args)]
+struct Flags {
+    /// Encrypt data, journal and index. The monitors keep the passphrase
+    #[arg(long)]
+    dmcrypt: bool,
+    /// No effect: there is one kind of store
+    #[arg(long = "bluestore", alias = "filestore")]
+    _store: bool,
 }
 
 #[derive(Subcommand)]
@@ -43,9 +53,37 @@ enum Lvm {
         /// A disk, a partition or a new file
         #[arg(long, alias = "block.wal", value_parser = disks::path)]
         journal: Option<String>,
-        /// No effect: there is one kind of store
-        #[arg(long = "bluestore", alias = "filestore")]
-        _store: bool,
+        /// For the index: a partition, or a disk that gets one more
+        #[arg(long = "block.db", value_name = "DEVICE", value_parser = disks::path)]
+        db: Option<String>,
+        #[command(flatten)]
+        flags: Flags,
+    },
+    /// Make OSDs on several disks, or several on each, and start them
+    Batch {
+        /// The disks for data
+        #[arg(required = true, value_parser = disks::path)]
+        devices: Vec<String>,
+        /// Disks for the journals, which the data's disks take in turn
+        #[arg(long, alias = "wal-devices", num_args = 1.., value_parser = disks::path)]
+        journal_devices: Vec<String>,
+        /// The same for the indexes
+        #[arg(long, num_args = 1.., value_parser = disks::path)]
+        db_devices: Vec<String>,
+        /// Divide each disk among so many OSDs
+        #[arg(long, value_name = "N", default_value = "1", value_parser = disks::osds_per_device)]
+        osds_per_device: u32,
+        /// Print the plan, and change nothing
+        #[arg(long)]
+        report: bool,
+        /// Go ahead
+        #[arg(long, required_unless_present = "report")]
+        yes: bool,
+        /// No effect: each of DEVICES gets data, whether it rotates or not
+        #[arg(long = "no-auto")]
+        _no_auto: bool,
+        #[command(flatten)]
+        flags: Flags,
     },
     /// Show this host's OSDs
     List,
@@ -57,17 +95,60 @@ enum Lvm {
     },
 }
 
+/// The steps that make and start the OSDs of these disks. It checks all of them.
+fn steps(all: &[Disks]) -> anyhow::Result<Vec<Step>> {
+    let mut steps = Vec::new();
+    for disks in all {
+        for share in disks.shares() {
+            if host::examine(disks, share)?.is_some() {
+                steps.push(Step::Prepare { disks: disks.clone(), share, id: None, fs_type: None });
+            }
+        }
+        steps.push(Step::Activate(disks.data.clone()));
+    }
+    Ok(steps)
+}
+
+fn create(all: &[Disks]) -> anyhow::Result<()> {
+    let key = std::fs::read_to_string(BOOTSTRAP).context(BOOTSTRAP)?;
+    let files = [(files::BOOTSTRAP_OSD.into(), key)].into();
+    steps(all)?.iter().try_for_each(|step| host::take(step, &files).map(drop))
+}
+
 fn run(command: Command) -> anyhow::Result<()> {
     match command {
         Command::Prestart { id } => host::prestart(id)?,
         Command::Lvm(Lvm::List) => show::osds(&host::look(None)?).iter().for_each(|line| println!("{line}")),
         Command::Lvm(Lvm::Zap { device }) => _ = host::take(&Step::Zap(device), &Files::new())?,
-        Command::Lvm(Lvm::Create { data, journal, .. }) => {
-            let key = std::fs::read_to_string(BOOTSTRAP).context(BOOTSTRAP)?;
-            let prepare =
-                Step::Prepare { disks: Disks { data: data.clone(), journal }, id: None, fs_type: None };
-            host::take(&prepare, &[(files::BOOTSTRAP_OSD.into(), key)].into())?;
-            host::take(&Step::Activate(data), &Files::new())?;
+        Command::Lvm(Lvm::Create { data, journal, db, flags }) => {
+            create(&[Disks { journal, db, is_encrypted: flags.dmcrypt, ..Disks::on(data) }])?;
+        }
+        Command::Lvm(Lvm::Batch {
+            devices,
+            journal_devices,
+            db_devices,
+            osds_per_device,
+            report,
+            flags,
+            ..
+        }) => {
+            let twice = devices.iter().enumerate().find(|(n, data)| {
+                devices[..*n].iter().chain(&journal_devices).chain(&db_devices).any(|other| other == *data)
+            });
+            anyhow::ensure!(twice.is_none(), "{} is named twice", twice.map_or("", |(_, data)| data));
+            let disks = |(n, data)| Disks {
+                data,
+                journal: journal_devices.iter().cycle().nth(n).cloned(),
+                db: db_devices.iter().cycle().nth(n).cloned(),
+                is_encrypted: flags.dmcrypt,
+                osds_per_device,
+            };
+            let all: Vec<Disks> = devices.into_iter().enumerate().map(disks).collect();
+            if report {
+                steps(&all)?.iter().for_each(|step| println!("{step}"));
+            } else {
+                create(&all)?;
+            }
         }
     }
     Ok(())

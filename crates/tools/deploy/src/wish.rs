@@ -1,6 +1,8 @@
 //! [`Wish`]: a command as the hosts to look at, and a call of the planner.
 
-use crate::args::{Command, Config, Create, Disk, Host, Hosts, Mds, Mon, MonAt, NewOsds, Osd, Places};
+use crate::args::{
+    Command, Config, Create, Disk, Host, Hosts, Mds, Mon, MonAt, NewOsds, Osd, OsdFlags, Places,
+};
 use crate::{initial, show};
 use deploy_core::disks::{self, Disks};
 use deploy_core::spec::{Role, Spec};
@@ -91,7 +93,19 @@ fn places(words: &[String]) -> Result<Vec<(Target, Disks)>, String> {
 
 /// The grammar of 2.x: host and paths are words of their own.
 fn place(host: &str, data: &str, journal: Option<&str>) -> Result<(Target, Disks), String> {
-    Ok((host.parse()?, Disks { data: disks::path(data)?, journal: journal.map(disks::path).transpose()? }))
+    Ok((
+        host.parse()?,
+        Disks { journal: journal.map(disks::path).transpose()?, ..Disks::on(disks::path(data)?) },
+    ))
+}
+
+fn with_flags(mut places: Vec<(Target, Disks)>, flags: &OsdFlags) -> Vec<(Target, Disks)> {
+    for (_, disks) in &mut places {
+        disks.db.clone_from(&flags.block_db);
+        disks.is_encrypted = flags.dmcrypt;
+        disks.osds_per_device = flags.osds_per_device;
+    }
+    places
 }
 
 fn new_osds(new: NewOsds, activates: bool) -> Result<Wish, String> {
@@ -100,7 +114,7 @@ fn new_osds(new: NewOsds, activates: bool) -> Result<Wish, String> {
         (Some(data), [host]) => vec![place(host, data, new.journal.as_deref())?],
         _ => return Err("--data takes one HOST".into()),
     };
-    Ok(at(places, move |p, host, disks| {
+    Ok(at(with_flags(places, &new.flags), move |p, host, disks| {
         if new.zap_disk {
             p.zap_for(host, disks)?;
         }
@@ -178,10 +192,14 @@ fn osd(command: Osd) -> Result<Wish, String> {
         Osd::Prepare(new) => new_osds(new, false)?,
         Osd::Activate(words) => at(places(&words.places)?, |p, host, disks| p.activate(host, &disks.data)),
         Osd::List(hosts) => Wish::new(&hosts.hosts, Reach::Named, Work::Show(show::osds)),
-        Osd::Replace { id, place, zap_journal } => {
-            let wish =
-                at(places(&[place])?, move |p, host, disks| p.replace_osd(id, host, disks, zap_journal));
+        Osd::Replace { id, place, flags, zap_journal } => {
+            let places = with_flags(places(&[place])?, &flags);
+            let wish = at(places, move |p, host, disks| p.replace_osd(id, host, disks, zap_journal));
             Wish { reach: Reach::All, ..wish.with_yes() }
+        }
+        Osd::ReplaceDb { id, place: word } => {
+            let (host, path) = word.split_once(':').ok_or(format!("{word:?} must be in form HOST:DEVICE"))?;
+            at(vec![place(host, path, None)?], move |p, host, disks| p.replace_db(id, host, &disks.data))
         }
         Osd::Remove { ids, host: None } => {
             once(vec![], Reach::All, move |p, _| p.remove_osds(&ids)).with_yes()
@@ -262,6 +280,11 @@ mod tests {
                 "osd create --filestore --data /dev/sdb --journal /dev/sdc1 a",
                 "a /dev/sdb /dev/sdc1;",
             ),
+            (
+                "osd create --dmcrypt --block-db sdd a:sdb",
+                "osd create --dmcrypt --data /dev/sdb --block-db /dev/sdd a",
+                "a /dev/sdb /dev/sdd;",
+            ),
             ("disk zap a:sdb a:sdc", "disk zap a /dev/sdb /dev/sdc", "a /dev/sdb;a /dev/sdc;"),
             (
                 "disk prepare a:/dev/disk/by-path/0:1",
@@ -272,9 +295,13 @@ mod tests {
         ] {
             assert_eq!((named(old), named(new)), (Ok(meant.into()), Ok(meant.into())));
         }
-        for bad in
-            ["disk zap a", "osd create a", "osd create a:", "osd create --dmcrypt a:sdb", "rgw create a"]
-        {
+        for bad in [
+            "disk zap a",
+            "osd create a",
+            "osd create a:",
+            "osd create --osds-per-device 0 a:sdb",
+            "rgw create a",
+        ] {
             assert!(named(bad).is_err(), "{bad}");
         }
     }

@@ -2,9 +2,10 @@
 //! goes.
 
 use super::draft::{Planner, Stage};
+use super::line::Line;
 use super::monitors::Networks;
 use crate::conf::Conf;
-use crate::disks::{Disks, Kind, Record};
+use crate::disks::Record;
 use crate::facts::{Host, Osd, Package};
 use crate::failure::Failure;
 use crate::files;
@@ -15,18 +16,10 @@ use std::collections::BTreeSet;
 /// As that of stock's dashboard.
 const DASHBOARD_PORT: u16 = 8443;
 
-/// The OSD that a line of the file means. The name that it was made with counts before the disk that has
-/// this name today.
-pub(super) fn meant(host: &Host, disks: &Disks) -> Option<Record> {
-    let named = host.osds.iter().find(|r| r.is_ready && r.asked.data == disks.data);
-    named.cloned().or(host.place(&disks.data).osd)
-}
-
-/// A host's OSDs that no line means by either name.
-fn unwanted<'h>(host: &'h Host, wanted: &HostSpec) -> impl Iterator<Item = &'h Record> {
-    let kept: Vec<Record> =
-        wanted.osds.iter().flat_map(|d| [meant(host, d), host.place(&d.data).osd]).flatten().collect();
-    host.osds.iter().filter(move |r| !kept.contains(r))
+/// A host's OSDs that no line means.
+fn unwanted<'h>(host: &'h Host, wanted: &'h HostSpec) -> impl Iterator<Item = &'h Record> {
+    let lines: Vec<Line> = wanted.osds.iter().map(|disks| Line::new(host, disks)).collect();
+    host.osds.iter().filter(move |r| !lines.iter().any(|line| line.keeps(r)))
 }
 
 impl Planner<'_> {
@@ -102,32 +95,7 @@ impl Planner<'_> {
         if !wanted.osds.is_empty() && self.world.conf.as_ref().map(nets) != Some(nets(self.conf()?)) {
             self.check_networks(name)?;
         }
-        for disks in &wanted.osds {
-            match meant(host, disks).and_then(|r| Some((r.ready()?, r))) {
-                Some((id, _)) if host.lost.contains(&id) => {
-                    let next = format!("ceph-deploy osd replace {id} {name}:{disks}");
-                    self.warn(name, format!("a disk of osd.{id} is missing; for a new one: {next}"));
-                }
-                Some((id, record)) => {
-                    if record.asked.journal != disks.journal {
-                        self.warn(
-                            name,
-                            format!("osd.{id} keeps its journal; `osd replace` gives it another"),
-                        );
-                    }
-                    self.start_osd(name, &record)?;
-                }
-                None if host.place(&disks.data).kind == Kind::Missing => {
-                    let next =
-                        format!("ceph-deploy disk list {name}; correct the file, or take the disk out of it");
-                    return Err(Failure::new(format!("{} does not exist", disks.data), next).on(name));
-                }
-                None => {
-                    self.prepare(name, disks, None)?;
-                    self.activate(name, &disks.data)?;
-                }
-            }
-        }
+        wanted.osds.iter().try_for_each(|disks| self.grow_line(name, disks))?;
         let has_mds = host.daemons.iter().any(|(d, state)| matches!(d, Daemon::Mds(_)) && state.runs());
         if wanted.roles.contains(&Role::Mds) && !has_mds {
             self.create_mds(name, name)?;

@@ -1,7 +1,7 @@
 //! The part of `deploy apply` for the cloud: members, their shared address, backends, agents and consoles.
 
-use super::apply::meant;
 use super::draft::{Planner, Stage};
+use super::line::Line;
 use crate::backends::Backends;
 use crate::facts::Host;
 use crate::failure::Failure;
@@ -106,7 +106,7 @@ impl<'w> Planner<'w> {
         let mut all = Vec::new();
         for (name, wanted) in spec.with(Role::Compute) {
             let host = self.world.host(name)?;
-            let osds: Vec<_> = wanted.osds.iter().map(|disks| meant(host, disks)?.id).collect();
+            let osds: Vec<_> = wanted.osds.iter().flat_map(|disks| Line::new(host, disks).ids()).collect();
             let database = self.world.cluster().map_or(&[][..], |cluster| &cluster.memory_options);
             let (reserved, warnings) =
                 reservation(name, wanted, host, &osds, Config { file: self.conf()?, database });

@@ -53,7 +53,9 @@ pub struct Planner<'w> {
     pub(super) mons: Vec<(String, IpAddr)>,
     /// Hosts with a monitor in the quorum.
     pub(super) quorum: Vec<String>,
-    /// Places that new OSDs take, by host and path. The value says whether more journals fit there.
+    /// Hosts that are checked for LUKS.
+    pub(super) encrypting: BTreeSet<String>,
+    /// Places that new OSDs take, by host and path. The value says whether more partitions fit there.
     pub(super) taken: BTreeMap<(String, String), bool>,
     /// OSDs that go.
     pub(super) removed: BTreeSet<u32>,
@@ -90,6 +92,7 @@ impl<'w> Planner<'w> {
             pushed: BTreeSet::new(),
             mons: world.cluster().map(|c| c.mons.clone()).unwrap_or_default(),
             quorum: world.quorum().map(str::to_owned).collect(),
+            encrypting: BTreeSet::new(),
             taken: BTreeMap::new(),
             removed: BTreeSet::new(),
             zapped: BTreeSet::new(),

@@ -4,6 +4,7 @@ mod apply;
 mod cloud;
 mod draft;
 mod hosts;
+mod line;
 mod monitors;
 mod osds;
 mod upgrade;

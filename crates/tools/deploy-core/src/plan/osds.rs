@@ -1,9 +1,11 @@
 //! Plans for OSDs and their disks.
 
 use super::draft::Planner;
-use crate::disks::{self, Disks, Kind, Place, Record};
-use crate::facts::Osd;
+use crate::disks::{Disks, Record};
+use crate::facts::{Osd, Package};
 use crate::failure::Failure;
+use crate::layout::Layout;
+use crate::places::{Kind, Place, Places};
 use crate::step::{Daemon, Step};
 
 fn no_such_osd(id: u32) -> Failure {
@@ -17,12 +19,28 @@ impl Planner<'_> {
         Ok(if self.zapped.contains(&(host.into(), place.real.clone())) { place.zapped() } else { place })
     }
 
+    fn places(&self, host: &str, disks: &Disks) -> Result<Places, Failure> {
+        self.world.host(host)?;
+        Ok(Places::of(disks, |path| self.place(host, path).unwrap_or_default()))
+    }
+
+    /// Comes before the first step that wipes or removes anything for a new OSD.
+    fn require_means(&mut self, host: &str, disks: &Disks) -> Result<(), Failure> {
+        // The installed program opens the partitions at each start, and an earlier one knows neither kind.
+        let is_other = self.world.host(host)?.package == Package::Other && !self.installed.contains(host);
+        if is_other && (disks.is_encrypted || disks.db.is_some()) {
+            return Err(Failure::new("it has another build of loligo", "loligo deploy upgrade").on(host));
+        }
+        let is_first = disks.is_encrypted && self.encrypting.insert(host.into());
+        if is_first { self.step(host, Step::RequireLuks) } else { Ok(()) }
+    }
+
     /// `disk zap`.
     pub fn zap(&mut self, host: &str, path: &str) -> Result<(), Failure> {
         let place = self.place(host, path)?;
         place.check_zap().map_err(|e| e.on(host))?;
         // A disk that came from another host has no record here.
-        let is_its = |o: &&Osd| place.guids.contains(&o.uuid) && place.osd.is_none();
+        let is_its = |o: &&Osd| place.guids.contains(&o.uuid) && !place.osds.iter().any(|r| r.uuid == o.uuid);
         if let Some(Osd { id, .. }) = self.world.cluster().and_then(|c| c.osds.iter().find(is_its)) {
             let why = format!("{path} holds osd.{id} of this cluster");
             return Err(Failure::new(why, format!("ceph-deploy osd remove {id}")).on(host));
@@ -34,37 +52,46 @@ impl Planner<'_> {
 
     /// `--zap-disk`: wipes the data's device, unless this command has made its OSD in an earlier run.
     pub fn zap_for(&mut self, host: &str, disks: &Disks) -> Result<(), Failure> {
-        if self.place(host, &disks.data)?.osd.is_some() { Ok(()) } else { self.zap(host, &disks.data) }
+        if !self.place(host, &disks.data)?.osds.is_empty() {
+            return Ok(());
+        }
+        self.require_means(host, disks)?;
+        self.zap(host, &disks.data)
     }
 
     /// `osd prepare`.
     pub fn prepare(&mut self, host: &str, disks: &Disks, fs_type: Option<&str>) -> Result<(), Failure> {
-        self.prepare_as(host, disks, fs_type, None)
+        self.prepare_as(host, disks, &disks.shares().collect::<Vec<_>>(), fs_type, None)
     }
 
-    fn prepare_as(
+    /// Makes the OSDs that some shares of a disk lack.
+    pub(super) fn prepare_as(
         &mut self,
         host: &str,
         disks: &Disks,
+        shares: &[u32],
         fs_type: Option<&str>,
         id: Option<u32>,
     ) -> Result<(), Failure> {
         self.equip(host)?;
-        let data = self.place(host, &disks.data)?;
-        if let Some(osd) = data.osd.as_ref().filter(|r| r.is_ready) {
-            if osd.asked.journal != disks.journal {
-                self.warn(
-                    host,
-                    format!("the OSD on {} exists, and its journal stays where it is", osd.asked),
-                );
+        let places = self.places(host, disks)?;
+        let mut missing = Vec::new();
+        for &share in shares {
+            match places.data.existing(disks, share).map_err(|e| e.on(host))? {
+                Some((id, record)) => self.warn_of_differences(host, id, record, disks),
+                None => missing.push(share),
             }
+        }
+        if missing.is_empty() {
             return Ok(());
         }
         self.check_networks(host)?;
-        let journal = disks.journal.as_ref().map(|path| self.place(host, path)).transpose()?;
-        disks::check_new(disks, &data, journal.as_ref()).map_err(|e| e.on(host))?;
-        let journal = journal.as_ref().map(|j| (j, j.kind == Kind::Disk));
-        for (place, is_shared) in [(&data, false)].into_iter().chain(journal) {
+        for &share in &missing {
+            places.check_new(disks, share).map_err(|e| e.on(host))?;
+            Layout::new(self.conf()?, disks, &places, share).map_err(|e| e.on(host))?;
+        }
+        let others = places.beside_data().map(|place| (place, place.kind == Kind::Disk));
+        for (place, is_shared) in [(&places.data, false)].into_iter().chain(others) {
             let before = self.taken.insert((host.into(), place.real.clone()), is_shared);
             if before.is_some_and(|was_shared| !was_shared || !is_shared) {
                 return Err(
@@ -72,16 +99,44 @@ impl Planner<'_> {
                 );
             }
         }
-        self.step(host, Step::Prepare { disks: disks.clone(), id, fs_type: fs_type.map(str::to_owned) })
+        self.require_means(host, disks)?;
+        missing.into_iter().try_for_each(|share| {
+            self.step(
+                host,
+                Step::Prepare { disks: disks.clone(), share, id, fs_type: fs_type.map(str::to_owned) },
+            )
+        })
+    }
+
+    /// Tells where an OSD that exists is not as it is asked for now.
+    pub(super) fn warn_of_differences(&mut self, host: &str, id: u32, record: &Record, disks: &Disks) {
+        let was = &record.asked;
+        // The record of a disk from another host has no names that the operator gave.
+        let has_other_db =
+            record.db.is_some() != disks.db.is_some() || (was.db.is_some() && was.db != disks.db);
+        for (differs, what) in [
+            (was.journal != disks.journal, "keeps its journal"),
+            (has_other_db, "keeps its index where it is"),
+            (!was.is_encrypted && disks.is_encrypted, "is not encrypted"),
+        ] {
+            if differs {
+                self.warn(host, format!("osd.{id} {what}; `osd replace` changes that"));
+            }
+        }
+        if was.is_encrypted && !disks.is_encrypted {
+            self.warn(host, format!("osd.{id} stays encrypted, though dmcrypt is not asked for"));
+        }
     }
 
     /// `osd activate`.
     pub fn activate(&mut self, host: &str, path: &str) -> Result<(), Failure> {
         self.equip(host)?;
-        match self.place(host, path)?.osd.filter(|r| r.is_ready) {
-            Some(record) => self.start_osd(host, &record),
-            None => self.step(host, Step::Activate(path.into())),
+        let place = self.place(host, path)?;
+        let gets_more = self.taken.contains_key(&(host.into(), place.real));
+        if gets_more || !place.osds.iter().any(|r| r.is_ready) {
+            return self.step(host, Step::Activate(path.into()));
         }
+        place.osds.iter().try_for_each(|record| self.start_osd(host, record))
     }
 
     pub(super) fn start_osd(&mut self, host: &str, record: &Record) -> Result<(), Failure> {
@@ -169,34 +224,72 @@ impl Planner<'_> {
         self.remove_osds(&mapped)
     }
 
-    /// `osd replace`. With `may_zap`, the old OSD's journal partition is wiped and used again.
+    /// `osd replace-db`. The OSD fills the new partition from the copies that lie with its data.
+    pub fn replace_db(&mut self, id: u32, host: &str, path: &str) -> Result<(), Failure> {
+        self.equip(host)?;
+        let (list, mapped) = (format!("ceph-deploy osd list {host}"), &self.cluster()?.osds);
+        let mut records = self.world.host(host)?.osds.iter().filter(|r| r.ready() == Some(id));
+        let found = records.find_map(|r| Some((r, mapped.iter().find(|o| o.uuid == r.uuid)?)));
+        let (record, osd) =
+            found.ok_or_else(|| Failure::new(format!("it has no osd.{id}"), list).on(host))?;
+        if record.db.is_none() {
+            let next = format!("ceph-deploy osd replace {id} {host}:DISK --block-db {path}");
+            return Err(Failure::new(format!("osd.{id} has no block.db"), next).on(host));
+        }
+        let place = self.place(host, path)?;
+        if place.has_db_of(record) {
+            self.warn(host, format!("{path} has the index of osd.{id} already"));
+            return self.start_osd(host, record);
+        }
+        place.check_db(record.asked.is_encrypted).map_err(|e| e.on(host))?;
+        self.require_means(host, &record.asked)?;
+        let daemon = Daemon::Osd(id);
+        if osd.is_up {
+            self.at_monitor(Step::AwaitSpare(daemon.clone()))?;
+        }
+        self.step(host, Step::Stop(daemon.clone()))?;
+        self.step(host, Step::ReplaceDb(id, path.into()))?;
+        self.step(host, Step::Start(daemon.clone()))?;
+        self.step(host, Step::Await(daemon))
+    }
+
+    /// `osd replace`. With `may_zap`, the old partitions of journal and index are wiped and used again.
     pub fn replace_osd(&mut self, id: u32, host: &str, disks: &Disks, may_zap: bool) -> Result<(), Failure> {
         let old = self.cluster()?.osds.iter().find(|o| o.id == id);
         let old = old.ok_or_else(|| no_such_osd(id))?;
-        match self.place(host, &disks.data)?.osd {
-            Some(new) if new.uuid == old.uuid => {
-                self.warn(host, format!("{} has osd.{id} already", disks.data))
-            }
-            Some(other) if other.id.is_some() => {
+        let record = self.world.members().flat_map(|(_, host)| &host.osds).find(|r| r.uuid == old.uuid);
+        if record.is_some_and(|r| r.asked.is_encrypted) && !disks.is_encrypted {
+            let why = format!("osd.{id} is encrypted, and its successor would not be");
+            return Err(Failure::new(why, "add --dmcrypt; or use `osd remove` and `osd create`"));
+        }
+        let places = self.places(host, disks)?;
+        let data = &places.data;
+        let share = if let Some(new) = data.osds.iter().find(|r| r.uuid == old.uuid) {
+            self.warn(host, format!("{} has osd.{id} already", disks.data));
+            new.share
+        } else {
+            // The old share comes first: the other OSDs of a dead disk will want theirs.
+            let wanted = record.map(|r| r.share).filter(|share| disks.shares().contains(share));
+            let is_free = |share: &u32| data.osd(*share).is_none_or(|r| r.id.is_none());
+            let begun = data.osds.iter().map(|r| r.share);
+            let Some(share) = begun.chain(wanted).chain(disks.shares()).find(is_free) else {
                 let why = format!("{} has another OSD", disks.data);
                 return Err(Failure::new(why, format!("ceph-deploy disk list {host}")).on(host));
+            };
+            self.require_means(host, disks)?;
+            self.take_out(&[old])?;
+            self.at_monitor(Step::Destroy(id))?;
+            let may_zap = may_zap && data.osd(share).is_none();
+            for mut place in places.beside_data().filter(|p| may_zap && p.kind == Kind::Partition).cloned() {
+                place.owners.retain(|r| r.uuid != old.uuid);
+                place.check_zap().map_err(|e| e.on(host))?;
+                self.plan.losses.push(format!("{host}: all on {}", place.path));
+                self.zapped.insert((host.into(), place.real));
+                self.step(host, Step::Zap(place.path))?;
             }
-            begun => {
-                self.take_out(&[old])?;
-                self.at_monitor(Step::Destroy(id))?;
-                let journal = disks.journal.as_ref().map(|path| self.place(host, path)).transpose()?;
-                if let Some(mut journal) =
-                    journal.filter(|j| may_zap && begun.is_none() && j.kind == Kind::Partition)
-                {
-                    journal.owners.retain(|r| r.uuid != old.uuid);
-                    journal.check_zap().map_err(|e| e.on(host))?;
-                    self.plan.losses.push(format!("{host}: all on {}", journal.path));
-                    self.zapped.insert((host.into(), journal.real));
-                    self.step(host, Step::Zap(journal.path))?;
-                }
-            }
-        }
-        self.prepare_as(host, disks, None, Some(id))?;
+            share
+        };
+        self.prepare_as(host, disks, &[share], None, Some(id))?;
         self.activate(host, &disks.data)?;
         self.at_monitor(Step::Weigh(id))
     }

@@ -74,6 +74,11 @@ impl Ceph {
         system::run(&self.line(words))
     }
 
+    /// The same, with a text for `-i -`.
+    pub fn feed(&self, words: &[&str], input: &str) -> anyhow::Result<String> {
+        system::feed(&self.line(words), input)
+    }
+
     pub fn ask(&self, words: &[&str]) -> anyhow::Result<String> {
         system::ask(&self.line(words))
     }

@@ -2,10 +2,12 @@
 
 use super::system::{self, ask, entries, exists, feed, name_of, run, wait, word};
 use anyhow::{Context, ensure};
+use deploy_core::layout::Extent;
 use rustix::fs::{OFlags, major, minor};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, Read};
+use std::ops::Range;
 use std::os::unix::fs::{FileExt, FileTypeExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -22,6 +24,7 @@ pub type Purpose = (&'static str, &'static str);
 pub const DATA: Purpose = ("ceph data", "4fbd7e29-9d25-41b8-afd0-062c0ceff05d");
 pub const JOURNAL: Purpose = ("ceph journal", "45b0969e-9b03-4f30-b4c6-b4b80ceff106");
 pub const BLOCK: Purpose = ("ceph block", "cafecafe-9b03-4f30-b4c6-b4b80ceff106");
+pub const DB: Purpose = ("ceph block.db", "30cd0809-c2b2-499c-8879-2d6b78529876");
 
 /// A row of a partition table.
 pub struct Entry {
@@ -30,8 +33,8 @@ pub struct Entry {
     pub guid: String,
 }
 
-/// A partition to make: its purpose, its lasting name, and its MiB (`None`: the rest of the disk).
-pub type NewPartition<'a> = (Purpose, &'a str, Option<u64>);
+/// A partition to make: its purpose, its lasting name, and its place.
+pub type NewPartition<'a> = (Purpose, &'a str, Extent);
 
 /// See the module's documentation.
 pub struct Device {
@@ -100,13 +103,20 @@ impl Device {
         Ok(word(self.sys.join("size"))?.parse::<u64>()? * 512)
     }
 
+    /// A partition's place on its disk.
+    pub fn mib(&self) -> anyhow::Result<Range<u64>> {
+        let start = word(self.sys.join("start"))?.parse::<u64>()? * 512;
+        Ok(start / MIB..(start + self.bytes()?).div_ceil(MIB))
+    }
+
     /// True for logical volumes and their like, which take no partitions.
     pub fn is_mapped(&self) -> bool {
         self.sys.join("dm").exists()
     }
 
-    pub fn is_rotating(&self) -> bool {
-        word(self.disk().sys.join("queue/rotational")).is_ok_and(|r| r == "1")
+    /// True for a mapped device that keeps its content on the other.
+    pub fn lies_on(&self, other: &Device) -> bool {
+        other.sys.join("holders").join(name_of(&self.sys)).exists()
     }
 
     /// The rows of a disk's table; a partition's own row. A disk without a table has none.
@@ -125,7 +135,7 @@ impl Device {
             .collect()
     }
 
-    /// The signatures on it, by blkid's keys: `TYPE`, `UUID`, `PTTYPE`.
+    /// The signatures on it, by blkid's keys: `TYPE`, `UUID`, `LABEL`, `PTTYPE`.
     pub fn signatures(&self) -> anyhow::Result<BTreeMap<String, String>> {
         const NOTHING: i32 = 2;
         const SEVERAL: i32 = 8;
@@ -199,6 +209,15 @@ impl Device {
         settle()
     }
 
+    /// Takes an idle partition out of its table. The others may be in use.
+    pub fn delete_partition(&self, partition: &Device) -> anyhow::Result<()> {
+        let number = partition.number().with_context(|| format!("{} is no partition", partition.path))?;
+        // The kernel goes first, since it refuses a partition that is open.
+        wait(APPEARING, || settle().and_then(|()| run(&["partx", "--delete", "--nr", &number, &self.path])))?;
+        run(&["sfdisk", "--lock", "--no-reread", "--no-tell-kernel", "--delete", &self.path, &number])?;
+        settle()
+    }
+
     /// Adds the partitions that the table lacks, and waits for their nodes. A disk without any gets a GPT.
     pub fn add_partitions(&self, wanted: &[NewPartition]) -> anyhow::Result<()> {
         let table = self.entries();
@@ -209,11 +228,12 @@ impl Device {
             self.path
         );
         let mut script = String::new();
-        for ((name, code), link, mib) in wanted {
+        for ((name, code), link, extent) in wanted {
             let guid = link.trim_start_matches(BY_GUID);
             if !table.iter().any(|e| e.guid == guid) {
-                let size = mib.map(|n| format!("size={n}MiB, ")).unwrap_or_default();
-                script += &format!("{size}type={code}, uuid={guid}, name=\"{name}\"\n");
+                let start = extent.start_mib.map(|n| format!("start={n}MiB, ")).unwrap_or_default();
+                let size = extent.mib.map(|n| format!("size={n}MiB, ")).unwrap_or_default();
+                script += &format!("{start}{size}type={code}, uuid={guid}, name=\"{name}\"\n");
             }
         }
         if !script.is_empty() {

@@ -1,13 +1,16 @@
 //! The host's end: it tells facts and takes steps, as root.
 
+mod adopt;
 mod backends;
 mod cloud;
 mod cluster;
 mod compute;
 mod dashboard;
+mod db;
 mod devices;
 mod facts;
 mod iscsi;
+mod luks;
 mod mds;
 mod members;
 mod mon;
@@ -15,12 +18,14 @@ mod osd;
 mod places;
 mod prepare;
 mod records;
+mod secrets;
 mod setup;
 mod system;
 mod units;
 
 pub use facts::look;
 pub use osd::prestart;
+pub use prepare::examine;
 pub use system::new_uuid;
 
 pub use cloud::home as cloud_home;
@@ -54,7 +59,7 @@ pub fn take(step: &Step, files: &Files) -> anyhow::Result<Files> {
         Step::Install => setup::install()?,
         Step::Uninstall => setup::uninstall("--remove")?,
         Step::Purge => setup::uninstall("--purge")?,
-        Step::PurgeData => setup::purge_data()?,
+        Step::PurgeData => setup::purge_data().and_then(|()| luks::close_all())?,
         Step::PushConf => setup::push_conf(file(files::CONF)?)?,
         Step::PushAdminKey => setup::push_key(files::ADMIN, file(files::ADMIN)?, "root")?,
         Step::SetHostname(name) => setup::set_hostname(name)?,
@@ -63,9 +68,11 @@ pub fn take(step: &Step, files: &Files) -> anyhow::Result<Files> {
         Step::DropMon(name) => Ceph::admin()?.drop_mon(name)?,
         Step::GatherKeys => given = mon::gather_keys()?,
         Step::Zap(path) => osd::zap(path)?,
-        Step::Prepare { disks, id, fs_type } => {
-            prepare::prepare(disks, *id, fs_type.as_deref(), file(files::BOOTSTRAP_OSD)?)?;
+        Step::RequireLuks => luks::equip_host()?,
+        Step::Prepare { disks, share, id, fs_type } => {
+            prepare::prepare(disks, *share, *id, fs_type.as_deref(), file(files::BOOTSTRAP_OSD)?)?;
         }
+        Step::ReplaceDb(id, path) => db::replace(*id, path)?,
         Step::Activate(path) => osd::activate(path)?,
         Step::Drain(ids) => Ceph::admin()?.drain(ids)?,
         Step::AwaitDown(id) => Ceph::admin()?.await_down(*id)?,

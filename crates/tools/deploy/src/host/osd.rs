@@ -1,18 +1,16 @@
 //! An OSD that exists: its mount, its start, its end, and the wiping of its disks.
 
-use super::devices::{self, APPEARING, BY_GUID, DATA, Device};
+use super::devices::{self, APPEARING, BY_GUID, Device};
+use super::luks::{self, Lockbox};
 use super::system::{self, exists, give, run, say, wait, word};
-use super::{places, records, setup, units};
+use super::{adopt, places, records, units};
 use crate::wire::Level;
 use anyhow::{Context, ensure};
-use deploy_core::disks::{Disks, Kind, Place, Record};
+use deploy_core::disks::Record;
 use deploy_core::{Daemon, Failure};
 use std::fs;
 use std::os::unix::fs::{MetadataExt, symlink};
 use std::path::Path;
-
-/// A disk from another host is read here.
-const LOOKING: &str = "/run/loligo-deploy.mount";
 
 /// Refuses a number that an older OSD of this host still has.
 pub fn check_number_is_free(id: u32, uuid: &str) -> anyhow::Result<()> {
@@ -31,15 +29,34 @@ pub fn mount(record: &Record, id: u32) -> anyhow::Result<()> {
         let is_linked = system::is_same_file(&home, &record.home);
         return if is_linked { Ok(()) } else { symlink(&record.home, &home).context(home) };
     }
-    let device = fs::metadata(&record.home)?.rdev();
+    let source = luks::plain(record, &record.home);
+    let device = fs::metadata(&source)?.rdev();
     if !fs::metadata(&home).is_ok_and(|m| m.dev() == device) {
         // A disk that was pulled and came back has left its old mount.
         devices::unmount(&home)?;
         ensure!(!Path::new(&home).is_symlink(), "{home} is a link");
         fs::create_dir_all(&home)?;
-        run(&["mount", "-o", "noatime,nodev,nosuid", &record.home, &home])?;
+        run(&["mount", "-o", "noatime,nodev,nosuid", &source, &home])?;
     }
     Ok(())
+}
+
+/// Undoes [`mount`] and [`unlock`] for an OSD that does not run.
+pub fn release(record: &Record) -> anyhow::Result<()> {
+    record.id.iter().try_for_each(|id| devices::unmount(&units::home(&Daemon::Osd(*id))))?;
+    record.parts().try_for_each(|part| luks::close(part))
+}
+
+/// Opens the partitions of an encrypted OSD. While they are open, a restart needs no monitor for this.
+fn unlock(record: &Record) -> anyhow::Result<()> {
+    if !record.asked.is_encrypted || record.parts().all(|part| luks::is_open(part)) {
+        return Ok(());
+    }
+    luks::check_host()?;
+    let passphrase = Lockbox::on(&record.home)?.await_passphrase()?;
+    // A disk that was pulled and came back has left its old mappings.
+    release(record)?;
+    record.parts().try_for_each(|part| luks::open(part, &passphrase))
 }
 
 /// Runs as root before each start of an OSD. One that was made by hand has no record, and needs nothing.
@@ -49,71 +66,37 @@ pub fn prestart(id: u32) -> anyhow::Result<()> {
     let Some(record) = records::all()?.into_iter().find(|r| r.id == Some(id)) else { return Ok(()) };
     ensure!(record.is_ready, "osd.{id} is half made: prepare {} again", record.asked);
     wait(APPEARING, || match record.parts().find(|part| !exists(part)) {
+        Some(part) if record.db.as_ref() == Some(part) => Err(anyhow::anyhow!(
+            "{part}, the index of osd.{id}, is missing: see `ceph-deploy osd replace-db`"
+        )),
         Some(part) => Err(anyhow::anyhow!("{part} of osd.{id} is missing")),
         None => Ok(()),
     })?;
+    unlock(&record)?;
     mount(&record, id)?;
-    let mut raw = record.block.iter().chain(&record.journal).filter(|part| part.starts_with(BY_GUID));
-    raw.try_for_each(|link| give(Device::at(link)?.path, "ceph"))
+    let mut raw = record.links().filter(|(_, part)| part.starts_with(BY_GUID));
+    raw.try_for_each(|(_, part)| give(Device::at(&luks::plain(&record, part))?.path, "ceph"))
 }
 
+/// Starts all OSDs at a path.
 pub fn activate(path: &str) -> anyhow::Result<()> {
     let place = places::look(path, &records::all()?);
-    let record = place.osd.clone().map_or_else(|| adopt(&place), Ok);
-    let id = record.and_then(|r| r.ready().context("it is half made")).map_err(|e| {
-        let next = format!("ceph-deploy osd prepare {}:DISK[:JOURNAL]", Failure::HOST);
-        Failure::new(format!("{path} has no OSD that can start: {e:#}"), next)
+    let records = if place.osds.is_empty() { adopt::adopt(&place) } else { Ok(place.osds) };
+    let osds = records.and_then(|records| {
+        let osds: Vec<Daemon> = records.iter().filter_map(Record::ready).map(Daemon::Osd).collect();
+        ensure!(!osds.is_empty(), "it is half made");
+        Ok(osds)
+    });
+    let osds = osds.map_err(|e| {
+        e.downcast().unwrap_or_else(|e| {
+            let next = format!("ceph-deploy osd prepare {}:DISK[:JOURNAL]", Failure::HOST);
+            Failure::new(format!("{path} has no OSD that can start: {e:#}"), next)
+        })
     })?;
-    let osd = Daemon::Osd(id);
-    units::start(&osd)?;
-    units::await_serving(&osd)
-}
-
-/// Writes the record of an OSD that was made on another host, or before this host was installed anew.
-fn adopt(place: &Place) -> anyhow::Result<Record> {
-    if place.kind == Kind::Folder {
-        return record_of(&place.real, place.real.clone(), place);
-    }
-    let device = Device::at(&place.path)?;
-    let entry = device.entries().into_iter().find(|e| place.kind == Kind::Partition || e.code == DATA.1);
-    let link = format!("{BY_GUID}{}", entry.context("it has no partition for data")?.guid);
-    devices::unmount(LOOKING)?;
-    fs::create_dir_all(LOOKING)?;
-    run(&["mount", "-o", "ro,nodev,nosuid", &link, LOOKING])?;
-    let record = record_of(LOOKING, link, place);
-    devices::unmount(LOOKING)?;
-    record
-}
-
-fn record_of(folder: &str, home: String, place: &Place) -> anyhow::Result<Record> {
-    let file = |name: &str| word(format!("{folder}/{name}"));
-    let link = |name: &str| Some(fs::read_link(format!("{folder}/{name}")).ok()?.to_str()?.to_owned());
-    ensure!(file("type")? == "loligo" && file("ready")? == "ready", "it is no whole store of loligo");
-    let cluster = file("ceph_fsid")?;
-    ensure!(setup::conf()?.fsid() == Some(&cluster), "it belongs to the cluster {cluster}");
-    let (id, uuid) = (file("whoami")?.parse()?, file("fsid")?.parse::<uuid::Uuid>()?.to_string());
-    check_number_is_free(id, &uuid)?;
-    let asked = Disks { data: place.path.clone(), journal: None };
-    let record = Record {
-        uuid,
-        id: Some(id),
-        is_ready: true,
-        asked,
-        home,
-        block: link("block"),
-        journal: link("journal"),
-    };
-    for part in record.block.iter().chain(&record.journal) {
-        let place = places::look(part, &records::all()?);
-        // A journal that was wiped has lost writes that were acknowledged.
-        let is_whole = place.kind == Kind::Other || place.content.is_some();
-        ensure!(
-            is_whole && place.owners.is_empty() && place.user.is_none(),
-            "its part {part} is missing, wiped or in use"
-        );
-    }
-    records::save(&record)?;
-    Ok(record)
+    // One that fails leaves the others running.
+    let started: Vec<_> = osds.iter().map(units::start).collect();
+    started.into_iter().collect::<anyhow::Result<()>>()?;
+    osds.iter().try_for_each(units::await_serving)
 }
 
 /// Stops an OSD, and forgets it. Its disks keep their content.
@@ -128,14 +111,17 @@ pub fn retire(id: u32) -> anyhow::Result<()> {
         _ => {}
     }
     system::sync()?;
-    records::all()?.iter().filter(|r| r.id == Some(id)).try_for_each(records::remove)
+    let records = records::all()?;
+    records.iter().filter(|r| r.id == Some(id)).try_for_each(|r| release(r).and_then(|()| records::remove(r)))
 }
 
 pub fn zap(path: &str) -> anyhow::Result<()> {
     let place = places::look(path, &records::all()?);
     place.check_zap()?;
+    // Only half-made OSDs are left as owners.
+    place.owners.iter().filter(|r| r.asked.is_encrypted).try_for_each(release)?;
     Device::at(path)?.zap()?;
-    if let Some(begun) = &place.osd {
+    for begun in &place.osds {
         records::remove(begun)?;
         if let Some(id) = begun.id {
             say(

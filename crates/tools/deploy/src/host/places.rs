@@ -1,8 +1,10 @@
 //! The findings at a path: its kind, its content, its user, and the OSDs that have a part there.
 
-use super::devices::{BY_GUID, Device, JOURNAL};
+use super::devices::{BY_GUID, DB, Device, JOURNAL};
+use super::luks;
 use super::system::name_of;
-use deploy_core::disks::{Kind, Place, Record};
+use deploy_core::disks::Record;
+use deploy_core::places::{Kind, Place, Stray};
 use std::path::Path;
 use uuid::Uuid;
 
@@ -21,7 +23,8 @@ pub fn look(path: &str, records: &[Record]) -> Place {
 }
 
 fn note_owners(place: &mut Place, records: &[Record], is_here: impl Fn(&Record, &str) -> bool) {
-    place.osd = records.iter().find(|r| is_here(r, &r.home)).cloned();
+    place.osds = records.iter().filter(|r| is_here(r, &r.home)).cloned().collect();
+    place.osds.sort_by_key(|r| r.share);
     // An attempt that was cut off before its first write owns nothing.
     let has_begun = |r: &&Record| r.id.is_some() || Path::new(&r.home).exists() || is_here(r, &r.home);
     place.owners =
@@ -41,6 +44,8 @@ fn at_file(place: &mut Place, records: &[Record]) -> anyhow::Result<()> {
     if kind == Kind::Folder {
         let first = real.read_dir()?.flatten().find(|e| e.file_name() != "lost+found");
         place.content = first.map(|e| format!("Has files, such as {}", e.file_name().display()));
+        let system = rustix::fs::statvfs(&real)?;
+        place.bytes = system.f_blocks.saturating_mul(system.f_frsize);
     }
     note_owners(place, records, |_, part| Path::new(part) == real);
     Ok(())
@@ -61,6 +66,7 @@ fn at_device(place: &mut Place, device: &Device, records: &[Record]) -> anyhow::
     place.content = match (sign("TYPE"), sign("PTTYPE")) {
         (Some("LVM2_member"), _) => Some("LVM detected".into()),
         (Some("ceph_bluestore"), _) => Some("Has BlueStore device label".into()),
+        (Some(luks::SIGNATURE), _) => Some("Is encrypted by LUKS".into()),
         (Some(kind), _) => Some(format!("Has a FileSystem, {kind}")),
         _ if is_disk && !(table.is_empty() && device.partitions().is_empty()) => {
             Some("Has partitions".into())
@@ -71,7 +77,8 @@ fn at_device(place: &mut Place, device: &Device, records: &[Record]) -> anyhow::
     place.guids = table.iter().map(|e| e.guid.clone()).collect();
     note_owners(place, records, |record, part| {
         let Some(guid) = part.strip_prefix(BY_GUID) else { return false };
-        if !record.is_ready && sign("TYPE").is_some() && sign("UUID") != Some(&record.uuid) {
+        let mark = sign(if record.asked.is_encrypted { "LABEL" } else { "UUID" });
+        if !record.is_ready && sign("TYPE").is_some() && mark != Some(&record.uuid) {
             // Somebody has used this place since the attempt.
             return false;
         }
@@ -80,11 +87,29 @@ fn at_device(place: &mut Place, device: &Device, records: &[Record]) -> anyhow::
             |id: Uuid| is_disk && table.is_empty() && head.chunks(16).any(|c| c == id.to_bytes_le());
         table.iter().any(|e| e.guid == guid) || guid.parse().is_ok_and(is_torn)
     });
-    let has_only_journals = !table.is_empty() && table.iter().all(|e| e.code == JOURNAL.1);
+    let has_only_journals = !table.is_empty() && table.iter().all(|e| [JOURNAL.1, DB.1].contains(&&*e.code));
     // The probe for users takes locks. It would disturb an OSD that is just starting.
-    let is_ours = place.owners.iter().any(|r| r.is_ready);
+    // The open partitions of a half-made OSD are no stranger's use, either.
+    let is_ours = place.owners.iter().any(|r| r.is_ready || r.parts().any(|part| luks::is_open(part)));
     place.user =
         if is_ours { device.mounted()?.map(|at| format!("mounted on {at}")) } else { device.user()? };
     place.is_for_journals = is_disk && has_only_journals && sign("TYPE").is_none() && place.user.is_none();
+    if is_disk && place.osds.iter().any(|r| r.asked.osds_per_device > 1) {
+        place.strays = strays(device, records)?;
+    }
     Ok(())
+}
+
+fn strays(disk: &Device, records: &[Record]) -> anyhow::Result<Vec<Stray>> {
+    let is_owned =
+        |guid: &str| records.iter().flat_map(Record::parts).any(|p| p.strip_prefix(BY_GUID) == Some(guid));
+    let (table, mut strays) = (disk.entries(), Vec::new());
+    for partition in disk.partitions() {
+        if !table.iter().any(|e| Some(&e.number) == partition.number().as_ref() && is_owned(&e.guid)) {
+            let place = look(&partition.path, records);
+            let is_free = place.is_device() && place.content.is_none() && place.user.is_none();
+            strays.push(Stray { mib: partition.mib()?, path: partition.path, is_free });
+        }
+    }
+    Ok(strays)
 }

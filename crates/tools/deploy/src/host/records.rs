@@ -6,7 +6,7 @@ use deploy_core::disks::Record;
 
 const FOLDER: &str = "/var/lib/loligo/osds";
 
-/// The file with an OSD's key while it is being made, in the form that `osd new` reads.
+/// The file with an OSD's key, or its lockbox's, while it is being made.
 pub fn key_path(record: &Record) -> String {
     format!("{FOLDER}/{}.key", record.uuid)
 }

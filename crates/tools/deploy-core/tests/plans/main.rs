@@ -1,9 +1,12 @@
 //! Plans and refusals for a cluster of three hosts. `tests/deploy` runs such plans on real ones.
 
+mod osds;
+
 use deploy_core::conf::Conf;
 use deploy_core::cpu::{CpuChoice, CpuProposal, CpuReport, advice};
-use deploy_core::disks::{Kind, Place, Record};
+use deploy_core::disks::Record;
 use deploy_core::facts::{Cluster, ConfigEntry, Host, Osd, Package, State};
+use deploy_core::places::{Kind, Place};
 use deploy_core::spec::Spec;
 use deploy_core::{Daemon, Failure, MdsProgram, Networks, Planner, Stage, World, files};
 
@@ -32,8 +35,10 @@ fn running() -> World {
             home: "h".into(),
             block: Some("b".into()),
             journal: None,
+            db: None,
+            share: 0,
         };
-        let sdb = Place { osd: Some(record.clone()), owners: vec![record.clone()], ..blank("/dev/sdb") };
+        let sdb = Place { osds: vec![record.clone()], owners: vec![record.clone()], ..blank("/dev/sdb") };
         let host = Host {
             hostname: name.clone(),
             addresses: vec![ip],
@@ -408,7 +413,7 @@ hosts.c = { roles = ['mon'], osds = ['sdb'] }";
 #[test]
 fn a_file_with_every_key_of_release_adac8ea_means_what_it_meant() {
     use deploy_core::spec::{Hypervisor, Role};
-    let spec = Spec::parse(include_str!("saved/adac8ea-cluster.toml")).unwrap();
+    let spec = Spec::parse(include_str!("../saved/adac8ea-cluster.toml")).unwrap();
     let networks = (spec.public_network, spec.cluster_network);
     assert_eq!(networks, ("10.77.0.0/24".parse().ok(), "10.78.0.0/24".parse().ok()));
     let (first, second) = (&spec.hosts["ceph1"], &spec.hosts["ceph2"]);

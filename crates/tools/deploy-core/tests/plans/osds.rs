@@ -1,0 +1,260 @@
+//! Encrypted OSDs, indexes on flash, and several OSDs on one disk.
+
+use super::*;
+use deploy_core::disks::Disks;
+use deploy_core::layout::{Layout, share_mib};
+use deploy_core::places::{Places, Stray};
+
+/// The file, with more items for the host `a`.
+fn with(items: &str) -> String {
+    SPEC.replacen("'sdb'", &format!("'sdb', {items}"), 1)
+}
+
+fn disks(item: &str) -> Disks {
+    Spec::parse(&with(item)).unwrap().hosts["a"].osds[1].clone()
+}
+
+const THREE: &str = "{ data = 'sdc', osds_per_device = 3 }";
+
+/// The host `a` has an OSD in each of these shares of sdc. Its number is the share's plus 10.
+fn divided(shares: &[u32]) -> World {
+    let mut world = running();
+    for &share in shares {
+        let (id, uuid) = (10 + share, format!("share{share}"));
+        let osd = Osd { id, uuid: uuid.clone(), host: Some("a".into()), is_up: true };
+        world
+            .hosts
+            .values_mut()
+            .flatten()
+            .flat_map(|h| &mut h.cluster)
+            .for_each(|c| c.osds.push(osd.clone()));
+        let a = host(&mut world, "a");
+        let record = Record { uuid, id: Some(id), asked: disks(THREE), share, ..a.osds[0].clone() };
+        a.daemons.push((Daemon::Osd(id), State::Running));
+        a.places[1].content = Some("Has partitions".into());
+        for list in [&mut a.osds, &mut a.places[1].osds] {
+            list.push(record.clone());
+        }
+        a.places[1].owners.push(record);
+    }
+    world
+}
+
+#[test]
+fn a_table_in_the_file_says_what_the_flags_say() {
+    let all = "/dev/sdc:/dev/sdd --block-db /dev/sde --dmcrypt --osds-per-device 2";
+    for item in [
+        "{ data = 'sdc', journal = 'sdd', block_db = 'sde', dmcrypt = true, osds_per_device = 2 }",
+        "{osds_per_device=2,dmcrypt=true,block_db=\"/dev/sde/\",data=\"/dev/sdc:sdd\"},\r\n",
+    ] {
+        assert_eq!(disks(item).to_string(), all);
+    }
+    assert_eq!(disks("{ data = 'sdc', journal = 'sdc', dmcrypt = false }"), disks("'sdc'"));
+    let sections = "[hosts.a]\nroles = ['mon']\n[[hosts.a.osds]]\ndata = 'sdc'\nosds_per_device = 3\n";
+    assert_eq!(Spec::parse(sections).unwrap().hosts["a"].osds, [disks(THREE)]);
+}
+
+#[test]
+fn a_slip_in_such_a_table_is_refused_with_its_cause() {
+    for (item, cause) in [
+        ("{ data = 'sdc', encrypted = true }", "unknown field `encrypted`, expected one of"),
+        ("{ data = 'sdc', block-db = 'sdd' }", "`block_db`"),
+        ("{ data = 'sdc', block.db = 'sdd' }", "`block_db`"),
+        ("{ data = 'sdc', DMCRYPT = true }", "`dmcrypt`"),
+        ("{ data = 'sdc', dmcrypt = 'false' }", "expected a boolean"),
+        ("{ data = 'sdc', dmcrypt = 1 }", "expected a boolean"),
+        ("{ data = 'sdc', dmcrypt =\u{a0}true }", "a no-break space"),
+        ("{ dmcrypt = true }", "missing field `data`"),
+        ("{ data = ['sdc', 'sdd'] }", "expected a string"),
+        ("{ data = 'sdc, sdd' }", "name each one by itself"),
+        ("{ data = 'sdc', block_db = '' }", "is no disk"),
+        ("{ data = 'sdc:sdd', journal = 'sde' }", "names a journal"),
+        ("{ data = 'sdc', osds_per_device = 0 }", "1 to 16 OSDs, not 0"),
+        ("{ data = 'sdc', osds_per_device = -2 }", "1 to 16 OSDs, not -2"),
+        ("{ data = 'sdc', osds_per_device = 4294967298 }", "1 to 16 OSDs"),
+        ("{ data = 'sdc', osds_per_device = 2.5 }", "invalid type"),
+        ("{ data = 'sdc', osds_per_device = '2' }", "invalid type"),
+        ("'sdc --dmcrypt'", "or a table such as"),
+        ("2", "or a table such as"),
+    ] {
+        has_in_order(&Spec::parse(&with(item)).unwrap_err(), &["line 1", cause]);
+    }
+}
+
+#[test]
+fn a_record_of_an_earlier_release_means_one_plain_osd() {
+    let text = "uuid = 'u'\nid = 1\nis_ready = true\nhome = 'h'\nblock = 'b'\nasked = { data = '/dev/sdc' }";
+    let record: Record = toml::from_str(text).unwrap();
+    assert_eq!((record.share, record.db, record.asked), (0, None, disks("'sdc'")));
+}
+
+#[test]
+fn a_host_is_checked_for_luks_before_anything_goes() {
+    let (world, secret) = (running(), disks("{ data = 'sdc', dmcrypt = true }"));
+    let create = plan(&world, |p| p.zap_for("a", &secret).and_then(|()| p.prepare("a", &secret, None)));
+    assert_eq!(
+        create,
+        "a: see to cryptsetup and dm-crypt; a: wipe /dev/sdc; a: prepare an OSD on /dev/sdc --dmcrypt; "
+    );
+    let replace = plan(&world, |p| p.replace_osd(0, "a", &secret, false));
+    has_in_order(&replace, &["cryptsetup", "\n", "move all data", "destroy osd.0", "prepare osd.0"]);
+    assert!(!apply(&world, &with("'sdc'")).contains("cryptsetup"));
+    let mut world = running();
+    host(&mut world, "a").package = Package::Other;
+    has_in_order(&plan(&world, |p| p.prepare("a", &secret, None)), &["refused", "deploy upgrade"]);
+}
+
+#[test]
+fn nothing_stays_plain_unnoticed_that_is_asked_to_be_encrypted() {
+    let mut world = running();
+    let edited = SPEC.replacen("'sdb'", "{ data = 'sdb', dmcrypt = true }", 1);
+    assert!(apply(&world, &edited).starts_with(&format!("{IDLE}\nosd.0 is not encrypted")));
+    let again = plan(&world, |p| p.prepare("a", &disks("{ data = 'sdb', dmcrypt = true }"), None));
+    has_in_order(&again, &["refused", "osd.0, which is not encrypted"]);
+    host(&mut world, "a").osds[0].asked.is_encrypted = true;
+    has_in_order(
+        &plan(&world, |p| p.replace_osd(0, "a", &disks("'sdc'"), false)),
+        &["refused", "add --dmcrypt"],
+    );
+    host(&mut world, "a").lost.insert(0);
+    has_in_order(&apply(&world, &edited), &["osd replace 0 a:/dev/sdb --dmcrypt"]);
+}
+
+#[test]
+fn each_part_needs_a_place_of_the_right_kind() {
+    for (kind, item, why) in [
+        (Kind::Folder, "{ data = 'sdd', dmcrypt = true }", "cannot be encrypted"),
+        (Kind::NewFile, "{ data = 'sdc:sdd', dmcrypt = true }", "cannot be encrypted"),
+        (Kind::Partition, "{ data = 'sdd', osds_per_device = 2 }", "cannot serve several"),
+        (Kind::Partition, "{ data = 'sdc:sdd', osds_per_device = 2 }", "cannot serve several"),
+        (Kind::Partition, "{ data = 'sdc', block_db = 'sdd', osds_per_device = 2 }", "cannot serve several"),
+        (Kind::Partition, "{ data = 'sdc:sdd', block_db = 'sdd' }", "the place of the journal"),
+        (Kind::Disk, "{ data = 'sdd', block_db = 'sdd' }", "the place of the data"),
+        (Kind::Disk, "{ data = 'sdc', block_db = 'sdb' }", "in use by osd.0"),
+        (Kind::Disk, "{ data = 'sdc', block_db = 'sdd' }, 'sdd'", "named for two OSDs"),
+        (Kind::Disk, &format!("{THREE}, {THREE}"), "named for two OSDs"),
+        (Kind::NewFile, "{ data = 'sdc', block_db = 'sdd' }", "is no disk and no partition"),
+        (Kind::Missing, "{ data = 'sdc', block_db = 'sdd' }", "does not exist"),
+    ] {
+        let mut world = running();
+        host(&mut world, "a").places[2].kind = kind;
+        has_in_order(&apply(&world, &with(item)), &["refused", why]);
+    }
+    let both = apply(&running(), &with("{ data = 'sdc:sdd', block_db = 'sdd', osds_per_device = 2 }"));
+    has_in_order(&both, &["share 1 of /dev/sdc:/dev/sdd --block-db /dev/sdd", "share 2 of", "activate"]);
+}
+
+fn layout(conf: &str, item: &str, bytes: u64, share: u32) -> Result<Layout, Failure> {
+    let places = Places::of(&disks(item), |path| Place { bytes, ..blank(path) });
+    Layout::new(&Conf::parse(&format!("[osd]\n{conf}\n")).unwrap(), &disks(item), &places, share)
+}
+
+#[test]
+fn an_index_gets_a_hundredth_of_its_data_unless_ceph_conf_has_a_size() {
+    let mib = |conf, keys, bytes| {
+        layout(conf, &format!("{{ data = 'sdc', block_db = 'sdd'{keys} }}"), bytes, 0).ok()?.db?.mib
+    };
+    assert_eq!(mib("", "", 1 << 40), Some(10_485));
+    assert_eq!(mib("", ", osds_per_device = 4", 1 << 40), Some(2621));
+    assert_eq!(mib("bluestore_block_db_size = 0", "", 4 << 30), Some(256));
+    assert_eq!(mib("bluestore block db size = 30G", "", 1 << 40), Some(30 << 10));
+    assert_eq!(mib("bluestore_block_db_size = 4194304", ", dmcrypt = true", 1 << 40), Some(4 + 16));
+    for bad in ["bluestore_block_db_size = 1024", "bluestore_block_db_size = much"] {
+        assert_eq!(mib(bad, "", 1 << 40), None);
+    }
+}
+
+#[test]
+fn a_lost_index_is_replaced_without_a_move_of_data() {
+    let mut world = running();
+    let replace = |world: &World, path| plan(world, |p| p.replace_db(0, "a", path));
+    has_in_order(&replace(&world, "/dev/sdd"), &["refused: osd.0 has no block.db"]);
+    host(&mut world, "a").osds[0].db = Some("/dev/disk/by-partuuid/index".into());
+    has_in_order(
+        &replace(&world, "/dev/sdd"),
+        &["osd.0 may stop", "stop osd.0", "a new index", "start osd.0"],
+    );
+    has_in_order(&replace(&world, "/dev/sdb"), &["refused", "in use by osd.0"]);
+    host(&mut world, "a").places[2].guids.push("index".into());
+    assert_eq!(replace(&world, "/dev/sdd"), "/dev/sdd has the index of osd.0 already");
+    osd_dies(&mut world, 0);
+    host(&mut world, "a").lost.insert(0);
+    assert!(replace(&world, "/dev/sdc").starts_with("a: stop osd.0"));
+    has_in_order(&apply(&world, SPEC), &["osd replace 0", "osd replace-db 0 a:"]);
+}
+
+#[test]
+fn shares_are_equal_and_fill_their_disk() {
+    let bytes = 1_000_204_886_016;
+    let mut next = 1;
+    for share in 0..3 {
+        let Layout { home, journal, block, .. } = layout("", THREE, bytes, share).unwrap();
+        for extent in [home, journal, block] {
+            assert_eq!(extent.start_mib, Some(next));
+            next += extent.mib.unwrap();
+        }
+        assert_eq!(next, share_mib(bytes, 3, share).end);
+    }
+    assert!((1..=3).contains(&((bytes >> 20) - next)));
+    assert!(layout("osd_journal_size = 2000", THREE, 6 << 30, 0).is_err());
+    let mut world = running();
+    host(&mut world, "a").places[1].bytes = 5 << 30;
+    has_in_order(&apply(&world, &with(THREE)), &["refused", "insufficient space"]);
+}
+
+#[test]
+fn apply_makes_the_osds_that_a_disk_lacks_and_keeps_the_others() {
+    assert_eq!(apply(&divided(&[0, 1, 2]), &with(THREE)), IDLE);
+    let mut world = divided(&[0, 2]);
+    let text = apply(&world, &with(THREE));
+    assert!(text.matches("prepare").count() == 1 && !text.contains("remove"), "{text}");
+    has_in_order(&text, &["share 2 of", "activate"]);
+
+    let stray = Stray { path: "/dev/sdc4".into(), mib: share_mib(1 << 40, 3, 1), is_free: false };
+    host(&mut world, "a").places[1].strays.push(stray);
+    has_in_order(&apply(&world, &with(THREE)), &["refused: share 2", "disk zap a /dev/sdc4"]);
+    host(&mut world, "a").places[1].strays[0].is_free = true;
+    assert_eq!(apply(&world, &with(THREE)), text);
+
+    // Another disk has got the name.
+    host(&mut world, "a").places[1] = blank("/dev/sdc");
+    assert!(apply(&world, &with(THREE)).starts_with(&format!("{IDLE}\nthe disk that was /dev/sdc lacks")));
+}
+
+#[test]
+fn another_count_changes_no_disk_that_has_osds() {
+    let world = divided(&[0, 1, 2]);
+    for item in ["'sdc'", &THREE.replace('3', "2"), &THREE.replace('3', "4")] {
+        let text = apply(&world, &with(item));
+        assert!(text.starts_with(&format!("{IDLE}\n/dev/sdc keeps osds_per_device = 3")), "{text}");
+        has_in_order(&plan(&world, |p| p.prepare("a", &disks(item), None)), &["refused", "remove 10 11 12"]);
+    }
+    let one = apply(&world, &with(THREE).replacen("'sdb'", "{ data = 'sdb', osds_per_device = 2 }", 1));
+    assert!(one.starts_with(&format!("{IDLE}\n/dev/sdb keeps osds_per_device = 1")), "{one}");
+    has_in_order(&apply(&world, SPEC), &["away from the OSDs [10, 11, 12]", "remove osd.12"]);
+}
+
+#[test]
+fn the_osds_of_a_dead_disk_get_their_old_shares_of_a_new_one() {
+    let mut world = divided(&[0, 1, 2]);
+    host(&mut world, "a").places[1] = blank("/dev/sdc");
+    host(&mut world, "a").lost.extend([10, 11, 12]);
+    let text = apply(&world, &with(THREE));
+    assert!(
+        !text.contains("prepare") && text.matches("a:/dev/sdc --osds-per-device 3").count() == 3,
+        "{text}"
+    );
+    has_in_order(&plan(&world, |p| p.replace_osd(11, "a", &disks(THREE), false)), &["osd.11 on share 2"]);
+    let beside = |world: &World| plan(world, |p| p.replace_osd(0, "a", &disks(THREE), false));
+    has_in_order(&beside(&divided(&[0, 1])), &["destroy osd.0", "osd.0 on share 3", "activate"]);
+    has_in_order(&beside(&divided(&[0, 1, 2])), &["refused: /dev/sdc has another OSD"]);
+}
+
+#[test]
+fn a_compute_host_reserves_memory_for_each_osd_of_a_disk() {
+    let reserved = |world: &World, item| apply(world, &CONVERGED.replace("'sdc'", item));
+    // One OSD on sdc would make it 10240 MiB and 3 processors.
+    for (world, item) in [(running(), THREE), (divided(&[1]), THREE), (divided(&[0, 1, 2]), "'sdc'")] {
+        has_in_order(&reserved(&world, item), &["reserve 18432 MiB and 5 processors of a"]);
+    }
+}

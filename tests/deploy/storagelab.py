@@ -1,0 +1,42 @@
+"""What the stories about storage share. `admin` is the host with the working folder."""
+
+from lab import until, write
+
+THREE = ["ceph1", "ceph2", "ceph3"]
+APPLY = "loligo deploy apply cluster.toml"
+
+
+def write_file(admin, text):
+    write(admin.root / "root/my-cluster/cluster.toml", text)
+
+
+def healthy(admin, osds, mons=THREE):
+    def holds():
+        s = admin.ceph("status")
+        counts = {s["osdmap"][key] for key in ["num_osds", "num_up_osds", "num_in_osds"]}
+        is_clean = all(p["state_name"] == "active+clean" for p in s["pgmap"]["pgs_by_state"])
+        return s["health"]["status"] == "HEALTH_OK" and counts == {osds} and sorted(s["quorum_names"]) == mons and is_clean
+    try:
+        until(f"HEALTH_OK with {osds} OSDs and {mons}", holds)
+    except AssertionError as e:
+        raise AssertionError(f"{e}\n{admin('loligo ceph -s; loligo ceph osd tree')}") from None
+
+
+def tree(admin):
+    return {n["name"]: sorted(n["children"]) for n in admin.ceph("osd tree")["nodes"] if n["type"] == "host"}
+
+
+def store_data(admin):
+    admin("""loligo ceph osd pool create data 32; loligo rbd pool init data; head -c 16M /dev/urandom >data
+        loligo rbd import --no-progress --object-size 128K data data/data""")
+
+
+def check_data(admin):
+    admin("timeout 120 loligo rbd export --no-progress data/data - | cmp - data")
+
+
+def spread_over_osds(admin, size):
+    """Lets a new cluster keep its replicas on one host."""
+    admin(f"""printf '[global]\\nosd_crush_chooseleaf_type = 0\\nosd_pool_default_size = {size}\\n' >ceph.conf
+        printf 'osd_pool_default_min_size = 1\\nosd_journal_size = 128\\nosd_memory_target = 256M\\n' >>ceph.conf
+        ceph-deploy new {admin.name}""")
