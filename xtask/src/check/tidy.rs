@@ -58,7 +58,7 @@ const RINGS: &[(u8, &[&str])] = &[
         3,
         &[
             "net", "disk", "runtime", "monc", "ensemble", "rados", "rbd", "mgr", "libvirt", "http", "tls",
-            "hostnet", "web",
+            "hostnet", "web", "heap",
         ],
     ),
     (
@@ -228,6 +228,8 @@ fn check_sources(root: &Path, packages: &[Package], problems: &mut Vec<String>) 
             continue;
         }
         for (n, line) in code_lines(&text) {
+            // That one has a fixed hash function.
+            let line = line.replace("FxHashMap", "");
             for (word, why) in BANNED {
                 if line.contains(word) {
                     problems.push(format!("{rel}:{}: `{word}` in a pure ring: {why}", n + 1));

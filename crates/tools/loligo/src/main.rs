@@ -4,7 +4,6 @@
 //! Called as `ceph-mon`, `ceph-osd`, `ceph-mds`, `ceph-deploy`, `ceph-volume`, `ceph-objectstore-tool`,
 //! `ceph`, `rados` or `rbd` (a symlink) it is that program, with its flags.
 
-mod allocator;
 mod package;
 
 use clap::{CommandFactory, Parser, Subcommand};
@@ -108,7 +107,7 @@ enum Command {
 }
 
 fn main() -> std::process::ExitCode {
-    allocator::set_up();
+    heap::set_up();
     match run() {
         Ok(()) => std::process::ExitCode::SUCCESS,
         Err(e) => {
@@ -141,7 +140,7 @@ fn run() -> anyhow::Result<()> {
         Some("ceph-volume") => return deploy::volume::main(Parser::parse()),
         Some("ceph-objectstore-tool") => return osd::tool::main(Parser::parse()),
         Some("ceph-mon") => return mon_main(rest_as_text()?),
-        Some("ceph-osd") => return osd::main(rest_as_text()?),
+        Some("ceph-osd") => return osd_main(rest_as_text()?),
         Some("ceph-mds") => return mds_main(rest_as_text()?),
         _ => {}
     }
@@ -155,19 +154,19 @@ fn run() -> anyhow::Result<()> {
         Command::Volume(args) => deploy::volume::main(args),
         Command::ObjectstoreTool(args) => osd::tool::main(args),
         Command::Iscsi(args) => {
-            allocator::give_back_soon();
+            heap::give_back_soon();
             block_on(iscsi::run(args))
         }
         Command::Dashboard(args) => {
-            allocator::stay_small();
+            heap::stay_small();
             block_on(dashboard::run(args))
         }
         Command::Package(args) => package::run(&args, Cli::command()),
         Command::Mon { args } => mon_main(args),
-        Command::Osd { args } => osd::main(args),
+        Command::Osd { args } => osd_main(args),
         Command::Mds { args } => mds_main(args),
         Command::Cloud { args } => {
-            allocator::stay_small();
+            heap::stay_small();
             cloud::main(args)
         }
         Command::Agent { args } => agent::main(args),
@@ -183,10 +182,15 @@ fn block_on(command: impl Future<Output = anyhow::Result<()>>) -> anyhow::Result
     tokio::task::LocalSet::new().block_on(&rt, command)
 }
 
+fn osd_main(args: Vec<String>) -> anyhow::Result<()> {
+    heap::keep_recent_blocks();
+    osd::main(args)
+}
+
 fn mds_main(args: Vec<String>) -> anyhow::Result<()> {
     // Its cache's limit is meant to hold for the process.
-    allocator::give_back_soon();
-    allocator::avoid_huge_pages();
+    heap::give_back_soon();
+    heap::avoid_huge_pages();
     mds::main(args)
 }
 
@@ -195,6 +199,6 @@ fn mon_main(mut args: Vec<String>) -> anyhow::Result<()> {
     if args.first().is_some_and(|a| a == "rebuild") {
         return up::rebuild::main(args.split_off(1));
     }
-    allocator::give_back_soon();
+    heap::give_back_soon();
     mon::main(args)
 }

@@ -1,10 +1,13 @@
-//! The allocator of the daemons, and how each kind of daemon sets it.
+//! The allocator of the daemons, and how each kind of daemon sets it. A program that links this has it.
 
+mod recent;
+
+pub use recent::keep_recent_blocks;
 use std::ffi::{c_int, c_long};
 
 /// Small writes allocate some hundred times on their way through three OSDs, and free on other threads.
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: recent::Heap = recent::Heap;
 
 /// `mi_option_purge_delay` in the `mimalloc.h` of mimalloc 3.
 const PURGE_DELAY: c_int = 15;
