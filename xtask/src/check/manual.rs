@@ -18,7 +18,7 @@ const BUDGETS: &[(&str, usize)] = &[
     ("docs/storage/", 3_700),
     ("docs/cloud/", 7_500),
     ("docs/reference/", 18_000),
-    ("docs/design/", 17_000),
+    ("docs/design/", 17_300),
     ("docs/develop/", 2_800),
 ];
 

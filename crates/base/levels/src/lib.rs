@@ -84,7 +84,7 @@ levels! {
         V1 = 1,
         /// Release 0.3. Stores name their level, and so do messages between the copies of a PG.
         V2 = 2,
-        /// Release 0.4. The OSD map blocklists ranges of addresses.
+        /// Release 0.4. The OSD map blocklists ranges of addresses, and a store may have a db device.
         V3 = 3,
     }
 }

@@ -67,12 +67,13 @@ impl Admission {
 mod tests {
     use super::*;
     use std::collections::VecDeque;
+    use store_core::Dev;
 
     /// Reads 1,024 ranges in a loop, through an LRU cache of so many. Answers the admissions of each pass.
     fn admissions<const PASSES: usize>(capacity: usize, kernel_tells: bool) -> [usize; PASSES] {
         let (mut admission, mut cache) = (Admission::default(), VecDeque::new());
         let mut is_admitted = |off| {
-            let request = ReadRequest { id: 0, off, len: 1 << 20, direct: false };
+            let request = ReadRequest { id: 0, dev: Dev::Data, off, len: 1 << 20, direct: false };
             let hit = cache.iter().position(|cached| *cached == off).and_then(|at| cache.remove(at));
             let is_admitted =
                 hit.is_none() && admission.admits(&request, |off| !kernel_tells || cache.contains(&off));
@@ -87,7 +88,7 @@ mod tests {
 
     #[test]
     fn short_reads_are_admitted_at_once_and_long_ones_that_fit_at_their_second_miss() {
-        let short = ReadRequest { id: 0, off: 0, len: 4096, direct: false };
+        let short = ReadRequest { id: 0, dev: Dev::Data, off: 0, len: 4096, direct: false };
         assert!(Admission::default().admits(&short, |_| false));
         assert_eq!(admissions(1024, true), [32, 992, 0]);
     }

@@ -13,18 +13,22 @@ use rustix::fs::{Advice, FallocateFlags, Mode};
 use std::cell::Cell;
 use std::fs::{File, OpenOptions};
 use std::io;
+use std::num::NonZero;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::{FileExt, FileTypeExt, OpenOptionsExt};
 use std::path::Path;
 use std::rc::Rc;
-use store_core::{Dev, DeviceError, ReadDevice};
+use store_core::{Dev, DeviceError, ReadDevice, ReadRequest};
+
+/// The mount checks that.
+pub const NO_DB: &str = "only a store that has a db device uses one";
 
 /// Long reads are copied, and checked, in pieces that fit into a core's cache.
 const PIECE_BYTES: usize = 256 << 10;
 /// Short reads in a row that must hit before the next ones no longer ask `cachestat` first.
 const HITS_MIN: u32 = 64;
 
-/// Both devices of a store, locked. Clones share them.
+/// The devices of a store, locked. Clones share them.
 #[derive(Debug, Clone)]
 pub struct FileDevice(Rc<Files>);
 
@@ -34,6 +38,8 @@ struct Files {
     data_bytes: Cell<u64>,
     journal: Claim,
     journal_bytes: u64,
+    /// With its size.
+    db: Option<(Claim, u64)>,
     /// The data lies in tmpfs, which knows no `RWF_NOWAIT` and has no device to wait for.
     in_memory: bool,
     /// Hits since the last miss.
@@ -78,8 +84,8 @@ fn take(path: &Path) -> Result<(Claim, u64), DiskError> {
 }
 
 impl FileDevice {
-    /// Opens and locks both.
-    pub fn open(data: &Path, journal: &Path) -> Result<FileDevice, DiskError> {
+    /// Opens and locks them.
+    pub fn open(data: &Path, journal: &Path, db: Option<&Path>) -> Result<FileDevice, DiskError> {
         let ((data, data_bytes), (journal, journal_bytes)) = (take(data)?, take(journal)?);
         // (The node of a block device lies in a tmpfs, too.)
         let in_memory = data.exclusive.is_none()
@@ -90,6 +96,7 @@ impl FileDevice {
             data_bytes: Cell::new(data_bytes),
             journal,
             journal_bytes,
+            db: db.map(take).transpose()?,
             in_memory,
             hits: Cell::new(0),
             tracker: watch.tracker(),
@@ -110,11 +117,13 @@ impl FileDevice {
     /// Makes everything durable that was written through any handle.
     pub fn sync_all(&self) -> io::Result<()> {
         self.file(Dev::Journal).sync_data()?;
+        self.0.db.iter().try_for_each(|(db, _)| db.file.sync_data())?;
         self.file(Dev::Data).sync_data()
     }
     /// Ends the kernel's readahead, which only the start profits from.
     pub fn end_readahead(&self) {
         stop_readahead(self.file(Dev::Data));
+        self.0.db.iter().for_each(|(db, _)| stop_readahead(&db.file));
     }
     /// The size of the data device, if it has grown since the last call.
     pub fn grown(&self) -> Option<u64> {
@@ -127,6 +136,7 @@ impl FileDevice {
         match dev {
             Dev::Data => &self.0.data.file,
             Dev::Journal => &self.0.journal.file,
+            Dev::Db => &self.0.db.as_ref().expect(NO_DB).0.file,
         }
     }
 }
@@ -136,7 +146,12 @@ impl ReadDevice for FileDevice {
         match dev {
             Dev::Data => self.0.data_bytes.get(),
             Dev::Journal => self.0.journal_bytes,
+            Dev::Db => self.0.db.as_ref().map_or(0, |(_, bytes)| *bytes),
         }
+    }
+    fn will_need(&self, request: &ReadRequest) {
+        let len = NonZero::new(request.len as u64);
+        let _ = rustix::fs::fadvise(self.file(request.dev), request.off, len, Advice::WillNeed);
     }
     fn read_at(&self, dev: Dev, off: u64, len: usize) -> Result<Bytes, DeviceError> {
         let mut buf = Vec::with_capacity(len);
@@ -159,13 +174,14 @@ impl ReadDevice for FileDevice {
     }
     fn read_cached(
         &self,
+        dev: Dev,
         off: u64,
         len: usize,
         out: &mut Vec<u8>,
         check: &mut dyn FnMut(&[u8]) -> bool,
     ) -> Option<bool> {
-        let (data, Files { in_memory, hits, .. }) = (self.file(Dev::Data), &*self.0);
-        if *in_memory {
+        let (data, Files { in_memory, hits, .. }) = (self.file(dev), &*self.0);
+        if *in_memory && dev == Dev::Data {
             return append_checked(data, off, len, out, 0, check).ok();
         }
         // On a miss `RWF_NOWAIT` starts the read, and may wait for room in the device's queue. `cachestat`
@@ -174,7 +190,7 @@ impl ReadDevice for FileDevice {
         let checked = if asks_first && lacks_pages(data, off, len) {
             None
         } else {
-            self.reading(Dev::Data, |data| append_checked(data, off, len, out, libc::RWF_NOWAIT, check)).ok()
+            self.reading(dev, |data| append_checked(data, off, len, out, libc::RWF_NOWAIT, check)).ok()
         };
         hits.set(if checked.is_some() { hits.get().saturating_add(1) } else { 0 });
         checked
@@ -303,7 +319,7 @@ pub mod tests {
 
     fn read_cached(dev: &FileDevice, off: u64, len: usize) -> Option<Vec<u8>> {
         let (mut out, mut checked) = (Vec::new(), 0);
-        let good = dev.read_cached(off, len, &mut out, &mut |piece| {
+        let good = dev.read_cached(Dev::Data, off, len, &mut out, &mut |piece| {
             checked += piece.len();
             true
         })?;
@@ -314,8 +330,8 @@ pub mod tests {
     #[test]
     fn a_miss_is_not_waited_for_and_a_read_brings_no_neighbours() {
         let dir = folder_on_disk();
-        let dev =
-            FileDevice::open(&cold_file(dir.path(), "data"), &cold_file(dir.path(), "journal")).unwrap();
+        let dev = FileDevice::open(&cold_file(dir.path(), "data"), &cold_file(dir.path(), "journal"), None)
+            .unwrap();
         dev.end_readahead();
         assert_eq!(read_cached(&dev, 1 << 20, 1 << 20), None);
         // The kernel would take these for the start of a stream.
@@ -328,8 +344,8 @@ pub mod tests {
     #[test]
     fn a_file_in_memory_always_hits() {
         let dir = tempfile::tempdir_in("/dev/shm").unwrap();
-        let dev =
-            FileDevice::open(&cold_file(dir.path(), "data"), &cold_file(dir.path(), "journal")).unwrap();
+        let dev = FileDevice::open(&cold_file(dir.path(), "data"), &cold_file(dir.path(), "journal"), None)
+            .unwrap();
         assert_eq!(read_cached(&dev, 4096, 1 << 20), Some(pattern(4096, 1 << 20)));
     }
 }

@@ -8,9 +8,9 @@
 //! The owner calls [`DiskStore::poll_commits`] and [`DiskStore::take_fetched`] when the wake hook given to
 //! [`DiskStore::open`] was called, and when [`DiskStore::completion_fd`] is readable.
 //!
-//! An OSD's folder has `block` (file, or link to a block device) and `journal` (likewise). Both are locked
-//! while mounted, and block devices are claimed (`claim`). [`DiskStore::watch`] shows another thread which
-//! operations have not ended.
+//! An OSD's folder has `block` (file, or link to a block device), `journal` and maybe `block.db` (likewise).
+//! They are locked while mounted, and block devices are claimed (`claim`). [`DiskStore::watch`] shows another
+//! thread which operations have not ended.
 
 mod admission;
 mod claim;
@@ -20,6 +20,7 @@ mod handle;
 mod lane;
 mod pace;
 mod reader;
+mod rotation;
 mod store;
 mod trim_clock;
 mod watch;
@@ -27,6 +28,7 @@ mod writer;
 
 pub use device::sync_dir;
 pub use error::DiskError;
+pub use rotation::is_rotational;
 pub use store::{DiskOptions, DiskStore, WakeHook, is_device};
 pub use store_core::{Dev, Fault, Progress, StoreConfig};
 pub use watch::{IoWatch, Operation, Pending};

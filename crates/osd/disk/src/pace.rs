@@ -61,9 +61,7 @@ impl Pace {
     pub fn is_here(&self, batch: &IoBatch) -> bool {
         let short = |s: &IoStep| match s {
             IoStep::Write { dev: Dev::Journal, .. } | IoStep::Sync { dev: Dev::Journal } => true,
-            IoStep::Write { dev: Dev::Data, .. }
-            | IoStep::Sync { dev: Dev::Data }
-            | IoStep::Discard { .. } => false,
+            IoStep::Write { .. } | IoStep::Sync { .. } | IoStep::Discard { .. } => false,
         };
         self.known >= KNOWN_MIN
             && self.rest == 0

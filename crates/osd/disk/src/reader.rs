@@ -4,7 +4,7 @@
 //! more than they ask for.
 
 use crate::admission::Admission;
-use crate::device::{append, lacks_pages, read_error, stop_readahead};
+use crate::device::{NO_DB, append, lacks_pages, read_error, stop_readahead};
 use crate::handle::{ALIGN, open_direct};
 use crate::lane::{Ended, Ending};
 use crate::watch::{IoWatch, Operation, Tracker};
@@ -38,16 +38,30 @@ pub fn new_ring(entries: usize) -> io::Result<IoUring> {
     Ok(ring)
 }
 
-/// Handles of the data device. They do not hold its lock, so a read that hangs keeps no mount waiting.
-struct Source {
+/// Handles of a device. They do not hold its lock, so a read that hangs keeps no mount waiting.
+struct Handles {
     buffered: File,
     /// `None` on a file system without direct I/O.
     direct: Option<File>,
 }
 
+impl Handles {
+    fn open(path: &Path) -> io::Result<Handles> {
+        let buffered = File::open(path)?;
+        stop_readahead(&buffered);
+        Ok(Handles { buffered, direct: open_direct(path, OFlags::empty()) })
+    }
+}
+
+struct Source {
+    data: Handles,
+    db: Option<Handles>,
+}
+
 impl Source {
     fn file(&self, request: &ReadRequest) -> &File {
-        self.direct.as_ref().filter(|_| request.direct).unwrap_or(&self.buffered)
+        let handles = if request.dev == Dev::Db { self.db.as_ref().expect(NO_DB) } else { &self.data };
+        handles.direct.as_ref().filter(|_| request.direct).unwrap_or(&handles.buffered)
     }
 }
 
@@ -73,7 +87,7 @@ impl Read {
     fn end(self, result: io::Result<()>) -> Ending {
         let result = match result {
             Ok(()) => Ok(Bytes::from(self.buf).slice(self.padding..)),
-            Err(e) => Err(read_error(Dev::Data, self.request.off, &e)),
+            Err(e) => Err(read_error(self.request.dev, self.request.off, &e)),
         };
         Ending::Read { done: ReadDone { id: self.request.id, result }, took: self.started.elapsed() }
     }
@@ -97,13 +111,18 @@ enum Engine {
 }
 
 impl Reader {
-    /// For the device at `path`. A pool reports to `ended`, a ring by [`Reader::reap`].
-    pub fn open(path: &Path, io_uring: bool, ended: Arc<Ended>, watch: &IoWatch) -> io::Result<Reader> {
-        let source = Source { buffered: File::open(path)?, direct: open_direct(path, OFlags::empty()) };
-        stop_readahead(&source.buffered);
-        let probe = append(&source.buffered, 0, ALIGN, &mut Vec::new(), libc::RWF_NOWAIT);
+    /// For the devices at these paths. A pool reports to `ended`, a ring by [`Reader::reap`].
+    pub fn open(
+        data: &Path,
+        db: Option<&Path>,
+        io_uring: bool,
+        ended: Arc<Ended>,
+        watch: &IoWatch,
+    ) -> io::Result<Reader> {
+        let source = Source { data: Handles::open(data)?, db: db.map(Handles::open).transpose()? };
+        let probe = append(&source.data.buffered, 0, ALIGN, &mut Vec::new(), libc::RWF_NOWAIT);
         let tells_hits = probe.err().and_then(|e| e.raw_os_error()) != Some(libc::EOPNOTSUPP);
-        let admission = tells_hits.then_some((Admission::default(), source.buffered.try_clone()?));
+        let admission = tells_hits.then_some((Admission::default(), source.data.buffered.try_clone()?));
         let refused = |e: &io::Error| tracing::info!("no io_uring ({e}): a pool of threads reads");
         let engine = match io_uring.then(|| new_ring(IN_FLIGHT_MAX).inspect_err(refused).ok()).flatten() {
             Some(ring) => Engine::Ring(Box::new(Ring::new(ring, source, watch.tracker()))),
@@ -116,7 +135,9 @@ impl Reader {
         while self.in_flight() < IN_FLIGHT_MAX
             && let Some(mut request) = next()
         {
-            if let (false, Some((admission, file))) = (request.direct, &mut self.admission) {
+            if let (Dev::Data, false, Some((admission, file))) =
+                (request.dev, request.direct, &mut self.admission)
+            {
                 request.direct = !admission.admits(&request, |off| !lacks_pages(file, off, ALIGN));
             }
             let read = Read::new(request);
@@ -333,14 +354,20 @@ mod tests {
 
     fn open(path: &Path, io_uring: bool) -> (Reader, Arc<Ended>) {
         let ended = Arc::new(Ended::new(Arc::new(|| ())));
-        let reader = Reader::open(path, io_uring, ended.clone(), &IoWatch::default()).unwrap();
+        let reader = Reader::open(path, None, io_uring, ended.clone(), &IoWatch::default()).unwrap();
         assert_eq!(reader.fd().is_some(), io_uring && new_ring(1).is_ok());
         (reader, ended)
     }
 
     fn requests() -> impl Iterator<Item = ReadRequest> {
         let len = |id| if id % 100 == 0 { 1 << 20 } else { 4096 };
-        (0..256).map(move |id| ReadRequest { id, off: id * 4096, len: len(id), direct: id % 3 == 0 })
+        (0..256).map(move |id| ReadRequest {
+            id,
+            dev: Dev::Data,
+            off: id * 4096,
+            len: len(id),
+            direct: id % 3 == 0,
+        })
     }
 
     /// Runs them all; the results are in the order of their ids.
@@ -383,7 +410,8 @@ mod tests {
         let dir = folder_on_disk();
         for io_uring in [true, false] {
             let offsets = [(2 << 20) - 4096, 0].into_iter().zip(0..);
-            let requests = offsets.map(|(off, id)| ReadRequest { id, off, len: 8192, direct: false });
+            let requests =
+                offsets.map(|(off, id)| ReadRequest { id, dev: Dev::Data, off, len: 8192, direct: false });
             let done = run(&cold_file(dir.path(), "data"), io_uring, requests);
             assert_eq!(done.iter().map(|d| d.result.is_ok()).collect::<Vec<_>>(), [false, true]);
         }

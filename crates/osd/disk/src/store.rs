@@ -30,16 +30,21 @@ use types::{Fsid, HObject, PoolId};
 
 pub use crate::lane::WakeHook;
 
+const DB: &str = "block.db";
+
 /// Where a store is and what it may take.
 #[derive(Debug, Clone)]
 pub struct DiskOptions {
-    /// The OSD's folder (`osd_data`): holds `block` and `journal`.
+    /// The OSD's folder (`osd_data`): holds `block`, `journal`, and maybe `block.db`.
     pub dir: PathBuf,
     /// mkfs: file or block device for data that `block` shall link to; `None` makes a file `block`.
     pub data: Option<PathBuf>,
     /// mkfs: file or block device for the journal that `journal` shall link to (`osd_journal`); `None` makes
     /// a file.
     pub journal: Option<PathBuf>,
+    /// mkfs: file or block device for the index that `block.db` shall link to, and the size of a file that
+    /// is made (`bluestore_block_db_path`, `bluestore_block_db_size`).
+    pub db: Option<(PathBuf, u64)>,
     /// mkfs: size of a data file that is made (`bluestore_block_size`).
     pub data_bytes: u64,
     /// mkfs: size of a journal file that is made (`osd_journal_size`).
@@ -54,6 +59,8 @@ pub struct DiskOptions {
     pub trim_interval: Duration,
     /// Use io_uring where the kernel allows it (`bdev_ioring`).
     pub io_uring: bool,
+    /// The data device is a hard disk.
+    pub is_rotational: bool,
     /// Bounds.
     pub config: StoreConfig,
 }
@@ -64,6 +71,7 @@ impl DiskOptions {
             dir: dir.into(),
             data: None,
             journal: None,
+            db: None,
             data_bytes: 10 << 30,
             journal_bytes: 256 << 20,
             inject_delay: Duration::ZERO,
@@ -71,6 +79,7 @@ impl DiskOptions {
             discard: true,
             trim_interval: Duration::from_secs(15),
             io_uring: true,
+            is_rotational: false,
             config: StoreConfig::default(),
         }
     }
@@ -79,6 +88,16 @@ impl DiskOptions {
     }
     fn journal(&self) -> PathBuf {
         self.dir.join("journal")
+    }
+    /// A link that leads nowhere counts, and fails the mount.
+    fn db(&self) -> Option<PathBuf> {
+        Some(self.dir.join(DB)).filter(|db| db.symlink_metadata().is_ok())
+    }
+    fn store_config(&self, is_rotational: bool) -> StoreConfig {
+        if is_rotational { self.config.clone().on_hard_disk() } else { self.config.clone() }
+    }
+    fn open_devices(&self) -> Result<FileDevice, DiskError> {
+        FileDevice::open(&self.block(), &self.journal(), self.db().as_deref())
     }
 }
 
@@ -124,6 +143,7 @@ pub struct DiskStore {
     /// For [`DiskStore::take_fetched`].
     fetched: Vec<CollId>,
     discard: bool,
+    is_rotational: bool,
     /// Shared with the writers.
     inject_delay_ns: Arc<AtomicU64>,
     trim_clock: TrimClock,
@@ -145,13 +165,18 @@ impl DiskStore {
         }
         check_blank(opts.data.as_ref().unwrap_or(&block))?;
         check_blank(opts.journal.as_ref().unwrap_or(&journal))?;
+        opts.db.as_ref().map(|(db, _)| db.clone()).or(opts.db()).as_deref().map_or(Ok(()), check_blank)?;
         std::fs::create_dir_all(&opts.dir).map_err(io_error("create", &opts.dir))?;
         place(&journal, opts.journal.as_deref(), opts.journal_bytes, true)?;
         place(&block, opts.data.as_deref(), opts.data_bytes, false)?;
-        let dev = FileDevice::open(&block, &journal)?;
+        if let Some((db, bytes)) = &opts.db {
+            place(&opts.dir.join(DB), Some(db), *bytes, false)?;
+        }
+        let (dev, db) = (opts.open_devices()?, opts.db());
         let (data_bytes, journal_bytes) = (dev.size(Dev::Data), dev.size(Dev::Journal));
+        let sizes = [(&block, data_bytes, DATA_BYTES_MIN), (&journal, journal_bytes, JOURNAL_BYTES_MIN)];
         for (path, have, need) in
-            [(&block, data_bytes, DATA_BYTES_MIN), (&journal, journal_bytes, JOURNAL_BYTES_MIN)]
+            sizes.into_iter().chain(db.iter().map(|db| (db, dev.size(Dev::Db), DATA_BYTES_MIN)))
         {
             if have < need {
                 return Err(DiskError::TooSmall { path: path.clone(), have, need });
@@ -179,10 +204,10 @@ impl DiskStore {
         open: fn(Box<dyn ReadDevice>, StoreConfig) -> Result<Store, OpenError>,
     ) -> Result<DiskStore, DiskError> {
         let (block, journal) = (opts.block(), opts.journal());
-        let dev = FileDevice::open(&block, &journal)?;
+        let dev = opts.open_devices()?;
         // After a crash of the process alone, records may be in the system's cache only.
         dev.sync_all().map_err(io_error("sync", &block))?;
-        let store = open(Box::new(dev.clone()), opts.config.clone())
+        let store = open(Box::new(dev.clone()), opts.store_config(opts.is_rotational))
             .map_err(|source| DiskError::Open { path: opts.dir.clone(), source })?;
         let ended = Arc::new(Ended::new(wake.clone()));
         let inject_delay_ns = Arc::new(AtomicU64::new(nanos(opts.inject_delay)));
@@ -192,6 +217,7 @@ impl DiskStore {
                 io_uring,
                 inject_delay_ns: inject_delay_ns.clone(),
                 watch: dev.watch().clone(),
+                db: opts.db(),
                 exclusive: dev.exclusive_data().map_err(io_error("open", &block))?,
             };
             Writer::open(&block, &journal, options).map_err(io_error("open", &block))
@@ -203,7 +229,7 @@ impl DiskStore {
             store,
             commit: lane("store-journal")?,
             background: lane("store-ckpt")?,
-            reader: Reader::open(&block, opts.io_uring, ended.clone(), dev.watch())
+            reader: Reader::open(&block, opts.db().as_deref(), opts.io_uring, ended.clone(), dev.watch())
                 .map_err(io_error("open", &block))?,
             writer: writer(false)?,
             inject_delay_ns,
@@ -216,6 +242,7 @@ impl DiskStore {
             unfreed: 0,
             fetched: Vec::new(),
             discard: opts.discard,
+            is_rotational: opts.is_rotational,
             trim_clock: TrimClock::new(opts.trim_interval, Instant::now()),
             next_second: Instant::now(),
         })
@@ -224,14 +251,12 @@ impl DiskStore {
     pub fn reconfigure(&mut self, opts: &DiskOptions) {
         self.inject_delay_ns.store(nanos(opts.inject_delay), Ordering::Relaxed);
         self.discard = opts.discard;
-        self.store.set_config(opts.config.clone());
+        self.store.set_config(opts.store_config(self.is_rotational));
     }
     /// The store of the folder to read from, for tools: locked like a mounted one, with what its journal
     /// holds, but nothing is ever written to it.
     pub fn open_to_read(opts: &DiskOptions) -> Result<impl ObjectStore + use<>, DiskError> {
-        let (block, journal) = (opts.block(), opts.journal());
-        let dev = FileDevice::open(&block, &journal)?;
-        Store::open(Box::new(dev), opts.config.clone())
+        Store::open(Box::new(opts.open_devices()?), opts.config.clone())
             .map_err(|source| DiskError::Open { path: opts.dir.clone(), source })
     }
     /// The faults of the folder's store. It is locked meanwhile, and nothing is written.
@@ -240,8 +265,7 @@ impl DiskStore {
         deep: bool,
         progress: &mut dyn FnMut(Progress),
     ) -> Result<Vec<Fault>, DiskError> {
-        let dev = FileDevice::open(&opts.block(), &opts.journal())?;
-        store_core::fsck(Box::new(dev), opts.config.clone(), deep, progress)
+        store_core::fsck(Box::new(opts.open_devices()?), opts.config.clone(), deep, progress)
             .map_err(|source| DiskError::Open { path: opts.dir.clone(), source })
     }
     /// Starts the writes and reads that wait. To be called once after a round of calls of the store, and
@@ -528,9 +552,14 @@ impl ObjectStore for DiskStore {
         self.store.pool_usage()
     }
     fn device_times(&self) -> DeviceTimes {
+        let StoreCounters { blocking_reads, untidy_stretches, db_bytes, db_used_bytes, .. } =
+            self.store.counters();
         DeviceTimes {
             reads_in_flight: self.reader.in_flight() as u64,
-            blocking_reads: self.store.counters().blocking_reads,
+            blocking_reads,
+            untidy_stretches,
+            db_bytes,
+            db_used_bytes,
             ..self.times
         }
     }

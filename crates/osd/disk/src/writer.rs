@@ -7,7 +7,7 @@
 //! of the journal ends with a flush of the disk's cache, which waits for all that was written before. So a
 //! checkpoint must never leave the disk more than a window to do.
 
-use crate::device::page_bytes;
+use crate::device::{NO_DB, page_bytes};
 use crate::handle::{self, ALIGN, is_aligned, open_direct};
 use crate::reader::new_ring;
 use crate::watch::{IoWatch, Operation, Tracker};
@@ -20,7 +20,7 @@ use std::io::{self, IoSlice};
 use std::num::NonZero;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::FileExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -52,9 +52,11 @@ pub struct WriteOptions {
     pub watch: IoWatch,
     /// The handle that has claimed the data device, if that is a block device.
     pub exclusive: Option<File>,
+    /// The db device, if the store has one.
+    pub db: Option<PathBuf>,
 }
 
-/// One thread's access to both devices. It has handles of its own: the kernel reports a failed writeback once
+/// One thread's access to the devices. It has handles of its own: the kernel reports a failed writeback once
 /// to each handle, and one thread must not take that report from another.
 pub struct Writer {
     data: File,
@@ -62,6 +64,7 @@ pub struct Writer {
     journal: File,
     /// A write of `journal` is direct, and durable when it returns.
     is_journal_direct: bool,
+    db: Option<File>,
     ring: Option<IoUring>,
     scratch: Aligned,
     /// Data was written since its last sync.
@@ -103,7 +106,7 @@ fn failed(dev: Dev, what: &'static str, off: u64) -> impl FnOnce(io::Error) -> D
 }
 
 impl Writer {
-    /// Opens both devices. The caller holds their locks.
+    /// Opens the devices. The caller holds their locks.
     pub fn open(data: &Path, journal: &Path, options: WriteOptions) -> io::Result<Writer> {
         let direct = |path, flags| options.direct.then(|| open_direct(path, flags))?;
         let journal_direct = direct(journal, OFlags::DSYNC);
@@ -113,6 +116,7 @@ impl Writer {
             data_direct: direct(data, OFlags::empty()).filter(|_| page_bytes() == ALIGN as u64),
             is_journal_direct: journal_direct.is_some(),
             journal: journal_direct.map_or_else(|| handle::open(journal, OFlags::empty()), Ok)?,
+            db: options.db.as_deref().map(|db| handle::open(db, OFlags::empty())).transpose()?,
             ring: options.io_uring.then(|| new_ring(WINDOW_WRITES).ok()).flatten(),
             scratch: Aligned::default(),
             unsynced: false,
@@ -142,6 +146,12 @@ impl Writer {
                 IoStep::Write { dev: Dev::Data, .. } => self.write_data(rest, batch.lane)?,
                 IoStep::Write { dev: Dev::Journal, off, bufs, .. } => {
                     self.write_journal(*off, bufs).map_err(failed(Dev::Journal, "write", *off))?;
+                    1
+                }
+                IoStep::Write { dev: Dev::Db, off, bufs, .. } => {
+                    self.tracker.begin(Dev::Db, Operation::Write);
+                    write_vectored(self.db.as_ref().expect(NO_DB), *off, bufs, ReadWriteFlags::empty())
+                        .map_err(failed(Dev::Db, "write", *off))?;
                     1
                 }
                 IoStep::Sync { dev } => {
@@ -177,6 +187,7 @@ impl Writer {
         match dev {
             Dev::Journal if self.is_journal_direct => Ok(()),
             Dev::Journal => self.journal.sync_data(),
+            Dev::Db => self.db.as_ref().expect(NO_DB).sync_data(),
             Dev::Data => {
                 self.unsynced = false;
                 self.data.sync_data()

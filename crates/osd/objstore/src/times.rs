@@ -73,7 +73,7 @@ impl Times {
     }
 }
 
-/// Times of a store's devices.
+/// Times and loads of a store's devices.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct DeviceTimes {
     /// One record of the journal: written and synced.
@@ -86,6 +86,12 @@ pub struct DeviceTimes {
     pub reads_in_flight: u64,
     /// Reads for which the store's own thread waited.
     pub blocking_reads: u64,
+    /// Stretches of objects on a hard disk that may be scattered, and wait to be tidied.
+    pub untidy_stretches: u64,
+    /// The size of the device for the index, once that is in use.
+    pub db_bytes: u64,
+    /// What the index takes of it.
+    pub db_used_bytes: u64,
 }
 
 #[cfg(test)]

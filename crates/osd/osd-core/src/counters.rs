@@ -123,6 +123,14 @@ const TABLE: &[Row] = &[
         |f| (f.times.data.sum_ns, f.times.data.count),
         "Time of a batch of writes to the data device",
     ),
+    ("store.db_total_bytes", ROOM, 5, |f| (f.times.db_bytes, 0), "Size of the device for the index"),
+    (
+        "store.db_used_bytes",
+        ROOM,
+        5,
+        |f| (f.times.db_used_bytes, 0),
+        "Used space of the device for the index",
+    ),
     (
         "store.journal_latency",
         LATENCY,
@@ -158,6 +166,7 @@ const TABLE: &[Row] = &[
         |f| (f.times.reads_in_flight, 0),
         "Reads of the data device under way",
     ),
+    ("store.untidy_stretches", GAUGE, 5, |f| (f.times.untidy_stretches, 0), "Parts of objects to tidy"),
 ];
 
 /// One counter with its value.

@@ -28,6 +28,8 @@ const PROGRAM: Program = Program {
   --osd-uuid UUID      identity of the new store, as given to `osd new`
   --osd-data DIR       folder of the OSD
   --osd-journal PATH   journal of the new store: a file or a device
+  --bluestore-block-db-path PATH
+                       flash for the index of the new store: a device, or a file of --bluestore-block-db-size
   --keyring FILE       keyring with the key of osd.ID
   --keyfile FILE       file with the key itself, in place of a keyring; --key KEY gives it directly
   any option of ceph.conf as --option-name VALUE",

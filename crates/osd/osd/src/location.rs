@@ -1,41 +1,56 @@
-//! What an OSD tells of itself: metadata for `osd metadata`, and its place in the CRUSH map.
+//! What an OSD tells of itself: its devices, metadata for `osd metadata`, and its place in the CRUSH map.
 
 use runtime::{Config, short_host};
 use std::collections::BTreeMap;
 use std::fs;
-use std::path::Path;
+use std::path::PathBuf;
 
-/// What a device is taken for.
-const DEFAULT_CLASS: &str = "ssd";
+/// What an OSD knows of its devices.
+pub struct Devices {
+    /// As with stock: what a file `crush_device_class` in the data folder says, else `hdd` or `ssd`.
+    pub class: String,
+    /// The data is on a hard disk. Stock's own classes overrule the kernel, which RAID controllers and
+    /// hypervisors mislead.
+    pub is_rotational: bool,
+    is_journal_rotational: bool,
+    has_db: bool,
+}
+
+impl Devices {
+    /// Looks at those of the OSD's folder.
+    pub fn probe(config: &Config) -> Devices {
+        let dir = PathBuf::from(config.str("osd_data"));
+        let named = fs::read_to_string(dir.join("crush_device_class")).unwrap_or_default();
+        let (class, is_rotational) = match (named.trim(), disk::is_rotational(&dir.join("block"))) {
+            ("", true) | ("hdd", _) => ("hdd", true),
+            ("", false) | ("ssd", _) => ("ssd", false),
+            (class, is_rotational) => (class, is_rotational && class != "nvme"),
+        };
+        Devices {
+            class: class.to_owned(),
+            is_rotational,
+            is_journal_rotational: disk::is_rotational(&dir.join("journal")),
+            has_db: dir.join("block.db").exists(),
+        }
+    }
+}
 
 /// What `ceph osd metadata` shows, by stock's keys, as far as we know the values.
-pub fn metadata(config: &Config, size_bytes: u64) -> BTreeMap<String, String> {
+pub fn metadata(config: &Config, devices: &Devices, size_bytes: u64) -> BTreeMap<String, String> {
+    let flag = |is_set: bool| u8::from(is_set).to_string();
     let own = [
         ("osd_data", config.str("osd_data")),
         ("osd_journal", format!("{}/journal", config.str("osd_data"))),
         ("osd_objectstore", "loligo".to_owned()),
-        ("rotational", "0".to_owned()),
-        ("journal_rotational", "0".to_owned()),
-        ("default_device_class", DEFAULT_CLASS.to_owned()),
+        ("rotational", flag(devices.is_rotational)),
+        ("journal_rotational", flag(devices.is_journal_rotational)),
+        ("default_device_class", if devices.is_rotational { "hdd" } else { "ssd" }.to_owned()),
+        ("bluefs_dedicated_db", flag(devices.has_db)),
         ("bluestore_bdev_size", size_bytes.to_string()),
     ];
     let mut all = runtime::host::metadata();
     all.extend(own.map(|(k, v)| (k.to_owned(), v)));
     all
-}
-
-/// The device class to claim, as stock's OSDs choose it: what a file `crush_device_class` in the data folder
-/// says, else by the device; none (empty) where the operator wants to keep what the map says.
-pub fn device_class(config: &Config) -> String {
-    if !config.bool("osd_class_update_on_start") {
-        return String::new();
-    }
-    let file = Path::new(&config.str("osd_data")).join("crush_device_class");
-    let text = fs::read_to_string(file).unwrap_or_default();
-    match text.trim() {
-        "" => DEFAULT_CLASS.to_owned(),
-        class => class.to_owned(),
-    }
 }
 
 /// `crush_location` by the configuration (`root=default host=a`), else this host under the default root.

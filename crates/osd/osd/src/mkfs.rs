@@ -66,6 +66,7 @@ pub fn mkfs(args: &DaemonArgs, config: &Config, number: i32) -> anyhow::Result<(
         opts.journal = Some(journal);
     }
     opts.journal_bytes = journal_bytes(config);
+    opts.db = db(config, &dir)?;
     opts.data_bytes = data_bytes(config, &opts).with_context(|| dir.display().to_string())?;
     DiskStore::mkfs(&opts, osd_fsid)?;
     let mut store = DiskStore::open(&opts, Arc::new(|| {}))?;
@@ -105,6 +106,18 @@ fn data_bytes(config: &Config, opts: &DiskOptions) -> std::io::Result<u64> {
     let room = (fs.f_bavail * fs.f_frsize / 20 * 19).saturating_sub(journal_bytes) >> 20 << 20;
     let is_own = opts.dir.metadata()?.dev() != opts.dir.join("..").metadata()?.dev();
     Ok(if is_own { room } else { room.min(wanted) })
+}
+
+/// The place and size of a new db device, if the options ask for one.
+fn db(config: &Config, dir: &Path) -> anyhow::Result<Option<(PathBuf, u64)>> {
+    let (path, bytes) = (config.str("bluestore_block_db_path"), config.uint("bluestore_block_db_size"));
+    if path.is_empty() && !config.bool("bluestore_block_db_create") {
+        return Ok(None);
+    }
+    let path = if path.is_empty() { dir.join("block.db") } else { std::path::absolute(path)? };
+    let has_size = bytes > 0 || disk::is_device(&path);
+    ensure!(has_size, "{} is no block device: a file needs bluestore_block_db_size", path.display());
+    Ok(Some((path, bytes)))
 }
 
 /// A journal holds a second or two of writes; stock's default of 5 GiB is for disks that seek.

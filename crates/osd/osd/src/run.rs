@@ -1,13 +1,13 @@
 //! The daemon's life: start order, the loop, the end.
 
 use crate::auth::Authenticator;
-use crate::location;
+use crate::location::{self, Devices};
 use crate::mkfs::disk_options;
 use crate::shell::{Messengers, Shell, Side, Stopped};
 use crate::watchdog::{Login, Watchdog};
 use anyhow::{Context, bail};
 use cephx::{AuthName, TicketStore};
-use disk::DiskStore;
+use disk::{DiskOptions, DiskStore};
 use monc::{Modes, MonLink};
 use net::{Messenger, MessengerConfig};
 use objstore::ObjectStore;
@@ -62,20 +62,22 @@ fn bind(config: &Config, m: &Messenger, ip: IpAddr) -> anyhow::Result<AddrVec> {
         .with_context(|| format!("cannot listen on {ip}"))
 }
 
-fn osd_config(config: &Config, number: i32, size_bytes: u64) -> anyhow::Result<OsdConfig> {
+fn osd_config(config: &Config, number: i32, devices: &Devices, size_bytes: u64) -> anyhow::Result<OsdConfig> {
     let mut c = OsdConfig::new(OsdId(number));
     if let Ok(fsid) = config.str("fsid").parse() {
         c.fsid = fsid;
     }
-    c.metadata = location::metadata(config, size_bytes);
+    c.metadata = location::metadata(config, devices, size_bytes);
     c.crush_location = location::crush_location(config);
-    c.device_class = location::device_class(config);
+    // The monitors keep a class that the map has.
+    let claims_class = config.bool("osd_class_update_on_start");
+    c.device_class = if claims_class { devices.class.clone() } else { String::new() };
     let weight = config.float("osd_crush_initial_weight");
     c.crush_weight = if weight >= 0.0 { weight } else { size_bytes as f64 / (1u64 << 40) as f64 };
     for (name, limit) in c.limits.options().into_iter().chain(c.bench.options()) {
         *limit = config.uint(name);
     }
-    c.pacing.rotational = c.device_class == "hdd";
+    c.pacing.rotational = devices.is_rotational;
     for (name, count) in c.pacing.counts() {
         *count = config.uint(name);
     }
@@ -107,12 +109,11 @@ fn osd_config(config: &Config, number: i32, size_bytes: u64) -> anyhow::Result<O
 /// Runs the OSD until it stops. An error is a failed start or a failed store.
 pub async fn serve(mut daemon: Daemon, number: i32) -> anyhow::Result<()> {
     let process = daemon.process.clone();
-    let wake = Arc::new(Notify::new());
-    let shell = listen(&process.config.borrow(), number, &wake)?;
+    let shell = listen(&process.config.borrow(), number)?;
     register_commands(&shell, &process);
     shell.set_process(process.clone());
     let mut open = daemon.open()?;
-    let stopped = event_loop(&shell, &wake, &mut open, &process.log).await?;
+    let stopped = event_loop(&shell, &mut open, &process.log).await?;
     drop(open);
     tracing::info!("osd.{number} stops: {}", stopped.reason);
     shell.close(CLOSE);
@@ -122,8 +123,8 @@ pub async fn serve(mut daemon: Daemon, number: i32) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Opens the store and joins the network. `wake` is told when the store has something for the shell.
-fn listen(config: &Config, number: i32, wake: &Arc<Notify>) -> anyhow::Result<Rc<Shell>> {
+/// Opens the store and joins the network.
+fn listen(config: &Config, number: i32) -> anyhow::Result<Rc<Shell>> {
     let env: Rc<dyn cephx::Env> = Rc::new(System);
     let name = AuthName::new(EntityType::OSD, number.to_string());
     let mons = monc::conf::monitors(config)?;
@@ -132,14 +133,17 @@ fn listen(config: &Config, number: i32, wake: &Arc<Notify>) -> anyhow::Result<Rc
         Some(key) => key,
         None => monc::conf::load_key(config, &name)?,
     };
+    let wake = Arc::new(Notify::new());
     let hook = wake.clone();
     let mounting = Instant::now();
-    let mut store = DiskStore::open(&disk_options(config), Arc::new(move || hook.notify_one()))?;
+    let devices = Devices::probe(config);
+    let options = DiskOptions { is_rotational: devices.is_rotational, ..disk_options(config) };
+    let mut store = DiskStore::open(&options, Arc::new(move || hook.notify_one()))?;
     let (ms, replayed) = (mounting.elapsed().as_millis(), store.counters().journal_used_bytes);
     tracing::info!("mounted the store in {ms} ms, and replayed {replayed} bytes of its journal");
     let ring = store.completion_fd().map(register).transpose().context("cannot watch the store's ring")?;
     let size_bytes = store.statfs().total;
-    let core_config = osd_config(config, number, size_bytes)?;
+    let core_config = osd_config(config, number, &devices, size_bytes)?;
     let mut core = OsdCore::load(
         core_config,
         (System::now(), System::mono()),
@@ -177,6 +181,7 @@ fn listen(config: &Config, number: i32, wake: &Arc<Notify>) -> anyhow::Result<Rc
     drop(tokio::task::spawn_local(crate::host::watch(Rc::downgrade(&shell))));
     drop(tokio::task::spawn_local(Shell::flush_turns(Rc::downgrade(&shell))));
     drop(tokio::task::spawn_local(Shell::watch_stalls(Rc::downgrade(&shell), stalls)));
+    drop(tokio::task::spawn_local(Shell::watch_store(Rc::downgrade(&shell), wake)));
     if let Some(ring) = ring {
         drop(tokio::task::spawn_local(Shell::watch_reads(Rc::downgrade(&shell), ring)));
     }
@@ -189,14 +194,13 @@ fn register(fd: BorrowedFd<'_>) -> std::io::Result<AsyncFd<OwnedFd>> {
     Ok(unsafe { AsyncFd::register_with_interest(fd, Interest::READABLE) }?)
 }
 
-async fn event_loop(shell: &Rc<Shell>, wake: &Notify, open: &mut Open, log: &Log) -> anyhow::Result<Stopped> {
+async fn event_loop(shell: &Rc<Shell>, open: &mut Open, log: &Log) -> anyhow::Result<Stopped> {
     let mut next = tokio::time::Instant::now();
     loop {
         if let Some(s) = shell.stopped() {
             return Ok(s);
         }
         tokio::select! {
-            () = wake.notified() => shell.poll_store(),
             () = shell.changed.notified() => {
                 next = next.min(tokio::time::Instant::now() + shell.wake_in());
             }
@@ -284,8 +288,13 @@ mod tests {
         let mut store = osd_ops::testing::MemStore::default();
         store.queue(Superblock::mkfs(Fsid([1; 16]), Fsid([2; 16]), OsdId(0)), CommitToken(0)).unwrap();
         let now = (Utime::ZERO, Duration::ZERO);
-        let mut core =
-            OsdCore::load(osd_config(&config, 0, 0).unwrap(), now, Box::new(|| 7), &mut store).unwrap();
+        let mut core = OsdCore::load(
+            osd_config(&config, 0, &Devices::probe(&config), 0).unwrap(),
+            now,
+            Box::new(|| 7),
+            &mut store,
+        )
+        .unwrap();
         let (cmd, mut effects) = (Box::new(serde_json::json!({ "prefix": "config show" })), Vec::new());
         core.handle(now, OsdEvent::Command { id: 1, cmd }, &mut store, &mut effects);
         let Some(OsdEffect::CommandReply { outbl, .. }) = effects.first() else { panic!("{effects:?}") };

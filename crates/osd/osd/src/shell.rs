@@ -24,6 +24,7 @@ use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::os::fd::OwnedFd;
 use std::rc::{Rc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::unix::AsyncFd;
 use tokio::sync::mpsc::UnboundedReceiver;
@@ -400,6 +401,15 @@ impl Shell {
         if let Some(addrs) = addrs {
             let conn = self.nets().public.connect(EntityType::MGR, &addrs);
             *self.mgr.borrow_mut() = Some((addrs, conn));
+        }
+    }
+
+    /// The task that the store wakes. To wake the main loop instead would cost two system calls.
+    pub async fn watch_store(shell: Weak<Shell>, wake: Arc<Notify>) {
+        loop {
+            wake.notified().await;
+            let Some(shell) = shell.upgrade() else { return };
+            shell.poll_store();
         }
     }
 

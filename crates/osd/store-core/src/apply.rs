@@ -9,6 +9,7 @@ use crate::bitmap::{Run, units_of};
 use crate::device::{UNIT_BYTES, UnitWrite};
 use crate::journal::{JournalOp, Seg, TxnWriter};
 use crate::node::{CHUNK_UNITS, Chunk, Node, Place, Slot};
+use crate::omap_key::OmapKey;
 use crate::space::Purpose;
 use crate::state::{Bases, Name, State, UnitData, Waiting, chunk_of, split_unit};
 use crate::usage::Usage;
@@ -132,7 +133,10 @@ impl State {
             at += len;
         }
         // A client that writes parts of units also reads the rest.
-        self.node(nid).read_here = read_here || !(off | at).is_multiple_of(UNIT_BYTES);
+        let node = self.node(nid);
+        node.read_here = read_here || !(off | at).is_multiple_of(UNIT_BYTES);
+        let is_part = off > 0 || at < node.rec.size;
+        self.note_use(nid, off..at, is_part);
         self.grow(nid, at);
         Ok(())
     }
@@ -216,6 +220,10 @@ impl State {
 
     fn apply(&mut self, op: TxnOp) -> Result<(), StoreError> {
         let cur = self.cur;
+        if let TxnOp::RemoveColl { coll } | TxnOp::SplitColl { coll, .. } | TxnOp::MergeColl { coll, .. } = op
+        {
+            self.tidy.forget(coll);
+        }
         match op {
             TxnOp::CreateColl { coll } => self.create_coll(coll),
             TxnOp::RemoveColl { coll } => self.remove_coll(coll)?,
@@ -263,7 +271,7 @@ impl State {
                 let bytes = pairs.iter().map(|(k, v)| (k.len() + v.len() + 96) as u64).sum();
                 self.grew(pairs.len() as u64, bytes);
                 let node = self.node_mut(nid);
-                node.active.map.extend(pairs.iter().map(|(k, v)| (own(k), Some(own(v)))));
+                node.active.map.extend(pairs.iter().map(|(k, v)| (OmapKey::new(k), Some(own(v)))));
             }
             TxnOp::OmapRm { coll, oid, keys } => {
                 let nid = self.lookup_or_create(coll, &oid)?;
@@ -274,9 +282,9 @@ impl State {
                 let hide = node.in_tree || node.frozen.is_some();
                 for k in keys {
                     if hide && !node.active.hides(&k) {
-                        node.active.map.insert(own(&k), None);
+                        node.active.map.insert(OmapKey::new(&k), None);
                     } else {
-                        node.active.map.remove(&k);
+                        node.active.map.remove(&k[..]);
                     }
                 }
             }
@@ -308,13 +316,12 @@ impl State {
         self.dirty_names.push((space, oid));
         self.dirty_cost += 256;
         self.dirty_keys += 3;
-        self.last = [None, None];
     }
     fn remove(&mut self, coll: CollId, oid: &HObject) -> Result<(), StoreError> {
         let Some(nid) = self.lookup(coll, oid)? else { return Ok(()) };
         self.load_chunks(nid, 0, u32::MAX)?;
         let slack = self.slack(nid)?;
-        let node = self.nodes.remove(&nid).expect("looked up");
+        let node = self.nodes.remove(nid).expect("looked up");
         self.slots -= node.chunks.len() as u64;
         let mut change = Usage { slack: -slack, ..Usage::default() };
         for chunk in node.chunks.values().filter_map(|slot| slot.chunk.as_ref()) {
@@ -401,7 +408,7 @@ impl State {
         node.rec_gen = cur;
         node.chunks =
             chunks.into_iter().map(|(i, s)| (i, Slot { chunk: s.chunk, generation: cur })).collect();
-        node.active.map.extend(pairs.into_iter().map(|(k, v)| (k, Some(v))));
+        node.active.map.extend(pairs.into_iter().map(|(k, v)| (OmapKey::new(&k), Some(v))));
         Ok(())
     }
 

@@ -51,7 +51,7 @@ impl State {
         new.adopt(&range, self.coll_mut(parent));
         self.coll_mut(parent).adopt(&range, &empty);
         self.insert_coll(child, new);
-        self.last = [None, None];
+        self.nodes.forget_lookups();
     }
     pub fn merge_coll(&mut self, source: CollId, target: CollId, bits: u8) {
         assert!(self.level >= levels::StorageLevel::V2 && pool_of(source) == pool_of(target));
@@ -60,7 +60,7 @@ impl State {
         let to = self.coll_mut(target);
         to.adopt(&hash_range(source, bits), &from);
         to.usage.add(from.usage);
-        self.last = [None, None];
+        self.nodes.forget_lookups();
     }
 
     /// Counts a change of an object.

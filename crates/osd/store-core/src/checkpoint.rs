@@ -18,6 +18,7 @@ use crate::index_changes::{IndexChanges, Item};
 use crate::keys::{self, KeySpace};
 use crate::node::{OmapLayer, Place};
 use crate::schedule::{Schedule, Urgency};
+use crate::space::Space;
 use crate::state::{Name, State};
 use crate::superblock::Superblock;
 use crate::tree::TreeError;
@@ -101,6 +102,7 @@ impl State {
             || self.dirty_cost > self.config.dirty_bytes_max
             || self.space.pending_units() > FREED_UNITS_MAX
             || self.space.pending_bytes() > self.config.space_cache_bytes / 2
+            || self.overwrites.kept >= self.config.in_place_units_max
             || self.is_tight()
     }
 
@@ -152,13 +154,14 @@ impl State {
         self.want_checkpoint = false;
         self.freeze_need();
         self.dirty_cost = 0;
+        self.tidy.has_moved = false;
         self.space.freeze();
         // A record may name the new room only when a superblock does.
         let grown = self.grow_to.take().inspect(|units| self.space.grow(&mut self.io, *units)).is_some();
 
         let mut nids = std::mem::take(&mut self.dirty_nids);
         nids.sort_unstable();
-        nids.retain(|nid| self.nodes.contains_key(nid));
+        nids.retain(|nid| self.nodes.get(*nid).is_some());
         let mut gone = std::mem::take(&mut self.dirty_names);
         gone.sort();
         gone.dedup();
@@ -167,6 +170,7 @@ impl State {
         self.freeze_objects(generation, &nids, &gone, &mut items);
         if with_map {
             items.push_back(Item::Layout);
+            items.extend(self.freeze_db());
             if !self.refs.in_tree {
                 items.push_back(Item::Gone(vec![keys::REFS].into(), vec![keys::REFS + 1].into()));
             }
@@ -207,7 +211,7 @@ impl State {
             return;
         }
         for nid in &self.dirty_nids {
-            let slots = self.nodes.get_mut(nid).into_iter().flat_map(|node| node.chunks.values_mut());
+            let slots = self.nodes.get_mut(*nid).into_iter().flat_map(|node| node.chunks.values_mut());
             for chunk in slots.filter_map(|slot| slot.chunk.as_mut()) {
                 for i in chunk.mem_units().iter().map(|(i, _)| usize::from(*i)).collect::<Vec<_>>() {
                     if let Some(unit) = chunk.place(i).unit().filter(|unit| all || keep_intact.contains(unit))
@@ -336,7 +340,8 @@ impl State {
 
     fn index_slice(&mut self, c: &mut Checkpoint, writes: &mut Vec<UnitWrite>) -> Result<(), WriteError> {
         let durable = self.tree.root.as_ref();
-        let mut cx = Ctx { io: &mut self.io, durable, cache: &mut self.tree.cache, space: &mut self.space };
+        let (space, db) = (&mut self.space, self.db.as_mut());
+        let mut cx = Ctx { io: &mut self.io, durable, cache: &mut self.tree.cache, space, db };
         if c.phase == Phase::Prefetch {
             cx.io.begin_attempt(&c.fetch);
             c.changes.prefetch(&mut cx);
@@ -363,7 +368,7 @@ impl State {
             c.superblock.mirror_units = self.mirror_units.saturating_add_signed(writer.mirror_delta);
             c.phase = if with_map { Phase::SpaceMap } else { Phase::Superblock };
             if with_map {
-                self.space.begin_map();
+                self.db.iter_mut().chain([&mut self.space]).for_each(Space::begin_map);
             }
         } else {
             writer.settle(&mut cx, &c.changes.at)?;
@@ -378,7 +383,9 @@ impl State {
             return;
         }
         let before = writes.len();
-        if self.space.map_slice(&mut self.io, &mut c.fetch, writes) {
+        let mut is_done = |space: &mut Space| space.map_slice(&mut self.io, &mut c.fetch, writes);
+        if self.db.as_mut().is_none_or(&mut is_done) && is_done(&mut self.space) {
+            c.superblock.db = self.seal_db(writes);
             let (directory, of_directory) = self.space.directory_writes(self.superblock.space_map);
             writes.extend(of_directory);
             (c.superblock.space_map, c.phase) = (Some(directory), Phase::Superblock);
@@ -401,7 +408,7 @@ impl State {
             if c.cloned.contains(&(h.nid, h.idx)) {
                 self.keep_intact.insert(h.unit);
             }
-            let live = self.nodes.get_mut(&h.nid).and_then(|n| n.chunks.get_mut(&h.idx));
+            let live = self.nodes.get_mut(h.nid).and_then(|n| n.chunks.get_mut(&h.idx));
             let same = |b: &Bytes| b.as_ptr() == h.bytes.as_ptr() && b.len() == h.bytes.len();
             let home = h.in_place.then_some(h.unit);
             match live.and_then(|s| s.chunk.as_mut()) {
@@ -427,7 +434,7 @@ impl State {
         if c.has_space_map() {
             self.refs.install(c.generation);
         }
-        self.space.install(c.has_space_map());
+        self.db.iter_mut().chain([&mut self.space]).for_each(|space| space.install(c.has_space_map()));
         self.tree.root.clone_from(&c.superblock.root);
         self.installed = c.generation;
         self.omap_bytes = c.superblock.omap_bytes;
@@ -445,10 +452,10 @@ impl State {
     pub fn retire(&mut self, mut steps: usize) -> bool {
         while steps > 0 {
             steps -= 1;
-            if let Some((start, n)) = self.space.release_one() {
+            if let Some((start, n)) = self.space.release_one().or_else(|| self.db.as_mut()?.release_one()) {
                 self.tree.cache.remove_range(start, start + u64::from(n));
             } else if let Some(nid) = self.retired.nids.pop() {
-                let layer = self.nodes.get_mut(&nid).and_then(|node| node.frozen.take());
+                let layer = self.nodes.get_mut(nid).and_then(|node| node.frozen.take());
                 self.retired.layers.extend(layer.and_then(|l| Rc::try_unwrap(l).ok()));
             } else if let Some((space, oid)) = self.retired.gone.pop() {
                 let Some(names) = self.names.get_mut(&space) else { continue };

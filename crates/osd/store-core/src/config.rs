@@ -11,6 +11,10 @@ pub struct StoreConfig {
     /// Up to so many overwritten units a second are written in place, which keeps objects in one piece and
     /// costs the device a request for each. More go to fresh runs, which cost it few.
     pub in_place_units_per_sec: u64,
+    /// So many start a checkpoint, and no more wait for one: clients may come to wait until it has ended.
+    pub in_place_units_max: u64,
+    /// The data device is a hard disk: it gets its writes in long runs, and is tidied.
+    pub is_rotational: bool,
     /// Estimated bytes of changed metadata in memory that start a checkpoint.
     pub dirty_bytes_max: u64,
     /// Object records and extent maps that are kept when nothing changed in them.
@@ -52,6 +56,8 @@ impl StoreConfig {
             big_write_bytes: 64 << 10,
             deferred_bytes_max: (bytes / 8).clamp(1 << 20, 64 << 20),
             in_place_units_per_sec: 500,
+            in_place_units_max: u64::MAX,
+            is_rotational: false,
             dirty_bytes_max: (bytes / 8).clamp(512 << 10, 64 << 20),
             object_cache_bytes: (bytes / 4).max(256 << 10),
             page_cache_bytes: (bytes / 16 * 3).max(256 << 10) as usize,
@@ -60,5 +66,9 @@ impl StoreConfig {
             #[cfg(feature = "testing")]
             planted: None,
         }
+    }
+    /// The same for a hard disk. That does some 200 sorted writes a second, and must read, too.
+    pub fn on_hard_disk(self) -> Self {
+        StoreConfig { in_place_units_per_sec: 100, in_place_units_max: 1024, is_rotational: true, ..self }
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! Three things scatter a chunk: first writes in random order, overwrites while a clone shares it, and
 //! overwrites that come too fast to be done in place. A deep scrub reads everything, so it finds them all.
+//! On a hard disk that would slow the reader down, so there it is left to [`crate::tidy`].
 //!
 //! The bytes stay in memory like those of a small write, and the next checkpoint gives them one run. Nothing
 //! is journaled: until that checkpoint is durable, the old units are not reused.
@@ -31,11 +32,7 @@ impl State {
         let chunk_units = CHUNK_UNITS as u64;
         let behind = if reaches_end { end.div_ceil(chunk_units) } else { end / chunk_units };
         for idx in first.div_ceil(chunk_units)..behind {
-            // Clients' writes come first, in memory and on the device.
-            let affordable = self.deferred_units * UNIT_BYTES < self.config.deferred_bytes_max
-                && self.available() > self.space.units() / 16
-                && self.space.may_have_run(CHUNK_UNITS as u32);
-            if !affordable {
+            if !self.can_afford_to_move(CHUNK_UNITS as u32) {
                 break;
             }
             let Some(chunk) = self.chunk(nid, idx as u32)? else { continue };
@@ -43,15 +40,30 @@ impl State {
                 continue;
             }
             for i in 0..CHUNK_UNITS {
-                let Some(unit) = chunk.place(i).unit() else { continue };
                 let at = ((idx * chunk_units + i as u64 - first) * UNIT_BYTES) as usize;
-                let live = self.chunk_mut(nid, idx as u32)?;
-                live.set_mem(i, Some(Bytes::copy_from_slice(&bytes[at..at + UNIT_BYTES as usize])));
-                live.set_place(i, Place::Hole);
-                self.space.free(unit);
-                self.deferred_units += 1;
+                if chunk.place(i).unit().is_some() {
+                    self.leave_home(nid, idx as u32, i, &bytes[at..at + UNIT_BYTES as usize])?;
+                }
             }
         }
+        Ok(())
+    }
+
+    /// Clients' writes come first, in memory and on the device.
+    pub fn can_afford_to_move(&self, units: u32) -> bool {
+        self.space.is_stored()
+            && self.deferred_units * UNIT_BYTES <= self.config.deferred_bytes_max
+            && self.available() > self.space.units() / 16 + u64::from(units)
+            && self.space.may_have_run(units)
+    }
+
+    /// Frees the home of a unit that no clone shares, and keeps its bytes for the next checkpoint.
+    pub fn leave_home(&mut self, nid: u64, idx: u32, i: usize, bytes: &[u8]) -> Result<(), StoreError> {
+        let chunk = self.chunk_mut(nid, idx)?;
+        let was_home = chunk.set_mem(i, Some(Bytes::copy_from_slice(bytes))).is_none();
+        let home = chunk.set_place(i, Place::Hole).unit().expect("it has a home");
+        self.space.free(home);
+        self.deferred_units += u64::from(was_home);
         Ok(())
     }
 

@@ -20,6 +20,16 @@ pub enum Dev {
     Data,
     /// The journal ring.
     Journal,
+    /// Flash for the index. A store may have none.
+    Db,
+}
+
+/// The number of the db device's first unit, behind those of any data device.
+pub const DB_BASE: u64 = 1 << 48;
+
+/// The device of a byte offset in the store's units, and the offset there.
+pub fn resolve(off: u64) -> (Dev, u64) {
+    off.checked_sub(DB_BASE * UNIT_BYTES).map_or((Dev::Data, off), |off| (Dev::Db, off))
 }
 
 /// A device failed. The text is the operating system's.
@@ -38,7 +48,7 @@ pub struct DeviceError {
 
 /// Synchronous reads; real devices answer from the page cache when they can.
 pub trait ReadDevice {
-    /// Size of a device in bytes.
+    /// Size of a device in bytes; zero for one that is absent.
     fn size(&self, dev: Dev) -> u64;
     /// Exactly `len` bytes at `off`.
     fn read_at(&self, dev: Dev, off: u64, len: usize) -> Result<Bytes, DeviceError>;
@@ -47,16 +57,19 @@ pub trait ReadDevice {
         out.extend_from_slice(&self.read_at(dev, off, len)?);
         Ok(())
     }
-    /// As [`ReadDevice::read_checked`] on the data device, but it never waits: `None` when a part is not in
-    /// memory. `out` may then have grown.
+    /// A hint: this will be read soon, together with others.
+    fn will_need(&self, _request: &ReadRequest) {}
+    /// As [`ReadDevice::read_checked`], but it never waits: `None` when a part is not in memory. `out` may
+    /// then have grown.
     fn read_cached(
         &self,
+        dev: Dev,
         off: u64,
         len: usize,
         out: &mut Vec<u8>,
         check: &mut dyn FnMut(&[u8]) -> bool,
     ) -> Option<bool> {
-        self.read_checked(Dev::Data, off, len, out, check).ok()
+        self.read_checked(dev, off, len, out, check).ok()
     }
     /// As [`ReadDevice::read_into`], and `check` is given all of it in order, in pieces of whole units: each
     /// piece while it still is in the processor's cache. False, and the rest not read, when `check` said so.
@@ -74,12 +87,14 @@ pub trait ReadDevice {
     }
 }
 
-/// A read of the data device that the shell runs beside all others. Offset and length are multiples of
-/// [`UNIT_BYTES`], and the length is at most 1 MiB.
+/// A read that the shell runs beside all others. Offset and length are multiples of [`UNIT_BYTES`],
+/// and the length is at most 1 MiB.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReadRequest {
     /// Name of the read, to be repeated in [`ReadDone`].
     pub id: u64,
+    /// The data device or the db.
+    pub dev: Dev,
     /// Byte offset.
     pub off: u64,
     /// Bytes.

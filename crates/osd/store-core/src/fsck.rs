@@ -9,9 +9,10 @@ use crate::keys;
 use crate::node::{CHUNK_UNITS, Chunk};
 use crate::open::{Mode, OpenError, open_checkpoint};
 use crate::refs::Extents;
+use crate::space_map::Layout;
 use crate::state::{State, split_unit};
 use crate::usage::{Usage, by_pool};
-use crate::walk::Walk;
+use crate::walk::{Scope, Walk};
 use bytes::Bytes;
 use objstore::{CollId, StoreError};
 use std::collections::BTreeSet;
@@ -86,7 +87,7 @@ pub fn fsck(
 ) -> Result<Vec<Fault>, OpenError> {
     let mut state = open_checkpoint(dev, config, Mode::Normal)?;
     let mut faults = state.check_checkpoint(progress)?;
-    if state.space.rebuilt {
+    if state.db.iter().chain([&state.space]).any(|space| space.rebuilt) {
         faults.push(Fault::SpaceMap);
     }
     state.check_pages(progress)?;
@@ -109,18 +110,31 @@ impl State {
     pub fn check_checkpoint(&mut self, progress: &mut dyn FnMut(Progress)) -> Result<Vec<Fault>, OpenError> {
         let total = self.index_units * UNIT_BYTES;
         let mut walked = |units| progress(Progress { phase: "extents", done: units * UNIT_BYTES, total });
-        let walk =
-            Walk::run(&mut self.io, &mut self.tree.cache, &self.superblock, &self.space.layout, &mut walked)?;
-        let (mut leaked, mut unmarked) = (0, 0);
-        for g in 0..self.space.units().div_ceil(GROUP_UNITS) as u32 {
-            let (stored, found) = (self.space.bits(&mut self.io, g), walk.used.bits(g));
-            leaked += u64::from(stored.beyond(&found));
-            unmarked += u64::from(found.beyond(&stored));
-            self.space.evict(self.config.space_cache_bytes);
+        let none = Layout::default();
+        let layouts = [&self.space.layout, self.db.as_ref().map_or(&none, |db| &db.layout)];
+        let walk = Walk::run(
+            &mut self.io,
+            &mut self.tree.cache,
+            &self.superblock,
+            layouts,
+            Scope::Extents,
+            &mut walked,
+        )?;
+        let (mut leaked, mut unmarked, mut damaged) = (0, 0, 0);
+        for (space, used) in
+            [&mut self.space].into_iter().chain(&mut self.db).zip([&walk.used, &walk.db_used])
+        {
+            for g in 0..space.units().div_ceil(GROUP_UNITS) as u32 {
+                let (stored, found) = (space.bits(&mut self.io, g), used.bits(g));
+                leaked += u64::from(stored.beyond(&found));
+                unmarked += u64::from(found.beyond(&stored));
+                space.evict(self.config.space_cache_bytes);
+            }
+            damaged += space.damaged;
         }
         let wrong_regions = self.wrong_regions(&walk).map_err(OpenError::Store)?;
         let mut faults = Vec::new();
-        faults.extend((self.space.damaged > 0).then_some(Fault::SpaceMap));
+        faults.extend((damaged > 0).then_some(Fault::SpaceMap));
         faults.extend((leaked > 0).then_some(Fault::Leaked(leaked)));
         faults.extend((unmarked > 0).then_some(Fault::Unmarked(unmarked)));
         faults.extend((wrong_regions > 0).then_some(Fault::References(wrong_regions)));

@@ -39,7 +39,7 @@ pub fn leaf_values(page: &[u8]) -> Vec<Vec<u8>> {
 pub fn fuzz_values(data: &[u8]) {
     let b = Bytes::copy_from_slice(data);
     let _ = denc::from_bytes_exact::<Rec>(&b);
-    let _ = denc::from_bytes_exact::<Layout>(&b).map(|layout| layout.fits(1 << 20));
+    let _ = denc::from_bytes_exact::<Layout>(&b).map(|layout| layout.fits(0, 1 << 20));
     let _ = decode_directory(data, 100_000);
     if let Ok(extents) = denc::from_bytes_exact::<Extents>(&b) {
         assert_eq!(denc::to_bytes(&extents, denc::Features::ALL), b);

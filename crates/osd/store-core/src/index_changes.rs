@@ -7,6 +7,7 @@ use crate::bitmap::units_of;
 use crate::device::{UNIT_BYTES, UnitWrite};
 use crate::keys::{self, KeySpace};
 use crate::node::{Chunk, OmapLayer, Place, Rec};
+use crate::omap_key::OmapKey;
 use crate::refs::Extents;
 use crate::schedule::SLICE_MAX;
 use crate::space::Purpose;
@@ -28,7 +29,7 @@ pub enum Item {
         nid: u64,
         layer: Rc<OmapLayer>,
         /// The last key that is done.
-        after: Option<Bytes>,
+        after: Option<OmapKey>,
     },
     /// The name is boxed: a freeze makes thousands of items, and most are chunks.
     Object(KeySpace, Box<HObject>, Option<Rc<Rec>>),
@@ -80,9 +81,9 @@ pub struct IndexChanges {
 
 fn omap_behind<'l>(
     layer: &'l OmapLayer,
-    after: Option<&Bytes>,
-) -> impl Iterator<Item = (&'l Bytes, &'l Option<Bytes>)> + use<'l> {
-    layer.map.range::<Bytes, _>((after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded))
+    after: Option<&OmapKey>,
+) -> impl Iterator<Item = (&'l OmapKey, &'l Option<Bytes>)> + use<'l> {
+    layer.map.range::<OmapKey, _>((after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded))
 }
 
 impl IndexChanges {
@@ -108,9 +109,10 @@ impl IndexChanges {
                     let _ = load_range(cx.io, cx.cache, cx.durable, first, end);
                     Vec::new()
                 }
-                Item::Omap { nid, layer, after } => {
-                    omap_behind(layer, after.as_ref()).take(left).map(|(k, _)| keys::omap(*nid, k)).collect()
-                }
+                Item::Omap { nid, layer, after } => omap_behind(layer, after.as_ref())
+                    .take(left)
+                    .map(|(k, _)| keys::omap(*nid, k.as_slice()))
+                    .collect(),
                 Item::Object(space, oid, _) => vec![keys::object(*space, oid)],
                 Item::Chunk { nid, idx, .. } => vec![keys::chunk(*nid, *idx)],
                 Item::Layout => Vec::new(),
@@ -176,7 +178,7 @@ impl IndexChanges {
                     if self.is_full() {
                         return Ok(false);
                     }
-                    self.put(cx, keys::omap(*nid, key), value.clone())?;
+                    self.put(cx, keys::omap(*nid, key.as_slice()), value.clone())?;
                     *after = Some(key.clone());
                 }
             }

@@ -4,7 +4,7 @@
 //! - `20 nid key`: an omap pair
 //! - `30 space object`: an object's record
 //! - `40 nid chunk`: an extent chunk
-//! - `50`: the layout of the space map
+//! - `50`: the layout of the space map; `50 01`: that of the db device
 //! - `60 region`: the shared extents of a region
 //!
 //! All integers are big-endian. The store knows an object by a number (`nid`) that is never used twice. So a
@@ -100,6 +100,10 @@ pub fn object_prefix(space: KeySpace) -> Vec<u8> {
 /// Key of the layout of the space map.
 pub fn layout() -> Bytes {
     Bytes::from_static(&[0x50])
+}
+/// The same for the db device.
+pub fn db_layout() -> Bytes {
+    Bytes::from_static(&[0x50, 1])
 }
 /// Key of the shared extents of a region.
 pub fn region(region: u64) -> Bytes {

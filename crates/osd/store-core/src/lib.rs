@@ -34,6 +34,7 @@ mod checkpoint;
 mod coll;
 mod config;
 mod crc;
+mod db;
 mod defrag;
 mod device;
 mod fsck;
@@ -44,6 +45,8 @@ mod journal;
 mod keys;
 mod list;
 mod node;
+mod nodes;
+mod omap_key;
 mod open;
 mod overwrites;
 mod page;
@@ -52,6 +55,7 @@ mod raise;
 mod read;
 mod reader;
 mod refs;
+mod replay;
 mod room;
 mod schedule;
 mod sharing;
@@ -62,6 +66,7 @@ mod state;
 mod superblock;
 #[cfg(feature = "testing")]
 pub mod synthetic;
+mod tidy;
 mod tree;
 mod tree_write;
 mod usage;
@@ -71,7 +76,7 @@ mod walk;
 pub use config::Planted;
 pub use config::StoreConfig;
 pub use device::{
-    Dev, DeviceError, IoBatch, IoDone, IoStep, Lane, ReadDevice, ReadDone, ReadRequest, UNIT_BYTES,
+    Dev, DeviceError, IoBatch, IoDone, IoStep, Lane, ReadDevice, ReadDone, ReadRequest, UNIT_BYTES, resolve,
 };
 pub use fsck::{Fault, Progress, fsck};
 pub use journal::JournalError;
@@ -118,9 +123,15 @@ pub struct StoreCounters {
     pub freed_bytes: u64,
     /// Reads since the mount for which the owner's thread waited.
     pub blocking_reads: u64,
+    /// Stretches of objects that wait to be tidied.
+    pub untidy_stretches: u64,
+    /// Bytes of the db device that the store has taken in.
+    pub db_bytes: u64,
+    /// Those of them that are in use.
+    pub db_used_bytes: u64,
 }
 
-/// Where an object lies on the data device, as byte offsets of units. Tests damage it there.
+/// Where an object lies, as byte offsets for [`resolve`]. Tests damage it there.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Location {
     /// Its data, as far as that is not in memory.
@@ -169,12 +180,15 @@ impl Store {
     pub fn poll_background(&mut self) -> Option<IoBatch> {
         let s = self.state.get_mut();
         s.step_index_scrub();
+        s.step_tidy();
         if s.failed.is_some() {
             return None;
         }
         let transactions = std::mem::take(&mut s.committed_since_retire);
         s.retire(RETIRE_STEPS * transactions.clamp(1, 32));
-        s.next_background_batch().inspect(|batch| s.io.invalidate(&batch.steps))
+        let batch = s.next_background_batch()?;
+        s.io.invalidate(&batch.steps);
+        Some(s.route(batch))
     }
     /// How soon [`Store::poll_background`] should be called.
     pub fn urgency(&self) -> Urgency {
@@ -217,10 +231,11 @@ impl Store {
     pub fn poll_fetched(&mut self) -> Option<CollId> {
         self.state.get_mut().io.woken.pop_front()
     }
-    /// To be called each second: it paces overwrites in place, and the scrub of the index.
+    /// To be called each second: it paces overwrites in place, tidying, and the scrub of the index.
     pub fn tick(&mut self) {
         let s = self.state.get_mut();
         s.overwrites.tick(s.config.in_place_units_per_sec);
+        s.tidy.tick(s.overwrites.are_too_fast());
         s.tick_index_scrub();
     }
     /// Discards space that has been free since the call before this one.
@@ -235,6 +250,7 @@ impl Store {
     pub fn set_config(&mut self, config: StoreConfig) {
         let s = self.state.get_mut();
         s.tree.cache.budget = config.page_cache_bytes;
+        s.space.is_rotational = config.is_rotational;
         s.config = config;
     }
     /// The next transaction that has become durable, in queue order.
@@ -277,6 +293,9 @@ impl Store {
             checkpointing: s.checkpoint.is_some(),
             blocking_reads: s.io.blocking_reads,
             space_map_bytes: s.space.loaded_bytes(),
+            untidy_stretches: s.tidy.waiting() as u64,
+            db_bytes: s.db.as_ref().map_or(0, |db| db.units() * UNIT_BYTES),
+            db_used_bytes: s.db.as_ref().map_or(0, |db| (db.units() - db.free_now()) * UNIT_BYTES),
             freed_bytes: s.space.pending_units() * UNIT_BYTES,
         }
     }
@@ -304,7 +323,8 @@ impl State {
             return None;
         }
         // A page that the last checkpoint has freed is not repaired: its units may be reused meanwhile.
-        if !self.tree.cache.repairs.is_empty() && self.space.releasable_units() == 0 {
+        let has_released = self.db.iter().chain([&self.space]).all(|space| space.releasable_units() == 0);
+        if !self.tree.cache.repairs.is_empty() && has_released {
             let repairs = std::mem::take(&mut self.tree.cache.repairs).into_iter();
             let writes = repairs.map(|(unit, bytes)| device::UnitWrite { unit, bytes, read_soon: false });
             let mut steps = checkpoint::write_steps(writes.collect());
@@ -479,7 +499,8 @@ impl ObjectStore for Store {
     }
     fn repairs(&self) -> u64 {
         let s = self.state.borrow();
-        s.tree.cache.repaired + s.space.damaged + u64::from(s.space.rebuilt)
+        let of_maps = s.db.iter().chain([&s.space]).map(|space| space.damaged + u64::from(space.rebuilt));
+        s.tree.cache.repaired + of_maps.sum::<u64>()
     }
     fn collections(&self) -> Vec<CollId> {
         self.state.borrow().colls.keys().copied().collect()

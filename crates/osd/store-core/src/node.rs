@@ -6,6 +6,7 @@
 
 use crate::device::UNIT_BYTES;
 use crate::keys::KeySpace;
+use crate::omap_key::OmapKey;
 use bytes::Bytes;
 use denc::{Decode, Decoder, DencError, Encode, Encoder, Features};
 use objstore::CollId;
@@ -259,7 +260,7 @@ impl Rec {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct OmapLayer {
     /// `None` removes the key from what is below.
-    pub map: BTreeMap<Bytes, Option<Bytes>>,
+    pub map: BTreeMap<OmapKey, Option<Bytes>>,
     /// Ranges of keys (no end: all behind) removed from what is below; ascending, apart from each other.
     pub dels: Vec<(Bytes, Option<Bytes>)>,
 }
@@ -278,11 +279,10 @@ impl OmapLayer {
         if last.as_ref().is_some_and(|l| *l <= first) {
             return;
         }
-        let end = last.as_ref().map_or(Bound::Unbounded, Bound::Excluded);
-        while let Some(k) =
-            self.map.range::<Bytes, _>((Bound::Included(&first), end)).next().map(|(k, _)| k.clone())
-        {
-            self.map.remove(&k);
+        let (from, end) = (OmapKey::new(&first), last.as_deref().map(OmapKey::new));
+        let range = (Bound::Included(&from), end.as_ref().map_or(Bound::Unbounded, Bound::Excluded));
+        for key in self.map.range::<OmapKey, _>(range).map(|(key, _)| key.clone()).collect::<Vec<_>>() {
+            self.map.remove(&key);
         }
         // Joins with every range that overlaps or touches.
         let from = self.dels.partition_point(|d| d.1.as_ref().is_some_and(|e| *e < first));
@@ -394,7 +394,7 @@ mod tests {
         let k = |n: u32| Bytes::from(format!("{n:04}"));
         let mut l = OmapLayer::default();
         for i in 0..50 {
-            l.map.insert(k(i), Some(k(i)));
+            l.map.insert(OmapKey::new(&k(i)), Some(k(i)));
         }
         l.rm_range(k(0), Some(k(10)));
         l.rm_range(k(10), Some(k(20)));

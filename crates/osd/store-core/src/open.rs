@@ -3,9 +3,11 @@
 
 use crate::StoreConfig;
 use crate::coll::Coll;
-use crate::device::{Dev, DeviceError, IoBatch, IoStep, Lane, ReadDevice, UNIT_BYTES};
-use crate::journal::{JournalError, JournalOp, Replay, Seg};
+use crate::db;
+use crate::device::{DB_BASE, Dev, DeviceError, IoBatch, IoStep, Lane, ReadDevice, UNIT_BYTES};
+use crate::journal::JournalError;
 use crate::keys;
+use crate::nodes::Nodes;
 use crate::overwrites::Overwrites;
 use crate::reader::Reader;
 use crate::refs::Refs;
@@ -13,8 +15,9 @@ use crate::space::Space;
 use crate::space_map::Layout;
 use crate::state::{Bases, Ring, State};
 use crate::superblock::{ParseError, Superblock};
+use crate::tidy::Tidy;
 use crate::tree::{PageCache, Tree, TreeError};
-use crate::walk::Walk;
+use crate::walk::{Scope, Walk};
 use bytes::Bytes;
 use denc::DencError;
 use levels::{StorageLevel, Unsupported};
@@ -67,6 +70,12 @@ pub enum OpenError {
     /// The journal is not the one that this store has written.
     #[error("the journal was wiped or is another store's: acknowledged writes may be missing")]
     LostJournal,
+    /// The store has had a db device of so many bytes.
+    #[error("block.db is missing; if it is lost, link a blank device of at least {0} bytes in its place")]
+    LostDb(u64),
+    /// The db device has somebody's data.
+    #[error("block.db is neither blank nor this store's")]
+    ForeignDb,
     /// The index could not be read, or the journal's transactions not be applied.
     #[error(transparent)]
     Store(StoreError),
@@ -102,6 +111,7 @@ pub fn mkfs(uuid: Fsid, data_bytes: u64, journal_bytes: u64) -> IoBatch {
         root: None,
         mirror_units: 0,
         space_map: None,
+        db: None,
     };
     let zeros = Bytes::from(vec![0; UNIT_BYTES as usize]);
     let write = |dev, off, b: &Bytes| IoStep::Write { dev, off, bufs: vec![b.clone()], read_soon: false };
@@ -131,6 +141,12 @@ pub fn open(dev: Box<dyn ReadDevice>, config: StoreConfig, mode: Mode) -> Result
     }
     state.replay_journal(mode)?;
     state.want_checkpoint |= state.level >= StorageLevel::V2 && !state.space.is_stored();
+    if state.db.as_ref().is_some_and(|db| db.rebuilt) {
+        // It may be a blank one: this fills it again.
+        state.start_index_scrub();
+        state.want_checkpoint = true;
+    }
+    state.want_checkpoint |= state.db_growth().is_some();
     state.grow_device(state.io.dev.size(Dev::Data));
     state.io.blocking_reads = 0;
     Ok(state)
@@ -151,37 +167,56 @@ pub fn open_checkpoint(
             return Err(OpenError::TooSmall { dev: d, have, need });
         }
     }
+    db::check(&*dev, &superblock)?;
     let mut io = Reader::new(dev);
     let mut tree = Tree { root: superblock.root.clone(), cache: PageCache::new(config.page_cache_bytes) };
     let format = |source| TreeError::Format { unit: 0, source };
-    let layout = tree.get(&mut io, &keys::layout())?.map(|value| denc::from_bytes_exact::<Layout>(&value));
-    let layout = layout.transpose().map_err(format)?.unwrap_or_default();
-    let stored = superblock.space_map.filter(|_| mode == Mode::Normal);
-    let stored = stored.and_then(|at| Space::from_stored(&mut io, superblock.data_units, layout.clone(), at));
+    let mut layout_at = |key: Bytes| -> Result<Layout, TreeError> {
+        let layout = tree.get(&mut io, &key)?.map(|value| denc::from_bytes_exact(&value));
+        Ok(layout.transpose().map_err(format)?.unwrap_or_default())
+    };
+    let (layout, db_layout) = (layout_at(keys::layout())?, layout_at(keys::db_layout())?);
+    let mut stored = |base, units, layout: &Layout, at| {
+        let space =
+            (mode == Mode::Normal).then(|| Space::from_stored(&mut io, base, units, layout.clone(), at));
+        space.flatten().filter(|space| space.damaged == 0)
+    };
+    let space = superblock.space_map.and_then(|at| stored(0, superblock.data_units, &layout, at));
+    let mut db = superblock.db.and_then(|db| stored(DB_BASE, db.units, &db_layout, db.space_map));
+    let mut walk =
+        |scope| Walk::run(&mut io, &mut tree.cache, &superblock, [&layout, &db_layout], scope, &mut |_| {});
+    if superblock.db.is_some() && db.is_none() {
+        let mut rebuilt = Space::from_walk(walk(Scope::Pages)?.db_used, db_layout.clone(), DB_BASE);
+        rebuilt.rebuilt = true;
+        db = Some(rebuilt);
+    }
     let (mut index_units, mut mirror_units) = (superblock.index_units, superblock.mirror_units);
-    let (space, refs, walked_shared) = match stored.filter(|space| space.damaged == 0) {
+    let (mut space, refs, walked_shared) = match space {
         Some(space) => (space, Refs::stored(), None),
         None => {
-            let walk = Walk::run(&mut io, &mut tree.cache, &superblock, &layout, &mut |_| {})?;
+            let walk = walk(Scope::Extents)?;
             (index_units, mirror_units) = (walk.index_units, walk.mirror_units);
-            let mut space = Space::from_walk(walk.used, layout);
+            let mut space = Space::from_walk(walk.used, layout, 0);
             space.rebuilt = superblock.space_map.is_some();
             (space, walk.refs, Some(walk.shared_units))
         }
     };
+    space.is_rotational = config.is_rotational;
     let Superblock { uuid, journal_bytes, journal_pos, journal_seq, .. } = superblock;
     let mut state = State {
         io,
         space,
+        db,
+        is_db_unsynced: false,
         tree,
         refs,
         colls: BTreeMap::new(),
         colls_written: BTreeMap::new(),
         names: BTreeMap::new(),
-        nodes: BTreeMap::new(),
+        nodes: Nodes::new(),
         next_nid: superblock.next_nid,
-        last: [None, None],
         overwrites: Overwrites::default(),
+        tidy: Tidy::default(),
         has_kept_homes: false,
         cur: superblock.generation + 1,
         installed: superblock.generation,
@@ -202,7 +237,6 @@ pub fn open_checkpoint(
         keep_intact: BTreeSet::new(),
         unwritten: BTreeMap::new(),
         slots: 0,
-        evict_hand: 0,
         ring: Ring { size: journal_bytes, pos: journal_pos, seq: journal_seq, head: 0, tail: 0 },
         waiting: VecDeque::new(),
         waiting_bytes: 0,
@@ -243,56 +277,6 @@ pub fn open_checkpoint(
 }
 
 impl State {
-    /// Applies the records behind the checkpoint.
-    pub fn replay_journal(&mut self, mode: Mode) -> Result<(), OpenError> {
-        let Ring { size, seq, .. } = self.ring;
-        let first_unit = self.io.dev.read_at(Dev::Journal, 0, UNIT_BYTES as usize)?;
-        let lost = seq > 1 && crate::journal::is_foreign(&first_unit, self.uuid);
-        if lost && mode == Mode::Normal {
-            return Err(OpenError::LostJournal);
-        }
-        let mut cut = lost;
-        while !cut {
-            let mut replay = Replay::new(&*self.io.dev, self.uuid, size, self.ring.pos, self.ring.seq);
-            let txns = match replay.next_record() {
-                Err(JournalError::Lost { .. } | JournalError::Device(_)) if mode == Mode::Repair => {
-                    cut = true;
-                    continue;
-                }
-                record => record?,
-            };
-            let Some(txns) = txns else { break };
-            (self.ring.pos, self.ring.seq, self.ring.head) =
-                (replay.pos, replay.seq, self.ring.head + replay.used);
-            for ops in txns {
-                self.claim_extents(&ops)?;
-                self.replay(ops).map_err(OpenError::Store)?;
-            }
-            self.evict();
-        }
-        if cut {
-            // No record that is still in the ring may ever be taken for the next one.
-            (self.ring.pos, self.ring.seq) = (0, self.ring.seq + size / UNIT_BYTES);
-            (self.hold_journal, self.want_checkpoint) = (true, true);
-        }
-        self.durable_seq = self.ring.seq - 1;
-        Ok(())
-    }
-
-    /// Takes the units of big writes again. Replay itself takes none.
-    fn claim_extents(&mut self, ops: &[JournalOp]) -> Result<(), OpenError> {
-        for op in ops {
-            let JournalOp::Write { segs, .. } = op else { continue };
-            for seg in segs {
-                let Seg::Extent { runs, .. } = seg else { continue };
-                if let Some(run) = runs.iter().find(|run| !self.space.claim(&mut self.io, **run)) {
-                    return Err(OpenError::Inconsistent { what: "journal extent in use", unit: run.0 });
-                }
-            }
-        }
-        Ok(())
-    }
-
     /// The data device has `bytes` now.
     pub fn grow_device(&mut self, bytes: u64) {
         if bytes / UNIT_BYTES > self.space.units() {

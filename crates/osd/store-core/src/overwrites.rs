@@ -6,20 +6,34 @@
 /// A load has ended after so many calm seconds. Two may be cut short by freezes.
 const CALM_SECONDS: u8 = 3;
 
-/// Overwrites of units that no clone shares.
+/// Overwrites of units that no clone shares. Neighbours in a row are one request for the device, and count
+/// once.
 #[derive(Debug, Default)]
 pub struct Overwrites {
     /// In this second and in the last one, since the freeze.
     counts: [u64; 2],
     /// Calm seconds that must pass before homes are kept again.
     cooldown: u8,
+    /// Those that have kept their homes since the freeze.
+    pub kept: u64,
+    /// The unit that would go on with the last one, and whether that has kept its home.
+    next: (u64, bool),
 }
 
 impl Overwrites {
-    /// Counts one. True when it keeps its home for now.
-    pub fn count(&mut self) -> bool {
-        self.counts[0] += 1;
-        self.cooldown == 0
+    /// Counts one of `home`. True when it keeps that for now, which `most` do between two freezes.
+    pub fn count(&mut self, home: u64, most: u64) -> bool {
+        let mut keeps = self.next.1;
+        if home != self.next.0 {
+            keeps = !self.are_too_fast() && self.kept < most;
+            self.counts[0] += 1;
+            self.kept += u64::from(keeps);
+        }
+        self.next = (home + 1, keeps);
+        keeps
+    }
+    pub fn are_too_fast(&self) -> bool {
+        self.cooldown > 0
     }
     /// A second has passed; `limit` is the most in one.
     pub fn tick(&mut self, limit: u64) {
@@ -31,6 +45,7 @@ impl Overwrites {
     pub fn freeze(&mut self, limit: u64) -> bool {
         let too_fast = std::mem::take(&mut self.counts).into_iter().any(|count| count > limit);
         self.cooldown = if too_fast { CALM_SECONDS } else { 0 };
+        (self.kept, self.next) = (0, (0, false));
         too_fast
     }
 }
@@ -41,7 +56,7 @@ mod tests {
 
     /// How many of one second's overwrites keep their homes.
     fn second(overwrites: &mut Overwrites, count: usize) -> usize {
-        let kept = (0..count).filter(|_| overwrites.count()).count();
+        let kept = (0..count).filter(|_| overwrites.count(8, u64::MAX)).count();
         overwrites.tick(10);
         kept
     }
@@ -51,6 +66,14 @@ mod tests {
         let mut overwrites = Overwrites::default();
         assert_eq!([100, 100, 10].map(|count| second(&mut overwrites, count)), [100, 100, 10]);
         assert!(!overwrites.freeze(10));
+    }
+
+    #[test]
+    fn a_checkpoint_gets_a_bounded_number_of_requests() {
+        let mut overwrites = Overwrites::default();
+        let kept = [10, 11, 12, 20, 21, 30, 31].map(|home| overwrites.count(home, 2));
+        assert_eq!(kept, [true, true, true, true, true, false, false]);
+        assert!(!overwrites.freeze(3) && overwrites.count(32, 2));
     }
 
     #[test]

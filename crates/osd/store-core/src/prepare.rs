@@ -25,7 +25,7 @@ impl State {
         let _ = self.check_alive().and_then(|()| all(txn.ops.iter().map(|op| self.prepare_op(op))));
     }
 
-    fn prepare_op(&mut self, op: &TxnOp) -> Result<(), StoreError> {
+    pub fn prepare_op(&mut self, op: &TxnOp) -> Result<(), StoreError> {
         match op {
             TxnOp::Write { coll, oid, off, data } => self.prepare_range(*coll, oid, *off, data.len() as u64),
             TxnOp::Zero { coll, oid, off, len } => self.prepare_range(*coll, oid, *off, *len),
@@ -69,7 +69,13 @@ impl State {
     }
 
     /// The extents of a range, their references, and the units that it covers only in part.
-    fn prepare_range(&mut self, coll: CollId, oid: &HObject, off: u64, len: u64) -> Result<(), StoreError> {
+    pub fn prepare_range(
+        &mut self,
+        coll: CollId,
+        oid: &HObject,
+        off: u64,
+        len: u64,
+    ) -> Result<(), StoreError> {
         let Some(nid) = self.lookup(coll, oid)? else { return Ok(()) };
         let size = self.node(nid).rec.size;
         let end = off.saturating_add(len);
@@ -103,7 +109,7 @@ impl State {
             return Ok(());
         }
         let mut units = Vec::new();
-        for (idx, slot) in self.nodes[&nid].chunks.range(chunk_of(off)..=chunk_of(end - 1)) {
+        for (idx, slot) in self.nodes[nid].chunks.range(chunk_of(off)..=chunk_of(end - 1)) {
             let (Some(chunk), base) = (&slot.chunk, u64::from(*idx) * CHUNK_BYTES) else { continue };
             let first = (off.saturating_sub(base) / UNIT_BYTES) as usize;
             let last = CHUNK_UNITS.min((end - base).div_ceil(UNIT_BYTES) as usize);

@@ -35,7 +35,7 @@ impl State {
         if let Some(superblock) = self.raising.take() {
             self.durable_level = superblock.level;
             self.superblock = superblock;
-            // It stores the space map and the references for the first time.
+            // It stores the space map and the references for the first time, or takes in the db device.
             self.want_checkpoint = true;
         }
     }

@@ -133,8 +133,8 @@ impl State {
         mut crc: Option<&mut RunCrc>,
     ) -> Result<(), StoreError> {
         let start = out.len();
-        let scattered =
-            pieces.iter().filter(|p| matches!(p, Piece::Disk(..))).count() > crate::defrag::READS_MAX;
+        let runs = pieces.iter().filter(|p| matches!(p, Piece::Disk(..))).count();
+        self.note_use(nid, range.first * UNIT_BYTES..(range.last + 1) * UNIT_BYTES, runs > 2);
         let mut pieces = pieces.into_iter();
         while let Some(piece) = pieces.next() {
             let unit = range.first + (out.len() - start) as u64 / UNIT_BYTES;
@@ -167,7 +167,7 @@ impl State {
                 }
             }
         }
-        if scattered && self.space.is_stored() {
+        if runs > crate::defrag::READS_MAX && !self.config.is_rotational {
             self.defragment(nid, range.first, &out[start..]).inspect_err(|_| out.truncate(start))?;
         }
         Ok(())
@@ -231,7 +231,7 @@ impl State {
 
     pub fn locate(&mut self, nid: u64) -> Result<crate::Location, StoreError> {
         self.load_chunks(nid, 0, u32::MAX)?;
-        let node = &self.nodes[&nid];
+        let node = &self.nodes[nid];
         let chunks = node.chunks.values().filter_map(|slot| slot.chunk.as_deref());
         let units = chunks
             .flat_map(|c| (0..CHUNK_UNITS).filter(|i| c.mem(*i).is_none()).filter_map(|i| c.place(i).unit()));
@@ -268,7 +268,7 @@ impl State {
         after: Option<&[u8]>,
         max: usize,
     ) -> Result<Vec<(Bytes, Bytes)>, StoreError> {
-        let node = &self.nodes[&nid];
+        let node = &self.nodes[nid];
         let frozen = node.frozen.clone();
         let end = keys::nid_range(keys::OMAP, nid).1;
         let mut from = match after {
@@ -297,12 +297,16 @@ impl State {
                 }
                 tree.extend(some.into_iter().map(|(k, v)| (k.slice(9..), v)));
             }
-            let heads = [a.peek().map(|x| x.0), f.peek().map(|x| x.0), tree.front().map(|x| &x.0)];
-            let Some(key) = heads.into_iter().flatten().min().cloned() else { break };
+            let layered = [a.peek(), f.peek()].into_iter().flatten().map(|x| x.0.as_slice()).min();
+            let key = match (layered, tree.front()) {
+                (Some(key), first) if first.is_none_or(|x| key < &x.0[..]) => Bytes::copy_from_slice(key),
+                (_, Some((key, _))) => key.clone(),
+                (_, None) => break,
+            };
             let of_tree = if tree.front().is_some_and(|x| x.0 == key) { tree.pop_front() } else { None };
             let of_tree = of_tree.map(|x| x.1);
-            let of_frozen = f.next_if(|x| *x.0 == key).map(|x| x.1.clone());
-            let of_active = a.next_if(|x| *x.0 == key).map(|x| x.1.clone());
+            let of_frozen = f.next_if(|x| x.0.as_slice() == key).map(|x| x.1.clone());
+            let of_active = a.next_if(|x| x.0.as_slice() == key).map(|x| x.1.clone());
             let value = match of_active {
                 Some(v) => v,
                 None if node.active.hides(&key) => None,

@@ -1,4 +1,4 @@
-//! [`Reader`]: every read of the data device, whether it may wait or not.
+//! [`Reader`]: every read of data and index, whether it may wait or not.
 //!
 //! Inside an attempt, a read that is neither fetched nor in the kernel's cache becomes a [`ReadRequest`]. Its
 //! buffer belongs to the [`Fetch`]es that asked, and goes with the last of them.
@@ -8,7 +8,7 @@
 //! run that can be found is stale. The gaps that a request reads along cannot be found.
 
 use crate::bitmap::Run;
-use crate::device::{Dev, DeviceError, IoStep, ReadDevice, ReadDone, ReadRequest, UNIT_BYTES};
+use crate::device::{Dev, DeviceError, IoStep, ReadDevice, ReadDone, ReadRequest, UNIT_BYTES, resolve};
 use bytes::Bytes;
 use objstore::{CollId, Fetch, FetchReads};
 use std::cell::OnceCell;
@@ -149,7 +149,7 @@ impl Reader {
         out: &mut Vec<u8>,
         check: &mut dyn FnMut(usize, &[u8]) -> bool,
     ) -> Result<bool, ReadError> {
-        let (off, len) = (run.0 * UNIT_BYTES, run.1 as usize * UNIT_BYTES as usize);
+        let ((dev, off), len) = (resolve(run.0 * UNIT_BYTES), run.1 as usize * UNIT_BYTES as usize);
         if let Some(buffer) = self.find(run, source) {
             match buffer.result.get() {
                 Some(Ok(bytes)) => {
@@ -162,7 +162,7 @@ impl Reader {
             }
         } else if source == Source::Any {
             let start = out.len();
-            match self.dev.read_cached(off, len, out, &mut in_order(check)) {
+            match self.dev.read_cached(dev, off, len, out, &mut in_order(check)) {
                 Some(good) => return Ok(good),
                 None => out.truncate(start),
             }
@@ -171,7 +171,7 @@ impl Reader {
             return Err(ReadError::NotCached);
         }
         self.blocking_reads += 1;
-        self.dev.read_checked(Dev::Data, off, len, out, &mut in_order(check)).map_err(ReadError::Device)
+        self.dev.read_checked(dev, off, len, out, &mut in_order(check)).map_err(ReadError::Device)
     }
 
     /// All bytes of some runs. A miss fetches the rest at once.
@@ -204,9 +204,11 @@ impl Reader {
         let apart: Vec<Run> = runs.extract_if(.., |run| failed(run)).collect();
         for group in neighbours(&runs).chain(apart.chunks(1)) {
             let buffer = self.add(group, source);
-            let (off, len) = (buffer.run.0 * UNIT_BYTES, buffer.run.1 as usize * UNIT_BYTES as usize);
+            let (dev, off) = resolve(buffer.run.0 * UNIT_BYTES);
+            let len = buffer.run.1 as usize * UNIT_BYTES as usize;
             self.requests.push_back(ReadRequest {
                 id: buffer.id,
+                dev,
                 off,
                 len,
                 direct: source == Source::Device,

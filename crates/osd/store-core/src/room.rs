@@ -100,7 +100,7 @@ impl State {
     fn in_memory(&self, coll: CollId, oid: &HObject) -> u64 {
         let names = self.colls.get(&coll).and_then(|c| self.names.get(&c.space_of(oid.hash)));
         let Some(Name::Node(nid)) = names.and_then(|c| c.get(oid)) else { return 0 };
-        let chunks = self.nodes.get(nid).into_iter().flat_map(|n| n.chunks.values());
+        let chunks = self.nodes.get(*nid).into_iter().flat_map(|n| n.chunks.values());
         chunks.filter_map(|s| s.chunk.as_ref()).map(|c| c.mem_units().len() as u64).sum()
     }
     fn growth(&self, txn: &Transaction) -> Growth {

@@ -25,6 +25,9 @@ struct Disk {
     dirty: BTreeMap<u64, Vec<Sector>>,
 }
 impl Disk {
+    fn new(size: u64) -> Disk {
+        Disk { size, durable: BTreeMap::new(), dirty: BTreeMap::new() }
+    }
     fn sector(&self, n: u64) -> Option<&Sector> {
         self.dirty.get(&n).and_then(|v| v.last()).or_else(|| self.durable.get(&n).map(|b| &**b))
     }
@@ -47,7 +50,8 @@ impl Disk {
 struct Inner {
     data: Disk,
     journal: Disk,
-    /// Steps that were done, over both devices.
+    db: Disk,
+    /// Steps that were done, over all devices.
     steps: u64,
     /// The step at which every write and sync fails, and from then on.
     fail_at: Option<u64>,
@@ -62,11 +66,12 @@ impl Inner {
         match dev {
             Dev::Data => &mut self.data,
             Dev::Journal => &mut self.journal,
+            Dev::Db => &mut self.db,
         }
     }
 }
 
-/// A data device and a journal in memory. Clones are handles of the same devices.
+/// The devices of a store, in memory. Clones are handles of the same devices.
 #[derive(Debug, Clone)]
 pub struct SimDevice {
     inner: Rc<RefCell<Inner>>,
@@ -75,10 +80,10 @@ pub struct SimDevice {
 impl SimDevice {
     /// Empty devices of these sizes.
     pub fn new(data_bytes: u64, journal_bytes: u64) -> Self {
-        let disk = |size| Disk { size, durable: BTreeMap::new(), dirty: BTreeMap::new() };
         let inner = Inner {
-            data: disk(data_bytes),
-            journal: disk(journal_bytes),
+            data: Disk::new(data_bytes),
+            journal: Disk::new(journal_bytes),
+            db: Disk::new(0),
             steps: 0,
             fail_at: None,
             bad: vec![],
@@ -138,7 +143,7 @@ impl SimDevice {
     }
     /// Runs a read.
     pub fn read(&self, request: &ReadRequest) -> ReadDone {
-        ReadDone { id: request.id, result: self.read_at(Dev::Data, request.off, request.len) }
+        ReadDone { id: request.id, result: self.read_at(request.dev, request.off, request.len) }
     }
     /// The kernel's cache has so many of 256 reads; all of them at first.
     pub fn set_hit_rate(&self, of_256: u32) {
@@ -147,6 +152,14 @@ impl SimDevice {
     /// Makes the data device larger.
     pub fn grow(&self, data_bytes: u64) {
         self.inner.borrow_mut().data.size = data_bytes;
+    }
+    /// Puts a blank db device in the place of any other.
+    pub fn replace_db(&self, bytes: u64) {
+        self.inner.borrow_mut().db = Disk::new(bytes);
+    }
+    /// Makes the db device larger.
+    pub fn grow_db(&self, bytes: u64) {
+        self.inner.borrow_mut().db.size = bytes;
     }
     /// Bytes of the data device that were written, and not discarded since.
     pub fn held_bytes(&self) -> u64 {
@@ -185,7 +198,7 @@ impl SimDevice {
         inner.fail_at = None;
         // Now and then all or nothing, else sector by sector.
         let mode = dice.below(4);
-        for disk in [&mut inner.data, &mut inner.journal] {
+        for disk in [&mut inner.data, &mut inner.journal, &mut inner.db] {
             for (n, all) in std::mem::take(&mut disk.dirty) {
                 let pick = match mode {
                     0 => None,
@@ -213,6 +226,7 @@ impl ReadDevice for SimDevice {
     }
     fn read_cached(
         &self,
+        dev: Dev,
         off: u64,
         len: usize,
         out: &mut Vec<u8>,
@@ -222,7 +236,7 @@ impl ReadDevice for SimDevice {
             let inner = &mut *self.inner.borrow_mut();
             inner.cache_dice.below(256) < u64::from(inner.hit_rate)
         };
-        hit.then(|| self.read_checked(Dev::Data, off, len, out, check).ok())?
+        hit.then(|| self.read_checked(dev, off, len, out, check).ok())?
     }
     fn read_at(&self, dev: Dev, off: u64, len: usize) -> Result<Bytes, DeviceError> {
         let mut inner = self.inner.borrow_mut();

@@ -1,4 +1,4 @@
-//! [`Space`]: allocation of the data device's units, their delayed release, and the stored space map.
+//! [`Space`]: allocation of a device's units, their delayed release, and the stored space map.
 //!
 //! Invariants:
 //! - A unit that the last durable checkpoint or a journal record behind it can reach is never handed out. So
@@ -11,6 +11,7 @@ use crate::bitmap::{Bitmap, Bits, GROUP_UNITS, Run, by_group, group_of, push_run
 use crate::device::{IoStep, UNIT_BYTES, UnitWrite};
 use crate::reader::{ReadError, Reader, Source};
 use crate::space_map::{DirectoryRef, Entry, Layout, decode_directory, directory_units, encode_directory};
+use crate::tidy::STRETCH_UNITS;
 use bytes::Bytes;
 use objstore::{CollId, Fetch};
 use std::collections::{BTreeMap, BTreeSet};
@@ -64,6 +65,10 @@ impl Runs {
 /// The allocator.
 pub struct Space {
     map: Bitmap,
+    /// The store's number of the first unit. It counts in pages and in the layout, not in `map`.
+    base: u64,
+    /// A hard disk gets its writes in long free runs: each hole would cost a jump.
+    pub is_rotational: bool,
     /// Next-fit positions of short runs and of mirrors, and the lowest place where a long run may be.
     cursor: u64,
     mirror_cursor: u64,
@@ -104,8 +109,10 @@ pub struct Space {
 
 impl Space {
     /// With the bits that a walk of the index has found.
-    pub fn from_walk(map: Bitmap, layout: Layout) -> Space {
+    pub fn from_walk(map: Bitmap, layout: Layout, base: u64) -> Space {
         Space {
+            base,
+            is_rotational: false,
             cursor: 0,
             mirror_cursor: map.units() / 2,
             long_cursor: 0,
@@ -130,14 +137,21 @@ impl Space {
         }
     }
     /// With the stored directory and a few groups. `None` when the directory is damaged.
-    pub fn from_stored(io: &mut Reader, units: u64, layout: Layout, at: DirectoryRef) -> Option<Space> {
-        let bytes =
-            layout.fits(units).then(|| io.read_runs(&layout.directory(at.side), Source::Any).ok())??;
+    pub fn from_stored(
+        io: &mut Reader,
+        base: u64,
+        units: u64,
+        layout: Layout,
+        at: DirectoryRef,
+    ) -> Option<Space> {
+        let bytes = layout
+            .fits(base, units)
+            .then(|| io.read_runs(&layout.directory(at.side), Source::Any).ok())??;
         let directory = decode_directory(&bytes, units).filter(|_| crc32c::crc32c(&bytes) == at.crc)?;
         let map = Bitmap::with_counts(units, directory.iter().map(|e| e.used.into()));
         let untrimmed = (0..).zip(&directory).filter(|(_, e)| e.untrimmed).map(|(g, _)| (g, Untrimmed::Aged));
         let untrimmed = untrimmed.collect();
-        let mut space = Space { directory, stored: true, untrimmed, ..Space::from_walk(map, layout) };
+        let mut space = Space { directory, stored: true, untrimmed, ..Space::from_walk(map, layout, base) };
         for g in space.map.emptiest_unloaded(LOAD_GROUPS) {
             space.load_now(io, g);
         }
@@ -256,7 +270,7 @@ impl Space {
             self.map.fill(run, true);
             self.note_taken(run, purpose);
             left -= run.1;
-            push_run(&mut runs, run);
+            push_run(&mut runs, (self.base + run.0, run.1));
         }
         Some(runs)
     }
@@ -281,6 +295,13 @@ impl Space {
             _ if want >= LONG_UNITS => &mut self.long_cursor,
             _ => &mut self.cursor,
         };
+        if self.is_rotational {
+            if let Some(run) = stream_fit(&mut self.map, *cursor, want) {
+                *cursor = run.0 + u64::from(run.1);
+                return run;
+            }
+            self.fragmented = true;
+        }
         let mut least = want.min(LONG_UNITS);
         loop {
             if let Some(run) = self.map.find(*cursor, least, want) {
@@ -324,7 +345,7 @@ impl Space {
     }
     /// Something that the running checkpoint replaces: free when that is durable.
     pub fn free_on_install(&mut self, run: Run) {
-        self.on_install.push(run);
+        self.on_install.push((run.0 - self.base, run.1));
     }
     /// Frees one of the runs that a durable checkpoint released.
     pub fn release_one(&mut self) -> Option<Run> {
@@ -333,7 +354,7 @@ impl Space {
         assert_eq!(self.map.fill(run, false), run.1, "units at {} were freed twice", run.0);
         self.untrimmed.extend(by_group(run).map(|part| (group_of(part.0), Untrimmed::Fresh)));
         self.long_cursor = 0;
-        Some(run)
+        Some((self.base + run.0, run.1))
     }
 
     // ---- checkpoints -------------------------------------------------------------------------------------
@@ -476,6 +497,17 @@ impl Space {
     }
 }
 
+/// Up to `want` units at `cursor`, or else at the start of the next long free run.
+fn stream_fit(map: &mut Bitmap, cursor: u64, want: u32) -> Option<Run> {
+    let want = want.min(STRETCH_UNITS);
+    let is_known = cursor < map.units() && map.is_known(group_of(cursor));
+    let goes_on = is_known.then(|| map.find_in_group(cursor, want, want)).flatten();
+    goes_on.filter(|run| run.0 == cursor).or_else(|| {
+        let (start, n) = [STRETCH_UNITS, LONG_UNITS].into_iter().find_map(|n| map.find(cursor, n, n))?;
+        Some((start, n.min(want)))
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -484,7 +516,7 @@ mod tests {
 
     /// The first units of so many pages and of their mirrors, with some data between two pages.
     fn pages(used: &[Run], count: usize) -> Vec<(u64, u64)> {
-        let mut space = Space::from_walk(Bitmap::new(UNITS), Layout::default());
+        let mut space = Space::from_walk(Bitmap::new(UNITS), Layout::default(), 0);
         used.iter().for_each(|run| _ = space.map.fill(*run, true));
         let mut take = |units, purpose| {
             let run = space.find(units, purpose);

@@ -17,6 +17,18 @@ pub struct DirectoryRef {
     pub crc: u32,
 }
 
+impl Encode for DirectoryRef {
+    fn encode(&self, e: &mut Encoder) {
+        e.bool(self.side);
+        e.u32(self.crc);
+    }
+}
+impl Decode for DirectoryRef {
+    fn decode(d: &mut Decoder<'_>) -> Result<Self, DencError> {
+        Ok(DirectoryRef { side: d.bool()?, crc: d.u32()? })
+    }
+}
+
 /// A group in the directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Entry {
@@ -89,11 +101,12 @@ impl Layout {
     pub fn runs(&self) -> impl Iterator<Item = Run> {
         self.bits.iter().chain(&self.directories).copied()
     }
-    /// True when it is the layout of a device of `units`.
-    pub fn fits(&self, units: u64) -> bool {
+    /// True when it is the layout of a device of `units`, whose first has the number `base`.
+    pub fn fits(&self, base: u64, units: u64) -> bool {
+        let end = |(start, n): Run| start.checked_sub(base)?.checked_add(n.into());
         len(&self.bits) == 2 * units.div_ceil(GROUP_UNITS)
             && len(&self.directories) == 2 * u64::from(directory_units(self.groups()))
-            && self.runs().all(|(start, n)| start.checked_add(n.into()).is_some_and(|end| end <= units))
+            && self.runs().all(|run| end(run).is_some_and(|end| end <= units))
     }
     pub fn bits_unit(&self, group: u32, side: bool) -> u64 {
         slice(&self.bits, 2 * u64::from(group) + u64::from(side), 1)[0].0

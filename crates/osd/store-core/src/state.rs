@@ -13,11 +13,13 @@ use crate::device::{UNIT_BYTES, UnitWrite};
 use crate::journal::TxnBytes;
 use crate::keys::{self, KeySpace};
 use crate::node::{CHUNK_BYTES, CHUNK_UNITS, Chunk, Node, Place, Rec, Slot};
+use crate::nodes::Nodes;
 use crate::overwrites::Overwrites;
 use crate::reader::{ReadError, Reader, Source};
 use crate::refs::Refs;
 use crate::space::Space;
 use crate::superblock::Superblock;
+use crate::tidy::Tidy;
 use crate::tree::{Tree, TreeError, load_range};
 use crate::usage::Usage;
 use bytes::Bytes;
@@ -92,16 +94,17 @@ pub struct State {
     /// The second of the two superblocks that a raise of the level is writing.
     pub raising: Option<Superblock>,
     pub space: Space,
+    /// That of the db device, once a checkpoint has taken it in.
+    pub db: Option<Space>,
+    pub is_db_unsynced: bool,
     pub tree: Tree,
     pub refs: Refs,
     /// Now, and as the newest checkpoint has them.
     pub colls: BTreeMap<CollId, Coll>,
     pub colls_written: BTreeMap<CollId, Bytes>,
     pub names: BTreeMap<KeySpace, BTreeMap<HObject, Name>>,
-    pub nodes: BTreeMap<u64, Box<Node>>,
+    pub nodes: Nodes,
     pub next_nid: u64,
-    /// The objects looked up last. A write alternates between its object and its PG's log.
-    pub last: [Option<(CollId, HObject, u64)>; 2],
 
     /// Generation that changes belong to; the newest durable one is below it.
     pub cur: u64,
@@ -128,6 +131,7 @@ pub struct State {
     /// The units that the transaction being applied has read, or is to find at its replay.
     pub bases: Bases,
     pub overwrites: Overwrites,
+    pub tidy: Tidy,
     /// A unit that was written since the freeze has kept its home.
     pub has_kept_homes: bool,
     /// Units that the next checkpoint must not overwrite, since a replay would share them with a clone.
@@ -135,7 +139,6 @@ pub struct State {
     /// Extents of transactions that are queued but not written yet, by first unit: reads must see them.
     pub unwritten: BTreeMap<u64, Bytes>,
     pub slots: u64,
-    pub evict_hand: u64,
 
     pub ring: Ring,
     pub waiting: VecDeque<Waiting>,
@@ -214,8 +217,8 @@ impl State {
 
     /// The object's number, when it exists. Loads its record.
     pub fn lookup(&mut self, coll: CollId, oid: &HObject) -> Result<Option<u64>, StoreError> {
-        if let Some((.., nid)) = self.last.iter().flatten().find(|(c, o, _)| *c == coll && o == oid) {
-            return Ok(Some(*nid));
+        if let Some(nid) = self.nodes.find_recent(coll, oid) {
+            return Ok(Some(nid));
         }
         let Some(space) = self.colls.get(&coll).map(|c| c.space_of(oid.hash)) else { return Ok(None) };
         let nid = match self.names.get(&space).and_then(|c| c.get(oid)) {
@@ -228,14 +231,12 @@ impl State {
                 let nid = rec.nid;
                 let oid = oid.owned();
                 let node = Node::loaded(coll, space, oid.clone(), Rc::new(rec), true);
-                self.nodes.insert(nid, Box::new(node));
+                self.nodes.insert(nid, node);
                 self.names.entry(space).or_default().insert(oid, Name::Node(nid));
                 nid
             }
         };
-        let node = self.node(nid);
-        (node.coll, node.touched) = (coll, true);
-        self.last = [Some((coll, node.oid.clone(), nid)), self.last[0].take()];
+        self.nodes.note_lookup(coll, nid);
         Ok(Some(nid))
     }
     /// As [`State::lookup`], for readers.
@@ -251,12 +252,12 @@ impl State {
     }
     /// An object that is in memory.
     pub fn node(&mut self, nid: u64) -> &mut Node {
-        self.nodes.get_mut(&nid).expect("looked up")
+        self.nodes.get_mut(nid).expect("looked up")
     }
     /// The same, about to be changed.
     pub fn node_mut(&mut self, nid: u64) -> &mut Node {
         let cur = self.cur;
-        let node = self.nodes.get_mut(&nid).expect("looked up");
+        let node = self.nodes.get_mut(nid).expect("looked up");
         if node.generation != cur {
             node.generation = cur;
             self.dirty_nids.push(nid);
@@ -282,9 +283,9 @@ impl State {
         let nid = self.next_nid;
         self.next_nid += 1;
         let oid = oid.owned();
-        self.nodes.insert(nid, Box::new(Node::new(coll, space, oid.clone(), nid)));
-        self.names.entry(space).or_default().insert(oid.clone(), Name::Node(nid));
-        self.last = [Some((coll, oid, nid)), self.last[0].take()];
+        self.nodes.insert(nid, Node::new(coll, space, oid.clone(), nid));
+        self.names.entry(space).or_default().insert(oid, Name::Node(nid));
+        self.nodes.note_lookup(coll, nid);
         let cur = self.cur;
         self.node_mut(nid).rec_gen = cur;
         Ok(nid)
@@ -310,6 +311,9 @@ impl State {
     }
     /// A chunk for reading; `None` is all hole.
     pub fn chunk(&mut self, nid: u64, idx: u32) -> Result<Option<Rc<Chunk>>, StoreError> {
+        if let Some(slot) = self.nodes[nid].chunks.get(&idx) {
+            return Ok(slot.chunk.clone());
+        }
         self.load_slot(nid, idx)?;
         Ok(self.node(nid).chunks[&idx].chunk.clone())
     }
@@ -319,7 +323,7 @@ impl State {
         let cur = self.cur;
         self.node_mut(nid);
         let slot =
-            self.nodes.get_mut(&nid).and_then(|n| n.chunks.get_mut(&idx)).expect("slot was just loaded");
+            self.nodes.get_mut(nid).and_then(|n| n.chunks.get_mut(&idx)).expect("slot was just loaded");
         if slot.generation != cur {
             slot.generation = cur;
             self.dirty_cost += 1024;
@@ -405,7 +409,7 @@ impl State {
         let in_place = match old.unit() {
             Some(at) if new_mem && self.space.is_stored() => {
                 let is_own = old_mem || self.sharers(at)? == 0 || planted!(self.config, OverwriteSharedUnit);
-                is_own && (old_mem || self.overwrites.count())
+                is_own && (old_mem || self.overwrites.count(at, self.config.in_place_units_max))
             }
             _ => false,
         };
@@ -429,28 +433,16 @@ impl State {
         let mut steps = 64;
         while steps > 0 && self.nodes.len() as u64 * 768 + self.slots * 900 > self.config.object_cache_bytes {
             steps -= 1;
-            let Some((&nid, node)) = self.nodes.range_mut(self.evict_hand..).next() else {
-                if self.evict_hand == 0 {
-                    return;
-                }
-                self.evict_hand = 0;
-                continue;
-            };
-            self.evict_hand = nid + 1;
-            if node.generation > self.installed || std::mem::take(&mut node.touched) {
-                continue;
-            }
+            let may_go =
+                |node: &mut Node| node.generation <= self.installed && !std::mem::take(&mut node.touched);
+            let Some(node) = self.nodes.evict_one(may_go) else { continue };
             debug_assert!(node.active.is_empty());
-            let node = self.nodes.remove(&nid).expect("found");
             self.slots -= node.chunks.len() as u64;
             if let Some(names) = self.names.get_mut(&node.space) {
                 names.remove(&node.oid);
                 if names.is_empty() {
                     self.names.remove(&node.space);
                 }
-            }
-            for last in &mut self.last {
-                last.take_if(|last| last.2 == nid);
             }
         }
     }

@@ -62,6 +62,15 @@ pub struct Superblock {
     pub mirror_units: u64,
     /// With it, the index has the references of shared units, too. Without, a mount walks the index.
     pub space_map: Option<DirectoryRef>,
+    /// The db device, once a checkpoint has taken it in.
+    pub db: Option<DbRef>,
+}
+
+/// What the superblock knows of the db device.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct DbRef {
+    pub units: u64,
+    pub space_map: DirectoryRef,
 }
 
 impl Superblock {
@@ -109,9 +118,13 @@ impl Superblock {
         }
         e.u64(self.mirror_units);
         e.bool(self.space_map.is_some());
-        if let Some(directory) = self.space_map {
-            e.bool(directory.side);
-            e.u32(directory.crc);
+        if let Some(directory) = &self.space_map {
+            e.put(directory);
+        }
+        e.bool(self.db.is_some());
+        if let Some(db) = &self.db {
+            e.u64(db.units);
+            e.put(&db.space_map);
         }
         assert!(e.len() <= BODY_MAX, "the root page is in too many pieces");
         let mut bytes = Vec::from(e.finish());
@@ -150,10 +163,12 @@ impl Superblock {
         }
         let root = if d.bool()? { Some(PageRef::decode(&mut d)?) } else { None };
         let mirror_units = d.u64()?;
-        let space_map = if d.bool()? { Some(DirectoryRef { side: d.bool()?, crc: d.u32()? }) } else { None };
+        let space_map = if d.bool()? { Some(d.get()?) } else { None };
+        let db = if d.bool()? { Some(DbRef { units: d.u64()?, space_map: d.get()? }) } else { None };
         Ok(Superblock {
             mirror_units,
             space_map,
+            db,
             level,
             uuid,
             generation: v[0],
@@ -189,6 +204,7 @@ mod tests {
             root: Some(PageRef { crc: 1, runs: vec![(9, 1), (20, 2), (70, 3)], first_runs: 2 }),
             mirror_units: 3,
             space_map: Some(DirectoryRef { side: true, crc: 9 }),
+            db: Some(DbRef { units: 2000, space_map: DirectoryRef { side: false, crc: 4 } }),
         };
         let b = s.to_unit();
         assert_eq!(Superblock::parse(&b).unwrap(), s);

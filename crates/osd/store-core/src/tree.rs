@@ -16,6 +16,9 @@ use thiserror::Error;
 /// Highest tree there can be: beyond it the pages must be wrong.
 pub const MAX_LEVEL: u8 = 16;
 
+/// Units that wait for their repair at most (64 MiB). A blank db device has every page to repair.
+const REPAIRS_MAX: usize = 16_384;
+
 /// Leaves that a scan with a limit fetches together.
 const SCAN_AHEAD: usize = 8;
 
@@ -122,6 +125,9 @@ impl PageCache {
     pub fn repair(&mut self, page: &PageRef, copy: PageCopy, bytes: &[u8]) {
         let runs = page.runs_of(copy);
         self.repaired += u64::from(!self.repairs.contains_key(&runs[0].0));
+        if self.repairs.len() >= REPAIRS_MAX {
+            return;
+        }
         let units = bytes.chunks(UNIT_BYTES as usize).map(|unit| copy.convert(unit.to_vec()));
         self.repairs.extend(units_of(runs).zip(units));
     }

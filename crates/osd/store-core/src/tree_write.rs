@@ -5,7 +5,7 @@
 //! neighbours are joined, and large pages are split. So memory holds about one path of the tree, however many
 //! changes there are.
 
-use crate::device::{UNIT_BYTES, UnitWrite};
+use crate::device::{DB_BASE, UNIT_BYTES, UnitWrite};
 use crate::keys;
 use crate::page::{PAGE_ROOM, Page, PageCopy, PageRef, child_index, inner_entry_len, leaf_entry_len};
 use crate::reader::Reader;
@@ -47,6 +47,8 @@ pub struct Ctx<'a> {
     pub cache: &'a mut PageCache,
     /// Where pages come from and go to.
     pub space: &'a mut Space,
+    /// The same for their first copies, while it has room.
+    pub db: Option<&'a mut Space>,
 }
 
 /// A tree that is being made out of the durable one.
@@ -105,7 +107,7 @@ impl TreeWriter {
     }
     fn discard(&mut self, cx: &mut Ctx<'_>, r: &PageRef) {
         for run in &r.runs {
-            cx.space.free_on_install(*run);
+            cx.db.as_deref_mut().filter(|_| run.0 >= DB_BASE).unwrap_or(cx.space).free_on_install(*run);
         }
         self.units_delta -= r.units() as i64;
         self.mirror_delta -= r.mirror_units() as i64;
@@ -348,7 +350,9 @@ impl TreeWriter {
     fn emit_page(&mut self, cx: &mut Ctx<'_>, page: Page) -> Result<PageRef, WriteError> {
         let bytes = page.to_bytes();
         let units = (bytes.len() as u64 / UNIT_BYTES) as u32;
-        let mut runs = cx.space.take(cx.io, units, Purpose::Checkpoint).ok_or(WriteError::NoSpace)?;
+        let mut take = |space: &mut Space| space.take(cx.io, units, Purpose::Checkpoint);
+        let runs = cx.db.as_deref_mut().and_then(&mut take).or_else(|| take(cx.space));
+        let mut runs = runs.ok_or(WriteError::NoSpace)?;
         self.out.extend(UnitWrite::over(&runs, &bytes, true));
         let first_runs = runs.len() as u16;
         if self.mirrored {

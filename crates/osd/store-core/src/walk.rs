@@ -4,6 +4,8 @@
 //! map with it. Its cost grows with the data.
 
 use crate::bitmap::{Bitmap, Run};
+use crate::db;
+use crate::device::DB_BASE;
 use crate::keys;
 use crate::node::{CHUNK_UNITS, Chunk};
 use crate::open::OpenError;
@@ -14,9 +16,20 @@ use crate::space_map::Layout;
 use crate::superblock::{FIXED_UNITS, Superblock};
 use crate::tree::{MAX_LEVEL, PageCache, TreeError, descend, read_page};
 
+/// What a walk reads.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Scope {
+    /// The inner pages, which tell where all pages are.
+    Pages,
+    /// The leaves with extents, too.
+    Extents,
+}
+
 /// What a walk has found.
 pub struct Walk {
     pub used: Bitmap,
+    pub db_used: Bitmap,
+    scope: Scope,
     pub refs: Refs,
     pub data_units: u64,
     pub shared_units: u64,
@@ -30,13 +43,27 @@ impl Walk {
         io: &mut Reader,
         cache: &mut PageCache,
         superblock: &Superblock,
-        layout: &Layout,
+        layouts: [&Layout; 2],
+        scope: Scope,
         progress: &mut dyn FnMut(u64),
     ) -> Result<Walk, OpenError> {
         let (used, refs) = (Bitmap::new(superblock.data_units), Refs::default());
-        let mut walk = Walk { used, refs, data_units: 0, shared_units: 0, index_units: 0, mirror_units: 0 };
+        let db_used = db::empty_map(superblock.db.map_or(0, |db| db.units));
+        let mut walk = Walk {
+            used,
+            db_used,
+            scope,
+            refs,
+            data_units: 0,
+            shared_units: 0,
+            index_units: 0,
+            mirror_units: 0,
+        };
         walk.claim((0, FIXED_UNITS as u32), "superblocks behind the end")?;
-        layout.runs().try_for_each(|run| walk.claim(run, "space map in used space"))?;
+        layouts
+            .into_iter()
+            .flat_map(Layout::runs)
+            .try_for_each(|run| walk.claim(run, "space map in used space"))?;
         if let Some(root) = &superblock.root {
             walk.page(io, cache, root, MAX_LEVEL, progress)?;
         }
@@ -60,7 +87,7 @@ impl Walk {
                     let next = children.get(i + 1).map(|n| &n.0[..]);
                     let has_chunks = (i == 0 || key[..] < [keys::CHUNK + 1][..])
                         && next.is_none_or(|n| n > &[keys::CHUNK][..]);
-                    if level > 1 || has_chunks {
+                    if level > 1 || (has_chunks && self.scope == Scope::Extents) {
                         self.page(io, cache, child, above, progress)?;
                     } else {
                         self.claim_page(child)?;
@@ -96,8 +123,12 @@ impl Walk {
         at.runs.iter().try_for_each(|run| self.claim(*run, "index page in used space"))
     }
     fn claim(&mut self, run: Run, what: &'static str) -> Result<(), OpenError> {
-        let inside = run.0.checked_add(run.1.into()).is_some_and(|end| end <= self.used.units());
-        if inside && self.used.fill(run, true) == run.1 {
+        let (used, start) = match run.0.checked_sub(DB_BASE) {
+            Some(start) => (&mut self.db_used, start),
+            None => (&mut self.used, run.0),
+        };
+        let inside = start.checked_add(run.1.into()).is_some_and(|end| end <= used.units());
+        if inside && used.fill((start, run.1), true) == run.1 {
             return Ok(());
         }
         Err(OpenError::Inconsistent { what, unit: run.0 })

@@ -45,7 +45,7 @@ impl Files {
 
 impl ReadDevice for Files {
     fn size(&self, dev: Dev) -> u64 {
-        self.file(dev).metadata().map_or(0, |m| m.len())
+        self.file(dev).metadata().ok().filter(|_| dev != Dev::Db).map_or(0, |m| m.len())
     }
     fn read_at(&self, dev: Dev, off: u64, len: usize) -> Result<Bytes, DeviceError> {
         self.reads.update(|(reads, bytes)| (reads + 1, bytes + len as u64));

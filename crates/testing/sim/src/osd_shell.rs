@@ -14,7 +14,7 @@ use osd_core::{
 use std::collections::BTreeMap;
 use std::time::Duration;
 use store_core::simdev::SimDevice;
-use store_core::{Dev, IoDone, IoStep, Lane, ReadRequest, Store, StoreConfig};
+use store_core::{DATA_BYTES_MIN, Dev, IoDone, IoStep, Lane, ReadRequest, Store, StoreConfig};
 use types::{AddrVec, EntityAddr, EntityName, Epoch, Fsid, OsdId};
 
 const JOURNAL_BYTES: u64 = 4 << 20;
@@ -85,11 +85,18 @@ impl World {
         node.inc += 1;
         let inc = node.inc;
         // What a killed process left in the system's cache is synced before it is believed.
-        for dev in [Dev::Data, Dev::Journal] {
+        for dev in [Dev::Data, Dev::Journal, Dev::Db] {
             node.dev.step(&IoStep::Sync { dev }).expect("the device works");
         }
         let planted = if let Some(Inject::Store(bug)) = self.opts.inject { Some(bug) } else { None };
         let mut config = StoreConfig { planted, ..store_config() };
+        // Every third has a hard disk, and from its second start on flash for its index.
+        if (i as u64 + self.seed).is_multiple_of(3) {
+            config = StoreConfig { in_place_units_max: 16, ..config.on_hard_disk() };
+            if inc > 1 {
+                node.dev.grow_db(DATA_BYTES_MIN);
+            }
+        }
         // Every other OSD finds the clients' overwrites too fast to write them in place.
         if i % 2 == 1 {
             config.in_place_units_per_sec = 2;

@@ -15,7 +15,7 @@ use messages::OsdFlags;
 use objstore::{CollId, ObjectStore, UNIT_BYTES};
 use pg::state;
 use std::collections::{BTreeMap, BTreeSet};
-use store_core::{Dev, ReadDevice};
+use store_core::{ReadDevice, resolve};
 use types::{HObject, ObjectLocator, PoolId, SnapId, SpgId};
 
 /// Objects that are written once.
@@ -138,7 +138,8 @@ impl World {
             _ => return,
         };
         // Near its start, where every page and object has bytes that count.
-        node.dev.flip_bit(Dev::Data, unit + self.rot.rng.below(64));
+        let (dev, off) = resolve(unit);
+        node.dev.flip_bit(dev, off + self.rot.rng.below(64));
         let what = if in_data { "data units rotted" } else { "index pages rotted" };
         *self.stats.faults.entry(what).or_default() += 1;
         self.trace.line(self.now, || format!("FAULT {what}: {name} on osd.{osd}, at {unit}"));
@@ -154,7 +155,8 @@ impl World {
     }
 
     fn unit_bytes(&self, osd: usize, offset: u64) -> Bytes {
-        self.osds[osd].dev.read_at(Dev::Data, offset, UNIT_BYTES as usize).expect("the device works")
+        let (dev, off) = resolve(offset);
+        self.osds[osd].dev.read_at(dev, off, UNIT_BYTES as usize).expect("the device works")
     }
 
     /// After a deep scrub of everything, no index has a page with a flipped bit.

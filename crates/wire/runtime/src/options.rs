@@ -373,10 +373,13 @@ options! {
     "osd_op_history_slow_op_size" Uint "20" live "Slow operations remembered";
     "osd_op_history_slow_op_threshold" Float "10" live "Seconds that make a finished operation worth remembering there";
     "osd_op_thread_timeout" Int "15" live "Seconds that an operation on an OSD's device may take before the OSD is marked down; 0 for no limit";
-    "osd_idle_poll_us" Uint "200" live "Microseconds of polling before an OSD sleeps, while writes come one by one; at most 10000";
+    "osd_idle_poll_us" Uint "0" live "Microseconds of polling before an OSD sleeps, while writes come one by one; at most 10000";
     "osd_journal_inject_delay" Float "0" live "Seconds that each write of the journal is held up (tests); at most 600";
     "bdev_enable_discard" Bool "true" live "Freed space goes back to the file system or the disk";
     "bdev_ioring" Bool "true" start "Use io_uring where the kernel allows it; else a pool of threads";
+    "bluestore_block_db_create" Bool "false" start "A new store gets the file block.db for its index";
+    "bluestore_block_db_path" Str "" start "Device or file for the index of a new store";
+    "bluestore_block_db_size" Uint "0" start "Size of a new file or partition for the index";
     "bluestore_block_size" Size "107374182400" start "Size of a new data file";
     // clients
     "rbd_cache" Bool "true" live "Writes to an image may be answered before they are durable";

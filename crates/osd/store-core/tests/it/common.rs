@@ -310,6 +310,8 @@ pub fn small_config() -> StoreConfig {
         big_write_bytes: 64 << 10,
         deferred_bytes_max: 256 << 10,
         in_place_units_per_sec: 150,
+        in_place_units_max: u64::MAX,
+        is_rotational: false,
         dirty_bytes_max: 96 << 10,
         object_cache_bytes: 16 << 10,
         page_cache_bytes: 32 << 10,
@@ -371,6 +373,12 @@ impl World {
         self.store.raise_level(StorageLevel::V2);
         self.settle(dice);
         self
+    }
+    /// The same at format level 3, with a db device.
+    pub fn with_db(mut self, bytes: u64, dice: &mut Dice) -> World {
+        self.dev.replace_db(bytes);
+        self.store.raise_level(StorageLevel::V3);
+        self.raised(dice)
     }
     /// As it is for even seeds, and raised for odd ones.
     pub fn at_level_of(self, seed: u64, dice: &mut Dice) -> World {

@@ -6,17 +6,23 @@ use dice::Dice;
 use levels::{Level, StorageLevel};
 use objstore::{CommitToken, ObjectStore, StoreError, Transaction, TxnOp};
 use store_core::simdev::SimDevice;
-use store_core::{Dev, IoStep, JournalError, OpenError, ReadDevice, Store};
+use store_core::{Dev, IoStep, JournalError, OpenError, ReadDevice, Store, StoreConfig};
 
 /// One run: `txns` transactions; every device step is followed by a look at what a crash would leave.
 fn run(seed: u64, txns: u64, crash_every_step: bool) {
     let mut dice = Dice::new(seed);
     // Small devices reuse units soon; a starved lane lets the other one run far ahead.
-    let mut w = World::new([14 << 20, 48 << 20, 18 << 20][seed as usize % 3], 2 << 20, small_config());
+    let data_bytes = [14 << 20, 48 << 20, 18 << 20][seed as usize % 3];
+    let is_hard_disk = seed % 4 >= 2;
+    let hard_disk =
+        StoreConfig { in_place_units_per_sec: 8, in_place_units_max: 12, ..small_config().on_hard_disk() };
+    let mut w = World::new(data_bytes, 2 << 20, if is_hard_disk { hard_disk } else { small_config() });
     w.bias = [5, 1, 9, 0][seed as usize / 2 % 4];
-    if !seed.is_multiple_of(4) {
-        w = w.raised(&mut dice);
-    }
+    w = match seed % 4 {
+        0 => w,
+        3 => w.with_db(4 << 20, &mut dice),
+        _ => w.raised(&mut dice),
+    };
     w.settle(&mut dice);
     let mut done = 0;
     while done < txns {
@@ -48,6 +54,7 @@ fn run(seed: u64, txns: u64, crash_every_step: bool) {
             }
             18 if dice.one_in(20) => w.crash(&mut dice),
             18 if dice.one_in(3) => w.store.trim(),
+            18 if is_hard_disk => (0..2).for_each(|_| w.store.tick()),
             19 if dice.one_in(10) => w.store.request_checkpoint(),
             19 if dice.one_in(4) => w.now().clone().check(&w.store, &mut dice),
             _ => w.settle(&mut dice),

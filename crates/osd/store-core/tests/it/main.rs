@@ -3,6 +3,7 @@
 mod common;
 mod crash;
 mod faults;
+mod hard_disk;
 mod index;
 mod large_disks;
 mod pacing;

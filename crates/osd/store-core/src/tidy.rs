@@ -1,0 +1,161 @@
+//! [`Tidy`]: keeps the objects on a hard disk readable in order.
+//!
+//! Writes and reads note the *stretches* of 4 MiB that may be scattered. While clients leave the disk alone,
+//! each one that costs a reader more than one jump of the head is read, and the next checkpoint writes it in
+//! one piece ([`crate::defrag`]). A disk that is never idle does one in a few seconds.
+//!
+//! The notes are in memory alone. A deep scrub reads everything, so it finds what a restart has forgotten.
+
+use crate::device::UNIT_BYTES;
+use crate::node::{CHUNK_BYTES, CHUNK_UNITS};
+use crate::state::State;
+use objstore::{CollId, Fetch, StoreError};
+use std::collections::BTreeMap;
+use std::ops::Range;
+use types::HObject;
+
+/// Units of a stretch: one object of RBD or CephFS.
+pub const STRETCH_UNITS: u32 = 1024;
+const STRETCH_BYTES: u64 = STRETCH_UNITS as u64 * UNIT_BYTES;
+const STRETCH_CHUNKS: u32 = (STRETCH_BYTES / CHUNK_BYTES) as u32;
+/// The head passes so many units in the time of a jump: 8 ms at 200 MB a second.
+const JUMP_UNITS: u64 = 400;
+/// Notes at most, for 64 GiB of objects in some MiB of memory.
+const NOTES_MAX: usize = 16_384;
+/// Beside clients, a stretch takes a fiftieth of the disk's time.
+const BUSY_SECONDS: u32 = 3;
+/// Stretches that may be saved up for a moment without a checkpoint.
+const SAVED_MAX: u32 = 8;
+/// Notes that one step looks at.
+const STEP_NOTES: usize = 16;
+
+/// The stretches that wait, and the pace.
+pub struct Tidy {
+    /// By the object's number, so that what was written in order comes to lie in order.
+    notes: BTreeMap<(u64, u32), (CollId, HObject)>,
+    /// The note whose turn it is, or one before it.
+    at: (u64, u32),
+    fetch: Fetch,
+    /// Ticks since a client read or wrote.
+    calm_seconds: u32,
+    /// Seconds that pay for work beside clients.
+    credit: u32,
+    /// Bytes wait for a checkpoint.
+    pub has_moved: bool,
+}
+
+impl Default for Tidy {
+    fn default() -> Tidy {
+        let fetch = Fetch::uncached(CollId::Meta);
+        Tidy { notes: BTreeMap::new(), at: (0, 0), fetch, calm_seconds: 0, credit: 0, has_moved: false }
+    }
+}
+
+impl Tidy {
+    /// A second has passed. While overwrites come too fast, they would only scatter the stretch again.
+    pub fn tick(&mut self, is_scattering: bool) {
+        self.calm_seconds = self.calm_seconds.saturating_add(1);
+        self.credit = if is_scattering { 0 } else { (self.credit + 1).min(SAVED_MAX * BUSY_SECONDS) };
+    }
+    /// A collection changes its objects.
+    pub fn forget(&mut self, coll: CollId) {
+        self.notes.retain(|_, (of, _)| *of != coll);
+    }
+    /// Stretches that wait.
+    pub fn waiting(&self) -> usize {
+        self.notes.len()
+    }
+    fn is_idle(&self) -> bool {
+        self.calm_seconds > 1
+    }
+}
+
+/// What reading these units costs beyond their own bytes, in units.
+fn detour(mut units: Vec<u64>) -> u64 {
+    units.sort_unstable();
+    units.windows(2).map(|pair| (pair[1] - pair[0]).saturating_sub(1).min(JUMP_UNITS)).sum()
+}
+
+impl State {
+    /// These bytes of an object were read or written.
+    pub fn note_use(&mut self, nid: u64, bytes: Range<u64>, may_be_scattered: bool) {
+        let Some(node) = self.config.is_rotational.then(|| &self.nodes[nid]) else { return };
+        // The OSD stores its maps all the time.
+        if node.coll == CollId::Meta || bytes.is_empty() {
+            return;
+        }
+        self.tidy.calm_seconds = 0;
+        for stretch in bytes.start / STRETCH_BYTES..=(bytes.end - 1) / STRETCH_BYTES {
+            if may_be_scattered && self.tidy.notes.len() < NOTES_MAX {
+                self.tidy.notes.entry((nid, stretch as u32)).or_insert_with(|| (node.coll, node.oid.clone()));
+            }
+        }
+    }
+
+    /// Goes on as far as reads and pace allow.
+    pub fn step_tidy(&mut self) {
+        for _ in 0..STEP_NOTES {
+            let tidy = &mut self.tidy;
+            let has_time = tidy.is_idle() || tidy.credit >= BUSY_SECONDS;
+            // A checkpoint under way would give its share of a stretch a place of its own.
+            if !has_time || tidy.fetch.is_pending() || self.checkpoint.is_some() || self.want_checkpoint {
+                return;
+            }
+            let Some((&key, note)) = tidy.notes.range(tidy.at..).chain(&tidy.notes).next() else {
+                self.want_checkpoint = tidy.has_moved && tidy.is_idle();
+                return;
+            };
+            let ((coll, oid), calm_seconds) = (note.clone(), tidy.calm_seconds);
+            tidy.at = key;
+            if !self.can_afford_to_move(STRETCH_UNITS) {
+                return;
+            }
+            self.io.begin_attempt(&self.tidy.fetch);
+            let moved = self.tidy_stretch(coll, &oid, key.1);
+            // Our own read is no client's.
+            self.tidy.calm_seconds = calm_seconds;
+            if !self.io.end_attempt(&mut self.tidy.fetch) {
+                return;
+            }
+            self.tidy.fetch = Fetch::uncached(CollId::Meta);
+            self.tidy.notes.remove(&key);
+            self.evict();
+            // What cannot be read is left to the scrub.
+            if moved == Ok(true) {
+                self.tidy.has_moved = true;
+                self.tidy.credit = self.tidy.credit.saturating_sub(BUSY_SECONDS);
+            }
+        }
+    }
+
+    /// True when the stretch was scattered. Units that a clone shares stay where they are.
+    fn tidy_stretch(&mut self, coll: CollId, oid: &HObject, stretch: u32) -> Result<bool, StoreError> {
+        let Some(nid) = self.lookup(coll, oid)? else { return Ok(false) };
+        let chunks = stretch * STRETCH_CHUNKS..=stretch * STRETCH_CHUNKS + (STRETCH_CHUNKS - 1);
+        self.load_chunks(nid, *chunks.start(), *chunks.end())?;
+        let slots = self.nodes[nid].chunks.range(chunks);
+        let chunks: Vec<_> = slots.filter_map(|(idx, slot)| Some((*idx, slot.chunk.clone()?))).collect();
+        let (mut own, mut has_homeless) = (Vec::new(), false);
+        for (idx, chunk) in chunks {
+            for i in 0..CHUNK_UNITS {
+                match chunk.place(i).unit() {
+                    Some(home) if self.sharers(home)? == 0 => own.push((idx, i, home)),
+                    Some(_) => {}
+                    None => has_homeless |= chunk.mem(i).is_some(),
+                }
+            }
+        }
+        let homes = own.iter().map(|(.., home)| *home).collect();
+        if detour(homes) + JUMP_UNITS * u64::from(has_homeless) <= JUMP_UNITS {
+            return Ok(false);
+        }
+        let (start, mut bytes) = (u64::from(stretch) * STRETCH_BYTES, Vec::new());
+        self.read_into(nid, start, STRETCH_BYTES, &mut bytes, 0)?;
+        bytes.resize(bytes.len().next_multiple_of(UNIT_BYTES as usize), 0);
+        for (idx, i, _) in own {
+            let at = ((idx % STRETCH_CHUNKS) as usize * CHUNK_UNITS + i) * UNIT_BYTES as usize;
+            self.leave_home(nid, idx, i, &bytes[at..][..UNIT_BYTES as usize])?;
+        }
+        Ok(true)
+    }
+}
