@@ -1,42 +1,16 @@
 //! The part `cold`: reads that miss every cache, and the time of a mount (`tests/bench/cold.sh`).
 
+use super::runs::Lines;
 use super::verdict::{Bound, Check};
-use super::{Report, Run, Subject, floors, median, run_script};
+use super::{Report, Run, Subject, floors, run_script};
 use crate::cluster::{Cluster, Kind};
 use crate::packages;
-use anyhow::Context;
 use std::time::Duration;
 
 const JOBS: &[&str] = &[RANDOM, "seqread-4m-q4", "aged-seqread-4m-q4"];
 const RANDOM: &str = "randread-4k-q32";
 /// The same job on the bare device.
 const DEVICE: &str = "device-randread-4k-q32";
-
-/// The script's lines, of all rounds: a name and numbers.
-#[derive(Default)]
-struct Lines(Vec<(String, Vec<f64>)>);
-
-impl Lines {
-    fn add(&mut self, text: &str) -> anyhow::Result<()> {
-        for line in text.lines() {
-            let mut words = line.split(' ');
-            let name = words.next().unwrap_or_default().to_owned();
-            let numbers: Result<_, _> = words.map(str::parse).collect();
-            self.0.push((name, numbers.with_context(|| format!("the load printed {line:?}"))?));
-        }
-        Ok(())
-    }
-
-    /// The medians of a name's numbers. What is absent is 0.
-    fn of<const N: usize>(&self, name: &str) -> [f64; N] {
-        let rows = || self.0.iter().filter(|row| row.0 == name);
-        std::array::from_fn(|i| median(rows().filter_map(|row| row.1.get(i).copied()).collect()))
-    }
-
-    fn iops(&self, job: &str) -> f64 {
-        self.of::<1>(job)[0]
-    }
-}
 
 fn one_round(subject: &Subject, seconds: u64) -> anyhow::Result<String> {
     let mut cluster = Cluster::fresh_of(subject.kind, subject.program.clone(), "bench", 1)?;
@@ -88,11 +62,11 @@ pub(super) fn measure(run: &Run) -> anyhow::Result<Report> {
     }
     let [stock, ours, baseline] = &all;
     let mut report = Report::default();
-    if !ours.0.is_empty() && !baseline.0.is_empty() {
+    if !ours.is_empty() && !baseline.is_empty() {
         report.baseline = table("baseline", baseline, ours);
         report.baseline_checks = checks("baseline", baseline, ours, Some(floors::of("baseline: IOPS")));
     }
-    if !ours.0.is_empty() && !stock.0.is_empty() {
+    if !ours.is_empty() && !stock.is_empty() {
         report.tables = table("stock", stock, ours);
         report.checks = checks("stock", stock, ours, None);
         report.checks.push(Check {

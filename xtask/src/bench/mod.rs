@@ -9,6 +9,7 @@ pub mod cloud;
 mod cold;
 mod file_system;
 pub mod floors;
+mod hard_disk;
 mod iscsi;
 mod paired;
 mod recovery;
@@ -26,7 +27,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use verdict::{Bound, Check};
 
-const USAGE: &str = "usage: cargo xtask bench [--parts clusters,libraries,cold,paired] [--seconds N] [--rounds N] \
+const USAGE: &str = "usage: cargo xtask bench [--parts clusters,libraries,cold,hdd,hdd-ssd,paired] [--seconds N] [--rounds N] \
                      [--only stock|loligo] [--baseline PROGRAM|RELEASE]";
 
 /// Measures one part.
@@ -35,6 +36,8 @@ const PARTS: &[(&str, Measure)] = &[
     ("clusters", measure_clusters),
     ("libraries", measure_libraries),
     ("cold", cold::measure),
+    ("hdd", |run| hard_disk::measure(run, "alone")),
+    ("hdd-ssd", |run| hard_disk::measure(run, "ssd")),
     ("paired", paired::measure),
 ];
 

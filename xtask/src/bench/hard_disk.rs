@@ -1,0 +1,98 @@
+//! The parts `hdd` and `hdd-ssd`: one OSD on a model of a hard disk, alone and beside flash
+//! (`tests/bench/hard_disk.py`).
+
+use super::runs::Lines;
+use super::verdict::{Bound, Check};
+use super::{Report, Role, Run, Subject, floors, run_script};
+use crate::cluster::{Cluster, Kind};
+use crate::packages;
+use std::time::Duration;
+
+const JOBS: &[&str] = &[
+    "randread-4k-q32",
+    "seqread-4m-q4",
+    "aged-seqread-4m-q4",
+    "seqwrite-4m-q4",
+    "randwrite-4k-q1",
+    "randwrite-4k-q32",
+    "randwrite-64k-q32",
+    "mixed-16k-q16",
+];
+/// It is not judged: the side with the faster writes has worn its image more.
+const WORN: &str = "worn-seqread-4m-q4";
+
+fn one_round(subject: &Subject, layout: &str, seconds: u64) -> anyhow::Result<String> {
+    let mut cluster =
+        Cluster::fresh_of(subject.kind, subject.program.clone(), &format!("bench-{layout}"), 0)?;
+    let (program, seconds_text) = (subject.program.to_string_lossy(), seconds.to_string());
+    let osd: &[&str] = if subject.kind == Kind::Stock { &["ceph-osd"] } else { &[&program, "osd"] };
+    let limit = Duration::from_secs(900 + 60 * seconds);
+    run_script(&mut cluster, "hard_disk.py", &[&[layout, &seconds_text], osd].concat(), None, limit)
+}
+
+fn table(stock: &Lines, ours: &Lines) -> String {
+    let mut text = "| job | IOPS stock | IOPS loligo | times | p99 ms stock | p99 ms loligo | jumps per operation, stock | loligo |\n|---|---|---|---|---|---|---|---|\n".to_owned();
+    for job in JOBS.iter().chain(&[WORN]) {
+        let ([stock_iops, stock_p99, stock_jumps], [iops, p99, jumps]) = (stock.of(job), ours.of(job));
+        let times = iops / stock_iops;
+        text += &format!(
+            "| {job} | {stock_iops:.0} | {iops:.0} | {times:.2} | {stock_p99:.0} | {p99:.0} | {stock_jumps:.2} | {jumps:.2} |\n"
+        );
+    }
+    text += "\n| seconds | stock | loligo |\n|---|---|---|\n";
+    for (line, name) in
+        [("rest", "the rest after the aging"), ("crash", "from a crash under load until it is up")]
+    {
+        let [[stock], [ours]] = [stock.of(line), ours.of(line)];
+        text += &format!("| {name} | {stock:.1} | {ours:.1} |\n");
+    }
+    text
+}
+
+fn checks(stock: &Lines, ours: &Lines) -> Vec<Check> {
+    let check = |job: &&str| {
+        let is_small_write = job.starts_with("randwrite-4k");
+        Check {
+            name: format!("{job}: IOPS, times stock's"),
+            measured: Some(ours.iops(job) / stock.iops(job)),
+            floor: Some(floors::of(if is_small_write { "hdd, small writes: IOPS" } else { "hdd: IOPS" })),
+            aim: (!is_small_write).then_some(Bound::AtLeast(1.0)),
+        }
+    };
+    JOBS.iter().map(check).collect()
+}
+
+/// Runs the part of a layout, `alone` or `ssd`.
+pub(super) fn measure(run: &Run, layout: &str) -> anyhow::Result<Report> {
+    packages::ensure(packages::SLOW_DISK)?;
+    let mut all: [Lines; 2] = Default::default();
+    for subject in run.turns(run.rounds).filter(|subject| subject.role != Role::Baseline) {
+        let said = one_round(subject, layout, run.seconds)?;
+        said.lines().for_each(|line| println!("{:<8} {layout} {line}", subject.role.name()));
+        all[subject.role as usize].add(&said)?;
+    }
+    let [stock, ours] = &all;
+    if stock.is_empty() || ours.is_empty() {
+        return Ok(Report::default());
+    }
+    Ok(Report { tables: table(stock, ours), checks: checks(stock, ours), ..Report::default() })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::bench::verdict;
+
+    #[test]
+    fn small_writes_have_the_higher_floor_and_the_worn_image_has_none() {
+        let [stock, ours] = [(100, 100), (90, 10)].map(|(iops, worn)| {
+            let mut lines = Lines::default();
+            JOBS.iter().for_each(|job| lines.add(&format!("{job} {iops} 1 1 1")).unwrap());
+            lines.add(&format!("{WORN} {worn} 1 1 1")).unwrap();
+            lines
+        });
+        let error = verdict::ensure_floors(&checks(&stock, &ours)).unwrap_err().to_string();
+        let missed = ["q1", "q32"].map(|depth| format!("randwrite-4k-{depth}: IOPS, times stock's"));
+        assert_eq!(error, format!("floors are missed: {}", missed.join("; ")));
+    }
+}
