@@ -1,8 +1,9 @@
 //! The part `cold`: reads that miss every cache, and the time of a mount (`tests/bench/cold.sh`).
 
-use super::runs::Lines;
+use super::floors;
+use super::part::{Report, Run, Subject};
+use super::runs::{Lines, run_script};
 use super::verdict::{Bound, Check};
-use super::{Report, Run, Subject, floors, run_script};
 use crate::cluster::{Cluster, Kind};
 use crate::packages;
 use std::time::Duration;

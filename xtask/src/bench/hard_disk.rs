@@ -1,9 +1,10 @@
 //! The parts `hdd` and `hdd-ssd`: one OSD on a model of a hard disk, alone and beside flash
 //! (`tests/bench/hard_disk.py`).
 
-use super::runs::Lines;
+use super::floors;
+use super::part::{Report, Role, Run, Subject};
+use super::runs::{Lines, run_script};
 use super::verdict::{Bound, Check};
-use super::{Report, Role, Run, Subject, floors, run_script};
 use crate::cluster::{Cluster, Kind};
 use crate::packages;
 use std::time::Duration;

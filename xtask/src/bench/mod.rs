@@ -12,6 +12,7 @@ pub mod floors;
 mod hard_disk;
 mod iscsi;
 mod paired;
+mod part;
 mod recovery;
 mod runs;
 pub mod verdict;
@@ -21,6 +22,7 @@ use crate::cluster::{Cluster, Kind};
 use crate::page::{ROUNDS, machine, said_by, write_page};
 use crate::{client_lib, packages, releases, util};
 use anyhow::{Context, ensure};
+use part::{Report, Role, Run, Subject};
 use runs::{median, run_script};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -40,56 +42,6 @@ const PARTS: &[(&str, Measure)] = &[
     ("hdd-ssd", |run| hard_disk::measure(run, "ssd")),
     ("paired", paired::measure),
 ];
-
-/// What a cluster is measured as.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Role {
-    Stock,
-    Loligo,
-    Baseline,
-}
-
-impl Role {
-    fn name(self) -> &'static str {
-        ["stock", "loligo", "baseline"][self as usize]
-    }
-}
-
-/// Daemons that are measured.
-struct Subject {
-    role: Role,
-    kind: Kind,
-    /// Empty for stock.
-    program: PathBuf,
-}
-
-/// What the command line asks for.
-struct Run {
-    subjects: Vec<Subject>,
-    profile: Profile,
-    seconds: u64,
-    rounds: usize,
-}
-
-impl Run {
-    /// Every other round is in reverse order, so a machine that slows down favours nobody.
-    fn turns(&self, rounds: usize) -> impl Iterator<Item = &Subject> {
-        let n = self.subjects.len();
-        (0..rounds * n)
-            .map(move |i| &self.subjects[if (i / n).is_multiple_of(2) { i % n } else { n - 1 - i % n }])
-    }
-}
-
-/// What a part has found. A comparison is empty when one of its sides did not run.
-#[derive(Default)]
-struct Report {
-    /// loligo beside stock.
-    tables: String,
-    checks: Vec<Check>,
-    /// loligo beside the baseline.
-    baseline: String,
-    baseline_checks: Vec<Check>,
-}
 
 /// One job's figures.
 #[derive(Debug, Clone, Copy, PartialEq)]

@@ -63,6 +63,7 @@ pub mod simdev;
 mod space;
 mod space_map;
 mod state;
+mod stretches;
 mod superblock;
 #[cfg(feature = "testing")]
 pub mod synthetic;

@@ -14,8 +14,8 @@ use crate::refs::Refs;
 use crate::space::Space;
 use crate::space_map::Layout;
 use crate::state::{Bases, Ring, State};
+use crate::stretches::Stretches;
 use crate::superblock::{ParseError, Superblock};
-use crate::tidy::Tidy;
 use crate::tree::{PageCache, Tree, TreeError};
 use crate::walk::{Scope, Walk};
 use bytes::Bytes;
@@ -216,7 +216,7 @@ pub fn open_checkpoint(
         nodes: Nodes::new(),
         next_nid: superblock.next_nid,
         overwrites: Overwrites::default(),
-        tidy: Tidy::default(),
+        tidy: Stretches::default(),
         has_kept_homes: false,
         cur: superblock.generation + 1,
         installed: superblock.generation,

@@ -11,7 +11,7 @@ use crate::bitmap::{Bitmap, Bits, GROUP_UNITS, Run, by_group, group_of, push_run
 use crate::device::{IoStep, UNIT_BYTES, UnitWrite};
 use crate::reader::{ReadError, Reader, Source};
 use crate::space_map::{DirectoryRef, Entry, Layout, decode_directory, directory_units, encode_directory};
-use crate::tidy::STRETCH_UNITS;
+use crate::stretches::STRETCH_UNITS;
 use bytes::Bytes;
 use objstore::{CollId, Fetch};
 use std::collections::{BTreeMap, BTreeSet};

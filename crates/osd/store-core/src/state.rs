@@ -18,8 +18,8 @@ use crate::overwrites::Overwrites;
 use crate::reader::{ReadError, Reader, Source};
 use crate::refs::Refs;
 use crate::space::Space;
+use crate::stretches::Stretches;
 use crate::superblock::Superblock;
-use crate::tidy::Tidy;
 use crate::tree::{Tree, TreeError, load_range};
 use crate::usage::Usage;
 use bytes::Bytes;
@@ -131,7 +131,7 @@ pub struct State {
     /// The units that the transaction being applied has read, or is to find at its replay.
     pub bases: Bases,
     pub overwrites: Overwrites,
-    pub tidy: Tidy,
+    pub tidy: Stretches,
     /// A unit that was written since the freeze has kept its home.
     pub has_kept_homes: bool,
     /// Units that the next checkpoint must not overwrite, since a replay would share them with a clone.

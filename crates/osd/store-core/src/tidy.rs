@@ -1,4 +1,4 @@
-//! [`Tidy`]: keeps the objects on a hard disk readable in order.
+//! Keeps the objects on a hard disk readable in order.
 //!
 //! Writes and reads note the *stretches* of 4 MiB that may be scattered. While clients leave the disk alone,
 //! each one that costs a reader more than one jump of the head is read, and the next checkpoint writes it in
@@ -9,66 +9,17 @@
 use crate::device::UNIT_BYTES;
 use crate::node::{CHUNK_BYTES, CHUNK_UNITS};
 use crate::state::State;
+use crate::stretches::STRETCH_UNITS;
 use objstore::{CollId, Fetch, StoreError};
-use std::collections::BTreeMap;
 use std::ops::Range;
 use types::HObject;
 
-/// Units of a stretch: one object of RBD or CephFS.
-pub const STRETCH_UNITS: u32 = 1024;
 const STRETCH_BYTES: u64 = STRETCH_UNITS as u64 * UNIT_BYTES;
 const STRETCH_CHUNKS: u32 = (STRETCH_BYTES / CHUNK_BYTES) as u32;
 /// The head passes so many units in the time of a jump: 8 ms at 200 MB a second.
 const JUMP_UNITS: u64 = 400;
-/// Notes at most, for 64 GiB of objects in some MiB of memory.
-const NOTES_MAX: usize = 16_384;
-/// Beside clients, a stretch takes a fiftieth of the disk's time.
-const BUSY_SECONDS: u32 = 3;
-/// Stretches that may be saved up for a moment without a checkpoint.
-const SAVED_MAX: u32 = 8;
 /// Notes that one step looks at.
 const STEP_NOTES: usize = 16;
-
-/// The stretches that wait, and the pace.
-pub struct Tidy {
-    /// By the object's number, so that what was written in order comes to lie in order.
-    notes: BTreeMap<(u64, u32), (CollId, HObject)>,
-    /// The note whose turn it is, or one before it.
-    at: (u64, u32),
-    fetch: Fetch,
-    /// Ticks since a client read or wrote.
-    calm_seconds: u32,
-    /// Seconds that pay for work beside clients.
-    credit: u32,
-    /// Bytes wait for a checkpoint.
-    pub has_moved: bool,
-}
-
-impl Default for Tidy {
-    fn default() -> Tidy {
-        let fetch = Fetch::uncached(CollId::Meta);
-        Tidy { notes: BTreeMap::new(), at: (0, 0), fetch, calm_seconds: 0, credit: 0, has_moved: false }
-    }
-}
-
-impl Tidy {
-    /// A second has passed. While overwrites come too fast, they would only scatter the stretch again.
-    pub fn tick(&mut self, is_scattering: bool) {
-        self.calm_seconds = self.calm_seconds.saturating_add(1);
-        self.credit = if is_scattering { 0 } else { (self.credit + 1).min(SAVED_MAX * BUSY_SECONDS) };
-    }
-    /// A collection changes its objects.
-    pub fn forget(&mut self, coll: CollId) {
-        self.notes.retain(|_, (of, _)| *of != coll);
-    }
-    /// Stretches that wait.
-    pub fn waiting(&self) -> usize {
-        self.notes.len()
-    }
-    fn is_idle(&self) -> bool {
-        self.calm_seconds > 1
-    }
-}
 
 /// What reading these units costs beyond their own bytes, in units.
 fn detour(mut units: Vec<u64>) -> u64 {
@@ -85,9 +36,9 @@ impl State {
             return;
         }
         self.tidy.calm_seconds = 0;
-        for stretch in bytes.start / STRETCH_BYTES..=(bytes.end - 1) / STRETCH_BYTES {
-            if may_be_scattered && self.tidy.notes.len() < NOTES_MAX {
-                self.tidy.notes.entry((nid, stretch as u32)).or_insert_with(|| (node.coll, node.oid.clone()));
+        if may_be_scattered {
+            for stretch in bytes.start / STRETCH_BYTES..=(bytes.end - 1) / STRETCH_BYTES {
+                self.tidy.note((nid, stretch as u32), node.coll, &node.oid);
             }
         }
     }
@@ -96,9 +47,12 @@ impl State {
     pub fn step_tidy(&mut self) {
         for _ in 0..STEP_NOTES {
             let tidy = &mut self.tidy;
-            let has_time = tidy.is_idle() || tidy.credit >= BUSY_SECONDS;
             // A checkpoint under way would give its share of a stretch a place of its own.
-            if !has_time || tidy.fetch.is_pending() || self.checkpoint.is_some() || self.want_checkpoint {
+            if !tidy.has_time()
+                || tidy.fetch.is_pending()
+                || self.checkpoint.is_some()
+                || self.want_checkpoint
+            {
                 return;
             }
             let Some((&key, note)) = tidy.notes.range(tidy.at..).chain(&tidy.notes).next() else {
@@ -122,8 +76,7 @@ impl State {
             self.evict();
             // What cannot be read is left to the scrub.
             if moved == Ok(true) {
-                self.tidy.has_moved = true;
-                self.tidy.credit = self.tidy.credit.saturating_sub(BUSY_SECONDS);
+                self.tidy.charge();
             }
         }
     }
