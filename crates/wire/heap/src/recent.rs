@@ -134,8 +134,11 @@ mod tests {
     #[test]
     fn the_block_that_was_freed_last_comes_first() {
         keep_recent_blocks();
-        let first = Vec::<u8>::with_capacity(100).as_ptr();
-        assert_eq!(Vec::<u64>::with_capacity(13).as_ptr().cast(), first);
+        let first = Vec::<u8>::with_capacity(100);
+        let address = first.as_ptr().addr();
+        drop(first);
+        let second = Vec::<u64>::with_capacity(13);
+        assert_eq!(second.as_ptr().addr(), address);
     }
 
     #[test]
