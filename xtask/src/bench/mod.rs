@@ -388,6 +388,8 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
         Some(release) => build::released(&release.commit, profile),
         None => fs::canonicalize(&word).context(word),
     };
+    let release =
+        baseline.as_deref().map(releases::find).transpose()?.flatten().map(|release| release.number);
     let baseline = baseline.map(program_of).transpose()?;
     let mut subjects = Vec::new();
     if runs(Role::Stock) {
@@ -397,7 +399,7 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
         subjects.push(Subject { role: Role::Loligo, kind: Kind::Loligo, program: profile.loligo()? });
     }
     subjects.extend(baseline.map(|program| Subject { role: Role::Baseline, kind: Kind::Loligo, program }));
-    let run = Run { subjects, profile, seconds, rounds };
+    let run = Run { subjects, release, profile, seconds, rounds };
     let mut checks = Vec::new();
     for (part, measure) in parts {
         util::progress(&format!("the part {part}"));

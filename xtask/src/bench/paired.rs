@@ -26,7 +26,8 @@ const WARM_UP_SECONDS: u64 = 8;
 type Runs = Vec<(String, Figures)>;
 
 /// No job may be slower or dearer than the baseline's, and no tail of small writes should be longer.
-fn checks(baseline: &Runs, ours: &Runs) -> Vec<Check> {
+/// Beside a `release`, a job may have a stricter floor of its own.
+fn checks(baseline: &Runs, ours: &Runs, release: &str) -> Vec<Check> {
     let mut checks = Vec::new();
     for job in JOBS {
         let check = |figure: &str, of: fn(&Figures) -> f64, floor, aim| {
@@ -39,7 +40,9 @@ fn checks(baseline: &Runs, ours: &Runs) -> Vec<Check> {
         };
         checks.push(check("IOPS", |f| f.iops, Some(floors::of("baseline: IOPS")), None));
         let cpu = "OSD CPU per operation";
-        checks.push(check(cpu, |f| f.cpu_us_per_op, Some(floors::of(&format!("baseline: {cpu}"))), None));
+        let own = floors::starting(&format!("release {release}, {job}: {cpu}")).next();
+        let floor = own.map_or_else(|| floors::of(&format!("baseline: {cpu}")), |(_, floor)| floor);
+        checks.push(check(cpu, |f| f.cpu_us_per_op, Some(floor), None));
         if job.starts_with("randwrite") {
             checks.push(check("p99 latency", |f| f.p99_us, None, Some(Bound::AtMost(1.0))));
         }
@@ -80,7 +83,7 @@ pub(super) fn measure(run: &Run) -> anyhow::Result<Report> {
         }
     }
     let [baseline, ours]: [Round; 2] = sides.map(|(_, _, runs)| (runs, 0));
-    let baseline_checks = checks(&baseline.0, &ours.0);
+    let baseline_checks = checks(&baseline.0, &ours.0, run.release.as_deref().unwrap_or_default());
     let after = processor_ticks()?;
     let stolen = 100.0 * (after.1 - before.1) / (after.0 - before.0);
     let table = clusters("baseline", &medians(&[baseline]), &medians(&[ours]))
@@ -102,19 +105,26 @@ mod tests {
     fn the_same_speed_for_more_cpu_time_is_a_regression() {
         let (baseline, mut ours) = (runs(&[100]), runs(&[100]));
         ours[1].1.cpu_us_per_op = 1.2;
-        let error = verdict::ensure_floors(&checks(&baseline, &ours)).unwrap_err().to_string();
+        let error = verdict::ensure_floors(&checks(&baseline, &ours, "")).unwrap_err().to_string();
         assert!(error.contains("randwrite-4k-q1: OSD CPU per operation") && !error.contains(';'), "{error}");
+    }
+
+    #[test]
+    fn the_cpu_time_of_release_0_3_is_too_much_for_small_requests() {
+        let checks = checks(&runs(&[100]), &runs(&[100]), "0.3");
+        let error = verdict::ensure_floors(&checks).unwrap_err().to_string();
+        assert!(error.contains("randwrite-4k-q1: OSD CPU") && !error.contains("4m"), "{error}");
     }
 
     #[test]
     fn a_drifting_machine_hides_no_loss_and_feigns_none() {
         let baseline = runs(&[100, 200, 400]);
-        verdict::ensure_floors(&checks(&baseline, &runs(&[95, 100, 380]))).unwrap();
-        let error = verdict::ensure_floors(&checks(&baseline, &runs(&[85, 200, 340]))).unwrap_err();
+        verdict::ensure_floors(&checks(&baseline, &runs(&[95, 100, 380]), "")).unwrap();
+        let error = verdict::ensure_floors(&checks(&baseline, &runs(&[85, 200, 340]), "")).unwrap_err();
         assert!(
             error.to_string().contains("seqread-4m-q4: IOPS, times baseline's (0.85 to 1.00)"),
             "{error}"
         );
-        verdict::ensure_floors(&checks(&Runs::new(), &Runs::new())).unwrap_err();
+        verdict::ensure_floors(&checks(&Runs::new(), &Runs::new(), "")).unwrap_err();
     }
 }
