@@ -40,6 +40,9 @@ const JOURNAL_PERCENT: u64 = URGENT_PERCENT / 2;
 /// Bytes written between syncs, so that the last sync is short.
 const SYNC_BYTES: usize = 8 << 20;
 
+/// Mirrors (4 MiB) that a hard disk gets together: their far place costs two jumps.
+const MIRRORS_MAX: usize = 1024;
+
 /// Things that a durable checkpoint has made superfluous, and that wait to be let go.
 #[derive(Default)]
 pub struct Retired {
@@ -300,9 +303,10 @@ impl State {
         let ready = |c: &mut Box<Checkpoint>| {
             c.superblock.journal_seq <= self.durable_seq + 1 && !c.fetch.is_pending()
         };
-        let is_urgent = self.checkpoint.is_some() && self.is_checkpoint_urgent();
+        // On a hard disk each slice costs a jump, however short it is.
+        let is_long = self.config.is_rotational || (self.checkpoint.is_some() && self.is_checkpoint_urgent());
         let mut c = self.checkpoint.take_if(ready)?;
-        c.changes.work_max = c.schedule.next_slice(self.ring.head - c.journal_head, is_urgent);
+        c.changes.work_max = c.schedule.next_slice(self.ring.head - c.journal_head, is_long);
         let steps = self.slice_steps(&mut c);
         let waits = c.fetch.is_pending();
         self.checkpoint = Some(c);
@@ -374,6 +378,9 @@ impl State {
             writer.settle(&mut cx, &c.changes.at)?;
         }
         writes.append(&mut writer.out);
+        if !self.config.is_rotational || writer.mirrors.len() >= MIRRORS_MAX || c.changes.items.is_empty() {
+            writes.append(&mut writer.mirrors);
+        }
         Ok(())
     }
 

@@ -59,6 +59,8 @@ pub struct TreeWriter {
     mirrored: bool,
     /// Pages to write.
     pub out: Vec<UnitWrite>,
+    /// Their mirrors, which nobody reads before the checkpoint has ended.
+    pub mirrors: Vec<UnitWrite>,
     /// Names of the pages in `out`, pinned in the cache.
     pub pinned: Vec<u64>,
     /// Change of the bytes of omap pairs.
@@ -81,6 +83,7 @@ impl TreeWriter {
             mirrored,
             mirror_delta: 0,
             out: Vec::new(),
+            mirrors: Vec::new(),
             pinned: Vec::new(),
             omap_delta: 0,
             units_delta: 0,
@@ -357,7 +360,7 @@ impl TreeWriter {
         let first_runs = runs.len() as u16;
         if self.mirrored {
             let mirror = cx.space.take(cx.io, units, Purpose::Mirror).ok_or(WriteError::NoSpace)?;
-            self.out.extend(UnitWrite::over(&mirror, &PageCopy::Mirror.convert(bytes.to_vec()), false));
+            self.mirrors.extend(UnitWrite::over(&mirror, &PageCopy::Mirror.convert(bytes.to_vec()), false));
             runs.extend(mirror);
         }
         let r = PageRef { crc: crc32c::crc32c(&bytes), runs, first_runs };
