@@ -67,8 +67,15 @@ impl StoreConfig {
             planted: None,
         }
     }
-    /// The same for a hard disk. That does some 200 sorted writes a second, and must read, too.
+    /// The same for a hard disk. That does some 200 sorted writes a second, and must read, too. More
+    /// goes through the journal, so that checkpoints can stream it while clients go on.
     pub fn on_hard_disk(self) -> Self {
-        StoreConfig { in_place_units_per_sec: 100, in_place_units_max: 1024, is_rotational: true, ..self }
+        StoreConfig {
+            big_write_bytes: 128 << 10,
+            in_place_units_per_sec: 100,
+            in_place_units_max: 1024,
+            is_rotational: true,
+            ..self
+        }
     }
 }
