@@ -346,8 +346,8 @@ pub fn pg_messages() -> Vec<Vec<u8>> {
     ];
     let typical = typical.into_iter().map(|body| {
         let pgid = SpgId::replicated(PgId { pool: PoolId(1), seed: 2 });
-        let (front, _, data) =
-            pg::PgMessage { pgid, epoch: types::Epoch(9), body }.encode_parts(Features::ALL);
+        let (front, _, data) = pg::PgMessage { pgid, from: pgid.shard, epoch: types::Epoch(9), body }
+            .encode_parts(Features::ALL);
         [&(front.len() as u16).to_le_bytes()[..], &front, &data].concat()
     });
     let guessed = (1..=20u8).flat_map(|tag| [vec![0u8; 400], txn.clone()].map(|body| (tag, body))).map(

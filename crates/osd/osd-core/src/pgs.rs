@@ -7,18 +7,14 @@ use crate::view::MapView;
 use messages::{MOsdOpReply, MOsdPgCreate2, MWatchNotify, Message, OpReply};
 use objstore::{CommitToken, ObjectStore};
 use pg::{
-    ClientReply, ClusterMap, Pg, PgAck, PgAcks, PgCtx, PgEffect, PgEvent, PgHistory, PgInit, PgMessage, PgMsg,
+    ClientReply, ClusterMap, Member, Pg, PgAck, PgAcks, PgCtx, PgEffect, PgEvent, PgHistory, PgInit,
+    PgMessage, PgMsg,
 };
 use types::{Epoch, OsdId, SpgId};
 
 impl OsdCore {
     pub(crate) fn pg_init(&self, pgid: SpgId) -> PgInit {
-        PgInit {
-            pgid,
-            whoami: self.cfg.whoami,
-            config: self.cfg.pg.clone(),
-            engine: Box::new(pg::OsdOpsEngine::new(self.cfg.whoami, self.cfg.limits.clone())),
-        }
+        PgInit { pgid, whoami: self.cfg.whoami, config: self.cfg.pg.clone(), limits: self.cfg.limits.clone() }
     }
 
     /// Loads every stored PG and brings it to the current map.
@@ -98,11 +94,12 @@ impl OsdCore {
 
     fn pg_effect(&mut self, pgid: SpgId, effect: PgEffect) {
         match effect {
-            PgEffect::SendToOsd { osd, epoch, msg: PgMsg::RepOpAck(ack) } => {
-                self.acks.entry(osd).or_default().push(PgAck { pgid, epoch, ack });
+            PgEffect::SendToPeer { peer, epoch, msg: PgMsg::RepOpAck(ack) } => {
+                let ack = PgAck { pgid: SpgId { shard: peer.shard, ..pgid }, from: pgid.shard, epoch, ack };
+                self.acks.entry(peer.osd).or_default().push(ack);
             }
-            PgEffect::SendToOsd { osd, epoch, msg } => self.send_pg(pgid, &[osd], epoch, msg),
-            PgEffect::SendToOsds { osds, epoch, msg } => self.send_pg(pgid, &osds, epoch, msg),
+            PgEffect::SendToPeer { peer, epoch, msg } => self.send_pg(pgid, &[peer], epoch, msg),
+            PgEffect::SendToPeers { peers, epoch, msg } => self.send_pg(pgid, &peers, epoch, msg),
             PgEffect::ReplyClient(reply) => self.reply_client(pgid, reply),
             PgEffect::CopyFrom { op, requests } => self.start_copy(pgid, op, requests),
             PgEffect::WatchNotify { session, notify } => {
@@ -153,13 +150,16 @@ impl OsdCore {
         }
     }
 
-    fn send_pg(&mut self, pgid: SpgId, osds: &[OsdId], epoch: Epoch, body: PgMsg) {
+    /// The receivers have the same shard, so they get the same bytes.
+    fn send_pg(&mut self, from: SpgId, peers: &[Member], epoch: Epoch, body: PgMsg) {
+        let Some(first) = peers.first() else { return };
         if let PgMsg::Push(p) = &body {
             let bytes: u64 = p.data.iter().map(|(_, d)| d.len() as u64).sum();
-            self.tracker.counters.pushed(osds.len() as u64, bytes, p.first);
+            self.tracker.counters.pushed(peers.len() as u64, bytes, p.first);
         }
-        let msg = PgMessage { pgid, epoch, body }.at_level(self.level);
-        for osd in osds {
+        let pgid = SpgId { shard: first.shard, ..from };
+        let msg = PgMessage { pgid, from: from.shard, epoch, body }.at_level(self.level);
+        for Member { osd, .. } in peers {
             // Messages of a PG keep their order.
             if let Some(acks) = self.acks.remove(osd) {
                 self.send_acks(*osd, acks);
@@ -324,24 +324,29 @@ impl OsdCore {
     /// A copy of a PG on another OSD speaks.
     pub(crate) fn on_pg_message(&mut self, from: OsdId, m: PgMessage, store: &mut dyn ObjectStore) {
         self.leases.heard(from, m.epoch);
+        let peer = Member { osd: from, shard: m.from };
         if let Some(slot) = self.pgs.get(&m.pgid) {
             if slot.pg.state() == pg::PgState::Gone {
                 // Its removal is under way. A message that comes meanwhile is for a copy that may begin anew
                 // after it.
                 return self.hold(from, m);
             }
-            return self.pg_event(m.pgid, PgEvent::Message { from, epoch: m.epoch, msg: m.body }, store);
+            return self.pg_event(
+                m.pgid,
+                PgEvent::Message { from: peer, epoch: m.epoch, msg: m.body },
+                store,
+            );
         }
         // A PG that we do not have: the sender's words decide whether we should.
         let map = MapView(self.map.clone());
         let leases = (&self.leases, self.mono);
-        match pg::absent::answer(m.pgid, self.cfg.whoami, from, m.epoch, &m.body, &map, leases) {
+        match pg::absent::answer(m.pgid, self.cfg.whoami, peer, m.epoch, &m.body, &map, leases) {
             pg::absent::Absent::Ignore => self.rooms.arrived_with(from, &m.body),
             pg::absent::Absent::Hold => self.hold_for_map(from, m),
-            pg::absent::Absent::Reply(body) => self.send_pg(m.pgid, &[from], self.map.epoch, body),
+            pg::absent::Absent::Reply(body) => self.send_pg(m.pgid, &[peer], self.map.epoch, body),
             pg::absent::Absent::Create { history, past_intervals } => {
                 self.create_pg(m.pgid, history, past_intervals, m.epoch, store);
-                self.pg_event(m.pgid, PgEvent::Message { from, epoch: m.epoch, msg: m.body }, store);
+                self.pg_event(m.pgid, PgEvent::Message { from: peer, epoch: m.epoch, msg: m.body }, store);
             }
         }
     }

@@ -3,7 +3,7 @@
 
 use crate::info::{PastInterval, PgHistory, PgInfo};
 use crate::lease::Leases;
-use crate::map::ClusterMap;
+use crate::map::{ClusterMap, Member};
 use crate::msg::{LogReply, Notify, PgMsg, PullMiss};
 use std::time::Duration;
 use types::{EVersion, Epoch, OsdId, SpgId};
@@ -33,7 +33,7 @@ pub enum Absent {
 pub fn answer(
     pgid: SpgId,
     whoami: OsdId,
-    from: OsdId,
+    from: Member,
     epoch: Epoch,
     msg: &PgMsg,
     map: &dyn ClusterMap,
@@ -42,11 +42,12 @@ pub fn answer(
     if epoch > map.epoch() {
         return Absent::Hold;
     }
-    if map.pool(pgid.pg.pool).is_none_or(|p| pgid.pg.seed >= p.pg_num) || map.up_from(from) > epoch {
+    if map.pool(pgid.pg.pool).is_none_or(|p| pgid.pg.seed >= p.pg_num) || map.up_from(from.osd) > epoch {
         return Absent::Ignore;
     }
     let p = map.placement(pgid.pg);
-    let from_primary = p.acting_primary == Some(from);
+    let whoami = Member { osd: whoami, shard: pgid.shard };
+    let from_primary = p.primary(pgid) == Some(from);
     let nothing = PgInfo::new(pgid);
     match msg {
         PgMsg::QueryInfo(_) if from_primary => {
@@ -63,11 +64,11 @@ pub fn answer(
             version: pull.version,
             corrupt: false,
         })),
-        PgMsg::Activate(a) if from_primary && (p.up.contains(&whoami) || p.acting.contains(&whoami)) => {
+        PgMsg::Activate(a) if from_primary && p.names(pgid, whoami) => {
             Absent::Create { history: a.info.history.clone(), past_intervals: a.past_intervals.clone() }
         }
         // Another OSD has a copy and takes us for its primary.
-        PgMsg::Notify(n) if p.acting_primary == Some(whoami) && !n.info.dne() => {
+        PgMsg::Notify(n) if p.primary(pgid) == Some(whoami) && !n.info.dne() => {
             Absent::Create { history: n.info.history.clone(), past_intervals: n.past_intervals.clone() }
         }
         _ => Absent::Ignore,

@@ -9,7 +9,7 @@ use crate::msg::{PgMessage, PgMsg, RepOpAck};
 use bytes::Bytes;
 use denc::{Decode, Decoder, DencError, Encode, Encoder, Features};
 use messages::{Message, Payload};
-use types::{Epoch, SpgId};
+use types::{Epoch, ShardId, SpgId};
 
 /// Message type of [`PgAcks`].
 pub const MSG_LOLIGO_ACKS: u16 = 0x4011;
@@ -24,11 +24,15 @@ record! {
         /// The acknowledgement.
         ack: RepOpAck,
     }
+    since 2 {
+        /// The sender's shard.
+        from: ShardId = ShardId::NO_SHARD,
+    }
 }
 impl PgAck {
     /// The same as a message of its own.
     pub fn into_message(self) -> PgMessage {
-        PgMessage { pgid: self.pgid, epoch: self.epoch, body: PgMsg::RepOpAck(self.ack) }
+        PgMessage { pgid: self.pgid, from: self.from, epoch: self.epoch, body: PgMsg::RepOpAck(self.ack) }
     }
 }
 

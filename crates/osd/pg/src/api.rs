@@ -4,7 +4,7 @@
 use crate::budget::{Budget, BudgetRequest};
 use crate::jobs::scrub::{ScrubEvent, Scrubs};
 use crate::lease::Leases;
-use crate::map::ClusterMap;
+use crate::map::{ClusterMap, Member};
 use crate::msg::PgMsg;
 use crate::reservations::Reservations;
 use crate::room::Rooms;
@@ -110,11 +110,11 @@ pub enum PgEvent {
     AdvMap(Arc<dyn ClusterMap>),
     /// The OSD has taken in all maps it has and is up in the last one: act on it.
     ActMap,
-    /// A copy on another OSD speaks. osd-core has checked that `from` is who the map says (address of the
+    /// Another copy speaks. osd-core has checked that `from` is who the map says (address of the
     /// session).
     Message {
         /// The sender.
-        from: OsdId,
+        from: Member,
         /// Its map epoch.
         epoch: Epoch,
         /// The message.
@@ -175,19 +175,19 @@ impl PgEvent {
 #[allow(clippy::large_enum_variant)] // moved once or twice; a box would cost an allocation per message
 #[derive(Clone, Debug, PartialEq)]
 pub enum PgEffect {
-    /// To the copy on another OSD, over an ordered, lossless session. Sent with our map epoch.
-    SendToOsd {
+    /// To another copy, over an ordered, lossless session. Sent with our map epoch.
+    SendToPeer {
         /// The receiver.
-        osd: OsdId,
+        peer: Member,
         /// Our map epoch when it was said.
         epoch: Epoch,
         /// The message.
         msg: PgMsg,
     },
-    /// As [`PgEffect::SendToOsd`], to several: a change goes to all members.
-    SendToOsds {
+    /// As [`PgEffect::SendToPeer`], to several replicas: a change goes to all members.
+    SendToPeers {
         /// The receivers.
-        osds: Vec<OsdId>,
+        peers: Vec<Member>,
         /// Our map epoch when it was said.
         epoch: Epoch,
         /// The message.

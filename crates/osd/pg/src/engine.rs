@@ -1,170 +1,375 @@
-//! [`OpEngine`]: the trait by which a PG runs clients' operations without knowing their meaning.
+//! [`Engine`]: runs clients' operations by crate `osd-ops`, and keeps the PG's watches.
 //!
 //! The PG orders operations, replicates their transactions and remembers their answers. The engine turns one
-//! operation into a transaction and answers. Outside of tests the engine is crate `osd-ops` (see
-//! [`crate::ops`]).
+//! operation into a transaction and answers.
 
-use crate::api::{ClientOp, PgEffect, SessionId};
+use crate::api::{ClientOp, PgEffect, SessionId, WatchNotify};
+use crate::exec::{ExecCtx, OpClass, Outcome, WatchEffects};
 use crate::info::PgCounters;
-use crate::log::LogEntry;
-use crate::missing::Missing;
+use crate::log::{EntryKind, LogEntry};
 use bytes::Bytes;
+use messages::{OpCode, OsdFlags};
 use objstore::{CollId, ObjectStore, Transaction};
-use osd_ops::watch::WatchOrigin;
-use osd_ops::{CopyRequest, CopyResult, Limits, ObjectInfo, WatchEffect};
-use std::collections::BTreeSet;
-use types::{EVersion, EntityAddr, Epoch, Errno, HObject, SnapId, SpgId, Utime};
+use osd_ops::info::OI_ATTR;
+use osd_ops::pgls::{PgOpEnv, execute_pg_ops, pg_bounds};
+use osd_ops::snap::SnapMapper;
+use osd_ops::watch::{WatchOrigin, WatchOut, WatchRegistry};
+use osd_ops::{Limits, LogKind, ObjectInfo, OpEnv, OpOutcome, PoolFull, WatchKey};
+use std::collections::BTreeMap;
+use types::{EVersion, EntityAddr, Errno, HObject, OsdId, SnapContext, SnapId, Utime};
 
-/// How an op must be ordered.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct OpClass {
-    /// Needs a transaction, full checks, a log entry.
-    pub writes: bool,
-    /// Reads the object.
-    pub reads: bool,
-    /// Names no object: lists the PG.
-    pub pg_op: bool,
-    /// Frees space (only deletes): allowed when full.
-    pub frees_space: bool,
-    /// Only reads, and needs no order with others that do.
-    pub plain_read: bool,
-    /// Reads the source of a copy-from.
-    pub copy_source: bool,
+/// The engine of one PG.
+pub(crate) struct Engine {
+    limits: Limits,
+    watches: WatchRegistry,
+    /// Low part of notify ids; the epoch is the high part.
+    notify_counter: u64,
+    whoami: OsdId,
+    expired: BTreeMap<HObject, Vec<WatchKey>>,
 }
 
-/// Everything that the engine may look at while it runs an op.
-pub struct ExecCtx<'a> {
-    /// The PG.
-    pub pgid: SpgId,
-    /// This copy leads, so it keeps the watches.
-    pub is_primary: bool,
-    /// Its collection.
-    pub coll: CollId,
-    /// The store.
-    pub store: &'a dyn ObjectStore,
-    /// The time.
-    pub now: Utime,
-    /// The monotonic clock, as [`OpEngine::tick`] and the engine's other calls get it.
-    pub uptime: Utime,
-    /// Map epoch.
-    pub epoch: Epoch,
-    /// The version that the op's first log entry will have; further ones count up.
-    pub at_version: EVersion,
-    /// The PG's newest user version.
-    pub last_user_version: u64,
-    /// Objects that are not here (yet): listings name them all the same.
-    pub missing: &'a Missing,
-    /// What the last scrub found.
-    pub scrub_findings: Option<&'a osd_ops::inconsistent::Findings>,
-    /// Snapshots that the map says are removed: not cloned for.
-    pub removed_snaps: &'a BTreeSet<SnapId>,
-    /// The pool's own snapshots, descending (for ops without a snap context).
-    pub pool_snaps: &'a [SnapId],
-    /// The pool's snap_seq.
-    pub pool_snap_seq: SnapId,
-    /// Number of PGs of the pool (listing cursors).
-    pub pg_num: u32,
-    /// Random bits.
-    pub random: &'a mut dyn FnMut() -> u64,
-    /// Why growth is refused, if it is: ENOSPC or EDQUOT.
-    pub full: Option<Errno>,
-    /// The map's blocklist.
-    pub blocklisted: &'a dyn Fn(&EntityAddr) -> bool,
-    /// Contents of other objects that an earlier execution of the op asked for.
-    pub copies: Vec<CopyResult>,
+impl Engine {
+    /// The engine of a PG on an OSD.
+    pub fn new(whoami: OsdId, limits: Limits) -> Self {
+        Engine { limits, watches: WatchRegistry::new(), notify_counter: 0, whoami, expired: BTreeMap::new() }
+    }
+    fn deliver(&mut self, outs: Vec<WatchOut>, out: &mut Vec<PgEffect>) {
+        for o in outs {
+            match o {
+                WatchOut::Send { session, msg } => out.push(PgEffect::WatchNotify {
+                    session: SessionId(session.0),
+                    notify: WatchNotify {
+                        opcode: msg.opcode,
+                        cookie: msg.cookie,
+                        version: msg.ver,
+                        notify_id: msg.notify_id,
+                        payload: if msg.opcode == osd_ops::watch::event::NOTIFY_COMPLETE {
+                            msg.data
+                        } else {
+                            msg.payload
+                        },
+                        return_code: msg.return_code,
+                        notifier_gid: msg.notifier_gid,
+                    },
+                }),
+                WatchOut::Expire { oid, key } => self.expired.entry(oid).or_default().push(key),
+            }
+        }
+    }
+
+    /// Runs `f` on `oid` with the environment that `osd-ops` wants.
+    fn with_env(
+        &self,
+        oid: &HObject,
+        op: &ClientOp,
+        ctx: &mut ExecCtx<'_>,
+        snapc: &SnapContext,
+        f: impl FnOnce(&mut OpEnv<'_>) -> OpOutcome,
+    ) -> Outcome {
+        let mut notify_id = u64::from(ctx.epoch.0) << 32 | self.notify_counter;
+        let before = notify_id;
+        let source = &mut *ctx.random;
+        let mut random = |buf: &mut [u8]| {
+            for chunk in buf.chunks_mut(8) {
+                let bytes = source().to_le_bytes();
+                chunk.copy_from_slice(&bytes[..chunk.len()]);
+            }
+        };
+        let mut env = OpEnv {
+            store: ctx.store,
+            coll: ctx.coll,
+            now: ctx.now,
+            epoch: ctx.epoch,
+            mtime: op.mtime,
+            reqid: op.reqid,
+            addr: op.addr,
+            session: osd_ops::SessionId(op.session.0),
+            client_features: op.features,
+            msg_flags: OsdFlags(op.flags),
+            snapid: op.oid.snap,
+            snapc,
+            at_version: ctx.at_version,
+            last_user_version: ctx.last_user_version,
+            full: match ctx.full {
+                None => PoolFull::No,
+                Some(Errno::EDQUOT) => PoolFull::Quota,
+                Some(_) => PoolFull::NoSpace,
+            },
+            limits: &self.limits,
+            watches: &self.watches,
+            next_notify_id: &mut notify_id,
+            random: &mut random,
+            require_osd_release: 16,
+            min_compat_client: 0,
+            copies: &ctx.copies,
+            snap_mapper: true,
+        };
+        let o = f(&mut env);
+        if !o.copy_from.is_empty() {
+            return Outcome { copy_from: o.copy_from, ..Outcome::default() };
+        }
+        let user_version = o.user_version;
+        let after_commit = (!o.watch.is_empty()).then(|| {
+            let session = osd_ops::SessionId(op.session.0);
+            let origin = WatchOrigin { session, who: op.reqid.name, addr: op.addr };
+            Box::new(WatchEffects { oid: oid.head(), version: user_version, origin, effects: o.watch })
+        });
+        Outcome {
+            result: o.result,
+            outputs: o.ops.into_iter().map(|r| (r.rval, r.out)).collect(),
+            user_version,
+            txn: if o.log.is_empty() { Transaction::new() } else { o.txn },
+            entries: o.log.into_iter().map(entry).collect(),
+            log_only: false,
+            delta: counters(&o.stats),
+            after_commit,
+            notify_ids: notify_id - before,
+            corrupt: o.bad_object,
+            log_answer: o.log_error_only,
+            drop_silently: o.drop_full,
+            ..Outcome::default()
+        }
+    }
 }
 
-/// What an op does to watches and notifies, once all that it saw or changed is durable.
-#[derive(Clone, Debug)]
-pub struct WatchEffects {
-    pub(crate) oid: HObject,
-    pub(crate) version: u64,
-    pub(crate) origin: WatchOrigin,
-    pub(crate) effects: Vec<WatchEffect>,
+fn counters(s: &osd_ops::StatsDelta) -> PgCounters {
+    PgCounters {
+        num_objects: s.num_objects,
+        num_clones: s.num_object_clones,
+        num_whiteouts: s.num_whiteouts,
+        num_bytes: s.num_bytes,
+        num_objects_omap: s.num_objects_omap,
+        num_rd: s.num_rd,
+        num_rd_kb: s.num_rd_kb,
+        num_wr: s.num_wr,
+        num_wr_kb: s.num_wr_kb,
+        ..PgCounters::default()
+    }
+}
+fn entry(e: osd_ops::LogEntry) -> LogEntry {
+    LogEntry {
+        kind: match e.kind {
+            LogKind::Modify => EntryKind::Modify,
+            LogKind::Clone => EntryKind::Clone,
+            LogKind::Delete => EntryKind::Delete,
+        },
+        oid: e.oid,
+        version: e.version,
+        prior_version: e.prior_version,
+        user_version: e.user_version,
+        mtime: e.mtime,
+        snaps: e.snaps.into_iter().map(|s| s.0).collect(),
+        ..LogEntry::default()
+    }
 }
 
-/// The outcome of an op.
-#[derive(Clone, Debug, Default)]
-pub struct Outcome {
-    /// 0 or more, or a negated errno.
-    pub result: i32,
-    /// Per-op results and outputs.
-    pub outputs: Vec<(i32, Bytes)>,
-    /// User version for the reply (of the object that was read, or the new one).
-    pub user_version: u64,
-    /// Object changes. Empty with an error.
-    pub txn: Transaction,
-    /// One entry per object changed, versions ascending from `at_version`; reqid, return code are filled in
-    /// by the PG.
-    pub entries: Vec<LogEntry>,
-    /// Members get the entries without `txn`, and recover the objects.
-    pub log_only: bool,
-    /// Counters to add.
-    pub delta: PgCounters,
-    /// To be passed to [`OpEngine::committed`] when all copies have the change (watches, notifies). For an op
-    /// without a transaction: at once.
-    pub after_commit: Option<Box<WatchEffects>>,
-    /// Notify ids that it has given out, for [`OpEngine::use_notify_ids`].
-    pub notify_ids: u64,
-    /// The local copy of this object is damaged: repair it, then try again.
-    pub corrupt: Option<HObject>,
-    /// A write that failed or changed nothing: its answer is to be remembered in the log all the same, or a
-    /// resent one could do what the first did not.
-    pub log_answer: bool,
-    /// Contents to fetch before the op can run; when not empty nothing else here is valid.
-    pub copy_from: Vec<CopyRequest>,
-    /// The stored object has watches that the engine does not know: [`OpEngine::load_watches`], then execute
-    /// the op again. Nothing else here is valid.
-    pub unknown_watches: Option<Box<ObjectInfo>>,
-    /// The cluster is full and the client can wait for the next map: no answer.
-    pub drop_silently: bool,
-}
-
-/// Turns ops into transactions. One per PG: it owns the PG's watches.
-pub trait OpEngine {
+impl Engine {
     /// Limits of requests have changed.
-    fn set_limits(&mut self, limits: &Limits);
+    pub fn set_limits(&mut self, limits: &Limits) {
+        self.limits.clone_from(limits);
+    }
     /// How to order an op, or the errno that answers it. Looks at the codes and class method flags only.
-    fn classify(&self, op: &ClientOp) -> Result<OpClass, Errno>;
+    pub fn classify(&self, op: &ClientOp) -> Result<OpClass, Errno> {
+        let c = osd_ops::admit(&op.oid, OsdFlags(op.flags), &op.ops, &self.limits)?;
+        let has = |code| op.ops.iter().any(|o| o.code == code);
+        let copy_source = !c.writes() && has(OpCode::COPY_GET);
+        let ordered = c.ordered
+            || OsdFlags(op.flags).has(OsdFlags::RWORDERED)
+            || has(OpCode::NOTIFY)
+            || has(OpCode::NOTIFY_ACK);
+        Ok(OpClass {
+            writes: c.writes(),
+            reads: c.reads(),
+            pg_op: c.pg_op,
+            frees_space: c.only_deletes,
+            plain_read: copy_source || !ordered,
+            copy_source,
+        })
+    }
+
     /// Interprets an op. It changes nothing, so its outcome may be thrown away.
-    fn execute(&self, op: &ClientOp, ctx: &mut ExecCtx<'_>) -> Outcome;
+    pub fn execute(&self, op: &ClientOp, ctx: &mut ExecCtx<'_>) -> Outcome {
+        let n = op.ops.len();
+        let refuse = |e: Errno| Outcome {
+            result: e.negated(),
+            outputs: vec![(0, Bytes::new()); n],
+            ..Outcome::default()
+        };
+        let class = match osd_ops::admit(&op.oid, OsdFlags(op.flags), &op.ops, &self.limits) {
+            Ok(c) => c,
+            Err(e) => return refuse(e),
+        };
+        if class.pg_op {
+            let (pg_begin, pg_end) = pg_bounds(ctx.pgid.pg, ctx.pg_num);
+            let missing = ctx.missing;
+            let missing_from = |from: &HObject| missing.iter_from(from).map(|(o, _)| o.clone()).next();
+            let env = PgOpEnv {
+                store: ctx.store,
+                coll: ctx.coll,
+                pg_begin,
+                pg_end,
+                nspace: op.oid.nspace.clone(),
+                limits: &self.limits,
+                missing_from: &missing_from,
+                deleted: &|_| false,
+                scrub: ctx.scrub_findings,
+            };
+            let (result, results) = execute_pg_ops(&env, &op.ops);
+            return Outcome {
+                result,
+                outputs: results.into_iter().map(|r| (r.rval, r.out)).collect(),
+                user_version: ctx.last_user_version,
+                ..Outcome::default()
+            };
+        }
+        let head = match osd_ops::load_object_context(ctx.store, ctx.coll, &op.oid.head()) {
+            Ok(h) => h,
+            Err(_) => return Outcome { corrupt: Some(op.oid.head()), ..refuse(Errno::EIO) },
+        };
+        if ctx.is_primary && head.exists && !self.watches.knows_all(&head.oid, &head.info) {
+            return Outcome { unknown_watches: Some(Box::new(head.info)), ..Outcome::default() };
+        }
+        let oid = match osd_ops::resolve_snap(&head, op.oid.snap) {
+            Ok(o) => o,
+            Err(e) => return Outcome { user_version: ctx.last_user_version, ..refuse(e) },
+        };
+        let obc = if oid == head.oid {
+            head
+        } else {
+            match osd_ops::load_object_context(ctx.store, ctx.coll, &oid) {
+                Ok(c) => c,
+                Err(_) => return Outcome { corrupt: Some(oid), ..refuse(Errno::EIO) },
+            }
+        };
+        let mut snapc = op.snapc.clone();
+        if class.writes() && snapc.seq == SnapId(0) && snapc.snaps.is_empty() {
+            // Pool snapshots: the pool's context is everybody's.
+            snapc = SnapContext { seq: ctx.pool_snap_seq, snaps: ctx.pool_snaps.to_vec() };
+            if ctx.pool_snaps.is_empty() {
+                snapc.seq = SnapId(0);
+            }
+        }
+        let removed = ctx.removed_snaps;
+        osd_ops::filter_snapc(&mut snapc, |s| removed.contains(&s));
+        let o = self.with_env(&oid, op, ctx, &snapc, |env| osd_ops::execute(env, &obc, &class, &op.ops));
+        if !o.copy_from.is_empty() && !ctx.copies.is_empty() {
+            // All that it asked for before was given: it would ask forever.
+            return refuse(Errno::EIO);
+        }
+        o
+    }
+
     /// An [`Outcome`] counts: its notify ids are not given out again.
-    fn use_notify_ids(&mut self, count: u64);
+    pub fn use_notify_ids(&mut self, count: u64) {
+        self.notify_counter = self.notify_counter.wrapping_add(count) & 0xffff_ffff;
+    }
     /// Learns the watches of a stored object. Those of blocklisted clients expire.
-    fn load_watches(&mut self, head: &HObject, info: &ObjectInfo, ctx: &mut ExecCtx<'_>);
+    pub fn load_watches(&mut self, head: &HObject, info: &ObjectInfo, ctx: &mut ExecCtx<'_>) {
+        let ended = self.watches.load_object(ctx.uptime, head, info, ctx.blocklisted);
+        self.deliver(ended, &mut Vec::new());
+    }
     /// The change of an [`Outcome`] with this `after_commit` is durable everywhere.
-    fn committed(&mut self, after_commit: WatchEffects, now: Utime, out: &mut Vec<PgEffect>);
-    /// The PG became active as primary (true), or is so no more (false): load or drop watch state.
-    fn set_active(&mut self, active: bool, ctx: &mut ExecCtx<'_>);
+    pub fn committed(&mut self, e: WatchEffects, now: Utime, out: &mut Vec<PgEffect>) {
+        let outs = self.watches.apply(now, &e.oid, e.version, &e.origin, e.effects);
+        self.deliver(outs, out);
+    }
+    /// The interval has ended, and its watches with it.
+    pub fn forget_watches(&mut self) {
+        self.watches.clear();
+        self.expired.clear();
+    }
     /// A session ended.
-    fn session_reset(&mut self, session: SessionId, now: Utime);
+    pub fn session_reset(&mut self, session: SessionId, now: Utime) {
+        self.watches.session_closed(now, osd_ops::SessionId(session.0));
+    }
     /// Time passes: watch and notify timeouts. Objects whose watches expired are returned for
-    /// [`OpEngine::expire_watches`].
-    fn tick(&mut self, now: Utime, out: &mut Vec<PgEffect>) -> Vec<HObject>;
-    /// The watches of blocklisted clients expire. Answers as [`OpEngine::tick`].
-    fn expire_blocklisted(&mut self, ctx: &mut ExecCtx<'_>) -> Vec<HObject>;
+    /// [`Engine::expire_watches`].
+    pub fn tick(&mut self, now: Utime, out: &mut Vec<PgEffect>) -> Vec<HObject> {
+        let outs = self.watches.tick(now);
+        self.deliver(outs, out);
+        self.expired.keys().cloned().collect()
+    }
+    /// The watches of blocklisted clients expire. Answers as [`Engine::tick`].
+    pub fn expire_blocklisted(&mut self, ctx: &mut ExecCtx<'_>) -> Vec<HObject> {
+        let outs = self.watches.expire_blocklisted(ctx.uptime, ctx.blocklisted);
+        self.deliver(outs, &mut Vec::new());
+        self.expired.keys().cloned().collect()
+    }
     /// True when the stored object has watches that have expired.
-    fn has_expired(&self, head: &HObject) -> bool;
+    pub fn has_expired(&self, head: &HObject) -> bool {
+        self.expired.contains_key(head)
+    }
+    /// The outcome of [`Engine::expire_watches`] counts.
+    pub fn forget_expired(&mut self, head: &HObject) {
+        self.expired.remove(head);
+    }
     /// The change that takes expired watches off an object; `None` when there is nothing to do.
-    fn expire_watches(&self, oid: &HObject, ctx: &mut ExecCtx<'_>) -> Option<Outcome>;
-    /// The outcome of [`OpEngine::expire_watches`] counts.
-    fn forget_expired(&mut self, head: &HObject);
+    pub fn expire_watches(&self, oid: &HObject, ctx: &mut ExecCtx<'_>) -> Option<Outcome> {
+        let keys = self.expired.get(oid)?;
+        let op = ClientOp {
+            session: SessionId(0),
+            tid: 0,
+            reqid: types::ReqId { name: types::EntityName::osd(self.whoami), ..Default::default() },
+            addr: EntityAddr::default(),
+            features: u64::MAX,
+            oid: oid.clone(),
+            epoch: ctx.epoch,
+            flags: 0,
+            mtime: ctx.now,
+            snapc: SnapContext::default(),
+            retry_attempt: 0,
+            ops: Vec::new(),
+        };
+        let obc = osd_ops::load_object_context(ctx.store, ctx.coll, oid).ok()?;
+        let snapc = SnapContext::default();
+        Some(self.with_env(oid, &op, ctx, &snapc, |env| osd_ops::remove_watches(env, &obc, keys)))
+    }
     /// Version of a stored object, from its attributes (`None`: absent or unreadable).
-    fn object_version(&self, store: &dyn ObjectStore, coll: CollId, oid: &HObject) -> Option<EVersion>;
+    pub fn object_version(&self, store: &dyn ObjectStore, coll: CollId, oid: &HObject) -> Option<EVersion> {
+        let attr = store.getattr(coll, oid, OI_ATTR).ok()??;
+        denc::from_bytes::<ObjectInfo>(&attr).ok().map(|i| i.version)
+    }
     /// Further changes when a recovered object replaces what is there, or it is removed (index entries of
     /// clones): `snaps` are those that the clone is held by, empty when it goes.
-    fn recovered(
+    pub fn recovered(
         &self,
         store: &dyn ObjectStore,
         coll: CollId,
         oid: &HObject,
         snaps: &[SnapId],
         txn: &mut Transaction,
-    );
-    /// The snapshots that hold a stored clone, for [`OpEngine::recovered`] at another copy.
-    fn clone_snaps(&self, store: &dyn ObjectStore, coll: CollId, oid: &HObject) -> Vec<SnapId>;
+    ) {
+        if !oid.is_head() {
+            // A mapping that cannot be read only delays trimming: the head's snap set stays the truth.
+            let _ = SnapMapper::new(coll).set(store, oid, snaps, &mut txn.ops);
+        }
+    }
+    /// The snapshots that hold a stored clone, for [`Engine::recovered`] at another copy.
+    pub fn clone_snaps(&self, store: &dyn ObjectStore, coll: CollId, oid: &HObject) -> Vec<SnapId> {
+        SnapMapper::new(coll).snaps_of(store, oid).ok().flatten().unwrap_or_default()
+    }
     /// Trims one clone for a removed snapshot; `None` when there is nothing to do for it.
-    fn trim_snap(&mut self, clone: &HObject, ctx: &mut ExecCtx<'_>) -> Option<Outcome>;
+    pub fn trim_snap(&mut self, clone: &HObject, ctx: &mut ExecCtx<'_>) -> Option<Outcome> {
+        let removed = ctx.removed_snaps;
+        let t = osd_ops::snap::trim_object(
+            ctx.store,
+            ctx.coll,
+            clone,
+            &|s| removed.contains(&s),
+            ctx.at_version,
+            ctx.now,
+        )
+        .ok()?;
+        Some(Outcome {
+            txn: t.txn,
+            entries: t.log.into_iter().map(entry).collect(),
+            delta: counters(&t.stats),
+            user_version: ctx.last_user_version,
+            ..Outcome::default()
+        })
+    }
     /// Clones that mention `snap`, a few at a time.
-    fn clones_of(&self, snap: SnapId, max: usize, store: &dyn ObjectStore, coll: CollId) -> Vec<HObject>;
+    pub fn clones_of(&self, snap: SnapId, max: usize, store: &dyn ObjectStore, coll: CollId) -> Vec<HObject> {
+        SnapMapper::new(coll).next_objects_to_trim(store, snap, max).unwrap_or_default()
+    }
 }

@@ -8,9 +8,10 @@
 //! This module also remembers the copies that have no room for recovery.
 
 use crate::api::{ClientOp, PgCtx, PgEffect, op_flags};
-use crate::engine::Outcome;
+use crate::exec::Outcome;
 use crate::fullness::Fullness;
 use crate::log::LogEntry;
+use crate::map::Member;
 use crate::merge::is_backfilled;
 use crate::msg::{NoRoom, PgMsg, Push};
 use crate::persist::{MetaDelta, temp_object};
@@ -21,7 +22,7 @@ use crate::wait_state::Wait;
 use objstore::{ObjectStore, Transaction, TxnOp, UNIT_BYTES};
 use std::sync::Arc;
 use std::time::Duration;
-use types::{Errno, OsdId};
+use types::Errno;
 
 /// A change without new data is small up to here.
 const SMALL_BYTES: u64 = 64 << 10;
@@ -54,10 +55,10 @@ pub(crate) fn cost_of(store: &dyn ObjectStore, op: &ClientOp, o: &Outcome) -> Co
 }
 
 impl Pg {
-    /// True when `osd` gets a change with its data. One that was not backfilled up to these objects only
+    /// True when `peer` gets a change with its data. One that was not backfilled up to these objects only
     /// learns that it happened.
-    pub(crate) fn gets_data(&self, osd: OsdId, entries: &[LogEntry]) -> bool {
-        let target = self.primary.backfills.get(&osd);
+    pub(crate) fn gets_data(&self, peer: Member, entries: &[LogEntry]) -> bool {
+        let target = self.primary.backfills.get(&peer);
         target.is_none_or(|t| entries.iter().all(|e| is_backfilled(&e.oid, &t.started)))
     }
     /// True when we and all members that get its data have room for a change. Those that have not promised it
@@ -70,9 +71,9 @@ impl Pg {
         if !all {
             ctx.store.make_room();
         }
-        for osd in self.primary.members.iter().filter(|osd| self.gets_data(**osd, entries)) {
+        for peer in self.primary.members.iter().filter(|peer| self.gets_data(**peer, entries)) {
             // Each is asked, not only the first that lacks some.
-            all &= ctx.rooms.may_send(*osd, self.map.up_from(*osd), cost);
+            all &= ctx.rooms.may_send(peer.osd, self.map.up_from(peer.osd), cost);
         }
         all
     }
@@ -82,7 +83,7 @@ impl Pg {
         ctx.out.push(PgEffect::NeedRoom);
         // A missing promise is no lack of room: the member may not have been asked yet. Only the map tells.
         let mut copies = self.primary.members.iter().chain([&self.whoami]);
-        let is_full = copies.any(|osd| self.map.fullness(*osd) == Fullness::Full);
+        let is_full = copies.any(|peer| self.map.fullness(peer.osd) == Fullness::Full);
         if op.flags & op_flags::FULL_TRY != 0 && is_full {
             self.refuse(ctx, op, Errno::ENOSPC);
             return None;
@@ -115,16 +116,16 @@ impl Pg {
         }
         too_full
     }
-    /// `osd` (maybe we) refuses pieces of objects for a while.
-    pub(crate) fn note_no_room(&mut self, ctx: &PgCtx<'_>, osd: OsdId) {
-        self.primary.without_room.insert(osd, ctx.mono + AGAIN);
+    /// `peer` (maybe we) refuses pieces of objects for a while.
+    pub(crate) fn note_no_room(&mut self, ctx: &PgCtx<'_>, peer: Member) {
+        self.primary.without_room.insert(peer, ctx.mono + AGAIN);
     }
-    /// True when `osd` takes no pieces now, by its own word or by the map's.
-    pub(crate) fn is_without_room(&self, osd: OsdId, backfill: bool) -> bool {
+    /// True when `peer` takes no pieces now, by its own word or by the map's.
+    pub(crate) fn is_without_room(&self, peer: Member, backfill: bool) -> bool {
         let limit = if backfill { Fullness::Backfill } else { Fullness::Full };
-        self.primary.without_room.contains_key(&osd) || self.map.fullness(osd) >= limit
+        self.primary.without_room.contains_key(&peer) || self.map.fullness(peer.osd) >= limit
     }
-    pub(crate) fn on_no_room(&mut self, ctx: &mut PgCtx<'_>, from: OsdId, n: NoRoom) {
+    pub(crate) fn on_no_room(&mut self, ctx: &mut PgCtx<'_>, from: Member, n: NoRoom) {
         self.note_no_room(ctx, from);
         if self.primary.backfills.get_mut(&from).is_some_and(|t| t.has(&n.oid)) {
             return self.backfill_again(ctx, from);
@@ -140,7 +141,7 @@ impl Pg {
         }
     }
     /// Answers a piece that does not fit.
-    pub(crate) fn refuse_push(&mut self, ctx: &mut PgCtx<'_>, from: OsdId, p: &Push) {
+    pub(crate) fn refuse_push(&mut self, ctx: &mut PgCtx<'_>, from: Member, p: &Push) {
         if self.incoming.remove(&p.oid).is_some() {
             let mut txn = Transaction::new();
             txn.push(TxnOp::Remove { coll: self.coll, oid: temp_object(self.pgid, &p.oid) });

@@ -276,8 +276,7 @@ pub fn close_interval(
         maybe_went_rw: false,
     };
     if let Some(primary) = old.acting_primary
-        && !old.acting.is_empty()
-        && old.acting.len() as u32 >= min_size
+        && old.acting.iter().filter(|osd| **osd != OsdId::NONE).count() as u32 >= min_size.max(1)
     {
         // Without its up_thru in this interval recorded in the map, the primary never activated; or it is
         // known that the PG was clean in it. Maps we skipped (a gap before `new_epoch`) may have recorded it:

@@ -5,9 +5,20 @@
 
 use crate::fullness::{Fullness, Ratios};
 use std::collections::BTreeSet;
-use types::{EntityAddr, Epoch, OsdId, PgId, PoolId, SnapId};
+use types::{EntityAddr, Epoch, OsdId, PgId, PoolId, ShardId, SnapId, SpgId};
 
-/// Where a PG belongs under one map (`pg_to_up_acting_osds`).
+/// One copy of a PG: its OSD, and in an erasure coded pool its position. An OSD may have several.
+pub type Member = types::pgstat::PgShard;
+
+/// The copies that an up or acting set of `pgid` names.
+pub fn members(pgid: SpgId, osds: &[OsdId]) -> impl Iterator<Item = Member> + Clone + '_ {
+    let shard = move |at: usize| if pgid.shard == ShardId::NO_SHARD { pgid.shard } else { ShardId(at as i8) };
+    let filled = osds.iter().enumerate().filter(|(_, osd)| **osd != OsdId::NONE);
+    filled.map(move |(at, osd)| Member { osd: *osd, shard: shard(at) })
+}
+
+/// Where a PG belongs under one map (`pg_to_up_acting_osds`). In an erasure coded pool, a position without an
+/// OSD has [`OsdId::NONE`].
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Placement {
     /// The OSDs that CRUSH (and upmap) choose, in order.
@@ -18,6 +29,21 @@ pub struct Placement {
     pub acting: Vec<OsdId>,
     /// The OSD that leads.
     pub acting_primary: Option<OsdId>,
+}
+
+impl Placement {
+    /// The copy of `pgid` that leads: the first one on the acting primary.
+    pub fn primary(&self, pgid: SpgId) -> Option<Member> {
+        let osd = self.acting_primary?;
+        match pgid.shard {
+            ShardId::NO_SHARD => Some(Member::replica(osd)),
+            _ => members(pgid, &self.acting).find(|member| member.osd == osd),
+        }
+    }
+    /// True when the up or the acting set names this copy of `pgid`.
+    pub fn names(&self, pgid: SpgId, member: Member) -> bool {
+        members(pgid, &self.up).chain(members(pgid, &self.acting)).any(|named| named == member)
+    }
 }
 
 /// The part of `pg_pool_t` that a PG needs.
@@ -62,7 +88,7 @@ pub trait ClusterMap {
     fn epoch(&self) -> Epoch;
     /// The pool, while it exists.
     fn pool(&self, pool: PoolId) -> Option<PoolView>;
-    /// Up and acting sets of a PG; empty when the pool is gone. Holes are left out (replicated pools).
+    /// Up and acting sets of a PG; empty when the pool is gone.
     fn placement(&self, pg: PgId) -> Placement;
     /// The OSD exists (was not destroyed or removed).
     fn exists(&self, osd: OsdId) -> bool;

@@ -16,7 +16,7 @@ use levels::{Level, StorageLevel};
 use messages::{Message, Payload};
 use objstore::Transaction;
 use std::collections::BTreeSet;
-use types::{EVersion, Epoch, HObject, SnapId, SpgId};
+use types::{EVersion, Epoch, HObject, ShardId, SnapId, SpgId};
 
 /// Message type of [`PgMessage`].
 pub const MSG_LOLIGO_PG: u16 = 0x4010;
@@ -24,8 +24,10 @@ pub const MSG_LOLIGO_PG: u16 = 0x4010;
 /// A message between two copies of a PG.
 #[derive(Clone, PartialEq, Debug)]
 pub struct PgMessage {
-    /// The PG.
+    /// The PG, with the receiver's shard.
     pub pgid: SpgId,
+    /// The sender's shard. It travels only in an erasure coded pool.
+    pub from: ShardId,
     /// Sender's map epoch.
     pub epoch: Epoch,
     /// The message itself.
@@ -527,6 +529,9 @@ impl Payload for PgMessage {
         );
         let mut data = Vec::new();
         e.put(&self.pgid);
+        if self.pgid.shard != ShardId::NO_SHARD {
+            e.put(&self.from);
+        }
         e.put(&self.epoch);
         self.body.encode_parts(&mut e, &mut data);
         let data = match data.len() {
@@ -542,9 +547,11 @@ impl Payload for PgMessage {
     }
     fn decode_parts(msg: &Message) -> Result<Self, DencError> {
         let mut d = Decoder::new(&msg.front);
-        let (pgid, epoch) = (d.get()?, d.get()?);
+        let pgid: SpgId = d.get()?;
+        let from = if pgid.shard == ShardId::NO_SHARD { pgid.shard } else { d.get()? };
+        let epoch = d.get()?;
         let body = PgMsg::decode_parts(&mut d, &msg.data)?;
         d.expect_end("pg message")?;
-        Ok(PgMessage { pgid, epoch, body })
+        Ok(PgMessage { pgid, from, epoch, body })
     }
 }

@@ -11,6 +11,7 @@ use crate::api::{PgCtx, PgEffect};
 use crate::fullness::Fullness;
 use crate::info::PgInfo;
 use crate::lease::Rests;
+use crate::map::{Member, members};
 use crate::merge;
 use crate::missing::Missing;
 use crate::msg::*;
@@ -19,12 +20,12 @@ use crate::pg::{OnCommit, Pg, PgState};
 use crate::primary_state::{PriorSet, Target};
 use objstore::{Transaction, TxnOp};
 use std::collections::{BTreeMap, BTreeSet};
-use types::{EVersion, Epoch, HObject, OsdId};
+use types::{EVersion, Epoch, HObject};
 
 impl Pg {
     fn build_prior(&self) -> PriorSet {
         let mut prior = PriorSet::default();
-        prior.probe.extend(self.placement.acting.iter().chain(&self.placement.up).copied());
+        prior.probe.extend(self.acting().chain(self.up()));
         for i in self.past.iter().rev() {
             if i.last < self.info.history.last_epoch_started {
                 break;
@@ -33,19 +34,19 @@ impl Pg {
                 continue;
             }
             let (mut accounted, mut down_now) = (false, BTreeSet::new());
-            for osd in &i.acting {
-                if self.map.is_up(*osd) {
-                    prior.probe.insert(*osd);
+            for peer in members(self.pgid, &i.acting) {
+                if self.map.is_up(peer.osd) {
+                    prior.probe.insert(peer);
                     accounted = true;
-                } else if !self.map.exists(*osd) {
-                    prior.down.insert(*osd);
-                } else if self.map.lost_at(*osd) > i.first {
+                } else if !self.map.exists(peer.osd) {
+                    prior.down.insert(peer);
+                } else if self.map.lost_at(peer.osd) > i.first {
                     // An operator gave its data up: the interval counts as heard.
-                    prior.down.insert(*osd);
+                    prior.down.insert(peer);
                     accounted = true;
                 } else {
-                    prior.down.insert(*osd);
-                    down_now.insert(*osd);
+                    prior.down.insert(peer);
+                    down_now.insert(peer);
                 }
             }
             if !accounted && !down_now.is_empty() {
@@ -53,7 +54,7 @@ impl Pg {
             }
         }
         prior.probe.remove(&self.whoami);
-        prior.probe.retain(|o| self.map.is_up(*o));
+        prior.probe.retain(|o| self.map.is_up(o.osd));
         prior
     }
 
@@ -62,8 +63,8 @@ impl Pg {
         assert!(self.is_primary());
         self.primary.peering_round += 1;
         self.state = PgState::GetInfo;
-        let up_now: BTreeSet<OsdId> =
-            self.primary.peer_info.keys().copied().filter(|o| self.map.is_up(*o)).collect();
+        let up_now: BTreeSet<Member> =
+            self.primary.peer_info.keys().copied().filter(|o| self.map.is_up(o.osd)).collect();
         self.primary.peer_info.retain(|o, _| up_now.contains(o));
         self.primary.peer_missing.clear();
         self.primary.strays.retain(|o| up_now.contains(o));
@@ -73,17 +74,18 @@ impl Pg {
     }
     fn ask_infos(&mut self, ctx: &mut PgCtx<'_>) {
         self.primary.prior = self.build_prior();
-        for osd in self.primary.prior.probe.clone() {
-            if !self.primary.peer_info.contains_key(&osd) && self.primary.asked.insert(osd) {
+        for peer in self.primary.prior.probe.clone() {
+            if !self.primary.peer_info.contains_key(&peer) && self.primary.asked.insert(peer) {
                 let q = QueryInfo { history: self.info.history.clone() };
-                self.send(ctx, osd, PgMsg::QueryInfo(q));
+                self.send(ctx, peer, PgMsg::QueryInfo(q));
             }
         }
     }
 
     /// A copy told of itself.
-    pub(crate) fn on_notify(&mut self, ctx: &mut PgCtx<'_>, from: OsdId, n: Notify) {
-        self.heard_promises(ctx, from, &n.rests);
+    pub(crate) fn on_notify(&mut self, ctx: &mut PgCtx<'_>, from: Member, n: Notify) {
+        self.primary.notified.insert(from);
+        self.heard_promises(ctx, from.osd, &n.rests);
         let peered = matches!(self.state, PgState::Activating | PgState::Active);
         if peered {
             if self.primary.members.contains(&from) {
@@ -111,7 +113,7 @@ impl Pg {
         let h = self.info.history.clone();
         if !n.info.dne() {
             self.info.history.merge(&n.info.history);
-            if !self.placement.acting.contains(&from) && !self.placement.up.contains(&from) {
+            if !self.placement.names(self.pgid, from) {
                 self.primary.strays.insert(from);
             }
         }
@@ -141,9 +143,9 @@ impl Pg {
 
     /// The copy with the authoritative log (`find_best_info`).
     pub(crate) fn best_info<'a>(
-        infos: &BTreeMap<OsdId, &'a PgInfo>,
-        me: OsdId,
-    ) -> Option<(OsdId, &'a PgInfo)> {
+        infos: &BTreeMap<Member, &'a PgInfo>,
+        me: Member,
+    ) -> Option<(Member, &'a PgInfo)> {
         let mut max_les = Epoch(0);
         for i in infos.values() {
             max_les = max_les.max(i.history.last_epoch_started);
@@ -155,20 +157,20 @@ impl Pg {
         // shortest log is the floor.
         let floor =
             infos.values().filter(|i| i.last_epoch_started >= max_les).map(|i| i.last_update).min()?;
-        let mut best: Option<(OsdId, &PgInfo)> = None;
-        for (osd, i) in infos {
+        let mut best: Option<(Member, &PgInfo)> = None;
+        for (peer, i) in infos {
             if i.last_update < floor || i.last_epoch_started < max_les || i.is_incomplete() {
                 continue;
             }
             let better = match best {
                 None => true,
                 Some((_, b)) => {
-                    (i.last_update, std::cmp::Reverse(i.log_tail), *osd == me)
+                    (i.last_update, std::cmp::Reverse(i.log_tail), *peer == me)
                         > (b.last_update, std::cmp::Reverse(b.log_tail), best.is_some_and(|(o, _)| o == me))
                 }
             };
             if better {
-                best = Some((*osd, i));
+                best = Some((*peer, i));
             }
         }
         best
@@ -176,12 +178,12 @@ impl Pg {
 
     /// Chooses the OSDs that should act and those to backfill, given the authoritative copy
     /// (`calc_replicated_acting`).
-    fn choose_acting(&self, auth: OsdId, only_members: bool) -> (Vec<OsdId>, BTreeSet<OsdId>) {
+    fn choose_acting(&self, auth: Member, only_members: bool) -> (Vec<Member>, BTreeSet<Member>) {
         let info_of =
-            |o: OsdId| if o == self.whoami { Some(&self.info) } else { self.primary.peer_info.get(&o) };
+            |o: Member| if o == self.whoami { Some(&self.info) } else { self.primary.peer_info.get(&o) };
         let auth_info = info_of(auth).expect("the authoritative copy was heard");
         let mut primary = auth;
-        if let Some(p) = self.placement.up_primary
+        if let Some(p) = self.placement.up_primary.map(Member::replica)
             && let Some(i) = info_of(p)
             && !i.is_incomplete()
             && i.last_update >= auth_info.log_tail
@@ -190,34 +192,30 @@ impl Pg {
         }
         // A full OSD cannot get the objects that it lacks, and their clients would wait, also those that
         // delete. So a complete copy leads until there is room.
-        if self.map.fullness(primary) >= Fullness::Full && self.lacks(primary, auth_info.last_update) {
-            let able = |o: &OsdId| {
+        if self.map.fullness(primary.osd) >= Fullness::Full && self.lacks(primary, auth_info.last_update) {
+            let able = |o: &Member| {
                 info_of(*o).is_some_and(|i| !i.is_incomplete() && i.last_update >= auth_info.log_tail)
                     && !self.lacks(*o, auth_info.last_update)
             };
-            let members = self.placement.up.iter().chain(&self.placement.acting).copied();
-            primary = members.into_iter().find(able).unwrap_or(primary);
+            primary = self.up().chain(self.acting()).find(able).unwrap_or(primary);
         }
         // The primary's log reaches back as far as its own, or as the one it merges.
         let primary_tail = info_of(primary).expect("heard").log_tail;
         let oldest = primary_tail.min(auth_info.log_tail);
-        let usable = |o: OsdId| info_of(o).is_some_and(|i| !i.is_incomplete() && i.last_update >= oldest);
+        let usable = |o: Member| info_of(o).is_some_and(|i| !i.is_incomplete() && i.last_update >= oldest);
         let mut want = vec![primary];
         let mut backfill = BTreeSet::new();
-        for o in &self.placement.up {
-            if *o == primary {
-                continue;
-            }
-            if usable(*o) {
-                want.push(*o);
+        for o in self.up().filter(|o| *o != primary) {
+            if usable(o) {
+                want.push(o);
             } else {
-                backfill.insert(*o);
+                backfill.insert(o);
             }
         }
         // Members that are not up members fill in while backfill runs: first acting ones, then strays, newest
         // first.
-        let mut spare: Vec<OsdId> = self.placement.acting.clone();
-        let mut strays: Vec<OsdId> =
+        let mut spare: Vec<Member> = self.acting().collect();
+        let mut strays: Vec<Member> =
             self.primary.peer_info.keys().copied().filter(|o| !spare.contains(o)).collect();
         strays.sort_by_key(|o| std::cmp::Reverse(info_of(*o).map(|i| i.last_update)));
         if !only_members {
@@ -233,19 +231,19 @@ impl Pg {
     }
 
     /// True when a copy lacks objects of the history that ends at `head`.
-    fn lacks(&self, osd: OsdId, head: EVersion) -> bool {
-        if osd == self.whoami {
+    fn lacks(&self, peer: Member, head: EVersion) -> bool {
+        if peer == self.whoami {
             return !self.missing.is_empty() || self.info.last_update < head;
         }
-        match self.primary.peer_missing.get(&osd) {
+        match self.primary.peer_missing.get(&peer) {
             Some(m) if self.state == PgState::Active => !m.is_empty(),
-            _ => self.primary.peer_info.get(&osd).is_none_or(|i| i.has_missing() || i.last_update < head),
+            _ => self.primary.peer_info.get(&peer).is_none_or(|i| i.has_missing() || i.last_update < head),
         }
     }
     /// We lead, lack objects, and have no room for them: another copy should lead (see
     /// [`Pg::choose_acting`]).
     pub(crate) fn give_way(&mut self, ctx: &mut PgCtx<'_>) {
-        let stuck = self.map.fullness(self.whoami) >= Fullness::Full && !self.missing.is_empty();
+        let stuck = self.map.fullness(self.whoami.osd) >= Fullness::Full && !self.missing.is_empty();
         if self.state != PgState::Active || !stuck || self.primary.wanted_acting.is_some() {
             return;
         }
@@ -258,7 +256,7 @@ impl Pg {
 
     fn get_log(&mut self, ctx: &mut PgCtx<'_>) {
         self.disown_old_copies(ctx);
-        let mut infos: BTreeMap<OsdId, &PgInfo> =
+        let mut infos: BTreeMap<Member, &PgInfo> =
             self.primary.peer_info.iter().filter(|(_, i)| !i.dne()).map(|(o, i)| (*o, i)).collect();
         infos.insert(self.whoami, &self.info);
         let mut best = Self::best_info(&infos, self.whoami);
@@ -270,7 +268,7 @@ impl Pg {
             return;
         };
         let (want, backfill) = self.choose_acting(auth, false);
-        if want != self.placement.acting {
+        if !self.acting().eq(want.iter().copied()) {
             self.state = PgState::WaitActingChange;
             self.primary.wanted_acting = Some(want);
             self.ask_pg_temp(ctx);
@@ -279,7 +277,7 @@ impl Pg {
         self.primary.wanted_acting = None;
         self.primary.members = want.iter().chain(&backfill).copied().filter(|o| *o != self.whoami).collect();
         self.primary.backfill_targets = backfill;
-        self.primary.auth = auth;
+        self.primary.auth = Some(auth);
         // Another one is only best when it has newer entries or reaches further back: both are worth having.
         if auth == self.whoami {
             self.get_missing(ctx);
@@ -291,14 +289,15 @@ impl Pg {
     }
     pub(crate) fn ask_pg_temp(&mut self, ctx: &mut PgCtx<'_>) {
         let Some(want) = &self.primary.wanted_acting else { return };
-        let osds = if *want == self.placement.up { Vec::new() } else { want.clone() };
+        let is_up_set = self.up().eq(want.iter().copied());
+        let osds = if is_up_set { Vec::new() } else { want.iter().map(|member| member.osd).collect() };
         ctx.out.push(PgEffect::RequestPgTemp { pgid: self.pgid.pg, osds });
     }
 
     /// A copy's log came: the authoritative one, a member's, or a stray's that may have what all others lack.
-    pub(crate) fn on_log(&mut self, ctx: &mut PgCtx<'_>, from: OsdId, l: LogReply) {
+    pub(crate) fn on_log(&mut self, ctx: &mut PgCtx<'_>, from: Member, l: LogReply) {
         match self.state {
-            PgState::GetLog if from == self.primary.auth => self.got_auth_log(ctx, from, l),
+            PgState::GetLog if Some(from) == self.primary.auth => self.got_auth_log(ctx, from, l),
             PgState::GetMissing if self.primary.asked.remove(&from) => {
                 self.proc_peer_log(from, l);
                 self.got_missing(ctx);
@@ -312,7 +311,7 @@ impl Pg {
         }
     }
 
-    fn got_auth_log(&mut self, ctx: &mut PgCtx<'_>, from: OsdId, l: LogReply) {
+    fn got_auth_log(&mut self, ctx: &mut PgCtx<'_>, from: Member, l: LogReply) {
         let (old_log, old_missing) = (self.log.clone(), self.missing.clone());
         let last_backfill = self.info.last_backfill.clone();
         let Some(m) = merge::merge_log(&mut self.log, &mut self.missing, &last_backfill, l.since, &l.entries)
@@ -363,30 +362,30 @@ impl Pg {
     fn get_missing(&mut self, ctx: &mut PgCtx<'_>) {
         self.state = PgState::GetMissing;
         self.primary.asked.clear();
-        for osd in self.primary.members.clone() {
-            let Some(i) = self.primary.peer_info.get(&osd) else { continue };
-            let known = self.primary.peer_missing.contains_key(&osd);
+        for peer in self.primary.members.clone() {
+            let Some(i) = self.primary.peer_info.get(&peer) else { continue };
+            let known = self.primary.peer_missing.contains_key(&peer);
             let from_scratch = i.dne()
                 || i.is_empty()
                 || i.last_update < self.log.tail()
-                || (self.primary.backfill_targets.contains(&osd) && i.last_backfill.is_min());
+                || (self.primary.backfill_targets.contains(&peer) && i.last_backfill.is_min());
             let current = i.last_update == self.info.last_update && !i.has_missing();
             if known {
                 continue;
             }
             if from_scratch || current {
-                self.primary.peer_missing.insert(osd, Missing::default());
+                self.primary.peer_missing.insert(peer, Missing::default());
                 continue;
             }
-            self.primary.asked.insert(osd);
+            self.primary.asked.insert(peer);
             let q = QueryLog { since: EVersion::ZERO, history: self.info.history.clone() };
-            self.send(ctx, osd, PgMsg::QueryLog(q));
+            self.send(ctx, peer, PgMsg::QueryLog(q));
         }
         self.got_missing(ctx);
     }
 
     /// Works out what a peer lacks against our (authoritative) log.
-    fn proc_peer_log(&mut self, from: OsdId, l: LogReply) {
+    fn proc_peer_log(&mut self, from: Member, l: LogReply) {
         let mut missing = l.missing;
         let mut info = l.info;
         match merge::proc_replica_log(&self.log, l.since, &l.entries, &info.last_backfill, &mut missing) {
@@ -426,7 +425,7 @@ impl Pg {
         }
     }
     fn check_up_thru(&mut self, ctx: &mut PgCtx<'_>) {
-        if self.map.up_thru(self.whoami) < self.interval() && !planted!(self.cfg, SkipUpThru) {
+        if self.map.up_thru(self.whoami.osd) < self.interval() && !planted!(self.cfg, SkipUpThru) {
             self.state = PgState::WaitUpThru;
             ctx.out.push(PgEffect::RequestUpThru(self.interval()));
         } else {
@@ -475,29 +474,29 @@ impl Pg {
         self.primary.waiting_activation.insert(self.whoami);
         let rests = self.find_older(ctx);
         self.activation_sent(ctx);
-        for osd in self.primary.members.clone() {
-            self.activate_member(ctx, osd, rests.clone());
-            if self.primary.backfill_targets.contains(&osd) {
-                let mut from = self.primary.peer_info[&osd].last_backfill.clone();
+        for peer in self.primary.members.clone() {
+            self.activate_member(ctx, peer, rests.clone());
+            if self.primary.backfill_targets.contains(&peer) {
+                let mut from = self.primary.peer_info[&peer].last_backfill.clone();
                 if planted!(self.cfg, ForgetBackfillStart) {
                     from = HObject::MAX;
                 }
-                self.primary.backfills.insert(osd, Target::new(from));
+                self.primary.backfills.insert(peer, Target::new(from));
             }
         }
         self.queue(ctx, Transaction::new(), MetaDelta::default(), vec![OnCommit::Activated]);
     }
 
-    fn activate_member(&mut self, ctx: &mut PgCtx<'_>, osd: OsdId, rests: Rests) {
-        let Some(pi) = self.primary.peer_info.get(&osd).cloned() else {
-            panic!("osd.{osd} is a member of pg {} and was never heard", self.pgid)
+    fn activate_member(&mut self, ctx: &mut PgCtx<'_>, peer: Member, rests: Rests) {
+        let Some(pi) = self.primary.peer_info.get(&peer).cloned() else {
+            panic!("osd.{peer} is a member of pg {} and was never heard", self.pgid)
         };
-        let target = self.primary.backfill_targets.contains(&osd);
+        let target = self.primary.backfill_targets.contains(&peer);
         let reset = pi.last_update < self.log.tail() || (target && pi.last_backfill.is_min());
         assert!(!reset || target, "a member whose log does not reach ours");
         let since = if reset { self.log.tail() } else { pi.last_update };
         let last_backfill = if reset { HObject::MIN } else { pi.last_backfill.clone() };
-        let pm = self.primary.peer_missing.entry(osd).or_default();
+        let pm = self.primary.peer_missing.entry(peer).or_default();
         if reset {
             pm.clear();
         } else {
@@ -513,21 +512,21 @@ impl Pg {
             last_backfill: last_backfill.clone(),
             rests,
         };
-        let pi = self.primary.peer_info.get_mut(&osd).expect("just seen");
+        let pi = self.primary.peer_info.get_mut(&peer).expect("just seen");
         pi.last_update = self.info.last_update;
         pi.last_epoch_started = self.info.last_epoch_started;
         pi.last_backfill = last_backfill;
-        self.send(ctx, osd, PgMsg::Activate(a));
+        self.send(ctx, peer, PgMsg::Activate(a));
     }
 
-    pub(crate) fn on_activate_ack(&mut self, ctx: &mut PgCtx<'_>, from: OsdId, a: ActivateAck) {
+    pub(crate) fn on_activate_ack(&mut self, ctx: &mut PgCtx<'_>, from: Member, a: ActivateAck) {
         if a.activated == self.primary.activation_epoch {
-            self.activation_acked(ctx, from, a.lease_ms);
+            self.activation_acked(ctx, from.osd, a.lease_ms);
             self.activated(ctx, from);
         }
     }
-    pub(crate) fn activated(&mut self, ctx: &mut PgCtx<'_>, osd: OsdId) {
-        if self.state != PgState::Activating || !self.primary.waiting_activation.remove(&osd) {
+    pub(crate) fn activated(&mut self, ctx: &mut PgCtx<'_>, peer: Member) {
+        if self.state != PgState::Activating || !self.primary.waiting_activation.remove(&peer) {
             return;
         }
         if !self.primary.waiting_activation.is_empty() {
@@ -544,9 +543,6 @@ impl Pg {
         if first {
             ctx.out.push(PgEffect::Created(self.pgid.pg));
         }
-        if self.serves() {
-            self.set_engine_active(ctx, true);
-        }
         self.queue_snap_trims();
         self.look_for_unfound(ctx);
         self.kick_recovery(ctx);
@@ -557,8 +553,8 @@ impl Pg {
         self.primary.told_stable = stable_to;
         let (history, purged_snaps) = (self.info.history.clone(), self.info.purged_snaps.clone());
         let s = Share { history, clean, purged_snaps, stable_to };
-        for osd in self.primary.members.clone() {
-            self.send(ctx, osd, PgMsg::Share(s.clone()));
+        for peer in self.primary.members.clone() {
+            self.send(ctx, peer, PgMsg::Share(s.clone()));
         }
     }
     /// True when clients are served.
@@ -566,7 +562,7 @@ impl Pg {
         self.state == PgState::Active
             && self.is_primary()
             && !self.is_premerge()
-            && (self.placement.acting.len() >= self.min_size() || planted!(self.cfg, IgnoreMinSize))
+            && (self.acting().count() >= self.min_size() || planted!(self.cfg, IgnoreMinSize))
     }
 
     /// Everything is where it should be: old intervals and strays matter no more (`try_mark_clean`).
@@ -581,7 +577,7 @@ impl Pg {
             return;
         }
         let (want, _) = self.choose_acting(self.whoami, true);
-        if want != self.placement.acting {
+        if !self.acting().eq(want.iter().copied()) {
             // Backfill is done: let the up members act.
             self.primary.wanted_acting = Some(want);
             self.ask_pg_temp(ctx);
@@ -591,7 +587,7 @@ impl Pg {
             return;
         }
         // Past intervals are needed while a primary of one of them may serve.
-        if self.placement.acting.len() < self.size() || self.waits_for_old(ctx) {
+        if self.acting().count() < self.size() || self.waits_for_old(ctx) {
             return;
         }
         // A merge needs the copies and the intervals in which both PGs were ready.
@@ -612,10 +608,10 @@ impl Pg {
         if !self.primary.clean_recorded {
             return;
         }
-        for osd in std::mem::take(&mut self.primary.strays) {
-            self.primary.peer_info.remove(&osd);
-            self.primary.peer_missing.remove(&osd);
-            self.send(ctx, osd, PgMsg::Remove(Remove { history: self.info.history.clone() }));
+        for peer in std::mem::take(&mut self.primary.strays) {
+            self.primary.peer_info.remove(&peer);
+            self.primary.peer_missing.remove(&peer);
+            self.send(ctx, peer, PgMsg::Remove(Remove { history: self.info.history.clone() }));
         }
     }
     pub(crate) fn remove_object(&self, ctx: &PgCtx<'_>, oid: &HObject, txn: &mut Transaction) {

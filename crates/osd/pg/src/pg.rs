@@ -2,12 +2,12 @@
 //! one duty of it.
 
 use crate::api::{ClientOp, PgConfig, PgCtx, PgEffect, PgEvent};
-use crate::engine::OpEngine;
+use crate::engine::Engine;
 use crate::hash_range::Resize;
 use crate::info::{PastInterval, PgHistory, PgInfo, close_interval, is_new_interval};
 use crate::jobs::scrub::Scrub;
 use crate::log::PgLog;
-use crate::map::{ClusterMap, Placement, PoolView};
+use crate::map::{ClusterMap, Member, Placement, PoolView, members};
 use crate::missing::Missing;
 use crate::msg::{Notify, PgMsg};
 use crate::persist::{self, MetaDelta, PgError};
@@ -56,7 +56,7 @@ pub enum PgState {
 #[allow(clippy::large_enum_variant)] // moved once or twice; a box would cost an allocation per message
 pub(crate) enum OnCommit {
     /// Send what may be said only now.
-    Send(OsdId, PgMsg),
+    Send(Member, PgMsg),
     /// A client change is durable here.
     LocalOp(u64),
     /// Our own activation is durable.
@@ -93,17 +93,17 @@ pub struct PgInit {
     pub whoami: OsdId,
     /// Knobs.
     pub config: PgConfig,
-    /// Interprets client ops; owned by the PG.
-    pub engine: Box<dyn OpEngine>,
+    /// Limits of clients' requests.
+    pub limits: osd_ops::Limits,
 }
 
 /// One copy of a PG on one OSD.
 pub struct Pg {
     pub(crate) pgid: SpgId,
     pub(crate) coll: CollId,
-    pub(crate) whoami: OsdId,
+    pub(crate) whoami: Member,
     pub(crate) cfg: PgConfig,
-    pub(crate) engine: Box<dyn OpEngine>,
+    pub(crate) engine: Engine,
 
     pub(crate) map: Arc<dyn ClusterMap>,
     pub(crate) pool: Option<PoolView>,
@@ -124,7 +124,7 @@ pub struct Pg {
     pub(crate) past_dirty: bool,
     pub(crate) pending: VecDeque<Pending>,
     /// Peer messages from newer maps than ours.
-    pub(crate) held: VecDeque<(OsdId, Epoch, PgMsg)>,
+    pub(crate) held: VecDeque<(Member, Epoch, PgMsg)>,
     /// Peer messages that wait for the device, or behind one that does.
     pub(crate) stalled: VecDeque<Stalled>,
     /// Clients' reads that wait for the device while we do not lead.
@@ -210,9 +210,9 @@ impl Pg {
         Pg {
             pgid: init.pgid,
             coll: CollId::Pg(init.pgid),
-            whoami: init.whoami,
+            whoami: Member { osd: init.whoami, shard: init.pgid.shard },
             cfg: init.config,
-            engine: init.engine,
+            engine: Engine::new(init.whoami, init.limits),
             pool: map.pool(init.pgid.pg.pool),
             removed_snaps: map.removed_snaps(init.pgid.pg.pool),
             placement,
@@ -274,7 +274,23 @@ impl Pg {
     }
     /// True when we lead by the current map.
     pub fn is_primary(&self) -> bool {
-        self.placement.acting_primary == Some(self.whoami)
+        self.acting_primary() == Some(self.whoami)
+    }
+    pub(crate) fn acting_primary(&self) -> Option<Member> {
+        self.placement.primary(self.pgid)
+    }
+    pub(crate) fn acting(&self) -> impl Iterator<Item = Member> + Clone + '_ {
+        members(self.pgid, &self.placement.acting)
+    }
+    pub(crate) fn up(&self) -> impl Iterator<Item = Member> + Clone + '_ {
+        members(self.pgid, &self.placement.up)
+    }
+    pub(crate) fn acts(&self, member: Member) -> bool {
+        self.acting().any(|acting| acting == member)
+    }
+    /// The other OSDs of the acting set: leases are between OSDs.
+    pub(crate) fn other_acting_osds(&self) -> impl Iterator<Item = OsdId> + '_ {
+        self.acting().map(|member| member.osd).filter(|osd| *osd != self.whoami.osd)
     }
     /// Start of the current interval.
     pub(crate) fn interval(&self) -> Epoch {
@@ -292,7 +308,7 @@ impl Pg {
         if self.state == PgState::Gone {
             match event {
                 PgEvent::Committed(token) => self.committed(ctx, token),
-                PgEvent::Message { from, msg, .. } => ctx.rooms.arrived_with(from, &msg),
+                PgEvent::Message { from, msg, .. } => ctx.rooms.arrived_with(from.osd, &msg),
                 PgEvent::Fetched | PgEvent::BudgetRefilled => self.removal_step(ctx),
                 _ => {}
             }
@@ -429,7 +445,7 @@ impl Pg {
     }
     fn on_commit(&mut self, ctx: &mut PgCtx<'_>, action: OnCommit) {
         match action {
-            OnCommit::Send(osd, msg) => self.send(ctx, osd, msg),
+            OnCommit::Send(peer, msg) => self.send(ctx, peer, msg),
             OnCommit::LocalOp(seq) => self.op_acked(ctx, self.whoami, seq),
             OnCommit::Activated => self.activated(ctx, self.whoami),
             OnCommit::Pulled(oid) => self.pulled(ctx, &oid),
@@ -441,15 +457,15 @@ impl Pg {
             OnCommit::Removed => ctx.out.push(PgEffect::Gone(self.pgid)),
         }
     }
-    pub(crate) fn send(&mut self, ctx: &mut PgCtx<'_>, osd: OsdId, mut msg: PgMsg) {
-        assert_ne!(osd, self.whoami, "a PG does not write to itself: {}", msg.name());
-        self.complete_message(ctx, osd, &mut msg);
-        ctx.out.push(PgEffect::SendToOsd { osd, epoch: self.map.epoch(), msg });
+    pub(crate) fn send(&mut self, ctx: &mut PgCtx<'_>, peer: Member, mut msg: PgMsg) {
+        assert_ne!(peer, self.whoami, "a PG does not write to itself: {}", msg.name());
+        self.complete_message(ctx, peer.osd, &mut msg);
+        ctx.out.push(PgEffect::SendToPeer { peer, epoch: self.map.epoch(), msg });
     }
     /// The same message to several members: it is made into bytes once.
-    pub(crate) fn send_to_all(&mut self, ctx: &mut PgCtx<'_>, osds: Vec<OsdId>, msg: PgMsg) {
-        assert!(!osds.contains(&self.whoami), "a PG does not write to itself: {}", msg.name());
-        ctx.out.push(PgEffect::SendToOsds { osds, epoch: self.map.epoch(), msg });
+    pub(crate) fn send_to_all(&mut self, ctx: &mut PgCtx<'_>, peers: Vec<Member>, msg: PgMsg) {
+        assert!(!peers.contains(&self.whoami), "a PG does not write to itself: {}", msg.name());
+        ctx.out.push(PgEffect::SendToPeers { peers, epoch: self.map.epoch(), msg });
     }
 
     // ---- maps and intervals -----------------------------------------------------------------------------
@@ -488,12 +504,14 @@ impl Pg {
         {
             self.new_interval(map.as_ref(), placement, last_epoch, gap);
         }
-        if self.map.up_from(self.whoami) != map.up_from(self.whoami) {
+        if self.map.up_from(self.whoami.osd) != map.up_from(self.whoami.osd) {
             // Marked down while alive: sessions were cut, so what was said to or by us may be lost.
             self.reset_due = true;
         }
         let asks = matches!(self.state, PgState::GetInfo | PgState::GetLog | PgState::GetMissing);
-        if asks && self.primary.prior.probe.iter().any(|osd| self.map.up_from(*osd) != map.up_from(*osd)) {
+        if asks
+            && self.primary.prior.probe.iter().any(|peer| self.map.up_from(peer.osd) != map.up_from(peer.osd))
+        {
             // Our question went to its earlier life. If the maps of its end and its start come together, the
             // prior set looks the same.
             self.reset_due = true;
@@ -571,7 +589,7 @@ impl Pg {
         self.jobs.aside.clear();
         self.release_stalled();
         self.waiting_for_active.extend(self.member_reads.drain(..).map(|(op, _)| op));
-        self.set_engine_active(ctx, false);
+        self.engine.forget_watches();
         let mut txn = Transaction::new();
         for (oid, _) in std::mem::take(&mut self.incoming) {
             txn.push(TxnOp::Remove { coll: self.coll, oid: persist::temp_object(self.pgid, &oid) });
@@ -595,7 +613,7 @@ impl Pg {
             }
         } else {
             self.state = PgState::Stray;
-            if let Some(primary) = self.placement.acting_primary {
+            if let Some(primary) = self.acting_primary() {
                 let notify = self.notify();
                 self.after_commit(ctx, OnCommit::Send(primary, notify));
             }
@@ -608,11 +626,11 @@ impl Pg {
 
     // ---- messages ---------------------------------------------------------------------------------------
 
-    fn message(&mut self, ctx: &mut PgCtx<'_>, from: OsdId, epoch: Epoch, msg: PgMsg) {
+    fn message(&mut self, ctx: &mut PgCtx<'_>, from: Member, epoch: Epoch, msg: PgMsg) {
         if epoch > self.map.epoch() || self.reset_due {
             if self.held.len() >= self.cfg.held_messages_max {
                 // The sender waits for an answer that never comes; the next interval asks anew.
-                ctx.rooms.arrived_with(from, &msg);
+                ctx.rooms.arrived_with(from.osd, &msg);
                 ctx.out.push(PgEffect::ClusterLog {
                     error: true,
                     text: format!(
@@ -632,22 +650,23 @@ impl Pg {
     pub(crate) fn dispatch(
         &mut self,
         ctx: &mut PgCtx<'_>,
-        from: OsdId,
+        from: Member,
         epoch: Epoch,
         msg: PgMsg,
         fetch: &mut Fetch,
     ) -> Option<PgMsg> {
         // Of an older interval, or an earlier life of the sender.
-        let stale = self.state == PgState::Gone || epoch < self.interval() || self.map.up_from(from) > epoch;
+        let stale =
+            self.state == PgState::Gone || epoch < self.interval() || self.map.up_from(from.osd) > epoch;
         if !stale && matches!(&msg, PgMsg::RepOp(r) if !self.prepare_rep_op(ctx, r, fetch)) {
             return Some(msg);
         }
         // Once for each change, whatever becomes of it.
-        ctx.rooms.arrived_with(from, &msg);
+        ctx.rooms.arrived_with(from.osd, &msg);
         if stale {
             return None;
         }
-        let from_primary = self.placement.acting_primary == Some(from) && from != self.whoami;
+        let from_primary = self.acting_primary() == Some(from) && from != self.whoami;
         let primary = self.is_primary();
         match msg {
             PgMsg::QueryInfo(q) if from_primary => self.on_query_info(ctx, from, q),

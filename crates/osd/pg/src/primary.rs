@@ -9,9 +9,10 @@
 //! - No object is changed while a member lacks it.
 
 use crate::api::{ClientOp, ClientReply, PgCtx, PgEffect, op_flags};
-use crate::engine::{ExecCtx, Outcome, WatchEffects};
+use crate::exec::{ExecCtx, Outcome, WatchEffects};
 use crate::growth::cost_of;
 use crate::log::{EntryKind, LogEntry, PastAnswer};
+use crate::map::Member;
 use crate::map::PoolView;
 use crate::msg::{PgMsg, RepOp, RepOpAck};
 use crate::persist::{MetaDelta, prepare_change};
@@ -22,7 +23,7 @@ use crate::wait_state::{Request, Wait};
 use bytes::Bytes;
 use objstore::{Fetch, StoreError, Transaction, TxnOp, attempt};
 use std::sync::Arc;
-use types::{EVersion, Epoch, Errno, HObject, OsdId};
+use types::{EVersion, Epoch, Errno, HObject};
 
 /// The log is trimmed by so many entries at a time: one batch of dups. A client's write waits for it.
 const TRIM_ENTRIES: usize = crate::persist::BATCH_ENTRIES;
@@ -135,7 +136,7 @@ impl Pg {
     pub(crate) fn with_exec<R>(
         &mut self,
         ctx: &mut PgCtx<'_>,
-        f: impl FnOnce(&mut dyn crate::engine::OpEngine, &mut ExecCtx<'_>) -> R,
+        f: impl FnOnce(&mut crate::engine::Engine, &mut ExecCtx<'_>) -> R,
     ) -> R {
         let no_pool = PoolView::default();
         let pool = self.pool.as_ref().unwrap_or(&no_pool);
@@ -168,10 +169,7 @@ impl Pg {
             blocklisted: &|addr| map.is_blocklisted(addr),
             copies: Vec::new(),
         };
-        f(self.engine.as_mut(), &mut ex)
-    }
-    pub(crate) fn set_engine_active(&mut self, ctx: &mut PgCtx<'_>, active: bool) {
-        self.with_exec(ctx, |engine, ex| engine.set_active(active, ex));
+        f(&mut self.engine, &mut ex)
     }
 
     /// What the request would do now, and the room that it would take. `None` when that needs the device.
@@ -361,15 +359,15 @@ impl Pg {
             .members
             .iter()
             .copied()
-            .partition(|osd| !o.log_only && (removal || self.gets_data(*osd, &o.entries)));
-        for osd in &self.primary.members {
-            self.primary.peer_info.get_mut(osd).expect("members were heard").last_update = version;
+            .partition(|peer| !o.log_only && (removal || self.gets_data(*peer, &o.entries)));
+        for peer in &self.primary.members {
+            self.primary.peer_info.get_mut(peer).expect("members were heard").last_update = version;
         }
         // A member that lacked the removed object lacks nothing of it any more.
         let mut fills_gaps = false;
         for e in o.entries.iter().filter(|e| e.is_delete()) {
-            for osd in &whole {
-                let gap = self.primary.peer_missing.get_mut(osd).and_then(|m| m.remove(&e.oid));
+            for peer in &whole {
+                let gap = self.primary.peer_missing.get_mut(peer).and_then(|m| m.remove(&e.oid));
                 fills_gaps |= gap.is_some();
             }
         }
@@ -387,7 +385,7 @@ impl Pg {
             self.send_to_all(ctx, entries_only, PgMsg::RepOp(rep.clone()));
         }
         if !whole.is_empty() {
-            whole.iter().for_each(|osd| ctx.rooms.sent(*osd, cost.bytes));
+            whole.iter().for_each(|peer| ctx.rooms.sent(peer.osd, cost.bytes));
             (rep.txn, rep.room) = (o.txn, cost.bytes);
             self.send_to_all(ctx, whole, PgMsg::RepOp(rep));
         }
@@ -428,17 +426,17 @@ impl Pg {
         target.min(self.primary.committed_to)
     }
 
-    pub(crate) fn on_rep_op_ack(&mut self, ctx: &mut PgCtx<'_>, from: OsdId, a: RepOpAck) {
+    pub(crate) fn on_rep_op_ack(&mut self, ctx: &mut PgCtx<'_>, from: Member, a: RepOpAck) {
         if let Some(i) = self.primary.peer_info.get_mut(&from) {
             i.last_complete = a.last_complete;
         }
         self.op_acked(ctx, from, a.seq);
         self.backfill_acked(ctx, from, a.seq);
     }
-    pub(crate) fn op_acked(&mut self, ctx: &mut PgCtx<'_>, from: OsdId, seq: u64) {
+    pub(crate) fn op_acked(&mut self, ctx: &mut PgCtx<'_>, from: Member, seq: u64) {
         let early = planted!(self.cfg, AnswerBeforeAll);
         let Some(f) = self.in_flight(seq) else { return };
-        f.waiting.retain(|osd| *osd != from);
+        f.waiting.retain(|peer| *peer != from);
         if early && f.waiting.len() == 1 {
             f.waiting.clear();
         }

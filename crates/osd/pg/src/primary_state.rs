@@ -4,10 +4,11 @@
 //! right to answer clients. The duties themselves are elsewhere.
 
 use crate::api::{ClientOp, ClientReply};
-use crate::engine::WatchEffects;
+use crate::exec::WatchEffects;
 use crate::info::PgInfo;
 use crate::jobs::state::{Reservation, Sent, SnapTrim, Transfers};
 use crate::lease::Promise;
+use crate::map::Member;
 use crate::missing::Missing;
 use crate::wait_state::Waiting;
 use objstore::Fetch;
@@ -22,7 +23,7 @@ pub(crate) struct InFlight {
     /// The PG's version with it.
     pub version: EVersion,
     /// Members (we included) that have not committed it.
-    pub waiting: Vec<OsdId>,
+    pub waiting: Vec<Member>,
     /// Heads it touches.
     pub heads: Vec<HObject>,
     /// The request and its answer.
@@ -47,17 +48,19 @@ pub(crate) enum Then {
 pub(crate) struct Primary {
     pub peering_round: u64,
     pub prior: PriorSet,
-    pub peer_info: BTreeMap<OsdId, PgInfo>,
-    pub peer_missing: BTreeMap<OsdId, Missing>,
-    pub asked: BTreeSet<OsdId>,
-    pub auth: OsdId,
+    pub peer_info: BTreeMap<Member, PgInfo>,
+    pub peer_missing: BTreeMap<Member, Missing>,
+    /// The copies that have told of themselves, also those that do not exist.
+    pub notified: BTreeSet<Member>,
+    pub asked: BTreeSet<Member>,
+    pub auth: Option<Member>,
     /// Acting members and backfill targets without us.
-    pub members: BTreeSet<OsdId>,
-    pub backfill_targets: BTreeSet<OsdId>,
-    pub strays: BTreeSet<OsdId>,
-    pub wanted_acting: Option<Vec<OsdId>>,
+    pub members: BTreeSet<Member>,
+    pub backfill_targets: BTreeSet<Member>,
+    pub strays: BTreeSet<Member>,
+    pub wanted_acting: Option<Vec<Member>>,
     pub activation_epoch: Epoch,
-    pub waiting_activation: BTreeSet<OsdId>,
+    pub waiting_activation: BTreeSet<Member>,
     pub clean: bool,
     pub clean_recorded: bool,
 
@@ -79,17 +82,17 @@ pub(crate) struct Primary {
     /// Heads whose first waiting op waits for room.
     pub lacking_room: BTreeSet<HObject>,
     /// Copies that are too full for recovery, and until when they are not asked again.
-    pub without_room: BTreeMap<OsdId, Duration>,
+    pub without_room: BTreeMap<Member, Duration>,
     pub unfound: BTreeSet<HObject>,
     pub lost: crate::lost::state::Lost,
     /// Copies found damaged or absent, per object: not to be pulled from.
-    pub bad_sources: BTreeMap<HObject, BTreeSet<OsdId>>,
+    pub bad_sources: BTreeMap<HObject, BTreeSet<Member>>,
     pub reservation: Reservation,
     pub transfers: Transfers,
     pub in_recovery_step: bool,
     pub recovery_due: bool,
     pub serving: Serving,
-    pub backfills: BTreeMap<OsdId, Target>,
+    pub backfills: BTreeMap<Member, Target>,
     pub snap_trimq: BTreeSet<SnapId>,
     pub snap_trimming: bool,
     pub snap_trim: SnapTrim,
@@ -118,11 +121,11 @@ impl Primary {
 #[derive(Default, Debug, Clone, PartialEq, Eq)]
 pub(crate) struct PriorSet {
     /// OSDs to ask, up now.
-    pub probe: BTreeSet<OsdId>,
+    pub probe: BTreeSet<Member>,
     /// OSDs that could know, but are down (or gone).
-    pub down: BTreeSet<OsdId>,
+    pub down: BTreeSet<Member>,
     /// Those without whom an interval's writes are unaccounted for.
-    pub blocked_by: BTreeSet<OsdId>,
+    pub blocked_by: BTreeSet<Member>,
 }
 
 // ---- recovery ---------------------------------------------------------------------------------------------
@@ -139,9 +142,9 @@ pub(crate) struct Recovering {
 }
 pub(crate) enum How {
     /// We fetch it.
-    Pull { from: OsdId },
+    Pull { from: Member },
     /// We send it.
-    Push { to: BTreeMap<OsdId, Sent> },
+    Push { to: BTreeMap<Member, Sent> },
 }
 
 // ---- backfill ---------------------------------------------------------------------------------------------

@@ -3,6 +3,7 @@
 use crate::api::{PgCtx, PgEffect};
 use crate::info::PgInfo;
 use crate::log::{LogEntry, PgLog};
+use crate::map::Member;
 use crate::merge;
 use crate::missing::Missing;
 use crate::msg::*;
@@ -10,19 +11,19 @@ use crate::persist::MetaDelta;
 use crate::pg::{OnCommit, Pg, PgState};
 use levels::StorageLevel;
 use objstore::Transaction;
-use types::{EVersion, HObject, OsdId};
+use types::{EVersion, HObject};
 
 /// The whole info is stored with one change in so many, for facts that have no transaction of their own.
 const INFO_EVERY: u64 = 256;
 
 impl Pg {
-    pub(crate) fn on_query_info(&mut self, ctx: &mut PgCtx<'_>, from: OsdId, q: QueryInfo) {
+    pub(crate) fn on_query_info(&mut self, ctx: &mut PgCtx<'_>, from: Member, q: QueryInfo) {
         self.info.history.merge(&q.history);
         let notify = self.notify();
         self.after_commit(ctx, OnCommit::Send(from, notify));
     }
 
-    pub(crate) fn on_query_log(&mut self, ctx: &mut PgCtx<'_>, from: OsdId, q: QueryLog) {
+    pub(crate) fn on_query_log(&mut self, ctx: &mut PgCtx<'_>, from: Member, q: QueryLog) {
         self.info.history.merge(&q.history);
         let since = if self.log.knows(q.since) { q.since } else { self.log.tail() };
         let reply = LogReply {
@@ -35,7 +36,7 @@ impl Pg {
         self.after_commit(ctx, OnCommit::Send(from, PgMsg::Log(reply)));
     }
 
-    pub(crate) fn on_activate(&mut self, ctx: &mut PgCtx<'_>, from: OsdId, a: Activate) {
+    pub(crate) fn on_activate(&mut self, ctx: &mut PgCtx<'_>, from: Member, a: Activate) {
         self.learn_older(ctx, &a.rests);
         let (old_log, old_missing) = (self.log.clone(), self.missing.clone());
         let mut txn = Transaction::new();
@@ -117,7 +118,7 @@ impl Pg {
         self.queue(ctx, Transaction::new(), MetaDelta::default(), Vec::new());
     }
 
-    pub(crate) fn on_rep_op(&mut self, ctx: &mut PgCtx<'_>, from: OsdId, mut r: RepOp) {
+    pub(crate) fn on_rep_op(&mut self, ctx: &mut PgCtx<'_>, from: Member, mut r: RepOp) {
         if self.state != PgState::ReplicaActive {
             return;
         }
@@ -183,7 +184,7 @@ impl Pg {
     }
 
     pub(crate) fn on_remove(&mut self, ctx: &mut PgCtx<'_>, r: Remove) {
-        let member = self.placement.up.contains(&self.whoami) || self.placement.acting.contains(&self.whoami);
+        let member = self.placement.names(self.pgid, self.whoami);
         // Only when the primary was clean in the very interval in which we are a stray.
         if self.state == PgState::Stray && !member && r.history.last_epoch_clean >= self.interval() {
             self.remove_stray(ctx);

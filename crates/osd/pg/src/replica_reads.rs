@@ -10,7 +10,7 @@
 //! (`docs/design/osd.md`)
 
 use crate::api::{ClientOp, ClientReply, PgCtx, PgEffect, op_flags};
-use crate::engine::Outcome;
+use crate::exec::Outcome;
 use crate::pg::{Pg, PgState};
 use messages::OpCode;
 use objstore::{Fetch, attempt};
@@ -75,8 +75,8 @@ impl Pg {
             && !self.reset_due
             && !self.info.is_incomplete()
             && self.stable_to != EVersion::ZERO
-            && self.placement.acting.contains(&self.whoami)
-            && self.placement.acting.len() >= self.min_size()
+            && self.acts(self.whoami)
+            && self.acting().count() >= self.min_size()
     }
     /// Every member has all changes of the object and its clones that we have.
     fn is_stable(&self, head: &HObject) -> bool {
@@ -94,8 +94,7 @@ impl Pg {
         }
         let since = self.interval();
         let lacks = |m: &OsdId| ctx.leases.lease_of(*m, since).unwrap_or_default() <= ctx.mono;
-        let others = self.placement.acting.iter().copied().filter(|m| *m != self.whoami);
-        let lack: Vec<OsdId> = others.filter(lacks).collect();
+        let lack: Vec<OsdId> = self.other_acting_osds().filter(lacks).collect();
         let all = lack.is_empty();
         if !all {
             ctx.out.push(PgEffect::NeedLease(lack));

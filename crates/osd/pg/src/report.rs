@@ -3,6 +3,7 @@
 
 use crate::api::{PgCtx, PgEffect};
 use crate::info::PgInfo;
+use crate::map::Member;
 use crate::pg::{Pg, PgState};
 use crate::status::{PgStatus, state};
 use objstore::CommitToken;
@@ -58,8 +59,8 @@ impl Pg {
             if never_active {
                 s |= state::CREATING;
             }
-            let whole = |o: &OsdId| *o == self.whoami || !self.primary.backfill_targets.contains(o);
-            if self.placement.acting.iter().filter(|o| whole(o)).count() < self.size() {
+            let whole = |o: &Member| *o == self.whoami || !self.primary.backfill_targets.contains(o);
+            if self.acting().filter(whole).count() < self.size() {
                 s |= state::UNDERSIZED;
                 if self.info.counters.num_objects > 0 {
                     s |= state::DEGRADED;
@@ -83,7 +84,7 @@ impl Pg {
             .map(|m| m.len() as u64)
             .sum();
         let missing = self.missing.len() as u64 + member_missing;
-        let absent = (self.size().saturating_sub(self.placement.acting.len())) as u64 * objects;
+        let absent = self.size().saturating_sub(self.acting().count()) as u64 * objects;
         PgStatus {
             pgid: self.pgid,
             state: self.state_bits(),
@@ -101,7 +102,7 @@ impl Pg {
             objects_missing: missing,
             log_size: self.log.len() as u64,
             log_start: self.log.tail(),
-            blocked_by: self.blocked_by().into_iter().collect(),
+            blocked_by: self.blocked_by().into_iter().map(|member| member.osd).collect(),
             created: self.info.history.epoch_created,
             last_epoch_clean: self.info.history.last_epoch_clean,
             mapping_epoch: self.info.history.same_interval_since,
@@ -112,7 +113,7 @@ impl Pg {
             scrub: self.scrub_record(),
         }
     }
-    fn blocked_by(&self) -> BTreeSet<OsdId> {
+    fn blocked_by(&self) -> BTreeSet<Member> {
         match self.state {
             PgState::Down => self.primary.prior.blocked_by.clone(),
             PgState::GetInfo => self
@@ -123,7 +124,7 @@ impl Pg {
                 .filter(|o| !self.primary.peer_info.contains_key(o))
                 .copied()
                 .collect(),
-            PgState::GetLog => [self.primary.auth].into(),
+            PgState::GetLog => self.primary.auth.into_iter().collect(),
             PgState::GetMissing => self.primary.asked.clone(),
             PgState::Activating => self.primary.waiting_activation.clone(),
             _ => BTreeSet::new(),
@@ -172,7 +173,7 @@ impl Pg {
             .iter()
             .map(|(o, i)| {
                 let mut v = info_json(i);
-                v["peer"] = json!(o.0.to_string());
+                v["peer"] = json!(o.to_string());
                 v["missing"] = json!(self.primary.peer_missing.get(o).map_or(0, |m| m.len()));
                 v
             })
@@ -184,8 +185,8 @@ impl Pg {
             "epoch": self.map.epoch().0,
             "up": osds(&s.up),
             "acting": osds(&s.acting),
-            "backfill_targets": s.backfill_targets.iter().map(|o| o.0.to_string()).collect::<Vec<_>>(),
-            "acting_recovery_backfill": s.acting.iter().chain(&s.backfill_targets).map(|o| o.0.to_string()).collect::<Vec<_>>(),
+            "backfill_targets": s.backfill_targets.iter().map(Member::to_string).collect::<Vec<_>>(),
+            "acting_recovery_backfill": self.acting().chain(s.backfill_targets.clone()).map(|o| o.to_string()).collect::<Vec<_>>(),
             "info": self.with_scrub_results(info_json(&self.info)),
             "peer_info": peers,
             "recovery_state": [{
@@ -194,8 +195,8 @@ impl Pg {
                     "first": i.first.0, "last": i.last.0, "maybe_went_rw": i.maybe_went_rw,
                     "acting": osds(&i.acting), "up": osds(&i.up),
                 })).collect::<Vec<_>>(),
-                "probing_osds": self.primary.prior.probe.iter().map(|o| o.0.to_string()).collect::<Vec<_>>(),
-                "down_osds_we_would_probe": self.primary.prior.down.iter().map(|o| o.0).collect::<Vec<_>>(),
+                "probing_osds": self.primary.prior.probe.iter().map(Member::to_string).collect::<Vec<_>>(),
+                "down_osds_we_would_probe": self.primary.prior.down.iter().map(|o| o.osd.0).collect::<Vec<_>>(),
                 "blocked_by": s.blocked_by.iter().map(|o| o.0).collect::<Vec<_>>(),
                 "might_have_unfound": self.might_have_unfound_json(true),
                 "unfound": s.objects_unfound,

@@ -8,6 +8,7 @@
 
 use crate::api::{PgCtx, PgEffect};
 use crate::lease::{Rest, Rests, bound, millis};
+use crate::map::members;
 use crate::msg::PgMsg;
 use crate::pg::Pg;
 use crate::primary_state::Old;
@@ -29,12 +30,12 @@ impl Pg {
         let since = self.interval();
         let mut until = Duration::MAX;
         let mut lack = Vec::new();
-        for m in self.placement.acting.iter().filter(|m| **m != self.whoami) {
-            let acked = self.primary.serving.with_acks.get(m).copied();
-            let lease = acked.max(ctx.leases.lease_of(*m, since)).unwrap_or_default();
+        for m in self.other_acting_osds() {
+            let acked = self.primary.serving.with_acks.get(&m).copied();
+            let lease = acked.max(ctx.leases.lease_of(m, since)).unwrap_or_default();
             until = until.min(lease);
             if lease <= ctx.mono {
-                lack.push(*m);
+                lack.push(m);
             }
         }
         self.primary.serving.lease_until = until;
@@ -125,18 +126,19 @@ impl Pg {
         let s = &self.primary.serving;
         let mut old: Vec<Old> = Vec::new();
         let served = self.past.iter().filter(|i| i.maybe_went_rw && i.primary.0 >= 0);
-        for (i, osd) in served.flat_map(|i| i.acting.iter().map(move |osd| (i, *osd))) {
-            if osd == self.whoami || s.heard.contains_key(&osd) || self.has_stopped(ctx, osd, i.last) {
+        for (i, osd) in served.flat_map(|i| members(self.pgid, &i.acting).map(move |member| (i, member.osd)))
+        {
+            if osd == self.whoami.osd || s.heard.contains_key(&osd) || self.has_stopped(ctx, osd, i.last) {
                 continue;
             }
             if planted!(self.cfg, NoWaitForReplicas) && osd != i.primary {
                 continue;
             }
-            let members = i.acting.iter().filter(|m| **m != osd);
+            let others = i.acting.iter().filter(|m| **m != osd);
             let late: &[OsdId] = if i.last < les { &told } else { &[] };
-            let until = members
+            let until = others
                 .chain(late)
-                .filter_map(|m| match *m == self.whoami {
+                .filter_map(|m| match *m == self.whoami.osd {
                     true => Some(bound(&ours, osd, i.first, i.last)),
                     false => s.heard.get(m).map(|all| bound(all, osd, i.first, i.last)),
                 })

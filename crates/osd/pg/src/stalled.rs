@@ -4,18 +4,19 @@
 //! changes among them start their reads at once.
 
 use crate::api::PgCtx;
+use crate::map::Member;
 use crate::msg::{PgMsg, RepOp};
 use crate::pg::Pg;
 use crate::wait_state::Stalled;
 use objstore::{Fetch, attempt};
-use types::{Epoch, OsdId};
+use types::Epoch;
 
 /// So many waiting messages start their reads before their turn.
 const PREFETCH_MESSAGES: usize = 64;
 
 impl Pg {
     /// Handles a message of a map that we have, now or when its turn comes.
-    pub(crate) fn handle_or_stall(&mut self, ctx: &mut PgCtx<'_>, from: OsdId, epoch: Epoch, msg: PgMsg) {
+    pub(crate) fn handle_or_stall(&mut self, ctx: &mut PgCtx<'_>, from: Member, epoch: Epoch, msg: PgMsg) {
         let mut fetch = Fetch::new(self.coll);
         let left = match self.stalled.is_empty() {
             true => self.dispatch(ctx, from, epoch, msg, &mut fetch),

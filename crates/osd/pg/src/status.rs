@@ -53,7 +53,7 @@ pub struct PgStatus {
     /// Snapshots that are queued for trimming.
     pub snaptrimq_len: u64,
     /// Backfill targets.
-    pub backfill_targets: Vec<OsdId>,
+    pub backfill_targets: Vec<crate::Member>,
     /// The results of its scrubs.
     pub scrub: crate::scrub_msg::ScrubRecord,
     /// When it was last active, clean, changed, ... (`last_*` of `pg_stat_t`).

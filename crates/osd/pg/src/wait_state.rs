@@ -2,13 +2,14 @@
 //! ([`crate::stalled`]).
 
 use crate::api::ClientOp;
-use crate::engine::OpClass;
+use crate::exec::OpClass;
+use crate::map::Member;
 use crate::msg::PgMsg;
 use objstore::Fetch;
 use osd_ops::CopyResult;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
-use types::{Epoch, HObject, OsdId};
+use types::{Epoch, HObject};
 
 /// What an operation waits for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -60,7 +61,7 @@ impl Waiting {
 
 /// A message that has changed nothing yet.
 pub(crate) struct Stalled {
-    pub from: OsdId,
+    pub from: Member,
     pub epoch: Epoch,
     pub msg: PgMsg,
     pub fetch: Fetch,

@@ -104,7 +104,7 @@ fn all() -> Vec<PgMsg> {
 #[test]
 fn every_message_round_trips_and_every_cut_is_an_error() {
     for body in all() {
-        let m = PgMessage { pgid: PGID, epoch: Epoch(12), body };
+        let m = PgMessage { pgid: PGID, from: PGID.shard, epoch: Epoch(12), body };
         let wire = Message::new(&m, denc::Features::ALL);
         assert_eq!(wire.header.kind, MSG_LOLIGO_PG);
         assert_eq!(wire.decode::<PgMessage>().unwrap(), m);
@@ -122,6 +122,7 @@ fn every_message_round_trips_and_every_cut_is_an_error() {
 fn acknowledgements_of_several_pgs_round_trip_and_every_cut_is_an_error() {
     let ack = |seed: u32, seq: u64| PgAck {
         pgid: SpgId::replicated(PgId::new(3, seed)),
+        from: PGID.shard,
         epoch: Epoch(12),
         ack: RepOpAck { seq, last_complete: EVersion::new(4, seq) },
     };
@@ -142,14 +143,22 @@ fn a_single_payload_is_sent_without_a_copy() {
     let data = Bytes::from(vec![1u8; 4096]);
     let mut txn = Transaction::new();
     txn.push(TxnOp::Write { coll: CollId::Meta, oid: oid("x"), off: 0, data: data.clone() });
-    let m = PgMessage { pgid: PGID, epoch: Epoch(1), body: PgMsg::RepOp(RepOp { txn, ..RepOp::default() }) };
+    let m = PgMessage {
+        pgid: PGID,
+        from: PGID.shard,
+        epoch: Epoch(1),
+        body: PgMsg::RepOp(RepOp { txn, ..RepOp::default() }),
+    };
     assert_eq!(Message::new(&m, denc::Features::ALL).data.as_ptr(), data.as_ptr());
 }
 #[test]
 fn spoilt_and_random_bytes_never_panic() {
     let mut dice = dice::Dice::new(1);
     for body in all() {
-        let wire = Message::new(&PgMessage { pgid: PGID, epoch: Epoch(12), body }, denc::Features::ALL);
+        let wire = Message::new(
+            &PgMessage { pgid: PGID, from: PGID.shard, epoch: Epoch(12), body },
+            denc::Features::ALL,
+        );
         let mut bytes = (wire.front.len() as u16).to_le_bytes().to_vec();
         bytes.extend_from_slice(&wire.front);
         bytes.extend_from_slice(&wire.data);
@@ -181,7 +190,7 @@ fn the_messages_of_each_level_have_their_saved_bytes() {
     for level in StorageLevel::ALL {
         let mut text = String::new();
         for body in all().into_iter().filter(|body| body.since() <= *level) {
-            let m = PgMessage { pgid: PGID, epoch: Epoch(12), body };
+            let m = PgMessage { pgid: PGID, from: PGID.shard, epoch: Epoch(12), body };
             let wire = m.at_level(*level);
             assert_eq!(wire.decode::<PgMessage>().unwrap(), m);
             let (name, h) = (m.body.name(), &wire.header);

@@ -16,6 +16,7 @@ use crate::api::{PgCtx, PgEffect};
 use crate::budget::Job;
 use crate::jobs::backfill_target::Listing;
 use crate::jobs::state::{Sent, Transfer};
+use crate::map::Member;
 use crate::missing::{Missing, MissingItem};
 use crate::msg::{BackfillProgress, PgMsg, PushAck, Scan, ScanReply};
 use crate::pg::{Pg, PgState};
@@ -23,7 +24,7 @@ use crate::primary_state::{Family, Target};
 use objstore::{Fetch, attempt};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use types::{EVersion, HObject, OsdId};
+use types::{EVersion, HObject};
 
 /// One payment to the budget covers so many families that are equal at both ends, or one that is copied.
 const EQUAL_FAMILIES: u32 = 32;
@@ -32,8 +33,8 @@ const UNREADABLE_RETRY: Duration = Duration::from_secs(30);
 
 impl Pg {
     /// The targets whose backfill could go on.
-    pub(crate) fn ready_targets(&self, ctx: &PgCtx<'_>) -> BTreeSet<OsdId> {
-        let only_moves = self.placement.acting.len() >= self.size() && !self.any_missing();
+    pub(crate) fn ready_targets(&self, ctx: &PgCtx<'_>) -> BTreeSet<Member> {
+        let only_moves = self.acting().count() >= self.size() && !self.any_missing();
         if self.map.no_backfill() || (only_moves && self.map.no_rebalance()) {
             return BTreeSet::new();
         }
@@ -42,39 +43,39 @@ impl Pg {
         let targets = self.primary.backfills.iter();
         let ready = targets
             .filter(|(o, t)| !self.is_without_room(**o, true) && !t.stuck_at.as_ref().is_some_and(stuck));
-        ready.map(|(osd, _)| *osd).collect()
+        ready.map(|(peer, _)| *peer).collect()
     }
 
     /// Moves the targets on as far as limits allow.
     pub(crate) fn backfill_step(&mut self, ctx: &mut PgCtx<'_>) {
         let targets = self.ready_targets(ctx);
         let at_once = (self.objects_at_once(ctx) / targets.len().max(1)).max(1);
-        for osd in targets {
-            while self.target(osd).copying.len() < at_once && self.next_family(ctx, osd) {}
-            self.backfill_advance(ctx, osd);
+        for peer in targets {
+            while self.target(peer).copying.len() < at_once && self.next_family(ctx, peer) {}
+            self.backfill_advance(ctx, peer);
         }
     }
 
-    fn target(&mut self, osd: OsdId) -> &mut Target {
-        self.primary.backfills.get_mut(&osd).expect("targets have a state")
+    fn target(&mut self, peer: Member) -> &mut Target {
+        self.primary.backfills.get_mut(&peer).expect("targets have a state")
     }
-    /// A client waits for a family on its way to `osd`. Families end in order, so it waits for all of them.
-    pub(crate) fn holds_up_clients(&self, osd: OsdId) -> bool {
-        let target = self.primary.backfills.get(&osd);
+    /// A client waits for a family on its way to `peer`. Families end in order, so it waits for all of them.
+    pub(crate) fn holds_up_clients(&self, peer: Member) -> bool {
+        let target = self.primary.backfills.get(&peer);
         target.is_some_and(|t| t.copying.iter().any(|f| self.primary.urgent.contains(&f.head)))
     }
 
     /// Compares the next family, and starts to copy it. False when that must wait.
-    fn next_family(&mut self, ctx: &mut PgCtx<'_>, osd: OsdId) -> bool {
+    fn next_family(&mut self, ctx: &mut PgCtx<'_>, peer: Member) -> bool {
         let (coll, scan_max) = (self.coll, self.cfg.backfill_scan_max);
-        let t = self.target(osd);
+        let t = self.target(peer);
         if t.finish.is_some() || t.fetch.as_ref().is_some_and(Fetch::is_pending) {
             return false;
         }
         if t.remote.is_empty() && !t.scanned.max {
             if !std::mem::replace(&mut t.scanning, true) {
                 let after = t.scanned.clone();
-                self.send(ctx, osd, PgMsg::Scan(Scan { after, max: scan_max }));
+                self.send(ctx, peer, PgMsg::Scan(Scan { after, max: scan_max }));
             }
             return false;
         }
@@ -82,15 +83,15 @@ impl Pg {
             if !self.pay_for_piece(ctx, Job::Backfill, true) {
                 return false;
             }
-            self.target(osd).paid_families = EQUAL_FAMILIES;
+            self.target(peer).paid_families = EQUAL_FAMILIES;
         }
-        let t = self.target(osd);
+        let t = self.target(peer);
         let (started, mut fetch) = (t.started.clone(), t.fetch.take().unwrap_or_else(|| Fetch::new(coll)));
         let next_remote = t.remote.front().map(|(o, _)| o.head());
         let store = &*ctx.store;
         let mut local = match attempt(store, &mut fetch, || self.list_versions(store, &started, 1)) {
             None => {
-                self.target(osd).fetch = Some(fetch);
+                self.target(peer).fetch = Some(fetch);
                 return false;
             }
             Some(Ok((local, _))) => local,
@@ -102,11 +103,11 @@ impl Pg {
         let next_missing = self.missing.iter_from(&started).map(|(o, _)| o.head()).find(|h| *h > started);
         let heads = [local.first().map(|(o, _)| o.head()), next_remote, next_missing];
         let Some(head) = heads.into_iter().flatten().min() else {
-            self.backfill_advance(ctx, osd);
-            if self.target(osd).copying.is_empty() {
-                self.target(osd).started = HObject::MAX;
-                let seq = self.send_progress(ctx, osd, HObject::MAX, Vec::new());
-                self.target(osd).finish = Some(seq);
+            self.backfill_advance(ctx, peer);
+            if self.target(peer).copying.is_empty() {
+                self.target(peer).started = HObject::MAX;
+                let seq = self.send_progress(ctx, peer, HObject::MAX, Vec::new());
+                self.target(peer).finish = Some(seq);
             }
             return false;
         };
@@ -115,7 +116,7 @@ impl Pg {
         }
         local.retain(|(o, _)| o.head() == head);
         if self.blocks_backfill(ctx, &head) {
-            return self.stop_at(ctx, osd, head, Duration::ZERO);
+            return self.stop_at(ctx, peer, head, Duration::ZERO);
         }
         local.retain(|(o, _)| !self.missing.contains(o));
         if let Some((oid, _)) = local.iter().find(|(_, version)| version.is_none()) {
@@ -123,18 +124,18 @@ impl Pg {
             ctx.out.push(PgEffect::ClusterLog { error: true, text });
             self.mark_corrupt(ctx, oid);
             let retry = if self.missing.contains(oid) { Duration::ZERO } else { UNREADABLE_RETRY };
-            return self.stop_at(ctx, osd, head, retry);
+            return self.stop_at(ctx, peer, head, retry);
         }
         if self.missing.contains_family(&head) {
-            return self.pass_unfound(ctx, osd, head, local);
+            return self.pass_unfound(ctx, peer, head, local);
         }
-        self.copy_family(osd, head, local);
+        self.copy_family(peer, head, local);
         self.send_pieces(ctx)
     }
     /// Goes past a family with unfound objects. The target notes what it lacks, and recovery sends that.
-    fn pass_unfound(&mut self, ctx: &mut PgCtx<'_>, osd: OsdId, head: HObject, local: Listing) -> bool {
-        self.backfill_advance(ctx, osd);
-        let t = self.target(osd);
+    fn pass_unfound(&mut self, ctx: &mut PgCtx<'_>, peer: Member, head: HObject, local: Listing) -> bool {
+        self.backfill_advance(ctx, peer);
+        let t = self.target(peer);
         if !t.copying.is_empty() {
             return false;
         }
@@ -149,37 +150,37 @@ impl Pg {
             let theirs = there.remove(&oid);
             if theirs != Some(need) || self.missing.contains(&oid) {
                 let item = MissingItem { need, have: theirs.filter(|have| *have < need).unwrap_or_default() };
-                self.primary.peer_missing.entry(osd).or_default().set(oid.clone(), item.clone());
+                self.primary.peer_missing.entry(peer).or_default().set(oid.clone(), item.clone());
                 missing.set(oid, item);
             }
         }
         let progress = self.progress(head, there.into_keys().collect());
-        self.send(ctx, osd, PgMsg::BackfillProgress(BackfillProgress { missing, ..progress }));
+        self.send(ctx, peer, PgMsg::BackfillProgress(BackfillProgress { missing, ..progress }));
         self.primary.recovery_due = true;
         true
     }
     /// We cannot give this family. The target gives up its reservation until we can.
-    fn stop_at(&mut self, ctx: &mut PgCtx<'_>, osd: OsdId, head: HObject, retry: Duration) -> bool {
-        self.target(osd).stuck_at = Some((head, ctx.mono + retry));
+    fn stop_at(&mut self, ctx: &mut PgCtx<'_>, peer: Member, head: HObject, retry: Duration) -> bool {
+        self.target(peer).stuck_at = Some((head, ctx.mono + retry));
         self.kick_recovery(ctx);
         false
     }
 
     /// Sweeps need no reservation: they make room.
     pub(crate) fn sweep_full_targets(&mut self, ctx: &mut PgCtx<'_>) {
-        for osd in self.primary.backfill_targets.clone() {
-            if self.is_without_room(osd, true) && !self.map.no_backfill() {
-                self.sweep(ctx, osd);
+        for peer in self.primary.backfill_targets.clone() {
+            if self.is_without_room(peer, true) && !self.map.no_backfill() {
+                self.sweep(ctx, peer);
             }
         }
     }
     /// Asks for the next objects of a target without room.
-    fn sweep(&mut self, ctx: &mut PgCtx<'_>, osd: OsdId) {
-        let t = self.target(osd);
+    fn sweep(&mut self, ctx: &mut PgCtx<'_>, peer: Member) {
+        let t = self.target(peer);
         if let Some((reply, fetch)) = t.sweep_reply.take() {
-            self.swept(ctx, osd, reply, fetch);
+            self.swept(ctx, peer, reply, fetch);
         }
-        let t = self.target(osd);
+        let t = self.target(peer);
         if t.finish.is_some() || t.sweeping || t.swept.max {
             return;
         }
@@ -187,12 +188,12 @@ impl Pg {
         t.swept = t.swept.clone().max(t.started.clone());
         let after = t.swept.clone();
         let max = self.cfg.backfill_scan_max;
-        self.send(ctx, osd, PgMsg::Scan(Scan { after, max }));
+        self.send(ctx, peer, PgMsg::Scan(Scan { after, max }));
     }
     /// Removes the target's objects that we do not have, or have in another version. Backfill sends the
     /// latter anew.
-    fn swept(&mut self, ctx: &mut PgCtx<'_>, osd: OsdId, reply: ScanReply, mut fetch: Fetch) {
-        let t = self.target(osd);
+    fn swept(&mut self, ctx: &mut PgCtx<'_>, peer: Member, reply: ScanReply, mut fetch: Fetch) {
+        let t = self.target(peer);
         let (started, done) = (t.started.clone(), t.done.clone());
         let store = &*ctx.store;
         let is_old = |(oid, theirs): &&(HObject, EVersion)| {
@@ -202,21 +203,21 @@ impl Pg {
         };
         let find_old = || reply.objects.iter().filter(is_old).map(|(oid, _)| oid.clone()).collect::<Vec<_>>();
         let old = if fetch.is_pending() { None } else { attempt(store, &mut fetch, find_old) };
-        let t = self.target(osd);
+        let t = self.target(peer);
         let Some(old) = old else {
             t.sweep_reply = Some((reply, fetch));
             return;
         };
         (t.sweeping, t.swept) = (false, reply.end);
         if !old.is_empty() {
-            self.send_progress(ctx, osd, done, old);
+            self.send_progress(ctx, peer, done, old);
         }
     }
 
     /// Takes back what is under way: the target had no room for it, or we cannot read it. Clients may change
     /// these objects again; they are compared when their turn comes anew.
-    pub(crate) fn backfill_again(&mut self, ctx: &mut PgCtx<'_>, osd: OsdId) {
-        let t = self.target(osd);
+    pub(crate) fn backfill_again(&mut self, ctx: &mut PgCtx<'_>, peer: Member) {
+        let t = self.target(peer);
         let heads: Vec<HObject> = t.copying.drain(..).map(|c| c.head).collect();
         *t = Target { swept: t.swept.clone(), ..Target::new(t.done.clone()) };
         for head in heads {
@@ -224,8 +225,8 @@ impl Pg {
         }
     }
 
-    fn copy_family(&mut self, osd: OsdId, head: HObject, local: Listing) {
-        let t = self.target(osd);
+    fn copy_family(&mut self, peer: Member, head: HObject, local: Listing) {
+        let t = self.target(peer);
         let mut there: BTreeMap<HObject, EVersion> = BTreeMap::new();
         while t.remote.front().is_some_and(|(o, _)| o.head() == head) {
             there.extend(t.remote.pop_front());
@@ -243,20 +244,20 @@ impl Pg {
         let oids: Vec<HObject> = todo.keys().cloned().collect();
         t.copying.push_back(Family { head, todo, remove: there.into_keys().collect() });
         for (n, oid) in oids.iter().enumerate() {
-            self.queue_piece(oid, osd, Transfer::Backfill, n == 0);
+            self.queue_piece(oid, peer, Transfer::Backfill, n == 0);
         }
         // No ack will come for it, and so no further step.
         self.primary.recovery_due |= oids.is_empty();
     }
     /// A piece of `oid` has left.
-    pub(crate) fn backfill_sent(&mut self, osd: OsdId, oid: &HObject, sent: Sent) {
-        if let Some(entry) = self.target(osd).copying.iter_mut().find_map(|f| f.todo.get_mut(oid)) {
+    pub(crate) fn backfill_sent(&mut self, peer: Member, oid: &HObject, sent: Sent) {
+        if let Some(entry) = self.target(peer).copying.iter_mut().find_map(|f| f.todo.get_mut(oid)) {
             entry.1 = sent;
         }
     }
 
     /// True when the ack was for a backfill push.
-    pub(crate) fn backfill_push_ack(&mut self, ctx: &mut PgCtx<'_>, from: OsdId, a: &PushAck) -> bool {
+    pub(crate) fn backfill_push_ack(&mut self, ctx: &mut PgCtx<'_>, from: Member, a: &PushAck) -> bool {
         let head = a.oid.head();
         let Some(t) = self.primary.backfills.get_mut(&from) else { return false };
         let Some(c) = t.copying.iter_mut().find(|c| c.head == head) else { return false };
@@ -275,8 +276,8 @@ impl Pg {
     }
 
     /// Families at the front that are sent: the target's `last_backfill` moves.
-    fn backfill_advance(&mut self, ctx: &mut PgCtx<'_>, osd: OsdId) {
-        let t = self.target(osd);
+    fn backfill_advance(&mut self, ctx: &mut PgCtx<'_>, peer: Member) {
+        let t = self.target(peer);
         let (mut done, mut remove) = (Vec::new(), Vec::new());
         while t.copying.front().is_some_and(|c| c.todo.is_empty()) {
             let c = t.copying.pop_front().expect("just seen");
@@ -284,8 +285,8 @@ impl Pg {
             remove.extend(c.remove);
         }
         if let Some(last) = done.last().cloned().max(t.equal_to.take()) {
-            self.target(osd).done = last.clone();
-            self.send_progress(ctx, osd, last, remove);
+            self.target(peer).done = last.clone();
+            self.send_progress(ctx, peer, last, remove);
             for head in done {
                 self.object_ready(ctx, &head);
             }
@@ -294,12 +295,12 @@ impl Pg {
     fn send_progress(
         &mut self,
         ctx: &mut PgCtx<'_>,
-        osd: OsdId,
+        peer: Member,
         last_backfill: HObject,
         remove: Vec<HObject>,
     ) -> u64 {
         let progress = self.progress(last_backfill, remove);
-        self.send(ctx, osd, PgMsg::BackfillProgress(progress));
+        self.send(ctx, peer, PgMsg::BackfillProgress(progress));
         self.primary.next_seq
     }
     fn progress(&mut self, last_backfill: HObject, remove: Vec<HObject>) -> BackfillProgress {
@@ -308,7 +309,7 @@ impl Pg {
         BackfillProgress { last_backfill, remove, seq, counters, missing: Missing::default() }
     }
 
-    pub(crate) fn on_scan_reply(&mut self, ctx: &mut PgCtx<'_>, from: OsdId, s: ScanReply) {
+    pub(crate) fn on_scan_reply(&mut self, ctx: &mut PgCtx<'_>, from: Member, s: ScanReply) {
         let Some(t) = self.primary.backfills.get_mut(&from) else { return };
         if t.sweeping && t.swept == s.after && t.sweep_reply.is_none() {
             self.swept(ctx, from, s, Fetch::new(self.coll));
@@ -325,7 +326,7 @@ impl Pg {
     }
 
     /// A progress message is durable at the target.
-    pub(crate) fn backfill_acked(&mut self, ctx: &mut PgCtx<'_>, from: OsdId, seq: u64) {
+    pub(crate) fn backfill_acked(&mut self, ctx: &mut PgCtx<'_>, from: Member, seq: u64) {
         if self.state != PgState::Active {
             return;
         }

@@ -3,11 +3,12 @@
 //! The handlers answer false when they wait for the device. They have changed nothing then.
 
 use crate::api::{PgCtx, PgEffect};
+use crate::map::Member;
 use crate::msg::{BackfillProgress, PgMsg, RepOpAck, Scan, ScanReply};
 use crate::persist::{MetaDelta, is_user_object};
 use crate::pg::{OnCommit, Pg, PgState};
 use objstore::{Fetch, ObjectStore, StoreError, Transaction, attempt};
-use types::{EVersion, HObject, OsdId};
+use types::{EVersion, HObject};
 
 /// Objects with their versions. One whose version cannot be read has none.
 pub(crate) type Listing = Vec<(HObject, Option<EVersion>)>;
@@ -50,7 +51,7 @@ impl Pg {
         }
     }
 
-    pub(crate) fn on_scan(&mut self, ctx: &mut PgCtx<'_>, from: OsdId, s: &Scan, fetch: &mut Fetch) -> bool {
+    pub(crate) fn on_scan(&mut self, ctx: &mut PgCtx<'_>, from: Member, s: &Scan, fetch: &mut Fetch) -> bool {
         if self.state != PgState::ReplicaActive {
             return true;
         }
@@ -70,7 +71,7 @@ impl Pg {
     pub(crate) fn on_backfill_progress(
         &mut self,
         ctx: &mut PgCtx<'_>,
-        from: OsdId,
+        from: Member,
         p: &BackfillProgress,
         fetch: &mut Fetch,
     ) -> bool {

@@ -8,6 +8,7 @@
 use crate::api::{PgCtx, PgEffect};
 use crate::budget::Job;
 use crate::jobs::state::{Sent, Transfer};
+use crate::map::Member;
 use crate::merge::is_backfilled;
 use crate::missing::MissingItem;
 use crate::msg::{PgMsg, PullMiss, PushAck, QueryLog};
@@ -15,7 +16,7 @@ use crate::pg::{Pg, PgState};
 use crate::primary_state::{How, Recovering};
 use crate::status::state;
 use std::collections::{BTreeMap, BTreeSet};
-use types::{EVersion, HObject, OsdId};
+use types::{EVersion, HObject};
 
 impl Pg {
     pub(crate) fn any_missing(&self) -> bool {
@@ -56,20 +57,20 @@ impl Pg {
                 None => {}
             }
         }
-        if !self.any_missing() && self.placement.acting.len() >= self.size() {
+        if !self.any_missing() && self.acting().count() >= self.size() {
             self.jobs.forced &= if self.primary.backfills.is_empty() { 0 } else { state::FORCED_BACKFILL };
         }
         self.check_clean(ctx);
     }
     /// The job that could go on, and the OSDs that it sends to. A PG that cannot go on keeps no slot.
-    fn wanted_job(&mut self, ctx: &mut PgCtx<'_>) -> (Option<Job>, BTreeSet<OsdId>) {
+    fn wanted_job(&mut self, ctx: &mut PgCtx<'_>) -> (Option<Job>, BTreeSet<Member>) {
         let recoverable = self.next_to_recover(ctx).is_some() || !self.primary.recovering.is_empty();
         if self.map.no_recover() {
             return (None, BTreeSet::new());
         }
         if recoverable {
             let lacking = self.member_missing().filter(|(_, m)| !m.is_empty());
-            return (Some(Job::Recovery), lacking.map(|(osd, _)| osd).collect());
+            return (Some(Job::Recovery), lacking.map(|(peer, _)| peer).collect());
         }
         let targets = self.ready_targets(ctx);
         ((!targets.is_empty()).then_some(Job::Backfill), targets)
@@ -148,7 +149,7 @@ impl Pg {
         next
     }
     /// The missing sets of those members that have room for recovery.
-    fn member_missing(&self) -> impl Iterator<Item = (OsdId, &crate::missing::Missing)> {
+    fn member_missing(&self) -> impl Iterator<Item = (Member, &crate::missing::Missing)> {
         let members = self.primary.members.iter().filter(|o| !self.is_without_room(**o, false));
         members.filter_map(|o| Some((*o, self.primary.peer_missing.get(o)?)))
     }
@@ -173,13 +174,13 @@ impl Pg {
     /// A copy that has the object in the version that we need; without one that should, one that might: what
     /// is left on a backfill target, or on a stray whose log does not reach ours any more. Sources compare
     /// versions before they give.
-    pub(crate) fn source_of(&self, oid: &HObject) -> Option<OsdId> {
+    pub(crate) fn source_of(&self, oid: &HObject) -> Option<Member> {
         let p = &self.primary;
         let bad = p.bad_sources.get(oid);
-        let usable = |o: &OsdId, i: &crate::info::PgInfo| {
+        let usable = |o: &Member, i: &crate::info::PgInfo| {
             // A member's info may be from before its activation, which made its copy.
             (!i.dne() || p.members.contains(o))
-                && self.map.is_up(*o)
+                && self.map.is_up(o.osd)
                 && bad.is_none_or(|b| !b.contains(o))
                 && p.peer_missing.get(o).is_none_or(|m| !m.contains(oid))
         };
@@ -197,10 +198,10 @@ impl Pg {
         if self.primary.unfound.is_empty() {
             return;
         }
-        for osd in self.primary.strays.clone() {
-            if !self.primary.peer_missing.contains_key(&osd) && self.primary.asked.insert(osd) {
+        for peer in self.primary.strays.clone() {
+            if !self.primary.peer_missing.contains_key(&peer) && self.primary.asked.insert(peer) {
                 let q = QueryLog { since: EVersion::ZERO, history: self.info.history.clone() };
-                self.send(ctx, osd, PgMsg::QueryLog(q));
+                self.send(ctx, peer, PgMsg::QueryLog(q));
             }
         }
     }
@@ -211,16 +212,17 @@ impl Pg {
     }
     /// Peers went down without a new interval: only strays can.
     pub(crate) fn check_sources(&mut self, ctx: &mut PgCtx<'_>) {
-        let gone: Vec<OsdId> = self.primary.strays.iter().copied().filter(|o| !self.map.is_up(*o)).collect();
-        for osd in gone {
-            self.primary.strays.remove(&osd);
-            self.primary.asked.remove(&osd);
-            self.primary.peer_info.remove(&osd);
-            self.primary.peer_missing.remove(&osd);
+        let gone: Vec<Member> =
+            self.primary.strays.iter().copied().filter(|o| !self.map.is_up(o.osd)).collect();
+        for peer in gone {
+            self.primary.strays.remove(&peer);
+            self.primary.asked.remove(&peer);
+            self.primary.peer_info.remove(&peer);
+            self.primary.peer_missing.remove(&peer);
             self.primary.bad_sources.values_mut().for_each(|b| {
-                b.remove(&osd);
+                b.remove(&peer);
             });
-            self.primary.recovering.retain(|_, r| !matches!(r.how, How::Pull { from } if from == osd));
+            self.primary.recovering.retain(|_, r| !matches!(r.how, How::Pull { from } if from == peer));
         }
         self.retry_unfound(ctx);
     }
@@ -228,17 +230,17 @@ impl Pg {
     // ---- pulls ------------------------------------------------------------------------------------------
 
     /// The first piece is asked for by the next step.
-    pub(crate) fn start_pull(&mut self, oid: &HObject, version: EVersion, from: OsdId, paid: bool) {
+    pub(crate) fn start_pull(&mut self, oid: &HObject, version: EVersion, from: Member, paid: bool) {
         self.primary.unfound.remove(oid);
         self.primary.recovering.insert(oid.clone(), Recovering { version, how: How::Pull { from } });
         self.queue_piece(oid, from, Transfer::Pull(Sent::default()), paid);
     }
-    pub(crate) fn is_pulling(&self, oid: &HObject, version: EVersion, source: OsdId) -> bool {
+    pub(crate) fn is_pulling(&self, oid: &HObject, version: EVersion, source: Member) -> bool {
         let recovering = self.primary.recovering.get(oid);
         recovering
             .is_some_and(|r| r.version == version && matches!(r.how, How::Pull { from } if from == source))
     }
-    pub(crate) fn on_pull_miss(&mut self, ctx: &mut PgCtx<'_>, from: OsdId, m: PullMiss) {
+    pub(crate) fn on_pull_miss(&mut self, ctx: &mut PgCtx<'_>, from: Member, m: PullMiss) {
         if !self.is_pulling(&m.oid, m.version, from) {
             return;
         }
@@ -255,12 +257,12 @@ impl Pg {
         }
         self.kick_recovery(ctx);
     }
-    pub(crate) fn note_damage(&mut self, ctx: &mut PgCtx<'_>, oid: &HObject, osd: OsdId) {
+    pub(crate) fn note_damage(&mut self, ctx: &mut PgCtx<'_>, oid: &HObject, peer: Member) {
         self.inconsistent = true;
-        self.expect_repair(oid, osd);
+        self.expect_repair(oid, peer);
         ctx.out.push(PgEffect::ClusterLog {
             error: true,
-            text: format!("pg {}: osd.{osd} cannot read its copy of {oid}, taking another", self.pgid),
+            text: format!("pg {}: osd.{peer} cannot read its copy of {oid}, taking another", self.pgid),
         });
     }
     /// Our copy of an object is damaged: it must come from another.
@@ -296,16 +298,16 @@ impl Pg {
     // ---- pushes -----------------------------------------------------------------------------------------
 
     fn start_push(&mut self, oid: &HObject, mut paid: bool) {
-        let needs: BTreeMap<OsdId, EVersion> =
-            self.member_missing().filter_map(|(osd, m)| Some((osd, m.get(oid)?.need))).collect();
+        let needs: BTreeMap<Member, EVersion> =
+            self.member_missing().filter_map(|(peer, m)| Some((peer, m.get(oid)?.need))).collect();
         let Some(version) = needs.values().max().copied() else { return };
-        let to = needs.keys().map(|osd| (*osd, Sent::default())).collect();
+        let to = needs.keys().map(|peer| (*peer, Sent::default())).collect();
         self.primary.recovering.insert(oid.clone(), Recovering { version, how: How::Push { to } });
-        for osd in needs.into_keys() {
-            self.queue_piece(oid, osd, Transfer::Push, std::mem::take(&mut paid));
+        for peer in needs.into_keys() {
+            self.queue_piece(oid, peer, Transfer::Push, std::mem::take(&mut paid));
         }
     }
-    pub(crate) fn on_push_ack(&mut self, ctx: &mut PgCtx<'_>, from: OsdId, a: PushAck) {
+    pub(crate) fn on_push_ack(&mut self, ctx: &mut PgCtx<'_>, from: Member, a: PushAck) {
         if self.backfill_push_ack(ctx, from, &a) {
             return;
         }

@@ -65,7 +65,7 @@ impl Pg {
         let Some(removal) = &self.jobs.removal else { return };
         let max = self.cfg.removal_step;
         // Where space is short, clients gain more by the removal than they lose.
-        let needs_space = self.map.fullness(self.whoami) != Fullness::Free;
+        let needs_space = self.map.fullness(self.whoami.osd) != Fullness::Free;
         let mut fetch = match &removal.step {
             RemovalStep::Reading(fetch) if !fetch.is_pending() => fetch.clone(),
             RemovalStep::Unpaid if needs_space || ctx.take_budget(Job::Removal, OBJECT_COST * max as u64) => {
@@ -108,7 +108,7 @@ impl Pg {
         self.primary = Primary::default();
         self.waiting_for_active.clear();
         self.jobs.aside.clear();
-        self.set_engine_active(ctx, false);
+        self.engine.forget_watches();
         self.drop_reservations(ctx);
         self.state = PgState::Gone;
     }

@@ -4,12 +4,12 @@
 use crate::api::PgCtx;
 use crate::budget::Job;
 use crate::jobs::state::{PrimaryRequest, RemoteSlot};
+use crate::map::Member;
 use crate::msg::{PgMsg, Release, Reserve, ReserveReply};
 use crate::pg::{Pg, PgState};
 use crate::status::state;
 use levels::StorageLevel;
 use std::collections::BTreeSet;
-use types::OsdId;
 
 /// Stock's ranges of priorities (`get_recovery_priority`, `get_backfill_priority`): first and last.
 const BACKFILL: (u8, u8) = (100, 139);
@@ -37,15 +37,15 @@ impl Pg {
     }
 
     fn priority(&self, job: Job) -> u8 {
-        let complete = |osd: &&OsdId| match self.primary.peer_missing.get(osd) {
-            _ if **osd == self.whoami => self.missing.is_empty(),
+        let complete = |peer: &Member| match self.primary.peer_missing.get(peer) {
+            _ if *peer == self.whoami => self.missing.is_empty(),
             missing => missing.is_none_or(|m| m.is_empty()),
         };
         let copies = match job {
             Job::Recovery if self.jobs.forced & state::FORCED_RECOVERY != 0 => return FORCED_RECOVERY,
-            Job::Recovery => self.placement.acting.iter().filter(complete).count(),
+            Job::Recovery => self.acting().filter(complete).count(),
             _ if self.jobs.forced & state::FORCED_BACKFILL != 0 => return FORCED_BACKFILL,
-            _ => self.placement.acting.len(),
+            _ => self.acting().count(),
         };
         let pool_priority = self.pool.as_ref().map_or(0, |p| p.recovery_priority);
         priority(job, copies, (self.min_size(), self.size()), pool_priority)
@@ -61,7 +61,7 @@ impl Pg {
     }
 
     /// Asks for the slots that `job` needs here and at `receivers`, and gives back all others.
-    pub(crate) fn reserve(&mut self, ctx: &mut PgCtx<'_>, job: Option<Job>, mut receivers: BTreeSet<OsdId>) {
+    pub(crate) fn reserve(&mut self, ctx: &mut PgCtx<'_>, job: Option<Job>, mut receivers: BTreeSet<Member>) {
         let priority = job.map_or(0, |job| self.priority(job));
         match job {
             Some(_) => ctx.reservations.local.request(self.pgid, priority),
@@ -71,38 +71,38 @@ impl Pg {
             receivers.clear();
         }
         let mut all_granted = ctx.reservations.local.holds(self.pgid);
-        let osds: BTreeSet<OsdId> =
+        let peers: BTreeSet<Member> =
             self.primary.reservation.remote.keys().chain(&receivers).copied().collect();
-        for osd in osds {
+        for peer in peers {
             let r = &mut self.primary.reservation;
-            if !all_granted || !receivers.contains(&osd) {
-                if let Some(slot) = r.remote.remove(&osd) {
-                    self.send(ctx, osd, PgMsg::Release(Release { id: slot.id }));
+            if !all_granted || !receivers.contains(&peer) {
+                if let Some(slot) = r.remote.remove(&peer) {
+                    self.send(ctx, peer, PgMsg::Release(Release { id: slot.id }));
                 }
                 continue;
             }
-            let slot = r.remote.entry(osd).or_insert_with(|| {
+            let slot = r.remote.entry(peer).or_insert_with(|| {
                 r.last_id += 1;
                 RemoteSlot { id: r.last_id, priority: 0, granted: false }
             });
             all_granted = slot.granted;
             if std::mem::replace(&mut slot.priority, priority) != priority {
                 let id = slot.id;
-                self.send(ctx, osd, PgMsg::Reserve(Reserve { id, priority }));
+                self.send(ctx, peer, PgMsg::Reserve(Reserve { id, priority }));
             }
         }
         self.primary.reservation.waits = job.is_some() && !all_granted;
         self.primary.reservation.granted =
             job.filter(|_| all_granted || planted!(self.cfg, IgnoreReservations));
     }
-    pub(crate) fn on_reserve_reply(&mut self, ctx: &mut PgCtx<'_>, from: OsdId, reply: &ReserveReply) {
+    pub(crate) fn on_reserve_reply(&mut self, ctx: &mut PgCtx<'_>, from: Member, reply: &ReserveReply) {
         if let Some(slot) = self.primary.reservation.remote.get_mut(&from).filter(|s| s.id == reply.id) {
             slot.granted = reply.granted;
             self.kick_recovery(ctx);
         }
     }
 
-    pub(crate) fn on_reserve(&mut self, ctx: &mut PgCtx<'_>, from: OsdId, r: &Reserve) {
+    pub(crate) fn on_reserve(&mut self, ctx: &mut PgCtx<'_>, from: Member, r: &Reserve) {
         if self.state != PgState::ReplicaActive {
             return;
         }

@@ -1,12 +1,13 @@
 //! The state of the jobs. It stands apart from their code, so that [`crate::Pg`] can hold it.
 
 use crate::budget::Job;
+use crate::map::Member;
 use crate::msg::{PgMsg, ReserveReply};
 use bytes::Bytes;
 use objstore::Fetch;
 use std::collections::BTreeMap;
 use std::time::Duration;
-use types::{HObject, OsdId};
+use types::HObject;
 
 /// The state of jobs that is not a primary's for one interval.
 #[derive(Default)]
@@ -15,7 +16,7 @@ pub(crate) struct Jobs {
     pub forced: u64,
     pub removal: Option<Removal>,
     /// Messages that wait for the device, outside the order of the others.
-    pub aside: Vec<(OsdId, PgMsg, Fetch)>,
+    pub aside: Vec<(Member, PgMsg, Fetch)>,
     pub primary_request: Option<PrimaryRequest>,
 }
 
@@ -26,7 +27,7 @@ pub(crate) struct Reservation {
     pub granted: Option<Job>,
     /// A job waits for a slot.
     pub waits: bool,
-    pub remote: BTreeMap<OsdId, RemoteSlot>,
+    pub remote: BTreeMap<Member, RemoteSlot>,
     pub last_id: u64,
 }
 pub(crate) struct RemoteSlot {
@@ -37,7 +38,7 @@ pub(crate) struct RemoteSlot {
 
 /// The primary's request, at a member.
 pub(crate) struct PrimaryRequest {
-    pub from: OsdId,
+    pub from: Member,
     /// What the primary knows.
     pub told: ReserveReply,
 }
@@ -45,7 +46,7 @@ pub(crate) struct PrimaryRequest {
 /// The pieces that a primary has to send or to ask for.
 #[derive(Default)]
 pub(crate) struct Transfers {
-    pub due: BTreeMap<(HObject, OsdId), Piece>,
+    pub due: BTreeMap<(HObject, Member), Piece>,
     /// The next piece is paid for before its size is known, so it pays for the size of this one.
     pub last_piece_bytes: u64,
     pub paused_until: Duration,

@@ -9,6 +9,7 @@
 use crate::api::{PgCtx, PgEffect};
 use crate::budget::{BudgetRequest, DEBT_MAX, Job};
 use crate::jobs::state::{Piece, Sent, Transfer};
+use crate::map::Member;
 use crate::msg::{Pause, PgMsg, Pull, PullMiss, Push, PushAck};
 use crate::persist::{MetaDelta, temp_object};
 use crate::pg::{OnCommit, Pg, PgState};
@@ -16,16 +17,16 @@ use crate::primary_state::{How, Incoming};
 use levels::StorageLevel;
 use objstore::{Fetch, ObjectStore, StoreError, Transaction, TxnOp, attempt};
 use std::time::Duration;
-use types::{EVersion, HObject, OsdId};
+use types::{EVersion, HObject};
 
 /// A source gives no larger piece, whatever it is asked for.
 const PULL_BYTES_MAX: u64 = 64 << 20;
 
 impl Pg {
-    /// The next piece of `oid`, to or from `osd`, is due.
-    pub(crate) fn queue_piece(&mut self, oid: &HObject, osd: OsdId, kind: Transfer, paid: bool) {
+    /// The next piece of `oid`, to or from `peer`, is due.
+    pub(crate) fn queue_piece(&mut self, oid: &HObject, peer: Member, kind: Transfer, paid: bool) {
         let fetch = paid.then(|| Fetch::new(self.coll));
-        self.primary.transfers.due.insert((oid.clone(), osd), Piece { kind, fetch });
+        self.primary.transfers.due.insert((oid.clone(), peer), Piece { kind, fetch });
     }
     pub(crate) fn pay_for_piece(&self, ctx: &mut PgCtx<'_>, job: Job, begins_item: bool) -> bool {
         let t = &self.primary.transfers;
@@ -42,10 +43,10 @@ impl Pg {
     pub(crate) fn send_pieces(&mut self, ctx: &mut PgCtx<'_>) -> bool {
         let mut affordable = true;
         for (key, mut piece) in std::mem::take(&mut self.primary.transfers.due) {
-            let (oid, osd) = (&key.0, key.1);
-            let Some((version, sent)) = self.position(oid, osd, &piece.kind) else { continue };
+            let (oid, peer) = (&key.0, key.1);
+            let Some((version, sent)) = self.position(oid, peer, &piece.kind) else { continue };
             let (job, urgent) = match piece.kind {
-                Transfer::Backfill => (Job::Backfill, self.holds_up_clients(osd)),
+                Transfer::Backfill => (Job::Backfill, self.holds_up_clients(peer)),
                 _ => (Job::Recovery, self.primary.urgent.contains(&oid.head())),
             };
             if piece.fetch.is_none() {
@@ -62,14 +63,14 @@ impl Pg {
                 (Some(_), Transfer::Pull(_)) => {
                     let Sent { data_done: data_off, omap_after, omap_done, .. } = sent;
                     let pull = Pull { oid: oid.clone(), version, data_off, omap_after, omap_done, max_bytes };
-                    self.send(ctx, osd, PgMsg::Pull(pull));
+                    self.send(ctx, peer, PgMsg::Pull(pull));
                     true
                 }
                 (Some(fetch), _) => {
                     let store = &*ctx.store;
                     let read =
                         attempt(store, fetch, || self.read_piece(store, oid, version, sent, max_bytes));
-                    read.map(|read| self.push_piece(ctx, job, (oid, version), osd, read)).is_some()
+                    read.map(|read| self.push_piece(ctx, job, (oid, version), peer, read)).is_some()
                 }
             };
             if !done {
@@ -79,16 +80,16 @@ impl Pg {
         affordable
     }
     /// The version on its way and how far it is; `None` when the transfer was given up.
-    fn position(&self, oid: &HObject, osd: OsdId, kind: &Transfer) -> Option<(EVersion, Sent)> {
+    fn position(&self, oid: &HObject, peer: Member, kind: &Transfer) -> Option<(EVersion, Sent)> {
         if matches!(kind, Transfer::Backfill) {
             let head = oid.head();
-            let family = self.primary.backfills.get(&osd)?.copying.iter().find(|f| f.head == head)?;
+            let family = self.primary.backfills.get(&peer)?.copying.iter().find(|f| f.head == head)?;
             return family.todo.get(oid).cloned();
         }
         let r = self.primary.recovering.get(oid)?;
         let sent = match (&r.how, kind) {
-            (How::Pull { from }, Transfer::Pull(sent)) if *from == osd => sent,
-            (How::Push { to }, Transfer::Push) => to.get(&osd)?,
+            (How::Pull { from }, Transfer::Pull(sent)) if *from == peer => sent,
+            (How::Push { to }, Transfer::Push) => to.get(&peer)?,
             _ => return None,
         };
         Some((r.version, sent.clone()))
@@ -98,27 +99,27 @@ impl Pg {
         ctx: &mut PgCtx<'_>,
         job: Job,
         (oid, version): (&HObject, EVersion),
-        osd: OsdId,
+        peer: Member,
         read: Result<(Push, Sent), StoreError>,
     ) {
         match read {
             Ok((push, sent)) => {
                 let backfill = job == Job::Backfill;
                 if backfill {
-                    self.backfill_sent(osd, oid, sent);
+                    self.backfill_sent(peer, oid, sent);
                 } else if let Some(How::Push { to }) =
                     self.primary.recovering.get_mut(oid).map(|r| &mut r.how)
                 {
-                    to.insert(osd, sent);
+                    to.insert(peer, sent);
                 }
                 self.primary.transfers.last_piece_bytes = push.cost_bytes();
-                self.send(ctx, osd, PgMsg::Push(Push { backfill, ..push }));
+                self.send(ctx, peer, PgMsg::Push(Push { backfill, ..push }));
             }
             Err(StoreError::Corrupt { .. } | StoreError::NoObject(_)) => {
                 self.primary.recovering.remove(oid);
                 self.mark_missing(ctx, oid, version);
                 if job == Job::Backfill {
-                    self.backfill_again(ctx, osd);
+                    self.backfill_again(ctx, peer);
                 }
             }
             Err(e) => ctx.out.push(PgEffect::StoreFailed(format!("pg {}: pushing {oid}: {e}", self.pgid))),
@@ -189,7 +190,7 @@ impl Pg {
     // ---- the pace of peers ------------------------------------------------------------------------------
 
     /// Work that the primary has ordered is paid for here too.
-    pub(crate) fn pay_for_primary(&mut self, ctx: &mut PgCtx<'_>, primary: OsdId, bytes: u64) {
+    pub(crate) fn pay_for_primary(&mut self, ctx: &mut PgCtx<'_>, primary: Member, bytes: u64) {
         ctx.budget.charge(bytes, ctx.mono);
         if let Some(pause) = ctx.budget.pause(ctx.mono).filter(|_| ctx.level() >= StorageLevel::V2) {
             self.send(ctx, primary, PgMsg::Pause(Pause { micros: pause.as_micros() as u32 }));
@@ -207,7 +208,7 @@ impl Pg {
     pub(crate) fn on_job_message(
         &mut self,
         ctx: &mut PgCtx<'_>,
-        from: OsdId,
+        from: Member,
         msg: &PgMsg,
         fetch: &mut Fetch,
     ) -> bool {
@@ -221,7 +222,7 @@ impl Pg {
     }
     /// For a message that clients' changes may overtake while it waits for the device: a pull and its answer,
     /// whose object nothing changes, and a scan, whose answer only gets fresher.
-    pub(crate) fn handle_aside(&mut self, ctx: &mut PgCtx<'_>, from: OsdId, msg: PgMsg, mut fetch: Fetch) {
+    pub(crate) fn handle_aside(&mut self, ctx: &mut PgCtx<'_>, from: Member, msg: PgMsg, mut fetch: Fetch) {
         if fetch.is_pending() || self.reset_due || !self.on_job_message(ctx, from, &msg, &mut fetch) {
             self.jobs.aside.push((from, msg, fetch));
         }
@@ -232,7 +233,7 @@ impl Pg {
         }
     }
 
-    fn on_pull(&mut self, ctx: &mut PgCtx<'_>, from: OsdId, p: &Pull, fetch: &mut Fetch) -> bool {
+    fn on_pull(&mut self, ctx: &mut PgCtx<'_>, from: Member, p: &Pull, fetch: &mut Fetch) -> bool {
         let sent = Sent {
             data_done: p.data_off,
             omap_after: p.omap_after.clone(),
@@ -256,11 +257,11 @@ impl Pg {
     }
 
     /// A piece arrives: at a member from its primary, or at the primary that pulls.
-    fn on_push(&mut self, ctx: &mut PgCtx<'_>, from: OsdId, p: &Push, fetch: &mut Fetch) -> bool {
+    fn on_push(&mut self, ctx: &mut PgCtx<'_>, from: Member, p: &Push, fetch: &mut Fetch) -> bool {
         let pulling = self.is_primary();
         let expected = match pulling {
             true => self.is_pulling(&p.oid, p.version, from),
-            false => self.state == PgState::ReplicaActive && self.placement.acting_primary == Some(from),
+            false => self.state == PgState::ReplicaActive && self.acting_primary() == Some(from),
         };
         if !expected {
             return true;

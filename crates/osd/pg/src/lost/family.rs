@@ -3,7 +3,7 @@
 //! The snap set is built anew from the clones that are left. A snapshot whose clone is lost reads as absent,
 //! and a lost head leaves a whiteout while clones need it.
 
-use crate::engine::{ExecCtx, Outcome};
+use crate::exec::{ExecCtx, Outcome};
 use crate::info::PgCounters;
 use crate::log::{EntryKind, LogEntry};
 use bytes::Bytes;

@@ -16,6 +16,7 @@ pub use state::{LostError, LostMode, SourceStatus};
 use crate::api::{PgCtx, PgEffect};
 use crate::info::PgInfo;
 use crate::log::LogEntry;
+use crate::map::{Member, members};
 use crate::merge;
 use crate::missing::MissingItem;
 use crate::msg::{PgMsg, QueryInfo};
@@ -28,7 +29,7 @@ use objstore::Transaction;
 use serde_json::{Value, json};
 use state::Marking;
 use std::collections::{BTreeMap, BTreeSet};
-use types::{EVersion, HObject, OsdId};
+use types::{EVersion, HObject};
 
 /// Marking waits while this many changes are not durable.
 const IN_FLIGHT_MAX: usize = 16;
@@ -44,29 +45,31 @@ impl Pg {
     }
 
     /// The other OSDs that may have held the PG since it was clean. Those that are lost or gone are left out.
-    pub fn might_have_unfound(&self) -> BTreeMap<OsdId, SourceStatus> {
+    pub fn might_have_unfound(&self) -> BTreeMap<Member, SourceStatus> {
         let p = &self.primary;
-        let former = self.past.iter().filter(|i| i.maybe_went_rw).flat_map(|i| i.acting.iter().chain(&i.up));
-        let status = |osd: OsdId| {
-            if !self.map.is_up(osd) {
-                let is_lost = !self.map.exists(osd) || self.map.lost_at(osd) > self.map.up_from(osd);
+        let served = self.past.iter().filter(|i| i.maybe_went_rw);
+        let former = served.flat_map(|i| members(self.pgid, &i.acting).chain(members(self.pgid, &i.up)));
+        let status = |peer: Member| {
+            if !self.map.is_up(peer.osd) {
+                let is_lost =
+                    !self.map.exists(peer.osd) || self.map.lost_at(peer.osd) > self.map.up_from(peer.osd);
                 return (!is_lost).then_some(SourceStatus::Down);
             }
             // The log of a stray tells which older versions it has.
-            let log_due = p.strays.contains(&osd)
-                && !p.peer_missing.contains_key(&osd)
-                && p.peer_info.get(&osd).is_some_and(|i| !i.is_incomplete());
-            let heard = p.members.contains(&osd) || (p.serving.heard.contains_key(&osd) && !log_due);
+            let log_due = p.strays.contains(&peer)
+                && !p.peer_missing.contains_key(&peer)
+                && p.peer_info.get(&peer).is_some_and(|i| !i.is_incomplete());
+            let heard = p.members.contains(&peer) || (p.notified.contains(&peer) && !log_due);
             Some(if heard { SourceStatus::Probed } else { SourceStatus::Querying })
         };
-        let others = former.chain(p.peer_info.keys()).copied().filter(|osd| *osd != self.whoami);
-        others.filter_map(|osd| Some((osd, status(osd)?))).collect()
+        let others = former.chain(p.peer_info.keys().copied()).filter(|peer| *peer != self.whoami);
+        others.filter_map(|peer| Some((peer, status(peer)?))).collect()
     }
 
     /// The same as stock prints it; with `all`, also those that have answered.
     pub fn might_have_unfound_json(&self, all: bool) -> Value {
         let shown = self.might_have_unfound().into_iter().filter(|(_, s)| all || *s != SourceStatus::Probed);
-        shown.map(|(osd, status)| json!({ "osd": osd.0.to_string(), "status": status.name() })).collect()
+        shown.map(|(peer, status)| json!({ "osd": peer.to_string(), "status": status.name() })).collect()
     }
 
     /// Asks former members that have not spoken. One without a copy says nothing by itself.
@@ -75,9 +78,9 @@ impl Pg {
             return;
         }
         self.primary.lost.probed_in = self.map.epoch();
-        for (osd, status) in self.might_have_unfound() {
-            if status == SourceStatus::Querying && !self.primary.serving.heard.contains_key(&osd) {
-                self.send(ctx, osd, PgMsg::QueryInfo(QueryInfo { history: self.info.history.clone() }));
+        for (peer, status) in self.might_have_unfound() {
+            if status == SourceStatus::Querying && !self.primary.notified.contains(&peer) {
+                self.send(ctx, peer, PgMsg::QueryInfo(QueryInfo { history: self.info.history.clone() }));
             }
         }
     }
@@ -191,8 +194,8 @@ impl Pg {
             return Some(false);
         }
         let ours = self.engine.object_version(&*ctx.store, self.coll, oid).filter(|version| *version < need);
-        let mut theirs: Vec<(EVersion, OsdId)> = (self.primary.peer_missing.iter())
-            .filter_map(|(osd, missing)| Some((missing.get(oid)?.have, *osd)))
+        let mut theirs: Vec<(EVersion, Member)> = (self.primary.peer_missing.iter())
+            .filter_map(|(peer, missing)| Some((missing.get(oid)?.have, *peer)))
             .filter(|(have, _)| ours.unwrap_or_default() < *have && *have < need)
             .collect();
         theirs.sort();
@@ -238,8 +241,8 @@ impl Pg {
             return Err(failed(&e));
         }
         let p = &mut self.primary;
-        for (osd, missing) in &mut p.peer_missing {
-            merge::add_new(entries.iter(), targets.get(osd).unwrap_or(&HObject::MAX), missing);
+        for (peer, missing) in &mut p.peer_missing {
+            merge::add_new(entries.iter(), targets.get(peer).unwrap_or(&HObject::MAX), missing);
         }
         for oid in fates.keys() {
             p.unfound.remove(oid);
@@ -260,13 +263,13 @@ impl Pg {
     }
 
     /// Takes back what backfill has under way. Answers how far each target is filled.
-    fn restart_backfills(&mut self, ctx: &mut PgCtx<'_>) -> BTreeMap<OsdId, HObject> {
+    fn restart_backfills(&mut self, ctx: &mut PgCtx<'_>) -> BTreeMap<Member, HObject> {
         let mut filled = BTreeMap::new();
-        for osd in self.primary.backfill_targets.clone() {
-            if self.primary.backfills[&osd].finish.is_none() {
-                self.backfill_again(ctx, osd);
+        for peer in self.primary.backfill_targets.clone() {
+            if self.primary.backfills[&peer].finish.is_none() {
+                self.backfill_again(ctx, peer);
             }
-            filled.insert(osd, self.primary.backfills[&osd].started.clone());
+            filled.insert(peer, self.primary.backfills[&peer].started.clone());
         }
         filled
     }
@@ -275,7 +278,7 @@ impl Pg {
     pub(crate) fn lacks_only_unfound(&self) -> bool {
         let p = &self.primary;
         let mut at_members =
-            p.members.iter().filter_map(|osd| p.peer_missing.get(osd)).flat_map(|m| m.iter());
+            p.members.iter().filter_map(|peer| p.peer_missing.get(peer)).flat_map(|m| m.iter());
         p.recovering.is_empty()
             && p.unfound.len() >= self.missing.len()
             && at_members.all(|(oid, _)| self.missing.contains(oid))

@@ -1,8 +1,9 @@
 //! The types of [`lost`](super), and the state that a primary keeps for it.
 
+use crate::map::Member;
 use std::collections::BTreeSet;
 use thiserror::Error;
-use types::{EVersion, Epoch, HObject, OsdId};
+use types::{EVersion, Epoch, HObject};
 
 /// What becomes of unfound objects.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -74,7 +75,7 @@ pub(crate) struct Marking {
     /// Heads of the families that are left.
     pub heads: BTreeSet<HObject>,
     /// Copies that were asked for an older version.
-    pub pulled: BTreeSet<(HObject, OsdId)>,
+    pub pulled: BTreeSet<(HObject, Member)>,
     /// Objects given up so far.
     pub count: usize,
     /// The last change that it made.

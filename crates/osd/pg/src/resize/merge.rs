@@ -60,7 +60,7 @@ impl Pg {
             _ => return MergeReadiness::Soon,
         }
         let moves = !p.backfill_targets.is_empty() || p.wanted_acting.is_some();
-        if moves || self.placement.acting.len() < self.size() {
+        if moves || self.acting().count() < self.size() {
             return MergeReadiness::Refused;
         }
         let older_may_serve = p.serving.waiting && mono < p.serving.wait_until;

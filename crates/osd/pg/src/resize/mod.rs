@@ -33,7 +33,10 @@ impl Pg {
     pub fn take_held(&mut self) -> Vec<(OsdId, PgMessage)> {
         let pgid = self.pgid;
         self.release_stalled();
-        self.held.drain(..).map(|(from, epoch, body)| (from, PgMessage { pgid, epoch, body })).collect()
+        self.held
+            .drain(..)
+            .map(|(from, epoch, body)| (from.osd, PgMessage { pgid, from: from.shard, epoch, body }))
+            .collect()
     }
 
     /// Leaves nothing in the collection that is tied to the PG's name, but the meta object.

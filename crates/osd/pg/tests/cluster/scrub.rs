@@ -45,9 +45,7 @@ fn contents() -> Bytes {
     vec![7; 10_000].into()
 }
 fn init(n: usize) -> PgInit {
-    let whoami = OsdId(n as i32);
-    let engine = Box::new(OsdOpsEngine::new(whoami, osd_ops::Limits::default()));
-    PgInit { pgid: PGID, whoami, config: PgConfig::default(), engine }
+    PgInit { pgid: PGID, whoami: OsdId(n as i32), config: PgConfig::default(), limits: Default::default() }
 }
 
 impl Cluster {
@@ -113,9 +111,9 @@ impl Cluster {
         );
         pg.iter().for_each(Pg::check_invariants);
         for effect in out {
-            let (osds, epoch, msg) = match effect {
-                PgEffect::SendToOsd { osd, epoch, msg } => (vec![osd], epoch, msg),
-                PgEffect::SendToOsds { osds, epoch, msg } => (osds, epoch, msg),
+            let (peers, epoch, msg) = match effect {
+                PgEffect::SendToPeer { peer, epoch, msg } => (vec![peer], epoch, msg),
+                PgEffect::SendToPeers { peers, epoch, msg } => (peers, epoch, msg),
                 other => {
                     match other {
                         PgEffect::ClusterLog { text, .. } | PgEffect::ClusterDebug(text) => {
@@ -128,8 +126,9 @@ impl Cluster {
                     continue;
                 }
             };
-            let message = || PgEvent::Message { from: OsdId(n as i32), epoch, msg: msg.clone() };
-            self.net.extend(osds.iter().map(|osd| (osd.0 as usize, message())));
+            let message =
+                || PgEvent::Message { from: Member::replica(OsdId(n as i32)), epoch, msg: msg.clone() };
+            self.net.extend(peers.iter().map(|peer| (peer.osd.0 as usize, message())));
         }
     }
     fn event(&mut self, n: usize, event: PgEvent) {

@@ -156,6 +156,9 @@ impl Sim {
     fn map(&self, e: Epoch) -> Arc<Map> {
         self.maps[e.0 as usize - 1].clone()
     }
+    fn member(&self, n: usize) -> Member {
+        Member::replica(OsdId(n as i32))
+    }
     fn newest(&self) -> Epoch {
         Epoch(self.maps.len() as u32)
     }
@@ -172,12 +175,7 @@ impl Sim {
     }
     fn init(&self, n: usize) -> PgInit {
         let whoami = OsdId(n as i32);
-        PgInit {
-            pgid: PGID,
-            whoami,
-            config: self.config(),
-            engine: Box::new(OsdOpsEngine::new(whoami, osd_ops::Limits::default())),
-        }
+        PgInit { pgid: PGID, whoami, config: self.config(), limits: Default::default() }
     }
 
     // ---- nodes ------------------------------------------------------------------------------------------
@@ -241,14 +239,16 @@ impl Sim {
     fn effect(&mut self, n: usize, e: PgEffect) {
         let me = OsdId(n as i32);
         match e {
-            PgEffect::SendToOsd { osd, epoch, msg } => {
+            PgEffect::SendToPeer { peer: Member { osd, .. }, epoch, msg } => {
                 if self.trace {
                     eprintln!("  {} osd.{n} -> osd.{} e{epoch} {msg:?}", self.now, osd.0);
                 }
                 self.jobs.note_sent(self.now, osd, &msg);
                 // Through bytes, as in life.
-                let m =
-                    Message::new(&PgMessage { pgid: PGID, epoch, body: msg.clone() }, denc::Features::ALL);
+                let m = Message::new(
+                    &PgMessage { pgid: PGID, from: PGID.shard, epoch, body: msg.clone() },
+                    denc::Features::ALL,
+                );
                 let back: PgMessage = m.decode().unwrap();
                 // Hints for the sender's own store do not travel.
                 assert_eq!(Message::new(&back, denc::Features::ALL), m);
@@ -256,9 +256,9 @@ impl Sim {
                 let to_life = self.map(self.nodes[n].epoch).up_from(osd);
                 self.net.entry((n as i32, osd.0)).or_default().push_back(Packet { epoch, msg, to_life });
             }
-            PgEffect::SendToOsds { osds, epoch, msg } => {
-                for osd in osds {
-                    self.effect(n, PgEffect::SendToOsd { osd, epoch, msg: msg.clone() });
+            PgEffect::SendToPeers { peers, epoch, msg } => {
+                for peer in peers {
+                    self.effect(n, PgEffect::SendToPeer { peer, epoch, msg: msg.clone() });
                 }
             }
             PgEffect::ReplyClient(r) => {
@@ -373,6 +373,7 @@ impl Sim {
         if self.trace {
             eprintln!("  {} osd.{n} <- osd.{} e{epoch} {}", self.now, from.0, msg.name());
         }
+        let from = self.member(from.0 as usize);
         if self.nodes[n].pg.is_some() {
             return self.event(n, PgEvent::Message { from, epoch, msg });
         }
@@ -380,10 +381,10 @@ impl Sim {
         let no_leases = (&Leases::off(), std::time::Duration::ZERO);
         match absent::answer(PGID, OsdId(n as i32), from, epoch, &msg, m.as_ref(), no_leases) {
             Absent::Ignore => {}
-            Absent::Hold => self.nodes[n].held.push_back((from, epoch, msg)),
+            Absent::Hold => self.nodes[n].held.push_back((from.osd, epoch, msg)),
             Absent::Reply(msg) => {
                 let epoch = self.nodes[n].epoch;
-                self.effect(n, PgEffect::SendToOsd { osd: from, epoch, msg });
+                self.effect(n, PgEffect::SendToPeer { peer: from, epoch, msg });
             }
             Absent::Create { history, past_intervals } => {
                 self.create(n, history, past_intervals, epoch);

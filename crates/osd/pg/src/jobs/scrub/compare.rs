@@ -5,6 +5,7 @@
 
 use super::messages::ScrubObject;
 use crate::info::PgCounters;
+use crate::map::Member;
 use bytes::Bytes;
 use osd_ops::inconsistent::{
     InconsistentObject, InconsistentSnapset, ObjectId, Shard, object_error, shard_error, snapset_error,
@@ -12,10 +13,10 @@ use osd_ops::inconsistent::{
 use osd_ops::info::{OI_ATTR, SS_ATTR, oi_flag};
 use osd_ops::{ObjectInfo, SnapSet};
 use std::collections::BTreeSet;
-use types::{EVersion, HObject, OsdId, SnapId};
+use types::{EVersion, HObject, SnapId};
 
 /// Each acting member, ascending, with its copy if it has one.
-pub(super) type Copies<'a> = [(OsdId, Option<&'a ScrubObject>)];
+pub(super) type Copies<'a> = [(Member, Option<&'a ScrubObject>)];
 
 /// The judgement of one object.
 pub(super) struct Verdict<'a> {
@@ -28,7 +29,7 @@ pub(super) struct Verdict<'a> {
 pub(super) struct Damage {
     pub report: InconsistentObject,
     /// Copies that have a fault or differ from the selected one.
-    pub bad: BTreeSet<OsdId>,
+    pub bad: BTreeSet<Member>,
     /// How many of them only a deep scrub tells from a good one.
     pub deep_errors: u32,
     /// The version of the good copies; `None` when there is none.
@@ -86,7 +87,7 @@ fn differences(a: &ScrubObject, b: &ScrubObject) -> u64 {
     errors
 }
 
-pub(super) fn judge<'a>(oid: &'a HObject, copies: &Copies<'a>, primary: OsdId) -> Verdict<'a> {
+pub(super) fn judge<'a>(oid: &'a HObject, copies: &Copies<'a>, primary: Member) -> Verdict<'a> {
     let infos: Vec<Option<ObjectInfo>> = copies.iter().map(|(_, copy)| copy.and_then(info_of)).collect();
     let faults_of = |n: usize| copies[n].1.map_or(shard_error::MISSING, |c| own_faults(c, infos[n].as_ref()));
     let faults: Vec<u64> = (0..copies.len()).map(faults_of).collect();
@@ -107,8 +108,14 @@ pub(super) fn judge<'a>(oid: &'a HObject, copies: &Copies<'a>, primary: OsdId) -
         return Verdict { oid, selected, damage: None };
     }
     let shard = |n: usize| {
-        let (osd, copy) = copies[n];
-        let mut shard = Shard { osd, errors: faults[n], primary: osd == primary, ..Shard::default() };
+        let (peer, copy) = copies[n];
+        let mut shard = Shard {
+            osd: peer.osd,
+            position: u8::try_from(peer.shard.0).ok(),
+            errors: faults[n],
+            primary: peer == primary,
+            ..Shard::default()
+        };
         if let Some(copy) = copy {
             let size_differs = selected.as_ref().is_some_and(|(_, info)| info.size != copy.size);
             shard.errors |= bit_if(size_differs && !copy.stat_error, shard_error::SIZE_MISMATCH_INFO);
@@ -193,7 +200,7 @@ pub(super) fn check_family(family: &[Verdict<'_>], counters: &mut PgCounters) ->
 #[cfg(test)]
 mod tests {
     use super::*;
-    use types::PoolId;
+    use types::{OsdId, PoolId};
 
     fn copy(snap: SnapId, version: u64, snapset: &SnapSet) -> ScrubObject {
         let oid = HObject { name: Bytes::from_static(b"o"), pool: PoolId(1), snap, ..HObject::MIN };
@@ -203,6 +210,9 @@ mod tests {
         attrs.extend(oid.is_head().then(|| (Bytes::from_static(SS_ATTR), snapset.to_attr())));
         let attrs = attrs.into_iter().collect();
         ScrubObject { oid, size: 10, attrs, data_digest: Some(1), omap_digest: Some(2), ..Default::default() }
+    }
+    fn replica(osd: i32) -> Member {
+        Member::replica(OsdId(osd))
     }
     fn good() -> ScrubObject {
         copy(SnapId::HEAD, 5, &SnapSet::default())
@@ -215,13 +225,17 @@ mod tests {
     }
     /// The first copy is the primary's.
     fn damage(copies: &[Option<ScrubObject>]) -> Option<Damage> {
-        let copies: Vec<_> = (0..).map(OsdId).zip(copies.iter().map(Option::as_ref)).collect();
-        judge(&good().oid, &copies, OsdId(0)).damage
+        let copies: Vec<_> = (0..).map(replica).zip(copies.iter().map(Option::as_ref)).collect();
+        judge(&good().oid, &copies, replica(0)).damage
     }
     /// The bad OSDs, whether a good copy is known, and whether without a vote.
     fn outcome(copies: &[Option<ScrubObject>]) -> (Vec<i32>, bool, bool) {
         let damage = damage(copies).unwrap();
-        (damage.bad.iter().map(|osd| osd.0).collect(), damage.good_version.is_some(), damage.is_certain)
+        (
+            damage.bad.iter().map(|member| member.osd.0).collect(),
+            damage.good_version.is_some(),
+            damage.is_certain,
+        )
     }
 
     #[test]
@@ -274,7 +288,7 @@ mod tests {
         let snapset = SnapSet { seq: SnapId(3), clones, clone_size, ..SnapSet::default() };
         let objects = [SnapId(1), SnapId(3), SnapId(4), SnapId::HEAD].map(|snap| copy(snap, 5, &snapset));
         let family: Vec<_> =
-            objects.iter().map(|o| judge(&o.oid, &[(OsdId(0), Some(o))], OsdId(0))).collect();
+            objects.iter().map(|o| judge(&o.oid, &[(replica(0), Some(o))], replica(0))).collect();
         let mut counters = PgCounters::default();
         let found = check_family(&family, &mut counters);
         let names: Vec<_> = found.iter().map(|f| snapset_error::names(f.errors).join(" ")).collect();

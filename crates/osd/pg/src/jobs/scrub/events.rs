@@ -5,15 +5,16 @@ use super::run::acquire_slot;
 use super::scan::Scanner;
 use super::schedule::{self, DueScrub, ScrubEvent};
 use super::shared::Scrubs;
-use super::state::{Member, Scrub};
+use super::state::{Follower, Scrub};
 use crate::api::{PgCtx, PgEffect};
+use crate::map::Member;
 use crate::msg::PgMsg;
 use crate::persist::MetaDelta;
 use crate::pg::{Pg, PgState};
 use levels::StorageLevel;
 use serde_json::{Value, json};
 use std::time::Duration;
-use types::{EVersion, OsdId, Utime};
+use types::{EVersion, Utime};
 
 impl Pg {
     /// The scrub that this PG would start now.
@@ -97,7 +98,7 @@ impl Pg {
             ctx.scrubs.release(self.pgid);
         }
         scrub.request = scrub.request.max(run.and_then(|run| run.request())).filter(|_| is_primary);
-        scrub.damaged.retain(|(_, osd)| *osd == whoami);
+        scrub.damaged.retain(|(_, peer)| *peer == whoami);
         (scrub.interval, scrub.shared, scrub.findings) = (interval, false, None);
     }
 
@@ -133,15 +134,15 @@ impl Pg {
     pub(super) fn share_scrub_record(
         &mut self,
         ctx: &mut PgCtx<'_>,
-        complete: impl Fn(OsdId, &mut ScrubShare),
+        complete: impl Fn(Member, &mut ScrubShare),
     ) {
-        for osd in self.primary.members.clone() {
+        for peer in self.primary.members.clone() {
             let mut share = ScrubShare { record: self.scrub.record.clone(), ..ScrubShare::default() };
-            complete(osd, &mut share);
-            self.send(ctx, osd, PgMsg::ScrubShare(share));
+            complete(peer, &mut share);
+            self.send(ctx, peer, PgMsg::ScrubShare(share));
         }
     }
-    fn on_scrub_share(&mut self, ctx: &mut PgCtx<'_>, from: OsdId, share: ScrubShare) {
+    fn on_scrub_share(&mut self, ctx: &mut PgCtx<'_>, from: Member, share: ScrubShare) {
         ctx.scrubs.shards_repaired += u64::from(share.repaired);
         if let Some((_, counters)) = share.counters.filter(|(at, _)| *at == self.info.last_update) {
             self.info.counters = counters;
@@ -159,12 +160,12 @@ impl Pg {
 
     // ---- messages, and a member's part ------------------------------------------------------------------
 
-    pub(crate) fn scrub_message(&mut self, ctx: &mut PgCtx<'_>, from: OsdId, msg: PgMsg) {
+    pub(crate) fn scrub_message(&mut self, ctx: &mut PgCtx<'_>, from: Member, msg: PgMsg) {
         if self.scrub.interval != self.interval() {
             self.reset_scrub(ctx);
         }
         let leads = self.state == PgState::Active && self.primary.members.contains(&from);
-        let follows = self.state == PgState::ReplicaActive && self.placement.acting_primary == Some(from);
+        let follows = self.state == PgState::ReplicaActive && self.acting_primary() == Some(from);
         match msg {
             PgMsg::ScrubShare(share) if leads || follows => self.on_scrub_share(ctx, from, share),
             PgMsg::ScrubGrant(grant) if leads => self.on_scrub_grant(ctx, from, &grant),
@@ -182,7 +183,7 @@ impl Pg {
                     );
                 }
                 self.scrub.member =
-                    Some(Box::new(Member { primary: from, reserve, granted: false, scanner: None }));
+                    Some(Box::new(Follower { primary: from, reserve, granted: false, scanner: None }));
             }
             PgMsg::ScrubScan(scan) if follows => {
                 if let Some(member) = &mut self.scrub.member {

@@ -4,19 +4,20 @@ use super::messages::ScrubDamaged;
 use super::tally::Repair;
 use crate::api::{PgCtx, PgEffect};
 use crate::info::PgCounters;
+use crate::map::Member;
 use crate::missing::MissingItem;
 use crate::msg::PgMsg;
 use crate::persist::MetaDelta;
 use crate::pg::Pg;
 use objstore::Transaction;
-use types::{EVersion, HObject, OsdId};
+use types::{EVersion, HObject};
 
 impl Pg {
     /// A read or a scrub found this copy damaged, and recovery is to replace it.
-    pub(crate) fn expect_repair(&mut self, oid: &HObject, osd: OsdId) {
+    pub(crate) fn expect_repair(&mut self, oid: &HObject, peer: Member) {
         self.scrub_note_change(oid, &PgCounters::default());
-        if osd == self.whoami || self.placement.acting.contains(&osd) {
-            self.scrub.damaged.insert((oid.owned(), osd));
+        if peer == self.whoami || self.acts(peer) {
+            self.scrub.damaged.insert((oid.owned(), peer));
         }
     }
 
@@ -26,15 +27,15 @@ impl Pg {
         }
         (self.inconsistent, self.primary.clean) = (true, false);
         for Repair { oid, need, bad } in repairs {
-            for osd in bad {
-                self.expect_repair(&oid, osd);
-                if osd == self.whoami {
+            for peer in bad {
+                self.expect_repair(&oid, peer);
+                if peer == self.whoami {
                     self.store_missing(ctx, &oid, need);
                 } else if !planted!(self.cfg, RepairSkipsMembers) {
                     // The member stores it: in a later interval, too, nobody reads or copies from there.
-                    self.send(ctx, osd, PgMsg::ScrubDamaged(ScrubDamaged { oid: oid.clone(), need }));
+                    self.send(ctx, peer, PgMsg::ScrubDamaged(ScrubDamaged { oid: oid.clone(), need }));
                     let item = MissingItem { need, have: EVersion::ZERO };
-                    self.primary.peer_missing.entry(osd).or_default().set(oid.clone(), item);
+                    self.primary.peer_missing.entry(peer).or_default().set(oid.clone(), item);
                 }
             }
             // The scrub holds its slots meanwhile, so the repair does not wait in line with other recoveries.
@@ -55,11 +56,11 @@ impl Pg {
 
     /// Counts and logs the damaged copies that are not missing any more.
     pub(super) fn count_repairs(&mut self, ctx: &mut PgCtx<'_>) {
-        let is_repaired = |(oid, osd): &&(HObject, OsdId)| match *osd == self.whoami {
+        let is_repaired = |(oid, peer): &&(HObject, Member)| match *peer == self.whoami {
             true => !self.missing.contains(oid),
-            false => self.primary.peer_missing.get(osd).is_none_or(|missing| !missing.contains(oid)),
+            false => self.primary.peer_missing.get(peer).is_none_or(|missing| !missing.contains(oid)),
         };
-        let repaired: Vec<(HObject, OsdId)> =
+        let repaired: Vec<(HObject, Member)> =
             self.scrub.damaged.iter().filter(is_repaired).cloned().collect();
         if repaired.is_empty() {
             return;
@@ -69,13 +70,13 @@ impl Pg {
             let text = format!("{} shard {} soid {} : repaired", self.pgid, copy.1, copy.0);
             ctx.out.push(PgEffect::ClusterLog { error: false, text });
         }
-        let count_at = |osd: OsdId| repaired.iter().filter(|(_, at)| *at == osd).count();
+        let count_at = |peer: Member| repaired.iter().filter(|(_, at)| *at == peer).count();
         ctx.scrubs.shards_repaired += count_at(self.whoami) as u64;
         if self.scrub.shared {
             let mut record = self.scrub.record.clone();
             record.objects_repaired += repaired.len() as u64;
             self.update_scrub_record(ctx, record);
-            self.share_scrub_record(ctx, |osd, share| share.repaired = count_at(osd) as u32);
+            self.share_scrub_record(ctx, |peer, share| share.repaired = count_at(peer) as u32);
         }
     }
 }

@@ -13,12 +13,13 @@ use super::state::{Chunk, Phase, Round, Run};
 use super::tally::{Repair, Tally};
 use crate::api::{PgCtx, PgEffect};
 use crate::info::PgCounters;
+use crate::map::Member;
 use crate::msg::PgMsg;
 use crate::pg::Pg;
 use objstore::{Fetch, attempt};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use types::{HObject, OsdId, SpgId};
+use types::{HObject, SpgId};
 
 /// A scrub that could not go on is tried again after this.
 const RETRY: Duration = Duration::from_secs(30);
@@ -73,17 +74,14 @@ impl Pg {
         self.scrub.run = Some(Box::new(Run {
             kind,
             reserve: ScrubReserve { id: self.scrub.next_id(), deep: kind.is_deep(), requested },
-            phase: Phase::Reserving {
-                lacking: self.placement.acting.iter().copied().collect(),
-                asked: false,
-            },
+            phase: Phase::Reserving { lacking: self.acting().collect(), asked: false },
             after: HObject { pool: self.pgid.pg.pool, ..HObject::MIN },
             chunk: None,
             contended: false,
             tally: Tally::new(self.pgid, kind, requested, &ctx.scrubs.config),
         }));
     }
-    pub(super) fn on_scrub_grant(&mut self, ctx: &mut PgCtx<'_>, from: OsdId, grant: &ScrubGrant) {
+    pub(super) fn on_scrub_grant(&mut self, ctx: &mut PgCtx<'_>, from: Member, grant: &ScrubGrant) {
         let Some(run) = self.scrub.run.as_mut().filter(|run| run.reserve.id == grant.id) else { return };
         let Phase::Reserving { lacking, asked } = &mut run.phase else { return };
         if !grant.granted {
@@ -92,11 +90,11 @@ impl Pg {
             *asked = false;
         }
     }
-    pub(super) fn on_scrub_map(&mut self, from: OsdId, map: ScrubMap) {
-        if let Some(run) = &mut self.scrub.run
+    pub(super) fn on_scrub_map(&mut self, from: Member, map: ScrubMap) {
+        if self.acts(from)
+            && let Some(run) = &mut self.scrub.run
             && let Phase::Scanning(round) = &mut run.phase
             && round.scan.id == map.id
-            && self.placement.acting.contains(&from)
         {
             round.maps.insert(from, map);
         }
@@ -129,16 +127,16 @@ impl Pg {
         run.phase = match &mut run.phase {
             Phase::Sleeping { .. } if run.after.max => return Progress::Finished,
             Phase::Reserving { lacking, asked } => match lacking.first().copied() {
-                Some(osd) if osd == self.whoami => {
+                Some(peer) if peer == self.whoami => {
                     if !acquire_slot(ctx, self.pgid, &run.reserve) {
                         return Progress::Waits;
                     }
-                    lacking.remove(&osd);
+                    lacking.remove(&peer);
                     return Progress::Continues;
                 }
-                Some(osd) => {
+                Some(peer) => {
                     if !std::mem::replace(asked, true) {
-                        self.send(ctx, osd, PgMsg::ScrubReserve(run.reserve.clone()));
+                        self.send(ctx, peer, PgMsg::ScrubReserve(run.reserve.clone()));
                     }
                     return Progress::Waits;
                 }
@@ -190,13 +188,13 @@ impl Pg {
                     let Some(map) = round.local.step(ctx) else { return Progress::Waits };
                     round.maps.insert(self.whoami, map);
                 }
-                if let Some((osd, _)) = round.maps.iter().find(|(_, map)| map.failed) {
+                if let Some((peer, _)) = round.maps.iter().find(|(_, map)| map.failed) {
                     let text =
-                        format!("{} {}: osd.{osd} cannot list its objects", self.pgid, run.kind.name());
+                        format!("{} {}: osd.{peer} cannot list its objects", self.pgid, run.kind.name());
                     ctx.out.push(PgEffect::ClusterLog { error: true, text });
                     return Progress::Stopped("a listing failed".to_owned());
                 }
-                if round.maps.len() < self.placement.acting.len() {
+                if round.maps.len() < self.acting().count() {
                     return Progress::Waits;
                 }
                 return self.end_round(ctx, run);
@@ -218,8 +216,8 @@ impl Pg {
             holds_writes,
         };
         // It reaches each member behind all changes that were made so far.
-        for osd in self.other_acting() {
-            self.send(ctx, osd, PgMsg::ScrubScan(scan.clone()));
+        for peer in self.other_acting() {
+            self.send(ctx, peer, PgMsg::ScrubScan(scan.clone()));
         }
         let local = Scanner::new(self.pgid, scan.clone());
         Box::new(Round { scan, local, maps: BTreeMap::new(), changed: BTreeSet::new() })
@@ -234,10 +232,10 @@ impl Pg {
             unreachable!("only a round ends");
         };
         let Round { scan, maps, changed, .. } = *round;
-        let mut objects: BTreeMap<&HObject, Vec<(OsdId, Option<&ScrubObject>)>> = BTreeMap::new();
+        let mut objects: BTreeMap<&HObject, Vec<(Member, Option<&ScrubObject>)>> = BTreeMap::new();
         for (position, map) in maps.values().enumerate() {
             for copy in map.objects.iter().filter(|copy| !changed.contains(&copy.oid.head())) {
-                let absent = || maps.keys().map(|osd| (*osd, None)).collect();
+                let absent = || maps.keys().map(|peer| (*peer, None)).collect();
                 objects.entry(&copy.oid).or_insert_with(absent)[position].1 = Some(copy);
             }
         }
@@ -265,8 +263,8 @@ impl Pg {
         Progress::RoundEnded { scan: Box::new(scan), repairs }
     }
 
-    fn other_acting(&self) -> Vec<OsdId> {
-        self.placement.acting.iter().copied().filter(|osd| *osd != self.whoami).collect()
+    fn other_acting(&self) -> Vec<Member> {
+        self.acting().filter(|peer| *peer != self.whoami).collect()
     }
     fn release_writes(&mut self, ctx: &mut PgCtx<'_>, scan: &ScrubScan) {
         if scan.holds_writes {
@@ -278,8 +276,8 @@ impl Pg {
     fn end_run(&mut self, ctx: &mut PgCtx<'_>) -> Option<Box<Run>> {
         let run = self.scrub.run.take()?;
         ctx.scrubs.release(self.pgid);
-        for osd in self.other_acting() {
-            self.send(ctx, osd, PgMsg::ScrubRelease(ScrubRelease { id: run.reserve.id }));
+        for peer in self.other_acting() {
+            self.send(ctx, peer, PgMsg::ScrubRelease(ScrubRelease { id: run.reserve.id }));
         }
         if let Phase::Scanning(round) = &run.phase {
             self.release_writes(ctx, &round.scan);

@@ -4,6 +4,7 @@ use super::messages::{ScrubMap, ScrubRecord, ScrubReserve, ScrubScan};
 use super::scan::Scanner;
 use super::schedule::ScrubKind;
 use super::tally::Tally;
+use crate::map::Member;
 use crate::persist::{PgError, meta_object};
 use crate::status::state;
 use bytes::Bytes;
@@ -11,7 +12,7 @@ use objstore::{CollId, Fetch, ObjectStore, TxnOp};
 use osd_ops::inconsistent::Findings;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use types::{EVersion, Epoch, HObject, OsdId, SpgId};
+use types::{EVersion, Epoch, HObject, SpgId};
 
 /// The xattr of the meta object that holds the [`ScrubRecord`]. The info is written far more often.
 const RECORD_ATTR: &[u8] = b"scrub";
@@ -30,14 +31,14 @@ pub(crate) struct Scrub {
     pub(super) not_before: Duration,
     pub(super) last_id: u64,
     pub(super) run: Option<Box<Run>>,
-    pub(super) member: Option<Box<Member>>,
+    pub(super) member: Option<Box<Follower>>,
     /// Damaged copies that recovery is to replace.
-    pub(super) damaged: BTreeSet<(HObject, OsdId)>,
+    pub(super) damaged: BTreeSet<(HObject, Member)>,
 }
 
 /// A member's part in a scrub.
-pub(super) struct Member {
-    pub primary: OsdId,
+pub(super) struct Follower {
+    pub primary: Member,
     pub reserve: ScrubReserve,
     pub granted: bool,
     pub scanner: Option<Scanner>,
@@ -108,7 +109,7 @@ pub(super) struct Run {
 pub(super) enum Phase {
     /// Slots are lacking at these members. The first one is next, and may have been asked.
     Reserving {
-        lacking: BTreeSet<OsdId>,
+        lacking: BTreeSet<Member>,
         asked: bool,
     },
     Sleeping {
@@ -133,7 +134,7 @@ pub(super) struct Chunk {
 pub(super) struct Round {
     pub scan: ScrubScan,
     pub local: Scanner,
-    pub maps: BTreeMap<OsdId, ScrubMap>,
+    pub maps: BTreeMap<Member, ScrubMap>,
     /// Heads that were changed or found damaged since it began.
     pub changed: BTreeSet<HObject>,
 }

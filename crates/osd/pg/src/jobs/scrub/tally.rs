@@ -5,9 +5,10 @@ use super::config::ScrubConfig;
 use super::schedule::ScrubKind;
 use crate::api::{PgCtx, PgEffect};
 use crate::info::PgCounters;
-use osd_ops::inconsistent::{Findings, object_error, shard_error, snapset_error};
+use crate::map::Member;
+use osd_ops::inconsistent::{Findings, Shard, object_error, shard_error, snapset_error};
 use std::collections::{BTreeMap, BTreeSet};
-use types::{EVersion, HObject, OsdId, SpgId};
+use types::{EVersion, HObject, ShardId, SpgId};
 
 /// Objects that a PG lists at most, of each kind. All are counted.
 const LISTED_MAX: usize = 4096;
@@ -19,7 +20,7 @@ pub(super) struct Repair {
     pub oid: HObject,
     /// The version of the good copies.
     pub need: EVersion,
-    pub bad: BTreeSet<OsdId>,
+    pub bad: BTreeSet<Member>,
 }
 
 pub(super) struct Tally {
@@ -44,16 +45,20 @@ pub(super) struct Tally {
 /// A damage's lines in the cluster log, after the PG's name.
 fn describe(oid: &HObject, damage: &Damage) -> Vec<String> {
     let report = &damage.report;
-    let line = |shard: &osd_ops::inconsistent::Shard| {
+    let member = |shard: &Shard| Member {
+        osd: shard.osd,
+        shard: shard.position.map_or(ShardId::NO_SHARD, |position| ShardId(position as i8)),
+    };
+    let line = |shard: &Shard| {
         let what = match shard.errors {
             0 => object_error::names(report.errors).join(", "),
             shard_error::READ_ERROR => "candidate had a read error".to_owned(),
             errors => shard_error::names(errors).join(", "),
         };
-        format!("shard {} soid {oid} : {what}", shard.osd)
+        format!("shard {} soid {oid} : {what}", member(shard))
     };
     let mut lines: Vec<String> =
-        report.shards.iter().filter(|s| damage.bad.contains(&s.osd)).map(line).collect();
+        report.shards.iter().filter(|s| damage.bad.contains(&member(s))).map(line).collect();
     if damage.good_version.is_none() {
         lines.push(format!("soid {oid} : failed to pick suitable auth object"));
     }
