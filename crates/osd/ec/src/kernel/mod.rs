@@ -20,7 +20,7 @@ const TILE: usize = 4096;
 macro_rules! accumulate {
     ($(#[$features:meta])?) => {
         $(#[$features])?
-        pub(super) fn accumulate<const ROWS: usize>(
+        pub(crate) fn accumulate<const ROWS: usize>(
             outs: [&mut [u8]; ROWS],
             weights: [&[u8]; ROWS],
             inputs: &[&[u8]],
