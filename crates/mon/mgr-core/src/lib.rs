@@ -33,6 +33,7 @@ mod reports;
 mod resize;
 pub mod secrets;
 pub mod services;
+pub mod shards;
 mod slowdisks;
 pub mod space;
 pub mod summary;

@@ -8,6 +8,7 @@
 
 mod resizes;
 
+use crate::shards::present;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 use std::time::Duration;
@@ -324,8 +325,8 @@ impl PgMap {
     pub fn pgs_by_osd(&self) -> BTreeMap<OsdId, (usize, usize)> {
         let mut m: BTreeMap<OsdId, (usize, usize)> = BTreeMap::new();
         for s in self.pgs.values() {
-            for o in s.acting.iter().chain(s.up.iter().filter(|o| !s.acting.contains(o))) {
-                m.entry(*o).or_default().0 += 1;
+            for o in present(&s.acting).chain(present(&s.up).filter(|o| !s.acting.contains(o))) {
+                m.entry(o).or_default().0 += 1;
             }
             m.entry(s.acting_primary).or_default().1 += usize::from(!s.acting.is_empty());
         }

@@ -3,6 +3,7 @@
 //! Functions over [`PgMap`] and [`OsdMap`] alone, because the monitors answer from them too (`df`, `statfs`).
 
 use crate::pgmap::PgMap;
+use crate::shards;
 use command::print::{Align, TextTable, byte_u, percentify, si_u};
 use command::{Answer, Ask, render};
 use crush::to_f32;
@@ -16,13 +17,7 @@ use types::{OsdId, PoolId};
 
 /// Copies that an object of the pool takes in raw space.
 fn raw_factor(m: &OsdMap, pool: PoolId) -> f64 {
-    let Some(p) = m.pool(pool) else { return 1.0 };
-    if p.is_erasure() {
-        let profile = m.erasure_code_profiles.get(&p.erasure_code_profile);
-        let k = profile.and_then(|p| p.get("k")).and_then(|k| k.parse::<f64>().ok()).unwrap_or(1.0).max(1.0);
-        return f64::from(p.size) / k;
-    }
-    f64::from(p.size)
+    m.pool(pool).map_or(1.0, |p| shards::raw_factor(m, p))
 }
 
 /// Raw space that can be filled before the first OSD of the pool's rule is full (`get_rule_avail`).
@@ -95,7 +90,10 @@ pub fn pool_space(pgmap: &PgMap, m: &OsdMap, pool: PoolId) -> PoolSpace {
     let each = |raw: u64| if factor > 0.0 { (raw as f64 / factor) as u64 } else { 0 };
     let bytes = |n: i64| n.max(0) as u64;
     let (data, used_data) = if per_pool {
-        (each(bytes(store.data_stored)), bytes(store.allocated))
+        // An object smaller than a stripe has more parity than the profile's ratio, which is no data.
+        let is_erasure = m.pool(pool).is_some_and(PgPool::is_erasure);
+        let most = if is_erasure { bytes(sum.num_bytes) } else { u64::MAX };
+        (each(bytes(store.data_stored)).min(most), bytes(store.allocated))
     } else {
         // An OSD does not tell its space by pool: an estimate.
         (bytes(sum.num_bytes), (bytes(sum.num_bytes) as f64 * whole) as u64)

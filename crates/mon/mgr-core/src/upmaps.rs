@@ -1,33 +1,40 @@
 //! Upmaps that stay right, and upmaps that balance.
 //!
 //! - [`prune`] drops every upmap that no longer holds, before a map is proposed (`OSDMap::check_pg_upmaps`).
-//!   Its PG may be gone. A target may be out, gone or not under the pool's CRUSH rule. Or two members would
-//!   share a failure domain.
+//!   Its PG may be gone. A target may be out, gone or not under the pool's CRUSH rule. Or more members would
+//!   share a failure domain than the rule puts there.
 //! - [`optimize`] is the balancer: it computes a few upmaps that bring the PGs of each OSD nearer to its
 //!   share. It reads the map alone and throws no dice. So the same map always gives the same plan.
 
-use crush::{CrushMap, op};
+use crate::shards::present;
+use crush::{CrushMap, Step, op};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use types::osdmap::OsdMap;
 use types::{OsdId, PgId, PoolId};
 
-/// The reach of a rule: its OSDs with their CRUSH weights, and the type of bucket that replicas may not
-/// share.
+/// The reach of a rule: its OSDs with their CRUSH weights, and the types of bucket that it spreads over.
 #[derive(Clone, Debug, Default)]
 pub struct Reach {
     /// Weight by OSD, in the same unit as in CRUSH.
     pub weights: BTreeMap<OsdId, f64>,
     /// Number of the failure domain's type; 0 is the device itself.
     pub domain: i32,
+    /// By type of bucket, how many members of a PG the rule puts into one bucket.
+    members_per_bucket: BTreeMap<i32, usize>,
+}
+
+fn chooses(step: &Step) -> bool {
+    matches!(step.op, op::CHOOSE_FIRSTN | op::CHOOSE_INDEP | op::CHOOSELEAF_FIRSTN | op::CHOOSELEAF_INDEP)
 }
 
 /// The reach of a pool's rule; `None` when it has no rule.
 pub fn reach(m: &OsdMap, pool: PoolId) -> Option<Reach> {
     let c = &*m.crush;
-    let rule = c.rule(m.pool_rule(m.pool(pool)?)?)?;
+    let pool = m.pool(pool)?;
+    let rule = c.rule(m.pool_rule(pool)?)?;
     let mut out = Reach::default();
-    for s in &rule.steps {
+    for (at, s) in rule.steps.iter().enumerate() {
         match s.op {
             op::TAKE => {
                 let below: BTreeSet<i32> = c.devices_under(s.arg1).into_iter().collect();
@@ -39,8 +46,15 @@ pub fn reach(m: &OsdMap, pool: PoolId) -> Option<Reach> {
                     out.weights.insert(OsdId(d), f64::from(w.unwrap_or(0)) / 65536.0);
                 }
             }
-            op::CHOOSE_FIRSTN | op::CHOOSE_INDEP | op::CHOOSELEAF_FIRSTN | op::CHOOSELEAF_INDEP => {
+            _ if chooses(s) => {
                 out.domain = out.domain.max(s.arg2);
+                // Six shards on three hosts: `choose indep 3 type host`, then `choose indep 2 type osd`.
+                let below =
+                    rule.steps[at + 1..].iter().take_while(|s| s.op != op::EMIT).filter(|s| chooses(s));
+                let count = |s: &Step| if s.arg1 > 0 { s.arg1 } else { s.arg1 + i32::from(pool.size) };
+                let members = below.map(|s| count(s).max(1) as usize).fold(1, usize::saturating_mul);
+                let most = out.members_per_bucket.entry(s.arg2).or_default();
+                *most = members.max(*most);
             }
             _ => {}
         }
@@ -65,10 +79,14 @@ fn domain_of(c: &CrushMap, osd: OsdId, kind: i32) -> i32 {
 }
 
 fn holds(m: &OsdMap, reach: &Reach, osds: &[OsdId]) -> bool {
-    let real: Vec<OsdId> = osds.iter().copied().filter(|o| *o != OsdId::NONE).collect();
-    let fine = |o: &OsdId| m.exists(*o) && !m.is_out(*o) && reach.weights.get(o).is_some_and(|w| *w > 0.0);
-    let domains: BTreeSet<i32> = real.iter().map(|o| domain_of(&m.crush, *o, reach.domain)).collect();
-    real.iter().all(fine) && domains.len() == real.len()
+    let fine = |o: OsdId| m.exists(o) && !m.is_out(o) && reach.weights.get(&o).is_some_and(|w| *w > 0.0);
+    let is_spread = |(kind, most): (&i32, &usize)| {
+        let mut buckets: Vec<i32> = present(osds).map(|o| domain_of(&m.crush, o, *kind)).collect();
+        buckets.sort_unstable();
+        buckets.chunk_by(PartialEq::eq).all(|members| members.len() <= *most)
+    };
+    let is_distinct = present(osds).collect::<BTreeSet<_>>().len() == present(osds).count();
+    present(osds).all(fine) && is_distinct && reach.members_per_bucket.iter().all(is_spread)
 }
 
 /// Removes the upmaps of `m` that do not hold, and those that change nothing.
@@ -294,6 +312,30 @@ mod tests {
         let load = Load::of(&m, &[(PoolId(1), reach)]);
         assert!(load.ranked().iter().all(|(_, d)| d.abs() < 2.0), "{:?}", load.ranked());
         assert_eq!(optimize(&mut m, &[PoolId(1)], LIMITS), 0, "what is balanced stays");
+    }
+
+    #[test]
+    fn shards_keep_their_positions_and_two_share_a_host_if_the_rule_says_so() {
+        let mut m = map(3, 4, 128, "host");
+        let crush = Arc::make_mut(&mut m.crush);
+        let (root, host) = (crush.item_id("default").unwrap(), crush.type_id("host").unwrap());
+        let steps =
+            [(op::TAKE, root, 0), (op::CHOOSE_INDEP, 3, host), (op::CHOOSE_INDEP, 2, 0), (op::EMIT, 0, 0)];
+        let steps = steps.map(|(op, arg1, arg2)| Step { op, arg1, arg2 }).into();
+        let rule =
+            crush.add_rule("pairs", crush::Rule { ruleset: 0, kind: 3, min_size: 6, max_size: 6, steps });
+        let pool = Arc::make_mut(Arc::make_mut(&mut m.pools).get_mut(&PoolId(1)).unwrap());
+        (pool.kind, pool.size, pool.crush_rule) = (types::PoolType::Erasure, 6, rule.unwrap() as u8);
+        let changes = optimize(&mut m, &[PoolId(1)], LIMITS);
+        prune(&mut m);
+        let mut moved = 0;
+        for pg in (0..128).map(|seed| PgId { pool: PoolId(1), seed }) {
+            for (was, is) in m.pg_to_raw_osds(pg).into_iter().zip(m.pg_to_raw_upmap(pg)) {
+                assert_eq!(was.0 / 4, is.0 / 4, "{pg}: a host got a third shard");
+                moved += usize::from(was != is);
+            }
+        }
+        assert!((1..=changes).contains(&moved), "{changes} changes moved {moved} shards");
     }
 
     #[test]

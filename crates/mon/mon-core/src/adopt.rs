@@ -38,9 +38,6 @@ pub enum AdoptError {
         /// Of the monitor map.
         monmap: Fsid,
     },
-    /// What these monitors would not lead.
-    #[error("pool '{0}' is erasure coded")]
-    Erasure(String),
 }
 
 /// Makes the keys of a new store go on with `map`.
@@ -56,9 +53,6 @@ pub fn adopt(
     let epoch = map.epoch.0;
     if let Some(osd) = map.osds().find(|o| map.is_up(*o)) {
         return Err(AdoptError::OsdUp { osd, epoch });
-    }
-    if let Some((id, _)) = map.pools.iter().find(|(_, p)| p.is_erasure()) {
-        return Err(AdoptError::Erasure(map.pool_name(*id).unwrap_or_default().to_owned()));
     }
     // OSDs of ours may be of any release, so the cluster goes on at the first format level.
     keys.retain(|k, _| !k.starts_with("osdmap/") && k != replica::level::KEY);

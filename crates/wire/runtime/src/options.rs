@@ -279,6 +279,8 @@ options! {
     "osd_pool_default_flag_hashpspool" Bool "true" kept "New pools mix the pool id into placement";
     "osd_pool_default_pg_autoscale_mode" Str "on" live "Autoscaling of a new pool: on, warn or off";
     "osd_pool_default_flag_bulk" Bool "false" live "The autoscaler expects new pools to be large";
+    "osd_pool_default_type" Str "replicated" live "Type of a new pool: replicated or erasure";
+    "osd_pool_erasure_code_stripe_unit" Size "4096" live "Chunk of a new erasure coded pool whose profile has no stripe_unit";
     "osd_pool_default_erasure_code_profile" Str "plugin=jerasure technique=reed_sol_van k=2 m=2" live "Profile of an erasure coded pool";
     "osd_crush_chooseleaf_type" Int "1" start "Failure domain of the first rule";
     "osd_crush_update_on_start" Bool "true" start "An OSD puts itself into the CRUSH map";

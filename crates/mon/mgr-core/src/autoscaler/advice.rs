@@ -5,6 +5,7 @@
 
 use crate::Cluster;
 use crate::pgmap::PgMap;
+use crate::shards;
 use crate::upmaps::reach;
 use std::collections::BTreeMap;
 use types::pool::{PgPool, PoolOpt, flag, opt};
@@ -61,13 +62,11 @@ pub(crate) struct Advice<'a> {
 impl<'a> Advice<'a> {
     fn new(pgs: &PgMap, c: &Cluster<'_>, id: PoolId, pool: &'a PgPool) -> Advice<'a> {
         let target_ratio = option(pool, opt::TARGET_SIZE_RATIO);
-        let profile = c.osdmap.erasure_code_profiles.get(&pool.erasure_code_profile);
-        let data_shards = profile.filter(|_| pool.is_erasure()).and_then(|p| p.get("k")?.parse::<u8>().ok());
         Advice {
             id,
             pool,
             stored: pgs.pool_sum(id).num_bytes.max(0) as u64,
-            rate: f64::from(pool.size) / f64::from(data_shards.unwrap_or(1).max(1)),
+            rate: shards::raw_factor(c.osdmap, pool),
             target_bytes: option(pool, opt::TARGET_SIZE_BYTES)
                 .filter(|_| target_ratio.is_none())
                 .unwrap_or(0.0),

@@ -1,12 +1,13 @@
 //! `pg force-recovery`, `pg force-backfill`, and their forms for pools and for cancelling.
 
 use super::run::Run::{self, Change};
+use crate::shards::primary_shard;
 use crate::{Cluster, Manager, Orders};
 use command::{Answer, Ask, fail, text_outs};
 use messages::{MOsdForceRecovery, Message};
 use std::collections::{BTreeMap, BTreeSet};
 use types::pgstat::pg_state;
-use types::{Errno, OsdId, PgId, SpgId};
+use types::{Errno, OsdId, PgId};
 
 pub(super) const TABLE: &[(&str, Run)] = &[
     ("pg force-recovery", Change(force)),
@@ -110,7 +111,7 @@ fn force(mgr: &mut Manager, cluster: &Cluster<'_>, out: &mut Orders, a: &Ask) ->
         text += &format!("instructing pg(s) [{}] on osd.{osd} to {order}; ", names.join(","));
         let m = MOsdForceRecovery {
             fsid: cluster.fsid,
-            forced_pgs: pgs.into_iter().map(SpgId::replicated).collect(),
+            forced_pgs: pgs.into_iter().map(|pg| primary_shard(cluster.osdmap, pg)).collect(),
             options: job.option | if cancel { CANCEL } else { 0 },
         };
         out.to_osds.push((osd, Message::new(&m, daemon.features)));

@@ -4,8 +4,8 @@ use super::pg_json::{
     all_json, nums, osd_json, osd_total, pg_json, pg_list, pool_sum_json, pools_json, total_stat,
 };
 use crate::pgmap::PgMap;
+use crate::shards::osd_list as list;
 use crate::{Cluster, Manager};
-use command::print::osd_list as list;
 use command::print::{Align, TextTable, byte_u, compact, pretty, pretty_timespan_span};
 use command::{Answer, Ask, Format, text_outs};
 use serde_json::{Map, Value, json};

@@ -42,8 +42,13 @@ impl Offline {
             if !real().any(|o| ids.contains(o)) {
                 continue;
             }
-            let left = real().filter(|o| !ids.contains(o)).count();
             let pool = cluster.osdmap.pool(pg.pool);
+            let mut left = real().filter(|o| !ids.contains(o)).count();
+            // Shards that still miss objects act, but cannot help to decode those.
+            if pool.is_some_and(|p| p.is_erasure()) && s.state & pg_state::DEGRADED != 0 {
+                let complete = s.avail_no_missing.iter().filter(|member| !ids.contains(&member.osd));
+                left = left.min(complete.map(|member| member.shard).collect::<BTreeSet<_>>().len());
+            }
             let (min, size) = pool.map_or((1, 1), |p| (usize::from(p.min_size), usize::from(p.size)));
             let list = if s.state & pg_state::ACTIVE == 0 {
                 &mut r.bad_already
@@ -311,6 +316,24 @@ mod tests {
             e == Errno::EAGAIN && text.starts_with("OSD(s) 1 have no reported stats, and not all PGs"),
             "{text}"
         );
+    }
+
+    #[test]
+    fn a_shard_that_misses_objects_does_not_count() {
+        let mut w = World::new(4, 1);
+        w.report();
+        w.change(|m| {
+            let pools = Arc::make_mut(&mut m.pools).values_mut();
+            pools.for_each(|pool| Arc::make_mut(pool).kind = types::PoolType::Erasure);
+        });
+        let stat = w.mgr.pgmap.pgs.values_mut().next().unwrap();
+        let acting = stat.acting.clone();
+        let member = |at: usize| types::pgstat::PgShard { osd: acting[at], shard: types::ShardId(at as i8) };
+        (stat.state, stat.avail_no_missing) =
+            (pg_state::ACTIVE | pg_state::DEGRADED, vec![member(0), member(1)]);
+        let ask = |osd| format!(r#"{{"prefix":"osd ok-to-stop","ids":["{osd}"]}}"#);
+        let codes: Vec<i32> = acting.iter().map(|osd| w.run(&ask(*osd)).0.unwrap().ret).collect();
+        assert_eq!(codes, [-16, -16, 0]);
     }
 
     #[test]

@@ -2,11 +2,12 @@
 
 use super::args::{joined, osds_arg};
 use super::run::Run::{self, Change};
+use crate::shards::primary_shard;
 use crate::{Cluster, Manager, Orders};
 use command::{Answer, Ask, fail, need, text, text_outs};
 use messages::{MOsdScrub2, Message};
 use std::collections::BTreeMap;
-use types::{Errno, OsdId, PgId, SpgId};
+use types::{Errno, OsdId, PgId};
 
 pub(super) const TABLE: &[(&str, Run)] = &[
     ("pg scrub", Change(scrub_pg)),
@@ -50,7 +51,7 @@ fn send(
     let m = MOsdScrub2 {
         fsid: cluster.fsid,
         epoch: cluster.osdmap.epoch,
-        scrub_pgs: pgs.into_iter().map(SpgId::replicated).collect(),
+        scrub_pgs: pgs.into_iter().map(|pg| primary_shard(cluster.osdmap, pg)).collect(),
         repair: what == "repair",
         deep: what != "scrub",
     };

@@ -1,12 +1,13 @@
 //! Checks of PGs: availability, redundancy, damage, and room for recovery.
 
 use crate::pgmap::PgMap;
+use crate::shards::osd_list;
 use command::print::pretty_timespan_span;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use types::pgstat::{ObjectStatSum, PgStat, pg_state};
 use types::servicemap::{HealthCheckMap, HealthStatus};
-use types::{OsdId, PgId, Utime};
+use types::{PgId, Utime};
 
 /// OSDs have so long to report before a PG that nobody knows is an alarm.
 const SILENCE: Duration = Duration::from_secs(60);
@@ -60,11 +61,10 @@ impl Patient<'_> {
         pg_state::name(self.stat.state)
     }
     fn acting(&self) -> String {
-        let name = |o: &OsdId| if *o == OsdId::NONE { "NONE".to_owned() } else { o.to_string() };
-        self.stat.acting.iter().map(name).collect::<Vec<_>>().join(",")
+        osd_list(&self.stat.acting)
     }
     fn line(&self) -> String {
-        format!("pg {} is {}, acting [{}]", self.pg, self.state(), self.acting())
+        format!("pg {} is {}, acting {}", self.pg, self.state(), self.acting())
     }
     /// The same, or for how long it has been `what` when that is long.
     fn line_since(&self, what: &str, since: Utime) -> String {
@@ -73,7 +73,7 @@ impl Patient<'_> {
             return self.line();
         }
         format!(
-            "pg {} is stuck {what} for {}, current state {}, last acting [{}]",
+            "pg {} is stuck {what} for {}, current state {}, last acting {}",
             self.pg,
             pretty_timespan_span(age.as_secs_f64()),
             self.state(),

@@ -2,6 +2,7 @@
 
 use super::page::Page;
 use crate::pgmap::PgMap;
+use crate::shards;
 use crate::space::pool_space;
 use std::collections::BTreeMap;
 use types::PoolId;
@@ -58,12 +59,15 @@ pub fn pools(p: &mut Page, pgmap: &PgMap, m: &OsdMap) {
         let l = [("pool_id", num.as_str())];
         let name = m.pool_name(*id).unwrap_or("");
         let kind = if pool.is_erasure() { "erasure" } else { "replicated" };
-        let description = format!("replica:{}", pool.size);
+        let description = match shards::data_shards(m, pool) {
+            k if pool.is_erasure() => format!("ec:{k}+{}", pool.size.saturating_sub(k)),
+            _ => format!("replica:{}", pool.size),
+        };
         let labels = [
             ("pool_id", num.as_str()),
             ("name", name),
             ("type", kind),
-            ("description", if pool.is_erasure() { "erasure" } else { description.as_str() }),
+            ("description", description.as_str()),
             ("compression_mode", "none"),
         ];
         p.untyped("pool_metadata", "POOL Metadata", &labels, 1.0);

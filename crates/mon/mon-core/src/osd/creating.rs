@@ -5,10 +5,13 @@
 //! it, and acknowledged writes, without the monitor having heard.
 
 use denc::{Decode, Decoder, DencError, Encode, Encoder};
+use mgr_core::shards::present;
+use std::collections::BTreeSet;
 use types::osdmap::{OsdMap, UpActing};
-use types::past_intervals::PastIntervals;
-use types::pgstat::PgHistory;
-use types::{Epoch, OsdId, PgId, Utime};
+use types::past_intervals::{PastIntervals, RwInterval};
+use types::pgstat::{PgHistory, PgShard};
+use types::pool::PgPool;
+use types::{Epoch, OsdId, PgId, ShardId, Utime};
 
 /// See the module's documentation.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
@@ -65,12 +68,12 @@ impl Creating {
         }
         let first = self.same_interval_since;
         // Without its up_thru in the map, a primary does not activate.
-        let went_rw = self.acting.len() >= was.min_size as usize
+        let went_rw = present(&self.acting).count() >= was.min_size as usize
             && self
                 .acting_primary
                 .and_then(|o| old.info(o))
                 .is_some_and(|i| i.up_thru >= first && i.up_from <= first);
-        self.past.add(first, old.epoch, &self.acting, went_rw);
+        self.end_interval(was, old.epoch, went_rw);
         self.same_interval_since = new.epoch;
         if now.up != self.up {
             self.same_up_since = new.epoch;
@@ -80,6 +83,27 @@ impl Creating {
         }
         self.place(now);
         true
+    }
+
+    /// Adds the interval that ended with the epoch `last` to the past ones.
+    fn end_interval(&mut self, pool: &PgPool, last: Epoch, went_rw: bool) {
+        let member = |(at, osd): (usize, &OsdId)| match pool.is_erasure() {
+            true => PgShard { osd: *osd, shard: ShardId(at as i8) },
+            false => PgShard::replica(*osd),
+        };
+        let acting: BTreeSet<PgShard> =
+            self.acting.iter().enumerate().map(member).filter(|member| member.osd != OsdId::NONE).collect();
+        let (past, first) = (&mut self.past, self.same_interval_since);
+        if past.first == Epoch(0) {
+            past.first = first;
+        }
+        past.last = last;
+        past.participants.extend(&acting);
+        if went_rw {
+            // Whoever can answer for this interval can answer for an older one that had all its members.
+            past.intervals.retain(|older| !acting.is_subset(&older.acting));
+            past.intervals.push(RwInterval { first, last, acting });
+        }
     }
 
     /// What the OSD that creates it is told.

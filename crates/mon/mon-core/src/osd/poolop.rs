@@ -1,6 +1,8 @@
 //! `MPoolOp`: pools and snapshots as librados asks for them, self-managed snapshot ids above all.
 
-use super::commands::pool::{deletable, stage_delete, stage_mksnap, stage_pool, stage_rmsnap};
+use super::commands::pool::{
+    Redundancy, check_rule, deletable, stage_delete, stage_mksnap, stage_pool, stage_rmsnap,
+};
 use super::commands::tier;
 use super::state::Draft;
 use crate::authz::mon_capable;
@@ -12,7 +14,7 @@ use cephx::caps::{OsdCap, R, W};
 use messages::mon::pool_op;
 use messages::{MPoolOp, MPoolOpReply, PaxosHeader};
 use std::collections::BTreeMap;
-use types::pool::flag;
+use types::pool::{PoolType, flag};
 use types::{Errno, PoolId, SnapId};
 
 impl Draft<'_> {
@@ -69,7 +71,8 @@ impl Draft<'_> {
             }
             let pg_num = (v.cfg.settings.num("osd_pool_default_pg_num") as u32).max(1);
             let size = (v.cfg.settings.num("osd_pool_default_size") as u8).max(1);
-            stage_pool(v, self, &m.name, pg_num, rule as u8, size);
+            check_rule(&self.peek().crush, rule, PoolType::Replicated, size).map_err(|(errno, _)| errno)?;
+            stage_pool(v, self, &m.name, pg_num, rule as u8, Redundancy::Replicated(size));
             return Ok(None);
         }
         let Some(p) = self.peek().pool(pool).cloned() else {

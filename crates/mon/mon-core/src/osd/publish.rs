@@ -9,7 +9,7 @@ use messages::osd_mon::PgCreateExtra;
 use messages::{MMonGetOsdMap, MMonGetPurgedSnaps, MMonGetPurgedSnapsReply, MOsdMap, MOsdPgCreate2, Message};
 use std::collections::BTreeMap;
 use std::time::Duration;
-use types::{Epoch, OsdId, SpgId, Utime};
+use types::{Epoch, OsdId, Utime};
 
 /// Maps in one message (`osd_map_message_max`).
 const MAPS_MAX: u32 = 40;
@@ -164,7 +164,7 @@ pub(crate) fn creates(v: &View, s: &mut Session) -> Option<Message> {
         if s.creates_sent.get(pg) == Some(&c.same_interval_since) {
             continue;
         }
-        let spg = SpgId::replicated(*pg);
+        let spg = mgr_core::shards::primary_shard(&v.osd.map, *pg);
         m.pgs.insert(spg, (c.epoch, c.stamp));
         m.pg_extra.insert(spg, PgCreateExtra { history: c.history(), past_intervals: c.past.clone() });
         told.push((*pg, c.same_interval_since));

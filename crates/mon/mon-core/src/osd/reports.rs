@@ -115,8 +115,9 @@ impl Draft<'_> {
         }
         let mut any = false;
         for (pg, osds) in &m.pg_temp {
-            // (A primary from before may act besides all that the pool places.)
-            let most = v.osd.map.pool(pg.pool).map_or(0, |p| usize::from(p.size) + 1);
+            // (A primary from before may act besides all the replicas that the pool places.)
+            let pool = v.osd.map.pool(pg.pool);
+            let most = pool.map_or(0, |p| usize::from(p.size) + usize::from(p.can_shift_osds()));
             if !v.osd.map.pg_exists(*pg) || osds.len() > most {
                 continue;
             }

@@ -32,10 +32,16 @@ pub(super) fn prune(old: &OsdMap, next: &mut OsdMap) {
         return;
     }
     let without = OsdMap { primary_temp: Arc::default(), ..next.clone() };
+    // The primary of an erasure coded PG is one of its shards.
+    let has_no_shard = |pg: &PgId, o: &OsdId| {
+        next.pool(pg.pool).is_some_and(|p| p.is_erasure())
+            && next.pg_to_up_acting_osds(*pg).is_some_and(|p| !p.acting.contains(o))
+    };
+    let is_redundant = |pg: &PgId, o: &OsdId| without.acting_primary(*pg) == Some(*o);
     let dead: Vec<PgId> = next
         .primary_temp
         .iter()
-        .filter(|(pg, o)| gone(next, pg) || !up(next, **o) || without.acting_primary(**pg) == Some(**o))
+        .filter(|(pg, o)| gone(next, pg) || !up(next, **o) || is_redundant(pg, o) || has_no_shard(pg, o))
         .map(|(pg, _)| *pg)
         .collect();
     if !dead.is_empty() {

@@ -20,6 +20,7 @@ mod df_bounds;
 mod disk_stalls;
 mod down_out;
 mod dropped_messages;
+mod erasure;
 mod external_mgr;
 mod fullness;
 mod injected_monmap;

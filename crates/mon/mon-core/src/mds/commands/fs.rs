@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use types::fsmap::{FSCID_NONE, Filesystem, FsMap};
 use types::logentry::LogPrio;
 use types::mdsmap::{MdsMap, flag, state};
-use types::pool::{PoolOpt, opt};
+use types::pool::{PoolOpt, flag as pool_flag, opt};
 use types::{Errno, PoolId};
 
 pub(crate) const COMMANDS: &[(&str, Run)] = &[
@@ -77,16 +77,31 @@ fn only(m: FsMap, a: &Ask) -> FsMap {
 /// What a pool shall be for.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum PoolUse {
+    /// The first data pool, which gets a small object with the backtrace of every file.
+    DefaultData,
     Data,
     Metadata,
 }
 
-fn check_pool(osd: &osd::Draft<'_>, id: PoolId, force: bool) -> Result<(), Fail> {
+fn check_pool(osd: &osd::Draft<'_>, id: PoolId, used_as: PoolUse, force: bool) -> Result<(), Fail> {
     let m = osd.peek();
     let Some(p) = m.pool(id) else {
         return Err((Errno::ENOENT, format!("pool id '{id}' does not exist")));
     };
     let name = m.pool_name(id).unwrap_or_default();
+    let objection = match used_as {
+        _ if !p.is_erasure() => None,
+        PoolUse::Metadata => Some(".  Use of erasure-coded pools for CephFS metadata is not permitted"),
+        PoolUse::DefaultData if !force => Some(
+            ". Use of an EC pool for the default data pool is discouraged; see the online CephFS documentation \
+             for more information. Use --force to override.",
+        ),
+        _ if !p.has_flag(pool_flag::EC_OVERWRITES) => Some(", with no overwrite support"),
+        _ => None,
+    };
+    if let Some(why) = objection {
+        return Err((Errno::EINVAL, format!("pool '{name}' (id '{id}') is an erasure-coded pool{why}")));
+    }
     if p.is_pool_snaps_mode() {
         let text = format!("pool({id}) already has mon-managed snaps; can't attach pool to fs");
         return Err((Errno::EOPNOTSUPP, text));
@@ -112,7 +127,7 @@ fn check_pool(osd: &osd::Draft<'_>, id: PoolId, force: bool) -> Result<(), Fail>
 /// Marks a pool as a file system's.
 fn take_pool(osd: &mut osd::Draft<'_>, id: PoolId, used_as: PoolUse, fs: &str) {
     let Some(p) = osd.pool_mut(id) else { return };
-    let key = if used_as == PoolUse::Data { "data" } else { "metadata" };
+    let key = if used_as == PoolUse::Metadata { "metadata" } else { "data" };
     p.application_metadata.entry(CEPHFS.to_owned()).or_default().insert(key.to_owned(), fs.to_owned());
     if used_as == PoolUse::Metadata {
         p.opts.0.insert(opt::RECOVERY_PRIORITY, PoolOpt::Int(5));
@@ -176,8 +191,8 @@ fn new(v: &View, sight: &Sight, d: &mut Drafts<'_>, a: &Ask) -> Answer {
             return fail(Errno::EINVAL, format!("filesystem already exists with id '{id}'"));
         }
     }
-    check_pool(&d.osd, data, force)?;
-    check_pool(&d.osd, meta, force)?;
+    check_pool(&d.osd, data, PoolUse::DefaultData, force)?;
+    check_pool(&d.osd, meta, PoolUse::Metadata, force)?;
     take_pool(&mut d.osd, data, PoolUse::Data, &name);
     take_pool(&mut d.osd, meta, PoolUse::Metadata, &name);
     let fscid = add_filesystem(v, &mut d.mds, &name, meta, data, wanted, a.flag("recover"));
@@ -434,7 +449,7 @@ fn add_data_pool(_: &View, _: &Sight, d: &mut Drafts<'_>, a: &Ask) -> Answer {
     if f.is_some_and(|f| f.mds_map.data_pools.contains(&id.0)) {
         return text_outs("", format!("data pool {id} is already on fs {name}"));
     }
-    check_pool(&d.osd, id, false)?;
+    check_pool(&d.osd, id, PoolUse::Data, false)?;
     take_pool(&mut d.osd, id, PoolUse::Data, &name);
     if let Some(f) = d.mds.next().filesystems.get_mut(&fscid) {
         f.mds_map.data_pools.push(id.0);

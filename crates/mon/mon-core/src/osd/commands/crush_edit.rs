@@ -127,29 +127,33 @@ fn rule_erasure(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
         return text_outs("", format!("rule {name} already exists"));
     }
     let profile = a.str("profile").unwrap_or_else(|| "default".into());
-    let Some(p) = osd.peek().erasure_code_profiles.get(&profile).cloned() else {
-        return fail(
-            Errno::EINVAL,
-            "cannot determine the erasure code plugin because there is no 'plugin' entry in the erasure_code_profile {}",
-        );
-    };
+    let id = stage_erasure_rule(osd, &name, &profile)?;
+    done(format!("created rule {name} at {id}"))
+}
+
+/// Stages the rule that places the shards of a profile; its id.
+pub(super) fn stage_erasure_rule(
+    osd: &mut osd::Draft<'_>,
+    name: &str,
+    profile: &str,
+) -> Result<i32, (Errno, String)> {
+    let p = super::ec::profile_named(osd.peek(), profile)?.clone();
     let plugin = p.get("plugin").map_or("", String::as_str);
     if matches!(plugin, "lrc" | "clay") {
-        return fail(Errno::EOPNOTSUPP, format!("rules of the plugin {plugin} are not supported"));
+        return Err((Errno::EOPNOTSUPP, format!("rules of the plugin {plugin} are not supported")));
     }
     let of = |k: &str, default: &str| p.get(k).filter(|v| !v.is_empty()).cloned().unwrap_or(default.into());
     let (root, domain) = (of("crush-root", "default"), of("crush-failure-domain", "host"));
     let class = of("crush-device-class", "");
     let num = |k: &str| p.get(k).and_then(|v| v.parse::<u8>().ok()).unwrap_or(2);
     let max = num("k").saturating_add(num("m")).max(3);
-    let id = edit(osd, |c| {
-        let id = c.add_simple_rule(&name, &root, &domain, Some(&class), RuleMode::Indep)?;
+    edit(osd, |c| {
+        let id = c.add_simple_rule(name, &root, &domain, Some(&class), RuleMode::Indep)?;
         if let Some(r) = c.rules.get_mut(id as usize).and_then(Option::as_mut) {
             r.max_size = max;
         }
         Ok(id)
-    })?;
-    done(format!("created rule {name} at {id}"))
+    })
 }
 
 fn unlink(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {

@@ -1,5 +1,5 @@
-//! `osd erasure-code-profile *`. Profiles are kept and checked as stock does; pools that use them are refused
-//! (no erasure coding yet).
+//! `osd erasure-code-profile *`. Profiles of all stock's plugins are kept and checked as stock does. Which
+//! of them a new pool may use is up to `pool_erasure`.
 
 use crate::osd;
 use crate::run::Run::{self, Osd, Read};
@@ -9,6 +9,7 @@ use serde_json::json;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use types::Errno;
+use types::osdmap::OsdMap;
 
 pub(crate) const COMMANDS: &[(&str, Run)] = &[
     ("osd erasure-code-profile ls", Read(ls)),
@@ -18,6 +19,64 @@ pub(crate) const COMMANDS: &[(&str, Run)] = &[
 ];
 
 type Profile = BTreeMap<String, String>;
+
+const JERASURE_TECHNIQUES: [&str; 7] = [
+    "reed_sol_van",
+    "reed_sol_r6_op",
+    "cauchy_orig",
+    "cauchy_good",
+    "liberation",
+    "blaum_roth",
+    "liber8tion",
+];
+
+/// The profile of a new pool or rule.
+pub(super) fn profile_named<'a>(map: &'a OsdMap, name: &str) -> Result<&'a Profile, (Errno, String)> {
+    // Stock's words for a profile that does not exist.
+    let unknown = "cannot determine the erasure code plugin because there is no 'plugin' entry in the \
+                   erasure_code_profile {}";
+    map.erasure_code_profiles.get(name).ok_or_else(|| (Errno::EINVAL, unknown.to_owned()))
+}
+
+/// The stripe unit, if the profile names one.
+pub(super) fn stripe_unit(p: &Profile) -> Result<Option<u64>, (Errno, String)> {
+    let parse = |text: &String| {
+        crate::options::parse_si(text, true).map_err(|e| {
+            let why = e.strip_prefix("error parsing value: ").unwrap_or(&e);
+            (Errno::EINVAL, format!("could not parse stripe_unit '{text}': {why}\n"))
+        })
+    };
+    p.get("stripe_unit").map(parse).transpose()
+}
+
+/// A stripe unit, rounded up to the alignment of stock's Reed-Solomon codes.
+pub(super) fn chunk_size(p: &Profile, stripe_unit: u64) -> u64 {
+    let per_chunk = p.get("jerasure-per-chunk-alignment").is_some_and(|on| on == "true" || on == "yes");
+    stripe_unit.checked_next_multiple_of(if per_chunk { 128 } else { 32 }).unwrap_or(stripe_unit)
+}
+
+fn check_stripe_unit(p: &Profile, force: bool) -> Result<(), (Errno, String)> {
+    let Some(unit) = stripe_unit(p)? else { return Ok(()) };
+    let padded = chunk_size(p, unit);
+    let text = if padded != unit {
+        format!("stripe_unit {unit} does not match ec profile alignment. Would be padded to {padded}\n")
+    } else if unit % 4096 != 0 && !force {
+        "stripe_unit should be a multiple of 4096 bytes for best performance.use --force to override this \
+         check\n"
+            .to_owned()
+    } else {
+        return Ok(());
+    };
+    Err((Errno::EINVAL, text))
+}
+
+/// Says which pools use a profile, if any do.
+fn in_use(map: &OsdMap, name: &str) -> Option<String> {
+    let users = map.pools.iter().filter(|(_, p)| p.is_erasure() && p.erasure_code_profile == name);
+    let users: Vec<&str> = users.filter_map(|(id, _)| map.pool_name(*id)).collect();
+    (!users.is_empty())
+        .then(|| format!("{} pool(s) are using the erasure code profile '{name}'", users.join(" ")))
+}
 
 fn ls(v: &View, a: &Ask) -> Answer {
     let names: Vec<&String> = v.osd.map.erasure_code_profiles.keys().collect();
@@ -80,6 +139,15 @@ fn normalize(p: &mut Profile) -> Result<(), (Errno, String)> {
     }
     for (k, v) in defaults(&plugin, p) {
         p.entry((*k).into()).or_insert_with(|| (*v).into());
+    }
+    if let Some(other) =
+        p.get("technique").filter(|t| plugin == "jerasure" && !JERASURE_TECHNIQUES.contains(&t.as_str()))
+    {
+        let known = JERASURE_TECHNIQUES.join(", ");
+        let text = format!(
+            "technique={other} is not a valid coding technique.  Choose one of the following: {known}"
+        );
+        return Err((Errno::ENOENT, text));
     }
     let (k, m) = (int(p, "k", 7)?, int(p, "m", 3)?);
     match plugin.as_str() {
@@ -160,6 +228,7 @@ fn set(v: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
         );
     }
     normalize(&mut p)?;
+    check_stripe_unit(&p, force)?;
     if let Some(have) = osd.peek().erasure_code_profiles.get(&name) {
         if *have == p {
             return text_outs("", "");
@@ -174,6 +243,11 @@ fn set(v: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
                 ),
             );
         }
+        // OSDs read the code from the map, and would decode the pools' shards with the wrong one.
+        let keeps_code = ec::Profile::parse(have).is_ok_and(|code| ec::Profile::parse(&p) == Ok(code));
+        if let Some(users) = in_use(osd.peek(), &name).filter(|_| !keeps_code) {
+            return fail(Errno::EBUSY, format!("{users}: its plugin, technique, k and m cannot change"));
+        }
     }
     Arc::make_mut(&mut osd.next().erasure_code_profiles).insert(name, p);
     done("")
@@ -182,14 +256,7 @@ fn set(v: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
 fn rm(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
     let name = need(a, "name")?;
     let m = osd.peek();
-    let users: Vec<&str> = m
-        .pools
-        .iter()
-        .filter(|(_, p)| p.is_erasure() && p.erasure_code_profile == name)
-        .filter_map(|(id, _)| m.pool_name(*id))
-        .collect();
-    if !users.is_empty() {
-        let text = format!("{} pool(s) are using the erasure code profile '{name}'", users.join(","));
+    if let Some(text) = in_use(m, &name) {
         return fail(Errno::EBUSY, text);
     }
     if !m.erasure_code_profiles.contains_key(&name) {

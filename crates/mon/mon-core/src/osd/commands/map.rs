@@ -220,7 +220,7 @@ fn map(v: &View, a: &Ask) -> Answer {
         "epoch": m.epoch.0, "pool": pool, "pool_id": id.0, "objname": full, "raw_pgid": raw.to_string(), "pgid": pg.to_string(),
         "up": nums(&w.up), "up_primary": up, "acting": nums(&w.acting), "acting_primary": acting,
     });
-    let list = osd_list;
+    let list = mgr_core::shards::osd_list;
     render(a, &out, || {
         format!(
             "osdmap e{} pool '{pool}' ({id}) object '{full}' -> pg {raw} ({pg}) -> up ({}, p{up}) acting ({}, p{acting})\n",

@@ -9,6 +9,7 @@ pub(crate) mod force_create;
 pub(crate) mod life;
 pub(crate) mod map;
 pub(crate) mod pool;
+mod pool_erasure;
 pub(crate) mod pool_get;
 mod pool_pg_num;
 pub(crate) mod pool_set;

@@ -3,6 +3,7 @@
 use crate::osd;
 use crate::osd::commands::dump::{pool_json, pool_line};
 use crate::osd::commands::map::pool_arg;
+use crate::osd::commands::pool_erasure;
 use crate::osd::commands::pool_pg_num::{check_pgs_per_osd, require_resizing};
 use crate::osd::commands::pool_set::autoscale_mode;
 use crate::run::Run::{self, Across, Osd, Read, Report};
@@ -10,6 +11,7 @@ use crate::sight::Sight;
 use crate::state::{Drafts, View};
 use command::print::{byte_u, si_u};
 use command::{Answer, Ask, as_json, done, fail, need, render, text_outs};
+use crush::CrushMap;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use types::pool::{PgPool, PoolOpt, PoolSnapInfo, PoolType, autoscale, flag};
@@ -36,29 +38,71 @@ pub(crate) const COMMANDS: &[(&str, Run)] = &[
     ("osd pool set", Across(crate::osd::commands::pool_set::set)),
 ];
 
-/// Stages a replicated pool; its id.
+/// How a new pool keeps its objects.
+pub(crate) enum Redundancy {
+    /// So many whole copies.
+    Replicated(u8),
+    /// In shards.
+    Erasure { profile: String, k: u8, m: u8, stripe_width: u32 },
+}
+
+impl Redundancy {
+    fn kind(&self) -> PoolType {
+        match self {
+            Redundancy::Replicated(_) => PoolType::Replicated,
+            Redundancy::Erasure { .. } => PoolType::Erasure,
+        }
+    }
+
+    fn size(&self) -> u8 {
+        match self {
+            Redundancy::Replicated(size) => *size,
+            Redundancy::Erasure { k, m, .. } => k + m,
+        }
+    }
+
+    fn min_size(&self, v: &View) -> u8 {
+        match (self, v.cfg.settings.num("osd_pool_default_min_size") as u8) {
+            // More than half.
+            (Redundancy::Replicated(size), 0) => size - size / 2,
+            (Redundancy::Replicated(size), min) => min.min(*size),
+            // A shard to spare, unless the pool would then stop at the first failure.
+            (Redundancy::Erasure { k, m, .. }, _) => k + u8::from(*m > 1),
+        }
+    }
+}
+
+/// Refuses a rule that would place no PG of such a pool.
+pub(crate) fn check_rule(crush: &CrushMap, id: i32, kind: PoolType, size: u8) -> Result<(), (Errno, String)> {
+    let text = match crush.rule(id) {
+        Some(rule) if rule.kind != kind as u8 => format!("crush rule {id} type does not match pool"),
+        Some(rule) if size < rule.min_size => "pool size is smaller than the crush rule min size".to_owned(),
+        Some(rule) if size > rule.max_size => "pool size is bigger than the crush rule max size".to_owned(),
+        _ => return Ok(()),
+    };
+    Err((Errno::EINVAL, text))
+}
+
+/// Stages a pool; its id.
 pub(crate) fn stage_pool(
     v: &View,
     osd: &mut osd::Draft<'_>,
     name: &str,
     pg_num: u32,
     rule: u8,
-    size: u8,
+    redundancy: Redundancy,
 ) -> PoolId {
     let now = v.now;
-    let min = v.cfg.settings.num("osd_pool_default_min_size") as u8;
-    // 0 means "more than half".
-    let min_size = if min > 0 { min.min(size) } else { size - size / 2 };
     let epoch = v.osd.map.epoch.next();
     let mode = autoscale_mode(v, &v.cfg.settings.text("osd_pool_default_pg_autoscale_mode"));
     let is_bulk = v.can_resize() && v.cfg.settings.flag("osd_pool_default_flag_bulk");
     let m = osd.next();
     m.pool_max += 1;
     let id = PoolId(m.pool_max.into());
-    let p = PgPool {
-        kind: PoolType::Replicated,
-        size,
-        min_size,
+    let mut p = PgPool {
+        kind: redundancy.kind(),
+        size: redundancy.size(),
+        min_size: redundancy.min_size(v),
         crush_rule: rule,
         object_hash: 2,
         pg_num,
@@ -72,6 +116,9 @@ pub(crate) fn stage_pool(
         pg_autoscale_mode: mode.unwrap_or(autoscale::OFF),
         ..PgPool::default()
     };
+    if let Redundancy::Erasure { profile, stripe_width, .. } = redundancy {
+        (p.erasure_code_profile, p.stripe_width) = (profile, stripe_width);
+    }
     Arc::make_mut(&mut m.pools).insert(id, Arc::new(p));
     Arc::make_mut(&mut m.pool_names).insert(id, name.to_owned());
     osd.create_pgs(id, pg_num);
@@ -93,11 +140,11 @@ fn create(v: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
         return fail(Errno::EINVAL, format!("pool name '{name}' is not valid"));
     }
     let kind = a.str("pool_type").unwrap_or_else(|| v.cfg.settings.text("osd_pool_default_type"));
-    match kind.as_str() {
-        "replicated" | "" => {}
-        "erasure" => return fail(Errno::EOPNOTSUPP, "erasure coded pools are not supported yet"),
+    let redundancy = match kind.as_str() {
+        "replicated" | "" => replicas(v, a)?,
+        "erasure" => pool_erasure::redundancy(v, osd.peek(), a)?,
         _ => return fail(Errno::EINVAL, format!("unknown pool type '{kind}'")),
-    }
+    };
     let pg_num = match a.int("pg_num").unwrap_or(0) {
         0 => v.cfg.settings.num("osd_pool_default_pg_num") as i64,
         n => n,
@@ -121,38 +168,25 @@ fn create(v: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
             ),
         );
     }
-    let rule = match a.str("rule").or_else(|| a.str("erasure_code_profile")).filter(|r| !r.is_empty()) {
-        Some(r) => match osd.peek().crush.rule_id(&r) {
-            Some(i) => i,
-            None => return fail(Errno::ENOENT, format!("specified rule {r} doesn't exist")),
-        },
-        None => {
-            let want = v.cfg.settings.num("osd_pool_default_crush_rule") as i32;
-            let c = &osd.peek().crush;
-            let first = (0..c.rules.len() as i32).find(|i| c.rule(*i).is_some_and(|r| r.kind == 1));
-            match if want >= 0 && c.rule(want).is_some() { Some(want) } else { first } {
-                Some(i) => i,
-                None => {
-                    return fail(
-                        Errno::ENOENT,
-                        "No suitable CRUSH rule exists, check 'osd pool default crush *' config options",
-                    );
-                }
-            }
-        }
+    // `osd pool create NAME replicated RULE` has its rule in the place of a profile.
+    let misplaced = || a.str("erasure_code_profile").filter(|_| redundancy.kind() == PoolType::Replicated);
+    let rule_id = |name: String| {
+        let id = osd.peek().crush.rule_id(&name);
+        id.ok_or_else(|| (Errno::ENOENT, format!("specified rule {name} doesn't exist")))
     };
-    let default_size = v.cfg.settings.num("osd_pool_default_size") as i64;
-    let size = a.int("size").filter(|s| *s > 0).unwrap_or(default_size).clamp(1, 10) as u8;
-    // A default of 1 is the operator's own choice.
-    if size == 1 && default_size != 1 && !v.cfg.settings.flag("mon_allow_pool_size_one") {
-        return fail(Errno::EPERM, "configuring pool size as 1 is disabled by default.");
-    }
-    check_pgs_per_osd(v, osd, None, pg_num as u32, size)?;
+    let named_rule = a.str("rule").or_else(misplaced).filter(|r| !r.is_empty()).map(rule_id).transpose()?;
+    check_pgs_per_osd(v, osd, None, pg_num as u32, redundancy.size())?;
     let mode = a.str("autoscale_mode").map(|name| autoscale_mode(v, &name)).transpose()?;
     if a.flag("bulk") {
         require_resizing(v, "the flag bulk")?;
     }
-    let id = stage_pool(v, osd, &name, pg_num as u32, rule as u8, size);
+    let rule = match (named_rule, &redundancy) {
+        (Some(rule), _) => rule,
+        (None, Redundancy::Replicated(_)) => default_rule(v, &osd.peek().crush)?,
+        (None, Redundancy::Erasure { profile, .. }) => pool_erasure::implicit_rule(osd, &name, profile)?,
+    };
+    check_rule(&osd.peek().crush, rule, redundancy.kind(), redundancy.size())?;
+    let id = stage_pool(v, osd, &name, pg_num as u32, rule as u8, redundancy);
     if let Some(p) = osd.pool_mut(id) {
         p.pg_autoscale_mode = mode.unwrap_or(p.pg_autoscale_mode);
         if a.flag("bulk") {
@@ -174,7 +208,29 @@ fn create(v: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
             p.opts.0.insert(at, v);
         }
     }
-    done(format!("pool '{name}' created"))
+    done(format!(
+        "pool '{name}' created{}",
+        pool_erasure::placement_warning(osd.peek(), id).unwrap_or_default()
+    ))
+}
+
+fn replicas(v: &View, a: &Ask) -> Result<Redundancy, (Errno, String)> {
+    let default_size = v.cfg.settings.num("osd_pool_default_size") as i64;
+    let size = a.int("size").filter(|s| *s > 0).unwrap_or(default_size).clamp(1, 10) as u8;
+    // A default of 1 is the operator's own choice.
+    if size == 1 && default_size != 1 && !v.cfg.settings.flag("mon_allow_pool_size_one") {
+        return Err((Errno::EPERM, "configuring pool size as 1 is disabled by default.".to_owned()));
+    }
+    Ok(Redundancy::Replicated(size))
+}
+
+/// The rule of a replicated pool that names none.
+fn default_rule(v: &View, c: &CrushMap) -> Result<i32, (Errno, String)> {
+    let configured = v.cfg.settings.num("osd_pool_default_crush_rule") as i32;
+    let first = || (0..c.rules.len() as i32).find(|i| c.rule(*i).is_some_and(|r| r.kind == 1));
+    let none = "No suitable CRUSH rule exists, check 'osd pool default crush *' config options";
+    let rule = Some(configured).filter(|id| *id >= 0 && c.rule(*id).is_some()).or_else(first);
+    rule.ok_or_else(|| (Errno::ENOENT, none.to_owned()))
 }
 
 /// Why a pool may not be removed.

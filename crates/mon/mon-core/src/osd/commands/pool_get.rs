@@ -64,6 +64,8 @@ fn value(v: &View, p: &PgPool, var: &str) -> Option<Value> {
             name.unwrap_or_else(|| p.crush_rule.to_string()).into()
         }
         "use_gmt_hitset" => p.use_gmt_hitset.into(),
+        "erasure_code_profile" if p.is_erasure() => p.erasure_code_profile.clone().into(),
+        "allow_ec_overwrites" if p.is_erasure() => p.has_flag(flag::EC_OVERWRITES).into(),
         "fast_read" => u8::from(p.fast_read).into(),
         "pg_autoscale_mode" => autoscale::name(p.pg_autoscale_mode).into(),
         "eio" => p.has_flag(flag::EIO).into(),
@@ -86,13 +88,14 @@ fn shown(var: &str, v: &Value) -> String {
     }
 }
 
-const ALL: [&str; 16] = [
+const ALL: [&str; 18] = [
     "size",
     "min_size",
     "pg_num",
     "pgp_num",
     "crush_rule",
     "hashpspool",
+    "allow_ec_overwrites",
     "nodelete",
     "nopgchange",
     "nosizechange",
@@ -100,6 +103,7 @@ const ALL: [&str; 16] = [
     "noscrub",
     "nodeep-scrub",
     "use_gmt_hitset",
+    "erasure_code_profile",
     "fast_read",
     "pg_autoscale_mode",
     "bulk",

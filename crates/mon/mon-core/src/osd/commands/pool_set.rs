@@ -1,12 +1,15 @@
 //! `osd pool set`.
 
 use crate::osd::commands::map::pool_arg;
+use crate::osd::commands::pool::check_rule;
+use crate::osd::commands::pool_erasure::placement_warning;
 use crate::osd::commands::pool_get::{flag_of, opt_of};
 use crate::osd::commands::pool_pg_num::{self, require_resizing};
 use crate::sight::Sight;
 use crate::state::{Drafts, View};
 use command::{Answer, Ask, done, fail, need};
 use mgr_core::autoscaler::unconfirmed_key;
+use mgr_core::shards;
 use types::Errno;
 use types::pool::{PoolOpt, autoscale, flag};
 
@@ -113,6 +116,9 @@ pub(crate) fn set(v: &View, _: &Sight, d: &mut Drafts<'_>, a: &Ask) -> Answer {
                     "pool size change is disabled; you must unset nosizechange flag for the pool first",
                 );
             }
+            if have.is_erasure() {
+                return fail(Errno::EOPNOTSUPP, "can not change the size of an erasure-coded pool");
+            }
             if !(1..=10).contains(&n) {
                 return fail(Errno::EINVAL, "pool size must be between 1 and 10");
             }
@@ -144,10 +150,11 @@ pub(crate) fn set(v: &View, _: &Sight, d: &mut Drafts<'_>, a: &Ask) -> Answer {
                     "pool min size change is disabled; you must unset nosizechange flag for the pool first",
                 );
             }
-            if n < 1 || n > i64::from(have.size) {
+            let least = shards::data_shards(osd.peek(), &have);
+            if n < least.into() || n > have.size.into() {
                 return fail(
                     Errno::EINVAL,
-                    format!("pool min_size must be between 1 and size, which is set to {}", have.size),
+                    format!("pool min_size must be between {least} and size, which is set to {}", have.size),
                 );
             }
             if let Some(p) = osd.pool_mut(id) {
@@ -169,9 +176,11 @@ pub(crate) fn set(v: &View, _: &Sight, d: &mut Drafts<'_>, a: &Ask) -> Answer {
             else {
                 return fail(Errno::ENOENT, format!("crush rule {val} does not exist"));
             };
+            check_rule(c, r, have.kind, have.size)?;
             if let Some(p) = osd.pool_mut(id) {
                 p.crush_rule = r as u8;
             }
+            return done(ok(&val) + &placement_warning(osd.peek(), id).unwrap_or_default());
         }
         "pg_autoscale_mode" => {
             let m = autoscale_mode(v, &val)?;
@@ -180,12 +189,30 @@ pub(crate) fn set(v: &View, _: &Sight, d: &mut Drafts<'_>, a: &Ask) -> Answer {
                 p.pg_autoscale_mode = m;
             }
         }
-        "fast_read" => {
+        "fast_read" if !have.is_erasure() => {
             return fail(Errno::EINVAL, "fast read is not supported in replication pool");
+        }
+        "fast_read" => {
+            if switch(&val)? {
+                let text = "fast_read is not supported: a read asks only the shards that it needs";
+                return fail(Errno::EOPNOTSUPP, text);
+            }
+            // A pool that was adopted from stock's monitors may have it.
+            if let Some(p) = osd.pool_mut(id) {
+                p.fast_read = false;
+            }
         }
         "allow_ec_overwrites" if !have.is_erasure() => {
             let text = "ec overwrites can only be enabled for an erasure coded pool";
             return fail(Errno::EINVAL, text);
+        }
+        "allow_ec_overwrites" => {
+            if !switch(&val)? {
+                return fail(Errno::EINVAL, "ec overwrites cannot be disabled once enabled");
+            }
+            if let Some(p) = osd.pool_mut(id) {
+                p.flags |= flag::EC_OVERWRITES;
+            }
         }
         v if v == "use_gmt_hitset" || crate::osd::commands::pool_get::TIER.contains(&v) => {
             return fail(Errno::EACCES, "(13) Permission denied");

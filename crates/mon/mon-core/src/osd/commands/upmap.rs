@@ -48,6 +48,10 @@ fn exists(osd: &osd::Draft<'_>, o: OsdId) -> Result<(), (Errno, String)> {
 fn count(osd: &osd::Draft<'_>, pg: PgId, n: usize) -> Result<(), (Errno, String)> {
     let p = osd.peek().pool(pg.pool).cloned().unwrap_or_default();
     let (min, max) = (usize::from(p.min_size), usize::from(p.size));
+    if p.is_erasure() && n != max {
+        let text = format!("pg {pg} is erasure coded: name an osd for each of its {max} shards");
+        return Err((Errno::EINVAL, text));
+    }
     if n < min {
         return Err((Errno::EINVAL, format!("num of osds ({n}) < pool min size ({min})")));
     }
@@ -64,7 +68,8 @@ fn pg_temp(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
         Arc::make_mut(&mut osd.next().pg_temp).remove(&pg);
         return done(format!("done cleaning up pg_temp of {pg}"));
     }
-    osds.iter().try_for_each(|o| exists(osd, *o))?;
+    let has_holes = osd.peek().pool(pg.pool).is_some_and(|p| p.is_erasure());
+    osds.iter().filter(|o| !has_holes || **o != OsdId::NONE).try_for_each(|o| exists(osd, *o))?;
     count(osd, pg, osds.len())?;
     let text = command::print::osd_list(&osds);
     Arc::make_mut(&mut osd.next().pg_temp).insert(pg, osds);
@@ -97,7 +102,10 @@ fn repeer(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
     let Some(primary) = p.acting_primary else {
         return Err((Errno::EAGAIN, "pg currently has no primary".to_owned()));
     };
-    let set = if p.acting.len() > 1 {
+    let set = if map.pool(pg.pool).is_some_and(|pool| pool.is_erasure()) {
+        // The primary has only the shard of its own position.
+        p.acting.iter().map(|o| if *o == primary { primary } else { OsdId::NONE }).collect()
+    } else if p.acting.len() > 1 {
         vec![primary]
     } else {
         let other = map.osds().find(|o| map.is_up(*o) && !p.acting.contains(o));
@@ -131,11 +139,14 @@ fn upmap(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
     let osds = ids(a)?;
     count(osd, pg, osds.len())?;
     let (mut set, mut text): (Vec<OsdId>, String) = Default::default();
+    let has_positions = osd.peek().pool(pg.pool).is_some_and(|p| p.is_erasure());
     for o in osds {
         if o != OsdId::NONE {
             exists(osd, o)?;
         }
-        if set.contains(&o) {
+        if set.contains(&o) && has_positions {
+            return fail(Errno::EINVAL, format!("osd.{o} is named for two shards of pg {pg}"));
+        } else if set.contains(&o) {
             text += &format!("osd.{o} already exists, ");
         } else {
             set.push(o);
