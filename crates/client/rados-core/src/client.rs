@@ -26,7 +26,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use types::osdmap::OsdMap;
 use types::pool::flag;
-use types::{Epoch, Errno, OsdId, Utime};
+use types::{Epoch, Errno, OsdId, ShardId, Utime};
 
 const FEATURES: Features = Features(types::features::SUPPORTED);
 /// A request that waits longer makes the client ask for newer maps.
@@ -344,12 +344,16 @@ impl Client {
             return;
         }
         let Some(place) = self.places.of(&r.object, r.msg.flags) else { return };
+        if place.shard != ShardId::NO_SHARD {
+            // Only the primary can put an object together.
+            r.msg.flags = r.msg.flags.without(OsdFlags::BALANCE_READS | OsdFlags::LOCALIZE_READS);
+        }
         let Some(osd) = whom_to_ask(&place.osds, r.msg.flags, &self.near, &mut self.dice) else {
             self.wants_map = true;
             return;
         };
         let Some(addrs) = self.places.map.addrs(osd) else { return };
-        r.msg.pgid = place.spg(&self.places.map);
+        r.msg.pgid = place.spg();
         r.msg.hash = place.hash;
         r.msg.locator.pool = at;
         if self.sessions.is_blocked(osd, &r.msg) {

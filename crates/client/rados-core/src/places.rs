@@ -21,24 +21,21 @@ pub(crate) struct Place {
     is_merging: bool,
     /// The pool's `size` and `min_size`.
     sizes: (u8, u8),
+    /// The primary's position, in an erasure coded pool.
+    pub shard: ShardId,
     pub osds: Rc<UpActing>,
 }
 
 impl Place {
     /// The PG as its primary knows it.
-    pub fn spg(&self, map: &OsdMap) -> SpgId {
-        let is_erasure = map.pool(self.pg.pool).is_some_and(|p| p.is_erasure());
-        let at = self.osds.acting.iter().position(|o| Some(*o) == self.osds.acting_primary);
-        match at.filter(|_| is_erasure).and_then(|at| i8::try_from(at).ok()) {
-            Some(shard) => SpgId { pg: self.pg, shard: ShardId(shard) },
-            None => SpgId::replicated(self.pg),
-        }
+    pub fn spg(&self) -> SpgId {
+        SpgId { pg: self.pg, shard: self.shard }
     }
     /// True when a request that went to the primary (or to another copy) has to be sent again. Stock's
     /// clients do it for the same reasons.
     pub fn moved(&self, now: &Place, was_primary: bool) -> bool {
-        (self.pg, self.hash_bits, self.osds.acting_primary)
-            != (now.pg, now.hash_bits, now.osds.acting_primary)
+        (self.spg(), self.hash_bits, self.osds.acting_primary)
+            != (now.spg(), now.hash_bits, now.osds.acting_primary)
             || (!was_primary && self.osds.acting != now.osds.acting)
     }
     /// True when the PG peers again, and so forgets the connections of its watchers.
@@ -125,6 +122,8 @@ impl Places {
                 osds
             }
         };
-        Some(Place { pg, hash: raw.seed, hash_bits, is_merging, sizes, osds })
+        let at = || osds.acting.iter().position(|osd| Some(*osd) == osds.acting_primary)?.try_into().ok();
+        let shard = pool.is_erasure().then(at).flatten().map_or(ShardId::NO_SHARD, ShardId);
+        Some(Place { pg, hash: raw.seed, hash_bits, is_merging, sizes, shard, osds })
     }
 }

@@ -102,6 +102,22 @@ impl Test {
 }
 
 #[test]
+fn requests_to_an_erasure_coded_pool_follow_the_primarys_shard() {
+    let coded = |epoch, acting: &[i32]| {
+        let mut m = map(epoch, acting);
+        let pool = Arc::make_mut(Arc::make_mut(&mut m.pools).get_mut(&POOL).unwrap());
+        (pool.kind, pool.size) = (pool::PoolType::Erasure, 3);
+        m
+    };
+    let mut t = Test::new(&coded(1, &[OsdId::NONE.0, 1, 2]));
+    (1..=8).for_each(|id| t.ask(id, OsdFlags::READ | OsdFlags::BALANCE_READS));
+    t.map(&coded(2, &[1, 0, 2]));
+    let shards: Vec<String> = t.sent.iter().map(|(.., op)| op.pgid.to_string()).collect();
+    assert_eq!(shards, [["1.0s1"; 8], ["1.0s0"; 8]].concat());
+    assert!(t.sessions.iter().all(|(_, osd)| *osd == OsdId(1)), "{:?}", t.sessions);
+}
+
+#[test]
 fn requests_follow_the_primary_and_keep_their_number() {
     let mut t = Test::new(&map(1, &[0, 1]));
     t.ask(1, OsdFlags::WRITE);
