@@ -110,6 +110,35 @@ txn_ops! {
     19 MergeColl { /** The source. */ coll: CollId, /** The target. */ target: CollId, /** Bits of the source's seed. */ bits: u8 }
 }
 
+impl TxnOp {
+    /// The same change in another collection.
+    pub fn in_coll(mut self, other: CollId) -> TxnOp {
+        use TxnOp::*;
+        match &mut self {
+            CreateColl { coll }
+            | RemoveColl { coll }
+            | Touch { coll, .. }
+            | Write { coll, .. }
+            | Zero { coll, .. }
+            | Truncate { coll, .. }
+            | Remove { coll, .. }
+            | SetAttr { coll, .. }
+            | RmAttr { coll, .. }
+            | Clone { coll, .. }
+            | CloneRange { coll, .. }
+            | OmapSet { coll, .. }
+            | OmapRm { coll, .. }
+            | OmapRmRange { coll, .. }
+            | OmapClear { coll, .. }
+            | OmapSetHeader { coll, .. }
+            | Rename { coll, .. }
+            | SplitColl { coll, .. }
+            | MergeColl { coll, .. } => *coll = other,
+        }
+        self
+    }
+}
+
 /// An atomic, ordered list of changes.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Transaction {

@@ -64,6 +64,7 @@ impl OsdCore {
 
     /// An op that came at `since`, on a map that we have.
     fn run_op(&mut self, pgid: SpgId, op: Arc<ClientOp>, since: Utime, store: &mut dyn ObjectStore) {
+        let pgid = self.shard_for(pgid.pg);
         // The blocklist also fences a replaced MDS or manager. OSDs read from each other whatever it says.
         let is_from_osd =
             || self.sessions.get(&op.session).is_some_and(|s| s.peer.name.kind == EntityType::OSD);
@@ -178,6 +179,9 @@ impl OsdCore {
             } else {
                 self.on_pg_create(m, store);
             }
+        }
+        for (pgid, op) in std::mem::take(&mut self.redirected) {
+            self.run_op(pgid, op, self.now, store);
         }
         for w in std::mem::take(&mut self.waiting) {
             if w.epoch > self.map.epoch {

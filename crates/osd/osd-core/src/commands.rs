@@ -11,7 +11,7 @@ use objstore::ObjectStore;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::time::Duration;
-use types::{Errno, SpgId};
+use types::Errno;
 
 /// A command's outcome: output, or errno with a text for the user.
 type Outcome = Result<Value, (Errno, String)>;
@@ -250,7 +250,7 @@ impl OsdCore {
             "query" => {
                 let text = arg("pgid");
                 let pg = text.parse().map_err(|()| (Errno::EINVAL, format!("invalid pgid '{text}'")))?;
-                match self.pgs.get(&SpgId::replicated(pg)) {
+                match self.pgs.get(&self.shard_for(pg)) {
                     Some(slot) => Ok(slot.pg.query_json()),
                     None => Err((Errno::ENOENT, format!("i don't have pgid {pg}"))),
                 }

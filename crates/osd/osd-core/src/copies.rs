@@ -11,6 +11,7 @@
 
 use crate::core::OsdCore;
 use crate::event::{Net, OsdEffect, SessionId};
+use crate::view::MapView;
 use cephx::caps::OsdOpInfo;
 use messages::{MOsdOp, MOsdOpReply, Message, OsdFlags};
 use objstore::ObjectStore;
@@ -118,7 +119,7 @@ impl OsdCore {
         let pg = self.map.raw_pg_to_pg(raw)?;
         let osd = self.map.acting_primary(pg)?;
         let up_from = self.map.info(osd).map_or(Epoch(0), |i| i.up_from);
-        Some(Target { pgid: SpgId::replicated(pg), hash: raw.seed, osd, up_from })
+        Some(Target { pgid: MapView(self.map.clone()).primary_shard(pg), hash: raw.seed, osd, up_from })
     }
 
     /// The client's right to read the source. `None`: it is gone, so nobody waits for an answer.

@@ -106,6 +106,10 @@ pub struct OsdCore {
     pub(crate) held: VecDeque<(OsdId, pg::PgMessage)>,
     /// Acknowledgements that this event made due: those for one OSD leave as one message.
     pub(crate) acks: BTreeMap<OsdId, Vec<pg::PgAck>>,
+    /// Messages between two shards of a PG that are both here.
+    pub(crate) loopback: VecDeque<Message>,
+    /// Requests that a shard has handed back, because another one here leads now.
+    pub(crate) redirected: Vec<(SpgId, Arc<pg::ClientOp>)>,
     /// A PG was removed in this event.
     pub(crate) pg_dropped: bool,
     /// Empty; kept for its memory.
@@ -260,6 +264,8 @@ impl OsdCore {
             waiting: VecDeque::new(),
             held: VecDeque::new(),
             acks: BTreeMap::new(),
+            loopback: VecDeque::new(),
+            redirected: Vec::new(),
             pg_dropped: false,
             pg_effects: Vec::new(),
             creates_waiting: None,
@@ -325,6 +331,16 @@ impl OsdCore {
         self.tracker.event_begins();
         std::mem::swap(&mut self.out, effects);
         self.dispatch(event, store);
+        self.settle(store);
+        while let Some(msg) = self.loopback.pop_front().filter(|_| !self.stopped) {
+            self.on_cluster_message(self.cfg.whoami, &msg, store);
+            self.settle(store);
+        }
+        std::mem::swap(&mut self.out, effects);
+    }
+
+    /// Does what an event has left for its end.
+    fn settle(&mut self, store: &mut dyn ObjectStore) {
         self.settle_dropped(store);
         self.settle_premerges();
         self.settle_scrubs(store);
@@ -334,7 +350,6 @@ impl OsdCore {
         self.settle_leases(store);
         self.settle_acks(store);
         self.settle_room(store);
-        std::mem::swap(&mut self.out, effects);
     }
 
     /// Periodic work must not wait until the wall clock has caught up with its last run.

@@ -44,7 +44,11 @@ impl OsdCore {
         let bit = |option: u8, bit: u64| if m.options & option != 0 { bit } else { 0 };
         let bits = bit(FORCE_RECOVERY, state::FORCED_RECOVERY) | bit(FORCE_BACKFILL, state::FORCED_BACKFILL);
         for pgid in &m.forced_pgs {
-            self.pg_event(*pgid, PgEvent::Force { bits, on: m.options & FORCE_CANCEL == 0 }, store);
+            self.pg_event(
+                self.shard_for(pgid.pg),
+                PgEvent::Force { bits, on: m.options & FORCE_CANCEL == 0 },
+                store,
+            );
         }
     }
 

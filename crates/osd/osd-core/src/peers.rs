@@ -33,22 +33,10 @@ impl OsdCore {
         let from = msg.src;
         match msg.header.kind {
             MOsdOp::KIND if net == Net::Public => self.on_osd_op(session, &msg, store),
-            pg::MSG_LOLIGO_PG if from.kind == EntityType::OSD && net == Net::Cluster => {
-                if !self.follow_level(msg.header.version, store) {
-                    return;
-                }
-                let Some(m) = self.decoded::<PgMessage>(&msg) else { return };
-                self.on_pg_message(OsdId(from.num as i32), m, store);
-            }
-            pg::MSG_LOLIGO_ACKS if from.kind == EntityType::OSD && net == Net::Cluster => {
-                let Some(m) = self.decoded::<PgAcks>(&msg) else { return };
-                for ack in m.acks {
-                    self.on_pg_message(OsdId(from.num as i32), ack.into_message(), store);
-                }
-            }
-            pg::MSG_LOLIGO_ROOM if from.kind == EntityType::OSD && net == Net::Cluster => {
-                let Some(m) = self.decoded::<pg::RoomNote>(&msg) else { return };
-                self.on_room_note(OsdId(from.num as i32), m, store);
+            pg::MSG_LOLIGO_PG | pg::MSG_LOLIGO_ACKS | pg::MSG_LOLIGO_ROOM
+                if from.kind == EntityType::OSD && net == Net::Cluster =>
+            {
+                self.on_cluster_message(OsdId(from.num as i32), &msg, store);
             }
             MOsdPing::KIND if from.kind == EntityType::OSD => {
                 let Some(m) = self.decoded::<MOsdPing>(&msg) else { return };
@@ -66,6 +54,29 @@ impl OsdCore {
             // answer.
             MPing::KIND | MOsdBackoff::KIND => {}
             kind => self.log(LogLevel::Debug, format!("message of type {kind} from {from} ignored")),
+        }
+    }
+
+    /// One of our own messages between OSDs.
+    pub(crate) fn on_cluster_message(&mut self, from: OsdId, msg: &Message, store: &mut dyn ObjectStore) {
+        match msg.header.kind {
+            pg::MSG_LOLIGO_PG => {
+                if !self.follow_level(msg.header.version, store) {
+                    return;
+                }
+                let Some(m) = self.decoded::<PgMessage>(msg) else { return };
+                self.on_pg_message(from, m, store);
+            }
+            pg::MSG_LOLIGO_ACKS => {
+                let Some(m) = self.decoded::<PgAcks>(msg) else { return };
+                for ack in m.acks {
+                    self.on_pg_message(from, ack.into_message(), store);
+                }
+            }
+            _ => {
+                let Some(m) = self.decoded::<pg::RoomNote>(msg) else { return };
+                self.on_room_note(from, m, store);
+            }
         }
     }
 

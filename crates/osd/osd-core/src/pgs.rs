@@ -4,17 +4,35 @@ use crate::core::{OsdCore, PgSlot, TokenOwner};
 use crate::event::{LogLevel, Net, OsdEffect};
 use crate::superblock::LoadError;
 use crate::view::MapView;
+use levels::{Level, StorageLevel};
 use messages::{MOsdOpReply, MOsdPgCreate2, MWatchNotify, Message, OpReply};
 use objstore::{CommitToken, ObjectStore};
 use pg::{
     ClientReply, ClusterMap, Member, Pg, PgAck, PgAcks, PgCtx, PgEffect, PgEvent, PgHistory, PgInit,
     PgMessage, PgMsg,
 };
-use types::{Epoch, OsdId, SpgId};
+use types::{Epoch, OsdId, PgId, ShardId, SpgId};
 
 impl OsdCore {
     pub(crate) fn pg_init(&self, pgid: SpgId) -> PgInit {
         PgInit { pgid, whoami: self.cfg.whoami, config: self.cfg.pg.clone(), limits: self.cfg.limits.clone() }
+    }
+
+    /// The copy that a request for `pg` is for: the one that leads, or else any that is here. The shard that a
+    /// message names may be from an older map.
+    pub(crate) fn shard_for(&self, pg: PgId) -> SpgId {
+        if !self.map.pool(pg.pool).is_some_and(|pool| pool.is_erasure()) {
+            return SpgId::replicated(pg);
+        }
+        let mut here =
+            self.pgs.range(SpgId { pg, shard: ShardId(0) }..=SpgId { pg, shard: ShardId(i8::MAX) });
+        if let Some((pgid, _)) = here.clone().find(|(_, slot)| slot.pg.is_primary()) {
+            return *pgid;
+        }
+        let leads = self.map.acting_primary(pg) == Some(self.cfg.whoami);
+        here.next()
+            .filter(|_| !leads)
+            .map_or_else(|| MapView(self.map.clone()).primary_shard(pg), |(id, _)| *id)
     }
 
     /// Loads every stored PG and brings it to the current map.
@@ -101,6 +119,7 @@ impl OsdCore {
             PgEffect::SendToPeer { peer, epoch, msg } => self.send_pg(pgid, &[peer], epoch, msg),
             PgEffect::SendToPeers { peers, epoch, msg } => self.send_pg(pgid, &peers, epoch, msg),
             PgEffect::ReplyClient(reply) => self.reply_client(pgid, reply),
+            PgEffect::Redirect(op) => self.redirected.push((pgid, op)),
             PgEffect::CopyFrom { op, requests } => self.start_copy(pgid, op, requests),
             PgEffect::WatchNotify { session, notify } => {
                 let features = self.session_features(session);
@@ -180,6 +199,9 @@ impl OsdCore {
         self.send_cluster(osd, Message::new(&PgAcks { acks }, Self::features()));
     }
     pub(crate) fn send_cluster(&mut self, osd: OsdId, msg: Message) {
+        if osd == self.cfg.whoami {
+            return self.loopback.push_back(msg);
+        }
         // To one that went down meanwhile, nothing: the PG will hear of it with the next interval.
         let addrs = self.map.cluster_addrs.get(osd.0 as usize).filter(|a| !a.is_empty());
         if let Some(addrs) = addrs.filter(|_| self.map.is_up(osd)).cloned() {
@@ -222,6 +244,7 @@ impl OsdCore {
     /// The monitors want PGs created that this OSD leads.
     pub(crate) fn on_pg_create(&mut self, msg: MOsdPgCreate2, store: &mut dyn ObjectStore) {
         for (pgid, (created, _stamp)) in msg.pgs {
+            let pgid = self.shard_for(pgid.pg);
             if let Some(slot) = self.pgs.get(&pgid) {
                 if slot.pg.info().history.epoch_created < created {
                     let text = format!(
@@ -282,6 +305,15 @@ impl OsdCore {
             Ok(None) => self.map.clone(),
             Err(e) => return self.stop(format!("osdmap {from}: {e}"), true),
         };
+        if pgid.shard != ShardId::NO_SHARD {
+            // The monitors make such a pool only from this level on. Their word of it may come after the map.
+            self.follow_level(StorageLevel::V3.number(), store);
+            if MapView(map.clone()).pool(pgid.pg.pool).is_none_or(|pool| pool.erasure.is_none()) {
+                let text =
+                    format!("pg {pgid} is not created: its pool has no erasure code that this OSD knows");
+                return self.cluster_log(LogLevel::Error, text);
+            }
+        }
         let init = self.pg_init(pgid);
         let made =
             self.with_pg_ctx(pgid, store, |ctx| Pg::create(init, MapView::shared(&map), history, past, ctx));
@@ -321,7 +353,7 @@ impl OsdCore {
         made
     }
 
-    /// A copy of a PG on another OSD speaks.
+    /// Another copy of a PG speaks.
     pub(crate) fn on_pg_message(&mut self, from: OsdId, m: PgMessage, store: &mut dyn ObjectStore) {
         self.leases.heard(from, m.epoch);
         let peer = Member { osd: from, shard: m.from };

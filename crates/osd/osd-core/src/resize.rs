@@ -164,7 +164,7 @@ impl OsdCore {
         let paxos = PaxosHeader::new(self.map.epoch.0.into());
         let not_ready = MOsdPgReadyToMerge { paxos, pgid: source, ready: false, ..Default::default() };
         let both = [source, premerge.target].map(|pg| {
-            let slot = self.pgs.get(&SpgId::replicated(pg));
+            let slot = self.pgs.get(&self.shard_for(pg));
             slot.map_or(MergeReadiness::Soon, |s| s.pg.merge_readiness(self.mono))
         });
         match both {

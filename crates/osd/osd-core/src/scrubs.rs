@@ -23,7 +23,7 @@ impl OsdCore {
             _ => ScrubKind::Shallow,
         };
         for pgid in order.scrub_pgs {
-            self.pg_event(pgid, PgEvent::Scrub(ScrubEvent::Request(kind)), store);
+            self.pg_event(self.shard_for(pgid.pg), PgEvent::Scrub(ScrubEvent::Request(kind)), store);
         }
     }
 

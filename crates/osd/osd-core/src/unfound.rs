@@ -7,7 +7,7 @@ use objstore::ObjectStore;
 use pg::lost::{LostError, LostMode};
 use pg::{Pg, PgEvent};
 use serde_json::{Value, json};
-use types::{Errno, HObject, PoolId, SnapId, SpgId};
+use types::{Errno, HObject, PoolId, SnapId};
 
 /// Objects in one answer of `list_unfound`, as stock's `osd_command_max_records`.
 const LIST_MAX: usize = 256;
@@ -41,8 +41,10 @@ pub fn object_from_json(v: &Value) -> Option<HObject> {
 
 fn refusal(e: &LostError) -> (Errno, String) {
     let errno = match e {
-        LostError::NotPrimary | LostError::NotActive | LostError::Interrupted => Errno::EBUSY,
-        LostError::NotProbed(_) => Errno::EINVAL,
+        LostError::NotPrimary | LostError::NotActive | LostError::Interrupted | LostError::TooFewShards => {
+            Errno::EBUSY
+        }
+        LostError::NotProbed(_) | LostError::NoRevert => Errno::EINVAL,
         LostError::NeedsLevel => Errno::EPERM,
         LostError::Store(_) => Errno::EIO,
     };
@@ -54,7 +56,7 @@ impl OsdCore {
     fn led_pg(&self, cmd: &Value) -> Result<&Pg, (Errno, String)> {
         let text = cmd["pgid"].as_str().ok_or((Errno::EINVAL, "no pgid specified".to_owned()))?;
         let pgid = text.parse().map_err(|()| (Errno::EINVAL, format!("couldn't parse pgid '{text}'")))?;
-        match self.pgs.get(&SpgId::replicated(pgid)) {
+        match self.pgs.get(&self.shard_for(pgid)) {
             Some(slot) if slot.pg.is_primary() => Ok(&slot.pg),
             Some(_) => Err((Errno::EAGAIN, format!("not primary for pgid {pgid}"))),
             None => Err((Errno::ENOENT, format!("i don't have pgid {pgid}"))),

@@ -1,11 +1,11 @@
 //! [`MapView`]: an OSDMap in the form in which PGs ask it (`pg::ClusterMap`).
 
-use pg::{ClusterMap, Fullness, Placement, PoolView, Ratios, ScrubPolicy};
+use pg::{ClusterMap, ErasurePool, Fullness, Placement, PoolView, Ratios, ScrubPolicy};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use types::osdmap::{OsdMap, flag, state};
-use types::pool::{PoolOpt, PoolType, flag as pool_flag, opt};
-use types::{EntityAddr, Epoch, OsdId, PgId, PoolId, SnapId};
+use types::pool::{PgPool, PoolOpt, flag as pool_flag, opt};
+use types::{EntityAddr, Epoch, OsdId, PgId, PoolId, ShardId, SnapId, SpgId};
 
 /// A shared map.
 #[derive(Clone, Debug)]
@@ -16,10 +16,24 @@ impl MapView {
     pub fn shared(map: &Arc<OsdMap>) -> Arc<dyn ClusterMap> {
         Arc::new(MapView(map.clone()))
     }
-}
 
-fn real(osds: &[OsdId]) -> Vec<OsdId> {
-    osds.iter().copied().filter(|o| *o != OsdId::NONE && o.0 >= 0).collect()
+    /// The monitors make no pool with a code that we lack, and never change that of a pool.
+    fn erasure(&self, pool: &PgPool) -> Option<ErasurePool> {
+        let profile =
+            ec::Profile::parse(self.0.erasure_code_profiles.get(&pool.erasure_code_profile)?).ok()?;
+        let chunk_bytes = u64::from(pool.stripe_width) / profile.k as u64;
+        let overwrites = pool.has_flag(pool_flag::EC_OVERWRITES);
+        (chunk_bytes > 0).then_some(ErasurePool { profile, chunk_bytes, overwrites })
+    }
+
+    /// The copy of a PG that leads.
+    pub fn primary_shard(&self, pg: PgId) -> SpgId {
+        if !self.0.pool(pg.pool).is_some_and(|pool| pool.is_erasure()) {
+            return SpgId::replicated(pg);
+        }
+        let first = SpgId { pg, shard: ShardId(0) };
+        self.placement(pg).primary(first).map_or(first, |primary| SpgId { pg, shard: primary.shard })
+    }
 }
 
 impl ClusterMap for MapView {
@@ -42,7 +56,7 @@ impl ClusterMap for MapView {
             flags: p.flags,
             snap_seq: p.snap_seq,
             pool_snaps,
-            replicated: p.kind == PoolType::Replicated,
+            erasure: p.is_erasure().then(|| self.erasure(p)).flatten(),
             last_force_op_resend: p.last_force_op_resend,
             recovery_priority: match p.opts.0.get(&opt::RECOVERY_PRIORITY) {
                 Some(PoolOpt::Int(priority)) => *priority,
@@ -53,6 +67,13 @@ impl ClusterMap for MapView {
 
     fn placement(&self, pg: PgId) -> Placement {
         let Some(ua) = self.0.pg_to_up_acting_osds(pg) else { return Placement::default() };
+        let keeps_holes = self.0.pool(pg.pool).is_some_and(|pool| pool.is_erasure());
+        let real = |osds: &[OsdId]| {
+            let hole = keeps_holes.then_some(OsdId::NONE);
+            osds.iter()
+                .filter_map(|osd| (*osd != OsdId::NONE && osd.0 >= 0).then_some(*osd).or(hole))
+                .collect()
+        };
         Placement {
             up: real(&ua.up),
             up_primary: ua.up_primary,

@@ -10,7 +10,7 @@
 use crate::info::{ObjectInfo, SnapSet, WatchInfo, WatchKey};
 use crate::watch::WatchRegistry;
 use bytes::Bytes;
-use objstore::{CollId, ObjectStore, Transaction};
+use objstore::{CollId, ObjectStore, StoreError, Transaction};
 use types::{EVersion, EntityAddr, Errno, HObject, ObjectLocator, ReqId, SnapContext, SnapId, Utime};
 
 /// Limits of client requests, with stock's defaults. Each is an option that can change at any time.
@@ -214,6 +214,20 @@ pub struct OpEnv<'a> {
     pub copies: &'a [CopyResult],
     /// Keep the [`crate::snap::SnapMapper`] index in the transaction (always, but for tests of single ops).
     pub snap_mapper: bool,
+    /// `None` in a replicated pool.
+    pub erasure: Option<ErasureEnv<'a>>,
+}
+
+/// Appends bytes of an object to a buffer, given their offset and length. It is short at the object's end.
+pub type ReadObject<'a> = &'a dyn Fn(&HObject, u64, u64, &mut Vec<u8>) -> Result<(), StoreError>;
+
+/// An erasure coded pool. The store has only a shard of each object's data, and no omap.
+#[derive(Clone, Copy)]
+pub struct ErasureEnv<'a> {
+    /// Reads in place of the store.
+    pub read: ReadObject<'a>,
+    /// Data is only replaced, or appended at a multiple of this. 0 with `allow_ec_overwrites`.
+    pub alignment: u64,
 }
 
 /// Result of one op.

@@ -32,6 +32,7 @@ impl ClsContext for ClsExec<'_, '_, '_> {
         self.x.stat()
     }
     fn read(&mut self, off: u64, len: u64) -> Result<Bytes, Errno> {
+        self.r()?.need_replicated()?;
         self.r()?.read(&Extent { offset: off, length: len, ..Extent::default() })
     }
     fn extents(&mut self, off: u64, len: u64) -> Result<Vec<(u64, u64)>, Errno> {

@@ -47,7 +47,7 @@ pub(crate) struct Exec<'e, 'a> {
 
 impl<'e, 'a> Exec<'e, 'a> {
     pub(crate) fn new(env: &'e mut OpEnv<'a>, old: &'e ObjectContext, track: bool) -> Self {
-        let work = Work::new(env.store, env.coll, old.oid.clone(), old.exists, track);
+        let work = Work::new(env, old.oid.clone(), old.exists, track);
         Exec {
             work,
             env,
@@ -94,6 +94,17 @@ impl<'e, 'a> Exec<'e, 'a> {
             Some(end) if off < max && len <= max && end <= max => Ok(()),
             _ => Err(Errno::EFBIG),
         }
+    }
+    /// Refuses what stock's erasure coded pools lack: omap, and reads that must not wait.
+    pub(crate) fn need_replicated(&self) -> Result<(), Errno> {
+        if self.env.erasure.is_none() { Ok(()) } else { Err(Errno::EOPNOTSUPP) }
+    }
+    /// The alignment of appends, in a pool that allows no other writes.
+    fn append_alignment(&self) -> Option<u64> {
+        self.env.erasure.map(|erasure| erasure.alignment).filter(|alignment| *alignment > 0)
+    }
+    fn need_overwrites(&self) -> Result<(), Errno> {
+        if self.append_alignment().is_none() { Ok(()) } else { Err(Errno::EOPNOTSUPP) }
     }
     fn count_read(&mut self, bytes: u64) {
         self.stats.num_rd += 1;
@@ -147,6 +158,12 @@ impl<'e, 'a> Exec<'e, 'a> {
         let mut data = data.clone();
         let seq = self.info.truncate_seq;
         let off = x.offset;
+        if self
+            .append_alignment()
+            .is_some_and(|alignment| off != self.info.size || !off.is_multiple_of(alignment))
+        {
+            return Err(Errno::EOPNOTSUPP);
+        }
         // A range that no client may write is refused before anything is done.
         self.check_range(off, x.length)?;
         if seq != 0 && seq > x.truncate_seq && off + x.length > self.info.size {
@@ -209,6 +226,7 @@ impl<'e, 'a> Exec<'e, 'a> {
     }
 
     pub(crate) fn truncate(&mut self, x: &Extent) -> Result<(), Errno> {
+        self.need_overwrites()?;
         if !self.visible() {
             return Ok(());
         }
@@ -237,6 +255,7 @@ impl<'e, 'a> Exec<'e, 'a> {
     }
 
     pub(crate) fn zero(&mut self, off: u64, len: u64) -> Result<(), Errno> {
+        self.need_overwrites()?;
         self.check_range(off, len)?;
         if len == 0 || !self.visible() || off >= self.info.size {
             return Ok(());
@@ -458,6 +477,7 @@ impl<'e, 'a> Exec<'e, 'a> {
         self.stats.num_wr += 1;
     }
     pub(crate) fn omap_set(&mut self, pairs: Vec<(Bytes, Bytes)>) -> Result<(), Errno> {
+        self.need_replicated()?;
         self.make_exist();
         self.stats.num_wr_kb += kib(pairs.iter().map(|(k, v)| (k.len() + v.len() + 8) as u64).sum());
         self.work.omap_set(pairs);
@@ -466,6 +486,7 @@ impl<'e, 'a> Exec<'e, 'a> {
         Ok(())
     }
     pub(crate) fn omap_set_header(&mut self, header: Bytes) -> Result<(), Errno> {
+        self.need_replicated()?;
         self.make_exist();
         self.work.omap_set_header(header);
         self.info.set(oi_flag::OMAP, true);
@@ -473,18 +494,21 @@ impl<'e, 'a> Exec<'e, 'a> {
         Ok(())
     }
     pub(crate) fn omap_rm(&mut self, keys: Vec<Bytes>) -> Result<(), Errno> {
+        self.need_replicated()?;
         self.need_visible()?;
         self.work.omap_rm(keys);
         self.omap_changed();
         Ok(())
     }
     pub(crate) fn omap_rm_range(&mut self, first: Bytes, last: Bytes) -> Result<(), Errno> {
+        self.need_replicated()?;
         self.need_visible()?;
         self.work.omap_rm_range(first, last);
         self.omap_changed();
         Ok(())
     }
     pub(crate) fn omap_clear(&mut self) -> Result<(), Errno> {
+        self.need_replicated()?;
         self.need_visible()?;
         if self.has_omap() {
             self.work.omap_clear();

@@ -87,6 +87,7 @@ pub fn run(ops: &[OsdOp]) {
             min_compat_client: 0,
             copies: &[],
             snap_mapper: true,
+            erasure: None,
         };
         let out = crate::execute(&mut env, &obc, &class, ops);
         assert_eq!(out.write, !out.log.is_empty());

@@ -9,8 +9,8 @@
 //! - The class table says whether a class call reads or writes. The client's flags do not count.
 //! - The object's info and snap set in the store always equal those of the last [`ObjectContext`] handed out.
 //!
-//! Not here, on purpose: cache tiers, manifests (deduplication), hit sets, erasure coded pools, and `tmap`
-//! except the answer "no such key".
+//! Not here, on purpose: cache tiers, manifests (deduplication), hit sets, and `tmap` except the answer
+//! "no such key".
 
 pub mod api;
 pub mod copy;

@@ -46,6 +46,18 @@ fn bad<E>(_: E) -> Errno {
 
 /// Runs op number `index`.
 pub(crate) fn run(x: &mut Exec<'_, '_>, index: usize, op: &OsdOp) -> Answer {
+    let is_for_replicas = matches!(
+        op.code,
+        OpCode::SYNC_READ
+            | OpCode::MAPEXT
+            | OpCode::TMAPGET
+            | OpCode::TMAPUP
+            | OpCode::OMAP_RM_KEYS
+            | OpCode::OMAP_RM_RANGE
+    );
+    if is_for_replicas {
+        x.need_replicated()?;
+    }
     match op.code {
         OpCode::READ | OpCode::SYNC_READ => done(x.read(&munged(op))?),
         OpCode::STAT => {
@@ -658,6 +670,10 @@ fn copy_from(x: &mut Exec<'_, '_>, index: usize, op: &OsdOp) -> Answer {
     } else {
         denc::from_bytes(&copy.omap_data).map_err(|_| Errno::EIO)?
     };
+    let omap = !pairs.is_empty() || !copy.omap_header.is_empty();
+    if omap {
+        x.need_replicated()?;
+    }
     if x.exists {
         x.work.remove();
     }
@@ -672,7 +688,6 @@ fn copy_from(x: &mut Exec<'_, '_>, index: usize, op: &OsdOp) -> Answer {
     if !copy.data.is_empty() {
         x.work.write(0, copy.data.clone());
     }
-    let omap = !pairs.is_empty() || !copy.omap_header.is_empty();
     if !copy.omap_header.is_empty() {
         x.work.omap_set_header(copy.omap_header.clone());
     }

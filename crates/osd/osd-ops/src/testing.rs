@@ -369,6 +369,7 @@ impl Harness {
             min_compat_client: 12,
             copies: &self.copies,
             snap_mapper: true,
+            erasure: None,
         };
         let out = crate::execute(&mut env, &obc, &class, ops);
         self.dice = dice;

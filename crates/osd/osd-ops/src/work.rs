@@ -6,6 +6,7 @@
 //!
 //! Invariant: a read through [`Work`] gives the same as the store would after `txn` were applied.
 
+use crate::api::{OpEnv, ReadObject};
 use crate::context::store_errno;
 use crate::interval::IntervalSet;
 use bytes::{Bytes, BytesMut};
@@ -50,6 +51,8 @@ pub(crate) enum ScanFrom<'a> {
 /// See the module's head.
 pub(crate) struct Work<'a> {
     store: &'a dyn ObjectStore,
+    /// In an erasure coded pool, data comes from here.
+    shards: Option<ReadObject<'a>>,
     coll: CollId,
     oid: HObject,
     /// The store's object that unpatched reads fall through to; `None`: the object began or was removed.
@@ -72,16 +75,11 @@ pub(crate) struct Work<'a> {
 }
 
 impl<'a> Work<'a> {
-    pub(crate) fn new(
-        store: &'a dyn ObjectStore,
-        coll: CollId,
-        oid: HObject,
-        exists: bool,
-        track: bool,
-    ) -> Self {
+    pub(crate) fn new(env: &OpEnv<'a>, oid: HObject, exists: bool, track: bool) -> Self {
         Work {
-            store,
-            coll,
+            store: env.store,
+            shards: env.erasure.map(|erasure| erasure.read),
+            coll: env.coll,
             base: exists.then(|| oid.clone()),
             oid,
             base_limit: u64::MAX,
@@ -125,7 +123,14 @@ impl<'a> Work<'a> {
                 return self.read_behind(&[], &[(off, len)]);
             }
             Some(oid) if from_base > 0 => {
-                self.store.read(self.coll, oid, off, from_base).map_err(|e| self.fail(&e))?
+                let read = match self.shards {
+                    Some(read) => {
+                        let mut out = Vec::new();
+                        read(oid, off, from_base, &mut out).map(|()| out.into())
+                    }
+                    None => self.store.read(self.coll, oid, off, from_base),
+                };
+                read.map_err(|e| self.fail(&e))?
             }
             _ => Bytes::new(),
         };
@@ -159,8 +164,11 @@ impl<'a> Work<'a> {
         match &self.base {
             Some(oid) if self.data.is_empty() && off.saturating_add(len) <= self.base_limit => {
                 let end = out.len() + len as usize;
-                let crc =
-                    self.store.read_into(self.coll, oid, off, len, out, seed).map_err(|e| self.fail(&e))?;
+                let crc = match self.shards {
+                    Some(read) => read(oid, off, len, out).map(|()| None),
+                    None => self.store.read_into(self.coll, oid, off, len, out, seed),
+                };
+                let crc = crc.map_err(|e| self.fail(&e))?;
                 let whole = out.len() == end;
                 out.resize(end, 0);
                 Ok(crc.filter(|_| whole))
@@ -200,8 +208,11 @@ impl<'a> Work<'a> {
         Ok(out)
     }
 
-    /// Allocated ranges inside `off..off+len`.
+    /// Allocated ranges inside `off..off+len`. As in stock, an erasure coded object shows no holes.
     pub(crate) fn extents(&self, off: u64, len: u64) -> Result<IntervalSet, Errno> {
+        if self.shards.is_some() {
+            return Ok(IntervalSet::of(off, len));
+        }
         let mut set = IntervalSet::new();
         let from_base = len.min(self.base_limit.saturating_sub(off));
         if let Some(oid) = &self.base

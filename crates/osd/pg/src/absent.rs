@@ -4,7 +4,7 @@
 use crate::info::{PastInterval, PgHistory, PgInfo};
 use crate::lease::Leases;
 use crate::map::{ClusterMap, Member};
-use crate::msg::{LogReply, Notify, PgMsg, PullMiss};
+use crate::msg::{LogReply, Notify, PgMsg, PullMiss, ShardData};
 use std::time::Duration;
 use types::{EVersion, Epoch, OsdId, SpgId};
 
@@ -54,7 +54,7 @@ pub fn answer(
             let rests = leases.rests(mono, |_, _| true);
             Absent::Reply(PgMsg::Notify(Notify { info: nothing, past_intervals: Vec::new(), rests }))
         }
-        PgMsg::QueryLog(_) if from_primary => Absent::Reply(PgMsg::Log(LogReply {
+        PgMsg::QueryLog(_) | PgMsg::Rewind(_) if from_primary => Absent::Reply(PgMsg::Log(LogReply {
             info: nothing,
             since: EVersion::ZERO,
             ..LogReply::default()
@@ -64,6 +64,9 @@ pub fn answer(
             version: pull.version,
             corrupt: false,
         })),
+        PgMsg::ShardRead(read) if from_primary => {
+            Absent::Reply(PgMsg::ShardData(ShardData { id: read.id, ..ShardData::default() }))
+        }
         PgMsg::Activate(a) if from_primary && p.names(pgid, whoami) => {
             Absent::Create { history: a.info.history.clone(), past_intervals: a.past_intervals.clone() }
         }

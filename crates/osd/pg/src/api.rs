@@ -166,6 +166,7 @@ impl PgEvent {
             PgEvent::Message { msg: PgMsg::RepOp(r), .. } => {
                 r.entries.last().is_some_and(|e| e.reqid != ReqId::default())
             }
+            PgEvent::Message { msg: PgMsg::ShardRead(r), .. } => r.for_client,
             _ => false,
         }
     }
@@ -195,6 +196,8 @@ pub enum PgEffect {
     },
     /// To the client that asked.
     ReplyClient(ClientReply),
+    /// Another shard on this OSD leads now. Not all clients notice that, so that one must get the request.
+    Redirect(Arc<ClientOp>),
     /// A `watch_notify` message to a watcher or notifier.
     WatchNotify {
         /// The session.
@@ -354,6 +357,11 @@ pub enum Planted {
     IgnoreReservations,
     LeakReservation,
     OvertakeFetch,
+    NoUndo,
+    UndoDroppedEarly,
+    UndoForgetsData,
+    LongestShardLogWins,
+    DeltaForgetsOldData,
 }
 impl PgConfig {
     /// The limits of the log, by the names of their options.

@@ -14,7 +14,7 @@ use osd_ops::info::OI_ATTR;
 use osd_ops::pgls::{PgOpEnv, execute_pg_ops, pg_bounds};
 use osd_ops::snap::SnapMapper;
 use osd_ops::watch::{WatchOrigin, WatchOut, WatchRegistry};
-use osd_ops::{Limits, LogKind, ObjectInfo, OpEnv, OpOutcome, PoolFull, WatchKey};
+use osd_ops::{ErasureEnv, Limits, LogKind, ObjectInfo, OpEnv, OpOutcome, PoolFull, WatchKey};
 use std::collections::BTreeMap;
 use types::{EVersion, EntityAddr, Errno, HObject, OsdId, SnapContext, SnapId, Utime};
 
@@ -63,7 +63,7 @@ impl Engine {
         oid: &HObject,
         op: &ClientOp,
         ctx: &mut ExecCtx<'_>,
-        snapc: &SnapContext,
+        (snapc, erasure): (&SnapContext, Option<ErasureEnv<'_>>),
         f: impl FnOnce(&mut OpEnv<'_>) -> OpOutcome,
     ) -> Outcome {
         let mut notify_id = u64::from(ctx.epoch.0) << 32 | self.notify_counter;
@@ -103,6 +103,7 @@ impl Engine {
             min_compat_client: 0,
             copies: &ctx.copies,
             snap_mapper: true,
+            erasure,
         };
         let o = f(&mut env);
         if !o.copy_from.is_empty() {
@@ -188,7 +189,7 @@ impl Engine {
     }
 
     /// Interprets an op. It changes nothing, so its outcome may be thrown away.
-    pub fn execute(&self, op: &ClientOp, ctx: &mut ExecCtx<'_>) -> Outcome {
+    pub fn execute(&self, op: &ClientOp, ctx: &mut ExecCtx<'_>, erasure: Option<ErasureEnv<'_>>) -> Outcome {
         let n = op.ops.len();
         let refuse = |e: Errno| Outcome {
             result: e.negated(),
@@ -251,7 +252,8 @@ impl Engine {
         }
         let removed = ctx.removed_snaps;
         osd_ops::filter_snapc(&mut snapc, |s| removed.contains(&s));
-        let o = self.with_env(&oid, op, ctx, &snapc, |env| osd_ops::execute(env, &obc, &class, &op.ops));
+        let o = self
+            .with_env(&oid, op, ctx, (&snapc, erasure), |env| osd_ops::execute(env, &obc, &class, &op.ops));
         if !o.copy_from.is_empty() && !ctx.copies.is_empty() {
             // All that it asked for before was given: it would ask forever.
             return refuse(Errno::EIO);
@@ -322,7 +324,7 @@ impl Engine {
         };
         let obc = osd_ops::load_object_context(ctx.store, ctx.coll, oid).ok()?;
         let snapc = SnapContext::default();
-        Some(self.with_env(oid, &op, ctx, &snapc, |env| osd_ops::remove_watches(env, &obc, keys)))
+        Some(self.with_env(oid, &op, ctx, (&snapc, None), |env| osd_ops::remove_watches(env, &obc, keys)))
     }
     /// Version of a stored object, from its attributes (`None`: absent or unreadable).
     pub fn object_version(&self, store: &dyn ObjectStore, coll: CollId, oid: &HObject) -> Option<EVersion> {

@@ -4,7 +4,7 @@ use crate::info::PgCounters;
 use crate::log::LogEntry;
 use crate::missing::Missing;
 use bytes::Bytes;
-use objstore::{CollId, ObjectStore, Transaction};
+use objstore::{CollId, ObjectStore, Transaction, TxnOp};
 use osd_ops::watch::WatchOrigin;
 use osd_ops::{CopyRequest, CopyResult, ObjectInfo, WatchEffect};
 use std::collections::BTreeSet;
@@ -89,6 +89,8 @@ pub struct Outcome {
     pub user_version: u64,
     /// Object changes. Empty with an error.
     pub txn: Transaction,
+    /// In an erasure coded pool: the changes of data, by shard. They follow `txn`, which has none then.
+    pub shard_ops: Vec<Vec<TxnOp>>,
     /// One entry per object changed, versions ascending from `at_version`; reqid, return code are filled in
     /// by the PG.
     pub entries: Vec<LogEntry>,

@@ -54,6 +54,18 @@ pub(crate) fn cost_of(store: &dyn ObjectStore, op: &ClientOp, o: &Outcome) -> Co
     }
 }
 
+/// Adds the cost of the largest shard's data. It counts twice: the old bytes stay for the undo record, and the
+/// store may have to copy them. A change that only makes holes is free where it `frees_space`.
+pub(crate) fn cost_of_shards(common: Cost, o: &Outcome, frees_space: bool) -> Cost {
+    let written = |op: &TxnOp| match op {
+        TxnOp::Write { off, data, .. } => whole_units(*off, data.len() as u64),
+        _ => 0,
+    };
+    let data: u64 = o.shard_ops.iter().map(|ops| ops.iter().map(written).sum()).max().unwrap_or(0);
+    let bytes = 2 * (common.bytes + data);
+    Cost { bytes, small: (common.small || frees_space) && bytes <= SMALL_BYTES }
+}
+
 impl Pg {
     /// True when `peer` gets a change with its data. One that was not backfilled up to these objects only
     /// learns that it happened.
@@ -71,7 +83,10 @@ impl Pg {
         if !all {
             ctx.store.make_room();
         }
-        for peer in self.primary.members.iter().filter(|peer| self.gets_data(**peer, entries)) {
+        let members = &self.primary.members;
+        for peer in members.iter().filter(|peer| self.gets_data(**peer, entries)) {
+            let shards = members.iter().filter(|other| other.osd == peer.osd).count() as u64;
+            let cost = Cost { bytes: cost.bytes * shards, ..cost };
             // Each is asked, not only the first that lacks some.
             all &= ctx.rooms.may_send(peer.osd, self.map.up_from(peer.osd), cost);
         }

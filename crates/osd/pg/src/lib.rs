@@ -1,4 +1,4 @@
-//! One placement group (PG) of a replicated pool, as a pure state machine: peering, log, replication,
+//! One placement group (PG), as a pure state machine: peering, log, replication or erasure coding,
 //! recovery, order of operations.
 //!
 //! Ring 2. [`Pg::handle`] takes a [`PgEvent`] and borrows the things that it needs in a [`PgCtx`]. It asks
@@ -14,8 +14,7 @@
 //! - At most one interval is live. Messages and requests of an older one are dropped, and clients send theirs
 //!   again.
 //!
-//! Not here, on purpose: sockets, the bytes of maps, caps (osd-core), the meaning of operations (osd-ops),
-//! erasure coded pools.
+//! Not here, on purpose: sockets, the bytes of maps, caps (osd-core), the meaning of operations (osd-ops).
 
 /// True when the named bug is planted (tests only; nothing in any other build).
 macro_rules! planted {
@@ -34,8 +33,10 @@ macro_rules! planted {
 pub mod absent;
 mod acks;
 pub mod api;
+mod backend;
 mod budget;
 mod engine;
+mod erasure;
 mod exec;
 pub mod fullness;
 pub mod fuzz;
@@ -73,6 +74,7 @@ mod waiting;
 pub use acks::{MSG_LOLIGO_ACKS, PgAck, PgAcks};
 pub use api::*;
 pub use budget::{Budget, BudgetRequest, Job};
+pub use erasure::ErasurePool;
 pub use fullness::{Fullness, Ratios};
 pub use hash_range::{Resize, descendants};
 pub use info::{PastInterval, PgCounters, PgHistory, PgInfo};
@@ -80,7 +82,7 @@ pub use jobs::scrub::messages as scrub_msg;
 pub use jobs::scrub::{DueScrub, HostSample, ScrubConfig, ScrubEvent, ScrubKind, ScrubPolicy, Scrubs};
 pub use lease::Leases;
 pub use log::{EntryKind, LogEntry, PgLog};
-pub use map::{ClusterMap, Member, Placement, PoolView};
+pub use map::{ClusterMap, Member, Placement, PoolView, members};
 pub use msg::{MSG_LOLIGO_PG, PgMessage, PgMsg};
 pub use pacing::{ByDevice, Pacing};
 pub use persist::{PgError, meta_object, stored_epoch, stored_pgs};

@@ -67,8 +67,8 @@ pub struct PoolView {
     pub snap_seq: SnapId,
     /// Pool snapshots, descending (empty with self-managed snaps): the snap context of ops without one.
     pub pool_snaps: Vec<SnapId>,
-    /// EC or other pools that this crate does not serve have `false`.
-    pub replicated: bool,
+    /// `None` in a replicated pool.
+    pub erasure: Option<crate::ErasurePool>,
     /// `last_force_op_resend` (newest form): ops from older maps are resent by clients.
     pub last_force_op_resend: Epoch,
     /// The option `recovery_priority`, from -10 to 10.

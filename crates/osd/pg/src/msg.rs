@@ -96,6 +96,12 @@ pub enum PgMsg {
     Release(Release),
     /// A copy whose OSD has clients asks its primary to wait with further pieces.
     Pause(Pause),
+    /// Primary asks for parts of the copy's shard of an object.
+    ShardRead(ShardRead),
+    /// Answer to [`PgMsg::ShardRead`].
+    ShardData(ShardData),
+    /// Primary tells a shard to undo its last changes, and asks for its log again.
+    Rewind(Rewind),
 }
 
 record! {
@@ -370,7 +376,68 @@ record! {
         micros: u32,
     }
 }
+record! {
+    /// See [`PgMsg::ShardRead`].
+    ShardRead, "pg shard read" {
+        /// The request's number in this interval.
+        id: u64,
+        /// The object.
+        oid: HObject,
+        /// The version wanted.
+        version: EVersion,
+        /// Offsets and lengths in the shard.
+        ranges: Vec<(u64, u64)>,
+        /// The xattrs are wanted, and a clone's snapshots.
+        metadata: bool,
+        /// A client waits for it. Otherwise it counts as background work.
+        for_client: bool,
+    }
+}
+/// See [`PgMsg::ShardData`].
+#[derive(Clone, PartialEq, Debug, Default)]
+pub struct ShardData {
+    /// The request's number.
+    pub id: u64,
+    /// False when the copy does not have that version intact. All else is empty then.
+    pub found: bool,
+    /// The bytes of each range.
+    pub data: Vec<Bytes>,
+    /// All xattrs, if asked for.
+    pub attrs: Vec<(Bytes, Bytes)>,
+    /// Snapshots that hold a clone, if asked for.
+    pub snaps: Vec<SnapId>,
+}
+record! {
+    /// See [`PgMsg::Rewind`].
+    Rewind, "pg rewind" {
+        /// The newest version that stays.
+        to: EVersion,
+        /// Object counters at that version.
+        counters: PgCounters,
+    }
+}
 
+impl ShardData {
+    fn encode_split(&self, e: &mut Encoder, data: &mut Vec<Bytes>) {
+        e.versioned(1, 1, |e| {
+            e.u64(self.id);
+            e.bool(self.found);
+            e.count(self.data.len());
+            self.data.iter().for_each(|bytes| e.count(bytes.len()));
+            e.put(&self.attrs);
+            e.put(&self.snaps);
+        });
+        data.extend_from_slice(&self.data);
+    }
+    fn decode_split(d: &mut Decoder<'_>, data: &Bytes) -> Result<Self, DencError> {
+        let (_, mut d) = d.open("pg shard data", 1)?;
+        let (id, found, lengths) = (d.u64()?, d.bool()?, d.get::<Vec<u32>>()?);
+        let mut payload = Decoder::new(data);
+        let data = lengths.into_iter().map(|len| payload.take(len as usize)).collect::<Result<_, _>>()?;
+        payload.expect_end("shard data")?;
+        Ok(ShardData { id, found, data, attrs: d.get()?, snaps: d.get()? })
+    }
+}
 impl RepOp {
     fn encode_split(&self, e: &mut Encoder, data: &mut Vec<Bytes>) {
         e.versioned(2, 1, |e| {
@@ -498,8 +565,9 @@ tags! {
         32 ScrubRelease(scrub::ScrubRelease) V2, 33 ScrubScan(scrub::ScrubScan) V2,
         34 ScrubMap(scrub::ScrubMap) V2, 35 ScrubDamaged(scrub::ScrubDamaged) V2,
         36 ScrubShare(scrub::ScrubShare) V2,
+        50 ShardRead(ShardRead) V3, 52 Rewind(Rewind) V3,
     }
-    split { 8 RepOp(RepOp) V1, 12 Push(Push) V1 }
+    split { 8 RepOp(RepOp) V1, 12 Push(Push) V1, 51 ShardData(ShardData) V3 }
 }
 
 impl PgMessage {

@@ -8,8 +8,10 @@
 //! - while it is itself incomplete.
 
 use crate::api::{PgCtx, PgEffect};
+use crate::backend::Backend;
+use crate::erasure;
 use crate::fullness::Fullness;
-use crate::info::PgInfo;
+use crate::info::{PgCounters, PgInfo};
 use crate::lease::Rests;
 use crate::map::{Member, members};
 use crate::merge;
@@ -20,7 +22,7 @@ use crate::pg::{OnCommit, Pg, PgState};
 use crate::primary_state::{PriorSet, Target};
 use objstore::{Transaction, TxnOp};
 use std::collections::{BTreeMap, BTreeSet};
-use types::{EVersion, Epoch, HObject};
+use types::{EVersion, Epoch, HObject, OsdId};
 
 impl Pg {
     fn build_prior(&self) -> PriorSet {
@@ -33,23 +35,31 @@ impl Pg {
             if i.acting.is_empty() || !i.maybe_went_rw || planted!(self.cfg, ForgetPastIntervals) {
                 continue;
             }
-            let (mut accounted, mut down_now) = (false, BTreeSet::new());
+            let is_erasure = self.backend.striping().is_some();
+            // Each member of the interval that served last had a shard. One without is on a new disk.
+            let is_wiped = |peer: &Member| {
+                let served = (i.first..=i.last).contains(&self.info.history.last_epoch_started);
+                is_erasure
+                    && served
+                    && self.info_of(*peer).is_some_and(|info| info.last_epoch_started < i.first)
+            };
+            let (mut accounted, mut down_now) = (0, BTreeSet::new());
             for peer in members(self.pgid, &i.acting) {
                 if self.map.is_up(peer.osd) {
                     prior.probe.insert(peer);
-                    accounted = true;
+                    accounted += usize::from(!is_wiped(&peer));
                 } else if !self.map.exists(peer.osd) {
                     prior.down.insert(peer);
                 } else if self.map.lost_at(peer.osd) > i.first {
-                    // An operator gave its data up: the interval counts as heard.
+                    // An operator gave its data up: a replica's interval counts as heard.
                     prior.down.insert(peer);
-                    accounted = true;
+                    accounted += usize::from(!is_erasure);
                 } else {
                     prior.down.insert(peer);
                     down_now.insert(peer);
                 }
             }
-            if !accounted && !down_now.is_empty() {
+            if accounted < self.backend.copies_to_read() {
                 prior.blocked_by.extend(down_now);
             }
         }
@@ -134,18 +144,22 @@ impl Pg {
         if prior.probe.iter().any(|o| !self.primary.peer_info.contains_key(o)) {
             return;
         }
-        if !prior.blocked_by.is_empty() {
+        if self.backend.striping().is_some() {
+            self.primary.prior.blocked_by = self.build_prior().blocked_by;
+        }
+        if !self.primary.prior.blocked_by.is_empty() {
             self.state = PgState::Down;
             return;
         }
         self.get_log(ctx);
     }
 
+    pub(crate) fn info_of(&self, copy: Member) -> Option<&PgInfo> {
+        if copy == self.whoami { Some(&self.info) } else { self.primary.peer_info.get(&copy) }
+    }
+
     /// The copy with the authoritative log (`find_best_info`).
-    pub(crate) fn best_info<'a>(
-        infos: &BTreeMap<Member, &'a PgInfo>,
-        me: Member,
-    ) -> Option<(Member, &'a PgInfo)> {
+    fn best_info<'a>(&self, infos: &BTreeMap<Member, &'a PgInfo>) -> Option<(Member, &'a PgInfo)> {
         let mut max_les = Epoch(0);
         for i in infos.values() {
             max_les = max_les.max(i.history.last_epoch_started);
@@ -157,31 +171,28 @@ impl Pg {
         // shortest log is the floor.
         let floor =
             infos.values().filter(|i| i.last_epoch_started >= max_les).map(|i| i.last_update).min()?;
-        let mut best: Option<(Member, &PgInfo)> = None;
-        for (peer, i) in infos {
-            if i.last_update < floor || i.last_epoch_started < max_les || i.is_incomplete() {
-                continue;
-            }
-            let better = match best {
-                None => true,
-                Some((_, b)) => {
-                    (i.last_update, std::cmp::Reverse(i.log_tail), *peer == me)
-                        > (b.last_update, std::cmp::Reverse(b.log_tail), best.is_some_and(|(o, _)| o == me))
-                }
-            };
-            if better {
-                best = Some((*peer, i));
-            }
-        }
-        best
+        let candidates = infos.iter().map(|(peer, i)| (*peer, *i));
+        let candidates = candidates
+            .filter(|(_, i)| i.last_update >= floor && i.last_epoch_started >= max_les && !i.is_incomplete());
+        // One replica can give the newest change to all others. Shards have only the shortest log in common.
+        let heads = candidates.clone().map(|(_, i)| i.last_update);
+        let head = match self.backend {
+            Backend::Erasure(_) if !planted!(self.cfg, LongestShardLogWins) => heads.min()?,
+            _ => heads.max()?,
+        };
+        candidates
+            .filter(|(_, i)| i.last_update == head)
+            .min_by_key(|(peer, i)| (i.log_tail, *peer != self.whoami))
     }
 
     /// Chooses the OSDs that should act and those to backfill, given the authoritative copy
     /// (`calc_replicated_acting`).
     fn choose_acting(&self, auth: Member, only_members: bool) -> (Vec<Member>, BTreeSet<Member>) {
-        let info_of =
-            |o: Member| if o == self.whoami { Some(&self.info) } else { self.primary.peer_info.get(&o) };
+        let info_of = |o: Member| self.info_of(o);
         let auth_info = info_of(auth).expect("the authoritative copy was heard");
+        if self.backend.striping().is_some() {
+            return self.choose_shards(auth_info, only_members);
+        }
         let mut primary = auth;
         if let Some(p) = self.placement.up_primary.map(Member::replica)
             && let Some(i) = info_of(p)
@@ -231,7 +242,7 @@ impl Pg {
     }
 
     /// True when a copy lacks objects of the history that ends at `head`.
-    fn lacks(&self, peer: Member, head: EVersion) -> bool {
+    pub(crate) fn lacks(&self, peer: Member, head: EVersion) -> bool {
         if peer == self.whoami {
             return !self.missing.is_empty() || self.info.last_update < head;
         }
@@ -248,7 +259,11 @@ impl Pg {
             return;
         }
         let (want, _) = self.choose_acting(self.whoami, true);
-        if want[0] != self.whoami {
+        let leads = match self.backend {
+            Backend::Replicated => want[0] == self.whoami,
+            Backend::Erasure(_) => want.contains(&self.whoami),
+        };
+        if !leads {
             self.primary.wanted_acting = Some(want);
             self.ask_pg_temp(ctx);
         }
@@ -259,7 +274,7 @@ impl Pg {
         let mut infos: BTreeMap<Member, &PgInfo> =
             self.primary.peer_info.iter().filter(|(_, i)| !i.dne()).map(|(o, i)| (*o, i)).collect();
         infos.insert(self.whoami, &self.info);
-        let mut best = Self::best_info(&infos, self.whoami);
+        let mut best = self.best_info(&infos);
         if planted!(self.cfg, NewestLogWins) {
             best = infos.iter().max_by_key(|(_, i)| i.last_update).map(|(o, i)| (*o, *i));
         }
@@ -268,6 +283,10 @@ impl Pg {
             return;
         };
         let (want, backfill) = self.choose_acting(auth, false);
+        if want.len() < self.backend.copies_to_read() {
+            self.state = PgState::Incomplete;
+            return;
+        }
         if !self.acting().eq(want.iter().copied()) {
             self.state = PgState::WaitActingChange;
             self.primary.wanted_acting = Some(want);
@@ -289,8 +308,15 @@ impl Pg {
     }
     pub(crate) fn ask_pg_temp(&mut self, ctx: &mut PgCtx<'_>) {
         let Some(want) = &self.primary.wanted_acting else { return };
-        let is_up_set = self.up().eq(want.iter().copied());
-        let osds = if is_up_set { Vec::new() } else { want.iter().map(|member| member.osd).collect() };
+        let osds = match self.backend {
+            _ if self.up().eq(want.iter().copied()) => Vec::new(),
+            Backend::Replicated => want.iter().map(|member| member.osd).collect(),
+            Backend::Erasure(_) => {
+                let mut osds = vec![OsdId::NONE; self.size()];
+                want.iter().for_each(|member| osds[erasure::position(*member)] = member.osd);
+                osds
+            }
+        };
         ctx.out.push(PgEffect::RequestPgTemp { pgid: self.pgid.pg, osds });
     }
 
@@ -298,11 +324,22 @@ impl Pg {
     pub(crate) fn on_log(&mut self, ctx: &mut PgCtx<'_>, from: Member, l: LogReply) {
         match self.state {
             PgState::GetLog if Some(from) == self.primary.auth => self.got_auth_log(ctx, from, l),
-            PgState::GetMissing if self.primary.asked.remove(&from) => {
+            PgState::GetMissing if self.primary.asked.contains(&from) => {
+                if self.ask_to_rewind(ctx, from, &l) {
+                    return;
+                }
+                self.primary.asked.remove(&from);
                 self.proc_peer_log(from, l);
                 self.got_missing(ctx);
             }
             PgState::Activating | PgState::Active if self.primary.strays.contains(&from) => {
+                if self.ask_to_rewind(ctx, from, &l) {
+                    return;
+                }
+                if self.backend.striping().is_some() {
+                    // It may have been ahead when it was asked for these.
+                    self.primary.bad_sources.values_mut().for_each(|bad| bad.retain(|copy| *copy != from));
+                }
                 self.primary.asked.remove(&from);
                 self.proc_peer_log(from, l);
                 self.retry_unfound(ctx);
@@ -312,6 +349,12 @@ impl Pg {
     }
 
     fn got_auth_log(&mut self, ctx: &mut PgCtx<'_>, from: Member, l: LogReply) {
+        if self.backend.striping().is_some()
+            && let Some(common) = merge::common_version(&self.log, l.since, &l.entries)
+        {
+            self.info.counters = PgCounters { invalid: true, ..l.info.counters.clone() };
+            self.rewind(ctx, common);
+        }
         let (old_log, old_missing) = (self.log.clone(), self.missing.clone());
         let last_backfill = self.info.last_backfill.clone();
         let Some(m) = merge::merge_log(&mut self.log, &mut self.missing, &last_backfill, l.since, &l.entries)
@@ -463,12 +506,23 @@ impl Pg {
         self.queue_snap_trims();
     }
 
+    /// False while too few shards act to serve. They recover, but a later interval may choose a shorter log, of
+    /// which more shards are left.
+    fn decides_log(&self) -> bool {
+        self.backend.striping().is_none() || self.acting().count() >= self.min_size()
+    }
+
     fn activate(&mut self, ctx: &mut PgCtx<'_>) {
         assert!(!self.info.is_incomplete(), "an incomplete primary");
         self.state = PgState::Activating;
-        self.info.last_epoch_started = self.map.epoch();
-        self.info.last_interval_started = self.interval();
-        self.primary.activation_epoch = self.map.epoch();
+        (self.info.last_epoch_started, self.info.last_interval_started) = match self.primary.auth {
+            Some(auth) if !self.decides_log() => {
+                let auth = self.info_of(auth).expect("the authoritative copy was heard");
+                (auth.last_epoch_started, auth.last_interval_started)
+            }
+            _ => (self.map.epoch(), self.interval()),
+        };
+        self.primary.activation_epoch = self.info.last_epoch_started;
         self.primary.committed_to = self.info.last_update;
         self.primary.waiting_activation = self.primary.members.clone();
         self.primary.waiting_activation.insert(self.whoami);
@@ -534,9 +588,11 @@ impl Pg {
         }
         // All members have it durably: from now on this interval is the one whose log counts.
         self.state = PgState::Active;
-        let first = self.info.history.last_epoch_started == Epoch(0);
-        self.info.history.last_epoch_started = self.info.last_epoch_started;
-        self.info.history.last_interval_started = self.interval();
+        let first = self.info.history.last_epoch_started == Epoch(0) && self.decides_log();
+        if self.decides_log() {
+            self.info.history.last_epoch_started = self.info.last_epoch_started;
+            self.info.history.last_interval_started = self.interval();
+        }
         self.queue(ctx, Transaction::new(), MetaDelta::default(), Vec::new());
         self.share_history(ctx, false);
         self.stamps.last_became_active = ctx.now;

@@ -10,6 +10,7 @@
 //! - A trim removes keys by ranges, and sets `b<version>`: a batch of dups, up to that version. A batch stays
 //!   until its last dup is dropped.
 
+use crate::erasure::undo;
 use crate::info::{PastInterval, PgCounters, PgInfo, record};
 use crate::log::{LogDup, LogEntry, PgLog, dups_of};
 use crate::map::Placement;
@@ -20,7 +21,7 @@ use levels::StorageLevel;
 use objstore::{CollId, ObjectStore, StoreError, Transaction, TxnOp};
 use std::collections::BTreeSet;
 use thiserror::Error;
-use types::{EVersion, Epoch, HObject, OsdId, PoolId, SnapId, SpgId};
+use types::{EVersion, Epoch, HObject, OsdId, PoolId, ShardId, SnapId, SpgId};
 
 const INFO_KEY: &[u8] = b"_info";
 const PAST_KEY: &[u8] = b"_past";
@@ -116,6 +117,13 @@ pub(crate) fn prepare_change(store: &dyn ObjectStore, pgid: SpgId, txn: &Transac
     // Keys of the meta object are set and removed unseen. The attempt notes a miss.
     let _ = store.stat(CollId::Pg(pgid), &meta_object(pgid));
 }
+/// The same for the change of `entries`, which a shard makes undoable.
+pub(crate) fn prepare_logged(store: &dyn ObjectStore, pgid: SpgId, txn: &Transaction, entries: &[LogEntry]) {
+    if pgid.shard == ShardId::NO_SHARD {
+        return prepare_change(store, pgid, txn);
+    }
+    prepare_change(store, pgid, &undo::protect(store, CollId::Pg(pgid), txn.clone(), entries, None).0);
+}
 /// Where big recovered objects are put together; never listed, removed at start.
 pub(crate) fn temp_object(pgid: SpgId, oid: &HObject) -> HObject {
     let mut name = b"recovering:".to_vec();
@@ -130,7 +138,14 @@ pub(crate) fn temp_object(pgid: SpgId, oid: &HObject) -> HObject {
 }
 /// Pieces of objects in a store.
 pub(crate) fn temp_objects(store: &dyn ObjectStore, pgid: SpgId) -> Result<Vec<HObject>, StoreError> {
-    let pool = PoolId(-2 - pgid.pg.pool.0);
+    objects_in_pool(store, pgid, PoolId(-2 - pgid.pg.pool.0))
+}
+/// The PG's own objects of one kind, which `pool` in their names stands for.
+pub(crate) fn objects_in_pool(
+    store: &dyn ObjectStore,
+    pgid: SpgId,
+    pool: PoolId,
+) -> Result<Vec<HObject>, StoreError> {
     let from = HObject { pool, ..HObject::MIN };
     let mut out: Vec<HObject> = Vec::new();
     loop {
@@ -273,6 +288,9 @@ pub(crate) struct MetaDelta {
 impl MetaDelta {
     pub fn add_entries<'a>(&mut self, entries: impl IntoIterator<Item = &'a LogEntry>) {
         self.set.extend(entries.into_iter().map(|e| (log_key(e.version), value(e))));
+    }
+    pub fn remove_entries(&mut self, entries: &[LogEntry]) {
+        self.rm.extend(entries.iter().map(|e| log_key(e.version)));
     }
     /// Entries that stand for `_info`. Since that was last set, the copy must have lacked no object, and only
     /// [`Progress`] may have changed. Needs format level 2.

@@ -2,7 +2,9 @@
 //! one duty of it.
 
 use crate::api::{ClientOp, PgConfig, PgCtx, PgEffect, PgEvent};
+use crate::backend::Backend;
 use crate::engine::Engine;
+use crate::erasure::undo::UndoLog;
 use crate::hash_range::Resize;
 use crate::info::{PastInterval, PgHistory, PgInfo, close_interval, is_new_interval};
 use crate::jobs::scrub::Scrub;
@@ -104,6 +106,7 @@ pub struct Pg {
     pub(crate) whoami: Member,
     pub(crate) cfg: PgConfig,
     pub(crate) engine: Engine,
+    pub(crate) backend: Backend,
 
     pub(crate) map: Arc<dyn ClusterMap>,
     pub(crate) pool: Option<PoolView>,
@@ -117,6 +120,7 @@ pub struct Pg {
     pub(crate) log: PgLog,
     pub(crate) missing: Missing,
     pub(crate) past: Vec<PastInterval>,
+    pub(crate) undo: UndoLog,
 
     pub(crate) state: PgState,
     /// A new interval has begun and `ActMap` has not acted on it.
@@ -196,6 +200,7 @@ impl Pg {
         (pg.past, pg.log, pg.missing) = (rest.past, rest.log, rest.missing);
         pg.persisted_epoch = stored.epoch;
         pg.scrub = Scrub::load(store, pg.pgid)?;
+        pg.undo = UndoLog::load(store, pg.pgid)?;
         pg.leftovers = persist::temp_objects(store, pg.pgid)?;
         if pg.log.head() != pg.info.last_update {
             return Err(PgError::BadMeta(pg.pgid));
@@ -207,13 +212,15 @@ impl Pg {
     }
 
     pub(crate) fn assemble(init: PgInit, map: Arc<dyn ClusterMap>, placement: Placement, info: PgInfo) -> Pg {
+        let pool = map.pool(init.pgid.pg.pool);
         Pg {
             pgid: init.pgid,
             coll: CollId::Pg(init.pgid),
             whoami: Member { osd: init.whoami, shard: init.pgid.shard },
             cfg: init.config,
             engine: Engine::new(init.whoami, init.limits),
-            pool: map.pool(init.pgid.pg.pool),
+            backend: Backend::of(pool.as_ref()),
+            pool,
             removed_snaps: map.removed_snaps(init.pgid.pg.pool),
             placement,
             persisted_epoch: map.epoch(),
@@ -222,6 +229,7 @@ impl Pg {
             log: PgLog::default(),
             missing: Missing::default(),
             past: Vec::new(),
+            undo: UndoLog::default(),
             state: PgState::Initial,
             reset_due: true,
             past_dirty: false,
@@ -317,11 +325,14 @@ impl Pg {
         if matches!(event, PgEvent::Tick | PgEvent::Fetched | PgEvent::BudgetRefilled) {
             self.snap_index_ready(ctx);
         }
+        let is_idle_time = matches!(event, PgEvent::Tick | PgEvent::Message { msg: PgMsg::Share(_), .. });
         if event.is_for_a_client() {
             ctx.budget.note_client(ctx.mono);
         }
-        let routine =
-            matches!(event, PgEvent::ClientOp(_) | PgEvent::Message { msg: PgMsg::RepOpAck(_), .. });
+        let routine = matches!(
+            event,
+            PgEvent::ClientOp(_) | PgEvent::Message { msg: PgMsg::RepOpAck(_) | PgMsg::ShardData(_), .. }
+        );
         match event {
             PgEvent::AdvMap(map) => self.adv_map(ctx, map),
             PgEvent::ActMap => self.act_map(ctx),
@@ -345,6 +356,9 @@ impl Pg {
             }
             PgEvent::Force { bits, on } => self.force(ctx, bits, on),
             PgEvent::Scrub(event) => self.scrub_event(ctx, event),
+        }
+        if is_idle_time && self.state != PgState::Gone {
+            self.drop_stable_undo(ctx);
         }
         self.tend_unfound(ctx);
         self.scrub_step(ctx);
@@ -672,10 +686,11 @@ impl Pg {
             PgMsg::QueryInfo(q) if from_primary => self.on_query_info(ctx, from, q),
             PgMsg::QueryLog(q) if from_primary => self.on_query_log(ctx, from, q),
             PgMsg::Activate(a) if from_primary => self.on_activate(ctx, from, a),
+            PgMsg::Rewind(r) if from_primary => self.on_rewind(ctx, from, r),
             PgMsg::Share(s) if from_primary => self.on_share(ctx, s),
             PgMsg::RepOp(r) if from_primary => self.on_rep_op(ctx, from, r),
             PgMsg::Push(_) if primary => self.handle_aside(ctx, from, msg, Fetch::new(self.coll)),
-            PgMsg::Pull(_) | PgMsg::Scan(_) if from_primary => {
+            PgMsg::Pull(_) | PgMsg::ShardRead(_) | PgMsg::Scan(_) if from_primary => {
                 self.handle_aside(ctx, from, msg, Fetch::new(self.coll))
             }
             PgMsg::Push(_) | PgMsg::BackfillProgress(_) if from_primary => {
@@ -697,6 +712,10 @@ impl Pg {
             PgMsg::Log(l) if primary => self.on_log(ctx, from, l),
             PgMsg::ActivateAck(a) if primary => self.on_activate_ack(ctx, from, a),
             PgMsg::RepOpAck(a) if primary => self.on_rep_op_ack(ctx, from, a),
+            PgMsg::ShardData(d) if primary => self.on_shard_data(ctx, from, d),
+            PgMsg::PullMiss(m) if primary && self.backend.striping().is_some() => {
+                self.on_shard_absent(ctx, from, &m.oid)
+            }
             PgMsg::PullMiss(m) if primary => self.on_pull_miss(ctx, from, m),
             PgMsg::PushAck(a) if primary => self.on_push_ack(ctx, from, a),
             PgMsg::NoRoom(n) if primary => self.on_no_room(ctx, from, n),

@@ -9,13 +9,15 @@
 //! - No object is changed while a member lacks it.
 
 use crate::api::{ClientOp, ClientReply, PgCtx, PgEffect, op_flags};
+use crate::backend::Backend;
+use crate::erasure::{self, Coder, ReadProgress, Waiter};
 use crate::exec::{ExecCtx, Outcome, WatchEffects};
 use crate::growth::cost_of;
 use crate::log::{EntryKind, LogEntry, PastAnswer};
 use crate::map::Member;
 use crate::map::PoolView;
 use crate::msg::{PgMsg, RepOp, RepOpAck};
-use crate::persist::{MetaDelta, prepare_change};
+use crate::persist::{MetaDelta, prepare_change, prepare_logged};
 use crate::pg::{OnCommit, Pg, PgState};
 use crate::primary_state::{InFlight, Then};
 use crate::room::Cost;
@@ -23,7 +25,7 @@ use crate::wait_state::{Request, Wait};
 use bytes::Bytes;
 use objstore::{Fetch, StoreError, Transaction, TxnOp, attempt};
 use std::sync::Arc;
-use types::{EVersion, Epoch, Errno, HObject};
+use types::{EVersion, Epoch, Errno, HObject, SpgId};
 
 /// The log is trimmed by so many entries at a time: one batch of dups. A client's write waits for it.
 const TRIM_ENTRIES: usize = crate::persist::BATCH_ENTRIES;
@@ -174,11 +176,25 @@ impl Pg {
 
     /// What the request would do now, and the room that it would take. `None` when that needs the device.
     pub(crate) fn evaluate(&mut self, ctx: &mut PgCtx<'_>, request: &mut Request) -> Option<(Outcome, Cost)> {
-        let Request { op, class, fetch, copies, .. } = request;
+        let Request { op, class, fetch, gather, copies, .. } = request;
+        let striping = self.backend.striping().cloned();
+        let overwrites = self.pool.as_ref().and_then(|pool| pool.erasure).is_some_and(|e| e.overwrites);
+        let forgets_old_data = planted!(self.cfg, DeltaForgetsOldData);
         self.with_exec(ctx, |engine, ex| {
             ex.copies = std::mem::take(copies);
             let evaluated = attempt(ex.store, fetch, || {
-                let o = engine.execute(op, ex);
+                if let Some(striping) = &striping {
+                    let alignment = if overwrites { 0 } else { striping.stripe_bytes() };
+                    let coding = (Coder { striping, forgets_old_data }, alignment);
+                    return erasure::evaluate(
+                        coding,
+                        engine,
+                        (op, *class),
+                        ex,
+                        gather.get_or_insert_default(),
+                    );
+                }
+                let o = engine.execute(op, ex, None);
                 if class.writes {
                     prepare_change(ex.store, ex.pgid, &o.txn);
                 }
@@ -211,6 +227,13 @@ impl Pg {
             return Some(Wait::Device);
         }
         let Some((mut o, cost)) = self.evaluate(ctx, request) else { return Some(Wait::Device) };
+        if let Some(gather) = request.gather.as_ref().filter(|gather| gather.borrow().has_missed()) {
+            return match self.read_shards(ctx, gather, &mut request.fetch, &Waiter::Client(head.clone())) {
+                ReadProgress::Ready => self.run(ctx, head, request),
+                ReadProgress::Pending => Some(Wait::Device),
+                ReadProgress::Unavailable => Some(Wait::Recovery),
+            };
+        }
         if let Some(info) = o.unknown_watches {
             self.with_exec(ctx, |engine, ex| engine.load_watches(head, &info, ex));
             return self.run(ctx, head, request);
@@ -320,6 +343,8 @@ impl Pg {
         assert!(o.entries[0].version > self.info.last_update, "a change behind the head");
         let seq = self.primary.next_seq + 1;
 
+        self.primary.told_stable = self.stable_for_members(ctx);
+
         // Ours first: when the store refuses, nothing has happened.
         let info = &mut self.info;
         let before = (info.last_update, info.last_complete, info.last_user_version, info.counters.clone());
@@ -329,14 +354,14 @@ impl Pg {
         self.complete_to();
         let mut meta = MetaDelta::default();
         self.store_entries(ctx, &o.entries, before.0 == before.1, &mut meta);
-        let mut ops = Vec::with_capacity(o.txn.ops.len() + 1);
-        ops.extend_from_slice(&o.txn.ops);
-        let txn = Transaction { ops, promised: true, read_here: o.txn.read_here };
+        let txn = Transaction { promised: true, ..self.transaction_of(&o, self.whoami) };
+        let (txn, undoable) = self.make_undoable(&*ctx.store, txn, &o.entries);
         if let Err(e) = self.try_queue(ctx, txn, meta, vec![OnCommit::LocalOp(seq)]) {
             let info = &mut self.info;
             (info.last_update, info.last_complete, info.last_user_version, info.counters) = before;
             return Err(e);
         }
+        self.undo.queued(undoable);
         self.primary.next_seq = seq;
         self.scrub_note_change(&o.entries[0].oid, &o.delta);
         o.entries.iter().for_each(|e| self.log.push(e.clone()));
@@ -350,7 +375,6 @@ impl Pg {
 
         let mut heads: Vec<HObject> = o.entries.iter().map(|e| e.oid.head()).collect();
         heads.dedup();
-        self.primary.told_stable = self.stable_for_members(ctx);
         // A backfill target may hold the removed object from an earlier time, and it may be full of such
         // ones.
         let removal = is_plain_removal(&o);
@@ -373,7 +397,7 @@ impl Pg {
         }
         let mut rep = RepOp {
             seq,
-            entries: o.entries,
+            entries: std::mem::take(&mut o.entries),
             txn: Transaction::new(),
             trim_to,
             counters: self.info.counters.clone(),
@@ -381,13 +405,23 @@ impl Pg {
             room: 0,
             stable_to: self.primary.told_stable,
         };
-        if !entries_only.is_empty() {
-            self.send_to_all(ctx, entries_only, PgMsg::RepOp(rep.clone()));
+        for peer in entries_only {
+            self.send(ctx, peer, PgMsg::RepOp(rep.clone()));
         }
-        if !whole.is_empty() {
-            whole.iter().for_each(|peer| ctx.rooms.sent(peer.osd, cost.bytes));
-            (rep.txn, rep.room) = (o.txn, cost.bytes);
-            self.send_to_all(ctx, whole, PgMsg::RepOp(rep));
+        whole.iter().for_each(|peer| ctx.rooms.sent(peer.osd, cost.bytes));
+        rep.room = cost.bytes;
+        match self.backend {
+            Backend::Replicated if whole.is_empty() => {}
+            Backend::Replicated => self.send_to_all(ctx, whole, PgMsg::RepOp(RepOp { txn: o.txn, ..rep })),
+            Backend::Erasure(_) => {
+                for peer in whole {
+                    self.send(
+                        ctx,
+                        peer,
+                        PgMsg::RepOp(RepOp { txn: self.transaction_of(&o, peer), ..rep.clone() }),
+                    );
+                }
+            }
         }
         for h in &heads {
             self.primary.last_change.insert(h.clone(), seq);
@@ -412,6 +446,18 @@ impl Pg {
             then,
         });
         Ok(())
+    }
+
+    /// A member's part of a change, with room for the op that stores the log.
+    fn transaction_of(&self, o: &Outcome, member: Member) -> Transaction {
+        match self.backend {
+            Backend::Replicated => {
+                let mut ops = Vec::with_capacity(o.txn.ops.len() + 1);
+                ops.extend_from_slice(&o.txn.ops);
+                Transaction { ops, ..o.txn }
+            }
+            Backend::Erasure(_) => erasure::shard_transaction(o, SpgId { shard: member.shard, ..self.pgid }),
+        }
     }
 
     /// How far the log may be trimmed now.
@@ -529,7 +575,9 @@ impl Pg {
         }
         let change = self.with_exec(ctx, |engine, ex| {
             attempt(ex.store, fetch, || {
-                engine.expire_watches(head, ex).inspect(|o| prepare_change(ex.store, ex.pgid, &o.txn))
+                engine
+                    .expire_watches(head, ex)
+                    .inspect(|o| prepare_logged(ex.store, ex.pgid, &o.txn, &o.entries))
             })
         });
         let Some(change) = change else { return false };

@@ -4,6 +4,7 @@
 //! right to answer clients. The duties themselves are elsewhere.
 
 use crate::api::{ClientOp, ClientReply};
+use crate::erasure::ShardReads;
 use crate::exec::WatchEffects;
 use crate::info::PgInfo;
 use crate::jobs::state::{Reservation, Sent, SnapTrim, Transfers};
@@ -73,6 +74,7 @@ pub(crate) struct Primary {
     /// The last `committed_to` that members were told.
     pub told_stable: EVersion,
     pub waiting: Waiting,
+    pub shard_reads: ShardReads,
     /// The reads that the removal of expired watches waits for.
     pub expiring: BTreeMap<HObject, Fetch>,
 
@@ -141,7 +143,7 @@ pub(crate) struct Recovering {
     pub how: How,
 }
 pub(crate) enum How {
-    /// We fetch it.
+    /// We fetch it. A shard comes from ourselves, who rebuild it.
     Pull { from: Member },
     /// We send it.
     Push { to: BTreeMap<Member, Sent> },

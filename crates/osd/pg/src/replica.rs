@@ -68,6 +68,7 @@ impl Pg {
             self.missing = Missing::default();
             self.info.last_backfill = HObject::MIN;
         }
+        self.undo.discard(self.coll, |version| !met || self.log.get(version).is_none(), &mut txn);
         let history_first = self.info.history.same_interval_since;
         self.info = PgInfo {
             pgid: self.pgid,
@@ -122,6 +123,10 @@ impl Pg {
         if self.state != PgState::ReplicaActive {
             return;
         }
+        self.stable_to = self.stable_to.max(r.stable_to);
+        self.check_shard_change(ctx, from, &mut r);
+        let has_changes = !r.txn.is_empty();
+        let (mut txn, undoable) = self.make_undoable(&*ctx.store, r.txn, &r.entries);
         let mut meta = MetaDelta::default();
         let was_complete = self.missing.is_empty();
         for e in &r.entries {
@@ -132,25 +137,26 @@ impl Pg {
                 )));
                 return;
             }
-            if !r.txn.is_empty() && self.missing.remove(&e.oid).is_some() {
-                assert!(e.is_delete(), "a replicated change of missing {}", e.oid);
+            if has_changes && self.missing.remove(&e.oid).is_some() {
+                let is_replaced = e.is_delete() || self.backend.striping().is_some();
+                assert!(is_replaced, "a replicated change of missing {}", e.oid);
                 meta.missing_gone(&e.oid);
             }
             self.info.last_update = e.version;
         }
-        if r.txn.is_empty() {
-            self.follow_entries(ctx, &r.entries, &mut r.txn, &mut meta);
+        if !has_changes {
+            self.follow_entries(ctx, &r.entries, &mut txn, &mut meta);
         }
         self.info.last_user_version = r.last_user_version;
         self.info.counters = r.counters;
-        self.stable_to = self.stable_to.max(r.stable_to);
         self.complete_to();
         self.store_entries(ctx, &r.entries, was_complete, &mut meta);
         r.entries.into_iter().for_each(|e| self.log.push(e));
         self.trim_log(ctx, r.trim_to, &mut meta);
         let ack = RepOpAck { seq: r.seq, last_complete: self.info.last_complete };
-        let txn = Transaction { promised: true, ..r.txn };
+        let txn = Transaction { promised: true, ..txn };
         self.queue(ctx, txn, meta, vec![OnCommit::Send(from, PgMsg::RepOpAck(ack))]);
+        self.undo.queued(undoable);
     }
 
     /// Adds the entries of a change, which the info shows already, to `meta`.

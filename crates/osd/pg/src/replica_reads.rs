@@ -20,7 +20,9 @@ use types::{EVersion, Errno, HObject, OsdId};
 impl Pg {
     /// A client asks us, and we do not lead.
     pub(crate) fn op_at_member(&mut self, ctx: &mut PgCtx<'_>, op: &Arc<ClientOp>) {
-        if op.accepts_any_copy() {
+        if self.placement.acting_primary == Some(self.whoami.osd) {
+            ctx.out.push(PgEffect::Redirect(op.clone()));
+        } else if op.accepts_any_copy() {
             self.read_here(ctx, op, Fetch::new(self.coll));
         } else if op.epoch >= self.map.epoch() {
             // The client has our map and takes us for the primary all the same: no newer map will tell it
@@ -36,7 +38,8 @@ impl Pg {
         if !self.may_read_here(ctx, op) {
             return self.refuse(ctx, op, Errno::EAGAIN);
         }
-        match self.with_exec(ctx, |engine, ex| attempt(ex.store, &mut fetch, || engine.execute(op, ex))) {
+        match self.with_exec(ctx, |engine, ex| attempt(ex.store, &mut fetch, || engine.execute(op, ex, None)))
+        {
             None => self.member_reads.push((op.clone(), fetch)),
             Some(o) if is_answer(&o) => {
                 let reply =
@@ -69,9 +72,10 @@ impl Pg {
             && self.has_leases(ctx)
     }
 
-    /// We are an active, whole member, and the primary has said that it serves.
+    /// We are an active, whole replica, and the primary has said that it serves.
     fn serves_reads(&self) -> bool {
         self.state == PgState::ReplicaActive
+            && self.backend.striping().is_none()
             && !self.reset_due
             && !self.info.is_incomplete()
             && self.stable_to != EVersion::ZERO

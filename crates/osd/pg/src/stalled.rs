@@ -6,6 +6,7 @@
 use crate::api::PgCtx;
 use crate::map::Member;
 use crate::msg::{PgMsg, RepOp};
+use crate::persist::prepare_logged;
 use crate::pg::Pg;
 use crate::wait_state::Stalled;
 use objstore::{Fetch, attempt};
@@ -59,7 +60,7 @@ impl Pg {
     /// True when the change can be applied without waiting for the device.
     pub(crate) fn prepare_rep_op(&self, ctx: &PgCtx<'_>, r: &RepOp, fetch: &mut Fetch) -> bool {
         let store = &*ctx.store;
-        attempt(store, fetch, || self.prepare_change(store, &r.txn)).is_some()
+        attempt(store, fetch, || prepare_logged(store, self.pgid, &r.txn, &r.entries)).is_some()
     }
 
     /// The interval or the copy ends: what waited is judged anew, with the messages that are held for a map.

@@ -2,6 +2,7 @@
 //! ([`crate::stalled`]).
 
 use crate::api::ClientOp;
+use crate::erasure::SharedGather;
 use crate::exec::OpClass;
 use crate::map::Member;
 use crate::msg::PgMsg;
@@ -16,7 +17,7 @@ use types::{Epoch, HObject};
 pub(crate) enum Wait {
     /// The operations in front of it; `prefetched` once all that it reads was in memory.
     Turn { prefetched: bool },
-    /// Its [`Fetch`].
+    /// Its [`Fetch`], or other copies' shards.
     Device,
     /// The contents of other objects.
     CopySource,
@@ -31,6 +32,7 @@ pub(crate) struct Request {
     pub op: Arc<ClientOp>,
     pub class: OpClass,
     pub fetch: Fetch,
+    pub gather: Option<SharedGather>,
     pub copies: Vec<CopyResult>,
     pub wait: Wait,
 }
@@ -39,6 +41,10 @@ impl Request {
     /// The key of its queue. Listings share one.
     pub fn head(&self) -> HObject {
         if self.class.pg_op { HObject::MIN } else { self.op.oid.head() }
+    }
+    /// True while another run would be in vain.
+    pub fn is_reading(&self) -> bool {
+        self.fetch.is_pending() || self.gather.as_ref().is_some_and(|gather| gather.borrow().is_pending())
     }
     pub fn may_pass(&self, other: &Request) -> bool {
         self.class.plain_read && other.class.plain_read && other.wait == Wait::Device

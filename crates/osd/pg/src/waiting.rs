@@ -1,4 +1,4 @@
-//! Clients' operations that wait at the primary: for the device, the source of a copy, recovery or room.
+//! Clients' operations that wait at the primary: for the device, shards, the source of a copy, recovery or room.
 //! Each object has one queue, and an operation that goes on runs again from its start.
 //!
 //! Invariants:
@@ -31,7 +31,7 @@ impl Pg {
             Err(e) => return self.refuse(ctx, &op, e),
         };
         let (fetch, wait) = (Fetch::new(self.coll), Wait::Turn { prefetched: false });
-        let mut request = Request { op, class, fetch, copies: Vec::new(), wait };
+        let mut request = Request { op, class, fetch, gather: None, copies: Vec::new(), wait };
         let head = request.head();
         let overtakes = |ahead: &Request| {
             request.may_pass(ahead) || (planted!(self.cfg, OvertakeFetch) && ahead.wait == Wait::Device)
@@ -59,7 +59,7 @@ impl Pg {
     fn step(&mut self, ctx: &mut PgCtx<'_>, head: &HObject, request: &mut Request) -> bool {
         let wait = if request.wait == Wait::CopySource {
             Some(Wait::CopySource)
-        } else if request.fetch.is_pending() {
+        } else if request.is_reading() {
             Some(Wait::Device)
         } else {
             self.run(ctx, head, request)
@@ -67,7 +67,7 @@ impl Pg {
         let Some(wait) = wait else { return false };
         if wait != Wait::Device {
             // This wait may be long, and what was fetched takes memory.
-            request.fetch = Fetch::new(self.coll);
+            (request.fetch, request.gather) = (Fetch::new(self.coll), None);
         }
         request.wait = wait;
         true
@@ -115,7 +115,7 @@ impl Pg {
     /// Reads of the device have ended.
     pub(crate) fn resume_fetched_ops(&mut self, ctx: &mut PgCtx<'_>) {
         let arrived = |(at, r): (usize, &Request)| {
-            (r.wait == Wait::Device && !r.fetch.is_pending()) || (at < PREFETCH_OPS && r.needs_prefetch())
+            (r.wait == Wait::Device && !r.is_reading()) || (at < PREFETCH_OPS && r.needs_prefetch())
         };
         let queues = self.primary.waiting.0.iter();
         let ready = queues.filter(|(_, q)| q[0].wait == Wait::Device && q.iter().enumerate().any(arrived));

@@ -98,13 +98,28 @@ fn all() -> Vec<PgMsg> {
         PgMsg::ReserveReply(ReserveReply { id: 3, granted: true }),
         PgMsg::Release(Release { id: 3 }),
         PgMsg::Pause(Pause { micros: 2200 }),
+        PgMsg::ShardRead(ShardRead {
+            id: 5,
+            oid: oid("x"),
+            ranges: vec![(4096, 3), (8192, 1)],
+            ..Default::default()
+        }),
+        PgMsg::ShardData(ShardData {
+            id: 5,
+            found: true,
+            data: vec![Bytes::from_static(b"abc"), Bytes::from_static(b"d")],
+            attrs: vec![(Bytes::from_static(b"_"), Bytes::from_static(b"info"))],
+            snaps: vec![SnapId(4)],
+        }),
+        PgMsg::Rewind(Rewind { to: EVersion::new(4, 2), ..Default::default() }),
     ]
 }
 
 #[test]
 fn every_message_round_trips_and_every_cut_is_an_error() {
-    for body in all() {
-        let m = PgMessage { pgid: PGID, from: PGID.shard, epoch: Epoch(12), body };
+    let shards = [(PGID.shard, PGID.shard), (types::ShardId(0), types::ShardId(3))];
+    for (body, (shard, from)) in all().into_iter().flat_map(|body| shards.map(|pair| (body.clone(), pair))) {
+        let m = PgMessage { pgid: SpgId { shard, ..PGID }, from, epoch: Epoch(12), body };
         let wire = Message::new(&m, denc::Features::ALL);
         assert_eq!(wire.header.kind, MSG_LOLIGO_PG);
         assert_eq!(wire.decode::<PgMessage>().unwrap(), m);

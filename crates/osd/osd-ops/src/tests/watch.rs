@@ -179,6 +179,7 @@ fn a_lost_client_blocks_until_its_watch_expires_and_is_persistently_removed() {
         min_compat_client: 0,
         copies: &[],
         snap_mapper: true,
+        erasure: None,
     };
     let o = remove_watches(&mut env, &obc, &[key]);
     assert!(o.write && o.new_ctx.as_ref().unwrap().info.mtime == obc.info.mtime);

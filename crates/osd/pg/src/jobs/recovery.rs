@@ -175,6 +175,9 @@ impl Pg {
     /// is left on a backfill target, or on a stray whose log does not reach ours any more. Sources compare
     /// versions before they give.
     pub(crate) fn source_of(&self, oid: &HObject) -> Option<Member> {
+        if let Some(striping) = self.backend.striping() {
+            return self.can_rebuild(striping, oid).then_some(self.whoami);
+        }
         let p = &self.primary;
         let bad = p.bad_sources.get(oid);
         let usable = |o: &Member, i: &crate::info::PgInfo| {
@@ -223,6 +226,7 @@ impl Pg {
                 b.remove(&peer);
             });
             self.primary.recovering.retain(|_, r| !matches!(r.how, How::Pull { from } if from == peer));
+            self.give_up_reads(ctx, peer);
         }
         self.retry_unfound(ctx);
     }

@@ -3,7 +3,7 @@
 
 use crate::api::{PgCtx, PgEffect};
 use crate::budget::Job;
-use crate::persist::MetaDelta;
+use crate::persist::{MetaDelta, prepare_logged};
 use crate::pg::{Pg, PgState};
 use crate::primary_state::Then;
 use crate::room::Cost;
@@ -78,7 +78,9 @@ impl Pg {
             let Some(trimmed) = trimmed else { return Progress::Reading };
             let Some(change) = trimmed.filter(|change| !change.entries.is_empty()) else { continue };
             let store = &*ctx.store;
-            if attempt(store, fetch, || self.prepare_change(store, &change.txn)).is_none() {
+            if attempt(store, fetch, || prepare_logged(store, self.pgid, &change.txn, &change.entries))
+                .is_none()
+            {
                 return Progress::Reading;
             }
             self.primary.snap_trim.paid = false;

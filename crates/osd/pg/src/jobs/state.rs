@@ -1,6 +1,7 @@
 //! The state of the jobs. It stands apart from their code, so that [`crate::Pg`] can hold it.
 
 use crate::budget::Job;
+use crate::erasure::SharedGather;
 use crate::map::Member;
 use crate::msg::{PgMsg, ReserveReply};
 use bytes::Bytes;
@@ -55,6 +56,8 @@ pub(crate) struct Piece {
     pub kind: Transfer,
     /// From the time when it is paid for.
     pub fetch: Option<Fetch>,
+    /// For a piece of a shard: what it is made of, and its size at most.
+    pub rebuild: Option<(SharedGather, u64)>,
 }
 pub(crate) enum Transfer {
     /// With what has arrived.

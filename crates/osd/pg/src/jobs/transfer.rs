@@ -26,7 +26,7 @@ impl Pg {
     /// The next piece of `oid`, to or from `peer`, is due.
     pub(crate) fn queue_piece(&mut self, oid: &HObject, peer: Member, kind: Transfer, paid: bool) {
         let fetch = paid.then(|| Fetch::new(self.coll));
-        self.primary.transfers.due.insert((oid.clone(), peer), Piece { kind, fetch });
+        self.primary.transfers.due.insert((oid.clone(), peer), Piece { kind, fetch, rebuild: None });
     }
     pub(crate) fn pay_for_piece(&self, ctx: &mut PgCtx<'_>, job: Job, begins_item: bool) -> bool {
         let t = &self.primary.transfers;
@@ -60,6 +60,9 @@ impl Pg {
             let max_bytes = ctx.budget.piece_bytes(urgent, ctx.mono);
             let done = match (piece.fetch.as_mut().filter(|f| !f.is_pending()), &piece.kind) {
                 (None, _) => false,
+                _ if self.backend.striping().is_some() => {
+                    self.rebuild_piece(ctx, &mut piece, (oid, version), peer, (sent, max_bytes))
+                }
                 (Some(_), Transfer::Pull(_)) => {
                     let Sent { data_done: data_off, omap_after, omap_done, .. } = sent;
                     let pull = Pull { oid: oid.clone(), version, data_off, omap_after, omap_done, max_bytes };
@@ -94,7 +97,7 @@ impl Pg {
         };
         Some((r.version, sent.clone()))
     }
-    fn push_piece(
+    pub(crate) fn push_piece(
         &mut self,
         ctx: &mut PgCtx<'_>,
         job: Job,
@@ -214,6 +217,7 @@ impl Pg {
     ) -> bool {
         match msg {
             PgMsg::Pull(p) => self.on_pull(ctx, from, p, fetch),
+            PgMsg::ShardRead(r) => self.on_shard_read(ctx, from, r, fetch),
             PgMsg::Push(p) => self.on_push(ctx, from, p, fetch),
             PgMsg::Scan(s) => self.on_scan(ctx, from, s, fetch),
             PgMsg::BackfillProgress(p) => self.on_backfill_progress(ctx, from, p, fetch),
@@ -221,7 +225,8 @@ impl Pg {
         }
     }
     /// For a message that clients' changes may overtake while it waits for the device: a pull and its answer,
-    /// whose object nothing changes, and a scan, whose answer only gets fresher.
+    /// whose object nothing changes, a read of a shard, which names its version, and a scan, whose answer only
+    /// gets fresher.
     pub(crate) fn handle_aside(&mut self, ctx: &mut PgCtx<'_>, from: Member, msg: PgMsg, mut fetch: Fetch) {
         if fetch.is_pending() || self.reset_due || !self.on_job_message(ctx, from, &msg, &mut fetch) {
             self.jobs.aside.push((from, msg, fetch));

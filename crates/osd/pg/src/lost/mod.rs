@@ -93,8 +93,12 @@ impl Pg {
         if self.state != PgState::Active || self.reset_due {
             return Err(LostError::NotActive);
         }
+        let is_erasure = self.backend.striping().is_some();
         match self.unfound().count() {
+            _ if is_erasure && mode == LostMode::Revert => Err(LostError::NoRevert),
             0 => Ok(0),
+            // A later interval could take the change back.
+            _ if is_erasure && !self.serves() => Err(LostError::TooFewShards),
             count if !self.all_probed() => Err(LostError::NotProbed(count)),
             _ if mode == LostMode::Revert && level < StorageLevel::V2 => Err(LostError::NeedsLevel),
             count => Ok(count),
@@ -171,8 +175,13 @@ impl Pg {
                 }
             }
         }
-        if !needs.keys().all(|oid| self.is_unfound(oid)) {
-            // What is left of the family must be here first.
+        // What is left of the family must be here first. A shard must be at its member, too, for nobody can
+        // give that the change afterwards.
+        let at_members = self.primary.members.iter().filter_map(|peer| self.primary.peer_missing.get(peer));
+        let mut lacked = at_members.flat_map(|missing| missing.family(head)).map(|(oid, _)| oid);
+        let lacks_shards = self.backend.striping().is_some() && lacked.any(|oid| !needs.contains_key(oid));
+        drop(lacked);
+        if lacks_shards || !needs.keys().all(|oid| self.is_unfound(oid)) {
             self.primary.urgent.insert(head.clone());
             self.kick_recovery(ctx);
             return Ok(false);
@@ -219,8 +228,8 @@ impl Pg {
         let mut outcome =
             self.with_exec(ctx, |_, exec| family::give_up(exec, head, fates)).map_err(|e| failed(&e))?;
         // Members may lack any part of the family, so they take the entries alone and recover the rest.
-        outcome.log_only = ctx.level() >= StorageLevel::V2;
-        if !outcome.log_only && !outcome.entries.iter().all(LogEntry::is_delete) {
+        outcome.log_only = ctx.level() >= StorageLevel::V2 && self.backend.striping().is_none();
+        if ctx.level() < StorageLevel::V2 && !outcome.entries.iter().all(LogEntry::is_delete) {
             return Err(LostError::NeedsLevel);
         }
         let entries = outcome.entries.clone();
@@ -242,7 +251,11 @@ impl Pg {
         }
         let p = &mut self.primary;
         for (peer, missing) in &mut p.peer_missing {
-            merge::add_new(entries.iter(), targets.get(peer).unwrap_or(&HObject::MAX), missing);
+            if self.backend.striping().is_some() && p.members.contains(peer) {
+                fates.keys().for_each(|oid| drop(missing.remove(oid)));
+            } else {
+                merge::add_new(entries.iter(), targets.get(peer).unwrap_or(&HObject::MAX), missing);
+            }
         }
         for oid in fates.keys() {
             p.unfound.remove(oid);

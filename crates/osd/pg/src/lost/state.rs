@@ -31,6 +31,12 @@ pub enum LostError {
         "reverting, and deleting objects with clones, need format level 2: run `ceph format-level finalize`"
     )]
     NeedsLevel,
+    /// Shards keep no older versions.
+    #[error("mode must be 'delete' for ec pool")]
+    NoRevert,
+    /// Fewer than `min_size` shards act.
+    #[error("pg has fewer than min_size shards: add OSDs or lower min_size, and repeat")]
+    TooFewShards,
     /// The PG peered again.
     #[error("the pg began to peer while its objects were marked lost: look at list_unfound, and repeat")]
     Interrupted,

@@ -2,7 +2,9 @@
 
 use super::format::{ExportWriter, Header, ObjectStart, Record};
 use super::{Objects, StoredPg};
+use crate::erasure::undo;
 use crate::missing::MissingItem;
+use crate::persist::objects_in_pool;
 use objstore::{CollId, ObjectStore, StoreError};
 use osd_ops::info::{OI_ATTR, SS_ATTR};
 use osd_ops::snap::SnapMapper;
@@ -56,6 +58,10 @@ pub fn export(
     let mut writer = ExportWriter::new(out, header)?;
     let coll = CollId::Pg(pg.info.pgid);
     let mut missing = pg.missing.clone();
+    // Without them, a shard that is ahead of the others could give nothing of its last changes' objects.
+    for oid in objects_in_pool(store, pg.info.pgid, undo::POOL).map_err(ExportError::List)? {
+        export_object(store, coll, &oid, &mut writer, &mut false)?;
+    }
     for oid in Objects::new(store, pg.info.pgid) {
         let oid = oid.map_err(ExportError::List)?;
         let mut started = false;

@@ -3,6 +3,7 @@
 //!
 //! [`ExportReader`] gives out only records that are whole, in their order, and consistent with the header.
 
+use crate::erasure::undo;
 use crate::info::{PastInterval, PgInfo, record};
 use crate::log::{LogDup, LogEntry};
 use crate::missing::MissingItem;
@@ -11,7 +12,7 @@ use denc::{Decode, Decoder, DencError, Encode, Encoder, Features};
 use std::io::{self, Read, Write};
 use thiserror::Error;
 use types::pool::{stable_mask, stable_mod};
-use types::{EVersion, Epoch, Fsid, HObject, OsdId, SnapId};
+use types::{EVersion, Epoch, Fsid, HObject, OsdId, ShardId, SnapId};
 
 const MAGIC: [u8; 16] = *b"loligo pg export";
 /// How the exports of stock's tool begin.
@@ -81,7 +82,8 @@ impl Header {
     fn contains(&self, oid: &HObject) -> bool {
         let pg = self.info.pgid.pg;
         let seed = stable_mod(oid.hash, self.pg_num, stable_mask(self.pg_num));
-        oid.pool == pg.pool && seed == pg.seed && !oid.max && !oid.name.is_empty()
+        let is_undo = oid.pool == undo::POOL && self.info.pgid.shard != ShardId::NO_SHARD;
+        (oid.pool == pg.pool || is_undo) && seed == pg.seed && !oid.max && !oid.name.is_empty()
     }
 }
 

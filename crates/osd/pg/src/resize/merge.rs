@@ -100,6 +100,7 @@ impl Pg {
         for part in &mut parts {
             part.prepare_resize(ctx)?;
             part.take_resizing_map(map.clone());
+            part.undo.discard(part.coll, |_| true, &mut txn);
             txn.push(TxnOp::Remove { coll: part.coll, oid: persist::meta_object(part.pgid) });
         }
         for absent in sources.iter().chain([&pgid]).filter(|id| parts.iter().all(|p| p.pgid != **id)) {

@@ -74,6 +74,7 @@ impl Pg {
         part.info.log_tail = part.log.tail();
         part.complete_to();
         part.past = self.past.clone();
+        part.undo = self.undo.restrict(owns);
         part.scrub = self.scrub.split(pgid == self.pgid);
         (part.stamps, part.reported_seq) = (self.stamps, self.reported_seq);
         part

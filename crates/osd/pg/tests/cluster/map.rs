@@ -20,6 +20,8 @@ pub struct Map {
     pub temp: Vec<OsdId>,
     pub size: u32,
     pub min_size: u32,
+    /// Each OSD has the shard that is its number modulo `size`.
+    pub erasure: Option<pg::ErasurePool>,
     pub removed: BTreeSet<SnapId>,
     pub flags: BTreeSet<&'static str>,
 }
@@ -32,11 +34,24 @@ impl ClusterMap for Map {
             size: self.size,
             min_size: self.min_size,
             pg_num: 1,
-            replicated: true,
+            erasure: self.erasure,
             ..PoolView::default()
         })
     }
     fn placement(&self, _: PgId) -> Placement {
+        if self.erasure.is_some() {
+            let at = |osds: &[OsdId]| -> Vec<OsdId> {
+                let first = |shard| {
+                    osds.iter()
+                        .find(|o| **o != OsdId::NONE && self.is_up(**o) && o.0 % self.size as i32 == shard)
+                };
+                (0..self.size as i32).map(|shard| first(shard).copied().unwrap_or(OsdId::NONE)).collect()
+            };
+            let first = |osds: &[OsdId]| osds.iter().copied().find(|o| *o != OsdId::NONE);
+            let (up, temp) = (at(&self.crush), at(&self.temp));
+            let acting = if first(&temp).is_none() { up.clone() } else { temp };
+            return Placement { up_primary: first(&up), up, acting_primary: first(&acting), acting };
+        }
         // Like CRUSH: takes the first `size` that are up.
         let up: Vec<OsdId> =
             self.crush.iter().copied().filter(|o| self.is_up(*o)).take(self.size as usize).collect();

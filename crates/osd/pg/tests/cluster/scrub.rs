@@ -58,6 +58,7 @@ impl Cluster {
             temp: Vec::new(),
             size: 3,
             min_size: 2,
+            erasure: None,
             removed: Default::default(),
             flags: Default::default(),
         };

@@ -1,6 +1,7 @@
 //! The world: nodes, a monitor, clients, a network, and dice.
 
 mod cold;
+mod erasure;
 mod jobs;
 mod lost;
 
@@ -36,6 +37,7 @@ pub struct Opts {
     pub miss_every: u64,
     /// Stores are at format level 1 for so many steps.
     pub old_format_steps: u64,
+    pub erasure: Option<ErasurePool>,
 }
 impl Default for Opts {
     fn default() -> Self {
@@ -52,6 +54,7 @@ impl Default for Opts {
             planted: None,
             miss_every: 0,
             old_format_steps: 0,
+            erasure: None,
         }
     }
 }
@@ -115,6 +118,7 @@ impl Sim {
             temp: Vec::new(),
             size: o.size,
             min_size: o.min_size,
+            erasure: o.erasure,
             removed: BTreeSet::new(),
             flags: BTreeSet::new(),
         };
@@ -157,7 +161,11 @@ impl Sim {
         self.maps[e.0 as usize - 1].clone()
     }
     fn member(&self, n: usize) -> Member {
-        Member::replica(OsdId(n as i32))
+        let shard = self.o.erasure.map_or(PGID.shard, |_| types::ShardId((n % self.o.size as usize) as i8));
+        Member { osd: OsdId(n as i32), shard }
+    }
+    fn pgid(&self, n: usize) -> SpgId {
+        SpgId { shard: self.member(n).shard, ..PGID }
     }
     fn newest(&self) -> Epoch {
         Epoch(self.maps.len() as u32)
@@ -175,7 +183,7 @@ impl Sim {
     }
     fn init(&self, n: usize) -> PgInit {
         let whoami = OsdId(n as i32);
-        PgInit { pgid: PGID, whoami, config: self.config(), limits: Default::default() }
+        PgInit { pgid: self.pgid(n), whoami, config: self.config(), limits: Default::default() }
     }
 
     // ---- nodes ------------------------------------------------------------------------------------------
@@ -237,18 +245,18 @@ impl Sim {
         self.wake_jobs(n);
     }
     fn effect(&mut self, n: usize, e: PgEffect) {
-        let me = OsdId(n as i32);
+        let (me, pgid) = (OsdId(n as i32), self.pgid(n));
         match e {
-            PgEffect::SendToPeer { peer: Member { osd, .. }, epoch, msg } => {
+            PgEffect::SendToPeer { peer: Member { osd, shard }, epoch, msg } => {
+                let (pgid, from) = (self.pgid(osd.0 as usize), pgid.shard);
+                assert_eq!(pgid.shard, shard);
                 if self.trace {
                     eprintln!("  {} osd.{n} -> osd.{} e{epoch} {msg:?}", self.now, osd.0);
                 }
                 self.jobs.note_sent(self.now, osd, &msg);
                 // Through bytes, as in life.
-                let m = Message::new(
-                    &PgMessage { pgid: PGID, from: PGID.shard, epoch, body: msg.clone() },
-                    denc::Features::ALL,
-                );
+                let m =
+                    Message::new(&PgMessage { pgid, from, epoch, body: msg.clone() }, denc::Features::ALL);
                 let back: PgMessage = m.decode().unwrap();
                 // Hints for the sender's own store do not travel.
                 assert_eq!(Message::new(&back, denc::Features::ALL), m);
@@ -275,7 +283,8 @@ impl Sim {
                     }
                 }
                 if let Some(pg) = self.nodes[n].pg.as_ref().filter(|_| !self.o.corrupt && r.result >= 0) {
-                    assert!(pg.placement().acting.len() >= self.o.min_size as usize, "too few copies serve");
+                    let acting = members(pgid, &pg.placement().acting).count();
+                    assert!(acting >= self.o.min_size as usize, "too few copies serve");
                     let since = pg.info().history.same_interval_since;
                     let undurable = self.nodes[n].store.is_writing(&r.op.oid, r.user_version, since);
                     assert!(!undurable, "{} is answered from a write that a crash would undo", r.op.oid);
@@ -293,17 +302,20 @@ impl Sim {
                 let m = self.map(self.newest());
                 // As the monitor does: only from the primary of its newest map.
                 if m.placement(PGID.pg).acting_primary == Some(me) && self.nodes[n].alive {
-                    self.pending.temp =
-                        osds.into_iter().filter(|o| self.pending.osds[o.0 as usize].up).collect();
+                    self.pending.temp = osds
+                        .into_iter()
+                        .filter(|o| *o != OsdId::NONE && self.pending.osds[o.0 as usize].up)
+                        .collect();
                 }
             }
-            PgEffect::NeedBudget(request) => self.jobs.budgets[n].enqueue(PGID, request),
+            PgEffect::NeedBudget(request) => self.jobs.budgets[n].enqueue(pgid, request),
             PgEffect::Gone(_) => {
                 let held = self.nodes[n].pg.take().map(|mut pg| pg.take_held());
                 for (from, m) in held.into_iter().flatten() {
                     self.deliver(from, n, m.epoch, m.body);
                 }
             }
+            PgEffect::Redirect(_) => unreachable!("each OSD has one shard"),
             PgEffect::StoreFailed(why) => panic!("osd.{n}: {why}"),
             PgEffect::ClusterLog { error, text } => {
                 if self.trace {
@@ -379,7 +391,7 @@ impl Sim {
         }
         let m = self.map(self.nodes[n].epoch);
         let no_leases = (&Leases::off(), std::time::Duration::ZERO);
-        match absent::answer(PGID, OsdId(n as i32), from, epoch, &msg, m.as_ref(), no_leases) {
+        match absent::answer(self.pgid(n), OsdId(n as i32), from, epoch, &msg, m.as_ref(), no_leases) {
             Absent::Ignore => {}
             Absent::Hold => self.nodes[n].held.push_back((from.osd, epoch, msg)),
             Absent::Reply(msg) => {
@@ -444,9 +456,9 @@ impl Sim {
         if self.trace {
             eprintln!("{} restart osd.{n}", self.now);
         }
-        let ours = self.nodes[n].store.collections().contains(&COLL);
+        let ours = self.nodes[n].store.collections().contains(&CollId::Pg(self.pgid(n)));
         if ours {
-            let epoch = stored_epoch(&self.nodes[n].store, PGID).unwrap();
+            let epoch = stored_epoch(&self.nodes[n].store, self.pgid(n)).unwrap();
             let pg = Pg::load(self.init(n), self.map(epoch), &self.nodes[n].store).unwrap();
             pg.check_invariants();
             self.nodes[n].pg = Some(pg);
@@ -533,7 +545,7 @@ impl Sim {
             Ask::Delete => vec![OsdOp::new(OpCode::DELETE)],
             Ask::Read => vec![OsdOp::read(0, 0)],
         };
-        if matches!(ask, Ask::Append(_)) {
+        if matches!(ask, Ask::Append(_)) && self.o.erasure.is_none() {
             let (k, v) = (format!("k{}", self.rng.below(300)), vec![1u8; 60]);
             let pairs: BTreeMap<Bytes, Bytes> = [(Bytes::from(k), Bytes::from(v))].into();
             ops.push(
@@ -566,7 +578,7 @@ impl Sim {
         let m = self.map(self.clients[c].epoch);
         let placement = m.placement(PGID.pg);
         let Some(mut p) = placement.acting_primary else { return };
-        if op.accepts_any_copy() {
+        if op.accepts_any_copy() && self.o.erasure.is_none() {
             p = placement.acting[self.rng.below(placement.acting.len() as u64) as usize];
         }
         let op = Arc::new(ClientOp { epoch: m.epoch, ..(*op).clone() });
@@ -716,6 +728,9 @@ impl Sim {
         }
     }
     fn chaos(&mut self) {
+        if self.o.erasure.is_some() && !self.o.corrupt && self.rng.chance(200) {
+            return self.cut_power();
+        }
         let n = self.rng.below(self.nodes.len() as u64) as usize;
         match self.rng.below(10) {
             0..=2 => {
@@ -742,8 +757,10 @@ impl Sim {
                 self.pending.crush.swap(a as usize, b as usize);
             }
             9 if self.o.corrupt => {
-                let live: Vec<HObject> =
-                    self.nodes[n].store.list(COLL, &HObject::MIN, 100).unwrap_or_default();
+                let live: Vec<HObject> = self.nodes[n]
+                    .store
+                    .list(CollId::Pg(self.pgid(n)), &HObject::MIN, 100)
+                    .unwrap_or_default();
                 let live: Vec<HObject> =
                     live.into_iter().filter(|o| o.pool == PoolId(1) && !o.name.is_empty()).collect();
                 // One bad copy at a time, of an object that all have.
@@ -782,6 +799,7 @@ impl Sim {
                 .iter()
                 .flat_map(|n| &n.pg)
                 .all(|pg| pg.state_bits() & (state::SNAPTRIM | state::SNAPTRIM_WAIT) == 0)
+            && !self.has_undo_records()
     }
 
     fn create_first_copy(&mut self) {
@@ -860,7 +878,10 @@ impl Sim {
         let mut first: Option<BTreeMap<HObject, Contents>> = None;
         for o in &acting {
             let s = &self.nodes[o.0 as usize].store;
-            let got = contents(s);
+            let mut got = contents(s);
+            if self.o.erasure.is_some() {
+                got.values_mut().for_each(|(data, ..)| data.clear());
+            }
             match &first {
                 None => first = Some(got),
                 Some(f) => {
@@ -876,8 +897,12 @@ impl Sim {
                 assert!(node.pg.is_none(), "osd.{n} keeps a copy that nobody needs:\n{}", self.dump());
             }
         }
+        self.check_parity(&acting);
         let p = self.nodes[acting[0].0 as usize].pg.as_ref().unwrap();
         let f = first.unwrap();
+        if p.info().counters.invalid {
+            return;
+        }
         assert_eq!(p.info().counters.num_objects, f.len() as i64, "object count");
         let clones = f.keys().filter(|o| !o.is_head()).count();
         assert_eq!(p.info().counters.num_clones, clones as i64, "clone count");
@@ -917,17 +942,17 @@ impl Sim {
 
 type Contents = (Bytes, Vec<(Bytes, Bytes)>, Vec<(Bytes, Bytes)>);
 fn contents(s: &CrashStore) -> BTreeMap<HObject, Contents> {
-    let mut out = BTreeMap::new();
-    for o in s.list(COLL, &HObject::MIN, 100_000).unwrap() {
+    let (coll, mut out) = (s.collections()[0], BTreeMap::new());
+    for o in s.list(coll, &HObject::MIN, 100_000).unwrap() {
         if o.pool != PoolId(1) || o.name.is_empty() {
             assert!(!o.name.starts_with(b"recovering"), "a piece was left behind: {o}");
             continue;
         }
-        let size = s.stat(COLL, &o).unwrap().size;
+        let size = s.stat(coll, &o).unwrap().size;
         let c = (
-            s.read(COLL, &o, 0, size).unwrap(),
-            s.getattrs(COLL, &o).unwrap(),
-            s.omap_list(COLL, &o, None, 100_000).unwrap(),
+            s.read(coll, &o, 0, size).unwrap(),
+            s.getattrs(coll, &o).unwrap(),
+            s.omap_list(coll, &o, None, 100_000).unwrap(),
         );
         out.insert(o, c);
     }

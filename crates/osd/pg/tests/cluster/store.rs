@@ -127,7 +127,7 @@ impl ObjectStore for CrashStore {
         missed.is_empty()
     }
     fn level(&self) -> StorageLevel {
-        if self.old_format { StorageLevel::V1 } else { StorageLevel::V2 }
+        if self.old_format { StorageLevel::V1 } else { StorageLevel::V3 }
     }
     fn collections(&self) -> Vec<CollId> {
         self.live.collections()

@@ -1,9 +1,13 @@
 //! Judges the copies of an object, and a head's clones against its snapset.
 //!
 //! A copy is good when it has no fault of its own, has the newest version, and more such copies agree with it
-//! than with any other. The primary's copy counts no more than another.
+//! than with any other. The primary's copy counts no more than another. Shards must agree in their xattrs, and
+//! their data must fit the parity.
 
 use super::messages::ScrubObject;
+use crate::backend::Backend;
+use crate::erasure::parity::{self, ParityCheck};
+use crate::erasure::{Striping, position};
 use crate::info::PgCounters;
 use crate::map::Member;
 use bytes::Bytes;
@@ -48,10 +52,10 @@ fn bit_if(condition: bool, bit: u64) -> u64 {
     if condition { bit } else { 0 }
 }
 
-/// The faults that a copy shows without another.
-fn own_faults(copy: &ScrubObject, info: Option<&ObjectInfo>) -> u64 {
-    let of_info = match info {
-        Some(info) => bit_if(info.size != copy.size, shard_error::OBJ_SIZE_INFO_MISMATCH),
+/// The faults that a copy shows without another. `size` is what its info demands, if that is readable.
+fn own_faults(copy: &ScrubObject, size: Option<u64>) -> u64 {
+    let of_info = match size {
+        Some(size) => bit_if(size != copy.size, shard_error::OBJ_SIZE_INFO_MISMATCH),
         None if copy.attrs.contains_key(OI_ATTR) => shard_error::INFO_CORRUPTED,
         None => shard_error::INFO_MISSING,
     };
@@ -87,13 +91,41 @@ fn differences(a: &ScrubObject, b: &ScrubObject) -> u64 {
     errors
 }
 
-pub(super) fn judge<'a>(oid: &'a HObject, copies: &Copies<'a>, primary: Member) -> Verdict<'a> {
+/// Checks the parity of the shards at these indexes. Answers those that may be wrong, and whether one surely is.
+fn suspects(striping: &Striping, copies: &Copies<'_>, good: &[usize]) -> (Vec<usize>, bool) {
+    let digest = |n: &usize| Some((position(copies[*n].0), &copies[*n].1?.parity_digest.as_ref()?[..]));
+    let suspects = good.iter().copied().filter(|n| copies[*n].1.is_some_and(|copy| copy.size > 0));
+    match parity::check(striping, &good.iter().filter_map(digest).collect::<Vec<_>>()) {
+        ParityCheck::Consistent => (Vec::new(), true),
+        ParityCheck::Wrong(shard) => {
+            (good.iter().copied().filter(|n| position(copies[*n].0) == shard).collect(), true)
+        }
+        ParityCheck::Undecided => (suspects.collect(), false),
+    }
+}
+
+pub(super) fn judge<'a>(
+    oid: &'a HObject,
+    copies: &Copies<'a>,
+    primary: Member,
+    backend: &Backend,
+) -> Verdict<'a> {
+    let striping = backend.striping();
+    let size_at = |n: usize, info: &ObjectInfo| {
+        striping.map_or(info.size, |striping| striping.shard_size(position(copies[n].0), info.size))
+    };
     let infos: Vec<Option<ObjectInfo>> = copies.iter().map(|(_, copy)| copy.and_then(info_of)).collect();
-    let faults_of = |n: usize| copies[n].1.map_or(shard_error::MISSING, |c| own_faults(c, infos[n].as_ref()));
-    let faults: Vec<u64> = (0..copies.len()).map(faults_of).collect();
+    let faults_of = |n: usize| {
+        let size = infos[n].as_ref().map(|info| size_at(n, info));
+        copies[n].1.map_or(shard_error::MISSING, |copy| own_faults(copy, size))
+    };
+    let mut faults: Vec<u64> = (0..copies.len()).map(faults_of).collect();
     let version = |n: usize| infos[n].as_ref().map(|info| info.version);
     let newest = (0..copies.len()).filter_map(version).max();
-    let differ = |n: usize, m: usize| copies[n].1.zip(copies[m].1).map_or(0, |(a, b)| differences(a, b));
+    let expected =
+        bit_if(striping.is_some(), object_error::SIZE_MISMATCH | object_error::DATA_DIGEST_MISMATCH);
+    let differ =
+        |n: usize, m: usize| copies[n].1.zip(copies[m].1).map_or(0, |(a, b)| differences(a, b) & !expected);
 
     let sound: Vec<usize> = (0..copies.len()).filter(|n| faults[*n] == 0 && version(*n) == newest).collect();
     let votes = |n: usize| sound.iter().filter(|m| differ(n, **m) == 0).count();
@@ -103,6 +135,10 @@ pub(super) fn judge<'a>(oid: &'a HObject, copies: &Copies<'a>, primary: Member) 
     let selected = chosen.and_then(|n| copies[n].1.zip(infos[n].clone()));
 
     let mismatch = |n: usize| chosen.map_or(0, |m| differ(n, m));
+    let good: Vec<usize> = sound.iter().copied().filter(|n| mismatch(*n) == 0).collect();
+    let (wrong, is_named) = striping.map_or((Vec::new(), true), |striping| suspects(striping, copies, &good));
+    wrong.iter().for_each(|n| faults[*n] |= shard_error::EC_HASH_ERROR);
+    let is_proven = is_proven && is_named && good.len() - wrong.len() >= backend.copies_to_read();
     let bad: Vec<usize> = (0..copies.len()).filter(|n| faults[*n] | mismatch(*n) != 0).collect();
     if bad.is_empty() {
         return Verdict { oid, selected, damage: None };
@@ -117,7 +153,7 @@ pub(super) fn judge<'a>(oid: &'a HObject, copies: &Copies<'a>, primary: Member) 
             ..Shard::default()
         };
         if let Some(copy) = copy {
-            let size_differs = selected.as_ref().is_some_and(|(_, info)| info.size != copy.size);
+            let size_differs = selected.as_ref().is_some_and(|(_, info)| size_at(n, info) != copy.size);
             shard.errors |= bit_if(size_differs && !copy.stat_error, shard_error::SIZE_MISMATCH_INFO);
             (shard.attrs, shard.size, shard.selected) = (copy.attrs.clone(), copy.size, chosen == Some(n));
             (shard.data_digest, shard.omap_digest) = (copy.data_digest, copy.omap_digest);
@@ -131,7 +167,9 @@ pub(super) fn judge<'a>(oid: &'a HObject, copies: &Copies<'a>, primary: Member) 
         shards: (0..copies.len()).map(shard).collect(),
     };
     let digests = object_error::DATA_DIGEST_MISMATCH | object_error::OMAP_DIGEST_MISMATCH;
-    let is_deep = |n: usize| faults[n] & shard_error::READ_ERROR != 0 || mismatch(n) & digests != 0;
+    let is_deep = |n: usize| {
+        faults[n] & (shard_error::READ_ERROR | shard_error::EC_HASH_ERROR) != 0 || mismatch(n) & digests != 0
+    };
     let damage = Damage {
         report,
         bad: bad.iter().map(|n| copies[*n].0).collect(),
@@ -226,7 +264,7 @@ mod tests {
     /// The first copy is the primary's.
     fn damage(copies: &[Option<ScrubObject>]) -> Option<Damage> {
         let copies: Vec<_> = (0..).map(replica).zip(copies.iter().map(Option::as_ref)).collect();
-        judge(&good().oid, &copies, replica(0)).damage
+        judge(&good().oid, &copies, replica(0), &Backend::Replicated).damage
     }
     /// The bad OSDs, whether a good copy is known, and whether without a vote.
     fn outcome(copies: &[Option<ScrubObject>]) -> (Vec<i32>, bool, bool) {
@@ -287,8 +325,10 @@ mod tests {
         let clone_size = [(SnapId(1), 10), (SnapId(2), 10), (SnapId(3), 7)].into();
         let snapset = SnapSet { seq: SnapId(3), clones, clone_size, ..SnapSet::default() };
         let objects = [SnapId(1), SnapId(3), SnapId(4), SnapId::HEAD].map(|snap| copy(snap, 5, &snapset));
-        let family: Vec<_> =
-            objects.iter().map(|o| judge(&o.oid, &[(replica(0), Some(o))], replica(0))).collect();
+        let family: Vec<_> = objects
+            .iter()
+            .map(|o| judge(&o.oid, &[(replica(0), Some(o))], replica(0), &Backend::Replicated))
+            .collect();
         let mut counters = PgCounters::default();
         let found = check_family(&family, &mut counters);
         let names: Vec<_> = found.iter().map(|f| snapset_error::names(f.errors).join(" ")).collect();

@@ -98,6 +98,10 @@ record! {
         /// Writes wait for the scan, so it does not wait for the I/O budget.
         holds_writes: bool,
     }
+    since 2 {
+        /// Digests of shards are wanted, with the weights that this seed gives.
+        parity_seed: Option<u32> = None,
+    }
 }
 impl ScrubScan {
     pub(crate) fn covers(&self, head: &HObject) -> bool {
@@ -125,6 +129,10 @@ record! {
         omap_keys: u64,
         /// Bytes of its values.
         omap_bytes: u64,
+    }
+    since 2 {
+        /// The digest of a shard, for the check of parity.
+        parity_digest: Option<Bytes> = None,
     }
 }
 record! {

@@ -25,18 +25,11 @@ impl Pg {
         if repairs.is_empty() {
             return;
         }
-        (self.inconsistent, self.primary.clean) = (true, false);
+        self.inconsistent = true;
         for Repair { oid, need, bad } in repairs {
             for peer in bad {
                 self.expect_repair(&oid, peer);
-                if peer == self.whoami {
-                    self.store_missing(ctx, &oid, need);
-                } else if !planted!(self.cfg, RepairSkipsMembers) {
-                    // The member stores it: in a later interval, too, nobody reads or copies from there.
-                    self.send(ctx, peer, PgMsg::ScrubDamaged(ScrubDamaged { oid: oid.clone(), need }));
-                    let item = MissingItem { need, have: EVersion::ZERO };
-                    self.primary.peer_missing.entry(peer).or_default().set(oid.clone(), item);
-                }
+                self.mark_damaged(ctx, &oid, need, peer);
             }
             // The scrub holds its slots meanwhile, so the repair does not wait in line with other recoveries.
             self.primary.urgent.insert(oid.head());
@@ -44,9 +37,24 @@ impl Pg {
         self.kick_recovery(ctx);
     }
 
+    /// A member's copy of an object, or ours, counts as missing from now on.
+    pub(crate) fn mark_damaged(&mut self, ctx: &mut PgCtx<'_>, oid: &HObject, need: EVersion, copy: Member) {
+        self.primary.clean = false;
+        if copy == self.whoami {
+            self.store_missing(ctx, oid, need);
+        } else if !planted!(self.cfg, RepairSkipsMembers) {
+            // The member stores it: in a later interval, too, nobody reads or copies from there.
+            self.send(ctx, copy, PgMsg::ScrubDamaged(ScrubDamaged { oid: oid.clone(), need }));
+            let item = MissingItem { need, have: EVersion::ZERO };
+            self.primary.peer_missing.entry(copy).or_default().set(oid.clone(), item);
+        }
+    }
+
     /// Our copy is bad. Its bytes stay until a good copy has arrived whole.
     pub(crate) fn store_missing(&mut self, ctx: &mut PgCtx<'_>, oid: &HObject, need: EVersion) {
-        let item = MissingItem { need, have: EVersion::ZERO };
+        self.store_missing_item(ctx, oid, MissingItem { need, have: EVersion::ZERO });
+    }
+    pub(crate) fn store_missing_item(&mut self, ctx: &mut PgCtx<'_>, oid: &HObject, item: MissingItem) {
         let mut meta = MetaDelta::default();
         meta.missing_set(oid, &item);
         self.missing.set(oid.clone(), item);

@@ -214,6 +214,11 @@ impl Pg {
             heads: heads.cloned().collect(),
             deep: run.kind.is_deep(),
             holds_writes,
+            parity_seed: self
+                .backend
+                .striping()
+                .filter(|_| run.kind.is_deep())
+                .map(|_| (ctx.random)() as u32),
         };
         // It reaches each member behind all changes that were made so far.
         for peer in self.other_acting() {
@@ -240,7 +245,7 @@ impl Pg {
             }
         }
         let verdicts: Vec<_> =
-            objects.iter().map(|(oid, all)| compare::judge(oid, all, self.whoami)).collect();
+            objects.iter().map(|(oid, all)| compare::judge(oid, all, self.whoami, &self.backend)).collect();
         let mut repairs = Vec::new();
         for family in verdicts.chunk_by(|a, b| a.oid.head() == b.oid.head()) {
             repairs.extend(run.tally.add_family(ctx, family));

@@ -7,6 +7,7 @@ use super::config::ScrubConfig;
 use super::messages::{ScrubMap, ScrubObject, ScrubScan};
 use crate::api::PgCtx;
 use crate::budget::Job;
+use crate::erasure::parity::Digest;
 use crate::persist::is_user_object;
 use bytes::Bytes;
 use objstore::{CollId, Fetch, ObjectStore, StoreError, UNIT_BYTES, attempt};
@@ -45,6 +46,7 @@ pub(super) struct Scanner {
     paid: bool,
     unread: VecDeque<HObject>,
     object: ScrubObject,
+    parity: Option<Digest>,
     map: ScrubMap,
 }
 
@@ -62,6 +64,7 @@ impl Scanner {
             paid: false,
             unread: VecDeque::new(),
             object: ScrubObject::default(),
+            parity: None,
             map: ScrubMap { id: request.id, ..ScrubMap::default() },
             request,
         }
@@ -121,6 +124,7 @@ impl Scanner {
             (_, Err(StoreError::NoObject(_))) => self.next_object(),
             (Next::Metadata, Ok(Piece::Metadata(size, attrs))) => {
                 (self.object.size, self.object.attrs) = (size, attrs.into_iter().collect());
+                self.parity = self.request.parity_seed.map(Digest::new);
                 if self.request.deep { Some(self.data_from(0, 0)) } else { self.finish_object() }
             }
             (Next::Metadata, _) => {
@@ -128,6 +132,7 @@ impl Scanner {
                 self.finish_object()
             }
             (Next::Data { offset, crc }, Ok(Piece::Data(data))) if !data.is_empty() => {
+                self.parity.iter_mut().for_each(|digest| digest.add(offset, &data));
                 Some(self.data_from(offset + data.len() as u64, crc32c::crc32c_append(crc, &data)))
             }
             (Next::Omap { crc, .. }, Ok(Piece::Omap(header, pairs))) => {
@@ -156,6 +161,7 @@ impl Scanner {
         }
         // Stock's digests lack the final inversion.
         self.object.data_digest = Some(!crc);
+        self.object.parity_digest = self.parity.take().map(Digest::finish);
         Next::Omap { after: None, crc: 0 }
     }
     fn finish_object(&mut self) -> Option<Next> {

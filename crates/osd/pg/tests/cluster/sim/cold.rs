@@ -19,7 +19,7 @@ impl Sim {
     pub(super) fn compare_with_store(&self, n: usize) {
         let node = &self.nodes[n];
         let Some(pg) = node.pg.as_ref().filter(|pg| pg.state() != PgState::Gone) else { return };
-        let map = self.map(stored_epoch(&node.store, PGID).unwrap());
+        let map = self.map(stored_epoch(&node.store, self.pgid(n)).unwrap());
         let stored = Pg::load(self.init(n), map, &node.store).unwrap();
         assert!(stored.log().entries().eq(pg.log().entries()));
         // The oldest batch may hold a few dups that the memory has dropped.

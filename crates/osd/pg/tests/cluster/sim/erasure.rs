@@ -1,0 +1,94 @@
+//! Erasure coded pools: power cuts in the middle of stripes, lost disks, and the shards that are left at the end.
+
+use super::{Opts, Sim, contents};
+use crate::store::CrashStore;
+use objstore::{CollId, ObjectStore};
+use pg::{ErasurePool, Planted};
+use types::{HObject, OsdId};
+
+/// With 5+1, small appends change parity by its delta.
+const PROFILES: [(usize, usize); 4] = [(2, 1), (2, 2), (4, 2), (5, 1)];
+
+fn opts(seed: u64) -> Opts {
+    let (k, m) = PROFILES[seed as usize % PROFILES.len()];
+    let profile = ec::Profile { k, m, matrix: ec::Matrix::JerasureVandermonde };
+    Opts {
+        osds: k + m + seed as usize % 3 * 2,
+        size: (k + m) as u32,
+        min_size: (k + (m > 1 && !seed.is_multiple_of(5)) as usize) as u32,
+        erasure: Some(ErasurePool { profile, chunk_bytes: 12, overwrites: true }),
+        remap: true,
+        chaos: 2 + seed % 7,
+        log_max: [8, 20, 500][seed as usize / 4 % 3],
+        ..Opts::default()
+    }
+}
+
+impl Sim {
+    /// All OSDs stop at once, each with another part of the last writes. Of a clean PG, m lose their disks.
+    pub(super) fn cut_power(&mut self) {
+        let Some(ErasurePool { profile, .. }) = self.o.erasure else { return };
+        let mut acting =
+            self.map(self.newest()).temp.is_empty().then(|| self.acting_now()).unwrap_or_default();
+        let loses_disks = self.is_clean() && !acting.is_empty() && self.rng.chance(500);
+        let alive: Vec<usize> = (0..self.nodes.len()).filter(|n| self.nodes[*n].alive).collect();
+        alive.iter().for_each(|n| self.crash(*n));
+        for _ in (0..profile.m).filter(|_| loses_disks) {
+            let lost = acting.swap_remove(self.rng.index(acting.len()));
+            self.nodes[lost.0 as usize].store = CrashStore::default();
+        }
+        alive.iter().for_each(|n| self.restart(*n));
+    }
+    fn acting_now(&self) -> Vec<OsdId> {
+        pg::ClusterMap::placement(self.map(self.newest()).as_ref(), super::PGID.pg).acting
+    }
+
+    /// Each parity shard is the code of the data shards.
+    pub(super) fn check_parity(&self, acting: &[OsdId]) {
+        let Some(ErasurePool { profile, .. }) = self.o.erasure else { return };
+        let of = |osd: &OsdId| contents(&self.nodes[osd.0 as usize].store);
+        let (shards, code): (Vec<_>, _) = (acting.iter().map(of).collect(), ec::Code::new(profile));
+        let rows: Vec<&[u8]> = (0..profile.m).map(|parity| code.parity_row(parity)).collect();
+        for oid in shards[0].keys() {
+            let bytes: Vec<&[u8]> = shards.iter().map(|shard| &shard[oid].0[..]).collect();
+            let (data, parity) = bytes.split_at(profile.k);
+            assert_eq!(ec::combine(data, &rows, data[0].len()), parity, "the parity of {oid}");
+        }
+    }
+    pub(super) fn has_undo_records(&self) -> bool {
+        self.nodes.iter().enumerate().filter(|(_, node)| node.pg.is_some()).any(|(n, node)| {
+            let all =
+                node.store.list(CollId::Pg(self.pgid(n)), &HObject::MIN, usize::MAX).unwrap_or_default();
+            all.iter()
+                .any(|oid| matches!(node.store.getattr(CollId::Pg(self.pgid(n)), oid, b"undo"), Ok(Some(_))))
+        })
+    }
+}
+
+#[test]
+fn no_acknowledged_write_is_lost_with_m_disks_and_no_torn_stripe_is_left() {
+    for seed in crate::seeds(60) {
+        crate::run(seed, opts(seed));
+    }
+}
+
+#[test]
+fn reads_go_round_damaged_shards_and_wait_for_the_device() {
+    // A write that only k shards get has none to spare.
+    for seed in crate::seeds(40).filter(|seed| [1, 2].contains(&(seed % 4)) && seed % 5 != 0) {
+        crate::run(seed, Opts { corrupt: true, chaos: 3, miss_every: seed % 3, remap: false, ..opts(seed) });
+    }
+}
+
+#[test]
+#[ignore = "the long tier runs it"]
+fn planted_bugs_of_shards_are_seen() {
+    use Planted::*;
+    for bug in [NoUndo, UndoDroppedEarly, UndoForgetsData, LongestShardLogWins, DeltaForgetsOldData] {
+        let fails = |seed: &u64| {
+            std::panic::catch_unwind(|| Sim::new(*seed, Opts { planted: Some(bug), ..opts(*seed) }).run())
+                .is_err()
+        };
+        assert!((0..300).any(|seed| fails(&seed)), "{bug:?} is not seen");
+    }
+}
