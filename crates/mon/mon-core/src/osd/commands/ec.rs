@@ -43,7 +43,7 @@ pub(super) fn stripe_unit(p: &Profile) -> Result<Option<u64>, (Errno, String)> {
     let parse = |text: &String| {
         crate::options::parse_si(text, true).map_err(|e| {
             let why = e.strip_prefix("error parsing value: ").unwrap_or(&e);
-            (Errno::EINVAL, format!("could not parse stripe_unit '{text}': {why}\n"))
+            (Errno::EINVAL, format!("could not parse stripe_unit '{text}': {why}"))
         })
     };
     p.get("stripe_unit").map(parse).transpose()
@@ -59,10 +59,10 @@ fn check_stripe_unit(p: &Profile, force: bool) -> Result<(), (Errno, String)> {
     let Some(unit) = stripe_unit(p)? else { return Ok(()) };
     let padded = chunk_size(p, unit);
     let text = if padded != unit {
-        format!("stripe_unit {unit} does not match ec profile alignment. Would be padded to {padded}\n")
+        format!("stripe_unit {unit} does not match ec profile alignment. Would be padded to {padded}")
     } else if unit % 4096 != 0 && !force {
         "stripe_unit should be a multiple of 4096 bytes for best performance.use --force to override this \
-         check\n"
+         check"
             .to_owned()
     } else {
         return Ok(());
