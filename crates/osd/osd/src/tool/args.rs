@@ -10,7 +10,7 @@ use pg::offline::{StoredPg, is_partial_import};
 use runtime::say;
 use serde_json::Value;
 use std::path::PathBuf;
-use types::{PgId, SpgId};
+use types::{ShardId, SpgId};
 
 /// Work on the store of a stopped OSD.
 #[derive(Parser, Debug)]
@@ -22,9 +22,9 @@ pub struct Args {
     /// What to do; leave it out for a command on one object
     #[arg(long, value_enum)]
     pub(super) op: Option<Op>,
-    /// The PG, as 1.2f
-    #[arg(long, value_parser = |text: &str| text.parse::<PgId>().map_err(|()| "expected POOL.SEED, as 1.2f"))]
-    pub(super) pgid: Option<PgId>,
+    /// The PG, as 1.2f, or a shard of an erasure coded one, as 1.2fs3
+    #[arg(long, value_parser = |text: &str| parse_pgid(text).ok_or("expected POOL.SEED, as 1.2f, or 1.2fs3"))]
+    pub(super) pgid: Option<SpgId>,
     /// File of an export or import; - or none for the standard output or input
     #[arg(long)]
     pub(super) file: Option<PathBuf>,
@@ -105,8 +105,10 @@ impl Args {
 
     /// The collection of `--pgid`, which the store must have.
     pub(super) fn collection(&self, store: &dyn ObjectStore) -> anyhow::Result<SpgId> {
-        let pgid = SpgId::replicated(self.pgid.context("this needs --pgid")?);
-        ensure!(pg::stored_pgs(store).contains(&pgid), "PG '{pgid}' not found");
+        let (pgid, stored) = (self.pgid.context("this needs --pgid")?, pg::stored_pgs(store));
+        let same_pg = stored.iter().find(|other| other.pg == pgid.pg);
+        let hint = same_pg.map(|other| format!("; this OSD has {other}")).unwrap_or_default();
+        ensure!(stored.contains(&pgid), "PG '{pgid}' not found{hint}");
         Ok(pgid)
     }
 
@@ -125,6 +127,11 @@ impl Args {
     pub(super) fn done(&self, text: &str) -> anyhow::Result<()> {
         Ok(say::line(&format!("{}{text}", if self.dry_run { "dry-run: " } else { "" }))?)
     }
+}
+
+pub(super) fn parse_pgid(text: &str) -> Option<SpgId> {
+    let Some((pg, shard)) = text.split_once('s') else { return text.parse().ok().map(SpgId::replicated) };
+    Some(SpgId { pg: pg.parse().ok()?, shard: ShardId(shard.parse().ok().filter(|shard| *shard >= 0)?) })
 }
 
 /// The PGs of which the store has a copy.

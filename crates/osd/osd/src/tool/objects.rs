@@ -1,6 +1,6 @@
 //! Listing objects, and commands on one object. A change is made to this copy alone, behind the PG's back.
 
-use super::args::{Args, copies};
+use super::args::{Args, copies, parse_pgid};
 use super::transfer::{Output, open_input};
 use anyhow::{Context, bail, ensure};
 use bytes::Bytes;
@@ -63,14 +63,13 @@ fn find(args: &Args, store: &dyn ObjectStore, text: &str) -> anyhow::Result<(Spg
     let mut matches = Vec::new();
     let described = match serde_json::from_str(text) {
         Ok(Value::Array(parts)) if parts.len() == 2 => {
-            parts[0].as_str().and_then(|pgid| pgid.parse().ok()).zip(object_from_json(&parts[1]))
+            parts[0].as_str().and_then(parse_pgid).zip(object_from_json(&parts[1]))
         }
         Ok(object) => args.pgid.zip(object_from_json(&object)),
         Err(_) => None,
     };
     if let Some((pgid, wanted)) = described {
         ensure!(args.pgid.is_none_or(|given| given == pgid), "the object is in pg {pgid}, not in --pgid");
-        let pgid = SpgId::replicated(pgid);
         ensure!(copies(store).contains(&pgid), "PG '{pgid}' not found");
         let first = HObject { pool: wanted.pool, hash: wanted.hash, ..HObject::MIN };
         for oid in Objects::starting_at(store, pgid, first) {

@@ -194,7 +194,7 @@ pub(super) fn import(args: &Args) -> anyhow::Result<()> {
     let mut reader = ExportReader::new(open_input(args.file.as_deref())?).with_context(refused)?;
     let header = reader.header();
     let pgid = header.info.pgid;
-    ensure!(args.pgid.is_none_or(|given| given == pgid.pg), "{name} holds pg {pgid}, not that of --pgid");
+    ensure!(args.pgid.is_none_or(|given| given == pgid), "{name} holds pg {pgid}, not that of --pgid");
     check_import(osd.store(), &osd.superblock, header).with_context(refused)?;
     say::line(&format!(
         "Importing pgid {pgid} of osd.{} at version {}",
