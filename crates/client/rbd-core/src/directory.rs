@@ -118,8 +118,14 @@ pub async fn validate<R: Rados>(pool: &Pool<R>) -> Result<(), Errno> {
     }
     let id = pool.create_snap_id().await?;
     pool.remove_snap_id(id).await?;
-    pool.write(names::INFO, 0, Bytes::from_static(b"validate")).await?;
-    pool.write(names::INFO, 0, Bytes::from_static(VALIDATED)).await
+    for text in [b"validate".as_slice(), VALIDATED] {
+        match pool.write(names::INFO, 0, Bytes::from_static(text)).await {
+            // An erasure coded pool without overwrites.
+            Err(Errno::EOPNOTSUPP) => return Err(Errno::EINVAL),
+            written => written?,
+        }
+    }
+    Ok(())
 }
 
 fn names_op(method: &str, name: &str, id: &str) -> Op {
@@ -249,6 +255,14 @@ async fn make_id_object<R: Rados>(pool: &Pool<R>, name: &str, id: &str) -> Resul
     }
 }
 
+/// The beginning of the names of a new image's objects. A data pool may serve several pools.
+pub(crate) fn data_prefix(pool: PoolId, id: &str, data_pool: Option<PoolId>) -> String {
+    match data_pool.filter(|data| *data != pool) {
+        Some(_) => format!("rbd_data.{}.{id}", pool.0),
+        None => names::prefix(id),
+    }
+}
+
 async fn make_header<R: Rados>(
     pool: &Pool<R>,
     id: &str,
@@ -257,10 +271,7 @@ async fn make_header<R: Rados>(
     features: u64,
     data_pool: Option<PoolId>,
 ) -> Result<(), Errno> {
-    let prefix = match data_pool {
-        Some(_) => format!("rbd_data.{}.{id}", pool.id.0),
-        None => names::prefix(id),
-    };
+    let prefix = data_prefix(pool.id, id, data_pool);
     let op = Op::write().create(true).rbd("create", |e| {
         e.u64(size);
         e.u8(layout.order());

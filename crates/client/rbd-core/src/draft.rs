@@ -19,7 +19,7 @@ use std::cell::{Cell, RefCell};
 use types::rbd::bitvector::BitVector;
 use types::rbd::object_state::{CLEAN, EXISTS, NONE};
 use types::rbd::{SnapNamespace, protection};
-use types::{Errno, SnapId};
+use types::{Errno, PoolId, SnapId};
 
 /// Objects that a draft begins with at most. Its removal visits them all, also if no byte ever came.
 const OBJECTS_FIRST: u64 = 16;
@@ -27,6 +27,8 @@ const OBJECTS_FIRST: u64 = 16;
 /// See the module's documentation.
 pub struct Draft<R: Host> {
     pool: Pool<R>,
+    /// The pool of its data and of its snapshots' ids.
+    data: Pool<R>,
     id: String,
     layout: Layout,
     /// The size in the header.
@@ -43,16 +45,28 @@ impl<R: Host> Draft<R> {
     /// Makes an image with the default features, and objects of 2^`order` bytes. The size that is `expected`
     /// may be wrong. EEXIST when there is an image of this name.
     pub async fn new(pool: &Pool<R>, name: &str, order: u8, expected: u64) -> Result<Draft<R>, Errno> {
+        Draft::with_data_pool(pool, None, name, order, expected).await
+    }
+
+    /// The same, with the data in another pool if one is given.
+    pub async fn with_data_pool(
+        pool: &Pool<R>,
+        data_pool: Option<PoolId>,
+        name: &str,
+        order: u8,
+        expected: u64,
+    ) -> Result<Draft<R>, Errno> {
+        let data = Pool { id: data_pool.unwrap_or(pool.id), ..pool.clone() };
         let layout = Layout::new(order, 0, 0)?;
         let size = expected.min(OBJECTS_FIRST * layout.object_size());
         // The monitors work on the snapshot's id meanwhile. An id that is never used takes no room.
         let snap = Slot::default();
-        let (to, asked) = (snap.clone(), pool.clone());
+        let (to, asked) = (snap.clone(), data.clone());
         pool.rados.spawn(async move { to.give(asked.create_snap_id().await) });
-        let id =
-            directory::create_as(pool, name, size, &Create { order, ..Create::default() }, EXISTS).await?;
+        let how = Create { order, data_pool, ..Create::default() };
+        let id = directory::create_as(pool, name, size, &how, EXISTS).await?;
         let (growing, end, written) = Default::default();
-        Ok(Draft { pool: pool.clone(), id, layout, size: Cell::new(size), growing, end, written, snap })
+        Ok(Draft { pool: pool.clone(), data, id, layout, size: Cell::new(size), growing, end, written, snap })
     }
 
     /// The image's id.
@@ -70,12 +84,13 @@ impl<R: Host> Draft<R> {
             }
         }
         self.end.set(self.end.get().max(end));
-        let (prefix, object_size) = (names::prefix(&self.id), self.layout.object_size());
+        let prefix = directory::data_prefix(self.pool.id, &self.id, Some(self.data.id));
+        let object_size = self.layout.object_size();
         for x in self.layout.pieces(offset, bytes.len() as u64) {
             self.note(x.object);
             let part = bytes.slice(x.at as usize..(x.at + x.length) as usize);
             let op = Op::write().alloc_hint(object_size, object_size, 0).write_at(x.offset, part);
-            self.pool.operate(names::data(&prefix, x.object), op).await?;
+            self.data.operate(names::data(&prefix, x.object), op).await?;
         }
         Ok(())
     }

@@ -95,7 +95,17 @@ fn start(args: Vec<String>, out: &mut dyn Write) -> Result<(), Fail> {
             aside(&format!("rados: {e}"));
             Fail::with("couldn't connect to cluster", e.errno())
         })?;
-        let mut work = Work { cluster, pool: None, pg: None, options, object: None, format, words, out };
+        let mut work = Work {
+            cluster,
+            pool: None,
+            pg: None,
+            options,
+            aligned_op_size: None,
+            object: None,
+            format,
+            words,
+            out,
+        };
         open(&mut work).await?;
         command(&mut work).await
     })
@@ -170,6 +180,7 @@ async fn open(work: &mut Work<'_>) -> Result<(), Fail> {
         let missing = || Fail::Said(format!("snapid {} doesn't exist in pool {name}", pool.snap.0));
         writeln!(work.out, "selected snap {} '{}'", pool.snap.0, snap.ok_or_else(missing)?.name)?;
     }
+    work.align_op_size(pool.id);
     work.pool = Some((name, pool));
     Ok(())
 }

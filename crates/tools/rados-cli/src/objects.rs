@@ -145,11 +145,12 @@ pub async fn append(w: &mut Work<'_>) -> Result<(), Fail> {
     let failed = |e| Fail::with(format_args!("error appending {name}/{}", shown(&object)), e);
     let Some(mut input) = Input::open(&args[0], w.op_size()) else { return Ok(()) };
     // (One after the other: a piece behind one that failed would stand in its place.)
+    let mut piece = input.piece().map_err(failed)?;
     loop {
-        let piece = input.piece().map_err(failed)?;
-        let is_last = piece.is_empty();
         pool.append(object.clone(), piece).await.map_err(failed)?;
-        if is_last {
+        piece = input.piece().map_err(failed)?;
+        // An erasure coded pool refuses even an empty append behind a partial stripe.
+        if piece.is_empty() {
             return Ok(());
         }
     }

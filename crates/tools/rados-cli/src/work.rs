@@ -6,8 +6,10 @@ use super::print::Format;
 use super::word::Word;
 use bytes::Bytes;
 use rados::{Answer, Cluster, Errno, Op, Pool, Rados};
+use runtime::say::aside;
 use std::future::Future;
 use std::io::Write;
+use types::pool::flag;
 use types::{PgId, PoolId};
 
 /// Bytes of one request, unless `-b` says otherwise.
@@ -21,6 +23,8 @@ pub struct Work<'a> {
     /// One PG of it, for listings.
     pub pg: Option<PgId>,
     pub options: Options,
+    /// In place of the options' size of requests.
+    pub aligned_op_size: Option<u64>,
     /// Given by `--obj-name-file` instead of the first argument.
     pub object: Option<Bytes>,
     pub format: Option<Format>,
@@ -46,7 +50,22 @@ impl Work<'_> {
     }
     pub fn op_size(&self) -> u64 {
         // (Stock's has 32 bits.)
-        self.options.op_size.filter(|n| *n > 0).unwrap_or(OP_SIZE).min(u32::MAX.into())
+        self.aligned_op_size
+            .or(self.options.op_size)
+            .filter(|n| *n > 0)
+            .unwrap_or(OP_SIZE)
+            .min(u32::MAX.into())
+    }
+    /// Rounds the size of requests up to whole stripes, in a pool that takes only such appends.
+    pub fn align_op_size(&mut self, pool: PoolId) {
+        let map = self.cluster.map();
+        let append_only = map.pool(pool).filter(|p| p.is_erasure() && !p.has_flag(flag::EC_OVERWRITES));
+        let Some(stripe) = append_only.map(|p| u64::from(p.stripe_width.max(1))) else { return };
+        let rounded = self.op_size().next_multiple_of(stripe);
+        if self.options.op_size.is_some_and(|given| given != rounded) {
+            aside(&format!("INFO: op_size has been rounded to {rounded}"));
+        }
+        self.aligned_op_size = Some(rounded);
     }
     /// Requests at once.
     pub fn ios(&self) -> usize {

@@ -52,7 +52,25 @@ pub async fn how(call: &Call, pool: &Pool<Local>, like: Option<Create>) -> Resul
         how.data_pool = Some(data_pool(call, name).await?);
     }
     warn_of_pool_snaps(&pool.rados, how.data_pool.unwrap_or(pool.id));
+    warn_of_erasure_code(&pool.rados, pool.id, how.data_pool.unwrap_or(pool.id));
     Ok(how)
+}
+
+/// Says why an erasure coded pool is about to refuse an image, or its data.
+fn warn_of_erasure_code(rados: &Local, own: types::PoolId, data: types::PoolId) {
+    let map = rados.map();
+    let coded = |id| Some((map.pool(id).filter(|pool| pool.is_erasure())?, map.pool_name(id)?));
+    if let Some((_, name)) = coded(own) {
+        aside(&format!(
+            "rbd: pool '{name}' is erasure coded: make the image in a replicated pool, with --data-pool {name}"
+        ));
+    }
+    if let Some((_, name)) = coded(data).filter(|(pool, _)| !pool.has_flag(types::pool::flag::EC_OVERWRITES))
+    {
+        aside(&format!(
+            "rbd: pool missing required overwrite support: ceph osd pool set {name} allow_ec_overwrites true"
+        ));
+    }
 }
 
 /// Says why a pool is about to refuse the data of images, with a bare EINVAL.
