@@ -25,6 +25,8 @@ const INTERVAL: Duration = Duration::from_secs(20);
 const RETRY: Duration = Duration::from_secs(5);
 /// A cluster has so long to answer, unless `rados_connect_timeout` says otherwise.
 pub const TIMEOUT: Duration = Duration::from_secs(10);
+/// The wait for a pool's options, which an OSD has.
+const OPTIONS_TIMEOUT: Duration = Duration::from_secs(1);
 /// The looks follow new settings after so long.
 const SETTINGS_POLL: Duration = Duration::from_millis(500);
 
@@ -92,6 +94,16 @@ fn users(storage: &Storage) -> BTreeMap<Account, Backends> {
     all
 }
 
+/// The name of the pool whose free space the new volumes in `pool` take.
+async fn pool_of_data(local: &Local, pool: &str) -> Result<String, Fail> {
+    // A PG that does not answer must not take the whole backend out of service.
+    let data = match timeout(OPTIONS_TIMEOUT, disks::data_pool(&disks::pool(local, pool).await?)).await {
+        Ok(data) => data?,
+        Err(_) => None,
+    };
+    Ok(data.and_then(|data| local.map().pool_name(data.id).map(str::to_owned)).unwrap_or(pool.to_owned()))
+}
+
 async fn look(
     ceph: &Ceph,
     account: &Account,
@@ -106,9 +118,9 @@ async fn look(
             .unwrap_or_default();
         let mut health = Vec::new();
         for pool in backends.values() {
-            let found = disks::pool(&local, pool).await;
+            let found = pool_of_data(&local, pool).await;
             health
-                .push(found.map_or_else(|fail| Health::Down(fail.why), |_| Health::Up(capacity(&df, pool))));
+                .push(found.map_or_else(|fail| Health::Down(fail.why), |at| Health::Up(capacity(&df, &at))));
         }
         Ok((local.map().fsid.to_string(), monitors, health))
     };

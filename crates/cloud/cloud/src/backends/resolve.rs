@@ -39,7 +39,10 @@ struct Findings {
 async fn examine(local: Local, pool: CephPool, images: Option<String>) -> Result<Findings, Fail> {
     let (monitors, user, mut warnings) = (Monitors::ask(&local).await?, pool.account.entity(), Vec::new());
     let obstacle = match disks::pool(&local, &pool.name).await {
-        Ok(open) => rights::missing(&open, &pool, true).await,
+        Ok(open) => match disks::data_pool(&open).await {
+            Ok(_) => rights::missing(&open, &pool, true).await,
+            Err(fail) => Some(fail.why),
+        },
         Err(fail) => Some(fail.why),
     };
     if let Some(name) = images

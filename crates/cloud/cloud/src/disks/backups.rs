@@ -94,7 +94,7 @@ pub async fn backup<R: Host>(
     if c.parent.is_none() {
         let features = directory::DEFAULT_FEATURES & !feature::DEEP_FLATTEN;
         let make = async |new: &str| {
-            let how = Create { features, ..Create::default() };
+            let how = Create { features, ..super::defaults(&backups).await? };
             directory::create(&backups, new, image_bytes(c.size, c.is_encrypted), &how)
                 .await
                 .map(drop)

@@ -4,7 +4,7 @@
 
 use super::flight::Budget;
 use super::intake::{Pieces, fill};
-use super::{At, Fail, Stop, build, open, open_at, remove, volumes, with};
+use super::{At, Fail, Stop, build, defaults, open, open_at, remove, volumes, with};
 use bytes::Bytes;
 use cloud_core::image::Content;
 use rados::Local;
@@ -56,7 +56,8 @@ pub async fn store(
     pieces: Pieces,
     committed: impl AsyncFnOnce(Result<Content, Fail>) -> bool,
 ) -> Result<(), Fail> {
-    let begin = async || Draft::new(&images, &id, order, length.unwrap_or(0)).await;
+    let data_pool = defaults(&images).await?.data_pool;
+    let begin = async || Draft::with_data_pool(&images, data_pool, &id, order, length.unwrap_or(0)).await;
     let draft = match begin().await {
         // An upload that broke off has left something.
         Err(Errno::EEXIST) if super::id(&images, &id).await.at(&id)? == leftover => {
@@ -147,7 +148,8 @@ pub async fn store_copy(images: Pool<Local>, id: String, order: u8, pieces: Piec
     remove(&images, &id).await?;
     let mut content = None;
     build(&images, &id, async |new: &str| {
-        let draft = Draft::new(&images, new, order, 0).await.at(new)?;
+        let data_pool = defaults(&images).await?.data_pool;
+        let draft = Draft::with_data_pool(&images, data_pool, new, order, 0).await.at(new)?;
         content = Some(fill_open(&images, draft, pieces, async |filled| filled).await?);
         Ok(())
     })

@@ -122,7 +122,7 @@ pub async fn raise(
     Ok(())
 }
 
-/// Brings a pool's OSDs to the newest map.
+/// Brings the OSDs of a pool, and of its data pool, to the newest map.
 ///
 /// An OSD answers a request only when it has the request's map. So each primary is asked for an object.
 ///
@@ -131,6 +131,16 @@ pub async fn raise(
 pub async fn barrier(mut pool: Pool<Local>) -> Result<(), Fail> {
     pool.timeout = Some(BARRIER_TIMEOUT);
     pool.rados.await_map(None).await;
+    let of_data = async {
+        if let Ok(Some(data)) = super::data_pool(&pool).await {
+            ask_primaries(&Pool { id: data.id, ..pool.clone() }).await;
+        }
+    };
+    tokio::join!(ask_primaries(&pool), of_data);
+    Ok(())
+}
+
+async fn ask_primaries(pool: &Pool<Local>) {
     let (map, locator, mut objects) = (pool.rados.map(), ObjectLocator::pool(pool.id), BTreeMap::new());
     let (count, mut pgs) = (map.pool(pool.id).map_or(0, |pool| pool.pg_num as usize), BTreeSet::new());
     for object in (0..64 * count).map(|n| format!("fence.{n}")) {
@@ -147,7 +157,6 @@ pub async fn barrier(mut pool: Pool<Local>) -> Result<(), Fail> {
         Err(e) => tracing::warn!("osd.{} has not confirmed the fence: {e}", osd.0),
     });
     join_all(requests).await;
-    Ok(())
 }
 
 /// Takes the addresses off the blocklist. An operator may have done that.

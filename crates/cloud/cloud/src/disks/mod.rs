@@ -26,11 +26,12 @@ pub mod volumes;
 
 use messages::OsdFlags;
 use rados_core::{Host, Pool};
-use rbd_core::{Image, Open, directory, header, names};
+use rbd_core::{Create, Image, Open, directory, header, names, overrides};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use types::Errno;
+use types::pool::flag;
 use types::rbd::protection;
 
 /// Bytes of a GiB.
@@ -117,6 +118,27 @@ pub async fn pool<R: Host>(rados: &R, name: &str) -> Result<Pool<R>, Fail> {
         Err(Errno::ENOENT) => Err(Fail::later(format!("the Ceph cluster has no pool {name}"))),
         pool => pool.at(name),
     }
+}
+
+/// The pool that gets the data of new images in `images`, if `rbd_default_data_pool` names one. As with
+/// librbd, the pool's own option goes before the client's.
+pub async fn data_pool<R: Host>(images: &Pool<R>) -> Result<Option<Pool<R>>, Fail> {
+    const OPTION: &str = "rbd_default_data_pool";
+    let own = overrides::of_pool(images).await.at("the pool's options")?.remove(OPTION);
+    let name = own.unwrap_or_else(|| images.rados.option(OPTION));
+    if name.is_empty() {
+        return Ok(None);
+    }
+    let data = pool(&images.rados, &name).await?;
+    if data.rados.map().pool(data.id).is_some_and(|p| p.is_erasure() && !p.has_flag(flag::EC_OVERWRITES)) {
+        return Err(Fail::later(format!("the data pool {name} needs allow_ec_overwrites")));
+    }
+    Ok(Some(data))
+}
+
+/// How an image is made in a pool, unless the caller knows better.
+async fn defaults<R: Host>(images: &Pool<R>) -> Result<Create, Fail> {
+    Ok(Create { data_pool: data_pool(images).await?.map(|data| data.id), ..Create::default() })
 }
 
 /// The id of an image, be it half there. The directory says it: an image enters it first, leaves it last,

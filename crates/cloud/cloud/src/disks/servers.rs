@@ -6,7 +6,7 @@ use cloud_core::When;
 use cloud_core::compute::{BEFORE_RESIZE, DiskOrder, NewDisk};
 use host_state::metadata::{ConfigDrive, RandomSeed};
 use rados_core::{Host, Pool};
-use rbd_core::{Create, Image, Open, directory};
+use rbd_core::{Image, Open, directory};
 use runtime::System;
 use types::Errno;
 
@@ -76,7 +76,7 @@ async fn config<R: Host>(vms: &Pool<R>, name: &str, content: &ConfigDrive) -> Re
     let bytes = host_state::drive::image(&content.files(&seed));
     remove(vms, name).await?;
     build(vms, name, async |new: &str| {
-        directory::create(vms, new, bytes.len() as u64, &Create::default()).await.at(new)?;
+        directory::create(vms, new, bytes.len() as u64, &super::defaults(vms).await?).await.at(new)?;
         let write = async |disk: &Image<R>| disk.write(0, bytes.into()).await.at(new);
         with(open(vms, new).await?, write).await
     })

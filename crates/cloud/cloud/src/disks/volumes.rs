@@ -1,7 +1,7 @@
 //! Volumes and their snapshots: `volume-<id>@snapshot-<id>` in their backend's pool.
 
 use super::unpack::{PIECE, Zeros, changed, unpack};
-use super::{At, CLONE_SNAP, Fail, GIB, Stop, build, encryption, open, open_at, remove_snap, with};
+use super::{At, CLONE_SNAP, Fail, GIB, Stop, build, defaults, encryption, open, open_at, remove_snap, with};
 use cloud_core::storage::Layout;
 use cloud_core::volume::{Content, VolumeKey, image_bytes};
 use diskimage::Format;
@@ -48,7 +48,7 @@ impl<R: Host> NewImage<'_, R> {
     }
     /// Makes it of zeros.
     pub async fn empty(&self) -> Result<(), Fail> {
-        let how = Create { order: self.order, ..Create::default() };
+        let how = Create { order: self.order, ..defaults(self.pool).await? };
         directory::create(self.pool, self.name, self.bytes, &how).await.map(drop).at(self.name)
     }
     /// Makes it a copy of the disk in an open image.
@@ -63,7 +63,7 @@ impl<R: Host> NewImage<'_, R> {
     async fn clone_of(&self, from: &Image<R>, snap: &str) -> Result<(), Fail> {
         // As in Cinder, its objects are never smaller than its parent's.
         let (name, order) = (self.name, self.order.max(from.header().layout.order()));
-        let how = Create { order, ..Create::default() };
+        let how = Create { order, ..defaults(self.pool).await? };
         match from.clone_to(snap, self.pool, name, &how, 2).await {
             // (Some users may read images, but not enter itself there. The older kind needs no more.)
             Err(Errno::EPERM | Errno::EACCES) => {

@@ -55,7 +55,12 @@ pub async fn pools(cluster: &Cluster, visit: &Visit) -> Result<Page, Error> {
         let cells = [
             Cell::text(map.pool_name(*id).unwrap_or_default()),
             Cell::list(pool.application_metadata.keys().map(Cell::text)),
-            Cell::text(format!("{}, at least {}", pool.size, pool.min_size)),
+            Cell::text(match mgr_core::shards::data_shards(&map, pool) {
+                k if pool.is_erasure() => {
+                    format!("erasure code {k}+{}, at least {}", pool.size.saturating_sub(k), pool.min_size)
+                }
+                _ => format!("{}, at least {}", pool.size, pool.min_size),
+            }),
             Cell::number(pool.pg_num.into()),
             space.get(id).map_or_else(none, |space| usage(space.stored, space.room(), format::bytes)),
             space.get(id).map_or_else(none, |space| Cell::number(space.objects)),
