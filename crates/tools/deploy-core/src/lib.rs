@@ -7,6 +7,7 @@ pub mod backends;
 pub mod conf;
 pub mod cpu;
 pub mod disks;
+pub mod erasure;
 pub mod facts;
 mod failure;
 pub mod files;

@@ -3,6 +3,7 @@
 use crate::backends::{self, Backends};
 use crate::cpu::{self, CpuChoice};
 use crate::disks::{Disks, Item};
+use crate::erasure::ErasureCode;
 use crate::initial::{Initial, PUBLIC};
 use crate::target::Target;
 use crate::text;
@@ -115,6 +116,9 @@ pub struct Spec {
     /// The pools whose images the iSCSI gateways may open.
     #[serde(default)]
     pub iscsi_pools: BTreeSet<String>,
+    /// The pools whose new images keep their data in an erasure coded pool, with its code.
+    #[serde(default)]
+    pub erasure_codes: BTreeMap<String, ErasureCode>,
     /// See [`Initial`].
     #[serde(default)]
     pub initial: Initial,
@@ -149,6 +153,15 @@ impl Spec {
         }
         if spec.iscsi_pools.is_empty() != spec.with(Role::Iscsi).next().is_none() {
             return Err("the role \"iscsi\" and iscsi_pools, the pools of its images, need each other".into());
+        }
+        let osds = |host: &HostSpec| host.osds.iter().map(|disks| disks.osds_per_device as usize).sum();
+        let osds: Vec<usize> = spec.hosts.values().map(osds).filter(|count| *count > 0).collect();
+        for (pool, code) in &spec.erasure_codes {
+            if let Some(bad) = code.device_class.iter().chain([pool]).find(|name| !is_name(name)) {
+                return Err(format!("{bad:?} in erasure_codes is no name"));
+            }
+            code.check(osds.len(), osds.iter().sum())
+                .map_err(|why| format!("erasure_codes.{pool}: {why}"))?;
         }
         spec.initial.check()?;
         if spec.cpu().map_err(|e| e.to_string())?.is_some() && spec.with(Role::Compute).next().is_none() {

@@ -6,6 +6,7 @@
 use crate::backends::Backends;
 use crate::cpu::CpuChoice;
 use crate::disks::Disks;
+use crate::erasure::{ErasureCode, data_pool};
 use crate::files;
 use crate::reserved::Reservation;
 use core::net::{IpAddr, SocketAddr};
@@ -145,6 +146,8 @@ pub enum Step {
     BackendPools(String, Vec<String>),
     /// Gives the cloud these backends, in place of those that an earlier file had.
     ApplyBackends(Backends),
+    /// Gives a pool's new images an erasure coded data pool, and these users their rights to it.
+    DataPool(String, ErasureCode, Vec<String>),
     /// Fetches the login of the cloud's administrator.
     FetchLogin,
     /// Lets a host into the cloud at an address.
@@ -268,6 +271,9 @@ impl fmt::Display for Step {
                 write!(f, "make client.{user} and its pools {}", pools.join(", "))
             }
             Step::ApplyBackends(backends) => write!(f, "configure the backends {:?}", backends.names()),
+            Step::DataPool(pool, code, _) => {
+                write!(f, "keep the data of new images in {pool} in the {code} pool {}", data_pool(pool))
+            }
             Step::FetchLogin => write!(f, "fetch the cloud's login"),
             Step::Admit(host, _) => write!(f, "let {host} into the cloud"),
             Step::Reserve(all) => {

@@ -8,6 +8,7 @@ pub mod api;
 mod args;
 pub mod client_lib;
 pub mod cloud_needs;
+pub mod data_pools;
 mod fleet;
 mod folder;
 mod host;

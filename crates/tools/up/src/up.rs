@@ -310,6 +310,11 @@ pub async fn run(args: UpArgs) -> anyhow::Result<()> {
     let progress = Progress::start();
     args.check()?;
     let layout = Layout::create(&args.dir)?;
+    if let Some(code) = &args.cloud.erasure_code {
+        let there = Some(layout.ids("osd").len()).filter(|count| *count > 0);
+        code.check(1, args.osds.or(there).unwrap_or(3))
+            .map_err(|why| anyhow::anyhow!("--erasure-code: {why}"))?;
+    }
     let mut cloud = Settings::wanted(&layout, &args.cloud)?;
     let other_cluster = cloud.as_ref().and_then(|c| c.ceph_conf.clone());
     ensure!(!args.fs || other_cluster.is_none(), "--fs: this folder has a cloud on another cluster");
@@ -317,7 +322,7 @@ pub async fn run(args: UpArgs) -> anyhow::Result<()> {
         storage(&layout, &progress, &args).await?;
     }
     if let Some(settings) = &mut cloud {
-        up_cloud::up(&layout, &progress, settings).await?;
+        up_cloud::up(&layout, &progress, settings, &args.cloud).await?;
     }
     let mut page = None;
     if cloud.is_none() {

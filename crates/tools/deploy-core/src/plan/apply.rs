@@ -6,6 +6,7 @@ use super::line::Line;
 use super::monitors::Networks;
 use crate::conf::Conf;
 use crate::disks::Record;
+use crate::erasure::data_pool;
 use crate::facts::{Host, Osd, Package};
 use crate::failure::Failure;
 use crate::files;
@@ -60,6 +61,10 @@ impl Planner<'_> {
         }
         spec.hosts.iter().try_for_each(|(name, host)| self.grow(name, host))?;
         self.gateways(spec)?;
+        // A cloud makes them between its users and its start.
+        if spec.with(Role::Cloud).next().is_none() {
+            self.data_pools(spec, Vec::new())?;
+        }
         self.cloud(spec)?;
         self.shrink(spec)?;
         self.publish_mons()?;
@@ -103,10 +108,19 @@ impl Planner<'_> {
         Ok(())
     }
 
+    pub(super) fn data_pools(&mut self, spec: &Spec, users: Vec<String>) -> Result<(), Failure> {
+        for (pool, code) in &spec.erasure_codes {
+            self.at_monitor(Step::DataPool(pool.clone(), code.clone(), users.clone()))?;
+        }
+        Ok(())
+    }
+
     /// One at a time, since new rights restart a gateway.
     fn gateways(&mut self, spec: &Spec) -> Result<(), Failure> {
         if !spec.iscsi_pools.is_empty() {
-            self.at_monitor(Step::IscsiUser(spec.iscsi_pools.iter().cloned().collect()))?;
+            let coded = spec.iscsi_pools.iter().filter(|pool| spec.erasure_codes.contains_key(*pool));
+            let pools = spec.iscsi_pools.iter().cloned().chain(coded.map(|pool| data_pool(pool)));
+            self.at_monitor(Step::IscsiUser(pools.collect()))?;
         }
         for (name, host) in spec.with(Role::Iscsi) {
             let address = self.address(name, host.address)?;

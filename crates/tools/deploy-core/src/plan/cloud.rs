@@ -52,6 +52,13 @@ impl<'w> Planner<'w> {
         let Some((first, at)) = first.copied() else { return Ok(()) };
 
         self.at_monitor(Step::CloudPools)?;
+        // A client learns its rights when it connects. So all are given before the cloud starts.
+        let mut users = vec!["client.glance".to_owned(), "client.cinder".to_owned()];
+        for (user, pools) in spec.backends.iter().flat_map(Backends::own_pools) {
+            users.push(format!("client.{user}"));
+            self.at_monitor(Step::BackendPools(user, pools))?;
+        }
+        self.data_pools(spec, users)?;
         // After a power cut of all, each waits for a majority. So they start side by side.
         for (name, at) in wanted.iter().filter(|(name, _)| *name == first || stays(name)) {
             self.step(name, Step::StartCloud(*at, spec.tls.filter(|_| *name == first)))?;
@@ -127,9 +134,6 @@ impl<'w> Planner<'w> {
     }
 
     fn backends(&mut self, member: &str, backends: &Backends) -> Result<(), Failure> {
-        for (user, pools) in backends.own_pools() {
-            self.at_monitor(Step::BackendPools(user, pools))?;
-        }
         if let Some(file) = backends.files().iter().find(|file| !self.files.contains(*file)) {
             let next = "copy it from the other cluster into the working folder";
             return Err(Failure::new(format!("a backend names {file}, which is not here"), next));

@@ -343,6 +343,22 @@ fn iscsi_gateways_come_and_go_with_their_role_and_are_upgraded_after_the_osds() 
 }
 
 #[test]
+fn a_data_pool_is_made_only_with_a_code_that_the_hosts_can_place() {
+    let with = |code: &str| format!("erasure_codes = {{ disks = {{ {code} }} }}\n{SPEC}");
+    let step = "keep the data of new images in disks in the 2+1 pool disks.data";
+    has_in_order(&apply(&running(), &with("k = 2, m = 1")), &[step]);
+    for (code, cause) in [
+        ("k = 4, m = 2", "4+2 needs 6 hosts with OSDs, one for each shard, but there are 3"),
+        ("k = 4, m = 2, failure_domain = 'osd'", "4+2 needs 6 OSDs"),
+        ("k = 1, m = 1", "k must be at least 2"),
+        ("k = 2, m = 1, device_class = 'a b'", "is no name"),
+    ] {
+        let error = Spec::parse(&with(code)).unwrap_err();
+        assert!(error.contains(cause), "{code}: {error}");
+    }
+}
+
+#[test]
 fn an_mds_changes_its_program_only_by_a_switch() {
     let mut world = with_both_kinds_of_mds();
     assert_eq!(apply(&world, &SPEC.replacen("'mon'", "'mon', 'mds'", 2)), IDLE);

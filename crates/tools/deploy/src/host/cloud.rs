@@ -5,8 +5,10 @@ use super::system::{entries, exists, give, in_memory, put, say, word};
 use super::{setup, units};
 use crate::api::Api;
 use crate::cloud_needs::{COMPUTE_PACKAGES, PGS, POOLS, UEFI_PACKAGES, users};
+use crate::data_pools;
 use crate::wire::{Files, Level};
 use anyhow::Context;
+use deploy_core::erasure::{ErasureCode, data_pool};
 use deploy_core::spec::NOVNC;
 use deploy_core::{Daemon, Failure, files};
 use serde_json::json;
@@ -29,6 +31,19 @@ pub fn make_pools() -> anyhow::Result<Files> {
         Ok((format!("ceph.{user}.keyring"), ceph.keyring(user, &caps.each_ref().map(String::as_str))?))
     };
     users().iter().map(keyring).collect()
+}
+
+pub fn make_data_pool(pool: &str, code: &ErasureCode, users: &[String]) -> anyhow::Result<()> {
+    let ceph = Ceph::admin()?;
+    make_pool(&ceph, pool)?;
+    let changed = data_pools::make(pool, code, users, |tool, words| ceph.run_tool(tool, words))?;
+    if !changed.is_empty() {
+        let users = changed.join(" and ");
+        let next =
+            "if the cloud was running before, run `systemctl restart loligo-cloud` on each of its nodes";
+        say(Level::Warning, &format!("{users} got rights to {}: {next}", data_pool(pool)));
+    }
+    Ok(())
 }
 
 /// Starts a daemon with these files. It stops before one of them changes, so it never runs with old ones.

@@ -74,7 +74,16 @@ impl Ceph {
         system::run(&self.line(words))
     }
 
-    /// The same, with a text for `-i -`.
+    /// Runs `ceph` or `rbd`.
+    pub fn run_tool(&self, tool: &str, words: &[&str]) -> anyhow::Result<String> {
+        if tool == "ceph" {
+            return self.run(words);
+        }
+        let flags: Vec<&str> = self.flags.iter().map(String::as_str).collect();
+        system::run(&[&[THIS_PROGRAM, tool], &flags[..], words].concat())
+    }
+
+    /// Runs `ceph`, with a text for `-i -`.
     pub fn feed(&self, words: &[&str], input: &str) -> anyhow::Result<String> {
         system::feed(&self.line(words), input)
     }

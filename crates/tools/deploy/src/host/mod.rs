@@ -98,6 +98,7 @@ pub fn take(step: &Step, files: &Files) -> anyhow::Result<Files> {
         Step::PermitAddress => members::permit_address()?,
         Step::ShareAddress(address) => members::share_address(*address)?,
         Step::BackendPools(user, pools) => given = backends::make_pools(user, pools)?,
+        Step::DataPool(pool, code, users) => cloud::make_data_pool(pool, code, users)?,
         Step::ApplyBackends(all) => backends::apply(all, files)?,
         Step::FetchLogin => given = cloud::login()?,
         Step::Admit(host, at) => given = cloud::admit(host, *at, file(files::OPENRC)?)?,

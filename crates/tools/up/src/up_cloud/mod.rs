@@ -129,8 +129,13 @@ async fn start_agents(layout: &Layout, progress: &Progress, settings: &Settings)
 }
 
 /// Makes the cloud, or starts the parts of it that do not run. Its Ceph cluster is up.
-pub async fn up(layout: &Layout, progress: &Progress, settings: &mut Settings) -> anyhow::Result<()> {
-    start(layout, progress, settings).await.map_err(|e| match e.is::<packages::DownloadFailed>() {
+pub async fn up(
+    layout: &Layout,
+    progress: &Progress,
+    settings: &mut Settings,
+    args: &CloudArgs,
+) -> anyhow::Result<()> {
+    start(layout, progress, settings, args).await.map_err(|e| match e.is::<packages::DownloadFailed>() {
         true => anyhow!(
             "{e:#}\nThe first `up --cloud` needs Debian's mirror, for its packages and for the image `tiny`. The \
              cloud is not ready yet, but some daemons run. When `apt-get update` works, the same `up` finishes \
@@ -141,7 +146,12 @@ pub async fn up(layout: &Layout, progress: &Progress, settings: &mut Settings) -
     })
 }
 
-async fn start(layout: &Layout, progress: &Progress, settings: &mut Settings) -> anyhow::Result<()> {
+async fn start(
+    layout: &Layout,
+    progress: &Progress,
+    settings: &mut Settings,
+    args: &CloudArgs,
+) -> anyhow::Result<()> {
     if !pools::conf(layout).exists() {
         let cluster = settings.ceph_conf.clone().unwrap_or_else(|| layout.conf());
         // The login comes first: a wrong `--ceph-conf` must not become the folder's choice.
@@ -150,8 +160,10 @@ async fn start(layout: &Layout, progress: &Progress, settings: &mut Settings) ->
         for folder in ["run", "log", "cloud", "agent"] {
             fs::create_dir_all(layout.dir.join(folder))?;
         }
-        pools::make(layout, &mon, &cluster).await?;
+        pools::make(layout, &mon, &cluster, args.erasure_code.as_ref()).await?;
         progress.step("Ceph has the cloud's pools and users");
+    } else if let Some(code) = &args.erasure_code {
+        pools::check_code(layout, code).await?;
     }
     let agents_flags = |s: &Settings| (s.client_lib.clone(), s.fake_vcpus, s.fake_memory_mib);
     if let Some(saved) = Settings::load(layout)? {

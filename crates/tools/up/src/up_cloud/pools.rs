@@ -2,11 +2,38 @@
 
 use crate::layout::Layout;
 use crate::monitors::{self, ask};
+use crate::process;
+use anyhow::ensure;
 use deploy::cloud_needs::{PGS, POOLS, users};
+use deploy::data_pools::{self, ErasureCode, data_pool};
 use monc::Commander;
 use runtime::write_secret;
 use serde_json::json;
 use std::path::{Path, PathBuf};
+
+/// The pools that `--erasure-code` covers. Servers' own disks stay replicated.
+const CODED_POOLS: [&str; 3] = ["images", "volumes", "backups"];
+
+fn run(cluster: &Path, tool: &str, words: &[&str]) -> anyhow::Result<String> {
+    let out = process::this_program()?.args([tool, "-c"]).arg(cluster).args(words).output()?;
+    ensure!(
+        out.status.success(),
+        "{tool} {}: {}",
+        words.join(" "),
+        String::from_utf8_lossy(&out.stderr).trim()
+    );
+    Ok(String::from_utf8_lossy(&out.stdout).into_owned())
+}
+
+/// Refuses a code other than the one that the folder's cloud was made with.
+pub async fn check_code(layout: &Layout, code: &ErasureCode) -> anyhow::Result<()> {
+    let mon = monitors::connect(layout, &layout.conf()).await?;
+    let get = json!({"prefix": "osd erasure-code-profile get", "name": data_pool(CODED_POOLS[0])});
+    let profile = ask(&mon, get).await.unwrap_or_default();
+    let has = |key, count| profile.lines().any(|line| line == format!("{key}={count}"));
+    ensure!(has("k", code.k) && has("m", code.m), "--erasure-code {code}: this cloud was made without it");
+    Ok(())
+}
 
 /// The `ceph.conf` of the cloud and its agent. It leads to their own keys, not to the administrator's.
 pub fn conf(layout: &Layout) -> PathBuf {
@@ -15,7 +42,12 @@ pub fn conf(layout: &Layout) -> PathBuf {
 
 /// Makes the pools and users that a cluster lacks, and then writes [`conf`]. A user that is there keeps its
 /// key and its rights.
-pub async fn make(layout: &Layout, mon: &Commander, cluster: &Path) -> anyhow::Result<()> {
+pub async fn make(
+    layout: &Layout,
+    mon: &Commander,
+    cluster: &Path,
+    code: Option<&ErasureCode>,
+) -> anyhow::Result<()> {
     for pool in POOLS {
         ask(mon, json!({"prefix": "osd pool create", "pool": pool, "pg_num": PGS})).await?;
         ask(mon, json!({"prefix": "osd pool application enable", "pool": pool, "app": "rbd"})).await?;
@@ -27,6 +59,12 @@ pub async fn make(layout: &Layout, mon: &Commander, cluster: &Path) -> anyhow::R
             Err(_) => ask(mon, json!({"prefix": "auth get-or-create", "entity": user, "caps": caps})).await?,
         };
         write_secret(&home.join(format!("ceph.{user}.keyring")), &keyring)?;
+    }
+    if let Some(code) = code {
+        let users = users().map(|(user, _)| user.to_owned());
+        for pool in CODED_POOLS {
+            data_pools::make(pool, code, &users, |tool, words| run(cluster, tool, words))?;
+        }
     }
     let hosts = monitors::config(cluster)?.str("mon_host");
     let text = format!("[global]\nmon host = {hosts}\nkeyring = {}/ceph.$name.keyring\n", home.display());

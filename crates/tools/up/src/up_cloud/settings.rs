@@ -3,6 +3,7 @@
 use super::{bridge, tools};
 use crate::layout::Layout;
 use anyhow::{Context, ensure};
+use deploy::data_pools::{ErasureCode, FailureDomain};
 use ipnet::Ipv4Net;
 use runtime::{System, write_secret};
 use serde::{Deserialize, Serialize};
@@ -31,6 +32,9 @@ pub struct CloudArgs {
     #[arg(long, requires = "cloud")]
     #[arg(conflicts_with_all = ["mons", "osds", "no_osds", "journal", "osd_size", "port"])]
     ceph_conf: Option<PathBuf>,
+    /// A new cloud keeps images, volumes and backups in erasure coded pools, such as 2+1; needs K+M OSDs
+    #[arg(long, requires = "cloud", conflicts_with = "ceph_conf", value_name = "K+M", value_parser = parse_code)]
+    pub(crate) erasure_code: Option<ErasureCode>,
     /// Run no guests and make no networks: for tests of programs that use the cloud's API
     #[arg(long, requires = "cloud")]
     fake_hypervisor: bool,
@@ -52,6 +56,12 @@ pub struct CloudArgs {
     /// Guests that start from now on load stock's librbd again
     #[arg(long, requires = "cloud", conflicts_with = "client_lib")]
     no_client_lib: bool,
+}
+
+fn parse_code(text: &str) -> Result<ErasureCode, &'static str> {
+    let counts = text.split_once('+').and_then(|(k, m)| k.parse().ok().zip(m.parse().ok()));
+    let (k, m) = counts.ok_or("expected data and parity shards, as 4+2")?;
+    Ok(ErasureCode { k, m, failure_domain: FailureDomain::Osd, device_class: None })
 }
 
 /// The hypervisor that runs the servers.
