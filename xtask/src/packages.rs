@@ -34,6 +34,9 @@ pub const ISCSI: &[&str] = &["libiscsi-bin", "tgt"];
 /// The peer of the iSCSI benchmark, and what builds its load.
 pub const ISCSI_LOAD: &[&str] = &["tgt", "tgt-rbd", "gcc", "libc6-dev", "libiscsi-dev"];
 
+/// The library that our erasure codes are measured against.
+pub const ISA_L: &[&str] = &["gcc", "libc6-dev", "libisal-dev"];
+
 /// libvirt, with machines of QEMU and storage pools.
 pub const LIBVIRT: &[&str] =
     &["libvirt-daemon", "libvirt-daemon-driver-qemu", "libvirt-daemon-driver-storage-rbd", "libvirt-clients"];

@@ -7,6 +7,7 @@
 
 pub mod cloud;
 mod cold;
+mod erasure;
 mod file_system;
 pub mod floors;
 mod hard_disk;
@@ -29,7 +30,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use verdict::{Bound, Check};
 
-const USAGE: &str = "usage: cargo xtask bench [--parts clusters,libraries,cold,hdd,hdd-ssd,paired] [--seconds N] [--rounds N] \
+const USAGE: &str = "usage: cargo xtask bench [--parts clusters,libraries,cold,hdd,hdd-ssd,erasure,paired] [--seconds N] [--rounds N] \
                      [--only stock|loligo] [--baseline PROGRAM|RELEASE]";
 
 /// Measures one part.
@@ -40,6 +41,7 @@ const PARTS: &[(&str, Measure)] = &[
     ("cold", cold::measure),
     ("hdd", |run| hard_disk::measure(run, "alone")),
     ("hdd-ssd", |run| hard_disk::measure(run, "ssd")),
+    ("erasure", erasure::measure),
     ("paired", paired::measure),
 ];
 

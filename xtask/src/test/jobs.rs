@@ -438,6 +438,7 @@ fn gate() -> anyhow::Result<Vec<Job>> {
         bench("last-release", "osd", &beside_last, 1200).after(&["build-baseline"]),
         bench("stock", "osd", "--parts clusters,libraries,cold", 1500),
         bench("hard-disk", "osd", "--parts hdd,hdd-ssd", 2200),
+        bench("erasure", "osd", "--parts erasure", 1800),
         bench("fs", "fs", "--fs", 900),
         bench("iscsi", "gateway", "--iscsi", 200),
         bench("cloud", "cloud host", "--cloud", 120),

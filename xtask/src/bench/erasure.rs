@@ -1,0 +1,159 @@
+//! The part `erasure`: an image's data in erasure coded pools (`tests/bench/erasure.sh`), and the speed of the
+//! coding beside ISA-L's.
+
+use super::floors;
+use super::part::{Report, Role, Run, Subject};
+use super::runs::{Lines, run_script};
+use super::verdict::{Bound, Check};
+use crate::cluster::{Cluster, Kind};
+use crate::page::said_by;
+use crate::{packages, util};
+use anyhow::ensure;
+use std::time::Duration;
+
+/// k and m.
+const CODES: [(usize, usize); 2] = [(2, 1), (4, 2)];
+/// The jobs that have a floor, with the aim of the first code beside three copies.
+const JUDGED: [(&str, Option<f64>); 4] = [
+    ("randwrite-4k-q32", Some(0.64)),
+    ("randread-4k-q32", Some(0.9)),
+    ("seqwrite-4m-q4", Some(1.44)),
+    ("seqread-4m-q4", None),
+];
+const PRINTED: [&str; 3] = ["randwrite-4k-q1", "degraded-randread-4k-q32", "degraded-seqread-4m-q4"];
+
+fn one_round(subject: &Subject, (k, m): (usize, usize), seconds: u64) -> anyhow::Result<String> {
+    let mut cluster = Cluster::fresh_of(subject.kind, subject.program.clone(), "bench", k + m)?;
+    let (program, stock) = (subject.program.to_string_lossy(), util::root().join("tests/bench/stock.sh"));
+    let start: &[&str] = match subject.kind {
+        Kind::Loligo => &[&program, "up", "--no-wait", "--dir"],
+        Kind::Stock => &[&stock.to_string_lossy(), "start"],
+    };
+    let (numbers, dir) =
+        ([k as u64, m as u64, seconds].map(|n| n.to_string()), cluster.dir.display().to_string());
+    let args = [&numbers.each_ref().map(String::as_str), start, &[&dir]].concat();
+    run_script(&mut cluster, "erasure.sh", &args, None, Duration::from_secs(600 + 24 * seconds))
+}
+
+/// The aims' jobs on a pool of three copies.
+fn replicated_round(subject: &Subject, seconds: u64) -> anyhow::Result<String> {
+    let mut cluster = Cluster::fresh_of(subject.kind, subject.program.clone(), "bench", 3)?;
+    let (seconds_text, limit) = (seconds.to_string(), Duration::from_secs(120 + 4 * seconds));
+    let jobs = JUDGED.iter().filter(|(_, aim)| aim.is_some());
+    jobs.map(|(job, _)| run_script(&mut cluster, "load.sh", &["", &seconds_text, job], None, limit)).collect()
+}
+
+/// Adds the rows and the floors of one code.
+fn compare(code: &str, stock: &Lines, ours: &Lines, report: &mut Report) {
+    for job in JUDGED.iter().map(|(job, _)| job).chain(&PRINTED) {
+        let ([stock_iops, .., stock_cpu], [iops, .., cpu]) = (stock.of::<5>(job), ours.of::<5>(job));
+        let times = iops / stock_iops;
+        report.tables += &format!(
+            "| {code} | {job} | {stock_iops:.0} | {iops:.0} | {times:.2} | {stock_cpu:.0} | {cpu:.0} |\n"
+        );
+    }
+    report.checks.extend(JUDGED.map(|(job, _)| Check {
+        name: format!("{code}, {job}: IOPS, times stock's"),
+        measured: Some(ours.iops(job) / stock.iops(job)),
+        floor: Some(floors::of(&format!("erasure, {job}: IOPS"))),
+        aim: None,
+    }));
+}
+
+/// The GB/s of both programs' lines, each under a name such as `4+2/65536`.
+fn speeds(text: &str) -> String {
+    let rows = text.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());
+    let rows = rows.filter(|words| words.len() == 4 && words[0].contains('+'));
+    rows.map(|words| format!("{}/{}\n", words[0], words[1..].join(" "))).collect()
+}
+
+fn measure_coding(rounds: usize, report: &mut Report) -> anyhow::Result<()> {
+    const ISAL: &str = "target/isal_speed";
+    util::run("cc", &["-O2", "-Wall", "-Wextra", "-o", ISAL, "tests/bench/isal_speed.c", "-lisal"])?;
+    let example = ["run", "--locked", "--release", "--package", "ec", "--example", "ec_speed"];
+    let (mut isal, mut ours) = (Lines::default(), Lines::default());
+    for _ in 0..rounds {
+        isal.add(&speeds(&said_by(ISAL, &[])))?;
+        ours.add(&speeds(&said_by("cargo", &example)))?;
+    }
+    ensure!(!isal.is_empty() && !ours.is_empty(), "{ISAL} or the example ec_speed printed no speeds");
+    report.tables += "\n| GB/s on one core, shards of 64 KiB | ISA-L encodes | loligo | ISA-L decodes | loligo |\n|---|---|---|---|---|\n";
+    for code in ["2+1", "4+2", "8+3"] {
+        let [[isal_encodes, isal_decodes], [encodes, decodes]] =
+            [&isal, &ours].map(|lines| lines.of(&format!("{code}/65536")));
+        report.tables +=
+            &format!("| {code} | {isal_encodes:.1} | {encodes:.1} | {isal_decodes:.1} | {decodes:.1} |\n");
+    }
+    report.checks.push(Check {
+        name: "4+2: encoding, times ISA-L's".to_owned(),
+        measured: Some(ours.of::<1>("4+2/65536")[0] / isal.of::<1>("4+2/65536")[0]),
+        floor: None,
+        aim: Some(Bound::AtLeast(1.0)),
+    });
+    Ok(())
+}
+
+/// Runs the part.
+pub(super) fn measure(run: &Run) -> anyhow::Result<Report> {
+    packages::ensure(&[packages::TOOLS, packages::ISA_L].concat())?;
+    let (mut all, mut replicated): ([[Lines; 2]; 2], Lines) = Default::default();
+    for subject in run.turns(run.rounds).filter(|subject| subject.role != Role::Baseline) {
+        for ((k, m), by_role) in CODES.into_iter().zip(&mut all) {
+            let said = one_round(subject, (k, m), run.seconds)?;
+            said.lines().for_each(|line| println!("{:<8} {k}+{m} {line}", subject.role.name()));
+            by_role[subject.role as usize].add(&said)?;
+        }
+        if subject.role == Role::Loligo {
+            let said = replicated_round(subject, run.seconds)?;
+            said.lines().for_each(|line| println!("{:<8} 3x  {line}", subject.role.name()));
+            replicated.add(&said)?;
+        }
+    }
+    let mut report = Report::default();
+    if all[0].iter().any(Lines::is_empty) {
+        return Ok(report);
+    }
+    report.tables = "| code | job | IOPS stock | IOPS loligo | times | OSD CPU us/op stock | loligo |\n|---|---|---|---|---|---|---|\n".to_owned();
+    let mut recovery =
+        "\n| seconds to recover one OSD's shards of 1 GiB | stock | loligo |\n|---|---|---|\n".to_owned();
+    for ((k, m), [stock, ours]) in CODES.into_iter().zip(&all) {
+        compare(&format!("{k}+{m}"), stock, ours, &mut report);
+        let [[stock], [ours]] = [stock.of("recovery"), ours.of("recovery")];
+        recovery += &format!("| {k}+{m} | {stock:.1} | {ours:.1} |\n");
+    }
+    report.tables += &recovery;
+    let [_, ours] = &all[0];
+    report.checks.extend(JUDGED.into_iter().filter(|(_, aim)| aim.is_some()).map(|(job, aim)| Check {
+        name: format!("2+1, {job}: IOPS, times our three copies"),
+        measured: Some(ours.iops(job) / replicated.iops(job)),
+        floor: None,
+        aim: aim.map(Bound::AtLeast),
+    }));
+    measure_coding(run.rounds, &mut report)?;
+    Ok(report)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::bench::verdict;
+
+    #[test]
+    fn small_requests_have_the_higher_floors() {
+        let [stock, ours] = [100, 140].map(|iops| {
+            let mut lines = Lines::default();
+            JUDGED.iter().for_each(|(job, _)| lines.add(&format!("{job} {iops} 1 1 1 1 1")).unwrap());
+            lines
+        });
+        let mut report = Report::default();
+        compare("4+2", &stock, &ours, &mut report);
+        let missed = ["write", "read"].map(|job| format!("4+2, rand{job}-4k-q32: IOPS, times stock's"));
+        let error = verdict::ensure_floors(&report.checks).unwrap_err().to_string();
+        assert_eq!(error, format!("floors are missed: {}", missed.join("; ")));
+    }
+
+    #[test]
+    fn speeds_are_read_without_their_heading() {
+        assert_eq!(speeds("kernel: avx2\ncode  shard bytes\n4+2   512   9.5  7.0\n"), "4+2/512 9.5 7.0\n");
+    }
+}
