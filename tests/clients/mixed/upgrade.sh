@@ -143,6 +143,11 @@ start "$LOLIGO"
 soon "the storage can be finalized" levels_say "^storage: format level $old .* can be finalized"
 soon "the cloud can be finalized" levels_say "^cloud: format level $old .* can be finalized"
 
+say "an erasure coded pool waits for the level"
+ceph osd erasure-code-profile set coded k=2 m=1 crush-failure-domain=osd
+create_coded_pool() { "$LOLIGO" ceph osd pool create coded 1 1 erasure coded --autoscale-mode off; }
+expect_fail 95 "needs format level 3: finalize" create_coded_pool
+
 say "finalize, while osd.3 is down"
 stop TERM osd.3
 "$LOLIGO" finalize --dir "$D"
@@ -166,6 +171,9 @@ soon "two monitors have a quorum" has_quorum_of 2
 stop TERM mon.c
 start "$LOLIGO"
 soon "the store of osd.3 is at level $level" osd_is_at 3 "$level"
+create_coded_pool
+ceph osd pool application enable coded rbd
+timeout $((60 * PATIENCE)) rados -p coded put object "$D/contents.json"
 stop TERM agent
 "$RELEASED" up --dir "$D" >/dev/null
 soon "the agent is told why" logs agent "is in use, and this agent reads up to level $old"
@@ -209,4 +217,5 @@ rm -r "$D/cloud.json" "$D/cloud" "$D/agent"
 "$LOLIGO" mon rebuild --dir "$D" --set-aside >/dev/null
 start "$LOLIGO"
 same "$(storage_level in_use)" "$level" "the level after a rebuild"
+timeout $((60 * PATIENCE)) rados -p coded get object - | cmp - "$D/contents.json"
 say "ok"
