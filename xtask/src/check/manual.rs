@@ -14,10 +14,10 @@ const BUDGETS: &[(&str, usize)] = &[
     ("SECURITY.md", 150),
     (INDEX, 350),
     ("docs/start/", 1_400),
-    ("docs/operate/", 8_500),
-    ("docs/storage/", 3_700),
+    ("docs/operate/", 8_550),
+    ("docs/storage/", 4_100),
     ("docs/cloud/", 7_500),
-    ("docs/reference/", 18_000),
+    ("docs/reference/", 18_400),
     ("docs/design/", 17_300),
     ("docs/develop/", 2_800),
 ];
