@@ -215,6 +215,7 @@ impl DiskStore {
             let options = WriteOptions {
                 direct: opts.direct_journal,
                 io_uring,
+                is_rotational: opts.is_rotational,
                 inject_delay_ns: inject_delay_ns.clone(),
                 watch: dev.watch().clone(),
                 db: opts.db(),

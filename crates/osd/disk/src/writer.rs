@@ -5,7 +5,8 @@
 //!
 //! Writes of data run in *windows*: some dozens at once, and the next when the device has them all. A record
 //! of the journal ends with a flush of the disk's cache, which waits for all that was written before. So a
-//! checkpoint must never leave the disk more than a window to do.
+//! checkpoint must never leave the disk more than a window to do. A hard disk gets the next window before it has
+//! ended the last, or it would rest while that is made.
 
 use crate::device::{NO_DB, page_bytes};
 use crate::handle::{self, ALIGN, is_aligned, open_direct};
@@ -46,6 +47,8 @@ pub struct WriteOptions {
     pub direct: bool,
     /// By io_uring, where the kernel allows it.
     pub io_uring: bool,
+    /// The data device is a hard disk.
+    pub is_rotational: bool,
     /// For tests: each write of the journal is held up for so long.
     pub inject_delay_ns: Arc<AtomicU64>,
     /// Where its operations show.
@@ -69,6 +72,9 @@ pub struct Writer {
     scratch: Aligned,
     /// Data was written since its last sync.
     unsynced: bool,
+    is_rotational: bool,
+    /// The window that a hard disk may still be writing.
+    behind: Vec<Extent>,
     inject_delay_ns: Arc<AtomicU64>,
     /// Discards go through this: the kernel may refuse those of a claimed device to other handles.
     exclusive: Option<File>,
@@ -84,7 +90,17 @@ struct DataWrite<'a> {
     read_soon: bool,
 }
 
+/// Where a buffered write went.
+struct Extent {
+    off: u64,
+    len: u64,
+    read_soon: bool,
+}
+
 impl DataWrite<'_> {
+    fn extent(&self) -> Extent {
+        Extent { off: self.off, len: self.len as u64, read_soon: self.read_soon }
+    }
     fn of(step: &IoStep) -> Option<DataWrite<'_>> {
         let IoStep::Write { dev: Dev::Data, off, bufs, read_soon } = step else { return None };
         Some(DataWrite { off: *off, len: bufs.iter().map(Bytes::len).sum(), bufs, read_soon: *read_soon })
@@ -120,6 +136,8 @@ impl Writer {
             ring: options.io_uring.then(|| new_ring(WINDOW_WRITES).ok()).flatten(),
             scratch: Aligned::default(),
             unsynced: false,
+            is_rotational: options.is_rotational,
+            behind: Vec::new(),
             inject_delay_ns: options.inject_delay_ns,
             exclusive: options.exclusive,
             tracker: options.watch.tracker(),
@@ -218,9 +236,10 @@ impl Writer {
     fn write_data(&mut self, steps: &[IoStep], lane: Lane) -> Result<usize, DeviceError> {
         self.tracker.begin(Dev::Data, Operation::Write);
         let writes = window(steps);
+        let writes_behind = self.is_rotational && lane == Lane::Background;
         let is_direct = |write: &&DataWrite<'_>| {
             let is_worth_it = self.ring.is_some() || write.len >= DIRECT_BYTES_MIN;
-            self.data_direct.is_some() && !write.read_soon && is_worth_it
+            self.data_direct.is_some() && !write.read_soon && is_worth_it && !writes_behind
         };
         let (direct, buffered): (Vec<&DataWrite<'_>>, Vec<_>) = writes.iter().partition(is_direct);
         // A write that is alone before its sync carries it. That spares a call, and on a disk with forced
@@ -250,7 +269,15 @@ impl Writer {
         }
         // A commit's sync follows at once. A checkpoint's would hand the disk megabytes in one go.
         if lane == Lane::Background && !syncs {
-            write_back(&self.data, &buffered)?;
+            let mut extents: Vec<Extent> = buffered.iter().map(|write| write.extent()).collect();
+            if writes_behind {
+                write_back(&self.data, &extents, 0)?;
+                std::mem::swap(&mut extents, &mut self.behind);
+            }
+            write_back(&self.data, &extents, libc::SYNC_FILE_RANGE_WAIT_AFTER)?;
+            for Extent { off, len, .. } in extents.into_iter().filter(|e| writes_behind && !e.read_soon) {
+                let _ = rustix::fs::fadvise(&self.data, off, NonZero::new(len), Advice::DontNeed);
+            }
         }
         Ok(writes.len() + usize::from(syncs))
     }
@@ -298,11 +325,11 @@ fn write_at_once<'w, 'b>(
     error.map_or(Ok(left), Err)
 }
 
-/// Hands buffered writes to the device, and waits until it has them. This does not make them durable.
-fn write_back(file: &File, writes: &[&DataWrite<'_>]) -> Result<(), DeviceError> {
+/// Hands buffered writes to the device, and may `wait` until it has them. This does not make them durable.
+fn write_back(file: &File, writes: &[Extent], wait: libc::c_uint) -> Result<(), DeviceError> {
     let Some(start) = writes.iter().map(|w| w.off).min() else { return Ok(()) };
-    let end = writes.iter().map(|w| w.off + w.len as u64).fold(start, u64::max);
-    let flags = libc::SYNC_FILE_RANGE_WRITE | libc::SYNC_FILE_RANGE_WAIT_AFTER;
+    let end = writes.iter().map(|w| w.off + w.len).fold(start, u64::max);
+    let flags = libc::SYNC_FILE_RANGE_WRITE | wait;
     // SAFETY: the call takes no memory.
     if unsafe { libc::sync_file_range(file.as_raw_fd(), start as i64, (end - start) as i64, flags) } == 0 {
         return Ok(());
@@ -426,8 +453,10 @@ mod tests {
     #[test]
     fn scattered_writes_arrive_on_every_path_and_the_cache_keeps_no_old_bytes() {
         let dir = folder_on_disk();
-        for (direct, io_uring) in [(true, true), (true, false), (false, false)] {
-            let mut writer = open(dir.path(), direct, io_uring);
+        for (direct, io_uring, is_rotational) in
+            [(true, true, false), (true, false, false), (false, false, false), (true, true, true)]
+        {
+            let mut writer = Writer { is_rotational, ..open(dir.path(), direct, io_uring) };
             let mut expected = std::fs::read(dir.path().join("data")).unwrap();
             let mut steps = vec![write(500, 2, false), SYNC];
             steps.extend((0..100).map(|i| write(3 * i, 1 + i as usize % 2, i % 3 == 0)));
