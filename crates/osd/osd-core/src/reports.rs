@@ -290,6 +290,7 @@ fn pg_stat(s: PgStatus, pool_size: i64) -> PgStat {
         stats_invalid: c.invalid,
         log_size: s.log_size as i64,
         ondisk_log_size: s.log_size as i64,
+        avail_no_missing: s.complete_members,
         up: s.up,
         acting: s.acting,
         up_primary: s.up_primary.unwrap_or(OsdId(-1)),

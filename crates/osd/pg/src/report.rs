@@ -108,10 +108,15 @@ impl Pg {
             mapping_epoch: self.info.history.same_interval_since,
             purged_snaps: self.info.purged_snaps.clone(),
             snaptrimq_len: self.primary.snap_trimq.len() as u64,
+            complete_members: self.complete_members(),
             backfill_targets: self.primary.backfill_targets.iter().copied().collect(),
             stamps: self.stamps,
             scrub: self.scrub_record(),
         }
+    }
+    fn complete_members(&self) -> Vec<Member> {
+        let is_degraded = self.state == PgState::Active && !self.primary.clean;
+        self.acting().filter(|member| is_degraded && !self.lacks(*member, self.info.last_update)).collect()
     }
     fn blocked_by(&self) -> BTreeSet<Member> {
         match self.state {

@@ -52,6 +52,8 @@ pub struct PgStatus {
     pub purged_snaps: BTreeSet<SnapId>,
     /// Snapshots that are queued for trimming.
     pub snaptrimq_len: u64,
+    /// The members of a degraded PG that lack no object.
+    pub complete_members: Vec<crate::Member>,
     /// Backfill targets.
     pub backfill_targets: Vec<crate::Member>,
     /// The results of its scrubs.

@@ -221,6 +221,11 @@ pub(crate) fn protect(
 }
 
 impl Pg {
+    /// The number of changes that this copy can still take back.
+    pub fn undo_records(&self) -> usize {
+        self.undo.names.len()
+    }
+
     /// True when the entry's object is here as the entry found it.
     pub(super) fn has_prior(&self, store: &dyn ObjectStore, e: &LogEntry) -> bool {
         let stored = || self.engine.object_version(store, self.coll, &e.oid);

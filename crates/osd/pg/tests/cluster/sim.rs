@@ -799,7 +799,7 @@ impl Sim {
                 .iter()
                 .flat_map(|n| &n.pg)
                 .all(|pg| pg.state_bits() & (state::SNAPTRIM | state::SNAPTRIM_WAIT) == 0)
-            && !self.has_undo_records()
+            && self.nodes.iter().flat_map(|n| &n.pg).all(|pg| pg.undo_records() == 0)
     }
 
     fn create_first_copy(&mut self) {

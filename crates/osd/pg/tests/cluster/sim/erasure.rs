@@ -2,9 +2,8 @@
 
 use super::{Opts, Sim, contents};
 use crate::store::CrashStore;
-use objstore::{CollId, ObjectStore};
 use pg::{ErasurePool, Planted};
-use types::{HObject, OsdId};
+use types::OsdId;
 
 /// With 5+1, small appends change parity by its delta.
 const PROFILES: [(usize, usize); 4] = [(2, 1), (2, 2), (4, 2), (5, 1)];
@@ -54,14 +53,6 @@ impl Sim {
             let (data, parity) = bytes.split_at(profile.k);
             assert_eq!(ec::combine(data, &rows, data[0].len()), parity, "the parity of {oid}");
         }
-    }
-    pub(super) fn has_undo_records(&self) -> bool {
-        self.nodes.iter().enumerate().filter(|(_, node)| node.pg.is_some()).any(|(n, node)| {
-            let all =
-                node.store.list(CollId::Pg(self.pgid(n)), &HObject::MIN, usize::MAX).unwrap_or_default();
-            all.iter()
-                .any(|oid| matches!(node.store.getattr(CollId::Pg(self.pgid(n)), oid, b"undo"), Ok(Some(_))))
-        })
     }
 }
 
