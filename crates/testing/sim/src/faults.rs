@@ -36,6 +36,12 @@ impl World {
                 1 => self.nemesis.ambush = Some(vec![i]),
                 _ => self.crash_for_a_while(i, true),
             },
+            // Some shards have a write then, and others have not.
+            Kind::AllPower if self.redundancy.profile.is_some() && self.nemesis.rng.chance(600) => {
+                for osd in &mut self.osds {
+                    osd.crash_in_steps = Some(self.nemesis.rng.below(6) as u32);
+                }
+            }
             Kind::AllPower => match self.nemesis.rng.below(3) {
                 0 => self.all_lose_power(),
                 // As soon as some client has been told that its write is safe.
@@ -94,7 +100,7 @@ impl World {
             }
             Kind::Rot => self.rot_some(),
             Kind::OutIn => {
-                if self.nemesis.out.len() + 3 >= self.osds.len() {
+                if self.nemesis.out.len() + self.redundancy.size >= self.osds.len() {
                     return;
                 }
                 self.nemesis.out.push(i);

@@ -18,6 +18,7 @@ pub mod oracle;
 pub mod osd;
 pub mod osd_shell;
 mod pacing;
+pub mod pools;
 pub mod requests;
 pub mod resize;
 pub mod rot;

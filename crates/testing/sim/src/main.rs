@@ -19,8 +19,10 @@ Runs N seeds (500), each a whole cluster with faults on one thread, from seed S 
                  no-wait-for-replicas, ignore-reservations, leak-reservation,
                  overtake-fetch, overwrite-shared-unit, stale-space-map, lose-references,
                  scrub-ignores-writes, repair-skips-members,
-                 split-forgets-requests, split-forgets-missing, merge-forgets-requests, merge-trusts-old-copy
+                 split-forgets-requests, split-forgets-missing, merge-forgets-requests, merge-trusts-old-copy,
+                 no-undo, undo-dropped-early, undo-forgets-data, longest-shard-log-wins, delta-forgets-old-data
 --only FAULT     only this kind of fault, named as in the summary
+--erasure        the pools are erasure coded, with a profile that the seed draws
 --resize         PGs split and merge in every run, not only in a third of them
 --upgrade        every run begins at format level 1, not only a fifth of them
 --long-absence   at the end an OSD misses splits and merges whose maps are trimmed
@@ -66,6 +68,7 @@ fn parse() -> Result<Args, String> {
                 let known = sim::nemesis::Kind::ALL.into_iter().find(|k| k.name() == name);
                 a.opts.only = Some(known.ok_or(format!("--only {name:?}: not known"))?);
             }
+            "--erasure" => a.opts.erasure = true,
             "--resize" => a.opts.resize = true,
             "--upgrade" => a.opts.upgrade = true,
             "--long-absence" => a.opts.long_absence = true,
@@ -79,6 +82,9 @@ fn parse() -> Result<Args, String> {
             "--help" | "-h" => return Err(String::new()),
             other => return Err(format!("unknown argument {other:?}")),
         }
+    }
+    if a.opts.erasure && a.opts.upgrade {
+        return Err("--erasure needs format level 3, and --upgrade begins at level 1".to_owned());
     }
     Ok(a)
 }
@@ -204,7 +210,8 @@ fn main() -> ExitCode {
             tail.iter().for_each(|l| println!("{l}"));
         }
         println!("\nseed {} FAILED at {:.6} virtual s: {what}", o.seed, o.virtual_secs);
-        println!("\nreplay: cargo xtask sim --seed {} --trace", o.seed);
+        let pools = if args.opts.erasure { " --erasure" } else { "" };
+        println!("\nreplay: cargo xtask sim{pools} --seed {} --trace", o.seed);
     }
     println!(
         "{} of {runs} seeds failed: {:?}",

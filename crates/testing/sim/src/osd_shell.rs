@@ -141,6 +141,7 @@ impl World {
             Some(Inject::IgnoreReservations) => Some(pg::Planted::IgnoreReservations),
             Some(Inject::LeakReservation) => Some(pg::Planted::LeakReservation),
             Some(Inject::OvertakeFetch) => Some(pg::Planted::OvertakeFetch),
+            Some(Inject::Shards(bug)) => Some(bug),
             Some(Inject::AckBeforeSync | Inject::Store(_)) | None => None,
         };
         let mut dice = Dice::stream(self.rng.roll(), 7);

@@ -33,7 +33,7 @@ impl World {
         }
     }
 
-    /// The reservations and removals that are left; none may be when all PGs are clean.
+    /// The reservations, removals and undo records that are left; none may be when all PGs are clean.
     pub(crate) fn unfinished_jobs(&self) -> Vec<String> {
         let mut out = Vec::new();
         for (i, core) in self.osds.iter().enumerate().filter_map(|(i, o)| Some((i, &o.run.as_ref()?.core))) {
@@ -42,6 +42,8 @@ impl World {
             }
             let removals = core.pgs().filter(|pg| pg.is_being_removed());
             out.extend(removals.map(|pg| format!("osd.{i} still removes pg {}", pg.pgid())));
+            let undoable = core.pgs().filter(|pg| pg.undo_records() > 0);
+            out.extend(undoable.map(|pg| format!("osd.{i} still has undo records in pg {}", pg.pgid())));
         }
         out
     }

@@ -4,6 +4,7 @@
 use crate::clock::{MS, SEC};
 use crate::net::Node;
 use crate::osd::OsdRun;
+use crate::pools::Redundancy;
 use crate::world::{Ev, Inject, Options, World};
 use dice::Dice;
 use objstore::{CollId, ObjectStore};
@@ -84,18 +85,16 @@ impl World {
         // The manager splits only PGs that are well. The operator need not wait for that, where there is
         // room.
         let forced = grows && rng.chance(600) && !self.work.large;
-        let set =
-            |var| format!(r#"{{"prefix":"osd pool set","pool":"{name}","var":"{var}","val":"{wanted}"}}"#);
-        self.command(set("pg_num"));
+        self.set_pool(&name, "pg_num", wanted);
         if forced {
-            self.command(set("pg_num_actual"));
+            self.set_pool(&name, "pg_num_actual", wanted);
         }
     }
 
     /// In a settled cluster: an OSD is away while pools are resized, and in some runs until the monitor has
     /// trimmed these maps. Then it returns. False when this run has no such phase.
     pub(crate) fn long_absence(&mut self) -> bool {
-        if !self.resizer.absence || self.osds.len() < 4 || self.work.large {
+        if !self.resizer.absence || self.osds.len() <= self.redundancy.size || self.work.large {
             return false;
         }
         let name = if self.resizer.gap { "osd returns across a gap" } else { "osd misses resizes" };
@@ -130,10 +129,9 @@ impl World {
         self.crash_mon();
         self.start_mon();
         for pool in 0..self.work.pools.len() {
-            for n in [1, 2] {
-                self.command(format!(
-                    r#"{{"prefix":"osd pool set","pool":"p{pool}","var":"min_size","val":"{n}"}}"#
-                ));
+            let Redundancy { profile, min_size, .. } = self.redundancy;
+            for n in [if profile.is_some() { min_size + 1 } else { 1 }, min_size] {
+                self.set_pool(&format!("p{pool}"), "min_size", n);
             }
         }
         self.run_until(self.now + 90 * SEC, |_| false);
@@ -182,7 +180,9 @@ impl World {
     pub(crate) fn check_collections(&mut self) {
         let mut running = self.osds.iter().enumerate().filter_map(|(i, o)| Some((i, o.run.as_ref()?)));
         let fault = running.find_map(|(i, r)| {
-            let mut acting = r.core.pgs().filter(|p| p.placement().acting.contains(&r.core.whoami()));
+            let me = |p: &pg::Pg| pg::Member { osd: r.core.whoami(), shard: p.pgid().shard };
+            let mut acting =
+                r.core.pgs().filter(|p| pg::members(p.pgid(), &p.placement().acting).any(|m| m == me(p)));
             acting.find_map(|p| {
                 let why = check_collection(&r.store, p.pgid(), r.core.map(), self.upgrade.enabled).err()?;
                 Some(format!("pg {} on osd.{i}: {why}", p.pgid()))

@@ -1,6 +1,6 @@
 //! Rot: bits flip in objects' data and in index pages on the devices.
 //!
-//! Limits, so that data must survive: one copy of each object never rots, and one copy of each index page. An
+//! Limits, so that data must survive: one copy of each object never rots, or k shards, and one copy of each index page. An
 //! object that is written while its good copy is away would have none left. So where OSDs fail, only objects
 //! rot that are written once.
 
@@ -16,7 +16,7 @@ use objstore::{CollId, ObjectStore, UNIT_BYTES};
 use pg::state;
 use std::collections::{BTreeMap, BTreeSet};
 use store_core::{ReadDevice, resolve};
-use types::{HObject, ObjectLocator, PoolId, SnapId, SpgId};
+use types::{HObject, ObjectLocator, PgId, PoolId, SnapId, SpgId};
 
 /// Objects that are written once.
 const COLD_OBJECTS: u64 = 6;
@@ -52,7 +52,8 @@ impl Rot {
     /// True for a log line about a copy that has rotted.
     pub fn explains(&self, line: &str) -> bool {
         let names = |name: &str, osd| {
-            line.contains(&format!(":::{name}:")) && line.contains(&format!(" shard {osd} "))
+            let names_osd = [' ', '('].iter().any(|end| line.contains(&format!(" shard {osd}{end}")));
+            line.contains(&format!(":::{name}:")) && names_osd
         };
         (line.ends_with("had a read error") || line.ends_with(" : repaired"))
             && self.copies.iter().any(|(name, osds)| osds.iter().any(|osd| names(name, osd)))
@@ -99,32 +100,41 @@ impl World {
     }
 
     /// Damages one or two copies of an object whose PG is clean.
-    fn rot_object(&mut self, pool: PoolId, name: &str) -> Option<SpgId> {
+    fn rot_object(&mut self, pool: PoolId, name: &str) -> Option<PgId> {
         let map = self.mon.core.as_ref()?.osdmap();
         let raw = map.object_to_raw_pg(&ObjectLocator::pool(pool), name.as_bytes())?;
-        let pgid = SpgId::replicated(map.pool(pool)?.raw_pg_to_pg(raw));
+        let pgid = self.any_copy(map.pool(pool)?.raw_pg_to_pg(raw));
         let placed = map.pg_to_up_acting_osds(pgid.pg)?;
         let primary = self.osds[placed.acting_primary?.0 as usize].run.as_ref()?;
         // Only scrubs find all rot, and they need level 2.
         if primary.store.level() < StorageLevel::V2 {
             return None;
         }
-        let pg = primary.core.pgs().find(|pg| pg.pgid() == pgid)?;
+        let pg = primary.core.pgs().find(|pg| pg.pgid().pg == pgid.pg && pg.is_primary())?;
         if pg.epoch() != map.epoch || pg.state_bits() & state::CLEAN == 0 || self.oracle.writes_open(name) > 0
         {
             return None;
         }
         let name_bytes = Bytes::copy_from_slice(name.as_bytes());
         let oid = HObject { name: name_bytes, pool, hash: raw.seed, snap: SnapId::HEAD, ..HObject::MIN };
+        let members: Vec<pg::Member> = pg::members(pgid, &placed.acting).collect();
         for _ in 0..self.rot.rng.range(1, 2) {
-            let osd = *self.rot.rng.pick(&placed.acting);
+            let pg::Member { osd, shard } = *self.rot.rng.pick(&members);
             let rotten = self.rot.copies.get(name);
             let is_spared =
-                |other: &types::OsdId| *other != osd && rotten.is_none_or(|r| !r.contains(&other.0));
-            let in_data = placed.acting.iter().any(is_spared) && self.rot.rng.chance(750);
-            self.flip(osd.0 as usize, (CollId::Pg(pgid), oid.clone()), name, in_data);
+                |other: &pg::Member| other.osd != osd && rotten.is_none_or(|r| !r.contains(&other.osd.0));
+            let is_affordable = match self.redundancy.profile {
+                // A rotten shard may have left the acting set, and come back.
+                Some(_) => {
+                    rotten.into_iter().flatten().filter(|other| **other != osd.0).count()
+                        < self.redundancy.spare()
+                }
+                None => members.iter().any(is_spared),
+            };
+            let in_data = is_affordable && self.rot.rng.chance(750);
+            self.flip(osd.0 as usize, (CollId::Pg(SpgId { shard, ..pgid }), oid.clone()), name, in_data);
         }
-        Some(pgid)
+        Some(pgid.pg)
     }
 
     fn flip(&mut self, osd: usize, object: (CollId, HObject), name: &str, in_data: bool) {

@@ -8,7 +8,7 @@ use messages::OsdFlags;
 use objstore::{CollId, ObjectStore, StoreError};
 use pg::status::state;
 use std::collections::{BTreeMap, BTreeSet};
-use types::{HObject, PgId, PoolId, SpgId};
+use types::{HObject, PgId, PoolId, ShardId, SpgId};
 
 /// How long a new cluster may take to its first `active+clean`.
 const SETUP: u64 = 120 * SEC;
@@ -117,11 +117,7 @@ impl World {
         let pools = self.rng.range(1, 3);
         for p in 0..pools {
             let pg_num = *self.rng.pick(&[1, 2, 4, 8]);
-            self.command(format!(
-                r#"{{"prefix":"osd pool create","pool":"p{p}","pg_num":{pg_num},"pgp_num":{pg_num}}}"#
-            ));
-            self.command(format!(r#"{{"prefix":"osd pool set","pool":"p{p}","var":"size","val":"3"}}"#));
-            self.command(format!(r#"{{"prefix":"osd pool set","pool":"p{p}","var":"min_size","val":"2"}}"#));
+            self.create_pool(&format!("p{p}"), pg_num);
         }
         for c in 0..clients {
             self.clients.push(Client::new(self.seed, c));
@@ -181,7 +177,7 @@ impl World {
         for pg in self.all_pgs() {
             let primary = self.osds.iter().enumerate().find_map(|(i, o)| {
                 let r = o.run.as_ref()?;
-                let p = r.core.pgs().find(|p| p.pgid() == SpgId::replicated(pg) && p.is_primary())?;
+                let p = r.core.pgs().find(|p| p.pgid().pg == pg && p.is_primary())?;
                 Some((i, p))
             });
             match primary {
@@ -258,34 +254,45 @@ impl World {
         out
     }
 
-    /// Every copy of every PG holds the same objects, byte by byte.
+    /// Every copy of every PG holds the same objects: byte by byte, or as shards whose parity is right.
     fn compare_replicas(&mut self) {
         for pg in self.all_pgs() {
-            let spg = SpgId::replicated(pg);
-            let Some(acting) = self.mon.core.as_ref().and_then(|c| c.osdmap().pg_to_up_acting_osds(pg))
-            else {
-                continue;
-            };
-            let mut first: Option<(i32, BTreeMap<String, Copy>)> = None;
-            for osd in &acting.acting {
-                let Some(r) = self.osds[osd.0 as usize].run.as_ref() else { continue };
-                let copies = match copies(&r.store, spg) {
-                    Ok(c) => c,
-                    Err(e) => return self.fail(format!("pg {pg} on osd.{osd}: {e}")),
-                };
-                match &first {
-                    None => {
-                        self.stats.objects_compared += copies.len() as u64;
-                        first = Some((osd.0, copies));
-                    }
-                    Some((other, theirs)) if *theirs != copies => {
-                        let what = difference(theirs, &copies);
-                        return self.fail(format!("pg {pg}: osd.{other} and osd.{osd} differ: {what}"));
-                    }
-                    Some(_) => {}
-                }
+            match self.compare_copies(pg) {
+                Ok(objects) => self.stats.objects_compared += objects as u64,
+                Err(what) => return self.fail(format!("pg {pg}: {what}")),
             }
         }
+    }
+    fn compare_copies(&self, pg: PgId) -> Result<usize, String> {
+        let Some(placed) = self.mon.core.as_ref().and_then(|c| c.osdmap().pg_to_up_acting_osds(pg)) else {
+            return Ok(0);
+        };
+        let mut all = Vec::new();
+        for member in pg::members(self.any_copy(pg), &placed.acting) {
+            let Some(run) = self.osds[member.osd.0 as usize].run.as_ref() else { continue };
+            let copies = copies(&run.store, SpgId { pg, shard: member.shard });
+            all.push((member, copies.map_err(|e| format!("osd.{member}: {e}"))?));
+        }
+        let names: Vec<String> = all.iter().take(1).flat_map(|(_, copies)| copies.keys().cloned()).collect();
+        for name in names.iter().filter(|_| self.redundancy.profile.is_some()) {
+            let take = |(_, copies): &mut (_, BTreeMap<String, Copy>)| {
+                copies.get_mut(name).map(|copy| std::mem::take(&mut copy.data)).unwrap_or_default()
+            };
+            let shards: Vec<bytes::Bytes> = all.iter_mut().map(take).collect();
+            if !self.redundancy.has_right_parity(&shards.iter().map(|shard| &shard[..]).collect::<Vec<_>>()) {
+                return Err(format!("the parity of {name} is wrong"));
+            }
+        }
+        match all.iter().find(|(_, copies)| *copies != all[0].1) {
+            Some((member, copies)) => {
+                Err(format!("osd.{} and osd.{member} differ: {}", all[0].0, difference(&all[0].1, copies)))
+            }
+            None => Ok(names.len()),
+        }
+    }
+    /// The name of one copy of a PG.
+    pub(crate) fn any_copy(&self, pg: PgId) -> SpgId {
+        SpgId { pg, shard: self.redundancy.profile.map_or(ShardId::NO_SHARD, |_| ShardId(0)) }
     }
 
     fn read_all_back(&mut self) {

@@ -32,7 +32,8 @@ impl World {
     pub(crate) fn check_scrub_line(&mut self, osd: usize, line: &str) {
         self.stats.scrubs += u64::from(line.ends_with("scrub ok"));
         self.stats.repairs += u64::from(line.ends_with(" : repaired"));
-        let is_finding = line.contains(" soid ") || line.contains("stat mismatch");
+        let is_finding =
+            line.contains(" soid ") || line.contains("stat mismatch") || line.contains("lacks its shard");
         if is_finding && !self.rot.explains(line) {
             self.fail(format!("osd.{osd} reports damage that nobody has done: {line}"));
         }

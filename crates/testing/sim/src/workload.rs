@@ -25,6 +25,8 @@ pub struct Workload {
     pub running: bool,
     /// Some objects are so large that small disks fill up.
     pub large: bool,
+    /// The pools have no omap.
+    is_erasure: bool,
     pub(crate) snaps_on: bool,
     /// Snapshots in use, descending, and the newest.
     pub(crate) snaps: Vec<u64>,
@@ -37,13 +39,14 @@ pub struct Workload {
 
 impl Workload {
     /// Drawn from the seed.
-    pub fn new(seed: u64) -> Workload {
+    pub fn new(seed: u64, is_erasure: bool) -> Workload {
         let mut rng = Dice::stream(seed, 3);
         let large = is_tight(seed);
         Workload {
             next_ask: 0,
             objects: rng.range(8, 40) + if large { 24 } else { 0 },
             large,
+            is_erasure,
             depth: rng.range(1, 6) as usize,
             think: *rng.pick(&[60 * MS, 150 * MS, 400 * MS]),
             pools: Vec::new(),
@@ -90,11 +93,20 @@ impl Workload {
     }
     /// Changes of one write request.
     pub(crate) fn acts(&mut self, id: u64, size: usize) -> Vec<Act> {
+        let mut acts = self.any_acts(id, size);
+        if self.is_erasure {
+            acts.retain(|act| !matches!(act, Act::OmapSet(_) | Act::OmapRm(_) | Act::OmapClear));
+        }
+        if acts.is_empty() { self.acts(id, size) } else { acts }
+    }
+    fn any_acts(&mut self, id: u64, size: usize) -> Vec<Act> {
         let marker = Bytes::from(format!("{id}"));
         let small = size + 9000 < SIZE_MAX;
         match self.rng.below(16) {
             0..=2 => {
                 let n = if self.large { self.rng.range(50_000, 200_000) as usize } else { self.len() };
+                // Shards take less room than replicas.
+                let n = if self.large && self.is_erasure { 3 * n } else { n };
                 vec![Act::WriteFull(self.bytes(n))]
             }
             3..=5 => {

@@ -10,6 +10,7 @@ use crate::nemesis::{Nemesis, Upgrade};
 use crate::net::{Net, Node, Sid};
 use crate::oracle::Oracle;
 use crate::osd::OsdNode;
+use crate::pools::Redundancy;
 use crate::trace::Trace;
 use crate::workload::Workload;
 use dice::Dice;
@@ -37,6 +38,8 @@ pub struct Options {
     pub long_absence: bool,
     /// Every run begins at format level 1.
     pub upgrade: bool,
+    /// The pools are erasure coded.
+    pub erasure: bool,
     /// No faults at all.
     pub healthy: bool,
     /// Only this kind of fault.
@@ -76,13 +79,15 @@ pub enum Inject {
     LeakReservation,
     /// An operation overtakes one of its object that waits for the disk.
     OvertakeFetch,
+    /// A bug of erasure coded pools. The run has such pools.
+    Shards(pg::Planted),
     /// A bug of the store.
     Store(store_core::Planted),
 }
 
 impl Inject {
     /// All of them, by name.
-    pub const ALL: [(&'static str, Inject); 18] = [
+    pub const ALL: [(&'static str, Inject); 23] = [
         ("ack-before-sync", Inject::AckBeforeSync),
         ("split-forgets-requests", Inject::SplitForgetsRequests),
         ("split-forgets-missing", Inject::SplitForgetsMissing),
@@ -98,6 +103,11 @@ impl Inject {
         ("ignore-reservations", Inject::IgnoreReservations),
         ("leak-reservation", Inject::LeakReservation),
         ("overtake-fetch", Inject::OvertakeFetch),
+        ("no-undo", Inject::Shards(pg::Planted::NoUndo)),
+        ("undo-dropped-early", Inject::Shards(pg::Planted::UndoDroppedEarly)),
+        ("undo-forgets-data", Inject::Shards(pg::Planted::UndoForgetsData)),
+        ("longest-shard-log-wins", Inject::Shards(pg::Planted::LongestShardLogWins)),
+        ("delta-forgets-old-data", Inject::Shards(pg::Planted::DeltaForgetsOldData)),
         ("overwrite-shared-unit", Inject::Store(store_core::Planted::OverwriteSharedUnit)),
         ("stale-space-map", Inject::Store(store_core::Planted::StaleSpaceMap)),
         ("lose-references", Inject::Store(store_core::Planted::LoseReferences)),
@@ -205,6 +215,8 @@ pub struct World {
     pub oracle: Oracle,
     /// What clients do.
     pub work: Workload,
+    /// How the pools keep their data.
+    pub redundancy: Redundancy,
     /// How pools grow and shrink.
     pub resizer: crate::resize::Resizer,
     /// The format level.
@@ -232,7 +244,9 @@ impl World {
         let mut fsid = [0; 16];
         rng.fill(&mut fsid);
         let fsid = Fsid::from_random(fsid);
-        let osds = rng.range(3, 7) as usize;
+        let redundancy = Redundancy::new(seed, &opts);
+        let is_erasure = redundancy.profile.is_some();
+        let osds = redundancy.size + rng.range(0, if is_erasure { 2 } else { 4 }) as usize;
         let trace = Trace::new(opts.trace, opts.keep);
         World {
             seed,
@@ -246,10 +260,11 @@ impl World {
             mon: MonNode::new(seed, fsid, nemesis.mon_options()),
             clients: Vec::new(),
             oracle: Oracle::default(),
-            work: Workload::new(seed),
+            work: Workload::new(seed, is_erasure),
+            redundancy,
             upgrade: Upgrade::new(
                 seed,
-                !opts.healthy && opts.only.is_none() && opts.inject.is_none(),
+                !opts.healthy && opts.only.is_none() && opts.inject.is_none() && !is_erasure,
                 opts.upgrade,
             ),
             resizer: crate::resize::Resizer::new(seed, &opts),

@@ -31,6 +31,15 @@ fn a_healthy_cluster_serves() {
 }
 
 #[test]
+fn erasure_coded_pools_serve_through_faults() {
+    for seed in 1..=3 {
+        let o = guard(seed, Options { erasure: true, ..Options::default() });
+        assert_eq!(o.violation, None, "seed {seed}");
+        assert!(o.stats.objects_compared > 0 && o.stats.replica_reads == 0, "{:?}", o.stats);
+    }
+}
+
+#[test]
 fn acknowledging_before_the_journal_has_synced_is_found() {
     let bug = Options { inject: Some(Inject::AckBeforeSync), ..Options::default() };
     let found = (1..=40).find(|seed| guard(*seed, bug.clone()).violation.is_some());
