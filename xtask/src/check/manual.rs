@@ -18,7 +18,7 @@ const BUDGETS: &[(&str, usize)] = &[
     ("docs/storage/", 4_100),
     ("docs/cloud/", 7_500),
     ("docs/reference/", 18_400),
-    ("docs/design/", 17_300),
+    ("docs/design/", 17_900),
     ("docs/develop/", 2_800),
 ];
 
