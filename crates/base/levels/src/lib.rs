@@ -84,7 +84,8 @@ levels! {
         V1 = 1,
         /// Release 0.3. Stores name their level, and so do messages between the copies of a PG.
         V2 = 2,
-        /// Release 0.4. The OSD map blocklists ranges of addresses, and a store may have a db device.
+        /// Release 0.4. The OSD map blocklists ranges of addresses, a store may have a db device, and a pool
+        /// may be erasure coded.
         V3 = 3,
     }
 }

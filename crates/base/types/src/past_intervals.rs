@@ -3,8 +3,8 @@
 //!
 //! Stock 16.2 writes only the compact form. The full form is not here, on purpose.
 
+use crate::Epoch;
 use crate::pgstat::PgShard;
-use crate::{Epoch, OsdId};
 use denc::{Decode, Decoder, DencError, Encode, Encoder};
 use std::collections::BTreeSet;
 
@@ -47,13 +47,11 @@ pub struct PastIntervals {
 impl PastIntervals {
     /// Adds the interval that came after those that are there. `went_rw`: writes may have been acknowledged
     /// in it.
-    pub fn add(&mut self, first: Epoch, last: Epoch, acting: &[OsdId], went_rw: bool) {
+    pub fn add(&mut self, first: Epoch, last: Epoch, acting: BTreeSet<PgShard>, went_rw: bool) {
         if self.first == Epoch(0) {
             self.first = first;
         }
         self.last = last;
-        let acting: BTreeSet<PgShard> =
-            acting.iter().filter(|o| **o != OsdId::NONE).map(|o| PgShard::replica(*o)).collect();
         self.participants.extend(acting.iter().copied());
         if went_rw {
             let new = RwInterval { first, last, acting };
@@ -147,11 +145,11 @@ mod tests {
     #[test]
     fn intervals_without_writes_leave_only_their_members_and_newer_ones_stand_for_older_ones() {
         let mut p = PastIntervals::default();
-        let osds = |v: &[i32]| v.iter().map(|o| OsdId(*o)).collect::<Vec<_>>();
-        p.add(Epoch(5), Epoch(6), &osds(&[0, 1, 2]), true);
-        p.add(Epoch(7), Epoch(7), &osds(&[3]), false);
+        let osds = |v: &[i32]| v.iter().map(|o| PgShard::replica(crate::OsdId(*o))).collect();
+        p.add(Epoch(5), Epoch(6), osds(&[0, 1, 2]), true);
+        p.add(Epoch(7), Epoch(7), osds(&[3]), false);
         assert_eq!((p.first, p.last, p.intervals.len(), p.participants.len()), (Epoch(5), Epoch(7), 1, 4));
-        p.add(Epoch(8), Epoch(9), &osds(&[1, 2]), true);
+        p.add(Epoch(8), Epoch(9), osds(&[1, 2]), true);
         assert_eq!(p.intervals.iter().map(|i| i.first).collect::<Vec<_>>(), [Epoch(8)]);
     }
 }

@@ -6,9 +6,8 @@
 
 use denc::{Decode, Decoder, DencError, Encode, Encoder};
 use mgr_core::shards::present;
-use std::collections::BTreeSet;
 use types::osdmap::{OsdMap, UpActing};
-use types::past_intervals::{PastIntervals, RwInterval};
+use types::past_intervals::PastIntervals;
 use types::pgstat::{PgHistory, PgShard};
 use types::pool::PgPool;
 use types::{Epoch, OsdId, PgId, ShardId, Utime};
@@ -91,19 +90,8 @@ impl Creating {
             true => PgShard { osd: *osd, shard: ShardId(at as i8) },
             false => PgShard::replica(*osd),
         };
-        let acting: BTreeSet<PgShard> =
-            self.acting.iter().enumerate().map(member).filter(|member| member.osd != OsdId::NONE).collect();
-        let (past, first) = (&mut self.past, self.same_interval_since);
-        if past.first == Epoch(0) {
-            past.first = first;
-        }
-        past.last = last;
-        past.participants.extend(&acting);
-        if went_rw {
-            // Whoever can answer for this interval can answer for an older one that had all its members.
-            past.intervals.retain(|older| !acting.is_subset(&older.acting));
-            past.intervals.push(RwInterval { first, last, acting });
-        }
+        let acting = self.acting.iter().enumerate().map(member).filter(|member| member.osd != OsdId::NONE);
+        self.past.add(self.same_interval_since, last, acting.collect(), went_rw);
     }
 
     /// What the OSD that creates it is told.
