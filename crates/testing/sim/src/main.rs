@@ -40,14 +40,8 @@ struct Args {
 }
 
 fn parse() -> Result<Args, String> {
-    let mut a = Args {
-        start: 1,
-        seeds: 500,
-        threads: 2,
-        one: false,
-        keep_going: false,
-        opts: Options { keep: true, ..Options::default() },
-    };
+    let mut a =
+        Args { start: 1, seeds: 500, threads: 2, one: false, keep_going: false, opts: Options::default() };
     let mut args = std::env::args().skip(1);
     while let Some(arg) = args.next() {
         let mut number = |name: &str| {
@@ -89,9 +83,15 @@ fn parse() -> Result<Args, String> {
     Ok(a)
 }
 
-/// Runs a seed; a panic of a core is a violation too.
+/// Runs a seed; a panic of a core is a violation too. Its last events cost a third of a run's time, so only a
+/// second run of a seed that has failed keeps them.
 fn guarded(seed: u64, opts: &Options) -> Outcome {
-    sim::guard(seed, opts.clone())
+    let outcome = sim::guard(seed, opts.clone());
+    if outcome.violation.is_none() || opts.trace {
+        return outcome;
+    }
+    let again = sim::guard(seed, Options { keep: true, ..opts.clone() });
+    if again.violation.is_some() { again } else { outcome }
 }
 
 fn main() -> ExitCode {
