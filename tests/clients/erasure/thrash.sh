@@ -47,9 +47,9 @@ resize() {
   wait_for_clean
 }
 
-export CEPH_ARGS=--rbd_cache=false
 cluster_up --osds 6
 ceph config set global target_max_misplaced_ratio 0.5
+ceph config set client rbd_cache false
 coded_pool coded 4 k=4 m=2
 allow_overwrites coded
 header_pool
