@@ -307,7 +307,10 @@ impl State {
         let is_long = self.config.is_rotational || (self.checkpoint.is_some() && self.is_checkpoint_urgent());
         let mut c = self.checkpoint.take_if(ready)?;
         c.changes.work_max = c.schedule.next_slice(self.ring.head - c.journal_head, is_long);
+        let before = self.units_for_pages();
         let steps = self.slice_steps(&mut c);
+        // Pages that it has taken are no longer owed.
+        self.frozen_need = self.frozen_need.saturating_sub(before.saturating_sub(self.units_for_pages()));
         let waits = c.fetch.is_pending();
         self.checkpoint = Some(c);
         match steps {

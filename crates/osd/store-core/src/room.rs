@@ -46,6 +46,10 @@ impl State {
     fn usable(&self) -> u64 {
         self.space.free_now() + self.space.releasable_units()
     }
+    /// The same, less those for bytes that are in memory alone.
+    pub fn units_for_pages(&self) -> u64 {
+        self.usable().saturating_sub(self.deferred_units)
+    }
     /// Units that a checkpoint takes which writes every page of the index anew.
     fn all_pages(&self) -> u64 {
         let once = self.index_units - self.mirror_units;

@@ -163,3 +163,25 @@ fn data_with_a_promise_is_taken_from_the_reserve() {
         w.settle(&mut dice);
     }
 }
+
+/// The pages that a running checkpoint has taken are no longer owed to it.
+#[test]
+fn a_full_store_deletes_while_it_writes_a_long_log_down() {
+    for entries in [1050, 1110, 1170] {
+        let mut dice = Dice::new(170);
+        let mut w = World::new(12 * MIB, 2 * MIB, small_config());
+        while let Some(t) = growth(&mut dice, w.store.statfs().available) {
+            w.queue(t).unwrap();
+            w.store.make_room();
+            w.settle(&mut dice);
+        }
+        let pairs =
+            (0..entries).map(|i| (Bytes::from(format!("log{i:05}")), noise(&mut dice, 250))).collect();
+        w.queue(vec![TxnOp::OmapSet { coll: pg(0), oid: object(9999), pairs }].into()).unwrap();
+        for at in 0..200 {
+            w.step(&mut dice);
+            let removal = vec![TxnOp::Remove { coll: pg(0), oid: object(OBJECTS) }];
+            w.queue(removal.into()).unwrap_or_else(|e| panic!("{entries} entries, step {at}: {e}"));
+        }
+    }
+}
