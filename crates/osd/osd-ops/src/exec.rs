@@ -255,7 +255,10 @@ impl<'e, 'a> Exec<'e, 'a> {
     }
 
     pub(crate) fn zero(&mut self, off: u64, len: u64) -> Result<(), Errno> {
-        self.need_overwrites()?;
+        // Stock lets a range behind an object's end pass in every pool.
+        if len == 0 || !self.visible() || off < self.info.size {
+            self.need_overwrites()?;
+        }
         self.check_range(off, len)?;
         if len == 0 || !self.visible() || off >= self.info.size {
             return Ok(());
