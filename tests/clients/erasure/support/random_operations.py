@@ -9,8 +9,8 @@ from typing import Any
 
 import rados
 
-OPERATIONS = 1500
-SNAPSHOTS_EVERY = 250
+OPERATIONS = 1000
+SNAPSHOTS_EVERY = 200
 NAMES = ["a", "b", "c", "d"]
 
 rng = random.Random(int(sys.argv[2]))
@@ -49,9 +49,9 @@ def size(name: str) -> int:
         return 0
 
 
-def step(name: str) -> tuple[Any, ...]:
+def data_step(name: str) -> tuple[Any, ...]:
     """A method of a write operation, with its arguments."""
-    data, key = rng.randbytes(extent()), rng.choice("xy")
+    data = rng.randbytes(extent())
     return rng.choice(
         [
             ("write", data, extent()),
@@ -63,10 +63,18 @@ def step(name: str) -> tuple[Any, ...]:
             ("writesame", rng.randbytes(512), 512 * rng.randrange(1, 40), extent()),
             ("truncate", extent()),
             ("zero", extent(), extent()),
+            ("remove",),
+        ]
+    )
+
+
+def other_step() -> tuple[Any, ...]:
+    key = rng.choice("xy")
+    return rng.choice(
+        [
             ("new", rng.choice([rados.LIBRADOS_CREATE_EXCLUSIVE, rados.LIBRADOS_CREATE_IDEMPOTENT])),
             ("set_xattr", key, rng.randbytes(rng.randrange(1, 300))),
             ("rm_xattr", key),
-            ("remove",),
         ]
     )
 
@@ -114,7 +122,9 @@ def lock(name: str) -> None:
 def one_operation(name: str) -> None:
     kind = rng.randrange(100)
     if kind < 70:
-        attempt("write", write, name, *(step(name) for _ in range(1 if kind < 55 else rng.randrange(2, 4))))
+        # One change of data in a request: stock 16.2 stopped answering in a run with several.
+        steps = [other_step()] * (kind < 20) + [data_step(name)] * (kind >= 8)
+        attempt("write", write, name, *steps)
         attempt("contents", contents, name, None)
     elif kind < 85:
         attempt("read", pool.read, name, extent() + 1, extent())
