@@ -255,8 +255,8 @@ impl<'e, 'a> Exec<'e, 'a> {
     }
 
     pub(crate) fn zero(&mut self, off: u64, len: u64) -> Result<(), Errno> {
-        // Stock lets a range behind an object's end pass in every pool.
-        if len == 0 || !self.visible() || off < self.info.size {
+        // Stock lets a range behind the end of an object, or of a whiteout, pass in every pool.
+        if len == 0 || !self.exists || off < self.info.size {
             self.need_overwrites()?;
         }
         self.check_range(off, len)?;
