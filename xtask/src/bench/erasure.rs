@@ -1,5 +1,5 @@
-//! The part `erasure`: an image's data in erasure coded pools (`tests/bench/erasure.sh`), and the speed of the
-//! coding beside ISA-L's.
+//! The part `erasure`: an image's data in erasure coded pools (`tests/bench/erasure.sh`), and the speed of
+//! the coding beside ISA-L's.
 
 use super::floors;
 use super::part::{Report, Role, Run, Subject};

@@ -17,7 +17,7 @@ const BUDGETS: &[(&str, usize)] = &[
     ("docs/operate/", 8_550),
     ("docs/storage/", 4_100),
     ("docs/cloud/", 7_500),
-    ("docs/reference/", 18_400),
+    ("docs/reference/", 19_000),
     ("docs/design/", 17_900),
     ("docs/develop/", 2_800),
 ];

@@ -5,8 +5,8 @@
 //!
 //! Writes of data run in *windows*: some dozens at once, and the next when the device has them all. A record
 //! of the journal ends with a flush of the disk's cache, which waits for all that was written before. So a
-//! checkpoint must never leave the disk more than a window to do. A hard disk gets the next window before it has
-//! ended the last, or it would rest while that is made.
+//! checkpoint must never leave the disk more than a window to do. A hard disk gets the next window before it
+//! has ended the last, or it would rest while that is made.
 
 use crate::device::{NO_DB, page_bytes};
 use crate::handle::{self, ALIGN, is_aligned, open_direct};

@@ -18,8 +18,8 @@ impl OsdCore {
         PgInit { pgid, whoami: self.cfg.whoami, config: self.cfg.pg.clone(), limits: self.cfg.limits.clone() }
     }
 
-    /// The copy that a request for `pg` is for: the one that leads, or else any that is here. The shard that a
-    /// message names may be from an older map.
+    /// The copy that a request for `pg` is for: the one that leads, or else any that is here. The shard that
+    /// a message names may be from an older map.
     pub(crate) fn shard_for(&self, pg: PgId) -> SpgId {
         if !self.map.pool(pg.pool).is_some_and(|pool| pool.is_erasure()) {
             return SpgId::replicated(pg);

@@ -54,8 +54,8 @@ pub(crate) fn cost_of(store: &dyn ObjectStore, op: &ClientOp, o: &Outcome) -> Co
     }
 }
 
-/// Adds the cost of the largest shard's data. It counts twice: the old bytes stay for the undo record, and the
-/// store may have to copy them. A change that only makes holes is free where it `frees_space`.
+/// Adds the cost of the largest shard's data. It counts twice: the old bytes stay for the undo record, and
+/// the store may have to copy them. A change that only makes holes is free where it `frees_space`.
 pub(crate) fn cost_of_shards(common: Cost, o: &Outcome, frees_space: bool) -> Cost {
     let written = |op: &TxnOp| match op {
         TxnOp::Write { off, data, .. } => whole_units(*off, data.len() as u64),

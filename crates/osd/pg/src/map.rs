@@ -149,3 +149,8 @@ pub trait ClusterMap {
         false
     }
 }
+
+/// The position of a copy in an erasure coded pool.
+pub(crate) fn position(member: Member) -> usize {
+    usize::try_from(member.shard.0).expect("a copy of an erasure coded PG has a position")
+}

@@ -9,11 +9,10 @@
 
 use crate::api::{PgCtx, PgEffect};
 use crate::backend::Backend;
-use crate::erasure;
 use crate::fullness::Fullness;
 use crate::info::{PgCounters, PgInfo};
 use crate::lease::Rests;
-use crate::map::{Member, members};
+use crate::map::{Member, members, position};
 use crate::merge;
 use crate::missing::Missing;
 use crate::msg::*;
@@ -313,7 +312,7 @@ impl Pg {
             Backend::Replicated => want.iter().map(|member| member.osd).collect(),
             Backend::Erasure(_) => {
                 let mut osds = vec![OsdId::NONE; self.size()];
-                want.iter().for_each(|member| osds[erasure::position(*member)] = member.osd);
+                want.iter().for_each(|member| osds[position(*member)] = member.osd);
                 osds
             }
         };
@@ -506,8 +505,8 @@ impl Pg {
         self.queue_snap_trims();
     }
 
-    /// False while too few shards act to serve. They recover, but a later interval may choose a shorter log, of
-    /// which more shards are left.
+    /// False while too few shards act to serve. They recover, but a later interval may choose a shorter log,
+    /// of which more shards are left.
     fn decides_log(&self) -> bool {
         self.backend.striping().is_none() || self.acting().count() >= self.min_size()
     }

@@ -1,5 +1,5 @@
-//! Clients' operations that wait at the primary: for the device, shards, the source of a copy, recovery or room.
-//! Each object has one queue, and an operation that goes on runs again from its start.
+//! Clients' operations that wait at the primary: for the device, shards, the source of a copy, recovery or
+//! room. Each object has one queue, and an operation that goes on runs again from its start.
 //!
 //! Invariants:
 //! - The operations of an object run in their order of arrival. Only a plain read passes others, and only

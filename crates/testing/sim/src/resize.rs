@@ -4,7 +4,7 @@
 use crate::clock::{MS, SEC};
 use crate::net::Node;
 use crate::osd::OsdRun;
-use crate::pools::Redundancy;
+use crate::redundancy::Redundancy;
 use crate::world::{Ev, Inject, Options, World};
 use dice::Dice;
 use objstore::{CollId, ObjectStore};

@@ -1,8 +1,8 @@
 //! Rot: bits flip in objects' data and in index pages on the devices.
 //!
-//! Limits, so that data must survive: one copy of each object never rots, or k shards, and one copy of each index page. An
-//! object that is written while its good copy is away would have none left. So where OSDs fail, only objects
-//! rot that are written once.
+//! Limits, so that data must survive: one copy of each object never rots, or k shards, and one copy of each
+//! index page. An object that is written while its good copy is away would have none left. So where OSDs
+//! fail, only objects rot that are written once.
 
 use crate::clock::SEC;
 use crate::model::{Act, WriteReq};

@@ -10,7 +10,7 @@ use crate::nemesis::{Nemesis, Upgrade};
 use crate::net::{Net, Node, Sid};
 use crate::oracle::Oracle;
 use crate::osd::OsdNode;
-use crate::pools::Redundancy;
+use crate::redundancy::Redundancy;
 use crate::trace::Trace;
 use crate::workload::Workload;
 use dice::Dice;
@@ -244,7 +244,8 @@ impl World {
         let mut fsid = [0; 16];
         rng.fill(&mut fsid);
         let fsid = Fsid::from_random(fsid);
-        let redundancy = Redundancy::new(seed, &opts);
+        let redundancy =
+            Redundancy::new(seed, opts.erasure || matches!(opts.inject, Some(Inject::Shards(_))));
         let is_erasure = redundancy.profile.is_some();
         let osds = redundancy.size + rng.range(0, if is_erasure { 2 } else { 4 }) as usize;
         let trace = Trace::new(opts.trace, opts.keep);

@@ -1,13 +1,12 @@
 //! `MPoolOp`: pools and snapshots as librados asks for them, self-managed snapshot ids above all.
 
-use super::commands::pool::{
-    Redundancy, check_rule, deletable, stage_delete, stage_mksnap, stage_pool, stage_rmsnap,
-};
+use super::commands::pool::{deletable, stage_delete, stage_mksnap, stage_pool, stage_rmsnap};
 use super::commands::tier;
 use super::state::Draft;
 use crate::authz::mon_capable;
 use crate::event::Peer;
 use crate::mds;
+use crate::osd::commands::pool_redundancy::{Redundancy, check_rule};
 use crate::state::View;
 use bytes::Bytes;
 use cephx::caps::{OsdCap, R, W};

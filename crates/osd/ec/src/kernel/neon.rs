@@ -1,6 +1,6 @@
 //! The kernel for Arm: a product is two lookups in tables of 16 bytes, one for each nibble.
 
-use super::BLOCK;
+use super::block::BLOCK;
 use crate::field::{NIBBLE_PRODUCTS, NibbleProducts};
 use std::arch::aarch64::{uint8x16_t, vandq_u8, vdupq_n_u8, veorq_u8, vqtbl1q_u8, vshrq_n_u8};
 use std::mem::transmute;

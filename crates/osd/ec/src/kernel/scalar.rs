@@ -1,6 +1,6 @@
 //! The kernel for any processor.
 
-use super::BLOCK;
+use super::block::BLOCK;
 use crate::field::mul;
 
 type Block = [u8; BLOCK];

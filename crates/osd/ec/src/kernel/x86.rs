@@ -1,6 +1,6 @@
 //! The kernels for x86-64.
 
-use super::BLOCK;
+use super::block::BLOCK;
 use std::arch::x86_64::*;
 use std::mem::transmute;
 
@@ -51,7 +51,8 @@ pub(super) mod gfni {
     use super::*;
     use crate::field::mul_bitwise;
 
-    /// By factor. Byte `7 - i` of a matrix selects the bits of the input whose parity is the product's bit `i`.
+    /// By factor. Byte `7 - i` of a matrix selects the bits of the input whose parity is the product's bit
+    /// `i`.
     static MATRICES: [u64; 256] = {
         let mut matrices = [0; 256];
         let mut at = 0;

@@ -1,14 +1,16 @@
 //! [`Gather`]: the bytes of shards that one piece of work has collected, and those that it still wants.
 //!
-//! As with the device, work that misses runs on to note all that it wants, is thrown away, and runs again when
-//! the bytes are there.
+//! As with the device, work that misses runs on to note all that it wants, is thrown away, and runs again
+//! when the bytes are there.
 
 use super::Striping;
+use crate::map::Member;
+use crate::msg::ShardRead;
 use bytes::Bytes;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 use types::{EVersion, HObject, SnapId};
 
 /// The work owns it, and replies find it while the work lives.
@@ -46,6 +48,28 @@ impl Gather {
         });
         &mut self.objects[at]
     }
+}
+
+/// Who goes on when its shards are there.
+#[derive(Clone, PartialEq, Eq)]
+pub(crate) enum Waiter {
+    /// The queue of this head. It reads from the acting set alone.
+    Client(HObject),
+    Recovery,
+}
+
+/// The primary's requests that have no answer yet.
+#[derive(Default)]
+pub(crate) struct ShardReads {
+    pub(super) last_id: u64,
+    pub(super) open: BTreeMap<u64, OpenRead>,
+}
+
+pub(super) struct OpenRead {
+    pub(super) source: Member,
+    pub(super) request: ShardRead,
+    pub(super) gather: Weak<RefCell<Gather>>,
+    pub(super) waiter: Waiter,
 }
 
 /// What every shard of an object has besides its data.

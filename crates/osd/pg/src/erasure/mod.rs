@@ -5,8 +5,8 @@
 //!
 //! Invariants:
 //! - Shards are combined only at one version of their object.
-//! - A copy can [undo] each change until all members have it durably. So peering takes the shortest log of the
-//!   last interval that served, and finds k shards of all that this log names.
+//! - A copy can [undo] each change until all members have it durably. So peering takes the shortest log of
+//!   the last interval that served, and finds k shards of all that this log names.
 
 mod encode;
 mod gather;
@@ -14,20 +14,14 @@ pub(crate) mod parity;
 mod peering;
 mod reads;
 mod rebuild;
+mod rewind;
 mod striping;
 pub(crate) mod undo;
 mod write;
 
 pub(crate) use encode::Coder;
-pub(crate) use gather::SharedGather;
-pub(crate) use reads::{ReadProgress, ShardReads, Waiter};
+pub(crate) use gather::{ShardReads, SharedGather, Waiter};
+pub(crate) use reads::ReadProgress;
 pub use striping::ErasurePool;
 pub(crate) use striping::Striping;
 pub(crate) use write::{evaluate, shard_transaction};
-
-use crate::map::Member;
-
-/// The position of a copy in an erasure coded pool.
-pub(crate) fn position(member: Member) -> usize {
-    usize::try_from(member.shard.0).expect("a copy of an erasure coded PG has a position")
-}

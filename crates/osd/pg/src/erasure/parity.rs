@@ -1,8 +1,8 @@
 //! The check of parity in a deep scrub, without moving data.
 //!
-//! Each copy folds its shard into a [`Digest`]: a weighted sum in the code's field, with the same weights at all
-//! copies. Such sums of shards are shards of the same code again. One wrong byte always changes the digest.
-//! Several cancel out once in 255 times at worst, and each scrub draws other weights.
+//! Each copy folds its shard into a [`Digest`]: a weighted sum in the code's field, with the same weights at
+//! all copies. Such sums of shards are shards of the same code again. One wrong byte always changes the
+//! digest. Several cancel out once in 255 times at worst, and each scrub draws other weights.
 
 use super::Striping;
 use bytes::Bytes;

@@ -1,11 +1,10 @@
 //! What peering does otherwise in an erasure coded pool: members have positions, and copies that are ahead of
 //! the chosen log take their last changes back.
 
-use super::position;
 use crate::api::PgCtx;
 use crate::fullness::Fullness;
 use crate::info::{PgCounters, PgInfo};
-use crate::map::Member;
+use crate::map::{Member, position};
 use crate::merge;
 use crate::msg::{LogReply, PgMsg, QueryLog, Rewind};
 use crate::pg::{Pg, PgState};

@@ -3,10 +3,10 @@
 //!
 //! A request follows all earlier changes on the same session, so a member has applied them, durable or not.
 
-use super::gather::{Gather, Metadata, Shards};
-use super::{SharedGather, Striping, position};
+use super::gather::{Gather, Metadata, OpenRead, Shards, Waiter};
+use super::{SharedGather, Striping};
 use crate::api::PgCtx;
-use crate::map::Member;
+use crate::map::{Member, position};
 use crate::merge::is_backfilled;
 use crate::missing::Missing;
 use crate::msg::{PgMsg, ShardData, ShardRead};
@@ -14,18 +14,9 @@ use crate::pg::Pg;
 use bytes::Bytes;
 use objstore::{Fetch, ObjectStore, StoreError, attempt};
 use osd_ops::interval::IntervalSet;
-use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::rc::{Rc, Weak};
+use std::rc::Rc;
 use types::{EVersion, HObject};
-
-/// Who goes on when its shards are there.
-#[derive(Clone, PartialEq, Eq)]
-pub(crate) enum Waiter {
-    /// The queue of this head. It reads from the acting set alone.
-    Client(HObject),
-    Recovery,
-}
 
 /// How far the reads of a [`Gather`] are.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -36,20 +27,6 @@ pub(crate) enum ReadProgress {
     Pending,
     /// Too few copies have the object.
     Unavailable,
-}
-
-/// The primary's requests that have no answer yet.
-#[derive(Default)]
-pub(crate) struct ShardReads {
-    last_id: u64,
-    open: BTreeMap<u64, OpenRead>,
-}
-
-struct OpenRead {
-    source: Member,
-    request: ShardRead,
-    gather: Weak<RefCell<Gather>>,
-    waiter: Waiter,
 }
 
 /// True when a copy with this missing set has the object. The primary's names one that it has, too, while
@@ -89,7 +66,8 @@ impl Pg {
     }
 
     /// One copy for each position at which the object may be read, ours first. Without `only_acting`, they
-    /// include strays and backfill targets; with `unproven` also those whose logs do not say that they have it.
+    /// include strays and backfill targets; with `unproven` also those whose logs do not say that they have
+    /// it.
     fn shard_sources(&self, oid: &HObject, only_acting: bool, unproven: bool) -> Vec<Member> {
         let p = &self.primary;
         let is_usable = |member: &Member| {

@@ -1,12 +1,12 @@
-//! Recovery and backfill of a shard: the primary gathers each piece from a copy at the same position, or decodes
-//! it from k others. The piece then travels as that of a replica does.
+//! Recovery and backfill of a shard: the primary gathers each piece from a copy at the same position, or
+//! decodes it from k others. The piece then travels as that of a replica does.
 
 use super::gather::{Metadata, Shards};
-use super::{ReadProgress, Striping, Waiter, position};
+use super::{ReadProgress, Striping, Waiter};
 use crate::api::PgCtx;
 use crate::budget::Job;
 use crate::jobs::state::{Piece, Sent, Transfer};
-use crate::map::Member;
+use crate::map::{Member, position};
 use crate::missing::MissingItem;
 use crate::msg::{PgMsg, Push};
 use crate::pg::Pg;
@@ -101,7 +101,8 @@ impl Pg {
         true
     }
 
-    /// Fewer than k copies have the object. It is unfound then, so it is missing here even if our shard is good.
+    /// Fewer than k copies have the object. It is unfound then, so it is missing here even if our shard is
+    /// good.
     fn lacks_shards(
         &mut self,
         ctx: &mut PgCtx<'_>,

@@ -1,26 +1,22 @@
 //! Undo records: how a copy takes back a change that has not reached all members.
 //!
 //! The transaction of a change first sets aside what it overwrites or removes, and stores the ops that put it
-//! back. The record is an object with the hash of the changed one, so it follows that through a split. It goes
-//! when the primary says that the change is stable.
+//! back. The record is an object with the hash of the changed one, so it follows that through a split. It
+//! goes when the primary says that the change is stable.
 
-use crate::api::{PgCtx, PgEffect};
 use crate::info::record;
-use crate::log::{EntryKind, LogEntry};
-use crate::merge;
-use crate::missing::MissingItem;
-use crate::persist::{MetaDelta, PgError, objects_in_pool};
-use crate::pg::Pg;
+use crate::log::LogEntry;
+use crate::persist::{PgError, objects_in_pool};
 use bytes::Bytes;
 use denc::{Decode, Decoder, DencError, Encode, Encoder, Features};
-use objstore::{CollId, Fetch, ObjectStore, Transaction, TxnOp, UNIT_BYTES, attempt};
+use objstore::{CollId, Fetch, ObjectStore, Transaction, TxnOp, UNIT_BYTES};
 use osd_ops::interval::IntervalSet;
 use std::collections::{BTreeSet, VecDeque};
 use types::{EVersion, HObject, PoolId, SnapId, SpgId};
 
 /// The pool in the names of records. It lies between those of the snap index and those of recovery.
 pub(crate) const POOL: PoolId = PoolId(-(1 << 61));
-const RECORD_ATTR: &[u8] = b"undo";
+pub(super) const RECORD_ATTR: &[u8] = b"undo";
 
 record! {
     /// What is kept in memory of a record.
@@ -47,11 +43,11 @@ record! {
 
 impl UndoName {
     /// The record's object, and from 1 on the objects that were set aside.
-    fn object(&self, number: u64) -> HObject {
+    pub(super) fn object(&self, number: u64) -> HObject {
         let name = denc::to_bytes(&self.version, Features::ALL);
         HObject { name, pool: POOL, hash: self.hash, snap: SnapId(number), ..HObject::MIN }
     }
-    fn removals(&self, coll: CollId) -> impl Iterator<Item = TxnOp> {
+    pub(super) fn removals(&self, coll: CollId) -> impl Iterator<Item = TxnOp> {
         (0..=self.stashes).map(move |number| TxnOp::Remove { coll, oid: self.object(number) })
     }
 }
@@ -59,9 +55,9 @@ impl UndoName {
 /// The records of a copy, oldest first.
 #[derive(Default)]
 pub(crate) struct UndoLog {
-    names: VecDeque<UndoName>,
+    pub(super) names: VecDeque<UndoName>,
     /// The reads for the removal of stable ones.
-    fetch: Option<Fetch>,
+    pub(super) fetch: Option<Fetch>,
 }
 
 impl UndoLog {
@@ -85,7 +81,7 @@ impl UndoLog {
         }
         self.names.retain(|name| !is_done(name.version));
     }
-    /// The transaction that [`Pg::make_undoable`] gave was queued.
+    /// The transaction that `Pg::make_undoable` gave was queued.
     pub fn queued(&mut self, undoable: Undoable) {
         if undoable.dropped > 0 {
             self.names.drain(..undoable.dropped);
@@ -98,9 +94,9 @@ impl UndoLog {
 /// What a transaction does to the [`UndoLog`].
 #[derive(Default)]
 pub(crate) struct Undoable {
-    name: Option<UndoName>,
+    pub(super) name: Option<UndoName>,
     /// So many of the oldest records go.
-    dropped: usize,
+    pub(super) dropped: usize,
 }
 
 /// The object whose data or xattrs an op changes, and whether the op replaces it. Shards have no omap.
@@ -218,141 +214,4 @@ pub(crate) fn protect(
     let (oid, name) = (p.record.name.object(0), Bytes::from_static(RECORD_ATTR));
     p.ops.push(TxnOp::SetAttr { coll, oid, name, value });
     (Transaction { ops: p.ops, ..txn }, Some(p.record.name))
-}
-
-impl Pg {
-    /// The number of changes that this copy can still take back.
-    pub fn undo_records(&self) -> usize {
-        self.undo.names.len()
-    }
-
-    /// True when the entry's object is here as the entry found it.
-    pub(super) fn has_prior(&self, store: &dyn ObjectStore, e: &LogEntry) -> bool {
-        let stored = || self.engine.object_version(store, self.coll, &e.oid);
-        !e.changes_object() || (self.holds(&e.oid) && (e.creates() || stored() == Some(e.prior_version)))
-    }
-
-    /// Makes the transaction of `entries` one that can be undone, and adds the removal of stable records.
-    /// Where this copy lacks an object, undoing the change only makes that missing again.
-    pub(crate) fn make_undoable(
-        &mut self,
-        store: &dyn ObjectStore,
-        txn: Transaction,
-        entries: &[LogEntry],
-    ) -> (Transaction, Undoable) {
-        if self.backend.striping().is_none() {
-            return (txn, Undoable::default());
-        }
-        let (mut txn, name) = match entries.iter().all(|e| self.has_prior(store, e)) {
-            true if !planted!(self.cfg, NoUndo) => {
-                protect(store, self.coll, txn, entries, Some(self.log.head()))
-            }
-            _ => (txn, None),
-        };
-        let dropped = self.remove_stable(store, &mut txn);
-        (txn, Undoable { name, dropped })
-    }
-
-    /// Adds the removal of stable records to `txn`, unless that waits for the device. Answers their number.
-    fn remove_stable(&mut self, store: &dyn ObjectStore, txn: &mut Transaction) -> usize {
-        let mut stable = self.stable_to.max(self.primary.told_stable);
-        if planted!(self.cfg, UndoDroppedEarly) {
-            stable = self.log.head();
-        }
-        let count = self.undo.names.partition_point(|name| name.version <= stable);
-        if count == 0 || self.undo.fetch.as_ref().is_some_and(Fetch::is_pending) {
-            return 0;
-        }
-        let names = self.undo.names.iter().take(count);
-        let removals = Transaction::from(names.flat_map(|name| name.removals(self.coll)).collect::<Vec<_>>());
-        let mut fetch = self.undo.fetch.take().unwrap_or_else(|| Fetch::new(self.coll));
-        let is_prepared = attempt(store, &mut fetch, || self.prepare_change(store, &removals)).is_some();
-        // What was fetched must stay until the transaction is queued.
-        self.undo.fetch = Some(fetch);
-        if !is_prepared {
-            return 0;
-        }
-        txn.append(removals);
-        count
-    }
-    /// Removes stable records while no change does that.
-    pub(crate) fn drop_stable_undo(&mut self, ctx: &mut PgCtx<'_>) {
-        if self.undo.names.is_empty() || self.reset_due {
-            return;
-        }
-        let mut txn = Transaction::new();
-        let dropped = self.remove_stable(&*ctx.store, &mut txn);
-        if dropped > 0 {
-            self.queue(ctx, txn, MetaDelta::default(), Vec::new());
-            self.undo.queued(Undoable { name: None, dropped });
-        }
-    }
-
-    /// Takes back all changes above `to`. Each has its own transaction, which leaves a whole, shorter history.
-    pub(crate) fn rewind(&mut self, ctx: &mut PgCtx<'_>, to: EVersion) {
-        while self.log.head() > to {
-            let newest = self.undo.names.back().map_or(to, |name| name.version);
-            let name = if newest >= self.log.head() { self.undo.names.pop_back() } else { None };
-            let entries = self.log.rewind_to(name.as_ref().map_or(newest, |name| name.after).max(to));
-            let mut txn = Transaction { promised: true, ..Transaction::new() };
-            match name.as_ref().and_then(|name| self.undo_ops(ctx, name, &entries)) {
-                Some(ops) => {
-                    txn.ops = ops;
-                    entries.iter().rev().for_each(|e| self.undo_missing(e));
-                }
-                None => {
-                    let last_backfill = &self.info.last_backfill;
-                    for oid in merge::undo_divergent(&entries, &|_| false, last_backfill, &mut self.missing) {
-                        self.remove_object(ctx, &oid, &mut txn);
-                    }
-                }
-            }
-            txn.ops.extend(name.iter().flat_map(|name| name.removals(self.coll)));
-            let mut meta = MetaDelta::default();
-            meta.remove_entries(&entries);
-            for e in entries.iter().filter(|e| e.changes_object()) {
-                match self.missing.get(&e.oid) {
-                    Some(item) => meta.missing_set(&e.oid, item),
-                    None => meta.missing_gone(&e.oid),
-                }
-            }
-            self.info.last_update = self.log.head();
-            self.info.last_complete = self.info.last_complete.min(self.info.last_update);
-            self.complete_to();
-            self.queue(ctx, txn, meta, Vec::new());
-        }
-    }
-
-    /// The ops of a record, if the objects are as its change left them. Recovery may have replaced them.
-    fn undo_ops(&self, ctx: &mut PgCtx<'_>, name: &UndoName, entries: &[LogEntry]) -> Option<Vec<TxnOp>> {
-        let is_intact = |e: &LogEntry| {
-            self.engine.object_version(&*ctx.store, self.coll, &e.oid)
-                == (!e.is_delete()).then_some(e.version)
-        };
-        if entries.last()?.version != name.version || !entries.iter().all(is_intact) {
-            return None;
-        }
-        let attr = ctx.store.getattr(self.coll, &name.object(0), RECORD_ATTR).ok().flatten();
-        let Some(record) = attr.and_then(|attr| denc::from_bytes_exact::<UndoRecord>(&attr).ok()) else {
-            let text = format!("pg {}: the undo record of {} is damaged", self.pgid, name.version);
-            ctx.out.push(PgEffect::ClusterLog { error: true, text });
-            return None;
-        };
-        let is_kept =
-            |op: &TxnOp| !planted!(self.cfg, UndoForgetsData) || !matches!(op, TxnOp::CloneRange { .. });
-        Some(record.ops.into_iter().filter(is_kept).map(|op| op.in_coll(self.coll)).collect())
-    }
-
-    /// An object that was found damaged after its change is so before it, too.
-    fn undo_missing(&mut self, e: &LogEntry) {
-        let Some(item) = self.missing.remove(&e.oid).filter(|_| !e.creates()) else { return };
-        let have = if item.have == e.version { e.prior_version } else { EVersion::ZERO };
-        self.missing.set(e.oid.clone(), MissingItem { need: e.prior_version, have });
-    }
-}
-
-impl LogEntry {
-    fn creates(&self) -> bool {
-        self.kind == EntryKind::Clone || self.prior_version == EVersion::ZERO
-    }
 }

@@ -1,14 +1,14 @@
 //! Clients' operations on shards: the primary's run of one, and a member's part in its change.
 
+use super::SharedGather;
 use super::encode::{Coder, DataChange};
 use super::gather::{Gather, Shards};
-use super::{SharedGather, position};
 use crate::api::{ClientOp, PgCtx, PgEffect};
 use crate::engine::Engine;
 use crate::exec::{ExecCtx, OpClass, Outcome};
 use crate::growth::{cost_of, cost_of_shards};
 use crate::log::LogEntry;
-use crate::map::Member;
+use crate::map::{Member, position};
 use crate::msg::{PgMsg, PullMiss, RepOp};
 use crate::persist::prepare_logged;
 use crate::pg::Pg;

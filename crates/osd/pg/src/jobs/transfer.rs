@@ -225,8 +225,8 @@ impl Pg {
         }
     }
     /// For a message that clients' changes may overtake while it waits for the device: a pull and its answer,
-    /// whose object nothing changes, a read of a shard, which names its version, and a scan, whose answer only
-    /// gets fresher.
+    /// whose object nothing changes, a read of a shard, which names its version, and a scan, whose answer
+    /// only gets fresher.
     pub(crate) fn handle_aside(&mut self, ctx: &mut PgCtx<'_>, from: Member, msg: PgMsg, mut fetch: Fetch) {
         if fetch.is_pending() || self.reset_due || !self.on_job_message(ctx, from, &msg, &mut fetch) {
             self.jobs.aside.push((from, msg, fetch));

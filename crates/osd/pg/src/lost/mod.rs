@@ -252,7 +252,9 @@ impl Pg {
         let p = &mut self.primary;
         for (peer, missing) in &mut p.peer_missing {
             if self.backend.striping().is_some() && p.members.contains(peer) {
-                fates.keys().for_each(|oid| drop(missing.remove(oid)));
+                for oid in fates.keys() {
+                    missing.remove(oid);
+                }
             } else {
                 merge::add_new(entries.iter(), targets.get(peer).unwrap_or(&HObject::MAX), missing);
             }

@@ -132,7 +132,7 @@ fn setcrushmap(_: &View, osd: &mut osd::Draft<'_>, a: &Ask) -> Answer {
             );
         }
     }
-    super::pool_erasure::check_rules(osd.peek(), &c)?;
+    super::pool_redundancy::check_rules(osd.peek(), &c)?;
     osd.next().crush = Arc::new(c);
     done((version + 1).to_string())
 }

@@ -12,6 +12,7 @@ pub(crate) mod pool;
 mod pool_erasure;
 pub(crate) mod pool_get;
 mod pool_pg_num;
+pub(crate) mod pool_redundancy;
 pub(crate) mod pool_set;
 pub(crate) mod tier;
 pub(crate) mod tree;

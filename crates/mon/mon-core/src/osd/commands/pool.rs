@@ -5,6 +5,7 @@ use crate::osd::commands::dump::{pool_json, pool_line};
 use crate::osd::commands::map::pool_arg;
 use crate::osd::commands::pool_erasure;
 use crate::osd::commands::pool_pg_num::{check_pgs_per_osd, require_resizing};
+use crate::osd::commands::pool_redundancy::{Redundancy, check_rule};
 use crate::osd::commands::pool_set::autoscale_mode;
 use crate::run::Run::{self, Across, Osd, Read, Report};
 use crate::sight::Sight;
@@ -37,51 +38,6 @@ pub(crate) const COMMANDS: &[(&str, Run)] = &[
     ("osd pool get", Read(crate::osd::commands::pool_get::get)),
     ("osd pool set", Across(crate::osd::commands::pool_set::set)),
 ];
-
-/// How a new pool keeps its objects.
-pub(crate) enum Redundancy {
-    /// So many whole copies.
-    Replicated(u8),
-    /// In shards.
-    Erasure { profile: String, k: u8, m: u8, stripe_width: u32 },
-}
-
-impl Redundancy {
-    fn kind(&self) -> PoolType {
-        match self {
-            Redundancy::Replicated(_) => PoolType::Replicated,
-            Redundancy::Erasure { .. } => PoolType::Erasure,
-        }
-    }
-
-    fn size(&self) -> u8 {
-        match self {
-            Redundancy::Replicated(size) => *size,
-            Redundancy::Erasure { k, m, .. } => k + m,
-        }
-    }
-
-    fn min_size(&self, v: &View) -> u8 {
-        match (self, v.cfg.settings.num("osd_pool_default_min_size") as u8) {
-            // More than half.
-            (Redundancy::Replicated(size), 0) => size - size / 2,
-            (Redundancy::Replicated(size), min) => min.min(*size),
-            // A shard to spare, unless the pool would then stop at the first failure.
-            (Redundancy::Erasure { k, m, .. }, _) => k + u8::from(*m > 1),
-        }
-    }
-}
-
-/// Refuses a rule that would place no PG of such a pool.
-pub(crate) fn check_rule(crush: &CrushMap, id: i32, kind: PoolType, size: u8) -> Result<(), (Errno, String)> {
-    let text = match crush.rule(id) {
-        Some(rule) if rule.kind != kind as u8 => format!("crush rule {id} type does not match pool"),
-        Some(rule) if size < rule.min_size => "pool size is smaller than the crush rule min size".to_owned(),
-        Some(rule) if size > rule.max_size => "pool size is bigger than the crush rule max size".to_owned(),
-        _ => return Ok(()),
-    };
-    Err((Errno::EINVAL, text))
-}
 
 /// Stages a pool; its id.
 pub(crate) fn stage_pool(

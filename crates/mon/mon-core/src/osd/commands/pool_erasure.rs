@@ -2,7 +2,7 @@
 
 use super::crush_edit::stage_erasure_rule;
 use super::ec::{chunk_size, profile_named, stripe_unit};
-use super::pool::{Redundancy, check_rule};
+use super::pool_redundancy::Redundancy;
 use crate::osd;
 use crate::state::View;
 use command::Ask;
@@ -52,15 +52,6 @@ pub(super) fn implicit_rule(osd: &mut osd::Draft<'_>, pool: &str, profile: &str)
         Some(rule) => Ok(rule),
         None => stage_erasure_rule(osd, name, profile),
     }
-}
-
-/// Refuses a CRUSH map in which the rule of an erasure coded pool no longer fits it.
-pub(super) fn check_rules(map: &OsdMap, crush: &crush::CrushMap) -> Checked<()> {
-    for (id, pool) in map.pools.iter().filter(|(_, pool)| pool.is_erasure()) {
-        let named = |(e, why)| (e, format!("pool '{}': {why}", map.pool_name(*id).unwrap_or_default()));
-        check_rule(crush, pool.crush_rule.into(), pool.kind, pool.size).map_err(named)?;
-    }
-    Ok(())
 }
 
 /// What to add to a command's answer if the pool's rule cannot place all its shards. It is no error, since

@@ -1,10 +1,10 @@
 //! `osd pool set`.
 
 use crate::osd::commands::map::pool_arg;
-use crate::osd::commands::pool::check_rule;
 use crate::osd::commands::pool_erasure::placement_warning;
 use crate::osd::commands::pool_get::{flag_of, opt_of};
 use crate::osd::commands::pool_pg_num::{self, require_resizing};
+use crate::osd::commands::pool_redundancy::check_rule;
 use crate::sight::Sight;
 use crate::state::{Drafts, View};
 use command::{Answer, Ask, done, fail, need};

@@ -1,15 +1,16 @@
 //! Judges the copies of an object, and a head's clones against its snapset.
 //!
 //! A copy is good when it has no fault of its own, has the newest version, and more such copies agree with it
-//! than with any other. The primary's copy counts no more than another. Shards must agree in their xattrs, and
-//! their data must fit the parity.
+//! than with any other. The primary's copy counts no more than another. Shards must agree in their xattrs,
+//! and their data must fit the parity.
 
 use super::messages::ScrubObject;
 use crate::backend::Backend;
+use crate::erasure::Striping;
 use crate::erasure::parity::{self, ParityCheck};
-use crate::erasure::{Striping, position};
 use crate::info::PgCounters;
 use crate::map::Member;
+use crate::map::position;
 use bytes::Bytes;
 use osd_ops::inconsistent::{
     InconsistentObject, InconsistentSnapset, ObjectId, Shard, object_error, shard_error, snapset_error,
@@ -91,7 +92,8 @@ fn differences(a: &ScrubObject, b: &ScrubObject) -> u64 {
     errors
 }
 
-/// Checks the parity of the shards at these indexes. Answers those that may be wrong, and whether one surely is.
+/// Checks the parity of the shards at these indexes. Answers those that may be wrong, and whether one surely
+/// is.
 fn suspects(striping: &Striping, copies: &Copies<'_>, good: &[usize]) -> (Vec<usize>, bool) {
     let digest = |n: &usize| Some((position(copies[*n].0), &copies[*n].1?.parity_digest.as_ref()?[..]));
     let suspects = good.iter().copied().filter(|n| copies[*n].1.is_some_and(|copy| copy.size > 0));

@@ -1,4 +1,5 @@
-//! Erasure coded pools: power cuts in the middle of stripes, lost disks, and the shards that are left at the end.
+//! Erasure coded pools: power cuts in the middle of stripes, lost disks, and the shards that are left at the
+//! end.
 
 use super::{Opts, Sim, contents};
 use crate::store::CrashStore;
@@ -27,8 +28,7 @@ impl Sim {
     /// All OSDs stop at once, each with another part of the last writes. Of a clean PG, m lose their disks.
     pub(super) fn cut_power(&mut self) {
         let Some(ErasurePool { profile, .. }) = self.o.erasure else { return };
-        let mut acting =
-            self.map(self.newest()).temp.is_empty().then(|| self.acting_now()).unwrap_or_default();
+        let mut acting = if self.map(self.newest()).temp.is_empty() { self.acting_now() } else { Vec::new() };
         let loses_disks = self.is_clean() && !acting.is_empty() && self.rng.chance(500);
         let alive: Vec<usize> = (0..self.nodes.len()).filter(|n| self.nodes[*n].alive).collect();
         alive.iter().for_each(|n| self.crash(*n));

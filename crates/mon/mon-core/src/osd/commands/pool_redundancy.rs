@@ -1,0 +1,61 @@
+//! A pool's copies or shards, and whether a CRUSH rule fits them.
+
+use crate::state::View;
+use crush::CrushMap;
+use types::Errno;
+use types::osdmap::OsdMap;
+use types::pool::PoolType;
+
+/// How a new pool keeps its objects.
+pub(crate) enum Redundancy {
+    /// So many whole copies.
+    Replicated(u8),
+    /// In shards.
+    Erasure { profile: String, k: u8, m: u8, stripe_width: u32 },
+}
+
+impl Redundancy {
+    pub(super) fn kind(&self) -> PoolType {
+        match self {
+            Redundancy::Replicated(_) => PoolType::Replicated,
+            Redundancy::Erasure { .. } => PoolType::Erasure,
+        }
+    }
+
+    pub(super) fn size(&self) -> u8 {
+        match self {
+            Redundancy::Replicated(size) => *size,
+            Redundancy::Erasure { k, m, .. } => k + m,
+        }
+    }
+
+    pub(super) fn min_size(&self, v: &View) -> u8 {
+        match (self, v.cfg.settings.num("osd_pool_default_min_size") as u8) {
+            // More than half.
+            (Redundancy::Replicated(size), 0) => size - size / 2,
+            (Redundancy::Replicated(size), min) => min.min(*size),
+            // A shard to spare, unless the pool would then stop at the first failure.
+            (Redundancy::Erasure { k, m, .. }, _) => k + u8::from(*m > 1),
+        }
+    }
+}
+
+/// Refuses a rule that would place no PG of such a pool.
+pub(crate) fn check_rule(crush: &CrushMap, id: i32, kind: PoolType, size: u8) -> Result<(), (Errno, String)> {
+    let text = match crush.rule(id) {
+        Some(rule) if rule.kind != kind as u8 => format!("crush rule {id} type does not match pool"),
+        Some(rule) if size < rule.min_size => "pool size is smaller than the crush rule min size".to_owned(),
+        Some(rule) if size > rule.max_size => "pool size is bigger than the crush rule max size".to_owned(),
+        _ => return Ok(()),
+    };
+    Err((Errno::EINVAL, text))
+}
+
+/// Refuses a CRUSH map in which the rule of an erasure coded pool no longer fits it.
+pub(super) fn check_rules(map: &OsdMap, crush: &CrushMap) -> Result<(), (Errno, String)> {
+    for (id, pool) in map.pools.iter().filter(|(_, pool)| pool.is_erasure()) {
+        let named = |(e, why)| (e, format!("pool '{}': {why}", map.pool_name(*id).unwrap_or_default()));
+        check_rule(crush, pool.crush_rule.into(), pool.kind, pool.size).map_err(named)?;
+    }
+    Ok(())
+}
