@@ -180,10 +180,12 @@ impl OsdCore {
                 self.on_pg_create(m, store);
             }
         }
+        // A redirected op came before all that wait: it must not get behind them, or replace a later sending.
+        let waiting = std::mem::take(&mut self.waiting);
         for (pgid, op) in std::mem::take(&mut self.redirected) {
             self.run_op(pgid, op, self.now, store);
         }
-        for w in std::mem::take(&mut self.waiting) {
+        for w in waiting {
             if w.epoch > self.map.epoch {
                 self.waiting.push_back(w);
             } else {

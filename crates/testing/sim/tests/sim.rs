@@ -32,7 +32,8 @@ fn a_healthy_cluster_serves() {
 
 #[test]
 fn erasure_coded_pools_serve_through_faults() {
-    for seed in 1..=3 {
+    // In the last, an OSD leads at another position while requests wait for it.
+    for seed in [1, 2, 1608] {
         let o = guard(seed, Options { erasure: true, ..Options::default() });
         assert_eq!(o.violation, None, "seed {seed}");
         assert!(o.stats.objects_compared > 0 && o.stats.replica_reads == 0, "{:?}", o.stats);
