@@ -52,17 +52,18 @@ def size(name: str) -> int:
 def data_step(name: str) -> tuple[Any, ...]:
     """A method of a write operation, with its arguments."""
     data = rng.randbytes(extent())
+    # Stock 16.2 aborts on an empty zero, and cannot read an object that an empty write has grown.
     return rng.choice(
         [
-            ("write", data, extent()),
-            ("write", data, extent()),
+            ("write", data or b"x", extent()),
+            ("write", data or b"x", extent()),
             ("write", data, size(name)),
             ("append", data),
             ("append", data),
             ("write_full", data),
             ("writesame", rng.randbytes(512), 512 * rng.randrange(1, 40), extent()),
             ("truncate", extent()),
-            ("zero", extent(), extent()),
+            ("zero", extent() or 1, extent()),  # Its binding takes the length first.
             ("remove",),
         ]
     )
@@ -122,7 +123,6 @@ def lock(name: str) -> None:
 def one_operation(name: str) -> None:
     kind = rng.randrange(100)
     if kind < 70:
-        # One change of data in a request: stock 16.2 stopped answering in a run with several.
         steps = [other_step()] * (kind < 20) + [data_step(name)] * (kind >= 8)
         attempt("write", write, name, *steps)
         attempt("contents", contents, name, None)
