@@ -5,7 +5,7 @@
 . "$(dirname "$0")/lib.sh"
 calls() { local P=python$1$$; ceph osd pool create "$P" 8 >/dev/null 2>&1; rbd pool init "$P"
   /usr/bin/python3 "$(dirname "$0")/b_python.py" "$P" | sed "s/$P/POOL/g"; ceph osd pool rm "$P" "$P" --yes-i-really-really-mean-it >/dev/null 2>&1; }
-say "stock's"; calls stock >"$T/stock" 2>/dev/null; grep -q '^again: ImageNotFound' "$T/stock" || die "python3-rbd: $(tail -3 "$T/stock")"
+say "stock's"; calls stock >"$T/stock" 2>"$T/said"; grep -q '^again: ImageNotFound' "$T/stock" || die "python3-rbd: $(tail -3 "$T/stock"; head -20 "$T/said")"
 say "ours"; LD_LIBRARY_PATH=$CLIENT_LIB calls ours >"$T/ours" 2>"$T/said" || die "$(cat "$T/said")"
 diff "$T/stock" "$T/ours" || die "results differ (< stock, > ours)"
 say "ok"
