@@ -125,6 +125,10 @@ impl FileDevice {
         stop_readahead(self.file(Dev::Data));
         self.0.db.iter().for_each(|(db, _)| stop_readahead(&db.file));
     }
+    /// Drops the journal from the page cache, after its replay. Each direct write would search those pages.
+    pub fn uncache_journal(&self) {
+        let _ = rustix::fs::fadvise(self.file(Dev::Journal), 0, None, Advice::DontNeed);
+    }
     /// The size of the data device, if it has grown since the last call.
     pub fn grown(&self) -> Option<u64> {
         // A file system may ask its server.

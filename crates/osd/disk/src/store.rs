@@ -14,11 +14,13 @@ use objstore::{
     CollId, CommitToken, DeviceTimes, Fetch, ObjectStat, ObjectStore, OmapEntry, PoolUsage, StoreError,
     StoreStatfs, Transaction,
 };
+use std::any::Any;
 use std::collections::BTreeMap;
 use std::io::{self, Read};
 use std::os::fd::BorrowedFd;
 use std::os::unix::fs::{FileTypeExt, symlink};
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -209,6 +211,7 @@ impl DiskStore {
         dev.sync_all().map_err(io_error("sync", &block))?;
         let store = open(Box::new(dev.clone()), opts.store_config(opts.is_rotational))
             .map_err(|source| DiskError::Open { path: opts.dir.clone(), source })?;
+        dev.uncache_journal();
         let ended = Arc::new(Ended::new(wake.clone()));
         let inject_delay_ns = Arc::new(AtomicU64::new(nanos(opts.inject_delay)));
         let writer = |io_uring| {
@@ -289,8 +292,10 @@ impl DiskStore {
     /// What takes this thread's time, and so comes behind the turn's sends: a record that the journal's
     /// thread need not write, and a step of the background work. The wake hook is called when there is news.
     pub fn end_turn(&mut self) {
-        self.write_due();
-        if self.pace.admit_background(Instant::now(), self.store.urgency()) && self.step_background() {
+        let has_written = self.write_due();
+        let has_stepped =
+            self.pace.admit_background(Instant::now(), self.store.urgency()) && self.step_background();
+        if has_written || has_stepped {
             (self.wake)();
         }
     }
@@ -311,15 +316,17 @@ impl DiskStore {
         self.reader.start(|| self.store.poll_read());
         has_ended
     }
-    fn write_due(&mut self) {
-        let Some(batch) = self.due.take() else { return };
+    /// Writes the record that the journal's thread need not write, ahead of [`DiskStore::end_turn`]. True if
+    /// there was one: call [`DiskStore::poll_commits`] then, since the wake hook is not called.
+    pub fn write_due(&mut self) -> bool {
+        let Some(batch) = self.due.take() else { return false };
         let start = Instant::now();
         let result = self.writer.run(&batch);
         let took = start.elapsed();
         self.pace.note(took);
         self.times.journal.note(nanos(took));
         self.store.handle_io_done(IoDone { id: batch.id, result });
-        (self.wake)();
+        true
     }
     /// Takes the ends of batches and reads, starts the next ones, and appends the transactions that became
     /// durable to `out`, in queue order.
@@ -506,6 +513,12 @@ impl ObjectStore for DiskStore {
     }
     fn getattrs(&self, coll: CollId, oid: &HObject) -> Result<Vec<(Bytes, Bytes)>, StoreError> {
         self.store.getattrs(coll, oid)
+    }
+    fn decoded(&self, coll: CollId, oid: &HObject) -> Option<Rc<dyn Any>> {
+        self.store.decoded(coll, oid)
+    }
+    fn keep_decoded(&self, coll: CollId, oid: &HObject, decoded: Rc<dyn Any>) {
+        self.store.keep_decoded(coll, oid, decoded);
     }
     fn omap_header(&self, coll: CollId, oid: &HObject) -> Result<Bytes, StoreError> {
         self.store.omap_header(coll, oid)

@@ -201,9 +201,11 @@ impl Writer {
     }
 
     fn sync(&mut self, dev: Dev) -> io::Result<()> {
+        if dev == Dev::Journal && self.is_journal_direct {
+            return Ok(());
+        }
         self.tracker.begin(dev, Operation::Sync);
         match dev {
-            Dev::Journal if self.is_journal_direct => Ok(()),
             Dev::Journal => self.journal.sync_data(),
             Dev::Db => self.db.as_ref().expect(NO_DB).sync_data(),
             Dev::Data => {

@@ -3,7 +3,9 @@
 use crate::{CollId, DeviceTimes, Fetch, Transaction};
 use bytes::Bytes;
 use levels::{Level, StorageLevel};
+use std::any::Any;
 use std::collections::BTreeMap;
+use std::rc::Rc;
 use thiserror::Error;
 use types::{HObject, PoolId};
 
@@ -77,6 +79,13 @@ pub trait ObjectStore {
     fn getattr(&self, coll: CollId, oid: &HObject, name: &[u8]) -> Result<Option<Bytes>, StoreError>;
     /// All xattrs, ascending by name.
     fn getattrs(&self, coll: CollId, oid: &HObject) -> Result<Vec<(Bytes, Bytes)>, StoreError>;
+    /// What [`ObjectStore::keep_decoded`] was given for the object, if the store still has it.
+    fn decoded(&self, _coll: CollId, _oid: &HObject) -> Option<Rc<dyn Any>> {
+        None
+    }
+    /// Offers what the caller has decoded from the object's xattrs. The store drops it when these or the
+    /// object's name change, or earlier.
+    fn keep_decoded(&self, _coll: CollId, _oid: &HObject, _decoded: Rc<dyn Any>) {}
     /// The omap header (empty when never set).
     fn omap_header(&self, coll: CollId, oid: &HObject) -> Result<Bytes, StoreError>;
     /// One omap value.

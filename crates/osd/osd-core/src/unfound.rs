@@ -121,6 +121,9 @@ impl OsdCore {
 
     /// Answers the markings that have ended.
     pub(crate) fn settle_markings(&mut self) {
+        if self.markings.is_empty() {
+            return;
+        }
         for (pgid, (session, tid)) in std::mem::take(&mut self.markings) {
             let text =
                 match self.pgs.get(&pgid).map_or(Some(Err(LostError::Interrupted)), |s| s.pg.marked_lost()) {

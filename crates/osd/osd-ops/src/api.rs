@@ -389,10 +389,9 @@ pub struct OpOutcome {
     pub txn: Transaction,
     /// Log entries, versions counting up from `env.at_version`.
     pub log: Vec<LogEntry>,
-    /// New state of the object, when `write`.
-    pub new_ctx: Option<ObjectContext>,
-    /// The clone made by this write, when one was made.
-    pub new_clone: Option<ObjectContext>,
+    /// The new states of the object and of the clone that was made, for tests to compare with the store's.
+    #[cfg(any(test, feature = "testing"))]
+    pub new_states: Vec<ObjectContext>,
     /// Version of the message's own entry (the last of `log`), or of the object for reads.
     pub version: EVersion,
     /// User version for the reply.

@@ -4,6 +4,7 @@
 use crate::api::ObjectContext;
 use crate::info::{OI_ATTR, ObjectInfo, SS_ATTR, SnapSet};
 use objstore::{CollId, ObjectStore, StoreError};
+use std::rc::Rc;
 use types::{Errno, HObject, SnapContext, SnapId};
 
 /// How a store error looks to a client: lost or rotten data is `EIO`, an absent object `ENOENT`.
@@ -50,6 +51,26 @@ pub fn load_object_context(
         }
         None => ObjectContext { snapset, ..ObjectContext::absent(oid.clone()) },
     })
+}
+
+/// As [`load_object_context`] for a head, which is decoded only if the store has not kept that. Pass `keep`
+/// unless the object is about to change.
+pub fn head_context(
+    store: &dyn ObjectStore,
+    coll: CollId,
+    head: &HObject,
+    keep: bool,
+) -> Result<Rc<ObjectContext>, Errno> {
+    debug_assert!(head.is_head(), "a clone's state depends on its head's xattrs");
+    if let Some(kept) = store.decoded(coll, head).and_then(|any| any.downcast::<ObjectContext>().ok()) {
+        debug_assert_eq!(Ok(&*kept), load_object_context(store, coll, head).as_ref());
+        return Ok(kept);
+    }
+    let context = Rc::new(load_object_context(store, coll, head)?);
+    if keep {
+        store.keep_decoded(coll, head, context.clone());
+    }
+    Ok(context)
 }
 
 /// Which object serves a read of `head` at `snapid`: the head itself or one of its clones.

@@ -162,7 +162,8 @@ fn finish(mut x: Exec<'_, '_>, out: &mut OpOutcome) {
             snaps,
         });
         version.version += 1;
-        out.new_clone = Some(clone);
+        #[cfg(any(test, feature = "testing"))]
+        out.new_states.push(clone);
     }
     if let Some((id, newest)) = x.snapset.clone_overlap.iter().next_back() {
         let (id, gone) = (*id, x.modified.intersection(newest));
@@ -235,14 +236,15 @@ fn finish(mut x: Exec<'_, '_>, out: &mut OpOutcome) {
     out.user_version = user_version;
     out.stats = x.stats;
     out.watch = x.watch;
-    if let Some(clone) = &mut out.new_clone {
-        clone.snapset = x.snapset.clone().into_owned();
+    #[cfg(any(test, feature = "testing"))]
+    {
+        let snapset = x.snapset.into_owned();
+        out.new_states.iter_mut().for_each(|clone| clone.snapset = snapset.clone());
+        out.new_states.push(match x.exists {
+            true => ObjectContext { oid: head, exists: true, info: x.info, snapset },
+            false => ObjectContext::absent(head),
+        });
     }
-    out.new_ctx = Some(if x.exists {
-        ObjectContext { oid: head, exists: true, info: x.info, snapset: x.snapset.into_owned() }
-    } else {
-        ObjectContext::absent(head)
-    });
 }
 
 fn replaces(ops: &[TxnOp], head: &types::HObject) -> bool {

@@ -37,7 +37,7 @@ mod work;
 
 pub use api::*;
 pub use classify::{admit, classify};
-pub use context::{filter_snapc, load_object_context, resolve_snap};
+pub use context::{filter_snapc, head_context, load_object_context, resolve_snap};
 pub use exec::rollback_target;
 pub use execute::{execute, needs_copy, remove_watches};
 pub use info::{ObjectInfo, SnapSet, WatchInfo, WatchKey};

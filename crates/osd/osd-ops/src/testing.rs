@@ -376,12 +376,10 @@ impl Harness {
         if out.write {
             self.commit(&out.txn, &out.log, &out.stats);
             self.last_user_version = self.last_user_version.max(out.user_version);
-            let new = out.new_ctx.as_ref().expect("a write has a new state");
-            let stored = crate::load_object_context(&self.store, self.coll, &oid).expect("loads");
-            assert_eq!(&stored, new, "the store has the state that was handed out");
-            if let Some(c) = &out.new_clone {
-                let stored = crate::load_object_context(&self.store, self.coll, &c.oid).expect("loads");
-                assert_eq!(&stored, c);
+            assert!(!out.new_states.is_empty(), "a write has a new state");
+            for new in &out.new_states {
+                let stored = crate::load_object_context(&self.store, self.coll, &new.oid).expect("loads");
+                assert_eq!(&stored, new, "the store has the state that was handed out");
             }
         } else {
             assert!(out.txn.is_empty() && out.log.is_empty());

@@ -36,6 +36,10 @@ impl IdlePoll {
         self.window = window;
     }
 
+    pub fn is_on(&self) -> bool {
+        !self.window.is_zero()
+    }
+
     /// So many transactions became durable together.
     pub fn committed(&mut self, now: Duration, transactions: usize) {
         self.expecting_until = if transactions <= LONE_TRANSACTIONS { now + EXPECTING } else { now };
@@ -43,7 +47,7 @@ impl IdlePoll {
 
     /// The thread has nothing to do. Answers until when it should poll, if at all.
     pub fn start(&mut self, now: Duration) -> Option<Duration> {
-        if self.window.is_zero() || now >= self.expecting_until || now < self.backoff_until {
+        if !self.is_on() || now >= self.expecting_until || now < self.backoff_until {
             return None;
         }
         self.history <<= 1;

@@ -198,7 +198,9 @@ impl Shell {
             turn_end.notified().await;
             let Some(shell) = shell.upgrade() else { return };
             shell.flush();
-            shell.poll_idle().await;
+            if shell.idle_poll.borrow().is_on() {
+                shell.poll_idle().await;
+            }
         }
     }
 
@@ -223,12 +225,20 @@ impl Shell {
     pub fn flush(&self) {
         let Some(nets) = self.nets.get() else { return };
         self.flush_wanted.set(false);
+        self.send_and_kick(nets);
+        // Behind the sends: what this waits for, replicas do meanwhile. Its answers need no turn of their own.
+        if self.store.borrow_mut().write_due() {
+            self.gather_from_store();
+            self.send_and_kick(nets);
+        }
+        self.store.borrow_mut().end_turn();
+    }
+
+    fn send_and_kick(&self, nets: &Messengers) {
         self.store.borrow_mut().kick();
         for m in nets.all() {
             m.flush();
         }
-        // Behind the sends: what this waits for, replicas do meanwhile.
-        self.store.borrow_mut().end_turn();
     }
 
     /// Gives the core an event and carries out what it answers; events caused meanwhile follow.
@@ -431,8 +441,14 @@ impl Shell {
         }
     }
 
-    /// Tells the core of transactions that became durable, and of reads that have arrived.
+    /// Takes the store's news in a turn.
     pub fn poll_store(&self) {
+        self.gather_from_store();
+        self.end_turn();
+    }
+
+    /// Tells the core of transactions that became durable, and of reads that have arrived.
+    fn gather_from_store(&self) {
         let mut tokens = Vec::new();
         let (fetched, failure) = {
             let mut store = self.store.borrow_mut();
@@ -451,7 +467,6 @@ impl Shell {
         if let Some(why) = failure {
             self.gather(OsdEvent::StoreFailed(why));
         }
-        self.end_turn();
     }
 
     /// Time passes; answers how long the loop may sleep.
@@ -601,7 +616,7 @@ impl Dispatcher for Side {
             return s.gather(OsdEvent::MgrMessage(msg));
         }
         let session = session_id(self.net, conn);
-        if self.net == Net::Public && conn.peer().is_some() {
+        if self.net == Net::Public && conn.with_peer(|peer| peer.is_some()) {
             // Until the op with this tid is answered, or sent again, or its session ends.
             s.holds.borrow_mut().insert((session, msg.header.tid), hold);
         }

@@ -16,6 +16,7 @@ use osd_ops::snap::SnapMapper;
 use osd_ops::watch::{WatchOrigin, WatchOut, WatchRegistry};
 use osd_ops::{ErasureEnv, Limits, LogKind, ObjectInfo, OpEnv, OpOutcome, PoolFull, WatchKey};
 use std::collections::BTreeMap;
+use std::rc::Rc;
 use types::{EVersion, EntityAddr, Errno, HObject, OsdId, SnapContext, SnapId, Utime};
 
 /// The engine of one PG.
@@ -223,12 +224,12 @@ impl Engine {
                 ..Outcome::default()
             };
         }
-        let head = match osd_ops::load_object_context(ctx.store, ctx.coll, &op.oid.head()) {
+        let head = match osd_ops::head_context(ctx.store, ctx.coll, &op.oid.head(), !class.writes()) {
             Ok(h) => h,
             Err(_) => return Outcome { corrupt: Some(op.oid.head()), ..refuse(Errno::EIO) },
         };
         if ctx.is_primary && head.exists && !self.watches.knows_all(&head.oid, &head.info) {
-            return Outcome { unknown_watches: Some(Box::new(head.info)), ..Outcome::default() };
+            return Outcome { unknown_watches: Some(Box::new(head.info.clone())), ..Outcome::default() };
         }
         let oid = match osd_ops::resolve_snap(&head, op.oid.snap) {
             Ok(o) => o,
@@ -238,7 +239,7 @@ impl Engine {
             head
         } else {
             match osd_ops::load_object_context(ctx.store, ctx.coll, &oid) {
-                Ok(c) => c,
+                Ok(c) => Rc::new(c),
                 Err(_) => return Outcome { corrupt: Some(oid), ..refuse(Errno::EIO) },
             }
         };

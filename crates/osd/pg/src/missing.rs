@@ -51,7 +51,7 @@ impl Missing {
     }
     /// True when the head or any clone of `oid` is missing.
     pub fn contains_family(&self, oid: &HObject) -> bool {
-        self.family(oid).next().is_some()
+        !self.items.is_empty() && self.family(oid).next().is_some()
     }
     /// Head and clones of `oid` that are missing.
     pub fn family<'a>(&'a self, oid: &HObject) -> impl Iterator<Item = (&'a HObject, &'a MissingItem)> {

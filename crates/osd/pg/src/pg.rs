@@ -11,7 +11,7 @@ use crate::jobs::scrub::Scrub;
 use crate::log::PgLog;
 use crate::map::{ClusterMap, Member, Placement, PoolView, members};
 use crate::missing::Missing;
-use crate::msg::{Notify, PgMsg};
+use crate::msg::{Notify, PgMsg, RepOpAck};
 use crate::persist::{self, MetaDelta, PgError};
 use crate::primary_state::{Incoming, Primary};
 use crate::status::state;
@@ -55,10 +55,11 @@ pub enum PgState {
 }
 
 /// A task for the moment when a transaction of ours is durable.
-#[allow(clippy::large_enum_variant)] // moved once or twice; a box would cost an allocation per message
 pub(crate) enum OnCommit {
     /// Send what may be said only now.
-    Send(Member, PgMsg),
+    Send(Member, Box<PgMsg>),
+    /// Acknowledge a replicated change.
+    Ack(Member, RepOpAck),
     /// A client change is durable here.
     LocalOp(u64),
     /// Our own activation is durable.
@@ -459,7 +460,8 @@ impl Pg {
     }
     fn on_commit(&mut self, ctx: &mut PgCtx<'_>, action: OnCommit) {
         match action {
-            OnCommit::Send(peer, msg) => self.send(ctx, peer, msg),
+            OnCommit::Send(peer, msg) => self.send(ctx, peer, *msg),
+            OnCommit::Ack(peer, ack) => self.send(ctx, peer, PgMsg::RepOpAck(ack)),
             OnCommit::LocalOp(seq) => self.op_acked(ctx, self.whoami, seq),
             OnCommit::Activated => self.activated(ctx, self.whoami),
             OnCommit::Pulled(oid) => self.pulled(ctx, &oid),
@@ -629,7 +631,7 @@ impl Pg {
             self.state = PgState::Stray;
             if let Some(primary) = self.acting_primary() {
                 let notify = self.notify();
-                self.after_commit(ctx, OnCommit::Send(primary, notify));
+                self.after_commit(ctx, OnCommit::Send(primary, Box::new(notify)));
             }
         }
     }

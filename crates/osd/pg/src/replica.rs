@@ -20,7 +20,7 @@ impl Pg {
     pub(crate) fn on_query_info(&mut self, ctx: &mut PgCtx<'_>, from: Member, q: QueryInfo) {
         self.info.history.merge(&q.history);
         let notify = self.notify();
-        self.after_commit(ctx, OnCommit::Send(from, notify));
+        self.after_commit(ctx, OnCommit::Send(from, Box::new(notify)));
     }
 
     pub(crate) fn on_query_log(&mut self, ctx: &mut PgCtx<'_>, from: Member, q: QueryLog) {
@@ -33,7 +33,7 @@ impl Pg {
             dups: self.log.dups().cloned().collect(),
             missing: self.missing.clone(),
         };
-        self.after_commit(ctx, OnCommit::Send(from, PgMsg::Log(reply)));
+        self.after_commit(ctx, OnCommit::Send(from, Box::new(PgMsg::Log(reply))));
     }
 
     pub(crate) fn on_activate(&mut self, ctx: &mut PgCtx<'_>, from: Member, a: Activate) {
@@ -98,7 +98,7 @@ impl Pg {
         self.state = PgState::ReplicaActive;
         let activated = a.info.last_epoch_started;
         let ack = ActivateAck { activated, info: self.info.clone(), ..ActivateAck::default() };
-        self.queue(ctx, txn, meta, vec![OnCommit::Send(from, PgMsg::ActivateAck(ack))]);
+        self.queue(ctx, txn, meta, vec![OnCommit::Send(from, Box::new(PgMsg::ActivateAck(ack)))]);
     }
 
     pub(crate) fn on_share(&mut self, ctx: &mut PgCtx<'_>, s: Share) {
@@ -155,7 +155,7 @@ impl Pg {
         self.trim_log(ctx, r.trim_to, &mut meta);
         let ack = RepOpAck { seq: r.seq, last_complete: self.info.last_complete };
         let txn = Transaction { promised: true, ..txn };
-        self.queue(ctx, txn, meta, vec![OnCommit::Send(from, PgMsg::RepOpAck(ack))]);
+        self.queue(ctx, txn, meta, vec![OnCommit::Ack(from, ack)]);
         self.undo.queued(undoable);
     }
 

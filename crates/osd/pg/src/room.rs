@@ -157,6 +157,9 @@ impl Rooms {
     }
     /// The OSDs to ask, each with its question.
     pub fn questions(&mut self) -> Vec<(OsdId, RoomNote)> {
+        if self.to_ask.is_empty() {
+            return Vec::new();
+        }
         let all = std::mem::take(&mut self.to_ask);
         let note = |osd: OsdId| {
             let t = self.theirs.get(&osd)?;

@@ -369,7 +369,7 @@ impl State {
         let cur = self.cur;
         let node = self.node_mut(nid);
         (node.space, node.oid) = (space, dst.clone());
-        node.rec_gen = cur;
+        (node.rec_gen, node.decoded) = (cur, None);
         Ok(())
     }
 

@@ -94,8 +94,10 @@ use objstore::{
     Transaction,
 };
 use state::{InFlight, State};
+use std::any::Any;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::rc::Rc;
 use types::{Fsid, HObject, PoolId};
 
 /// Things that are let go for each transaction, so that the next freeze finds none left.
@@ -467,6 +469,14 @@ impl ObjectStore for Store {
     }
     fn getattrs(&self, coll: CollId, oid: &HObject) -> Result<Vec<(Bytes, Bytes)>, StoreError> {
         self.read_state(coll, oid, |s, nid| Ok(s.node(nid).rec.attrs.clone()))
+    }
+    fn decoded(&self, coll: CollId, oid: &HObject) -> Option<Rc<dyn Any>> {
+        self.state.borrow_mut().recent_node(coll, oid)?.decoded.clone()
+    }
+    fn keep_decoded(&self, coll: CollId, oid: &HObject, decoded: Rc<dyn Any>) {
+        if let Some(node) = self.state.borrow_mut().recent_node(coll, oid) {
+            node.decoded = Some(decoded);
+        }
     }
     fn omap_header(&self, coll: CollId, oid: &HObject) -> Result<Bytes, StoreError> {
         self.read_state(coll, oid, |s, nid| Ok(s.node(nid).rec.header.clone()))

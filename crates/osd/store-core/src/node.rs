@@ -10,6 +10,7 @@ use crate::omap_key::OmapKey;
 use bytes::Bytes;
 use denc::{Decode, Decoder, DencError, Encode, Encoder, Features};
 use objstore::CollId;
+use std::any::Any;
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::rc::Rc;
@@ -324,6 +325,8 @@ pub struct Node {
     pub rec: Rc<Rec>,
     /// Generation of the record's last change.
     pub rec_gen: u64,
+    /// See [`objstore::ObjectStore::keep_decoded`].
+    pub decoded: Option<Rc<dyn Any>>,
     /// Chunks that are known.
     pub chunks: BTreeMap<u32, Slot>,
     /// Omap changes of this generation.
@@ -354,6 +357,7 @@ impl Node {
             oid,
             rec,
             rec_gen: 0,
+            decoded: None,
             chunks: BTreeMap::new(),
             active: OmapLayer::default(),
             frozen: None,
@@ -365,7 +369,7 @@ impl Node {
     }
     /// The record, to be changed in generation `cur`.
     pub fn rec_mut(&mut self, cur: u64) -> &mut Rec {
-        self.rec_gen = cur;
+        (self.rec_gen, self.decoded) = (cur, None);
         Rc::make_mut(&mut self.rec)
     }
 }

@@ -65,11 +65,21 @@ impl Nodes {
         let node = self.get_mut(nid).expect("looked up");
         (node.coll, node.touched) = (coll, true);
         let slot = slot(&node.oid);
-        self.recent[slot] = nid;
+        let displaced = std::mem::replace(&mut self.recent[slot], nid);
+        self.forget_decoded(displaced);
+    }
+    /// Only recent objects keep their decoded xattrs, which bounds the memory of those.
+    fn forget_decoded(&mut self, nid: u64) {
+        if let Some(node) = self.get_mut(nid) {
+            node.decoded = None;
+        }
     }
     /// Objects have changed their collections.
     pub fn forget_lookups(&mut self) {
-        self.recent.fill(0);
+        for slot in 0..self.recent.len() {
+            let nid = std::mem::take(&mut self.recent[slot]);
+            self.forget_decoded(nid);
+        }
     }
 }
 

@@ -239,6 +239,11 @@ impl State {
         self.nodes.note_lookup(coll, nid);
         Ok(Some(nid))
     }
+    /// The object, if it was looked up a short while ago. It reads nothing.
+    pub fn recent_node(&mut self, coll: CollId, oid: &HObject) -> Option<&mut Node> {
+        let nid = self.nodes.find_recent(coll, oid).filter(|_| self.failed.is_none())?;
+        Some(self.node(nid))
+    }
     /// As [`State::lookup`], for readers.
     pub fn find(&mut self, coll: CollId, oid: &HObject) -> Result<u64, StoreError> {
         self.check_alive()?;

@@ -8,7 +8,9 @@ use objstore::{
     Transaction,
 };
 use osd_core::{Net, OsdCore};
+use std::any::Any;
 use std::collections::{BTreeMap, VecDeque};
+use std::rc::Rc;
 use store_core::simdev::SimDevice;
 use store_core::{IoBatch, Store};
 use types::{AddrVec, Fsid, HObject, OsdId, PoolId};
@@ -112,6 +114,12 @@ impl ObjectStore for TapStore {
     }
     fn getattrs(&self, coll: CollId, oid: &HObject) -> Result<Vec<OmapEntry>, StoreError> {
         self.store.getattrs(coll, oid)
+    }
+    fn decoded(&self, coll: CollId, oid: &HObject) -> Option<Rc<dyn Any>> {
+        self.store.decoded(coll, oid)
+    }
+    fn keep_decoded(&self, coll: CollId, oid: &HObject, decoded: Rc<dyn Any>) {
+        self.store.keep_decoded(coll, oid, decoded);
     }
     fn omap_header(&self, coll: CollId, oid: &HObject) -> Result<bytes::Bytes, StoreError> {
         self.store.omap_header(coll, oid)

@@ -9,30 +9,38 @@ use std::alloc::{GlobalAlloc, Layout};
 use std::cell::Cell;
 use std::ptr;
 
-/// Every block of a class has this alignment, and room for a pointer.
+/// Every block of a class has this alignment.
 const ALIGN: usize = 16;
 /// Larger blocks go straight to mimalloc.
 const BYTES_MAX: usize = 10 << 10;
 const CLASSES: usize = class_of(BYTES_MAX).0 + 1;
-/// Blocks of a class that a thread keeps: 8 MiB in all at most.
-const DEPTH: usize = 128;
+/// Blocks of a class that a thread keeps: 8 MiB in all at most. With a power of two, the tops of all stacks
+/// would share a few sets of the processor's cache.
+const DEPTH: u8 = 120;
 
-/// Free blocks of one class. Each begins with the address of the next.
-struct Stack {
-    top: Cell<*mut u8>,
-    /// So many more may be pushed.
-    room: Cell<usize>,
+/// A thread's free blocks, by class. A list inside the blocks would make each allocation wait for a load
+/// from its block.
+struct Stacks {
+    /// How many blocks a class may have.
+    depth: Cell<u8>,
+    lens: [Cell<u8>; CLASSES],
+    blocks: [[Cell<*mut u8>; DEPTH as usize]; CLASSES],
 }
 
 thread_local! {
     // Without a destructor, so it is there as long as the thread allocates.
-    static STACKS: [Stack; CLASSES] =
-        const { [const { Stack { top: Cell::new(ptr::null_mut()), room: Cell::new(0) } }; CLASSES] };
+    static STACKS: Stacks = const {
+        Stacks {
+            depth: Cell::new(0),
+            lens: [const { Cell::new(0) }; CLASSES],
+            blocks: [const { [const { Cell::new(ptr::null_mut()) }; DEPTH as usize] }; CLASSES],
+        }
+    };
 }
 
 /// Has this thread keep the blocks that it frees. They are lost if it ends.
 pub fn keep_recent_blocks() {
-    STACKS.with(|stacks| stacks.iter().filter(|s| s.top.get().is_null()).for_each(|s| s.room.set(DEPTH)));
+    STACKS.with(|stacks| stacks.depth.set(DEPTH));
 }
 
 /// The number and the size of a size's class. These are mimalloc's own, so the rounding wastes nothing: steps
@@ -60,14 +68,12 @@ unsafe impl GlobalAlloc for Heap {
         // SAFETY: the caller's layout is not empty.
         let Some((number, layout)) = class(layout) else { return unsafe { MiMalloc.alloc(layout) } };
         STACKS.with(|stacks| {
-            let Stack { top, room } = &stacks[number];
-            if top.get().is_null() {
+            let Some(len) = stacks.lens[number].get().checked_sub(1) else {
                 // SAFETY: no class is empty.
                 return unsafe { MiMalloc.alloc(layout) };
-            }
-            room.set(room.get() + 1);
-            // SAFETY: `dealloc` has written the next block's address there.
-            top.replace(unsafe { top.get().cast::<*mut u8>().read() })
+            };
+            stacks.lens[number].set(len);
+            stacks.blocks[number][usize::from(len)].get()
         })
     }
 
@@ -76,14 +82,13 @@ unsafe impl GlobalAlloc for Heap {
         // SAFETY: mimalloc has given it out with this layout.
         let Some((number, layout)) = class(layout) else { return unsafe { MiMalloc.dealloc(block, layout) } };
         STACKS.with(|stacks| {
-            let Stack { top, room } = &stacks[number];
-            // SAFETY: as above.
-            let Some(left) = room.get().checked_sub(1) else {
+            let len = stacks.lens[number].get();
+            if len == stacks.depth.get() {
+                // SAFETY: as above.
                 return unsafe { MiMalloc.dealloc(block, layout) };
-            };
-            room.set(left);
-            // SAFETY: the block is ours again, and is aligned and large enough for a pointer.
-            unsafe { block.cast::<*mut u8>().write(top.replace(block)) }
+            }
+            stacks.lens[number].set(len + 1);
+            stacks.blocks[number][usize::from(len)].set(block);
         });
     }
 

@@ -358,7 +358,8 @@ fn write_some(m: &MsgrInner, w: &OwnedWriteHalf, out: &mut OutBuf) -> std::io::R
             iov[n] = IoSlice::new(chunk);
             n += 1;
         }
-        match w.try_write_vectored(&iov[..n]) {
+        // `send` is a shorter way through the kernel than `writev`.
+        match if n == 1 { w.try_write(&iov[0]) } else { w.try_write_vectored(&iov[..n]) } {
             Ok(len) => {
                 m.count(|c| {
                     c.writes += 1;

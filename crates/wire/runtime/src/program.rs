@@ -93,8 +93,9 @@ impl Start {
             tracing::warn!("configuration: {e}");
         }
         no_effect::warn(&config, OPTIONS.iter().map(|o| o.name));
-        let rt = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let result = tokio::task::LocalSet::new().block_on(&rt, async {
+        // A `LocalSet` would poll `serve`, with its signals and timers, whenever any task wakes.
+        let rt = tokio::runtime::Builder::new_current_thread().enable_all().build_local(Default::default())?;
+        let result = rt.block_on(async {
             let path = config.str("pid_file");
             let pid = if path.is_empty() { None } else { Some(PidFile::create(Path::new(&path))?) };
             serve(Daemon { process: Process::new(config, log), ready: Some(ready), _pid: pid }).await

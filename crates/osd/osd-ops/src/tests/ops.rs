@@ -426,7 +426,7 @@ fn an_alloc_hint_creates_the_object_and_is_remembered() {
     hint.set_alloc_hint(messages::AllocHint { object_size: 4 << 20, write_size: 4096, flags: 1 });
     let o = h.run("o", &[hint, write(0, "a")]);
     ok(&o);
-    let info = &o.new_ctx.unwrap().info;
+    let info = &o.new_states.last().unwrap().info;
     assert_eq!((info.expected_object_size, info.alloc_hint_flags, info.size), (4 << 20, 1, 1));
     assert!(info.has(oi_flag::DIRTY));
 }

@@ -52,7 +52,7 @@ fn the_first_write_after_a_snapshot_clones() {
     assert_eq!(head(&mut h, "o"), Ok("Tne".into()));
     assert_eq!(read_at(&mut h, "o", 2), Ok("one".into()));
     assert_eq!(read_at(&mut h, "o", 1), Err(ENOENT), "older than the clone's snaps");
-    assert!(h.run("o", &[OsdOp::write(1, "W".into())]).new_clone.is_none(), "only the first");
+    assert!(h.run("o", &[OsdOp::write(1, "W".into())]).new_states.len() == 1, "only the first");
     let ss = load_object_context(&h.store, h.coll, &Harness::oid("o")).unwrap().snapset;
     assert_eq!(ss.clone_overlap[&SnapId(2)].iter().collect::<Vec<_>>(), [(2, 1)]);
     assert_eq!(h.stats.num_bytes, 3 + 2);
@@ -93,7 +93,7 @@ fn deleting_a_head_with_snapshots_leaves_a_whiteout_until_the_last_trim() {
     h.run("o", &[full("abc")]);
     snap(&mut h, 1);
     let o = h.run("o", &[del()]);
-    assert!(o.result == 0 && o.new_ctx.as_ref().unwrap().info.is_whiteout());
+    assert!(o.result == 0 && o.new_states.last().unwrap().info.is_whiteout());
     assert_eq!(h.run("o", &[del()]).result, ENOENT);
     assert_eq!(head(&mut h, "o"), Err(ENOENT));
     assert_eq!(h.run("o", &[OsdOp::new(OpCode::STAT)]).result, ENOENT);

@@ -182,7 +182,7 @@ fn a_lost_client_blocks_until_its_watch_expires_and_is_persistently_removed() {
         erasure: None,
     };
     let o = remove_watches(&mut env, &obc, &[key]);
-    assert!(o.write && o.new_ctx.as_ref().unwrap().info.mtime == obc.info.mtime);
+    assert!(o.write && o.new_states.last().unwrap().info.mtime == obc.info.mtime);
     h.commit(&o.txn, &o.log, &o.stats);
     let origin =
         WatchOrigin { session: SessionId(0), who: EntityName::default(), addr: EntityAddr::default() };

@@ -96,7 +96,7 @@ impl Pg {
         self.info.counters = p.counters.clone();
         self.complete_to();
         let ack = RepOpAck { seq: p.seq, last_complete: self.info.last_complete };
-        self.queue(ctx, txn, meta, vec![OnCommit::Send(from, PgMsg::RepOpAck(ack))]);
+        self.queue(ctx, txn, meta, vec![OnCommit::Ack(from, ack)]);
         true
     }
 }

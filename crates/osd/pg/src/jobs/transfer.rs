@@ -257,7 +257,7 @@ impl Pg {
                 PgMsg::PullMiss(PullMiss { oid: p.oid.clone(), version: p.version, corrupt })
             }
         };
-        self.after_commit(ctx, OnCommit::Send(from, msg));
+        self.after_commit(ctx, OnCommit::Send(from, Box::new(msg)));
         true
     }
 
@@ -299,7 +299,7 @@ impl Pg {
         if !pulling {
             self.pay_for_primary(ctx, from, p.cost_bytes());
             let ack = PushAck { oid: p.oid.clone(), version: p.version, done: p.last };
-            self.queue(ctx, txn, meta, vec![OnCommit::Send(from, PgMsg::PushAck(ack))]);
+            self.queue(ctx, txn, meta, vec![OnCommit::Send(from, Box::new(PgMsg::PushAck(ack)))]);
             return true;
         }
         self.primary.transfers.last_piece_bytes = p.cost_bytes();

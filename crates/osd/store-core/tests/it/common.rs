@@ -120,7 +120,18 @@ impl Model {
     }
 }
 
+/// What the last check has left is of the same name and xattrs, or gone.
+fn check_decoded(s: &dyn ObjectStore, coll: CollId, oid: &HObject, o: &MObj) {
+    let now = (oid.clone(), o.attrs.clone());
+    s.stat(coll, oid).unwrap();
+    if let Some(kept) = s.decoded(coll, oid) {
+        assert_eq!(kept.downcast_ref(), Some(&now));
+    }
+    s.keep_decoded(coll, oid, Rc::new(now));
+}
+
 fn check_object(s: &dyn ObjectStore, coll: CollId, oid: &HObject, o: &MObj, dice: &mut Dice) {
+    check_decoded(s, coll, oid, o);
     assert_eq!(s.stat(coll, oid).unwrap().size, o.data.len() as u64, "size of {oid}");
     let all = s.read(coll, oid, 0, u64::MAX).unwrap();
     if all[..] != o.data[..] {

@@ -73,3 +73,22 @@ fn a_deep_index_grows_shrinks_and_is_whole_at_every_mount() {
     assert!(left.omap_allocated < 100 && left.internal_metadata < (2 << 20) + 120_000, "{left:?}");
     w.crash(&mut dice);
 }
+
+#[test]
+fn decoded_xattrs_are_kept_until_these_or_the_name_change() {
+    let mut w = World::new(64 << 20, 2 << 20, small_config());
+    let (coll, oid, name) = (pg(0), object(1), Bytes::from_static(b"_"));
+    let mut survives = |op: TxnOp| {
+        let touch = TxnOp::Touch { coll, oid: oid.clone() };
+        w.queue(Transaction { ops: vec![touch.clone()], ..Transaction::new() });
+        w.store.keep_decoded(coll, &oid, std::rc::Rc::new(7));
+        w.queue(Transaction { ops: vec![op, touch], ..Transaction::new() });
+        w.store.decoded(coll, &oid).is_some()
+    };
+    assert!(survives(TxnOp::Touch { coll, oid: object(2) }));
+    assert!(!survives(TxnOp::SetAttr { coll, oid: oid.clone(), name: name.clone(), value: "new".into() }));
+    assert!(!survives(TxnOp::RmAttr { coll, oid: oid.clone(), name }));
+    assert!(!survives(TxnOp::Clone { coll, src: object(2), dst: oid.clone() }));
+    assert!(!survives(TxnOp::Rename { coll, src: object(2), dst: oid.clone() }));
+    assert!(!survives(TxnOp::Remove { coll, oid: oid.clone() }));
+}

@@ -78,6 +78,9 @@ impl Scrubs {
     }
     /// PGs whose time has come: each gets [`super::ScrubEvent::Wake`].
     pub fn take_due(&mut self, mono: Duration) -> Vec<SpgId> {
+        if self.timers.is_empty() {
+            return Vec::new();
+        }
         let due: Vec<SpgId> = self.timers.iter().filter(|(_, at)| **at <= mono).map(|(pg, _)| *pg).collect();
         self.timers.retain(|_, at| *at > mono);
         due
