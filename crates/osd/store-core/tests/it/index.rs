@@ -80,9 +80,9 @@ fn decoded_xattrs_are_kept_until_these_or_the_name_change() {
     let (coll, oid, name) = (pg(0), object(1), Bytes::from_static(b"_"));
     let mut survives = |op: TxnOp| {
         let touch = TxnOp::Touch { coll, oid: oid.clone() };
-        w.queue(Transaction { ops: vec![touch.clone()], ..Transaction::new() });
+        w.queue(Transaction { ops: vec![touch.clone()], ..Transaction::new() }).unwrap();
         w.store.keep_decoded(coll, &oid, std::rc::Rc::new(7));
-        w.queue(Transaction { ops: vec![op, touch], ..Transaction::new() });
+        w.queue(Transaction { ops: vec![op, touch], ..Transaction::new() }).unwrap();
         w.store.decoded(coll, &oid).is_some()
     };
     assert!(survives(TxnOp::Touch { coll, oid: object(2) }));
