@@ -9,7 +9,7 @@
 use std::time::Duration;
 
 /// A commit of so many transactions is still one write: the PG log's trim has its own.
-const LONE_TRANSACTIONS: usize = 2;
+pub const LONE_TRANSACTIONS: usize = 2;
 /// For so long after a lone write, its replicas' answers or the next write are expected.
 const EXPECTING: Duration = Duration::from_millis(2);
 /// A poll is *preempted* when it gives way, and gets the processor back later than this.

@@ -5,7 +5,7 @@
 //! in a queue: the core is never re-entered.
 
 use crate::auth::Authenticator;
-use crate::idle_poll::IdlePoll;
+use crate::idle_poll::{IdlePoll, LONE_TRANSACTIONS};
 use crate::mkfs::disk_options;
 use crate::watchdog::Watchdog;
 use bytes::Bytes;
@@ -35,6 +35,8 @@ const CHORES_INTERVAL: Duration = Duration::from_millis(90);
 /// Freed memory stays for so long after a commit. Writes come in bursts, and each huge page that has to be
 /// faulted in again stops the OSD for up to some milliseconds.
 const KEEP_MEMORY: Duration = Duration::from_secs(30);
+/// For so long after a commit of several writes, more are expected.
+const LOAD_LASTS: Duration = Duration::from_millis(10);
 
 /// An answer to an admin command: code, text, output.
 pub type CommandReply = (i32, String, Bytes);
@@ -109,6 +111,7 @@ pub struct Shell {
     /// Wakes [`Shell::flush_turns`].
     turn_end: Rc<Notify>,
     flush_wanted: Cell<bool>,
+    loaded_until: Cell<Option<Duration>>,
     idle_poll: RefCell<IdlePoll>,
     watchdog: Watchdog,
     idle: RefCell<IdleMemory>,
@@ -152,6 +155,7 @@ impl Shell {
             changed: Notify::new(),
             turn_end: Rc::new(Notify::new()),
             flush_wanted: Cell::new(false),
+            loaded_until: Cell::new(None),
             idle_poll: RefCell::default(),
             watchdog,
             idle: RefCell::default(),
@@ -197,6 +201,10 @@ impl Shell {
         loop {
             turn_end.notified().await;
             let Some(shell) = shell.upgrade() else { return };
+            if shell.is_loaded() {
+                // The runtime looks at its sockets once more. What they bring shares the sends and the record.
+                tokio::task::yield_now().await;
+            }
             shell.flush();
             if shell.idle_poll.borrow().is_on() {
                 shell.poll_idle().await;
@@ -226,12 +234,22 @@ impl Shell {
         let Some(nets) = self.nets.get() else { return };
         self.flush_wanted.set(false);
         self.send_and_kick(nets);
-        // Behind the sends: what this waits for, replicas do meanwhile. Its answers need no turn of their own.
+        // Behind the sends: what this waits for, replicas do meanwhile.
         if self.store.borrow_mut().write_due() {
             self.gather_from_store();
-            self.send_and_kick(nets);
+            if self.is_loaded() {
+                // The answers leave with what has arrived during the write.
+                self.end_turn();
+            } else {
+                self.send_and_kick(nets);
+            }
         }
         self.store.borrow_mut().end_turn();
+    }
+
+    /// True while writes come side by side. Sharing system calls then helps them more than haste.
+    fn is_loaded(&self) -> bool {
+        self.loaded_until.get().is_some_and(|until| System::mono() < until)
     }
 
     fn send_and_kick(&self, nets: &Messengers) {
@@ -457,6 +475,7 @@ impl Shell {
         };
         if !tokens.is_empty() {
             let now = System::mono();
+            self.loaded_until.set((tokens.len() > LONE_TRANSACTIONS).then(|| now + LOAD_LASTS));
             self.keep_memory_until.set(now + KEEP_MEMORY);
             self.idle_poll.borrow_mut().committed(now, tokens.len());
             self.gather(OsdEvent::Committed(tokens));
