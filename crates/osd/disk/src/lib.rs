@@ -16,6 +16,7 @@ mod admission;
 mod claim;
 mod device;
 mod error;
+mod free_clock;
 mod handle;
 mod lane;
 mod pace;

@@ -2,6 +2,7 @@
 
 use crate::device::{FileDevice, create_file, sync_dir};
 use crate::error::{DiskError, io_error};
+use crate::free_clock::FreeClock;
 use crate::lane::{Ended, Ending, Lane};
 use crate::pace::Pace;
 use crate::reader::Reader;
@@ -119,11 +120,6 @@ fn check_blank(path: &Path) -> Result<(), DiskError> {
     }
 }
 
-/// Freed room below this is not worth a checkpoint of its own.
-const FREED_BYTES_MIN: u64 = 4 << 20;
-/// Room is free so many ticks after its object was removed.
-const FREE_AFTER_TICKS: u32 = 5;
-
 /// A mounted store with its threads. Queue, then [`DiskStore::kick`] and [`DiskStore::end_turn`]; when the
 /// wake hook was called, [`DiskStore::poll_commits`].
 pub struct DiskStore {
@@ -138,8 +134,7 @@ pub struct DiskStore {
     times: DeviceTimes,
     /// A record that is to be written by [`DiskStore::end_turn`].
     due: Option<IoBatch>,
-    /// Ticks since there was room to free.
-    unfreed: u32,
+    free_clock: FreeClock,
     /// For [`DiskStore::end_turn`].
     writer: Writer,
     /// For [`DiskStore::take_fetched`].
@@ -243,7 +238,7 @@ impl DiskStore {
             pace: Pace::default(),
             times: DeviceTimes::default(),
             due: None,
-            unfreed: 0,
+            free_clock: FreeClock::default(),
             fetched: Vec::new(),
             discard: opts.discard,
             is_rotational: opts.is_rotational,
@@ -396,13 +391,7 @@ impl DiskStore {
             self.dev.end_readahead();
         }
         let counters = self.store.counters();
-        self.unfreed = if counters.freed_bytes < FREED_BYTES_MIN || counters.checkpointing {
-            0
-        } else {
-            self.unfreed + 1
-        };
-        if self.unfreed == FREE_AFTER_TICKS {
-            self.unfreed = 0;
+        if self.free_clock.poll(now, if counters.checkpointing { 0 } else { counters.freed_bytes }) {
             self.request_checkpoint();
         }
         if let Some(bytes) = self.dev.grown() {

@@ -91,6 +91,10 @@ impl Checkpoint {
     pub fn holds_commits(&self) -> bool {
         self.holds_journal
     }
+    /// See [`Schedule::committed`].
+    pub fn committed(&mut self, transactions: usize) {
+        self.schedule.committed(transactions as u64);
+    }
     fn has_space_map(&self) -> bool {
         self.superblock.level >= StorageLevel::V2
     }

@@ -214,6 +214,10 @@ impl Store {
                 s.unwritten.remove(run);
             }
             s.committed_since_retire += c.tokens.len();
+            // A hard disk's slices are long in any case.
+            if let Some(checkpoint) = s.checkpoint.as_mut().filter(|_| !s.config.is_rotational) {
+                checkpoint.committed(c.tokens.len());
+            }
             s.commits.extend(c.tokens);
         } else if s.background == Some(done.id) {
             s.background = None;
