@@ -202,7 +202,7 @@ impl Shell {
             turn_end.notified().await;
             let Some(shell) = shell.upgrade() else { return };
             if shell.is_loaded() {
-                // The runtime looks at its sockets once more. What they bring shares the sends and the record.
+                // The runtime polls its sockets once more. What they bring shares the sends and the record.
                 tokio::task::yield_now().await;
             }
             shell.flush();
