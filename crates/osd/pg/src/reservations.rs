@@ -17,7 +17,8 @@ struct Request {
 }
 
 /// Slots that go to the highest priority, and among equals to the first that asked. A holder that is
-/// preempted keeps its place in the queue.
+/// preempted keeps its place in the queue. Shards of one PG share a slot, or their primary would wait for
+/// itself.
 #[derive(Debug, Default)]
 pub struct Reserver {
     slots: usize,
@@ -58,8 +59,12 @@ impl Reserver {
         all
     }
     fn assign(&mut self) {
-        for (rank, (pgid, r)) in self.ranked().into_iter().enumerate() {
-            let held = rank < self.slots;
+        let mut admitted = BTreeSet::new();
+        for (pgid, r) in self.ranked() {
+            if admitted.len() < self.slots {
+                admitted.insert(pgid.pg);
+            }
+            let held = admitted.contains(&pgid.pg);
             if held != r.held {
                 self.requests.insert(pgid, Request { held, ..r });
                 self.changed.insert(pgid);
@@ -152,6 +157,15 @@ mod tests {
         r.local.request(pg(1), 254);
         r.local.request(pg(1), 110);
         assert_eq!(holders(&r), [1], "an equal priority takes nothing back");
+    }
+
+    #[test]
+    fn two_shards_of_a_pg_share_a_slot() {
+        let mut r = Reservations::new(1);
+        for (seed, shard) in [(1, 3), (2, 0), (1, 5)] {
+            r.local.request(SpgId { shard: types::ShardId(shard), ..pg(seed) }, 110);
+        }
+        assert_eq!(holders(&r), [1, 1]);
     }
 
     #[test]

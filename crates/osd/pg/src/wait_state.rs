@@ -49,6 +49,11 @@ impl Request {
     pub fn may_pass(&self, other: &Request) -> bool {
         self.class.plain_read && other.class.plain_read && other.wait == Wait::Device
     }
+    /// True for a deletion behind other clients' operations that wait for recovery.
+    pub fn frees_ahead_of(&self, queue: &VecDeque<Request>) -> bool {
+        let is_foreign = |other: &Request| other.op.reqid.name != self.op.reqid.name;
+        self.class.frees_space && queue[0].wait == Wait::Recovery && queue.iter().all(is_foreign)
+    }
     pub fn needs_prefetch(&self) -> bool {
         self.wait == Wait::Turn { prefetched: false } && !self.fetch.is_pending()
     }

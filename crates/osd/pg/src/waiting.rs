@@ -3,7 +3,8 @@
 //!
 //! Invariants:
 //! - The operations of an object run in their order of arrival. Only a plain read passes others, and only
-//!   plain reads that wait for the device. The read of another primary's copy-from goes first.
+//!   plain reads that wait for the device. The read of another primary's copy-from goes first. A new deletion
+//!   passes what other clients have queued for a recovery, which may lack the very room that it frees.
 //! - A run that ends in waiting has changed nothing.
 //! - Each run checks the lease, the blocklist and the log of answered requests anew.
 
@@ -37,9 +38,13 @@ impl Pg {
             request.may_pass(ahead) || (planted!(self.cfg, OvertakeFetch) && ahead.wait == Wait::Device)
         };
         // Two objects that are copied to each other would wait forever if the copies' reads took their turn.
-        let runs =
-            class.copy_source || self.primary.waiting.0.get(&head).is_none_or(|q| q.iter().all(overtakes));
+        let passes = |queue: &VecDeque<Request>| queue.iter().all(overtakes) || request.frees_ahead_of(queue);
+        let runs = class.copy_source || self.primary.waiting.0.get(&head).is_none_or(passes);
         if runs && !self.step(ctx, &head, &mut request) {
+            if class.frees_space {
+                // The object may need no recovery any more.
+                self.object_ready(ctx, &head);
+            }
             return;
         }
         let mut queue = self.primary.waiting.0.remove(&head).unwrap_or_default();

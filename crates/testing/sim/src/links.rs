@@ -105,7 +105,7 @@ impl World {
         let delay = self.draw_delay();
         let now = self.now;
         let Some(s) = self.net.sessions.get_mut(&sid) else { return };
-        if s.ended[end] {
+        if s.ended[end] || s.dirs[end].has_gap {
             return;
         }
         let d = &mut s.dirs[end];
@@ -192,6 +192,7 @@ impl World {
         let keep = self.rng.below(n as u64 + 1) as usize;
         if let Some(s) = self.net.sessions.get_mut(&sid) {
             s.dirs[dir].queue.truncate(keep);
+            s.dirs[dir].has_gap |= keep < n;
         }
     }
 

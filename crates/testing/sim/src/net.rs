@@ -71,6 +71,8 @@ pub struct Dir {
     pub last: u64,
     /// An arrival event is in the world's queue.
     pub scheduled: bool,
+    /// A message was lost, so no later one arrives.
+    pub has_gap: bool,
 }
 
 /// A session. End 0 has opened it; direction 0 leads from end 0 to end 1.
