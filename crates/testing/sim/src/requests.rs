@@ -228,7 +228,9 @@ impl World {
         let limit =
             if self.work.running { flag::FULL } else { flag::FULL | flag::BACKFILLFULL | flag::NEARFULL };
         let full = self.clients[c].core.map().pool(pool).is_some_and(|p| p.flags & limit != 0);
-        if !full || self.oracle.writes_open(&name) >= WRITES_OPEN_MAX {
+        // Each futile deletion is remembered by its PG, and thousands would fill so small a disk.
+        let is_futile = !self.work.running && self.oracle.size_max(&name) == 0;
+        if !full || is_futile || self.oracle.writes_open(&name) >= WRITES_OPEN_MAX {
             return false;
         }
         *self.stats.faults.entry("pool full").or_default() += 1;
