@@ -17,7 +17,7 @@ pub const SAME_FEATURES: [&str; 2] = ["--package", workspace::HACK];
 pub const NOT_INCREMENTAL: (&str, &str) = ("CARGO_INCREMENTAL", "0");
 
 /// Packages with a program or an example that tests run.
-const TOOLS: &[&str] = &["sim", "fs-sim", "crowd", "fuzz", "rados", "rbd", "libvirt"];
+const TOOLS: &[&str] = &["sim", "fs-sim", "s3-sim", "crowd", "fuzz", "rados", "rbd", "libvirt"];
 
 /// A profile of cargo.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -1,6 +1,7 @@
 //! `cargo xtask sim`: the cluster simulation. Arguments go to `loligo-sim`; without any, 500 seeds.
 //! `--quorum [--seeds N]` is the monitors' alone, `--cloud [--seeds N]` that of the cloud with its hosts.
-//! With `--fs`, arguments go to `loligo-fs-sim`, the simulation of a file system.
+//! With `--fs`, arguments go to `loligo-fs-sim`, the simulation of a file system, and with `--s3` to
+//! `loligo-s3-sim`.
 
 use crate::build::{Profile, SAME_FEATURES};
 use crate::util::{self, run};
@@ -26,7 +27,10 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
         return as_test("cloud", &test, &args);
     }
     let profile = Profile::Dev.unless_chosen()?;
-    let package = if util::take_flag(&mut args, "--fs") { "fs-sim" } else { "sim" };
+    let chosen = [("--fs", "fs-sim"), ("--s3", "s3-sim")]
+        .into_iter()
+        .find(|(flag, _)| util::take_flag(&mut args, flag));
+    let package = chosen.map_or("sim", |(_, package)| package);
     profile.build(&[package])?;
     let program = profile.dir().join(format!("loligo-{package}"));
     let args: Vec<&str> = args.iter().map(String::as_str).collect();

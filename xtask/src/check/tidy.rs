@@ -51,9 +51,9 @@ const RINGS: &[(u8, &[&str])] = &[
     ),
     (2, CLOUD),
     (2, &["fs-client", "fs-volumes"]),
-    (2, &["iscsi-core"]),
+    (2, &["iscsi-core", "s3-store", "s3-core"]),
     (3, &["observer", "web-ops"]),
-    (4, &["dashboard"]),
+    (4, &["dashboard", "s3", "s3-sim"]),
     (
         3,
         &[

@@ -20,6 +20,8 @@ use sha1::Sha1;
 use sha2::Sha256;
 use subtle::ConstantTimeEq;
 
+const VERSION_4: &str = "AWS4-HMAC-SHA256\n";
+
 fn view(ctx: &Ctx<'_>, credential: &UserCredential) -> Option<Ec2Key> {
     let ((access, secret), user_id) = (ec2_keys(credential)?, credential.user.clone());
     let links = link(ctx, &format!("/v3/users/{user_id}/credentials/OS-EC2/{access}"));
@@ -74,22 +76,28 @@ fn hmac<M: Mac + KeyInit>(key: &[u8], text: &str) -> Output<M> {
     <M as Mac>::new_from_slice(key).expect("any length is a key").chain_update(text).finalize().into_bytes()
 }
 
-/// AWS's signature of a string: version 4 if the string says so, otherwise version 2.
-fn signature(secret: &str, text: &str) -> Option<String> {
-    let Some(rest) = text.strip_prefix("AWS4-HMAC-SHA256\n") else {
-        return Some(STANDARD.encode(hmac::<Hmac<Sha1>>(secret.as_bytes(), text)));
-    };
-    let scope: Vec<&str> = rest.split('\n').nth(1)?.split('/').collect();
+/// The key of the day and region that a string of version 4 names.
+fn signing_key(secret: &str, text: &str) -> Option<Output<Hmac<Sha256>>> {
+    let scope: Vec<&str> = text.strip_prefix(VERSION_4)?.split('\n').nth(1)?.split('/').collect();
     let [date, region, service @ ("s3" | "iam" | "sts"), end @ "aws4_request"] = scope[..] else {
         return None;
     };
     let first = hmac::<Hmac<Sha256>>(format!("AWS4{secret}").as_bytes(), date);
-    let last =
-        [region, service, end, text].into_iter().fold(first, |key, part| hmac::<Hmac<Sha256>>(&key, part));
-    Some(format!("{last:x}"))
+    Some([region, service, end].into_iter().fold(first, |key, part| hmac::<Hmac<Sha256>>(&key, part)))
+}
+
+/// AWS's signature of a string: version 4 if the string says so, otherwise version 2.
+fn signature(secret: &str, text: &str) -> Option<String> {
+    match text.starts_with(VERSION_4) {
+        true => Some(format!("{:x}", hmac::<Hmac<Sha256>>(&signing_key(secret, text)?, text))),
+        false => Some(STANDARD.encode(hmac::<Hmac<Sha1>>(secret.as_bytes(), text))),
+    }
 }
 
 /// `POST /v3/s3tokens`: an object store asks who has signed a request. No token is issued.
+///
+/// With `?signing_key`, a right signature of version 4 also gets its day's key. That checks signed chunks,
+/// for which RADOS Gateway must be an administrator and read the secret itself.
 pub fn check_signature(
     ctx: &Ctx<'_>,
     state: &State,
@@ -99,7 +107,9 @@ pub fn check_signature(
     let signer = || {
         let credential = all.user_credentials.get(&ec2_id(&signed.access))?;
         let text = STANDARD.decode(&signed.token).or_else(|_| URL_SAFE.decode(&signed.token)).ok()?;
-        let expected = signature(&ec2_keys(credential)?.1, str::from_utf8(&text).ok()?)?;
+        let (secret, text) = (ec2_keys(credential)?.1, str::from_utf8(&text).ok()?);
+        let expected = signature(&secret, text)?;
+        let key = signing_key(&secret, text).filter(|_| ctx.request.query("signing_key").is_some());
         let token = Token {
             user: credential.user.clone(),
             scope: Scope::Project(credential.project.clone()?),
@@ -110,14 +120,19 @@ pub fn check_signature(
             credential: None,
             trust: None,
         };
-        all.caller(&token, ctx.now).filter(|_| expected.as_bytes().ct_eq(signed.signature.as_bytes()).into())
+        let is_right = expected.as_bytes().ct_eq(signed.signature.as_bytes()).into();
+        Some((all.caller(&token, ctx.now).filter(|_| is_right)?, key))
     };
     // RADOS Gateway tells an unknown key from a wrong signature by the status.
     if all.user_credentials.get(&ec2_id(&signed.access)).is_none() {
         return Err(Fault::not_found("EC2 access key not found.").into());
     }
-    let caller = signer().ok_or_else(Fault::unauthorized)?;
-    Ok(Success::new(Signer { token: token_json(ctx, state, &caller, true) }))
+    let (caller, key) = signer().ok_or_else(Fault::unauthorized)?;
+    let mut token = token_json(ctx, state, &caller, true);
+    if let Some(key) = key {
+        token["signing_key"] = STANDARD.encode(key).into();
+    }
+    Ok(Success::new(Signer { token }))
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use observer::Server;
 use std::cell::OnceCell;
 use std::io;
 use std::rc::{Rc, Weak};
-use web::cloud::{Api, Dashboard};
+use web::cloud::{Api, Dashboard, ObjectStore};
 use web::{Frame, LocalFuture};
 use web_ops::storage::Cluster;
 use web_ops::{Backend, Member, Members, Operator};
@@ -32,6 +32,19 @@ impl Api for InProcess {
     }
     fn revision(&self) -> u64 {
         self.shell().map_or(0, |shell| shell.requests.ensemble.machine().commits())
+    }
+    fn object_store(&self) -> Option<ObjectStore> {
+        let shell = self.shell()?;
+        let machine = shell.requests.ensemble.machine();
+        let catalog = &machine.state().identity;
+        let service =
+            catalog.services.iter().find(|service| service.enabled && service.kind == "object-store")?;
+        let endpoint = catalog
+            .endpoints
+            .iter()
+            .find(|e| e.enabled && e.service == service.id && e.interface == "public")?;
+        let ca = service.extra.get("ca_sha256").and_then(|ca| ca.as_str()).map(str::to_owned);
+        Some(ObjectStore { swift: endpoint.url.clone(), ca })
     }
 }
 

@@ -52,7 +52,8 @@ const KEYS: &[&str] = &[
     "a",
 ];
 /// Xattrs that methods look at.
-const XATTRS: &[&str] = &["lock.a", "refcount", "ceph.objclass.version", "chunk_refs", "scan_ceiling"];
+const XATTRS: &[&str] =
+    &["lock.a", "refcount", "ceph.objclass.version", "chunk_refs", "scan_ceiling", "layout", "holders"];
 
 /// Takes a length byte and so many bytes off the front.
 fn take<'a>(data: &mut &'a [u8]) -> &'a [u8] {

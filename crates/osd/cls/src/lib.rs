@@ -22,6 +22,7 @@ mod numops;
 mod otp;
 mod rbd;
 mod refcount;
+pub mod s3;
 mod timeindex;
 mod user;
 mod version;
@@ -45,6 +46,7 @@ static CLASSES: &[Class] = &[
     otp::CLASS,
     rbd::CLASS,
     refcount::CLASS,
+    s3::CLASS,
     timeindex::CLASS,
     user::CLASS,
     version::CLASS,

@@ -19,6 +19,12 @@ pub const GLANCE: &str = "ceph.client.glance.keyring";
 pub const CINDER: &str = "ceph.client.cinder.keyring";
 /// The key of the iSCSI gateways.
 pub const ISCSI: &str = "ceph.client.iscsi.keyring";
+/// The key of the S3 gateways.
+pub const S3: &str = "ceph.client.s3.keyring";
+/// The key that seals S3's secrets. `forgetkeys` keeps it, since it may be the last copy.
+pub const S3_MASTER_KEY: &str = "s3-master-key";
+/// The certificate of the S3 gateways' CA.
+pub const S3_CA: &str = "s3-ca.pem";
 /// The login of the cloud's administrator, for a shell.
 pub const OPENRC: &str = "openrc";
 /// The same for SDKs.
@@ -66,5 +72,9 @@ pub fn is_key(name: &str) -> bool {
     let is_agents = name.starts_with("agent.") && name.ends_with(".secret");
     let is_join = name.starts_with("cloud.") && name.ends_with(".join");
     let is_backends = name.starts_with("ceph.client.cinder-") && name.ends_with(".keyring");
-    is_agents || is_join || is_backends || GATHERED.contains(&name) || [GLANCE, CINDER, ISCSI].contains(&name)
+    is_agents
+        || is_join
+        || is_backends
+        || GATHERED.contains(&name)
+        || [GLANCE, CINDER, ISCSI, S3].contains(&name)
 }

@@ -16,6 +16,7 @@ pub mod layout;
 pub mod places;
 mod plan;
 pub mod reserved;
+mod s3;
 pub mod spec;
 mod step;
 mod target;

@@ -13,7 +13,8 @@ const DEFAULT_TARGET_MIB: u64 = 4096;
 /// For the system and the agent: Nova's default.
 const SYSTEM_MIB: u64 = 512;
 /// The roles whose memory no option bounds. These figures fit some hundred hosts.
-const FIXED_MIB: [(Role, u64); 3] = [(Role::Mon, 512), (Role::Cloud, 1024), (Role::Iscsi, 512)];
+const FIXED_MIB: [(Role, u64); 4] =
+    [(Role::Mon, 512), (Role::Cloud, 1024), (Role::Iscsi, 512), (Role::S3, 1024)];
 
 /// What one host keeps for itself.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -87,7 +88,8 @@ fn of_daemons(
     let fixed = FIXED_MIB.into_iter().filter(|(role, _)| has(*role)).map(|(_, mib)| mib);
     let memory = osds.iter().map(osd).chain(caches).chain(fixed).fold(SYSTEM_MIB, u64::saturating_add);
     // Each has one busy thread. A monitor and the cloud are mostly idle, and share one.
-    let others = usize::from(has(Role::Iscsi)) + usize::from(has(Role::Mon) || has(Role::Cloud));
+    let others: usize =
+        [has(Role::Iscsi), has(Role::S3), has(Role::Mon) || has(Role::Cloud)].map(usize::from).iter().sum();
     (memory, u32::try_from(osds.len() + mds.len() + others).unwrap_or(u32::MAX))
 }
 

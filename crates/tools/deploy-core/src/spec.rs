@@ -5,6 +5,7 @@ use crate::cpu::{self, CpuChoice};
 use crate::disks::{Disks, Item};
 use crate::erasure::ErasureCode;
 use crate::initial::{Initial, PUBLIC};
+use crate::s3::S3;
 use crate::target::Target;
 use crate::text;
 use core::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -30,6 +31,8 @@ pub enum Role {
     Mds,
     /// It runs an iSCSI gateway.
     Iscsi,
+    /// It runs an S3 gateway.
+    S3,
     /// It runs a member of the cloud.
     Cloud,
     /// It runs the cloud's servers.
@@ -55,7 +58,7 @@ pub enum Hypervisor {
 pub struct HostSpec {
     /// The destination for ssh, if it is not the name.
     pub ssh: Option<String>,
-    /// The address of its monitor, its iSCSI gateway and its cloud services.
+    /// The address of its monitor, its gateways and its cloud services.
     pub address: Option<IpAddr>,
     /// See [`Role`].
     pub roles: BTreeSet<Role>,
@@ -116,6 +119,8 @@ pub struct Spec {
     /// The pools whose images the iSCSI gateways may open.
     #[serde(default)]
     pub iscsi_pools: BTreeSet<String>,
+    /// See [`S3`].
+    pub s3: Option<S3>,
     /// The pools whose new images keep their data in an erasure coded pool, with its code.
     #[serde(default)]
     pub erasure_codes: BTreeMap<String, ErasureCode>,
@@ -163,6 +168,7 @@ impl Spec {
             code.check(osds.len(), osds.iter().sum())
                 .map_err(|why| format!("erasure_codes.{pool}: {why}"))?;
         }
+        spec.s3.iter().try_for_each(|s3| s3.check(spec.with(Role::S3).count()))?;
         spec.initial.check()?;
         if spec.cpu().map_err(|e| e.to_string())?.is_some() && spec.with(Role::Compute).next().is_none() {
             return Err("a CPU model needs a host with the role \"compute\"".into());

@@ -24,6 +24,8 @@ pub enum Daemon {
     Mds(String),
     /// The iSCSI gateway.
     Iscsi,
+    /// The S3 gateway.
+    S3,
     /// The cloud's services.
     Cloud,
     /// The cloud's agent.
@@ -37,6 +39,7 @@ impl fmt::Display for Daemon {
             Daemon::Osd(id) => write!(f, "osd.{id}"),
             Daemon::Mds(name) => write!(f, "mds.{name}"),
             Daemon::Iscsi => f.write_str("iscsi"),
+            Daemon::S3 => f.write_str("s3"),
             Daemon::Cloud => f.write_str("cloud"),
             Daemon::Agent => f.write_str("agent"),
         }
@@ -124,6 +127,12 @@ pub enum Step {
     IscsiUser(Vec<String>),
     /// Starts the iSCSI gateway at an address.
     StartIscsi(IpAddr),
+    /// Makes S3's pools, unless one for the data is named, and fetches its keys and its CA.
+    PrepareS3(Option<String>),
+    /// Starts the S3 gateway at an address, for these domains.
+    StartS3(SocketAddr, Vec<String>),
+    /// Lets the cloud's users into S3, and puts this endpoint into its catalog.
+    JoinS3(String),
     /// Serves the storage's web page beside the monitor of this name.
     StartDashboard(String, SocketAddr),
     /// Ends that, if it was begun.
@@ -195,6 +204,8 @@ impl Step {
             Step::Prepare { .. } => vec![files::BOOTSTRAP_OSD.into()],
             Step::CreateMds(_) => vec![files::BOOTSTRAP_MDS.into()],
             Step::StartIscsi(_) => vec![files::ISCSI.into()],
+            Step::StartS3(..) => vec![files::S3.into()],
+            Step::JoinS3(_) => vec![files::OPENRC.into()],
             Step::StartCloud(..) => vec![files::GLANCE.into(), files::CINDER.into()],
             Step::JoinCloud(host) => vec![files::join(host)],
             Step::ApplyBackends(backends) => backends.files(),
@@ -209,6 +220,7 @@ impl Step {
         match self {
             Step::GatherKeys => files::GATHERED.map(String::from).into(),
             Step::IscsiUser(_) => vec![files::ISCSI.into()],
+            Step::PrepareS3(_) => [files::S3, files::S3_MASTER_KEY, files::S3_CA].map(String::from).into(),
             Step::CloudPools => vec![files::GLANCE.into(), files::CINDER.into()],
             Step::AddMember(host, _) => vec![files::join(host)],
             Step::BackendPools(user, _) => vec![files::keyring(user)],
@@ -256,6 +268,9 @@ impl fmt::Display for Step {
             Step::SwitchMds(name, MdsProgram::Stock) => write!(f, "switch mds.{name} to Debian's ceph-mds"),
             Step::CheckFileSystems => write!(f, "check that each file system has one rank"),
             Step::IscsiUser(pools) => write!(f, "let iSCSI gateways use the pools {}", pools.join(", ")),
+            Step::PrepareS3(_) => write!(f, "prepare the pools and keys of S3"),
+            Step::StartS3(at, _) => write!(f, "run the S3 gateway at {at}"),
+            Step::JoinS3(endpoint) => write!(f, "put {endpoint} into the cloud's catalog"),
             Step::StartIscsi(at) => write!(f, "run the iSCSI gateway at {at}"),
             Step::StartDashboard(_, at) => write!(f, "serve the web page at {at}"),
             Step::StopDashboard(_) => write!(f, "serve no web page"),

@@ -2,7 +2,7 @@
 //! hosts, the daemons themselves, and the clients `ceph`, `rados` and `rbd`.
 //!
 //! Called as `ceph-mon`, `ceph-osd`, `ceph-mds`, `ceph-deploy`, `ceph-volume`, `ceph-objectstore-tool`,
-//! `ceph`, `rados` or `rbd` (a symlink) it is that program, with its flags.
+//! `radosgw-admin`, `ceph`, `rados` or `rbd` (a symlink) it is that program, with its flags.
 
 mod package;
 
@@ -19,7 +19,7 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Create a cluster on this machine (--fs: CephFS, --cloud: a cloud), or start what is not running
+    /// Create a cluster on this machine (--fs: CephFS, --s3: S3, --cloud: a cloud), or start what is not running
     Up(up::UpArgs),
     /// Stop a cluster's daemons, and the servers of its cloud
     Down(up::DirArgs),
@@ -37,6 +37,15 @@ enum Command {
     ObjectstoreTool(osd::tool::Args),
     /// Serve images by iSCSI: run a gateway, and manage exports and logins
     Iscsi(iscsi::Args),
+    /// Serve buckets by S3: prepare pools, run a gateway, check the store
+    S3(s3::Args),
+    /// Manage the users, keys, quotas and buckets of S3 (command line of radosgw-admin, in part)
+    #[command(disable_help_flag = true)]
+    RadosgwAdmin {
+        /// Command and options
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        args: Vec<String>,
+    },
     /// Serve the web page of a cluster without a cloud
     Dashboard(dashboard::Args),
     /// Make a Debian package of this program
@@ -139,6 +148,7 @@ fn run() -> anyhow::Result<()> {
         Some("ceph-deploy") => std::process::exit(deploy::main(Parser::parse())),
         Some("ceph-volume") => return deploy::volume::main(Parser::parse()),
         Some("ceph-objectstore-tool") => return osd::tool::main(Parser::parse()),
+        Some("radosgw-admin") => return block_on(s3::radosgw_admin(rest_as_text()?)),
         Some("ceph-mon") => return mon_main(rest_as_text()?),
         Some("ceph-osd") => return osd_main(rest_as_text()?),
         Some("ceph-mds") => return mds_main(rest_as_text()?),
@@ -157,6 +167,11 @@ fn run() -> anyhow::Result<()> {
             heap::give_back_soon();
             block_on(iscsi::run(args))
         }
+        Command::S3(args) => {
+            heap::give_back_soon();
+            block_on(s3::run(args))
+        }
+        Command::RadosgwAdmin { args } => block_on(s3::radosgw_admin(args)),
         Command::Dashboard(args) => {
             heap::stay_small();
             block_on(dashboard::run(args))

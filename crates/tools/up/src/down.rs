@@ -1,6 +1,6 @@
 //! `loligo down` and `loligo status`: stopping and looking at a cluster of `loligo up`.
 
-use crate::layout::{DASHBOARD, Layout};
+use crate::layout::{DASHBOARD, Layout, S3};
 use crate::process;
 use crate::up_cloud::{self, Settings};
 use runtime::say;
@@ -17,10 +17,9 @@ pub struct DirArgs {
 
 /// Each kind before those that it needs to say goodbye.
 fn daemons(layout: &Layout) -> Vec<String> {
-    ["mds", "osd", "mon"]
-        .into_iter()
-        .flat_map(|kind| layout.ids(kind).into_iter().map(move |id| format!("{kind}.{id}")))
-        .collect()
+    let gateway = crate::up_s3::is_wanted(layout).then(|| S3.to_owned());
+    let of_kind = |kind| layout.ids(kind).into_iter().map(move |id| format!("{kind}.{id}"));
+    gateway.into_iter().chain(["mds", "osd", "mon"].into_iter().flat_map(of_kind)).collect()
 }
 
 /// Shuts down the servers of a cloud, and stops every daemon.

@@ -16,6 +16,9 @@ const CONF_NEW: &str = "ceph.conf.new";
 /// those, and take each pid file in `run` for one.
 pub const DASHBOARD: &str = "dashboard";
 
+/// The S3 gateway. It is no daemon of the cluster either.
+pub const S3: &str = "s3";
+
 /// A cluster's folder.
 #[derive(Debug, Clone)]
 pub struct Layout {
@@ -113,7 +116,7 @@ impl Layout {
     /// A daemon's pid file.
     pub fn pid_file(&self, daemon: &str) -> PathBuf {
         match daemon {
-            DASHBOARD => self.home(daemon).join("pid"),
+            DASHBOARD | S3 => self.home(daemon).join("pid"),
             _ => self.dir.join("run").join(format!("{daemon}.pid")),
         }
     }

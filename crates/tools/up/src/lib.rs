@@ -12,6 +12,7 @@ mod up;
 mod up_cloud;
 mod up_dashboard;
 mod up_fs;
+mod up_s3;
 
 pub use down::{DirArgs, down, status};
 pub use finalize::{FinalizeArgs, finalize};

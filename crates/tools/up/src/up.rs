@@ -8,7 +8,7 @@ use crate::monitors;
 use crate::process::{self, PATIENCE};
 use crate::shell;
 use crate::up_cloud::{self, CloudArgs, Settings};
-use crate::{up_dashboard, up_fs};
+use crate::{up_dashboard, up_fs, up_s3};
 use anyhow::{Context, bail, ensure};
 use cephx::{CryptoKey, KeyType};
 use monc::Commander;
@@ -44,7 +44,7 @@ pub struct UpArgs {
     #[arg(long)]
     osds: Option<usize>,
     /// Make the monitors alone, for OSDs that join from elsewhere
-    #[arg(long, conflicts_with_all = ["osds", "osd_size", "journal", "cloud", "fs"])]
+    #[arg(long, conflicts_with_all = ["osds", "osd_size", "journal", "cloud", "fs", "s3"])]
     no_osds: bool,
     /// Journals of new OSDs: a folder (one file per OSD in it), instead of a file beside the data
     #[arg(long)]
@@ -62,6 +62,9 @@ pub struct UpArgs {
     /// Also make the file system `cephfs`, with an active and a standby MDS
     #[arg(long, conflicts_with = "ceph_conf")]
     fs: bool,
+    /// Also start an S3 gateway, and write the keys of its first user into DIR/s3rc
+    #[arg(long, conflicts_with = "ceph_conf")]
+    s3: bool,
     #[command(flatten)]
     cloud: CloudArgs,
 }
@@ -123,7 +126,7 @@ impl UpArgs {
 
 /// The first of `count` free ports in a row. They lie below those that the kernel hands out, so that no OSD
 /// and no connection takes one while its monitor is down.
-fn free_ports(count: u16) -> anyhow::Result<u16> {
+pub(crate) fn free_ports(count: u16) -> anyhow::Result<u16> {
     let is_free = |first: &u16| (*first..first + count).all(|p| TcpListener::bind(("127.0.0.1", p)).is_ok());
     let mut tries = (0..100).map(|_| 20_000 + (runtime::System::random_u64() % 12_000) as u16);
     tries.find(is_free).context("no ports are free: name the first by --port")
@@ -318,11 +321,15 @@ pub async fn run(args: UpArgs) -> anyhow::Result<()> {
     let mut cloud = Settings::wanted(&layout, &args.cloud)?;
     let other_cluster = cloud.as_ref().and_then(|c| c.ceph_conf.clone());
     ensure!(!args.fs || other_cluster.is_none(), "--fs: this folder has a cloud on another cluster");
+    ensure!(!args.s3 || other_cluster.is_none(), "--s3: this folder has a cloud on another cluster");
     if other_cluster.is_none() {
         storage(&layout, &progress, &args).await?;
     }
     if let Some(settings) = &mut cloud {
         up_cloud::up(&layout, &progress, settings, &args.cloud).await?;
+    }
+    if args.s3 || up_s3::is_wanted(&layout) {
+        up_s3::start(&layout, &progress, cloud.is_some()).await?;
     }
     let mut page = None;
     if cloud.is_none() {
@@ -338,6 +345,7 @@ pub async fn run(args: UpArgs) -> anyhow::Result<()> {
     ))?;
     say::line("  ceph -s")?;
     up_fs::say_next(&layout)?;
+    up_s3::say_next(&layout)?;
     if let Some(settings) = &cloud {
         up_cloud::say_next(&layout, settings)?;
     } else if let Some(url) = page {

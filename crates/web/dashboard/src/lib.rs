@@ -5,6 +5,7 @@
 
 mod certificate;
 mod logins;
+mod object_store;
 mod site;
 
 use anyhow::{Context, ensure};
@@ -71,7 +72,7 @@ pub async fn run(Args { dir, conf, listen, end_with }: Args) -> anyhow::Result<(
         Rc::new(move |request: Request, file| Box::pin(frame.clone().serve(request, file)));
     let limits =
         Limits { connections: CONNECTIONS_MAX, more_headers: web::browser_headers, ..Limits::default() };
-    let server = Server::listen(listen, "", limits, |_| false, handler, &acceptor).await;
+    let server = Server::listen(listen, "", limits, web::is_upload, handler, &acceptor).await;
     let server = server.with_context(|| format!("cannot listen at {listen}"))?;
     let url = format!("http{}://{}{ROOT}", if has_tls { "s" } else { "" }, server.addr());
     fs::write(dir.join("url"), format!("{url}\n"))

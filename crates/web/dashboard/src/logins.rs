@@ -42,6 +42,11 @@ pub struct User {
 }
 
 impl User {
+    /// Its client of the cluster.
+    pub fn rados(&self) -> Local {
+        self.connection.local.borrow().clone()
+    }
+
     /// True once the monitors refuse its key.
     pub fn is_revoked(&self) -> bool {
         self.connection.is_revoked.get()

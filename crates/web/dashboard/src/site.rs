@@ -1,6 +1,7 @@
 //! [`StorageSite`]: the storage's pages behind a login. Sessions are random numbers in this process's memory.
 
 use crate::logins::{Logins, User};
+use crate::object_store;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use http_core::Fault;
@@ -83,13 +84,14 @@ impl Site for Shared {
         let key = digest(visit.session.as_deref().ok_or_else(Fault::unauthorized)?);
         let user = site.sessions.borrow().get(&key).ok_or_else(Fault::unauthorized)?.1.clone();
         (visit.chrome.user, visit.chrome.user_id) = (user.name.clone(), user.name.clone());
-        visit.chrome.nav = vec![storage::nav()];
+        visit.chrome.nav = [storage::nav()].into_iter().chain(object_store::nav(&user.rados())).collect();
         match Vec::from_iter(path.iter().map(String::as_str)).as_slice() {
             [] => Ok(Response::Redirect(storage::ROOT.into())),
             ["logout"] if visit.is_post() => {
                 site.sessions.borrow_mut().remove(&key);
                 Ok(Response::Logout)
             }
+            ["s3", rest @ ..] => Box::pin(object_store::route(user.rados(), visit, rest)).await,
             ["storage", rest @ ..] => {
                 let cluster = Cluster { fsid: None, observer: user.observer.clone(), impact: None };
                 Ok(storage::page(&[cluster], Vec::new(), visit, rest).await?.into())

@@ -58,6 +58,8 @@ pub enum Response {
     Login(String, String),
     /// The browser forgets its session.
     Logout,
+    /// The browser saves this body under this name, and never shows it.
+    Download(String, Reply),
 }
 
 impl From<Page> for Response {
@@ -148,6 +150,7 @@ impl<S: Site> Frame<S> {
             Ok(Response::Page(page)) => (render(200, &page, &visit), cookie),
             Ok(Response::Redirect(url)) => (redirect(&url), cookie),
             Ok(Response::Login(session, url)) => (redirect(&url), session),
+            Ok(Response::Download(name, reply)) => return attachment(&name, reply),
             Ok(Response::Logout) => (redirect(LOGIN), anonymous()),
             Err(fault) if fault.status == 401 && (visit.is_post() || visit.request.path == ROOT) => {
                 (redirect(LOGIN), cookie)
@@ -293,6 +296,14 @@ fn render(status: u16, page: &Page, visit: &Visit) -> Answer {
     };
     let answer = Answer::text(status, "text/html; charset=utf-8", Html::of(&layout).to_string());
     protect(answer, page.framed.as_deref())
+}
+
+/// Of the reply only its bytes are kept. So an uploaded page never runs in this origin.
+fn attachment(name: &str, Reply { answer, file }: Reply) -> Reply {
+    let answer = Answer::text(200, "application/octet-stream", answer.body)
+        .with("content-disposition", format!("attachment; filename*=UTF-8''{}", escape(name)))
+        .with("content-security-policy", "sandbox");
+    Reply { answer: protect(answer, None), file }
 }
 
 fn redirect(url: &str) -> Answer {

@@ -6,6 +6,7 @@
 //! Text becomes HTML only in compiled templates, which escape it. No function turns a string into [`Html`].
 
 mod assets;
+pub mod buckets;
 mod cell;
 pub mod cloud;
 mod form;

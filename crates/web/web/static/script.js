@@ -137,7 +137,9 @@ addEventListener("change", ({ target }) => {
   if (target.hasAttribute("data-all")) {
     for (const box of all("[name=id]", target.form)) box.checked = target.checked;
   } else if (target.files?.length) {
-    guessFormat(target.files[0], target.form.elements.format);
+    const { format, key } = target.form.elements;
+    if (format) guessFormat(target.files[0], format);
+    if (key) key.value = key.value.replace(/[^/]*$/, () => target.files[0].name);
   }
   updateSelection();
 });

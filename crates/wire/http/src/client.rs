@@ -1,6 +1,7 @@
 //! [`Client`]: asks one server of ours. A plain request has a connection of its own, unless the client is
 //! told to keep them. Connections with TLS are used again.
 
+use crate::stream::{Body, Out, Reply, Source, Unread};
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full, Limited};
 use http_core::Answer;
@@ -16,6 +17,7 @@ use std::time::{Duration, Instant};
 use tls::{Connector, Stream};
 use tls_core::Fingerprint;
 use tokio::net::{TcpStream, lookup_host};
+use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 /// Bytes of an answer: all servers of a large host fit, with their user data.
@@ -124,6 +126,52 @@ impl Client {
         timeout(self.patience, self.exchange(request)).await?
     }
 
+    /// Sends a request whose body and answer may be files, on a connection of its own. An error's body is
+    /// read whole. A file without a length is refused, since its part could be taken for the whole.
+    pub async fn relay(
+        &self,
+        method: &str,
+        path: &str,
+        headers: &[(&str, &str)],
+        file: Option<&mut Body>,
+    ) -> io::Result<Reply> {
+        let (to, pieces) = mpsc::channel(1);
+        let length = file.as_ref().map_or(Some(0), |file| file.length()).ok_or(ErrorKind::InvalidInput)?;
+        let head = hyper::Request::builder().method(method).uri(format!("{}{path}", self.base));
+        let head = headers.iter().fold(head.header(HOST, &self.authority), |h, (n, v)| h.header(*n, *v));
+        let request = head.body(Out::File(Source { length, pieces })).map_err(io::Error::other)?;
+        let stream = timeout(self.patience, self.open()).await??;
+        let (mut sender, connection) =
+            http1::handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
+        tokio::spawn(connection);
+        let upload = async {
+            if let Some(file) = file {
+                file.forward(to).await;
+            }
+            tokio::time::sleep(self.patience).await;
+        };
+        let (head, body) = tokio::select! {
+            response = sender.send_request(request) => response.map_err(io::Error::other)?.into_parts(),
+            () = upload => return Err(ErrorKind::TimedOut.into()),
+        };
+        let mut body = Body::new(body, self.patience, Unread::default());
+        let Some(length) = body.length().filter(|_| head.status.is_success()) else {
+            let whole = timeout(self.patience, body.whole(BODY_MAX)).await?;
+            return Ok(answer(&head, whole.map_err(io::Error::other)?).into());
+        };
+        let (to, pieces) = mpsc::channel(1);
+        tokio::spawn(async move { body.forward(to).await });
+        Ok(Reply { answer: answer(&head, Bytes::new()), file: Some(Source { length, pieces }) })
+    }
+
+    async fn open(&self) -> io::Result<Box<dyn Stream>> {
+        let tcp = self.connect().await?;
+        match &self.tls {
+            Some(tls) => tls.connect(tcp).await,
+            None => Ok(Box::new(tcp)),
+        }
+    }
+
     /// Sends on an idle connection, or on a new one.
     async fn send(&self, mut request: Request) -> io::Result<(Sender, hyper::Response<Incoming>)> {
         while let Some((mut sender, _)) = self.pool.as_ref().and_then(|pool| pool.idle().pop()) {
@@ -134,13 +182,8 @@ impl Client {
                 Err(mut e) => request = e.take_message().ok_or_else(|| io::Error::other(e.into_error()))?,
             }
         }
-        let tcp = self.connect().await?;
-        let stream: Box<dyn Stream> = match &self.tls {
-            Some(tls) => tls.connect(tcp).await?,
-            None => Box::new(tcp),
-        };
         let (mut sender, connection) =
-            http1::handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
+            http1::handshake(TokioIo::new(self.open().await?)).await.map_err(io::Error::other)?;
         // It ends with the sender, or with a request that is given up. The answer tells how.
         tokio::spawn(connection);
         let response = sender.send_request(request).await.map_err(io::Error::other)?;
@@ -155,8 +198,11 @@ impl Client {
         if let Some(pool) = self.pool.as_ref().filter(|_| status < 400) {
             pool.idle().push((sender, Instant::now()));
         }
-        let headers = head.headers.iter();
-        let headers = headers.filter_map(|(n, v)| Some((n.to_string(), v.to_str().ok()?.to_owned())));
-        Ok(Answer { status, headers: headers.collect(), body })
+        Ok(answer(&head, body))
     }
+}
+
+fn answer(head: &hyper::http::response::Parts, body: Bytes) -> Answer {
+    let headers = head.headers.iter().filter_map(|(n, v)| Some((n.to_string(), v.to_str().ok()?.to_owned())));
+    Answer { status: head.status.as_u16(), headers: headers.collect(), body }
 }

@@ -6,7 +6,7 @@
 
 use crate::linger::DiscardLimit;
 use bytes::Bytes;
-use http_body_util::BodyExt;
+use http_body_util::{BodyExt, Limited};
 use http_core::{Answer, Fault};
 use hyper::body::{Body as _, Frame, Incoming, SizeHint};
 use std::pin::Pin;
@@ -54,6 +54,18 @@ impl Body {
     /// Its length, if the client said it.
     pub fn length(&self) -> Option<u64> {
         self.incoming.size_hint().exact()
+    }
+    /// All of it, if it has at most so many bytes.
+    pub(crate) async fn whole(self, max: usize) -> Result<Bytes, Box<dyn std::error::Error + Send + Sync>> {
+        let bytes = Limited::new(self.incoming, max).collect().await?.to_bytes();
+        self.unread.set(false);
+        Ok(bytes)
+    }
+    /// Passes it on, until it ends or nobody takes more.
+    pub(crate) async fn forward(&mut self, to: mpsc::Sender<Bytes>) {
+        while let Ok(Some(piece)) = self.next().await
+            && to.send(piece).await.is_ok()
+        {}
     }
     /// The next piece; nothing behind the last one.
     pub async fn next(&mut self) -> Result<Option<Bytes>, Fault> {

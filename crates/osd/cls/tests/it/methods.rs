@@ -18,7 +18,7 @@ fn methods_are_stocks() {
     }
     stock.retain(|name, _| !cls::ABSENT.contains(&class_of(name).as_str()));
     let mut ours = BTreeMap::new();
-    for class in cls::classes() {
+    for class in cls::classes().iter().filter(|class| class.name != cls::s3::CLASS.name) {
         for m in class.methods {
             ours.insert(format!("{}.{}", class.name, m.name), u32::from(m.reads) | u32::from(m.writes) << 1);
         }

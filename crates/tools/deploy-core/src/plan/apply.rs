@@ -66,6 +66,7 @@ impl Planner<'_> {
             self.data_pools(spec, Vec::new())?;
         }
         self.cloud(spec)?;
+        self.s3(spec)?;
         self.shrink(spec)?;
         self.publish_mons()?;
         spec.initial.resources().into_iter().for_each(|resource| self.local(Stage::Create(resource)));
@@ -129,6 +130,20 @@ impl Planner<'_> {
         Ok(())
     }
 
+    /// One at a time, since new flags restart a gateway.
+    fn s3(&mut self, spec: &Spec) -> Result<(), Failure> {
+        let (s3, mut first) = (spec.s3.clone().unwrap_or_default(), None);
+        for (name, host) in spec.with(Role::S3) {
+            let at = s3.listener(self.address(name, host.address)?);
+            if *first.get_or_insert(at) == at {
+                self.at_monitor(Step::PrepareS3(s3.data_pool.clone()))?;
+            }
+            self.alone(name, Step::StartS3(at, s3.domains.clone()))?;
+        }
+        let endpoint = first.filter(|_| spec.with(Role::Cloud).next().is_some()).map(|at| s3.endpoint(at));
+        endpoint.map_or(Ok(()), |endpoint| self.at_monitor(Step::JoinS3(endpoint)))
+    }
+
     /// All OSDs that go are emptied at once. So no data moves to one of them, and a dead one holds none up.
     fn shed_osds(&mut self, spec: &Spec) -> Result<(), Failure> {
         let Some(cluster) = self.world.cluster() else { return Ok(()) };
@@ -171,6 +186,7 @@ impl Planner<'_> {
                 match daemon {
                     Daemon::Mds(_) if !wanted.roles.contains(&Role::Mds) => self.retire(name, daemon)?,
                     Daemon::Iscsi if !wanted.roles.contains(&Role::Iscsi) => self.retire(name, daemon)?,
+                    Daemon::S3 if !wanted.roles.contains(&Role::S3) => self.retire(name, daemon)?,
                     Daemon::Agent if !wanted.roles.contains(&Role::Compute) => self.retire(name, daemon)?,
                     _ => {}
                 }

@@ -186,7 +186,9 @@ impl Planner<'_> {
             self.at_monitor(Step::DropBucket(name.into()))?;
         }
         self.destroy_mon(name)?;
-        for daemon in daemons().filter(|d| matches!(d, Daemon::Mds(_) | Daemon::Iscsi | Daemon::Agent)) {
+        for daemon in
+            daemons().filter(|d| matches!(d, Daemon::Mds(_) | Daemon::Iscsi | Daemon::S3 | Daemon::Agent))
+        {
             self.retire(name, daemon)?;
         }
         self.local(Stage::Forget(name.into()));

@@ -323,6 +323,18 @@ fn an_upgrade_restarts_our_mds_after_the_osds_and_leaves_stocks_alone() {
 }
 
 #[test]
+fn s3_gateways_come_and_go_with_their_role() {
+    let (mut world, with_role) = (running(), SPEC.replacen("'mon'", "'mon', 's3'", 2));
+    let steps = ["pools and keys of S3", "a: run the S3 gateway at 10.0.0.0:443", "b: run the S3 gateway"];
+    has_in_order(&apply(&world, &format!("s3.port = 443\n{with_role}")), &steps);
+    for bad in [format!("s3.port = 443\n{SPEC}"), format!("s3.domains = ['a --plain']\n{with_role}")] {
+        assert!(Spec::parse(&bad).unwrap_err().contains("[s3]"), "{bad}");
+    }
+    host(&mut world, "a").daemons.push((Daemon::S3, State::Running));
+    has_in_order(&apply(&world, SPEC), &["a: retire s3"]);
+}
+
+#[test]
 fn iscsi_gateways_come_and_go_with_their_role_and_are_upgraded_after_the_osds() {
     let mut world = running();
     let with_role = SPEC.replacen("'mon'", "'mon', 'iscsi'", 2);

@@ -74,13 +74,25 @@ impl Ceph {
         system::run(&self.line(words))
     }
 
-    /// Runs `ceph` or `rbd`.
+    /// Runs `ceph`, `rbd` or `s3`.
     pub fn run_tool(&self, tool: &str, words: &[&str]) -> anyhow::Result<String> {
         if tool == "ceph" {
             return self.run(words);
         }
-        let flags: Vec<&str> = self.flags.iter().map(String::as_str).collect();
-        system::run(&[&[THIS_PROGRAM, tool], &flags[..], words].concat())
+        system::run(&self.tool_line(tool, words))
+    }
+
+    /// The same for a tool's secrets, which are not shown.
+    pub fn ask_tool(&self, tool: &str, words: &[&str]) -> anyhow::Result<String> {
+        system::ask(&self.tool_line(tool, words))
+    }
+
+    fn tool_line<'a>(&'a self, tool: &'a str, words: &[&'a str]) -> Vec<&'a str> {
+        [THIS_PROGRAM, tool]
+            .into_iter()
+            .chain(self.flags.iter().map(String::as_str))
+            .chain(words.iter().copied())
+            .collect()
     }
 
     /// Runs `ceph`, with a text for `-i -`.

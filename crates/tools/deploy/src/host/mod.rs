@@ -9,7 +9,7 @@ mod dashboard;
 mod db;
 mod devices;
 mod facts;
-mod iscsi;
+mod gateways;
 mod luks;
 mod mds;
 mod members;
@@ -86,8 +86,11 @@ pub fn take(step: &Step, files: &Files) -> anyhow::Result<Files> {
         Step::CreateMds(name) => mds::create(name, file(files::BOOTSTRAP_MDS)?)?,
         Step::SwitchMds(name, to) => mds::switch(name, *to)?,
         Step::CheckFileSystems => Ceph::admin()?.check_file_systems()?,
-        Step::IscsiUser(pools) => given = iscsi::make_user(pools)?,
-        Step::StartIscsi(at) => iscsi::start(*at, file(files::ISCSI)?)?,
+        Step::IscsiUser(pools) => given = gateways::make_iscsi_user(pools)?,
+        Step::StartIscsi(at) => gateways::start_iscsi(*at, file(files::ISCSI)?)?,
+        Step::PrepareS3(data_pool) => given = gateways::prepare_s3(data_pool.as_deref())?,
+        Step::StartS3(at, domains) => gateways::start_s3(*at, domains, file(files::S3)?)?,
+        Step::JoinS3(endpoint) => gateways::join_s3(endpoint, file(files::OPENRC)?)?,
         Step::StartDashboard(monitor, at) => dashboard::start(monitor, *at)?,
         Step::StopDashboard(monitor) => dashboard::stop(monitor)?,
         Step::CloudPools => given = cloud::make_pools()?,

@@ -8,6 +8,7 @@ mod images;
 mod json;
 mod login;
 mod networks;
+mod object_store;
 mod overview;
 mod resource;
 mod server_forms;
@@ -18,7 +19,7 @@ mod volumes;
 
 pub use json::Json;
 pub use resource::{no_page, status, submit};
-pub use session::{Api, Session};
+pub use session::{Api, ObjectStore, Session};
 
 use crate::{Chrome, LocalFuture, NavGroup, Response, Site, Visit};
 use http_core::Fault;
@@ -79,13 +80,15 @@ impl Site for Dashboard {
         let areas = |e: &Rc<dyn Extension>| {
             vec![("Project", crate::ROOT, operator.is_none()), ("Operator", e.home(), operator.is_some())]
         };
+        let store = self.api.object_store();
+        let members_nav = || nav().into_iter().chain(store.as_ref().map(|_| object_store::nav())).collect();
         visit.chrome = Chrome {
             user: s.user.clone(),
             user_id: s.user_id.clone(),
             account: Some("/dashboard/password"),
             project: operator.is_none().then(|| (s.project.clone(), "/dashboard/projects")),
             areas: extension.map(areas).unwrap_or_default(),
-            nav: operator.map_or_else(nav, |e| e.nav()),
+            nav: operator.map_or_else(members_nav, |e| e.nav()),
             work: Vec::new(),
         };
         let pages: LocalFuture<'_, _> = match (path.split_first(), extension) {
@@ -101,6 +104,9 @@ impl Site for Dashboard {
             (Some((&"networks", [])), _) => Box::pin(topology::page(s, visit)),
             (Some((&"networks" | &"routers", _)), _) => Box::pin(networks::route(s, visit, &path)),
             (Some((&"groups" | &"floating" | &"keys", _)), _) => Box::pin(access::route(s, visit, &path)),
+            (Some((&"buckets" | &"s3-keys", _)), _) => {
+                Box::pin(object_store::route(s, store.ok_or_else(no_page)?, visit, &path))
+            }
             (Some((&"admin" | &"storage", _)), Some(extension)) => extension.handle(s, visit),
             (Some((&"admin" | &"storage", _)), None) => {
                 return Err(Fault::forbidden("This page is for administrators."));

@@ -16,6 +16,16 @@ pub trait Api {
     fn call(&self, request: Request, file: Option<Body>) -> LocalFuture<'_, Answer>;
     /// A number that changes with each commit.
     fn revision(&self) -> u64;
+    /// The catalog's object store, if it has one.
+    fn object_store(&self) -> Option<ObjectStore>;
+}
+
+/// The way to the S3 gateways.
+pub struct ObjectStore {
+    /// The public URL of Swift's accounts, with `$(project_id)s`.
+    pub swift: String,
+    /// The fingerprint of their CA.
+    pub ca: Option<String>,
 }
 
 /// See the module's documentation. In a path, `{project}` stands for the project's id.

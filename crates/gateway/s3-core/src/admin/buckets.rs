@@ -1,0 +1,171 @@
+//! Commands about buckets and quotas.
+
+use super::arguments::{Admin, quota_json, sizes_json, time};
+use crate::error::{Error, Result};
+use crate::ops::buckets::check_name;
+use futures_util::{StreamExt, TryStreamExt, stream};
+use s3_store::records::{Bucket, Quota, User, bucket_name, tenant_of};
+use s3_store::registry::key;
+use s3_store::{Deletion, Entry, Query, Version};
+use serde_json::{Value, json};
+
+const PAGE: usize = 1000;
+const AT_ONCE: usize = 32;
+
+/// `10G` is 10 GiB. Below zero is no limit.
+fn size(text: &str) -> Result<Option<u64>> {
+    let (number, unit) =
+        text.split_at(text.find(|letter: char| letter.is_alphabetic()).unwrap_or(text.len()));
+    let unit = unit.to_ascii_uppercase();
+    let power = ["", "K", "M", "G", "T", "P"]
+        .iter()
+        .position(|known| *known == unit.trim_end_matches('B').trim_end_matches('I'));
+    let bytes = number
+        .trim()
+        .parse::<i64>()
+        .ok()
+        .zip(power)
+        .and_then(|(number, power)| number.checked_mul(1 << (10 * power)));
+    Ok(bytes.ok_or_else(|| Error::invalid(format!("{text:?} is no size, such as 10G.")))?.try_into().ok())
+}
+
+fn change_quota(admin: &Admin<'_>, verb: &str, quota: &mut Quota) -> Result<()> {
+    let in_kib = admin.get("max-size-kb").map(|kib| format!("{kib}K"));
+    quota.max_bytes = admin.get("max-size").or(in_kib.as_deref()).map_or(Ok(quota.max_bytes), size)?;
+    quota.max_objects = admin.number("max-objects")?.map_or(quota.max_objects, |max| max.try_into().ok());
+    quota.is_enabled =
+        if verb == "set" { admin.flag("enabled")?.unwrap_or(quota.is_enabled) } else { verb == "enable" };
+    Ok(())
+}
+
+pub async fn quota(admin: &Admin<'_>, verb: &str) -> Result<Value> {
+    if admin.get("bucket").is_some() {
+        admin
+            .store
+            .update_bucket(&*admin.bucket().await?, &|bucket| change_quota(admin, verb, &mut bucket.quota))
+            .await?;
+        return Ok(Value::Null);
+    }
+    let (id, scope) = (admin.need_user_id()?, admin.need("quota-type")?);
+    if !["user", "bucket"].contains(&scope) {
+        return Err(Error::invalid("A quota's scope is user or bucket."));
+    } else if verb == "get" {
+        let user = admin.store.user(&id).await?;
+        return Ok(quota_json(if scope == "user" { &user.user_quota } else { &user.bucket_quota }));
+    }
+    let change = |user: Option<User>| {
+        let mut user = user.ok_or(s3_store::Error::NoSuchUser)?;
+        change_quota(
+            admin,
+            verb,
+            if scope == "user" { &mut user.user_quota } else { &mut user.bucket_quota },
+        )?;
+        Ok(Some(user))
+    };
+    admin.change_user(&id, &change).await.map(|_| Value::Null)
+}
+
+/// Deletes a bucket with its objects. Object locks hold for administrators, too.
+pub async fn purge(admin: &Admin<'_>, bucket: &Bucket) -> Result<()> {
+    loop {
+        let page = admin.store.list_versions(bucket, Query { max: PAGE, ..Query::default() }).await?;
+        let delete = async |entry: &Entry<Version>| {
+            admin
+                .store
+                .delete(bucket, &entry.name, &Deletion::of(entry.item.as_ref().map(Version::version_id)))
+                .await
+                .map(drop)
+        };
+        stream::iter(&page.entries).map(Ok).try_for_each_concurrent(AT_ONCE, delete).await?;
+        if !page.is_truncated {
+            return Ok(admin.store.delete_bucket(bucket).await?);
+        }
+    }
+}
+
+async fn stats(admin: &Admin<'_>, bucket: &Bucket) -> Result<Value> {
+    let (usage, (tenant, name), id) =
+        (admin.store.usage(bucket).await?, bucket.split_name(), format!("{:016x}", bucket.id));
+    let sizes = if usage.objects + usage.bytes == 0 {
+        json!({})
+    } else {
+        json!({"rgw.main": sizes_json(usage.bytes, usage.objects)})
+    };
+    Ok(json!({
+        "bucket": name, "num_shards": usage.shards, "tenant": tenant, "zonegroup": "default", "placement_rule": "default-placement",
+        "explicit_placement": {"data_pool": "", "data_extra_pool": "", "index_pool": ""}, "id": id, "marker": id,
+        "index_type": "Normal", "owner": bucket.owner, "ver": "", "master_ver": "", "mtime": time(bucket.created),
+        "creation_time": time(bucket.created), "max_marker": "", "usage": sizes, "bucket_quota": quota_json(&bucket.quota),
+    }))
+}
+
+async fn objects(admin: &Admin<'_>) -> Result<Value> {
+    let (marker, max) = (
+        admin.get("marker").unwrap_or_default(),
+        admin.number("max-entries")?.map_or(PAGE, |max| max.max(0) as usize),
+    );
+    let query = Query { marker: (marker, None), max: max.min(1000 * PAGE), ..Query::default() };
+    let entries = admin.store.list_versions(&*admin.bucket().await?, query).await?.entries.into_iter();
+    let describe = |(name, version): (String, Version)| {
+        let (owner, instance) = (
+            &version.attributes.owner,
+            if version.is_null { String::new() } else { version.version_id().to_string() },
+        );
+        json!({"name": name, "instance": instance, "exists": (!version.is_marker).to_string(), "meta": {
+            "size": version.size, "mtime": time(version.modified), "etag": version.etag, "storage_class": version.attributes.class,
+            "owner": owner.id, "owner_display_name": owner.name, "accounted_size": version.size,
+        }})
+    };
+    Ok(entries.filter_map(|entry| Some((entry.name, entry.item?))).map(describe).collect())
+}
+
+pub async fn run(admin: &Admin<'_>, verb: &str) -> Result<Value> {
+    let store = admin.store;
+    match (verb, admin.get("bucket")) {
+        ("list", Some(_)) => objects(admin).await,
+        ("stats" | "info", Some(_)) => stats(admin, &*admin.bucket().await?).await,
+        ("link", _) => {
+            let (bucket, owner) = (admin.bucket().await?, admin.need_user_id()?);
+            let name = admin.get("new-bucket-name").unwrap_or(bucket.split_name().1);
+            check_name(name)?;
+            admin
+                .get("bucket-id")
+                .is_none_or(|id| id == format!("{:016x}", bucket.id))
+                .then_some(())
+                .ok_or(s3_store::Error::NoSuchBucket)?;
+            Ok(store
+                .transfer_bucket(&bucket, &owner, &bucket_name(tenant_of(&owner), name))
+                .await
+                .map(|()| Value::Null)?)
+        }
+        ("rm", _) if admin.flag("purge-objects")? == Some(true) => {
+            purge(admin, &*admin.bucket().await?).await.map(|()| Value::Null)
+        }
+        ("rm", _) => Ok(store.delete_bucket(&*admin.bucket().await?).await.map(|()| Value::Null)?),
+        _ => {
+            let names: Vec<String> = match admin.user_id() {
+                Some(id) => store
+                    .buckets_of(&store.user(&id).await?.id, "", usize::MAX)
+                    .await?
+                    .into_iter()
+                    .map(|(name, _)| name)
+                    .collect(),
+                None => store
+                    .registry
+                    .list::<Bucket>(&key::bucket(""), "", usize::MAX)
+                    .await?
+                    .into_iter()
+                    .map(|(name, _)| name)
+                    .collect(),
+            };
+            if verb != "stats" && admin.flag("stats")? != Some(true) {
+                return Ok(names.into());
+            }
+            stream::iter(names)
+                .then(async |name| stats(admin, &*store.bucket(&name).await?).await)
+                .try_collect::<Vec<_>>()
+                .await
+                .map(Value::from)
+        }
+    }
+}

@@ -1,0 +1,309 @@
+//! [`Call`]: a request whose sender is known, and the check of its rights.
+
+use crate::acl;
+use crate::checksum::{Algorithm, Digester};
+use crate::clock;
+use crate::crypto::Vault;
+use crate::error::{Error, Result};
+use crate::payload::Payload;
+use crate::policy::{Policy, Question};
+use crate::request::{Head, parse_query};
+use crate::xml::Element;
+use bytes::Bytes;
+use s3_store::records::{Bucket, User, bucket_name, tenant_of};
+use s3_store::{Object, Owner, Store, Version, VersionId};
+use std::rc::Rc;
+
+/// The largest is the deletion of a thousand long keys.
+const DOCUMENT_BYTES_MAX: usize = 2 << 20;
+pub const ENFORCED: &str = "BucketOwnerEnforced";
+
+/// Who has sent a request.
+#[derive(Clone, Default)]
+pub struct Identity {
+    /// `None` is anonymous.
+    pub user: Option<Rc<User>>,
+    /// A project's reader.
+    pub is_read_only: bool,
+}
+
+impl Identity {
+    pub fn may_try(&self, action: &str) -> bool {
+        !self.is_read_only || action.starts_with("Get") || action.starts_with("List")
+    }
+}
+
+/// Who may do something, beside those whom a policy allows it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Right {
+    /// The bucket's owner.
+    Owner,
+    /// Also whom the bucket's ACL gives this permission.
+    Bucket(&'static str),
+    /// The version's owner, and whom its ACL gives this permission.
+    Object(&'static str),
+    /// The owners of both.
+    Owners,
+}
+
+/// A bucket with its policy.
+#[derive(Default)]
+pub struct Guarded {
+    pub bucket: Rc<Bucket>,
+    pub policy: Policy,
+}
+
+/// What a right is asked for.
+#[derive(Clone, Copy)]
+pub struct Subject<'a> {
+    pub of: &'a Guarded,
+    /// Empty for the bucket itself.
+    pub key: &'a str,
+    pub version: Option<&'a Version>,
+    /// In place of the request's `prefix`.
+    pub prefix: Option<&'a str>,
+}
+
+pub struct Call {
+    pub store: Store,
+    pub master: Rc<Vault>,
+    pub head: Head,
+    pub payload: Payload,
+    pub who: Identity,
+    /// As the request names it; empty for none.
+    pub bucket_name: String,
+    pub target: Guarded,
+    pub key: String,
+    /// The body, if the operation has one of XML.
+    pub document: Element,
+    /// The version that the operation is about, if it needs one.
+    pub object: Option<Object>,
+}
+
+pub fn parse_version(text: Option<&str>) -> Result<Option<VersionId>> {
+    let parse = |text| {
+        VersionId::parse(text).ok_or_else(|| Error::invalid(format!("{text:?} is no id of a version.")))
+    };
+    text.map(parse).transpose()
+}
+
+/// The action of a request that names a version: `GetObjectAcl` becomes `GetObjectVersionAcl`.
+pub fn versioned(action: &str, id: Option<VersionId>) -> String {
+    let has_twin = id.is_some() && !action.ends_with("Retention") && !action.ends_with("LegalHold");
+    if has_twin { action.replacen("Object", "ObjectVersion", 1) } else { action.to_owned() }
+}
+
+impl Call {
+    pub fn bucket(&self) -> &Rc<Bucket> {
+        &self.target.bucket
+    }
+
+    pub fn user_id(&self) -> Option<&str> {
+        self.who.user.as_ref().map(|user| user.id.as_str())
+    }
+
+    pub fn requester(&self) -> Owner {
+        self.who
+            .user
+            .as_ref()
+            .map(|user| Owner { id: user.id.clone(), name: user.display_name.clone() })
+            .unwrap_or_default()
+    }
+
+    pub async fn bucket_owner(&self) -> Result<Owner> {
+        let id = self.bucket().owner.clone();
+        Ok(Owner { name: self.store.user(&id).await?.display_name.clone(), id })
+    }
+
+    /// `tenant:name` is a bucket of that tenant, and a plain name one of the user's.
+    pub fn full_name(&self, name: &str) -> String {
+        let (tenant, name) =
+            name.split_once(':').unwrap_or((tenant_of(self.user_id().unwrap_or_default()), name));
+        bucket_name(tenant, name)
+    }
+
+    /// `expected` is the header that may name its owner.
+    pub async fn open_bucket(&self, name: &str, expected: &str) -> Result<Guarded> {
+        let bucket = self.store.bucket(&self.full_name(name)).await?;
+        if self.store.user(&bucket.owner).await?.is_suspended {
+            return Err(Error::new(403, "UserSuspended", "The bucket's owner is suspended."));
+        } else if self.head.header(expected).is_some_and(|owner| owner != bucket.owner) {
+            return Err(Error::denied("The bucket has another owner than expected."));
+        }
+        Ok(Guarded {
+            policy: bucket.policy.as_deref().map(Policy::parse).transpose()?.unwrap_or_default(),
+            bucket,
+        })
+    }
+
+    pub fn version_id(&self) -> Result<Option<VersionId>> {
+        parse_version(self.head.parameter("versionId"))
+    }
+
+    pub fn version(&self) -> &Version {
+        &self.object.as_ref().expect("the operation's row loads it").version
+    }
+
+    /// The whole body, after its digests were checked.
+    pub async fn whole_body(&mut self, has_checksum: bool) -> Result<Bytes> {
+        let body = self.payload.whole(DOCUMENT_BYTES_MAX).await?;
+        let mut digester = Digester::new(Algorithm::sent(&self.head)?.filter(|_| has_checksum));
+        digester.update(&body);
+        digester.finish(Some(&self.head), &self.payload).map(|_| body)
+    }
+
+    pub fn subject(&self) -> Subject<'_> {
+        Subject { of: &self.target, key: &self.key, version: None, prefix: None }
+    }
+
+    /// The tags in the document or the header.
+    pub fn request_tags(&self) -> Result<Vec<(String, String)>> {
+        if self.document.name != "Tagging" {
+            return parse_query(self.head.header("x-amz-tagging").unwrap_or_default());
+        }
+        let tag = |tag: &Element| Ok((tag.need("Key")?.text.clone(), tag.need("Value")?.text.clone()));
+        self.document.need("TagSet")?.all("Tag").map(tag).collect()
+    }
+
+    fn condition_values(&self, subject: Subject<'_>, key: &str) -> Vec<String> {
+        let header = |name: &str| self.head.header(name).map(str::to_owned);
+        let lock = |element, name| self.document.word(element).map(str::to_owned).or_else(|| header(name));
+        let tag =
+            |tags: &[(String, String)], name: &str| Some(tags.iter().find(|tag| tag.0 == name)?.1.clone());
+        Vec::from_iter(match key.split_once('/').unwrap_or((key, "")) {
+            ("aws:sourceip", _) => Some(self.head.client.to_string()),
+            ("aws:securetransport", _) => Some(self.head.is_tls.to_string()),
+            ("aws:referer", _) => header("referer"),
+            ("aws:useragent", _) => header("user-agent"),
+            ("aws:currenttime", _) => Some(clock::iso(self.store.now())),
+            ("aws:epochtime", _) => Some((self.store.now() / 1000).to_string()),
+            ("aws:userid", _) => self.user_id().map(str::to_owned),
+            ("aws:username", _) => self.user_id().and_then(|id| id.rsplit('$').next()).map(str::to_owned),
+            ("s3:prefix", _) => subject.prefix.or(self.head.parameter("prefix")).map(str::to_owned),
+            ("s3:delimiter" | "s3:max-keys", _) => self.head.parameter(&key[3..]).map(str::to_owned),
+            ("s3:versionid", _) => self.head.parameter("versionId").map(str::to_owned),
+            ("s3:object-lock-mode", _) => lock("Mode", "x-amz-object-lock-mode"),
+            ("s3:object-lock-legal-hold", _) => lock("Status", "x-amz-object-lock-legal-hold"),
+            ("s3:object-lock-retain-until-date", _) => {
+                lock("RetainUntilDate", "x-amz-object-lock-retain-until-date")
+            }
+            ("s3:existingobjecttag", name) => {
+                subject.version.and_then(|version| tag(&version.attributes.tags, name))
+            }
+            ("s3:requestobjecttag", name) => tag(&self.request_tags().unwrap_or_default(), name),
+            ("s3:requestobjecttagkeys", _) => {
+                return self.request_tags().into_iter().flatten().map(|tag| tag.0).collect();
+            }
+            _ => key.strip_prefix("s3:").and_then(header),
+        })
+    }
+
+    fn ask_policy(&self, subject: Subject<'_>, action: &str) -> Option<bool> {
+        let Guarded { bucket, policy } = Some(subject.of).filter(|of| !of.policy.is_empty())?;
+        let resource =
+            [bucket.split_name().1, subject.key].join(if subject.key.is_empty() { "" } else { "/" });
+        let values = |key: &str| self.condition_values(subject, key);
+        let verdict = policy.allows(&Question {
+            user: self.who.user.as_deref(),
+            action,
+            resource: &resource,
+            values: &values,
+        });
+        let is_restricted =
+            bucket.public_access.as_ref().is_some_and(|block| block.restricts) && policy.is_public();
+        verdict.filter(|allows| !allows || !is_restricted)
+    }
+
+    pub fn may(&self, subject: Subject<'_>, action: &str, right: Right) -> bool {
+        let (bucket, user) = (&subject.of.bucket, self.user_id());
+        let owns_bucket = user == Some(&bucket.owner);
+        if !self.who.may_try(action) {
+            return false;
+        }
+        // An owner can always mend a policy that shuts it out.
+        if let Some(verdict) =
+            self.ask_policy(subject, action).filter(|_| !(owns_bucket && action.ends_with("BucketPolicy")))
+        {
+            return verdict;
+        }
+        let ignores_public = bucket.public_access.as_ref().is_some_and(|block| block.ignores_acls);
+        let attributes = subject.version.map(|version| &version.attributes);
+        // What an anonymous client has written belongs to the bucket's owner.
+        let owns_object = attributes
+            .is_some_and(|a| if a.owner.id.is_empty() { owns_bucket } else { user == Some(&a.owner.id) });
+        match right {
+            _ if bucket.ownership.as_deref() == Some(ENFORCED) => owns_bucket,
+            Right::Owner => owns_bucket,
+            Right::Owners => owns_bucket || owns_object,
+            Right::Bucket(permission) => {
+                owns_bucket || acl::allows(&bucket.grants, user, permission, ignores_public)
+            }
+            Right::Object(permission) => {
+                owns_object
+                    || attributes.is_some_and(|a| acl::allows(&a.grants, user, permission, ignores_public))
+            }
+        }
+    }
+
+    pub fn check(&self, subject: Subject<'_>, action: &str, right: Right) -> Result<()> {
+        if self.may(subject, action, right) {
+            Ok(())
+        } else {
+            Err(Error::denied(format!("Access denied to s3:{action}.")))
+        }
+    }
+
+    /// A version that the request may act on. Only who may list its name learns that it is absent.
+    pub async fn open_object(
+        &self,
+        of: &Guarded,
+        key: &str,
+        id: Option<VersionId>,
+        action: &str,
+        right: Right,
+    ) -> Result<Object> {
+        let subject = Subject { of, key, version: None, prefix: None };
+        let absent = match self.store.get(&of.bucket, key, id).await {
+            Ok(object) if !object.version.is_marker => {
+                self.check(
+                    Subject { version: Some(&object.version), ..subject },
+                    &versioned(action, id),
+                    right,
+                )?;
+                return Ok(object);
+            }
+            Ok(Object { version, .. }) => {
+                let error = match id {
+                    Some(_) => Error::new(405, "MethodNotAllowed", "The version is a delete marker."),
+                    None => s3_store::Error::NoSuchKey.into(),
+                };
+                error.with("x-amz-delete-marker", true).with("x-amz-version-id", version.version_id())
+            }
+            Err(e @ (s3_store::Error::NoSuchKey | s3_store::Error::NoSuchVersion)) => {
+                Error::from(e).with("x-amz-delete-marker", false)
+            }
+            Err(e) => return Err(e.into()),
+        };
+        self.check(Subject { key: "", prefix: Some(key), ..subject }, "ListBucket", Right::Bucket("READ"))?;
+        Err(absent)
+    }
+
+    pub fn bypasses_governance(&self, key: &str) -> bool {
+        self.head
+            .header("x-amz-bypass-governance-retention")
+            .is_some_and(|value| value.eq_ignore_ascii_case("true"))
+            && self.may(Subject { key, ..self.subject() }, "BypassGovernanceRetention", Right::Owner)
+    }
+
+    /// Refuses an ACL that the bucket's settings forbid.
+    pub fn check_acl(bucket: &Bucket, acl: &acl::Acl) -> Result<()> {
+        match acl::is_public(acl) && bucket.public_access.as_ref().is_some_and(|block| block.blocks_acls) {
+            true => Err(Error::denied("The bucket blocks public ACLs.")),
+            false => Ok(()),
+        }
+    }
+}
+
+pub fn acls_disabled() -> Error {
+    Error::new(400, "AccessControlListNotSupported", "The bucket's owner has turned ACLs off.")
+}

@@ -1,0 +1,69 @@
+//! The entry point for fuzzing: each parser of a client's bytes. None may panic or take memory without bound.
+
+use crate::chunked::Decoder;
+use crate::form::{self, Form};
+use crate::policy::{Policy, Question};
+use crate::request::{Body, Head, Request};
+use crate::signature::Claim;
+use crate::xml::Element;
+use base64::Engine;
+use bytes::Bytes;
+use futures_util::FutureExt;
+
+const NOW: u64 = 1_369_353_600_000;
+
+/// Inputs to start from.
+pub fn samples() -> Vec<Vec<u8>> {
+    let samples = [
+        "<Delete><Object><Key>a&amp;&#98;</Key></Object><![CDATA[x]]></Delete>",
+        r#"{"Statement":{"Effect":"Deny","Principal":"*","Action":"s3:*","Resource":"arn:aws:s3:::b/*?","Condition":{"DateLessThan":{"aws:CurrentTime":"2013-05-24T00:00:00.5+02:00"}}}}"#,
+        r#"{"expiration":"2030-01-01T00:00:00Z","conditions":[{"key":"a"},["starts-with","$acl",""],["content-length-range",1,2]]}"#,
+        "3;chunk-signature=0\r\nabc\r\n0\r\nx-amz-checksum-crc32:AAAAAA==\r\n\r\n",
+        "--b\r\nContent-Disposition: form-data; name=\"key\"\r\n\r\nk\r\n--b\r\nContent-Disposition: form-data; name=file\r\n\r\nabc\r\n--b--",
+        "/b/k?acl\nauthorization:AWS4-HMAC-SHA256 Credential=K/20130524/r/s3/aws4_request,SignedHeaders=x-amz-date,Signature=0\nx-amz-date:20130524T000000Z",
+        "/b?X-Amz-Algorithm=AWS4-HMAC-SHA256&X-Amz-Credential=K/20130524/r/s3/aws4_request&X-Amz-Date=20130524T000000Z&X-Amz-Expires=9&X-Amz-SignedHeaders=host&X-Amz-Signature=0",
+        "/b?uploads\nauthorization:AWS K:AAAA\ndate:Fri, 24 May 2013 00:00:00 +0000\nrange:bytes=1-2",
+    ];
+    samples.map(|sample| sample.as_bytes().to_vec()).into()
+}
+
+/// Gives the input to every parser.
+pub fn fuzz_parsers(data: &[u8]) {
+    let (text, bytes) = (String::from_utf8_lossy(data), Bytes::copy_from_slice(data));
+    _ = Element::parse(data);
+    if let Ok(policy) = Policy::parse(&text) {
+        policy.allows(&Question {
+            user: None,
+            action: "GetObject",
+            resource: &text,
+            values: &|_| vec![text.to_string()],
+        });
+        policy.is_public();
+    }
+    _ = form::check_policy(
+        &base64::engine::general_purpose::STANDARD.encode(data),
+        &vec![("key".into(), "a".into())],
+        NOW,
+    );
+
+    let (mut decoder, mut input) = (Decoder::new(None), bytes.clone());
+    while let Ok(Some(_)) = decoder.decode(&mut input) {}
+    _ = decoder.finish();
+
+    let read_form = async {
+        let (mut file, ..) = Form::open(Box::new(bytes), "multipart/form-data; boundary=b").await?;
+        while file.next().await?.is_some() {}
+        crate::Result::<()>::Ok(())
+    };
+    _ = read_form.now_or_never().expect("its body is there");
+
+    let mut lines = text.lines();
+    let request = Request::new("GET", lines.next().unwrap_or_default());
+    let request = lines
+        .filter_map(|line| line.split_once(':'))
+        .fold(request, |request, (name, value)| request.with(name, value));
+    request.headers.iter().for_each(|(_, value)| _ = crate::ops::read::parse_range(value));
+    if let Ok(Some(claim)) = Head::new(request).and_then(|mut head| Claim::of(&mut head, None, NOW)) {
+        _ = claim.verify("secret");
+    }
+}

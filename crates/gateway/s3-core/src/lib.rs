@@ -1,0 +1,43 @@
+//! The S3 protocol, the part of Swift that `openstack` uses, and RADOS Gateway's admin API, on `s3-store`.
+//!
+//! Ring 2. A [`Gateway`] turns a [`Request`] into a [`Response`], and keeps only caches. Each operation is a
+//! row of [`OPERATIONS`], which also names the right that it needs. Tests of the whole are in `s3-sim`.
+
+#![forbid(unsafe_code)]
+
+mod acl;
+pub mod admin;
+mod call;
+mod checksum;
+mod chunked;
+mod clock;
+mod crypto;
+mod download;
+mod error;
+mod form;
+pub mod fuzz;
+mod gateway;
+mod keystone;
+mod metrics;
+mod operations;
+mod ops;
+mod payload;
+mod policy;
+mod request;
+mod response;
+mod signature;
+mod swift;
+mod throttle;
+mod xml;
+
+pub use crypto::Vault;
+pub use download::Download;
+pub use error::{Error, Result};
+pub use gateway::{Gateway, Settings, Shared};
+pub use keystone::{CLOUD_SECRET, CloudLink, Transport};
+pub use operations::{Level, OPERATIONS, Operation};
+pub use request::{Body, Request, encode_path};
+pub use response::Response;
+pub use signature::sign;
+pub use swift::SWIFT_ROOT;
+pub use throttle::Rates;

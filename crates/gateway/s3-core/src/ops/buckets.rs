@@ -1,0 +1,165 @@
+//! Making, listing and deleting buckets.
+
+use crate::acl;
+use crate::call::{Call, ENFORCED};
+use crate::clock;
+use crate::error::{Error, Result};
+use crate::ops::settings;
+use crate::response::Response;
+use crate::xml::Xml;
+use core::net::Ipv4Addr;
+use s3_store::records::{Bucket, ObjectLock, Quota, bucket_name, tenant_of};
+
+/// Paths of the gateway's other APIs.
+const RESERVED: [&str; 2] = ["admin", "swift"];
+const BUCKETS_PAGE: usize = 10_000;
+const REGION_BYTES_MAX: usize = 64;
+
+pub fn check_name(name: &str) -> Result<()> {
+    let is_label = |label: &str| {
+        !label.is_empty()
+            && !label.starts_with('-')
+            && !label.ends_with('-')
+            && label.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'))
+    };
+    if (3..=63).contains(&name.len())
+        && name.split('.').all(is_label)
+        && name.parse::<Ipv4Addr>().is_err()
+        && !RESERVED.contains(&name)
+    {
+        return Ok(());
+    }
+    let rule =
+        "has 3 to 63 small letters, digits, dots and inner hyphens, and is not an address, admin or swift";
+    Err(Error::new(400, "InvalidBucketName", format!("A bucket's name {rule}.")))
+}
+
+/// False if the user has that bucket already, with the same ACL.
+pub async fn make(call: &Call, draft: Bucket) -> Result<bool> {
+    let owner = call.requester().id;
+    check_name(&call.bucket_name)?;
+    let draft = Bucket { name: bucket_name(tenant_of(&owner), &call.bucket_name), owner, ..draft };
+    match call.store.create_bucket(draft.clone()).await {
+        Err(s3_store::Error::BucketExists) => {
+            call.store.registry.refresh().await?;
+            let is_same = |old: &Bucket| {
+                (&old.owner, &old.grants, old.lock.is_some())
+                    == (&draft.owner, &draft.grants, draft.lock.is_some())
+            };
+            let is_repeated = call.store.bucket(&draft.name).await.is_ok_and(|old| is_same(&old));
+            if is_repeated { Ok(false) } else { Err(s3_store::Error::BucketExists.into()) }
+        }
+        other => Ok(other.map(|_| true)?),
+    }
+}
+
+pub async fn create(call: &mut Call) -> Result<Response> {
+    let owner = call.requester();
+    let location = call
+        .document
+        .only(&["LocationConstraint", "Tags"])?
+        .word("LocationConstraint")
+        .unwrap_or_default()
+        .to_owned();
+    if location.len() > REGION_BYTES_MAX {
+        return Err(Error::new(
+            400,
+            "InvalidLocationConstraint",
+            format!("A region has at most {REGION_BYTES_MAX} bytes."),
+        ));
+    }
+    let tag =
+        |tag: &crate::xml::Element| Ok((tag.need("Key")?.text.clone(), tag.need("Value")?.text.clone()));
+    let tags = call.document.all("Tags").flat_map(|tags| tags.all("Tag")).map(tag).collect::<Result<_>>()?;
+    let has_lock = call
+        .head
+        .header("x-amz-bucket-object-lock-enabled")
+        .is_some_and(|value| value.eq_ignore_ascii_case("true"));
+    let draft = Bucket {
+        location,
+        grants: acl::from_headers(&call.store, &call.head, &owner, &owner).await?.flatten(),
+        versioning: has_lock.then_some(true),
+        lock: has_lock.then(ObjectLock::default),
+        ownership: call.head.header("x-amz-object-ownership").map(settings::parse_ownership).transpose()?,
+        tags: super::tags::checked(tags, super::tags::OF_BUCKET_MAX)?,
+        ..Bucket::default()
+    };
+    if draft.ownership.as_deref() == Some(ENFORCED) {
+        settings::check_private(&draft)?;
+    }
+    make(call, draft).await?;
+    Ok(Response::empty(200).with("location", format!("/{}", call.bucket_name)))
+}
+
+pub async fn delete(call: &mut Call) -> Result<Response> {
+    call.store.delete_bucket(call.bucket()).await?;
+    Ok(Response::empty(204))
+}
+
+pub fn region(bucket: &Bucket) -> &str {
+    if bucket.location.is_empty() { "us-east-1" } else { &bucket.location }
+}
+
+/// As RADOS Gateway writes a limit.
+fn limit(quota: &Quota, max: Option<u64>) -> i128 {
+    max.filter(|_| quota.is_enabled).map_or(-1, i128::from)
+}
+
+pub async fn head(call: &mut Call) -> Result<Response> {
+    let response = Response::empty(200).with("x-amz-bucket-region", region(call.bucket()));
+    if call.head.parameter("read-stats") != Some("true") {
+        return Ok(response);
+    }
+    let (usage, owner) = (
+        call.store.usage(call.bucket()).await?,
+        call.who.user.as_ref().filter(|user| user.id == call.bucket().owner),
+    );
+    let response = response.with("x-rgw-object-count", usage.objects).with("x-rgw-bytes-used", usage.bytes);
+    Ok(response.with_some("x-rgw-quota-max-buckets", owner.map(|owner| owner.max_buckets)))
+}
+
+/// The names of the user's buckets without its tenant, with their times, and whether it has more.
+pub async fn page(call: &Call, prefix: &str, after: &str, max: usize) -> Result<(Vec<(String, u64)>, bool)> {
+    let Some(user) = call.user_id() else { return Ok((Vec::new(), false)) };
+    let tenant = bucket_name(tenant_of(user), "");
+    // All are read: a user has a thousand by default.
+    let all = call.store.buckets_of(user, "", usize::MAX).await?.into_iter();
+    let names = all.filter_map(|(name, time)| Some((name.strip_prefix(&tenant)?.to_owned(), time)));
+    let mut names = names.filter(|(name, _)| name.starts_with(prefix) && name.as_str() > after);
+    Ok((names.by_ref().take(max.min(BUCKETS_PAGE)).collect(), names.next().is_some()))
+}
+
+/// An anonymous client has none. Health checks rely on this answer, as with RADOS Gateway.
+pub async fn list(call: &mut Call) -> Result<Response> {
+    let [prefix, after] =
+        ["prefix", "continuation-token"].map(|name| call.head.parameter(name).unwrap_or_default());
+    let (buckets, has_more) =
+        page(call, prefix, after, call.head.number("max-buckets")?.unwrap_or(BUCKETS_PAGE)).await?;
+    Ok(Xml::new("ListAllMyBucketsResult")
+        .nest("Owner", |xml| acl::write_owner(xml, &call.requester()))
+        .nest("Buckets", |xml| {
+            xml.list("Bucket", &buckets, |xml, (name, time)| {
+                xml.put("Name", name).put("CreationDate", clock::iso(*time))
+            })
+        })
+        .each("ContinuationToken", buckets.last().filter(|_| has_more).map(|(name, _)| name))
+        .each("Prefix", call.head.parameter("prefix"))
+        .into())
+}
+
+/// RADOS Gateway's summary of a user.
+pub async fn usage(call: &mut Call) -> Result<Response> {
+    let user = call.who.user.clone().unwrap_or_default();
+    let (usage, all, each) = (call.store.usage_of(&user.id).await?, &user.user_quota, &user.bucket_quota);
+    Ok(Xml::new("Usage")
+        .nest("Summary", |xml| {
+            xml.put("QuotaMaxBytes", limit(all, all.max_bytes))
+                .put("QuotaMaxBuckets", user.max_buckets)
+                .put("QuotaMaxObjCount", limit(all, all.max_objects))
+                .put("QuotaMaxBytesPerBucket", limit(each, each.max_bytes))
+                .put("QuotaMaxObjCountPerBucket", limit(each, each.max_objects))
+                .put("TotalBytes", usage.bytes)
+                .put("TotalEntries", usage.objects)
+        })
+        .into())
+}

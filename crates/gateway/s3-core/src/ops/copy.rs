@@ -1,0 +1,188 @@
+//! Copies of objects and parts. They share data wherever its bytes would be the same.
+
+use crate::call::{Call, Guarded, Right, parse_version};
+use crate::checksum::{self, Algorithm};
+use crate::clock;
+use crate::crypto::{COPY_SOURCE_SSE, DataKey, SSE};
+use crate::download::Download;
+use crate::error::{Error, Result};
+use crate::ops::multipart::open_part;
+use crate::ops::read::{self, quoted, with_encryption, write_checksum};
+use crate::ops::write::{self, Intake};
+use crate::request::{check_key, decode, hex};
+use crate::response::Response;
+use crate::xml::Xml;
+use s3_store::{Attributes, Content, Object, Part, Staged, Version};
+use std::ops::Range;
+
+pub const SOURCE: &str = "x-amz-copy-source";
+
+struct Source {
+    of: Guarded,
+    name: String,
+    object: Object,
+    key: Option<DataKey>,
+    names_version: bool,
+}
+
+impl Source {
+    async fn open(call: &Call) -> Result<Source> {
+        let header = call.head.header(SOURCE).unwrap_or_default();
+        let (path, id) =
+            header.rsplit_once("?versionId=").map_or((header, None), |(path, id)| (path, Some(id)));
+        let path = decode(path)?;
+        let (bucket, name) = path
+            .trim_start_matches('/')
+            .split_once('/')
+            .ok_or_else(|| Error::invalid(format!("{SOURCE} is bucket/key.")))?;
+        check_key(name)?;
+        let of = call.open_bucket(bucket, "x-amz-source-expected-bucket-owner").await?;
+        let object =
+            call.open_object(&of, name, parse_version(id)?, "GetObject", Right::Object("READ")).await?;
+        let key = DataKey::open(
+            object.version.attributes.encryption.as_ref(),
+            &call.master,
+            &call.head,
+            COPY_SOURCE_SSE,
+        )?;
+        if !read::is_modified(&call.head, "x-amz-copy-source-", &object.version)? {
+            return Err(s3_store::Error::PreconditionFailed.into());
+        }
+        Ok(Source { of, name: name.to_owned(), object, key, names_version: id.is_some() })
+    }
+
+    fn download(&self, call: &Call, range: Range<u64>) -> Download {
+        Download::new(&call.store, &self.of.bucket, &self.name, &self.object, range, self.key.clone())
+    }
+
+    /// A customer's key shall open nothing that another key has written, so such data is never shared.
+    fn is_stored_like(&self, new: &Attributes) -> bool {
+        let kind = |attributes: &Attributes| attributes.encryption.as_ref().map(|e| e.is_customers);
+        let old = &self.object.version.attributes;
+        old.class == new.class && kind(old) == kind(new) && kind(new) != Some(true)
+    }
+
+    fn with_version(&self, response: Response) -> Response {
+        let version = &self.object.version;
+        response.with_some("x-amz-copy-source-version-id", (!version.is_null).then(|| version.version_id()))
+    }
+}
+
+fn replaces(call: &Call, what: &str) -> Result<bool> {
+    match call.head.header(&format!("x-amz-{what}-directive")) {
+        None | Some("COPY") => Ok(false),
+        Some("REPLACE") => Ok(true),
+        Some(other) => Err(Error::invalid(format!("A directive is COPY or REPLACE, not {other:?}."))),
+    }
+}
+
+pub async fn object(call: &mut Call) -> Result<Response> {
+    let (source, (mut attributes, key)) = (Source::open(call).await?, write::attributes(call).await?);
+    let old = &source.object.version;
+    let changes = replaces(call, "metadata")?
+        || key.is_some()
+        || source.key.is_some()
+        || call.head.header("x-amz-storage-class").is_some();
+    if (source.of.bucket.id, &source.name) == (call.bucket().id, &call.key)
+        && !changes
+        && !source.names_version
+    {
+        return Err(Error::bad_request(
+            "A copy onto itself must change the metadata, storage class or encryption.",
+        ));
+    } else if !replaces(call, "metadata")? {
+        attributes.headers.clone_from(&old.attributes.headers);
+    }
+    if !replaces(call, "tagging")? {
+        attributes.tags.clone_from(&old.attributes.tags);
+    }
+    let had = old.attributes.checksum.as_ref().map(|sum| Algorithm::named(&sum.algorithm)).transpose()?;
+    let algorithm = Algorithm::wanted(&call.head)?.or(had);
+    let shared = match &source.object.content {
+        _ if !source.is_stored_like(&attributes) || algorithm.map(|a| a.0) != had.map(|a| a.0) => None,
+        Content::Inline(bytes) => Some(Staged::inline(bytes.clone())),
+        Content::Parts(parts) => call.store.share(call.bucket(), &call.key, parts).await?,
+    };
+    let (version, staged) = match shared {
+        Some(staged) => {
+            call.store.admit(call.bucket(), 1, old.size).await?;
+            let (encryption, checksum) = (old.attributes.encryption.clone(), old.attributes.checksum.clone());
+            (Version { attributes: Attributes { encryption, checksum, ..attributes }, ..old.clone() }, staged)
+        }
+        None => {
+            let (body, class) = (&mut source.download(call, 0..old.size), &attributes.class);
+            let intake = Intake {
+                body,
+                length: Some(old.size),
+                is_requests: false,
+                class,
+                key: key.as_ref(),
+                algorithm,
+                number: None,
+            };
+            let (staged, part) = write::take_in(call, intake).await?;
+            (write::version_of(part, attributes), staged)
+        }
+    };
+    let version = write::commit(call, version, staged).await?;
+    let (mut xml, sum) = (Xml::new("CopyObjectResult"), version.attributes.checksum.as_ref());
+    xml.put("ETag", quoted(&version.etag)).put("LastModified", clock::iso(version.modified));
+    let response = write_checksum(&mut xml, sum, version.parts)
+        .each("ChecksumType", sum.map(checksum::type_name))
+        .into();
+    Ok(write::announce(call, source.with_version(response), &version))
+}
+
+pub async fn part(call: &mut Call) -> Result<Response> {
+    let (source, (upload, number)) = (Source::open(call).await?, open_part(call).await?);
+    let (size, wanted) = (source.object.version.size, &upload.attributes);
+    let range = match call.head.header("x-amz-copy-source-range").map(read::parse_range) {
+        None => 0..size,
+        Some(Some((Some(first), Some(last)))) if first <= last && last < size => first..last + 1,
+        Some(Some((Some(first), Some(last)))) if first <= last => {
+            return Err(Error::new(400, "InvalidRange", format!("The source has {size} bytes.")));
+        }
+        Some(_) => return Err(Error::invalid("The source's range is bytes=FIRST-LAST.")),
+    };
+    let key = DataKey::open(wanted.encryption.as_ref(), &call.master, &call.head, SSE)?;
+    let algorithm = wanted.checksum.as_ref().map(|sum| Algorithm::named(&sum.algorithm)).transpose()?;
+    // Only a whole part is shared: a byte must not keep gigabytes that no quota counts.
+    let mut ends = read::parts(&source.object).iter().scan(0, |end, part| {
+        *end += part.size;
+        Some((*end, part))
+    });
+    let same =
+        ends.find(|(end, part)| (end - part.size..*end) == range).map(|(_, part)| part).filter(|part| {
+            let has_checksum = algorithm
+                .is_none_or(|wanted| part.checksum.as_ref().is_some_and(|sum| sum.algorithm == wanted.0));
+            has_checksum && key.is_none() && source.is_stored_like(wanted)
+        });
+    let shared = match same {
+        Some(same) => call.store.share(call.bucket(), &call.key, &[Part { number, ..same.clone() }]).await?,
+        None => None,
+    };
+    let staged = match shared {
+        Some(staged) => call.store.admit(call.bucket(), 0, range.end - range.start).await.map(|()| staged)?,
+        None => {
+            let (length, body) = (Some(range.end - range.start), &mut source.download(call, range));
+            let intake = Intake {
+                body,
+                length,
+                is_requests: false,
+                class: &wanted.class,
+                key: key.as_ref(),
+                algorithm,
+                number: Some(number),
+            };
+            write::take_in(call, intake).await?.0
+        }
+    };
+    let part = call.store.put_part(call.bucket(), &call.key, upload.upload_id(), staged).await?;
+    let mut xml = Xml::new("CopyPartResult");
+    xml.put("ETag", quoted(&hex(&part.md5))).put("LastModified", clock::iso(part.modified));
+    Ok(with_encryption(
+        source.with_version(write_checksum(&mut xml, part.checksum.as_ref(), 0).into()),
+        &call.head,
+        wanted,
+    ))
+}

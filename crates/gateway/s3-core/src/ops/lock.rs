@@ -1,0 +1,164 @@
+//! Object lock: a bucket's default, and the retention and legal hold of versions.
+
+use crate::call::{Call, Right};
+use crate::clock;
+use crate::error::{Error, Result};
+use crate::ops::settings::{unset, update_object};
+use crate::response::Response;
+use crate::xml::Xml;
+use s3_store::records::{Bucket, ObjectLock};
+use s3_store::{Attributes, DAY_MS, Retention};
+
+pub const MODE: &str = "x-amz-object-lock-mode";
+pub const UNTIL: &str = "x-amz-object-lock-retain-until-date";
+pub const LEGAL_HOLD: &str = "x-amz-object-lock-legal-hold";
+const YEARS_MAX: i64 = 100;
+
+pub fn mode_name(is_compliance: bool) -> &'static str {
+    if is_compliance { "COMPLIANCE" } else { "GOVERNANCE" }
+}
+
+pub fn hold_name(is_on: bool) -> &'static str {
+    if is_on { "ON" } else { "OFF" }
+}
+
+/// Which of two names a text is.
+fn parse(text: &str, name: fn(bool) -> &'static str) -> Result<bool> {
+    let found = [false, true].into_iter().find(|flag| name(*flag) == text);
+    found.ok_or_else(|| Error::malformed(format!("{text:?} is neither {} nor {}.", name(true), name(false))))
+}
+
+fn enabled(bucket: &Bucket) -> Result<()> {
+    bucket.lock.as_ref().map(drop).ok_or_else(|| Error::bad_request("The bucket has no object lock."))
+}
+
+fn retention(call: &Call, mode: Option<&str>, until: Option<&str>) -> Result<Option<Retention>> {
+    let (is_compliance, until) = match (mode, until) {
+        (None, None) => return Ok(None),
+        (Some(mode), Some(until)) => {
+            (parse(mode, mode_name)?, clock::parse_iso(until).filter(|until| *until > call.store.now()))
+        }
+        _ => return Err(Error::invalid("A retention has a mode and a date.")),
+    };
+    Ok(Some(Retention {
+        is_compliance,
+        until: until
+            .ok_or_else(|| Error::invalid("A retention ends at a time of ISO 8601 in the future."))?,
+    }))
+}
+
+/// What a new version's headers ask for.
+pub fn requested(call: &Call) -> Result<(Option<Retention>, Option<bool>)> {
+    let retention = retention(call, call.head.header(MODE), call.head.header(UNTIL))?;
+    let legal_hold = call.head.header(LEGAL_HOLD).map(|text| parse(text, hold_name)).transpose()?;
+    for (_, action) in
+        [(retention.is_some(), "PutObjectRetention"), (legal_hold.is_some(), "PutObjectLegalHold")]
+            .iter()
+            .filter(|asked| asked.0)
+    {
+        enabled(call.bucket())?;
+        call.check(call.subject(), action, Right::Owner)?;
+    }
+    Ok((retention, legal_hold))
+}
+
+/// The retention of a new version that names none.
+pub fn by_default(bucket: &Bucket, now: u64) -> Option<Retention> {
+    let lock = bucket.lock.as_ref()?;
+    // With as many leap days as so many years can have.
+    let days = lock.days.or(lock.years.map(|years| years * 365 + years.div_ceil(4)))?;
+    Some(Retention { is_compliance: lock.is_compliance, until: now + u64::from(days) * DAY_MS })
+}
+
+pub async fn get_default(call: &mut Call) -> Result<Response> {
+    let lock = call.bucket().lock.as_ref().ok_or_else(|| unset("ObjectLockConfigurationNotFoundError"))?;
+    let mut xml = Xml::new("ObjectLockConfiguration");
+    xml.put("ObjectLockEnabled", "Enabled").list("Rule", lock.days.or(lock.years), |xml, _| {
+        xml.nest("DefaultRetention", |xml| {
+            xml.put("Mode", mode_name(lock.is_compliance)).each("Days", lock.days).each("Years", lock.years)
+        })
+    });
+    Ok((&mut xml).into())
+}
+
+pub async fn put_default(call: &mut Call) -> Result<Response> {
+    let mut lock = ObjectLock::default();
+    if call.document.word("ObjectLockEnabled") != Some("Enabled") {
+        return Err(Error::malformed("ObjectLockEnabled is Enabled."));
+    } else if let Some(rule) = call.document.child("Rule") {
+        let default = rule.need("DefaultRetention")?;
+        let period = |name, max: i64| match default.value::<i64>(name)? {
+            Some(count) if !(1..=max).contains(&count) => {
+                Err(Error::new(400, "InvalidRetentionPeriod", format!("{name} is 1 to {max}.")))
+            }
+            count => Ok(count.map(|count| count as u32)),
+        };
+        let is_compliance = parse(default.need("Mode")?.text.trim(), mode_name)?;
+        lock = ObjectLock {
+            is_compliance,
+            days: period("Days", YEARS_MAX * 365)?,
+            years: period("Years", YEARS_MAX)?,
+        };
+        if lock.days.is_some() == lock.years.is_some() {
+            return Err(Error::malformed("DefaultRetention has either Days or Years."));
+        }
+    }
+    let apply = |bucket: &mut Bucket| {
+        bucket.lock = Some(lock.clone());
+        if bucket.versioning == Some(true) {
+            Ok(())
+        } else {
+            Err(Error::new(409, "InvalidBucketState", "Object lock needs versioning."))
+        }
+    };
+    call.store.update_bucket(call.bucket(), &apply).await.map(|()| Response::empty(200))
+}
+
+fn unlocked() -> Error {
+    Error::new(404, "NoSuchObjectLockConfiguration", "The version has no such lock.")
+}
+
+pub async fn get_retention(call: &mut Call) -> Result<Response> {
+    enabled(call.bucket())?;
+    let Retention { is_compliance, until } =
+        call.version().attributes.retention.clone().ok_or_else(unlocked)?;
+    Ok(Xml::new("Retention")
+        .put("Mode", mode_name(is_compliance))
+        .put("RetainUntilDate", clock::iso(until))
+        .into())
+}
+
+pub async fn put_retention(call: &mut Call) -> Result<Response> {
+    enabled(call.bucket())?;
+    let new = retention(call, call.document.word("Mode"), call.document.word("RetainUntilDate"))?;
+    let change = |attributes: &mut Attributes| {
+        if let Some(old) = attributes.retention.as_ref().filter(|old| old.until > call.store.now()) {
+            let only_extends = new
+                .as_ref()
+                .is_some_and(|new| new.is_compliance == old.is_compliance && new.until >= old.until);
+            if !only_extends && (old.is_compliance || !call.bypasses_governance(&call.key)) {
+                return Err(s3_store::Error::Locked.into());
+            }
+        }
+        attributes.retention.clone_from(&new);
+        Ok(())
+    };
+    update_object(call, ("PutObjectRetention", Right::Owner), 200, &change).await
+}
+
+pub async fn get_legal_hold(call: &mut Call) -> Result<Response> {
+    enabled(call.bucket())?;
+    Ok(Xml::new("LegalHold")
+        .put("Status", hold_name(call.version().attributes.legal_hold.ok_or_else(unlocked)?))
+        .into())
+}
+
+pub async fn put_legal_hold(call: &mut Call) -> Result<Response> {
+    enabled(call.bucket())?;
+    let is_on = parse(call.document.need("Status")?.text.trim(), hold_name)?;
+    let change = |attributes: &mut Attributes| {
+        attributes.legal_hold = Some(is_on);
+        Ok(())
+    };
+    update_object(call, ("PutObjectLegalHold", Right::Owner), 200, &change).await
+}

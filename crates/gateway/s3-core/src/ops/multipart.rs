@@ -1,0 +1,191 @@
+//! Uploads in parts.
+
+use crate::acl::write_owner;
+use crate::call::Call;
+use crate::checksum::{self, Algorithm, bad_digest};
+use crate::clock;
+use crate::crypto::{DataKey, SSE};
+use crate::error::{Error, Result};
+use crate::ops::listing::PAGE_MAX;
+use crate::ops::lock;
+use crate::ops::read::{quoted, with_checksum, with_encryption, write_checksum};
+use crate::ops::write::{self, Intake};
+use crate::request::{encode_path, hex};
+use crate::response::Response;
+use crate::xml::{Element, Xml};
+use md5::{Digest, Md5};
+use s3_store::{Part, Upload, Version, VersionId};
+
+const PARTS_MAX: u32 = 10_000;
+/// Of each part but the last.
+const PART_BYTES_MIN: u64 = 5 << 20;
+
+fn upload_id(call: &Call) -> Result<VersionId> {
+    Ok(call.head.parameter("uploadId").and_then(VersionId::parse).ok_or(s3_store::Error::NoSuchUpload)?)
+}
+
+/// The upload and the number of a part that is to be written.
+pub async fn open_part(call: &Call) -> Result<(Upload, u32)> {
+    let number = call.head.number("partNumber")?.filter(|number| (1..=PARTS_MAX).contains(number));
+    let number = number.ok_or_else(|| Error::invalid(format!("partNumber is 1 to {PARTS_MAX}.")))?;
+    Ok((call.store.upload(call.bucket(), &call.key, upload_id(call)?, 0, 0).await?.0, number))
+}
+
+pub async fn create(call: &mut Call) -> Result<Response> {
+    let (mut attributes, _) = write::attributes(call).await?;
+    let of_type = call.head.header("x-amz-checksum-type");
+    attributes.checksum =
+        Algorithm::wanted(&call.head)?.map(|algorithm| algorithm.for_upload(of_type)).transpose()?;
+    call.store.admit(call.bucket(), 1, 0).await?;
+    let upload = call.store.create_upload(call.bucket(), &call.key, call.requester(), attributes).await?;
+    let (mut xml, sum) = (Xml::new("InitiateMultipartUploadResult"), upload.attributes.checksum.as_ref());
+    let response = Response::from(
+        xml.put("Bucket", call.bucket().split_name().1)
+            .put("Key", &call.key)
+            .put("UploadId", upload.upload_id()),
+    )
+    .with_some("x-amz-checksum-algorithm", sum.map(|sum| &sum.algorithm))
+    .with_some("x-amz-checksum-type", sum.map(checksum::type_name));
+    Ok(with_encryption(response, &call.head, &upload.attributes))
+}
+
+pub async fn put_part(call: &mut Call) -> Result<Response> {
+    let (mut body, (upload, number)) = (write::take_body(call)?, open_part(call).await?);
+    let key = DataKey::open(upload.attributes.encryption.as_ref(), &call.master, &call.head, SSE)?;
+    let of_upload =
+        upload.attributes.checksum.as_ref().map(|sum| Algorithm::named(&sum.algorithm)).transpose()?;
+    let algorithm = match (Algorithm::wanted(&call.head)?, of_upload) {
+        (Some(sent), Some(wanted)) if sent.0 != wanted.0 => {
+            return Err(Error::bad_request(format!("The upload's checksum is {}.", wanted.0)));
+        }
+        (sent, wanted) => sent.or(wanted),
+    };
+    let (length, class) = (body.length, &upload.attributes.class);
+    let intake = Intake {
+        body: &mut body,
+        length,
+        is_requests: true,
+        class,
+        key: key.as_ref(),
+        algorithm,
+        number: Some(number),
+    };
+    let (staged, _) = write::take_in(call, intake).await?;
+    let part = call.store.put_part(call.bucket(), &call.key, upload.upload_id(), staged).await?;
+    let response =
+        with_checksum(Response::empty(200).with("etag", quoted(&hex(&part.md5))), part.checksum.as_ref(), 0);
+    Ok(with_encryption(response, &call.head, &upload.attributes))
+}
+
+pub async fn abort(call: &mut Call) -> Result<Response> {
+    call.store.abort_upload(call.bucket(), &call.key, upload_id(call)?).await?;
+    Ok(Response::empty(204))
+}
+
+pub async fn list_parts(call: &mut Call) -> Result<Response> {
+    let after = call.head.number("part-number-marker")?.unwrap_or(0);
+    let max = call.head.number("max-parts")?.unwrap_or(u32::MAX).min(PAGE_MAX as u32);
+    let (upload, parts, is_truncated) =
+        call.store.upload(call.bucket(), &call.key, upload_id(call)?, after, max).await?;
+    let (mut xml, sum) = (Xml::new("ListPartsResult"), upload.attributes.checksum.as_ref());
+    xml.put("Bucket", call.bucket().split_name().1).put("Key", &call.key).put("UploadId", upload.upload_id());
+    xml.nest("Initiator", |xml| write_owner(xml, &upload.initiator))
+        .nest("Owner", |xml| write_owner(xml, &upload.attributes.owner));
+    xml.put("StorageClass", &upload.attributes.class)
+        .put("PartNumberMarker", after)
+        .put("MaxParts", max)
+        .put("IsTruncated", is_truncated);
+    xml.each("ChecksumAlgorithm", sum.map(|sum| &sum.algorithm))
+        .each("ChecksumType", sum.map(checksum::type_name));
+    xml.each("NextPartNumberMarker", parts.last().map(|part| part.number)).list(
+        "Part",
+        &parts,
+        |xml, part| {
+            xml.put("PartNumber", part.number)
+                .put("LastModified", clock::iso(part.modified))
+                .put("ETag", quoted(&hex(&part.md5)));
+            write_checksum(xml.put("Size", part.size), part.checksum.as_ref(), 0)
+        },
+    );
+    Ok((&mut xml).into())
+}
+
+/// The uploaded parts that a completion names.
+fn named_parts(document: &Element, uploaded: &[Part]) -> Result<Vec<Part>> {
+    let mut parts: Vec<Part> = Vec::new();
+    for named in document.all("Part") {
+        let number: u32 =
+            named.value("PartNumber")?.ok_or_else(|| Error::malformed("Part lacks PartNumber."))?;
+        let is_same = |part: &&Part| {
+            let matches = |sent: &Element| {
+                part.checksum.as_ref().is_some_and(|sum| {
+                    sent.name[8..] == sum.algorithm && sent.text.trim() == checksum::text(sum, 0)
+                })
+            };
+            named.word("ETag").is_some_and(|etag| etag.trim_matches('"') == hex(&part.md5))
+                && named
+                    .children
+                    .iter()
+                    .filter(|child| child.name.starts_with("Checksum") && !child.text.is_empty())
+                    .all(matches)
+        };
+        let part = uploaded
+            .binary_search_by_key(&number, |part| part.number)
+            .ok()
+            .map(|at| &uploaded[at])
+            .filter(is_same);
+        match (parts.last(), part) {
+            (Some(last), _) if last.number >= number => {
+                return Err(Error::new(400, "InvalidPartOrder", "The parts' numbers must ascend."));
+            }
+            (_, None) => {
+                return Err(Error::new(
+                    400,
+                    "InvalidPart",
+                    format!("Part {number} was not uploaded with this entity tag and checksum."),
+                ));
+            }
+            (Some(last), _) if last.size < PART_BYTES_MIN => {
+                return Err(Error::new(400, "EntityTooSmall", "Each part but the last needs 5 MiB."));
+            }
+            (_, Some(part)) => parts.push(part.clone()),
+        }
+    }
+    if parts.is_empty() { Err(Error::malformed("A completion names at least one part.")) } else { Ok(parts) }
+}
+
+pub async fn complete(call: &mut Call) -> Result<Response> {
+    let (head, sent) = (&call.head, Algorithm::sent(&call.head)?);
+    let assemble = |Upload { mut attributes, .. }: Upload, parts: &mut Vec<Part>| {
+        *parts = named_parts(&call.document, parts)?;
+        let (size, count) = (parts.iter().map(|part| part.size).sum(), parts.len() as u32);
+        if head.header_number("x-amz-mp-object-size")?.is_some_and(|said: u64| said != size) {
+            return Err(Error::bad_request(format!("The parts have {size} bytes.")));
+        }
+        let implied =
+            sent.map(|algorithm| algorithm.for_upload(head.header("x-amz-checksum-type"))).transpose();
+        let wanted = attributes.checksum.take().map_or(implied, |of_upload| Ok(Some(of_upload)))?;
+        attributes.checksum = wanted.and_then(|wanted| checksum::combine(&wanted, parts));
+        if let Some(algorithm) = sent {
+            let said = head.header(&checksum::header_name(algorithm.0)).unwrap_or_default();
+            let own = attributes.checksum.as_ref().map(|sum| checksum::text(sum, count));
+            own.filter(|own| own == said || own.split('-').next() == Some(said))
+                .ok_or_else(|| bad_digest(algorithm.0))?;
+        }
+        attributes.retention =
+            attributes.retention.or_else(|| lock::by_default(call.bucket(), call.store.now()));
+        let md5 = parts.iter().fold(Md5::new(), |md5, part| md5.chain_update(part.md5)).finalize();
+        Ok(Version { size, etag: format!("{}-{count}", hex(&md5)), attributes, ..Version::default() })
+    };
+    let version = call
+        .store
+        .complete_upload(call.bucket(), &call.key, upload_id(call)?, &write::condition(head), &assemble)
+        .await?;
+    let (mut xml, sum) = (Xml::new("CompleteMultipartUploadResult"), version.attributes.checksum.as_ref());
+    xml.put("Location", format!("/{}/{}", call.bucket_name, encode_path(&call.key)));
+    xml.put("Bucket", call.bucket().split_name().1).put("Key", &call.key).put("ETag", quoted(&version.etag));
+    let response = write_checksum(&mut xml, sum, version.parts)
+        .each("ChecksumType", sum.map(checksum::type_name))
+        .into();
+    Ok(write::announce(call, response, &version))
+}

@@ -1,0 +1,245 @@
+//! A bucket's small settings, and the ACLs of buckets and objects.
+
+use crate::acl::{self, Acl};
+use crate::call::{Call, ENFORCED, Right, Subject, acls_disabled, versioned};
+use crate::error::{Error, Result};
+use crate::policy::{POLICY_BYTES_MAX, Policy};
+use crate::response::Response;
+use crate::xml::Xml;
+use s3_store::records::{Bucket, PublicAccessBlock};
+use s3_store::{Attributes, Owner, Version};
+
+/// Applies a change that cannot fail.
+pub async fn set(call: &Call, status: u16, change: &dyn Fn(&mut Bucket)) -> Result<Response> {
+    let apply = |bucket: &mut Bucket| {
+        change(bucket);
+        Ok::<_, Error>(())
+    };
+    call.store.update_bucket(call.bucket(), &apply).await.map(|()| Response::empty(status))
+}
+
+pub fn unset(code: &'static str) -> Error {
+    Error::new(404, code, "The bucket has no such setting.")
+}
+
+/// `x-amz-version-id`, where the bucket has versions.
+pub fn with_version(response: Response, bucket: &Bucket, version: &Version) -> Response {
+    response.with_some(
+        "x-amz-version-id",
+        (!version.is_null || bucket.versioning == Some(true)).then(|| version.version_id()),
+    )
+}
+
+/// Changes the version that the request names. The right is checked again: the latest may be another by now.
+pub async fn update_object(
+    call: &Call,
+    (action, right): (&str, Right),
+    status: u16,
+    change: &dyn Fn(&mut Attributes) -> Result<()>,
+) -> Result<Response> {
+    let id = call.version_id()?;
+    let apply = |version: &Version| {
+        if version.is_marker {
+            return Err(s3_store::Error::NoSuchKey.into());
+        }
+        call.check(Subject { version: Some(version), ..call.subject() }, &versioned(action, id), right)?;
+        let mut attributes = version.attributes.clone();
+        change(&mut attributes).map(|()| attributes)
+    };
+    let version = call.store.update(call.bucket(), &call.key, id, &apply).await?;
+    Ok(with_version(Response::empty(status), call.bucket(), &version))
+}
+
+pub async fn location(call: &mut Call) -> Result<Response> {
+    Ok(Xml::new("LocationConstraint").text(call.bucket().location.trim_start_matches("us-east-1")).into())
+}
+
+pub async fn get_versioning(call: &mut Call) -> Result<Response> {
+    let status = call.bucket().versioning.map(|is_enabled| if is_enabled { "Enabled" } else { "Suspended" });
+    Ok(Xml::new("VersioningConfiguration").each("Status", status).into())
+}
+
+pub async fn put_versioning(call: &mut Call) -> Result<Response> {
+    let is_enabled = match (call.document.word("Status"), call.document.word("MfaDelete")) {
+        (_, Some("Enabled")) => return Err(Error::not_implemented("MFA delete")),
+        (Some(status @ ("Enabled" | "Suspended")), _) => status == "Enabled",
+        _ => return Err(Error::malformed("Status is Enabled or Suspended.")),
+    };
+    let apply = |bucket: &mut Bucket| {
+        bucket.versioning = Some(is_enabled);
+        if is_enabled || bucket.lock.is_none() {
+            Ok(())
+        } else {
+            Err(Error::new(409, "InvalidBucketState", "A bucket with object lock keeps its versions."))
+        }
+    };
+    call.store.update_bucket(call.bucket(), &apply).await.map(|()| Response::empty(200))
+}
+
+async fn requested_acl(call: &Call, owner: &Owner) -> Result<Acl> {
+    if call.bucket().ownership.as_deref() == Some(ENFORCED) {
+        return Err(acls_disabled());
+    }
+    let acl = match acl::from_headers(&call.store, &call.head, owner, &call.bucket_owner().await?).await? {
+        Some(acl) if call.document.name.is_empty() => acl,
+        None if !call.document.name.is_empty() => acl::from_xml(&call.store, &call.document, owner).await?,
+        _ => return Err(Error::bad_request("An ACL comes either in headers or in the body.")),
+    };
+    Call::check_acl(call.bucket(), &acl).map(|()| acl)
+}
+
+pub async fn get_bucket_acl(call: &mut Call) -> Result<Response> {
+    Ok((&mut acl::to_xml(&call.bucket_owner().await?, &call.bucket().grants)).into())
+}
+
+pub async fn put_bucket_acl(call: &mut Call) -> Result<Response> {
+    let acl = requested_acl(call, &call.bucket_owner().await?).await?;
+    set(call, 200, &|bucket| bucket.grants.clone_from(&acl)).await
+}
+
+pub async fn get_object_acl(call: &mut Call) -> Result<Response> {
+    let Attributes { owner, grants, .. } = &call.version().attributes;
+    let mut xml = match call.bucket().ownership.as_deref() {
+        Some(ENFORCED) => acl::to_xml(&call.bucket_owner().await?, &None),
+        _ => acl::to_xml(owner, grants),
+    };
+    Ok(with_version((&mut xml).into(), call.bucket(), call.version()))
+}
+
+pub async fn put_object_acl(call: &mut Call) -> Result<Response> {
+    let acl = requested_acl(call, &call.version().attributes.owner).await?;
+    let change = |attributes: &mut Attributes| {
+        attributes.grants.clone_from(&acl);
+        Ok(())
+    };
+    update_object(call, ("PutObjectAcl", Right::Object("WRITE_ACP")), 200, &change).await
+}
+
+pub async fn get_policy(call: &mut Call) -> Result<Response> {
+    Ok(Response::text(
+        200,
+        "application/json",
+        call.bucket().policy.clone().ok_or_else(|| unset("NoSuchBucketPolicy"))?,
+    ))
+}
+
+pub async fn put_policy(call: &mut Call) -> Result<Response> {
+    if call.head.header("x-amz-confirm-remove-self-bucket-access") == Some("true") {
+        return Err(Error::not_implemented("A policy that its bucket's owner cannot change"));
+    }
+    let body = call.whole_body(true).await?;
+    let text = String::from_utf8_lossy(&body[..body.len().min(POLICY_BYTES_MAX + 4)])
+        .trim_start_matches('\u{feff}')
+        .to_owned();
+    if Policy::parse(&text)?.is_public()
+        && call.bucket().public_access.as_ref().is_some_and(|block| block.blocks_policy)
+    {
+        return Err(Error::denied("The bucket blocks public policies."));
+    }
+    set(call, 204, &|bucket| bucket.policy = Some(text.clone())).await
+}
+
+pub async fn delete_policy(call: &mut Call) -> Result<Response> {
+    set(call, 204, &|bucket| bucket.policy = None).await
+}
+
+pub async fn policy_status(call: &mut Call) -> Result<Response> {
+    Ok(Xml::new("PolicyStatus")
+        .put("IsPublic", call.target.policy.is_public() || acl::is_public(&call.bucket().grants))
+        .into())
+}
+
+const BLOCKS: [&str; 4] =
+    ["BlockPublicAcls", "IgnorePublicAcls", "BlockPublicPolicy", "RestrictPublicBuckets"];
+
+pub async fn get_public_access(call: &mut Call) -> Result<Response> {
+    let block =
+        call.bucket().public_access.as_ref().ok_or_else(|| unset("NoSuchPublicAccessBlockConfiguration"))?;
+    let flags =
+        BLOCKS.into_iter().zip([block.blocks_acls, block.ignores_acls, block.blocks_policy, block.restricts]);
+    Ok(flags
+        .fold(&mut Xml::new("PublicAccessBlockConfiguration"), |xml, (name, flag)| xml.put(name, flag))
+        .into())
+}
+
+pub async fn put_public_access(call: &mut Call) -> Result<Response> {
+    let flag = |at: usize| Ok::<_, Error>(call.document.only(&BLOCKS)?.flag(BLOCKS[at])?.unwrap_or(false));
+    let block = PublicAccessBlock {
+        blocks_acls: flag(0)?,
+        ignores_acls: flag(1)?,
+        blocks_policy: flag(2)?,
+        restricts: flag(3)?,
+    };
+    set(call, 200, &|bucket| bucket.public_access = Some(block.clone())).await
+}
+
+pub async fn delete_public_access(call: &mut Call) -> Result<Response> {
+    set(call, 204, &|bucket| bucket.public_access = None).await
+}
+
+pub fn parse_ownership(text: &str) -> Result<String> {
+    let is_known = [ENFORCED, "BucketOwnerPreferred", "ObjectWriter"].contains(&text);
+    if is_known {
+        Ok(text.to_owned())
+    } else {
+        Err(Error::invalid(format!("The ownership {text:?} is not known.")))
+    }
+}
+
+pub fn check_private(bucket: &Bucket) -> Result<()> {
+    match bucket.grants.iter().flatten().all(|grant| grant.grantee == bucket.owner) {
+        true => Ok(()),
+        false => Err(Error::new(
+            400,
+            "InvalidBucketAclWithObjectOwnership",
+            "ACLs can be turned off only while the bucket's is private.",
+        )),
+    }
+}
+
+pub async fn get_ownership(call: &mut Call) -> Result<Response> {
+    let ownership =
+        call.bucket().ownership.as_ref().ok_or_else(|| unset("OwnershipControlsNotFoundError"))?;
+    Ok(Xml::new("OwnershipControls").nest("Rule", |xml| xml.put("ObjectOwnership", ownership)).into())
+}
+
+pub async fn put_ownership(call: &mut Call) -> Result<Response> {
+    let ownership = parse_ownership(call.document.need("Rule")?.need("ObjectOwnership")?.text.trim())?;
+    let apply = |bucket: &mut Bucket| {
+        bucket.ownership = Some(ownership.clone());
+        if ownership == ENFORCED { check_private(bucket) } else { Ok(()) }
+    };
+    call.store.update_bucket(call.bucket(), &apply).await.map(|()| Response::empty(200))
+}
+
+pub async fn delete_ownership(call: &mut Call) -> Result<Response> {
+    set(call, 204, &|bucket| bucket.ownership = None).await
+}
+
+const BY_DEFAULT: &str = "ApplyServerSideEncryptionByDefault";
+
+pub async fn get_encryption(call: &mut Call) -> Result<Response> {
+    if !call.bucket().is_encrypted {
+        return Err(unset("ServerSideEncryptionConfigurationNotFoundError"));
+    }
+    let mut xml = Xml::new("ServerSideEncryptionConfiguration");
+    Ok(xml.nest("Rule", |xml| xml.nest(BY_DEFAULT, |xml| xml.put("SSEAlgorithm", "AES256"))).into())
+}
+
+pub async fn put_encryption(call: &mut Call) -> Result<Response> {
+    match call
+        .document
+        .need("Rule")?
+        .only(&[BY_DEFAULT, "BucketKeyEnabled"])?
+        .need(BY_DEFAULT)?
+        .word("SSEAlgorithm")
+    {
+        Some("AES256") => set(call, 200, &|bucket| bucket.is_encrypted = true).await,
+        Some("aws:kms" | "aws:kms:dsse") => Err(Error::not_implemented("SSE-KMS")),
+        _ => Err(Error::malformed("SSEAlgorithm is AES256.")),
+    }
+}
+
+pub async fn delete_encryption(call: &mut Call) -> Result<Response> {
+    set(call, 204, &|bucket| bucket.is_encrypted = false).await
+}

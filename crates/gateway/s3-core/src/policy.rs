@@ -1,0 +1,423 @@
+//! Bucket policies, in IAM's language. What a policy could say without an effect is refused.
+
+use crate::clock;
+use crate::error::{Error, Result};
+use core::net::IpAddr;
+use ipnet::IpNet;
+use s3_store::records::{User, tenant_of};
+use serde_json::Value;
+
+pub const POLICY_BYTES_MAX: usize = 20 << 10;
+/// Matching takes at most this many steps for each byte of a key.
+const BEHIND_STARS_MAX: usize = 2048;
+const KEYS: &str = "aws:sourceip aws:securetransport aws:referer aws:useragent aws:currenttime aws:epochtime \
+    aws:userid aws:username s3:prefix s3:delimiter s3:max-keys s3:versionid s3:if-match s3:if-none-match \
+    s3:requestobjecttagkeys s3:object-lock-mode s3:object-lock-legal-hold s3:object-lock-retain-until-date";
+const KEY_PREFIXES: [&str; 3] = ["s3:x-amz-", "s3:existingobjecttag/", "s3:requestobjecttag/"];
+const VARIABLES: [&str; 2] = ["${aws:username}", "${aws:userid}"];
+
+/// `*` is any text, and `?` any character.
+pub fn wildcard(pattern: &str, text: &str) -> bool {
+    let (mut pattern, mut text, mut retry) = (pattern.chars(), text.chars(), None);
+    loop {
+        let before = text.clone();
+        match (pattern.next(), text.next()) {
+            (Some('*'), _) => (retry, text) = (Some((pattern.clone(), before.clone())), before),
+            (None, None) => return true,
+            (Some(wanted), Some(found)) if wanted == found || wanted == '?' => {}
+            _ => {
+                let Some((rest, from)) = &mut retry else { return false };
+                if from.next().is_none() {
+                    return false;
+                }
+                (pattern, text) = (rest.clone(), from.clone());
+            }
+        }
+    }
+}
+
+/// What a request wants.
+pub struct Question<'a> {
+    /// `None` is anonymous.
+    pub user: Option<&'a User>,
+    /// Such as `GetObject`.
+    pub action: &'a str,
+    /// `bucket` or `bucket/key`.
+    pub resource: &'a str,
+    /// The values of a key. It is in lower case, up to a slash.
+    pub values: &'a dyn Fn(&str) -> Vec<String>,
+}
+
+impl Question<'_> {
+    /// `None` if it has a variable, and the request no user.
+    fn fill(&self, text: &str) -> Option<String> {
+        if !text.contains("${") {
+            return Some(text.to_owned());
+        }
+        let id = &self.user?.id;
+        Some(text.replace(VARIABLES[0], id.rsplit('$').next().unwrap_or(id)).replace(VARIABLES[1], id))
+    }
+}
+
+/// A list, or all that it does not name.
+struct Set {
+    is_inverted: bool,
+    items: Vec<String>,
+}
+
+impl Set {
+    fn has(&self, matches: impl Fn(&str) -> bool) -> bool {
+        self.items.iter().any(|item| matches(item)) != self.is_inverted
+    }
+}
+
+/// Compares a request's value with a policy's. `None` if one has the wrong form.
+type Test = fn(&str, &str) -> Option<bool>;
+
+struct Condition {
+    key: String,
+    test: Test,
+    is_negated: bool,
+    is_null: bool,
+    /// It holds without a value.
+    is_optional: bool,
+    needs_all: bool,
+    values: Vec<String>,
+}
+
+struct Statement {
+    allows: bool,
+    principals: Set,
+    actions: Set,
+    resources: Set,
+    conditions: Vec<Condition>,
+}
+
+#[derive(Default)]
+pub struct Policy(Vec<Statement>);
+
+fn bad(message: impl Into<String>) -> Error {
+    Error::new(400, "MalformedPolicy", message)
+}
+
+fn strings(value: &Value) -> Result<Vec<String>> {
+    let one = |value: &Value| match value {
+        Value::String(text)
+            if VARIABLES.iter().fold(text.clone(), |text, known| text.replace(known, "")).contains("${") =>
+        {
+            Err(bad(format!("A variable in {text:?} is not known.")))
+        }
+        Value::String(text) => Ok(text.clone()),
+        Value::Bool(_) | Value::Number(_) => Ok(value.to_string()),
+        _ => Err(bad(format!("{value} is no text."))),
+    };
+    value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice).iter().map(one).collect()
+}
+
+fn fields<'a>(value: &'a Value, known: &[&str]) -> Result<&'a serde_json::Map<String, Value>> {
+    let fields = value.as_object().ok_or_else(|| bad(format!("{value} is no object.")))?;
+    match fields.keys().find(|name| !known.is_empty() && !known.contains(&name.as_str())) {
+        Some(other) => Err(bad(format!("The element {other:?} is not known."))),
+        None => Ok(fields),
+    }
+}
+
+fn set(statement: &Value, name: &str, items: impl Fn(&Value) -> Result<Vec<String>>) -> Result<Set> {
+    match (statement.get(name), statement.get(format!("Not{name}"))) {
+        (Some(value), None) => Ok(Set { is_inverted: false, items: items(value)? }),
+        (None, Some(value)) => Ok(Set { is_inverted: true, items: items(value)? }),
+        _ => Err(bad(format!("A statement has either {name} or Not{name}."))),
+    }
+}
+
+fn principals(value: &Value) -> Result<Vec<String>> {
+    if value == "*" {
+        return strings(value);
+    }
+    let lists = fields(value, &["AWS", "CanonicalUser"])?.values().map(strings);
+    Ok(lists.collect::<Result<Vec<_>>>()?.concat())
+}
+
+fn is_principal(named: &str, user: Option<&User>) -> bool {
+    let Some(user) = user.filter(|_| named != "*") else { return named == "*" };
+    let (tenant, name) = (tenant_of(&user.id), user.id.rsplit('$').next().unwrap_or_default());
+    let is_account =
+        |account: &str| !account.is_empty() && account == if user.is_project { &user.id } else { tenant };
+    match named.strip_prefix("arn:aws:iam::").and_then(|rest| rest.split_once(':')) {
+        Some((account, "root")) => is_account(account),
+        Some((account, rest)) => account == tenant && rest.strip_prefix("user/") == Some(name),
+        None => named == user.id || is_account(named),
+    }
+}
+
+fn number(text: &str) -> Option<f64> {
+    text.parse().ok()
+}
+
+fn time(text: &str) -> Option<u64> {
+    text.parse::<u64>()
+        .ok()
+        .filter(|_| text.len() != 8)
+        .map(|seconds| seconds.saturating_mul(1000))
+        .or_else(|| clock::parse_iso(text))
+}
+
+fn network(text: &str) -> Option<IpNet> {
+    text.parse().ok().or_else(|| text.parse::<IpAddr>().ok().map(IpNet::from))
+}
+
+impl Condition {
+    fn parse(operator: &str, key: &str, values: &Value) -> Result<Condition> {
+        let (quantifier, name) = operator.split_once(':').unwrap_or(("", operator));
+        let (is_optional, is_negated) = (name.ends_with("IfExists"), name.contains("Not"));
+        let test: Test = match name.trim_end_matches("IfExists").replacen("Not", "", 1).as_str() {
+            _ if !["", "ForAnyValue", "ForAllValues"].contains(&quantifier) => {
+                return Err(bad(format!("{operator} is not known.")));
+            }
+            "StringEquals" => |found, wanted| Some(found == wanted),
+            "StringEqualsIgnoreCase" => |found, wanted| Some(found.to_lowercase() == wanted.to_lowercase()),
+            "StringLike" => |found, wanted| Some(wildcard(wanted, found)),
+            "Bool" | "Null" => |found, wanted| {
+                Some(found.eq_ignore_ascii_case("true") == wanted.to_lowercase().parse::<bool>().ok()?)
+            },
+            "IpAddress" => |found, wanted| Some(network(wanted)?.contains(&network(found)?)),
+            "NumericEquals" => |found, wanted| Some(number(found)? == number(wanted)?),
+            "NumericLessThan" => |found, wanted| Some(number(found)? < number(wanted)?),
+            "NumericLessThanEquals" => |found, wanted| Some(number(found)? <= number(wanted)?),
+            "NumericGreaterThan" => |found, wanted| Some(number(found)? > number(wanted)?),
+            "NumericGreaterThanEquals" => |found, wanted| Some(number(found)? >= number(wanted)?),
+            "DateEquals" => |found, wanted| Some(time(found)? == time(wanted)?),
+            "DateLessThan" => |found, wanted| Some(time(found)? < time(wanted)?),
+            "DateLessThanEquals" => |found, wanted| Some(time(found)? <= time(wanted)?),
+            "DateGreaterThan" => |found, wanted| Some(time(found)? > time(wanted)?),
+            "DateGreaterThanEquals" => |found, wanted| Some(time(found)? >= time(wanted)?),
+            _ => return Err(bad(format!("The operator {operator} is not known."))),
+        };
+        // A tag's name keeps its case.
+        let (kind, tag) = key.split_at(key.find('/').unwrap_or(key.len()));
+        let (key, values) = (kind.to_ascii_lowercase() + tag, strings(values)?);
+        if !KEYS.split(' ').any(|known| known == key)
+            && !KEY_PREFIXES.iter().any(|prefix| key.starts_with(prefix))
+        {
+            return Err(bad(format!("The condition key {key} is not supported.")));
+        } else if let Some(wrong) = values.iter().find(|value| test(value, value).is_none()) {
+            return Err(bad(format!("{operator} cannot compare with {wrong:?}.")));
+        }
+        let needs_all = quantifier == "ForAllValues" || (quantifier.is_empty() && is_negated);
+        Ok(Condition { key, test, is_negated, is_null: name == "Null", is_optional, needs_all, values })
+    }
+
+    fn holds(&self, question: &Question<'_>) -> bool {
+        let mut found = (question.values)(&self.key);
+        if self.is_null {
+            found = vec![found.is_empty().to_string()];
+        }
+        let wanted: Vec<String> = self.values.iter().filter_map(|value| question.fill(value)).collect();
+        let passes = |found: &String| {
+            wanted.iter().any(|wanted| (self.test)(found, wanted) == Some(true)) != self.is_negated
+        };
+        (found.is_empty() && self.is_optional)
+            || if self.needs_all { found.iter().all(passes) } else { found.iter().any(passes) }
+    }
+
+    /// It leaves only a known few.
+    fn narrows(&self) -> bool {
+        let is_narrow = |value: &String| match self.key.as_str() {
+            "aws:sourceip" => network(value).is_some_and(|net| net.prefix_len() >= net.max_prefix_len() / 4),
+            "aws:userid" | "aws:username" => !value.contains(['*', '?', '$']),
+            _ => false,
+        };
+        !self.is_negated
+            && !self.is_null
+            && !self.is_optional
+            && !self.needs_all
+            && self.values.iter().all(is_narrow)
+    }
+}
+
+impl Statement {
+    fn parse(value: &Value) -> Result<Statement> {
+        fields(
+            value,
+            &[
+                "Sid",
+                "Effect",
+                "Principal",
+                "NotPrincipal",
+                "Action",
+                "NotAction",
+                "Resource",
+                "NotResource",
+                "Condition",
+            ],
+        )?;
+        let action = |text: String| match text.to_ascii_lowercase() {
+            all if all == "*" => Ok(all),
+            name => name
+                .strip_prefix("s3:")
+                .map(str::to_owned)
+                .ok_or_else(|| bad(format!("{text} is no action of S3."))),
+        };
+        let resource = |text: String| match Vec::from_iter(text.splitn(6, ':'))[..] {
+            [all @ "*"] | ["arn", "aws", "s3", _, _, all] => Ok(all.to_owned()),
+            _ => Err(bad(format!("{text} is no resource of S3."))),
+        };
+        let mut conditions = Vec::new();
+        for (operator, keys) in
+            value.get("Condition").map(|all| fields(all, &[])).transpose()?.into_iter().flatten()
+        {
+            for (key, values) in fields(keys, &[])? {
+                conditions.push(Condition::parse(operator, key, values)?);
+            }
+        }
+        let (allows, principals) = (value["Effect"] == "Allow", set(value, "Principal", principals)?);
+        if !allows && value["Effect"] != "Deny" {
+            return Err(bad("Effect is Allow or Deny."));
+        } else if allows && principals.is_inverted {
+            return Err(bad("NotPrincipal goes only with Deny."));
+        }
+        let actions = set(value, "Action", |list| strings(list)?.into_iter().map(action).collect())?;
+        let resources = set(value, "Resource", |list| strings(list)?.into_iter().map(resource).collect())?;
+        Ok(Statement { allows, principals, actions, resources, conditions })
+    }
+
+    fn applies(&self, question: &Question<'_>, action: &str) -> bool {
+        self.principals.has(|named| is_principal(named, question.user))
+            && self.actions.has(|pattern| wildcard(pattern, action))
+            && self.resources.has(|pattern| {
+                question.fill(pattern).is_some_and(|pattern| wildcard(&pattern, question.resource))
+            })
+            && self.conditions.iter().all(|condition| condition.holds(question))
+    }
+}
+
+impl Policy {
+    pub fn parse(text: &str) -> Result<Policy> {
+        if text.len() > POLICY_BYTES_MAX {
+            return Err(bad(format!("A policy may have {POLICY_BYTES_MAX} bytes.")));
+        }
+        let document: Value =
+            serde_json::from_str(text).map_err(|e| bad(format!("The policy is no JSON: {e}.")))?;
+        if fields(&document, &["Version", "Id", "Statement"])?
+            .get("Version")
+            .is_some_and(|v| v != "2012-10-17" && v != "2008-10-17")
+        {
+            return Err(bad("Version is 2012-10-17 or 2008-10-17."));
+        }
+        let statements = document["Statement"]
+            .as_array()
+            .map_or(std::slice::from_ref(&document["Statement"]), Vec::as_slice);
+        let statements = statements.iter().map(Statement::parse).collect::<Result<Vec<_>>>()?;
+        let patterns = statements
+            .iter()
+            .flat_map(|s| s.resources.items.iter().chain(s.conditions.iter().flat_map(|c| &c.values)));
+        if patterns.filter_map(|pattern| Some(pattern.split_once('*')?.1.len())).sum::<usize>()
+            > BEHIND_STARS_MAX
+        {
+            return Err(bad(format!(
+                "A policy may have {BEHIND_STARS_MAX} bytes behind the stars of its patterns."
+            )));
+        }
+        Ok(Policy(statements))
+    }
+
+    /// `None` if it says nothing. A denial wins.
+    pub fn allows(&self, question: &Question<'_>) -> Option<bool> {
+        let action = question.action.to_ascii_lowercase();
+        self.0
+            .iter()
+            .filter(|statement| statement.applies(question, &action))
+            .map(|statement| statement.allows)
+            .min()
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// It allows something to anybody.
+    pub fn is_public(&self) -> bool {
+        self.0.iter().any(|s| {
+            s.allows && s.principals.has(|named| named == "*") && !s.conditions.iter().any(Condition::narrows)
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    fn policy(more: Value) -> Result<Policy> {
+        let mut statement =
+            json!({"Effect": "Allow", "Principal": "*", "Action": "s3:Get*", "Resource": "arn:aws:s3:::b/*"});
+        statement.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+        Policy::parse(&json!({"Statement": statement}).to_string())
+    }
+
+    fn allows(more: Value, user: &str, resource: &str) -> bool {
+        let user = User { id: user.into(), ..User::default() };
+        let values = |key: &str| Vec::from_iter((key == "aws:sourceip").then(|| "10.1.2.3".to_owned()));
+        let question = Question {
+            user: Some(&user).filter(|user| !user.id.is_empty()),
+            action: "GetObject",
+            resource,
+            values: &values,
+        };
+        policy(more).unwrap().allows(&question) == Some(true)
+    }
+
+    #[test]
+    fn wildcards_match_as_in_iam() {
+        for (pattern, text) in [("*", ""), ("a*c", "abcbc"), ("a?c", "aéc"), ("*a*b", "xaxab"), ("a**", "a")]
+        {
+            assert!(wildcard(pattern, text), "{pattern}");
+        }
+        for (pattern, text) in [("", "a"), ("a*c", "abcb"), ("a?", "a"), ("*a", "")] {
+            assert!(!wildcard(pattern, text), "{pattern}");
+        }
+    }
+
+    #[test]
+    fn principals_variables_and_conditions_narrow_a_statement() {
+        let named = |arn: &str, user| allows(json!({"Principal": {"AWS": arn}}), user, "b/k");
+        assert!(
+            named("arn:aws:iam::t:user/a", "t$a")
+                && named("arn:aws:iam::t:root", "t$b")
+                && named("arn:aws:iam:::user/a", "a")
+        );
+        assert!(
+            !named("arn:aws:iam:::user/a", "t$a")
+                && !named("arn:aws:iam:::root", "a")
+                && !named("arn:aws:iam::t:root", "")
+        );
+        let home = json!({"Resource": "arn:aws:s3:::b/${aws:username}/*"});
+        assert_eq!(["a", "b", ""].map(|user| allows(home.clone(), user, "b/a/k")), [true, false, false]);
+        for (condition, holds) in [
+            (json!({"IpAddress": {"aws:SourceIp": ["10.0.0.0/8"]}}), true),
+            (json!({"NotIpAddress": {"aws:SourceIp": "10.1.2.3"}}), false),
+            (json!({"StringEquals": {"aws:Referer": "x"}}), false),
+            (json!({"StringEqualsIfExists": {"aws:Referer": "x"}}), true),
+            (json!({"StringNotLike": {"aws:Referer": "x*"}}), true),
+            (json!({"Null": {"aws:Referer": false}}), false),
+        ] {
+            assert_eq!(allows(json!({"Condition": condition}), "", "b/k"), holds, "{condition}");
+        }
+    }
+
+    #[test]
+    fn what_would_have_no_effect_is_refused() {
+        for wrong in [
+            json!({"Condition": {"StringEquals": {"aws:SourceVpc": "x"}}}),
+            json!({"Condition": {"StringSounds": {"aws:Referer": "x"}}}),
+            json!({"Condition": {"IpAddress": {"aws:SourceIp": "10.0.0.0/33"}}}),
+            json!({"Conditions": {}}),
+            json!({"Effect": "allow"}),
+            json!({"Principal": {"Service": "x"}}),
+            json!({"Resource": "arn:aws:s3:::b/${aws:other}"}),
+            json!({"Resource": format!("arn:aws:s3:::*{}", "a".repeat(3000))}),
+        ] {
+            assert!(policy(wrong.clone()).is_err_and(|e| e.code == "MalformedPolicy"), "{wrong}");
+        }
+    }
+}

@@ -1,0 +1,119 @@
+//! Collecting garbage. A gateway comes back for its own; the sweep finds that of dead ones.
+
+use crate::error::{Error, Result};
+use crate::index::nameless;
+use crate::io::{call, unless_absent};
+use crate::listing::{Item, Walk};
+use crate::records::Bucket;
+use crate::store::Store;
+use crate::transaction::Transaction;
+use crate::version::Part;
+use bytes::Bytes;
+use cls::s3::table::TASKS;
+use cls::s3::{Change, Detail, Row, decode};
+use futures_util::{StreamExt, TryStreamExt, stream};
+use rados_core::Op;
+
+/// Rows, parts of a row, and chunks of a part that are worked on at once.
+const AT_ONCE: usize = 8;
+/// Garbage that is due within so many seconds is collected together.
+const SLICE: u64 = 5;
+
+impl Store {
+    pub(crate) fn collect_soon(&self, bucket: &Bucket, shard: u64, name: &Bytes) {
+        let due = (self.seconds() + self.tuning.grace + 1).next_multiple_of(SLICE);
+        let mut all = self.garbage.borrow_mut();
+        let (first, last) =
+            all.entry((due, bucket.id, shard)).or_insert_with(|| (name.clone(), name.clone()));
+        (*first, *last) = (name.clone().min(first.clone()), name.clone().max(last.clone()));
+    }
+
+    /// Collects this store's own garbage when it is due, until it has none.
+    pub async fn collect_own(&self) {
+        while !self.garbage.borrow().is_empty() {
+            let next = self
+                .garbage
+                .borrow_mut()
+                .first_entry()
+                .filter(|e| e.key().0 <= self.seconds())
+                .map(|e| e.remove_entry());
+            let Some(((_, bucket, _), (first, last))) = next else {
+                self.pause(1).await;
+                continue;
+            };
+            match self.collect(&nameless(bucket), first, Some(last), self.tuning.grace).await {
+                Ok(()) | Err(Error::NoSuchBucket) => {}
+                Err(e) => tracing::warn!("garbage stays until the next sweep: {e}"),
+            }
+        }
+    }
+
+    /// Ends the leases that have run out between two names, and collects garbage of at least this age.
+    pub(crate) async fn collect(
+        &self,
+        bucket: &Bucket,
+        first: Bytes,
+        last: Option<Bytes>,
+        age: u64,
+    ) -> Result<()> {
+        let mut walk =
+            Walk { has_whole_names: true, position: Some(first), ..Walk::over(&[TASKS], Detail::Holds) };
+        while let Some(items) = walk.step(self, bucket, self.tuning.page_rows).await? {
+            let now = self.seconds();
+            let is_live =
+                |item: &&Item| item.row.as_ref().is_some_and(|row| now <= row.time + self.tuning.fence);
+            let tasks = items.iter().enumerate().map(|(at, item)| {
+                // Readers' leases follow the garbage that they keep.
+                let readers =
+                    items[at + 1..].iter().take_while(|next| next.position.starts_with(&item.position));
+                Ok(self.work_on(bucket, item, readers.filter(is_live).count() > 0, age))
+            });
+            stream::iter(tasks).try_for_each_concurrent(AT_ONCE, |task| task).await?;
+            if walk.position.as_ref().zip(last.as_ref()).is_some_and(|(position, last)| position > last) {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    async fn work_on(&self, bucket: &Bucket, item: &Item, is_read: bool, age: u64) -> Result<()> {
+        let (Some(row), name, now) = (&item.row, item.name()?, self.seconds()) else { return Ok(()) };
+        let mut transaction = Transaction::new(self, bucket, name);
+        if !row.value.is_empty() {
+            let has_ended = now > row.time + self.tuning.fence;
+            if !has_ended || (row.holds_data && !self.end_lease(bucket, name, row.id, row.stamp).await?) {
+                return Ok(());
+            }
+        } else if now < row.time + age && age > 0 {
+            return Ok(());
+        } else if is_read {
+            self.collect_soon(bucket, 0, &transaction.commit.name);
+            return Ok(());
+        }
+        self.release_all(row).await?;
+        transaction.push(Change::Forget([&[TASKS][..], &item.position].concat().into()));
+        transaction.commit().await.map(drop)
+    }
+
+    async fn release_all(&self, row: &Row) -> Result<()> {
+        let parts: Vec<Part> = if row.holds_data { decode(&row.payload)? } else { Vec::new() };
+        stream::iter(&parts).map(Ok).try_for_each_concurrent(AT_ONCE, |part| self.release(part)).await
+    }
+
+    /// A blob's first chunk goes with its last holder, and then nobody can hold it again.
+    pub(crate) async fn release(&self, Part { blob, holder, .. }: &Part) -> Result<()> {
+        if blob.length == 0 {
+            return Ok(());
+        }
+        let was_there =
+            unless_absent(self.ask(blob.object(0), call(Op::write(), "release", holder)).await)?.is_some();
+        if blob.chunks() == 1
+            || (was_there && unless_absent(self.ask(blob.object(0), Op::read().stat()).await)?.is_some())
+        {
+            return Ok(());
+        }
+        let remove =
+            async |chunk| unless_absent(self.ask(blob.object(chunk), Op::write().remove()).await).map(drop);
+        Ok(stream::iter(1..blob.chunks()).map(Ok).try_for_each_concurrent(AT_ONCE, remove).await?)
+    }
+}

@@ -1,0 +1,118 @@
+//! [`Io`]: what the store needs of its host. It is a trait object, so the store is compiled once.
+
+use bytes::Bytes;
+use messages::OsdFlags;
+use rados_core::{Answer, Ask, Host, Object, Op};
+use std::cell::Cell;
+use std::pin::Pin;
+use std::rc::Rc;
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
+use types::{Errno, PoolId, Utime, osdmap, pool};
+
+/// A future that stays on its thread.
+pub type LocalFuture<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
+
+/// The cluster, the clock and the tasks of one thread. Every [`Host`] is one.
+pub trait Io {
+    /// Sends a request for as long as it takes.
+    fn send(&self, ask: Ask, then: Box<dyn FnOnce(Answer)>);
+    /// Whether a pool takes no more data.
+    fn is_full(&self, pool: PoolId) -> bool;
+    /// The time.
+    fn time(&self) -> Utime;
+    /// A number that nobody can guess.
+    fn draw(&self) -> u64;
+    /// Lets time pass.
+    fn pause(&self, time: Duration) -> LocalFuture<'_, ()>;
+    /// Runs a task beside the others.
+    fn start(&self, task: LocalFuture<'static, ()>);
+}
+
+impl<H: Host> Io for H {
+    fn send(&self, ask: Ask, then: Box<dyn FnOnce(Answer)>) {
+        self.ask_then(ask, then);
+    }
+    fn is_full(&self, id: PoolId) -> bool {
+        let map = self.map();
+        map.has_flag(osdmap::flag::FULL) || map.pool(id).is_some_and(|pool| pool.has_flag(pool::flag::FULL))
+    }
+    fn time(&self) -> Utime {
+        self.now()
+    }
+    fn draw(&self) -> u64 {
+        self.random()
+    }
+    fn pause(&self, time: Duration) -> LocalFuture<'_, ()> {
+        Box::pin(self.sleep(time))
+    }
+    fn start(&self, task: LocalFuture<'static, ()>) {
+        self.spawn(task);
+    }
+}
+
+/// A result that is to come. Clones share it, and one of them may wait.
+#[derive(Clone, Default)]
+pub(crate) struct Pending(Rc<Slot>);
+
+#[derive(Default)]
+struct Slot {
+    result: Cell<Option<Result<Answer, Errno>>>,
+    waker: Cell<Option<Waker>>,
+}
+
+impl Pending {
+    pub fn resolve(&self, result: Result<Answer, Errno>) {
+        self.0.result.set(Some(result));
+        if let Some(waker) = self.0.waker.take() {
+            waker.wake();
+        }
+    }
+}
+
+impl Future for Pending {
+    type Output = Result<Answer, Errno>;
+
+    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        if let Some(result) = self.0.result.take() {
+            return Poll::Ready(result);
+        }
+        self.0.waker.set(Some(cx.waker().clone()));
+        Poll::Pending
+    }
+}
+
+/// Sends at once. A write to a full pool fails or frees space; it never waits for that.
+pub(crate) fn request(io: &dyn Io, object: Object, op: Op) -> Pending {
+    let try_full = if op.flags.has(OsdFlags::WRITE) { OsdFlags::FULL_TRY } else { OsdFlags::default() };
+    let pending = Pending::default();
+    let result = pending.clone();
+    let ask = Ask::new(object, op.flags | try_full, op.ops);
+    io.send(ask, Box::new(move |answer| result.resolve(answer.checked())));
+    pending
+}
+
+/// `None` for an absent object.
+pub(crate) fn unless_absent<T>(result: Result<T, Errno>) -> Result<Option<T>, Errno> {
+    match result {
+        Err(Errno::ENOENT) => Ok(None),
+        other => other.map(Some),
+    }
+}
+
+/// False for a guard that did not hold.
+pub(crate) fn unless_canceled<T>(result: Result<T, Errno>) -> Result<bool, Errno> {
+    match result {
+        Err(Errno::ECANCELED) => Ok(false),
+        other => other.map(|_| true),
+    }
+}
+
+/// Adds a call of our class.
+pub(crate) fn call(op: Op, method: &str, input: &impl denc::Encode) -> Op {
+    op.call(cls::s3::CLASS.name, method, &cls::s3::encode(input))
+}
+
+pub(crate) fn concat(parts: &[&[u8]]) -> Bytes {
+    parts.concat().into()
+}

@@ -1,0 +1,44 @@
+//! Buckets and their objects in RADOS (`docs/design/s3.md`).
+//!
+//! Ring 2. A [`Store`] holds only caches, so any number of them share a cluster, and any may stop at any
+//! step. Not here: HTTP, rights and encryption (`s3-core`). Its tests are `s3-sim`'s.
+
+#![forbid(unsafe_code)]
+
+mod buckets;
+mod check;
+mod error;
+mod garbage;
+mod index;
+mod io;
+mod lease;
+mod lifecycle;
+mod listing;
+mod objects;
+mod quota;
+mod reader;
+pub mod records;
+pub mod registry;
+mod reshape;
+mod store;
+mod sweep;
+mod transaction;
+mod uploads;
+mod usage;
+mod version;
+mod writer;
+
+pub use check::Report;
+pub use error::{Error, Result};
+pub use io::{Io, LocalFuture};
+pub use lifecycle::{DAY_MS, expiration};
+pub use listing::{Entry, Listing, Marker, Query};
+pub use objects::{Condition, Deletion};
+pub use reader::Reader;
+pub use store::{Bug, Store, Tuning, Usage};
+pub use usage::{Traffic, UsageRecord};
+pub use version::{
+    Attributes, Blob, Checksum, Content, Encryption, Grant, Object, Owner, Part, Retention, Upload, Version,
+    VersionId,
+};
+pub use writer::{Staged, Writer};

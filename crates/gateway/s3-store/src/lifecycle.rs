@@ -1,0 +1,126 @@
+//! Lifecycle rules at work. Each removal is conditional on what it was decided by.
+
+use crate::error::{Error, Result};
+use crate::listing::{Entry, Query};
+use crate::objects::{Condition, Deletion};
+use crate::records::{Bucket, LifecycleRule};
+use crate::store::{Bug, Store};
+use crate::version::Version;
+
+/// A day in milliseconds.
+pub const DAY_MS: u64 = 86_400_000;
+
+/// As in S3, the midnight in UTC after so many days.
+fn after_days(time: u64, days: u32) -> u64 {
+    (time + u64::from(days) * DAY_MS).next_multiple_of(DAY_MS)
+}
+
+fn rules_of<'a>(bucket: &'a Bucket, name: &str) -> impl Iterator<Item = &'a LifecycleRule> {
+    let has_prefix = move |rule: &LifecycleRule| name.starts_with(rule.prefix.as_deref().unwrap_or_default());
+    bucket.lifecycle.iter().filter(move |rule| rule.is_enabled && has_prefix(rule))
+}
+
+fn selects(rule: &LifecycleRule, version: &Version) -> bool {
+    rule.tags.iter().all(|tag| version.attributes.tags.contains(tag))
+        && rule.larger_than.is_none_or(|size| version.size > size)
+        && rule.smaller_than.is_none_or(|size| version.size < size)
+}
+
+/// When a current version expires, and by which rule.
+pub fn expiration<'a>(bucket: &'a Bucket, name: &str, version: &Version) -> Option<(u64, &'a str)> {
+    let time = |rule: &LifecycleRule| rule.date.or(rule.days.map(|days| after_days(version.modified, days)));
+    rules_of(bucket, name)
+        .filter(|rule| selects(rule, version))
+        .filter_map(|rule| Some((time(rule)?, &*rule.id)))
+        .min()
+}
+
+/// `newer`: when the next newer version came, and how many noncurrent ones are newer.
+fn verdict(
+    bucket: &Bucket,
+    name: &str,
+    version: &Version,
+    newer: Option<(u64, u32)>,
+    now: u64,
+) -> Option<Deletion> {
+    let mut rules = rules_of(bucket, name).filter(|rule| selects(rule, version));
+    let mut condition = Condition { equals: Some(version.clone().into()), ..Condition::default() };
+    let is_due = match newer {
+        Some((since, count)) => {
+            condition.is_noncurrent = true;
+            let is_old = |rule: &LifecycleRule| {
+                rule.noncurrent_days.is_some_and(|days| after_days(since, days) <= now)
+            };
+            rules.any(|rule| is_old(rule) && count >= rule.noncurrent_kept.unwrap_or(0))
+        }
+        None if version.is_marker => {
+            condition.is_alone = true;
+            let is_old = |days| after_days(version.modified, days) <= now;
+            rules.any(|rule| rule.removes_markers == Some(true) || rule.days.is_some_and(is_old))
+        }
+        None => expiration(bucket, name, version).is_some_and(|(time, _)| time <= now),
+    };
+    let id = (newer.is_some() || version.is_marker).then(|| version.version_id());
+    let owner = version.attributes.owner.clone();
+    is_due.then(|| Deletion { condition, owner, ..Deletion::of(id) })
+}
+
+impl Store {
+    /// Applies the rules of all buckets.
+    pub async fn expire_all(&self) -> Result<()> {
+        self.for_each_bucket(async |bucket| self.expire(bucket).await).await
+    }
+
+    /// Applies a bucket's rules. Each page is judged by the rules of its moment.
+    pub async fn expire(&self, bucket: &Bucket) -> Result<()> {
+        if !bucket.lifecycle.iter().any(|rule| rule.is_enabled) {
+            return Ok(());
+        }
+        let max = self.tuning.page_rows as usize;
+        let (mut marker, mut newer) = ((String::new(), None), None);
+        loop {
+            let query = Query { marker: (&marker.0, marker.1), max, ..Query::default() };
+            let (page, bucket) = (self.list_versions(bucket, query).await?, self.reload(bucket).await?);
+            for Entry { name, item, is_latest } in page.entries {
+                let Some(version) = item else { continue };
+                newer = newer.filter(|_| !is_latest);
+                if let Some(deletion) = verdict(&bucket, &name, &version, newer, self.now()) {
+                    let deletion =
+                        Deletion { ignores_locks: self.has(Bug::LifecycleIgnoresLocks), ..deletion };
+                    match self.delete(&bucket, &name, &deletion).await {
+                        Ok(_) | Err(Error::PreconditionFailed | Error::Locked) => {}
+                        Err(e) => return Err(e),
+                    }
+                }
+                newer = Some((version.modified, newer.map_or(0, |(_, count)| count + 1)));
+                marker = (name, Some(version.position()));
+            }
+            if !page.is_truncated {
+                return self.expire_uploads(&bucket).await;
+            }
+        }
+    }
+
+    async fn expire_uploads(&self, bucket: &Bucket) -> Result<()> {
+        let (mut marker, max) = ((String::new(), None), self.tuning.page_rows as usize);
+        loop {
+            let page = self
+                .list_uploads(bucket, Query { marker: (&marker.0, marker.1), max, ..Query::default() })
+                .await?;
+            for (name, upload) in page.entries.into_iter().filter_map(|entry| Some((entry.name, entry.item?)))
+            {
+                let days = rules_of(bucket, &name).filter_map(|rule| rule.upload_days).min();
+                if days.is_some_and(|days| after_days(upload.initiated, days) <= self.now()) {
+                    match self.abort_upload(bucket, &name, upload.upload_id()).await {
+                        Err(Error::NoSuchUpload) => {}
+                        other => other?,
+                    }
+                }
+                marker = (name, Some(upload.upload_id()));
+            }
+            if !page.is_truncated {
+                return Ok(());
+            }
+        }
+    }
+}

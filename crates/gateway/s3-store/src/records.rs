@@ -1,0 +1,199 @@
+//! The records of the registry: users, and buckets with their settings. They are stored as JSON, so a field
+//! keeps its name. Times are milliseconds since 1970.
+
+use crate::version::Grant;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+macro_rules! records {
+    ($($(#[$doc:meta])* pub struct $name:ident { $($(#[$about:meta])* $field:ident: $type:ty,)* })*) => {$(
+        $(#[$doc])*
+        #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+        #[serde(default)]
+        pub struct $name { $($(#[$about])* pub $field: $type,)* }
+    )*};
+}
+
+/// The version of the stored format.
+pub const FORMAT: u32 = 1;
+/// The storage class of objects that name none.
+pub const STANDARD: &str = "STANDARD";
+/// A new user may have so many buckets.
+pub const BUCKETS_DEFAULT: i64 = 1000;
+
+records! {
+    /// What all gateways of a cluster share.
+    pub struct Config {
+        /// [`FORMAT`].
+        format: u32,
+        /// The fingerprint of the master key.
+        master_key: String,
+        /// The data pool of each storage class.
+        classes: BTreeMap<String, i64>,
+        /// The gateways' own secrets, sealed.
+        secrets: BTreeMap<String, String>,
+    }
+    /// Limits of a user or a bucket.
+    pub struct Quota {
+        /// They hold.
+        is_enabled: bool,
+        /// Of bytes.
+        max_bytes: Option<u64>,
+        /// Of objects.
+        max_objects: Option<u64>,
+    }
+    /// A user, or a project of the cloud.
+    pub struct User {
+        /// With its tenant: `tenant$name`.
+        id: String,
+        /// For people.
+        display_name: String,
+        /// Unique, unless empty.
+        email: String,
+        /// Nobody gets at its buckets, and its keys do not work.
+        is_suspended: bool,
+        /// It is a project.
+        is_project: bool,
+        /// 0 is no limit; below that it may make none.
+        max_buckets: i64,
+        /// Sealed secrets by access key.
+        keys: BTreeMap<String, String>,
+        /// Rights in the admin API: 1 to read, 2 to write.
+        caps: BTreeMap<String, u8>,
+        /// Of all its buckets together.
+        user_quota: Quota,
+        /// Of each of its buckets that has none of its own.
+        bucket_quota: Quota,
+        /// Of its Swift account.
+        metadata: BTreeMap<String, String>,
+    }
+    /// A bucket.
+    pub struct Bucket {
+        /// Random, so that a later bucket of its name is another.
+        id: u64,
+        /// With its tenant: `tenant/name`.
+        name: String,
+        /// When it was made.
+        created: u64,
+        /// Its owner's id.
+        owner: String,
+        /// The region that its maker has named.
+        location: String,
+        /// Its ACL; `None` is private.
+        grants: Option<Vec<Grant>>,
+        /// `Some(false)` while it is suspended.
+        versioning: Option<bool>,
+        /// Its object lock, if that is enabled.
+        lock: Option<ObjectLock>,
+        /// As its owner has written it.
+        policy: Option<String>,
+        /// Its public access block.
+        public_access: Option<PublicAccessBlock>,
+        /// Such as `BucketOwnerEnforced`.
+        ownership: Option<String>,
+        /// New objects get SSE-S3 by default.
+        is_encrypted: bool,
+        /// Its tags.
+        tags: Vec<(String, String)>,
+        /// Its rules for browsers.
+        cors: Vec<CorsRule>,
+        /// Its rules of expiry.
+        lifecycle: Vec<LifecycleRule>,
+        /// Its own limits.
+        quota: Quota,
+        /// Of it as a Swift container.
+        metadata: BTreeMap<String, String>,
+        /// The attempt to delete it that may still succeed.
+        deletion: Option<u64>,
+    }
+    /// A deleted bucket whose index is still there.
+    pub struct Tombstone {
+        /// Its id.
+        id: u64,
+        /// When it was deleted.
+        deleted: u64,
+        /// Its index is empty, and is being removed.
+        is_drained: bool,
+    }
+    /// The default retention of new versions.
+    pub struct ObjectLock {
+        /// The mode is compliance, not governance.
+        is_compliance: bool,
+        /// Its length.
+        days: Option<u32>,
+        /// Or this.
+        years: Option<u32>,
+    }
+    /// What keeps a bucket from being public.
+    pub struct PublicAccessBlock {
+        /// Public ACLs are refused.
+        blocks_acls: bool,
+        /// They have no effect.
+        ignores_acls: bool,
+        /// Public policies are refused.
+        blocks_policy: bool,
+        /// They allow nothing.
+        restricts: bool,
+    }
+    /// Requests that pages of other origins may make.
+    pub struct CorsRule {
+        /// Its name.
+        id: Option<String>,
+        /// Each may have one `*`.
+        origins: Vec<String>,
+        /// Their methods.
+        methods: Vec<String>,
+        /// Their headers; each may have one `*`.
+        headers: Vec<String>,
+        /// Headers that the page may read.
+        exposed: Vec<String>,
+        /// For so many seconds a browser may keep the answer.
+        max_age: Option<u32>,
+    }
+    /// Which objects expire, and when.
+    pub struct LifecycleRule {
+        /// Its name.
+        id: String,
+        /// It holds.
+        is_enabled: bool,
+        /// It was written with `Filter`, not with the older `Prefix`.
+        has_filter: bool,
+        /// Of their names.
+        prefix: Option<String>,
+        /// They have all of these.
+        tags: Vec<(String, String)>,
+        /// They are larger.
+        larger_than: Option<u64>,
+        /// They are smaller.
+        smaller_than: Option<u64>,
+        /// Current versions expire after so many days.
+        days: Option<u32>,
+        /// Or at this time.
+        date: Option<u64>,
+        /// A delete marker goes when it is all that is left.
+        removes_markers: Option<bool>,
+        /// Other versions go so many days after their successors came.
+        noncurrent_days: Option<u32>,
+        /// But so many of them stay.
+        noncurrent_kept: Option<u32>,
+        /// Uploads are aborted after so many days.
+        upload_days: Option<u32>,
+    }
+}
+
+/// The tenant in a user's id; empty without one.
+pub fn tenant_of(user: &str) -> &str {
+    user.split_once('$').map_or("", |(tenant, _)| tenant)
+}
+
+/// The full name of a tenant's bucket.
+pub fn bucket_name(tenant: &str, name: &str) -> String {
+    if tenant.is_empty() { name.to_owned() } else { format!("{tenant}/{name}") }
+}
+
+impl Bucket {
+    /// Its tenant, and its name there.
+    pub fn split_name(&self) -> (&str, &str) {
+        self.name.split_once('/').unwrap_or(("", &self.name))
+    }
+}

@@ -1,0 +1,212 @@
+//! [`Store`]: one gateway's way to the buckets. Its methods are in the files of their subjects.
+
+use crate::error::{Error, Result};
+use crate::io::{Io, Pending, request};
+use crate::records::{Bucket, Config, FORMAT, User};
+use crate::registry::{Registry, key};
+use bytes::Bytes;
+use rados_core::{Object, Op};
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Deref;
+use std::rc::Rc;
+use std::time::Duration;
+use types::PoolId;
+
+/// Sizes, and times in seconds. Only tests change them.
+#[derive(Clone, Debug)]
+pub struct Tuning {
+    /// An object of at most so many bytes lies in its index entry.
+    pub inline_bytes: usize,
+    /// Of a blob's chunk.
+    pub chunk_bytes: usize,
+    /// A shard with more rows is split.
+    pub shard_rows: u64,
+    /// So is one with more bytes.
+    pub shard_bytes: u64,
+    /// Rows of one read in the background.
+    pub page_rows: u32,
+    /// An upload that is silent for so long is given up.
+    pub lease: u64,
+    /// Garbage stays for so long, so that reads can end or take a lease.
+    pub grace: u64,
+    /// A request that makes a shard counts for so long. Clocks may differ by as much.
+    pub fence: u64,
+    /// Between two sweeps.
+    pub sweep: u64,
+    /// Between two passes of the lifecycle rules.
+    pub lifecycle: u64,
+    /// Without the feature `planted` it has no effect.
+    pub bug: Option<Bug>,
+}
+
+impl Default for Tuning {
+    fn default() -> Tuning {
+        Tuning {
+            inline_bytes: 16 << 10,
+            chunk_bytes: 4 << 20,
+            shard_rows: 32_768,
+            shard_bytes: 32 << 20,
+            page_rows: 1000,
+            lease: 900,
+            grace: 30,
+            fence: 30,
+            sweep: 300,
+            lifecycle: 3600,
+            bug: None,
+        }
+    }
+}
+
+/// A mistake that the simulation must find.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Bug {
+    /// A commit does not check what it has read.
+    Unguarded,
+    /// A split copies only current versions.
+    SplitDropsVersions,
+    /// A listing ends with its first shard.
+    ListingStops,
+    /// A copy does not hold the data that it shares.
+    CopyHoldsNothing,
+    /// A chunk is written whenever it arrives.
+    NoDeadline,
+    /// Lifecycle rules remove locked versions.
+    LifecycleIgnoresLocks,
+    /// A bucket's deletion seals no shard.
+    NoSeal,
+}
+
+/// What a bucket or a user has stored.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Usage {
+    /// Versions and delete markers.
+    pub objects: u64,
+    /// Their bytes, and those of uploads.
+    pub bytes: u64,
+    /// Shards of the index.
+    pub shards: u64,
+}
+
+/// One gateway's way to the buckets. Clones share their caches.
+#[derive(Clone)]
+pub struct Store(Rc<State>);
+
+type NameRange = (Bytes, Bytes);
+
+/// What the clones of a [`Store`] share.
+pub struct State {
+    /// The host.
+    pub io: Rc<dyn Io>,
+    /// Users and buckets.
+    pub registry: Rc<Registry>,
+    /// Sizes and times.
+    pub tuning: Tuning,
+    pub(crate) pool: PoolId,
+    /// Shards by bucket and a name at which they have begun. Only hints.
+    pub(crate) routes: RefCell<BTreeMap<(u64, Bytes), u64>>,
+    /// Buckets and shards that this gateway is splitting.
+    pub(crate) splitting: RefCell<BTreeSet<(u64, u64)>>,
+    /// The first and last name with our garbage, by the second when it is due, bucket and shard.
+    pub(crate) garbage: RefCell<BTreeMap<(u64, u64, u64), NameRange>>,
+    /// For quotas: by the key of a bucket or user, until when a count serves, and the count.
+    pub(crate) counted: RefCell<BTreeMap<String, (u64, Usage)>>,
+    /// Chunks on their way to or from OSDs.
+    pub(crate) chunks_in_flight: Rc<Cell<usize>>,
+}
+
+impl Deref for Store {
+    type Target = State;
+    fn deref(&self) -> &State {
+        &self.0
+    }
+}
+
+/// Beyond so many chunks in flight, each transfer has only one.
+const CHUNKS_SHARED: usize = 16;
+/// Otherwise it has so many.
+const WINDOW: usize = 3;
+
+impl Store {
+    /// The store whose registry and indexes are in this pool.
+    pub fn new(io: Rc<dyn Io>, pool: PoolId, tuning: Tuning) -> Store {
+        let (routes, splitting, garbage, counted, chunks_in_flight) = Default::default();
+        let registry = Registry::new(io.clone(), pool);
+        Store(Rc::new(State {
+            io,
+            registry,
+            tuning,
+            pool,
+            routes,
+            splitting,
+            garbage,
+            counted,
+            chunks_in_flight,
+        }))
+    }
+
+    /// Milliseconds since 1970.
+    pub fn now(&self) -> u64 {
+        self.io.time().as_nanos() / 1_000_000
+    }
+
+    pub(crate) fn seconds(&self) -> u64 {
+        self.io.time().sec.into()
+    }
+
+    pub(crate) async fn pause(&self, seconds: u64) {
+        self.io.pause(Duration::from_secs(seconds)).await;
+    }
+
+    pub(crate) fn has(&self, bug: Bug) -> bool {
+        cfg!(feature = "planted") && self.tuning.bug == Some(bug)
+    }
+
+    pub(crate) fn ask(&self, object: Object, op: Op) -> Pending {
+        request(&*self.io, object, op)
+    }
+
+    pub(crate) fn transfer(&self, object: Object, op: Op) -> Transfer {
+        self.chunks_in_flight.update(|count| count + 1);
+        Transfer { pending: self.ask(object, op), count: self.chunks_in_flight.clone() }
+    }
+
+    /// How many chunks a transfer may have in flight now.
+    pub(crate) fn window(&self) -> usize {
+        if self.chunks_in_flight.get() < CHUNKS_SHARED { WINDOW } else { 1 }
+    }
+
+    /// The gateways' settings.
+    pub async fn config(&self) -> Result<Rc<Config>> {
+        let config = self.registry.get::<Config>(key::CONFIG).await?.ok_or(Error::Unprepared)?;
+        if config.format == FORMAT { Ok(config) } else { Err(Error::Damaged("The version of the format")) }
+    }
+
+    /// A bucket by its full name.
+    pub async fn bucket(&self, name: &str) -> Result<Rc<Bucket>> {
+        self.registry.get(&key::bucket(name)).await?.ok_or(Error::NoSuchBucket)
+    }
+
+    /// A bucket as it is now. A long request calls it before it commits.
+    pub async fn reload(&self, bucket: &Bucket) -> Result<Rc<Bucket>> {
+        self.registry.refresh().await?;
+        Some(self.bucket(&bucket.name).await?).filter(|now| now.id == bucket.id).ok_or(Error::NoSuchBucket)
+    }
+
+    /// A user by its id.
+    pub async fn user(&self, id: &str) -> Result<Rc<User>> {
+        self.registry.get(&key::user(id)).await?.ok_or(Error::NoSuchUser)
+    }
+}
+
+/// A chunk in flight.
+pub(crate) struct Transfer {
+    pub pending: Pending,
+    count: Rc<Cell<usize>>,
+}
+
+impl Drop for Transfer {
+    fn drop(&mut self) {
+        self.count.update(|count| count - 1);
+    }
+}

@@ -1,0 +1,87 @@
+//! [`Transaction`]: reads of one name's rows, and changes that happen only if those are still so.
+
+use crate::error::{Error, Result};
+use crate::io::call;
+use crate::records::Bucket;
+use crate::store::{Bug, Store};
+use bytes::Bytes;
+use cls::s3::{Change, Commit, Committed, Detail, Expect, Row, Scan, decode, key};
+use messages::OsdFlags;
+use rados_core::Op;
+use types::Errno;
+
+/// The first rows whose keys have a prefix; all of them with `u32::MAX`.
+pub(crate) struct Probe(pub Bytes, pub u32, pub Detail);
+
+pub(crate) type Rows = Vec<(Bytes, Row)>;
+
+pub(crate) struct Transaction<'a> {
+    store: &'a Store,
+    bucket: &'a Bucket,
+    pub commit: Commit,
+}
+
+impl<'a> Transaction<'a> {
+    pub fn new(store: &'a Store, bucket: &'a Bucket, name: &str) -> Transaction<'a> {
+        let name = Bytes::copy_from_slice(name.as_bytes());
+        Transaction { store, bucket, commit: Commit { name, stamp: store.io.draw(), ..Commit::default() } }
+    }
+
+    pub fn key(&self, table: u8, suffix: &[u64]) -> Bytes {
+        key(table, &self.commit.name, suffix)
+    }
+
+    /// All probes see the same moment.
+    pub async fn read(&mut self, probes: Vec<Probe>) -> Result<impl Iterator<Item = Rows> + use<>> {
+        let scan = |Probe(prefix, max, detail): &Probe| Scan {
+            prefix: prefix.clone(),
+            max: *max,
+            detail: *detail,
+            ends_with_name: *max == u32::MAX,
+            ..Scan::default()
+        };
+        let scans = probes.iter().map(scan).collect();
+        let (_, reply) = self.store.read(self.bucket, self.commit.name.clone(), scans).await?;
+        let mut all = Vec::new();
+        for (Probe(prefix, max, _), found) in probes.into_iter().zip(reply.found) {
+            let rows: Rows = found.rows.into_iter().filter_map(|(key, row)| Some((key, row?))).collect();
+            if !self.store.has(Bug::Unguarded) {
+                self.expect(prefix, max, Some(rows.iter().map(|(_, row)| row.stamp).collect()));
+            }
+            all.push(rows);
+        }
+        Ok(all.into_iter())
+    }
+
+    pub async fn get(&mut self, key: Bytes, detail: Detail) -> Result<Option<Row>> {
+        let rows = self.read(vec![Probe(key, 1, detail)]).await?.next();
+        Ok(rows.and_then(|mut rows| rows.pop()).map(|(_, row)| row))
+    }
+
+    pub fn expect(&mut self, prefix: Bytes, max: u32, stamps: Option<Vec<u64>>) {
+        self.commit.expects.push(Expect { prefix, max, stamps });
+    }
+
+    pub fn push(&mut self, change: Change) {
+        self.commit.changes.push(change);
+    }
+
+    /// False if something that it has read or expected has changed.
+    pub async fn commit(self) -> Result<bool> {
+        let Transaction { store, bucket, commit } = self;
+        let op = call(Op::write().with_flags(OsdFlags::RETURNVEC), "commit", &commit);
+        let (shard, answer) = match store.on_shard(bucket, &commit.name, op).await {
+            Err(Error::Rados(Errno::ECANCELED)) => return Ok(false),
+            other => other?,
+        };
+        // The commit stands even if a repeated answer lacks its output. The sweep then does what is left.
+        let Committed { has_garbage, counters } = decode(&answer.output(0)).unwrap_or_default();
+        if has_garbage {
+            store.collect_soon(bucket, shard, &commit.name);
+        }
+        if store.is_oversized(&counters) {
+            store.split_soon(bucket, shard, commit.name);
+        }
+        Ok(true)
+    }
+}

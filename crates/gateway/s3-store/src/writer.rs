@@ -1,0 +1,152 @@
+//! [`Writer`]: the bytes of an object or a part on their way into the cluster.
+
+use crate::error::{Error, Result};
+use crate::io::call;
+use crate::lease::Lease;
+use crate::records::Bucket;
+use crate::store::{Bug, Store};
+use crate::version::{Blob, Content, Part};
+use bytes::{Bytes, BytesMut};
+use cls::s3::{Row, WRITER, encode};
+use std::rc::Rc;
+use types::{Errno, PoolId};
+
+/// A lease names so many chunks at first, and twice as many whenever they are used up.
+const CHUNKS_FIRST: u64 = 16;
+/// Blobs that a copy asks to hold at once.
+const HOLDS_AT_ONCE: usize = 16;
+
+/// Content that is durable, and waits for its commit. Dropped, it becomes garbage.
+pub struct Staged {
+    pub(crate) content: Content,
+    pub(crate) lease: Option<Lease>,
+}
+
+impl Staged {
+    /// Content that lies in its index entry.
+    pub fn inline(bytes: Bytes) -> Staged {
+        Staged { content: Content::Inline(bytes), lease: None }
+    }
+
+    /// Whether it has gone to a data pool, which may have taken long.
+    pub fn is_large(&self) -> bool {
+        self.lease.is_some()
+    }
+
+    pub(crate) fn row(&self) -> Row {
+        match &self.content {
+            Content::Inline(bytes) => Row { payload: bytes.clone(), ..Row::default() },
+            Content::Parts(parts) => Row { payload: encode(parts), holds_data: true, ..Row::default() },
+        }
+    }
+
+    pub(crate) fn committed(mut self) {
+        if let Some(lease) = &mut self.lease {
+            lease.stamp = None;
+        }
+    }
+}
+
+/// Takes bytes, and holds at most a few chunks of them.
+pub struct Writer {
+    store: Store,
+    lease: Lease,
+    /// With the length that was sent so far.
+    blob: Blob,
+    expected: Option<u64>,
+    buffer: BytesMut,
+}
+
+impl Writer {
+    /// Adds bytes.
+    pub async fn write(&mut self, mut bytes: &[u8]) -> Result<()> {
+        let chunk = self.blob.chunk as usize;
+        while self.buffer.len() + bytes.len() >= chunk {
+            let (head, rest) = bytes.split_at(chunk - self.buffer.len());
+            self.buffer.extend_from_slice(head);
+            self.flush().await?;
+            self.buffer.reserve(chunk);
+            bytes = rest;
+        }
+        self.buffer.extend_from_slice(bytes);
+        if self.lease.stamp.is_some() { self.lease.renew().await } else { Ok(()) }
+    }
+
+    async fn flush(&mut self) -> Result<()> {
+        let (chunk, bytes) = (self.blob.chunks(), std::mem::take(&mut self.buffer).freeze());
+        self.blob.length += bytes.len() as u64;
+        if self.lease.parts.first().is_none_or(|part| part.blob.length < self.blob.length) {
+            let doubled = (2 * self.blob.length).max(CHUNKS_FIRST * self.blob.chunk);
+            let length = self.expected.map_or(doubled, |all| all.clamp(self.blob.length, doubled));
+            self.lease.parts = vec![Part { blob: Blob { length, ..self.blob }, ..Part::default() }];
+            self.lease.save().await?;
+        }
+        self.lease.write(self.blob.object(chunk), |op| op.write_full(bytes), self.store.window()).await
+    }
+
+    /// Ends a whole object. If it is small, it will lie in its index entry.
+    pub async fn finish(self, part: Part) -> Result<Staged> {
+        match self.blob.length == 0 && self.buffer.len() <= self.store.tuning.inline_bytes {
+            true => Ok(Staged::inline(self.buffer.freeze())),
+            false => self.finish_part(part).await,
+        }
+    }
+
+    /// Ends a part of an upload.
+    pub async fn finish_part(mut self, part: Part) -> Result<Staged> {
+        if !self.buffer.is_empty() {
+            self.expected = Some(self.blob.length + self.buffer.len() as u64);
+            self.flush().await?;
+        }
+        self.lease.drain(0).await?;
+        let part = Part { blob: self.blob, holder: WRITER, ..part };
+        Ok(Staged { content: Content::Parts(vec![part]), lease: Some(self.lease) })
+    }
+}
+
+impl Store {
+    /// The pool of a storage class.
+    pub async fn data_pool(&self, class: &str) -> Result<i64> {
+        self.config().await?.classes.get(class).copied().ok_or_else(|| Error::NoSuchClass(class.to_owned()))
+    }
+
+    /// Begins the content of a name. `expected` only saves work.
+    pub async fn writer(
+        &self,
+        bucket: &Rc<Bucket>,
+        name: &str,
+        class: &str,
+        expected: Option<u64>,
+    ) -> Result<Writer> {
+        let (pool, chunk) = (self.data_pool(class).await?, self.tuning.chunk_bytes as u64);
+        if self.io.is_full(self.pool) || self.io.is_full(PoolId(pool)) {
+            return Err(Error::Full);
+        }
+        let blob = Blob { pool, id: (self.io.draw(), self.io.draw()), length: 0, chunk };
+        let buffer = BytesMut::with_capacity(expected.unwrap_or(0).min(chunk) as usize);
+        Ok(Writer { store: self.clone(), lease: Lease::new(self, bucket, name), blob, expected, buffer })
+    }
+
+    /// Content for a name that shares the blobs of another object. `None` if one has too many holders.
+    pub async fn share(&self, bucket: &Rc<Bucket>, name: &str, parts: &[Part]) -> Result<Option<Staged>> {
+        let mut lease = Lease::new(self, bucket, name);
+        // An object may have one blob twice, so each part has a holder of its own.
+        let holder = |at: u64| lease.id.wrapping_add(at).max(WRITER + 1);
+        let parts: Vec<Part> =
+            parts.iter().zip(0..).map(|(part, at)| Part { holder: holder(at), ..part.clone() }).collect();
+        lease.parts.clone_from(&parts);
+        lease.save().await?;
+        let hold_all = async {
+            for part in parts.iter().filter(|part| part.blob.length > 0 && !self.has(Bug::CopyHoldsNothing)) {
+                lease.write(part.blob.object(0), |op| call(op, "hold", &part.holder), HOLDS_AT_ONCE).await?;
+            }
+            lease.drain(0).await
+        };
+        match hold_all.await {
+            Ok(()) => Ok(Some(Staged { content: Content::Parts(parts), lease: Some(lease) })),
+            Err(Error::Rados(Errno::EMLINK)) => Ok(None),
+            Err(Error::Rados(Errno::ENOENT)) => Err(Error::DataGone),
+            Err(e) => Err(e),
+        }
+    }
+}

@@ -1,0 +1,45 @@
+//! Between the bodies of `http` and those of the gateway.
+
+use bytes::Bytes;
+use http::{Reply, Source};
+use s3_core::{Body, Error, Gateway, Request, Response};
+use s3_store::LocalFuture;
+use tokio::sync::mpsc;
+
+struct Incoming(Option<http::Body>);
+
+impl Body for Incoming {
+    fn next(&mut self) -> LocalFuture<'_, s3_core::Result<Option<Bytes>>> {
+        Box::pin(async {
+            let Some(body) = &mut self.0 else { return Ok(None) };
+            let refusal = |fault: http_core::Fault| {
+                if fault.status == 408 {
+                    Error::new(400, "RequestTimeout", fault.message)
+                } else {
+                    Error::incomplete()
+                }
+            };
+            body.next().await.map_err(refusal)
+        })
+    }
+}
+
+/// Answers a request; inside a `LocalSet`. See [`Gateway::handle_as`] for `user`.
+pub async fn respond(
+    gateway: &Gateway,
+    user: Option<&str>,
+    request: Request,
+    body: Option<http::Body>,
+) -> Reply {
+    let Response { answer, download } = gateway.handle_as(user, request, Box::new(Incoming(body))).await;
+    let Some(mut download) = download else { return answer.into() };
+    let (length, (to, pieces)) = (download.length(), mpsc::channel(1));
+    // If this ends early, the client's connection breaks.
+    tokio::task::spawn_local(async move {
+        while let Ok(Some(piece)) =
+            download.next().await.inspect_err(|e| tracing::warn!("a download breaks off: {e}"))
+            && to.send(piece).await.is_ok()
+        {}
+    });
+    Reply { answer, file: Some(Source { length, pieces }) }
+}

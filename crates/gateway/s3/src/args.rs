@@ -1,0 +1,117 @@
+//! The command line of `loligo s3`.
+
+use crate::session::DEFAULT_POOL;
+use clap::Subcommand;
+use s3_core::Rates;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+/// The arguments of `loligo s3`.
+#[derive(clap::Args)]
+pub struct Args {
+    #[command(flatten)]
+    pub(crate) cluster: Cluster,
+    #[command(subcommand)]
+    pub(crate) command: Command,
+}
+
+/// The way to a cluster.
+#[derive(Clone, clap::Args)]
+pub struct Cluster {
+    /// The cluster's configuration file [default: $CEPH_CONF, or /etc/ceph/ceph.conf]
+    #[arg(short, long, global = true, value_name = "FILE")]
+    pub(crate) conf: Option<String>,
+    /// The cluster's user
+    #[arg(short, long, global = true, default_value = "client.admin")]
+    pub(crate) name: String,
+    /// The user's keyring [default: as configured]
+    #[arg(short, long, global = true, value_name = "FILE")]
+    pub(crate) keyring: Option<String>,
+    /// The monitors' addresses [default: as configured]
+    #[arg(short, long, global = true, value_name = "ADDRESSES")]
+    pub(crate) mon_host: Option<String>,
+    /// The replicated pool with users, indexes and small objects
+    #[arg(long, global = true, value_name = "POOL", default_value = DEFAULT_POOL)]
+    pub(crate) index_pool: String,
+}
+
+#[derive(Subcommand)]
+pub enum Command {
+    /// Make the pools, the master key and the gateways' user client.s3; it can be repeated
+    Init {
+        /// The pool for large objects, which may be erasure coded [default: a new one, s3.data]
+        #[arg(long, value_name = "POOL")]
+        data_pool: Option<String>,
+        /// A saved master key, for monitors that have lost it
+        #[arg(long, value_name = "FILE")]
+        master_key: Option<PathBuf>,
+    },
+    /// Run a gateway, in the foreground
+    Serve(Serve),
+    /// Prove that each object has its data, and that no data is left over; gateways may run meanwhile
+    Check {
+        /// Remove data that is left over
+        #[arg(long)]
+        repair: bool,
+        /// Print JSON
+        #[arg(long)]
+        json: bool,
+    },
+    /// Add a storage class, whose large objects go into a pool of their own
+    AddClass {
+        /// Such as STANDARD_IA
+        class: String,
+        /// The pool, which must exist
+        pool: String,
+    },
+    /// Let a cloud's users in, and put the gateways into its catalog; it can be repeated
+    JoinCloud {
+        /// The login of the cloud's administrator
+        #[arg(long, value_name = "FILE")]
+        openrc: PathBuf,
+        /// Where clients reach a gateway, such as https://192.0.2.1:7480
+        #[arg(long, value_name = "URL")]
+        endpoint: String,
+    },
+    /// Print the master key, to keep it outside the cluster
+    MasterKey,
+    /// Print the certificate of the gateways' CA
+    Ca,
+}
+
+#[derive(Clone, clap::Args)]
+pub struct Serve {
+    /// Address and port; with any address but loopback it speaks only TLS
+    #[arg(long, default_value = "127.0.0.1:7480")]
+    pub listen: SocketAddr,
+    /// Speak only TLS, also on loopback
+    #[arg(long)]
+    pub tls: bool,
+    /// Speak plain HTTP, as behind a proxy
+    #[arg(long, conflicts_with_all = ["tls", "certificate"])]
+    pub plain: bool,
+    /// A name or address under which clients reach it; BUCKET.NAME then names a bucket
+    #[arg(long, value_name = "NAME", default_value = "localhost")]
+    pub domain: Vec<String>,
+    /// Your own chain and key as PEM, for clients that ask for its names; it is read again daily and at SIGHUP
+    #[arg(long, value_name = "FILE")]
+    pub certificate: Option<PathBuf>,
+    /// Serve /metrics there, without a login
+    #[arg(long, value_name = "ADDRESS:PORT")]
+    pub metrics: Option<SocketAddr>,
+    /// Write a line of JSON for each request into this file, or - for the standard output
+    #[arg(long, value_name = "FILE")]
+    pub access_log: Option<PathBuf>,
+    /// Threads that serve [default: half of the processors, at most 8]
+    #[arg(long, value_parser = clap::value_parser!(u16).range(1..=256))]
+    pub threads: Option<u16>,
+    /// Requests of one user in a second
+    #[arg(long, value_name = "N", default_value_t = Rates::default().user)]
+    pub user_rate: u64,
+    /// Requests of one address in a second that are anonymous, or have a wrong key
+    #[arg(long, value_name = "N", default_value_t = Rates::default().anonymous)]
+    pub anonymous_rate: u64,
+    /// Requests of one user or address at a time
+    #[arg(long, value_name = "N", default_value_t = Rates::default().concurrent)]
+    pub concurrent: u64,
+}

@@ -1,0 +1,159 @@
+//! The way to a cluster, and its preparation for S3.
+
+use crate::args::Cluster;
+use crate::session::{
+    CA_SECRET, DEFAULT_POOL, KEY_BYTES, KEY_PREFIX, Session, command, open_store, parse_key,
+};
+use anyhow::{Context, ensure};
+use base64::Engine;
+use levels::{Level, Status, StorageLevel};
+use rados::{Conf, Local, Pool, Rados};
+use s3_core::Vault;
+use s3_store::records::{Config, FORMAT, STANDARD};
+use s3_store::registry::{Update, key};
+use serde_json::json;
+use std::path::Path;
+
+/// The gateways' user in the cluster.
+pub const GATEWAY_USER: &str = "client.s3";
+/// Of all pools that gateways may use.
+const APPLICATION: &str = "s3";
+
+/// Marks a pool as the gateways', and gives its id.
+async fn claim_pool(rados: &Local, pool: &str, creates: bool) -> anyhow::Result<i64> {
+    if creates && rados.map().pool_by_name(pool).is_none() {
+        command(rados, json!({"prefix": "osd pool create", "pool": pool}), "").await?;
+    }
+    command(rados, json!({"prefix": "osd pool application enable", "pool": pool, "app": APPLICATION}), "")
+        .await?;
+    Ok(Pool::open(rados.clone(), pool).await?.id.0)
+}
+
+async fn store_key(rados: &Local, key: &[u8]) -> anyhow::Result<Vault> {
+    let (vault, text) = (Vault::new(key), base64::engine::general_purpose::STANDARD.encode(key));
+    command(
+        rados,
+        json!({"prefix": "config-key set", "key": format!("{KEY_PREFIX}{}", vault.fingerprint)}),
+        &text,
+    )
+    .await?;
+    Ok(vault)
+}
+
+impl Cluster {
+    /// As the administrator of the cluster with this configuration.
+    pub fn of(conf: &Path) -> Cluster {
+        Cluster { conf: Some(conf.to_string_lossy().into_owned()), ..Cluster::usual() }
+    }
+
+    pub(crate) fn usual() -> Cluster {
+        Cluster {
+            conf: None,
+            name: "client.admin".to_owned(),
+            keyring: None,
+            mon_host: None,
+            index_pool: DEFAULT_POOL.to_owned(),
+        }
+    }
+
+    pub(crate) fn conf(&self) -> anyhow::Result<Conf> {
+        let conf = Conf::new(&self.name, "ceph")?;
+        conf.read_optional_file(self.conf.as_deref())?;
+        conf.read_env()?;
+        for (name, value) in [("keyring", &self.keyring), ("mon_host", &self.mon_host)] {
+            value.iter().try_for_each(|value| conf.set(name, value))?;
+        }
+        // A write that had timed out could still land.
+        conf.set("rados_osd_op_timeout", "0")?;
+        Ok(conf)
+    }
+
+    /// The store of a prepared cluster.
+    pub async fn open(&self) -> anyhow::Result<Session> {
+        Session::open(Local::connect(&self.conf()?).await?, &self.index_pool).await
+    }
+
+    /// Makes what is missing of pools, master key, CA and the gateways' user.
+    pub async fn init(&self, data_pool: Option<&str>, saved_key: Option<&str>) -> anyhow::Result<Session> {
+        let (rados, saved_key) =
+            (Local::connect(&self.conf()?).await?, saved_key.map(parse_key).transpose()?);
+        let status = command(&rados, json!({"prefix": "format-level status", "format": "json"}), "").await;
+        let status: Status = serde_json::from_str(&status.context("S3 needs loligo's monitors and OSDs")?)?;
+        let needed = StorageLevel::V3.number();
+        ensure!(
+            status.in_use >= needed,
+            "S3 needs format level {needed}, and {status}: finalize the upgrade first"
+        );
+        let map = rados.map();
+        let is_coded = map
+            .pool_by_name(&self.index_pool)
+            .and_then(|id| map.pool(id))
+            .is_some_and(|pool| pool.is_erasure());
+        ensure!(
+            !is_coded,
+            "the pool {} is erasure coded, and the index needs a replicated one",
+            self.index_pool
+        );
+        claim_pool(&rados, &self.index_pool, true).await?;
+        let store = open_store(&rados, &self.index_pool).await?;
+        let create = async |update: &mut Update<'_>| {
+            if let Some(config) = update.get::<Config>(key::CONFIG).await? {
+                return anyhow::Ok(config);
+            }
+            let name = data_pool.map_or_else(|| format!("{}.data", self.index_pool), str::to_owned);
+            let classes =
+                [(STANDARD.to_owned(), claim_pool(&rados, &name, data_pool.is_none()).await?)].into();
+            let mut new_key = vec![0; KEY_BYTES];
+            runtime::System::random(&mut new_key);
+            let (master, ca) = (
+                store_key(&rados, saved_key.as_ref().unwrap_or(&new_key)).await?,
+                tls::authority::create(tls::now())?,
+            );
+            let ca =
+                json!({"chain": ca.api.chain, "key": ca.api.key, "fingerprint": ca.fingerprint}).to_string();
+            let secrets = [(CA_SECRET.to_owned(), master.seal(&rados, CA_SECRET, &ca))].into();
+            let config = Config { format: FORMAT, master_key: master.fingerprint, classes, secrets };
+            update.put(key::CONFIG, &config);
+            Ok(config)
+        };
+        let config = store.registry.update(create).await?;
+        if let Some(name) = data_pool {
+            let is_standard =
+                rados.map().pool_by_name(name).is_some_and(|id| config.classes.get(STANDARD) == Some(&id.0));
+            ensure!(
+                is_standard,
+                "S3 has another data pool already: `loligo s3 add-class CLASS {name}` adds this one"
+            );
+        }
+        if let Some(key) = &saved_key {
+            ensure!(
+                Vault::new(key).fingerprint == config.master_key,
+                "this is not the master key {}",
+                config.master_key
+            );
+            store_key(&rados, key).await?;
+        }
+        let mon = format!(r#"allow r, allow command "config-key get" with key prefix "{KEY_PREFIX}""#);
+        let caps = ["mon", &mon, "osd", &format!("allow rwx tag {APPLICATION} *=*")];
+        command(&rados, json!({"prefix": "auth get-or-create", "entity": GATEWAY_USER, "caps": caps}), "")
+            .await?;
+        Session::open(rados, &self.index_pool).await
+    }
+}
+
+impl Session {
+    pub(crate) async fn add_class(&self, class: &str, pool: &str) -> anyhow::Result<()> {
+        let is_name = (1..=64).contains(&class.len())
+            && class.bytes().all(|byte| matches!(byte, b'A'..=b'Z' | b'0'..=b'9' | b'_'));
+        ensure!(is_name, "a storage class has capitals, digits and underscores, such as STANDARD_IA");
+        let id = claim_pool(&self.rados, pool, false).await?;
+        self.configure(|config| {
+            ensure!(
+                *config.classes.entry(class.to_owned()).or_insert(id) == id,
+                "the class {class} has another pool"
+            );
+            Ok(())
+        })
+        .await
+    }
+}

@@ -1,0 +1,20 @@
+//! `loligo s3` and `loligo radosgw-admin`: the S3 gateway, and the commands for its pools, users and buckets.
+//!
+//! Ring 4. `s3-core` and `s3-store` decide. Here are the command lines, the sockets and the threads.
+
+mod access_log;
+mod adapter;
+mod args;
+mod cloud;
+mod cluster;
+mod commands;
+mod radosgw_admin;
+mod serve;
+mod session;
+
+pub use adapter::respond;
+pub use args::{Args, Cluster};
+pub use cluster::GATEWAY_USER;
+pub use commands::run;
+pub use radosgw_admin::radosgw_admin;
+pub use session::{DEFAULT_POOL, Session};

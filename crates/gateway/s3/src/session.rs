@@ -1,0 +1,129 @@
+//! [`Session`]: a cluster's store with its master key.
+//!
+//! The key is in the monitors' `config-key`, so no OSD's disk has it. It is named by its fingerprint, which
+//! the registry names in turn: a lost key is never replaced unnoticed.
+
+use crate::cloud::Connections;
+use anyhow::{Context, anyhow, ensure};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use rados::{Errno, Local, Pool, monitors};
+use s3_core::admin::Admin;
+use s3_core::{Gateway, Settings, Shared, Vault};
+use s3_store::records::Config;
+use s3_store::registry::{Update, key};
+use s3_store::{Store, Tuning};
+use serde_json::{Value, json};
+use std::rc::Rc;
+use tls_core::Identity;
+
+/// The pool with the registry and the indexes, unless another is named.
+pub const DEFAULT_POOL: &str = "s3";
+pub(crate) const KEY_PREFIX: &str = "s3/";
+pub(crate) const CA_SECRET: &str = "ca";
+pub(crate) const KEY_BYTES: usize = 32;
+
+/// The output of a command of the monitors that must succeed.
+pub(crate) async fn command(rados: &Local, command: Value, input: &str) -> anyhow::Result<String> {
+    let answer = monitors::command(rados, &command.to_string(), input.to_owned().into()).await;
+    ensure!(
+        answer.code == 0,
+        "the monitors refuse `{}`: {}",
+        command["prefix"].as_str().unwrap_or_default(),
+        answer.text
+    );
+    Ok(String::from_utf8_lossy(&answer.output).into_owned())
+}
+
+pub(crate) fn parse_key(text: &str) -> anyhow::Result<Vec<u8>> {
+    let key =
+        STANDARD.decode(text.trim_start_matches('\u{feff}').trim()).ok().filter(|key| key.len() == KEY_BYTES);
+    key.context("a master key is 32 bytes in base64, as `loligo s3 master-key` prints it")
+}
+
+pub(crate) async fn open_store(rados: &Local, pool: &str) -> anyhow::Result<Store> {
+    match Pool::open(rados.clone(), pool).await {
+        Err(Errno::ENOENT) => Err(anyhow!("there is no pool {pool}: run `loligo s3 init`")),
+        opened => Ok(Store::new(
+            Rc::new(rados.clone()),
+            opened.with_context(|| format!("pool {pool}"))?.id,
+            Tuning::default(),
+        )),
+    }
+}
+
+/// A cluster's store with its master key.
+pub struct Session {
+    /// The store.
+    pub store: Store,
+    /// The master key.
+    pub master: Rc<Vault>,
+    pub(crate) rados: Local,
+    key: Vec<u8>,
+}
+
+impl Session {
+    /// With the rights of this client.
+    pub async fn open(rados: Local, pool: &str) -> anyhow::Result<Session> {
+        let store = open_store(&rados, pool).await?;
+        store.registry.refresh().await?;
+        let fingerprint = store.config().await?.master_key.clone();
+        let text = command(
+            &rados,
+            json!({"prefix": "config-key get", "key": format!("{KEY_PREFIX}{fingerprint}")}),
+            "",
+        )
+        .await;
+        let key = parse_key(
+            &text.context("no master key; `loligo s3 init --master-key FILE` brings a saved one back")?,
+        )?;
+        let master = Rc::new(Vault::new(&key));
+        ensure!(master.fingerprint == fingerprint, "the monitors have another master key than {fingerprint}");
+        Ok(Session { store, master, rados, key })
+    }
+
+    /// The master key as a line of text.
+    pub fn master_key(&self) -> String {
+        STANDARD.encode(&self.key) + "\n"
+    }
+
+    /// Runs a command of `radosgw-admin`, with the parameters of the admin API.
+    pub async fn admin(&self, command: &str, parameters: &[(&str, &str)]) -> s3_core::Result<Value> {
+        let parameters =
+            parameters.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
+        Admin { store: &self.store, master: &self.master, parameters }.run(command).await
+    }
+
+    /// A gateway for a program that vouches for its users itself.
+    pub fn gateway(&self) -> Gateway {
+        Gateway::new(
+            self.store.clone(),
+            self.master.clone(),
+            Settings::default(),
+            Shared::default(),
+            Box::new(Connections::default()),
+        )
+    }
+
+    pub(crate) async fn secret(&self, name: &str) -> anyhow::Result<Option<Value>> {
+        let Some(sealed) = self.store.config().await?.secrets.get(name).cloned() else { return Ok(None) };
+        Ok(Some(serde_json::from_str(&self.master.open(name, &sealed)?)?))
+    }
+
+    pub(crate) async fn ca(&self) -> anyhow::Result<Identity> {
+        let ca = self.secret(CA_SECRET).await?.context("the gateways have no CA")?;
+        let text = |name: &str| ca[name].as_str().unwrap_or_default().to_owned();
+        Ok(Identity { chain: text("chain"), key: text("key") })
+    }
+
+    pub(crate) async fn configure(
+        &self,
+        change: impl Fn(&mut Config) -> anyhow::Result<()>,
+    ) -> anyhow::Result<()> {
+        let apply = async |update: &mut Update<'_>| {
+            let mut config = update.get(key::CONFIG).await?.ok_or(s3_store::Error::Unprepared)?;
+            change(&mut config).map(|()| update.put(key::CONFIG, &config))
+        };
+        self.store.registry.update(apply).await
+    }
+}

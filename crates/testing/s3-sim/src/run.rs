@@ -1,0 +1,115 @@
+//! One seed's run.
+
+use crate::audit::audit;
+use crate::workload::{BUCKETS, Client, Records, USER};
+use crate::world::{DELAY_MAX, Handle, INDEX_POOL, MS, Process, SECOND, World};
+use s3_store::records::{Bucket, User};
+use s3_store::registry::{Update, key};
+use s3_store::{Bug, Error, Store, Tuning};
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::rc::Rc;
+use std::time::Duration;
+
+/// The bugs that `--inject` plants.
+pub const PLANTED: [(&str, Bug); 7] = [
+    ("unguarded", Bug::Unguarded),
+    ("split-drops-versions", Bug::SplitDropsVersions),
+    ("listing-stops", Bug::ListingStops),
+    ("copy-holds-nothing", Bug::CopyHoldsNothing),
+    ("no-deadline", Bug::NoDeadline),
+    ("lifecycle-ignores-locks", Bug::LifecycleIgnoresLocks),
+    ("no-seal", Bug::NoSeal),
+];
+const GATEWAYS: usize = 3;
+const CLIENTS_EACH: u32 = 3;
+const OPERATIONS: u64 = 200;
+
+/// What a run has done.
+pub struct Report {
+    /// How often each thing has happened.
+    pub counts: BTreeMap<&'static str, u64>,
+    /// What went wrong.
+    pub violation: Option<String>,
+}
+
+/// A gateway's process, and the number of its clients at work.
+fn start(auditor: &Client) -> (Rc<Process>, Rc<Cell<u32>>) {
+    let (process, working) =
+        (auditor.world.process(auditor.world.below(3 * SECOND)), Rc::new(Cell::new(CLIENTS_EACH)));
+    let store = Store::new(Rc::new(Handle(process.clone())), INDEX_POOL, auditor.store.tuning.clone());
+    store.start_background();
+    for _ in 0..CLIENTS_EACH {
+        let (client, working) = (Client { store: store.clone(), ..auditor.clone() }, working.clone());
+        store.io.start(Box::pin(async move {
+            client.run().await;
+            working.set(working.get() - 1);
+        }));
+    }
+    (process, working)
+}
+
+async fn story(auditor: Client) -> Result<(), Error> {
+    let Client { world, store, records } = &auditor;
+    let add_user = async |update: &mut Update<'_>| {
+        update.put(&key::user(USER), &User { id: USER.into(), ..User::default() });
+        Ok::<_, Error>(())
+    };
+    store.registry.update(add_user).await?;
+    for name in BUCKETS {
+        store.create_bucket(Bucket { name: name.into(), owner: USER.into(), ..Bucket::default() }).await?;
+    }
+    world.has_faults.set(true);
+    let mut gateways = [(); GATEWAYS].map(|()| start(&auditor));
+    // Faults come by the count of operations, so that stalls do not fill a run with them.
+    let mut next_fault = OPERATIONS;
+    while gateways.iter().any(|(_, working)| working.get() > 0) {
+        let is_slow = records.operations_left.get() == 0;
+        store.io.pause(Duration::from_nanos(world.below(if is_slow { SECOND } else { 50 * MS }))).await;
+        if records.operations_left.get() >= next_fault || next_fault == 0 {
+            continue;
+        }
+        next_fault = records.operations_left.get().saturating_sub(world.below(40));
+        let gateway = &mut gateways[world.below(GATEWAYS as u64) as usize];
+        if world.below(3) == 0 {
+            gateway.0.stalled_until.set(world.now() + world.below(DELAY_MAX * SECOND));
+            records.count("stalls");
+        } else {
+            world.kill(&gateway.0);
+            *gateway = start(&auditor);
+            records.count("crashes");
+        }
+    }
+    gateways.iter().for_each(|(process, _)| world.kill(process));
+    world.has_faults.set(false);
+    store.io.pause(Duration::from_secs(DELAY_MAX + 1)).await;
+    audit(&auditor).await
+}
+
+/// Runs a seed.
+pub fn run(seed: u64, bug: Option<Bug>) -> Report {
+    let (world, records) = (World::new(seed), Rc::new(Records::default()));
+    // Large enough for payloads in a shard's data, or small enough for leases that must grow.
+    let (inline_bytes, chunk_bytes) = if world.below(2) == 0 { (9000, 9001) } else { (16, 32) };
+    let (shard_rows, page_rows) = (4 + world.below(12), 2 + world.below(8) as u32);
+    let tuning = Tuning {
+        inline_bytes,
+        chunk_bytes,
+        shard_rows,
+        page_rows,
+        lease: 12,
+        grace: 3,
+        fence: 4,
+        sweep: 15,
+        bug,
+        ..Tuning::default()
+    };
+    records.operations_left.set(OPERATIONS);
+    let auditor = Client { world: world.clone(), store: world.store(tuning), records: records.clone() };
+    let violation = match catch_unwind(AssertUnwindSafe(|| world.block_on(story(auditor)))) {
+        Ok(result) => result.err().map(|e| e.to_string()),
+        Err(panic) => Some(panic.downcast_ref::<String>().cloned().unwrap_or_else(|| "a panic".to_owned())),
+    };
+    Report { counts: records.counts.take(), violation }
+}

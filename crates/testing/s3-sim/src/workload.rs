@@ -1,0 +1,442 @@
+//! What the clients do, and what they record.
+
+use crate::history::{Event, Operation, Outcome, Version as Modelled};
+use crate::world::World;
+use s3_store::records::{Bucket, STANDARD};
+use s3_store::{
+    Attributes, Condition, Content, DAY_MS, Deletion, Error, Object, Owner, Part, Query, Retention, Staged,
+    Store, Version, VersionId,
+};
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+use std::time::Duration;
+
+/// The first never has versions. The second gets them on the way, and suspends them at times.
+pub const BUCKETS: [&str; 2] = ["plain", "versions"];
+/// It is made and deleted again and again.
+pub const BRIEF: &str = "brief";
+pub const USER: &str = "user";
+pub const NAMES: [&str; 14] =
+    ["a", "a\x01", "a/1", "a/2", "a/b/1", "a0", "b", "c/1", "c/2", "c/3", "d", "e/1", "é", "é/1"];
+pub const LOCK_DAYS: u64 = 10;
+
+/// A bucket and a name.
+pub type Place = (&'static str, &'static str);
+
+#[derive(Default)]
+pub struct Records {
+    pub histories: RefCell<BTreeMap<Place, Vec<Event>>>,
+    /// Acknowledged versions that have an id, with their tokens, and whether they are locked.
+    pub versions: RefCell<BTreeMap<(Place, VersionId), (u64, bool)>>,
+    /// Those that somebody has tried to remove.
+    targeted: RefCell<BTreeSet<u64>>,
+    pub counts: RefCell<BTreeMap<&'static str, u64>>,
+    pub operations_left: Cell<u64>,
+}
+
+impl Records {
+    pub fn count(&self, what: &'static str) {
+        *self.counts.borrow_mut().entry(what).or_default() += 1;
+    }
+}
+
+/// An object's bytes follow from a number in its entity tag, behind its token.
+fn bytes(seed: u64, size: u64) -> Vec<u8> {
+    let mut bytes = vec![0; size as usize];
+    dice::Dice::new(seed).fill(&mut bytes);
+    bytes
+}
+
+/// A marker has its token as its owner.
+pub fn token(version: &Version) -> u64 {
+    let text = if version.is_marker { &version.attributes.owner.id } else { &version.attributes.owner.name };
+    text.parse().expect("a token")
+}
+
+#[derive(Clone)]
+pub struct Client {
+    pub world: Rc<World>,
+    pub store: Store,
+    pub records: Rc<Records>,
+}
+
+impl Client {
+    fn pick<T: Copy>(&self, of: &[T]) -> T {
+        of[self.world.below(of.len() as u64) as usize]
+    }
+
+    pub async fn bucket(&self, name: &str) -> Result<Rc<Bucket>, Error> {
+        self.store.registry.refresh().await?;
+        self.store.bucket(name).await
+    }
+
+    /// Records an operation around its work. Without an outcome it has had no effect.
+    async fn record(&self, place: Place, operation: Operation, work: impl Future<Output = Option<Outcome>>) {
+        let at = {
+            let mut histories = self.records.histories.borrow_mut();
+            let history = histories.entry(place).or_default();
+            history.push(Event { operation, began: self.world.tick(), end: None });
+            history.len() - 1
+        };
+        let outcome = work.await;
+        let mut histories = self.records.histories.borrow_mut();
+        let event = &mut histories.get_mut(&place).expect("it was begun")[at];
+        match outcome {
+            Some(outcome) => event.end = Some((self.world.tick(), outcome)),
+            None => event.began = u64::MAX,
+        }
+    }
+
+    pub fn observe(&self, place: Place, operation: Operation, began: u64, outcome: Outcome) {
+        let event = Event { operation, began, end: Some((self.world.tick(), outcome)) };
+        self.records.histories.borrow_mut().entry(place).or_default().push(event);
+    }
+
+    /// Compares an object's bytes. Its data may be gone only if the version is.
+    pub async fn verify(&self, bucket: &Rc<Bucket>, name: &str, object: &Object) -> Result<(), Error> {
+        let mut read = Vec::new();
+        match &object.content {
+            Content::Inline(inline) => read.extend(inline),
+            Content::Parts(parts) => {
+                let spans = parts.iter().map(|part| (part.blob.clone(), 0..part.blob.length)).collect();
+                let mut reader = self.store.reader(bucket, name, &object.version, spans);
+                loop {
+                    match reader.next().await {
+                        Ok(Some(piece)) => read.extend(piece),
+                        Ok(None) => break,
+                        Err(e) => {
+                            let now = self.store.get(bucket, name, Some(object.version.version_id())).await;
+                            assert!(
+                                e == Error::DataGone
+                                    && !now.is_ok_and(|now| now.version.id == object.version.id),
+                                "{name}: {e}"
+                            );
+                            return Ok(());
+                        }
+                    }
+                }
+            }
+        }
+        let seed = object.version.etag.split('-').next_back().and_then(|seed| seed.parse().ok()).unwrap_or(0);
+        assert!(read == bytes(seed, object.version.size), "{name} has other bytes");
+        Ok(())
+    }
+
+    async fn get(&self, place: Place, bucket: &Rc<Bucket>) -> Result<Option<Object>, Error> {
+        let began = self.world.tick();
+        let object = match self.store.get(bucket, place.1, None).await {
+            Err(Error::NoSuchKey) => None,
+            found => Some(found?).filter(|object| !object.version.is_marker),
+        };
+        self.observe(
+            place,
+            Operation::Get,
+            began,
+            Outcome::Current(object.as_ref().map(|object| token(&object.version))),
+        );
+        Ok(object)
+    }
+
+    async fn stage(
+        &self,
+        bucket: &Rc<Bucket>,
+        name: &str,
+        data: &[u8],
+        number: Option<u32>,
+    ) -> Result<Staged, Error> {
+        let expected = (self.world.below(2) == 0).then_some(data.len() as u64);
+        let mut writer = self.store.writer(bucket, name, STANDARD, expected).await?;
+        for piece in data.chunks(1 + self.world.below(data.len() as u64 + 1) as usize) {
+            writer.write(piece).await?;
+        }
+        let part = Part { number: number.unwrap_or(1), size: data.len() as u64, ..Part::default() };
+        if number.is_some() { writer.finish_part(part).await } else { writer.finish(part).await }
+    }
+
+    fn size(&self) -> u64 {
+        let tuning = &self.store.tuning;
+        let chunks = if tuning.chunk_bytes < 100 { self.pick(&[1, 3, 3, 40]) } else { 3 };
+        self.world.below(1 + self.pick(&[tuning.inline_bytes, tuning.chunk_bytes * chunks]) as u64)
+    }
+
+    /// Writes a name by one PUT, in parts, or as a copy.
+    async fn put(&self, place: Place, bucket: &Rc<Bucket>) -> Result<(), Error> {
+        let (own, name) = (self.world.tick(), place.1);
+        let is_locked = bucket.versioning.is_some() && self.world.below(5) == 0;
+        let retention = is_locked
+            .then(|| Retention { is_compliance: true, until: self.store.now() + LOCK_DAYS * DAY_MS });
+        let attributes = Attributes {
+            owner: Owner { id: String::new(), name: own.to_string() },
+            retention,
+            ..Attributes::default()
+        };
+        let mut draft =
+            Version { size: self.size(), etag: format!("{own}-{own}"), attributes, ..Version::default() };
+        let (mut condition, mut expected) = (Condition::default(), None);
+        if self.world.below(4) == 0 {
+            let seen = self.get(place, bucket).await?.map(|object| object.version);
+            expected = Some(seen.as_ref().map(token));
+            (condition.differs, condition.matches) =
+                (seen.is_none().then(|| vec!["*".into()]), seen.map(|seen| vec![seen.etag]));
+        }
+        let (data, mut upload, mut staged) = (bytes(own, draft.size), None, None);
+        match self.world.below(5) {
+            0 => {
+                let id = self
+                    .store
+                    .create_upload(bucket, name, Owner::default(), Attributes::default())
+                    .await?
+                    .upload_id();
+                let (first, second) = data.split_at(data.len() / 2);
+                // The first is replaced, and the last is left out.
+                for (number, part) in [(1, second), (2, second), (1, first), (3, first)] {
+                    self.store
+                        .put_part(bucket, name, id, self.stage(bucket, name, part, Some(number)).await?)
+                        .await?;
+                }
+                match self.world.below(6) {
+                    0 => return self.store.abort_upload(bucket, name, id).await,
+                    1 => return Ok(()),
+                    _ => upload = Some(id),
+                }
+            }
+            1 => {
+                let from = (self.pick(&BUCKETS), self.pick(&NAMES));
+                let Some(source) = self.get(from, &self.bucket(from.0).await?).await? else { return Ok(()) };
+                let seed = source.version.etag.split('-').next_back().unwrap_or_default();
+                (draft.etag, draft.size) = (format!("{own}-{seed}"), source.version.size);
+                staged = match source.content {
+                    Content::Inline(bytes) => Some(Staged::inline(bytes)),
+                    Content::Parts(parts) => self
+                        .store
+                        .share(bucket, name, &parts)
+                        .await
+                        .inspect(|_| self.records.count("copies"))?,
+                };
+            }
+            _ => staged = Some(self.stage(bucket, name, &data, None).await?),
+        }
+        let modelled =
+            Modelled { token: own, is_marker: false, is_null: bucket.versioning != Some(true), is_locked };
+        let assemble = |_, parts: &mut Vec<Part>| {
+            parts.truncate(2);
+            Ok(draft.clone())
+        };
+        let commit = async {
+            let result = match (upload, staged) {
+                (Some(id), _) => self.store.complete_upload(bucket, name, id, &condition, &assemble).await,
+                (None, staged) => {
+                    self.store
+                        .put(
+                            bucket,
+                            name,
+                            draft.clone(),
+                            staged.expect("no blob has many holders"),
+                            &condition,
+                        )
+                        .await
+                }
+            };
+            self.outcome(place, result.map(Some), is_locked)
+        };
+        self.record(place, Operation::Put(modelled, expected), commit).await;
+        Ok(())
+    }
+
+    fn outcome(
+        &self,
+        place: Place,
+        result: Result<Option<Version>, Error>,
+        is_locked: bool,
+    ) -> Option<Outcome> {
+        match result {
+            Ok(added) => {
+                let named = added.filter(|version| !version.is_null);
+                self.records
+                    .versions
+                    .borrow_mut()
+                    .extend(named.map(|new| ((place, new.version_id()), (token(&new), is_locked))));
+                Some(Outcome::Done)
+            }
+            Err(Error::PreconditionFailed | Error::NoSuchKey | Error::Locked) => Some(Outcome::Refused),
+            Err(Error::LeaseExpired) => None,
+            Err(e) => panic!("{place:?}: {e}"),
+        }
+    }
+
+    async fn delete(&self, place: Place, bucket: &Bucket) {
+        let own = self.world.tick();
+        let mut deletion = Deletion::of(None);
+        deletion.owner.id = own.to_string();
+        let marker = Modelled {
+            token: own,
+            is_marker: true,
+            is_null: bucket.versioning != Some(true),
+            is_locked: false,
+        };
+        let work = async {
+            let result = self.store.delete(bucket, place.1, &deletion).await;
+            self.outcome(place, result.map(|version| version.filter(|version| version.is_marker)), false)
+        };
+        self.record(place, Operation::Delete(marker, bucket.versioning.is_none()), work).await;
+    }
+
+    async fn remove(&self, place: Place, bucket: &Bucket) {
+        let of_place = |((of, id), (token, _)): (&(Place, VersionId), &(u64, bool))| {
+            (*of == place).then_some((*id, Some(*token)))
+        };
+        let known: Vec<_> = self
+            .records
+            .versions
+            .borrow()
+            .iter()
+            .filter_map(of_place)
+            .chain([(VersionId::Null, None)])
+            .collect();
+        let (id, token) = self.pick(&known);
+        self.records.targeted.borrow_mut().extend(token);
+        let work = async {
+            self.outcome(
+                place,
+                self.store.delete(bucket, place.1, &Deletion::of(Some(id))).await.map(|_| None),
+                false,
+            )
+        };
+        self.record(place, Operation::Remove(token), work).await;
+    }
+
+    /// A listing in small pages. For each name that it covers, it counts as a read.
+    async fn list(&self, of: &'static str, bucket: &Bucket) -> Result<(), Error> {
+        let (prefix, delimiter, has_versions) =
+            (self.pick(&["", "", "a", "c/"]), self.pick(&["", "", "/"]), self.world.below(2) == 0);
+        let (began, before) = (self.world.tick(), self.records.versions.borrow().clone());
+        let (mut marker, mut all) = ((String::new(), None), Vec::new());
+        loop {
+            let query = Query {
+                prefix,
+                delimiter,
+                marker: (&marker.0, marker.1),
+                max: 1 + self.world.below(6) as usize,
+            };
+            let page = if has_versions {
+                self.store.list_versions(bucket, query).await
+            } else {
+                self.store.list_objects(bucket, query).await
+            }?;
+            all.extend(page.entries);
+            let Some(last) = all.last().filter(|_| page.is_truncated) else { break };
+            marker = (last.name.clone(), last.item.as_ref().map(Version::position));
+        }
+        let order = |entry: &s3_store::Entry<Version>| {
+            (entry.name.clone(), entry.item.as_ref().filter(|_| has_versions).map(|v| !v.sequence))
+        };
+        assert!(
+            all.windows(2).all(|pair| order(&pair[0]) < order(&pair[1])),
+            "a listing repeats or is out of order: {all:?}"
+        );
+        for name in NAMES.into_iter().filter(|name| name.starts_with(prefix)) {
+            let common = name[prefix.len()..]
+                .find('/')
+                .filter(|_| !delimiter.is_empty())
+                .map(|at| &name[..=prefix.len() + at]);
+            let listed: Vec<_> = all.iter().filter(|entry| entry.name == common.unwrap_or(name)).collect();
+            let tokens: Vec<u64> = listed.iter().filter_map(|entry| entry.item.as_ref().map(token)).collect();
+            if has_versions {
+                let stayed = before.iter().filter(|((place, _), (token, is_locked))| {
+                    *place == (of, name) && (*is_locked || !self.records.targeted.borrow().contains(token))
+                });
+                for (_, (token, _)) in stayed {
+                    assert!(
+                        tokens.contains(token) || (common.is_some() && !listed.is_empty()),
+                        "a listing misses {token} of {name:?}"
+                    );
+                }
+            } else if common.is_none() || listed.is_empty() {
+                self.observe((of, name), Operation::Get, began, Outcome::Current(tokens.first().copied()));
+            }
+        }
+        Ok(())
+    }
+
+    /// No deletion of a bucket may succeed while it has an acknowledged object.
+    async fn race_with_deletion(&self) -> Result<(), Error> {
+        let bucket = match self.bucket(BRIEF).await {
+            Err(Error::NoSuchBucket) => {
+                return self
+                    .store
+                    .create_bucket(Bucket { name: BRIEF.into(), owner: USER.into(), ..Bucket::default() })
+                    .await
+                    .map(drop);
+            }
+            bucket => bucket?,
+        };
+        if self.world.below(2) == 0 {
+            return self
+                .store
+                .delete_bucket(&bucket)
+                .await
+                .inspect(|()| self.records.count("deleted buckets"));
+        }
+        let (name, data) = (self.world.tick().to_string(), bytes(0, self.size()));
+        let (version, staged) = (
+            Version { size: data.len() as u64, ..Version::default() },
+            self.stage(&bucket, &name, &data, None).await?,
+        );
+        self.store.put(&bucket, &name, version, staged, &Condition::default()).await?;
+        self.store.io.pause(Duration::from_millis(self.world.below(30))).await;
+        assert!(self.store.reload(&bucket).await.is_ok(), "a bucket was deleted with its object {name}");
+        self.store.delete(&bucket, &name, &Deletion::of(None)).await.map(drop)
+    }
+
+    async fn step(&self) -> Result<(), Error> {
+        let place = (self.pick(&BUCKETS), self.pick(&NAMES));
+        let bucket = self.bucket(place.0).await?;
+        match self.world.below(100) {
+            0..40 => self.put(place, &bucket).await,
+            40..50 => match self.get(place, &bucket).await? {
+                Some(object) => self.verify(&bucket, place.1, &object).await,
+                None => Ok(()),
+            },
+            50..60 => {
+                self.delete(place, &bucket).await;
+                Ok(())
+            }
+            60..68 => {
+                self.remove(place, &bucket).await;
+                Ok(())
+            }
+            68..76 => self.list(place.0, &bucket).await,
+            76..80 => {
+                let is_enabled = self.world.below(4) > 0;
+                let switch = |bucket: &mut Bucket| {
+                    bucket.versioning = Some(is_enabled);
+                    Ok(())
+                };
+                self.store.update_bucket(&*self.bucket(BUCKETS[1]).await?, &switch).await
+            }
+            80 => {
+                let report = self.store.check(false, &|_| {}).await?;
+                assert!(
+                    report.damage.is_empty() && report.orphans.is_empty(),
+                    "beside writers, the check finds {report:?}"
+                );
+                Ok(())
+            }
+            _ => self.race_with_deletion().await,
+        }
+    }
+
+    pub async fn run(&self) {
+        while let Some(left) = self.records.operations_left.get().checked_sub(1) {
+            self.records.operations_left.set(left);
+            match self.step().await {
+                Ok(()) | Err(Error::NoSuchBucket | Error::BucketExists | Error::BucketNotEmpty) => {
+                    self.records.count("operations")
+                }
+                Err(Error::LeaseExpired | Error::DataGone) => self.records.count("given up"),
+                Err(e) => panic!("an operation fails: {e}"),
+            }
+        }
+    }
+}

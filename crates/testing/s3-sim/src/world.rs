@@ -1,0 +1,280 @@
+//! [`World`]: tasks, a clock, and one OSD behind a network that keeps no order.
+
+use bytes::Bytes;
+use dice::Dice;
+use messages::osd_op::OpReply;
+use messages::{OpCode, OsdOp};
+use osd_ops::testing::Harness;
+use rados_core::{Answer, Ask};
+use s3_store::records::{Config, FORMAT, STANDARD};
+use s3_store::registry::{Update, key};
+use s3_store::{Io, LocalFuture, Store, Tuning};
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, VecDeque};
+use std::rc::{Rc, Weak};
+use std::sync::{Arc, Mutex};
+use std::task::{Context, Poll, Wake, Waker};
+use std::time::Duration;
+use testkit::Agenda;
+use types::{HObject, PoolId, Utime};
+
+/// Of the registry and the indexes.
+pub const INDEX_POOL: PoolId = PoolId(1);
+/// Of blobs.
+pub const DATA_POOL: PoolId = PoolId(2);
+pub(crate) const MS: u64 = 1_000_000;
+pub(crate) const SECOND: u64 = 1000 * MS;
+/// The longest delay of a request, and the longest stall. It outlasts a lease.
+pub(crate) const DELAY_MAX: u64 = 60;
+const START: u64 = 1_798_000_000 * SECOND;
+
+struct Ready(u64, Arc<Mutex<VecDeque<u64>>>);
+
+impl Wake for Ready {
+    fn wake(self: Arc<Self>) {
+        self.1.lock().expect("one thread").push_back(self.0);
+    }
+}
+
+/// An event, and the process that must be there for it.
+type Event = (Option<Rc<Process>>, Box<dyn FnOnce()>);
+
+/// One life of a gateway.
+pub(crate) struct Process {
+    world: Weak<World>,
+    id: u64,
+    /// Its clock is ahead by so much.
+    skew: u64,
+    is_dead: Cell<bool>,
+    pub stalled_until: Cell<u64>,
+}
+
+/// See the module's documentation.
+pub struct World {
+    now: Cell<u64>,
+    /// Clocks have jumped by so much.
+    jumped: Cell<u64>,
+    pub(crate) dice: RefCell<Dice>,
+    pub(crate) has_faults: Cell<bool>,
+    /// Every pool says that it is full.
+    pub is_full: Cell<bool>,
+    agenda: RefCell<Agenda<Event>>,
+    /// With their processes.
+    tasks: RefCell<BTreeMap<u64, (u64, LocalFuture<'static, ()>)>>,
+    ready: Arc<Mutex<VecDeque<u64>>>,
+    ids: Cell<u64>,
+    pools: RefCell<[Harness; 2]>,
+}
+
+impl World {
+    /// With a prepared store, and without faults.
+    pub fn new(seed: u64) -> Rc<World> {
+        let (now, jumped, has_faults, is_full, agenda, tasks, ready, ids, pools) = Default::default();
+        let world = Rc::new(World {
+            now,
+            jumped,
+            dice: Dice::new(seed).into(),
+            has_faults,
+            is_full,
+            agenda,
+            tasks,
+            ready,
+            ids,
+            pools,
+        });
+        let store = world.store(Tuning::default());
+        world.block_on(async move {
+            let config = Config {
+                format: FORMAT,
+                classes: [(STANDARD.to_owned(), DATA_POOL.0)].into(),
+                ..Config::default()
+            };
+            let prepare = async |update: &mut Update<'_>| {
+                update.put(key::CONFIG, &config);
+                Ok::<_, s3_store::Error>(())
+            };
+            store.registry.update(prepare).await.expect("an empty pool takes it");
+        });
+        world
+    }
+
+    fn next_id(&self) -> u64 {
+        self.ids.replace(self.ids.get() + 1)
+    }
+
+    /// Counts events, so that no two have one time.
+    pub(crate) fn tick(&self) -> u64 {
+        self.next_id()
+    }
+
+    pub(crate) fn now(&self) -> u64 {
+        self.now.get()
+    }
+
+    pub(crate) fn below(&self, limit: u64) -> u64 {
+        self.dice.borrow_mut().below(limit)
+    }
+
+    pub(crate) fn process(self: &Rc<Self>, skew: u64) -> Rc<Process> {
+        Rc::new(Process {
+            world: Rc::downgrade(self),
+            id: self.next_id(),
+            skew,
+            is_dead: false.into(),
+            stalled_until: 0.into(),
+        })
+    }
+
+    /// The store of a new gateway that never fails.
+    pub fn store(self: &Rc<Self>, tuning: Tuning) -> Store {
+        Store::new(Rc::new(Handle(self.process(0))), INDEX_POOL, tuning)
+    }
+
+    /// Its requests that are under way still arrive.
+    pub(crate) fn kill(&self, process: &Process) {
+        process.is_dead.set(true);
+        let (dead, alive): (BTreeMap<_, _>, _) =
+            self.tasks.take().into_iter().partition(|(_, (owner, _))| *owner == process.id);
+        self.tasks.replace(alive);
+        drop(dead);
+    }
+
+    /// Sets all clocks ahead.
+    pub fn jump(&self, seconds: u64) {
+        self.jumped.set(self.jumped.get() + seconds * SECOND);
+    }
+
+    fn delay(&self) -> u64 {
+        match self.below(if self.has_faults.get() { 1000 } else { 900 }) {
+            998.. => self.below(DELAY_MAX * SECOND),
+            950.. => self.below(100 * MS),
+            _ => self.below(2 * MS),
+        }
+    }
+
+    fn after(&self, delay: u64, process: Option<Rc<Process>>, event: impl FnOnce() + 'static) {
+        self.agenda.borrow_mut().add(self.now.get() + delay, (process, Box::new(event)));
+    }
+
+    /// The names of a pool's objects.
+    pub fn objects(&self, pool: PoolId) -> Vec<String> {
+        self.pools.borrow()[pool.0 as usize - 1]
+            .objects()
+            .iter()
+            .map(|object| String::from_utf8_lossy(&object.name).into_owned())
+            .collect()
+    }
+
+    /// Runs a request at once.
+    pub fn serve(&self, ask: &Ask) -> Answer {
+        let pool = ask.object.locator.pool;
+        if ask.ops.first().is_some_and(|op| op.code == OpCode::PGNLS) {
+            let mut e = denc::Encoder::new(denc::Features::ALL);
+            let listed: Vec<_> = self.objects(pool).into_iter().map(|name| ("", (name, ""))).collect();
+            e.versioned(1, 1, |e| e.put(&(HObject::MAX, listed)));
+            return Answer {
+                ops: vec![OpReply { op: OsdOp::new(OpCode::PGNLS).with_data(e.finish()), rval: 0 }],
+                ..Answer::default()
+            };
+        }
+        let harness = &mut self.pools.borrow_mut()[pool.0 as usize - 1];
+        (harness.now, harness.flags) =
+            (Utime::from_nanos(START + self.jumped.get() + self.now.get()), ask.flags);
+        let outcome = harness.run(&String::from_utf8_lossy(&ask.object.name), &ask.ops);
+        let reply =
+            |(op, (rval, data)): (&OsdOp, (i32, Bytes))| OpReply { op: op.clone().with_data(data), rval };
+        let ops =
+            ask.ops.iter().zip(outcome.ops.into_iter().map(|op| (op.rval, op.out))).map(reply).collect();
+        Answer { result: outcome.result, ops, user_version: outcome.user_version, by_replica: false }
+    }
+
+    fn spawn(&self, owner: u64, task: LocalFuture<'static, ()>) {
+        let id = self.next_id();
+        self.tasks.borrow_mut().insert(id, (owner, task));
+        self.ready.lock().expect("one thread").push_back(id);
+    }
+
+    fn poll_ready(&self) {
+        let next = || self.ready.lock().expect("one thread").pop_front();
+        while let Some(id) = next() {
+            let Some((owner, mut task)) = self.tasks.borrow_mut().remove(&id) else { continue };
+            let waker = Waker::from(Arc::new(Ready(id, self.ready.clone())));
+            if task.as_mut().poll(&mut Context::from_waker(&waker)).is_pending() {
+                self.tasks.borrow_mut().insert(id, (owner, task));
+            }
+        }
+    }
+
+    /// Runs until a task has ended. It panics if that takes a simulated hour.
+    pub fn block_on<T: 'static>(&self, task: impl Future<Output = T> + 'static) -> T {
+        let (result, end) = (Rc::new(Cell::new(None)), self.now.get() + 3600 * SECOND);
+        let slot = result.clone();
+        self.spawn(u64::MAX, Box::pin(async move { slot.set(Some(task.await)) }));
+        loop {
+            self.poll_ready();
+            if let Some(result) = result.take() {
+                return result;
+            }
+            let (at, (process, event)) = self.agenda.borrow_mut().next_until(end).expect("the task ends");
+            self.now.set(at);
+            match process {
+                Some(process) if process.is_dead.get() => {}
+                Some(process) if process.stalled_until.get() > at => {
+                    self.after(process.stalled_until.get() - at, Some(process), event)
+                }
+                _ => event(),
+            }
+        }
+    }
+}
+
+/// A process as a store's host.
+pub(crate) struct Handle(pub Rc<Process>);
+
+impl Handle {
+    fn world(&self) -> Rc<World> {
+        self.0.world.upgrade().expect("only the world runs tasks")
+    }
+}
+
+impl Io for Handle {
+    fn send(&self, ask: Ask, then: Box<dyn FnOnce(Answer)>) {
+        let process = Handle(self.0.clone());
+        self.world().after(self.world().delay(), None, move || {
+            let (world, answer) = (process.world(), process.world().serve(&ask));
+            world.after(world.delay(), Some(process.0), move || then(answer));
+        });
+    }
+
+    fn is_full(&self, _: PoolId) -> bool {
+        self.world().is_full.get()
+    }
+
+    fn time(&self) -> Utime {
+        Utime::from_nanos(START + self.world().jumped.get() + self.world().now() + self.0.skew)
+    }
+
+    fn draw(&self) -> u64 {
+        self.world().dice.borrow_mut().roll()
+    }
+
+    fn pause(&self, time: Duration) -> LocalFuture<'_, ()> {
+        let (is_over, mut is_set) = (Rc::new(Cell::new(false)), false);
+        Box::pin(std::future::poll_fn(move |cx| {
+            if !std::mem::replace(&mut is_set, true) {
+                let (is_over, waker) = (is_over.clone(), cx.waker().clone());
+                self.world().after(time.as_nanos() as u64, Some(self.0.clone()), move || {
+                    is_over.set(true);
+                    waker.wake();
+                });
+            }
+            if is_over.get() { Poll::Ready(()) } else { Poll::Pending }
+        }))
+    }
+
+    fn start(&self, task: LocalFuture<'static, ()>) {
+        if let Some(world) = self.0.world.upgrade().filter(|_| !self.0.is_dead.get()) {
+            world.spawn(self.0.id, task);
+        }
+    }
+}

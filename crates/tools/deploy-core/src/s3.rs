@@ -1,0 +1,43 @@
+//! [`S3`]: the table `[s3]` of the file.
+
+use core::net::{IpAddr, SocketAddr};
+use core::num::NonZeroU16;
+use serde::Deserialize;
+
+const PORT: u16 = 7480;
+
+/// The settings of all S3 gateways.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct S3 {
+    /// Their port, if not 7480.
+    port: Option<NonZeroU16>,
+    /// The names under which clients reach them. The first goes into the cloud's catalog.
+    pub domains: Vec<String>,
+    /// An existing pool for large objects, in place of a new replicated one.
+    pub data_pool: Option<String>,
+}
+
+impl S3 {
+    pub(crate) fn check(&self, gateways: usize) -> Result<(), String> {
+        let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
+        let is_name =
+            |name: &&String| !name.is_empty() && !name.starts_with('-') && name.chars().all(is_plain);
+        match self.domains.iter().chain(&self.data_pool).find(|name| !is_name(name)) {
+            Some(bad) => Err(format!("{bad:?} in [s3] is no name")),
+            None if gateways == 0 => Err("[s3] needs a host with the role \"s3\"".into()),
+            None => Ok(()),
+        }
+    }
+
+    pub(crate) fn listener(&self, address: IpAddr) -> SocketAddr {
+        (address, self.port.map_or(PORT, u16::from)).into()
+    }
+
+    /// For the catalog.
+    pub(crate) fn endpoint(&self, first: SocketAddr) -> String {
+        self.domains
+            .first()
+            .map_or(format!("https://{first}"), |name| format!("https://{name}:{}", first.port()))
+    }
+}

@@ -1,0 +1,87 @@
+//! `loligo up --s3`: the pools, a gateway at a port of loopback that stays, and a first user. Every step is
+//! repeatable.
+
+use crate::layout::{Layout, S3};
+use crate::process::{self, PATIENCE};
+use crate::{monitors, shell};
+use anyhow::{Context, ensure};
+use runtime::say::{self, Progress};
+use runtime::write_secret;
+use serde_json::json;
+use std::fs;
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+const USER: &str = "admin";
+
+fn rc(layout: &Layout) -> PathBuf {
+    layout.dir.join("s3rc")
+}
+
+/// True once an `up` has had `--s3`.
+pub fn is_wanted(layout: &Layout) -> bool {
+    layout.home(S3).is_dir()
+}
+
+async fn create(layout: &Layout, cluster: &s3::Cluster) -> anyhow::Result<()> {
+    let session = cluster.init(None, None).await?;
+    write_secret(&layout.home(S3).join("master-key"), &session.master_key())?;
+    let mon = monitors::connect(layout, &layout.conf()).await?;
+    let keyring = monitors::ask(&mon, json!({"prefix": "auth get", "entity": s3::GATEWAY_USER})).await?;
+    write_secret(&layout.home(S3).join("keyring"), &keyring)?;
+    let user = match session.admin("user info", &[("uid", USER)]).await {
+        Ok(user) => user,
+        Err(_) => session.admin("user create", &[("uid", USER), ("display-name", USER)]).await?,
+    };
+    let key = |name: &str| user["keys"][0][name].as_str().context("the S3 user admin has no key");
+    let variables = [
+        ("AWS_ENDPOINT_URL", &*format!("http://127.0.0.1:{}", crate::up::free_ports(1)?)),
+        ("AWS_ACCESS_KEY_ID", key("access_key")?),
+        ("AWS_SECRET_ACCESS_KEY", key("secret_key")?),
+        ("AWS_DEFAULT_REGION", "us-east-1"),
+    ];
+    write_secret(&rc(layout), &variables.map(|(name, value)| format!("export {name}={value}\n")).concat())
+}
+
+/// Starts the gateway unless it runs, and lets a cloud's users in.
+pub async fn start(layout: &Layout, progress: &Progress, has_cloud: bool) -> anyhow::Result<()> {
+    let (home, cluster) = (layout.home(S3), s3::Cluster::of(&layout.conf()));
+    fs::create_dir_all(&home)?;
+    if !rc(layout).exists() {
+        create(layout, &cluster).await?;
+        progress.step("S3 has its pools and its first user");
+    }
+    let text = fs::read_to_string(rc(layout))?;
+    let url =
+        tls::client_files::variable(&text, "AWS_ENDPOINT_URL").context("s3rc exports no AWS_ENDPOINT_URL")?;
+    let address = url.trim_start_matches("http://");
+    if process::alive(layout, S3).is_none() {
+        process::wait_for_end(layout, S3, PATIENCE);
+        let mut command = process::this_program()?;
+        command
+            .args([S3, "serve", "--listen", address, "--name", s3::GATEWAY_USER, "--conf"])
+            .arg(layout.conf());
+        command.arg("--keyring").arg(home.join("keyring")).arg("--access-log").arg(layout.log("s3-access"));
+        process::start(layout, progress, S3, command)?;
+    }
+    let (client, deadline) =
+        (http::Client::new(url, PATIENCE).context("s3rc names no port")?, Instant::now() + PATIENCE);
+    while client.ask("HEAD", "/", &[], Vec::new().into()).await.is_err() {
+        ensure!(!process::gone(layout, S3), "the S3 gateway died:\n{}", process::last_words(layout, S3));
+        ensure!(Instant::now() < deadline, "the S3 gateway does not answer after {PATIENCE:?}");
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    // The administrator's password may be another by now, and the gateway serves without the cloud.
+    if has_cloud && let Err(e) = cluster.open().await?.join_cloud(&layout.dir.join("openrc"), url).await {
+        say::aside(&format!("S3's link to the cloud is as it was: {e:#}"));
+    }
+    Ok(())
+}
+
+/// Says how to use the gateway, if the folder has one.
+pub fn say_next(layout: &Layout) -> anyhow::Result<()> {
+    if is_wanted(layout) {
+        say::line(&format!("  . {}; aws s3 mb s3://first", shell::word(rc(layout))))?;
+    }
+    Ok(())
+}

@@ -1,0 +1,104 @@
+//! A project's buckets, and a user's keys for them.
+
+use super::json::Json;
+use super::resource::{Outcome, no_page, submit};
+use super::session::{ObjectStore, Session};
+use crate::buckets::{Account, Buckets};
+use crate::format::escape;
+use crate::{Action, Block, Cell, Column, Form, LocalFuture, NavGroup, Page, Response, Row, Table, Visit};
+use http::{Body, Client, Reply};
+use http_core::{Fault, Method};
+use serde_json::{Value, json};
+use std::time::Duration;
+
+const BUCKETS: &str = "/dashboard/buckets";
+const KEYS: &str = "/dashboard/s3-keys";
+const TIMEOUT: Duration = Duration::from_secs(50);
+
+pub fn nav() -> NavGroup {
+    NavGroup { title: "Objects", links: vec![("Buckets", BUCKETS), ("S3 keys", KEYS)] }
+}
+
+struct Swift<'a>(Client, &'a Session);
+
+impl Account for Swift<'_> {
+    fn send<'a>(
+        &'a self,
+        method: &'a str,
+        path: &'a str,
+        mut file: Option<Body>,
+    ) -> LocalFuture<'a, Result<Reply, Fault>> {
+        Box::pin(async move {
+            let reply = self.0.relay(method, path, &[("x-auth-token", &self.1.token)], file.as_mut()).await;
+            if let Some(rest) = file {
+                rest.refuse().await;
+            }
+            reply.map_err(|e| Fault::new(502, format!("The S3 gateway does not answer: {e}.")))
+        })
+    }
+}
+
+fn client(store: &ObjectStore, project: &str) -> Option<Client> {
+    let url = store.swift.replace("$(project_id)s", project);
+    match url.strip_prefix("https://") {
+        Some(rest) => {
+            Some(Client::new(&format!("http://{rest}"), TIMEOUT)?.pinned(store.ca.as_ref()?.parse().ok()?))
+        }
+        None => Client::new(&url, TIMEOUT),
+    }
+}
+
+pub async fn route(s: &Session, store: ObjectStore, visit: &mut Visit, path: &[&str]) -> Outcome {
+    let api = format!("/identity/v3/users/{}/credentials/OS-EC2", s.user_id);
+    match path {
+        ["buckets", rest @ ..] => {
+            let client = client(&store, &s.project_id)
+                .ok_or(Fault::new(502, "The catalog's object store is not one of `loligo s3 join-cloud`."))?;
+            Buckets { account: &Swift(client, s), root: BUCKETS }.route(visit, rest).await
+        }
+        [_] if visit.is_post() => {
+            let made = s.send(Method::Post, &api, json!({"tenant_id": s.project_id})).await?;
+            Ok(Response::Redirect(format!("{KEYS}/{}", escape(made["credential"].text("access")))))
+        }
+        [_] => {
+            let keys = s
+                .list(&api, "credentials")
+                .await?
+                .into_iter()
+                .filter(|key| key.text("tenant_id") == s.project_id);
+            let rows = keys.map(|key| {
+                let (access, url) = (key.text("access"), format!("{KEYS}/{}", escape(key.text("access"))));
+                Row::new(access, [Cell::link(access, &url)])
+                    .action(Action::link("Delete", url + "/delete").danger())
+            });
+            let table = Table::new("keys", &[Column("Access key", "")], rows)
+                .empty("No keys yet. A key lets S3 clients use this project's buckets.");
+            Ok(Page::new("S3 keys").action(Action::post("Create key", KEYS).primary()).with(table).into())
+        }
+        [_, access] => {
+            let key = &s.get(&format!("{api}/{}", escape(access))).await?["credential"];
+            let endpoint = store.swift.split("/swift/").next().unwrap_or_default();
+            let facts = [
+                ("Endpoint", endpoint),
+                ("Region", "us-east-1"),
+                ("Access key", key.text("access")),
+                ("Secret key", key.text("secret")),
+            ];
+            Ok(Page::new("S3 key")
+                .under("S3 keys", KEYS)
+                .with(Block::Facts(facts.map(|(name, text)| (name, Cell::code(text))).into()))
+                .into())
+        }
+        [_, access, "delete"] => {
+            let form = Form::new(visit, "Delete", [])
+                .confirm("Delete this key? It stops working within a minute.", vec![Cell::code(*access)]);
+            submit(Page::new("Delete key"), form.danger().cancel(KEYS), async |_| {
+                s.send(Method::Delete, &format!("{api}/{}", escape(access)), Value::Null)
+                    .await
+                    .map(|_| KEYS.to_owned())
+            })
+            .await
+        }
+        _ => Err(no_page()),
+    }
+}

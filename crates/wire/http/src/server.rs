@@ -1,0 +1,253 @@
+//! [`Server`]: a listener and its connections, for any kind of service.
+
+use crate::linger::{self, DiscardLimit, KeepOpen};
+use crate::stream::{Body, Out, Reply, Unread};
+use http_core::Answer;
+use hyper::body::{Body as _, Incoming};
+use hyper::header::{CONNECTION, HeaderName, HeaderValue};
+use hyper::http::request::Parts;
+use hyper::service::service_fn;
+use hyper::{Response, StatusCode};
+use hyper_util::rt::{TokioIo, TokioTimer};
+use socket2::{SockFilter, SockRef};
+use std::convert::Infallible;
+use std::net::{IpAddr, SocketAddr};
+use std::pin::{Pin, pin};
+use std::rc::Rc;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+use tls::Acceptor;
+use tls_core::OFFER_HEADER;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+use tokio::task::{AbortHandle, JoinSet};
+use tokio::time::{sleep, timeout};
+
+/// After a connection could not be accepted: the process has too many files open, mostly.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+/// Answers may lie in the socket for so long.
+const UNREAD_MS: u32 = 60_000;
+
+/// A draining server keeps an idle connection for so long. A busy client sends its next request meanwhile,
+/// and is told to reconnect, so that request does not cross the connection's end.
+const DRAIN_GRACE: Duration = Duration::from_millis(250);
+/// Between two checks of a draining server. It outlasts a TCP handshake that is under way in a LAN.
+const DRAIN_POLL: Duration = Duration::from_millis(20);
+/// A classic BPF program that drops TCP segments with SYN.
+const DROP_SYN: [SockFilter; 4] = [
+    SockFilter::new(0x30, 0, 0, 13),       // ldb [13]: the flags
+    SockFilter::new(0x45, 0, 1, 0x02),     // jset SYN
+    SockFilter::new(0x06, 0, 0, 0),        // ret: drop
+    SockFilter::new(0x06, 0, 0, u32::MAX), // ret: keep
+];
+
+/// What a client can make a server hold.
+#[derive(Clone, Copy, Debug)]
+pub struct Bounds {
+    /// Connections at a time; more wait to be accepted.
+    pub connections: usize,
+    /// Connections that [`Peer::park`] has taken out of that count.
+    pub parked_connections: usize,
+    /// The longest head of a request, and the largest piece of a body.
+    pub buffer_bytes: usize,
+    /// From the end of one request to the end of the next one's head.
+    pub head_time: Duration,
+    /// For each piece of a body.
+    pub body_time: Duration,
+    /// What is still read of a request that was answered before its end, so that the response arrives.
+    pub linger: DiscardLimit,
+    /// The answer to plain HTTP where TLS is required. Not a redirect: the client would follow it, and nobody
+    /// would notice that its secrets were sent in the clear.
+    pub plain_refusal: fn() -> Answer,
+}
+
+/// The connection of a request.
+#[derive(Clone)]
+pub struct Peer {
+    /// The client's address.
+    pub client: IpAddr,
+    /// The listener's.
+    pub server: SocketAddr,
+    /// It is encrypted.
+    pub is_tls: bool,
+    permit: Arc<Permit>,
+    parked: Arc<Semaphore>,
+}
+
+impl Peer {
+    /// Counts the connection among those that wait for long, if there is room.
+    pub fn park(&self) {
+        self.permit.move_to(&self.parked);
+    }
+}
+
+/// Answers requests as they come; on the thread that the server runs on.
+pub type Responder = Rc<dyn Fn(Parts, Body, Peer) -> Pin<Box<dyn Future<Output = Reply>>>>;
+
+/// A listener and its connections. They end with it.
+pub struct Server {
+    listener: Rc<TcpListener>,
+    place: Rc<Place>,
+    task: AbortHandle,
+}
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+/// All that a connection needs to know.
+struct Place {
+    limits: Bounds,
+    addr: SocketAddr,
+    responder: Responder,
+    tls: Acceptor,
+    clients: Arc<Semaphore>,
+    parked: Arc<Semaphore>,
+    is_draining: watch::Sender<bool>,
+}
+
+/// A connection's place under one of the two limits. A TLS thread holds it, too.
+struct Permit(Mutex<OwnedSemaphorePermit>);
+
+impl Permit {
+    /// Trades it for one of `other`, if that has room.
+    fn move_to(&self, other: &Arc<Semaphore>) {
+        let mut held = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if !Arc::ptr_eq(held.semaphore(), other)
+            && let Ok(permit) = other.clone().try_acquire_owned()
+        {
+            *held = permit;
+        }
+    }
+}
+
+impl Server {
+    /// Serves a listener; inside a `LocalSet`. Several threads may each serve a clone of one.
+    pub fn start(
+        listener: TcpListener,
+        limits: Bounds,
+        responder: Responder,
+        tls: &Acceptor,
+    ) -> std::io::Result<Server> {
+        // As long a queue as the kernel allows: all agents of a cloud may connect at once.
+        SockRef::from(&listener).listen(i32::MAX)?;
+        let (addr, tls, is_draining) = (listener.local_addr()?, tls.clone(), watch::Sender::new(false));
+        let [clients, parked] =
+            [limits.connections, limits.parked_connections].map(Semaphore::new).map(Arc::new);
+        let place = Rc::new(Place { limits, addr, responder, tls, clients, parked, is_draining });
+        let listener = Rc::new(listener);
+        let task = tokio::task::spawn_local(accept(listener.clone(), place.clone())).abort_handle();
+        Ok(Server { listener, place, task })
+    }
+    /// Where it listens.
+    pub fn addr(&self) -> SocketAddr {
+        self.place.addr
+    }
+    /// Answers the requests of connected clients, and closes their connections. Parked ones are not waited for.
+    ///
+    /// New connections are ignored, not refused. So their clients keep trying, and reach whoever has the
+    /// address next.
+    pub async fn drain(&self) {
+        if let Err(e) = SockRef::from(&*self.listener).attach_filter(&DROP_SYN) {
+            tracing::warn!("{} takes new connections until it stops: {e}", self.place.addr);
+        }
+        self.place.is_draining.send_replace(true);
+        // The acceptor holds one permit while it waits.
+        let is_idle = || self.place.clients.available_permits() + 1 >= self.place.limits.connections;
+        loop {
+            let was_idle = is_idle();
+            sleep(DRAIN_POLL).await;
+            if was_idle && is_idle() {
+                return;
+            }
+        }
+    }
+}
+
+async fn accept(listener: Rc<TcpListener>, place: Rc<Place>) {
+    // (Dropped with this task, and the connections with it.)
+    let mut connections = JoinSet::new();
+    loop {
+        let Ok(permit) = place.clients.clone().acquire_owned().await else { return };
+        while connections.try_join_next().is_some() {}
+        let stream = match listener.accept().await {
+            Ok((stream, _)) => stream,
+            Err(e) => {
+                tracing::warn!("no connection accepted at {}: {e}", place.addr);
+                sleep(ACCEPT_PAUSE).await;
+                continue;
+            }
+        };
+        let _ = stream.set_nodelay(true);
+        // (A client that does not read its answers loses its permit.)
+        let _ = rustix::net::sockopt::set_tcp_user_timeout(&stream, UNREAD_MS);
+        connections.spawn_local(connection(place.clone(), stream, Arc::new(Permit(Mutex::new(permit)))));
+    }
+}
+
+async fn connection(place: Rc<Place>, tcp: TcpStream, permit: Arc<Permit>) {
+    let head_time = place.limits.head_time;
+    let Ok(client) = tcp.peer_addr().map(|peer| peer.ip().to_canonical()) else { return };
+    let Ok(Ok(mut accepted)) = timeout(head_time, place.tls.accept(tcp, permit.clone())).await else {
+        return;
+    };
+    let (place, is_tls) = (&*place, accepted.is_tls);
+    let peer = &Peer { client, server: place.addr, is_tls, permit, parked: place.parked.clone() };
+    let (has_request, unread) = (&watch::Sender::new(false), &Unread::default());
+    let service = service_fn(|r: hyper::Request<Incoming>| async move {
+        has_request.send_replace(true);
+        unread.set(!r.body().is_end_stream());
+        let (is_refused, (head, body)) = (!is_tls && place.tls.refuses_plain(), r.into_parts());
+        let body = Body::new(body, place.limits.body_time, unread.clone());
+        let mut response = response(match is_refused {
+            true => (place.limits.plain_refusal)().into(),
+            false => (place.responder)(head, body, peer.clone()).await,
+        });
+        if !is_tls && let Some(Ok(ca)) = place.tls.ca().map(|ca| HeaderValue::try_from(ca.to_string())) {
+            response.headers_mut().insert(OFFER_HEADER, ca);
+        }
+        if is_refused || unread.get() || *place.is_draining.borrow() {
+            response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+        }
+        Ok::<_, Infallible>(response)
+    });
+    let mut http = hyper::server::conn::http1::Builder::new();
+    http.timer(TokioTimer::new()).header_read_timeout(head_time).max_buf_size(place.limits.buffer_bytes);
+    // A new connection's first request is on its way.
+    let may_close = async {
+        drop(place.is_draining.subscribe().wait_for(|is| *is).await);
+        drop(has_request.subscribe().wait_for(|has| *has).await);
+        sleep(DRAIN_GRACE).await;
+    };
+    let end = {
+        let mut serving = pin!(http.serve_connection(TokioIo::new(KeepOpen(&mut *accepted.stream)), service));
+        tokio::select! {
+            end = &mut serving => end,
+            () = may_close => {
+                serving.as_mut().graceful_shutdown();
+                serving.await
+            }
+        }
+    };
+    if let Err(e) = &end {
+        tracing::debug!("a connection ended: {e}");
+    }
+    // Hyper itself answers a head that is too large or malformed.
+    if unread.get() || end.is_err_and(|e| e.is_parse()) {
+        linger::close(accepted, place.limits.linger).await;
+    }
+}
+
+fn response(Reply { answer, file }: Reply) -> Response<Out> {
+    let value = Some(answer.body).filter(|b| !b.is_empty());
+    let mut response = Response::new(file.map_or(Out::Value(value), Out::File));
+    *response.status_mut() = StatusCode::from_u16(answer.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+    for (name, value) in answer.headers {
+        if let (Ok(name), Ok(value)) = (HeaderName::try_from(name), HeaderValue::try_from(value)) {
+            response.headers_mut().append(name, value);
+        }
+    }
+    response
+}
