@@ -37,6 +37,7 @@ fn environment(short: bool) -> [(&'static str, &'static str); 3] {
 /// | `needs-browser` | drives Chromium with `$BROWSER_PYTHON` |
 /// | `needs-kernel` | boots Debian's kernel, which lies unpacked in `$GUEST_KERNEL` |
 /// | `needs-iscsi` | runs libiscsi's tools and `tgtd` |
+/// | `needs-s3-client` | runs Debian's boto3 |
 /// | `needs-slow-disk` | builds a FUSE server, and puts a loop device on it |
 /// | `needs-power-cuts` | kills processes at a system call, and shuts XFS down under them |
 /// | `needs-client-lib` | loads our librados from `$CLIENT_LIB` |
@@ -129,6 +130,7 @@ impl Script {
             (self.says("needs-horizon"), packages::HORIZON),
             (self.says("needs-browser"), packages::BROWSER),
             (self.says("needs-iscsi"), packages::ISCSI),
+            (self.says("needs-s3-client"), packages::S3_CLIENT),
             (self.says("needs-slow-disk"), packages::SLOW_DISK),
             (self.says("needs-power-cuts"), packages::POWER_CUTS),
         ];

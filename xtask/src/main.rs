@@ -66,7 +66,7 @@ const TASKS: &[Task] = &[
     },
     Task {
         name: "bench",
-        about: "stock Ceph and loligo under the same load, in turn [--parts P,..] [--baseline PROGRAM|RELEASE] [--seconds N] [--rounds N] | --cloud | --recovery | --fs | --iscsi",
+        about: "stock Ceph and loligo under the same load, in turn [--parts P,..] [--baseline PROGRAM|RELEASE] [--seconds N] [--rounds N] | --cloud | --recovery | --fs | --iscsi | --s3",
         run: bench::task,
     },
     Task {
@@ -81,7 +81,7 @@ const TASKS: &[Task] = &[
     },
     Task {
         name: "sim",
-        about: "a whole cluster from one seed, with faults [--quorum|--cloud|--fs] [--seeds N] [--seed S --trace]",
+        about: "a whole cluster from one seed, with faults [--quorum|--cloud|--fs|--s3] [--seeds N] [--seed S --trace]",
         run: sim::task,
     },
     Task { name: "package", about: "the Debian package, in target/package", run: deploy::package },

@@ -34,6 +34,12 @@ pub const ISCSI: &[&str] = &["libiscsi-bin", "tgt"];
 /// The peer of the iSCSI benchmark, and what builds its load.
 pub const ISCSI_LOAD: &[&str] = &["tgt", "tgt-rbd", "gcc", "libc6-dev", "libiscsi-dev"];
 
+/// A client of S3.
+pub const S3_CLIENT: &[&str] = &["python3-boto3"];
+
+/// The peer of the S3 benchmark.
+pub const RADOSGW: &[&str] = &["radosgw"];
+
 /// The library that our erasure codes are measured against.
 pub const ISA_L: &[&str] = &["gcc", "libc6-dev", "libisal-dev"];
 
@@ -115,6 +121,7 @@ pub const ALL: &[&[&str]] = &[
     LAB,
     TOOLS,
     ISCSI,
+    S3_CLIENT,
     KERNEL_GUEST,
     SLOW_DISK,
     POWER_CUTS,

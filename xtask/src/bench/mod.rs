@@ -16,7 +16,8 @@ mod paired;
 mod part;
 mod recovery;
 mod runs;
-pub mod verdict;
+pub mod s3;
+mod verdict;
 
 use crate::build::{self, Profile};
 use crate::cluster::{Cluster, Kind};
@@ -357,6 +358,9 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
     }
     if util::take_flag(&mut args, "--fs") {
         return file_system::task(args);
+    }
+    if util::take_flag(&mut args, "--s3") {
+        return s3::task(args);
     }
     if util::take_flag(&mut args, "--iscsi") {
         return iscsi::task(args);

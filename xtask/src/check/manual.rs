@@ -15,10 +15,10 @@ const BUDGETS: &[(&str, usize)] = &[
     (INDEX, 350),
     ("docs/start/", 1_400),
     ("docs/operate/", 8_550),
-    ("docs/storage/", 4_100),
+    ("docs/storage/", 4_700),
     ("docs/cloud/", 7_500),
-    ("docs/reference/", 19_000),
-    ("docs/design/", 17_900),
+    ("docs/reference/", 19_300),
+    ("docs/design/", 18_700),
     ("docs/develop/", 2_800),
 ];
 

@@ -329,6 +329,7 @@ fn short() -> anyhow::Result<Vec<Job>> {
         Job::new("demo", "cloud", "xtask demo", 70, 0.7).running("cloud host").built().with_guests(),
         seeds("sim", "osd", "testing/sim", "xtask sim --seeds 8 --threads 1", 20).built(),
         seeds("sim-fs", "fs", "testing/fs-sim", "xtask sim --fs --seeds 15", 6).built(),
+        seeds("sim-s3", "gateway", "testing/s3-sim", "xtask sim --s3 --seeds 15", 6).built(),
         Job::new("fuzz", "testing", "xtask fuzz --short --jobs 2", 20, 1.0).of_crates("fuzz").built(),
         torture("torture", "osd", "xtask torture --short", 55, 1.0).built(),
         torture("torture-cloud", "cloud host", "xtask torture --cloud --short", 50, 0.7).built(),
@@ -397,6 +398,8 @@ fn long() -> anyhow::Result<Vec<Job>> {
         tests("sim-pg", "osd", "osd/pg", "xtask test pg -- --include-ignored", 100),
         tests("sim-store", "osd", "osd/store-core", "xtask test store-core", 60),
         seeds("sim-fs", "fs", "testing/fs-sim", "xtask sim --fs", 400).built(),
+        seeds("sim-s3", "gateway", "testing/s3-sim", "xtask sim --s3", 330).built(),
+        seeds("sim-s3-planted", "gateway", "testing/s3-sim", "xtask sim --s3 --inject all", 30).built(),
         tests("sim-fs-planted", "fs", "testing/fs-sim", "xtask test fs-sim -- --ignored", 20),
         seeds("sim-quorum", "consensus", "consensus/quorum", "xtask sim --quorum", 100),
         tests("sim-counters", "consensus", "consensus/counters", "xtask test counters", 100)
@@ -445,6 +448,7 @@ fn gate() -> anyhow::Result<Vec<Job>> {
         bench("erasure", "osd", "--parts erasure", 1800),
         bench("fs", "fs", "--fs", 900),
         bench("iscsi", "gateway", "--iscsi", 200),
+        bench("s3", "gateway", "--s3", 420),
         bench("cloud", "cloud host", "--cloud", 120),
     ])
 }

@@ -62,7 +62,11 @@ async fn resolve(store: &Store, named: Vec<(&str, &str, &str)>) -> Result<Acl> {
     for (kind, name, permission) in named {
         let id = match kind.to_ascii_lowercase().as_str() {
             _ if !PERMISSIONS.contains(&permission) => {
-                return Err(Error::new(400, "MalformedACLError", format!("{permission:?} is no permission.")));
+                return Err(Error::new(
+                    400,
+                    "MalformedACLError",
+                    format!("{permission:?} is no permission."),
+                ));
             }
             "uri" if [ALL_USERS, AUTHENTICATED].contains(&name) => {
                 grants.push(to_group(name, permission));
@@ -89,6 +93,8 @@ async fn resolve(store: &Store, named: Vec<(&str, &str, &str)>) -> Result<Acl> {
         };
         grants.push(to_user(&Owner { id, name }, permission));
     }
+    // Groups first, as RADOS Gateway lists them.
+    grants.sort_by_key(|grant| grant.name.is_some());
     Ok(Some(grants))
 }
 

@@ -163,7 +163,8 @@ pub fn check_policy(policy: &str, fields: &Fields, now: u64) -> Result<RangeIncl
     let bad = |what: &str| Error::new(400, "InvalidPolicyDocument", format!("The form's policy {what}."));
     let policy = STANDARD.decode(policy.replace(['\r', '\n'], "")).map_err(|_| bad("is not base64"))?;
     // A policy may escape a dollar, which JSON does not know.
-    let policy: Value = serde_json::from_str(&String::from_utf8_lossy(&policy).replace("\\$", "$"))
+    let policy: Value = serde_json::from_slice(&policy)
+        .or_else(|_| serde_json::from_str(&String::from_utf8_lossy(&policy).replace("\\$", "$")))
         .map_err(|_| bad("is no JSON"))?;
     let expiration =
         policy["expiration"].as_str().filter(|text| text.contains('T')).and_then(clock::parse_iso);

@@ -18,7 +18,7 @@ use crate::swift::{self, SWIFT_ROOT};
 use crate::throttle::{Client, Permit, Rates, Throttle};
 use crate::xml::{Element, Xml};
 use bytes::Bytes;
-use s3_store::records::{BUCKETS_DEFAULT, User};
+use s3_store::records::{BUCKETS_DEFAULT, User, tenant_of};
 use s3_store::registry::{Update, key};
 use s3_store::{Store, Traffic, UsageRecord};
 use serde_json::json;
@@ -120,6 +120,11 @@ impl Gateway {
         let mut response = result
             .unwrap_or_else(|error| refusal(error, trace.api, &call.head, &id))
             .with("x-amz-request-id", &id);
+        // No "100 Continue" goes out for an empty body. Debian 12's botocore then misreads the next answer on
+        // that connection, and waits for its timeout.
+        if length == Some(0) && call.head.header("expect").is_some() {
+            response = response.with("connection", "close");
+        }
         if !call.bucket().cors.is_empty() {
             response.answer.headers.extend(cors::headers(call.bucket(), &call.head));
             response = response
@@ -228,10 +233,7 @@ impl Gateway {
                 Box::pin(self.authenticate_swift(call, trace, account, vouched)).await?
             }
             "PostObject" => Box::pin(self.read_form(call, trace)).await?,
-            // A preflight has the query of another method's signature.
-            _ if operation.method == "OPTIONS" => {
-                trace.permit = Some(self.admit(Client::at(call.head.client))?)
-            }
+            _ if operation.method == "OPTIONS" => self.admit_preflight(call, trace).await?,
             _ => self.authenticate(call, trace, hosted.as_deref()).await?,
         }
         if level == Level::Object {
@@ -243,6 +245,19 @@ impl Gateway {
 
     fn admit(&self, client: Client) -> Result<Permit> {
         self.shared.throttle.admit(client, self.settings.rates, self.store.now())
+    }
+
+    /// Its query is signed for another method, so the key proves nothing: it only names the bucket's tenant.
+    async fn admit_preflight(&self, call: &mut Call, trace: &mut Trace) -> Result<()> {
+        trace.permit = Some(self.admit(Client::at(call.head.client))?);
+        let credential = call.head.parameter("X-Amz-Credential").or(call.head.parameter("AWSAccessKeyId"));
+        if let Some(access) = credential.and_then(|credential| credential.split('/').next())
+            && !call.bucket_name.contains(':')
+            && let Some(user) = self.store.registry.get::<String>(&key::access(access)).await?
+        {
+            call.bucket_name = format!("{}:{}", tenant_of(&user), call.bucket_name);
+        }
+        Ok(())
     }
 
     fn sign_in(&self, call: &mut Call, trace: &mut Trace, user: Rc<User>, is_read_only: bool) -> Result<()> {

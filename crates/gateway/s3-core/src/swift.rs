@@ -157,8 +157,10 @@ pub async fn post_account(call: &mut Call) -> Result<Response> {
 pub async fn put_container(call: &mut Call) -> Result<Response> {
     let mut draft = Bucket::default();
     update_metadata(&call.head, "container", &mut draft.metadata)?;
-    if buckets::make(call, draft).await? {
-        return Ok(Response::empty(201));
+    match buckets::make(call, draft).await {
+        Ok(true) => return Ok(Response::empty(201)),
+        Err(error) if error.status != 409 => return Err(error),
+        _ => {}
     }
     call.target = call.open_bucket(&call.bucket_name, "").await?;
     call.check(call.subject(), "PutBucketTagging", Right::Owner)?;

@@ -58,7 +58,7 @@ impl Transport for Connections {
 /// The id of the first thing that a query finds, after it was given these fields; or that of a new one.
 async fn ensure_one(api: &Api, kind: &str, query: &str, fields: Value) -> anyhow::Result<String> {
     let path = format!("/identity/v3/{kind}s");
-    let found = api.get(&format!("{path}?{query}")).await?[format!("{kind}s")][0].take();
+    let found = api.get(&format!("{path}?{query}")).await?[format!("{kind}s")][0].clone();
     let has_fields = fields.as_object().into_iter().flatten().all(|(name, value)| found[name] == *value);
     let stored = match found["id"].as_str() {
         Some(_) if has_fields => found,
@@ -130,7 +130,7 @@ impl Session {
             .await?;
         }
 
-        let region = api.get("/identity/v3/endpoints").await?["endpoints"][0]["region_id"].take();
+        let region = api.get("/identity/v3/endpoints").await?["endpoints"][0]["region_id"].clone();
         let own_ca = self.secret(CA_SECRET).await?.unwrap_or_default()["fingerprint"].take();
         let swift = format!("{endpoint}{SWIFT_ROOT}AUTH_$(project_id)s");
         for (kind, name, url) in [("s3", "s3", endpoint), ("object-store", "swift", &swift)] {

@@ -19,7 +19,7 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Create a cluster on this machine (--fs: CephFS, --s3: S3, --cloud: a cloud), or start what is not running
+    /// Create a cluster on this machine (with --fs, --s3 or --cloud), or start what is not running
     Up(up::UpArgs),
     /// Stop a cluster's daemons, and the servers of its cloud
     Down(up::DirArgs),

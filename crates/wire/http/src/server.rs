@@ -145,7 +145,7 @@ impl Server {
     pub fn addr(&self) -> SocketAddr {
         self.place.addr
     }
-    /// Answers the requests of connected clients, and closes their connections. Parked ones are not waited for.
+    /// Answers the requests of connected clients, and closes their connections. Parked ones are not awaited.
     ///
     /// New connections are ignored, not refused. So their clients keep trying, and reach whoever has the
     /// address next.

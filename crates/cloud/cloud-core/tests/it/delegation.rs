@@ -178,6 +178,19 @@ fn ec2_keys_sign_for_their_user_and_nobody_else_reads_them() {
     assert_eq!(rig.w.post("/v3/s3tokens", right.clone())["token"]["user"]["id"], json!(rig.alice));
     assert_eq!(rig.w.call(&admin, Post, "/v3/s3tokens", signed("x")).status, 401);
     assert_eq!(rig.w.call(&eve, Post, "/v3/s3tokens", right.clone()).status, 403);
+
+    // The day's key goes only with a right signature of version 4, and only to who asks for it.
+    let text =
+        "QVdTNC1ITUFDLVNIQTI1NgoyMDEzMDUyNFQwMDAwMDBaCjIwMTMwNTI0L3VzLWVhc3QtMS9zMy9hd3M0X3JlcXVlc3QKMA==";
+    let signature = "67506908dfd24e42ad4753ad3e52e5e647c511145f1ac34e69bce741abd44726";
+    let mut v4 = json!({"credentials": {"access": "a", "token": text, "signature": signature}});
+    let key = "27iTrMAQlkkY8f1DOt2Hxw6LDba+MMH76v76Xsa6g3g=";
+    assert_eq!(rig.w.post("/v3/s3tokens?signing_key", v4.clone())["token"]["signing_key"], key);
+    assert_eq!(rig.w.post("/v3/s3tokens", v4.clone())["token"].get("signing_key"), None);
+    assert_eq!(rig.w.post("/v3/s3tokens?signing_key", right.clone())["token"].get("signing_key"), None);
+    v4["credentials"]["signature"] = json!("0");
+    assert_eq!(rig.w.call(&admin, Post, "/v3/s3tokens?signing_key", v4).status, 401);
+
     rig.w.ok(&admin, Delete, &format!("/v3/users/{}", rig.alice), Value::Null);
     assert_eq!(rig.w.call(&admin, Post, "/v3/s3tokens", right).status, 404);
 }

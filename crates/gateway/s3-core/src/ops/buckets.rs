@@ -151,7 +151,7 @@ pub async fn list(call: &mut Call) -> Result<Response> {
 pub async fn usage(call: &mut Call) -> Result<Response> {
     let user = call.who.user.clone().unwrap_or_default();
     let (usage, all, each) = (call.store.usage_of(&user.id).await?, &user.user_quota, &user.bucket_quota);
-    Ok(Xml::new("Usage")
+    Ok(Xml::bare("Usage")
         .nest("Summary", |xml| {
             xml.put("QuotaMaxBytes", limit(all, all.max_bytes))
                 .put("QuotaMaxBuckets", user.max_buckets)

@@ -4,6 +4,7 @@
 //! names; gateways decide all else (`docs/design/formats/s3.md`).
 
 mod holders;
+#[macro_use]
 mod records;
 mod scan;
 mod shard;

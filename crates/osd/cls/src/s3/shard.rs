@@ -20,7 +20,7 @@ const IN_ROW_MAX: usize = 1024;
 const UNITS_MAX: u32 = 30_000;
 const PAGE: u64 = 256;
 
-crate::s3_records! {
+s3_records! {
     /// A row in the omap.
     pub struct Stored {
         /// Without a payload that is in units.

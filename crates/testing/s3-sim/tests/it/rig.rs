@@ -1,0 +1,143 @@
+//! A gateway with the users alice and eve, and a cloud in which each token is its project's id.
+
+use bytes::Bytes;
+use http_core::Answer;
+use s3_core::admin::Admin;
+use s3_core::{
+    Body, CLOUD_SECRET, CloudLink, Gateway, Request, Response, Settings, Shared, Transport, Vault,
+};
+use s3_sim::World;
+use s3_store::records::Config;
+use s3_store::registry::{Update, key};
+use s3_store::{LocalFuture, Store, Tuning};
+use serde_json::{Value, json};
+use std::rc::Rc;
+
+pub const SECRET: &str = "a-secret-of-a-user";
+
+struct Cloud;
+
+impl Transport for Cloud {
+    fn ask<'a>(
+        &'a self,
+        _: &'a CloudLink,
+        _: &'a str,
+        headers: &'a [(&'a str, &'a str)],
+        _: &'a Value,
+    ) -> LocalFuture<'a, std::io::Result<Answer>> {
+        let (project, role) = headers[0].1.split_once(' ').unwrap_or((headers[0].1, "admin"));
+        Box::pin(async move {
+            Ok(Answer::json(200, &json!({"token": {"project": {"id": project}, "roles": [{"name": role}]}})))
+        })
+    }
+}
+
+pub struct Rig {
+    pub world: Rc<World>,
+    pub store: Store,
+    master: Rc<Vault>,
+    gateway: Rc<Gateway>,
+}
+
+impl Rig {
+    pub fn new() -> Rig {
+        let world = World::new(1);
+        let (store, master) = (
+            world.store(Tuning { chunk_bytes: 100_000, ..Tuning::default() }),
+            Rc::new(Vault::new(b"master")),
+        );
+        let link = json!({"url": "", "user": "", "password": "", "project": ""}).to_string();
+        let (sealed, registry) = (master.seal(&*store.io, CLOUD_SECRET, &link), store.registry.clone());
+        let join = async move |update: &mut Update<'_>| {
+            let secrets = [(CLOUD_SECRET.to_owned(), sealed.clone())].into();
+            update
+                .get(key::CONFIG)
+                .await
+                .map(|config: Option<Config>| update.put(key::CONFIG, &Config { secrets, ..config.unwrap() }))
+        };
+        world.block_on(async move { registry.update(join).await }).unwrap();
+        let gateway = Gateway::new(
+            store.clone(),
+            master.clone(),
+            Settings::default(),
+            Shared::default(),
+            Box::new(Cloud),
+        );
+        let rig = Rig { world, store, master, gateway: Rc::new(gateway) };
+        for user in ["alice", "eve"] {
+            rig.admin(
+                "user create",
+                &[("uid", user), ("display-name", user), ("access-key", user), ("secret-key", SECRET)],
+            );
+        }
+        rig
+    }
+
+    pub fn admin(&self, command: &'static str, parameters: &[(&str, &str)]) -> Value {
+        let (store, master) = (self.store.clone(), self.master.clone());
+        let parameters =
+            parameters.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect();
+        self.world
+            .block_on(async move { Admin { store: &store, master: &master, parameters }.run(command).await })
+            .unwrap()
+    }
+
+    /// An empty user is anonymous.
+    pub fn begin(&self, user: &str, request: Request, body: impl Into<Bytes>) -> Response {
+        let (body, gateway): (Bytes, _) = (body.into(), self.gateway.clone());
+        let request = match request.with("content-length", body.len()) {
+            request if user.is_empty() => request,
+            request if request.path.starts_with("/swift/") => request.with("x-auth-token", user),
+            request => s3_core::sign(request, user, SECRET, self.store.now()).unwrap(),
+        };
+        self.world.block_on(async move { gateway.handle(request, Box::new(body)).await })
+    }
+
+    pub fn finish(&self, Response { mut answer, download }: Response) -> s3_core::Result<Answer> {
+        let Some(mut download) = download else { return Ok(answer) };
+        self.world.block_on(async move {
+            let mut body = Vec::new();
+            while let Some(piece) = download.next().await? {
+                body.extend(piece);
+            }
+            answer.body = body.into();
+            Ok(answer)
+        })
+    }
+
+    pub fn send(&self, user: &str, request: Request, body: impl Into<Bytes>) -> Answer {
+        self.finish(self.begin(user, request, body)).unwrap()
+    }
+
+    /// A request of alice that must succeed.
+    #[track_caller]
+    pub fn ok(&self, request: Request, body: impl Into<Bytes>) -> Answer {
+        let answer = self.send("alice", request, body);
+        assert!(answer.status < 300, "{}", text(&answer));
+        answer
+    }
+
+    pub fn wait(&self, seconds: u64) {
+        let io = self.store.io.clone();
+        self.world.block_on(async move { io.pause(std::time::Duration::from_secs(seconds)).await });
+    }
+}
+
+/// Such as `GET /bucket`.
+pub fn request(line: &str) -> Request {
+    let (method, target) = line.split_once(' ').unwrap();
+    Request::new(method, target)
+}
+
+pub fn text(answer: &Answer) -> String {
+    String::from_utf8_lossy(&answer.body).into_owned()
+}
+
+/// The text of the first element of this name.
+pub fn element(answer: &Answer, name: &str) -> String {
+    let text = text(answer);
+    text.split_once(&format!("<{name}>"))
+        .and_then(|(_, rest)| rest.split_once('<'))
+        .map_or("", |(inside, _)| inside)
+        .to_owned()
+}

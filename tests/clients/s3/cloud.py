@@ -1,0 +1,41 @@
+"""EC2 keys of a project's member, of its reader, and of another project. The project has the container photos."""
+
+import os
+import pathlib
+
+import openstack
+from gateways import Gateway, client, refused
+
+cloud = openstack.connect()
+URL, own = cloud.endpoint_for("s3"), cloud.current_project_id
+assert URL == os.environ["AWS_ENDPOINT_URL"]
+
+
+def keys_of(name, project, role):
+    user = cloud.identity.create_user(name=name)
+    cloud.identity.assign_project_role_to_user(project, user, cloud.identity.find_role(role))
+    made = cloud.identity.post(f"/users/{user.id}/credentials/OS-EC2", json={"tenant_id": project}).json()["credential"]
+    return user, (made["access"], made["secret"])
+
+
+user, keys = keys_of("member", own, "member")
+member, reader = client(URL, keys), client(URL, keys_of("reader", own, "reader")[1])
+other = cloud.identity.create_project(name="other").id
+stranger = client(URL, keys_of("stranger", other, "admin")[1])
+
+got = reader.get_object(Bucket="photos", Key="large")
+assert got["Body"].read() == pathlib.Path("large").read_bytes() and got["Metadata"] == {"kind": "test"}
+member.put_object(Bucket="photos", Key="by-s3", Body=b"123")
+assert cloud.object_store.get("/photos/by-s3").content == b"123"
+assert member.list_buckets()["Owner"]["ID"] == own and stranger.list_buckets()["Buckets"] == []
+refused("AccessDenied", reader.put_object, Bucket="photos", Key="by-s3")
+refused("AccessDenied", reader.create_bucket, Bucket="readers")
+refused("AccessDenied", stranger.get_object, Bucket="photos", Key="by-s3")
+refused("SignatureDoesNotMatch", client(URL, (keys[0], "wrong")).list_buckets)
+refused("InvalidAccessKeyId", client(URL, ("unknown", "wrong")).list_buckets)
+assert cloud.session.get(f"{URL}/swift/v1/AUTH_{other}", raise_exc=False).status_code == 403
+
+# A new gateway has not kept the cloud's word.
+cloud.identity.update_user(user, enabled=False)
+with Gateway() as gateway:
+    refused("SignatureDoesNotMatch", client(gateway.url, keys).list_buckets)
