@@ -42,11 +42,13 @@ for ((round = 0; round < ROUNDS; round++)); do
     measure "get-64m+$kind" "$kind" get large $((64 << 20)) 4 "${numbers%..*}..$((round * 5000 + 8))" 24
   done
 done
-# The commands answer with stock's fields.
+# The commands answer with all of stock's fields.
 for command in 'user info --uid bench' 'user stats --uid bench --sync-stats' 'bucket stats --bucket small'; do
   read -ra words <<<"$command"
-  fields() { "$@" "${words[@]}" | /usr/bin/python3 -c 'import re, sys; print(*re.findall(r"\"([\w.]+)\":", sys.stdin.read()))'; }
-  diff <(fields radosgw-admin -c "$STOCK") <(fields "$LOLIGO" radosgw-admin) >&2
+  fields() { "$@" "${words[@]}" | grep -oP '"[\w.]+":' | sort -u; }
+  fields radosgw-admin -c "$STOCK" >stock-fields
+  missing=$(fields "$LOLIGO" radosgw-admin | comm -13 - stock-fields)
+  [ -z "$missing" ] || { echo "$command lacks $missing" >&2; exit 1; }
 done
 kill -9 "${PID[stock]}"; unset 'PID[stock]'
 
