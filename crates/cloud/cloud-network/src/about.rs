@@ -2,28 +2,33 @@
 
 use crate::ids::uuid;
 use crate::input::fault;
-use crate::lists::{self, Kind};
+use crate::lists::{self, Listing, Shown};
+use crate::standard;
+use cloud_api::network::{Resource, about as api};
+use cloud_api::{Link, Relation, Success};
 use cloud_state::network::Host;
 use cloud_state::vault::mac;
-use cloud_state::{Ctx, Reply, State};
-use http_core::{Answer, time};
-use serde_json::{Value, json};
-use types::Utime;
+use cloud_state::{Ctx, Halt, State};
+use http_core::time;
+
+fn links(ctx: &Ctx<'_>, path: &str) -> Vec<Link> {
+    vec![Link { rel: Relation::Itself, href: format!("{}/v2.0/{path}", ctx.root) }]
+}
 
 /// `GET /`.
-pub fn versions(ctx: &Ctx<'_>, _: &State) -> Reply {
-    let links = json!([{"rel": "self", "href": format!("{}/v2.0/", ctx.root)}]);
-    Ok(Answer::json(200, &json!({"versions": [{"id": "v2.0", "status": "CURRENT", "links": links}]})))
+pub fn versions(ctx: &Ctx<'_>, _: &State) -> Result<Success<api::Versions>, Halt> {
+    let only = api::Version { id: "v2.0".to_owned(), status: "CURRENT".to_owned(), links: links(ctx, "") };
+    Ok(Success::new(api::Versions { versions: vec![only] }))
 }
 /// `GET /v2.0/`.
-pub fn resources(ctx: &Ctx<'_>, _: &State) -> Reply {
-    let one = |(name, many): &(&str, &str)| {
-        let links = json!([{"rel": "self", "href": format!("{}/v2.0/{many}", ctx.root)}]);
-        json!({"name": name, "collection": many, "links": links})
+pub fn resources(ctx: &Ctx<'_>, _: &State) -> Result<Success<api::Collections>, Halt> {
+    let one = |name: &str| {
+        let collection = format!("{name}s");
+        api::Collection { name: name.to_owned(), links: links(ctx, &collection), collection }
     };
-    let all =
-        [("network", "networks"), ("subnet", "subnets"), ("subnetpool", "subnetpools"), ("port", "ports")];
-    Ok(Answer::json(200, &json!({"resources": all.iter().map(one).collect::<Vec<Value>>()})))
+    Ok(Success::new(api::Collections {
+        resources: ["network", "subnet", "subnetpool", "port"].map(one).into(),
+    }))
 }
 
 /// Alias, name and description of all that this service has beyond its core. A client that finds an alias
@@ -43,6 +48,7 @@ const EXTENSIONS: &[(&str, &str, &str)] = &[
         "Default Subnetpools",
         "Provides ability to mark and use a subnetpool as the default.",
     ),
+    ("dns-integration", "DNS Integration", "A network's resolver answers the names of its ports."),
     ("empty-string-filtering", "Empty String Filtering Extension", "Filters may have an empty value."),
     (
         "expose-port-forwarding-in-fip",
@@ -94,6 +100,7 @@ const EXTENSIONS: &[(&str, &str, &str)] = &[
         "Network IP Availability",
         "Provides IP availability data for each network and subnet.",
     ),
+    ("network-segment-range", "Neutron Network Segment Range", "Ranges of VLAN ids for projects' networks."),
     ("pagination", "Pagination support", "Extension that indicates that pagination is enabled."),
     ("port-security", "Port Security", "Provides port security"),
     ("project-id", "project_id field enabled", "Extension that indicates that project_id field is enabled."),
@@ -130,6 +137,11 @@ const EXTENSIONS: &[(&str, &str, &str)] = &[
     ),
     ("security-group", "security-group", "The security groups extension."),
     (
+        "security-groups-default-rules",
+        "Default rules for security groups",
+        "The rules of new groups can be set.",
+    ),
+    (
         "security-groups-normalized-cidr",
         "Normalized CIDR field for security group rules",
         "Add new field with normalized remote_ip_prefix cidr in SG rule",
@@ -165,89 +177,81 @@ const EXTENSIONS: &[(&str, &str, &str)] = &[
         "Resource timestamps",
         "Adds created_at and updated_at fields to all Neutron resources that have Neutron standard attributes.",
     ),
+    ("stateful-security-group", "Stateful security group", "A group can be stateless."),
     (
         "subnet-service-types",
         "Subnet service types",
         "Provides ability to set the subnet service_types field",
     ),
     ("subnet_allocation", "Subnet Allocation", "Enables allocation of subnets from a subnet pool"),
+    ("trunk", "Trunk Extension", "A guest reaches more networks by VLAN tags."),
+    ("trunk-details", "Trunk port details", "A parent port shows its trunk."),
 ];
-const EXTENSION: Kind = Kind { one: "extension", many: "extensions", attributes: &["alias", "name"] };
 
-fn extension_json((alias, name, description): &(&str, &str, &str)) -> Value {
-    json!({
-        "name": name, "alias": alias, "description": description, "updated": "2026-12-22T10:00:00-00:00",
-        "links": [],
-    })
+fn shown_extension(&(alias, name, description): &(&str, &str, &str)) -> api::Extension {
+    let [alias, name, description, updated] =
+        [alias, name, description, "2026-12-22T10:00:00-00:00"].map(str::to_owned);
+    api::Extension { name, alias, description, updated, links: Vec::new() }
 }
 /// `GET /v2.0/extensions`.
-pub fn extensions(ctx: &Ctx<'_>, _: &State) -> Reply {
-    lists::list_leniently(ctx, &EXTENSION, EXTENSIONS.iter().map(extension_json).collect())
+pub fn extensions(ctx: &Ctx<'_>, _: &State) -> Listing<api::Extension> {
+    lists::lenient(ctx, EXTENSIONS.iter().map(shown_extension))
 }
 /// `GET /v2.0/extensions/{alias}`.
-pub fn extension(ctx: &Ctx<'_>, _: &State) -> Reply {
+pub fn extension(ctx: &Ctx<'_>, _: &State) -> Shown<api::Extension> {
     let alias = ctx.param("alias");
     let found = EXTENSIONS
         .iter()
         .find(|(a, ..)| *a == alias)
         .ok_or_else(|| fault(404, "HTTPNotFound", format!("Extension with alias {alias} does not exist")))?;
-    lists::show(ctx, &EXTENSION, extension_json(found))
+    lists::show(ctx, shown_extension(found).json())
 }
 
-const AGENT: Kind = Kind {
-    one: "agent",
-    many: "agents",
-    attributes: &[
-        "id",
-        "agent_type",
-        "binary",
-        "topic",
-        "host",
-        "admin_state_up",
-        "availability_zone",
-        "alive",
-        "description",
-    ],
-};
-fn agent_json(h: &Host) -> Value {
-    let since = time::plain(Utime { sec: h.since, nsec: 0 }).replace('T', " ");
-    let since = since.split('.').next().unwrap_or_default();
-    json!({
-        "id": uuid(&mac(b"network agent", &[h.name.as_bytes()])), "agent_type": "Loligo agent",
-        "binary": "loligo-agent", "topic": "N/A", "host": h.name, "admin_state_up": true, "created_at": since,
-        "started_at": since, "heartbeat_timestamp": null, "description": null, "resources_synced": null,
-        "availability_zone": null, "alive": h.alive,
-        "configurations": {"bridge_mappings": h.bridges, "tunneling_ip": h.address},
-    })
+fn shown_agent(h: &Host) -> api::Agent {
+    let since = format!("{:.19}", time::plain(standard::time(h.since)).replace('T', " "));
+    api::Agent {
+        id: uuid(&mac(b"network agent", &[h.name.as_bytes()])),
+        agent_type: "Loligo agent".to_owned(),
+        binary: "loligo-agent".to_owned(),
+        topic: "N/A".to_owned(),
+        host: h.name.clone(),
+        admin_state_up: true,
+        created_at: since.clone(),
+        started_at: since,
+        heartbeat_timestamp: (),
+        description: (),
+        resources_synced: (),
+        availability_zone: (),
+        alive: h.alive,
+        configurations: api::AgentConfiguration {
+            bridge_mappings: h.bridges.clone(),
+            tunneling_ip: h.address,
+        },
+    }
 }
 /// Neutron refuses nobody a list: it leaves out what the caller may not see.
-fn visible_agents<'s>(ctx: &Ctx<'_>, state: &'s State) -> impl Iterator<Item = Value> + use<'s> {
+fn visible_agents<'s>(ctx: &Ctx<'_>, state: &'s State) -> impl Iterator<Item = api::Agent> + use<'s> {
     let hosts = crate::policy::allows(ctx, "get_agent").then(|| state.network.hosts.iter());
-    hosts.into_iter().flatten().map(agent_json)
+    hosts.into_iter().flatten().map(shown_agent)
 }
 /// `GET /v2.0/agents`: the hosts that carry networks.
-pub fn agents(ctx: &Ctx<'_>, state: &State) -> Reply {
-    lists::list(ctx, &AGENT, visible_agents(ctx, state).collect())
+pub fn agents(ctx: &Ctx<'_>, state: &State) -> Listing<api::Agent> {
+    lists::of_items(ctx, &[], visible_agents(ctx, state).map(Resource::json))
 }
 /// `GET /v2.0/agents/{id}`.
-pub fn agent(ctx: &Ctx<'_>, state: &State) -> Reply {
+pub fn agent(ctx: &Ctx<'_>, state: &State) -> Shown<api::Agent> {
     let id = ctx.param("id");
-    let found = visible_agents(ctx, state).find(|a| a["id"] == id);
+    let found = visible_agents(ctx, state).find(|agent| agent.id == id);
     let found =
         found.ok_or_else(|| fault(404, "AgentNotFound", format!("Agent {id} could not be found.")))?;
-    lists::show(ctx, &AGENT, found)
+    lists::show(ctx, found.json())
 }
-/// `GET /v2.0/availability_zones`: networks and routers know none.
-pub fn zones(_: &Ctx<'_>, _: &State) -> Reply {
-    Ok(Answer::json(200, &json!({"availability_zones": []})))
+/// `GET /v2.0/availability_zones`.
+pub fn zones(_: &Ctx<'_>, _: &State) -> Result<Success<api::Zones>, Halt> {
+    Ok(Success::new(api::Zones { availability_zones: Vec::new() }))
 }
 /// `GET /v2.0/service-providers`: a router is on one host.
-pub fn providers(ctx: &Ctx<'_>, _: &State) -> Reply {
-    const PROVIDER: Kind = Kind {
-        one: "service_provider",
-        many: "service_providers",
-        attributes: &["service_type", "name", "default"],
-    };
-    let one = json!({"service_type": "L3_ROUTER_NAT", "name": "single_node", "default": true});
-    lists::list_leniently(ctx, &PROVIDER, vec![one])
+pub fn providers(ctx: &Ctx<'_>, _: &State) -> Listing<api::ServiceProvider> {
+    let (service_type, name) = ("L3_ROUTER_NAT".to_owned(), "single_node".to_owned());
+    lists::lenient(ctx, [api::ServiceProvider { service_type, name, default: true }])
 }

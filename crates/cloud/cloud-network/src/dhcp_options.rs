@@ -1,13 +1,11 @@
 //! A port's `extra_dhcp_opts`. A request adds to them, and the value null removes one.
 
-use crate::input::{self, refusal};
-use cloud_api::network::ports::ExtraDhcpOptions;
-use cloud_api::object;
+use crate::input;
+use cloud_api::network::ports as api;
 use cloud_state::network::DhcpOption;
 use hostnet_core::dhcp_options::encode;
 use hostnet_core::plan::ExtraOption;
-use http_core::{Fault, Fields};
-use serde_json::{Value, json};
+use http_core::Fault;
 
 const NAME: &str = "extra_dhcp_opts";
 /// Bytes of one IP version's options, so that an answer stays within one packet.
@@ -15,9 +13,12 @@ const BYTES_MAX: usize = 700;
 /// Code and length.
 const HEADER_BYTES: usize = 4;
 
-pub fn json(options: &[DhcpOption]) -> Value {
-    let one = |o: &DhcpOption| json!({"opt_name": o.name, "opt_value": o.value, "ip_version": if o.is_v6 { 6 } else { 4 }});
-    options.iter().map(one).collect()
+pub fn shown(o: &DhcpOption) -> api::DhcpOption {
+    api::DhcpOption {
+        opt_name: o.name.clone(),
+        opt_value: o.value.clone(),
+        ip_version: if o.is_v6 { 6 } else { 4 },
+    }
 }
 
 /// As a host gets them.
@@ -26,8 +27,8 @@ pub fn encoded(options: &[DhcpOption]) -> Vec<ExtraOption> {
 }
 
 /// Applies a request to a port's options.
-pub fn merge(options: &mut Vec<DhcpOption>, f: Fields<'_>) -> Result<(), Fault> {
-    for new in object::field::<ExtraDhcpOptions>(f.0, NAME, 0).map_err(refusal)? {
+pub fn merge(options: &mut Vec<DhcpOption>, changes: Vec<api::ExtraDhcpOption>) -> Result<(), Fault> {
+    for new in changes {
         let is_v6 = match new.ip_version {
             None | Some(4) => false,
             Some(6) => true,

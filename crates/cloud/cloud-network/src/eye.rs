@@ -11,8 +11,7 @@ use cloud_state::network::{
     Tables,
 };
 use cloud_state::table::{Rows, Selection, Table};
-use http_core::{Fault, Fields};
-use serde_json::Value;
+use http_core::Fault;
 
 /// See the module's documentation.
 #[derive(Clone, Debug)]
@@ -97,18 +96,15 @@ impl Eye {
         self.owns(&f.project)
     }
 
-    /// Refuses a request that sets one of these.
-    pub fn only_admin(&self, rule: &str, f: Fields<'_>, fields: &[&str]) -> Result<(), Fault> {
-        self.only(self.is_admin, rule, f, fields)
+    /// Refuses a request that sets one of these fields. Each has true if it is set.
+    pub fn only_admin(&self, rule: &str, fields: &[(&str, bool)]) -> Result<(), Fault> {
+        only(self.is_admin, rule, fields)
     }
-    /// Refuses a request that sets one of these, unless `may`.
-    pub fn only(&self, may: bool, rule: &str, f: Fields<'_>, fields: &[&str]) -> Result<(), Fault> {
-        match fields.iter().find(|name| f.get(name).is_some_and(|v| *v != Value::Bool(false))) {
-            Some(name) if !may => {
-                let says = format!("((rule:{rule} and rule:{rule}:{name})) is disallowed by policy");
-                Err(fault(403, "PolicyNotAuthorized", says))
-            }
-            _ => Ok(()),
-        }
-    }
+}
+
+/// As [`Eye::only_admin`], for any right.
+pub fn only(may: bool, rule: &str, fields: &[(&str, bool)]) -> Result<(), Fault> {
+    let Some((name, _)) = fields.iter().find(|(_, is_set)| *is_set && !may) else { return Ok(()) };
+    let says = format!("((rule:{rule} and rule:{rule}:{name})) is disallowed by policy");
+    Err(fault(403, "PolicyNotAuthorized", says))
 }

@@ -3,7 +3,6 @@
 use cloud_state::State;
 use cloud_state::network::{HostFault, Tables};
 use cloud_state::table::Row;
-use serde_json::Value;
 use std::collections::BTreeMap;
 
 /// Characters of a reason.
@@ -32,11 +31,4 @@ pub fn set_faults(state: &mut State, host: &str, faults: &BTreeMap<String, Strin
 /// Why a port or router has failed on its host, if it has.
 pub fn reason<'t>(all: &'t Tables, host: &str, id: &str) -> Option<&'t str> {
     all.faults.get(&format!("{host}/{id}")).map(|fault| fault.reason.as_str())
-}
-
-/// Adds the fault, if there is one, to the JSON of a port or router.
-pub fn show(all: &Tables, host: &str, id: &str, out: &mut Value) {
-    if let Some(reason) = reason(all, host, id) {
-        (out["status"], out["status_reason"]) = ("ERROR".into(), reason.into());
-    }
 }

@@ -113,12 +113,11 @@ impl Filters {
         is_attribute: impl Fn(&str) -> bool,
         ignores_unknown: bool,
     ) -> Result<Filters, Fault> {
-        let tags = if is_attribute("tags") { TagFilter::of(request) } else { TagFilter::default() };
+        let has_tags = TagFilter::KEYS.iter().any(|key| request.query(key).is_some()) && is_attribute("tags");
+        let tags = if has_tags { TagFilter::of(request) } else { TagFilter::default() };
         let mut all = Filters { attributes: BTreeMap::new(), fixed_ips: BTreeMap::new(), tags };
         for (key, text) in request.queries() {
-            if NOT_FILTERS.contains(&key.as_str())
-                || TagFilter::KEYS.contains(&key.as_str()) && is_attribute("tags")
-            {
+            if NOT_FILTERS.contains(&key.as_str()) || TagFilter::KEYS.contains(&key.as_str()) && has_tags {
                 continue;
             }
             if !is_attribute(attribute(&key)) {

@@ -3,42 +3,22 @@
 use crate::addresses::is_taken;
 use crate::eye::Eye;
 use crate::ids::uuid;
-use crate::input::{self, address, bad_of, fault};
-use crate::lists::{self, Kind};
+use crate::input::{self, bad_of, fault};
+use crate::lists::{self, Listing, Shown};
 use crate::ports::{self, Taker, Wish, allocate};
+use crate::standard::{Creation, create_all, standard};
 use crate::{forwarding, networks, quotas};
+use cloud_api::network::ports::Status;
+use cloud_api::network::{Create, Resource, Update, floating as api};
+use cloud_api::{Json, NoContent, Success};
+use cloud_route::Deferred;
 use cloud_state::network::{
     Floating, FloatingBy, ForwardingsBy, INTERFACE, Meta, PortsBy, SubnetsBy, Tables, Target,
 };
-use cloud_state::{Ctx, Reply, State};
+use cloud_state::{Ctx, Halt, State};
 use core::net::IpAddr;
-use http_core::{Answer, Fault, Fields};
-use serde_json::{Value, json};
+use http_core::Fault;
 
-pub const KIND: Kind = Kind {
-    one: "floatingip",
-    many: "floatingips",
-    attributes: &[
-        "id",
-        "tenant_id",
-        "project_id",
-        "floating_ip_address",
-        "floating_network_id",
-        "router_id",
-        "port_id",
-        "fixed_ip_address",
-        "status",
-        "description",
-        "qos_policy_id",
-        "port_details",
-        "port_forwardings",
-        "tags",
-        "created_at",
-        "updated_at",
-        "revision_number",
-        "subnet_id",
-    ],
-};
 const OWNER: &str = "network:floatingip";
 
 pub fn find<'s>(all: &'s Tables, eye: &Eye, id: &str) -> Result<&'s Floating, Fault> {
@@ -52,39 +32,50 @@ pub fn router<'t>(all: &'t Tables, f: &'t Floating) -> Option<&'t str> {
     f.target.as_ref().map(|t| &t.router).or_else(forwarding).map(String::as_str)
 }
 
-fn json(all: &Tables, f: &Floating) -> Value {
+fn json(all: &Tables, f: &Floating) -> Json {
     let port = f.target.as_ref().and_then(|t| all.ports.get(&t.port));
-    let details = port.map(|p| {
-        json!({
-            "name": p.name, "network_id": p.network, "mac_address": p.mac, "admin_state_up": p.up,
-            "status": if ports::is_active(all, p) { "ACTIVE" } else { "DOWN" }, "device_id": p.device,
-            "device_owner": p.owner,
-        })
+    let details = port.map(|p| api::PortDetails {
+        name: p.name.clone(),
+        network_id: p.network.clone(),
+        mac_address: p.mac.clone(),
+        admin_state_up: p.up,
+        status: ports::status(all, p),
+        device_id: p.device.clone(),
+        device_owner: p.owner.clone(),
     });
     let router = router(all, f);
-    let forwardings: Vec<Value> =
+    let forwardings: Vec<Json> =
         all.forwardings.by(ForwardingsBy::Floating(&f.id)).map(forwarding::json).collect();
     let placed = router.and_then(|r| all.routers.get(r)).filter(|r| r.up && !r.host.is_empty());
     let is_up = placed.is_some_and(|r| crate::faults::reason(all, &r.host, &r.id).is_none());
-    let out = json!({
-        "id": f.id, "floating_ip_address": f.address, "floating_network_id": f.network, "router_id": router,
-        "port_id": f.target.as_ref().map(|t| &t.port), "fixed_ip_address": f.target.as_ref().map(|t| t.fixed),
-        "status": if is_up { "ACTIVE" } else { "DOWN" }, "qos_policy_id": null, "port_details": details,
-        "port_forwardings": forwardings,
-    });
-    f.meta.show(&f.project, out)
+    api::FloatingIp {
+        id: f.id.clone(),
+        floating_ip_address: f.address,
+        floating_network_id: f.network.clone(),
+        router_id: router.map(str::to_owned),
+        port_id: f.target.as_ref().map(|t| t.port.clone()),
+        fixed_ip_address: f.target.as_ref().map(|t| t.fixed),
+        status: if is_up { Status::Active } else { Status::Down },
+        qos_policy_id: (),
+        port_details: details,
+        port_forwardings: forwardings,
+        dns_name: String::new(),
+        dns_domain: String::new(),
+        standard: standard(&f.meta, &f.project),
+    }
+    .json()
 }
 
 /// `GET /v2.0/floatingips`.
-pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
+pub fn list(ctx: &Ctx<'_>, state: &State) -> Listing<api::FloatingIp> {
     let (all, eye) = (&state.network, Eye::of(ctx));
     let rows = eye.select(&all.floating, [FloatingBy::Project(eye.project())]);
-    lists::list_rows(ctx, &KIND, &[], &rows, |f| eye.floating(f).then(|| json(all, f)))
+    lists::of_rows(ctx, &["subnet_id"], &rows, |f| eye.floating(f).then(|| json(all, f)))
 }
 /// `GET /v2.0/floatingips/{id}`.
-pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
+pub fn show(ctx: &Ctx<'_>, state: &State) -> Shown<api::FloatingIp> {
     let all = &state.network;
-    lists::show(ctx, &KIND, json(all, find(all, &Eye::of(ctx), ctx.param("id"))?))
+    lists::show(ctx, json(all, find(all, &Eye::of(ctx), ctx.param("id"))?))
 }
 
 /// The port that an address shall lead to, and the way there.
@@ -143,54 +134,62 @@ pub fn target(
     Ok(Target { port: port.id.clone(), fixed: ip.address, router })
 }
 
-fn set_target(all: &Tables, eye: &Eye, of: &mut Floating, f: Fields<'_>) -> Result<(), Fault> {
-    if f.get("qos_policy_id").is_some() {
-        return Err(Fault::absent("QoS on floating IPs").kind("HTTPNotImplemented"));
+fn set_target(
+    all: &Tables,
+    eye: &Eye,
+    of: &mut Floating,
+    new: &api::FloatingIpSettings,
+) -> Result<(), Fault> {
+    let port = new.port_id.as_ref().and_then(Option::as_deref);
+    if matches!(new.qos_policy_id, Some(Some(_))) {
+        return Err(input::absent("QoS on floating IPs"));
     }
-    if f.get("port_id").is_some() && all.forwardings.totals(ForwardingsBy::Floating(&of.id)).count > 0 {
+    if port.is_some() && all.forwardings.totals(ForwardingsBy::Floating(&of.id)).count > 0 {
         let says = format!("Floating IP {} in use by Port Forwarding resources.", of.id);
         return Err(fault(409, "FipInUseByPortForwarding", says));
     }
-    let fixed = f.get("fixed_ip_address").map(|v| address("fixed_ip_address", v)).transpose()?;
-    of.target = match (f.0.get("port_id"), fixed) {
-        (None | Some(Value::Null), Some(_)) => {
+    of.target = match (port, new.fixed_ip_address.flatten()) {
+        (None, Some(_)) => {
             return Err(bad_of("floatingip", "fixed_ip_address cannot be specified without a port_id"));
         }
         // (Stock takes an update without a port as one that takes the port away.)
-        (None | Some(Value::Null), None) => None,
-        (Some(_), fixed) => Some(target(all, eye, of, f.need_text("port_id", 1..=64)?, fixed)?),
+        (None, None) => None,
+        (Some(port), fixed) => Some(target(all, eye, of, port, fixed)?),
     };
     Ok(())
 }
 
 /// `POST /v2.0/floatingips`.
-pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let (bodies, is_many) = input::bodies(ctx, &KIND)?;
+pub fn create(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    body: Create<api::NewFloatingIp>,
+) -> Creation<api::FloatingIp> {
     let (all, eye) = (&mut state.network, Eye::of(ctx));
-    let mut made = Vec::new();
-    for body in &bodies {
-        let f = Fields(body);
-        eye.only_admin("create_floatingip", f, &["floating_ip_address"])?;
-        let project = input::project(ctx, f)?;
+    create_all(body, |new| {
+        let wanted = new.floating_ip_address;
+        eye.only_admin("create_floatingip", &[("floating_ip_address", wanted.is_some())])?;
+        if [&new.dns_name, &new.dns_domain].into_iter().flatten().any(|text| !text.is_empty()) {
+            return Err(input::absent("names of floating IPs in an external DNS"));
+        }
+        let project = input::project(ctx, &new.owner)?;
         quotas::check(all, &project, "floatingip", 1)?;
-        let network = networks::find(all, &eye, f.need_text("floating_network_id", 1..=64)?)?;
+        let network = networks::find(all, &eye, &new.floating_network_id)?;
         if !eye.has_as_external(all, network) {
             let says = format!("Network {} is not a valid external network.", network.id);
-            return Err(bad_of("floatingip", says).into());
+            return Err(bad_of("floatingip", says));
         }
         let network = network.id.clone();
         let id = uuid(&ctx.random());
         let mut holder = ports::new(ctx, all, "", &network, OWNER, &id);
-        let wanted = f.get("floating_ip_address").map(|v| address("floating_ip_address", v)).transpose()?;
         if let Some(a) = wanted.filter(|a| is_taken(all, &network, *a)) {
             let says =
                 format!("Unable to complete operation for network {network}. The IP address {a} is in use.");
-            return Err(fault(409, "IpAddressInUse", says).into());
+            return Err(fault(409, "IpAddressInUse", says));
         }
-        let subnet = f.text("subnet_id", 1..=64)?.map(str::to_owned);
         let v4 = all.subnets.by(SubnetsBy::Network(&network)).filter(|s| !s.is_v6()).map(|s| s.id.clone());
         // (The first subnet that has an address left.)
-        let wishes: Vec<Wish> = match (subnet, wanted) {
+        let wishes: Vec<Wish> = match (new.subnet_id, wanted) {
             (None, None) => v4.map(|s| Wish { subnet: Some(s), address: None }).collect(),
             (subnet, address) => vec![Wish { subnet, address }],
         };
@@ -205,43 +204,47 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         }
         holder.ips = result?;
         let Some(address) = holder.ips.iter().map(|f| f.address).find(IpAddr::is_ipv4) else {
-            return Err(bad_of("floatingip", "A floating IP is an IPv4 address").into());
+            return Err(bad_of("floatingip", "A floating IP is an IPv4 address"));
         };
         holder.ips.retain(|f| f.address == address);
-        let description = input::description(f)?.unwrap_or_default();
-        let meta = Meta::new(ctx.now, description);
-        let mut new =
+        let meta = Meta::new(
+            ctx.now,
+            new.settings.description.as_ref().and_then(Option::as_deref).unwrap_or_default(),
+        );
+        let mut made =
             Floating { id, project, network, address, holder: holder.id.clone(), target: None, meta };
-        set_target(all, &eye, &mut new, f)?;
+        set_target(all, &eye, &mut made, &new.settings)?;
         all.ports.put(holder);
-        made.push(json(all, &new));
-        all.floating.put(new);
-    }
-    lists::made(&KIND, is_many, made)
+        let rendered = json(all, &made);
+        all.floating.put(made);
+        Ok(rendered)
+    })
 }
 /// `PUT /v2.0/floatingips/{id}`.
-pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+pub fn update(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    body: Deferred<Update<api::FloatingIpSettings>>,
+) -> Shown<api::FloatingIp> {
     let (all, eye) = (&mut state.network, Eye::of(ctx));
     let mut of = find(all, &eye, ctx.param("id"))?.clone();
-    let body = input::change(ctx, &KIND, &["floating_network_id", "floating_ip_address", "subnet_id"])?;
-    let f = Fields(&body);
-    if let Some(d) = input::description(f)? {
-        d.clone_into(&mut of.meta.description);
+    let Update(new) = body.0?;
+    let has_more = new.port_id.is_some() || new.fixed_ip_address.is_some() || new.qos_policy_id.is_some();
+    if has_more || new.description.is_none() {
+        set_target(all, &eye, &mut of, &new)?;
     }
-    if body.keys().any(|k| k != "description") || body.is_empty() {
-        set_target(all, &eye, &mut of, f)?;
-    }
+    of.meta.description = new.description.flatten().unwrap_or(of.meta.description);
     of.meta.touch(ctx.now);
     let value = json(all, &of);
     all.floating.put(of);
-    Ok(lists::told(200, &KIND, value))
+    Ok(Success::new(value))
 }
 /// `DELETE /v2.0/floatingips/{id}`.
-pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     let all = &mut state.network;
     let of = find(all, &Eye::of(ctx), ctx.param("id"))?.clone();
     remove(all, &of);
-    Ok(Answer::empty(204))
+    Ok(NoContent::EMPTY)
 }
 /// Removes an address with its forwardings.
 pub fn remove(all: &mut Tables, f: &Floating) {

@@ -2,8 +2,8 @@
 
 use crate::eye::Eye;
 use crate::floating;
-use crate::input::{self, bad_of, fault, required};
-use crate::lists::{self, Kind};
+use crate::input::{bad_of, fault, required};
+use crate::lists;
 use cloud_api::network::forwarding as api;
 use cloud_api::network::{One, Page, Resource};
 use cloud_api::{Created, Json, NoContent, Success};
@@ -13,15 +13,6 @@ use core::net::{IpAddr, SocketAddrV4};
 use http_core::Fault;
 use levels::CloudLevel;
 
-const KIND: Kind = Kind::of::<api::PortForwarding>(&[
-    "id",
-    "protocol",
-    "external_port",
-    "internal_port",
-    "internal_port_id",
-    "internal_ip_address",
-    "description",
-]);
 /// Forwardings of one floating address.
 const FORWARDINGS_MAX: usize = 100;
 
@@ -92,9 +83,8 @@ fn store(
         return Err(fault(409, "FloatingIPPortAlreadyAssociated", says));
     }
     let port = required("internal_port_id", new.internal_port_id.or(old.map(|f| f.port.clone())))?;
-    let named = new.internal_ip_address.map(|text| input::address("internal_ip_address", &text.into()));
     let kept = old.filter(|f| f.port == port).map(|f| IpAddr::V4(*f.internal.ip()));
-    let target = floating::target(all, &Eye::of(ctx), &parent, &port, named.transpose()?.or(kept))?;
+    let target = floating::target(all, &Eye::of(ctx), &parent, &port, new.internal_ip_address.or(kept))?;
     if let Some(other) = all.floating.by(FloatingBy::Port(&port)).next() {
         let says = format!("Port {port} already has the floating IP {}.", other.address);
         return Err(fault(409, "PortHasBindingFloatingIP", says));
@@ -133,12 +123,12 @@ fn store(
 pub fn list(ctx: &Ctx<'_>, state: &State) -> Result<Success<Page<api::PortForwarding>>, Halt> {
     let all = &state.network;
     let items = all.forwardings.by(ForwardingsBy::Floating(&parent(ctx, all)?.id)).map(json);
-    Ok(Success::new(lists::page_of(ctx, &KIND, items.collect())?))
+    lists::of_items(ctx, &[], items)
 }
 
 /// `GET /v2.0/floatingips/{id}/port_forwardings/{forwarding_id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Result<Success<One<api::PortForwarding>>, Halt> {
-    Ok(Success::new(lists::selected(ctx, json(find(ctx, &state.network)?))))
+    lists::show(ctx, json(find(ctx, &state.network)?))
 }
 
 /// `POST /v2.0/floatingips/{id}/port_forwardings`.

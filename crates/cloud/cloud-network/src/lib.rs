@@ -3,9 +3,11 @@
 //! Ring 2. Its records are in [`cloud_state::network`].
 //! - `routes`: paths with their rules. `policy`: the rules. `eye`: what a caller sees.
 //! - `networks`, `subnets`, `pools`, `ports`, `groups` (security groups), `routers`, `floating`, `quotas`,
-//!   `tags`, `rbac`, `qos`, `forwarding`, `dhcp_options`, `topology`, `about`: a file for each kind of thing.
-//! - `input`, `lists`, `addresses`, `ids`: what they share. `rule_match`: the packets that a rule of a group
-//!   matches. `sharing`: what RBAC policies allow. `network_deletion`: what goes with a network.
+//!   `tags`, `rbac`, `qos`, `forwarding`, `dhcp_options`, `topology`, `trunks`, `segment_ranges`,
+//!   `default_rules`, `about`: a file for each kind of thing. `segments`, `subports`, `dns`: parts of
+//!   networks and ports.
+//! - `input`, `lists`, `standard`, `addresses`, `ids`: what they share. `rule_match`: the packets that a rule
+//!   of a group matches. `sharing`: what RBAC policies allow. `network_deletion`: what goes with a network.
 //! - `filters`: those of the lists. `lookups`: what other code reads of single resources.
 //! - `plan`: what one host shall have of all that, as a [`hostnet_core::Plan`]. `parts`: the same in
 //!   parts with generations.
@@ -14,7 +16,9 @@
 
 mod about;
 mod addresses;
+mod default_rules;
 mod dhcp_options;
+mod dns;
 mod eye;
 mod faults;
 mod filters;
@@ -38,11 +42,16 @@ mod rbac;
 mod routers;
 mod routes;
 mod rule_match;
+mod segment_ranges;
+mod segments;
 mod servers;
 mod sharing;
+mod standard;
 mod subnets;
+mod subports;
 mod tags;
 mod topology;
+mod trunks;
 
 pub use cloud_state::network::MtuOptions;
 pub use faults::set_faults;

@@ -1,242 +1,172 @@
-//! Lists as this service gives them: filtered, with chosen fields, order, and pages in both directions.
+//! Neutron's dialect of lists: chosen fields, and pages in both directions. `cloud_state::list` orders them.
 
 use crate::filters::Filters;
 use crate::input::{bad, bad_of};
-use cloud_api::network::Resource;
+use cloud_api::network::{Neighbour, One, Page, PageLink, Resource};
+use cloud_api::{Json, Render, Success};
+use cloud_state::list::{Key, first_by};
 use cloud_state::table::Selection;
-use cloud_state::{Ctx, Reply};
-use http_core::{Answer, Fault};
-use serde_json::{Map, Value, json};
-use std::cmp::Ordering;
+use cloud_state::{Ctx, Halt};
+use http_core::Fault;
+use std::cell::LazyCell;
 
-/// A kind of thing, with the names of all its fields.
-#[derive(Debug)]
-pub struct Kind {
-    pub one: &'static str,
-    pub many: &'static str,
-    pub attributes: &'static [&'static str],
-}
-
-impl Kind {
-    /// Of a typed resource, with the fields that a list can be filtered and sorted by.
-    pub const fn of<R: Resource>(attributes: &'static [&'static str]) -> Kind {
-        Kind { one: R::ONE, many: R::MANY, attributes }
-    }
-}
-
-fn order(a: &Value, b: &Value) -> Ordering {
-    match (a, b) {
-        (Value::Null, _) | (_, Value::Null) => b.is_null().cmp(&a.is_null()),
-        (Value::Number(a), Value::Number(b)) => {
-            a.as_f64().partial_cmp(&b.as_f64()).unwrap_or(Ordering::Equal)
-        }
-        (Value::String(a), Value::String(b)) => a.cmp(b),
-        (Value::Bool(a), Value::Bool(b)) => a.cmp(b),
-        (a, b) => a.to_string().cmp(&b.to_string()),
-    }
-}
+/// The response of a list.
+pub type Listing<R> = Result<Success<Page<R>>, Halt>;
+/// The response with one resource.
+pub type Shown<R> = Result<Success<One<R>>, Halt>;
 
 /// The values of a key that are not empty.
 fn values(ctx: &Ctx<'_>, key: &str) -> Vec<String> {
     ctx.request.query_all(key).into_iter().filter(|v| !v.is_empty()).collect()
 }
 
-fn sort(ctx: &Ctx<'_>, kind: &Kind, items: &mut [Value]) -> Result<(), Fault> {
-    let (keys, directions) = (values(ctx, "sort_key"), values(ctx, "sort_dir"));
-    if let Some(key) = keys.iter().find(|k| !kind.attributes.contains(&k.as_str())) {
-        return Err(bad(format!("['{key}'] is invalid attribute for sort keys")));
-    }
-    if directions.len() > keys.len() || keys.len() > kind.attributes.len() {
-        return Err(bad("The number of sort_keys and sort_dirs must be same, with each key once"));
-    }
-    if let Some(direction) = directions.iter().find(|d| !matches!(d.as_str(), "asc" | "desc")) {
-        return Err(bad(format!(
-            "['{direction}'] is invalid value for sort_dirs, valid value is 'asc' and 'desc'"
-        )));
-    }
-    items.sort_by(|a, b| {
-        let mut by = keys.iter().enumerate().map(|(n, key)| {
-            let by = order(&a[key], &b[key]);
-            if directions.get(n).is_some_and(|d| d == "desc") { by.reverse() } else { by }
-        });
-        by.find(|by| by.is_ne()).unwrap_or(Ordering::Equal)
-    });
-    Ok(())
-}
-
 /// The marker of an item: its id, or what stands for it in kinds that have none.
-fn marker_of(item: &Value) -> &str {
+fn marker_of(item: &Json) -> &str {
     ["id", "alias", "network_id", "project_id", "name", "type"]
         .iter()
         .find_map(|k| item[k].as_str())
         .unwrap_or_default()
 }
 
-/// The address of a page beside this one.
-fn page(ctx: &Ctx<'_>, item: &Value, back: bool) -> String {
+/// What a request asks of a list.
+struct Query<'a> {
+    filters: Filters,
+    /// Attributes that items have for filters alone.
+    hidden: &'a [&'a str],
+    /// Each attribute with true for ascending.
+    order: Vec<(String, bool)>,
+    limit: Option<usize>,
+    /// The page ends before the marker.
+    is_reverse: bool,
+    marker: Option<String>,
+}
+
+impl<'a> Query<'a> {
+    fn of<R: Resource>(ctx: &Ctx<'_>, hidden: &'a [&'a str], is_lenient: bool) -> Result<Query<'a>, Fault> {
+        let attributes = LazyCell::new(R::attributes);
+        let is_attribute = |key: &str| attributes.iter().any(|name| name == key) || hidden.contains(&key);
+        let filters = Filters::parse(ctx.request, is_attribute, is_lenient)?;
+        let (keys, directions) = (values(ctx, "sort_key"), values(ctx, "sort_dir"));
+        if let Some(key) = keys.iter().find(|key| !is_attribute(key)) {
+            return Err(bad(format!("['{key}'] is invalid attribute for sort keys")));
+        }
+        if directions.len() > keys.len() || !keys.is_empty() && keys.len() > attributes.len() {
+            return Err(bad("The number of sort_keys and sort_dirs must be same, with each key once"));
+        }
+        if let Some(direction) = directions.iter().find(|d| !matches!(d.as_str(), "asc" | "desc")) {
+            return Err(bad(format!(
+                "['{direction}'] is invalid value for sort_dirs, valid value is 'asc' and 'desc'"
+            )));
+        }
+        let ascending = directions.iter().map(|direction| direction == "asc").chain(std::iter::repeat(true));
+        let limit = ctx.request.query("limit").filter(|text| !text.is_empty()).map(|text| {
+            let wrong =
+                |_| bad_of("limit", format!("Limit must be an integer 0 or greater and not '{text}'."));
+            text.parse::<usize>().map_err(wrong)
+        });
+        Ok(Query {
+            filters,
+            hidden,
+            order: keys.into_iter().zip(ascending).collect(),
+            limit: limit.transpose()?.filter(|limit| *limit > 0),
+            is_reverse: ctx.request.query("page_reverse").is_some_and(|v| v.eq_ignore_ascii_case("true")),
+            marker: ctx.request.query("marker"),
+        })
+    }
+
+    /// The items from the marker on, in the direction of paging. Ties keep the order that `items` has.
+    fn sorted(&self, items: Vec<Json>) -> Vec<Json> {
+        let items: Vec<(u64, Json)> = (0..).zip(items).collect();
+        // The marker keeps its place although it may have stopped matching. One that is nowhere counts for
+        // nothing, as with stock.
+        let marker = items.iter().find(|(_, item)| self.marker.as_deref() == Some(marker_of(item))).cloned();
+        let keys = |(place, item): &(u64, Json)| {
+            self.order.iter().map(|(name, _)| Key::from(&item[name])).chain([Key::from(*place)]).collect()
+        };
+        let ascending = self.order.iter().map(|(_, up)| *up).chain([true]).map(|up| up != self.is_reverse);
+        let matching = items.into_iter().filter(|(_, item)| self.filters.matches(item));
+        let count = self.limit.unwrap_or(usize::MAX);
+        let page = first_by(keys, &ascending.collect::<Vec<_>>(), matching, marker.as_ref(), count);
+        page.into_iter().map(|(_, item)| item).collect()
+    }
+
+    /// The response. `items` are in the direction of paging.
+    fn page<R: Resource>(&self, ctx: &Ctx<'_>, mut items: Vec<Json>) -> Success<Page<R>> {
+        if self.is_reverse {
+            items.reverse();
+        }
+        let mut links = Vec::new();
+        if let (Some(limit), Some(first), Some(last)) = (self.limit, items.first(), items.last()) {
+            let is_full = items.len() >= limit;
+            links.extend((is_full || self.is_reverse).then(|| link(ctx, last, Neighbour::Next)));
+            links.extend((is_full || !self.is_reverse).then(|| link(ctx, first, Neighbour::Previous)));
+        }
+        let fields = values(ctx, "fields");
+        let items = items.into_iter().map(|item| chosen(&fields, self.hidden, item));
+        let mut body = Json::from_iter([(R::MANY, items.collect::<Json>())]);
+        if !links.is_empty() {
+            body[format!("{}_links", R::MANY)] = Vec::<PageLink>::render(links, 0);
+        }
+        Success::new(body)
+    }
+}
+
+fn link(ctx: &Ctx<'_>, item: &Json, rel: Neighbour) -> PageLink {
     let next = ctx.request.next_page(marker_of(item));
-    let next: String = match next.split_once('?') {
-        Some((path, query)) => {
-            let kept: Vec<&str> = query.split('&').filter(|p| !p.starts_with("page_reverse=")).collect();
-            format!("{path}?{}", kept.join("&"))
-        }
-        None => next,
-    };
-    format!("{}{next}{}", ctx.request.host, if back { "&page_reverse=True" } else { "" })
+    let (path, query) = next.split_once('?').unwrap_or((&next, ""));
+    let kept = query.split('&').filter(|pair| !pair.starts_with("page_reverse="));
+    let query: Vec<&str> = kept.chain((rel == Neighbour::Previous).then_some("page_reverse=True")).collect();
+    PageLink { rel, href: format!("{}{path}?{}", ctx.request.host, query.join("&")) }
 }
 
-fn chosen(fields: &[String], item: Value) -> Value {
-    match item {
-        Value::Object(o) if !fields.is_empty() => {
-            Value::Object(o.into_iter().filter(|(k, _)| fields.contains(k)).collect())
-        }
-        item => item,
+fn chosen(fields: &[String], hidden: &[&str], mut item: Json) -> Json {
+    if let Some(all) = item.as_object_mut().filter(|_| !fields.is_empty() || !hidden.is_empty()) {
+        all.retain(|key, _| !hidden.contains(&key.as_str()) && (fields.is_empty() || fields.contains(key)));
     }
+    item
 }
 
-/// `{"networks": [...]}` of those that the query asks for.
-pub fn list(ctx: &Ctx<'_>, kind: &Kind, items: Vec<Value>) -> Reply {
-    list_with_hidden(ctx, kind, &[], items)
-}
-/// The same, of items with attributes that are there for filters alone.
-pub fn list_with_hidden(ctx: &Ctx<'_>, kind: &Kind, hidden: &[&str], items: Vec<Value>) -> Reply {
-    Ok(Answer::json(200, &body(ctx, kind, &filters(ctx, kind, hidden)?, hidden, items)?))
-}
-/// The body of [`list`].
-pub fn page_of(ctx: &Ctx<'_>, kind: &Kind, items: Vec<Value>) -> Result<Value, Fault> {
-    body(ctx, kind, &filters(ctx, kind, &[])?, &[], items)
-}
-/// [`page_of_rows`] as a response.
-pub fn list_rows<R>(
+/// A list of a few items. `hidden` are attributes that they have for filters alone.
+pub fn of_items<R: Resource>(
     ctx: &Ctx<'_>,
-    kind: &Kind,
     hidden: &[&str],
-    rows: &Selection<'_, R>,
-    render: impl Fn(&R) -> Option<Value>,
-) -> Reply {
-    Ok(Answer::json(200, &page_of_rows(ctx, kind, hidden, rows, render)?))
-}
-/// A list's body, of records in the order of their ids. `render` gives nothing for one that the caller may
-/// not see. Without sort keys, only the page and the rejected records within it are rendered.
-pub fn page_of_rows<R>(
-    ctx: &Ctx<'_>,
-    kind: &Kind,
-    hidden: &[&str],
-    rows: &Selection<'_, R>,
-    render: impl Fn(&R) -> Option<Value>,
-) -> Result<Value, Fault> {
-    let filters = filters(ctx, kind, hidden)?;
-    let (after, ascending, limit) = match values(ctx, "sort_key").is_empty() {
-        true => (ctx.request.query("marker"), !is_reverse(ctx), limit(ctx)?),
-        false => (None, true, 0),
-    };
-    let after = after.filter(|id| rows.table().get(id).and_then(&render).is_some());
-    let marker = ctx.request.query("marker").and_then(|id| render(rows.table().get(&id)?));
-    let found = rows.seek(after.as_deref().map(|id| (0, id)), ascending).filter_map(&render);
-    let found = found.filter(|item| filters.matches(item));
-    let mut items: Vec<Value> =
-        found.take(if limit == 0 { usize::MAX } else { limit }).chain(marker).collect();
-    items.sort_by(|a, b| marker_of(a).cmp(marker_of(b)));
-    items.dedup_by(|a, b| marker_of(a) == marker_of(b));
-    body(ctx, kind, &filters, hidden, items)
-}
-/// [`lenient_page_of`] as a response.
-pub fn list_leniently(ctx: &Ctx<'_>, kind: &Kind, items: Vec<Value>) -> Reply {
-    Ok(Answer::json(200, &lenient_page_of(ctx, kind, items)?))
-}
-/// A list's body, for the collections at which Neutron ignores unknown filters.
-pub fn lenient_page_of(ctx: &Ctx<'_>, kind: &Kind, items: Vec<Value>) -> Result<Value, Fault> {
-    let is_attribute = |key: &str| kind.attributes.contains(&key);
-    body(ctx, kind, &Filters::parse(ctx.request, is_attribute, true)?, &[], items)
+    items: impl IntoIterator<Item = Json>,
+) -> Listing<R> {
+    let query = Query::of::<R>(ctx, hidden, false)?;
+    Ok(query.page(ctx, query.sorted(items.into_iter().collect())))
 }
 
-fn filters(ctx: &Ctx<'_>, kind: &Kind, hidden: &[&str]) -> Result<Filters, Fault> {
-    Filters::parse(ctx.request, |key| kind.attributes.contains(&key) || hidden.contains(&key), false)
-}
-/// 0 for none.
-fn limit(ctx: &Ctx<'_>) -> Result<usize, Fault> {
-    let Some(text) = ctx.request.query("limit").filter(|l| !l.is_empty()) else { return Ok(0) };
-    text.parse()
-        .map_err(|_| bad_of("limit", format!("Limit must be an integer 0 or greater and not '{text}'.")))
-}
-fn is_reverse(ctx: &Ctx<'_>) -> bool {
-    ctx.request.query("page_reverse").is_some_and(|v| v.eq_ignore_ascii_case("true"))
+/// The same for the collections at which Neutron ignores unknown filters.
+pub fn lenient<R: Resource>(ctx: &Ctx<'_>, items: impl IntoIterator<Item = R>) -> Listing<R> {
+    let query = Query::of::<R>(ctx, &[], true)?;
+    Ok(query.page(ctx, query.sorted(items.into_iter().map(R::json).collect())))
 }
 
-fn body(
+/// A list of records, by default in the order of their ids. `render` gives nothing for one that the caller
+/// may not see. Without sort keys, only the page and the rejected records within it are rendered.
+pub fn of_rows<R: Resource, T>(
     ctx: &Ctx<'_>,
-    kind: &Kind,
-    filters: &Filters,
     hidden: &[&str],
-    mut items: Vec<Value>,
-) -> Result<Value, Fault> {
-    let marker = ctx.request.query("marker");
-    let is_marker = |item: &Value| marker.as_deref() == Some(marker_of(item));
-    // The marker keeps its place although it may have stopped matching. It is never in the page.
-    items.retain(|item| is_marker(item) || filters.matches(item));
-    sort(ctx, kind, &mut items)?;
-    let (limit, is_back) = (limit(ctx)?, is_reverse(ctx));
-    // (A marker that is nowhere counts for nothing, as with stock.)
-    let at = items.iter().position(is_marker);
-    let (from, to) = match (at, is_back) {
-        (Some(at), false) => (at + 1, items.len()),
-        (Some(at), true) => (0, at),
-        (None, _) => (0, items.len()),
-    };
-    let (from, to) = match limit {
-        0 => (from, to),
-        _ if is_back => (from.max(to.saturating_sub(limit)), to),
-        _ => (from, to.min(from.saturating_add(limit))),
-    };
-    let mut body = Map::new();
-    let shown = &items[from..to];
-    let mut links = Vec::new();
-    if limit > 0
-        && let (Some(first), Some(last)) = (shown.first(), shown.last())
+    rows: &Selection<'_, T>,
+    render: impl Fn(&T) -> Option<Json>,
+) -> Listing<R> {
+    let query = Query::of::<R>(ctx, hidden, false)?;
+    let marker = query.marker.as_deref().and_then(|id| Some((id, render(rows.table().get(id)?)?)));
+    if query.order.is_empty() {
+        let rest = rows.seek(marker.map(|(id, _)| (0, id)), !query.is_reverse).filter_map(&render);
+        let page = rest.filter(|item| query.filters.matches(item)).take(query.limit.unwrap_or(usize::MAX));
+        return Ok(query.page(ctx, page.collect()));
+    }
+    let mut items: Vec<Json> = rows.seek(None, true).filter_map(&render).collect();
+    if let Some((id, marker)) = marker
+        && let Err(at) = items.binary_search_by(|item| marker_of(item).cmp(id))
     {
-        if shown.len() >= limit || is_back {
-            links.push(json!({"rel": "next", "href": page(ctx, last, false)}));
-        }
-        if shown.len() >= limit || !is_back {
-            links.push(json!({"rel": "previous", "href": page(ctx, first, true)}));
-        }
+        items.insert(at, marker);
     }
-    let fields = values(ctx, "fields");
-    let show = |mut item: Value| {
-        if let Some(attributes) = item.as_object_mut() {
-            attributes.retain(|key, _| !hidden.contains(&key.as_str()));
-        }
-        chosen(&fields, item)
-    };
-    let items: Vec<Value> = items.into_iter().take(to).skip(from).map(show).collect();
-    body.insert(kind.many.to_owned(), items.into());
-    if !links.is_empty() {
-        body.insert(format!("{}_links", kind.many), links.into());
-    }
-    Ok(Value::Object(body))
+    Ok(query.page(ctx, query.sorted(items)))
 }
 
-/// The fields of a resource that the query selects.
-pub fn selected(ctx: &Ctx<'_>, item: Value) -> Value {
-    chosen(&values(ctx, "fields"), item)
-}
-
-/// `{"network": {...}}`.
-pub fn show(ctx: &Ctx<'_>, kind: &Kind, item: Value) -> Reply {
-    Ok(told(200, kind, selected(ctx, item)))
-}
-/// The same after a change.
-pub fn told(status: u16, kind: &Kind, item: Value) -> Answer {
-    let mut body = Map::new();
-    body.insert(kind.one.to_owned(), item);
-    Answer::json(status, &Value::Object(body))
-}
-/// The answer to a request that made things: one, or as many as were asked for.
-pub fn made(kind: &Kind, is_many: bool, mut items: Vec<Value>) -> Reply {
-    if !is_many && let Some(one) = items.pop() {
-        return Ok(told(201, kind, one));
-    }
-    let mut body = Map::new();
-    body.insert(kind.many.to_owned(), items.into());
-    Ok(Answer::json(201, &Value::Object(body)))
+/// `{"network": {...}}`, with the fields that the query selects.
+pub fn show<R: Resource>(ctx: &Ctx<'_>, item: Json) -> Shown<R> {
+    Ok(Success::new(chosen(&values(ctx, "fields"), &[], item)))
 }

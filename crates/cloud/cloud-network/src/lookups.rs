@@ -14,6 +14,8 @@ fn revision_in(all: &Tables, id: &str) -> Option<u64> {
         .or_else(|| all.groups.get(id).map(|r| &r.meta))
         .or_else(|| all.rules.get(id).map(|r| &r.meta))
         .or_else(|| all.routers.get(id).map(|r| &r.meta))
+        .or_else(|| all.trunks.get(id).map(|r| &r.meta))
+        .or_else(|| all.segment_ranges.get(id).map(|r| &r.meta))
         .or_else(|| all.qos.get(id).map(|r| &r.meta))
         .or_else(|| all.floating.get(id).map(|r| &r.meta));
     meta.map(|meta| meta.revision)

@@ -4,14 +4,15 @@ use crate::eye::Eye;
 use crate::input::fault;
 use crate::networks::find;
 use crate::{floating, ports, sharing};
+use cloud_api::NoContent;
 use cloud_state::network::{Network, PortsBy, SubnetsBy, Tables};
-use cloud_state::{Ctx, Reply, State};
-use http_core::{Answer, Fault};
+use cloud_state::{Ctx, Halt, State};
+use http_core::Fault;
 
 /// `DELETE /v2.0/networks/{id}`.
-pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     remove(&mut state.network, &Eye::of(ctx), ctx.param("id"))?;
-    Ok(Answer::empty(204))
+    Ok(NoContent::EMPTY)
 }
 /// Removes a network with its subnets, its unused floating addresses, and the ports of DHCP servers.
 pub fn remove(all: &mut Tables, eye: &Eye, id: &str) -> Result<(), Fault> {

@@ -3,21 +3,21 @@
 
 use crate::groups::rules;
 use crate::rule_match::protocol_number;
-use crate::{dhcp_options, qos, routers};
+use crate::{dhcp_options, dns, qos, routers};
 use cloud_state::feed::Topic;
 use cloud_state::network::{
-    FloatingBy, ForwardingsBy, GroupUse, INTERFACE, Mode, PlanOutline, PortsBy, RoutersBy, SubnetsBy, Tables,
-    Wire,
+    FloatingBy, ForwardingsBy, GroupUse, INTERFACE, Mode, NetworksBy, PlanOutline, PortsBy, RoutersBy,
+    SubnetsBy, Tables, Wire,
 };
 use cloud_state::{State, network as rows};
 use core::net::IpAddr;
 use hostnet_core::Plan;
 use hostnet_core::plan::{
-    Announce, Exit, Forwarding, Group, Leg, Network, Port, Remote, Router, Rule, Subnet, Way,
+    Announce, Exit, Forwarding, Group, Leg, Network, Port, Remote, Router, Rule, Subnet, Subport, Way,
 };
 use ipnet::IpNet;
 use levels::CloudLevel;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A host's whole plan.
 pub fn plan(state: &State, host: &str) -> Plan {
@@ -68,6 +68,8 @@ pub fn outline(state: &State, host: &str) -> PlanOutline {
     topics.extend(ports.iter().map(|p| Topic::Floating(&p.id).id()));
     topics.extend(ports.iter().filter_map(|p| qos::effective(all, p)).map(|id| Topic::Qos(id).id()));
     topics.extend(ports.iter().copied().chain(interfaces).map(|p| Topic::Network(&p.network).id()));
+    let flat = ports.iter().filter_map(|p| flat_wire(all, p));
+    topics.extend(flat.map(|physical| Topic::Vlans(physical).id()));
     let local_topics = topics.into_iter().collect();
     let Some(this) = all.hosts.get(host) else {
         return PlanOutline { local_topics, ..PlanOutline::default() };
@@ -112,8 +114,21 @@ fn ways(ways: &[rows::Way]) -> Vec<Way> {
     ways.iter().map(|w| Way { to: w.destination, via: w.nexthop }).collect()
 }
 
+/// The physical network of a port in a flat network.
+fn flat_wire<'t>(all: &'t Tables, p: &rows::Port) -> Option<&'t String> {
+    all.networks.get(&p.network).and_then(|n| n.wire.physical().filter(|_| matches!(n.wire, Wire::Flat(_))))
+}
+
+/// True if a tag could lead a guest's frames into another network, or show it those of another.
+fn must_be_untagged(all: &Tables, p: &rows::Port) -> bool {
+    let physical = all.networks.get(&p.network).and_then(|n| n.wire.physical());
+    p.trunk.is_some() || physical.is_some_and(|name| all.networks.totals(NetworksBy::Vlans(name)).count > 0)
+}
+
 fn port(all: &Tables, p: &rows::Port) -> Port {
-    let is_up = p.up && all.networks.get(&p.network).is_some_and(|n| n.up);
+    let parent = p.subport().and_then(|(parent, _)| all.ports.get(parent));
+    let is_up =
+        p.up && all.networks.get(&p.network).is_some_and(|n| n.up) && parent.is_none_or(|parent| parent.up);
     Port {
         id: p.id.clone(),
         network: p.network.clone(),
@@ -126,6 +141,9 @@ fn port(all: &Tables, p: &rows::Port) -> Port {
         dhcp_options: dhcp_options::encoded(&p.dhcp_options),
         egress_limit: qos::limit(all, p, false),
         ingress_limit: qos::limit(all, p, true),
+        is_stateless: p.groups.first().and_then(|id| all.groups.get(id)).is_some_and(|g| !g.stateful),
+        is_untagged: must_be_untagged(all, p),
+        subport: p.subport().map(|(parent, vlan)| Subport { parent: parent.clone(), vlan }),
     }
 }
 
@@ -134,6 +152,7 @@ fn wire(host: &rows::Host, n: &rows::Network) -> Option<hostnet_core::plan::Wire
     Some(match &n.wire {
         Wire::Vxlan(number) => hostnet_core::plan::Wire::Vxlan(*number),
         Wire::Flat(name) => hostnet_core::plan::Wire::Bridge(host.bridges.get(name)?.clone()),
+        Wire::Vlan(name, id) => hostnet_core::plan::Wire::Vlan(host.bridges.get(name)?.clone(), *id),
         Wire::Local => hostnet_core::plan::Wire::Local,
     })
 }
@@ -162,7 +181,18 @@ pub fn network(state: &State, host: &str, id: &str, remotes: &[(String, Remote)]
         wire,
         subnets: all.subnets.by(SubnetsBy::Network(id)).map(|s| subnet(all, s)).collect(),
         remote: remotes.iter().filter(|(on, _)| on != host).map(|(_, port)| port.clone()).collect(),
+        domain: (!n.dns_domain.is_empty()).then(|| dns::domain(n).to_owned()),
+        names: names(all, id),
     }
+}
+
+/// The addresses of a network's host names.
+fn names(all: &Tables, network: &str) -> BTreeMap<String, Vec<IpAddr>> {
+    let mut names = BTreeMap::<String, Vec<IpAddr>>::new();
+    for p in all.ports.by(PortsBy::Named(network)) {
+        names.entry(p.hostname().unwrap_or_default().to_owned()).or_default().extend(ips(p));
+    }
+    names
 }
 
 fn subnet(all: &Tables, s: &rows::Subnet) -> Subnet {

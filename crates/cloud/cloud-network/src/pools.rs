@@ -3,73 +3,51 @@
 use crate::addresses::{self, overlap};
 use crate::eye::Eye;
 use crate::ids::uuid;
-use crate::input::{self, bad, fault, invalid, switch};
-use crate::lists::{self, Kind};
+use crate::input::{self, bad, fault, invalid};
+use crate::lists::{self, Listing, Shown};
+use crate::standard::{Creation, create_all, rename, standard};
 use crate::{quotas, sharing};
+use cloud_api::network::pools::{self as api, Length};
+use cloud_api::network::{Create, Resource, Update};
+use cloud_api::{Json, NoContent, Success};
+use cloud_route::Deferred;
 use cloud_state::network::{Meta, ObjectType, Pool, PoolsBy, Scope, Subnet, SubnetsBy, Tables};
-use cloud_state::{Ctx, Reply, State};
-use http_core::{Answer, Fault, Fields};
+use cloud_state::{Ctx, Halt, State};
+use http_core::Fault;
 use ipnet::IpNet;
-use serde_json::{Map, Value, json};
-
-pub const KIND: Kind = Kind {
-    one: "subnetpool",
-    many: "subnetpools",
-    attributes: &[
-        "id",
-        "name",
-        "tenant_id",
-        "project_id",
-        "prefixes",
-        "ip_version",
-        "default_prefixlen",
-        "min_prefixlen",
-        "max_prefixlen",
-        "shared",
-        "is_default",
-        "default_quota",
-        "address_scope_id",
-        "description",
-        "tags",
-        "created_at",
-        "updated_at",
-        "revision_number",
-    ],
-};
-const SCOPE: Kind = Kind {
-    one: "address_scope",
-    many: "address_scopes",
-    attributes: &["id", "name", "tenant_id", "project_id", "ip_version", "shared"],
-};
-const PREFIXES_MAX: usize = 100;
 
 pub fn find<'s>(all: &'s Tables, eye: &Eye, id: &str) -> Result<&'s Pool, Fault> {
     let found = all.pools.get(id).filter(|p| eye.pool(all, p));
     found.ok_or_else(|| fault(404, "SubnetPoolNotFound", format!("Subnet pool {id} could not be found.")))
 }
 
-/// (Stock writes the lengths as text, but behind a `PUT` as numbers.)
-fn json(p: &Pool, as_text: bool) -> Value {
-    let length = |l: u8| if as_text { l.to_string().into() } else { Value::from(l) };
-    let prefixes: Vec<String> = p.prefixes.iter().map(ToString::to_string).collect();
-    let out = json!({
-        "id": p.id, "name": p.name, "default_prefixlen": length(p.default_length),
-        "min_prefixlen": length(p.min_length), "max_prefixlen": length(p.max_length),
-        "is_default": p.is_default, "shared": p.shared, "prefixes": prefixes,
-        "ip_version": if p.is_v6() { 6 } else { 4 }, "default_quota": p.quota, "address_scope_id": p.scope,
-    });
-    p.meta.show(&p.project, out)
+fn json(p: &Pool, length: fn(u8) -> Length) -> Json {
+    api::SubnetPool {
+        id: p.id.clone(),
+        name: p.name.clone(),
+        default_prefixlen: length(p.default_length),
+        min_prefixlen: length(p.min_length),
+        max_prefixlen: length(p.max_length),
+        is_default: p.is_default,
+        shared: p.shared,
+        prefixes: p.prefixes.iter().map(ToString::to_string).collect(),
+        ip_version: if p.is_v6() { 6 } else { 4 },
+        default_quota: p.quota,
+        address_scope_id: p.scope.clone(),
+        standard: standard(&p.meta, &p.project),
+    }
+    .json()
 }
 
 /// `GET /v2.0/subnetpools`.
-pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
+pub fn list(ctx: &Ctx<'_>, state: &State) -> Listing<api::SubnetPool> {
     let (all, eye) = (&state.network, Eye::of(ctx));
-    let items = all.pools.iter().filter(|p| eye.pool(all, p)).map(|p| json(p, true)).collect();
-    lists::list(ctx, &KIND, items)
+    let items = all.pools.iter().filter(|p| eye.pool(all, p)).map(|p| json(p, Length::Text));
+    lists::of_items(ctx, &[], items)
 }
 /// `GET /v2.0/subnetpools/{id}`.
-pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
-    lists::show(ctx, &KIND, json(find(&state.network, &Eye::of(ctx), ctx.param("id"))?, true))
+pub fn show(ctx: &Ctx<'_>, state: &State) -> Shown<api::SubnetPool> {
+    lists::show(ctx, json(find(&state.network, &Eye::of(ctx), ctx.param("id"))?, Length::Text))
 }
 
 /// Neighbouring and overlapping prefixes become one, as stock keeps them.
@@ -77,14 +55,9 @@ fn compact(prefixes: Vec<IpNet>) -> Vec<IpNet> {
     IpNet::aggregate(&prefixes)
 }
 
-fn set(all: &Tables, eye: &Eye, p: &mut Pool, f: Fields<'_>) -> Result<(), Fault> {
-    if let Some(name) = input::name(f)? {
-        name.clone_into(&mut p.name);
-    }
-    if let Some(d) = input::description(f)? {
-        d.clone_into(&mut p.meta.description);
-    }
-    if let Some(list) = f.list("prefixes", PREFIXES_MAX)? {
+fn set(all: &Tables, eye: &Eye, p: &mut Pool, settings: api::SubnetPoolSettings) -> Result<(), Fault> {
+    rename(settings.naming, &mut p.name, &mut p.meta);
+    if let Some(list) = settings.prefixes {
         let new = list.iter().map(|v| input::net("prefixes", v)).collect::<Result<Vec<_>, _>>()?;
         let is_v6 = new.first().is_some_and(|n| n.addr().is_ipv6());
         if new.is_empty() || new.iter().any(|n| n.addr().is_ipv6() != is_v6) {
@@ -107,15 +80,18 @@ fn set(all: &Tables, eye: &Eye, p: &mut Pool, f: Fields<'_>) -> Result<(), Fault
         p.prefixes = new;
     }
     let most = if p.is_v6() { 128 } else { 32 };
-    let length = |name: &str, old: u8| match input::number(f, name)? {
+    let length = |name: &str, new: Option<i64>, old: u8| match new {
         None => Ok(old),
         Some(n) => u8::try_from(n).ok().filter(|n| *n <= most).ok_or_else(|| {
             bad(format!("Invalid input for {name}. Reason: '{n}' is not a length of a prefix."))
         }),
     };
-    (p.min_length, p.max_length) =
-        (length("min_prefixlen", p.min_length)?, length("max_prefixlen", p.max_length)?);
-    p.default_length = length("default_prefixlen", p.default_length.max(p.min_length))?;
+    (p.min_length, p.max_length) = (
+        length("min_prefixlen", settings.min_prefixlen, p.min_length)?,
+        length("max_prefixlen", settings.max_prefixlen, p.max_length)?,
+    );
+    p.default_length =
+        length("default_prefixlen", settings.default_prefixlen, p.default_length.max(p.min_length))?;
     if p.min_length > p.default_length || p.default_length > p.max_length {
         let says = format!(
             "Illegal prefix bounds: min_prefixlen={}, default_prefixlen={}, max_prefixlen={}.",
@@ -123,13 +99,12 @@ fn set(all: &Tables, eye: &Eye, p: &mut Pool, f: Fields<'_>) -> Result<(), Fault
         );
         return Err(fault(400, "IllegalSubnetPoolPrefixBounds", says));
     }
-    if let Some(quota) = input::number(f, "default_quota")? {
+    if let Some(quota) = settings.default_quota {
         let quota = u64::try_from(quota)
             .map_err(|_| bad("Invalid input for default_quota. Reason: it is negative."))?;
         p.quota = Some(quota);
     }
-    p.shared = switch(f, "shared")?.unwrap_or(p.shared);
-    if let Some(is_default) = switch(f, "is_default")? {
+    if let Some(is_default) = settings.is_default {
         if is_default && all.pools.iter().any(|o| o.is_default && o.id != p.id && o.is_v6() == p.is_v6()) {
             return Err(invalid(
                 "A default subnetpool for this IP family has already been set. Only one default may exist per IP family",
@@ -137,11 +112,11 @@ fn set(all: &Tables, eye: &Eye, p: &mut Pool, f: Fields<'_>) -> Result<(), Fault
         }
         p.is_default = is_default;
     }
-    match f.0.get("address_scope_id") {
+    match settings.address_scope_id {
         None => {}
-        Some(Value::Null) => p.scope = None,
-        Some(_) => {
-            let scope = find_scope(all, eye, f.need_text("address_scope_id", 1..=64)?)?;
+        Some(None) => p.scope = None,
+        Some(Some(id)) => {
+            let scope = find_scope(all, eye, &id)?;
             if (scope.version == 6) != p.is_v6() {
                 let says = format!(
                     "Illegal subnetpool association: subnetpool {} cannot associate with address scope {} because subnetpool ip_version is not {}.",
@@ -165,15 +140,21 @@ fn set(all: &Tables, eye: &Eye, p: &mut Pool, f: Fields<'_>) -> Result<(), Fault
 }
 
 /// `POST /v2.0/subnetpools`.
-pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let (bodies, is_many) = input::bodies(ctx, &KIND)?;
+pub fn create(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    body: Create<api::NewSubnetPool>,
+) -> Creation<api::SubnetPool> {
     let (all, eye) = (&mut state.network, Eye::of(ctx));
-    let mut one = |body: &Map<String, Value>| {
-        let f = Fields(body);
-        eye.only_admin("create_subnetpool", f, &["shared", "is_default"])?;
-        let project = input::project(ctx, f)?;
+    create_all(body, |new| {
+        let shared = new.shared == Some(true);
+        eye.only_admin(
+            "create_subnetpool",
+            &[("shared", shared), ("is_default", new.settings.is_default == Some(true))],
+        )?;
+        let project = input::project(ctx, &new.owner)?;
         quotas::check(all, &project, "subnetpool", 1)?;
-        input::required("prefixes", f.get("prefixes"))?;
+        input::required("prefixes", new.settings.prefixes.as_ref())?;
         let mut p = Pool {
             id: uuid(&ctx.random()),
             project,
@@ -182,34 +163,36 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
             default_length: 0,
             min_length: 0,
             max_length: 0,
-            shared: false,
+            shared,
             is_default: false,
             quota: None,
             scope: None,
             meta: Meta::new(ctx.now, ""),
         };
-        set(all, &eye, &mut p, f)?;
-        let value = json(&p, true);
+        set(all, &eye, &mut p, new.settings)?;
+        let value = json(&p, Length::Text);
         all.pools.put(p);
         Ok(value)
-    };
-    let made = bodies.iter().map(&mut one).collect::<Result<_, Fault>>()?;
-    lists::made(&KIND, is_many, made)
+    })
 }
 /// `PUT /v2.0/subnetpools/{id}`.
-pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+pub fn update(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    body: Deferred<Update<api::SubnetPoolSettings>>,
+) -> Shown<api::SubnetPool> {
     let (all, eye) = (&mut state.network, Eye::of(ctx));
     let mut p = find(all, &eye, ctx.param("id"))?.clone();
-    let body = input::change(ctx, &KIND, &["ip_version", "shared"])?;
-    eye.only_admin("update_subnetpool", Fields(&body), &["is_default"])?;
-    set(all, &eye, &mut p, Fields(&body))?;
+    let Update(new) = body.0?;
+    eye.only_admin("update_subnetpool", &[("is_default", new.is_default == Some(true))])?;
+    set(all, &eye, &mut p, new)?;
     p.meta.touch(ctx.now);
-    let value = json(&p, false);
+    let value = json(&p, Length::Number);
     all.pools.put(p);
-    Ok(lists::told(200, &KIND, value))
+    Ok(Success::new(value))
 }
 /// `DELETE /v2.0/subnetpools/{id}`.
-pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     let all = &mut state.network;
     let id = find(all, &Eye::of(ctx), ctx.param("id"))?.id.clone();
     if all.subnets.by(SubnetsBy::Pool(&id)).next().is_some() {
@@ -218,7 +201,7 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     }
     all.pools.remove(&id);
     sharing::forget(all, &id);
-    Ok(Answer::empty(204))
+    Ok(NoContent::EMPTY)
 }
 
 /// A subnet's share of its project's part of the pool.
@@ -286,66 +269,68 @@ fn find_scope<'s>(all: &'s Tables, eye: &Eye, id: &str) -> Result<&'s Scope, Fau
     let found = all.scopes.get(id).filter(|s| eye.scope(all, s));
     found.ok_or_else(|| fault(404, "AddressScopeNotFound", format!("Address scope {id} could not be found.")))
 }
-fn scope_json(s: &Scope) -> Value {
-    json!({
-        "id": s.id, "project_id": s.project, "name": s.name, "shared": s.shared, "ip_version": s.version,
-        "tenant_id": s.project,
-    })
+fn scope_json(s: &Scope) -> Json {
+    api::AddressScope {
+        id: s.id.clone(),
+        project_id: s.project.clone(),
+        name: s.name.clone(),
+        shared: s.shared,
+        ip_version: s.version,
+        tenant_id: s.project.clone(),
+    }
+    .json()
 }
 /// `GET /v2.0/address-scopes`.
-pub fn scopes(ctx: &Ctx<'_>, state: &State) -> Reply {
+pub fn scopes(ctx: &Ctx<'_>, state: &State) -> Listing<api::AddressScope> {
     let (all, eye) = (&state.network, Eye::of(ctx));
-    lists::list(ctx, &SCOPE, all.scopes.iter().filter(|s| eye.scope(all, s)).map(scope_json).collect())
+    lists::of_items(ctx, &[], all.scopes.iter().filter(|s| eye.scope(all, s)).map(scope_json))
 }
 /// `GET /v2.0/address-scopes/{id}`.
-pub fn scope(ctx: &Ctx<'_>, state: &State) -> Reply {
-    lists::show(ctx, &SCOPE, scope_json(find_scope(&state.network, &Eye::of(ctx), ctx.param("id"))?))
+pub fn scope(ctx: &Ctx<'_>, state: &State) -> Shown<api::AddressScope> {
+    lists::show(ctx, scope_json(find_scope(&state.network, &Eye::of(ctx), ctx.param("id"))?))
 }
 /// `POST /v2.0/address-scopes`.
-pub fn create_scope(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let (bodies, is_many) = input::bodies(ctx, &SCOPE)?;
-    let eye = Eye::of(ctx);
-    let mut made = Vec::new();
-    for body in &bodies {
-        let f = Fields(body);
-        eye.only_admin("create_address_scope", f, &["shared"])?;
-        let version = match input::number(f, "ip_version")? {
-            Some(n @ (4 | 6)) => n as u8,
-            _ => return Err(bad("Invalid input for ip_version. Reason: it is not in [4, 6].").into()),
+pub fn create_scope(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    body: Create<api::NewAddressScope>,
+) -> Creation<api::AddressScope> {
+    create_all(body, |new| {
+        let shared = new.settings.shared == Some(true);
+        Eye::of(ctx).only_admin("create_address_scope", &[("shared", shared)])?;
+        let version = match new.ip_version {
+            n @ (4 | 6) => n as u8,
+            _ => return Err(bad("Invalid input for ip_version. Reason: it is not in [4, 6].")),
         };
-        let scope = Scope {
-            id: uuid(&ctx.random()),
-            project: input::project(ctx, f)?,
-            name: input::name(f)?.unwrap_or_default().to_owned(),
-            version,
-            shared: switch(f, "shared")?.unwrap_or(false),
-        };
-        made.push(scope_json(&scope));
+        let (project, name) = (input::project(ctx, &new.owner)?, new.settings.name.unwrap_or_default());
+        let scope = Scope { id: uuid(&ctx.random()), project, name, version, shared };
+        let rendered = scope_json(&scope);
         state.network.scopes.put(scope);
-    }
-    lists::made(&SCOPE, is_many, made)
+        Ok(rendered)
+    })
 }
 /// `PUT /v2.0/address-scopes/{id}`.
-pub fn update_scope(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+pub fn update_scope(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    body: Deferred<Update<api::AddressScopeSettings>>,
+) -> Shown<api::AddressScope> {
     let (all, eye) = (&mut state.network, Eye::of(ctx));
     let mut scope = find_scope(all, &eye, ctx.param("id"))?.clone();
-    let body = input::change(ctx, &SCOPE, &["ip_version"])?;
-    let f = Fields(&body);
-    eye.only_admin("update_address_scope", f, &["shared"])?;
-    if let Some(name) = input::name(f)? {
-        name.clone_into(&mut scope.name);
-    }
-    let shared = switch(f, "shared")?.unwrap_or(scope.shared);
+    let Update(new) = body.0?;
+    eye.only_admin("update_address_scope", &[("shared", new.shared == Some(true))])?;
+    scope.name = new.name.unwrap_or(scope.name);
+    let shared = new.shared.unwrap_or(scope.shared);
     if scope.shared && !shared {
         sharing::unshare(all, ObjectType::AddressScope, &scope.id)?;
     }
     scope.shared = shared;
     let value = scope_json(&scope);
     all.scopes.put(scope);
-    Ok(lists::told(200, &SCOPE, value))
+    Ok(Success::new(value))
 }
 /// `DELETE /v2.0/address-scopes/{id}`.
-pub fn delete_scope(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+pub fn delete_scope(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     let all = &mut state.network;
     let id = find_scope(all, &Eye::of(ctx), ctx.param("id"))?.id.clone();
     if all.pools.by(PoolsBy::Scope(&id)).next().is_some() {
@@ -356,5 +341,5 @@ pub fn delete_scope(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     }
     all.scopes.remove(&id);
     sharing::forget(all, &id);
-    Ok(Answer::empty(204))
+    Ok(NoContent::EMPTY)
 }

@@ -1,57 +1,26 @@
 //! Ports. [`allocate`] gives them their addresses; routers, floating addresses and servers have ports, too.
 
 use crate::addresses::{self, is_taken};
-use crate::eye::Eye;
+use crate::eye::{Eye, only};
 use crate::ids::uuid;
-use crate::input::{self, address, fault, invalid, switch};
-use crate::lists::{self, Kind};
-use crate::{dhcp_options, groups, networks, qos, quotas};
+use crate::input::{self, cleared, fault, forbidden, invalid};
+use crate::lists::{self, Listing, Shown};
+use crate::standard::{Creation, create_all, rename, standard};
+use crate::{dhcp_options, dns, groups, networks, qos, quotas, subports};
+use cloud_api::network::ports::{self as api, Status};
+use cloud_api::network::trunks::TrunkDetails;
+use cloud_api::network::{Create, Resource, Update};
+use cloud_api::{Json, NoContent, Success};
+use cloud_route::Deferred;
 use cloud_state::network::{
     Fixed, FloatingBy, ForwardingsBy, Meta, Pair, Port, PortsBy, Subnet, SubnetsBy, Tables,
 };
-use cloud_state::{Ctx, Reply, State};
+use cloud_state::{Ctx, Halt, State};
 use core::net::IpAddr;
-use http_core::{Answer, Fault, Fields};
+use http_core::Fault;
 use ipnet::IpNet;
 use levels::CloudLevel;
-use serde_json::{Map, Value, json};
-
-pub const KIND: Kind = Kind {
-    one: "port",
-    many: "ports",
-    attributes: &[
-        "id",
-        "name",
-        "network_id",
-        "tenant_id",
-        "project_id",
-        "mac_address",
-        "admin_state_up",
-        "status",
-        "device_id",
-        "device_owner",
-        "fixed_ips",
-        "allowed_address_pairs",
-        "extra_dhcp_opts",
-        "security_groups",
-        "description",
-        "binding:vnic_type",
-        "binding:profile",
-        "binding:host_id",
-        "binding:vif_type",
-        "binding:vif_details",
-        "port_security_enabled",
-        "qos_policy_id",
-        "qos_network_policy_id",
-        "resource_request",
-        "tags",
-        "created_at",
-        "updated_at",
-        "revision_number",
-    ],
-};
-/// Addresses, pairs and groups of one port.
-pub const LIST_MAX: usize = 64;
+use serde_json::Map;
 
 pub fn find<'s>(all: &'s Tables, eye: &Eye, id: &str) -> Result<&'s Port, Fault> {
     let found = all.ports.get(id).filter(|p| eye.port(all, p));
@@ -64,54 +33,73 @@ pub fn is_active(all: &Tables, p: &Port) -> bool {
     let has_router = || is_placed() && crate::faults::reason(all, &p.host, &p.device).is_none();
     p.up && (p.wired || p.is_own() && has_router())
 }
-pub fn json(all: &Tables, eye: &Eye, p: &Port) -> Value {
-    let ips: Vec<Value> =
-        p.ips.iter().map(|f| json!({"subnet_id": f.subnet, "ip_address": f.address})).collect();
-    let pairs: Vec<Value> =
-        p.pairs.iter().map(|a| json!({"mac_address": a.mac, "ip_address": shown(&a.net)})).collect();
-    let mut out = json!({
-        "id": p.id, "name": p.name, "network_id": p.network, "mac_address": p.mac, "admin_state_up": p.up,
-        "status": if is_active(all, p) { "ACTIVE" } else { "DOWN" }, "device_id": p.device,
-        "device_owner": p.owner, "fixed_ips": ips, "allowed_address_pairs": pairs,
-        "extra_dhcp_opts": dhcp_options::json(&p.dhcp_options),
-        "security_groups": p.groups, "binding:vnic_type": p.vnic, "port_security_enabled": p.security,
-        "qos_policy_id": p.qos_policy,
-        "qos_network_policy_id": all.networks.get(&p.network).and_then(|n| n.qos_policy.as_ref()),
+pub fn status(all: &Tables, p: &Port) -> Status {
+    if is_active(all, p) { Status::Active } else { Status::Down }
+}
+pub fn fixed_ips(p: &Port) -> Vec<api::FixedIp> {
+    p.ips.iter().map(|f| api::FixedIp { subnet_id: f.subnet.clone(), ip_address: f.address }).collect()
+}
+pub fn json(all: &Tables, eye: &Eye, p: &Port) -> Json {
+    let reason = crate::faults::reason(all, &p.host, &p.id).map(str::to_owned);
+    let (vif_type, details) = eye.is_admin.then(|| vif(all, p)).unzip();
+    let binding = vif_type.map(|vif_type| {
+        let mut profile = p.profile.clone();
+        profile.extend(p.migrating_to.as_deref().map(|target| ("migrating_to".to_owned(), target.into())));
+        api::PortBinding { profile, host_id: p.host.clone(), vif_type, resource_request: () }
     });
-    if eye.is_admin {
-        let (kind, details) = vif(all, p);
-        out["binding:profile"] = p.profile.clone().into();
-        if let Some(target) = &p.migrating_to {
-            out["binding:profile"]["migrating_to"] = target.as_str().into();
-        }
-        out["binding:host_id"] = p.host.as_str().into();
-        out["binding:vif_type"] = kind.into();
-        out["binding:vif_details"] = details;
-        out["resource_request"] = Value::Null;
-    }
-    crate::faults::show(all, &p.host, &p.id, &mut out);
     // Stock's clients print only the attributes that they know.
-    if let Some(reason) = out.get("status_reason").cloned() {
-        out["binding:vif_details"]["status_reason"] = reason;
+    let vif_details = match &reason {
+        Some(_) => Some(api::VifDetails { status_reason: reason.clone(), ..details.unwrap_or_default() }),
+        None => details,
+    };
+    let pair = |a: &Pair| api::AddressPair { mac_address: a.mac.clone(), ip_address: shown(&a.net) };
+    let trunk = p.trunk.as_ref().filter(|role| role.vlan.is_none() && eye.owns(&p.project));
+    api::Port {
+        id: p.id.clone(),
+        name: p.name.clone(),
+        network_id: p.network.clone(),
+        mac_address: p.mac.clone(),
+        admin_state_up: p.up,
+        status: if reason.is_some() { Status::Error } else { status(all, p) },
+        status_reason: reason,
+        device_id: p.device.clone(),
+        device_owner: p.owner.clone(),
+        fixed_ips: fixed_ips(p),
+        allowed_address_pairs: p.pairs.iter().map(pair).collect(),
+        extra_dhcp_opts: p.dhcp_options.iter().map(dhcp_options::shown).collect(),
+        security_groups: p.groups.clone(),
+        vnic_type: p.vnic.clone(),
+        port_security_enabled: p.security,
+        qos_policy_id: p.qos_policy.clone(),
+        qos_network_policy_id: all.networks.get(&p.network).and_then(|n| n.qos_policy.clone()),
+        dns_name: p.dns_name.clone(),
+        dns_assignment: dns::assignments(all, p),
+        trunk_details: trunk.map(|role| TrunkDetails {
+            trunk_id: role.trunk.clone(),
+            sub_ports: subports::shown(all, &p.id, true),
+        }),
+        binding,
+        vif_details,
+        standard: standard(&p.meta, &p.project),
     }
-    p.meta.show(&p.project, out)
+    .json()
 }
 /// A single address is written without its length.
 fn shown(net: &IpNet) -> String {
     if net.prefix_len() == net.max_prefix_len() { net.addr().to_string() } else { net.to_string() }
 }
-fn vif(all: &Tables, p: &Port) -> (&'static str, Value) {
-    match &*p.host {
-        "" => ("unbound", json!({})),
-        host if all.hosts.get(host).is_some() => {
-            ("bridge", json!({"connectivity": "l2", "port_filter": true}))
-        }
-        _ => ("binding_failed", json!({})),
+fn vif(all: &Tables, p: &Port) -> (String, api::VifDetails) {
+    if all.hosts.get(&p.host).is_none() {
+        let kind = if p.host.is_empty() { "unbound" } else { "binding_failed" };
+        return (kind.to_owned(), api::VifDetails::default());
     }
+    let details =
+        api::VifDetails { connectivity: Some("l2".to_owned()), port_filter: Some(true), status_reason: None };
+    ("bridge".to_owned(), details)
 }
 
 /// `GET /v2.0/ports`.
-pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
+pub fn list(ctx: &Ctx<'_>, state: &State) -> Listing<api::Port> {
     let (all, eye) = (&state.network, Eye::of(ctx));
     // Asked most often: the ports of some servers, or of some networks.
     let [devices, networks] = ["device_id", "network_id"].map(|key| ctx.request.query_all(key));
@@ -123,28 +111,31 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
         let in_own = eye.own_networks(all).map(|n| PortsBy::Network(&n.id));
         eye.select(&all.ports, in_own.chain([PortsBy::Project(eye.project())]))
     };
-    lists::list_rows(ctx, &KIND, &[], &rows, |p| eye.port(all, p).then(|| json(all, &eye, p)))
+    lists::of_rows(ctx, &[], &rows, |p| eye.port(all, p).then(|| json(all, &eye, p)))
 }
 /// `GET /v2.0/ports/{id}`.
-pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
+pub fn show(ctx: &Ctx<'_>, state: &State) -> Shown<api::Port> {
     let (all, eye) = (&state.network, Eye::of(ctx));
-    lists::show(ctx, &KIND, json(all, &eye, find(all, &eye, ctx.param("id"))?))
+    lists::show(ctx, json(all, &eye, find(all, &eye, ctx.param("id"))?))
 }
 /// `GET /v2.0/ports/{id}/bindings/{host}`.
-pub fn binding(ctx: &Ctx<'_>, state: &State) -> Reply {
+pub fn binding(ctx: &Ctx<'_>, state: &State) -> Shown<api::Binding> {
     let (all, host) = (&state.network, ctx.param("host"));
     let p = find(all, &Eye::of(ctx), ctx.param("id"))?;
     if p.hosts().all(|bound| bound != host) {
         let says = format!("Binding for port {} for host {host} could not be found.", p.id);
         return Err(fault(404, "PortBindingNotFound", says).into());
     }
-    let (kind, details) = vif(all, p);
-    let status = if p.host == host { "ACTIVE" } else { "INACTIVE" };
-    let binding = json!({
-        "host": host, "vif_type": kind, "vnic_type": p.vnic, "status": status, "profile": p.profile,
-        "vif_details": details,
-    });
-    Ok(Answer::json(200, &json!({"binding": binding})))
+    let (vif_type, vif_details) = vif(all, p);
+    let binding = api::Binding {
+        host: host.to_owned(),
+        vif_type,
+        vnic_type: p.vnic.clone(),
+        status: if p.host == host { "ACTIVE" } else { "INACTIVE" }.to_owned(),
+        profile: p.profile.clone(),
+        vif_details,
+    };
+    Ok(Success::new(binding.json()))
 }
 
 /// An address that a port shall have: in this subnet, this one, or both.
@@ -154,17 +145,12 @@ pub struct Wish {
     pub address: Option<IpAddr>,
 }
 
-pub fn wishes(f: Fields<'_>, name: &str) -> Result<Option<Vec<Wish>>, Fault> {
-    let Some(list) = f.list(name, LIST_MAX)? else { return Ok(None) };
-    let one = |v: &Value| {
-        let address = v.get("ip_address").filter(|a| !a.is_null()).map(|a| address(name, a)).transpose()?;
-        let subnet = v.get("subnet_id").and_then(Value::as_str).map(str::to_owned);
-        if address.is_none() && subnet.is_none() {
-            return Err(invalid("IP allocation requires subnet_id or ip_address"));
-        }
-        Ok(Wish { subnet, address })
+pub fn wishes(list: Option<Vec<api::FixedIpSetting>>) -> Result<Option<Vec<Wish>>, Fault> {
+    let one = |new: api::FixedIpSetting| match (new.subnet_id, new.ip_address) {
+        (None, None) => Err(invalid("IP allocation requires subnet_id or ip_address")),
+        (subnet, address) => Ok(Wish { subnet, address }),
     };
-    list.iter().map(one).collect::<Result<Vec<Wish>, Fault>>().map(Some)
+    list.map(|list| list.into_iter().map(one).collect()).transpose()
 }
 
 /// The port that addresses are for.
@@ -324,19 +310,20 @@ pub fn new(ctx: &Ctx<'_>, all: &Tables, project: &str, network: &str, owner: &st
         profile: Map::new(),
         qos_policy: None,
         dhcp_options: Vec::new(),
+        trunk: None,
+        dns_name: String::new(),
         meta: Meta::new(ctx.now, ""),
     }
 }
 
-fn pairs(f: Fields<'_>, own: &str) -> Result<Option<Vec<Pair>>, Fault> {
-    let Some(list) = f.list("allowed_address_pairs", LIST_MAX)? else { return Ok(None) };
+fn pairs(list: Vec<api::AddressPairSetting>, own: &str) -> Result<Vec<Pair>, Fault> {
     let mut pairs = Vec::new();
     for item in list {
-        let mac = match item.get("mac_address").and_then(Value::as_str) {
+        let mac = match &item.mac_address {
             Some(text) => input::mac("allowed_address_pairs", text)?,
             None => own.to_owned(),
         };
-        let pair = Pair { mac, net: input::net("allowed_address_pairs", &item["ip_address"])? };
+        let pair = Pair { mac, net: input::net("allowed_address_pairs", &item.ip_address)? };
         if pairs.contains(&pair) {
             let says = format!(
                 "Request contains duplicate address pair: mac_address {} ip_address {}.",
@@ -347,40 +334,56 @@ fn pairs(f: Fields<'_>, own: &str) -> Result<Option<Vec<Pair>>, Fault> {
         }
         pairs.push(pair);
     }
-    Ok(Some(pairs))
+    Ok(pairs)
+}
+
+/// The fields that not every owner of a port may set.
+fn check_rights(all: &Tables, eye: &Eye, p: &Port, new: &api::PortSettings) -> Result<(), Fault> {
+    let owns_network = all.networks.get(&p.network).is_some_and(|n| eye.owns(&n.project));
+    let binds = new.host_id.as_ref().is_some_and(|host| host.is_some() || !p.host.is_empty());
+    eye.only_admin(
+        "update_port",
+        &[("binding:host_id", binds), ("binding:profile", matches!(new.profile, Some(Some(_))))],
+    )?;
+    let of_network = [
+        ("mac_address", new.mac_address.is_some()),
+        (
+            "allowed_address_pairs",
+            matches!(new.allowed_address_pairs, Some(Some(_)))
+                || new.allowed_address_pairs.is_some() && !p.pairs.is_empty(),
+        ),
+        ("port_security_enabled", new.port_security_enabled.is_some()),
+        ("device_owner", new.device_owner.as_ref().is_some_and(|owner| owner.starts_with("network:"))),
+    ];
+    only(owns_network, "update_port", &of_network)
 }
 
 /// Fields that can also change later, but for addresses.
-fn set(ctx: &Ctx<'_>, all: &mut Tables, eye: &Eye, p: &mut Port, f: Fields<'_>) -> Result<(), Fault> {
-    let owns_network = all.networks.get(&p.network).is_some_and(|n| eye.owns(&n.project));
-    eye.only_admin("update_port", f, &["binding:host_id", "binding:profile"])?;
-    eye.only(owns_network, "update_port", f, &["mac_address", "allowed_address_pairs"])?;
-    if f.get("port_security_enabled").is_some() && !owns_network {
-        return Err(fault(
-            403,
-            "PolicyNotAuthorized",
-            "rule:update_port:port_security_enabled is disallowed by policy",
-        ));
+fn set(
+    ctx: &Ctx<'_>,
+    all: &mut Tables,
+    eye: &Eye,
+    p: &mut Port,
+    new: api::PortSettings,
+) -> Result<(), Fault> {
+    check_rights(all, eye, p, &new)?;
+    dhcp_options::merge(&mut p.dhcp_options, new.extra_dhcp_opts)?;
+    qos::assign(all, eye, new.qos_policy_id, &mut p.qos_policy)?;
+    rename(new.naming, &mut p.name, &mut p.meta);
+    let place = (p.device.clone(), p.owner.clone(), p.host.clone());
+    p.device = new.device_id.unwrap_or_else(|| place.0.clone());
+    p.owner = new.device_owner.unwrap_or_else(|| place.1.clone());
+    p.host = new.host_id.map_or_else(|| place.2.clone(), Option::unwrap_or_default);
+    p.wired &= p.host == place.2;
+    let has_moved = (&p.device, &p.owner, &p.host) != (&place.0, &place.1, &place.2);
+    if has_moved && (p.subport().is_some() || p.is_own()) {
+        check_no_trunk(p)?;
     }
-    dhcp_options::merge(&mut p.dhcp_options, f)?;
-    qos::assign(all, eye, f, &mut p.qos_policy)?;
-    for (name, to) in [("device_id", &mut p.device), ("device_owner", &mut p.owner), ("name", &mut p.name)] {
-        if let Some(text) = f.text(name, 0..=255)? {
-            if name == "device_owner" && text.starts_with("network:") && !owns_network {
-                return Err(fault(
-                    403,
-                    "PolicyNotAuthorized",
-                    "rule:update_port:device_owner is disallowed by policy",
-                ));
-            }
-            text.clone_into(to);
-        }
+    p.up = new.admin_state_up.unwrap_or(p.up);
+    if let Some(name) = new.dns_name.filter(|name| *name != p.dns_name) {
+        dns::set_name(all, p, &name)?;
     }
-    if let Some(d) = input::description(f)? {
-        d.clone_into(&mut p.meta.description);
-    }
-    p.up = switch(f, "admin_state_up")?.unwrap_or(p.up);
-    if let Some(text) = f.text("mac_address", 1..=17)? {
+    if let Some(text) = &new.mac_address {
         let mac = input::mac("mac_address", text)?;
         if mac != p.mac && all.ports.by(PortsBy::Mac(&p.network, &mac)).next().is_some() {
             let says = format!(
@@ -391,40 +394,29 @@ fn set(ctx: &Ctx<'_>, all: &mut Tables, eye: &Eye, p: &mut Port, f: Fields<'_>) 
         }
         p.mac = mac;
     }
-    match f.text("binding:vnic_type", 1..=32)? {
+    match new.vnic_type.as_deref() {
         None | Some("normal") => {}
         Some(kind) => return Err(invalid(format!("no host of this cloud has ports of vnic_type '{kind}'"))),
     }
-    // (Null means: nowhere.)
-    if let Some(host) = f.0.get("binding:host_id") {
-        let host = host.as_str().unwrap_or_default();
-        if host != p.host && !eye.is_admin {
-            let says = "rule:update_port:binding:host_id is disallowed by policy";
-            return Err(fault(403, "PolicyNotAuthorized", says));
-        }
-        p.wired &= p.host == host;
-        host.clone_into(&mut p.host);
+    if let Some(profile) = new.profile.filter(|_| eye.is_admin) {
+        p.profile = profile.unwrap_or_default();
     }
-    if let Some(profile) = f.object("binding:profile")? {
-        p.profile = profile.0.clone();
-    } else if eye.is_admin && f.0.contains_key("binding:profile") {
-        p.profile.clear();
-    }
-    p.security = switch(f, "port_security_enabled")?.unwrap_or(p.security);
-    if let Some(ids) = input::texts(f, "security_groups", LIST_MAX)? {
+    p.security = new.port_security_enabled.unwrap_or(p.security);
+    if let Some(ids) = cleared(new.security_groups) {
         if !p.project.is_empty() {
             groups::ensure_default(all, &p.project, ctx.now);
         }
         for id in &ids {
             groups::find(all, eye, id)?;
         }
-        p.groups = ids;
+        p.groups = input::distinct("security_groups", ids)?;
+        groups::check_alike(all, &p.groups)?;
     }
-    if let Some(pairs) = pairs(f, &p.mac)? {
-        p.pairs = pairs;
+    if let Some(list) = cleared(new.allowed_address_pairs) {
+        p.pairs = pairs(list, &p.mac)?;
     }
     if p.is_own() && p.qos_policy.is_some() {
-        return Err(Fault::absent("QoS on the ports of routers").kind("HTTPNotImplemented"));
+        return Err(input::absent("QoS on the ports of routers"));
     }
     if !p.security && !p.groups.is_empty() {
         let says =
@@ -436,6 +428,16 @@ fn set(ctx: &Ctx<'_>, all: &mut Tables, eye: &Eye, p: &mut Port, f: Fields<'_>) 
         return Err(fault(409, "AddressPairAndPortSecurityRequired", says));
     }
     Ok(())
+}
+
+/// Refuses to take a port away from its trunk.
+pub fn check_no_trunk(p: &Port) -> Result<(), Fault> {
+    let Some(role) = &p.trunk else { return Ok(()) };
+    let (kind, what) = match role.vlan {
+        Some(_) => ("PortInUseAsSubPort", "a subport"),
+        None => ("PortInUseAsTrunkParent", "a parent port"),
+    };
+    Err(fault(409, kind, format!("Port {} is currently {what} for trunk {}.", p.id, role.trunk)))
 }
 
 /// Only the owner of a network chooses addresses in it. Others could take that of its gateway.
@@ -454,12 +456,15 @@ pub fn check_wishes<'w>(
 }
 
 /// The checks that need more than the network's tables.
-fn check_request(state: &State, eye: &Eye, f: Fields<'_>) -> Result<(), Fault> {
-    if f.get("extra_dhcp_opts").and_then(Value::as_array).is_some_and(|options| !options.is_empty()) {
+fn check_request(state: &State, eye: &Eye, new: &api::PortSettings) -> Result<(), Fault> {
+    if !new.extra_dhcp_opts.is_empty() {
         state.check_level(CloudLevel::V2, "extra DHCP options")?;
     }
+    if new.dns_name.as_ref().is_some_and(|name| !name.is_empty()) {
+        state.check_level(CloudLevel::V3, "DNS names of ports")?;
+    }
     // A port names no router or server of another project: it would become a part of it (CVE-2014-0056).
-    let Some(id) = f.text("device_id", 0..=255)? else { return Ok(()) };
+    let Some(id) = &new.device_id else { return Ok(()) };
     let router = state.network.routers.get(id).map(|r| &r.project);
     let owner = router.or(state.compute.servers.get(id).map(|s| &s.project));
     if owner.is_some_and(|project| !eye.owns(project)) {
@@ -472,21 +477,23 @@ fn check_request(state: &State, eye: &Eye, f: Fields<'_>) -> Result<(), Fault> {
     Ok(())
 }
 
-fn create_one(ctx: &Ctx<'_>, all: &mut Tables, eye: &Eye, body: &Map<String, Value>) -> Result<Value, Fault> {
-    let f = Fields(body);
-    let project = input::project(ctx, f)?;
-    let network = networks::find(all, eye, f.need_text("network_id", 1..=64)?)?.clone();
+fn create_one(ctx: &Ctx<'_>, state: &mut State, eye: &Eye, body: api::NewPort) -> Result<Json, Fault> {
+    let api::NewPort { mut settings, owner, network_id } = body;
+    check_request(state, eye, &settings)?;
+    let (all, project) = (&mut state.network, input::project(ctx, &owner)?);
+    let network = networks::find(all, eye, &network_id)?.clone();
     if !eye.owns(&network.project) && !eye.shares(all, &network) {
-        return Err(fault(403, "PolicyNotAuthorized", "rule:create_port is disallowed by policy"));
+        return Err(forbidden("create_port"));
     }
     quotas::check(all, &project, "port", 1)?;
     let mut p = new(ctx, all, &project, &network.id, "", "");
     p.security = network.port_security;
-    set(ctx, all, eye, &mut p, f)?;
-    if p.security && f.get("security_groups").is_none() && !p.is_own() {
+    let (wishes, has_groups) =
+        (wishes(settings.fixed_ips.take())?, matches!(settings.security_groups, Some(Some(_))));
+    set(ctx, all, eye, &mut p, settings)?;
+    if p.security && !has_groups && !p.is_own() {
         p.groups = vec![groups::ensure_default(all, &project, ctx.now)];
     }
-    let wishes = wishes(f, "fixed_ips")?;
     check_wishes(all, eye, &p, wishes.iter().flatten())?;
     let to = Taker { network: &network.id, owner: &p.owner, mac: &p.mac, has: &[] };
     p.ips = allocate(ctx, all, to, wishes.as_deref())?;
@@ -495,24 +502,23 @@ fn create_one(ctx: &Ctx<'_>, all: &mut Tables, eye: &Eye, body: &Map<String, Val
     Ok(value)
 }
 /// `POST /v2.0/ports`.
-pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let (bodies, is_many) = input::bodies(ctx, &KIND)?;
-    let eye = Eye::of(ctx);
-    bodies.iter().try_for_each(|b| check_request(state, &eye, Fields(b)))?;
-    let made = bodies.iter().map(|b| create_one(ctx, &mut state.network, &eye, b));
-    lists::made(&KIND, is_many, made.collect::<Result<_, Fault>>()?)
+pub fn create(ctx: &Ctx<'_>, state: &mut State, body: Create<api::NewPort>) -> Creation<api::Port> {
+    create_all(body, |new| create_one(ctx, state, &Eye::of(ctx), new))
 }
 
 /// `PUT /v2.0/ports/{id}`.
-pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+pub fn update(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    body: Deferred<Update<api::PortSettings>>,
+) -> Shown<api::Port> {
     let eye = Eye::of(ctx);
     let mut p = find(&state.network, &eye, ctx.param("id"))?.clone();
-    let body = input::change(ctx, &KIND, &["network_id"])?;
-    let f = Fields(&body);
-    check_request(state, &eye, f)?;
+    let Update(mut settings) = body.0?;
+    check_request(state, &eye, &settings)?;
     let (all, mac) = (&mut state.network, p.mac.clone());
-    set(ctx, all, &eye, &mut p, f)?;
-    let wishes = wishes(f, "fixed_ips")?;
+    let wishes = wishes(settings.fixed_ips.take())?;
+    set(ctx, all, &eye, &mut p, settings)?;
     check_wishes(all, &eye, &p, wishes.iter().flatten())?;
     if wishes.is_some() || p.mac != mac {
         let keep = |f: &Fixed| Wish { subnet: Some(f.subnet.clone()), address: Some(f.address) };
@@ -524,9 +530,9 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     }
     p.meta.touch(ctx.now);
     let value = json(all, &eye, &p);
-    all.ports.put(p);
+    subports::store_parent(all, p);
     drop_lost_targets(all, ctx.param("id"));
-    Ok(lists::told(200, &KIND, value))
+    Ok(Success::new(value))
 }
 
 /// Floating addresses whose port has gone, or has lost the address that they lead to, lead nowhere.
@@ -549,14 +555,16 @@ fn drop_lost_targets(all: &mut Tables, port: &str) {
 
 /// Removes a port, with all that leads to it.
 pub fn remove(all: &mut Tables, id: &str) {
+    subports::dissolve(all, id);
     all.ports.remove(id);
     drop_lost_targets(all, id);
 }
 
 /// `DELETE /v2.0/ports/{id}`.
-pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     let all = &mut state.network;
     let p = find(all, &Eye::of(ctx), ctx.param("id"))?;
+    check_no_trunk(p)?;
     let id = p.id.clone();
     let is_needed = match &*p.owner {
         "network:router_interface" | "network:router_gateway" => all.routers.get(&p.device).is_some(),
@@ -569,5 +577,5 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         return Err(fault(409, "ServicePortInUse", says).into());
     }
     remove(all, &id);
-    Ok(Answer::empty(204))
+    Ok(NoContent::EMPTY)
 }

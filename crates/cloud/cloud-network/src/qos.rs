@@ -2,7 +2,7 @@
 
 use crate::eye::Eye;
 use crate::input::{self, fault};
-use crate::lists::{self, Kind};
+use crate::lists;
 use crate::sharing;
 use cloud_api::network::qos as api;
 use cloud_api::network::{One, Page, Resource};
@@ -12,26 +12,11 @@ use cloud_state::network::{
 };
 use cloud_state::{Ctx, Halt, State};
 use hostnet_core::plan::Limit;
-use http_core::{Fault, Fields};
+use http_core::Fault;
 use levels::CloudLevel;
 use serde_json::json;
 use types::Utime;
 
-const POLICY: Kind = Kind::of::<api::Policy>(&[
-    "id",
-    "project_id",
-    "tenant_id",
-    "name",
-    "description",
-    "shared",
-    "is_default",
-    "tags",
-    "revision_number",
-    "created_at",
-    "updated_at",
-]);
-const RULE: Kind = Kind::of::<api::Rule>(&["id", "max_kbps", "max_burst_kbps", "direction"]);
-const RULE_TYPE: Kind = Kind::of::<api::RuleType>(&["type"]);
 const BANDWIDTH_LIMIT: &str = "bandwidth_limit";
 
 pub fn find<'t>(all: &'t Tables, eye: &Eye, id: &str) -> Result<&'t QosPolicy, Fault> {
@@ -40,17 +25,19 @@ pub fn find<'t>(all: &'t Tables, eye: &Eye, id: &str) -> Result<&'t QosPolicy, F
 }
 
 /// Applies a request's `qos_policy_id` to the field of a port or network.
-pub fn assign(all: &Tables, eye: &Eye, f: Fields<'_>, field: &mut Option<String>) -> Result<(), Fault> {
-    let new = f.text("qos_policy_id", 1..=64)?;
-    if !f.0.contains_key("qos_policy_id") || new == field.as_deref() {
-        return Ok(());
-    }
+pub fn assign(
+    all: &Tables,
+    eye: &Eye,
+    new: Option<Option<String>>,
+    field: &mut Option<String>,
+) -> Result<(), Fault> {
+    let Some(new) = new.filter(|new| new != field) else { return Ok(()) };
     // This is how an administrator imposes a limit.
     if let Some(old) = field.as_deref().filter(|old| find(all, eye, old).is_err()) {
         let says = format!("Failed to remove provided policy {old} because you are not authorized.");
         return Err(fault(403, "PolicyRemoveAuthorizationError", says));
     }
-    *field = new.map(|id| find(all, eye, id)).transpose()?.map(|policy| policy.id.clone());
+    *field = new.map(|id| find(all, eye, &id)).transpose()?.map(|policy| policy.id.clone());
     Ok(())
 }
 
@@ -100,7 +87,7 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Result<Success<Page<api::Policy>>, 
         sharing::granted(all, eye.project()).filter_map(|id| all.qos.get(id)).map(|p| p.project.as_str());
     let keys = owners.chain([eye.project()]).map(QosBy::Project).chain([QosBy::Shared]);
     let render = |p: &QosPolicy| eye.qos(all, p).then(|| json(all, &eye, p));
-    Ok(Success::new(lists::page_of_rows(ctx, &POLICY, &[], &eye.select(&all.qos, keys), render)?))
+    lists::of_rows(ctx, &[], &eye.select(&all.qos, keys), render)
 }
 
 fn named<'t>(ctx: &Ctx<'_>, state: &'t State) -> Result<&'t QosPolicy, Fault> {
@@ -109,7 +96,7 @@ fn named<'t>(ctx: &Ctx<'_>, state: &'t State) -> Result<&'t QosPolicy, Fault> {
 
 /// `GET /v2.0/qos/policies/{id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Result<Success<One<api::Policy>>, Halt> {
-    Ok(Success::new(lists::selected(ctx, json(&state.network, &Eye::of(ctx), named(ctx, state)?))))
+    lists::show(ctx, json(&state.network, &Eye::of(ctx), named(ctx, state)?))
 }
 
 fn store(ctx: &Ctx<'_>, all: &mut Tables, mut p: QosPolicy, new: api::PolicySettings) -> Result<Json, Fault> {
@@ -186,13 +173,13 @@ fn rule_index(ctx: &Ctx<'_>, policy: &QosPolicy) -> Result<usize, Fault> {
 /// `GET /v2.0/qos/policies/{id}/bandwidth_limit_rules`.
 pub fn list_rules(ctx: &Ctx<'_>, state: &State) -> Result<Success<Page<api::Rule>>, Halt> {
     let rules = named(ctx, state)?.rules.iter().map(|r| rule(r).json());
-    Ok(Success::new(lists::page_of(ctx, &RULE, rules.collect())?))
+    lists::of_items(ctx, &[], rules)
 }
 
 /// `GET /v2.0/qos/policies/{id}/bandwidth_limit_rules/{rule_id}`.
 pub fn show_rule(ctx: &Ctx<'_>, state: &State) -> Result<Success<One<api::Rule>>, Halt> {
     let policy = named(ctx, state)?;
-    Ok(Success::new(lists::selected(ctx, rule(&policy.rules[rule_index(ctx, policy)?]).json())))
+    lists::show(ctx, rule(&policy.rules[rule_index(ctx, policy)?]).json())
 }
 
 /// Stores a policy with one more rule.
@@ -256,7 +243,7 @@ pub fn delete_rule(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> 
 /// `GET /v2.0/qos/rule-types`.
 pub fn rule_types(ctx: &Ctx<'_>, _: &State) -> Result<Success<Page<api::RuleType>>, Halt> {
     let only = api::RuleType { name: BANDWIDTH_LIMIT.to_owned(), drivers: None };
-    Ok(Success::new(lists::lenient_page_of(ctx, &RULE_TYPE, vec![only.json()])?))
+    lists::lenient(ctx, [only])
 }
 
 /// `GET /v2.0/qos/rule-types/{name}`.
@@ -277,5 +264,5 @@ pub fn rule_type(ctx: &Ctx<'_>, _: &State) -> Result<Success<One<api::RuleType>>
         parameter("direction", "choices", json!(["ingress", "egress"])),
     ];
     let drivers = Some(vec![api::Driver { name: "loligo".to_owned(), supported_parameters }]);
-    Ok(Success::new(lists::selected(ctx, api::RuleType { name: BANDWIDTH_LIMIT.to_owned(), drivers }.json())))
+    lists::show(ctx, api::RuleType { name: BANDWIDTH_LIMIT.to_owned(), drivers }.json())
 }

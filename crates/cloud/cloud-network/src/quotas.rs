@@ -1,13 +1,14 @@
 //! Quotas. The use of a project is counted by the indexes, so it is never wrong.
 
-use crate::input::{bad, fault, switch};
-use crate::lists::{self, Kind};
+use crate::input::{bad, fault};
+use crate::lists::{self, Listing, Shown};
+use cloud_api::network::{Resource, quotas as api};
+use cloud_api::{NoContent, Success};
 use cloud_state::network::{
     FloatingBy, GroupsBy, NetworksBy, PoolsBy, PortsBy, Quota, RbacBy, RoutersBy, RulesBy, SubnetsBy, Tables,
 };
-use cloud_state::{Ctx, Reply, State};
-use http_core::{Answer, Fault, Fields};
-use serde_json::{Map, Value, json};
+use cloud_state::{Ctx, Halt, State};
+use http_core::Fault;
 
 /// All that is counted, with the limit of a project that has no other.
 pub const DEFAULTS: &[(&str, i64)] = &[
@@ -51,77 +52,68 @@ pub fn check(all: &Tables, project: &str, what: &'static str, more: i64) -> Resu
     Err(fault(409, "OverQuota", format!("Quota exceeded for resources: ['{what}'].")))
 }
 
-fn json(all: &Tables, project: &str) -> Value {
-    let limits = DEFAULTS.iter().map(|(name, _)| ((*name).to_owned(), limit(all, project, name).into()));
-    Value::Object(limits.collect())
+fn shown(limit: impl Fn(&(&str, i64)) -> i64) -> api::Quota {
+    let limits = DEFAULTS.iter().map(|default| (default.0.to_owned(), limit(default))).collect();
+    api::Quota { limits, project_id: None, tenant_id: None }
 }
-fn told(quota: &Value) -> Answer {
-    Answer::json(200, &json!({"quota": quota}))
+fn limits(all: &Tables, project: &str) -> api::Quota {
+    shown(|(name, _)| limit(all, project, name))
 }
 
 /// `GET /v2.0/quotas`: the projects that have limits of their own.
-pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
-    const KIND: Kind = Kind { one: "quota", many: "quotas", attributes: &["project_id", "tenant_id"] };
-    let all = &state.network;
-    let quotas = all.quotas.iter().map(|q| {
-        let mut one = json(all, &q.project);
-        (one["project_id"], one["tenant_id"]) = (json!(q.project), json!(q.project));
-        one
-    });
-    lists::list_leniently(ctx, &KIND, quotas.collect())
+pub fn list(ctx: &Ctx<'_>, state: &State) -> Listing<api::Quota> {
+    let one = |Quota { project, .. }: &Quota| api::Quota {
+        project_id: Some(project.clone()),
+        tenant_id: Some(project.clone()),
+        ..limits(&state.network, project)
+    };
+    lists::lenient(ctx, state.network.quotas.iter().map(one))
 }
 /// `GET /v2.0/quotas/{project_id}`.
-pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
-    Ok(told(&json(&state.network, ctx.param("project_id"))))
+pub fn show(ctx: &Ctx<'_>, state: &State) -> Shown<api::Quota> {
+    Ok(Success::new(limits(&state.network, ctx.param("project_id")).json()))
 }
 /// `GET /v2.0/quotas/{project_id}/default`.
-pub fn defaults(_: &Ctx<'_>, _: &State) -> Reply {
-    Ok(told(&Value::Object(DEFAULTS.iter().map(|(n, l)| ((*n).to_owned(), (*l).into())).collect())))
+pub fn defaults(_: &Ctx<'_>, _: &State) -> Shown<api::Quota> {
+    Ok(Success::new(shown(|(_, default)| *default).json()))
 }
 /// `GET /v2.0/quotas/{project_id}/details.json`.
-pub fn details(ctx: &Ctx<'_>, state: &State) -> Reply {
+pub fn details(ctx: &Ctx<'_>, state: &State) -> Result<Success<api::QuotaDetails>, Halt> {
     let (all, project) = (&state.network, ctx.param("project_id"));
-    let one = |name: &str| json!({"limit": limit(all, project, name), "used": used(all, project, name), "reserved": 0});
-    let all: Map<String, Value> = DEFAULTS.iter().map(|(n, _)| ((*n).to_owned(), one(n))).collect();
-    Ok(told(&all.into()))
+    let usage =
+        |name| api::Usage { limit: limit(all, project, name), used: used(all, project, name), reserved: 0 };
+    let quota = DEFAULTS.iter().map(|(name, _)| ((*name).to_owned(), usage(name))).collect();
+    Ok(Success::new(api::QuotaDetails { quota }))
 }
 /// `PUT /v2.0/quotas/{project_id}`.
-pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+pub fn update(ctx: &Ctx<'_>, state: &mut State, body: api::UpdateQuota) -> Shown<api::Quota> {
     let (all, project) = (&mut state.network, ctx.param("project_id"));
-    let body = Fields::body(ctx.request, "quota")?;
-    let mut quota = all.quotas.get(project).cloned();
-    let quota =
-        quota.get_or_insert_with(|| Quota { project: project.to_owned(), limits: Default::default() });
-    // As in Zed, a limit may be below the usage unless `check_limit` is set. `force` asks for just that.
-    switch(Fields(&body), "force")?;
-    let checks_usage = switch(Fields(&body), "check_limit")? == Some(true);
-    let is_limit = |name: &str| !matches!(name, "tenant_id" | "project_id" | "force" | "check_limit");
-    for (name, value) in body.iter().filter(|(n, _)| is_limit(n)) {
-        if !DEFAULTS.iter().any(|(n, _)| n == name) {
+    let quota = all.quotas.get(project).cloned();
+    let mut quota =
+        quota.unwrap_or_else(|| Quota { project: project.to_owned(), limits: Default::default() });
+    let checks_usage = body.quota.as_ref().is_some_and(|new| new.check_limit == Some(true));
+    for (name, limit) in body.quota.into_iter().flat_map(|new| new.limits) {
+        if !DEFAULTS.iter().any(|(n, _)| *n == name) {
             return Err(bad(format!("Unrecognized attribute(s) '{name}'")).into());
         }
-        let limit =
-            crate::input::number(Fields(&body), name)?.filter(|l| (-1..=i64::from(i32::MAX)).contains(l));
-        let limit =
-            limit.ok_or_else(|| bad(format!("Invalid input for {name}. Reason: '{value}' is no limit.")))?;
-        let used = used(all, project, name);
+        let used = used(all, project, &name);
         if checks_usage && (0..used).contains(&limit) {
             let says = format!(
                 "Quota limit {limit} for {name} must be greater than or equal to already used {used}"
             );
             return Err(bad(says).into());
         }
-        quota.limits.insert(name.clone(), limit);
+        quota.limits.insert(name, limit);
     }
-    all.quotas.put(quota.clone());
-    Ok(told(&json(all, project)))
+    all.quotas.put(quota);
+    Ok(Success::new(limits(all, project).json()))
 }
 /// `DELETE /v2.0/quotas/{project_id}`.
-pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     let project = ctx.param("project_id");
     if !state.network.quotas.remove(project) {
         let says = format!("Quota for tenant {project} could not be found.");
         return Err(fault(404, "TenantQuotaNotFound", says).into());
     }
-    Ok(Answer::empty(204))
+    Ok(NoContent::EMPTY)
 }

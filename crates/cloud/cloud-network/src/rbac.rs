@@ -6,7 +6,7 @@
 use crate::eye::Eye;
 use crate::ids::uuid;
 use crate::input::{self, fault, forbidden, invalid};
-use crate::lists::{self, Kind};
+use crate::lists;
 use crate::quotas;
 use crate::sharing::{check_unused, is_stored, owner};
 use cloud_api::network::rbac as api;
@@ -17,16 +17,6 @@ use cloud_state::vault::mac;
 use cloud_state::{Ctx, Halt, State};
 use http_core::Fault;
 use levels::CloudLevel;
-
-const KIND: Kind = Kind::of::<api::RbacPolicy>(&[
-    "id",
-    "project_id",
-    "tenant_id",
-    "object_type",
-    "object_id",
-    "action",
-    "target_tenant",
-]);
 
 /// The policies that the fields of the caller's resources stand for.
 fn derived(all: &Tables, eye: &Eye) -> Vec<RbacPolicy> {
@@ -176,12 +166,12 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Result<Success<Page<api::RbacPolicy
     let stored = eye.select(&all.rbac, [RbacBy::Project(eye.project())]);
     let mut policies: Vec<&RbacPolicy> = stored.seek(None, true).chain(&derived).collect();
     policies.sort_by_key(|p| &p.id);
-    Ok(Success::new(lists::page_of(ctx, &KIND, policies.into_iter().map(json).collect())?))
+    lists::of_items(ctx, &[], policies.into_iter().map(json))
 }
 
 /// `GET /v2.0/rbac-policies/{id}`.
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Result<Success<One<api::RbacPolicy>>, Halt> {
-    Ok(Success::new(lists::selected(ctx, json(&find(ctx, &state.network)?))))
+    lists::show(ctx, json(&find(ctx, &state.network)?))
 }
 
 /// `POST /v2.0/rbac-policies`.

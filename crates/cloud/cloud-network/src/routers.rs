@@ -3,43 +3,23 @@
 use crate::addresses::overlap;
 use crate::eye::Eye;
 use crate::ids::uuid;
-use crate::input::{self, bad_of, fault, switch};
-use crate::lists::{self, Kind};
+use crate::input::{self, bad_of, cleared, fault};
+use crate::lists::{self, Listing, Shown};
 use crate::ports::{self, Taker, Wish, allocate};
+use crate::standard::{Creation, create_all, rename, standard};
 use crate::{networks, quotas, subnets};
+use cloud_api::network::ports::Status;
+use cloud_api::network::{Create, Resource, Update, routers as api};
+use cloud_api::{Json, NoContent, Success};
+use cloud_route::Deferred;
 use cloud_state::network::{
     FloatingBy, ForwardingsBy, Gateway, INTERFACE, Meta, Port, PortsBy, Router, RoutersBy, Subnet, Tables,
-    Way, Wire,
+    Way,
 };
-use cloud_state::{Ctx, Reply, State};
+use cloud_state::{Ctx, Halt, State};
 use core::net::IpAddr;
-use http_core::{Answer, Fault, Fields};
-use serde_json::{Map, Value, json};
+use http_core::Fault;
 
-pub const KIND: Kind = Kind {
-    one: "router",
-    many: "routers",
-    attributes: &[
-        "id",
-        "name",
-        "tenant_id",
-        "project_id",
-        "admin_state_up",
-        "status",
-        "external_gateway_info",
-        "description",
-        "availability_zones",
-        "distributed",
-        "ha",
-        "availability_zone_hints",
-        "routes",
-        "flavor_id",
-        "tags",
-        "created_at",
-        "updated_at",
-        "revision_number",
-    ],
-};
 pub const GATEWAY: &str = "network:router_gateway";
 
 pub fn find<'s>(all: &'s Tables, eye: &Eye, id: &str) -> Result<&'s Router, Fault> {
@@ -51,34 +31,41 @@ pub fn interfaces<'s>(all: &'s Tables, router: &str) -> impl Iterator<Item = &'s
     all.ports.by(PortsBy::Device(router)).filter(|p| p.owner == INTERFACE)
 }
 
-fn json(all: &Tables, eye: &Eye, r: &Router) -> Value {
-    let gateway = r.gateway.as_ref().map(|g| {
-        let ips = all.ports.get(&g.port).into_iter().flat_map(|p| &p.ips);
-        let ips: Vec<Value> = ips.map(|f| json!({"subnet_id": f.subnet, "ip_address": f.address})).collect();
-        json!({"network_id": g.network, "external_fixed_ips": ips, "enable_snat": g.snat})
+fn json(all: &Tables, eye: &Eye, r: &Router) -> Json {
+    let gateway = r.gateway.as_ref().map(|g| api::Gateway {
+        network_id: g.network.clone(),
+        external_fixed_ips: all.ports.get(&g.port).map(ports::fixed_ips).unwrap_or_default(),
+        enable_snat: g.snat,
     });
-    let mut out = json!({
-        "id": r.id, "name": r.name, "admin_state_up": r.up, "status": "ACTIVE",
-        "external_gateway_info": gateway, "availability_zones": [], "availability_zone_hints": [],
-        "routes": subnets::ways_json(&r.ways), "flavor_id": null,
-    });
-    if eye.is_admin {
-        (out["distributed"], out["ha"]) = (false.into(), false.into());
+    let reason = crate::faults::reason(all, &r.host, &r.id).map(str::to_owned);
+    api::Router {
+        id: r.id.clone(),
+        name: r.name.clone(),
+        admin_state_up: r.up,
+        status: if reason.is_some() { Status::Error } else { Status::Active },
+        status_reason: reason,
+        external_gateway_info: gateway,
+        availability_zones: Vec::new(),
+        availability_zone_hints: Vec::new(),
+        routes: subnets::routes(&r.ways),
+        flavor_id: (),
+        distributed: eye.is_admin.then_some(false),
+        ha: eye.is_admin.then_some(false),
+        standard: standard(&r.meta, &r.project),
     }
-    crate::faults::show(all, &r.host, &r.id, &mut out);
-    r.meta.show(&r.project, out)
+    .json()
 }
 
 /// `GET /v2.0/routers`.
-pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
+pub fn list(ctx: &Ctx<'_>, state: &State) -> Listing<api::Router> {
     let (all, eye) = (&state.network, Eye::of(ctx));
     let rows = eye.select(&all.routers, [RoutersBy::Project(eye.project())]);
-    lists::list_rows(ctx, &KIND, &[], &rows, |r| eye.router(r).then(|| json(all, &eye, r)))
+    lists::of_rows(ctx, &[], &rows, |r| eye.router(r).then(|| json(all, &eye, r)))
 }
 /// `GET /v2.0/routers/{id}`.
-pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
+pub fn show(ctx: &Ctx<'_>, state: &State) -> Shown<api::Router> {
     let (all, eye) = (&state.network, Eye::of(ctx));
-    lists::show(ctx, &KIND, json(all, &eye, find(all, &eye, ctx.param("id"))?))
+    lists::show(ctx, json(all, &eye, find(all, &eye, ctx.param("id"))?))
 }
 
 /// Gives each router that has anything to do a host that can carry it. One that runs stays where it is, also
@@ -121,9 +108,11 @@ fn carries(all: &Tables, r: &Router, host: &str) -> bool {
     let Some(host) = all.hosts.get(host) else { return false };
     let mut ports = all.ports.by(PortsBy::Device(&r.id)).filter(|p| p.is_own()).peekable();
     ports.peek().is_some()
-        && ports.all(|p| match all.networks.get(&p.network).map(|n| &n.wire) {
-            Some(Wire::Flat(name)) => host.bridges.contains_key(name),
-            _ => true,
+        && ports.all(|p| {
+            all.networks
+                .get(&p.network)
+                .and_then(|n| n.wire.physical())
+                .is_none_or(|name| host.bridges.contains_key(name))
         })
 }
 
@@ -151,25 +140,19 @@ fn set_gateway(
     all: &mut Tables,
     eye: &Eye,
     r: &mut Router,
-    info: &Value,
+    info: api::GatewaySettings,
 ) -> Result<(), Fault> {
-    let info = match info {
-        Value::Null => return drop_gateway(all, r),
-        Value::Object(o) if o.is_empty() => return drop_gateway(all, r),
-        Value::Object(o) => Fields(o),
-        _ => return Err(input::bad("Invalid input for external_gateway_info. Reason: it is no dictionary.")),
-    };
-    eye.only_admin("update_router:external_gateway_info", info, &["external_fixed_ips"])?;
-    if info.get("enable_snat").is_some() && !eye.is_admin {
-        let says = "rule:update_router:external_gateway_info:enable_snat is disallowed by policy";
-        return Err(fault(403, "PolicyNotAuthorized", says));
+    let api::GatewaySettings { network_id, enable_snat: snat, external_fixed_ips } = info;
+    if network_id.is_none() && snat.is_none() && external_fixed_ips.is_none() {
+        return drop_gateway(all, r);
     }
-    let snat = switch(info, "enable_snat")?;
-    let network = networks::find(all, eye, info.need_text("network_id", 1..=64)?)?.clone();
+    let chosen = [("external_fixed_ips", external_fixed_ips.is_some()), ("enable_snat", snat.is_some())];
+    eye.only_admin("update_router:external_gateway_info", &chosen)?;
+    let network = networks::find(all, eye, &input::required("network_id", network_id)?)?.clone();
     if !eye.has_as_external(all, &network) {
         return Err(bad_of("router", format!("Network {} is not an external network", network.id)));
     }
-    let wishes = ports::wishes(info, "external_fixed_ips")?.filter(|w| !w.is_empty());
+    let wishes = ports::wishes(external_fixed_ips)?.filter(|w| !w.is_empty());
     let same = r.gateway.clone().filter(|g| g.network == network.id);
     let mut port = match &same {
         Some(g) => all.ports.get(&g.port).cloned(),
@@ -214,7 +197,7 @@ fn check_ways(all: &Tables, r: &Router, ways: &[Way]) -> Result<(), Fault> {
         } else {
             continue;
         };
-        let says = format!("Invalid format for routes: {}, {why}", subnets::ways_json(ways));
+        let says = format!("Invalid format for routes: {} via {}, {why}", way.destination, way.nexthop);
         return Err(fault(400, "InvalidRoutes", says));
     }
     Ok(())
@@ -225,28 +208,19 @@ fn set(
     all: &mut Tables,
     eye: &Eye,
     r: &mut Router,
-    body: &Map<String, Value>,
+    new: api::RouterSettings,
 ) -> Result<(), Fault> {
-    let f = Fields(body);
-    if let Some(name) = input::name(f)? {
-        name.clone_into(&mut r.name);
+    input::no_zones(&new.availability_zone_hints)?;
+    rename(new.naming, &mut r.name, &mut r.meta);
+    r.up = new.admin_state_up.unwrap_or(r.up);
+    if [new.distributed, new.ha].contains(&Some(true)) {
+        return Err(input::absent("routers on more than one host"));
     }
-    if let Some(d) = input::description(f)? {
-        d.clone_into(&mut r.meta.description);
+    if let Some(info) = new.external_gateway_info {
+        set_gateway(ctx, all, eye, r, info.unwrap_or_default())?;
     }
-    r.up = switch(f, "admin_state_up")?.unwrap_or(r.up);
-    for name in ["distributed", "ha"] {
-        if switch(f, name)? == Some(true) {
-            return Err(Fault::absent("routers on more than one host").kind("HTTPNotImplemented"));
-        }
-    }
-    if f.get("flavor_id").is_some() {
-        return Err(Fault::absent("flavors of routers").kind("HTTPNotImplemented"));
-    }
-    if let Some(info) = body.get("external_gateway_info") {
-        set_gateway(ctx, all, eye, r, info)?;
-    }
-    if let Some(ways) = subnets::ways(f, "routes")? {
+    if let Some(list) = cleared(new.routes) {
+        let ways = subnets::ways("routes", list)?;
         check_ways(all, r, &ways)?;
         r.ways = ways;
     }
@@ -262,15 +236,13 @@ fn keep(ctx: &Ctx<'_>, all: &mut Tables, mut r: Router) -> Router {
     all.routers.get(&id).cloned().unwrap_or(r)
 }
 
-pub fn create_one(
-    ctx: &Ctx<'_>,
-    all: &mut Tables,
-    eye: &Eye,
-    body: &Map<String, Value>,
-) -> Result<Value, Fault> {
-    let f = Fields(body);
-    eye.only_admin("create_router", f, &["distributed", "ha"])?;
-    let project = input::project(ctx, f)?;
+pub fn create_one(ctx: &Ctx<'_>, all: &mut Tables, eye: &Eye, new: api::NewRouter) -> Result<Router, Fault> {
+    let flags = [("distributed", new.settings.distributed), ("ha", new.settings.ha)];
+    eye.only_admin("create_router", &flags.map(|(name, flag)| (name, flag == Some(true))))?;
+    if new.flavor_id.is_some() {
+        return Err(input::absent("flavors of routers"));
+    }
+    let project = input::project(ctx, &new.owner)?;
     quotas::check(all, &project, "router", 1)?;
     let mut r = Router {
         id: uuid(&ctx.random()),
@@ -282,30 +254,31 @@ pub fn create_one(
         host: String::new(),
         meta: Meta::new(ctx.now, ""),
     };
-    set(ctx, all, eye, &mut r, body)?;
-    let r = keep(ctx, all, r);
-    Ok(json(all, eye, &r))
+    set(ctx, all, eye, &mut r, new.settings)?;
+    Ok(keep(ctx, all, r))
 }
 /// `POST /v2.0/routers`.
-pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let (bodies, is_many) = input::bodies(ctx, &KIND)?;
-    let eye = Eye::of(ctx);
-    let made = bodies.iter().map(|b| create_one(ctx, &mut state.network, &eye, b));
-    lists::made(&KIND, is_many, made.collect::<Result<_, Fault>>()?)
+pub fn create(ctx: &Ctx<'_>, state: &mut State, body: Create<api::NewRouter>) -> Creation<api::Router> {
+    let (all, eye) = (&mut state.network, Eye::of(ctx));
+    create_all(body, |new| create_one(ctx, all, &eye, new).map(|r| json(all, &eye, &r)))
 }
 /// `PUT /v2.0/routers/{id}`.
-pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+pub fn update(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    body: Deferred<Update<api::RouterSettings>>,
+) -> Shown<api::Router> {
     let (all, eye) = (&mut state.network, Eye::of(ctx));
     let mut r = find(all, &eye, ctx.param("id"))?.clone();
-    let body = input::change(ctx, &KIND, &["flavor_id"])?;
-    set(ctx, all, &eye, &mut r, &body)?;
+    let Update(new) = body.0?;
+    set(ctx, all, &eye, &mut r, new)?;
     let r = keep(ctx, all, r);
-    Ok(lists::told(200, &KIND, json(all, &eye, &r)))
+    Ok(Success::new(json(all, &eye, &r)))
 }
 /// `DELETE /v2.0/routers/{id}`.
-pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     remove(&mut state.network, &Eye::of(ctx), ctx.param("id"))?;
-    Ok(Answer::empty(204))
+    Ok(NoContent::EMPTY)
 }
 pub fn remove(all: &mut Tables, eye: &Eye, id: &str) -> Result<(), Fault> {
     let mut r = find(all, eye, id)?.clone();
@@ -320,16 +293,16 @@ pub fn remove(all: &mut Tables, eye: &Eye, id: &str) -> Result<(), Fault> {
 }
 
 /// The answer of both calls below.
-fn interface(r: &Router, p: &Port) -> Answer {
-    let subnets: Vec<&str> = p.ips.iter().map(|f| f.subnet.as_str()).collect();
-    let body = json!({
-        "id": r.id, "project_id": r.project, "tenant_id": r.project, "port_id": p.id,
-        "network_id": p.network, "subnet_id": subnets.last(), "subnet_ids": subnets,
-    });
-    Answer::json(200, &body)
-}
-fn body(ctx: &Ctx<'_>) -> Result<Map<String, Value>, Fault> {
-    Fields::whole(ctx.request).map_err(|_| input::bad("Body contains invalid data"))
+fn interface(r: &Router, p: &Port) -> api::Interface {
+    api::Interface {
+        id: r.id.clone(),
+        project_id: r.project.clone(),
+        tenant_id: r.project.clone(),
+        port_id: p.id.clone(),
+        network_id: p.network.clone(),
+        subnet_id: p.ips.last().map(|f| f.subnet.clone()),
+        subnet_ids: p.ips.iter().map(|f| f.subnet.clone()).collect(),
+    }
 }
 
 /// The router's other subnets may not overlap with a new one.
@@ -351,14 +324,22 @@ fn check_overlap(all: &Tables, r: &Router, new: &Subnet) -> Result<(), Fault> {
 }
 
 /// `PUT /v2.0/routers/{id}/add_router_interface`.
-pub fn add_interface(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let (all, eye) = (&mut state.network, Eye::of(ctx));
-    let id = find(all, &eye, ctx.param("id"))?.id.clone();
-    Ok(attach(ctx, all, &eye, &id, Fields(&body(ctx)?))?)
+pub fn add_interface(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    body: api::InterfaceRequest,
+) -> Result<Success<api::Interface>, Halt> {
+    Ok(Success::new(attach(ctx, &mut state.network, &Eye::of(ctx), ctx.param("id"), &body)?))
 }
-pub fn attach(ctx: &Ctx<'_>, all: &mut Tables, eye: &Eye, id: &str, f: Fields<'_>) -> Result<Answer, Fault> {
+pub fn attach(
+    ctx: &Ctx<'_>,
+    all: &mut Tables,
+    eye: &Eye,
+    id: &str,
+    named: &api::InterfaceRequest,
+) -> Result<api::Interface, Fault> {
     let r = find(all, eye, id)?.clone();
-    let port = match (f.text("subnet_id", 1..=64)?, f.text("port_id", 1..=64)?) {
+    let port = match (named.subnet_id.as_deref(), named.port_id.as_deref()) {
         (Some(_), Some(_)) => {
             return Err(bad_of("router", "Cannot specify both subnet-id and port-id"));
         }
@@ -372,6 +353,7 @@ pub fn attach(ctx: &Ctx<'_>, all: &mut Tables, eye: &Eye, id: &str, f: Fields<'_
                 );
                 return Err(fault(409, "PortInUse", says));
             }
+            ports::check_no_trunk(&p)?;
             if p.ips.is_empty() {
                 return Err(bad_of("router", "Router port must have at least one fixed IP"));
             }
@@ -380,7 +362,7 @@ pub fn attach(ctx: &Ctx<'_>, all: &mut Tables, eye: &Eye, id: &str, f: Fields<'_
             }
             (p.device, p.owner) = (r.id.clone(), INTERFACE.to_owned());
             if p.qos_policy.is_some() {
-                return Err(Fault::absent("QoS on the ports of routers").kind("HTTPNotImplemented"));
+                return Err(input::absent("QoS on the ports of routers"));
             }
             (p.security, p.groups, p.pairs) = (false, Vec::new(), Vec::new());
             p
@@ -422,14 +404,22 @@ pub fn attach(ctx: &Ctx<'_>, all: &mut Tables, eye: &Eye, id: &str, f: Fields<'_
 }
 
 /// `PUT /v2.0/routers/{id}/remove_router_interface`.
-pub fn remove_interface(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let (all, eye) = (&mut state.network, Eye::of(ctx));
-    let id = find(all, &eye, ctx.param("id"))?.id.clone();
-    Ok(detach(ctx, all, &eye, &id, Fields(&body(ctx)?))?)
+pub fn remove_interface(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    body: api::InterfaceRequest,
+) -> Result<Success<api::Interface>, Halt> {
+    Ok(Success::new(detach(ctx, &mut state.network, &Eye::of(ctx), ctx.param("id"), &body)?))
 }
-pub fn detach(ctx: &Ctx<'_>, all: &mut Tables, eye: &Eye, id: &str, f: Fields<'_>) -> Result<Answer, Fault> {
+pub fn detach(
+    ctx: &Ctx<'_>,
+    all: &mut Tables,
+    eye: &Eye,
+    id: &str,
+    named: &api::InterfaceRequest,
+) -> Result<api::Interface, Fault> {
     let r = find(all, eye, id)?.clone();
-    let (subnet, port) = (f.text("subnet_id", 1..=64)?, f.text("port_id", 1..=64)?);
+    let (subnet, port) = (named.subnet_id.as_deref(), named.port_id.as_deref());
     let has = |p: &&Port| {
         subnet.is_none_or(|s| p.ips.iter().any(|f| f.subnet == s)) && port.is_none_or(|id| p.id == id)
     };
@@ -486,25 +476,33 @@ pub fn detach(ctx: &Ctx<'_>, all: &mut Tables, eye: &Eye, id: &str, f: Fields<'_
 }
 
 /// `PUT /v2.0/routers/{id}/add_extraroutes`.
-pub fn add_ways(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    change_ways(ctx, state, |have, ways| {
+pub fn add_ways(ctx: &Ctx<'_>, state: &mut State, body: Update<api::RouterSettings>) -> Shown<api::Router> {
+    change_ways(ctx, state, body.0, |have, ways| {
         have.retain(|w| !ways.contains(w));
         have.extend(ways);
     })
 }
 /// `PUT /v2.0/routers/{id}/remove_extraroutes`.
-pub fn remove_ways(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    change_ways(ctx, state, |have, ways| have.retain(|w| !ways.contains(w)))
+pub fn remove_ways(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    body: Update<api::RouterSettings>,
+) -> Shown<api::Router> {
+    change_ways(ctx, state, body.0, |have, ways| have.retain(|w| !ways.contains(w)))
 }
-fn change_ways(ctx: &Ctx<'_>, state: &mut State, change: fn(&mut Vec<Way>, Vec<Way>)) -> Reply {
+fn change_ways(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    new: api::RouterSettings,
+    change: fn(&mut Vec<Way>, Vec<Way>),
+) -> Shown<api::Router> {
     let (all, eye) = (&mut state.network, Eye::of(ctx));
     let mut r = find(all, &eye, ctx.param("id"))?.clone();
-    let body = input::change(ctx, &KIND, &[])?;
-    let ways = subnets::ways(Fields(&body), "routes")?.unwrap_or_default();
+    let ways = subnets::ways("routes", new.routes.flatten().unwrap_or_default())?;
     let mut all_ways = r.ways.clone();
     change(&mut all_ways, ways);
     check_ways(all, &r, &all_ways)?;
     r.ways = all_ways;
     let r = keep(ctx, all, r);
-    Ok(lists::told(200, &KIND, json(all, &eye, &r)))
+    Ok(Success::new(json(all, &eye, &r)))
 }

@@ -3,12 +3,16 @@
 //! The checks and the test for duplicates are Neutron's. Values are kept as they were sent, because a client
 //! that reads back something else replaces the rule at each run.
 
-use crate::input::{self, bad, fault};
-use cloud_state::network::GroupRule;
+use crate::ids::uuid;
+use crate::input::{absent, fault};
+use cloud_api::network::groups as api;
+use cloud_api::network::qos::Direction;
+use cloud_state::Ctx;
+use cloud_state::network::{GroupRule, Meta};
 use core::net::IpAddr;
-use http_core::{Fault, Fields};
+use http_core::Fault;
 use ipnet::IpNet;
-use serde_json::Value;
+use types::Utime;
 
 /// Names of protocols, with their numbers.
 const PROTOCOLS: &[(&str, u8)] = &[
@@ -55,9 +59,8 @@ pub fn protocol_number(text: &str) -> Option<u8> {
     PROTOCOLS.iter().find(|(name, _)| *name == text).map(|(_, n)| *n).or_else(|| text.parse().ok())
 }
 
-/// Reads `ethertype`.
-pub fn is_ipv6(f: Fields<'_>) -> Result<bool, Fault> {
-    match f.text("ethertype", 0..=32)? {
+fn is_ipv6(ethertype: Option<&str>) -> Result<bool, Fault> {
+    match ethertype {
         None => Ok(false),
         Some(e) if e.eq_ignore_ascii_case("ipv4") => Ok(false),
         Some(e) if e.eq_ignore_ascii_case("ipv6") => Ok(true),
@@ -70,16 +73,8 @@ pub fn is_ipv6(f: Fields<'_>) -> Result<bool, Fault> {
     }
 }
 
-/// Reads `protocol`.
-pub fn protocol(f: Fields<'_>, is_v6: bool) -> Result<Option<String>, Fault> {
-    let text = match f.get("protocol") {
-        None => return Ok(None),
-        Some(Value::Number(n)) => n.to_string(),
-        Some(Value::String(_)) => f.text("protocol", 0..=40)?.unwrap_or_default().to_lowercase(),
-        Some(other) => {
-            return Err(bad(format!("Invalid input for protocol. Reason: {other} is no protocol.")));
-        }
-    };
+fn protocol(text: Option<&str>, is_v6: bool) -> Result<Option<String>, Fault> {
+    let text = text.unwrap_or_default().to_lowercase();
     if text == "any" || text.is_empty() {
         return Ok(None);
     }
@@ -102,12 +97,10 @@ fn invalid_port(port: i64) -> Fault {
     fault(400, "SecurityGroupInvalidPortValue", format!("Invalid value for port {port}"))
 }
 
-/// Reads `port_range_min` and `port_range_max`.
-pub fn port_range(f: Fields<'_>, protocol: Option<&str>) -> Result<PortRange, Fault> {
-    let port = |name: &str| -> Result<Option<u16>, Fault> {
-        input::number(f, name)?.map(|n| u16::try_from(n).map_err(|_| invalid_port(n))).transpose()
-    };
-    let range = (port("port_range_min")?, port("port_range_max")?);
+fn port_range(new: &api::RuleSettings, protocol: Option<&str>) -> Result<PortRange, Fault> {
+    let port =
+        |number: Option<i64>| number.map(|n| u16::try_from(n).map_err(|_| invalid_port(n))).transpose();
+    let range = (port(new.port_range_min)?, port(new.port_range_max)?);
     let number = protocol.and_then(protocol_number);
     let has_ports = number.is_some_and(|n| WITH_PORTS.contains(&n));
     if range == (None, None) || range == ALL_PORTS && !has_ports {
@@ -151,9 +144,9 @@ fn check_icmp((kind, code): PortRange) -> Result<(), Fault> {
     Ok(())
 }
 
-/// Reads `remote_ip_prefix`. It keeps its host bits.
-pub fn prefix(f: Fields<'_>, is_v6: bool) -> Result<Option<IpNet>, Fault> {
-    let Some(text) = f.text("remote_ip_prefix", 0..=64)?.filter(|t| !t.is_empty()) else { return Ok(None) };
+/// It keeps its host bits.
+fn prefix(text: Option<&str>, is_v6: bool) -> Result<Option<IpNet>, Fault> {
+    let Some(text) = text.filter(|t| !t.is_empty()) else { return Ok(None) };
     let net = text.parse::<IpNet>().or_else(|_| text.parse::<IpAddr>().map(IpNet::from));
     let net =
         net.map_err(|_| fault(400, "InvalidCIDR", format!("Invalid CIDR {text} given as IP prefix.")))?;
@@ -162,6 +155,46 @@ pub fn prefix(f: Fields<'_>, is_v6: bool) -> Result<Option<IpNet>, Fault> {
         return Err(fault(400, "SecurityGroupRuleParameterConflict", says));
     }
     Ok(Some(net))
+}
+
+/// A rule of no group that matches all packets of one direction and IP version.
+pub fn blank(id: String, ingress: bool, is_v6: bool, now: Utime) -> GroupRule {
+    let (project, group, protocol, min, max, prefix, remote, description) = Default::default();
+    let meta = Meta::new(now, "");
+    GroupRule { id, project, group, is_v6, ingress, protocol, min, max, prefix, remote, description, meta }
+}
+
+/// A request's rule, without its group. Its remote group is not looked up.
+pub fn read(ctx: &Ctx<'_>, new: api::RuleSettings) -> Result<GroupRule, Fault> {
+    let is_v6 = is_ipv6(new.ethertype.as_deref())?;
+    let protocol = protocol(new.protocol.as_deref(), is_v6)?;
+    let (min, max) = port_range(&new, protocol.as_deref())?;
+    let prefix = prefix(new.remote_ip_prefix.as_deref(), is_v6)?;
+    if new.remote_address_group_id.is_some() {
+        return Err(absent("address groups"));
+    }
+    if new.remote_group_id.is_some() && prefix.is_some() {
+        let says =
+            "Only one of remote_ip_prefix or remote_group_id or remote_address_group_id may be provided.";
+        return Err(fault(400, "SecurityGroupMultipleRemoteEntites", says));
+    }
+    let base = blank(uuid(&ctx.random()), new.direction == Direction::Ingress, is_v6, ctx.now);
+    let (remote, description) = (new.remote_group_id, Some(new.description.unwrap_or_default()));
+    Ok(GroupRule { protocol, min, max, prefix, remote, description, ..base })
+}
+
+pub fn selector(r: &GroupRule) -> api::Selector {
+    api::Selector {
+        ethertype: if r.is_v6 { "IPv6" } else { "IPv4" }.to_owned(),
+        direction: if r.ingress { Direction::Ingress } else { Direction::Egress },
+        protocol: r.protocol.clone(),
+        port_range_min: r.min,
+        port_range_max: r.max,
+        remote_ip_prefix: r.prefix.map(|p| p.to_string()),
+        remote_address_group_id: (),
+        remote_group_id: r.remote.clone(),
+        description: r.description.clone(),
+    }
 }
 
 /// Whether Neutron takes one rule for the other. Prefixes that differ in their host bits are two.

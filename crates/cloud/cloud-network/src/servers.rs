@@ -3,7 +3,8 @@
 use crate::eye::Eye;
 use crate::input::{fault, invalid};
 use crate::ports::{self, Taker, Wish, allocate};
-use crate::{groups, networks, quotas, routers, sharing};
+use crate::{groups, networks, quotas, routers, sharing, subports};
+use cloud_api::network::ports::LIST_MAX;
 use cloud_state::network::{
     Access, FloatingBy, GroupsBy, Host, NetworksBy, Port, PortsBy, SubnetsBy, Tables,
 };
@@ -92,6 +93,7 @@ pub fn groups_of(
             ids.push(id);
         }
     }
+    groups::check_alike(all, &ids)?;
     Ok(if ids.is_empty() { vec![default] } else { ids })
 }
 
@@ -169,9 +171,10 @@ pub fn set_group(
     for mut p in ports {
         p.groups.retain(|g| *g != group);
         p.groups.extend(joins.then(|| group.clone()));
-        if p.groups.len() > ports::LIST_MAX {
+        if p.groups.len() > LIST_MAX {
             return Err(invalid(format!("Port {} has too many security groups", p.id)));
         }
+        groups::check_alike(&state.network, &p.groups)?;
         p.meta.touch(ctx.now);
         state.network.ports.put(p);
     }
@@ -186,7 +189,7 @@ pub fn bind(state: &mut State, now: Utime, server: &str, host: &str) {
         p.wired &= p.migrating_to.take().is_some_and(|target| target == host);
         host.clone_into(&mut p.host);
         p.meta.touch(now);
-        all.ports.put(p);
+        subports::store_parent(all, p);
     }
 }
 
@@ -197,7 +200,7 @@ pub fn bind_target(state: &mut State, now: Utime, server: &str, target: Option<&
     for mut p in ports {
         p.migrating_to = target.map(str::to_owned);
         p.meta.touch(now);
-        all.ports.put(p);
+        subports::store_parent(all, p);
     }
 }
 
@@ -211,7 +214,7 @@ pub fn unplug(state: &mut State, now: Utime, port: &str) {
     }
     (p.device, p.owner, p.host, p.migrating_to, p.wired) = Default::default();
     p.meta.touch(now);
-    all.ports.put(p);
+    subports::store_parent(all, p);
 }
 /// The same for all of a server's interfaces: it is deleted.
 pub fn unplug_all(state: &mut State, now: Utime, server: &str) {

@@ -3,120 +3,104 @@
 use crate::addresses::{self, bounds, overlap};
 use crate::eye::Eye;
 use crate::ids::uuid;
-use crate::input::{self, address, bad, fault, invalid, switch};
-use crate::lists::{self, Kind};
+use crate::input::{self, bad, cleared, fault, invalid};
+use crate::lists::{self, Listing, Shown};
+use crate::standard::{Creation, create_all, rename, standard};
 use crate::{networks, pools, quotas, sharing};
+use cloud_api::network::{Create, Resource, Route, RouteSetting, Update, subnets as api};
+use cloud_api::{NoContent, Success};
+use cloud_route::Deferred;
 use cloud_state::network::{Fixed, Meta, Mode, NetworksBy, PortsBy, Range, Subnet, SubnetsBy, Tables, Way};
-use cloud_state::{Ctx, Reply, State};
+use cloud_state::{Ctx, Halt, State};
 use core::net::IpAddr;
-use http_core::{Answer, Fault, Fields};
+use http_core::Fault;
 use ipnet::IpNet;
-use serde_json::{Map, Value, json};
 
-pub const KIND: Kind = Kind {
-    one: "subnet",
-    many: "subnets",
-    attributes: &[
-        "id",
-        "name",
-        "tenant_id",
-        "project_id",
-        "network_id",
-        "ip_version",
-        "subnetpool_id",
-        "enable_dhcp",
-        "ipv6_ra_mode",
-        "ipv6_address_mode",
-        "gateway_ip",
-        "cidr",
-        "allocation_pools",
-        "host_routes",
-        "dns_nameservers",
-        "description",
-        "service_types",
-        "tags",
-        "created_at",
-        "updated_at",
-        "revision_number",
-        "prefixlen",
-        "use_default_subnetpool",
-    ],
-};
-/// Ranges, name servers and routes of one subnet.
-const LIST_MAX: usize = 50;
+const MODES: [(api::Ipv6Mode, Mode); 3] = [
+    (api::Ipv6Mode::Slaac, Mode::Slaac),
+    (api::Ipv6Mode::Stateless, Mode::Stateless),
+    (api::Ipv6Mode::Stateful, Mode::Stateful),
+];
 
 pub fn find<'s>(all: &'s Tables, eye: &Eye, id: &str) -> Result<&'s Subnet, Fault> {
     let found = all.subnets.get(id).filter(|s| eye.subnet(all, s));
     found.ok_or_else(|| fault(404, "SubnetNotFound", format!("Subnet {id} could not be found.")))
 }
 
-pub fn ways_json(ways: &[Way]) -> Value {
-    ways.iter().map(|w| json!({"destination": w.destination.to_string(), "nexthop": w.nexthop})).collect()
+pub fn routes(ways: &[Way]) -> Vec<Route> {
+    ways.iter().map(|w| Route { destination: w.destination.to_string(), nexthop: w.nexthop }).collect()
 }
-fn json(s: &Subnet) -> Value {
-    let ranges: Vec<Value> = s.ranges.iter().map(|r| json!({"start": r.start, "end": r.end})).collect();
-    let out = json!({
-        "id": s.id, "name": s.name, "network_id": s.network, "ip_version": if s.is_v6() { 6 } else { 4 },
-        "subnetpool_id": s.pool, "enable_dhcp": s.dhcp, "ipv6_ra_mode": s.ra_mode.map(Mode::name),
-        "ipv6_address_mode": s.address_mode.map(Mode::name), "gateway_ip": s.gateway,
-        "cidr": s.cidr.to_string(), "allocation_pools": ranges, "host_routes": ways_json(&s.ways),
-        "dns_nameservers": s.dns, "service_types": s.service_types,
-    });
-    s.meta.show(&s.project, out)
+fn shown_mode(mode: Option<Mode>) -> Option<api::Ipv6Mode> {
+    MODES.into_iter().find(|(_, stored)| Some(*stored) == mode).map(|(shown, _)| shown)
+}
+fn stored_mode(mode: Option<api::Ipv6Mode>) -> Option<Mode> {
+    MODES.into_iter().find(|(shown, _)| Some(*shown) == mode).map(|(_, stored)| stored)
+}
+fn shown(s: &Subnet) -> api::Subnet {
+    api::Subnet {
+        id: s.id.clone(),
+        name: s.name.clone(),
+        network_id: s.network.clone(),
+        ip_version: if s.is_v6() { 6 } else { 4 },
+        subnetpool_id: s.pool.clone(),
+        enable_dhcp: s.dhcp,
+        ipv6_ra_mode: shown_mode(s.ra_mode),
+        ipv6_address_mode: shown_mode(s.address_mode),
+        gateway_ip: s.gateway,
+        cidr: s.cidr.to_string(),
+        allocation_pools: s
+            .ranges
+            .iter()
+            .map(|r| api::AllocationPool { start: r.start, end: r.end })
+            .collect(),
+        host_routes: routes(&s.ways),
+        dns_nameservers: s.dns.clone(),
+        service_types: s.service_types.clone(),
+        standard: standard(&s.meta, &s.project),
+    }
 }
 
 /// `GET /v2.0/subnets`.
-pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
+pub fn list(ctx: &Ctx<'_>, state: &State) -> Listing<api::Subnet> {
     let (all, eye) = (&state.network, Eye::of(ctx));
     let networks = eye.own_networks(all).chain(all.networks.by(NetworksBy::Public));
     let networks = networks.chain(sharing::granted(all, eye.project()).filter_map(|id| all.networks.get(id)));
     let keys = networks.map(|n| SubnetsBy::Network(&n.id)).chain([SubnetsBy::Project(eye.project())]);
-    lists::list_rows(ctx, &KIND, &["shared"], &eye.select(&all.subnets, keys), |s| {
-        let mut item = eye.subnet(all, s).then(|| json(s))?;
-        item["shared"] = all.networks.get(&s.network).is_some_and(|n| eye.shares(all, n)).into();
-        Some(item)
-    })
+    lists::of_rows(
+        ctx,
+        &["shared", "prefixlen", "use_default_subnetpool"],
+        &eye.select(&all.subnets, keys),
+        |s| {
+            let mut item = eye.subnet(all, s).then(|| shown(s).json())?;
+            item["shared"] = all.networks.get(&s.network).is_some_and(|n| eye.shares(all, n)).into();
+            Some(item)
+        },
+    )
 }
 /// `GET /v2.0/subnets/{id}`.
-pub fn show(ctx: &Ctx<'_>, state: &State) -> Reply {
-    lists::show(ctx, &KIND, json(find(&state.network, &Eye::of(ctx), ctx.param("id"))?))
+pub fn show(ctx: &Ctx<'_>, state: &State) -> Shown<api::Subnet> {
+    lists::show(ctx, shown(find(&state.network, &Eye::of(ctx), ctx.param("id"))?).json())
 }
 
 /// Routes as clients write them.
-pub fn ways(f: Fields<'_>, name: &str) -> Result<Option<Vec<Way>>, Fault> {
-    let Some(list) = f.list(name, LIST_MAX)? else { return Ok(None) };
+pub fn ways(name: &str, list: Vec<RouteSetting>) -> Result<Vec<Way>, Fault> {
     let mut ways = Vec::new();
-    for item in list {
-        let way = Way {
-            destination: input::net(name, &item["destination"])?,
-            nexthop: address(name, &item["nexthop"])?,
-        };
-        if way.destination.addr().is_ipv4() != way.nexthop.is_ipv4() {
-            return Err(bad(format!("Invalid input for {name}. Reason: {item} is of two IP versions.")));
+    for RouteSetting { destination, nexthop } in list {
+        let way = Way { destination: input::net(name, &destination)?, nexthop };
+        if way.destination.addr().is_ipv4() != nexthop.is_ipv4() {
+            return Err(input::reason(name, format!("{destination} via {nexthop} is of two IP versions")));
         }
         if !ways.contains(&way) {
             ways.push(way);
         }
     }
-    Ok(Some(ways))
+    Ok(ways)
 }
 
-fn mode(f: Fields<'_>, name: &str) -> Result<Option<Mode>, Fault> {
-    let Some(text) = f.text(name, 0..=32)? else { return Ok(None) };
-    let found = Mode::ALL.iter().find(|(n, _)| *n == text).map(|(_, m)| *m);
-    found.map(Some).ok_or_else(|| {
-        let names = Mode::ALL.map(|(n, _)| n);
-        bad(format!("Invalid input for {name}. Reason: '{text}' is not in {names:?}."))
-    })
-}
-
-fn ranges(s: &Subnet, f: Fields<'_>) -> Result<Option<Vec<Range>>, Fault> {
-    let Some(list) = f.list("allocation_pools", LIST_MAX)? else { return Ok(None) };
+fn ranges(s: &Subnet, list: Vec<api::AllocationPoolSetting>) -> Result<Vec<Range>, Fault> {
     let (first, last) = addresses::usable(&s.cidr);
     let mut ranges: Vec<Range> = Vec::new();
-    for item in list {
-        let (start, end) =
-            (address("allocation_pools", &item["start"])?, address("allocation_pools", &item["end"])?);
+    for api::AllocationPoolSetting { start, end } in list {
         let shown = format!("{start}-{end}");
         let is_range = start.is_ipv4() == end.is_ipv4() && start <= end && start.is_ipv6() == s.is_v6();
         if !is_range {
@@ -142,7 +126,7 @@ fn ranges(s: &Subnet, f: Fields<'_>) -> Result<Option<Vec<Range>>, Fault> {
         ranges.push(Range { start, end });
     }
     ranges.sort_by_key(|r| r.start);
-    Ok(Some(ranges))
+    Ok(ranges)
 }
 
 fn check_gateway(s: &Subnet) -> Result<(), Fault> {
@@ -163,10 +147,9 @@ fn check_gateway(s: &Subnet) -> Result<(), Fault> {
 }
 
 /// Name servers in the client's order, which is the order in which guests try them.
-fn name_servers(list: &[Value], is_v6: bool) -> Result<Vec<IpAddr>, Fault> {
+fn name_servers(list: Vec<IpAddr>, is_v6: bool) -> Result<Vec<IpAddr>, Fault> {
     let mut servers = Vec::new();
-    for item in list {
-        let server = address("dns_nameservers", item)?;
+    for server in list {
         if servers.contains(&server) {
             return Err(bad(format!(
                 "Invalid input for dns_nameservers. Reason: Duplicate nameserver '{server}'."
@@ -183,37 +166,41 @@ fn name_servers(list: &[Value], is_v6: bool) -> Result<Vec<IpAddr>, Fault> {
     Ok(servers)
 }
 
-/// Fields that can also change later.
-fn set(s: &mut Subnet, f: Fields<'_>) -> Result<(), Fault> {
-    if let Some(name) = input::name(f)? {
-        name.clone_into(&mut s.name);
-    }
-    if let Some(d) = input::description(f)? {
-        d.clone_into(&mut s.meta.description);
-    }
-    s.dhcp = switch(f, "enable_dhcp")?.unwrap_or(s.dhcp);
-    if let Some(list) = f.list("dns_nameservers", LIST_MAX)? {
+/// Fields that can also change later, but for the gateway.
+fn set(s: &mut Subnet, new: api::SubnetSettings) -> Result<(), Fault> {
+    rename(new.naming, &mut s.name, &mut s.meta);
+    s.dhcp = new.enable_dhcp.unwrap_or(s.dhcp);
+    if let Some(list) = cleared(new.dns_nameservers) {
         s.dns = name_servers(list, s.is_v6())?;
     }
-    if let Some(ways) = ways(f, "host_routes")? {
-        s.ways = ways;
+    if let Some(list) = cleared(new.host_routes) {
+        s.ways = ways("host_routes", list)?;
     }
-    if let Some(types) = input::texts(f, "service_types", LIST_MAX)? {
-        s.service_types = types;
+    if let Some(types) = cleared(new.service_types) {
+        s.service_types = input::distinct("service_types", types)?;
+    }
+    check_modes(s)?;
+    if let Some(list) = new.allocation_pools {
+        s.ranges = ranges(s, list)?;
     }
     Ok(())
 }
 
 /// Where a subnet's addresses come from: what the client names, or a free part of a pool.
-fn cidr(all: &Tables, eye: &Eye, project: &str, f: Fields<'_>) -> Result<(IpNet, Option<String>), Fault> {
-    let wanted = f.get("cidr").map(|v| input::net("cidr", v)).transpose()?;
-    let version = input::number(f, "ip_version")?;
+fn cidr(
+    all: &Tables,
+    eye: &Eye,
+    project: &str,
+    new: &api::NewSubnet,
+) -> Result<(IpNet, Option<String>), Fault> {
+    let wanted = new.cidr.as_deref().map(|text| input::net("cidr", text)).transpose()?;
+    let version = new.ip_version;
     if !matches!(version, None | Some(4 | 6)) {
         return Err(bad("Invalid input for ip_version. Reason: it is not in [4, 6]."));
     }
-    let by_default = switch(f, "use_default_subnetpool")?.unwrap_or(false);
+    let by_default = new.use_default_subnetpool.unwrap_or(false);
     let pool =
-        match f.text("subnetpool_id", 1..=64)? {
+        match &new.subnetpool_id {
             Some(id) => Some(pools::find(all, eye, id)?),
             None if by_default => {
                 let is_v6 = version == Some(6);
@@ -227,7 +214,7 @@ fn cidr(all: &Tables, eye: &Eye, project: &str, f: Fields<'_>) -> Result<(IpNet,
     let cidr = match (pool, wanted) {
         (None, None) => return Err(bad("a subnetpool must be specified in the absence of a cidr")),
         (None, Some(cidr)) => cidr,
-        (Some(pool), wanted) => pools::cut(all, pool, project, wanted, input::number(f, "prefixlen")?)?,
+        (Some(pool), wanted) => pools::cut(all, pool, project, wanted, new.prefixlen)?,
     };
     if version.is_some_and(|v| (v == 6) != cidr.addr().is_ipv6()) {
         return Err(invalid(format!(
@@ -242,17 +229,16 @@ pub fn create_one(
     ctx: &Ctx<'_>,
     all: &mut Tables,
     eye: &Eye,
-    body: &Map<String, Value>,
-) -> Result<Value, Fault> {
-    let f = Fields(body);
-    let project = input::project(ctx, f)?;
-    let network = networks::find(all, eye, f.need_text("network_id", 1..=64)?)?;
+    new: api::NewSubnet,
+) -> Result<api::Subnet, Fault> {
+    let project = input::project(ctx, &new.owner)?;
+    let network = networks::find(all, eye, &new.network_id)?;
     if !eye.owns(&network.project) {
         return Err(fault(403, "PolicyNotAuthorized", "rule:create_subnet is disallowed by policy"));
     }
     let network = network.id.clone();
     quotas::check(all, &project, "subnet", 1)?;
-    let (cidr, pool) = cidr(all, eye, &project, f)?;
+    let (cidr, pool) = cidr(all, eye, &project, &new)?;
     let beside = || all.subnets.by(SubnetsBy::Network(&network));
     if beside().any(|s| overlap(&s.cidr, &cidr)) {
         return Err(invalid(format!(
@@ -270,8 +256,8 @@ pub fn create_one(
         name: String::new(),
         gateway: None,
         dhcp: true,
-        ra_mode: mode(f, "ipv6_ra_mode")?,
-        address_mode: mode(f, "ipv6_address_mode")?,
+        ra_mode: stored_mode(new.ipv6_ra_mode),
+        address_mode: stored_mode(new.ipv6_address_mode),
         ranges: Vec::new(),
         dns: Vec::new(),
         ways: Vec::new(),
@@ -280,20 +266,16 @@ pub fn create_one(
         meta: Meta::new(ctx.now, ""),
         cidr,
     };
-    set(&mut s, f)?;
-    check_modes(&s)?;
-    s.ranges = ranges(&s, f)?.unwrap_or_default();
-    s.gateway = match body.get("gateway_ip") {
-        Some(Value::Null) => None,
-        Some(v) => Some(address("gateway_ip", v)?),
-        // (Not one that is given out.)
-        None => Some(addresses::first_gateway(&cidr)).filter(|g| s.ranges.iter().all(|r| !r.has(*g))),
-    };
+    let gateway = new.settings.gateway_ip;
+    set(&mut s, new.settings)?;
+    // The default is none that is given out.
+    let first = || Some(addresses::first_gateway(&cidr)).filter(|g| s.ranges.iter().all(|r| !r.has(*g)));
+    s.gateway = gateway.unwrap_or_else(first);
     if s.ranges.is_empty() {
         s.ranges = addresses::whole_range(&cidr, s.gateway);
     }
     check_gateway(&s)?;
-    let value = json(&s);
+    let value = shown(&s);
     all.subnets.put(s.clone());
     if s.is_auto() {
         add_auto(ctx, all, &s);
@@ -315,13 +297,13 @@ fn check_modes(s: &Subnet) -> Result<(), Fault> {
             "ipv6_ra_mode or ipv6_address_mode cannot be set when enable_dhcp is set to False",
         ));
     }
-    if let [Some(ra), Some(address)] = modes
+    if let [Some(ra), Some(address)] = modes.map(shown_mode)
         && ra != address
     {
         return Err(invalid(format!(
             "ipv6_ra_mode set to '{}' with ipv6_address_mode set to '{}' is not valid. If both attributes are set, they must be the same value",
-            ra.name(),
-            address.name()
+            ra.as_str(),
+            address.as_str()
         )));
     }
     if s.is_auto() && s.cidr.prefix_len() != 64 {
@@ -343,36 +325,22 @@ fn add_auto(ctx: &Ctx<'_>, all: &mut Tables, s: &Subnet) {
 }
 
 /// `POST /v2.0/subnets`.
-pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let (bodies, is_many) = input::bodies(ctx, &KIND)?;
-    let eye = Eye::of(ctx);
-    let made = bodies.iter().map(|b| create_one(ctx, &mut state.network, &eye, b));
-    lists::made(&KIND, is_many, made.collect::<Result<_, Fault>>()?)
+pub fn create(ctx: &Ctx<'_>, state: &mut State, body: Create<api::NewSubnet>) -> Creation<api::Subnet> {
+    create_all(body, |new| create_one(ctx, &mut state.network, &Eye::of(ctx), new).map(Resource::json))
 }
 
 /// `PUT /v2.0/subnets/{id}`.
-pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+pub fn update(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    body: Deferred<Update<api::SubnetSettings>>,
+) -> Shown<api::Subnet> {
     let (all, eye) = (&mut state.network, Eye::of(ctx));
     let mut s = find(all, &eye, ctx.param("id"))?.clone();
-    let fixed = [
-        "network_id",
-        "ip_version",
-        "cidr",
-        "subnetpool_id",
-        "prefixlen",
-        "use_default_subnetpool",
-        "ipv6_ra_mode",
-        "ipv6_address_mode",
-    ];
-    let body = input::change(ctx, &KIND, &fixed)?;
-    let f = Fields(&body);
-    set(&mut s, f)?;
-    check_modes(&s)?;
-    if let Some(ranges) = ranges(&s, f)? {
-        s.ranges = ranges;
-    }
-    if let Some(gateway) = body.get("gateway_ip") {
-        let gateway = if gateway.is_null() { None } else { Some(address("gateway_ip", gateway)?) };
+    let Update(new) = body.0?;
+    let gateway = new.gateway_ip;
+    set(&mut s, new)?;
+    if let Some(gateway) = gateway {
         let old = s.gateway.filter(|_| s.gateway != gateway);
         if let Some(port) = old.and_then(|old| router_port(all, &s, old)) {
             let says = format!(
@@ -385,9 +353,9 @@ pub fn update(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     }
     check_gateway(&s)?;
     s.meta.touch(ctx.now);
-    let value = json(&s);
+    let value = shown(&s).json();
     all.subnets.put(s);
-    Ok(lists::told(200, &KIND, value))
+    Ok(Success::new(value))
 }
 fn router_port(all: &Tables, s: &Subnet, address: IpAddr) -> Option<String> {
     let mut ports = all.ports.by(PortsBy::Ip(&s.network, address));
@@ -395,7 +363,7 @@ fn router_port(all: &Tables, s: &Subnet, address: IpAddr) -> Option<String> {
 }
 
 /// `DELETE /v2.0/subnets/{id}`.
-pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     let all = &mut state.network;
     let s = find(all, &Eye::of(ctx), ctx.param("id"))?.clone();
     let ports: Vec<_> = all.ports.by(PortsBy::Subnet(&s.id)).cloned().collect();
@@ -417,5 +385,5 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         n.meta.touch(ctx.now);
         all.networks.put(n);
     }
-    Ok(Answer::empty(204))
+    Ok(NoContent::EMPTY)
 }

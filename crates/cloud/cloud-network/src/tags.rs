@@ -3,10 +3,11 @@
 use crate::eye::Eye;
 use crate::input::{self, bad, fault};
 use crate::{networks, subnets};
+use cloud_api::network::{SetTags, Tags};
+use cloud_api::{Created, NoContent, Success};
 use cloud_state::network::{Meta, Tables};
-use cloud_state::{Ctx, Reply, State};
-use http_core::{Answer, Fault, Fields};
-use serde_json::json;
+use cloud_state::{Ctx, Halt, State};
+use http_core::Fault;
 
 const TAGS_MAX: usize = 50;
 
@@ -41,22 +42,26 @@ fn with(
         "floatingips" => row!(crate::floating::find(all, &eye, id)?, floating),
         "subnetpools" => row!(crate::pools::find(all, &eye, id)?, pools),
         "security-groups" => row!(crate::groups::find(all, &eye, id)?, groups),
+        "trunks" => row!(crate::trunks::find(all, &eye, id)?, trunks),
+        "network_segment_ranges" if eye.is_admin => {
+            row!(crate::segment_ranges::find(all, id)?, segment_ranges)
+        }
         "policies" => row!(crate::qos::find(all, &eye, id)?, qos),
         _ => Err(fault(404, "HTTPNotFound", "The resource could not be found.")),
     }
 }
 
 /// `GET /v2.0/{kind}/{id}/tags`.
-pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
+pub fn list(ctx: &Ctx<'_>, state: &State) -> Result<Success<Tags>, Halt> {
     // (The copy is dropped.)
     let tags = with(ctx, &mut state.network.clone(), |_| Ok(()))?;
-    Ok(Answer::json(200, &json!({"tags": tags})))
+    Ok(Success::new(Tags { tags }))
 }
 /// `GET /v2.0/{kind}/{id}/tags/{tag}`.
-pub fn has(ctx: &Ctx<'_>, state: &State) -> Reply {
+pub fn has(ctx: &Ctx<'_>, state: &State) -> Result<NoContent, Halt> {
     let tag = ctx.param("tag");
     let tags = with(ctx, &mut state.network.clone(), |_| Ok(()))?;
-    if tags.iter().any(|t| t == tag) { Ok(Answer::empty(204)) } else { Err(missing(tag).into()) }
+    if tags.iter().any(|t| t == tag) { Ok(NoContent::EMPTY) } else { Err(missing(tag).into()) }
 }
 fn missing(tag: &str) -> Fault {
     fault(404, "TagNotFound", format!("Tag {tag} could not be found."))
@@ -65,18 +70,16 @@ fn full() -> Fault {
     bad(format!("Invalid input for tags. Reason: more than {TAGS_MAX} items."))
 }
 /// `PUT /v2.0/{kind}/{id}/tags`.
-pub fn replace(ctx: &Ctx<'_>, state: &mut State) -> Reply {
-    let body = Fields::whole(ctx.request).map_err(|_| bad("Body contains invalid data"))?;
-    let new = input::texts(Fields(&body), "tags", TAGS_MAX)?;
-    let new = new.ok_or_else(|| bad("Invalid tags body"))?;
+pub fn replace(ctx: &Ctx<'_>, state: &mut State, body: SetTags) -> Result<Success<Tags>, Halt> {
+    let new = input::distinct("tags", body.tags)?;
     let tags = with(ctx, &mut state.network, |tags| {
         *tags = new;
         Ok(())
     })?;
-    Ok(Answer::json(200, &json!({"tags": tags})))
+    Ok(Success::new(Tags { tags }))
 }
 /// `PUT /v2.0/{kind}/{id}/tags/{tag}`.
-pub fn add(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+pub fn add(ctx: &Ctx<'_>, state: &mut State) -> Result<Created<()>, Halt> {
     let tag = ctx.param("tag");
     if tag.is_empty() || tag.chars().count() > 255 {
         return Err(bad("Invalid input for tag. Reason: it has 1 to 255 characters.").into());
@@ -90,23 +93,23 @@ pub fn add(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         }
         Ok(())
     })?;
-    Ok(Answer::empty(201))
+    Ok(Created::EMPTY)
 }
 /// `DELETE /v2.0/{kind}/{id}/tags/{tag}`.
-pub fn remove(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+pub fn remove(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     let tag = ctx.param("tag");
     with(ctx, &mut state.network, |tags| {
         let at = tags.iter().position(|t| t == tag).ok_or_else(|| missing(tag))?;
         tags.remove(at);
         Ok(())
     })?;
-    Ok(Answer::empty(204))
+    Ok(NoContent::EMPTY)
 }
 /// `DELETE /v2.0/{kind}/{id}/tags`.
-pub fn clear(ctx: &Ctx<'_>, state: &mut State) -> Reply {
+pub fn clear(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
     with(ctx, &mut state.network, |tags| {
         tags.clear();
         Ok(())
     })?;
-    Ok(Answer::empty(204))
+    Ok(NoContent::EMPTY)
 }

@@ -4,9 +4,10 @@ use crate::{
     Wanted, bind, groups_of, host_is, host_lives, interfaces, networks, networks_of, plan, plug, routers,
     subnets, unplug_all, wired,
 };
+use cloud_route::Handler;
 use cloud_state::identity::{Caller, Scope, Token};
 use cloud_state::network::INTERFACE;
-use cloud_state::{Ctx, Here, Options, Reply, State};
+use cloud_state::{Ctx, Here, Options, State};
 use core::net::IpAddr;
 use http_core::{Method, Params, Request};
 use serde_json::{Value, json};
@@ -47,8 +48,13 @@ fn by_member<T>(dice: u8, body: &Value, work: impl FnOnce(&Ctx<'_>) -> T) -> T {
     })
 }
 /// Makes a thing by its handler, and gives its id.
-fn made(state: &mut State, dice: u8, body: &Value, handler: fn(&Ctx<'_>, &mut State) -> Reply) -> String {
-    let answer = by_member(dice, body, |ctx| handler(ctx, state)).unwrap();
+fn made<'s, I>(
+    state: &'s mut State,
+    dice: u8,
+    body: &Value,
+    handler: impl Handler<&'s mut State, I>,
+) -> String {
+    let answer = by_member(dice, body, |ctx| handler.run(ctx, state, crate::input::refusal)).unwrap();
     let value = answer.value();
     let thing = value.as_object().and_then(|o| o.values().next()).unwrap();
     thing["id"].as_str().unwrap().to_owned()

@@ -4,14 +4,16 @@
 use crate::eye::Eye;
 use crate::input::{self, bad_of, fault};
 use crate::{network_deletion, networks, routers, subnets};
+use cloud_api::network::networks::NewNetwork;
+use cloud_api::network::routers::{GatewaySettings, InterfaceRequest, NewRouter};
+use cloud_api::network::subnets::NewSubnet;
 use cloud_api::network::topology as api;
-use cloud_api::network::{One, Resource};
+use cloud_api::network::{One, Owner, Resource};
 use cloud_api::{NoContent, Success};
 use cloud_state::network::{NetworksBy, Tables, Topology};
 use cloud_state::{Ctx, Halt, State};
-use http_core::{Fault, Fields};
+use http_core::Fault;
 use levels::CloudLevel;
-use serde_json::{Map, Value, json};
 
 /// Stock's first client sent the word `None` for the caller's own project.
 pub fn named_project<'c>(ctx: &'c Ctx<'_>) -> Option<&'c str> {
@@ -31,30 +33,24 @@ fn defaults(all: &Tables, eye: &Eye) -> Result<(String, Vec<u8>), Fault> {
     Ok((external.id.clone(), versions))
 }
 
-fn allocate(ctx: &Ctx<'_>, all: &mut Tables, eye: &Eye, project: &str) -> Result<String, Fault> {
-    let (external, versions) = defaults(all, eye)?;
-    let body = |name: &str, more: Value| {
-        let mut body: Map<String, Value> = serde_json::from_value(more).unwrap_or_default();
-        body.extend([
-            ("name".into(), format!("auto_allocated_{name}").into()),
-            ("project_id".into(), project.into()),
-        ]);
-        body
-    };
-    let id = |made: Value| made["id"].as_str().unwrap_or_default().to_owned();
-    let network = id(networks::create_one(ctx, all, eye, &body("network", json!({})))?);
-    let gateway = json!({"external_gateway_info": {"network_id": external}});
-    let router = id(routers::create_one(ctx, all, eye, &body("router", gateway))?);
+fn allocate(ctx: &Ctx<'_>, state: &mut State, eye: &Eye, project: &str) -> Result<String, Fault> {
+    let (external, versions) = defaults(&state.network, eye)?;
+    let owner = || Owner { project_id: Some(project.to_owned()), tenant_id: None };
+    let name = |what: &str| Some(format!("auto_allocated_{what}"));
+    let mut network = NewNetwork { owner: owner(), ..NewNetwork::default() };
+    network.settings.naming.name = name("network");
+    let network = networks::create_one(ctx, state, eye, network)?.id;
+    let (all, mut router) = (&mut state.network, NewRouter { owner: owner(), ..NewRouter::default() });
+    let gateway = GatewaySettings { network_id: Some(external), ..GatewaySettings::default() };
+    (router.settings.naming.name, router.settings.external_gateway_info) =
+        (name("router"), Some(Some(gateway)));
+    let router = routers::create_one(ctx, all, eye, router)?.id;
     for version in versions {
-        let subnet = json!({"network_id": network, "ip_version": version, "use_default_subnetpool": true});
-        let subnet = id(subnets::create_one(ctx, all, eye, &body(&format!("subnet_v{version}"), subnet))?);
-        routers::attach(
-            ctx,
-            all,
-            eye,
-            &router,
-            Fields(&Map::from_iter([("subnet_id".into(), subnet.into())])),
-        )?;
+        let mut subnet = NewSubnet { owner: owner(), network_id: network.clone(), ..NewSubnet::default() };
+        (subnet.ip_version, subnet.use_default_subnetpool) = (Some(version.into()), Some(true));
+        subnet.settings.naming.name = name(&format!("subnet_v{version}"));
+        let subnet_id = Some(subnets::create_one(ctx, all, eye, subnet)?.id);
+        routers::attach(ctx, all, eye, &router, &InterfaceRequest { subnet_id, port_id: None })?;
     }
     all.topologies.put(Topology { project: project.to_owned(), network: network.clone(), router });
     Ok(network)
@@ -70,7 +66,7 @@ pub fn show(ctx: &Ctx<'_>, state: &mut State) -> Result<Success<One<api::Topolog
         (None, Some(topology)) => topology.network.clone(),
         (None, None) => {
             state.check_level(CloudLevel::V2, "auto-allocated topologies")?;
-            allocate(ctx, &mut state.network, &eye, &project)?
+            allocate(ctx, state, &eye, &project)?
         }
     };
     Ok(Success::new(api::Topology { id, project_id: project.clone(), tenant_id: project }.json()))
@@ -92,7 +88,7 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
                 all,
                 &eye,
                 &router,
-                Fields(&Map::from_iter([("port_id".into(), port.into())])),
+                &InterfaceRequest { subnet_id: None, port_id: Some(port) },
             )?;
         }
         routers::remove(all, &eye, &router)?;

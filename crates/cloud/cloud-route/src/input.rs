@@ -29,6 +29,18 @@ impl<B: Parse<Value = B>> Input for B {
     }
 }
 
+/// An input whose refusal the handler gives when it chooses: Neutron first says that a resource is missing.
+pub struct Deferred<I>(pub Result<I, Fault>);
+
+impl<I: Input> Input for Deferred<I> {
+    fn read(ctx: &Ctx<'_>, refusal: Refusal) -> Result<Deferred<I>, Fault> {
+        Ok(Deferred(I::read(ctx, refusal)))
+    }
+    fn describe(minor: Minor, signature: &mut Signature) {
+        I::describe(minor, signature);
+    }
+}
+
 /// The query's parameters, declared by `request!`. Of a key's values the last one counts, as in WebOb.
 pub struct Query<Q>(pub Q);
 

@@ -19,7 +19,7 @@ pub mod openapi;
 mod output;
 
 pub use handler::{Act, Guard, Handler, no_route, under};
-pub use input::{Input, Query, Refusal};
+pub use input::{Deferred, Input, Query, Refusal};
 pub use output::{Either, Output};
 
 /// What [`route!`] expands to.

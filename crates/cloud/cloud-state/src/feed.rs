@@ -24,6 +24,8 @@ pub enum Topic<'a> {
     Network(&'a str),
     /// The addresses and hosts of a network's ports.
     NetworkPorts(&'a str),
+    /// The VLAN networks on a physical network.
+    Vlans(&'a str),
     /// A security group with its rules.
     Group(&'a str),
     /// The addresses in a security group.

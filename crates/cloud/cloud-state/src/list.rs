@@ -34,6 +34,17 @@ impl From<&Option<String>> for Key {
     }
 }
 
+impl From<&serde_json::Value> for Key {
+    fn from(value: &serde_json::Value) -> Key {
+        match (value.as_u64().or(value.as_bool().map(u64::from)), value.as_str()) {
+            (Some(number), _) => Key::Number(number),
+            (_, Some(text)) => text.into(),
+            _ if value.is_null() => Key::Nothing,
+            _ => Key::Text(value.to_string()),
+        }
+    }
+}
+
 /// A record that lists have.
 pub trait Listed {
     /// Names that a list can be sorted by.
@@ -105,24 +116,35 @@ fn first<'a, T: Listed>(
     // A key counts once, so a long query costs no more than there are keys.
     let mut seen = BTreeSet::new();
     order.retain(|(name, _)| seen.insert(name.clone()));
-    let keyed = |row: &'a T| (order.iter().map(|(name, _)| row.sort_key(name)).collect::<Vec<_>>(), row);
-    let directed =
-        |ordering: Ordering, ascending: bool| if ascending { ordering } else { ordering.reverse() };
-    let compare = |a: &(Vec<Key>, &T), b: &(Vec<Key>, &T)| {
-        let mut by_keys = a.0.iter().zip(&b.0).zip(&order).map(|((a, b), (_, up))| directed(a.cmp(b), *up));
-        by_keys
-            .find(|ordering| ordering.is_ne())
-            .unwrap_or_else(|| directed(a.1.id().cmp(b.1.id()), ascending))
+    let keys = |row: &&T| order.iter().map(|(name, _)| row.sort_key(name)).chain([row.id().into()]).collect();
+    let directions: Vec<bool> = order.iter().map(|(_, up)| *up).chain([ascending]).collect();
+    first_by(keys, &directions, rows, marker.as_ref(), count)
+}
+
+/// The first `count` items behind the marker. Only those are sorted. `keys` must tell all items apart, and
+/// `ascending` has the direction of each key.
+pub fn first_by<T>(
+    keys: impl Fn(&T) -> Vec<Key>,
+    ascending: &[bool],
+    items: impl Iterator<Item = T>,
+    marker: Option<&T>,
+    count: usize,
+) -> Vec<T> {
+    let compare = |a: &[Key], b: &[Key]| {
+        let mut by_keys =
+            a.iter().zip(b).zip(ascending).map(|((a, b), up)| if *up { a.cmp(b) } else { b.cmp(a) });
+        by_keys.find(|ordering| ordering.is_ne()).unwrap_or(Ordering::Equal)
     };
-    let marker = marker.map(keyed);
+    let marker = marker.map(&keys);
+    let keyed = items.map(|item| (keys(&item), item));
     let mut all: Vec<_> =
-        rows.map(keyed).filter(|row| marker.as_ref().is_none_or(|m| compare(m, row).is_lt())).collect();
+        keyed.filter(|(at, _)| marker.as_ref().is_none_or(|m| compare(m, at).is_lt())).collect();
     if count < all.len() {
-        all.select_nth_unstable_by(count, compare);
+        all.select_nth_unstable_by(count, |a, b| compare(&a.0, &b.0));
         all.truncate(count);
     }
-    all.sort_unstable_by(compare);
-    all.into_iter().map(|(_, row)| row).collect()
+    all.sort_unstable_by(|a, b| compare(&a.0, &b.0));
+    all.into_iter().map(|(_, item)| item).collect()
 }
 
 /// The query's `offset`: so many items are left out.

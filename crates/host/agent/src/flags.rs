@@ -16,7 +16,7 @@ pub const USAGE: &str = "usage: loligo agent --dir DIR --cloud URL --host NAME [
   --libvirt-lib DIR     libvirt's folder of state, as the agent sees it (/var/lib/libvirt)
   --virt-type kvm|qemu  guests run by KVM, or emulated (kvm)
   --client-lib DIR      guests load librbd and librados from here; the package has loligo's in /usr/lib/loligo
-  --bridge NET:BRIDGE   the bridge that leads to a physical network; may be repeated
+  --bridge NET:BRIDGE   the bridge to a physical network; for VLANs alone, any device; may be repeated
   --nat-bridge BRIDGE:CIDR
                         this host is the gateway of that bridge: masquerade it, and keep it from the host's services
   --tunnel-address IP   this host's address for VXLAN (the one by which it reaches the cloud)

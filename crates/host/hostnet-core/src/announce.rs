@@ -90,6 +90,8 @@ mod tests {
             wire: Wire::Local,
             subnets: vec![subnet],
             remote: Vec::new(),
+            domain: None,
+            names: Default::default(),
         };
         let packet = announcement(&network).unwrap();
         let m = &packet[40..];

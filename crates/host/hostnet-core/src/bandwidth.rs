@@ -4,7 +4,7 @@
 
 use crate::names;
 use crate::plan::{Limit, Plan, Port};
-use std::fmt::Write;
+use crate::table::{Set, Table, hook};
 
 /// A guest's offloaded packet counts whole, and would never fit into a smaller bucket.
 const BURST_MIN: u64 = 66_000;
@@ -21,25 +21,23 @@ fn statement(limit: Limit) -> String {
 
 /// Chains for the table of [`crate::rules`]. A broadcast counts once against its sender, and only what a
 /// port's filter accepts counts against the receiver.
-pub fn limits(tag: &str, plan: &Plan) -> String {
-    let chains = direction(plan, "egress", "prerouting", "iifname", |port| port.egress_limit)
-        + &direction(plan, "ingress", "postrouting", "oifname", |port| port.ingress_limit);
-    if chains.is_empty() { chains } else { format!("table bridge {tag} {{\n{chains}}}\n") }
+pub fn limits(table: &mut Table, plan: &Plan) {
+    if !plan.ports.is_empty() {
+        direction(table, plan, ["egress", "prerouting", "iifname"], |port| port.egress_limit);
+        direction(table, plan, ["ingress", "postrouting", "oifname"], |port| port.ingress_limit);
+    }
 }
 
-fn direction(plan: &Plan, name: &str, hook: &str, device: &str, of: fn(&Port) -> Option<Limit>) -> String {
-    let (mut text, mut jumps) = (String::new(), Vec::new());
+fn direction(table: &mut Table, plan: &Plan, [name, at, device]: [&str; 3], of: fn(&Port) -> Option<Limit>) {
+    let mut jumps = Vec::new();
     for port in plan.ports.iter().filter(|port| port.up) {
         let Some(limit) = of(port) else { continue };
         let tap = names::tap(&port.id);
-        let _ = writeln!(text, "chain {name}-{tap} {{\n{}\n}}", statement(limit));
-        jumps.push(format!("\"{tap}\" : jump {name}-{tap}"));
+        table.chain(format!("{name}-{tap}"), [statement(limit)]);
+        jumps.push((tap.clone(), format!("{name}-{tap}")));
     }
-    if !jumps.is_empty() {
-        let head = format!("type filter hook {hook} priority -280; policy accept;");
-        let _ = writeln!(text, "chain limit-{name} {{\n{head}\n{device} vmap {{ {} }}\n}}", jumps.join(", "));
-    }
-    text
+    table.set(format!("limits-{name}"), Set::jumps(jumps));
+    table.chain(format!("limit-{name}"), [hook(at, -280), format!("{device} vmap @limits-{name}")]);
 }
 
 #[cfg(test)]

@@ -14,8 +14,6 @@ use ipnet::{IpNet, Ipv4Net};
 const LEASE: u32 = 86_400;
 /// Old clients drop anything shorter.
 const BYTES_MIN: usize = 300;
-/// The domain that stock gives.
-const DOMAIN: &str = "openstacklocal";
 
 /// An answer, and where it goes: to port 68 there.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,7 +50,7 @@ fn options(network: &Network, port: &Port, ip: Ipv4Addr, net: Ipv4Net, s: &Subne
         DhcpOption::SubnetMask(net.netmask()),
         DhcpOption::BroadcastAddr(net.broadcast()),
         DhcpOption::DomainNameServer(dns),
-        DhcpOption::DomainName(DOMAIN.to_owned()),
+        DhcpOption::DomainName(network.domain().to_owned()),
         DhcpOption::Hostname(format!("host-{}", ip.to_string().replace('.', "-"))),
         DhcpOption::InterfaceMtu(u16::try_from(network.mtu).unwrap_or(u16::MAX)),
     ];
@@ -238,6 +236,8 @@ fn sample_network() -> (Network, Vec<Port>) {
         wire: crate::plan::Wire::Local,
         subnets: vec![subnet],
         remote: Vec::new(),
+        domain: None,
+        names: Default::default(),
     };
     let port = Port {
         id: names::tap("p"),
@@ -251,6 +251,9 @@ fn sample_network() -> (Network, Vec<Port>) {
         dhcp_options: Vec::new(),
         egress_limit: None,
         ingress_limit: None,
+        is_stateless: false,
+        is_untagged: false,
+        subport: None,
     };
     (network, vec![port])
 }

@@ -15,10 +15,19 @@ fn legs(router: &Router) -> impl Iterator<Item = &Leg> {
     router.legs.iter().chain(router.exit.as_ref().map(|exit| &exit.leg))
 }
 
+/// The ids of the ports and routers in a network.
+pub fn users<'p>(plan: &'p Plan, network: &str) -> impl Iterator<Item = &'p String> {
+    let routers = plan.routers.iter().filter(move |r| legs(r).any(|l| l.network == network));
+    plan.ports.iter().filter(move |p| p.network == network).map(|p| &p.id).chain(routers.map(|r| &r.id))
+}
+
 /// The ports and routers that suffer when this line fails, and what they lack.
 fn affected<'p>(plan: &'p Plan, tag: &str, line: &Line) -> (Vec<&'p String>, &'static str) {
     let has = |name: &str| line.space == name || line.text.split(' ').any(|word| word == name);
-    if let Some(port) = plan.ports.iter().find(|p| has(&names::tap(&p.id))) {
+    // A subport's line may name its parent, too.
+    if let Some(port) =
+        plan.ports.iter().filter(|p| has(&names::tap(&p.id))).max_by_key(|p| p.subport.is_some())
+    {
         return (vec![&port.id], "the port's device");
     }
     let is_of =
@@ -34,9 +43,8 @@ fn affected<'p>(plan: &'p Plan, tag: &str, line: &Line) -> (Vec<&'p String>, &'s
             let ports = ports.filter(|p| !is_entry || has(&p.mac));
             return (ports.map(|p| &p.id).collect(), "DHCP and metadata for the port");
         }
-        if !is_entry && (has(&names::bridge(network)) || has(&names::tunnel(network))) {
-            let routers = plan.routers.iter().filter(|r| legs(r).any(|l| l.network == *network));
-            return (ports.map(|p| &p.id).chain(routers.map(|r| &r.id)).collect(), "the network's devices");
+        if !is_entry && [names::bridge, names::tunnel, names::vlan].iter().any(|name| has(&name(network))) {
+            return (users(plan, network).collect(), "the network's devices");
         }
     }
     (Vec::new(), "")

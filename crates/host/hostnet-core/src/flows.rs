@@ -12,6 +12,7 @@
 use crate::marks::{self, ANY_GUEST, FROM, HOOKS, Side, TO};
 use crate::names;
 use crate::plan::Plan;
+use crate::table::{Set, Table, hook};
 use std::collections::BTreeSet;
 
 /// Entries of each set. A multiple of 2^16, or Linux would allocate its hash table in advance.
@@ -136,7 +137,16 @@ fn remember(side: Side, tap: &str) -> Vec<String> {
 
 /// The devices whose connections are tracked.
 pub fn taps(plan: &Plan) -> BTreeSet<String> {
-    plan.ports.iter().filter(|p| p.up && p.security).map(|p| names::tap(&p.id)).collect()
+    plan.ports.iter().filter(|p| p.up && p.security && !p.is_stateless).map(|p| names::tap(&p.id)).collect()
+}
+
+/// The devices of the subports on these taps. Their connections move with the guest, too.
+pub fn subport_taps(plan: &Plan, parents: &[String]) -> Vec<String> {
+    let subports = plan
+        .ports
+        .iter()
+        .filter(|p| p.subport.as_ref().is_some_and(|s| parents.contains(&names::tap(&s.parent))));
+    subports.map(|p| names::tap(&p.id)).collect()
 }
 
 /// The names of the sets with a port's connections, each with true if they are of IPv6.
@@ -161,46 +171,19 @@ fn sets(tap: &str) -> Vec<(String, String)> {
     [overflow].into_iter().chain(connection_sets(tap).into_iter().map(typed)).collect()
 }
 
-fn chain(name: &str, rules: &[String]) -> String {
-    format!(
-        "chain {name} {{\n{}}}\n",
-        rules.iter().flat_map(|rule| [rule.as_str(), "\n"]).collect::<String>()
-    )
-}
-
-/// The text for `nft`. It replaces the table's rules, and keeps what is in its sets.
-pub fn flows(tag: &str, plan: &Plan) -> String {
-    let table = table(tag);
-    let mut text = format!("table bridge {table}\nflush table bridge {table}\ntable bridge {table} {{\n");
-    text += &ports(plan, &BTreeSet::new());
-    for (step, priority) in [("recall", -10), ("remember", 10)] {
-        for hook in HOOKS {
-            let head = format!("type filter hook {hook} priority {priority}; policy accept;");
-            let jump = format!("{} jump {step}", marks::any(ANY_GUEST));
-            text += &chain(&format!("{step}-{hook}"), &[head, jump]);
-        }
-    }
-    text + "}\n"
-}
-
-/// The same for a table that has the `loaded` [`taps`] already. Linux finds a set by a linear search, so the
-/// whole text is slow on a host with many ports.
-pub fn update(tag: &str, plan: &Plan, loaded: &BTreeSet<String>) -> String {
-    let table = table(tag);
-    let flush = format!("flush chain bridge {table} recall\nflush chain bridge {table} remember\n");
-    format!("{flush}table bridge {table} {{\n{}}}\n", ports(plan, loaded))
-}
-
-/// The sets and chains of the ports that are not loaded, and the two chains that lead to those of all ports.
-fn ports(plan: &Plan, loaded: &BTreeSet<String>) -> String {
-    let (taps, mut text) = (taps(plan), String::new());
-    for tap in taps.difference(loaded) {
+/// The table of a plan's connections.
+pub fn tracking(tag: &str, plan: &Plan) -> Table {
+    let (mut table, taps) = (Table::new(&table(tag)), taps(plan));
+    for tap in &taps {
         for (name, kind) in sets(tap) {
-            text += &format!("set {name} {{ type {kind}; size {SIZE}; flags dynamic,timeout; }}\n");
+            table.set(
+                name,
+                Set { options: format!(" size {SIZE}; flags dynamic,timeout;"), ..Set::of(&kind) },
+            );
         }
         for side in [FROM, TO] {
-            text += &chain(&format!("recall-{}-{tap}", side.name), &recall(side, tap));
-            text += &chain(&format!("remember-{}-{tap}", side.name), &remember(side, tap));
+            table.chain(format!("recall-{}-{tap}", side.name), recall(side, tap));
+            table.chain(format!("remember-{}-{tap}", side.name), remember(side, tap));
         }
     }
     let reply = format!("{} return", marks::set(FROM.reply | TO.reply));
@@ -215,15 +198,34 @@ fn ports(plan: &Plan, loaded: &BTreeSet<String>) -> String {
         "icmp type { echo-request, timestamp-request } return".to_owned(),
         "icmpv6 type echo-request return".to_owned(),
     ];
-    for (step, mut rules) in [("recall", recall), ("remember", Vec::new())] {
-        for side in [FROM, TO].into_iter().filter(|_| !taps.is_empty()) {
-            let jumps: Vec<String> =
-                taps.iter().map(|tap| format!("\"{tap}\" : jump {step}-{}-{tap}", side.name)).collect();
-            rules.push(format!("{} vmap {{ {} }}", side.device, jumps.join(", ")));
+    for (step, priority, mut rules) in [("recall", -10, recall), ("remember", 10, Vec::new())] {
+        for Side { name, device, .. } in [FROM, TO] {
+            let jumps = taps.iter().map(|tap| (tap.clone(), format!("{step}-{name}-{tap}")));
+            table.set(format!("{step}-{name}"), Set::jumps(jumps));
+            rules.push(format!("{device} vmap @{step}-{name}"));
         }
-        text += &chain(step, &rules);
+        table.chain(step, rules);
+        for at in HOOKS {
+            table.chain(
+                format!("{step}-{at}"),
+                [hook(at, priority), format!("{} jump {step}", marks::any(ANY_GUEST))],
+            );
+        }
     }
-    text
+    table
+}
+
+/// The text for `nft`. It replaces the table's rules and maps, and keeps the connections.
+pub fn flows(tag: &str, plan: &Plan) -> String {
+    let table = tracking(tag, plan);
+    let (name, maps) = (&table.name, table.sets.iter().filter(|(_, set)| set.is_map));
+    let mut text = format!("table bridge {name}\nflush table bridge {name}\n");
+    for (map, _) in maps {
+        text += &format!(
+            "add map bridge {name} {map} {{ type ifname : verdict; }}\nflush map bridge {name} {map}\n"
+        );
+    }
+    text + &table.to_string()
 }
 
 /// The text that removes the sets and chains which [`flows`] no longer uses. `listing` is the output of

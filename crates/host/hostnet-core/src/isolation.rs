@@ -7,9 +7,9 @@
 
 use crate::names;
 use crate::plan::Plan;
+use crate::table::{Set, Table, hook};
 use crate::things::{SERVICES_MAC, Thing, wanted};
 use std::collections::BTreeSet;
-use std::fmt::Write;
 
 /// Family, name and value of each setting that one of our devices has on the host.
 pub fn sysctls(device: &Thing) -> [(&'static str, &'static str, &'static str); 4] {
@@ -25,41 +25,25 @@ pub fn sysctls(device: &Thing) -> [(&'static str, &'static str, &'static str); 4
     ]
 }
 
-/// Chains for `nft`. They go into the table of [`crate::rules::rules`], so this text comes behind that one.
-pub fn rules(tag: &str, plan: &Plan) -> String {
+/// Adds its chains to the table of the filters.
+pub fn rules(table: &mut Table, plan: &Plan) {
     if plan.networks.is_empty() {
-        return String::new();
+        return;
     }
     let own: BTreeSet<String> = plan.networks.iter().map(|n| names::bridge(&n.id)).collect();
     let (services, taps) = (names::services(""), names::tap(""));
-    let things = wanted(plan, tag);
-    let isolated = things.iter().filter_map(|thing| match thing {
-        Thing::Tunnel { name, bridge, .. }
-        | Thing::Tap { name, bridge, .. }
-        | Thing::Leg { name, bridge, .. }
-            if own.contains(bridge) || name.starts_with(&services) =>
-        {
-            Some(format!("\"{name}\""))
-        }
-        _ => None,
-    });
-    let isolated = isolated.collect::<Vec<_>>().join(", ");
-    let mut text = format!("table bridge {tag} {{\nset isolated {{\ntype ifname\n");
-    if !isolated.is_empty() {
-        let _ = writeln!(text, "elements = {{ {isolated} }}");
-    }
-    text.push_str("}\n");
+    let things = wanted(plan, &table.name);
+    let plugged = things.iter().filter_map(|thing| thing.host_device().zip(thing.bridge()));
+    let isolated = plugged.filter(|(name, bridge)| own.contains(*bridge) || name.starts_with(&services));
+    table.set("isolated", Set::devices(isolated.map(|(name, _)| name)));
+    table.chain("isolate-input", [hook("input", -30), "iifname @isolated drop".to_owned()]);
+    table.chain("isolate-output", [hook("output", -30), "oifname @isolated drop".to_owned()]);
     // Every host has services with the same addresses, and guests' filters trust their MAC address.
-    let forward = format!(
-        "iifname \"{services}*\" oifname != \"{taps}*\" drop\n\
-         oifname \"{services}*\" iifname != \"{taps}*\" drop\n\
-         ether saddr {SERVICES_MAC} iifname != \"{services}*\" drop"
-    );
-    for (hook, rules) in
-        [("input", "iifname @isolated drop"), ("output", "oifname @isolated drop"), ("forward", &forward)]
-    {
-        let head = format!("type filter hook {hook} priority -30; policy accept;");
-        let _ = writeln!(text, "chain isolate-{hook} {{\n{head}\n{rules}\n}}");
-    }
-    text + "}\n"
+    let forward = [
+        hook("forward", -30),
+        format!("iifname \"{services}*\" oifname != \"{taps}*\" drop"),
+        format!("oifname \"{services}*\" iifname != \"{taps}*\" drop"),
+        format!("ether saddr {SERVICES_MAC} iifname != \"{services}*\" drop"),
+    ];
+    table.chain("isolate-forward", forward);
 }

@@ -7,11 +7,15 @@
 
 pub mod announce;
 pub mod bandwidth;
+pub mod changes;
 pub mod connections;
+pub mod delta;
 pub mod dhcp;
 pub mod dhcp6;
 pub mod dhcp_options;
+pub mod dns;
 pub mod faults;
+pub mod filters;
 pub mod flows;
 pub mod guard;
 pub mod isolation;
@@ -20,12 +24,15 @@ pub mod marks;
 pub mod names;
 pub mod nat;
 pub mod nat_bridge;
+pub mod netlink;
 pub mod notices;
 pub mod plan;
 pub mod quarantine;
 pub mod rules;
 pub mod seen;
+pub mod table;
 pub mod things;
 pub mod tunnels;
+pub mod uplinks;
 
 pub use plan::Plan;

@@ -15,7 +15,11 @@ pub fn bridge(network: &str) -> String {
 pub fn tunnel(network: &str) -> String {
     of("lov", network)
 }
-/// The device that a server's interface is plugged into.
+/// The VLAN device of a network.
+pub fn vlan(network: &str) -> String {
+    of("loq", network)
+}
+/// The device that a server's interface is plugged into. A subport's is a VLAN device on its parent's.
 pub fn tap(port: &str) -> String {
     of("lot", port)
 }

@@ -3,6 +3,7 @@
 use core::net::{IpAddr, SocketAddrV4};
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// See the module's documentation. All lists are sorted by ids, so that equal states give equal plans.
 #[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
@@ -42,6 +43,19 @@ pub struct Network {
     pub subnets: Vec<Subnet>,
     /// Its ports on other hosts.
     pub remote: Vec<Remote>,
+    /// Its DNS domain without the last dot, if it has its own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub domain: Option<String>,
+    /// The addresses of the host names in that domain.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub names: BTreeMap<String, Vec<IpAddr>>,
+}
+
+impl Network {
+    /// The domain of its guests.
+    pub fn domain(&self) -> &str {
+        self.domain.as_deref().unwrap_or(crate::dns::DEFAULT_DOMAIN)
+    }
 }
 
 /// How frames of a network leave the host.
@@ -51,6 +65,8 @@ pub enum Wire {
     Vxlan(u32),
     /// By a bridge that is there already.
     Bridge(String),
+    /// By a device that is there already, with this tag.
+    Vlan(String, u16),
     /// Not at all.
     Local,
 }
@@ -133,6 +149,24 @@ pub struct Port {
     /// For what its guest receives.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ingress_limit: Option<Limit>,
+    /// Its connections are not tracked, so replies need rules of their own.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub is_stateless: bool,
+    /// Frames with VLAN tags are dropped both ways, even without `security`.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub is_untagged: bool,
+    /// It has no card of its own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub subport: Option<Subport>,
+}
+
+/// The frames with one tag on another port's card.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Subport {
+    /// The id of that port.
+    pub parent: String,
+    /// The tag.
+    pub vlan: u16,
 }
 
 /// A DHCP option that a port's owner has set.
@@ -250,6 +284,7 @@ impl Plan {
         let ids = self.networks.iter().map(|n| n.id.as_str());
         let ids = ids.chain(self.ports.iter().flat_map(|p| [p.id.as_str(), &p.network]));
         let ids = ids.chain(self.ports.iter().flat_map(|p| &p.groups).map(String::as_str));
+        let ids = ids.chain(self.ports.iter().flat_map(|p| &p.subport).map(|s| s.parent.as_str()));
         let ids = ids.chain(self.groups.iter().map(|g| g.id.as_str()));
         let ids = ids.chain(self.routers.iter().map(|r| r.id.as_str()));
         let mut ids = ids.chain(legs().flat_map(|l| [l.port.as_str(), &l.network]));
@@ -257,7 +292,7 @@ impl Plan {
         let macs = macs.chain(self.networks.iter().flat_map(|n| &n.remote).map(|r| &r.mac));
         let mut macs = macs.chain(legs().map(|l| &l.mac)).map(String::as_str);
         let bridges = self.networks.iter().filter_map(|n| match &n.wire {
-            Wire::Bridge(name) => Some(name.as_str()),
+            Wire::Bridge(name) | Wire::Vlan(name, _) => Some(name.as_str()),
             _ => None,
         });
         let mut bridges = bridges.filter(|b| !crate::names::is_device(b));

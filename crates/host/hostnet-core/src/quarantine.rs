@@ -5,7 +5,7 @@
 
 use crate::faults::Faults;
 use crate::plan::{Plan, Port, Rule};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The refused ports of a host. Each stays closed, without another search, until it or its rules change.
 #[derive(Debug, Default)]
@@ -31,11 +31,9 @@ fn with_open(plan: &Plan, is_open: impl Fn(&Port) -> bool) -> Plan {
     for port in &mut plan.ports {
         port.up &= is_open(port);
     }
-    for group in &mut plan.groups {
-        if !plan.ports.iter().any(|port| port.up && port.groups.contains(&group.id)) {
-            group.rules.clear();
-        }
-    }
+    let used: BTreeSet<&String> =
+        plan.ports.iter().filter(|port| port.up).flat_map(|port| &port.groups).collect();
+    plan.groups.iter_mut().filter(|group| !used.contains(&group.id)).for_each(|group| group.rules.clear());
     plan
 }
 

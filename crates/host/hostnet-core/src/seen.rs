@@ -50,6 +50,10 @@ pub fn things(
         let (name, bridge, mtu) = ((*name).to_owned(), text(l, "master"), number(l, "mtu"));
         let info = &l["linkinfo"];
         match info["info_kind"].as_str() {
+            Some("vlan") => {
+                let id = number(&info["info_data"], "id").try_into().unwrap_or_default();
+                all.insert(Thing::Vlan { name, bridge, mtu, parent: text(l, "link"), id });
+            }
             _ if name.starts_with("lot-") => {
                 let multi_queue = info["info_data"]["multi_queue"] == true;
                 all.insert(Thing::Tap { name, bridge, mtu, multi_queue });

@@ -58,6 +58,19 @@ pub enum Thing {
         /// It can be opened once for each of several queues.
         multi_queue: bool,
     },
+    /// A VLAN device: on the way to a physical network, or on a tap for a subport.
+    Vlan {
+        /// Its name.
+        name: String,
+        /// The bridge that it is in.
+        bridge: String,
+        /// The longest packet.
+        mtu: u32,
+        /// The device whose frames have the tag.
+        parent: String,
+        /// The tag.
+        id: u16,
+    },
     /// A pair of devices that leads from a bridge into a namespace.
     Leg {
         /// The host's end.
@@ -168,7 +181,19 @@ impl Thing {
             Thing::Bridge { name, .. }
             | Thing::Tunnel { name, .. }
             | Thing::Tap { name, .. }
+            | Thing::Vlan { name, .. }
             | Thing::Leg { name, .. } => Some(name),
+            _ => None,
+        }
+    }
+
+    /// The bridge that it is plugged into, if it is such a device.
+    pub fn bridge(&self) -> Option<&String> {
+        match self {
+            Thing::Tunnel { bridge, .. }
+            | Thing::Tap { bridge, .. }
+            | Thing::Vlan { bridge, .. }
+            | Thing::Leg { bridge, .. } => Some(bridge),
             _ => None,
         }
     }
@@ -191,6 +216,7 @@ impl Thing {
             Thing::Bridge { mtu, .. } => *mtu = 0,
             Thing::Tunnel { bridge, mtu, .. }
             | Thing::Tap { bridge, mtu, .. }
+            | Thing::Vlan { bridge, mtu, .. }
             | Thing::Leg { bridge, mtu, .. } => {
                 (*bridge, *mtu) = (String::new(), 0);
             }
@@ -212,6 +238,9 @@ impl Thing {
             Thing::Tap { name, multi_queue, .. } => {
                 let queues = if *multi_queue { " multi_queue" } else { "" };
                 vec![ip("", format!("tuntap add dev {name} mode tap{queues}")), set_mac(name)]
+            }
+            Thing::Vlan { name, parent, id, .. } => {
+                vec![ip("", format!("link add link {parent} name {name} type vlan id {id}"))]
             }
             Thing::Leg { name, space, inner, mac, .. } => {
                 vec![add(name, format!("veth peer name {inner} address {mac} netns {space}")), set_mac(name)]
@@ -247,7 +276,9 @@ impl Thing {
                 }
                 lines
             }
-            Thing::Tap { name, bridge, mtu, .. } => plugged(name, bridge, *mtu),
+            Thing::Tap { name, bridge, mtu, .. } | Thing::Vlan { name, bridge, mtu, .. } => {
+                plugged(name, bridge, *mtu)
+            }
             // The host's end comes last, since only its settings are compared.
             Thing::Leg { name, bridge, mtu, space, inner, .. } => {
                 let mut lines = vec![
@@ -292,6 +323,7 @@ impl Thing {
             Thing::Bridge { name, .. }
             | Thing::Tunnel { name, .. }
             | Thing::Tap { name, .. }
+            | Thing::Vlan { name, .. }
             | Thing::Leg { name, .. } => vec![ip("", format!("link delete dev {name}"))],
             Thing::Address { space, device, address, .. } => {
                 vec![ip(space, format!("addr delete {address} dev {device}"))]
@@ -396,6 +428,10 @@ fn network(plan: &Plan, n: &Network, tag: &str, all: &mut BTreeSet<Thing>) {
     if !matches!(n.wire, Wire::Bridge(_)) {
         all.insert(Thing::Bridge { name: bridge.clone(), mtu });
     }
+    if let Wire::Vlan(parent, id) = &n.wire {
+        let (name, parent) = (names::vlan(&n.id), parent.clone());
+        all.insert(Thing::Vlan { name, bridge: bridge.clone(), mtu, parent, id: *id });
+    }
     if let (Wire::Vxlan(vxlan), Some(local)) = (&n.wire, plan.address) {
         let (name, flooding) = (names::tunnel(&n.id), plan.flooding);
         let has_v6 = n.subnets.iter().any(|s| s.cidr.addr().is_ipv6());
@@ -434,8 +470,13 @@ fn network(plan: &Plan, n: &Network, tag: &str, all: &mut BTreeSet<Thing>) {
         all.insert(Thing::Way { space, to: s.cidr.trunc(), via: None, device });
     }
     for p in guests {
-        let multi_queue = plan.multi_queue.contains(&p.id);
-        all.insert(Thing::Tap { name: names::tap(&p.id), bridge: bridge.clone(), mtu, multi_queue });
+        let (name, bridge) = (names::tap(&p.id), bridge.clone());
+        all.insert(match &p.subport {
+            Some(subport) => {
+                Thing::Vlan { name, bridge, mtu, parent: names::tap(&subport.parent), id: subport.vlan }
+            }
+            None => Thing::Tap { name, bridge, mtu, multi_queue: plan.multi_queue.contains(&p.id) },
+        });
         for address in &p.ips {
             let (space, device, mac) = (space.clone(), inner.clone(), p.mac.clone());
             all.insert(Thing::Neighbour { space, device, address: *address, mac });

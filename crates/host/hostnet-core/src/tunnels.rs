@@ -6,6 +6,7 @@
 
 use crate::names;
 use crate::plan::{Plan, Wire};
+use crate::table::{Set, Table, hook};
 use crate::things::VXLAN_PORT;
 use core::net::IpAddr;
 use std::collections::BTreeSet;
@@ -23,10 +24,10 @@ fn set(items: impl IntoIterator<Item = impl Display>) -> Option<String> {
 }
 
 /// The hosts' addresses of one IP version. A cloud of release adac8ea names only those with remote ports.
-fn hosts(plan: &Plan, is_v6: bool) -> Option<String> {
+fn hosts(plan: &Plan, is_v6: bool) -> impl Iterator<Item = IpAddr> {
     let remote = plan.networks.iter().flat_map(|n| &n.remote).map(|r| r.host);
     let all: BTreeSet<IpAddr> = plan.hosts.iter().copied().chain(plan.address).chain(remote).collect();
-    set(all.into_iter().filter(|address| address.is_ipv6() == is_v6))
+    all.into_iter().filter(move |address| address.is_ipv6() == is_v6)
 }
 
 /// The text of a table that takes this plan's VXLAN networks only from hosts, and only at the tunnel's
@@ -38,7 +39,7 @@ pub fn receiver(tag: &str, plan: &Plan) -> String {
         plan.networks.iter().filter_map(|n| if let Wire::Vxlan(vni) = n.wire { Some(vni) } else { None });
     let Some((local, vnis)) = plan.address.zip(set(vnis.collect::<BTreeSet<u32>>())) else { return text };
     let ip = if local.is_ipv6() { "ip6" } else { "ip" };
-    let hosts = hosts(plan, local.is_ipv6()).unwrap_or_default();
+    let hosts = set(hosts(plan, local.is_ipv6())).unwrap_or_default();
     // The VNI lies four bytes behind the UDP header.
     format!(
         "{text}table inet {table} {{\nchain input {{\ntype filter hook input priority -10; policy accept;\n\
@@ -49,20 +50,20 @@ pub fn receiver(tag: &str, plan: &Plan) -> String {
 
 /// A chain for the table of [`crate::rules`]: no guest and no router sends VXLAN to a host. It sees packets
 /// after a router's NAT. Tenants' own tunnels to other addresses pass.
-pub fn senders(tag: &str, plan: &Plan) -> String {
-    let physical = plan.networks.iter().filter(|n| matches!(n.wire, Wire::Bridge(_)));
+pub fn senders(table: &mut Table, plan: &Plan) {
+    let physical = plan.networks.iter().filter(|n| matches!(n.wire, Wire::Bridge(_) | Wire::Vlan(..)));
     let physical: BTreeSet<&String> = physical.map(|n| &n.id).collect();
     let taps = plan.ports.iter().filter(|p| physical.contains(&p.network)).map(|p| names::tap(&p.id));
     let legs = plan.routers.iter().flat_map(|r| r.legs.iter().chain(r.exit.as_ref().map(|e| &e.leg)));
     let legs = legs.filter(|l| physical.contains(&l.network)).map(|l| names::leg(&l.port));
-    let Some(devices) = set(taps.chain(legs).map(|name| format!("\"{name}\""))) else { return String::new() };
-    let mut text = format!(
-        "table bridge {tag} {{\nchain tunnels {{\ntype filter hook prerouting priority -290; policy accept;\n"
-    );
-    for (ip, is_v6) in [("ip", false), ("ip6", true)] {
-        if let Some(hosts) = hosts(plan, is_v6) {
-            text += &format!("udp dport {VXLAN_PORT} iifname {devices} {ip} daddr {hosts} drop\n");
-        }
+    if physical.is_empty() {
+        return;
     }
-    text + "}\n}\n"
+    table.set("physical", Set::devices(taps.chain(legs)));
+    let mut lines = vec![hook("prerouting", -290)];
+    for (ip, kind, is_v6) in [("ip", "ipv4_addr", false), ("ip6", "ipv6_addr", true)] {
+        table.set(format!("hosts-{ip}"), Set::of(kind).with(hosts(plan, is_v6)));
+        lines.push(format!("udp dport {VXLAN_PORT} iifname @physical {ip} daddr @hosts-{ip} drop"));
+    }
+    table.chain("tunnels", lines);
 }

@@ -1,11 +1,12 @@
 //! Plans, with what a kernel said when it was equal to them (`golden/kernels.jsonl`), and the texts that
 //! made it so (`golden/hosts.txt`). The hosts are those of `tests/clients/n_hosts.sh`.
 
+use hostnet_core::delta::Delta;
 use hostnet_core::plan::{Group, Network, Port, Rule, Way, Wire};
 use hostnet_core::quarantine::Quarantine;
 use hostnet_core::seen::{self, Space};
 use hostnet_core::things::{difference, wanted};
-use hostnet_core::{Plan, faults, flows, isolation, names, nat, rules, tunnels};
+use hostnet_core::{Plan, changes, faults, filters, flows, names, nat};
 use proptest::prelude::*;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -57,8 +58,7 @@ fn the_texts_are_those_that_a_kernel_took() {
         let (_, make) = difference(&Default::default(), &wanted(&plan, TAG), TAG);
         writeln!(text, "== {name}: ip and bridge").unwrap();
         make.iter().for_each(|l| writeln!(text, "{l}").unwrap());
-        let tables = [flows::flows, rules::rules, isolation::rules, tunnels::senders, tunnels::receiver]
-            .map(|f| f(TAG, &plan));
+        let tables = [flows::flows, filters::text].map(|f| f(TAG, &plan));
         write!(text, "== {name}: nft\n{}", tables.concat()).unwrap();
         for r in &plan.routers {
             write!(text, "== {name}: nft in the router\n{}", nat::nat(TAG, r)).unwrap();
@@ -124,6 +124,7 @@ prop_compose! {
             id: id(n), network: id(network), mac: format!("fa:16:3e:00:00:{n:02x}"), up, ips,
             pairs: pairs.into_iter().map(pair).collect(), security, groups: groups.into_iter().map(id).collect(),
             dhcp_options: Vec::new(), egress_limit: None, ingress_limit: None,
+            is_stateless: n % 5 == 0, is_untagged: n % 3 == 0, subport: None,
         }
     }
 }
@@ -139,6 +140,7 @@ prop_compose! {
                groups in prop::collection::vec(prop::collection::vec(rule(), 0..4), 4)) -> Plan {
         let network = |n| Network {
             id: id(n), mtu: 1450, wire: Wire::Local, subnets: Vec::new(), remote: Vec::new(),
+            domain: None, names: BTreeMap::new(),
         };
         let groups = groups.into_iter().zip(0..);
         let ports = ports.into_values().map(|p| (p.id.clone(), p)).collect::<BTreeMap<_, _>>();
@@ -190,11 +192,49 @@ proptest! {
         prop_assert!(quarantine.faults().is_empty());
     }
 
+    /// The second plan takes some ports and groups from another one, or loses them.
+    #[test]
+    fn narrowed_plans_differ_as_the_whole_ones_do(old in plans(), other in plans(), mask in any::<u32>(), members in any::<[u8; 8]>()) {
+        let (mut old, mut new) = (old.clone(), old);
+        let is_set = |bit: usize| mask >> bit & 1 == 1;
+        let mut bits = 0..;
+        new.ports.retain(|p| !is_set(bits.next().unwrap()) && other.ports.iter().all(|o| o.id != p.id));
+        new.ports.extend(other.ports.iter().enumerate().filter(|(n, _)| is_set(8 + n)).map(|(_, p)| p.clone()));
+        new.ports.sort_by(|a, b| a.id.cmp(&b.id));
+        (0..4).filter(|n| is_set(16 + n)).for_each(|n| new.groups[n] = other.groups[n].clone());
+        new.groups.extend(is_set(20).then(|| Group { id: id(4), rules: Vec::new(), members: Vec::new() }));
+        new.networks[0].wire = if is_set(21) { Wire::Vlan("eth0".to_owned(), 7) } else { Wire::Local };
+        for (plan, members) in [(&mut old, &members[..6]), (&mut new, &members[2..])] {
+            plan.groups[0].members = members.iter().map(|n| [10, 0, 0, *n].into()).collect();
+        }
+        // Lines and elements that only one side has, each with its chain or set.
+        let steps = |old: &Plan, new: &Plan| {
+            let [before, after] = [old, new].map(|plan| {
+                let mut all = std::collections::BTreeSet::new();
+                for table in filters::tables(TAG, plan) {
+                    all.extend(table.chains.iter().map(|chain| format!("{chain:?}")));
+                    for (name, set) in &table.sets {
+                        all.extend(set.elements.iter().map(|element| format!("{name} {element:?}")).chain([name.clone()]));
+                    }
+                }
+                all
+            });
+            (&before - &after, &after - &before, difference(&wanted(old, TAG), &wanted(new, TAG), TAG))
+        };
+        let [a, b] = changes::narrow(&old, &new);
+        prop_assert_eq!(steps(&a, &b), steps(&old, &new));
+        if let Some(delta) = Delta::between(&filters::tables(TAG, &a), &filters::tables(TAG, &b)) {
+            let source = delta.source();
+            let mut rules = source.lines().filter(|l| !["table ", "set ", "map ", "chain "].iter().any(|w| l.starts_with(w)));
+            prop_assert!(rules.all(|rule| !rule.contains("vmap") && !rule.contains(", ")), "an anonymous set: {}", source);
+        }
+    }
+
     /// In any plan: no port is without its filters, and packets that they do not allow are dropped.
     #[test]
     fn no_port_is_without_its_filters(plan in plans()) {
         prop_assert_eq!(plan.strange_name(), None);
-        let text = rules::rules(TAG, &plan);
+        let text = filters::text(TAG, &plan);
         prop_assert!(!text.contains("priority 0;"), "br_netfilter would skip that chain");
         for p in &plan.ports {
             let (short, tap) = (&p.id[..11], names::tap(&p.id));
@@ -202,14 +242,20 @@ proptest! {
                 let entry = format!("\"{tap}\" : jump {way}-{short}");
                 prop_assert!(text.contains(&entry), "{}", entry);
                 let lines = chain(&text, &format!("{way}-{short}"));
+                prop_assert_eq!(lines.starts_with(&["ether type 0x8100 drop", "ether type 0x88a8 drop"]), p.is_untagged);
                 let is_open = p.up && !p.security;
                 prop_assert_eq!(lines.last().copied(), Some(if is_open { "accept" } else { "drop" }));
                 if p.up && p.security && way == "from" {
-                    let at = |begin: &str| lines.iter().position(|l| l.starts_with(begin));
-                    let first_group = at("jump").unwrap_or(lines.len());
-                    for lie in ["ether saddr != ", "ether type ip ", "ether type ip6 ", "udp sport { 67, 547 } drop"] {
-                        prop_assert!(at(lie).is_some_and(|n| n < first_group), "{}", lie);
+                    // Nothing passes, or reaches a group, but under one of the port's own MAC addresses.
+                    let macs = || p.pairs.iter().map(|(mac, _)| mac).chain([&p.mac]);
+                    for line in lines.iter().filter(|l| !l.ends_with("drop")) {
+                        prop_assert!(macs().any(|mac| line.starts_with(&format!("ether saddr {mac} "))), "{}", line);
+                        let has_source = [" ip saddr ", " ip6 saddr ", " arp saddr ip ", " 0x8035 "].iter().any(|s| line.contains(s));
+                        prop_assert!(has_source && !line.contains("jump"), "{}", line);
                     }
+                    let sent = chain(&text, &format!("sent-{short}"));
+                    prop_assert_eq!(sent.iter().find(|l| l.starts_with("jump")), Some(&"jump common-from"));
+                    prop_assert_eq!(sent.last(), Some(&"drop"));
                 }
             }
         }

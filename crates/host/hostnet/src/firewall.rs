@@ -5,30 +5,23 @@
 //! another program makes to them. Meanwhile the [`Guard`] closes the guests.
 
 use crate::guard::Guard;
+use crate::netfilter::{self, DATAGRAM};
 use crate::program::{Failure, run};
+use crate::saved::Saved;
+use hostnet_core::delta::Delta;
 use hostnet_core::faults::{self, Faults};
 use hostnet_core::nat_bridge::NatBridge;
 use hostnet_core::notices::{self, Notices};
 use hostnet_core::quarantine::Quarantine;
-use hostnet_core::{Plan, bandwidth, flows, guard, isolation, rules, tunnels};
+use hostnet_core::{Plan, changes, filters, flows, guard, tunnels};
 use rustix::io::Errno;
-use rustix::net::netlink::{self, SocketAddrNetlink};
-use rustix::net::{self, AddressFamily, RecvFlags, SocketFlags, SocketType, sockopt};
-use std::collections::BTreeSet;
-use std::fs::{self, File};
-use std::io::{self, Write};
+use rustix::net::{self, RecvFlags};
 use std::os::fd::OwnedFd;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
-use std::thread;
 use std::time::Duration;
+use std::{fs, io, thread};
 
-/// `NFNLGRP_NFTABLES` of `linux/netfilter/nfnetlink.h`, as a mask of groups.
-const NFTABLES_GROUP: u32 = 1 << 6;
-/// Notifications that may wait, in bytes. Those of our largest transaction must fit: a loss costs a reload.
-const BACKLOG: usize = 256 << 20;
-/// More than the longest datagram of notifications.
-const DATAGRAM: usize = 64 << 10;
 /// The pause after a reload, in case the other program insists.
 const PAUSE: Duration = Duration::from_millis(50);
 /// The pause before a load that has failed is tried again.
@@ -43,30 +36,24 @@ pub struct Watch {
     pub nat_bridge: Option<NatBridge>,
 }
 
-/// The texts that are in force. Their lock is held while `nft` works.
+/// What is in force. Its lock is held while the tables change.
 #[derive(Debug, Default)]
 struct Loaded {
-    /// Until the first plan, all of [`Watch::file`].
-    filters: String,
-    flows: String,
-    /// The devices that `flows` tracks, once a plan is loaded.
-    taps: Option<BTreeSet<String>>,
+    /// With the refused ports closed.
+    plan: Option<Arc<Plan>>,
+    /// The text that counts without a plan: at first, all of [`Watch::file`].
+    saved: String,
     nat_bridge: String,
 }
 
 impl Loaded {
-    fn text(&self) -> String {
-        [&self.filters, &self.flows, &self.nat_bridge].map(String::as_str).concat()
-    }
-
     /// Loads all again. The filters come first: they take a fifth of the time.
     fn reload(&self, tag: &str) -> Result<(), Failure> {
-        let first = self.filters.clone() + &self.nat_bridge;
-        if self.taps.is_none() {
-            return load_with_flows(tag, &first);
-        }
-        load(tag, &first)?;
-        load_with_flows(tag, &self.flows)
+        let Some(plan) = &self.plan else {
+            return load_with_flows(tag, &(self.saved.clone() + &self.nat_bridge));
+        };
+        load(tag, &(filters::text(tag, plan) + &self.nat_bridge))?;
+        load_with_flows(tag, &flows::flows(tag, plan))
     }
 }
 
@@ -76,18 +63,12 @@ pub struct Firewall {
     tag: String,
     loaded: Arc<Mutex<Loaded>>,
     quarantine: Quarantine,
-    file: Option<PathBuf>,
+    file: Option<Saved>,
     guard: Option<Guard>,
 }
 
 fn lock(loaded: &Mutex<Loaded>) -> MutexGuard<'_, Loaded> {
     loaded.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-fn filters(tag: &str, plan: &Plan) -> String {
-    [rules::rules, bandwidth::limits, isolation::rules, tunnels::senders, tunnels::receiver]
-        .map(|text| text(tag, plan))
-        .concat()
 }
 
 /// Removes a table, whether it is there or not.
@@ -107,7 +88,7 @@ fn load_with_flows(tag: &str, text: &str) -> Result<(), Failure> {
 
 /// The reason why `nft` refuses a plan's filters, if it does.
 fn check(tag: &str, plan: &Plan) -> Result<Option<String>, Failure> {
-    match run("nft", &["--check", "-f", "-"], &filters(tag, plan), false) {
+    match run("nft", &["--check", "-f", "-"], &filters::text(tag, plan), false) {
         Ok(_) => Ok(None),
         Err(Failure::Refused { says, .. }) if !says.is_empty() => Ok(Some(faults::of_rules(&says))),
         // It did not run, or was killed: no port is to blame.
@@ -121,13 +102,16 @@ fn prune(tag: &str, plan: &Plan) -> Result<(), Failure> {
     if text.is_empty() { Ok(()) } else { load(tag, &text) }
 }
 
-/// Never leaves half a file: the host's own firewall may include it.
-fn save(path: &Path, text: &str) -> io::Result<()> {
-    let new = path.with_extension("new");
-    let mut file = File::create(&new)?;
-    file.write_all(text.as_bytes())?;
-    file.sync_all()?;
-    fs::rename(new, path)
+/// Changes only what differs. False if the tables must be loaded whole.
+fn change(tag: &str, old: &Plan, new: &Plan) -> bool {
+    let [old, new] = changes::narrow(old, new);
+    let Some(delta) = Delta::between(&filters::tables(tag, &old), &filters::tables(tag, &new)) else {
+        return false;
+    };
+    let receiver = Some(tunnels::receiver(tag, &new)).filter(|text| *text != tunnels::receiver(tag, &old));
+    let done = netfilter::apply(tag, &delta).and_then(|()| receiver.map_or(Ok(()), |text| load(tag, &text)));
+    done.inspect_err(|e| tracing::warn!("all filters are loaded anew, since their change has failed: {e}"))
+        .is_ok()
 }
 
 impl Firewall {
@@ -139,40 +123,33 @@ impl Firewall {
     /// Loads the plan's filters. Ports whose filters the kernel refuses are closed, and returned.
     pub fn apply(&mut self, plan: &Plan) -> Result<Faults, Failure> {
         let tag = &self.tag;
-        let taps = flows::taps(plan);
-        let mut text = filters(tag, &self.quarantine.apply(plan));
+        let mut open = self.quarantine.apply(plan);
         let mut loaded = lock(&self.loaded);
-        let has_new_flows = loaded.taps.as_ref() != Some(&taps);
-        if !has_new_flows && text == loaded.filters {
+        if loaded.plan.as_deref() == Some(&open) {
             return Ok(self.quarantine.faults());
         }
-        if has_new_flows {
-            let whole = flows::flows(tag, plan);
-            if loaded.taps.as_ref().is_none_or(|old| load(tag, &flows::update(tag, plan, old)).is_err()) {
-                load_with_flows(tag, &whole)?;
+        if !loaded.plan.as_ref().is_some_and(|old| change(tag, old, &open)) {
+            let mut text = filters::text(tag, &open);
+            if load(tag, &text).is_err() {
+                // The search takes many runs of `nft`. A reload must not wait for them.
+                drop(loaded);
+                self.quarantine.search(plan, |plan| check(tag, plan))?;
+                open = self.quarantine.apply(plan);
+                (text, loaded) = (filters::text(tag, &open), lock(&self.loaded));
+                load(tag, &text)?;
             }
-            (loaded.flows, loaded.taps) = (whole, Some(taps));
+            // The next change must not build on tables of two plans.
+            (loaded.plan, loaded.saved) = (None, text);
+            load_with_flows(tag, &flows::flows(tag, &open))?;
+            if let Err(e) = prune(tag, &open) {
+                tracing::warn!("the connections of former ports stay: {e}");
+            }
         }
-        if load(tag, &text).is_err() {
-            // The search takes many runs of `nft`. A reload must not wait for them.
-            drop(loaded);
-            self.quarantine.search(plan, |plan| check(tag, plan))?;
-            text = filters(tag, &self.quarantine.apply(plan));
-            loaded = lock(&self.loaded);
-            load(tag, &text)?;
-        }
-        loaded.filters = text;
-        let whole = loaded.text();
-        drop(loaded);
-        if has_new_flows && let Err(e) = prune(tag, plan) {
-            tracing::warn!("the connections of former ports stay: {e}");
-        }
-        if let Some(path) = &self.file
-            && let Err(e) = save(path, &whole)
-        {
-            tracing::warn!("the filters are not saved in {}: {e}", path.display());
-            // An outdated copy would bring removed rules back.
-            let _ = fs::remove_file(path);
+        let open = Arc::new(open);
+        (loaded.plan, loaded.saved) = (Some(open.clone()), String::new());
+        if let Some(file) = &self.file {
+            let (tag, nat_bridge) = (tag.clone(), loaded.nat_bridge.clone());
+            file.replace(move || filters::text(&tag, &open) + &flows::flows(&tag, &open) + &nat_bridge);
         }
         Ok(self.quarantine.faults())
     }
@@ -184,13 +161,13 @@ impl Firewall {
         // With our pid, because the tables of an earlier process may still be on their way out.
         let guard = guard::guard(&format!("{tag}-guard{}", std::process::id()), bridge);
         self.guard = Some(Guard::start(guard).map_err(failed)?);
-        let socket = subscribe().map_err(failed)?;
+        let socket = netfilter::subscribe().map_err(failed)?;
 
         let mut loaded = lock(&self.loaded);
         loaded.nat_bridge = bridge.map(NatBridge::rules).unwrap_or_default();
         if let Some(saved) = watch.file.as_ref().and_then(|path| fs::read_to_string(path).ok()) {
             match load_with_flows(&tag, &saved) {
-                Ok(()) => loaded.filters = saved,
+                Ok(()) => loaded.saved = saved,
                 Err(e) => tracing::warn!("the saved filters do not load: {e}"),
             }
         }
@@ -204,7 +181,7 @@ impl Firewall {
         let (notices, loaded) = (Notices::new(&tag, tables), Arc::downgrade(&self.loaded));
         let thread = thread::Builder::new().name("firewall".to_owned());
         thread.spawn(move || follow(&socket, notices, &tag, &loaded)).map_err(failed)?;
-        self.file = watch.file;
+        self.file = watch.file.map(Saved::new).transpose().map_err(failed)?;
         Ok(())
     }
 
@@ -214,23 +191,9 @@ impl Firewall {
         let tag = &self.tag;
         let tables = [("bridge", tag), ("bridge", &flows::table(tag)), ("inet", &tunnels::table(tag))];
         load(tag, &tables.map(|(family, table)| removal(family, table)).concat())?;
-        (loaded.flows, loaded.taps, loaded.filters) = Default::default();
+        (loaded.plan, loaded.saved) = Default::default();
         Ok(())
     }
-}
-
-fn subscribe() -> io::Result<OwnedFd> {
-    let socket = net::socket_with(
-        AddressFamily::NETLINK,
-        SocketType::RAW,
-        SocketFlags::CLOEXEC,
-        Some(netlink::NETFILTER),
-    )?;
-    // In a user namespace only the second is allowed.
-    sockopt::set_socket_recv_buffer_size_force(&socket, BACKLOG)
-        .or_else(|_| sockopt::set_socket_recv_buffer_size(&socket, BACKLOG))?;
-    net::bind(&socket, &SocketAddrNetlink::new(0, NFTABLES_GROUP))?;
-    Ok(socket)
 }
 
 /// Waits until another program has changed our tables, and reads the notifications that wait behind that.

@@ -8,7 +8,7 @@ use hostnet_core::faults::{self, Faults};
 use hostnet_core::plan::Router;
 use hostnet_core::seen::{self, Space};
 use hostnet_core::things::{Line, Thing, difference, wanted};
-use hostnet_core::{Plan, names, nat};
+use hostnet_core::{Plan, changes, names, nat, uplinks};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::{fs, io};
@@ -84,6 +84,14 @@ fn read_space(name: &str) -> Result<Space, Failure> {
     Ok(Space { links, addresses, neighbours, ways: [v4, v6] })
 }
 
+/// Runs lines of one program and namespace.
+fn run_batch(lines: &[Line], flags: &[&str], ignores_errors: bool) -> Result<String, Failure> {
+    let text: String = lines.iter().map(|l| format!("{}\n", l.text)).collect();
+    let (program, space) = (if lines[0].is_bridge { "bridge" } else { "ip" }, lines[0].space.as_str());
+    let args = if space.is_empty() { flags.to_vec() } else { [&["-n", space], flags].concat() };
+    run(program, &args, &text, ignores_errors)
+}
+
 impl Kernel {
     /// `tag` marks what is its own on this host: letters and digits.
     ///
@@ -112,8 +120,7 @@ impl Kernel {
         &self.tag
     }
 
-    fn seen(&self) -> Result<BTreeSet<Thing>, Failure> {
-        let host = read_space("")?;
+    fn seen(&self, host: &Space) -> Result<BTreeSet<Thing>, Failure> {
         let stations =
             values(&run("bridge", &["-json", "fdb", "show"], "", false)?).pop().unwrap_or_default();
         let all = values(&run("ip", &["-json", "netns", "list"], "", false)?).pop().unwrap_or_default();
@@ -124,7 +131,7 @@ impl Kernel {
         for name in names {
             spaces.insert(name.to_owned(), read_space(name)?);
         }
-        Ok(seen::things(&self.tag, &host, &stations, &spaces))
+        Ok(seen::things(&self.tag, host, &stations, &spaces))
     }
 
     /// Runs lines, those of one program and namespace together. With `errors`, each runs alone: `ip` gives up
@@ -132,14 +139,7 @@ impl Kernel {
     fn change(lines: &[Line], mut errors: Option<&mut Errors>) -> Result<(), Failure> {
         let is_batch = errors.is_none();
         for group in lines.chunk_by(|a, b| is_batch && a.is_bridge == b.is_bridge && a.space == b.space) {
-            let text: String = group.iter().map(|l| format!("{}\n", l.text)).collect();
-            let (program, space) =
-                (if group[0].is_bridge { "bridge" } else { "ip" }, group[0].space.as_str());
-            let args: &[&str] = match space {
-                "" => &["-force", "-batch", "-"],
-                space => &["-n", space, "-force", "-batch", "-"],
-            };
-            match (run(program, args, &text, is_batch), &mut errors) {
+            match (run_batch(group, &["-force", "-batch", "-"], is_batch), &mut errors) {
                 (Err(Failure::Refused { says, .. }), Some(errors)) => {
                     let error = says.lines().next().unwrap_or_default().trim_start_matches("Error: ");
                     // A line that makes what is there already is not the cause.
@@ -162,16 +162,23 @@ impl Kernel {
         if self.last.as_ref() == Some(plan) {
             return Ok(Applied::default());
         }
+        if self.last.take().is_some_and(|last| self.change_ports(&last, plan)) {
+            self.last = Some(plan.clone());
+            return Ok(Applied::default());
+        }
         if let Some(name) = plan.strange_name() {
             return Err(Failure::Name(name));
         }
-        let wanted = devices::supported(wanted(plan, &self.tag));
-        self.last = None;
+        let (mut wanted, mut host) = (devices::supported(wanted(plan, &self.tag)), read_space("")?);
+        let unsafe_uplinks = uplinks::protect(plan, &host.links, &mut wanted);
         self.filters.retain(|space, _| wanted.contains(&Thing::Space(space.clone())));
         let (mut faults, mut errors, mut left) = (Faults::new(), Errors::new(), Vec::new());
         for round in 0..=ROUNDS {
             devices::isolate(&wanted);
-            let (remove, make) = difference(&self.seen()?, &wanted, &self.tag);
+            if round > 0 {
+                host = read_space("")?;
+            }
+            let (remove, make) = difference(&self.seen(&host)?, &wanted, &self.tag);
             let before = std::mem::replace(&mut left, [&remove[..], &make[..]].concat());
             if round == ROUNDS || round > 0 && left.is_empty() || round > 1 && left == before {
                 break;
@@ -202,7 +209,46 @@ impl Kernel {
                 break;
             }
         }
+        faults.extend(unsafe_uplinks);
         Ok(self.conclude(plan, faults, &left, &errors))
+    }
+
+    /// Goes from the last plan to one with other ports or groups, without a look at the kernel: that would
+    /// cost more with each port. False if more has changed, or a command has failed.
+    fn change_ports(&mut self, last: &Plan, plan: &Plan) -> bool {
+        let [old, new] = changes::narrow(last, plan);
+        let is_simple = changes::changed_networks(&old, &new).is_empty() && old.routers == new.routers;
+        if !is_simple || new.strange_name().is_some() || !uplinks::unmapped(&new).is_empty() {
+            return false;
+        }
+        let [before, after] = [&old, &new].map(|plan| devices::supported(wanted(plan, &self.tag)));
+        let (gone, added) = (&before - &after, &after - &before);
+        let is_of_port = |thing: &Thing| match thing {
+            // A tap that is made anew loses its subports.
+            Thing::Tap { name, .. } => {
+                ![&gone, &added].iter().all(|side| side.iter().any(|t| t.host_device() == Some(name)))
+            }
+            Thing::Vlan { .. }
+            | Thing::Neighbour { .. }
+            | Thing::Station { .. }
+            | Thing::FloodTarget { .. } => true,
+            _ => false,
+        };
+        if !gone.iter().chain(&added).all(is_of_port) {
+            return false;
+        }
+        let (remove, make) = difference(&before, &after, &self.tag);
+        let is_done = Kernel::run_all(&remove)
+            && self.firewall.apply(plan).is_ok_and(|faults| faults.is_empty())
+            && Kernel::run_all(&make);
+        devices::isolate(&added);
+        is_done
+    }
+
+    /// Runs lines up to the first that fails. True if none does.
+    fn run_all(lines: &[Line]) -> bool {
+        let mut groups = lines.chunk_by(|a, b| a.is_bridge == b.is_bridge && a.space == b.space);
+        groups.all(|group| run_batch(group, &["-batch", "-"], false).is_ok())
     }
 
     /// Adds the faults of the lines that are left, and logs what is new.

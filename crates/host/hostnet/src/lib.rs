@@ -13,14 +13,17 @@ mod firewall;
 mod guard;
 mod kernel;
 mod names;
+mod netfilter;
 pub mod probe;
 mod program;
+mod saved;
 mod services;
 mod space;
 mod tool;
 mod virtual_ip;
 
 pub use firewall::Watch;
+pub use hostnet_core::flows::subport_taps;
 pub use hostnet_core::nat_bridge::NatBridge;
 pub use hostnet_core::{Plan, flows::taps as tracked_taps};
 pub use kernel::{Applied, Kernel};

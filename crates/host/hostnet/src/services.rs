@@ -2,11 +2,11 @@
 //! routers, names, and metadata.
 
 use crate::devices::{self, HAS_IPV6};
-use crate::names::{forward, relay};
+use crate::names::{OwnNames, forward, relay};
 use crate::space::inside;
 use hostnet_core::plan::Network;
 use hostnet_core::things::{IPV6_MIN_MTU, SERVICES};
-use hostnet_core::{Plan, announce, dhcp, dhcp6, names};
+use hostnet_core::{Plan, announce, dhcp, dhcp6, dns, names};
 use socket2::{Domain, Protocol, Socket, Type};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -203,11 +203,16 @@ impl Services {
             let asker = Asker { network: id.clone(), port: port.id.clone(), address: from };
             Some(answer(asker, stream))
         });
-        let names_tcp = accept(tcp(s.names_tcp)?, |stream, _| Some(Box::pin(relay(stream))));
+        let (id, plan) = here();
+        let own: OwnNames =
+            Rc::new(move |message| dns::answer(plan.borrow().networks.iter().find(|n| n.id == id)?, message));
+        let by_udp = forward(udp(s.names)?, own.clone());
+        let names_tcp =
+            accept(tcp(s.names_tcp)?, move |stream, _| Some(Box::pin(relay(stream, own.clone()))));
         let (a, b) = (here(), here());
         let mut tasks: Vec<Served> = vec![
             Box::pin(serve_dhcp(udp(s.dhcp)?, a.0, a.1)),
-            Box::pin(forward(udp(s.names)?)),
+            Box::pin(by_udp),
             Box::pin(names_tcp),
             Box::pin(metadata),
         ];

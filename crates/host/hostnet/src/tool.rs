@@ -4,6 +4,7 @@
 use crate::{Asker, Kernel, Metadata, Served, Services, Watch};
 use hostnet_core::Plan;
 use std::rc::Rc;
+use std::time::Instant;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 use tokio::signal::unix::{SignalKind, signal};
@@ -72,8 +73,10 @@ pub fn run(args: &[String]) -> Result<()> {
                 _ = stop.recv() => return Ok(()),
                 _ = again.recv() => {
                     plan = read(&file)?;
+                    let began = Instant::now();
                     kernel.apply(&plan)?;
                     services.update(&plan)?;
+                    tracing::info!("the plan is in force after {} us", began.elapsed().as_micros());
                     println!("ready");
                 }
             }

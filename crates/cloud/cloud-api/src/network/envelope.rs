@@ -1,8 +1,8 @@
-//! The objects around resources in responses. Their values are rendered already, since Neutron's filters,
-//! order and `fields` work on a resource's JSON.
+//! The objects around resources in requests and responses. A response's values are rendered already, since
+//! Neutron's filters, order and `fields` work on a resource's JSON.
 
 use crate::object::{self, Extent, Property};
-use crate::{Json, Link, Minor, Render, Selected, Wire};
+use crate::{Cause, Invalid, Json, List, Minor, Parse, Render, Selected, Wire};
 use serde_json::json;
 use std::marker::PhantomData;
 
@@ -15,6 +15,98 @@ pub trait Resource: Render<Value = Self> + Sized {
     /// Its JSON.
     fn json(self) -> Json {
         Self::render(self, 0)
+    }
+    /// The names of its fields.
+    fn attributes() -> Vec<String> {
+        Property::all_of(&Self::schema(0)).into_iter().map(|property| property.name).collect()
+    }
+}
+
+/// The fields that create or update a resource.
+pub trait Body: Parse<Value = Self> + Sized {
+    /// The resource.
+    type Of: Resource;
+}
+
+/// Resources that one request may create.
+const BULK_MAX: usize = 200;
+
+/// Reads one resource's fields. `read_only` words the refusal of an attribute that only responses have.
+fn fields<B: Body>(json: &Json, minor: Minor, read_only: fn(&str) -> String) -> Result<B, Invalid> {
+    B::parse(json, minor).map_err(|invalid| match &invalid.cause {
+        Cause::Unknown(name) if invalid.field.is_none() && B::Of::attributes().contains(name) => {
+            Invalid::new(json, read_only(name))
+        }
+        _ => invalid,
+    })
+}
+
+fn not_found<R: Resource>(body: &Json) -> Invalid {
+    Invalid::new(body, format!("Unable to find '{}' in request body", R::ONE))
+}
+
+fn holding(name: &str, schema: Json, extent: Extent) -> Json {
+    object::schema([Property { name: name.to_owned(), schema, is_required: true }], extent)
+}
+
+/// `{"network": {...}}`, or `{"networks": [...]}` for several.
+pub struct Create<B> {
+    /// At least one.
+    pub items: Vec<B>,
+    /// The response is a list, too.
+    pub is_bulk: bool,
+}
+
+impl<B: Body> Wire for Create<B> {
+    type Value = Self;
+    fn schema(minor: Minor) -> Json {
+        let mut many = List::<B, BULK_MAX>::schema(minor);
+        many["minItems"] = 1.into();
+        let one = holding(B::Of::ONE, B::schema(minor), Extent::Open);
+        json!({"anyOf": [one, holding(B::Of::MANY, many, Extent::Open)]})
+    }
+}
+impl<B: Body> Parse for Create<B> {
+    fn parse(json: &Json, minor: Minor) -> Result<Self, Invalid> {
+        let (items, is_bulk) = match (json.get(B::Of::ONE), json[B::Of::MANY].as_array()) {
+            (Some(one), _) => (std::slice::from_ref(one), false),
+            (None, Some(many)) if (1..=BULK_MAX).contains(&many.len()) => (many.as_slice(), true),
+            _ => return Err(not_found::<B::Of>(json)),
+        };
+        let item = |item| fields(item, minor, |name| format!("Attribute '{name}' not allowed in POST"));
+        Ok(Create { items: items.iter().map(item).collect::<Result<_, _>>()?, is_bulk })
+    }
+}
+
+/// `{"network": {...}}` in a `PUT`.
+pub struct Update<B>(pub B);
+
+impl<B: Body> Wire for Update<B> {
+    type Value = Self;
+    fn schema(minor: Minor) -> Json {
+        holding(B::Of::ONE, B::schema(minor), Extent::Open)
+    }
+}
+impl<B: Body> Parse for Update<B> {
+    fn parse(json: &Json, minor: Minor) -> Result<Self, Invalid> {
+        let item = json.get(B::Of::ONE).ok_or_else(|| not_found::<B::Of>(json))?;
+        fields(item, minor, |name| format!("Cannot update read-only attribute {name}")).map(Update)
+    }
+}
+
+/// The response to a [`Create`]. The value is the resources' JSON, and [`Create::is_bulk`].
+pub struct Made<T>(PhantomData<T>);
+
+impl<T: Resource> Wire for Made<T> {
+    type Value = (Vec<Json>, bool);
+    fn schema(minor: Minor) -> Json {
+        let one = holding(T::ONE, T::schema(minor), Extent::Closed);
+        json!({"anyOf": [one, holding(T::MANY, Vec::<T>::schema(minor), Extent::Closed)]})
+    }
+}
+impl<T: Resource> Render for Made<T> {
+    fn render((mut items, is_bulk): Self::Value, _: Minor) -> Json {
+        if is_bulk { json!({T::MANY: items}) } else { json!({T::ONE: items.pop()}) }
     }
 }
 
@@ -33,13 +125,29 @@ impl<T: Resource> Render for One<T> {
     }
 }
 
+crate::choice! {
+    /// Where a link of a list leads.
+    pub enum Neighbour {
+        Next = "next",
+        Previous = "previous",
+    }
+}
+
+crate::response! {
+    /// The address of a page beside this one.
+    pub struct PageLink {
+        rel: Neighbour,
+        href: String,
+    }
+}
+
 /// `{"policies": [...], "policies_links": [...]}`. The value is all of that.
 pub struct Page<T>(PhantomData<T>);
 
 impl<T: Resource> Wire for Page<T> {
     type Value = Json;
     fn schema(minor: Minor) -> Json {
-        let (name, schema) = (format!("{}_links", T::MANY), Vec::<Link>::schema(minor));
+        let (name, schema) = (format!("{}_links", T::MANY), Vec::<PageLink>::schema(minor));
         let links = Property { name, schema, is_required: false };
         object::schema(
             Vec::<Selected<T>>::properties(T::MANY, minor).into_iter().chain([links]),
@@ -63,3 +171,13 @@ macro_rules! resources {
     )*};
 }
 pub(super) use resources;
+
+/// `bodies! { Resource: NewResource, ResourceUpdate; }`
+macro_rules! bodies {
+    ($($resource:ty: $($body:ty),*;)*) => {$($(
+        impl $crate::network::Body for $body {
+            type Of = $resource;
+        }
+    )*)*};
+}
+pub(super) use bodies;

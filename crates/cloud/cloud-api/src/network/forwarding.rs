@@ -1,5 +1,6 @@
 //! Forwarded ports of floating addresses.
 
+use super::Address;
 use super::envelope::resources;
 use crate::{Between, Text, choice, request, response};
 
@@ -23,7 +24,7 @@ request! {
         external_port: Option<Between<1, 65535>>,
         internal_port: Option<Between<1, 65535>>,
         internal_port_id: Option<Text<1, 64>>,
-        internal_ip_address: Option<Text<1, 64>>,
+        internal_ip_address: Option<Address>,
         description: Option<Text<0, 255>>,
     }
 }

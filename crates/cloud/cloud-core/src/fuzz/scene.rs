@@ -141,6 +141,11 @@ impl Scene {
         if is_finalized {
             s.play("admin", include_str!("volume_types.txt"), "$");
         }
+        s.play(
+            "admin",
+            "GET /network/v2.0/default-security-group-rules => default-security-group-rules",
+            "$",
+        );
         s.has_agent = true;
         let grant =
             |user, role| format!("PUT /identity/v3/projects/$project/users/${user}/roles/$role-{role}");
@@ -160,6 +165,9 @@ impl Scene {
                     r#"PUT /volume/v3/default-types/$project {"default_type":{"volume_type":"__DEFAULT__"}}"#,
                     "",
                 );
+            }
+            if s.state().level() >= levels::CloudLevel::V3 {
+                s.play("admin", include_str!("network_vlans.txt"), signs);
             }
         }
         for user in ["reader", "admin"] {

@@ -34,6 +34,8 @@ pub fn differences(stock: &Value, ours: &Value, at: &str, out: &mut Vec<String>)
                 match (s.get(key), o.get(key)) {
                     (Some(s), Some(o)) => differences(s, o, &format!("{at}.{key}"), out),
                     (Some(_), None) => out.push(format!("{at}.{key} is missing")),
+                    // The recorded Neutron ran without the extension `dns-integration`.
+                    _ if ["dns_name", "dns_domain", "dns_assignment"].contains(&key.as_str()) => {}
                     _ => out.push(format!("{at}.{key} is one too many")),
                 }
             }

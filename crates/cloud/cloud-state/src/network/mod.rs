@@ -2,6 +2,7 @@
 
 #![allow(missing_docs, reason = "a stored field has a comment where its name does not say enough")]
 
+mod default_rules;
 mod forwarding;
 mod meta;
 mod mtu;
@@ -11,7 +12,9 @@ mod ranges;
 mod rbac;
 mod rows;
 mod topology;
+mod vlans;
 
+pub use default_rules::*;
 pub use forwarding::*;
 pub use meta::*;
 pub use mtu::*;
@@ -21,3 +24,4 @@ pub use ranges::*;
 pub use rbac::*;
 pub use rows::*;
 pub use topology::*;
+pub use vlans::*;

@@ -18,7 +18,7 @@ pub struct MtuOptions {
     pub global_physnet_mtu: u32,
     /// `[ml2] path_mtu`: a lower one between the ends of tunnels.
     pub path_mtu: Option<u32>,
-    /// `[ml2] physical_network_mtus`: lower ones of flat networks, by the physical network's name.
+    /// `[ml2] physical_network_mtus`: lower ones of flat and VLAN networks, by the physical network's name.
     pub physical_network_mtus: BTreeMap<String, u32>,
     /// `[ml2] overlay_ip_version` is 6: tunnels have the longer header.
     pub is_overlay_ipv6: bool,
@@ -71,7 +71,7 @@ impl MtuOptions {
                 let header = if self.is_overlay_ipv6 { IPV6_HEADER } else { IPV4_HEADER };
                 within(self.path_mtu).saturating_sub(header + VXLAN_OVERHEAD)
             }
-            Wire::Flat(name) => within(self.physical_network_mtus.get(name).copied()),
+            Wire::Flat(name) | Wire::Vlan(name, _) => within(self.physical_network_mtus.get(name).copied()),
             Wire::Local => self.global_physnet_mtu,
         }
     }

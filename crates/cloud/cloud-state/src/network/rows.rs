@@ -1,13 +1,15 @@
 //! The records of the network service. Their JSON is beside the handlers of each kind.
 
+use super::default_rules::DefaultRules;
 use super::forwarding::PortForwarding;
 use super::meta::Meta;
 use super::qos::QosPolicy;
 use super::rbac::{RbacBy, RbacPolicy};
 use super::topology::Topology;
+use super::vlans::{SegmentRange, Trunk, TrunkRole};
 use crate::feed::{Generations, Topic};
 use crate::index::{Entries, IndexKey};
-use crate::table::Row;
+use crate::table::{Migration, Row};
 use core::net::IpAddr;
 use ipnet::IpNet;
 use levels::CloudLevel;
@@ -32,6 +34,12 @@ crate::table::tables! {
         groups: Group,
         /// Their rules.
         rules: GroupRule,
+        /// The rules that new groups get.
+        default_rules: DefaultRules,
+        /// Trunks.
+        trunks: Trunk,
+        /// VLAN ids for projects' networks.
+        segment_ranges: SegmentRange,
         /// Routers.
         routers: Router,
         /// Floating addresses.
@@ -70,9 +78,30 @@ pub enum Wire {
     Vxlan(u32),
     /// On a physical network, which each host knows as a bridge.
     Flat(String),
+    /// On a physical network, with this tag. From format level 3 on.
+    Vlan(String, u16),
     /// Not at all.
     Local,
 }
+impl Wire {
+    /// The physical network that a host needs for it.
+    pub fn physical(&self) -> Option<&String> {
+        match self {
+            Wire::Flat(name) | Wire::Vlan(name, _) => Some(name),
+            Wire::Vxlan(_) | Wire::Local => None,
+        }
+    }
+}
+
+/// Level 3 adds fields to networks and ports that are left out while they are empty.
+const OPTIONAL_FIELDS: &[Migration] = &[Migration {
+    level: CloudLevel::V3,
+    up: |_| {},
+    down: |row| {
+        let is_later = |name: &str| ["dns_domain", "dns_name", "trunk"].contains(&name);
+        row.as_object_mut().into_iter().for_each(|fields| fields.retain(|name, _| !is_later(name)));
+    },
+}];
 
 #[derive(Serialize, Deserialize, Clone, Debug)]
 pub struct Network {
@@ -94,6 +123,9 @@ pub struct Network {
     /// For its ports that have none. From format level 2 on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub qos_policy: Option<String>,
+    /// Of its ports' names, with the last dot. From format level 3 on.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub dns_domain: String,
     pub meta: Meta,
 }
 impl Network {
@@ -103,6 +135,7 @@ impl Network {
 }
 impl Row for Network {
     const PREFIX: &'static str = "network/network/";
+    const MIGRATIONS: &'static [Migration] = OPTIONAL_FIELDS;
     fn key(&self) -> String {
         self.id.clone()
     }
@@ -110,13 +143,18 @@ impl Row for Network {
         entries.add(NetworksBy::Project(&self.project));
         entries.extend((self.shared || self.is_external_for_all()).then_some(NetworksBy::Public));
         entries.extend(self.qos_policy.as_deref().map(NetworksBy::Qos));
-        if let Wire::Vxlan(vni) = self.wire {
-            entries.add(NetworksBy::Vxlan(vni));
+        match &self.wire {
+            Wire::Vxlan(vni) => entries.extend([NetworksBy::Vxlan(*vni)]),
+            Wire::Vlan(name, id) => entries.extend([NetworksBy::Vlan(name, *id), NetworksBy::Vlans(name)]),
+            Wire::Flat(_) | Wire::Local => {}
         }
     }
     fn topics(&self, generations: &mut Generations) {
-        generations
-            .add(Topic::Network(&self.id), &(&self.id, self.up, self.mtu, &self.wire, &self.qos_policy));
+        let Network { id, wire, qos_policy, dns_domain, .. } = self;
+        generations.add(Topic::Network(id), &(id, self.up, self.mtu, wire, qos_policy, dns_domain));
+        if let Wire::Vlan(physical, _) = wire {
+            generations.add(Topic::Vlans(physical), id);
+        }
     }
 }
 
@@ -125,6 +163,10 @@ impl Row for Network {
 pub enum NetworksBy<'a> {
     Project(&'a str),
     Vxlan(u32),
+    /// Physical network and tag.
+    Vlan(&'a str, u16),
+    /// All VLAN networks of a physical network.
+    Vlans(&'a str),
     /// Those that all projects see: shared or external.
     Public,
     Qos(&'a str),
@@ -156,10 +198,12 @@ pub enum Mode {
     Stateful,
 }
 impl Mode {
-    pub const ALL: [(&'static str, Mode); 3] =
-        [("slaac", Mode::Slaac), ("dhcpv6-stateless", Mode::Stateless), ("dhcpv6-stateful", Mode::Stateful)];
     pub fn name(self) -> &'static str {
-        Mode::ALL.iter().find(|(_, m)| *m == self).map_or("", |(n, _)| n)
+        match self {
+            Mode::Slaac => "slaac",
+            Mode::Stateless => "dhcpv6-stateless",
+            Mode::Stateful => "dhcpv6-stateful",
+        }
     }
 }
 
@@ -334,12 +378,26 @@ pub struct Port {
     /// From format level 2 on.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dhcp_options: Vec<DhcpOption>,
+    /// From format level 3 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trunk: Option<TrunkRole>,
+    /// In lower case. From format level 3 on.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub dns_name: String,
     pub meta: Meta,
 }
 impl Port {
     /// The service has it for itself: routers, floating addresses.
     pub fn is_own(&self) -> bool {
         self.owner.starts_with("network:")
+    }
+    /// Its parent and its tag, if it is a subport.
+    pub fn subport(&self) -> Option<(&String, u16)> {
+        self.trunk.as_ref().and_then(|role| Some((&role.parent, role.vlan?)))
+    }
+    /// The first label of its `dns_name`, if it has one.
+    pub fn hostname(&self) -> Option<&str> {
+        self.dns_name.split('.').next().filter(|label| !label.is_empty())
     }
     /// The hosts that it is bound to.
     pub fn hosts(&self) -> impl Iterator<Item = &String> {
@@ -349,6 +407,7 @@ impl Port {
 }
 impl Row for Port {
     const PREFIX: &'static str = "network/port/";
+    const MIGRATIONS: &'static [Migration] = OPTIONAL_FIELDS;
     fn key(&self) -> String {
         self.id.clone()
     }
@@ -363,6 +422,10 @@ impl Row for Port {
         entries.extend((!self.device.is_empty()).then_some(PortsBy::Device(&self.device)));
         entries.extend(self.qos_policy.as_deref().map(PortsBy::Qos));
         entries.extend(self.hosts().map(|host| PortsBy::Host(host)));
+        entries.extend(self.subport().map(|(parent, _)| PortsBy::Parent(parent)));
+        if let Some(hostname) = self.hostname() {
+            entries.extend([PortsBy::Named(&self.network), PortsBy::Hostname(&self.network, hostname)]);
+        }
     }
     fn topics(&self, generations: &mut Generations) {
         // Not `wired`, the name or the revision: no host needs them.
@@ -370,11 +433,14 @@ impl Row for Port {
         let whole =
             (id, network, mac, ips, pairs, self.up, &self.device, &self.owner, self.security, &self.groups);
         for host in self.hosts() {
-            generations.add(Topic::Host(host), &(whole, &self.qos_policy, &self.dhcp_options));
+            generations.add(Topic::Host(host), &(whole, &self.qos_policy, &self.dhcp_options, &self.trunk));
             generations.add(Topic::NetworkPorts(network), &(id, mac, ips, host));
         }
         if self.is_own() {
             generations.add(Topic::Router(&self.device), &whole);
+        }
+        if let Some(hostname) = self.hostname() {
+            generations.add(Topic::Network(network), &(id, hostname, ips));
         }
         // Hosts announce it to guests.
         if self.owner == INTERFACE {
@@ -400,6 +466,12 @@ pub enum PortsBy<'a> {
     Device(&'a str),
     Host(&'a str),
     Qos(&'a str),
+    /// The subports of this port.
+    Parent(&'a str),
+    /// Those of a network that have a `dns_name`.
+    Named(&'a str),
+    /// Network and [`Port::hostname`].
+    Hostname(&'a str, &'a str),
 }
 impl IndexKey<Port> for PortsBy<'_> {}
 
@@ -421,7 +493,7 @@ impl Row for Group {
         entries.add(GroupsBy::Name(&self.project, &self.name));
     }
     fn topics(&self, generations: &mut Generations) {
-        generations.add(Topic::Group(&self.id), &(&self.id, &self.name));
+        generations.add(Topic::Group(&self.id), &(&self.id, &self.name, self.stateful));
     }
 }
 

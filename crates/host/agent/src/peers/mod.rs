@@ -148,8 +148,9 @@ impl Peers {
             let (Some(migration), Ok(server)) = (&s.migration, s.id.parse()) else { continue };
             let party = old.remove(&migration.id).unwrap_or_else(|| {
                 let tracked = hostnet::tracked_taps(&wanted.network);
-                let taps =
-                    s.ports.iter().map(|p| p.tap.clone()).filter(|tap| tracked.contains(tap)).collect();
+                let cards: Vec<String> = s.ports.iter().map(|p| p.tap.clone()).collect();
+                let subports = hostnet::subport_taps(&wanted.network, &cards);
+                let taps = cards.into_iter().chain(subports).filter(|tap| tracked.contains(tap)).collect();
                 let (idle, finished, waiting, is_over) = Default::default();
                 Rc::new(Party {
                     migration: migration.clone().into(),

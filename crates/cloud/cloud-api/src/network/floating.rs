@@ -1,0 +1,61 @@
+//! Floating IPs.
+
+use super::envelope::{bodies, resources};
+use super::forwarding::PortForwarding;
+use super::ports::Status;
+use super::{Address, Owner, Standard};
+use crate::{Flatten, Nullable, Selected, Text, request, response};
+
+request! {
+    /// A new floating IP. A name in an external DNS is absent.
+    pub struct NewFloatingIp: Closed {
+        settings: Flatten<FloatingIpSettings>,
+        owner: Flatten<Owner>,
+        floating_network_id: Text<1, 64>,
+        floating_ip_address: Option<Address>,
+        subnet_id: Option<Text<1, 64>>,
+        dns_name: Option<Text<0, 255>>,
+        dns_domain: Option<Text<0, 255>>,
+    }
+
+    /// The fields that can change. Any update but that of the description alone sets the port.
+    pub struct FloatingIpSettings: Closed {
+        description: Nullable<Text<0, 255>>,
+        port_id: Nullable<Text<1, 64>>,
+        fixed_ip_address: Nullable<Address>,
+        qos_policy_id: Nullable<Text<0, 255>>,
+    }
+}
+
+response! {
+    /// A floating IP.
+    pub struct FloatingIp {
+        id: String,
+        floating_ip_address: Address,
+        floating_network_id: String,
+        router_id: Option<String>,
+        port_id: Option<String>,
+        fixed_ip_address: Option<Address>,
+        status: Status,
+        qos_policy_id: (),
+        port_details: Option<PortDetails>,
+        port_forwardings: Vec<Selected<PortForwarding>>,
+        dns_name: String,
+        dns_domain: String,
+        standard: Flatten<Standard>,
+    }
+
+    /// The port that it leads to.
+    pub struct PortDetails {
+        name: String,
+        network_id: String,
+        mac_address: String,
+        admin_state_up: bool,
+        status: Status,
+        device_id: String,
+        device_owner: String,
+    }
+}
+
+resources! { FloatingIp = "floatingip", "floatingips"; }
+bodies! { FloatingIp: NewFloatingIp, FloatingIpSettings; }

@@ -1,0 +1,83 @@
+//! Routers.
+
+use super::envelope::{bodies, resources};
+use super::ports::{FixedIp, FixedIpSetting, LIST_MAX, Status};
+use super::{Naming, Owner, Route, RouteSetting, Standard};
+use crate::{Defaulted, Flag, Flatten, List, Nullable, Omit, Text, request, response};
+
+request! {
+    /// A new router.
+    #[derive(Default)]
+    pub struct NewRouter: Closed {
+        settings: Flatten<RouterSettings>,
+        owner: Flatten<Owner>,
+        flavor_id: Option<Text<0, 255>>,
+    }
+
+    /// The fields of a router that can change. Null removes the gateway, or all routes.
+    #[derive(Default)]
+    pub struct RouterSettings: Closed {
+        naming: Flatten<Naming>,
+        admin_state_up: Option<Flag>,
+        external_gateway_info: Nullable<GatewaySettings>,
+        routes: Nullable<List<RouteSetting, 1000>>,
+        distributed: Option<Flag>,
+        ha: Option<Flag>,
+        availability_zone_hints: Defaulted<List<Text<0, 255>, 64>>,
+    }
+
+    /// A gateway. Without any field it is removed; otherwise it needs `network_id`.
+    #[derive(Default)]
+    pub struct GatewaySettings: Open {
+        network_id: Option<Text<1, 64>>,
+        enable_snat: Option<Flag>,
+        external_fixed_ips: Option<List<FixedIpSetting, LIST_MAX>>,
+    }
+
+    /// The interface to add or remove, by its subnet or its port.
+    #[derive(Default)]
+    pub struct InterfaceRequest: Open {
+        subnet_id: Option<Text<1, 64>>,
+        port_id: Option<Text<1, 64>>,
+    }
+}
+
+response! {
+    /// A router.
+    pub struct Router {
+        id: String,
+        name: String,
+        admin_state_up: bool,
+        status: Status,
+        status_reason: Omit<String>,
+        external_gateway_info: Option<Gateway>,
+        availability_zones: Vec<String>,
+        availability_zone_hints: Vec<String>,
+        routes: Vec<Route>,
+        flavor_id: (),
+        distributed: Omit<bool>,
+        ha: Omit<bool>,
+        standard: Flatten<Standard>,
+    }
+
+    /// A router's port in an external network.
+    pub struct Gateway {
+        network_id: String,
+        external_fixed_ips: Vec<FixedIp>,
+        enable_snat: bool,
+    }
+
+    /// The interface that was added or removed. `id` is the router's.
+    pub struct Interface {
+        id: String,
+        project_id: String,
+        tenant_id: String,
+        port_id: String,
+        network_id: String,
+        subnet_id: Option<String>,
+        subnet_ids: Vec<String>,
+    }
+}
+
+resources! { Router = "router", "routers"; }
+bodies! { Router: NewRouter, RouterSettings; }

@@ -1,0 +1,220 @@
+//! Trunks: a guest reaches the networks of the subports by VLAN tags on the parent's interface.
+
+use crate::eye::Eye;
+use crate::input::{self, fault, forbidden, invalid};
+use crate::lists::{self, Listing, Shown};
+use crate::standard::{Creation, create_all, rename, standard};
+use crate::{ports, segments, subports};
+use cloud_api::network::ports::Status;
+use cloud_api::network::{Create, Resource, Update, trunks as api};
+use cloud_api::{NoContent, Success};
+use cloud_route::Deferred;
+use cloud_state::network::{Meta, Port, Tables, Trunk, TrunkRole, TrunksBy, Wire};
+use cloud_state::{Ctx, Halt, State};
+use http_core::Fault;
+use levels::CloudLevel;
+use std::collections::BTreeSet;
+
+pub fn find<'t>(all: &'t Tables, eye: &Eye, id: &str) -> Result<&'t Trunk, Fault> {
+    let found = all.trunks.get(id).filter(|trunk| eye.owns(&trunk.project));
+    found.ok_or_else(|| fault(404, "TrunkNotFound", format!("Trunk {id} could not be found.")))
+}
+
+/// The trunk that the path names, if it is not locked.
+fn enabled(ctx: &Ctx<'_>, all: &Tables) -> Result<Trunk, Fault> {
+    let trunk = find(all, &Eye::of(ctx), ctx.param("id"))?;
+    if !trunk.up {
+        return Err(fault(409, "TrunkDisabled", format!("Trunk {} is currently disabled.", trunk.id)));
+    }
+    Ok(trunk.clone())
+}
+
+fn shown(all: &Tables, trunk: &Trunk) -> api::Trunk {
+    let status = match all.ports.get(&trunk.parent).is_some_and(|parent| ports::is_active(all, parent)) {
+        false => Status::Down,
+        true if subports::of(all, &trunk.parent).all(|p| p.wired) => Status::Active,
+        true => Status::Degraded,
+    };
+    api::Trunk {
+        id: trunk.id.clone(),
+        name: trunk.name.clone(),
+        admin_state_up: trunk.up,
+        status,
+        port_id: trunk.parent.clone(),
+        sub_ports: subports::shown(all, &trunk.parent, false),
+        standard: standard(&trunk.meta, &trunk.project),
+    }
+}
+
+/// `GET /v2.0/trunks`.
+pub fn list(ctx: &Ctx<'_>, state: &State) -> Listing<api::Trunk> {
+    let (all, eye) = (&state.network, Eye::of(ctx));
+    let rows = eye.select(&all.trunks, [TrunksBy::Project(eye.project())]);
+    lists::of_rows(ctx, &[], &rows, |trunk| eye.owns(&trunk.project).then(|| shown(all, trunk).json()))
+}
+
+/// `GET /v2.0/trunks/{id}`.
+pub fn show(ctx: &Ctx<'_>, state: &State) -> Shown<api::Trunk> {
+    let all = &state.network;
+    lists::show(ctx, shown(all, find(all, &Eye::of(ctx), ctx.param("id"))?).json())
+}
+
+/// `GET /v2.0/trunks/{id}/get_subports`.
+pub fn list_subports(ctx: &Ctx<'_>, state: &State) -> Result<Success<api::Subports>, Halt> {
+    let trunk = find(&state.network, &Eye::of(ctx), ctx.param("id"))?;
+    Ok(Success::new(api::Subports { sub_ports: subports::shown(&state.network, &trunk.parent, false) }))
+}
+
+/// A port of the caller that is in no trunk. The owner of a network sees other projects' ports, too.
+fn free_port(all: &Tables, eye: &Eye, id: &str) -> Result<Port, Fault> {
+    let p = ports::find(all, eye, id)?;
+    if !eye.owns(&p.project) {
+        return Err(forbidden("update_port"));
+    }
+    if p.trunk.is_some() || p.is_own() {
+        return Err(fault(409, "TrunkPortInUse", format!("Port {id} is in use by a trunk or a router.")));
+    }
+    Ok(p.clone())
+}
+
+/// The tag that a request gives a subport. `None`: that of its network.
+fn chosen_tag(new: &api::SubportSetting) -> Result<Option<u16>, Fault> {
+    match (new.segmentation_type, new.segmentation_id) {
+        (Some(api::SegmentationType::Inherit), _) => Ok(None),
+        (Some(api::SegmentationType::Vlan), Some(id)) => segments::vlan_id(id).map(Some),
+        _ => Err(invalid(format!("subport {} needs segmentation_type and segmentation_id", new.port_id))),
+    }
+}
+
+/// The tags of a request's subports, checked before any port is looked up.
+fn chosen_tags(new: &[api::SubportSetting]) -> Result<Vec<Option<u16>>, Fault> {
+    let (tags, mut seen) = (new.iter().map(chosen_tag).collect::<Result<Vec<_>, _>>()?, BTreeSet::new());
+    match tags.iter().flatten().find(|tag| !seen.insert(**tag)) {
+        Some(tag) => Err(invalid(format!("segmentation_id {tag} is given twice"))),
+        None => Ok(tags),
+    }
+}
+
+fn add(ctx: &Ctx<'_>, all: &mut Tables, trunk: &Trunk, new: &[api::SubportSetting]) -> Result<(), Fault> {
+    let (eye, tags) = (Eye::of(ctx), chosen_tags(new)?);
+    let parent = all.ports.get(&trunk.parent).expect("a trunk goes with its parent").clone();
+    let parent_mtu = all.networks.get(&parent.network).map_or(0, |n| n.mtu);
+    let mut taken: BTreeSet<u16> =
+        subports::of(all, &parent.id).filter_map(|p| Some(p.subport()?.1)).collect();
+    for (subport, tag) in new.iter().zip(tags) {
+        let mut p = free_port(all, &eye, &subport.port_id)?;
+        if !p.device.is_empty() || !p.host.is_empty() {
+            return Err(fault(409, "PortInUse", format!("Port {} is still in use.", p.id)));
+        }
+        let network = all.networks.get(&p.network).expect("a network outlives its ports");
+        let tag = match (tag, &network.wire) {
+            (Some(tag), _) | (None, &Wire::Vlan(_, tag)) => tag,
+            (None, _) => {
+                return Err(invalid(format!("port {} is in no VLAN network, so it inherits no id", p.id)));
+            }
+        };
+        if network.mtu > parent_mtu {
+            let says = format!(
+                "MTU {} of subport {} cannot be greater than MTU {parent_mtu} of trunk {}.",
+                network.mtu, p.id, trunk.id
+            );
+            return Err(fault(409, "SubPortMtuGreaterThanTrunkPortMtu", says));
+        }
+        if !taken.insert(tag) {
+            let says = format!(
+                "segmentation_type vlan and segmentation_id {tag} already in use on trunk {}.",
+                trunk.id
+            );
+            return Err(fault(409, "DuplicateSubPort", says));
+        }
+        p.trunk = Some(TrunkRole { trunk: trunk.id.clone(), parent: parent.id.clone(), vlan: Some(tag) });
+        (p.device, p.owner) = (trunk.id.clone(), subports::OWNER.to_owned());
+        (p.host, p.migrating_to) = (parent.host.clone(), parent.migrating_to.clone());
+        p.meta.touch(ctx.now);
+        all.ports.put(p);
+    }
+    Ok(())
+}
+
+fn store(all: &mut Tables, trunk: Trunk) -> api::Trunk {
+    let rendered = shown(all, &trunk);
+    all.trunks.put(trunk);
+    rendered
+}
+
+/// `POST /v2.0/trunks`.
+pub fn create(ctx: &Ctx<'_>, state: &mut State, body: Create<api::NewTrunk>) -> Creation<api::Trunk> {
+    state.check_level(CloudLevel::V3, "trunks")?;
+    let (all, eye) = (&mut state.network, Eye::of(ctx));
+    create_all(body, |new| {
+        chosen_tags(&new.sub_ports)?;
+        let mut parent = free_port(all, &eye, &new.port_id)?;
+        let mut trunk = Trunk {
+            id: ctx.new_uuid(),
+            project: input::project(ctx, &new.owner)?,
+            name: String::new(),
+            parent: parent.id.clone(),
+            up: new.settings.admin_state_up.unwrap_or(true),
+            meta: Meta::new(ctx.now, ""),
+        };
+        rename(new.settings.naming, &mut trunk.name, &mut trunk.meta);
+        parent.trunk = Some(TrunkRole { trunk: trunk.id.clone(), parent: parent.id.clone(), vlan: None });
+        all.ports.put(parent);
+        add(ctx, all, &trunk, &new.sub_ports)?;
+        Ok(store(all, trunk).json())
+    })
+}
+
+/// `PUT /v2.0/trunks/{id}`.
+pub fn update(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    body: Deferred<Update<api::TrunkSettings>>,
+) -> Shown<api::Trunk> {
+    let mut trunk = find(&state.network, &Eye::of(ctx), ctx.param("id"))?.clone();
+    let Update(new) = body.0?;
+    rename(new.naming, &mut trunk.name, &mut trunk.meta);
+    trunk.up = new.admin_state_up.unwrap_or(trunk.up);
+    trunk.meta.touch(ctx.now);
+    Ok(Success::new(store(&mut state.network, trunk).json()))
+}
+
+/// `DELETE /v2.0/trunks/{id}`.
+pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
+    let trunk = enabled(ctx, &state.network)?;
+    subports::dissolve(&mut state.network, &trunk.parent);
+    Ok(NoContent::EMPTY)
+}
+
+/// `PUT /v2.0/trunks/{id}/add_subports`.
+pub fn add_subports(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    body: api::SubportSettings,
+) -> Result<Success<api::Trunk>, Halt> {
+    let mut trunk = enabled(ctx, &state.network)?;
+    add(ctx, &mut state.network, &trunk, &body.sub_ports)?;
+    trunk.meta.touch(ctx.now);
+    Ok(Success::new(store(&mut state.network, trunk)))
+}
+
+/// `PUT /v2.0/trunks/{id}/remove_subports`.
+pub fn remove_subports(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    body: api::SubportSettings,
+) -> Result<Success<api::Trunk>, Halt> {
+    let (mut trunk, all) = (enabled(ctx, &state.network)?, &mut state.network);
+    for api::SubportSetting { port_id, .. } in body.sub_ports {
+        let found = all
+            .ports
+            .get(&port_id)
+            .filter(|p| p.subport().is_some_and(|(parent, _)| *parent == trunk.parent));
+        let says = || format!("SubPort on trunk {} with parent port {port_id} could not be found.", trunk.id);
+        let mut p = found.cloned().ok_or_else(|| fault(404, "SubPortNotFound", says()))?;
+        p.meta.touch(ctx.now);
+        subports::release(all, p);
+    }
+    trunk.meta.touch(ctx.now);
+    Ok(Success::new(store(all, trunk)))
+}

@@ -1,0 +1,24 @@
+//! All tables that a plan needs on the host itself.
+
+use crate::plan::Plan;
+use crate::table::Table;
+use crate::{bandwidth, flows, isolation, rules, tunnels};
+
+fn filters(tag: &str, plan: &Plan) -> Table {
+    let mut table = Table::new(tag);
+    for add in [rules::rules, bandwidth::limits, isolation::rules, tunnels::senders] {
+        add(&mut table, plan);
+    }
+    table
+}
+
+/// The tables that [`crate::delta`] can change in place: that of connections, and that of the filters.
+pub fn tables(tag: &str, plan: &Plan) -> [Table; 2] {
+    [flows::tracking(tag, plan), filters(tag, plan)]
+}
+
+/// The text for `nft` that replaces all tables but that of connections, in one step.
+pub fn text(tag: &str, plan: &Plan) -> String {
+    let (filters, receiver) = (filters(tag, plan), tunnels::receiver(tag, plan));
+    format!("table bridge {tag}\ndelete table bridge {tag}\n{filters}{receiver}")
+}

@@ -1,0 +1,83 @@
+//! Keeps a plan from harming the devices that lead to physical networks. They are the operator's, and the
+//! host may live on them.
+
+use crate::faults::{self, Faults};
+use crate::plan::{Plan, Wire};
+use crate::things::Thing;
+use serde_json::Value;
+use std::collections::BTreeSet;
+
+/// The faults of the ports whose networks the cloud has left out, since this host lacks their wire.
+pub fn unmapped(plan: &Plan) -> Faults {
+    let networks: BTreeSet<&String> = plan.networks.iter().map(|n| &n.id).collect();
+    let reason = "The host has no entry in its bridges for the port's physical network";
+    plan.ports
+        .iter()
+        .filter(|p| !networks.contains(&p.network))
+        .map(|p| (p.id.clone(), reason.to_owned()))
+        .collect()
+}
+
+/// Takes the devices out of `wanted` that could cut the host off, and gives the faults that follow. `links`
+/// is what `ip -json -details link show` says.
+pub fn protect(plan: &Plan, links: &Value, wanted: &mut BTreeSet<Thing>) -> Faults {
+    let link = |name: &str| links.as_array().into_iter().flatten().find(|link| link["ifname"] == name);
+    let mut faults = unmapped(plan);
+    for n in &plan.networks {
+        let reason = match &n.wire {
+            // A bond would take a guest's device as one more of its links.
+            Wire::Bridge(name) if link(name).is_some_and(|l| l["linkinfo"]["info_kind"] != "bridge") => {
+                wanted.retain(|t| t.bridge() != Some(name));
+                format!("{name} is no bridge, and a flat network needs one")
+            }
+            // A VLAN device takes its frames before the parent's own master sees them.
+            Wire::Vlan(name, _) => {
+                let Some(master) = link(name).and_then(|l| l["master"].as_str()) else { continue };
+                wanted.retain(|t| !matches!(t, Thing::Vlan { parent, .. } if parent == name));
+                format!("{name} belongs to {master}, which its bridges must name instead")
+            }
+            _ => continue,
+        };
+        let reason = format!("The host cannot set up the network's devices: {reason}");
+        faults.extend(faults::users(plan, &n.id).map(|id| (id.clone(), reason.clone())));
+    }
+    faults
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::things::wanted;
+    use serde_json::json;
+
+    #[test]
+    fn no_device_joins_a_bond_and_none_takes_frames_from_a_bridges_port() {
+        let links = json!([
+            {"ifname": "bond0", "linkinfo": {"info_kind": "bond"}},
+            {"ifname": "br0", "linkinfo": {"info_kind": "bridge"}},
+            {"ifname": "eth0", "master": "br0"},
+        ]);
+        for (wire, is_refused) in [
+            (json!({"Bridge": "br0"}), false),
+            (json!({"Vlan": ["br0", 7]}), false),
+            (json!({"Vlan": ["bond0", 7]}), false),
+            (json!({"Bridge": "bond0"}), true),
+            (json!({"Vlan": ["eth0", 7]}), true),
+        ] {
+            let plan: Plan = serde_json::from_value(json!({
+                "groups": [], "routers": [],
+                "networks": [{"id": "a", "mtu": 1500, "wire": wire, "remote": [], "subnets": []}],
+                "ports": [{
+                    "id": "b", "network": "a", "mac": "fa:16:3e:00:00:01", "up": true, "ips": [], "pairs": [],
+                    "security": true, "groups": [],
+                }],
+            }))
+            .unwrap();
+            let mut things = wanted(&plan, "t");
+            assert_eq!(protect(&plan, &links, &mut things).contains_key("b"), is_refused, "{wire}");
+            let is_outside =
+                |t: &Thing| matches!(t, Thing::Vlan { .. }) || t.bridge().is_some_and(|b| b != "lob-a");
+            assert_eq!(things.iter().any(is_outside), !is_refused, "{wire}");
+        }
+    }
+}
