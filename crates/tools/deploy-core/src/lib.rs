@@ -20,6 +20,7 @@ pub mod spec;
 mod step;
 mod target;
 mod text;
+pub mod vlans;
 
 pub use facts::World;
 pub use failure::Failure;

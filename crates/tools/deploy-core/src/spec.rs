@@ -7,6 +7,7 @@ use crate::erasure::ErasureCode;
 use crate::initial::{Initial, PUBLIC};
 use crate::target::Target;
 use crate::text;
+use crate::vlans::VlanRanges;
 use core::net::{IpAddr, Ipv4Addr, SocketAddr};
 use host_state::cpu::BadCpuChoice;
 use ipnet::IpNet;
@@ -68,7 +69,7 @@ pub struct HostSpec {
     pub client_lib: bool,
     /// A compute host's address for VXLAN. Without it, that is its address towards the cloud.
     pub tunnel_address: Option<IpAddr>,
-    /// A compute host's bridges, by the name of their physical network.
+    /// A compute host's bridges, or for VLANs alone any other devices, by the name of their physical network.
     pub bridges: BTreeMap<String, String>,
     /// Where a compute host serves consoles. Without it, that is port 6080 at its public address.
     pub console_address: Option<SocketAddr>,
@@ -125,6 +126,8 @@ pub struct Spec {
     /// Without this table the cloud's backends stay as they are.
     #[serde(default, deserialize_with = "backends::read")]
     pub backends: Option<Backends>,
+    /// Without this table the cloud's segment ranges stay as they are.
+    pub vlan_ranges: Option<VlanRanges>,
     /// All hosts, by their short names.
     pub hosts: BTreeMap<String, HostSpec>,
 }
@@ -164,6 +167,7 @@ impl Spec {
                 .map_err(|why| format!("erasure_codes.{pool}: {why}"))?;
         }
         spec.initial.check()?;
+        spec.vlan_ranges.iter().try_for_each(|ranges| ranges.check(&spec))?;
         if spec.cpu().map_err(|e| e.to_string())?.is_some() && spec.with(Role::Compute).next().is_none() {
             return Err("a CPU model needs a host with the role \"compute\"".into());
         }
@@ -178,6 +182,9 @@ impl Spec {
             [_, 0, _] if spec.tls.is_some() => Err("tls needs a host with the role \"cloud\"".into()),
             [_, 0, _] if spec.backends.is_some() => {
                 Err("backends need a host with the role \"cloud\"".into())
+            }
+            [_, 0, _] if spec.vlan_ranges.is_some() => {
+                Err("vlan_ranges needs a host with the role \"cloud\"".into())
             }
             [_, 0, _] if !spec.initial.resources().is_empty() => {
                 Err("initial needs a host with the role \"cloud\"".into())

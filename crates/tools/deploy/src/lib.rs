@@ -19,6 +19,7 @@ mod report;
 mod run;
 mod show;
 pub mod tls_command;
+mod vlans;
 pub mod volume;
 mod wire;
 mod wish;

@@ -153,6 +153,7 @@ fn words(stage: &Stage) -> Vec<(&str, String)> {
         Stage::NewMonKey => format!("write {}", files::MON),
         Stage::Delete(file) => format!("delete {file}"),
         Stage::Forget(host) => format!("forget the host {host}"),
+        Stage::SetVlanRanges(ranges) => format!("set the VLAN ranges: {ranges}"),
         Stage::Create(resource) => format!("create {resource}, unless present"),
     };
     vec![(OWN, here)]
@@ -192,6 +193,7 @@ fn carry_out(
             }
             Stage::Delete(file) => std::fs::remove_file(file).with_context(|| file.clone())?,
             Stage::Forget(host) => folder.note_host(host, None)?,
+            Stage::SetVlanRanges(ranges) => crate::vlans::apply(ranges)?,
             Stage::Create(resource) => initial::create(resource)?,
         }
         words(stage).iter().for_each(|(name, step)| report.say(name, Level::Info, step));

@@ -68,6 +68,7 @@ impl Planner<'_> {
         self.cloud(spec)?;
         self.shrink(spec)?;
         self.publish_mons()?;
+        spec.vlan_ranges.iter().for_each(|ranges| self.local(Stage::SetVlanRanges(ranges.clone())));
         spec.initial.resources().into_iter().for_each(|resource| self.local(Stage::Create(resource)));
         self.dashboards(spec)?;
         self.at_monitor(Step::Health)

@@ -6,6 +6,7 @@ use crate::failure::Failure;
 use crate::files;
 use crate::initial::Resource;
 use crate::step::Step;
+use crate::vlans::VlanRanges;
 use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,6 +25,8 @@ pub enum Stage {
     Forget(String),
     /// Creates resources in the cloud, with the working folder's login.
     Create(Resource),
+    /// Makes the cloud's segment ranges equal to these.
+    SetVlanRanges(VlanRanges),
 }
 
 /// The work of one command.

@@ -647,6 +647,24 @@ fn initial_resources_are_planned_last_and_a_bad_one_is_named() {
 }
 
 #[test]
+fn vlan_ranges_are_set_before_the_first_networks_and_a_bad_one_is_named() {
+    let top = "vlan_ranges.office = [[100, 199], [300, 300]]\ninitial.flavors = true";
+    let good = with_guests(top, "bridges.office = 'bond0',");
+    has_in_order(&apply(&running(), &good), &["run the cloud's agent", "SetVlanRanges", "Flavors"]);
+    for (old, new, words) in [
+        ("[100,", "[0,", "from 1 to 4094"),
+        ("300]", "4095]", "from 1 to 4094"),
+        ("[100,", "[200,", "the first and the last"),
+        ("199]", "150, 199]", "the first and the last"),
+        ("[300,", "[199,", "overlaps"),
+        ("bridges.office", "bridges.other", "vlan_ranges.office needs bridges"),
+    ] {
+        has_in_order(&Spec::parse(&good.replace(old, new)).unwrap_err(), &[words]);
+    }
+    has_in_order(&Spec::parse(&format!("vlan_ranges = {{}}\n{SPEC}")).unwrap_err(), &["vlan_ranges needs"]);
+}
+
+#[test]
 fn an_upgrade_restarts_a_member_only_while_the_others_are_a_majority() {
     let mut world = running();
     world.hosts.values_mut().flatten().for_each(|host| host.package = Package::Other);
