@@ -123,13 +123,13 @@ class Guest:
         assert code == 0, f"guest {self.id}: {line}\ngot {code}:\n{output[-3000:]}"
         return output
 
-    def await_ssh(self):
+    def await_ssh(self, seconds=240):
         def answers():
             server = self.show()
             assert server["status"] != "ERROR", server.get("fault")
             return self.holds("true") or time.sleep(1)
 
-        until(f"guest {self.id} answers ssh", answers, 240)
+        until(f"guest {self.id} answers ssh", answers, seconds)
 
     def boot_id(self):
         return self("cat /proc/sys/kernel/random/boot_id")

@@ -8,7 +8,7 @@ import shlex
 import subprocess
 from pathlib import Path
 
-from lab import HOME, WORK, Host, sh, shut_down, until, write
+from lab import HOME, ROOT, WORK, Host, sh, shut_down, until, write
 
 # What such a host installs from apt's cache.
 PACKAGES = ["cryptsetup-bin", "kmod"]
@@ -36,12 +36,19 @@ def holds_bytes(disk, wanted):
 
 
 class Emulated(Host):
-    """`disks` are files, which it sees as vda, vdb and so on from its next boot. `admin` reaches it by ssh."""
+    """`disks` are files, which it sees as vda, vdb and so on from its next boot. `admin` reaches it by ssh.
+
+    A compute host has a second card, eth1, on the bridge lab1.
+    """
 
     def __init__(self, container, admin, disks):
         self.name, self.dir, self.admin, self.disks, self.process = container.name, container.dir, admin, disks, None
         self.system, self.tap, root = self.dir / "system.raw", f"tap-{container.name}", container.root
-        container("apt-get -qq install --no-install-recommends kmod")
+        self.is_compute = container.is_compute
+        self.taps = {self.tap: "lab0"} | ({f"tp-{self.name}": "lab1"} if self.is_compute else {})
+        # A compute host's own cache of packages is empty.
+        sh(f"cp {ROOT}/var/cache/apt/archives/kmod_*.deb {root}/kmod.deb")
+        container("dpkg -i /kmod.deb")
         # Its neighbours remember this.
         self.mac = container("ip -br link show host0").split()[2]
         shut_down(container)
@@ -49,14 +56,18 @@ class Emulated(Host):
         self.kernel = Path(os.environ["GUEST_KERNEL"], f"boot/vmlinuz-{modules.name}")
         sh(f"""cd {root}; rm -r etc/udev/rules.d/00-lab.rules var/cache/apt var/lib/apt; mkdir -p usr/lib/modules
             cp -r {modules} usr/lib/modules; sed -i s/host0/eth0/ etc/systemd/network/10-host0.network
-            touch etc/.updated var/.updated; mke2fs -q -t ext4 -d . {self.system} 2G
-            ip tuntap add {self.tap} mode tap; ip link set {self.tap} master lab0 up""")
+            touch etc/.updated var/.updated; mke2fs -q -t ext4 -d . {self.system} {"4G" if self.is_compute else "2G"}""")
+        for tap, bridge in self.taps.items():
+            sh(f"ip tuntap add {tap} mode tap; ip link set {tap} master {bridge} up")
 
     def power_on(self):
         # This kernel has NVMe and ext4 built in, so it needs no initrd.
         line = f"""qemu-system-x86_64 -accel tcg -cpu max -m 1536 -nodefaults -display none -no-reboot -kernel {self.kernel}
             -serial file:{self.dir}/console -nic tap,ifname={self.tap},script=no,downscript=no,model=virtio-net-pci,mac={self.mac}
             -drive file={self.system},format=raw,if=none,id=system -device nvme,drive=system,serial=system""".split()
+        if self.is_compute:
+            mac = self.mac[:-2] + f"{int(self.mac[-2:], 16) ^ 1:02x}"
+            line += ["-m", "3072", "-nic", f"tap,ifname=tp-{self.name},script=no,downscript=no,model=virtio-net-pci,mac={mac}"]
         for disk in self.disks:
             line += ["-drive", f"file={disk},format=raw,if=virtio"]
         flags = "root=/dev/nvme0n1 rootwait rw console=ttyS0 quiet panic=-1 net.ifnames=0 no_timer_check cryptomgr.notests"
@@ -91,7 +102,8 @@ class Emulated(Host):
     def __exit__(self, failure, *_):
         if self.process and self.process.poll() is None:
             if failure:
-                logs = self.answer("journalctl -q -n200 -u 'ceph*'; dmesg | tail -n50; tail -n100 /var/log/ceph/*.log")[0]
+                logs = self.answer("journalctl -q -n200 -u 'ceph*' -u 'loligo*' -u libvirtd; dmesg | tail -n50; "
+                                   "tail -n100 /var/log/{ceph,loligo}/*.log /var/lib/loligo/agent/servers/*/*.log")[0]
                 write(HOME / f"{self.name}.log", logs)
             self.cut_power()
-        sh(f"ip link del {self.tap}")
+        sh("; ".join(f"ip link del {tap}" for tap in self.taps))

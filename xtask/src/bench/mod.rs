@@ -9,6 +9,7 @@ pub mod cloud;
 mod cold;
 mod erasure;
 mod file_system;
+mod filters;
 pub mod floors;
 mod hard_disk;
 mod iscsi;
@@ -354,6 +355,9 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
     let mut args = args.to_vec();
     if util::take_flag(&mut args, "--cloud") {
         return cloud::task(args);
+    }
+    if util::take_flag(&mut args, "--filters") {
+        return filters::task(args);
     }
     if util::take_flag(&mut args, "--fs") {
         return file_system::task(args);

@@ -16,9 +16,9 @@ const BUDGETS: &[(&str, usize)] = &[
     ("docs/start/", 1_400),
     ("docs/operate/", 8_550),
     ("docs/storage/", 4_100),
-    ("docs/cloud/", 7_500),
-    ("docs/reference/", 19_000),
-    ("docs/design/", 17_900),
+    ("docs/cloud/", 7_600),
+    ("docs/reference/", 19_250),
+    ("docs/design/", 18_100),
     ("docs/develop/", 2_800),
 ];
 

@@ -444,6 +444,7 @@ fn gate() -> anyhow::Result<Vec<Job>> {
         bench("hard-disk", "osd", "--parts hdd,hdd-ssd", 2200),
         bench("erasure", "osd", "--parts erasure", 1800),
         bench("fs", "fs", "--fs", 900),
+        bench("filters", "host", "--filters", 40),
         bench("iscsi", "gateway", "--iscsi", 200),
         bench("cloud", "cloud host", "--cloud", 120),
     ])

@@ -193,4 +193,5 @@ pub const STORIES: &[(&str, u32)] = &[
     ("rolling_upgrade", 160),
     ("tutorial", 240),
     ("up_cloud", 200),
+    ("vlans", 900),
 ];

@@ -1,0 +1,75 @@
+//! `cargo xtask bench --filters`: what one change of a port or rule costs a host with many ports, beside one
+//! with few (`tests/bench/filters.py`).
+
+use super::floors;
+use super::verdict::{self, Bound, Check};
+use crate::build::Profile;
+use crate::page::{DOC, into_page, machine};
+use crate::util;
+use anyhow::{Context, ensure};
+use std::fs;
+use std::process::{Command, Stdio};
+
+const USAGE: &str = "usage: cargo xtask bench --filters [--rounds N]";
+const PORTS: [&str; 2] = ["10", "500"];
+/// The script's names of the changes, and ours.
+const CHANGES: [(&str, &str); 4] = [
+    ("change_address", "a port's address changes"),
+    ("change_rule", "a rule changes"),
+    ("add_port", "a port comes"),
+    ("remove_port", "a port goes"),
+];
+
+/// The ms of a change on both hosts.
+fn figures(output: &str, change: &str) -> anyhow::Result<[f64; 2]> {
+    let [few, many] = PORTS.map(|ports| {
+        let ms =
+            output.lines().find_map(|line| line.strip_prefix(&format!("{change} {ports} "))?.parse().ok());
+        ms.with_context(|| format!("no figure for {change} with {ports} ports"))
+    });
+    Ok([few?, many?])
+}
+
+/// The task.
+pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
+    let rounds: u32 =
+        util::take_value(&mut args, "--rounds")?.map_or(Ok(21), |n| n.parse()).context(USAGE)?;
+    ensure!(args.is_empty() && rounds > 0, USAGE);
+    let profile = Profile::Dist.unless_chosen()?;
+    let mut script = Command::new("unshare");
+    script.args([
+        "--net",
+        "--pid",
+        "--kill-child",
+        "--mount-proc",
+        "python3",
+        "-B",
+        "tests/bench/filters.py",
+    ]);
+    script.arg(profile.loligo()?).arg(rounds.to_string()).args(PORTS).stderr(Stdio::inherit());
+    let output = script.output()?;
+    ensure!(output.status.success(), "tests/bench/filters.py has failed");
+    let output = String::from_utf8(output.stdout)?;
+
+    let (machine, build, [few, many]) = (machine(), profile.name(), PORTS);
+    let mut text = format!("Measured on {machine}. loligo's `{build}` build, `--rounds {rounds}`.\n\n");
+    text += &format!("| ms | {few} ports | {many} ports |\n|---|---|---|\n");
+    let mut checks = Vec::new();
+    for (change, name) in CHANGES {
+        let [few, many] = figures(&output, change)?;
+        text += &format!("| {name} | {few:.1} | {many:.1} |\n");
+        let (floor, aim) =
+            (Some(floors::of("filters: one change, 500 ports against 10")), Some(Bound::AtMost(1.2)));
+        checks.push(Check {
+            name: format!("{name}: many ports against few"),
+            measured: Some(many / few),
+            floor,
+            aim,
+        });
+    }
+    let [few, many] = figures(&output, "start")?;
+    text += &format!("| all ports at once | {few:.0} | {many:.0} |\n{}", verdict::table(&checks));
+    println!("{text}");
+    fs::write(DOC, into_page(&fs::read_to_string(DOC)?, "bench --filters", &text))?;
+    verdict::ensure_floors(&checks)
+}
