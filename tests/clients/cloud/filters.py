@@ -36,6 +36,7 @@ sh("h1", """ip link add br-ext address 02:00:00:00:00:01 type bridge; ip link se
     ip address add 203.0.113.1/24 dev br-ext; echo 1 >/proc/sys/net/ipv4/ip_forward""")
 lab.start("h1")
 lab.start("h2")
+lab.cloud.ok("PUT", f"/network/v2.0/quotas/{lab.cloud.project}", {"quota": {"security_group": -1}})
 
 
 def network(cidr, physical=None, **fields):
@@ -194,6 +195,60 @@ def closed_connections_are_forgotten_soon():
         assert near.recv(1) == b"x"
 
 
+def a_stateless_group_lets_no_reply_in():
+    port = guest("stateless", "h1", private)
+    group = lab.make("security_group", name="stateless", stateful=False)["id"]
+    allow(group, "udp", 1001)
+    lab.change("port", port, security_groups=[group])
+    wait("its connections are no longer tracked", lambda: tap(port) in sh("h1", "nft -t list table bridge labh1-flows"), False)
+    echo, (closed, opened) = new_socket("server", SOCK_DGRAM, 7), (new_socket("stateless", SOCK_DGRAM, n) for n in (1000, 1001))
+    _, source = arrives(closed, (server["ip"], 7), echo)
+    echo.sendto(b"reply", source)
+    arrives(echo, (port["ip"], 1001), opened)
+    allow(group, "udp", 1000)
+    assert b"reply" not in arrives(echo, source, closed)[0]
+
+
+def a_change_leaves_the_rest_of_the_tables_alone():
+    """Each reload would give the rules new handles."""
+
+    def handles():
+        return sh("h1", "nft -a list chain bridge labh1-flows recall; nft -a list table bridge labh1 | head -n 1")
+
+    before, port = handles(), new_port("changing", private)
+    lab.bind(port, "h1")
+    lab.until("port", port, "ACTIVE")
+    allow(port["security_groups"][0], "tcp", 4242)
+    lab.change("port", port, allowed_address_pairs=[{"ip_address": "10.0.7.0/24"}])
+    wait("both changes", lambda: all(text in sh("h1", "nft list table bridge labh1") for text in ("4242", "10.0.7.0/24")), True)
+    lab.bind(port, None)
+    wait("no trace of the port", lambda: port["id"][:11] in sh("h1", "nft -t list ruleset; ip link"), False)
+    assert handles() == before
+
+
+def the_next_change_mends_a_device_that_left_its_bridge():
+    sh("h1", f"ip link set {tap(server)} nomaster")
+    allow(server["security_groups"][0], "udp", 4243)
+    arrives(new_socket("client", SOCK_DGRAM), (server["ip"], 4243), new_socket("server", SOCK_DGRAM, 4243))
+
+
+def the_resolver_answers_the_names_of_ports():
+    """The C library asks, by UDP and by TCP. The named port is on another host."""
+
+    def resolved(name, options=""):
+        with open(f"{T}/resolv.conf", "w") as file:
+            file.write(f"nameserver 169.254.169.254\nsearch example.org\noptions timeout:1 attempts:1 {options}\n")
+        ask = f"mount --bind {T}/resolv.conf /etc/resolv.conf; getent -s dns {name} || :"
+        return set(sh("client", f"unshare --mount sh -ec '{ask}'").split())
+
+    lab.change("network", private, dns_domain="example.org.")
+    lab.change("port", far, dns_name="far")
+    wait("the name", lambda: far["ip"] in resolved("ahostsv4 far"), True)
+    assert resolved("hosts far.example.org", "use-vc") == {far["ip6"], "far.example.org"}
+    for address in (far["ip"], far["ip6"]):
+        assert resolved(f"hosts {address}") == {address, "far.example.org"}
+
+
 def vxlan(payload):
     """A datagram from the client to the far guest's open port, as a tunnel carries it."""
     addresses = socket.inet_aton(client["ip"]) + socket.inet_aton(far["ip"])
@@ -230,7 +285,6 @@ def only_hosts_send_into_tunnels():
 
 
 def ports_and_routers_fail_alone_and_say_why():
-    lab.cloud.ok("PUT", f"/network/v2.0/quotas/{lab.cloud.project}", {"quota": {"security_group": -1}})
     refused = new_port("refused", private)
     rule = allow(refused["security_groups"][0], "tcp", 666)
     lab.bind(refused, "h1")
@@ -395,6 +449,10 @@ for test in [
     a_hosts_first_guest_is_filtered,
     closed_connections_are_forgotten_soon,
     replies_pass_where_no_rule_allows_them,
+    a_stateless_group_lets_no_reply_in,
+    a_change_leaves_the_rest_of_the_tables_alone,
+    the_next_change_mends_a_device_that_left_its_bridge,
+    the_resolver_answers_the_names_of_ports,
     only_hosts_send_into_tunnels,
     ports_and_routers_fail_alone_and_say_why,
     vanished_rules_come_back,

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Real agents' filters: connection tracking, tunnels, ports and routers that fail, and rules that vanish.
+# Real agents' filters: connection tracking, names, tunnels, ports and routers that fail, and rules that vanish.
 # With LOLIGO_LONG=1 it also floods a port.
 # loligo-only
 # runs-alone

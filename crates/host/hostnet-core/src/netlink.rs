@@ -1,4 +1,4 @@
-//! The framing of nftables' netlink messages.
+//! The framing of netlink messages, mostly those of nftables.
 
 /// Lengths of `nlmsghdr`, `nfgenmsg` and `nlattr`.
 pub(crate) const MESSAGE_HEADER: usize = 16;
@@ -12,6 +12,8 @@ const BRIDGE: u8 = 7;
 const ERROR: u16 = 2;
 const BEGIN: u16 = 16;
 const END: u16 = 17;
+/// `RTM_DELLINK`.
+const DELETE_LINK: u16 = 17;
 /// `NLM_F_REQUEST`, and `NLM_F_CREATE | NLM_F_APPEND`.
 const REQUEST: u16 = 1;
 const APPEND: u16 = 0xc00;
@@ -46,6 +48,11 @@ pub fn error(answers: &[u8]) -> Option<i32> {
     let errors = messages(answers).filter(|m| u16_at(m.0, 4) == Some(ERROR));
     let mut numbers = errors.filter_map(|m| Some(i32::from_ne_bytes(*m.0[MESSAGE_HEADER..].first_chunk()?)));
     numbers.find(|number| *number != 0).map(i32::saturating_neg)
+}
+
+/// True if notifications about devices say that one has gone, or has left its bridge.
+pub fn has_deleted_link(notifications: &[u8]) -> bool {
+    messages(notifications).any(|m| u16_at(m.0, 4) == Some(DELETE_LINK))
 }
 
 impl<'a> Message<'a> {

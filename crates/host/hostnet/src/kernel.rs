@@ -2,6 +2,7 @@
 
 use crate::devices;
 use crate::firewall::{Firewall, Watch};
+use crate::links::LinkWatch;
 use crate::program::{Failure, run};
 use crate::space::inside;
 use hostnet_core::faults::{self, Faults};
@@ -22,6 +23,7 @@ const ROUNDS: usize = 4;
 pub struct Kernel {
     tag: String,
     firewall: Firewall,
+    links: LinkWatch,
     /// The routers' filters by their namespaces, each with the reason if it was refused.
     filters: BTreeMap<String, (String, Option<String>)>,
     /// The plan that the kernel was equal to last.
@@ -105,7 +107,8 @@ impl Kernel {
             return Err(Failure::Name(tag.to_owned()));
         }
         let (filters, last, applied) = Default::default();
-        Ok(Kernel { tag: tag.to_owned(), firewall: Firewall::new(tag), filters, last, applied })
+        let links = LinkWatch::new().map_err(|source| Failure::Program { program: "netlink", source })?;
+        Ok(Kernel { tag: tag.to_owned(), firewall: Firewall::new(tag), links, filters, last, applied })
     }
     /// From now on, guests' filters that another program removes come back, and guests are closed meanwhile.
     ///
@@ -159,6 +162,16 @@ impl Kernel {
     /// # Errors
     /// When the host as a whole fails, such as without `nft`.
     pub fn apply(&mut self, plan: &Plan) -> Result<Applied, Failure> {
+        // Somebody else has removed a device, as a restart of the host's network does.
+        if self.links.take_loss() {
+            self.last = None;
+        }
+        let applied = self.reconcile(plan);
+        self.links.take_loss();
+        applied
+    }
+
+    fn reconcile(&mut self, plan: &Plan) -> Result<Applied, Failure> {
         if self.last.as_ref() == Some(plan) {
             return Ok(Applied::default());
         }

@@ -12,6 +12,7 @@ mod devices;
 mod firewall;
 mod guard;
 mod kernel;
+mod links;
 mod names;
 mod netfilter;
 pub mod probe;

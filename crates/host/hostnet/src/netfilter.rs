@@ -36,7 +36,7 @@ pub fn subscribe() -> io::Result<OwnedFd> {
 }
 
 /// All that waits. The kernel has queued a transaction's messages before its sender goes on.
-fn drain(socket: &OwnedFd) -> io::Result<Vec<u8>> {
+pub fn drain(socket: &OwnedFd) -> io::Result<Vec<u8>> {
     let (mut all, mut datagram) = (Vec::new(), vec![0; DATAGRAM]);
     loop {
         match net::recv(socket, &mut datagram[..], RecvFlags::DONTWAIT) {
