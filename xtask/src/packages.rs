@@ -45,7 +45,7 @@ pub const LIBVIRT: &[&str] =
 pub const OPENSTACK: &[&str] = &["python3-openstackclient", "openssh-client", "iputils-ping"];
 
 /// OpenStack's own tests of its APIs.
-pub const TEMPEST: &[&str] = &["tempest"];
+pub const TEMPEST: &[&str] = &["tempest", "neutron-tempest-plugin"];
 
 /// OpenStack's dashboard, without a web server.
 pub const HORIZON: &[&str] = &["openstack-dashboard"];

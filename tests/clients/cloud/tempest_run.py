@@ -2,7 +2,8 @@
 
 usage: tempest_run.py CLOUD_DIR (GROUP | FILE | REGEX)...
 
-A group is identity, image, volume, compute or network. A file has a test's or a class's name on each line.
+A group is identity, image, volume, compute or network, or trunk for those of neutron-tempest-plugin.
+A file has a test's or a class's name on each line.
 WORKERS classes run at once (4). Tempest is imported once, and the workers are forks: its own runner imports it in each.
 """
 
@@ -25,6 +26,7 @@ from suite import Group, flatten, judge, lines_of, name_of
 
 # The least passes of each group: when it runs whole, and in the classes of SHORT.
 GROUPS = {"identity": (125, 16), "image": (62, 15), "volume": (207, 86), "compute": (472, 44), "network": (244, 79)}
+TRUNKS = Group("trunk", "neutron_tempest_plugin.api.test_trunk", 49)
 SHORT = pathlib.Path(__file__).parent / "support/tempest_short.txt"
 EXPECTED = pathlib.Path(__file__).parent / "support/tempest_expected.txt"
 DISK = b"no guest" * 131072
@@ -110,6 +112,7 @@ def configure(folder: pathlib.Path) -> None:
             "volume-feature-enabled": flags("manage_volume manage_snapshot extend_attached_volume"),
             "network": {"public_network_id": outside, "floating_network_name": "tempest-ext"} | waits,
             "network-feature-enabled": flags("ipv6_subnet_attributes") | {"api_extensions": ",".join(extensions)},
+            "neutron_plugin_options": {"available_type_drivers": "vxlan,vlan,flat,local", "provider_vlans": "tempest"},
             "compute": {
                 "fixed_network_name": "tempest-net",
                 "image_ref": image("tempest-1"),
@@ -176,13 +179,25 @@ def groups(words: list[str]) -> list[Group]:
     ]
 
 
+def judge_trunks(folder: pathlib.Path) -> bool:
+    """They need a range of VLANs, which all new networks take from then on. One test needs a project's VXLAN."""
+    modules = [TRUNKS.prefix + suffix for suffix in ("", "_details", "_negative")]
+    tests = list(flatten(unittest.TestLoader().loadTestsFromNames(modules)))
+    first = [test for test in tests if "invalid_inherit_network" in name_of(test)]
+    is_good = judge(first, EXPECTED, [Group("trunk on VXLAN", TRUNKS.prefix, 1)], folder / "log/trunk-on-vxlan.tsv")
+    vlans = {"network_type": "vlan", "physical_network": "tempest", "minimum": 100, "maximum": 999}
+    Cloud(folder).ok("POST", "/network/v2.0/network_segment_ranges", {"network_segment_range": vlans})
+    return judge([test for test in tests if test not in first], EXPECTED, [TRUNKS], folder / "log/trunks.tsv") and is_good
+
+
 def main() -> None:
     warnings.simplefilter("ignore")
-    folder = pathlib.Path(sys.argv[1])
+    folder, words = pathlib.Path(sys.argv[1]), [word for word in sys.argv[2:] if word != TRUNKS.name]
     configure(folder)
     shorten_waits()
-    tests = select(sys.argv[2:])
-    sys.exit(not judge(tests, EXPECTED, groups(sys.argv[2:]), folder / "log/tempest.tsv"))
+    verdicts = [judge(select(words), EXPECTED, groups(words), folder / "log/tempest.tsv")] if words else []
+    verdicts += [judge_trunks(folder)] if TRUNKS.name in sys.argv[2:] else []
+    sys.exit(not all(verdicts))
 
 
 if __name__ == "__main__":

@@ -110,10 +110,11 @@ fn need(
     Ok((need, group))
 }
 
-/// Members of a group change with each server that is made.
-pub fn with_group(state: &State, mut need: Need, group: Option<&str>, besides: &str) -> Need {
-    let Some(g) = group.and_then(|id| state.compute.groups.get(id)) else { return need };
-    let members = state.compute.servers.by(ServersBy::Group(&g.id)).filter(|s| s.id != besides);
+/// Adds the needs that change with time: those of a server's cards, and of its group's other members.
+pub fn completed(state: &State, mut need: Need, s: &Server) -> Need {
+    need.wires.extend(others::wires_of(state, &s.nics));
+    let Some(g) = s.group.as_ref().and_then(|id| state.compute.groups.get(id)) else { return need };
+    let members = state.compute.servers.by(ServersBy::Group(&g.id)).filter(|other| other.id != s.id);
     need.group =
         Some((g.policy.clone(), g.most.unwrap_or(1), members.flat_map(Server::hosts).cloned().collect()));
     need
@@ -327,7 +328,8 @@ fn make(ctx: &Ctx<'_>, state: &mut State, plan: &Plan, n: u64, count: u64) -> Re
     if s.hostname.is_empty() || count > 1 {
         s.hostname = guest::default_hostname(&plan.name, &suffix, &s.id);
     }
-    let need = with_group(state, plan.need.clone(), s.group.as_deref(), &s.id);
+    let wires = others::wires_for(state, &s.project, &plan.networks);
+    let need = completed(state, Need { wires, ..plan.need.clone() }, &s);
     let turn = u64::from_le_bytes(ctx.random()[..8].try_into().unwrap_or_default());
     let found = place(&state.compute, &need, turn);
     let action = history::begin(ctx, state, &s, "create");

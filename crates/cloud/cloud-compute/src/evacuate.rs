@@ -85,7 +85,7 @@ pub fn evacuate(
 /// What a server needs of its next host. Servers of its group that are down, too, do not bind it.
 fn need(state: &State, s: &Server) -> Need {
     let need = Need { zone: s.zone.clone(), not: s.host.iter().cloned().collect(), ..Need::of(&s.size) };
-    let mut need = create::with_group(state, need, s.group.as_deref(), &s.id);
+    let mut need = create::completed(state, need, s);
     if let Some((_, _, hosts)) = &mut need.group {
         hosts.retain(|host| state.compute.hosts.get(host).is_some_and(|host| host.is_up()));
     }

@@ -13,7 +13,7 @@ use host_state::Power;
 pub fn elsewhere(state: &State, s: &Server, host: Option<String>) -> Need {
     let not = s.host.iter().cloned().collect();
     let need = Need { zone: s.zone.clone(), host, not, ..Need::of(&s.size) };
-    create::with_group(state, need, s.group.as_deref(), &s.id)
+    create::completed(state, need, s)
 }
 
 fn choose(ctx: &Ctx<'_>, state: &State, need: &Need) -> Result<String, String> {

@@ -357,6 +357,24 @@ pub fn groups(state: &State, s: &Server) -> Vec<String> {
     let all = network::interfaces(state, &s.id).into_iter().flat_map(|i| i.groups);
     all.collect::<BTreeSet<String>>().into_iter().collect()
 }
+/// The physical networks that a host needs for these cards.
+pub fn wires_of(state: &State, nics: &[Nic]) -> BTreeSet<String> {
+    network::vlan_wires(state, nics.iter().map(|nic| network::Wanted::Port(nic.port.clone())))
+}
+
+/// The same for the cards that a new server asks for.
+pub fn wires_for(state: &State, project: &str, nets: &Networks) -> BTreeSet<String> {
+    let new = |id: String| network::Wanted::Network(id, None);
+    let one =
+        |r: &NetworkRequest| r.port.clone().map(network::Wanted::Port).or_else(|| r.network.clone().map(new));
+    let wanted: Vec<_> = match nets {
+        Networks::None => Vec::new(),
+        Networks::These(all) => all.iter().filter_map(one).collect(),
+        Networks::Auto => network::networks_of(state, project).into_iter().map(new).collect(),
+    };
+    network::vlan_wires(state, wanted)
+}
+
 /// A server's first floating address, and the names of its security groups.
 pub fn exposure(state: &State, s: &Server) -> (Option<String>, Vec<String>) {
     let mut all = network::interfaces(state, &s.id);

@@ -6,6 +6,7 @@
 
 use crate::hardware::cpu::{self, GuestCpu};
 use cloud_state::compute::{Aggregate, AggregatesBy, Host, HostsBy, ServersBy, Size, Tables, Used};
+use std::collections::BTreeSet;
 
 /// The zone of hosts that no aggregate gives another one.
 pub const ZONE: &str = "nova";
@@ -33,6 +34,8 @@ pub struct Need {
     pub group: Option<(String, u32, Vec<String>)>,
     /// Specs that an aggregate of the host must have (`aggregate_instance_extra_specs:ssd`).
     pub specs: Vec<(String, String)>,
+    /// The physical networks of its VLANs.
+    pub wires: BTreeSet<String>,
     /// It comes by a live migration, with this processor.
     pub live: Option<GuestCpu>,
 }
@@ -95,6 +98,10 @@ fn filters<'a>(all: &'a Tables, need: &'a Need) -> Vec<Filter<'a>> {
             need.specs.iter().all(|(k, v)| own.iter().any(|a| a.metadata.get(k) == Some(v)))
         };
         filters.push(("in aggregates with the flavor's specs".into(), Box::new(has)));
+    }
+    for wire in &need.wires {
+        let has = move |h: &Host| h.facts.as_ref().is_some_and(|f| f.bridges.contains_key(wire));
+        filters.push((format!("on the physical network {wire}"), Box::new(has)));
     }
     if let Some((policy, most, hosts)) = &need.group {
         let count = |h: &Host| hosts.iter().filter(|o| **o == h.name).count();

@@ -31,7 +31,7 @@ fn move_to(
     need: Need,
 ) -> Result<(), Halt> {
     let turn = u64::from_le_bytes(ctx.random()[..8].try_into().unwrap_or_default());
-    let need = create::with_group(state, need, s.group.clone().as_deref(), &s.id);
+    let need = create::completed(state, need, &s);
     let host = place(&state.compute, &need, turn).map_err(Fault::bad_request)?;
     let by = migrations::initiator(ctx);
     migrations::record(state, &s, kind, Some(host.clone()), ctx.new_uuid(), by, When::from(ctx.now));

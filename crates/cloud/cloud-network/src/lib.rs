@@ -61,7 +61,7 @@ pub use plan::{local_plan, plan};
 pub use routers::{can_move_routers, move_routers};
 pub use servers::{
     Interface, Wanted, bind, bind_target, groups_of, host_is, host_lives, host_removed, interfaces,
-    networks_of, plug, set_group, unplug, unplug_all, wired,
+    networks_of, plug, set_group, unplug, unplug_all, vlan_wires, wired,
 };
 
 use cloud_state::Service;

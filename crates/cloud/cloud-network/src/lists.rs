@@ -96,10 +96,12 @@ impl<'a> Query<'a> {
             items.reverse();
         }
         let mut links = Vec::new();
-        if let (Some(limit), Some(first), Some(last)) = (self.limit, items.first(), items.last()) {
+        // An empty page behind a marker leads back to the list's end.
+        if let Some(limit) = self.limit.filter(|_| !items.is_empty() || self.marker.is_some()) {
             let is_full = items.len() >= limit;
-            links.extend((is_full || self.is_reverse).then(|| link(ctx, last, Neighbour::Next)));
-            links.extend((is_full || !self.is_reverse).then(|| link(ctx, first, Neighbour::Previous)));
+            links.extend((is_full || self.is_reverse).then(|| link(ctx, items.last(), Neighbour::Next)));
+            links
+                .extend((is_full || !self.is_reverse).then(|| link(ctx, items.first(), Neighbour::Previous)));
         }
         let fields = values(ctx, "fields");
         let items = items.into_iter().map(|item| chosen(&fields, self.hidden, item));
@@ -111,10 +113,10 @@ impl<'a> Query<'a> {
     }
 }
 
-fn link(ctx: &Ctx<'_>, item: &Json, rel: Neighbour) -> PageLink {
-    let next = ctx.request.next_page(marker_of(item));
+fn link(ctx: &Ctx<'_>, item: Option<&Json>, rel: Neighbour) -> PageLink {
+    let next = ctx.request.next_page(item.map_or("", marker_of));
     let (path, query) = next.split_once('?').unwrap_or((&next, ""));
-    let kept = query.split('&').filter(|pair| !pair.starts_with("page_reverse="));
+    let kept = query.split('&').filter(|pair| !pair.starts_with("page_reverse=") && *pair != "marker=");
     let query: Vec<&str> = kept.chain((rel == Neighbour::Previous).then_some("page_reverse=True")).collect();
     PageLink { rel, href: format!("{}{path}?{}", ctx.request.host, query.join("&")) }
 }

@@ -140,15 +140,14 @@ fn set_gateway(
     all: &mut Tables,
     eye: &Eye,
     r: &mut Router,
-    info: api::GatewaySettings,
+    info: Option<api::GatewaySettings>,
 ) -> Result<(), Fault> {
-    let api::GatewaySettings { network_id, enable_snat: snat, external_fixed_ips } = info;
-    if network_id.is_none() && snat.is_none() && external_fixed_ips.is_none() {
+    let Some(api::GatewaySettings { network_id, enable_snat: snat, external_fixed_ips }) = info else {
         return drop_gateway(all, r);
-    }
+    };
     let chosen = [("external_fixed_ips", external_fixed_ips.is_some()), ("enable_snat", snat.is_some())];
     eye.only_admin("update_router:external_gateway_info", &chosen)?;
-    let network = networks::find(all, eye, &input::required("network_id", network_id)?)?.clone();
+    let network = networks::find(all, eye, &network_id)?.clone();
     if !eye.has_as_external(all, &network) {
         return Err(bad_of("router", format!("Network {} is not an external network", network.id)));
     }
@@ -217,7 +216,7 @@ fn set(
         return Err(input::absent("routers on more than one host"));
     }
     if let Some(info) = new.external_gateway_info {
-        set_gateway(ctx, all, eye, r, info.unwrap_or_default())?;
+        set_gateway(ctx, all, eye, r, info.flatten())?;
     }
     if let Some(list) = cleared(new.routes) {
         let ways = subnets::ways("routes", list)?;

@@ -6,7 +6,7 @@ use crate::ports::{self, Taker, Wish, allocate};
 use crate::{groups, networks, quotas, routers, sharing, subports};
 use cloud_api::network::ports::LIST_MAX;
 use cloud_state::network::{
-    Access, FloatingBy, GroupsBy, Host, NetworksBy, Port, PortsBy, SubnetsBy, Tables,
+    Access, FloatingBy, GroupsBy, Host, NetworksBy, Port, PortsBy, SubnetsBy, Tables, Wire,
 };
 use cloud_state::{Ctx, State};
 use core::net::IpAddr;
@@ -220,6 +220,19 @@ pub fn unplug(state: &mut State, now: Utime, port: &str) {
 pub fn unplug_all(state: &mut State, now: Utime, server: &str) {
     let ports: Vec<String> = of(&state.network, server).map(|p| p.id.clone()).collect();
     ports.iter().for_each(|p| unplug(state, now, p));
+}
+
+/// The physical networks that a host needs for the VLANs of these interfaces and their subports.
+pub fn vlan_wires(state: &State, interfaces: impl IntoIterator<Item = Wanted>) -> BTreeSet<String> {
+    let all = &state.network;
+    let networks = interfaces.into_iter().flat_map(|wanted| match wanted {
+        Wanted::Network(id, _) => vec![id],
+        Wanted::Port(id) => {
+            all.ports.get(&id).into_iter().chain(subports::of(all, &id)).map(|p| p.network.clone()).collect()
+        }
+    });
+    let wires = networks.filter_map(|id| all.networks.get(&id)).map(|n| &n.wire);
+    wires.filter(|wire| matches!(wire, Wire::Vlan(..))).filter_map(Wire::physical).cloned().collect()
 }
 
 /// A server's interfaces, in the order in which they were made.

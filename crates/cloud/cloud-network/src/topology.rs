@@ -41,9 +41,9 @@ fn allocate(ctx: &Ctx<'_>, state: &mut State, eye: &Eye, project: &str) -> Resul
     network.settings.naming.name = name("network");
     let network = networks::create_one(ctx, state, eye, network)?.id;
     let (all, mut router) = (&mut state.network, NewRouter { owner: owner(), ..NewRouter::default() });
-    let gateway = GatewaySettings { network_id: Some(external), ..GatewaySettings::default() };
+    let gateway = GatewaySettings { network_id: external, ..GatewaySettings::default() };
     (router.settings.naming.name, router.settings.external_gateway_info) =
-        (name("router"), Some(Some(gateway)));
+        (name("router"), Some(Some(Some(gateway))));
     let router = routers::create_one(ctx, all, eye, router)?.id;
     for version in versions {
         let mut subnet = NewSubnet { owner: owner(), network_id: network.clone(), ..NewSubnet::default() };

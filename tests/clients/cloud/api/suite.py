@@ -86,6 +86,7 @@ def run_class(name: str) -> tuple[list[Verdict], float]:
 
 def run(tests: list[unittest.TestCase], expected: list[Expectation], table: pathlib.Path) -> list[Verdict]:
     """Runs the tests, and prints each failure that is not expected. The table grows with each class."""
+    CLASSES.clear()
     for test in tests:
         CLASSES[name_of(test).rpartition(".")[0]].append(test)
     verdicts = []

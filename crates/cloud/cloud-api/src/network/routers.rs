@@ -3,7 +3,26 @@
 use super::envelope::{bodies, resources};
 use super::ports::{FixedIp, FixedIpSetting, LIST_MAX, Status};
 use super::{Naming, Owner, Route, RouteSetting, Standard};
-use crate::{Defaulted, Flag, Flatten, List, Nullable, Omit, Text, request, response};
+use crate::{
+    Defaulted, Flag, Flatten, Invalid, Json, List, Minor, Nullable, Omit, Parse, Text, Wire, request,
+    response,
+};
+use serde_json::json;
+
+/// A gateway, or `{}` for none.
+pub struct GatewayOrNone;
+
+impl Wire for GatewayOrNone {
+    type Value = Option<GatewaySettings>;
+    fn schema(minor: Minor) -> Json {
+        json!({"anyOf": [GatewaySettings::schema(minor), {"type": "object", "maxProperties": 0}]})
+    }
+}
+impl Parse for GatewayOrNone {
+    fn parse(json: &Json, minor: Minor) -> Result<Self::Value, Invalid> {
+        (*json != json!({})).then(|| GatewaySettings::parse(json, minor)).transpose()
+    }
+}
 
 request! {
     /// A new router.
@@ -19,17 +38,17 @@ request! {
     pub struct RouterSettings: Closed {
         naming: Flatten<Naming>,
         admin_state_up: Option<Flag>,
-        external_gateway_info: Nullable<GatewaySettings>,
+        external_gateway_info: Nullable<GatewayOrNone>,
         routes: Nullable<List<RouteSetting, 1000>>,
         distributed: Option<Flag>,
         ha: Option<Flag>,
         availability_zone_hints: Defaulted<List<Text<0, 255>, 64>>,
     }
 
-    /// A gateway. Without any field it is removed; otherwise it needs `network_id`.
+    /// A gateway.
     #[derive(Default)]
     pub struct GatewaySettings: Open {
-        network_id: Option<Text<1, 64>>,
+        network_id: Text<1, 64>,
         enable_snat: Option<Flag>,
         external_fixed_ips: Option<List<FixedIpSetting, LIST_MAX>>,
     }

@@ -132,6 +132,9 @@ fn lists_are_filtered_sorted_and_paged_both_ways() {
     let (two, _, back) = page(&mut w, &back.unwrap());
     let (one, ..) = page(&mut w, &back.unwrap());
     assert_eq!((one.as_str(), two.as_str()), ("ab", "cd"));
+    let (_, next, _) = page(&mut w, &first.replace("limit=2", "limit=5"));
+    let (empty, next, back) = page(&mut w, &next.unwrap());
+    assert_eq!((empty.as_str(), next, page(&mut w, &back.unwrap()).0.as_str()), ("", None, "abcde"));
     assert_eq!(page(&mut w, "/v2.0/networks?name=b&name=d&sort_key=name&sort_dir=desc").0, "db");
     assert_eq!(
         page(&mut w, &format!("{first}&marker={NOTHING}")).0,

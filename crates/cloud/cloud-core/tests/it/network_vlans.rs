@@ -76,6 +76,29 @@ fn a_flat_networks_guests_lose_their_tags_while_its_wire_has_a_vlan_network() {
 }
 
 #[test]
+fn a_server_goes_to_no_host_that_lacks_the_wire_of_its_vlan() {
+    let s = &mut Scene::default();
+    let network = make(s, "admin", "network", vlan("wire", Some(7)), 201);
+    make(
+        s,
+        "admin",
+        "subnet",
+        json!({"network_id": network["id"], "ip_version": 4, "cidr": "10.7.0.0/24"}),
+        201,
+    );
+    let port = make(s, "admin", "port", json!({"network_id": network["id"]}), 201);
+    let flavor = s.state().compute.flavors.iter().next().unwrap().id.clone();
+    for card in [json!({"uuid": network["id"]}), json!({"port": port["id"]})] {
+        let server = json!({"name": "s", "flavorRef": flavor, "imageRef": "$images", "networks": [card]});
+        let made =
+            s.ask("admin", &format!("POST /compute/v2.1/servers {}", json!({"server": server}))).value();
+        let shown = s.ask("admin", &format!("GET /compute/v2.1/servers/{}", id(&made["server"]))).value();
+        let fault = shown["server"]["fault"]["message"].as_str().unwrap_or_default();
+        assert!(fault.ends_with("0 on the physical network wire."), "{shown}");
+    }
+}
+
+#[test]
 fn projects_take_their_own_ranges_then_shared_ones_then_vxlan() {
     let s = &mut Scene::default();
     let mut range = |project: Option<&str>, minimum: u16, maximum: u16, status| {
@@ -235,6 +258,15 @@ fn a_ports_name_reaches_the_hosts_of_its_network() {
     assert_eq!(json!(network.names), json!({"db": [port["fixed_ips"][0]["ip_address"]]}));
     make(s, "member", "port", named("web", "$shared"), 201);
     make(s, "stranger", "port", named("web", "$shared"), 409);
+}
+
+#[test]
+fn only_null_or_an_empty_object_removes_a_gateway() {
+    for (info, status) in [(json!({"qos_policy_id": null}), 400), (json!({}), 200), (Value::Null, 200)] {
+        let body = json!({"router": {"external_gateway_info": info}});
+        let answer = ask(&mut Scene::default(), "member", "PUT routers/$routers", body, status);
+        assert!(answer["router"]["external_gateway_info"].is_null());
+    }
 }
 
 #[test]
