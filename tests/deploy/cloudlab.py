@@ -22,7 +22,7 @@ SHARED_ADDRESS = "10.77.0.100"
 SERVERS = "/compute/v2.1/servers"
 NETWORK = "/network/v2.0"
 SSH_KEY = ROOT / "root/.ssh/id_ed25519"
-SSH = f"""ssh -F none -i {SSH_KEY} -oBatchMode=yes -oConnectTimeout=10 -oLogLevel=error -oStrictHostKeyChecking=no
+SSH = f"""ssh -F none -i {SSH_KEY} -oBatchMode=yes -oLogLevel=error -oStrictHostKeyChecking=no
     -oUserKnownHostsFile=/dev/null""".split()
 INITIAL = f"""
 [initial]
@@ -79,6 +79,8 @@ class Api:
 class Guest:
     """A server. Calling it runs a shell line inside, which must succeed."""
 
+    CONNECT_SECONDS = 10
+
     def __init__(self, cloud, server_id):
         self.cloud, self.id, self.path = cloud, server_id, f"{SERVERS}/{server_id}"
         [port] = until("the server has a port", lambda: cloud.api("GET", f"{NETWORK}/ports?device_id={server_id}")["ports"])
@@ -104,7 +106,7 @@ class Guest:
 
     def start(self, line):
         """Starts a shell line. Its stdout and stderr come as one."""
-        words = [*SSH, f"root@{self.floating}", f"sh -ec {shlex.quote(line)}"]
+        words = [*SSH, f"-oConnectTimeout={self.CONNECT_SECONDS}", f"root@{self.floating}", f"sh -ec {shlex.quote(line)}"]
         return subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
 
     def answer(self, line):

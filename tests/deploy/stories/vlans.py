@@ -19,6 +19,7 @@ import time
 from cloudlab import NETWORK, SERVERS, SSH_KEY, STORAGE_HOSTS, Cloud, Guest
 from emulated import SECONDS, Emulated
 from lab import WORK, sh, until, write
+from stories.migration import FLUSHER
 
 DOWNLOADS = ["kmod"]
 TUNSETIFF, TAP_WITHOUT_HEADER = 0x400454CA, 0x1002
@@ -126,6 +127,8 @@ class VlanCloud(Cloud):
 
 class Server(Guest):
     """A real guest, which the plain machine reaches at its fixed address."""
+
+    CONNECT_SECONDS = 90
 
     def __init__(self, cloud, name, host, port):
         image = cloud.api("GET", "/image/v2/images?name=tiny")["images"][0]["id"]
@@ -301,7 +304,9 @@ def story(lab):
                 server.settimeout(120)
                 one(f"setsid nc 10.{tag}.0.254 {server.getsockname()[1]} -e cat </dev/null >/dev/null 2>&1 &")
                 echoes.append(server.accept()[0])
+        one(f"setsid nice -n 19 sh -c '{FLUSHER}' </dev/null >/dev/null 2>&1 & echo $! >/tmp/flusher")
         migrate(cloud, one, second)
+        one("kill $(cat /tmp/flusher)")
         for echo in echoes:
             echo.settimeout(120)
             echo.sendall(b"moved")
@@ -314,3 +319,5 @@ def story(lab):
         api("PUT", f"{NETWORK}/trunks/{trunk['id']}/remove_subports", subports)
         until("the subport's device is gone", lambda: not second.holds(f"ip link show lot-{subport['id'][:11]}"))
         assert not reaches(subport["ip"]) and reaches(one.floating)
+        for host in (first, second):
+            assert "loaded anew" not in host("cat /var/log/loligo/*.log || :; journalctl -u loligo-agent"), "a change has failed"
