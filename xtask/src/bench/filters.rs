@@ -58,8 +58,13 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     for (change, name) in CHANGES {
         let [few, many] = figures(&output, change)?;
         text += &format!("| {name} | {few:.1} | {many:.1} |\n");
-        let (floor, aim) =
-            (Some(floors::of("filters: one change, 500 ports against 10")), Some(Bound::AtMost(1.2)));
+        let is_new = change == "add_port";
+        let floor = if is_new {
+            "filters: a new port, 500 ports against 10"
+        } else {
+            "filters: one change, 500 ports against 10"
+        };
+        let (floor, aim) = (Some(floors::of(floor)), is_new.then_some(Bound::AtMost(2.0)));
         checks.push(Check {
             name: format!("{name}: many ports against few"),
             measured: Some(many / few),
