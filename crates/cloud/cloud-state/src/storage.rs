@@ -14,6 +14,8 @@ use std::fmt;
 
 /// The backend that a new cloud has, and that older records mean.
 pub const DEFAULT_BACKEND: &str = "ceph";
+/// The zone of a backend that names none. Compute's first zone has the same name.
+pub const DEFAULT_ZONE: &str = "nova";
 /// The user whose key compute hosts have in their own keyrings.
 pub const HOST_USER: &str = "cinder";
 
@@ -174,6 +176,9 @@ pub struct Backend {
     pub over_subscription: f64,
     /// `reserved_percentage`: the scheduler leaves so much of its room alone.
     pub reserved_percentage: u8,
+    /// `backend_availability_zone`, unless that is [`DEFAULT_ZONE`]. From format level 3 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub zone: Option<String>,
     /// For volumes whose type names none.
     pub protocol: Protocol,
     /// The iSCSI gateways that serve its pool.
@@ -188,6 +193,11 @@ impl Backend {
     /// The host of all services, as administrators see it.
     pub const MACHINE: &str = "loligo";
 
+    /// Its availability zone, which is that of its volumes.
+    pub fn zone(&self) -> &str {
+        self.zone.as_deref().unwrap_or(DEFAULT_ZONE)
+    }
+
     /// With Cinder's defaults.
     pub fn new(name: &str, pool: CephPool, owner: Owner) -> Backend {
         Backend {
@@ -199,6 +209,7 @@ impl Backend {
             connect_timeout: None,
             over_subscription: 20.0,
             reserved_percentage: 0,
+            zone: None,
             protocol: Protocol::Rbd,
             gateways: None,
             disabled: None,

@@ -1,11 +1,13 @@
 //! The service itself: versions, zones, extensions.
 
-use crate::common::{ZONE, need_admin};
+use crate::common::need_admin;
 use cloud_api::Success;
 use cloud_api::volume::volumes::ClusterList;
+use cloud_api::volume::volumes::{Zone, ZoneState, Zones};
 use cloud_state::{Ctx, Halt, Reply, State};
 use http_core::Answer;
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 
 fn versions_json(ctx: &Ctx<'_>) -> Value {
     let kinds =
@@ -33,9 +35,14 @@ pub fn version(ctx: &Ctx<'_>, _: &State) -> Reply {
 }
 
 /// `GET /v3/{project_id}/os-availability-zone`.
-pub fn zones(_: &Ctx<'_>, _: &State) -> Reply {
-    let zone = json!({"zoneName": ZONE, "zoneState": {"available": true}});
-    Ok(Answer::json(200, &json!({"availabilityZoneInfo": [zone]})))
+pub fn zones(_: &Ctx<'_>, state: &State) -> Result<Success<Zones>, Halt> {
+    let mut zones = BTreeMap::<&str, bool>::new();
+    for backend in state.storage().backends.values() {
+        *zones.entry(backend.zone()).or_default() |= backend.disabled.is_none();
+    }
+    let zone =
+        |(name, available): (&str, bool)| Zone { name: name.to_owned(), state: ZoneState { available } };
+    Ok(Success::new(Zones { zones: zones.into_iter().map(zone).collect() }))
 }
 /// `GET /v3/{project_id}/extensions`: those that clients look for.
 pub fn extensions(_: &Ctx<'_>, _: &State) -> Reply {

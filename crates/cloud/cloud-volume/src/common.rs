@@ -13,8 +13,8 @@ use http_core::query::parse_bool;
 use http_core::{Answer, Cut, Fault, Fields, Paging};
 use serde_json::{Map, Value};
 
-/// The one availability zone, with the name that compute's first zone has.
-pub const ZONE: &str = "nova";
+/// The zone of backups, groups and shared services. A volume has that of its backend.
+pub const ZONE: &str = cloud_state::storage::DEFAULT_ZONE;
 /// Items of a page.
 const PAGE_MAX: usize = 1000;
 /// Longest name, description, and value of metadata.
@@ -77,10 +77,10 @@ pub fn refusal(Invalid { field, value, reason, .. }: Invalid) -> Fault {
         None => Fault::bad_request(reason),
     }
 }
-/// Refuses another zone than the one that there is.
-pub fn check_zone(zone: Option<&str>) -> Result<(), Fault> {
-    match zone {
-        None | Some(ZONE | "") => Ok(()),
+/// Refuses a zone that is none of these.
+pub fn check_zone<'a>(zone: Option<&str>, known: impl IntoIterator<Item = &'a str>) -> Result<(), Fault> {
+    match zone.filter(|zone| !zone.is_empty() && known.into_iter().all(|known| known != *zone)) {
+        None => Ok(()),
         Some(zone) => Err(Fault::bad_request(format!("Availability zone '{zone}' is invalid."))),
     }
 }

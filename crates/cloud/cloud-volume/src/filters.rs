@@ -45,10 +45,12 @@ pub enum Column<T> {
     Host(fn(&T) -> &str),
     /// The id of that backend's service.
     Service(fn(&T) -> &str),
+    /// That backend's availability zone.
+    Zone(fn(&T) -> &str),
     /// The `migration_status` of that volume.
     Migration(fn(&T) -> &str),
 }
-use Column::{Bool, Host, Map, Migration, Number, Service, Text, Time, Word};
+use Column::{Bool, Host, Map, Migration, Number, Service, Text, Time, Word, Zone};
 
 /// A record whose lists have filters.
 pub trait Filtered: Listed + Sized + 'static {
@@ -115,6 +117,12 @@ fn filter<T: 'static>(all: &Tables, column: Column<T>, key: &str, text: String) 
             let status = move |t: &T| crate::move_status::migration_status(&all, volume(t));
             Box::new(move |t| status(t).is_some_and(|have| wanted.iter().any(|w| w == have)))
         }
+        Zone(volume) => {
+            let wanted = alternatives(text);
+            by_backend(all, volume, move |backend| {
+                wanted.iter().any(|w| w.eq_ignore_ascii_case(backend.zone()))
+            })
+        }
         Service(volume) => by_backend(all, volume, move |backend| service_id(&backend.name) == text),
     };
     Ok(filter)
@@ -152,7 +160,7 @@ impl Filtered for Volume {
             "volume_type_id" => Word(|v| Some(&v.kind)),
             "snapshot_id" => Word(|v| v.snapshot.as_deref()),
             "source_volid" => Word(|v| v.source.as_deref()),
-            "availability_zone" => Word(|_| Some(ZONE)),
+            "availability_zone" => Zone(|v| &v.id),
             "service_uuid" => Service(|v| &v.id),
             "group_id" => Word(|v| v.group.as_deref()),
             "encryption_key_id" => Word(|v| v.encryption.as_ref().map(|key| key.id.as_str())),
@@ -184,7 +192,7 @@ impl Filtered for Snapshot {
             "user_id" => Word(|s| Some(&s.user)),
             "volume_id" => Word(|s| Some(&s.volume)),
             "volume_type_id" => Word(|s| Some(&s.kind)),
-            "availability_zone" => Word(|_| Some(ZONE)),
+            "availability_zone" => Zone(|s| &s.volume),
             "group_snapshot_id" => Word(|s| s.group_snapshot.as_deref()),
             "cgsnapshot_id" => Word(|_| None),
             "host" => Host(|s| &s.volume),

@@ -212,7 +212,7 @@ pub fn manage_volume(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let f = Fields(&body);
     let name = reference(ctx, state, f, "volume_extension:volume_manage")?;
     let backend = backend_at(state, f.text("host", 0..=255)?)?;
-    check_zone(f.text("availability_zone", 0..=255)?)?;
+    check_zone(f.text("availability_zone", 0..=255)?, [backend.zone()])?;
     let kind = kinds::choose(ctx, state, f.text("volume_type", 0..=255)?.filter(|t| !t.is_empty()), None)?;
     if encryption::is_encrypted(&state.volume, kind)? {
         return Err(invalid("An image that was made elsewhere cannot get an encrypted type.").into());

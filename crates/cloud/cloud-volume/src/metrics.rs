@@ -1,6 +1,5 @@
 //! The metrics of volumes.
 
-use crate::common::ZONE;
 use cloud_state::metrics::{Gauge, Sample, Samples, Snapshot, count, sample};
 use cloud_state::storage::Capacity;
 use cloud_state::volume::{AttachmentsBy, Bond, Tables, Volume};
@@ -67,7 +66,10 @@ fn size(all: &Tables, v: &Volume) -> Sample {
     let attached = attachments.find(|a| matches!(a.status, Bond::Attached | Bond::Detaching));
     let server = attached.and_then(|a| a.server.as_deref()).unwrap_or_default();
     let (name, bootable) = (v.name.as_deref().unwrap_or_default(), v.bootable.to_string());
-    sample(&[&v.id, name, v.status.word(), ZONE, &bootable, &v.project, &v.user, kind, server], v.size as f64)
+    sample(
+        &[&v.id, name, v.status.word(), all.zone(&v.placement), &bootable, &v.project, &v.user, kind, server],
+        v.size as f64,
+    )
 }
 
 fn pool(snapshot: &Snapshot, bytes: fn(Capacity) -> u64) -> Samples<'_> {

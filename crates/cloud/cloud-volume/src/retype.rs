@@ -144,7 +144,9 @@ pub fn retype(ctx: &Ctx<'_>, state: &mut State, mut v: Volume, f: Fields<'_>) ->
     if scheduler::check_specs(ctx.here, &state.volume, from, &new.specs).is_ok() {
         moves::set_type(state, &mut v, &new.id);
     } else {
-        let request = scheduler::Request { specs: &new.specs, gib: v.size, near: None };
+        // It stays in its zone, unless the type names zones.
+        let zone = (!new.specs.contains_key(scheduler::ZONES_SPEC)).then(|| from.zone());
+        let request = scheduler::Request { specs: &new.specs, gib: v.size, near: None, zone };
         let why = match scheduler::choose(ctx.here, &state.volume, &request).cloned() {
             Ok(to) if may_move => return go(ctx, state, v, &to, Some(new.id), Status::Retyping),
             Ok(_) => "It needs another backend, and its migration_policy is 'never'.".to_owned(),
@@ -167,8 +169,12 @@ pub fn backend_at<'s>(state: &'s State, host: Option<&str>) -> Result<&'s Backen
 /// Refuses a backend that an administrator has named, if the scheduler would not take it.
 pub fn check_backend(ctx: &Ctx<'_>, state: &State, to: &Backend, kind: &str, gib: u64) -> Result<(), Fault> {
     let specs = state.volume.types.get(kind).map(|t| t.specs.clone()).unwrap_or_default();
-    let fits =
-        scheduler::check(ctx.here, &state.volume, to, &scheduler::Request { specs: &specs, gib, near: None });
+    let fits = scheduler::check(
+        ctx.here,
+        &state.volume,
+        to,
+        &scheduler::Request { specs: &specs, gib, near: None, zone: None },
+    );
     fits.map_err(|_| {
         Fault::bad_request(match scheduler::check_specs(ctx.here, &state.volume, to, &specs) {
             Ok(()) => format!("Invalid host: {} has no room for {gib} GiB.", to.host()),

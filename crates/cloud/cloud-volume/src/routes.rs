@@ -164,7 +164,7 @@ pub const ROUTES: &[Route<Entry>] = &[
     get("/v3/{project_id}/os-quota-class-sets/{target_id}", quotas::show_class),
     set(Put, "/v3/{project_id}/os-quota-class-sets/{target_id}", quotas::update_class),
     // The service itself.
-    get("/v3/{project_id}/os-availability-zone", cloud::zones),
+    route!(Get, "/v3/{project_id}/os-availability-zone", OWN, cloud::zones),
     get("/v3/{project_id}/extensions", cloud::extensions),
     get("/v3/{project_id}/resource_filters", cloud::filters),
     get("/v3/{project_id}/os-services", services::list),

@@ -8,6 +8,9 @@ use cloud_state::{Here, uuid_of};
 use http_core::query::parse_bool;
 use serde_json::{Value, json};
 
+/// The extra spec that lists the zones of a type.
+pub const ZONES_SPEC: &str = "RESKEY:availability_zones";
+
 /// What a volume needs of its backend.
 #[derive(Clone, Copy, Debug)]
 pub struct Request<'a> {
@@ -17,6 +20,8 @@ pub struct Request<'a> {
     pub gib: u64,
     /// The backend of its source. That one is taken if it fits, because there a clone copies nothing.
     pub near: Option<&'a str>,
+    /// The availability zone that it must be in. Without one, the default zone is preferred.
+    pub zone: Option<&'a str>,
 }
 
 fn gib(bytes: u64) -> f64 {
@@ -112,6 +117,12 @@ fn is_unconfigured(all: &Tables) -> bool {
 
 /// Refuses a backend that lacks what a type's extra specs ask for.
 pub fn check_specs(here: &Here, all: &Tables, backend: &Backend, specs: &Metadata) -> Result<(), String> {
+    let has_zones = all.storage().backends.values().any(|backend| backend.zone.is_some());
+    if has_zones
+        && specs.get(ZONES_SPEC).is_some_and(|list| list.split(',').all(|zone| zone.trim() != backend.zone()))
+    {
+        return Err("No backend is in a zone of the volume's type.".to_owned());
+    }
     let capabilities = capabilities(here, all, backend);
     for (key, spec) in specs {
         let name = match key.split_once(':') {
@@ -158,11 +169,18 @@ pub fn check(here: &Here, all: &Tables, backend: &Backend, request: &Request<'_>
 
 /// The backend for a new volume. One that does not answer is taken only if no other fits: the volume waits.
 pub fn choose<'s>(here: &Here, all: &'s Tables, request: &Request<'_>) -> Result<&'s Backend, String> {
-    let backends = || all.storage().backends.values();
+    let backends =
+        || all.storage().backends.values().filter(|b| request.zone.is_none_or(|zone| zone == b.zone()));
     let rank = |backend: &Backend| {
         let free = virtual_free_gib(here, all, backend).unwrap_or(0.0) as u64;
         let fewer = std::cmp::Reverse(allocated_gib(all, backend));
-        (request.near == Some(backend.name.as_str()), is_up(here, backend), free, fewer)
+        (
+            request.near == Some(backend.name.as_str()),
+            backend.zone.is_none(),
+            is_up(here, backend),
+            free,
+            fewer,
+        )
     };
     let best = backends().filter(|b| check(here, all, b, request).is_ok()).max_by_key(|b| rank(b));
     best.ok_or_else(|| {

@@ -20,6 +20,9 @@ struct Service<'s> {
 }
 
 impl Service<'_> {
+    fn zone(&self) -> &str {
+        self.backend.map_or(ZONE, Backend::zone)
+    }
     fn disabled(&self) -> Option<&String> {
         self.backend?.disabled.as_ref()
     }
@@ -47,7 +50,7 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Reply {
     let show = |s: Service<'_>| {
         let state = if s.is_up { "up" } else { "down" };
         let mut body = json!({
-            "binary": s.binary, "host": s.host, "zone": ZONE,
+            "binary": s.binary, "host": s.host, "zone": s.zone(),
             "status": if s.disabled().is_some() { "disabled" } else { "enabled" }, "state": state,
             "updated_at": When::from(ctx.now).micros(), "disabled_reason": s.disabled().filter(|r| !r.is_empty()),
         });
@@ -142,10 +145,11 @@ pub fn pools(ctx: &Ctx<'_>, state: &State) -> Reply {
 /// `GET /v3/{project_id}/os-hosts`.
 pub fn hosts(ctx: &Ctx<'_>, state: &State) -> Reply {
     need_admin(ctx, "volume_extension:hosts")?;
-    let is_in_zone = ctx.request.query("zone").is_none_or(|zone| zone.is_empty() || zone == ZONE);
-    let all = services(ctx, state).into_iter().filter(|s| is_in_zone && s.disabled().is_none()).map(|s| {
+    let is_in_zone =
+        |s: &Service<'_>| ctx.request.query("zone").is_none_or(|zone| zone.is_empty() || zone == s.zone());
+    let all = services(ctx, state).into_iter().filter(|s| is_in_zone(s) && s.disabled().is_none()).map(|s| {
         json!({
-            "host_name": s.host, "service": s.binary, "zone": ZONE,
+            "host_name": s.host, "service": s.binary, "zone": s.zone(),
             "service-status": if s.is_up { "available" } else { "unavailable" }, "service-state": "enabled",
             "last-update": When::from(ctx.now).micros(),
         })

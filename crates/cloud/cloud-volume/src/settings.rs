@@ -208,6 +208,9 @@ pub fn apply(state: &mut State, change: Change) -> Result<Vec<String>, Fault> {
     }
     prune(&mut storage);
     check_form(&storage).map_err(Fault::bad_request)?;
+    if storage.backends.values().any(|backend| backend.zone.is_some()) {
+        state.check_level(levels::CloudLevel::V3, "zones of volumes")?;
+    }
     check_contents(state, &storage).map_err(Fault::conflict)?;
     if storage == *state.storage() {
         return Ok(warnings);

@@ -1,8 +1,8 @@
 //! Volumes: making, showing, listing, changing, deleting.
 
 use crate::common::{
-    ZONE, answer_list, body, check_zone, flag, invalid, is_admin, links, listable, lost, metadata, number,
-    project, service_id, updated_words, words,
+    answer_list, body, check_zone, flag, invalid, is_admin, links, listable, lost, metadata, number, project,
+    service_id, updated_words, words,
 };
 use crate::quotas::{check, check_size};
 use crate::{encryption, find, kinds, move_status, moves, scheduler, snapshots, work};
@@ -39,7 +39,7 @@ pub fn json(ctx: &Ctx<'_>, state: &State, v: &Volume) -> Map<String, Value> {
     let mut metadata: Metadata = v.metadata.clone();
     metadata.extend(v.own_metadata.clone());
     let body = json!({
-        "id": v.id, "status": v.status, "size": v.size, "availability_zone": ZONE,
+        "id": v.id, "status": v.status, "size": v.size, "availability_zone": all.zone(&v.placement),
         "created_at": v.created.micros(), "updated_at": v.updated.map(|t| t.micros()), "name": v.name,
         "description": v.description, "volume_type": kind, "snapshot_id": v.snapshot, "source_volid": v.source,
         "metadata": metadata, "links": links(ctx, &v.project, "volumes", &v.id), "user_id": v.user,
@@ -135,6 +135,8 @@ pub struct Wanted {
     pub size: Option<u64>,
     /// Name or id of a type.
     pub kind: Option<String>,
+    /// Its availability zone, if it must be in one.
+    pub zone: Option<String>,
     /// Keys and values of the user.
     pub metadata: Metadata,
     /// The image that it begins with; of this and the next three at most one is there.
@@ -274,7 +276,7 @@ pub fn add(ctx: &Ctx<'_>, state: &mut State, wanted: Wanted) -> Result<Volume, F
     match scheduler::choose(
         ctx.here,
         &state.volume,
-        &scheduler::Request { specs: &kind.specs, gib: v.size, near },
+        &scheduler::Request { specs: &kind.specs, gib: v.size, near, zone: wanted.zone.as_deref() },
     ) {
         Ok(backend) => v.placement.backend = Some(backend.name.clone()),
         // No record can say yet that a volume has no backend.
@@ -293,7 +295,8 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let body = body(ctx, "volume")?;
     let f = Fields(&body);
     let id = |name: &str| Ok::<_, Fault>(f.text(name, 1..=255)?.map(str::to_owned));
-    check_zone(f.text("availability_zone", 0..=255)?)?;
+    let zone = f.text("availability_zone", 0..=255)?.filter(|zone| !zone.is_empty());
+    check_zone(zone, state.storage().backends.values().map(|backend| backend.zone()))?;
     if id("consistencygroup_id")?.is_some() {
         return Err(Fault::absent("consistency groups").into());
     }
@@ -306,6 +309,7 @@ pub fn create(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         description: words(f, "description")?,
         size: number(f, "size")?,
         kind: id("volume_type")?,
+        zone: zone.map(str::to_owned),
         metadata: metadata(f, "metadata")?.unwrap_or_default(),
         image: match id("imageRef")? {
             Some(image) => Some(image),

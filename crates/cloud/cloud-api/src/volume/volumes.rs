@@ -26,3 +26,21 @@ response! {
         clusters: Vec<Json>,
     }
 }
+
+crate::response! {
+    /// The availability zones of volumes.
+    pub struct Zones {
+        zones: Vec<Zone> as "availabilityZoneInfo",
+    }
+
+    /// One of them.
+    pub struct Zone {
+        name: String as "zoneName",
+        state: ZoneState as "zoneState",
+    }
+
+    /// A zone is available while one of its backends is enabled.
+    pub struct ZoneState {
+        available: bool,
+    }
+}

@@ -175,3 +175,31 @@ fn an_image_of_a_volume_that_has_gone_does_not_wait_for_ever() {
     s.settle(&mut w);
     assert!(w.members[0].state().image.images.is_empty());
 }
+
+#[test]
+fn a_volume_goes_to_a_backend_of_its_zone() {
+    let mut w = world(1);
+    let c = Client::new(&mut w, "c");
+    let in_zone = |name: &str| Backend { zone: Some(name.into()), ..backend(name, name) };
+    add(&mut w, &[in_zone("east"), in_zone("west")]);
+    [("ceph", 1), ("east", 900), ("west", 9)]
+        .into_iter()
+        .for_each(|(name, gib)| report(&mut w, name, Some(gib)));
+    add_type(&mut w, "western", json!({"RESKEY:availability_zones": "north, west"}));
+    let mut zone = |body| {
+        let id = c.volume(&mut w, body);
+        let shown = c.ok(&mut w, Get, &format!("volumes/{id}"), Value::Null)["volume"].take();
+        json!([shown["availability_zone"], shown["status"]])
+    };
+    assert_eq!(zone(json!({"size": 1})), json!(["nova", "creating"]));
+    assert_eq!(zone(json!({"size": 1, "availability_zone": "west"})), json!(["west", "creating"]));
+    assert_eq!(zone(json!({"size": 1, "volume_type": "western"})), json!(["west", "creating"]));
+    assert_eq!(zone(json!({"size": 1, "volume_type": "western", "availability_zone": "east"}))[1], "error");
+    let listed = c.ok(&mut w, Get, "volumes?availability_zone=west", Value::Null);
+    assert_eq!(listed["volumes"].as_array().unwrap().len(), 2);
+    let zones = c.ok(&mut w, Get, "os-availability-zone", Value::Null)["availabilityZoneInfo"].take();
+    assert!(
+        zones.as_array().unwrap().iter().map(|zone| &zone["zoneName"]).eq(["east", "nova", "west"]),
+        "{zones}"
+    );
+}

@@ -76,6 +76,10 @@ impl Tables {
     pub fn backend(&self, placement: &Placement) -> Option<&Backend> {
         self.storage().backends.get(placement.backend.as_ref()?)
     }
+    /// The availability zone of a volume.
+    pub fn zone(&self, placement: &Placement) -> &str {
+        self.backend(placement).map_or(crate::storage::DEFAULT_ZONE, Backend::zone)
+    }
     /// The image of the volume with this id and placement.
     pub fn locate(&self, volume: &str, placement: &Placement) -> Option<Location> {
         let image = placement.image.clone().unwrap_or_else(|| format!("volume-{volume}"));

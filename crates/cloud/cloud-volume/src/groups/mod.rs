@@ -148,7 +148,7 @@ pub fn create(
     CreateGroup { group: body }: CreateGroup,
 ) -> Result<Accepted<GroupCreated>, Halt> {
     state.check_level(CloudLevel::V2, "groups")?;
-    check_zone(body.availability_zone.as_deref())?;
+    check_zone(body.availability_zone.as_deref(), [ZONE])?;
     let group_type = types::named(ctx, state, &body.group_type)?;
     types::check_specs(group_type)?;
     let ids =

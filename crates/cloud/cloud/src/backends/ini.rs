@@ -4,7 +4,9 @@
 
 use super::definitions::{Access, Definitions};
 use anyhow::{Context, bail, ensure};
-use cloud_core::storage::{Backend, CephPool, DEFAULT_BACKEND, Gateways, Owner, Protocol, Storage};
+use cloud_core::storage::{
+    Backend, CephPool, DEFAULT_BACKEND, DEFAULT_ZONE, Gateways, Owner, Protocol, Storage,
+};
 use cloud_core::volume::settings::BACKENDS_MAX;
 use host_state::cpu::CPU_KEYS;
 use host_state::hardware::CacheMode;
@@ -194,6 +196,7 @@ fn backend(name: &str, section: &mut Section, owner: Owner) -> anyhow::Result<(B
     b.over_subscription =
         section.number("max_over_subscription_ratio", 1.0..=1e6)?.unwrap_or(b.over_subscription);
     b.reserved_percentage = section.number("reserved_percentage", 0..=100)?.unwrap_or(0);
+    b.zone = section.name("backend_availability_zone")?.filter(|zone| zone != DEFAULT_ZONE);
     Ok((b, access))
 }
 
