@@ -10,7 +10,7 @@ HOME = Path("target/lab").absolute()
 ROOT, COMPUTE_ROOT, WORK = HOME / "root", HOME / "compute-root", HOME / "work"
 LIBRARY = WORK / "shared/lib/loligo/libloligo-client.so"
 PACKAGES = "systemd,systemd-sysv,dbus,udev,openssh-server,iproute2,xfsprogs,fdisk,sudo,logrotate"
-COMPUTE_PACKAGES = "libvirt-daemon-system qemu-system-x86 qemu-block-extra nftables ovmf netcat-openbsd"
+COMPUTE_PACKAGES = "libvirt-daemon-system qemu-system-x86 qemu-block-extra nftables haproxy ovmf netcat-openbsd"
 NAMES = {"ceph1": 1, "ceph2": 2, "ceph3": 3, "ceph4": 4, "store3": 3, "compute1": 11, "compute2": 12, "compute3": 13}
 # The lab's own address in the physical network of the guests. Compute hosts reach that by the bridge br-public.
 PUBLIC_GATEWAY = "10.77.1.254/24"

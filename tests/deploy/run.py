@@ -472,7 +472,7 @@ STORIES = {story.__name__: story for story in [article, apply, gateways, power, 
 FILES = [] if IS_SHORT else sorted(file.stem for file in Path(__file__).parent.glob("stories/*.py"))
 MODULES = {name: importlib.import_module(f"stories.{name}") for name in FILES}
 STORIES |= {name: module.story for name, module in MODULES.items()}
-LIBVIRT = ["libvirt-daemon-system", "qemu-system-x86", "nftables"]
+LIBVIRT = ["libvirt-daemon-system", "qemu-system-x86", "nftables", "haproxy"]
 DOWNLOADS = LIBVIRT + """ceph-mds qemu-block-extra python3-openstackclient syslinux syslinux-common mtools dosfstools cpio kmod
     dropbear-bin linux-image-cloud-amd64 busybox-static novnc""".split()
 

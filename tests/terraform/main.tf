@@ -118,3 +118,66 @@ resource "openstack_compute_volume_attach_v2" "data" {
   instance_id = openstack_compute_instance_v2.from_volume.id
   volume_id   = openstack_blockstorage_volume_v3.data.id
 }
+
+resource "openstack_lb_loadbalancer_v2" "site" {
+  name          = "site-${var.round}"
+  vip_subnet_id = openstack_networking_subnet_v2.site.id
+}
+resource "openstack_lb_listener_v2" "site" {
+  loadbalancer_id     = openstack_lb_loadbalancer_v2.site.id
+  protocol            = "HTTP"
+  protocol_port       = 80
+  connection_limit    = 100 * var.round
+  timeout_client_data = 10000 * var.round
+  allowed_cidrs       = ["10.${var.round}.0.0/16"]
+  insert_headers      = { X-Forwarded-For = "true" }
+}
+resource "openstack_lb_pool_v2" "site" {
+  listener_id = openstack_lb_listener_v2.site.id
+  protocol    = "HTTP"
+  lb_method   = var.round == 1 ? "ROUND_ROBIN" : "LEAST_CONNECTIONS"
+  persistence {
+    type        = "APP_COOKIE"
+    cookie_name = "session"
+  }
+}
+resource "openstack_lb_member_v2" "site" {
+  count         = 1 + var.round
+  pool_id       = openstack_lb_pool_v2.site.id
+  subnet_id     = openstack_networking_subnet_v2.site.id
+  address       = "192.0.2.${10 + count.index}"
+  protocol_port = 8080
+  weight        = var.round
+}
+resource "openstack_lb_monitor_v2" "site" {
+  pool_id     = openstack_lb_pool_v2.site.id
+  type        = "HTTP"
+  url_path    = "/health-${var.round}"
+  delay       = 5 * var.round
+  timeout     = 3
+  max_retries = 2
+}
+resource "openstack_lb_pool_v2" "pictures" {
+  loadbalancer_id = openstack_lb_loadbalancer_v2.site.id
+  protocol        = "HTTP"
+  lb_method       = "SOURCE_IP"
+}
+resource "openstack_lb_members_v2" "pictures" {
+  pool_id = openstack_lb_pool_v2.pictures.id
+  member {
+    address       = "192.0.2.${20 + var.round}"
+    protocol_port = 8080
+  }
+}
+resource "openstack_lb_l7policy_v2" "pictures" {
+  name             = "pictures-${var.round}"
+  listener_id      = openstack_lb_listener_v2.site.id
+  action           = "REDIRECT_TO_POOL"
+  redirect_pool_id = openstack_lb_pool_v2.pictures.id
+}
+resource "openstack_lb_l7rule_v2" "pictures" {
+  l7policy_id  = openstack_lb_l7policy_v2.pictures.id
+  type         = "PATH"
+  compare_type = "STARTS_WITH"
+  value        = "/pictures-${var.round}"
+}

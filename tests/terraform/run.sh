@@ -16,6 +16,8 @@ export TF_CLI_CONFIG_FILE=$T/rc CEPH_CONF=$T/c/ceph.conf
 seq 100000 >disk.raw
 "$LOLIGO" up --dir c --cloud --fake-hypervisor >/dev/null
 . c/openrc
+# Providers before 2.0 ask the network service for load balancers unless they are told.
+export OS_USE_OCTAVIA=true
 step() { echo "-- $*"; "$TERRAFORM" "$@" -no-color -input=false >out || { tail -n 60 out; exit 1; }; }
 for round in 1 2; do
   step apply -auto-approve -var round=$round

@@ -33,6 +33,7 @@ fn environment(short: bool) -> [(&'static str, &'static str); 3] {
 /// | `needs-stock-daemons`, `needs-stock-mds` | starts stock's daemons; mounts file systems of its MDS |
 /// | `needs-libvirt`, `needs-openstack` | starts libvirt's daemon; runs the command `openstack` |
 /// | `needs-tempest`, `needs-horizon` | runs tempest; OpenStack's dashboard |
+/// | `needs-octavia` | runs `openstack loadbalancer`, or Octavia's tempest plugin |
 /// | `needs-python-tools` | runs tools of PyPI from `$PYTHON_TOOLS` |
 /// | `needs-browser` | drives Chromium with `$BROWSER_PYTHON` |
 /// | `needs-kernel` | boots Debian's kernel, which lies unpacked in `$GUEST_KERNEL` |
@@ -126,6 +127,7 @@ impl Script {
             (self.says("needs-libvirt"), packages::LIBVIRT),
             (self.says("needs-openstack"), packages::OPENSTACK),
             (self.says("needs-tempest"), packages::TEMPEST),
+            (self.says("needs-octavia"), packages::OCTAVIA),
             (self.says("needs-horizon"), packages::HORIZON),
             (self.says("needs-browser"), packages::BROWSER),
             (self.says("needs-iscsi"), packages::ISCSI),

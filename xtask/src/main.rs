@@ -66,7 +66,7 @@ const TASKS: &[Task] = &[
     },
     Task {
         name: "bench",
-        about: "stock Ceph and loligo under the same load, in turn [--parts P,..] [--baseline PROGRAM|RELEASE] [--seconds N] [--rounds N] | --cloud | --filters | --recovery | --fs | --iscsi",
+        about: "stock Ceph and loligo under the same load, in turn [--parts P,..] [--baseline PROGRAM|RELEASE] [--seconds N] [--rounds N] | --cloud | --filters | --recovery | --fs | --iscsi | --balancers",
         run: bench::task,
     },
     Task {

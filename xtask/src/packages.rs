@@ -47,6 +47,9 @@ pub const OPENSTACK: &[&str] = &["python3-openstackclient", "openssh-client", "i
 /// OpenStack's own tests of its APIs.
 pub const TEMPEST: &[&str] = &["tempest", "neutron-tempest-plugin"];
 
+/// The client of load balancers, and the tests of their API.
+pub const OCTAVIA: &[&str] = &["python3-openstackclient", "python3-octaviaclient", "octavia-tempest-plugin"];
+
 /// OpenStack's dashboard, without a web server.
 pub const HORIZON: &[&str] = &["openstack-dashboard"];
 
@@ -79,6 +82,7 @@ pub const GUESTS: &[&str] = &[
 pub const TOOLS: &[&str] = &[
     "e2fsprogs",
     "fdisk",
+    "haproxy",
     "iproute2",
     "iputils-ping",
     "isc-dhcp-client",

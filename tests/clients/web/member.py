@@ -19,6 +19,7 @@ IS_LONG = bool(os.environ.get("LOLIGO_LONG"))
 ODD = "<img src=x onerror=alert(1)>\"'&amp;{{7}}{project} \u202eשלום"
 ID = r"[0-9a-f]{8}-[0-9a-f-]{27}"
 LISTS = ["servers", "images", "keys", "volumes", "snapshots", "backups", "networks", "routers", "groups", "floating"]
+LISTS += ["balancers"]
 
 
 def log_in(b: Browser, host: str) -> None:
@@ -202,6 +203,25 @@ def shows_port_forwardings(bob: Client, admin: Cloud, project: str) -> None:
     assert "TCP 2222 → 10.7.0.9:22" in bob.ask("/dashboard/floating")[1], "FAILED: a port forwarding does not show"
 
 
+def shows_a_balancer(b: Browser, bob: Client, admin: Cloud, project: str) -> None:
+    network = admin.ok("POST", "/network/v2.0/networks", {"network": {"project_id": project}})["network"]["id"]
+    admin.ok("POST", "/network/v2.0/subnets", {"subnet": {"network_id": network, "ip_version": 4, "cidr": "10.6.0.0/24"}})
+    members = [{"name": f"member {ODD}", "address": "10.6.0.9", "protocol_port": 80, "weight": 0}]
+    pool = {"name": ODD, "protocol": "TCP", "lb_algorithm": "ROUND_ROBIN", "members": members}
+    listeners = [{"name": ODD, "protocol": "TCP", "protocol_port": 80, "default_pool": pool}]
+    new = {"name": f"balancer {ODD}", "project_id": project, "vip_network_id": network, "listeners": listeners}
+    api = "/load-balancer/v2/lbaas/loadbalancers"
+    made = admin.ok("POST", api, {"loadbalancer": new})["loadbalancer"]["id"]
+    b.go("Load balancers")
+    b.click("balancer <")
+    b.sees(".title .badge", "Online")
+    b.sees("tr:has-text('member <img') .badge", "Draining")
+    b.shot("balancer")
+    same(bob.ask(f"/dashboard/balancers/{made}")[0], 404)
+    admin.ok("DELETE", f"{api}/{made}?cascade=true")
+    admin.ok("DELETE", f"/network/v2.0/networks/{network}")
+
+
 def keeps_strangers_out(bob: Client, pages: dict[str, str], public: set[str]) -> None:
     own = [url for url in pages if (ids := re.findall(ID, url)) and ids[0] not in public and "/new?" not in url]
     assert len(own) > 20, own
@@ -291,6 +311,7 @@ def main(folder: str, scratch: str, guest: str = "") -> None:
         keeps_strangers_out(bob, pages, public)
         shows_what_is_not_its_own(alice, admin)
         shows_port_forwardings(bob, admin, projects[1])
+        shows_a_balancer(b, bob, admin, projects[0])
         guards_the_session(alice, bob, projects)
         if IS_LONG:
             tour(b, host, pages)

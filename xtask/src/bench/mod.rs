@@ -5,6 +5,7 @@
 //! `docs/reference/performance.md`, between two marks; what stands around them is written by hand and stays.
 //! A comparison with another program of ours (`--baseline`) is only printed.
 
+mod balancers;
 pub mod cloud;
 mod cold;
 mod erasure;
@@ -358,6 +359,9 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
     }
     if util::take_flag(&mut args, "--filters") {
         return filters::task(args);
+    }
+    if util::take_flag(&mut args, "--balancers") {
+        return balancers::task(args);
     }
     if util::take_flag(&mut args, "--fs") {
         return file_system::task(args);

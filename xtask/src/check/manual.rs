@@ -14,11 +14,11 @@ const BUDGETS: &[(&str, usize)] = &[
     ("SECURITY.md", 150),
     (INDEX, 350),
     ("docs/start/", 1_400),
-    ("docs/operate/", 8_550),
+    ("docs/operate/", 8_575),
     ("docs/storage/", 4_100),
-    ("docs/cloud/", 7_600),
-    ("docs/reference/", 19_250),
-    ("docs/design/", 18_100),
+    ("docs/cloud/", 8_375),
+    ("docs/reference/", 19_425),
+    ("docs/design/", 18_275),
     ("docs/develop/", 2_800),
 ];
 

@@ -97,6 +97,7 @@ const CLOUD: &[&str] = &[
     "cloud-image",
     "cloud-volume",
     "cloud-network",
+    "cloud-balancer",
     "cloud-proxies",
     "cloud-compute",
     "cloud-placement",

@@ -447,6 +447,7 @@ fn gate() -> anyhow::Result<Vec<Job>> {
         bench("filters", "host", "--filters", 40),
         bench("iscsi", "gateway", "--iscsi", 200),
         bench("cloud", "cloud host", "--cloud", 120),
+        bench("balancers", "host cloud", "--balancers", 150),
     ])
 }
 

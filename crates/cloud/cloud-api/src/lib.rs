@@ -25,6 +25,7 @@
 //! A field's declared type names its form on the wire. The struct holds the plain [`Wire::Value`]: `name` is
 //! a `String`. Not here, on purpose: stored records, checks that need the state, and the wording of errors.
 
+pub mod balancer;
 pub mod compute;
 mod containers;
 pub mod identity;

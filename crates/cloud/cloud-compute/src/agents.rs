@@ -149,6 +149,7 @@ pub fn told(ctx: &Ctx<'_>, state: &mut State) -> Reply {
         cloud_network::set_faults(state, &host.name, &told.faults);
         live::hear_port_faults(state, &host.name, &told.faults, now);
     }
+    cloud_balancer::hear(state, &host.name, &told.balancers);
     if state.compute.hosts.get(&host.name) != Some(&host) {
         state.compute.hosts.put(host.clone());
     }

@@ -10,6 +10,7 @@ use cloud_state::storage::HOST_USER;
 use cloud_state::{Ctx, Halt, Reply, State};
 use host_state::sync::{Has, Local, Part, SyncRequest, SyncResponse, Update};
 use host_state::{Guest, Power, Storage, Wanted};
+use hostnet_core::Plan;
 use http_core::Answer;
 use levels::{CloudLevel, Level};
 use serde::Serialize;
@@ -118,6 +119,7 @@ pub fn sync(ctx: &Ctx<'_>, state: &State) -> Reply {
         peers: parts.peers(&has),
         networks: parts.networks(&has),
         groups: parts.groups(&has),
+        balancers: cloud_balancer::parts(ctx.here, state, &host.name, &has),
     });
     respond(&SyncResponse { update, questions })
 }
@@ -130,12 +132,14 @@ pub fn state(ctx: &Ctx<'_>, state: &State) -> Reply {
     if ctx.request.query("version").as_ref() == Some(&version) {
         return Err(Halt::Wait(parts.topics()));
     }
+    let plan = others::with_queues(state, cloud_network::plan(state, &host.name));
+    let balancers = cloud_balancer::parts(ctx.here, state, &host.name, &|_| false);
     respond(&Wanted {
         version,
         servers: servers(state, &host.name).collect(),
         screens: consoles(state, &host.name),
         storage: storage(ctx),
-        network: others::with_queues(state, cloud_network::plan(state, &host.name)),
+        network: Plan { balancers: balancers.into_iter().filter_map(|part| part.content).collect(), ..plan },
         reports_cpus: state.level() >= CloudLevel::V3,
     })
 }

@@ -24,6 +24,9 @@ pub struct DrainReport {
     pub servers: BTreeMap<String, (String, DrainProgress)>,
     /// Routers stay until the host is down.
     pub routers: usize,
+    /// The load balancers that are leaving, and those that no other host can take.
+    #[serde(default)]
+    pub balancers: [usize; 2],
 }
 
 /// How far one server is.
@@ -114,5 +117,6 @@ pub fn drain(ctx: &Ctx<'_>, state: &mut State, name: &str, since: Option<u32>) -
             servers.insert(s.id.clone(), (s.name.clone(), begin(ctx, state, &host, s)));
         }
     }
-    Ok(DrainReport { since, servers, routers: state.network.routers.totals(RoutersBy::Host(name)).count })
+    let routers = state.network.routers.totals(RoutersBy::Host(name)).count;
+    Ok(DrainReport { since, servers, routers, balancers: cloud_network::drain_balancers(state, name) })
 }

@@ -72,10 +72,10 @@ fn has_leftovers(all: &Tables, host: &str) -> bool {
     all.leftovers.starting(&format!("{host}/")).next().is_some()
 }
 
-/// True if a host's fence would bring a server or a router back. Else it could only harm guests that live.
+/// True if a host's fence would bring a server, router or balancer back. Else it could only harm.
 fn is_worthwhile(state: &State, host: &str) -> bool {
     state.compute.has_live_migrations(host)
-        || cloud_network::can_move_routers(state, host)
+        || cloud_network::can_fail_over(state, host)
         || evacuate::can_restart_any(state, host)
 }
 

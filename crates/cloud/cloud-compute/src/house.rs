@@ -26,7 +26,7 @@ pub fn keep_house(state: &mut State, hosts: &Hosts, options: HostFailure, now: U
         others::host_lives(state, &name, false);
         // Format level 1 has no fences.
         if state.level() < CloudLevel::V2 && options.enabled {
-            cloud_network::move_routers(state, &name);
+            cloud_network::fail_over(state, &name);
         }
         tasks::without(state, &name, When::from(now));
     }

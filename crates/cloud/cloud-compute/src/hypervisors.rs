@@ -200,7 +200,7 @@ fn changed(ctx: &Ctx<'_>, state: &mut State, h: Host, shown: Value) -> Answer {
     others::host_lives(state, &name, h.is_up());
     state.compute.hosts.put(Host { since: When::from(ctx.now), ..h });
     if is_down {
-        cloud_network::move_routers(state, &name);
+        cloud_network::fail_over(state, &name);
         tasks::without(state, &name, When::from(ctx.now));
     }
     Answer::json(200, &json!({"service": shown}))

@@ -5,7 +5,7 @@ use cloud_state::members::Incarnation;
 use cloud_state::table::Row;
 use cloud_state::{Ctx, Reply, State};
 use http_core::{Answer, Fault};
-use levels::Status;
+use levels::{CloudLevel, Status};
 use serde_json::json;
 
 fn status(ctx: &Ctx<'_>, state: &State) -> Status {
@@ -25,6 +25,9 @@ pub fn show(ctx: &Ctx<'_>, state: &mut State) -> Reply {
 /// `POST /format-level/finalize`.
 pub fn finalize(ctx: &Ctx<'_>, state: &mut State) -> Reply {
     let level = status(ctx, state).finalize().map_err(|lagging| Fault::conflict(lagging.to_string()))?;
+    if state.level() < CloudLevel::V3 && level >= CloudLevel::V3 {
+        cloud_identity::register(&mut state.identity, &ctx.random(), &cloud_balancer::SERVICE);
+    }
     state.raise_level(level);
     if level >= Incarnation::SINCE && state.members.incarnation().is_none() {
         state.members.incarnation.put(Incarnation::first(ctx.random()));

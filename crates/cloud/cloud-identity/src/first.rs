@@ -97,24 +97,36 @@ pub fn begin(all: &mut Tables, first: &First, services: &[&Service]) {
         parent: None,
         extra: Extra::new(),
     });
-    for s in services {
-        let service = id(dice, &format!("service {}", s.kind));
-        let mut extra = Extra::new();
-        extra.insert("name".into(), json!(s.name));
-        all.services.put(CatalogService { id: service.clone(), kind: s.kind.into(), enabled: true, extra });
-        for interface in ["public", "internal", "admin"] {
-            all.endpoints.put(Endpoint {
-                id: id(dice, &format!("endpoint {} {interface}", s.kind)),
-                service: service.clone(),
-                interface: interface.into(),
-                region: Some(region.clone()),
-                url: format!("{CLOUD}{}{}", s.prefix, s.endpoint),
-                enabled: true,
-                extra: Extra::new(),
-            });
-        }
-    }
+    services.iter().for_each(|service| add_service(all, dice, Some(&region), service));
     all.keys.put(Key { number: 1, secret: mac(dice, &[b"key"]), since: micros(first.now) });
+}
+
+fn add_service(all: &mut Tables, dice: &[u8; 32], region: Option<&String>, s: &Service) {
+    let service = id(dice, &format!("service {}", s.kind));
+    let mut extra = Extra::new();
+    extra.insert("name".into(), json!(s.name));
+    all.services.put(CatalogService { id: service.clone(), kind: s.kind.into(), enabled: true, extra });
+    for interface in ["public", "internal", "admin"] {
+        all.endpoints.put(Endpoint {
+            id: id(dice, &format!("endpoint {} {interface}", s.kind)),
+            service: service.clone(),
+            interface: interface.into(),
+            region: region.cloned(),
+            url: format!("{CLOUD}{}{}", s.prefix, s.endpoint),
+            enabled: true,
+            extra: Extra::new(),
+        });
+    }
+}
+
+/// Puts a service that an upgrade brings into the catalogue, in the region of the cloud's own endpoints. One
+/// of its type that the operator has registered stays the only one.
+pub fn register(all: &mut Tables, dice: &[u8; 32], service: &Service) {
+    if all.services.iter().all(|known| known.kind != service.kind) {
+        let own = all.endpoints.iter().find(|endpoint| endpoint.url.starts_with(CLOUD));
+        let region = own.or(all.endpoints.iter().next()).and_then(|endpoint| endpoint.region.clone());
+        add_service(all, dice, region.as_ref(), service);
+    }
 }
 
 /// New keys for tokens, and an end for what is of no use any more.

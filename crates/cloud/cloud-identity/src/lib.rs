@@ -26,7 +26,7 @@ mod trusts;
 mod user_credentials;
 mod users;
 
-pub use first::{First, begin, keep_house};
+pub use first::{First, begin, keep_house, register};
 pub use passwords::nobodys;
 pub use tokens::authenticate;
 

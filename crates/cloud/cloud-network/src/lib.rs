@@ -11,11 +11,13 @@
 //! - `filters`: those of the lists. `lookups`: what other code reads of single resources.
 //! - `plan`: what one host shall have of all that, as a [`hostnet_core::Plan`]. `parts`: the same in
 //!   parts with generations.
+//! - `placement`: the hosts of routers and load balancers. [`balancer_ports`]: the ports of the latter.
 //! - `faults`: what of that a host could not set up.
 //! - `servers`: for compute, which makes, binds and removes the ports of servers in its own changes.
 
 mod about;
 mod addresses;
+pub mod balancer_ports;
 mod default_rules;
 mod dhcp_options;
 mod dns;
@@ -32,6 +34,7 @@ mod lookups;
 mod network_deletion;
 mod networks;
 mod parts;
+mod placement;
 mod plan;
 mod policy;
 mod pools;
@@ -57,8 +60,10 @@ pub use cloud_state::network::MtuOptions;
 pub use faults::set_faults;
 pub use lookups::revision;
 pub use parts::PlanParts;
+pub use placement::{
+    can_fail_over, drain_balancers, fail_over, move_balancer, place_balancer, withdraw_balancer,
+};
 pub use plan::{local_plan, plan};
-pub use routers::{can_move_routers, move_routers};
 pub use servers::{
     Interface, Wanted, bind, bind_target, groups_of, host_is, host_lives, host_removed, interfaces,
     networks_of, plug, set_group, unplug, unplug_all, vlan_wires, wired,

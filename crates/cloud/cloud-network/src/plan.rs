@@ -4,6 +4,7 @@
 use crate::groups::rules;
 use crate::rule_match::protocol_number;
 use crate::{dhcp_options, dns, qos, routers};
+use cloud_state::balancer::PlacementsBy;
 use cloud_state::feed::Topic;
 use cloud_state::network::{
     FloatingBy, ForwardingsBy, GroupUse, INTERFACE, Mode, NetworksBy, PlanOutline, PortsBy, RoutersBy,
@@ -58,8 +59,10 @@ fn routers_on<'t>(all: &'t Tables, host: &str) -> impl Iterator<Item = &'t rows:
 pub fn outline(state: &State, host: &str) -> PlanOutline {
     let all = &state.network;
     let routers: BTreeSet<&str> = routers_on(all, host).map(|r| r.id.as_str()).collect();
-    let ports: Vec<&rows::Port> =
-        ports_on(all, host).filter(|p| !p.is_own() || routers.contains(&*p.device)).collect();
+    let is_balancers = |p: &rows::Port| state.balancer.placements.totals(PlacementsBy::Port(&p.id)).count > 0;
+    let ports: Vec<&rows::Port> = ports_on(all, host)
+        .filter(|p| !p.is_own() || routers.contains(&*p.device) || is_balancers(p))
+        .collect();
     let own: BTreeSet<&String> = ports.iter().filter(|p| !p.is_own()).flat_map(|p| &p.groups).collect();
     let interfaces = routers.iter().flat_map(|id| all.ports.by(PortsBy::Device(id)));
     let mut topics = BTreeSet::from([Topic::Host(host).id()]);

@@ -31,7 +31,8 @@ pub fn find<'s>(all: &'s Tables, eye: &Eye, id: &str) -> Result<&'s Port, Fault>
 pub fn is_active(all: &Tables, p: &Port) -> bool {
     let is_placed = || all.routers.get(&p.device).is_some_and(|r| r.up && !r.host.is_empty());
     let has_router = || is_placed() && crate::faults::reason(all, &p.host, &p.device).is_none();
-    p.up && (p.wired || p.is_own() && has_router())
+    let has_balancer = p.owner == cloud_state::balancer::PORT_OWNER && !p.host.is_empty();
+    p.up && (p.wired || has_balancer || p.is_own() && has_router())
 }
 pub fn status(all: &Tables, p: &Port) -> Status {
     if is_active(all, p) { Status::Active } else { Status::Down }
@@ -529,6 +530,8 @@ pub fn update(
         p.ips = ips;
     }
     p.meta.touch(ctx.now);
+    crate::balancer_ports::check_change(state, &p.id, Some(&p))?;
+    let all = &mut state.network;
     let value = json(all, &eye, &p);
     subports::store_parent(all, p);
     drop_lost_targets(all, ctx.param("id"));
@@ -576,6 +579,7 @@ pub fn delete(ctx: &Ctx<'_>, state: &mut State) -> Result<NoContent, Halt> {
             format!("Port {id} cannot be deleted directly via the port API: has device owner {}.", p.owner);
         return Err(fault(409, "ServicePortInUse", says).into());
     }
-    remove(all, &id);
+    crate::balancer_ports::check_change(state, &id, None)?;
+    remove(&mut state.network, &id);
     Ok(NoContent::EMPTY)
 }

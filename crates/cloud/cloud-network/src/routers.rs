@@ -1,4 +1,4 @@
-//! Routers: their interfaces in subnets, their gateway, and the host that each of them is on.
+//! Routers: their interfaces in subnets, and their gateway.
 
 use crate::addresses::overlap;
 use crate::eye::Eye;
@@ -66,54 +66,6 @@ pub fn list(ctx: &Ctx<'_>, state: &State) -> Listing<api::Router> {
 pub fn show(ctx: &Ctx<'_>, state: &State) -> Shown<api::Router> {
     let (all, eye) = (&state.network, Eye::of(ctx));
     lists::show(ctx, json(all, &eye, find(all, &eye, ctx.param("id"))?))
-}
-
-/// Gives each router that has anything to do a host that can carry it. One that runs stays where it is, also
-/// if its host is silent: the namespace outlives the agent.
-pub fn place(all: &mut Tables) {
-    place_without(all, None);
-}
-/// True if a router of this host could go to another one.
-pub fn can_move_routers(state: &State, host: &str) -> bool {
-    let all = &state.network;
-    let has_room =
-        |r: &Router| all.hosts.iter().any(|h| h.alive && h.name != host && carries(all, r, &h.name));
-    all.routers.by(RoutersBy::Host(host)).any(has_room)
-}
-/// The routers of a host that is not alive move. The caller vouches that they answer there no more.
-pub fn move_routers(state: &mut State, host: &str) {
-    place_without(&mut state.network, Some(host));
-}
-fn place_without(all: &mut Tables, host: Option<&str>) {
-    let is_idle = |r: &&Router| Some(r.host.as_str()) == host || !carries(all, r, &r.host);
-    let idle: Vec<Router> = all.routers.iter().filter(is_idle).cloned().collect();
-    for mut r in idle {
-        let load = |host: &str| all.routers.totals(RoutersBy::Host(host)).count;
-        let hosts = all.hosts.iter().filter(|h| h.alive && carries(all, &r, &h.name));
-        let host = hosts.min_by_key(|h| load(&h.name)).map(|h| h.name.clone()).unwrap_or_default();
-        if host == r.host {
-            continue;
-        }
-        let own: Vec<Port> = all.ports.by(PortsBy::Device(&r.id)).filter(|p| p.is_own()).cloned().collect();
-        for mut p in own {
-            p.host.clone_from(&host);
-            all.ports.put(p);
-        }
-        r.host = host;
-        all.routers.put(r);
-    }
-}
-/// The host has all physical networks that the router's ports are in.
-fn carries(all: &Tables, r: &Router, host: &str) -> bool {
-    let Some(host) = all.hosts.get(host) else { return false };
-    let mut ports = all.ports.by(PortsBy::Device(&r.id)).filter(|p| p.is_own()).peekable();
-    ports.peek().is_some()
-        && ports.all(|p| {
-            all.networks
-                .get(&p.network)
-                .and_then(|n| n.wire.physical())
-                .is_none_or(|name| host.bridges.contains_key(name))
-        })
 }
 
 /// The guests' addresses that a router's floating addresses lead to.
@@ -231,7 +183,7 @@ fn keep(ctx: &Ctx<'_>, all: &mut Tables, mut r: Router) -> Router {
     r.meta.touch(ctx.now);
     let id = r.id.clone();
     all.routers.put(r.clone());
-    place(all);
+    crate::placement::place_routers(all, None);
     all.routers.get(&id).cloned().unwrap_or(r)
 }
 

@@ -3,7 +3,7 @@
 use crate::eye::Eye;
 use crate::input::{fault, invalid};
 use crate::ports::{self, Taker, Wish, allocate};
-use crate::{groups, networks, quotas, routers, sharing, subports};
+use crate::{groups, networks, placement, quotas, sharing, subports};
 use cloud_api::network::ports::LIST_MAX;
 use cloud_state::network::{
     Access, FloatingBy, GroupsBy, Host, NetworksBy, Port, PortsBy, SubnetsBy, Tables, Wire,
@@ -287,7 +287,7 @@ pub fn host_is(
     let host = Host { name: name.to_owned(), address, bridges, alive: true, since };
     if all.hosts.get(name) != Some(&host) {
         all.hosts.put(host);
-        routers::place(all);
+        placement::place(state);
     }
 }
 /// A host is down, or is back. One that is down gets no more routers.
@@ -296,13 +296,13 @@ pub fn host_lives(state: &mut State, name: &str, alive: bool) {
     if let Some(mut host) = all.hosts.get(name).filter(|h| h.alive != alive).cloned() {
         host.alive = alive;
         all.hosts.put(host);
-        routers::place(all);
+        placement::place(state);
     }
 }
 /// A host is fenced, or no part of the cloud any more. Its plan is empty, and no host takes its packets.
 pub fn host_removed(state: &mut State, name: &str) {
     crate::set_faults(state, name, &BTreeMap::new());
     if state.network.hosts.remove(name) {
-        routers::place(&mut state.network);
+        placement::place(state);
     }
 }

@@ -141,18 +141,18 @@ fn a_router_leaves_a_host_that_dies() {
         p.ips = vec![cloud_state::network::Fixed { subnet, address: [10, 0, 0, 1].into() }];
         state.network.ports.put(p);
     });
-    routers::place(&mut state.network);
+    crate::placement::place(&mut state);
     let is_at = |state: &State, host: &str| plan(state, host).routers.iter().any(|r| r.id == router);
     assert!(is_at(&state, "h1") && !is_at(&state, "h2"));
     host_lives(&mut state, "h1", false);
     assert!(is_at(&state, "h1") && !is_at(&state, "h2"), "it may still answer there");
-    routers::move_routers(&mut state, "h1");
+    crate::fail_over(&mut state, "h1");
     assert!(is_at(&state, "h2") && !is_at(&state, "h1"));
     // It stays there when the other one is back, and is nowhere without any.
     host_lives(&mut state, "h1", true);
     assert!(is_at(&state, "h2"));
     host_lives(&mut state, "h1", false);
     host_lives(&mut state, "h2", false);
-    routers::move_routers(&mut state, "h2");
+    crate::fail_over(&mut state, "h2");
     assert!(!is_at(&state, "h1") && !is_at(&state, "h2"));
 }

@@ -175,6 +175,10 @@ fn error(form: Form) -> Json {
             let inner = object(json!({"type": text, "message": text, "detail": text}));
             json!({"anyOf": [object(json!({"NeutronError": inner})), identity]})
         }
+        Form::Balancer => {
+            let own = object(json!({"faultcode": text, "faultstring": text, "debuginfo": {"type": "null"}}));
+            json!({"anyOf": [own, identity]})
+        }
         Form::Placement => {
             let inner = object(json!({"status": code, "title": text, "detail": text, "request_id": text}));
             json!({"anyOf": [object(json!({"errors": {"type": "array", "items": inner}})), identity]})

@@ -3,7 +3,7 @@
 //! Ring 2. [`State`] holds the tables of all services, so one change can touch several of them. The handlers
 //! are in a crate for each service, above this one. Not here, on purpose: routes, and the API's JSON.
 //!
-//! - [`identity`], [`image`], [`volume`], [`network`], [`compute`]: each service's records.
+//! - [`identity`], [`image`], [`volume`], [`network`], [`balancer`], [`compute`]: each service's records.
 //! - [`members`]: those of the cloud's own members. [`storage`]: backends, pools and Ceph's users.
 //! - [`table`], [`index`]: records and their indexes. [`vault`]: their encryption. [`list`]: sorting and
 //!   pages.
@@ -12,6 +12,7 @@
 //! - [`Ctx`]: what a handler knows besides the state: the request, the caller, the time and new ids.
 
 mod announced;
+pub mod balancer;
 pub mod compute;
 mod ctx;
 pub mod feed;

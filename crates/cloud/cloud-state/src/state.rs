@@ -2,7 +2,7 @@
 
 use crate::feed::Generations;
 use crate::vault::Vault;
-use crate::{compute, identity, image, members, network, volume};
+use crate::{balancer, compute, identity, image, members, network, volume};
 use levels::{CloudLevel, Level};
 use replica::{Batch, Stored};
 
@@ -20,6 +20,8 @@ pub struct State {
     pub volume: volume::Tables,
     /// What is connected with what.
     pub network: network::Tables,
+    /// Load balancers.
+    pub balancer: balancer::Tables,
     /// Servers and hosts.
     pub compute: compute::Tables,
     /// The cloud's own members.
@@ -37,6 +39,7 @@ impl Default for State {
             image,
             volume,
             network,
+            balancer: balancer::Tables::default(),
             compute,
             members,
         }
@@ -84,6 +87,7 @@ impl State {
             image: image::Tables::take(vault, keys),
             volume: volume::Tables::take(vault, keys),
             network: network::Tables::take(vault, keys),
+            balancer: balancer::Tables::take(vault, keys),
             compute: compute::Tables::take(vault, keys),
             members: members::Tables::take(vault, keys),
         }
@@ -99,13 +103,19 @@ impl State {
         self.image.topics(batch, &mut all);
         self.volume.topics(batch, &mut all);
         self.network.topics(batch, &mut all);
+        self.balancer.topics(batch, &mut all);
         self.compute.topics(batch, &mut all);
         all
     }
     /// For tests: how many records were read from this state and its copies.
     pub fn visits(&self) -> u64 {
-        let State { identity, image, volume, network, compute, .. } = self;
-        identity.visits() + image.visits() + volume.visits() + network.visits() + compute.visits()
+        let State { identity, image, volume, network, balancer, compute, .. } = self;
+        identity.visits()
+            + image.visits()
+            + volume.visits()
+            + network.visits()
+            + balancer.visits()
+            + compute.visits()
     }
     /// True when no batch holds what was changed.
     pub fn is_changed(&self) -> bool {
@@ -114,6 +124,7 @@ impl State {
             || self.image.is_changed()
             || self.volume.is_changed()
             || self.network.is_changed()
+            || self.balancer.is_changed()
             || self.compute.is_changed()
             || self.members.is_changed()
     }
@@ -124,6 +135,7 @@ impl State {
         }
         self.identity.stage(vault, self.level, batch);
         self.network.stage(vault, self.level, batch);
+        self.balancer.stage(vault, self.level, batch);
         self.image.stage(vault, self.level, batch);
         self.volume.stage(vault, self.level, batch);
         self.compute.stage(vault, self.level, batch);
@@ -136,6 +148,7 @@ impl State {
         }
         self.identity.commit(vault, batch);
         self.network.commit(vault, batch);
+        self.balancer.commit(vault, batch);
         self.image.commit(vault, batch);
         self.volume.commit(vault, batch);
         self.compute.commit(vault, batch);

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Moves all servers away, and prints each change. It fails if one stays.
+/// Moves all servers and balancers away, and prints each change. It fails if one stays.
 pub fn drain(dir: &Path, host: &str) -> anyhow::Result<()> {
     let mut last: Option<DrainReport> = None;
     let report = loop {
@@ -30,7 +30,13 @@ pub fn drain(dir: &Path, host: &str) -> anyhow::Result<()> {
                 say::line(&format!("{id} ({}): {progress}", server.0.escape_debug()))?;
             }
         }
-        if !report.servers.values().any(|(_, progress)| matches!(progress, DrainProgress::Pending(_))) {
+        let [leaving, _] = report.balancers;
+        if leaving > 0 && last.is_none() {
+            say::line(&format!("load balancers that move away: {leaving}"))?;
+        }
+        if leaving == 0
+            && !report.servers.values().any(|(_, progress)| matches!(progress, DrainProgress::Pending(_)))
+        {
             break report;
         }
         last = Some(report);
@@ -43,6 +49,8 @@ pub fn drain(dir: &Path, host: &str) -> anyhow::Result<()> {
         report.servers.iter().filter(|(_, (_, progress))| matches!(progress, DrainProgress::Stuck(_)));
     let stuck: Vec<&str> = stuck.map(|(id, _)| id.as_str()).collect();
     ensure!(stuck.is_empty(), "{host} is disabled, but these servers could not move: {}", stuck.join(", "));
+    let [_, staying] = report.balancers;
+    ensure!(staying == 0, "{host} is disabled, but no other host can take {staying} of its load balancers");
     Ok(say::line(&format!("{host} is disabled, and has no servers"))?)
 }
 

@@ -1,5 +1,5 @@
-//! [`Isolation`]: a host that is cut off stops its routers and closes its ports, before the cloud gives them
-//! to others. The cloud cannot do that from outside on a physical network.
+//! [`Isolation`]: a host that is cut off stops its routers and balancers and closes its ports, before the
+//! cloud gives them to others. The cloud cannot do that from outside on a physical network.
 //!
 //! A cloud that is merely down must not stop all traffic. So the host looks who else is gone.
 
@@ -40,7 +40,7 @@ impl Isolation {
     /// Notes the state that the host is about to have.
     pub fn follow(&mut self, wanted: &Wanted) {
         let plan = &wanted.network;
-        let is_idle = plan.routers.is_empty() && plan.ports.is_empty();
+        let is_idle = plan.routers.is_empty() && plan.balancers.is_empty() && plan.ports.is_empty();
         self.open = (!is_idle && !peers(plan).is_empty()).then(|| wanted.clone());
     }
 
@@ -53,6 +53,7 @@ impl Isolation {
         let mut closed = self.open.take_if(|_| is_isolated(&members, &peers))?;
         tracing::warn!("this host is cut off: its routers and ports are closed until the cloud answers");
         closed.network.routers.clear();
+        closed.network.balancers.clear();
         closed.network.ports.iter_mut().for_each(|port| port.up = false);
         Some(closed)
     }

@@ -2,8 +2,8 @@
 
 use crate::metadata::MetadataService;
 use crate::peers::Peers;
-use host_state::Wanted;
-use hostnet::{Applied, Asker, Kernel, Metadata, Served, Services, Watch};
+use host_state::{BalancerReport, Wanted};
+use hostnet::{Applied, Asker, Balancers, Kernel, Metadata, Reporter, Served, Services, Watch};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use tokio::net::TcpStream;
@@ -32,12 +32,21 @@ pub struct Nets {
     /// Away while it works on a thread of its own.
     kernel: Option<Kernel>,
     services: Services,
+    balancers: Balancers,
+    reporter: Reporter,
     metadata: Rc<MetadataService>,
     peers: Peers,
 }
 
 impl Nets {
-    pub fn new(tag: &str, watch: Watch, is_fake: bool, metadata: Rc<MetadataService>, peers: Peers) -> Nets {
+    pub fn new(
+        tag: &str,
+        watch: Watch,
+        is_fake: bool,
+        metadata: Rc<MetadataService>,
+        peers: Peers,
+        reporter: Reporter,
+    ) -> Nets {
         let service = metadata.clone();
         let serve: Metadata = Rc::new(move |asker: Asker, stream: TcpStream| -> Served {
             Box::pin(service.clone().serve(asker.port, stream))
@@ -48,6 +57,8 @@ impl Nets {
             is_fake,
             kernel: None,
             services: Services::new(tag, serve),
+            balancers: Balancers::new(tag, reporter.clone()),
+            reporter,
             metadata,
             peers,
         }
@@ -69,12 +80,19 @@ impl Nets {
         let mut plan = wanted.network.clone();
         // No other host can reach this address. A tunnel would only open its UDP port to strangers.
         plan.address.take_if(|address| address.is_loopback());
+        let balancers = std::mem::take(&mut plan.balancers);
         self.start().await?;
         let mut applied = Applied::default();
-        if let Some(mut kernel) = self.kernel.take() {
+        if self.is_fake {
+            balancers
+                .iter()
+                .for_each(|balancer| (self.reporter)(&balancer.id, BalancerReport::as_desired(balancer)));
+        } else if let Some(mut kernel) = self.kernel.take() {
+            self.balancers.retain(&balancers).await;
             let new = plan.clone();
             let (done, kernel) = spawn_blocking(move || (kernel.apply(&new), kernel)).await?;
             self.kernel = Some(kernel);
+            self.balancers.update(&plan, balancers);
             // One broken network must not leave the guests of all others without answers.
             let served = self.services.update(&plan);
             applied = done?;

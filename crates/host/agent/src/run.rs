@@ -301,7 +301,8 @@ pub async fn serve(flags: Flags, mut daemon: Daemon) -> anyhow::Result<()> {
     }
     let (wish, mut wishes) = mpsc::channel(1);
     let kept = Watch { file: Some(folder.filters()), nat_bridge: flags.nat_bridge };
-    let nets = Nets::new(&flags.tag, kept, flags.is_fake, MetadataService::new(cloud.clone()), peers.clone());
+    let (metadata, reporter) = (MetadataService::new(cloud.clone()), talk::balancer_reporter(news.clone()));
+    let nets = Nets::new(&flags.tag, kept, flags.is_fake, metadata, peers.clone(), reporter);
     let (hypervisor, mut questions) = mpsc::channel(1);
     let poll = Poll::new(cloud.clone(), Answers::new(folder.clone(), hypervisor));
     let is_legacy = poll.legacy();

@@ -12,7 +12,8 @@ use crate::poll::{Desired, Poll};
 use anyhow::Context;
 use host_state::cpu::Processor;
 use host_state::sequence::Sequence;
-use host_state::{Facts, Reply, Seen, Told, Wanted};
+use host_state::{BalancerReport, Facts, Reply, Seen, Told, Wanted};
+use hostnet::Reporter;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
@@ -25,6 +26,8 @@ const PAUSE_MAX: Duration = Duration::from_secs(2);
 const SERVERS_MAX: usize = 50;
 /// The same for guests' CPU features, of which each has up to 4 KiB.
 const GUEST_CPUS_MAX: usize = 8;
+/// The same for the bytes of balancers' reports. The first is sent in any case.
+const BALANCER_BYTES_MAX: usize = 32 << 10;
 
 /// News that the cloud has not heard. Newer news of a server take the place of older ones.
 #[derive(Default)]
@@ -41,6 +44,30 @@ pub struct News {
     pub processor: Option<Processor>,
     /// As [`Told::guest_cpus`].
     pub guest_cpus: BTreeMap<String, BTreeSet<String>>,
+    /// As [`Told::balancers`].
+    balancers: BTreeMap<String, BalancerReport>,
+}
+
+/// Adds the reports of balancers to the news.
+pub fn balancer_reporter(news: watch::Sender<News>) -> Reporter {
+    std::rc::Rc::new(move |id, report| {
+        news.send_modify(|news| drop(news.balancers.insert(id.to_owned(), report)))
+    })
+}
+
+/// The reports that fit into a request. They begin behind the last one that was sent, so none waits for ever.
+fn some_balancers(news: &News, last: &mut String) -> BTreeMap<String, BalancerReport> {
+    let (sent, waiting): (Vec<_>, Vec<_>) = news.balancers.iter().partition(|(id, _)| *id <= last);
+    let (mut some, mut bytes) = (BTreeMap::new(), 0);
+    for (id, report) in waiting.into_iter().chain(sent) {
+        bytes += report.size();
+        if bytes > BALANCER_BYTES_MAX && !some.is_empty() {
+            break;
+        }
+        some.insert(id.clone(), report.clone());
+        last.clone_from(id);
+    }
+    some
 }
 
 /// Repeats a step for ever. It pauses after failures, and logs each reason once.
@@ -111,13 +138,17 @@ pub async fn listen(
 /// Tells news, and signs of life between them. Facts without an address get the one towards the cloud.
 pub async fn tell(cloud: Cloud, mut facts: Facts, peers: Peers, news: watch::Sender<News>) {
     let (mut changes, mut is_known, has_address) = (news.subscribe(), false, !facts.address.is_empty());
-    let mut sequence = Sequence::default();
+    let (mut sequence, mut last_balancer) = (Sequence::default(), String::new());
     for_ever(async move || {
         if is_known {
             let any = changes.wait_for(|news| {
                 let has_facts = news.console_url.is_some() || news.cpu_features.is_some();
                 let has_cpus = news.processor.is_some() || !news.guest_cpus.is_empty();
-                !news.servers.is_empty() || news.wired.is_some() || has_facts || has_cpus
+                !news.servers.is_empty()
+                    || news.wired.is_some()
+                    || has_facts
+                    || has_cpus
+                    || !news.balancers.is_empty()
             });
             drop(timeout(host_state::sync::HEARTBEAT_INTERVAL, any).await);
         } else if !has_address {
@@ -144,7 +175,13 @@ pub async fn tell(cloud: Cloud, mut facts: Facts, peers: Peers, news: watch::Sen
             guest_cpus: (news.borrow().guest_cpus.iter().take(GUEST_CPUS_MAX))
                 .map(|(server, features)| (server.clone(), features.clone()))
                 .collect(),
+            balancers: some_balancers(&news.borrow(), &mut last_balancer),
         };
+        // A large report leaves little of the body.
+        if told.balancers.values().any(|report| report.size() > BALANCER_BYTES_MAX) {
+            told.servers.truncate(1);
+            told.guest_cpus.clear();
+        }
         told.sequence = (told != Told::default()).then(|| sequence.advance());
         is_known = false;
         let response = cloud.post("/told", &serde_json::to_value(&told)?).await;
@@ -158,6 +195,7 @@ pub async fn tell(cloud: Cloud, mut facts: Facts, peers: Peers, news: watch::Sen
             news.cpu_features.take_if(|features| facts.cpu_features == *features);
             news.processor.take_if(|processor| told.processor.as_ref() == Some(processor));
             news.guest_cpus.retain(|server, features| told.guest_cpus.get(server) != Some(features));
+            news.balancers.retain(|id, report| told.balancers.get(id) != Some(report));
             news.wired.take_if(|wired| wiring.as_ref() == Some(wired));
         });
         Ok(())

@@ -22,6 +22,7 @@ pub mod sync;
 
 use hardware::{DiskOptions, Hardware, is_default};
 use hostnet_core::Plan;
+pub use hostnet_core::balancer::Report as BalancerReport;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -323,6 +324,9 @@ pub struct Told {
     /// The CPU features of guests that have started, by their servers' ids.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub guest_cpus: BTreeMap<String, BTreeSet<String>>,
+    /// The load balancers about which there is news, by their ids.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub balancers: BTreeMap<String, BalancerReport>,
 }
 
 /// A host.

@@ -7,6 +7,7 @@
 use crate::{Question, Reply, Screen, Server, Storage, Wanted};
 use core::net::IpAddr;
 use hostnet_core::Plan;
+use hostnet_core::balancer::Balancer;
 use hostnet_core::plan::{Group, Network};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -76,6 +77,9 @@ pub struct Update {
     pub networks: Vec<Part<Network>>,
     /// The security groups that it needs.
     pub groups: Vec<Part<Group>>,
+    /// Its load balancers.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub balancers: Vec<Part<Balancer>>,
 }
 
 /// What is on a host itself.
@@ -100,6 +104,7 @@ impl Update {
             .into_iter()
             .chain(self.networks.iter().map(|part| part.generation))
             .chain(self.groups.iter().map(|part| part.generation))
+            .chain(self.balancers.iter().map(|part| part.generation))
             .chain(servers.map(|part| part.generation))
     }
 
@@ -122,6 +127,7 @@ impl Update {
         fill([&mut self.peers], [old.peers]);
         fill(&mut self.networks, old.networks);
         fill(&mut self.groups, old.groups);
+        fill(&mut self.balancers, old.balancers);
     }
 
     /// The whole state, if no content is missing.
@@ -139,6 +145,7 @@ impl Update {
                 hosts: self.peers.content.clone()?,
                 networks: contents(&self.networks)?,
                 groups: contents(&self.groups)?,
+                balancers: contents(&self.balancers)?,
                 ..local.plan.clone()
             },
             reports_cpus: local.reports_cpus,
@@ -190,6 +197,7 @@ mod tests {
             peers: Part::new(2, has, Vec::new),
             networks: Vec::new(),
             groups: groups.iter().map(group).collect(),
+            balancers: Vec::new(),
         }
     }
 

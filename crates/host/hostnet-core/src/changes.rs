@@ -95,6 +95,7 @@ pub fn narrow(old: &Plan, new: &Plan) -> [Plan; 2] {
             multi_queue: plan.multi_queue.iter().filter(|id| ports.contains(id)).cloned().collect(),
             groups: plan.groups.iter().filter_map(group).collect(),
             routers: plan.routers.clone(),
+            balancers: Vec::new(),
         }
     })
 }

@@ -36,8 +36,12 @@ pub fn rules(table: &mut Table, plan: &Plan) {
     let plugged = things.iter().filter_map(|thing| thing.host_device().zip(thing.bridge()));
     let isolated = plugged.filter(|(name, bridge)| own.contains(*bridge) || name.starts_with(&services));
     table.set("isolated", Set::devices(isolated.map(|(name, _)| name)));
-    table.chain("isolate-input", [hook("input", -30), "iifname @isolated drop".to_owned()]);
-    table.chain("isolate-output", [hook("output", -30), "oifname @isolated drop".to_owned()]);
+    let balancers = names::balancer_leg("", true);
+    for (name, device) in [("input", "iifname"), ("output", "oifname")] {
+        let rules =
+            [hook(name, -30), format!("{device} @isolated drop"), format!("{device} \"{balancers}*\" drop")];
+        table.chain(format!("isolate-{name}"), rules);
+    }
     // Every host has services with the same addresses, and guests' filters trust their MAC address.
     let forward = [
         hook("forward", -30),

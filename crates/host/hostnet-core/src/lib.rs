@@ -6,6 +6,7 @@
 //! files, and how the plan came about.
 
 pub mod announce;
+pub mod balancer;
 pub mod bandwidth;
 pub mod changes;
 pub mod connections;

@@ -35,6 +35,11 @@ pub fn leg(port: &str) -> String {
 pub fn inner_leg(port: &str) -> String {
     of("leg", port)
 }
+/// The host's end of a balancer's interface. The name says whether the host stays out of its network, so the
+/// filters need no change when a balancer comes.
+pub fn balancer_leg(port: &str, is_isolated: bool) -> String {
+    of(if is_isolated { "loa" } else { "loe" }, port)
+}
 /// The service end of [`services`].
 pub const SERVICES_INNER: &str = "services";
 
@@ -53,6 +58,10 @@ pub fn services_space(tag: &str, network: &str) -> String {
 /// The namespace of a router.
 pub fn router_space(tag: &str, router: &str) -> String {
     format!("{tag}-router-{router}")
+}
+/// The namespace of a load balancer.
+pub fn balancer_space(tag: &str, balancer: &str) -> String {
+    format!("{tag}-balancer-{balancer}")
 }
 
 /// True for a name that a device can have, and that no command takes for something else.

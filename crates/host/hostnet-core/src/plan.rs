@@ -28,6 +28,9 @@ pub struct Plan {
     pub groups: Vec<Group>,
     /// The routers that are here.
     pub routers: Vec<Router>,
+    /// The load balancers that are here. From format level 3 on.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub balancers: Vec<crate::balancer::Balancer>,
 }
 
 /// A network.

@@ -408,7 +408,7 @@ fn remove_impossible_ipv6(all: &mut BTreeSet<Thing>) {
 }
 
 /// The bridge that a network's devices are plugged into.
-fn bridge_of(n: &Network) -> String {
+pub(crate) fn bridge_of(n: &Network) -> String {
     match &n.wire {
         Wire::Bridge(name) => name.clone(),
         _ => names::bridge(&n.id),

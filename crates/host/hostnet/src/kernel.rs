@@ -343,6 +343,7 @@ impl Kernel {
     /// # Errors
     /// As [`Kernel::apply`].
     pub fn remove_all(&mut self) -> Result<(), Failure> {
+        crate::balancers::sweep(&self.tag, &[])?;
         self.apply(&Plan::default())?.complete()?;
         self.firewall.remove()?;
         (self.last, self.filters) = (None, BTreeMap::new());

@@ -7,6 +7,7 @@
 //! the process ends, everything in the kernel stays, and goes on. Not here, on purpose: where plans come
 //! from, and what they mean (`hostnet-core`).
 
+mod balancers;
 pub mod connections;
 mod devices;
 mod firewall;
@@ -23,6 +24,7 @@ mod space;
 mod tool;
 mod virtual_ip;
 
+pub use balancers::{Balancers, Reporter};
 pub use firewall::Watch;
 pub use hostnet_core::flows::subport_taps;
 pub use hostnet_core::nat_bridge::NatBridge;

@@ -30,5 +30,7 @@ pub const COMPUTE_PACKAGES: &[&str] = &[
     "nftables",
 ];
 
-/// The firmware of UEFI guests. A host that cannot get it, as one without a mirror, runs all others.
-pub const UEFI_PACKAGES: &[&str] = &["ovmf"];
+/// Packages that a host without a mirror can do without, each with what it then lacks. HAProxy's own service
+/// listens nowhere.
+pub const OPTIONAL_PACKAGES: &[(&str, &str)] =
+    &[("ovmf", "UEFI guests will not start"), ("haproxy", "load balancers that need a proxy will fail")];

@@ -98,6 +98,8 @@ pub enum Form {
     Network,
     /// `{"errors": [{status, title, detail, request_id}]}`.
     Placement,
+    /// `{"faultcode", "faultstring", "debuginfo"}`.
+    Balancer,
     /// As `Accept` wants it: JSON, HTML, or text.
     Image,
 }
@@ -151,6 +153,13 @@ impl Form {
                 };
                 let error = json!({"type": kind, "message": fault.message, "detail": ""});
                 Answer::json(status, &json!({"NeutronError": error}))
+            }
+            Form::Balancer => {
+                let code = if status < 500 { "Client" } else { "Server" };
+                Answer::json(
+                    status,
+                    &json!({"faultcode": code, "faultstring": fault.message, "debuginfo": null}),
+                )
             }
             Form::Placement => {
                 let error = json!({

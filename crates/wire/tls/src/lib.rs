@@ -10,11 +10,13 @@ pub mod client_files;
 mod connector;
 mod key_pair;
 pub mod pem;
+mod probe;
 mod provider;
 mod x509;
 
 pub use acceptor::{Acceptor, Connection, PLAIN_REFUSED, Stream};
 pub use connector::{Connector, INTERNAL_NAME, connect_foreign};
+pub use probe::probe;
 pub use x509::fuzz_certificate;
 
 use tls_core::work::{Output, Work};

@@ -13,7 +13,7 @@ use crate::service::SERVICES;
 use crate::volume;
 use cloud_state::service::May;
 use cloud_state::{Ceph, Done, Options, State, Work};
-use host_state::{Seen, Told, Wanted};
+use host_state::{BalancerReport, Seen, Told, Wanted};
 use http_core::{Answer, Found, Method, Request, find};
 use replica::{Effect, Event, Machine, QuorumInfo, Stored};
 use serde_json::{Value, json};
@@ -160,6 +160,7 @@ impl Scene {
             if is_finalized {
                 s.play("admin", include_str!("network_policies.txt"), signs);
                 s.play(user, include_str!("volume_groups.txt"), signs);
+                s.play(user, include_str!("balancers.txt"), signs);
                 s.play(
                     "admin",
                     r#"PUT /volume/v3/default-types/$project {"default_type":{"volume_type":"__DEFAULT__"}}"#,
@@ -305,8 +306,10 @@ impl Scene {
     fn obey(&mut self) {
         let answer = self.answer(self.request("admin", "GET /compute/agents/node/state"));
         let Ok(wanted) = serde_json::from_slice::<Wanted>(&answer.body) else { return };
-        let told =
-            json!(Told { servers: wanted.servers.iter().map(Seen::as_desired).collect(), ..Told::default() });
+        let servers = wanted.servers.iter().map(Seen::as_desired).collect();
+        let balancers =
+            wanted.network.balancers.iter().map(|b| (b.id.clone(), BalancerReport::as_desired(b)));
+        let told = json!(Told { servers, balancers: balancers.collect(), ..Told::default() });
         self.answer(self.request("admin", &format!("POST /compute/agents/node/told {told}")));
     }
 

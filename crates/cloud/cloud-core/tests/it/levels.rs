@@ -90,3 +90,21 @@ fn finalizing_gives_the_hosts_a_new_plan() {
     assert_eq!([&before, &after].map(|state| state["network"]["flooding"] == true), [false, true]);
     assert_ne!(before["version"], after["version"], "an agent waits for another version");
 }
+
+#[test]
+fn level_3_brings_load_balancers_into_the_catalogue() {
+    let mut w = World::on(1, Options::default(), |keys| drop(keys.remove(replica::level::KEY)));
+    let admin = w.admin.clone();
+    let entries = |w: &mut World| {
+        let catalogue = w.ok(&admin, Get, "/v3/auth/catalog", Value::Null)["catalog"].take();
+        let own = catalogue.as_array().unwrap().iter().filter(|service| service["type"] == "load-balancer");
+        own.cloned().collect::<Vec<_>>()
+    };
+    // As in a cloud that an earlier release has made.
+    let path = format!("/v3/services/{}", entries(&mut w)[0]["id"].as_str().unwrap());
+    w.ok(&admin, http_core::Method::Delete, &path, Value::Null);
+    assert_eq!([finalize(&mut w).status, finalize(&mut w).status], [200, 200]);
+    let [service] = &entries(&mut w)[..] else { panic!("there must be one") };
+    let endpoint = &service["endpoints"][0];
+    assert_eq!([&endpoint["url"], &endpoint["region"]], ["http://cloud:5000/load-balancer", "RegionOne"]);
+}

@@ -3,6 +3,7 @@
 mod absent;
 mod attacks;
 mod backends;
+mod balancers;
 mod blocks;
 mod compute;
 mod conditions;
@@ -13,6 +14,7 @@ mod ensemble;
 mod golden;
 mod guests;
 mod images;
+mod kubernetes;
 mod levels;
 mod limits;
 mod lists;

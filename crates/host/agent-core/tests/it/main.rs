@@ -1,6 +1,7 @@
 //! Whole hosts: the cloud's machine, agents and hypervisors that exist only in memory, driven by one seed.
 
 mod backends;
+mod balancers;
 mod contents;
 mod evacuations;
 mod fences;

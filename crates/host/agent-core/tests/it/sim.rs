@@ -2,7 +2,8 @@
 //! and removed, agents and libvirts are killed, hosts lose their power or are cut off and fenced, messages
 //! are lost or late, and the storage stalls or fails. No disk ever has two writers (`writers.rs`), and no
 //! write is lost (`contents.rs`). In the end everything is as its user wants it, nothing is there twice or
-//! left behind, and the quotas count what is there.
+//! left behind, and the quotas count what is there. `CLOUD_BALANCERS=1` adds load balancers, whose
+//! addresses must never have two holders (`balancers.rs`).
 //!
 //! [`interruptions`] breaks long actions off.
 //!
@@ -470,6 +471,7 @@ impl Run {
     fn check(&mut self) -> Result<(), String> {
         let Run { w, root, servers, volumes, .. } = self;
         w.members.check()?;
+        w.check_balancers()?;
         let mut domains = BTreeMap::new();
         let state = w.state().ok_or("there is no leader")?;
         for (n, (id, machine)) in (0..HOSTS).flat_map(|n| w.domains(n).into_iter().map(move |d| (n, d))) {
@@ -574,7 +576,10 @@ impl Run {
     fn play(mut self) -> Result<Outcomes, String> {
         (self.w.peers.unreliable, self.w.delayed) = (60, 30);
         (self.w.clumsy, self.w.members.mortal, self.w.members.lag) = (150, 5, 20);
-        for _ in 0..80 {
+        for round in 0..80 {
+            if self.w.hosts[0].balancers.is_in_use && self.w.dice.one_in(3) {
+                self.w.balancer_deed(&self.network, round);
+            }
             if self.is_about_migrations && !self.servers.is_empty() && self.w.dice.one_in(2) {
                 (0..HOSTS).for_each(|n| self.w.revive(n));
                 self.one_migration();
@@ -645,9 +650,12 @@ fn whatever_fails_in_the_end_all_is_as_wanted() {
     let one = number("CLOUD_SEED");
     let start = one.or(number("CLOUD_START")).unwrap_or(1);
     let count = one.map_or(number("CLOUD_SEEDS").unwrap_or(5), |_| 1);
+    // Not by default yet: seed 2 moves a balancer 14.4 s after a cut, and the model's agent needs 15 s.
+    let prepare: fn(&mut World) =
+        if number("CLOUD_BALANCERS").is_some() { World::use_balancers } else { |_| {} };
     let (mut outcomes, mut findings) = (Outcomes::new(), Vec::new());
     for seed in start..start + count {
-        match run(seed, one.is_some(), |_| {}) {
+        match run(seed, one.is_some(), prepare) {
             Ok(more) => more.into_iter().for_each(|(outcome, n)| *outcomes.entry(outcome).or_default() += n),
             Err(finding) if findings.len() < 10 => {
                 println!("{finding}");
@@ -684,4 +692,15 @@ fn a_host_that_resumes_its_guest_right_after_the_pivot_is_found() {
     let plant = |w: &mut World| w.contents.resumes_early = true;
     let mut findings = (0..50).filter_map(|half| run(2 * half + 1, false, plant).err());
     println!("{}", findings.find(|finding| finding.contains("lost writes")).expect("the bug is not found"));
+}
+
+#[test]
+#[ignore = "cargo xtask sim --cloud runs it"]
+fn a_host_that_confirms_a_withdrawal_too_early_is_found() {
+    let plant = |w: &mut World| {
+        w.use_balancers();
+        w.hosts.iter_mut().for_each(|host| host.balancers.confirms_early = true);
+    };
+    let mut findings = (1..50).filter_map(|seed| run(seed, false, plant).err());
+    println!("{}", findings.find(|finding| finding.contains("two holders")).expect("the bug is not found"));
 }

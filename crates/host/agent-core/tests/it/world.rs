@@ -1,6 +1,7 @@
 //! [`World`]: the cloud's members, hosts with agents and fake hypervisors, and the disks of a cluster, on
 //! one clock that nobody waits for.
 
+use crate::balancers::Namespaces;
 use crate::contents::Contents;
 use crate::fences::{self, AddressReport, Fences};
 use crate::ledger::Ledger;
@@ -57,12 +58,13 @@ pub struct Host {
     /// The request that waits for another state.
     waits: Option<u64>,
     /// The request with news that has no answer yet, and those news.
-    tells: Option<(u64, Vec<Seen>)>,
+    tells: Option<(u64, Told)>,
     sequence: Sequence,
     pub facts: Facts,
     pub facts_told: bool,
     /// News that the cloud has not heard, by the server.
     news: BTreeMap<String, Seen>,
+    pub balancers: Namespaces,
 }
 
 impl Host {
@@ -216,6 +218,7 @@ impl World {
                 },
                 facts_told: false,
                 news: BTreeMap::new(),
+                balancers: Namespaces::default(),
             });
         }
         w
@@ -468,6 +471,7 @@ impl World {
             }
             let will_change = self.hosts.iter().any(|h| h.fake.wake_at().is_some_and(|at| at <= now));
             (0..self.hosts.len()).for_each(|n| self.host(n));
+            self.run_balancers();
             if will_change || self.state().is_some_and(|state| state.volume.moves.iter().next().is_some()) {
                 self.check_writers();
             }
@@ -622,7 +626,7 @@ impl World {
         let Some(mut agent) = self.hosts[n].agent.take() else { return };
         reports.into_iter().for_each(|r| agent.report(now, r));
         let is_connected = self.hosts[n].cut_until <= now;
-        if is_connected && self.report_address(n) {
+        if is_connected && self.report_address(n) && !self.hosts[n].balancers.is_busy() {
             self.listen(n, &mut agent);
         }
         self.exchange(n, &mut agent);
@@ -668,20 +672,21 @@ impl World {
     /// Tells news, or gives a sign of life. True if the cloud wants it again, in a new session.
     fn report(&mut self, n: usize) -> bool {
         let host = &mut self.hosts[n];
-        let has_news = !host.news.is_empty() || !host.facts_told;
+        let has_news = !host.news.is_empty() || !host.balancers.news.is_empty() || !host.facts_told;
         if (has_news || self.steps.is_multiple_of(TICK)) && host.tells.is_none() {
-            let servers: Vec<Seen> = host.news.values().cloned().collect();
-            let told = json!(Told {
+            let news = Told {
                 sequence: has_news.then(|| host.sequence.advance()),
                 host: (!host.facts_told).then(|| host.facts.clone()),
-                servers: servers.clone(),
+                servers: host.news.values().cloned().collect(),
+                balancers: host.balancers.news.clone(),
                 ..Told::default()
-            });
+            };
+            let told = json!(news);
             if has_news && self.dice.chance(self.delayed) {
                 self.delayed_reports.push((self.now + self.dice.up_to(Duration::from_secs(60)), n, told));
                 return false;
             }
-            self.hosts[n].tells = Some((self.send_report(n, &told), servers));
+            self.hosts[n].tells = Some((self.send_report(n, &told), news));
         }
         let host = &mut self.hosts[n];
         if let Some(answer) = host.tells.as_ref().and_then(|(number, _)| self.answers.remove(number))
@@ -692,7 +697,8 @@ impl World {
                 return true;
             }
             host.facts_told = true;
-            host.news.retain(|_, seen| !told.contains(seen));
+            host.news.retain(|_, seen| !told.servers.contains(seen));
+            host.balancers.acknowledge(&told);
         }
         false
     }
@@ -738,6 +744,9 @@ impl World {
             let removals = wanted.servers.extract_if(.., |s| s.wish == u64::MAX);
             self.hosts[n].news.extend(removals.map(|s| (s.id.clone(), Seen::as_desired(&s))));
         }
+        let takes =
+            if wanted.network.balancers.is_empty() { Duration::ZERO } else { self.dice.up_to(3 * STEP) };
+        self.hosts[n].balancers.desire(self.now + takes, &wanted.network.balancers);
         self.hosts[n].wanted.clone_from(&wanted);
         agent.wanted(self.now, wanted);
     }

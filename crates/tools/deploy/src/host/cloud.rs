@@ -4,7 +4,7 @@ use super::cluster::Ceph;
 use super::system::{entries, exists, give, in_memory, put, say, word};
 use super::{setup, units};
 use crate::api::Api;
-use crate::cloud_needs::{COMPUTE_PACKAGES, PGS, POOLS, UEFI_PACKAGES, users};
+use crate::cloud_needs::{COMPUTE_PACKAGES, OPTIONAL_PACKAGES, PGS, POOLS, users};
 use crate::data_pools;
 use crate::wire::{Files, Level};
 use anyhow::Context;
@@ -144,8 +144,10 @@ pub fn start_agent(flags: &[String], keyring: &str, secret: &str) -> anyhow::Res
     }
     if !flags.iter().any(|flag| flag == "--fake") {
         setup::apt_install(&[COMPUTE_PACKAGES, &["libvirt-daemon-system"]].concat())?;
-        if let Err(e) = setup::apt_install(UEFI_PACKAGES) {
-            say(Level::Warning, &format!("UEFI guests will not start: {e:#}"));
+        for (package, loss) in OPTIONAL_PACKAGES {
+            if let Err(e) = setup::apt_install(&[package]) {
+                say(Level::Warning, &format!("{loss}: {e:#}"));
+            }
         }
     }
     setup::push_key(files::CINDER, keyring, "loligo")?;

@@ -181,8 +181,10 @@ async fn start(
     members::up(layout, progress, settings).await?;
     if settings.hypervisor != Hypervisor::Fake {
         packages::ensure(deploy::cloud_needs::COMPUTE_PACKAGES)?;
-        if let Err(e) = packages::ensure(deploy::cloud_needs::UEFI_PACKAGES) {
-            say::aside(&format!("UEFI guests will not start: {e:#}"));
+        for (package, loss) in deploy::cloud_needs::OPTIONAL_PACKAGES {
+            if let Err(e) = packages::ensure(&[package]) {
+                say::aside(&format!("{loss}: {e:#}"));
+            }
         }
         start_libvirt(layout, progress, settings).await?;
         bridge::make(&settings.tag, settings.public)?;

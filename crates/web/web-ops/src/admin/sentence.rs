@@ -62,7 +62,8 @@ pub struct Sentence {
 
 /// The segments of a path from its first collection on.
 fn resource_path(path: &str) -> Vec<&str> {
-    const SERVICES: [&str; 6] = ["identity", "image", "volume", "network", "compute", "placement"];
+    const SERVICES: [&str; 7] =
+        ["identity", "image", "volume", "network", "load-balancer", "compute", "placement"];
     let mut segments = path.split('/').filter(|segment| !segment.is_empty()).peekable();
     segments.next_if(|service| SERVICES.contains(service));
     segments.next_if(|version| ["v2", "v2.0", "v2.1", "v3"].contains(version));

@@ -4,6 +4,7 @@
 //! they have no rights of their own, and know nothing of the cloud's records.
 
 mod access;
+mod balancers;
 mod images;
 mod json;
 mod login;
@@ -60,7 +61,16 @@ fn nav() -> Vec<NavGroup> {
         NavGroup { title: "", links: vec![("Overview", crate::ROOT)] },
         group("Compute", &[&servers::SERVERS, &images::IMAGES, &access::KEYS]),
         group("Disks", &[&volumes::VOLUMES, &volumes::SNAPSHOTS, &volumes::BACKUPS]),
-        group("Network", &[&networks::NETWORKS, &networks::ROUTERS, &access::GROUPS, &access::FLOATING]),
+        group(
+            "Network",
+            &[
+                &networks::NETWORKS,
+                &networks::ROUTERS,
+                &balancers::BALANCERS,
+                &access::GROUPS,
+                &access::FLOATING,
+            ],
+        ),
     ]
 }
 
@@ -100,6 +110,7 @@ impl Site for Dashboard {
             }
             (Some((&"networks", [])), _) => Box::pin(topology::page(s, visit)),
             (Some((&"networks" | &"routers", _)), _) => Box::pin(networks::route(s, visit, &path)),
+            (Some((&"balancers", rest)), _) => Box::pin(balancers::route(s, visit, rest)),
             (Some((&"groups" | &"floating" | &"keys", _)), _) => Box::pin(access::route(s, visit, &path)),
             (Some((&"admin" | &"storage", _)), Some(extension)) => extension.handle(s, visit),
             (Some((&"admin" | &"storage", _)), None) => {

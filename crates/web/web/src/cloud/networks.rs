@@ -79,11 +79,12 @@ pub fn address_of(port: &Value) -> &str {
     port["fixed_ips"][0].text("ip_address")
 }
 
-/// The URL of the server or router that has a port, and which of them it is.
+/// The URL of the server, router or balancer that has a port, and which of them it is.
 pub fn device_of(port: &Value) -> Cell {
     let (owner, id) = (port.text("device_owner"), escape(port.text("device_id")));
     match owner.split_once(':') {
         Some(("compute", _)) => Cell::link("Server", format!("/dashboard/servers/{id}")),
+        Some((_, "load_balancer")) => Cell::link("Load balancer", format!("/dashboard/balancers/{id}")),
         Some((_, role)) if role.contains("router") => Cell::link("Router", format!("{}/{id}", ROUTERS.url)),
         other => Cell::text(words(other.map_or(owner, |(_, role)| role))),
     }

@@ -167,10 +167,11 @@ impl Resource {
         if id.is_empty() {
             return Err(gone());
         }
-        let body = s
-            .get(&self.api_of(id))
-            .await
-            .map_err(|fault| if fault.status == 404 { gone() } else { fault })?;
+        // Only the load-balancing service says that another project has it.
+        let is_gone =
+            |fault: &Fault| fault.status == 404 || fault.status == 403 && self.keys.0 == "loadbalancer";
+        let body =
+            s.get(&self.api_of(id)).await.map_err(|fault| if is_gone(&fault) { gone() } else { fault })?;
         Ok(self.unwrap(body))
     }
     /// Makes an item of these fields, without those that are null.

@@ -137,7 +137,8 @@ fn accepted(answer: Answer) -> Result<Answer, Fault> {
     }
     let body = answer.value();
     let inner = body.as_object().into_iter().flat_map(|fields| fields.values());
-    let message = inner.chain([&body]).map(|error| error.text("message")).find(|text| !text.is_empty());
+    let texts = inner.chain([&body]).map(|error| error.text("message"));
+    let message = texts.chain([body.text("faultstring")]).find(|text| !text.is_empty());
     let message = message.unwrap_or(http_core::title(answer.status));
     Err(Fault::new(answer.status, message.trim_end_matches("<br /><br />")))
 }

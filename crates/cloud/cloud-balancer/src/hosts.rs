@@ -1,0 +1,126 @@
+//! What a host gets of its balancers, and what it reports of them.
+
+use crate::kind::{Kind, parts as rows};
+use cloud_state::balancer::{self as stored, Observed, Placement, PlacementsBy, Tables};
+use cloud_state::feed::{Topic, digest};
+use cloud_state::network::Port;
+use cloud_state::{Here, State};
+use core::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use host_state::sync::{Has, Part};
+use hostnet_core::balancer::{Balancer, Interface, Item, Report};
+use hostnet_core::plan::{Leg, Way};
+use ipnet::IpNet;
+use std::collections::BTreeMap;
+
+/// Characters of a fault.
+const FAULT_MAX: usize = 255;
+
+fn items<T: Kind>(all: &Tables, balancer: Option<&str>) -> Vec<Item<T>> {
+    let up = balancer.into_iter().flat_map(|id| rows::<T>(all, id)).filter(|row| row.is_up);
+    up.map(|row| Item { id: row.id.clone(), parent: row.parent.clone(), settings: row.settings.clone() })
+        .collect()
+}
+
+/// The first interface has the default route. Another leads to the members that name its subnet.
+fn interface(state: &State, balancer: &str, port: &Port, is_first: bool) -> Interface {
+    let (mut ips, mut routes) = (Vec::new(), Vec::new());
+    for fixed in &port.ips {
+        let Some(subnet) = state.network.subnets.get(&fixed.subnet) else { continue };
+        ips.extend(IpNet::new(fixed.address, subnet.cidr.prefix_len()));
+        if let Some(via) = subnet.gateway {
+            let any =
+                if via.is_ipv6() { IpAddr::V6(Ipv6Addr::UNSPECIFIED) } else { Ipv4Addr::UNSPECIFIED.into() };
+            routes.extend(IpNet::new(any, 0).ok().filter(|_| is_first).map(|to| Way { to, via }));
+            let members = rows::<stored::Member>(&state.balancer, balancer).map(|row| &row.settings);
+            let own = members.filter(|member| !is_first && member.subnet.as_ref() == Some(&subnet.id));
+            let addresses = own.flat_map(|member| [member.address].into_iter().chain(member.monitor_address));
+            let beyond = addresses.filter(|to| to.is_ipv6() == via.is_ipv6() && !subnet.cidr.contains(to));
+            routes.extend(beyond.map(|to| Way { to: to.into(), via }));
+        }
+        let ways = subnet.ways.iter().filter(|way| is_first || way.destination.prefix_len() > 0);
+        routes.extend(ways.map(|way| Way { to: way.destination, via: way.nexthop }));
+    }
+    let leg = Leg { port: port.id.clone(), network: port.network.clone(), mac: port.mac.clone(), ips };
+    Interface { leg, routes }
+}
+
+fn ports<'s>(state: &'s State, placement: &'s Placement) -> impl Iterator<Item = &'s Port> {
+    placement.ports.iter().filter_map(|id| state.network.ports.get(id))
+}
+
+fn desired(state: &State, placement: &Placement) -> Balancer {
+    let (all, id) = (&state.balancer, placement.id.as_str());
+    let row = all.balancers.get(id).expect("a placement comes and goes with its balancer");
+    let serving = (row.is_up && !placement.is_withdrawn).then_some(id);
+    let ports = ports(state, placement).filter(|_| !placement.is_withdrawn).enumerate();
+    Balancer {
+        id: id.to_owned(),
+        revision: placement.revision,
+        address: row.settings.address,
+        interfaces: ports.map(|(number, port)| interface(state, id, port, number == 0)).collect(),
+        listeners: items(all, serving),
+        pools: items(all, serving),
+        members: items(all, serving),
+        monitors: items(all, serving),
+        policies: items(all, serving),
+        rules: items(all, serving),
+    }
+}
+
+/// A host's balancers. Only those that it lacks are read in full.
+pub fn parts(here: &Here, state: &State, host: &str, has: Has<'_>) -> Vec<Part<Balancer>> {
+    let part = |placement: &Placement| {
+        let networks: Vec<_> =
+            ports(state, placement).map(|port| Topic::Network(&port.network).id()).collect();
+        let generation =
+            digest(&("balancer", &placement.id, placement.revision, here.generations.of(&networks)));
+        Part::new(generation, has, || desired(state, placement))
+    };
+    state.balancer.placements.by(PlacementsBy::Host(host)).map(part).collect()
+}
+
+/// The record after a report. A total that has fallen has begun again, as all do on another host.
+fn observed(all: &Tables, old: Observed, host: &str, mut report: Report) -> Observed {
+    let Observed { id, mut stats, reported, .. } = old;
+    let mut before = if old.host == host { reported } else { BTreeMap::new() };
+    let has_listener = |listener: &String| all.listeners.get(listener).is_some_and(|l| l.balancer == id);
+    report.health.retain(|member, _| all.members.get(member).is_some_and(|m| m.balancer == id));
+    report.stats.retain(|listener, _| has_listener(listener));
+    stats.retain(|listener, _| has_listener(listener));
+    stats.values_mut().for_each(|stats| stats.active = 0);
+    for (listener, now) in &report.stats {
+        let (sum, before) = (stats.entry(listener.clone()).or_default(), before.get(listener));
+        sum.active = now.active;
+        for (n, (sum, now)) in sum.totals.iter_mut().zip(now.totals).enumerate() {
+            *sum = sum.saturating_add(now.checked_sub(before.map_or(0, |b| b.totals[n])).unwrap_or(now));
+        }
+    }
+    // An agent that has just started may not have read the counters yet.
+    before.retain(|listener, _| has_listener(listener));
+    before.extend(report.stats);
+    let Report { revision, fault, health, .. } = report;
+    let fault = fault.map(|fault| fault.chars().take(FAULT_MAX).collect());
+    Observed { id, host: host.to_owned(), revision, fault, health, stats, reported: before }
+}
+
+/// Takes a host's reports. A withdrawn balancer that it has removed goes to its next host.
+pub fn hear(state: &mut State, host: &str, reports: &BTreeMap<String, Report>) {
+    for (id, report) in reports {
+        let all = &mut state.balancer;
+        let is_current = |p: &&Placement| p.host == host && report.revision <= p.revision;
+        let Some(placement) = all.placements.get(id).filter(is_current).cloned() else { continue };
+        let old = all.observed.get(id).cloned().unwrap_or(Observed { id: id.clone(), ..Observed::default() });
+        let mut new = observed(all, old, host, report.clone());
+        let has_left =
+            placement.is_withdrawn && report.revision == placement.revision && report.fault.is_none();
+        if has_left {
+            new.reported.clear();
+        }
+        if all.observed.get(id) != Some(&new) {
+            all.observed.put(new);
+        }
+        if has_left {
+            cloud_network::move_balancer(state, placement);
+        }
+    }
+}

@@ -1,0 +1,51 @@
+//! Load balancers (Octavia's API v2). Each is a namespace on one host, and needs no guest.
+//!
+//! Ring 2. Its records are in [`cloud_state::balancer`]. The network service chooses their hosts.
+//! - `routes`: paths. `policy`: rights. `lists`: filters, order and pages.
+//! - `kind`: finding and showing a resource of any kind. `resource`: making and storing one.
+//! - `balancers`, `listeners`, `pools`, `members`, `monitors`, `l7_policies`, `l7_rules`, `quotas`, `about`:
+//!   a file for each kind.
+//! - `tree`: the end of each change, with the checks of a whole balancer. `status`: its statuses.
+//! - `hosts`: what a host gets, and what it reports.
+//!
+//! Unlike Octavia's, a pending balancer takes further changes: its host applies the newest revision.
+
+mod about;
+mod balancers;
+mod hosts;
+mod kind;
+mod l7_policies;
+mod l7_rules;
+mod listeners;
+mod lists;
+mod members;
+mod monitors;
+mod policy;
+mod pools;
+mod quotas;
+mod resource;
+mod routes;
+mod status;
+mod tree;
+
+pub use hosts::{hear, parts};
+
+use cloud_state::Service;
+use cloud_state::service::{no_jobs, none_finished};
+use http_core::Form;
+
+/// Its names in the catalogue and in paths.
+pub const SERVICE: Service = Service {
+    kind: "load-balancer",
+    name: "octavia",
+    endpoint: "",
+    prefix: "/load-balancer",
+    port: 9876,
+    form: Form::Balancer,
+    microversions: None,
+    routes: &routes::ROUTES,
+    absent: routes::ABSENT,
+    rules: policy::RULES,
+    jobs: no_jobs,
+    finished: none_finished,
+};

@@ -1,0 +1,106 @@
+//! The ports of load balancers. That service makes and removes them in its own changes.
+
+use crate::eye::Eye;
+use crate::input::fault;
+use crate::ports::{self, Taker, Wish, allocate};
+use crate::{networks, quotas, subnets};
+use cloud_state::balancer::{PORT_OWNER, PlacementsBy};
+use cloud_state::network::{Port, Subnet, SubnetsBy};
+use cloud_state::{Ctx, State};
+use core::net::IpAddr;
+use http_core::Fault;
+
+/// The subnet of this id, or else the network's subnet for an address. IPv4 comes first.
+pub fn find_subnet(
+    ctx: &Ctx<'_>,
+    state: &State,
+    (network, subnet): (Option<&str>, Option<&str>),
+    address: Option<IpAddr>,
+) -> Result<Subnet, Fault> {
+    let (all, eye) = (&state.network, Eye::of(ctx));
+    let found = match (network, subnet) {
+        (_, Some(id)) => {
+            Some(subnets::find(all, &eye, id)?).filter(|s| network.is_none_or(|n| n == s.network))
+        }
+        (network, None) => {
+            let network = networks::find(all, &eye, network.unwrap_or_default())?;
+            let fits = |s: &&Subnet| address.is_none_or(|address| s.cidr.contains(&address));
+            all.subnets.by(SubnetsBy::Network(&network.id)).filter(fits).min_by_key(|s| s.is_v6())
+        }
+    };
+    found.cloned().ok_or_else(|| Fault::bad_request("The network has no such subnet."))
+}
+
+/// Makes a balancer's port, if the caller could make one there himself.
+pub fn create(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    (project, balancer): (&str, &str),
+    subnet: &Subnet,
+    address: Option<IpAddr>,
+) -> Result<Port, Fault> {
+    let (all, eye) = (&mut state.network, Eye::of(ctx));
+    let network = networks::find(all, &eye, &subnet.network)?;
+    if !eye.owns(&network.project) && !eye.shares(all, network) {
+        return Err(Fault::forbidden(format!("The project may have no ports in network {}.", network.id)));
+    }
+    quotas::check(all, project, "port", 1)?;
+    let mut port = ports::new(ctx, all, project, &subnet.network, PORT_OWNER, balancer);
+    port.name = format!("octavia-lb-{balancer}");
+    let wish = [Wish { subnet: Some(subnet.id.clone()), address }];
+    ports::check_wishes(all, &eye, &port, wish.iter())?;
+    let to = Taker { network: &subnet.network, owner: PORT_OWNER, mac: &port.mac, has: &[] };
+    port.ips = allocate(ctx, all, to, Some(&wish))?;
+    port.ips.retain(|fixed| fixed.subnet == subnet.id);
+    all.ports.put(port.clone());
+    Ok(port)
+}
+
+/// Gives a balancer a port that is there. As a router's interface does, it loses its filters.
+pub fn borrow(
+    ctx: &Ctx<'_>,
+    state: &mut State,
+    (project, balancer): (&str, &str),
+    id: &str,
+) -> Result<Port, Fault> {
+    let mut port = ports::find(&state.network, &Eye::of(ctx), id)?.clone();
+    if port.project != project {
+        return Err(Fault::forbidden(format!("Port {id} belongs to another project.")));
+    }
+    if !port.device.is_empty() || !port.owner.is_empty() || !port.host.is_empty() || port.trunk.is_some() {
+        return Err(Fault::conflict(format!("Port {id} is in use.")));
+    }
+    if port.qos_policy.is_some() {
+        return Err(Fault::absent("QoS on the ports of load balancers"));
+    }
+    (port.device, port.owner, port.up) = (balancer.to_owned(), PORT_OWNER.to_owned(), true);
+    (port.security, port.groups, port.pairs) = (false, Vec::new(), Vec::new());
+    port.meta.touch(ctx.now);
+    state.network.ports.put(port.clone());
+    Ok(port)
+}
+
+/// Removes a balancer's port. A borrowed one is free again, and filtered as its network says.
+pub fn release(ctx: &Ctx<'_>, state: &mut State, id: &str, is_borrowed: bool) {
+    let all = &mut state.network;
+    let Some(mut port) = all.ports.get(id).filter(|_| is_borrowed).cloned() else {
+        return ports::remove(all, id);
+    };
+    (port.device, port.owner, port.host) = Default::default();
+    port.security = all.networks.get(&port.network).is_none_or(|network| network.port_security);
+    port.meta.touch(ctx.now);
+    all.ports.put(port);
+}
+
+/// Refuses to remove a balancer's port, or to change more of it than its name and description.
+pub(crate) fn check_change(state: &State, id: &str, new: Option<&Port>) -> Result<(), Fault> {
+    let Some(balancer) = state.balancer.placements.by(PlacementsBy::Port(id)).next() else { return Ok(()) };
+    let is_same = |(old, new): (&Port, &Port)| {
+        (&old.mac, &old.ips, &old.device, &old.owner, &old.host, old.up, old.security)
+            == (&new.mac, &new.ips, &new.device, &new.owner, &new.host, new.up, new.security)
+    };
+    if state.network.ports.get(id).zip(new).is_some_and(is_same) {
+        return Ok(());
+    }
+    Err(fault(409, "ServicePortInUse", format!("Port {id} belongs to load balancer {}.", balancer.id)))
+}

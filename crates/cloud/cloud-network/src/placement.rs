@@ -1,0 +1,147 @@
+//! The hosts of routers and load balancers. Both are an [`Appliance`]: a namespace with ports, on one host.
+//!
+//! An appliance stays on its host while that is silent, since the namespace outlives the agent. It moves when
+//! the host is fenced or forced down. A balancer can also be withdrawn from a host that lives, and moves when
+//! that has confirmed it. So no address has two holders.
+
+use cloud_state::State;
+use cloud_state::balancer::{Placement, PlacementsBy};
+use cloud_state::network::{Port, PortsBy, Router, RoutersBy, Tables};
+
+/// Something that runs on one host, with all its ports.
+trait Appliance {
+    /// Empty while no host can take it.
+    fn host(&self) -> &str;
+    fn ports<'t>(&self, all: &'t Tables) -> Vec<&'t Port>;
+
+    /// True if it has ports, and the host has all their physical networks.
+    fn fits(&self, all: &Tables, host: &str) -> bool {
+        let Some(host) = all.hosts.get(host) else { return false };
+        let ports = self.ports(all);
+        !ports.is_empty()
+            && (ports.iter().filter_map(|p| all.networks.get(&p.network)?.wire.physical()))
+                .all(|name| host.bridges.contains_key(name))
+    }
+
+    /// The living hosts that could take it.
+    fn candidates<'t>(&self, all: &'t Tables) -> impl Iterator<Item = &'t str> {
+        all.hosts.iter().filter(|h| h.alive && self.fits(all, &h.name)).map(|h| h.name.as_str())
+    }
+
+    fn can_move(&self, all: &Tables) -> bool {
+        self.candidates(all).any(|host| host != self.host())
+    }
+
+    /// The cheapest candidate; empty without any.
+    fn choose<C: Ord>(&self, all: &Tables, cost: impl Fn(&str) -> C) -> String {
+        self.candidates(all).min_by_key(|host| cost(host)).unwrap_or_default().to_owned()
+    }
+
+    fn bind_ports(&self, all: &mut Tables) {
+        let ports = self.ports(all).into_iter().filter(|p| p.host != self.host());
+        for port in ports.cloned().collect::<Vec<_>>() {
+            all.ports.put(Port { host: self.host().to_owned(), ..port });
+        }
+    }
+}
+
+impl Appliance for Router {
+    fn host(&self) -> &str {
+        &self.host
+    }
+    fn ports<'t>(&self, all: &'t Tables) -> Vec<&'t Port> {
+        all.ports.by(PortsBy::Device(&self.id)).filter(|p| p.is_own()).collect()
+    }
+}
+
+impl Appliance for Placement {
+    fn host(&self) -> &str {
+        &self.host
+    }
+    fn ports<'t>(&self, all: &'t Tables) -> Vec<&'t Port> {
+        self.ports.iter().filter_map(|id| all.ports.get(id)).collect()
+    }
+}
+
+/// Gives a host to each router that needs one. Those of `failed` do.
+pub fn place_routers(all: &mut Tables, failed: Option<&str>) {
+    let is_idle = |r: &&Router| Some(r.host()) == failed || !r.fits(all, &r.host);
+    for router in all.routers.iter().filter(is_idle).cloned().collect::<Vec<_>>() {
+        let host = router.choose(all, |host| all.routers.totals(RoutersBy::Host(host)).count);
+        if host != router.host {
+            let router = Router { host, ..router };
+            router.bind_ports(all);
+            all.routers.put(router);
+        }
+    }
+}
+
+fn is_disabled(state: &State, host: &str) -> bool {
+    state.compute.hosts.get(host).is_some_and(|host| !host.enabled)
+}
+
+/// Gives a host to a balancer that runs nowhere. It gets a disabled one, or its last, only if it must.
+pub fn move_balancer(state: &mut State, old: Placement) {
+    let load = |host: &str| state.balancer.placements.totals(PlacementsBy::Host(host)).count;
+    let host = old.choose(&state.network, |host| (is_disabled(state, host), host == old.host, load(host)));
+    if host != old.host || old.is_withdrawn {
+        let new = Placement { host, revision: old.revision + 1, is_withdrawn: false, ..old };
+        new.bind_ports(&mut state.network);
+        state.balancer.placements.put(new);
+    }
+}
+
+/// Has a balancer's host give it up. [`move_balancer`] follows when the host has confirmed that.
+pub fn withdraw_balancer(state: &mut State, old: Placement) {
+    if !old.is_withdrawn && !old.host.is_empty() {
+        state.balancer.placements.put(Placement { revision: old.revision + 1, is_withdrawn: true, ..old });
+    }
+}
+
+/// Sees to it that a balancer is, or will be, on a host that has its networks.
+pub fn place_balancer(state: &mut State, placement: Placement) {
+    if state.network.hosts.get(&placement.host).is_none() {
+        return move_balancer(state, placement);
+    }
+    placement.bind_ports(&mut state.network);
+    if !placement.fits(&state.network, &placement.host) {
+        withdraw_balancer(state, placement);
+    }
+}
+
+/// Gives a host to each appliance that needs one.
+pub fn place(state: &mut State) {
+    place_routers(&mut state.network, None);
+    for placement in state.balancer.placements.iter().cloned().collect::<Vec<_>>() {
+        place_balancer(state, placement);
+    }
+}
+
+fn balancers_on(state: &State, host: &str) -> Vec<Placement> {
+    state.balancer.placements.by(PlacementsBy::Host(host)).cloned().collect()
+}
+
+/// True if a router or a balancer of this host could go to another one.
+pub fn can_fail_over(state: &State, host: &str) -> bool {
+    let all = &state.network;
+    all.routers.by(RoutersBy::Host(host)).any(|router| router.can_move(all))
+        || state.balancer.placements.by(PlacementsBy::Host(host)).any(|balancer| balancer.can_move(all))
+}
+
+/// The appliances of a host that is not alive move. The caller vouches that they answer there no more.
+pub fn fail_over(state: &mut State, host: &str) {
+    place_routers(&mut state.network, Some(host));
+    balancers_on(state, host).into_iter().for_each(|placement| move_balancer(state, placement));
+}
+
+/// Withdraws the balancers of a disabled host that an enabled one can take. Returns how many are leaving,
+/// and how many stay.
+pub fn drain_balancers(state: &mut State, host: &str) -> [usize; 2] {
+    let is_alive = state.network.hosts.get(host).is_some_and(|host| host.alive);
+    let can_leave =
+        |p: &Placement| is_alive && p.candidates(&state.network).any(|to| !is_disabled(state, to));
+    let (leaving, staying): (Vec<_>, Vec<_>) = balancers_on(state, host).into_iter().partition(can_leave);
+    let counts = [leaving.len(), staying.len()];
+    leaving.into_iter().for_each(|placement| withdraw_balancer(state, placement));
+    counts
+}

@@ -1,0 +1,192 @@
+//! The records of the load-balancing service. The settings in them are those that hosts get.
+
+#![allow(missing_docs, reason = "a stored field has a comment where its name does not say enough")]
+
+use crate::When;
+use crate::feed::{Generations, Topic};
+use crate::index::{Entries, IndexKey};
+use crate::table::Row;
+use core::net::IpAddr;
+pub use hostnet_core::balancer::settings::{Listener, Member, Monitor, Policy, Pool, Rule};
+use hostnet_core::balancer::{Health, Stats};
+use levels::CloudLevel;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// The owner of a balancer's ports.
+pub const PORT_OWNER: &str = "network:load_balancer";
+
+crate::table::tables! {
+    /// The tables of the load-balancing service.
+    Tables {
+        balancers: Resource<Balancer>,
+        listeners: Resource<Listener>,
+        pools: Resource<Pool>,
+        members: Resource<Member>,
+        monitors: Resource<Monitor>,
+        policies: Resource<Policy>,
+        rules: Resource<Rule>,
+        placements: Placement,
+        observed: Observed,
+        quotas: Quota,
+    }
+}
+
+/// A balancer, or a part of one.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Resource<T> {
+    pub id: String,
+    pub project: String,
+    pub balancer: String,
+    /// The pool of a member or monitor, the listener of a policy, the policy of a rule; else the balancer.
+    pub parent: String,
+    pub name: String,
+    pub description: String,
+    pub tags: Vec<String>,
+    pub is_up: bool,
+    pub created: When,
+    pub updated: When,
+    /// The balancer's revisions that brought it, and its last change.
+    pub revisions: [u64; 2],
+    pub settings: T,
+}
+
+/// The settings of one kind of [`Resource`].
+pub trait Settings: Serialize + DeserializeOwned + Clone + PartialEq {
+    /// As [`Row::PREFIX`].
+    const PREFIX: &'static str;
+    fn table(all: &Tables) -> &crate::table::Table<Resource<Self>>;
+    fn table_mut(all: &mut Tables) -> &mut crate::table::Table<Resource<Self>>;
+}
+
+macro_rules! settings {
+    ($($type:ty: $table:ident,)*) => {$(
+        impl Settings for $type {
+            const PREFIX: &'static str = concat!("balancer/", stringify!($table), "/");
+            fn table(all: &Tables) -> &crate::table::Table<Resource<Self>> {
+                &all.$table
+            }
+            fn table_mut(all: &mut Tables) -> &mut crate::table::Table<Resource<Self>> {
+                &mut all.$table
+            }
+        }
+    )*};
+}
+settings! {
+    Balancer: balancers, Listener: listeners, Pool: pools, Member: members, Monitor: monitors, Policy: policies,
+    Rule: rules,
+}
+
+impl<T: Settings> Row for Resource<T> {
+    const PREFIX: &'static str = T::PREFIX;
+    const SINCE: CloudLevel = CloudLevel::V3;
+    fn key(&self) -> String {
+        self.id.clone()
+    }
+    fn index(&self, entries: &mut Entries<Self>) {
+        for key in
+            [By::All, By::Project(&self.project), By::Balancer(&self.balancer), By::Parent(&self.parent)]
+        {
+            entries.add(key).rank(self.created.as_micros());
+        }
+    }
+}
+
+/// The indexes of each [`Resource`], in the order of creation.
+#[derive(Hash, Clone, Copy)]
+pub enum By<'a> {
+    All,
+    Project(&'a str),
+    Balancer(&'a str),
+    Parent(&'a str),
+}
+impl<T> IndexKey<Resource<T>> for By<'_> {}
+
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Balancer {
+    pub address: IpAddr,
+    pub port: String,
+    pub network: String,
+    pub subnet: String,
+    pub provider: String,
+    /// Its user brought the port, so that outlives it.
+    pub is_port_borrowed: bool,
+}
+
+/// Where a balancer runs.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Placement {
+    /// The balancer's.
+    pub id: String,
+    /// Empty while no host can take it.
+    pub host: String,
+    /// The port of the virtual address, and then one for each other subnet of its members.
+    pub ports: Vec<String>,
+    /// Grows with each change of the balancer or of a part, and with each step of a move.
+    pub revision: u64,
+    /// Its host must give it up. Then another one gets it.
+    pub is_withdrawn: bool,
+}
+
+impl Row for Placement {
+    const PREFIX: &'static str = "balancer/placements/";
+    const SINCE: CloudLevel = CloudLevel::V3;
+    fn key(&self) -> String {
+        self.id.clone()
+    }
+    fn index(&self, entries: &mut Entries<Placement>) {
+        entries.add(PlacementsBy::Host(&self.host));
+        entries.extend(self.ports.iter().map(|port| PlacementsBy::Port(port)));
+    }
+    fn topics(&self, generations: &mut Generations) {
+        generations.add(Topic::Host(&self.host), self);
+    }
+}
+
+/// The indexes of [`Placement`].
+#[derive(Hash)]
+pub enum PlacementsBy<'a> {
+    Host(&'a str),
+    Port(&'a str),
+}
+impl IndexKey<Placement> for PlacementsBy<'_> {}
+
+/// What a balancer's hosts have reported.
+#[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
+pub struct Observed {
+    /// The balancer's.
+    pub id: String,
+    /// The host of the last report.
+    pub host: String,
+    pub revision: u64,
+    pub fault: Option<String>,
+    pub health: Health,
+    /// The listeners' traffic on all hosts that the balancer has had.
+    pub stats: BTreeMap<String, Stats>,
+    /// As in the last report.
+    pub reported: BTreeMap<String, Stats>,
+}
+
+impl Row for Observed {
+    const PREFIX: &'static str = "balancer/observed/";
+    const SINCE: CloudLevel = CloudLevel::V3;
+    fn key(&self) -> String {
+        self.id.clone()
+    }
+}
+
+#[derive(Serialize, Deserialize, Clone, Debug, Default)]
+pub struct Quota {
+    pub project: String,
+    /// -1 is no limit.
+    pub limits: BTreeMap<String, i64>,
+}
+
+impl Row for Quota {
+    const PREFIX: &'static str = "balancer/quotas/";
+    const SINCE: CloudLevel = CloudLevel::V3;
+    fn key(&self) -> String {
+        self.project.clone()
+    }
+}

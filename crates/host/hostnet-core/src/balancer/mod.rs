@@ -1,0 +1,181 @@
+//! [`Balancer`]: a load balancer as its host gets it. It is a namespace that has the balancer's address.
+//!
+//! - [`settings`]: what users choose. [`devices`]: the namespace's interfaces and routes.
+//! - [`rules`]: nftables balances TCP and UDP. [`proxy`]: HAProxy takes the listeners that need more.
+//! - [`health`]: from probes to a member's state. [`counters`]: statistics, as the kernel gives them.
+
+pub mod counters;
+pub mod devices;
+pub mod health;
+pub mod proxy;
+pub mod rules;
+pub mod settings;
+
+use crate::plan::{Leg, Way};
+use core::net::IpAddr;
+use serde::{Deserialize, Serialize};
+use settings::{Action, Algorithm, Listener, Member, Monitor, Policy, Pool, Protocol, Rule, Timeouts};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A load balancer. It has only those items that are administratively up.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Balancer {
+    /// Its id.
+    pub id: String,
+    /// Grows with each change, and with each move.
+    pub revision: u64,
+    /// The virtual address.
+    pub address: IpAddr,
+    /// The first has the virtual address, the others lead to members. Without any the balancer is withdrawn:
+    /// the host removes it and reports the revision, and only then does another host get it.
+    pub interfaces: Vec<Interface>,
+    /// Its listeners.
+    pub listeners: Vec<Item<Listener>>,
+    /// Its pools.
+    pub pools: Vec<Item<Pool>>,
+    /// Their members.
+    pub members: Vec<Item<Member>>,
+    /// Their monitors.
+    pub monitors: Vec<Item<Monitor>>,
+    /// The L7 policies of listeners.
+    pub policies: Vec<Item<Policy>>,
+    /// The rules of these.
+    pub rules: Vec<Item<Rule>>,
+}
+
+/// A part of a balancer.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Item<T> {
+    /// Its id.
+    pub id: String,
+    /// The id of the item or balancer that it belongs to.
+    pub parent: String,
+    /// Its settings.
+    pub settings: T,
+}
+
+/// A balancer's interface in one subnet.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Interface {
+    /// The port.
+    pub leg: Leg,
+    /// The routes that lead through it.
+    pub routes: Vec<Way>,
+}
+
+/// Whether members pass their monitor, by their ids. One that has not been probed yet is missing.
+pub type Health = BTreeMap<String, bool>;
+
+/// The traffic of a listener.
+#[derive(Serialize, Deserialize, Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Stats {
+    /// Connections that are open now.
+    pub active: u64,
+    /// Connections, bytes from clients, bytes to clients and malformed requests. They only grow.
+    pub totals: [u64; 4],
+}
+
+/// The observed state of a balancer.
+#[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
+pub struct Report {
+    /// The revision that the host has applied, or has failed at.
+    pub revision: u64,
+    /// Why it has failed.
+    pub fault: Option<String>,
+    /// The members' health.
+    pub health: Health,
+    /// By the ids of the listeners that had traffic. The totals begin again with the namespace.
+    pub stats: BTreeMap<String, Stats>,
+}
+
+impl Report {
+    /// That of a balancer which is as desired, and has no traffic.
+    pub fn as_desired(balancer: &Balancer) -> Report {
+        Report { revision: balancer.revision, ..Report::default() }
+    }
+    /// At least the length of its JSON.
+    pub fn size(&self) -> usize {
+        1200 + 50 * self.health.len() + 170 * self.stats.len()
+    }
+}
+
+fn children<'a, T>(all: &'a [Item<T>], parent: &'a str) -> impl Iterator<Item = &'a Item<T>> {
+    all.iter().filter(move |item| item.parent == parent)
+}
+
+impl Balancer {
+    /// True if it must not be on the host.
+    pub fn is_withdrawn(&self) -> bool {
+        self.interfaces.is_empty()
+    }
+
+    fn pool(&self, id: &str) -> Option<&Item<Pool>> {
+        self.pools.iter().find(|pool| pool.id == id)
+    }
+
+    fn default_pool(&self, listener: &Listener) -> Option<&Item<Pool>> {
+        self.pool(listener.default_pool.as_deref()?)
+    }
+
+    /// The pools that a listener leads to.
+    fn pools_of(&self, listener: &Item<Listener>) -> Vec<&Item<Pool>> {
+        let redirected = children(&self.policies, &listener.id).filter_map(|p| match &p.settings.action {
+            Action::Pool(id) => Some(id),
+            _ => None,
+        });
+        let ids: BTreeSet<&String> = redirected.chain(&listener.settings.default_pool).collect();
+        ids.into_iter().filter_map(|id| self.pool(id)).collect()
+    }
+
+    /// The members that get a pool's new connections. Backups do only while no other can.
+    pub fn targets<'a>(&'a self, pool: &'a str, health: &Health) -> Vec<&'a Item<Member>> {
+        let usable = children(&self.members, pool)
+            .filter(|member| member.settings.weight > 0 && health.get(&member.id) != Some(&false));
+        let (backups, others): (Vec<_>, Vec<_>) = usable.partition(|member| member.settings.is_backup);
+        if others.is_empty() { backups } else { others }
+    }
+
+    /// True if a listener needs more than the translation of addresses.
+    fn is_proxied(&self, listener: &Listener) -> bool {
+        let needs_proxy = |pool: &Item<Pool>| {
+            matches!(pool.settings.protocol, Protocol::Proxy | Protocol::ProxyV2)
+                || pool.settings.algorithm == Algorithm::LeastConnections
+                || pool.settings.has_cookie()
+                || children(&self.members, &pool.id)
+                    .any(|member| member.settings.address.is_ipv6() != self.address.is_ipv6())
+        };
+        match listener.protocol {
+            Protocol::Udp => false,
+            Protocol::Http => true,
+            _ => {
+                listener.timeouts != Timeouts::default()
+                    || self.default_pool(listener).is_some_and(needs_proxy)
+            }
+        }
+    }
+
+    /// Each member that has a monitor, with it.
+    pub fn monitored(&self) -> impl Iterator<Item = (&Item<Member>, &Monitor)> {
+        let monitors = self.monitors.iter().filter(|monitor| self.pool(&monitor.parent).is_some());
+        monitors.flat_map(|m| children(&self.members, &m.parent).map(|member| (member, &m.settings)))
+    }
+
+    /// True if each text that goes into a command or a configuration unescaped has a harmless form. The API
+    /// lets no other in; this is the host's own check.
+    pub fn is_well_formed(&self) -> bool {
+        fn ids<T>(all: &[Item<T>]) -> impl Iterator<Item = &String> {
+            all.iter().map(|item| &item.id)
+        }
+        let is_id = |id: &String| id.len() == 36 && id.bytes().all(|b| b.is_ascii_hexdigit() || b == b'-');
+        let legs = || self.interfaces.iter().map(|interface| &interface.leg);
+        let items = ids(&self.listeners).chain(ids(&self.pools)).chain(ids(&self.members));
+        let cookies = self.pools.iter().filter_map(|p| p.settings.persistence.as_ref()?.cookie_name.as_ref());
+        let keys = self.rules.iter().filter_map(|rule| rule.settings.key.as_ref());
+        items.chain(legs().map(|leg| &leg.port)).chain([&self.id]).all(is_id)
+            && legs().all(|leg| crate::mac::bytes(&leg.mac).is_some())
+            && cookies.chain(keys).all(|name| settings::is_token(name))
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,193 @@
+//! The settings of a balancer's parts. The cloud stores them in the same form, so a change needs a format
+//! level.
+
+#![allow(missing_docs, reason = "a field has a comment where Octavia's name does not say enough")]
+
+use core::net::{IpAddr, SocketAddr};
+use ipnet::IpNet;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// Enums whose values have Octavia's words.
+macro_rules! words {
+    ($($name:ident { $($value:ident = $word:literal,)* })*) => {$(
+        #[derive(Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        pub enum $name { $(#[serde(rename = $word)] $value,)* }
+        impl $name {
+            pub const ALL: &[($name, &str)] = &[$(($name::$value, $word),)*];
+            pub fn word(self) -> &'static str {
+                match self { $($name::$value => $word,)* }
+            }
+        }
+    )*};
+}
+
+words! {
+    Protocol { Tcp = "TCP", Udp = "UDP", Http = "HTTP", Https = "HTTPS", Proxy = "PROXY", ProxyV2 = "PROXYV2", }
+    Algorithm {
+        RoundRobin = "ROUND_ROBIN", LeastConnections = "LEAST_CONNECTIONS", SourceIp = "SOURCE_IP",
+        SourceIpPort = "SOURCE_IP_PORT",
+    }
+    PersistenceType { SourceIp = "SOURCE_IP", HttpCookie = "HTTP_COOKIE", AppCookie = "APP_COOKIE", }
+    MonitorType {
+        Ping = "PING", Tcp = "TCP", Udp = "UDP-CONNECT", Http = "HTTP", Https = "HTTPS", TlsHello = "TLS-HELLO",
+    }
+    HttpMethod {
+        Get = "GET", Head = "HEAD", Post = "POST", Put = "PUT", Delete = "DELETE", Trace = "TRACE",
+        Options = "OPTIONS", Connect = "CONNECT", Patch = "PATCH",
+    }
+    ForwardedHeader { For = "X-Forwarded-For", Port = "X-Forwarded-Port", Proto = "X-Forwarded-Proto", }
+    RuleType { HostName = "HOST_NAME", Path = "PATH", FileType = "FILE_TYPE", Header = "HEADER", Cookie = "COOKIE", }
+    Comparison {
+        Regex = "REGEX", StartsWith = "STARTS_WITH", EndsWith = "ENDS_WITH", Contains = "CONTAINS",
+        EqualTo = "EQUAL_TO",
+    }
+}
+
+/// True for the name of a header or a cookie that means nothing in HAProxy's configuration.
+pub fn is_token(name: &str) -> bool {
+    !name.is_empty() && name.bytes().all(|b| b.is_ascii_alphanumeric() || b"-_.".contains(&b))
+}
+
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Listener {
+    pub protocol: Protocol,
+    pub port: u16,
+    pub connection_limit: Option<u32>,
+    pub default_pool: Option<String>,
+    /// Empty: all clients.
+    pub allowed_cidrs: Vec<IpNet>,
+    pub insert_headers: BTreeMap<ForwardedHeader, bool>,
+    pub timeouts: Timeouts,
+}
+
+impl Listener {
+    /// The protocol that carries it.
+    pub fn transport(&self) -> &'static str {
+        if self.protocol == Protocol::Udp { "udp" } else { "tcp" }
+    }
+}
+
+/// In milliseconds.
+#[derive(Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Timeouts {
+    pub client_data: u32,
+    pub member_connect: u32,
+    pub member_data: u32,
+    pub tcp_inspect: u32,
+}
+
+impl Default for Timeouts {
+    fn default() -> Timeouts {
+        Timeouts { client_data: 50_000, member_connect: 5000, member_data: 50_000, tcp_inspect: 0 }
+    }
+}
+
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Pool {
+    pub protocol: Protocol,
+    pub algorithm: Algorithm,
+    pub persistence: Option<Persistence>,
+}
+
+impl Pool {
+    /// True if a cookie keeps clients at their members.
+    pub fn has_cookie(&self) -> bool {
+        self.persistence.as_ref().is_some_and(|p| p.kind != PersistenceType::SourceIp)
+    }
+}
+
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Persistence {
+    pub kind: PersistenceType,
+    pub cookie_name: Option<String>,
+    /// In seconds.
+    pub timeout: Option<u32>,
+    /// The mask of the clients that count as one.
+    pub granularity: Option<IpAddr>,
+}
+
+impl Persistence {
+    /// A client that opens no connection for so long is forgotten.
+    pub fn seconds(&self) -> u32 {
+        self.timeout.unwrap_or(3600)
+    }
+}
+
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Member {
+    pub address: IpAddr,
+    pub port: u16,
+    pub subnet: Option<String>,
+    pub weight: u16,
+    pub is_backup: bool,
+    pub monitor_address: Option<IpAddr>,
+    pub monitor_port: Option<u16>,
+    /// Its addresses as the user wrote them, where that is not the usual way. Clients compare the texts.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub spellings: Vec<String>,
+}
+
+impl Member {
+    /// Where traffic goes.
+    pub fn endpoint(&self) -> SocketAddr {
+        SocketAddr::new(self.address, self.port)
+    }
+    /// Where probes go.
+    pub fn probed(&self) -> SocketAddr {
+        SocketAddr::new(self.monitor_address.unwrap_or(self.address), self.monitor_port.unwrap_or(self.port))
+    }
+}
+
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Monitor {
+    pub kind: MonitorType,
+    /// Seconds between two probes.
+    pub delay: u32,
+    /// Seconds that a probe may take.
+    pub timeout: u32,
+    /// Successes in a row that bring a member back.
+    pub max_retries: u8,
+    /// Failures in a row that take it out.
+    pub max_retries_down: u8,
+    /// Only for [`MonitorType::Http`] and [`MonitorType::Https`].
+    pub http: Option<HttpProbe>,
+}
+
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct HttpProbe {
+    pub method: HttpMethod,
+    pub path: String,
+    /// `200`, `200,202` or `200-204`.
+    pub expected_codes: String,
+    /// 1.1, not 1.0.
+    pub is_version_1_1: Option<bool>,
+    pub domain_name: Option<String>,
+}
+
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Policy {
+    /// From 1. The first policy whose rules all match decides.
+    pub position: u32,
+    pub action: Action,
+}
+
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub enum Action {
+    Reject,
+    Pool(String),
+    /// With the status code.
+    Url(String, u16),
+    /// With the status code.
+    Prefix(String, u16),
+}
+
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct Rule {
+    pub kind: RuleType,
+    pub comparison: Comparison,
+    /// The name of the header or cookie.
+    pub key: Option<String>,
+    pub value: String,
+    pub is_inverted: bool,
+}

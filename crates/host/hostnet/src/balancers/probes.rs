@@ -1,0 +1,159 @@
+//! [`Probes`]: a balancer's monitors. They probe from its namespace, so they see what its traffic does.
+
+use crate::space::inside;
+use hostnet_core::balancer::health::{STATUS_BYTES, Tracker};
+use hostnet_core::balancer::settings::{Monitor, MonitorType};
+use hostnet_core::balancer::{Balancer, Health};
+use socket2::{Domain, Protocol, Socket, Type};
+use std::collections::BTreeMap;
+use std::io;
+use std::net::SocketAddr;
+use std::os::fd::AsRawFd;
+use std::rc::Rc;
+use std::time::Duration;
+use tokio::io::{AsyncReadExt, AsyncWriteExt, Interest};
+use tokio::net::{TcpSocket, UdpSocket};
+use tokio::sync::{Mutex, Semaphore, watch};
+use tokio::task::{AbortHandle, spawn_local};
+use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
+
+/// Open probes of one balancer.
+const OPEN_MAX: usize = 256;
+/// Between the starts of two of them. So one balancer cannot keep the agent busy.
+const SPACING: Duration = Duration::from_millis(2);
+
+struct Shared {
+    space: String,
+    health: watch::Sender<Health>,
+    permits: Semaphore,
+    turn: Mutex<()>,
+}
+
+struct Task(SocketAddr, Monitor, AbortHandle);
+
+impl Drop for Task {
+    fn drop(&mut self) {
+        self.2.abort();
+    }
+}
+
+/// See the module's documentation.
+pub struct Probes {
+    shared: Rc<Shared>,
+    /// By the members' ids.
+    tasks: BTreeMap<String, Task>,
+}
+
+/// Without it, a socket of UDP does not learn that its host is unreachable.
+fn receive_errors(socket: &Socket, is_v6: bool) -> io::Result<()> {
+    let (level, name) =
+        if is_v6 { (libc::SOL_IPV6, libc::IPV6_RECVERR) } else { (libc::SOL_IP, libc::IP_RECVERR) };
+    let on: libc::c_int = 1;
+    // SAFETY: the descriptor is open, and the pointer and the length are those of `on`.
+    let result = unsafe {
+        libc::setsockopt(
+            socket.as_raw_fd(),
+            level,
+            name,
+            (&raw const on).cast(),
+            size_of_val(&on) as libc::socklen_t,
+        )
+    };
+    if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
+}
+
+fn open(space: &str, kind: MonitorType, to: SocketAddr) -> io::Result<Socket> {
+    let (kind, protocol) = match kind {
+        MonitorType::Tcp | MonitorType::Http | MonitorType::Https | MonitorType::TlsHello => {
+            (Type::STREAM, Protocol::TCP)
+        }
+        MonitorType::Udp => (Type::DGRAM, Protocol::UDP),
+        MonitorType::Ping => (Type::DGRAM, if to.is_ipv6() { Protocol::ICMPV6 } else { Protocol::ICMPV4 }),
+    };
+    let socket = inside(space, || Socket::new(Domain::for_address(to), kind.nonblocking(), Some(protocol)))?;
+    if protocol == Protocol::UDP {
+        receive_errors(&socket, to.is_ipv6())?;
+    }
+    Ok(socket)
+}
+
+async fn probe(socket: Socket, monitor: &Monitor, to: SocketAddr) -> io::Result<bool> {
+    if !matches!(monitor.kind, MonitorType::Udp | MonitorType::Ping) {
+        let tcp = TcpSocket::from_std_stream(socket.into()).connect(to).await?;
+        let name = monitor.http.as_ref().and_then(|http| http.domain_name.as_deref());
+        let mut stream: Box<dyn tls::Stream> = match monitor.kind {
+            MonitorType::Https | MonitorType::TlsHello => tls::probe(tcp, name).await?,
+            _ => Box::new(tcp),
+        };
+        let Some(http) = &monitor.http else { return Ok(true) };
+        stream.write_all(http.request(to).as_bytes()).await?;
+        stream.flush().await?;
+        let mut head = [0; STATUS_BYTES];
+        stream.read_exact(&mut head).await?;
+        return Ok(http.accepts(&head));
+    }
+    socket.connect(&to.into())?;
+    // The kernel completes an echo request. Any bytes do for UDP.
+    let echo_request = if to.is_ipv6() { 128 } else { 8 };
+    socket.send(&[echo_request, 0, 0, 0, 0, 0, 0, 0])?;
+    let socket = UdpSocket::from_std(socket.into())?;
+    socket.ready(Interest::READABLE | Interest::ERROR).await?;
+    Ok(socket.take_error()?.is_none())
+}
+
+async fn monitor(shared: Rc<Shared>, member: String, monitor: Monitor, to: SocketAddr) {
+    let seconds = |seconds: u32| Duration::from_secs(seconds.max(1).into());
+    let mut tracker = Tracker::new(shared.health.borrow().get(&member).copied());
+    let mut ticks = interval(seconds(monitor.delay));
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        ticks.tick().await;
+        let _permit = shared.permits.acquire().await;
+        let turn = shared.turn.lock().await;
+        sleep(SPACING).await;
+        drop(turn);
+        let socket = match open(&shared.space, monitor.kind, to) {
+            Ok(socket) => socket,
+            // The host's own trouble says nothing about the member.
+            Err(e) => {
+                tracing::debug!("no socket for a probe of member {member}: {e}");
+                continue;
+            }
+        };
+        let has_passed = match timeout(seconds(monitor.timeout), probe(socket, &monitor, to)).await {
+            Ok(result) => result.unwrap_or(false),
+            // A service of UDP need not answer.
+            Err(_) => monitor.kind == MonitorType::Udp,
+        };
+        if let Some(is_up) = tracker.note(&monitor, has_passed) {
+            shared.health.send_modify(|health| health.extend([(member.clone(), is_up)]));
+        }
+    }
+}
+
+impl Probes {
+    pub fn new(space: String, health: watch::Sender<Health>) -> Probes {
+        let shared = Shared { space, health, permits: Semaphore::new(OPEN_MAX), turn: Mutex::new(()) };
+        Probes { shared: Rc::new(shared), tasks: BTreeMap::new() }
+    }
+
+    /// Ends the probes that have changed. A member without a monitor loses its health.
+    pub fn retain(&mut self, balancer: &Balancer) {
+        let wanted =
+            balancer.monitored().map(|(member, monitor)| (&member.id, (member.settings.probed(), monitor)));
+        let wanted: BTreeMap<_, _> = wanted.collect();
+        self.tasks.retain(|id, Task(to, monitor, _)| wanted.get(id) == Some(&(*to, monitor)));
+        self.shared.health.send_modify(|health| health.retain(|id, _| wanted.contains_key(id)));
+    }
+
+    /// Starts those that are missing. The namespace must have its devices.
+    pub fn start(&mut self, balancer: &Balancer) {
+        for (member, settings) in balancer.monitored() {
+            self.tasks.entry(member.id.clone()).or_insert_with(|| {
+                let to = member.settings.probed();
+                let task = spawn_local(monitor(self.shared.clone(), member.id.clone(), settings.clone(), to));
+                Task(to, settings.clone(), task.abort_handle())
+            });
+        }
+    }
+}
