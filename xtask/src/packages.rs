@@ -51,7 +51,10 @@ pub const LIBVIRT: &[&str] =
 pub const OPENSTACK: &[&str] = &["python3-openstackclient", "openssh-client", "iputils-ping"];
 
 /// OpenStack's own tests of its APIs.
-pub const TEMPEST: &[&str] = &["tempest"];
+pub const TEMPEST: &[&str] = &["tempest", "neutron-tempest-plugin"];
+
+/// The client of load balancers, and the tests of their API.
+pub const OCTAVIA: &[&str] = &["python3-openstackclient", "python3-octaviaclient", "octavia-tempest-plugin"];
 
 /// OpenStack's dashboard, without a web server.
 pub const HORIZON: &[&str] = &["openstack-dashboard"];
@@ -85,6 +88,7 @@ pub const GUESTS: &[&str] = &[
 pub const TOOLS: &[&str] = &[
     "e2fsprogs",
     "fdisk",
+    "haproxy",
     "iproute2",
     "iputils-ping",
     "isc-dhcp-client",

@@ -5,10 +5,12 @@
 //! `docs/reference/performance.md`, between two marks; what stands around them is written by hand and stays.
 //! A comparison with another program of ours (`--baseline`) is only printed.
 
+mod balancers;
 pub mod cloud;
 mod cold;
 mod erasure;
 mod file_system;
+mod filters;
 pub mod floors;
 mod hard_disk;
 mod iscsi;
@@ -355,6 +357,12 @@ pub fn task(args: &[String]) -> anyhow::Result<()> {
     let mut args = args.to_vec();
     if util::take_flag(&mut args, "--cloud") {
         return cloud::task(args);
+    }
+    if util::take_flag(&mut args, "--filters") {
+        return filters::task(args);
+    }
+    if util::take_flag(&mut args, "--balancers") {
+        return balancers::task(args);
     }
     if util::take_flag(&mut args, "--fs") {
         return file_system::task(args);

@@ -14,11 +14,11 @@ const BUDGETS: &[(&str, usize)] = &[
     ("SECURITY.md", 150),
     (INDEX, 350),
     ("docs/start/", 1_400),
-    ("docs/operate/", 8_550),
+    ("docs/operate/", 8_625),
     ("docs/storage/", 4_700),
-    ("docs/cloud/", 7_500),
-    ("docs/reference/", 19_300),
-    ("docs/design/", 18_700),
+    ("docs/cloud/", 8_375),
+    ("docs/reference/", 19_750),
+    ("docs/design/", 19_075),
     ("docs/develop/", 2_800),
 ];
 

@@ -33,6 +33,9 @@ pub const SCRIPTS: &[Row] = &[
     ("cloud/api/schemathesis", "cloud host", Long, 400, 1.0),
     ("cloud/api/sdk", "cloud host", Long, 300, 0.8),
     ("cloud/backends", "cloud host gateway", Long, 240, 0.4),
+    ("cloud/balancers/client", "cloud host", Long, 60, 0.9),
+    ("cloud/balancers/tempest", "cloud host", Long, 300, 1.5),
+    ("cloud/balancers/traffic", "host cloud", Short, 70, 0.2),
     ("cloud/cloud_init", "cloud host", Long, 420, 1.0),
     ("cloud/filters", "host cloud", Both, 20, 0.8),
     ("cloud/firewall", "host", Both, 10, 0.5),
@@ -180,6 +183,7 @@ pub const STORIES: &[(&str, u32)] = &[
     ("apply", 120),
     ("article", 180),
     ("backends", 80),
+    ("balancers", 200),
     ("cloud", 100),
     ("day_two", 200),
     ("encrypted", 240),
@@ -199,4 +203,5 @@ pub const STORIES: &[(&str, u32)] = &[
     ("s3", 80),
     ("tutorial", 240),
     ("up_cloud", 200),
+    ("vlans", 900),
 ];

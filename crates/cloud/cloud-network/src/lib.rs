@@ -3,18 +3,24 @@
 //! Ring 2. Its records are in [`cloud_state::network`].
 //! - `routes`: paths with their rules. `policy`: the rules. `eye`: what a caller sees.
 //! - `networks`, `subnets`, `pools`, `ports`, `groups` (security groups), `routers`, `floating`, `quotas`,
-//!   `tags`, `rbac`, `qos`, `forwarding`, `dhcp_options`, `topology`, `about`: a file for each kind of thing.
-//! - `input`, `lists`, `addresses`, `ids`: what they share. `rule_match`: the packets that a rule of a group
-//!   matches. `sharing`: what RBAC policies allow. `network_deletion`: what goes with a network.
+//!   `tags`, `rbac`, `qos`, `forwarding`, `dhcp_options`, `topology`, `trunks`, `segment_ranges`,
+//!   `default_rules`, `about`: a file for each kind of thing. `segments`, `subports`, `dns`: parts of
+//!   networks and ports.
+//! - `input`, `lists`, `standard`, `addresses`, `ids`: what they share. `rule_match`: the packets that a rule
+//!   of a group matches. `sharing`: what RBAC policies allow. `network_deletion`: what goes with a network.
 //! - `filters`: those of the lists. `lookups`: what other code reads of single resources.
 //! - `plan`: what one host shall have of all that, as a [`hostnet_core::Plan`]. `parts`: the same in
 //!   parts with generations.
+//! - `placement`: the hosts of routers and load balancers. [`balancer_ports`]: the ports of the latter.
 //! - `faults`: what of that a host could not set up.
 //! - `servers`: for compute, which makes, binds and removes the ports of servers in its own changes.
 
 mod about;
 mod addresses;
+pub mod balancer_ports;
+mod default_rules;
 mod dhcp_options;
+mod dns;
 mod eye;
 mod faults;
 mod filters;
@@ -28,6 +34,7 @@ mod lookups;
 mod network_deletion;
 mod networks;
 mod parts;
+mod placement;
 mod plan;
 mod policy;
 mod pools;
@@ -38,21 +45,28 @@ mod rbac;
 mod routers;
 mod routes;
 mod rule_match;
+mod segment_ranges;
+mod segments;
 mod servers;
 mod sharing;
+mod standard;
 mod subnets;
+mod subports;
 mod tags;
 mod topology;
+mod trunks;
 
 pub use cloud_state::network::MtuOptions;
 pub use faults::set_faults;
 pub use lookups::revision;
 pub use parts::PlanParts;
+pub use placement::{
+    can_fail_over, drain_balancers, fail_over, move_balancer, place_balancer, withdraw_balancer,
+};
 pub use plan::{local_plan, plan};
-pub use routers::{can_move_routers, move_routers};
 pub use servers::{
     Interface, Wanted, bind, bind_target, groups_of, host_is, host_lives, host_removed, interfaces,
-    networks_of, plug, set_group, unplug, unplug_all, wired,
+    networks_of, plug, set_group, unplug, unplug_all, vlan_wires, wired,
 };
 
 use cloud_state::Service;

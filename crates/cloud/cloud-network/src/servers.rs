@@ -3,9 +3,10 @@
 use crate::eye::Eye;
 use crate::input::{fault, invalid};
 use crate::ports::{self, Taker, Wish, allocate};
-use crate::{groups, networks, quotas, routers, sharing};
+use crate::{groups, networks, placement, quotas, sharing, subports};
+use cloud_api::network::ports::LIST_MAX;
 use cloud_state::network::{
-    Access, FloatingBy, GroupsBy, Host, NetworksBy, Port, PortsBy, SubnetsBy, Tables,
+    Access, FloatingBy, GroupsBy, Host, NetworksBy, Port, PortsBy, SubnetsBy, Tables, Wire,
 };
 use cloud_state::{Ctx, State};
 use core::net::IpAddr;
@@ -92,6 +93,7 @@ pub fn groups_of(
             ids.push(id);
         }
     }
+    groups::check_alike(all, &ids)?;
     Ok(if ids.is_empty() { vec![default] } else { ids })
 }
 
@@ -169,9 +171,10 @@ pub fn set_group(
     for mut p in ports {
         p.groups.retain(|g| *g != group);
         p.groups.extend(joins.then(|| group.clone()));
-        if p.groups.len() > ports::LIST_MAX {
+        if p.groups.len() > LIST_MAX {
             return Err(invalid(format!("Port {} has too many security groups", p.id)));
         }
+        groups::check_alike(&state.network, &p.groups)?;
         p.meta.touch(ctx.now);
         state.network.ports.put(p);
     }
@@ -186,7 +189,7 @@ pub fn bind(state: &mut State, now: Utime, server: &str, host: &str) {
         p.wired &= p.migrating_to.take().is_some_and(|target| target == host);
         host.clone_into(&mut p.host);
         p.meta.touch(now);
-        all.ports.put(p);
+        subports::store_parent(all, p);
     }
 }
 
@@ -197,7 +200,7 @@ pub fn bind_target(state: &mut State, now: Utime, server: &str, target: Option<&
     for mut p in ports {
         p.migrating_to = target.map(str::to_owned);
         p.meta.touch(now);
-        all.ports.put(p);
+        subports::store_parent(all, p);
     }
 }
 
@@ -211,12 +214,25 @@ pub fn unplug(state: &mut State, now: Utime, port: &str) {
     }
     (p.device, p.owner, p.host, p.migrating_to, p.wired) = Default::default();
     p.meta.touch(now);
-    all.ports.put(p);
+    subports::store_parent(all, p);
 }
 /// The same for all of a server's interfaces: it is deleted.
 pub fn unplug_all(state: &mut State, now: Utime, server: &str) {
     let ports: Vec<String> = of(&state.network, server).map(|p| p.id.clone()).collect();
     ports.iter().for_each(|p| unplug(state, now, p));
+}
+
+/// The physical networks that a host needs for the VLANs of these interfaces and their subports.
+pub fn vlan_wires(state: &State, interfaces: impl IntoIterator<Item = Wanted>) -> BTreeSet<String> {
+    let all = &state.network;
+    let networks = interfaces.into_iter().flat_map(|wanted| match wanted {
+        Wanted::Network(id, _) => vec![id],
+        Wanted::Port(id) => {
+            all.ports.get(&id).into_iter().chain(subports::of(all, &id)).map(|p| p.network.clone()).collect()
+        }
+    });
+    let wires = networks.filter_map(|id| all.networks.get(&id)).map(|n| &n.wire);
+    wires.filter(|wire| matches!(wire, Wire::Vlan(..))).filter_map(Wire::physical).cloned().collect()
 }
 
 /// A server's interfaces, in the order in which they were made.
@@ -271,7 +287,7 @@ pub fn host_is(
     let host = Host { name: name.to_owned(), address, bridges, alive: true, since };
     if all.hosts.get(name) != Some(&host) {
         all.hosts.put(host);
-        routers::place(all);
+        placement::place(state);
     }
 }
 /// A host is down, or is back. One that is down gets no more routers.
@@ -280,13 +296,13 @@ pub fn host_lives(state: &mut State, name: &str, alive: bool) {
     if let Some(mut host) = all.hosts.get(name).filter(|h| h.alive != alive).cloned() {
         host.alive = alive;
         all.hosts.put(host);
-        routers::place(all);
+        placement::place(state);
     }
 }
 /// A host is fenced, or no part of the cloud any more. Its plan is empty, and no host takes its packets.
 pub fn host_removed(state: &mut State, name: &str) {
     crate::set_faults(state, name, &BTreeMap::new());
     if state.network.hosts.remove(name) {
-        routers::place(&mut state.network);
+        placement::place(state);
     }
 }

@@ -7,20 +7,26 @@
 //! the process ends, everything in the kernel stays, and goes on. Not here, on purpose: where plans come
 //! from, and what they mean (`hostnet-core`).
 
+mod balancers;
 pub mod connections;
 mod devices;
 mod firewall;
 mod guard;
 mod kernel;
+mod links;
 mod names;
+mod netfilter;
 pub mod probe;
 mod program;
+mod saved;
 mod services;
 mod space;
 mod tool;
 mod virtual_ip;
 
+pub use balancers::{Balancers, Reporter};
 pub use firewall::Watch;
+pub use hostnet_core::flows::subport_taps;
 pub use hostnet_core::nat_bridge::NatBridge;
 pub use hostnet_core::{Plan, flows::taps as tracked_taps};
 pub use kernel::{Applied, Kernel};

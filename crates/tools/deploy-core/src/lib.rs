@@ -21,6 +21,7 @@ pub mod spec;
 mod step;
 mod target;
 mod text;
+pub mod vlans;
 
 pub use facts::World;
 pub use failure::Failure;
