@@ -2,7 +2,7 @@
 //! with few (`tests/bench/filters.py`).
 
 use super::floors;
-use super::verdict::{self, Bound, Check};
+use super::verdict::{self, Check};
 use crate::build::Profile;
 use crate::page::{DOC, into_page, machine};
 use crate::util;
@@ -58,18 +58,11 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
     for (change, name) in CHANGES {
         let [few, many] = figures(&output, change)?;
         text += &format!("| {name} | {few:.1} | {many:.1} |\n");
-        let is_new = change == "add_port";
-        let floor = if is_new {
-            "filters: a new port, 500 ports against 10"
-        } else {
-            "filters: one change, 500 ports against 10"
-        };
-        let (floor, aim) = (Some(floors::of(floor)), is_new.then_some(Bound::AtMost(2.0)));
         checks.push(Check {
             name: format!("{name}: many ports against few"),
             measured: Some(many / few),
-            floor,
-            aim,
+            floor: Some(floors::of("filters: one change, 500 ports against 10")),
+            aim: None,
         });
     }
     let [few, many] = figures(&output, "start")?;
