@@ -13,8 +13,9 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 const BALANCERS: &str = "/load-balancer/v2/lbaas/loadbalancers";
-/// An agent that is cut off has closed its host after so long.
-const ISOLATION: Duration = Duration::from_secs(15);
+/// An agent that is cut off has closed its host after so long: 3 s until its connection breaks, 5 s of search
+/// for a member, and 2 s of probes.
+const ISOLATION: Duration = Duration::from_secs(10);
 
 /// One host's balancers.
 #[derive(Default)]

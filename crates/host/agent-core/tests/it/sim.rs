@@ -2,8 +2,8 @@
 //! and removed, agents and libvirts are killed, hosts lose their power or are cut off and fenced, messages
 //! are lost or late, and the storage stalls or fails. No disk ever has two writers (`writers.rs`), and no
 //! write is lost (`contents.rs`). In the end everything is as its user wants it, nothing is there twice or
-//! left behind, and the quotas count what is there. `CLOUD_BALANCERS=1` adds load balancers, whose
-//! addresses must never have two holders (`balancers.rs`).
+//! left behind, and the quotas count what is there. No address of a load balancer has two holders
+//! (`balancers.rs`).
 //!
 //! [`interruptions`] breaks long actions off.
 //!
@@ -650,12 +650,9 @@ fn whatever_fails_in_the_end_all_is_as_wanted() {
     let one = number("CLOUD_SEED");
     let start = one.or(number("CLOUD_START")).unwrap_or(1);
     let count = one.map_or(number("CLOUD_SEEDS").unwrap_or(5), |_| 1);
-    // Not by default yet: seed 2 moves a balancer 14.4 s after a cut, and the model's agent needs 15 s.
-    let prepare: fn(&mut World) =
-        if number("CLOUD_BALANCERS").is_some() { World::use_balancers } else { |_| {} };
     let (mut outcomes, mut findings) = (Outcomes::new(), Vec::new());
     for seed in start..start + count {
-        match run(seed, one.is_some(), prepare) {
+        match run(seed, one.is_some(), World::use_balancers) {
             Ok(more) => more.into_iter().for_each(|(outcome, n)| *outcomes.entry(outcome).or_default() += n),
             Err(finding) if findings.len() < 10 => {
                 println!("{finding}");
