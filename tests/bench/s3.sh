@@ -16,6 +16,8 @@ make_bucket() { for _ in $(seq 200); do load "$1" put "$2" 0 1 0..0 1 >/dev/null
 # measure NAME ARGUMENTS-OF-LOAD
 measure() { local rate; sync; rate=$(load "${@:2}"); echo "$1 $rate"; }
 
+# The default size follows the disk's free space, and may be too small for the upload of 5 GiB.
+"$LOLIGO" up --dir . --osds 3 --osd-size 12G >&2
 for pool in .rgw.root:8 default.rgw.{log,control,meta,buckets.non-ec}:8 default.rgw.buckets.{index,data}:32; do
   ceph -c "$STOCK" osd pool create "${pool%:*}" "${pool#*:}" >&2
 done
@@ -51,6 +53,7 @@ for command in 'user info --uid bench' 'user stats --uid bench --sync-stats' 'bu
   [ -z "$missing" ] || { echo "$command lacks $missing" >&2; exit 1; }
 done
 kill -9 "${PID[stock]}"; unset 'PID[stock]'
+"$LOLIGO" radosgw-admin bucket rm --bucket large --purge-objects
 
 for objects in 100000 1000000; do
   make_bucket loligo "b$objects"

@@ -76,7 +76,7 @@ pub fn task(mut args: Vec<String>) -> anyhow::Result<()> {
         )?;
     }
     let stock = Cluster::fresh(Kind::Stock, "bench-stock", 3)?;
-    let mut ours = Cluster::fresh_of(Kind::Loligo, loligo.clone(), "bench", 3)?;
+    let mut ours = Cluster::fresh_of(Kind::Loligo, loligo.clone(), "bench", 0)?;
     let paths =
         [loligo, profile.dir().join("examples/s3_load"), stock.conf()].map(|path| path.display().to_string());
     let numbers = [rounds.to_string(), util::free_ports(2)?.to_string()];
