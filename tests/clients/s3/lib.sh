@@ -2,6 +2,7 @@
 # S3 on the script's cluster. Scripts source ../lib.sh first.
 
 HERE=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+# shellcheck disable=SC2034 # The scripts use it.
 TOOLS=$HERE/../../../target/tools
 export PYTHONPATH=$HERE/support:$HERE/.. PYTHONDONTWRITEBYTECODE=1 no_proxy=127.0.0.1,localhost,.localhost
 # No client looks for keys anywhere but in its environment.

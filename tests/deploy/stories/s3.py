@@ -31,7 +31,8 @@ def story(lab):
     assert ceph2("stat -c %U /proc/$(systemctl show -P MainPID loligo-s3)") == "loligo-s3"
     assert ceph1("stat -c %a s3-master-key") == "600" and ceph1("cat s3-master-key") == ceph1("loligo s3 master-key")
     [key] = json.loads(ceph1("loligo radosgw-admin user create --uid one --display-name One"))["keys"]
-    signed = f"--aws-sigv4 aws:amz:us-east-1:s3 -u {key['access_key']}:{key['secret_key']} -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD'"
+    signed = f"--aws-sigv4 aws:amz:us-east-1:s3 -u {key['access_key']}:{key['secret_key']}"
+    signed += " -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD'"
     curl(f"{signed} -X PUT https://10.77.0.1:7480/bucket")
     curl(f"{signed} -X PUT -d hello https://10.77.0.2:7480/bucket/object")
     assert "PutObject" in curl("http://10.77.0.2:9284/metrics")

@@ -40,7 +40,9 @@ def client(url: str, keys: tuple[str, str] | None = None, verify: str | None = N
     """It never tries again, so each answer is seen."""
     config = Config(retries={"total_max_attempts": 1}, s3={"addressing_style": style}, signature_version="s3v4", read_timeout=300)
     access, secret = keys or (None, None)
-    return boto3.client("s3", "us-east-1", endpoint_url=url, aws_access_key_id=access, aws_secret_access_key=secret, verify=verify, config=config)
+    return boto3.client(
+        "s3", "us-east-1", endpoint_url=url, aws_access_key_id=access, aws_secret_access_key=secret, verify=verify, config=config
+    )
 
 
 def refused(code: str, call: Callable[..., object], **arguments: object) -> None:
