@@ -13,8 +13,9 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 const BALANCERS: &str = "/load-balancer/v2/lbaas/loadbalancers";
-/// An agent that is cut off has closed its host after so long: 3 s until its connection breaks, 5 s of search
-/// for a member, and 2 s of probes.
+/// The connection of an agent that is cut off breaks after so long, so it never gets that poll's answer.
+const SILENCE_MAX: Duration = Duration::from_secs(3);
+/// It has closed its host after so long: 5 s of search for a member and 2 s of probes follow.
 const ISOLATION: Duration = Duration::from_secs(10);
 
 /// One host's balancers.
@@ -75,6 +76,9 @@ impl World {
         for host in &mut self.hosts {
             let (own, is_cut) = (&mut host.balancers, host.cut_until > now);
             own.cut_since = is_cut.then(|| own.cut_since.unwrap_or(now));
+            if own.is_in_use && own.cut_since.is_some_and(|since| now - since >= SILENCE_MAX) {
+                host.waits = None;
+            }
             if host.agent.is_none() {
                 (own.coming, own.applied, own.news) = Default::default();
                 own.is_excused |= is_cut;

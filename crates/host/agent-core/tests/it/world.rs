@@ -56,7 +56,7 @@ pub struct Host {
     /// Every second host has none, and polls as an agent of release adac8ea does.
     mirror: Option<Mirror>,
     /// The request that waits for another state.
-    waits: Option<u64>,
+    pub waits: Option<u64>,
     /// The request with news that has no answer yet, and those news.
     tells: Option<(u64, Told)>,
     sequence: Sequence,
