@@ -71,7 +71,8 @@ def prepare_libvirt(root):
 
 def build_compute_root():
     """The same files with libvirt and QEMU, which saves each compute host a minute. Its mirror has only noVNC."""
-    if (COMPUTE_ROOT / "etc/lab-compute").exists():
+    stamp = COMPUTE_ROOT / "etc/lab-compute"
+    if stamp.exists() and stamp.read_text() == COMPUTE_PACKAGES:
         return
     apt = "chroot . apt-get -qq -oAcquire::Check-Valid-Until=false"
     sh(f"""rm -rf --one-file-system {COMPUTE_ROOT}; cp -a {ROOT}/. {COMPUTE_ROOT}; cd {COMPUTE_ROOT}; {apt} update
@@ -84,7 +85,7 @@ def build_compute_root():
     write(network / "20-public.netdev", "[NetDev]\nName=br-public\nKind=bridge\n")
     write(network / "20-public.network", "[Match]\nName=br-public\n[Network]\nLinkLocalAddressing=no\n")
     write(network / "20-public0.network", "[Match]\nName=public0\n[Network]\nBridge=br-public\n")
-    write(COMPUTE_ROOT / "etc/lab-compute", "")
+    write(stamp, COMPUTE_PACKAGES)
 
 
 def enter(downloads, has_compute_hosts):

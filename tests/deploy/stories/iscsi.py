@@ -9,7 +9,7 @@ import time
 
 from cloudlab import Cloud
 from lab import until
-from stories.migration import FLUSHER, WRITER, stop_writer
+from stories.migration import WRITER, start_flusher, stop_writer
 
 UNIT = "gateway"
 OSD_CAPS = "profile rbd pool=iscsi, profile rbd pool=volumes"
@@ -58,8 +58,8 @@ class Site:
 
     def start_writer(self):
         self.guest(f"""cat >/tmp/writer <<'END'{WRITER}END
-            touch /tmp/written; setsid sh /tmp/writer {self.device} </dev/null >/dev/null 2>&1 &
-            setsid nice -n 19 sh -c '{FLUSHER}' </dev/null >/dev/null 2>&1 &""")
+            touch /tmp/written; setsid sh /tmp/writer {self.device} </dev/null >/dev/null 2>&1 &""")
+        start_flusher(self.guest)
 
     def await_writes(self):
         """Returns the number of blocks that were acknowledged."""

@@ -36,6 +36,12 @@ touch /tmp/verified
 FLUSHER = "mkfifo /tmp/ball; cat /tmp/ball | while echo && read -r _; do :; done >/tmp/ball"
 
 
+def start_flusher(guest):
+    """Its process group is in /tmp/flusher."""
+    guest(f"""setsid sh -ec 'renice 19 $$; echo $$ >/tmp/flusher; {FLUSHER}' </dev/null >/dev/null 2>&1 &
+        for _ in $(seq 30); do test -p /tmp/ball || sleep 1; done; kill -0 $(cat /tmp/flusher)""")
+
+
 class Pings(threading.Thread):
     """Pings every 10 ms, and keeps the times of the replies."""
 
@@ -75,9 +81,9 @@ def open_echo(guest, address):
         return server.accept()[0]
 
 
-def check_echo(connection):
+def check_echo(connection, seconds=10):
     word = os.urandom(8)
-    connection.settimeout(10)
+    connection.settimeout(seconds)
     connection.sendall(word)
     assert connection.recv(8, socket.MSG_WAITALL) == word
 
@@ -306,7 +312,7 @@ def story(lab):
     guest = mover.guest
     volume, device = guest.attach_volume()
     guest(f"cat >/tmp/writer <<'END'{WRITER}END\ntouch /tmp/written; setsid sh /tmp/writer {device} </dev/null >/dev/null 2>&1 &")
-    guest(f"setsid nice -n 19 sh -c '{FLUSHER}' </dev/null >/dev/null 2>&1 &")
+    start_flusher(guest)
     boot = guest.boot_id()
 
     assert mover.library() == "librbd"

@@ -19,7 +19,7 @@ import time
 from cloudlab import NETWORK, SERVERS, SSH_KEY, STORAGE_HOSTS, Cloud, Guest
 from emulated import SECONDS, Emulated
 from lab import WORK, sh, until, write
-from stories.migration import FLUSHER
+from stories.migration import check_echo, start_flusher
 
 DOWNLOADS = ["kmod"]
 TUNSETIFF, TAP_WITHOUT_HEADER = 0x400454CA, 0x1002
@@ -304,13 +304,15 @@ def story(lab):
                 server.settimeout(120)
                 one(f"setsid nc 10.{tag}.0.254 {server.getsockname()[1]} -e cat </dev/null >/dev/null 2>&1 &")
                 echoes.append(server.accept()[0])
-        one(f"setsid nice -n 19 sh -c '{FLUSHER}' </dev/null >/dev/null 2>&1 & echo $! >/tmp/flusher")
-        migrate(cloud, one, second)
-        one("kill $(cat /tmp/flusher)")
         for echo in echoes:
-            echo.settimeout(120)
-            echo.sendall(b"moved")
-            assert echo.recv(5, socket.MSG_WAITALL) == b"moved"
+            check_echo(echo, 120)
+        # QEMU clears a card's VLAN filter in a migration. vhost-net has no such filter, but needs KVM.
+        one("ip link set eth0 promisc on")
+        start_flusher(one)
+        migrate(cloud, one, second)
+        for echo in echoes:
+            check_echo(echo, SECONDS)
+        until("the flusher is stopped", lambda: one.holds("kill -TERM -$(cat /tmp/flusher)"), SECONDS)
         assert one.boot_id() == boot
         await_ping(two, one.floating)
         await_reach(floating)
